@@ -2,8 +2,11 @@ package warmlog_test
 
 import (
 	"context"
+	"errors"
 	"os"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
@@ -62,6 +65,24 @@ func TestAReaderFollowsItsWriter(t *testing.T) {
 		}
 		must(t, r.Close())
 	}
+}
+
+// An open read-only store notices the deletion of a topic, although no message follows it.
+func TestAReaderFollowsADeletion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx := context.Background()
+		s := storetest.Create(t, t.TempDir(), warmlog.Options{})
+		storetest.Append(t, s, "orders", 0, 0, 10)
+		r := storetest.Open(t, s.Dir(), warmlog.Options{})
+		storetest.Whole(t, r, "orders", 0, 10)
+		must(t, s.DeleteTopic(ctx, "orders"))
+		time.Sleep(time.Second) // the reader checks the tombstones at this interval
+		if end, err := r.QueueEnd(ctx, "orders", 0); end != 0 || err != nil && !errors.Is(err, warmlog.ErrUnknownQueue) {
+			t.Errorf("the deleted queue ends at %d: %v", end, err)
+		}
+		storetest.Append(t, s, "orders", 0, 0, 3)
+		storetest.Whole(t, r, "orders", 0, 3)
+	})
 }
 
 // A killed writer replaces the end of a Flushed log when it recovers, and a follower replaces it when it
