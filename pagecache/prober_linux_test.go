@@ -106,30 +106,45 @@ func residentPages(t testing.TB, f *os.File) (resident []bool) {
 	return resident
 }
 
+// retry returns an error if a scenario fails five times in a row. The kernel can evict pages at any time, but a
+// fault of the code repeats.
+func retry(scenario func() error) (err error) {
+	for range 5 {
+		if err = scenario(); err == nil {
+			break
+		}
+	}
+	return err
+}
+
 func TestResidencyOfRandomPages(t *testing.T) {
 	eachMethod(t, func(t *testing.T, p *Prober) {
 		const pages = 1500 // more than a vector of mincore holds
 		f := newFile(t, t.TempDir(), pages)
 		m := mapFile(t, f)
 		for _, share := range []int{0, 1, 50, 95, 100} {
-			loadShare(t, f, pages, share)
-			resident := residentPages(t, f)
-			for i := range 60 {
-				mapping := [][]byte{m, nil}[i%2]
-				off := rand.Int64N(pages * pageSize)
-				n := rand.Int64N([]int64{pages*pageSize - off, min(pages*pageSize-off, 5*pageSize)}[i/2%2]) + 1
-				checkRange(t, p, f, mapping, resident, off, n)
-			}
-			checkRange(t, p, f, m, resident, 0, pages*pageSize)
-			if !slices.Equal(residentPages(t, f), resident) {
-				t.Fatal("asking has changed which pages are resident")
-			}
+			must(t, retry(func() error {
+				loadShare(t, f, pages, share)
+				resident := residentPages(t, f)
+				for i := range 60 {
+					mapping := [][]byte{m, nil}[i%2]
+					off := rand.Int64N(pages * pageSize)
+					n := rand.Int64N([]int64{pages*pageSize - off, min(pages*pageSize-off, 5*pageSize)}[i/2%2]) + 1
+					if err := checkRange(p, f, mapping, resident, off, n); err != nil {
+						return err
+					}
+				}
+				err := checkRange(p, f, m, resident, 0, pages*pageSize)
+				if !slices.Equal(residentPages(t, f), resident) {
+					return errors.New("asking has changed which pages are resident")
+				}
+				return err
+			}))
 		}
 	})
 }
 
-func checkRange(t *testing.T, p *Prober, f *os.File, mapping []byte, resident []bool, off, n int64) {
-	t.Helper()
+func checkRange(p *Prober, f *os.File, mapping []byte, resident []bool, off, n int64) error {
 	want := Count{Known: true}
 	runs := map[bool][][2]int64{}
 	for at := off; at < off+n; {
@@ -149,14 +164,15 @@ func checkRange(t *testing.T, p *Prober, f *os.File, mapping []byte, resident []
 		at = to
 	}
 	if c := p.Resident(f, mapping, off, n); c != want {
-		t.Errorf("%d bytes at %d: %+v, want %+v", n, off, c, want)
+		return fmt.Errorf("%d bytes at %d: %+v, want %+v", n, off, c, want)
 	}
 	if got, known := p.Runs(f, mapping, off, n); !known || !slices.Equal(got, runs[true]) {
-		t.Errorf("%d bytes at %d: runs %v, %v, want %v", n, off, got, known, runs[true])
+		return fmt.Errorf("%d bytes at %d: runs %v, %v, want %v", n, off, got, known, runs[true])
 	}
 	if got, known := p.runs(f, mapping, off, n, false); !known || !slices.Equal(got, runs[false]) {
-		t.Errorf("%d bytes at %d: absent %v, %v, want %v", n, off, got, known, runs[false])
+		return fmt.Errorf("%d bytes at %d: absent %v, %v, want %v", n, off, got, known, runs[false])
 	}
+	return nil
 }
 
 // Truncated files and invalid ranges cause no fault, because no page is touched.
@@ -165,11 +181,14 @@ func TestResidencyBeyondTheEnd(t *testing.T) {
 		f := newFile(t, t.TempDir(), 64)
 		m := mapFile(t, f)
 		must(t, f.Truncate(10*pageSize+1))
-		load(t, f, 0, 9, 10)
 		for _, mapping := range [][]byte{nil, m} {
-			if c := p.Resident(f, mapping, 5*pageSize, 59*pageSize); c != (Count{59, 2, true}) {
-				t.Errorf("%+v", c)
-			}
+			must(t, retry(func() error {
+				load(t, f, 0, 9, 10)
+				if c := p.Resident(f, mapping, 5*pageSize, 59*pageSize); c != (Count{59, 2, true}) {
+					return fmt.Errorf("%+v", c)
+				}
+				return nil
+			}))
 		}
 		for _, bad := range []struct {
 			mapping []byte
@@ -212,11 +231,14 @@ func TestOverlayfsUsesMincore(t *testing.T) {
 	}
 	dir := mount(t, "overlay", "lowerdir="+lower+",upperdir="+filepath.Join(upper, "upper")+",workdir="+filepath.Join(upper, "work"))
 	f := newFile(t, dir, 120)
-	load(t, f, 5)
 	p := NewProber(f.Name())
-	if c := p.Resident(f, nil, 0, 120*pageSize); c != (Count{120, 1, true}) {
-		t.Errorf("%v: %+v", p, c)
-	}
+	must(t, retry(func() error {
+		load(t, f, 5)
+		if c := p.Resident(f, nil, 0, 120*pageSize); c != (Count{120, 1, true}) {
+			return fmt.Errorf("%v: %+v", p, c)
+		}
+		return nil
+	}))
 }
 
 func TestTmpfsIsNotReadDirectly(t *testing.T) {
@@ -255,15 +277,8 @@ func TestReadsLeavePageCacheAlone(t *testing.T) {
 		must(t, os.Remove(f.Name())) // deleted files can still be read
 		for name, read := range reads {
 			for _, share := range []int{0, 10, 90, 100} {
-				// The kernel may evict pages at any time, when other processes need memory. A fault of the reads repeats.
-				var change string
-				for range 5 {
-					if change = readRandomly(t, f, read, content, share); change == "" {
-						break
-					}
-				}
-				if change != "" {
-					t.Errorf("%s, %d %% resident: %s", name, share, change)
+				if err := retry(func() error { return readRandomly(t, f, read, content, share) }); err != nil {
+					t.Errorf("%s, %d %% resident: %v", name, share, err)
 				}
 			}
 		}
@@ -272,7 +287,7 @@ func TestReadsLeavePageCacheAlone(t *testing.T) {
 
 // readRandomly makes a share of the file resident, in percent, and reads random ranges. It returns which page
 // the reads have loaded or evicted.
-func readRandomly(t *testing.T, f *os.File, read func(b []byte, off int64) (int, error), content []byte, share int) string {
+func readRandomly(t *testing.T, f *os.File, read func(b []byte, off int64) (int, error), content []byte, share int) error {
 	t.Helper()
 	size := int64(len(content))
 	buffer := Aligned(len(content))
@@ -291,10 +306,10 @@ func readRandomly(t *testing.T, f *os.File, read func(b []byte, off int64) (int,
 	}
 	for page, resident := range residentPages(t, f) {
 		if resident != before[page] {
-			return fmt.Sprintf("page %d: resident before the reads: %v, after them: %v", page, before[page], resident)
+			return fmt.Errorf("page %d: resident before the reads: %v, after them: %v", page, before[page], resident)
 		}
 	}
-	return ""
+	return nil
 }
 
 func TestReadsAtTheEndOfTheFile(t *testing.T) {

@@ -57,6 +57,15 @@ func load(t *testing.T, f *File, off, n int64) {
 	}
 }
 
+// lock makes the first n bytes resident until the file is closed. The kernel can evict other pages at any time.
+func lock(t *testing.T, f *File, n int64) {
+	t.Helper()
+	load(t, f, 0, n)
+	if err := unix.Mlock(f.Bytes()[:n]); err != nil {
+		t.Skip("pages cannot be locked here: ", err)
+	}
+}
+
 // The pages of a drop-behind read are resident for a moment. No other reader may rely on them, then or later.
 func TestColdReadsCountAsAbsent(t *testing.T) {
 	withFile(t, 4, func(t *testing.T, f *File, p *pagecache.Prober, step func()) {
@@ -76,7 +85,7 @@ func TestColdReadsCountAsAbsent(t *testing.T) {
 		if a := f.Query(regionSize, 100); a.Presence != pagecache.OnDisk {
 			t.Errorf("after the read: %+v", a)
 		}
-		load(t, f, 0, 4*regionSize)
+		lock(t, f, f.Size())
 		if a := f.Query(regionSize, 100); a.Presence != pagecache.InMemory {
 			t.Errorf("after another read: %+v", a)
 		}
@@ -104,6 +113,7 @@ func TestColdReadsChangeSum(t *testing.T) {
 // After the kernel has begun to evict pages of a file, no cached answer counts until it has stopped for a while.
 func TestEvictionInvalidatesCachedAnswers(t *testing.T) {
 	withFile(t, 4, func(t *testing.T, f *File, p *pagecache.Prober, step func()) {
+		lock(t, f, 3*regionSize)
 		load(t, f, 0, f.Size())
 		if a := f.Query(0, f.Size()); a.Presence != pagecache.InMemory {
 			t.Skipf("the file does not stay resident: %+v", a)
@@ -117,7 +127,7 @@ func TestEvictionInvalidatesCachedAnswers(t *testing.T) {
 			t.Errorf("one step later another region is %v", r)
 		}
 		if a := f.Query(0, 100); a.Presence != pagecache.InMemory {
-			t.Skipf("the kernel has evicted more: %+v", a)
+			t.Fatalf("the locked region: %+v", a)
 		}
 		if r, _ := f.Lookup(0, 100); r != pagecache.Unknown {
 			t.Errorf("after a query the region is %v, and may be evicted at any moment", r)
@@ -127,7 +137,7 @@ func TestEvictionInvalidatesCachedAnswers(t *testing.T) {
 		}
 		f.Query(0, 100)
 		if r, _ := f.Lookup(0, 100); r != pagecache.InMemory {
-			t.Skip("the kernel has evicted more")
+			t.Errorf("the region is %v after the evictions have stopped", r)
 		}
 	})
 }
@@ -135,12 +145,12 @@ func TestEvictionInvalidatesCachedAnswers(t *testing.T) {
 // Cached answers are refreshed while there are lookups.
 func TestLookupsKeepAnswersFresh(t *testing.T) {
 	withFile(t, 2, func(t *testing.T, f *File, _ *pagecache.Prober, step func()) {
-		load(t, f, 0, f.Size())
+		lock(t, f, f.Size())
 		f.Query(0, f.Size())
 		for range 3 * maxAge {
 			step()
 			if r, age := f.Lookup(0, 100); r != pagecache.InMemory || age > 0 {
-				t.Skipf("the file does not stay resident: %v, %v old", r, age)
+				t.Fatalf("the locked file is %v, %v old", r, age)
 			}
 		}
 		for range maxIdle + maxAge + 2 {
