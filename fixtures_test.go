@@ -208,6 +208,7 @@ func TestAnswersOfRealStores(t *testing.T) {
 		if kind == "slave" {
 			role = getmessage.Slave
 		}
+		storetest.LockFiles(t, filepath.Join(dir, "store")) // batches from disk are smaller
 		store := storetest.Open(t, filepath.Join(dir, "store"), warmlog.Options{Role: role})
 		ctx := context.Background()
 		var batch getmessage.Batch

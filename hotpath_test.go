@@ -32,6 +32,7 @@ func hotPulls(t testing.TB, store *warmlog.Store, batch *getmessage.Batch, n int
 
 func TestHotGetAllocatesNothing(t *testing.T) {
 	store := storetest.Open(t, filepath.Join(fixtures.Unpack(t, "5.3.3-clean"), "store"), warmlog.Options{})
+	storetest.LockFiles(t, store.Dir())
 	var batch getmessage.Batch
 	hotPulls(t, store, &batch, 100) // lets the batch grow
 	if n := testing.AllocsPerRun(200, func() { hotPulls(t, store, &batch, 20) }); n != 0 {
@@ -66,6 +67,7 @@ func TestHotGetMakesNoSystemCall(t *testing.T) {
 		t.Skip("strace is not installed:", err)
 	}
 	dir := filepath.Join(fixtures.Unpack(t, "5.3.3-clean"), "store")
+	storetest.LockFiles(t, dir)
 	trace := filepath.Join(t.TempDir(), "trace")
 	cmd := exec.Command(strace, "-f", "-o", trace, os.Args[0], "-test.run=^TestHotLoopChild$")
 	// Excludes signals and collections of the Go runtime.

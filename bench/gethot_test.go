@@ -12,6 +12,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/storetest"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -94,6 +95,7 @@ func request(batch int) getmessage.Request {
 // BenchmarkGetHot pulls from a log of 1 GiB in the page cache.
 func BenchmarkGetHot(b *testing.B) {
 	s := build(b, hotLog, hotNumQ, hotSeg)
+	storetest.LockFiles(b, s.dir)
 	store, f := s.open(b), s.floor(b, hotSeg)
 	for _, batch := range []int{1, 8, 32} {
 		for _, name := range []string{"random", "sequential"} {
@@ -116,6 +118,7 @@ func BenchmarkGetHot(b *testing.B) {
 func BenchmarkGetHotParallel(b *testing.B) {
 	const batch, workers = 32, 2
 	s := build(b, hotLog, hotNumQ, hotSeg)
+	storetest.LockFiles(b, s.dir)
 	store := s.open(b)
 	var pullers [workers]*puller
 	var floors [workers]*floor
@@ -146,6 +149,7 @@ func BenchmarkGetHotParallel(b *testing.B) {
 // bytes of it.
 func BenchmarkDecode(b *testing.B) {
 	s := build(b, hotLog, hotNumQ, hotSeg)
+	storetest.LockFiles(b, s.dir)
 	f := s.floor(b, hotSeg)
 	seg := f.segments[0]
 	first, err := message.Decode(seg)

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/warmlog/warmlog/internal/storetest"
 	"github.com/warmlog/warmlog/pagecache"
 	"golang.org/x/sys/unix"
 )
@@ -23,6 +24,7 @@ func BenchmarkResidency(b *testing.B) {
 		_, err := f.Write(block)
 		check(b, err)
 	}
+	storetest.LockFile(b, f.Name())
 	check(b, f.Sync())
 	mapping := mapWhole(b, f.Name())
 	p := pagecache.NewProber(dir)

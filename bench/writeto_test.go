@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/storetest"
 )
 
 // drained returns a Unix socket whose peer reads everything until the end of the benchmark.
@@ -51,6 +52,7 @@ func BenchmarkWriteTo(b *testing.B) {
 			}
 			b.Run(fmt.Sprintf("records=%d/%s", batch, layout.name), func(b *testing.B) {
 				store := build(b, 16<<20, layout.queues, 16<<20).open(b)
+				storetest.LockFiles(b, store.Dir())
 				var got getmessage.Batch
 				req := request(batch)
 				check(b, store.Get(context.Background(), &req, &got))

@@ -17,6 +17,7 @@ import (
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/broker/routing"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/storetest"
 	"github.com/warmlog/warmlog/pagecache"
 )
 
@@ -323,6 +324,7 @@ func TestRoutingByPolicy(t *testing.T) {
 				all := master.Node().Status().Slaves
 				return len(all) == 1 && all[0].Connected && all[0].Written != nil && *all[0].Written == master.Store().Replica().Ends().Visible
 			})
+			storetest.LockFiles(t, master.Store().Dir())
 			for i, pull := range []struct {
 				name   string
 				offset int64

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/internal/fixtures"
+	"github.com/warmlog/warmlog/internal/storetest"
 )
 
 // manifestLine formats a message as a line of the fixtures' manifests.
@@ -101,6 +102,7 @@ func TestCatSelectsMessages(t *testing.T) {
 func TestGetAnswersAsABroker(t *testing.T) {
 	dir := fixtures.Unpack(t, "5.3.3-headless")
 	store := filepath.Join(dir, "store")
+	storetest.LockFiles(t, store) // batches from disk are smaller
 	n := 0
 	for i, a := range fixtures.Lines[fixtures.Answer](t, filepath.Join(dir, "answers.jsonl")) {
 		if a.Ask != "get" || i%15 != 0 {

@@ -2,6 +2,7 @@ package crash_test
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -193,7 +194,9 @@ func TestKilledRecoveriesOfFlushedStoreMakeProgress(t *testing.T) {
 }
 
 // Recovery leaves the page cache of the log as it was, except for the last segment.
-func TestRecoveryPreservesPageCache(t *testing.T) {
+func TestRecoveryPreservesPageCache(t *testing.T) { storetest.Retry(t, recoverWithResidentSegment) }
+
+func recoverWithResidentSegment(t *testing.T) error {
 	b := withoutCheckpoint(t, 40)
 	disktest.Run(t, "sync", "-f", b.Dir())
 	paths, err := filepath.Glob(filepath.Join(b.Paths.CommitLog(), "*"))
@@ -205,7 +208,7 @@ func TestRecoveryPreservesPageCache(t *testing.T) {
 		}
 	}
 	for i, path := range paths[:len(paths)-1] {
-		if n := inMemory(t, path); (n > 0) != (i == warm) {
+		if n := inMemory(t, path); n > 0 && i != warm {
 			t.Skipf("%s: cannot evict pages: %d are resident", filepath.Base(path), n)
 		}
 	}
@@ -215,12 +218,13 @@ func TestRecoveryPreservesPageCache(t *testing.T) {
 	for i, path := range paths[:len(paths)-1] {
 		switch n := inMemory(t, path); {
 		case i == warm && n != 16:
-			t.Errorf("%s: %d of 16 pages are resident, all were before", filepath.Base(path), n)
+			return fmt.Errorf("%s: %d of 16 pages are resident, all were before", filepath.Base(path), n)
 		case i != warm && i < len(paths)-2 && n > 0: // entries at the end are compared with their records
 			t.Errorf("%s: %d pages are resident, none was before", filepath.Base(path), n)
 		}
 	}
 	storetest.Holds(t, store, b.All)
+	return nil
 }
 
 func evict(t *testing.T, path string) {

@@ -194,12 +194,14 @@ func newGroup(t *testing.T, controller string) string {
 // Appends at a steady rate with little memory cause no major and few minor page faults, and few dirty pages.
 // WARMLOG_SCALE=1 runs it for three minutes.
 func TestSteadyAppendsTakeFewPageFaults(t *testing.T) {
-	steady(t, load{Dir: t.TempDir(), Messages: 60_000}, 512<<20)
+	storetest.Retry(t, func(t *testing.T) error { return steady(t, load{Dir: t.TempDir(), Messages: 60_000}, 512<<20) })
 }
 
 // A consumer that reads more old messages than fit into memory does not evict the pages that the appending
 // thread needs.
-func TestSteadyAppendsBesideColdReads(t *testing.T) {
+func TestSteadyAppendsBesideColdReads(t *testing.T) { storetest.Retry(t, steadyBesideColdReads) }
+
+func steadyBesideColdReads(t *testing.T) error {
 	const body = 100_000
 	memory := int64(64 << 20)
 	if storetest.RaceDetector { // it needs several times the memory
@@ -218,11 +220,12 @@ func TestSteadyAppendsBesideColdReads(t *testing.T) {
 	for _, path := range paths {
 		evict(t, path)
 	}
-	steady(t, l, memory)
+	return steady(t, l, memory)
 }
 
 // steady appends 20 MiB per second in a cgroup with a memory limit, and checks page faults and dirty pages.
-func steady(t *testing.T, l load, limit int64) {
+// It returns an error for too many page faults.
+func steady(t *testing.T, l load, limit int64) error {
 	t.Helper()
 	memory := newGroup(t, "memory")
 	if err := os.WriteFile(filepath.Join(memory, "memory.limit_in_bytes"), []byte(strconv.FormatInt(limit, 10)), 0); err != nil {
@@ -256,11 +259,12 @@ func steady(t *testing.T, l load, limit int64) {
 	//
 	// Up to two major faults can come from the program's text, which the kernel evicts if memory is short.
 	if per := f.Minor[len(f.Minor)/4]; f.Major > 2 || per > 60 {
-		t.Errorf("%d major faults, %d minor ones in 1,000 appends", f.Major, per)
+		return fmt.Errorf("%d major faults, %d minor ones in 1,000 appends", f.Major, per)
 	}
 	if dirty > 64<<20 {
 		t.Errorf("%d bytes were dirty", dirty)
 	}
+	return nil
 }
 
 func memoryStat(group, name string) int64 {

@@ -78,13 +78,17 @@ func TestPoliciesByDistanceAndResidency(t *testing.T) {
 				_, _, err := store.QueueBounds(context.Background(), c.topic, 0) // rebuilds lost entries
 				must(t, err)
 				load(t, s.Dir())
+				evicted := ""
 				if c.evicted > 0 {
-					path, _ := s.Segment(s.Of("t", 0)[c.evicted].Offset)
-					f, err := os.Open(path)
-					must(t, err)
-					storetest.Evict(t, f)
-					must(t, f.Close())
+					evicted, _ = s.Segment(s.Of("t", 0)[c.evicted].Offset)
 				}
+				eachFile(t, s.Dir(), func(f *os.File, _ int64) {
+					if f.Name() == evicted {
+						storetest.Evict(t, f)
+					} else {
+						storetest.LockFile(t, f.Name())
+					}
+				}, segments, queueFiles)
 				var b getmessage.Batch
 				must(t, store.Get(context.Background(), &getmessage.Request{Group: "g", Topic: c.topic, Offset: c.off, Filter: getmessage.NewTagFilter(c.tag, false)}, &b))
 				want := c.otherwise

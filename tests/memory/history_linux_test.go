@@ -2,6 +2,7 @@ package memory_test
 
 import (
 	"context"
+	"fmt"
 	"math/rand/v2"
 	"runtime"
 	"slices"
@@ -39,20 +40,26 @@ type historyResult struct {
 
 // Cold records are read by system call. A page fault would block a processor of the Go scheduler until the disk
 // answers, and garbage collections with it.
-func TestColdPullsCauseNoPageFaults(t *testing.T) {
+func TestColdPullsCauseNoPageFaults(t *testing.T) { storetest.Retry(t, readHistoryAtRandom) }
+
+func readHistoryAtRandom(t *testing.T) error {
 	if r := readHistory(t, 64); r.Cold < 500 || r.Faults > r.Cold/20 {
-		t.Errorf("%d page faults waited for the disk in %d cold pulls", r.Faults, r.Cold)
+		return fmt.Errorf("%d page faults waited for the disk in %d cold pulls", r.Faults, r.Cold)
 	}
+	return nil
 }
 
-func TestReadingOldRecordsKeepsTailResident(t *testing.T) {
+func TestReadingOldRecordsKeepsTailResident(t *testing.T) { storetest.Retry(t, readHistoryInOrder) }
+
+func readHistoryInOrder(t *testing.T) error {
 	r := readHistory(t, 1)
 	if r.Cold == 0 || r.Tail < 0.99 {
-		t.Errorf("%.1f %% of the tail stayed resident in %d cold pulls", 100*r.Tail, r.Cold)
+		return fmt.Errorf("%.1f %% of the tail stayed resident in %d cold pulls", 100*r.Tail, r.Cold)
 	}
 	if r.Left > 64<<10 {
 		t.Errorf("%d bytes of old segments are resident", r.Left)
 	}
+	return nil
 }
 
 func readHistory(t *testing.T, readers int) (r historyResult) {

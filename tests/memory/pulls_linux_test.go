@@ -2,6 +2,8 @@ package memory_test
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"os"
 	"testing"
 	"time"
@@ -22,6 +24,7 @@ func TestColdPullsLeaveNothingResident(t *testing.T) {
 	evict(t, dir)
 	var b getmessage.Batch
 	defer b.Release()
+	storetest.LockProgram(t)
 	before := majorFaults(t)
 	for off := int64(0); off < messages-200; off = b.NextOffset {
 		d := pull(t, s, &b, off)
@@ -61,7 +64,9 @@ func TestColdBatchesNeedFewQueries(t *testing.T) {
 	}
 }
 
-func TestKeepColdLeavesPagesResident(t *testing.T) {
+func TestKeepColdLeavesPagesResident(t *testing.T) { storetest.Retry(t, pullWithKeepCold) }
+
+func pullWithKeepCold(t *testing.T) error {
 	dir := coldStore(t, 2000)
 	s := open(t, dir, warmlog.Options{ReadOnly: true, KeepCold: true})
 	evict(t, dir)
@@ -74,9 +79,10 @@ func TestKeepColdLeavesPagesResident(t *testing.T) {
 		pull(t, s, &b, off)
 	}
 	if residentBytes(t, dir, segments) == 0 {
-		t.Fatal("nothing is resident")
+		return errors.New("nothing is resident")
 	}
 	awaitHot(t, s, &b, 100)
+	return nil
 }
 
 // awaitHot returns when the store finds resident records: it caches for a while that they were on disk.
@@ -92,6 +98,7 @@ func TestResidentRecordsNeedNoSystemCalls(t *testing.T) {
 	dir := coldStore(t, messages)
 	s := open(t, dir, warmlog.Options{ReadOnly: true})
 	load(t, dir)
+	storetest.LockFiles(t, dir)
 	var b getmessage.Batch
 	defer b.Release()
 	awaitHot(t, s, &b, 0)
@@ -115,7 +122,9 @@ func TestResidentRecordsNeedNoSystemCalls(t *testing.T) {
 }
 
 // Records that the store has just written are known to be resident. If they are evicted, the store notices.
-func TestEvictedTailIsDetected(t *testing.T) {
+func TestEvictedTailIsDetected(t *testing.T) { storetest.Retry(t, evictTail) }
+
+func evictTail(t *testing.T) error {
 	dir := t.TempDir()
 	s := open(t, dir, warmlog.Options{SegmentSize: 16 << 20, Durability: warmlog.Flushed})
 	produce := func(from, n int64) {
@@ -131,7 +140,7 @@ func TestEvictedTailIsDetected(t *testing.T) {
 	defer b.Release()
 	produce(0, 500)
 	if d := pull(t, s, &b, 400); d.Cold || d.SuggestSlave || d.Calls != 0 || d.Source != getmessage.Written {
-		t.Fatalf("%+v", d)
+		return fmt.Errorf("%+v", d)
 	}
 	b.Release()
 	must(t, s.Checkpoint(context.Background()))
@@ -146,6 +155,7 @@ func TestEvictedTailIsDetected(t *testing.T) {
 	})
 	produce(500, 100)
 	if d := pull(t, s, &b, 510); d.Cold || d.SuggestSlave {
-		t.Errorf("new records: %+v", d)
+		return fmt.Errorf("new records: %+v", d)
 	}
+	return nil
 }

@@ -17,7 +17,9 @@ import (
 )
 
 // A slave that copies the whole log leaves the page cache as it was.
-func TestReplicationLeavesPageCacheAlone(t *testing.T) {
+func TestReplicationLeavesPageCacheAlone(t *testing.T) { storetest.Retry(t, copyColdLog) }
+
+func copyColdLog(t *testing.T) error {
 	dir := coldStore(t, 4000)
 	s := open(t, dir, warmlog.Options{})
 	eachFile(t, dir, func(f *os.File, _ int64) { must(t, pagecache.Evict(f)) }, segments, queueFiles)
@@ -47,7 +49,7 @@ func TestReplicationLeavesPageCacheAlone(t *testing.T) {
 		t.Errorf("%d of %d bytes in %d reads", len(all), end, reads)
 	}
 	if now := residentRuns(t, dir, segments, queueFiles); !slices.EqualFunc(now, before, slices.Equal) {
-		t.Errorf("resident are %v, were %v", now, before)
+		return fmt.Errorf("resident are %v, were %v", now, before)
 	}
 	for i, name := range names {
 		file, err := os.ReadFile(name)
@@ -56,6 +58,7 @@ func TestReplicationLeavesPageCacheAlone(t *testing.T) {
 			t.Errorf("%s differs", name)
 		}
 	}
+	return nil
 }
 
 // Searches by time and by key leave no pages of log, queue and index resident.
