@@ -60,6 +60,7 @@ func TestLogOlderThanTheRestOfTheStore(t *testing.T) {
 					must(t, os.CopyFS(backup, os.DirFS(layout.Store(dir).CommitLog())))
 					_, end := s.Bounds()
 					storetest.Append(t, s, "orders", 0, 5, lost)
+					_, was := s.Bounds()
 					must(t, s.Checkpoint(context.Background()))
 					if !closed {
 						killed := t.TempDir()
@@ -71,7 +72,8 @@ func TestLogOlderThanTheRestOfTheStore(t *testing.T) {
 					must(t, os.CopyFS(layout.Store(dir).CommitLog(), os.DirFS(backup)))
 
 					s = storetest.Create(t, dir, o)
-					if notes := strings.Join(s.Notes(), "\n"); !strings.Contains(notes, layout.FileName(0)) && !strings.Contains(notes, layout.FileName(replicaSegment)) {
+					want := fmt.Sprintf("offsets %d to %d are lost", end, was)
+					if notes := strings.Join(s.Notes(), "\n"); !strings.Contains(notes, layout.FileName(0)) || !strings.Contains(notes, want) {
 						t.Errorf("the lost range is not named: %q", notes)
 					}
 					if _, now := s.Bounds(); now != end {

@@ -127,8 +127,9 @@ func (s *Store) recover(ctx context.Context) error {
 	if last != nil {
 		r.durable, r.last = last.Base, last.Base
 	}
+	shortened := s.logMissing != nil
 	if s.stateKnown && s.state.Dispatched > s.log.Min() && (s.unwritten(s.checkpoint.LogicsOffset) || s.noRecordEndsAt(s.state.Dispatched)) {
-		s.note("%v", s.log.Corruption(s.checkpoint.LogicsOffset, errLostEnd))
+		shortened = true
 		s.stateKnown, s.abort.Exists = false, true // the log is older than the state
 	}
 	if s.stateKnown || s.queuesLost {
@@ -177,6 +178,9 @@ func (s *Store) recover(ctx context.Context) error {
 		return err
 	}
 	s.end = end
+	if was := max(s.state.Durable, s.state.Dispatched); shortened && end < was {
+		s.note("%v: physical offsets %d to %d are lost", s.log.Corruption(end, errLostEnd), end, was)
+	}
 	if r.hasHidden {
 		end = r.visibleEnd
 	}
