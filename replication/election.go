@@ -28,10 +28,10 @@ type election struct {
 	promised atomic.Int64
 
 	mu     sync.Mutex
-	term   Term      // guarded by mu
-	since  time.Time // beginning of the time as the leader; guarded by mu
-	inSync []Member  // guarded by mu
-	former string    // ID of the last other leader; guarded by mu
+	term   Term     // guarded by mu
+	since  int64    // clock time at which this node became the leader; guarded by mu
+	inSync []Member // guarded by mu
+	former string   // ID of the last other leader; guarded by mu
 	// asked are the members of in-sync sets that were requested since the lease confirmed one. Acknowledgements need them,
 	// too; guarded by mu.
 	asked []Member
@@ -154,7 +154,7 @@ func (e *election) lead(ctx context.Context, c Cluster, vacant time.Time) error 
 	if e.inSync = c.InSync; replace {
 		e.inSync = []Member{e.self()}
 	}
-	e.term, e.since, e.asked = term, time.Now(), nil
+	e.term, e.since, e.asked = term, clock(), nil
 	e.mu.Unlock()
 	if err = e.begin(term.Epoch); err == nil {
 		err = e.renew(ctx, term)
@@ -311,21 +311,21 @@ const joinDistance = 1 << 20
 // wanted returns the in-sync set as it should be. A slave joins once it has nearly the whole log, and leaves if it is silent
 // or does not keep up for as long as its promise.
 func (e *election) wanted() []Member {
-	m, end, now := &e.n.master, e.n.log.Ends().Written, time.Now()
+	m, end, now := &e.n.master, e.n.log.Ends().Written, clock()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	want := []Member{e.self()}
 	for _, one := range e.inSync {
-		p, heard := m.peers[one.Name], e.since.UnixNano() // the slaves of a new leader need time to connect
+		p, heard := m.peers[one.Name], e.since // the slaves of a new leader need time to connect
 		if one.ID == e.former {
-			heard = 0 // it is probably dead, and messages are not acknowledged before it has left the set
+			heard = -int64(e.promise()) // it is probably dead, and messages are not acknowledged before it has left the set
 		}
 		if p != nil {
 			heard = max(heard, p.heard.Load())
 		}
-		if !e.isSelf(one) && (p == nil || p.gone.Load()) && now.UnixNano()-heard < int64(e.promise()) {
+		if !e.isSelf(one) && (p == nil || p.gone.Load()) && now-heard < int64(e.promise()) {
 			want = append(want, one)
 		}
 	}
@@ -335,11 +335,11 @@ func (e *election) wanted() []Member {
 		}
 		at := p.holds(e.n.o.AckFlushed)
 		if at >= end {
-			p.advanced.Store(now.UnixNano())
+			p.advanced.Store(now)
 		}
 		one := Member{p.id, p.name, p.serves}
 		member := slices.Contains(e.inSync, one)
-		if member && now.UnixNano()-p.advanced.Load() < int64(e.promise()) || !member && at >= 0 && end-at <= joinDistance {
+		if member && now-p.advanced.Load() < int64(e.promise()) || !member && at >= 0 && end-at <= joinDistance {
 			want = append(want, one)
 		}
 	}

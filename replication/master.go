@@ -184,7 +184,7 @@ func (m *master) acked(p *peer, a ack) {
 	}
 	advanced := p.holds(m.n.o.AckFlushed) != before
 	if advanced {
-		p.advanced.Store(time.Now().UnixNano())
+		p.advanced.Store(clock())
 	}
 	if advanced || m.n.election != nil {
 		m.count()
@@ -242,7 +242,7 @@ func (m *master) waitsFor(p *peer, written int64) bool {
 
 // alive reports whether the other end of a connection has sent something in time.
 func (m *master) alive(p *peer) bool {
-	return p.heard.Load() >= time.Now().Add(-m.n.o.dead(p.protocol)).UnixNano()
+	return p.silence() <= m.n.o.dead(p.protocol)
 }
 
 // join registers the connection of a slave. It replaces an older one.

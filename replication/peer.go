@@ -21,9 +21,9 @@ type peer struct {
 	written atomic.Int64 // physical offset up to which a slave has the log, or a master shows it; -1: unknown
 	flushed atomic.Int64 // the same on disk
 	sent    atomic.Int64 // physical offset up to which it was sent the log
-	heard   atomic.Int64 // ns since 1970 when something was received last
+	heard   atomic.Int64 // clock time when something was received last
 	bytes   atomic.Int64 // of the log, sent or received
-	// advanced is when a slave has acknowledged something new, or had the whole log, in ns since 1970. promised is the
+	// advanced is when a slave has acknowledged something new, or had the whole log, in clock time. promised is the
 	// time until which it does not become the leader, in clock time of this node.
 	advanced, promised atomic.Int64
 	gone               atomic.Bool // the connection has ended
@@ -35,7 +35,7 @@ func newPeer(name, address string, protocol Protocol) *peer {
 	p := &peer{name: name, protocol: protocol, address: address}
 	p.written.Store(-1)
 	p.flushed.Store(-1)
-	p.advanced.Store(time.Now().UnixNano())
+	p.advanced.Store(clock())
 	p.touch()
 	p.masterName.Store("")
 	p.state.Store("connected")
@@ -49,7 +49,10 @@ func (p *peer) host() string {
 }
 
 // touch records that something was received.
-func (p *peer) touch() { p.heard.Store(time.Now().UnixNano()) }
+func (p *peer) touch() { p.heard.Store(clock()) }
+
+// silence returns the time since something was received.
+func (p *peer) silence() time.Duration { return time.Duration(clock() - p.heard.Load()) }
 
 // setState sets the state of the connection, in one line.
 func (p *peer) setState(state string) { p.state.Store(state) }
@@ -67,7 +70,7 @@ func (p *peer) end(err error) {
 
 // link returns the connection for a status.
 func (p *peer) link() Link {
-	return Link{Name: p.masterName.Load().(string), Address: p.address, Connected: !p.gone.Load(), State: p.state.Load().(string), Heard: time.Unix(0, p.heard.Load()), Bytes: p.bytes.Load()}
+	return Link{Name: p.masterName.Load().(string), Address: p.address, Connected: !p.gone.Load(), State: p.state.Load().(string), Heard: time.Now().Add(-p.silence()), Bytes: p.bytes.Load()}
 }
 
 // holds returns the physical offset up to which a connected slave has the log, in memory or on disk; -1: unknown. It is

@@ -53,7 +53,7 @@ func (s *rocketStream) receive(ctx context.Context) error {
 	}
 	n, err := s.l.Read(s.buf)
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		if time.Since(time.Unix(0, s.l.peer.heard.Load())) > s.dead {
+		if s.l.peer.silence() > s.dead {
 			return fmt.Errorf("no data from the master for %v", s.dead)
 		}
 		err = nil
