@@ -281,11 +281,17 @@ func (e *election) manage(ctx context.Context) {
 		if !same {
 			e.asked = append(e.asked, want...)
 		}
+		joining := slices.DeleteFunc(slices.Clone(want), func(one Member) bool { return slices.Contains(e.inSync, one) })
 		e.mu.Unlock()
 		m.count()
 		if !same {
 			request, cancel := context.WithTimeout(ctx, e.promise())
-			err := n.o.Lease.SetInSync(request, term, want)
+			// Later acknowledgements need the joining slaves. They must have the earlier ones before they can be elected.
+			end := n.log.Ends().Written
+			err := n.changed.Wait(request, func() bool { return e.haveLog(joining, end) })
+			if err == nil {
+				err = n.o.Lease.SetInSync(request, term, want)
+			}
 			cancel()
 			if err == nil {
 				n.o.Logger.Info("the in-sync set has changed", "members", want)
@@ -305,7 +311,18 @@ func (e *election) manage(ctx context.Context) {
 	}
 }
 
-// joinDistance is how many bytes a slave may be behind to join the in-sync set.
+// haveLog reports whether all members have the log up to a physical offset.
+func (e *election) haveLog(members []Member, end int64) bool {
+	m := &e.n.master
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return !slices.ContainsFunc(members, func(one Member) bool {
+		p := m.peers[one.Name]
+		return !e.isSelf(one) && (p == nil || p.id != one.ID || p.holds(e.n.o.AckFlushed) < end)
+	})
+}
+
+// joinDistance is how many bytes a slave may be behind when acknowledgements begin to wait for it, so that it can join.
 const joinDistance = 1 << 20
 
 // wanted returns the in-sync set as it should be. A slave joins once it has nearly the whole log, and leaves if it is silent
@@ -339,7 +356,7 @@ func (e *election) wanted() []Member {
 		}
 		one := Member{p.id, p.name, p.serves}
 		member := slices.Contains(e.inSync, one)
-		if member && now-p.advanced.Load() < int64(e.promise()) || !member && at >= 0 && end-at <= joinDistance {
+		if now-p.advanced.Load() < int64(e.promise()) && (member || at >= 0 && end-at <= joinDistance) {
 			want = append(want, one)
 		}
 	}
