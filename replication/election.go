@@ -281,6 +281,7 @@ func (e *election) manage(ctx context.Context) {
 		if !same {
 			e.asked = append(e.asked, want...)
 		}
+		needed := slices.Concat(e.inSync, e.asked)
 		joining := slices.DeleteFunc(slices.Clone(want), func(one Member) bool { return slices.Contains(e.inSync, one) })
 		e.mu.Unlock()
 		m.count()
@@ -296,14 +297,14 @@ func (e *election) manage(ctx context.Context) {
 			if err == nil {
 				n.o.Logger.Info("the in-sync set has changed", "members", want)
 				e.mu.Lock()
-				e.inSync, e.asked = want, nil
+				e.inSync, e.asked, needed = want, nil, want
 				e.mu.Unlock()
 				m.count()
 			} else if logged.isNew(err) && ctx.Err() == nil {
 				n.o.Logger.Warn("the in-sync set was not changed", "error", err)
 			}
 		}
-		if !m.open.Load() && m.confirmed.Load() >= n.log.Ends().Written {
+		if !m.open.Load() && e.haveLog(needed, n.log.Ends().Written) {
 			if err := m.openLog(ctx); err != nil && logged.isNew(err) {
 				n.o.Logger.Error("the leader does not accept messages yet", "error", err)
 			}

@@ -210,7 +210,9 @@ func (m *master) count() {
 	if n.election != nil {
 		confirmed, others := n.election.count(m.peers)
 		m.eligible.Store(int64(others))
-		m.confirmed.Store(confirmed)
+		if others >= n.o.Acks { // the set can shrink while appends wait
+			m.confirmed.Store(confirmed)
+		}
 	} else {
 		m.eligible.Store(int64(eligible))
 		// Confirmed offsets stay so if a slave disconnects.
