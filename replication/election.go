@@ -51,7 +51,7 @@ func (e *election) valid() bool { return clock() < e.until.Load() }
 // startElection starts a node whose role is elected. It first has no master.
 func (n *Node) startElection(ctx context.Context) error {
 	e := &election{n: n}
-	if n.state.get().Elected { // it may have promised something before the restart
+	if n.Epoch() > 0 { // it may have promised something before the restart
 		e.promised.Store(clock() + int64(e.promise()))
 	}
 	n.election = e
