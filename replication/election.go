@@ -170,18 +170,21 @@ func (e *election) lead(ctx context.Context, c Cluster, vacant time.Time) error 
 func (e *election) eligible(c Cluster) (replace bool, compare []string, err error) {
 	n, st := e.n, e.n.state.get()
 	member := slices.ContainsFunc(c.InSync, e.isSelf)
+	e.mu.Lock()
+	unclean := n.o.AcceptLoss && e.term.Epoch == 0 && n.accepted.Load() == nil // until the node has led or followed
+	e.mu.Unlock()
 	switch unable := e.unable(c.InSync); {
 	case unable != nil:
 		return false, nil, unable
-	case member && n.suspect.Load():
+	case member && !n.suspect.Load():
+		return false, nil, nil
+	case unclean, len(c.InSync) == 0 && n.o.Init:
+		return true, nil, nil
+	case member:
 		for _, m := range c.InSync {
 			compare = append(compare, m.Address)
 		}
 		return false, compare, nil
-	case member:
-		return false, nil, nil
-	case n.o.AcceptLoss, len(c.InSync) == 0 && n.o.Init:
-		return true, nil, nil
 	case len(c.InSync) > 0:
 		return false, nil, ErrNotInSync
 	case len(st.Epochs) > 0 && st.Own == st.Epochs.last().ID && !st.Elected: // it was the master of a static group

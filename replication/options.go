@@ -58,7 +58,7 @@ type Options struct {
 	// Lease elects the master instead of Master, Replicas and [Node.Promote].
 	Lease Lease
 	// Init lets this node be the first leader of a new cluster with a lease. With AcceptLoss it can become the leader although
-	// others may have messages that it lacks, if there is none.
+	// others may have messages that it lacks, if there is none. That ends once it has led or followed.
 	Init bool
 
 	// Acks is the number of slaves that must have a message before its append returns. Slaves that use RocketMQ's protocol do

@@ -59,7 +59,8 @@ master becomes its slave, also after restarts. With -v 0,force it is promoted al
 messages may be lost.
 
 With --lease etcd elects the master of three or more brokers, which have ids above 0. A
-message is acknowledged once all brokers of the in-sync set have it: see warmlog cluster.`,
+message is acknowledged once all brokers of the in-sync set have it: see warmlog cluster.
+If that set is lost, start one broker with --accept-loss, once: an unclean election.`,
 		Example: `  warmlog serve
   warmlog serve --dir /data/slave --broker-id 1 --namesrv 127.0.0.1:9876 --listen :10921 --ha :10922
   warmlog serve --dir /data/a --broker-id 1 --namesrv ns1:9876 --lease etcd://etcd1:2379 --listen :10911 --ha :10912 --init`,
