@@ -50,6 +50,21 @@ func (c *elected) start(id int, o replication.Options) *end {
 	return c.nodes[id]
 }
 
+func (c *elected) stop(id int) {
+	c.nodes[id].stop()
+	delete(c.nodes, id)
+}
+
+// reboot makes a closed store look as if its machine was restarted while it was open.
+func reboot(t *testing.T, dir string) {
+	t.Helper()
+	file := layout.Sealed{Path: layout.Store(dir).Replication(), Name: "state"}
+	state := map[string]any{}
+	must(t, file.Read(&state))
+	state["boot"] = "before the restart of the machine"
+	must(t, file.Write(state))
+}
+
 // leader waits for a leader among the running nodes that accepts messages.
 func (c *elected) leader() (id int) {
 	for {
@@ -104,8 +119,7 @@ func TestElectedLeaderHasAcknowledgedMessages(t *testing.T) {
 	for range 3 {
 		c.append(50)
 		old := c.leader()
-		c.nodes[old].stop()
-		delete(c.nodes, old)
+		c.stop(old)
 		c.append(50)
 		c.start(old, replication.Options{})
 		c.inSync(3)
@@ -138,8 +152,7 @@ func TestLeaderWithoutEtcd(t *testing.T) {
 	for began := time.Now(); time.Since(began) < 5*time.Second; time.Sleep(10 * time.Millisecond) { // more than the lease
 		c.append(1)
 	}
-	c.nodes[2].stop()
-	delete(c.nodes, 2)
+	c.stop(2)
 	for {
 		_, err := c.nodes[1].store.Append(context.Background(), storetest.Message("orders", 0, 0, 10))
 		if errors.Is(err, replication.ErrLeaseLost) || errors.Is(err, replication.ErrStarting) || err != nil && !c.nodes[1].node.IsMaster() {
@@ -165,17 +178,12 @@ func TestRestartedMachinesCanLead(t *testing.T) {
 	c.append(10)
 	for _, id := range []int{2, 3} {
 		c.nodes[id].stop()
-		file := layout.Sealed{Path: layout.Store(c.nodes[id].dir).Replication(), Name: "state"}
-		state := map[string]any{}
-		must(t, file.Read(&state))
-		state["boot"] = "before the restart of the machine"
-		must(t, file.Write(state))
+		reboot(t, c.nodes[id].dir)
 		c.start(id, replication.Options{})
 		until(t, c.nodes[id], func(s replication.Status) bool { return s.Master.Connected && s.State == "follows" })
 	}
 	c.inSync(3)
-	c.nodes[1].stop()
-	delete(c.nodes, 1)
+	c.stop(1)
 	c.append(10)
 }
 

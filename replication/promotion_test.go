@@ -90,6 +90,41 @@ func TestFailedPromotionLeavesMaster(t *testing.T) {
 	}
 }
 
+// Two slaves that cannot reach each other are promoted by force, with the same epoch number. When they meet, one follows
+// the other.
+func TestOneOfTwoMastersWithEqualEpochNumbersFollows(t *testing.T) {
+	t.Parallel()
+	master := start(t, t.TempDir(), masterOptions(replication.Options{}))
+	master.fill(0, 10)
+	addresses := []string{ownAddress(), ownAddress()}
+	var options [2]replication.Options
+	var nodes [2]*end
+	for i, name := range []string{"a", "b"} {
+		options[i] = slaveOf(master, name)
+		options[i].Listen, options[i].Replicas = addresses[i], []string{addresses[1-i]}
+		nodes[i] = start(t, t.TempDir(), options[i])
+		caughtUp(t, nodes[i], master)
+		nodes[i].stop()
+		options[i].Master = replication.At("127.0.0.1:1") // not reachable
+	}
+	master.stop()
+	for i, o := range options {
+		e := start(t, nodes[i].dir, o)
+		if err := e.node.Promote(t.Context(), false); !errors.Is(err, replication.ErrIncomplete) {
+			t.Fatalf("a promotion without the other slave: %v", err)
+		}
+		must(t, e.node.Promote(t.Context(), true))
+		e.fill(10, 10)
+		e.stop()
+	}
+	for i, o := range options {
+		nodes[i] = start(t, nodes[i].dir, o)
+	}
+	until(t, nodes[0], func(s replication.Status) bool {
+		return s.State == "follows" || len(s.Slaves) == 1 && s.Slaves[0].Complete
+	})
+}
+
 // readState returns what a node has saved.
 func readState(t *testing.T, dir string) string {
 	t.Helper()

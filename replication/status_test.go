@@ -126,10 +126,10 @@ func TestStatus(t *testing.T) {
 			return len(s.Slaves) == 1 && as(s.Slaves[0])
 		}
 	}
-	until(t, master, one(func(s replication.Slave) bool { return s.Behind != nil && *s.Behind > 0 && !s.Eligible }))
+	until(t, master, one(func(s replication.Slave) bool { return s.Behind != nil && *s.Behind > 0 && !s.Eligible && !s.Complete }))
 	p.lead(master.node.Address().String(), always(faults{}))
 	p.closeAll()
-	s := until(t, master, one(func(s replication.Slave) bool { return s.Behind != nil && *s.Behind == 0 && s.Eligible && s.Connected }))
+	s := until(t, master, one(func(s replication.Slave) bool { return s.Behind != nil && *s.Behind == 0 && s.Eligible && s.Complete }))
 	if s.Confirmed == nil || *s.Confirmed != s.Written {
 		t.Errorf("the slave has the whole log, and confirmed is %v", s.Confirmed)
 	}

@@ -1,0 +1,92 @@
+package replication_test
+
+import (
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/replication"
+)
+
+// A member can be elected at any time, so a slow slave joins only once it has all acknowledged messages.
+func TestSlaveJoinsWithAllAcknowledgedMessages(t *testing.T) {
+	t.Parallel()
+	c := newElected(t)
+	leader := c.start(1, replication.Options{Init: true})
+	c.append(2000)
+	slave := c.start(2, replication.Options{Rate: 256 << 10})
+	c.inSync(2)
+	if has, want := slave.store.Replica().Ends().Written, leader.store.Replica().Ends().Written; has < want {
+		t.Errorf("a member has the log up to %d, and it is acknowledged up to %d", has, want)
+	}
+}
+
+// The last slave leaves the set while an append waits for it. The message is not acknowledged.
+func TestWaitingAppendNeedsMinimumOfSet(t *testing.T) {
+	t.Parallel()
+	c := newElected(t)
+	leader := c.start(1, replication.Options{Init: true, Acks: 1})
+	c.start(2, replication.Options{Acks: 1})
+	c.append(1)
+	c.stop(2)
+	if _, err := leader.store.Append(t.Context(), storetest.Message("orders", 0, 1, 100)); err == nil {
+		t.Error("a message is acknowledged that no slave has")
+	}
+	c.start(2, replication.Options{Acks: 1})
+	c.append(1)
+}
+
+// A node whose machine was restarted waits for the rest of the set, and a new node is no member. AcceptLoss lets both lead.
+func TestUncleanElection(t *testing.T) {
+	t.Parallel()
+	c := newElected(t)
+	c.start(1, replication.Options{Init: true})
+	rebooted := c.start(2, replication.Options{})
+	c.inSync(2)
+	c.append(1)
+	c.stop(2)
+	c.stop(1)
+	reboot(t, rebooted.dir)
+	for _, id := range []int{2, 3} {
+		c.start(id, replication.Options{AcceptLoss: true})
+		c.append(1)
+		c.stop(id)
+	}
+}
+
+// A slave that has never led may have promised not to take over just before its restart.
+func TestRestartedSlaveKeepsPromise(t *testing.T) {
+	t.Parallel()
+	c := newElected(t)
+	c.start(1, replication.Options{Init: true})
+	c.start(2, replication.Options{})
+	c.inSync(2)
+	c.append(1)
+	c.stop(2)
+	c.stop(1)
+	began := time.Now()
+	slave := c.start(2, replication.Options{AcceptLoss: true}) // it may have left the set
+	until(t, slave, func(s replication.Status) bool { return s.Role == "master" })
+	if waited := time.Since(began); waited < time.Second { // DeadAfter; a slow machine waits longer
+		t.Errorf("the slave leads after %v", waited)
+	}
+}
+
+// The master of a static pair becomes the first leader without Init, although its slave starts first.
+func TestStaticMasterIsFirstLeader(t *testing.T) {
+	t.Parallel()
+	c := newElected(t)
+	master := start(t, filepath.Join(c.dir, "node1"), masterOptions(replication.Options{}))
+	master.fill(0, 10)
+	slave := start(t, filepath.Join(c.dir, "node2"), slaveOf(master, "slave"))
+	caughtUp(t, slave, master)
+	slave.stop()
+	master.stop()
+	c.start(2, replication.Options{})
+	master = c.start(1, replication.Options{})
+	if id := c.leader(); id != 1 || master.node.Epoch() < 2 {
+		t.Errorf("node %d leads, in epoch %d", id, master.node.Epoch())
+	}
+	c.inSync(2)
+}
