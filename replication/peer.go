@@ -70,7 +70,7 @@ func (p *peer) end(err error) {
 
 // link returns the connection for a status.
 func (p *peer) link() Link {
-	return Link{Name: p.masterName.Load().(string), Address: p.address, Connected: !p.gone.Load(), State: p.state.Load().(string), Heard: time.Now().Add(-p.silence()), Bytes: p.bytes.Load()}
+	return Link{Name: p.masterName.Load().(string), Address: p.address, Connected: !p.gone.Load(), State: p.state.Load().(string), Heard: began.Add(time.Duration(p.heard.Load())), Bytes: p.bytes.Load()}
 }
 
 // holds returns the physical offset up to which a connected slave has the log, in memory or on disk; -1: unknown. It is
