@@ -109,6 +109,7 @@ func newMaster(t *testing.T, names, group string, replace func() (old, master *n
 	readers := group + "-archive"
 	java(t, "write", names, loaded, group)
 	java(t, "read", names, loaded, group, "0")
+	await(t, "the master has a slave and accepts messages", func() bool { n, _ := written(t, group); return n > 0 })
 	java(t, "benchSend", names, archive, "3000", "100")
 	java(t, "read", names, archive, readers, "10")
 	await(t, "both consumers have begun", func() bool {
