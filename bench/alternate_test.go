@@ -74,3 +74,25 @@ func median(v []float64) float64 {
 	slices.Sort(v)
 	return v[len(v)/2]
 }
+
+// inTurns is like alternate for work that needs preparation. Both functions do ops operations, and return their time.
+func inTurns(b *testing.B, ops int, engine, floor func() time.Duration) {
+	rounds := 11
+	if testing.Short() {
+		rounds = 1
+	}
+	var engines, floors, ratios []float64
+	for range rounds {
+		e, f := float64(engine())/float64(ops), float64(floor())/float64(ops)
+		engines, floors, ratios = append(engines, e), append(floors, f), append(ratios, e/f)
+	}
+	b.ReportMetric(median(engines), "ns/op")
+	b.ReportMetric(median(floors), "floor-ns/op")
+	b.ReportMetric(median(ratios), "x-floor")
+}
+
+func timed(f func()) time.Duration {
+	began := time.Now()
+	f()
+	return time.Since(began)
+}

@@ -110,14 +110,17 @@ func BenchmarkAppendAll(b *testing.B) {
 			a := newAppending(b, body, warmlog.Options{})
 			buffer, fresh := newAppendFloor(b, body), newAppendFloor(b, body)
 			b.Cleanup(func() { buffer.close(); fresh.close() })
-			batch := slices.Repeat([]*message.Message{a.msg}, 64)
-			compare(b, func(n int) {
-				for ; n > 0; n -= len(batch) {
-					_, err := a.store.AppendAll(context.Background(), batch[:min(n, len(batch))], warmlog.StoreDefault)
-					check(b, err)
-				}
-			}, namedFloor{"buffer", buffer.buffer}, namedFloor{"fresh", fresh.mapping})
+			compare(b, a.all, namedFloor{"buffer", buffer.buffer}, namedFloor{"fresh", fresh.mapping})
 		})
+	}
+}
+
+// all appends n messages, 64 at a time.
+func (a *appending) all(n int) {
+	batch := slices.Repeat([]*message.Message{a.msg}, 64)
+	for ; n > 0; n -= len(batch) {
+		_, err := a.store.AppendAll(context.Background(), batch[:min(n, len(batch))], warmlog.StoreDefault)
+		check(a.b, err)
 	}
 }
 
@@ -188,6 +191,26 @@ func BenchmarkAppendAsync(b *testing.B) {
 	f := newAppendFloor(b, 1024)
 	b.Cleanup(f.close)
 	compare(b, a.async, namedFloor{"buffer", f.buffer})
+}
+
+// BenchmarkAppendAsyncWritten appends without waiting, from one goroutine. The floor is AppendAll of 64 messages.
+func BenchmarkAppendAsyncWritten(b *testing.B) {
+	a := newAppending(b, 1024, warmlog.Options{})
+	var flight sync.WaitGroup
+	done := func(_ warmlog.Appended, err error) {
+		if err != nil {
+			b.Error(err)
+		}
+		flight.Done()
+	}
+	b.ReportAllocs()
+	alternate(b, 1, func(n int) {
+		flight.Add(n)
+		for range n {
+			a.store.AppendAsync(a.msg, warmlog.StoreDefault, done)
+		}
+		flight.Wait()
+	}, a.all)
 }
 
 // BenchmarkAppendAsyncServed keeps a thousand messages in flight at a master that waits for no slave, the

@@ -5,18 +5,14 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/storetest"
 )
 
 // BenchmarkDecision pulls batches of 32 in order from a log of 1 GiB in the page cache, with each policy. The
 // floor is Distance, which needs no residency information.
 func BenchmarkDecision(b *testing.B) {
-	s := build(b, hotLog, hotNumQ, hotSeg)
-	storetest.LockFiles(b, s.dir)
+	s := appended(b, hotLog, 1)
 	by := func(policy getmessage.Policy, seed uint64) *puller {
-		store, err := warmlog.Open(s.dir, warmlog.Options{ReadOnly: true, CheckBytes: -1, Policy: policy})
-		check(b, err)
-		b.Cleanup(func() { store.Close() })
+		store := s.open(b, warmlog.Options{ReadOnly: true, Policy: policy})
 		return &puller{store: store, req: request(32), next: order(s, "sequential", 32, seed)}
 	}
 	floor := by(getmessage.Distance, 0)

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	mmap "github.com/edsrzf/mmap-go"
@@ -25,6 +26,7 @@ type floor struct {
 func (s *logStore) floor(b testing.TB, segment int64) *floor {
 	b.Helper()
 	f := &floor{segment: segment}
+	b.Cleanup(func() { f.unmap(b) })
 	paths := layout.Store(s.dir)
 	logs, err := filepath.Glob(filepath.Join(paths.CommitLog(), "*"))
 	check(b, err)
@@ -49,8 +51,15 @@ func mapWhole(b testing.TB, path string) []byte {
 	defer file.Close()
 	m, err := mmap.Map(file, mmap.RDONLY, 0)
 	check(b, err)
-	b.Cleanup(func() { check(b, m.Unmap()) })
 	return m
+}
+
+// unmap unmaps all files.
+func (f *floor) unmap(b testing.TB) {
+	for _, m := range append(slices.Concat(f.queues...), f.segments...) {
+		check(b, (*mmap.MMap)(&m).Unmap())
+	}
+	f.queues, f.segments = nil, nil
 }
 
 // get reads n messages of a queue from an offset.

@@ -14,23 +14,21 @@ import (
 	"github.com/warmlog/warmlog/pagecache"
 )
 
-const (
-	coldLog   = 256 << 20
-	coldPulls = 200 // per round
-)
+const coldLog = 256 << 20
 
 // BenchmarkGetCold pulls from a log of 256 MiB that is not resident, which the kernel confirms before each
 // round. The floor reads the same bytes by pread. Batches have 32 messages with a raised limit for cold reads,
 // or 8 by default.
 func BenchmarkGetCold(b *testing.B) {
-	s := build(b, coldLog, 1, hotSeg)
+	s := appended(b, coldLog, 1)
 	for _, batch := range []int{32, 8} {
 		for _, name := range []string{"random", "sequential"} {
 			b.Run(fmt.Sprintf("batch=%d/order=%s", batch, name), func(b *testing.B) {
-				store, err := warmlog.Open(s.dir, warmlog.Options{ReadOnly: true, CheckBytes: -1,
-					Limits: getmessage.Limits{DiskMessages: batch, DiskBytes: int64(batch) * 8 << 10}})
-				check(b, err)
-				b.Cleanup(func() { store.Close() })
+				store := s.open(b, warmlog.Options{Limits: getmessage.Limits{DiskMessages: batch, DiskBytes: int64(batch) * 8 << 10}})
+				pulls := 200 // per round
+				if name == "sequential" && !testing.Short() {
+					pulls = int(s.messages)/batch - 1
+				}
 				c := coldFloor{b: b, p: pagecache.NewProber(work)}
 				c.open(s.dir)
 				p := &puller{store: store, req: request(batch)}
@@ -40,7 +38,7 @@ func BenchmarkGetCold(b *testing.B) {
 				for round := range 11 {
 					next := order(s, name, batch, uint64(round))
 					offs = offs[:0]
-					for range coldPulls {
+					for range pulls {
 						_, off := next()
 						offs = append(offs, off)
 					}
@@ -49,7 +47,7 @@ func BenchmarkGetCold(b *testing.B) {
 					c.evict()
 					before := deviceBytes(b)
 					began := time.Now()
-					p.run(b, coldPulls)
+					p.run(b, pulls)
 					e := time.Since(began)
 					read += deviceBytes(b) - before
 					c.evict()
@@ -59,7 +57,7 @@ func BenchmarkGetCold(b *testing.B) {
 					}
 					f := time.Since(began)
 					if round > 0 {
-						engines, floors = append(engines, float64(e.Nanoseconds())/coldPulls), append(floors, float64(f.Nanoseconds())/coldPulls)
+						engines, floors = append(engines, float64(e.Nanoseconds())/float64(pulls)), append(floors, float64(f.Nanoseconds())/float64(pulls))
 						ratios = append(ratios, float64(e)/float64(f))
 					}
 				}
@@ -72,7 +70,7 @@ func BenchmarkGetCold(b *testing.B) {
 	}
 }
 
-// coldFloor reads records of equal size of one queue by pread.
+// coldFloor reads records of equal size of one queue in one segment by pread.
 type coldFloor struct {
 	b     testing.TB
 	p     *pagecache.Prober
@@ -99,13 +97,11 @@ func (c *coldFloor) open(dir string) {
 }
 
 func (c *coldFloor) read(off int64, batch int) int64 {
-	per := hotSeg / c.size // records per segment, with space for a blank
 	n := int64(batch) * c.size
 	if int64(cap(c.buf)) < n {
 		c.buf = make([]byte, n)
 	}
-	f, at := c.files[off/per], off%per*c.size
-	got, err := f.ReadAt(c.buf[:min(n, hotSeg-at)], at)
+	got, err := c.files[0].ReadAt(c.buf[:n], off*c.size)
 	check(c.b, err)
 	return int64(got)
 }
@@ -116,7 +112,7 @@ func (c *coldFloor) evict() {
 		st, err := f.Stat()
 		check(c.b, err)
 		check(c.b, pagecache.Evict(f))
-		if left := c.p.Resident(f, nil, 0, st.Size()); left.Resident > 0 {
+		if left := c.p.Resident(f, nil, 0, st.Size()); left.Resident > 16 { // a writer has mapped the pages for its next records
 			c.b.Skipf("%s: %d of %d pages cannot be evicted", f.Name(), left.Resident, left.Pages)
 		}
 	}

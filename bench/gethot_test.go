@@ -7,20 +7,19 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/storetest"
 	"github.com/warmlog/warmlog/message"
 )
 
 const (
-	gib     = 1 << 30
-	hotLog  = gib
-	hotSeg  = 256 << 20
-	hotNumQ = 1
+	gib    = 1 << 30
+	hotLog = gib
 )
 
 // puller pulls at offsets in a given order.
@@ -31,8 +30,6 @@ type puller struct {
 	next  func() (queue int, off int64)
 	sum   uint64
 	zero  uint64 // see floor.zero
-
-	partial bool // accept fewer messages: a part of the log may be evicted
 }
 
 func (p *puller) run(b testing.TB, n int) {
@@ -40,16 +37,18 @@ func (p *puller) run(b testing.TB, n int) {
 	for range n {
 		q, off := p.next()
 		off += int64(p.sum & p.zero)
-		p.req.QueueID, p.req.Offset = int32(q), off
-		if err := p.store.Get(ctx, &p.req, &p.batch); err != nil {
-			b.Fatal(err)
-		}
-		records := p.batch.Records()
-		if len(records) == 0 || len(records) < p.req.MaxMessages && !p.partial {
-			b.Fatalf("%d records of %d at %d: %v", len(records), p.req.MaxMessages, off, p.batch.Status)
-		}
-		for i := range records {
-			p.sum += binary.LittleEndian.Uint64(records[i].Raw())
+		req := p.req
+		req.QueueID, req.Offset = int32(q), off
+		for req.MaxMessages > 0 { // once, unless the kernel has evicted pages
+			err := p.store.Get(ctx, &req, &p.batch)
+			records := p.batch.Records()
+			if len(records) == 0 {
+				b.Fatalf("no records at %d: %v, %v", req.Offset, p.batch.Status, err)
+			}
+			for i := range records {
+				p.sum += binary.LittleEndian.Uint64(records[i].Raw())
+			}
+			req.Offset, req.MaxMessages = p.batch.NextOffset, req.MaxMessages-len(records)
 		}
 	}
 	p.batch.Release()
@@ -94,9 +93,8 @@ func request(batch int) getmessage.Request {
 
 // BenchmarkGetHot pulls from a log of 1 GiB in the page cache.
 func BenchmarkGetHot(b *testing.B) {
-	s := build(b, hotLog, hotNumQ, hotSeg)
-	storetest.LockFiles(b, s.dir)
-	store, f := s.open(b), s.floor(b, hotSeg)
+	s := appended(b, hotLog, 1)
+	store, f := s.open(b, warmlog.Options{}), s.floor(b, gib)
 	for _, batch := range []int{1, 8, 32} {
 		for _, name := range []string{"random", "sequential"} {
 			b.Run(fmt.Sprintf("batch=%d/order=%s", batch, name), func(b *testing.B) {
@@ -114,18 +112,66 @@ func BenchmarkGetHot(b *testing.B) {
 	}
 }
 
+// BenchmarkGetReopened reads each record of a resident log for the first time after Open. The floor maps the files anew.
+func BenchmarkGetReopened(b *testing.B) {
+	for _, row := range []struct {
+		queues, batch int
+		order         string
+	}{{1, 32, "sequential"}, {1, 32, "random"}, {1, 1, "random"}, {1000, 32, "sequential"}} {
+		b.Run(fmt.Sprintf("queues=%d/batch=%d/order=%s", row.queues, row.batch, row.order), func(b *testing.B) {
+			s := appended(b, 256<<20, row.queues)
+			perQueue := int(s.messages) / row.batch
+			pulls := rand.Perm(row.queues * perQueue)
+			if row.order == "sequential" {
+				slices.Sort(pulls)
+			}
+			i := 0
+			next := func() (int, int64) {
+				pull := pulls[i%len(pulls)]
+				i++
+				return pull / perQueue, int64(pull % perQueue * row.batch)
+			}
+			inTurns(b, len(pulls), func() time.Duration {
+				s.load(b)
+				p := &puller{store: s.open(b, warmlog.Options{}), req: request(row.batch), next: next}
+				defer p.store.Close()
+				return timed(func() { p.run(b, len(pulls)) })
+			}, func() time.Duration {
+				f := s.floor(b, gib)
+				defer f.unmap(b)
+				return timed(func() {
+					for range pulls {
+						q, off := next()
+						f.get(q, off, row.batch)
+					}
+				})
+			})
+		})
+	}
+}
+
+// load makes all records and queue entries resident.
+func (s *logStore) load(b testing.TB) {
+	f := s.floor(b, gib)
+	defer f.unmap(b)
+	for q := range s.queues {
+		for off := range s.messages {
+			f.get(q, off, 1)
+		}
+	}
+}
+
 // BenchmarkGetHotParallel pulls random batches of 32 from GOMAXPROCS goroutines.
 func BenchmarkGetHotParallel(b *testing.B) {
 	const batch, workers = 32, 2
-	s := build(b, hotLog, hotNumQ, hotSeg)
-	storetest.LockFiles(b, s.dir)
-	store := s.open(b)
+	s := appended(b, hotLog, 1)
+	store := s.open(b, warmlog.Options{})
 	var pullers [workers]*puller
 	var floors [workers]*floor
 	var nexts [workers]func() (int, int64)
 	for i := range workers {
 		pullers[i] = &puller{store: store, req: request(batch), next: order(s, "random", batch, uint64(i))}
-		floors[i], nexts[i] = s.floor(b, hotSeg), order(s, "random", batch, uint64(9+i))
+		floors[i], nexts[i] = s.floor(b, gib), order(s, "random", batch, uint64(9+i))
 	}
 	each := func(n int, do func(i, n int)) {
 		var wg sync.WaitGroup
@@ -148,14 +194,13 @@ func BenchmarkGetHotParallel(b *testing.B) {
 // BenchmarkDecode decodes the records of a log in physical order. The floor slices each record and touches 8
 // bytes of it.
 func BenchmarkDecode(b *testing.B) {
-	s := build(b, hotLog, hotNumQ, hotSeg)
-	storetest.LockFiles(b, s.dir)
-	f := s.floor(b, hotSeg)
+	s := appended(b, hotLog, 1)
+	f := s.floor(b, gib)
 	seg := f.segments[0]
 	first, err := message.Decode(seg)
 	check(b, err)
 	size := int(first.Size())
-	count := len(seg)/size - 1
+	count := int(s.messages)
 	var sum uint64
 	at, floorAt := 0, 0
 	b.ReportAllocs()

@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"testing"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/pagecache"
 	"golang.org/x/sys/unix"
 )
 
@@ -47,6 +49,43 @@ func BenchmarkOpen(b *testing.B) {
 			im.scan(b, 0, &q)
 			q.write()
 		})
+	})
+}
+
+// BenchmarkOpenUnused opens a closed store of one queue, whose segment of 1 GiB is a quarter full and not resident.
+func BenchmarkOpenUnused(b *testing.B) {
+	s := appended(b, coldLog, 1)
+	c := coldFloor{b: b, p: pagecache.NewProber(work)}
+	c.open(s.dir)
+	var times []float64
+	for range 5 {
+		c.evict()
+		var store *warmlog.Store
+		times = append(times, float64(timed(func() { store = s.open(b, warmlog.Options{}) })))
+		b.ReportMetric(float64(c.p.Resident(c.files[0], nil, 0, gib).Resident*int64(os.Getpagesize()))/(1<<20), "cached-MiB")
+		check(b, store.Close())
+	}
+	b.ReportMetric(median(times), "ns/op")
+}
+
+// BenchmarkOpenKilled opens the store of a process that died after it had appended 1 GiB within five seconds. The floor
+// reads 256 MiB and verifies checksums.
+func BenchmarkOpenKilled(b *testing.B) {
+	if testing.Short() {
+		b.Skip("takes more than a minute")
+	}
+	s := &logStore{dir: b.TempDir()}
+	inTurns(b, 1, func() time.Duration {
+		check(b, os.RemoveAll(s.dir))
+		writer := exec.Command(os.Args[0])
+		writer.Env, writer.Stderr = append(os.Environ(), writerEnv+"="+s.dir), os.Stderr
+		check(b, writer.Run())
+		began := time.Now()
+		defer s.open(b, warmlog.Options{}).Close()
+		return time.Since(began)
+	}, func() time.Duration {
+		im := uncleanImage(b)
+		return timed(func() { im.scan(b, 0, nil) })
 	})
 }
 
@@ -89,20 +128,15 @@ func appendTo(b *testing.B, s *warmlog.Store, queues int, n int64) {
 func openOver(b *testing.B, prepare func() string, readOnly bool, floor func()) {
 	rounds := min(max(b.N, 5), 21)
 	var engines, floors, ratios []float64
-	time1 := func(f func()) float64 {
-		began := time.Now()
-		f()
-		return float64(time.Since(began).Nanoseconds())
-	}
 	for n := range rounds + 1 {
 		dir := prepare()
-		f := time1(floor)
+		f := float64(timed(floor))
 		var s *warmlog.Store
-		e := time1(func() {
+		e := float64(timed(func() {
 			var err error
 			s, err = warmlog.Open(dir, warmlog.Options{ReadOnly: readOnly})
 			check(b, err)
-		})
+		}))
 		check(b, s.Close())
 		if n > 0 { // the first round warms up
 			engines, floors, ratios = append(engines, e), append(floors, f), append(ratios, e/f)

@@ -15,16 +15,14 @@ import (
 // time of a hot pull of 32 messages, while 8 consumers pull at random from a cold log. The floor has no cold
 // reads.
 func BenchmarkStall(b *testing.B) {
-	hot := build(b, hotLog, hotNumQ, hotSeg)
-	cold := build(b, coldLog, 1, hotSeg)
-	store := hot.open(b)
-	backlog, err := warmlog.Open(cold.dir, warmlog.Options{ReadOnly: true, CheckBytes: -1})
-	check(b, err)
-	b.Cleanup(func() { backlog.Close() })
+	hot := appended(b, hotLog, 1)
+	cold := appended(b, coldLog, 1)
+	store := hot.open(b, warmlog.Options{})
+	backlog := cold.open(b, warmlog.Options{})
 	c := coldFloor{b: b, p: pagecache.NewProber(work)}
 	c.open(cold.dir)
 
-	p := &puller{store: store, req: request(32), next: order(hot, "sequential", 32, 0), partial: true}
+	p := &puller{store: store, req: request(32), next: order(hot, "sequential", 32, 0)}
 	p.run(b, 40_000) // fills the residency cache
 	measure := func() (timers, pulls []float64) {
 		for range 2000 {
@@ -49,7 +47,7 @@ func BenchmarkStall(b *testing.B) {
 	coldFrom := time.Now()
 	for i := range 8 {
 		readers.Go(func() {
-			r := &puller{store: backlog, req: request(8), next: order(cold, "random", 8, uint64(i)), partial: true}
+			r := &puller{store: backlog, req: request(8), next: order(cold, "random", 8, uint64(i))}
 			for {
 				select {
 				case <-stop:

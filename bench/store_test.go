@@ -2,11 +2,16 @@ package bench
 
 import (
 	"bufio"
+	"context"
 	"fmt"
+	"log"
+	"math/rand/v2"
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
@@ -23,6 +28,9 @@ const (
 var work string
 
 func TestMain(m *testing.M) {
+	if dir := os.Getenv(writerEnv); dir != "" {
+		writeAndDie(dir)
+	}
 	var err error
 	if work, err = os.MkdirTemp("", "warmlog-bench"); err != nil {
 		panic(err)
@@ -134,10 +142,35 @@ func writeQueue(b testing.TB, dir string, entries []byte, fileSize int) {
 	}
 }
 
-// open opens the store and verifies every record, so that the engine trusts them as its own.
-func (s *logStore) open(b testing.TB) *warmlog.Store {
+// appended returns a closed store to which the engine has appended with default options, once per process. The records
+// of the queues alternate. With -short the log is smaller.
+func appended(b testing.TB, bytes int64, queues int) *logStore {
 	b.Helper()
-	store, err := warmlog.Open(s.dir, warmlog.Options{ReadOnly: true, CheckBytes: -1})
+	if testing.Short() {
+		bytes = min(bytes, 64<<20)
+	}
+	name := fmt.Sprintf("appended-%d-%d", bytes, queues)
+	if s := built[name]; s != nil {
+		return s
+	}
+	s := &logStore{dir: filepath.Join(work, name), queues: queues, messages: bytes / 1024 / int64(queues)}
+	store, err := warmlog.Open(s.dir, warmlog.Options{})
+	check(b, err)
+	m := &message.Message{Topic: topic, Tags: "paid", Body: slices.Repeat([]byte{1}, bodySize+20)}
+	for i := range s.messages * int64(queues) {
+		m.QueueID = int32(i % int64(queues))
+		_, err := store.Append(context.Background(), m)
+		check(b, err)
+	}
+	check(b, store.Close())
+	built[name] = s
+	return s
+}
+
+// open opens the store until the benchmark ends.
+func (s *logStore) open(b testing.TB, o warmlog.Options) *warmlog.Store {
+	b.Helper()
+	store, err := warmlog.Open(s.dir, o)
 	check(b, err)
 	b.Cleanup(func() { store.Close() })
 	return store
@@ -148,4 +181,25 @@ func check(b testing.TB, err error) {
 		b.Helper()
 		b.Fatal(err)
 	}
+}
+
+// writerEnv names the directory of a child process that runs writeAndDie.
+const writerEnv = "WARMLOG_BENCH_WRITER"
+
+// writeAndDie appends 1 GiB within five seconds, and ends the process without Close. It continues for up to a second, so
+// that the end is not always at the same distance from a checkpoint.
+func writeAndDie(dir string) {
+	store, err := warmlog.Open(dir, warmlog.Options{})
+	m := &message.Message{Topic: topic, Tags: "paid", Body: slices.Repeat([]byte{1}, bodySize+20)}
+	began := time.Now()
+	for mib := range 1024 + rand.N[time.Duration](205) {
+		for i := 0; i < 1024 && err == nil; i++ {
+			_, err = store.Append(context.Background(), m)
+		}
+		time.Sleep(5*time.Second*mib/1024 - time.Since(began))
+	}
+	if err != nil {
+		log.Fatal(err)
+	}
+	os.Exit(0)
 }
