@@ -21,10 +21,10 @@ const (
 
 // Direct returns the reason why files cannot be read with direct I/O (O_DIRECT), or nil.
 func (p *Prober) Direct() error {
-	if !p.known {
+	if !p.known || p.direct == nil {
 		return errUntested
 	}
-	return p.direct
+	return p.direct()
 }
 
 // OpenDirect opens a second descriptor of a file, for [Prober.ReadDirect].
@@ -85,9 +85,14 @@ func readBlocks(f *os.File, b []byte, off int64) (int, error) {
 	return n, err
 }
 
-// testDirect returns the reason why a file with the given content cannot be read with direct I/O, or nil. Some file
+// testDirect returns the reason why a new file in a directory cannot be read with direct I/O, or nil. Some file
 // systems refuse direct reads, and others read through the page cache without an error.
-func (p *Prober) testDirect(f *os.File, content []byte) error {
+func (p *Prober) testDirect(dir string, content []byte) error {
+	f, err := unnamedFile(dir, content)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
 	if err := f.Sync(); err != nil { // dirty pages cannot be dropped
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	"math"
 	"os"
 	"strings"
+	"sync"
 )
 
 // pageSize is the size of a memory page in bytes: 4, 16 or 64 KiB.
@@ -21,7 +22,8 @@ type Prober struct {
 	// in 11 ms.
 	cachestat bool
 	findings  []Finding
-	direct    error // why direct reads are not possible, or nil
+	// direct returns why direct reads are not possible, or nil. Its test waits for the disk, so it runs at the first call.
+	direct func() error
 }
 
 // Finding is the result of a [Prober] for one of the system calls that report residency.
@@ -39,7 +41,7 @@ var (
 )
 
 // NewProber finds out how the residency of files like the one at path can be read, or of new files if path is a
-// directory. It writes and syncs a small file without a name in that directory.
+// directory. It writes a small file without a name in that directory.
 //
 // Two system calls report residency, and both can be wrong without an error:
 //
@@ -48,7 +50,7 @@ var (
 //   - cachestat reports every page as absent on overlayfs, and mincore where files are read without the page cache, as on
 //     ZFS. So both must report pages as resident that were just written.
 func NewProber(path string) *Prober {
-	p := &Prober{direct: errUntested}
+	p := &Prober{}
 	dir, err := checkAccess(path)
 	if err != nil {
 		p.findings = []Finding{{"cachestat", err}, {"mincore", err}}
@@ -71,12 +73,15 @@ func NewProber(path string) *Prober {
 	mincoreErr := check(mincore(f, nil, 0, testPages, nil))
 	p.known, p.cachestat = cachestatErr == nil || mincoreErr == nil, cachestatErr == nil
 	p.findings = []Finding{{"cachestat", cachestatErr}, {"mincore", mincoreErr}}
-	p.direct = p.testDirect(f, content)
+	p.direct = sync.OnceValue(func() error { return p.testDirect(dir, content) })
 	return p
 }
 
 // Known reports whether residency can be read.
 func (p *Prober) Known() bool { return p.known }
+
+// Fast reports whether counting the pages of a few MiB takes about as long as counting those of a few KiB.
+func (p *Prober) Fast() bool { return p.cachestat }
 
 // Findings returns a finding for each of the two system calls.
 func (p *Prober) Findings() []Finding { return p.findings }

@@ -93,6 +93,8 @@ type residency struct {
 	// evicted is the last step in which a resident page had disappeared. The kernel is then evicting, and no answer of
 	// the cache is reliable.
 	evicted atomic.Uint32
+	// mixed is the end of the last region that was partly resident. Large queries around it are mixed, too.
+	mixed atomic.Int64
 	// coldReads counts the drop-behind reads of each region: those in progress in the low bits, the completed
 	// ones above. Their pages are resident for a moment only. Without these counts, another reader could
 	// count them as resident, and fault when it touches them.
@@ -180,10 +182,17 @@ func (m *File) Query(off, n int64) (a pagecache.Answer) {
 	if r.watch == nil || off < 0 || n <= 0 || off > m.size-n || !r.watch.prober().Known() {
 		return a
 	}
-	from, to := off&^(regionSize-1), min((off+n+regionSize-1)&^(regionSize-1), m.size)
 	now := r.watch.step.Load()
-	c, stays := m.resident(from, to-from)
-	a.Calls++
+	var from, to int64
+	var c pagecache.Count
+	var stays bool
+	for size := m.querySize(off, n, now); size >= regionSize; size /= querySteps {
+		from, to = off&^(size-1), min((off+n+size-1)&^(size-1), m.size)
+		c, stays = m.resident(from, to-from)
+		if a.Calls++; c.All() && stays || c.Resident == 0 {
+			break
+		}
+	}
 	switch {
 	case !c.Known:
 		return a
@@ -192,6 +201,7 @@ func (m *File) Query(off, n int64) (a pagecache.Answer) {
 	case c.Resident == 0:
 		m.stamp(from, to, now<<1|absent)
 	case stays && (from < off || to > off+n): // the regions are partly resident; the range itself can be completely resident
+		r.mixed.Store(to)
 		c, stays = m.resident(off, n)
 		a.Calls++
 		if !c.Known {
@@ -209,6 +219,27 @@ func (m *File) Query(off, n int64) (a pagecache.Answer) {
 		a.Presence = pagecache.InMemory
 	}
 	return a
+}
+
+// A query asks about 4 MiB around its range, which takes only twice as long as one region. While the answer is mixed, it
+// asks about an eighth of that. Otherwise every second pull of a consumer that catches up would make a system call.
+const (
+	querySteps = 8
+	maxQuery   = regionSize * querySteps * querySteps
+)
+
+// querySize returns the size with which a query begins. A large one is useless if its answer is cached already, or will
+// not be trusted.
+func (m *File) querySize(off, n int64, now uint32) int64 {
+	r := &m.residency
+	if p, _ := m.lookup(off, n); p != pagecache.Unknown || now-r.evicted.Load() <= maxAge || !r.watch.prober().Fast() {
+		return regionSize
+	}
+	size := int64(maxQuery)
+	for mixed := r.mixed.Load() - 1; size > regionSize && off&^(size-1) == mixed&^(size-1); {
+		size /= querySteps
+	}
+	return size
 }
 
 // stamp sets the stamps of the regions of a range, which begins at a region and ends at one or at the end of the file.
