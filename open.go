@@ -218,6 +218,7 @@ func (s *Store) rebuildLater(q *consumequeue.Queue, rebuild func(context.Context
 
 // corruption records a corrupt part that Open skipped.
 func (s *Store) corruption(d *message.CorruptionError) {
+	s.reader.Distrust()
 	s.options.Logger.Warn("corruption skipped", "file", d.File, "offset", d.Offset, "error", d.Err)
 	s.mu.Lock()
 	defer s.mu.Unlock()

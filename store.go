@@ -287,6 +287,7 @@ func (s *Store) close() error {
 
 // closeFiles closes the files that are open for reading.
 func (s *Store) closeFiles() {
+	s.reader.Close()
 	for _, q := range s.queues.All() {
 		q.Close()
 	}

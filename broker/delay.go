@@ -55,7 +55,7 @@ func (b *Broker) deliverLevel(ctx context.Context, level int32) {
 	defer batch.Release()
 	waited := int64(0) // messages below this offset are due, whatever their time is
 	for ctx.Err() == nil {
-		req := getmessage.Request{Group: scheduleGroup, Topic: message.ScheduleTopic, QueueID: level - 1, Offset: b.tables.delayed(level)}
+		req := getmessage.Request{CheckAll: true, Group: scheduleGroup, Topic: message.ScheduleTopic, QueueID: level - 1, Offset: b.tables.delayed(level)}
 		if err := b.store.Get(ctx, &req, &batch); err != nil {
 			b.o.Logger.Warn("reading delayed messages failed, retrying", "level", level, "error", err)
 			pause(ctx, time.Second)

@@ -79,7 +79,8 @@ func (b *Broker) parsePull(r *remoting.Request) (*pullRequest, error) {
 	h := header{fields: r.Fields}
 	p := &pullRequest{b: b, ticket: r.Ticket()}
 	p.req = getmessage.Request{
-		Group: h.string("consumerGroup"), Topic: h.string("topic"), QueueID: h.int32("queueId"), Offset: h.int64("queueOffset"),
+		CheckAll: true, // clients trust the lengths in a record
+		Group:    h.string("consumerGroup"), Topic: h.string("topic"), QueueID: h.int32("queueId"), Offset: h.int64("queueOffset"),
 		MaxMessages: min(max(int(h.int32("maxMsgNums")), 1), maxPullMessages), MaxBytes: h.optionalInt("maxMsgBytes", 0),
 	}
 	flag, commit, wait := h.int32("sysFlag"), h.optionalInt("commitOffset", 0), min(h.optionalInt("suspendTimeoutMillis", 0), maxLongPoll.Milliseconds())

@@ -351,7 +351,7 @@ func (l *Log) read(buf []byte, off, n int64, end func() int64, cold bool) ([]byt
 	buf = buf[:n]
 	read, at := 0, off-s.Base
 	if cold {
-		read, err = file.ReadCold(buf, at, l.complete(s))
+		read, err = file.ReadCold(buf, at, l.direct(s))
 	} else {
 		read, err = file.ReadAt(buf, at)
 	}
@@ -364,15 +364,16 @@ func (l *Log) read(buf []byte, off, n int64, end func() int64, cold bool) ([]byt
 	return buf, nil
 }
 
-// complete reports whether a segment is full and on disk, so that direct reads return the written bytes. If
-// another process writes the log, it is enough that the segment is full: the kernel writes dirty pages before
-// a direct read.
-func (l *Log) complete(s *Segment) bool {
-	end := l.Max()
+// direct reports whether a segment may be read with direct I/O. Such a read blocks writes to the file, and makes the
+// kernel write dirty pages first. So the segment has to be on disk, and be full or belong to an idle log. If another
+// process writes the log, it has to be full.
+func (l *Log) direct(s *Segment) bool {
+	end, idle := l.Max(), false
 	if durable := l.durable.Load(); durable != nil {
+		idle = min(durable.Load(), l.Fresh()) >= end
 		end = durable.Load()
 	}
-	return s.Size == l.SegmentSize() && s.End() <= end
+	return s.Size == l.SegmentSize() && (idle || s.End() <= end)
 }
 
 // fresh remembers the end of the log at the last two steps. This process has just written the bytes above, so

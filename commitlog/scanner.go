@@ -248,7 +248,7 @@ func (s *Scanner) fill(n int) ([]byte, error) {
 	var read int
 	var err error
 	if s.bypass {
-		read, err = s.file.ReadCold(b, at, s.log.complete(s.seg))
+		read, err = s.file.ReadCold(b, at, s.log.direct(s.seg))
 	} else {
 		read, err = s.file.ReadAt(b, at)
 	}
@@ -268,7 +268,13 @@ func (s *Scanner) fill(n int) ([]byte, error) {
 func (s *Scanner) Resync(accept func(*message.View) bool) bool {
 	was, wasErr := s.pos, s.err
 	seg := s.log.Segment(s.pos)
-	for s.pos++; seg != nil && s.pos < seg.End() && s.enter(); {
+	if seg == nil || !s.enter() {
+		s.err = wasErr
+		return false
+	}
+	// Before the first read: preallocated pages count as data once the kernel has read them ahead.
+	end := seg.Base + fsutil.DataEnd(s.file.File(), seg.Size)
+	for s.pos++; s.pos < end; {
 		b, err := s.fill(message.BlankSize)
 		if err != nil || len(b) < message.BlankSize {
 			break

@@ -87,9 +87,6 @@ type state struct {
 	logMin   int64 // minimum of the log for which min is valid
 	// tail has the encoded entries of the newest messages, which are not in the files yet.
 	tail []byte
-	// checked is the offset from which on this process built each entry from a record that it had read and checked, or
-	// math.MaxInt64 if there is none.
-	checked int64
 	// generation changes when messages are removed from the end.
 	generation int
 }
@@ -143,7 +140,7 @@ func (q *Queue) SetExists() {
 // SetBounds sets the bounds that a checkpoint has saved, before the first use. Without them the queue finds its bounds
 // from its files.
 func (q *Queue) SetBounds(b Bounds) {
-	q.state.Store(&state{min: b.Min, max: b.Max, logMin: b.LogMin, checked: math.MaxInt64})
+	q.state.Store(&state{min: b.Min, max: b.Max, logMin: b.LogMin})
 	if b.Max > 0 {
 		q.SetExists()
 	}
@@ -232,10 +229,6 @@ func (q *Queue) Read(off, n int64, buf []byte) ([]byte, error) {
 	return q.files.read(off, min(n, st.flushed()-off), buf, false)
 }
 
-// Checked returns the offset from which on this process built each entry from a record that it had read and checked, or
-// math.MaxInt64 if there is none.
-func (q *Queue) Checked() int64 { return q.state.Load().checked }
-
 // FileEntry returns the entry that the files have at any offset, or the zero Entry if they have none.
 func (q *Queue) FileEntry(off int64) Entry { return q.fileReader().at(off) }
 
@@ -286,7 +279,6 @@ func (q *Queue) Append(entries []byte) {
 		next.tail = slices.Grow(next.tail, max(len(next.tail), len(entries)))
 	}
 	next.tail = append(next.tail, entries...)
-	next.checked = min(next.checked, next.max)
 	next.max += int64(len(entries) / EntrySize)
 	q.state.Store(&next)
 	q.mu.Unlock()
@@ -350,7 +342,7 @@ func (q *Queue) Skip(to int64) {
 		case len(st.tail) > 0:
 			st.tail = slices.Concat(st.tail, repeat(unknown, gap))
 		}
-		st.max, st.checked = to, to
+		st.max = to
 	})
 }
 
@@ -358,7 +350,7 @@ func (q *Queue) Skip(to int64) {
 func (q *Queue) Begin(off int64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	next := state{min: off, max: off, logMin: q.o.Log.Min(), checked: off}
+	next := state{min: off, max: off, logMin: q.o.Log.Min()}
 	if st := q.state.Load(); st != nil {
 		next.generation = st.generation + 1
 		q.stale = q.stale || st.max > off
@@ -374,7 +366,7 @@ func (q *Queue) Rewind(to int64) {
 		}
 		n := max(0, to-st.flushed()) * EntrySize
 		st.tail = st.tail[:n:n] // readers of the last state still use the rest
-		st.min, st.max, st.checked = min(st.min, to), to, min(st.checked, to)
+		st.min, st.max = min(st.min, to), to
 		st.generation++
 		q.stale = true
 	})

@@ -17,7 +17,7 @@ func (q *Queue) load() (*state, error) {
 	if len(firsts) > 0 {
 		begin, q.stale = firsts[0], true // a corrupt file may have anything after the end
 	}
-	st := &state{max: begin, logMin: q.o.Log.Min(), checked: math.MaxInt64}
+	st := &state{max: begin, logMin: q.o.Log.Min()}
 	r, found := q.reader(st), false
 	for i := len(firsts) - 1; i >= 0 && !found && r.err == nil; i-- {
 		var end int64

@@ -68,7 +68,6 @@ type pullModel struct {
 	min, max int64    // bounds reported by the queue
 	boundErr error
 	perFile  int64
-	checked  int64
 
 	logRefs, queueRefs int // unreleased references
 
@@ -177,8 +176,6 @@ func (m modelQueue) Bounds(context.Context) (min, max int64, err error) {
 }
 
 func (m modelQueue) FileEntries() int64 { return m.perFile }
-
-func (m modelQueue) Checked() int64 { return m.checked }
 
 func (m modelQueue) Slice(off int64) (entries []byte, ref getmessage.Ref, err error) {
 	for i := off - m.first; i >= 0 && i < int64(len(m.slots)) && !m.slots[i].missing; i++ {
@@ -292,7 +289,7 @@ const (
 
 // newPullModel generates a model from a plan with two bytes per message, and from knobs.
 func newPullModel(plan []byte, k *knobs) *pullModel {
-	m := &pullModel{topic: pulledTopic, queue: pulledQueue, places: map[int64]*place{}, outOfService: -1, checked: math.MaxInt64}
+	m := &pullModel{topic: pulledTopic, queue: pulledQueue, places: map[int64]*place{}, outOfService: -1}
 	if k.seldom() {
 		m.topic = strings.Repeat("long", 40) // needs record version 2
 	}
@@ -474,23 +471,24 @@ func (m *pullModel) shape(k *knobs) {
 	if k.seldom() {
 		m.boundErr = errSystem
 	}
-	// All entries from here on are valid and refer to complete records.
-	if k.next()&1 != 0 && m.max == m.first+n {
-		m.checked = m.max
-		for i := n - 1; i >= 0; i-- {
-			p, s := m.right[i], m.slots[i]
-			if p == nil || s.missing || !p.names(m.topic, m.queue, m.first+i) || p.badSum || s.entry.Offset != p.pos || int64(s.entry.Size) != p.size || p.pos+p.size > m.logMax {
-				break
-			}
-			m.checked = m.first + i
-		}
-		if i := m.checked - m.first + int64(k.of(4)); i < n && k.next()&3 == 0 && !m.right[i].lmq {
-			m.rewrite(m.right[i], k.of(4))
-		}
+	if i := int64(k.of(4)); k.seldom() && i < n && m.right[i] != nil && m.right[i].names(m.topic, m.queue, m.first+i) && !m.right[i].lmq {
+		m.rewrite(m.right[i], k.of(4))
 	}
 }
 
-// rewrite changes the header of a record after it was verified, as another process could after a truncation.
+// deceptive reports whether the head of a wrong record matches its entry. Only CheckAll is sure to notice that.
+func (m *pullModel) deceptive() bool {
+	for i, s := range m.slots {
+		off := m.first + int64(i)
+		if p := m.places[s.entry.Offset]; p != nil && !p.names(m.topic, m.queue, off) && i > 0 && i < len(m.slots)-1 &&
+			(*message.Head)(p.raw).Names((*[12]byte)(s.entry.AppendTo(nil)), m.queue, off) {
+			return true
+		}
+	}
+	return false
+}
+
+// rewrite changes the header of a record, as another process could after a truncation.
 func (m *pullModel) rewrite(p *place, how int) {
 	raw := m.bytes[p.pos : p.pos+p.size]
 	switch how {
@@ -526,8 +524,8 @@ func (m *pullModel) at(off int64) consumequeue.Entry {
 // describe formats a model and a pull.
 func (m *pullModel) describe(p *pull) string {
 	var sb strings.Builder
-	fmt.Fprintf(&sb, "log %d to %d in segments of %d, %d out of service; queue %d to %d (%v), checked from %d, files of %d\n",
-		m.logMin, m.logMax, m.segment, m.outOfService, m.min, m.max, m.boundErr, m.checked, m.perFile)
+	fmt.Fprintf(&sb, "log %d to %d in segments of %d, %d out of service; queue %d to %d (%v), files of %d\n",
+		m.logMin, m.logMax, m.segment, m.outOfService, m.min, m.max, m.boundErr, m.perFile)
 	for i, s := range m.slots {
 		fmt.Fprintf(&sb, "  %d: %+v", m.first+int64(i), s)
 		if r := m.right[i]; r != nil {

@@ -15,6 +15,8 @@ const (
 	// maxTrusted is the size up to which a record is read without checking its head first. The size comes from
 	// the queue, which may be corrupt.
 	maxTrusted = 1 << 20
+	// minOverlap is the number of bytes that a read in the background shares with the read before.
+	minOverlap = 8 << 10
 )
 
 // readCold makes the bytes of a record available by system call. The same read includes the next records of this batch.
@@ -31,7 +33,7 @@ func (s *scan) readCold(ctx context.Context, e consumequeue.Entry) error {
 	}
 	s.b.refs = append(s.b.refs, buf)
 	s.base, s.data, s.copied = buf.from, buf.bytes, true
-	if buf.from+int64(len(buf.bytes)) < e.End() {
+	if buf.end() < e.End() {
 		return message.ErrTruncated
 	}
 	return nil
@@ -40,17 +42,17 @@ func (s *scan) readCold(ctx context.Context, e consumequeue.Entry) error {
 // read reads a record and the bytes after it in the segment. It reads whole blocks, which a device can write
 // directly to the buffer.
 func (s *scan) read(ctx context.Context, e consumequeue.Entry) (*buffer, error) {
-	if err := s.scheduler.acquire(ctx, s.reader.group); err != nil {
-		return nil, err
+	if buf := s.ahead.awaitNext(ctx, s.reader, s.mapping, e.Offset, e.End()); buf != nil {
+		s.keep(buf, e)
+		return buf, nil
 	}
-	defer s.scheduler.release()
 	if e.Size > maxTrusted {
-		var head [message.BlankSize]byte
-		n, err := s.Log.ReadCold(head[:], e.Offset)
+		head, err := s.readBuffer(ctx, s.reader.group, e.Offset, message.BlankSize)
 		if err != nil {
 			return nil, err
 		}
-		if size, _ := message.Size(head[:]); n < len(head) || size != e.Size {
+		defer head.Release()
+		if size, _ := message.Size(head.memory); len(head.bytes) < message.BlankSize || size != e.Size {
 			return nil, message.ErrOtherEntry
 		}
 	}
@@ -60,16 +62,41 @@ func (s *scan) read(ctx context.Context, e consumequeue.Entry) (*buffer, error) 
 	from := e.Offset - (e.Offset-s.segmentBase)%block
 	to := max(e.Offset+needed, from+size)
 	to = min(to+(block-(to-s.segmentBase)%block)%block, s.segmentEnd)
-	buf := newBuffer(int(to - from))
-	n, err := s.Log.ReadCold(buf.bytes, from)
+	buf, err := s.readBuffer(ctx, s.reader.group, from, to-from)
+	if err == nil && size > needed {
+		s.keep(buf, e)
+	}
+	return buf, err
+}
+
+// keep keeps a buffer for the reader's next pulls. If it has the full size, the next read starts in the background. Both
+// overlap, so that the next buffer has the record that this one cuts, unless that is much larger than the record of e.
+func (s *scan) keep(buf *buffer, e consumequeue.Entry) {
+	s.ahead.put(s.reader, s.mapping, buf)
+	overlap := (int64(e.Size)/minOverlap + 1) * minOverlap
+	if len(buf.bytes) < maxReadAhead || overlap > maxReadAhead/4 || buf.end() >= s.segmentEnd {
+		return
+	}
+	r, group, from := s.Reader, s.reader.group, buf.end()-overlap
+	s.ahead.startNext(s.reader, s.mapping, func() *buffer {
+		next, _ := r.readBuffer(context.Background(), group, from, maxReadAhead) // the pull that needs it reads again
+		return next
+	})
+}
+
+// readBuffer reads up to n bytes of one segment, when it is the turn of a consumer group.
+func (r *Reader) readBuffer(ctx context.Context, group string, from, n int64) (*buffer, error) {
+	if err := r.scheduler.acquire(ctx, group); err != nil {
+		return nil, err
+	}
+	defer r.scheduler.release()
+	buf := newBuffer(int(n))
+	read, err := r.Log.ReadCold(buf.bytes, from)
 	if err != nil {
 		buf.Release()
 		return nil, err
 	}
-	buf.from, buf.bytes = from, buf.bytes[:n:n]
-	if size > needed {
-		s.ahead.put(s.reader, s.mapping, buf)
-	}
+	buf.from, buf.bytes = from, buf.bytes[:read:read]
 	return buf, nil
 }
 

@@ -2,7 +2,7 @@
 // and a decision whether the consumer should pull from the slave instead. It also lets pulls wait for new messages.
 //
 // It works with every log and queue that satisfy [Log] and [Queue]. It opens no file. Its only goroutines run the
-// callbacks of waiters.
+// callbacks of waiters and read ahead.
 //
 //	Request ─▶ boundary           is there a message at the offset?      status, next offset
 //	        ─▶ Queue.Slice        20-byte entries from the offset on     positions of records
@@ -23,7 +23,7 @@
 //
 //	this process wrote it up to 0.2 s ago           Log.Fresh
 //	the kernel reported it up to 0.5 s ago          Mapping.Lookup, for regions of 64 KiB
-//	the kernel reports it now                       Mapping.Query: one or two system calls
+//	the kernel reports it now                       Mapping.Query: usually one system call for 4 MiB
 //	no answer                                       RocketMQ's rule: the distance from the end of the log
 //
 // The same sources decide about the slave. A pull suggests it if the first record that the next pull reads is not
@@ -45,9 +45,10 @@
 //     messages. While the rebuild runs, the status is OFFSET_FOUND_NULL and the next offset is the requested one.
 //   - Filler entries at the beginning of a first queue file are below the minimum offset. RocketMQ takes the first of
 //     them for a removed message and skips all messages of the first segment.
-//   - A record is returned only if its position, size, topic, queue and queue offset are those of its entry. RocketMQ
-//     returns the bytes that are there. Other records are skipped and listed in [Batch.Corrupt], or are an error with
-//     [Reader.Strict]. Checksums are not compared, because that would read every byte: see message.View.Check.
+//   - A record is returned only if its position, size, queue and queue offset are those of its entry. For its topic see
+//     [Request.CheckAll]. RocketMQ returns the bytes that are there. Other records are skipped and listed in
+//     [Batch.Corrupt], or are an error with [Reader.Strict]. Checksums are not compared, because that would read every
+//     byte: see message.View.Check.
 //   - The minimum offset is that of the first message that the log still has. RocketMQ searches it in the first queue
 //     file only.
 //   - A slave does not correct offsets, as in RocketMQ, but returns the reason: see [Hint].

@@ -47,7 +47,6 @@ func (q memoryQueue) Slice(off int64) ([]byte, getmessage.Ref, error) {
 	return q[off*consumequeue.EntrySize:], nil, nil
 }
 func (q memoryQueue) FileEntries() int64                         { return 300_000 }
-func (q memoryQueue) Checked() int64                             { return math.MaxInt64 }
 func (q memoryQueue) Rebuild(context.Context, int64, bool) error { return nil }
 func (q memoryQueue) Available(int64) bool                       { return true }
 func (q memoryQueue) Corruption(off int64, err error) *message.CorruptionError {

@@ -102,9 +102,9 @@ func (s *scan) mapSegment(e consumequeue.Entry) error {
 // be resident, match their entries, and do not exceed the limits. It returns their number. It makes no system
 // call, takes no lock, and does not allocate once the batch has grown.
 //
-// This process has verified these records before (see Queue.Checked), so only their headers are compared. The
-// end of the last record is checked, too: in a truncated file the rest of the last page reads as zeros, so
-// bodies can be lost although their headers are intact.
+// It compares the head of each record with its entry: position, size, queue and queue offset. That is one cache miss for
+// each record, and a full check would be three. The first and the last record are checked in full. This finds the queue
+// file of another topic, and a truncated segment, whose last page is filled up with zeros. See also Request.CheckAll.
 func (s *scan) hotRecords(entries []byte, off int64) int {
 	if s.mapping == nil && s.mapSegment(consumequeue.Decode(entries)) != nil {
 		return 0
@@ -119,7 +119,7 @@ func (s *scan) hotRecords(entries []byte, off int64) int {
 	if n == 0 {
 		return 0
 	}
-	entries = entries[:n*consumequeue.EntrySize]
+	entries, withNext := entries[:n*consumequeue.EntrySize], entries[:min(len(entries), 2*n*consumequeue.EntrySize)]
 	s.base, s.data, s.copied = s.segmentBase, s.segmentData, false
 	data := s.data[:min(int64(len(s.data)), max(to-s.base, 0))]
 	low := max(s.skipUntil, s.base, from)
@@ -128,12 +128,19 @@ func (s *scan) hotRecords(entries []byte, off int64) int {
 	}
 	low -= s.base
 	room := min(s.maxBytes, s.Limits.MemoryBytes) - b.Bytes
-	s.sink = loadHeads(data, entries, s.base, uint64(low))
+	if s.continues && canPrefetch {
+		prefetchHeads(s.data, withNext, s.base)
+		s.sink = loadEnds(data, entries, s.base, low)
+	} else {
+		s.sink = loadEnds(data, entries, s.base, low) + loadHeads(data, entries, s.base, uint64(low))
+	}
 	first := len(b.records)
 	b.records = slices.Grow(b.records, n)
 	n = viewsOf(b.records[first:first+n], entries, data, s.base, uint64(low), room, s.reader.queueID, off)
-	for n > 0 && !b.records[first : first+n][n-1].Whole() {
-		n--
+	if views := b.records[first : first+n]; n > 0 && (s.checkAll || !s.intact(&views[0]) || n > 1 && !s.intact(&views[n-1])) {
+		for n = 0; n < len(views) && s.intact(&views[n]); {
+			n++
+		}
 	}
 	b.records = b.records[:first+n]
 	for i := first; i < len(b.records); i++ {
@@ -146,23 +153,31 @@ func (s *scan) hotRecords(entries []byte, off int64) int {
 	return n
 }
 
+// intact reports whether a record is complete and has the topic of the pull.
+func (s *scan) intact(v *message.View) bool {
+	_, err := message.Decode(v.Raw())
+	return err == nil && v.Whole() && string(v.Topic()) == s.reader.topic
+}
+
+// maxSpan is the largest range of records whose residency is looked up as a whole. A larger one consists mostly of
+// records of other queues.
+const maxSpan = 1 << 20
+
 // residentEntries returns the number of leading entries whose records are in the mapped segment and known to
-// be resident. It also returns a resident range that contains these records.
+// be resident, unless they lie outside of the returned range.
 func (s *scan) residentEntries(entries []byte) (n int, from, to int64) {
 	n = len(entries) / consumequeue.EntrySize
-	first, last := consumequeue.Decode(entries), consumequeue.Decode(entries[(n-1)*consumequeue.EntrySize:])
-	if s.knownResident(first.Offset, last.End()) { // usually
-		return n, first.Offset, last.End()
+	from, to = consumequeue.Decode(entries).Offset, consumequeue.Decode(entries[(n-1)*consumequeue.EntrySize:]).End()
+	if to-from <= maxSpan && s.knownResident(from, to) { // usually
+		return n, from, to
 	}
-	from, to = first.Offset, first.Offset
 	for i := range n {
 		e := consumequeue.Decode(entries[i*consumequeue.EntrySize:])
-		if !s.knownResident(to, e.End()) {
-			return i, from, to
+		if !s.knownResident(e.Offset, e.End()) {
+			return i, from, s.segmentEnd
 		}
-		to = e.End()
 	}
-	return n, from, to
+	return n, from, s.segmentEnd
 }
 
 // loadHeads loads the headers of all records at once. Otherwise viewsOf would wait for one cache miss after
@@ -176,6 +191,18 @@ func loadHeads(data, entries []byte, base int64, low uint64) (sum byte) {
 		head := (*message.Head)(data[at:])
 		sum += head[0] + head[len(head)-1]
 		entries = entries[consumequeue.EntrySize:]
+	}
+	return sum
+}
+
+// loadEnds does the same for the bytes of the first and the last record that [scan.intact] reads: the length of the
+// body, and the topic near the end.
+func loadEnds(data, entries []byte, base, low int64) (sum byte) {
+	for _, i := range [...]int{0, len(entries) - consumequeue.EntrySize} {
+		e := consumequeue.Decode(entries[i:])
+		if at, size := e.Offset-base, int64(e.Size); at >= low && size >= message.MinSize && size <= int64(len(data))-at {
+			sum += data[at+message.MinSize-7] + data[at+size-64] + data[at+size-1]
+		}
 	}
 	return sum
 }

@@ -1,6 +1,7 @@
 package getmessage
 
 import (
+	"context"
 	"math/bits"
 	"slices"
 	"sync"
@@ -23,11 +24,13 @@ type readerName struct {
 
 // readAhead remembers the last cold read of each reader. If a reader continues where its last read ended, its
 // reads double in size, up to 1 MiB, and the additional bytes are kept for its next pulls. Such pulls take a
-// quarter of the time (BenchmarkGetCold). Other readers read only the bytes that they need. The zero value is
-// ready for use.
+// quarter of the time (BenchmarkGetCold). From 1 MiB on, the next read runs in the background while the reader
+// consumes the last one. Other readers read only the bytes that they need. The zero value is ready for use.
 type readAhead struct {
-	mu      sync.Mutex  // held with no other lock
-	readers []*lastRead // the most recently used one first
+	mu      sync.Mutex     // held with no other lock
+	readers []*lastRead    // the most recently used one first
+	closed  bool           // no more reads start in the background; guarded by mu
+	running sync.WaitGroup // those reads
 }
 
 // lastRead is the last cold read of a reader.
@@ -38,6 +41,8 @@ type lastRead struct {
 	// can belong to another file, with other bytes at the same offsets.
 	buf     *buffer
 	mapping pagecache.Mapping
+	// next receives the bytes after buf from a read in the background, or nil if that has failed.
+	next chan *buffer
 }
 
 // last returns the last read of a reader, which has size 0 if it is not known. The caller holds mu.
@@ -63,7 +68,7 @@ func (l *lastRead) keep(buf *buffer, mapping pagecache.Mapping) {
 	if l.buf != nil {
 		l.buf.Release()
 	}
-	l.buf, l.mapping = buf, mapping
+	l.buf, l.mapping, l.next = buf, mapping, nil // the garbage collector frees an unused next buffer
 }
 
 // get returns a reference to bytes between two physical offsets that a reader has read before, or nil if some
@@ -72,7 +77,7 @@ func (a *readAhead) get(reader readerName, mapping pagecache.Mapping, from, to i
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	l := a.last(reader)
-	if l.buf == nil || l.mapping != mapping || from < l.buf.from || to > l.buf.from+int64(len(l.buf.bytes)) {
+	if l.mapping != mapping || !l.buf.has(from, to) {
 		return nil
 	}
 	l.buf.refs.Add(1)
@@ -98,7 +103,48 @@ func (a *readAhead) put(reader readerName, mapping pagecache.Mapping, buf *buffe
 	buf.refs.Add(1)
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.last(reader).keep(buf, mapping)
+	l := a.last(reader)
+	l.keep(buf, mapping)
+	l.end = buf.end()
+}
+
+// startNext runs the next read of a reader in the background.
+func (a *readAhead) startNext(reader readerName, mapping pagecache.Mapping, read func() *buffer) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if l := a.last(reader); l.mapping == mapping && !a.closed {
+		next := make(chan *buffer, 1)
+		l.next = next
+		a.running.Go(func() { next <- read() })
+	}
+}
+
+// awaitNext is like get for the read of startNext.
+func (a *readAhead) awaitNext(ctx context.Context, reader readerName, mapping pagecache.Mapping, from, to int64) *buffer {
+	a.mu.Lock()
+	l := a.last(reader)
+	next, same := l.next, l.mapping == mapping
+	l.next = nil
+	a.mu.Unlock()
+	if next == nil || !same {
+		return nil
+	}
+	select {
+	case buf := <-next:
+		if buf.has(from, to) {
+			return buf
+		}
+	case <-ctx.Done():
+	}
+	return nil
+}
+
+// Close waits for the reads that run in the background. Call it before the log is closed.
+func (r *Reader) Close() {
+	r.ahead.mu.Lock()
+	r.ahead.closed = true
+	r.ahead.mu.Unlock()
+	r.ahead.running.Wait()
 }
 
 // buffer has bytes of the log that were read by system call, and counts the references to them.
@@ -109,6 +155,12 @@ type buffer struct {
 	refs   atomic.Int32
 	pool   *sync.Pool
 }
+
+// end returns the physical offset after the bytes.
+func (b *buffer) end() int64 { return b.from + int64(len(b.bytes)) }
+
+// has reports whether b, which may be nil, has all bytes between two physical offsets.
+func (b *buffer) has(from, to int64) bool { return b != nil && from >= b.from && to <= b.end() }
 
 const minBuffer = 4 << 10
 

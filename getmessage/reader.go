@@ -50,9 +50,6 @@ type Queue interface {
 	// Slice returns encoded entries from an offset within the bounds on, as many as are adjacent in memory, and a
 	// reference to them, which can be nil. It returns no entries if they are missing.
 	Slice(off int64) (entries []byte, ref Ref, err error)
-	// Checked returns the offset from which on this process has compared each entry with its record, including the
-	// checksums, or math.MaxInt64 if there is none.
-	Checked() int64
 	// Rebuild corrects an entry that is missing or wrong, or marks its message as lost. If that takes long, the error
 	// is consumequeue.ErrRebuilding, unless wait is set.
 	Rebuild(ctx context.Context, off int64, wait bool) error
@@ -70,12 +67,17 @@ type Reader struct {
 	// pull calls it once.
 	Threshold func() int64
 	Policy    Policy
-	Strict    bool // a corrupt record is an error, instead of being skipped
+	Strict    bool // a corrupt record is an error, instead of being skipped; implies Request.CheckAll
 
 	role      atomic.Int32
+	distrusts atomic.Bool
 	scheduler coldScheduler
 	ahead     readAhead
 }
+
+// Distrust makes all pulls behave as with Request.CheckAll, because the log is known to have a corrupt record. A pull
+// that finds one calls it.
+func (r *Reader) Distrust() { r.distrusts.Store(true) }
 
 // SetRole changes the store's role. It may be called at any time.
 func (r *Reader) SetRole(role Role) { r.role.Store(int32(role)) }
@@ -119,6 +121,7 @@ func (r *Reader) get(ctx context.Context, q Queue, req *Request, b *Batch) error
 			return err
 		}
 	}
+	continues := req.Offset == b.NextOffset
 	var done bool
 	b.Status, b.NextOffset, b.Hint, done = boundary(r.Role(), req.Offset, b.MinOffset, b.MaxOffset)
 	if done {
@@ -128,7 +131,8 @@ func (r *Reader) get(ctx context.Context, q Queue, req *Request, b *Batch) error
 		return nil
 	}
 	s := scan{Reader: r, q: q, b: b, reader: readerName{req.Group, req.Topic, req.QueueID}, filter: req.Filter,
-		logMax: logMax, threshold: b.Decision.Threshold, fresh: r.Log.Fresh()}
+		checkAll: req.CheckAll || r.Strict || r.distrusts.Load(), continues: continues, logMax: logMax,
+		threshold: b.Decision.Threshold, fresh: r.Log.Fresh()}
 	s.maxMessages, s.maxBytes = req.limits()
 	err := s.run(ctx, req.Offset)
 	switch {

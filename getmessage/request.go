@@ -15,6 +15,10 @@ type Request struct {
 	MaxMessages int
 	MaxBytes    int64  // of all records; 0: 128 MiB, which is also the maximum
 	Filter      Filter // nil: all messages
+	// CheckAll checks the topic and the inner lengths of every record. By default a pull of resident records does that for
+	// the first and the last one, which is faster, until a corrupt record is known. Set it if the records go to a
+	// decoder that trusts their lengths.
+	CheckAll bool
 }
 
 // Limits are upper limits of a batch, whatever the request allows. The first message that matches is always

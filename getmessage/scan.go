@@ -20,6 +20,8 @@ type scan struct {
 	// From the request. A pointer to it would move each caller's request to the heap.
 	reader      readerName
 	filter      Filter
+	checkAll    bool
+	continues   bool // the pull begins where the last one of its batch ended
 	maxMessages int
 	maxBytes    int64
 	maxEntries  int64 // that the pull reads, however many the filter rejects
@@ -94,10 +96,9 @@ func (s *scan) end(off int64) int64 {
 // entries reads the records of encoded entries, the first for offset off. It returns the offset after the last
 // entry that it used, and whether the batch is full.
 func (s *scan) entries(ctx context.Context, entries []byte, off, end int64) (next int64, full bool, err error) {
-	checked := s.q.Checked()
 	for len(entries) >= consumequeue.EntrySize && off < end {
 		n := 0
-		if off >= checked && s.filter == nil && s.mode != cold {
+		if s.filter == nil && s.mode != cold {
 			n = s.hotRecords(entries[:min(int64(len(entries)), (end-off)*consumequeue.EntrySize)], off)
 		}
 		if n == 0 {
@@ -252,6 +253,7 @@ func (s *scan) corrupt(ctx context.Context, e consumequeue.Entry, off int64, reb
 	if inLog {
 		corruption = s.Log.Corruption(e.Offset, cause)
 	}
+	s.Distrust()
 	if s.Strict {
 		return false, corruption
 	}

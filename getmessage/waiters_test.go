@@ -61,7 +61,6 @@ func (q *queue) Available(off int64) bool {
 }
 
 func (q *queue) FileEntries() int64                         { return 1000 }
-func (q *queue) Checked() int64                             { return math.MaxInt64 }
 func (q *queue) Rebuild(context.Context, int64, bool) error { return nil }
 func (q *queue) Corruption(_ int64, err error) *message.CorruptionError {
 	return &message.CorruptionError{Err: err}

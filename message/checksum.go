@@ -16,8 +16,11 @@ const propCRCDigits = 10
 func BodyCRC(body []byte) uint32 { return crc32.ChecksumIEEE(body) & 0x7FFFFFFF }
 
 // Check compares the body with its checksum and, if the properties end with a checksum of the whole record, the record
-// with that. The error is [ErrBodyCRC] or [ErrPropCRC].
+// with that. The error is [ErrLengths], [ErrBodyCRC] or [ErrPropCRC].
 func (v *View) Check() error {
+	if _, ok := v.properties(); !ok {
+		return ErrLengths
+	}
 	// RocketMQ writes 0 for no body, which is also the CRC-32 of nothing.
 	if BodyCRC(v.Body()) != v.BodyCRC() {
 		return ErrBodyCRC

@@ -114,10 +114,11 @@ const MaxQueueID = 1<<20 - 1
 
 // Validate reports every reason why a message cannot be stored, in one error that is an [ErrInvalid]:
 //
-// - the topic is empty, not UTF-8, longer than [MaxTopic] bytes, or no valid name of a directory
-// - the queue id is below 0 or above [MaxQueueID]
-// - a property has no name, contains a separator or zero byte (see [View.Torn]), has a name that is reserved for the store, or gives the message other keys or tags
-// - the properties take more than [MaxProperties] bytes, or the record more than 2 GiB
+//   - the topic is empty, not UTF-8, longer than [MaxTopic] bytes, or no valid name of a directory
+//   - the queue id is below 0 or above [MaxQueueID]
+//   - a property has no name, contains a separator or zero byte (see [View.Torn]), has a name that is reserved
+//     for the store, or gives the message other keys or tags
+//   - the properties take more than [MaxProperties] bytes, or the record more than 2 GiB
 //
 // withCRC is set if the record will have a checksum in its properties.
 func (m *Message) Validate(withCRC bool) error {

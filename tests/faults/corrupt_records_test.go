@@ -390,3 +390,25 @@ func offsets(from, to int64) (all []int64) {
 	}
 	return all
 }
+
+// A pull of a reopened store finds another topic in its first and its last record, and with CheckAll in any.
+func TestFirstPullComparesTopics(t *testing.T) {
+	for victim, all := range map[int]bool{1: false, 5: true, 9: false} {
+		s := storetest.Create(t, t.TempDir(), warmlog.Options{})
+		storetest.Append(t, s, "orders", 0, 0, victim)
+		at, err := s.Append(t.Context(), storetest.Message("orders", 0, int64(victim), 200))
+		must(t, err)
+		storetest.Append(t, s, "orders", 0, int64(victim+1), 9-victim)
+		must(t, s.Close())
+		storetest.Flip(t, s.Segments()[0].File, at.PhysicalOffset+88+200+1, 0)
+		storetest.LockFiles(t, s.Dir())
+		s = storetest.Create(t, s.Dir(), warmlog.Options{})
+		var b getmessage.Batch
+		must(t, s.Get(t.Context(), &getmessage.Request{Topic: "orders", MaxMessages: 1}, &b)) // fills the residency cache
+		must(t, s.Get(t.Context(), &getmessage.Request{Topic: "orders", Offset: 1, CheckAll: all}, &b))
+		if len(b.Records()) != 8 || len(b.Corrupt) != 1 {
+			t.Errorf("message %d: %d records, corrupt: %v", victim, len(b.Records()), b.Corrupt)
+		}
+		b.Release()
+	}
+}
