@@ -1,6 +1,7 @@
 package warmlog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -104,27 +105,22 @@ func (s *Store) AppendAll(ctx context.Context, ms []*message.Message, d Durabili
 // AppendAsync appends a message, and calls done once it is durable, or with an error. It does not wait for
 // the disk, so that a producer can have up to 64 MiB of messages in flight.
 //
-// Errors, and messages that need no sync and no replica, are reported before AppendAsync returns. The others
-// are reported by goroutines of the store, in the order of the calls. done must not block. It can be nil if the
-// producer does not need to know.
+// If the message is refused, done is called before AppendAsync returns. Otherwise goroutines of the store call it, in
+// the order of the appends: messages that arrive in quick succession share one write. done must not block, and can be
+// nil. The caller may reuse m at once.
 func (s *Store) AppendAsync(m *message.Message, d Durability, done func(Appended, error)) {
 	if done == nil {
 		done = func(Appended, error) {}
 	}
 	b := batches.Get().(*appendBatch)
 	defer b.giveBack()
-	waits, many := false, false
+	many := false
 	err := s.submit(context.Background(), b, d, func() { // within submit, so that Close waits for it
-		flush := s.w.flushes(d)
-		if waits = flush || b.replicas.waits(); waits {
-			many = s.w.acks.add(ack{b.end(), flush, b.replicas, b.result(0), done})
-		}
+		many = s.w.acks.add(ack{b.end(), s.w.flushes(d), b.replicas, b.result(0), done})
 	}, m)
 	switch {
 	case err != nil:
 		done(Appended{}, err)
-	case !waits:
-		done(b.result(0), nil)
 	case many: // commitAll delays the producer; done reports its error
 		_, _ = s.commitAll(context.Background(), b, d)
 	}
@@ -176,7 +172,7 @@ func (s *Store) enter() error {
 	return nil
 }
 
-// submit writes messages to the log, and calls then unless it is nil. Close waits for both.
+// submit writes messages to the log, or buffers them and calls then if that is not nil. Close waits for both.
 func (s *Store) submit(ctx context.Context, b *appendBatch, d Durability, then func(), ms ...*message.Message) error {
 	if d > Flushed {
 		return fmt.Errorf("%w: durability is %d", ErrInvalid, d)
@@ -185,7 +181,7 @@ func (s *Store) submit(ctx context.Context, b *appendBatch, d Durability, then f
 		return err
 	}
 	defer s.w.using.RUnlock() // deferred, because Options.Clock may panic
-	err := s.write(ctx, b, ms...)
+	err := s.write(ctx, b, then != nil, ms...)
 	if err == nil && then != nil {
 		then()
 	}
@@ -193,7 +189,7 @@ func (s *Store) submit(ctx context.Context, b *appendBatch, d Durability, then f
 }
 
 // write writes messages to the log. The caller holds writer.using.
-func (s *Store) write(ctx context.Context, b *appendBatch, ms ...*message.Message) error {
+func (s *Store) write(ctx context.Context, b *appendBatch, buffered bool, ms ...*message.Message) error {
 	if b.replicas = s.replicas.Load(); b.replicas != nil {
 		if err := b.replicas.admit(); err != nil {
 			return err
@@ -222,10 +218,14 @@ func (s *Store) write(ctx context.Context, b *appendBatch, ms ...*message.Messag
 		}
 		b.records, from = append(b.records, p), b.ends[i]
 	}
-	err := s.w.appender.Append(b.records, now)
+	put := (*commitlog.Appender).Append
+	if buffered {
+		put = (*commitlog.Appender).Buffer
+	}
+	err := put(s.w.appender, b.records, now)
 	// Full segments stay open until they are synced. At the limit of open files, sync them and try again.
 	if mapfile.AtLimit(err) && s.w.appender.Commit(ctx, s.w.appender.End()) == nil {
-		err = s.w.appender.Append(b.records, now)
+		err = put(s.w.appender, b.records, now)
 	}
 	if err = s.noteRoom(int64(len(b.buf)), err); err != nil {
 		if errors.Is(err, commitlog.ErrTooLarge) {
@@ -362,6 +362,7 @@ type ack struct {
 type acks struct {
 	mu      sync.Mutex
 	waiting []ack // in order of arrival; guarded by mu
+	spare   []ack // the empty slice of a completed batch; guarded by mu
 	bytes   int64 // of all incomplete appends; guarded by mu
 	wake    chan struct{}
 
@@ -427,7 +428,7 @@ func (a *acks) drain(s *Store) {
 func (a *acks) begin(s *Store) {
 	a.mu.Lock()
 	waiting := a.waiting
-	a.waiting = nil
+	a.waiting, a.spare = a.spare, nil
 	a.mu.Unlock()
 	for len(waiting) > 0 {
 		n := 1
@@ -436,9 +437,15 @@ func (a *acks) begin(s *Store) {
 		}
 		batch, before, done := waiting[:n], a.last, make(chan struct{})
 		a.last, waiting = done, waiting[n:]
+		reuse := len(waiting) == 0 && cap(batch) <= maxPooled/64
 		go func() {
 			defer close(done)
-			a.complete(s, batch, before)
+			if a.complete(s, batch, before); reuse {
+				clear(batch)
+				a.mu.Lock()
+				defer a.mu.Unlock()
+				a.spare = batch[:0]
+			}
 		}()
 	}
 }
@@ -462,7 +469,7 @@ func (a *acks) complete(s *Store, batch []ack, before <-chan struct{}) {
 	if r.waits() { // in parallel with the sync, because the timeout began with the append
 		waited.Go(func() { held, late = r.held(ctx, end) })
 	}
-	failed := s.w.appender.Commit(context.Background(), flush)
+	failed := cmp.Or(s.w.appender.Publish(), s.w.appender.Commit(context.Background(), flush))
 	if failed != nil {
 		cancel()
 	}

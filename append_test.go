@@ -94,8 +94,36 @@ func TestAppendAsync(t *testing.T) {
 	}
 }
 
-// The replicas of an append are those that admitted it, even if SetReplicas is called before it ends. Without
-// replicas, AppendAsync reports the result before it returns.
+// Buffered, mapped and large appends take turns, across segments.
+func TestAsyncAppendsAreInTheFileAtTheirCallback(t *testing.T) {
+	s := storetest.Create(t, t.TempDir(), warmlog.Options{})
+	const n = 300
+	var done sync.WaitGroup
+	written := func(at warmlog.Appended, err error) {
+		defer done.Done()
+		if _, _, readErr := s.Record(at.PhysicalOffset, nil); err != nil || readErr != nil {
+			t.Errorf("%+v: %v, %v", at, err, readErr)
+		}
+	}
+	done.Add(3 * n)
+	for id := range int32(3) {
+		go func() {
+			for i := range int64(n) {
+				if m := storetest.Message("orders", id, i, 100+int(i%50/49)<<14); id == 0 {
+					written(s.Append(context.Background(), m))
+				} else {
+					s.AppendAsync(m, warmlog.StoreDefault, written)
+				}
+			}
+		}()
+	}
+	done.Wait()
+	for id := range int32(3) {
+		storetest.Whole(t, s, "orders", id, n)
+	}
+}
+
+// The replicas of an append are those that admitted it, even if SetReplicas is called before it ends.
 func TestAppendsFollowAdmission(t *testing.T) {
 	ctx := context.Background()
 	s := storetest.Create(t, t.TempDir(), warmlog.Options{})
@@ -132,9 +160,6 @@ func TestAppendsFollowAdmission(t *testing.T) {
 			}
 			results <- at
 		})
-		if row.now == nil && len(results) == 0 {
-			t.Errorf("%s: reported after the call", name)
-		}
 		if async := <-results; at.Replicas != row.want || all[1].Replicas != row.want || async.Replicas != row.want {
 			t.Errorf("%s: held by %d, %d and %d, want %d", name, at.Replicas, all[1].Replicas, async.Replicas, row.want)
 		}

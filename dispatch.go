@@ -152,6 +152,7 @@ func (d *dispatcher) until(ctx context.Context, reached func() bool) error {
 
 // catchUp dispatches all visible records. It ignores errors, because reads can continue.
 func (d *dispatcher) catchUp() {
+	_ = d.store.w.appender.Publish() // asynchronous appends
 	for to := d.store.log.Max(); d.pos.Load() < to && d.step(); {
 	}
 }

@@ -169,8 +169,10 @@ func used(path string, at, to int64) (int64, error) {
 		return 0, err
 	}
 	defer f.Close()
+	// Before the first read: preallocated pages count as data once the kernel has read them ahead.
+	to = fsutil.DataEnd(f, to)
 	last := at
-	buf := make([]byte, piece)
+	buf := make([]byte, max(0, min(piece, to-at)))
 	for at < to {
 		if at = fsutil.DataFrom(f, at); at >= to {
 			break

@@ -302,6 +302,7 @@ func (s *Store) Dispatch(ctx context.Context) error {
 	if s.w == nil {
 		return ErrReadOnly
 	}
+	s.dispatch.catchUp()
 	to := s.log.Max()
 	return s.dispatch.until(ctx, func() bool {
 		at := s.dispatch.pos.Load()

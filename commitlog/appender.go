@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"syscall"
 
+	"github.com/warmlog/warmlog/internal/fsutil"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/mapfile"
 	"github.com/warmlog/warmlog/internal/wake"
@@ -47,12 +48,15 @@ type Appender struct {
 		pos    int64          // physical offset of the next record or blank
 		cur    *segmentWriter // contains pos; nil before the first segment, or if pos is the beginning of the next one
 		time   int64          // store time of the newest record
-		chunks []chunk        // Flushed: not written yet, in order
+		chunks []chunk        // not written yet, in order
 		// dirty are the segments that were written since their last sync, including cur.
 		dirty []*segmentWriter
 	}
 	pos atomic.Int64 // mu.pos
-	// moved is notified when pos, the written offset, the durable offset or the high watermark has moved.
+	// buffering is set from the first buffered record until all are written. Stored under mu.
+	buffering atomic.Bool
+	writing   sync.Mutex // held while chunks are written
+	// moved is notified when the written offset, the durable offset or the high watermark has moved.
 	moved wake.Point
 
 	watermark watermark
@@ -70,8 +74,7 @@ type chunk struct {
 
 // Record is a record to append. Append sets the fields after Queue.
 type Record struct {
-	// Data was encoded by [message.AppendRecord]. Append fills in offsets and times. Records that are
-	// adjacent in one buffer are written with one system call if that is cheaper.
+	// Data was encoded by [message.AppendRecord]. Append fills in offsets and times.
 	Data []byte
 	// Queue points to the next offset of the record's queue, which Append assigns and increments. It is guarded by
 	// [Appender.Lock]. nil for a record without a queue.
@@ -139,7 +142,7 @@ func (a *Appender) moveTo(end int64) {
 // End returns the physical offset after the newest record, whether it is visible or not.
 func (a *Appender) End() int64 { return a.pos.Load() }
 
-// Wait returns when done reports true, or with the error of ctx. It calls done again whenever End, Written, Durable or
+// Wait returns when done reports true, or with the error of ctx. It calls done again whenever Written, Durable or
 // the high watermark has moved, and after [Appender.Wake].
 func (a *Appender) Wait(ctx context.Context, done func() bool) error { return a.moved.Wait(ctx, done) }
 
@@ -155,13 +158,46 @@ func (a *Appender) Unlock() { a.mu.Unlock() }
 // Append assigns offsets to records and appends them in order, all or none. now is the time in ms since 1970. In
 // Written mode the records are visible when it returns, in Flushed mode after [Appender.Commit]. After an error the
 // log is unchanged, except for [ErrFailed].
-func (a *Appender) Append(records []Record, now int64) (err error) {
+func (a *Appender) Append(records []Record, now int64) error {
+	size := 0
+	for i := range records {
+		size += len(records[i].Data)
+	}
+	if err := a.append(records, now, size >= minWrite); err != nil {
+		return err
+	}
+	return a.Publish()
+}
+
+// Buffer is like [Appender.Append], but leaves the records in a buffer in Written mode, too, until [Appender.Publish],
+// Append or Commit is called. Many small records then share one system call.
+func (a *Appender) Buffer(records []Record, now int64) error {
+	if a.End()-a.Written() >= maxBuffered {
+		if err := a.Publish(); err != nil {
+			return err
+		}
+	}
+	return a.append(records, now, true)
+}
+
+const (
+	// minWrite is the size from which on an append is written by a system call in Written mode, too. That costs less than
+	// zero-filling pages and copying into the mapping.
+	minWrite = 16 << 10
+	// maxBuffered keeps the buffer of Written mode within the cache of a processor.
+	maxBuffered = 256 << 10
+)
+
+// append assigns offsets to records, and copies them to the buffer or into the mapping.
+func (a *Appender) append(records []Record, now int64, buffered bool) (err error) {
 	old := debug.SetPanicOnFault(true)
 	a.mu.Lock()
 	defer func() {
 		a.mu.Unlock()
 		debug.SetPanicOnFault(old)
-		a.moved.Changed()
+		if !buffered {
+			a.moved.Changed()
+		}
 	}()
 	defer func() { // the disk failed under the mapping
 		if fault := recover(); fault != nil {
@@ -171,19 +207,59 @@ func (a *Appender) Append(records []Record, now int64) (err error) {
 	if err := a.Failed(); err != nil {
 		return err
 	}
-	write := !a.o.Flushed && contiguousSize(records) >= minWrite
-	if err := a.makeRoomLocked(records, !a.o.Flushed && !write); err != nil {
+	buffered = buffered || a.o.Flushed || a.buffering.Load() // the file gets the records in order
+	if err := a.makeRoomLocked(records, !buffered); err != nil {
 		return a.failDisk(err)
 	}
+	if a.prepared.bypassed.Load() != buffered {
+		a.prepared.bypassed.Store(buffered)
+	}
 	a.setTimeLocked(now)
-	if write {
-		err = a.writeLocked(records)
-	} else {
-		err = a.storeLocked(records)
+	for i := range records {
+		r := &records[i]
+		a.rollLocked(int64(len(r.Data)), buffered)
+		a.stampLocked(r)
+		a.copyLocked(r.Data, int64(len(r.Data)), buffered)
 	}
-	if err != nil {
-		return a.fail(err)
+	return nil
+}
+
+// Publish writes the buffered records in Written mode, which makes them visible. In Flushed mode it does nothing.
+func (a *Appender) Publish() error {
+	if a.o.Flushed || !a.buffering.Load() {
+		return nil
 	}
+	return a.writeBuffered()
+}
+
+// writeBuffered writes all buffered records to their segments. Appends continue meanwhile.
+func (a *Appender) writeBuffered() error {
+	a.writing.Lock()
+	defer a.writing.Unlock()
+	// A failed write has dropped its chunks. No later one may move the written offset past them.
+	if err := a.Failed(); err != nil {
+		return err
+	}
+	a.mu.Lock()
+	end, chunks := a.mu.pos, a.mu.chunks
+	a.mu.chunks = nil
+	a.mu.Unlock()
+	if len(chunks) == 0 {
+		return nil
+	}
+	for _, c := range chunks {
+		if err := a.prepared.write(c.seg, c.pos, *c.data); err != nil {
+			return a.fail(err)
+		}
+		*c.data = (*c.data)[:0]
+		chunkBuffers.Put(c.data)
+	}
+	a.setWritten(end)
+	a.raiseWatermark() // some of the records may lie below the limit
+	a.mu.Lock()
+	a.buffering.Store(len(a.mu.chunks) > 0)
+	a.mu.Unlock()
+	a.moved.Changed() // a follower may receive the records before they are on disk here
 	return nil
 }
 
@@ -253,98 +329,42 @@ func (a *Appender) nextBaseLocked() int64 {
 	return a.mu.cur.End()
 }
 
-// storeLocked appends records one by one: to the mapping or to the buffer. There is room for all of them.
-func (a *Appender) storeLocked(records []Record) error {
-	if a.prepared.bypassed.Load() {
-		a.prepared.bypassed.Store(false)
-	}
-	for i := range records {
-		r := &records[i]
-		if err := a.rollLocked(int64(len(r.Data))); err != nil {
-			return err
-		}
-		a.stampLocked(r, a.mu.pos)
-		if err := a.copyLocked(r.Data); err != nil {
-			return err
-		}
-		a.advanceLocked(int64(len(r.Data)))
-	}
-	return nil
-}
-
-// copyLocked copies bytes to the current position. They fit into the current segment.
-func (a *Appender) copyLocked(b []byte) error {
+// copyLocked appends a record or blank that takes n bytes of the current segment.
+func (a *Appender) copyLocked(b []byte, n int64, buffered bool) {
 	seg := a.mu.cur
-	if !a.o.Flushed {
-		if err := a.prepared.ready(seg, a.mu.pos+int64(len(b))); err != nil { // for a blank after writeLocked
-			return err
+	if buffered {
+		if last := len(a.mu.chunks) - 1; last < 0 || a.mu.chunks[last].seg != seg {
+			a.mu.chunks = append(a.mu.chunks, chunk{seg, a.mu.pos, chunkBuffers.Get().(*[]byte)})
+			a.buffering.Store(true)
 		}
+		data := a.mu.chunks[len(a.mu.chunks)-1].data
+		*data = append(*data, b...)
+	} else {
 		copy(seg.mapped.Bytes()[a.mu.pos-seg.Base:], b)
-		return nil
 	}
-	last := len(a.mu.chunks) - 1
-	if last < 0 || a.mu.chunks[last].seg != seg {
-		a.mu.chunks = append(a.mu.chunks, chunk{seg, a.mu.pos, chunkBuffers.Get().(*[]byte)})
-		last++
-	}
-	data := a.mu.chunks[last].data
-	*data = append(*data, b...)
-	return nil
+	a.advanceLocked(n, buffered)
 }
 
 // advanceLocked moves the end of the log past a complete record or blank.
-func (a *Appender) advanceLocked(n int64) {
+func (a *Appender) advanceLocked(n int64, buffered bool) {
 	a.mu.pos += n
 	a.pos.Store(a.mu.pos)
-	if !a.o.Flushed && a.mu.pos <= a.watermark.limit.Load() {
-		a.log.SetMax(a.mu.pos) // publishes the bytes of the record, which were stored before
+	if !buffered {
+		a.setWritten(a.mu.pos)
 	}
 }
 
-// minWrite is the size from which on records in one buffer are written by a system call in Written mode, too. That
-// costs less than the page faults of a copy into the mapping.
-const minWrite = 16 << 10
-
-// contiguousSize returns the size of records that are adjacent in one buffer, or 0 if they are not.
-func contiguousSize(records []Record) (bytes int) {
-	for i := range records {
-		b := records[i].Data
-		if i+1 < len(records) {
-			next := records[i+1].Data
-			if cap(b) < len(b)+len(next) || &b[:len(b)+1][len(b)] != &next[0] {
-				return 0
-			}
-		}
-		bytes += len(b)
+// setWritten moves the written offset and, in Written mode, the high watermark if its limit allows that.
+func (a *Appender) setWritten(end int64) {
+	a.group.written.Store(end)
+	if !a.o.Flushed && end <= a.watermark.limit.Load() {
+		a.log.SetMax(end) // publishes the bytes of the records, which were stored before
 	}
-	return bytes
-}
-
-// writeLocked appends records in one buffer by one system call for each segment. There is room for all of them.
-func (a *Appender) writeLocked(records []Record) error {
-	a.prepared.bypassed.Store(true)
-	for len(records) > 0 {
-		if err := a.rollLocked(int64(len(records[0].Data))); err != nil {
-			return err
-		}
-		n, bytes, left := 0, int64(0), a.leftLocked()-message.BlankSize
-		for n < len(records) && bytes+int64(len(records[n].Data)) <= left {
-			a.stampLocked(&records[n], a.mu.pos+bytes)
-			bytes += int64(len(records[n].Data))
-			n++
-		}
-		if err := a.prepared.write(a.mu.cur, a.mu.pos, records[0].Data[:bytes]); err != nil {
-			return err
-		}
-		a.advanceLocked(bytes)
-		records = records[n:]
-	}
-	return nil
 }
 
 // stampLocked assigns offsets and store time to a record.
-func (a *Appender) stampLocked(r *Record, pos int64) {
-	r.Offset, r.StoreTime, r.QueueOffset = pos, a.mu.time, 0
+func (a *Appender) stampLocked(r *Record) {
+	r.Offset, r.StoreTime, r.QueueOffset = a.mu.pos, a.mu.time, 0
 	if r.Queue != nil {
 		r.QueueOffset = *r.Queue
 		*r.Queue++
@@ -353,21 +373,17 @@ func (a *Appender) stampLocked(r *Record, pos int64) {
 }
 
 // rollLocked ends the current segment with a blank and enters the next one, if a record of n bytes does not fit.
-func (a *Appender) rollLocked(n int64) error {
+func (a *Appender) rollLocked(n int64, buffered bool) {
 	left := a.leftLocked()
 	if n+message.BlankSize <= left {
-		return nil
+		return
 	}
 	if left > 0 {
 		var blank [message.BlankSize]byte
 		message.PutBlank(blank[:], int32(left))
-		if err := a.copyLocked(blank[:]); err != nil {
-			return err
-		}
-		a.advanceLocked(left)
+		a.copyLocked(blank[:], left, buffered)
 	}
 	a.enterLocked()
-	return nil
 }
 
 // enterLocked makes the prepared segment the current one.
@@ -433,14 +449,19 @@ func (a *Appender) failDisk(err error) error {
 	return err
 }
 
-// Close stops the appender and closes its files. It syncs nothing: call [Appender.Commit] before.
+// Close stops the appender, frees its preallocated space and closes its files. It syncs nothing: call
+// [Appender.Commit] before.
 func (a *Appender) Close() error {
 	closed := fmt.Errorf("%w: closed", ErrFailed)
-	a.failed.CompareAndSwap(nil, &closed)
+	sound := a.failed.CompareAndSwap(nil, &closed)
 	a.prepared.stop()
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.prepared.reset()
+	if w := a.mu.cur; w != nil && sound { // the next Open would read the preallocated space
+		used := (a.mu.pos - w.Base + pageSize - 1) / pageSize * pageSize
+		fsutil.Deallocate(w.file, used, w.Size-used)
+	}
 	return errors.Join(a.closeDirty(), a.dir.Close())
 }
 

@@ -21,7 +21,8 @@
 // An [Appender] is the single writer of a log. Append assigns offsets under one lock. The two modes differ in how bytes
 // reach the file:
 //
-//   - Written: records are copied into a mapping of the segment. They survive a crash of the process.
+//   - Written: records are copied into a mapping of the segment. Large appends, and those of [Appender.Buffer], are
+//     buffered and written by one system call. Both survive a crash of the process.
 //   - Flushed: records are buffered until [Appender.Commit] writes and syncs them. Concurrent callers share one sync
 //     (group commit); the high watermark moves after it.
 //
@@ -37,7 +38,7 @@
 //
 // Locks are taken in this order:
 //
-//   - watermark.mu → Appender.mu → preallocator.mu → Log.mu
+//   - Appender.writing → watermark.mu → Appender.mu → preallocator.mu → Log.mu
 //   - Appender.mu → preallocator.writeMu → segmentWriter.reserveMu
 //
 // preallocator.syncing and groupCommit.mu are taken alone. The list of segments is an immutable snapshot behind an atomic

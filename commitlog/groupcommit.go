@@ -15,7 +15,7 @@ import (
 // and syncs everything that was appended, while the others wait for the end of the round.
 type groupCommit struct {
 	durable atomic.Int64 // the durable offset
-	written atomic.Int64 // Flushed: the files have the log up to this physical offset
+	written atomic.Int64 // the files have the log up to this physical offset
 
 	mu      sync.Mutex
 	leading bool // guarded by mu
@@ -34,12 +34,7 @@ var chunkBuffers = sync.Pool{New: func() any {
 func (a *Appender) Durable() int64 { return a.group.durable.Load() }
 
 // Written returns the physical offset up to which the files have the log. This much survives if the process is killed.
-func (a *Appender) Written() int64 {
-	if a.o.Flushed {
-		return a.group.written.Load()
-	}
-	return a.pos.Load()
-}
+func (a *Appender) Written() int64 { return a.group.written.Load() }
 
 // Commit returns when the log is durable up to a physical offset. It fails with [ErrFailed], or when ctx ends. In the
 // second case the records stay in the log, and may become durable later.
@@ -122,24 +117,12 @@ func (a *Appender) gather() {
 
 // lead writes and syncs everything that was appended.
 func (a *Appender) lead() error {
-	// A failed round has dropped its chunks. No later round may move the durable offset past them.
-	if err := a.Failed(); err != nil {
+	if err := a.writeBuffered(); err != nil {
 		return err
 	}
 	a.mu.Lock()
-	end, cur := a.mu.pos, a.mu.cur
-	chunks, dirty := a.mu.chunks, a.mu.dirty[:len(a.mu.dirty):len(a.mu.dirty)]
-	a.mu.chunks = nil
+	end, dirty := a.Written(), a.mu.dirty[:len(a.mu.dirty):len(a.mu.dirty)]
 	a.mu.Unlock()
-	for _, c := range chunks {
-		if err := a.prepared.write(c.seg, c.pos, *c.data); err != nil {
-			return a.fail(err)
-		}
-		*c.data = (*c.data)[:0]
-		chunkBuffers.Put(c.data)
-	}
-	raise(&a.group.written, end)
-	a.moved.Changed() // a follower may receive the records before they are on disk here
 	renamed := false
 	for _, w := range dirty {
 		if err := fsutil.SyncData(w.file); err != nil {
@@ -167,20 +150,19 @@ func (a *Appender) lead() error {
 	a.group.durable.Store(end)
 	a.raiseWatermark() // the limit may have moved during the sync
 	a.moved.Changed()
-	a.closeSynced(dirty, cur)
+	a.closeSynced(dirty, end)
 	return nil
 }
 
-// closeSynced closes the segments of a round, except the one that was current when the round began (nil if there was
-// none): the others were full.
-func (a *Appender) closeSynced(synced []*segmentWriter, cur *segmentWriter) {
+// closeSynced closes the segments of a round that are synced up to their end, except the current one.
+func (a *Appender) closeSynced(synced []*segmentWriter, end int64) {
 	if len(synced) < 2 {
 		return
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, w := range synced { // they are the first of dirty, unless the appender was closed
-		if w == cur || len(a.mu.dirty) == 0 || a.mu.dirty[0] != w {
+		if w.End() > end || w == a.mu.cur || len(a.mu.dirty) == 0 || a.mu.dirty[0] != w {
 			return
 		}
 		_ = w.close() // its bytes are synced, so an error has no consequence

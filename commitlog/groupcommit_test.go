@@ -85,7 +85,7 @@ func TestGroupCommitKeepsSegmentThatBeginsMeanwhile(t *testing.T) {
 			if err := a.Append([]Record{{Data: message.AppendRecord(nil, &m, m.BornHost, false)}}, 1); err != nil {
 				t.Fatal(err)
 			}
-			a.closeSynced(synced, cur)
+			a.closeSynced(synced, old*size)
 			synced = nil
 		}
 		if err := a.Commit(context.Background(), a.End()); err != nil {

@@ -83,11 +83,8 @@ func (a *Appender) AppendRaw(off int64, b []byte) error {
 		if last > 0 {
 			a.mu.time = last
 		}
-		a.advanceLocked(n)
+		a.advanceLocked(n, false)
 		b = b[n:]
-	}
-	if a.o.Flushed {
-		raise(&a.group.written, a.mu.pos)
 	}
 	return nil
 }
@@ -162,7 +159,7 @@ func (a *Appender) SetLimit(off int64) {
 func (a *Appender) raiseWatermark() {
 	a.watermark.mu.Lock()
 	defer a.watermark.mu.Unlock()
-	to := a.pos.Load()
+	to := a.Written()
 	if a.o.Flushed {
 		to = a.Durable()
 	}

@@ -8,6 +8,7 @@ func Sync(paths, _ []string) error            { return SyncEach(paths) }
 func SyncData(f *os.File) error               { return f.Sync() }
 func WriteBack(*os.File, int64, int64)        {}
 func Allocate(f *os.File, off, n int64) error { return allocateByWriting(f, off, n) }
+func Deallocate(*os.File, int64, int64)       {}
 func Link(*os.File) error                     { return nil }
 func DataFrom(_ *os.File, off int64) int64    { return off }
 func DataEnd(_ *os.File, size int64) int64    { return size }

@@ -17,9 +17,12 @@ func TestPlantedBugs(t *testing.T) {
 					b = append([]byte(nil), b...)
 					mapped.Acquire()
 					go func() { pause(); copy(mapped.Bytes()[at:], b); mapped.Release() }()
-					return nil
+					a.advanceLocked(n, false)
+					return
 				}
 				` + copied}}},
+		{Name: "call back before write", Test: "TestAsyncAppendsAreInTheFileAtTheirCallback",
+			Edits: []planted.Edit{{File: "commitlog/appender.go", Old: "|| !a.buffering.Load() {", New: `|| !a.buffering.Load() || planted("call back before write") {`}}},
 		{Name: "publish before write", Test: "TestReadersSeeWholeRecordsAtLogEnd/durability_1", Program: "tests/crash", Env: rounds("1"),
 			Edits: []planted.Edit{{File: "commitlog/appender.go", Old: copied, New: `
 				if planted("publish before write") {
@@ -40,7 +43,7 @@ func TestPlantedBugs(t *testing.T) {
 		{Name: "sync after a failure", Test: "TestFailedSystemCallsAreReported/pwrite64_EIO", Program: "tests/crash", Env: rounds("8"),
 			Edits: []planted.Edit{
 				{File: "commitlog/groupcommit.go", Old: "\n\t\tif err := a.Failed(); err != nil {", New: "\n\t\tif err := a.Failed(); err != nil && !planted(\"sync after a failure\") {"},
-				{File: "commitlog/groupcommit.go", Old: "\n\tif err := a.Failed(); err != nil {", New: "\n\tif err := a.Failed(); err != nil && !planted(\"sync after a failure\") {"},
+				{File: "commitlog/appender.go", Old: "past them.\n\tif err := a.Failed(); err != nil {", New: "\n\tif err := a.Failed(); err != nil && !planted(\"sync after a failure\") {"},
 				{File: "commitlog/groupcommit.go", Old: "syncing.Unlock()\n\tif err != nil {", New: "syncing.Unlock()\n\tif err != nil && !planted(\"sync after a failure\") {"}}},
 		{Name: "keep the tail", Test: "TestTruncatedTailDoesNotReturn", Program: "tests/crash", Env: rounds("1"),
 			Edits: []planted.Edit{{File: "tail.go", Old: "if err := zero(f, at, n-at); err != nil {", New: `if planted("keep the tail") {
