@@ -23,14 +23,19 @@ import (
 const (
 	syncInterval       = 500 * time.Millisecond // between syncs of the log
 	checkpointInterval = 10 * time.Second
-	checkpointBytes    = 256 << 20 // bytes of the log between checkpoints; recovery reads about as many
+	// After a kill, Open reads the log since the last checkpoint. So a checkpoint follows after minCheckpointBytes of the
+	// log. If checkpoints would then take more than a share of the time, as with many queues, it waits for up to
+	// maxCheckpointBytes.
+	minCheckpointBytes = 32 << 20
+	maxCheckpointBytes = 256 << 20
+	checkpointShare    = 4
 )
 
 // persist syncs the log, and writes checkpoints, until ctx ends.
 func (s *Store) persist(ctx context.Context) {
 	tick := time.NewTicker(syncInterval)
 	defer tick.Stop()
-	last := time.Now()
+	last, took := time.Now(), time.Duration(0) // of the last checkpoint
 	for {
 		select {
 		case <-ctx.Done():
@@ -43,11 +48,12 @@ func (s *Store) persist(ctx context.Context) {
 			return // no later sync can be trusted
 		}
 		behind := s.dispatch.pos.Load() - s.w.checkpointed.Load()
-		if behind < checkpointBytes && (behind == 0 || time.Since(last) < checkpointInterval) {
-			continue
+		if since := time.Since(last); behind >= maxCheckpointBytes || behind > 0 && since >= checkpointInterval ||
+			behind >= minCheckpointBytes && since >= checkpointShare*took {
+			last = time.Now()
+			_ = s.saveAll(ctx) // a condition reports the error
+			took = time.Since(last)
 		}
-		last = time.Now()
-		_ = s.saveAll(ctx) // a condition reports the error
 	}
 }
 
