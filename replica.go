@@ -185,11 +185,8 @@ func (r Replica) Flush(ctx context.Context, to int64) error {
 	return s.commit(ctx, to, Flushed)
 }
 
-// SetVisibleLimit sets the high watermark: readers see the log up to this physical offset. Records that were visible
-// stay so. The default, math.MaxInt64, is no limit.
-//
-// A follower keeps its watermark when it is reopened, until SetVisibleLimit is called again or it becomes the master.
-// After a power cut it can have the watermark of the last checkpoint.
+// ApplyDeletions adds the tombstones of a master to a slave. A new one must arrive before the log passes its position.
+// Otherwise the error is [ErrDiscontinuous].
 func (r Replica) ApplyDeletions(list []Deletion) error {
 	news, err := r.applyDeletions(list)
 	for _, one := range news {
@@ -270,7 +267,7 @@ func (s *Store) initialWatermark() int64 {
 // beginning to its end.
 type replicas struct {
 	admit func() error
-	held  func(ctx context.Context, end int64) (int, error) // SetReplicas makes appends wait for other stores with the same log. Both functions are called concurrently.  admit is called before anything is written, and can refuse the append. If it is nil, appends no longer depend on other stores.  held waits until enough stores have the log up to a physical offset, and returns their number. If it fails, Append returns the error and the place of the message. Append calls held after the local sync, AppendAsync in parallel with it. If held is nil, appends do not wait.
+	held  func(ctx context.Context, end int64) (int, error)
 }
 
 // waits reports whether appends wait for other stores. r may be nil.

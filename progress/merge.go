@@ -67,8 +67,8 @@ func (c *Consumers) Offsets() *Offsets {
 	return o
 }
 
-// Merge merges the table of another broker. If that is a RocketMQ slave, its higher positions count. moved has the groups whose running consumers must return to another
-// position: see [Consumers.Resume].
+// Merge merges the table of another broker. If that is a RocketMQ slave, its higher positions count. moved has the
+// groups whose running consumers must return to another position: see [Consumers.Resume].
 func (c *Consumers) Merge(from *Offsets) (moved []string) {
 	x, _ := splitExtension(from.Rest)
 	c.mu.Lock()
