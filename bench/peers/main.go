@@ -1,0 +1,89 @@
+// Command peers runs the same work on warmlog and on other Go stores. It prints a table and writes plots.
+package main
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"log"
+	"os"
+	"runtime"
+	"slices"
+	"time"
+)
+
+const tableSize = 1 << 10 // bytes of a record in the table
+
+type bench struct {
+	logMiB, rounds     int
+	appendTime         time.Duration
+	dir, plots, format string
+
+	fixtures map[fixtureKey]*fixture
+}
+
+func main() {
+	var b bench
+	flag.IntVar(&b.logMiB, "log", 64, "size of each log in `MiB`")
+	flag.IntVar(&b.rounds, "rounds", 5, "number of rounds")
+	flag.DurationVar(&b.appendTime, "append-time", 150*time.Millisecond, "time limit for the appends of a subject in a round")
+	flag.StringVar(&b.dir, "dir", os.TempDir(), "`directory` for the stores, on a disk")
+	flag.StringVar(&b.plots, "plots", ".", "`directory` for the plots; empty: the table only")
+	flag.StringVar(&b.format, "format", "svg", "format of the plots: svg or png")
+	flag.Parse()
+	if err := b.run(os.Stdout); err != nil {
+		log.Fatal(err)
+	}
+}
+
+func (b *bench) run(out io.Writer) (err error) {
+	if b.logMiB < 1 || b.rounds < 1 {
+		return errors.New("-log and -rounds must be at least 1")
+	}
+	if b.dir, err = os.MkdirTemp(b.dir, "peers"); err != nil {
+		return err
+	}
+	defer os.RemoveAll(b.dir)
+	b.fixtures = map[fixtureKey]*fixture{}
+	rows, err := b.table(out)
+	if err != nil || b.plots == "" {
+		return err
+	}
+	return b.draw(rows)
+}
+
+// records returns the length of a log, in whole batches. To bound the run time, small records do not make it longer.
+func (b *bench) records(size int) int {
+	return max(1, b.logMiB<<20/max(size, tableSize)/batchSize) * batchSize
+}
+
+// work runs one round of a subject. It returns times in ns, or none if the subject cannot do the work.
+type work func(subject) ([]float64, error)
+
+func per(d time.Duration, n int) []float64 { return []float64{float64(d) / float64(n)} }
+
+// A result has the sorted times of all rounds, for each of the subjects.
+type result [][]float64
+
+func quantile(sorted []float64, q float64) float64 { return sorted[int(q*float64(len(sorted)))] }
+
+// measure alternates the subjects, so that a change of the machine's speed affects all of them.
+func (b *bench) measure(w work) (result, error) {
+	r := make(result, len(subjects))
+	for round := range b.rounds {
+		for turn := range subjects {
+			i := (round + turn) % len(subjects)
+			runtime.GC()
+			times, err := w(subjects[i])
+			if err != nil {
+				return nil, fmt.Errorf("%s: %w", subjects[i].name, err)
+			}
+			r[i] = append(r[i], times...)
+		}
+	}
+	for _, times := range r {
+		slices.Sort(times)
+	}
+	return r, nil
+}
