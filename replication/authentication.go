@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -76,7 +77,7 @@ func (n *Node) greet(l *link) (nonce []byte, err error) {
 	ours := []byte(randomID())
 	first, second, err := n.o.mac(l, ours, theirs)
 	if err == nil {
-		err = l.sendProof(ours, first)
+		err = l.sendProof(slices.Concat(ours, first))
 	}
 	if err != nil {
 		return nil, err
@@ -112,24 +113,15 @@ func (n *Node) authenticate(l *link) (nonce []byte, err error) {
 }
 
 // sendProof sends a frame of kind kindProof.
-func (l *link) sendProof(parts ...[]byte) error {
-	b := make([]byte, headSize, headSize+nonceSize+halfSize)
-	for _, part := range parts {
-		b = append(b, part...)
-	}
-	return l.send(seal(b, kindProof))
+func (l *link) sendProof(proof []byte) error {
+	return l.send(seal(append(make([]byte, headSize), proof...), kindProof))
 }
 
 // receiveProof returns the content of a frame of kind kindProof, which must have the given size.
 func (l *link) receiveProof(size int) ([]byte, error) {
-	k, b, err := l.in.next()
-	switch {
-	case err != nil:
-		return nil, err
-	case k == kindRefuse && l.peer != nil:
-		return nil, l.refusal(b)
-	case k != kindProof || len(b) != size:
-		return nil, fmt.Errorf("%w: kind %d of %d bytes instead of a proof of %d", ErrWire, k, len(b), size)
+	b, err := l.expect(kindProof)
+	if err == nil && len(b) != size {
+		err = fmt.Errorf("%w: a proof of %d bytes instead of %d", ErrWire, len(b), size)
 	}
-	return append([]byte(nil), b...), nil
+	return slices.Clone(b), err
 }

@@ -69,6 +69,18 @@ func (l *link) sendJSON(k kind, v any) error {
 	return l.send(b)
 }
 
+// expect returns the content of the next frame, which must be of a kind. It is valid until the next frame is read.
+func (l *link) expect(want kind) ([]byte, error) {
+	k, b, err := l.in.next()
+	switch {
+	case err != nil || k == want:
+		return b, err
+	case k == kindRefuse && l.peer != nil:
+		return nil, l.refusal(b)
+	}
+	return nil, fmt.Errorf("%w: kind %d instead of %d", ErrWire, k, want)
+}
+
 // refusal returns the error for a frame of kind kindRefuse.
 func (l *link) refusal(b []byte) error {
 	r, err := decode[refusal](kindRefuse, b)

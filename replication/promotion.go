@@ -96,16 +96,8 @@ func (n *Node) replace(ctx context.Context, address string) error {
 		if _, err := n.introduce(l, toReplace); err != nil {
 			return err
 		}
-		for { // until the answer: heartbeats may precede it
-			switch k, b, err := l.in.next(); {
-			case err != nil:
-				return err
-			case k == kindWelcome:
-				return nil
-			case k == kindRefuse:
-				return l.refusal(b)
-			}
-		}
+		_, err := l.expect(kindWelcome)
+		return err
 	})
 }
 

@@ -35,14 +35,11 @@ func (n *Node) serveWarmlog(l *link) error {
 	if err != nil {
 		return err
 	}
-	k, b, err := l.in.next()
+	b, err := l.expect(kindHello)
 	if err != nil {
 		return err
 	}
-	if k != kindHello {
-		return fmt.Errorf("%w: kind %d before a hello", ErrWire, k)
-	}
-	them, err := decode[hello](k, b)
+	them, err := decode[hello](kindHello, b)
 	if err != nil {
 		return err
 	}
@@ -172,7 +169,7 @@ func (s *server) serve(ctx context.Context, send func(context.Context) error) er
 	// If the other end is unreachable in one direction, sending blocks, and the receiving goroutine notices it.
 	defer context.AfterFunc(ctx, func() { _ = s.link.conn.Close() })()
 	s.work.Go(func() { s.link.sendHeartbeats(ctx, s.heartbeat) })
-	s.work.Go(func() { cancel(s.receive(ctx)) })
+	s.work.Go(func() { cancel(s.receive()) })
 	cancel(send(ctx)) // the first error is the cause
 	s.work.Wait()
 	return context.Cause(ctx)
@@ -195,10 +192,7 @@ func (s *server) place(ctx context.Context) (welcome, error) {
 		return w, err
 	}
 	s.peer.setState("compares its log")
-	if err := s.n.changed.Wait(ctx, func() bool { return s.peer.written.Load() >= 0 }); err != nil {
-		return w, err
-	}
-	return w, nil
+	return w, s.n.changed.Wait(ctx, func() bool { return s.peer.written.Load() >= 0 })
 }
 
 // heartbeat returns a frame for an idle connection.
@@ -265,7 +259,7 @@ func (l *link) sendDeletions(list []consumequeue.Deletion, from int64) error {
 }
 
 // receive processes the frames of the other node until the connection ends.
-func (s *server) receive(ctx context.Context) error {
+func (s *server) receive() error {
 	for {
 		k, b, err := s.link.in.next()
 		if err != nil {
