@@ -46,7 +46,5 @@
 // # Locks
 //
 //	Node.roleMu → Node.mu → stateFile.mu
-//	master.mu → election.mu
 //	documents.receiving → documents.mu, stateFile.mu
-//	exchange.mu → documents.mu
 package replication

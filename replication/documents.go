@@ -20,8 +20,6 @@ type Document struct {
 
 // documents has the newest known version of each document.
 type documents struct {
-	n *Node
-
 	// receiving is held during Options.Received. It is taken before mu.
 	receiving sync.Mutex
 	mu        sync.Mutex
@@ -47,8 +45,6 @@ func (d *documents) check(one *Document) error {
 	}
 	return nil
 }
-
-func (d *documents) init(n *Node) { d.n, d.all = n, map[string]Document{} }
 
 // put stores a document if it is newer than the known version, and reports whether it is.
 func (d *documents) put(one Document) bool {
@@ -107,34 +103,25 @@ func (n *Node) Document(name string) (d Document, ok bool) {
 
 // exchange exchanges documents with another node: first all, later those that change.
 type exchange struct {
-	n    *Node
-	link *link
-
-	mu     sync.Mutex
-	theirs map[string]int64 // versions that the other node has, as far as known; guarded by mu
+	n      *Node
+	link   *link
+	theirs map[string]int64 // versions that the other node has, as far as known; guarded by documents.mu
 }
 
 func newExchange(n *Node, l *link) *exchange {
 	return &exchange{n: n, link: l, theirs: map[string]int64{}}
 }
 
-// newer returns the documents that the other node may lack.
-func (x *exchange) newer() []Document {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	return x.n.documents.newer(x.theirs)
-}
-
 // has records the version of a document that the other node has.
 func (x *exchange) has(d Document) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
+	x.n.documents.mu.Lock()
+	defer x.n.documents.mu.Unlock()
 	x.theirs[d.Name] = max(x.theirs[d.Name], d.Version)
 }
 
 // send sends the documents that the other node may lack.
 func (x *exchange) send() error {
-	for _, d := range x.newer() {
+	for _, d := range x.n.documents.newer(x.theirs) {
 		if err := x.link.sendJSON(kindDocument, d); err != nil {
 			return err
 		}
@@ -145,7 +132,7 @@ func (x *exchange) send() error {
 
 // run sends documents until ctx or the connection ends. The receiving goroutine gets the same error.
 func (x *exchange) run(ctx context.Context) {
-	for x.send() == nil && x.n.changed.Wait(ctx, func() bool { return len(x.newer()) > 0 }) == nil {
+	for x.send() == nil && x.n.changed.Wait(ctx, func() bool { return len(x.n.documents.newer(x.theirs)) > 0 }) == nil {
 	}
 }
 

@@ -22,16 +22,15 @@ import (
 type election struct {
 	n *Node
 
-	address atomic.Pointer[string] // of the leader that this node follows
-	until   atomic.Int64           // end of the term or of the promises, in clock time
+	until atomic.Int64 // end of the term or of the promises, in clock time
 	// promised is the time until which this node does not become the leader, in clock time.
 	promised atomic.Int64
 
-	mu     sync.Mutex
-	term   Term     // guarded by mu
-	since  int64    // clock time at which this node became the leader; guarded by mu
-	inSync []Member // guarded by mu
-	former string   // ID of the last other leader; guarded by mu
+	mu     *sync.Mutex // that of the master: the set is always compared with its peers
+	term   Term        // guarded by mu
+	since  int64       // clock time at which this node became the leader; guarded by mu
+	inSync []Member    // guarded by mu
+	former string      // ID of the last other leader; guarded by mu
 	// asked are the members of in-sync sets that were requested since the lease confirmed one. Acknowledgements need them,
 	// too; guarded by mu.
 	asked []Member
@@ -50,23 +49,16 @@ func (e *election) valid() bool { return clock() < e.until.Load() }
 
 // startElection starts a node whose role is elected. It first has no master.
 func (n *Node) startElection(ctx context.Context) error {
-	e := &election{n: n}
+	e := &election{n: n, mu: &n.master.mu}
 	if n.Epoch() > 0 { // it may have promised something before the restart
 		e.promised.Store(clock() + int64(e.promise()))
 	}
 	n.election = e
-	if err := n.follow(ctx, e.leaderAddress); err != nil {
+	if err := n.follow(ctx, At("")); err != nil {
 		return err
 	}
 	n.done.Go(func() { e.run(n.ctx) })
 	return nil
-}
-
-func (e *election) leaderAddress() string {
-	if address := e.address.Load(); address != nil {
-		return *address
-	}
-	return ""
 }
 
 func (e *election) self() Member {
@@ -114,14 +106,13 @@ func (e *election) follow(address string) error {
 	n := e.n
 	n.roleMu.Lock()
 	defer n.roleMu.Unlock()
-	if address == e.leaderAddress() && !n.leading.Load() {
+	if address == n.masterAddress() && !n.leading.Load() {
 		return nil
 	}
 	if err := n.endRole(); err != nil {
 		return err
 	}
-	e.address.Store(&address)
-	return n.follow(n.ctx, e.leaderAddress)
+	return n.follow(n.ctx, At(address))
 }
 
 // lead makes the node the leader if it may be, and returns when it is not any more.
@@ -210,10 +201,7 @@ func (e *election) begin(epoch int64) error {
 		return err
 	}
 	n.setStarting("the in-sync set does not have the whole log yet")
-	if err := n.master.beginEpoch(epoch); err != nil {
-		return err
-	}
-	if err := n.state.update(func(s *state) { s.Elected = true }); err != nil {
+	if err := n.master.beginEpoch(true, epoch); err != nil {
 		return err
 	}
 	n.leading.Store(true)
@@ -249,10 +237,8 @@ func (e *election) renew(ctx context.Context, term Term) error {
 }
 
 // count returns the physical offset up to which the in-sync set has the log, and the number of its other members. It extends
-// the time as the leader by their promises. The caller holds the lock of peers.
+// the time as the leader by their promises. The caller holds mu.
 func (e *election) count(peers map[string]*peer) (confirmed int64, others int) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
 	confirmed, promised := never, never
 	for _, m := range slices.Concat(e.inSync, e.asked) {
 		if e.isSelf(m) {
@@ -335,8 +321,6 @@ func (e *election) wanted() []Member {
 	m, end, now := &e.n.master, e.n.log.Ends().Written, clock()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	e.mu.Lock()
-	defer e.mu.Unlock()
 	want := []Member{e.self()}
 	for _, one := range e.inSync {
 		p, heard := m.peers[one.Name], e.since // the slaves of a new leader need time to connect

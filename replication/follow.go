@@ -52,9 +52,6 @@ func (n *Node) masterAddress() string {
 	n.mu.Lock()
 	address := n.address
 	n.mu.Unlock()
-	if address == nil {
-		return ""
-	}
 	return address()
 }
 

@@ -36,36 +36,26 @@ type master struct {
 
 type counters struct{ refused, broken, late atomic.Int64 }
 
-func (m *master) init(n *Node) {
-	m.n = n
-	m.peers = map[string]*peer{}
-	m.confirmed.Store(-1)
-}
-
 // accept makes the master accept messages. They belong to a new epoch if newEpoch is set, or if another node has begun the
 // last one.
 func (m *master) accept(ctx context.Context, newEpoch bool) error {
-	epoch := int64(0)
-	if newEpoch {
-		epoch = 1
-	}
-	if err := m.beginEpoch(epoch); err != nil {
+	if err := m.beginEpoch(newEpoch, 0); err != nil {
 		return err
 	}
 	return m.openLog(ctx)
 }
 
-// beginEpoch begins an epoch with a number of at least epoch, unless that is 0 and this node has begun the last one. Slaves can
-// follow then.
-func (m *master) beginEpoch(epoch int64) error {
+// beginEpoch begins an epoch with a number of at least minNumber, if newEpoch is set or another node has begun the last one.
+// Slaves can follow then.
+func (m *master) beginEpoch(newEpoch bool, minNumber int64) error {
 	n := m.n
 	end, st := n.log.Ends().Written, n.state.get()
 	own := st.Own == st.Epochs.last().ID
-	if epoch > 0 || len(st.Epochs) == 0 || !own || st.Incomplete > 0 {
+	if begin := newEpoch || len(st.Epochs) == 0 || !own; begin || st.Incomplete > 0 {
 		err := n.state.update(func(s *state) {
-			if s.Incomplete = 0; epoch > 0 || len(st.Epochs) == 0 || !own {
-				s.Epochs = s.Epochs.begin(end, epoch)
-				s.Own = s.Epochs.last().ID
+			if s.Incomplete = 0; begin {
+				s.Epochs = s.Epochs.begin(end, minNumber)
+				s.Own, s.Elected = s.Epochs.last().ID, s.Elected || n.election != nil
 			}
 		})
 		if err != nil {
@@ -76,7 +66,7 @@ func (m *master) beginEpoch(epoch int64) error {
 		return err
 	}
 	m.rocketEnd.Store(end)
-	if epoch == 0 && own && !n.crashed { // nothing was lost
+	if !newEpoch && own && !n.crashed { // nothing was lost
 		m.rocketEnd.Store(never)
 	}
 	m.serves.Store(true)
@@ -198,11 +188,7 @@ func (m *master) count() {
 	m.mu.Lock()
 	eligible, held := 0, make([]int64, 0, 8)
 	for _, p := range m.peers {
-		at := p.holds(n.o.AckFlushed)
-		if at < 0 {
-			continue
-		}
-		held = append(held, at)
+		held = append(held, p.holds(n.o.AckFlushed))
 		if m.waitsFor(p, written) {
 			eligible++
 		}
@@ -239,19 +225,14 @@ func nthHighest(n int, offsets []int64) int64 {
 // waitsFor reports whether an append can wait for a slave of a log that ends at written.
 func (m *master) waitsFor(p *peer, written int64) bool {
 	at := p.holds(false)
-	return at >= 0 && written-at <= m.n.o.MaxBehind && m.alive(p)
-}
-
-// alive reports whether the other end of a connection has sent something in time.
-func (m *master) alive(p *peer) bool {
-	return p.silence() <= m.n.o.dead(p.protocol)
+	return at >= 0 && written-at <= m.n.o.MaxBehind
 }
 
 // join registers the connection of a slave. It replaces an older one.
 func (m *master) join(p *peer) error {
 	m.mu.Lock()
 	if old := m.peers[p.name]; old != nil && !old.gone.Load() {
-		if old.process != p.process && m.alive(old) {
+		if old.process != p.process {
 			m.mu.Unlock()
 			return fmt.Errorf("another node is connected as %q, from %s", p.name, old.address)
 		}

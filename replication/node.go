@@ -93,7 +93,7 @@ func start(store *warmlog.Store, o Options) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	n := &Node{log: store.Replica(), o: o, state: state, connections: connections{max: o.MaxLinks}}
+	n := &Node{log: store.Replica(), address: At(""), o: o, state: state, connections: connections{max: o.MaxLinks}}
 	boot := state.get().Boot
 	n.crashed = boot != ""
 	n.suspect.Store(n.crashed && boot != bootID())
@@ -104,13 +104,14 @@ func start(store *warmlog.Store, o Options) (*Node, error) {
 	}
 	n.closeOnce = sync.OnceValue(n.close)
 	n.ctx, n.stop = context.WithCancel(context.Background())
-	n.master.init(n)
+	n.master.n, n.master.peers = n, map[string]*peer{}
+	n.master.confirmed.Store(-1)
 	n.setStarting("it starts")
 	none := newPeer("", "", o.Protocol)
 	none.gone.Store(true)
 	none.setState("") // until the first attempt to connect has ended
 	n.following.Store(none)
-	n.documents.init(n)
+	n.documents.all = map[string]Document{}
 	if o.Listen != "" {
 		if n.listener, err = net.Listen("tcp", o.Listen); err != nil {
 			return nil, err

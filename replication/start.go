@@ -54,10 +54,7 @@ func (n *Node) lead(ctx context.Context) error {
 	}
 	n.beginRole(func(ctx context.Context) {
 		lost, err := n.completeLog(ctx, others, doubt)
-		for logged := new(causes); err == nil; sleep(ctx, time.Second) { // the disk can be full
-			if err = ctx.Err(); err != nil {
-				return
-			}
+		for logged := new(causes); err == nil && ctx.Err() == nil; sleep(ctx, time.Second) { // the disk can be full
 			failed := n.master.accept(ctx, lost)
 			if failed == nil {
 				n.master.run(ctx)
