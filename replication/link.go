@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
@@ -18,9 +17,8 @@ type link struct {
 	peer *peer         // nil: the other node is not known yet
 	dead time.Duration // how long the other node may be silent
 
-	trusted bool         // each read has its own deadline
-	mu      sync.Mutex   // held while a frame is written
-	sent    atomic.Int64 // number of frames
+	trusted bool       // each read has its own deadline
+	mu      sync.Mutex // held while a frame is written
 }
 
 // newLink returns a link that accepts only small frames: see trust.
@@ -55,7 +53,6 @@ func (l *link) trust() error {
 func (l *link) send(frame []byte) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.sent.Add(1)
 	_, err := l.conn.Write(frame)
 	return err
 }
@@ -90,12 +87,12 @@ func (l *link) refusal(b []byte) error {
 	return fmt.Errorf("refused by %s: %w", l.peer.address, &r)
 }
 
-// sendHeartbeats sends a heartbeat when nothing else was sent for a while, until ctx or the connection ends.
+// sendHeartbeats sends heartbeats until ctx ends. Other frames do not replace them: documents renew no promise.
 func (l *link) sendHeartbeats(ctx context.Context, heartbeat func() []byte) {
-	for last := int64(-1); ctx.Err() == nil; sleep(ctx, max(l.dead/4, time.Millisecond)) {
-		if l.sent.Load() == last && l.send(heartbeat()) != nil {
-			return // the receiving goroutine gets the same error
-		}
-		last = l.sent.Load()
+	interval := max(l.dead/4, time.Millisecond)
+	for sleep(ctx, interval); ctx.Err() == nil; sleep(ctx, interval) {
+		l.mu.Lock()                      // first, so that a heartbeat is never older than the frame before it
+		_, _ = l.conn.Write(heartbeat()) // the receiving goroutine gets the same error
+		l.mu.Unlock()
 	}
 }

@@ -167,8 +167,8 @@ func (m *master) holders(end int64) (count int) {
 // acked records an acknowledgement.
 func (m *master) acked(p *peer, a ack) {
 	before := p.holds(m.n.o.AckFlushed)
-	p.written.Store(a.written)
-	p.flushed.Store(a.flushed)
+	p.written.Store(max(a.written, p.written.Load())) // several goroutines of the slave send acknowledgements
+	p.flushed.Store(max(a.flushed, p.flushed.Load()))
 	if m.n.election != nil && a.clock > 0 {
 		p.promised.Store(a.clock + int64(m.n.election.promise()*19/20)) // clocks can differ in speed
 	}

@@ -72,7 +72,7 @@ type Options struct {
 	MaxBehind int64
 
 	// DeadAfter is how long a connection may be silent before it is closed; 0: 5 s. With RocketMQ's protocol it is four times
-	// as long. An idle node sends a heartbeat four times in that period.
+	// as long. A node sends a heartbeat four times in that period.
 	DeadAfter time.Duration
 	// MaxLinks limits the connected slaves; 0: 64. The same limit applies to the slaves with RocketMQ's protocol, and to
 	// the connections whose clients have not identified themselves. There the oldest connection is closed for a new one.
