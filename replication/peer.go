@@ -51,9 +51,6 @@ func (p *peer) host() string {
 // touch records that something was received.
 func (p *peer) touch() { p.heard.Store(clock()) }
 
-// silence returns the time since something was received.
-func (p *peer) silence() time.Duration { return time.Duration(clock() - p.heard.Load()) }
-
 // setState sets the state of the connection, in one line.
 func (p *peer) setState(state string) { p.state.Store(state) }
 

@@ -56,7 +56,7 @@ func (n *Node) placeRocketMQ(p *peer, at int64) (int64, error) {
 	ends, known, state := n.log.Ends(), &n.master.rocketEnd, "follows"
 	switch {
 	case at < 0 || at >= maxOffset:
-		return 0, fmt.Errorf("no replication protocol starts with %q", binary.BigEndian.AppendUint64(nil, uint64(at)))
+		return 0, fmt.Errorf("no replication protocol starts with %q", report(at))
 	case at > ends.Visible:
 		known.CompareAndSwap(never, ends.Visible)
 		return 0, fmt.Errorf("the slave's log ends at %d, the master's at %d: remove the slave's files to copy the log again", at, ends.Visible)

@@ -7,8 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"os"
-	"time"
+	"sync"
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/message"
@@ -19,45 +18,24 @@ var errSegmentSize = errors.New("the master's segments have another size")
 // rocketStream reads the log that a RocketMQ master sends.
 type rocketStream struct {
 	l    *link
-	dead time.Duration
 	in   bodyReader
 	log  []byte // received, but not appended yet; it ends at in.next
 	buf  []byte
 	rate rate
-	// reported is the physical offset in the last report to the master, at its time.
-	reported int64
-	at       time.Time
 }
 
 // request asks a master for its log from a physical offset on. 0: from its last segment on.
 func (n *Node) request(l *link, from int64) (*rocketStream, error) {
-	s := &rocketStream{l: l, dead: n.o.dead(RocketMQ), in: bodyReader{segment: n.log.SegmentSize(), next: from}, buf: make([]byte, blockSize), rate: rate{perSecond: n.o.Rate}}
-	return s, s.report(from)
+	s := &rocketStream{l: l, in: bodyReader{segment: n.log.SegmentSize(), next: from}, buf: make([]byte, blockSize), rate: rate{perSecond: n.o.Rate}}
+	return s, errors.Join(l.trust(), l.send(report(from)))
 }
 
-// report reports the end of this node's log to the master.
-func (s *rocketStream) report(end int64) error {
-	s.reported, s.at = end, time.Now()
-	if err := s.l.conn.SetWriteDeadline(s.at.Add(s.dead)); err != nil {
-		return err
-	}
-	_, err := s.l.conn.Write(binary.BigEndian.AppendUint64(nil, uint64(end)))
-	return err
-}
+// report returns the report of a log that ends at a physical offset.
+func report(end int64) []byte { return binary.BigEndian.AppendUint64(nil, uint64(end)) }
 
-// receive receives a part of the log, maybe none. It returns after a quarter of the time after which a silent master
-// counts as dead, so that the caller can send a heartbeat.
+// receive receives a part of the log, or a heartbeat.
 func (s *rocketStream) receive(ctx context.Context) error {
-	if err := s.l.conn.SetReadDeadline(time.Now().Add(s.dead / 4)); err != nil {
-		return err
-	}
 	n, err := s.l.Read(s.buf)
-	if errors.Is(err, os.ErrDeadlineExceeded) {
-		if s.l.peer.silence() > s.dead {
-			return fmt.Errorf("no data from the master for %v", s.dead)
-		}
-		err = nil
-	}
 	before := len(s.log)
 	log, invalid := s.in.append(s.log, s.buf[:n])
 	s.log = log
@@ -79,6 +57,12 @@ func (n *Node) followRocketMQ(ctx context.Context, l *link) error {
 	if err == nil {
 		err = n.compareEnd(ctx, l.peer, ends.Written)
 	}
+	ctx, cancel := context.WithCancel(ctx)
+	var heartbeats sync.WaitGroup
+	defer heartbeats.Wait()
+	defer l.conn.Close()
+	defer cancel()
+	heartbeats.Go(func() { l.sendHeartbeats(ctx, func() []byte { return report(n.log.Ends().Written) }) })
 	for err == nil {
 		state := "follows"
 		if ends := n.log.Ends(); ends.Min > 0 {
@@ -86,10 +70,7 @@ func (n *Node) followRocketMQ(ctx context.Context, l *link) error {
 		}
 		l.peer.setState(state)
 		received := s.receive(ctx)
-		err = errors.Join(n.appendRocketMQ(ctx, s), received)
-		if err == nil && time.Since(s.at) >= s.dead/4 { // a heartbeat, unless the log has failed
-			err = errors.Join(n.log.Ends().Failed, s.report(s.reported))
-		}
+		err = errors.Join(n.appendRocketMQ(ctx, s), received, n.log.Ends().Failed)
 	}
 	return err
 }
@@ -115,7 +96,7 @@ func (n *Node) appendRocketMQ(ctx context.Context, s *rocketStream) error {
 		return err
 	}
 	s.log = s.log[:copy(s.log, s.log[whole:])]
-	return s.report(begin + int64(whole))
+	return s.l.send(report(begin + int64(whole)))
 }
 
 // foreign records that the log has records of a RocketMQ master from a physical offset on, which has no epochs.
