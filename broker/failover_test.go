@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"runtime"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -139,4 +140,19 @@ func TestSlavesFollowPromotedMaster(t *testing.T) {
 	until(func() bool { return all[2].Store().Replica().Ends().Written == all[1].Store().Replica().Ends().Written })
 	must(t, all[1].Close())
 	must(t, all[2].Close())
+}
+
+// A promotion without another replica is refused unless it is forced. Both answers say what is lost.
+func TestForcedPromotionReportsLoss(t *testing.T) {
+	const absent = "127.0.0.1:2"
+	slave := begin(t, broker.Options{ID: 1, Master: func() string { return "127.0.0.1:1" }, Replicas: []string{absent}})
+	defer func() { must(t, slave.Close()) }()
+	c := connect(t, slave)
+	for _, value := range []string{"0", "0,force"} {
+		a, forced := c.ask(remoting.UpdateBrokerConfig, "brokerId="+value+"\n"), value != "0"
+		if (a.Code == remoting.Success) != forced || slave.Node().IsMaster() != forced ||
+			!strings.Contains(a.Remark, "above the physical offset 0") || !strings.Contains(a.Remark, absent) {
+			t.Errorf("%s: %+v", value, a)
+		}
+	}
 }

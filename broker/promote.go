@@ -54,10 +54,12 @@ func (b *Broker) config(_ *remoting.Request, answer *remoting.Command) error {
 //
 //	mqadmin updateBrokerConfig -b HOST:PORT -k brokerId -v 0
 //	mqadmin updateBrokerConfig -b HOST:PORT -k brokerId -v 0,force
-func (b *Broker) updateConfig(r *remoting.Request, _ *remoting.Command) error {
+func (b *Broker) updateConfig(r *remoting.Request, answer *remoting.Command) error {
 	value, force := strings.CutSuffix(strings.TrimSpace(string(r.Body)), ",force")
 	if value != "brokerId=0" {
 		return refuse(remoting.NotSupported, "only brokerId=0 is supported, which promotes a slave")
 	}
-	return b.Promote(b.ctx, force)
+	err := b.Promote(b.ctx, force)
+	answer.Remark = b.node.Status().Loss
+	return err
 }

@@ -76,6 +76,9 @@ func (b *Broker) runtimeInfo(_ *remoting.Request, answer *remoting.Command) erro
 		"slaveLinksBroken":         fmt.Sprint(log.Counters.Broken),
 		"goroutines":               fmt.Sprint(runtime.NumGoroutine()),
 	}
+	if log.Loss != "" {
+		table["promotionLoss"] = log.Loss
+	}
 	for name := range strings.FieldsSeq(zeroFigures) {
 		table[name] = "0"
 	}

@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,6 +26,7 @@ type election struct {
 	until atomic.Int64 // end of the term or of the promises, in clock time
 	// promised is the time until which this node does not become the leader, in clock time.
 	promised atomic.Int64
+	forced   atomic.Int64 // revision of the cluster at which an unclean election is allowed; 0: none
 
 	mu     *sync.Mutex // that of the master: the set is always compared with its peers
 	term   Term        // guarded by mu
@@ -161,15 +163,12 @@ func (e *election) lead(ctx context.Context, c Cluster, vacant time.Time) error 
 func (e *election) eligible(c Cluster) (replace bool, compare []string, err error) {
 	n, st := e.n, e.n.state.get()
 	member := slices.ContainsFunc(c.InSync, e.isSelf)
-	e.mu.Lock()
-	unclean := n.o.AcceptLoss && e.term.Epoch == 0 && n.accepted.Load() == nil // until the node has led or followed
-	e.mu.Unlock()
 	switch unable := e.unable(c.InSync); {
 	case unable != nil:
 		return false, nil, unable
 	case member && !n.suspect.Load():
 		return false, nil, nil
-	case unclean, len(c.InSync) == 0 && n.o.Init:
+	case c.Revision == e.forced.Load(), len(c.InSync) == 0 && n.o.Init:
 		return true, nil, nil
 	case member:
 		for _, m := range c.InSync {
@@ -182,6 +181,26 @@ func (e *election) eligible(c Cluster) (replace bool, compare []string, err erro
 		return true, n.others(), nil
 	}
 	return false, nil, errors.New("the cluster is new: set Options.Init for the node that is to be its first leader")
+}
+
+// promote allows one unclean election of this node, and waits for its result.
+func (e *election) promote(ctx context.Context, force bool) error {
+	c, err := e.n.o.Lease.Watch(ctx, 0)
+	if err = cmp.Or(err, e.unable(c.InSync)); err != nil {
+		return err
+	}
+	if c.Leader == nil {
+		if err := e.n.acceptLoss(fmt.Errorf("the in-sync set %v of epoch %d is replaced", c.InSync, c.Epoch), force); err != nil {
+			return err
+		}
+		e.forced.Store(c.Revision)
+		defer e.forced.Store(0)
+		c, err = e.n.o.Lease.Watch(ctx, c.Revision)
+	}
+	if c.Leader == nil || !e.isSelf(*c.Leader) {
+		return cmp.Or(err, fmt.Errorf("%w: the cluster has elected another leader", ErrLeaseTaken))
+	}
+	return e.n.Ready(ctx)
 }
 
 // unable returns why this node should not be the leader, or nil: its log has failed, or its disk is full and there are others.

@@ -1,6 +1,7 @@
 package replication_test
 
 import (
+	"errors"
 	"path/filepath"
 	"testing"
 	"time"
@@ -37,7 +38,7 @@ func TestWaitingAppendNeedsMinimumOfSet(t *testing.T) {
 	c.append(1)
 }
 
-// A node whose machine was restarted waits for the rest of the set, and a new node is no member. AcceptLoss lets both lead.
+// A node whose machine was restarted waits for the rest of the set, and a new node is no member. Both can be promoted.
 func TestUncleanElection(t *testing.T) {
 	t.Parallel()
 	c := newElected(t)
@@ -45,11 +46,21 @@ func TestUncleanElection(t *testing.T) {
 	rebooted := c.start(2, replication.Options{})
 	c.inSync(2)
 	c.append(1)
+	if err := rebooted.node.Promote(t.Context(), true); c.leader() == 1 && !errors.Is(err, replication.ErrLeaseTaken) {
+		t.Fatalf("a promotion beside a leader: %v", err)
+	}
 	c.stop(2)
 	c.stop(1)
 	reboot(t, rebooted.dir)
 	for _, id := range []int{2, 3} {
-		c.start(id, replication.Options{AcceptLoss: true})
+		node := c.start(id, replication.Options{}).node
+		if err := node.Promote(t.Context(), false); !errors.Is(err, replication.ErrIncomplete) {
+			t.Fatalf("a promotion without force: %v", err)
+		}
+		must(t, node.Promote(t.Context(), true))
+		if node.Status().Loss == "" {
+			t.Error("no loss is reported")
+		}
 		c.append(1)
 		c.stop(id)
 	}
@@ -66,8 +77,8 @@ func TestRestartedSlaveKeepsPromise(t *testing.T) {
 	c.stop(2)
 	c.stop(1)
 	began := time.Now()
-	slave := c.start(2, replication.Options{AcceptLoss: true}) // it may have left the set
-	until(t, slave, func(s replication.Status) bool { return s.Role == "master" })
+	slave := c.start(2, replication.Options{})
+	must(t, slave.node.Promote(t.Context(), true))         // it may have left the set
 	if waited := time.Since(began); waited < time.Second { // DeadAfter; a slow machine waits longer
 		t.Errorf("the slave leads after %v", waited)
 	}

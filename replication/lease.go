@@ -43,7 +43,7 @@ var (
 
 // Cluster is the state of a cluster that elects its leader.
 type Cluster struct {
-	Revision int64    // another one after each change; only for the Lease that returned it
+	Revision int64    // not 0, and another one after each change; only for the Lease that returned it
 	Epoch    int64    // of the last leader; 0: there was none
 	Leader   *Member  // nil: there is none
 	InSync   []Member // empty: the cluster is new

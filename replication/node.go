@@ -42,6 +42,7 @@ type Node struct {
 	// accepted is the address of the last master that has accepted this node as its slave.
 	accepted atomic.Pointer[string]
 	starting atomic.Pointer[string] // what a master waits for before it accepts messages
+	loss     atomic.Value           // string; see Status.Loss
 
 	roleMu sync.Mutex // held while the role changes; locked before mu
 

@@ -55,10 +55,9 @@ type Options struct {
 	// AcceptLoss lets a master accept messages without replicas that it would have to wait for, in a new epoch. Messages that
 	// only they have are lost: they are moved to quarantine there. Set it for one start.
 	AcceptLoss bool
-	// Lease elects the master instead of Master, Replicas and [Node.Promote].
+	// Lease elects the master instead of Master, Replicas and AcceptLoss.
 	Lease Lease
-	// Init lets this node be the first leader of a new cluster with a lease. With AcceptLoss it can become the leader although
-	// others may have messages that it lacks, if there is none. That ends once it has led or followed.
+	// Init lets this node be the first leader of a new cluster with a lease.
 	Init bool
 
 	// Acks is the number of slaves that must have a message before its append returns. Slaves that use RocketMQ's protocol do
@@ -110,6 +109,7 @@ func (o Options) withDefaults() (Options, error) {
 	fault(min(int64(o.Acks), int64(o.AckTimeout), int64(o.DeadAfter), int64(o.MaxLinks), o.MaxBehind, o.Rate) < 0,
 		"Options.Acks, AckTimeout, DeadAfter, MaxLinks, MaxBehind and Rate must not be negative: %d, %v, %v, %d, %d, %d", o.Acks, o.AckTimeout, o.DeadAfter, o.MaxLinks, o.MaxBehind, o.Rate)
 	fault(o.Master == nil && o.Listen == "" && o.Acks > 0, "Options.Acks is %d, but without Options.Listen the master has no slaves", o.Acks)
+	fault(o.Lease != nil && o.AcceptLoss, "Options.AcceptLoss cannot be set with a lease: force a promotion instead")
 	if o.Name == "" {
 		var err error
 		o.Name, err = os.Hostname()

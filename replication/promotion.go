@@ -14,14 +14,16 @@ import (
 // copies the messages that it and other slaves have and this log lacks. Promote fails if messages would be lost, unless
 // force is set. It cannot know the last messages of a master that is not reachable.
 //
-// A promotion outlasts restarts of both nodes, whatever their options say.
+// A promotion outlasts restarts of both nodes, whatever their options say. [Status].Loss reports what it has lost.
+//
+// With a lease, Promote is an unclean election. It needs force, and a cluster without a leader.
 func (n *Node) Promote(ctx context.Context, force bool) error {
-	if n.o.Lease != nil {
-		return errors.New("the lease elects the master")
+	if n.election != nil && !n.leading.Load() {
+		return n.election.promote(ctx, force)
 	}
 	n.roleMu.Lock()
 	defer n.roleMu.Unlock()
-	if n.leading.Load() {
+	if n.leading.Load() || n.election != nil {
 		return nil
 	}
 	n.promoting.Store(true)
@@ -62,8 +64,8 @@ func (n *Node) takeOver(ctx context.Context, former string, force bool) (stopped
 			if err := n.copyMissing(ctx, former); err != nil {
 				problems = append(problems, fmt.Errorf("the last messages of the former master: %w", err))
 			}
-		case errors.Is(err, ErrRefused):
-			problems = append(problems, fmt.Errorf("the master: %w", err))
+		case errors.Is(err, ErrRefused) || force:
+			problems = append(problems, fmt.Errorf("the master at %s: %w", former, err))
 		default:
 			n.o.Logger.Warn("the former master is not reachable: messages that only it has are lost", "master", former, "error", err)
 		}
@@ -73,21 +75,27 @@ func (n *Node) takeOver(ctx context.Context, former string, force bool) (stopped
 			continue
 		}
 		if err := n.copyMissing(ctx, address); err != nil { // it may have acknowledged messages that this node never received
-			problems = append(problems, fmt.Errorf("another slave: %w", err))
+			problems = append(problems, fmt.Errorf("the slave at %s: %w", address, err))
 		}
 	}
 	if at := n.state.get().Incomplete; at > 0 {
 		problems = append(problems, fmt.Errorf("this log ends at %d, and the master's at %d or above", n.log.Ends().Written, at))
 	}
-	err = errors.Join(problems...)
-	if err != nil && force {
-		n.o.Logger.Error("the promotion is forced: messages may be lost", "error", err)
-		return stopped, nil
+	return stopped, n.acceptLoss(errors.Join(problems...), force)
+}
+
+// acceptLoss reports the messages that a promotion loses for a cause: as an error, or with force in the log and the status.
+func (n *Node) acceptLoss(cause error, force bool) error {
+	if n.loss.Store(""); cause == nil {
+		return nil
 	}
-	if err != nil {
-		err = fmt.Errorf("%w: %w", ErrIncomplete, err)
+	err := fmt.Errorf("%w: a forced promotion loses the messages above the physical offset %d: %w", ErrIncomplete, n.log.Ends().Written, cause)
+	if !force {
+		return err
 	}
-	return stopped, err
+	n.o.Logger.Error("the promotion is forced", "error", err)
+	n.loss.Store(err.Error())
+	return nil
 }
 
 // replace makes the node at an address a slave of this one, if it does not belong to a newer epoch.

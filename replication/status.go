@@ -20,6 +20,8 @@ type Status struct {
 	Visible int64 `json:"visible"`
 	// Incomplete is the physical offset up to which an interrupted copy of another log has to continue.
 	Incomplete int64 `json:"incomplete,omitempty"`
+	// Loss describes the messages that the forced promotion of this master may have lost.
+	Loss string `json:"loss,omitempty"`
 	// Confirmed is the physical offset up to which at least Options.Acks slaves have the master's log.
 	Confirmed *int64 `json:"confirmed,omitempty"`
 
@@ -77,6 +79,7 @@ func (n *Node) Status() Status {
 	}
 	if n.leading.Load() {
 		s.Role = "master"
+		s.Loss, _ = n.loss.Load().(string)
 		n.master.status(&s)
 		return s
 	}

@@ -56,11 +56,11 @@ Give each broker of a group the --ha addresses of the others by --replica: a mas
 restarts, maybe with a new disk, then first copies the messages that it lacks.
 To promote a slave: mqadmin updateBrokerConfig -b HOST:PORT -k brokerId -v 0. The former
 master becomes its slave, also after restarts. With -v 0,force it is promoted although
-messages may be lost.
+messages may be lost: the refusal of -v 0 says which, and mqadmin brokerStatus afterwards.
 
 With --lease etcd elects the master of three or more brokers, which have ids above 0. A
 message is acknowledged once all brokers of the in-sync set have it: see warmlog cluster.
-If that set is lost, start one broker with --accept-loss, once: an unclean election.`,
+If that set is lost, promote one broker with -v 0,force: an unclean election.`,
 		Example: `  warmlog serve
   warmlog serve --dir /data/slave --broker-id 1 --namesrv 127.0.0.1:9876 --listen :10921 --ha :10922
   warmlog serve --dir /data/a --broker-id 1 --namesrv ns1:9876 --lease etcd://etcd1:2379 --listen :10911 --ha :10912 --init`,
@@ -138,8 +138,8 @@ func (f *serveFlags) check(changed func(string) bool) (err error) {
 		return errors.New("--max-connections and --max-memory must be positive")
 	case f.broker.ID < 0 || f.broker.Acks < 0 || f.broker.Store.SegmentSize < 0 || f.broker.Store.Memory.Bytes < 0 || f.grace < 0:
 		return errors.New("--broker-id, --in-sync, --segment-size, --threshold and --grace must not be negative")
-	case f.lease.url != "" && (f.broker.ID == 0 || f.protocol != "warmlog" || len(f.broker.Replicas) > 0 || f.masterHA != ""):
-		return errors.New("--lease requires a --broker-id above 0, and excludes --replica, --master-ha and --protocol rocketmq")
+	case f.lease.url != "" && (f.broker.ID == 0 || f.protocol != "warmlog" || len(f.broker.Replicas) > 0 || f.masterHA != "" || f.broker.AcceptLoss):
+		return errors.New("--lease requires a --broker-id above 0, and excludes --replica, --accept-loss, --master-ha and --protocol rocketmq")
 	case f.lease.url == "" && f.broker.Init:
 		return errors.New("--init requires --lease")
 	case f.lease.url == "" && f.broker.ID != 0 && f.nameServers == "" && f.nameService == "" && f.masterHA == "":

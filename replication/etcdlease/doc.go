@@ -24,7 +24,7 @@
 //
 // # Lost data of etcd
 //
-// An etcd with an empty disk looks like a new cluster: no node leads until an operator names the first leader (Replace in
-// [replication.Candidate]). Choose the node that led last. After etcd was restored from a backup its in-sync set may be
+// An etcd with an empty disk looks like a new cluster: no node leads until an operator names the first leader (with
+// [replication.Node.Promote]). Choose the node that led last. After etcd was restored from a backup its in-sync set may be
 // out of date. Delete both keys then, and proceed in the same way.
 package etcdlease
