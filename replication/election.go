@@ -168,7 +168,7 @@ func (e *election) eligible(c Cluster) (replace bool, compare []string, err erro
 		return false, nil, unable
 	case member && !n.suspect.Load():
 		return false, nil, nil
-	case c.Revision == e.forced.Load(), len(c.InSync) == 0 && n.o.Init:
+	case c.Revision == e.forced.Load(), len(c.InSync) == 0 && n.o.Init && len(st.Epochs) == 0:
 		return true, nil, nil
 	case member:
 		for _, m := range c.InSync {
@@ -180,7 +180,7 @@ func (e *election) eligible(c Cluster) (replace bool, compare []string, err erro
 	case len(st.Epochs) > 0 && st.Own == st.Epochs.last().ID && !st.Elected: // it was the master of a static group
 		return true, n.others(), nil
 	}
-	return false, nil, errors.New("the cluster is new: set Options.Init for the node that is to be its first leader")
+	return false, nil, errors.New("the cluster has no in-sync set: start a new store with Options.Init, or force the promotion of the node that led last")
 }
 
 // promote allows one unclean election of this node, and waits for its result.

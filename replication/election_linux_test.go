@@ -28,6 +28,7 @@ type elected struct {
 	nodes map[int]*end
 	store warmlog.Options
 	acks  int64
+	wrap  func(replication.Lease) replication.Lease // changes the lease of nodes that start
 }
 
 func newElected(t *testing.T) *elected {
@@ -45,6 +46,9 @@ func (c *elected) openLease() *etcdlease.Lease {
 
 func (c *elected) start(id int, o replication.Options) *end {
 	o.Cluster, o.Name, o.Listen, o.Lease, o.DeadAfter = "test", fmt.Sprint("node", id), fmt.Sprintf("%s.%d:10912", c.host, id), c.openLease(), time.Second
+	if c.wrap != nil {
+		o.Lease = c.wrap(o.Lease)
+	}
 	dir := filepath.Join(c.dir, o.Name)
 	c.nodes[id] = startOn(c.t, dir, openWith(c.t, dir, c.store), o)
 	return c.nodes[id]

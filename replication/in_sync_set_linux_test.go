@@ -1,11 +1,14 @@
 package replication_test
 
 import (
+	"context"
 	"errors"
 	"path/filepath"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/etcdtest"
 	"github.com/warmlog/warmlog/internal/storetest"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -100,4 +103,58 @@ func TestStaticMasterIsFirstLeader(t *testing.T) {
 		t.Errorf("node %d leads, in epoch %d", id, master.node.Epoch())
 	}
 	c.inSync(2)
+}
+
+// observed is a lease that counts how often a node reads the state, and can lose the answers to changes of the set.
+type observed struct {
+	replication.Lease
+	watches atomic.Int64
+	lost    atomic.Int64 // size of the last set whose answer was lost
+	lose    atomic.Bool
+}
+
+func (l *observed) Watch(ctx context.Context, after int64) (replication.Cluster, error) {
+	c, err := l.Lease.Watch(ctx, after)
+	if err == nil {
+		l.watches.Add(1)
+	}
+	return c, err
+}
+
+func (l *observed) SetInSync(ctx context.Context, t replication.Term, nodes []replication.Member) error {
+	err := l.Lease.SetInSync(ctx, t, nodes)
+	if err == nil && l.lose.Load() {
+		l.lost.Store(int64(len(nodes)))
+		return errors.New("the answer is lost")
+	}
+	return err
+}
+
+func (c *elected) startObserved(id int, o replication.Options) (*end, *observed) {
+	l := &observed{}
+	c.wrap = func(inner replication.Lease) replication.Lease { l.Lease = inner; return l }
+	defer func() { c.wrap = nil }()
+	return c.start(id, o), l
+}
+
+// startUnelected starts a node, and checks that it does not lead in two rounds of the election.
+func (c *elected) startUnelected(id int, o replication.Options) *end {
+	c.t.Helper()
+	e, l := c.startObserved(id, o)
+	if until(c.t, e, func(s replication.Status) bool { return s.Role == "master" || l.watches.Load() > 2 }).Role == "master" {
+		c.t.Fatalf("node %d leads", id)
+	}
+	return e
+}
+
+// Init was left in the configuration, and etcd has lost its data. The node may be stale, so an operator has to decide.
+func TestLeftoverInitDoesNotElect(t *testing.T) {
+	t.Parallel()
+	c := newElected(t)
+	c.start(1, replication.Options{Init: true})
+	c.append(1)
+	c.stop(1)
+	c.etcd = etcdtest.Start(t)
+	must(t, c.startUnelected(1, replication.Options{Init: true}).node.Promote(t.Context(), true))
+	c.append(1)
 }

@@ -57,7 +57,7 @@ type Options struct {
 	AcceptLoss bool
 	// Lease elects the master instead of Master, Replicas and AcceptLoss.
 	Lease Lease
-	// Init lets this node be the first leader of a new cluster with a lease.
+	// Init lets this node be the first leader of a new cluster with a lease. It has no effect once the store has led or followed.
 	Init bool
 
 	// Acks is the number of slaves that must have a message before its append returns. Slaves that use RocketMQ's protocol do

@@ -95,7 +95,7 @@ If that set is lost, promote one broker with -v 0,force: an unclean election.`,
 	flags.IntVar(&f.clients.MaxConns, "max-connections", 20000, "maximum connections of the broker, and of the name service")
 	f.security.register(cmd)
 	f.lease.register(cmd)
-	flags.BoolVar(&f.broker.Init, "init", false, "with --lease, let this broker be the first master of a new cluster")
+	flags.BoolVar(&f.broker.Init, "init", false, "with --lease, let this broker be the first master of a new cluster; no effect once its store has been a master or slave")
 	flags.Int64Var(&f.clients.MaxMemory, "max-memory", 512<<20, "maximum bytes buffered for all clients, beyond 64 KiB each")
 	flags.DurationSliceVar(&f.broker.DelayLevels, "delay-levels", nil, "delays of level 1, 2 and so on, as in 1s,5s,24h (default RocketMQ's 18)")
 	flags.Lookup("delay-levels").DefValue = "" // the help would show []
