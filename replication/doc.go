@@ -16,7 +16,8 @@
 //
 // With Options.Lease, the nodes elect a leader. Package etcdlease does it with etcd. The lease also stores the in-sync set:
 // the nodes that have all acknowledged messages. Only one of them can become the leader. A leader stops accepting messages
-// before another node can have the lease.
+// before another node can have the lease. A member that has just started first copies what it lacks from the members that
+// it reaches. After a restart of its machine it waits for all of them.
 //
 // # Epochs
 //

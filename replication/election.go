@@ -134,7 +134,7 @@ func (e *election) lead(ctx context.Context, c Cluster, vacant time.Time) error 
 		if address == e.self().Address {
 			continue
 		}
-		if err := n.copyMissing(ctx, address); err != nil {
+		if err := n.copyMissing(ctx, address); err != nil && (replace || n.suspect.Load()) {
 			return fmt.Errorf("the log has to be compared with all others: %w", err)
 		}
 	}
@@ -166,8 +166,8 @@ func (e *election) eligible(c Cluster) (replace bool, compare []string, err erro
 	switch unable := e.unable(c.InSync); {
 	case unable != nil:
 		return false, nil, unable
-	case member && !n.suspect.Load():
-		return false, nil, nil
+	case member && !n.suspect.Load() && st.Incomplete == 0 && (e.term.Epoch > 0 || n.accepted.Load() != nil):
+		return false, nil, nil // it has led or caught up since its start, so its files are not those of an old snapshot
 	case c.Revision == e.forced.Load(), len(c.InSync) == 0 && n.o.Init && len(st.Epochs) == 0:
 		return true, nil, nil
 	case member:

@@ -3,6 +3,7 @@ package replication_test
 import (
 	"context"
 	"errors"
+	"os"
 	"path/filepath"
 	"sync/atomic"
 	"testing"
@@ -157,4 +158,81 @@ func TestLeftoverInitDoesNotElect(t *testing.T) {
 	c.etcd = etcdtest.Start(t)
 	must(t, c.startUnelected(1, replication.Options{Init: true}).node.Promote(t.Context(), true))
 	c.append(1)
+}
+
+// Until the lease has confirmed a change of the set, both the old and the new set may be in force.
+func TestAcknowledgementNeedsOldAndNewSet(t *testing.T) {
+	t.Parallel()
+	for name, joining := range map[string]bool{"new set": true, "old set": false} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := newElected(t)
+			leader, l := c.startObserved(1, replication.Options{Init: true, AckTimeout: 100 * time.Millisecond})
+			c.append(1)
+			l.lose.Store(joining)
+			c.start(2, replication.Options{})
+			c.inSync(2)
+			epoch := leader.node.Epoch()
+			l.lose.Store(true)
+			c.stop(2)
+			until(t, leader, func(s replication.Status) bool { return l.lost.Load() == 1 || s.Epoch != epoch })
+			if _, err := leader.store.Append(t.Context(), storetest.Message("orders", 0, 1, 100)); err == nil && leader.node.Epoch() == epoch {
+				t.Error("a message is acknowledged without a possible member")
+			}
+			l.lose.Store(false)
+			c.append(1)
+		})
+	}
+}
+
+// bystander is the lease of a node that never becomes the leader.
+type bystander struct{ replication.Lease }
+
+func (bystander) Acquire(context.Context, replication.Candidate) (replication.Term, error) {
+	return replication.Term{}, replication.ErrLeaseTaken
+}
+
+func (c *elected) startBystander(id int) {
+	c.wrap = func(l replication.Lease) replication.Lease { return bystander{l} }
+	c.start(id, replication.Options{})
+	c.wrap = nil
+}
+
+// Two of three members have lost acknowledged messages. The next leader copies them from the third one. If its machine was
+// restarted, it waits for that member.
+func TestMemberComparesWithWholeSet(t *testing.T) {
+	t.Parallel()
+	for name, rebooted := range map[string]bool{"power cut": true, "restored snapshot": false} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := newElected(t)
+			first := c.start(1, replication.Options{Init: true})
+			c.append(1)
+			c.stop(1)
+			snapshot := t.TempDir()
+			must(t, os.CopyFS(snapshot, os.DirFS(first.dir)))
+			first = c.start(1, replication.Options{})
+			c.startBystander(2)
+			c.startBystander(3)
+			c.append(10)
+			c.inSync(3)
+			want, second := first.node.Status().Written, c.nodes[2]
+			for id := range 3 {
+				c.stop(id + 1)
+			}
+			must(t, errors.Join(os.RemoveAll(second.dir), os.RemoveAll(first.dir), os.CopyFS(first.dir, os.DirFS(snapshot))))
+			c.startBystander(2)
+			if rebooted {
+				reboot(t, first.dir)
+				c.startUnelected(1, replication.Options{})
+				c.startBystander(3)
+			} else {
+				c.startBystander(3)
+				c.start(1, replication.Options{})
+			}
+			if has := c.nodes[c.leader()].node.Status().Written; has != want {
+				t.Errorf("the leader has the log up to %d, and it was acknowledged up to %d", has, want)
+			}
+		})
+	}
 }
