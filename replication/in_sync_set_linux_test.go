@@ -236,3 +236,15 @@ func TestMemberComparesWithWholeSet(t *testing.T) {
 		})
 	}
 }
+
+// A closed node has released the lease, so its store must not acknowledge messages on its own.
+func TestClosedLeaderAcknowledgesNothing(t *testing.T) {
+	t.Parallel()
+	c := newElected(t)
+	leader := c.start(1, replication.Options{Init: true})
+	c.append(1)
+	must(t, leader.node.Close())
+	if _, err := leader.store.Append(t.Context(), storetest.Message("orders", 0, 1, 100)); err == nil {
+		t.Error("a message is acknowledged without the lease")
+	}
+}

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/wake"
 )
 
@@ -232,6 +233,9 @@ func (n *Node) close() error {
 	_ = n.endRole()
 	n.roleMu.Unlock()
 	n.done.Wait()
+	if n.election != nil { // another node can be the leader now
+		err = errors.Join(err, n.log.SetRole(context.Background(), getmessage.Slave))
+	}
 	n.log.SetReplicas(nil, nil)
 	if !n.suspect.Load() { // the next start can rely on the log
 		err = errors.Join(err, n.log.Flush(context.Background(), n.log.Ends().Written), n.state.update(func(s *state) { s.Boot = "" }))
