@@ -488,7 +488,7 @@ func (a *acks) complete(s *Store, batch []ack, before <-chan struct{}) {
 		err := failed
 		switch {
 		case err != nil || !r.waits():
-		case one.end == end:
+		case one.end == end && (late != nil || flush == 0): // a replica can become necessary during a sync
 			one.at.Replicas, err = held, late
 		default:
 			one.at.Replicas, err = r.held(ctx, one.end)

@@ -336,3 +336,21 @@ func TestAppendedMessagesAreFoundAtOnce(t *testing.T) {
 		}
 	}
 }
+
+// A replica that joins during the sync of an asynchronous append can be elected, so it must have the message, too.
+func TestAsyncAppendNeedsReplicaThatJoinsDuringSync(t *testing.T) {
+	s, err := warmlog.Open(t.TempDir(), warmlog.Options{SegmentSize: 64 << 10, Durability: warmlog.Flushed})
+	must(t, err)
+	defer func() { must(t, s.Close()) }()
+	var answer error
+	lacks := errors.New("the new replica lacks the message")
+	s.Replica().SetReplicas(func() error { return nil }, func(context.Context, int64) (int, error) {
+		defer func() { answer = lacks }()
+		return 0, answer
+	})
+	done := make(chan error, 1)
+	s.AppendAsync(storetest.Message("orders", 0, 0, 100), warmlog.Flushed, func(_ warmlog.Appended, err error) { done <- err })
+	if err := <-done; !errors.Is(err, lacks) {
+		t.Errorf("the append returns %v", err)
+	}
+}

@@ -276,8 +276,8 @@ func (r *replicas) waits() bool { return r != nil && r.held != nil }
 // SetReplicas makes appends depend on other stores with the same log. admit is called before anything is
 // written, and can refuse the append. held waits until enough stores have the log up to a physical offset,
 // and returns their number. If it fails, Append returns the error and the place of the message. Append calls
-// held after the local sync, AppendAsync in parallel with it. A nil held waits for no store, a nil admit ends
-// the dependence. Both are called concurrently.
+// held after the local sync, AppendAsync in parallel with it and again after it. A nil held waits for no store,
+// a nil admit ends the dependence. Both are called concurrently.
 func (r Replica) SetReplicas(admit func() error, held func(ctx context.Context, end int64) (int, error)) {
 	if admit == nil {
 		r.replicas.Store(nil)
