@@ -239,6 +239,9 @@ func (e *election) renew(ctx context.Context, term Term) error {
 		if err := errors.Join(ctx.Err(), e.unable(inSync)); err != nil {
 			return err
 		}
+		if len(inSync) > 1 { // if the disk hangs, this write lets the lease expire, and another member takes over
+			_ = e.n.state.update(func(*state) {}) // unable reports a disk that is full or has failed
+		}
 		request, cancel := context.WithTimeout(ctx, 2*interval)
 		next, err := e.n.o.Lease.Renew(request, term)
 		cancel()

@@ -237,3 +237,14 @@ func TestFirstLeaderIsConfigured(t *testing.T) {
 		t.Errorf("node %d leads", id)
 	}
 }
+
+// A leader whose disk hangs loses its lease, although it reaches etcd and its slave.
+func TestLeaderWithHangingDiskHandsOver(t *testing.T) {
+	t.Parallel()
+	c := newElected(t)
+	leader := c.start(1, replication.Options{Init: true})
+	slave := c.start(2, replication.Options{})
+	c.inSync(2)
+	defer leader.node.BlockStateWrites()()
+	must(t, slave.node.Ready(t.Context()))
+}
