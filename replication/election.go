@@ -138,7 +138,12 @@ func (e *election) lead(ctx context.Context, c Cluster, vacant time.Time) error 
 			return fmt.Errorf("the log has to be compared with all others: %w", err)
 		}
 	}
-	sleep(ctx, time.Duration(e.promised.Load()-clock()))
+	promised, expire := context.WithCancel(ctx)
+	defer time.AfterFunc(time.Duration(e.promised.Load()-clock()), expire).Stop()
+	defer expire()
+	if _, err := n.o.Lease.Watch(promised, c.Revision); err == nil || clock() < e.promised.Load() {
+		return err // a leader that was elected during the promise needs this node at once
+	}
 	term, err := n.o.Lease.Acquire(ctx, Candidate{Member: e.self(), Epoch: n.Epoch(), Revision: c.Revision, Replace: replace})
 	if err != nil {
 		return err

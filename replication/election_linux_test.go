@@ -1,6 +1,7 @@
 package replication_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -45,7 +46,7 @@ func (c *elected) openLease() *etcdlease.Lease {
 }
 
 func (c *elected) start(id int, o replication.Options) *end {
-	o.Cluster, o.Name, o.Listen, o.Lease, o.DeadAfter = "test", fmt.Sprint("node", id), fmt.Sprintf("%s.%d:10912", c.host, id), c.openLease(), time.Second
+	o.Cluster, o.Name, o.Listen, o.Lease, o.DeadAfter = "test", fmt.Sprint("node", id), fmt.Sprintf("%s.%d:10912", c.host, id), c.openLease(), cmp.Or(o.DeadAfter, time.Second)
 	if c.wrap != nil {
 		o.Lease = c.wrap(o.Lease)
 	}

@@ -248,3 +248,19 @@ func TestClosedLeaderAcknowledgesNothing(t *testing.T) {
 		t.Error("a message is acknowledged without the lease")
 	}
 }
+
+// A member that waits for the end of its promise follows a new leader at once. That happens when etcd returns after an outage
+// and revokes the lease: acknowledgements wait for the member.
+func TestCandidateFollowsDuringItsPromise(t *testing.T) {
+	t.Parallel()
+	c := newElected(t)
+	c.start(1, replication.Options{Init: true})
+	c.startBystander(2)
+	c.inSync(2)
+	c.stop(1)
+	c.stop(2)
+	slave, l := c.startObserved(2, replication.Options{DeadAfter: time.Hour})
+	until(t, slave, func(replication.Status) bool { return l.watches.Load() > 0 })
+	c.start(1, replication.Options{})
+	until(t, slave, func(s replication.Status) bool { return s.State == "follows" })
+}
