@@ -1,0 +1,31 @@
+package replication
+
+import (
+	"io"
+	"net"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// Without appends only heartbeats renew the promises that a leader needs while etcd is down.
+func TestDocumentsDoNotSuppressHeartbeats(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ours, theirs := net.Pipe()
+		defer ours.Close()
+		go func() { _, _ = io.Copy(io.Discard, theirs) }()
+		l := newLink(ours, time.Second)
+		var heartbeats atomic.Int64
+		go l.sendHeartbeats(t.Context(), func() []byte { heartbeats.Add(1); return ack{}.frame() })
+		for range 11 {
+			if err := l.sendJSON(kindDocument, Document{}); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(100 * time.Millisecond)
+		}
+		if n := heartbeats.Load(); n != 4 {
+			t.Errorf("%d heartbeats, want 4", n)
+		}
+	})
+}
