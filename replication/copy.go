@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"sync/atomic"
 
 	"github.com/warmlog/warmlog/commitlog"
@@ -20,7 +19,6 @@ type copier struct {
 	docs    *exchange
 	rate    rate                    // of received bytes
 	fail    context.CancelCauseFunc // ends the connection
-	work    sync.WaitGroup
 
 	placed   atomic.Bool  // the other node has said where the log continues
 	from     int64        // there; written before placed
@@ -40,10 +38,8 @@ func (n *Node) copyFrom(ctx context.Context, l *link, why purpose) error {
 	}
 	inner, cancel := context.WithCancelCause(ctx)
 	c := &copier{n: n, link: l, nonce: nonce, purpose: why, docs: newExchange(n, l), rate: rate{perSecond: n.o.Rate}, fail: cancel}
-	defer c.work.Wait()
-	defer l.conn.Close()
 	defer cancel(nil)
-	c.work.Go(func() { l.sendHeartbeats(inner, c.heartbeat) })
+	l.work.Go(func() { l.sendHeartbeats(inner, c.heartbeat) })
 	err = c.run(inner)
 	if err != nil && ctx.Err() == nil && !errors.Is(err, ErrRefused) {
 		_ = l.sendJSON(kindRefuse, refusal{Reason: err.Error()}) // for the other node's status; the connection may be closed
@@ -92,7 +88,7 @@ func (c *copier) run(ctx context.Context) error {
 		err  error
 	}
 	frames := make(chan received)
-	c.work.Go(func() {
+	c.link.work.Go(func() {
 		for spare := []byte(nil); ; c.link.in.buf, spare = spare, c.link.in.buf { // spare has a frame that was processed
 			k, b, err := c.link.in.next()
 			select {
@@ -232,9 +228,9 @@ func (c *copier) start(ctx context.Context, w *welcome) error {
 	}
 	if c.purpose == toFollow {
 		n.o.Logger.Info("connected to the master", "name", w.Name, "address", c.link.peer.address, "from", w.From, "to", w.End)
-		c.work.Go(func() { c.docs.run(ctx) })
+		c.link.work.Go(func() { c.docs.run(ctx) })
 		if w.Flush {
-			c.work.Go(func() { c.flush(ctx) })
+			c.link.work.Go(func() { c.flush(ctx) })
 		}
 	}
 	return nil

@@ -156,9 +156,12 @@ func (n *Node) connect(ctx context.Context, address string, use func(context.Con
 	if err != nil {
 		return err
 	}
-	defer conn.Close()
-	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	l := newLink(conn, n.o.dead(n.o.Protocol))
 	l.peer = newPeer(address, conn.RemoteAddr().String(), n.o.Protocol)
+	ctx, cancel := context.WithCancel(ctx)
+	defer l.work.Wait()
+	defer conn.Close()
+	defer cancel()
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	return use(ctx, l)
 }

@@ -12,10 +12,11 @@ import (
 // link is a connection between two nodes. Only one goroutine may receive.
 type link struct {
 	conn net.Conn
-	r    *bufio.Reader // reads from the link itself, for the deadlines
-	in   frames        // reads from r
-	peer *peer         // nil: the other node is not known yet
-	dead time.Duration // how long the other node may be silent
+	r    *bufio.Reader  // reads from the link itself, for the deadlines
+	in   frames         // reads from r
+	peer *peer          // nil: the other node is not known yet
+	dead time.Duration  // how long the other node may be silent
+	work sync.WaitGroup // goroutines that end with the connection
 
 	trusted bool       // each read has its own deadline
 	mu      sync.Mutex // held while a frame is written
@@ -47,6 +48,17 @@ func (l *link) Read(b []byte) (int, error) {
 func (l *link) trust() error {
 	l.trusted, l.in.max = true, maxFrame
 	return l.conn.SetDeadline(time.Time{})
+}
+
+// duplex runs both directions of a connection until one of them ends, and returns the first error.
+func (l *link) duplex(ctx context.Context, receive func() error, send func(context.Context) error) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	// If the other end is unreachable in one direction, sending blocks, and the receiving goroutine notices it.
+	defer context.AfterFunc(ctx, func() { _ = l.conn.Close() })()
+	l.work.Go(func() { cancel(receive()) })
+	cancel(send(ctx))
+	l.work.Wait()
+	return context.Cause(ctx)
 }
 
 // send sends a sealed frame.

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"sync"
 )
 
 // serveRocketMQ sends the log to a RocketMQ slave, up to the high watermark.
@@ -35,16 +34,7 @@ func (n *Node) serveRocketMQ(ctx context.Context, l *link) (err error) {
 	if err := n.master.join(p); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	var receiver sync.WaitGroup
-	receiver.Go(func() {
-		cancel(receiveReports(l))
-		l.conn.Close() // feedRocketMQ may wait for a slave that does not read
-	})
-	cancel(n.feedRocketMQ(ctx, l, from)) // the first error is the cause
-	l.conn.Close()
-	receiver.Wait()
-	return context.Cause(ctx)
+	return l.duplex(ctx, func() error { return receiveReports(l) }, func(ctx context.Context) error { return n.feedRocketMQ(ctx, l, from) })
 }
 
 // maxOffset is larger than any log. A client that reports more uses another protocol.

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"sync"
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/message"
@@ -57,12 +56,7 @@ func (n *Node) followRocketMQ(ctx context.Context, l *link) error {
 	if err == nil {
 		err = n.compareEnd(ctx, l.peer, ends.Written)
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	var heartbeats sync.WaitGroup
-	defer heartbeats.Wait()
-	defer l.conn.Close()
-	defer cancel()
-	heartbeats.Go(func() { l.sendHeartbeats(ctx, func() []byte { return report(n.log.Ends().Written) }) })
+	l.work.Go(func() { l.sendHeartbeats(ctx, func() []byte { return report(n.log.Ends().Written) }) })
 	for err == nil {
 		state := "follows"
 		if ends := n.log.Ends(); ends.Min > 0 {

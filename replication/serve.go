@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net"
 	"slices"
-	"sync"
 	"sync/atomic"
 
 	"github.com/warmlog/warmlog/commitlog"
@@ -26,7 +25,6 @@ type server struct {
 	// proof is what the other node has to send before its acknowledgements count; proven: it did. Only receive uses proven.
 	proof  atomic.Pointer[[]byte]
 	proven bool
-	work   sync.WaitGroup
 }
 
 // serveWarmlog serves a node that has greeted. The connection has a deadline until the node has identified itself.
@@ -121,7 +119,8 @@ func (s *server) serveSlave(ctx context.Context) (err error) {
 		return s.n.refuse(s.link, err)
 	}
 	defer func() { m.part(s.peer, err) }()
-	return s.serve(ctx, func(ctx context.Context) error {
+	return s.link.duplex(ctx, s.receive, func(ctx context.Context) error {
+		s.link.work.Go(func() { s.link.sendHeartbeats(ctx, s.heartbeat) })
 		if !m.serves.Load() {
 			s.peer.setState("waits until the master accepts messages")
 		}
@@ -133,7 +132,7 @@ func (s *server) serveSlave(ctx context.Context) (err error) {
 			return err
 		}
 		m.shareSlaves()
-		s.work.Go(func() { s.docs.run(ctx) })
+		s.link.work.Go(func() { s.docs.run(ctx) })
 		s.n.o.Logger.Info("a slave has connected", "slave", s.them.Name, "address", s.peer.address, "from", w.From)
 		return s.stream(ctx, w.From)
 	})
@@ -142,7 +141,8 @@ func (s *server) serveSlave(ctx context.Context) (err error) {
 // serveMissing sends a node the documents, and the part of the log that it lacks. A heartbeat of the log ends the copy, and
 // the node ends the connection.
 func (s *server) serveMissing(ctx context.Context) error {
-	return s.serve(ctx, func(ctx context.Context) error {
+	return s.link.duplex(ctx, s.receive, func(ctx context.Context) error {
+		s.link.work.Go(func() { s.link.sendHeartbeats(ctx, s.heartbeat) })
 		w, err := s.place(ctx)
 		if err != nil {
 			return err
@@ -161,18 +161,6 @@ func (s *server) serveMissing(ctx context.Context) error {
 		<-ctx.Done()
 		return err
 	})
-}
-
-// serve runs send while frames are received, until one of them ends.
-func (s *server) serve(ctx context.Context, send func(context.Context) error) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	// If the other end is unreachable in one direction, sending blocks, and the receiving goroutine notices it.
-	defer context.AfterFunc(ctx, func() { _ = s.link.conn.Close() })()
-	s.work.Go(func() { s.link.sendHeartbeats(ctx, s.heartbeat) })
-	s.work.Go(func() { cancel(s.receive()) })
-	cancel(send(ctx)) // the first error is the cause
-	s.work.Wait()
-	return context.Cause(ctx)
 }
 
 // place tells the other node where its log continues, and waits until it is there.
