@@ -119,7 +119,9 @@ func summary(events []event) string {
 			count["received"]++
 		}
 		if e.outcome == acknowledged && (e.kind == send || e.kind == read) {
-			pause[e.kind] = max(pause[e.kind], e.to-last[e.kind])
+			if before, ok := last[e.kind]; ok { // the start of the cluster is no pause
+				pause[e.kind] = max(pause[e.kind], e.to-before)
+			}
 			last[e.kind] = e.to
 		}
 	}
