@@ -44,6 +44,7 @@ func TestPlantedBugs(t *testing.T) {
 			Edits: []planted.Edit{
 				{File: "commitlog/groupcommit.go", Old: "\n\t\tif err := a.Failed(); err != nil {", New: "\n\t\tif err := a.Failed(); err != nil && !planted(\"sync after a failure\") {"},
 				{File: "commitlog/appender.go", Old: "past them.\n\tif err := a.Failed(); err != nil {", New: "\n\tif err := a.Failed(); err != nil && !planted(\"sync after a failure\") {"},
+				{File: "commitlog/appender.go", Old: "if len(chunks) == 0 {", New: `if len(chunks) == 0 && !planted("sync after a failure") {`},
 				{File: "commitlog/groupcommit.go", Old: "syncing.Unlock()\n\tif err != nil {", New: "syncing.Unlock()\n\tif err != nil && !planted(\"sync after a failure\") {"}}},
 		{Name: "keep the tail", Test: "TestTruncatedTailDoesNotReturn", Program: "tests/crash", Env: rounds("1"),
 			Edits: []planted.Edit{{File: "tail.go", Old: "if err := zero(f, at, n-at); err != nil {", New: `if planted("keep the tail") {
