@@ -26,6 +26,8 @@ type dispatcher struct {
 	pos atomic.Int64
 	// newest is the store time of the last record, last its physical offset. Stored with mu held.
 	newest, last atomic.Int64
+	// rewind is the last truncation or deletion: see lastRewind.
+	rewind atomic.Pointer[rewind]
 
 	// mu is held while records are dispatched. It guards the following fields.
 	mu sync.Mutex
@@ -502,6 +504,9 @@ func (d *dispatcher) deleteQueues() {
 	for _, q := range queues {
 		delete(d.doubts, q)
 		q.Clear()
+	}
+	d.addRewind(noTruncation, queues)
+	for _, q := range queues {
 		d.store.waiters.Wake(q.Topic(), q.ID(), getmessage.Deleted)
 	}
 	d.listMu.Lock()
@@ -513,6 +518,10 @@ func (d *dispatcher) deleteQueues() {
 func (d *dispatcher) back(off int64) {
 	clear(d.doubts)
 	d.pos.Store(min(d.pos.Load(), off))
+	d.addRewind(off, d.store.queues.All())
+	if w := d.store.w; w != nil {
+		w.appender.Wake() // callers of FollowLog
+	}
 	d.listMu.Lock()
 	defer d.listMu.Unlock()
 	for i := range d.deletions {

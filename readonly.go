@@ -34,6 +34,23 @@ func (s *Store) follow(ctx context.Context) error {
 		return nil
 	}
 	defer d.mu.Unlock()
+	return s.followLocked(ctx)
+}
+
+// synchronize waits for a truncation that is under way. A read-only store also looks for all changes of the writer.
+// Readers call it before they report that a position is wrong.
+func (s *Store) synchronize(ctx context.Context) {
+	s.dispatch.mu.Lock()
+	defer s.dispatch.mu.Unlock()
+	if s.w == nil {
+		s.listed = time.Time{}
+		_ = s.followLocked(ctx) // the next read returns the error
+	}
+}
+
+// followLocked is follow with dispatcher.mu held.
+func (s *Store) followLocked(ctx context.Context) error {
+	d := s.dispatch
 	if s.closed.Load() {
 		return ErrClosed
 	}
@@ -105,8 +122,8 @@ func (s *Store) followTruncation() error {
 			return err
 		}
 	}
-	d.back(from)
 	s.log.SetMax(from)
+	d.back(from)
 	s.waiters.WakeAll(getmessage.Changed)
 	return nil
 }

@@ -22,6 +22,8 @@ type Batch struct {
 	Decision Decision
 	// Corrupt lists the messages that were skipped because their record is corrupt.
 	Corrupt []*message.CorruptionError
+	// Turn is the index of the request that the next Store.PullAny tries first; 0: a random one. PullAny sets it.
+	Turn int
 
 	records  []message.View
 	refs     []Ref // one for each segment with records

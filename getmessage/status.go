@@ -1,27 +1,29 @@
 package getmessage
 
-// Status is the outcome of a pull: RocketMQ's GetMessageStatus.
+// Status is the outcome of a pull: RocketMQ's GetMessageStatus. The next pull is at [Batch.NextOffset]. Each status
+// says whether to continue at once, or to wait first with Store.Register. Store.Pull does both.
 type Status uint8
 
 const (
-	// Found: the batch has messages.
+	// Found: the batch has messages. Continue.
 	Found Status = iota
-	// NoMatchedMessage: the filter rejected all messages that were read. Continue at the next offset.
+	// NoMatchedMessage: the filter rejected all messages that were read. Continue.
 	NoMatchedMessage
-	// MessageWasRemoving: the messages that were read are no longer in the log, or are corrupt. Continue at the next
-	// offset.
+	// MessageWasRemoving: the messages that were read are no longer in the log, or are corrupt. Continue.
 	MessageWasRemoving
-	// OffsetFoundNull: the queue is being rebuilt at this offset. Try again later.
+	// OffsetFoundNull: the queue is being rebuilt at this offset. Wait.
 	OffsetFoundNull
-	// OffsetOverflowBadly: the offset is above the end of the queue.
+	// OffsetOverflowBadly: the offset is above the end of the queue. Wait: on a master at that end, on a slave at the
+	// same offset.
 	OffsetOverflowBadly
-	// OffsetOverflowOne: the offset is the end of the queue. There is no message yet.
+	// OffsetOverflowOne: the offset is the end of the queue. There is no message yet. Wait.
 	OffsetOverflowOne
-	// OffsetTooSmall: the offset is below the first message that the queue still has.
+	// OffsetTooSmall: the offset is below the first message that the queue still has. On a master, continue. A slave
+	// does not move the offset: ask the master, or continue at [Batch.MinOffset].
 	OffsetTooSmall
-	// NoMatchedLogicQueue: the request names no topic, or a negative queue.
+	// NoMatchedLogicQueue: the request names no topic, or a negative queue. Stop: no message can arrive.
 	NoMatchedLogicQueue
-	// NoMessageInQueue: the queue has never had a message, or is unknown.
+	// NoMessageInQueue: the queue has never had a message, or is unknown. Wait.
 	NoMessageInQueue
 )
 

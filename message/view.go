@@ -1,6 +1,7 @@
 package message
 
 import (
+	"bytes"
 	"encoding/binary"
 	"math"
 	"net/netip"
@@ -42,6 +43,9 @@ func Decode(b []byte) (View, error) {
 	}
 	return v, nil
 }
+
+// Clone returns a view of a copy of the record, which stays valid after a batch is released or an iteration continues.
+func (v *View) Clone() View { return View{bytes.Clone(v.raw)} }
 
 // Raw returns the whole record.
 func (v *View) Raw() []byte { return v.raw }

@@ -1,0 +1,365 @@
+package warmlog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"math"
+	"math/rand/v2"
+	"sync/atomic"
+	"time"
+
+	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/message"
+)
+
+// Pull is [Store.Get] that waits. It returns with records, or with Lost or Corrupt set in the batch. Continue at the
+// batch's NextOffset.
+//
+// While it waits, Pull keeps req.Offset current. It moves it past messages that the filter rejects, and back if the
+// queue is deleted or truncated. A master moves an offset beyond the end of the queue to that end; a slave waits for
+// it. If a slave reports Lost, its master may still have the messages.
+//
+// The errors are those of Get and of ctx, and [ErrUnknownQueue] for an empty topic or a negative queue id.
+func (s *Store) Pull(ctx context.Context, req *getmessage.Request, b *getmessage.Batch) error {
+	if req == nil {
+		return errors.New("pull: the request is nil")
+	}
+	one := [1]getmessage.Request{*req}
+	_, err := s.PullAny(ctx, one[:], b)
+	req.Offset = one[0].Offset
+	return err
+}
+
+// PullAny is [Store.Pull] for several queues. It returns the index of the request that it has answered or that has
+// failed, else -1. Set the Offset of that request to the batch's NextOffset, and call it again with the same batch:
+// queues with messages then take turns. A call that waits takes time for each request; for thousands of queues use
+// [Store.Register].
+func (s *Store) PullAny(ctx context.Context, reqs []getmessage.Request, b *getmessage.Batch) (index int, err error) {
+	if len(reqs) == 0 || b == nil {
+		return -1, errors.New("pull: there is no request, or the batch is nil")
+	}
+	first := b.Turn
+	if first <= 0 || first > len(reqs) {
+		first = rand.IntN(len(reqs))
+	}
+	for seen := s.dispatch.lastRewind(); ; {
+		b.Release()
+		if err := ctx.Err(); err != nil {
+			return -1, err
+		}
+		idle := true
+		for n := range reqs {
+			i := (first + n) % len(reqs)
+			from := reqs[i].Offset
+			done, err := s.tryPull(ctx, &reqs[i], b)
+			if seen.outdated() {
+				reqs[i].Offset, idle = from, false
+				seen = seen.applyTo(reqs)
+				break
+			}
+			if done || err != nil {
+				if len(reqs) > 1 {
+					b.Turn = i + 1
+				}
+				return i, err
+			}
+			idle = idle && reqs[i].Offset == from
+		}
+		if idle {
+			s.waitAny(ctx, reqs)
+			seen = seen.applyTo(reqs)
+		}
+	}
+}
+
+// tryPull pulls once, and reports whether the batch is an answer of [Store.Pull]. If not, it moves req.Offset.
+func (s *Store) tryPull(ctx context.Context, req *getmessage.Request, b *getmessage.Batch) (done bool, err error) {
+	if err = s.Get(ctx, req, b); err == nil && b.NextOffset < req.Offset {
+		s.synchronize(ctx)
+		err = s.Get(ctx, req, b)
+	}
+	if err != nil {
+		return false, err
+	}
+	switch b.Status {
+	case getmessage.NoMatchedLogicQueue:
+		return false, fmt.Errorf("pull: %w: %q/%d", ErrUnknownQueue, req.Topic, req.QueueID)
+	case getmessage.OffsetTooSmall:
+		b.NextOffset = b.MinOffset // on a slave, too
+	case getmessage.MessageWasRemoving:
+		if len(b.Corrupt) == 0 {
+			b.Lost = b.NextOffset - req.Offset
+		}
+	}
+	if b.Status == getmessage.Found || b.Lost > 0 || len(b.Corrupt) > 0 {
+		return true, nil
+	}
+	req.Offset = b.NextOffset
+	return false, nil
+}
+
+// waitAny returns when one of the pulls should be repeated, or ctx has ended.
+func (s *Store) waitAny(ctx context.Context, reqs []getmessage.Request) {
+	type wakeup struct {
+		index  int
+		offset int64
+	}
+	woken := make(chan wakeup, len(reqs))
+	for i := range reqs {
+		cancel := s.Register(&reqs[i], time.Time{}, func(w getmessage.Woken) { woken <- wakeup{i, w.Offset} })
+		defer cancel()
+	}
+	select {
+	case w := <-woken:
+		reqs[w.index].Offset = w.offset
+	case <-ctx.Done():
+	}
+}
+
+// Item is a record of [Store.Follow] or [Store.FollowLog]. Its view is valid until the next iteration: keep it with
+// [message.View.Clone]. An item that comes with an error has no view.
+type Item struct {
+	message.View
+	Next int64 // the position to resume from, also beside an error
+}
+
+// Follow iterates over the messages of a queue from a queue offset on, and waits for new ones. 0 is the oldest message
+// that the queue still has. Follow verifies checksums. After these errors the iteration continues, at the item's Next:
+//
+//   - [ErrCorrupt]: a record was skipped. With Options.Strict the iteration ends instead.
+//   - [ErrGone]: messages expired before they were read.
+//   - [ErrBeyond]: the position has moved back, because the queue was deleted or truncated. A read-only store
+//     goes back to the beginning of the truncated segment, and so repeats messages.
+//
+// Any other error ends it, such as that of ctx or [ErrClosed].
+func (s *Store) Follow(ctx context.Context, topic string, queue int32, from int64) iter.Seq2[Item, error] {
+	return func(yield func(Item, error) bool) {
+		var b getmessage.Batch
+		defer b.Release()
+		c := s.newCursor(ctx, fmt.Sprintf("%s/%d", topic, queue), from, yield)
+		reqs := []getmessage.Request{{Topic: topic, QueueID: queue, CheckAll: true}}
+		for req := &reqs[0]; c.active(); {
+			req.Offset = c.next
+			done, err := s.tryPull(ctx, req, &b)
+			switch {
+			case c.seen.outdated():
+				req.Offset = c.next
+				c.seen = c.seen.applyTo(reqs)
+				c.jump(req.Offset)
+			case err != nil:
+				c.fail(err)
+			case done && b.Lost == 0:
+				c.emitBatch(req, &b)
+			case b.NextOffset != c.next:
+				c.jump(b.NextOffset)
+			default:
+				s.waitAny(ctx, reqs)
+			}
+		}
+	}
+}
+
+// FollowLog iterates over the records of all topics in physical order, and waits for new ones. from is 0 for the oldest
+// record, or the Next of an item, which is a physical offset. Like [Store.Records] it includes records that are in no
+// queue, and those of deleted topics. The errors are those of [Store.Follow].
+func (s *Store) FollowLog(ctx context.Context, from int64) iter.Seq2[Item, error] {
+	return func(yield func(Item, error) bool) {
+		c := s.newCursor(ctx, "the log", from, yield)
+		beyond := func() bool {
+			return c.next > s.log.Max() && s.Role() == getmessage.Master && c.next > s.Replica().Ends().Written
+		}
+		for c.active() {
+			err := s.Replica().Await(ctx, func() bool { return s.log.Max() > c.next || c.seen.outdated() || beyond() })
+			if beyond() {
+				s.synchronize(ctx)
+			}
+			switch {
+			case err != nil:
+				c.fail(err)
+			case c.seen.outdated():
+				c.seen = c.seen.next.Load()
+				c.jump(min(c.next, c.seen.log))
+			case beyond():
+				c.jump(s.log.Max())
+			case c.next < s.log.Min():
+				c.jump(s.log.Min())
+			default:
+				c.emitLog()
+			}
+		}
+	}
+}
+
+// cursor is the position of an iteration that follows a queue or the log.
+type cursor struct {
+	store  *Store
+	ctx    context.Context
+	name   string // for errors
+	yield  func(Item, error) bool
+	seen   *rewind
+	next   int64
+	oldest bool // the caller asked for the oldest record, and has had no item yet
+	ended  bool
+}
+
+func (s *Store) newCursor(ctx context.Context, name string, from int64, yield func(Item, error) bool) *cursor {
+	return &cursor{store: s, ctx: ctx, name: name, yield: yield, seen: s.dispatch.lastRewind(), next: max(from, 0), oldest: from <= 0}
+}
+
+// active reports whether the iteration continues. It ends it if the context has ended or the store is closed.
+func (c *cursor) active() bool {
+	if err := c.ctx.Err(); err != nil {
+		c.fail(err)
+	} else if c.store.closed.Load() {
+		c.fail(ErrClosed)
+	}
+	return !c.ended
+}
+
+// fail ends the iteration with an error.
+func (c *cursor) fail(err error) {
+	if !c.ended {
+		c.yield(Item{Next: c.next}, c.store.explained(err))
+	}
+	c.ended = true
+}
+
+// emit passes an item to the caller, unless the iteration has ended.
+func (c *cursor) emit(item Item, err error) {
+	if c.store.options.Strict && errors.Is(err, ErrCorrupt) {
+		c.fail(err)
+	}
+	if c.active() {
+		c.next, c.oldest, c.ended = item.Next, false, !c.yield(item, err)
+	}
+}
+
+// jump moves the cursor without a record, and reports that to the caller.
+func (c *cursor) jump(to int64) {
+	if to == c.next || c.oldest {
+		c.next = to
+		return
+	}
+	reason := ErrGone
+	if to < c.next {
+		reason = ErrBeyond
+	}
+	c.emit(Item{Next: to}, fmt.Errorf("follow %s at %d: %w; continuing at %d", c.name, c.next, reason, to))
+}
+
+// emitBatch emits the records and corruptions of a batch in the order of their offsets.
+func (c *cursor) emitBatch(req *getmessage.Request, b *getmessage.Batch) {
+	records, corrupt := b.Records(), b.Corrupt
+	for off := req.Offset; off < b.NextOffset; off++ {
+		if c.ended || c.seen.outdated() {
+			return
+		}
+		var found bool
+		var err error
+		item := Item{Next: off + 1}
+		fault := getmessage.Guard(func() {
+			if found = len(records) > 0 && records[0].Is(req.Topic, req.QueueID, off); !found {
+				return
+			}
+			if err = records[0].Check(); err != nil {
+				err = c.store.log.Corruption(records[0].PhysicalOffset(), err)
+			} else {
+				item.View = records[0]
+			}
+		})
+		switch {
+		case fault != nil:
+			records, err = records[1:], fault
+		case found:
+			records = records[1:]
+		case len(corrupt) > 0:
+			corrupt, err = corrupt[1:], corrupt[0]
+		default:
+			continue // expired during the pull
+		}
+		c.jump(off)
+		c.emit(item, err)
+	}
+	c.jump(b.NextOffset)
+}
+
+// errInterrupted ends the scan of emitLog.
+var errInterrupted = errors.New("interrupted")
+
+// emitLog emits records up to the high watermark, or until the cursor has to jump.
+func (c *cursor) emitLog() {
+	s, end := c.store, c.store.log.Max()
+	interrupted := func() bool { return c.ended || c.seen.outdated() || c.next < s.log.Min() }
+	emit := func(item Item, err error) error {
+		if interrupted() {
+			return errInterrupted
+		}
+		c.emit(item, err)
+		return nil
+	}
+	err := s.records(c.ctx, c.next, end, func(v *message.View, pos int64) error {
+		return emit(Item{*v, pos + int64(v.Size())}, nil)
+	}, func(corruption *message.CorruptionError, _, to int64) error {
+		s.synchronize(c.ctx)
+		return emit(Item{Next: min(to, end)}, corruption)
+	})
+	if err != nil && err != errInterrupted {
+		s.synchronize(c.ctx)
+	}
+	switch {
+	case err == errInterrupted || interrupted():
+	case err != nil:
+		c.fail(err)
+	default:
+		c.next = max(c.next, end) // after a blank
+	}
+}
+
+// rewind is a truncation or deletion, after which offsets are used again. Without it, a slow reader would skip the new
+// records below its position. Rewinds form a list. The store refers to the last one, and each reader to the last one
+// that it has applied. A rewind is added before new records are visible, so readers check for one after each read.
+type rewind struct {
+	log    int64                        // the new end of the log
+	queues map[consumequeue.Named]int64 // the new ends of queues
+	next   atomic.Pointer[rewind]
+}
+
+// noTruncation is rewind.log of a deletion.
+const noTruncation = math.MaxInt64
+
+func (r *rewind) outdated() bool { return r.next.Load() != nil }
+
+// applyTo applies the rewinds after r to requests, and returns the last one.
+func (r *rewind) applyTo(reqs []getmessage.Request) *rewind {
+	for r.outdated() {
+		r = r.next.Load()
+		for i, req := range reqs {
+			if end, ok := r.queues[consumequeue.Named{Topic: req.Topic, ID: req.QueueID}]; ok {
+				reqs[i].Offset = min(req.Offset, end)
+			}
+		}
+	}
+	return r
+}
+
+func (d *dispatcher) lastRewind() *rewind {
+	if d.rewind.Load() == nil {
+		d.rewind.CompareAndSwap(nil, &rewind{})
+	}
+	return d.rewind.Load()
+}
+
+// addRewind publishes the new ends of the log and of queues. d.mu is held.
+func (d *dispatcher) addRewind(log int64, queues []*consumequeue.Queue) {
+	r := &rewind{log: log, queues: map[consumequeue.Named]int64{}}
+	for _, q := range queues {
+		if known, ok := q.Known(); ok {
+			r.queues[consumequeue.Named{Topic: q.Topic(), ID: q.ID()}] = known.Max
+		}
+	}
+	d.lastRewind().next.Store(r)
+	d.rewind.Store(r)
+}
