@@ -3,7 +3,6 @@ package getmessage_test
 import (
 	"context"
 	"fmt"
-	"math"
 	"net/netip"
 	"time"
 
