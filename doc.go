@@ -50,7 +50,8 @@
 //
 // In a writable store, locks are taken in this order: writer.retainMu, writer.using (held for reading by appends and by
 // each step of retention), checkpointMu, dispatcher.mu, indexer.mu, the appender's lock, the locks of a queue, the locks
-// of the log, and those of the waiters. Close, SetRole and Truncate lock writer.using for writing. writer.measureMu comes
+// of the log, and those of the waiters. Close, SetRole, SetRetention and Truncate lock writer.using for writing.
+// writer.measureMu comes
 // before the appender's lock and conditions.mu. Only the callbacks Filter.MatchEntry
 // and Events.Failed run with a lock held.
 //

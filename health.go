@@ -205,11 +205,12 @@ func (s *Store) disks() (all []disk, err error) {
 // measure updates the conditions that depend on disk space. It never waits for a deletion. It returns by how
 // many bytes the log exceeds Retention.DeleteAbove.
 func (s *Store) measure() (excess int64, err error) {
-	w, r := s.w, &s.options.Retention
+	w := s.w
 	w.measureMu.Lock()
 	defer w.measureMu.Unlock()
+	r := s.retention.Load()
 	var disks []disk
-	if r.WarnAbove > 0 || r.RefuseAbove > 0 || r.DeleteAbove > 0 {
+	if r.WarnAbove > 0 || r.RefuseAbove > 0 || r.DeleteAbove > 0 || len(s.conditions()) > 0 { // those of former limits must end
 		if disks, err = s.disks(); err != nil {
 			return 0, err
 		}
@@ -263,21 +264,16 @@ const measureInterval = time.Second
 // keepMeasured measures the file systems until ctx ends. It is separate from retention, because deleting a
 // large file can take long.
 func (s *Store) keepMeasured(ctx context.Context) {
-	tick := time.NewTicker(min(measureInterval, s.options.Retention.Interval))
-	defer tick.Stop()
 	for {
 		excess, err := s.measure()
 		s.condition(err != nil, Condition{Name: RetentionFailed, Path: string(s.paths), Err: err})
 		if excess > 0 {
-			select {
-			case s.w.clean <- struct{}{}:
-			default:
-			}
+			s.w.wakeRetention()
 		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-time.After(min(measureInterval, s.Retention().Interval)):
 		}
 	}
 }

@@ -21,6 +21,7 @@ import (
 
 func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 	s := &Store{options: o, paths: layout.Store(dir), cache: mapfile.NewCache(mapfile.DefaultLimit())}
+	s.retention.Store(&o.Retention)
 	s.index = keyindex.New(s.paths.Index(), s.dropBehind)
 	if err := s.refuse(); err != nil {
 		return nil, err

@@ -28,7 +28,8 @@ type Options struct {
 	Role getmessage.Role
 
 	// SegmentSize and QueueFileSize are the file sizes in bytes. 0 keeps the sizes of the existing files, and
-	// selects RocketMQ's for a new store. Open refuses sizes that differ from those of the files.
+	// selects RocketMQ's for a new store (but see Retention.MaxBytes). Open refuses sizes that differ from those of the
+	// files.
 	SegmentSize   int64
 	QueueFileSize int64
 	// LockWait is the time that Open waits for the lock if another process writes the store. 0: Open fails at once with
@@ -74,7 +75,7 @@ type Options struct {
 	// its broker runs.
 	DropBehind bool
 
-	// Retention selects the segments to delete. By default none are.
+	// Retention selects the segments to delete. By default none are. [Store.SetRetention] changes it.
 	Retention Retention
 
 	// Strict makes [Store.Get] fail at a corrupt record. By default Get skips it and lists it in the batch.

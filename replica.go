@@ -125,6 +125,9 @@ func (r Replica) SetSegmentSize(n int64) error {
 		return fmt.Errorf("segments of %d bytes: %w", n, err)
 	}
 	defer release()
+	if err := s.retention.Load().allows(n); err != nil {
+		return err
+	}
 	return s.w.appender.SetSegmentSize(n)
 }
 

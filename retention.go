@@ -3,29 +3,38 @@ package warmlog
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"math"
+	"os"
 	"slices"
 	"time"
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/layout"
 )
 
 // Retention selects the segments to delete. The zero value deletes none and refuses no message. The oldest
-// segments go first, and the current one always stays. Queue and index files follow the log.
+// segments go first. Queue and index files follow the log.
 type Retention struct {
 	// MaxAge deletes a segment once its last record is older, by Options.Clock. 0: no limit. Single records
 	// with an implausible store time are ignored.
+	//
+	// A master rolls the current segment once its first record is older than half of MaxAge. So a message stays for
+	// MaxAge to 1.5 times MaxAge, also in a quiet store. Physical offsets skip the unused rest of the segment. It
+	// takes no disk space, except at a slave that is a RocketMQ broker.
 	//
 	// A wrong clock must not delete the log. No segment expires by age while the clock and the newest record
 	// are more than a year apart, or for a day after the clock was set forward by more than an hour: see
 	// [ClockDoubtful]. After more than a year without messages, segments expire again
 	// once a message is appended. The other limits always apply.
 	MaxAge time.Duration
-	// MaxBytes deletes the oldest segments of a larger log. 0: no limit.
+	// MaxBytes deletes the oldest segments of a larger log. 0: no limit. The log keeps MaxBytes and up to one segment
+	// more. Without Options.SegmentSize, a new store gets segments of a quarter of MaxBytes (64 KiB to 1 GiB), which
+	// also limits the size of a message. Segments that are larger than both MaxBytes and 16 MiB are refused.
 	MaxBytes int64
 	// WarnAbove sets the condition [DiskWarning] while a file system of the store is fuller than this percentage. 0:
 	// never.
@@ -46,6 +55,9 @@ type Retention struct {
 	// Readers returns the consumer groups of a queue, with the offset of the next message that each reads, or
 	// nil. It is called before a segment is deleted. With package progress, return maps.All(consumers.Groups(topic,
 	// queueID)).
+	//
+	// A group of one queue counts for all queues of the topic: where it is not returned, it has read nothing. Return
+	// math.MaxInt64 for a queue that the group will never read.
 	Readers func(topic string, queueID int32) iter.Seq2[string, int64]
 	// Interval is the time between checks of MaxAge and MaxBytes. 0: 10 s. File systems are measured every
 	// second or more often.
@@ -79,6 +91,52 @@ func (r *Retention) faults() (faults []error) {
 	return faults
 }
 
+// Retention returns the limits that apply.
+func (s *Store) Retention() Retention { return *s.retention.Load() }
+
+// SetRetention replaces Options.Retention until the store is closed. A nil Readers keeps the present one. Once it has
+// returned, the former limits delete nothing. The new ones are applied in the background, or by [Store.Retain].
+func (s *Store) SetRetention(r Retention) error {
+	if s.w == nil {
+		return ErrReadOnly
+	}
+	s.w.using.Lock()
+	defer s.w.using.Unlock()
+	if s.closed.Load() {
+		return ErrClosed
+	}
+	if r.Readers == nil {
+		r.Readers = s.Retention().Readers
+	}
+	r.Interval = cmp.Or(r.Interval, retentionInterval)
+	if err := errors.Join(r.faults()...); err != nil {
+		return err
+	}
+	if err := s.fitSegments(&r); err != nil {
+		return err
+	}
+	s.retention.Store(&r)
+	s.w.wakeRetention()
+	return nil
+}
+
+// fitSegments chooses the segment size of an empty log from MaxBytes, and checks that of any other.
+func (s *Store) fitSegments(r *Retention) error {
+	if r.MaxBytes > 0 && s.options.SegmentSize == 0 && len(s.log.Segments()) == 0 && s.replicas.Load() == nil {
+		const unit = 64 << 10
+		return s.w.appender.SetSegmentSize(min(max(r.MaxBytes/4/unit, 1)*unit, 1<<30))
+	}
+	return r.allows(s.log.SegmentSize())
+}
+
+// allows returns an error if a single segment would exceed MaxBytes by far.
+func (r *Retention) allows(segmentSize int64) error {
+	if r.MaxBytes > 0 && segmentSize > max(r.MaxBytes, 16<<20) {
+		return fmt.Errorf("Options.Retention.MaxBytes is %d, must be at least the segment size of %d", r.MaxBytes, segmentSize)
+	}
+	return nil
+}
+
 // Unread is the number of messages of a queue that are deleted before a consumer group has read them.
 type Unread struct {
 	Group    string
@@ -109,7 +167,7 @@ func (e *Expired) unread() string {
 // end returns the physical offset after the segment.
 func (e *Expired) end() int64 { return e.From + e.Bytes }
 
-// Retain applies Options.Retention now, as the store does in the background, and returns the deleted
+// Retain applies the limits of [Retention] now, as the store does in the background, and returns the deleted
 // segments.
 //
 // Close does not wait for Retain, but no file is deleted after Close has returned. Retain then fails with
@@ -123,6 +181,7 @@ func (s *Store) Retain(ctx context.Context) ([]Expired, error) {
 	}
 	s.w.retainMu.Lock()
 	defer s.w.retainMu.Unlock()
+	r := s.retention.Load()
 	// Measure once: a file system can report freed space late.
 	excess, err := s.measure()
 	if err != nil {
@@ -130,7 +189,9 @@ func (s *Store) Retain(ctx context.Context) ([]Expired, error) {
 	}
 	var old *expiry
 	err = s.whileOpen(func() error {
-		old = s.expiry()
+		if old = s.expiry(r.MaxAge); old != nil {
+			s.roll(ctx, old)
+		}
 		return nil
 	})
 	if err != nil {
@@ -138,7 +199,7 @@ func (s *Store) Retain(ctx context.Context) ([]Expired, error) {
 	}
 	var all []Expired
 	for ctx.Err() == nil {
-		e, err := s.retainOne(ctx, excess, old)
+		e, err := s.retainOne(ctx, r, excess, old)
 		if err != nil {
 			return all, err
 		}
@@ -172,6 +233,45 @@ func (s *Store) Retain(ctx context.Context) ([]Expired, error) {
 		return s.w.index.w.DeleteBelow(s.log.Min())
 	})
 	return all, cmp.Or(err, ctx.Err())
+}
+
+// roll ends the current segment if its first record is old, so that it can expire. The caller holds retainMu and using.
+func (s *Store) roll(ctx context.Context, e *expiry) {
+	segments, a := s.log.Segments(), s.w.appender
+	last := segments[len(segments)-1]
+	if times := s.log.FirstTimes(last.Base); !slices.ContainsFunc(times, func(t int64) bool { return t > 0 && t < e.now-e.age/2 }) {
+		return
+	}
+	if a.End() < last.End() && !s.mayRoll() { // a slave receives the blank, and then only begins the next segment
+		return
+	}
+	err := a.Roll(last.Base)
+	if err == nil {
+		s.w.rolledEnd, s.w.rolledAt = last.End(), e.now
+		err = a.Commit(ctx, last.End())
+	}
+	if err != nil { // older segments still expire, which may free the space that is missing
+		s.options.Logger.Warn("cannot roll the segment", "file", last.Path(), "error", err)
+	}
+	s.dispatch.catchUp()
+}
+
+// mayRoll reports whether the store may append a blank. Outside of its own epoch, its log would diverge from the others.
+func (s *Store) mayRoll() bool {
+	if s.Role() != getmessage.Master {
+		return false
+	}
+	if r := s.replicas.Load(); r != nil {
+		return r.admit() == nil
+	}
+	_, err := os.Stat(s.paths.Replication()) // if it exists, replication has not started yet, or has ended
+	return os.IsNotExist(err)
+}
+
+// justRolled reports whether slaves may still need the blank of a segment. Without it they could not continue their logs.
+func (s *Store) justRolled(seg *commitlog.Segment, e *expiry) bool {
+	since := e.now - s.w.rolledAt
+	return s.replicas.Load() != nil && seg.End() == s.w.rolledEnd && since >= 0 && since < min(e.age/2, time.Minute.Milliseconds())
 }
 
 // whileOpen calls f, which may change files of the store. Close waits for f. After Close, f is not called,
@@ -210,11 +310,11 @@ func (s *Store) notify(f func(Expired), e Expired) error {
 
 // retainOne deletes the oldest segment if it exceeds a limit. excess is the number of bytes above
 // Retention.DeleteAbove, old the expiry by age.
-func (s *Store) retainOne(ctx context.Context, excess int64, old *expiry) (*Expired, error) {
+func (s *Store) retainOne(ctx context.Context, r *Retention, excess int64, old *expiry) (*Expired, error) {
 	var e *Expired
 	var forced bool
 	err := s.whileOpen(func() error {
-		e, forced = s.beyond(excess, old)
+		e, forced = s.beyond(r, excess, old)
 		return nil
 	})
 	if err != nil {
@@ -234,7 +334,7 @@ func (s *Store) retainOne(ctx context.Context, excess int64, old *expiry) (*Expi
 		if e.Unread, err = s.unread(ctx, positions, e.end()); err != nil {
 			return err
 		}
-		if forced && s.options.Retention.KeepUnread && len(e.Unread) > 0 {
+		if forced && r.KeepUnread && len(e.Unread) > 0 {
 			kept.Err = fmt.Errorf("%s is kept (%s): %s", e.File, e.Why, e.unread())
 			return nil
 		}
@@ -260,8 +360,8 @@ func (s *Store) retainOne(ctx context.Context, excess int64, old *expiry) (*Expi
 	}
 	removed := false
 	err = s.whileOpen(func() (err error) {
-		// The log may have been truncated since.
-		if removed = s.log.Min() == e.From && e.end() <= s.w.checkpointed.Load(); removed {
+		// The log may have been truncated since, or the limits changed.
+		if removed = s.log.Min() == e.From && e.end() <= s.w.checkpointed.Load() && r == s.retention.Load(); removed {
 			e.Bytes, err = s.log.RemoveFirst()
 		}
 		return err
@@ -275,18 +375,18 @@ func (s *Store) retainOne(ctx context.Context, excess int64, old *expiry) (*Expi
 
 // beyond returns the oldest segment if it exceeds a limit, or nil. forced is set if the segment has not
 // reached its age.
-func (s *Store) beyond(excess int64, old *expiry) (e *Expired, forced bool) {
+func (s *Store) beyond(r *Retention, excess int64, old *expiry) (e *Expired, forced bool) {
 	segments := s.log.Segments()
 	if len(segments) < 2 {
 		return nil, false
 	}
-	r, first := &s.options.Retention, segments[0]
+	first := segments[0]
 	e = &Expired{File: first.Path(), From: first.Base, Bytes: first.Size}
 	switch {
-	case old != nil && s.expired(segments, old):
+	case old != nil && !s.justRolled(first, old) && s.expired(segments, old):
 		e.Why = fmt.Sprintf("older than %v", r.MaxAge)
 		return e, false
-	case r.MaxBytes > 0 && s.log.Max()-segments[1].Base >= r.MaxBytes:
+	case r.MaxBytes > 0 && s.log.Holds(segments[1:], r.MaxBytes):
 		e.Why = fmt.Sprintf("log larger than %d bytes", r.MaxBytes)
 	case excess > 0:
 		e.Why = fmt.Sprintf("disk use above %d %%", r.DeleteAbove)
@@ -305,15 +405,29 @@ type reading struct {
 
 // readings returns the results of Retention.Readers for all queues.
 func (s *Store) readings() (all []reading) {
-	readers := s.options.Retention.Readers
+	readers := s.Retention().Readers
 	if readers == nil {
 		return nil
 	}
-	for _, q := range s.queues.All() {
+	queues := s.queues.All()
+	topics := map[string]map[string]map[int32]int64{} // offsets by topic, group and queue
+	for _, q := range queues {
 		if groups := readers(q.Topic(), q.ID()); groups != nil {
-			for group, offset := range groups {
-				all = append(all, reading{q, group, offset})
+			if topics[q.Topic()] == nil {
+				topics[q.Topic()] = map[string]map[int32]int64{}
 			}
+			topic := topics[q.Topic()]
+			for group, offset := range groups {
+				if topic[group] == nil {
+					topic[group] = map[int32]int64{}
+				}
+				topic[group][q.ID()] = offset
+			}
+		}
+	}
+	for _, q := range queues {
+		for group, offsets := range topics[q.Topic()] {
+			all = append(all, reading{q, group, offsets[q.ID()]})
 		}
 	}
 	return all
@@ -353,7 +467,8 @@ const (
 
 // expiry decides which segments have expired by age.
 type expiry struct {
-	before int64 // segments expire if their last record is older, ms since 1970
+	now    int64 // ms since 1970
+	age    int64 // Retention.MaxAge in ms
 	latest int64 // later store times are implausible
 }
 
@@ -380,9 +495,10 @@ func (w *clockWatch) read(wall time.Time, elapsed time.Duration) time.Duration {
 
 // expiry returns the expiry by Retention.MaxAge, or nil if there is no such limit or the clock is doubtful.
 // The caller holds retainMu.
-func (s *Store) expiry() *expiry {
-	age := s.options.Retention.MaxAge
+func (s *Store) expiry(age time.Duration) *expiry {
+	doubtful := Condition{Name: ClockDoubtful, Path: s.paths.CommitLog()}
 	if age == 0 {
+		s.condition(false, doubtful)
 		return nil
 	}
 	now := s.options.Clock()
@@ -396,8 +512,7 @@ func (s *Store) expiry() *expiry {
 			times = append(s.log.LastTimes(end), times...)
 		}
 	}
-	doubtful := Condition{Name: ClockDoubtful, Path: s.paths.CommitLog()}
-	e := &expiry{before: now.Add(-age).UnixMilli()}
+	e := &expiry{now: now.UnixMilli(), age: age.Milliseconds()}
 	var near bool
 	switch e.latest, near = latest(times, now.UnixMilli()); {
 	case len(times) == 0: // no segment has expired
@@ -445,7 +560,7 @@ func (s *Store) expired(segments []*commitlog.Segment, e *expiry) bool {
 		}
 		// Store times that fall come from a clock that was behind.
 		if last, ok := e.newest(s.log.LastTimes(end)); ok && last >= begin-commitlog.MaxTimeLead {
-			return last < e.before
+			return last < e.now-e.age
 		}
 	}
 	return false

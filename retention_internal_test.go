@@ -12,7 +12,7 @@ import (
 // Each step of retention that changes files holds up Close, and none runs after it. The time between two
 // deletions is too short to call Close there.
 func TestFilesChangeOnlyWhileTheStoreIsOpen(t *testing.T) {
-	s, err := Open(t.TempDir(), Options{SegmentSize: 1 << 14})
+	s, err := Open(t.TempDir(), Options{Retention: Retention{Interval: time.Hour}, SegmentSize: 1 << 14})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,7 +44,7 @@ func TestRetentionWaitsAfterTheClockWasSetAhead(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.options.Retention.MaxAge = 2 * day // Only Retain reads it: nothing expires in the background.
+	s.retention.Store(&Retention{MaxAge: 2 * day, Interval: day}) // unlike SetRetention, this does not wake the background
 	append := func(n int) {
 		t.Helper()
 		for range n {

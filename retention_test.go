@@ -347,3 +347,71 @@ func TestRetentionOfAQuietStore(t *testing.T) {
 		t.Errorf("after more than a day %d segments are left", left)
 	}
 }
+
+// The only segment of a quiet store is rolled and expires. Its queues keep their numbering.
+func TestCurrentSegmentExpires(t *testing.T) {
+	for _, d := range []warmlog.Durability{warmlog.Written, warmlog.Flushed} {
+		c, dir := newTestClock(), t.TempDir()
+		o := warmlog.Options{SegmentSize: 1 << 30, Durability: d, Clock: c.now, Retention: warmlog.Retention{MaxAge: day}}
+		s := storetest.Create(t, dir, o)
+		reopen := func() {
+			must(t, s.Close())
+			s = storetest.Create(t, dir, o)
+		}
+		for round := range int64(3) {
+			storetest.Append(t, s, "orders", 0, 5*round, 5)
+			c.add(day - time.Second)
+			if begin, left, _ := retained(t, s); begin != round<<30 || left != 2 {
+				t.Fatalf("rolled: the log begins at %d, %d segments", begin, left)
+			}
+			if round == 1 {
+				reopen()
+			}
+			wholeFromOffset(t, s, "orders", 0, 5*round, 5*round+5)
+			c.add(2 * time.Second)
+			if begin, left, _ := retained(t, s); begin != (round+1)<<30 || left != 1 {
+				t.Fatalf("expired: the log begins at %d, %d segments", begin, left)
+			}
+			reopen()
+			storetest.Sound(t, s)
+		}
+	}
+}
+
+func TestSegmentSizeFollowsMaxBytes(t *testing.T) {
+	o := warmlog.Options{Retention: warmlog.Retention{MaxBytes: 1 << 20}}
+	s, err := warmlog.Open(t.TempDir(), o)
+	must(t, err)
+	defer s.Close()
+	storetest.Append(t, s, "orders", 0, 0, 10_000)
+	retained(t, s)
+	if begin, end := s.Bounds(); end-begin < 1<<20 || end-begin > 5<<18 {
+		t.Errorf("%d bytes are left", end-begin)
+	}
+	o.SegmentSize = 1 << 30
+	if _, err := warmlog.Open(t.TempDir(), o); err == nil {
+		t.Error("segments of 1 GiB were accepted")
+	}
+}
+
+// Limits change while the store is open. A group that has read one queue protects the others of the topic.
+func TestSetRetention(t *testing.T) {
+	s := storetest.Create(t, t.TempDir(), warmlog.Options{})
+	storetest.Append(t, s, "orders", 1, 0, 1)
+	storetest.Append(t, s, "orders", 0, 0, 1000)
+	if s.SetRetention(warmlog.Retention{KeepUnread: true}) == nil {
+		t.Error("KeepUnread without Readers was accepted")
+	}
+	must(t, s.SetRetention(warmlog.Retention{MaxBytes: 1, KeepUnread: true, Readers: storetest.StuckAt("orders", 0, map[string]int64{"g": 1000})}))
+	storetest.Await(t, "a segment is kept", func() bool { return s.Health() != nil })
+	storetest.Whole(t, s, "orders", 1, 1)
+	must(t, s.SetRetention(warmlog.Retention{RefuseAbove: 1}))
+	_, err := s.Retain(t.Context())
+	must(t, err)
+	must(t, s.SetRetention(warmlog.Retention{MaxBytes: 1}))
+	storetest.Await(t, "segments are deleted, and conditions end", func() bool { return len(s.Segments()) == 1 && s.Health() == nil })
+	must(t, s.Close())
+	if err := s.SetRetention(warmlog.Retention{}); !errors.Is(err, warmlog.ErrClosed) {
+		t.Error(err)
+	}
+}

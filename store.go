@@ -34,8 +34,9 @@ type Store struct {
 	index        *keyindex.Index
 	reader       *getmessage.Reader
 	waiters      *getmessage.Waiters
-	replicas     atomic.Pointer[replicas] // nil: appends do not wait for other stores
-	waited       chan struct{}            // signals that a consumer waits in a read-only store
+	retention    atomic.Pointer[Retention] // replaces options.Retention
+	replicas     atomic.Pointer[replicas]  // nil: appends do not wait for other stores
+	waited       chan struct{}             // signals that a consumer waits in a read-only store
 	dispatch     *dispatcher
 
 	// queuesKnown is set if the table has every queue that ever had a message.

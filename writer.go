@@ -41,6 +41,8 @@ type writer struct {
 	clean      chan struct{}   // wakes retention
 	retainMu   sync.Mutex      // guards Retain; locked before using
 	clock      clockWatch      // guarded by retainMu
+	rolledEnd  int64           // end of the segment that was last rolled by age; guarded by retainMu
+	rolledAt   int64           // when, in ms since 1970
 	closing    <-chan struct{} // closed when Close begins
 
 	early chan struct{} // requests an early sync
@@ -158,6 +160,9 @@ func (s *Store) startWriting(ctx, run context.Context) error {
 		err = nil // the follower shows less after it is reopened
 	}
 	if err == nil {
+		err = s.fitSegments(&s.options.Retention)
+	}
+	if err == nil {
 		err = s.saveRecovery(ctx)
 	}
 	if err == nil {
@@ -174,8 +179,9 @@ func (s *Store) startWriting(ctx, run context.Context) error {
 	s.done.Go(func() { s.persist(run) })
 	s.done.Go(func() { s.keepMeasured(run) })
 	if r := s.options.Retention; r.MaxAge > 0 || r.MaxBytes > 0 || r.DeleteAbove > 0 {
-		s.done.Go(func() { s.keepLimits(run) })
+		w.wakeRetention()
 	}
+	s.done.Go(func() { s.keepLimits(run) })
 	return nil
 }
 
@@ -281,18 +287,23 @@ func (s *Store) fail(err error) {
 
 // keepLimits applies retention at intervals until ctx ends.
 func (s *Store) keepLimits(ctx context.Context) {
-	tick := time.NewTicker(s.options.Retention.Interval)
-	defer tick.Stop()
 	for {
-		_, err := s.Retain(ctx)
-		failed := err != nil && ctx.Err() == nil && !errors.Is(err, ErrClosed) // the store is marked closed before ctx ends
-		s.condition(failed, Condition{Name: RetentionFailed, Path: s.paths.CommitLog(), Err: err})
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-time.After(s.Retention().Interval):
 		case <-s.w.clean:
 		}
+		_, err := s.Retain(ctx)
+		failed := err != nil && ctx.Err() == nil && !errors.Is(err, ErrClosed) // the store is marked closed before ctx ends
+		s.condition(failed, Condition{Name: RetentionFailed, Path: s.paths.CommitLog(), Err: err})
+	}
+}
+
+func (w *writer) wakeRetention() {
+	select {
+	case w.clean <- struct{}{}:
+	default:
 	}
 }
 

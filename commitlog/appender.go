@@ -11,7 +11,6 @@ import (
 	"sync/atomic"
 	"syscall"
 
-	"github.com/warmlog/warmlog/internal/fsutil"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/mapfile"
 	"github.com/warmlog/warmlog/internal/wake"
@@ -134,6 +133,7 @@ func (l *Log) OpenAppender(end, durable, newest int64, o AppendOptions) (_ *Appe
 
 // moveTo sets the end of the log while nothing is appended.
 func (a *Appender) moveTo(end int64) {
+	a.prepared.since.Store(end)
 	a.mu.pos = end
 	a.pos.Store(end)
 	a.group.written.Store(end)
@@ -459,8 +459,7 @@ func (a *Appender) Close() error {
 	defer a.mu.Unlock()
 	a.prepared.reset()
 	if w := a.mu.cur; w != nil && sound { // the next Open would read the preallocated space
-		used := (a.mu.pos - w.Base + pageSize - 1) / pageSize * pageSize
-		fsutil.Deallocate(w.file, used, w.Size-used)
+		w.release(a.mu.pos)
 	}
 	return errors.Join(a.closeDirty(), a.dir.Close())
 }

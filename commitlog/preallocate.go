@@ -36,6 +36,7 @@ type preallocator struct {
 	writeMu  sync.Mutex   // held while records or zeros are written to a file: zeros must not overwrite records
 	bypassed atomic.Bool  // the last records were not copied into the mapping: no pages are needed ahead
 	piece    atomic.Int64 // how many zeros are written at once
+	since    atomic.Int64 // end of the log when it was opened, truncated or rolled early
 	synced   atomic.Bool  // a sync has made the pages read-only again
 }
 
@@ -49,6 +50,7 @@ const (
 	pieceShare    = 512 // of the bytes that arrive within a second
 	distanceShare = 64  // of the bytes that arrive within a second
 	maxDistance   = 8 << 20
+	minAhead      = 128 << 10
 	minReserved   = reserveStep / 2
 	segmentShare  = 8 // the next segment is created when this part of the current one is left
 	zeroDistance  = 16 << 20
@@ -66,6 +68,12 @@ func (p *preallocator) start(a *Appender) {
 	ctx, quit := context.WithCancel(context.Background())
 	p.quit = quit
 	p.done.Go(func() { p.run(ctx) })
+}
+
+// ahead returns how many bytes to prepare, up to a limit: as many as were appended so far. A busy log reaches the limit
+// within milliseconds, and a quiet one stays small.
+func (p *preallocator) ahead(limit int64) int64 {
+	return min(max(p.a.End()-p.since.Load(), minAhead), limit)
 }
 
 // stop ends the goroutine. The caller must not hold the appender's lock.
@@ -93,7 +101,7 @@ func (p *preallocator) run(ctx context.Context) {
 			tick.Reset(pollInterval)
 		}
 		if d := time.Since(began); d >= 10*pollInterval {
-			rate = max(0, (rate+int64(float64(end-last)/d.Seconds()))/2)
+			rate = max(0, (rate+int64(float64(end-max(last, p.since.Load()))/d.Seconds()))/2)
 			last, began = end, time.Now()
 		}
 		p.prepare(end, rate)
@@ -110,6 +118,9 @@ func (p *preallocator) run(ctx context.Context) {
 func (p *preallocator) prepare(end, rate int64) {
 	p.a.mu.Lock()
 	cur := p.a.mu.cur
+	if cur != nil {
+		end = max(end, cur.Base) // the log may have entered the next segment
+	}
 	var mapped *mapfile.File
 	if cur != nil && cur.mapped != nil {
 		mapped = cur.mapped
@@ -124,7 +135,7 @@ func (p *preallocator) prepare(end, rate int64) {
 		p.prepareMapping(cur, mapped, end, rate)
 		mapped.Release()
 	} else {
-		p.syncZeros(cur, end, min(end+zeroDistance, limit))
+		p.syncZeros(cur, end, p.ahead(zeroDistance))
 	}
 	if end+max(rate/distanceShare, cur.Size/segmentShare) > limit {
 		p.createNext(limit)
@@ -134,7 +145,7 @@ func (p *preallocator) prepare(end, rate int64) {
 // prepareMapping prepares the pages after end, so that records can be copied into them without faults.
 func (p *preallocator) prepareMapping(cur *segmentWriter, mapped *mapfile.File, end, rate int64) {
 	// Allocation can take long on a disk that is nearly full: begin a second before.
-	_ = cur.reserve(end - cur.Base + max(rate, minReserved))
+	_ = cur.reserve(end - cur.Base + p.ahead(max(rate, minReserved)))
 	if p.bypassed.Load() {
 		return
 	}
@@ -206,13 +217,13 @@ func makeWritable(w *segmentWriter, mapped *mapfile.File, from, to int64) {
 }
 
 // syncZeros writes zeros and syncs them. A later sync of records that overwrite them has no extents to update.
-func (p *preallocator) syncZeros(w *segmentWriter, end, to int64) {
-	wrote := false
+func (p *preallocator) syncZeros(w *segmentWriter, end, distance int64) {
+	to, wrote := min(end+distance, w.End()), false
 	for {
 		p.writeMu.Lock()
 		from := max(w.filled.Load(), end)
 		n := min(zeroPiece, to-from)
-		if n <= 0 || from > end && to-from < zeroDistance/2 && !wrote {
+		if n <= 0 || from > end && to-from < distance/2 && !wrote {
 			p.writeMu.Unlock()
 			break
 		}

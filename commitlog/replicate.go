@@ -40,13 +40,14 @@ func (a *Appender) ReadRaw(off int64, b []byte) (int, error) {
 
 // AppendRaw appends a part of another log with the same segment size: complete records and blanks that continue this
 // log at a physical offset. It checks all of them first: see [CheckRaw]. A log without segments begins with these
-// bytes, if they are at the beginning of a segment.
+// bytes, if they are at the beginning of a segment. The head of a [LongBlank], given alone, stands for all of it.
 //
 // In Written mode they are visible when it returns, in Flushed mode after [Appender.Commit]. If the disk becomes full,
 // a part may have been appended: see [Appender.End]. AppendRaw must not be called concurrently, nor with Append.
 func (a *Appender) AppendRaw(off int64, b []byte) error {
 	last, err := CheckRaw(off, b, a.log.SegmentSize())
-	if err != nil {
+	headOnly := len(b) == message.BlankSize && LongBlank(off, b, a.log.SegmentSize()) > 0
+	if err != nil && !headOnly {
 		return err
 	}
 	defer func() {
@@ -83,8 +84,12 @@ func (a *Appender) AppendRaw(off int64, b []byte) error {
 		if last > 0 {
 			a.mu.time = last
 		}
+		if b = b[n:]; headOnly {
+			a.mu.cur.release(a.mu.pos + n)
+			a.prepared.since.Store(a.mu.cur.End())
+			n = a.leftLocked()
+		}
 		a.advanceLocked(n, false)
-		b = b[n:]
 	}
 	return nil
 }
@@ -112,6 +117,15 @@ func CompleteRaw(off int64, b []byte, segmentSize int64) int {
 		complete += n
 	}
 	return int(complete)
+}
+
+// LongBlank returns the size of the blank that b begins with if it exceeds 8 MiB, and otherwise 0. Such blanks come from
+// [Appender.Roll], and have only zeros after their head. A follower need not receive, buffer or write those.
+func LongBlank(off int64, b []byte, segmentSize int64) int64 {
+	if n, blank, err := extent(b, segmentSize-off%segmentSize); err == nil && blank && off >= 0 && n > 8<<20 {
+		return n
+	}
+	return 0
 }
 
 // CheckRaw checks bytes at a physical offset of a log: complete, valid records that leave room for a blank, and

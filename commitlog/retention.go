@@ -4,12 +4,66 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"os"
 	"slices"
 
+	"github.com/warmlog/warmlog/internal/fsutil"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/mapfile"
 	"github.com/warmlog/warmlog/message"
 )
+
+// Roll ends the segment that begins at a physical offset with a blank, unless it has one, and begins the next. It does
+// nothing if that segment is not the last one. The blank is visible after [Appender.Commit].
+func (a *Appender) Roll(base int64) error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if err := a.Failed(); err != nil || a.nextBaseLocked() != base+a.log.SegmentSize() {
+		return err
+	}
+	a.prepared.since.Store(a.nextBaseLocked())
+	if err := a.reserveLocked(0, message.MinSize, false); err != nil {
+		return a.failDisk(err)
+	}
+	if a.leftLocked() > 0 {
+		a.mu.cur.release(a.mu.pos + message.BlankSize)
+	}
+	a.rollLocked(a.log.SegmentSize(), true)
+	return nil
+}
+
+// minUnused is the size from which the hole at the end of a segment counts.
+const minUnused = 64 << 10
+
+// unused returns the size of the hole that [Appender.Roll] has left at the end of a complete segment, or 0.
+func (l *Log) unused(s *Segment) int64 {
+	if s.Size <= minUnused || s.End() > l.Max() {
+		return 0
+	}
+	if n := s.unused.Load(); n != nil {
+		return *n
+	}
+	f, err := os.Open(s.Path())
+	if err != nil {
+		return 0
+	}
+	defer f.Close()
+	n := s.Size - fsutil.DataEnd(f, s.Size)
+	if n < minUnused {
+		n = 0
+	}
+	s.unused.Store(&n)
+	return n
+}
+
+// Holds reports whether the newest segments have at least n visible bytes, without the holes of rolled segments.
+func (l *Log) Holds(newest []*Segment, n int64) bool {
+	has := l.Max() - newest[0].Base
+	for i := 0; i < len(newest) && has >= n && l.SegmentSize() > minUnused; i++ {
+		has -= l.unused(newest[i])
+	}
+	return has >= n
+}
 
 // RemoveFirst deletes the oldest segment, and returns the size of its file. It never deletes the last one, which is in
 // use: then it returns 0. Mapped bytes stay valid until they are released.
@@ -73,7 +127,7 @@ func (l *Log) FirstTimes(base int64) []int64 {
 func (l *Log) LastTimes(end int64) (times []int64) {
 	seg := l.Segment(end - 1)
 	for n := int64(64 << 10); seg != nil && len(times) < MinStoreTimes; n *= 8 {
-		times = l.storeTimes(seg.Base, max(end-n, seg.Base), min(end, l.Max()), math.MaxInt)
+		times = l.storeTimes(seg.Base, max(min(end, seg.End()-l.unused(seg))-n, seg.Base), min(end, l.Max()), math.MaxInt)
 		if n >= seg.Size {
 			break
 		}

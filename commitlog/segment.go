@@ -21,7 +21,7 @@ var ErrNoSpace = errors.New("no space for the record")
 const (
 	defaultSegmentSize = 1 << 30 // RocketMQ's default
 
-	// reserveStep is the disk space that is allocated for a segment at once, in bytes.
+	// reserveStep is the most disk space that is allocated for a segment at once, in bytes.
 	reserveStep = 32 << 20
 
 	// spareShare is the part of a segment's size that must stay free on the disk when a segment is created. Checkpoints
@@ -38,6 +38,7 @@ type segmentWriter struct {
 	zeroFile *os.File
 	mapped   *mapfile.File // in Written mode
 
+	prepared  *preallocator
 	reserveMu sync.Mutex
 	reserved  atomic.Int64 // the disk has space for bytes of the segment below; stored under reserveMu
 	// filled is the physical offset below which bytes were written, records or zeros. Stored under
@@ -71,7 +72,7 @@ func (a *Appender) tryCreate(base int64) (_ *segmentWriter, err error) {
 	if err != nil {
 		return nil, err
 	}
-	w := &segmentWriter{Segment: a.log.newSegment(listed{base, size, path, nil}), file: f}
+	w := &segmentWriter{Segment: a.log.newSegment(listed{base, size, path, nil}), file: f, prepared: &a.prepared}
 	defer func() {
 		if err != nil {
 			w.discard()
@@ -80,11 +81,12 @@ func (a *Appender) tryCreate(base int64) (_ *segmentWriter, err error) {
 	if err := f.Truncate(size); err != nil {
 		return nil, err
 	}
-	if err := w.reserve(reserveStep); err != nil {
+	if err := w.reserve(1); err != nil {
 		return nil, err
 	}
-	if disk, err := fsutil.DiskUsage(a.log.dir); err == nil && disk.All-disk.Used < size/spareShare {
-		return nil, fmt.Errorf("%w: only %d bytes of the disk would be free after creating %s: %w", ErrNoSpace, disk.All-disk.Used, path, syscall.ENOSPC)
+	rest := min(size, reserveStep) - w.reserved.Load() // of a whole step
+	if disk, err := fsutil.DiskUsage(a.log.dir); err == nil && disk.All-disk.Used-rest < size/spareShare {
+		return nil, fmt.Errorf("%w: only %d bytes of the disk would be free after creating %s: %w", ErrNoSpace, max(0, disk.All-disk.Used-rest), path, syscall.ENOSPC)
 	}
 	if err := fsutil.Link(f); err != nil {
 		return nil, err
@@ -101,7 +103,7 @@ func (a *Appender) continueLocked(s *Segment, from int64) error {
 	if err != nil {
 		return err
 	}
-	w := &segmentWriter{Segment: s, file: f, named: true}
+	w := &segmentWriter{Segment: s, file: f, named: true, prepared: &a.prepared}
 	if err := a.open(w, from); err != nil {
 		f.Close()
 		return err
@@ -136,7 +138,7 @@ func (w *segmentWriter) reserve(n int64) error {
 	if n <= from {
 		return nil
 	}
-	to := min(w.Size, max(n, from+reserveStep))
+	to := min(w.Size, max(n, from+2*w.prepared.ahead(reserveStep/2)))
 	err := fsutil.Allocate(w.file, from, to-from)
 	if fsutil.NoSpace(err) { // for a whole step; there may be space for n bytes
 		if to = n; fsutil.Allocate(w.file, from, to-from) != nil {
@@ -147,6 +149,12 @@ func (w *segmentWriter) reserve(n int64) error {
 	}
 	w.reserved.Store(to)
 	return nil
+}
+
+// release frees the preallocated space after a physical offset.
+func (w *segmentWriter) release(end int64) {
+	used := (end - w.Base + pageSize - 1) / pageSize * pageSize
+	fsutil.Deallocate(w.file, used, w.Size-used)
 }
 
 // discard deletes a segment without records.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/message"
 )
 
 // copier copies the log of another node over one connection.
@@ -291,6 +292,10 @@ func (c *copier) caughtUp(to int64) error {
 func (c *copier) append(ctx context.Context, off int64, b []byte) error {
 	if off != c.next {
 		return fmt.Errorf("%w: received bytes for %d, the log continues at %d", commitlog.ErrDiscontinuous, off, c.next)
+	}
+	if n := commitlog.LongBlank(off, b, c.n.log.SegmentSize()); n > 0 && len(b) == message.BlankSize && len(c.partial) == 0 {
+		c.next += n
+		return c.n.log.AppendRaw(ctx, off, b)
 	}
 	c.next += int64(len(b))
 	if len(c.partial) > 0 {

@@ -43,26 +43,31 @@ func (f *feed) read(ctx context.Context, to int64) ([]byte, error) {
 	return f.buf[:f.head+n], f.rate.wait(ctx, n)
 }
 
-// send sends a block that read has returned.
-func (f *feed) send(block []byte) error {
+// send sends a block that read has returned. The log continues after omitted more bytes.
+func (f *feed) send(block []byte, omitted int64) error {
 	n := int64(len(block) - f.head)
-	f.link.peer.sent.Store(f.next + n)
+	f.link.peer.sent.Store(f.next + n + omitted)
 	if err := f.link.send(block); err != nil {
 		return err
 	}
-	f.next += n
+	f.next += n + omitted
 	f.link.peer.bytes.Add(n)
 	return nil
 }
 
 // block sends a frame with the next part of the log below a physical offset.
 func (f *feed) block(ctx context.Context, to int64, ends commitlog.Ends) error {
+	within := f.rest > 0
 	b, err := f.read(ctx, to)
 	if err != nil {
 		return err
 	}
+	omitted := int64(0)
+	if n := commitlog.LongBlank(f.next, b[f.head:], f.n.log.SegmentSize()); n > 0 && !within {
+		b, omitted, f.rest = b[:f.head+message.BlankSize], n-message.BlankSize, 0
+	}
 	logHead{f.next, ends.Visible, clock()}.put(b[headSize:])
-	return f.send(seal(b, kindLog))
+	return f.send(seal(b, kindLog), omitted)
 }
 
 // heartbeat returns a frame without records, which has the high watermark.

@@ -1,7 +1,7 @@
 package replication
 
 // wireVersion is the version of this package's protocol.
-const wireVersion = 3
+const wireVersion = 4
 
 // purpose is what a node wants from the one that it connects to.
 type purpose string

@@ -16,10 +16,11 @@ import (
 //	it has more, of the same epoch                     refused: this master has lost messages
 //	the logs have nothing in common                    refused: it may be all that is left of another log
 func (es epochs) place(begin, end int64, h *hello) (shared int64, startOver bool, err error) {
-	if h.End <= h.Min {
+	shared = es.shared(h.Epochs, h.End)
+	// A log whose records have all expired continues if it can: its queues keep their numbering.
+	if h.End <= h.Min && (h.End == 0 || shared != h.End || shared < begin || shared > end) {
 		return 0, true, nil
 	}
-	shared = es.shared(h.Epochs, h.End)
 	switch {
 	case es.replacedBy(h, shared):
 		return 0, false, fmt.Errorf("its log has epoch %d, but the newest one of this master is %d: this master was replaced", h.Epochs.below(h.End).last().Number, es.last().Number)

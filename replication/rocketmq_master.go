@@ -109,7 +109,7 @@ func (n *Node) feedRocketMQ(ctx context.Context, l *link, from int64) error {
 		}
 		appendHead(b[:0], f.next, len(b)-rocketHead)
 		n.master.addEqual(f.next + int64(len(b)-rocketHead))
-		if err := f.send(b); err != nil {
+		if err := f.send(b, 0); err != nil {
 			return err
 		}
 	}

@@ -16,11 +16,12 @@ var errSegmentSize = errors.New("the master's segments have another size")
 
 // rocketStream reads the log that a RocketMQ master sends.
 type rocketStream struct {
-	l    *link
-	in   bodyReader
-	log  []byte // received, but not appended yet; it ends at in.next
-	buf  []byte
-	rate rate
+	l       *link
+	in      bodyReader
+	log     []byte // received, but not appended yet; it ends at in.next
+	omitted int64  // zeros of a long blank at the beginning of log, which were received and dropped
+	buf     []byte
+	rate    rate
 }
 
 // request asks a master for its log from a physical offset on. 0: from its last segment on.
@@ -71,8 +72,15 @@ func (n *Node) followRocketMQ(ctx context.Context, l *link) error {
 
 // appendRocketMQ appends the complete records that were received, and reports the new end.
 func (n *Node) appendRocketMQ(ctx context.Context, s *rocketStream) error {
-	begin, size := s.in.next-int64(len(s.log)), n.log.SegmentSize()
+	begin, size := s.in.next-int64(len(s.log))-s.omitted, n.log.SegmentSize()
 	whole := commitlog.CompleteRaw(begin, s.log, size)
+	if blank := commitlog.LongBlank(begin, s.log, size); blank > 0 {
+		have := min(int64(len(s.log)), blank-s.omitted)
+		s.log, s.omitted = append(s.log[:message.BlankSize], s.log[have:]...), s.omitted+have-message.BlankSize
+		if whole = 0; s.in.next >= begin+blank {
+			whole = message.BlankSize
+		}
+	}
 	if whole == 0 {
 		return nil
 	}
@@ -90,7 +98,12 @@ func (n *Node) appendRocketMQ(ctx context.Context, s *rocketStream) error {
 		return err
 	}
 	s.log = s.log[:copy(s.log, s.log[whole:])]
-	return s.l.send(report(begin + int64(whole)))
+	end := begin + int64(whole) + s.omitted
+	s.omitted = 0
+	if err := s.l.send(report(end)); err != nil {
+		return err
+	}
+	return n.appendRocketMQ(ctx, s) // records can follow a long blank
 }
 
 // foreign records that the log has records of a RocketMQ master from a physical offset on, which has no epochs.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -176,7 +177,7 @@ func (f *onFullDisk) pull(s *warmlog.Store, id int32, at int64) {
 	}
 }
 
-// checkPreallocated checks that each segment has disk space for its full size.
+// checkPreallocated checks that each segment has its full size, and disk space for its records.
 func (f *onFullDisk) checkPreallocated() {
 	f.t.Helper()
 	segments, err := filepath.Glob(filepath.Join(f.dir, "commitlog", "*"))
@@ -184,7 +185,14 @@ func (f *onFullDisk) checkPreallocated() {
 	for _, path := range segments {
 		var st syscall.Stat_t
 		must(f.t, syscall.Stat(path, &st))
-		if st.Size != fullSegment || st.Blocks*512 < fullSegment {
+		base, _ := layout.ParseFileName(filepath.Base(path))
+		records := int64(0)
+		for _, pos := range slices.Concat(f.pos[0], f.pos[1]) {
+			if pos < base+fullSegment {
+				records = max(records, pos-base+int64(len(fullBody)))
+			}
+		}
+		if st.Size != fullSegment || st.Blocks*512 < records {
 			f.t.Errorf("%s: %d bytes, %d preallocated", path, st.Size, st.Blocks*512)
 		}
 	}

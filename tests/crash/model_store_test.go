@@ -7,6 +7,7 @@ import (
 	"maps"
 	"math"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -75,6 +76,10 @@ func newModelStore(dir string, d warmlog.Durability, role getmessage.Role, clock
 func (m *modelStore) open(t testing.TB) {
 	t.Helper()
 	var err error
+	// With this file, segments are not rolled by age, which would move the end of the log in the background.
+	if path := layout.Store(m.dir).Replication(); m.store == nil {
+		must(t, errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, nil, 0o644)))
+	}
 	m.store, err = warmlog.Open(m.dir, m.o)
 	must(t, err)
 	if _, err := m.store.Retain(context.Background()); !noRoom(err) { // the background does the same now

@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/message"
 )
 
 // Disk usage follows content. A queue with one message takes a few blocks, although queue files have RocketMQ's
@@ -42,9 +43,32 @@ func TestDiskUsageFollowsContent(t *testing.T) {
 		t.Errorf("%d queues with a message each take %d bytes on disk, more than %d", queues, used, most)
 	}
 	t.Logf("%d queues: %d bytes each", queues, used/queues)
-	// The log takes its content and the first preallocation.
-	if used, most := blocks(t, layout.Store(dir).CommitLog()), written+34<<20; used > most {
+	// The log takes its content.
+	if used, most := blocks(t, layout.Store(dir).CommitLog()), written+1<<20; used > most {
 		t.Errorf("a log of %d bytes takes %d on disk", written, used)
+	}
+}
+
+// A store with one message takes at most 1 MiB, open and closed.
+func TestSmallStoreIsSmall(t *testing.T) {
+	t.Parallel()
+	for _, d := range []warmlog.Durability{warmlog.Written, warmlog.Flushed} {
+		dir := t.TempDir()
+		s, err := warmlog.Open(dir, warmlog.Options{Durability: d})
+		must(t, err)
+		began := time.Now()
+		_, err = s.Append(t.Context(), &message.Message{Topic: "orders", Keys: "key", Body: make([]byte, 1000)})
+		must(t, err)
+		took := time.Since(began)
+		must(t, s.Dispatch(t.Context()))
+		must(t, s.Checkpoint(t.Context()))
+		time.Sleep(200 * time.Millisecond) // preallocation runs in the background
+		open := blocks(t, dir)
+		must(t, s.Close())
+		t.Logf("durability %d: %d bytes open, %d closed; the append took %v", d, open, blocks(t, dir), took)
+		if max(open, blocks(t, dir)) > 1<<20 {
+			t.Error("more than 1 MiB")
+		}
 	}
 }
 
@@ -67,8 +91,8 @@ func blocks(t *testing.T, dir string) (n int64) {
 // Appends to a segment continue while preallocation takes more than a second.
 func TestAppendsDoNotWaitForPreallocation(t *testing.T) {
 	path := strace(t)
-	// Preallocation proceeds by 32 MiB. The child fills the first 32 MiB.
-	p := plan{Dir: t.TempDir(), SegmentSize: 256 << 20, Queues: 1, Body: 256 << 10, Messages: 160, Pause: 12_000}
+	// Preallocation grows with the log. Each step begins while half of the space is left.
+	p := plan{Dir: t.TempDir(), SegmentSize: 256 << 20, Queues: 1, Body: 4 << 10, Messages: 160, Pause: 12_000}
 	log := filepath.Join(t.TempDir(), "strace")
 	var j journal
 	// The child's reports are writes, so that the strace log orders them and the allocations.
@@ -79,10 +103,10 @@ func TestAppendsDoNotWaitForPreallocation(t *testing.T) {
 	acks := duringAllocations(string(b))
 	t.Logf("acknowledged during each allocation but the first: %d; %d in all", acks, len(j.acked(false)))
 	if len(acks) == 0 {
-		t.Error("nothing was allocated after the first append")
+		t.Fatal("nothing was allocated after the first append")
 	}
-	for _, n := range acks {
-		// At the start of an allocation there is space for 64 more messages.
+	for _, n := range acks[:max(1, len(acks)-1)] { // the last one may begin after the last message
+		// At the start of an allocation there is space for 30 more messages.
 		if n < 2 {
 			t.Errorf("only %d messages were acknowledged during an allocation", n)
 		}

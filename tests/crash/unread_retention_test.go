@@ -25,7 +25,7 @@ import (
 type unreadStore struct {
 	t    *testing.T
 	s    *warmlog.Store
-	next [2]int64 // next offset of orders/0, which has groups, and orders/1, which has none
+	next [2]int64 // next offset of orders/0, which has groups, and others/1, which has none
 }
 
 func newUnreadStore(t *testing.T, r warmlog.Retention, o warmlog.Options) *unreadStore {
@@ -41,7 +41,7 @@ func newUnreadStore(t *testing.T, r warmlog.Retention, o warmlog.Options) *unrea
 func (k *unreadStore) write(n int) error {
 	for i := range n {
 		id := i % 2
-		_, err := k.s.Append(context.Background(), storetest.Message("orders", int32(id), k.next[id], 16<<10))
+		_, err := k.s.Append(context.Background(), storetest.Message([]string{"orders", "others"}[id], int32(id), k.next[id], 16<<10))
 		if err != nil {
 			return err
 		}
