@@ -57,7 +57,7 @@ func (o *others) known() map[int64]brokerInfo {
 // sendInfo sends the brokerInfo of this broker to the others.
 func (b *Broker) sendInfo() {
 	text, _ := json.Marshal(brokerInfo{Readable: !b.o.NoSlaveRead, Zone: b.o.Zone}) // cannot fail
-	b.node.SetDocument(replication.Document{Name: docAbout + strconv.FormatInt(b.o.ID, 10), Version: time.Now().UnixNano(), Data: text})
+	b.node.SetDocument(replication.Document{Name: docAbout + strconv.FormatInt(b.o.ID, 10), Data: text})
 }
 
 // receiveInfo stores the brokerInfo of another broker.

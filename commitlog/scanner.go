@@ -355,6 +355,10 @@ func (l *Log) LastStarted() *Segment {
 	segments := l.Segments()
 	for i := len(segments) - 1; i >= 0; i-- {
 		s := l.Scan(segments[i].Base, segments[i].End(), true)
+		if s.enter() {
+			// Otherwise the kernel reads ahead, and continues with that for a consumer, which then fills the page cache.
+			pagecache.Prefetch(s.file.File(), 0, 16*minBlock)
+		}
 		ok := s.Next()
 		s.Close()
 		if ok && s.at == segments[i].Base {

@@ -9,8 +9,8 @@ import (
 // largest request, whichever is larger, and ignores the rest. Nearly every device allows 128 KiB.
 const maxPrefetch = 128 << 10
 
-// prefetch asks the kernel to read the absent pages of n bytes at off, and no others, in the background.
-func prefetch(f *os.File, off, n int64) {
+// Prefetch asks the kernel to read the absent pages of n bytes at off, and no others, in the background.
+func Prefetch(f *os.File, off, n int64) {
 	first, pages, _ := span(nil, off, n)
 	for at, end := first*pageSize, (first+pages)*pageSize; at < end; at += maxPrefetch {
 		advise(f, at, min(maxPrefetch, end-at), willNeed)
@@ -39,7 +39,7 @@ func Evict(f *os.File) error {
 func (p *Prober) ReadDropBehind(f *os.File, mapping, b []byte, off int64) (int, error) {
 	absent, _ := p.runs(f, mapping, off, int64(len(b)), false)
 	for _, r := range absent {
-		prefetch(f, r[0], r[1]-r[0]) // otherwise the kernel reads ahead, and those pages stay
+		Prefetch(f, r[0], r[1]-r[0]) // otherwise the kernel reads ahead, and those pages stay
 	}
 	n, err := f.ReadAt(b, off)
 	Drop(f, absent)

@@ -11,17 +11,17 @@ import (
 // opened.
 func (c *Cache) KeepCold() { c.watch.keep = true }
 
-// ReadCold reads with a system call and leaves no new pages in the page cache. complete reports that the file
-// is full and synced: pages that are not resident are then read with direct I/O. That is fastest if p and off
-// are aligned to [pagecache.DirectAlign].
-func (m *File) ReadCold(p []byte, off int64, complete bool) (int, error) {
+// ReadCold reads with a system call and leaves no new pages in the page cache. With direct, pages that are not
+// resident are read with direct I/O. That is fastest if p and off are aligned to [pagecache.DirectAlign].
+func (m *File) ReadCold(p []byte, off int64, direct bool) (int, error) {
 	if m.residency.watch == nil || m.residency.watch.keep {
 		return m.file.ReadAt(p, off)
 	}
 	prober := m.residency.watch.prober()
-	if complete {
-		if direct := m.openDirect(prober); direct != nil {
-			return prober.ReadDirect(m.file, direct, m.data, p, off)
+	// Resident pages need no second descriptor.
+	if direct && (m.direct.Load() != nil || !prober.Resident(m.file, m.data, off, int64(len(p))).All()) {
+		if second := m.openDirect(prober); second != nil {
+			return prober.ReadDirect(m.file, second, m.data, p, off)
 		}
 	}
 	m.countColdRead(off, int64(len(p)), 1)

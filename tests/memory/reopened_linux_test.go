@@ -9,7 +9,6 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/fsutil"
 	"github.com/warmlog/warmlog/internal/storetest"
-	"github.com/warmlog/warmlog/pagecache"
 )
 
 // closedStore returns the directory of a store with n messages of varying size in one segment.
@@ -67,14 +66,13 @@ func TestFirstReadsRarelyQueryTheKernel(t *testing.T) {
 func TestSequentialColdReadsReturnAllMessages(t *testing.T) {
 	const n = 15_000
 	dir := closedStore(t, n)
-	eachFile(t, dir, func(f *os.File, size int64) {
+	eachFile(t, dir, func(f *os.File, _ int64) {
+		storetest.Evict(t, f)
 		s, err := warmlog.Open(dir, warmlog.Options{})
 		must(t, err)
 		defer s.Close()
-		must(t, pagecache.Evict(f))
-		before := storetest.Prober(t).Resident(f, nil, 0, size).Resident
 		storetest.Whole(t, s, "t", 0, n)
-		if c := storetest.Prober(t).Resident(f, nil, 0, size); c.Resident > before+16 { // the writer prepares a few
+		if c := storetest.Prober(t).Resident(f, nil, 1<<20, 8<<20); c.Resident > 0 { // Open reads both ends of the log
 			t.Errorf("%d pages stay resident", c.Resident)
 		}
 	}, segments)
