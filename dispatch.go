@@ -454,6 +454,9 @@ func (d *dispatcher) flush() {
 			b.entries = nil
 		}
 	}
+	for o := d.store.observers.Load(); o != nil; o = o.next {
+		o.Dispatched(d.batch.count)
+	}
 	d.batch.of, d.batch.count = d.batch.of[:0], 0
 }
 

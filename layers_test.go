@@ -48,6 +48,9 @@ func TestPackagesImportLowerLayersOnly(t *testing.T) {
 		if strings.HasPrefix(to, "go.etcd.io/") && !strings.HasSuffix(from, "/etcdlease") {
 			t.Errorf("%s imports %s: only etcdlease may, so that the engine does not need etcd's modules", from, to)
 		}
+		if strings.HasPrefix(to, "github.com/prometheus/") && layerOf(from) < 5 {
+			t.Errorf("%s imports %s: the engine must not need the modules of Prometheus", from, to)
+		}
 		if !ok || layerOf(to) == 0 {
 			continue
 		}

@@ -52,7 +52,8 @@ func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 	if err != nil {
 		return nil, err
 	}
-	s.reader = &getmessage.Reader{Log: s.log, Limits: o.Limits, Threshold: s.threshold.Bytes, Policy: o.Policy, Strict: o.Strict}
+	s.reader = &getmessage.Reader{Log: s.log, Limits: o.Limits, Threshold: s.threshold.Bytes, Policy: o.Policy, Strict: o.Strict,
+		ColdRead: s.observers.coldRead}
 	s.reader.SetRole(o.Role)
 	s.waiters = s.newWaiters()
 	s.dispatch = newDispatcher(s)

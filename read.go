@@ -175,6 +175,28 @@ func (s *Store) OffsetByTime(ctx context.Context, topic string, id int32, t int6
 	})
 }
 
+// Locate returns the physical offset and the store time (ms since 1970) of the first message of a queue at or after a
+// queue offset. If there is none, it returns the end of the log and 0. It leaves no page of the log in the page cache.
+func (s *Store) Locate(ctx context.Context, topic string, id int32, off int64) (physical, stored int64, err error) {
+	q, err := s.queue(ctx, topic, id)
+	if err != nil {
+		return 0, 0, err
+	}
+	low, high, err := q.Bounds(ctx)
+	if off = max(off, low); err != nil || off >= high {
+		return s.log.Max(), 0, s.explained(err)
+	}
+	e, err := (&messageReader{q: q}).entry(off)
+	if err != nil || !e.Real() {
+		return 0, 0, s.explained(cmp.Or[error](err, q.Corruption(off, consumequeue.ErrEntry)))
+	}
+	v, _, err := s.log.ReadRecordCold(e.Offset, e.Size, nil)
+	if err != nil || !v.Is(topic, id, off) {
+		return 0, 0, s.explained(cmp.Or[error](err, s.log.Corruption(e.Offset, message.ErrOtherEntry)))
+	}
+	return e.Offset, v.StoreTimestamp(), nil
+}
+
 // Record reads and checks the record at a physical offset, by system call into buf or a
 // larger buffer, which it returns for the next call.
 func (s *Store) Record(off int64, buf []byte) (message.View, []byte, error) {

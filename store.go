@@ -38,6 +38,7 @@ type Store struct {
 	replicas     atomic.Pointer[replicas]  // nil: appends do not wait for other stores
 	waited       chan struct{}             // signals that a consumer waits in a read-only store
 	dispatch     *dispatcher
+	observers    observers
 
 	// queuesKnown is set if the table has every queue that ever had a message.
 	queuesKnown atomic.Bool
@@ -103,9 +104,14 @@ func (s *Store) Get(ctx context.Context, req *getmessage.Request, b *getmessage.
 		}
 		if q := s.queues.Get(req.Topic, req.QueueID); q != nil {
 			if known, _ := q.Known(); known.Max != b.MaxOffset {
-				return s.explained(s.get(ctx, req, b))
+				if err := s.get(ctx, req, b); err != nil {
+					return s.explained(err)
+				}
 			}
 		}
+	}
+	for o := s.observers.Load(); o != nil; o = o.next {
+		o.Pulled(b)
 	}
 	return nil
 }

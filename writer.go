@@ -151,7 +151,7 @@ func (s *Store) startWriting(ctx, run context.Context) error {
 		return err
 	}
 	w.appender, err = s.log.OpenAppender(end, durable, max(s.dispatch.newest.Load(), s.endTime, s.checkpoint.PhysicTime), commitlog.AppendOptions{
-		Flushed: w.durability == Flushed, RecordCRC: s.options.RecordCRC, Failed: s.logFailed,
+		Synced: s.observers.synced, Flushed: w.durability == Flushed, RecordCRC: s.options.RecordCRC, Failed: s.logFailed,
 	})
 	if err != nil {
 		return err

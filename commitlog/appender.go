@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/mapfile"
@@ -34,6 +35,8 @@ type AppendOptions struct {
 	RecordCRC bool
 	// Failed, if not nil, is called once when the log stops to take appends. It must not call the appender.
 	Failed func(error)
+	// Synced, if set, is called after each successful sync of a segment by a group commit.
+	Synced func(took time.Duration)
 }
 
 // Appender is the single writer of a log. All methods may be called concurrently.

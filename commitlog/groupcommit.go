@@ -125,8 +125,12 @@ func (a *Appender) lead() error {
 	a.mu.Unlock()
 	renamed := false
 	for _, w := range dirty {
+		began := time.Now()
 		if err := fsutil.SyncData(w.file); err != nil {
 			return a.fail(fmt.Errorf("sync %s: %w", w.Path(), err))
+		}
+		if a.o.Synced != nil {
+			a.o.Synced(time.Since(began))
 		}
 		renamed = renamed || !w.named
 		w.named = true

@@ -2,6 +2,7 @@ package getmessage
 
 import (
 	"context"
+	"time"
 
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/message"
@@ -86,6 +87,7 @@ func (s *scan) keep(buf *buffer, e consumequeue.Entry) {
 
 // readBuffer reads up to n bytes of one segment, when it is the turn of a consumer group.
 func (r *Reader) readBuffer(ctx context.Context, group string, from, n int64) (*buffer, error) {
+	began := time.Now()
 	if err := r.scheduler.acquire(ctx, group); err != nil {
 		return nil, err
 	}
@@ -95,6 +97,9 @@ func (r *Reader) readBuffer(ctx context.Context, group string, from, n int64) (*
 	if err != nil {
 		buf.Release()
 		return nil, err
+	}
+	if r.ColdRead != nil {
+		r.ColdRead(read, time.Since(began))
 	}
 	buf.from, buf.bytes = from, buf.bytes[:read:read]
 	return buf, nil

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"runtime/debug"
 	"sync/atomic"
+	"time"
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
@@ -68,6 +69,8 @@ type Reader struct {
 	Threshold func() int64
 	Policy    Policy
 	Strict    bool // a corrupt record is an error, instead of being skipped; implies Request.CheckAll
+	// ColdRead, if set, is called after each successful Log.ReadCold. The time includes the wait in the scheduler.
+	ColdRead func(bytes int, took time.Duration)
 
 	role      atomic.Int32
 	distrusts atomic.Bool
