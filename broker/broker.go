@@ -32,7 +32,8 @@ type Broker struct {
 	clients clients
 	locks   locks
 	master  atomic.Pointer[nameservice.Registered] // of a slave, from the name servers; nil: unknown
-	counts  counts
+	counts  *counts
+	oldest  atomic.Pointer[oldestRecord]
 	others  others
 	unsaved atomic.Bool // the last attempt to save the tables has failed
 
@@ -66,6 +67,7 @@ func Open(ctx context.Context, o Options) (_ *Broker, err error) {
 		return nil, fmt.Errorf("open broker: %w", err)
 	}
 	b := &Broker{o: o, began: time.Now(), shares: make(chan struct{}, 1), searching: make(chan struct{}, 2*runtime.GOMAXPROCS(0)), started: make(chan struct{}), progressReady: make(chan struct{})}
+	b.counts = newCounts()
 	b.clients.maxBytes, b.locks.max = o.MaxTable, o.MaxTable/lockBytes
 	b.ctx, b.stop = context.WithCancel(context.Background())
 	defer func() {
@@ -177,6 +179,7 @@ func (b *Broker) keep(ctx context.Context) {
 			b.clients.remove(func(_, _ string, m *groupMember) bool { return now.Sub(m.lastSeen) > clientTimeout })
 			b.clients.recount(now)
 			b.locks.expire(now)
+			b.pruneCounts()
 		}
 	}
 }

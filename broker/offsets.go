@@ -96,7 +96,7 @@ func (b *Broker) resetOffset(r *remoting.Request, answer *remoting.Command) erro
 		from = int32(min(queue, maxQueues-1)) // ResetOffset refuses unknown queues
 		to = from + 1
 	}
-	return offsetTable(answer, "", func(w *fastjson.Writer) error {
+	return offsetTable(answer, "", 0, func(w *fastjson.Writer) error {
 		return b.writeQueues(w, name, from, to, func(id int32) error {
 			low, offset, err := b.bounds(name, id)
 			switch {

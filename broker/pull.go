@@ -180,6 +180,7 @@ func (p *pullRequest) serve() {
 		answer.Fields.Set("lostMessages", strconv.FormatInt(batch.Lost, 10))
 	}
 	if to.Code != remoting.Success {
+		b.counts.addMiss()
 		again := to.Code == remoting.PullRetryImmediately && batch.NextOffset == p.req.Offset
 		batch.Release()
 		if again && b.o.Rules != routing.RocketMQ {
@@ -188,7 +189,7 @@ func (p *pullRequest) serve() {
 		_ = p.ticket.Answer(answer) // fails if the client has left
 		return
 	}
-	b.counts.pulled.Add(int64(len(batch.Records())))
+	b.counts.addPull(&p.req, batch)
 	_ = p.ticket.AnswerWith(answer, body{batch}) // fails if the client has left
 }
 

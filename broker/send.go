@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/remoting"
@@ -39,11 +40,16 @@ type sendRequest struct {
 	maxReconsumed                int64 // -1: as configured for the group
 	born                         int64
 	batch                        bool
-	uniqueKey                    string // of a single message, or of the whole batch
-	newTopic                     bool   // the topic was created for this message
+	uniqueKey                    string  // of a single message, or of the whole batch
+	newTopic                     bool    // the topic was created for this message
+	kind                         string  // see messageKind
+	dead                         flowKey // set if the message goes to a dead-letter topic
+	code                         int32   // of the request
+	began                        time.Time
 }
 
 func parseSend(c *remoting.Command) (s sendRequest, err error) {
+	s.code, s.began = c.Code, time.Now()
 	long := c.Code == remoting.SendMessage
 	h := header{fields: c.Fields}
 	name := func(full, short string) string {
@@ -69,6 +75,7 @@ func (b *Broker) send(r *remoting.Request) {
 	if err != nil {
 		answer := &remoting.Command{Fields: traceFields()}
 		setError(answer, err)
+		b.counts.addAnswer(s.code, answer.Code, time.Since(s.began))
 		_ = ticket.Answer(answer) // fails if the client has left
 		return
 	}
@@ -126,6 +133,7 @@ func (b *Broker) parseMessages(r *remoting.Request) (all []*message.Message, s s
 	}
 	m.Properties = append(parseProperties(s.properties), message.Property{Name: propCluster, Value: b.o.Cluster},
 		message.Property{Name: propRegion, Value: region}, message.Property{Name: propTraced, Value: "true"})
+	s.kind = messageKind(m.Properties)
 	if s.batch {
 		if _, ok := isRetry(s.topic); ok {
 			return nil, s, refuse(remoting.MessageIllegal, "batches cannot be sent to the retry topic %s", s.topic)
@@ -181,6 +189,7 @@ func (b *Broker) prepare(m *message.Message, s *sendRequest) error {
 			if m.Topic, err = b.deadTopic(name); err != nil {
 				return err
 			}
+			s.dead = flowKey{topic: property(m.Properties, propRetryTopic), group: name}
 			m.QueueID, m.Properties = 0, withoutProperties(m.Properties, message.PropDelay)
 		}
 	}
@@ -225,10 +234,12 @@ func (b *Broker) sendAnswer(s sendRequest, stored []warmlog.Appended, err error)
 	case err != nil:
 		answer.Code, answer.Remark = remoting.SystemError, err.Error()
 	}
+	b.counts.addAnswer(s.code, answer.Code, time.Since(s.began))
 	if len(stored) == 0 || err != nil && answer.Code != remoting.FlushSlaveTimeout {
 		return answer
 	}
-	b.counts.sent.Add(int64(len(stored)))
+	b.counts.addSend(s.topic, s.kind, stored)
+	b.counts.addDead(s.dead)
 	ids := make([]string, len(stored))
 	for i := range stored {
 		ids[i] = message.ID(b.host, stored[i].PhysicalOffset)

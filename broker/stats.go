@@ -4,19 +4,17 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"math"
 	"runtime"
 	"slices"
+	"strconv"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/fastjson"
 	"github.com/warmlog/warmlog/message"
 )
-
-// counts has the numbers of sent and pulled messages since the broker was opened, and of current long polls.
-type counts struct{ sent, pulled, longPolls atomic.Int64 }
 
 // zeroFigures are figures of RocketMQ that this broker does not measure. RocketMQ's exporter for Prometheus fails if
 // one is missing.
@@ -35,8 +33,6 @@ const zeroFigures = `sendThreadPoolQueueSize sendThreadPoolQueueCapacity sendThr
 // runtimeInfo handles GET_BROKER_RUNTIME_INFO. The answer has RocketMQ's figures, and some of this broker's own.
 func (b *Broker) runtimeInfo(_ *remoting.Request, answer *remoting.Command) error {
 	st := b.store.Stats()
-	up := max(time.Since(b.began).Seconds(), 1)
-	rate := func(n int64) string { r := float64(n) / up; return fmt.Sprintf("%.2f %.2f %.2f", r, r, r) }
 	durable := st.Written
 	if st.OnDisk != nil {
 		durable = st.OnDisk.Durable
@@ -49,15 +45,6 @@ func (b *Broker) runtimeInfo(_ *remoting.Request, answer *remoting.Command) erro
 		"brokerVersionDesc":        "warmlog",
 		"bootTimestamp":            fmt.Sprint(b.began.UnixMilli()),
 		"runtime":                  time.Since(b.began).Round(time.Second).String(),
-		"putTps":                   rate(b.counts.sent.Load()),
-		"getTransferredTps":        rate(b.counts.pulled.Load()),
-		"getTransferedTps":         rate(b.counts.pulled.Load()),
-		"getTotalTps":              rate(b.counts.pulled.Load()),
-		"getFoundTps":              rate(b.counts.pulled.Load()),
-		"getMissTps":               rate(0),
-		"putMessageTimesTotal":     fmt.Sprint(b.counts.sent.Load()),
-		"msgPutTotalTodayNow":      fmt.Sprint(b.counts.sent.Load()),
-		"msgGetTotalTodayNow":      fmt.Sprint(b.counts.pulled.Load()),
 		"commitLogMinOffset":       fmt.Sprint(st.Min),
 		"commitLogMaxOffset":       fmt.Sprint(st.Visible),
 		"logEpoch":                 fmt.Sprint(log.Epoch),
@@ -76,6 +63,7 @@ func (b *Broker) runtimeInfo(_ *remoting.Request, answer *remoting.Command) erro
 		"slaveLinksBroken":         fmt.Sprint(log.Counters.Broken),
 		"goroutines":               fmt.Sprint(runtime.NumGoroutine()),
 	}
+	maps.Copy(table, b.counts.figures())
 	if log.Loss != "" {
 		table["promotionLoss"] = log.Loss
 	}
@@ -92,12 +80,21 @@ func (b *Broker) runtimeInfo(_ *remoting.Request, answer *remoting.Command) erro
 	return err
 }
 
-// firstStoreTime returns the store time of the first message from a physical offset on, or -1 if there is none.
+// oldestRecord is the store time at a physical offset. Another epoch can have another record there.
+type oldestRecord struct{ epoch, offset, stored int64 }
+
+// firstStoreTime returns the store time of the first message from a physical offset on, or -1 if there is none. It
+// remembers the result: otherwise each scrape would read the oldest part of the log into the page cache.
 func (b *Broker) firstStoreTime(from int64) int64 {
+	epoch := b.node.Epoch()
+	if known := b.oldest.Load(); known != nil && known.offset == from && known.epoch == epoch {
+		return known.stored
+	}
 	for v, err := range b.store.Records(b.ctx, from) {
 		if err != nil {
 			break
 		}
+		b.oldest.Store(&oldestRecord{epoch, from, v.StoreTimestamp()})
 		return v.StoreTimestamp()
 	}
 	return -1
@@ -127,15 +124,20 @@ func writeIntegers(w *fastjson.Writer, names []string, values ...int64) {
 	})
 }
 
-// offsetTable answers with an object offsetTable, whose members write writes, and the rate 0, if rate has a name.
-func offsetTable(answer *remoting.Command, rate string, write func(w *fastjson.Writer) error) (err error) {
+// writeRate writes a member with a rate, rounded to two decimals.
+func writeRate(w *fastjson.Writer, name string, perSecond float64) {
+	w.Name(name)
+	w.B = strconv.AppendFloat(w.B, math.Round(perSecond*100)/100, 'f', -1, 64)
+}
+
+// offsetTable answers with an object offsetTable, whose members write writes, and with a rate, if it has a name.
+func offsetTable(answer *remoting.Command, rate string, perSecond float64, write func(w *fastjson.Writer) error) (err error) {
 	w := &fastjson.Writer{}
 	w.Object(func() {
 		w.Name("offsetTable")
 		w.Object(func() { err = write(w) })
 		if rate != "" {
-			w.Name(rate)
-			w.Integer(0)
+			writeRate(w, rate, perSecond)
 		}
 	})
 	answer.Body = w.B
@@ -158,7 +160,7 @@ func (b *Broker) topicStats(r *remoting.Request, answer *remoting.Command) error
 	if !ok {
 		return refuse(remoting.TopicNotExist, "topic[%s] not exist", name)
 	}
-	return offsetTable(answer, "topicPutTps", func(w *fastjson.Writer) error {
+	return offsetTable(answer, "topicPutTps", b.counts.sendRate(name), func(w *fastjson.Writer) error {
 		return b.writeQueues(w, name, 0, max(topic.ReadQueues, topic.WriteQueues), func(queue int32) error {
 			min, max, err := b.bounds(name, queue)
 			if err == nil {
@@ -198,8 +200,9 @@ func (b *Broker) consumeStats(r *remoting.Request, answer *remoting.Command) err
 		topics = slices.DeleteFunc(topics, func(topic string) bool { return b.clients.ignores(group, topic) })
 	}
 	slices.Sort(topics)
-	return offsetTable(answer, "consumeTps", func(w *fastjson.Writer) error {
-		for _, name := range slices.Compact(topics) {
+	topics = slices.Compact(topics)
+	return offsetTable(answer, "consumeTps", b.counts.pullRate(group, topics...), func(w *fastjson.Writer) error {
+		for _, name := range topics {
 			b.writeProgress(w, group, name)
 		}
 		return nil
@@ -227,8 +230,7 @@ func (b *Broker) allConsumeStats(r *remoting.Request, answer *remoting.Command) 
 	stats := func(group, name string) {
 		w.Item()
 		w.Object(func() {
-			w.Name("consumeTps")
-			w.Integer(0)
+			writeRate(w, "consumeTps", b.counts.pullRate(group, name))
 			w.Name("offsetTable")
 			w.Object(func() { unread += b.writeProgress(w, group, name) })
 		})

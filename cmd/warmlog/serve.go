@@ -25,6 +25,7 @@ type servingJSON struct {
 	Address     string   `json:"address"`
 	HA          string   `json:"ha"`
 	NameServers []string `json:"nameServers"`
+	HTTP        string   `json:"http,omitempty"`
 }
 
 type serveFlags struct {
@@ -32,6 +33,7 @@ type serveFlags struct {
 	nameServers string // separated by semicolons
 	nameService string // address of the name service in this process; empty: none
 	masterHA    string
+	http        string
 	protocol    string
 	routing     string
 	slaveRead   bool
@@ -78,6 +80,8 @@ If that set is lost, promote one broker with -v 0,force: an unclean election.`,
 	flags.Int64Var(&f.broker.ID, "broker-id", 0, "0 for the master, another number for a slave")
 	flags.StringVar(&f.broker.Cluster, "cluster", "DefaultCluster", "name of the cluster")
 	flags.StringVar(&f.broker.Listen, "listen", "127.0.0.1:10911", "address for clients")
+	flags.StringVar(&f.broker.Address, "advertise", "", "address that clients get from the name servers, as in a container (default from --listen)")
+	flags.StringVar(&f.http, "http", "", "address of the status page, /metrics, /healthz and /debug/pprof/, without authentication (default none)")
 	flags.StringVar(&f.broker.HA, "ha", "127.0.0.1:10912", "address for slaves")
 	flags.StringVar(&f.nameService, "name-service", "127.0.0.1:9876", "address of its own name service")
 	flags.StringVar(&f.nameServers, "namesrv", "", "addresses of other name servers, separated by semicolons")
@@ -110,7 +114,8 @@ func (f *serveFlags) check(changed func(string) bool) (err error) {
 	if (f.nameServers != "" || f.broker.ID != 0) && !changed("name-service") {
 		f.nameService = ""
 	}
-	addresses := map[string]string{"listen": f.broker.Listen, "ha": f.broker.HA, "name-service": f.nameService, "master-ha": f.masterHA}
+	addresses := map[string]string{"listen": f.broker.Listen, "ha": f.broker.HA, "name-service": f.nameService, "master-ha": f.masterHA,
+		"http": f.http, "advertise": f.broker.Address}
 	for _, address := range strings.Split(f.nameServers, ";") {
 		addresses["namesrv "+address] = address
 	}
@@ -189,14 +194,28 @@ func (a *app) runServe(ctx context.Context, f *serveFlags) error {
 		defer lease.Close()
 		o.Lease = lease
 	}
+	var web net.Listener
+	if f.http != "" {
+		if web, err = net.Listen("tcp", f.http); err != nil {
+			return fmt.Errorf("--http: %w", err)
+		}
+		defer web.Close()
+		f.http = web.Addr().String()
+	}
 	b, err := broker.Open(ctx, o)
 	if err != nil {
 		return err
 	}
+	if web != nil {
+		defer serveHTTP(web, b, o.Logger).Close()
+	}
 	if a.json {
-		_ = writeJSON(a.out, servingJSON{b.Address(), b.Node().Address().String(), o.NameServers})
+		_ = writeJSON(a.out, servingJSON{b.Address(), b.Node().Address().String(), o.NameServers, f.http})
 	} else {
 		printf(a.out, "broker %s %d at %s, name servers %s\n", o.Name, o.ID, b.Address(), strings.Join(o.NameServers, ";"))
+		if web != nil {
+			printf(a.out, "status page at http://%s/\n", f.http)
+		}
 		if o.ID == 0 {
 			printf(a.out, "next: use the name servers in a RocketMQ client, then print its messages with 'warmlog cat %s'\n", o.Dir)
 		}

@@ -1,0 +1,204 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/progress"
+)
+
+// maxLatencies is the number of the largest lags whose age a scrape reports. Each costs two reads of a record.
+const maxLatencies = 100
+
+// Label values of codes. Source: RemotingHelper.
+var (
+	requestNames = map[int32]string{
+		remoting.SendMessage: "send_message", remoting.SendMessageV2: "send_message_v2", remoting.SendBatchMessage: "send_batch_message",
+	}
+	responseNames = map[int32]string{
+		remoting.Success: "success", remoting.SystemError: "system_error", remoting.SystemBusy: "system_busy",
+		remoting.FlushSlaveTimeout: "flush_slave_timeout", remoting.MessageIllegal: "message_illegal",
+		remoting.ServiceNotAvailable: "service_not_available", remoting.NoPermission: "no_permission",
+		remoting.TopicNotExist: "topic_not_exist", remoting.InvalidParameter: "invalid_parameter",
+	}
+)
+
+// Lags returns the lag of each group in each queue for which it has committed an offset.
+func (b *Broker) Lags(ctx context.Context) ([]progress.Lag, error) {
+	lags := b.tables.consumers.Lags(func(topic string, queue int32) (int64, bool) {
+		if ctx.Err() != nil {
+			return 0, false
+		}
+		return b.end(topic, queue)
+	})
+	return lags, ctx.Err()
+}
+
+// Describe sends nothing: a broker is an unchecked [prometheus.Collector].
+func (b *Broker) Describe(chan<- *prometheus.Desc) {}
+
+// Collect sends metrics with the names, labels and buckets of https://rocketmq.apache.org/docs/observability/01metrics.
+// Topics, and pairs of topic and group, beyond 1,000 share the label value [progress.Others].
+func (b *Broker) Collect(to chan<- prometheus.Metric) {
+	s := &scrape{descs: map[string]*prometheus.Desc{}, node: prometheus.Labels{"cluster": b.o.Cluster, "node_type": "broker", "node_id": b.o.Name}, to: to}
+	st := b.store.Stats()
+	topics, groups, _ := b.tables.snapshot()
+	s.gauge("topic_number", "Topics.", int64(len(topics.Table)))
+	s.gauge("consumer_group_number", "Consumer groups.", int64(len(groups.Table)))
+	s.gauge("storage_size", "Bytes of the log.", st.Written-st.Min)
+	s.gauge("storage_dispatch_behind_bytes", "Bytes of the log that are not in queues yet.", st.Visible-st.Dispatched)
+	if st.OnDisk != nil {
+		s.gauge("storage_flush_behind_bytes", "Bytes of the log that are not synced yet.", st.Written-st.OnDisk.Durable)
+	}
+	s.gauge("storage_message_reserve_time", "Age of the oldest message in ms.", b.age(b.firstStoreTime(st.Min)))
+	b.counts.collect(s)
+	b.clients.collect(s)
+	b.collectLags(s)
+}
+
+// age returns the ms since a store time, or 0 if there is no such time.
+func (b *Broker) age(stored int64) int64 {
+	if stored <= 0 {
+		return 0
+	}
+	now := time.Now
+	if b.o.Store.Clock != nil {
+		now = b.o.Store.Clock
+	}
+	return max(0, now().UnixMilli()-stored)
+}
+
+func (b *Broker) collectLags(s *scrape) {
+	lags, _ := b.Lags(b.ctx) // fails if the broker is closed
+	for i, sum := range progress.ByTopic(lags, maxFlows) {
+		labels := consumerLabels(sum.Topic, sum.Group)
+		var ready int64
+		for _, l := range sum.Queues {
+			ready += b.counts.unpulled(l).Messages()
+		}
+		s.gauge("consumer_lag_messages", "Messages that are not committed.", sum.Messages, labels...)
+		s.gauge("consumer_ready_messages", "Messages that are not pulled.", ready, labels...)
+		s.gauge("consumer_inflight_messages", "Messages that are pulled but not committed.", sum.Messages-ready, labels...)
+		if i >= maxLatencies && sum.Messages > 0 {
+			continue
+		}
+		latency := func(name, state string, l progress.Lag) {
+			if _, stored, err := b.store.Locate(b.ctx, l.Topic, l.QueueID, l.Offset); err == nil {
+				s.gauge(name, "Age in ms of the oldest message that is not "+state+", in the queue with the largest lag.", b.age(stored), labels...)
+			}
+		}
+		latency("consumer_lag_latency", "committed", sum.Queues[0])
+		latency("consumer_queueing_latency", "pulled", b.counts.unpulled(sum.Queues[0]))
+	}
+}
+
+func consumerLabels(topic, group string) []string {
+	_, retry := isRetry(topic)
+	return []string{"topic", topic, "consumer_group", group, "is_retry", strconv.FormatBool(retry), "is_system", strconv.FormatBool(isSystemTopic(topic))}
+}
+
+// totals copies the flows, so that a scrape does not delay requests. The copies have no rates and offsets.
+func (all flows) totals() map[flowKey]flow {
+	copies := make(map[flowKey]flow, len(all))
+	for k, f := range all {
+		copies[k] = flow{messages: meter{total: f.messages.total}, sizes: f.sizes, bytes: f.bytes, dead: f.dead}
+	}
+	return copies
+}
+
+func (c *counts) collect(s *scrape) {
+	c.mu.Lock()
+	in, out, latencies := c.in.totals(), c.out.totals(), maps.Clone(c.latencies)
+	c.mu.Unlock()
+	for k, f := range in {
+		labels := []string{"topic", k.topic, "message_type", k.kind, "is_system", strconv.FormatBool(isSystemTopic(k.topic))}
+		s.counter("messages_in_total", "Sent messages.", f.messages.total, labels...)
+		s.counter("throughput_in_total", "Bytes of sent messages.", int64(f.sizes.sum), labels...)
+		s.histogram("message_size", "Bytes of each sent message.", f.sizes, sizeBounds, labels...)
+	}
+	for k, f := range out {
+		labels := consumerLabels(k.topic, k.group)
+		s.counter("messages_out_total", "Pulled messages.", f.messages.total, labels...)
+		s.counter("throughput_out_total", "Bytes of pulled messages.", f.bytes, labels...)
+		s.counter("send_to_dlq_messages_total", "Messages that went to the dead-letter topic.", f.dead, labels...)
+	}
+	for k, h := range latencies {
+		s.histogram("rpc_latency", "Time in ms to answer a send.", h, latencyBounds, "protocol_type", "remoting", "is_long_polling", "false",
+			"request_code", requestNames[k[0]], "response_code", cmp.Or(responseNames[k[1]], strconv.Itoa(int(k[1]))))
+	}
+}
+
+func (c *clients) collect(s *scrape) {
+	type key struct{ group, language, mode string }
+	members := map[key]int64{}
+	c.mu.Lock()
+	for i, name := range slices.Sorted(maps.Keys(c.groups)) {
+		g, mode := c.groups[name], "pull"
+		if g.consumeType == "CONSUME_PASSIVELY" {
+			mode = "push"
+		}
+		if i >= maxFlows {
+			name = progress.Others
+		}
+		for _, m := range g.members {
+			members[key{name, m.language.String(), mode}]++
+		}
+	}
+	c.mu.Unlock()
+	for k, n := range members {
+		s.gauge("consumer_connections", "Connected consumers.", n,
+			"consumer_group", k.group, "language", strings.ToLower(k.language), "consume_mode", k.mode, "protocol_type", "remoting")
+	}
+}
+
+// scrape sends the metrics of one Collect. Labels alternate between names and values. A metric whose labels are not
+// UTF-8 is omitted.
+type scrape struct {
+	to    chan<- prometheus.Metric
+	node  prometheus.Labels
+	descs map[string]*prometheus.Desc
+}
+
+func (s *scrape) describe(name, help string, labels []string) (_ *prometheus.Desc, values []string) {
+	var names []string
+	for pair := range slices.Chunk(labels, 2) {
+		names, values = append(names, pair[0]), append(values, pair[1])
+	}
+	if s.descs[name] == nil {
+		s.descs[name] = prometheus.NewDesc("rocketmq_"+name, help, names, s.node)
+	}
+	return s.descs[name], values
+}
+
+func (s *scrape) send(m prometheus.Metric, err error) {
+	if err == nil {
+		s.to <- m
+	}
+}
+
+func (s *scrape) gauge(name, help string, v int64, labels ...string) {
+	desc, values := s.describe(name, help, labels)
+	s.send(prometheus.NewConstMetric(desc, prometheus.GaugeValue, float64(v), values...))
+}
+
+func (s *scrape) counter(name, help string, v int64, labels ...string) {
+	desc, values := s.describe(name, help, labels)
+	s.send(prometheus.NewConstMetric(desc, prometheus.CounterValue, float64(v), values...))
+}
+
+func (s *scrape) histogram(name, help string, h histogram, bounds []float64, labels ...string) {
+	desc, values := s.describe(name, help, labels)
+	buckets, count := map[float64]uint64{}, uint64(0)
+	for i, bound := range bounds {
+		count += h.buckets[i]
+		buckets[bound] = count
+	}
+	s.send(prometheus.NewConstHistogram(desc, count+h.buckets[len(bounds)], h.sum, buckets, values...))
+}

@@ -1,0 +1,35 @@
+package main
+
+import (
+	"log/slog"
+	"net"
+	"net/http"
+	"net/http/pprof"
+	"time"
+
+	"github.com/warmlog/warmlog/broker"
+	"github.com/warmlog/warmlog/metrics"
+	"golang.org/x/net/netutil"
+)
+
+// maxHTTPConns keeps HTTP clients from using up the file descriptors of the store.
+const maxHTTPConns = 128
+
+// serveHTTP serves the status page, metrics and profiles of a broker until the caller closes the server.
+func serveHTTP(l net.Listener, b *broker.Broker, logger *slog.Logger) *http.Server {
+	mux := http.NewServeMux()
+	mux.Handle("/", metrics.Handler(b.Store(), b, metrics.Replication(b.Node())))
+	mux.HandleFunc("/debug/pprof/", pprof.Index) // without cmdline, which can have a password
+	mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
+	mux.HandleFunc("/debug/pprof/symbol", pprof.Symbol)
+	mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
+	server := &http.Server{
+		Handler:        http.MaxBytesHandler(mux, 1<<20),
+		ReadTimeout:    time.Minute,
+		WriteTimeout:   time.Minute, // pprof adds the duration of a profile
+		MaxHeaderBytes: 64 << 10,
+		ErrorLog:       slog.NewLogLogger(logger.Handler(), slog.LevelWarn),
+	}
+	go func() { _ = server.Serve(netutil.LimitListener(l, maxHTTPConns)) }() // until Close
+	return server
+}

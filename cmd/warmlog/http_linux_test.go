@@ -1,0 +1,102 @@
+package main
+
+import (
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/storetest"
+)
+
+// startWithHTTP runs the tool with a new store and free ports, which override those of args.
+func startWithHTTP(t *testing.T, args ...string) (*process, servingJSON) {
+	p := start(t, append(args, "--json", "--dir", t.TempDir(), "--segment-size", "1048576",
+		"--listen", "127.0.0.1:0", "--ha", "127.0.0.1:0", "--name-service", "127.0.0.1:0", "--http", "127.0.0.1:0")...)
+	return p, lines[servingJSON](t, p.line())[0]
+}
+
+func fetch(t *testing.T, at servingJSON, path string) string {
+	t.Helper()
+	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	r, err := client.Get("http://" + at.HTTP + path)
+	storetest.Must(t, err)
+	defer r.Body.Close()
+	body, err := io.ReadAll(r.Body)
+	if err != nil || r.StatusCode != http.StatusOK {
+		t.Fatalf("%s: %s %v %s", path, r.Status, err, body)
+	}
+	return string(body)
+}
+
+func TestServeHTTP(t *testing.T) {
+	_, master := startWithHTTP(t, "serve", "--slave-read=false")
+	_, slave := startWithHTTP(t, "serve", "--broker-id", "1", "--master-ha", master.HA)
+	for _, at := range []servingJSON{master, slave} {
+		storetest.Await(t, "the link", func() bool {
+			return regexp.MustCompile(`warmlog_replication_connected\{.*\} 1`).MatchString(fetch(t, at, "/metrics"))
+		})
+	}
+	conn := dial(t, master.Address)
+	ask := func(code int32, body string, fields ...string) string {
+		t.Helper()
+		a, err := conn.Call(t.Context(), command(code, []byte(body), fields...))
+		if err != nil || a.Code != remoting.Success {
+			t.Fatalf("request %d: %+v %v", code, a, err)
+		}
+		return string(a.Body)
+	}
+	for range 5 {
+		ask(remoting.SendMessageV2, strings.Repeat("x", 2000), "b Orders", "c TBW102", "e 0", "f 0", "g 1", "h 0")
+	}
+	ask(remoting.HeartBeat, `{"clientID":"c","consumerDataSet":[{"groupName":"billing","subscriptionDataSet":[{"topic":"Orders","subString":"*"}]}]}`)
+	ask(remoting.PullMessage, "", "consumerGroup billing", "topic Orders", "queueId 0", "queueOffset 1", "maxMsgNums 1", "sysFlag 5", "commitOffset 1", "subscription *")
+	ask(remoting.ConsumerSendBack, "", "group billing", "offset 0", "delayLevel -1")
+	text := fetch(t, master, "/metrics")
+	for _, want := range []string{
+		`rocketmq_messages_in_total{cluster="DefaultCluster",is_system="false",message_type="normal",node_id="broker-a",node_type="broker",topic="Orders"} 5`,
+		`rocketmq_message_size_bucket.*le="1024"} 0`, `rocketmq_message_size_bucket.*le="4096"} 5`,
+		`rocketmq_messages_out_total.*consumer_group="billing".* 1`, `rocketmq_send_to_dlq_messages_total.* 1`,
+		`rocketmq_consumer_lag_messages.* 4`, `rocketmq_consumer_ready_messages.* 3`, `rocketmq_consumer_inflight_messages.* 1`,
+		`rocketmq_consumer_lag_latency.* \d+`, `rocketmq_consumer_connections.* 1`, `rocketmq_rpc_latency_count.*"success"} 5`,
+		`warmlog_consumer_lag_messages{group="billing",topic="Orders"} 4`,
+	} {
+		if !regexp.MustCompile("(?m)^" + want + "$").MatchString(text) {
+			t.Fatalf("no %s in\n%s", want, text)
+		}
+	}
+	storetest.Await(t, "the rates of topic and group", func() bool {
+		stats := ask(remoting.GetTopicStatsInfo, "", "topic Orders") + ask(remoting.GetConsumeStats, "", "consumerGroup billing")
+		return !strings.Contains(stats, `Tps":0}`)
+	})
+	for _, path := range []string{"/", "/status.json", "/healthz", "/debug/pprof/heap"} {
+		fetch(t, slave, path)
+	}
+	t.Run("promtool", func(t *testing.T) {
+		cmd := exec.Command("promtool", "check", "metrics")
+		if cmd.Err != nil {
+			t.Skip(cmd.Err)
+		}
+		cmd.Stdin = strings.NewReader(text)
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Errorf("%v: %s", err, out)
+		}
+	})
+}
+
+func TestDeployedCommandsServe(t *testing.T) {
+	for file, pattern := range map[string]string{"Dockerfile": `ENTRYPOINT \["/warmlog",(.*)\]`, "warmlog.service": `ExecStart=\S+(.*) \$WARMLOG_FLAGS`} {
+		text, err := os.ReadFile("../../deploy/" + file)
+		storetest.Must(t, err)
+		args := regexp.MustCompile(`[^", ]+`).FindAllString(string(regexp.MustCompile(pattern).FindSubmatch(text)[1]), -1)
+		p, at := startWithHTTP(t, append(args, "--advertise", "192.0.2.1:10911")...)
+		if fetch(t, at, "/healthz"); at.Address != "192.0.2.1:10911" {
+			t.Errorf("%s: clients are sent to %s", file, at.Address)
+		}
+		p.stop()
+	}
+}

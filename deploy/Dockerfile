@@ -1,0 +1,15 @@
+# An image of warmlog serve. Build it in the root of the repository: see README.md beside this file.
+ARG GO_IMAGE=golang:1.26
+FROM ${GO_IMAGE} AS build
+WORKDIR /src
+COPY . .
+RUN CGO_ENABLED=0 go build -ldflags=-s -o /out/warmlog ./cmd/warmlog && mkdir -p /volume/data
+
+FROM scratch
+COPY --from=build /out/warmlog /src/LICENSE /
+COPY --from=build --chown=65532:65532 /volume/ /
+USER 65532:65532
+VOLUME /data
+# name service, clients, status page
+EXPOSE 9876 10911 8080
+ENTRYPOINT ["/warmlog", "serve", "--dir=/data", "--name-service=:9876", "--listen=:10911", "--http=:8080"]

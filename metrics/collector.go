@@ -1,0 +1,250 @@
+package metrics
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/progress"
+	"github.com/warmlog/warmlog/replication"
+)
+
+const (
+	maxLags = 1000 // pairs of group and topic
+	// lagTimeout is half of the time that Prometheus allows for a scrape by default.
+	lagTimeout = 5 * time.Second
+)
+
+// Lagger reports how far consumers are behind. A *group.Group and a *broker.Broker are Laggers. Lags is called
+// concurrently, and must return when its context ends.
+type Lagger interface {
+	Lags(context.Context) ([]progress.Lag, error)
+}
+
+// LagFunc is a Lagger for a program that keeps the offsets of its consumers itself.
+type LagFunc func(context.Context) ([]progress.Lag, error)
+
+// Lags calls f.
+func (f LagFunc) Lags(ctx context.Context) ([]progress.Lag, error) { return f(ctx) }
+
+// Replication returns a Lagger that adds the state of the store's node, and the lag of its replicas.
+func Replication(node *replication.Node) Lagger { return replicas{node} }
+
+type replicas struct{ node *replication.Node }
+
+func (replicas) Lags(context.Context) ([]progress.Lag, error) { return nil, nil }
+
+// Collector returns the metrics of a store and its consumers. If a Lagger fails, warmlog_consumer_lag_complete is 0. A
+// closed store reports only that warmlog_healthy is 0. To register several stores, give each a label with
+// [prometheus.WrapRegistererWith].
+func Collector(store *warmlog.Store, laggers ...Lagger) prometheus.Collector {
+	return newCollector(store, laggers)
+}
+
+type collector struct {
+	store    *warmlog.Store
+	laggers  []Lagger
+	node     *replication.Node // nil: no replication
+	activity *activity
+}
+
+func newCollector(store *warmlog.Store, laggers []Lagger) *collector {
+	c := &collector{store: store, activity: newActivity()}
+	for _, l := range laggers {
+		if r, ok := l.(replicas); ok {
+			c.node = r.node
+		} else if l != nil {
+			c.laggers = append(c.laggers, l)
+		}
+	}
+	store.Observe(c.activity)
+	return c
+}
+
+// descs has the metrics by their name without prefix. Those that end in _total are counters, the others gauges.
+var descs = func() map[string]*prometheus.Desc {
+	all := map[string]*prometheus.Desc{}
+	add := func(name, help string, labels ...string) {
+		all[name] = prometheus.NewDesc("warmlog_"+name, help, labels, nil)
+	}
+	add("healthy", "1 if the store works without restrictions.")
+	add("condition", "1 for each current restriction or warning.", "name")
+	add("master", "1 if the store is the master.")
+	add("log_offset_bytes", "Physical offsets of the log. The rate of the position written is the write throughput.", "position")
+	add("log_size_bytes", "Bytes of the log.")
+	add("segments", "Files of the log.")
+	add("queues", "Consume queues.")
+	add("mapped_files", "Mapped segments and queue files.")
+	add("unlinked_bytes", "Bytes of deleted segments that readers hold.")
+	add("disk_used_bytes", "Used bytes of the log's file system.")
+	add("disk_size_bytes", "Size of the log's file system.")
+	add("stored_messages_total", "Appended or replicated messages that have reached their queues.")
+	add("pulls_total", "Pulls that were answered from the page cache (resident), by system call (cold) or without messages (empty).", "residency")
+	add("pulled_messages_total", "Pulled messages.", "residency")
+	add("pulled_bytes_total", "Bytes of pulled messages.", "residency")
+	add("slave_suggestions_total", "Pulls that suggested to continue at a slave.")
+	add("corrupt_messages_total", "Corrupt messages that pulls have skipped.")
+	add("cold_read_bytes_total", "Bytes that were read for pulls by system call, with read-ahead.")
+	add("consumer_lag_messages", "Messages that a group has not consumed.", "group", "topic")
+	add("consumer_lag_complete", "1 if the lags of all groups are known.")
+	add("replication_epoch", "Epoch of the log.")
+	add("replication_connected", "1 if the link to a slave, or to the master, is up.", "peer")
+	add("replication_lag_bytes", "Bytes of the master's log that the slave of a link lacks.", "peer")
+	add("replication_eligible_slaves", "Slaves that appends can wait for.")
+	add("replication_refused_connections_total", "Refused connections.")
+	add("replication_broken_connections_total", "Connections that ended with a protocol error.")
+	add("replication_late_appends_total", "Appends that too few slaves confirmed in time.")
+	return all
+}()
+
+func (c *collector) Describe(to chan<- *prometheus.Desc) {
+	for _, desc := range descs {
+		to <- desc
+	}
+	c.activity.coldReads.Describe(to)
+	c.activity.syncs.Describe(to)
+}
+
+// scrape receives the metrics of one Collect.
+type scrape chan<- prometheus.Metric
+
+// set sends a metric of descs, unless its labels are not UTF-8.
+func (s scrape) set(name string, v int64, labels ...string) {
+	kind := prometheus.GaugeValue
+	if strings.HasSuffix(name, "_total") {
+		kind = prometheus.CounterValue
+	}
+	if m, err := prometheus.NewConstMetric(descs[name], kind, float64(v), labels...); err == nil {
+		s <- m
+	}
+}
+
+func oneIf(b bool) int64 {
+	if b {
+		return 1
+	}
+	return 0
+}
+
+func (c *collector) Collect(to chan<- prometheus.Metric) {
+	s, err := scrape(to), c.store.Health()
+	s.set("healthy", oneIf(err == nil))
+	if errors.Is(err, warmlog.ErrClosed) {
+		return
+	}
+	s.store(c.store)
+	s.activity(c.activity)
+	if c.node != nil {
+		s.replication(c.node.Status())
+	}
+	lags, err := c.lags(context.Background(), maxLags)
+	s.set("consumer_lag_complete", oneIf(err == nil))
+	for _, l := range lags {
+		s.set("consumer_lag_messages", l.Messages, l.Group, l.Topic)
+	}
+}
+
+// lags returns the largest lags of the Laggers that succeed, and the errors of the others.
+func (c *collector) lags(ctx context.Context, limit int) (_ []progress.TopicLag, failed error) {
+	ctx, cancel := context.WithTimeout(ctx, lagTimeout)
+	defer cancel()
+	var all []progress.Lag
+	for _, l := range c.laggers {
+		if lags, err := l.Lags(ctx); err != nil {
+			failed = errors.Join(failed, err)
+		} else {
+			all = append(all, lags...)
+		}
+	}
+	return progress.ByTopic(all, limit), failed
+}
+
+func (s scrape) store(store *warmlog.Store) {
+	st := store.Stats()
+	seen := map[string]bool{} // several file systems can have the same condition
+	for _, c := range st.Conditions {
+		if !seen[c.Name] {
+			s.set("condition", 1, c.Name)
+		}
+		seen[c.Name] = true
+	}
+	s.set("master", oneIf(store.Role() == getmessage.Master))
+	s.set("log_offset_bytes", st.Min, "min")
+	s.set("log_offset_bytes", st.Dispatched, "dispatched")
+	s.set("log_offset_bytes", st.Visible, "visible")
+	s.set("log_offset_bytes", st.Written, "written")
+	if st.OnDisk != nil {
+		s.set("log_offset_bytes", st.OnDisk.Durable, "durable")
+		s.set("log_offset_bytes", st.OnDisk.Checkpointed, "checkpointed")
+	}
+	s.set("log_size_bytes", st.Written-st.Min)
+	s.set("segments", int64(st.Segments))
+	s.set("queues", int64(st.Queues))
+	s.set("mapped_files", int64(st.OpenFiles))
+	s.set("unlinked_bytes", st.UnlinkedBytes)
+	if used, size, err := store.Disk(); err == nil {
+		s.set("disk_used_bytes", used)
+		s.set("disk_size_bytes", size)
+	}
+}
+
+func (s scrape) activity(a *activity) {
+	for kind, name := range kindNames {
+		sum := a.pulled(kind)
+		s.set("pulls_total", sum.Pulls, name)
+		if kind != empty {
+			s.set("pulled_messages_total", sum.Messages, name)
+			s.set("pulled_bytes_total", sum.Bytes, name)
+		}
+	}
+	s.set("stored_messages_total", a.stored.Load())
+	s.set("slave_suggestions_total", a.suggested.Load())
+	s.set("corrupt_messages_total", a.corrupt.Load())
+	s.set("cold_read_bytes_total", a.coldBytes.Load())
+	s <- a.coldReads
+	s <- a.syncs
+}
+
+func (s scrape) replication(st replication.Status) {
+	var eligible int64
+	for _, slave := range st.Slaves {
+		eligible += oneIf(slave.Eligible)
+	}
+	s.set("replication_eligible_slaves", eligible)
+	s.set("replication_epoch", st.Epoch)
+	s.set("replication_refused_connections_total", st.Counters.Refused)
+	s.set("replication_broken_connections_total", st.Counters.Broken)
+	s.set("replication_late_appends_total", st.Counters.Late)
+	for _, p := range peers(st) {
+		s.set("replication_connected", oneIf(p.Connected), p.Name)
+		if p.Behind != nil {
+			s.set("replication_lag_bytes", *p.Behind, p.Name)
+		}
+	}
+}
+
+// peer is the other node of a replication link.
+type peer struct {
+	Name      string
+	Connected bool
+	Behind    *int64 // bytes; nil: unknown
+}
+
+// maxPeers limits the label values that untrusted clients of the replication port can create.
+const maxPeers = 64
+
+// peers returns the master of a slave, or the slaves of a master, each name once.
+func peers(st replication.Status) (all []peer) {
+	if st.Master != nil {
+		return []peer{{"master", st.Master.Connected, st.Behind}}
+	}
+	for _, s := range st.Slaves[:min(len(st.Slaves), maxPeers)] {
+		all = append(all, peer{s.Name, s.Connected, s.Behind})
+	}
+	return slices.CompactFunc(all, func(a, b peer) bool { return a.Name == b.Name })
+}

@@ -1,0 +1,16 @@
+// Package metrics shows the work of a store: as metrics for Prometheus, and on a status page.
+//
+//	http.Handle("/", metrics.Handler(store, workers, metrics.Replication(node)))
+//
+// A program with a registry of its own registers a [Collector]. The metrics are named warmlog_*, and their help texts
+// describe them. Counters begin at 0 when the collector or handler is created; use PromQL's rate for a window.
+//
+// # Cost
+//
+// The package starts no goroutine. Each collector or handler adds three atomic additions to a pull until the store is
+// closed, so create it once. Appends are not changed: messages are counted in batches when they reach their queues.
+//
+// A scrape visits each queue and each lag in memory. It reports the 1,000 largest lags by group and topic, and the sum of
+// the rest with the label value "(others)". An update of the page also reads up to 13 records, and asks the kernel about
+// 512 parts of the log, whatever its size. It leaves no pages of the log in the page cache.
+package metrics

@@ -1,0 +1,189 @@
+package metrics
+
+import (
+	"context"
+	_ "embed"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"slices"
+	"sort"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/getmessage"
+)
+
+//go:embed page.html
+var page string
+
+const (
+	maxScrapes  = 4       // at a time; more get status 503
+	pageLags    = 12      // rows of the page
+	mapCells    = 512     // parts of the log in the residency map
+	sampleBytes = 1 << 20 // of each part are examined
+)
+
+// Handler serves these paths, without authentication:
+//
+//   - / is a page with throughput, lag, replication, disk, and the residency of the log. It polls /status.json, whose
+//     format can change. Its links are relative, so it works behind [http.StripPrefix].
+//   - /metrics has the metrics of a [Collector], of the process, and of each Lagger that is a [prometheus.Collector].
+//   - /healthz has status 503 if the store is closed or a condition refuses appends, and otherwise 200. The body lists the
+//     conditions.
+func Handler(store *warmlog.Store, laggers ...Lagger) http.Handler {
+	h := &handler{collector: newCollector(store, laggers), began: time.Now(), busy: make(chan struct{}, 1)}
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(h.collector, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	for _, l := range laggers {
+		if c, ok := l.(prometheus.Collector); ok {
+			registry.MustRegister(c)
+		}
+	}
+	mux := http.NewServeMux()
+	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes}))
+	mux.HandleFunc("GET /healthz", h.serveHealth)
+	mux.HandleFunc("GET /status.json", h.serveStatus)
+	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "text/html; charset=utf-8")
+		w.Header().Set("Content-Security-Policy", "default-src 'none'; connect-src 'self'; img-src data:; script-src 'unsafe-inline'; style-src 'unsafe-inline'")
+		_, _ = io.WriteString(w, page) // fails if the client has left
+	})
+	return mux
+}
+
+type handler struct {
+	*collector
+	began time.Time
+	busy  chan struct{} // has an element while a status is built
+}
+
+// refuseClosed answers with an error if the store is closed, and reports whether it did.
+func (h *handler) refuseClosed(w http.ResponseWriter) bool {
+	closed := errors.Is(h.store.Health(), warmlog.ErrClosed)
+	if closed {
+		http.Error(w, warmlog.ErrClosed.Error(), http.StatusServiceUnavailable)
+	}
+	return closed
+}
+
+func (h *handler) serveHealth(w http.ResponseWriter, _ *http.Request) {
+	if h.refuseClosed(w) {
+		return
+	}
+	conditions, text := h.store.Stats().Conditions, "ok\n"
+	if slices.ContainsFunc(conditions, func(c warmlog.Condition) bool { return c.Refuses }) {
+		w.WriteHeader(http.StatusServiceUnavailable)
+		text = "appends are refused\n"
+	}
+	for _, c := range conditions {
+		text += fmt.Sprintf("%s: %v\n", c.Name, c.Err)
+	}
+	_, _ = io.WriteString(w, text) // fails if the client has left
+}
+
+// status is one update of the page, which computes rates from the counters of several.
+type status struct {
+	Dir                string
+	Seconds            float64 // since the handler was created, by the monotonic clock
+	Master             bool
+	Problems           []string `json:",omitempty"`
+	Min, Max, Unsynced int64
+	Segments, Queues   int
+	DiskUsed, DiskSize int64
+	Stored             int64
+	Resident, Cold     pullTotals
+	Map                []int      `json:",omitempty"`
+	Consumers          []consumer `json:",omitempty"`
+	Replication        string     // empty: none
+	Peers              []peer     `json:",omitempty"`
+}
+
+// consumer is a group in a topic. Position and Age are those of its queue with the largest lag.
+type consumer struct {
+	Group, Topic string
+	Messages     int64
+	Position     int64   // physical offset; -1: unknown
+	Age          float64 // seconds
+}
+
+func (h *handler) serveStatus(w http.ResponseWriter, r *http.Request) {
+	if h.refuseClosed(w) {
+		return
+	}
+	if s := h.status(r.Context()); s != nil {
+		w.Header().Set("Content-Type", "application/json")
+		w.Header().Set("Cache-Control", "no-store")
+		_ = json.NewEncoder(w).Encode(s) // fails if the client has left
+	}
+}
+
+// status returns the current status, or nil if ctx ends while another one is built.
+func (h *handler) status(ctx context.Context) *status {
+	select {
+	case h.busy <- struct{}{}:
+		defer func() { <-h.busy }()
+	case <-ctx.Done():
+		return nil
+	}
+	st := h.store.Stats()
+	s := &status{
+		Dir: h.store.Dir(), Seconds: time.Since(h.began).Seconds(), Master: h.store.Role() == getmessage.Master,
+		Segments: st.Segments, Queues: st.Queues,
+		Stored: h.activity.stored.Load(), Resident: h.activity.pulled(resident), Cold: h.activity.pulled(cold),
+	}
+	s.Min, s.Max = h.store.Bounds()
+	s.Map = residencyMap(h.store, s.Min, s.Max)
+	s.DiskUsed, s.DiskSize, _ = h.store.Disk() // both are 0 after an error
+	if st.OnDisk != nil {
+		s.Unsynced = st.Written - st.OnDisk.Durable
+	}
+	for _, c := range st.Conditions {
+		s.Problems = append(s.Problems, fmt.Sprintf("%s: %v", c.Name, c.Err))
+	}
+	if h.node != nil {
+		node := h.node.Status()
+		s.Replication, s.Peers = fmt.Sprintf("epoch %d: %s", node.Epoch, node.State), peers(node)
+	}
+	lags, err := h.lags(ctx, pageLags)
+	if err != nil {
+		s.Problems = append(s.Problems, "some lags are unknown: "+err.Error())
+	}
+	for _, l := range lags {
+		c, q := consumer{Group: l.Group, Topic: l.Topic, Messages: l.Messages, Position: -1}, l.Queues[0]
+		if physical, stored, err := h.store.Locate(ctx, q.Topic, q.QueueID, q.Offset); err == nil {
+			if c.Position = physical; stored > 0 {
+				c.Age = max(0, time.Since(time.UnixMilli(stored)).Seconds())
+			}
+		}
+		s.Consumers = append(s.Consumers, c)
+	}
+	return s
+}
+
+// residencyMap divides a range of the log into equal parts, and returns the resident percentage of a sample at the
+// beginning of each, or -1 if it is unknown.
+func residencyMap(store *warmlog.Store, from, to int64) (cells []int) {
+	segments, n := store.Segments(), min(mapCells, to-from)
+	for i := range n {
+		off, percent := from+(to-from)*i/n, -1
+		at := sort.Search(len(segments), func(j int) bool { return segments[j].To > off })
+		if at < len(segments) && segments[at].From <= off {
+			s := segments[at]
+			if f, err := os.Open(s.File); err == nil { // fails if retention has deleted it
+				if c := store.Prober().Resident(f, nil, off-s.From, min((to-from)/n, sampleBytes, s.To-off)); c.Known && c.Pages > 0 {
+					percent = int(100 * c.Resident / c.Pages)
+				}
+				_ = f.Close() // nothing was written
+			}
+		}
+		cells = append(cells, percent)
+	}
+	return cells
+}
