@@ -366,6 +366,7 @@ func (d *dispatcher) jump(b *queueBatch, off int64, e consumequeue.Entry) bool {
 		q.Begin(off)
 	case off < end:
 		q.Rewind(off)
+		d.addRewind(noTruncation, []*consumequeue.Queue{q})
 		s.waiters.Wake(q.Topic(), q.ID(), getmessage.Deleted)
 	case end == 0:
 		q.Skip(off)

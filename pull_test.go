@@ -3,7 +3,10 @@ package warmlog_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"iter"
+	"os"
+	"path/filepath"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -211,12 +214,93 @@ func TestFollowSkipsCorruptRecords(t *testing.T) {
 			storetest.Append(t, w, "orders", 0, 0, 3)
 			_, victim := w.Bounds()
 			storetest.Append(t, w, "orders", 0, 3, 4)
-			follow(0).messages(0, 7)
+			must(t, w.Checkpoint(t.Context()))
 			storetest.Flip(t, w.Segments()[0].File, victim+at, 1)
 			f := follow(0)
 			f.messages(0, 3)
 			follow(f.item(warmlog.ErrCorrupt).Next).messages(4, 7)
 			f.messages(4, 7)
 		})
+	})
+}
+
+func TestFollowReportsADeletion(t *testing.T) {
+	eachReader(t, func(t *testing.T, ctx context.Context, w, r *warmlog.Store) {
+		next, stop := iter.Pull2(r.Follow(ctx, "orders", 0, 0))
+		defer stop()
+		f := followed{t, next}
+		storetest.Append(t, w, "orders", 0, 0, 3)
+		f.messages(0, 3)
+		must(t, w.DeleteTopic(ctx, "orders"))
+		storetest.Append(t, w, "orders", 0, 0, 5)
+		f.item(warmlog.ErrBeyond)
+		f.messages(0, 5)
+	})
+}
+
+func TestFollowLogOnASlaveWaitsForItsPositionAndTheWatermark(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		master := storetest.Create(t, t.TempDir(), replicaOptions(warmlog.Written, getmessage.Master))
+		slave := storetest.Create(t, t.TempDir(), replicaOptions(warmlog.Written, getmessage.Slave))
+		var ends [3]int64
+		for i := range ends {
+			storetest.Append(t, master, "orders", 0, int64(i), 1)
+			_, ends[i] = master.Bounds()
+		}
+		must(t, slave.Replica().SetVisibleLimit(ends[1]))
+		time.AfterFunc(time.Second, func() { replicate(t, slave, master, ends[2]) })
+		time.AfterFunc(time.Minute, func() { slave.Close() })
+		next, stop := iter.Pull2(slave.FollowLog(t.Context(), ends[0]))
+		defer stop()
+		f := followed{t, next}
+		f.messages(1, 2)
+		f.item(warmlog.ErrClosed)
+		time.Sleep(time.Second) // until Close has returned
+	})
+}
+
+// The segments that a reader knew before a truncation must not make the new end of the log look like corruption.
+func TestReaderStaysAtTheEndOfATruncatedLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := storetest.Create(t, t.TempDir(), warmlog.Options{SegmentSize: replicaSegment})
+		preallocate := func() (path string) {
+			synctest.Wait()
+			_, end := w.Bounds()
+			name := fmt.Sprintf("%020d", end-end%replicaSegment+replicaSegment)
+			path = filepath.Join(w.Dir(), "commitlog", name)
+			must(t, os.WriteFile(path, make([]byte, replicaSegment), 0o644))
+			return path
+		}
+		storetest.Append(t, w, "orders", 0, 0, 3)
+		_, cut := w.Bounds()
+		storetest.Append(t, w, "orders", 0, 3, 150)
+		spare := preallocate()
+		r := storetest.Open(t, w.Dir(), warmlog.Options{})
+		must(t, w.SetRole(t.Context(), getmessage.Slave))
+		must(t, w.Replica().Truncate(t.Context(), cut))
+		removeAll(t, spare)
+		preallocate()
+		time.Sleep(2 * time.Second)
+		if _, end := r.Bounds(); end != cut {
+			t.Errorf("the log ends at %d, want %d", end, cut)
+		}
+	})
+}
+
+func TestFollowSkipsTheCorruptEndOfASegment(t *testing.T) {
+	eachIterator(t, func(t *testing.T, w *warmlog.Store, follow func(int64) followed) {
+		storetest.Append(t, w, "orders", 0, 0, 70)
+		second, err := w.Replica().QueueOffset(t.Context(), "orders", 0, replicaSegment)
+		must(t, err)
+		var last int64
+		for v := range w.Messages(t.Context(), "orders", 0, second-1) {
+			last = v.PhysicalOffset()
+			break
+		}
+		storetest.WriteAt(t, w.Segments()[0].File, last, make([]byte, replicaSegment-last))
+		f := follow(0)
+		f.messages(0, second-1)
+		f.item(warmlog.ErrCorrupt)
+		f.messages(second, 70)
 	})
 }

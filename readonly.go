@@ -10,6 +10,7 @@ import (
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/mapfile"
 	"github.com/warmlog/warmlog/message"
 )
@@ -54,6 +55,7 @@ func (s *Store) followLocked(ctx context.Context) error {
 	if s.closed.Load() {
 		return ErrClosed
 	}
+	var complete int64
 	if now := time.Now(); now.Sub(s.listed) >= relist || s.log.Max() == s.log.Limit() {
 		s.listed = now
 		if err := s.log.Refresh(); err != nil {
@@ -65,6 +67,7 @@ func (s *Store) followLocked(ctx context.Context) error {
 		if err := s.followDeletions(); err != nil {
 			return err
 		}
+		complete = s.completeOffset()
 	}
 	from := s.log.Max()
 	if from > d.pos.Load() {
@@ -72,7 +75,17 @@ func (s *Store) followLocked(ctx context.Context) error {
 	}
 	scan := s.log.Scan(from, s.log.Limit(), true)
 	defer scan.Close()
-	for n := 0; scan.Next(); n++ {
+	skipped := false
+	next := func() bool {
+		for !scan.Next() {
+			if !s.skipCorruption(scan, complete) {
+				return false
+			}
+			skipped = true
+		}
+		return true
+	}
+	for n := 0; next(); n++ {
 		if s.unfinished(scan) {
 			scan.Skip(scan.Pos())
 			break
@@ -99,11 +112,53 @@ func (s *Store) followLocked(ctx context.Context) error {
 		}
 	}
 	d.flush()
+	if skipped {
+		d.pos.Store(s.log.Max()) // a rebuild reads the log up to here
+		defer s.waiters.WakeAll(getmessage.Changed)
+		if err := d.resolveDoubts(ctx, false); err != nil {
+			return err
+		}
+	}
 	d.rebuildGaps(ctx)
 	// The scan ended at the tail, or at an incomplete record.
 	s.log.SetMax(max(scan.Offset(), s.log.Max()))
 	d.pos.Store(s.log.Max())
 	return nil
+}
+
+// completeOffset returns a physical offset below which the writing process has no write under way.
+func (s *Store) completeOffset() (off int64) {
+	if state, err := layout.ReadState(s.paths.State()); err == nil && !state.Truncating {
+		off = state.Durable
+	}
+	if s.log.Limit()-s.log.Max() > s.log.SegmentSize() {
+		if last := s.log.LastStarted(); last != nil {
+			off = max(off, last.Base)
+		}
+	}
+	return off
+}
+
+// skipCorruption moves a scan past corrupt bytes below the result of completeOffset, and reports whether it did.
+// Otherwise a reader would wait forever for the writer to complete them.
+func (s *Store) skipCorruption(scan *commitlog.Scanner, complete int64) bool {
+	at := scan.Offset()
+	if at >= complete || !errors.Is(scan.Err(), ErrCorrupt) || s.logMissing != nil {
+		return false
+	}
+	// Only a valid record or blank after them proves that the log continues.
+	for size := s.log.SegmentSize(); !scan.Resync(nil); {
+		next := scan.Offset() - scan.Offset()%size + size
+		if next > complete || next >= s.log.Limit() {
+			scan.Skip(at)
+			return false
+		}
+		if scan.Skip(next); scan.Next() {
+			scan.Skip(next)
+			break
+		}
+	}
+	return true
 }
 
 // followTruncation removes what another process has truncated. A restarted writer can also have replaced
