@@ -100,7 +100,7 @@ func Open(ctx context.Context, o Options) (_ *Broker, err error) {
 		b.limitProgress() // else once it accepts messages
 	}
 	b.done.Go(func() { b.lead(b.ctx) })
-	o.Remoting.Handler, o.Remoting.Closed, o.Remoting.Logger = b.handle, b.gone, o.Logger
+	o.Remoting.Handler, o.Remoting.Closed, o.Remoting.Logger = b.wrappedHandler(), b.gone, o.Logger
 	b.server = remoting.NewServer(o.Remoting)
 	for _, l := range b.listeners {
 		b.done.Go(func() { _ = b.server.Serve(l) }) // until Close
@@ -153,6 +153,8 @@ func (b *Broker) Store() *warmlog.Store { return b.store }
 // gone removes the clients and long polls of a connection that has ended.
 func (b *Broker) gone(c *remoting.Conn) {
 	if l, ok := c.Value.(*longPolls); ok {
+		l.handling.Lock()
+		defer l.handling.Unlock()
 		l.cancelAll()
 	}
 	b.clients.remove(func(_, _ string, m *groupMember) bool { return m.conn == c })

@@ -13,6 +13,8 @@
 // Transactions, request-reply messages, pop consumption and most requests of administrators are answered with "not
 // supported". The common commands of mqadmin work.
 //
+// [Options].Wrap and Accept add request codes, permissions and rules for messages: see examples/custombroker.
+//
 // # Fail-over
 //
 // A master and its slaves have the same broker name. The master registers at the name servers with the id 0, slaves
@@ -59,7 +61,7 @@
 //	longPolls.mu → the store
 //	Broker.epochMu → the mutex of progress.Consumers → the store
 //
-// All other mutexes of this package are held without these.
+// All other mutexes of this package are held without these, except longPolls.handling, which comes first.
 //
 // Source: the processors of RocketMQ 4.9 and 5.3, which are named at the handlers.
 package broker

@@ -11,6 +11,8 @@ import (
 // longPolls are the pulls of one connection that wait for messages.
 type longPolls struct {
 	client string // id of the client in its last heartbeat; only the connection's handler uses it
+	// handling keeps the calls of Broker.handle and Broker.gone apart if Options.Wrap postpones requests.
+	handling sync.Mutex
 
 	mu     sync.Mutex
 	pulls  map[*pullRequest]func() bool // each with the function that cancels its wait; guarded by mu

@@ -50,6 +50,16 @@ type Options struct {
 	// Remoting limits the connections of clients. The broker sets Handler, Closed and Logger.
 	Remoting remoting.Options
 
+	// Wrap returns the handler of all requests, for permissions and request codes of your own. The handler answers a
+	// request or passes it to next, and must not block. To decide later, pass the result of Request.Keep to next, on any
+	// goroutine. Conn.Value belongs to the broker.
+	Wrap func(next func(*remoting.Request)) func(*remoting.Request)
+	// Accept is called with each message of a producer, after its topic was found or created. An error refuses the
+	// message, or its whole batch, with the error's text: as "system busy" for warmlog.ErrBusy, else as "message
+	// illegal". Accept may replace Body, Flag and Properties. The body is as it was sent, maybe compressed. Accept is
+	// called concurrently, and must neither block nor keep the message.
+	Accept func(*message.Message) error
+
 	NoSlaveRead bool          // consumers never read from slaves
 	Rules       routing.Rules // decide whether consumers read from the master or a slave
 	Zone        string        // consumers in the same zone prefer this slave; RocketMQ's clients set ROCKETMQ_ZONE

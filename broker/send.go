@@ -139,8 +139,13 @@ func (b *Broker) parseMessages(r *remoting.Request) (all []*message.Message, s s
 			return nil, s, refuse(remoting.MessageIllegal, "batches cannot be sent to the retry topic %s", s.topic)
 		}
 		s.uniqueKey = property(m.Properties, message.PropUniqueKey)
-		all, err = b.unpack(r.Ticket(), &m)
+		if all, err = b.unpack(r.Ticket(), &m); err == nil {
+			err = b.accept(all...)
+		}
 		return all, s, err
+	}
+	if err := b.accept(&m); err != nil {
+		return nil, s, err
 	}
 	if err := supported(m.Properties); err != nil {
 		return nil, s, err

@@ -1,0 +1,49 @@
+package broker
+
+import (
+	"errors"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/message"
+)
+
+// wrappedHandler returns the handler of all requests, with Options.Wrap.
+func (b *Broker) wrappedHandler() func(*remoting.Request) {
+	if b.o.Wrap == nil {
+		return b.handle
+	}
+	wrapped := b.o.Wrap(func(r *remoting.Request) {
+		l := longPollsOf(r.Conn())
+		l.handling.Lock()
+		defer l.handling.Unlock()
+		select {
+		case <-r.Conn().Done():
+			_ = r.Ticket().Answer(&remoting.Command{}) // frees the request
+		default:
+			b.handle(r)
+		}
+	})
+	return func(r *remoting.Request) {
+		longPollsOf(r.Conn()) // sets Conn.Value before another goroutine can read it
+		wrapped(r)
+	}
+}
+
+// accept passes messages of a producer to Options.Accept.
+func (b *Broker) accept(messages ...*message.Message) error {
+	if b.o.Accept == nil {
+		return nil
+	}
+	for _, m := range messages {
+		c := *m
+		c.Tags, c.Keys = property(m.Properties, message.PropTags), property(m.Properties, message.PropKeys)
+		if err := b.o.Accept(&c); errors.Is(err, warmlog.ErrBusy) {
+			return refuse(remoting.SystemBusy, "%v", err)
+		} else if err != nil {
+			return refuse(remoting.MessageIllegal, "%v", err)
+		}
+		m.Body, m.Flag, m.Properties = c.Body, c.Flag, c.Properties
+	}
+	return nil
+}
