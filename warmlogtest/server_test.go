@@ -1,0 +1,144 @@
+package warmlogtest_test
+
+import (
+	"encoding/binary"
+	"errors"
+	"io/fs"
+	"os"
+	"testing"
+	"time"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/broker"
+	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/warmlogtest"
+)
+
+var must = storetest.Must
+
+func dial(t *testing.T, address string) *remoting.Conn {
+	conn, err := remoting.Dial(t.Context(), address, remoting.Options{})
+	must(t, err)
+	t.Cleanup(func() { conn.Close() })
+	return conn
+}
+
+func send(body, properties string) *remoting.Command {
+	c := &remoting.Command{Code: remoting.SendMessageV2, Body: []byte(body)}
+	for name, value := range map[string]string{"b": "Orders", "c": "TBW102", "e": "0", "f": "0", "g": "0", "h": "0", "i": properties} {
+		c.Fields.Set(name, value)
+	}
+	return c
+}
+
+func sendBatch(bodies ...string) *remoting.Command {
+	c := send("", "")
+	c.Code = remoting.SendBatchMessage
+	for _, body := range bodies {
+		for _, field := range []int{22 + len(body), 0, 0, 0, len(body)} {
+			c.Body = binary.BigEndian.AppendUint32(c.Body, uint32(field))
+		}
+		c.Body = append(c.Body, body+"\x00\x00"...)
+	}
+	return c
+}
+
+func call(t *testing.T, conn *remoting.Conn, request *remoting.Command, want int32) {
+	t.Helper()
+	if answer, err := conn.Call(t.Context(), request); err != nil || answer.Code != want {
+		t.Fatalf("%+v, %v, want code %d", answer, err, want)
+	}
+}
+
+// stored waits for the first messages of Orders/0.
+func stored(t *testing.T, s *warmlogtest.Server, bodies ...string) {
+	t.Helper()
+	for item, err := range s.Broker().Store().Follow(t.Context(), "Orders", 0, 0) {
+		must(t, err)
+		if string(item.Body()) != bodies[0] {
+			t.Fatalf("%q, want %q", item.Body(), bodies[0])
+		}
+		if bodies = bodies[1:]; len(bodies) == 0 {
+			return
+		}
+	}
+}
+
+func TestServerIsReadyAndEndsWithTheTest(t *testing.T) {
+	var s *warmlogtest.Server
+	var names, client *remoting.Conn
+	t.Run("test", func(inner *testing.T) {
+		s = warmlogtest.Start(inner)
+		names, client = dial(t, s.NameServer()), dial(t, s.Broker().Address())
+		route := func(topic string) *remoting.Command {
+			return &remoting.Command{Code: remoting.GetRouteByTopic, Fields: remoting.Fields{{Name: "topic", Value: topic}}}
+		}
+		call(inner, names, route("TBW102"), remoting.Success)
+		call(inner, client, send("one", ""), remoting.Success)
+		s.CreateTopic("Bills", 2)
+		call(inner, names, route("Bills"), remoting.Success)
+	})
+	<-names.Done()
+	<-client.Done()
+	if _, err := os.Stat(s.Broker().Store().Dir()); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("the directory is left: %v", err)
+	}
+}
+
+func TestInjectedErrorsStoreNothing(t *testing.T) {
+	s := warmlogtest.Start(t)
+	conn := dial(t, s.Broker().Address())
+	s.Inject(warmlogtest.Fault{Requests: warmlogtest.Pulls, Code: remoting.SystemError})
+	s.Inject(warmlogtest.Fault{Requests: warmlogtest.Sends, Code: remoting.SystemBusy, Times: 1})
+	remove := s.Inject(warmlogtest.Fault{Code: remoting.NoPermission})
+	for _, want := range []int32{remoting.SystemBusy, remoting.NoPermission, remoting.NoPermission} {
+		call(t, conn, send("refused", ""), want)
+	}
+	remove()
+	s.Inject(warmlogtest.Fault{Disconnect: true, Times: 1})
+	if _, err := conn.Call(t.Context(), send("refused", "")); err == nil {
+		t.Error("the connection is open")
+	}
+	call(t, dial(t, s.Broker().Address()), send("one", ""), remoting.Success)
+	stored(t, s, "one")
+}
+
+func TestDelayHoldsOnlyItsRequest(t *testing.T) {
+	const delay = 50 * time.Millisecond
+	s := warmlogtest.Start(t)
+	conn := dial(t, s.Broker().Address())
+	s.Inject(warmlogtest.Fault{Delay: time.Hour, Times: 1})
+	s.Inject(warmlogtest.Fault{Delay: delay})
+	must(t, conn.SendOneWay(send("never", "")))
+	began := time.Now()
+	call(t, conn, send("late", ""), remoting.Success)
+	if took := time.Since(began); took < delay {
+		t.Errorf("answered after %v", took)
+	}
+	stored(t, s, "late")
+}
+
+func TestAcceptRefusesAndChangesMessages(t *testing.T) {
+	s := warmlogtest.Start(t, func(o *broker.Options) {
+		o.Accept = func(m *message.Message) error {
+			body := string(m.Body)
+			m.Body, m.Topic = []byte(body+m.Tags+"!"), "Ignored"
+			return map[string]error{"bad": errors.New("bad"), "busy": warmlog.ErrBusy}[body]
+		}
+	})
+	conn := dial(t, s.Broker().Address())
+	call(t, conn, send("bad", ""), remoting.MessageIllegal)
+	call(t, conn, send("busy", ""), remoting.SystemBusy)
+	call(t, conn, sendBatch("good", "bad"), remoting.MessageIllegal)
+	call(t, conn, sendBatch("a", "b"), remoting.Success)
+	call(t, conn, send("c", "TAGS\x01paid\x02"), remoting.Success)
+	stored(t, s, "a!", "b!", "cpaid!")
+}
+
+func BenchmarkStart(b *testing.B) {
+	for b.Loop() {
+		warmlogtest.Start(b)
+	}
+}
