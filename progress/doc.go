@@ -1,6 +1,6 @@
 // Package progress has the tables that a broker keeps in addition to its messages: the progress of consumer groups and
 // of delayed messages, topics, and groups. It reads and writes RocketMQ's files with them, and merges the tables of
-// brokers with the same messages: see [Consumers] and [Configs].
+// brokers with the same messages: see [Consumers] and [Configs]. A single reader keeps its position in a [Bookmark].
 //
 // # Files
 //
