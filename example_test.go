@@ -5,27 +5,13 @@ import (
 	"fmt"
 	"log"
 	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/fixtures"
 	"github.com/warmlog/warmlog/message"
 )
-
-// exampleStore returns the directory of a store that a real RocketMQ wrote.
-func exampleStore() (dir string, remove func()) {
-	tmp, err := os.MkdirTemp("", "warmlog-example")
-	if err != nil {
-		log.Fatal(err)
-	}
-	if err := fixtures.UnpackTo(tmp, "5.3.3-pair"); err != nil {
-		log.Fatal(err)
-	}
-	return filepath.Join(tmp, "rocketmq-5.3.3-pair", "master"), func() { os.RemoveAll(tmp) }
-}
 
 // Append messages, consume some, and resume after a restart.
 func Example() {
@@ -83,8 +69,8 @@ func consume(ctx context.Context, store *warmlog.Store, offset int64, limit int)
 	return offset
 }
 
-// Consume a queue with long polling: pull, and wait when there is nothing to read.
-func ExampleStore_Wait() {
+// Consume a queue in batches, and wait when there is nothing to read.
+func ExampleStore_Pull() {
 	dir, err := os.MkdirTemp("", "warmlog-example")
 	if err != nil {
 		log.Fatal(err)
@@ -107,75 +93,105 @@ func ExampleStore_Wait() {
 	defer batch.Release()
 	req := getmessage.Request{Group: "billing", Topic: "orders", Filter: getmessage.NewTagFilter("paid", true)}
 	for req.Offset < 3 { // a real consumer does not end
-		if err := store.Get(ctx, &req, &batch); err != nil {
+		if err := store.Pull(ctx, &req, &batch); err != nil {
 			log.Fatal(err)
 		}
 		for _, record := range batch.Records() {
 			fmt.Println(record.QueueOffset(), string(record.Property(message.PropTags)))
 		}
-		req.Offset = batch.NextOffset // whatever the status
-		if len(batch.Records()) == 0 {
-			if _, err := store.Wait(ctx, &req); err != nil {
-				log.Fatal(err)
-			}
-		}
+		req.Offset = batch.NextOffset
 	}
 	// Output:
 	// 0 paid
 	// 2 paid
 }
 
-// Follow a queue of a store that a RocketMQ broker writes.
-func Example_readOnly() {
-	dir, remove := exampleStore()
-	defer remove()
-	store, err := warmlog.Open(dir, warmlog.Options{ReadOnly: true})
+// Follow a queue beside the writer of the store, which can be another process or a RocketMQ broker.
+func ExampleStore_Follow() {
+	dir, err := os.MkdirTemp("", "warmlog-example")
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer os.RemoveAll(dir)
+	store, err := warmlog.Open(dir, warmlog.Options{})
 	if err != nil {
 		log.Fatal(err)
 	}
 	defer store.Close()
-	for record, err := range store.Messages(context.Background(), "Orders", 0, 7) {
+	ctx := context.Background()
+	reader, err := warmlog.Open(dir, warmlog.Options{ReadOnly: true})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer reader.Close()
+	for _, body := range []string{"one", "two"} {
+		store.AppendAsync(&message.Message{Topic: "orders", Body: []byte(body)}, warmlog.Written, nil)
+	}
+	for item, err := range reader.Follow(ctx, "orders", 0, 0) {
 		if err != nil {
 			log.Fatal(err)
 		}
-		fmt.Printf("%d at %d: %d bytes, tag %s\n", record.QueueOffset(), record.PhysicalOffset(), len(record.Body()), record.Property("TAGS"))
+		fmt.Printf("%s, resume at %d\n", item.Body(), item.Next)
+		if item.Next == 2 {
+			break // a real consumer keeps waiting
+		}
 	}
 	// Output:
-	// 7 at 7809: 8 bytes, tag paid
-	// 8 at 8819: 8 bytes, tag paid
-	// 9 at 9829: 8 bytes, tag paid
+	// one, resume at 1
+	// two, resume at 2
 }
 
 // Find the offset of the first message that was stored at a time or later.
 func ExampleStore_OffsetByTime() {
-	dir, remove := exampleStore()
-	defer remove()
-	store, err := warmlog.Open(dir, warmlog.Options{ReadOnly: true})
+	dir, err := os.MkdirTemp("", "warmlog-example")
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer os.RemoveAll(dir)
+	store, err := warmlog.Open(dir, warmlog.Options{})
 	if err != nil {
 		log.Fatal(err)
 	}
 	defer store.Close()
-	first, err := store.OffsetByTime(context.Background(), "Orders", 0, 0, consumequeue.Lower)
-	fmt.Println(first, err)
-	// Output: 0 <nil>
+	ctx := context.Background()
+	placed, err := store.Append(ctx, &message.Message{Topic: "orders"})
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(store.OffsetByTime(ctx, "orders", 0, placed.StoreTimestamp, consumequeue.Lower))
+	fmt.Println(store.OffsetByTime(ctx, "orders", 0, placed.StoreTimestamp+1, consumequeue.Lower))
+	// Output:
+	// 0 <nil>
+	// 1 <nil>
 }
 
 // Find messages by key.
 func ExampleStore_FindByKey() {
-	dir, remove := exampleStore()
-	defer remove()
-	store, err := warmlog.Open(dir, warmlog.Options{ReadOnly: true})
+	dir, err := os.MkdirTemp("", "warmlog-example")
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer os.RemoveAll(dir)
+	store, err := warmlog.Open(dir, warmlog.Options{})
 	if err != nil {
 		log.Fatal(err)
 	}
 	defer store.Close()
-	found, err := store.FindByKey(context.Background(), warmlog.KeyQuery{Topic: "Orders", Key: "k3"})
+	ctx := context.Background()
+	_, err = store.Append(ctx, &message.Message{Topic: "orders", Keys: "order-7", Body: []byte("paid")})
+	if err != nil {
+		log.Fatal(err)
+	}
+	found, err := store.FindByKey(ctx, warmlog.KeyQuery{Topic: "orders", Key: "order-7"})
 	if err != nil {
 		log.Fatal(err)
 	}
 	for _, off := range found.Offsets {
-		rec, _, err := store.Record(off, nil)
-		fmt.Println(off, string(rec.Property("KEYS")), err)
+		record, _, err := store.Record(off, nil)
+		if err != nil {
+			log.Fatal(err)
+		}
+		fmt.Printf("%s\n", record.Body())
 	}
-	// Output: 753 k3 <nil>
+	// Output: paid
 }

@@ -1,0 +1,156 @@
+package examples
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/storetest"
+)
+
+var must = storetest.Must
+
+func build(t *testing.T, name string) string {
+	if _, err := exec.LookPath("go"); err != nil {
+		t.Skip("the go command is missing:", err)
+	}
+	program := filepath.Join(t.TempDir(), name)
+	if out, err := exec.Command("go", "build", "-buildvcs=false", "-ldflags=-s -w", "-o", program, "./"+name).CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	return program
+}
+
+// start runs a program in its directory until kill is called or the test ends.
+func start(t *testing.T, program string, args ...string) (stdout io.Reader, kill func()) {
+	cmd := exec.Command(program, args...)
+	cmd.Dir, cmd.Stderr = filepath.Dir(program), t.Output()
+	stdout, err := cmd.StdoutPipe()
+	must(t, err)
+	must(t, cmd.Start())
+	kill = func() {
+		_ = cmd.Process.Kill()
+		_ = cmd.Wait()
+	}
+	t.Cleanup(kill)
+	return stdout, kill
+}
+
+// serve starts a program, and returns the two addresses that it prints.
+func serve(t *testing.T, program string, args ...string) (first, second string, kill func()) {
+	stdout, kill := start(t, program, args...)
+	_, err := fmt.Fscan(stdout, &first, &second)
+	must(t, err)
+	return first, second, kill
+}
+
+func TestResumeContinuesAfterARestart(t *testing.T) {
+	program, dir := build(t, "resume"), t.TempDir()
+	for _, want := range []string{"0 a\n1 b\n", "2 a\n3 b\n"} {
+		if out, err := exec.Command(program, dir, "a", "b").CombinedOutput(); err != nil || string(out) != want {
+			t.Fatalf("%q, %v, want %q", out, err, want)
+		}
+	}
+}
+
+func TestShipperWritesEachRecordOnceAcrossKills(t *testing.T) {
+	program, file := build(t, "shipper"), filepath.Join(t.TempDir(), "out")
+	store := storetest.Create(t, t.TempDir(), warmlog.Options{})
+	read := func(path string) []byte {
+		text, _ := os.ReadFile(path) // it may not exist yet
+		return text
+	}
+	var end int64
+	for range 3 {
+		saved := read(file + ".position")
+		_, kill := start(t, program, store.Dir(), file)
+		end = storetest.Append(t, store, "orders", 0, end, 200)
+		storetest.Await(t, "a new position", func() bool { return !bytes.Equal(read(file+".position"), saved) })
+		end = storetest.Append(t, store, "orders", 0, end, 200)
+		storetest.Await(t, "all lines", func() bool { return int64(bytes.Count(read(file), []byte("\n"))) >= end })
+		kill()
+	}
+	var next int64
+	for text := range bytes.Lines(read(file)) {
+		var line struct{ Body []byte }
+		must(t, json.Unmarshal(text, &line))
+		if !bytes.Equal(line.Body, storetest.Body("orders", 0, next, 200)) {
+			t.Fatalf("line %d: %s", next, text)
+		}
+		next++
+	}
+}
+
+// post repeats a request until it succeeds, and returns the answer.
+func post(t *testing.T, url, body string) (answer []byte) {
+	storetest.Await(t, url, func() bool {
+		r, err := http.Post("http://"+url, "", strings.NewReader(body))
+		must(t, err)
+		defer r.Body.Close()
+		answer, err = io.ReadAll(r.Body)
+		return err == nil && r.StatusCode == http.StatusOK
+	})
+	return answer
+}
+
+func TestReplicatedKeepsAcknowledgedEntriesAcrossAFailOver(t *testing.T) {
+	program := build(t, "replicated")
+	acknowledged := map[string]bool{}
+	write := func(node string) {
+		for range 20 {
+			body := fmt.Sprint("entry ", len(acknowledged))
+			acknowledged[fmt.Sprintf("%s %q", post(t, node+"/log", body), body)] = true
+		}
+	}
+	a, haA, killA := serve(t, program, "-dir", "a")
+	b, haB, _ := serve(t, program, "-dir", "b", "-master", haA)
+	write(a)
+	stream, err := http.Get("http://" + b + "/log/0") // stays open during the fail-over
+	must(t, err)
+	defer stream.Body.Close()
+	killA()
+	post(t, b+"/promote", "")
+	serve(t, program, "-dir", "a", "-master", haB)
+	write(b)
+	for lines := bufio.NewScanner(stream.Body); lines.Scan(); {
+		if delete(acknowledged, lines.Text()); len(acknowledged) == 0 {
+			return
+		}
+	}
+	t.Errorf("lost: %v", acknowledged)
+}
+
+func TestCustomBrokerAppliesItsRules(t *testing.T) {
+	_, address, _ := serve(t, build(t, "custombroker"), "-dir", "store", "-name-service", "127.0.0.1:0")
+	conn, err := remoting.Dial(t.Context(), address, remoting.Options{})
+	must(t, err)
+	defer conn.Close()
+	var fields remoting.Fields
+	for name, value := range map[string]string{"b": "Orders", "c": "TBW102", "e": "0", "f": "0", "g": "0", "h": "0"} {
+		fields.Set(name, value)
+	}
+	for _, c := range []struct {
+		code, wantCode int32
+		body, wantBody string
+	}{
+		{remoting.SendMessageV2, remoting.Success, "{}", ""},
+		{remoting.SendMessageV2, remoting.MessageIllegal, "{", ""},
+		{remoting.DeleteTopicInBroker, remoting.NoPermission, "", ""},
+		{9000, remoting.Success, "", "1"},
+	} {
+		answer, err := conn.Call(t.Context(), &remoting.Command{Code: c.code, Fields: fields, Body: []byte(c.body)})
+		if err != nil || answer.Code != c.wantCode || string(answer.Body) != c.wantBody {
+			t.Errorf("%+v: %+v, %v", c, answer, err)
+		}
+	}
+}

@@ -1,0 +1,55 @@
+// Resume appends its arguments to a queue while a consumer waits for them. The next run continues where this one ended.
+//
+//	resume DIR WORD...
+package main
+
+import (
+	"context"
+	"fmt"
+	"log"
+	"os"
+	"path/filepath"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/progress"
+)
+
+func main() {
+	if len(os.Args) < 3 {
+		log.Fatal("usage: resume DIR WORD...")
+	}
+	ctx, dir, words := context.Background(), os.Args[1], os.Args[2:]
+	store, err := warmlog.Open(dir, warmlog.Options{Durability: warmlog.Flushed})
+	check(err)
+	bookmark, err := progress.OpenBookmark[int64](filepath.Join(dir, "consumer.json"), nil)
+	check(err)
+
+	appended := make(chan struct{})
+	go func() {
+		defer close(appended)
+		for _, word := range words {
+			_, err := store.Append(ctx, &message.Message{Topic: "words", Body: []byte(word)})
+			check(err)
+		}
+	}()
+
+	left := len(words)
+	for item, err := range store.Follow(ctx, "words", 0, bookmark.Position()) {
+		check(err)
+		fmt.Printf("%d %s\n", item.QueueOffset(), item.Body())
+		check(bookmark.Set(item.Next))
+		if left--; left == 0 {
+			break // a real consumer keeps waiting
+		}
+	}
+	<-appended
+	check(bookmark.Close())
+	check(store.Close())
+}
+
+func check(err error) {
+	if err != nil {
+		log.Fatal(err)
+	}
+}
