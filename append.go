@@ -134,6 +134,7 @@ type appendBatch struct {
 	queues  []*consumequeue.Queue
 	// replicas have admitted the messages. nil: appends wait for no other store.
 	replicas *replicas
+	urgent   bool // see Replica.Submit
 }
 
 var batches = sync.Pool{New: func() any { return new(appendBatch) }}
@@ -145,6 +146,7 @@ func (b *appendBatch) giveBack() {
 	if cap(b.buf) > maxPooled || cap(b.records) > maxPooled/64 {
 		return
 	}
+	b.urgent = false
 	clear(b.records)
 	clear(b.queues)
 	b.buf, b.ends, b.records, b.queues, b.replicas = b.buf[:0], b.ends[:0], b.records[:0], b.queues[:0], nil
@@ -198,7 +200,7 @@ func (s *Store) write(ctx context.Context, b *appendBatch, buffered bool, ms ...
 	if s.Role() != getmessage.Master {
 		return fmt.Errorf("%w: the store is a slave", ErrRole)
 	}
-	if err := s.accepts(); err != nil {
+	if err := s.accepts(); err != nil && (!b.urgent || s.failed() != nil) {
 		return err
 	}
 	if err := s.busy(); err != nil {
@@ -277,7 +279,7 @@ func (s *Store) encode(ctx context.Context, b *appendBatch, m *message.Message, 
 	if err := m.Validate(s.options.RecordCRC); err != nil {
 		return err
 	}
-	if n := len(m.Body); n > s.options.MaxBody {
+	if n := len(m.Body); n > s.options.MaxBody && (!b.urgent || m.Topic != JournalTopic) {
 		return fmt.Errorf("%w: body has %d bytes, limit %d", ErrInvalid, n, s.options.MaxBody)
 	}
 	given := *m

@@ -28,6 +28,8 @@ const (
 	NoSpace = "no-space"
 	// KeptUnread: a segment exceeds a limit but has unread messages: see Retention.KeepUnread.
 	KeptUnread = "kept-unread"
+	// KeptJournal: a segment exceeds a limit but has waiting messages or the state of groups: see [JournalTopic].
+	KeptJournal = "kept-journal"
 	// ClockDoubtful: no segment expires by age, because the clock may be wrong: see Retention.MaxAge.
 	ClockDoubtful = "clock-doubtful"
 	// RetentionFailed: a file system could not be measured, or a file could not be deleted.

@@ -1,7 +1,9 @@
 package warmlog
 
 import (
+	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
@@ -12,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/mapfile"
+	"github.com/warmlog/warmlog/message"
 )
 
 var (
@@ -71,6 +74,7 @@ func (s *Store) SetRole(ctx context.Context, role getmessage.Role) error {
 	}
 	s.dispatch.foreign.Store(role == getmessage.Slave)
 	s.reader.SetRole(role)
+	s.roleChanges.Add(1)
 	s.waiters.WakeAll(getmessage.Changed)
 	return nil
 }
@@ -385,4 +389,105 @@ func (s *Store) awaitWriter(ctx context.Context, ready func() bool) error {
 			return ctx.Err()
 		}
 	}
+}
+
+// JournalTopic has the state of packages schedule and group. Other code must not append to it.
+//
+// Each body in its queue 0 begins with the floor: the lowest physical offset that the state needs, in 8 big-endian bytes.
+// Retention keeps the log from the newest floor on. To discard the state, delete the topic while no scheduler is open.
+const JournalTopic = "rmq_sys_WARMLOG_JOURNAL"
+
+// Term returns a positive number that grows with each change of the role. A master's log is not truncated within a term.
+func (r Replica) Term() int64 { return r.roleChanges.Load() + 1 }
+
+// Submit is [Store.AppendAll] in two steps, for a caller that orders its appends with a lock. After an error nothing was
+// written. wait waits for durability and replicas. Both fail with [ErrRole] in another term. Urgent messages ignore
+// Retention.RefuseAbove, and in [JournalTopic] also Options.MaxBody.
+func (r Replica) Submit(ctx context.Context, term int64, urgent bool, ms ...*message.Message) (at []Appended, wait func(context.Context) error, err error) {
+	fenced := func() error {
+		if r.Term() != term {
+			return fmt.Errorf("%w: the role has changed", ErrRole)
+		}
+		return nil
+	}
+	if len(ms) == 0 {
+		return nil, nil, fmt.Errorf("%w: no messages", ErrInvalid)
+	}
+	b := batches.Get().(*appendBatch)
+	defer b.giveBack()
+	b.urgent = urgent
+	err = r.whileOpen(func() error {
+		if err := fenced(); err != nil {
+			return err
+		}
+		err := r.write(ctx, b, false, ms...)
+		if err == nil && r.w.flushes(StoreDefault) { // the caller need not wait
+			r.w.acks.add(ack{end: b.end(), flush: true, done: func(Appended, error) {}})
+		}
+		return err
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+	for i := range ms {
+		at = append(at, b.result(i))
+	}
+	end, replicas := b.end(), b.replicas
+	return at, func(ctx context.Context) error {
+		err := r.commit(ctx, end, StoreDefault)
+		if err == nil && replicas.waits() {
+			_, err = replicas.held(ctx, end)
+		}
+		return cmp.Or(err, fenced())
+	}, nil
+}
+
+// SetCompactor sets the function that raises the floor of [JournalTopic], or removes it with nil. A master's retention calls
+// it with the end of a segment that it would delete, and with 0 in each run. forced is set if the segment has not reached
+// its age.
+func (r Replica) SetCompactor(f func(ctx context.Context, below int64, forced bool) error) error {
+	switch {
+	case r.w == nil:
+		return ErrReadOnly
+	case f == nil:
+		r.w.compactor.Store(nil)
+	case r.closed.Load():
+		return ErrClosed
+	case !r.w.compactor.CompareAndSwap(nil, &f):
+		return errors.New("the store already has a scheduler")
+	}
+	return nil
+}
+
+func (s *Store) compactJournal(ctx context.Context, below int64, forced bool) error {
+	if f := s.w.compactor.Load(); f != nil && s.Role() == getmessage.Master {
+		return (*f)(ctx, below, forced)
+	}
+	return nil
+}
+
+// journalKeeps reports whether the journal needs a dispatched segment. With compact, it first tries to raise the floor.
+func (s *Store) journalKeeps(ctx context.Context, e *Expired, forced, compact bool) (bool, error) {
+	why := errors.New("the master's scheduler has not appended them again")
+	if compact {
+		why = cmp.Or(s.compactJournal(ctx, e.end(), forced), why)
+	}
+	end, err := s.QueueEnd(ctx, JournalTopic, 0)
+	if errors.Is(err, ErrUnknownQueue) {
+		return false, nil
+	} else if err != nil {
+		return true, err
+	}
+	keeps := false
+	for v, err := range s.Messages(ctx, JournalTopic, 0, end-64) { // the last ones may be corrupt
+		if err == nil && len(v.Body()) >= 8 {
+			keeps = int64(binary.BigEndian.Uint64(v.Body())) < e.end()
+		} else if err != nil && !errors.Is(err, ErrCorrupt) {
+			return true, err
+		}
+	}
+	why = fmt.Errorf("%s is kept (%s): it has waiting messages or leases: %w", e.File, e.Why, why)
+	s.condition(keeps, Condition{Name: KeptJournal, Path: s.paths.CommitLog(), Err: why})
+	// The copies must be on disk before the originals are deleted.
+	return keeps, s.whileOpen(func() error { return s.commit(ctx, s.log.Max(), Flushed) })
 }

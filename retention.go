@@ -197,9 +197,11 @@ func (s *Store) Retain(ctx context.Context) ([]Expired, error) {
 	if err != nil {
 		return nil, err
 	}
+	_ = s.compactJournal(ctx, 0, false) // a failure matters once it keeps a segment: see KeptJournal
 	var all []Expired
+	began := s.log.Max()
 	for ctx.Err() == nil {
-		e, err := s.retainOne(ctx, r, excess, old)
+		e, err := s.retainOne(ctx, r, excess, old, began)
 		if err != nil {
 			return all, err
 		}
@@ -310,7 +312,8 @@ func (s *Store) notify(f func(Expired), e Expired) error {
 
 // retainOne deletes the oldest segment if it exceeds a limit. excess is the number of bytes above
 // Retention.DeleteAbove, old the expiry by age.
-func (s *Store) retainOne(ctx context.Context, r *Retention, excess int64, old *expiry) (*Expired, error) {
+// The journal is compacted only below the physical offset began, so that a run does not copy its own copies.
+func (s *Store) retainOne(ctx context.Context, r *Retention, excess int64, old *expiry, began int64) (*Expired, error) {
 	var e *Expired
 	var forced bool
 	err := s.whileOpen(func() error {
@@ -323,6 +326,7 @@ func (s *Store) retainOne(ctx context.Context, r *Retention, excess int64, old *
 	kept := Condition{Name: KeptUnread, Path: s.paths.CommitLog()}
 	if e == nil {
 		s.condition(false, kept)
+		s.condition(false, Condition{Name: KeptJournal, Path: kept.Path})
 		return nil, nil
 	}
 	var positions []reading
@@ -351,6 +355,9 @@ func (s *Store) retainOne(ctx context.Context, r *Retention, excess int64, old *
 	s.condition(kept.Err != nil, kept)
 	if !checkpointed {
 		return nil, nil
+	}
+	if keeps, err := s.journalKeeps(ctx, e, forced, e.From < began); keeps || err != nil {
+		return nil, err
 	}
 	for _, u := range e.Unread {
 		s.options.Logger.Warn("unread messages deleted", "group", u.Group, "topic", u.Topic, "queue", u.QueueID, "messages", u.Messages, "file", e.File, "why", e.Why)

@@ -40,6 +40,8 @@ type Store struct {
 	dispatch     *dispatcher
 	observers    observers
 
+	roleChanges atomic.Int64 // changed with writer.using locked
+
 	// queuesKnown is set if the table has every queue that ever had a message.
 	queuesKnown atomic.Bool
 
@@ -144,6 +146,9 @@ func (s *Store) Bounds() (min, max int64) {
 	}
 	return s.log.Min(), s.log.Max()
 }
+
+// Now returns the time of Options.Clock.
+func (s *Store) Now() time.Time { return s.options.Clock() }
 
 // SegmentInfo is one segment of the log.
 type SegmentInfo struct {

@@ -45,6 +45,8 @@ type writer struct {
 	rolledAt   int64           // when, in ms since 1970
 	closing    <-chan struct{} // closed when Close begins
 
+	compactor atomic.Pointer[func(context.Context, int64, bool) error] // see Replica.SetCompactor
+
 	early chan struct{} // requests an early sync
 
 	// checkpointed is the dispatched position in the state file.

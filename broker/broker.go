@@ -17,6 +17,7 @@ import (
 	"github.com/warmlog/warmlog/broker/routing"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/replication"
+	"github.com/warmlog/warmlog/schedule"
 )
 
 // Broker is an open broker.
@@ -36,6 +37,8 @@ type Broker struct {
 	oldest  atomic.Pointer[oldestRecord]
 	others  others
 	unsaved atomic.Bool // the last attempt to save the tables has failed
+
+	scheduler *schedule.Scheduler
 
 	server    *remoting.Server
 	listeners []net.Listener
@@ -95,6 +98,11 @@ func Open(ctx context.Context, o Options) (_ *Broker, err error) {
 	if err = b.replicate(); err != nil {
 		return b, err
 	}
+	o.Schedule.Levels = schedule.Levels{Delays: o.DelayLevels, Load: b.tables.delayed, Save: b.tables.setDelayed}
+	o.Schedule.Logger = o.Logger
+	if b.scheduler, err = schedule.Open(b.store, o.Schedule); err != nil {
+		return b, err
+	}
 	b.progressLimited.Store(!b.node.IsMaster()) // only a master that starts can continue an epoch without its last messages
 	if b.store.Role() == getmessage.Master {
 		b.limitProgress() // else once it accepts messages
@@ -150,6 +158,9 @@ func (b *Broker) Node() *replication.Node { return b.node }
 // Store returns the broker's store.
 func (b *Broker) Store() *warmlog.Store { return b.store }
 
+// Scheduler returns the scheduler of the broker's store.
+func (b *Broker) Scheduler() *schedule.Scheduler { return b.scheduler }
+
 // gone removes the clients and long polls of a connection that has ended.
 func (b *Broker) gone(c *remoting.Conn) {
 	if l, ok := c.Value.(*longPolls); ok {
@@ -203,7 +214,6 @@ func (b *Broker) lead(ctx context.Context) {
 		run, stop := context.WithCancel(ctx)
 		var done sync.WaitGroup
 		done.Go(b.prepareProgress)
-		done.Go(func() { b.deliverDelayed(run) })
 		done.Go(func() { b.findRocketMQSlaves(run) })
 		_ = b.node.WaitSuperseded(ctx) // fails if ctx has ended
 		b.roleChanged()
@@ -226,6 +236,9 @@ func (b *Broker) Close() error {
 	}
 	b.done.Wait()
 	var errs []error
+	if b.scheduler != nil {
+		errs = append(errs, b.scheduler.Close())
+	}
 	if b.node != nil {
 		errs = append(errs, b.node.Close())
 	}
@@ -237,4 +250,17 @@ func (b *Broker) Close() error {
 		errs = append(errs, b.tables.save())
 	}
 	return errors.Join(errs...)
+}
+
+// pause waits. It returns false if ctx ends before.
+func pause(ctx context.Context, d time.Duration) bool {
+	if d <= 0 {
+		return ctx.Err() == nil
+	}
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
 }

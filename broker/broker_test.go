@@ -165,6 +165,7 @@ func TestSendAndPull(t *testing.T) {
 		{c.pull("billing", "Nothing", 0, 0, 0), remoting.TopicNotExist},
 		{c.send("no name!", 0, "x"), remoting.InvalidParameter},
 		{c.send("Orders", 99, "x"), remoting.InvalidParameter},
+		{c.send("rmq_sys_WARMLOG_JOURNAL", 0, "x"), remoting.NoPermission},
 		{c.send(message.ScheduleTopic, 0, "x"), remoting.NoPermission},
 		{c.send("Orders", 0, "x", "TRAN_MSG", "true"), remoting.NotSupported},
 		{c.send("Orders", 0, "x", "REPLY_TO_CLIENT", "me"), remoting.NotSupported},

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -206,12 +207,20 @@ func TestDelayedMessagesWithChangedLevels(t *testing.T) {
 // The clock was far ahead and is set back. Delayed messages wait for the delay of their level.
 func TestDelayedMessagesWithClockSetBack(t *testing.T) {
 	o := broker.Options{DelayLevels: []time.Duration{100 * time.Millisecond}}
-	o.Store.Clock = func() time.Time { return time.Now().Add(time.Hour) } // only for the store
+	var setBack atomic.Bool
+	ahead := time.Now().Add(time.Hour)
+	o.Store.Clock = func() time.Time {
+		if setBack.Load() {
+			return time.Now()
+		}
+		return ahead
+	}
 	b := open(t, o)
 	c := connect(t, b)
 	for i := range 50 {
 		c.send("Orders", 0, fmt.Sprint(i), "DELAY", "1")
 	}
+	setBack.Store(true)
 	if got := delivered(t, b, 1, 50); fmt.Sprint(got) != fmt.Sprint(numbers(0, 50)) {
 		t.Error(got)
 	}

@@ -32,8 +32,7 @@
 // # Delayed messages
 //
 // Delayed messages wait in a topic of their own, with one queue for each delay level. When they are due, the master
-// appends them to their real topics. After a restart or a fail-over it finds the delivered ones in the log by their
-// unique keys, so that none is delivered twice or lost.
+// appends them to their real topics, exactly once: see package schedule.
 //
 // # Unread messages
 //

@@ -118,6 +118,9 @@ func (b *Broker) resetOffset(r *remoting.Request, answer *remoting.Command) erro
 	})
 }
 
+// scheduleGroup is the consumer group of delayed messages: the broker itself. Source: MixAll.
+const scheduleGroup = "SCHEDULE_CONSUMER"
+
 // readers returns the groups that lose messages if the store deletes them from a queue, with the offset of each. A group
 // without progress counts if it would begin with the first message.
 func (b *Broker) readers(topic string, queue int32) iter.Seq2[string, int64] {

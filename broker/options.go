@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/broker/routing"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication"
+	"github.com/warmlog/warmlog/schedule"
 )
 
 // Options configure a broker. A field with the zero value has its default.
@@ -73,6 +74,8 @@ type Options struct {
 	// DelayLevels are the delays of the levels 1, 2 and so on. Higher levels have the last one. A change also affects
 	// waiting messages. Default: RocketMQ's 18 levels, from 1 s to 2 h.
 	DelayLevels []time.Duration
+	// Schedule configures the scheduler. The broker sets Levels and Logger.
+	Schedule schedule.Options
 
 	// Store configures the store. The broker sets Role, StoreHost, DelayLevels and Logger, and Retention.Readers if it
 	// is nil.

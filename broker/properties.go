@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/schedule/journal"
 )
 
 // parseProperties parses the properties of a request: each is a name, \x01, a value, and \x02. Properties that only
@@ -21,7 +22,7 @@ func parseProperties(text string) []message.Property {
 		pair, text, _ = strings.Cut(text, "\x02")
 		if name, value, ok := strings.Cut(pair, "\x01"); ok {
 			switch name {
-			case "", propDelayedFrom, propCluster, propRegion, propTraced:
+			case "", journal.PropSource, propCluster, propRegion, propTraced:
 			default:
 				list = append(list, message.Property{Name: name, Value: value})
 			}

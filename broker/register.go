@@ -6,8 +6,10 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/nameservice"
 	"github.com/warmlog/warmlog/broker/routing"
+	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -36,7 +38,8 @@ func (b *Broker) brokerID() int64 {
 
 // roleChanged registers the broker in its present role at once.
 func (b *Broker) roleChanged() {
-	if restored := b.tables.restoreTopics(b.store.Queues()); len(restored) > 0 {
+	queues := slices.DeleteFunc(b.store.Queues(), func(q consumequeue.Named) bool { return q.Topic == warmlog.JournalTopic })
+	if restored := b.tables.restoreTopics(queues); len(restored) > 0 {
 		b.o.Logger.Warn("restored topics that have messages, but no configuration", "topics", restored)
 	}
 	if b.node.IsMaster() && b.store.Role() == getmessage.Master { // it accepts messages

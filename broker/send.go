@@ -18,8 +18,6 @@ import (
 
 // Properties that a broker sets or reads. Source: MessageConst.
 const (
-	propRealTopic  = "REAL_TOPIC"
-	propRealQueue  = "REAL_QID"
 	propRetryTopic = "RETRY_TOPIC"
 	propOrigin     = "ORIGIN_MESSAGE_ID"
 	propHalf       = "TRAN_MSG"
@@ -27,9 +25,6 @@ const (
 	propRegion     = "MSG_REGION"
 	propTraced     = "TRACE_ON"
 	propReplyTo    = "REPLY_TO_CLIENT"
-
-	// propDelayedFrom has the physical offset of the delayed message that was delivered. RocketMQ has no such property.
-	propDelayedFrom = "DELAYED_FROM"
 )
 
 // sendRequest is the header of a send. SEND_MESSAGE_V2 and batches use fields with short names.
@@ -201,7 +196,7 @@ func (b *Broker) prepare(m *message.Message, s *sendRequest) error {
 	if property(m.Properties, message.PropUniqueKey) == "" {
 		m.Properties = append(m.Properties, message.Property{Name: message.PropUniqueKey, Value: newUniqueKey()})
 	}
-	b.delay(m)
+	b.scheduler.Delay(m)
 	return nil
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication"
+	"github.com/warmlog/warmlog/schedule/journal"
 )
 
 // sendBack handles CONSUMER_SEND_MSG_BACK: a consumer could not process a message. The message is delayed and stored
@@ -32,7 +33,10 @@ func (b *Broker) sendBack(r *remoting.Request, _ *remoting.Command) error {
 	if err != nil {
 		return refuse(remoting.SystemError, "look message by offset failed, %d: %v", offset, err)
 	}
-	m := messageFromRecord(&v)
+	if string(v.Topic()) == warmlog.JournalTopic {
+		return refuse(remoting.SystemError, "offset %d has no message for consumers", offset)
+	}
+	m := journal.MessageOf(&v)
 	// After a fail-over, another message may have this offset. Clients that get an error send the message themselves.
 	if id != "" && id != property(m.Properties, message.PropUniqueKey) && id != v.ID() {
 		return refuse(remoting.SystemError, "offset %d has another message than %s", offset, id)
@@ -66,7 +70,7 @@ func (b *Broker) sendBack(r *remoting.Request, _ *remoting.Command) error {
 		return err
 	}
 	m.ReconsumeTimes = times + 1
-	b.delay(m)
+	b.scheduler.Delay(m)
 	// If too few slaves have the message, it is stored nevertheless. With an error, the consumer would send it again.
 	if _, err := b.store.AppendWith(b.ctx, m, warmlog.StoreDefault); err != nil && !errors.Is(err, replication.ErrNotHeld) {
 		return refuse(remoting.SystemError, "%v", err)
@@ -75,19 +79,4 @@ func (b *Broker) sendBack(r *remoting.Request, _ *remoting.Command) error {
 		b.counts.addDead(flowKey{topic: topic, group: group})
 	}
 	return nil
-}
-
-// messageFromRecord returns a message with the content of a record. It is valid as long as the record.
-func messageFromRecord(v *message.View) *message.Message {
-	m := &message.Message{
-		Topic: string(v.Topic()), QueueID: v.QueueID(), Body: v.Body(), Flag: v.Flag(),
-		SysFlag: v.SysFlag() &^ message.SysFlagTransactionMask, BornTimestamp: v.BornTimestamp(), BornHost: v.BornHost(),
-		ReconsumeTimes: v.ReconsumeTimes(),
-	}
-	for name, value := range v.Properties().All() {
-		if n := string(name); n != message.PropCRC && n != message.PropMultiQueueOffs {
-			m.Properties = append(m.Properties, message.Property{Name: n, Value: string(value)})
-		}
-	}
-	return m
 }

@@ -359,3 +359,21 @@ func (b *Broker) deadTopic(group string) (string, error) {
 
 // isRetry reports whether a topic is the retry topic of a group.
 func isRetry(topic string) (group string, ok bool) { return strings.CutPrefix(topic, retryPrefix) }
+
+// delayed returns the offset of the next message of a delay level to deliver.
+func (t *tables) delayed(level int32) int64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.delays.Table[level]
+}
+
+func (t *tables) setDelayed(level int32, offset int64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.delays.Table[level] == offset {
+		return
+	}
+	next := maps.Clone(t.delays.Table)
+	next[level] = offset
+	t.delays.Table, t.delays.Version = next, t.delays.Version.Next()
+}

@@ -1,0 +1,119 @@
+package journal
+
+import (
+	"cmp"
+	"container/heap"
+	"iter"
+)
+
+// Kind is the purpose of a table. The values are stored.
+type Kind uint8
+
+const (
+	// Levels is the progress of delay levels. Retention may delete it, because its records follow the messages that they
+	// count.
+	Levels    Kind = iota
+	Timers         // waiting messages
+	Cursors        // the next offset that a group leases
+	Leases         // messages that a group has leased
+	Completed      // messages above the cursor that need no lease
+)
+
+// Key names a table. A table with a topic is deleted with that queue.
+type Key struct {
+	Kind    Kind
+	Group   string
+	Topic   string
+	QueueID int32
+}
+
+// Row is an element of a table. The owner of the table defines Due, Value and Token.
+type Row struct {
+	ID, Due, Value, Token int64
+
+	body, size int64 // physical offset and bytes of the attached record; size 0: none
+}
+
+// Table is a set of rows, ordered by Due and ID. A nil Table is empty.
+type Table struct {
+	rows       rowHeap
+	generation int64 // of its queue
+}
+
+// Len returns the number of rows.
+func (t *Table) Len() int {
+	if t == nil {
+		return 0
+	}
+	return len(t.rows.list)
+}
+
+// Get returns the row with an ID.
+func (t *Table) Get(id int64) (Row, bool) {
+	if t != nil {
+		if i, ok := t.rows.index[id]; ok {
+			return t.rows.list[i], true
+		}
+	}
+	return Row{}, false
+}
+
+// First returns the row that is due first.
+func (t *Table) First() (Row, bool) {
+	if t.Len() == 0 {
+		return Row{}, false
+	}
+	return t.rows.list[0], true
+}
+
+// All yields the rows in any order. The table must not change meanwhile.
+func (t *Table) All() iter.Seq[Row] {
+	return func(yield func(Row) bool) {
+		for i := 0; i < t.Len() && yield(t.rows.list[i]); i++ {
+		}
+	}
+}
+
+func (t *Table) put(r Row) {
+	h := &t.rows
+	i, ok := h.index[r.ID]
+	if !ok {
+		i, h.list = len(h.list), append(h.list, r)
+	}
+	h.list[i], h.index[r.ID] = r, i
+	heap.Fix(h, i)
+}
+
+func (t *Table) remove(id int64) {
+	if i, ok := t.rows.index[id]; ok {
+		heap.Remove(&t.rows, i)
+	}
+}
+
+// rowHeap is a heap with an index by ID. Its elements have no pointers, so the garbage collector skips them.
+type rowHeap struct {
+	list  []Row
+	index map[int64]int
+}
+
+func (h *rowHeap) Len() int { return len(h.list) }
+
+func (h *rowHeap) Less(i, k int) bool {
+	a, b := &h.list[i], &h.list[k]
+	return cmp.Or(cmp.Compare(a.Due, b.Due), cmp.Compare(a.ID, b.ID)) < 0
+}
+
+func (h *rowHeap) Swap(i, k int) {
+	h.list[i], h.list[k] = h.list[k], h.list[i]
+	h.index[h.list[i].ID], h.index[h.list[k].ID] = i, k
+}
+
+// Push is not used: put appends without an allocation.
+func (h *rowHeap) Push(any) {}
+
+func (h *rowHeap) Pop() any {
+	last := len(h.list) - 1
+	delete(h.index, h.list[last].ID)
+	h.list = h.list[:last]
+	return nil
+}

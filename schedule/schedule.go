@@ -1,0 +1,228 @@
+// Package schedule delivers messages at a later time.
+//
+//	scheduler, err := schedule.Open(store, schedule.Options{})
+//	id, err := scheduler.At(ctx, &message.Message{Topic: "reminders", Body: body}, store.Now().Add(time.Hour))
+//
+// Each message is appended to its queue exactly once, also after a crash or a promotion. Messages are delivered in the
+// order of their times, and then of their calls. Deleting a queue deletes the messages that wait for it. Times are those
+// of [warmlog.Store.Now].
+//
+// Open a scheduler on every node, after its replication. It delivers while its store is the master; a slave fails with
+// [warmlog.ErrRole]. An idle scheduler has no goroutine. The state is in [warmlog.JournalTopic], which a broker must close
+// to its clients.
+//
+// # Retention
+//
+// The master appends a waiting message again before its segment is deleted. Until then every store keeps that segment,
+// also a slave or a store without a scheduler: see [warmlog.KeptJournal]. Waiting messages take precedence over limits of
+// size: the log can exceed them by a few times the size of these messages.
+//
+// Messages with a delay level stay where RocketMQ expects them. Retention treats them like other unread messages.
+package schedule
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/schedule/journal"
+)
+
+var (
+	// ErrNotWaiting: the message was delivered or cancelled, or the ID is unknown.
+	ErrNotWaiting = errors.New("the message is not waiting")
+	// ErrFull: Options.MaxWaiting is reached. Nothing was written.
+	ErrFull = errors.New("too many waiting messages")
+)
+
+// Options configure a scheduler. The zero value of each field selects its default.
+type Options struct {
+	// MaxDelay is the longest delay that At accepts. 0: 366 days.
+	MaxDelay time.Duration
+	// MaxWaiting limits the number of waiting messages. Each takes about 100 bytes of memory; bodies stay in the log.
+	// 0: 1,000,000.
+	MaxWaiting int
+	// Levels configures RocketMQ's delay levels. By default they are not delivered.
+	Levels Levels
+	// Logger receives messages for the operator. By default nothing is logged.
+	Logger *slog.Logger
+}
+
+// ID identifies a waiting message on all nodes, also after restarts. It is positive, and not secret.
+type ID int64
+
+// Scheduler delivers the waiting messages of a store. Its methods may be called concurrently.
+type Scheduler struct {
+	store   *warmlog.Store
+	journal *journal.Journal
+	o       Options
+	ctx     context.Context // ends with Close
+	stop    context.CancelFunc
+	queued  atomic.Bool // a run is about to begin
+
+	mu      sync.Mutex // held by a run, before the journal's lock; guards the rest
+	timer   *time.Timer
+	unwatch func() bool
+	levels  []*level
+	term    int64 // for which levels is valid
+	failing bool
+}
+
+// timers has a row for each waiting message. Due is in ms since 1970, and Value is the generation of its queue.
+var timers = journal.Key{Kind: journal.Timers}
+
+// Open starts the scheduler of a writable store, which can have one at a time. It reads its state in the background.
+func Open(store *warmlog.Store, o Options) (*Scheduler, error) {
+	if store == nil {
+		return nil, errors.New("open scheduler: the store is nil")
+	}
+	if o.MaxDelay < 0 || o.MaxWaiting < 0 || slices.ContainsFunc(o.Levels.Delays, func(d time.Duration) bool { return d < 0 }) {
+		return nil, fmt.Errorf("open scheduler: MaxDelay %v, MaxWaiting %d and Levels.Delays %v must not be negative", o.MaxDelay, o.MaxWaiting, o.Levels.Delays)
+	}
+	o.MaxDelay, o.MaxWaiting = cmp.Or(o.MaxDelay, 366*24*time.Hour), cmp.Or(o.MaxWaiting, 1_000_000)
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	j, err := journal.Open(store, o.Logger)
+	if err != nil {
+		return nil, fmt.Errorf("open scheduler: %w", err)
+	}
+	s := &Scheduler{store: store, journal: j, o: o}
+	s.ctx, s.stop = context.WithCancel(context.Background())
+	s.trigger()
+	return s, nil
+}
+
+// Close stops the scheduler and its groups; their methods then fail with [warmlog.ErrClosed]. Closing the store has the
+// same effect.
+func (s *Scheduler) Close() error {
+	s.stop()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.disarm()
+	s.dropLevels()
+	s.journal.Close()
+	return nil
+}
+
+// Store returns the scheduler's store.
+func (s *Scheduler) Store() *warmlog.Store { return s.store }
+
+// Journal returns the scheduler's state, for packages that build on it.
+func (s *Scheduler) Journal() *journal.Journal { return s.journal }
+
+// Wake delivers the messages that are due before it returns, and lets waiting groups look for expired leases. Call it after
+// setting the store's clock forward. Otherwise the step is noticed within half a second.
+func (s *Scheduler) Wake() {
+	for s.run() {
+	}
+	s.journal.Wake()
+}
+
+// segmentReserve is the part of a segment that a waiting message leaves for record headers and its journal record.
+const segmentReserve = 768
+
+// At stores a message, and appends it to its queue at a time, or at once if that has passed. It returns when the message has
+// the store's durability. The errors are [ErrFull] and those of [warmlog.Store.Append]; a time beyond Options.MaxDelay is
+// [warmlog.ErrInvalid]. If the ID is not 0 beside an error, only the wait has failed, and the message is scheduled.
+//
+// The delivered message has its ID in the property DELAYED_FROM, and lacks REAL_TOPIC and REAL_QID.
+func (s *Scheduler) At(ctx context.Context, m *message.Message, at time.Time) (id ID, err error) {
+	now := s.store.Now()
+	switch {
+	case m == nil:
+		return 0, fmt.Errorf("%w: it is nil", warmlog.ErrInvalid)
+	case m.Topic == warmlog.JournalTopic || m.SysFlag&message.SysFlagPrepared != 0:
+		return 0, fmt.Errorf("%w: cannot schedule for Topic %s with SysFlag %#x", warmlog.ErrInvalid, m.Topic, m.SysFlag)
+	case at.Sub(now) > s.o.MaxDelay:
+		return 0, fmt.Errorf("%w: delay is %v, Options.MaxDelay %v", warmlog.ErrInvalid, at.Sub(now), s.o.MaxDelay)
+	}
+	if err := m.Validate(false); err != nil {
+		return 0, err
+	}
+	size := len(m.Body) + len(m.Topic) + len(m.Tags) + len(m.Keys)
+	for _, p := range m.Properties {
+		size += len(p.Name) + len(p.Value) + 2
+	}
+	if limit := s.store.SegmentSize() - segmentReserve; int64(size) > limit {
+		return 0, fmt.Errorf("%w: it has %d bytes, segments allow %d", warmlog.ErrInvalid, size, limit)
+	}
+	first := false
+	err = s.journal.Commit(ctx, func(st *journal.State) error {
+		if st.Table(timers).Len() >= s.o.MaxWaiting {
+			return fmt.Errorf("%w: Options.MaxWaiting is %d", ErrFull, s.o.MaxWaiting)
+		}
+		row := journal.Row{ID: st.Token(), Due: at.UnixMilli(), Value: st.Generation(m.Topic, m.QueueID)}
+		waiting := *m
+		redirect(&waiting, warmlog.JournalTopic, journal.BodyQueue)
+		setProperty(&waiting, journal.PropSource, strconv.FormatInt(row.ID, 10))
+		if err := st.Write(ctx, &waiting, journal.Change{Op: journal.Attach, Key: timers, Row: row}); err != nil {
+			return err
+		}
+		head, _ := st.Table(timers).First()
+		id, first = ID(row.ID), head.ID == row.ID
+		return nil
+	})
+	if first {
+		s.trigger()
+	}
+	return id, err
+}
+
+// Cancel deletes a waiting message, or fails with [ErrNotWaiting]. It returns when that has the store's durability.
+func (s *Scheduler) Cancel(ctx context.Context, id ID) error {
+	return s.journal.Commit(ctx, func(st *journal.State) error {
+		if _, ok := st.Table(timers).Get(int64(id)); !ok {
+			return fmt.Errorf("cancel %d: %w", id, ErrNotWaiting)
+		}
+		return st.Write(ctx, nil, journal.Change{Op: journal.Delete, Key: timers, Row: journal.Row{ID: int64(id)}})
+	})
+}
+
+// Message returns a waiting message, or fails with [ErrNotWaiting]. A broker uses it to check that a client may cancel the
+// message.
+func (s *Scheduler) Message(ctx context.Context, id ID) (m *message.Message, err error) {
+	err = s.journal.Do(ctx, func(st *journal.State) error {
+		if row, ok := st.Table(timers).Get(int64(id)); ok {
+			v, err := st.Attached(row)
+			if m = restore(v); m != nil || err != nil {
+				return err
+			}
+		}
+		return fmt.Errorf("message %d: %w", id, ErrNotWaiting)
+	})
+	return m, err
+}
+
+// redirect moves a message to the queue in which it waits.
+func redirect(m *message.Message, topic string, queue int32) {
+	setProperty(m, journal.PropTopic, m.Topic)
+	setProperty(m, journal.PropQueue, strconv.Itoa(int(m.QueueID)))
+	m.Topic, m.QueueID = topic, queue
+}
+
+// restore undoes redirect, and returns nil for nil. The message is invalid if the record has no destination.
+func restore(v *message.View, without ...string) *message.Message {
+	if v == nil {
+		return nil
+	}
+	m := journal.MessageOf(v, append(without, journal.PropTopic, journal.PropQueue)...)
+	queue, err := strconv.ParseInt(string(v.Property(journal.PropQueue)), 10, 32)
+	if m.Topic, m.QueueID = string(v.Property(journal.PropTopic)), int32(queue); err != nil || m.Topic == warmlog.JournalTopic {
+		m.QueueID = -1
+	}
+	return m
+}
+
+// setProperty sets a property in a copy of the message's list.
+func setProperty(m *message.Message, name, value string) {
+	others := slices.DeleteFunc(slices.Clone(m.Properties), func(p message.Property) bool { return p.Name == name })
+	m.Properties = append(others, message.Property{Name: name, Value: value})
+}
