@@ -1,0 +1,245 @@
+// Package group leases the messages of queues to workers one by one, like the pull consumers of NATS and RocketMQ's pop.
+//
+//	workers, err := group.Open(scheduler, "workers", group.Options{Topics: []string{"jobs"}})
+//	var batch group.Batch
+//	err = workers.Pull(ctx, 10, &batch)
+//	for _, record := range batch.Records() { … }
+//	err = workers.Ack(ctx, batch.Leases...)
+//	batch.Release()
+//
+// A group has no members. A message is leased again until it is acknowledged or becomes a dead letter. The state is in the
+// log, so it survives crashes, retention and fail-over. On a slave, methods fail with [warmlog.ErrRole].
+//
+// Deleting a queue deletes its position and leases. Retention deletes unacknowledged messages like any others, unless
+// Retention.KeepUnread is set: see [Group.Readers]. Batch.Lost counts them. Groups continue above Retention.RefuseAbove,
+// so that they can drain a full disk.
+package group
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/progress"
+	"github.com/warmlog/warmlog/schedule"
+	"github.com/warmlog/warmlog/schedule/journal"
+)
+
+// Options configure a group. They are not stored. The zero value of each field selects its default.
+type Options struct {
+	// Topics are the topics of Pull and Take, with all queues that they have or get. A new group begins with their first
+	// messages: see [Group.Seek].
+	Topics []string
+	// Ordered allows one lease per queue, so that its messages are processed in order.
+	Ordered bool
+	// AckWait is the duration of a lease. 0: 30 s.
+	AckWait time.Duration
+	// Backoff has the pauses after the first expired lease of a message, the second one and so on. When one more expires,
+	// the next pull moves the message to the dead-letter topic. Empty: no pauses and no dead letters.
+	Backoff []time.Duration
+	// DeadLetterTopic gets dead letters in queue 0, with their topic in the property RETRY_TOPIC. The default is "%DLQ%"
+	// followed by the group's name.
+	DeadLetterTopic string
+	// MaxPending limits the unacknowledged messages of a queue. At the limit, only those are leased. Each takes about 100
+	// bytes of memory. 0: 65,536.
+	MaxPending int
+}
+
+// Offsets for [Group.Seek] and Request.Start. Other offsets outside a queue also mean its nearest end.
+const (
+	First int64 = 0         // the oldest message
+	Last  int64 = 1<<63 - 1 // after the newest message
+)
+
+// Group is a consumer group. Its methods may be called concurrently.
+type Group struct {
+	name    string
+	o       Options
+	store   *warmlog.Store
+	journal *journal.Journal
+	listed  atomic.Pointer[queueList]
+	turn    atomic.Uint64 // selects the queue that Take tries first
+}
+
+// Open returns the group with a name. It reads and writes nothing, and the group needs no Close. Groups with the same name
+// share their state.
+func Open(s *schedule.Scheduler, name string, o Options) (*Group, error) {
+	switch {
+	case s == nil:
+		return nil, errors.New("open group: the scheduler is nil")
+	case name == "" || len(name) > message.MaxTopic:
+		return nil, fmt.Errorf("open group: the name has %d bytes, must have 1 to %d", len(name), message.MaxTopic)
+	case o.AckWait < 0 || o.MaxPending < 0 || len(o.Backoff) > 0 && slices.Min(o.Backoff) < 0:
+		return nil, fmt.Errorf("open group %s: AckWait %v, MaxPending %d and Backoff %v must not be negative", name, o.AckWait, o.MaxPending, o.Backoff)
+	}
+	o.AckWait, o.MaxPending = cmp.Or(o.AckWait, 30*time.Second), cmp.Or(o.MaxPending, 1<<16)
+	o.DeadLetterTopic = cmp.Or(o.DeadLetterTopic, "%DLQ%"+name)
+	o.Topics, o.Backoff = slices.Compact(slices.Sorted(slices.Values(o.Topics))), slices.Clone(o.Backoff)
+	for _, topic := range append([]string{o.DeadLetterTopic}, o.Topics...) {
+		if err := validQueue(topic, 0); err != nil {
+			return nil, fmt.Errorf("open group %s: Topics or DeadLetterTopic: %w", name, err)
+		}
+	}
+	return &Group{name: name, o: o, store: s.Store(), journal: s.Journal()}, nil
+}
+
+func validQueue(topic string, id int32) error {
+	if topic == warmlog.JournalTopic {
+		return fmt.Errorf("%w: topic %s is reserved", warmlog.ErrInvalid, topic)
+	}
+	if message.IsLight(topic) { // its records have the offsets of another queue
+		return fmt.Errorf("%w: topic %s is a light message queue", warmlog.ErrInvalid, topic)
+	}
+	return (&message.Message{Topic: topic, QueueID: id}).Validate(false)
+}
+
+// queue names the tables of a group for one queue.
+type queue struct {
+	// cursor has one row. Its Value is the offset of the first message that was never leased.
+	cursor journal.Key
+	// leases has the unacknowledged messages below the cursor. ID is the offset, Value the attempt, and Due the time of the
+	// next one in ms since 1970.
+	leases journal.Key
+	// completed has the completed messages from the cursor on. ID is the offset.
+	completed journal.Key
+}
+
+func (g *Group) queue(topic string, id int32) queue {
+	key := func(kind journal.Kind) journal.Key {
+		return journal.Key{Kind: kind, Group: g.name, Topic: topic, QueueID: id}
+	}
+	return queue{key(journal.Cursors), key(journal.Leases), key(journal.Completed)}
+}
+
+func (q queue) moveTo(offset int64) journal.Change {
+	return journal.Change{Key: q.cursor, Row: journal.Row{Value: offset}}
+}
+
+func remove(table journal.Key, offset int64) journal.Change {
+	return journal.Change{Op: journal.Delete, Key: table, Row: journal.Row{ID: offset}}
+}
+
+// bounds returns the bounds of a queue's newest generation, which are 0 if the queue is unknown.
+func (g *Group) bounds(ctx context.Context, st *journal.State, q queue) (low, high int64, err error) {
+	topic, id := q.cursor.Topic, q.cursor.QueueID
+	if deleted := st.Generation(topic, id); deleted > 0 && st.Table(q.cursor).Len() == 0 { // the deletion may be under way
+		if _, visible := g.store.Bounds(); visible <= deleted {
+			return 0, 0, nil
+		}
+		if err := g.store.Dispatch(ctx); err != nil {
+			return 0, 0, err
+		}
+	}
+	if low, high, err = g.store.QueueBounds(ctx, topic, id); errors.Is(err, warmlog.ErrUnknownQueue) {
+		err = nil
+	}
+	return low, high, err
+}
+
+// Seek makes the group continue at an offset of a queue, and ends its leases there. It returns when that has the store's
+// durability.
+func (g *Group) Seek(ctx context.Context, topic string, queueID int32, offset int64) error {
+	if err := validQueue(topic, queueID); err != nil {
+		return err
+	}
+	q := g.queue(topic, queueID)
+	return g.journal.Commit(ctx, func(st *journal.State) error {
+		low, high, err := g.bounds(ctx, st, q)
+		if err != nil {
+			return err
+		}
+		return st.Write(ctx, nil, journal.Change{Op: journal.Clear, Key: q.leases}, journal.Change{Op: journal.Clear, Key: q.completed},
+			q.moveTo(min(max(offset, low), high)))
+	})
+}
+
+// Delete deletes the positions and leases of the group in the given topics, or in all if none is given. If the group is
+// used again, it begins like a new one.
+func (g *Group) Delete(ctx context.Context, topics ...string) error {
+	return g.journal.Commit(ctx, func(st *journal.State) error {
+		var changes []journal.Change
+		for k := range st.Keys() {
+			if k.Group == g.name && (len(topics) == 0 || slices.Contains(topics, k.Topic)) {
+				changes = append(changes, journal.Change{Op: journal.Clear, Key: k})
+			}
+		}
+		// Cursors come first, so that an interrupted deletion skips no message.
+		slices.SortFunc(changes, func(a, b journal.Change) int { return cmp.Compare(a.Key.Kind, b.Key.Kind) })
+		return st.Write(ctx, nil, changes...)
+	})
+}
+
+// Lags returns the lag in each queue of Options.Topics, and in others in which the group has a position. Leased messages
+// count until they are acknowledged: Offset is End minus the number of unacknowledged messages. A slave returns no lags.
+func (g *Group) Lags(ctx context.Context) (lags []progress.Lag, err error) {
+	queues := slices.DeleteFunc(g.store.Queues(), func(q consumequeue.Named) bool { return !slices.Contains(g.o.Topics, q.Topic) })
+	err = g.journal.Do(ctx, func(st *journal.State) error {
+		for k := range st.Keys() {
+			if k.Group == g.name && k.Kind == journal.Cursors {
+				queues = append(queues, consumequeue.Named{Topic: k.Topic, ID: k.QueueID})
+			}
+		}
+		slices.SortFunc(queues, func(a, b consumequeue.Named) int {
+			return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.ID, b.ID))
+		})
+		for _, q := range slices.Compact(queues) {
+			lag, _, err := g.lag(ctx, st, g.queue(q.Topic, q.ID))
+			if err != nil {
+				return err
+			}
+			lags = append(lags, lag)
+		}
+		return nil
+	})
+	if errors.Is(err, warmlog.ErrRole) {
+		return nil, nil
+	}
+	return lags, err
+}
+
+// lag returns the lag in a queue, and the oldest offset that is not acknowledged.
+func (g *Group) lag(ctx context.Context, st *journal.State, q queue) (lag progress.Lag, oldest int64, err error) {
+	low, high, err := g.bounds(ctx, st, q)
+	cursor, _ := st.Table(q.cursor).First()
+	next := min(max(cursor.Value, low), high)
+	oldest = next
+	lag = progress.Lag{Group: g.name, Topic: q.cursor.Topic, QueueID: q.cursor.QueueID, Offset: next, End: high}
+	for r := range st.Table(q.leases).All() {
+		if r.ID >= low && r.ID < next {
+			oldest, lag.Offset = min(oldest, r.ID), lag.Offset-1
+		}
+	}
+	for r := range st.Table(q.completed).All() {
+		if r.ID >= next {
+			lag.Offset++
+		}
+	}
+	return lag, oldest, err
+}
+
+// Readers yields the group with its oldest unacknowledged offset, if it reads the queue. Use it as Retention.Readers. A slave
+// yields nothing.
+func (g *Group) Readers(topic string, queueID int32) iter.Seq2[string, int64] {
+	ctx, q, found := context.Background(), g.queue(topic, queueID), map[string]int64{}
+	err := g.journal.Do(ctx, func(st *journal.State) error {
+		if st.Table(q.cursor).Len() == 0 && !slices.Contains(g.o.Topics, topic) {
+			return nil
+		}
+		_, oldest, err := g.lag(ctx, st, q)
+		found[g.name] = oldest
+		return err
+	})
+	if err != nil && !errors.Is(err, warmlog.ErrRole) {
+		found[g.name] = First // the position is unknown
+	}
+	return maps.All(found)
+}

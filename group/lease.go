@@ -1,0 +1,166 @@
+package group
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/schedule/journal"
+)
+
+// ErrStale: the message was acknowledged, leased again, or deleted with its queue, or Seek has ended the lease.
+var ErrStale = errors.New("stale lease")
+
+// Lease is the right to acknowledge a message. It stays valid after Until, as long as the message is not leased again.
+// Topic, QueueID, Offset and Token identify it; methods ignore the other fields.
+type Lease struct {
+	Topic   string
+	QueueID int32
+	Offset  int64
+	Token   int64 // the same for all leases of a batch; not secret
+	Attempt int   // from 1
+	Until   time.Time
+}
+
+// String returns a handle for [ParseLease], which can be a part of a URL.
+func (l Lease) String() string {
+	return fmt.Sprintf("%d.%d.%d.%x", l.QueueID, l.Offset, l.Token, l.Topic)
+}
+
+// ParseLease returns the lease of a handle, without Attempt and Until.
+func ParseLease(handle string) (l Lease, err error) {
+	if _, err := fmt.Sscanf(handle, "%d.%d.%d.%x", &l.QueueID, &l.Offset, &l.Token, &l.Topic); err != nil || l.String() != handle {
+		return Lease{}, fmt.Errorf("invalid lease %.80q", handle)
+	}
+	return l, nil
+}
+
+// find returns the table and row of a valid lease.
+func (g *Group) find(st *journal.State, l Lease) (journal.Key, journal.Row, error) {
+	table := g.queue(l.Topic, l.QueueID).leases
+	row, ok := st.Table(table).Get(l.Offset)
+	if !ok || row.Token != l.Token {
+		return table, row, g.stale(l.Topic, l.QueueID, l.Offset)
+	}
+	return table, row, nil
+}
+
+func (g *Group) stale(topic string, queueID int32, offset int64) error {
+	return fmt.Errorf("%w: group %s, offset %d of %s/%d", ErrStale, g.name, offset, topic, queueID)
+}
+
+// Ack acknowledges messages, and returns when that has the store's durability and replicas. Concurrent calls share syncs. If
+// some leases are stale, it acknowledges the others and returns [ErrStale].
+func (g *Group) Ack(ctx context.Context, leases ...Lease) error {
+	return g.journal.Commit(ctx, func(st *journal.State) (stale error) {
+		changes := make([]journal.Change, 0, len(leases))
+		for _, l := range leases {
+			if table, _, err := g.find(st, l); err != nil {
+				stale = err
+			} else {
+				changes = append(changes, remove(table, l.Offset))
+			}
+		}
+		return cmp.Or(st.Write(ctx, nil, changes...), stale)
+	})
+}
+
+// Extend makes a lease end after d from now, and waits like Ack. The token stays the same. With 0 the message is available
+// at once, without its backoff.
+func (g *Group) Extend(ctx context.Context, l Lease, d time.Duration) (Lease, error) {
+	if d < 0 {
+		return l, fmt.Errorf("extend: the duration %v is negative", d)
+	}
+	err := g.journal.Commit(ctx, func(st *journal.State) error {
+		table, row, err := g.find(st, l)
+		if err != nil {
+			return err
+		}
+		l.Attempt, l.Until = int(row.Value), g.store.Now().Add(d)
+		if row.Due = g.due(l); d == 0 {
+			row.Due = 0
+		}
+		return st.Write(ctx, nil, journal.Change{Key: table, Row: row})
+	})
+	return l, err
+}
+
+// due returns the time of the attempt that follows a lease, in ms since 1970.
+func (g *Group) due(l Lease) int64 {
+	if l.Attempt >= 1 && l.Attempt <= len(g.o.Backoff) {
+		return l.Until.Add(g.o.Backoff[l.Attempt-1]).UnixMilli()
+	}
+	return l.Until.UnixMilli()
+}
+
+// Forward acknowledges a message and appends another one. Both take effect or neither, also in a crash or fail-over. It
+// waits like Ack.
+func (g *Group) Forward(ctx context.Context, l Lease, m *message.Message) error {
+	return g.journal.Commit(ctx, func(st *journal.State) error {
+		table, _, err := g.find(st, l)
+		if err != nil {
+			return err
+		}
+		return forward(ctx, st, m, remove(table, l.Offset))
+	})
+}
+
+// Complete is like [Group.Forward] for the message at an offset, whether it is leased or not. m may be nil. Only the first
+// call for a message succeeds; later ones fail with [ErrStale]. A broker can commit or roll back half messages with it, and
+// use their leases for check-backs.
+func (g *Group) Complete(ctx context.Context, topic string, queueID int32, offset int64, m *message.Message) error {
+	q := g.queue(topic, queueID)
+	return g.journal.Commit(ctx, func(st *journal.State) error {
+		if _, leased := st.Table(q.leases).Get(offset); leased {
+			return forward(ctx, st, m, remove(q.leases, offset))
+		}
+		low, high, err := g.bounds(ctx, st, q)
+		if err != nil {
+			return err
+		}
+		next, err := q.next(ctx, st, low)
+		if err != nil {
+			return err
+		}
+		if _, done := st.Table(q.completed).Get(offset); done || offset < max(next, low) || offset >= high {
+			return g.stale(topic, queueID, offset)
+		}
+		if offset == next {
+			return forward(ctx, st, m, q.moveTo(next+1))
+		}
+		return forward(ctx, st, m, q.moveTo(next), journal.Change{Key: q.completed, Row: journal.Row{ID: offset}})
+	})
+}
+
+// forward writes changes with a message of the caller, which may be nil.
+func forward(ctx context.Context, st *journal.State, m *message.Message, changes ...journal.Change) error {
+	if m != nil {
+		if err := validQueue(m.Topic, m.QueueID); err != nil {
+			return err
+		}
+	}
+	return st.Write(ctx, m, changes...)
+}
+
+// propOrigin has the topic of a dead letter. Source: MessageConst.
+const propOrigin = "RETRY_TOPIC"
+
+// deadLetter moves a message to the dead-letter topic. If no valid copy exists, for example because the message fills a
+// segment, the dead letter has an empty body and the place of the message in the property DEAD_LETTER_OF.
+func (g *Group) deadLetter(ctx context.Context, st *journal.State, q queue, v *message.View, offset int64) error {
+	m, origin := journal.MessageOf(v, propOrigin), message.Property{Name: propOrigin, Value: q.leases.Topic}
+	row, _ := st.Table(q.leases).Get(offset)
+	m.Topic, m.QueueID, m.ReconsumeTimes = g.o.DeadLetterTopic, 0, m.ReconsumeTimes+int32(row.Value)
+	m.Properties = append(m.Properties, origin)
+	if v.Check() == nil { // a copy would give corrupt bytes a valid checksum
+		if err := st.Write(ctx, m, remove(q.leases, offset)); !errors.Is(err, warmlog.ErrInvalid) {
+			return err
+		}
+	}
+	place := message.Property{Name: "DEAD_LETTER_OF", Value: fmt.Sprintf("%q/%d/%d", q.leases.Topic, q.leases.QueueID, offset)}
+	return st.Write(ctx, &message.Message{Topic: m.Topic, Properties: []message.Property{place}}, remove(q.leases, offset))
+}

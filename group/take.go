@@ -1,0 +1,273 @@
+package group
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/schedule/journal"
+)
+
+// Batch has leased messages of one queue, without a copy. Leases[i] belongs to Records()[i]. The zero Batch is ready for use,
+// and can be reused. Release it when the records are no longer needed; the leases stay valid.
+//
+// Lost and Corrupt report the messages that the call has skipped for good.
+type Batch struct {
+	getmessage.Batch
+	Leases []Lease
+
+	changes []journal.Change
+}
+
+func (b *Batch) reset() {
+	b.Release()
+	b.Leases, b.Bytes, b.Lost, b.Corrupt, b.Status = nil, 0, 0, nil, getmessage.OffsetOverflowOne
+}
+
+// Request selects messages of one queue, which need not belong to Options.Topics.
+type Request struct {
+	Topic   string
+	QueueID int32
+	// Max limits the number of messages, like the store's Options.Limits. 0: 32. A batch has at most 511, and fewer
+	// with segments below 64 KiB.
+	Max int
+	// AckWait is the duration of the leases. 0: Options.AckWait.
+	AckWait time.Duration
+	// Filter selects among the messages that were never leased. The group skips the others for good.
+	Filter getmessage.Filter
+	// Start is the offset at which the group begins if it has no position in the queue: [First], [Last] or another one.
+	Start int64
+	// Ordered allows one batch per queue: no message is leased while another lease lasts.
+	Ordered bool
+	// MaxAttempts is the number of leases after which a message becomes a dead letter. 0: as Options.Backoff implies.
+	MaxAttempts int
+}
+
+func (r *Request) validate() error {
+	if r.Max < 0 || r.AckWait < 0 || r.MaxAttempts < 0 {
+		return fmt.Errorf("request: Max %d, AckWait %v and MaxAttempts %d must not be negative", r.Max, r.AckWait, r.MaxAttempts)
+	}
+	return validQueue(r.Topic, r.QueueID)
+}
+
+// plan is the next read of a queue. The read runs without the journal's lock, because it can wait for the disk. Its messages
+// are leased only if the plan is still the same afterwards.
+type plan struct {
+	term, generation int64
+	action           action
+	offset           int64
+	count            int
+	due              int64 // with idle and blocked: when a lease expires, in ms since 1970
+}
+
+type action uint8
+
+const (
+	blocked action = iota // by leases
+	idle                  // at the end of the queue
+	leaseNew
+	leaseAgain
+	deadLetter
+)
+
+// next returns the cursor, or start if there is none. It first moves the cursor past completed messages.
+func (q queue) next(ctx context.Context, st *journal.State, start int64) (int64, error) {
+	if cursor, ok := st.Table(q.cursor).First(); ok {
+		start = cursor.Value
+	}
+	for {
+		done, ok := st.Table(q.completed).First()
+		if !ok || done.ID > start {
+			return start, nil
+		}
+		start = max(start, done.ID+1)
+		if err := st.Write(ctx, nil, q.moveTo(start), remove(q.completed, done.ID)); err != nil {
+			return 0, err
+		}
+	}
+}
+
+func (g *Group) plan(ctx context.Context, st *journal.State, req *Request, now int64) (plan, error) {
+	q := g.queue(req.Topic, req.QueueID)
+	p := plan{term: st.Term(), generation: st.Generation(req.Topic, req.QueueID), count: min(cmp.Or(req.Max, 32), st.MaxChanges()-1)}
+	if g.o.Ordered {
+		p.count = 1
+	}
+	leases, ordered := st.Table(q.leases), g.o.Ordered || req.Ordered
+	first, pending := leases.First()
+	if !pending {
+		first.Due = math.MaxInt64
+	}
+	if ordered {
+		for r := range leases.All() {
+			first.ID, first.Due = min(first.ID, r.ID), max(first.Due, r.Due)
+		}
+	}
+	if first.Due <= now {
+		return g.planExpired(p, leases, first.ID, req.MaxAttempts, now), nil
+	}
+	if p.count = min(p.count, g.o.MaxPending-leases.Len()); p.count <= 0 || ordered && pending {
+		return plan{action: blocked, due: first.Due}, nil
+	}
+	low, high, err := g.bounds(ctx, st, q)
+	if err != nil {
+		return p, err
+	}
+	if p.offset, err = q.next(ctx, st, min(max(req.Start, low), high)); err != nil {
+		return p, err
+	}
+	if p.offset > high || req.Start > First && st.Table(q.cursor).Len() == 0 {
+		p.offset = min(p.offset, high)
+		err = st.Write(ctx, nil, q.moveTo(p.offset))
+	}
+	if p.action = leaseNew; p.offset == high {
+		p.action, p.due = idle, first.Due
+	}
+	return p, err
+}
+
+// planExpired plans the read of consecutive messages whose leases have expired.
+func (g *Group) planExpired(p plan, leases *journal.Table, offset int64, maxAttempts int, now int64) plan {
+	if maxAttempts == 0 && len(g.o.Backoff) > 0 {
+		maxAttempts = len(g.o.Backoff) + 1
+	}
+	n := 0
+	for ; n < p.count; n++ {
+		if r, ok := leases.Get(offset + int64(n)); !ok || r.Due > now || maxAttempts > 0 && r.Value >= int64(maxAttempts) {
+			break
+		}
+	}
+	if p.action, p.offset, p.count = leaseAgain, offset, n; n == 0 {
+		p.action, p.count = deadLetter, 1
+	}
+	return p
+}
+
+var errNilBatch = errors.New("take: the batch is nil")
+
+// TakeFrom leases messages of one queue, those with expired leases first. The batch is empty if none is available: see
+// [Group.Wait]. TakeFrom waits neither for messages nor for durability. If a lease is lost in a crash or fail-over, its
+// message is available again, and the lease is stale.
+func (g *Group) TakeFrom(ctx context.Context, req Request, b *Batch) error {
+	if b == nil {
+		return errNilBatch
+	}
+	b.reset()
+	return g.take(ctx, req, b)
+}
+
+// take is TakeFrom for a batch without leases. It adds to Lost and Corrupt.
+func (g *Group) take(ctx context.Context, req Request, b *Batch) error {
+	t := taking{g: g, q: g.queue(req.Topic, req.QueueID), req: req, b: b, lost: b.Lost, corrupt: b.Corrupt}
+	b.Corrupt = nil
+	err := req.validate()
+	for more := true; more && err == nil && len(b.Leases) == 0; {
+		more, err = t.step(ctx)
+	}
+	if err != nil || len(b.Leases) == 0 {
+		b.reset()
+	}
+	b.Lost, b.Corrupt = t.lost, t.corrupt
+	return err
+}
+
+// taking is the state of a call of take.
+type taking struct {
+	g       *Group
+	q       queue
+	req     Request
+	b       *Batch
+	lost    int64
+	corrupt []*message.CorruptionError
+}
+
+// step plans a read, reads, and applies the result. It reports whether another step can find messages.
+func (t *taking) step(ctx context.Context) (more bool, err error) {
+	g, b, now := t.g, t.b, t.g.store.Now().UnixMilli()
+	var p plan
+	err = g.journal.Do(ctx, func(st *journal.State) (err error) {
+		p, err = g.plan(ctx, st, &t.req, now)
+		return err
+	})
+	if err != nil || p.action <= idle {
+		return false, err
+	}
+	get := getmessage.Request{Group: g.name, Topic: t.req.Topic, QueueID: t.req.QueueID, Offset: p.offset, MaxMessages: p.count, CheckAll: true}
+	if p.action == leaseNew {
+		get.Filter = t.req.Filter
+	}
+	if err := g.store.Get(ctx, &get, &b.Batch); err != nil || b.Status == getmessage.OffsetFoundNull {
+		return false, err
+	}
+	offsets, deleted := make([]int64, len(b.Records())), false
+	var dead message.View
+	err = getmessage.Guard(func() {
+		for i := range offsets {
+			v := &b.Records()[i]
+			offsets[i], deleted = v.QueueOffset(), deleted || v.PhysicalOffset() < p.generation
+			if p.action == deadLetter {
+				dead = v.Clone()
+			}
+		}
+	})
+	if err != nil || deleted || p.action == leaseNew && b.NextOffset <= p.offset {
+		return false, err
+	}
+	return true, g.journal.Do(ctx, func(st *journal.State) error {
+		switch again, err := g.plan(ctx, st, &t.req, now); {
+		case err != nil || again != p:
+			return err
+		case p.action == leaseNew:
+			return t.leaseNew(ctx, st, offsets)
+		case len(offsets) == 0 || offsets[0] != p.offset: // deleted or corrupt since its last lease
+			if len(b.Corrupt) > 0 {
+				t.corrupt = append(t.corrupt, b.Corrupt[0])
+			} else {
+				t.lost++
+			}
+			return st.Write(ctx, nil, remove(t.q.leases, p.offset))
+		case p.action == deadLetter:
+			return g.deadLetter(ctx, st, t.q, &dead, p.offset)
+		case offsets[len(offsets)-1] != p.offset+int64(len(offsets)-1): // the read has skipped a corrupt message
+			t.req.Max = 1
+			return nil
+		}
+		return t.lease(ctx, st, offsets)
+	})
+}
+
+// leaseNew leases the messages of the batch, unless one of them is completed. Then the next step reads around that one.
+func (t *taking) leaseNew(ctx context.Context, st *journal.State, offsets []int64) error {
+	next, completed := t.b.NextOffset, st.Table(t.q.completed)
+	for i, offset := range offsets {
+		if _, done := completed.Get(offset); done && i > 0 {
+			t.req.Max = i
+			return nil
+		} else if done {
+			next, offsets = offset, nil
+			break
+		}
+	}
+	t.lost, t.corrupt = t.lost+t.b.Lost, append(t.corrupt, t.b.Corrupt...)
+	return t.lease(ctx, st, offsets, t.q.moveTo(next))
+}
+
+// lease writes leases and other changes in one record.
+func (t *taking) lease(ctx context.Context, st *journal.State, offsets []int64, then ...journal.Change) error {
+	b, table := t.b, st.Table(t.q.leases)
+	l := Lease{Topic: t.req.Topic, QueueID: t.req.QueueID, Token: st.Token(), Until: t.g.store.Now().Add(cmp.Or(t.req.AckWait, t.g.o.AckWait))}
+	b.Leases, b.changes = make([]Lease, len(offsets)), b.changes[:0]
+	for i, offset := range offsets {
+		last, _ := table.Get(offset)
+		l.Offset, l.Attempt = offset, int(last.Value)+1
+		b.Leases[i] = l
+		b.changes = append(b.changes, journal.Change{Key: t.q.leases, Row: journal.Row{ID: offset, Due: t.g.due(l), Value: int64(l.Attempt), Token: l.Token}})
+	}
+	b.changes = append(b.changes, then...)
+	return st.Write(ctx, nil, b.changes...)
+}
