@@ -9,6 +9,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -372,9 +373,33 @@ func TestCurrentSegmentExpires(t *testing.T) {
 			if begin, left, _ := retained(t, s); begin != (round+1)<<30 || left != 1 {
 				t.Fatalf("expired: the log begins at %d, %d segments", begin, left)
 			}
+			copied := t.TempDir() // is recovered as after a crash
+			must(t, s.Snapshot(t.Context(), copied))
+			if end, err := storetest.Open(t, copied, warmlog.Options{}).QueueEnd(t.Context(), "orders", 0); end != 5*round+5 {
+				t.Errorf("the queue of a snapshot ends at %d: %v", end, err)
+			}
 			reopen()
 			storetest.Sound(t, s)
 		}
+	}
+}
+
+func TestMaxBytesIgnoresTheRestOfRolledSegments(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("holes are known on Linux only")
+	}
+	c := newTestClock()
+	s := storetest.Create(t, t.TempDir(), warmlog.Options{SegmentSize: 8 << 20, Clock: c.now})
+	must(t, s.SetRetention(warmlog.Retention{MaxAge: day, MaxBytes: 8 << 20}))
+	for n := range int64(2) {
+		storetest.Append(t, s, "orders", 0, 2*n, 1)
+		c.add(day / 2)
+		storetest.Append(t, s, "orders", 0, 2*n+1, 1)
+		c.add(time.Second)
+		retained(t, s)
+	}
+	if begin, left, _ := retained(t, s); begin != 0 || left != 3 {
+		t.Errorf("the log begins at %d, %d segments", begin, left)
 	}
 }
 

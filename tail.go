@@ -102,6 +102,12 @@ func (s *Store) quarantineEnd(seg *commitlog.Segment, end int64) error {
 	if err != nil {
 		return err
 	}
+	if fsutil.Shared(seg.Path()) { // with a snapshot, which must not get the zeros or later appends
+		if err := s.rewriteSegment(seg, n, func(int64) error { return nil }); err != nil {
+			return err
+		}
+		s.log.Reopen(seg)
+	}
 	f, err := os.OpenFile(seg.Path(), os.O_RDWR, 0)
 	if err != nil {
 		return err

@@ -21,7 +21,7 @@ const (
 	kindRefuse                    // from either end, before it closes the connection: JSON of refusal
 	kindWait                      // from either end: a heartbeat before the slave follows
 	kindWelcome                   // from the master: where the slave continues, JSON of welcome
-	kindLog                       // from the master: logHead and a part of the log; without one, a heartbeat
+	kindLog                       // from the master: logHead and a part of the log, or the head of a commitlog.LongBlank; without either, a heartbeat
 	kindAck                       // from the slave: ack, also as a heartbeat
 	kindDeletions                 // from the master: queues that were deleted at this offset of the log, as JSON
 	kindDocument                  // from either end: JSON of Document

@@ -19,7 +19,7 @@ import (
 // startBroker starts a broker and returns its address.
 func startBroker(t *testing.T, args ...string) (p *process, address string) {
 	t.Helper()
-	p = start(t, append([]string{"serve", "--json", "--dir", t.TempDir(), "--listen", "127.0.0.1:0", "--ha", "127.0.0.1:0", "--name-service", "127.0.0.1:0"}, args...)...)
+	p = start(t, append([]string{"serve", "--disk-limits=0", "--json", "--dir", t.TempDir(), "--listen", "127.0.0.1:0", "--ha", "127.0.0.1:0", "--name-service", "127.0.0.1:0"}, args...)...)
 	return p, lines[servingJSON](t, p.line())[0].Address
 }
 

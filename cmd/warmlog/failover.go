@@ -228,7 +228,7 @@ func (f *failover) start(id int) error {
 	}
 	b := &f.brokers[id]
 	listen, ha := cmp.Or(b.at.Address, "127.0.0.1:0"), cmp.Or(b.at.HA, "127.0.0.1:0")
-	args := []string{"serve", "--json", "--until-eof", "--dir", filepath.Join(f.dir, strconv.Itoa(id)), "--broker-id", strconv.Itoa(id),
+	args := []string{"serve", "--disk-limits=0", "--json", "--until-eof", "--dir", filepath.Join(f.dir, strconv.Itoa(id)), "--broker-id", strconv.Itoa(id),
 		"--listen", listen, "--ha", ha, "--name-service=", "--threshold", strconv.Itoa(failoverThreshold), "--segment-size", strconv.Itoa(demoSegmentSize)}
 	if id != 0 {
 		args = append(args, "--master-ha", f.brokers[0].at.HA)

@@ -85,10 +85,10 @@ func secret(t *testing.T) []string {
 func TestSecuredBrokers(t *testing.T) {
 	t.Parallel()
 	flags := append(certificates(t), secret(t)...)
-	master := start(t, append([]string{"serve", "--json", "--dir", t.TempDir(), "--listen", "127.0.0.1:0", "--ha", "127.0.0.1:0", "--name-service="}, flags...)...)
+	master := start(t, append([]string{"serve", "--disk-limits=0", "--json", "--dir", t.TempDir(), "--listen", "127.0.0.1:0", "--ha", "127.0.0.1:0", "--name-service="}, flags...)...)
 	at := lines[servingJSON](t, master.line())[0].HA
 	slave := func(flags []string) *process {
-		return start(t, append([]string{"serve", "--dir", t.TempDir(), "--broker-id", "1", "--listen", "127.0.0.1:0", "--ha", "127.0.0.1:0", "--master-ha", at}, flags...)...)
+		return start(t, append([]string{"serve", "--disk-limits=0", "--dir", t.TempDir(), "--broker-id", "1", "--listen", "127.0.0.1:0", "--ha", "127.0.0.1:0", "--master-ha", at}, flags...)...)
 	}
 	untrusted := slave(append(flags[:6:6], secret(t)...))
 	untrusted.reports("the shared secrets of the two nodes differ")

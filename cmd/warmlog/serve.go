@@ -40,6 +40,7 @@ type serveFlags struct {
 	flushed     bool
 	clients     remoting.Options
 	security    securityFlags
+	retention   retentionFlags
 	lease       leaseFlags
 	grace       time.Duration
 	untilEOF    bool
@@ -99,6 +100,7 @@ If that set is lost, promote one broker with -v 0,force: an unclean election.`,
 	flags.IntVar(&f.clients.MaxConns, "max-connections", 20000, "maximum connections of the broker, and of the name service")
 	f.security.register(cmd)
 	f.lease.register(cmd)
+	f.retention.register(cmd)
 	flags.BoolVar(&f.broker.Init, "init", false, "with --lease, let this broker be the first master of a new cluster; no effect once its store has been a master or slave")
 	flags.Int64Var(&f.clients.MaxMemory, "max-memory", 512<<20, "maximum bytes buffered for all clients, beyond 64 KiB each")
 	flags.DurationSliceVar(&f.broker.DelayLevels, "delay-levels", nil, "delays of level 1, 2 and so on, as in 1s,5s,24h (default RocketMQ's 18)")
@@ -133,7 +135,7 @@ func (f *serveFlags) check(changed func(string) bool) (err error) {
 	if err := f.security.check(f.broker.Protocol, true); err != nil {
 		return err
 	}
-	if err := f.lease.check(); err != nil {
+	if err := errors.Join(f.lease.check(), f.retention.check()); err != nil {
 		return err
 	}
 	switch {
@@ -160,7 +162,7 @@ func (a *app) runServe(ctx context.Context, f *serveFlags) error {
 	}
 	s := a.newShutdown(f.grace, "clients")
 	o := f.broker
-	o.Security = security
+	o.Security, o.Store.Retention = security, f.retention.Retention
 	o.Remoting, o.Logger, o.NoSlaveRead, o.Store.Events.Closing = f.clients, a.logger(slog.LevelInfo), !f.slaveRead, s.waiting
 	if f.flushed {
 		o.Store.Durability = warmlog.Flushed
@@ -202,6 +204,7 @@ func (a *app) runServe(ctx context.Context, f *serveFlags) error {
 		defer web.Close()
 		f.http = web.Addr().String()
 	}
+	o.Logger.Info(f.retention.String())
 	b, err := broker.Open(ctx, o)
 	if err != nil {
 		return err

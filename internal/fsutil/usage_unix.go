@@ -29,3 +29,9 @@ func DiskUsage(dir string) (u Usage, err error) {
 	used := (int64(fs.Blocks) - int64(fs.Bfree)) * block
 	return Usage{uint64(st.Dev), used, used + int64(fs.Bavail)*block}, nil
 }
+
+// Shared reports whether a file has several hard links.
+func Shared(path string) bool {
+	var st unix.Stat_t
+	return unix.Stat(path, &st) == nil && st.Nlink > 1
+}

@@ -13,6 +13,7 @@
 //	DIR/warmlog/queues.0, queues.1                 the bounds of each queue at the last checkpoints
 //	DIR/warmlog/deleted                            tombstones of deleted queues
 //	DIR/warmlog/replication                        epochs of the log
+//	DIR/warmlog/snapshot                           in a snapshot: the store that it is a copy of
 //	DIR/warmlog/quarantine/                        bytes that were removed from the log
 //
 // Source of RocketMQ's files: StorePathConfigHelper, StoreCheckpoint and DefaultMessageStore.
@@ -54,6 +55,7 @@ func (s Store) Owner() string           { return s.in("warmlog/owner") }
 func (s Store) QueueTable(n int) string { return s.in("warmlog/queues." + strconv.Itoa(n)) }
 func (s Store) Deleted() string         { return s.in("warmlog/deleted") }
 func (s Store) Replication() string     { return s.in("warmlog/replication") }
+func (s Store) Snapshot() string        { return s.in("warmlog/snapshot") }
 func (s Store) Quarantine() string      { return s.in("warmlog/quarantine") }
 
 // Parts returns the directories that may each be on a disk of their own, the commit log first.

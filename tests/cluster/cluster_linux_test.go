@@ -85,7 +85,7 @@ func newCluster(t testing.TB, size int, flags func(c *cluster, id int) []string)
 		c.nodes = append(c.nodes, n)
 	}
 	for id, n := range c.nodes {
-		n.args = append([]string{"--mount", "--propagation", "slave", "sh", "-c", `mount --bind "$0" ` + bootID + ` && exec "$@"`, n.boot, tool, "serve", "--dir", n.dir(), "--listen", n.address(), "--ha", n.at(replicaPort), "--namesrv", strings.Join(names, ";"),
+		n.args = append([]string{"--mount", "--propagation", "slave", "sh", "-c", `mount --bind "$0" ` + bootID + ` && exec "$@"`, n.boot, tool, "serve", "--disk-limits=0", "--dir", n.dir(), "--listen", n.address(), "--ha", n.at(replicaPort), "--namesrv", strings.Join(names, ";"),
 			"--segment-size", fmt.Sprint(segmentSize)}, flags(c, id)...)
 		n.ended = func(err error) {
 			c.history.add(event{kind: fault, from: c.history.now(), node: n.name, text: fmt.Sprintf("%s ended by itself: %v", n.name, err)})

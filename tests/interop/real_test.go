@@ -3,10 +3,13 @@ package interop
 import (
 	"bytes"
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
@@ -284,4 +287,38 @@ func TestStoreGoesToRealBroker(t *testing.T) {
 		read(t, names, at, "readers", "50 0")
 		read(t, names, at, "third", "200 0")
 	})
+}
+
+// A RocketMQ broker opens the snapshot of a running broker, with a rolled segment, and leaves the shared one unchanged.
+func TestRealBrokerOpensSnapshot(t *testing.T) {
+	consoleOf(t)
+	t.Parallel()
+	names, dir := named(t), t.TempDir()
+	var behind atomic.Int64
+	behind.Store(int64(time.Hour))
+	store := openWith(t, names, func(o *broker.Options) {
+		o.Store.SegmentSize, o.Store.Retention.MaxAge = segment, 100*time.Minute
+		o.Store.Clock = func() time.Time { return time.Now().Add(-time.Duration(behind.Load())) }
+	}).Store()
+	java(t, "send", names, "Saved", "0", "50")
+	behind.Store(0)
+	_, err := store.Retain(t.Context())
+	must(t, err)
+	java(t, "send", names, "Saved", "50", "50")
+	if len(store.Segments()) != 2 {
+		t.Fatal(store.Segments())
+	}
+	must(t, store.Snapshot(t.Context(), dir))
+	before, err := os.ReadFile(store.Segments()[0].File)
+	must(t, err)
+
+	names = named(t)
+	at := realBroker(t, names, dir, "brokerId=0", "brokerRole=ASYNC_MASTER")
+	java(t, "send", names, "Saved", "100", "50")
+	java(t, "read", names, "Saved", "restorers", "0")
+	await(t, "all messages are read", func() bool { return counts(t, "restorers") == "150 0" })
+	end(t, at, "Saved", "restorers", 150)
+	if after, err := os.ReadFile(store.Segments()[0].File); !bytes.Equal(before, after) {
+		t.Errorf("the shared segment has changed: %v", err)
+	}
 }

@@ -51,7 +51,7 @@ func newNode(t testing.TB, names string, flags ...string) *node {
 	t.Helper()
 	port := ports(t)
 	n := &node{TB: t, names: names, address: local(port), ha: local(port + 1)}
-	n.flags = append([]string{"serve", "--until-eof", "--dir", t.TempDir(), "--listen", n.address, "--ha", n.ha, "--namesrv", names,
+	n.flags = append([]string{"serve", "--disk-limits=0", "--until-eof", "--dir", t.TempDir(), "--listen", n.address, "--ha", n.ha, "--namesrv", names,
 		"--segment-size", fmt.Sprint(segment)}, flags...)
 	t.Cleanup(n.kill)
 	return n

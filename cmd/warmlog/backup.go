@@ -1,0 +1,54 @@
+package main
+
+import (
+	"fmt"
+
+	"github.com/spf13/cobra"
+	"github.com/warmlog/warmlog"
+)
+
+func (a *app) backup() *cobra.Command {
+	o := warmlog.Options{DropBehind: true}
+	cmd := &cobra.Command{
+		Use:   "backup DIR COPY",
+		Short: "Make a consistent copy of a store, also while it runs",
+		Long: `backup copies a store with its consumer progress. The store may be running. To restore it,
+open the copy with warmlog or a RocketMQ broker.
+
+COPY is a new or empty directory, or the last backup of DIR: then only files that have
+changed are copied. The new backup is built in COPY.partial and replaces the old one when
+it is complete, so COPY cannot be a mount point.
+
+On the same file system, full segments are hard links. They do not protect against a disk
+failure, and retention does not free their space until the backup is replaced or removed.`,
+		Example: `  warmlog backup /data/store /backup/store`,
+		Args:    cobra.ExactArgs(2),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			store, err := a.openToRead(cmd.Context(), args[0], o)
+			if err != nil {
+				return err
+			}
+			defer store.Close()
+			if _, _, err := store.Disk(); err != nil {
+				return fmt.Errorf("%s is not a store: %w", args[0], err)
+			}
+			if err := store.Snapshot(cmd.Context(), args[1]); err != nil {
+				return err
+			}
+			copied, err := a.openToRead(cmd.Context(), args[1], o)
+			if err != nil {
+				return err
+			}
+			defer copied.Close()
+			from, to := copied.Bounds()
+			if a.json {
+				return writeJSON(a.out, map[string]any{"dir": args[1], "minOffset": from, "maxOffset": to})
+			}
+			printf(a.out, "%s has physical offsets %d to %d\n", args[1], from, to)
+			return nil
+		},
+	}
+	cmd.Flags().DurationSliceVar(&o.DelayLevels, "delay-levels", nil, "delay levels of the store's broker (default RocketMQ's 18)")
+	cmd.Flags().Lookup("delay-levels").DefValue = "" // the help would show []
+	return cmd
+}

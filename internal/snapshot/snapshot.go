@@ -1,0 +1,273 @@
+// Package snapshot copies the files of a store while any process writes it.
+//
+// It takes no lock of that store. Instead each file is copied before the files that it refers to: consumer progress, the
+// checkpoint, queues and index, and last the log. The result resembles a store after a power cut, and the ordinary
+// recovery completes it. A truncation or deletion in between starts the copy again.
+package snapshot
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/warmlog/warmlog/internal/fsutil"
+	"github.com/warmlog/warmlog/internal/layout"
+	"github.com/warmlog/warmlog/message"
+)
+
+// Source is the store to copy.
+type Source struct {
+	Paths layout.Store
+	// Log returns the present bounds of the log, and its segment size.
+	Log func() (min, max, segmentSize int64, err error)
+	// Recover opens and closes the copy in a directory, and returns the end of its log.
+	Recover func(dir string) (end int64, err error)
+}
+
+// marker identifies a directory as a snapshot. No other directory is replaced.
+type marker struct {
+	Source string `json:"source"`
+	End    int64  `json:"end"`
+	Newest int64  `json:"newest"` // store time in the checkpoint; it changes if the copy gets messages
+}
+
+var (
+	errMarker  = message.NewKind("bad-snapshot", "the description of the snapshot cannot be read")
+	errChanged = errors.New("the log was truncated or a queue was deleted during the copy")
+)
+
+func markerFile(s layout.Store) layout.Sealed {
+	return layout.Sealed{Path: s.Snapshot(), Name: "snapshot", Kind: errMarker}
+}
+
+const maxAttempts = 10
+
+// Take builds a snapshot in DIR.partial/new, and then moves it to dir.
+func Take(ctx context.Context, s Source, dir string) error {
+	from, err := resolve(string(s.Paths))
+	if err == nil {
+		dir, err = resolve(dir)
+	}
+	if err != nil {
+		return err
+	}
+	work := dir + ".partial"
+	for _, pair := range [][2]string{{from, dir}, {dir, from}, {work, from}} {
+		if rel, _ := filepath.Rel(pair[0], pair[1]); filepath.IsLocal(rel) {
+			return fmt.Errorf("%s lies within %s", pair[1], pair[0])
+		}
+	}
+	if err := os.MkdirAll(work, 0o755); err != nil {
+		return err
+	}
+	lock, err := layout.AcquireLock(layout.Store(work))
+	if err != nil {
+		return err
+	}
+	next, old := filepath.Join(work, "new"), filepath.Join(work, "old")
+	defer func() {
+		w := layout.Store(work)
+		_ = errors.Join(os.RemoveAll(next), os.Remove(w.Lock()), lock.Release(), os.Remove(filepath.Dir(w.Owner())), os.Remove(work))
+	}()
+	if _, err := os.Stat(dir); os.IsNotExist(err) {
+		_ = os.Rename(old, dir) // the last run may have died between its two renames
+	}
+	var last marker
+	if entries, err := os.ReadDir(dir); len(entries) > 0 {
+		var held *layout.Lock
+		if last, held, err = lockPrevious(layout.Store(dir), from); err != nil {
+			return err
+		}
+		defer held.Release()
+	} else if err != nil && !os.IsNotExist(err) {
+		return err
+	}
+	s.Paths = layout.Store(from)
+	c := copier{Source: s, ctx: ctx, to: layout.Store(next), previous: dir}
+	err = errChanged
+	for n := 0; n < maxAttempts && errors.Is(err, errChanged); n++ {
+		if err = errors.Join(os.RemoveAll(old), os.RemoveAll(next)); err == nil {
+			err = c.build(last.End)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	if err := os.Rename(dir, old); err != nil && !os.IsNotExist(err) {
+		return err
+	}
+	if err := errors.Join(os.Rename(next, dir), fsutil.SyncDir(filepath.Dir(dir))); err != nil {
+		return err
+	}
+	return os.RemoveAll(old)
+}
+
+// resolve returns an absolute path without symbolic links. The path need not exist.
+func resolve(path string) (string, error) {
+	path, err := filepath.Abs(path)
+	if err != nil {
+		return "", err
+	}
+	target, err := filepath.EvalSymlinks(path)
+	if os.IsNotExist(err) {
+		target, err = resolve(filepath.Dir(path))
+		target = filepath.Join(target, filepath.Base(path))
+	}
+	return target, err
+}
+
+// lockPrevious locks a directory if it is an unchanged snapshot of a store.
+func lockPrevious(dir layout.Store, source string) (m marker, lock *layout.Lock, err error) {
+	if err := markerFile(dir).Read(&m); err != nil {
+		return m, nil, fmt.Errorf("the directory is neither empty nor a snapshot: %w", err)
+	}
+	if m.Source != source {
+		return m, nil, fmt.Errorf("the directory is a snapshot of %s", m.Source)
+	}
+	if lock, err = layout.AcquireLock(dir); err != nil {
+		return m, nil, err
+	}
+	c, _ := layout.ReadCheckpoint(dir.Checkpoint())
+	if abort, _ := layout.ReadAbort(dir.Abort()); abort.Exists || c.PhysicTime != m.Newest {
+		return m, nil, errors.Join(errors.New("the directory was written since its snapshot; choose another one"), lock.Release())
+	}
+	return m, lock, nil
+}
+
+// build copies and recovers the store, whose log must reach a physical offset.
+func (c *copier) build(minEnd int64) error {
+	p := c.Paths
+	c.unsynced = nil
+	before, err := c.pin()
+	if err != nil {
+		return err
+	}
+	defer before.last.Close()
+	deleted, _ := os.ReadFile(p.Deleted())
+	if err := c.copyAllButLog(); err != nil {
+		return err
+	}
+	log, err := c.pin()
+	if err != nil {
+		return err
+	}
+	defer log.last.Close()
+	if now, _ := os.ReadFile(p.Deleted()); !bytes.Equal(now, deleted) || before.replaced() {
+		return errChanged
+	}
+	if log.end < minEnd {
+		return fmt.Errorf("the log ends at %d, but that of the last snapshot at %d; choose another directory", log.end, minEnd)
+	}
+	if err := c.copyLog(log); err != nil {
+		return err
+	}
+	if log.replaced() {
+		return errChanged
+	}
+	return c.finish(log.end)
+}
+
+// copyAllButLog copies the small files, then queues and index.
+func (c *copier) copyAllButLog() error {
+	p := c.Paths
+	checkpoint := []string{p.State(), p.Checkpoint(), p.QueueTable(0), p.QueueTable(1)}
+	// With the state of replication, a restored copy would count as in sync although it lacks messages.
+	skip := append([]string{p.CommitLog(), p.ConsumeQueue(), p.Index(), p.Lock(), p.Abort(), p.Owner(), p.Quarantine(),
+		p.Replication(), p.Snapshot()}, checkpoint...)
+	if err := c.tree(string(p), false, skip); err != nil {
+		return err
+	}
+	for stable := false; !stable; {
+		before, _ := layout.ReadState(p.State())
+		if before.Truncating || before.StartingOver {
+			return errChanged
+		}
+		for _, path := range checkpoint {
+			if err := c.tree(path, false, nil); err != nil {
+				return err
+			}
+		}
+		// A checkpoint under way has written RocketMQ's file, but not the state yet. Recovery then reads more of the log.
+		after, _ := layout.ReadState(p.State())
+		stable = before == after
+	}
+	return errors.Join(c.tree(p.ConsumeQueue(), false, nil), c.tree(p.Index(), false, nil))
+}
+
+// pinned is the extent of the log at one time.
+type pinned struct {
+	min, end, size int64
+	base           int64    // of the last segment
+	last           *os.File // open, so that no other file gets its inode; nil: the log is empty
+}
+
+func (c *copier) pin() (p pinned, err error) {
+	if p.min, p.end, p.size, err = c.Log(); err != nil || p.end == 0 {
+		return p, err
+	}
+	p.base = max(p.min, (p.end-1)/p.size*p.size)
+	if p.last, err = os.Open(c.segment(p.base)); os.IsNotExist(err) {
+		err = errChanged
+	}
+	return p, err
+}
+
+// replaced reports whether the log may have been truncated: that replaces or removes its last segment.
+func (p pinned) replaced() bool {
+	if p.last == nil {
+		return false
+	}
+	was, _ := p.last.Stat()
+	is, _ := os.Stat(p.last.Name())
+	return !os.SameFile(was, is)
+}
+
+func (c *copier) segment(base int64) string {
+	return filepath.Join(c.Paths.CommitLog(), layout.FileName(base))
+}
+
+// copyLog copies the newest segments first. If retention deletes one meanwhile, the copy begins after it.
+func (c *copier) copyLog(log pinned) error {
+	c.unsynced = append(c.unsynced, c.to.CommitLog())
+	err := os.MkdirAll(c.to.CommitLog(), 0o755)
+	for base := log.base; err == nil && log.last != nil && base >= log.min; base -= log.size {
+		path := c.segment(base)
+		if target, _ := filepath.EvalSymlinks(path); base == log.base || c.link(target, path) != nil {
+			err = c.file(path, log.end-base, base < log.base)
+		}
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
+
+// finish syncs and recovers the copy, and marks it as a snapshot.
+func (c *copier) finish(end int64) error {
+	if err := errors.Join(fsutil.Sync(c.unsynced, c.to.Parts()), layout.CreateAbort(c.to.Abort())); err != nil {
+		return err
+	}
+	if state, known, _ := layout.OpenState(c.to.State()); state != nil { // Recover handles the error
+		var err error
+		if known { // the copy is on disk: recovery need not rewrite it, and skips corrupt records
+			err = state.Update(func(st *layout.State) { st.Durable, st.Mode, st.SyncFailed = end, layout.Written, false })
+		}
+		if err = errors.Join(err, state.Close()); err != nil {
+			return err
+		}
+	}
+	if got, err := c.Recover(string(c.to)); err != nil {
+		return err
+	} else if got != end {
+		return fmt.Errorf("the log of the copy ends at %d instead of %d; verify the store", got, end)
+	}
+	checkpoint, err := layout.ReadCheckpoint(c.to.Checkpoint())
+	if err != nil {
+		return err
+	}
+	return markerFile(c.to).Write(marker{string(c.Paths), end, checkpoint.PhysicTime})
+}
