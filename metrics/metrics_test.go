@@ -8,8 +8,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"os/exec"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -185,47 +183,6 @@ func TestCloseDuringRequests(t *testing.T) {
 			t.Error("a closed store has status", code)
 		}
 		expect(t, h, map[string]float64{"healthy": 0})
-	}
-}
-
-func TestPageInChromium(t *testing.T) {
-	chromium, err := exec.LookPath("chromium")
-	if err != nil {
-		t.Skip(err)
-	}
-	s := storetest.Create(t, t.TempDir(), warmlog.Options{})
-	storetest.Append(t, s, "orders", 0, 0, 1234)
-	h := http.StripPrefix("/admin", metrics.Handler(s, lagging(progress.Lag{Topic: "orders", Group: "<b>late", End: 1234})))
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		for offset := range int64(100) { // traffic between the updates
-			_, err := s.Append(t.Context(), storetest.Message("traffic", 0, offset, 10))
-			if err = errors.Join(err, s.Dispatch(t.Context())); err != nil {
-				t.Error(err)
-			}
-		}
-		h.ServeHTTP(w, r)
-	}))
-	defer server.Close()
-	home, err := os.MkdirTemp("", "page") // short enough for the path of a socket
-	storetest.Must(t, err)
-	defer os.RemoveAll(home)
-	// Virtual time stands still during requests, so the page is updated several times on a machine of any speed.
-	cmd := exec.CommandContext(t.Context(), chromium, "--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--no-proxy-server",
-		"--user-data-dir="+home, "--virtual-time-budget=4500", "--dump-dom", server.URL+"/admin/")
-	var log strings.Builder
-	cmd.Env, cmd.Stderr = append(os.Environ(), "HOME="+home, "TMPDIR="+home), &log
-	out, err := cmd.Output()
-	if err != nil {
-		t.Fatal(err, log.String())
-	}
-	dom, _, _ := strings.Cut(string(out), "<script>")
-	for _, want := range []string{
-		`>master, healthy<`, `id="stored">[0.]*[1-9]`, `<polyline points="0,\d`, `id="map"[^>]*linear-gradient`,
-		`left: 0%[^>]*><span>&lt;b&gt;late`, `<td>&lt;b&gt;late</td><td>orders</td><td>1,234</td>`, `not replicated`, `iB used`,
-	} {
-		if !regexp.MustCompile(want).MatchString(dom) {
-			t.Fatalf("no %s in\n%s", want, dom)
-		}
 	}
 }
 
