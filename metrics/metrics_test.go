@@ -17,10 +17,13 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/group"
 	"github.com/warmlog/warmlog/internal/storetest"
 	"github.com/warmlog/warmlog/metrics"
 	"github.com/warmlog/warmlog/progress"
 )
+
+var _ metrics.Lagger = (*group.Group)(nil)
 
 func get(h http.Handler, path string) (int, string) {
 	w := httptest.NewRecorder()
