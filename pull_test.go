@@ -263,22 +263,20 @@ func TestFollowLogOnASlaveWaitsForItsPositionAndTheWatermark(t *testing.T) {
 func TestReaderStaysAtTheEndOfATruncatedLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := storetest.Create(t, t.TempDir(), warmlog.Options{SegmentSize: replicaSegment})
-		preallocate := func() (path string) {
+		preallocate := func() {
 			synctest.Wait()
 			_, end := w.Bounds()
 			name := fmt.Sprintf("%020d", end-end%replicaSegment+replicaSegment)
-			path = filepath.Join(w.Dir(), "commitlog", name)
+			path := filepath.Join(w.Dir(), "commitlog", name)
 			must(t, os.WriteFile(path, make([]byte, replicaSegment), 0o644))
-			return path
 		}
 		storetest.Append(t, w, "orders", 0, 0, 3)
 		_, cut := w.Bounds()
 		storetest.Append(t, w, "orders", 0, 3, 150)
-		spare := preallocate()
+		preallocate()
 		r := storetest.Open(t, w.Dir(), warmlog.Options{})
 		must(t, w.SetRole(t.Context(), getmessage.Slave))
 		must(t, w.Replica().Truncate(t.Context(), cut))
-		removeAll(t, spare)
 		preallocate()
 		time.Sleep(2 * time.Second)
 		if _, end := r.Bounds(); end != cut {

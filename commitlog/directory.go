@@ -265,7 +265,7 @@ func (l *Log) Refresh() error {
 		switch {
 		case ok && next[i].info != nil && !os.SameFile(next[i].info, f.info):
 			l.replaced = min(l.replaced, f.base)
-			next[i] = l.newSegment(f)
+			next = append(next[:i], l.newSegment(f)) // later segments are added again, unless they were truncated
 		case ok && f.size > next[i].Size:
 			next[i] = l.newSegment(f)
 		case len(next) == 0, i == len(next) && f.base == next[i-1].Base+size && next[i-1].Size == size:
