@@ -25,8 +25,9 @@
 //
 // # Waiting for messages
 //
-// [Store.Wait] and [Store.Register] implement long polling: they report when a pull that found nothing should be
-// repeated.
+// [Store.Pull] and [Store.PullAny] wait for a batch. [Store.Follow] and [Store.FollowLog] iterate over single records,
+// each with the position to resume from, which a progress.Bookmark keeps on disk. [Store.Register] holds long polls
+// without a goroutine for each. All work on slaves and in read-only stores.
 //
 // # Replication
 //

@@ -19,7 +19,29 @@ import (
 	"github.com/warmlog/warmlog/pagecache"
 )
 
-// Store is an open store. Its methods may be called concurrently.
+// Store is an open store. Its methods may be called concurrently. A broker needs these ten:
+//
+//   - [Store.Append] stores a message; [Store.AppendAsync] does so without waiting.
+//   - [Store.Get] reads a batch from a queue; [Store.Pull] waits for one.
+//   - [Store.PullAny] waits for a batch from any of several queues.
+//   - [Store.Follow] iterates over a queue, and waits at its end.
+//   - [Store.QueueBounds] returns the first offset and the end of a queue.
+//   - [Store.DeleteTopic] deletes the queues of a topic.
+//   - [Store.Health] reports whether the store works.
+//   - [Store.Close] flushes and closes it.
+//
+// The others, by purpose:
+//
+//   - Appending: [Store.AppendAll], [Store.AppendWith].
+//   - Queues: [Store.Queues], [Store.QueueEnd], [Store.Messages], [Store.Register].
+//   - The log: [Store.FollowLog], [Store.Records], [Store.Record], [Store.RecordAt], [Store.Bounds].
+//   - Searching: [Store.FindByKey], [Store.OffsetByTime], [Store.Locate].
+//   - Deleting: [Store.DeleteQueue], [Store.Deletions], [Store.Retention], [Store.SetRetention], [Store.Retain].
+//   - Replication: [Store.Role], [Store.SetRole], [Store.Replica].
+//   - Monitoring: [Store.Stats], [Store.Observe], [Store.Disk], [Store.Prober].
+//   - Findings of Open: [Store.Recovery], [Store.Notes], [Store.Corruptions].
+//   - Files: [Store.Dir], [Store.Segments], [Store.SegmentSize].
+//   - Flushing: [Store.Checkpoint], [Store.Dispatch], [Store.CloseContext].
 type Store struct {
 	options Options
 	paths   layout.Store

@@ -12,6 +12,10 @@ var be = binary.BigEndian
 // View reads a record in place. The zero View is invalid. [Decode] checks the structure of the record once.
 // The bytes of a mapped file can change later, so accessors check the lengths that they use again. If these
 // exceed the record, they return nil, 0 or an invalid address.
+//
+// Consumers need [View.Body], [View.Topic], [View.QueueID], [View.QueueOffset], [View.StoreTimestamp] and
+// [View.Property]. [View.DecodedBody] decompresses the body, [View.Check] verifies checksums, and [View.Clone] copies
+// the record. The other methods are for code that stores or forwards records.
 type View struct {
 	raw []byte // at least MinSize bytes
 }

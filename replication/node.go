@@ -14,6 +14,12 @@ import (
 )
 
 // Node is a store in a replication group: its master, or a slave. All methods may be called concurrently.
+//
+//   - Waiting for a role: [Node.Ready], [Node.WaitForSlaves], [Node.WaitSuperseded].
+//   - Changing it: [Node.Promote], [Node.Follow], [Node.Close].
+//   - Monitoring: [Node.IsMaster], [Node.Status], [Node.Others], [Node.Address].
+//   - Data beside the log: [Node.SetDocument], [Node.Document].
+//   - Epochs: [Node.Epoch], [Node.EpochEnd], [Node.AcceptedFrom].
 type Node struct {
 	log      warmlog.Replica
 	o        Options
