@@ -121,10 +121,11 @@ func (s *Server) CreateTopic(name string, queues int) {
 	}
 }
 
-// Advance moves the broker's clock forward. Delayed messages and retries that become due are delivered in the
-// background. The clock keeps running. Long polls, heartbeats and the delays of faults use the real time.
+// Advance moves the broker's clock forward. Delayed messages and retries that become due are in their queues when it
+// returns. The clock keeps running. Long polls, heartbeats and the delays of faults use the real time.
 func (s *Server) Advance(d time.Duration) {
 	s.ahead.Add(int64(d))
+	s.broker.Scheduler().Wake()
 }
 
 // Request codes for [Fault].Requests.

@@ -137,6 +137,19 @@ func TestAcceptRefusesAndChangesMessages(t *testing.T) {
 	stored(t, s, "a!", "b!", "cpaid!")
 }
 
+func TestAdvanceDeliversDueMessages(t *testing.T) {
+	s := warmlogtest.Start(t)
+	conn := dial(t, s.Broker().Address())
+	call(t, conn, send("in two hours", "DELAY\x0118\x02"), remoting.Success)
+	_, err := s.Broker().Scheduler().At(t.Context(), &message.Message{Topic: "Orders", Body: []byte("in three")}, time.Now().Add(3*time.Hour-time.Second))
+	must(t, err)
+	for range 3 {
+		s.Advance(time.Hour)
+		call(t, conn, send("hour", ""), remoting.Success)
+	}
+	stored(t, s, "hour", "in two hours", "hour", "in three", "hour")
+}
+
 func BenchmarkStart(b *testing.B) {
 	for b.Loop() {
 		warmlogtest.Start(b)
