@@ -47,11 +47,11 @@ func TestMissingArgumentsDoNotPanic(t *testing.T) {
 	if err := s.Get(ctx, nil, new(getmessage.Batch)); err == nil {
 		t.Error("Get accepts no request")
 	}
-	if _, err := s.Wait(ctx, nil); err == nil {
-		t.Error("Wait accepts no request")
+	if err := s.Pull(ctx, nil, new(getmessage.Batch)); err == nil {
+		t.Error("Pull accepts no request")
 	}
-	// Wait would return at once each time, and a consumer would pull in a busy loop.
-	if _, err := s.Wait(ctx, &getmessage.Request{Topic: "orders", QueueID: -1}); !errors.Is(err, warmlog.ErrUnknownQueue) {
+	// No message can arrive, so Pull must not wait.
+	if err := s.Pull(ctx, &getmessage.Request{Topic: "orders", QueueID: -1}, new(getmessage.Batch)); !errors.Is(err, warmlog.ErrUnknownQueue) {
 		t.Errorf("negative queue: %v", err)
 	}
 	must(t, s.Close()) // completes the asynchronous append

@@ -3,7 +3,6 @@ package warmlog
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/warmlog/warmlog/getmessage"
@@ -28,25 +27,6 @@ import (
 // are waiters. An error wakes all of them with Changed, and Get returns it.
 func (s *Store) Register(req *getmessage.Request, deadline time.Time, fn func(getmessage.Woken)) (cancel func() bool) {
 	return s.waiters.Register(req, deadline, fn)
-}
-
-// Wait returns when a pull that found nothing yet should be repeated: see [Store.Register]. Call it after each
-// pull without records, with the next offset of the batch. It returns at once if another pull would have a
-// different answer. On a slave, ask the master instead if the batch has the hint getmessage.AskMaster.
-//
-// The error is that of ctx, [ErrClosed], or [ErrUnknownQueue] for an empty topic or a negative queue id.
-func (s *Store) Wait(ctx context.Context, req *getmessage.Request) (getmessage.Woken, error) {
-	if req == nil {
-		return getmessage.Woken{}, errors.New("wait: the request is nil")
-	}
-	if req.Topic == "" || req.QueueID < 0 { // no message can arrive: the caller would repeat its pull forever
-		return getmessage.Woken{}, fmt.Errorf("wait: %w: %q/%d", ErrUnknownQueue, req.Topic, req.QueueID)
-	}
-	woken, err := s.waiters.Wait(ctx, req)
-	if err == nil && woken.Cause == getmessage.Closed {
-		err = ErrClosed
-	}
-	return woken, err
 }
 
 // newWaiters returns the store's waiters. In a read-only store they start followForWaiters.

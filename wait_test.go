@@ -172,7 +172,7 @@ func TestWaitersOfAStore(t *testing.T) {
 			w.want("new at 0: closed 0", "orders at 3: closed 3")
 			w.at("orders", 1, "")
 			w.want("orders at 1: closed 1")
-			if _, err := s.Wait(ctx, &getmessage.Request{Topic: "orders"}); !errors.Is(err, warmlog.ErrClosed) {
+			if err := s.Pull(ctx, &getmessage.Request{Topic: "orders"}, new(getmessage.Batch)); !errors.Is(err, warmlog.ErrClosed) {
 				t.Error(err)
 			}
 		}},
@@ -211,15 +211,15 @@ func TestWaitersOfAStore(t *testing.T) {
 		{"wait", func(t *testing.T, s *warmlog.Store, w *waiting) {
 			for _, off := range []int64{3, 4, 5} {
 				time.AfterFunc(time.Minute, func() { add(t, s, "orders", off, 1) })
-				got, err := s.Wait(ctx, &getmessage.Request{Topic: "orders", Offset: off})
-				if err != nil || got != (getmessage.Woken{Offset: off}) {
+				got, err := pullOne(t, s, off)
+				if err != nil || got != off+1 {
 					t.Errorf("%+v, %v", got, err)
 				}
 			}
 			short, cancel := context.WithTimeout(ctx, time.Second)
 			defer cancel()
 			for range 2 {
-				if _, err := s.Wait(short, &getmessage.Request{Topic: "orders", Offset: 6}); !errors.Is(err, context.DeadlineExceeded) {
+				if err := s.Pull(short, &getmessage.Request{Topic: "orders", Offset: 6}, new(getmessage.Batch)); !errors.Is(err, context.DeadlineExceeded) {
 					t.Error(err)
 				}
 			}
@@ -313,7 +313,7 @@ func TestWaitersOfAReader(t *testing.T) {
 		}
 		time.AfterFunc(time.Minute, func() { add(t, s, "orders", 5, 1) })
 		for off := range int64(6) {
-			if got, err := r.Wait(context.Background(), &getmessage.Request{Topic: "orders", Offset: off}); err != nil || got != (getmessage.Woken{Offset: off}) {
+			if got, err := pullOne(t, r, off); err != nil || got != off+1 {
 				t.Errorf("%+v, %v", got, err)
 			}
 		}
@@ -322,4 +322,12 @@ func TestWaitersOfAReader(t *testing.T) {
 		w.want("orders at 6: closed 6")
 		must(t, s.Close())
 	})
+}
+
+// pullOne waits for a message of orders/0, and returns the next offset.
+func pullOne(t *testing.T, s *warmlog.Store, off int64) (int64, error) {
+	var b getmessage.Batch
+	defer b.Release()
+	err := s.Pull(t.Context(), &getmessage.Request{Topic: "orders", Offset: off, MaxMessages: 1}, &b)
+	return b.NextOffset, err
 }

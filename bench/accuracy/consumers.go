@@ -104,8 +104,14 @@ func (r *run) consumeTail(ctx context.Context) error {
 	c := r.consumer("tail", 0, r.first)
 	defer c.batch.Release()
 	for {
-		if _, err := r.store.Wait(ctx, &c.req); err != nil {
-			return err
+		// Not Pull: the wait is no part of the measured time.
+		woken := make(chan struct{})
+		cancel := r.store.Register(&c.req, time.Time{}, func(getmessage.Woken) { close(woken) })
+		select {
+		case <-woken:
+		case <-ctx.Done():
+			cancel()
+			return ctx.Err()
 		}
 		took, err := c.pull(ctx)
 		if err != nil {
