@@ -38,9 +38,9 @@ import (
 //   - Searching: [Store.FindByKey], [Store.OffsetByTime], [Store.Locate].
 //   - Deleting: [Store.DeleteQueue], [Store.Deletions], [Store.Retention], [Store.SetRetention], [Store.Retain].
 //   - Replication: [Store.Role], [Store.SetRole], [Store.Replica].
-//   - Monitoring: [Store.Stats], [Store.Observe], [Store.Disk], [Store.Prober].
+//   - Monitoring: [Store.Stats], [Store.Observe], [Store.Disk], [Store.Prober], [Store.Now].
 //   - Findings of Open: [Store.Recovery], [Store.Notes], [Store.Corruptions].
-//   - Files: [Store.Dir], [Store.Segments], [Store.SegmentSize].
+//   - Files: [Store.Snapshot], [Store.Dir], [Store.Segments], [Store.SegmentSize].
 //   - Flushing: [Store.Checkpoint], [Store.Dispatch], [Store.CloseContext].
 type Store struct {
 	options Options
