@@ -121,7 +121,7 @@ func (s *State) target(below int64, forced bool, end int64) int64 {
 	return below
 }
 
-// compact raises the floor by appending the attachments and rows below it again. Deliveries continue meanwhile.
+// compact raises the floor by appending the attachments and rows below it again. Deliveries continue between its steps.
 func (j *Journal) compact(ctx context.Context, below int64, forced bool) error {
 	ids := map[Key][]int64{}
 	err := j.Do(ctx, func(s *State) error {

@@ -66,7 +66,7 @@ func (t *Table) First() (Row, bool) {
 	return t.rows.list[0], true
 }
 
-// All yields the rows in any order. The table must not change meanwhile.
+// All yields the rows in any order. The table must not change during the iteration.
 func (t *Table) All() iter.Seq[Row] {
 	return func(yield func(Row) bool) {
 		for i := 0; i < t.Len() && yield(t.rows.list[i]); i++ {
