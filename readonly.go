@@ -300,3 +300,30 @@ func (s *Store) outOfService(err error, q *consumequeue.Queue) (again bool) {
 	s.options.Logger.Error("file out of service", "file", corruption.File, "offset", corruption.Offset)
 	return s.log.Quarantine(corruption) || q.Quarantine(corruption)
 }
+
+// followInterval is the interval at which a read-only store polls for new messages while there are
+// waiters. It reads a few bytes each time, and the directory once a second.
+const followInterval = 50 * time.Millisecond
+
+// followForWaiters follows the log while there are waiters, until ctx ends.
+func (s *Store) followForWaiters(ctx context.Context) {
+	for {
+		select {
+		case <-s.waited:
+		case <-ctx.Done():
+			return
+		}
+		for s.waiters.Len() > 0 {
+			select {
+			case <-time.After(followInterval):
+			case <-ctx.Done():
+				return
+			}
+			if err := s.follow(ctx); errors.Is(err, ErrClosed) {
+				return
+			} else if err != nil {
+				s.waiters.WakeAll(getmessage.Changed)
+			}
+		}
+	}
+}
