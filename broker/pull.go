@@ -2,7 +2,6 @@ package broker
 
 import (
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -24,8 +23,6 @@ const (
 	// maxPullMessages is the limit of RocketMQ's clients (DefaultMQPushConsumerImpl.checkConfig). If a filter matches
 	// nothing, the store examines as many messages.
 	maxPullMessages = 1024
-	// maxSubscription limits the tags that each message is compared with.
-	maxSubscription = 16 << 10 // bytes
 )
 
 // zoneField has the zone of a Java client. Source: DynamicalExtFieldRPCHook.
@@ -108,11 +105,7 @@ func (b *Broker) parsePull(r *remoting.Request) (*pullRequest, error) {
 	p.settings = groupSettings{routing.Group{BrokerID: group.BrokerID, WhenSlow: group.WhichBrokerWhenSlow}, group.SysFlag}
 	p.topicFlag, p.zone = topic.SysFlag, h.optionalString(zoneField)
 	subscription := h.optionalString("subscription")
-	if flag&pullFilters != 0 {
-		if kind := h.optionalString("expressionType"); kind != "" && kind != "TAG" {
-			return nil, refuse(remoting.SystemError, "filters of type %s are not supported", kind)
-		}
-	} else {
+	if flag&pullFilters == 0 {
 		known, version, ok := b.clients.subscription(p.req.Group, p.req.Topic)
 		outdated := version < h.optionalInt("subVersion", 0)
 		if !ok && b.lacksHeartbeats(p.req.Group) {
@@ -129,13 +122,9 @@ func (b *Broker) parsePull(r *remoting.Request) (*pullRequest, error) {
 			subscription, p.groupSubscription = known, &known
 		}
 	}
-	if n := len(subscription); n > 0 && n%2 == 0 && strings.Trim(subscription, "|") == "" {
-		return nil, refuse(remoting.SubscriptionParseFailed, "subscription %.20q has no tags", subscription)
+	if p.req.Filter, err = b.filter(h.optionalString("expressionType"), subscription); err != nil {
+		return nil, err
 	}
-	if len(subscription) > maxSubscription {
-		return nil, refuse(remoting.SubscriptionParseFailed, "the subscription has %d bytes, the limit is %d", len(subscription), maxSubscription)
-	}
-	p.req.Filter = getmessage.NewTagFilter(subscription, false)
 	if flag&pullCommits != 0 && b.node.IsMaster() {
 		_ = b.commit(p.req.Topic, p.req.Group, p.req.QueueID, commit) // the answer to a pull cannot report this error
 	}
