@@ -39,6 +39,7 @@ type Broker struct {
 	unsaved atomic.Bool // the last attempt to save the tables has failed
 
 	scheduler *schedule.Scheduler
+	producers producers
 
 	server    *remoting.Server
 	listeners []net.Listener
@@ -72,6 +73,7 @@ func Open(ctx context.Context, o Options) (_ *Broker, err error) {
 	b := &Broker{o: o, began: time.Now(), shares: make(chan struct{}, 1), searching: make(chan struct{}, 2*runtime.GOMAXPROCS(0)), started: make(chan struct{}), progressReady: make(chan struct{})}
 	b.counts = newCounts()
 	b.clients.maxBytes, b.locks.max = o.MaxTable, o.MaxTable/lockBytes
+	b.producers.maxBytes = o.MaxTable
 	b.ctx, b.stop = context.WithCancel(context.Background())
 	defer func() {
 		if err != nil {
@@ -169,6 +171,7 @@ func (b *Broker) gone(c *remoting.Conn) {
 		l.cancelAll()
 	}
 	b.clients.remove(func(_, _ string, m *groupMember) bool { return m.conn == c })
+	b.producers.remove(func(p *producer) bool { return p.conn == c })
 }
 
 // keep saves the tables, sends them to the other brokers, and removes silent clients, until ctx ends.
@@ -190,6 +193,7 @@ func (b *Broker) keep(ctx context.Context) {
 			b.save()
 			b.documentsChanged()
 			b.clients.remove(func(_, _ string, m *groupMember) bool { return now.Sub(m.lastSeen) > clientTimeout })
+			b.producers.remove(func(p *producer) bool { return now.Sub(p.lastSeen) > clientTimeout })
 			b.clients.recount(now)
 			b.locks.expire(now)
 			b.pruneCounts()

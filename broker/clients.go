@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"encoding/json"
 	"maps"
 	"slices"
@@ -15,6 +16,7 @@ import (
 type heartbeatData struct {
 	ClientID        string         `json:"clientID"`
 	ConsumerDataSet []consumerData `json:"consumerDataSet"`
+	ProducerDataSet []producerData `json:"producerDataSet"`
 }
 
 // consumerData describes a client as a member of a consumer group.
@@ -128,7 +130,7 @@ func (b *Broker) heartbeat(r *remoting.Request, answer *remoting.Command) error 
 	}
 	answer.Fields.Set("IS_SUPPORT_HEART_BEAT_V2", "true")
 	answer.Fields.Set("IS_SUB_CHANGE", "true")
-	return err
+	return cmp.Or(err, b.producers.update(&beat, r))
 }
 
 // update stores a heartbeat. It reports whether the members must rebalance their queues, and which groups have changed
@@ -281,6 +283,8 @@ func (b *Broker) unregisterClient(r *remoting.Request, _ *remoting.Command) erro
 		return h.err
 	}
 	b.clients.remove(func(name, id string, _ *groupMember) bool { return id == client && name == group })
+	producerGroup := h.optionalString("producerGroup")
+	b.producers.remove(func(p *producer) bool { return p.conn == r.Conn() && p.group == producerGroup })
 	return nil
 }
 
