@@ -84,7 +84,7 @@ func TestPromote(t *testing.T) {
 	for i := range delayed {
 		at.send("Orders", 0, fmt.Sprint(i), "DELAY", "1") // one second: usually the master has stopped by then
 	}
-	if a := there.send("Orders", 0, "x"); a.Code != remoting.SystemBusy {
+	if a := there.send("Orders", 0, "x"); a.Code != remoting.ServiceNotAvailable {
 		t.Errorf("a slave accepts a message: %+v", a)
 	}
 	until(func() bool { return slave.Store().Replica().Ends().Written == master.Store().Replica().Ends().Written })

@@ -115,12 +115,12 @@ func (b *Broker) reply(r *remoting.Request, h handler) {
 	_ = r.Ticket().Answer(answer) // fails if the client has left
 }
 
-// requireMaster returns an error if this broker is a slave.
+// requireMaster returns an error if this broker is a slave. Its code makes producers of all versions try another broker.
 func (b *Broker) requireMaster() error {
 	if b.node.IsMaster() {
 		return nil
 	}
-	return refuse(remoting.SystemBusy, "this broker is a slave: send the request to its master")
+	return refuse(remoting.ServiceNotAvailable, "this broker is a slave: send the request to its master")
 }
 
 // setError turns an answer into an error, unless err is nil.

@@ -39,7 +39,7 @@ func (b *Broker) accept(messages ...*message.Message) error {
 		c := *m
 		c.Tags, c.Keys = property(m.Properties, message.PropTags), property(m.Properties, message.PropKeys)
 		if err := b.o.Accept(&c); errors.Is(err, warmlog.ErrBusy) {
-			return refuse(remoting.SystemBusy, "%v", err)
+			return refuse(remoting.ServiceNotAvailable, "%v", err)
 		} else if err != nil {
 			return refuse(remoting.MessageIllegal, "%v", err)
 		}

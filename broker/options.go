@@ -56,9 +56,9 @@ type Options struct {
 	// goroutine. Conn.Value belongs to the broker.
 	Wrap func(next func(*remoting.Request)) func(*remoting.Request)
 	// Accept is called with each message of a producer, after its topic was found or created. An error refuses the
-	// message, or its whole batch, with the error's text: as "system busy" for warmlog.ErrBusy, else as "message
-	// illegal". Accept may replace Body, Flag and Properties. The body is as it was sent, maybe compressed. Accept is
-	// called concurrently, and must neither block nor keep the message.
+	// message, or its whole batch, with the error's text: as "service not available" for warmlog.ErrBusy, else as
+	// "message illegal". Accept may replace Body, Flag and Properties. The body is as it was sent, maybe compressed.
+	// Accept is called concurrently, and must neither block nor keep the message.
 	Accept func(*message.Message) error
 
 	NoSlaveRead bool          // consumers never read from slaves

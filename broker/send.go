@@ -230,7 +230,7 @@ func (b *Broker) sendAnswer(s sendRequest, stored []warmlog.Appended, err error)
 	case errors.Is(err, warmlog.ErrNoSpace), errors.Is(err, warmlog.ErrFailed), errors.Is(err, warmlog.ErrClosed), errors.Is(err, replication.ErrStarting):
 		answer.Code, answer.Remark = remoting.ServiceNotAvailable, err.Error() // producers try another broker
 	case errors.Is(err, warmlog.ErrBusy), errors.Is(err, warmlog.ErrRole):
-		answer.Code, answer.Remark = remoting.SystemBusy, err.Error()
+		answer.Code, answer.Remark = remoting.ServiceNotAvailable, err.Error() // 4.9 producers give up after SystemBusy
 	case err != nil:
 		answer.Code, answer.Remark = remoting.SystemError, err.Error()
 	}

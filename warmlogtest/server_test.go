@@ -130,7 +130,7 @@ func TestAcceptRefusesAndChangesMessages(t *testing.T) {
 	})
 	conn := dial(t, s.Broker().Address())
 	call(t, conn, send("bad", ""), remoting.MessageIllegal)
-	call(t, conn, send("busy", ""), remoting.SystemBusy)
+	call(t, conn, send("busy", ""), remoting.ServiceNotAvailable)
 	call(t, conn, sendBatch("good", "bad"), remoting.MessageIllegal)
 	call(t, conn, sendBatch("a", "b"), remoting.Success)
 	call(t, conn, send("c", "TAGS\x01paid\x02"), remoting.Success)
