@@ -36,7 +36,8 @@ type Broker struct {
 	counts  *counts
 	oldest  atomic.Pointer[oldestRecord]
 	others  others
-	unsaved atomic.Bool // the last attempt to save the tables has failed
+	denied  atomic.Int64 // requests, by access control
+	unsaved atomic.Bool  // the last attempt to save the tables has failed
 
 	scheduler *schedule.Scheduler
 	producers producers
@@ -95,7 +96,7 @@ func Open(ctx context.Context, o Options) (_ *Broker, err error) {
 		return b, err
 	}
 	b.names = nameservice.NewRegistrar(nameservice.RegistrarOptions{
-		Servers: o.NameServers, Current: b.registration, Registered: b.masterFound, Logger: o.Logger,
+		Servers: o.NameServers, Current: b.registration, Registered: b.masterFound, Credentials: o.Users.Admin(), Logger: o.Logger,
 	})
 	if err = b.replicate(); err != nil {
 		return b, err
@@ -110,7 +111,7 @@ func Open(ctx context.Context, o Options) (_ *Broker, err error) {
 		b.limitProgress() // else once it accepts messages
 	}
 	b.done.Go(func() { b.lead(b.ctx) })
-	o.Remoting.Handler, o.Remoting.Closed, o.Remoting.Logger = b.wrappedHandler(), b.gone, o.Logger
+	o.Remoting.Handler, o.Remoting.Closed, o.Remoting.Logger = b.authenticated(b.wrappedHandler()), b.gone, o.Logger
 	b.server = remoting.NewServer(o.Remoting)
 	for _, l := range b.listeners {
 		b.done.Go(func() { _ = b.server.Serve(l) }) // until Close
@@ -203,7 +204,7 @@ func (b *Broker) keep(ctx context.Context) {
 
 // save saves the tables. After an error, keep retries.
 func (b *Broker) save() {
-	err := b.tables.save()
+	err := errors.Join(b.tables.save(), b.saveUsers())
 	if failed := b.unsaved.Swap(err != nil); err != nil && !failed {
 		b.o.Logger.Error("saving topics, groups and progress fails; retrying", "error", err)
 	} else if err == nil && failed {
@@ -251,7 +252,7 @@ func (b *Broker) Close() error {
 	}
 	b.work.Wait() // the closed store has ended all waits
 	if b.tables != nil && b.store != nil {
-		errs = append(errs, b.tables.save())
+		errs = append(errs, b.tables.save(), b.saveUsers())
 	}
 	return errors.Join(errs...)
 }

@@ -28,6 +28,10 @@ func (b *Broker) replicate() (err error) {
 	}
 	b.sendInfo()
 	b.offerTables()
+	b.shareUsers()
+	if s := o.Security; b.o.Users != nil && len(s.Secret) == 0 && (s.TLS == nil || s.TLS.ClientCAs == nil) {
+		b.o.Logger.Warn("access control does not cover the replication port: protect it with a shared secret", "address", b.o.HA)
+	}
 	close(b.started)
 	b.roleChanged()
 	return nil

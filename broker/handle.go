@@ -22,6 +22,7 @@ const (
 )
 
 // handlers has the requests with an immediate answer. Sends and pulls, which are answered later, are in Broker.handle.
+// Each request also needs a row in permissions.
 var handlers = map[int32]handler{
 	remoting.ConsumerSendBack:          {(*Broker).sendBack, blocks},
 	remoting.QueryConsumerOffset:       {(*Broker).queryOffset, blocks},
@@ -43,6 +44,16 @@ var handlers = map[int32]handler{
 	remoting.DeleteTopicInBroker:       {(*Broker).deleteTopic, blocks | saves},
 	remoting.UpdateAndCreateGroup:      {(*Broker).updateGroup, blocks | saves},
 	remoting.DeleteGroup:               {(*Broker).deleteGroup, blocks | saves},
+	remoting.CreateUser:                {(*Broker).setUser, blocks},
+	remoting.UpdateUser:                {(*Broker).setUser, blocks},
+	remoting.DeleteUser:                {(*Broker).deleteUser, blocks},
+	remoting.GetUser:                   {(*Broker).getUsers, searches},
+	remoting.ListUsers:                 {(*Broker).getUsers, searches},
+	remoting.CreateACL:                 {(*Broker).setACL, blocks},
+	remoting.UpdateACL:                 {(*Broker).setACL, blocks},
+	remoting.DeleteACL:                 {(*Broker).deleteACL, blocks},
+	remoting.GetACL:                    {(*Broker).getACLs, searches},
+	remoting.ListACLs:                  {(*Broker).getACLs, searches},
 	remoting.GetAllTopicConfig:         {(*Broker).allTopics, 0},
 	remoting.GetAllGroupConfig:         {(*Broker).allGroups, 0},
 	remoting.GetAllConsumerOffset:      {(*Broker).allOffsets, 0},
@@ -61,6 +72,10 @@ var handlers = map[int32]handler{
 
 // handle handles a request of a client. It does not block.
 func (b *Broker) handle(r *remoting.Request) {
+	if err := b.authorize(r); err != nil {
+		b.deny(r, err)
+		return
+	}
 	switch r.Code {
 	case remoting.SendMessage, remoting.SendMessageV2, remoting.SendBatchMessage:
 		b.send(r)

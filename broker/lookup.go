@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/broker/acl"
 	"github.com/warmlog/warmlog/broker/remoting"
 )
 
@@ -18,6 +19,9 @@ func (b *Broker) viewMessage(r *remoting.Request, answer *remoting.Command) erro
 	v, _, err := b.store.Record(offset, nil)
 	if err != nil {
 		return refuse(remoting.SystemError, "can not find message by the offset, %d: %v", offset, err)
+	}
+	if err := b.authorizeRecord(r, &v, acl.Sub|acl.Get); err != nil {
+		return err
 	}
 	answer.Body = v.Raw()
 	return nil

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/broker/acl"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/broker/routing"
 	"github.com/warmlog/warmlog/message"
@@ -41,6 +42,9 @@ type Options struct {
 	Init  bool
 
 	Security replication.Security // of the connections between brokers
+	// Users enables access control: see [acl.Load]. Signatures are verified before Wrap gets a request, and permissions
+	// after it. The broker signs its own requests as the administrator. nil: all clients may do everything.
+	Users *acl.Table
 
 	NameServers []string // HOST:PORT each
 
@@ -48,7 +52,7 @@ type Options struct {
 	// the memory of connected clients and of queue locks. All topics together may have one queue for each 16 bytes. 0:
 	// 8 MiB, enough for about 30,000 topics. RocketMQ's slaves accept up to 16 MiB.
 	MaxTable int
-	// Remoting limits the connections of clients. The broker sets Handler, Closed and Logger.
+	// Remoting has the limits and the certificate for clients. The broker sets Handler, Closed and Logger.
 	Remoting remoting.Options
 
 	// Wrap returns the handler of all requests, for permissions and request codes of your own. The handler answers a

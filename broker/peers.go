@@ -162,7 +162,7 @@ func (b *Broker) askRocketMQSlaves(ctx context.Context, own map[int64]bool) erro
 		if own[id] {
 			continue
 		}
-		info, failed := askInfo(ctx, address)
+		info, failed := b.askInfo(ctx, address)
 		if failed != nil {
 			err = errors.Join(err, fmt.Errorf("slave %d at %s: %w", id, address, failed))
 			continue
@@ -180,8 +180,8 @@ func (b *Broker) askRocketMQSlaves(ctx context.Context, own map[int64]bool) erro
 	return err
 }
 
-func askInfo(ctx context.Context, address string) (info brokerInfo, err error) {
-	conn, err := remoting.Dial(ctx, address, remoting.Options{})
+func (b *Broker) askInfo(ctx context.Context, address string) (info brokerInfo, err error) {
+	conn, err := b.dial(ctx, address)
 	if err != nil {
 		return info, err
 	}

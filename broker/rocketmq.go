@@ -67,7 +67,7 @@ func (b *Broker) copyTablesFrom(ctx context.Context, master string) error {
 	if err != nil {
 		return err
 	}
-	conn, err := remoting.Dial(ctx, address, remoting.Options{})
+	conn, err := b.dial(ctx, address)
 	if err != nil {
 		return err
 	}
@@ -161,7 +161,7 @@ func (b *Broker) querySlaves(ctx context.Context) {
 }
 
 func (b *Broker) querySlave(ctx context.Context, address string) error {
-	slave, err := remoting.Dial(ctx, address, remoting.Options{})
+	slave, err := b.dial(ctx, address)
 	if err != nil {
 		return err
 	}
@@ -203,6 +203,11 @@ func brokerStats(ctx context.Context, broker *remoting.Conn) (h header) {
 		h.fields.Set(name, value)
 	}
 	return h
+}
+
+// dial connects to another broker.
+func (b *Broker) dial(ctx context.Context, address string) (*remoting.Conn, error) {
+	return remoting.Dial(ctx, address, remoting.Options{Credentials: b.o.Users.Admin()})
 }
 
 // call sends a request with fields, given as names and values in turn. An answer other than success is an error.

@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/broker/acl"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication"
@@ -35,6 +36,9 @@ func (b *Broker) sendBack(r *remoting.Request, _ *remoting.Command) error {
 	}
 	if string(v.Topic()) == warmlog.JournalTopic {
 		return refuse(remoting.SystemError, "offset %d has no message for consumers", offset)
+	}
+	if err := b.authorizeRecord(r, &v, acl.Sub); err != nil {
+		return err
 	}
 	m := journal.MessageOf(&v)
 	// After a fail-over, another message may have this offset. Clients that get an error send the message themselves.

@@ -21,8 +21,9 @@ type RegistrarOptions struct {
 	// Current returns the registration as it is now. nil: the broker is not in the routes for now.
 	Current func() *Registration
 	// Registered is called with the answer of a name server, by several goroutines.
-	Registered func(Registered)
-	Logger     *slog.Logger
+	Registered  func(Registered)
+	Credentials remoting.Credentials // sign the registrations, if they are set
+	Logger      *slog.Logger
 }
 
 // Registrar keeps a broker registered with name servers. Each of them has its own goroutine and connection, so one that
@@ -183,7 +184,7 @@ func (r *Registrar) register(ctx context.Context, s *server, conn **remoting.Con
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
 	if *conn == nil {
-		if *conn, err = remoting.Dial(ctx, s.address, remoting.Options{}); err != nil {
+		if *conn, err = remoting.Dial(ctx, s.address, remoting.Options{Credentials: r.o.Credentials}); err != nil {
 			return err
 		}
 	}

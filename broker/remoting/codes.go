@@ -23,6 +23,7 @@ const (
 	SubscriptionGroupNotExist = 26
 	InvalidParameter          = 29
 	ConsumerNotOnline         = 206
+	UserNotExist              = 3001
 )
 
 // Codes of requests. Source: RequestCode.
@@ -77,4 +78,18 @@ const (
 	GetAllMessageRequestMode  = 402
 	GetBrokerMemberGroup      = 901
 	BrokerHeartbeat           = 904
+)
+
+// Codes of requests about users and their permissions. Source: RequestCode.
+const (
+	CreateUser = 3001
+	UpdateUser = 3002
+	DeleteUser = 3003
+	GetUser    = 3004
+	ListUsers  = 3005
+	CreateACL  = 3006
+	UpdateACL  = 3007
+	DeleteACL  = 3008
+	GetACL     = 3009
+	ListACLs   = 3010
 )

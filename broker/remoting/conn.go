@@ -3,6 +3,7 @@ package remoting
 import (
 	"context"
 	"errors"
+	"io"
 	"net"
 	"slices"
 	"sync"
@@ -19,6 +20,7 @@ var ErrClosed = errors.New("connection closed")
 // block each other. A goroutine that writes exists only while there is something to write.
 type Conn struct {
 	conn   net.Conn
+	writer io.Writer // conn, or TLS on top of it; set before the first request
 	o      *Options
 	in     reader
 	done   chan struct{} // closed when err is set
@@ -44,7 +46,7 @@ type Conn struct {
 }
 
 func newConn(conn net.Conn, o *Options) *Conn {
-	c := &Conn{conn: conn, o: o, done: make(chan struct{}), calls: map[int32]chan *Command{}}
+	c := &Conn{conn: conn, writer: conn, o: o, done: make(chan struct{}), calls: map[int32]chan *Command{}}
 	c.in = reader{r: conn, max: o.MaxFrame, addMemory: c.addMemory}
 	c.changed.L = &c.mu
 	return c
@@ -65,9 +67,14 @@ func (c *Conn) Close() error {
 	return nil
 }
 
-// serve reads until the connection ends, and returns the reason.
-func (c *Conn) serve() error {
-	err := c.readRequests()
+// serve reads until the connection ends, and returns the reason. accepted is set at a server.
+func (c *Conn) serve(accepted bool) (err error) {
+	if accepted {
+		err = c.detectTLS()
+	}
+	if err == nil {
+		err = c.readRequests()
+	}
 	if first := c.closeWith(ErrClosed); errors.Is(first, ErrFull) {
 		err = first
 	}

@@ -10,6 +10,8 @@
 // The header is encoded as [JSON] or [Binary]. An answer uses the encoding of its request. Both ends of a connection
 // may send requests: brokers use the connections of their clients to notify them.
 //
+// A server detects TLS by the first byte of a connection. Requests may be signed: see [Credentials].
+//
 // # Concurrency
 //
 // Each [Conn] has one goroutine that reads. It calls the handler with one request after the other, so a handler must

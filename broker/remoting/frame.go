@@ -92,9 +92,6 @@ func (r *reader) next() ([]byte, error) {
 		return nil, err
 	}
 	n := int64(binary.BigEndian.Uint32(r.buf[r.from:]))
-	if n > int64(r.max) && n>>16 == 0x1603 { // record type and version of a TLS handshake
-		return nil, fmt.Errorf("%w: the peer uses TLS, which is not supported", ErrFrame)
-	}
 	if n > int64(r.max) || n < 4 {
 		return nil, fmt.Errorf("%w of %d bytes, the limit is %d", ErrFrame, n, r.max)
 	}

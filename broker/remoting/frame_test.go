@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"reflect"
-	"strings"
 	"testing"
 	"testing/iotest"
 
@@ -101,14 +100,6 @@ func TestFrameRoundTrip(t *testing.T) {
 			}
 		}
 	})
-}
-
-// If a client uses TLS, the error says so.
-func TestErrorNamesTLS(t *testing.T) {
-	r := reader{r: strings.NewReader("\x16\x03\x01\x02\x00"), max: 16 << 20, addMemory: func(int) error { return nil }}
-	if _, err := r.next(); !errors.Is(err, ErrFrame) || !strings.Contains(err.Error(), "TLS") {
-		t.Error(err)
-	}
 }
 
 // sorted returns the command with its fields as a map, for a comparison that ignores their order.

@@ -2,6 +2,7 @@ package remoting
 
 import (
 	"cmp"
+	"crypto/tls"
 	"log/slog"
 	"time"
 )
@@ -13,6 +14,12 @@ type Options struct {
 	Handler func(*Request)
 	// Closed is called after a connection has ended.
 	Closed func(*Conn)
+
+	// TLS has the certificate of a server, which accepts TLS and plain connections on the same port. nil: a self-signed
+	// one, which RocketMQ's clients accept by default. A client uses TLS if this is set, with a ServerName.
+	TLS *tls.Config
+	// Credentials sign the requests of a client, if they are set.
+	Credentials Credentials
 
 	MaxFrame int // bytes; 0: 16 MiB, RocketMQ's limit
 	// MaxConns limits the connections of a server; 0: 20,000. A server also refuses connections that would use the last

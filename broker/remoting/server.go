@@ -2,6 +2,7 @@ package remoting
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"io"
 	"net"
@@ -28,7 +29,7 @@ type counters struct{ refused, invalidFrames, overMemory atomic.Int64 }
 type Counters struct {
 	Open    int64 // now
 	Refused int64 // because of Options.MaxConns, or the limit of file descriptors
-	Broken  int64 // closed because of an invalid frame
+	Broken  int64 // closed because of an invalid frame or TLS handshake
 	Full    int64 // closed because of Options.MaxMemory
 }
 
@@ -73,7 +74,7 @@ func (s *Server) Serve(l net.Listener) error {
 		}
 		go func() {
 			defer s.done.Done()
-			err := c.serve()
+			err := c.serve(true)
 			s.unregister(c)
 			switch {
 			case errors.Is(err, ErrFrame):
@@ -134,6 +135,14 @@ func Dial(ctx context.Context, address string, o Options) (*Conn, error) {
 	}
 	o = o.withDefaults()
 	c := newConn(conn, &o)
-	go func() { _ = c.serve() }() // callers learn from Call and Done that the connection has ended
+	if o.TLS != nil {
+		secure := tls.Client(conn, o.TLS)
+		if err := secure.HandshakeContext(ctx); err != nil {
+			conn.Close()
+			return nil, err
+		}
+		c.in.r, c.writer = secure, secure
+	}
+	go func() { _ = c.serve(false) }() // callers learn from Call and Done that the connection has ended
 	return c, nil
 }

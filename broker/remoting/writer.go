@@ -97,8 +97,11 @@ func (c *Conn) answer(p *pendingRequest, cmd *Command) error {
 	return nil
 }
 
-// send queues a request for writing.
+// send signs a request, and queues it for writing.
 func (c *Conn) send(cmd *Command) error {
+	if c.o.Credentials.AccessKey != "" {
+		cmd.Sign(c.o.Credentials)
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.err != nil {
@@ -129,7 +132,7 @@ func (c *Conn) flush() {
 	c.out, c.spare, c.unsentAnswers, c.flushing = c.spare[:0], nil, 0, false
 	c.changed.Signal()
 	c.mu.Unlock()
-	err := c.write(func() error { _, err := c.conn.Write(b); return err })
+	err := c.write(func() error { _, err := c.writer.Write(b); return err })
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.addMemoryLocked(-len(b))
@@ -178,7 +181,7 @@ func (c *Conn) answerWith(p *pendingRequest, cmd *Command, body Body) error {
 	err := c.err
 	c.mu.Unlock()
 	if err == nil {
-		err = c.write(func() error { _, err := body.WriteFrame(c.conn, head); return err })
+		err = c.write(func() error { _, err := body.WriteFrame(c.writer, head); return err })
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -1,0 +1,117 @@
+package broker
+
+import (
+	"net/netip"
+	"strings"
+
+	"github.com/warmlog/warmlog/broker/acl"
+	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/schedule/journal"
+)
+
+// authenticated returns a handler that passes only requests with a valid signature to next.
+func (b *Broker) authenticated(next func(*remoting.Request)) func(*remoting.Request) {
+	if b.o.Users == nil {
+		return next
+	}
+	return func(r *remoting.Request) {
+		if _, err := b.o.Users.Authenticate(&r.Command); err != nil {
+			b.deny(r, refuse(remoting.NoPermission, "%v", err))
+			return
+		}
+		next(r)
+	}
+}
+
+// authorize returns an error unless the user of an authenticated request has the permissions for it.
+func (b *Broker) authorize(r *remoting.Request) error {
+	if b.o.Users == nil {
+		return nil
+	}
+	rules := permissions[r.Code]
+	if len(rules) == 0 {
+		return refuse(remoting.NotSupported, "request code %d is not supported", r.Code)
+	}
+	a := b.accessOf(r)
+	for _, check := range rules {
+		check(a)
+	}
+	return a.err
+}
+
+// authorizeRecord checks the topic of a record that a request names by its offset. A message that waits in an internal
+// topic belongs to its real topic.
+func (b *Broker) authorizeRecord(r *remoting.Request, v *message.View, actions acl.Actions) error {
+	if b.o.Users == nil {
+		return nil
+	}
+	topic := string(v.Topic())
+	if target := v.Property(journal.PropTopic); len(target) > 0 && isInternalTopic(topic) {
+		topic = string(target)
+	}
+	a := b.accessOf(r)
+	a.topic(topic, actions)
+	return a.err
+}
+
+// deny answers a request with an error. To keep the log short, it logs the first, second, fourth, eighth …
+func (b *Broker) deny(r *remoting.Request, err error) {
+	if n := b.denied.Add(1); n&(n-1) == 0 {
+		b.o.Logger.Warn("request denied", "code", r.Code, "address", r.Conn().RemoteAddr(), "count", n, "error", err)
+	}
+	answer := &remoting.Command{}
+	setError(answer, err)
+	_ = r.Ticket().Answer(answer) // fails if the client has left
+}
+
+// access checks the permissions of a request. err is the answer to the client if one is missing.
+type access struct {
+	request *remoting.Request
+	user    acl.User
+	from    netip.Addr
+	cluster string
+	err     error
+}
+
+func (b *Broker) accessOf(r *remoting.Request) *access {
+	user, _ := b.o.Users.User(r.AccessKey()) // without permissions if it was just deleted
+	return &access{request: r, user: user, from: addrPortOf(r.Conn().RemoteAddr()).Addr(), cluster: b.o.Cluster}
+}
+
+func (a *access) field(name string) string {
+	v, _ := a.request.Fields.Get(name)
+	return v
+}
+
+// bodyOf decodes the body of the request. A body that cannot be decoded denies it.
+func bodyOf[T any](a *access) (body T) {
+	if a.err == nil {
+		a.err = unmarshal(a.request.Body, &body)
+	}
+	return body
+}
+
+func (a *access) need(resource string, actions acl.Actions) {
+	if a.err == nil && !a.user.May(actions, resource, a.from) {
+		a.err = refuse(remoting.NoPermission, "user %q at %s lacks the permission %s for %.300q",
+			a.request.AccessKey(), a.from, strings.Join(actions.Names(), " or "), resource)
+	}
+}
+
+func (a *access) group(name string, actions acl.Actions) { a.need(acl.Group+name, actions) }
+
+// topic checks a topic. A retry topic belongs to its group, whose consumers also send to it. Only super users read
+// internal topics, which have the messages of all others.
+func (a *access) topic(name string, actions acl.Actions) {
+	switch group, retry := isRetry(name); {
+	case retry && actions == acl.Pub:
+		a.group(group, acl.Sub)
+	case retry:
+		a.group(group, actions)
+	case isInternalTopic(name) && actions&acl.Sub != 0:
+		superUser(a)
+	default:
+		a.need(acl.Topic+name, actions)
+	}
+}

@@ -1,0 +1,69 @@
+package remoting
+
+import (
+	"bytes"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"fmt"
+	"io"
+	"net"
+	"sync"
+	"time"
+)
+
+const (
+	// tlsHandshake is the first byte that a TLS client sends. A frame with this byte would have at least 352 MiB.
+	tlsHandshake = 0x16
+	// handshakeBytes is the largest message of a handshake that crypto/tls buffers.
+	handshakeBytes = 256 << 10
+)
+
+// detectTLS reads the first bytes of an accepted connection, and completes the handshake if they begin one. A plain
+// connection is not wrapped: a Body needs the socket itself to be written without a copy.
+func (c *Conn) detectTLS() error {
+	if err := c.conn.SetDeadline(time.Now().Add(c.o.Idle)); err != nil {
+		return err
+	}
+	if err := c.in.fill(1); err != nil || c.in.buf[0] != tlsHandshake {
+		return err
+	}
+	if err := c.addMemory(handshakeBytes); err != nil {
+		return err
+	}
+	defer func() { _ = c.addMemory(-handshakeBytes) }() // fails only for positive values
+	config := c.o.TLS
+	if config == nil {
+		config = &tls.Config{GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return selfSigned() }}
+	}
+	secure := tls.Server(prefixedConn{c.conn, io.MultiReader(bytes.NewReader(c.in.buf[:c.in.to]), c.conn)}, config)
+	c.in.free()
+	c.in.r, c.writer = secure, secure
+	if err := secure.Handshake(); err != nil {
+		return fmt.Errorf("%w: TLS handshake: %w", ErrFrame, err)
+	}
+	return nil
+}
+
+// prefixedConn is a connection whose first bytes are read a second time.
+type prefixedConn struct {
+	net.Conn
+	all io.Reader
+}
+
+func (c prefixedConn) Read(b []byte) (int, error) { return c.all.Read(b) }
+
+// selfSigned returns the certificate of servers without Options.TLS.
+var selfSigned = sync.OnceValues(func() (*tls.Certificate, error) {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		return nil, err
+	}
+	now := time.Now()
+	template := &x509.Certificate{Subject: pkix.Name{CommonName: "warmlog"}, NotBefore: now.AddDate(0, 0, -1), NotAfter: now.AddDate(10, 0, 0)}
+	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+	return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, err
+})

@@ -1,0 +1,292 @@
+package broker
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/warmlog/warmlog/broker/acl"
+	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/replication"
+)
+
+// Slaves accept changes of users, too: mqadmin sends them to each broker, and a user can be disabled while the master is
+// away. A change may have arrived by replication before its request, so repeating one is not an error.
+// Source: AdminBrokerProcessor.
+
+// docUsers is the document with the users that a broker has. The name of its node follows.
+const docUsers = "users/"
+
+var errNoUsers = refuse(remoting.NotSupported, "access control is not enabled at this broker")
+
+// userInfo is a user in requests and answers. Answers have no password.
+type userInfo struct {
+	Username   string `json:"username"`
+	Password   string `json:"password,omitempty"`
+	UserType   string `json:"userType"`
+	UserStatus string `json:"userStatus"`
+}
+
+// aclInfo has the entries of a user in requests and answers.
+type aclInfo struct {
+	Subject  string       `json:"subject"`
+	Policies []policyInfo `json:"policies"`
+}
+
+type policyInfo struct {
+	PolicyType string      `json:"policyType"`
+	Entries    []entryInfo `json:"entries"`
+}
+
+type entryInfo struct {
+	Resource  string   `json:"resource"`
+	Actions   []string `json:"actions"`
+	SourceIPs []string `json:"sourceIps"`
+	Decision  string   `json:"decision"`
+}
+
+// choice is a field with two values.
+type choice struct{ field, off, on string }
+
+var (
+	userType   = choice{"userType", "Normal", "Super"}
+	userStatus = choice{"userStatus", "enable", "disable"}
+	decision   = choice{"decision", "Allow", "Deny"}
+)
+
+func (c choice) format(on bool) string {
+	if on {
+		return c.on
+	}
+	return c.off
+}
+
+func (c choice) parse(text string, on *bool) error {
+	if *on = strings.EqualFold(text, c.on); !*on && !strings.EqualFold(text, c.off) {
+		return refuse(remoting.InvalidParameter, "%s is %.20q, must be %s or %s", c.field, text, c.off, c.on)
+	}
+	return nil
+}
+
+// shareUsers sends the users to the other brokers with this name.
+func (b *Broker) shareUsers() {
+	if b.o.Users != nil {
+		b.sending.Lock()
+		defer b.sending.Unlock()
+		b.node.SetDocument(replication.Document{Name: docUsers + nodeName(b.o.ID), Data: b.o.Users.Export()})
+	}
+}
+
+// mergeUsers merges the users of another broker.
+func (b *Broker) mergeUsers(exported []byte) error {
+	if b.o.Users == nil {
+		return errNoUsers
+	}
+	differed, err := b.o.Users.Merge(exported)
+	if differed {
+		b.work.Go(func() { // the caller receives the log, and must not wait for the disk
+			b.shareUsers()
+			_ = b.saveUsers() // Broker.save retries, and logs the error
+		})
+	}
+	return err
+}
+
+func (b *Broker) saveUsers() error {
+	if b.o.Users == nil {
+		return nil
+	}
+	return b.o.Users.Save()
+}
+
+// changeUser changes a user as [acl.Table.Change] does, and sends it to the other brokers.
+func (b *Broker) changeUser(r *remoting.Request, name string, change func(*acl.User) (*acl.User, error)) error {
+	if b.o.Users == nil {
+		return errNoUsers
+	}
+	if err := b.o.Users.Change(name, change); err != nil {
+		return err
+	}
+	b.o.Logger.Info("user changed", "user", name, "code", r.Code, "by", r.AccessKey(), "address", r.Conn().RemoteAddr())
+	b.shareUsers()
+	return nil
+}
+
+func unknownUser(name string) error {
+	return refuse(remoting.UserNotExist, "user %.50q does not exist", name)
+}
+
+// setUser handles AUTH_CREATE_USER and AUTH_UPDATE_USER. Empty fields stay as they are.
+func (b *Broker) setUser(r *remoting.Request, _ *remoting.Command) error {
+	var info userInfo
+	if err := unmarshal(r.Body, &info); err != nil {
+		return err
+	}
+	name, _ := r.Fields.Get("username")
+	return b.changeUser(r, name, func(u *acl.User) (*acl.User, error) {
+		switch creates := r.Code == remoting.CreateUser; {
+		case u == nil && creates:
+			u = new(acl.User)
+		case u == nil:
+			return nil, unknownUser(name)
+		case creates && u.Password != info.Password:
+			return nil, fmt.Errorf("user %q exists", name)
+		}
+		u.Password = cmp.Or(info.Password, u.Password)
+		return u, errors.Join(
+			userType.parse(cmp.Or(info.UserType, userType.format(u.Super)), &u.Super),
+			userStatus.parse(cmp.Or(info.UserStatus, userStatus.format(u.Disabled)), &u.Disabled))
+	})
+}
+
+// deleteUser handles AUTH_DELETE_USER.
+func (b *Broker) deleteUser(r *remoting.Request, _ *remoting.Command) error {
+	name, _ := r.Fields.Get("username")
+	return b.changeUser(r, name, func(*acl.User) (*acl.User, error) { return nil, nil })
+}
+
+// getUsers handles AUTH_GET_USER and AUTH_LIST_USER.
+func (b *Broker) getUsers(r *remoting.Request, answer *remoting.Command) error {
+	h := header{fields: r.Fields}
+	return b.describeUsers(answer, r.Code == remoting.ListUsers, h.optionalString("username"), func(name string, u *acl.User) (any, bool) {
+		return userInfo{name, "", userType.format(u.Super), userStatus.format(u.Disabled)}, strings.Contains(name, h.optionalString("filter"))
+	})
+}
+
+// describeUsers answers with the description of one user, or with a list of those that match.
+func (b *Broker) describeUsers(answer *remoting.Command, list bool, name string, describe func(string, *acl.User) (info any, matches bool)) (err error) {
+	if b.o.Users == nil {
+		return errNoUsers
+	}
+	if !list {
+		if u, ok := b.o.Users.User(name); ok { // mqadmin copyUser expects an empty answer otherwise
+			info, _ := describe(name, &u)
+			answer.Body, err = json.Marshal(info)
+		}
+		return err
+	}
+	all := []any{}
+	for _, name := range b.o.Users.Names() {
+		u, exists := b.o.Users.User(name)
+		if info, matches := describe(name, &u); exists && matches {
+			all = append(all, info)
+		}
+	}
+	answer.Body, err = json.Marshal(all)
+	return err
+}
+
+const subjectPrefix = "User:"
+
+// subjectOf returns the user whose entries a request is about.
+func subjectOf(r *remoting.Request) string {
+	subject, _ := r.Fields.Get("subject")
+	if kind, name, ok := strings.Cut(subject, ":"); ok && strings.EqualFold(kind+":", subjectPrefix) {
+		return name
+	}
+	return subject
+}
+
+// customPolicy is the only type of policy that mqadmin creates.
+const customPolicy = "Custom"
+
+func checkPolicyType(name string) error {
+	if name != "" && !strings.EqualFold(name, customPolicy) {
+		return refuse(remoting.NotSupported, "policyType %.20q is not supported: use %s", name, customPolicy)
+	}
+	return nil
+}
+
+func (info *entryInfo) parse() (e acl.Entry, err error) {
+	if e.Resource, err = acl.ParseResource(info.Resource); err != nil {
+		return e, err
+	}
+	if e.Actions, err = acl.ParseActions(info.Actions); err != nil {
+		return e, err
+	}
+	for _, text := range info.SourceIPs {
+		source, err := acl.ParseSource(text)
+		if err != nil {
+			return e, err
+		}
+		e.Sources = append(e.Sources, source)
+	}
+	err = decision.parse(info.Decision, &e.Deny)
+	return e, err
+}
+
+// setACL handles AUTH_CREATE_ACL and AUTH_UPDATE_ACL. An entry replaces the one with the same resource.
+func (b *Broker) setACL(r *remoting.Request, _ *remoting.Command) error {
+	var info aclInfo
+	if err := unmarshal(r.Body, &info); err != nil {
+		return err
+	}
+	entries := map[string]acl.Entry{}
+	for _, policy := range info.Policies {
+		if err := checkPolicyType(policy.PolicyType); err != nil {
+			return err
+		}
+		for _, one := range policy.Entries {
+			e, err := one.parse()
+			if err != nil {
+				return refuse(remoting.InvalidParameter, "%v", err)
+			}
+			if _, ok := entries[e.Resource]; ok {
+				return refuse(remoting.InvalidParameter, "resource %q has more than one entry", e.Resource)
+			}
+			entries[e.Resource] = e
+		}
+	}
+	return b.changeEntries(r, entries, func(e acl.Entry) bool { _, ok := entries[e.Resource]; return ok })
+}
+
+// deleteACL handles AUTH_DELETE_ACL. Without a resource it deletes all entries of the user.
+func (b *Broker) deleteACL(r *remoting.Request, _ *remoting.Command) (err error) {
+	h := header{fields: r.Fields}
+	if err := checkPolicyType(h.optionalString("policyType")); err != nil {
+		return err
+	}
+	resource := h.optionalString("resource")
+	if resource != "" {
+		if resource, err = acl.ParseResource(resource); err != nil {
+			return refuse(remoting.InvalidParameter, "%v", err)
+		}
+	}
+	return b.changeEntries(r, nil, func(e acl.Entry) bool { return resource == "" || e.Resource == resource })
+}
+
+func (b *Broker) changeEntries(r *remoting.Request, add map[string]acl.Entry, remove func(acl.Entry) bool) error {
+	name := subjectOf(r)
+	return b.changeUser(r, name, func(u *acl.User) (*acl.User, error) {
+		if u == nil {
+			return nil, unknownUser(name)
+		}
+		u.Entries = slices.AppendSeq(slices.DeleteFunc(u.Entries, remove), maps.Values(add))
+		slices.SortFunc(u.Entries, func(a, b acl.Entry) int { return strings.Compare(a.Resource, b.Resource) })
+		return u, nil
+	})
+}
+
+// getACLs handles AUTH_GET_ACL and AUTH_LIST_ACL.
+func (b *Broker) getACLs(r *remoting.Request, answer *remoting.Command) error {
+	h := header{fields: r.Fields}
+	subjects, resources := h.optionalString("subjectFilter"), h.optionalString("resourceFilter")
+	return b.describeUsers(answer, r.Code == remoting.ListACLs, subjectOf(r), func(name string, u *acl.User) (any, bool) {
+		entries := []entryInfo{}
+		for _, e := range u.Entries {
+			info := entryInfo{e.Resource, e.Actions.Names(), []string{}, decision.format(e.Deny)}
+			for _, source := range e.Sources {
+				info.SourceIPs = append(info.SourceIPs, source.String())
+			}
+			if strings.Contains(e.Resource, resources) {
+				entries = append(entries, info)
+			}
+		}
+		info := aclInfo{subjectPrefix + name, []policyInfo{{customPolicy, entries}}}
+		return info, len(entries) > 0 && strings.Contains(info.Subject, subjects)
+	})
+}
