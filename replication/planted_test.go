@@ -69,9 +69,9 @@ func TestPlantedBugs(t *testing.T) {
 				}
 				if err := c.append(ctx, h.off, b); err != nil {`}}},
 		{Name: "drop a frame", Test: "TestOneConnectionCopiesWholeLog", Program: "replication",
-			Edits: []planted.Edit{{File: "replication/feed.go", Old: "\tif err := f.link.send(block); err != nil {", New: `
-				if planted("drop a frame") && f.link.sent.Load()%8 == 7 && f.next+n < f.n.log.Ends().Written { // the next one shows it
-					f.link.sent.Add(1)
+			Edits: []planted.Edit{{File: "replication/feed.go", Old: "type feed struct {", New: "type feed struct { blocks int"},
+				{File: "replication/feed.go", Old: "\tif err := f.link.send(block); err != nil {", New: `
+				if f.blocks++; planted("drop a frame") && f.blocks%8 == 7 && f.next+n < f.n.log.Ends().Written { // the next one shows it
 					f.next += n
 					return nil
 				}
