@@ -75,6 +75,19 @@ func isSystemTopic(topic string) bool {
 	return isInternalTopic(topic) || strings.HasPrefix(topic, "rmq_sys_")
 }
 
+// systemTopics handles GET_SYSTEM_TOPIC_LIST_FROM_BROKER. The dashboard hides these topics.
+func (b *Broker) systemTopics(_ *remoting.Request, answer *remoting.Command) (err error) {
+	topics, _, _ := b.tables.snapshot()
+	list := []string{b.o.Cluster + "_REPLY_TOPIC"}
+	for name := range topics.Table {
+		if isSystemTopic(name) {
+			list = append(list, name)
+		}
+	}
+	answer.Body, err = json.Marshal(map[string]any{"topicList": list})
+	return err
+}
+
 // topicConfig handles GET_TOPIC_CONFIG.
 func (b *Broker) topicConfig(r *remoting.Request, answer *remoting.Command) error {
 	name, _ := r.Fields.Get("topic")

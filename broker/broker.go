@@ -87,6 +87,9 @@ func Open(ctx context.Context, o Options) (_ *Broker, err error) {
 	if b.tables, err = loadTables(&o); err != nil {
 		return b, err
 	}
+	if err := b.refuseStore(); err != nil {
+		return b, err
+	}
 	b.tables.changed = b.topicsChanged
 	o.Store.Role, o.Store.StoreHost, o.Store.Logger = getmessage.Slave, b.host, o.Logger
 	if o.Store.Retention.Readers == nil {
@@ -198,6 +201,7 @@ func (b *Broker) keep(ctx context.Context) {
 			b.clients.recount(now)
 			b.locks.expire(now)
 			b.pruneCounts()
+			b.counts.sample()
 		}
 	}
 }

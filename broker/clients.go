@@ -74,7 +74,7 @@ const (
 )
 
 func (s *subscription) bytes() int {
-	return memberBytes + len(s.Topic) + len(s.SubString) + len(s.TagsSet) + len(s.CodeSet)
+	return memberBytes + len(s.Topic) + len(s.SubString) + len(s.ExpressionType) + len(s.TagsSet) + len(s.CodeSet)
 }
 
 // recount removes expired subscriptions and computes the memory of the others: update only adds to it.
@@ -119,6 +119,9 @@ func (b *Broker) heartbeat(r *remoting.Request, answer *remoting.Command) error 
 		_, err := b.retryTopic(c.GroupName)
 		return err != nil || len(c.ConsumeType)+len(c.MessageModel)+len(c.ConsumeFromWhere) > memberBytes
 	})
+	if r.Language == remoting.Go && b.node.IsMaster() {
+		b.markSQLGroups(&beat)
+	}
 	rebalance, changed, err := b.clients.update(&beat, r, polls)
 	for _, group := range changed {
 		b.clients.wake(group, func(*pullRequest) bool { return true })
@@ -168,10 +171,10 @@ func (c *clients) update(beat *heartbeatData, r *remoting.Request, polls *longPo
 		for _, s := range data.SubscriptionDataSet {
 			known, exists := g.subscriptions[s.Topic]
 			if added := s.bytes() - known.bytes(); (!exists || s.SubVersion > known.SubVersion) && (added <= 0 || reserve(added)) {
-				if exists && known.SubString != s.SubString {
+				if exists && known.expression() != s.expression() {
 					changed = append(changed, data.GroupName)
 				}
-				rebalance = rebalance || !exists || known.SubString != s.SubString
+				rebalance = rebalance || !exists || known.expression() != s.expression()
 				known, exists = s, true
 			}
 			if exists {
@@ -239,14 +242,14 @@ func (c *clients) remove(matches func(group, id string, m *groupMember) bool) {
 }
 
 // subscription returns the filter of a group for a topic, and its version, a time of the client's clock.
-func (c *clients) subscription(group, topic string) (filter string, version int64, ok bool) {
+func (c *clients) subscription(group, topic string) (filter expression, version int64, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if g := c.groups[group]; g != nil {
 		s, ok := g.subscriptions[topic]
-		return s.SubString, s.SubVersion, ok
+		return s.expression(), s.SubVersion, ok
 	}
-	return "", 0, false
+	return expression{}, 0, false
 }
 
 // ignores reports whether a group has subscriptions, but none of this topic.
@@ -331,18 +334,4 @@ func (b *Broker) awaitsHeartbeat(c *remoting.Conn, group string) bool {
 		}
 	}
 	return true
-}
-
-// checkClient handles CHECK_CLIENT_CONFIG. It accepts only filters by tag.
-func (b *Broker) checkClient(r *remoting.Request, _ *remoting.Command) error {
-	var body struct {
-		SubscriptionData subscription `json:"subscriptionData"`
-	}
-	if err := unmarshal(r.Body, &body); err != nil {
-		return err
-	}
-	if kind := body.SubscriptionData.ExpressionType; kind != "" && kind != "TAG" {
-		return refuse(remoting.SystemError, "the broker does not support consumer to filter message by %s", kind)
-	}
-	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/progress"
@@ -75,9 +76,19 @@ type flowKey struct{ topic, group, kind string }
 type flow struct {
 	messages meter
 	sizes    histogram       // of sent messages
-	bytes    int64           // pulled
+	bytes    int64           // of the messages
+	requests int64           // that have transferred messages
+	sentBack int64           // messages that the group has failed to consume
 	dead     int64           // messages that the group has given up
 	next     map[int32]int64 // by queue, the offset after the last pulled message
+	history  history
+}
+
+// add counts a request with its messages.
+func (f *flow) add(now, messages, bytes int64) {
+	f.messages.add(now, messages)
+	f.requests++
+	f.bytes += bytes
 }
 
 // maxFlows limits memory and label values, because clients can create topics and groups.
@@ -102,19 +113,23 @@ func (all flows) get(k flowKey) *flow {
 
 // counts has the traffic since the broker was opened.
 type counts struct {
-	longPolls atomic.Int64
-	began     time.Time
+	longPolls   atomic.Int64
+	longestRead atomic.Int64 // of a pull, in ms
+	began       time.Time
 
 	mu                   sync.Mutex // guards the following fields
-	sent, pulled         meter      // messages
-	pulls, found, missed meter      // answers to pulls
+	sent, pulled         flow       // of all topics
+	today, yesterday     morning
+	sendTimes            sendTimes
+	pulls, found, missed meter // answers to pulls
 	in, out              flows
 	latencies            map[[2]int32]histogram // of sends, by request and response code
 }
 
 func newCounts() *counts {
 	c := &counts{began: time.Now(), in: flows{}, out: flows{}, latencies: map[[2]int32]histogram{}}
-	for _, m := range []*meter{&c.sent, &c.pulled, &c.pulls, &c.found, &c.missed} {
+	c.today.day = c.began.YearDay()
+	for _, m := range []*meter{&c.sent.messages, &c.pulled.messages, &c.pulls, &c.found, &c.missed} {
 		*m = newMeter(longWindow)
 	}
 	return c
@@ -145,11 +160,13 @@ func (c *counts) addSend(topic, kind string, stored []warmlog.Appended) {
 	now := c.lock()
 	defer c.mu.Unlock()
 	f := c.in.get(flowKey{topic: topic, kind: kind})
-	c.sent.add(now, int64(len(stored)))
-	f.messages.add(now, int64(len(stored)))
+	var bytes int64
 	for i := range stored {
 		f.sizes.add(sizeBounds, float64(stored[i].Size))
+		bytes += int64(stored[i].Size)
 	}
+	c.sent.add(now, int64(len(stored)), bytes)
+	f.add(now, int64(len(stored)), bytes)
 }
 
 func (c *counts) addAnswer(request, response int32, took time.Duration) {
@@ -159,6 +176,13 @@ func (c *counts) addAnswer(request, response int32, took time.Duration) {
 	h := c.latencies[k]
 	h.add(latencyBounds, took.Seconds()*1000)
 	c.latencies[k] = h
+	c.sendTimes.add(took.Milliseconds())
+}
+
+func (c *counts) addRead(took time.Duration) {
+	for old := c.longestRead.Load(); took.Milliseconds() > old; old = c.longestRead.Load() {
+		c.longestRead.CompareAndSwap(old, took.Milliseconds())
+	}
 }
 
 func (c *counts) addPull(req *getmessage.Request, b *getmessage.Batch) {
@@ -167,18 +191,39 @@ func (c *counts) addPull(req *getmessage.Request, b *getmessage.Batch) {
 	defer c.mu.Unlock()
 	c.pulls.add(now, 1)
 	c.found.add(now, 1)
-	c.pulled.add(now, n)
+	c.pulled.add(now, n, b.Bytes)
 	f := c.out.get(flowKey{topic: req.Topic, group: req.Group})
-	f.messages.add(now, n)
-	f.bytes += b.Bytes
+	f.add(now, n, b.Bytes)
 	f.next[req.QueueID] = b.NextOffset
 }
 
-func (c *counts) addMiss() {
+// addMiss counts a pull without messages. The consumer continues at the offset next.
+func (c *counts) addMiss(req *getmessage.Request, next int64) {
 	now := c.lock()
 	defer c.mu.Unlock()
 	c.pulls.add(now, 1)
 	c.missed.add(now, 1)
+	if k := (flowKey{topic: req.Topic, group: req.Group}); next > req.Offset || c.out[k] != nil { // idle groups need no flow
+		c.out.get(k).next[req.QueueID] = next
+	}
+}
+
+// forgetPulls removes the pull offset of a queue whose progress was reset.
+func (c *counts) forgetPulls(topic, group string, queue int32) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if f := c.out[flowKey{topic: topic, group: group}]; f != nil {
+		delete(f.next, queue)
+	}
+}
+
+// addSentBack counts a message that a consumer has returned. It ignores invalid topics, as addDead does.
+func (c *counts) addSentBack(k flowKey) {
+	if validTopic(k.topic) {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.out.get(k).sentBack++
+	}
 }
 
 // addDead counts a dead letter. It ignores keys without a valid topic, which clients can set as a property.
@@ -219,7 +264,7 @@ func (c *counts) unpulled(l progress.Lag) progress.Lag {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if f := c.out[flowKey{topic: l.Topic, group: l.Group}]; f != nil {
-		l.Offset = max(l.Offset, f.next[l.QueueID])
+		l.Offset = max(l.Offset, min(f.next[l.QueueID], l.End))
 	}
 	return l
 }
@@ -231,16 +276,37 @@ func (c *counts) figures() map[string]string {
 	rates := func(m *meter) string {
 		return fmt.Sprintf("%.2f %.2f %.2f", m.rate(now, shortWindow), m.rate(now, minuteWindow), m.rate(now, longWindow))
 	}
+	var failed uint64
+	for codes, h := range c.latencies {
+		if codes[1] != remoting.Success {
+			for _, n := range h.buckets {
+				failed += n
+			}
+		}
+	}
 	return map[string]string{
-		"putTps":               rates(&c.sent),
-		"getTransferredTps":    rates(&c.pulled),
-		"getTransferedTps":     rates(&c.pulled),
+		"putTps":               rates(&c.sent.messages),
+		"getTransferredTps":    rates(&c.pulled.messages),
+		"getTransferedTps":     rates(&c.pulled.messages),
 		"getTotalTps":          rates(&c.pulls),
 		"getFoundTps":          rates(&c.found),
 		"getMissTps":           rates(&c.missed),
-		"putMessageTimesTotal": fmt.Sprint(c.sent.total),
-		"msgPutTotalTodayNow":  fmt.Sprint(c.sent.total),
-		"msgGetTotalTodayNow":  fmt.Sprint(c.pulled.total),
+		"putMessageTimesTotal": fmt.Sprint(c.sent.messages.total),
+		"msgPutTotalTodayNow":  fmt.Sprint(c.sent.messages.total),
+		"msgGetTotalTodayNow":  fmt.Sprint(c.pulled.messages.total),
+
+		"msgPutTotalTodayMorning":     fmt.Sprint(c.today.sent),
+		"msgGetTotalTodayMorning":     fmt.Sprint(c.today.pulled),
+		"msgPutTotalYesterdayMorning": fmt.Sprint(c.yesterday.sent),
+		"msgGetTotalYesterdayMorning": fmt.Sprint(c.yesterday.pulled),
+		"putMessageFailedTimes":       fmt.Sprint(failed),
+		"putMessageSizeTotal":         fmt.Sprint(c.sent.bytes),
+		"putMessageAverageSize":       fmt.Sprintf("%.2f", float64(c.sent.bytes)/float64(max(c.sent.messages.total, 1))),
+		"putMessageEntireTimeMax":     fmt.Sprint(c.sendTimes.longest),
+		"putMessageDistributeTime":    c.sendTimes.distribution(),
+		"putLatency99":                fmt.Sprintf("%.2f", c.sendTimes.quantile(0.99)),
+		"putLatency999":               fmt.Sprintf("%.2f", c.sendTimes.quantile(0.999)),
+		"getMessageEntireTimeMax":     fmt.Sprint(c.longestRead.Load()),
 	}
 }
 

@@ -34,6 +34,17 @@
 // Delayed messages wait in a topic of their own, with one queue for each delay level. When they are due, the master
 // appends them to their real topics, exactly once: see package schedule.
 //
+// # Filters
+//
+// Consumers filter by tags, or by properties: see package sql92. Clients cannot evaluate SQL92 themselves. So their pulls are
+// refused while the condition is invalid, switched off by [Options].NoSQLFilters, or unknown until the next heartbeat. Their
+// progress then stays where it is.
+//
+// # Dashboards
+//
+// The broker and the name service answer the requests of rocketmq-dashboard and rocketmq-exporter. Rates and pull offsets
+// are kept in memory, for up to 1,000 topics and 1,000 pairs of topic and group. Figures of thread pools are 0.
+//
 // # Unread messages
 //
 // The log records which groups lose messages by retention. If a consumer pulls a deleted message, it continues with the

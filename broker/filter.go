@@ -1,14 +1,31 @@
 package broker
 
 import (
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/broker/sql92"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/message"
 )
 
 // maxSubscription limits the tags or conditions that each message is compared with.
 const maxSubscription = 16 << 10 // bytes
+
+// Kinds of expressions. The empty kind means tags. Source: ExpressionType.
+const byTags, bySQL = "TAG", "SQL92"
+
+// expression is the part of a subscription that selects messages.
+type expression struct{ kind, text string }
+
+func (e expression) isTags() bool { return e.kind == "" || e.kind == byTags }
+
+func (s *subscription) expression() expression { return expression{s.ExpressionType, s.SubString} }
+
+// errNoSQL has RocketMQ's code and remark.
+var errNoSQL = refuse(remoting.SystemError, "The broker does not support consumer to filter message by SQL92")
 
 // filter returns the filter of a subscription, or the answer that refuses it. kind is its expressionType. A nil filter
 // accepts all messages. Tags are compared by their hashes, because clients compare them again.
@@ -16,10 +33,109 @@ func (b *Broker) filter(kind, text string) (getmessage.Filter, error) {
 	switch {
 	case len(text) > maxSubscription:
 		return nil, refuse(remoting.SubscriptionParseFailed, "the subscription has %d bytes, the limit is %d", len(text), maxSubscription)
-	case kind != "" && kind != "TAG":
-		return nil, refuse(remoting.SystemError, "the broker does not support consumer to filter message by %.20s", kind)
+	case kind == bySQL && b.o.NoSQLFilters:
+		return nil, errNoSQL
+	case kind == bySQL:
+		f, err := sql92.Parse(text)
+		if err != nil {
+			return nil, refuse(remoting.SubscriptionParseFailed, "invalid SQL92 subscription: %v", err)
+		}
+		return f, nil
+	case kind != "" && kind != byTags:
+		return nil, refuse(remoting.SubscriptionParseFailed, "expressionType is %.20q, must be TAG or SQL92", kind)
 	case text != "" && len(text)%2 == 0 && strings.Trim(text, "|") == "":
 		return nil, refuse(remoting.SubscriptionParseFailed, "subscription %.20q has no tags", text)
 	}
 	return getmessage.NewTagFilter(text, false), nil
+}
+
+// chargeFilter adds an SQL92 filter to the memory of its request, because it can be 100 times the size of its text. After
+// an error the connection has ended.
+func chargeFilter(t remoting.Ticket, f getmessage.Filter) error {
+	if sized, ok := f.(interface{ Bytes() int }); ok {
+		return t.AddMemory(sized.Bytes())
+	}
+	return nil
+}
+
+// checkClient handles CHECK_CLIENT_CONFIG. A Java consumer does not start if its subscription is refused.
+func (b *Broker) checkClient(r *remoting.Request, _ *remoting.Command) error {
+	var body struct {
+		SubscriptionData subscription `json:"subscriptionData"`
+	}
+	if err := unmarshal(r.Body, &body); err != nil {
+		return err
+	}
+	_, err := b.filter(body.SubscriptionData.ExpressionType, body.SubscriptionData.SubString)
+	return err
+}
+
+// headerFilter returns the filter of a pull that has a subscription. RocketMQ's Go client sends the type TAG also with SQL92.
+// Read as a tag, the condition would match nothing, and the client would commit past all messages.
+func (p *pullRequest) headerFilter(e expression, language remoting.Language) (getmessage.Filter, error) {
+	if language != remoting.Go || !e.isTags() || !mayBeSQL(e.text) {
+		return p.b.filter(e.kind, e.text)
+	}
+	if known, _, _ := p.b.clients.subscription(p.req.Group, p.req.Topic); known.text == e.text {
+		return p.b.filter(known.kind, known.text)
+	}
+	condition, err := p.b.filter(bySQL, e.text)
+	if err != nil {
+		return nil, nil // all messages, until a heartbeat has the type
+	}
+	return conditionOrTags{condition.(*sql92.Filter), getmessage.NewTagFilter(e.text, true)}, nil
+}
+
+// mayBeSQL reports whether a text has a comparison, a string, or several words that are not a list of tags.
+func mayBeSQL(text string) bool {
+	return strings.ContainsAny(text, "=<>'") || strings.ContainsAny(text, " \t\r\n") && !strings.Contains(text, "||")
+}
+
+// conditionOrTags is the filter of an expression of unknown type. If it means tags, the client drops the other messages.
+type conditionOrTags struct {
+	*sql92.Filter
+	tags getmessage.Filter
+}
+
+func (f conditionOrTags) MatchRecord(code int64, v *message.View) bool {
+	return f.Filter.MatchRecord(code, v) || f.tags.MatchRecord(code, v)
+}
+
+// groupFilter returns the filter from the heartbeats of a pull's group. version is that of the client's subscription.
+func (p *pullRequest) groupFilter(version int64, sql bool) (getmessage.Filter, error) {
+	known, knownVersion, ok := p.b.clients.subscription(p.req.Group, p.req.Topic)
+	switch {
+	case ok && knownVersion >= version:
+		p.groupSubscription = &known
+		return p.b.filter(known.kind, known.text)
+	case !ok && !p.b.lacksHeartbeats(p.req.Group):
+		return nil, refuse(remoting.SubscriptionNotExist, "group %s has no subscription of topic %s", p.req.Group, p.req.Topic)
+	case sql:
+		return nil, refuse(remoting.SubscriptionNotLatest, "the subscription of group %s is unknown until the next heartbeat", p.req.Group)
+	}
+	// The next heartbeat may follow 30 s later. Until then send all messages: clients filter by tags, too.
+	return nil, nil
+}
+
+// attributeFilter marks groups whose Go clients have subscribed with SQL92, which their pulls do not show. Without the mark, a
+// broker that has restarted would send them all messages until their next heartbeat.
+const attributeFilter = "warmlog.filter"
+
+// markSQLGroups sets attributeFilter for the groups of a heartbeat.
+func (b *Broker) markSQLGroups(beat *heartbeatData) {
+	for _, c := range beat.ConsumerDataSet {
+		if !slices.ContainsFunc(c.SubscriptionDataSet, func(s subscription) bool { return s.ExpressionType == bySQL }) {
+			continue
+		}
+		_ = b.tables.change(func() (bool, error) { // if the table is full, the next heartbeat retries
+			g, ok := b.tables.groups.Table[c.GroupName]
+			if !ok || g.Attributes[attributeFilter] != "" {
+				return false, nil
+			}
+			marked := map[string]string{}
+			maps.Copy(marked, g.Attributes)
+			g.Attributes, marked[attributeFilter] = marked, bySQL
+			return true, b.tables.setGroupLocked(c.GroupName, &g)
+		})
+	}
 }

@@ -2,7 +2,6 @@ package broker
 
 import (
 	"sync"
-	"time"
 
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/getmessage"
@@ -31,8 +30,6 @@ func longPollsOf(c *remoting.Conn) *longPolls {
 
 // startLongPoll postpones the answer until there is a message, or the deadline is over.
 func (p *pullRequest) startLongPoll() {
-	deadline := p.deadline
-	p.deadline = time.Time{} // a pull waits only once
 	l := p.longPolls
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -43,9 +40,12 @@ func (p *pullRequest) startLongPoll() {
 	if l.pulls == nil {
 		l.pulls = map[*pullRequest]func() bool{}
 	}
-	p.b.work.Add(1)                         // until wake or cancelAll
-	_ = p.ticket.AddMemory(-goroutineBytes) // the goroutine ends
-	l.pulls[p] = p.b.store.Register(&p.req, deadline, func(w getmessage.Woken) { go p.wake(w) })
+	p.b.work.Add(1) // until wake or cancelAll
+	if !p.waited {
+		_ = p.ticket.AddMemory(-goroutineBytes) // the goroutine ends
+	}
+	p.waited = true
+	l.pulls[p] = p.b.store.Register(&p.req, p.deadline, func(w getmessage.Woken) { go p.wake(w) })
 	p.b.counts.longPolls.Add(1)
 }
 

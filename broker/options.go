@@ -74,6 +74,8 @@ type Options struct {
 	DefaultQueues int32
 	// NoAutoTopics refuses messages for missing topics, instead of creating these.
 	NoAutoTopics bool
+	// NoSQLFilters refuses subscriptions in SQL92, which make the broker read every record: see package sql92.
+	NoSQLFilters bool
 
 	// DelayLevels are the delays of the levels 1, 2 and so on. Higher levels have the last one. A change also affects
 	// waiting messages. Default: RocketMQ's 18 levels, from 1 s to 2 h.
@@ -82,7 +84,7 @@ type Options struct {
 	Schedule schedule.Options
 
 	// Store configures the store. The broker sets Role, StoreHost, DelayLevels and Logger, and Retention.Readers if it
-	// is nil.
+	// is nil. The default of Limits.MemoryMessages is 1024, so that a consumer gets as many messages as it requests.
 	Store  warmlog.Options
 	Logger *slog.Logger // nil: logs are discarded
 }
@@ -123,6 +125,7 @@ func (o Options) withDefaults() (Options, error) {
 	if o.MaxTable < 0 {
 		faults = append(faults, fmt.Errorf("MaxTable %d is negative", o.MaxTable))
 	}
+	o.Store.Limits.MemoryMessages = cmp.Or(o.Store.Limits.MemoryMessages, maxPullMessages)
 	o.MaxTable = cmp.Or(o.MaxTable, 8<<20)
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)

@@ -50,6 +50,16 @@ var permissions = map[int32][]rule{
 	remoting.GetConsumeStats:           {onGroup("consumerGroup", acl.Get), ifSet("topic", onTopic, acl.Get), onTopicList},
 	remoting.ResetOffset:               {onGroup("group", acl.Update), onTopic("topic", acl.Update)},
 
+	// Dashboards.
+	remoting.GetProducerConnectionList: {onCluster(acl.Get)},
+	remoting.GetAllProducerInfo:        {onCluster(acl.Get)},
+	remoting.GetConsumerStatus:         {onGroup("group", acl.Get), onTopic("topic", acl.Get)},
+	remoting.GetConsumerRunningInfo:    {onGroup("consumerGroup", acl.Get)},
+	remoting.ConsumeMessageDirectly:    {onGroup("consumerGroup", acl.Sub), onRecord},
+	remoting.GetSystemTopicsInBroker:   {onAll(acl.Topic, acl.List)},
+	remoting.ViewBrokerStatsData:       {onCluster(acl.Get)},
+	remoting.UpdateStaticTopic:         {onTopic("topic", acl.Create)},
+
 	// The broker.
 	remoting.GetAllConsumerOffset:     {onCluster(acl.Get)},
 	remoting.GetAllDelayOffset:        {onCluster(acl.Get)},

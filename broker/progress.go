@@ -133,6 +133,7 @@ func (b *Broker) ResetOffset(topic, group string, queue int32, offset int64) err
 	if !b.progress().Reset(topic, group, queue, offset) {
 		return refuse(remoting.InvalidParameter, "offset %d of queue %s/%d is negative", offset, topic, queue)
 	}
+	b.counts.forgetPulls(topic, group, queue)
 	b.clients.wake(group, func(p *pullRequest) bool { return p.req.Topic == topic && p.req.QueueID == queue })
 	b.share()
 	return nil

@@ -44,6 +44,7 @@ func (b *Broker) config(_ *remoting.Request, answer *remoting.Command) error {
 		{"brokerIP1", b.host.Addr()}, {"listenPort", b.host.Port()}, {"namesrvAddr", strings.Join(b.o.NameServers, ";")},
 		{"storePathRootDir", b.o.Dir}, {"flushDiskType", flush}, {"slaveReadEnable", !b.o.NoSlaveRead},
 		{"autoCreateTopicEnable", !b.o.NoAutoTopics}, {"defaultTopicQueueNums", template.WriteQueues},
+		{"enablePropertyFilter", !b.o.NoSQLFilters},
 	} {
 		answer.Body = fmt.Appendf(answer.Body, "%v=%v\n", setting[0], setting[1])
 	}

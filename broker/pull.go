@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"errors"
 	"strconv"
 	"sync"
 	"time"
@@ -37,11 +38,13 @@ type pullRequest struct {
 	settings  groupSettings
 	topicFlag int32
 	deadline  time.Time  // of the long poll; zero: none
+	requested int64      // the client's offset; a long poll moves req.Offset past rejected messages
+	waited    bool       // the long poll has begun
 	longPolls *longPolls // of the connection
 	moved     bool       // the consumer must continue at another offset than it has requested
 
-	groupSubscription   *string // if the pull uses the subscription of the group's heartbeats; otherwise nil
-	subscriptionChanged bool    // during the long poll
+	groupSubscription   *expression // if the pull uses the subscription of the group's heartbeats; otherwise nil
+	subscriptionChanged bool        // during the long poll
 }
 
 // groupSettings are the settings of a group that an answer needs.
@@ -57,12 +60,22 @@ var batches = sync.Pool{New: func() any { return new(getmessage.Batch) }}
 func (b *Broker) pull(r *remoting.Request) {
 	polls := longPollsOf(r.Conn())
 	p, err := b.parsePull(r)
+	if errors.Is(err, errNoSQL) { // pull consumers retry at once
+		ticket, offset := r.Ticket(), requestedOffset(r)
+		b.runAsync(ticket, func() {
+			pause(b.ctx, retryDelay)
+			b.refusePull(ticket, offset, errNoSQL)
+		})
+		return
+	}
 	if err != nil {
 		b.refusePull(r.Ticket(), requestedOffset(r), err)
 		return
 	}
-	p.longPolls = polls
-	b.runAsync(p.ticket, p.serve) // it may wait for the disk
+	p.longPolls, p.requested = polls, p.req.Offset
+	if chargeFilter(p.ticket, p.req.Filter) == nil {
+		b.runAsync(p.ticket, p.serve) // it may wait for the disk
+	}
 }
 
 // requestedOffset returns the queue offset of a pull, or 0 if the field is invalid.
@@ -104,25 +117,12 @@ func (b *Broker) parsePull(r *remoting.Request) (*pullRequest, error) {
 	}
 	p.settings = groupSettings{routing.Group{BrokerID: group.BrokerID, WhenSlow: group.WhichBrokerWhenSlow}, group.SysFlag}
 	p.topicFlag, p.zone = topic.SysFlag, h.optionalString(zoneField)
-	subscription := h.optionalString("subscription")
-	if flag&pullFilters == 0 {
-		known, version, ok := b.clients.subscription(p.req.Group, p.req.Topic)
-		outdated := version < h.optionalInt("subVersion", 0)
-		if !ok && b.lacksHeartbeats(p.req.Group) {
-			ok, outdated = true, true
-		}
-		if !ok {
-			return nil, refuse(remoting.SubscriptionNotExist, "group %s has no subscription of topic %s", p.req.Group, p.req.Topic)
-		}
-		// The heartbeat with the new subscription may follow 30 s later. Until then send all messages: clients filter,
-		// too.
-		if outdated {
-			subscription = "*"
-		} else {
-			subscription, p.groupSubscription = known, &known
-		}
+	if e := (expression{h.optionalString("expressionType"), h.optionalString("subscription")}); flag&pullFilters != 0 {
+		p.req.Filter, err = p.headerFilter(e, r.Language)
+	} else {
+		p.req.Filter, err = p.groupFilter(h.optionalInt("subVersion", 0), !e.isTags() || group.Attributes[attributeFilter] != "")
 	}
-	if p.req.Filter, err = b.filter(h.optionalString("expressionType"), subscription); err != nil {
+	if err != nil {
 		return nil, err
 	}
 	if flag&pullCommits != 0 && b.node.IsMaster() {
@@ -148,19 +148,26 @@ func (p *pullRequest) serve() {
 	batch := batches.Get().(*getmessage.Batch)
 	defer batches.Put(batch)
 	defer batch.Release()
+	began := time.Now()
 	if err := b.store.Get(b.ctx, &p.req, batch); err != nil {
 		b.refusePull(p.ticket, p.req.Offset, err)
 		return
 	}
+	b.counts.addRead(time.Since(began))
 	status, remark := routing.Status(batch.Status), batch.Status.String() // both enumerations have the same order
 	switch {
 	case p.moved:
 		status, remark, batch.NextOffset = routing.OffsetReset, "OFFSET_RESET", p.req.Offset
 	case p.subscriptionChanged: // the client would filter by its old subscription: it must pull again
-		status, remark, batch.NextOffset = routing.NoMatchedMessage, "SUBSCRIPTION_CHANGED", p.req.Offset
+		status, remark, batch.NextOffset = routing.NoMatchedMessage, "SUBSCRIPTION_CHANGED", p.requested
 	}
 	to := b.route(p, batch, status)
-	if to.Code == remoting.PullNotFound && time.Now().Before(p.deadline) {
+	// A pull waits again only if its filter has rejected the records that woke it.
+	rejected := p.waited && !p.subscriptionChanged && status == routing.NoMatchedMessage && batch.NextOffset == batch.MaxOffset
+	if (rejected || to.Code == remoting.PullNotFound && !p.waited) && time.Now().Before(p.deadline) {
+		if rejected {
+			p.req.Offset = batch.NextOffset
+		}
 		p.startLongPoll()
 		return
 	}
@@ -169,7 +176,7 @@ func (p *pullRequest) serve() {
 		answer.Fields.Set("lostMessages", strconv.FormatInt(batch.Lost, 10))
 	}
 	if to.Code != remoting.Success {
-		b.counts.addMiss()
+		b.counts.addMiss(&p.req, batch.NextOffset)
 		again := to.Code == remoting.PullRetryImmediately && batch.NextOffset == p.req.Offset
 		batch.Release()
 		if again && b.o.Rules != routing.RocketMQ {

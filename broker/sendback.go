@@ -79,6 +79,7 @@ func (b *Broker) sendBack(r *remoting.Request, _ *remoting.Command) error {
 	if _, err := b.store.AppendWith(b.ctx, m, warmlog.StoreDefault); err != nil && !errors.Is(err, replication.ErrNotHeld) {
 		return refuse(remoting.SystemError, "%v", err)
 	}
+	b.counts.addSentBack(flowKey{topic: topic, group: group})
 	if m.Topic == deadPrefix+group {
 		b.counts.addDead(flowKey{topic: topic, group: group})
 	}

@@ -14,10 +14,11 @@ import (
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/fastjson"
 	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/progress"
 )
 
-// zeroFigures are figures of RocketMQ that this broker does not measure. RocketMQ's exporter for Prometheus fails if
-// one is missing.
+// zeroFigures describe parts of RocketMQ that this broker does not have, such as thread pools. RocketMQ's exporter for
+// Prometheus fails if one is missing.
 const zeroFigures = `sendThreadPoolQueueSize sendThreadPoolQueueCapacity sendThreadPoolQueueHeadWaitTimeMills
 	pullThreadPoolQueueSize pullThreadPoolQueueCapacity pullThreadPoolQueueHeadWaitTimeMills
 	litePullThreadPoolQueueSize litePullThreadPoolQueueCapacity litePullThreadPoolQueueHeadWaitTimeMills
@@ -25,10 +26,7 @@ const zeroFigures = `sendThreadPoolQueueSize sendThreadPoolQueueCapacity sendThr
 	ackThreadPoolQueueSize ackThreadPoolQueueCapacity ackThreadPoolQueueHeadWaitTimeMills
 	EndTransactionQueueSize EndTransactionThreadPoolQueueCapacity startAcceptSendRequestTimeStamp
 	timerReadBehind timerOffsetBehind timerCongestNum timerEnqueueTps timerDequeueTps
-	msgPutTotalTodayMorning msgGetTotalTodayMorning msgPutTotalYesterdayMorning msgGetTotalYesterdayMorning
-	putMessageFailedTimes putMessageSizeTotal putMessageAverageSize putMessageEntireTimeMax putMessageDistributeTime
-	putLatency99 putLatency999 getMessageEntireTimeMax pageCacheLockTimeMills dispatchMaxBuffer
-	remainTransientStoreBufferNumbs remainHowManyDataToCommit consumeQueueDiskRatio`
+	pageCacheLockTimeMills dispatchMaxBuffer remainTransientStoreBufferNumbs remainHowManyDataToCommit`
 
 // runtimeInfo handles GET_BROKER_RUNTIME_INFO. The answer has RocketMQ's figures, and some of this broker's own.
 func (b *Broker) runtimeInfo(_ *remoting.Request, answer *remoting.Command) error {
@@ -63,6 +61,7 @@ func (b *Broker) runtimeInfo(_ *remoting.Request, answer *remoting.Command) erro
 		"slaveLinksBroken":         fmt.Sprint(log.Counters.Broken),
 		"goroutines":               fmt.Sprint(runtime.NumGoroutine()),
 	}
+	table["consumeQueueDiskRatio"] = table["commitLogDiskRatio"]
 	maps.Copy(table, b.counts.figures())
 	if log.Loss != "" {
 		table["promotionLoss"] = log.Loss
@@ -209,30 +208,35 @@ func (b *Broker) consumeStats(r *remoting.Request, answer *remoting.Command) err
 	})
 }
 
-// writeProgress writes the progress of a group in a topic, and returns the number of unread messages.
-func (b *Broker) writeProgress(w *fastjson.Writer, group, name string) (unread int64) {
+// writeProgress writes the progress of a group in a topic. It returns the number of uncommitted messages, and how many of
+// them the group has pulled.
+func (b *Broker) writeProgress(w *fastjson.Writer, group, name string) (unread, inflight int64) {
 	topic, _ := b.tables.topic(name)
 	_ = b.writeQueues(w, name, 0, topic.ReadQueues, func(queue int32) error {
 		end, _ := b.end(name, queue) // 0 if unknown
 		offset, _ := b.tables.consumers.Offset(name, group, queue)
-		writeIntegers(w, []string{"brokerOffset", "consumerOffset", "lastTimestamp", "pullOffset"}, end, offset, b.lastStoreTime(name, queue, offset), offset)
-		unread += end - offset
+		pulled := b.counts.unpulled(progress.Lag{Topic: name, Group: group, QueueID: queue, Offset: offset, End: end}).Offset
+		writeIntegers(w, []string{"brokerOffset", "consumerOffset", "lastTimestamp", "pullOffset"}, end, offset, b.lastStoreTime(name, queue, offset), pulled)
+		unread, inflight = unread+end-offset, inflight+pulled-offset
 		return nil
 	})
-	return unread
+	return unread, inflight
 }
 
 // allConsumeStats handles GET_BROKER_CONSUME_STATS. The answer has the progress of all groups, in all topics or only in
 // ordered ones.
 func (b *Broker) allConsumeStats(r *remoting.Request, answer *remoting.Command) error {
 	ordered, _ := r.Fields.Get("isOrder")
-	w, unread := &fastjson.Writer{}, int64(0)
+	w, unread, inflight := &fastjson.Writer{}, int64(0), int64(0)
 	stats := func(group, name string) {
 		w.Item()
 		w.Object(func() {
 			writeRate(w, "consumeTps", b.counts.pullRate(group, name))
 			w.Name("offsetTable")
-			w.Object(func() { unread += b.writeProgress(w, group, name) })
+			w.Object(func() {
+				all, pulled := b.writeProgress(w, group, name)
+				unread, inflight = unread+all, inflight+pulled
+			})
 		})
 	}
 	_, groups, _ := b.tables.snapshot()
@@ -258,7 +262,7 @@ func (b *Broker) allConsumeStats(r *remoting.Request, answer *remoting.Command) 
 		w.Name("totalDiff")
 		w.Integer(unread)
 		w.Name("totalInflightDiff")
-		w.Integer(0)
+		w.Integer(inflight)
 	})
 	answer.Body = w.B
 	return nil
@@ -282,12 +286,6 @@ func (b *Broker) topicGroups(r *remoting.Request, answer *remoting.Command) erro
 // connections handles GET_CONSUMER_CONNECTION_LIST. The answer has the members and subscriptions of a group.
 func (b *Broker) connections(r *remoting.Request, answer *remoting.Command) error {
 	group, _ := r.Fields.Get("consumerGroup")
-	type connection struct {
-		ClientID   string `json:"clientId"`
-		ClientAddr string `json:"clientAddr"`
-		Language   string `json:"language"`
-		Version    int32  `json:"version"`
-	}
 	b.clients.mu.Lock()
 	defer b.clients.mu.Unlock()
 	g := b.clients.groups[group]

@@ -6,7 +6,7 @@ set -eu
 cd "$(dirname "$0")/.."
 time=${1:-30s}
 [ $# -eq 0 ] || shift
-[ $# -gt 0 ] || set -- $(git grep -hoE '^func Fuzz[A-Za-z]+' -- '*_test.go' | sed 's/^func //')
+[ $# -gt 0 ] || set -- $(git grep -hoE '^func Fuzz[A-Za-z]+' -- '*_test.go' ':!tests/interop' | sed 's/^func //')
 # Stores are rewritten for each input: use a tmpfs if there is one.
 if [ -z "${TMPDIR:-}" ] && [ -d /dev/shm ] && [ -w /dev/shm ]; then
 	export TMPDIR=/dev/shm

@@ -1,6 +1,9 @@
 package nameservice
 
 import (
+	"maps"
+	"slices"
+
 	"github.com/warmlog/warmlog/internal/fastjson"
 	"github.com/warmlog/warmlog/progress"
 )
@@ -99,6 +102,32 @@ func clusterBody(list []Brokers, quoted bool) []byte {
 		})
 	})
 	return w.B
+}
+
+// topicsBody returns a list of topics. If there is an address, clients add the list of that broker.
+func topicsBody(topics []string, address string) []byte {
+	w := &fastjson.Writer{}
+	w.Object(func() {
+		if address != "" {
+			w.Name("brokerAddr")
+			w.String(address)
+		}
+		w.Name("topicList")
+		writeList(w, topics)
+	})
+	return w.B
+}
+
+// systemTopicsBody returns the answer to GET_SYSTEM_TOPIC_LIST_FROM_NS: the topics that are named after clusters and brokers.
+func systemTopicsBody(list []Brokers) []byte {
+	var topics []string
+	var address string
+	for _, b := range list {
+		topics = append(topics, b.Cluster, b.Name)
+		address = b.Addresses[slices.Min(slices.Collect(maps.Keys(b.Addresses)))] // a name has at least one broker
+	}
+	slices.Sort(topics)
+	return topicsBody(slices.Compact(topics), address)
 }
 
 func writeList(w *fastjson.Writer, names []string) {

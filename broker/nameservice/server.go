@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/internal/fastjson"
 	"github.com/warmlog/warmlog/progress"
 )
 
@@ -145,12 +144,13 @@ func (s *Server) handle(r *remoting.Request) {
 		list, _ := s.Table.Brokers("")
 		answer.Body = membersBody(list, cluster, name, acceptsStandardJSON(r))
 	case remoting.GetAllTopicList:
-		w := &fastjson.Writer{}
-		w.Object(func() {
-			w.Name("topicList")
-			writeList(w, s.Table.Topics())
-		})
-		answer.Body = w.B
+		answer.Body = topicsBody(s.Table.Topics(), "")
+	case remoting.GetTopicsByCluster:
+		cluster, _ := r.Fields.Get("cluster")
+		answer.Body = topicsBody(s.Table.clusterTopics(cluster), "")
+	case remoting.GetSystemTopicsInNameServer:
+		list, _ := s.Table.Brokers("")
+		answer.Body = systemTopicsBody(list)
 	case remoting.DeleteTopicInNameServer:
 		s.Table.DeleteTopic(topic)
 	case remoting.DeleteKVConfig: // mqadmin sends it with DELETE_TOPIC_IN_NAMESRV; there is no such configuration

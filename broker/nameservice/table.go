@@ -197,10 +197,16 @@ func (t *Table) DeleteTopic(topic string) {
 }
 
 // Topics returns the names of all topics, sorted.
-func (t *Table) Topics() []string {
+func (t *Table) Topics() []string { return t.clusterTopics("") }
+
+// clusterTopics returns those of one cluster, or of all if its name is empty.
+func (t *Table) clusterTopics(cluster string) []string {
 	all := map[string]bool{}
 	t.mu.Lock()
 	for _, g := range t.groups {
+		if cluster != "" && g.cluster != cluster {
+			continue
+		}
 		for topic := range g.topics {
 			all[topic] = true
 		}

@@ -26,6 +26,21 @@ const (
 	UserNotExist              = 3001
 )
 
+// Codes of requests that only administrators' tools cause. Source: RequestCode.
+const (
+	GetProducerConnectionList   = 204
+	GetConsumerStatusFromClient = 221
+	GetConsumerStatus           = 223
+	GetTopicsByCluster          = 224
+	GetSystemTopicsInNameServer = 304
+	GetSystemTopicsInBroker     = 305
+	GetConsumerRunningInfo      = 307
+	ConsumeMessageDirectly      = 309
+	ViewBrokerStatsData         = 315
+	GetAllProducerInfo          = 328
+	UpdateStaticTopic           = 513
+)
+
 // Codes of requests. Source: RequestCode.
 const (
 	SendMessage               = 10

@@ -59,8 +59,8 @@ func TestErrorsNameOffsetAndCause(t *testing.T) {
 	}
 }
 
-// FuzzParse checks that no input panics or hangs.
-func FuzzParse(f *testing.F) {
+// FuzzCondition checks that no input panics or hangs.
+func FuzzCondition(f *testing.F) {
 	for condition := range conditions {
 		f.Add(condition, []byte(order))
 	}

@@ -89,6 +89,7 @@ If that set is lost, promote one broker with -v 0,force: an unclean election.`,
 	flags.StringVar(&f.masterHA, "master-ha", "", "address of the master for slaves (default from the name servers)")
 	flags.StringVar(&f.protocol, "protocol", "warmlog", "protocol of the master: warmlog or rocketmq")
 	flags.BoolVar(&f.slaveRead, "slave-read", true, "send consumers to slaves")
+	flags.BoolVar(&f.broker.NoSQLFilters, "no-sql-filters", false, "refuse consumers that filter by SQL92")
 	flags.StringVar(&f.routing, "routing", "balanced", "rules for sending consumers to slaves: balanced, rocketmq, or some of able,share,near,hold,steady")
 	flags.Int64Var(&f.broker.Store.Memory.Bytes, "threshold", 0, "bytes behind the end of the log from which consumers are sent to slaves (default by page residency)")
 	flags.StringVar(&f.broker.Zone, "zone", "", "zone of the broker; consumers prefer a slave in theirs")

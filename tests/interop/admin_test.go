@@ -55,3 +55,12 @@ func TestAdmin(t *testing.T) {
 	}
 	admin(`^delete [^\n]* success\.\s*$`, "deleteSubGroup", "-c", "DefaultCluster", "-g", "clerks") // also deletes the retry and dead-letter topics
 }
+
+// The dashboard and the exporter get true figures, see java/src/Dashboard.java.
+func TestDashboard(t *testing.T) {
+	consoleOf(t)
+	t.Parallel()
+	s := goSideOf(t)
+	s.topic(t, "Shown", 1)
+	java(t, "dashboard", s.names, s.address)
+}

@@ -49,6 +49,7 @@ var onPurpose = map[string][]string{
 	"transactions and timers are not supported, except for delay levels": {"send half of a transaction", "send a timer"},
 	"the only setting promotes a slave":                                  {"another setting"},
 	"each group has as many queues as its settings say":                  {"how %RETRY%unknown is"},
+	"RocketMQ ignores a filter of an unknown type":                       {"pull by something"},
 	"the client can lower the limit of bytes":                            {"pull of few bytes"},
 	"the remark has the reason, and clients ignore the number":           {"pull of a topic that is not to be read", "pull of a group that is not to consume"},
 	"the broker does not store short heartbeats":                         {"a heartbeat in short", "a second heartbeat in short"},

@@ -41,6 +41,10 @@ public class Console {
     static Command command(String name) {
         switch (name) {
             case "admin": return Admin::run;
+            case "dashboard": return Dashboard::run;
+            case "judgeSql": return Sql::judge;
+            case "sql": return Sql::consume;
+            case "sqlRefused": return Sql::refused;
             case "forms": return Clients::forms;
             case "shared": return Clients::shared;
             case "broadcast": return Clients::broadcast;

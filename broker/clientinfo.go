@@ -1,0 +1,165 @@
+package broker
+
+import (
+	"bytes"
+	"encoding/json"
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+
+	"github.com/warmlog/warmlog/broker/acl"
+	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/fastjson"
+)
+
+// Requests of administrators about connected clients. Source: AdminBrokerProcessor, Broker2Client.
+
+// connection describes a client to an administrator.
+type connection struct {
+	ClientID   string `json:"clientId"`
+	ClientAddr string `json:"clientAddr"`
+	Language   string `json:"language"`
+	Version    int32  `json:"version"`
+}
+
+// producerConnections handles GET_PRODUCER_CONNECTION_LIST.
+func (b *Broker) producerConnections(r *remoting.Request, answer *remoting.Command) (err error) {
+	group, _ := r.Fields.Get("producerGroup")
+	var all []connection
+	for _, p := range b.producers.members(group) {
+		all = append(all, connection{p.id, p.conn.RemoteAddr().String(), p.language.String(), p.version})
+	}
+	if all == nil {
+		return refuse(remoting.SystemError, "the producer group[%s] not exist", group)
+	}
+	answer.Body, err = json.Marshal(map[string]any{"connectionSet": all})
+	return err
+}
+
+// allProducers handles GET_ALL_PRODUCER_INFO.
+func (b *Broker) allProducers(_ *remoting.Request, answer *remoting.Command) (err error) {
+	groups := map[string][]any{}
+	for _, group := range b.producers.groupNames() {
+		for _, p := range b.producers.members(group) {
+			groups[group] = append(groups[group], map[string]any{
+				"clientId": p.id, "remoteIP": "/" + p.conn.RemoteAddr().String(), "language": p.language.String(),
+				"version": p.version, "lastUpdateTimestamp": p.lastSeen.UnixMilli(),
+			})
+		}
+	}
+	answer.Body, err = json.Marshal(map[string]any{"data": groups})
+	return err
+}
+
+// conns returns the connections of a group by client id: that of one client, or all if the id is empty.
+func (c *clients) conns(group, client string) map[string]*remoting.Conn {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	all := map[string]*remoting.Conn{}
+	if g := c.groups[group]; g != nil {
+		for id, m := range g.members {
+			if client == "" || client == id {
+				all[id] = m.conn
+			}
+		}
+	}
+	return all
+}
+
+// copyFields returns the named fields of a request. The others may have the administrator's signature, which a client must
+// not get.
+func copyFields(r *remoting.Request, names ...string) (fields remoting.Fields) {
+	for _, name := range names {
+		if v, ok := r.Fields.Get(name); ok {
+			fields.Set(name, v)
+		}
+	}
+	return fields
+}
+
+// relay sends a request to the consumer that it names, and copies the answer.
+func (b *Broker) relay(r *remoting.Request, answer *remoting.Command, fields remoting.Fields, body []byte) error {
+	h := header{fields: r.Fields}
+	group, id := h.string("consumerGroup"), h.string("clientId")
+	if h.err != nil {
+		return h.err
+	}
+	conn := b.clients.conns(group, id)[id]
+	if conn == nil {
+		return refuse(remoting.SystemError, "The Consumer <%s> <%s> not online", group, id)
+	}
+	got, err := b.callClient(conn, r.Code, append(fields, copyFields(r, "consumerGroup", "clientId")...), body)
+	if err == nil {
+		answer.Code, answer.Remark, answer.Body = got.Code, got.Remark, got.Body
+	}
+	return err
+}
+
+// runningInfo handles GET_CONSUMER_RUNNING_INFO: a consumer reports its settings, queues and rates.
+func (b *Broker) runningInfo(r *remoting.Request, answer *remoting.Command) error {
+	return b.relay(r, answer, copyFields(r, "jstackEnable"), nil)
+}
+
+// consumeDirectly handles CONSUME_MESSAGE_DIRECTLY: a consumer processes a stored message, and reports the result.
+func (b *Broker) consumeDirectly(r *remoting.Request, answer *remoting.Command) error {
+	id, _ := r.Fields.Get("msgId")
+	offset, err := strconv.ParseInt(id[max(len(id)-16, 0):], 16, 64) // the address of a broker precedes it
+	if err != nil {
+		return refuse(remoting.InvalidParameter, "field msgId is %.60q, not a message id", id)
+	}
+	b.searching <- struct{}{} // limits the records that are read, but not yet counted as memory of a request
+	v, _, err := b.store.Record(offset, nil)
+	if err == nil {
+		err = r.Ticket().AddMemory(len(v.Raw()))
+	}
+	<-b.searching
+	if err != nil {
+		return refuse(remoting.SystemError, "can not find message by the offset, %d: %v", offset, err)
+	}
+	if err := b.authorizeRecord(r, &v, acl.Sub|acl.Get); err != nil {
+		return err
+	}
+	fields := copyFields(r, "msgId", "topic")
+	fields.Set("brokerName", b.o.Name)
+	return b.relay(r, answer, fields, v.Raw())
+}
+
+// queueWithOffset matches a member of a consumer's table of offsets. The table is not standard JSON: its names are objects.
+var queueWithOffset = regexp.MustCompile(`\{[^{}]*\}:-?\d+`)
+
+// consumerStatus handles INVOKE_BROKER_TO_GET_CONSUMER_STATUS. The answer has the offsets that the members of a group have in
+// their memory. Members that fail to report them are omitted.
+func (b *Broker) consumerStatus(r *remoting.Request, answer *remoting.Command) error {
+	h := header{fields: r.Fields}
+	group, _ := h.string("group"), h.string("topic")
+	if h.err != nil {
+		return h.err
+	}
+	conns := b.clients.conns(group, h.optionalString("clientAddr"))
+	if len(conns) == 0 {
+		return refuse(remoting.SystemError, "No Any Consumer online in the consumer group: [%s]", group)
+	}
+	tables := map[string][]byte{}
+	for _, id := range slices.Sorted(maps.Keys(conns)) {
+		got, err := b.callClient(conns[id], remoting.GetConsumerStatusFromClient, copyFields(r, "group", "topic"), nil)
+		if err == nil && got.Code == remoting.Success {
+			tables[id] = bytes.Join(queueWithOffset.FindAll(got.Body, maxQueues), []byte{','})
+		}
+		if err := r.Ticket().AddMemory(len(tables[id])); err != nil {
+			return err
+		}
+	}
+	w := &fastjson.Writer{}
+	w.Object(func() {
+		w.Name("consumerTable")
+		w.Object(func() {
+			fastjson.Sorted(tables, func(id string, table []byte) {
+				w.Name(id)
+				w.Object(func() { w.B = append(w.B, table...) })
+			})
+		})
+	})
+	answer.Body = w.B
+	return nil
+}

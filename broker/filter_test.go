@@ -1,0 +1,105 @@
+package broker_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/warmlog/warmlog/broker"
+	"github.com/warmlog/warmlog/broker/remoting"
+)
+
+// askAsGo sends a request with the language of RocketMQ's Go client.
+func (c client) askAsGo(code int32, body string, fields ...any) *remoting.Command {
+	cmd := command(code, fields...)
+	cmd.Language, cmd.Body = remoting.Go, []byte(body)
+	a, err := c.conn.Call(c.t.Context(), cmd)
+	must(c.t, err)
+	return a
+}
+
+func (c client) subscribeSQL(condition string, version int) {
+	c.askAsGo(remoting.HeartBeat, fmt.Sprintf(`{"clientID":"C","consumerDataSet":[{"groupName":"G","subscriptionDataSet":[
+		{"topic":"T","expressionType":"SQL92","subString":%q,"subVersion":%d}]}]}`, condition, version))
+}
+
+// pullAsGo pulls with the type TAG, as the Go client always does. An empty subscription is the group's.
+func (c client) pullAsGo(subscription string) string {
+	a := c.askAsGo(remoting.PullMessage, "", append(pullFields("G", "T", 0, 0, 0),
+		"sysFlag", 4*min(len(subscription), 1), "subscription", subscription, "expressionType", "TAG")...)
+	return fmt.Sprint(a.Code, bodies(c.t, a.Body))
+}
+
+func TestSQLIsNeverReadAsTags(t *testing.T) {
+	expect := func(what, got, want string) {
+		t.Helper()
+		if got != want {
+			t.Errorf("%s: %s, want %s", what, got, want)
+		}
+	}
+	dir := t.TempDir()
+	b := begin(t, broker.Options{Dir: dir})
+	c := connect(t, b)
+	c.send("T", 0, "one", "n", "1", "TAGS", "a=1")
+	c.send("T", 0, "two", "n", "2")
+	expect("before the heartbeat", c.pullAsGo("n > 1"), "0 [two]")
+	expect("a tag that is valid SQL", c.pullAsGo("a=1"), "0 [one]")
+	c.subscribeSQL("n > 1", 1)
+	expect("in the header", c.pullAsGo("n > 1"), "0 [two]")
+	expect("of the group", c.pullAsGo(""), "0 [two]")
+	expect("outdated", fmt.Sprint(c.pull("G", "T", 0, 0, 0, "sysFlag", 0, "subVersion", 2, "expressionType", "SQL92").Code), "25")
+	c.subscribeSQL("n >", 2)
+	expect("invalid", c.pullAsGo("")+c.pullAsGo("n >"), "23 []23 []")
+	must(t, b.Close())
+
+	c = connect(t, open(t, broker.Options{Dir: dir, NoSQLFilters: true}))
+	if got := c.pullAsGo(""); got != "25 []" && got != "24 []" {
+		t.Errorf("after a restart, before the heartbeat: %s", got)
+	}
+	c.subscribeSQL("n > 1", 3)
+	began := time.Now()
+	expect("switched off", c.pullAsGo("")+c.pullAsGo("n > 1"), "1 []1 []")
+	if took := time.Since(began); took < time.Second {
+		t.Errorf("two refusals took %v: a consumer would retry without a pause", took)
+	}
+}
+
+func TestLongPollOutlastsRejectedRecords(t *testing.T) {
+	c := connect(t, open(t, broker.Options{}))
+	c.send("T", 0, "first")
+	answers, began := make(chan *remoting.Command, 1), time.Now()
+	go func() { answers <- c.pull("G", "T", 0, 1, 20_000, "expressionType", "SQL92", "subscription", "n = 20") }()
+	for n := range 21 {
+		for len(answers) == 0 && !strings.Contains(string(c.ask(remoting.GetBrokerRuntimeInfo, "").Body), `"heldPulls":"1"`) {
+			time.Sleep(time.Millisecond)
+		}
+		c.send("T", 0, fmt.Sprint(n), "n", fmt.Sprint(n))
+		c.pull("other", "T", 0, int64(n+1), 0) // dispatches the message
+	}
+	if a := <-answers; fmt.Sprint(bodies(t, a.Body)) != "[20]" && time.Since(began) < 20*time.Second {
+		t.Errorf("the long poll has ended early: %+v", a)
+	}
+}
+
+func TestPullOffsetFollowsPullsAndResets(t *testing.T) {
+	b := open(t, broker.Options{})
+	c := connect(t, b)
+	for range 50 {
+		c.send("T", 0, "x")
+	}
+	must(t, b.Store().Dispatch(t.Context()))
+	expect := func(pulled, inflight int64) {
+		t.Helper()
+		got := string(c.ask(remoting.GetBrokerConsumeStats, "").Body)
+		if !strings.Contains(got, fmt.Sprintf(`"pullOffset":%d}`, pulled)) || !strings.Contains(got, fmt.Sprintf(`"totalInflightDiff":%d}`, inflight)) {
+			t.Errorf("%s, want pull offset %d and %d in flight", got, pulled, inflight)
+		}
+	}
+	next := field(t, c.pull("G", "T", 0, 3, 0, "sysFlag", 5, "commitOffset", 3), "nextBeginOffset")
+	expect(next, next-3)
+	c.pull("G", "T", 0, next, 0, "subscription", "none")
+	expect(50, 47)
+	must(t, b.ResetOffset("T", "G", 0, 1))
+	expect(1, 0)
+}
