@@ -226,6 +226,27 @@ func (g *Group) lag(ctx context.Context, st *journal.State, q queue) (lag progre
 	return lag, oldest, err
 }
 
+// Position is the progress of a group in a queue.
+type Position struct {
+	Begun  bool  // false: the group has no position, and the offsets are 0
+	Oldest int64 // the group is done with all messages below this offset
+	Next   int64 // no message from this offset on is leased
+}
+
+// Position returns the progress in a queue. It takes time for each lease there.
+func (g *Group) Position(ctx context.Context, topic string, queueID int32) (p Position, err error) {
+	q := g.queue(topic, queueID)
+	err = g.journal.Do(ctx, func(st *journal.State) error {
+		cursor, ok := st.Table(q.cursor).First()
+		p = Position{ok, cursor.Value, cursor.Value}
+		for r := range st.Table(q.leases).All() {
+			p.Oldest = min(p.Oldest, r.ID)
+		}
+		return nil
+	})
+	return p, err
+}
+
 // Readers yields the group with its oldest unacknowledged offset, if it reads the queue. Use it as Retention.Readers. A slave
 // yields nothing.
 func (g *Group) Readers(topic string, queueID int32) iter.Seq2[string, int64] {

@@ -80,13 +80,31 @@ func (g *Group) Pull(ctx context.Context, max int, b *Batch) error {
 		}
 		if len(b.Leases) > 0 {
 			// The leases are in effect even if the wait fails. An error would hide their messages until they expire.
-			_ = g.journal.Commit(ctx, func(*journal.State) error { return nil })
+			_ = g.Sync(ctx)
 			return nil
 		}
 		if _, err := g.sleep(ctx, queues); err != nil {
 			return err
 		}
 	}
+}
+
+// Sync returns when the leases of earlier calls have the store's durability and replicas.
+func (g *Group) Sync(ctx context.Context) error {
+	return g.journal.Commit(ctx, func(*journal.State) error { return nil })
+}
+
+// Ready reports whether [Group.TakeFrom] may find messages now. Like [Group.Wait], it does not apply the filter.
+func (g *Group) Ready(ctx context.Context, req Request) (ready bool, err error) {
+	if err := req.validate(); err != nil {
+		return false, err
+	}
+	err = g.journal.Do(ctx, func(st *journal.State) error {
+		p, err := g.plan(ctx, st, &req, g.store.Now().UnixMilli())
+		ready = err == nil && p.action > idle
+		return err
+	})
+	return ready, err
 }
 
 // Wait returns when [Group.TakeFrom] may find messages for one of the requests: a message has arrived, a lease has expired,

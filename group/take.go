@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/warmlog/warmlog/getmessage"
@@ -20,12 +21,15 @@ import (
 type Batch struct {
 	getmessage.Batch
 	Leases []Lease
+	// DeadLetters is the number of messages that the call has moved to the dead-letter topic.
+	DeadLetters int
 
 	changes []journal.Change
 }
 
 func (b *Batch) reset() {
 	b.Release()
+	b.DeadLetters = 0
 	b.Leases, b.Bytes, b.Lost, b.Corrupt, b.Status = nil, 0, 0, nil, getmessage.OffsetOverflowOne
 }
 
@@ -44,6 +48,13 @@ type Request struct {
 	Start int64
 	// Ordered allows one batch per queue: no message is leased while another lease lasts.
 	Ordered bool
+	// Rewind changes the batch that follows expired leases of an ordered queue, as in RocketMQ. It has the oldest
+	// unacknowledged message and the next ones that pass Filter, even acknowledged or completed ones. Those count as
+	// second attempts.
+	Rewind bool
+	// Token is the token of the leases, for protocols with short handles. 0: a new one. With Rewind, a caller that has lost
+	// a batch gets it again at once by repeating the token, which counts as the same attempt.
+	Token int64
 	// MaxAttempts is the number of leases after which a message becomes a dead letter. 0: as Options.Backoff implies.
 	MaxAttempts int
 }
@@ -53,6 +64,11 @@ func (r *Request) validate() error {
 		return fmt.Errorf("request: Max %d, AckWait %v and MaxAttempts %d must not be negative", r.Max, r.AckWait, r.MaxAttempts)
 	}
 	return validQueue(r.Topic, r.QueueID)
+}
+
+// repeats reports whether the request repeats the one that has made a lease.
+func (r *Request) repeats(lease journal.Row) bool {
+	return r.Rewind && r.Token != 0 && r.Token == lease.Token
 }
 
 // plan is the next read of a queue. The read runs without the journal's lock, because it can wait for the disk. Its messages
@@ -72,6 +88,7 @@ const (
 	idle                  // at the end of the queue
 	leaseNew
 	leaseAgain
+	rewind
 	deadLetter
 )
 
@@ -103,13 +120,20 @@ func (g *Group) plan(ctx context.Context, st *journal.State, req *Request, now i
 	if !pending {
 		first.Due = math.MaxInt64
 	}
-	if ordered {
+	if ordered && pending {
+		first.Due = 0
 		for r := range leases.All() {
-			first.ID, first.Due = min(first.ID, r.ID), max(first.Due, r.Due)
+			if first.ID = min(first.ID, r.ID); !req.repeats(r) {
+				first.Due = max(first.Due, r.Due)
+			}
 		}
 	}
 	if first.Due <= now {
-		return g.planExpired(p, leases, first.ID, req.MaxAttempts, now), nil
+		expired := g.planExpired(p, leases, first.ID, req.MaxAttempts, now)
+		if oldest, _ := leases.Get(first.ID); ordered && req.Rewind && (expired.action == leaseAgain || req.repeats(oldest)) {
+			expired.action, expired.count = rewind, min(p.count, g.o.MaxPending)
+		}
+		return expired, nil
 	}
 	if p.count = min(p.count, g.o.MaxPending-leases.Len()); p.count <= 0 || ordered && pending {
 		return plan{action: blocked, due: first.Due}, nil
@@ -161,9 +185,9 @@ func (g *Group) TakeFrom(ctx context.Context, req Request, b *Batch) error {
 	return g.take(ctx, req, b)
 }
 
-// take is TakeFrom for a batch without leases. It adds to Lost and Corrupt.
+// take is TakeFrom for a batch without leases. It adds to Lost, Corrupt and DeadLetters.
 func (g *Group) take(ctx context.Context, req Request, b *Batch) error {
-	t := taking{g: g, q: g.queue(req.Topic, req.QueueID), req: req, b: b, lost: b.Lost, corrupt: b.Corrupt}
+	t := taking{g: g, q: g.queue(req.Topic, req.QueueID), req: req, b: b, lost: b.Lost, corrupt: b.Corrupt, dead: b.DeadLetters}
 	b.Corrupt = nil
 	err := req.validate()
 	for more := true; more && err == nil && len(b.Leases) == 0; {
@@ -172,7 +196,7 @@ func (g *Group) take(ctx context.Context, req Request, b *Batch) error {
 	if err != nil || len(b.Leases) == 0 {
 		b.reset()
 	}
-	b.Lost, b.Corrupt = t.lost, t.corrupt
+	b.Lost, b.Corrupt, b.DeadLetters = t.lost, t.corrupt, t.dead
 	return err
 }
 
@@ -183,6 +207,7 @@ type taking struct {
 	req     Request
 	b       *Batch
 	lost    int64
+	dead    int
 	corrupt []*message.CorruptionError
 }
 
@@ -198,7 +223,8 @@ func (t *taking) step(ctx context.Context) (more bool, err error) {
 		return false, err
 	}
 	get := getmessage.Request{Group: g.name, Topic: t.req.Topic, QueueID: t.req.QueueID, Offset: p.offset, MaxMessages: p.count, CheckAll: true}
-	if p.action == leaseNew {
+	scans := p.action == leaseNew || p.action == rewind
+	if scans {
 		get.Filter = t.req.Filter
 	}
 	if err := g.store.Get(ctx, &get, &b.Batch); err != nil || b.Status == getmessage.OffsetFoundNull {
@@ -215,7 +241,7 @@ func (t *taking) step(ctx context.Context) (more bool, err error) {
 			}
 		}
 	})
-	if err != nil || deleted || p.action == leaseNew && b.NextOffset <= p.offset {
+	if err != nil || deleted || scans && b.NextOffset <= p.offset {
 		return false, err
 	}
 	return true, g.journal.Do(ctx, func(st *journal.State) error {
@@ -224,6 +250,8 @@ func (t *taking) step(ctx context.Context) (more bool, err error) {
 			return err
 		case p.action == leaseNew:
 			return t.leaseNew(ctx, st, offsets)
+		case p.action == rewind:
+			return t.rewind(ctx, st, offsets)
 		case len(offsets) == 0 || offsets[0] != p.offset: // deleted or corrupt since its last lease
 			if len(b.Corrupt) > 0 {
 				t.corrupt = append(t.corrupt, b.Corrupt[0])
@@ -232,7 +260,10 @@ func (t *taking) step(ctx context.Context) (more bool, err error) {
 			}
 			return st.Write(ctx, nil, remove(t.q.leases, p.offset))
 		case p.action == deadLetter:
-			return g.deadLetter(ctx, st, t.q, &dead, p.offset)
+			if err = g.deadLetter(ctx, st, t.q, &dead, p.offset); err == nil {
+				t.dead++
+			}
+			return err
 		case offsets[len(offsets)-1] != p.offset+int64(len(offsets)-1): // the read has skipped a corrupt message
 			t.req.Max = 1
 			return nil
@@ -257,14 +288,36 @@ func (t *taking) leaseNew(ctx context.Context, st *journal.State, offsets []int6
 	return t.lease(ctx, st, offsets, t.q.moveTo(next))
 }
 
+// rewind leases the messages of the batch, and ends the leases of those that the read has skipped.
+func (t *taking) rewind(ctx context.Context, st *journal.State, offsets []int64) error {
+	var skipped []journal.Change
+	for r := range st.Table(t.q.leases).All() {
+		if _, read := slices.BinarySearch(offsets, r.ID); !read && r.ID < t.b.NextOffset {
+			skipped = append(skipped, remove(t.q.leases, r.ID))
+		}
+	}
+	if err := st.Write(ctx, nil, skipped...); err != nil {
+		return err
+	}
+	cursor, _ := st.Table(t.q.cursor).First()
+	t.lost, t.corrupt = t.lost+t.b.Lost, append(t.corrupt, t.b.Corrupt...)
+	return t.lease(ctx, st, offsets, t.q.moveTo(max(cursor.Value, t.b.NextOffset)))
+}
+
 // lease writes leases and other changes in one record.
 func (t *taking) lease(ctx context.Context, st *journal.State, offsets []int64, then ...journal.Change) error {
 	b, table := t.b, st.Table(t.q.leases)
-	l := Lease{Topic: t.req.Topic, QueueID: t.req.QueueID, Token: st.Token(), Until: t.g.store.Now().Add(cmp.Or(t.req.AckWait, t.g.o.AckWait))}
+	l := Lease{Topic: t.req.Topic, QueueID: t.req.QueueID, Token: cmp.Or(t.req.Token, st.Token()), Until: t.g.store.Now().Add(cmp.Or(t.req.AckWait, t.g.o.AckWait))}
 	b.Leases, b.changes = make([]Lease, len(offsets)), b.changes[:0]
+	cursor, _ := st.Table(t.q.cursor).First()
 	for i, offset := range offsets {
-		last, _ := table.Get(offset)
+		last, leased := table.Get(offset)
 		l.Offset, l.Attempt = offset, int(last.Value)+1
+		if t.req.repeats(last) {
+			l.Attempt--
+		} else if !leased && offset < cursor.Value { // acknowledged before a rewind
+			l.Attempt++
+		}
 		b.Leases[i] = l
 		b.changes = append(b.changes, journal.Change{Key: t.q.leases, Row: journal.Row{ID: offset, Due: t.g.due(l), Value: int64(l.Attempt), Token: l.Token}})
 	}
