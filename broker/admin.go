@@ -137,7 +137,18 @@ func (b *Broker) updateGroup(r *remoting.Request, _ *remoting.Command) error {
 	if g.RetryQueues > maxQueues {
 		return refuse(remoting.InvalidParameter, "%d retry queues exceed the limit of %d", g.RetryQueues, maxQueues)
 	}
-	return b.tables.setGroup(body.GroupName, &g)
+	return b.tables.change(func() (bool, error) {
+		g.PopTopics = b.tables.groups.Table[body.GroupName].PopTopics // setMode changes them
+		return true, b.tables.setGroupLocked(body.GroupName, &g)
+	})
+}
+
+// groupConfig handles GET_SUBSCRIPTIONGROUP_CONFIG. It creates an unknown group, which RocketMQ's proxy relies on.
+func (b *Broker) groupConfig(r *remoting.Request, answer *remoting.Command) error {
+	name, _ := r.Fields.Get("group")
+	g, err := b.tables.group(name)
+	answer.Body = g.Encode(name)
+	return err
 }
 
 // deleteGroup handles DELETE_SUBSCRIPTIONGROUP. It deletes a group, and its progress if the request says so.
@@ -147,10 +158,11 @@ func (b *Broker) deleteGroup(r *remoting.Request, _ *remoting.Command) error {
 	}
 	name, _ := r.Fields.Get("groupName")
 	_ = b.tables.setGroup(name, nil) // fails only if the table grows
+	defer b.share()
 	if clean, _ := r.Fields.Get("cleanOffset"); clean == "true" {
 		b.progress().DeleteGroup(name)
+		return b.deleteLeases(name)
 	}
-	b.share()
 	return nil
 }
 
@@ -176,11 +188,5 @@ func (b *Broker) allOffsets(_ *remoting.Request, answer *remoting.Command) error
 func (b *Broker) allDelays(_ *remoting.Request, answer *remoting.Command) error {
 	_, _, delays := b.tables.snapshot()
 	answer.Body = delays.Encode()
-	return nil
-}
-
-// allModes handles GET_ALL_MESSAGE_REQUEST_MODE. The table of exceptions is empty: all groups pull.
-func (b *Broker) allModes(_ *remoting.Request, answer *remoting.Command) error {
-	answer.Body = []byte(`{"messageRequestModeMap":{}}`)
 	return nil
 }

@@ -32,6 +32,7 @@ type Broker struct {
 	tables  *tables
 	clients clients
 	locks   locks
+	pops    pops
 	master  atomic.Pointer[nameservice.Registered] // of a slave, from the name servers; nil: unknown
 	counts  *counts
 	oldest  atomic.Pointer[oldestRecord]
@@ -222,7 +223,10 @@ func (b *Broker) lead(ctx context.Context) {
 		b.roleChanged()
 		run, stop := context.WithCancel(ctx)
 		var done sync.WaitGroup
-		done.Go(b.prepareProgress)
+		done.Go(func() {
+			b.prepareProgress()
+			b.commitAllPopped()
+		})
 		done.Go(func() { b.findRocketMQSlaves(run) })
 		_ = b.node.WaitSuperseded(ctx) // fails if ctx has ended
 		b.roleChanged()

@@ -297,6 +297,17 @@ func (b *Broker) consumerList(r *remoting.Request, answer *remoting.Command) err
 	for end := time.Now().Add(consumerListWait); b.awaitsHeartbeat(r.Conn(), group) && time.Now().Before(end); {
 		pause(b.ctx, consumerListWait/100)
 	}
+	ids := b.memberIDs(group)
+	if len(ids) == 0 {
+		return refuse(remoting.SystemError, "no consumer for this group, %s", group)
+	}
+	var err error
+	answer.Body, err = json.Marshal(map[string][]string{"consumerIdList": ids})
+	return err
+}
+
+// memberIDs returns the sorted client ids of a group.
+func (b *Broker) memberIDs(group string) []string {
 	b.clients.mu.Lock()
 	var ids []string
 	if g := b.clients.groups[group]; g != nil {
@@ -305,13 +316,7 @@ func (b *Broker) consumerList(r *remoting.Request, answer *remoting.Command) err
 	b.clients.mu.Unlock()
 	ids = append(ids, b.slaveMembers(group)...)
 	slices.Sort(ids)
-	ids = slices.Compact(ids)
-	if len(ids) == 0 {
-		return refuse(remoting.SystemError, "no consumer for this group, %s", group)
-	}
-	var err error
-	answer.Body, err = json.Marshal(map[string][]string{"consumerIdList": ids})
-	return err
+	return slices.Compact(ids)
 }
 
 // consumerListWait is longer than clients wait for this answer.

@@ -45,6 +45,18 @@
 // The broker and the name service answer the requests of rocketmq-dashboard and rocketmq-exporter. Rates and pull offsets
 // are kept in memory, for up to 1,000 topics and 1,000 pairs of topic and group. Figures of thread pools are 0.
 //
+// # Pop consumption
+//
+// A popped message is a lease of package group, so invisible times and acknowledgements are as durable as messages. Only the
+// master serves pops. The gRPC clients of RocketMQ 5 pop through RocketMQ's proxy. These points differ from RocketMQ:
+//
+//   - A message is delivered again from its own queue, not from a retry topic. After retryMaxTimes retries of its group,
+//     the broker moves it to the dead-letter topic.
+//   - The progress of a group is its oldest unacknowledged message. Lags and retention count from there. A pull consumer, or a
+//     RocketMQ broker with this store, continues there and may repeat later messages.
+//   - The broker does not read RocketMQ's pop checkpoints, pop retry topics and messageRequestMode.json. Before it takes over
+//     such a store, let consumers acknowledge all popped messages. Set the modes again afterwards.
+//
 // # Unread messages
 //
 // The log records which groups lose messages by retention. If a consumer pulls a deleted message, it continues with the
@@ -68,6 +80,7 @@
 // # Locks
 //
 //	Broker.sending → tables.saving → tables.mu
+//	pops.groups → Broker.epochMu, tables.mu, the journal
 //	longPolls.mu → the store
 //	Broker.epochMu → the mutex of progress.Consumers → the store
 //

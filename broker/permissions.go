@@ -36,6 +36,18 @@ var permissions = map[int32][]rule{
 	remoting.ViewMessageByID:         {onRecord},
 	remoting.QueryMessage:            {onTopic("topic", acl.Sub|acl.Get)},
 
+	// Consumers that pop.
+	remoting.PopMessage:            {onTopicAndGroup(acl.Sub)},
+	remoting.PeekMessage:           {onTopicAndGroup(acl.Sub)},
+	remoting.Notification:          {onTopicAndGroup(acl.Sub)},
+	remoting.PollingInfo:           {onTopicAndGroup(acl.Sub)},
+	remoting.AckMessage:            {onTopicAndGroup(acl.Sub)},
+	remoting.ChangeInvisibleTime:   {onTopicAndGroup(acl.Sub)},
+	remoting.BatchAckMessage:       {onBatchAcks},
+	remoting.QueryAssignment:       {onTopicAndGroupInBody(acl.Sub)},
+	remoting.SetMessageRequestMode: {onTopicAndGroupInBody(acl.Update)},
+	remoting.GetGroupConfig:        {onGroup("group", acl.Sub|acl.Get)},
+
 	// Topics and groups.
 	remoting.UpdateAndCreateTopic:      {onTopic("topic", acl.Create)},
 	remoting.GetTopicConfig:            {onTopic("topic", acl.Get)},
@@ -145,6 +157,21 @@ func onSubscriptions(a *access) {
 		for _, s := range c.SubscriptionDataSet {
 			a.topic(s.Topic, acl.Sub)
 		}
+	}
+}
+
+func onBatchAcks(a *access) {
+	for _, ack := range bodyOf[batchAcks](a).Acks {
+		a.topic(ack.Topic, acl.Sub)
+		a.group(ack.Group, acl.Sub)
+	}
+}
+
+func onTopicAndGroupInBody(actions acl.Actions) rule {
+	return func(a *access) {
+		body := bodyOf[struct{ Topic, ConsumerGroup string }](a)
+		a.topic(body.Topic, actions)
+		a.group(body.ConsumerGroup, actions)
 	}
 }
 

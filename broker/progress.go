@@ -130,7 +130,10 @@ func (b *Broker) ResetOffset(topic, group string, queue int32, offset int64) err
 	if err := b.checkProgress(topic, group, queue); err != nil {
 		return err
 	}
-	if !b.progress().Reset(topic, group, queue, offset) {
+	mu := b.pops.lock(group)
+	valid := b.progress().Reset(topic, group, queue, offset)
+	mu.Unlock()
+	if !valid {
 		return refuse(remoting.InvalidParameter, "offset %d of queue %s/%d is negative", offset, topic, queue)
 	}
 	b.counts.forgetPulls(topic, group, queue)

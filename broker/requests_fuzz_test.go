@@ -52,6 +52,16 @@ var requests = []struct {
 	{remoting.GetAllDelayOffset, "", ""},
 	{remoting.UpdateBrokerConfig, "", "brokerId=0"},
 	{remoting.ResetOffset, "topic T group G timestamp -1", ""},
+	{remoting.PopMessage, "consumerGroup G topic T queueId -1 maxMsgNums 2 invisibleTime 1 pollTime 0 initMode 1 expType TAG exp * order true attemptId a", ""},
+	{remoting.PeekMessage, "consumerGroup G topic T queueId 0 maxMsgNums 2", ""},
+	{remoting.Notification, "consumerGroup G topic T queueId 0 pollTime 1", ""},
+	{remoting.PollingInfo, "consumerGroup G topic T queueId 0", ""},
+	{remoting.AckMessage, "consumerGroup G topic T queueId 0 offset 0 extraInfo 0\t1\t1\t1", ""},
+	{remoting.ChangeInvisibleTime, "consumerGroup G topic T queueId 0 offset 0 invisibleTime 1 extraInfo 0\t1\t1\t1", ""},
+	{remoting.BatchAckMessage, "", `{"acks":[{"c":"G","t":"T","so":0,"q":0,"rq":1,"b":"Bw=="}]}`},
+	{remoting.GetGroupConfig, "group G", ""},
+	{remoting.SetMessageRequestMode, "", `{"topic":"T","consumerGroup":"G","mode":"POP","popShareQueueNum":0}`},
+	{remoting.QueryAssignment, "", `{"topic":"T","consumerGroup":"G","clientId":"C","strategyName":"AVG","messageModel":"CLUSTERING"}`},
 	{remoting.GetAllMessageRequestMode, "", ""},
 	{remoting.GetBrokerRuntimeInfo, "", ""},
 	{remoting.GetBrokerConfig, "", ""},
@@ -83,7 +93,7 @@ var unusualValues = []string{
 func FuzzRequests(f *testing.F) {
 	for _, r := range requests {
 		f.Add(r.code, byte(0), r.fields, []byte(r.body))
-		fields := strings.Fields(r.fields)
+		fields := strings.Split(r.fields, " ")
 		for i := 1; i < len(fields); i += 2 {
 			for j, value := range unusualValues {
 				valid := fields[i]
@@ -125,7 +135,7 @@ func FuzzRequests(f *testing.F) {
 		cmd := &remoting.Command{Code: code, Version: remoting.Version, Encoding: remoting.Encoding(flag & 1), Body: body}
 		names := strings.Split(fields, " ")
 		for i := 0; i+1 < len(names); i += 2 {
-			if names[i] == "suspendTimeoutMillis" && len(names[i+1]) > 1 {
+			if (names[i] == "suspendTimeoutMillis" || names[i] == "pollTime") && len(names[i+1]) > 1 {
 				names[i+1] = "9" // otherwise a long poll may take 20 s
 			}
 			cmd.Fields.Set(names[i], names[i+1])

@@ -249,7 +249,7 @@ func TestCloseDuringRandomRequests(t *testing.T) {
 func randomRequest(dice *rand.Rand) *remoting.Command {
 	request := requests[dice.IntN(len(requests))]
 	cmd := &remoting.Command{Code: request.code, Body: []byte(request.body)}
-	fields := strings.Fields(request.fields)
+	fields := strings.FieldsFunc(request.fields, func(c rune) bool { return c == ' ' }) // handles have tabs
 	for i := 0; i < len(fields); i += 2 {
 		if dice.IntN(10) == 0 {
 			fields[i+1] = unusualValues[dice.IntN(len(unusualValues))]

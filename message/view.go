@@ -117,6 +117,13 @@ func (v *View) ReconsumeTimes() int32 {
 	return int32(be.Uint32(v.raw[at:]))
 }
 
+// SetReconsumeTimes changes that field in a copy of a record. It does not update the checksum in [PropCRC].
+func SetReconsumeTimes(rec []byte, n int32) {
+	if v, err := Decode(rec); err == nil {
+		be.PutUint32(rec[bodyAt(v.SysFlag())-16:], uint32(n))
+	}
+}
+
 // PreparedTransactionOffset returns the physical offset of the prepared message of a committed transaction.
 func (v *View) PreparedTransactionOffset() int64 {
 	at := bodyAt(v.SysFlag()) - 12

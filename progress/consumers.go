@@ -218,6 +218,14 @@ func (c *Consumers) Reset(topic, group string, queue int32, offset int64) bool {
 	return true
 }
 
+// IsReset reports whether an offset was reset, and [Consumers.Resume] has not returned it yet.
+func (c *Consumers) IsReset(topic, group string, queue int32) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	p, ok := c.getLocked(consumer{topic, group}, queue)
+	return ok && p.limit == reset
+}
+
 // stampAfter returns the present time as a stamp that is later than another one.
 func (c *Consumers) stampAfter(last int64) int64 { return max(c.now().UnixMilli(), last+1) }
 

@@ -37,6 +37,10 @@ type Group struct {
 	// Attributes by name, or nil if the file has none, as in 4.9.
 	Attributes map[string]string
 
+	// PopTopics has the topics for which brokers tell the group's consumers to pop, each with its popShareQueueNum. RocketMQ
+	// ignores this member, warmlogPopTopics.
+	PopTopics map[string]int32
+
 	Rest Members
 }
 
@@ -61,7 +65,7 @@ func parseGroups(c *cursor) (*Groups, error) {
 		case "dataVersion":
 			return c.version(&gs.Version)
 		case "forbiddenTable":
-			return table(c, &gs.Forbidden, c.forbidden)
+			return table(c, &gs.Forbidden, c.byTopic)
 		case "subscriptionGroupTable":
 			return table(c, &gs.Table, c.group)
 		case stampsMember:
@@ -75,7 +79,7 @@ func parseGroups(c *cursor) (*Groups, error) {
 	return gs, err
 }
 
-func (c *cursor) forbidden(string, int) (topics map[string]int32, err error) {
+func (c *cursor) byTopic(string, int) (topics map[string]int32, err error) {
 	err = table(c, &topics, func(string, int) (bits int32, err error) {
 		err = c.int32(&bits, math.MinInt32)
 		return bits, err
@@ -85,7 +89,7 @@ func (c *cursor) forbidden(string, int) (topics map[string]int32, err error) {
 
 func (c *cursor) group(name string, _ int) (Group, error) {
 	g := NewGroup()
-	err := c.fields(func(member string, at int) error {
+	err := c.fields(func(member string, at int) (err error) {
 		switch member {
 		case "groupName":
 			return c.named(name)
@@ -111,6 +115,9 @@ func (c *cursor) group(name string, _ int) (Group, error) {
 			return c.int32(&g.SysFlag, math.MinInt32)
 		case "consumeTimeoutMinute":
 			return c.int32(&g.ConsumeTimeoutMinutes, math.MinInt32)
+		case "warmlogPopTopics":
+			g.PopTopics, err = c.byTopic(member, at)
+			return err
 		case "attributes":
 			return c.strings(&g.Attributes)
 		}
@@ -131,15 +138,27 @@ func (gs *Groups) Encode() []byte {
 				})
 			})
 		})
-		t.object("subscriptionGroupTable", func() { fastjson.Sorted(gs.Table, t.group) })
+		t.object("subscriptionGroupTable", func() {
+			fastjson.Sorted(gs.Table, func(name string, g Group) {
+				t.Name(name)
+				t.group(name, &g)
+			})
+		})
 		t.stamps(gs.Stamps)
 		t.Members(gs.Rest)
 	})
 	return t.B
 }
 
-func (t *text) group(name string, g Group) {
-	t.object(name, func() {
+// Encode returns the answer to GET_SUBSCRIPTIONGROUP_CONFIG.
+func (g *Group) Encode(name string) []byte {
+	var t text
+	t.group(name, g)
+	return t.B
+}
+
+func (t *text) group(name string, g *Group) {
+	t.Object(func() {
 		t.attributes(g.Attributes)
 		t.integer("brokerId", g.BrokerID)
 		t.bool("consumeBroadcastEnable", g.ConsumeBroadcast)
@@ -152,6 +171,11 @@ func (t *text) group(name string, g Group) {
 		t.bool("notifyConsumerIdsChangedEnable", g.NotifyIDsChanged)
 		t.integer("retryMaxTimes", int64(g.RetryMaxTimes))
 		t.integer("retryQueueNums", int64(g.RetryQueues))
+		if g.PopTopics != nil {
+			t.object("warmlogPopTopics", func() {
+				fastjson.Sorted(g.PopTopics, func(topic string, n int32) { t.integer(topic, int64(n)) })
+			})
+		}
 		t.integer("whichBrokerWhenConsumeSlowly", g.WhichBrokerWhenSlow)
 		t.Members(g.Rest)
 	})

@@ -39,6 +39,8 @@ type Registrar struct {
 
 // server is the state of one name server.
 type server struct {
+	conn atomic.Pointer[remoting.Conn] // of the last registration; it may have ended
+
 	address string
 	update  chan struct{} // has an element if the registration has changed
 	known   atomic.Int64  // value of Registrar.changes that its registration includes
@@ -153,6 +155,7 @@ func (r *Registrar) keep(ctx context.Context, s *server) {
 			r.o.Logger.Info("registered with the name server again", "address", s.address)
 			failed = false
 		}
+		s.conn.Store(conn)
 		s.known.Store(changes)
 		s.silent.Store(false)
 		r.answered.Changed()
@@ -258,4 +261,46 @@ func brokers(ctx context.Context, server, name string) (map[int64]string, error)
 		err = json.Unmarshal(text, &all)
 	}
 	return all.BrokerAddrTable[name].BrokerAddrs, err
+}
+
+// ReadQueues returns the number of readable queues of a topic by broker name, or nil if no name server has a route. It
+// waits at most a second for each server, because the client that needs the result gives up after three.
+func (r *Registrar) ReadQueues(ctx context.Context, topic string) map[string]int32 {
+	for _, s := range r.servers {
+		if conn := s.conn.Load(); conn != nil {
+			if queues, err := readQueues(ctx, conn, topic); err == nil {
+				return queues
+			}
+		}
+	}
+	return nil
+}
+
+func readQueues(ctx context.Context, conn *remoting.Conn, topic string) (map[string]int32, error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	request := &remoting.Command{Code: remoting.GetRouteByTopic, Version: remoting.Version}
+	request.Fields.Set("topic", topic)
+	answer, err := call(ctx, conn, request)
+	if err != nil {
+		return nil, err
+	}
+	var route struct {
+		QueueDatas []struct {
+			BrokerName          string
+			Perm, ReadQueueNums int32
+		}
+	}
+	text, err := fastjson.Standard(nil, answer.Body)
+	if err == nil {
+		err = json.Unmarshal(text, &route)
+	}
+	const readable = 4
+	queues := map[string]int32{}
+	for _, q := range route.QueueDatas {
+		if q.Perm&readable != 0 {
+			queues[q.BrokerName] = q.ReadQueueNums
+		}
+	}
+	return queues, err
 }

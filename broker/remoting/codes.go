@@ -23,6 +23,8 @@ const (
 	SubscriptionGroupNotExist = 26
 	InvalidParameter          = 29
 	ConsumerNotOnline         = 206
+	NoMessage                 = 208
+	PollingTimeout            = 210
 	UserNotExist              = 3001
 )
 
@@ -93,6 +95,17 @@ const (
 	GetAllMessageRequestMode  = 402
 	GetBrokerMemberGroup      = 901
 	BrokerHeartbeat           = 904
+
+	GetGroupConfig        = 352
+	QueryAssignment       = 400
+	SetMessageRequestMode = 401
+	PopMessage            = 200050
+	AckMessage            = 200051
+	PeekMessage           = 200052
+	ChangeInvisibleTime   = 200053
+	Notification          = 200054
+	PollingInfo           = 200055
+	BatchAckMessage       = 200151
 )
 
 // Codes of requests about users and their permissions. Source: RequestCode.

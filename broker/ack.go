@@ -1,0 +1,132 @@
+package broker
+
+import (
+	"errors"
+	"math/bits"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/group"
+)
+
+const (
+	// maxHandle is enough for the numbers of a receipt handle and the name of a broker.
+	maxHandle = 1 << 10 // bytes
+	// maxBatchAcks limits the messages of a batch of acknowledgements, each of which takes one bit of the request.
+	maxBatchAcks = 1 << 16
+	// ackBytes is the approximate memory for acknowledging a message.
+	ackBytes = 256
+)
+
+// setHandle sets the fields from which a client builds receipt handles.
+func setHandle(answer *remoting.Command, at time.Time, invisible time.Duration, token int64) {
+	answer.Fields.Set("popTime", strconv.FormatInt(at.UnixMilli(), 10))
+	answer.Fields.Set("invisibleTime", strconv.FormatInt(invisible.Milliseconds(), 10))
+	answer.Fields.Set("reviveQid", strconv.FormatInt(token, 10))
+}
+
+// parseLease returns the lease of a request with a receipt handle. A handle begins with an offset and the three fields of
+// setHandle. Source: ExtraInfoUtil.
+func parseLease(h *header) (popTarget, group.Lease) {
+	t, handle, token := parsePopTarget(h), h.string("extraInfo"), ""
+	if parts := strings.Fields(handle[:min(len(handle), maxHandle)]); len(parts) > 3 {
+		token = parts[3]
+	}
+	return t, group.Lease{Topic: t.topic, QueueID: t.queue, Offset: h.int64("offset"), Token: h.parseInt("extraInfo[3]", token, 32)}
+}
+
+// ack handles ACK_MESSAGE. As in RocketMQ, an old handle of an existing message succeeds without effect: the client may
+// repeat a request whose answer was lost. Source: AckMessageProcessor.
+func (b *Broker) ack(r *remoting.Request, _ *remoting.Command) error {
+	h := header{fields: r.Fields}
+	t, lease := parseLease(&h)
+	if h.err != nil {
+		return h.err
+	}
+	if err := b.acknowledge(t, lease); !errors.Is(err, group.ErrStale) {
+		return err
+	}
+	low, high, err := b.bounds(t.topic, t.queue)
+	if err == nil && (lease.Offset < low || lease.Offset >= high) {
+		return refuse(remoting.NoMessage, "offset %d is not in queue %s/%d, which has %d to %d", lease.Offset, t.topic, t.queue, low, high)
+	}
+	return err
+}
+
+func (b *Broker) acknowledge(t popTarget, all ...group.Lease) error {
+	leases, err := b.popGroup(t)
+	if err != nil {
+		return err
+	}
+	defer b.commitPopped(leases, t)
+	return leases.Ack(b.ctx, all...)
+}
+
+// batchAcks is the body of BATCH_ACK_MESSAGE. Source: BatchAck.
+type batchAcks struct {
+	Acks []struct {
+		Group string `json:"c"`
+		Topic string `json:"t"`
+		Queue int32  `json:"q"`
+		Token int64  `json:"rq"`
+		Start int64  `json:"so"`
+		Bits  []byte `json:"b"` // bit i, in little-endian order, acknowledges the offset Start+i
+	}
+}
+
+// batchAck handles BATCH_ACK_MESSAGE. It ignores old handles.
+func (b *Broker) batchAck(r *remoting.Request, _ *remoting.Command) error {
+	var body batchAcks
+	if err := unmarshal(r.Body, &body); err != nil {
+		return err
+	}
+	n := 0
+	for _, a := range body.Acks {
+		for _, set := range a.Bits {
+			n += bits.OnesCount8(set)
+		}
+	}
+	if n == 0 || n > maxBatchAcks {
+		return refuse(remoting.NoMessage, "field acks has %d messages, must have 1 to %d", n, maxBatchAcks)
+	}
+	if err := r.Ticket().AddMemory(n * ackBytes); err != nil {
+		return err
+	}
+	queues := map[popTarget][]group.Lease{}
+	for _, a := range body.Acks {
+		t := popTarget{a.Group, a.Topic, a.Queue}
+		for i := range 8 * len(a.Bits) {
+			if a.Bits[i/8]>>(i%8)&1 != 0 {
+				queues[t] = append(queues[t], group.Lease{Topic: a.Topic, QueueID: a.Queue, Offset: a.Start + int64(i), Token: a.Token})
+			}
+		}
+	}
+	for t, leases := range queues {
+		if err := b.acknowledge(t, leases...); err != nil && !errors.Is(err, group.ErrStale) {
+			return err
+		}
+	}
+	return nil
+}
+
+// changeInvisibleTime handles CHANGE_MESSAGE_INVISIBLETIME, with which clients renew a lease or delay a retry. The old handle
+// stays valid. Source: ChangeInvisibleTimeProcessor.
+func (b *Broker) changeInvisibleTime(r *remoting.Request, answer *remoting.Command) error {
+	h := header{fields: r.Fields}
+	t, lease := parseLease(&h)
+	invisible := milliseconds(h.int64("invisibleTime"), maxInvisible)
+	if h.err != nil {
+		return h.err
+	}
+	setHandle(answer, b.store.Now(), invisible, lease.Token) // clients decode the fields of errors, too
+	leases, err := b.popGroup(t)
+	if err != nil {
+		return err
+	}
+	if _, err = leases.Extend(b.ctx, lease, invisible); errors.Is(err, group.ErrStale) {
+		return refuse(remoting.NoMessage, "%v", err)
+	}
+	return err
+}

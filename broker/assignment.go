@@ -1,0 +1,148 @@
+package broker
+
+import (
+	"encoding/json"
+	"maps"
+	"slices"
+
+	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/progress"
+)
+
+// Modes in which a push consumer requests messages. Source: MessageRequestMode.
+const (
+	modePull = "PULL"
+	modePop  = "POP"
+)
+
+// requestMode is the mode of a group for a topic. Source: SetMessageRequestModeRequestBody.
+type requestMode struct {
+	Group string `json:"consumerGroup"`
+	Topic string `json:"topic"`
+	Mode  string `json:"mode"`
+	Share int32  `json:"popShareQueueNum"` // a member also pops the queues of so many others; 0 or less: of all
+}
+
+// setMode handles SET_MESSAGE_REQUEST_MODE. The mode is saved, replicated and deleted with its group.
+func (b *Broker) setMode(r *remoting.Request, _ *remoting.Command) error {
+	m := requestMode{Mode: modePull}
+	if err := unmarshal(r.Body, &m); err != nil {
+		return err
+	}
+	if m.Mode != modePull && m.Mode != modePop {
+		return refuse(remoting.InvalidParameter, "field mode is %.20q, not PULL or POP", m.Mode)
+	}
+	if _, retry := isRetry(m.Topic); retry {
+		return refuse(remoting.NoPermission, "the mode of retry topic %s cannot be changed", m.Topic)
+	}
+	if _, err := b.popGroup(popTarget{group: m.Group, topic: m.Topic}); err != nil {
+		return err
+	}
+	err := b.tables.change(func() (bool, error) {
+		g, ok := b.tables.groups.Table[m.Group]
+		if !ok {
+			g = progress.NewGroup()
+		}
+		topics := map[string]int32{}
+		maps.Copy(topics, g.PopTopics)
+		if topics[m.Topic] = m.Share; m.Mode == modePull {
+			delete(topics, m.Topic)
+		}
+		g.PopTopics = topics
+		return true, b.tables.setGroupLocked(m.Group, &g)
+	})
+	if err == nil {
+		b.clients.notifyMembers(m.Group)
+	}
+	return err
+}
+
+// allModes handles GET_ALL_MESSAGE_REQUEST_MODE. The answer has the groups that pop, by topic.
+func (b *Broker) allModes(_ *remoting.Request, answer *remoting.Command) (err error) {
+	_, groups, _ := b.tables.snapshot()
+	modes := map[string]map[string]requestMode{}
+	for name, g := range groups.Table {
+		for topic, share := range g.PopTopics {
+			if modes[topic] == nil {
+				modes[topic] = map[string]requestMode{}
+			}
+			modes[topic][name] = requestMode{name, topic, modePop, share}
+		}
+	}
+	answer.Body, err = json.Marshal(map[string]any{"messageRequestModeMap": modes})
+	return err
+}
+
+// queryAssignment handles QUERY_ASSIGNMENT. The answer has a client's share of the queues of all brokers, and the mode.
+// Source: QueryAssignmentProcessor.
+func (b *Broker) queryAssignment(r *remoting.Request, answer *remoting.Command) (err error) {
+	var q struct{ Topic, ConsumerGroup, ClientID, StrategyName, MessageModel string }
+	if err := unmarshal(r.Body, &q); err != nil {
+		return err
+	}
+	members, circle := b.memberIDs(q.ConsumerGroup), q.StrategyName == "AVG_BY_CIRCLE"
+	_, groups, _ := b.tables.snapshot()
+	share, pops := groups.Table[q.ConsumerGroup].PopTopics[q.Topic]
+	switch {
+	case !validTopic(q.Topic):
+		return refuse(remoting.InvalidParameter, "invalid topic name %q", q.Topic)
+	case q.MessageModel == "BROADCASTING":
+		members, pops = []string{q.ClientID}, false
+	case !circle && q.StrategyName != "AVG":
+		return refuse(remoting.InvalidParameter, "field strategyName is %.40q, not AVG or AVG_BY_CIRCLE", q.StrategyName)
+	}
+	self, n := slices.Index(members, q.ClientID), len(members)
+	popsAll := pops && (share <= 0 || int(share) >= n-1)
+	queues := b.clusterQueues(q.Topic, popsAll)
+	if queues == nil || self < 0 && !popsAll {
+		answer.Body = []byte("{}") // the client keeps its queues
+		return nil
+	}
+	type assignment struct {
+		Queue queueKey `json:"messageQueue"`
+		Mode  string   `json:"mode"`
+	}
+	assigned := []assignment{}
+	for i, queue := range queues {
+		switch {
+		case !pops:
+			if queueOwner(i, len(queues), n, circle) == self {
+				assigned = append(assigned, assignment{queue, modePull})
+			}
+		case popsAll,
+			n > len(queues) && i == self%len(queues),
+			n <= len(queues) && (queueOwner(i, len(queues), n, circle)-self+n)%n <= int(share):
+			assigned = append(assigned, assignment{queue, modePop})
+		}
+	}
+	answer.Body, err = json.Marshal(map[string]any{"messageQueueAssignments": assigned})
+	return err
+}
+
+// queueOwner returns the member that gets queue i. Members get the queues in turn, or in ranges with the longer ones first.
+func queueOwner(i, queues, members int, inTurn bool) int {
+	if inTurn || queues <= members {
+		return i % members
+	}
+	size, longer := queues/members, queues%members
+	return max(i/(size+1), (i-longer)/size)
+}
+
+// clusterQueues returns the sorted queues of a topic on all brokers, or nil if none is known. With merged, each broker has
+// only the queue -1, which stands for all.
+func (b *Broker) clusterQueues(name string, merged bool) (queues []queueKey) {
+	counts := b.names.ReadQueues(b.ctx, name)
+	if topic, ok := b.tables.topic(name); ok && len(b.o.NameServers) == 0 {
+		counts = map[string]int32{b.o.Name: topic.ReadQueues}
+	}
+	for _, broker := range slices.Sorted(maps.Keys(counts)) {
+		from, to := int32(0), counts[broker]
+		if merged && to > 0 {
+			from, to = -1, 0
+		}
+		for id := from; id < to && len(queues) < maxQueues; id++ {
+			queues = append(queues, queueKey{broker, id, name})
+		}
+	}
+	return queues
+}
