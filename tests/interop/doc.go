@@ -11,6 +11,9 @@
 // and print for how long clients could not read or write. The Java clients of these tests refresh their routes twice a second;
 // by default they do so every 30 s.
 //
+// grpc/run runs TestProxy: the gRPC clients for Java, Node.js and Python use the broker through RocketMQ's proxy. ./run skips
+// it, because it needs downloads from Maven, npm and PyPI.
+//
 // WARMLOG_KILLS is the number of kills in TestMastersKilled. The default of 2 takes seconds, 100 take 10 minutes and
 // include RocketMQ brokers.
 package interop

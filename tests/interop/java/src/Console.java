@@ -53,6 +53,10 @@ public class Console {
             case "retry": return Clients::retry;
             case "delay": return Clients::delay;
             case "pull": return Clients::pull;
+            case "pop": return Pop::pop;
+            case "ack": return Pop::ack;
+            case "invisible": return Pop::invisible;
+            case "popPush": return Pop::push;
             case "send": return Reader::send;
             case "read": return Reader::read;
             case "progress": return Reader::progress;

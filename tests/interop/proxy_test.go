@@ -1,0 +1,91 @@
+package interop
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/warmlog/warmlog/broker/remoting"
+)
+
+// RocketMQ's proxy runs in cluster mode in front of the broker and the name service. The clients are in grpc.
+func TestProxy(t *testing.T) {
+	built := os.Getenv("WARMLOG_INTEROP_GRPC")
+	if built == "" {
+		t.Skip("WARMLOG_INTEROP_GRPC is not set; use grpc/run")
+	}
+	ctx := t.Context()
+	if end, ok := t.Deadline(); ok { // a timeout of go test would leave the processes behind
+		var cancel func()
+		ctx, cancel = context.WithDeadline(ctx, end.Add(-10*time.Second))
+		defer cancel()
+	}
+	home, port, n := t.TempDir(), ports(t), newNode(t, named(t))
+	process := func(name string, args ...string) *exec.Cmd {
+		cmd := exec.CommandContext(ctx, name, args...)
+		cmd.Env = append(os.Environ(), "HOME="+home, "ROCKETMQ_HOME="+home, "NODE_PATH="+filepath.Join(built, "node_modules"), "no_grpc_proxy=127.0.0.1")
+		return cmd
+	}
+	jvm := func(part string, args ...string) *exec.Cmd {
+		path, err := os.ReadFile(filepath.Join(built, part+".path"))
+		must(t, err)
+		return process("java", append([]string{"-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData",
+			"-Duser.home=" + home, "-Djava.io.tmpdir=" + home, "-cp", built + ":" + string(path)}, args...)...)
+	}
+	n.start()
+	for topic, kind := range map[string]string{"java": "NORMAL", "node": "NORMAL", "python": "NORMAL", "fifo": "FIFO", "delay": "DELAY", "transaction": "TRANSACTION"} {
+		await(t, "the topic is created", func() bool {
+			return ask(t, n.address, remoting.UpdateAndCreateTopic, "", "topic", topic, "readQueueNums", 2, "writeQueueNums", 2, "perm", 6,
+				"attributes", "+message.type="+kind).Code == remoting.Success
+		})
+	}
+	ask(t, n.address, remoting.UpdateAndCreateGroup, `{"groupName":"fifo","consumeMessageOrderly":true,"retryMaxTimes":1}`)
+
+	config := filepath.Join(home, "proxy.json")
+	must(t, os.WriteFile(config, fmt.Appendf(nil, `{"rocketMQClusterName":"DefaultCluster","grpcServerPort":%d,"remotingListenPort":%d}`, port, port+1), 0o600))
+	proxy := jvm("proxy", "org.apache.rocketmq.proxy.ProxyStartup", "-pm", "cluster", "-n", n.names, "-pc", config)
+	proxy.Stderr = os.Stderr
+	out, err := proxy.StdoutPipe()
+	must(t, err)
+	must(t, proxy.Start())
+	t.Cleanup(func() { _ = proxy.Wait() }) // the end of the context kills it
+	for lines := bufio.NewScanner(out); !strings.Contains(lines.Text(), "startup successfully"); {
+		if !lines.Scan() {
+			t.Fatal("the proxy does not start")
+		}
+	}
+	go func() { _, _ = io.Copy(io.Discard, out) }()
+
+	for name, client := range map[string]*exec.Cmd{
+		"java":   jvm("client", "Client", local(port)),
+		"node":   process("node", "grpc/client.js", local(port)),
+		"python": process(filepath.Join(built, "python/bin/python"), "grpc/client.py", local(port)),
+	} {
+		t.Run(name, func(t *testing.T) {
+			text, err := client.CombinedOutput()
+			for i := range 10 {
+				if err != nil || strings.Count(string(text), fmt.Sprintln("received", i)) != 1 {
+					t.Fatalf("message %d, error %v:\n%s", i, err, text)
+				}
+			}
+			offset := func(code int32, topic string, queue int) string {
+				return field(ask(t, n.address, code, "", "consumerGroup", name, "topic", topic, "queueId", queue), "offset")
+			}
+			for queue := range 2 {
+				if at, end := offset(remoting.QueryConsumerOffset, name, queue), offset(remoting.GetMaxOffset, name, queue); at != end {
+					t.Errorf("queue %d is acknowledged up to %s of %s", queue, at, end)
+				}
+			}
+			if dead := offset(remoting.GetMaxOffset, "%DLQ%fifo", 0); name == "java" && dead != "1" {
+				t.Errorf("%s dead letters, want 1", dead)
+			}
+		})
+	}
+}
