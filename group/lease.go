@@ -105,18 +105,20 @@ func (g *Group) Forward(ctx context.Context, l Lease, m *message.Message) error 
 		if err != nil {
 			return err
 		}
-		return forward(ctx, st, m, remove(table, l.Offset))
+		return forward(ctx, st, m, nil, remove(table, l.Offset))
 	})
 }
 
 // Complete is like [Group.Forward] for the message at an offset, whether it is leased or not. m may be nil. Only the first
 // call for a message succeeds; later ones fail with [ErrStale]. A broker can commit or roll back half messages with it, and
 // use their leases for check-backs.
-func (g *Group) Complete(ctx context.Context, topic string, queueID int32, offset int64, m *message.Message) error {
+//
+// more is appended directly after m, unless m is nil. A crash or fail-over can lose it although the call takes effect.
+func (g *Group) Complete(ctx context.Context, topic string, queueID int32, offset int64, m *message.Message, more ...*message.Message) error {
 	q := g.queue(topic, queueID)
 	return g.journal.Commit(ctx, func(st *journal.State) error {
 		if _, leased := st.Table(q.leases).Get(offset); leased {
-			return forward(ctx, st, m, remove(q.leases, offset))
+			return forward(ctx, st, m, more, remove(q.leases, offset))
 		}
 		low, high, err := g.bounds(ctx, st, q)
 		if err != nil {
@@ -130,20 +132,23 @@ func (g *Group) Complete(ctx context.Context, topic string, queueID int32, offse
 			return g.stale(topic, queueID, offset)
 		}
 		if offset == next {
-			return forward(ctx, st, m, q.moveTo(next+1))
+			return forward(ctx, st, m, more, q.moveTo(next+1))
 		}
-		return forward(ctx, st, m, q.moveTo(next), journal.Change{Key: q.completed, Row: journal.Row{ID: offset}})
+		return forward(ctx, st, m, more, q.moveTo(next), journal.Change{Key: q.completed, Row: journal.Row{ID: offset}})
 	})
 }
 
 // forward writes changes with a message of the caller, which may be nil.
-func forward(ctx context.Context, st *journal.State, m *message.Message, changes ...journal.Change) error {
-	if m != nil {
+func forward(ctx context.Context, st *journal.State, m *message.Message, more []*message.Message, changes ...journal.Change) error {
+	for _, m := range append([]*message.Message{m}, more...) {
+		if m == nil {
+			continue
+		}
 		if err := validQueue(m.Topic, m.QueueID); err != nil {
 			return err
 		}
 	}
-	return st.Write(ctx, m, changes...)
+	return st.WriteAll(ctx, m, more, changes...)
 }
 
 // propOrigin has the topic of a dead letter. Source: MessageConst.

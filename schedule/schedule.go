@@ -134,25 +134,31 @@ const segmentReserve = 768
 // [warmlog.ErrInvalid]. If the ID is not 0 beside an error, only the wait has failed, and the message is scheduled.
 //
 // The delivered message has its ID in the property DELAYED_FROM, and lacks REAL_TOPIC and REAL_QID.
-func (s *Scheduler) At(ctx context.Context, m *message.Message, at time.Time) (id ID, err error) {
+func (s *Scheduler) At(ctx context.Context, m *message.Message, at time.Time) (ID, error) {
+	id, _, err := s.Append(ctx, m, at)
+	return id, err
+}
+
+// Append is like [Scheduler.At], and also returns the place at which the message begins to wait.
+func (s *Scheduler) Append(ctx context.Context, m *message.Message, at time.Time) (id ID, stored warmlog.Appended, err error) {
 	now := s.store.Now()
 	switch {
 	case m == nil:
-		return 0, fmt.Errorf("%w: it is nil", warmlog.ErrInvalid)
+		return 0, stored, fmt.Errorf("%w: it is nil", warmlog.ErrInvalid)
 	case m.Topic == warmlog.JournalTopic || m.SysFlag&message.SysFlagPrepared != 0:
-		return 0, fmt.Errorf("%w: cannot schedule for Topic %s with SysFlag %#x", warmlog.ErrInvalid, m.Topic, m.SysFlag)
+		return 0, stored, fmt.Errorf("%w: cannot schedule for Topic %s with SysFlag %#x", warmlog.ErrInvalid, m.Topic, m.SysFlag)
 	case at.Sub(now) > s.o.MaxDelay:
-		return 0, fmt.Errorf("%w: delay is %v, Options.MaxDelay %v", warmlog.ErrInvalid, at.Sub(now), s.o.MaxDelay)
+		return 0, stored, fmt.Errorf("%w: delay is %v, Options.MaxDelay %v", warmlog.ErrInvalid, at.Sub(now), s.o.MaxDelay)
 	}
 	if err := m.Validate(false); err != nil {
-		return 0, err
+		return 0, stored, err
 	}
 	size := len(m.Body) + len(m.Topic) + len(m.Tags) + len(m.Keys)
 	for _, p := range m.Properties {
 		size += len(p.Name) + len(p.Value) + 2
 	}
 	if limit := s.store.SegmentSize() - segmentReserve; int64(size) > limit {
-		return 0, fmt.Errorf("%w: it has %d bytes, segments allow %d", warmlog.ErrInvalid, size, limit)
+		return 0, stored, fmt.Errorf("%w: it has %d bytes, segments allow %d", warmlog.ErrInvalid, size, limit)
 	}
 	first := false
 	err = s.journal.Commit(ctx, func(st *journal.State) error {
@@ -167,13 +173,13 @@ func (s *Scheduler) At(ctx context.Context, m *message.Message, at time.Time) (i
 			return err
 		}
 		head, _ := st.Table(timers).First()
-		id, first = ID(row.ID), head.ID == row.ID
+		id, stored, first = ID(row.ID), st.Last(), head.ID == row.ID
 		return nil
 	})
 	if first {
 		s.trigger()
 	}
-	return id, err
+	return id, stored, err
 }
 
 // Cancel deletes a waiting message, or fails with [ErrNotWaiting]. It returns when that has the store's durability.

@@ -58,6 +58,7 @@ type State struct {
 	head   header
 	wait   func(context.Context) error // for the durability of the last write
 	buf    []byte
+	last   warmlog.Appended
 
 	generations map[warmlog.Deletion]int64 // the keys have Position 0
 	deletions   uint64                     // the store's count when generations was read
@@ -205,8 +206,14 @@ func (s *State) dropDeleted() {
 //
 // Only new attachments are subject to Retention.RefuseAbove. Other writes are necessary to free the disk.
 func (s *State) Write(ctx context.Context, m *message.Message, changes ...Change) error {
+	return s.WriteAll(ctx, m, nil, changes...)
+}
+
+// WriteAll is like Write, and appends more messages directly after m, unless m is nil. A crash or fail-over can lose them
+// although the write takes effect.
+func (s *State) WriteAll(ctx context.Context, m *message.Message, more []*message.Message, changes ...Change) error {
 	for len(changes) > 0 {
-		n, _, err := s.append(ctx, s.head, m, changes)
+		n, _, err := s.append(ctx, s.head, m, changes, more...)
 		if err != nil {
 			return err
 		}
@@ -215,15 +222,18 @@ func (s *State) Write(ctx context.Context, m *message.Message, changes ...Change
 	return nil
 }
 
+// Last returns the place of the message that the last write has appended.
+func (s *State) Last() warmlog.Appended { return s.last }
+
 // MaxChanges returns the number of changes that fit into a record, if they are sorted by at most two tables. Any three fit.
 func (s *State) MaxChanges() int { return int(min(max(s.j.store.SegmentSize()/128, 3), 512)) }
 
 // append writes one record. It returns the number of its changes, and its place.
-func (s *State) append(ctx context.Context, h header, m *message.Message, changes []Change) (int, warmlog.Appended, error) {
+func (s *State) append(ctx context.Context, h header, m *message.Message, changes []Change, more ...*message.Message) (int, warmlog.Appended, error) {
 	record := &message.Message{Topic: warmlog.JournalTopic, QueueID: changeQueue}
 	all, limit, urgent := []*message.Message{record}, 2*maxKeyBytes+s.MaxChanges()*maxRowBytes, true
 	if h.Message = 0; m != nil {
-		all, limit, h.Message = append(all, m), math.MaxInt, fingerprint(m)
+		all, limit, h.Message = append(append(all, m), more...), math.MaxInt, fingerprint(m)
 	}
 	for i := range changes {
 		c := &changes[i]
@@ -243,7 +253,8 @@ func (s *State) append(ctx context.Context, h header, m *message.Message, change
 	s.head, s.wait = h, wait
 	last := at[len(at)-1]
 	s.end = last.PhysicalOffset + int64(last.Size)
-	s.apply(changes[:n], last.PhysicalOffset, int64(last.Size))
+	s.last = at[min(1, len(at)-1)]
+	s.apply(changes[:n], s.last.PhysicalOffset, int64(s.last.Size))
 	return n, at[0], nil
 }
 
