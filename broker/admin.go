@@ -60,7 +60,7 @@ func (b *Broker) updateTopic(r *remoting.Request, _ *remoting.Command) error {
 // isInternalTopic reports whether clients must not send to a topic. Source: TopicValidator.
 func isInternalTopic(topic string) bool {
 	switch topic {
-	case warmlog.JournalTopic, message.ScheduleTopic, "RMQ_SYS_TRANS_HALF_TOPIC", "RMQ_SYS_TRANS_OP_HALF_TOPIC", "TRANS_CHECK_MAX_TIME_TOPIC", "SELF_TEST_TOPIC", "OFFSET_MOVED_EVENT":
+	case warmlog.JournalTopic, message.ScheduleTopic, halfTopic, markTopic, abandonedTopic, "SELF_TEST_TOPIC", "OFFSET_MOVED_EVENT":
 		return true
 	}
 	return false

@@ -43,6 +43,8 @@ type Broker struct {
 	scheduler *schedule.Scheduler
 	producers producers
 
+	transactions transactions
+
 	server    *remoting.Server
 	listeners []net.Listener
 	names     *nameservice.Registrar
@@ -108,6 +110,9 @@ func Open(ctx context.Context, o Options) (_ *Broker, err error) {
 	o.Schedule.Levels = schedule.Levels{Delays: o.DelayLevels, Load: b.tables.delayed, Save: b.tables.setDelayed}
 	o.Schedule.Logger = o.Logger
 	if b.scheduler, err = schedule.Open(b.store, o.Schedule); err != nil {
+		return b, err
+	}
+	if err = b.openTransactions(); err != nil {
 		return b, err
 	}
 	b.progressLimited.Store(!b.node.IsMaster()) // only a master that starts can continue an epoch without its last messages
@@ -227,6 +232,7 @@ func (b *Broker) lead(ctx context.Context) {
 			b.prepareProgress()
 			b.commitAllPopped()
 		})
+		done.Go(func() { b.checkTransactions(run) })
 		done.Go(func() { b.findRocketMQSlaves(run) })
 		_ = b.node.WaitSuperseded(ctx) // fails if ctx has ended
 		b.roleChanged()

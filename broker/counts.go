@@ -142,14 +142,14 @@ func (c *counts) lock() (now int64) {
 }
 
 // Values of the label message_type. Source: TopicMessageType.
-const kindNormal, kindFIFO, kindDelay = "normal", "fifo", "delay"
+const kindNormal, kindFIFO, kindDelay, kindTransaction = "normal", "fifo", "delay", "transaction"
 
 func messageKind(properties []message.Property) string {
 	for _, p := range properties {
 		switch p.Name {
 		case "__SHARDINGKEY":
 			return kindFIFO
-		case message.PropDelay, "TIMER_DELAY_SEC", "TIMER_DELAY_MS", "TIMER_DELIVER_MS":
+		case message.PropDelay, propDelaySeconds, propDelayMillis, propDeliverAt:
 			return kindDelay
 		}
 	}

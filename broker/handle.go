@@ -25,6 +25,10 @@ const (
 // Each request also needs a row in permissions.
 var handlers = map[int32]handler{
 	remoting.ConsumerSendBack:          {(*Broker).sendBack, blocks},
+	remoting.EndTransaction:            {(*Broker).endTransaction, blocks},
+	remoting.RecallMessage:             {(*Broker).recall, searches},
+	remoting.SendReplyMessage:          {(*Broker).sendReply, blocks},
+	remoting.SendReplyMessageV2:        {(*Broker).sendReply, blocks},
 	remoting.QueryConsumerOffset:       {(*Broker).queryOffset, blocks},
 	remoting.UpdateConsumerOffset:      {(*Broker).updateOffset, 0},
 	remoting.GetMaxOffset:              {(*Broker).maxOffset, 0},

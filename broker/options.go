@@ -82,6 +82,8 @@ type Options struct {
 	DelayLevels []time.Duration
 	// Schedule configures the scheduler. The broker sets Levels and Logger.
 	Schedule schedule.Options
+	// Transactions configures the checks of open transactions.
+	Transactions TransactionOptions
 
 	// Store configures the store. The broker sets Role, StoreHost, DelayLevels and Logger, and Retention.Readers if it
 	// is nil. The default of Limits.MemoryMessages is 1024, so that a consumer gets as many messages as it requests.

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -62,4 +63,13 @@ func init() { _, _ = rand.Read(keyPrefix[:]) } // never fails
 func newUniqueKey() string {
 	b := binary.BigEndian.AppendUint32(keyPrefix[:8:8], uint32(time.Now().Unix()))
 	return strings.ToUpper(hex.EncodeToString(binary.BigEndian.AppendUint32(b, keyCounter.Add(1))))
+}
+
+// intProperty returns a property of a record as a number, or -1 if it is missing or malformed.
+func intProperty(v *message.View, name string) int64 {
+	n, err := strconv.ParseInt(string(v.Property(name)), 10, 64)
+	if err != nil {
+		return -1
+	}
+	return n
 }

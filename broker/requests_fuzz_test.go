@@ -23,6 +23,11 @@ var requests = []struct {
 }{
 	{remoting.SendMessage, "producerGroup P topic T defaultTopic TBW102 defaultTopicQueueNums 4 queueId 0 sysFlag 0 bornTimestamp 1 flag 0 properties KEYS\x01k\x02 reconsumeTimes 0", "body"},
 	{remoting.SendMessageV2, "a P b T c TBW102 d 4 e 0 f 0 g 1 h 0 i DELAY\x011\x02 j 0 k false l 3", "body"},
+	{remoting.SendMessageV2, "b T e 0 f 4 g 1 h 0 i TRAN_MSG\x01true\x02PGROUP\x01P\x02UNIQ_KEY\x01K\x02", "body"},
+	{remoting.EndTransaction, "producerGroup P tranStateTableOffset 0 commitLogOffset 0 commitOrRollback 8 msgId K", ""},
+	{remoting.SendMessageV2, "b T e 0 f 0 g 1 h 0 i TIMER_DELAY_MS\x0150\x02UNIQ_KEY\x01K\x02", "body"},
+	{remoting.RecallMessage, "topic T recallHandle djEgVCBicm9rZXItYSAxIEs=", ""},
+	{remoting.SendReplyMessageV2, "b T e 0 f 0 g 1 h 0 i REPLY_TO_CLIENT\x01C\x02", "body"},
 	{remoting.SendBatchMessage, "a P b T c TBW102 d 4 e 0 f 0 g 1 h 0 m true", "\x00\x00\x00\x17\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x01x\x00\x00"},
 	{remoting.PullMessage, "consumerGroup G topic T queueId 0 queueOffset 0 maxMsgNums 32 maxMsgBytes 100 sysFlag 7 commitOffset 1 suspendTimeoutMillis 1 subscription a||b subVersion 0 expressionType TAG", ""},
 	{remoting.LitePullMessage, "consumerGroup G topic T queueId 0 queueOffset 9 maxMsgNums 32 sysFlag 2 commitOffset 0 suspendTimeoutMillis 1 subVersion 0", ""},

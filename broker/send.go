@@ -40,12 +40,13 @@ type sendRequest struct {
 	kind                         string  // see messageKind
 	dead                         flowKey // set if the message goes to a dead-letter topic
 	code                         int32   // of the request
+	due                          int64   // delivery time of a timer message, in ms since 1970
 	began                        time.Time
 }
 
 func parseSend(c *remoting.Command) (s sendRequest, err error) {
 	s.code, s.began = c.Code, time.Now()
-	long := c.Code == remoting.SendMessage
+	long := c.Code == remoting.SendMessage || c.Code == remoting.SendReplyMessage
 	h := header{fields: c.Fields}
 	name := func(full, short string) string {
 		if long {
@@ -83,6 +84,10 @@ func (b *Broker) send(r *remoting.Request) {
 			b.names.Wait(b.ctx)
 			_ = ticket.Answer(b.sendAnswer(s, stored, err))
 		})
+	}
+	if s.due != 0 {
+		b.sendTimer(ticket, messages[0], s.due, answer)
+		return
 	}
 	if len(messages) > 1 {
 		b.work.Go(func() { // AppendAll waits for the disk and for slaves
@@ -142,40 +147,27 @@ func (b *Broker) parseMessages(r *remoting.Request) (all []*message.Message, s s
 	if err := b.accept(&m); err != nil {
 		return nil, s, err
 	}
-	if err := supported(m.Properties); err != nil {
-		return nil, s, err
-	}
 	err = b.prepare(&m, &s)
 	s.uniqueKey = property(m.Properties, message.PropUniqueKey)
 	return []*message.Message{&m}, s, err
 }
 
-// supported returns an error if the properties ask for a feature that this broker does not have. Without the error, a
-// message would arrive too early, or the producer would wait in vain.
-func supported(properties []message.Property) error {
-	if property(properties, propHalf) == "true" {
-		return refuse(remoting.NotSupported, "transactions are not supported")
-	}
-	if property(properties, propReplyTo) != "" {
-		return refuse(remoting.NotSupported, "request-reply messages are not supported")
-	}
-	if level := property(properties, message.PropDelay); level != "" {
-		if _, err := strconv.Atoi(level); err != nil {
-			return refuse(remoting.SystemError, "invalid delay level %.20q", level)
-		}
-		return nil
-	}
-	for _, name := range []string{"TIMER_DELAY_SEC", "TIMER_DELAY_MS", "TIMER_DELIVER_MS"} {
-		if property(properties, name) != "" {
-			return refuse(remoting.NotSupported, "property %s is not supported: use delay levels", name)
+// prepare sets the unique key of a message, and redirects it if it has a delay level, begins a transaction, or was
+// retried too often. For a timer message it sets s.due.
+func (b *Broker) prepare(m *message.Message, s *sendRequest) (err error) {
+	level := 0
+	if text := property(m.Properties, message.PropDelay); text != "" {
+		if level, err = strconv.Atoi(text); err != nil {
+			return refuse(remoting.SystemError, "invalid delay level %.20q", text)
 		}
 	}
-	return nil
-}
-
-// prepare sets the unique key of a message, and redirects it if it is delayed or was retried too often.
-func (b *Broker) prepare(m *message.Message, s *sendRequest) error {
-	if name, ok := isRetry(m.Topic); ok {
+	if level <= 0 {
+		if s.due, err = b.deliveryTime(m.Properties); err != nil {
+			return err
+		}
+	}
+	name, retry := isRetry(m.Topic)
+	if retry {
 		group, err := b.tables.group(name)
 		if err != nil {
 			return err
@@ -190,11 +182,22 @@ func (b *Broker) prepare(m *message.Message, s *sendRequest) error {
 				return err
 			}
 			s.dead = flowKey{topic: property(m.Properties, propRetryTopic), group: name}
-			m.QueueID, m.Properties = 0, withoutProperties(m.Properties, message.PropDelay)
+			s.due, m.QueueID, m.Properties = 0, 0, withoutProperties(m.Properties, message.PropDelay)
 		}
 	}
 	if property(m.Properties, message.PropUniqueKey) == "" {
 		m.Properties = append(m.Properties, message.Property{Name: message.PropUniqueKey, Value: newUniqueKey()})
+	}
+	if strings.EqualFold(property(m.Properties, propHalf), "true") {
+		m.SysFlag &^= message.SysFlagTransactionMask
+		switch {
+		case retry: // a consumer returns a committed message
+		case level > 0 || s.due != 0:
+			return refuse(remoting.MessageIllegal, "the message of a transaction cannot be delayed")
+		default:
+			s.kind = kindTransaction
+			return b.prepareHalf(m)
+		}
 	}
 	b.scheduler.Delay(m)
 	return nil
@@ -251,6 +254,9 @@ func (b *Broker) sendAnswer(s sendRequest, stored []warmlog.Appended, err error)
 	}...)
 	if s.uniqueKey != "" {
 		answer.Fields.Set("transactionId", s.uniqueKey)
+	}
+	if s.due != 0 {
+		answer.Fields.Set("recallHandle", recallHandle{s.topic, b.o.Name, s.due, s.uniqueKey}.String())
 	}
 	return answer
 }

@@ -64,7 +64,7 @@ func loadTables(o *Options) (*tables, error) {
 		files: map[string]*progress.File{}, maxBytes: o.MaxTable, bytes: map[string]int{},
 		defaultQueues: o.DefaultQueues, delayLevels: int32(len(o.DelayLevels)), ownTopics: map[string]int32{},
 	}
-	for name, queues := range map[string]int32{o.Cluster: 16, o.Name: 1} {
+	for name, queues := range map[string]int32{o.Cluster: 16, o.Name: 1, o.Cluster + replySuffix: 1} {
 		if validTopic(name) {
 			t.ownTopics[name] = queues
 		}
@@ -132,7 +132,9 @@ func (t *tables) addSystemTopicsLocked() {
 	}
 	add(templateTopic, permRead|permWrite|permInherit, func(n int32) int32 { return cmp.Or(t.defaultQueues, n, defaultQueues) })
 	add(message.ScheduleTopic, permRead|permWrite, func(n int32) int32 { return max(n, t.delayLevels) })
-	add(traceTopic, permRead|permWrite, func(n int32) int32 { return max(n, 1) }) // the Go client does not create it
+	for _, name := range []string{halfTopic, markTopic, traceTopic} { // the Go client does not create the trace topic
+		add(name, permRead|permWrite, func(n int32) int32 { return max(n, 1) })
+	}
 	for name, queues := range t.ownTopics {
 		if _, ok := all[name]; !ok {
 			add(name, permRead|permWrite|permInherit, func(int32) int32 { return queues })

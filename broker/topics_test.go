@@ -117,9 +117,6 @@ func TestOrderedMessagesGoToDeadLetters(t *testing.T) {
 	if got := bodies(t, c.pull("billing", "%DLQ%billing", 0, 0, 0).Body); fmt.Sprint(got) != "[hard]" {
 		t.Error(got)
 	}
-	if a := c.send("Orders", 0, "exact", "TIMER_DELAY_MS", "1234"); a.Code != remoting.NotSupported {
-		t.Errorf("an unsupported delay is accepted: %+v", a)
-	}
 }
 
 // When the broker confirms a new topic, the name server already has its route.

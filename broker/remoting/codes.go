@@ -25,6 +25,7 @@ const (
 	ConsumerNotOnline         = 206
 	NoMessage                 = 208
 	PollingTimeout            = 210
+	IllegalOperation          = 604
 	UserNotExist              = 3001
 )
 
@@ -41,6 +42,16 @@ const (
 	ViewBrokerStatsData         = 315
 	GetAllProducerInfo          = 328
 	UpdateStaticTopic           = 513
+)
+
+// Codes of requests for transactions, replies and timer messages. Source: RequestCode.
+const (
+	EndTransaction        = 37
+	CheckTransactionState = 39
+	SendReplyMessage      = 324
+	SendReplyMessageV2    = 325
+	PushReplyToClient     = 326
+	RecallMessage         = 370
 )
 
 // Codes of requests. Source: RequestCode.

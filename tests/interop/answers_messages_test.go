@@ -108,7 +108,7 @@ func sendQuestions() (s script) {
 	}
 	all("all with flags", "Flags", 0)
 	send("send half of a transaction", aMessage("Odd", 0, "UNIQ_KEY", "H", "TRAN_MSG", "true")...)
-	send("send a timer", aMessage("Odd", 0, "UNIQ_KEY", "H", "TIMER_DELAY_MS", "1000")...)
+	send("send a timer", aMessage("Odd", 0, "UNIQ_KEY", "H", "TIMER_DELAY_MS", "3600000")...)
 	return s
 }
 

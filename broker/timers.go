@@ -1,0 +1,157 @@
+package broker
+
+import (
+	"bytes"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/schedule"
+	"github.com/warmlog/warmlog/schedule/journal"
+)
+
+// Properties of timer messages. Source: MessageConst.
+const (
+	propDelaySeconds = "TIMER_DELAY_SEC"
+	propDelayMillis  = "TIMER_DELAY_MS"
+	propDeliverAt    = "TIMER_DELIVER_MS"
+	propTimerDelete  = "TIMER_DEL_UNIQKEY"
+	// propTimerDue is set by the broker. If a consumer sends such a message again, it is not delayed again.
+	propTimerDue = "TIMER_OUT_MS"
+)
+
+// maxTimerValue is beyond all accepted delays and times, and does not overflow in ms.
+const maxTimerValue = 1 << 50
+
+// deliveryTime returns the time for which a message asks, in ms since 1970. It returns 0 if there is none, or if it has
+// passed. Source: HookUtils.transformTimerMessage.
+func (b *Broker) deliveryTime(properties []message.Property) (int64, error) {
+	for _, name := range [...]string{propDelaySeconds, propDelayMillis, propDeliverAt} {
+		text := property(properties, name)
+		if text == "" || property(properties, propTimerDue) != "" {
+			continue
+		}
+		if property(properties, propTimerDelete) != "" {
+			return 0, refuse(remoting.MessageIllegal, "property %s is not supported: recall the message by its handle", propTimerDelete)
+		}
+		due, err := strconv.ParseInt(text, 10, 64)
+		if err != nil {
+			return 0, refuse(remoting.MessageIllegal, "property %s is %.50q, not an integer", name, text)
+		}
+		now := b.store.Now().UnixMilli()
+		switch due = min(max(due, 0), maxTimerValue); name {
+		case propDelaySeconds:
+			due = now + 1000*due
+		case propDelayMillis:
+			due += now
+		}
+		if due <= now {
+			break
+		}
+		return due, nil
+	}
+	return 0, nil
+}
+
+// sendTimer schedules the message of a send for a time in ms since 1970, and then calls answer.
+func (b *Broker) sendTimer(t remoting.Ticket, m *message.Message, due int64, answer func([]warmlog.Appended, error)) {
+	if t.AddMemory(len(m.Body)+propertyBytes*len(m.Properties)) != nil {
+		return
+	}
+	m.Body = bytes.Clone(m.Body) // the request is reused
+	m.Properties = withProperty(m.Properties, propTimerDue, strconv.FormatInt(due, 10))
+	b.runAsync(t, func() {
+		_, stored, err := b.scheduler.Append(b.ctx, m, time.UnixMilli(due))
+		if errors.Is(err, schedule.ErrFull) {
+			err = errors.Join(err, warmlog.ErrBusy) // producers try another broker
+		}
+		answer([]warmlog.Appended{stored}, err)
+	})
+}
+
+// recallHandle names a timer message. Clients read the broker name from it. Source: RecallMessageHandle.
+type recallHandle struct {
+	topic, broker string
+	due           int64 // ms since 1970
+	uniqueKey     string
+}
+
+func (h recallHandle) String() string {
+	return base64.URLEncoding.EncodeToString(fmt.Appendf(nil, "v1 %s %s %d %s", h.topic, h.broker, h.due, h.uniqueKey))
+}
+
+func parseRecallHandle(text string) (h recallHandle, ok bool) {
+	decoded, err := base64.URLEncoding.DecodeString(text)
+	parts := strings.SplitN(string(decoded), " ", 5)
+	if err != nil || len(parts) < 5 || parts[0] != "v1" {
+		return h, false
+	}
+	due, err := strconv.ParseInt(parts[3], 10, 64)
+	return recallHandle{parts[1], parts[2], due, parts[4]}, err == nil
+}
+
+// recall handles RECALL_MESSAGE. Success means that the message will not be delivered. So a repeated recall succeeds until
+// the delivery time, and so does that of an unknown message. Source: RecallMessageProcessor.
+func (b *Broker) recall(r *remoting.Request, answer *remoting.Command) error {
+	answer.Fields.Set(propRegion, region)
+	h := header{fields: r.Fields}
+	topic, text := h.string("topic"), h.string("recallHandle")
+	if h.err != nil {
+		return h.err
+	}
+	if err := b.requireMaster(); err != nil {
+		return err
+	}
+	if _, ok := b.tables.topic(topic); !ok {
+		return refuse(remoting.TopicNotExist, "topic %s does not exist", topic)
+	}
+	handle, ok := parseRecallHandle(text)
+	if !ok || handle.topic != topic || handle.broker != b.o.Name {
+		return refuse(remoting.IllegalOperation, "field recallHandle has no handle of topic %s at broker %s", topic, b.o.Name)
+	}
+	cancelled, err := b.cancelTimers(handle)
+	if err != nil {
+		return err
+	}
+	if !cancelled && handle.due <= b.store.Now().UnixMilli() {
+		return refuse(remoting.IllegalOperation, "the delivery time of message %s has passed", handle.uniqueKey)
+	}
+	answer.Fields.Set("msgId", handle.uniqueKey)
+	return nil
+}
+
+// maxSameKey limits a search for the messages with one unique key. Producers can send a message several times.
+const maxSameKey = 1024
+
+// cancelTimers cancels the waiting messages of a handle.
+func (b *Broker) cancelTimers(h recallHandle) (cancelled bool, err error) {
+	found, err := b.store.FindByKey(b.ctx, warmlog.KeyQuery{Topic: warmlog.JournalTopic, Key: h.uniqueKey, Max: maxSameKey})
+	if err != nil {
+		return false, err
+	}
+	for _, offset := range found.Offsets {
+		v, _, err := b.store.Record(offset, nil)
+		if err != nil {
+			return false, err
+		}
+		if string(v.Property(journal.PropTopic)) != h.topic || intProperty(&v, propTimerDue) != h.due ||
+			string(v.Property(message.PropUniqueKey)) != h.uniqueKey {
+			continue
+		}
+		if err := b.scheduler.Cancel(b.ctx, schedule.ID(intProperty(&v, journal.PropSource))); err == nil {
+			cancelled = true
+		} else if !errors.Is(err, schedule.ErrNotWaiting) {
+			return false, err
+		}
+	}
+	if found.More && !cancelled {
+		return false, refuse(remoting.IllegalOperation, "more than %d timer messages have the key %s", maxSameKey, h.uniqueKey)
+	}
+	return cancelled, nil
+}
