@@ -3,11 +3,14 @@ package broker
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/broker/acl"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/group"
 	"github.com/warmlog/warmlog/message"
@@ -102,7 +105,7 @@ func (b *Broker) checkHalf(ctx context.Context, lease group.Lease, deadline time
 	if checks > t.MaxChecks {
 		return b.abandonHalf(ctx, half)
 	}
-	if conn := b.producers.pick(string(half.Property(propProducerGroup))); conn != nil {
+	if conn := b.producerFor(half); conn != nil {
 		request := b.checkRequest(half, checks)
 		for request != nil && errors.Is(conn.SendOneWay(request), remoting.ErrSlow) && time.Now().Before(deadline) {
 			if !pause(ctx, checkRound/100) {
@@ -111,6 +114,22 @@ func (b *Broker) checkHalf(ctx context.Context, lease group.Lease, deadline time
 		}
 	}
 	return nil
+}
+
+// producerFor returns the connection of a random producer that may end a transaction, or nil. Any user can join a producer
+// group, and a check contains the message.
+func (b *Broker) producerFor(half *message.View) *remoting.Conn {
+	all := b.producers.members(string(half.Property(propProducerGroup)))
+	if b.o.Users != nil {
+		all = slices.DeleteFunc(all, func(p *producer) bool {
+			user, _ := b.o.Users.User(p.user)
+			return !user.May(acl.Pub, acl.Topic+string(half.Property(journal.PropTopic)), addrPortOf(p.conn.RemoteAddr()).Addr())
+		})
+	}
+	if len(all) == 0 {
+		return nil
+	}
+	return all[rand.N(len(all))].conn
 }
 
 // checkRequest returns CHECK_TRANSACTION_STATE, or nil if the half message has no valid queue. The producer responds with

@@ -10,7 +10,7 @@
 //	other brokers ─▶ replication: the log; topics, groups and progress as documents
 //	                 remoting: the same tables, for RocketMQ's slaves
 //
-// Transactions, request-reply messages, pop consumption and most requests of administrators are answered with "not
+// Pop consumption and most requests of administrators are answered with "not
 // supported". The common commands of mqadmin work.
 //
 // [Options].Wrap and Accept add request codes, permissions and rules for messages: see examples/custombroker.
@@ -33,6 +33,26 @@
 //
 // Delayed messages wait in a topic of their own, with one queue for each delay level. When they are due, the master
 // appends them to their real topics, exactly once: see package schedule.
+//
+// A timer message has any delivery time within Options.Schedule.MaxDelay, to the millisecond. Until then its producer can
+// recall it. It waits in the scheduler's journal, and not in RocketMQ's timer wheel. So neither broker delivers the waiting
+// timer messages of the other. A RocketMQ broker that continues a store without its own timer files, such as the copy of a
+// slave, delivers the past messages of rmq_sys_wheel_timer again.
+//
+// Deleting a topic deletes its waiting messages and open transactions, except in queues that never had a message.
+//
+// # Transactions
+//
+// The message of an open transaction waits in RMQ_SYS_TRANS_HALF_TOPIC. A commit appends it to its real topic exactly
+// once, also after a crash or fail-over: see Complete in package group. If the result is missing, the master asks a
+// producer of the same group: see [TransactionOptions]. Retention treats half messages like other unread messages.
+//
+// This broker and RocketMQ's continue each other's transactions: see marks.go.
+//
+// # Request-reply
+//
+// The master passes a reply to the producer of the request, and stores it in <cluster>_REPLY_TOPIC. It finds the producer
+// by the client id in its heartbeats. As in RocketMQ, access control does not verify client ids.
 //
 // # Filters
 //
@@ -82,6 +102,7 @@
 //	Broker.sending → tables.saving → tables.mu
 //	pops.groups → Broker.epochMu, tables.mu, the journal
 //	longPolls.mu → the store
+//	transactions.mu → the journal, or the mutex of progress.Consumers → the store
 //	Broker.epochMu → the mutex of progress.Consumers → the store
 //
 // All other mutexes of this package are held without these, except longPolls.handling, which comes first.

@@ -17,6 +17,12 @@ var permissions = map[int32][]rule{
 	remoting.SendMessageV2:    {onTopic("b", acl.Pub)},
 	remoting.SendBatchMessage: {onTopic("b", acl.Pub)},
 
+	// Transactions, timer messages and replies.
+	remoting.EndTransaction:     {onRecord},
+	remoting.RecallMessage:      {onTopic("topic", acl.Pub)},
+	remoting.SendReplyMessage:   {onTopic("topic", acl.Pub)},
+	remoting.SendReplyMessageV2: {onTopic("b", acl.Pub)},
+
 	// Consumers.
 	remoting.PullMessage:             {onTopicAndGroup(acl.Sub)},
 	remoting.LitePullMessage:         {onTopicAndGroup(acl.Sub)},

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -24,9 +23,10 @@ type producer struct {
 	lastSeen  time.Time
 	language  remoting.Language
 	version   int32
+	user      string // access key of its heartbeat
 }
 
-func (p *producer) bytes() int { return 3*memberBytes + len(p.group) + len(p.id) }
+func (p *producer) bytes() int { return 3*memberBytes + len(p.group) + len(p.id) + len(p.user) }
 
 // producers has the connected producers, by their heartbeats. Source: ProducerManager.
 type producers struct {
@@ -49,7 +49,7 @@ func (ps *producers) update(beat *heartbeatData, r *remoting.Request) (err error
 		if !validName(data.GroupName, 255) {
 			continue
 		}
-		p := &producer{data.GroupName, beat.ClientID, r.Conn(), time.Now(), r.Language, r.Version}
+		p := &producer{data.GroupName, beat.ClientID, r.Conn(), time.Now(), r.Language, r.Version, r.AccessKey()}
 		if old := ps.groups[p.group][p.conn]; old != nil {
 			ps.removeLocked(old)
 		}
@@ -104,14 +104,6 @@ func (ps *producers) members(group string) []*producer {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	return slices.Collect(maps.Values(ps.groups[group]))
-}
-
-// pick returns the connection of a random member of a group, or nil.
-func (ps *producers) pick(group string) *remoting.Conn {
-	if all := ps.members(group); len(all) > 0 {
-		return all[rand.N(len(all))].conn
-	}
-	return nil
 }
 
 // connOf returns the connection of a client's last heartbeat, or nil.

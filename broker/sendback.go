@@ -34,7 +34,7 @@ func (b *Broker) sendBack(r *remoting.Request, _ *remoting.Command) error {
 	if err != nil {
 		return refuse(remoting.SystemError, "look message by offset failed, %d: %v", offset, err)
 	}
-	if string(v.Topic()) == warmlog.JournalTopic {
+	if string(v.Topic()) == warmlog.JournalTopic || string(v.Topic()) == halfTopic {
 		return refuse(remoting.SystemError, "offset %d has no message for consumers", offset)
 	}
 	if err := b.authorizeRecord(r, &v, acl.Sub); err != nil {

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/warmlog/warmlog/broker/acl"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/group"
 	"github.com/warmlog/warmlog/message"
@@ -113,6 +114,9 @@ func (b *Broker) endTransaction(r *remoting.Request, _ *remoting.Command) error 
 	}
 	half, err := b.transactionRecord(ctx, halfTopic, offset)
 	if err != nil {
+		return err
+	}
+	if err := b.authorizeRecord(r, half, acl.Pub); err != nil {
 		return err
 	}
 	// After a fail-over, another transaction may have both offsets.

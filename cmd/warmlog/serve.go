@@ -107,7 +107,8 @@ If that set is lost, promote one broker with -v 0,force: an unclean election.`,
 	flags.DurationSliceVar(&f.broker.DelayLevels, "delay-levels", nil, "delays of level 1, 2 and so on, as in 1s,5s,24h (default RocketMQ's 18)")
 	flags.Lookup("delay-levels").DefValue = "" // the help would show []
 	flags.DurationVar(&f.broker.Transactions.Timeout, "transaction-timeout", 6*time.Second, "age of an open transaction at which its producers are asked for the result")
-	flags.DurationVar(&f.broker.Transactions.CheckInterval, "transaction-check-interval", 30*time.Second, "time after which they are asked again, 15 times in all")
+	flags.DurationVar(&f.broker.Transactions.CheckInterval, "transaction-check-interval", 30*time.Second, "time after which they are asked again")
+	flags.IntVar(&f.broker.Transactions.MaxChecks, "transaction-check-max", 15, "number of checks after which its message moves to TRANS_CHECK_MAX_TIME_TOPIC")
 	flags.DurationVar(&f.grace, "grace", defaultGrace, "maximum duration of the shutdown after a signal")
 	flags.BoolVar(&f.untilEOF, "until-eof", false, "shut down at the end of standard input")
 	_ = flags.MarkHidden("until-eof") // for parent processes
