@@ -195,6 +195,7 @@ func (b *Broker) keep(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-share.C:
+			b.shareLocks()
 			if n := b.tables.progressChanges() + b.clients.changes.Load(); n != changes && b.sharesOften() {
 				changes = n
 				b.documentsChanged()

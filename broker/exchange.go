@@ -87,6 +87,8 @@ func (b *Broker) received(d replication.Document) {
 		err = b.receiveInfo(id, d.Data)
 	} else if strings.HasPrefix(d.Name, docOffsets) {
 		err = b.mergeProgress(d)
+	} else if strings.HasPrefix(d.Name, docLocks) {
+		err = b.locks.merge(d, time.Now())
 	} else if strings.HasPrefix(d.Name, docUsers) {
 		err = b.mergeUsers(d.Data)
 	} else {

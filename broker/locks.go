@@ -1,13 +1,16 @@
 package broker
 
 import (
+	"bytes"
 	"encoding/json"
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/replication"
 )
 
 // queueKey identifies a queue, as in RocketMQ's JSON.
@@ -19,7 +22,8 @@ type queueKey struct {
 
 // locks are the queue locks of clients that consume in order. They are not persisted: clients renew them.
 type locks struct {
-	max int // number of locks
+	max    int         // number of locks
+	unsent atomic.Bool // locks have changed since Broker.shareLocks
 
 	mu     sync.Mutex
 	groups map[string]map[queueKey]queueLock // by group; guarded by mu
@@ -32,6 +36,7 @@ const lockBytes = 200
 type queueLock struct {
 	client string
 	until  time.Time
+	source string // the document that it is from; empty: this broker has granted it
 }
 
 // lockTimeout is how long a lock lasts unless it is renewed. Source: RebalanceLockManager.
@@ -68,25 +73,33 @@ func (b *Broker) lockQueues(r *remoting.Request, answer *remoting.Command) error
 func (l *locks) lock(body *lockRequest, now time.Time) []queueKey {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	locked := []queueKey{}
+	for _, q := range body.MQSet {
+		if l.grantLocked(body.ConsumerGroup, q.withoutBroker(), queueLock{client: body.ClientID, until: now.Add(lockTimeout)}, now) {
+			locked = append(locked, q)
+			l.unsent.Store(true)
+		}
+	}
+	return locked
+}
+
+// grantLocked stores a lock, unless another client has the queue or the table is full.
+func (l *locks) grantLocked(group string, q queueKey, lock queueLock, now time.Time) bool {
+	old, exists := l.groups[group][q]
+	if exists && old.client != lock.client && old.until.After(now) || !exists && l.count >= l.max {
+		return false
+	}
+	if !exists {
+		l.count++
+	}
 	if l.groups == nil {
 		l.groups = map[string]map[queueKey]queueLock{}
 	}
-	if l.groups[body.ConsumerGroup] == nil {
-		l.groups[body.ConsumerGroup] = map[queueKey]queueLock{}
+	if l.groups[group] == nil {
+		l.groups[group] = map[queueKey]queueLock{}
 	}
-	group, locked := l.groups[body.ConsumerGroup], []queueKey{}
-	for _, q := range body.MQSet {
-		old, exists := group[q.withoutBroker()]
-		if exists && old.client != body.ClientID && old.until.After(now) || !exists && l.count >= l.max {
-			continue
-		}
-		if !exists {
-			l.count++
-		}
-		group[q.withoutBroker()] = queueLock{body.ClientID, now.Add(lockTimeout)}
-		locked = append(locked, q)
-	}
-	return locked
+	l.groups[group][q] = lock
+	return true
 }
 
 // consumesInOrder reports whether a group has locked a queue.
@@ -109,9 +122,13 @@ func (q queueKey) withoutBroker() queueKey { return queueKey{Topic: q.Topic, Que
 func (l *locks) expire(now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.removeLocked(func(o queueLock) bool { return !o.until.After(now) })
+}
+
+func (l *locks) removeLocked(matches func(queueLock) bool) {
 	l.count = 0
 	for group, all := range l.groups {
-		maps.DeleteFunc(all, func(_ queueKey, o queueLock) bool { return !o.until.After(now) })
+		maps.DeleteFunc(all, func(_ queueKey, o queueLock) bool { return matches(o) })
 		if l.count += len(all); len(all) == 0 {
 			delete(l.groups, group)
 		}
@@ -127,9 +144,71 @@ func (b *Broker) unlockQueues(r *remoting.Request, _ *remoting.Command) error {
 	b.locks.mu.Lock()
 	defer b.locks.mu.Unlock()
 	for _, q := range body.MQSet {
-		if group := b.locks.groups[body.ConsumerGroup]; group[q.withoutBroker()].client == body.ClientID {
+		group := b.locks.groups[body.ConsumerGroup]
+		if held, ok := group[q.withoutBroker()]; ok && held.client == body.ClientID {
 			delete(group, q.withoutBroker())
 			b.locks.count--
+			b.locks.unsent.Store(true)
+		}
+	}
+	return nil
+}
+
+// docLocks is the document with the locks that a broker has granted. The name of its node follows. Consumers move
+// between a master and its slave one by one. Without it, each of the two would give the same queue to another consumer.
+const docLocks = "locks/"
+
+// maxSharedLocks keeps that document within a frame.
+const maxSharedLocks = 8 << 20 // bytes
+
+type sharedLock struct {
+	Group, Topic, Client string
+	Queue                int32
+	Until                int64 // ms since 1970
+}
+
+// shareLocks sends the locks to the other brokers with this name, if they have changed.
+func (b *Broker) shareLocks() {
+	if b.locks.unsent.Swap(false) {
+		b.node.SetDocument(replication.Document{Name: docLocks + nodeName(b.o.ID), Data: b.locks.encode()})
+	}
+}
+
+// encode returns a line of JSON for each lock that this broker has granted.
+func (l *locks) encode() []byte {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	var text bytes.Buffer
+	lines := json.NewEncoder(&text)
+	for group, all := range l.groups {
+		for q, o := range all {
+			if o.source == "" && text.Len() < maxSharedLocks {
+				_ = lines.Encode(sharedLock{group, q.Topic, o.client, q.QueueID, o.until.UnixMilli()}) // cannot fail
+			}
+		}
+	}
+	return text.Bytes()
+}
+
+// merge replaces the locks that an earlier version of a document had. Of two locks of a queue the later one counts,
+// unless this broker has granted the queue to another client.
+func (l *locks) merge(d replication.Document, now time.Time) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.removeLocked(func(o queueLock) bool { return o.source == d.Name || !o.until.After(now) })
+	for line := range bytes.Lines(d.Data) {
+		var s sharedLock
+		if err := json.Unmarshal(line, &s); err != nil {
+			return err
+		}
+		q := queueKey{Topic: s.Topic, QueueID: s.Queue}
+		until := now.Add(min(time.UnixMilli(s.Until).Sub(now), lockTimeout)) // the other clock may be ahead
+		if until.After(now) && until.After(l.groups[s.Group][q].until) {
+			if l.groups[s.Group][q].source != "" { // its client has released it at the other broker
+				delete(l.groups[s.Group], q)
+				l.count--
+			}
+			l.grantLocked(s.Group, q, queueLock{s.Client, until, d.Name}, now)
 		}
 	}
 	return nil

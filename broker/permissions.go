@@ -36,7 +36,7 @@ var permissions = map[int32][]rule{
 	remoting.HeartBeat:               {onSubscriptions},
 	remoting.UnregisterClient:        {ifSet("consumerGroup", onGroup, acl.Sub)},
 	remoting.GetConsumerListByGroup:  {onGroup("consumerGroup", acl.Sub|acl.Get)},
-	remoting.CheckClientConfig:       {anyUser},
+	remoting.CheckClientConfig:       {onCheckedSubscription},
 	remoting.LockBatch:               {onLockedQueues},
 	remoting.UnlockBatch:             {onLockedQueues},
 	remoting.ViewMessageByID:         {onRecord},
@@ -179,6 +179,15 @@ func onTopicAndGroupInBody(actions acl.Actions) rule {
 		a.topic(body.Topic, actions)
 		a.group(body.ConsumerGroup, actions)
 	}
+}
+
+func onCheckedSubscription(a *access) {
+	body := bodyOf[struct {
+		Group            string
+		SubscriptionData subscription
+	}](a)
+	a.group(body.Group, acl.Sub)
+	a.topic(body.SubscriptionData.Topic, acl.Sub)
 }
 
 func onLockedQueues(a *access) {

@@ -57,7 +57,7 @@ func (b *Broker) registration() *nameservice.Registration {
 	default:
 		return nil
 	}
-	r := &nameservice.Registration{Cluster: b.o.Cluster, Name: b.o.Name, ID: b.brokerID(), Address: b.address}
+	r := &nameservice.Registration{Cluster: b.o.Cluster, Name: b.o.Name, ID: b.brokerID(), Address: b.address, ActingMaster: !b.o.NoSlaveRead}
 	if at := b.node.Address(); at != nil {
 		r.HA = reachable(at)
 	}

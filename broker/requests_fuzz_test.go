@@ -51,6 +51,16 @@ var requests = []struct {
 	{remoting.DeleteTopicInBroker, "topic T2", ""},
 	{remoting.UpdateAndCreateGroup, "", `{"groupName":"G2","retryQueueNums":1,"retryMaxTimes":3,"attributes":{"a":"b"},"other":{"a":[1]}}`},
 	{remoting.DeleteGroup, "groupName G2", ""},
+	{remoting.CreateUser, "username U", `{"username":"U","password":"C","userType":"Normal"}`},
+	{remoting.UpdateUser, "username U", `{"username":"U","userStatus":"disable"}`},
+	{remoting.CreateACL, "subject User:U", `{"policies":[{"entries":[{"resource":"Topic:T","actions":["Pub"],"sourceIps":["::1"],"decision":"Allow"}]}]}`},
+	{remoting.UpdateACL, "subject User:U", `{"policies":[{"entries":[{"resource":"T","actions":["Pub"],"decision":"Deny"}]}]}`},
+	{remoting.GetUser, "username U", ""},
+	{remoting.ListUsers, "filter U", ""},
+	{remoting.GetACL, "subject User:U", ""},
+	{remoting.ListACLs, "subjectFilter U resourceFilter T", ""},
+	{remoting.DeleteACL, "subject User:U resource Topic:T", ""},
+	{remoting.DeleteUser, "username U", ""},
 	{remoting.GetAllTopicConfig, "", ""},
 	{remoting.GetAllGroupConfig, "", ""},
 	{remoting.GetAllConsumerOffset, "", ""},
@@ -122,7 +132,7 @@ func FuzzRequests(f *testing.F) {
 		}
 	}
 	dir := f.TempDir()
-	b := begin(f, broker.Options{Dir: dir})
+	b := begin(f, secured(f, broker.Options{Dir: dir}))
 	f.Cleanup(func() { must(f, b.Close()) })
 	done := 0
 	var fuzzed, other client
@@ -130,7 +140,7 @@ func FuzzRequests(f *testing.F) {
 		if done++; done%5000 == 0 {
 			must(t, b.Close())
 			checkStore(t, dir)
-			b = begin(t, broker.Options{Dir: dir})
+			b = begin(t, secured(t, broker.Options{Dir: dir}))
 			fuzzed.conn = nil
 		}
 		if fuzzed.conn == nil {
@@ -159,9 +169,9 @@ func FuzzRequests(f *testing.F) {
 	})
 }
 
-// dial connects like connect, but the connection may outlive a test.
+// dial connects as the administrator. The connection may outlive a test.
 func dial(t testing.TB, b *broker.Broker) client {
-	conn, err := remoting.Dial(context.Background(), b.Address(), remoting.Options{})
+	conn, err := remoting.Dial(context.Background(), b.Address(), remoting.Options{Credentials: root})
 	must(t, err)
 	return client{t, conn}
 }

@@ -6,12 +6,15 @@
 // Brokers with the same name hold the same messages. The one with id 0 is their master, and registers their topics. A
 // broker leaves the routes when its connection ends, when it unregisters, or when it has not registered for too long.
 //
+// While brokers have no master, their routes are read-only, and name a slave as the acting master: clients ask only the
+// id 0 for queue locks and for the bounds of queues.
+//
 // The state version of a registration is the epoch of the broker's log. While a master is registered, a broker of an
 // older epoch cannot take its place. RocketMQ's name server has the same rule.
 //
-// The server keeps everything in memory: brokers register again after its restart. Any client may register brokers, so
-// [Table] limits their number. The package uses the network only. No other lock is taken while Table.mu is held.
+// The server keeps everything in memory: brokers register again after its restart. [Table] limits their number.
+// The package uses the network only. No other lock is taken while Table.mu is held.
 //
-// Source: RouteInfoManager, DefaultRequestProcessor and ClientRequestProcessor of RocketMQ 4.9 and 5.3. Acting masters
-// and static topics are not supported.
+// Source: RouteInfoManager, DefaultRequestProcessor and ClientRequestProcessor of RocketMQ 4.9 and 5.3. Static topics
+// are not supported.
 package nameservice

@@ -36,6 +36,9 @@ func (r *Registration) command() *remoting.Command {
 	c.Fields.Set("clusterName", r.Cluster)
 	c.Fields.Set("haServerAddr", r.HA)
 	c.Fields.Set("brokerId", strconv.FormatInt(r.ID, 10))
+	if r.ActingMaster {
+		c.Fields.Set("enableActingMaster", "true")
+	}
 	if r.Expiry > 0 {
 		c.Fields.Set("heartbeatTimeoutMillis", strconv.FormatInt(r.Expiry.Milliseconds(), 10))
 	}
@@ -65,6 +68,8 @@ func decodeRegistration(c *remoting.Command) (*Registration, error) {
 	r.Address, _ = c.Fields.Get("brokerAddr")
 	r.Cluster, _ = c.Fields.Get("clusterName")
 	r.HA, _ = c.Fields.Get("haServerAddr")
+	acting, _ := c.Fields.Get("enableActingMaster")
+	r.ActingMaster = acting == "true"
 	id, _ := c.Fields.Get("brokerId")
 	var err error
 	if r.ID, err = strconv.ParseInt(id, 10, 64); err != nil || r.ID < 0 || r.Name == "" || r.Address == "" {

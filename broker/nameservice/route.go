@@ -12,7 +12,7 @@ func writeBroker(w *fastjson.Writer, b *Brokers) {
 	w.Object(func() {
 		writeMembers(w, b)
 		w.Name("enableActingMaster")
-		w.Bool(false)
+		w.Bool(b.ActingMaster != "")
 	})
 }
 
@@ -43,6 +43,20 @@ func membersBody(list []Brokers, cluster, name string, quoted bool) []byte {
 		w.Object(func() { writeMembers(w, &members) })
 	})
 	return w.B
+}
+
+// permWrite is the permission of a topic that lets producers use its queues.
+const permWrite = 2
+
+// addActingMasters gives the id 0 to a slave where there is no master, and removes the permission to write. Unlike in
+// RocketMQ the slave keeps its own id, too, which its answers to pulls suggest.
+func addActingMasters(list []Brokers, topics []progress.Topic) {
+	for i, b := range list {
+		if b.ActingMaster != "" {
+			b.Addresses[masterID] = b.ActingMaster
+			topics[i].Perm &^= permWrite
+		}
+	}
 }
 
 // routeBody returns the answer to GET_ROUTEINFO_BY_TOPIC. Clients before 4.9.4 read integer keys only without quotes,

@@ -10,13 +10,18 @@ import (
 	"sync"
 	"time"
 
+	"github.com/warmlog/warmlog/broker/acl"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/progress"
 )
 
 // Server is a name server for brokers and clients.
 type Server struct {
-	Table  Table
+	Table Table
+	// Users limits registrations to super users, so that no other client can redirect producers. All clients may read
+	// routes. Set it before Serve. nil: all clients may do everything.
+	Users *acl.Table
+
 	server *remoting.Server
 	log    *slog.Logger
 	stop   context.CancelFunc
@@ -116,6 +121,10 @@ func (s *Server) closed(c *remoting.Conn) {
 
 // handle answers one request.
 func (s *Server) handle(r *remoting.Request) {
+	if err := s.authorize(r); err != nil {
+		_ = r.Ticket().Answer(&remoting.Command{Code: remoting.NoPermission, Remark: err.Error()}) // fails if the client has disconnected
+		return
+	}
 	answer := &remoting.Command{}
 	name, _ := r.Fields.Get("brokerName")
 	address, _ := r.Fields.Get("brokerAddr")
@@ -135,6 +144,7 @@ func (s *Server) handle(r *remoting.Request) {
 			answer.Code, answer.Remark = remoting.TopicNotExist, "No topic route info in name server for the topic: "+topic
 			break
 		}
+		addActingMasters(list, topics)
 		answer.Body = routeBody(list, topics, acceptsStandardJSON(r))
 	case remoting.GetBrokerClusterInfo:
 		list, _ := s.Table.Brokers("")

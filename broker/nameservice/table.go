@@ -27,6 +27,8 @@ type Registration struct {
 	Expiry  time.Duration // 0: [Expiry]
 	Version progress.DataVersion
 	Topics  map[string]progress.Topic // topics that are not in it stay as they are: see [Table.DeleteTopic]
+
+	ActingMaster bool // as a slave, it serves consumers in place of an absent master
 }
 
 // Registered is the answer to a slave's registration: the addresses of the master with the same name. They are empty if
@@ -60,6 +62,7 @@ type broker struct {
 	seen        time.Time // last registration or heartbeat
 	expiry      time.Duration
 	version     progress.DataVersion
+	acting      bool // see Registration.ActingMaster
 }
 
 func (b *broker) alive(now time.Time) bool { return now.Sub(b.seen) < b.expiry }
@@ -97,7 +100,7 @@ func (g *group) register(r *Registration, now time.Time) {
 	if expiry <= 0 {
 		expiry = Expiry
 	}
-	g.brokers[r.ID] = &broker{r.Address, r.HA, now, expiry, r.Version}
+	g.brokers[r.ID] = &broker{r.Address, r.HA, now, expiry, r.Version, r.ActingMaster}
 	if r.ID != masterID {
 		return
 	}
@@ -219,6 +222,7 @@ func (t *Table) clusterTopics(cluster string) []string {
 type Brokers struct {
 	Name, Cluster string
 	Addresses     map[int64]string // by id
+	ActingMaster  string           // while there is no master, the address of the first slave that can act as one
 }
 
 // Brokers returns the brokers that have a topic, sorted by name, with the configuration of the topic at each name. An
@@ -232,9 +236,13 @@ func (t *Table) Brokers(topic string) (list []Brokers, topics []progress.Topic) 
 		if topic != "" && !ok {
 			continue
 		}
-		one := Brokers{name, g.cluster, map[int64]string{}}
-		for id, b := range g.brokers {
+		one := Brokers{Name: name, Cluster: g.cluster, Addresses: map[int64]string{}}
+		for _, id := range slices.Sorted(maps.Keys(g.brokers)) {
+			b := g.brokers[id]
 			one.Addresses[id] = b.address
+			if b.acting && one.ActingMaster == "" && g.brokers[masterID] == nil {
+				one.ActingMaster = b.address
+			}
 		}
 		list, topics = append(list, one), append(topics, config)
 	}

@@ -7,8 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/warmlog/warmlog/broker/acl"
+	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -84,4 +87,38 @@ func loadTLS(cert, key, ca string) (*tls.Config, error) {
 		c.RootCAs, c.ClientCAs, c.ClientAuth = pool, pool, tls.RequireAndVerifyClientCert
 	}
 	return c, nil
+}
+
+// accessFlags protect the connections of clients to the broker and its name service.
+type accessFlags struct {
+	cert, key, admin string // files
+}
+
+func (f *accessFlags) register(cmd *cobra.Command) {
+	flags := cmd.Flags()
+	flags.StringVar(&f.cert, "listen-cert", "", "PEM file with the certificate for clients that use TLS (default self-signed)")
+	flags.StringVar(&f.key, "listen-key", "", "PEM file with the key of --listen-cert")
+	flags.StringVar(&f.admin, "admin-file", "", "file with NAME:PASSWORD of a super user, the same at all brokers; enables access control")
+	cmd.MarkFlagsRequiredTogether("listen-cert", "listen-key")
+}
+
+// load reads the files, and the users of the store in dir. A result is nil without its flags.
+func (f *accessFlags) load(dir string) (*tls.Config, *acl.Table, error) {
+	config, err := loadTLS(f.cert, f.key, "")
+	if config != nil {
+		config.MinVersion = tls.VersionTLS12 // for Java 8
+	}
+	if err != nil || f.admin == "" {
+		return config, nil, err
+	}
+	text, err := os.ReadFile(f.admin)
+	if err != nil {
+		return nil, nil, err
+	}
+	name, password, ok := strings.Cut(strings.TrimSpace(string(text)), ":")
+	if !ok || strings.Contains(name+password, "\n") {
+		return nil, nil, fmt.Errorf("%s must have one line with NAME:PASSWORD", f.admin)
+	}
+	users, err := acl.Load(dir, remoting.Credentials{AccessKey: name, SecretKey: password})
+	return config, users, err
 }

@@ -40,6 +40,7 @@ type serveFlags struct {
 	flushed     bool
 	clients     remoting.Options
 	security    securityFlags
+	access      accessFlags
 	retention   retentionFlags
 	lease       leaseFlags
 	grace       time.Duration
@@ -100,6 +101,7 @@ If that set is lost, promote one broker with -v 0,force: an unclean election.`,
 	flags.IntVar(&f.broker.Acks, "in-sync", 0, "number of slaves that must have a message before it is acknowledged; RocketMQ's never count")
 	flags.IntVar(&f.clients.MaxConns, "max-connections", 20000, "maximum connections of the broker, and of the name service")
 	f.security.register(cmd)
+	f.access.register(cmd)
 	f.lease.register(cmd)
 	f.retention.register(cmd)
 	flags.BoolVar(&f.broker.Init, "init", false, "with --lease, let this broker be the first master of a new cluster; no effect once its store has been a master or slave")
@@ -164,6 +166,9 @@ func (a *app) runServe(ctx context.Context, f *serveFlags) error {
 	if err != nil {
 		return err
 	}
+	if f.clients.TLS, f.broker.Users, err = f.access.load(f.broker.Dir); err != nil {
+		return err
+	}
 	s := a.newShutdown(f.grace, "clients")
 	o := f.broker
 	o.Security, o.Store.Retention = security, f.retention.Retention
@@ -188,6 +193,7 @@ func (a *app) runServe(ctx context.Context, f *serveFlags) error {
 		limits := f.clients
 		limits.Logger = o.Logger
 		names := nameservice.NewServer(limits)
+		names.Users = o.Users
 		go func() { _ = names.Serve(l) }()
 		defer names.Close()
 		o.NameServers = append(o.NameServers, l.Addr().String())

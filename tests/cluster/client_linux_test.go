@@ -79,6 +79,7 @@ func (k *client) route() error {
 	var route struct {
 		BrokerDatas []struct {
 			BrokerAddrs map[int64]string `json:"brokerAddrs"`
+			Acting      bool             `json:"enableActingMaster"`
 		} `json:"brokerDatas"`
 	}
 	if err == nil {
@@ -89,6 +90,9 @@ func (k *client) route() error {
 		return err
 	}
 	k.brokers = route.BrokerDatas[0].BrokerAddrs
+	if route.BrokerDatas[0].Acting { // the id 0 is a slave
+		delete(k.brokers, 0)
+	}
 	return nil
 }
 

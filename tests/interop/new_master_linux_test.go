@@ -92,11 +92,11 @@ func etcdValue(t testing.TB, etcd *etcdtest.Server, key string) string {
 	return string(found.Kvs[0].Value)
 }
 
-// masterInRoute returns the address of the master in the route of the load, or "".
+// masterInRoute returns the address of the master in the route of the load, or "" if the route is read-only.
 func masterInRoute(t testing.TB, names string) string {
 	t.Helper()
 	route := ask(t, names, remoting.GetRouteByTopic, "", "topic", loaded).Body
-	if found := regexp.MustCompile(`[{,]"?0"?:"([^"]+)"`).FindSubmatch(route); found != nil {
+	if found := regexp.MustCompile(`[{,]"?0"?:"([^"]+)"`).FindSubmatch(route); found != nil && strings.Contains(string(route), `"perm":6`) {
 		return string(found[1])
 	}
 	return ""

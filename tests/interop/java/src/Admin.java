@@ -12,10 +12,12 @@ class Admin {
     }
 
     /** NAMESERVER COMMAND ARGUMENTS... */
-    static synchronized String run(String[] words) {
+    static String run(String[] words) { return runWith(null, words); }
+
+    static synchronized String runWith(org.apache.rocketmq.remoting.RPCHook hook, String[] words) {
         System.setProperty("rocketmq.namesrv.addr", words[0]);
         output.reset();
-        MQAdminStartup.main0(java.util.Arrays.copyOfRange(words, 1, words.length), null);
+        MQAdminStartup.main0(java.util.Arrays.copyOfRange(words, 1, words.length), hook);
         return output.toString();
     }
 }

@@ -45,6 +45,9 @@ public class Console {
             case "judgeSql": return Sql::judge;
             case "sql": return Sql::consume;
             case "sqlRefused": return Sql::refused;
+            case "signedAdmin": return Secured::admin;
+            case "secured": return Secured::clients;
+            case "readInOrder": return Reader::readInOrder;
             case "forms": return Clients::forms;
             case "shared": return Clients::shared;
             case "broadcast": return Clients::broadcast;

@@ -40,6 +40,17 @@ class Reader {
         return "";
     }
 
+    /** NAMESERVER TOPIC GROUP COUNT: consumes messages with queue locks, and returns their bodies. */
+    static String readInOrder(String[] w) throws Exception {
+        DefaultMQPushConsumer c = Clients.consumer(w[0], w[2], w[1], "*");
+        Queue<String> got = new ConcurrentLinkedQueue<>();
+        c.registerMessageListener((MessageListenerOrderly) (ms, ctx) -> { got.add(Clients.body(ms.get(0))); return ConsumeOrderlyStatus.SUCCESS; });
+        c.start();
+        Console.await("messages in order", () -> got.size() >= Integer.parseInt(w[3]));
+        c.shutdown();
+        return String.join(" ", got);
+    }
+
     Reader(String[] w) throws Exception {
         consumer = Clients.consumer(w[0], w[2], w[1], "*");
         consumer.setConsumeThreadMin(1);

@@ -1,0 +1,150 @@
+package broker_test
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/warmlog/warmlog/broker"
+	"github.com/warmlog/warmlog/broker/acl"
+	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/replication"
+)
+
+var root = remoting.Credentials{AccessKey: "root", SecretKey: "secret"}
+
+// secured adds access control to options.
+func secured(t testing.TB, o broker.Options) broker.Options {
+	var err error
+	o.Dir = cmp.Or(o.Dir, t.TempDir())
+	o.Users, err = acl.Load(o.Dir, root)
+	must(t, err)
+	return o
+}
+
+func login(t testing.TB, b *broker.Broker, name, password string) client {
+	conn, err := remoting.Dial(t.Context(), b.Address(), remoting.Options{Credentials: remoting.Credentials{AccessKey: name, SecretKey: password}})
+	must(t, err)
+	t.Cleanup(func() { conn.Close() })
+	return client{t, conn}
+}
+
+// addUser creates a user with entries like "Allow Pub Topic:T", and connects it. Its password is "secret".
+func addUser(t testing.TB, b *broker.Broker, name string, entries ...string) client {
+	t.Helper()
+	admin := login(t, b, "root", "secret")
+	wantCode(t, remoting.Success, admin.ask(remoting.CreateUser, `{"password":"secret"}`, "username", name))
+	for _, entry := range entries {
+		e := strings.Fields(entry)
+		body := fmt.Sprintf(`{"policies":[{"entries":[{"decision":%q,"actions":[%q],"resource":%q}]}]}`, e[0], e[1], e[2])
+		wantCode(t, remoting.Success, admin.ask(remoting.CreateACL, body, "subject", "User:"+name))
+	}
+	return login(t, b, name, "secret")
+}
+
+func wantCode(t testing.TB, code int32, a *remoting.Command) {
+	t.Helper()
+	if a.Code != code {
+		t.Errorf("code %d, %q; want code %d", a.Code, a.Remark, code)
+	}
+}
+
+// Each request is denied without a valid signature, without permissions, and for a forbidden topic or group that it names.
+func TestRequestsNeedPermissions(t *testing.T) {
+	b := open(t, secured(t, broker.Options{}))
+	admin := login(t, b, "root", "secret")
+	admin.send("T", 0, "at offset 0")
+	clients := map[string]client{
+		"unsigned": connect(t, b), "wrong password": login(t, b, "root", "guess"), "unknown": login(t, b, "ghost", ""),
+		"disabled": addUser(t, b, "disabled", "Allow All *"), "no entries": addUser(t, b, "new"),
+		"T": addUser(t, b, "noTopic", "Allow All *", "Deny All Topic:T*"), "G": addUser(t, b, "noGroup", "Allow All *", "Deny All Group:G*"),
+	}
+	admin.ask(remoting.UpdateUser, `{"userStatus":"disable"}`, "username", "disabled")
+	for _, r := range requests {
+		var fields []any
+		for f := range strings.FieldsSeq(r.fields) {
+			fields = append(fields, f)
+		}
+		words := strings.NewReplacer(`"`, " ", "2", "").Replace(r.fields + " " + r.body)
+		for name, c := range clients {
+			if len(name) == 1 && (!strings.Contains(words, " "+name+" ") || r.code == remoting.ListACLs) {
+				continue
+			}
+			if a := c.ask(r.code, r.body, fields...); a.Code != remoting.NoPermission {
+				t.Errorf("%s: request %d gets code %d, %q", name, r.code, a.Code, a.Remark)
+			}
+		}
+	}
+	wantCode(t, remoting.NotSupported, admin.ask(424242, ""))
+}
+
+// Offsets, retry topics and internal topics do not lead to the messages of a forbidden topic.
+func TestNoDetourToForbiddenMessages(t *testing.T) {
+	b := open(t, secured(t, broker.Options{}))
+	admin := login(t, b, "root", "secret")
+	c := addUser(t, b, "shop", "Allow All Topic:*", "Deny All Topic:Wages", "Allow Sub Group:shop", "Allow All Cluster:*")
+	for topic, code := range map[string]int32{"Orders": remoting.Success, "Wages": remoting.NoPermission} {
+		for _, level := range []string{"0", "18"} {
+			id, _ := admin.send(topic, 0, "x", "DELAY", level, "REAL_TOPIC", "Orders").Fields.Get("msgId")
+			wantCode(t, code, c.ask(remoting.ViewMessageByID, "", "topic", "Orders", "offset", offsetOf(t, id)))
+			wantCode(t, code, c.ask(remoting.ConsumerSendBack, "", "group", "shop", "originTopic", "Orders", "delayLevel", 1, "offset", offsetOf(t, id)))
+		}
+		wantCode(t, code, c.pull("shop", topic, 0, 0, 0))
+	}
+	wantCode(t, remoting.Success, c.send("%RETRY%shop", 0, "x"))
+	wantCode(t, remoting.NoPermission, c.send("%RETRY%staff", 0, "x"))
+	wantCode(t, remoting.NoPermission, c.pull("shop", "%RETRY%staff", 0, 0, 0))
+	wantCode(t, remoting.NoPermission, c.pull("shop", message.ScheduleTopic, 17, 0, 0))
+	wantCode(t, remoting.NoPermission, c.ask(remoting.UpdateUser, `{"userType":"Super"}`, "username", "shop"))
+	wantCode(t, remoting.SystemError, admin.ask(remoting.DeleteUser, "", "username", "root"))
+	if list := string(c.ask(remoting.ListUsers, "").Body); strings.Contains(list, "secret") || !strings.Contains(list, "shop") {
+		t.Errorf("the users are %s", list)
+	}
+}
+
+// A user that is deleted at the slave while the master is away stays deleted. The slave saves the users of the master.
+func TestUsersAreReplicated(t *testing.T) {
+	g, dirs := &group{t: t}, []string{t.TempDir(), t.TempDir()}
+	start := func(id int64) *broker.Broker { return begin(t, secured(t, g.options(dirs[id], id))) }
+	await := func(b *broker.Broker, user string, code int32) {
+		c := login(t, b, user, "secret")
+		until(func() bool { return c.ask(remoting.GetMaxOffset, "", "topic", "T", "queueId", 0).Code == code })
+	}
+	master, slave := start(0), start(1)
+	g.lead(master)
+	for _, name := range []string{"stays", "leaves"} {
+		addUser(t, master, name, "Allow Sub Topic:T")
+		await(slave, name, remoting.Success)
+	}
+	must(t, master.Close())
+	must(t, slave.Close())
+	slave = start(1)
+	await(slave, "stays", remoting.Success)
+	wantCode(t, remoting.Success, login(t, slave, "root", "secret").ask(remoting.DeleteUser, "", "username", "leaves"))
+	master = start(0)
+	g.lead(master)
+	await(master, "leaves", remoting.NoPermission)
+	await(master, "stays", remoting.Success)
+	must(t, master.Close())
+	must(t, slave.Close())
+}
+
+// A starting master asks a slave with RocketMQ's protocol for the progress, by a signed request.
+func TestBrokersSignTheirRequests(t *testing.T) {
+	service, _ := names(t)
+	slave := open(t, secured(t, broker.Options{ID: 1, Protocol: replication.RocketMQ, NameServers: []string{service}, Master: replication.At("")}))
+	there := login(t, slave, "root", "secret")
+	there.pull("billing", "TBW102", 0, 0, 0) // creates the group
+	wantCode(t, remoting.Success, there.ask(remoting.UpdateConsumerOffset, "", "consumerGroup", "billing", "topic", "TBW102", "queueId", 0, "commitOffset", 0))
+	for range 5 { // the query has a time limit
+		master := begin(t, secured(t, broker.Options{NameServers: []string{service}}))
+		a := login(t, master, "root", "secret").ask(remoting.QueryConsumerOffset, "", "consumerGroup", "billing", "topic", "TBW102", "queueId", 0)
+		must(t, master.Close())
+		if a.Code == remoting.Success {
+			return
+		}
+	}
+	t.Error("the master lacks the progress of its slave")
+}

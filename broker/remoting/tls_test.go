@@ -1,0 +1,56 @@
+package remoting
+
+import (
+	"bytes"
+	"crypto/tls"
+	"io"
+	"net"
+	"testing"
+	"time"
+)
+
+// watchedBody reports the writer that it is written to.
+type watchedBody struct {
+	body
+	writers chan io.Writer
+}
+
+func (b watchedBody) WriteFrame(w io.Writer, header []byte) (int64, error) {
+	b.writers <- w
+	return b.body.WriteFrame(w, header)
+}
+
+// The body of a plain answer gets the socket itself, to which it writes without a copy.
+func TestTLSAndPlainOnOnePort(t *testing.T) {
+	writers := make(chan io.Writer, 1)
+	address, _ := startServer(t, Options{Handler: func(r *Request) {
+		go r.Ticket().AnswerWith(&Command{}, watchedBody{bytes.Clone(r.Body), writers})
+	}})
+	sent := bytes.Repeat([]byte("0123456789"), 20_000)
+	for i, config := range []*tls.Config{nil, {InsecureSkipVerify: true}, {InsecureSkipVerify: true, MaxVersion: tls.VersionTLS12}} {
+		answer, err := dial(t, address, Options{TLS: config}).Call(t.Context(), &Command{Body: sent})
+		if err != nil || !bytes.Equal(answer.Body, sent) {
+			t.Fatalf("client %d does not get its body back: %v", i, err)
+		}
+		if _, socket := (<-writers).(*net.TCPConn); socket != (config == nil) {
+			t.Errorf("client %d: the body is written to the socket: %v", i, socket)
+		}
+	}
+}
+
+func TestFailedHandshakesCloseTheConnection(t *testing.T) {
+	address, s := startServer(t, Options{Idle: 50 * time.Millisecond})
+	for _, sent := range []string{"", "\x16", "\x16\x03\x01\x10\x00\x01", "\x16 is not a handshake"} {
+		conn, err := net.Dial("tcp", address)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, _ = io.WriteString(conn, sent)
+		_, _ = io.Copy(io.Discard, conn) // until the server closes it
+		conn.Close()
+	}
+	s.Close()
+	if used := s.o.memory.used; used != 0 {
+		t.Errorf("%d bytes are still counted", used)
+	}
+}

@@ -1,0 +1,50 @@
+import java.util.*;
+import org.apache.rocketmq.acl.common.*;
+import org.apache.rocketmq.client.ClientConfig;
+import org.apache.rocketmq.client.consumer.*;
+import org.apache.rocketmq.client.exception.*;
+import org.apache.rocketmq.client.producer.*;
+import org.apache.rocketmq.common.consumer.ConsumeFromWhere;
+import org.apache.rocketmq.common.message.*;
+
+/** Clients that sign their requests. All commands take USER PASSWORD NAMESERVER. */
+class Secured {
+    static AclClientRPCHook hook(String[] w) { return new AclClientRPCHook(new SessionCredentials(w[0], w[1], "token")); }
+
+    /** COMMAND ARGUMENTS... */
+    static String admin(String[] w) { return Admin.runWith(hook(w), Arrays.copyOfRange(w, 2, w.length)); }
+
+    static void configure(ClientConfig c, String[] w) {
+        c.setNamesrvAddr(w[2]);
+        c.setInstanceName("secured" + System.nanoTime());
+        c.setMqClientApiTimeout(60000);
+        c.setPollNameServerInterval(500);
+        c.setUseTLS(true); // as -Dtls.enable=true does for all clients of a process
+    }
+
+    /** TOPIC GROUP FORBIDDEN: sends and consumes a message over TLS, and fails to send to the forbidden topic. */
+    static String clients(String[] w) throws Exception {
+        DefaultMQProducer p = new DefaultMQProducer("producers", hook(w));
+        configure(p, w);
+        p.setSendMsgTimeout(60000);
+        p.start();
+        Console.await("a message is accepted", () -> send(p, w[3]) == 0);
+        Console.await("a message is denied", () -> send(p, w[5]) == 16);
+        DefaultMQPushConsumer c = new DefaultMQPushConsumer(w[4], hook(w));
+        configure(c, w);
+        c.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
+        c.subscribe(w[3], "*");
+        Queue<MessageExt> got = Clients.note(c);
+        c.start();
+        Console.await("the message is consumed", () -> got.stream().anyMatch(m -> Clients.body(m).equals("java")));
+        c.shutdown();
+        p.shutdown();
+        return "";
+    }
+
+    /** Returns the code of the answer. The key is not ASCII, because the signature covers it. */
+    static int send(DefaultMQProducer p, String topic) throws Exception {
+        try { p.send(new Message(topic, "t", "cl\u00e9", "java".getBytes())); return 0; }
+        catch (MQClientException e) { return e.getResponseCode(); }
+    }
+}
