@@ -26,6 +26,10 @@
 // to it, and a broker that has lost its tables gets them back. After a promotion, progress in records that are lost
 // counts up to the last common record.
 //
+// Without a master, name servers return a read-only route in which a slave has the id 0; RocketMQ's need
+// supportActingMaster for that. Ordered consumers lock their queues there. Brokers exchange their locks twice a second.
+// Delayed messages wait for a master.
+//
 // RocketMQ's brokers do not exchange tables in this way. As their master or slave, this broker transfers the progress
 // by requests: see rocketmq.go.
 //
@@ -91,6 +95,12 @@
 //	concurrent searches, sizes of decoded bodies          handle.go, header.go, batch.go
 //
 // The answer to GET_BROKER_RUNTIME_INFO has the numbers of refused and closed connections.
+//
+// # Access control
+//
+// With [Options].Users each request needs a signature (access.go) and the permissions in its row of permissions.go.
+// Changes of users (users.go) apply from the next request on: a long poll that is already waiting is still answered.
+// Brokers with the same name exchange their users in the background. The newest change of a user wins.
 //
 // # Files
 //

@@ -11,11 +11,13 @@ import (
 
 // public are the requests that need no signature. They change nothing, and their clients may be users of other brokers.
 var public = map[int32]bool{
-	remoting.GetRouteByTopic:      true,
-	remoting.GetBrokerClusterInfo: true,
-	remoting.GetBrokerMemberGroup: true,
-	remoting.GetAllTopicList:      true,
-	remoting.DeleteKVConfig:       true,
+	remoting.GetRouteByTopic:             true,
+	remoting.GetBrokerClusterInfo:        true,
+	remoting.GetBrokerMemberGroup:        true,
+	remoting.GetAllTopicList:             true,
+	remoting.GetTopicsByCluster:          true,
+	remoting.GetSystemTopicsInNameServer: true,
+	remoting.DeleteKVConfig:              true,
 }
 
 // authorize returns an error unless a request is public, is from a super user, or deletes a topic with permission.

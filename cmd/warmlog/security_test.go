@@ -4,6 +4,7 @@ import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
+	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
@@ -114,4 +115,25 @@ func TestRocketMQsProtocolIsOff(t *testing.T) {
 	}
 	slave.stop()
 	master.stop()
+}
+
+// Broker and name service present the certificate of --listen-cert.
+func TestCertificateForClients(t *testing.T) {
+	t.Parallel()
+	files := certificates(t)
+	p := start(t, "serve", "--disk-limits=0", "--json", "--dir", t.TempDir(), "--listen", "127.0.0.1:0", "--ha", "127.0.0.1:0",
+		"--name-service", "127.0.0.1:0", "--listen-cert", files[1], "--listen-key", files[3])
+	at := lines[servingJSON](t, p.line())[0]
+	trust, err := loadTLS("", "", files[5])
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, address := range []string{at.Address, at.NameServers[0]} {
+		conn, err := tls.Dial("tcp", address, trust)
+		if err != nil {
+			t.Fatal(err)
+		}
+		conn.Close()
+	}
+	p.stop()
 }

@@ -1,11 +1,14 @@
 package interop
 
 import (
+	"crypto/tls"
 	"fmt"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -13,10 +16,11 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/apache/rocketmq-client-go/v2/producer"
+	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
 )
 
-// mqadmin creates a user, which survives a kill. The Java and Go clients use it over TLS.
+// mqadmin creates a user, which survives a kill. The Go client uses it, and the Java client does so over TLS.
 func TestAccessControlAndTLS(t *testing.T) {
 	consoleOf(t)
 	t.Parallel()
@@ -55,7 +59,7 @@ func TestAccessControlAndTLS(t *testing.T) {
 
 	shop := primitive.Credentials{AccessKey: "shop", SecretKey: "second", SecurityToken: "token"}
 	p, err := rocketmq.NewProducer(producer.WithNameServer([]string{names}), producer.WithInstanceName(fmt.Sprint("sender", goNames.Add(1))),
-		producer.WithSendMsgTimeout(5*time.Minute), producer.WithCredentials(shop), producer.WithTls(true))
+		producer.WithSendMsgTimeout(5*time.Minute), producer.WithCredentials(shop))
 	must(t, err)
 	must(t, p.Start())
 	defer p.Shutdown()
@@ -65,10 +69,32 @@ func TestAccessControlAndTLS(t *testing.T) {
 	}
 	await(t, "a message is accepted", func() bool { return send() == nil })
 	var got inbox
-	side.consume(t, "shop-go", "Sales", got.take, consumer.WithCredentials(shop), consumer.WithTls(true))
+	side.consume(t, "shop-go", "Sales", got.take, consumer.WithCredentials(shop))
 	await(t, "both messages are consumed", func() bool { return got.has("java") && got.has("go") })
 	admin(`success`, "deleteUser -u shop")
 	if send() == nil {
 		t.Error("a deleted user sends a message")
+	}
+}
+
+// This test is not parallel, because WithTls changes all later clients of the process.
+func TestGoClientWithTLS(t *testing.T) {
+	web := httptest.NewTLSServer(nil) // for its certificate
+	web.Close()
+	var handshakes atomic.Int64
+	names := named(t)
+	side := goSide{names, openWith(t, names, func(o *broker.Options) {
+		o.Remoting.TLS = &tls.Config{Certificates: web.TLS.Certificates, VerifyConnection: func(tls.ConnectionState) error { handshakes.Add(1); return nil }}
+	}).Address()}
+	t.Cleanup(func() {
+		_, _ = rocketmq.NewProducer(producer.WithNameServer([]string{names}), producer.WithInstanceName("plain"), producer.WithTls(false))
+	})
+	side.topic(t, "Letters", 1)
+	var got inbox
+	side.consume(t, "sealed", "Letters", got.take, consumer.WithTls(true))
+	side.sender(t)(primitive.NewMessage("Letters", []byte("private")))
+	await(t, "the message is consumed", func() bool { return got.has("private") })
+	if n := handshakes.Load(); n < 2 {
+		t.Errorf("%d of two clients use TLS", n)
 	}
 }
