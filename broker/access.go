@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"bytes"
 	"net/netip"
 	"strings"
 
@@ -51,8 +52,17 @@ func (b *Broker) authorizeRecord(r *remoting.Request, v *message.View, actions a
 		topic = string(target)
 	}
 	a := b.accessOf(r)
-	a.topic(topic, actions)
-	return a.err
+	if a.topic(topic, actions); a.err != nil || a.user.Super {
+		return a.err
+	}
+	// A body can contain a forged record, whose length includes the next messages of other topics. No queue has that one.
+	for queued, err := range b.store.Messages(b.ctx, string(v.Topic()), v.QueueID(), v.QueueOffset()) {
+		if err != nil || bytes.Equal(queued.Raw(), v.Raw()) {
+			return err
+		}
+		break
+	}
+	return refuse(remoting.NoPermission, "offset %d has no message of a queue", v.PhysicalOffset())
 }
 
 // deny answers a request with an error. To keep the log short, it logs the first, second, fourth, eighth …

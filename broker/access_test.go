@@ -3,6 +3,7 @@ package broker_test
 import (
 	"cmp"
 	"fmt"
+	"net/netip"
 	"strings"
 	"testing"
 
@@ -56,6 +57,7 @@ func TestRequestsNeedPermissions(t *testing.T) {
 	b := open(t, secured(t, broker.Options{}))
 	admin := login(t, b, "root", "secret")
 	admin.send("T", 0, "at offset 0")
+	admin.send("T", 0, "half", "TRAN_MSG", "true", "PGROUP", "P")
 	clients := map[string]client{
 		"unsigned": connect(t, b), "wrong password": login(t, b, "root", "guess"), "unknown": login(t, b, "ghost", ""),
 		"disabled": addUser(t, b, "disabled", "Allow All *"), "no entries": addUser(t, b, "new"),
@@ -64,7 +66,7 @@ func TestRequestsNeedPermissions(t *testing.T) {
 	admin.ask(remoting.UpdateUser, `{"userStatus":"disable"}`, "username", "disabled")
 	for _, r := range requests {
 		var fields []any
-		for f := range strings.FieldsSeq(r.fields) {
+		for f := range strings.FieldsFuncSeq(r.fields, func(c rune) bool { return c == ' ' }) {
 			fields = append(fields, f)
 		}
 		words := strings.NewReplacer(`"`, " ", "2", "").Replace(r.fields + " " + r.body)
@@ -101,6 +103,22 @@ func TestNoDetourToForbiddenMessages(t *testing.T) {
 	wantCode(t, remoting.SystemError, admin.ask(remoting.DeleteUser, "", "username", "root"))
 	if list := string(c.ask(remoting.ListUsers, "").Body); strings.Contains(list, "secret") || !strings.Contains(list, "shop") {
 		t.Errorf("the users are %s", list)
+	}
+}
+
+// A body may contain the beginning of a record, whose properties would extend over the messages of other users.
+func TestForgedRecordRevealsNothing(t *testing.T) {
+	b := open(t, secured(t, broker.Options{}))
+	c := addUser(t, b, "shop", "Allow All Topic:Orders")
+	const bodyAt, reach = 88, 1000
+	host := netip.MustParseAddrPort("127.0.0.1:1")
+	m := &message.Message{Topic: "Orders", BornHost: host, Body: []byte("x"), Properties: []message.Property{{Name: "a", Value: strings.Repeat("x", reach)}}}
+	forged := message.AppendRecord(nil, m, host, false)
+	message.Stamp(forged, 0, bodyAt, 1, false)
+	c.send("Orders", 0, string(forged[:len(forged)-reach]))
+	login(t, b, "root", "secret").send("Wages", 0, strings.Repeat("private", reach))
+	if a := c.ask(remoting.ViewMessageByID, "", "offset", bodyAt); a.Code == remoting.Success {
+		t.Errorf("the user gets %d private words", strings.Count(string(a.Body), "private"))
 	}
 }
 
