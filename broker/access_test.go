@@ -36,20 +36,13 @@ func login(t testing.TB, b *broker.Broker, name, password string) client {
 func addUser(t testing.TB, b *broker.Broker, name string, entries ...string) client {
 	t.Helper()
 	admin := login(t, b, "root", "secret")
-	wantCode(t, remoting.Success, admin.ask(remoting.CreateUser, `{"password":"secret"}`, "username", name))
+	wantCode(t, admin.ask(remoting.CreateUser, `{"password":"secret"}`, "username", name), remoting.Success)
 	for _, entry := range entries {
 		e := strings.Fields(entry)
 		body := fmt.Sprintf(`{"policies":[{"entries":[{"decision":%q,"actions":[%q],"resource":%q}]}]}`, e[0], e[1], e[2])
-		wantCode(t, remoting.Success, admin.ask(remoting.CreateACL, body, "subject", "User:"+name))
+		wantCode(t, admin.ask(remoting.CreateACL, body, "subject", "User:"+name), remoting.Success)
 	}
 	return login(t, b, name, "secret")
-}
-
-func wantCode(t testing.TB, code int32, a *remoting.Command) {
-	t.Helper()
-	if a.Code != code {
-		t.Errorf("code %d, %q; want code %d", a.Code, a.Remark, code)
-	}
 }
 
 // Each request is denied without a valid signature, without permissions, and for a forbidden topic or group that it names.
@@ -79,7 +72,7 @@ func TestRequestsNeedPermissions(t *testing.T) {
 			}
 		}
 	}
-	wantCode(t, remoting.NotSupported, admin.ask(424242, ""))
+	wantCode(t, admin.ask(424242, ""), remoting.NotSupported)
 }
 
 // Offsets, retry topics and internal topics do not lead to the messages of a forbidden topic.
@@ -90,17 +83,17 @@ func TestNoDetourToForbiddenMessages(t *testing.T) {
 	for topic, code := range map[string]int32{"Orders": remoting.Success, "Wages": remoting.NoPermission} {
 		for _, level := range []string{"0", "18"} {
 			id, _ := admin.send(topic, 0, "x", "DELAY", level, "REAL_TOPIC", "Orders").Fields.Get("msgId")
-			wantCode(t, code, c.ask(remoting.ViewMessageByID, "", "topic", "Orders", "offset", offsetOf(t, id)))
-			wantCode(t, code, c.ask(remoting.ConsumerSendBack, "", "group", "shop", "originTopic", "Orders", "delayLevel", 1, "offset", offsetOf(t, id)))
+			wantCode(t, c.ask(remoting.ViewMessageByID, "", "topic", "Orders", "offset", offsetOf(t, id)), code)
+			wantCode(t, c.ask(remoting.ConsumerSendBack, "", "group", "shop", "originTopic", "Orders", "delayLevel", 1, "offset", offsetOf(t, id)), code)
 		}
-		wantCode(t, code, c.pull("shop", topic, 0, 0, 0))
+		wantCode(t, c.pull("shop", topic, 0, 0, 0), code)
 	}
-	wantCode(t, remoting.Success, c.send("%RETRY%shop", 0, "x"))
-	wantCode(t, remoting.NoPermission, c.send("%RETRY%staff", 0, "x"))
-	wantCode(t, remoting.NoPermission, c.pull("shop", "%RETRY%staff", 0, 0, 0))
-	wantCode(t, remoting.NoPermission, c.pull("shop", message.ScheduleTopic, 17, 0, 0))
-	wantCode(t, remoting.NoPermission, c.ask(remoting.UpdateUser, `{"userType":"Super"}`, "username", "shop"))
-	wantCode(t, remoting.SystemError, admin.ask(remoting.DeleteUser, "", "username", "root"))
+	wantCode(t, c.send("%RETRY%shop", 0, "x"), remoting.Success)
+	wantCode(t, c.send("%RETRY%staff", 0, "x"), remoting.NoPermission)
+	wantCode(t, c.pull("shop", "%RETRY%staff", 0, 0, 0), remoting.NoPermission)
+	wantCode(t, c.pull("shop", message.ScheduleTopic, 17, 0, 0), remoting.NoPermission)
+	wantCode(t, c.ask(remoting.UpdateUser, `{"userType":"Super"}`, "username", "shop"), remoting.NoPermission)
+	wantCode(t, admin.ask(remoting.DeleteUser, "", "username", "root"), remoting.SystemError)
 	if list := string(c.ask(remoting.ListUsers, "").Body); strings.Contains(list, "secret") || !strings.Contains(list, "shop") {
 		t.Errorf("the users are %s", list)
 	}
@@ -122,6 +115,19 @@ func TestForgedRecordRevealsNothing(t *testing.T) {
 	}
 }
 
+// A user gets no replies by claiming the client id of another user.
+func TestRepliesCannotBeDiverted(t *testing.T) {
+	b := open(t, secured(t, broker.Options{}))
+	admin := login(t, b, "root", "secret")
+	for i, name := range []string{"shop", "intruder"} {
+		addUser(t, b, name).ask(remoting.HeartBeat, `{"clientID":"ann","producerDataSet":[{"groupName":"P"}]}`)
+		a := admin.ask(remoting.SendReplyMessageV2, "x", "b", "DefaultCluster_REPLY_TOPIC", "e", 0, "f", 0, "g", 1, "h", 0, "i", properties("REPLY_TO_CLIENT", "ann"))
+		if withheld := strings.Contains(a.Remark, "several users"); withheld != (i == 1) {
+			t.Errorf("after the heartbeat of %s: %s", name, a.Remark)
+		}
+	}
+}
+
 // A user that is deleted at the slave while the master is away stays deleted. The slave saves the users of the master.
 func TestUsersAreReplicated(t *testing.T) {
 	g, dirs := &group{t: t}, []string{t.TempDir(), t.TempDir()}
@@ -140,7 +146,7 @@ func TestUsersAreReplicated(t *testing.T) {
 	must(t, slave.Close())
 	slave = start(1)
 	await(slave, "stays", remoting.Success)
-	wantCode(t, remoting.Success, login(t, slave, "root", "secret").ask(remoting.DeleteUser, "", "username", "leaves"))
+	wantCode(t, login(t, slave, "root", "secret").ask(remoting.DeleteUser, "", "username", "leaves"), remoting.Success)
 	master = start(0)
 	g.lead(master)
 	await(master, "leaves", remoting.NoPermission)
@@ -155,7 +161,7 @@ func TestBrokersSignTheirRequests(t *testing.T) {
 	slave := open(t, secured(t, broker.Options{ID: 1, Protocol: replication.RocketMQ, NameServers: []string{service}, Master: replication.At("")}))
 	there := login(t, slave, "root", "secret")
 	there.pull("billing", "TBW102", 0, 0, 0) // creates the group
-	wantCode(t, remoting.Success, there.ask(remoting.UpdateConsumerOffset, "", "consumerGroup", "billing", "topic", "TBW102", "queueId", 0, "commitOffset", 0))
+	wantCode(t, there.ask(remoting.UpdateConsumerOffset, "", "consumerGroup", "billing", "topic", "TBW102", "queueId", 0, "commitOffset", 0), remoting.Success)
 	for range 5 { // the query has a time limit
 		master := begin(t, secured(t, broker.Options{NameServers: []string{service}}))
 		a := login(t, master, "root", "secret").ask(remoting.QueryConsumerOffset, "", "consumerGroup", "billing", "topic", "TBW102", "queueId", 0)

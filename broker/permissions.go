@@ -103,10 +103,7 @@ var permissions = map[int32][]rule{
 // rule checks a permission that a request needs. It must not block.
 type rule func(*access)
 
-// anyUser marks requests that need only a valid signature.
-func anyUser(*access) {}
-
-// onRecord marks requests with a physical offset. Their handlers read the record, and call Broker.authorizeRecord.
+// onRecord marks requests with the offset of a message. Their handlers read the record, and call Broker.authorizeRecord.
 func onRecord(*access) {}
 
 func superUser(a *access) {

@@ -106,12 +106,16 @@ func (ps *producers) members(group string) []*producer {
 	return slices.Collect(maps.Values(ps.groups[group]))
 }
 
-// connOf returns the connection of a client's last heartbeat, or nil.
+// connOf returns the connection of a client's last heartbeat, or nil. Any user can claim an id, so one that several
+// users claim has no connection.
 func (ps *producers) connOf(id string) *remoting.Conn {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	last := &producer{}
 	for p := range ps.byID[id] {
+		if last.conn != nil && p.user != last.user {
+			return nil
+		}
 		if p.lastSeen.After(last.lastSeen) {
 			last = p
 		}

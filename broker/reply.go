@@ -56,7 +56,7 @@ func (b *Broker) pushReply(m *message.Message) error {
 	client := property(m.Properties, propReplyTo)
 	conn := b.producers.connOf(client)
 	if conn == nil {
-		return refuse(remoting.SystemError, "the producer %q of property %s is not connected", client, propReplyTo)
+		return refuse(remoting.SystemError, "the producer %q of property %s is not connected, or several users have its id", client, propReplyTo)
 	}
 	now := strconv.FormatInt(b.store.Now().UnixMilli(), 10)
 	var properties []byte
