@@ -3,6 +3,7 @@
 //
 //	client ─▶ remoting ─▶ handle.go ─▶ send.go       warmlog.Store.AppendAsync
 //	                                   pull.go       warmlog.Store.Get, Register
+//	                                   pop.go        group.Group.TakeFrom, Wait
 //	                                   route.go      routing: the broker for the next pull
 //	                                   offsets.go    progress.Consumers
 //	                                   clients.go    members of consumer groups
@@ -10,8 +11,7 @@
 //	other brokers ─▶ replication: the log; topics, groups and progress as documents
 //	                 remoting: the same tables, for RocketMQ's slaves
 //
-// Pop consumption and most requests of administrators are answered with "not
-// supported". The common commands of mqadmin work.
+// The common commands of mqadmin work. Unknown requests are answered with "not supported".
 //
 // [Options].Wrap and Accept add request codes, permissions and rules for messages: see examples/custombroker.
 //
