@@ -96,7 +96,7 @@ func TestPullOffsetFollowsPullsAndResets(t *testing.T) {
 			t.Errorf("%s, want pull offset %d and %d in flight", got, pulled, inflight)
 		}
 	}
-	next := field(t, c.pull("G", "T", 0, 3, 0, "sysFlag", 5, "commitOffset", 3), "nextBeginOffset")
+	next := field(t, c.pull("G", "T", 0, 3, 0, "sysFlag", 5, "commitOffset", 3, "maxMsgNums", 10), "nextBeginOffset")
 	expect(next, next-3)
 	c.pull("G", "T", 0, next, 0, "subscription", "none")
 	expect(50, 47)
