@@ -82,6 +82,19 @@ func TestLongPollOutlastsRejectedRecords(t *testing.T) {
 	}
 }
 
+func TestFiltersCountAsMemoryOfTheirRequests(t *testing.T) {
+	b := open(t, broker.Options{Remoting: remoting.Options{MaxMemory: 256 << 10}})
+	connect(t, b).send("T", 0, "x")
+	large := strings.Repeat("a=", 8000) + "a"
+	for _, code := range []int32{remoting.PullMessage, remoting.PopMessage} {
+		cmd := command(code, append(pullFields("G", "T", 0, 0, 0), "expressionType", "SQL92", "subscription", large,
+			"expType", "SQL92", "exp", large, "invisibleTime", 1000, "pollTime", 0, "bornTime", time.Now().UnixMilli())...)
+		if a, err := connect(t, b).conn.Call(t.Context(), cmd); err == nil {
+			t.Errorf("request %d: the connection stays open, and gets %d %s", code, a.Code, a.Remark)
+		}
+	}
+}
+
 func TestPullOffsetFollowsPullsAndResets(t *testing.T) {
 	b := open(t, broker.Options{})
 	c := connect(t, b)

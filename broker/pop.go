@@ -209,6 +209,9 @@ func (b *Broker) pop(r *remoting.Request, answer *remoting.Command) error {
 	if p.template.Filter, err = b.filter(h.optionalString("expType"), h.optionalString("exp")); err != nil {
 		return err
 	}
+	if err := chargeFilter(r.Ticket(), p.template.Filter); err != nil {
+		return err
+	}
 	var got popped
 	found, err := p.poll(func(requests []group.Request) (_ bool, err error) {
 		got = popped{at: b.store.Now()}

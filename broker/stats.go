@@ -17,8 +17,8 @@ import (
 	"github.com/warmlog/warmlog/progress"
 )
 
-// zeroFigures describe parts of RocketMQ that this broker does not have, such as thread pools. RocketMQ's exporter for
-// Prometheus fails if one is missing.
+// zeroFigures describe parts of RocketMQ that this broker does not have, such as thread pools and the timer wheel.
+// RocketMQ's exporter for Prometheus fails if one is missing.
 const zeroFigures = `sendThreadPoolQueueSize sendThreadPoolQueueCapacity sendThreadPoolQueueHeadWaitTimeMills
 	pullThreadPoolQueueSize pullThreadPoolQueueCapacity pullThreadPoolQueueHeadWaitTimeMills
 	litePullThreadPoolQueueSize litePullThreadPoolQueueCapacity litePullThreadPoolQueueHeadWaitTimeMills

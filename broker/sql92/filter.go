@@ -76,6 +76,10 @@ func (n *node) evaluate(r *row) value {
 			return value{}
 		}
 		return value{kind: text, text: r[n.index]}
+	case opContains, opStartsWith, opEndsWith:
+		if n.value.text == "" { // also in the negated form, and if the operand would fail
+			return truth(false)
+		}
 	}
 	x := n.x.evaluate(r)
 	if x.kind == failed {
@@ -125,7 +129,7 @@ func (n *node) apply(x value, r *row) value {
 	}
 }
 
-// search returns the result of a string search. For NULL or an empty pattern it is FALSE, even in the negated form.
+// search returns the result of a string search. For NULL it is FALSE, even in the negated form.
 func (n *node) search(x value, found bool) value {
-	return truth(x.kind == text && n.value.text != "" && found != n.not)
+	return truth(x.kind == text && found != n.not)
 }

@@ -58,6 +58,7 @@ func FuzzSQL92(f *testing.F) {
 	for i := range *sqlConditions {
 		f.Add(expandSQL(r, "C"), sqlValues[i%len(sqlValues)], r.Uint64())
 	}
+	f.Add("NOT ((c > 1) ENDSWITH '')", "x", uint64(0))
 	f.Fuzz(func(t *testing.T, condition, value string, seed uint64) {
 		filter, err := sql92.Parse(condition)
 		// Longer conditions may exceed the limits of the package.
