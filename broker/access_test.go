@@ -84,6 +84,8 @@ func TestNoDetourToForbiddenMessages(t *testing.T) {
 		for _, level := range []string{"0", "18"} {
 			id, _ := admin.send(topic, 0, "x", "DELAY", level, "REAL_TOPIC", "Orders").Fields.Get("msgId")
 			wantCode(t, c.ask(remoting.ViewMessageByID, "", "topic", "Orders", "offset", offsetOf(t, id)), code)
+			// An allowed request fails later, because the consumer is not online.
+			wantCode(t, c.ask(remoting.ConsumeMessageDirectly, "", "consumerGroup", "shop", "clientId", "C", "msgId", id), max(code, remoting.SystemError))
 			wantCode(t, c.ask(remoting.ConsumerSendBack, "", "group", "shop", "originTopic", "Orders", "delayLevel", 1, "offset", offsetOf(t, id)), code)
 		}
 		wantCode(t, c.pull("shop", topic, 0, 0, 0), code)
