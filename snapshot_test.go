@@ -15,6 +15,7 @@ import (
 	"github.com/warmlog/warmlog/internal/disktest"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/offline"
 )
 
 // Snapshots by the writer and by a reader have all earlier messages, while appends and checkpoints continue.
@@ -152,4 +153,24 @@ func TestSnapshotReplacesOnlyItsOwnCopy(t *testing.T) {
 	storetest.Whole(t, restored, "orders", 0, storetest.Append(t, restored, "orders", 0, 3, 1))
 	must(t, restored.Close())
 	refused("written since", s.Snapshot(t.Context(), to))
+}
+
+func TestRepairLeavesSharedSegments(t *testing.T) {
+	t.Parallel()
+	dir, to := t.TempDir(), t.TempDir()
+	s := storetest.Create(t, dir, warmlog.Options{})
+	storetest.Append(t, s, "orders", 0, 0, 300)
+	must(t, s.Snapshot(t.Context(), to))
+	segments := s.Segments()
+	must(t, s.Close())
+	must(t, os.Remove(segments[1].File))
+	storetest.WriteAt(t, segments[0].File, s.SegmentSize()-1000, make([]byte, 1000)) // a torn tail
+	path, _ := firstSegment(t, to)
+	before := storetest.ReadAt(t, path, 0, int(s.SegmentSize()))
+	_, err := offline.Repair(t.Context(), dir, warmlog.Options{AcceptLoss: true}, false)
+	must(t, err)
+	storetest.Append(t, storetest.Create(t, dir, warmlog.Options{}), "other", 0, 0, 1)
+	if !bytes.Equal(before, storetest.ReadAt(t, path, 0, len(before))) {
+		t.Error("the segment of the snapshot has changed")
+	}
 }

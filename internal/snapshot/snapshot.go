@@ -37,7 +37,7 @@ type marker struct {
 
 var (
 	errMarker  = message.NewKind("bad-snapshot", "the description of the snapshot cannot be read")
-	errChanged = errors.New("the log was truncated or a queue was deleted during the copy")
+	errChanged = errors.New("the log was truncated, or a queue or segment was deleted during the copy")
 )
 
 func markerFile(s layout.Store) layout.Sealed {
@@ -230,18 +230,19 @@ func (c *copier) segment(base int64) string {
 	return filepath.Join(c.Paths.CommitLog(), layout.FileName(base))
 }
 
-// copyLog copies the newest segments first. If retention deletes one meanwhile, the copy begins after it.
+// copyLog copies the oldest segments first, ahead of retention. It cannot leave out one that retention has deleted: its
+// waiting messages were appended again after the end of the copy.
 func (c *copier) copyLog(log pinned) error {
 	c.unsynced = append(c.unsynced, c.to.CommitLog())
 	err := os.MkdirAll(c.to.CommitLog(), 0o755)
-	for base := log.base; err == nil && log.last != nil && base >= log.min; base -= log.size {
+	for base := log.min; err == nil && log.last != nil && base <= log.base; base += log.size {
 		path := c.segment(base)
 		if target, _ := filepath.EvalSymlinks(path); base == log.base || c.link(target, path) != nil {
 			err = c.file(path, log.end-base, base < log.base)
 		}
 	}
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil
+		return fmt.Errorf("%w: %w", errChanged, err)
 	}
 	return err
 }
