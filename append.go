@@ -79,7 +79,7 @@ func (s *Store) AppendWith(ctx context.Context, m *message.Message, d Durability
 		return Appended{}, err
 	}
 	at := b.result(0)
-	at.Replicas, err = s.commitAll(ctx, b, d)
+	at.Replicas, err = s.commitAll(ctx, b.end(), b.replicas, d)
 	return at, err
 }
 
@@ -95,7 +95,7 @@ func (s *Store) AppendAll(ctx context.Context, ms []*message.Message, d Durabili
 	for i := range all {
 		all[i] = b.result(i)
 	}
-	held, err := s.commitAll(ctx, b, d)
+	held, err := s.commitAll(ctx, b.end(), b.replicas, d)
 	for i := range all {
 		all[i].Replicas = held
 	}
@@ -122,7 +122,7 @@ func (s *Store) AppendAsync(m *message.Message, d Durability, done func(Appended
 	case err != nil:
 		done(Appended{}, err)
 	case many: // commitAll delays the producer; done reports its error
-		_, _ = s.commitAll(context.Background(), b, d)
+		_, _ = s.commitAll(context.Background(), b.end(), b.replicas, d)
 	}
 }
 
@@ -134,7 +134,7 @@ type appendBatch struct {
 	queues  []*consumequeue.Queue
 	// replicas have admitted the messages. nil: appends wait for no other store.
 	replicas *replicas
-	urgent   bool // see Replica.Submit
+	priority Priority
 }
 
 var batches = sync.Pool{New: func() any { return new(appendBatch) }}
@@ -146,7 +146,7 @@ func (b *appendBatch) giveBack() {
 	if cap(b.buf) > maxPooled || cap(b.records) > maxPooled/64 {
 		return
 	}
-	b.urgent = false
+	b.priority = Ordinary
 	clear(b.records)
 	clear(b.queues)
 	b.buf, b.ends, b.records, b.queues, b.replicas = b.buf[:0], b.ends[:0], b.records[:0], b.queues[:0], nil
@@ -200,7 +200,7 @@ func (s *Store) write(ctx context.Context, b *appendBatch, buffered bool, ms ...
 	if s.Role() != getmessage.Master {
 		return fmt.Errorf("%w: the store is a slave", ErrRole)
 	}
-	if err := s.accepts(); err != nil && (!b.urgent || s.failed() != nil) {
+	if err := s.accepts(); err != nil && (b.priority == Ordinary || s.failed() != nil) {
 		return err
 	}
 	if err := s.busy(); err != nil {
@@ -214,7 +214,7 @@ func (s *Store) write(ctx context.Context, b *appendBatch, buffered bool, ms ...
 	}
 	from := 0
 	for i, q := range b.queues { // the buffer does not move any more
-		p := commitlog.Record{Data: b.buf[from:b.ends[i]]}
+		p := commitlog.Record{Data: b.buf[from:b.ends[i]], UsesHeadroom: b.priority == Compacting}
 		if q != nil {
 			p.Queue = q.Next()
 		}
@@ -279,7 +279,7 @@ func (s *Store) encode(ctx context.Context, b *appendBatch, m *message.Message, 
 	if err := m.Validate(s.options.RecordCRC); err != nil {
 		return err
 	}
-	if n := len(m.Body); n > s.options.MaxBody && (!b.urgent || m.Topic != JournalTopic) {
+	if n := len(m.Body); n > s.options.MaxBody && (b.priority == Ordinary || m.Topic != JournalTopic) {
 		return fmt.Errorf("%w: body has %d bytes, limit %d", ErrInvalid, n, s.options.MaxBody)
 	}
 	given := *m
@@ -339,12 +339,12 @@ func (s *Store) commit(ctx context.Context, end int64, d Durability) error {
 	return nil
 }
 
-// commitAll waits until the messages of a batch are durable and enough replicas have them.
-func (s *Store) commitAll(ctx context.Context, b *appendBatch, d Durability) (held int, err error) {
-	if err := s.commit(ctx, b.end(), d); err != nil || !b.replicas.waits() {
+// commitAll waits until the log is durable up to a physical offset, and enough replicas have it.
+func (s *Store) commitAll(ctx context.Context, end int64, r *replicas, d Durability) (held int, err error) {
+	if err := s.commit(ctx, end, d); err != nil || !r.waits() {
 		return 0, err
 	}
-	return b.replicas.held(ctx, b.end())
+	return r.held(ctx, end)
 }
 
 // ack is an asynchronous append that is not complete.

@@ -400,10 +400,26 @@ const JournalTopic = "rmq_sys_WARMLOG_JOURNAL"
 // Term returns a positive number that grows with each change of the role. A master's log is not truncated within a term.
 func (r Replica) Term() int64 { return r.roleChanges.Load() + 1 }
 
+// Priority selects the limits that [Replica.Submit] ignores.
+type Priority uint8
+
+const (
+	Ordinary   Priority = iota
+	Urgent              // ignores Retention.RefuseAbove, and in JournalTopic also Options.MaxBody
+	Compacting          // like Urgent, and may use the space of SetHeadroom
+)
+
+// SetHeadroom keeps disk space for [Compacting] appends, up to about a segment. Without it, the floor of [JournalTopic]
+// could not rise on a full disk, and retention could never free that disk.
+func (r Replica) SetHeadroom(bytes int64) {
+	if r.w != nil {
+		r.w.appender.Headroom.Store(min(max(bytes, 0), r.SegmentSize()))
+	}
+}
+
 // Submit is [Store.AppendAll] in two steps, for a caller that orders its appends with a lock. After an error nothing was
-// written. wait waits for durability and replicas. Both fail with [ErrRole] in another term. Urgent messages ignore
-// Retention.RefuseAbove, and in [JournalTopic] also Options.MaxBody.
-func (r Replica) Submit(ctx context.Context, term int64, urgent bool, ms ...*message.Message) (at []Appended, wait func(context.Context) error, err error) {
+// written. wait waits for durability and replicas. Both fail with [ErrRole] in another term.
+func (r Replica) Submit(ctx context.Context, term int64, p Priority, ms ...*message.Message) (at []Appended, wait func(context.Context) error, err error) {
 	fenced := func() error {
 		if r.Term() != term {
 			return fmt.Errorf("%w: the role has changed", ErrRole)
@@ -415,7 +431,7 @@ func (r Replica) Submit(ctx context.Context, term int64, urgent bool, ms ...*mes
 	}
 	b := batches.Get().(*appendBatch)
 	defer b.giveBack()
-	b.urgent = urgent
+	b.priority = p
 	err = r.whileOpen(func() error {
 		if err := fenced(); err != nil {
 			return err
@@ -434,10 +450,7 @@ func (r Replica) Submit(ctx context.Context, term int64, urgent bool, ms ...*mes
 	}
 	end, replicas := b.end(), b.replicas
 	return at, func(ctx context.Context) error {
-		err := r.commit(ctx, end, StoreDefault)
-		if err == nil && replicas.waits() {
-			_, err = replicas.held(ctx, end)
-		}
+		_, err := r.commitAll(ctx, end, replicas, StoreDefault)
 		return cmp.Or(err, fenced())
 	}, nil
 }

@@ -25,7 +25,8 @@ type Retention struct {
 	//
 	// A master rolls the current segment once its first record is older than half of MaxAge. So a message stays for
 	// MaxAge to 1.5 times MaxAge, also in a quiet store. Physical offsets skip the unused rest of the segment. It
-	// takes no disk space, except at a slave that is a RocketMQ broker.
+	// takes no disk space, except at a slave that is a RocketMQ broker. A store with the file warmlog/replication
+	// rolls only while it leads.
 	//
 	// A wrong clock must not delete the log. No segment expires by age while the clock and the newest record
 	// are more than a year apart, or for a day after the clock was set forward by more than an hour: see

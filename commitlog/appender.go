@@ -41,6 +41,9 @@ type AppendOptions struct {
 
 // Appender is the single writer of a log. All methods may be called concurrently.
 type Appender struct {
+	// Headroom is the disk space, in bytes, that must stay reserved after an append, up to about a segment.
+	Headroom atomic.Int64
+
 	log *Log
 	o   AppendOptions
 	dir *os.File // kept open, so that syncing it never lacks a descriptor
@@ -78,6 +81,8 @@ type chunk struct {
 type Record struct {
 	// Data was encoded by [message.AppendRecord]. Append fills in offsets and times.
 	Data []byte
+	// UsesHeadroom in the first record exempts the append from Appender.Headroom.
+	UsesHeadroom bool
 	// Queue points to the next offset of the record's queue, which Append assigns and increments. It is guarded by
 	// [Appender.Lock]. nil for a record without a queue.
 	Queue *int64
@@ -293,6 +298,11 @@ func (a *Appender) makeRoomLocked(records []Record, mapped bool) error {
 			here = total
 		}
 	}
+	if a.Headroom.Load() > 0 && total > 0 && !records[0].UsesHeadroom {
+		if err := a.roomLocked(total); err != nil {
+			return err
+		}
+	}
 	return a.reserveLocked(here, total-here, mapped)
 }
 
@@ -405,10 +415,14 @@ func (a *Appender) Room(n int64) error {
 	if err := a.Failed(); err != nil {
 		return err
 	}
-	if n = min(n, a.log.SegmentSize()-message.BlankSize); n+message.BlankSize <= a.leftLocked() {
+	return a.roomLocked(n)
+}
+
+func (a *Appender) roomLocked(n int64) error {
+	if n = min(n+a.Headroom.Load(), a.log.SegmentSize()-message.BlankSize); n+message.BlankSize <= a.leftLocked() {
 		return a.reserveLocked(n, 0, false)
 	}
-	return a.reserveLocked(0, n, false)
+	return a.reserveLocked(a.leftLocked(), n, false)
 }
 
 // SetSegmentSize sets the size of the segments of a log that has none yet. Nothing may be appended at the same time.

@@ -285,7 +285,9 @@ func (p *preallocator) segment(base, n int64) (*segmentWriter, error) {
 		}
 	}
 	if err := p.next.reserve(n); err != nil {
-		p.discardLocked()
+		if p.a.Headroom.Load() == 0 {
+			p.discardLocked()
+		}
 		return nil, err
 	}
 	return p.next, nil

@@ -12,7 +12,7 @@
 //
 // Deleting a queue deletes its position and leases. Retention deletes unacknowledged messages like any others, unless
 // Retention.KeepUnread is set: see [Group.Readers]. Batch.Lost counts them. Groups continue above Retention.RefuseAbove,
-// so that they can drain a full disk.
+// so that they can drain a full disk. Set that limit with KeepUnread: leases and acknowledgements need disk space.
 package group
 
 import (
@@ -247,8 +247,8 @@ func (g *Group) Position(ctx context.Context, topic string, queueID int32) (p Po
 	return p, err
 }
 
-// Readers yields the group with its oldest unacknowledged offset, if it reads the queue. Use it as Retention.Readers. A slave
-// yields nothing.
+// Readers yields the group with its oldest unacknowledged offset, if it reads the queue. Pass it to
+// [warmlog.Store.SetRetention] together with the limits: those of Open apply before the group exists. A slave yields nothing.
 func (g *Group) Readers(topic string, queueID int32) iter.Seq2[string, int64] {
 	ctx, q, found := context.Background(), g.queue(topic, queueID), map[string]int64{}
 	err := g.journal.Do(ctx, func(st *journal.State) error {

@@ -39,11 +39,15 @@ type node struct {
 }
 
 func start(t testing.TB, store warmlog.Options, o group.Options) *node {
+	return startIn(t, t.TempDir(), store, o)
+}
+
+func startIn(t testing.TB, dir string, store warmlog.Options, o group.Options) *node {
 	o.Topics, o.AckWait = []string{"jobs"}, 10*time.Second
 	n := &node{t: t, o: o}
 	store.Retention.Interval = time.Hour
 	store.Clock = func() time.Time { return time.Unix(1_800_000_000+n.seconds.Load(), 0) }
-	n.store = storetest.Create(t, t.TempDir(), store)
+	n.store = storetest.Create(t, dir, store)
 	n.replay()
 	return n
 }

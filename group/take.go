@@ -17,7 +17,8 @@ import (
 // Batch has leased messages of one queue, without a copy. Leases[i] belongs to Records()[i]. The zero Batch is ready for use,
 // and can be reused. Release it when the records are no longer needed; the leases stay valid.
 //
-// Lost and Corrupt report the messages that the call has skipped for good.
+// Lost and Corrupt report the messages that the call has skipped for good. Like [warmlog.Store.Get], a group compares no
+// checksums: see [message.View.Check].
 type Batch struct {
 	getmessage.Batch
 	Leases []Lease

@@ -17,6 +17,9 @@
 // also a slave or a store without a scheduler: see [warmlog.KeptJournal]. Waiting messages take precedence over limits of
 // size: the log can exceed them by a few times the size of these messages.
 //
+// The master reserves disk space for the copies, up to a segment, so that retention can free a full disk. If more
+// messages wait, set Retention.RefuseAbove.
+//
 // Messages with a delay level stay where RocketMQ expects them. Retention treats them like other unread messages.
 package schedule
 

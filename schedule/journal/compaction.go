@@ -15,6 +15,9 @@ import (
 const (
 	// minReplay is the number of changes between two snapshots of a small state.
 	minReplay = 8192
+	// messageCost is the number of changes that a message counts as, because a replay reads it by system calls. Without
+	// it, a growing number of timers would never cause a snapshot (BenchmarkTimers).
+	messageCost = 8
 	// rowBytes and recordBytes estimate the size of a row in a snapshot, and of a journal record with one change.
 	rowBytes, recordBytes = 48, 200
 	// maxCompactionWait limits the time for which retention waits for replicas.
@@ -28,6 +31,16 @@ type compaction struct {
 	start, end int64 // physical offsets of the last snapshot, and after the last write
 	// A round of compaction covers the log below the physical offset round. It has appended copied bytes.
 	round, copied int64
+	priority      warmlog.Priority // the lowest one of writes; above Ordinary during a snapshot or compaction
+}
+
+// keepHeadroom reserves the disk space for a compaction.
+func (s *State) keepHeadroom() {
+	bytes := int64(0)
+	if s.head.Floor != noFloor {
+		bytes = s.live + int64(len(s.tables))*maxKeyBytes + min(s.j.store.SegmentSize()/16, 64<<10)
+	}
+	s.j.store.SetHeadroom(bytes)
 }
 
 func (c *compaction) count(r Row, sign int64) {
@@ -60,23 +73,25 @@ func (s *State) Attached(r Row) (*message.View, error) {
 
 // snapshot appends all rows, and then moves the start of replays to them.
 func (s *State) snapshot(ctx context.Context) error {
+	defer func(p warmlog.Priority) { s.priority = p }(s.priority)
+	s.priority = max(s.priority, warmlog.Urgent)
 	_, first, err := s.append(ctx, s.head, nil, nil)
 	if err != nil {
 		return err
 	}
 	var changes []Change
+	left := s.rows
 	for k, t := range s.tables {
-		for r := range t.All() { // putting an equal row does not move it
-			if changes = append(changes, Change{Key: k, Row: r}); len(changes) == 512 {
-				if err := s.Write(ctx, nil, changes...); err != nil {
+		for r := range t.All() {
+			changes, left = append(changes, Change{Key: k, Row: r}), left-1
+			for len(changes) == s.MaxChanges() || left == 0 && len(changes) > 0 {
+				n, _, err := s.append(ctx, s.head, nil, changes)
+				if err != nil {
 					return err
 				}
-				changes = changes[:0]
+				changes = slices.Delete(changes, 0, n)
 			}
 		}
-	}
-	if err := s.Write(ctx, nil, changes...); err != nil {
-		return err
 	}
 	if err := s.advance(ctx, first.QueueOffset, first.PhysicalOffset); err != nil {
 		return err
@@ -99,6 +114,7 @@ func (s *State) advance(ctx context.Context, start, physical int64) error {
 		}
 	}
 	_, _, err := s.append(ctx, h, nil, nil)
+	s.keepHeadroom()
 	return err
 }
 
@@ -107,7 +123,7 @@ func (s *State) target(below int64, forced bool, end int64) int64 {
 	segment := s.j.store.SegmentSize()
 	switch {
 	case below == 0 && end-s.head.Floor > 2*segment+4*s.live:
-		// The floor follows the end of the log, because slaves cannot raise it, and neither can a master with a full disk.
+		// The floor follows the end of the log, because slaves cannot raise it.
 		return end - segment
 	case below <= s.head.Floor:
 		return 0
@@ -123,7 +139,10 @@ func (s *State) target(below int64, forced bool, end int64) int64 {
 
 // compact raises the floor by appending the attachments and rows below it again. Deliveries continue between its steps.
 func (j *Journal) compact(ctx context.Context, below int64, forced bool) error {
-	ids := map[Key][]int64{}
+	ids, priority := map[Key][]int64{}, warmlog.Urgent
+	if below > 0 { // the deleted segment restores the headroom
+		priority = warmlog.Compacting
+	}
 	err := j.Do(ctx, func(s *State) error {
 		if below = s.target(below, forced, max(s.end, j.store.Ends().Written)); below == 0 {
 			return nil
@@ -144,7 +163,8 @@ func (j *Journal) compact(ctx context.Context, below int64, forced bool) error {
 	step := func(f func(*State) error) error {
 		return j.Do(ctx, func(s *State) error {
 			before := max(s.end, j.store.Ends().Written)
-			defer func() { s.copied, end = s.copied+max(0, s.end-before), s.end }()
+			s.priority = priority
+			defer func() { s.priority, s.copied, end = warmlog.Ordinary, s.copied+max(0, s.end-before), s.end }()
 			return f(s)
 		})
 	}

@@ -59,6 +59,7 @@ type State struct {
 	wait   func(context.Context) error // for the durability of the last write
 	buf    []byte
 	last   warmlog.Appended
+	resets []Change // of findRestarted; written before any other record
 
 	generations map[warmlog.Deletion]int64 // the keys have Position 0
 	deletions   uint64                     // the store's count when generations was read
@@ -131,11 +132,17 @@ func (j *Journal) Do(ctx context.Context, f func(*State) error) error {
 		if j.state, err = j.load(ctx, term); err != nil {
 			return fmt.Errorf("replay %s: %w", warmlog.JournalTopic, err)
 		}
+		j.state.keepHeadroom()
 	}
 	s := j.state
 	s.dropDeleted()
+	if err := s.Write(ctx, nil, s.resets...); err != nil {
+		return err
+	}
+	s.resets = nil
 	if s.changes > 2*s.rows+minReplay {
-		_ = s.snapshot(ctx) // the next call tries again, and writes of f report the cause
+		// Writes of f report the cause of a failure. Trying again at once would fill the log with incomplete snapshots.
+		_, s.changes = s.snapshot(ctx), s.rows
 	}
 	return f(s)
 }
@@ -213,10 +220,15 @@ func (s *State) Write(ctx context.Context, m *message.Message, changes ...Change
 // although the write takes effect.
 func (s *State) WriteAll(ctx context.Context, m *message.Message, more []*message.Message, changes ...Change) error {
 	for len(changes) > 0 {
-		n, _, err := s.append(ctx, s.head, m, changes, more...)
+		n, last, err := s.append(ctx, s.head, m, changes, more...)
 		if err != nil {
 			return err
 		}
+		if m == nil {
+			last.Size = 0
+		}
+		s.apply(changes[:n], last.PhysicalOffset, int64(last.Size))
+		s.keepHeadroom()
 		changes = changes[n:]
 	}
 	return nil
@@ -228,17 +240,21 @@ func (s *State) Last() warmlog.Appended { return s.last }
 // MaxChanges returns the number of changes that fit into a record, if they are sorted by at most two tables. Any three fit.
 func (s *State) MaxChanges() int { return int(min(max(s.j.store.SegmentSize()/128, 3), 512)) }
 
-// append writes one record. It returns the number of its changes, and its place.
+// append writes one record without applying it. It returns the number of its changes, and the place of m or else its own.
 func (s *State) append(ctx context.Context, h header, m *message.Message, changes []Change, more ...*message.Message) (int, warmlog.Appended, error) {
 	record := &message.Message{Topic: warmlog.JournalTopic, QueueID: changeQueue}
-	all, limit, urgent := []*message.Message{record}, 2*maxKeyBytes+s.MaxChanges()*maxRowBytes, true
+	all, limit, priority := []*message.Message{record}, 2*maxKeyBytes+s.MaxChanges()*maxRowBytes, max(s.priority, warmlog.Urgent)
 	if h.Message = 0; m != nil {
 		all, limit, h.Message = append(append(all, m), more...), math.MaxInt, fingerprint(m)
 	}
 	for i := range changes {
 		c := &changes[i]
 		c.generation = s.Generation(c.Key.Topic, c.Key.QueueID)
-		urgent = urgent && (c.Op != Attach || c.Row.size > 0)
+		if c.Op == Attach && c.Row.size == 0 {
+			priority = warmlog.Ordinary
+		} else if c.Op == Delete && c.Key.Kind == Timers { // the headroom shrinks by as much
+			priority = warmlog.Compacting
+		}
 		if h.Floor == noFloor && c.Key.Kind != Levels {
 			h.Floor = s.j.store.Ends().Written
 		}
@@ -246,7 +262,12 @@ func (s *State) append(ctx context.Context, h header, m *message.Message, change
 	var n int
 	s.buf, n = encode(s.buf[:0], h, changes, limit)
 	record.Body = s.buf
-	at, wait, err := s.j.store.Submit(ctx, s.term, urgent, all...)
+	at, wait, err := s.j.store.Submit(ctx, s.term, priority, all...)
+	for s.priority > warmlog.Ordinary && errors.Is(err, warmlog.ErrBusy) { // the state can exceed Options.MaxUnsynced
+		if err = s.j.store.Flush(ctx, math.MaxInt64); err == nil {
+			at, wait, err = s.j.store.Submit(ctx, s.term, priority, all...)
+		}
+	}
 	if err != nil {
 		return 0, warmlog.Appended{}, err
 	}
@@ -254,13 +275,14 @@ func (s *State) append(ctx context.Context, h header, m *message.Message, change
 	last := at[len(at)-1]
 	s.end = last.PhysicalOffset + int64(last.Size)
 	s.last = at[min(1, len(at)-1)]
-	s.apply(changes[:n], s.last.PhysicalOffset, int64(s.last.Size))
-	return n, at[0], nil
+	return n, s.last, nil
 }
 
 // apply changes the tables. body and size are the place of the write's message.
 func (s *State) apply(changes []Change, body, size int64) {
-	s.changes += int64(len(changes))
+	if s.changes += int64(len(changes)); size > 0 {
+		s.changes += messageCost
+	}
 	for _, c := range changes {
 		if watched := s.j.watched[c.Key.Group]; watched != nil {
 			close(watched)
@@ -320,10 +342,51 @@ func (j *Journal) load(ctx context.Context, term int64) (*State, error) {
 		s = empty()
 		_, err = s.replay(ctx, 0)
 	}
+	if err == nil {
+		err = s.findRestarted(ctx)
+	}
 	if err != nil {
 		return nil, err
 	}
 	return s, nil
+}
+
+// findRestarted finds the positions in queues that begin at 0 again without a deletion. That happens at a slave that joined
+// after all their messages had expired. The old positions would skip new messages.
+func (s *State) findRestarted(ctx context.Context) error {
+	store := s.j.store
+	if store.Ends().Min == 0 {
+		return nil
+	}
+	if err := store.Dispatch(ctx); err != nil {
+		return err
+	}
+	s.dropDeleted()
+	for k, t := range s.tables {
+		if position, _ := t.First(); k.Kind != Cursors && k.Kind != Levels || position.Value == 0 {
+			continue
+		}
+		low, high, err := store.QueueBounds(ctx, k.Topic, k.QueueID)
+		if err != nil && !errors.Is(err, warmlog.ErrUnknownQueue) {
+			return err
+		}
+		restarted := high == 0
+		if low == 0 && high > 0 {
+			for v, err := range store.Messages(ctx, k.Topic, k.QueueID, 0) {
+				if err != nil && !errors.Is(err, warmlog.ErrCorrupt) {
+					return err
+				}
+				restarted = err == nil && v.QueueOffset() == 0 && v.PhysicalOffset() >= s.end
+				break
+			}
+		}
+		if restarted {
+			leases, completed := k, k
+			leases.Kind, completed.Kind = Leases, Completed
+			s.resets = append(s.resets, Change{Op: Clear, Key: leases}, Change{Op: Clear, Key: completed}, Change{Key: k})
+		}
+	}
+	return nil
 }
 
 // replay applies the records from a queue offset on. It skips corrupt ones, and returns the error of the last.
@@ -334,7 +397,7 @@ func (s *State) replay(ctx context.Context, from int64) (corrupt, _ error) {
 			if first {
 				s.start, first = v.PhysicalOffset(), false
 			}
-			err = s.replayRecord(v)
+			s.end, err = v.PhysicalOffset()+int64(v.Size()), s.replayRecord(v)
 		}
 		if errors.Is(err, warmlog.ErrCorrupt) {
 			corrupt = err

@@ -3,12 +3,16 @@ package journal
 import (
 	"errors"
 	"log/slog"
+	"math/rand/v2"
+	"runtime"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/message"
 )
 
 var table = Key{Kind: Leases, Group: "g", Topic: "t"}
@@ -57,4 +61,42 @@ func FuzzDecode(f *testing.F) {
 			(&State{j: &Journal{}, tables: map[Key]*Table{}}).apply(changes, 0, 1)
 		}
 	})
+}
+
+func TestSnapshotMayExceedMaxUnsynced(t *testing.T) {
+	store, ctx := storetest.Create(t, t.TempDir(), warmlog.Options{MaxUnsynced: 1 << 10}), t.Context()
+	j, err := Open(store, slog.New(slog.DiscardHandler))
+	storetest.Must(t, err)
+	storetest.Must(t, j.Do(ctx, func(s *State) error {
+		for id := range int64(5000) {
+			s.apply([]Change{{Key: table, Row: Row{ID: id}}}, 0, 0)
+		}
+		return s.snapshot(ctx)
+	}))
+}
+
+// BenchmarkTimers reports the costs of b.N waiting messages.
+func BenchmarkTimers(b *testing.B) {
+	store, ctx := storetest.Create(b, b.TempDir(), warmlog.Options{SegmentSize: 1 << 30, QueueFileSize: 6_000_000}), b.Context()
+	j, err := Open(store, slog.New(slog.DiscardHandler))
+	storetest.Must(b, err)
+	m := &message.Message{Topic: warmlog.JournalTopic, QueueID: BodyQueue, Body: make([]byte, 100)}
+	for b.Loop() {
+		storetest.Must(b, j.Do(ctx, func(s *State) error {
+			return s.Write(ctx, m, Change{Op: Attach, Key: Key{Kind: Timers}, Row: Row{ID: s.Token(), Due: rand.Int64N(1 << 41)}})
+		}))
+	}
+	storetest.Must(b, store.Dispatch(ctx))
+	b.ReportMetric(float64(store.Stats().Written)/float64(b.N), "log-B/op")
+	var memory runtime.MemStats
+	runtime.GC()
+	runtime.ReadMemStats(&memory)
+	b.ReportMetric(float64(memory.HeapAlloc>>20), "heap-MiB")
+	began := time.Now()
+	s, err := j.load(ctx, 1)
+	storetest.Must(b, err)
+	b.ReportMetric(time.Since(began).Seconds(), "replay-s")
+	began = time.Now()
+	storetest.Must(b, s.snapshot(ctx))
+	b.ReportMetric(time.Since(began).Seconds(), "snapshot-s")
 }
