@@ -302,3 +302,25 @@ func TestFollowSkipsTheCorruptEndOfASegment(t *testing.T) {
 		f.messages(second, 70)
 	})
 }
+
+func TestStrictFollowEndsAtTheCorruptRecord(t *testing.T) {
+	storetest.Each(t, map[string]int64{"magic": 4, "body": 100}, func(t *testing.T, at int64) {
+		s := storetest.Create(t, t.TempDir(), warmlog.Options{Strict: true})
+		storetest.Append(t, s, "orders", 0, 0, 3)
+		_, fourth := s.Bounds()
+		storetest.Append(t, s, "orders", 0, 3, 3)
+		must(t, s.Dispatch(t.Context()))
+		storetest.Flip(t, s.Segments()[0].File, fourth+at, 0)
+		for next, items := range map[int64]iter.Seq2[warmlog.Item, error]{3: s.Follow(t.Context(), "orders", 0, 0), fourth: s.FollowLog(t.Context(), 0)} {
+			var last warmlog.Item
+			var err error
+			n := 0
+			for last, err = range items {
+				n++
+			}
+			if n != 4 || last.Next != next || !errors.Is(err, warmlog.ErrCorrupt) {
+				t.Errorf("%d items; the last has Next %d, want %d: %v", n, last.Next, next, err)
+			}
+		}
+	})
+}

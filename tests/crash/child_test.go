@@ -61,6 +61,9 @@ var jobs = map[string]func(t *testing.T, p *plan, s *warmlog.Store, report func(
 	"step truncate": truncateStep,
 	"step promote":  promoteStep,
 	"step restart":  startOverStep,
+	"step age":      ageStep,
+	"step backup":   backupStep,
+	"step compact":  compactStep,
 	"step read":     readStep,
 }
 

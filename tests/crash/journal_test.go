@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -160,6 +161,9 @@ func (j *journal) finish(c *child) error {
 // doomedTopic is the topic that tests delete.
 const doomedTopic = "doomed"
 
+// otherTopics are checked by the tests that write them.
+var otherTopics = []string{doomedTopic, timerTopic, warmlog.JournalTopic}
+
 // checkStore checks that a store has all acknowledged messages that retention has not deleted, no gap in a queue,
 // and no foreign record.
 func checkStore(t *testing.T, s *warmlog.Store, acks []acknowledged) {
@@ -172,7 +176,7 @@ func checkStore(t *testing.T, s *warmlog.Store, acks []acknowledged) {
 			t.Errorf("a record: %v", err)
 			continue
 		}
-		if string(v.Topic()) == doomedTopic {
+		if slices.Contains(otherTopics, string(v.Topic())) {
 			continue
 		}
 		id, off := v.QueueID(), v.QueueOffset()
@@ -200,7 +204,7 @@ func checkStore(t *testing.T, s *warmlog.Store, acks []acknowledged) {
 	}
 	n := 0
 	for _, q := range s.Queues() {
-		if q.Topic == doomedTopic {
+		if slices.Contains(otherTopics, q.Topic) {
 			continue
 		}
 		offsets, errs := storetest.Messages(t, s, q.Topic, q.ID)
