@@ -69,7 +69,9 @@ func (a *Appender) tryCreate(base int64) (_ *segmentWriter, err error) {
 		return nil, err
 	}
 	f, err := fsutil.CreateUnnamed(path)
-	if err != nil {
+	if fsutil.NoSpace(err) {
+		return nil, fmt.Errorf("%w: %w", ErrNoSpace, err)
+	} else if err != nil {
 		return nil, err
 	}
 	w := &segmentWriter{Segment: a.log.newSegment(listed{base, size, path, nil}), file: f, prepared: &a.prepared}

@@ -91,7 +91,12 @@ func (c *copier) file(path string, n int64, full bool) error {
 		_, reading := from.Seek(at, io.SeekStart)
 		_, writing := to.Seek(at, io.SeekStart)
 		if err = errors.Join(reading, writing, c.ctx.Err()); err == nil {
-			_, err = io.Copy(to, io.LimitReader(from, min(piece, n-at))) // copy_file_range: a reflink where possible
+			r := io.LimitReader(from, min(piece, n-at)) // copy_file_range: a reflink where possible
+			if !full && n-at < 3*piece {
+				// Appends rewrite up to a huge page before the end. With shared blocks, that fails on a full disk.
+				r = struct{ io.Reader }{r}
+			}
+			_, err = io.Copy(to, r)
 		}
 	}
 	modified := st.ModTime()

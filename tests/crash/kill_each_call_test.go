@@ -242,7 +242,7 @@ var killedSteps = map[string]killedStep{
 	"rebuild":     {plan: plan{Job: "step read", QueueFile: 5}, prepare: withoutQueueFiles, calls: 30},
 	"recovery":    {plan: plan{Job: "open", SegmentSize: 4 << 10, QueueFile: 5, Keys: true}, prepare: killedWithoutState, check: checkKeys, calls: 60},
 	"adoption":    {plan: plan{Job: "step append", Messages: 4, SegmentSize: 16 << 10, QueueFile: 5, Keys: true}, prepare: ofRocketMQ, check: checkKeys, calls: 60},
-	"roll by age": {plan: plan{Job: "step age", Messages: 4}, prepare: withOldMessages, calls: 40},
+	"roll by age": {plan: plan{Job: "step age", Messages: 4}, prepare: withOldMessages, calls: 50},
 	"backup":      {plan: plan{Job: "step backup", SegmentSize: 4 << 10}, prepare: withBackup, check: checkBackup, calls: 150},
 	"compaction":  {plan: plan{Job: "step compact", SegmentSize: 4 << 10}, prepare: withTimers, check: checkTimers, calls: 60},
 	"cut":         {plan: plan{Job: "open", SegmentSize: 4 << 10, Keys: true}, prepare: withTornTail, calls: 90},
