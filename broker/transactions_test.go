@@ -12,6 +12,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker"
+	"github.com/warmlog/warmlog/broker/acl"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/message"
@@ -61,7 +62,11 @@ func wantStored(t testing.TB, b *broker.Broker, topic string, want ...string) {
 
 // shopProducer connects the producer ann of the group shop, which handles the requests of the broker.
 func shopProducer(t testing.TB, b *broker.Broker, handle func(*remoting.Request)) client {
-	conn, err := remoting.Dial(t.Context(), b.Address(), remoting.Options{Handler: handle})
+	return shopProducerWith(t, b, remoting.Options{Handler: handle})
+}
+
+func shopProducerWith(t testing.TB, b *broker.Broker, o remoting.Options) client {
+	conn, err := remoting.Dial(t.Context(), b.Address(), o)
 	must(t, err)
 	t.Cleanup(func() { conn.Close() })
 	c := client{t, conn}
@@ -146,6 +151,20 @@ func TestTransactionsWithoutResultAreAbandoned(t *testing.T) {
 	}
 	wantStored(t, b, "TRANS_CHECK_MAX_TIME_TOPIC", "unknown")
 	wantStored(t, b, "Orders", "patient")
+}
+
+func TestCorruptHalfMessageIsNotCommitted(t *testing.T) {
+	b := open(t, broker.Options{Transactions: quickChecks})
+	c := connect(t, b)
+	c.half("corrupt")
+	c.half("intact")
+	const bodyOffset = 88 // of the first record
+	segment, err := os.OpenFile(b.Store().Segments()[0].File, os.O_WRONLY, 0)
+	must(t, err)
+	_, err = segment.WriteAt([]byte("X"), bodyOffset)
+	must(t, errors.Join(err, segment.Close()))
+	commitChecked(t, b)
+	wantStored(t, b, "Orders", "intact")
 }
 
 func TestOpenTransactionsAreLimited(t *testing.T) {
@@ -234,4 +253,25 @@ func TestTransactionsOfKilledRocketMQ(t *testing.T) {
 	b := open(t, broker.Options{Dir: dir, Transactions: quickChecks})
 	commitChecked(t, b)
 	wantStored(t, b, "Orders", "checked", "unmarked")
+}
+
+// A user without permission for the topic can join the producer group, but neither sees nor ends its transactions.
+func TestTransactionsNeedPermission(t *testing.T) {
+	admin, eve := remoting.Credentials{AccessKey: "admin", SecretKey: "admin's long secret"}, remoting.Credentials{AccessKey: "eve", SecretKey: "eve's long secret"}
+	users, err := acl.Load(t.TempDir(), admin)
+	must(t, err)
+	must(t, users.Change("eve", func(*acl.User) (*acl.User, error) { return &acl.User{Password: eve.SecretKey}, nil }))
+	b := open(t, broker.Options{Users: users, Transactions: quickChecks})
+	var checks [2]atomic.Int64
+	var both [2]client
+	for i, user := range []remoting.Credentials{eve, admin} {
+		both[i] = shopProducerWith(t, b, remoting.Options{Credentials: user, Handler: func(*remoting.Request) { checks[i].Add(1) }})
+	}
+	half := both[1].half("secret")
+	until(func() bool { return checks[1].Load() >= 10 })
+	if wantCode(t, both[0].endHalf(half, message.SysFlagRollback), remoting.NoPermission); checks[0].Load() > 0 {
+		t.Error("eve has received a check")
+	}
+	both[1].endHalf(half, message.SysFlagCommit)
+	wantStored(t, b, "Orders", "secret")
 }

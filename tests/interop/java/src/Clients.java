@@ -12,7 +12,10 @@ import org.apache.rocketmq.remoting.protocol.heartbeat.MessageModel;
 class Clients {
     /** A producer with a known route. The client drops a message if it has no route after 3 s, as on a busy machine. */
     static DefaultMQProducer producer(String ns, String topic) throws Exception {
-        DefaultMQProducer p = new DefaultMQProducer("producers");
+        return start(new DefaultMQProducer("producers"), ns, topic);
+    }
+
+    static DefaultMQProducer start(DefaultMQProducer p, String ns, String topic) throws Exception {
         p.setNamesrvAddr(ns);
         p.setInstanceName("producer" + System.nanoTime());
         p.setSendMsgTimeout(60000);

@@ -65,6 +65,9 @@ public class Console {
             case "progress": return Reader::progress;
             case "commit": return Reader::commit;
             case "end": return Reader::end;
+            case "timers": return Producers::timers;
+            case "transactions": return Producers::transactions;
+            case "request": return Producers::request;
             case "write": return Writer::write;
             case "written": return Writer::written;
             case "finish": return Writer::finish;

@@ -1,0 +1,82 @@
+import java.util.*;
+import java.util.concurrent.*;
+import org.apache.rocketmq.client.consumer.*;
+import org.apache.rocketmq.client.consumer.listener.*;
+import org.apache.rocketmq.client.producer.*;
+import org.apache.rocketmq.client.utils.MessageUtil;
+import org.apache.rocketmq.common.message.*;
+
+/** Timer messages, transactions and requests. All commands take NAMESERVER. */
+class Producers {
+    /** Waits until a topic has exactly these bodies. */
+    static Queue<MessageExt> read(String ns, String topic, String... want) throws Exception {
+        DefaultMQPushConsumer c = Clients.consumer(ns, topic + "Readers", topic, "*");
+        Queue<MessageExt> got = Clients.note(c);
+        c.start();
+        Clients.once(List.of(want), List.of(got));
+        c.shutdown();
+        return got;
+    }
+
+    static String timers(String[] w) throws Exception {
+        DefaultMQProducer p = Clients.producer(w[0], "Timers");
+        Message after = new Message("Timers", "after".getBytes()), at = new Message("Timers", "at".getBytes()), never = new Message("Timers", "never".getBytes());
+        never.setDelayTimeSec(3600);
+        SendResult sent = p.send(never);
+        Console.check(p.recallMessage("Timers", sent.getRecallHandle()).equals(sent.getMsgId()), "recall of " + sent);
+        long due = System.currentTimeMillis() + 700;
+        after.setDelayTimeMs(700);
+        at.setDeliverTimeMs(due);
+        p.send(after);
+        p.send(at);
+        for (MessageExt m : read(w[0], "Timers", "after", "at")) Console.check(m.getStoreTimestamp() >= due, "too early: " + m);
+        p.shutdown();
+        return "";
+    }
+
+    static String transactions(String[] w) throws Exception {
+        String large = "x".repeat(20000); // the client compresses it
+        TransactionMQProducer p = new TransactionMQProducer("cashiers");
+        p.setHeartbeatBrokerInterval(500);
+        p.setTransactionListener(new TransactionListener() {
+            public LocalTransactionState executeLocalTransaction(Message m, Object result) { return (LocalTransactionState) result; }
+            public LocalTransactionState checkLocalTransaction(MessageExt m) {
+                return Clients.body(m).equals(large) ? LocalTransactionState.COMMIT_MESSAGE : LocalTransactionState.UNKNOW;
+            }
+        });
+        Clients.start(p, w[0], "Sales");
+        p.sendMessageInTransaction(new Message("Sales", "failed".getBytes()), LocalTransactionState.ROLLBACK_MESSAGE);
+        p.sendMessageInTransaction(new Message("Sales", "paid".getBytes()), LocalTransactionState.COMMIT_MESSAGE);
+        p.sendMessageInTransaction(new Message("Sales", large.getBytes()), LocalTransactionState.UNKNOW);
+        read(w[0], "Sales", "paid", large);
+        p.shutdown();
+        return "";
+    }
+
+    static String request(String[] w) throws Exception {
+        DefaultMQProducer p = Clients.producer(w[0], "Questions");
+        p.send(new Message("Questions", "first", "creates the topic".getBytes()));
+        p.getDefaultMQProducerImpl().getMqClientFactory().sendHeartbeatToAllBrokerWithLock();
+        DefaultMQPushConsumer c = Clients.consumer(w[0], "experts", "Questions", "question");
+        c.registerMessageListener((MessageListenerConcurrently) (ms, ctx) -> {
+            try {
+                p.send(MessageUtil.createReplyMessage(ms.get(0), ("re: " + Clients.body(ms.get(0))).getBytes()));
+                return ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
+            } catch (Exception e) {
+                return ConsumeConcurrentlyStatus.RECONSUME_LATER;
+            }
+        });
+        c.start();
+        // In the client of 5.3.3, a request without a callback stops waiting as soon as it is sent.
+        CompletableFuture<Message> replied = new CompletableFuture<>();
+        p.request(new Message("Questions", "question", "why".getBytes()), new RequestCallback() {
+            public void onSuccess(Message m) { if (m != null) replied.complete(m); }
+            public void onException(Throwable e) { replied.completeExceptionally(e); }
+        }, 300000);
+        Message reply = replied.get();
+        Console.check(Clients.body(reply).equals("re: why"), "" + reply);
+        c.shutdown();
+        p.shutdown();
+        return "";
+    }
+}
