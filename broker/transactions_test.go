@@ -235,7 +235,7 @@ func TestTransactionsOfKilledRocketMQ(t *testing.T) {
 	s, err := warmlog.Open(dir, warmlog.Options{SegmentSize: 1 << 20, QueueFileSize: 20 * 1000})
 	must(t, err)
 	write := func(topic, body string, sysFlag int32, more ...message.Property) {
-		_, err := s.Append(t.Context(), &message.Message{Topic: topic, Body: []byte(body), SysFlag: sysFlag, Properties: append(more, []message.Property{
+		_, err := s.Append(t.Context(), &message.Message{Topic: topic, Body: []byte(body), SysFlag: sysFlag, BornTimestamp: 1, Properties: append(more, []message.Property{
 			{Name: "UNIQ_KEY", Value: body}, {Name: "PGROUP", Value: "shop"}, {Name: "REAL_TOPIC", Value: "Orders"}, {Name: "REAL_QID", Value: "0"},
 		}...)})
 		must(t, err)
