@@ -24,7 +24,7 @@ class Pop {
         try {
             return request.apply(api).get();
         } finally {
-            api.shutdown();
+            new Thread(api::shutdown).start(); // it waits for seconds
         }
     }
 
