@@ -42,6 +42,8 @@ func (b *Broker) importMarks(ctx context.Context) error {
 	case errors.Is(err, warmlog.ErrCorrupt): // reported below
 	case err != nil || last.Property(journal.PropSource) != nil:
 		return err
+	case b.tables.consumers.IsReset(halfTopic, transactionGroup, 0):
+		// The progress is from publishTransactions. A fail-over or power cut may have lost the commits that it counts.
 	default:
 		// The progress saves reading old marks. It can be ahead of the log, so it does not count for later half messages.
 		progress, _ := b.tables.consumers.Offset(halfTopic, transactionGroup, 0)

@@ -12,7 +12,6 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker"
-	"github.com/warmlog/warmlog/broker/acl"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/message"
@@ -205,8 +204,7 @@ func TestTransactionIsExactAtEachEndOfLog(t *testing.T) {
 func TestTransactionsAndTimersSurviveFailOver(t *testing.T) {
 	master := begin(t, broker.Options{Transactions: quickChecks})
 	o := broker.Options{ID: 1, Master: replication.At(master.Node().Address().String()), Transactions: quickChecks}
-	var ahead atomic.Int64
-	o.Store.Clock = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
+	hours := hourClock(&o)
 	slave, c := open(t, o), connect(t, master)
 	c.half("open")
 	paid := c.half("paid")
@@ -214,7 +212,7 @@ func TestTransactionsAndTimersSurviveFailOver(t *testing.T) {
 	c.endHalf(c.half("failed"), message.SysFlagRollback)
 	c.send("Later", 0, "kept", "TIMER_DELAY_SEC", "3600")
 	recalled := c.send("Later", 0, "recalled", "TIMER_DELAY_SEC", "3600")
-	_, end := master.Store().Bounds()
+	_, end := master.Store().Bounds() // checks keep extending the log
 	until(func() bool { _, copied := slave.Store().Bounds(); return copied >= end })
 	c = connect(t, slave)
 	until(func() bool { return c.topicQueues("Later") > 0 })
@@ -222,24 +220,50 @@ func TestTransactionsAndTimersSurviveFailOver(t *testing.T) {
 	must(t, slave.Promote(t.Context(), true))
 	wantCode(t, c.endHalf(paid, message.SysFlagCommit), remoting.Success)
 	wantCode(t, c.recall("Later", recalled), remoting.Success)
-	ahead.Store(int64(2 * time.Hour))
+	hours.Add(2)
 	slave.Scheduler().Wake()
 	commitChecked(t, slave)
 	wantStored(t, slave, "Orders", "open", "paid")
 	wantStored(t, slave, "Later", "kept")
 }
 
-// A killed RocketMQ broker leaves commits without marks, and several copies of a checked half message.
-func TestTransactionsOfKilledRocketMQ(t *testing.T) {
-	dir := t.TempDir()
+// rocketMQStore opens a store. write appends a record of a transaction as a RocketMQ broker does.
+func rocketMQStore(t testing.TB, dir string) (s *warmlog.Store, write func(topic, body string, sysFlag int32, more ...message.Property)) {
 	s, err := warmlog.Open(dir, warmlog.Options{SegmentSize: 1 << 20, QueueFileSize: 20 * 1000})
 	must(t, err)
-	write := func(topic, body string, sysFlag int32, more ...message.Property) {
+	return s, func(topic, body string, sysFlag int32, more ...message.Property) {
 		_, err := s.Append(t.Context(), &message.Message{Topic: topic, Body: []byte(body), SysFlag: sysFlag, BornTimestamp: 1, Properties: append(more, []message.Property{
 			{Name: "UNIQ_KEY", Value: body}, {Name: "PGROUP", Value: "shop"}, {Name: "REAL_TOPIC", Value: "Orders"}, {Name: "REAL_QID", Value: "0"},
 		}...)})
 		must(t, err)
 	}
+}
+
+// A fail-over can lose all marks of this broker, but keep the progress that it has published since.
+func TestInheritedTransactionSurvivesLostCommit(t *testing.T) {
+	master, slave := t.TempDir(), t.TempDir()
+	for _, dir := range []string{master, slave} {
+		s, write := rocketMQStore(t, dir)
+		write(halfTopic, "open", 0)
+		write(halfTopic, "marked", 0)
+		write(markTopic, "1", 0)
+		must(t, s.Close())
+	}
+	b := begin(t, broker.Options{Dir: master, Transactions: quickChecks})
+	c := connect(t, b)
+	c.endHalf([]any{"producerGroup", "shop", "tranStateTableOffset", 0, "commitLogOffset", 0, "msgId", "open"}, message.SysFlagCommit)
+	c.awaitEnded(b)
+	must(t, b.Close())
+	must(t, os.CopyFS(slave+"/config", os.DirFS(master+"/config")))
+	b = open(t, broker.Options{Dir: slave, Transactions: quickChecks})
+	commitChecked(t, b)
+	wantStored(t, b, "Orders", "open")
+}
+
+// A killed RocketMQ broker leaves commits without marks, and several copies of a checked half message.
+func TestTransactionsOfKilledRocketMQ(t *testing.T) {
+	dir := t.TempDir()
+	s, write := rocketMQStore(t, dir)
 	for _, body := range []string{"below progress", "marked", "checked", "unmarked", "marked, too", "abandoned"} {
 		write(halfTopic, body, 0)
 	}
@@ -257,14 +281,11 @@ func TestTransactionsOfKilledRocketMQ(t *testing.T) {
 
 // A user without permission for the topic can join the producer group, but neither sees nor ends its transactions.
 func TestTransactionsNeedPermission(t *testing.T) {
-	admin, eve := remoting.Credentials{AccessKey: "admin", SecretKey: "admin's long secret"}, remoting.Credentials{AccessKey: "eve", SecretKey: "eve's long secret"}
-	users, err := acl.Load(t.TempDir(), admin)
-	must(t, err)
-	must(t, users.Change("eve", func(*acl.User) (*acl.User, error) { return &acl.User{Password: eve.SecretKey}, nil }))
-	b := open(t, broker.Options{Users: users, Transactions: quickChecks})
+	b := open(t, secured(t, broker.Options{Transactions: quickChecks}))
+	addUser(t, b, "eve")
 	var checks [2]atomic.Int64
 	var both [2]client
-	for i, user := range []remoting.Credentials{eve, admin} {
+	for i, user := range []remoting.Credentials{{AccessKey: "eve", SecretKey: "secret"}, root} {
 		both[i] = shopProducerWith(t, b, remoting.Options{Credentials: user, Handler: func(*remoting.Request) { checks[i].Add(1) }})
 	}
 	half := both[1].half("secret")
