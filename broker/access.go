@@ -2,7 +2,9 @@ package broker
 
 import (
 	"bytes"
+	"fmt"
 	"net/netip"
+	"os"
 	"strings"
 
 	"github.com/warmlog/warmlog/broker/acl"
@@ -10,6 +12,15 @@ import (
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule/journal"
 )
+
+// checkProtection returns an error if the store had access control, and the options have none.
+func (b *Broker) checkProtection() error {
+	file := acl.File(b.o.Dir)
+	if _, err := os.Stat(file); err == nil && b.o.Users == nil {
+		return fmt.Errorf("the store has access control: set Options.Users (--admin-file), or remove %s to admit all clients", file)
+	}
+	return nil
+}
 
 // authenticated returns a handler that passes only requests with a valid signature to next.
 func (b *Broker) authenticated(next func(*remoting.Request)) func(*remoting.Request) {

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"net/netip"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -89,11 +91,14 @@ func TestNoDetourToForbiddenMessages(t *testing.T) {
 			wantCode(t, c.ask(remoting.ConsumerSendBack, "", "group", "shop", "originTopic", "Orders", "delayLevel", 1, "offset", offsetOf(t, id)), code)
 		}
 		wantCode(t, c.pull("shop", topic, 0, 0, 0), code)
+		c.popWant(code, remoting.PopMessage, "consumerGroup", "shop", "topic", topic)
 	}
 	wantCode(t, c.send("%RETRY%shop", 0, "x"), remoting.Success)
 	wantCode(t, c.send("%RETRY%staff", 0, "x"), remoting.NoPermission)
 	wantCode(t, c.pull("shop", "%RETRY%staff", 0, 0, 0), remoting.NoPermission)
-	wantCode(t, c.pull("shop", message.ScheduleTopic, 17, 0, 0), remoting.NoPermission)
+	for _, topic := range []string{message.ScheduleTopic, halfTopic, "rmq_sys_wheel_timer"} {
+		wantCode(t, c.pull("shop", topic, 0, 0, 0), remoting.NoPermission)
+	}
 	wantCode(t, c.ask(remoting.UpdateUser, `{"userType":"Super"}`, "username", "shop"), remoting.NoPermission)
 	wantCode(t, admin.ask(remoting.DeleteUser, "", "username", "root"), remoting.SystemError)
 	if list := string(c.ask(remoting.ListUsers, "").Body); strings.Contains(list, "secret") || !strings.Contains(list, "shop") {
@@ -115,6 +120,22 @@ func TestForgedRecordRevealsNothing(t *testing.T) {
 	if a := c.ask(remoting.ViewMessageByID, "", "offset", bodyAt); a.Code == remoting.Success {
 		t.Errorf("the user gets %d private words", strings.Count(string(a.Body), "private"))
 	}
+}
+
+// A forgotten option does not open a protected store to all clients, even if the administrator is its only user.
+func TestProtectedStoreNeedsUsers(t *testing.T) {
+	dir := t.TempDir()
+	must(t, begin(t, secured(t, broker.Options{Dir: dir})).Close())
+	b, err := broker.Open(t.Context(), broker.Options{Dir: dir, Name: "broker-a", Listen: "127.0.0.1:0", HA: "127.0.0.1:0"})
+	if err == nil {
+		must(t, b.Close())
+	}
+	file := filepath.Join(dir, "config", "users.json")
+	if err == nil || !strings.Contains(err.Error(), file) {
+		t.Fatalf("opening without users returns %v", err)
+	}
+	must(t, os.Remove(file))
+	open(t, broker.Options{Dir: dir})
 }
 
 // A user gets no replies by claiming the client id of another user.

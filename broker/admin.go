@@ -60,7 +60,7 @@ func (b *Broker) updateTopic(r *remoting.Request, _ *remoting.Command) error {
 // isInternalTopic reports whether clients must not send to a topic. Source: TopicValidator.
 func isInternalTopic(topic string) bool {
 	switch topic {
-	case warmlog.JournalTopic, message.ScheduleTopic, halfTopic, markTopic, abandonedTopic, "SELF_TEST_TOPIC", "OFFSET_MOVED_EVENT":
+	case warmlog.JournalTopic, message.ScheduleTopic, halfTopic, markTopic, abandonedTopic, wheelTopic, "SELF_TEST_TOPIC", "OFFSET_MOVED_EVENT":
 		return true
 	}
 	return false
@@ -78,7 +78,7 @@ func isSystemTopic(topic string) bool {
 // systemTopics handles GET_SYSTEM_TOPIC_LIST_FROM_BROKER. The dashboard hides these topics.
 func (b *Broker) systemTopics(_ *remoting.Request, answer *remoting.Command) (err error) {
 	topics, _, _ := b.tables.snapshot()
-	list := []string{b.o.Cluster + "_REPLY_TOPIC"}
+	list := []string{b.o.Cluster + replySuffix}
 	for name := range topics.Table {
 		if isSystemTopic(name) {
 			list = append(list, name)

@@ -90,7 +90,7 @@ func Open(ctx context.Context, o Options) (_ *Broker, err error) {
 	if b.tables, err = loadTables(&o); err != nil {
 		return b, err
 	}
-	if err := b.refuseStore(); err != nil {
+	if err := errors.Join(b.refuseStore(), b.checkProtection()); err != nil {
 		return b, err
 	}
 	b.tables.changed = b.topicsChanged

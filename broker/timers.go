@@ -26,6 +26,9 @@ const (
 	propTimerDue = "TIMER_OUT_MS"
 )
 
+// wheelTopic has the timer messages of all topics in a store that a RocketMQ broker has written.
+const wheelTopic = "rmq_sys_wheel_timer"
+
 // maxTimerValue is beyond all accepted delays and times, and does not overflow in ms.
 const maxTimerValue = 1 << 50
 

@@ -37,24 +37,27 @@ type Table struct {
 	users atomic.Pointer[users] // a stored value is never changed
 
 	mu    sync.Mutex // held while users is replaced or saved
-	saved *users     // the content of the file; guarded by mu
+	saved *users     // the content of the file, or nil if there is none; guarded by mu
 }
 
-// Load reads config/users.json in the directory of a store, if it exists. admin is a super user that is not stored and
-// cannot be changed, so that no request locks the operator out. All brokers of a cluster need the same one.
+// File returns the file with the users of the store in dir.
+func File(dir string) string { return filepath.Join(dir, "config", "users.json") }
+
+// Load reads the [File] of a store, if it exists. admin is a super user that is not stored and cannot be changed, so
+// that no request locks the operator out. All brokers of a cluster need the same one.
 func Load(dir string, admin remoting.Credentials) (*Table, error) {
 	if err := checkUser(admin.AccessKey, &User{Password: admin.SecretKey}); err != nil {
 		return nil, fmt.Errorf("administrator: %w", err)
 	}
-	t := &Table{path: filepath.Join(dir, "config", "users.json"), admin: admin, saved: new(users)}
+	t, all := &Table{path: File(dir), admin: admin}, new(users)
 	text, err := os.ReadFile(t.path)
 	if err == nil {
-		err = json.Unmarshal(text, t.saved)
+		t.saved, err = all, json.Unmarshal(text, all)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("load %s (remove it to get the users of the other brokers): %w", t.path, err)
 	}
-	t.users.Store(t.saved)
+	t.users.Store(all)
 	key, err := hkdf.Key(sha256.New, []byte(admin.SecretKey), []byte(admin.AccessKey), "warmlog users", 32)
 	if err != nil {
 		return nil, err
@@ -179,7 +182,7 @@ func (t *Table) Merge(exported []byte) (differed bool, err error) {
 	return changed || newer, nil
 }
 
-// Save writes the changes of Merge to the file.
+// Save writes the changes of Merge to the file. It creates the file even without users, which marks the store as protected.
 func (t *Table) Save() (err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
