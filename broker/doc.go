@@ -58,6 +58,8 @@
 // The master passes a reply to the producer of the request, and stores it in <cluster>_REPLY_TOPIC. It finds the producer
 // by the client id in its heartbeats. As in RocketMQ, access control does not verify client ids.
 //
+// The Java client 5.3.3 needs the form of request with a callback: its blocking form stops waiting once the request is sent.
+//
 // # Filters
 //
 // Consumers filter by tags, or by properties: see package sql92. Clients cannot evaluate SQL92 themselves. So their pulls are

@@ -134,6 +134,29 @@ func TestPopFiltersAndRefuses(t *testing.T) {
 	}
 }
 
+func TestPopFiltersBySQL(t *testing.T) {
+	var o broker.Options
+	hours := hourClock(&o)
+	c := connect(t, open(t, o))
+	for _, n := range numbers(0, 5) {
+		c.send("Orders", 0, n, "n", n)
+	}
+	for _, ordered := range []bool{false, true} {
+		name := fmt.Sprint("ordered-", ordered)
+		odd := []any{"consumerGroup", name, "order", ordered, "expType", "SQL92", "exp", "n BETWEEN 2 AND 3"}
+		c.popWant(remoting.SubscriptionParseFailed, remoting.PopMessage, append(odd, "exp", "n =")...)
+		c.pop("2 3", odd...)
+		hours.Add(1)
+		for _, handle := range c.pop("2+ 3+", odd...) {
+			c.ack(append(handle, "consumerGroup", name))
+		}
+		c.pop("", odd...)
+		if at := c.committed(name, "Orders", 0); at != 5 {
+			t.Errorf("the progress of %s is %d", name, at)
+		}
+	}
+}
+
 func TestWaitingPopWakes(t *testing.T) {
 	t.Parallel()
 	var o broker.Options

@@ -88,6 +88,42 @@ func TestMasterGetsProgressOfSlave(t *testing.T) {
 	}
 }
 
+// A slave that joins after all messages of a queue have expired numbers the queue from 0 once it is the master.
+func TestProgressFollowsRestartedQueue(t *testing.T) {
+	g := &group{t: t}
+	o := g.options("", 0)
+	hours := hourClock(&o)
+	o.Store.Retention.MaxBytes = 2 << 20
+	master := begin(t, o)
+	g.lead(master)
+	c := connect(t, master)
+	c.sendNumbers(0, 3)
+	c.consumer("billing", "Orders")
+	c.commit("billing", "Orders", 0, 3)
+	c.ack(c.pop("0 1 2")...)
+	until(func() bool {
+		c.send("Filler", 0, strings.Repeat(" ", 600<<10))
+		hours.Add(1)
+		_, err := master.Store().Retain(t.Context())
+		must(t, err)
+		return master.Store().Replica().Ends().Min > 0
+	})
+	slave := open(t, g.options("", 1))
+	c = connect(t, slave)
+	follows(slave, master)
+	until(func() bool {
+		return c.topicQueues("Orders") > 0 && c.committed("billing", "Orders", 0) >= 0 && c.committed("G", "Orders", 0) >= 0
+	})
+	must(t, master.Close())
+	must(t, slave.Promote(t.Context(), true))
+	c.sendNumbers(3, 8)
+	if got := c.read("billing", 3); fmt.Sprint(got) != "[3 4 5 6 7]" {
+		t.Errorf("a running consumer gets %v", got)
+	}
+	until(func() bool { return c.popAsk(remoting.PeekMessage).Code != remoting.SystemBusy })
+	c.pop("3 4 5 6 7")
+}
+
 // A group that reads at a slave is reset at the master, and the other way round.
 func TestResetReachesRunningConsumer(t *testing.T) {
 	g := &group{t: t}

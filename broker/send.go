@@ -266,7 +266,7 @@ const region = "DefaultRegion"
 
 // traceFields returns the fields that clients need to trace messages.
 func traceFields() remoting.Fields {
-	return append(make(remoting.Fields, 0, 6), remoting.Field{Name: "MSG_REGION", Value: region}, remoting.Field{Name: "TRACE_ON", Value: "true"})
+	return append(make(remoting.Fields, 0, 6), remoting.Field{Name: propRegion, Value: region}, remoting.Field{Name: propTraced, Value: "true"})
 }
 
 // addrPortOf converts the address of a TCP connection.

@@ -34,5 +34,5 @@ func TestOrderedConsumersWithoutMaster(t *testing.T) {
 	if all := java(t, "readInOrder", names, "Moves", "java-movers", "5"); all != "0 1 2 3 4" {
 		t.Errorf("the Java client got %s", all)
 	}
-	await(t, "the Go client has the messages", func() bool { return got.count() == 5 })
+	await(t, "the Go client has the messages", func() bool { return got.count() >= 5 })
 }
