@@ -10,7 +10,7 @@ import (
 // each per operation, and the median of their ratios. ns/op is the engine's.
 func alternate(b *testing.B, perOp int, engine, floor func(n int)) {
 	b.Helper()
-	const rounds = 21
+	rounds := repeats(21)
 	n := max(b.N/rounds, 1)
 	var engines, floors, ratios []float64
 	perOperation := func(f func(int)) float64 {
@@ -44,7 +44,7 @@ type namedFloor struct {
 // compare is like alternate, but has several floors.
 func compare(b *testing.B, engine func(n int), floors ...namedFloor) {
 	b.Helper()
-	const rounds = 11
+	rounds := repeats(11)
 	n := max(b.N/rounds, 1)
 	perOperation := func(f func(int)) float64 {
 		began := time.Now()
@@ -77,10 +77,7 @@ func median(v []float64) float64 {
 
 // inTurns is like alternate for work that needs preparation. Both functions do ops operations, and return their time.
 func inTurns(b *testing.B, ops int, engine, floor func() time.Duration) {
-	rounds := 11
-	if testing.Short() {
-		rounds = 1
-	}
+	rounds := repeats(11)
 	var engines, floors, ratios []float64
 	for range rounds {
 		e, f := float64(engine())/float64(ops), float64(floor())/float64(ops)
@@ -95,4 +92,12 @@ func timed(f func()) time.Duration {
 	began := time.Now()
 	f()
 	return time.Since(began)
+}
+
+// repeats returns a number of rounds. With -short, which only checks that the benchmarks run, it is 1.
+func repeats(n int) int {
+	if testing.Short() {
+		return 1
+	}
+	return n
 }

@@ -53,7 +53,7 @@ func (a *appending) read(ctx context.Context) {
 	defer batch.Release()
 	req := getmessage.Request{Topic: topic}
 	for ctx.Err() == nil {
-		check(a.b, a.store.Get(ctx, &req, &batch))
+		check(a.b, a.store.Get(context.Background(), &req, &batch)) // a cold read fails once ctx has ended
 		if batch.NextOffset == req.Offset {
 			time.Sleep(time.Millisecond)
 		}

@@ -112,7 +112,7 @@ func BenchmarkGetHot(b *testing.B) {
 	}
 }
 
-// BenchmarkGetReopened reads each record of a resident log for the first time after Open. The floor maps the files anew.
+// BenchmarkGetReopened reads each record of a resident log for the first time after Open. The floor maps the files again.
 func BenchmarkGetReopened(b *testing.B) {
 	for _, row := range []struct {
 		queues, batch int

@@ -126,7 +126,7 @@ func appendTo(b *testing.B, s *warmlog.Store, queues int, n int64) {
 
 // openOver alternates Open of the store that prepare returns with a floor.
 func openOver(b *testing.B, prepare func() string, readOnly bool, floor func()) {
-	rounds := min(max(b.N, 5), 21)
+	rounds := repeats(min(max(b.N, 5), 21))
 	var engines, floors, ratios []float64
 	for n := range rounds + 1 {
 		dir := prepare()

@@ -41,7 +41,7 @@ func BenchmarkReadRaw(b *testing.B) {
 				}
 				floor()
 				var engines, ratios []float64
-				for range 7 {
+				for range repeats(7) {
 					began := begin()
 					for off := int64(0); off < most; {
 						n, err := store.Replica().ReadRaw(off, buf)

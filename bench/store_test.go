@@ -147,7 +147,7 @@ func writeQueue(b testing.TB, dir string, entries []byte, fileSize int) {
 func appended(b testing.TB, bytes int64, queues int) *logStore {
 	b.Helper()
 	if testing.Short() {
-		bytes = min(bytes, 64<<20)
+		bytes /= 8
 	}
 	name := fmt.Sprintf("appended-%d-%d", bytes, queues)
 	if s := built[name]; s != nil {

@@ -240,7 +240,7 @@ func (a *Appender) Publish() error {
 	return a.writeBuffered()
 }
 
-// writeBuffered writes all buffered records to their segments. Appends continue meanwhile.
+// writeBuffered writes all buffered records to their segments. It does not block appends.
 func (a *Appender) writeBuffered() error {
 	a.writing.Lock()
 	defer a.writing.Unlock()
