@@ -51,7 +51,7 @@ func TestStateOfEarlierTermCannotWrite(t *testing.T) {
 	}
 }
 
-func FuzzDecode(f *testing.F) {
+func FuzzJournal(f *testing.F) {
 	b, _ := encode(nil, header{}, []Change{{Key: table, Row: Row{ID: 1 << 40}}, {Op: Delete, Key: table}}, 1000)
 	for n := range b {
 		f.Add(b[:n+1])
