@@ -40,6 +40,10 @@ func (p pair) failOver(name string) {
 		return n >= sender.sent.Load() && n == holds(p, p.master, topic)
 	}
 	await(p, "the slave has all messages", follows)
+	// A master finds a RocketMQ slave after some seconds, in which a consumer could read everything.
+	await(p, "the master suggests the slave", func() bool {
+		return p.realMaster || field(pull(p, p.master, "probe", topic, 0, 0), "suggestWhichBrokerId") == "1"
+	})
 	p.copy()
 
 	gophers := goRead(p, p.names, topic, "gophers", 2*time.Millisecond)
