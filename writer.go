@@ -180,7 +180,7 @@ func (s *Store) startWriting(ctx, run context.Context) error {
 	s.done.Go(func() { w.acks.run(run, s) })
 	s.done.Go(func() { s.persist(run) })
 	s.done.Go(func() { s.keepMeasured(run) })
-	if r := s.options.Retention; r.MaxAge > 0 || r.MaxBytes > 0 || r.DeleteAbove > 0 {
+	if r := s.options.Retention; end > 0 && (r.MaxAge > 0 || r.MaxBytes > 0 || r.DeleteAbove > 0) {
 		w.wakeRetention()
 	}
 	s.done.Go(func() { s.keepLimits(run) })
