@@ -476,8 +476,9 @@ func (q *Queue) Flush(below int64, dirty []string) (_ []string, left bool, err e
 		dirty, q.rebuilt = append(dirty, q.rebuilt...), nil
 		dirty, err = q.files.write(st.flushed(), st.tail[:n], st.min, dirty)
 	}
+	written := st.flushed() + int64(n/EntrySize)
 	if err == nil && stale {
-		dirty, err = q.files.clear(st.flushed()+int64(n/EntrySize), dirty)
+		dirty, err = q.files.clear(written, dirty)
 	}
 
 	q.mu.Lock()
@@ -491,7 +492,7 @@ func (q *Queue) Flush(below int64, dirty []string) (_ []string, left bool, err e
 		q.stale = true
 		return dirty, len(next.tail) > 0, nil
 	}
-	if next.tail = next.tail[n:]; len(next.tail) == 0 {
+	if next.tail, _ = next.tailFrom(max(written, next.flushed())); len(next.tail) == 0 { // Skip may have dropped them
 		next.tail = nil
 	}
 	q.state.Store(&next)

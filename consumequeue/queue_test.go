@@ -138,6 +138,52 @@ func TestLongRebuildRunsInBackground(t *testing.T) {
 	}
 }
 
+// A queue loses messages after a rebuild was planned, and before it runs.
+func TestRebuildAfterTruncation(t *testing.T) {
+	for end, remove := range []func(*consumequeue.Queue){(*consumequeue.Queue).Clear, func(q *consumequeue.Queue) { q.Rewind(1) }} {
+		ctx := context.Background()
+		log, dir := &commitLog{}, t.TempDir()
+		q, o := newQueue(dir, log, 8)
+		defer q.Close()
+		put(t, q, log, 20, 8<<20)
+		flush(t, q, log)
+		storetest.Must(t, os.Remove(q.Corruption(8, nil).File))
+		var run func(context.Context)
+		o.Background = func(_ *consumequeue.Queue, f func(context.Context)) bool { run = f; return true }
+		if err := q.Rebuild(ctx, 8, false); !errors.Is(err, consumequeue.ErrRebuilding) {
+			t.Fatal(err)
+		}
+		remove(q)
+		run(ctx)
+		if low, high, err := q.Bounds(ctx); err != nil || low != 0 || high != int64(end) {
+			t.Errorf("bounds %d to %d, %v, want 0 to %d", low, high, err, end)
+		}
+	}
+}
+
+// A large gap drops the entries in memory, which a checkpoint may be writing.
+func TestSkipDuringFlush(t *testing.T) {
+	log := &commitLog{}
+	q, _ := newQueue(t.TempDir(), log, 8)
+	defer q.Close()
+	put(t, q, log, 8*100, 0)
+	below := log.end
+	var flushing sync.WaitGroup
+	flushing.Go(func() {
+		if _, _, err := q.Flush(below, nil); err != nil {
+			t.Error(err)
+		}
+	})
+	for q.FileEntry(0) == (consumequeue.Entry{}) && !t.Failed() {
+	}
+	q.Skip(1 << 20)
+	put(t, q, log, 1, 0)
+	flushing.Wait()
+	if e := entryAt(t, q, 1<<20); e != log.records[8*100].entry {
+		t.Errorf("the entry after the gap is %v", e)
+	}
+}
+
 // slowLog calls a function once, after a queue has read the log.
 type slowLog struct {
 	*commitLog

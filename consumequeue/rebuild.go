@@ -27,6 +27,7 @@ const (
 
 // section is a section of a queue that has to be rebuilt: the entries between two valid ones.
 type section struct {
+	generation     int   // of the queue when the section was found
 	low, high      int64 // offsets of the valid entries around it
 	previous, next Entry // the valid entries; previous is zero if there is none
 	from, to       int64 // physical offsets between which its records are
@@ -78,7 +79,7 @@ func (q *Queue) sectionAround(off int64) (*section, error) {
 	if e := r.at(off); e.Real() && e.IsLost() || r.valid(off) {
 		return nil, r.err
 	}
-	s := &section{low: st.min - 1, high: st.max, from: st.logMin, to: q.o.Log.Dispatched()}
+	s := &section{generation: st.generation, low: st.min - 1, high: st.max, from: st.logMin, to: q.o.Log.Dispatched()}
 	for at, n := r.previous(off-1, st.min), 0; at >= st.min && n < maxTries; at, n = r.previous(at-1, st.min), n+1 {
 		if e := r.at(at); !e.IsLost() && r.valid(at) {
 			s.low, s.previous, s.from = at, e, e.End()
@@ -98,6 +99,9 @@ func (q *Queue) sectionAround(off int64) (*section, error) {
 // rebuild rebuilds a section. The caller holds rebuildMu.
 func (q *Queue) rebuild(ctx context.Context, s *section) error {
 	st := q.state.Load()
+	if st.generation != s.generation {
+		return nil // the caller reads the queue again
+	}
 	b := builder{q: q, st: st, current: q.reader(st), files: q.fileReader(), first: s.low + 1, last: s.previous, begin: st.min, stored: st.min}
 	err := q.messages(ctx, s, func(off int64, e Entry) error {
 		if off >= s.high {
