@@ -21,6 +21,8 @@ type indexer struct {
 	w  *keyindex.Writer
 	// behind is the physical offset of the first record that was not added, or -1 if there is none. Guarded by mu.
 	behind int64
+	// end is the physical offset after the last dispatched record. Guarded by mu.
+	end int64
 }
 
 // openIndex opens the index for writing, and adds what it lacks of the records below a physical offset.
@@ -76,16 +78,25 @@ func (s *Store) openIndex(ctx context.Context, from int64) error {
 // indexFrom adds the records of a part of the log to the index. The caller holds indexer.mu.
 func (s *Store) indexFrom(ctx context.Context, from, to int64) error {
 	return s.records(ctx, from, to, func(v *message.View, pos int64) error {
-		s.report("indexing", pos-from, to-from)
+		if !s.w.recovered {
+			s.report("indexing", pos-from, to-from)
+		}
 		return s.w.index.w.Add(v)
 	}, nil)
 }
 
 // addLocked adds a record to the index. The caller holds mu.
 func (x *indexer) addLocked(v *message.View) {
+	x.end = v.PhysicalOffset() + int64(v.Size())
 	if x.behind < 0 && x.w.Add(v) != nil {
 		x.behind = v.PhysicalOffset() // the next checkpoint reports the error
 	}
+}
+
+// truncateLocked removes the keys of the records from a physical offset on. The caller holds mu.
+func (x *indexer) truncateLocked(off int64) error {
+	x.behind, x.end = min(x.behind, off), min(x.end, off)
+	return x.w.Truncate(off)
 }
 
 // syncIndex adds the keys of all records below a physical offset and syncs the index. It returns the physical offset up
@@ -98,7 +109,8 @@ func (s *Store) syncIndex(ctx context.Context, pos int64) (indexed int64, keyles
 	if s.options.NoIndex {
 		pos = min(pos, x.behind)
 	} else if err == nil && x.behind >= 0 && x.behind < pos {
-		if err = s.indexFrom(ctx, max(x.behind, s.log.Min()), pos); err == nil {
+		// Dispatch may have passed pos by now, and has skipped those records, too.
+		if err = s.indexFrom(ctx, max(x.behind, s.log.Min()), max(pos, x.end)); err == nil {
 			x.behind = -1
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -263,5 +264,35 @@ func TestTimeSearchAfterClockWasSetBack(t *testing.T) {
 			must(t, follower.Close())
 			searches(t, storetest.Create(t, dir, replicaOptions(warmlog.Written, getmessage.Slave)), "follower, opened again")
 		})
+	}
+}
+
+// The index cannot be written for a while. The checkpoint that catches up must also add the keys that arrive while it runs.
+func TestIndexCatchesUpDuringAppends(t *testing.T) {
+	ctx, dir := context.Background(), t.TempDir()
+	s := storetest.Create(t, dir, warmlog.Options{SegmentSize: 1 << 20, IndexEntries: 1 << 17})
+	add := func(keys string) {
+		_, err := s.Append(ctx, &message.Message{Topic: "orders", Keys: keys, Body: []byte("x")})
+		must(t, err)
+		must(t, s.Dispatch(ctx))
+	}
+	obstacle := filepath.Join(dir, "index")
+	must(t, os.WriteFile(obstacle, nil, 0o644))
+	for range 70 { // more keys than the index buffers
+		add(strings.Repeat("k ", 1000))
+	}
+	must(t, os.Remove(obstacle))
+	done := make(chan error, 1)
+	go func() { done <- s.Checkpoint(ctx) }()
+	n := 0
+	for ; len(done) == 0 && n < 1000; n++ {
+		add("wanted")
+	}
+	must(t, <-done)
+	add("last")
+	must(t, s.Checkpoint(ctx))
+	found, err := s.FindByKey(ctx, warmlog.KeyQuery{Topic: "orders", Key: "wanted", Max: 2000})
+	if must(t, err); len(found.Offsets) != n {
+		t.Errorf("found %d of %d messages", len(found.Offsets), n)
 	}
 }

@@ -196,13 +196,7 @@ func (s *Store) truncateAll(ctx context.Context, off, last, stored int64, rest *
 	d.back(off)
 	d.last.Store(last)
 	d.newest.Store(stored)
-	if err := w.index.w.Truncate(off); err != nil {
-		return nil, err
-	}
-	if w.index.behind > off {
-		w.index.behind = off
-	}
-	return cut, nil
+	return cut, w.index.truncateLocked(off)
 }
 
 // truncateFiles removes the log after a physical offset, from its end backwards: after a kill, no record may
@@ -363,10 +357,9 @@ func (s *Store) dropAll(ctx context.Context) error {
 	d.last.Store(0)
 	d.newest.Store(0)
 	s.fall.Store(&layout.TimeFall{})
-	if err := w.index.w.Truncate(0); err != nil {
+	if err := w.index.truncateLocked(0); err != nil {
 		return err
 	}
-	w.index.behind = min(w.index.behind, 0)
 	return s.deleted.save(s.paths.Deleted(), map[Deletion]int64{})
 }
 
