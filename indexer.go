@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"os"
-	"path/filepath"
 	"sync"
 
 	"github.com/warmlog/warmlog/internal/fsutil"
@@ -31,8 +29,8 @@ func (s *Store) openIndex(ctx context.Context, from int64) error {
 	if s.stateKnown {
 		indexed = max(s.log.Min(), min(from, s.state.Indexed))
 	}
-	files, err := os.ReadDir(s.paths.Index())
-	if err != nil && !os.IsNotExist(err) {
+	files, err := fsutil.List(s.paths.Index())
+	if err != nil {
 		return err
 	}
 	if len(files) == 0 && !(s.stateKnown && s.state.Keyless) {
@@ -118,7 +116,7 @@ func (s *Store) syncIndex(ctx context.Context, pos int64) (indexed int64, keyles
 	// Most of the data is synced without the lock, which dispatch needs. It is in the last two files.
 	var names []string
 	if err == nil {
-		names, err = filepath.Glob(filepath.Join(s.paths.Index(), "*"))
+		names, err = fsutil.List(s.paths.Index())
 	}
 	if err == nil {
 		err = fsutil.SyncEach(names[max(0, len(names)-2):])

@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 
 	"github.com/warmlog/warmlog/commitlog"
@@ -370,13 +368,11 @@ func finishStartOver(paths layout.Store, state *layout.StateFile) error {
 	}
 	all := []string{paths.Deleted()}
 	for _, dir := range []string{paths.ConsumeQueue(), paths.Index()} { // which may be links or mount points
-		entries, err := os.ReadDir(dir)
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		entries, err := fsutil.List(dir)
+		if err != nil {
 			return err
 		}
-		for _, e := range entries {
-			all = append(all, filepath.Join(dir, e.Name()))
-		}
+		all = append(all, entries...)
 	}
 	for _, path := range all {
 		if err := os.RemoveAll(path); err != nil {

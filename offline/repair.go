@@ -126,7 +126,7 @@ func quarantine(paths layout.Store, steps []RepairStep) error {
 	for _, step := range steps {
 		files := []string{step.File}
 		if step.What == rebuildIndex {
-			files, _ = filepath.Glob(filepath.Join(paths.Index(), "*"))
+			files, _ = fsutil.List(paths.Index()) // Open returns the error
 		} else if step.What != rebuildQueue {
 			continue
 		}

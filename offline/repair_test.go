@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/warmlog/warmlog"
@@ -114,4 +115,28 @@ func TestRepairKeepsDeletionsAndRemovedFiles(t *testing.T) {
 			t.Errorf("queue %v is back", q)
 		}
 	}
+}
+
+// The path of the store has characters of a glob pattern, and the topic is as long as a file name can be.
+func TestRepairWithUnusualNames(t *testing.T) {
+	dir, topic := filepath.Join(t.TempDir(), "disk[1"), strings.Repeat("t", message.MaxTopic)
+	s := storetest.New(t, dir, storetest.Options{SegmentSize: 8 << 10, QueueFileSize: 20 * 20, IndexEntries: 40})
+	for range 10 {
+		m := s.Message(topic, 0, 100)
+		m.Keys = "k"
+		s.Put(m)
+	}
+	s.Close()
+	path, _ := s.QueueFile(topic, 0, 0)
+	for _, path := range append(s.IndexFiles(), path) {
+		storetest.WriteAt(t, path, 100, storetest.Body("noise", 0, 0, 200))
+	}
+	_, err := offline.Repair(context.Background(), dir, warmlog.Options{}, false)
+	must(t, err)
+	if _, left := storetest.Verify(t, dir); len(left) > 0 {
+		t.Errorf("after the repair: %v", left)
+	}
+	store := storetest.Create(t, dir, warmlog.Options{SegmentSize: 8 << 10, QueueFileSize: 20 * 20})
+	must(t, store.Checkpoint(context.Background()))
+	must(t, store.Health())
 }

@@ -12,16 +12,34 @@ import (
 	"syscall"
 )
 
-// FreeName returns an unused path in a directory: the given name, if necessary with a number appended. It
-// creates the directory.
+// List returns the paths of the entries of a directory, in order. A missing directory has none.
+func List(dir string) (paths []string, err error) {
+	entries, err := os.ReadDir(dir)
+	if os.IsNotExist(err) {
+		return nil, nil
+	}
+	for _, e := range entries {
+		paths = append(paths, filepath.Join(dir, e.Name()))
+	}
+	return paths, err
+}
+
+// maxName leaves room for a number within the 255 bytes of a file name.
+const maxName = 240
+
+// FreeName returns an unused path in a directory: the given name, or the end of a long one, if necessary with a number
+// appended. It creates the directory.
 func FreeName(dir, name string) (string, error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return "", err
 	}
+	name = name[max(0, len(name)-maxName):]
 	path := filepath.Join(dir, name)
 	for n := 1; ; n++ {
 		if _, err := os.Lstat(path); os.IsNotExist(err) {
 			return path, nil
+		} else if err != nil {
+			return "", err
 		}
 		path = filepath.Join(dir, name+"-"+strconv.Itoa(n))
 	}
