@@ -39,11 +39,16 @@ var errDeleted = message.NewKind("bad-deleted", "the list of deleted queues cann
 
 // covers reports whether a record at a physical offset belongs to a deleted generation of its queue.
 func (d *deletions) covers(topic []byte, id int32, pos int64) bool {
-	all := d.at.Load()
-	if all == nil || len(*all) == 0 {
-		return false
+	all := d.positions()
+	return len(all) > 0 && pos < all[Deletion{Topic: string(topic), QueueID: id}]
+}
+
+// positions returns the present value of at.
+func (d *deletions) positions() map[Deletion]int64 {
+	if all := d.at.Load(); all != nil {
+		return *all
 	}
-	return pos < (*all)[Deletion{Topic: string(topic), QueueID: id}]
+	return nil
 }
 
 // load reads the file, if there is one.

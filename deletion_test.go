@@ -219,3 +219,31 @@ func TestDeletedEventMayUseStore(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// Two deletions replace the file of tombstones twice, and the file system can give it its former inode.
+func TestReaderFollowsDeletionsInPairs(t *testing.T) {
+	ctx, dir := context.Background(), t.TempDir()
+	s := storetest.Create(t, dir, warmlog.Options{})
+	for id := range int32(8) {
+		storetest.Append(t, s, "orders", id, 0, 1)
+	}
+	reader := storetest.Open(t, dir, warmlog.Options{})
+	for id := int32(0); id < 8; id += 2 {
+		must(t, s.DeleteQueue(ctx, "orders", id))
+		must(t, s.DeleteQueue(ctx, "orders", id+1))
+		storetest.Append(t, s, "other", id, 0, 1)
+		if end, err := reader.QueueEnd(ctx, "orders", id); end != 0 || err != nil {
+			t.Errorf("deleted queue %d ends at %d, %v", id, end, err)
+		}
+	}
+}
+
+// Open removes the files of a deleted queue. A master must not be able to name a directory outside of the store.
+func TestTombstoneCannotNameAnotherDirectory(t *testing.T) {
+	s := storetest.Create(t, t.TempDir(), warmlog.Options{Role: getmessage.Slave})
+	for _, topic := range []string{"", "..", "../../other/consumequeue/orders", "a\x00"} {
+		if err := s.Replica().ApplyDeletions([]warmlog.Deletion{{Topic: topic, Position: 1 << 40}}); !errors.Is(err, warmlog.ErrInvalid) {
+			t.Errorf("topic %q: %v", topic, err)
+		}
+	}
+}

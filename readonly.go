@@ -1,6 +1,7 @@
 package warmlog
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"math"
@@ -185,18 +186,15 @@ func (s *Store) followTruncation() error {
 
 // followDeletions deletes the queues that another process has deleted.
 func (s *Store) followDeletions() error {
-	st, err := os.Stat(s.paths.Deleted())
-	if err != nil || s.deletedFile != nil && os.SameFile(st, s.deletedFile) {
-		return nil // each change replaces the file
+	content, err := os.ReadFile(s.paths.Deleted()) // inode, size and time can be the same after a change
+	if err != nil || bytes.Equal(content, s.deletedFile) {
+		return nil
 	}
-	known := map[Deletion]int64{}
-	for _, one := range s.deleted.list() {
-		known[queueOf(one)] = one.Position
-	}
+	known := s.deleted.positions()
 	if err := s.deleted.load(s.paths.Deleted()); err != nil {
 		return err
 	}
-	s.deletedFile = st
+	s.deletedFile = content
 	for _, one := range s.deleted.list() {
 		q := s.queues.Get(one.Topic, one.QueueID)
 		if at, ok := known[queueOf(one)]; q != nil && (!ok || at != one.Position) {

@@ -211,13 +211,10 @@ func (s *Store) applyDeletions(list []Deletion) ([]Deletion, error) {
 	if s.Role() != getmessage.Slave {
 		return nil, fmt.Errorf("%w: the store is the master", ErrRole)
 	}
-	known := map[Deletion]int64{}
-	for _, one := range s.Deletions() {
-		known[queueOf(one)] = one.Position
-	}
+	known := s.deleted.positions()
 	var news []Deletion
 	for _, one := range list {
-		if one.Topic == "" || one.QueueID < 0 {
+		if !consumequeue.Valid([]byte(one.Topic), one.QueueID) {
 			return nil, fmt.Errorf("%w: deletion of %q/%d", ErrInvalid, one.Topic, one.QueueID)
 		}
 		if at, there := known[queueOf(one)]; there && at >= one.Position {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -88,8 +87,8 @@ type Store struct {
 	fall atomic.Pointer[layout.TimeFall]
 
 	// The state of following another process, guarded by dispatcher.mu.
-	listed      time.Time   // when the segments were last listed
-	deletedFile os.FileInfo // the last deletions file that was read
+	listed      time.Time // when the segments were last listed
+	deletedFile []byte    // content of the file of tombstones
 
 	mu        sync.Mutex
 	notes     []string                   // guarded by mu
