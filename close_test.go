@@ -4,10 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
+	"os"
+	"strings"
+	"sync"
 	"testing"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/storetest"
 )
 
@@ -51,4 +56,56 @@ func TestCloseDuringLongCalls(t *testing.T) {
 			})
 		}
 	}
+}
+
+// logWriter passes each line of a logger to a function.
+type logWriter func(line string)
+
+func (f logWriter) Write(p []byte) (int, error) {
+	f(string(p))
+	return len(p), nil
+}
+
+// A queue of another engine has lost its file, so that its next message needs a scan of the whole log. Close ends that
+// scan, and no message is lost.
+func TestCloseEndsScanForQueue(t *testing.T) {
+	storetest.Each(t, map[string]getmessage.Role{"master": getmessage.Master, "slave": getmessage.Slave}, func(t *testing.T, role getmessage.Role) {
+		ctx, dir := context.Background(), t.TempDir()
+		old := storetest.New(t, dir, storetest.Options{SegmentSize: 1 << 16, QueueFileSize: 20 * 100})
+		old.Add("orders", 0, 200)
+		old.Fill("other", 1, 3<<16+1000)
+		old.Close()
+		file, _ := old.QueueFile("orders", 0, 0)
+		must(t, os.Remove(file))
+
+		scanning, closing := make(chan struct{}), make(chan struct{})
+		scan, resume := sync.OnceFunc(func() { close(scanning) }), sync.OnceFunc(func() { close(closing) })
+		pause := logWriter(func(line string) {
+			if strings.Contains(line, "reading the log for a queue") {
+				scan()
+				<-closing
+			}
+		})
+		s := storetest.Create(t, dir, warmlog.Options{Role: role, CheckBytes: 1, Logger: slog.New(slog.NewTextHandler(pause, nil)),
+			Events: warmlog.Events{Closing: func(string) { resume() }}})
+		m, appended, want := storetest.Message("orders", 0, 1, 200), make(chan error, 1), int64(1)
+		if role == getmessage.Slave {
+			must(t, s.Replica().AppendRaw(ctx, old.Pos(), old.Encode(m, 1, old.Pos(), old.Time)))
+			want++
+		} else {
+			go func() {
+				_, err := s.Append(ctx, m)
+				appended <- err
+			}()
+		}
+		<-scanning
+		must(t, s.Close())
+		if role == getmessage.Master && !errors.Is(<-appended, warmlog.ErrClosed) {
+			t.Error("the append did not fail with ErrClosed")
+		}
+		if state, err := layout.ReadState(old.Paths.State()); err != nil || state.Dispatched != old.Pos() {
+			t.Errorf("Close waited for the scan: %+v, %v", state, err)
+		}
+		storetest.Whole(t, storetest.Create(t, dir, warmlog.Options{}), "orders", 0, want)
+	})
 }

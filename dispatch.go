@@ -111,7 +111,7 @@ const stallRetry = 50 * time.Millisecond
 
 // run dispatches new records until ctx ends.
 func (d *dispatcher) run(ctx context.Context) {
-	for {
+	for ctx.Err() == nil {
 		for d.step() {
 		}
 		if d.stalled.Load() != nil {
@@ -192,7 +192,7 @@ func (d *dispatcher) step() bool {
 		d.store.condition(false, Condition{Name: DispatchWaits})
 		d.store.w.appender.Wake()
 	}
-	if err != nil {
+	if err != nil && !errors.Is(err, ErrClosed) { // after ErrClosed the next Open dispatches the rest
 		d.store.fail(fmt.Errorf("dispatch at %d: %w", end, err))
 	}
 	d.rebuildGaps(context.Background())

@@ -225,6 +225,9 @@ func (l queueLog) Scan(ctx context.Context, topic string, id int32, from, to int
 	}
 	s.options.Logger.Info("reading the log for a queue", "topic", topic, "queue", id, "from", from, "to", to)
 	return s.records(ctx, from, to, func(v *message.View, pos int64) error {
+		if s.closed.Load() { // Close waits for appends and for dispatch
+			return ErrClosed
+		}
 		for p := range v.Places() {
 			if p.QueueID == id && string(p.Topic) == topic && !s.deleted.covers(p.Topic, id, pos) {
 				if err := found(p.Offset, s.entryOf(v, pos)); err != nil {
