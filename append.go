@@ -203,7 +203,7 @@ func (s *Store) write(ctx context.Context, b *appendBatch, buffered bool, ms ...
 	if err := s.accepts(); err != nil && (b.priority == Ordinary || s.failed() != nil) {
 		return err
 	}
-	if err := s.busy(); err != nil {
+	if err := s.busy(); err != nil || len(ms) == 0 {
 		return err
 	}
 	now := s.options.Clock().UnixMilli()

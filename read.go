@@ -229,5 +229,5 @@ func (s *Store) RecordAt(off int64) (int64, error) {
 	if _, _, err := s.log.ReadRecord(off, 0, nil); err == nil {
 		return off, nil
 	}
-	return s.log.Segment(off).Base, nil
+	return off - off%s.log.SegmentSize(), nil
 }

@@ -332,7 +332,7 @@ func (r *recovery) continues(scan *commitlog.Scanner) bool {
 	switch {
 	case at < r.durable && scan.Resync(nil):
 	case at < r.durable && at < r.last:
-		scan.Skip(s.log.Segment(at).Base + s.log.SegmentSize())
+		scan.Skip(at - at%s.log.SegmentSize() + s.log.SegmentSize())
 	case scan.Unwritten(), r.noted && r.durable == s.state.Durable && s.noRecordEndsAt(r.durable):
 		return false // the log is older than the state
 	case at < r.durable && r.noted: // the last records are corrupt
