@@ -116,3 +116,24 @@ func TestCheckpointsBehindACorruptMessage(t *testing.T) {
 		}
 	}
 }
+
+// A corrupt entry can point into a deleted segment. Its message is still in the log, and must not count as expired.
+func TestEntryThatPointsBelowTheLogIsRebuilt(t *testing.T) {
+	ctx, dir := context.Background(), t.TempDir()
+	s := storetest.Create(t, dir, warmlog.Options{Retention: warmlog.Retention{MaxBytes: 1 << 17}})
+	end := storetest.Append(t, s, "orders", 0, 0, 1000)
+	_, err := s.Retain(ctx)
+	must(t, err)
+	must(t, s.Close())
+	file := filepath.Join(consumequeue.Dir(layout.Store(dir).ConsumeQueue(), "orders", 0), layout.FileName(900*consumequeue.EntrySize))
+	storetest.WriteAt(t, file, 50*consumequeue.EntrySize, make([]byte, 8))
+	s = storetest.Create(t, dir, warmlog.Options{})
+	var b getmessage.Batch
+	defer b.Release()
+	for off := int64(940); off < end; off = b.NextOffset {
+		must(t, s.Pull(ctx, &getmessage.Request{Topic: "orders", Offset: off}, &b))
+		if n := int64(len(b.Records())); n != b.NextOffset-off {
+			t.Fatalf("%d messages from %d to %d", n, off, b.NextOffset)
+		}
+	}
+}

@@ -187,6 +187,9 @@ func (s *twinScan) entry(e consumequeue.Entry, off int64, healed bool) outcome {
 		return s.passed(getmessage.NoMatchedMessage)
 	}
 	if e.Offset < s.logMin { // below the minimum offset of the log
+		if !healed {
+			return s.wrong(e, off, healed)
+		}
 		s.reach(e)
 		s.skipUntil = s.logMin
 		return s.passed(getmessage.MessageWasRemoving)
@@ -235,6 +238,9 @@ func (s *twinScan) wrong(e consumequeue.Entry, off int64, healed bool) outcome {
 		}
 		if right, ok := s.healed(off); ok && right != e {
 			return s.entry(right, off, true)
+		}
+		if real(e) && e.Offset < s.logMin {
+			return s.entry(e, off, true)
 		}
 	}
 	if s.strict {

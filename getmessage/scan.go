@@ -221,6 +221,9 @@ func (s *scan) failed(ctx context.Context, e consumequeue.Entry, off int64, rebu
 	var segment *message.CorruptionError // that is out of service
 	switch {
 	case errors.Is(err, ErrRemoved):
+		if low, _, _ := s.q.Bounds(ctx); off >= low && !rebuilt { // the message has not expired, so its entry is wrong
+			return s.corrupt(ctx, e, off, rebuilt, consumequeue.ErrEntry)
+		}
 		s.use(e)
 		s.skipUntil, _ = s.Log.Bounds()
 		s.skipped(MessageWasRemoving)
