@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/fsutil"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/message"
@@ -54,6 +55,9 @@ func Repair(ctx context.Context, dir string, o warmlog.Options, dryRun bool) (*R
 		return r, err
 	}
 	paths := layout.Store(dir)
+	if named, _ := consumequeue.List(paths.ConsumeQueue()); o.QueueFileSize == 0 { // all files may go to quarantine
+		o.QueueFileSize = consumequeue.FindFileSize(paths.ConsumeQueue(), named)
+	}
 	lock, err := layout.AcquireLock(paths)
 	if err != nil {
 		return nil, err
