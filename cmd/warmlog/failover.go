@@ -26,6 +26,7 @@ const (
 	failoverBody      = 4096    // bytes; the first eight are the message's number
 	failoverThreshold = 2 << 20 // the master sends consumers that are farther behind to the slave
 	failoverTimeout   = time.Minute
+	sendInterval      = time.Second / 2000
 	retryPause        = 5 * time.Millisecond
 )
 
@@ -72,6 +73,7 @@ type failover struct {
 	brokers [2]brokerProcess
 	sent    atomic.Int64 // acknowledged messages
 	slow    atomic.Bool  // the consumer is slower than the producer
+	paced   atomic.Bool  // the consumer also waits for the producer, so that it falls behind on a slow machine, too
 
 	mu       sync.Mutex
 	received map[uint64]bool // by the number of the message; guarded by mu
@@ -126,20 +128,21 @@ func (f *failover) play(ctx context.Context, phase time.Duration) error {
 		event string
 		begin func() error
 		from  int
+		paced bool
 	}{
-		{"the consumer reads from the master", func() error { return nil }, 0},
+		{"the consumer reads from the master", func() error { return nil }, 0, false},
 		{fmt.Sprintf("the consumer becomes slow; when it is %s behind, the master sends it to the slave", size(failoverThreshold)), func() error {
 			f.slow.Store(true)
 			return nil
-		}, 1},
+		}, 1, true},
 		{"the master was killed; the consumer reads on from the slave", func() error {
 			f.brokers[0].kill()
 			return nil
-		}, 1},
+		}, 1, false},
 		{"the master has started again, and the consumer is fast again", func() error {
 			f.slow.Store(false)
 			return f.start(0)
-		}, 0},
+		}, 0, false},
 	} {
 		if err := p.begin(); err != nil {
 			return err
@@ -148,6 +151,7 @@ func (f *failover) play(ctx context.Context, phase time.Duration) error {
 		f.mu.Lock()
 		before := f.from[p.from]
 		f.mu.Unlock()
+		f.paced.Store(p.paced)
 		if err := f.wait(ctx, phase, func() bool { return f.from[p.from] > before }); err != nil {
 			return err
 		}
@@ -301,7 +305,7 @@ func (c *brokerClient) close() {
 func (f *failover) produce(ctx context.Context) {
 	var c brokerClient
 	defer c.close()
-	tick := time.NewTicker(time.Second / 2000)
+	tick := time.NewTicker(sendInterval)
 	defer tick.Stop()
 	for ctx.Err() == nil {
 		<-tick.C
@@ -338,8 +342,17 @@ func (f *failover) consume(ctx context.Context) {
 		next, _ = answer.Fields.Get("nextBeginOffset")
 		id, _ = strconv.Atoi(named)
 		if f.slow.Load() {
-			time.Sleep(time.Duration(n) * time.Second / 500)
+			f.process(ctx, n)
 		}
+	}
+}
+
+// process takes four times as long for n messages as the producer.
+func (f *failover) process(ctx context.Context, n int) {
+	goal := f.sent.Load() + 4*int64(n)
+	time.Sleep(4 * time.Duration(n) * sendInterval)
+	for f.paced.Load() && f.sent.Load() < goal && ctx.Err() == nil {
+		time.Sleep(retryPause)
 	}
 }
 
