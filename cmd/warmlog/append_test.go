@@ -187,7 +187,7 @@ func TestAppendToAStoreThatFails(t *testing.T) {
 		p := start(t, "append", dir, "--topic", "orders", "--segment-size", "65536", mode)
 		p.append("first")
 		for _, name := range []string{"commitlog", "warmlog"} { // no further segment can be created
-			if err := os.RemoveAll(filepath.Join(dir, name)); err != nil {
+			if err := os.Rename(filepath.Join(dir, name), filepath.Join(dir, name+".gone")); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/warmlog/warmlog/internal/etcdtest"
 	"github.com/warmlog/warmlog/replication"
@@ -25,7 +26,7 @@ func TestClusterShowsLeaderAndInSyncSet(t *testing.T) {
 		t.Errorf("a new cluster: exit %d, %s", code, errOut)
 	}
 
-	l, err := etcdlease.Open(etcdlease.Options{Endpoints: []string{etcd}, Cluster: "DefaultCluster/broker-a"})
+	l, err := etcdlease.Open(etcdlease.Options{Endpoints: []string{etcd}, Cluster: "DefaultCluster/broker-a", TTL: time.Hour})
 	must(err)
 	defer l.Close()
 	c, err := l.Watch(context.Background(), 0)

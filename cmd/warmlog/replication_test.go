@@ -115,7 +115,7 @@ func TestReplicateReportsWhyItDoesNotFollow(t *testing.T) {
 func TestMasterWaitsForSlaves(t *testing.T) {
 	t.Parallel()
 	dirs := []string{t.TempDir(), t.TempDir()}
-	master := startMaster(t, dirs[0], "--acks", "1", "--ack-flushed")
+	master := startMaster(t, dirs[0], "--acks", "1", "--ack-flushed", "--ack-timeout", "1h")
 	master.reports("master: too few slaves: 0 of 1")
 	slave := startSlave(t, dirs[1], master)
 	end := master.fill(50)

@@ -10,9 +10,10 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
-	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/storetest"
 	"golang.org/x/sys/unix"
 )
 
@@ -79,6 +80,7 @@ func TestAppendThatHangs(t *testing.T) {
 			p.signal(row.second)
 		}
 		p.reports(row.says)
+		_ = p.Wait() // reading the output earlier would let the shutdown continue
 		acks := strings.Count(p.exit(row.code), "\n")
 		if inspected(t, dir).Clean {
 			t.Errorf("%+v: the store counts as closed", row)
@@ -134,7 +136,7 @@ func TestRepeatedSignalCountsOnce(t *testing.T) {
 	signals <- syscall.SIGTERM
 	signals <- syscall.SIGTERM
 	close(signals)
-	exitOnSecondSignal(signals, func() {})
+	synctest.Test(t, func(*testing.T) { exitOnSecondSignal(signals, func() {}) }) // no time passes
 }
 
 // A broker shuts down while a consumer waits for a message.
@@ -147,9 +149,7 @@ func TestServeShutsDownInOrder(t *testing.T) {
 		_, err := conn.Call(context.Background(), longPoll(0))
 		polled <- err
 	}()
-	if a, err := conn.Call(context.Background(), command(remoting.GetBrokerRuntimeInfo, nil)); err != nil || a.Code != remoting.Success {
-		t.Error(a, err)
-	}
+	storetest.Await(t, "the long poll", func() bool { return runtimeInfo(t, conn, "heldPulls") == 1 })
 	p.stop()
 	if err := <-polled; err == nil {
 		t.Error("the long poll was answered")

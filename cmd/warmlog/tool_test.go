@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -132,8 +133,11 @@ func start(t *testing.T, args ...string) *process {
 
 func prepare(t *testing.T, args ...string) *process {
 	t.Helper()
+	if slices.Contains([]string{"append", "master", "replicate", "serve"}, args[0]) {
+		args = slices.Concat(args[:1], []string{"--grace", "1h"}, args[1:]) // for a slow disk
+	}
 	p := &process{Cmd: exec.Command(os.Args[0], args...), t: t, err: &output{}}
-	p.Env = append(os.Environ(), asTool+"=1")
+	p.Env = append(os.Environ(), asTool+"=1", "GORACE=atexit_sleep_ms=0") // the default delays each exit by a second
 	p.Stderr = p.err
 	var err error
 	if p.in, err = p.StdinPipe(); err != nil {
@@ -152,7 +156,10 @@ func (p *process) start() error {
 	err = p.Start()
 	write.Close()
 	if err == nil {
-		p.t.Cleanup(func() { _ = p.Process.Kill() })
+		p.t.Cleanup(func() {
+			_ = p.Process.Kill()
+			_ = p.Wait() // before its directory is removed
+		})
 	}
 	return err
 }
