@@ -78,11 +78,11 @@ func (m *master) beginEpoch(newEpoch bool, minNumber int64) error {
 func (m *master) openLog(ctx context.Context) error {
 	n := m.n
 	end := n.log.Ends().Written
+	m.from.Store(end) // before the role: a caller that sees the role may use AcceptedFrom
 	if err := n.log.SetRole(ctx, getmessage.Master); err != nil {
 		return err
 	}
 	m.confirmed.Store(-1)
-	m.from.Store(end)
 	if m.showsConfirmed() {
 		if err := n.log.SetVisibleLimit(end); err != nil { // SetRole has removed the limit
 			return err
