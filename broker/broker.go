@@ -186,7 +186,7 @@ func (b *Broker) gone(c *remoting.Conn) {
 
 // keep saves the tables, sends them to the other brokers, and removes silent clients, until ctx ends.
 func (b *Broker) keep(ctx context.Context) {
-	tick, share := time.NewTicker(saveInterval), time.NewTicker(shareInterval)
+	tick, share := time.NewTicker(b.o.saveInterval), time.NewTicker(shareInterval)
 	defer tick.Stop()
 	defer share.Stop()
 	b.documentsChanged()

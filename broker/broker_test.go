@@ -236,7 +236,9 @@ func TestManyLongPolls(t *testing.T) {
 	var calls sync.WaitGroup
 	for range pulls {
 		calls.Go(func() {
-			_, _ = c.conn.Call(context.Background(), command(remoting.PullMessage, pullFields("billing", "Orders", 0, 1, 20000)...)) // fails when conn is closed
+			for err := error(nil); err == nil; { // a poll can time out before the last one has begun
+				_, err = c.conn.Call(context.Background(), command(remoting.PullMessage, pullFields("billing", "Orders", 0, 1, 20000)...))
+			}
 		})
 	}
 	for !strings.Contains(string(c.ask(remoting.GetBrokerRuntimeInfo, "").Body), fmt.Sprintf(`"heldPulls":"%d"`, pulls)) {
@@ -320,6 +322,7 @@ func TestBatch(t *testing.T) {
 // A message that a consumer sends back is delivered again after a delay, here a second. After too many retries, or with
 // the level -1, it is stored in the topic of the dead letters.
 func TestRetriedMessagesAreDelayed(t *testing.T) {
+	t.Parallel() // mostly waits
 	b := open(t, broker.Options{})
 	c := connect(t, b)
 	id, _ := c.send("Orders", 0, "hard").Fields.Get("msgId")

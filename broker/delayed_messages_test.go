@@ -27,7 +27,7 @@ func delivered(t testing.TB, b *broker.Broker, level int32, end int64) (all []st
 		must(t, err)
 		return delays.Table[level] >= end
 	})
-	must(t, b.Store().Dispatch(context.Background()))
+	b.Scheduler().Wake() // the progress may be from a file or a former master, and ahead of the log
 	for v, err := range b.Store().Messages(context.Background(), "Orders", 0, 0) {
 		must(t, err)
 		all = append(all, string(v.Body()))
@@ -194,6 +194,7 @@ func TestDelayedMessagesWithChangedLevels(t *testing.T) {
 	must(t, b.Close())
 
 	o.DelayLevels = []time.Duration{time.Millisecond}
+	o.Store.Retention = warmlog.Retention{} // its first run could follow the first deliveries
 	b = open(t, o)
 	var got []string
 	for _, body := range delivered(t, b, 3, messages) {

@@ -4,10 +4,10 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"runtime"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/nameservice"
@@ -44,11 +44,12 @@ func (g *group) options(dir string, id int64) broker.Options {
 	return o
 }
 
-// begin opens a broker. If it is a master, slaves follow it from now on.
+// begin opens a broker. If it is a master, it accepts messages, and slaves follow it from now on.
 func (g *group) begin(dir string, id int64) *broker.Broker {
 	b := begin(g.t, g.options(dir, id))
 	if id == 0 {
 		g.lead(b)
+		must(g.t, b.Node().Ready(g.t.Context()))
 	}
 	return b
 }
@@ -61,7 +62,7 @@ func (g *group) lead(b *broker.Broker) {
 // until waits for a condition, without a time limit of its own.
 func until(condition func() bool) {
 	for !condition() {
-		runtime.Gosched()
+		time.Sleep(time.Millisecond)
 	}
 }
 
@@ -71,24 +72,23 @@ func TestPromote(t *testing.T) {
 	service, table := names(t)
 	g, old := &group{t: t}, t.TempDir()
 	o := g.options(old, 0)
-	o.NameServers = []string{service}
+	o.NameServers, o.DelayLevels = []string{service}, []time.Duration{time.Hour}
 	master := begin(t, o)
 	g.lead(master)
 	o = g.options(t.TempDir(), 1)
-	o.NameServers = []string{service}
+	o.NameServers, o.DelayLevels = []string{service}, []time.Duration{time.Millisecond}
 	slave := begin(t, o)
 	defer func() { must(t, slave.Close()) }()
 	at, there := connect(t, master), connect(t, slave)
 	at.consumer("billing", "Orders")
 	const delayed = 20
 	for i := range delayed {
-		at.send("Orders", 0, fmt.Sprint(i), "DELAY", "1") // one second: usually the master has stopped by then
+		at.send("Orders", 0, fmt.Sprint(i), "DELAY", "1")
 	}
 	if a := there.send("Orders", 0, "x"); a.Code != remoting.ServiceNotAvailable {
 		t.Errorf("a slave accepts a message: %+v", a)
 	}
-	until(func() bool { return slave.Store().Replica().Ends().Written == master.Store().Replica().Ends().Written })
-	until(func() bool { return there.pull("billing", "Orders", 0, 0, 0).Code == remoting.PullNotFound }) // it has the topic
+	follows(slave, master)
 	must(t, master.Close())
 
 	if a := there.ask(remoting.UpdateBrokerConfig, "brokerId=0\n"); a.Code != remoting.Success {
@@ -103,22 +103,14 @@ func TestPromote(t *testing.T) {
 		_, end, _ := slave.Store().QueueBounds(context.Background(), "Orders", 0)
 		return end >= delayed
 	})
-	got := there.read("billing", 0)
-	next := 0 // messages may be delivered twice, if the old master had begun
-	for _, body := range got {
-		if body == fmt.Sprint(next) {
-			next++
-		}
-	}
-	if next < delayed {
+	if got := there.read("billing", 0); fmt.Sprint(got) != fmt.Sprint(numbers(0, delayed)) {
 		t.Errorf("delayed messages are delivered as %q", got)
 	}
 
 	former := g.begin(old, 2)
 	defer func() { must(t, former.Close()) }()
 	there.send("Orders", 1, "of the new master")
-	until(func() bool { return former.Store().Replica().Ends().Written == slave.Store().Replica().Ends().Written })
-	must(t, former.Store().Dispatch(context.Background()))
+	follows(former, slave)
 	c := connect(t, former)
 	until(func() bool { return c.pull("billing", "Orders", 1, 0, 0).Code == remoting.Success })
 }
@@ -132,12 +124,12 @@ func TestSlavesFollowPromotedMaster(t *testing.T) {
 		all[id] = begin(t, broker.Options{ID: int64(id), NameServers: []string{service}})
 	}
 	connect(t, all[0]).send("Orders", 0, "x")
-	until(func() bool { return all[2].Store().Replica().Ends().Written == all[0].Store().Replica().Ends().Written })
-	until(func() bool { return all[1].Store().Replica().Ends().Written == all[0].Store().Replica().Ends().Written })
+	follows(all[2], all[0])
+	follows(all[1], all[0])
 	must(t, all[0].Close())
 	must(t, all[1].Promote(context.Background(), false))
 	connect(t, all[1]).send("Orders", 0, "y")
-	until(func() bool { return all[2].Store().Replica().Ends().Written == all[1].Store().Replica().Ends().Written })
+	follows(all[2], all[1])
 	must(t, all[1].Close())
 	must(t, all[2].Close())
 }

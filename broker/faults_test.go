@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
@@ -26,6 +27,9 @@ func (c client) commit(group, topic string, queue int, offset int64) {
 func (c client) committed(group, topic string, queue int) int64 {
 	c.t.Helper()
 	a := c.ask(remoting.QueryConsumerOffset, "", "consumerGroup", group, "topic", topic, "queueId", queue, "setZeroIfNotFound", false)
+	if a.Code == remoting.SystemBusy { // the master takes seconds to start
+		return c.committed(group, topic, queue)
+	}
 	if a.Code != remoting.Success {
 		return -1
 	}
@@ -85,7 +89,7 @@ func TestCloseUnderLoad(t *testing.T) {
 // After a restart, a broker has its topics, groups and progress. They are stored in RocketMQ's files.
 func TestRestart(t *testing.T) {
 	dir := t.TempDir()
-	b := begin(t, broker.Options{Dir: dir})
+	b := begin(t, broker.Options{Dir: dir, DelayLevels: []time.Duration{time.Millisecond}})
 	c := connect(t, b)
 	c.consumer("billing", "Orders")
 	c.send("Orders", 0, "one")
@@ -115,7 +119,8 @@ func TestRestart(t *testing.T) {
 		t.Errorf("delayOffset.json: %v", delays.Table)
 	}
 
-	b = open(t, broker.Options{Dir: dir})
+	b = open(t, broker.Options{Dir: dir, DelayLevels: []time.Duration{time.Millisecond}})
+	b.Scheduler().Wake()
 	c = connect(t, b)
 	if at := c.committed("billing", "Orders", 0); at != 1 {
 		t.Errorf("the group continues at %d", at)

@@ -32,6 +32,7 @@ func (c client) pullAsGo(subscription string) string {
 }
 
 func TestSQLIsNeverReadAsTags(t *testing.T) {
+	t.Parallel() // mostly waits
 	expect := func(what, got, want string) {
 		t.Helper()
 		if got != want {
@@ -43,6 +44,7 @@ func TestSQLIsNeverReadAsTags(t *testing.T) {
 	c := connect(t, b)
 	c.send("T", 0, "one", "n", "1", "TAGS", "a=1")
 	c.send("T", 0, "two", "n", "2")
+	must(t, b.Store().Dispatch(t.Context()))
 	expect("before the heartbeat", c.pullAsGo("n > 1"), "0 [two]")
 	expect("a tag that is valid SQL", c.pullAsGo("a=1"), "0 [one]")
 	c.subscribeSQL("n > 1", 1)

@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
@@ -74,13 +73,15 @@ func TestLostTablesReturnFromTheSlave(t *testing.T) {
 	for name, snapshot := range map[string]bool{"lost": false, "old snapshot": true} {
 		t.Run(name, func(t *testing.T) {
 			g, dir := &group{t: t}, t.TempDir()
-			config, copied := filepath.Join(dir, "config"), filepath.Join(t.TempDir(), "config")
+			config, copied := filepath.Join(dir, "config"), t.TempDir()
 			master, slave := g.begin(dir, 0), g.begin(t.TempDir(), 1)
 			defer func() { must(t, slave.Close()) }()
 			at, there := connect(t, master), connect(t, slave)
 			at.send("Deleted", 0, "x")
 			at.ask(remoting.UpdateAndCreateGroup, `{"groupName":"deleted"}`)
-			must(t, os.CopyFS(copied, os.DirFS(config)))
+			for _, name := range []string{"topics.json", "subscriptionGroup.json"} { // temporary files come and go
+				must(t, os.Link(filepath.Join(config, name), filepath.Join(copied, name)))
+			}
 			at.ask(remoting.UpdateAndCreateTopic, "", "topic", "Orders", "readQueueNums", 7, "writeQueueNums", 7, "perm", 6)
 			at.send("Orders", 0, "x")
 			at.ask(remoting.UpdateAndCreateGroup, `{"groupName":"billing"}`)
@@ -157,15 +158,12 @@ func TestSlaveSavesTopicsAtOnce(t *testing.T) {
 	g, dir := &group{t: t}, t.TempDir()
 	master := g.begin(t.TempDir(), 0)
 	defer func() { must(t, master.Close()) }()
-	slave := g.begin(dir, 1)
-	defer func() { must(t, slave.Close()) }()
-	began := time.Now()
+	o := g.options(dir, 1)
+	o.DisablePeriodicSaves()
+	open(t, o)
 	connect(t, master).send("Orders", 0, "x")
 	until(func() bool {
 		topics, _, err := progress.LoadTopics(filepath.Join(dir, "config", "topics.json"))
 		return err == nil && topics.Table["Orders"].ReadQueues > 0
 	})
-	if took := time.Since(began); took > 4*time.Second { // progress is saved every 5 s
-		t.Errorf("the slave has saved the topic after %v", took)
-	}
 }

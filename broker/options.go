@@ -89,6 +89,8 @@ type Options struct {
 	// is nil. The default of Limits.MemoryMessages is 1024, so that a consumer gets as many messages as it requests.
 	Store  warmlog.Options
 	Logger *slog.Logger // nil: logs are discarded
+
+	saveInterval time.Duration // set by tests
 }
 
 const (
@@ -129,6 +131,7 @@ func (o Options) withDefaults() (Options, error) {
 	}
 	o.Store.Limits.MemoryMessages = cmp.Or(o.Store.Limits.MemoryMessages, maxPullMessages)
 	o.MaxTable = cmp.Or(o.MaxTable, 8<<20)
+	o.saveInterval = cmp.Or(o.saveInterval, saveInterval)
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}

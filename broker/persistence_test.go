@@ -118,11 +118,10 @@ func TestRecreatedTopicAtMasterAndSlave(t *testing.T) {
 		c.send("Orders", 0, "new")
 	}
 	for range 2 {
-		until(func() bool { return slave.Store().Replica().Ends().Visible == master.Store().Replica().Ends().Visible })
+		follows(slave, master)
 		for _, b := range []*broker.Broker{master, slave} {
 			must(t, b.Store().Dispatch(context.Background()))
 			c := connect(t, b)
-			until(func() bool { return c.pull("g", "Orders", 0, 0, 0).Code != remoting.TopicNotExist })
 			var got []string // in several pulls, if it is taken for data on disk
 			a := c.pull("g", "Orders", 0, 0, 0)
 			for ; a.Code == remoting.Success; a = c.pull("g", "Orders", 0, int64(len(got)), 0) {

@@ -39,10 +39,11 @@ func (c client) resetOffset(group string, timestamp int64) *remoting.Command {
 	return c.ask(remoting.ResetOffset, "", "topic", "Orders", "group", group, "timestamp", timestamp, "isForce", true)
 }
 
-// follows waits until a slave has the log of its master.
+// follows waits until a slave has the log, the epoch, the topics and the groups of its master. They arrive in any order.
 func follows(slave, master *broker.Broker) {
 	until(func() bool {
-		return slave.Store().Replica().Ends().Visible == master.Store().Replica().Ends().Written
+		return slave.Store().Replica().Ends().Visible == master.Store().Replica().Ends().Written &&
+			slave.Node().Epoch() == master.Node().Epoch() && slave.HasTablesOf(master)
 	})
 }
 
@@ -69,6 +70,7 @@ func TestMasterGetsProgressOfSlave(t *testing.T) {
 	until(func() bool { return atSlave.committed("deleted", "Orders", 0) == 10 })
 	atMaster.ask(remoting.DeleteGroup, "", "groupName", "deleted", "cleanOffset", true)
 	until(func() bool { return atSlave.committed("deleted", "Orders", 0) == -1 })
+	follows(slave, master)
 	must(t, master.Close())
 	atSlave.commit("billing", "Orders", 0, 40)
 	sends(slave, "{0:40}")

@@ -57,6 +57,7 @@ func TestPromotionChangesRouteAtOnce(t *testing.T) {
 	}
 	until(route(0, 1))
 	for _, promoted := range []int{1, 0} {
+		follows(brokers[promoted], brokers[1-promoted])
 		must(t, brokers[promoted].Promote(context.Background(), false))
 		began := time.Now()
 		until(route(promoted, 1-promoted))

@@ -62,7 +62,8 @@ func TestColdReadsGoToUsableSlaves(t *testing.T) {
 
 	one := g.begin(t.TempDir(), 1)
 	defer func() { must(t, one.Close()) }()
-	until(func() bool { return sent("any", 0) == "[1]" })
+	until(func() bool { return master.UsableSlaves() == 1 })
+	expect("one slave", "[1]", sent("any", 0))
 	expect("7 is configured, but does not exist", "[1]", sent("seven", 0))
 
 	behind := &relay{to: g.ha.Load()}
@@ -77,7 +78,7 @@ func TestColdReadsGoToUsableSlaves(t *testing.T) {
 	o.NoSlaveRead = true
 	nine := begin(t, o)
 	defer func() { must(t, nine.Close()) }()
-	until(func() bool { return sent("any", 0) == "[1 2 7]" })
+	until(func() bool { return master.UsableSlaves() == 3 })
 	until(func() bool { return nine.Store().Replica().Ends().Visible == master.Store().Replica().Ends().Visible })
 	expect("9 must not be read", "[1 2 7]", sent("any", 0))
 	expect("7 is configured", "[7]", sent("seven", 0))
@@ -154,6 +155,7 @@ func (r *relay) pass(ctx context.Context, from, to net.Conn, down bool) {
 // A consumer at a slave waits for messages that the slave does not have yet, and returns to the master if the slave
 // cannot serve it.
 func TestPullFromLaggingSlave(t *testing.T) {
+	t.Parallel() // mostly waits
 	g := &group{t: t}
 	master, one := g.begin(t.TempDir(), 0), g.begin(t.TempDir(), 1)
 	defer func() { must(t, one.Close()) }()
@@ -166,7 +168,8 @@ func TestPullFromLaggingSlave(t *testing.T) {
 		c.send("Orders", 0, "x")
 	}
 	there, shut := connect(t, one), connect(t, closed)
-	until(func() bool { return there.pull("billing", "Orders", 0, 1, 0).Code == remoting.Success })
+	follows(one, master)
+	follows(closed, master)
 	for _, row := range []struct {
 		what        string
 		at          client
@@ -288,7 +291,7 @@ func TestConsumersStayAtOneBroker(t *testing.T) {
 // policy Distance, it is sent to the slave. Only RocketMQ's rules also do that after a pull without a match.
 func TestRoutingByPolicy(t *testing.T) {
 	const (
-		file = 1000 // entries of a queue file: a pull ends there
+		file = 100 // entries of a queue file: a pull ends there
 		far  = 100 << 10
 	)
 	for _, by := range []struct {
@@ -305,6 +308,7 @@ func TestRoutingByPolicy(t *testing.T) {
 			g := &group{t: t}
 			o := g.options(t.TempDir(), 0)
 			o.Rules, o.Store.Policy, o.Store.Memory = by.rules, by.policy, pagecache.ThresholdOptions{Bytes: far / 2}
+			o.Store.QueueFileSize = 20 * file
 			master := begin(t, o)
 			defer func() { must(t, master.Close()) }()
 			if p := master.Store().Prober(); by.policy == getmessage.Hybrid && !p.Known() {
@@ -320,10 +324,7 @@ func TestRoutingByPolicy(t *testing.T) {
 			c.send("Orders", 0, strings.Repeat("x", far))
 			c.send("Orders", 0, "last")
 			must(t, master.Store().Dispatch(context.Background()))
-			until(func() bool { // the slave has all messages
-				all := master.Node().Status().Slaves
-				return len(all) == 1 && all[0].Connected && all[0].Written != nil && *all[0].Written == master.Store().Replica().Ends().Visible
-			})
+			until(func() bool { return master.UsableSlaves() == 1 })
 			storetest.LockFiles(t, master.Store().Dir())
 			for i, pull := range []struct {
 				name   string

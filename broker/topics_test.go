@@ -67,7 +67,9 @@ func TestAttributes(t *testing.T) {
 
 // Delayed messages of a deleted topic are deleted, too. They are not delivered to a new topic with the same name.
 func TestDelayedMessagesOfDeletedTopic(t *testing.T) {
-	b := open(t, broker.Options{DelayLevels: []time.Duration{500 * time.Millisecond}})
+	o := broker.Options{DelayLevels: []time.Duration{time.Hour}}
+	hours := hourClock(&o)
+	b := open(t, o)
 	c := connect(t, b)
 	c.send("Orders", 0, "old")
 	c.send("Orders", 0, "old and late", "DELAY", "1")
@@ -75,6 +77,8 @@ func TestDelayedMessagesOfDeletedTopic(t *testing.T) {
 		t.Fatalf("%+v", a)
 	}
 	c.send("Orders", 0, "new and late", "DELAY", "1")
+	hours.Add(1)
+	b.Scheduler().Wake()
 	if got := delivered(t, b, 1, 2); fmt.Sprint(got) != "[new and late]" {
 		t.Errorf("%q", got)
 	}

@@ -22,6 +22,7 @@ func TestBookmarkIsNeverAheadOfTheOutput(t *testing.T) {
 		storetest.Must(t, err)
 		storetest.Must(t, b.Set(7))
 		time.Sleep(time.Second)
+		synctest.Wait() // for a save that is due at the same instant
 		out.Close()
 		storetest.Must(t, b.Set(8))
 		time.Sleep(time.Second)

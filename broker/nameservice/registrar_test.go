@@ -60,6 +60,7 @@ func TestSilentNameServerDelaysNothing(t *testing.T) {
 
 // A name server that restarts, or has removed the broker, has the registration again long before the next interval.
 func TestBrokerRegistersAgain(t *testing.T) {
+	t.Parallel() // mostly waits
 	s, address := serve(t, "127.0.0.1:0")
 	r, _ := registrar(t, address)
 	r.Wait(context.Background())

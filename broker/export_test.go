@@ -1,0 +1,32 @@
+package broker
+
+import "time"
+
+// LockHolder returns the client that has locked the first queue of a topic, or "".
+func (b *Broker) LockHolder(group, topic string) string {
+	b.locks.mu.Lock()
+	defer b.locks.mu.Unlock()
+	return b.locks.groups[group][queueKey{Topic: topic}].client
+}
+
+// DisablePeriodicSaves leaves only the saves that follow changes.
+func (o *Options) DisablePeriodicSaves() { o.saveInterval = 24 * time.Hour }
+
+// HasTablesOf reports whether the broker has all changes of topics and groups that another one has.
+func (b *Broker) HasTablesOf(other *Broker) bool {
+	topics, groups, _ := b.tables.snapshot()
+	theirTopics, theirGroups, _ := other.tables.snapshot()
+	lacksTopics, _ := topics.Merge(theirTopics.Configs)
+	lacksGroups, _ := groups.Merge(theirGroups.Configs)
+	return !lacksTopics && !lacksGroups
+}
+
+// UsableSlaves returns the number of slaves that have reported the whole log, and that consumers may read from.
+func (b *Broker) UsableSlaves() (n int) {
+	for _, p := range b.peers(nil, 0) {
+		if p.Alive && p.Readable && p.End == b.store.Replica().Ends().Written {
+			n++
+		}
+	}
+	return n
+}
