@@ -145,9 +145,8 @@ func (g *Group) bounds(ctx context.Context, st *journal.State, q queue) (low, hi
 	return low, high, err
 }
 
-// Seek makes the group continue at an offset of a queue, and ends its leases there. It returns when that has the store's
-// durability.
-func (g *Group) Seek(ctx context.Context, topic string, queueID int32, offset int64) error {
+// commitQueue calls change with a queue and its bounds, as [journal.Journal.Commit] does.
+func (g *Group) commitQueue(ctx context.Context, topic string, queueID int32, change func(st *journal.State, q queue, low, high int64) error) error {
 	if err := validQueue(topic, queueID); err != nil {
 		return err
 	}
@@ -157,6 +156,14 @@ func (g *Group) Seek(ctx context.Context, topic string, queueID int32, offset in
 		if err != nil {
 			return err
 		}
+		return change(st, q, low, high)
+	})
+}
+
+// Seek makes the group continue at an offset of a queue, and ends its leases there. It returns when that has the store's
+// durability.
+func (g *Group) Seek(ctx context.Context, topic string, queueID int32, offset int64) error {
+	return g.commitQueue(ctx, topic, queueID, func(st *journal.State, q queue, low, high int64) error {
 		return st.Write(ctx, nil, journal.Change{Op: journal.Clear, Key: q.leases}, journal.Change{Op: journal.Clear, Key: q.completed},
 			q.moveTo(min(max(offset, low), high)))
 	})
