@@ -60,6 +60,8 @@ func (b *Broker) acknowledge(t popTarget, all ...group.Lease) error {
 	if err != nil {
 		return err
 	}
+	b.pops.topic(t.topic).RLock()
+	defer b.pops.topic(t.topic).RUnlock()
 	defer b.commitPopped(leases, t)
 	return leases.Ack(b.ctx, all...)
 }

@@ -108,6 +108,8 @@ func (b *Broker) deleteTopic(r *remoting.Request, _ *remoting.Command) error {
 	if err := b.requireMaster(); err != nil {
 		return err
 	}
+	b.pops.topic(name).Lock()
+	defer b.pops.topic(name).Unlock()
 	_ = b.tables.setTopic(name, nil) // fails only if the table grows
 	b.progress().DeleteTopic(name)
 	if err := b.store.DeleteTopic(b.ctx, name); err != nil && !errors.Is(err, warmlog.ErrUnknownQueue) {

@@ -112,6 +112,7 @@
 // # Locks
 //
 //	Broker.sending → tables.saving → tables.mu
+//	pops.topics → tables.saving, pops.groups
 //	pops.groups → Broker.epochMu, tables.mu, the journal
 //	longPolls.mu → the store
 //	transactions.mu → the journal, or the mutex of progress.Consumers → the store

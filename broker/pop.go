@@ -34,7 +34,8 @@ const (
 
 // pops has the state of running pops.
 type pops struct {
-	groups [64]sync.Mutex // by the hash of a group's name; held while its position and its progress are compared
+	topics [64]sync.RWMutex // by the hash of a topic's name: see pops.topic
+	groups [64]sync.Mutex   // by the hash of a group's name; held while its position and its progress are compared
 
 	mu      sync.Mutex
 	waiting map[popTarget]int // number of long polls; guarded by mu
@@ -109,7 +110,8 @@ func (b *Broker) popGroup(t popTarget) (*group.Group, error) {
 }
 
 // requests checks the current settings, and returns a request for each queue. The first queue is a random one, so that a
-// backlog in one does not starve the others. Start is the first offset that was not popped.
+// backlog in one does not starve the others. Start is the first offset that was not popped. The caller holds the lock of
+// the topic while it uses that offset.
 func (p *popRequest) requests() ([]group.Request, error) {
 	topics, groups, _ := p.b.tables.snapshot()
 	topic, hasTopic := topics.Table[p.topic]
@@ -158,11 +160,13 @@ func (p *popRequest) requests() ([]group.Request, error) {
 // poll calls try whenever the queues may have messages, until it has found some or the deadline is over.
 func (p *popRequest) poll(try func([]group.Request) (bool, error)) (found bool, err error) {
 	for round := 0; ; round++ {
+		p.b.pops.topic(p.topic).RLock()
 		requests, err := p.requests()
-		if err != nil {
-			return false, err
+		if err == nil {
+			found, err = try(requests)
 		}
-		if found, err = try(requests); found || err != nil || !time.Now().Before(p.deadline) {
+		p.b.pops.topic(p.topic).RUnlock()
+		if found || err != nil || !time.Now().Before(p.deadline) {
 			return found, err
 		}
 		if round == 0 {
@@ -316,6 +320,8 @@ func (b *Broker) peek(r *remoting.Request, answer *remoting.Command) error {
 	if err != nil {
 		return err
 	}
+	b.pops.topic(p.topic).RLock()
+	defer b.pops.topic(p.topic).RUnlock()
 	requests, err := p.requests()
 	if err != nil {
 		return err

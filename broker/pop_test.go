@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -274,7 +275,6 @@ func TestPopContinuesAfterFailOver(t *testing.T) {
 	handles := c.pop("0 1 2", "maxMsgNums", 3)
 	c.ack(handles[0])
 	follows(slave, master)
-	until(func() bool { return next.hasGroup("G") && next.topicQueues("Orders") > 0 })
 	if a := next.popAsk(remoting.PopMessage); !strings.Contains(a.Remark, "slave") {
 		t.Errorf("the slave answers %+v", a)
 	}
@@ -291,6 +291,70 @@ func TestPopContinuesAfterFailOver(t *testing.T) {
 	if at := next.committed("G", "Orders", 0); at != 4 {
 		t.Errorf("the progress is %d", at)
 	}
+}
+
+// A producer creates a topic again while it is being deleted. Pops must not carry the old position over.
+func TestPopBeginsRecreatedTopicAtItsStart(t *testing.T) {
+	b := open(t, broker.Options{})
+	c, producer := connect(t, b), connect(t, b)
+	for range 10 {
+		c.sendNumbers(0, 1)
+		c.ack(c.pop("0", "queueId", 0)...)
+		var deleted atomic.Bool
+		var clients sync.WaitGroup
+		repeat := func(request func()) {
+			clients.Go(func() {
+				for !deleted.Load() {
+					request()
+				}
+			})
+		}
+		repeat(func() { producer.send("Orders", 1, "x") })
+		repeat(func() { c.popAsk(remoting.PopMessage, "queueId", 0) })
+		wantCode(t, c.ask(remoting.DeleteTopicInBroker, "", "topic", "Orders"), remoting.Success)
+		deleted.Store(true)
+		clients.Wait()
+	}
+}
+
+// The slave has the progress that follows a reset, but not the end of the log, in which a pop has applied the reset.
+func TestPopResetSurvivesLostEndOfLog(t *testing.T) {
+	g, dirs := &group{t: t}, []string{t.TempDir(), t.TempDir()}
+	master, slave := g.begin(dirs[0], 0), g.begin(dirs[1], 1)
+	c := connect(t, master)
+	c.sendNumbers(0, 3)
+	c.ack(c.pop("0 1 2")...)
+	follows(slave, master)
+	must(t, slave.Close())
+	c.resetOffset("G", 0)
+	c.ack(c.pop("0", "maxMsgNums", 1)...)
+	must(t, master.Close())
+	const file = "/config/consumerOffset.json"
+	must(t, os.Rename(dirs[0]+file, dirs[1]+file))
+
+	slave = g.begin(dirs[1], 1)
+	must(t, slave.Promote(t.Context(), true))
+	c = connect(t, slave)
+	c.pop("1", "maxMsgNums", 1)
+	must(t, slave.Close())
+	c = connect(t, open(t, g.options(dirs[1], 1)))
+	until(func() bool { return c.popAsk(remoting.PeekMessage).Code == remoting.Success })
+	c.pop("2") // the reset is not repeated
+}
+
+// Tools reset a group without members by a commit. One beyond the end of the queue moves the group only once.
+func TestPopFollowsCommits(t *testing.T) {
+	c := connect(t, open(t, broker.Options{}))
+	c.sendNumbers(0, 2)
+	c.ack(c.pop("0 1")...)
+	c.commit("G", "Orders", 0, 1)
+	c.pop("1")
+	c.pop("")
+	c.commit("G", "Orders", 0, 9)
+	c.pop("")
+	c.sendNumbers(2, 3)
+	c.pop("2")
+	c.pop("")
 }
 
 func TestConcurrentPopsGetEachMessageOnce(t *testing.T) {

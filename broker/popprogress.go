@@ -10,6 +10,9 @@ import (
 // A popping group has its exact position in the log. The broker also commits its oldest unacknowledged offset as its
 // progress. So statistics, retention, resets, slaves and the limit of the table treat it like a pulling group, and it can
 // change between both modes.
+//
+// The position has the stamp of the progress as its version. A lower version means that the log lacks a reset: a power cut
+// or fail-over can lose the end of the log, and keep the progress.
 
 // startMode says where a group without progress begins.
 type startMode byte
@@ -26,7 +29,19 @@ func (p *pops) lock(name string) *sync.Mutex {
 	return mu
 }
 
-// resume moves the group to its progress in a queue, if that was reset or pull consumers have advanced it. It returns the
+// topic returns the lock that the deletion of a topic holds. Requests hold it for reading while they use a position.
+// Otherwise they could apply it to the next topic with that name, and skip its first messages.
+func (p *pops) topic(name string) *sync.RWMutex {
+	return &p.topics[crc32.ChecksumIEEE([]byte(name))%uint32(len(p.topics))]
+}
+
+// resetPending reports whether the progress of a group was reset, and its position does not have that yet.
+func (b *Broker) resetPending(t popTarget, at group.Position) bool {
+	table := b.progress()
+	return table.IsReset(t.topic, t.group, t.queue) || table.Stamp(t.topic, t.group, t.queue) > at.Version
+}
+
+// resume moves the group to its progress in a queue, if that was reset or pull consumers have changed it. It returns the
 // first offset that was not popped, and whether the progress must be saved.
 func (p *popRequest) resume(queue int32) (next int64, changed bool, err error) {
 	b := p.b
@@ -35,62 +50,67 @@ func (p *popRequest) resume(queue int32) (next int64, changed bool, err error) {
 	if err != nil {
 		return 0, false, err
 	}
-	table := b.progress()
-	committed, ok := table.Offset(p.topic, p.group, queue)
-	if !ok {
-		return p.begin(queue, at)
+	committed, known := b.progress().Offset(p.topic, p.group, queue)
+	if !known {
+		if p.start == startLater {
+			return at.Next, false, nil
+		}
+		if committed, err = p.begin(queue, at); err != nil {
+			return 0, false, err
+		}
 	}
-	reset := table.IsReset(p.topic, p.group, queue)
-	if !at.Begun && (!reset || p.start == startLater) {
-		return committed, false, nil
+	switch reset := b.resetPending(popTarget{p.group, p.topic, queue}, at); {
+	case !at.Begun && (!reset || p.start == startLater):
+		return committed, !known, nil
+	case !reset && committed <= at.Oldest:
+		return at.Next, !known, nil
 	}
-	if !reset && committed <= at.Oldest {
-		return at.Next, false, nil
-	}
-	committed = table.Resume(p.topic, p.group, queue, committed)
-	if err = p.leases.Seek(b.ctx, p.topic, queue, committed); err == nil {
-		at, err = p.leases.Position(b.ctx, p.topic, queue) // within the bounds of the queue
-	}
-	if err != nil {
-		table.Reset(p.topic, p.group, queue, committed) // the next pop tries again
-		return 0, false, err
-	}
-	return at.Next, true, b.commit(p.topic, p.group, queue, at.Oldest)
+	next, err = p.seek(queue, committed)
+	return next, true, err
 }
 
-// begin is resume for a group without progress.
-func (p *popRequest) begin(queue int32, at group.Position) (next int64, changed bool, err error) {
-	if p.start == startLater {
-		return at.Next, false, nil
+// seek moves the position to the progress, and returns that offset. If the log refuses it, the next pop tries again.
+func (p *popRequest) seek(queue int32, committed int64) (offset int64, err error) {
+	b, table := p.b, p.b.progress()
+	low, high, err := b.bounds(p.topic, queue)
+	if err != nil {
+		return 0, err
 	}
+	offset = min(max(table.Resume(p.topic, p.group, queue, committed), low), high)
+	if err := b.commit(p.topic, p.group, queue, offset); err != nil { // first, because a lower offset changes the stamp
+		return 0, err
+	}
+	return offset, p.leases.SeekVersion(b.ctx, p.topic, queue, offset, table.Stamp(p.topic, p.group, queue))
+}
+
+// begin commits the first progress of a group, and returns it.
+func (p *popRequest) begin(queue int32, at group.Position) (int64, error) {
 	if !at.Begun {
 		low, high, err := p.b.bounds(p.topic, queue)
 		if err != nil {
-			return 0, false, err
+			return 0, err
 		}
 		if _, retry := isRetry(p.topic); p.start == startLast && !retry {
 			if young, err := p.b.young(p.topic, queue, true); err != nil {
-				return 0, false, err
+				return 0, err
 			} else if !young {
 				low = max(low, high-1)
 			}
 		}
-		at.Oldest, at.Next = low, low
+		at.Oldest = low
 	}
-	return at.Next, true, p.b.commit(p.topic, p.group, queue, at.Oldest)
+	return at.Oldest, p.b.commit(p.topic, p.group, queue, at.Oldest)
 }
 
 // commitPopped advances the progress of a group to its position, and returns that. It reports no errors, because the next
-// pop or acknowledgement commits again.
+// pop or acknowledgement commits again. The caller holds the lock of the topic.
 func (b *Broker) commitPopped(leases *group.Group, t popTarget) group.Position {
 	defer b.pops.lock(t.group).Unlock()
 	at, err := leases.Position(b.ctx, t.topic, t.queue)
 	table := b.progress()
-	if committed, ok := table.Offset(t.topic, t.group, t.queue); err == nil && ok && at.Oldest > committed {
-		if !table.IsReset(t.topic, t.group, t.queue) {
-			table.Resume(t.topic, t.group, t.queue, committed) // the position belongs to the current epoch
-		}
-		_ = b.commit(t.topic, t.group, t.queue, at.Oldest) // ignored after a reset
+	if committed, ok := table.Offset(t.topic, t.group, t.queue); err == nil && ok && at.Oldest > committed && !b.resetPending(t, at) {
+		table.Resume(t.topic, t.group, t.queue, committed) // the position belongs to the current epoch
+		_ = b.commit(t.topic, t.group, t.queue, at.Oldest)
 	}
 	return at
 }
@@ -100,7 +120,9 @@ func (b *Broker) commitAllPopped() {
 	for _, lag := range b.progress().Lags(func(string, int32) (int64, bool) { return 0, true }) {
 		t := popTarget{lag.Group, lag.Topic, lag.QueueID}
 		if leases, err := b.popGroup(t); err == nil {
+			b.pops.topic(t.topic).RLock()
 			b.commitPopped(leases, t)
+			b.pops.topic(t.topic).RUnlock()
 		}
 	}
 }

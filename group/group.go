@@ -120,6 +120,13 @@ func (g *Group) queue(topic string, id int32) queue {
 	return queue{key(journal.Cursors), key(journal.Leases), key(journal.Completed)}
 }
 
+// version names the table whose only row has the version of the last seek as its Value.
+func (q queue) version() journal.Key {
+	k := q.cursor
+	k.Kind = journal.Versions
+	return k
+}
+
 func (q queue) moveTo(offset int64) journal.Change {
 	return journal.Change{Key: q.cursor, Row: journal.Row{Value: offset}}
 }
@@ -163,9 +170,15 @@ func (g *Group) commitQueue(ctx context.Context, topic string, queueID int32, ch
 // Seek makes the group continue at an offset of a queue, and ends its leases there. It returns when that has the store's
 // durability.
 func (g *Group) Seek(ctx context.Context, topic string, queueID int32, offset int64) error {
+	return g.SeekVersion(ctx, topic, queueID, offset, 0)
+}
+
+// SeekVersion is like [Group.Seek], and stores a number that [Group.Position] returns. A caller that records resets outside
+// the log can then detect that a power cut or fail-over has lost one.
+func (g *Group) SeekVersion(ctx context.Context, topic string, queueID int32, offset, version int64) error {
 	return g.commitQueue(ctx, topic, queueID, func(st *journal.State, q queue, low, high int64) error {
 		return st.Write(ctx, nil, journal.Change{Op: journal.Clear, Key: q.leases}, journal.Change{Op: journal.Clear, Key: q.completed},
-			q.moveTo(min(max(offset, low), high)))
+			q.moveTo(min(max(offset, low), high)), journal.Change{Key: q.version(), Row: journal.Row{Value: version}})
 	})
 }
 
@@ -235,9 +248,10 @@ func (g *Group) lag(ctx context.Context, st *journal.State, q queue) (lag progre
 
 // Position is the progress of a group in a queue.
 type Position struct {
-	Begun  bool  // false: the group has no position, and the offsets are 0
-	Oldest int64 // the group is done with all messages below this offset
-	Next   int64 // no message from this offset on is leased
+	Begun   bool  // false: the group has no position, and the offsets are 0
+	Oldest  int64 // the group is done with all messages below this offset
+	Next    int64 // no message from this offset on is leased
+	Version int64 // see [Group.SeekVersion]
 }
 
 // Position returns the progress in a queue. It takes time for each lease there.
@@ -245,7 +259,8 @@ func (g *Group) Position(ctx context.Context, topic string, queueID int32) (p Po
 	q := g.queue(topic, queueID)
 	err = g.journal.Do(ctx, func(st *journal.State) error {
 		cursor, ok := st.Table(q.cursor).First()
-		p = Position{ok, cursor.Value, cursor.Value}
+		version, _ := st.Table(q.version()).First()
+		p = Position{ok, cursor.Value, cursor.Value, version.Value}
 		for r := range st.Table(q.leases).All() {
 			p.Oldest = min(p.Oldest, r.ID)
 		}

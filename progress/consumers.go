@@ -226,6 +226,13 @@ func (c *Consumers) IsReset(topic, group string, queue int32) bool {
 	return ok && p.limit == reset
 }
 
+// Stamp returns a number that grows when an offset is reset, deleted, or replaced by a lower one. It is 0 without an offset.
+func (c *Consumers) Stamp(topic, group string, queue int32) int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.groups[consumer{topic, group}][queue].stamp
+}
+
 // stampAfter returns the present time as a stamp that is later than another one.
 func (c *Consumers) stampAfter(last int64) int64 { return max(c.now().UnixMilli(), last+1) }
 

@@ -17,6 +17,7 @@ const (
 	Cursors        // the next offset that a group leases
 	Leases         // messages that a group has leased
 	Completed      // messages above the cursor that need no lease
+	Versions       // the version of a group's last seek
 )
 
 // Key names a table. A table with a topic is deleted with that queue.
