@@ -85,8 +85,14 @@ func FuzzCheckpoint(f *testing.F) {
 			t.Fatalf("the log ends at %d, not %d", max, s.log.end)
 		}
 		info, err := offline.Inspect(context.Background(), store)
-		if err != nil || info.Clean == a.Exists || len(info.Queues) != len(s.log.queues) {
-			t.Fatalf("%+v, %v", info, err)
+		if err != nil {
+			t.Fatal(err)
+		}
+		// A checkpoint with both offsets beyond the last segment proves that segments are missing.
+		c := info.Checkpoint
+		missing := min(c.LogicsOffset, c.ConfirmOffset) >= s.log.base+int64(len(s.log.segments))*s.log.segment
+		if info.Clean == (a.Exists || missing) || (store.Recovery().Missing != nil) != missing || len(info.Queues) != len(s.log.queues) {
+			t.Fatalf("%+v", info)
 		}
 	})
 }
