@@ -202,16 +202,21 @@ func (c *Checker) open() bool {
 		f := c.waiting[0]
 		c.waiting = c.waiting[1:]
 		c.sum.Files++
-		entries := io.NewSectionReader(f.data, f.Layout.EntryAt(1), entrySize*int64(f.Header.Keys()))
-		c.cur = &comparison{file: f, entries: bufio.NewReaderSize(entries, maxBlock), next: 1,
+		entries := f.section(f.Layout.EntryAt(1), entrySize*int64(f.Header.Keys()))
+		c.cur = &comparison{file: f, entries: entries, next: 1,
 			newest: make([]int32, f.Layout.Slots), offset: f.Header.BeginOffset, follows: end == f.Header.BeginOffset}
 	}
 	return true
 }
 
+// section returns a reader of n bytes at a position in the file.
+func (f *file) section(at, n int64) *bufio.Reader {
+	return bufio.NewReaderSize(io.NewSectionReader(f.data, at, n), int(min(n, maxBlock)))
+}
+
 // checkSlots compares the slots with the newest entries of their chains.
 func (f *comparison) checkSlots() error {
-	slots := bufio.NewReaderSize(io.NewSectionReader(f.data, HeaderSize, slotSize*int64(f.Layout.Slots)), maxBlock)
+	slots := f.section(HeaderSize, slotSize*int64(f.Layout.Slots))
 	var b [slotSize]byte
 	used := int32(0)
 	for i, newest := range f.newest {
