@@ -219,7 +219,7 @@ func (f *file) examine() error {
 func (f *file) check() error {
 	h, last := &f.Header, f.Header.Keys()
 	if last == 0 {
-		if e, err := f.entry(2); err != nil || e != (Entry{}) {
+		if e, err := f.entry(2); err != nil || e != (Entry{}) && f.keysNow() == 0 {
 			return f.corruption(36, ErrHeader, "no keys are counted, but there are entries")
 		}
 		return nil
@@ -278,7 +278,13 @@ func (f *file) linked(n int32) (Entry, error) {
 }
 
 // truncated reports whether the file has lost entries since it was examined.
-func (f *file) truncated() bool {
+func (f *file) truncated() bool { return f.keysNow() < f.Header.Keys() }
+
+// keysNow reads the number of keys again, which a writer may have changed. After an error it returns the known one.
+func (f *file) keysNow() int32 {
 	var b [HeaderSize]byte
-	return f.fd != nil && f.read(b[:], 0) == nil && ParseHeader(b[:]).Count < f.Header.Count
+	if f.fd == nil || f.read(b[:], 0) != nil {
+		return f.Header.Keys()
+	}
+	return ParseHeader(b[:]).Keys()
 }

@@ -2,6 +2,7 @@ package keyindex_test
 
 import (
 	"encoding/binary"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -155,6 +156,37 @@ func TestWriteBetweenReads(t *testing.T) {
 		}
 	}
 	w.f.Close()
+}
+
+// pausedFile calls pause before each read.
+type pausedFile struct {
+	*os.File
+	pause func()
+}
+
+func (f pausedFile) ReadAt(b []byte, at int64) (int, error) {
+	f.pause()
+	return f.File.ReadAt(b, at)
+}
+
+// A new file gets its first keys after a reader has read its header. That is no lost header.
+func TestFirstKeysBetweenReads(t *testing.T) {
+	w := &writer{t: t, dir: t.TempDir(), layout: keyindex.Layout{Slots: 3, Entries: 12}, pause: func() {}}
+	w.create()
+	defer w.f.Close()
+	reads := 0
+	files, _, err := keyindex.New(w.dir, func(f *os.File) io.ReaderAt {
+		return pausedFile{f, func() {
+			if reads++; reads == 2 {
+				for offset := range int64(11) {
+					w.key(1, 100*offset, now)
+				}
+			}
+		}}
+	}).Files()
+	if err != nil || files[0].Err != nil || reads < 2 {
+		t.Errorf("%+v after %d reads, %v", files, reads, err)
+	}
 }
 
 func TestReadBesideRocketMQ(t *testing.T) {
