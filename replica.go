@@ -169,18 +169,17 @@ func (s *Store) appendRaw(off int64, b []byte) error {
 // the log, and with [ErrBeyond] above it.
 //
 // Pages that it reads from disk do not stay in the page cache. Blocks of 256 KiB or more are fastest.
-func (r Replica) ReadRaw(off int64, b []byte) (int, error) {
+func (r Replica) ReadRaw(off int64, b []byte) (n int, err error) {
 	s := r.Store
 	if s.closed.Load() {
 		return 0, ErrClosed
 	}
-	switch {
-	case s.w != nil:
-		return s.w.appender.ReadRaw(off, b)
-	case off == s.log.Max():
-		return 0, nil
+	if s.w != nil {
+		n, err = s.w.appender.ReadRaw(off, b)
+	} else if off != s.log.Max() {
+		n, err = s.log.ReadCold(b, off)
 	}
-	return s.log.ReadCold(b, off)
+	return n, s.explained(err)
 }
 
 // Flush waits until the log is on disk up to a physical offset, or up to its end.
