@@ -41,6 +41,7 @@ func killedLeader(t *testing.T, n, checkpoint int) (dir string, places []int64) 
 	places = []int64{0}
 	for i := range 3 * n {
 		if i == checkpoint {
+			must(t, s.Dispatch(context.Background()))
 			must(t, s.Checkpoint(context.Background()))
 		}
 		r, err := s.Append(context.Background(), storetest.Message("orders", int32(i%3), int64(i/3), 100))

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"strings"
 	"syscall"
@@ -58,6 +59,10 @@ func TestHotLoopChild(t *testing.T) {
 	syscall.RawSyscall(syscall.SYS_GETPPID, 0, 0, 0)
 }
 
+// schedulerCall matches the system calls of the Go runtime when it preempts a goroutine: it waits for its own locks,
+// wakes threads and the poller, and allocates a thread.
+var schedulerCall = regexp.MustCompile(`^(futex|sched_yield|nanosleep)\(|^write\(\d+, "\\1(\\0){7}"|^mmap\(.*MAP_ANONYMOUS`)
+
 func TestHotGetMakesNoSystemCall(t *testing.T) {
 	if storetest.RaceDetector {
 		t.Skip("the race detector makes system calls of its own")
@@ -85,7 +90,7 @@ func TestHotGetMakesNoSystemCall(t *testing.T) {
 	defer f.Close()
 	thread, marks := "", 0
 	var between []string
-	futexes := 0
+	scheduled := 0
 	for s := bufio.NewScanner(f); s.Scan(); {
 		id, call, _ := strings.Cut(s.Text(), " ")
 		call = strings.TrimSpace(call)
@@ -94,20 +99,20 @@ func TestHotGetMakesNoSystemCall(t *testing.T) {
 			marks++
 			continue
 		}
-		// The Go runtime wakes its threads with a futex at times, and may read the clock with a system call
-		// on a virtual machine. The engine does neither here. A resumed line is not another call.
-		if marks == 1 && id == thread && !strings.HasPrefix(call, "<...") && !strings.HasPrefix(call, "futex(") && !strings.HasPrefix(call, "clock_gettime(") {
+		switch {
+		case marks != 1 || id != thread || strings.HasPrefix(call, "<..."): // a resumed line is not another call
+		case strings.HasPrefix(call, "clock_gettime("): // by the Go runtime, on some virtual machines
+		case schedulerCall.MatchString(call):
+			scheduled++
+		default:
 			between = append(between, call)
-		}
-		if marks == 1 && id == thread && strings.HasPrefix(call, "futex(") {
-			futexes++
 		}
 	}
 	if marks != 2 {
 		t.Fatalf("%d marks in the trace", marks)
 	}
-	if futexes > 200 {
-		t.Errorf("%d futex calls in 20000 pulls: more than the runtime's own", futexes)
+	if scheduled > 200 {
+		t.Errorf("%d calls of the scheduler in 20000 pulls: more than preemption explains", scheduled)
 	}
 	if len(between) != 0 {
 		t.Errorf("%d system calls in 20000 pulls: %s", len(between), fmt.Sprint(between[:min(len(between), 5)]))

@@ -40,7 +40,7 @@ func TestFilesChangeOnlyWhileTheStoreIsOpen(t *testing.T) {
 func TestRetentionWaitsAfterTheClockWasSetAhead(t *testing.T) {
 	const day = 24 * time.Hour
 	now, elapsed := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC), time.Duration(0)
-	s, err := Open(t.TempDir(), Options{SegmentSize: 1 << 14, Clock: func() time.Time { return now }, elapsed: func() time.Duration { return elapsed }})
+	s, err := Open(t.TempDir(), Options{SegmentSize: 1 << 14, Retention: Retention{Interval: day}, Clock: func() time.Time { return now }, elapsed: func() time.Duration { return elapsed }})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,7 +52,7 @@ func TestRetentionWaitsAfterTheClockWasSetAhead(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if err := s.Checkpoint(context.Background()); err != nil {
+		if err := errors.Join(s.Dispatch(t.Context()), s.Checkpoint(t.Context())); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
@@ -108,75 +109,80 @@ func agree(t *testing.T, when, dir string, s *warmlog.Store) warmlog.Stats {
 	return st
 }
 
+// Time is simulated: each refresh of the residency cache would hold files for a moment, also deleted ones.
 func TestStatsMatchFiles(t *testing.T) {
-	ctx := context.Background()
 	storetest.Each(t, map[string]warmlog.Durability{"written": warmlog.Written, "flushed": warmlog.Flushed}, func(t *testing.T, d warmlog.Durability) {
-		dir := t.TempDir()
-		o := warmlog.Options{Durability: d, Retention: warmlog.Retention{MaxBytes: 4 << 16, Interval: 1 << 40}}
-		s := storetest.Create(t, dir, o)
-		if st := agree(t, "before the first message", dir, s); st.Written != 0 || st.Segments != 0 || st.OpenFiles != 0 || *st.OnDisk != (warmlog.OnDisk{}) {
-			t.Errorf("before the first message: %+v %+v", st, *st.OnDisk)
-		}
-		storetest.Append(t, s, "orders", 0, 0, 200)
-		storetest.Append(t, s, "orders", 1, 0, 100)
-		moved := s.Stats()
-		if moved.Written == 0 || moved.Visible != moved.Written || d == warmlog.Flushed && moved.OnDisk.Durable != moved.Written {
-			t.Errorf("appended: %+v %+v", moved, *moved.OnDisk)
-		}
-		must(t, s.Dispatch(ctx))
-		must(t, s.Checkpoint(ctx))
-		caught := agree(t, "caught up", dir, s)
-		if caught.OnDisk.Checkpointed != caught.Written || caught.OnDisk.Durable != caught.Written || caught.Queues != 2 {
-			t.Errorf("caught up, and something is behind: %+v %+v", caught, *caught.OnDisk)
-		}
-		if again := agree(t, "idle", dir, s); again.Written != caught.Written || *again.OnDisk != *caught.OnDisk || again.OpenFiles != caught.OpenFiles {
-			t.Errorf("idle: %+v, before %+v", again, caught)
-		}
-
-		reader, err := warmlog.Open(dir, warmlog.Options{ReadOnly: true})
-		must(t, err)
-		if st := reader.Stats(); st.OnDisk != nil || st.Written != caught.Written || st.Queues != 2 || st.Min != 0 {
-			t.Errorf("a reader: %+v", st)
-		}
-		must(t, reader.Close())
-
-		// UnlinkedBytes counts deleted segments until readers release them.
-		var b getmessage.Batch
-		must(t, s.Get(ctx, &getmessage.Request{Topic: "orders", MaxMessages: 1}, &b))
-		if n := len(b.Records()); n == 0 {
-			t.Fatal("nothing to hold")
-		}
-		storetest.Append(t, s, "orders", 0, 200, 1200)
-		must(t, s.Checkpoint(ctx))
-		gone, err := s.Retain(ctx)
-		must(t, err)
-		if st := s.Stats(); len(gone) == 0 || st.UnlinkedBytes != 1<<16 || st.Min == 0 {
-			t.Errorf("%d segments deleted, the first is held: %+v", len(gone), st)
-		}
-		b.Release()
-		if st := agree(t, "retained and released", dir, s); st.UnlinkedBytes != 0 {
-			t.Errorf("released: %+v", st)
-		}
-
-		must(t, s.DeleteQueue(ctx, "orders", 1))
-		must(t, s.Checkpoint(ctx))
-		if st := agree(t, "a queue deleted", dir, s); st.Queues != 1 {
-			t.Errorf("a queue deleted: %+v", st)
-		}
-		storetest.Append(t, s, "orders", 1, 0, 1)
-		must(t, s.Checkpoint(ctx))
-		if st := agree(t, "the queue is back", dir, s); st.Queues != 2 {
-			t.Errorf("the queue is back: %+v", st)
-		}
-		last := s.Stats()
-		must(t, s.Close())
-		s = storetest.Create(t, dir, o)
-		if st := agree(t, "reopened", dir, s); st.Written != last.Written || st.Min != last.Min || *st.OnDisk != *last.OnDisk {
-			t.Errorf("reopened: %+v %+v, before %+v %+v", st, *st.OnDisk, last, *last.OnDisk)
-		}
-		must(t, s.Close())
-		if st := s.Stats(); st.OpenFiles != 0 {
-			t.Errorf("closed: %+v", st)
-		}
+		synctest.Test(t, func(t *testing.T) { statsMatchFiles(t, d) })
 	})
+}
+
+func statsMatchFiles(t *testing.T, d warmlog.Durability) {
+	ctx := context.Background()
+	dir := t.TempDir()
+	o := warmlog.Options{Durability: d, Retention: warmlog.Retention{MaxBytes: 4 << 16, Interval: 1 << 40}}
+	s := storetest.Create(t, dir, o)
+	if st := agree(t, "before the first message", dir, s); st.Written != 0 || st.Segments != 0 || st.OpenFiles != 0 || *st.OnDisk != (warmlog.OnDisk{}) {
+		t.Errorf("before the first message: %+v %+v", st, *st.OnDisk)
+	}
+	storetest.Append(t, s, "orders", 0, 0, 200)
+	storetest.Append(t, s, "orders", 1, 0, 100)
+	moved := s.Stats()
+	if moved.Written == 0 || moved.Visible != moved.Written || d == warmlog.Flushed && moved.OnDisk.Durable != moved.Written {
+		t.Errorf("appended: %+v %+v", moved, *moved.OnDisk)
+	}
+	must(t, s.Dispatch(ctx))
+	must(t, s.Checkpoint(ctx))
+	caught := agree(t, "caught up", dir, s)
+	if caught.OnDisk.Checkpointed != caught.Written || caught.OnDisk.Durable != caught.Written || caught.Queues != 2 {
+		t.Errorf("caught up, and something is behind: %+v %+v", caught, *caught.OnDisk)
+	}
+	if again := agree(t, "idle", dir, s); again.Written != caught.Written || *again.OnDisk != *caught.OnDisk || again.OpenFiles != caught.OpenFiles {
+		t.Errorf("idle: %+v, before %+v", again, caught)
+	}
+
+	reader, err := warmlog.Open(dir, warmlog.Options{ReadOnly: true})
+	must(t, err)
+	if st := reader.Stats(); st.OnDisk != nil || st.Written != caught.Written || st.Queues != 2 || st.Min != 0 {
+		t.Errorf("a reader: %+v", st)
+	}
+	must(t, reader.Close())
+
+	// UnlinkedBytes counts deleted segments until readers release them.
+	var b getmessage.Batch
+	must(t, s.Get(ctx, &getmessage.Request{Topic: "orders", MaxMessages: 1}, &b))
+	if n := len(b.Records()); n == 0 {
+		t.Fatal("nothing to hold")
+	}
+	storetest.Append(t, s, "orders", 0, 200, 1200)
+	must(t, s.Checkpoint(ctx))
+	gone, err := s.Retain(ctx)
+	must(t, err)
+	if st := s.Stats(); len(gone) == 0 || st.UnlinkedBytes != 1<<16 || st.Min == 0 {
+		t.Errorf("%d segments deleted, the first is held: %+v", len(gone), st)
+	}
+	b.Release()
+	if st := agree(t, "retained and released", dir, s); st.UnlinkedBytes != 0 {
+		t.Errorf("released: %+v", st)
+	}
+
+	must(t, s.DeleteQueue(ctx, "orders", 1))
+	must(t, s.Checkpoint(ctx))
+	if st := agree(t, "a queue deleted", dir, s); st.Queues != 1 {
+		t.Errorf("a queue deleted: %+v", st)
+	}
+	storetest.Append(t, s, "orders", 1, 0, 1)
+	must(t, s.Checkpoint(ctx))
+	if st := agree(t, "the queue is back", dir, s); st.Queues != 2 {
+		t.Errorf("the queue is back: %+v", st)
+	}
+	last := s.Stats()
+	must(t, s.Close())
+	s = storetest.Create(t, dir, o)
+	if st := agree(t, "reopened", dir, s); st.Written != last.Written || st.Min != last.Min || *st.OnDisk != *last.OnDisk {
+		t.Errorf("reopened: %+v %+v, before %+v %+v", st, *st.OnDisk, last, *last.OnDisk)
+	}
+	must(t, s.Close())
+	if st := s.Stats(); st.OpenFiles != 0 {
+		t.Errorf("closed: %+v", st)
+	}
 }

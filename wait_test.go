@@ -245,6 +245,7 @@ func TestWaitersOfAFailedStore(t *testing.T) {
 		add(t, s, "orders", 0, 3)
 		w := &waiting{t: t, store: s}
 		w.at("orders", 3, "")
+		synctest.Wait()                                                                           // zero-filling would extend the file again
 		must(t, os.Truncate(filepath.Join(layout.Store(dir).CommitLog(), layout.FileName(0)), 0)) // the next store into the mapping faults
 		if _, err := s.Append(context.Background(), storetest.Message("orders", 0, 3, 10)); !errors.Is(err, warmlog.ErrFailed) {
 			t.Error(err)

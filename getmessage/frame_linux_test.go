@@ -82,7 +82,7 @@ func TestFrameIsOneSystemCall(t *testing.T) {
 			case marks != 1 || strings.HasPrefix(call, "<..."): // the end of a call that strace printed in two parts
 			case strings.HasPrefix(call, "writev("):
 				vectors++
-			case strings.HasPrefix(call, "write(") && strings.Contains(call, ", 8) "):
+			case strings.HasPrefix(call, "write(") && strings.Contains(call, `"\1\0\0\0\0\0\0\0", 8`):
 				// the runtime wakes its poller by an eventfd
 			default:
 				t.Error("unexpected system call:", call)
