@@ -68,6 +68,11 @@ func (a *Appender) tryCreate(base int64) (_ *segmentWriter, err error) {
 	if err := removeUnwritten(path); err != nil {
 		return nil, err
 	}
+	// Before any allocation: a refused segment must not take the space of a checkpoint, not even for a moment.
+	disk, err := fsutil.DiskUsage(a.log.dir)
+	if left := disk.All - disk.Used - min(size, reserveStep); err == nil && left < size/spareShare {
+		return nil, fmt.Errorf("%w: only %d bytes of the disk would be free after creating %s: %w", ErrNoSpace, max(0, left), path, syscall.ENOSPC)
+	}
 	f, err := fsutil.CreateUnnamed(path)
 	if fsutil.NoSpace(err) {
 		return nil, fmt.Errorf("%w: %w", ErrNoSpace, err)
@@ -85,10 +90,6 @@ func (a *Appender) tryCreate(base int64) (_ *segmentWriter, err error) {
 	}
 	if err := w.reserve(1); err != nil {
 		return nil, err
-	}
-	rest := min(size, reserveStep) - w.reserved.Load() // of a whole step
-	if disk, err := fsutil.DiskUsage(a.log.dir); err == nil && disk.All-disk.Used-rest < size/spareShare {
-		return nil, fmt.Errorf("%w: only %d bytes of the disk would be free after creating %s: %w", ErrNoSpace, max(0, disk.All-disk.Used-rest), path, syscall.ENOSPC)
 	}
 	if err := fsutil.Link(f); err != nil {
 		return nil, err

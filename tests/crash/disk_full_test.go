@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -117,9 +116,23 @@ func (f *onFullDisk) checkpoint() {
 func (f *onFullDisk) retain() {
 	f.t.Helper()
 	_, err := f.s.Retain(context.Background())
-	if must(f.t, err); f.gone.Load() == 0 {
-		f.t.Fatal("retention deleted no segment on a full disk")
+	if f.gone.Load() == 0 {
+		f.t.Fatal("retention deleted no segment on a full disk:", err)
 	}
+	if awaitSpace(f.t, f.s); errors.Is(err, syscall.ENOSPC) { // the next segment needed a checkpoint
+		_, err = f.s.Retain(context.Background())
+	}
+	must(f.t, err)
+}
+
+// awaitSpace waits for the space of a deleted segment. A process that a parallel test starts holds the file until its exec.
+func awaitSpace(t *testing.T, s *warmlog.Store) {
+	t.Helper()
+	storetest.Await(t, "free space", func() bool {
+		used, all, err := s.Disk()
+		must(t, err)
+		return all-used >= 512<<10
+	})
 }
 
 // resume appends after space was freed. Delayed writes of queues and index can take that space first; retention
@@ -233,6 +246,32 @@ func TestAppendsResumeAfterFullDisk(t *testing.T) {
 	})
 }
 
+// The disk has too little space for the next segment. Attempts to create it never take that space, not even for a moment:
+// retention needs it for a checkpoint.
+func TestRefusedSegmentTakesNoSpace(t *testing.T) {
+	t.Parallel()
+	f := newFullDisk(t, warmlog.Written)
+	defer func() { _ = f.s.Close() }()
+	f.untilFull()
+	var stop atomic.Bool
+	var refused atomic.Int32
+	var group sync.WaitGroup
+	defer group.Wait()
+	defer stop.Store(true)
+	group.Go(func() {
+		for ; !stop.Load(); refused.Add(1) {
+			f.untilFull()
+		}
+	})
+	for refused.Load() < 20 {
+		used, all, err := f.s.Disk()
+		if must(t, err); all-used < 512<<10 {
+			t.Fatalf("%d bytes are free", all-used)
+		}
+	}
+	must(t, f.s.Checkpoint(t.Context()))
+}
+
 // The disk fills up after the next segment was created and before its first write. The segment has all of its
 // space, and no further segment exists.
 func TestPreallocatedSegmentSurvivesFullDisk(t *testing.T) {
@@ -277,8 +316,7 @@ func TestOpenOnFullDisk(t *testing.T) {
 				if !orderly {
 					must(t, layout.CreateAbort(layout.Store(f.dir).Abort()))
 				}
-				must(t, os.Rename(filepath.Join(f.disk, "filler"), filepath.Join(f.disk, "filler2")))
-				disktest.Fill(t, f.disk) // space that Close has freed
+				filler := disktest.Fill(t, f.disk) // space that Close has freed
 				reader, err := warmlog.Open(f.dir, warmlog.Options{ReadOnly: true})
 				must(t, err)
 				f.check(reader)
@@ -294,8 +332,7 @@ func TestOpenOnFullDisk(t *testing.T) {
 				defer func() { _ = f.s.Close() }()
 				f.retain()
 				f.check(f.s)
-				must(t, os.Remove(filepath.Join(f.disk, "filler")))
-				must(t, os.Remove(filepath.Join(f.disk, "filler2")))
+				disktest.Free(t, filler)
 				f.resume()
 				must(t, f.s.Dispatch(context.Background()))
 				f.check(f.s)
