@@ -26,7 +26,7 @@ func (f *files) write(off int64, entries []byte, begin int64, dirty []string) ([
 			dirty = append(dirty, before)
 		}
 		if err != nil {
-			return dirty, fmt.Errorf("write %s at byte %d: %w", path, at, err)
+			return dirty, fmt.Errorf("flush entries from queue offset %d: %w", off, err)
 		}
 		dirty = append(dirty, path)
 		if created {
