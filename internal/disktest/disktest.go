@@ -4,6 +4,7 @@ package disktest
 
 import (
 	"errors"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -84,12 +85,17 @@ func Unmount(t testing.TB, dir string) {
 // unmount retries while the file system is busy: a process that another test just started holds the open files of
 // this one until its exec.
 func unmount(dir string) error {
-	for tries := 0; ; tries++ {
-		if err := unix.Unmount(dir, 0); !errors.Is(err, unix.EBUSY) || tries == 1000 {
-			return err
-		}
+	err := unix.Unmount(dir, 0)
+	for tries := 0; errors.Is(err, unix.EBUSY) && tries < 6000; tries++ {
 		time.Sleep(10 * time.Millisecond)
+		err = unix.Unmount(dir, 0)
 	}
+	if err != nil {
+		return err
+	}
+	// A mount namespace that any process has created since the mount has a copy of it, which keeps the image in use.
+	// Removing the mount point detaches all copies.
+	return errors.Join(os.Remove(dir), os.Mkdir(dir, 0o755))
 }
 
 // Run runs a program that must succeed.
@@ -100,13 +106,20 @@ func Run(t testing.TB, name string, args ...string) {
 	}
 }
 
-// Fill creates a file that takes all free space of a directory's disk, and returns its path.
+// Fill creates or extends a file so that it takes all free space of a directory's disk, and returns its path.
 func Fill(t testing.TB, dir string) string {
 	t.Helper()
-	f, err := os.Create(filepath.Join(dir, "filler"))
+	f, err := os.OpenFile(filepath.Join(dir, "filler"), os.O_RDWR|os.O_CREATE, 0o600)
 	must(t, err)
 	defer f.Close()
-	for n := 1 << 20; n >= 512; n /= 2 {
+	disk, err := fsutil.DiskUsage(dir)
+	must(t, err)
+	if err := fsutil.Allocate(f, 0, disk.All); !errors.Is(err, syscall.ENOSPC) { // ext4 keeps the part that fits
+		must(t, err)
+	}
+	_, err = f.Seek(0, io.SeekEnd)
+	must(t, err)
+	for _, n := range []int{64 << 10, 512} { // the last blocks
 		for err = nil; err == nil; {
 			_, err = f.Write(make([]byte, n))
 		}
@@ -120,6 +133,7 @@ func Fill(t testing.TB, dir string) string {
 // Free removes a file of Fill. ext4 reuses its blocks only after the next commit of the journal.
 func Free(t testing.TB, path string) {
 	t.Helper()
+	must(t, os.Truncate(path, 0)) // a process that is just being started may hold the file
 	must(t, os.Remove(path))
 	must(t, fsutil.SyncEach([]string{filepath.Dir(path)}))
 }

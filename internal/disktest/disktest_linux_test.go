@@ -2,7 +2,9 @@ package disktest_test
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
+	"syscall"
 	"testing"
 
 	"github.com/warmlog/warmlog/internal/disktest"
@@ -25,11 +27,17 @@ func TestCutPowerKeepsSyncedFilesOnly(t *testing.T) {
 			}
 		}
 	}
+	// Another mount namespace has a copy of the mount.
+	other := exec.Command("sleep", "1h")
+	other.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}
+	if other.Start() == nil {
+		defer func() { _, _ = other.Process.Kill(), other.Wait() }()
+	}
 	disktest.CutPower(t, dir, image)
 	if text, err := os.ReadFile(synced); string(text) != "text" {
 		t.Errorf("the synced file has %q, %v", text, err)
 	}
-	if _, err := os.Stat(lost); !os.IsNotExist(err) {
-		t.Errorf("the file that was not synced: %v", err)
+	if text, _ := os.ReadFile(lost); len(text) > 0 { // a periodic commit of the journal can save its name
+		t.Errorf("the file that was not synced has %q", text)
 	}
 }
