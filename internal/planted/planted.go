@@ -40,7 +40,6 @@ const helpers = `package %s
 
 import (
 	"os"
-	"time"
 )
 
 func planted(name string) bool { return os.Getenv("` + variable + `") == name }
@@ -91,7 +90,7 @@ func Check(t *testing.T, bugs []Bug) {
 		t.Fatal(err)
 	}
 	for folder, program := range programs {
-		c := exec.Command("go", "test", "-c", "-overlay", filepath.Join(dir, "overlay.json"), "-o", program, "./"+folder)
+		c := exec.Command("go", "test", "-c", "-vet=off", "-ldflags=-w", "-overlay", filepath.Join(dir, "overlay.json"), "-o", program, "./"+folder)
 		c.Dir = root
 		if out, err := c.CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, out)

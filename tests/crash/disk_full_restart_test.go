@@ -78,12 +78,10 @@ func TestTruncationCompletesAfterFullDisk(t *testing.T) {
 				must(t, state.Update(func(st *layout.State) { st.Truncating, st.TruncateTo = true, cut }))
 				must(t, state.Close())
 			}
-			must(t, os.Rename(filler, filler+"2"))
-			more := disktest.Fill(t, disk) // space that was freed since
+			disktest.Fill(t, disk) // space that was freed since
 
 			s = storetest.Create(t, dir, o)
-			must(t, os.Remove(filler+"2"))
-			disktest.Free(t, more)
+			disktest.Free(t, filler)
 			_, err := s.Retain(ctx) // measures the free space
 			must(t, err)
 			end := s.Replica().Ends().Written
@@ -182,6 +180,7 @@ func TestTornTailOnFullDisk(t *testing.T) {
 				_, err := s.Retain(ctx)
 				must(t, err)
 			}
+			awaitSpace(t, s)
 			_, err := s.Append(ctx, storetest.Message("orders", 0, n, 1000))
 			must(t, err)
 			must(t, s.Close())

@@ -65,17 +65,16 @@ type splitDisks struct {
 	next        int64
 }
 
-func newSplitDisks(t *testing.T, r warmlog.Retention) *splitDisks {
-	log, queues := newDisk(t, 64), newDisk(t, 64)
-	dir := t.TempDir()
-	d := &splitDisks{log: filepath.Join(dir, "commitlog"), queues: filepath.Join(dir, "consumequeue"), logDisk: log.dir}
+func newSplitDisks(t *testing.T, durability warmlog.Durability, r warmlog.Retention) *splitDisks {
+	log, queues := disktest.New(t, 64), disktest.New(t, 64)
+	d := &splitDisks{logDisk: log}
 	// The store is on the log's disk, and the queue directory is a bind mount.
-	d.log, d.queues = filepath.Join(log.dir, "store", "commitlog"), filepath.Join(log.dir, "store", "consumequeue")
+	d.log, d.queues = filepath.Join(log, "store", "commitlog"), filepath.Join(log, "store", "consumequeue")
 	must(t, os.MkdirAll(d.queues, 0o755))
-	disktest.Run(t, "mount", "--bind", queues.dir, d.queues)
+	disktest.Run(t, "mount", "--bind", queues, d.queues)
 	t.Cleanup(func() { disktest.Unmount(t, d.queues) })
 	r.Interval = time.Hour // the store still measures its disks each second
-	d.s = storetest.Create(t, filepath.Dir(d.log), warmlog.Options{SegmentSize: 1 << 20, Retention: r})
+	d.s = storetest.Create(t, filepath.Dir(d.log), warmlog.Options{SegmentSize: 1 << 20, Durability: durability, Retention: r})
 	t.Cleanup(func() { must(t, d.s.Close()) })
 	return d
 }
@@ -104,7 +103,7 @@ func (d *splitDisks) names(dir string) string {
 func TestDiskLevelsPerFileSystem(t *testing.T) {
 	t.Parallel()
 	never := storetest.StuckAt("orders", 0, map[string]int64{"stuck": 0})
-	d := newSplitDisks(t, warmlog.Retention{WarnAbove: 75, DeleteAbove: 85, RefuseAbove: 90, KeepUnread: true, Readers: never})
+	d := newSplitDisks(t, warmlog.Written, warmlog.Retention{WarnAbove: 75, DeleteAbove: 85, RefuseAbove: 90, KeepUnread: true, Readers: never})
 	for range 600 { // several segments, kept because of the unread messages
 		must(t, d.append())
 	}
@@ -163,11 +162,12 @@ func TestDiskLevelsPerFileSystem(t *testing.T) {
 					}
 				}
 			}
-			must(t, os.Remove(filepath.Join(root, "filler")))
+			disktest.Free(t, filepath.Join(root, "filler"))
 			_, err := d.s.Retain(context.Background())
 			must(t, err)
 		}
 	}
+	must(t, d.s.Checkpoint(context.Background())) // one in the background may have met a full disk
 	if h := d.s.Health(); h != nil {
 		t.Errorf("after the last round: %v", h)
 	}
@@ -177,7 +177,7 @@ func TestDiskLevelsPerFileSystem(t *testing.T) {
 // checkpoint end when space is free, without a further append.
 func TestConditionsEndWithFreeSpace(t *testing.T) {
 	t.Parallel()
-	d := newSplitDisks(t, warmlog.Retention{})
+	d := newSplitDisks(t, warmlog.Written, warmlog.Retention{})
 	ctx := context.Background()
 	must(t, d.append())
 	must(t, d.s.Dispatch(ctx))
@@ -218,10 +218,12 @@ func TestConditionsEndWithFreeSpace(t *testing.T) {
 // A deletion blocks because the log's file system is frozen. The store still measures its disks: appends are
 // refused above the limit and accepted again below it.
 func TestDiskLevelsDuringSlowDeletion(t *testing.T) {
-	d := newSplitDisks(t, warmlog.Retention{MaxBytes: 2 << 20, RefuseAbove: 90})
+	// Flushed has no writable mapping. A page fault on the frozen disk would block the garbage collector, and so the test.
+	d := newSplitDisks(t, warmlog.Flushed, warmlog.Retention{MaxBytes: 2 << 20, RefuseAbove: 90})
 	ctx := context.Background()
-	for range 1200 {
-		must(t, d.append())
+	for ; d.next < 9; d.next++ {
+		_, err := d.s.Append(ctx, storetest.Message("orders", 0, d.next, 500_000))
+		must(t, err)
 	}
 	must(t, d.s.Dispatch(ctx))
 	must(t, d.s.Checkpoint(ctx))
@@ -234,7 +236,7 @@ func TestDiskLevelsDuringSlowDeletion(t *testing.T) {
 		}
 	}
 	defer thaw()
-	gone := make(chan []warmlog.Expired)
+	gone := make(chan []warmlog.Expired, 1)
 	go func() {
 		all, err := d.s.Retain(ctx)
 		if err != nil {
@@ -248,9 +250,9 @@ func TestDiskLevelsDuringSlowDeletion(t *testing.T) {
 	if err := d.append(); !errors.Is(err, warmlog.ErrNoSpace) || !strings.Contains(err.Error(), d.queues) {
 		t.Errorf("append: %v", err)
 	}
-	must(t, os.Remove(filepath.Join(d.queues, "filler")))
+	disktest.Free(t, filepath.Join(d.queues, "filler"))
 	storetest.Await(t, "the end of the condition", func() bool { return d.names(d.queues) == "" })
-	if !inCall(t, unix.SYS_UNLINKAT) {
+	if len(gone) > 0 {
 		t.Error("the deletion ended too early for this test")
 	}
 	thaw()

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 
@@ -41,6 +42,7 @@ func failedFlush(t *testing.T, s *warmlog.Store, flushed bool, begun func(acks [
 		err error
 	}
 	var failed []failure
+	var failing atomic.Bool // begun has returned
 	first.Add(writers)
 	for id := range int32(writers) {
 		next := int64(0)
@@ -50,7 +52,10 @@ func failedFlush(t *testing.T, s *warmlog.Store, flushed bool, begun func(acks [
 		group.Go(func() {
 			ready := sync.OnceFunc(first.Done) // after four acknowledged messages
 			defer ready()
-			for off := next; off < next+maxAppends; off++ {
+			for off, left := next, maxAppends; left > 0; off++ {
+				if failing.Load() {
+					left--
+				}
 				d := warmlog.Written
 				if flushed || off%2 == 1 {
 					d = warmlog.Flushed
@@ -77,6 +82,7 @@ func failedFlush(t *testing.T, s *warmlog.Store, flushed bool, begun func(acks [
 	before := slices.Clone(acks)
 	mu.Unlock()
 	begun(before)
+	failing.Store(true)
 	group.Wait()
 	durable := s.Stats().OnDisk.Durable
 	why := s.Health()

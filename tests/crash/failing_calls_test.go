@@ -99,10 +99,12 @@ func TestFailedSystemCallsAreReported(t *testing.T) {
 	}
 }
 
-// storeCalls returns the injected failures in an strace log that concern files of the store.
+// storeCalls returns the injected failures in an strace log that concern files of the store. It omits zero-filling, which
+// the background repeats without a report.
 func storeCalls(log, dir string) (calls []string) {
 	for line := range strings.Lines(log) {
-		if strings.Contains(line, "(INJECTED)") && strings.Contains(line, dir) {
+		zeroFill := strings.Contains(line, "/commitlog/") && strings.Contains(line, `"`+strings.Repeat(`\0`, 16))
+		if strings.Contains(line, "(INJECTED)") && strings.Contains(line, dir) && !zeroFill {
 			calls = append(calls, strings.TrimSpace(line))
 		}
 	}

@@ -2,7 +2,6 @@ package crash_test
 
 import (
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -50,8 +49,7 @@ func TestFailingDeviceKeepsFlushedMessages(t *testing.T) {
 			if !strings.Contains(strings.Join(j.errors, "\n"), warmlog.ErrFailed.Error()) {
 				t.Error("no error was reported")
 			}
-			must(t, os.Remove(ballast))
-			disktest.Run(t, "sync", "-f", d.outer) // frees the blocks of the deleted file
+			disktest.Free(t, ballast)
 			if row.before {
 				if s, err := warmlog.Open(p.Dir, p.options()); err == nil {
 					checkStore(t, s, acks)

@@ -20,8 +20,8 @@ func TestHealthRecovers(t *testing.T) {
 	t.Parallel()
 	ctx := context.Background()
 	t.Run("full", func(t *testing.T) {
-		d := newDisk(t, 64)
-		s := storetest.Create(t, d.dir+"/store", warmlog.Options{Retention: warmlog.Retention{RefuseAbove: 80, Interval: 1 << 40}})
+		disk := disktest.New(t, 64)
+		s := storetest.Create(t, disk+"/store", warmlog.Options{Retention: warmlog.Retention{RefuseAbove: 80, Interval: 1 << 40}})
 		defer func() { must(t, s.Close()) }()
 		// Refused messages must not be counted.
 		healthy := func(when string, full bool) {
@@ -42,12 +42,12 @@ func TestHealthRecovers(t *testing.T) {
 		if st := s.Stats(); st.Queues != 1 {
 			t.Errorf("%+v", st)
 		}
-		ballast := disktest.Fill(t, d.dir)
+		ballast := disktest.Fill(t, disk)
 		healthy("full", true)
 		if _, err := s.Append(ctx, storetest.Message("refused", 0, 0, 10)); err == nil || s.Stats().Queues != 1 {
 			t.Errorf("a refused message created a queue: %v, %+v", err, s.Stats())
 		}
-		must(t, os.Remove(ballast))
+		disktest.Free(t, ballast)
 		healthy("not full any more", false)
 	})
 	t.Run("failed", func(t *testing.T) {
@@ -59,8 +59,11 @@ func TestHealthRecovers(t *testing.T) {
 			t.Error(err)
 		}
 		seg := filepath.Join(layout.Store(dir).CommitLog(), layout.FileName(0))
-		must(t, os.Truncate(seg, 0)) // the next store into the mapping faults
-		_, err := s.Append(ctx, storetest.Message("orders", 0, 5, 10))
+		var err error
+		for off := int64(5); err == nil && off < 15; off++ { // zero-filling in the background can extend the file again
+			must(t, os.Truncate(seg, 0)) // the next store into the mapping faults
+			_, err = s.Append(ctx, storetest.Message("orders", 0, off, 10))
+		}
 		if !errors.Is(err, warmlog.ErrFailed) || !errors.Is(s.Health(), warmlog.ErrFailed) {
 			t.Errorf("append: %v; health: %v", err, s.Health())
 		}
@@ -96,9 +99,9 @@ func TestFollowerHealthAfterFullDisk(t *testing.T) {
 		t.Fatalf("%d bytes", n)
 	}
 	for _, d := range []warmlog.Durability{warmlog.Written, warmlog.Flushed} {
-		disk := newDisk(t, 32)
-		follower := storetest.Create(t, filepath.Join(disk.dir, "store"), warmlog.Options{SegmentSize: segment, Durability: d, Role: getmessage.Slave})
-		filler := disktest.Fill(t, disk.dir)
+		disk := disktest.New(t, 32)
+		follower := storetest.Create(t, filepath.Join(disk, "store"), warmlog.Options{SegmentSize: segment, Durability: d, Role: getmessage.Slave})
+		filler := disktest.Fill(t, disk)
 		if err := follower.Replica().AppendRaw(ctx, 0, part); !errors.Is(err, warmlog.ErrNoSpace) || !errors.Is(follower.Health(), warmlog.ErrNoSpace) {
 			t.Fatalf("full disk: %v; health: %v", err, follower.Health())
 		}

@@ -62,7 +62,7 @@ func (p *pair) fill() {
 
 func (p *pair) empty() {
 	if p.filler != "" {
-		must(p.t, os.Remove(p.filler))
+		disktest.Free(p.t, p.filler)
 		p.filler = ""
 	}
 }
@@ -205,7 +205,7 @@ func (p *pair) reopen(m *modelStore, killed bool, corruption ...func()) {
 		p.may(err)
 	}
 	for _, one := range corruption {
-		one()
+		p.room(one) // a bit in a hole of a file needs a block
 	}
 	m.open(p.t)
 }

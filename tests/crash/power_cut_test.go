@@ -97,7 +97,8 @@ func TestRecoveryRewritesUnsyncedTail(t *testing.T) {
 		t.Run(fmt.Sprint("kills ", row.kills), func(t *testing.T) {
 			t.Parallel()
 			d := newDisk(t, 96)
-			p := plan{Dir: filepath.Join(d.dir, "store"), Flushed: true}
+			// Many producers need few syncs: the kill must precede the first checkpoint, after 10 s.
+			p := plan{Dir: filepath.Join(d.dir, "store"), Flushed: true, Queues: 48}
 			var j journal
 			c := j.start(t, p)
 			for len(j.acked(true)) < row.messages {
@@ -135,6 +136,7 @@ func TestRecoveryRewritesUnsyncedTail(t *testing.T) {
 // zeroBlocks zeroes the disk blocks of a file, but not its pages in the page cache.
 func (d *disk) zeroBlocks(t *testing.T, path string) {
 	t.Helper()
+	storetest.LockFile(t, path) // the pages become the only copy
 	out, err := exec.Command("filefrag", "-v", "-b1024", path).Output()
 	if err != nil {
 		t.Skip("cannot locate the blocks of a file:", err)

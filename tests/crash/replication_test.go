@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -45,6 +44,13 @@ func joinAs(t *testing.T, p plan, o replication.Options) member {
 
 func (m member) leave() error { return errors.Join(m.node.Close(), m.Close()) }
 
+// catchUp waits until readers of m see the whole log of another member.
+func (m member) catchUp(t *testing.T, other member) {
+	t.Helper()
+	to := other.Replica().Ends().Written
+	must(t, m.Replica().Await(t.Context(), func() bool { return m.Replica().Ends().Visible >= to }))
+}
+
 // appendHeld appends until stop returns true, and returns the messages that a slave acknowledged.
 func (m member) appendHeld(t *testing.T, id int32, from int64, stop func(held int) bool) (acks []acknowledged) {
 	for off := from; !stop(len(acks)); off++ {
@@ -78,9 +84,10 @@ func TestMasterRecoversFromSlaveAfterPowerCut(t *testing.T) {
 	address.Store(master.node.Address().String())
 	slaveDir := t.TempDir()
 	slave := join(t, slaveDir, replication.Options{Name: "slave", Listen: "127.0.0.1:0", Master: func() string { return address.Load().(string) }})
-	for master.node.Status().Slaves == nil || !master.node.Status().Slaves[0].Eligible {
-		time.Sleep(time.Millisecond) // there is no notification for a status change
-	}
+	storetest.Await(t, "the slave", func() bool {
+		all := master.node.Status().Slaves
+		return len(all) == 1 && all[0].Eligible
+	})
 	var group sync.WaitGroup
 	acks := make([][]acknowledged, 3)
 	for id := range acks {
@@ -89,8 +96,10 @@ func TestMasterRecoversFromSlaveAfterPowerCut(t *testing.T) {
 		})
 	}
 	group.Wait()
-	end := master.Replica().Ends().Written
 	image := d.cut(t)
+	// A sync in the background may have saved all messages so far. The image lacks these in any case.
+	all := master.appendHeld(t, 3, 0, func(held int) bool { return held == 20 })
+	end := master.Replica().Ends().Written
 	must(t, master.leave())
 
 	master = join(t, filepath.Join(disktest.Mount(t, image), "store"), o)
@@ -100,13 +109,13 @@ func TestMasterRecoversFromSlaveAfterPowerCut(t *testing.T) {
 	}
 	address.Store(master.node.Address().String())
 	must(t, master.node.Ready(context.Background()))
-	var all []acknowledged
 	for _, some := range acks {
 		all = append(all, some...)
 	}
+	master.catchUp(t, slave)
 	must(t, master.Dispatch(context.Background()))
 	checkStore(t, master.Store, all)
-	more := master.appendHeld(t, 0, 500, func(held int) bool { return held == 20 })
+	more := master.appendHeld(t, 0, acks[0][499].off+1, func(held int) bool { return held == 20 })
 	must(t, slave.leave())
 	must(t, master.leave())
 	reopen(t, plan{Dir: slaveDir}, append(all, more...))
@@ -122,18 +131,13 @@ func TestSlaveResumesAfterPowerCutAndFullDisk(t *testing.T) {
 	o := replication.Options{Name: "slave", Master: replication.At(master.node.Address().String())}
 	slave := join(t, filepath.Join(d.dir, "store"), o)
 	acks := master.appendHeld(t, 0, 0, func(held int) bool { return held == 1000 })
-	caughtUp := func() {
-		t.Helper()
-		to := master.Replica().Ends().Written
-		must(t, slave.Replica().Await(context.Background(), func() bool { return slave.Replica().Ends().Written >= to }))
-	}
-	caughtUp()
+	slave.catchUp(t, master)
 	image := d.cut(t)
 	must(t, slave.leave())
 	disk := disktest.Mount(t, image)
 	slave = join(t, filepath.Join(disk, "store"), o)
 	acks = append(acks, master.appendHeld(t, 0, 1000, func(held int) bool { return held == 100 })...)
-	caughtUp()
+	slave.catchUp(t, master)
 
 	filler := disktest.Fill(t, disk)
 	full := func() bool {
@@ -151,7 +155,7 @@ func TestSlaveResumesAfterPowerCutAndFullDisk(t *testing.T) {
 		time.Sleep(time.Millisecond)
 	}
 	disktest.Free(t, filler)
-	caughtUp()
+	slave.catchUp(t, master)
 	must(t, slave.Dispatch(context.Background()))
 	checkStore(t, slave.Store, acks)
 	must(t, slave.leave())
@@ -175,15 +179,16 @@ func TestSlaveWithFailingDiskLeavesSync(t *testing.T) {
 			o := replication.Options{Name: "slave", Master: replication.At(master.node.Address().String())}
 			slave := joinAs(t, p, o)
 			before := master.appendHeld(t, 0, 0, func(held int) bool { return held == 100 })
+			slave.catchUp(t, master)
 
 			ballast := disktest.Fill(t, d.outer)
+			var slaves []replication.Slave
 			acks := append(before, master.appendHeld(t, 1, 0, func(int) bool {
-				all := master.node.Status().Slaves
-				return len(all) == 1 && strings.Contains(all[0].State, warmlog.ErrFailed.Error())
+				slaves = master.node.Status().Slaves
+				return len(slaves) == 1 && strings.Contains(slaves[0].State, warmlog.ErrFailed.Error())
 			})...)
-			status := master.node.Status()
-			t.Logf("%d acknowledged, then the master reports: %s", len(acks), status.Slaves[0].State)
-			if status.Slaves[0].Eligible {
+			t.Logf("%d acknowledged, then the master reports: %s", len(acks), slaves[0].State)
+			if slaves[0].Eligible {
 				t.Error("the slave is in sync")
 			}
 			if slave.Health() == nil || storetest.Condition(slave.Store, warmlog.AppendFailed, "") == nil {
@@ -192,8 +197,7 @@ func TestSlaveWithFailingDiskLeavesSync(t *testing.T) {
 			must(t, slave.Dispatch(ctx))
 			checkStore(t, slave.Store, before)
 
-			must(t, os.Remove(ballast))
-			disktest.Run(t, "sync", "-f", d.outer) // frees the blocks of the deleted file
+			disktest.Free(t, ballast)
 			if err := slave.leave(); !errors.Is(err, warmlog.ErrFailed) {
 				t.Errorf("closed: %v", err)
 			}

@@ -109,12 +109,7 @@ func TestDispatchDuringSlowFileRemoval(t *testing.T) {
 					t.Fatalf("the queue ends at %d, not %d: %v", end, n, err)
 				}
 			}
-			blocked := inCall(t, unix.SYS_UNLINKAT)
-			for i := 0; !blocked && i < 100; i++ { // a single look can miss the call
-				time.Sleep(time.Millisecond)
-				blocked = inCall(t, unix.SYS_UNLINKAT)
-			}
-			if !blocked {
+			if len(removed) > 0 {
 				t.Error("the removal ended too early for this test")
 			}
 			thaw()

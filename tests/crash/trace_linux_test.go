@@ -22,7 +22,7 @@ func (j *journal) killAfter(t *testing.T, p plan, n int) (calls int) {
 	go func() {
 		defer close(done)
 		runtime.LockOSThread() // ptrace accepts requests only from the thread that started the child
-		c := j.startWith(t, p, &syscall.SysProcAttr{Ptrace: true})
+		c := j.startWith(t, p, &syscall.SysProcAttr{Ptrace: true, Setpgid: true})
 		tr := tracer{pid: c.Process.Pid, dir: p.Dir, entered: map[int]bool{}}
 		if err := tr.run(n); err != nil {
 			t.Errorf("trace: %v", err)
@@ -70,9 +70,10 @@ func (tr *tracer) run(n int) error {
 		if err := unix.PtraceSyscall(thread, signal); err != nil && err != unix.ESRCH {
 			return err
 		}
+		// Only the process group of the child: this thread may have started children of other tests before.
 		var err error
-		for thread, err = unix.Wait4(-1, &ws, unix.WALL|unix.WNOTHREAD, nil); err == unix.EINTR; {
-			thread, err = unix.Wait4(-1, &ws, unix.WALL|unix.WNOTHREAD, nil)
+		for thread, err = unix.Wait4(-tr.pid, &ws, unix.WALL|unix.WNOTHREAD, nil); err == unix.EINTR; {
+			thread, err = unix.Wait4(-tr.pid, &ws, unix.WALL|unix.WNOTHREAD, nil)
 		}
 		switch signal = 0; {
 		case err != nil:

@@ -18,6 +18,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/disktest"
 	"github.com/warmlog/warmlog/internal/storetest"
 )
 
@@ -29,10 +30,9 @@ type unreadStore struct {
 }
 
 func newUnreadStore(t *testing.T, r warmlog.Retention, o warmlog.Options) *unreadStore {
-	d := newDisk(t, 64)
 	r.Interval = 10 * time.Millisecond
 	o.Retention, o.SegmentSize = r, 1<<20
-	s := storetest.Create(t, filepath.Join(d.dir, "store"), o)
+	s := storetest.Create(t, filepath.Join(disktest.New(t, 64), "store"), o)
 	t.Cleanup(func() { must(t, s.Close()) })
 	return &unreadStore{t: t, s: s}
 }
@@ -83,7 +83,13 @@ func TestRetentionReportsUnreadMessages(t *testing.T) {
 			}},
 	})
 	ctx := context.Background()
+	ballast := filepath.Join(k.s.Dir(), "..", "ballast")
+	must(t, os.WriteFile(ballast, make([]byte, 8<<20), 0o600))
 	for written := 0; written < 6000; written += 100 { // twice the size of the disk
+		if written%500 == 0 { // if the background is late, appends could take the space of the checkpoint
+			_, err := k.s.Retain(ctx)
+			must(t, err)
+		}
 		for err := k.write(100); err != nil; err = k.write(100) {
 			if !errors.Is(err, warmlog.ErrNoSpace) {
 				t.Fatal(err)
@@ -94,6 +100,9 @@ func TestRetentionReportsUnreadMessages(t *testing.T) {
 	}
 	must(t, k.s.Dispatch(ctx))
 	_, err := k.s.Retain(ctx)
+	must(t, err)
+	disktest.Free(t, ballast) // from here on, no run in the background finds a segment to delete
+	_, err = k.s.Retain(ctx)  // waits for a run under way
 	must(t, err)
 	low, high, err := k.s.QueueBounds(ctx, "orders", 0)
 	must(t, err)
@@ -173,8 +182,9 @@ func TestRetentionKeepsUnreadMessages(t *testing.T) {
 			t.Errorf("%+v", e)
 		}
 	}
-	if kept := storetest.Condition(k.s, warmlog.KeptUnread, log); kept != nil || k.s.Health() != nil {
+	if kept := storetest.Condition(k.s, warmlog.KeptUnread, log); kept != nil {
 		t.Errorf("%+v", k.s.Stats().Conditions)
 	}
+	storetest.Await(t, "the space of the deleted segments", func() bool { return k.s.Health() == nil })
 	must(t, k.write(10))
 }
