@@ -59,7 +59,8 @@ func (b *Broker) unpack(t remoting.Ticket, batch *message.Message) (all []*messa
 		m := *batch
 		m.Flag, m.Body = int32(be.Uint32(encoded[12:])), encoded[batchHeader:batchHeader+body]
 		m.Properties = append(parseProperties(string(props[2:])), common...)
-		if due, err := b.deliveryTime(m.Properties); due != 0 || err != nil || property(m.Properties, message.PropDelay) != "" || property(m.Properties, propHalf) != "" {
+		level := property(m.Properties, message.PropDelay)
+		if due, err := b.deliveryTime(m.Properties); due != 0 || err != nil || level != "" && level != "0" || property(m.Properties, propHalf) != "" {
 			return nil, refuse(remoting.MessageIllegal, "message %d of the batch is delayed or part of a transaction", len(all))
 		}
 		if property(m.Properties, message.PropUniqueKey) == "" {

@@ -23,7 +23,7 @@ func parseProperties(text string) []message.Property {
 		pair, text, _ = strings.Cut(text, "\x02")
 		if name, value, ok := strings.Cut(pair, "\x01"); ok {
 			switch name {
-			case "", journal.PropSource, propCluster, propRegion, propTraced:
+			case "", message.PropCRC, message.PropMultiQueueOffs, journal.PropSource, propCluster, propRegion, propTraced:
 			default:
 				list = append(list, message.Property{Name: name, Value: value})
 			}
