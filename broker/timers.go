@@ -134,6 +134,10 @@ const maxSameKey = 1024
 
 // cancelTimers cancels the waiting messages of a handle.
 func (b *Broker) cancelTimers(h recallHandle) (cancelled bool, err error) {
+	// The search misses messages above the high watermark, and those that a starting master has yet to copy.
+	if err := b.scheduler.Journal().Commit(b.ctx, func(*journal.State) error { return nil }); err != nil {
+		return false, err
+	}
 	found, err := b.store.FindByKey(b.ctx, warmlog.KeyQuery{Topic: warmlog.JournalTopic, Key: h.uniqueKey, Max: maxSameKey})
 	if err != nil {
 		return false, err

@@ -47,3 +47,11 @@ func TestTimerMessages(t *testing.T) {
 	wantStored(t, b, "Other", "kept")
 	wantCode(t, c.recall("Orders", first), remoting.IllegalOperation)
 }
+
+// A master with a new disk gets the message from its replica later, and delivers it.
+func TestStartingMasterDoesNotConfirmRecall(t *testing.T) {
+	const topic = "DefaultCluster" // each broker has it
+	sent := connect(t, open(t, broker.Options{})).send(topic, 0, "x", "TIMER_DELAY_SEC", "3600")
+	starting := open(t, broker.Options{Replicas: []string{"127.0.0.1:1"}})
+	wantCode(t, connect(t, starting).recall(topic, sent), remoting.SystemError)
+}
