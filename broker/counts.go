@@ -239,7 +239,7 @@ func (c *counts) addDead(k flowKey) {
 func (c *counts) sendRate(topic string) (sum float64) {
 	now := c.lock()
 	defer c.mu.Unlock()
-	for _, kind := range []string{kindNormal, kindFIFO, kindDelay} {
+	for _, kind := range []string{kindNormal, kindFIFO, kindDelay, kindTransaction} {
 		if f := c.in[flowKey{topic: topic, kind: kind}]; f != nil {
 			sum += f.messages.rate(now, minuteWindow)
 		}

@@ -52,3 +52,14 @@ func TestFlowsAreBoundedAndEndWithTheirTopic(t *testing.T) {
 		t.Errorf("%d flows are left", len(c.in))
 	}
 }
+
+func TestRateOfTopicIncludesTransactions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCounts()
+		c.addSend("Orders", kindTransaction, make([]warmlog.Appended, 3))
+		time.Sleep(time.Second)
+		if got := c.sendRate("Orders"); got != 3 {
+			t.Errorf("%v messages per second", got)
+		}
+	})
+}

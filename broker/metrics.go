@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/warmlog/warmlog/broker/remoting"
@@ -68,11 +67,7 @@ func (b *Broker) age(stored int64) int64 {
 	if stored <= 0 {
 		return 0
 	}
-	now := time.Now
-	if b.o.Store.Clock != nil {
-		now = b.o.Store.Clock
-	}
-	return max(0, now().UnixMilli()-stored)
+	return max(0, b.store.Now().UnixMilli()-stored)
 }
 
 func (b *Broker) collectLags(s *scrape) {
