@@ -202,7 +202,7 @@ func decodeCompressed(body []byte, limit int64) (*progress.Topics, error) {
 				return nil, err
 			}
 		}
-		topics.Table[part[0]] = topic
+		topics.Table[strings.Clone(part[0])] = topic // the routes keep the name, and the line may be long
 	}
 	return topics, nil
 }

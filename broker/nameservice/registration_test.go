@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -108,4 +109,29 @@ func FuzzRegistration(f *testing.F) {
 			routeBody(list, topics, true)
 		}
 	})
+}
+
+// The name of a topic must not keep the rest of its decompressed text in memory.
+func TestTableKeepsOnlyTheNamesOfCompressedTopics(t *testing.T) {
+	heap := func() int64 {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&m)
+		return int64(m.HeapAlloc)
+	}
+	const size, brokers = 1 << 20, 16
+	line := "Orders 4 4 6 " + strings.Repeat("x", size)
+	body := compressed(t, append(binary.BigEndian.AppendUint32([]byte("\x00\x00\x00\x02{}\x00\x00\x00\x01"), uint32(len(line))), line...))
+	table, before := routes{t: t}, heap()
+	for i := range brokers {
+		topics, err := decodeCompressed(body, maxBody)
+		if err != nil {
+			t.Fatal(err)
+		}
+		table.register(Registration{Name: fmt.Sprint(i), Topics: topics.Table})
+	}
+	if grown := heap() - before; grown > size*brokers/2 {
+		t.Errorf("the table has %d bytes", grown)
+	}
+	runtime.KeepAlive(&table)
 }

@@ -29,7 +29,7 @@ type Server struct {
 	mu    sync.Mutex                   // orders registrations and the ends of connections; taken before Table.mu
 	conns map[brokerKey]*remoting.Conn // the connection of each broker's last registration; guarded by mu
 
-	large sync.Mutex // held while a large registration is decoded, which takes much memory
+	large sync.Mutex // held while a large or compressed registration is decoded, which can take much memory
 
 	done sync.WaitGroup
 }
@@ -177,7 +177,7 @@ func acceptsStandardJSON(r *remoting.Request) bool {
 }
 
 func (s *Server) register(r *remoting.Request, answer *remoting.Command) {
-	if len(r.Body) > maxParallelBody {
+	if compressed, _ := r.Fields.Get("compressed"); compressed == "true" || len(r.Body) > maxParallelBody {
 		s.large.Lock()
 		defer s.large.Unlock()
 	}
