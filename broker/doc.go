@@ -28,7 +28,8 @@
 //
 // Without a master, name servers return a read-only route in which a slave has the id 0; RocketMQ's need
 // supportActingMaster for that. Ordered consumers lock their queues there. Brokers exchange their locks twice a second.
-// Delayed messages wait for a master.
+// Delayed messages wait for a master. Only masters register topics: if the name server or all slaves restart meanwhile, the
+// route is missing until there is a master again.
 //
 // RocketMQ's brokers do not exchange tables in this way. As their master or slave, this broker transfers the progress
 // by requests: see rocketmq.go.
@@ -79,7 +80,8 @@
 //   - A message is delivered again from its own queue, not from a retry topic. After retryMaxTimes retries of its group,
 //     the broker moves it to the dead-letter topic.
 //   - The progress of a group is its oldest unacknowledged message. Lags and retention count from there. A pull consumer, or a
-//     RocketMQ broker with this store, continues there and may repeat later messages.
+//     RocketMQ broker with this store, continues there and may repeat later messages. So does a popping group, if a
+//     master starts while any progress is beyond the end of its queue, as after a power cut.
 //   - The broker does not read RocketMQ's pop checkpoints, pop retry topics and messageRequestMode.json. Before it takes over
 //     such a store, let consumers acknowledge all popped messages. Set the modes again afterwards.
 //
