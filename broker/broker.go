@@ -66,6 +66,7 @@ type Broker struct {
 	sending   sync.Mutex     // held while tables are sent to the other brokers
 	work      sync.WaitGroup // goroutines that answer requests
 	searching chan struct{}  // has an element for each running search
+	reading   chan struct{}  // likewise for Broker.readRecord
 }
 
 // Open opens a broker. When it returns, the broker serves clients. A master accepts messages later, when it has
@@ -75,7 +76,7 @@ func Open(ctx context.Context, o Options) (_ *Broker, err error) {
 		return nil, fmt.Errorf("open broker: %w", err)
 	}
 	b := &Broker{o: o, began: time.Now(), shares: make(chan struct{}, 1), searching: make(chan struct{}, 2*runtime.GOMAXPROCS(0)), started: make(chan struct{}), progressReady: make(chan struct{})}
-	b.counts = newCounts()
+	b.counts, b.reading = newCounts(), make(chan struct{}, maxReading)
 	b.clients.maxBytes, b.locks.max = o.MaxTable, o.MaxTable/lockBytes
 	b.producers.maxBytes = o.MaxTable
 	b.ctx, b.stop = context.WithCancel(context.Background())

@@ -108,16 +108,8 @@ func (b *Broker) consumeDirectly(r *remoting.Request, answer *remoting.Command) 
 	if err != nil {
 		return refuse(remoting.InvalidParameter, "field msgId is %.60q, not a message id", id)
 	}
-	b.searching <- struct{}{} // limits the records that are read, but not yet counted as memory of a request
-	v, _, err := b.store.Record(offset, nil)
-	if err == nil {
-		err = r.Ticket().AddMemory(len(v.Raw()))
-	}
-	<-b.searching
+	v, err := b.readRecord(r, offset, acl.Sub|acl.Get)
 	if err != nil {
-		return refuse(remoting.SystemError, "can not find message by the offset, %d: %v", offset, err)
-	}
-	if err := b.authorizeRecord(r, &v, acl.Sub|acl.Get); err != nil {
 		return err
 	}
 	fields := copyFields(r, "msgId", "topic")

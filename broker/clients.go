@@ -116,6 +116,9 @@ func (b *Broker) heartbeat(r *remoting.Request, answer *remoting.Command) error 
 	// RocketMQ ignores groups with invalid names, too. ConsumeType, MessageModel and ConsumeFromWhere are short
 	// constants.
 	beat.ConsumerDataSet = slices.DeleteFunc(beat.ConsumerDataSet, func(c consumerData) bool {
+		if b.ctx.Err() != nil { // each new group saves the tables, and Close waits for this handler
+			return true
+		}
 		_, err := b.retryTopic(c.GroupName)
 		return err != nil || len(c.ConsumeType)+len(c.MessageModel)+len(c.ConsumeFromWhere) > memberBytes
 	})
@@ -170,7 +173,11 @@ func (c *clients) update(beat *heartbeatData, r *remoting.Request, polls *longPo
 		g.members[beat.ClientID] = &groupMember{r.Conn(), polls, now, r.Language, r.Version}
 		for _, s := range data.SubscriptionDataSet {
 			known, exists := g.subscriptions[s.Topic]
-			if added := s.bytes() - known.bytes(); (!exists || s.SubVersion > known.SubVersion) && (added <= 0 || reserve(added)) {
+			added := s.bytes()
+			if exists {
+				added -= known.bytes()
+			}
+			if (!exists || s.SubVersion > known.SubVersion) && (added <= 0 || reserve(added)) {
 				if exists && known.expression() != s.expression() {
 					changed = append(changed, data.GroupName)
 				}
@@ -295,7 +302,9 @@ func (b *Broker) unregisterClient(r *remoting.Request, _ *remoting.Command) erro
 func (b *Broker) consumerList(r *remoting.Request, answer *remoting.Command) error {
 	group, _ := r.Fields.Get("consumerGroup")
 	for end := time.Now().Add(consumerListWait); b.awaitsHeartbeat(r.Conn(), group) && time.Now().Before(end); {
-		pause(b.ctx, consumerListWait/100)
+		if !pause(b.ctx, consumerListWait/100) {
+			return b.ctx.Err()
+		}
 	}
 	ids := b.memberIDs(group)
 	if len(ids) == 0 {

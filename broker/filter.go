@@ -124,7 +124,7 @@ const attributeFilter = "warmlog.filter"
 // markSQLGroups sets attributeFilter for the groups of a heartbeat.
 func (b *Broker) markSQLGroups(beat *heartbeatData) {
 	for _, c := range beat.ConsumerDataSet {
-		if !slices.ContainsFunc(c.SubscriptionDataSet, func(s subscription) bool { return s.ExpressionType == bySQL }) {
+		if b.ctx.Err() != nil || !slices.ContainsFunc(c.SubscriptionDataSet, func(s subscription) bool { return s.ExpressionType == bySQL }) {
 			continue
 		}
 		_ = b.tables.change(func() (bool, error) { // if the table is full, the next heartbeat retries

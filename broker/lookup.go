@@ -7,6 +7,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/acl"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/message"
 )
 
 // viewMessage handles VIEW_MESSAGE_BY_ID. The answer has the record at a physical offset.
@@ -16,15 +17,33 @@ func (b *Broker) viewMessage(r *remoting.Request, answer *remoting.Command) erro
 	if h.err != nil {
 		return h.err
 	}
-	v, _, err := b.store.Record(offset, nil)
+	v, err := b.readRecord(r, offset, acl.Sub|acl.Get)
 	if err != nil {
-		return refuse(remoting.SystemError, "can not find message by the offset, %d: %v", offset, err)
-	}
-	if err := b.authorizeRecord(r, &v, acl.Sub|acl.Get); err != nil {
 		return err
 	}
 	answer.Body = v.Raw()
 	return nil
+}
+
+// maxReading limits the records that are read, but not yet counted as memory of their requests.
+const maxReading = 8
+
+// readRecord returns the record at a physical offset, if the user of a request has one of the permissions for it.
+func (b *Broker) readRecord(r *remoting.Request, offset int64, actions acl.Actions) (message.View, error) {
+	select {
+	case b.reading <- struct{}{}:
+		defer func() { <-b.reading }()
+	case <-r.Conn().Done():
+		return message.View{}, remoting.ErrClosed
+	}
+	v, _, err := b.store.Record(offset, nil)
+	if err != nil {
+		return v, refuse(remoting.SystemError, "can not find message by the offset, %d: %v", offset, err)
+	}
+	if err := b.authorizeRecord(r, &v, actions); err != nil {
+		return v, err
+	}
+	return v, r.Ticket().AddMemory(len(v.Raw()))
 }
 
 // maxFoundBytes limits the messages in an answer to half of a frame.

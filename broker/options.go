@@ -130,6 +130,7 @@ func (o Options) withDefaults() (Options, error) {
 		faults = append(faults, fmt.Errorf("MaxTable %d is negative", o.MaxTable))
 	}
 	o.Store.Limits.MemoryMessages = cmp.Or(o.Store.Limits.MemoryMessages, maxPullMessages)
+	o.Remoting.MaxFrame = cmp.Or(o.Remoting.MaxFrame, 16<<20)
 	o.MaxTable = cmp.Or(o.MaxTable, 8<<20)
 	o.saveInterval = cmp.Or(o.saveInterval, saveInterval)
 	if o.Logger == nil {

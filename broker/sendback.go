@@ -30,15 +30,12 @@ func (b *Broker) sendBack(r *remoting.Request, _ *remoting.Command) error {
 	if err != nil || g.RetryQueues <= 0 {
 		return err
 	}
-	v, _, err := b.store.Record(offset, nil)
+	v, err := b.readRecord(r, offset, acl.Sub)
 	if err != nil {
-		return refuse(remoting.SystemError, "look message by offset failed, %d: %v", offset, err)
+		return err
 	}
 	if string(v.Topic()) == warmlog.JournalTopic || string(v.Topic()) == halfTopic {
 		return refuse(remoting.SystemError, "offset %d has no message for consumers", offset)
-	}
-	if err := b.authorizeRecord(r, &v, acl.Sub); err != nil {
-		return err
 	}
 	m := journal.MessageOf(&v)
 	// After a fail-over, another message may have this offset. Clients that get an error send the message themselves.

@@ -213,6 +213,9 @@ func (b *Broker) consumeStats(r *remoting.Request, answer *remoting.Command) err
 func (b *Broker) writeProgress(w *fastjson.Writer, group, name string) (unread, inflight int64) {
 	topic, _ := b.tables.topic(name)
 	_ = b.writeQueues(w, name, 0, topic.ReadQueues, func(queue int32) error {
+		if len(w.B) > b.o.Remoting.MaxFrame { // the connection replaces such an answer by an error
+			return remoting.ErrFrame
+		}
 		end, _ := b.end(name, queue) // 0 if unknown
 		offset, _ := b.tables.consumers.Offset(name, group, queue)
 		pulled := b.counts.unpulled(progress.Lag{Topic: name, Group: group, QueueID: queue, Offset: offset, End: end}).Offset

@@ -1,0 +1,55 @@
+package broker_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/broker"
+	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/message"
+)
+
+// Otherwise thousands of small requests each keep a large record while their appends wait.
+func TestReturnedMessageCountsAsMemoryOfItsRequest(t *testing.T) {
+	b := open(t, broker.Options{Remoting: remoting.Options{MaxMemory: 256 << 10}})
+	must(t, b.Node().Ready(t.Context()))
+	stored, err := b.Store().AppendWith(t.Context(), &message.Message{Topic: "Orders", Body: make([]byte, 512<<10)}, warmlog.StoreDefault)
+	must(t, err)
+	cmd := command(remoting.ConsumerSendBack, "group", "G", "offset", stored.PhysicalOffset, "delayLevel", -1)
+	if a, err := connect(t, b).conn.Call(t.Context(), cmd); err == nil {
+		t.Errorf("the connection stays open, and gets %d %s", a.Code, a.Remark)
+	}
+}
+
+// One commit adds all queues of its topic to the statistics, so the limits of the tables do not limit the answer.
+func TestStatisticsEndAtTheLimitOfAFrame(t *testing.T) {
+	c := connect(t, open(t, broker.Options{Remoting: remoting.Options{MaxFrame: 16 << 10}}))
+	wantCode(t, c.ask(remoting.UpdateAndCreateTopic, "", "topic", "Orders", "readQueueNums", 1000, "writeQueueNums", 1, "perm", 6), remoting.Success)
+	c.consumer("G", "Orders")
+	c.committed("G", "Orders", 0) // waits until the master accepts commits
+	c.commit("G", "Orders", 0, 0)
+	for _, code := range []int32{remoting.GetConsumeStats, remoting.GetBrokerConsumeStats} {
+		a, size := c.ask(code, "", "consumerGroup", "G"), 0
+		if _, err := fmt.Sscanf(a.Remark, "the answer has %d bytes", &size); err != nil || size > 17<<10 {
+			t.Errorf("request %d: %d %s", code, a.Code, a.Remark)
+		}
+	}
+}
+
+func TestShortSubscriptionsAreLimited(t *testing.T) {
+	c := connect(t, open(t, broker.Options{MaxTable: 64 << 10}))
+	topics := strings.Join(numbers(0, 5000), `"},{"topic":"`)
+	wantCode(t, c.ask(remoting.HeartBeat, `{"clientID":"me","consumerDataSet":[{"groupName":"G","subscriptionDataSet":[{"topic":"`+topics+`"}]}]}`), remoting.SystemBusy)
+}
+
+// Each new group of a heartbeat saves the tables, so this one would take many minutes.
+func TestCloseEndsHeartbeatWithManyGroups(t *testing.T) {
+	b := open(t, broker.Options{})
+	cmd := command(remoting.HeartBeat)
+	cmd.Body = []byte(`{"clientID":"me","consumerDataSet":[{"groupName":"` + strings.Join(numbers(0, 15000), `"},{"groupName":"`) + `"}]}`)
+	must(t, connect(t, b).conn.SendOneWay(cmd))
+	c := connect(t, b)
+	until(func() bool { return c.topicQueues("%RETRY%0") > 0 })
+}
