@@ -235,8 +235,9 @@ func (e *election) begin(epoch int64) error {
 
 // renew renews the lease until it is lost, or the node fails.
 func (e *election) renew(ctx context.Context, term Term) error {
-	interval := time.Until(term.Until) / 4
+	interval := retryInterval
 	for {
+		interval = max(interval, time.Until(term.Until)/4) // after a slow election, little of the first term is left
 		sleep(ctx, interval)
 		e.mu.Lock()
 		inSync := e.inSync

@@ -17,14 +17,14 @@ import (
 // Follow makes the node a slave of a master, or changes its master. Records of an epoch that the master has
 // abandoned are removed from the log, and kept in the store's warmlog/quarantine.
 func (n *Node) Follow(ctx context.Context, master func() string) error {
+	n.roleMu.Lock()
+	defer n.roleMu.Unlock()
 	return n.followInstead(ctx, master, "")
 }
 
 // followInstead makes the node a slave, and forgets an earlier promotion. After a restart, it is a slave of the node at the
-// saved address; empty: it has its configured role.
+// saved address; empty: it has its configured role. The caller holds roleMu.
 func (n *Node) followInstead(ctx context.Context, master func() string, saved string) error {
-	n.roleMu.Lock()
-	defer n.roleMu.Unlock()
 	if err := n.endRole(); err != nil {
 		return err
 	}

@@ -27,7 +27,8 @@ type master struct {
 	mu    sync.Mutex
 	peers map[string]*peer // the last connection of each slave, by name; guarded by mu
 
-	showing sync.Mutex // held while the high watermark is set to confirmed
+	showing sync.Mutex   // held while the high watermark is set to confirmed
+	shown   atomic.Int64 // the value of confirmed for which it was set last
 	// rocketEnd is the physical offset up to which the logs of RocketMQ slaves are known to be equal to this one. Their
 	// protocol reports the end of a log only. If this master has lost messages, a slave may still have them, and must not
 	// continue after this log has grown beyond them.
@@ -83,6 +84,7 @@ func (m *master) openLog(ctx context.Context) error {
 		return err
 	}
 	m.confirmed.Store(-1)
+	m.shown.Store(-1)
 	if m.showsConfirmed() {
 		if err := n.log.SetVisibleLimit(end); err != nil { // SetRole has removed the limit
 			return err
@@ -131,15 +133,16 @@ func (m *master) admit() error {
 	return nil
 }
 
-// held waits until enough slaves have the log up to a physical offset, and returns their number.
+// held waits until enough slaves have the log up to a physical offset and consumers see it. It returns their number.
 func (m *master) held(ctx context.Context, end int64) (int, error) {
 	n := m.n
-	if m.confirmed.Load() >= end {
+	done := func() bool { return min(m.confirmed.Load(), m.shown.Load()) >= end }
+	if done() {
 		return m.holders(end), nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, n.o.AckTimeout)
 	defer cancel()
-	err := n.changed.Wait(ctx, func() bool { return m.confirmed.Load() >= end || !m.open.Load() })
+	err := n.changed.Wait(ctx, func() bool { return done() || !m.open.Load() })
 	count := m.holders(end)
 	switch {
 	case m.confirmed.Load() >= end:
@@ -205,11 +208,13 @@ func (m *master) count() {
 		m.confirmed.Store(max(m.confirmed.Load(), nthHighest(n.o.Acks, held)))
 	}
 	m.mu.Unlock()
-	n.changed.Changed()
+	defer n.changed.Changed()
 	if m.showsConfirmed() && m.open.Load() {
 		m.showing.Lock()
 		defer m.showing.Unlock()
-		_ = n.log.SetVisibleLimit(max(m.from.Load(), m.confirmed.Load())) // a disk that fails here fails appends, too
+		confirmed := m.confirmed.Load()
+		_ = n.log.SetVisibleLimit(max(m.from.Load(), confirmed)) // a disk that fails here fails appends, too
+		m.shown.Store(confirmed)
 	}
 }
 

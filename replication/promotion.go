@@ -114,13 +114,15 @@ func (n *Node) giveWay(h *hello, address string) error {
 	if n.o.Lease != nil || address == "" {
 		return &refusal{Reason: "it cannot be the master of this node, which has a lease, or it does not listen"}
 	}
+	n.roleMu.Lock() // first, because a running promotion of this node begins an epoch
+	defer n.roleMu.Unlock()
 	if last := n.state.get().Epochs.last(); last.after(h.Epochs.last()) {
 		return &refusal{Reason: fmt.Sprintf("epoch %d of this node is newer", last.Number), Master: &last}
 	}
 	return n.followPromoted(address)
 }
 
-// followPromoted makes the node a slave of a promoted one, also after a restart.
+// followPromoted makes the node a slave of a promoted one, also after a restart. The caller holds roleMu.
 func (n *Node) followPromoted(address string) error {
 	n.o.Logger.Warn("another node was promoted: this one is its slave from now on", "master", address)
 	return n.followInstead(n.ctx, At(address), address)
@@ -160,6 +162,8 @@ func (n *Node) replaceOlder(ctx context.Context, address string, theirs *Epoch) 
 		return true
 	}
 	n.done.Go(func() {
+		n.roleMu.Lock()
+		defer n.roleMu.Unlock()
 		if err := n.followPromoted(address); err != nil && n.ctx.Err() == nil {
 			n.o.Logger.Error("this node does not follow the new master", "master", address, "error", err)
 		}

@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -120,6 +121,7 @@ func (n *Node) completeLog(ctx context.Context, others []string, doubt string) (
 				n.o.Logger.Warn("another node has not been compared with this log", "address", address, "error", err, "needed", doubt)
 			}
 		}
+		doubt = cmp.Or(doubt, n.missing()) // a copy may have been interrupted
 		if waiting = missed; !slices.ContainsFunc(waiting, needed) || doubt == "" || n.o.AcceptLoss {
 			return len(waiting) > 0 && n.o.AcceptLoss, nil
 		}
