@@ -50,7 +50,8 @@ func (s *Server) Restart() {
 	cmd := exec.Command("etcd", "--name", "test", "--data-dir", s.dir, "--logger", "zap", "--log-level", "error",
 		"--listen-client-urls", client, "--advertise-client-urls", client,
 		"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster", "test="+peer,
-		"--heartbeat-interval", "50", "--election-timeout", "500")
+		"--heartbeat-interval", "50", "--election-timeout", "500", "--bcrypt-cost", "4",
+		"--unsafe-no-fsync") // the data survives a kill, and a busy disk delays no answer
 	var log bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &log, &log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}

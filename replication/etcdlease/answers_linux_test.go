@@ -39,7 +39,7 @@ var a, b = replication.Member{ID: "1", Name: "a"}, replication.Member{ID: "2", N
 
 func open(t *testing.T) (*Lease, *faultyKV) {
 	t.Helper()
-	l, err := Open(Options{Endpoints: []string{etcdtest.Start(t).Address}, Cluster: "test"})
+	l, err := Open(Options{Endpoints: []string{etcdtest.Start(t).Address}, Cluster: "test", TTL: time.Minute})
 	must(t, err)
 	t.Cleanup(func() { l.Close() })
 	kv := &faultyKV{l.client.KV, clientv3.Txn.Commit}
@@ -150,16 +150,16 @@ func (s *slowLease) KeepAliveOnce(ctx context.Context, id clientv3.LeaseID) (*cl
 func TestTermBeginsWithTheRequestNotWithTheAnswer(t *testing.T) {
 	t.Parallel()
 	l, _ := open(t)
-	l.ttl = minTTL // of which a twentieth is subtracted, less than the delay
+	length := l.ttl - l.ttl/20
 	slow := &slowLease{Lease: l.client.Lease}
 	l.client.Lease = slow
 	term := lead(t, l)
-	if late := term.Until.Sub(slow.asked.Add(l.ttl)); late > 0 {
+	if late := term.Until.Sub(slow.asked.Add(length)); late > 0 {
 		t.Errorf("a new term ends %v late", late)
 	}
 	term, err := l.Renew(context.Background(), term)
 	must(t, err)
-	if late := term.Until.Sub(slow.asked.Add(l.ttl)); late > 0 {
+	if late := term.Until.Sub(slow.asked.Add(length)); late > 0 {
 		t.Errorf("a renewed term ends %v late", late)
 	}
 }
@@ -215,5 +215,23 @@ func TestWatchSeesChangesByFewReadsIfEtcdReportsNone(t *testing.T) {
 				must(t, err)
 			}
 		})
+	}
+}
+
+func TestTimeoutKeepsTheReasonOfEarlierAttempts(t *testing.T) {
+	t.Parallel()
+	c, err := newClient(&Options{Endpoints: []string{"127.0.0.1:1"}, TTL: 3 * retryPause})
+	must(t, err)
+	defer c.Close()
+	attempts := 0
+	err = c.do(t.Context(), func(ctx context.Context) error {
+		if attempts++; attempts == 1 {
+			return errLost
+		}
+		<-ctx.Done()
+		return ctx.Err()
+	})
+	if !errors.Is(err, errLost) || !errors.Is(err, context.DeadlineExceeded) {
+		t.Error(err)
 	}
 }

@@ -75,6 +75,7 @@ func newClient(o *Options) (*client, error) {
 func (c *client) do(ctx context.Context, request func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, c.ttl)
 	defer cancel()
+	var reason error
 	for {
 		attempt, cancel := context.WithTimeout(ctx, max(c.ttl/4, time.Second))
 		err := request(attempt)
@@ -86,8 +87,14 @@ func (c *client) do(ctx context.Context, request func(context.Context) error) er
 		if late {
 			c.disconnect()
 		}
+		if end, _ := ctx.Deadline(); reason == nil || time.Now().Before(end) { // else the attempt was cut short
+			reason = err
+		}
 		if pause(ctx); ctx.Err() != nil {
-			return fmt.Errorf("etcd at %s: %w", strings.Join(c.Endpoints(), ","), err)
+			if !errors.Is(reason, ctx.Err()) {
+				reason = fmt.Errorf("%w (%w)", reason, ctx.Err())
+			}
+			return fmt.Errorf("etcd at %s: %w", strings.Join(c.Endpoints(), ","), reason)
 		}
 	}
 }

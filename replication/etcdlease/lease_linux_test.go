@@ -1,6 +1,7 @@
 package etcdlease_test
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -29,7 +30,7 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// ttl is long enough for a busy machine. The tests run in parallel, because some wait for it.
+// ttl is that of leases whose end a test waits for. Other leases outlast their test.
 const ttl = 5 * time.Second
 
 func member(name string) replication.Member {
@@ -49,9 +50,14 @@ func newNode(t *testing.T, name, etcd string) *node {
 	return newNodeWith(t, name, etcdlease.Options{Endpoints: []string{etcd}})
 }
 
+func newExpiringNode(t *testing.T, name, etcd string) *node {
+	t.Helper()
+	return newNodeWith(t, name, etcdlease.Options{Endpoints: []string{etcd}, TTL: ttl})
+}
+
 func newNodeWith(t *testing.T, name string, o etcdlease.Options) *node {
 	t.Helper()
-	o.Cluster, o.TTL = "test", ttl
+	o.Cluster, o.TTL = "test", cmp.Or(o.TTL, time.Minute)
 	l, err := etcdlease.Open(o)
 	must(t, err)
 	t.Cleanup(func() { l.Close() })
@@ -185,8 +191,13 @@ func TestOnlyNodesOfTheInSyncSetCanLead(t *testing.T) {
 
 func TestNextLeaderWaitsForTheEndOfTheTerm(t *testing.T) {
 	t.Parallel()
-	a, b, old := pair(t, etcdtest.Start(t))
-	old, err := a.Renew(context.Background(), old)
+	s := etcdtest.Start(t)
+	_, b, _ := pair(t, s)
+	a := newExpiringNode(t, "a", s.Address)
+	a.look()
+	old, err := a.acquire(0)
+	must(t, err)
+	old, err = a.Renew(context.Background(), old)
 	must(t, err)
 	b.await(noLeader)
 	if left := time.Until(old.Until); left > 0 {
@@ -307,7 +318,7 @@ func TestLeaderLosesItsTermInALongPartition(t *testing.T) {
 			t.Parallel()
 			s := etcdtest.Start(t)
 			n := newNetwork(t, s.Address, nil)
-			a, b := newNode(t, "a", n.address), newNode(t, "b", s.Address)
+			a, b := newExpiringNode(t, "a", n.address), newNode(t, "b", s.Address)
 			old := a.lead()
 			must(t, a.SetInSync(context.Background(), old, []replication.Member{a.Member, b.Member}))
 			n.block(blocked[0], blocked[1])
@@ -336,7 +347,7 @@ func TestRenewalReplacesADeadConnection(t *testing.T) {
 	t.Parallel()
 	s := etcdtest.Start(t)
 	n := newNetwork(t, s.Address, nil)
-	a := newNode(t, "a", n.address)
+	a := newNodeWith(t, "a", etcdlease.Options{Endpoints: []string{n.address}, TTL: 2 * ttl})
 	term := a.lead()
 	n.killConnections()
 	ctx, cancel := context.WithDeadline(context.Background(), term.Until)
@@ -355,9 +366,11 @@ func TestWatchReturnsWithEachChange(t *testing.T) {
 		must(t, a.SetInSync(context.Background(), term, set))
 		b.await(func(c replication.Cluster) bool { return len(c.InSync) == len(set) })
 	}
+	a = newExpiringNode(t, "a", s.Address)
+	a.lead()
 	s.Pause()
-	time.AfterFunc(ttl, s.Resume)
-	b.await(noLeader) // the lease expires during the pause, or after it
+	defer time.AfterFunc(ttl, s.Resume).Stop()
+	a.await(noLeader) // the lease expires during the pause, or after it
 }
 
 // A watch that was interrupted asks for changes that etcd no longer has.
@@ -417,7 +430,7 @@ func TestLeaseUsesTLSAndAPassword(t *testing.T) {
 	s.Restart() // etcd forgets the token of the client
 	_, err = a.Renew(context.Background(), term)
 	must(t, err)
-	if _, err := newNode(t, "b", s.Address).Watch(context.Background(), 0); err == nil || !strings.Contains(err.Error(), "user name is empty") {
+	if _, err := newExpiringNode(t, "b", s.Address).Watch(context.Background(), 0); err == nil || !strings.Contains(err.Error(), "user name is empty") {
 		t.Errorf("without a password: error %v", err)
 	}
 }
