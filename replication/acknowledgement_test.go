@@ -37,7 +37,7 @@ func heldBy(n int) func(warmlog.Appended, error) bool {
 func TestAppendWaitsForSlave(t *testing.T) {
 	t.Parallel()
 	few := is(replication.ErrTooFew)
-	master := start(t, t.TempDir(), masterOptions(replication.Options{Acks: 1, AckTimeout: 100 * time.Millisecond, MaxBehind: 20_000, DeadAfter: dead}))
+	master := start(t, t.TempDir(), masterOptions(replication.Options{Acks: 1, AckTimeout: 100 * time.Millisecond, MaxBehind: 20_000}))
 	must(t, master.node.Ready(context.Background()))
 	master.appendUntil(few) // there is no slave
 
@@ -132,4 +132,16 @@ func TestSlaveServesUpToHighWatermark(t *testing.T) {
 		t.Errorf("a long poll at the slave ends with %v", w.Cause)
 	}
 	pull(t, slave.store, "orders", 0, end)
+}
+
+func TestAcknowledgedMessageIsVisible(t *testing.T) {
+	t.Parallel()
+	master := start(t, t.TempDir(), masterOptions(replication.Options{Acks: 1, AckTimeout: time.Hour}))
+	start(t, t.TempDir(), slaveOf(master, "slave"))
+	master.appendUntil(heldBy(1))
+	time.AfterFunc(100*time.Millisecond, master.node.BlockWatermark())
+	master.appendUntil(heldBy(1))
+	if ends := master.store.Replica().Ends(); ends.Visible != ends.Written {
+		t.Errorf("the log is acknowledged up to %d, and visible up to %d", ends.Written, ends.Visible)
+	}
 }

@@ -113,9 +113,7 @@ func TestNamesOfSlavesAreLimited(t *testing.T) {
 		if err = errors.Join(err, l.sendProof(proof), l.send(ack{written: 0, flushed: 0}.frame())); err != nil {
 			t.Fatal(err)
 		}
-		if err := n.changed.Wait(t.Context(), func() bool { _, has := n.state.get().Slaves[fmt.Sprint("slave", i)]; return has }); err != nil {
-			t.Fatal(err)
-		}
+		storetest.Await(t, "the slave is saved", func() bool { return n.state.get().Slaves[fmt.Sprint("slave", i)] != "" })
 		l.conn.Close()
 		<-result
 	}

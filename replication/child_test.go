@@ -203,7 +203,8 @@ type acknowledged struct {
 var addresses atomic.Int32
 
 func ownAddress() string {
-	return fmt.Sprintf("127.%d.%d.%d:10912", 1+os.Getpid()>>8%250, os.Getpid()%256, addresses.Add(1))
+	n := addresses.Add(1)
+	return fmt.Sprintf("127.%d.%d.%d:%d", 1+os.Getpid()>>8%250, os.Getpid()%256, 1+n%250, 11000+n/250)
 }
 
 // run starts a node.
@@ -215,7 +216,7 @@ func (j *journal) run(t *testing.T, p part) *process {
 	b, err := json.Marshal(p)
 	must(t, err)
 	c := &process{t: t, part: p, cmd: exec.Command(os.Args[0], "-test.run=^TestNode$"), lines: make(chan string, 100), log: j}
-	c.cmd.Env = append(os.Environ(), partVariable+"="+string(b))
+	c.cmd.Env = append(os.Environ(), partVariable+"="+string(b), "GORACE=atexit_sleep_ms=0")
 	c.cmd.Stdout, c.cmd.Stderr = &c.output, &c.output
 	c.in, err = c.cmd.StdinPipe()
 	must(t, err)

@@ -17,10 +17,15 @@ import (
 	"github.com/warmlog/warmlog/replication"
 )
 
-// descriptors returns the number of open file descriptors of this process, or 0 if it is unknown.
-func descriptors() int {
+// sockets returns the number of open sockets of this process, or 0 if it is unknown. A store opens files at any time.
+func sockets() (n int) {
 	names, _ := os.ReadDir("/proc/self/fd") // only Linux has it
-	return len(names)
+	for _, name := range names {
+		if target, _ := os.Readlink("/proc/self/fd/" + name.Name()); strings.HasPrefix(target, "socket:") {
+			n++
+		}
+	}
+	return n
 }
 
 // cpu returns the CPU time that this process has used.
@@ -44,7 +49,7 @@ func TestAbandonedConnections(t *testing.T) {
 	caughtUp(t, first, master)
 	first.stop()
 	until(t, master, func(s replication.Status) bool { return !s.Slaves[0].Connected })
-	goroutines, open := runtime.NumGoroutine(), descriptors()
+	goroutines, open := runtime.NumGoroutine(), sockets()
 	for i := range probes {
 		c, err := net.Dial("tcp", address)
 		must(t, err)
@@ -71,7 +76,7 @@ func TestAbandonedConnections(t *testing.T) {
 	slave := start(t, t.TempDir(), slaveOf(master, "slave"))
 	caughtUp(t, slave, master)
 	slave.stop()
-	for runtime.NumGoroutine() > goroutines || descriptors() > open {
+	for runtime.NumGoroutine() > goroutines || sockets() > open {
 		time.Sleep(time.Millisecond) // they end in the background
 	}
 }
@@ -205,7 +210,7 @@ func TestReplicationNeedsNoAnswers(t *testing.T) {
 // Bytes that violate the protocol end the connection, and are counted. No memory is reserved for announced lengths.
 func TestInvalidBytesEndConnection(t *testing.T) {
 	t.Parallel()
-	master := start(t, t.TempDir(), masterOptions(replication.Options{DeadAfter: dead, Security: replication.Security{NoRocketMQ: true}}))
+	master := start(t, t.TempDir(), masterOptions(replication.Options{DeadAfter: time.Hour, Security: replication.Security{NoRocketMQ: true}}))
 	must(t, master.node.Ready(context.Background()))
 	for _, row := range []struct{ name, bytes string }{
 		{"RocketMQ's, where it is not served", "\x00\x00\x00\x00\x00\x00\x00\x00"},

@@ -16,9 +16,13 @@ import (
 // image copies a store as it is on disk, like after a kill of the process.
 func (e *end) image() string {
 	e.t.Helper()
-	dir := filepath.Join(e.t.TempDir(), "image")
-	must(e.t, os.CopyFS(dir, os.DirFS(e.dir)))
-	return dir
+	for {
+		dir := filepath.Join(e.t.TempDir(), "image")
+		if err := os.CopyFS(dir, os.DirFS(e.dir)); !errors.Is(err, os.ErrNotExist) { // else the store has renamed a temporary file
+			must(e.t, err)
+			return dir
+		}
+	}
 }
 
 // lose removes the newest records of a closed store, like a power cut.
@@ -177,6 +181,23 @@ func TestInterruptedCopyIsCompletedFirst(t *testing.T) {
 		t.Errorf("its log ends at %d instead of %d: %+v", got, end, master.node.Status())
 	}
 	caughtUp(t, slave, master)
+}
+
+// The connection breaks while a master copies its lost end. The master continues the copy before it accepts messages.
+func TestMasterResumesCopyOfLostEnd(t *testing.T) {
+	t.Parallel()
+	master, slave, p := pair(t, "")
+	end := master.store.Replica().Ends().Written
+	master.stop()
+	slave.stop()
+	lose(t, master.dir, 200)
+	slave = start(t, slave.dir, replication.Options{Name: "slave", Listen: "127.0.0.1:0", Master: replication.At("")})
+	source := newProxy(t, slave.node.Address().String(), once(faults{down: at(50_000, cut)}))
+	master = restart(t, master.dir, source.address(), p)
+	must(t, master.node.Ready(t.Context()))
+	if got := master.store.Replica().Ends().Written; got != end {
+		t.Errorf("its log ends at %d instead of %d", got, end)
+	}
 }
 
 // An operator accepts that messages are lost which only an unreachable replica has. They are moved to quarantine there.

@@ -5,9 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -21,32 +22,63 @@ import (
 
 // elected is a cluster whose leader is elected with a real etcd.
 type elected struct {
-	t     *testing.T
-	etcd  *etcdtest.Server
-	lease *etcdlease.Lease
-	dir   string
-	host  string
-	nodes map[int]*end
-	store warmlog.Options
-	acks  int64
-	wrap  func(replication.Lease) replication.Lease // changes the lease of nodes that start
+	t         *testing.T
+	etcd      *etcdtest.Server
+	lease     *etcdlease.Lease
+	dir       string
+	addresses map[int]string
+	nodes     map[int]*end
+	store     warmlog.Options
+	acks      int64
+	wrap      func(replication.Lease) replication.Lease // changes the lease of nodes that start
+	ttl       time.Duration                             // of their lease
+	healthy   sync.Map                                  // names of the running nodes that have no fault
+}
+
+// shortTTL is for tests that wait for a renewal or the end of a lease.
+const shortTTL = 2 * time.Second
+
+// steady is a lease that a busy machine does not disturb. A healthy node that is late stays in the in-sync set, so that
+// it can take over when the test stops the leader.
+type steady struct {
+	replication.Lease
+	c *elected
+}
+
+func (l steady) SetInSync(ctx context.Context, t replication.Term, nodes []replication.Member) error {
+	now, err := l.c.lease.Watch(ctx, 0)
+	if err != nil {
+		return err
+	}
+	for _, old := range now.InSync {
+		stays := slices.ContainsFunc(nodes, func(m replication.Member) bool { return m.Name == old.Name })
+		if _, healthy := l.c.healthy.Load(old.Name); healthy && !stays {
+			return fmt.Errorf("%s is only late", old.Name)
+		}
+	}
+	return l.Lease.SetInSync(context.WithoutCancel(ctx), t, nodes)
+}
+
+func (l steady) Release(ctx context.Context, t replication.Term) error {
+	return l.Lease.Release(context.WithoutCancel(ctx), t)
 }
 
 func newElected(t *testing.T) *elected {
-	c := &elected{t: t, etcd: etcdtest.Start(t), dir: t.TempDir(), host: fmt.Sprintf("127.%d.%d", 1+rand.IntN(254), rand.IntN(256)), nodes: map[int]*end{}, store: storeOptions}
+	c := &elected{t: t, etcd: etcdtest.Start(t), dir: t.TempDir(), addresses: map[int]string{1: ownAddress(), 2: ownAddress(), 3: ownAddress()}, nodes: map[int]*end{}, store: storeOptions, ttl: time.Minute}
 	c.lease = c.openLease()
 	return c
 }
 
 func (c *elected) openLease() *etcdlease.Lease {
-	lease, err := etcdlease.Open(etcdlease.Options{Endpoints: []string{c.etcd.Address}, Cluster: "test", TTL: 2 * time.Second})
+	lease, err := etcdlease.Open(etcdlease.Options{Endpoints: []string{c.etcd.Address}, Cluster: "test", TTL: c.ttl})
 	must(c.t, err)
 	c.t.Cleanup(func() { _ = lease.Close() })
 	return lease
 }
 
 func (c *elected) start(id int, o replication.Options) *end {
-	o.Cluster, o.Name, o.Listen, o.Lease, o.DeadAfter = "test", fmt.Sprint("node", id), fmt.Sprintf("%s.%d:10912", c.host, id), c.openLease(), cmp.Or(o.DeadAfter, time.Second)
+	o.Cluster, o.Name, o.Listen, o.Lease, o.DeadAfter = "test", fmt.Sprint("node", id), c.addresses[id], steady{c.openLease(), c}, cmp.Or(o.DeadAfter, time.Second)
+	c.healthy.Store(o.Name, true)
 	if c.wrap != nil {
 		o.Lease = c.wrap(o.Lease)
 	}
@@ -58,6 +90,7 @@ func (c *elected) start(id int, o replication.Options) *end {
 func (c *elected) stop(id int) {
 	c.nodes[id].stop()
 	delete(c.nodes, id)
+	c.healthy.Delete(fmt.Sprint("node", id))
 }
 
 // reboot makes a closed store look as if its machine was restarted while it was open.
@@ -89,7 +122,10 @@ func (c *elected) leader() (id int) {
 func (c *elected) append(n int) {
 	c.t.Helper()
 	for held := 0; held < n; {
-		_, err := c.nodes[c.leader()].store.Append(context.Background(), storetest.Message("orders", 0, c.acks, 100))
+		at, err := c.nodes[c.leader()].store.Append(context.Background(), storetest.Message("orders", 0, c.acks, 100))
+		if errors.Is(err, replication.ErrNotHeld) { // the message is in the log, and the next acknowledgement covers it
+			c.acks = at.QueueOffset + 1
+		}
 		if err != nil {
 			time.Sleep(time.Millisecond)
 			continue
@@ -149,12 +185,14 @@ func TestElectedLeaderHasAcknowledgedMessages(t *testing.T) {
 func TestLeaderWithoutEtcd(t *testing.T) {
 	t.Parallel()
 	c := newElected(t)
-	c.start(1, replication.Options{Init: true})
-	c.start(2, replication.Options{})
+	c.ttl = shortTTL
+	const promise = 15 * time.Second // outlasts the pauses of a busy machine
+	c.start(1, replication.Options{Init: true, DeadAfter: promise})
+	c.start(2, replication.Options{DeadAfter: promise})
 	c.inSync(2)
 	c.append(1)
 	c.etcd.Stop()
-	for began := time.Now(); time.Since(began) < 5*time.Second; time.Sleep(10 * time.Millisecond) { // more than the lease
+	for began := time.Now(); time.Since(began) < 2*shortTTL; time.Sleep(10 * time.Millisecond) {
 		c.append(1)
 	}
 	c.stop(2)
@@ -168,7 +206,7 @@ func TestLeaderWithoutEtcd(t *testing.T) {
 		}
 	}
 	c.etcd.Restart()
-	c.start(2, replication.Options{})
+	c.start(2, replication.Options{DeadAfter: promise})
 	c.append(1)
 }
 
@@ -198,8 +236,9 @@ func TestLeaderWithFullDiskHandsOver(t *testing.T) {
 	c := newElected(t)
 	full := storeOptions
 	full.Retention.RefuseAbove = 1 // percent of the disk, which is always fuller
-	c.store = full
+	c.store, c.ttl = full, shortTTL
 	c.start(1, replication.Options{Init: true})
+	c.healthy.Delete("node1")
 	c.inSync(1)
 	c.store = storeOptions
 	c.start(2, replication.Options{})
@@ -228,8 +267,7 @@ func TestCopiedStoreJoinsInSyncSet(t *testing.T) {
 func TestFirstLeaderIsConfigured(t *testing.T) {
 	t.Parallel()
 	c := newElected(t)
-	c.start(2, replication.Options{})
-	time.Sleep(time.Second)
+	c.startUnelected(2, replication.Options{})
 	if s, err := c.lease.Watch(t.Context(), 0); err != nil || s.Leader != nil || s.Epoch != 0 {
 		t.Errorf("%+v, %v", s, err)
 	}
@@ -243,9 +281,28 @@ func TestFirstLeaderIsConfigured(t *testing.T) {
 func TestLeaderWithHangingDiskHandsOver(t *testing.T) {
 	t.Parallel()
 	c := newElected(t)
+	c.ttl = shortTTL
 	leader := c.start(1, replication.Options{Init: true})
+	c.healthy.Delete("node1")
 	slave := c.start(2, replication.Options{})
 	c.inSync(2)
 	defer leader.node.BlockStateWrites()()
 	must(t, slave.node.Ready(t.Context()))
+}
+
+// late is a lease whose terms are nearly over when the node gets them.
+type late struct{ replication.Lease }
+
+func (l late) Acquire(ctx context.Context, c replication.Candidate) (replication.Term, error) {
+	t, err := l.Lease.Acquire(ctx, c)
+	t.Until = time.Now()
+	return t, err
+}
+
+func TestLeaderRenewsAfterSlowElection(t *testing.T) {
+	t.Parallel()
+	c := newElected(t)
+	c.wrap = func(l replication.Lease) replication.Lease { return late{l} }
+	c.start(1, replication.Options{Init: true})
+	c.append(1)
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 )
 
 // line makes epochs from "id@start" words. The number is the id's first digit.
@@ -139,5 +140,21 @@ func TestNthHighest(t *testing.T) {
 		if got := nthHighest(row.n, row.at); got != row.want {
 			t.Errorf("%d of %v: %d, want %d", row.n, row.at, got, row.want)
 		}
+	}
+}
+
+// A former master asks a node to follow it while that node begins a newer epoch.
+func TestOlderEpochDoesNotUndoPromotion(t *testing.T) {
+	n := startNode(t, openEmpty(t), Options{})
+	former, result := &hello{Epochs: n.state.get().Epochs}, make(chan error, 1)
+	n.roleMu.Lock() // as Promote does
+	go func() { result <- n.giveWay(former, "127.0.0.1:1") }()
+	time.Sleep(20 * time.Millisecond) // a later request is refused, too
+	if err := n.master.beginEpoch(true, 0); err != nil {
+		t.Error(err)
+	}
+	n.roleMu.Unlock()
+	if err := <-result; err == nil || !n.IsMaster() {
+		t.Errorf("the node follows the master of an older epoch: %v", err)
 	}
 }

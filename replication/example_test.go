@@ -6,6 +6,7 @@ import (
 	"log"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
@@ -37,7 +38,7 @@ func Example() {
 	}
 
 	// Each append waits until one slave has the message.
-	master, masterNode := start("a", replication.Options{Acks: 1})
+	master, masterNode := start("a", replication.Options{Acks: 1, AckTimeout: time.Minute})
 	copied := progress.NewConsumers(nil)
 	received := make(chan struct{}, 1)
 	slave, slaveNode := start("b", replication.Options{

@@ -5,3 +5,9 @@ func (n *Node) BlockStateWrites() (unblock func()) {
 	n.state.mu.Lock()
 	return n.state.mu.Unlock
 }
+
+// BlockWatermark keeps a master from moving the high watermark, until the returned function is called.
+func (n *Node) BlockWatermark() (unblock func()) {
+	n.master.showing.Lock()
+	return n.master.showing.Unlock
+}

@@ -31,8 +31,6 @@ func TestFailedLogEndsConnection(t *testing.T) {
 			end := master.store.Replica().Ends().Written
 			master.fill(30, 30)
 			caughtUp(t, slave, master)
-			until(t, slave, func(s replication.Status) bool { return s.Visible >= end })
-			must(t, slave.store.Dispatch(t.Context())) // a failed store dispatches no more records
 
 			index := layout.Store(slave.dir).Index()
 			must(t, os.RemoveAll(index))

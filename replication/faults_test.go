@@ -9,12 +9,13 @@ import (
 	"github.com/warmlog/warmlog/replication"
 )
 
-// dead is Options.DeadAfter of the tests. If a busy machine exceeds it, the slave connects again.
+// dead is Options.DeadAfter of tests that wait for it. A busy machine exceeds it, too: a slave then connects again, but a
+// promotion fails.
 const dead = 500 * time.Millisecond
 
 // through returns the options of a slave that connects to its master through a proxy.
 func through(p *proxy, name string) replication.Options {
-	return replication.Options{Name: name, Master: replication.At(p.address()), DeadAfter: dead}
+	return replication.Options{Name: name, Master: replication.At(p.address())}
 }
 
 // A slave gets the whole log, whatever happens to its connections at any byte.
@@ -45,7 +46,9 @@ func TestLinkFaults(t *testing.T) {
 		t.Run(row.name, func(t *testing.T) {
 			t.Parallel()
 			p := newProxy(t, master.node.Address().String(), row.plan)
-			slave := start(t, t.TempDir(), through(p, fmt.Sprintf("slave of %s", row.name)))
+			o := through(p, fmt.Sprintf("slave of %s", row.name))
+			o.DeadAfter = dead
+			slave := start(t, t.TempDir(), o)
 			caughtUp(t, slave, master)
 			slave.stop()
 			sameLogs(t, master.dir, slave.dir, 0, end)

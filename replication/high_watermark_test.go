@@ -4,6 +4,7 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -27,7 +28,7 @@ func TestHighWatermarkAfterKill(t *testing.T) {
 	work.Go(func() { // as if slow slaves had to acknowledge each message
 		var ends []int64
 		for off := int64(0); ctx.Err() == nil; off++ {
-			r, err := master.store.Append(ctx, storetest.Message("orders", 0, off, int(off*37%900)))
+			r, err := master.store.Append(context.Background(), storetest.Message("orders", 0, off, int(off*37%900)))
 			if err != nil {
 				t.Error(err)
 				return
@@ -35,6 +36,11 @@ func TestHighWatermarkAfterKill(t *testing.T) {
 			if ends = append(ends, r.PhysicalOffset+int64(r.Size)); off >= 20 {
 				if err := master.store.Replica().SetVisibleLimit(ends[off-20]); err != nil {
 					t.Error(err)
+				}
+				// A slave that is far behind would show its whole log.
+				near := func(o replication.Other) bool { return o.Written >= ends[off-10] }
+				for ctx.Err() == nil && !slices.ContainsFunc(master.node.Others(nil), near) {
+					time.Sleep(time.Millisecond)
 				}
 			}
 			time.Sleep(100 * time.Microsecond) // leaves the machine time for the other nodes

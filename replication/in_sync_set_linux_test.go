@@ -156,6 +156,7 @@ func TestLeftoverInitDoesNotElect(t *testing.T) {
 	c.append(1)
 	c.stop(1)
 	c.etcd = etcdtest.Start(t)
+	c.lease = c.openLease()
 	must(t, c.startUnelected(1, replication.Options{Init: true}).node.Promote(t.Context(), true))
 	c.append(1)
 }
@@ -192,9 +193,9 @@ func (bystander) Acquire(context.Context, replication.Candidate) (replication.Te
 	return replication.Term{}, replication.ErrLeaseTaken
 }
 
-func (c *elected) startBystander(id int) {
+func (c *elected) startBystander(id int, o replication.Options) {
 	c.wrap = func(l replication.Lease) replication.Lease { return bystander{l} }
-	c.start(id, replication.Options{})
+	c.start(id, o)
 	c.wrap = nil
 }
 
@@ -212,8 +213,8 @@ func TestMemberComparesWithWholeSet(t *testing.T) {
 			snapshot := t.TempDir()
 			must(t, os.CopyFS(snapshot, os.DirFS(first.dir)))
 			first = c.start(1, replication.Options{})
-			c.startBystander(2)
-			c.startBystander(3)
+			c.startBystander(2, replication.Options{})
+			c.startBystander(3, replication.Options{})
 			c.append(10)
 			c.inSync(3)
 			want, second := first.node.Status().Written, c.nodes[2]
@@ -221,14 +222,15 @@ func TestMemberComparesWithWholeSet(t *testing.T) {
 				c.stop(id + 1)
 			}
 			must(t, errors.Join(os.RemoveAll(second.dir), os.RemoveAll(first.dir), os.CopyFS(first.dir, os.DirFS(snapshot))))
-			c.startBystander(2)
+			c.startBystander(2, replication.Options{})
 			if rebooted {
 				reboot(t, first.dir)
 				c.startUnelected(1, replication.Options{})
-				c.startBystander(3)
+				c.startBystander(3, replication.Options{})
 			} else {
-				c.startBystander(3)
-				c.start(1, replication.Options{})
+				o := replication.Options{DeadAfter: 5 * time.Second} // the node leads without a member that is silent for so long
+				c.startBystander(3, o)
+				c.start(1, o)
 			}
 			if has := c.nodes[c.leader()].node.Status().Written; has != want {
 				t.Errorf("the leader has the log up to %d, and it was acknowledged up to %d", has, want)
@@ -255,7 +257,7 @@ func TestCandidateFollowsDuringItsPromise(t *testing.T) {
 	t.Parallel()
 	c := newElected(t)
 	c.start(1, replication.Options{Init: true})
-	c.startBystander(2)
+	c.startBystander(2, replication.Options{})
 	c.inSync(2)
 	c.stop(1)
 	c.stop(2)

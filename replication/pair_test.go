@@ -2,9 +2,11 @@ package replication_test
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
 	"time"
 
@@ -63,10 +65,14 @@ func start(t testing.TB, dir string, o replication.Options) *end {
 // startOn starts the node of a store. WARMLOG_LOG=1 prints its log.
 func startOn(t testing.TB, dir string, store *warmlog.Store, o replication.Options) *end {
 	t.Helper()
-	if os.Getenv("WARMLOG_LOG") != "" {
+	if os.Getenv("WARMLOG_LOG") != "" && o.Logger == nil {
 		o.Logger = slog.New(slog.NewTextHandler(os.Stderr, nil)).With("node", o.Name)
 	}
 	node, err := replication.Start(store, o)
+	for errors.Is(err, syscall.EADDRINUSE) { // the child process of a parallel test holds a closed listener until its exec
+		time.Sleep(time.Millisecond)
+		node, err = replication.Start(store, o)
+	}
 	must(t, err)
 	e := &end{t, dir, store, node}
 	t.Cleanup(e.stop)
@@ -99,13 +105,18 @@ func (e *end) fill(from, n int64) {
 		_, err := e.store.Append(context.Background(), storetest.Message("orders", int32(off%3), off/3, int(off*37%900)))
 		must(e.t, err)
 	}
+	must(e.t, e.store.Dispatch(context.Background())) // retention keeps records that are not dispatched
 }
 
-// caughtUp waits until a slave has the log that its master has now.
+// caughtUp waits until a slave has the log that its master has now, and has dispatched the visible part.
 func caughtUp(t testing.TB, slave, master *end) {
 	t.Helper()
-	to := master.store.Replica().Ends().Written
-	must(t, slave.store.Replica().Await(context.Background(), func() bool { return slave.store.Replica().Ends().Written >= to }))
+	to := master.store.Replica().Ends()
+	must(t, slave.store.Replica().Await(context.Background(), func() bool {
+		has := slave.store.Replica().Ends()
+		return has.Written >= to.Written && has.Visible >= to.Visible
+	}))
+	must(t, slave.store.Dispatch(context.Background()))
 }
 
 func TestSlaveFollows(t *testing.T) {

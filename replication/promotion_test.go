@@ -19,7 +19,7 @@ func TestPromotionReplacesLastMaster(t *testing.T) {
 	first.fill(0, 100)
 	options := func(name string) replication.Options {
 		o := slaveOf(first, name)
-		o.Listen, o.DeadAfter = "127.0.0.1:0", dead
+		o.Listen = "127.0.0.1:0"
 		return o
 	}
 	second, third := start(t, t.TempDir(), options("second")), start(t, t.TempDir(), options("third"))

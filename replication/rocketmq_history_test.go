@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -21,7 +20,7 @@ import (
 // realMaster serves the range [from, end) of a store's log like a RocketMQ master: it sends the log from the requested
 // offset on, and then heartbeats.
 func realMaster(t *testing.T, dir string, from, end int64) (address string) {
-	l := listen(t)
+	l, log := listen(t), logBytes(t, dir, 0, end) // a connection can outlast the files
 	serve := func(conn net.Conn) {
 		defer conn.Close()
 		b := make([]byte, 8)
@@ -34,7 +33,7 @@ func realMaster(t *testing.T, dir string, from, end int64) (address string) {
 		}
 		for at >= from && at < end {
 			to := at - at%segmentSize + segmentSize
-			f := frame{at, logBytes(t, dir, at, min(to, end, at+32<<10))}
+			f := frame{at, log[at:min(to, end, at+32<<10)]}
 			if _, err := conn.Write(appendFrame(nil, f)); err != nil {
 				return
 			}
@@ -155,8 +154,7 @@ func TestRocketMQSlaveWithDivergedLog(t *testing.T) {
 	}
 
 	// After a crash, the master does not know how much of its log it has lost.
-	dir := t.TempDir()
-	must(t, os.CopyFS(dir, os.DirFS(master.dir)))
+	dir := master.image()
 	again := start(t, dir, masterOptions(replication.Options{}))
 	must(t, again.node.Ready(t.Context()))
 	end = again.store.Replica().Ends().Written

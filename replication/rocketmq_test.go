@@ -107,7 +107,8 @@ func TestRocketMQSlaveThatDoesNotRead(t *testing.T) {
 	}
 	conn := dial(t, master)
 	report(t, conn, end)
-	until(t, master, serves(conn))
+	_, err = conn.Read(make([]byte, 1)) // the master has accepted the slave
+	must(t, err)
 	until(t, master, func(s replication.Status) bool {
 		return !slices.ContainsFunc(s.Slaves, func(one replication.Slave) bool { return one.Connected })
 	})
@@ -211,8 +212,12 @@ func TestIdleRocketMQConnections(t *testing.T) {
 
 	l := listen(t)
 	start(t, t.TempDir(), replication.Options{Name: "slave", Protocol: replication.RocketMQ, Master: replication.At(l.Addr().String()), DeadAfter: 25 * time.Millisecond})
-	for range 2 { // the slave reconnects, because the master sends nothing
-		if at := readReport(t, accept(t, l)); at != 0 {
+	for reports := 0; reports < 2; { // the slave reconnects, because the master sends nothing
+		var at int64
+		if binary.Read(accept(t, l), binary.BigEndian, &at) == nil { // DeadAfter also limits the time to connect
+			reports++
+		}
+		if at != 0 {
 			t.Errorf("a slave with an empty log reports %d", at)
 		}
 	}
@@ -222,12 +227,16 @@ func TestIdleRocketMQConnections(t *testing.T) {
 // this process was paused for so long that the master had to close the connection.
 func stays(t *testing.T, conn net.Conn, end int64, dead time.Duration) bool {
 	t.Helper()
-	for range 6 { // there are four heartbeats within the time limit
-		report(t, conn, end)
-		said := time.Now()
-		head := make([]byte, 12)
-		if _, err := io.ReadFull(conn, head); err != nil {
-			if silence := time.Since(said); silence < dead {
+	previous, silence := time.Now(), time.Duration(0) // no two reports have arrived further apart than silence
+	for range 6 {                                     // there are four heartbeats within the time limit
+		now, head := time.Now(), make([]byte, 12)
+		err := binary.Write(conn, binary.BigEndian, end)
+		if err == nil {
+			_, err = io.ReadFull(conn, head)
+		}
+		previous, silence = now, max(silence, time.Since(previous))
+		if err != nil {
+			if silence < dead {
 				t.Fatalf("the connection ended after a silence of %v: %v", silence, err)
 			}
 			return false

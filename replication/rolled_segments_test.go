@@ -16,7 +16,7 @@ func TestSlaveFollowsRolledSegments(t *testing.T) {
 		var hours atomic.Int64
 		began, o := time.Now(), storeOptions
 		o.Clock = func() time.Time { return began.Add(time.Duration(hours.Load()) * time.Hour) }
-		o.SegmentSize, o.Retention.MaxAge = size, time.Hour
+		o.SegmentSize, o.Retention.MaxAge, o.Retention.Interval = size, time.Hour, time.Hour
 		dir, slaveDir := t.TempDir(), t.TempDir()
 		master := startOn(t, dir, openWith(t, dir, o), masterOptions(replication.Options{}))
 		must(t, master.node.Ready(t.Context()))

@@ -2,9 +2,11 @@ package replication_test
 
 import (
 	"context"
+	"log/slog"
 	"testing"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/storetest"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -33,8 +35,8 @@ func TestRefusedNodes(t *testing.T) {
 			options = other
 		}
 		slave := startOn(t, dir, openWith(t, dir, options), o)
-		s := until(t, slave, state(row.reason))
-		if s.Written != 0 || s.Master == nil || s.Master.Connected {
+		s := until(t, slave, func(s replication.Status) bool { return state(row.reason)(s) && !s.Master.Connected })
+		if s.Written != 0 {
 			t.Errorf("%s: %+v", row.reason, s)
 		}
 	}
@@ -44,8 +46,10 @@ func TestRefusedNodes(t *testing.T) {
 	o.Cluster, o.Listen = "ours", "127.0.0.1:0"
 	slave := start(t, t.TempDir(), o)
 	o = slaveOf(slave, "another")
-	o.Cluster = "ours"
-	until(t, start(t, t.TempDir(), o), state("this node is a slave of "+master.node.Address().String()))
+	var log logged // the state has the reason only until the node has connected to that master
+	o.Cluster, o.Logger = "ours", slog.New(slog.NewTextHandler(&log, nil))
+	start(t, t.TempDir(), o)
+	storetest.Await(t, "the refusal", func() bool { return log.has("this node is a slave of " + master.node.Address().String()) })
 }
 
 // Nodes exchange documents in both directions, and the higher version wins. A restarted master gets the newer
@@ -104,7 +108,7 @@ func TestStatus(t *testing.T) {
 	must(t, master.node.Ready(context.Background()))
 	master.fill(0, 200)
 	master.stop()
-	master = start(t, master.dir, masterOptions(replication.Options{Acks: 1, AckTimeout: 10 * time.Millisecond, DeadAfter: dead, MaxBehind: 5000}))
+	master = start(t, master.dir, masterOptions(replication.Options{Acks: 1, AckTimeout: 10 * time.Millisecond, MaxBehind: 5000}))
 	must(t, master.node.Ready(context.Background()))
 	if s := master.node.Status(); s.Confirmed != nil || len(s.Slaves) != 0 || s.Master != nil || s.Role != "master" || s.Epoch != 1 {
 		t.Errorf("before any slave: %+v", s)
@@ -129,10 +133,8 @@ func TestStatus(t *testing.T) {
 	until(t, master, one(func(s replication.Slave) bool { return s.Behind != nil && *s.Behind > 0 && !s.Eligible && !s.Complete }))
 	p.lead(master.node.Address().String(), always(faults{}))
 	p.closeAll()
-	s := until(t, master, one(func(s replication.Slave) bool { return s.Behind != nil && *s.Behind == 0 && s.Eligible && s.Complete }))
-	if s.Confirmed == nil || *s.Confirmed != s.Written {
-		t.Errorf("the slave has the whole log, and confirmed is %v", s.Confirmed)
-	}
+	until(t, master, one(func(s replication.Slave) bool { return s.Behind != nil && *s.Behind == 0 && s.Eligible && s.Complete }))
+	until(t, master, func(s replication.Status) bool { return s.Confirmed != nil && *s.Confirmed == s.Written })
 	slave.stop()
 	until(t, master, one(func(s replication.Slave) bool { return !s.Connected && !s.Eligible }))
 	slave = start(t, slave.dir, o)

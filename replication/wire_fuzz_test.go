@@ -79,7 +79,7 @@ func openEmpty(t testing.TB) *warmlog.Store {
 // startNode starts a node for a store.
 func startNode(t testing.TB, store *warmlog.Store, o Options) *Node {
 	t.Helper()
-	o.Name = "node"
+	o.Name, o.DeadAfter = "node", time.Minute
 	n, err := Start(store, o)
 	if err != nil {
 		t.Fatal(err)
@@ -123,7 +123,7 @@ func masterLink(n *Node, conn net.Conn) *link {
 
 // FuzzGreeting sends any bytes to the port of a node that requires a secret, and as the answers of a listening node.
 func FuzzGreeting(f *testing.F) {
-	n := startNode(f, openEmpty(f), Options{DeadAfter: time.Minute, Security: Security{Secret: []byte("secret")}})
+	n := startNode(f, openEmpty(f), Options{Security: Security{Secret: []byte("secret")}})
 	f.Add([]byte(greeting))
 	f.Add(append([]byte(greeting), seal(make([]byte, headSize+nonceSize+halfSize), kindProof)...))
 	f.Add(append(seal(make([]byte, headSize+nonceSize), kindProof), seal(make([]byte, headSize+halfSize), kindProof)...))
@@ -141,7 +141,7 @@ func FuzzGreeting(f *testing.F) {
 // FuzzSlaveFrames sends a master any frames of an authenticated slave, before or after the slave has proved that it has
 // the master's log.
 func FuzzSlaveFrames(f *testing.F) {
-	n := startNode(f, openEmpty(f), Options{DeadAfter: time.Minute})
+	n := startNode(f, openEmpty(f), Options{})
 	hi := hello{Version: wireVersion, Cluster: "default", Name: "slave", SegmentSize: 4096}
 	f.Add(unsealed(ack{written: 0, flushed: 0}.frame(), seal([]byte("0123456789012345{\"name\":\"a\"}"), kindDocument)), true)
 	f.Add(unsealed(ack{written: 0, flushed: 0}.frame()), false)
@@ -170,7 +170,7 @@ func FuzzSlaveFrames(f *testing.F) {
 
 // FuzzMasterFrames sends a slave any frames of an authenticated master.
 func FuzzMasterFrames(f *testing.F) {
-	n := startNode(f, openEmpty(f), Options{DeadAfter: time.Minute, Master: At("")})
+	n := startNode(f, openEmpty(f), Options{Master: At("")})
 	w, err := encode(kindWelcome, welcome{Name: "master", SegmentSize: 4096, StartOver: true})
 	if err != nil {
 		f.Fatal(err)
@@ -189,8 +189,8 @@ func FuzzMasterFrames(f *testing.F) {
 
 // FuzzOffsets connects nodes whose hello or welcome has any offsets.
 func FuzzOffsets(f *testing.F) {
-	master := startNode(f, openEmpty(f), Options{DeadAfter: time.Minute})
-	slave := startNode(f, openEmpty(f), Options{DeadAfter: time.Minute, Master: At("")})
+	master := startNode(f, openEmpty(f), Options{})
+	slave := startNode(f, openEmpty(f), Options{Master: At("")})
 	f.Add(int64(0), int64(0), int64(0), int64(0), int64(0), int64(0), true)
 	f.Add(int64(100), int64(200), int64(4096), int64(100), int64(0), int64(100), false)
 	f.Add(int64(0), int64(0), int64(4096), int64(0), int64(math.MinInt64), int64(math.MaxInt64), false)
