@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -25,6 +26,7 @@ type client struct {
 	names   []string // addresses of the name servers; the first one is asked
 	conns   map[string]*remoting.Conn
 	brokers map[int64]string // addresses by broker id, from the last route
+	limit   time.Duration    // of a call; 0: timeout
 }
 
 func (c *cluster) newClient(name string) *client {
@@ -36,14 +38,9 @@ func (c *cluster) newClient(name string) *client {
 	return k
 }
 
-// call sends a request and waits for the answer up to the timeout of RocketMQ's clients.
+// call sends a request and waits for the answer up to the client's limit. It closes a connection with an error.
 func (k *client) call(address string, code int32, body string, fields ...any) (*remoting.Command, error) {
-	return k.callFor(timeout, address, code, body, fields...)
-}
-
-// callFor is call with another timeout. It closes a connection with an error.
-func (k *client) callFor(limit time.Duration, address string, code int32, body string, fields ...any) (*remoting.Command, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	ctx, cancel := context.WithTimeout(context.Background(), cmp.Or(k.limit, timeout))
 	defer cancel()
 	conn := k.conns[address]
 	if conn == nil {

@@ -175,6 +175,7 @@ func (r *chance) saved() {
 func (r *chance) run(steps int) {
 	var last []disruption // at most one
 	var promote *node     // whose promotion has failed
+	faults := 0           // since messages were accepted last
 	end := func() {
 		for _, d := range last {
 			r.end(d)
@@ -188,12 +189,14 @@ func (r *chance) run(steps int) {
 			promote = nil
 		}
 		r.accepts(200)
+		faults = 0
 	}
 	for range steps {
 		if r.IntN(3) == 0 {
 			r.history.fault("the consumer restarts")
 			r.restart.Store(true)
 		}
+		overlap := r.IntN(3) == 0
 		switch r.IntN(12) {
 		case 0:
 			recovered()
@@ -204,6 +207,7 @@ func (r *chance) run(steps int) {
 			r.saved()
 			leader, n := r.leads(), r.node()
 			r.replaceDisk(n)
+			faults++
 			if r.etcd == nil && n == leader && n != r.nodes[0] { // it was promoted, and does not know that any more
 				r.await("another node is promoted", func() error { return r.promote(r.nodes[0]) })
 			}
@@ -211,18 +215,25 @@ func (r *chance) run(steps int) {
 			recovered()
 			r.saved()
 			r.cutPower(r.node())
+			faults++
 		case 3, 4:
 			if r.etcd == nil {
+				// A promotion is safe during one fault. With two, the slave may have lost data that only its unreachable master
+				// has, or a restarted master may show messages that its unreachable slave lacks.
+				if overlap = false; faults > 1 {
+					recovered()
+				}
 				if n := r.node(); r.promote(n) != nil {
 					promote = n
 				}
 			}
 		}
 		next := r.disruption()
-		if r.IntN(3) > 0 || len(last) > 0 && next.text == last[0].text {
+		if !overlap || len(last) > 0 && next.text == last[0].text {
 			recovered()
 		}
 		r.begin(next)
+		faults++
 		time.Sleep(r.length())
 		end()
 		last = []disruption{next}

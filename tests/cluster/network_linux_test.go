@@ -2,6 +2,7 @@ package cluster_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -23,6 +24,7 @@ type host struct {
 	name string
 	ip   string
 	ns   *os.File
+	rate int // see limit
 }
 
 const bridge = "switch"
@@ -102,7 +104,8 @@ func (h *host) block(to *host) error {
 	return h.neighbour("replace", to, " lladdr 02:00:00:00:00:01 nud permanent")
 }
 
-func (h *host) unblock(to *host) error { return h.neighbour("del", to, "") }
+// unblock ends block. It creates the entry first, because the end of an overlapping fault may have deleted it.
+func (h *host) unblock(to *host) error { return errors.Join(h.block(to), h.neighbour("del", to, "")) }
 
 func (h *host) neighbour(verb string, to *host, rest string) error {
 	return h.inside(func() error { return ip("neigh " + verb + " " + to.ip + " dev eth0" + rest) })
@@ -110,6 +113,10 @@ func (h *host) neighbour(verb string, to *host, rest string) error {
 
 // limit sets the rate at which the host can send, in bytes per second; 0: no limit.
 func (h *host) limit(rate int) error {
+	if rate == h.rate { // two faults have overlapped
+		return nil
+	}
+	h.rate = rate
 	return h.inside(func() error {
 		args := fmt.Sprintf("qdisc replace dev eth0 root tbf rate %dbps burst 16k latency 200ms", rate)
 		if rate == 0 {

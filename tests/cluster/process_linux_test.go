@@ -114,6 +114,7 @@ func (p *process) stop() {
 	p.mu.Unlock()
 	if cmd != nil {
 		_ = cmd.Process.Signal(syscall.SIGTERM) // it may have ended
+		_ = cmd.Process.Signal(syscall.SIGCONT) // it may be paused
 		<-stopped
 	}
 }

@@ -217,6 +217,7 @@ func (c *cluster) finish() {
 		c.await(n.name+" has the archive", func() error { return c.operator.archived(n.address()) })
 	}
 	c.stopClients()
+	c.operator.limit = time.Minute // the next calls are not repeated
 	var nodes []contents
 	for _, n := range c.nodes {
 		one, err := c.contents(n)
