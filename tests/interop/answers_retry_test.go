@@ -47,9 +47,9 @@ func againQuestions() (s script) {
 		s.waitDispatched()
 		s.ask(name, remoting.PullMessage, aPull("readers", topic, queue, offset)...).when(found)
 	}
+	send("send for never", aMessage("Later", 1, "UNIQ_KEY", "L3", "DELAY", "-1")...) // first, so that no delivery overtakes it
 	send("send for later", aMessage("Later", 1, "UNIQ_KEY", "L1", "DELAY", "1", "TAGS", "red", "KEYS", "later")...)
 	send("send for much later", aMessage("Later", 1, "UNIQ_KEY", "L2", "DELAY", "99")...)
-	send("send for never", aMessage("Later", 1, "UNIQ_KEY", "L3", "DELAY", "-1")...)
 	send("send for an odd time", aMessage("Later", 1, "UNIQ_KEY", "L4", "DELAY", "x")...).wrong()
 	pull("message with a short delay", "SCHEDULE_TOPIC_XXXX", 0, 0)
 	pull("message with a long delay", "SCHEDULE_TOPIC_XXXX", 17, 0)

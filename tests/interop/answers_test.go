@@ -162,8 +162,6 @@ func TestAnswers(t *testing.T) {
 		"enablePropertyFilter=true",              // else it refuses SQL92
 		"maxTransferCountOnMessageInMemory=1024", // else a pull has at most 32 messages
 		"timerWheelEnable=true",                  // else it cannot delete topics
-		"brokerFastFailureEnable=false",          // else it rejects requests that waited for 200 ms
-		"osPageCacheBusyTimeOutMills=60000",      // else it rejects messages while an append takes 1 s
 	)
 	alike(t, real, open(t, named(t)).Address(), topicQuestions, sendQuestions, pullQuestions, offsetQuestions, clientQuestions, againQuestions, resetQuestions, figureQuestions, goneQuestions)
 }

@@ -76,7 +76,7 @@ func openWith(t testing.TB, names string, change func(*broker.Options)) *broker.
 func TestGoClient(t *testing.T) {
 	names := named(t)
 	open(t, names)
-	p, err := rocketmq.NewProducer(producer.WithNameServer([]string{names}), producer.WithRetry(2), producer.WithGroupName("producers"))
+	p, err := rocketmq.NewProducer(producer.WithNameServer([]string{names}), producer.WithSendMsgTimeout(5*time.Minute), producer.WithGroupName("producers"))
 	must(t, err)
 	must(t, p.Start())
 	defer p.Shutdown()

@@ -138,23 +138,16 @@ var goNames atomic.Int64
 // broker would block this client for 30 s.
 func goRead(t testing.TB, names, topic, group string, each time.Duration) *goReader {
 	t.Helper()
-	c, err := rocketmq.NewPushConsumer(consumer.WithNameServer([]string{names}), consumer.WithGroupName(group),
-		consumer.WithInstance(fmt.Sprint("reader", goNames.Add(1))), consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset),
-		consumer.WithConsumeGoroutineNums(1), consumer.WithPullThresholdForTopic(128)) // so that it has to pull often
-	must(t, err)
-	r := &goReader{PushConsumer: c, seen: map[string]bool{}}
+	r := &goReader{seen: map[string]bool{}}
 	r.each.Store(int64(each))
-	must(t, c.Subscribe(topic, consumer.MessageSelector{}, func(_ context.Context, all ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
-		for _, m := range all {
-			r.mu.Lock()
-			r.seen[string(m.Body)] = true
-			r.total++
-			r.mu.Unlock()
-			time.Sleep(time.Duration(r.each.Load()))
-		}
-		return consumer.ConsumeSuccess, nil
-	}))
-	must(t, c.Start())
+	r.PushConsumer = goSide{names: names}.consume(t, group, topic, func(_ context.Context, m *primitive.MessageExt) consumer.ConsumeResult {
+		r.mu.Lock()
+		r.seen[string(m.Body)] = true
+		r.total++
+		r.mu.Unlock()
+		time.Sleep(time.Duration(r.each.Load()))
+		return consumer.ConsumeSuccess
+	}, consumer.WithConsumeGoroutineNums(1), consumer.WithPullThresholdForTopic(128)) // so that it has to pull often
 	return r
 }
 

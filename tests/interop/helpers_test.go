@@ -71,13 +71,13 @@ func ports(t testing.TB) int {
 	return 0
 }
 
+// free does not listen, because the child process of a parallel test would hold the port until its exec.
 func free(ports ...int) bool {
 	for _, p := range ports {
-		l, err := net.Listen("tcp", fmt.Sprintf(":%d", p))
-		if err != nil {
+		if conn, err := net.Dial("tcp", local(p)); err == nil {
+			conn.Close()
 			return false
 		}
-		defer l.Close()
 	}
 	return true
 }

@@ -63,7 +63,7 @@ func newConsole(settings ...string) (*console, error) {
 	args := append(settings,
 		"-Duser.home="+home, "-Djava.io.tmpdir="+home, "-XX:-UsePerfData", "-Drocketmq.home.dir="+home, "-Drocketmq.client.localOffsetStoreDir="+home,
 		"-Drocketmq.client.logUseSlf4j=true", "-Drmq.logback.configurationFile=java/src/logback.xml",
-		"-Drocketmq.client.rebalance.waitInterval=1000",
+		"-Drocketmq.client.rebalance.waitInterval=1000", "-Dcom.rocketmq.remoting.client.connect.timeout=60000",
 	)
 	for _, p := range []string{"java.nio", "sun.nio.ch", "jdk.internal.ref", "java.lang"} {
 		args = append(args, "--add-opens", "java.base/"+p+"=ALL-UNNAMED")

@@ -104,7 +104,7 @@ func (l *load) run(kills int) {
 	_, twice := l.read.counts()
 	l.Logf("%d kills, %d messages; Java client: messages, duplicates, longest pause in ms: %s; Go client: %d duplicates", kills, l.sent(), java(l, "progress", l.javas), twice)
 
-	all := [2]int64{holds(l, l.slave, loaded), holds(l, l.slave, loaded)}
+	all := [2]int64{holds(l, l.master, loaded), holds(l, l.master, loaded)}
 	defer func() {
 		if l.Failed() {
 			l.Log("progress at the end: ", all, l.progress(l.master), l.progress(l.slave))

@@ -39,6 +39,8 @@ func startReal(t testing.TB, in *console, port int, names, dir string, settings 
 		"storePathRootDir=" + dir, "storePathCommitLog=" + filepath.Join(dir, "commitlog"),
 		fmt.Sprint("mappedFileSizeCommitLog=", segment), "slaveReadEnable=true", "timerWheelEnable=false",
 		"registerNameServerPeriod=10000", "flushDelayOffsetInterval=500", "flushConsumerOffsetInterval=500",
+		"brokerFastFailureEnable=false",     // else it rejects requests that waited for 200 ms
+		"osPageCacheBusyTimeOutMills=60000", // else it rejects messages while an append takes 1 s
 	}, settings...)...)
 	must(t, err)
 	await(t, "it is registered", func() bool {

@@ -186,7 +186,7 @@ func TestTransactionsGoToRealBroker(t *testing.T) {
 	})
 	t.Run("real", func(t *testing.T) {
 		names := named(t)
-		side := goSide{names, realBroker(t, names, dir, "brokerId=0", "brokerRole=ASYNC_MASTER", "brokerFastFailureEnable=false", "osPageCacheBusyTimeOutMills=60000",
+		side := goSide{names, realBroker(t, names, dir, "brokerId=0", "brokerRole=ASYNC_MASTER",
 			"transactionTimeOut=100", "transactionCheckInterval=500", "transactionCheckMax=100000", "transactionOpBatchInterval=100")}
 		var once atomic.Bool // RocketMQ appends the message for each commit
 		p := side.shop(t, func(body string) outcome {

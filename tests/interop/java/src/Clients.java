@@ -256,6 +256,7 @@ class Clients {
         MessageQueue q = sent.get(0).getMessageQueue();
         DefaultMQPullConsumer c = new DefaultMQPullConsumer("browsers");
         c.setNamesrvAddr(w[0]);
+        c.setMqClientApiTimeout(60000);
         c.start();
         Console.check(c.minOffset(q) == 0 && c.maxOffset(q) == 10, c.minOffset(q) + " to " + c.maxOffset(q));
         PullResult r = c.pull(q, "*", 6, 3);
@@ -276,6 +277,7 @@ class Clients {
         c.shutdown();
         DefaultLitePullConsumer lite = new DefaultLitePullConsumer("browsers");
         lite.setNamesrvAddr(w[0]);
+        lite.setMqClientApiTimeout(60000);
         lite.setAutoCommit(false);
         lite.assign(List.of(q));
         lite.start();
