@@ -25,7 +25,7 @@ func (v *View) Check() error {
 	if BodyCRC(v.Body()) != v.BodyCRC() {
 		return ErrBodyCRC
 	}
-	if sum, ok := v.propCRC(); ok {
+	if sum, ok := v.Properties().propCRC(); ok {
 		if crc32.ChecksumIEEE(v.raw[:len(v.raw)-PropCRCSize])&0x7FFFFFFF != sum {
 			return ErrPropCRC
 		}
@@ -45,7 +45,7 @@ func (v *View) CheckAt(pos int64) error {
 // Torn reports whether the record may be incomplete: its topic or properties have zero bytes, and no checksum covers
 // them. Records of other engines can have some there.
 func (v *View) Torn() bool {
-	if _, ok := v.propCRC(); ok {
+	if _, ok := v.Properties().propCRC(); ok {
 		return false // covered by a checksum
 	}
 	return bytes.IndexByte(v.Topic(), 0) >= 0 || bytes.IndexByte(v.Properties(), 0) >= 0
@@ -73,13 +73,15 @@ func (e *misplacedError) Unwrap() error { return ErrMisplaced }
 //
 // No other field indicates that a record has this checksum. If the last property differs from a checksum in
 // one or two bytes only, it counts as a corrupt checksum: propCRC then returns a value that no record has.
-func (v *View) propCRC() (sum uint32, ok bool) {
+func (p Properties) propCRC() (sum uint32, ok bool) {
 	const none, corrupt, most = 0, 0xFFFFFFFF, 0x7FFFFFFF
-	p := v.Properties()
 	if len(p) < PropCRCSize {
 		return none, false
 	}
 	p = p[len(p)-PropCRCSize:]
+	if p[0] != PropCRC[0] && p[1] != PropCRC[1] && p[2] != PropCRC[2] { // the usual case
+		return none, false
+	}
 	wrong := 0
 	for i, c := range []byte(PropCRC + "\x01") {
 		if p[i] != c {

@@ -83,6 +83,8 @@ func AppendRecord(dst []byte, m *Message, storeHost netip.AddrPort, withCRC bool
 	if withCRC {
 		var tail [PropCRCSize]byte
 		dst = append(dst, tail[:]...)
+	} else if _, resembles := Properties(dst[props+2:]).propCRC(); resembles {
+		dst = dst[:len(dst)-1] // with the optional last separator, View.Check would report a corrupt checksum
 	}
 	be.PutUint16(dst[props:], uint16(len(dst)-props-2))
 	be.PutUint32(dst[from:], uint32(len(dst)-from))
