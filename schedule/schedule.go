@@ -80,7 +80,7 @@ type Scheduler struct {
 	failing bool
 }
 
-// timers has a row for each waiting message. Due is in ms since 1970, and Value is the generation of its queue.
+// timers has a row for each waiting message. Due is in ms since 1970, and Value is the stamp of its queue.
 var timers = journal.Key{Kind: journal.Timers}
 
 // Open starts the scheduler of a writable store, which can have one at a time. It reads its state in the background.
@@ -168,7 +168,7 @@ func (s *Scheduler) Append(ctx context.Context, m *message.Message, at time.Time
 		if st.Table(timers).Len() >= s.o.MaxWaiting {
 			return fmt.Errorf("%w: Options.MaxWaiting is %d", ErrFull, s.o.MaxWaiting)
 		}
-		row := journal.Row{ID: st.Token(), Due: at.UnixMilli(), Value: st.Generation(m.Topic, m.QueueID)}
+		row := journal.Row{ID: st.Token(), Due: at.UnixMilli(), Value: st.Stamp(m.Topic, m.QueueID)}
 		waiting := *m
 		redirect(&waiting, warmlog.JournalTopic, journal.BodyQueue)
 		setProperty(&waiting, journal.PropSource, strconv.FormatInt(row.ID, 10))

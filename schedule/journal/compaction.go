@@ -51,7 +51,7 @@ func (c *compaction) count(r Row, sign int64) {
 }
 
 // Attached returns the record that is attached to a row. It returns nil if the record is lost, or if the queue in its
-// PropTopic and PropQueue was deleted after the generation in Row.Value. Above the high watermark it fails with
+// PropTopic and PropQueue was deleted after the [State.Stamp] in Row.Value. Above the high watermark it fails with
 // [warmlog.ErrBeyond].
 func (s *State) Attached(r Row) (*message.View, error) {
 	if _, visible := s.j.store.Bounds(); r.body >= visible {

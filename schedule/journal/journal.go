@@ -190,6 +190,13 @@ func (s *State) Generation(topic string, queue int32) int64 {
 	return s.generations[warmlog.Deletion{Topic: topic, QueueID: queue}]
 }
 
+// Stamp returns a physical offset to store with the state of a queue. The state is deleted once [State.Generation] is
+// higher. The generation itself would not do: other nodes can have a tombstone from before the beginning of this log.
+func (s *State) Stamp(topic string, queue int32) int64 {
+	oldest, _ := s.j.store.Bounds()
+	return max(oldest, s.Generation(topic, queue))
+}
+
 // dropDeleted drops the tables of deleted queues. That needs no record: the store keeps a tombstone as long as the records
 // before it.
 func (s *State) dropDeleted() {
@@ -202,7 +209,7 @@ func (s *State) dropDeleted() {
 		s.generations[warmlog.Deletion{Topic: d.Topic, QueueID: d.QueueID}] = d.Position
 	}
 	for k, t := range s.tables {
-		if t.generation < s.Generation(k.Topic, k.QueueID) {
+		if t.stamp < s.Generation(k.Topic, k.QueueID) {
 			s.drop(k)
 		}
 	}
@@ -249,7 +256,7 @@ func (s *State) append(ctx context.Context, h header, m *message.Message, change
 	}
 	for i := range changes {
 		c := &changes[i]
-		c.generation = s.Generation(c.Key.Topic, c.Key.QueueID)
+		c.stamp = s.Stamp(c.Key.Topic, c.Key.QueueID)
 		if c.Op == Attach && c.Row.size == 0 {
 			priority = warmlog.Ordinary
 		} else if c.Op == Delete && c.Key.Kind == Timers { // the headroom shrinks by as much
@@ -288,10 +295,12 @@ func (s *State) apply(changes []Change, body, size int64) {
 			close(watched)
 			delete(s.j.watched, c.Key.Group)
 		}
+		if c.stamp < s.Generation(c.Key.Topic, c.Key.QueueID) {
+			continue
+		}
 		t := s.tables[c.Key]
-		if t == nil || t.generation < c.generation {
-			s.drop(c.Key)
-			t = &Table{rowHeap{index: map[int64]int{}}, c.generation}
+		if t == nil {
+			t = &Table{rowHeap{index: map[int64]int{}}, c.stamp}
 			s.tables[c.Key] = t
 		}
 		if old, ok := t.Get(c.Row.ID); ok {
@@ -391,6 +400,7 @@ func (s *State) findRestarted(ctx context.Context) error {
 
 // replay applies the records from a queue offset on. It skips corrupt ones, and returns the error of the last.
 func (s *State) replay(ctx context.Context, from int64) (corrupt, _ error) {
+	s.dropDeleted()
 	first := true
 	for v, err := range s.j.store.Messages(ctx, warmlog.JournalTopic, changeQueue, from) {
 		if err == nil {

@@ -25,7 +25,7 @@ type Change struct {
 	Key Key
 	Row Row
 
-	generation int64
+	stamp int64 // see State.Stamp
 }
 
 // header begins the body of a record, in big-endian order. Changes follow. Each has a byte with its Op, the key if that
@@ -62,7 +62,7 @@ func encode(b []byte, h header, changes []Change, limit int) ([]byte, int) {
 		}
 		if b = append(b, byte(c.Op)); i == 0 || c.Key != changes[i-1].Key {
 			b[len(b)-1] |= newKey
-			numbers(int64(c.Key.Kind), int64(c.Key.QueueID), c.generation)
+			numbers(int64(c.Key.Kind), int64(c.Key.QueueID), c.stamp)
 			for _, text := range [...]string{c.Key.Group, c.Key.Topic} {
 				numbers(int64(len(text)))
 				b = append(b, text...)
@@ -100,7 +100,7 @@ func decode(b []byte) (h header, changes []Change, err error) {
 			err = errRecord
 		}
 		if first&newKey != 0 {
-			c.Key.Kind, c.Key.QueueID, c.generation = Kind(number()), int32(number()), number()
+			c.Key.Kind, c.Key.QueueID, c.stamp = Kind(number()), int32(number()), number()
 			c.Key.Group, c.Key.Topic = text(), text()
 		}
 		c.Row = Row{number(), number(), number(), number(), number(), number()}

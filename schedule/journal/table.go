@@ -37,8 +37,8 @@ type Row struct {
 
 // Table is a set of rows, ordered by Due and ID. A nil Table is empty.
 type Table struct {
-	rows       rowHeap
-	generation int64 // of its queue
+	rows  rowHeap
+	stamp int64 // of its first change
 }
 
 // Len returns the number of rows.
