@@ -135,7 +135,7 @@ func (c *Configs[V]) stamp() {
 	}
 	c.Stamps = make(map[string]int64, len(c.Table))
 	for name := range c.Table {
-		c.Stamps[name] = c.Version.Timestamp
+		c.Stamps[name] = max(c.Version.Timestamp, 0)
 	}
 }
 
@@ -155,7 +155,7 @@ func (c *Configs[V]) forget() {
 	}
 	var deletions []int64
 	for name, stamp := range c.Stamps {
-		if c.Deleted(name) {
+		if _, exists := c.Table[name]; !exists {
 			deletions = append(deletions, stamp)
 		}
 	}

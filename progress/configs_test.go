@@ -82,3 +82,21 @@ func TestMergedTablesAreEqual(t *testing.T) {
 		}
 	})
 }
+
+// A file or a master can have stamps and times that this package does not write.
+func TestImplausibleStamps(t *testing.T) {
+	zeros := map[string]int64{}
+	for i := range 20_000 {
+		zeros[fmt.Sprint(i)] = 0
+	}
+	for _, from := range []progress.Configs[progress.Topic]{
+		{Table: map[string]progress.Topic{"Old": {}}, Version: progress.DataVersion{Timestamp: -1}},
+		{Stamps: zeros},
+	} {
+		topics := progress.Topics{Configs: from}
+		topics.Set("New", &progress.Topic{})
+		if _, err := progress.ParseTopics("the saved table", topics.Encode()); err != nil {
+			t.Error(err)
+		}
+	}
+}
