@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -153,6 +154,17 @@ func TestSnapshotReplacesOnlyItsOwnCopy(t *testing.T) {
 	storetest.Whole(t, restored, "orders", 0, storetest.Append(t, restored, "orders", 0, 3, 1))
 	must(t, restored.Close())
 	refused("written since", s.Snapshot(t.Context(), to))
+}
+
+// Without the check, the copy would contain itself until the paths are too long or the disk is full.
+func TestSnapshotRefusesDirectoryBehindLinkInStore(t *testing.T) {
+	t.Parallel()
+	s := storetest.Create(t, t.TempDir(), warmlog.Options{})
+	link := filepath.Join(s.Dir(), "backups")
+	must(t, os.Symlink(t.TempDir(), link))
+	if err := s.Snapshot(t.Context(), filepath.Join(link, "today")); !strings.Contains(fmt.Sprint(err), "lies within") {
+		t.Errorf("error %.300v", err)
+	}
 }
 
 func TestRepairLeavesSharedSegments(t *testing.T) {

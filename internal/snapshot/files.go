@@ -3,6 +3,7 @@ package snapshot
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"math"
 	"os"
@@ -20,8 +21,9 @@ type copier struct {
 	Source
 	ctx      context.Context
 	to       layout.Store
-	previous string   // directory of the last snapshot
-	unsynced []string // paths in the copy
+	work     os.FileInfo // of the directory around to; a symbolic link in the source can lead there
+	previous string      // directory of the last snapshot
+	unsynced []string    // paths in the copy
 }
 
 // in returns the path that a file of the source has in another directory.
@@ -36,6 +38,8 @@ func (c *copier) tree(path string, full bool, skip []string) error {
 	case err != nil, slices.Contains(skip, path), st.Name() == "lost+found":
 	case st.Mode().IsRegular():
 		err = c.file(path, math.MaxInt64, full)
+	case os.SameFile(st, c.work):
+		return fmt.Errorf("the directory lies within the store, as %s", path)
 	case st.IsDir():
 		to := c.in(string(c.to), path)
 		if err := os.MkdirAll(to, st.Mode().Perm()|0o700); err != nil {

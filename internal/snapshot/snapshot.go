@@ -88,6 +88,9 @@ func Take(ctx context.Context, s Source, dir string) error {
 	}
 	s.Paths = layout.Store(from)
 	c := copier{Source: s, ctx: ctx, to: layout.Store(next), previous: dir}
+	if c.work, err = os.Stat(work); err != nil {
+		return err
+	}
 	err = errChanged
 	for n := 0; n < maxAttempts && errors.Is(err, errChanged); n++ {
 		if err = errors.Join(os.RemoveAll(old), os.RemoveAll(next)); err == nil {
