@@ -159,7 +159,7 @@ func (h *handler) status(ctx context.Context) *status {
 		c, q := consumer{Group: l.Group, Topic: l.Topic, Messages: l.Messages, Position: -1}, l.Queues[0]
 		if physical, stored, err := h.store.Locate(ctx, q.Topic, q.QueueID, q.Offset); err == nil {
 			if c.Position = physical; stored > 0 {
-				c.Age = max(0, time.Since(time.UnixMilli(stored)).Seconds())
+				c.Age = max(0, h.store.Now().Sub(time.UnixMilli(stored)).Seconds())
 			}
 		}
 		s.Consumers = append(s.Consumers, c)

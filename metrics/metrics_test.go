@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/warmlog/warmlog"
@@ -221,5 +222,13 @@ func BenchmarkHotPull(b *testing.B) {
 				batch.Release()
 			}
 		})
+	}
+}
+
+func TestAgeFollowsTheClockOfTheStore(t *testing.T) {
+	s := storetest.Create(t, t.TempDir(), warmlog.Options{Clock: func() time.Time { return time.Unix(1_000_000_000, 0) }})
+	storetest.Append(t, s, "orders", 0, 0, 1)
+	if _, text := get(metrics.Handler(s, lagging(progress.Lag{Topic: "orders", End: 1})), "/status.json"); !strings.Contains(text, `"Position":0,"Age":0}`) {
+		t.Error(text)
 	}
 }
