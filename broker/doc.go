@@ -28,7 +28,7 @@
 //
 // Without a master, name servers return a read-only route in which a slave has the id 0; RocketMQ's need
 // supportActingMaster for that. Ordered consumers lock their queues there. Brokers exchange their locks twice a second.
-// Delayed messages wait for a master. Only masters register topics: if the name server or all slaves restart meanwhile, the
+// Delayed messages wait for a master. Only masters register topics: if the name server or all slaves restart, too, the
 // route is missing until there is a master again.
 //
 // RocketMQ's brokers do not exchange tables in this way. As their master or slave, this broker transfers the progress
