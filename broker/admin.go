@@ -14,6 +14,9 @@ import (
 // maxQueues limits the queues of a topic. An answer about all of them must fit into a frame.
 const maxQueues = 1 << 16
 
+// maxName limits the name of a deleted topic or group, which stays in the table of progress even if it never existed.
+const maxName = 255 // bytes
+
 // updateTopic handles UPDATE_AND_CREATE_TOPIC.
 func (b *Broker) updateTopic(r *remoting.Request, _ *remoting.Command) error {
 	h := header{fields: r.Fields}
@@ -102,7 +105,7 @@ func (b *Broker) topicConfig(r *remoting.Request, answer *remoting.Command) erro
 // deleteTopic handles DELETE_TOPIC_IN_BROKER. It deletes a topic with its messages and the progress of its consumers.
 func (b *Broker) deleteTopic(r *remoting.Request, _ *remoting.Command) error {
 	name, _ := r.Fields.Get("topic")
-	if name == "" || isSystemTopic(name) {
+	if name == "" || len(name) > maxName || isSystemTopic(name) {
 		return refuse(remoting.InvalidParameter, "topic %q cannot be deleted", name)
 	}
 	if err := b.requireMaster(); err != nil {
@@ -159,6 +162,9 @@ func (b *Broker) deleteGroup(r *remoting.Request, _ *remoting.Command) error {
 		return err
 	}
 	name, _ := r.Fields.Get("groupName")
+	if len(name) > maxName {
+		return refuse(remoting.InvalidParameter, "field groupName has %d bytes, the limit is %d", len(name), maxName)
+	}
 	_ = b.tables.setGroup(name, nil) // fails only if the table grows
 	defer b.share()
 	if clean, _ := r.Fields.Get("cleanOffset"); clean == "true" {

@@ -44,6 +44,8 @@ func TestHarmfulRequestsAreRejected(t *testing.T) {
 		{"a path as the name of a topic", remoting.UpdateAndCreateTopic, "", topic("../Orders", 1), remoting.InvalidParameter},
 		{"a change of the topic of delayed messages", remoting.UpdateAndCreateTopic, "", topic("SCHEDULE_TOPIC_XXXX", 1), remoting.InvalidParameter},
 		{"its deletion", remoting.DeleteTopicInBroker, "", []any{"topic", "SCHEDULE_TOPIC_XXXX"}, remoting.InvalidParameter},
+		{"the deletion of a long topic", remoting.DeleteTopicInBroker, "", []any{"topic", strings.Repeat("x", 256)}, remoting.InvalidParameter},
+		{"the deletion of a long group", remoting.DeleteGroup, "", []any{"groupName", strings.Repeat("x", 256), "cleanOffset", true}, remoting.InvalidParameter},
 		{"an unknown filter type", remoting.UpdateAndCreateTopic, "", topic("Own", 1, "topicFilterType", "\xff"), remoting.InvalidParameter},
 		{"a group with two billion queues", remoting.UpdateAndCreateGroup, `{"groupName":"many","retryQueueNums":2147483647}`, nil, remoting.InvalidParameter},
 		{"a group that fastjson takes for a reference", remoting.UpdateAndCreateGroup, `{"groupName":"$ref"}`, nil, remoting.InvalidParameter},
