@@ -149,6 +149,7 @@ func TestModel(t *testing.T) {
 			"time": func(t *rapid.T) { m.time += rapid.Int64Range(-500, 5000).Draw(t, "ms") },
 			"the clock is set": func(t *rapid.T) {
 				m.time += rapid.SampledFrom([]int64{-1, 1}).Draw(t, "way") << rapid.IntRange(0, 40).Draw(t, "ms")
+				m.time = max(m.time, day.Milliseconds()) // no system clock can be set before 1970
 			},
 			"get":  func(t *rapid.T) { m.get(t, m.queue(t)) },
 			"find": func(t *rapid.T) { m.find(t) },
