@@ -25,6 +25,7 @@ func TestAppend(t *testing.T) {
 	for _, d := range []warmlog.Durability{warmlog.Written, warmlog.Flushed} {
 		for _, crc := range []bool{false, true} {
 			t.Run(fmt.Sprintf("durability %d crc %v", d, crc), func(t *testing.T) {
+				t.Parallel()
 				dir := t.TempDir()
 				const producers, queues = 4, 3
 				var total [queues]int64

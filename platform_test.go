@@ -13,6 +13,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/warmlog/warmlog/internal/storetest"
@@ -76,8 +77,7 @@ func platformErrors(t *testing.T, platform string) (wrong []string) {
 		}
 		var errs []string
 		config.Error = func(err error) { errs = append(errs, err.Error()) }
-		set := token.NewFileSet()
-		result, _ := config.Check(p.ImportPath, set, parsed(t, set, p), nil) // config.Error collects the errors
+		result, _ := config.Check(p.ImportPath, positions, parsed(t, p, ours), nil) // config.Error collects the errors
 		switch {
 		case missing:
 		case len(errs) > 0:
@@ -93,13 +93,32 @@ func platformErrors(t *testing.T, platform string) (wrong []string) {
 	return wrong
 }
 
-func parsed(t *testing.T, set *token.FileSet, p listed) (files []*ast.File) {
+// Most files are the same on all platforms, and are parsed once.
+var (
+	positions = token.NewFileSet()
+	parsers   sync.Map // by path
+)
+
+// parsed returns the files of a package, with or without the bodies of their functions.
+func parsed(t *testing.T, p listed, bodies bool) (files []*ast.File) {
 	t.Helper()
 	for _, name := range p.GoFiles {
 		if !filepath.IsAbs(name) {
 			name = filepath.Join(p.Dir, name)
 		}
-		f, err := parser.ParseFile(set, name, nil, parser.SkipObjectResolution)
+		parse, _ := parsers.LoadOrStore(name, sync.OnceValues(func() (*ast.File, error) {
+			f, err := parser.ParseFile(positions, name, nil, parser.SkipObjectResolution)
+			if err != nil || bodies {
+				return f, err
+			}
+			for _, d := range f.Decls {
+				if d, ok := d.(*ast.FuncDecl); ok && d.Body != nil {
+					d.Body.List = nil
+				}
+			}
+			return f, nil
+		}))
+		f, err := parse.(func() (*ast.File, error))()
 		must(t, err)
 		files = append(files, f)
 	}

@@ -109,7 +109,7 @@ func TestFlipEveryBit(t *testing.T) {
 	l := smallLog(t)
 	x := build(l, 28, true)
 	clean := x.files[0].Image
-	keys, dir := int64(x.files[0].Header.Keys()), t.TempDir()
+	keys, dir := int64(x.files[0].Header.Keys()), fastDir(t)
 	if wrong, named, bad := corruptionTest(t, dir, l, clean, "clean"); wrong || named || bad != nil {
 		t.Fatal(wrong, named, bad)
 	}
@@ -153,7 +153,7 @@ func TestEveryNumberAtItsLimits(t *testing.T) {
 	l := smallLog(t)
 	x := build(l, 28, true)
 	clean := x.files[0].Image
-	keys, dir := int64(x.files[0].Header.Keys()), t.TempDir()
+	keys, dir := int64(x.files[0].Header.Keys()), fastDir(t)
 	for at := int64(0); at+4 <= int64(len(clean)); at += 4 {
 		for _, v := range []uint32{0, 1, 2, uint32(keys), uint32(keys) + 1, uint32(keys) + 2, 25, 26, math.MaxInt32, 1 << 31, math.MaxUint32} {
 			image := slices.Clone(clean)
