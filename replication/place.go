@@ -52,7 +52,7 @@ func (n *Node) place(h *hello) (welcome, error) {
 	var last int64 // of the part that both logs have
 	var err error
 	if h.Purpose == toComplete && !es.lacks(ends.Min, ends.Written, h) {
-		w.Epochs, w.From, w.Shared = h.Epochs, h.End, h.End
+		w.Epochs, w.From, w.Shared, w.End = h.Epochs, h.End, h.End, h.End // further records are of an abandoned epoch
 		last = max(ends.Min, min(es.shared(h.Epochs, h.End), ends.Written))
 	} else {
 		if w.Shared, w.StartOver, err = es.place(ends.Min, ends.Written, h); err != nil || w.StartOver {

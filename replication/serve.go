@@ -148,7 +148,11 @@ func (s *server) serveMissing(ctx context.Context) error {
 			return err
 		}
 		ends := s.n.log.Ends()
-		if err := errors.Join(s.docs.send(), s.link.sendDeletions(s.n.log.Deletions(), w.From)); err != nil {
+		err = s.docs.send()
+		if err == nil && w.Epochs.last() == s.n.state.get().Epochs.last() { // else the deletions may be abandoned
+			err = s.link.sendDeletions(s.n.log.Deletions(), w.From)
+		}
+		if err != nil {
 			return err
 		}
 		f := newFeed(s.n, s.link, headSize+logHeadSize, w.From)
