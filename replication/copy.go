@@ -158,8 +158,10 @@ func (c *copier) start(ctx context.Context, w *welcome) error {
 	if c.placed.Load() {
 		return fmt.Errorf("%w: a second welcome", ErrWire)
 	}
-	if err := log.SetSegmentSize(w.SegmentSize); err != nil {
-		return fmt.Errorf("the other log has %w", err)
+	if c.purpose == toFollow || w.From < w.End { // an empty replica has no segment size yet
+		if err := log.SetSegmentSize(w.SegmentSize); err != nil {
+			return fmt.Errorf("the other log has %w", err)
+		}
 	}
 	if err := w.Same.compare(log); err != nil {
 		return err
