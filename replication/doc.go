@@ -7,8 +7,9 @@
 //
 // The options decide which node is the master. No other node becomes the master by itself.
 //
-//   - A starting master first copies the messages that it lacks from Options.Replicas. If its log is empty or incomplete, or
-//     the machine was restarted while the log was open, it waits for them. Options.AcceptLoss starts it without them.
+//   - A starting master first copies the messages that it lacks from Options.Replicas. It waits for them if its log is
+//     empty, incomplete or a restored backup, or if the machine was restarted while the log was open. Options.AcceptLoss starts
+//     it without them.
 //   - [Node.Promote] makes a slave the master. It first stops the old master if that can be reached, and copies the last
 //     messages. The old master becomes a slave, also if it returns later.
 //

@@ -49,8 +49,9 @@ type Options struct {
 	Security
 
 	// Replicas are the addresses of the slaves of a master, as in their Options.Listen. A starting master compares its log
-	// with theirs, and copies what it lacks before it accepts messages. It waits for them if its log is empty or incomplete,
-	// or if the machine was restarted while the log was open. Without replicas an empty store is a new one.
+	// with theirs, and copies what it lacks before it accepts messages. It waits for them if its log is empty, incomplete
+	// or a restored backup, or if the machine was restarted while the log was open.
+	// Without replicas an empty store is a new one.
 	Replicas []string
 	// AcceptLoss lets a master accept messages without replicas that it would have to wait for, in a new epoch. Messages that
 	// only they have are lost: they are moved to quarantine there. Set it for one start.

@@ -49,6 +49,9 @@ func (es epochs) lacks(begin, end int64, h *hello) bool {
 func (n *Node) place(h *hello) (welcome, error) {
 	es, ends := n.state.get().Epochs, n.log.Ends()
 	w := welcome{Name: n.o.Name, SegmentSize: n.log.SegmentSize(), Epochs: es, From: ends.Min, End: ends.Written, Flush: n.o.AckFlushed}
+	if len(h.Epochs) == 0 && es.shared(nil, h.End) < 0 && max(h.Min, ends.Min) < min(h.End, ends.Written) {
+		h.Epochs = es // a restored backup has no epochs: the comparison of the common part decides
+	}
 	var last int64 // of the part that both logs have
 	var err error
 	if h.Purpose == toComplete && !es.lacks(ends.Min, ends.Written, h) {

@@ -39,6 +39,8 @@ func (n *Node) lead(ctx context.Context) error {
 	case len(n.o.Replicas) == 0: // an empty log is a new one
 	case ends.Written <= ends.Min:
 		doubt = "the log is empty"
+	case n.Epoch() == 0:
+		doubt = "the log has no epochs, and may be a restored backup"
 	case n.suspect.Load():
 		doubt = "the machine was restarted while the log was open"
 	}
