@@ -48,5 +48,5 @@
 // # Locks
 //
 //	Node.roleMu → Node.mu → stateFile.mu
-//	documents.receiving → documents.mu, stateFile.mu
+//	documents.receiving → documents.mu, master.mu, stateFile.mu
 package replication

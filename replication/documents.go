@@ -20,7 +20,7 @@ type Document struct {
 
 // documents has the newest known version of each document.
 type documents struct {
-	// receiving is held during Options.Received. It is taken before mu.
+	// receiving is held during Options.Received and master.shareSlaves. It is taken before mu.
 	receiving sync.Mutex
 	mu        sync.Mutex
 	all       map[string]Document // guarded by mu

@@ -211,11 +211,12 @@ func (n *Node) during(master bool, serve func(ctx context.Context) error) error 
 
 // wrongRole returns the refusal of a connection that needs another role.
 func (n *Node) wrongRole() error {
+	promoting := n.promoting.Load() // first: a promotion that ends now must not look like a failed one
 	last, master := n.state.get().Epochs.last(), n.masterAddress()
 	switch {
-	case n.leading.Load():
+	case n.leading.Load() && !promoting:
 		return &refusal{Reason: "this node is the master", Master: &last}
-	case n.promoting.Load():
+	case promoting:
 		return &refusal{Reason: "this node is being promoted"}
 	}
 	return &refusal{Reason: "this node is a slave of " + master, Follows: master, Epoch: &last}

@@ -78,6 +78,9 @@ func (n *Node) takeOver(ctx context.Context, former string, force bool) (stopped
 			problems = append(problems, fmt.Errorf("the slave at %s: %w", address, err))
 		}
 	}
+	if ctx.Err() != nil { // the other nodes may be reachable
+		return stopped, ctx.Err()
+	}
 	if at := n.state.get().Incomplete; at > 0 {
 		problems = append(problems, fmt.Errorf("this log ends at %d, and the master's at %d or above", n.log.Ends().Written, at))
 	}
@@ -191,6 +194,8 @@ const slavesDocument = "replication/slaves"
 
 // shareSlaves sends the addresses of the connected slaves to all of them.
 func (m *master) shareSlaves() {
+	m.n.documents.receiving.Lock() // else an older list can replace that of a slave which connects at the same time
+	defer m.n.documents.receiving.Unlock()
 	all := map[string]string{}
 	if d, ok := m.n.Document(slavesDocument); ok {
 		_ = json.Unmarshal(d.Data, &all) // written below

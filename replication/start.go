@@ -23,6 +23,10 @@ func (n *Node) startConfigured(ctx context.Context) error {
 		return n.follow(ctx, n.o.Master)
 	case n.o.Master != nil:
 		n.o.Logger.Warn("this node was promoted: it is the master, although it is configured as a slave")
+	case st.Master != "": // AcceptLoss is set for this start only
+		if err := n.state.update(func(s *state) { s.Master = "" }); err != nil {
+			return err
+		}
 	}
 	return n.lead(ctx)
 }
