@@ -18,7 +18,10 @@
 // With Options.Lease, the nodes elect a leader. Package etcdlease does it with etcd. The lease also stores the in-sync set:
 // the nodes that have all acknowledged messages. Only one of them can become the leader. A leader stops accepting messages
 // before another node can have the lease. A member that has just started first copies what it lacks from the members that
-// it reaches. After a restart of its machine it waits for all of them.
+// it reaches. After a restart of its machine or an interrupted copy it waits for all of them.
+//
+// Remove the file warmlog/replication from a store that is restored from a volume snapshot. With that file the store counts
+// as a member, and leads with its old log if it reaches no other one. Backups of Store.Snapshot do not have the file.
 //
 // # Epochs
 //

@@ -131,12 +131,10 @@ func (e *election) lead(ctx context.Context, c Cluster, vacant time.Time) error 
 		return err
 	}
 	for _, address := range compare {
-		if address == e.self().Address {
-			continue
-		}
-		if err := n.copyMissing(ctx, address); err != nil && (replace || n.suspect.Load()) {
-			return fmt.Errorf("the log has to be compared with all others: %w", err)
-		}
+		err = errors.Join(err, n.copyMissing(ctx, address))
+	}
+	if err != nil && (replace || n.suspect.Load() || n.state.get().Incomplete > 0) {
+		return fmt.Errorf("the log has to be compared with all others: %w", err)
 	}
 	promised, expire := context.WithCancel(ctx)
 	defer time.AfterFunc(time.Duration(e.promised.Load()-clock()), expire).Stop()
@@ -177,7 +175,9 @@ func (e *election) eligible(c Cluster) (replace bool, compare []string, err erro
 		return true, nil, nil
 	case member:
 		for _, m := range c.InSync {
-			compare = append(compare, m.Address)
+			if !e.isSelf(m) {
+				compare = append(compare, m.Address)
+			}
 		}
 		return false, compare, nil
 	case len(c.InSync) > 0:

@@ -35,7 +35,7 @@ type refusal struct {
 	// Follows is the address of the master of a node that refuses because it is a slave, and Epoch its last epoch.
 	Follows string `json:"follows,omitempty"`
 	Epoch   *Epoch `json:"epoch,omitempty"`
-	// Copied: the other store has the identity of the node that refuses, because its files were copied.
+	// Copied: the other store has the identity of the node that refuses or of a slave, because its files were copied.
 	Copied bool `json:"copied,omitempty"`
 }
 

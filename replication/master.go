@@ -236,6 +236,12 @@ func (m *master) waitsFor(p *peer, written int64) bool {
 // join registers the connection of a slave. It replaces an older one.
 func (m *master) join(p *peer) error {
 	m.mu.Lock()
+	for _, other := range m.peers {
+		if m.n.election != nil && p.id != "" && other.id == p.id && other.name != p.name && !other.gone.Load() {
+			m.mu.Unlock()
+			return &refusal{Reason: fmt.Sprintf("its store has the same identity as that of %q", other.name), Copied: true}
+		}
+	}
 	if old := m.peers[p.name]; old != nil && !old.gone.Load() {
 		if old.process != p.process {
 			m.mu.Unlock()
