@@ -523,8 +523,13 @@ func (d *dispatcher) back(off int64) {
 	clear(d.doubts)
 	d.pos.Store(min(d.pos.Load(), off))
 	d.addRewind(off, d.store.queues.All())
+	d.limitDeletions(off)
+}
+
+// limitDeletions moves the pending deletions above a physical offset back to it.
+func (d *dispatcher) limitDeletions(off int64) {
 	if w := d.store.w; w != nil {
-		w.appender.Wake() // callers of FollowLog
+		defer w.appender.Wake() // the dispatcher, and callers of FollowLog
 	}
 	d.listMu.Lock()
 	defer d.listMu.Unlock()

@@ -38,8 +38,11 @@ func (r Replica) Truncate(ctx context.Context, off int64) error {
 		return fmt.Errorf("truncate at %d: %w", off, ErrGone)
 	case off > end:
 		return fmt.Errorf("truncate at %d: %w: the log ends at %d", off, ErrBeyond, end)
-	case off == end:
-		return nil
+	case off == end: // a follower receives a deletion before the records that precede it
+		if err = s.deleted.truncate(s.paths.Deleted(), off); err == nil {
+			s.dispatch.limitDeletions(off)
+		}
+		return err
 	}
 	// The search for the boundary reads the files.
 	if err := w.appender.Commit(ctx, w.appender.End()); err != nil {

@@ -177,9 +177,11 @@ func (c *copier) start(ctx context.Context, w *welcome) error {
 	if keep < ends.Written && ends.Written > ends.Min {
 		n.o.Logger.Warn("the end of this log is of an abandoned epoch, and is moved to quarantine", "from", keep, "to", ends.Written)
 		c.link.peer.setState(fmt.Sprintf("removes %d bytes of an abandoned epoch, above %d", ends.Written-keep, keep))
-		if err := log.Truncate(ctx, keep); err != nil {
-			return err
-		}
+	} else {
+		keep = ends.Written // only deletions beyond the end move; the other node sends those that it has again
+	}
+	if err := log.Truncate(ctx, keep); err != nil {
+		return err
 	}
 	c.end = w.End
 	// First the state: a copy that is interrupted from now on is known to be incomplete. The epochs of the other log hold
