@@ -77,7 +77,7 @@ func (d *documents) newer(theirs map[string]int64) (list []Document) {
 
 // SetDocument sends a document to the other nodes, including those that connect later. It returns false if this
 // node has the same or a higher version. With version 0, the document gets the next version, unless its data are
-// unchanged. The caller must not change the data afterwards.
+// unchanged. The caller must not change the data afterwards. A document of about 12 MiB or more is logged, and not sent.
 func (n *Node) SetDocument(d Document) bool {
 	if d.Version == 0 {
 		known, ok := n.Document(d.Name)
@@ -122,7 +122,13 @@ func (x *exchange) has(d Document) {
 // send sends the documents that the other node may lack.
 func (x *exchange) send() error {
 	for _, d := range x.n.documents.newer(x.theirs) {
-		if err := x.link.sendJSON(kindDocument, d); err != nil {
+		frame, err := encode(kindDocument, d)
+		if len(frame) > maxFrame { // the other node would end every connection
+			x.n.o.Logger.Error("a document is too large for other nodes", "name", d.Name, "bytes", len(d.Data))
+		} else if err == nil {
+			err = x.link.send(frame)
+		}
+		if err != nil {
 			return err
 		}
 		x.has(d)

@@ -3,8 +3,10 @@ package replication
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"net"
+	"os"
 	"sync"
 	"time"
 )
@@ -40,6 +42,9 @@ func (l *link) Read(b []byte) (int, error) {
 	n, err := l.conn.Read(b)
 	if n > 0 && l.peer != nil {
 		l.peer.touch()
+	}
+	if errors.Is(err, os.ErrDeadlineExceeded) { // a write to the silent node may block, too
+		_ = l.conn.SetWriteDeadline(time.Now().Add(l.dead))
 	}
 	return n, err
 }

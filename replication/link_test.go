@@ -29,3 +29,17 @@ func TestDocumentsDoNotSuppressHeartbeats(t *testing.T) {
 		}
 	})
 }
+
+// A slave whose socket buffer is full still gives up the connection with a silent master.
+func TestSilenceEndsBlockedWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ours, theirs := net.Pipe()
+		defer theirs.Close()
+		l := newLink(ours, time.Second)
+		l.trusted = true
+		go func() { _, _, _ = l.in.next() }()
+		if l.sendJSON(kindDocument, Document{}) == nil {
+			t.Error("the frame was sent")
+		}
+	})
+}

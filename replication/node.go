@@ -244,10 +244,10 @@ func (n *Node) close() error {
 		err = errors.Join(err, n.log.SetRole(context.Background(), getmessage.Slave))
 	}
 	n.log.SetReplicas(nil, nil)
-	if !n.suspect.Load() { // the next start can rely on the log
-		err = errors.Join(err, n.log.Flush(context.Background(), n.log.Ends().Written), n.state.update(func(s *state) { s.Boot = "" }))
+	if failed := n.log.Flush(context.Background(), n.log.Ends().Written); failed != nil || n.suspect.Load() {
+		return errors.Join(err, failed)
 	}
-	return err
+	return errors.Join(err, n.state.update(func(s *state) { s.Boot = "" })) // the next start can rely on the log
 }
 
 // trustLog records that the log has all records that this node has acknowledged.
