@@ -60,7 +60,7 @@ others: after a power cut, or with a new disk. It waits for them if it may lack 
 	flags.IntVar(&f.node.Acks, "acks", 0, "number of slaves that must have a message before it is acknowledged; RocketMQ's never count")
 	flags.BoolVar(&f.node.AckFlushed, "ack-flushed", false, "a slave has a message once it is synced to its disk")
 	flags.DurationVar(&f.node.AckTimeout, "ack-timeout", 3*time.Second, "how long to wait for --acks slaves")
-	flags.StringSliceVar(&f.node.Replicas, "replica", nil, "address of a slave that may have messages this store lacks; can be repeated")
+	flags.StringSliceVar(&f.node.Replicas, "replica", nil, "--ha address of a slave that may have messages this store lacks; can be repeated")
 	flags.BoolVar(&f.node.AcceptLoss, "accept-loss", false, "start without replicas that are not reachable; messages that only they have are lost")
 	_ = cmd.MarkFlagRequired("ha")
 	return cmd

@@ -49,6 +49,7 @@ set --segment-size if the broker has another mappedFileSizeCommitLog than 1 GiB.
 	f.register(cmd)
 	flags := cmd.Flags()
 	flags.StringVar(&f.from, "from", "", "address of the master")
+	flags.StringVar(&f.node.Listen, "ha", "", "address for the --replica flag of the master (default none)")
 	flags.StringVar(&f.protocol, "protocol", "warmlog", "protocol of the master: warmlog or rocketmq")
 	flags.DurationVar(&f.every, "every", 10*time.Second, "interval of progress lines")
 	_ = cmd.MarkFlagRequired("from")

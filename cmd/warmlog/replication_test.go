@@ -138,3 +138,18 @@ func TestMasterWaitsForReplica(t *testing.T) {
 	master.fill(1)
 	master.stop()
 }
+
+func TestMasterWithNewDiskCopiesFromReplicate(t *testing.T) {
+	t.Parallel()
+	master := startMaster(t, t.TempDir())
+	slave := startSlave(t, t.TempDir(), master, "--ha", "127.0.0.1:0")
+	end, replica := master.fill(10), ""
+	slave.until(func(s *replication.Status) bool { replica = s.Address; return s.Written >= end })
+	next := startMaster(t, t.TempDir(), "--replica", replica)
+	if to := next.fill(1); to <= end {
+		t.Errorf("the new log ends at %d, the replica's at %d", to, end)
+	}
+	next.stop()
+	slave.stop()
+	master.stop()
+}
