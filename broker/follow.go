@@ -16,7 +16,7 @@ func (b *Broker) replicate() (err error) {
 		Acks: b.o.Acks, Replicas: b.o.Replicas, AcceptLoss: b.o.AcceptLoss, Lease: b.o.Lease, Init: b.o.Init,
 		Received: b.received, Logger: b.o.Logger,
 	}
-	if host, port, err := net.SplitHostPort(b.o.HA); err == nil && host == "" && port != "0" {
+	if host, port, err := net.SplitHostPort(b.o.HA); err == nil && (host == "" || net.ParseIP(host).IsUnspecified()) && port != "0" {
 		own, _, _ := net.SplitHostPort(b.address)
 		o.Address = net.JoinHostPort(own, port)
 	}

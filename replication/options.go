@@ -36,7 +36,7 @@ type Options struct {
 	Listen string
 
 	// Address is the address on which other nodes reach Listen, HOST:PORT; by default that of Listen, or the host from which
-	// this node connects to them.
+	// this node connects to them. With a lease, set it if Listen has no specific host.
 	Address string
 
 	// Master returns the address of the master. It is called before each attempt to connect. nil: this node
