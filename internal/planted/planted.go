@@ -40,6 +40,7 @@ const helpers = `package %s
 
 import (
 	"os"
+	"time"
 )
 
 func planted(name string) bool { return os.Getenv("` + variable + `") == name }
