@@ -94,6 +94,14 @@ func timed(f func()) time.Duration {
 	return time.Since(began)
 }
 
+// scaled returns a size or a count. With -short it is 16 times smaller.
+func scaled[T int | int64](n T) T {
+	if testing.Short() {
+		return max(n/16, 1)
+	}
+	return n
+}
+
 // repeats returns a number of rounds. With -short, which only checks that the benchmarks run, it is 1.
 func repeats(n int) int {
 	if testing.Short() {

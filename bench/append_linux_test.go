@@ -145,7 +145,7 @@ func BenchmarkAppendParallel(b *testing.B) {
 func BenchmarkAppendSegments(b *testing.B) {
 	for _, segments := range []int64{1000, 20000} {
 		b.Run(fmt.Sprintf("segments=%d", segments), func(b *testing.B) {
-			many, few := newSegmented(b, segments), newSegmented(b, 10)
+			many, few := newSegmented(b, scaled(segments)), newSegmented(b, 10)
 			compare(b, many.plain, namedFloor{"10", few.plain})
 		})
 	}

@@ -33,7 +33,7 @@ type appendFloor struct {
 const floorFile = 256 << 20
 
 func newAppendFloor(b testing.TB, body int) *appendFloor {
-	return &appendFloor{b: b, dir: b.TempDir(), record: make([]byte, body+120), crc: crc32.MakeTable(crc32.Castagnoli), size: floorFile, at: floorFile}
+	return &appendFloor{b: b, dir: b.TempDir(), record: make([]byte, body+120), crc: crc32.MakeTable(crc32.Castagnoli), size: scaled[int64](floorFile), at: floorFile}
 }
 
 func (f *appendFloor) compute() {
@@ -88,7 +88,7 @@ func (f *appendFloor) mapping(n int) {
 
 // recycled copies records to the same pages repeatedly.
 func (f *appendFloor) recycled(n int) {
-	const window = 32 << 20
+	window := scaled[int64](32 << 20)
 	if f.data == nil {
 		f.next(true)
 		clear(f.data[:window])

@@ -35,7 +35,7 @@ func BenchmarkGetCold(b *testing.B) {
 				var offs []int64
 				var engines, floors, ratios []float64
 				var asked, read int64
-				for round := range 11 {
+				for round := range 1 + repeats(10) {
 					next := order(s, name, batch, uint64(round))
 					offs = offs[:0]
 					for range pulls {

@@ -227,7 +227,7 @@ func BenchmarkDecode(b *testing.B) {
 func BenchmarkOpenReadOnly(b *testing.B) {
 	for _, queues := range []int{1, 1000, 10000} {
 		b.Run(fmt.Sprintf("queues=%d", queues), func(b *testing.B) {
-			s := build(b, int64(queues)*1000, queues, 16<<20)
+			s := build(b, int64(scaled(queues))*1000, scaled(queues), 16<<20)
 			b.ReportAllocs()
 			alternate(b, 1, func(n int) {
 				for range n {

@@ -40,7 +40,7 @@ func BenchmarkOpen(b *testing.B) {
 	b.Run("clean-1000-queues/writing", func(b *testing.B) { benchClean(b, false) })
 	b.Run("unclean-checkpointed", func(b *testing.B) {
 		im := uncleanImage(b)
-		im.bench(b, "unclean", func() { im.scan(b, uncleanLog-uncleanTail, nil) })
+		im.bench(b, "unclean", func() { im.scan(b, scaled[int64](uncleanLog-uncleanTail), nil) })
 	})
 	b.Run("unclean-full", func(b *testing.B) {
 		im := uncleanImage(b)
@@ -58,7 +58,7 @@ func BenchmarkOpenUnused(b *testing.B) {
 	c := coldFloor{b: b, p: pagecache.NewProber(work)}
 	c.open(s.dir)
 	var times []float64
-	for range 5 {
+	for range repeats(5) {
 		c.evict()
 		var store *warmlog.Store
 		times = append(times, float64(timed(func() { store = s.open(b, warmlog.Options{}) })))
@@ -93,7 +93,7 @@ func benchClean(b *testing.B, readOnly bool) {
 	dir := b.TempDir()
 	s, err := warmlog.Open(dir, warmlog.Options{SegmentSize: 16 << 20})
 	check(b, err)
-	appendTo(b, s, openQueues, openQueues<<10)
+	appendTo(b, s, scaled(openQueues), openQueues<<10)
 	check(b, s.Close())
 	openOver(b, func() string { return dir }, readOnly, func() {
 		check(b, filepath.WalkDir(dir, func(path string, _ os.DirEntry, err error) error {
@@ -163,12 +163,12 @@ func uncleanImage(b *testing.B) *image {
 	s, err := warmlog.Open(dir, warmlog.Options{SegmentSize: uncleanSize})
 	check(b, err)
 	im := &image{dir: dir, rest: filepath.Join(work, "unclean-rest")}
-	appendTo(b, s, uncleanQueues, uncleanLog-uncleanTail)
+	appendTo(b, s, uncleanQueues, scaled[int64](uncleanLog-uncleanTail))
 	check(b, s.Dispatch(context.Background()))
 	check(b, s.Checkpoint(context.Background()))
 	// Entries above the checkpoint are only in memory.
 	copyTree(b, im.rest, dir, func(name string) bool { return name == "commitlog" || name == "lock" })
-	appendTo(b, s, uncleanQueues, uncleanTail)
+	appendTo(b, s, uncleanQueues, scaled[int64](uncleanTail))
 	check(b, s.Close())
 	theImage = im
 	return im

@@ -12,14 +12,14 @@ import (
 // BenchmarkReadRaw reads a log of 256 MiB in order, as a replication stream does, resident or not. The floor
 // uses pread with kernel read-ahead, which leaves the whole log in the page cache.
 func BenchmarkReadRaw(b *testing.B) {
-	s := build(b, coldLog, 1, 64<<20)
+	size, segment := scaled[int64](coldLog), scaled[int64](64<<20)
+	s := build(b, size, 1, segment)
 	store, err := warmlog.Open(s.dir, warmlog.Options{})
 	check(b, err)
 	b.Cleanup(func() { store.Close() })
 	c := coldFloor{b: b, p: pagecache.NewProber(work)}
 	c.open(s.dir)
-	const segment = 64 << 20
-	c.files = c.files[:coldLog/segment] // full segments only
+	c.files = c.files[:size/segment] // full segments only
 	most := int64(len(c.files)) * segment
 	for _, block := range []int{256 << 10, 1 << 20} {
 		for _, where := range []string{"memory", "disk"} {

@@ -36,13 +36,13 @@ func percentiles(b *testing.B, name string, times, floor []time.Duration) {
 // 1 KiB over TCP.
 func BenchmarkReplicationAck(b *testing.B) {
 	ctx := context.Background()
-	store, err := warmlog.Open(filepath.Join(b.TempDir(), "master"), warmlog.Options{SegmentSize: copiedSegment, Role: getmessage.Slave})
+	store, err := warmlog.Open(filepath.Join(b.TempDir(), "master"), warmlog.Options{SegmentSize: copiedSegment(), Role: getmessage.Slave})
 	check(b, err)
 	defer store.Close()
-	node, err := replication.Start(store, replication.Options{Name: "master", Listen: "127.0.0.1:0", Acks: 1})
+	node, err := replication.Start(store, replication.Options{Name: "master", Listen: "127.0.0.1:0", Acks: 1, AckTimeout: time.Minute})
 	check(b, err)
 	defer node.Close()
-	slave, err := warmlog.Open(filepath.Join(b.TempDir(), "slave"), warmlog.Options{SegmentSize: copiedSegment, Role: getmessage.Slave})
+	slave, err := warmlog.Open(filepath.Join(b.TempDir(), "slave"), warmlog.Options{SegmentSize: copiedSegment(), Role: getmessage.Slave})
 	check(b, err)
 	defer slave.Close()
 	second, err := replication.Start(slave, replication.Options{Name: "slave", Master: replication.At(node.Address().String())})
@@ -111,7 +111,7 @@ func BenchmarkReplicationCatchUp(b *testing.B) {
 	store, node := served(b)
 	m := &message.Message{Topic: topic, Body: make([]byte, bodySize)}
 	appends := func(until func() bool) (times []time.Duration) {
-		for next := time.Now(); !until(); next = next.Add(time.Millisecond) {
+		for next := time.Now(); len(times) == 0 || !until(); next = next.Add(time.Millisecond) {
 			for range 20 {
 				began := time.Now()
 				_, err := store.Append(context.Background(), m)
@@ -123,10 +123,10 @@ func BenchmarkReplicationCatchUp(b *testing.B) {
 		return times
 	}
 	var quiet, busy []time.Duration
-	for range max(3, b.N) {
+	for range max(repeats(3), b.N) {
 		began := time.Now()
 		quiet = append(quiet, appends(func() bool { return time.Since(began) > 500*time.Millisecond })...)
-		evict(b, store.Dir(), copied)
+		evict(b, store.Dir(), copiedSegments)
 		end := store.Replica().Ends().Written
 		var group sync.WaitGroup
 		done := make(chan struct{})
@@ -147,11 +147,11 @@ func BenchmarkReplicationCatchUp(b *testing.B) {
 	percentiles(b, "alone", busy, quiet)
 }
 
-// evict evicts the first bytes of a log from the page cache, in whole segments.
-func evict(b *testing.B, dir string, bytes int64) {
+// evict evicts the first segments of a log from the page cache.
+func evict(b *testing.B, dir string, segments int) {
 	files, err := filepath.Glob(filepath.Join(dir, "commitlog", "*"))
 	check(b, err)
-	for _, name := range files[:bytes/copiedSegment] {
+	for _, name := range files[:segments] {
 		f, err := os.Open(name)
 		check(b, err)
 		err = pagecache.Evict(f)

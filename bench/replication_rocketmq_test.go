@@ -21,10 +21,10 @@ func BenchmarkReplicationRocketMQ(b *testing.B) {
 	first := make([]byte, 4<<10)
 	_, err := master.Replica().ReadRaw(0, first)
 	check(b, err)
-	first = first[:commitlog.CompleteRaw(0, first, copiedSegment)]
+	first = first[:commitlog.CompleteRaw(0, first, copiedSegment())]
 	follow := func() time.Duration {
 		dir, ctx := filepath.Join(b.TempDir(), "slave"), context.Background()
-		store, err := warmlog.Open(dir, warmlog.Options{SegmentSize: copiedSegment, Role: getmessage.Slave})
+		store, err := warmlog.Open(dir, warmlog.Options{SegmentSize: copiedSegment(), Role: getmessage.Slave})
 		check(b, err)
 		check(b, store.Replica().AppendRaw(ctx, 0, first))
 		began := time.Now()
@@ -41,7 +41,7 @@ func BenchmarkReplicationRocketMQ(b *testing.B) {
 	follow()
 	rawPair(b, master.Dir(), end, near)
 	var engines, raws, ratios []float64
-	for range max(3, b.N) {
+	for range max(repeats(3), b.N) {
 		raw := rawPair(b, master.Dir(), end, near).Seconds()
 		engine := follow().Seconds()
 		engines, raws, ratios = append(engines, engine), append(raws, raw), append(ratios, engine/raw)

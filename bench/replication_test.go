@@ -16,16 +16,15 @@ import (
 	"github.com/warmlog/warmlog/replication"
 )
 
-const (
-	copied        = 256 << 20
-	copiedSegment = 64 << 20
-)
+const copiedSegments = 4
+
+func copiedSegment() int64 { return scaled[int64](64 << 20) }
 
 // served returns a master with a log of 256 MiB.
 func served(b *testing.B) (*warmlog.Store, *replication.Node) {
 	b.Helper()
 	dir := filepath.Join(b.TempDir(), "master")
-	check(b, os.CopyFS(dir, os.DirFS(build(b, copied, 16, copiedSegment).dir)))
+	check(b, os.CopyFS(dir, os.DirFS(build(b, copiedSegments*copiedSegment(), 16, copiedSegment()).dir)))
 	store, err := warmlog.Open(dir, warmlog.Options{Role: getmessage.Slave})
 	check(b, err)
 	node, err := replication.Start(store, replication.Options{Name: "master", Listen: "127.0.0.1:0"})
@@ -59,7 +58,7 @@ func copies(b *testing.B, via func(to string) string) {
 	follow(b, address, end)
 	rawPair(b, master.Dir(), end, via)
 	var engines, raws, ratios []float64
-	for range max(3, b.N) {
+	for range max(repeats(3), b.N) {
 		raw := rawPair(b, master.Dir(), end, via).Seconds()
 		engine := follow(b, address, end).Seconds()
 		engines, raws, ratios = append(engines, engine), append(raws, raw), append(ratios, engine/raw)
@@ -73,7 +72,7 @@ func copies(b *testing.B, via func(to string) string) {
 // follow starts a new slave and returns the time until its queues are complete.
 func follow(b *testing.B, master string, end int64) time.Duration {
 	dir := filepath.Join(b.TempDir(), "slave")
-	store, err := warmlog.Open(dir, warmlog.Options{SegmentSize: copiedSegment, Role: getmessage.Slave})
+	store, err := warmlog.Open(dir, warmlog.Options{SegmentSize: copiedSegment(), Role: getmessage.Slave})
 	check(b, err)
 	node, err := replication.Start(store, replication.Options{Name: "slave", Master: replication.At(master)})
 	check(b, err)
@@ -101,13 +100,13 @@ func rawPair(b *testing.B, dir string, end int64, via func(to string) string) ti
 		}
 		defer conn.Close()
 		buf := make([]byte, 256<<10)
-		for at := int64(0); at < end; at += copiedSegment {
+		for at := int64(0); at < end; at += copiedSegment() {
 			f, err := os.Open(filepath.Join(dir, "commitlog", fmt.Sprintf("%020d", at)))
 			if err != nil {
 				b.Error(err)
 				return
 			}
-			for left := min(copiedSegment, end-at); left > 0; {
+			for left := min(copiedSegment(), end-at); left > 0; {
 				n, err := f.Read(buf[:min(int64(len(buf)), left)])
 				if err == nil {
 					_, err = conn.Write(buf[:n])

@@ -23,9 +23,9 @@ func BenchmarkStall(b *testing.B) {
 	c.open(cold.dir)
 
 	p := &puller{store: store, req: request(32), next: order(hot, "sequential", 32, 0)}
-	p.run(b, 40_000) // fills the residency cache
+	p.run(b, scaled(40_000)) // fills the residency cache
 	measure := func() (timers, pulls []float64) {
-		for range 2000 {
+		for range scaled(2000) {
 			began := time.Now()
 			time.Sleep(200 * time.Microsecond)
 			timers = append(timers, float64(time.Since(began)-200*time.Microsecond))

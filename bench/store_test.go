@@ -49,12 +49,9 @@ type logStore struct {
 
 var built = map[string]*logStore{}
 
-// build creates a store with a log of the given size, once per process. With -short the log is smaller.
+// build creates a store with a log of the given size, once per process.
 func build(b testing.TB, bytes int64, queues int, segment int64) *logStore {
 	b.Helper()
-	if testing.Short() && bytes >= gib {
-		bytes /= 16
-	}
 	name := fmt.Sprintf("%d-%d-%d", bytes, queues, segment)
 	if s := built[name]; s != nil {
 		return s
