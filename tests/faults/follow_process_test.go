@@ -69,9 +69,6 @@ func TestFollowAnotherProcess(t *testing.T) {
 			}
 			c.batch.Release()
 		}
-		_, corruption := storetest.Verify(t, dir)
-		for _, d := range corruption {
-			t.Errorf("round %d: verify: %v", round, d)
-		}
+		storetest.Sound(t, after) // the kill can leave a new queue file without its size
 	}
 }

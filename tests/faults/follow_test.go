@@ -1,6 +1,7 @@
 package faults_test
 
 import (
+	"runtime"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -90,7 +91,7 @@ func TestFollowAWriter(t *testing.T) {
 					group.Go(func() {
 						c := tailConsumer{store: store, topic: "orders", id: id}
 						defer c.batch.Release()
-						for !finished.Load() || c.next != put[id].Load() {
+						for ; !finished.Load() || c.next != put[id].Load(); runtime.Gosched() {
 							if err := c.poll(); err != nil {
 								t.Errorf("store %d: %v", late, err)
 								return

@@ -113,6 +113,7 @@ func checkMinimum(t *testing.T, s *storetest.Store, store *warmlog.Store, role g
 // Repeated pulls below the minimum, by a client that ignores corrections, read nothing from disk.
 func TestPullsBelowMinimumReadNothing(t *testing.T) {
 	s := withoutHead(t, 400)
+	storetest.LockFiles(t, s.Dir())
 	for _, role := range []getmessage.Role{getmessage.Master, getmessage.Slave} {
 		store := storetest.Open(t, s.Dir(), warmlog.Options{Role: role})
 		var b getmessage.Batch

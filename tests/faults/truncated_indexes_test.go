@@ -1,6 +1,7 @@
 package faults_test
 
 import (
+	"runtime"
 	"context"
 	"errors"
 	"fmt"
@@ -44,7 +45,7 @@ func TestTruncatedQueueFile(t *testing.T) {
 						rng := rand.New(rand.NewPCG(uint64(n), 36))
 						var b getmessage.Batch
 						defer b.Release()
-						for !done.Load() {
+						for ; !done.Load(); runtime.Gosched() {
 							r := s.All[rng.IntN(len(s.All))]
 							began := cut.Load()
 							o := pullOne(store, r, &b)
@@ -67,7 +68,7 @@ func TestTruncatedQueueFile(t *testing.T) {
 				must(t, os.Truncate(path, length))
 				cut.Store(true)
 				for after.Load() < 500 && failures.Load() < 4 {
-					_, _ = os.Stat(path)
+					runtime.Gosched()
 				}
 				done.Store(true)
 				group.Wait()

@@ -1,6 +1,7 @@
 package faults_test
 
 import (
+	"runtime"
 	"context"
 	"errors"
 	"fmt"
@@ -161,7 +162,7 @@ func shortenUnderReaders(t *testing.T, s *storetest.Store, store *warmlog.Store,
 			rng := rand.New(rand.NewPCG(uint64(n), 35))
 			var b getmessage.Batch
 			defer b.Release()
-			for !done.Load() {
+			for ; !done.Load(); runtime.Gosched() {
 				r := s.All[rng.IntN(len(s.All))]
 				if n%2 == 0 || !mapped {
 					// Half of the readers prefer the truncated segment.
@@ -180,7 +181,7 @@ func shortenUnderReaders(t *testing.T, s *storetest.Store, store *warmlog.Store,
 	must(t, os.Truncate(path, length))
 	cut.Store(true)
 	for after.Load() < 500 && failures.Load() < 3 {
-		_, _ = os.Stat(path) // yields the processor
+		runtime.Gosched()
 	}
 	done.Store(true)
 	group.Wait()
@@ -272,7 +273,7 @@ func TestTruncatedRecordIsNotReturned(t *testing.T) {
 				}
 				b.Release()
 				store.Close()
-				must(t, os.WriteFile(path, whole, 0o644))
+				storetest.WriteAt(t, path, 0, whole)
 				if t.Failed() {
 					return
 				}

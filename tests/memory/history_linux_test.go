@@ -74,8 +74,9 @@ func readHistory(t *testing.T, readers int) (r historyResult) {
 	defer func() { must(t, g.Remove()) }()
 	dir, old := t.TempDir(), 3*memory/2/historyBody
 	s := storetest.Create(t, dir, warmlog.Options{SegmentSize: historySegment})
+	m := storetest.Message("old", 0, 0, historyBody)
 	for range old {
-		_, err := s.Append(context.Background(), storetest.Message("old", 0, 0, historyBody))
+		_, err := s.Append(context.Background(), m)
 		must(t, err)
 	}
 	must(t, s.Close())

@@ -3,7 +3,6 @@ package memory_test
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -41,9 +40,6 @@ func coldStore(t *testing.T, messages int) string {
 // evict evicts all files of a store.
 func evict(t *testing.T, dir string) {
 	t.Helper()
-	d, err := os.Open(dir)
-	must(t, err)
-	must(t, errors.Join(unix.Syncfs(int(d.Fd())), d.Close()))
 	eachFile(t, dir, func(f *os.File, _ int64) { storetest.Evict(t, f) }, segments, queueFiles, indexFiles)
 }
 

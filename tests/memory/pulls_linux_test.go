@@ -36,6 +36,7 @@ func TestColdPullsLeaveNothingResident(t *testing.T) {
 	if n := majorFaults(t) - before; n > 0 {
 		t.Errorf("%d page faults waited for the disk", n)
 	}
+	must(t, s.Close()) // waits for the read-ahead
 	if n := residentBytes(t, dir, segments, queueFiles); n > 0 {
 		t.Errorf("%d bytes are resident", n)
 	}
