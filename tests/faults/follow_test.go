@@ -1,11 +1,11 @@
 package faults_test
 
 import (
-	"runtime"
 	"context"
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"

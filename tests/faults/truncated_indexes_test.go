@@ -1,12 +1,12 @@
 package faults_test
 
 import (
-	"runtime"
 	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"

@@ -1,13 +1,13 @@
 package faults_test
 
 import (
-	"runtime"
 	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
