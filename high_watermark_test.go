@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
@@ -161,19 +162,20 @@ func TestHighWatermarkAfterCorruption(t *testing.T) {
 		corruption   func(dir layout.Store)
 		shown, there int
 	}) {
-		dir, o := t.TempDir(), replicaOptions(warmlog.Written, getmessage.Slave)
-		slave := storetest.Create(t, dir, o)
-		must(t, slave.Replica().SetVisibleLimit(ends[39]))
-		replicate(t, slave, master, ends[99])
-		must(t, slave.Dispatch(ctx))
-		must(t, slave.Checkpoint(ctx))
-		must(t, slave.Replica().SetVisibleLimit(ends[59]))
-		must(t, slave.Dispatch(ctx))
-		copied := t.TempDir()
-		must(t, os.CopyFS(copied, os.DirFS(dir)))
-		must(t, slave.Close())
+		dir, copied, o := t.TempDir(), t.TempDir(), replicaOptions(warmlog.Written, getmessage.Slave)
+		synctest.Test(t, func(t *testing.T) { // no checkpoint in the background
+			slave := storetest.Create(t, dir, o)
+			must(t, slave.Replica().SetVisibleLimit(ends[39]))
+			replicate(t, slave, master, ends[99])
+			must(t, slave.Dispatch(ctx))
+			must(t, slave.Checkpoint(ctx))
+			must(t, slave.Replica().SetVisibleLimit(ends[59]))
+			must(t, slave.Dispatch(ctx))
+			must(t, os.CopyFS(copied, os.DirFS(dir)))
+			must(t, slave.Close())
+		})
 		row.corruption(layout.Store(copied))
-		slave = storetest.Create(t, copied, o)
+		slave := storetest.Create(t, copied, o)
 		sees(t, slave, int64(row.shown))
 		if got := slave.Replica().Ends().Written; got != ends[row.there-1] {
 			t.Errorf("the log ends at %d, want %d", got, ends[row.there-1])

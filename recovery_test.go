@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
@@ -46,6 +47,10 @@ func recoverBehindCorruption(t *testing.T, off int64) {
 // above the durable offset to new files, in any mode, also if the first attempt is killed. After a kill
 // without a failed sync, a Written log is not rewritten.
 func TestRecoveryRewritesAfterFailedSync(t *testing.T) {
+	synctest.Test(t, recoveryRewritesAfterFailedSync) // no checkpoint in the background
+}
+
+func recoveryRewritesAfterFailedSync(t *testing.T) {
 	const segment, segments, durable = 1 << 14, 40, 3
 	for _, failed := range []bool{true, false} {
 		dir := t.TempDir()

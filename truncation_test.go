@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
@@ -269,6 +270,10 @@ func TestTruncateBelowADeletion(t *testing.T) {
 // A checkpoint writes some entries of a queue, and then finds no disk space. A truncation removes them from
 // the file, because a RocketMQ broker would take them for messages.
 func TestTruncateAfterAFailedCheckpoint(t *testing.T) {
+	synctest.Test(t, truncateAfterAFailedCheckpoint) // no checkpoint in the background
+}
+
+func truncateAfterAFailedCheckpoint(t *testing.T) {
 	ctx := context.Background()
 	h := newHistory(t, 60, 0)
 	o := replicaOptions(warmlog.Written, getmessage.Slave)
