@@ -208,13 +208,16 @@ func (s *segmentStore) at(pos int64) (b []byte, left int64) {
 }
 
 // soundAt returns the valid record at a physical offset, or nil.
-func (s *segmentStore) soundAt(pos int64) *made {
+func (s *segmentStore) soundAt(pos int64) *made { return s.recordAt(pos, 8) }
+
+// recordAt is soundAt for a record that leaves at least room bytes of its segment.
+func (s *segmentStore) recordAt(pos, room int64) *made {
 	b, left := s.at(pos)
 	if len(b) < 8 {
 		return nil
 	}
 	size := int64(int32(binary.BigEndian.Uint32(b)))
-	if size < 0 || size > int64(len(b)) || size > left-8 {
+	if size < 0 || size > int64(len(b)) || size > left-room {
 		return nil
 	}
 	rec, ok := twinDecode(b[:size])
@@ -438,7 +441,7 @@ func (s *segmentStore) checkAnyQueues(t *testing.T, store *warmlog.Store) {
 			t.Fatalf("%v: %d to %d, %v", q, low, high, err)
 		}
 		is := func(v *message.View, from, to int64) int64 {
-			m := s.soundAt(v.PhysicalOffset())
+			m := s.recordAt(v.PhysicalOffset(), 0) // only a scan needs room for the blank after a record
 			if m == nil || !bytes.Equal(m.raw, v.Raw()) {
 				t.Fatalf("%v: a record at %d that is not there", q, v.PhysicalOffset())
 			}
