@@ -208,7 +208,7 @@ func TestWatchSeesChangesByFewReadsIfEtcdReportsNone(t *testing.T) {
 			if limit := int(time.Since(began)/retryPause) + 2; kv.gets > limit { // one after the end of ctx
 				t.Errorf("%d reads, want %d at most", kv.gets, limit)
 			}
-			time.AfterFunc(retryPause, func() { _ = l.Release(context.Background(), term) })
+			time.AfterFunc(retryPause, func() { _ = l.Release(t.Context(), term) })
 			l.ttl = minTTL // half of it is the interval of reads
 			for c.Leader != nil {
 				c, err = l.Watch(context.Background(), c.Revision)
