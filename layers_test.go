@@ -12,7 +12,7 @@ func layerOf(path string) int {
 	if !ours {
 		return 0
 	}
-	if name == "/internal/storetest" || name == "/internal/fixtures" {
+	if name == "/internal/storetest" || name == "/internal/fixtures" || name == "/internal/backlog" {
 		return 5 // for tests
 	}
 	name = strings.TrimPrefix(name, "/")

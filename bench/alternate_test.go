@@ -94,8 +94,8 @@ func timed(f func()) time.Duration {
 	return time.Since(began)
 }
 
-// scaled returns a size or a count. With -short it is 16 times smaller.
-func scaled[T int | int64](n T) T {
+// scaled returns a size, a count or a duration. With -short it is 16 times smaller.
+func scaled[T int | ~int64](n T) T {
 	if testing.Short() {
 		return max(n/16, 1)
 	}

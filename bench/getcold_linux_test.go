@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/backlog"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/pagecache"
 )
@@ -45,11 +45,11 @@ func BenchmarkGetCold(b *testing.B) {
 					i := 0
 					p.next = func() (int, int64) { i++; return 0, offs[i-1] }
 					c.evict()
-					before := deviceBytes(b)
+					before := backlog.DeviceBytes(b, os.Getpid())
 					began := time.Now()
 					p.run(b, pulls)
 					e := time.Since(began)
-					read += deviceBytes(b) - before
+					read += backlog.DeviceBytes(b, os.Getpid()) - before
 					c.evict()
 					began = time.Now()
 					for _, off := range offs {
@@ -116,14 +116,4 @@ func (c *coldFloor) evict() {
 			c.b.Skipf("%s: %d of %d pages cannot be evicted", f.Name(), left.Resident, left.Pages)
 		}
 	}
-}
-
-// deviceBytes returns the number of bytes that this process has read from devices.
-func deviceBytes(b testing.TB) (n int64) {
-	text, err := os.ReadFile("/proc/self/io")
-	check(b, err)
-	for line := range strings.Lines(string(text)) {
-		fmt.Sscanf(line, "read_bytes: %d", &n)
-	}
-	return n
 }

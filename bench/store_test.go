@@ -16,6 +16,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/layout"
+	"github.com/warmlog/warmlog/internal/memgroup"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -30,6 +31,9 @@ var work string
 func TestMain(m *testing.M) {
 	if dir := os.Getenv(writerEnv); dir != "" {
 		writeAndDie(dir)
+	}
+	if err := memgroup.Join(); err != nil {
+		panic(err)
 	}
 	var err error
 	if work, err = os.MkdirTemp("", "warmlog-bench"); err != nil {

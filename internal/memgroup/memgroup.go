@@ -1,4 +1,4 @@
-// Package memgroup runs processes with little memory, for tests and measurements. As root, the parent does:
+// Package memgroup runs processes with little memory or a slow disk, for tests and measurements. As root, the parent does:
 //
 //	g, err := memgroup.New(256 << 20)
 //	cmd.Env = append(os.Environ(), g.Env())
@@ -10,7 +10,9 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 )
@@ -18,24 +20,79 @@ import (
 // variable holds the cgroup.procs file that a child writes itself to.
 const variable = "WARMLOG_MEMORY_GROUP"
 
-// Group is a cgroup with a memory limit.
-type Group struct{ dir string }
+const cgroupMount = "/sys/fs/cgroup"
 
-// New creates a group with a limit in bytes. It needs root on Linux.
+// controller has the names of a controller in both versions of cgroups.
+type controller struct{ v1, v2 string }
+
+var (
+	memory  = controller{"memory", "memory"}
+	blockIO = controller{"blkio", "io"}
+)
+
+// limits maps the control files of a group to their contents.
+type limits map[string]string
+
+// Group is a cgroup with a limit.
+type Group struct {
+	dir        string
+	controller controller
+}
+
+// New creates a group with a memory limit in bytes. It needs root on Linux.
 func New(limit int64) (*Group, error) {
+	bytes := fmt.Sprint(limit)
+	g, err := memory.create(limits{"memory.limit_in_bytes": bytes}, limits{"memory.max": bytes})
+	if err != nil {
+		return nil, fmt.Errorf("create memory group: %w", err)
+	}
+	return g, nil
+}
+
+// create creates a group with the limits for the version of cgroups that has the controller.
+func (c controller) create(v1, v2 limits) (*Group, error) {
 	own, err := os.ReadFile("/proc/self/cgroup")
 	if err != nil {
-		return nil, fmt.Errorf("create memory group: %w", err)
+		return nil, err
 	}
-	parent, file := parentGroup(string(own), "/sys/fs/cgroup")
+	parent, isV1 := c.parentGroup(string(own), cgroupMount)
+	files := v2
+	if isV1 {
+		files = v1
+	}
 	dir, err := os.MkdirTemp(parent, "warmlog-")
 	if err != nil {
-		return nil, fmt.Errorf("create memory group: %w", err)
+		return nil, err
 	}
-	if err := os.WriteFile(filepath.Join(dir, file), fmt.Append(nil, limit), 0); err != nil {
-		return nil, errors.Join(fmt.Errorf("create memory group: %w", err), os.Remove(dir))
+	for name, text := range files {
+		if err := control(dir, name, text); err != nil {
+			return nil, errors.Join(err, os.Remove(dir))
+		}
 	}
-	return &Group{dir}, nil
+	return &Group{dir, c}, nil
+}
+
+// control writes a control file. It fails in a directory that is no cgroup, because it does not create the file.
+func control(dir, name, text string) error {
+	f, err := os.OpenFile(filepath.Join(dir, name), os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteString(text)
+	return errors.Join(err, f.Close())
+}
+
+// Enter moves a running process into the group. leave moves it back.
+func (g *Group) Enter(pid int) (leave func() error, err error) {
+	own, err := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", pid))
+	if err != nil {
+		return nil, err
+	}
+	former, _ := g.controller.ownGroup(string(own), cgroupMount)
+	if err := control(g.dir, "cgroup.procs", fmt.Sprint(pid)); err != nil {
+		return nil, err
+	}
+	return func() error { return control(former, "cgroup.procs", fmt.Sprint(pid)) }, nil
 }
 
 // Env returns the environment variable that makes [Join] enter the group.
@@ -54,7 +111,7 @@ func Join() error {
 	return os.WriteFile(procs, []byte("0"), 0)
 }
 
-// Remove deletes the group. Its processes must have ended; the kernel may take a moment to notice.
+// Remove deletes the group. Its processes must have ended or left; the kernel may take a moment to notice.
 func (g *Group) Remove() error {
 	err := os.Remove(g.dir)
 	for range 1000 {
@@ -64,35 +121,42 @@ func (g *Group) Remove() error {
 		time.Sleep(10 * time.Millisecond)
 		err = os.Remove(g.dir)
 	}
-	return fmt.Errorf("remove memory group: %w", err)
+	return fmt.Errorf("remove cgroup: %w", err)
 }
 
-// parentGroup returns the directory for new groups and the name of the limit file. own is the content of
-// /proc/self/cgroup: lines of number:controllers:path.
-func parentGroup(own, mount string) (dir, limit string) {
+// ownGroup returns the directory of a process's group for a controller, and whether it belongs to cgroup v1. own is the
+// content of /proc/PID/cgroup: lines of number:controllers:path.
+func (c controller) ownGroup(own, mount string) (dir string, v1 bool) {
+	dir = mount
 	for line := range strings.Lines(own) {
 		_, rest, _ := strings.Cut(strings.TrimSpace(line), ":")
 		controllers, group, _ := strings.Cut(rest, ":")
-		if strings.Contains(","+controllers+",", ",memory,") { // cgroup v1
-			dir = filepath.Join(mount, "memory", group)
+		if slices.Contains(strings.Split(controllers, ","), c.v1) {
+			dir = filepath.Join(mount, c.v1, group)
 			if _, err := os.Stat(dir); err != nil { // in a container, its own group is mounted
-				dir = filepath.Join(mount, "memory")
+				dir = filepath.Join(mount, c.v1)
 			}
-			return dir, "memory.limit_in_bytes"
+			return dir, true
 		}
 		if controllers == "" {
-			dir = filepath.Join(mount, group)
+			dir = filepath.Join(mount, path.Join("/", group))
 		}
 	}
-	// A v2 group with processes cannot have children with limits, but an ancestor may.
-	for dir != mount && !hasLimits(dir) {
-		dir = filepath.Dir(dir)
-	}
-	return dir, "memory.max"
+	return dir, false
 }
 
-// hasLimits reports whether the children of a v2 group can have memory limits.
-func hasLimits(dir string) bool {
+// parentGroup is like ownGroup, but returns the directory for new groups.
+func (c controller) parentGroup(own, mount string) (dir string, v1 bool) {
+	dir, v1 = c.ownGroup(own, mount)
+	// A v2 group with processes cannot have children with limits, but an ancestor may.
+	for !v1 && dir != mount && !c.limitsChildren(dir) {
+		dir = filepath.Dir(dir)
+	}
+	return dir, v1
+}
+
+// limitsChildren reports whether the controller is enabled for the children of a v2 group.
+func (c controller) limitsChildren(dir string) bool {
 	text, err := os.ReadFile(filepath.Join(dir, "cgroup.subtree_control"))
-	return err == nil && strings.Contains(string(text), "memory")
+	return err == nil && slices.Contains(strings.Fields(string(text)), c.v2)
 }

@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 )
@@ -50,6 +51,33 @@ func TestChildJoinsGroup(t *testing.T) {
 	}
 }
 
+func TestProcessEntersAndLeavesThrottle(t *testing.T) {
+	g, err := NewThrottle(t.TempDir(), 3000, 125<<20)
+	if err != nil {
+		t.Skip(err)
+	}
+	defer func() {
+		if err := g.Remove(); err != nil {
+			t.Error(err)
+		}
+	}()
+	groups := func() string {
+		own, _ := os.ReadFile("/proc/self/cgroup")
+		return string(own)
+	}
+	before := groups()
+	leave, err := g.Enter(os.Getpid())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !strings.Contains(groups(), "/"+filepath.Base(g.dir)+"\n") {
+		t.Errorf("not in %s:\n%s", g.dir, groups())
+	}
+	if err := leave(); err != nil || groups() != before {
+		t.Errorf("after leaving: %v\n%swant\n%s", err, groups(), before)
+	}
+}
+
 func TestParentGroup(t *testing.T) {
 	mounts := t.TempDir()
 	for _, dir := range []string{"memory/a/b", "x/y/z"} {
@@ -61,13 +89,13 @@ func TestParentGroup(t *testing.T) {
 		t.Fatal(err)
 	}
 	for own, want := range map[string]string{
-		"4:memory:/a/b\n0::/\n":     "memory/a/b memory.limit_in_bytes",
-		"4:cpu,memory:/gone\n0::/x": "memory memory.limit_in_bytes",
-		"0::/x/y/z\n":               "x memory.max",
-		"1:cpu:/a\n0::/\n":          " memory.max",
+		"4:memory:/a/b\n0::/\n":     "memory/a/b true",
+		"4:cpu,memory:/gone\n0::/x": "memory true",
+		"0::/x/y/z\n":               "x false",
+		"1:cpu:/a\n0::/\n":          " false",
 	} {
-		dir, file := parentGroup(own, mounts)
-		if got := strings.TrimPrefix(strings.TrimPrefix(dir, mounts), "/") + " " + file; got != want {
+		dir, v1 := memory.parentGroup(own, mounts)
+		if got := strings.TrimPrefix(strings.TrimPrefix(dir, mounts), "/") + " " + strconv.FormatBool(v1); got != want {
 			t.Errorf("%q: %s, want %s", own, got, want)
 		}
 	}

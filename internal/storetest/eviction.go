@@ -35,14 +35,21 @@ func LockFile(t testing.TB, path string) {
 // LockFiles calls [LockFile] for the segments and queue files of a store.
 func LockFiles(t testing.TB, dir string) {
 	t.Helper()
+	for _, path := range DataFiles(t, dir) {
+		LockFile(t, path)
+	}
+}
+
+// DataFiles returns the segments and queue files of a store.
+func DataFiles(t testing.TB, dir string) (files []string) {
+	t.Helper()
 	name := strings.Repeat("[0-9]", 20) // excludes temporary files
 	for _, pattern := range []string{"commitlog", "consumequeue/*/*"} {
 		paths, err := filepath.Glob(filepath.Join(dir, pattern, name))
 		Must(t, err)
-		for _, path := range paths {
-			LockFile(t, path)
-		}
+		files = append(files, paths...)
 	}
+	return files
 }
 
 // LockProgram calls [LockFile] for the test binary and its libraries, so that they cause no major page faults. It
