@@ -12,6 +12,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/disktest"
+	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/storetest"
 	"golang.org/x/sys/unix"
 )
@@ -79,8 +80,10 @@ func newSplitDisks(t *testing.T, durability warmlog.Durability, r warmlog.Retent
 	return d
 }
 
-func (d *splitDisks) append() error {
-	_, err := d.s.Append(context.Background(), storetest.Message("orders", 0, d.next, 4000))
+func (d *splitDisks) append() error { return d.appendBody(4000) }
+
+func (d *splitDisks) appendBody(size int) error {
+	_, err := d.s.Append(context.Background(), storetest.Message("orders", 0, d.next, size))
 	if err == nil {
 		d.next++
 	}
@@ -104,9 +107,16 @@ func TestDiskLevelsPerFileSystem(t *testing.T) {
 	t.Parallel()
 	never := storetest.StuckAt("orders", 0, map[string]int64{"stuck": 0})
 	d := newSplitDisks(t, warmlog.Written, warmlog.Retention{WarnAbove: 75, DeleteAbove: 85, RefuseAbove: 90, KeepUnread: true, Readers: never})
-	for range 600 { // several segments, kept because of the unread messages
+	// Several segments, kept because of the unread messages. The store creates the next one in the background, which takes
+	// 2 % of the disk. So the test waits for it, and its later messages fit into the rest of the current one.
+	const nextSegment = 3 << 20
+	for d.s.Replica().Ends().Written < nextSegment-64<<10 {
 		must(t, d.append())
 	}
+	storetest.Await(t, "the next segment", func() bool {
+		_, err := os.Stat(filepath.Join(d.log, layout.FileName(nextSegment)))
+		return err == nil
+	})
 	must(t, d.s.Dispatch(context.Background()))
 	steps := []struct {
 		percent     int
@@ -148,7 +158,7 @@ func TestDiskLevelsPerFileSystem(t *testing.T) {
 				if other := d.names(disk.other); other != "" {
 					t.Errorf("%s at %d %%: %s has %q", filepath.Base(disk.dir), step.percent, filepath.Base(disk.other), other)
 				}
-				err, health := d.append(), d.s.Health()
+				err, health := d.appendBody(100), d.s.Health()
 				if !step.refuse {
 					if err != nil || errors.Is(health, warmlog.ErrNoSpace) {
 						t.Errorf("round %d, %s at %d %%: append: %v, health: %v", round, filepath.Base(disk.dir), step.percent, err, health)
