@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/replication"
+	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
@@ -34,7 +35,10 @@ func ParseURL(url string) ([]string, error) {
 // client repeats requests that etcd has not answered.
 type client struct {
 	*clientv3.Client
-	ttl time.Duration
+	// login requests tokens; nil without a user. Client would send its old token with that request. etcd 3.4 refuses the
+	// request then, if the token has expired or was lost in a restart, and Client repeats it without end.
+	login *clientv3.Client
+	ttl   time.Duration
 
 	mu    sync.Mutex
 	conns map[*conn]struct{} // open connections; guarded by mu
@@ -47,9 +51,8 @@ const (
 
 func newClient(o *Options) (*client, error) {
 	c := &client{ttl: o.TTL, conns: map[*conn]struct{}{}}
-	var err error
-	c.Client, err = clientv3.New(clientv3.Config{
-		Endpoints: o.Endpoints, TLS: o.TLS, Username: o.Username, Password: o.Password,
+	config := clientv3.Config{
+		Endpoints: o.Endpoints, TLS: o.TLS,
 		DialTimeout:     o.TTL / 2,    // of the authentication
 		Logger:          zap.NewNop(), // errors are returned
 		MaxUnaryRetries: 1,            // do repeats requests
@@ -58,16 +61,42 @@ func newClient(o *Options) (*client, error) {
 			// By default the client waits for up to two minutes before it connects again.
 			grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: dialTimeout,
 				Backoff: backoff.Config{BaseDelay: retryPause, Multiplier: 1.6, Jitter: 0.2, MaxDelay: time.Second}}),
-			// Without a connection a request fails at once, and the error has the reason.
 			grpc.WithChainUnaryInterceptor(func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+				if method == etcdserverpb.Auth_Authenticate_FullMethodName {
+					cc = c.login.ActiveConnection()
+				}
+				// Without a connection a request fails at once, and the error has the reason.
 				return invoke(ctx, method, req, reply, cc, append(opts, grpc.WaitForReady(false))...)
 			}),
 		},
-	})
-	if err != nil {
+	}
+	if err := c.connect(config, o.Username, o.Password); err != nil {
 		return nil, fmt.Errorf("etcd at %s: %w", strings.Join(o.Endpoints, ","), err)
 	}
 	return c, nil
+}
+
+// connect creates the clients from a configuration without a user.
+func (c *client) connect(config clientv3.Config, user, password string) (err error) {
+	if user != "" {
+		if c.login, err = clientv3.New(config); err != nil {
+			return err
+		}
+	}
+	config.Username, config.Password = user, password
+	c.Client, err = clientv3.New(config)
+	if err != nil && c.login != nil {
+		_ = c.login.Close()
+	}
+	return err
+}
+
+// Close closes all connections.
+func (c *client) Close() error {
+	if c.login != nil {
+		defer c.login.Close()
+	}
+	return c.Client.Close()
 }
 
 // do repeats a request until etcd has answered it, for at most a TTL. An answer is success or an error of package
