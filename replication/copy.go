@@ -122,7 +122,9 @@ func (c *copier) run(ctx context.Context) error {
 func (c *copier) frame(ctx context.Context, k kind, b []byte) error {
 	switch k {
 	case kindWait:
-		c.link.peer.setState("waits until the master accepts slaves")
+		if !c.placed.Load() { // the other node sends these until it has the first acknowledgement
+			c.link.peer.setState("waits until the master accepts slaves")
+		}
 		return nil
 	case kindRefuse:
 		return c.link.refusal(b)

@@ -1,8 +1,10 @@
 package replication_test
 
 import (
+	"bytes"
 	"context"
 	"log/slog"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -145,4 +147,34 @@ func TestStatus(t *testing.T) {
 	}
 	must(t, slave.node.Follow(context.Background(), replication.At(p.address())))
 	until(t, slave, func(s replication.Status) bool { return s.Role == "slave" && s.Master != nil })
+}
+
+// A master sends the heartbeats for a waiting slave until it has the first acknowledgement. One that arrives after the
+// welcome does not change the state of the slave.
+func TestSlaveReportsFollowingAfterLateHeartbeat(t *testing.T) {
+	t.Parallel()
+	master := start(t, t.TempDir(), masterOptions(replication.Options{}))
+	master.fill(0, 10)
+	var welcomed, heartbeat atomic.Bool
+	path := newProxy(t, master.node.Address().String(), once(faults{
+		down: func(_ int64, b []byte) (int, event) {
+			if welcomed.Load() {
+				heartbeat.Store(true)
+			} else if bytes.Contains(b, []byte(`"startOver"`)) {
+				welcomed.Store(true)
+			}
+			return len(b), goOn
+		},
+		up: func(_ int64, b []byte) (int, event) {
+			for welcomed.Load() && !heartbeat.Load() && t.Context().Err() == nil {
+				time.Sleep(time.Millisecond)
+			}
+			return len(b), goOn
+		},
+	}))
+	slave := start(t, t.TempDir(), replication.Options{Name: "slave", Master: replication.At(path.address())})
+	caughtUp(t, slave, master)
+	if got := slave.node.Status().State; got != "follows" {
+		t.Errorf("the slave has all messages, and reports %q", got)
+	}
 }
