@@ -81,6 +81,10 @@ func (b *Broker) deny(r *remoting.Request, err error) {
 	if n := b.denied.Add(1); n&(n-1) == 0 {
 		b.o.Logger.Warn("request denied", "code", r.Code, "address", r.Conn().RemoteAddr(), "count", n, "error", err)
 	}
+	if r.Code == remoting.PullMessage || r.Code == remoting.LitePullMessage { // the master may admit it
+		b.refusePull(r.Ticket(), pullIDOf(r), err)
+		return
+	}
 	answer := &remoting.Command{}
 	setError(answer, err)
 	_ = r.Ticket().Answer(answer) // fails if the client has left

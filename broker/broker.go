@@ -37,8 +37,11 @@ type Broker struct {
 	counts  *counts
 	oldest  atomic.Pointer[oldestRecord]
 	others  others
+	detours detours
 	denied  atomic.Int64 // requests, by access control
 	unsaved atomic.Bool  // the last attempt to save the tables has failed
+
+	sendingInfo sync.Mutex // held by sendInfo, so that an older brokerInfo cannot replace a newer one
 
 	scheduler *schedule.Scheduler
 	producers producers
@@ -195,7 +198,8 @@ func (b *Broker) keep(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-share.C:
+		case now := <-share.C:
+			b.expireRefusals(now)
 			b.shareLocks()
 			if n := b.tables.progressChanges() + b.clients.changes.Load(); n != changes && b.sharesOften() {
 				changes = n

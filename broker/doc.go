@@ -26,6 +26,10 @@
 // to it, and a broker that has lost its tables gets them back. After a promotion, progress in records that are lost
 // counts up to the last common record.
 //
+// The master sends all queues of a group's topic to the same slave. A slave that cannot serve a pull returns the consumer
+// to the master at once, instead of answering with an error. It reports where its log begins and which consumers it has
+// refused in the last 10 s, and the master does not send those there. Answers of [Options].Wrap are not changed.
+//
 // Without a master, name servers return a read-only route in which a slave has the id 0; RocketMQ's need
 // supportActingMaster for that. Ordered consumers lock their queues there. Brokers exchange their locks twice a second.
 // Delayed messages wait for a master. Only masters register topics: if the name server or all slaves restart, too, the
@@ -114,6 +118,7 @@
 // # Locks
 //
 //	Broker.sending → tables.saving → tables.mu
+//	Broker.sendingInfo → refusals.mu
 //	pops.topics → tables.saving, pops.groups
 //	pops.groups → Broker.epochMu, tables.mu, the journal
 //	longPolls.mu → the store

@@ -30,3 +30,6 @@ func (b *Broker) UsableSlaves() (n int) {
 	}
 	return n
 }
+
+// ExpireRefusals forgets all refusals, as if their time was over.
+func (b *Broker) ExpireRefusals() { b.expireRefusals(time.Now().Add(time.Hour)) }

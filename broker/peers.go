@@ -27,12 +27,19 @@ type others struct {
 type brokerInfo struct {
 	Readable bool   `json:"read"` // consumers may read from it while it is a slave
 	Zone     string `json:"zone,omitempty"`
+	Start    int64  `json:"start,omitempty"` // physical offset where its log begins
+	// Refused has the consumers that it cannot serve, in ascending order: see detours.
+	Refused []consumerKey `json:"refused,omitempty"`
+	// Reports is set if it sends Start and Refused. Older releases do not.
+	Reports bool `json:"reports,omitempty"`
 
 	// Of a RocketMQ slave. Its connections for the log come from the same host, but do not have its id.
 	host     string // empty: not a RocketMQ slave
 	sameHost int    // number of RocketMQ slaves on the host
-	start    int64  // physical offset where its log begins
 }
+
+// omitsRefusals reports whether a slave returns refused consumers to the master without reporting them.
+func (i *brokerInfo) omitsRefusals() bool { return !i.Reports && i.host == "" }
 
 // docAbout is the prefix of the documents with a brokerInfo, before the configured id. It sorts before all other documents,
 // so that it arrives first.
@@ -54,9 +61,14 @@ func (o *others) known() map[int64]brokerInfo {
 	return nil
 }
 
-// sendInfo sends the brokerInfo of this broker to the others.
+// sendInfo sends the brokerInfo of this broker to the others, if it has changed.
 func (b *Broker) sendInfo() {
-	text, _ := json.Marshal(brokerInfo{Readable: !b.o.NoSlaveRead, Zone: b.o.Zone}) // cannot fail
+	b.sendingInfo.Lock()
+	defer b.sendingInfo.Unlock()
+	text, _ := json.Marshal(brokerInfo{ // cannot fail
+		Readable: !b.o.NoSlaveRead, Zone: b.o.Zone,
+		Start: b.store.Replica().Ends().Min, Refused: b.detours.reported.consumers(), Reports: true,
+	})
 	b.node.SetDocument(replication.Document{Name: docAbout + strconv.FormatInt(b.o.ID, 10), Data: text})
 }
 
@@ -89,12 +101,12 @@ func (b *Broker) peers(all []routing.Peer, returnBelow int64) []routing.Peer {
 	for _, node := range nodes {
 		if id, ok := idOf(node.Name); ok {
 			info := known[id]
-			all = append(all, routing.Peer{ID: b.followerID(id), Alive: node.Connected, Readable: info.Readable, End: node.Written, Zone: info.Zone})
+			all = append(all, routing.Peer{ID: b.followerID(id), Alive: node.Connected, Readable: info.Readable, Start: info.Start, End: node.Written, Zone: info.Zone})
 		}
 	}
 	for id, info := range known {
 		if end, connected := info.logEnd(nodes); connected {
-			all = append(all, routing.Peer{ID: id, Alive: true, Readable: info.Readable, Start: info.start, End: end, ReturnBelow: returnBelow})
+			all = append(all, routing.Peer{ID: id, Alive: true, Readable: info.Readable, Start: info.Start, End: end, ReturnBelow: returnBelow})
 		}
 	}
 	return all
@@ -106,6 +118,14 @@ func (b *Broker) followerID(configured int64) int64 {
 		return b.o.ID
 	}
 	return configured
+}
+
+// slaveInfo returns the brokerInfo of a follower by its id for clients: see followerID.
+func (b *Broker) slaveInfo(id int64) brokerInfo {
+	if id == b.o.ID {
+		id = routing.MasterID
+	}
+	return b.others.known()[id]
 }
 
 // logEnd returns the minimum end of the log of a RocketMQ slave: that of all connections from its host.
@@ -193,6 +213,6 @@ func (b *Broker) askInfo(ctx context.Context, address string) (info brokerInfo, 
 	info.Readable = strings.Contains("\n"+string(answer.Body), "\nslaveReadEnable=true")
 	info.host = hostOf(conn.RemoteAddr().String())
 	runtime := brokerStats(ctx, conn)
-	info.start = runtime.int64("commitLogMinOffset")
+	info.Start = runtime.int64("commitLogMinOffset")
 	return info, runtime.err
 }

@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"errors"
 	"strconv"
 	"sync"
 	"time"
@@ -38,7 +37,7 @@ type pullRequest struct {
 	settings  groupSettings
 	topicFlag int32
 	deadline  time.Time  // of the long poll; zero: none
-	requested int64      // the client's offset; a long poll moves req.Offset past rejected messages
+	id        pullID     // has the client's offset; a long poll moves req.Offset past rejected messages
 	waited    bool       // the long poll has begun
 	longPolls *longPolls // of the connection
 	moved     bool       // the consumer must continue at another offset than it has requested
@@ -60,28 +59,14 @@ var batches = sync.Pool{New: func() any { return new(getmessage.Batch) }}
 func (b *Broker) pull(r *remoting.Request) {
 	polls := longPollsOf(r.Conn())
 	p, err := b.parsePull(r)
-	if errors.Is(err, errNoSQL) { // pull consumers retry at once
-		ticket, offset := r.Ticket(), requestedOffset(r)
-		b.runAsync(ticket, func() {
-			pause(b.ctx, retryDelay)
-			b.refusePull(ticket, offset, errNoSQL)
-		})
-		return
-	}
 	if err != nil {
-		b.refusePull(r.Ticket(), requestedOffset(r), err)
+		b.refusePull(r.Ticket(), pullIDOf(r), err)
 		return
 	}
-	p.longPolls, p.requested = polls, p.req.Offset
+	p.longPolls, p.id = polls, pullIDOf(r)
 	if chargeFilter(p.ticket, p.req.Filter) == nil {
 		b.runAsync(p.ticket, p.serve) // it may wait for the disk
 	}
-}
-
-// requestedOffset returns the queue offset of a pull, or 0 if the field is invalid.
-func requestedOffset(r *remoting.Request) int64 {
-	h := header{fields: r.Fields}
-	return h.optionalInt("queueOffset", 0)
 }
 
 // parsePull validates a pull, in the same order as RocketMQ.
@@ -150,7 +135,8 @@ func (p *pullRequest) serve() {
 	defer batch.Release()
 	began := time.Now()
 	if err := b.store.Get(b.ctx, &p.req, batch); err != nil {
-		b.refusePull(p.ticket, p.req.Offset, err)
+		p.id.offset = p.req.Offset // the consumer may have been moved
+		b.refusePull(p.ticket, p.id, err)
 		return
 	}
 	b.counts.addRead(time.Since(began))
@@ -159,12 +145,13 @@ func (p *pullRequest) serve() {
 	case p.moved:
 		status, remark, batch.NextOffset = routing.OffsetReset, "OFFSET_RESET", p.req.Offset
 	case p.subscriptionChanged: // the client would filter by its old subscription: it must pull again
-		status, remark, batch.NextOffset = routing.NoMatchedMessage, "SUBSCRIPTION_CHANGED", p.requested
+		status, remark, batch.NextOffset = routing.NoMatchedMessage, "SUBSCRIPTION_CHANGED", p.id.offset
 	}
 	to := b.route(p, batch, status)
+	leaves := b.reportResult(p, batch, to)
 	// A pull waits again only if its filter has rejected the records that woke it.
 	rejected := p.waited && !p.subscriptionChanged && status == routing.NoMatchedMessage && batch.NextOffset == batch.MaxOffset
-	if (rejected || to.Code == remoting.PullNotFound && !p.waited) && time.Now().Before(p.deadline) {
+	if (rejected || to.Code == remoting.PullNotFound && !p.waited && !leaves) && time.Now().Before(p.deadline) {
 		if rejected {
 			p.req.Offset = batch.NextOffset
 		}
@@ -179,7 +166,7 @@ func (p *pullRequest) serve() {
 		b.counts.addMiss(&p.req, batch.NextOffset)
 		again := to.Code == remoting.PullRetryImmediately && batch.NextOffset == p.req.Offset
 		batch.Release()
-		if again && b.o.Rules != routing.RocketMQ {
+		if again && !leaves && b.o.Rules != routing.RocketMQ {
 			pause(b.ctx, retryDelay)
 		}
 		_ = p.ticket.Answer(answer) // fails if the client has left

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"errors"
 	"strconv"
 	"time"
 
@@ -13,8 +14,8 @@ import (
 // master has nothing in the page cache, and would send a consumer with many unread bytes back to the slave.
 const maxReturnBelow = 1 << 20
 
-// retryDelay delays answers that send a consumer from a slave to the master. A consumer that cannot reach the master
-// returns immediately.
+// retryDelay delays answers after which a consumer would repeat its pull in a busy loop, for example at a slave
+// because it cannot reach the master.
 const retryDelay = 500 * time.Millisecond
 
 // route returns the code of the answer to a pull, and the broker for the next one.
@@ -34,8 +35,15 @@ func (b *Broker) route(p *pullRequest, batch *getmessage.Batch, status routing.S
 			pull.Next = pull.End - d.Diff
 		}
 	}
-	reader := routing.Reader{Group: p.req.Group, Topic: p.req.Topic, QueueID: p.req.QueueID, Zone: p.zone}
-	return b.o.Rules.Answer(self, p.settings.brokers, pull, reader, peers)
+	if !self.Slave && len(peers) > 0 {
+		b.markRefusing(peers, p.id)
+	}
+	reader := routing.Reader{Group: p.req.Group, Topic: p.req.Topic, Zone: p.zone} // one slave for all queues
+	to := b.o.Rules.Answer(self, p.settings.brokers, pull, reader, peers)
+	if !self.Slave && to.Broker != routing.MasterID {
+		b.expectAt(to.Broker, p.id, batch.NextOffset)
+	}
+	return to
 }
 
 // routingSelf describes this broker. A broker with the id of a master may be a slave while it starts. It serves reads
@@ -46,17 +54,21 @@ func (b *Broker) routingSelf() routing.Broker {
 	return s
 }
 
-// refusePull answers a pull that failed. offset is the requested one.
-func (b *Broker) refusePull(ticket remoting.Ticket, offset int64, err error) {
+// refusePull answers a pull that failed. A slave sends the consumer to the master instead: see detours.
+func (b *Broker) refusePull(ticket remoting.Ticket, id pullID, err error) {
 	answer := &remoting.Command{}
 	setError(answer, err)
-	to := b.o.Rules.Refuse(b.routingSelf(), answer.Code, b.peers(nil, 0))
-	if to.Broker == routing.NoBroker {
+	delay := errors.Is(err, errNoSQL) // pull consumers retry at once
+	if to := b.o.Rules.Refuse(b.routingSelf(), answer.Code, b.peers(nil, 0)); to.Broker != routing.NoBroker {
+		answer.Code, answer.Fields = to.Code, pullFields(to, id.offset, id.offset, id.offset, 0, 0)
+		b.reportRefusal(id)
+		delay = !b.detours.returned.add(id)
+	}
+	if !delay {
 		_ = ticket.Answer(answer) // fails if the client has left
 		return
 	}
-	answer.Code, answer.Fields = to.Code, pullFields(to, offset, offset, offset, 0, 0)
-	b.work.Go(func() {
+	b.runAsync(ticket, func() {
 		pause(b.ctx, retryDelay)
 		_ = ticket.Answer(answer) // fails if the client has left
 	})
