@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -19,6 +20,7 @@ const (
 	demoTopic       = "demo"
 	demoSegmentSize = 64 << 20
 	demoBatch       = 32 // messages of an append or a pull
+	demoQueues      = 8
 	demoMinMessages = 100
 )
 
@@ -31,6 +33,10 @@ type demoJSON struct {
 	LogBytes int64            `json:"logBytes"`
 	Append   []demoAppendJSON `json:"append"`
 	Read     []demoReadJSON   `json:"read"`
+	Queues   int              `json:"queues"`
+	Policy   string           `json:"policy"`
+	Note     string           `json:"note,omitempty"`  // why the policy is not the default
+	Cache    []demoCacheJSON  `json:"cache,omitempty"` // after the reads; empty if residency is unknown
 }
 
 type demoAppendJSON struct {
@@ -39,31 +45,25 @@ type demoAppendJSON struct {
 	Seconds  float64 `json:"seconds"`
 }
 
-type demoReadJSON struct {
-	Consumer string  `json:"consumer"`
-	Offset   int64   `json:"offset"` // of its first pull
-	Messages int64   `json:"messages"`
-	Pulls    int64   `json:"pulls"`
-	Seconds  float64 `json:"seconds"`
-	// Diff, Threshold and SuggestSlave are the store's decision at the first pull.
-	Diff         int64 `json:"diff"`
-	Threshold    int64 `json:"threshold"`
-	SuggestSlave bool  `json:"suggestSlave"`
-}
-
 func (a *app) demo() *cobra.Command {
-	var d demoJSON
+	d := demoJSON{Queues: demoQueues}
 	cmd := &cobra.Command{
 		Use:   "demo",
-		Short: "Append and read messages, and show which consumers are sent to a slave",
-		Long: `demo appends messages to a new store and reads them as two consumers: one is near the end
-of the log, the other starts at its beginning. It prints how fast that was, and whether
-the store suggests to read from the slave.
+		Short: "Show how a lagging consumer is sent to the slave, catches up and returns",
+		Long: `demo appends messages to 8 queues of a master, which replicates them to a slave over TCP.
+It restarts both with only the last --memory bytes of their logs in the page cache. The
+rest is a backlog on disk.
 
-By RocketMQ's rule a consumer is sent to the slave when it is farther behind the end of
-the log than a share of the machine's memory. The demo replaces that share with --memory,
-so that a small log exceeds it. With --dir the store is kept; the directory must be new or
-empty.`,
+A consumer near the end of the log stays at the master. Another one starts at the
+beginning. The kernel reports that its next messages are not resident, so it is sent to
+the slave, catches up there, and returns. demo prints the rates, the decisions, and what
+is in the page cache afterwards.
+
+If page residency is unknown, or the files cannot be evicted as on tmpfs, RocketMQ's rule
+decides: a consumer is sent to the slave if its distance from the end of the log (diff)
+exceeds a threshold, here --memory.
+
+With --dir the master's store is kept; the directory must be new or empty.`,
 		Example: `  warmlog demo
   warmlog demo --messages 20000 --body 128 --memory 1000000
   warmlog demo --dir /tmp/demo && warmlog inspect /tmp/demo`,
@@ -81,10 +81,10 @@ empty.`,
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&d.Dir, "dir", "", "directory of the store (default a temporary one)")
+	flags.StringVar(&d.Dir, "dir", "", "directory of the master's store (default a temporary one)")
 	flags.Int64Var(&d.Messages, "messages", 200_000, "number of messages")
 	flags.IntVar(&d.Body, "body", 1024, "bytes of a message body")
-	flags.Int64Var(&d.Memory, "memory", 64<<20, "bytes at the end of the log that count as in memory")
+	flags.Int64Var(&d.Memory, "memory", 64<<20, "bytes at the end of the log that are in memory, and the threshold")
 	cmd.AddCommand(a.demoFailover())
 	return cmd
 }
@@ -98,88 +98,104 @@ func (a *app) runDemo(ctx context.Context, d *demoJSON) (err error) {
 	} else if names, err := os.ReadDir(d.Dir); err == nil && len(names) > 0 {
 		return fmt.Errorf("%s is not empty", d.Dir)
 	}
-	store, err := warmlog.Open(d.Dir, warmlog.Options{
-		SegmentSize: demoSegmentSize, MaxBody: maxBody, Policy: getmessage.Distance, Memory: pagecache.ThresholdOptions{Bytes: d.Memory},
-	})
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, store.Close()) }()
-	half := d.Messages / 2
-	if err := d.append(ctx, store, 1, half); err != nil {
-		return err
-	}
-	if err := d.append(ctx, store, demoBatch, d.Messages-half); err != nil {
-		return err
-	}
-	begin, end := store.Bounds()
-	d.LogBytes = end - begin
-	near := max(demoBatch, min(d.Messages, d.Memory/2*d.Messages/d.LogBytes)) // half of what counts as in memory
-	if err := d.read(ctx, store, "near the end", d.Messages-near); err != nil {
-		return err
-	}
-	if err := d.read(ctx, store, "far behind", 0); err != nil {
+	// The slave's store is inside the master's directory, so that both are on the same disk.
+	dirs := [2]string{demoMaster: d.Dir, demoSlave: filepath.Join(d.Dir, "slave")}
+	defer func() { err = errors.Join(err, os.RemoveAll(dirs[demoSlave])) }()
+	if err := d.run(ctx, dirs); err != nil {
 		return err
 	}
 	if a.json {
 		return writeJSON(a.out, d)
 	}
-	a.printDemo(d)
+	d.print(a.out)
 	return nil
 }
 
-// append appends messages in batches.
-func (d *demoJSON) append(ctx context.Context, store *warmlog.Store, batch int, n int64) error {
+// run writes the logs, and reads them after a restart. Pages that a running store has mapped cannot be evicted.
+func (d *demoJSON) run(ctx context.Context, dirs [2]string) error {
+	o := warmlog.Options{SegmentSize: demoSegmentSize, MaxBody: maxBody, Memory: pagecache.ThresholdOptions{Bytes: d.Memory}}
+	if err := withDemoPair(ctx, dirs, o, d.produce); err != nil {
+		return err
+	}
+	prober := pagecache.NewProber(d.Dir)
+	for _, dir := range dirs {
+		if err := d.whole(dir).evict(); err != nil {
+			return err
+		}
+	}
+	left, err := d.whole(d.Dir).count(prober)
+	if err != nil {
+		return err
+	}
+	o.Policy, d.Note = demoPolicy(left)
+	d.Policy = o.Policy.String()
+	return withDemoPair(ctx, dirs, o, d.consume)
+}
+
+// demoPolicy chooses the policy by the residency of a log that was just evicted. The note explains a fallback.
+func demoPolicy(left pagecache.Count) (policy getmessage.Policy, note string) {
+	switch {
+	case !left.Known:
+		return getmessage.Distance, "page residency is unknown in this directory, so the backlog may be in memory"
+	case left.Resident > left.Pages/2:
+		return getmessage.Distance, "the log cannot be evicted, as on tmpfs, so the backlog is in memory; use --dir on a disk"
+	}
+	return getmessage.Hybrid, ""
+}
+
+// produce appends half of the messages one by one and half in batches, and waits until the slave has them.
+func (d *demoJSON) produce(ctx context.Context, pair demoPair) error {
+	half := d.Messages / 2
+	if err := d.append(ctx, pair[demoMaster], 1, 0, half); err != nil {
+		return err
+	}
+	if err := d.append(ctx, pair[demoMaster], demoBatch, half, d.Messages); err != nil {
+		return err
+	}
+	_, d.LogBytes = pair[demoMaster].Bounds()
+	return pair.awaitSlave(ctx)
+}
+
+// append appends the messages with the numbers [from, to) in batches, to the queues in turn.
+func (d *demoJSON) append(ctx context.Context, store *warmlog.Store, batch int, from, to int64) error {
+	body := bytes.Repeat([]byte("w"), d.Body)
 	ms := make([]*message.Message, batch)
 	for i := range ms {
-		ms[i] = &message.Message{Topic: demoTopic, Body: bytes.Repeat([]byte("w"), d.Body)}
+		ms[i] = &message.Message{Topic: demoTopic, Body: body}
 	}
 	began := time.Now()
-	for left := n; left > 0; left -= int64(batch) {
-		if _, err := store.AppendAll(ctx, ms[:min(int64(batch), left)], warmlog.StoreDefault); err != nil {
+	for next := from; next < to; next += int64(batch) {
+		for i, m := range ms {
+			m.QueueID = int32((next + int64(i)) % demoQueues)
+		}
+		if _, err := store.AppendAll(ctx, ms[:min(int64(batch), to-next)], warmlog.StoreDefault); err != nil {
 			return err
 		}
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
 	}
-	d.Append = append(d.Append, demoAppendJSON{batch, n, time.Since(began).Seconds()})
+	d.Append = append(d.Append, demoAppendJSON{batch, to - from, time.Since(began).Seconds()})
 	return nil
 }
 
-// read pulls all messages from an offset on.
-func (d *demoJSON) read(ctx context.Context, store *warmlog.Store, consumer string, from int64) error {
-	r := demoReadJSON{Consumer: consumer, Offset: from, Messages: d.Messages - from}
-	var b getmessage.Batch
-	defer b.Release()
-	began := time.Now()
-	for at := from; at < d.Messages; at = b.NextOffset {
-		if err := store.Get(ctx, &getmessage.Request{Group: "demo", Topic: demoTopic, Offset: at, MaxMessages: demoBatch}, &b); err != nil {
+// consume loads the tails, runs both consumers, and measures the page cache.
+func (d *demoJSON) consume(ctx context.Context, pair demoPair) error {
+	for _, store := range pair {
+		if err := d.whole(store.Dir()).evict(); err != nil { // the pages that the start has read
 			return err
 		}
-		if len(b.Records()) == 0 {
-			return fmt.Errorf("no message at offset %d: %v", at, b.Status)
-		}
-		if r.Pulls++; r.Pulls == 1 {
-			r.Diff, r.Threshold, r.SuggestSlave = b.Decision.Diff, b.Decision.Threshold, b.Decision.SuggestSlave
+		if err := d.tail(store.Dir()).load(); err != nil {
+			return err
 		}
 	}
-	r.Seconds = time.Since(began).Seconds()
-	d.Read = append(d.Read, r)
-	return nil
-}
-
-func (a *app) printDemo(d *demoJSON) {
-	printf(a.out, "log of %s: %d messages of %s\n\n", size(d.LogBytes), d.Messages, size(int64(d.Body)))
-	for _, r := range d.Append {
-		printf(a.out, "append %2d in a call   %10.0f messages/s\n", r.Batch, float64(r.Messages)/r.Seconds)
-	}
-	for _, r := range d.Read {
-		read := "here"
-		if r.SuggestSlave {
-			read = "from the slave"
+	inHalfTail := d.Memory / 2 / (d.LogBytes / d.Messages)
+	near := min(max(inHalfTail, 1), d.Messages)
+	d.Read = []demoReadJSON{{Consumer: "near the end", Offset: d.Messages - near}, {Consumer: "far behind"}}
+	for i := range d.Read {
+		if err := d.Read[i].catchUp(ctx, pair, d.Messages); err != nil {
+			return err
 		}
-		printf(a.out, "read %-12s     %10.0f messages/s, %.0f in a pull\n", r.Consumer, float64(r.Messages)/r.Seconds, float64(r.Messages)/float64(r.Pulls))
-		printf(a.out, "    %s behind the end, threshold %s: should read %s\n", size(r.Diff), size(r.Threshold), read)
 	}
+	return d.measureCache(pair)
 }

@@ -2,10 +2,16 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
+
+	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/pagecache"
 )
 
 // The consumer that is far behind is sent to the slave, the other one is not.
@@ -26,6 +32,82 @@ func TestDemoShowsTheDecision(t *testing.T) {
 	}
 	if _, errOut, code := tool(t, "demo", "--dir", dir); code != exitFailed || !strings.Contains(errOut, "not empty") {
 		t.Errorf("into the same directory: exit %d, %s", code, errOut)
+	}
+}
+
+// smallDemo runs a demo with a backlog of 6 MiB and a tail of 3 MiB.
+func smallDemo(t *testing.T, dir string) (d demoJSON, text string) {
+	d = lines[demoJSON](t, good(t, "demo", "--json", "--dir", dir, "--messages", "2301", "--body", "4000", "--memory", "3145728"))[0]
+	var out strings.Builder
+	d.print(&out)
+	return d, out.String()
+}
+
+// visited returns the nodes from which a consumer has read.
+func visited(r demoReadJSON) string {
+	var nodes []string
+	for _, stage := range r.Stages {
+		nodes = append(nodes, stage.Node)
+	}
+	return strings.Join(nodes, " ")
+}
+
+func TestDemoConsumerCatchesUpAtTheSlaveAndReturns(t *testing.T) {
+	probe, err := os.Create(filepath.Join(t.TempDir(), "probe"))
+	storetest.Must(t, err)
+	defer probe.Close()
+	_, err = probe.WriteString("page")
+	storetest.Must(t, err)
+	storetest.Evict(t, probe) // skips where the kernel cannot decide
+	storetest.Retry(t, func(t *testing.T) error {
+		d, text := smallDemo(t, t.TempDir())
+		near, far := d.Read[0], d.Read[1]
+		if d.Policy != "hybrid" || far.Messages != 2301 || len(far.Stages) < 3 || len(d.Cache) != 2 {
+			t.Fatal(text)
+		}
+		if !strings.Contains(far.Why, "the kernel") || far.Stages[1].FromDisk < 1000 {
+			t.Errorf("the kernel has not sent the consumer to the disk of the slave:\n%s", text)
+		}
+		if backlog := d.Cache[demoMaster].Backlog; backlog.Resident > backlog.Pages/10 {
+			t.Errorf("the master has cached the backlog:\n%s", text)
+		}
+		if visited(near) != "master" || visited(far) != "master slave master" || strings.Count(text, "the tail stayed resident") != 2 {
+			return fmt.Errorf("the tail was not resident:\n%s", text)
+		}
+		return nil
+	})
+}
+
+func TestDemoOnTmpfsDecidesByDistance(t *testing.T) {
+	if mounts, _ := os.ReadFile("/proc/mounts"); !strings.Contains(string(mounts), " /dev/shm tmpfs ") {
+		t.Skip("/dev/shm is no tmpfs")
+	}
+	dir, err := os.MkdirTemp("/dev/shm", "warmlog-")
+	if err != nil {
+		t.Skip(err)
+	}
+	defer os.RemoveAll(dir)
+	var fs syscall.Statfs_t
+	storetest.Must(t, syscall.Statfs(dir, &fs))
+	if int64(fs.Bavail)*int64(fs.Bsize) < 8*demoSegmentSize {
+		t.Skip("/dev/shm is too small")
+	}
+	d, text := smallDemo(t, dir)
+	if d.Policy != "distance" || visited(d.Read[1]) != "master slave master" || strings.Contains(text, "kernel") || strings.Contains(text, "from disk") {
+		t.Error(text)
+	}
+}
+
+func TestDemoClaimsOnlyWhatItMeasured(t *testing.T) {
+	if policy, note := demoPolicy(pagecache.Count{Pages: 10}); policy != getmessage.Distance || !strings.Contains(note, "unknown") {
+		t.Errorf("unknown residency: %v, %q", policy, note)
+	}
+	for _, cache := range [][]demoCacheJSON{nil, {{Tail: demoPagesJSON{Pages: 10, Resident: 9}}}} {
+		var out strings.Builder
+		(&demoJSON{Cache: cache}).print(&out)
+		if strings.Contains(out.String(), "stayed resident") {
+			t.Error(&out)
+		}
 	}
 }
 
