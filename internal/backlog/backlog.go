@@ -5,6 +5,7 @@ package backlog
 import (
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"testing"
 
 	"github.com/warmlog/warmlog"
@@ -69,7 +70,10 @@ type Log struct {
 // Write creates a store with default options and a log of at least the given size, until the benchmark ends.
 func Write(t testing.TB, s Shape, bytes int64) *Log {
 	t.Helper()
-	l := &Log{Dir: t.TempDir(), Ends: make([]int64, s.Queues)}
+	dir, err := os.MkdirTemp("", "warmlog-backlog-") // t.TempDir can have commas, at which RocketMQ splits a path
+	storetest.Must(t, err)
+	t.Cleanup(func() { storetest.Must(t, os.RemoveAll(dir)) })
+	l := &Log{Dir: dir, Ends: make([]int64, s.Queues)}
 	store, err := warmlog.Open(l.Dir, warmlog.Options{})
 	storetest.Must(t, err)
 	defer func() { storetest.Must(t, store.Close()) }()

@@ -91,3 +91,11 @@ func (n *node) kill() {
 		n.input.Close()
 	}
 }
+
+// stop ends the process with a clean shutdown.
+func (n *node) stop() {
+	n.Helper()
+	must(n, n.input.Close())
+	must(n, n.running.Wait())
+	n.running = nil
+}

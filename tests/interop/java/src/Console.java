@@ -73,6 +73,11 @@ public class Console {
             case "finish": return Writer::finish;
             case "benchSend": return Bench::send;
             case "benchPull": return Bench::pull;
+            case "memoryRatio": return CatchUp::memoryRatio;
+            case "releasePages": return CatchUp::releasePages;
+            case "replay": return CatchUp::replay;
+            case "consume": return CatchUp::consume;
+            case "store": return Servers::store;
             case "nameserver": return Servers::nameServer;
             case "broker": return Servers::broker;
             case "register": return Servers::register;

@@ -6,12 +6,15 @@ import org.apache.rocketmq.common.*;
 import org.apache.rocketmq.common.namesrv.NamesrvConfig;
 import org.apache.rocketmq.namesrv.NamesrvController;
 import org.apache.rocketmq.remoting.netty.*;
+import org.apache.rocketmq.store.*;
 import org.apache.rocketmq.store.config.MessageStoreConfig;
+import org.apache.rocketmq.store.stats.BrokerStatsManager;
 
-/** Name servers and brokers. */
+/** Name servers, brokers and stores. */
 class Servers {
     private static final Map<String, Runnable> running = new ConcurrentHashMap<>();
     private static final Map<String, BrokerController> brokers = new ConcurrentHashMap<>();
+    static final Map<String, MessageStore> stores = new ConcurrentHashMap<>(); // also those of brokers
 
     /** PORT HOME */
     static String nameServer(String[] w) throws Exception {
@@ -44,6 +47,25 @@ class Servers {
         b.start();
         running.put(w[0], b::shutdown);
         brokers.put(w[0], b);
+        stores.put(w[0], b.getMessageStore());
+        return "";
+    }
+
+    /** PORT DIRECTORY: opens a store without a broker. Its port for slaves is its name. */
+    static String store(String[] w) throws Exception {
+        MessageStoreConfig c = new MessageStoreConfig();
+        c.setHaListenPort(Integer.parseInt(w[0]));
+        c.setStorePathRootDir(w[1]);
+        c.setTimerWheelEnable(false);
+        BrokerStatsManager stats = new BrokerStatsManager("DefaultCluster", false);
+        MessageStore s = new DefaultMessageStore(c, stats, null, new BrokerConfig(), new ConcurrentHashMap<>());
+        Console.check(s.load(), "the store does not open");
+        s.start();
+        running.put(w[0], () -> {
+            s.shutdown();
+            stats.shutdown();
+        });
+        stores.put(w[0], s);
         return "";
     }
 
@@ -62,6 +84,7 @@ class Servers {
     /** NAME */
     static String stop(String[] w) {
         running.remove(w[0]).run();
+        stores.remove(w[0]);
         return "";
     }
 }
