@@ -3,6 +3,7 @@ package pagecache
 import (
 	"errors"
 	"io/fs"
+	"math"
 	"os"
 	"path"
 	"slices"
@@ -47,7 +48,8 @@ var (
 )
 
 // readCgroups applies the limits of this process's cgroup and its ancestors. A container may see the group's path on
-// the host while its own group is mounted as the root: missing directories are skipped.
+// the host while its own group is mounted as the root: missing directories are skipped. Only v1 reports the
+// limit of ancestors that are hidden in this way, in memory.stat.
 func (m *Memory) readCgroups(root string) error {
 	text, err := os.ReadFile(path.Join(root, "/proc/self/cgroup"))
 	if err != nil {
@@ -55,6 +57,8 @@ func (m *Memory) readCgroups(root string) error {
 	}
 	v, group := memoryGroup(string(text))
 	var errs []error
+	top := "" // the highest visible group with the smallest inherited limit
+	inherited := int64(math.MaxInt64)
 	for ; ; group = path.Dir(group) {
 		dir := path.Join(root, v.mount, group)
 		for _, name := range v.limits {
@@ -63,17 +67,31 @@ func (m *Memory) readCgroups(root string) error {
 				errs = append(errs, err)
 			}
 			if err == nil && limit < m.Limit {
-				m.Limit, m.Group, m.Source = limit, v.name+" "+group, v.name+" "+path.Join(dir, name)
-				if m.Used, err = readNumber(path.Join(dir, v.usage)); err != nil {
-					m.Used = -1
-				}
-				m.Cache = sumFields(path.Join(dir, "memory.stat"), v.cache...)
+				m.setLimit(v, group, path.Join(dir, name), limit)
 			}
 		}
+		if limit := sumFields(path.Join(dir, "memory.stat"), "hierarchical_memory_limit"); limit >= 0 && limit <= inherited {
+			top, inherited = group, limit
+		}
 		if group == "/" {
-			return errors.Join(errs...)
+			break
 		}
 	}
+	if inherited < m.Limit {
+		m.setLimit(v, top, path.Join(root, v.mount, top, "memory.stat"), inherited)
+	}
+	return errors.Join(errs...)
+}
+
+// setLimit sets a limit that was read from a file of a group, and reads the usage of that group.
+func (m *Memory) setLimit(v *cgroupVersion, group, file string, limit int64) {
+	m.Limit, m.Group, m.Source = limit, v.name+" "+group, v.name+" "+file
+	dir := path.Dir(file)
+	var err error
+	if m.Used, err = readNumber(path.Join(dir, v.usage)); err != nil {
+		m.Used = -1
+	}
+	m.Cache = sumFields(path.Join(dir, "memory.stat"), v.cache...)
 }
 
 // memoryGroup returns the group that limits the memory of a process, from its /proc/self/cgroup: lines of
