@@ -15,7 +15,7 @@ const (
 	// of it.
 	DirectAlign = 4 << 10
 	// Sector is a smaller alignment, which most devices accept. It reads fewer bytes than asked for by
-	// [DirectAlign]. On other devices, the bytes are copied through an aligned buffer.
+	// [DirectAlign]. On other devices, and on btrfs, the bytes are copied through an aligned buffer.
 	Sector = 512
 )
 
@@ -39,10 +39,10 @@ func (p *Prober) OpenDirect(f *os.File) (*os.File, error) {
 // is read past the page cache through direct, a descriptor of [Prober.OpenDirect]. This saves the allocation of pages,
 // which takes longer than the read itself on a fast device. Reads that are not aligned to [Sector] are copied.
 func (p *Prober) ReadDirect(f, direct *os.File, mapping, b []byte, off int64) (int, error) {
-	if p.Resident(f, mapping, off, int64(len(b))).All() {
-		return f.ReadAt(b, off)
+	if p.Cached(f, mapping, off, int64(len(b))).All() {
+		return p.ReadDropBehind(f, mapping, b, off)
 	}
-	n, err := readDirect(direct, b, off)
+	n, err := p.readDirect(direct, b, off)
 	if err != nil && err != io.EOF {
 		return p.ReadDropBehind(f, mapping, b, off)
 	}
@@ -52,9 +52,17 @@ func (p *Prober) ReadDirect(f, direct *os.File, mapping, b []byte, off int64) (i
 // bounceBuffers are for direct reads that are not aligned.
 var bounceBuffers = sync.Pool{New: func() any { return new(Aligned(512 << 10)) }}
 
-func readDirect(f *os.File, b []byte, off int64) (n int, err error) {
-	if (address(b)|int(off)|len(b))%Sector == 0 {
-		if n, err = readBlocks(f, b, off); !errors.Is(err, syscall.EINVAL) {
+// alignment returns the alignment that a direct read needs.
+func (p *Prober) alignment() int {
+	if p.wholeBlocks.Load() {
+		return DirectAlign
+	}
+	return Sector
+}
+
+func (p *Prober) readDirect(f *os.File, b []byte, off int64) (n int, err error) {
+	if (address(b)|int(off)|len(b))%p.alignment() == 0 {
+		if n, err = p.readBlocks(f, b, off); !errors.Is(err, syscall.EINVAL) {
 			return n, err
 		}
 		n = 0 // the device has larger sectors
@@ -66,7 +74,7 @@ func readDirect(f *os.File, b []byte, off int64) (n int, err error) {
 		at := off + int64(n)
 		lead := int(at % DirectAlign)
 		want := min(len(bounce), (lead+len(b)-n+DirectAlign-1)/DirectAlign*DirectAlign)
-		got, err := readBlocks(f, bounce[:want], at-int64(lead))
+		got, err := p.readBlocks(f, bounce[:want], at-int64(lead))
 		n += copy(b[n:], bounce[min(lead, got):got])
 		if err != nil && n < len(b) {
 			return n, err
@@ -77,7 +85,10 @@ func readDirect(f *os.File, b []byte, off int64) (n int, err error) {
 
 // readBlocks reads aligned blocks. If the file ends within a block, ReadAt continues at an unaligned offset,
 // which the kernel refuses. readBlocks returns io.EOF instead of that error.
-func readBlocks(f *os.File, b []byte, off int64) (int, error) {
+func (p *Prober) readBlocks(f *os.File, b []byte, off int64) (int, error) {
+	if p.wholeBlocks.Load() {
+		touch(b)
+	}
 	n, err := f.ReadAt(b, off)
 	if n%Sector != 0 {
 		err = io.EOF
@@ -85,8 +96,16 @@ func readBlocks(f *os.File, b []byte, off int64) (int, error) {
 	return n, err
 }
 
+// touch makes the kernel allocate the pages of a buffer. btrfs reads through the page cache if one is missing.
+func touch(b []byte) {
+	for i := 0; i < len(b); i += int(pageSize) {
+		b[i] = 0
+	}
+}
+
 // testDirect returns the reason why a new file in a directory cannot be read with direct I/O, or nil. Some file
-// systems refuse direct reads, and others read through the page cache without an error.
+// systems refuse direct reads, and others read through the page cache without an error. btrfs does that
+// for reads that are not aligned to its blocks, so the test also finds the alignment.
 func (p *Prober) testDirect(dir string, content []byte) error {
 	f, err := unnamedFile(dir, content)
 	if err != nil {
@@ -101,16 +120,25 @@ func (p *Prober) testDirect(dir string, content []byte) error {
 		return err
 	}
 	defer direct.Close()
-	size := int64(len(content))
-	Drop(f, [][2]int64{{0, size}})
-	got := Aligned(len(content))
-	if _, err := readDirect(direct, got, 0); err != nil {
+	Drop(f, [][2]int64{{0, int64(len(content))}})
+	if err := p.testAlignment(f, direct, content, DirectAlign); err != nil {
 		return err
 	}
-	if !bytes.Equal(got, content) {
+	p.wholeBlocks.Store(p.testAlignment(f, direct, content, Sector) != nil)
+	return nil
+}
+
+// testAlignment tests a direct read whose buffer, offset and length have an alignment, and no larger one.
+func (p *Prober) testAlignment(f, direct *os.File, content []byte, align int) error {
+	got := Aligned(len(content))[align:]
+	touch(got)
+	if _, err := p.readBlocks(direct, got, int64(align)); err != nil {
+		return err
+	}
+	if !bytes.Equal(got, content[align:]) {
 		return errors.New("direct reads return other bytes")
 	}
-	if c := p.Resident(f, nil, 0, size); !c.Known || c.Resident > 0 {
+	if c := p.Cached(f, nil, 0, int64(len(content))); !c.Known || c.Resident > 0 {
 		return errors.New("direct reads leave pages in the page cache")
 	}
 	return nil

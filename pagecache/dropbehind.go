@@ -35,18 +35,27 @@ func Evict(f *os.File) error {
 }
 
 // ReadDropBehind reads like f.ReadAt and then drops the pages that were not resident before, so that reading the past
-// displaces nothing. If residency is unknown, it drops nothing. mapping is as for [Prober.Resident].
+// displaces nothing. The kernel reads nothing ahead, even if an earlier read has left its read-ahead mark in the range.
+// If residency is unknown, it is a plain read. mapping is as for [Prober.Resident].
 func (p *Prober) ReadDropBehind(f *os.File, mapping, b []byte, off int64) (int, error) {
-	absent, _ := p.runs(f, mapping, off, int64(len(b)), false)
+	absent, known := p.runs(f, mapping, off, int64(len(b)), false)
+	if !known {
+		return f.ReadAt(b, off)
+	}
+	// Only cachestat can rule out a mark: mincore misses pages that are being read.
+	unmarked := len(absent) == 1 && p.cachestat && p.Cached(f, mapping, off, int64(len(b))).Resident == 0
 	for _, r := range absent {
 		Prefetch(f, r[0], r[1]-r[0]) // otherwise the kernel reads ahead, and those pages stay
 	}
-	n, err := f.ReadAt(b, off)
-	Drop(f, absent)
-	return n, err
+	defer Drop(f, absent)
+	if !unmarked && readMapped(f, b, off, absent) {
+		return len(b), nil
+	}
+	return f.ReadAt(b, off)
 }
 
-// DropBehind returns a reader of f that uses [Prober.ReadDropBehind].
+// DropBehind returns a reader of f that uses [Prober.ReadDropBehind]. Resident ranges of less than a [Sector] are plain
+// reads, which are several times faster: such lookups, as in an index, rarely meet a read-ahead mark.
 func (p *Prober) DropBehind(f *os.File) io.ReaderAt { return dropBehind{p, f} }
 
 type dropBehind struct {
@@ -55,5 +64,8 @@ type dropBehind struct {
 }
 
 func (r dropBehind) ReadAt(b []byte, off int64) (int, error) {
+	if len(b) < Sector && r.p.Cached(r.f, nil, off, int64(len(b))).All() {
+		return r.f.ReadAt(b, off)
+	}
 	return r.p.ReadDropBehind(r.f, nil, b, off)
 }

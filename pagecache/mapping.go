@@ -14,7 +14,7 @@ const (
 // Answer is the kernel's answer about a range.
 type Answer struct {
 	Presence
-	Calls           int   // system calls that it took
+	Calls           int   // ranges that the kernel was asked about
 	Pages, Resident int64 // of the range
 }
 

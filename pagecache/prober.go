@@ -9,6 +9,8 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
+	"syscall"
 )
 
 // pageSize is the size of a memory page in bytes: 4, 16 or 64 KiB.
@@ -24,6 +26,8 @@ type Prober struct {
 	findings  []Finding
 	// direct returns why direct reads are not possible, or nil. Its test waits for the disk, so it runs at the first call.
 	direct func() error
+	// wholeBlocks is set by direct if reads have to be aligned to DirectAlign, not just to Sector.
+	wholeBlocks atomic.Bool
 }
 
 // Finding is the result of a [Prober] for one of the system calls that report residency.
@@ -40,13 +44,17 @@ var (
 	errUntested = errors.New("could not be tested")
 )
 
+func errHidden(path string) error {
+	return fmt.Errorf("residency is hidden without write access to %s: %w", path, syscall.EACCES)
+}
+
 // NewProber finds out how the residency of files like the one at path can be read, or of new files if path is a
 // directory. It writes a small file without a name in that directory.
 //
 // Two system calls report residency, and both can be wrong without an error:
 //
 //   - mincore(2) reports every page as resident to a process that neither owns nor may write the file. cachestat(2)
-//     refuses such a process. So NewProber checks the access rights.
+//     refuses such a process. Residency is then unknown.
 //   - cachestat reports every page as absent on overlayfs, and mincore where files are read without the page cache, as on
 //     ZFS. So both must report pages as resident that were just written.
 func NewProber(path string) *Prober {
@@ -58,6 +66,10 @@ func NewProber(path string) *Prober {
 	}
 	content := bytes.Repeat([]byte("warmlog\n"), testPages*int(pageSize)/8) // some file systems keep no pages of zeros
 	f, err := unnamedFile(dir, content)
+	if dir == path && errors.Is(err, syscall.EACCES) { // new files will belong to another user
+		p.findings = []Finding{{"cachestat", errHidden(dir)}, {"mincore", errHidden(dir)}}
+		return p
+	}
 	if err != nil { // for example on a full disk
 		p.known, p.findings = true, []Finding{{"cachestat", errUntested}, {"mincore", nil}}
 		return p
@@ -80,7 +92,7 @@ func NewProber(path string) *Prober {
 // Known reports whether residency can be read.
 func (p *Prober) Known() bool { return p.known }
 
-// Fast reports whether counting the pages of a few MiB takes about as long as counting those of a few KiB.
+// Fast reports whether [Prober.Cached] takes about as long for a few MiB as for a few KiB.
 func (p *Prober) Fast() bool { return p.cachestat }
 
 // Findings returns a finding for each of the two system calls.
@@ -108,10 +120,47 @@ type Count struct {
 // All reports whether every page is known to be resident.
 func (c Count) All() bool { return c.Known && c.Resident == c.Pages }
 
-// Resident counts the resident pages of n bytes at off. It does not allocate.
+// Resident counts the resident pages of n bytes at off. Pages that are still being read from disk are not resident,
+// unless the rest of the range is cached and longer than 32 MiB. It does not allocate.
 //
-// mapping is the file mapped from its beginning. If it is nil, and cachestat is not used, each call maps the range.
+// mapping is the file mapped from its beginning. If it is nil, a call may have to map the range.
 func (p *Prober) Resident(f *os.File, mapping []byte, off, n int64) Count {
+	return p.count(f, mapping, off, n, nil)
+}
+
+// maxConfirmed is the number of bytes at the end of a fully cached range in which mincore looks for unfinished reads.
+// A whole segment would take 40 ms.
+const maxConfirmed = 32 << 20
+
+// count counts the resident pages of a range, and adds all pages to a list unless that is nil.
+func (p *Prober) count(f *os.File, mapping []byte, off, n int64, l *runList) Count {
+	first, pages, ok := span(mapping, off, n)
+	c := Count{Pages: pages, Known: p.known && ok}
+	if !c.Known || pages == 0 {
+		return c
+	}
+	if p.cachestat {
+		if c = p.Cached(f, mapping, off, n); !c.Known || c.Resident == 0 {
+			l.add(first, pages, false)
+			return c
+		}
+	}
+	trusted := int64(0)
+	if c.All() && pages > maxConfirmed/pageSize {
+		trusted = pages - maxConfirmed/pageSize
+		l.add(first, trusted, true)
+	}
+	resident, err := mincore(f, mapping, first+trusted, pages-trusted, l)
+	if err != nil || resident == pages && !c.All() && hidden(f) {
+		return Count{Pages: pages}
+	}
+	c.Resident = trusted + resident
+	return c
+}
+
+// Cached is a cheaper upper bound of [Prober.Resident]. It may count pages that are still being read, and all pages of
+// a file whose residency the kernel hides from this process.
+func (p *Prober) Cached(f *os.File, mapping []byte, off, n int64) Count {
 	first, pages, ok := span(mapping, off, n)
 	c := Count{Pages: pages, Known: p.known && ok}
 	if !c.Known || pages == 0 {
@@ -135,13 +184,8 @@ func (p *Prober) Runs(f *os.File, mapping []byte, off, n int64) (runs [][2]int64
 
 // runs returns the parts that are resident, or those that are not.
 func (p *Prober) runs(f *os.File, mapping []byte, off, n int64, resident bool) (runs [][2]int64, known bool) {
-	first, pages, _ := span(mapping, off, n)
 	l := runList{resident: resident, from: off, to: off + n}
-	if c := p.Resident(f, mapping, off, n); !c.Known || pages == 0 {
-		return nil, c.Known
-	} else if c.Resident == 0 || c.All() {
-		l.add(first, pages, c.All())
-	} else if _, err := mincore(f, mapping, first, pages, &l); err != nil {
+	if !p.count(f, mapping, off, n, &l).Known {
 		return nil, false
 	}
 	return l.runs, true
@@ -166,9 +210,9 @@ type runList struct {
 	from, to int64 // the range, in bytes
 }
 
-// add adds pages that follow the previous ones.
+// add adds pages that follow the previous ones. A nil list ignores them.
 func (l *runList) add(first, pages int64, resident bool) {
-	if resident != l.resident {
+	if l == nil || resident != l.resident {
 		return
 	}
 	from, to := max(first*pageSize, l.from), min((first+pages)*pageSize, l.to)

@@ -346,3 +346,38 @@ func TestResidencyAllocatesNothing(t *testing.T) {
 		}
 	})
 }
+
+// cachestat counts a page from the moment at which its read begins.
+func TestPagesBeingReadAreNotResident(t *testing.T) {
+	eachMethod(t, func(t *testing.T, p *Prober) {
+		const pages = 1024
+		f := newFile(t, t.TempDir(), pages)
+		must(t, retry(func() error {
+			for range 20 {
+				evict(t, f)
+				Prefetch(f, 0, pages*pageSize)
+				early := p.Resident(f, nil, 0, pages*pageSize).All() && slices.Contains(residentPages(t, f), false)
+				_, err := f.ReadAt(make([]byte, pages*pageSize), 0) // waits for the disk
+				must(t, err)
+				if early {
+					return errors.New("pages count as resident before the disk has delivered them")
+				}
+			}
+			return nil
+		}))
+	})
+}
+
+// A mapping has zeros after the end of its file, and faults in the next page.
+func TestResidentReadsStopAtTheEndOfTheFile(t *testing.T) {
+	eachMethod(t, func(t *testing.T, p *Prober) {
+		f := newFile(t, t.TempDir(), 4)
+		must(t, f.Truncate(pageSize+100))
+		load(t, f, 0, 1)
+		for _, size := range []int64{101, 3 * pageSize} {
+			if n, err := p.ReadDropBehind(f, nil, make([]byte, size), pageSize); n != 100 || err != io.EOF {
+				t.Errorf("%d bytes: %d, %v", size, n, err)
+			}
+		}
+	})
+}

@@ -2,12 +2,10 @@ package pagecache
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"runtime"
 	"strconv"
-	"syscall"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -29,20 +27,29 @@ func adviseHugePages(b []byte) {
 	_ = unix.Madvise(b, unix.MADV_COLLAPSE) // since Linux 6.1
 }
 
-// checkAccess returns the directory of path. It returns an error if the kernel hides the residency of such
-// files from this process: only the owner, and processes that may write the file, get it (can_do_mincore in
-// the kernel's mm/mincore.c).
+// checkAccess returns the directory of path. It returns an error if path is a file whose residency is hidden.
 func checkAccess(path string) (dir string, err error) {
 	st, err := os.Stat(path)
 	if err != nil || st.IsDir() {
 		return path, err
 	}
-	if st.Sys().(*syscall.Stat_t).Uid != uint32(os.Geteuid()) {
-		if err := unix.Faccessat(unix.AT_FDCWD, path, unix.W_OK, unix.AT_EACCESS); err != nil {
-			return "", fmt.Errorf("residency is hidden without write access to %s: %w", path, err)
-		}
+	f, err := os.OpenFile(path, os.O_RDONLY|unix.O_NONBLOCK, 0) // a pipe would block
+	if err == nil {
+		defer f.Close()
+	}
+	if errors.Is(err, os.ErrPermission) || err == nil && hidden(f) {
+		return "", errHidden(path)
 	}
 	return filepath.Dir(path), nil
+}
+
+// hidden reports whether mincore calls all pages of a file resident, even one far beyond its end. It does so unless the
+// process owns the file or may write it (can_do_mincore in the kernel's mm/mincore.c). access(2) cannot tell: its
+// answer differs on read-only mounts and with CAP_FOWNER.
+func hidden(f *os.File) bool {
+	const beyond = 1 << 50
+	resident, _ := mincore(f, nil, beyond/pageSize, 1, nil)
+	return resident > 0
 }
 
 // unnamedFile makes a file that never has a name in the directory.
@@ -64,7 +71,7 @@ func openDirect(f *os.File) (*os.File, error) {
 	return direct, err
 }
 
-// cachestat counts the resident pages of a range.
+// cachestat counts the pages of a range that are resident or being read.
 func cachestat(f *os.File, first, pages int64) (int64, error) {
 	var stat unix.Cachestat_t
 	err := unix.Cachestat(uint(f.Fd()), &unix.CachestatRange{Off: uint64(first * pageSize), Len: uint64(pages * pageSize)}, &stat, 0)

@@ -26,3 +26,7 @@ func cachestat(*os.File, int64, int64) (int64, error) { return 0, errors.ErrUnsu
 func mincore(*os.File, []byte, int64, int64, *runList) (int64, error) {
 	return 0, errors.ErrUnsupported
 }
+
+func hidden(*os.File) bool { return false }
+
+func readMapped(*os.File, []byte, int64, [][2]int64) bool { return false }
