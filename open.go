@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"time"
 
@@ -232,6 +233,11 @@ func (s *Store) newProber() *pagecache.Prober {
 	path := s.paths.CommitLog()
 	if segments := s.log.Segments(); len(segments) > 0 {
 		path = segments[0].Path()
+	}
+	for _, parent := range []string{s.paths.CommitLog(), string(s.paths)} {
+		if _, err := os.Stat(path); err != nil { // the writer has deleted it, or not created it yet
+			path = parent
+		}
 	}
 	p := pagecache.NewProber(path)
 	if !p.Known() {

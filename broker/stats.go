@@ -83,7 +83,7 @@ func (b *Broker) runtimeInfo(_ *remoting.Request, answer *remoting.Command) erro
 type oldestRecord struct{ epoch, offset, stored int64 }
 
 // firstStoreTime returns the store time of the first message from a physical offset on, or -1 if there is none. It
-// remembers the result: otherwise each scrape would read the oldest part of the log into the page cache.
+// remembers the result: otherwise each scrape would read the oldest record from disk.
 func (b *Broker) firstStoreTime(from int64) int64 {
 	epoch := b.node.Epoch()
 	if known := b.oldest.Load(); known != nil && known.offset == from && known.epoch == epoch {

@@ -273,21 +273,14 @@ func (l *Log) Corruption(off int64, err error) *message.CorruptionError {
 }
 
 // ReadRecord reads the record at a physical offset with a system call. It uses buf, or a larger buffer that
-// it returns for the next call. The view is valid until then. Size 0 means that the size is not known.
+// it returns for the next call. The view is valid until then. Size 0 means that the size is not known. Like
+// [Log.ReadCold], it leaves no new pages in the page cache.
 //
 // It checks the structure of the record and its physical offset, but no checksums. The error is [ErrGone],
 // [ErrBeyond], a *[message.CorruptionError], or that of the system call.
 func (l *Log) ReadRecord(off int64, size int32, buf []byte) (message.View, []byte, error) {
-	return l.readRecord(off, size, buf, false)
-}
-
-// ReadRecordCold is [Log.ReadRecord] for searches: it leaves no new pages in the page cache.
-func (l *Log) ReadRecordCold(off int64, size int32, buf []byte) (message.View, []byte, error) {
-	return l.readRecord(off, size, buf, true)
-}
-
-func (l *Log) readRecord(off int64, size int32, buf []byte, cold bool) (message.View, []byte, error) {
 	const guess = 4096 // most records are smaller
+	cold := off < l.Fresh()
 	first := size
 	if size <= 0 {
 		first = guess
@@ -317,6 +310,11 @@ func (l *Log) readRecord(off int64, size int32, buf []byte, cold bool) (message.
 		return message.View{}, b, l.Corruption(off, err)
 	}
 	return v, b, nil
+}
+
+// ReadRecordCold is the same as [Log.ReadRecord].
+func (l *Log) ReadRecordCold(off int64, size int32, buf []byte) (message.View, []byte, error) {
+	return l.ReadRecord(off, size, buf)
 }
 
 // ReadCold reads bytes below the high watermark with a system call: up to len(b), of one segment. It leaves
@@ -413,7 +411,7 @@ func (l *Log) Step(end int64) {
 			break
 		}
 		n := min(s.End(), to) - at
-		answer := file.Query(at-s.Base, n)
+		answer := file.QueryWritten(at-s.Base, n)
 		file.Release()
 		if answer.Presence == pagecache.OnDisk {
 			l.startFresh(end)

@@ -41,7 +41,8 @@ type Scanner struct {
 	file        *mapfile.File // of seg, with a reference
 	buf         []byte        // bytes of the log from bufAt on
 	bufAt       int64
-	block       int // bytes of the next read
+	block       int   // bytes of the next read
+	scanned     int64 // bytes of all reads
 	swap        func(used []byte) []byte
 	bypass      bool       // see BypassCache
 	dropTo      int64      // see DropBehind
@@ -245,18 +246,23 @@ func (s *Scanner) fill(n int) ([]byte, error) {
 	kept := copy(s.buf[:want], left)
 	s.buf, s.bufAt = s.buf[:want], s.pos
 	b, at := s.buf[kept:], s.pos+int64(kept)-s.seg.Base
-	var read int
-	var err error
-	if s.bypass {
-		read, err = s.file.ReadCold(b, at, s.log.direct(s.seg))
-	} else {
-		read, err = s.file.ReadAt(b, at)
-	}
+	read, err := s.read(b, at)
 	s.buf = s.buf[:kept+read]
 	if err != nil && !errors.Is(err, io.EOF) { // EOF: shortened since it was listed
 		return nil, err
 	}
 	return s.buf, nil
+}
+
+// read reads from the current segment. A short scan of old records leaves no pages in the page cache. A long one needs
+// the kernel's read-ahead for its speed, and the end of the log belongs into the cache.
+func (s *Scanner) read(b []byte, at int64) (int, error) {
+	short := s.scanned < maxBlock && s.pos < min(s.log.Max(), s.log.Fresh())
+	s.scanned += int64(len(b))
+	if s.bypass || short {
+		return s.file.ReadCold(b, at, s.log.direct(s.seg))
+	}
+	return s.file.ReadAt(b, at)
 }
 
 // Resync moves the scanner to the next valid record or blank in the same segment, after Next has stopped at
@@ -355,10 +361,7 @@ func (l *Log) LastStarted() *Segment {
 	segments := l.Segments()
 	for i := len(segments) - 1; i >= 0; i-- {
 		s := l.Scan(segments[i].Base, segments[i].End(), true)
-		if s.enter() {
-			// Otherwise the kernel reads ahead, and continues with that for a consumer, which then fills the page cache.
-			pagecache.Prefetch(s.file.File(), 0, 16*minBlock)
-		}
+		s.BypassCache()
 		ok := s.Next()
 		s.Close()
 		if ok && s.at == segments[i].Base {

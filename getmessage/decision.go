@@ -13,10 +13,10 @@ import (
 type Policy uint8
 
 const (
-	// Hybrid suggests the slave if the next pull would read from disk here. It queries the kernel only if the
-	// residency cache has no answer. It is the default.
+	// Hybrid suggests the slave if the next pull would read from disk here, unless most of the next megabytes are
+	// resident. It queries the kernel only if the residency cache has no answer. It is the default.
 	Hybrid Policy = iota
-	// Residency is like Hybrid, but queries the kernel in each pull.
+	// Residency suggests the slave whenever the next record is not resident. It queries the kernel in each pull.
 	Residency
 	// Distance is RocketMQ's rule: it suggests the slave if the distance of the pull from the end of the log
 	// exceeds a share of the memory. The other policies use it if the kernel does not report residency.
@@ -60,11 +60,15 @@ const (
 	NextOnDisk
 	// NothingNext: the queue has no message for the next pull yet.
 	NothingNext
+	// MostlyInMemory: the next record is not resident, but most of the log after it is, including records for this
+	// consumer. The slave is not suggested.
+	MostlyInMemory
 )
 
 // String returns the reason in a word.
 func (r Reason) String() string {
-	return [...]string{"not-read", "within-threshold", "beyond-threshold", "no-entry-reached", "next-in-memory", "next-on-disk", "nothing-next"}[r]
+	return [...]string{"not-read", "within-threshold", "beyond-threshold", "no-entry-reached", "next-in-memory", "next-on-disk", "nothing-next",
+		"mostly-in-memory"}[r]
 }
 
 // Source is the source of the information whether the next record is resident.
@@ -98,7 +102,7 @@ type Decision struct {
 	Age      time.Duration // of a Remembered answer
 	// Pages and Resident count the pages of that record, if the kernel was asked about it in this pull.
 	Pages, Resident int64
-	Calls           int // system calls of this pull that asked about residency
+	Calls           int // queries of this pull to the kernel about residency
 	// Cold reports that the records of the batch were read by system call. They are not slices of the log.
 	Cold bool
 }
@@ -116,6 +120,8 @@ func (d *Decision) Why() string {
 		return fmt.Sprintf("the next record, at %d, is in memory: %s", d.From, d.evidence())
 	case NextOnDisk:
 		return fmt.Sprintf("the next record, at %d, is not in memory: %s", d.From, d.evidence())
+	case MostlyInMemory:
+		return fmt.Sprintf("the next record, at %d, is not in memory, but most of the log after it is", d.From)
 	case NothingNext:
 		return "there is no message for the next pull yet"
 	}
@@ -134,7 +140,8 @@ func (d *Decision) evidence() string {
 
 // decide makes the decision of a pull whose offset was within the queue.
 //
-//	Hybrid, Residency:  suggest = the next record exists, and is not resident
+//	Residency:          suggest = the next record exists, and is not resident
+//	Hybrid:             the same, unless that record lies in a small gap of a resident log
 //	Distance:           suggest = diff > threshold
 //	diff                = end of the log − physical offset of the last entry
 //	threshold           = memory × ratio / 100
@@ -152,11 +159,12 @@ func (s *scan) decide() {
 			d.Reason = NothingNext
 		}
 	}
-	d.Calls = s.queries
 	switch {
 	case d.Reason == NothingNext:
 	case p == pagecache.InMemory:
 		d.Reason = NextInMemory
+	case p == pagecache.OnDisk && s.Policy == Hybrid && s.inSmallGap():
+		d.Reason = MostlyInMemory
 	case p == pagecache.OnDisk:
 		d.SuggestSlave, d.Reason = true, NextOnDisk
 	case d.Diff > d.Threshold:
@@ -164,6 +172,7 @@ func (s *scan) decide() {
 	default:
 		d.Reason = WithinThreshold
 	}
+	d.Calls = s.queries
 	if !s.used && s.nextTo == 0 {
 		d.Reason = NoEntryReached
 	}

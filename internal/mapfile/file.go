@@ -18,11 +18,11 @@
 // # Residency
 //
 // [File.Lookup] tells from a cache whether a range is resident, [File.Query] asks the kernel. [File.ReadCold] reads
-// without changing what is in the page cache.
+// without changing what is in the page cache. Both keep the kernel from reading ahead: see marks.go.
 //
 // # Locks
 //
-// Slot.mu → Cache.mu → registry.mu.
+// Slot.mu → Cache.mu → registry.mu, and residency.mapping → registry.mu.
 package mapfile
 
 import (

@@ -9,9 +9,9 @@ import (
 	"github.com/warmlog/warmlog/pagecache"
 )
 
-// The residency cache remembers for each region of 64 KiB whether the kernel has reported all of its pages as
-// resident, or none, and in which step. A step is one interval of [Cache.Watch]. Without the cache each pull would
-// need a system call. The kernel evicts pages without notice, so that an answer expires after a few steps.
+// The residency cache remembers for each region of 64 KiB which of its pages the kernel has reported as resident, and
+// in which step. A step is one interval of [Cache.Watch]. Without the cache each pull would need a system call. The
+// kernel evicts pages without notice, so that an answer expires after a few steps.
 const (
 	regionBits = 16
 	regionSize = 1 << regionBits
@@ -84,11 +84,15 @@ func (c *Cache) refresh() {
 // residency is the residency cache of a file.
 type residency struct {
 	watch *watch // nil if there is no prober
-	// stamps has a number for each region: twice the step of the last answer, plus absent if no page of it
-	// was resident.
-	stamps regions
-	// part is the last resident range in regions that are not fully resident, as at the end of a file that grows.
-	part     atomic.Pointer[part]
+	// stamps has the resident pages of each region.
+	stamps stamps
+	// blocks has the number of resident pages of each block: see [File.MostlyResident].
+	blocks stamps
+	// chunks has 1 for each chunk without data on disk: see [File.nothingToReadAhead].
+	chunks  stamps
+	mapping sync.Mutex // held by mapPages
+	// reported is set once the kernel has reported the residency of this file. That depends on its owner and mode.
+	reported atomic.Bool
 	lookedUp atomic.Uint32 // step of the last lookup
 	// evicted is the last step in which a resident page had disappeared. The kernel is then evicting, and no answer of
 	// the cache is reliable.
@@ -98,28 +102,7 @@ type residency struct {
 	// coldReads counts the drop-behind reads of each region: those in progress in the low bits, the completed
 	// ones above. Their pages are resident for a moment only. Without these counts, another reader could
 	// count them as resident, and fault when it touches them.
-	coldReads regions
-}
-
-type part struct {
-	from, to int64
-	step     atomic.Uint32
-}
-
-const absent = 1 // the lowest bit of a stamp
-
-// regions has a number for each region of a file, nil until the first is stored.
-type regions struct {
-	atomic.Pointer[[]atomic.Uint32]
-}
-
-// of returns the numbers. The first call for a file allocates them.
-func (r *regions) of(m *File) []atomic.Uint32 {
-	if r.Load() == nil {
-		all := make([]atomic.Uint32, (m.size+regionSize-1)>>regionBits)
-		r.CompareAndSwap(nil, &all)
-	}
-	return *r.Load()
+	coldReads table[atomic.Uint32]
 }
 
 // RegionEnd returns the end of the region that contains a byte. One answer of the kernel covers the bytes up to there.
@@ -142,21 +125,23 @@ func (m *File) lookup(off, n int64) (p pagecache.Presence, age uint32) {
 	}
 	stamps := r.stamps.Load()
 	if stamps == nil {
-		return r.lookupPart(off, n, now)
+		return pagecache.Unknown, 0
 	}
 	p = pagecache.InMemory
 	if now-r.evicted.Load() <= maxAge {
 		p = pagecache.Unknown
 	}
 	for i := off >> regionBits; i <= (off+n-1)>>regionBits; i++ {
-		s := (*stamps)[i].Load()
-		old := now - s>>1
-		if old > maxAge || s&absent != 0 && old > maxAbsentAge {
-			return r.lookupPart(off, n, now)
-		}
-		age = max(age, old)
-		if s&absent != 0 {
+		s := stamp((*stamps)[i].Load())
+		age = max(age, s.age(now))
+		switch {
+		case age > maxAge:
+			return pagecache.Unknown, 0
+		case s.value() == allPages:
+		case s.value() == 0 && s.age(now) <= maxAbsentAge:
 			p = pagecache.OnDisk // even if other regions are resident
+		case pagesOf(i, off, off+n)&^s.value() != 0: // at the end of a growing file, they may have been written since
+			return pagecache.Unknown, 0
 		}
 	}
 	if p == pagecache.Unknown {
@@ -165,58 +150,120 @@ func (m *File) lookup(off, n int64) (p pagecache.Presence, age uint32) {
 	return p, age
 }
 
-func (r *residency) lookupPart(off, n int64, now uint32) (pagecache.Presence, uint32) {
-	p := r.part.Load()
-	if p == nil || off < p.from || off+n > p.to {
-		return pagecache.Unknown, 0
+// known reports whether a range is in the file, and the kernel reports its residency.
+func (m *File) known(off, n int64) bool {
+	r := &m.residency
+	if r.watch == nil || off < 0 || n <= 0 || off > m.size-n {
+		return false
 	}
-	if age := now - p.step.Load(); age <= maxAge && now-r.evicted.Load() > maxAge {
-		return pagecache.InMemory, age
+	if r.reported.Load() {
+		return true
 	}
-	return pagecache.Unknown, 0
+	// cachestat fails where mincore gives a wrong answer.
+	if p := r.watch.prober(); p.Fast() || p.Resident(m.file, m.data, off, 1).Known {
+		r.reported.Store(true)
+	}
+	return r.reported.Load()
 }
 
-// Query implements [pagecache.Mapping]. Pages of a drop-behind read count as absent.
-func (m *File) Query(off, n int64) (a pagecache.Answer) {
-	r := &m.residency
-	if r.watch == nil || off < 0 || n <= 0 || off > m.size-n || !r.watch.prober().Known() {
+// Query implements [pagecache.Mapping]. Pages of a drop-behind read count as absent. Touching a range that it reports as
+// resident starts no read-ahead of the kernel.
+func (m *File) Query(off, n int64) pagecache.Answer { return m.query(off, n, false) }
+
+// QueryWritten is a cheaper [File.Query] for bytes that this process has just written. Their pages are not being read,
+// and the kernel has nothing to read ahead after them.
+func (m *File) QueryWritten(off, n int64) pagecache.Answer { return m.query(off, n, true) }
+
+func (m *File) query(off, n int64, written bool) (a pagecache.Answer) {
+	if !m.known(off, n) {
 		return a
 	}
-	now := r.watch.step.Load()
-	var from, to int64
-	var c pagecache.Count
-	var stays bool
-	for size := m.querySize(off, n, now); size >= regionSize; size /= querySteps {
-		from, to = off&^(size-1), min((off+n+size-1)&^(size-1), m.size)
-		c, stays = m.resident(from, to-from)
-		if a.Calls++; c.All() && stays || c.Resident == 0 {
-			break
-		}
+	now := m.residency.watch.step.Load()
+	size := int64(regionSize)
+	if !written {
+		size = m.querySize(off, n, now)
 	}
-	switch {
-	case !c.Known:
-		return a
-	case c.All() && stays:
-		m.stamp(from, to, now<<1)
-	case c.Resident == 0:
-		m.stamp(from, to, now<<1|absent)
-	case stays && (from < off || to > off+n): // the regions are partly resident; the range itself can be completely resident
-		r.mixed.Store(to)
-		c, stays = m.resident(off, n)
+	for ; size >= regionSize; size /= querySteps {
+		from, to := off&^(size-1), min((off+n+size-1)&^(size-1), m.size)
+		c, stays := m.resident(from, to-from)
 		a.Calls++
-		if !c.Known {
+		a.Pages, a.Resident = c.Pages, c.Resident
+		switch {
+		case !c.Known:
+			return pagecache.Answer{Calls: a.Calls}
+		case c.Resident == 0:
+			m.stamp(from, to, newStamp(now, 0))
+			a.Presence = pagecache.OnDisk
+			return a
+		case c.All() && stays && (written || m.admit(from, to, off, n, now)):
+			m.stamp(from, to, newStamp(now, allPages))
+			a.Presence = pagecache.InMemory
 			return a
 		}
-		if c.All() && stays {
-			p := &part{from: off, to: off + n}
-			p.step.Store(now)
-			r.part.Store(p)
-		}
 	}
-	a.Pages, a.Resident = c.Pages, c.Resident
-	a.Presence = pagecache.OnDisk
-	if c.All() && stays {
+	calls := a.Calls
+	a = m.queryPages(off, n, now, written)
+	a.Calls += calls
+	return a
+}
+
+// admit prepares regions whose pages are all in the page cache for a reader of n bytes at off. It returns false if the
+// disk has not delivered them yet. It checks the reader's pages and the last one, which arrives last as a rule.
+// Checking all of them would double the time of a first pass over a resident log.
+func (m *File) admit(from, to, off, n int64, now uint32) bool {
+	if m.allStamped(from, to, allPages, now, maxAge) {
+		return true
+	}
+	if m.residency.watch.prober().Fast() && !(m.delivered(off, off+n) && m.delivered(to-1, to)) {
+		return false
+	}
+	if to-from < maxQuery || !m.nothingToReadAhead(to, to, maxReadAhead/chunkSize) {
+		m.mapPages([][2]int64{{from, to}})
+	}
+	return true
+}
+
+// delivered reports whether no page of a cached range is still being read.
+func (m *File) delivered(from, to int64) bool {
+	return len(pagecache.MappedAbsent(m.data[from-from%pageSize:to])) == 0
+}
+
+// queryPages asks about each page of the regions of a range, which are partly resident.
+func (m *File) queryPages(off, n int64, now uint32, written bool) pagecache.Answer {
+	r := &m.residency
+	from, to := off&^(regionSize-1), min(RegionEnd(off+n-1), m.size)
+	before, sum := m.coldReads(from, to-from)
+	runs, known := r.watch.prober().Runs(m.file, m.data, from, to-from)
+	_, again := m.coldReads(from, to-from)
+	if !known {
+		return pagecache.Answer{Calls: 1}
+	}
+	a := pagecache.Answer{Presence: pagecache.OnDisk, Calls: 1, Pages: countPages(off, off+n)}
+	for _, run := range runs {
+		a.Resident += countPages(max(run[0], off), min(run[1], off+n))
+	}
+	if before || sum != again || written && a.Resident < a.Pages { // the resident pages are about to go, too
+		return a
+	}
+	if a.Resident == a.Pages {
 		a.Presence = pagecache.InMemory
+	}
+	r.mixed.Store(to)
+	stamps, prepared := r.stamps.of(m, regionSize), written
+	for i := from >> regionBits; i<<regionBits < to; i++ {
+		pages := pagesOfRuns(i, runs)
+		if pages == pagesOf(i, 0, m.size) { // the last region can have fewer pages
+			pages = allPages
+		}
+		old := stamp(stamps[i].Load()).resident(now)
+		if old&^pages != 0 {
+			r.evicted.Store(now)
+		}
+		if !prepared && pages&^old != 0 {
+			m.mapPages(runs)
+			prepared = true
+		}
+		stamps[i].Store(uint64(newStamp(now, pages)))
 	}
 	return a
 }
@@ -229,9 +276,12 @@ const (
 )
 
 // querySize returns the size with which a query begins. A large one is useless if its answer is cached already, or will
-// not be trusted.
+// not be trusted. The size is 0 in a partly resident region, where only single pages are of interest.
 func (m *File) querySize(off, n int64, now uint32) int64 {
 	r := &m.residency
+	if pages := stamp(r.stamps.of(m, regionSize)[off>>regionBits].Load()).resident(now); pages != 0 && pages != allPages {
+		return 0
+	}
 	if p, _ := m.lookup(off, n); p != pagecache.Unknown || now-r.evicted.Load() <= maxAge || !r.watch.prober().Fast() {
 		return regionSize
 	}
@@ -243,32 +293,36 @@ func (m *File) querySize(off, n int64, now uint32) int64 {
 }
 
 // stamp sets the stamps of the regions of a range, which begins at a region and ends at one or at the end of the file.
-func (m *File) stamp(from, to int64, s uint32) {
-	stamps := m.residency.stamps.of(m)
+func (m *File) stamp(from, to int64, s stamp) {
+	stamps := m.residency.stamps.of(m, regionSize)
 	for i := from >> regionBits; i < (to+regionSize-1)>>regionBits; i++ {
-		stamps[i].Store(s)
+		stamps[i].Store(uint64(s))
 	}
 }
 
-// refresh queries all regions again that the cache has as resident.
+// allStamped reports whether all regions of a range had exactly these resident pages, at most age steps ago.
+func (m *File) allStamped(from, to int64, pages, now, age uint32) bool {
+	stamps := m.residency.stamps.of(m, regionSize)
+	for i := from >> regionBits; i<<regionBits < to; i++ {
+		if s := stamp(stamps[i].Load()); s.value() != pages || s.age(now) > age {
+			return false
+		}
+	}
+	return true
+}
+
+// refresh queries all regions again that the cache has as resident. Of the partly resident ones, which need a system
+// call each, it queries only the latest: that is usually the end of a growing file.
 func (m *File) refresh() {
 	r := &m.residency
 	stamps, now := r.stamps.Load(), r.watch.step.Load()
-	if p := r.part.Load(); p != nil && now-p.step.Load() <= maxAge {
-		if c, stays := m.resident(p.from, p.to-p.from); !c.All() {
-			r.evicted.Store(now)
-			r.part.CompareAndSwap(p, nil)
-		} else if stays {
-			p.step.Store(now)
-		}
-	}
 	if stamps == nil {
 		return
 	}
-	resident := func(i int) bool {
-		s := (*stamps)[i].Load()
-		return s&absent == 0 && now-s>>1 <= maxAge
+	if end := r.mixed.Load(); end > 0 {
+		m.refreshPages((end-1)>>regionBits, now)
 	}
+	resident := func(i int) bool { return stamp((*stamps)[i].Load()).resident(now) == allPages }
 	for i := 0; i < len(*stamps); i++ {
 		first := i
 		for i < len(*stamps) && resident(i) {
@@ -280,13 +334,32 @@ func (m *File) refresh() {
 	}
 }
 
+// refreshPages queries the pages of a region that were resident.
+func (m *File) refreshPages(region int64, now uint32) {
+	r := &m.residency
+	s := &r.stamps.of(m, regionSize)[region]
+	old := s.Load()
+	pages := stamp(old).resident(now)
+	if pages == 0 {
+		return
+	}
+	from := region << regionBits
+	runs, _ := r.watch.prober().Runs(m.file, m.data, from, min(regionSize, m.size-from))
+	if pages&pagesOf(region, from, m.size)&^pagesOfRuns(region, runs) != 0 {
+		r.evicted.Store(now)
+		s.Store(0)
+	} else if reading, _ := m.coldReads(from, regionSize); !reading {
+		s.CompareAndSwap(old, uint64(newStamp(now, pages)))
+	}
+}
+
 // refreshRange queries regions that were resident: all of them at once and, if pages have disappeared, each
 // half.
 func (m *File) refreshRange(from, to int64, now uint32) {
 	c, stays := m.resident(from, to-from)
 	if c.All() {
 		if stays { // else the old answer expires
-			m.stamp(from, to, now<<1)
+			m.stamp(from, to, newStamp(now, allPages))
 		}
 		return
 	}
@@ -295,7 +368,7 @@ func (m *File) refreshRange(from, to int64, now uint32) {
 	}
 	switch {
 	case c.Known && c.Resident == 0:
-		m.stamp(from, to, now<<1|absent)
+		m.stamp(from, to, newStamp(now, 0))
 	case !c.Known || to-from <= regionSize:
 		m.stamp(from, to, 0)
 	default:

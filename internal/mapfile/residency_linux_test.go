@@ -2,6 +2,7 @@ package mapfile
 
 import (
 	"bytes"
+	"errors"
 	"os"
 	"slices"
 	"strings"
@@ -182,5 +183,84 @@ func TestUseOfMappedPagesCounts(t *testing.T) {
 	}
 	if s := strings.Fields(flags); slices.Contains(s, "rr") || slices.Contains(s, "sr") {
 		t.Errorf("the mapping's flags are%s", flags)
+	}
+}
+
+// MADV_RANDOM must not outlast a query, nor split the mapping for good.
+func TestQueriesLeaveTheMappingAsItWas(t *testing.T) {
+	withFile(t, 8, func(t *testing.T, f *File, _ *pagecache.Prober, _ func()) {
+		load(t, f, regionSize, 3*regionSize/2)
+		f.Query(regionSize, 1)
+		f.Query(2*regionSize, 1)
+		maps, err := os.ReadFile("/proc/self/maps")
+		if n := strings.Count(string(maps), f.Path()); n != 1 {
+			t.Errorf("%d mappings, %v", n, err)
+		}
+	})
+}
+
+func TestPagesOfAPartlyResidentRegionAreCached(t *testing.T) {
+	if 4*pageSize > regionSize {
+		t.Skip("a region has too few pages")
+	}
+	withFile(t, 2, func(t *testing.T, f *File, _ *pagecache.Prober, step func()) {
+		lock(t, f, 2*pageSize)
+		f.Query(0, 1)
+		for range 2 * maxAge {
+			step()
+		}
+		for n, want := range map[int64]pagecache.Presence{pageSize: pagecache.InMemory, pageSize + 1: pagecache.Unknown} {
+			if got, _ := f.Lookup(pageSize, n); got != want {
+				t.Errorf("%d bytes of the second page: %v, want %v", n, got, want)
+			}
+		}
+		if err := errors.Join(unix.Munlock(f.Bytes()), unix.Madvise(f.Bytes(), unix.MADV_DONTNEED)); err != nil {
+			t.Fatal(err)
+		}
+		evict(t, f, f.residency.watch.prober(), pageSize, pageSize)
+		step()
+		if got, _ := f.Lookup(pageSize, 1); got != pagecache.Unknown {
+			t.Errorf("after its eviction: %v", got)
+		}
+	})
+}
+
+// Each pull of a backlog asks whether the next megabytes are resident.
+func TestOutlookOfABacklogIsCached(t *testing.T) {
+	withFile(t, 64, func(t *testing.T, f *File, _ *pagecache.Prober, _ func()) {
+		queries := int64(0)
+		for off := int64(0); off < f.Size(); off += 1000 {
+			mostly, asked := f.MostlyResident(off, f.Size())
+			if mostly {
+				t.Fatalf("resident at %d", off)
+			}
+			if asked {
+				queries++
+			}
+		}
+		if queries > f.Size()/blockSize {
+			t.Errorf("%d queries", queries)
+		}
+	})
+}
+
+func TestOutlookIgnoresPagesOfDropBehindReads(t *testing.T) {
+	for _, resident := range []bool{false, true} {
+		withFile(t, 8, func(t *testing.T, f *File, _ *pagecache.Prober, step func()) {
+			if resident {
+				lock(t, f, f.Size()-pageSize)
+			}
+			if _, err := f.ReadCold(make([]byte, f.Size()), 0, false); err != nil {
+				t.Fatal(err)
+			}
+			f.countColdRead(0, f.Size(), 1) // as if that read went on
+			load(t, f, 0, f.Size())
+			for range maxAge {
+				step()
+			}
+			if mostly, _ := f.MostlyResident(0, f.Size()); mostly != resident {
+				t.Errorf("mostly resident: %v, before the read: %v", mostly, resident)
+			}
+		})
 	}
 }
