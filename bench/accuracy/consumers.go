@@ -81,9 +81,9 @@ func (c *consumer) check() error {
 	return nil
 }
 
-// produce appends a message to each queue a thousand times a second.
+// produce appends a message to each queue 500 times a second.
 func (r *run) produce(ctx context.Context) error {
-	tick := time.NewTicker(time.Millisecond)
+	tick := time.NewTicker(2 * time.Millisecond)
 	defer tick.Stop()
 	for off := r.first; ctx.Err() == nil; off++ {
 		<-tick.C
@@ -148,13 +148,17 @@ func (r *run) pause(ctx context.Context) {
 	}
 }
 
-// replay reads a queue from an offset to its end, and then all of it again and again. Two consumers that read the same
-// part of the log would make it resident for each other, so they begin at different offsets.
-func (r *run) replay(ctx context.Context, group string, queue int32, off int64, filter getmessage.Filter) error {
-	c := r.consumer(group, queue, off)
-	defer c.batch.Release()
-	c.req.Filter = filter
-	for ctx.Err() == nil {
+// replay reads the first n queues in turn from an offset to their ends, and then all of them again and again. Two groups
+// that read the same part of the log would load it for each other, so they begin at different offsets.
+func (r *run) replay(ctx context.Context, group string, n int, off int64, filter getmessage.Filter) error {
+	all := make([]*consumer, n)
+	for q := range all {
+		all[q] = r.consumer(group, int32(q), off)
+		all[q].req.Filter = filter
+		defer all[q].batch.Release()
+	}
+	for i := 0; ctx.Err() == nil; i++ {
+		c := all[i%n]
 		r.pause(ctx)
 		if _, err := c.pull(ctx); err != nil {
 			return err

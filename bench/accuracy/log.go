@@ -21,7 +21,7 @@ import (
 
 const (
 	topic       = "orders"
-	queues      = 4
+	queues      = 8 // the default of mqadmin; their records alternate in the log
 	segmentSize = 64 << 20
 	rareTag     = "rare"
 	rareEach    = 500 // messages of a queue

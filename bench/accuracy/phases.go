@@ -69,7 +69,10 @@ func child(ctx context.Context, text string) error {
 	_, r.begin = s.Bounds()
 	fmt.Printf("\n%-15s %9s %9s %10s %10s %8s %9s %9s %9s %8s %7s\n", p.Policy, "right hot", "wrong hot", "right cold", "wrong cold", "right",
 		"tail", "tail p50", "tail p99", "backlog", "faults")
-	return errors.Join(r.all(ctx, &p), s.Close())
+	if err := errors.Join(r.all(ctx, &p), s.Close()); err != nil {
+		return err
+	}
+	return measureScattered(ctx, &p, x)
 }
 
 func (r *run) all(ctx context.Context, p *plan) error {
@@ -86,10 +89,10 @@ func (r *run) all(ctx context.Context, p *plan) error {
 	each(r.consumeTail)
 	each(r.consumeRecent)
 	each(r.consumeRandom)
-	each(func(ctx context.Context) error { return r.replay(ctx, "replay-1", 1, 0, nil) })
-	each(func(ctx context.Context) error { return r.replay(ctx, "replay-2", 2, r.first/3, nil) })
+	each(func(ctx context.Context) error { return r.replay(ctx, "all-queues", queues, 0, nil) })
+	each(func(ctx context.Context) error { return r.replay(ctx, "one-queue", 1, r.first/3, nil) })
 	each(func(ctx context.Context) error {
-		return r.replay(ctx, "rare", 3, r.first*2/3, getmessage.NewTagFilter(rareTag, false))
+		return r.replay(ctx, "rare", 1, r.first*2/3, getmessage.NewTagFilter(rareTag, false))
 	})
 	each(func(ctx context.Context) error { return r.readForeignFile(ctx, filepath.Join(p.Dir, "..", "foreign")) })
 	each(func(ctx context.Context) error { return r.evict(ctx, p.Dir) })
