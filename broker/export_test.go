@@ -33,3 +33,10 @@ func (b *Broker) UsableSlaves() (n int) {
 
 // ExpireRefusals forgets all refusals, as if their time was over.
 func (b *Broker) ExpireRefusals() { b.expireRefusals(time.Now().Add(time.Hour)) }
+
+// FoundPulls returns the number of pulls that have read messages, including those whose answers are not written yet.
+func (b *Broker) FoundPulls() int64 {
+	b.counts.mu.Lock()
+	defer b.counts.mu.Unlock()
+	return b.counts.found.total
+}

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"sync"
+	"sync/atomic"
 
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/getmessage"
@@ -12,6 +13,8 @@ type longPolls struct {
 	client string // id of the client in its last heartbeat; only the connection's handler uses it
 	// handling keeps the calls of Broker.handle and Broker.gone apart if Options.Wrap postpones requests.
 	handling sync.Mutex
+	// copying counts the connection's pulls that read, or whose unwritten answers have records from disk.
+	copying atomic.Int32
 
 	mu     sync.Mutex
 	pulls  map[*pullRequest]func() bool // each with the function that cancels its wait; guarded by mu

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"strconv"
 	"sync"
 	"time"
@@ -23,6 +24,10 @@ const (
 	// maxPullMessages is the limit of RocketMQ's clients (DefaultMQPushConsumerImpl.checkConfig). If a filter matches
 	// nothing, the store examines as many messages.
 	maxPullMessages = 1024
+	// If a connection has more than maxLargeCopies pulls from disk, further ones get at most smallCopyBytes. A consumer of
+	// 1,000 queues with answers of 256 KiB would reach remoting.Options.MaxMemory, and lose its connection.
+	maxLargeCopies = 64
+	smallCopyBytes = 64 << 10
 )
 
 // zoneField has the zone of a Java client. Source: DynamicalExtFieldRPCHook.
@@ -126,6 +131,21 @@ func (p *pullRequest) checkPosition() {
 	}
 }
 
+// read reads the messages of a pull.
+func (p *pullRequest) read(batch *getmessage.Batch) error {
+	copying := p.longPolls.copying.Add(1)
+	defer p.longPolls.copying.Add(-1)
+	if copying > maxLargeCopies {
+		p.req.MaxBytes = min(cmp.Or(p.req.MaxBytes, smallCopyBytes), smallCopyBytes)
+	}
+	began := time.Now()
+	if err := p.b.store.Get(p.b.ctx, &p.req, batch); err != nil {
+		return err
+	}
+	p.b.counts.addRead(time.Since(began))
+	return nil
+}
+
 // serve reads messages, and answers the pull or starts a long poll.
 func (p *pullRequest) serve() {
 	b := p.b
@@ -133,13 +153,15 @@ func (p *pullRequest) serve() {
 	batch := batches.Get().(*getmessage.Batch)
 	defer batches.Put(batch)
 	defer batch.Release()
-	began := time.Now()
-	if err := b.store.Get(b.ctx, &p.req, batch); err != nil {
+	if err := p.read(batch); err != nil {
 		p.id.offset = p.req.Offset // the consumer may have been moved
 		b.refusePull(p.ticket, p.id, err)
 		return
 	}
-	b.counts.addRead(time.Since(began))
+	if batch.Decision.Cold {
+		p.longPolls.copying.Add(1)
+		defer p.longPolls.copying.Add(-1)
+	}
 	status, remark := routing.Status(batch.Status), batch.Status.String() // both enumerations have the same order
 	switch {
 	case p.moved:

@@ -1,0 +1,51 @@
+package broker_test
+
+import (
+	"encoding/binary"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/warmlog/warmlog/broker"
+	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/storetest"
+)
+
+// A consumer has a pull for each of many queues, and the disk is faster than its connection. The answers that wait must not
+// reach the memory limit, which would close the connection.
+func TestManyColdPullsKeepTheirConnection(t *testing.T) {
+	const pulls = 400
+	o := broker.Options{Dir: t.TempDir()}
+	o.Remoting.MaxMemory, o.Store.Limits.DiskBytes = 128<<20, 256<<10
+	b := begin(t, o)
+	c := connect(t, b)
+	for range 80 {
+		c.send("Orders", 0, strings.Repeat("x", 30<<10))
+	}
+	must(t, b.Close())
+	f, err := os.Open(filepath.Join(o.Dir, "commitlog", "00000000000000000000"))
+	must(t, err)
+	defer f.Close()
+	storetest.Evict(t, f)
+	b = open(t, o)
+
+	conn, err := net.Dial("tcp", b.Address())
+	must(t, err)
+	defer conn.Close()
+	var requests []byte
+	for range pulls {
+		requests = remoting.Append(requests, command(remoting.PullMessage, pullFields("billing", "Orders", 0, 0, 0)...))
+	}
+	_, err = conn.Write(requests)
+	must(t, err)
+	until(func() bool { return b.FoundPulls() >= pulls*3/4 }) // full answers would exceed the limit now
+	for range pulls {
+		var size uint32
+		must(t, binary.Read(conn, binary.BigEndian, &size))
+		_, err := io.CopyN(io.Discard, conn, int64(size))
+		must(t, err)
+	}
+}
