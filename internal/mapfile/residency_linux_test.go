@@ -264,3 +264,18 @@ func TestOutlookIgnoresPagesOfDropBehindReads(t *testing.T) {
 		})
 	}
 }
+
+func TestQueryDoesNotCountPagesBeingRead(t *testing.T) {
+	early := 0
+	for range 20 {
+		withFile(t, 32, func(t *testing.T, f *File, _ *pagecache.Prober, _ func()) {
+			pagecache.Prefetch(f.File(), 0, f.Size())
+			if f.Query(0, f.Size()).Presence == pagecache.InMemory && len(pagecache.MappedAbsent(f.Bytes())) > 0 {
+				early++
+			}
+		})
+	}
+	if early > 1 { // the kernel can evict a page at any time
+		t.Errorf("%d answers came before the disk had delivered the pages", early)
+	}
+}

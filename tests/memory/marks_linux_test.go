@@ -136,6 +136,23 @@ func TestReadsOfOtherProgramsStartNoReadAhead(t *testing.T) {
 	}
 }
 
+// Far from the first absent page, readers take no precautions against marks.
+func TestLongReadOfAnotherProgramStartsNoReadAhead(t *testing.T) {
+	l := newBacklog(t, t.TempDir(), 64<<20, 1, 30_000)
+	s := l.openCold(t, getmessage.Hybrid)
+	leaveMark(t, l.segment.Name(), 0, 40<<20+3500<<10)
+	before := cachedPages(t, l.segment)
+	for _, r := range l.Of("t", 0) {
+		_, _, err := s.Record(r.Offset, nil)
+		must(t, err)
+	}
+	replayQueue(t, s, l.size)
+	must(t, s.Close())
+	if after := cachedPages(t, l.segment); after > before {
+		t.Errorf("%d pages were cached, now %d are", before, after)
+	}
+}
+
 func TestReadOfAQueueFileStartsNoReadAhead(t *testing.T) {
 	l := newBacklog(t, t.TempDir(), 8<<20, 1, 40)
 	queue := openFile(t, filepath.Join(l.Dir(), "consumequeue/t/0/00000000000000000000"))
