@@ -1,6 +1,7 @@
 package mapfile
 
 import (
+	"math"
 	"runtime"
 
 	"github.com/warmlog/warmlog/internal/fsutil"
@@ -27,6 +28,7 @@ func (m *File) nothingToReadAhead(from, to int64, queries int) bool {
 		return false
 	}
 	chunks, now := r.chunks.of(m, chunkSize), r.watch.step.Load()
+	end := int64(0) // of the cached pages
 	for i := from / chunkSize; i*chunkSize < min(to+maxReadAhead, m.size); i++ {
 		s := stamp(chunks[i].Load())
 		if s.age(now) > maxAbsentAge {
@@ -34,30 +36,34 @@ func (m *File) nothingToReadAhead(from, to int64, queries int) bool {
 				return false
 			}
 			queries--
-			s = newStamp(now, 0)
-			if m.dataCached(i*chunkSize, min((i+1)*chunkSize, m.size)) {
-				s = newStamp(now, 1)
-			}
+			s = newStamp(now, m.cachedData(i*chunkSize, min((i+1)*chunkSize, m.size)))
 			chunks[i].Store(uint64(s))
 		}
-		if s.value() == 0 {
+		if s.value() == dataOnDisk {
 			return false
 		}
+		if s.value() > 0 {
+			end = i*chunkSize + int64(s.value())
+		}
 	}
-	return true
+	// The file may have been evicted since. The kernel would load all of it again before these answers expire.
+	return end <= to || r.watch.prober().Cached(m.file, m.data, end-1, 1).All()
 }
 
-// dataCached reports whether a range is in the page cache, except for an end that was never written.
-func (m *File) dataCached(from, to int64) bool {
+const dataOnDisk = math.MaxUint32
+
+// cachedData returns the number of bytes at the beginning of a chunk that are in the page cache, if the rest was never
+// written. Otherwise it returns dataOnDisk.
+func (m *File) cachedData(from, to int64) uint32 {
 	c, stays := m.resident(from, to-from)
-	if !c.All() {
-		n := c.Resident * pageSize
-		if !c.Known || fsutil.DataFrom(m.file, from+n) < to {
-			return false
-		}
+	n := min(c.Resident*pageSize, to-from)
+	if c.Known && !c.All() && fsutil.DataFrom(m.file, from+n) >= to {
 		c, stays = m.resident(from, n)
 	}
-	return c.All() && stays
+	if !c.All() || !stays {
+		return dataOnDisk
+	}
+	return uint32(n)
 }
 
 // mapPages enters resident ranges into the page table, so that touching them causes no page fault. The ranges ascend

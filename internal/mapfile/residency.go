@@ -88,7 +88,7 @@ type residency struct {
 	stamps stamps
 	// blocks has the number of resident pages of each block: see [File.MostlyResident].
 	blocks stamps
-	// chunks has 1 for each chunk without data on disk: see [File.nothingToReadAhead].
+	// chunks has the result of [File.cachedData] for each chunk.
 	chunks  stamps
 	mapping sync.Mutex // held by mapPages
 	// reported is set once the kernel has reported the residency of this file. That depends on its owner and mode.
@@ -302,9 +302,12 @@ func (m *File) stamp(from, to int64, s stamp) {
 
 // allStamped reports whether all regions of a range had exactly these resident pages, at most age steps ago.
 func (m *File) allStamped(from, to int64, pages, now, age uint32) bool {
-	stamps := m.residency.stamps.of(m, regionSize)
+	stamps := m.residency.stamps.Load()
+	if stamps == nil {
+		return false
+	}
 	for i := from >> regionBits; i<<regionBits < to; i++ {
-		if s := stamp(stamps[i].Load()); s.value() != pages || s.age(now) > age {
+		if s := stamp((*stamps)[i].Load()); s.value() != pages || s.age(now) > age {
 			return false
 		}
 	}

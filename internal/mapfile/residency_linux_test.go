@@ -279,3 +279,16 @@ func TestQueryDoesNotCountPagesBeingRead(t *testing.T) {
 		t.Errorf("%d answers came before the disk had delivered the pages", early)
 	}
 }
+
+func TestMarksCountAgainRightAfterAnEviction(t *testing.T) {
+	withFile(t, 8, func(t *testing.T, f *File, p *pagecache.Prober, _ func()) {
+		load(t, f, 0, f.Size())
+		if !f.nothingToReadAhead(0, 1, 1) {
+			t.Skip("needs cachestat and a resident file")
+		}
+		evict(t, f, p, 0, f.Size())
+		if f.nothingToReadAhead(0, 1, 1) {
+			t.Error("the answer from before the eviction applies")
+		}
+	})
+}
