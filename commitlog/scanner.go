@@ -255,12 +255,12 @@ func (s *Scanner) fill(n int) ([]byte, error) {
 }
 
 // read reads from the current segment. A short scan of old records leaves no pages in the page cache. A long one needs
-// the kernel's read-ahead for its speed, and the end of the log belongs into the cache.
+// the kernel's read-ahead for its speed. A scan up to the limit searches the end of the log, which readers need next.
 func (s *Scanner) read(b []byte, at int64) (int, error) {
-	short := s.scanned < maxBlock && s.pos < min(s.log.Max(), s.log.Fresh())
+	short := s.scanned < maxBlock && s.pos < s.log.Fresh() && s.to < s.log.Limit()
 	s.scanned += int64(len(b))
 	if s.bypass || short {
-		return s.file.ReadCold(b, at, s.log.direct(s.seg))
+		return s.file.ReadCold(b, at, s.bypass && s.log.direct(s.seg))
 	}
 	return s.file.ReadAt(b, at)
 }
@@ -360,8 +360,7 @@ func (s *Scanner) Reread() bool {
 func (l *Log) LastStarted() *Segment {
 	segments := l.Segments()
 	for i := len(segments) - 1; i >= 0; i-- {
-		s := l.Scan(segments[i].Base, segments[i].End(), true)
-		s.BypassCache()
+		s := l.Scan(segments[i].Base, segments[i].Base+1, true)
 		ok := s.Next()
 		s.Close()
 		if ok && s.at == segments[i].Base {
