@@ -5,6 +5,7 @@ import (
 	"os"
 	"strings"
 
+	_ "github.com/warmlog/warmlog/internal/only64" // device numbers need Unix
 	"golang.org/x/sys/unix"
 )
 
