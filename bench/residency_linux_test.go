@@ -36,7 +36,7 @@ func BenchmarkResidency(b *testing.B) {
 			b.ReportAllocs()
 			alternate(b, 1, func(n int) {
 				for range n {
-					if c := p.Resident(f, mapping, 0, pages*page); !c.All() {
+					if c := p.Cached(f, mapping, 0, pages*page); !c.All() {
 						b.Fatalf("%+v", c)
 					}
 				}

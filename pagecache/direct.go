@@ -52,8 +52,8 @@ func (p *Prober) ReadDirect(f, direct *os.File, mapping, b []byte, off int64) (i
 // bounceBuffers are for direct reads that are not aligned.
 var bounceBuffers = sync.Pool{New: func() any { return new(Aligned(512 << 10)) }}
 
-// alignment returns the alignment that a direct read needs.
-func (p *Prober) alignment() int {
+// Alignment returns the alignment with which a direct read needs no copy, once [Prober.Direct] has succeeded.
+func (p *Prober) Alignment() int {
 	if p.wholeBlocks.Load() {
 		return DirectAlign
 	}
@@ -61,7 +61,7 @@ func (p *Prober) alignment() int {
 }
 
 func (p *Prober) readDirect(f *os.File, b []byte, off int64) (n int, err error) {
-	if (address(b)|int(off)|len(b))%p.alignment() == 0 {
+	if (address(b)|int(off)|len(b))%p.Alignment() == 0 {
 		if n, err = p.readBlocks(f, b, off); !errors.Is(err, syscall.EINVAL) {
 			return n, err
 		}
