@@ -427,23 +427,30 @@ func (s *State) replayRecord(v *message.View) error {
 		s.apply(changes, 0, 0)
 		return nil
 	}
-	at := v.PhysicalOffset() + int64(v.Size())
-	_, end := s.j.store.Bounds()
-	var head [message.BlankSize]byte
-	if _, err := s.j.store.ReadRaw(at, head[:]); err != nil {
-		return err
-	}
-	if size, magic := message.Size(head[:]); magic == message.MagicBlank {
-		at += int64(size)
-	}
-	if at >= end {
+	next, err := s.recordAfter(v)
+	if errors.Is(err, warmlog.ErrBeyond) {
 		return nil
 	}
-	var next message.View
-	next, s.buf, err = s.j.store.Record(at, s.buf)
 	// The records of one append have one store time.
 	if err == nil && next.StoreTimestamp() == v.StoreTimestamp() && fingerprint(MessageOf(&next)) == h.Message {
-		s.apply(changes, at, int64(next.Size()))
+		s.apply(changes, next.PhysicalOffset(), int64(next.Size()))
 	}
 	return err
+}
+
+// recordAfter returns the record that follows another one, maybe in the next segment.
+func (s *State) recordAfter(v *message.View) (next message.View, err error) {
+	at := v.PhysicalOffset() + int64(v.Size())
+	next, s.buf, err = s.j.store.Record(at, s.buf)
+	if err == nil || errors.Is(err, warmlog.ErrBeyond) {
+		return next, err
+	}
+	var head [message.BlankSize]byte
+	if _, err := s.j.store.ReadRaw(at, head[:]); err != nil {
+		return next, err
+	}
+	if size, magic := message.Size(head[:]); magic == message.MagicBlank {
+		next, s.buf, err = s.j.store.Record(at+int64(size), s.buf)
+	}
+	return next, err
 }
