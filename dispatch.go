@@ -520,6 +520,7 @@ func (d *dispatcher) deleteQueues() {
 
 // back moves the dispatched position back after a truncation. d.mu is held.
 func (d *dispatcher) back(off int64) {
+	d.store.readAhead.Reset()
 	clear(d.doubts)
 	d.pos.Store(min(d.pos.Load(), off))
 	d.addRewind(off, d.store.queues.All())

@@ -300,6 +300,8 @@ type Stats struct {
 	UnlinkedBytes int64 // of deleted segments that readers hold
 	// Conditions are the current restrictions and warnings.
 	Conditions []Condition
+	// Cold has the memory and the work of readers of old messages.
+	Cold ColdStats
 }
 
 // OnDisk has the offsets up to which the store is on disk.
@@ -315,6 +317,7 @@ func (s *Store) Stats() Stats {
 		_ = s.refresh(context.Background()) // Replica.Ends reports the error
 	}
 	st := Stats{Conditions: s.conditions(), Segments: len(s.log.Segments()), OpenFiles: s.cache.Open(), UnlinkedBytes: s.log.Unlinked()}
+	st.Cold = s.coldStats()
 	for q := range s.queues.Each {
 		if q.Exists() {
 			st.Queues++

@@ -21,6 +21,7 @@ func TestOpenNamesInvalidOptions(t *testing.T) {
 		"MaxUnsynced":     {MaxUnsynced: -1},
 		"Durability":      {Durability: 9},
 		"Role":            {Role: 9},
+		"ReadAheadBytes":  {ReadAheadBytes: -1},
 		"DiskBytes":       {Limits: getmessage.Limits{DiskBytes: -1}},
 		"Retention":       {Retention: warmlog.Retention{MaxAge: -time.Second}},
 		"Readers":         {Retention: warmlog.Retention{KeepUnread: true}},

@@ -19,6 +19,9 @@ func layerOf(path string) int {
 	if name == "internal/keyindex" {
 		return 2
 	}
+	if name == "internal/readahead" {
+		return 3
+	}
 	switch first, _, _ := strings.Cut(name, "/"); first {
 	case "":
 		return 4

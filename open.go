@@ -15,6 +15,7 @@ import (
 	"github.com/warmlog/warmlog/internal/keyindex"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/mapfile"
+	"github.com/warmlog/warmlog/internal/readahead"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/pagecache"
 	"github.com/warmlog/warmlog/progress"
@@ -53,8 +54,10 @@ func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 	if err != nil {
 		return nil, err
 	}
-	s.reader = &getmessage.Reader{Log: s.log, Limits: o.Limits, Threshold: s.threshold.Bytes, Policy: o.Policy, Strict: o.Strict,
-		ColdRead: s.observers.coldRead}
+	s.readAhead = readahead.New(s.log, readahead.Options{Direct: true, Observe: s.observers.coldRead, ReadingQueues: mapfile.CopiesOf(s.cache).Loading})
+	s.applyReadAheadBudget()
+	s.reader = &getmessage.Reader{Log: &cachedLog{s.log, s.readAhead}, Limits: o.Limits, Threshold: s.threshold.Bytes, Policy: o.Policy,
+		Strict: o.Strict, IncludeLoaded: o.defaultDiskLimits}
 	s.reader.SetRole(o.Role)
 	s.waiters = s.newWaiters()
 	s.dispatch = newDispatcher(s)

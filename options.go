@@ -68,6 +68,10 @@ type Options struct {
 	// Memory sets the threshold for Policy: the part of the log that is expected to be in the page cache. The
 	// default is 40 % of the memory that this process may use.
 	Memory pagecache.ThresholdOptions
+	// ReadAheadBytes is the memory that all readers of old messages share, for parts of the log and of queues that were
+	// read ahead. It is taken as needed, and returned after a few idle seconds. 0: a sixteenth of the memory that this process
+	// may use, at most 1 GiB. Below 2 MiB, the log may not be read ahead at all.
+	ReadAheadBytes int64
 	// KeepCold leaves pages that pulls, followers and searches read from disk in the page cache. By default
 	// they are dropped, so that a consumer of old messages does not evict the newest.
 	KeepCold bool
@@ -98,6 +102,8 @@ type Options struct {
 
 	// elapsed is the monotonic time, which reveals steps of the clock. It is nil if Clock is set.
 	elapsed func() time.Duration
+	// defaultDiskLimits is set if the caller has set neither of the limits for records from disk.
+	defaultDiskLimits bool
 }
 
 // Events are callbacks of a store. Each may be nil.
@@ -133,6 +139,7 @@ const (
 func (o Options) withDefaults() (Options, error) {
 	var faults []error
 	var err error
+	o.defaultDiskLimits = o.Limits.DiskBytes == 0 && o.Limits.DiskMessages == 0
 	if o.Limits, err = o.Limits.WithDefaults(); err != nil {
 		faults = append(faults, fmt.Errorf("Options.Limits: %w", err))
 	}
@@ -165,6 +172,9 @@ func (o Options) withDefaults() (Options, error) {
 	}
 	if o.LockWait < 0 {
 		faults = append(faults, fmt.Errorf("Options.LockWait is %v, must not be negative", o.LockWait))
+	}
+	if o.ReadAheadBytes < 0 {
+		faults = append(faults, fmt.Errorf("Options.ReadAheadBytes is %d, must not be negative", o.ReadAheadBytes))
 	}
 	if o.MaxUnsynced < 0 {
 		faults = append(faults, fmt.Errorf("Options.MaxUnsynced is %d, must not be negative", o.MaxUnsynced))

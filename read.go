@@ -9,11 +9,12 @@ import (
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/readahead"
 	"github.com/warmlog/warmlog/message"
 )
 
 // Messages iterates over the messages of a queue, from an offset (or the first message) to its current end.
-// Unlike [Store.Get] it reads with system calls, touches no mapped page, and verifies checksums.
+// Unlike [Store.Get] it reads with system calls, touches no mapped page of the log, and verifies checksums.
 //
 // A view is valid until the next iteration. For a corrupt message, the error is a *message.CorruptionError,
 // and the iteration continues. Any other error ends it.
@@ -30,6 +31,8 @@ func (s *Store) Messages(ctx context.Context, topic string, id int32, from int64
 			return
 		}
 		r := messageReader{store: s, ctx: ctx, q: q}
+		// Its last buffer is left to the garbage collector, so that the last view stays valid after the loop.
+		r.cold.request = readahead.Request{Name: readahead.Name{Topic: topic, QueueID: id}, Queue: q, End: high}
 		for off := max(from, low); off < high; off++ {
 			v, err := r.read(off)
 			if errors.Is(err, commitlog.ErrGone) || errors.Is(err, commitlog.ErrBeyond) { // deleted or truncated since
@@ -61,6 +64,7 @@ type messageReader struct {
 	buf        []byte // of the current record
 	entries    []byte // read-ahead of the queue
 	entriesOff int64  // offset of the first entry
+	cold       coldMessages
 }
 
 // entriesAhead is the number of queue entries in one read.
@@ -113,9 +117,13 @@ func (r *messageReader) record(e consumequeue.Entry, off int64) error {
 	if !e.Real() || e.End() > r.store.log.Max() {
 		return r.q.Corruption(off, consumequeue.ErrEntry)
 	}
-	var err error
-	if r.view, r.buf, err = r.store.log.ReadRecord(e.Offset, e.Size, r.buf); err != nil {
-		return err
+	var found bool
+	r.view, found = r.cold.record(r.ctx, r.store, r.entries[(off-r.entriesOff)*consumequeue.EntrySize:], off)
+	if !found {
+		var err error
+		if r.view, r.buf, err = r.store.log.ReadRecord(e.Offset, e.Size, r.buf); err != nil {
+			return err
+		}
 	}
 	if !r.view.Is(r.q.Topic(), r.q.ID(), off) {
 		return r.store.log.Corruption(e.Offset, message.ErrOtherEntry)
@@ -203,7 +211,7 @@ func (s *Store) Record(off int64, buf []byte) (message.View, []byte, error) {
 	if s.closed.Load() {
 		return message.View{}, buf, ErrClosed
 	}
-	v, buf, err := s.log.ReadRecord(off, 0, buf)
+	v, buf, err := s.readRecord(off, buf)
 	if err != nil {
 		return v, buf, fmt.Errorf("record at %d: %w", off, err)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/internal/keyindex"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/mapfile"
+	"github.com/warmlog/warmlog/internal/readahead"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/pagecache"
 )
@@ -54,6 +55,7 @@ type Store struct {
 	threshold    *pagecache.Threshold
 	index        *keyindex.Index
 	reader       *getmessage.Reader
+	readAhead    *readahead.Cache
 	waiters      *getmessage.Waiters
 	retention    atomic.Pointer[Retention] // replaces options.Retention
 	replicas     atomic.Pointer[replicas]  // nil: appends do not wait for other stores
@@ -321,6 +323,7 @@ func (s *Store) close() error {
 // closeFiles closes the files that are open for reading.
 func (s *Store) closeFiles() {
 	s.reader.Close()
+	mapfile.CopiesOf(s.cache).Clear()
 	for _, q := range s.queues.All() {
 		q.Close()
 	}
@@ -343,6 +346,7 @@ func (s *Store) keepThreshold(ctx context.Context) {
 			if err := s.threshold.Refresh(); err != nil {
 				s.options.Logger.Warn("cannot refresh the memory limits", "error", err)
 			}
+			s.applyReadAheadBudget()
 			s.cache.SetLimit(mapfile.DefaultLimit())
 			if time.Since(swept) >= idleInterval {
 				s.cache.Sweep()

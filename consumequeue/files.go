@@ -35,6 +35,8 @@ type file struct {
 	first int64 // offset of its first entry
 	slot  *mapfile.Slot
 	image []byte // replaces the content, if not nil: see builder.flush
+	// One of reading is held while a block is read from disk. It depends on the block.
+	reading [7]sync.Mutex
 }
 
 // path returns the path of the file that begins with an offset.
@@ -74,7 +76,7 @@ func (f *files) set(first int64, image []byte) *file {
 	if last := f.open.Load(); last != nil {
 		open = slices.Clone(*last)
 	}
-	next := &file{first, f.cache.Slot(f.path(first), f.per*EntrySize, mapfile.ReadOnly), image}
+	next := &file{first: first, slot: f.cache.Slot(f.path(first), f.per*EntrySize, mapfile.ReadOnly), image: image}
 	if i, ok := find(open, first); ok {
 		defer open[i].slot.Close()
 		open[i] = next
@@ -171,40 +173,9 @@ func (f *files) slice(off, end int64) ([]byte, interface{ Release() }, error) {
 		return file.Bytes()[from:to:to], file, nil
 	}
 	defer file.Release()
-	b, err := one.block(file, from/EntrySize, limit, f.per)
-	if err != nil {
-		return nil, nil, err
-	}
-	entries := b.bytes[min(from-b.first*EntrySize, int64(len(b.bytes))):]
-	return entries[:min(int64(len(entries)), limit-from)], nil, nil
-}
-
-// block is a block of entries that were read from disk. The file cache keeps some blocks, so that a consumer with a
-// backlog reads the queue once for many pulls, and leaves no page of it in the page cache. Immutable.
-type block struct {
-	first int64 // entry of the file
-	bytes []byte
-}
-
-// blockEntries is the size of a block: 20 KiB, a multiple of the size of an entry and of the alignment of
-// direct I/O.
-const blockEntries = 5 * pagecache.DirectAlign / EntrySize
-
-// block returns the block with an entry of the file. It leaves out bytes from limit on, which may not be written yet.
-func (one *file) block(file *mapfile.File, at, limit, per int64) (*block, error) {
-	first := at - at%blockEntries
-	if b, _ := one.slot.Value(first).(*block); b != nil && (at+1-first)*EntrySize <= int64(len(b.bytes)) {
-		return b, nil
-	}
-	b := &block{first, pagecache.Aligned(int(min(blockEntries, per-first)) * EntrySize)}
-	full := limit == per*EntrySize // the file does not change any more
-	n, err := file.ReadCold(b.bytes, first*EntrySize, full)
-	if err != nil && !errors.Is(err, io.EOF) {
-		return nil, err
-	}
-	b.bytes = b.bytes[:min(int64(n-n%EntrySize), limit-first*EntrySize)]
-	one.slot.SetValue(first, b)
-	return b, nil
+	entries, err := f.readCold(one, file, from, limit)
+	n := min(int64(len(entries)), limit-from)
+	return entries[:n-n%EntrySize], nil, err
 }
 
 // dataEnd returns the offset after the last entry of a file that can have been written, according to the file system.

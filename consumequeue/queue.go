@@ -226,7 +226,11 @@ func (q *Queue) Read(off, n int64, buf []byte) ([]byte, error) {
 	if tail, ok := st.tailFrom(off); ok {
 		return append(buf[:0], tail[:min(int64(len(tail)), n*EntrySize)]...), nil
 	}
-	return q.files.read(off, min(n, st.flushed()-off), buf, false)
+	n = min(n, st.flushed()-off)
+	if copied := q.files.copied(off); n > 0 && len(copied) > 0 {
+		return append(buf[:0], copied[:min(int64(len(copied)/EntrySize), n)*EntrySize]...), nil
+	}
+	return q.files.read(off, n, buf, false)
 }
 
 // FileEntry returns the entry that the files have at any offset, or the zero Entry if they have none.

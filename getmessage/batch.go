@@ -30,6 +30,7 @@ type Batch struct {
 	pin      Ref   // of the queue entries that Get reads
 	released bool  // since the last Get
 	memory   releasedMemory
+	cold     coldRecords
 	slices   [][]byte    // for WriteFrame
 	unsent   net.Buffers // likewise
 }
@@ -46,6 +47,9 @@ func (b *Batch) Records() []message.View {
 func (b *Batch) Release() {
 	b.memory.protect(b)
 	b.unpin()
+	if b.cold.request.Queue != nil {
+		b.cold.release()
+	}
 	for i, ref := range b.refs {
 		ref.Release()
 		b.refs[i] = nil

@@ -2,124 +2,111 @@ package getmessage
 
 import (
 	"context"
-	"time"
+	"slices"
 
 	"github.com/warmlog/warmlog/consumequeue"
-	"github.com/warmlog/warmlog/message"
-	"github.com/warmlog/warmlog/pagecache"
+	"github.com/warmlog/warmlog/internal/readahead"
 )
 
-const (
-	// maxGap is the largest gap between two records of a batch that one read spans. The gap contains records
-	// of other queues.
-	maxGap = 4 << 10
-	// maxTrusted is the size up to which a record is read without checking its head first. The size comes from
-	// the queue, which may be corrupt.
-	maxTrusted = 1 << 20
-	// minOverlap is the number of bytes that a read in the background shares with the read before.
-	minOverlap = 8 << 10
-)
+// coldRecords are the records that a pull has read by system call, and not yet examined.
+type coldRecords struct {
+	request readahead.Request
+	readahead.Cursor
+	last bool // the batch ends after them
+}
 
-// readCold makes the bytes of a record available by system call. The same read includes the next records of this batch.
-func (s *scan) readCold(ctx context.Context, e consumequeue.Entry) error {
-	if s.copied && e.Offset >= s.base && e.End() <= s.base+int64(len(s.data)) {
-		return nil
-	}
-	buf := s.ahead.get(s.reader, s.mapping, e.Offset, e.End())
-	if buf == nil {
-		var err error
-		if buf, err = s.read(ctx, e); err != nil {
-			return err
+// release ends all references to memory of others.
+func (c *coldRecords) release() {
+	c.Cursor = readahead.Cursor{}
+	c.request.Queue, c.request.Filter = nil, nil
+}
+
+// cache returns the cache for reads from disk. A store supplies the one that all of its readers share.
+func (r *Reader) cache() *readahead.Cache {
+	r.openCache.Do(func() {
+		if log, ok := r.Log.(interface{ ReadAhead() *readahead.Cache }); ok {
+			r.shared = log.ReadAhead()
+		} else {
+			r.shared = readahead.New(r.Log, readahead.Options{Budget: ownCacheBytes, Observe: r.ColdRead})
 		}
+	})
+	return r.shared
+}
+
+// ownCacheBytes is the memory budget of a Reader without a store.
+const ownCacheBytes = 64 << 20
+
+// Close waits for the reads that run in the background, and returns their memory. Call it before the log is closed.
+func (r *Reader) Close() { r.cache().Close() }
+
+// loadCold makes a copy of a record available. It returns full if the record is left for the next pull.
+func (s *scan) loadCold(ctx context.Context, e consumequeue.Entry, off int64) (full bool, err error) {
+	c := &s.b.cold
+	record := c.Find(e)
+	if record == nil {
+		if len(s.b.records) > 0 && s.extendsCold() && (c.last || s.exceedsDisk(len(s.b.records)+1, s.b.Bytes+int64(e.Size))) {
+			return true, nil
+		}
+		if err := s.readCold(ctx, e, off); err != nil {
+			return false, err
+		}
+		record = c.Find(e)
+	}
+	s.base, s.data = e.Offset, record
+	return false, nil
+}
+
+// extendsCold reports whether loaded records may exceed the limits for records from disk.
+func (s *scan) extendsCold() bool { return s.IncludeLoaded && s.Policy != Distance }
+
+func (s *scan) exceedsDisk(count int, bytes int64) bool {
+	return count > s.Limits.DiskMessages || bytes > s.Limits.DiskBytes
+}
+
+// readCold reads the record of an entry, and those after it that fit into the batch.
+func (s *scan) readCold(ctx context.Context, e consumequeue.Entry, off int64) error {
+	c := &s.b.cold
+	s.releaseRejected()
+	c.release()
+	r := &c.request
+	r.Name, r.Queue, r.End, r.Filter = s.reader, s.q, s.b.MaxOffset, s.filter
+	r.Spans, r.Need = s.wanted(r.Spans[:0], e, off)
+	buf, n, err := s.cache().Read(ctx, r)
+	if err != nil {
+		return err
 	}
 	s.b.refs = append(s.b.refs, buf)
-	s.base, s.data, s.copied = buf.from, buf.bytes, true
-	if buf.end() < e.End() {
-		return message.ErrTruncated
-	}
+	s.buffer, s.beforeBuffer = buf, len(s.b.records)
+	c.Cursor = readahead.Cursor{Spans: r.Spans[:n], Bytes: buf.Bytes}
+	c.last = n < r.Need && r.Spans[n].To <= s.segmentEnd
 	return nil
 }
 
-// read reads a record and the bytes after it in the segment. It reads whole blocks, which a device can write
-// directly to the buffer.
-func (s *scan) read(ctx context.Context, e consumequeue.Entry) (*buffer, error) {
-	if buf := s.ahead.awaitNext(ctx, s.reader, s.mapping, e.Offset, e.End()); buf != nil {
-		s.keep(buf, e)
-		return buf, nil
+// releaseRejected releases the last buffer if the filter has rejected all of its records.
+func (s *scan) releaseRejected() {
+	if s.buffer != nil && s.beforeBuffer == len(s.b.records) {
+		i := slices.Index(s.b.refs, Ref(s.buffer))
+		s.b.refs = slices.Delete(s.b.refs, i, i+1)
+		s.buffer.Release()
+		s.buffer = nil
 	}
-	if e.Size > maxTrusted {
-		head, err := s.readBuffer(ctx, s.reader.group, e.Offset, message.BlankSize)
-		if err != nil {
-			return nil, err
-		}
-		defer head.Release()
-		if size, _ := message.Size(head.memory); len(head.bytes) < message.BlankSize || size != e.Size {
-			return nil, message.ErrOtherEntry
-		}
-	}
-	const block = pagecache.Sector
-	needed := s.extent(e) - e.Offset
-	size := s.ahead.size(s.reader, e.Offset, needed)
-	from := e.Offset - (e.Offset-s.segmentBase)%block
-	to := max(e.Offset+needed, from+size)
-	to = min(to+(block-(to-s.segmentBase)%block)%block, s.segmentEnd)
-	buf, err := s.readBuffer(ctx, s.reader.group, from, to-from)
-	if err == nil && size > needed {
-		s.keep(buf, e)
-	}
-	return buf, err
 }
 
-// keep keeps a buffer for the reader's next pulls. If it has the full size, the next read starts in the background. Both
-// overlap, so that the next buffer has the record that this one cuts, unless that is much larger than the record of e.
-func (s *scan) keep(buf *buffer, e consumequeue.Entry) {
-	s.ahead.put(s.reader, s.mapping, buf)
-	overlap := (int64(e.Size)/minOverlap + 1) * minOverlap
-	if len(buf.bytes) < maxReadAhead || overlap > maxReadAhead/4 || buf.end() >= s.segmentEnd {
-		return
-	}
-	r, group, from := s.Reader, s.reader.group, buf.end()-overlap
-	s.ahead.startNext(s.reader, s.mapping, func() *buffer {
-		next, _ := r.readBuffer(context.Background(), group, from, maxReadAhead) // the pull that needs it reads again
-		return next
-	})
-}
-
-// readBuffer reads up to n bytes of one segment, when it is the turn of a consumer group.
-func (r *Reader) readBuffer(ctx context.Context, group string, from, n int64) (*buffer, error) {
-	began := time.Now()
-	if err := r.scheduler.acquire(ctx, group); err != nil {
-		return nil, err
-	}
-	defer r.scheduler.release()
-	buf := newBuffer(int(n))
-	read, err := r.Log.ReadCold(buf.bytes, from)
-	if err != nil {
-		buf.Release()
-		return nil, err
-	}
-	if r.ColdRead != nil {
-		r.ColdRead(read, time.Since(began))
-	}
-	buf.from, buf.bytes = from, buf.bytes[:read:read]
-	return buf, nil
-}
-
-// extent returns the end of a read that begins with a record. The read includes the records that follow
-// closely and fit into the batch.
-func (s *scan) extent(e consumequeue.Entry) int64 {
-	to := e.End()
-	count, bytes := len(s.b.records)+1, s.b.Bytes+int64(e.Size)
-	for rest := s.rest; len(rest) >= 2*consumequeue.EntrySize; {
-		rest = rest[consumequeue.EntrySize:]
-		next := consumequeue.Decode(rest)
-		if s.filter != nil && !s.filter.MatchEntry(next.TagCode) {
-			continue
+// wanted appends the records that fit into the batch, starting at that of an entry. The pull waits for need of them.
+func (s *scan) wanted(spans []readahead.Span, e consumequeue.Entry, off int64) (_ []readahead.Span, need int) {
+	count, bytes := len(s.b.records), s.b.Bytes
+	limit := min(s.maxMessages, max(s.Limits.MemoryMessages, s.Limits.DiskMessages)) - count
+	spans = append(spans, readahead.Span{Index: off, From: e.Offset, To: e.End()})
+	spans, _ = readahead.AppendSpans(spans, limit, s.rest[consumequeue.EntrySize:], off+1, s.filter)
+	for i, next := range spans {
+		if i > 0 && s.full(count, bytes, consumequeue.Entry{Offset: next.From, Size: int32(next.Size())}) {
+			return spans[:i], need
 		}
-		if !next.Real() || next.Offset < to || next.Offset-to > maxGap || next.End() > s.segmentEnd || s.full(count, bytes, next) {
-			break
+		count++
+		bytes += next.Size()
+		if i == 0 || !s.extendsCold() || !s.exceedsDisk(count, bytes) {
+			need++
 		}
-		to, count, bytes = next.End(), count+1, bytes+int64(next.Size)
 	}
-	return to
+	return spans, need
 }

@@ -9,7 +9,7 @@
 //	        ─▶ scan, for each entry: limits, filter,
 //	             Log.Map          its segment, one reference for each batch
 //	             resident?        yes: a slice of the mapping, without a copy
-//	                              no: a system call into a buffer
+//	                              no: a copy from the shared read-ahead, or from disk
 //	             message.Decode   does it match the entry?
 //	        ─▶ decide             is the next record resident?           Decision
 //
@@ -17,8 +17,8 @@
 //
 // A page that is not resident must not be touched by Go code. The page fault would hold the goroutine's processor until
 // the disk has answered, and a garbage collection would wait for it. So a batch is either hot or cold. A hot batch has
-// slices of the mapped log, up to the first record that is not resident. A cold batch is read by system calls, with the
-// smaller limits of [Limits], and leaves no new pages in the page cache. The residency of a record is known from one of
+// slices of the mapped log, up to the first record that is not resident. A cold batch has copies that were read by system
+// calls, and leaves no new pages in the page cache. The residency of a record is known from one of
 // these sources, of which the cheapest is used:
 //
 //	this process wrote it up to 0.2 s ago           Log.Fresh
@@ -27,14 +27,15 @@
 //	no answer                                       RocketMQ's rule: the distance from the end of the log
 //
 // The same sources decide about the slave. A pull suggests it if the first record that the next pull reads is not
-// resident here. See [Policy] and [Decision].
+// resident here, unless most of the log after it is. Records that were only read ahead do not count as resident. See
+// [Policy] and [Decision].
 //
 // A hot pull makes no system call, takes no lock, and does not allocate once the batch has grown. It loads the bounds
 // of queue and log and one word for each 64 KiB that it reads, and takes one reference for each segment and queue file
 // (a compare-and-swap and an add). Tests count system calls and allocations.
 //
-// Cold reads of different consumer groups take turns, and sequential readers read ahead: see scheduler.go and
-// readahead.go.
+// All cold pulls of a Reader share their reads and one memory budget: that of its store, or else 64 MiB. Log.ReadCold is
+// called concurrently. docs/page-cache.md explains the design.
 //
 // # Differences from RocketMQ
 //
@@ -52,6 +53,7 @@
 //   - The minimum offset is that of the first message that the log still has. RocketMQ searches it in the first queue
 //     file only.
 //   - A slave does not correct offsets, as in RocketMQ, but returns the reason: see [Hint].
+//   - With [Reader.IncludeLoaded], records that were read ahead are not cut to the limits for records from disk.
 //   - A pull that read no entry suggests the slave only with the policy [Distance].
 //
 // # Lifetime
@@ -72,6 +74,6 @@
 //
 // # Locks
 //
-// Each lock is held with no other: Waiters.mu, coldScheduler.mu and readAhead.mu. Filter.MatchEntry is called with
+// Waiters.mu is held with no other lock. Filter.MatchEntry is called with
 // Waiters.mu held. Callbacks of waiters, and all methods of Log and Queue, are called without a lock.
 package getmessage

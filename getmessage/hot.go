@@ -24,20 +24,20 @@ const maxQueries = 8
 
 // load makes the bytes of a record available. It returns full if the residency of the record differs from
 // that of the batch: the record is then left for the next pull.
-func (s *scan) load(ctx context.Context, e consumequeue.Entry) (full bool, err error) {
+func (s *scan) load(ctx context.Context, e consumequeue.Entry, off int64) (full bool, err error) {
 	if err := s.mapSegment(e); err != nil {
 		return false, err
 	}
 	first := len(s.b.records) == 0
 	switch {
-	case s.mode == cold && !first: // usually the last read included this record
-		return false, s.readCold(ctx, e)
+	case s.mode == cold && (!first || s.b.cold.Find(e) != nil): // usually the last read included this record
+		return s.loadCold(ctx, e, off)
 	case s.resident(e):
-		s.mode, s.base, s.data, s.copied = hot, s.segmentBase, s.segmentData, false
+		s.mode, s.base, s.data = hot, s.segmentBase, s.segmentData
 		return false, nil
 	case first:
 		s.mode = cold
-		return false, s.readCold(ctx, e)
+		return s.loadCold(ctx, e, off)
 	}
 	return true, nil
 }
@@ -61,6 +61,28 @@ func (s *scan) resident(e consumequeue.Entry) bool {
 		s.residentFrom, s.residentTo = e.Offset, to
 	}
 	return a.Presence == pagecache.InMemory || a.Presence == pagecache.Unknown && s.logMax-e.Offset <= s.threshold
+}
+
+// maxGap is the largest gap between two records whose residency one query covers.
+const maxGap = 4 << 10
+
+// extent returns the end of a range that begins with a record. The range includes the records that follow
+// closely and fit into the batch.
+func (s *scan) extent(e consumequeue.Entry) int64 {
+	to := e.End()
+	count, bytes := len(s.b.records)+1, s.b.Bytes+int64(e.Size)
+	for rest := s.rest; len(rest) >= 2*consumequeue.EntrySize; {
+		rest = rest[consumequeue.EntrySize:]
+		next := consumequeue.Decode(rest)
+		if s.filter != nil && !s.filter.MatchEntry(next.TagCode) {
+			continue
+		}
+		if !next.Real() || next.Offset < to || next.Offset-to > maxGap || next.End() > s.segmentEnd || s.full(count, bytes, next) {
+			break
+		}
+		to, count, bytes = next.End(), count+1, bytes+int64(next.Size)
+	}
+	return to
 }
 
 // knownResident reports whether a range of the mapped segment is known to be resident.
@@ -120,7 +142,7 @@ func (s *scan) hotRecords(entries []byte, off int64) int {
 		return 0
 	}
 	entries, withNext := entries[:n*consumequeue.EntrySize], entries[:min(len(entries), 2*n*consumequeue.EntrySize)]
-	s.base, s.data, s.copied = s.segmentBase, s.segmentData, false
+	s.base, s.data = s.segmentBase, s.segmentData
 	data := s.data[:min(int64(len(s.data)), max(to-s.base, 0))]
 	low := max(s.skipUntil, s.base, from)
 	if s.Policy == Distance {
@@ -136,7 +158,7 @@ func (s *scan) hotRecords(entries []byte, off int64) int {
 	}
 	first := len(b.records)
 	b.records = slices.Grow(b.records, n)
-	n = viewsOf(b.records[first:first+n], entries, data, s.base, uint64(low), room, s.reader.queueID, off)
+	n = viewsOf(b.records[first:first+n], entries, data, s.base, uint64(low), room, s.reader.QueueID, off)
 	if views := b.records[first : first+n]; n > 0 && (s.checkAll || !s.intact(&views[0]) || n > 1 && !s.intact(&views[n-1])) {
 		for n = 0; n < len(views) && s.intact(&views[n]); {
 			n++
@@ -156,7 +178,7 @@ func (s *scan) hotRecords(entries []byte, off int64) int {
 // intact reports whether a record is complete and has the topic of the pull.
 func (s *scan) intact(v *message.View) bool {
 	_, err := message.Decode(v.Raw())
-	return err == nil && v.Whole() && string(v.Topic()) == s.reader.topic
+	return err == nil && v.Whole() && string(v.Topic()) == s.reader.Topic
 }
 
 // maxSpan is the largest range of records whose residency is looked up as a whole. A larger one consists mostly of

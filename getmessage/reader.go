@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"runtime/debug"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/mapfile"
+	"github.com/warmlog/warmlog/internal/readahead"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/pagecache"
 )
@@ -69,13 +71,16 @@ type Reader struct {
 	Threshold func() int64
 	Policy    Policy
 	Strict    bool // a corrupt record is an error, instead of being skipped; implies Request.CheckAll
+	// IncludeLoaded applies the disk limits only to the records that a pull waits for. Records that were read ahead then
+	// fill the batch up to the memory limits. It has no effect with the policy Distance.
+	IncludeLoaded bool
 	// ColdRead, if set, is called after each successful Log.ReadCold. The time includes the wait in the scheduler.
 	ColdRead func(bytes int, took time.Duration)
 
 	role      atomic.Int32
 	distrusts atomic.Bool
-	scheduler coldScheduler
-	ahead     readAhead
+	openCache sync.Once
+	shared    *readahead.Cache // see cache
 }
 
 // Distrust makes all pulls behave as with Request.CheckAll, because the log is known to have a corrupt record. A pull
@@ -133,7 +138,7 @@ func (r *Reader) get(ctx context.Context, q Queue, req *Request, b *Batch) error
 		}
 		return nil
 	}
-	s := scan{Reader: r, q: q, b: b, reader: readerName{req.Group, req.Topic, req.QueueID}, filter: req.Filter,
+	s := scan{Reader: r, q: q, b: b, reader: readahead.Name{Group: req.Group, Topic: req.Topic, QueueID: req.QueueID}, filter: req.Filter,
 		checkAll: req.CheckAll || r.Strict || r.distrusts.Load(), continues: continues, logMax: logMax,
 		threshold: b.Decision.Threshold, fresh: r.Log.Fresh()}
 	s.maxMessages, s.maxBytes = req.limits()

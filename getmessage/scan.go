@@ -7,6 +7,7 @@ import (
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/readahead"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/pagecache"
 )
@@ -18,7 +19,7 @@ type scan struct {
 	b *Batch
 
 	// From the request. A pointer to it would move each caller's request to the heap.
-	reader      readerName
+	reader      readahead.Name
 	filter      Filter
 	checkAll    bool
 	continues   bool // the pull begins where the last one of its batch ended
@@ -35,10 +36,12 @@ type scan struct {
 	segmentBase, segmentEnd int64
 	segmentData             []byte
 	// data has the bytes of the current records, and base is the physical offset of the first byte. They are the mapped
-	// segment, or a copy of a part of it.
-	base   int64
-	data   []byte
-	copied bool
+	// segment, or a copy of one record.
+	base int64
+	data []byte
+	// buffer contains the last copies, or is nil. The batch had beforeBuffer records when they were read.
+	buffer       *readahead.Buffer
+	beforeBuffer int
 
 	mode                     mode  // of the batch's records
 	queries                  int   // system calls that asked about residency
@@ -102,7 +105,7 @@ func (s *scan) entries(ctx context.Context, entries []byte, off, end int64) (nex
 			n = s.hotRecords(entries[:min(int64(len(entries)), (end-off)*consumequeue.EntrySize)], off)
 		}
 		if n == 0 {
-			s.rest = entries
+			s.rest = entries[:min(int64(len(entries)), (end-off)*consumequeue.EntrySize)]
 			full, err := s.entry(ctx, consumequeue.Decode(entries), off, false)
 			if err != nil || full {
 				return off, full, err
@@ -141,7 +144,7 @@ func (s *scan) entry(ctx context.Context, e consumequeue.Entry, off int64, rebui
 		s.skipped(NoMatchedMessage)
 		return false, nil
 	}
-	full, err = s.load(ctx, e)
+	full, err = s.load(ctx, e, off)
 	if full {
 		return true, nil
 	}
@@ -183,8 +186,10 @@ func (s *scan) full(count int, bytes int64, e consumequeue.Entry) bool {
 		return true
 	case resident:
 		return bytes > s.Limits.MemoryBytes || count > s.Limits.MemoryMessages
+	case s.extendsCold(): // see loadCold
+		return s.exceedsDisk(count, bytes) && (bytes > s.Limits.MemoryBytes || count > s.Limits.MemoryMessages)
 	default:
-		return bytes > s.Limits.DiskBytes || count > s.Limits.DiskMessages
+		return s.exceedsDisk(count, bytes)
 	}
 }
 
@@ -210,7 +215,7 @@ func (s *scan) record(e consumequeue.Entry, off int64) (message.View, error) {
 		err = v.At(e.Offset)
 	case !v.Whole() && !s.Log.Reaches(e.End()):
 		err = message.ErrTruncated
-	case !v.Is(s.reader.topic, s.reader.queueID, off):
+	case !v.Is(s.reader.Topic, s.reader.QueueID, off):
 		err = message.ErrOtherEntry
 	}
 	return v, err

@@ -7,8 +7,8 @@ import (
 	"os"
 	"sync"
 	"sync/atomic"
-	"unsafe"
 
+	"github.com/warmlog/warmlog/pagecache"
 	"golang.org/x/sys/unix"
 )
 
@@ -16,7 +16,7 @@ import (
 // lately. The zero Cache has no limit.
 type Cache struct {
 	watch  *watch // nil without residency cache
-	values [valueSets]valueSet
+	copies Copies
 
 	mu struct {
 		sync.Mutex
@@ -192,10 +192,13 @@ func (s *Slot) readOnce(p []byte, off int64) (n int, err error) {
 	}
 	f := os.NewFile(uintptr(fd), s.path)
 	defer f.Close()
+	pagecache.Prefetch(f, off, int64(len(p))) // otherwise the kernel reads ahead
 	return f.ReadAt(p, off)
 }
 
 func (s *Slot) open() (*File, error) {
+	s.cache.copies.loading.Add(1)
+	defer s.cache.copies.loading.Add(-1)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
@@ -238,53 +241,4 @@ func (s *Slot) Close() *File {
 	f := s.file.Load()
 	s.drop()
 	return f
-}
-
-// Each file has a small cache of values for its parts. It is organized in sets, like the cache of a
-// processor: the newest value of a set replaces the oldest one.
-const (
-	valueSets = 256
-	valueWays = 4
-)
-
-// value is immutable.
-type value struct {
-	slot *Slot
-	key  int64
-	v    any
-}
-
-// valueSet has its newest value first. Concurrent calls of SetValue may lose a value or store it twice.
-type valueSet [valueWays]atomic.Pointer[value]
-
-// SetValue caches a value for a part of the file.
-func (s *Slot) SetValue(key int64, v any) {
-	set := s.valueSet(key)
-	last := valueWays - 1
-	for i := range set {
-		if old := set[i].Load(); old == nil || old.slot == s && old.key == key {
-			last = i
-			break
-		}
-	}
-	for ; last > 0; last-- {
-		set[last].Store(set[last-1].Load())
-	}
-	set[0].Store(&value{s, key, v})
-}
-
-// Value returns the value that SetValue has cached, or nil if it was replaced.
-func (s *Slot) Value(key int64) any {
-	set := s.valueSet(key)
-	for i := range set {
-		if v := set[i].Load(); v != nil && v.slot == s && v.key == key {
-			return v.v
-		}
-	}
-	return nil
-}
-
-func (s *Slot) valueSet(key int64) *valueSet {
-	h := (uint64(uintptr(unsafe.Pointer(s))) ^ uint64(key)*0xC2B2AE3D27D4EB4F) * 0x9E3779B97F4A7C15
-	return &s.cache.values[h>>32%valueSets]
 }

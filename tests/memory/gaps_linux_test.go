@@ -13,7 +13,7 @@ import (
 )
 
 // lockExcept makes the evicted first segment resident until the test ends, except for ascending ranges.
-func (l backlog) lockExcept(t *testing.T, gaps [][2]int64) {
+func (l coldBacklog) lockExcept(t *testing.T, gaps [][2]int64) {
 	b, err := unix.Mmap(int(l.segment.Fd()), 0, int(l.size), unix.PROT_READ, unix.MAP_SHARED)
 	must(t, err)
 	t.Cleanup(func() { must(t, unix.Munmap(b)) })
@@ -31,7 +31,7 @@ func (l backlog) lockExcept(t *testing.T, gaps [][2]int64) {
 }
 
 // scatteredGaps returns gaps of a size that add up to 6 % of the first segment.
-func (l backlog) scatteredGaps(size int64) (gaps [][2]int64) {
+func (l coldBacklog) scatteredGaps(size int64) (gaps [][2]int64) {
 	rnd := rand.New(rand.NewPCG(1, 2))
 	for at := int64(0); at < l.size; at += size {
 		if rnd.IntN(100) < 6 {

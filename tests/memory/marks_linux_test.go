@@ -12,21 +12,21 @@ import (
 	"github.com/warmlog/warmlog/pagecache"
 )
 
-// backlog is a store whose first segment is full. The queues of topic t alternate in it.
-type backlog struct {
+// coldBacklog is a store whose first segment is full. The queues of topic t alternate in it.
+type coldBacklog struct {
 	*storetest.Store
 	segment *os.File // the first
 	size    int64    // of a segment
 }
 
-func newBacklog(t *testing.T, dir string, size int64, queues, body int) backlog {
+func newBacklog(t *testing.T, dir string, size int64, queues, body int) coldBacklog {
 	st := storetest.New(t, dir, storetest.Options{SegmentSize: size})
 	for i := 0; st.Pos() < size+1<<20; i++ {
 		st.Add("t", int32(i%queues), body)
 	}
 	st.Close()
 	path, _ := st.Segment(0)
-	return backlog{st, openFile(t, path), size}
+	return coldBacklog{st, openFile(t, path), size}
 }
 
 func openFile(t *testing.T, path string) *os.File {
@@ -37,7 +37,7 @@ func openFile(t *testing.T, path string) *os.File {
 }
 
 // openCold opens the store, and evicts the first segment.
-func (l backlog) openCold(t *testing.T, policy getmessage.Policy) *warmlog.Store {
+func (l coldBacklog) openCold(t *testing.T, policy getmessage.Policy) *warmlog.Store {
 	s := open(t, l.Dir(), warmlog.Options{ReadOnly: true, Policy: policy})
 	storetest.Evict(t, l.segment)
 	return s

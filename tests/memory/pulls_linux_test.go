@@ -17,20 +17,31 @@ import (
 )
 
 // Records on disk are copied by system call. The consumer is sent to the slave, and the page cache stays as it was.
+// Records that were read ahead fill the batch, unless the caller has set a limit for records from disk.
 func TestColdPullsLeaveNothingResident(t *testing.T) {
+	t.Run("default", func(t *testing.T) { pullCold(t, getmessage.Limits{}, 32) })
+	t.Run("DiskMessages", func(t *testing.T) { pullCold(t, getmessage.Limits{DiskMessages: 8}, 8) })
+	t.Run("DiskBytes", func(t *testing.T) { pullCold(t, getmessage.Limits{DiskBytes: 64 << 10}, 8) })
+}
+
+func pullCold(t *testing.T, limits getmessage.Limits, wantLargest int) {
 	const messages = 3000
 	dir := coldStore(t, messages)
-	s := open(t, dir, warmlog.Options{ReadOnly: true})
+	s := open(t, dir, warmlog.Options{ReadOnly: true, Limits: limits})
 	evict(t, dir)
 	var b getmessage.Batch
 	defer b.Release()
 	storetest.LockProgram(t)
-	before := majorFaults(t)
+	before, largest := majorFaults(t), 0
 	for off := int64(0); off < messages-200; off = b.NextOffset {
 		d := pull(t, s, &b, off)
-		if !d.Cold || !d.SuggestSlave || d.Reason != getmessage.NextOnDisk || len(b.Records()) > 8 {
+		if !d.Cold || !d.SuggestSlave || d.Reason != getmessage.NextOnDisk {
 			t.Fatalf("%d: %d records, %+v", off, len(b.Records()), d)
 		}
+		largest = max(largest, len(b.Records()))
+	}
+	if largest != wantLargest {
+		t.Errorf("the largest batch has %d records, want %d", largest, wantLargest)
 	}
 	b.Release()
 	if n := majorFaults(t) - before; n > 0 {

@@ -1,4 +1,4 @@
-package getmessage
+package readahead
 
 import (
 	"context"
@@ -16,15 +16,14 @@ import (
 
 // reads runs cold reads of a second each, one at a time, and records their order.
 type reads struct {
-	scheduler coldScheduler
+	scheduler scheduler
 	group     sync.WaitGroup
 	order     []string
 }
 
 // oneAtATime runs a test in a synctest bubble with a scheduler that lets one read run.
 func oneAtATime(t *testing.T, test func(t *testing.T, r *reads)) {
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(2))
-	synctest.Test(t, func(t *testing.T) { test(t, &reads{}) })
+	synctest.Test(t, func(t *testing.T) { test(t, &reads{scheduler: scheduler{limit: 1}}) })
 }
 
 // add starts a read and returns when it runs or waits.
@@ -80,7 +79,7 @@ func TestCancelledReadsDoNotRun(t *testing.T) {
 func TestColdReadsAreLimited(t *testing.T) {
 	const workers, each = 32, 300
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(4))
-	var s coldScheduler
+	s := scheduler{limit: 3}
 	var running atomic.Int32
 	var group sync.WaitGroup
 	for id := range workers {

@@ -1,0 +1,115 @@
+package readahead
+
+import (
+	"context"
+	"time"
+)
+
+// Bytes that no stream claims are kept for readers that come later, up to minHistory plus historyRate for each second of
+// reading. New memory is about as slow as a fast disk, because the kernel clears it. A slow disk thus gets the whole budget.
+const (
+	minHistory  = 16 << 20
+	historyRate = 128 << 20
+)
+
+// makeRoom finds memory for an extent of n bytes, and reports whether there is some. urgent is set if a reader waits for it.
+// The caller holds mu.
+func (c *Cache) makeRoom(n int64, now time.Duration, urgent bool) bool {
+	a := c.arena
+	history := minHistory + int64((now-a.created).Seconds()*historyRate)
+	if !a.fits(n) && (a.size() < history || c.streams.starting(now)) {
+		a.grow()
+	}
+	if !a.fits(n) {
+		if c.streams.surveyDue(now, urgentSurvey) {
+			c.survey(now)
+		}
+		a.evict(len(a.frames)/8+1, func(e *extent) bool { return c.streams.wants(e) || c.lookups.recent(e.block, now) })
+	}
+	if !a.fits(n) {
+		a.grow()
+	}
+	if !a.fits(n) {
+		a.evict(1, c.streams.wants)
+	}
+	if !a.fits(n) {
+		a.evict(1, (*extent).unread)
+	}
+	if !a.fits(n) && urgent {
+		a.evict(1, func(*extent) bool { return false })
+	}
+	return a.fits(n)
+}
+
+// maxRationed is the number of rationed streams that read at the same time.
+const maxRationed = 4
+
+// rationed reports whether a fast stream scans alone, and the budget has less than a few blocks for it. Such streams do not
+// read ahead, but take turns with whole blocks, each of which is consumed at once. That is twice as fast as small reads for
+// all of them (BenchmarkCatchUp/apart). The caller holds mu.
+func (c *Cache) rationed(s *stream, now time.Duration) bool {
+	return s.scans && s.convoy == nil && s.shape.contiguous() && c.streams.claim(s, now) < 2*blockSize && c.streams.keepsUp(s, now)
+}
+
+// awaitRation waits for the turn of a rationed stream, and reports whether it has come before ctx ended. The caller holds mu,
+// which is released during the wait.
+func (c *Cache) awaitRation(ctx context.Context, s *stream) bool {
+	c.mu.Unlock()
+	defer c.mu.Lock()
+	return c.rations.acquire(ctx, s.name.Group) == nil
+}
+
+// openArena creates the arena if necessary, and reports whether there is one. The caller holds mu.
+func (c *Cache) openArena() bool {
+	if c.arena != nil {
+		return true
+	}
+	if c.budget < blockSize || c.retired != nil || c.closed {
+		return false
+	}
+	a, err := newArena(c.budget, c.disk.now())
+	if err != nil { // readers then read their own records
+		return false
+	}
+	c.arena = a
+	c.timer = time.AfterFunc(idleTime, c.expire)
+	return true
+}
+
+// expire returns the memory if it is idle, or much larger than the remaining readers need.
+func (c *Cache) expire() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.arena == nil {
+		return
+	}
+	now := c.disk.now()
+	c.survey(now)
+	idle := now-c.used > idleTime && c.arena.pins == 0
+	needed := c.streams.mergeClaims(now) + c.lookups.size(now)
+	// The first finding can fall between two readers that follow each other.
+	wasOversized := c.arena.oversized
+	c.arena.oversized = c.arena.size() > 8*needed+2*minHistory
+	if idle || wasOversized && c.arena.oversized {
+		c.retire()
+	} else {
+		c.timer.Reset(idleTime / 2)
+	}
+}
+
+// retire gives up the arena. The caller holds mu.
+func (c *Cache) retire() {
+	if c.arena != nil {
+		c.timer.Stop()
+		c.retired, c.arena = c.arena, nil
+		c.unmapRetired()
+	}
+}
+
+// unmapRetired unmaps the retired arena once its last frame was unpinned. The caller holds mu.
+func (c *Cache) unmapRetired() {
+	if c.retired != nil && c.retired.pins == 0 {
+		c.retired.unmap()
+		c.retired = nil
+	}
+}
