@@ -28,8 +28,8 @@ type activity struct {
 		of [kinds]struct{ pulls, messages, bytes atomic.Int64 }
 		_  [56]byte // to 128
 	}
-	stored, coldBytes, suggested, corrupt atomic.Int64
-	coldReads, syncs                      prometheus.Histogram
+	stored, suggested, corrupt atomic.Int64
+	coldReads, syncs           prometheus.Histogram
 }
 
 func newActivity() *activity {
@@ -45,10 +45,7 @@ func newActivity() *activity {
 func (a *activity) Dispatched(messages int)   { a.stored.Add(int64(messages)) }
 func (a *activity) Synced(took time.Duration) { a.syncs.Observe(took.Seconds()) }
 
-func (a *activity) ColdRead(bytes int, took time.Duration) {
-	a.coldBytes.Add(int64(bytes))
-	a.coldReads.Observe(took.Seconds())
-}
+func (a *activity) ColdRead(_ int, took time.Duration) { a.coldReads.Observe(took.Seconds()) }
 
 func (a *activity) Pulled(b *getmessage.Batch) {
 	n, kind := len(b.Records()), resident

@@ -90,6 +90,9 @@ var descs = func() map[string]*prometheus.Desc {
 	add("slave_suggestions_total", "Pulls that suggested to continue at a slave.")
 	add("corrupt_messages_total", "Corrupt messages that pulls have skipped.")
 	add("cold_read_bytes_total", "Bytes that were read for pulls by system call, with read-ahead.")
+	add("cold_delivered_bytes_total", "Bytes of the records that readers have received from those reads.")
+	add("read_ahead_bytes", "Memory for parts of the log and of queues that were read ahead.")
+	add("read_ahead_budget_bytes", "Limit of that memory.")
 	add("consumer_lag_messages", "Messages that a group has not consumed.", "group", "topic")
 	add("consumer_lag_complete", "1 if the lags of all groups are known.")
 	add("replication_epoch", "Epoch of the log.")
@@ -187,6 +190,10 @@ func (s scrape) store(store *warmlog.Store) {
 	s.set("queues", int64(st.Queues))
 	s.set("mapped_files", int64(st.OpenFiles))
 	s.set("unlinked_bytes", st.UnlinkedBytes)
+	s.set("cold_read_bytes_total", st.Cold.ReadBytes)
+	s.set("cold_delivered_bytes_total", st.Cold.DeliveredBytes)
+	s.set("read_ahead_bytes", st.Cold.Memory)
+	s.set("read_ahead_budget_bytes", st.Cold.Budget)
 	if used, size, err := store.Disk(); err == nil {
 		s.set("disk_used_bytes", used)
 		s.set("disk_size_bytes", size)
@@ -205,7 +212,6 @@ func (s scrape) activity(a *activity) {
 	s.set("stored_messages_total", a.stored.Load())
 	s.set("slave_suggestions_total", a.suggested.Load())
 	s.set("corrupt_messages_total", a.corrupt.Load())
-	s.set("cold_read_bytes_total", a.coldBytes.Load())
 	s <- a.coldReads
 	s <- a.syncs
 }

@@ -92,6 +92,7 @@ If that set is lost, promote one broker with -v 0,force: an unclean election.`,
 	flags.BoolVar(&f.slaveRead, "slave-read", true, "send consumers to slaves")
 	flags.BoolVar(&f.broker.NoSQLFilters, "no-sql-filters", false, "refuse consumers that filter by SQL92")
 	flags.StringVar(&f.routing, "routing", "balanced", "rules for sending consumers to slaves: balanced, rocketmq, or some of able,share,near,hold,steady")
+	flags.Int64Var(&f.broker.Store.ReadAheadBytes, "read-ahead-bytes", 0, "memory that consumers of old messages share (default a sixteenth of the memory limit, at most 1 GiB)")
 	flags.Int64Var(&f.broker.Store.Memory.Bytes, "threshold", 0, "bytes behind the end of the log from which consumers are sent to slaves (default by page residency)")
 	flags.StringVar(&f.broker.Zone, "zone", "", "zone of the broker; consumers prefer a slave in theirs")
 	flags.Int64Var(&f.broker.Store.SegmentSize, "segment-size", 0, "bytes of a log segment of a new store (default 1 GiB)")
@@ -151,6 +152,8 @@ func (f *serveFlags) check(changed func(string) bool) (err error) {
 		return errors.New("--max-connections and --max-memory must be positive")
 	case f.broker.ID < 0 || f.broker.Acks < 0 || f.broker.Store.SegmentSize < 0 || f.broker.Store.Memory.Bytes < 0 || f.grace < 0:
 		return errors.New("--broker-id, --in-sync, --segment-size, --threshold and --grace must not be negative")
+	case f.broker.Store.ReadAheadBytes < 0:
+		return errors.New("--read-ahead-bytes must not be negative")
 	case f.lease.url != "" && (f.broker.ID == 0 || f.protocol != "warmlog" || len(f.broker.Replicas) > 0 || f.masterHA != "" || f.broker.AcceptLoss):
 		return errors.New("--lease requires a --broker-id above 0, and excludes --replica, --accept-loss, --master-ha and --protocol rocketmq")
 	case f.lease.url == "" && f.broker.Init:

@@ -329,6 +329,7 @@ func TestExitCodes(t *testing.T) {
 			serve --in-sync -1
 			serve --dir=
 			serve --max-connections 0
+			serve --read-ahead-bytes -1
 			serve --max-memory -1`,
 	} {
 		for line := range strings.Lines(strings.TrimSpace(all)) {
