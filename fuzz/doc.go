@@ -19,6 +19,7 @@
 //	FuzzLog          segments                           complete records at their own offsets, or a corruption error
 //	FuzzRaw          a part of another node's log       complete records and blanks, or an error
 //	FuzzPull         a pull                             the table of statuses
+//	FuzzColdReads    appends, reads, cuts of a slave    the records that the log has now, never earlier ones
 //
 // Parsers that are not exported have fuzz tests in their own package: replication, broker and its subpackages. run.sh
 // finds them.
