@@ -66,9 +66,10 @@ func (s *scan) exceedsDisk(count int, bytes int64) bool {
 // readCold reads the record of an entry, and those after it that fit into the batch.
 func (s *scan) readCold(ctx context.Context, e consumequeue.Entry, off int64) error {
 	c := &s.b.cold
+	r := &c.request
+	r.SamePull = r.Queue != nil
 	s.releaseRejected()
 	c.release()
-	r := &c.request
 	r.Name, r.Queue, r.End, r.Filter = s.reader, s.q, s.b.MaxOffset, s.filter
 	r.Spans, r.Need = s.wanted(r.Spans[:0], e, off)
 	buf, n, err := s.cache().Read(ctx, r)

@@ -55,6 +55,8 @@ type Request struct {
 	Spans []Span
 	// Need is the number of Spans that the reader waits for, at least one. It gets the others if they are loaded.
 	Need int
+	// SamePull is set after the first Read of a pull. One pull alone starts no read in the background.
+	SamePull bool
 
 	ahead  []Span  // for readAhead
 	pieces []piece // for pin

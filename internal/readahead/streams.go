@@ -55,10 +55,10 @@ func (n Name) queue() Name { return Name{Topic: n.Topic, QueueID: n.QueueID} }
 // enter returns the stream that a request continues, or a new one. spans are the records that it may get.
 func (t *streams) enter(r *Request, spans []Span, now time.Duration) *stream {
 	s := t.continued(r)
-	if s != nil {
-		s.kind = sequential
-	} else {
+	if s == nil {
 		s = t.add(r, now)
+	} else if !r.SamePull {
+		s.kind = sequential
 	}
 	s.filtered = r.Filter != nil
 	s.enter(spans, now)
@@ -108,7 +108,7 @@ func (t *streams) add(r *Request, now time.Duration) *stream {
 		s.kind, s.ended = random, true
 		return s
 	}
-	if unconfirmed > 1 { // one can be a broker's look at the first message
+	if r.SamePull || unconfirmed > 1 { // one can be a broker's look at the first message
 		s.kind = random
 	} else {
 		s.start = t.start.add(s.pos, now)
