@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/disktest"
+	tables "github.com/warmlog/warmlog/progress"
 )
 
 const (
@@ -252,6 +253,24 @@ func (c *cluster) caughtUp() {
 		}
 		return nil
 	})
+}
+
+// archiveSaved waits until all nodes have the progress of the archive in their files. Until then it is lost if all nodes
+// are killed, and no client commits it again.
+func (c *cluster) archiveSaved() {
+	c.t.Helper()
+	for _, n := range c.nodes {
+		c.await(n.name+" has saved the archive", func() error {
+			offsets, _, err := tables.LoadOffsets(filepath.Join(n.dir(), "config", "consumerOffset.json"))
+			if err != nil {
+				return err
+			}
+			if len(offsets.Table[tables.KeyOf(archiveTopic, archiveGroup)]) == 0 {
+				return fmt.Errorf("the file has no progress of %s", archiveGroup)
+			}
+			return nil
+		})
+	}
 }
 
 // background runs a part of the workload until stopClients.

@@ -169,6 +169,7 @@ func (r *chance) length() time.Duration {
 func (r *chance) saved() {
 	r.caughtUp()
 	time.Sleep(6 * time.Second)
+	r.archiveSaved() // a busy machine takes longer
 }
 
 // run applies random faults. Each begins before the end of the previous one, or when messages are accepted again.
@@ -191,6 +192,7 @@ func (r *chance) run(steps int) {
 		r.accepts(200)
 		faults = 0
 	}
+	r.archiveSaved() // overlapping faults can kill all nodes
 	for range steps {
 		if r.IntN(3) == 0 {
 			r.history.fault("the consumer restarts")

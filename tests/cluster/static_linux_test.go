@@ -52,6 +52,17 @@ func TestMasterIsKilled(t *testing.T) {
 	c.finish()
 }
 
+func TestSavedProgressSurvivesKillOfAllNodes(t *testing.T) {
+	t.Parallel()
+	c := startStatic(t, 2)
+	c.archiveSaved()
+	master := c.down(c.nodes[0].process)
+	c.begin(master)
+	c.during(c.down(c.nodes[1].process), 0)
+	c.end(master)
+	c.finish()
+}
+
 // A master with a new disk is killed while it copies its slave, and starts again without a connection to it. New name
 // servers do not know the slave either.
 func TestInterruptedCopyOfMasterIsFinished(t *testing.T) {
