@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"os/exec"
+	"strconv"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -243,11 +244,27 @@ func (r *chance) run(steps int) {
 	recovered()
 }
 
+// defaultSeed chooses short faults for both kinds of cluster. They include a kill of each node, a frozen disk, a power cut
+// and lost packets.
+const defaultSeed = 5948
+
+// randomOf returns the random numbers of a round, and logs their seed. Seeds count up from WARMLOG_CRASH_SEED or defaultSeed.
+func randomOf(t *testing.T, round int) *rand.Rand {
+	t.Helper()
+	seed, err := strconv.ParseUint(os.Getenv("WARMLOG_CRASH_SEED"), 10, 64)
+	if err != nil {
+		seed = defaultSeed
+	}
+	seed += uint64(round)
+	t.Logf("seed %d", seed)
+	return rand.New(rand.NewPCG(seed, 0))
+}
+
 // randomFaults runs rounds of random faults. Each has its own cluster and seed.
 func randomFaults(t *testing.T, steps int, start func(t *testing.T) *cluster) {
 	for round := range storetest.Rounds(1) {
 		t.Run(fmt.Sprint(round), func(t *testing.T) {
-			random := storetest.Chance(t)
+			random := randomOf(t, round)
 			c := start(t)
 			producer, consumer, restart := c.startClients()
 			r := &chance{cluster: c, Rand: random, hosts: []*host{producer.host, consumer.host}, services: c.names, restart: restart}
