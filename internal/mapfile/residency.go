@@ -375,7 +375,7 @@ func (m *File) refreshRange(from, to int64, now uint32) {
 	case !c.Known || to-from <= regionSize:
 		m.stamp(from, to, 0)
 	default:
-		middle := from + (to-from)/2&^(regionSize-1)
+		middle := RegionEnd(from + (to-from)/2 - 1) // rounded up, because the last region of a file can be short
 		m.refreshRange(from, middle, now)
 		m.refreshRange(middle, to, now)
 	}

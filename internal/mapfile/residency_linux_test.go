@@ -15,14 +15,18 @@ import (
 // withFile opens a file with the given number of regions, none of which is resident. step does the work of
 // one interval of Watch.
 func withFile(t *testing.T, regions int, do func(t *testing.T, f *File, p *pagecache.Prober, step func())) {
-	path := write(t, "f", bytes.Repeat([]byte("warm"), regions*regionSize/4))
+	withFileOfSize(t, int64(regions)*regionSize, do)
+}
+
+func withFileOfSize(t *testing.T, size int64, do func(t *testing.T, f *File, p *pagecache.Prober, step func())) {
+	path := write(t, "f", bytes.Repeat([]byte("w"), int(size)))
 	p := pagecache.NewProber(path)
 	if !p.Known() {
 		t.Skip("page residency unavailable: ", p)
 	}
 	c := NewCache(0)
 	c.SetProber(func() *pagecache.Prober { return p })
-	slot := c.Slot(path, int64(regions*regionSize), ReadOnly)
+	slot := c.Slot(path, size, ReadOnly)
 	defer slot.Close()
 	f, err := slot.Acquire()
 	if err != nil {
@@ -291,4 +295,27 @@ func TestMarksCountAgainRightAfterAnEviction(t *testing.T) {
 			t.Error("the answer from before the eviction applies")
 		}
 	})
+}
+
+// Queue files, and segments of some sizes, end within a region.
+func TestEvictionAtTheEndOfAnyFileIsNoticed(t *testing.T) {
+	for _, size := range []int64{pageSize + 1, regionSize + 1, 2*regionSize - 1, 200_000, 6_000_000} {
+		withFileOfSize(t, size, func(t *testing.T, f *File, p *pagecache.Prober, step func()) {
+			lastPage := (size - 1) / pageSize * pageSize
+			lock(t, f, lastPage)
+			load(t, f, 0, size)
+			f.Query(0, size)
+			f.Lookup(0, size)
+			evict(t, f, p, lastPage, size-lastPage)
+			for range maxAge + 1 { // no answer counts right after an eviction
+				step()
+				if got, _ := f.Lookup(size-1, 1); got == pagecache.InMemory {
+					t.Fatalf("the last of %d bytes still counts as resident", size)
+				}
+			}
+			if a := f.Query(0, lastPage); a.Presence != pagecache.InMemory {
+				t.Errorf("the locked pages of %d bytes: %+v", size, a)
+			}
+		})
+	}
 }
