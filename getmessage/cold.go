@@ -6,6 +6,7 @@ import (
 
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/readahead"
+	"github.com/warmlog/warmlog/message"
 )
 
 // coldRecords are the records that a pull has read by system call, and not yet examined.
@@ -56,6 +57,28 @@ func (s *scan) loadCold(ctx context.Context, e consumequeue.Entry, off int64) (f
 	return false, nil
 }
 
+// copiedRecords is the fast path of a cold pull without a filter. It adds the records of the last read to the batch, as long
+// as they are intact and match their entries, and returns their number. [scan.wanted] has applied the limits.
+func (s *scan) copiedRecords(entries []byte, off int64) (n int) {
+	b := s.b
+	for ; len(entries) >= consumequeue.EntrySize; entries = entries[consumequeue.EntrySize:] {
+		e := consumequeue.Decode(entries)
+		record := b.cold.Find(e)
+		if len(record) < message.MinSize || !(*message.Head)(record).Names((*[12]byte)(entries), s.reader.QueueID, off+int64(n)) {
+			break
+		}
+		v := message.ViewOf(record)
+		if !s.intact(&v) {
+			break
+		}
+		b.records = append(b.records, v)
+		b.Bytes += int64(e.Size)
+		s.use(e)
+		n++
+	}
+	return n
+}
+
 // extendsCold reports whether loaded records may exceed the limits for records from disk.
 func (s *scan) extendsCold() bool { return s.IncludeLoaded && s.Policy != Distance }
 
@@ -93,7 +116,7 @@ func (s *scan) releaseRejected() {
 	}
 }
 
-// wanted appends the records that fit into the batch, starting at that of an entry. The pull waits for need of them.
+// wanted appends the records that fit into the batch, starting at that of an entry. need of them are within the disk limits.
 func (s *scan) wanted(spans []readahead.Span, e consumequeue.Entry, off int64) (_ []readahead.Span, need int) {
 	count, bytes := len(s.b.records), s.b.Bytes
 	limit := min(s.maxMessages, max(s.Limits.MemoryMessages, s.Limits.DiskMessages)) - count

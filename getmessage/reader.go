@@ -71,8 +71,9 @@ type Reader struct {
 	Threshold func() int64
 	Policy    Policy
 	Strict    bool // a corrupt record is an error, instead of being skipped; implies Request.CheckAll
-	// IncludeLoaded applies the disk limits only to the records that a pull waits for. Records that were read ahead then
-	// fill the batch up to the memory limits. It has no effect with the policy Distance.
+	// IncludeLoaded applies the disk limits only to the records that are read for one pull alone. Records that were read
+	// ahead, or that a shared scan reads anyway, then fill the batch up to the memory limits. It has no effect with the
+	// policy Distance.
 	IncludeLoaded bool
 	// ColdRead, if set, is called after each successful Log.ReadCold. The time includes the wait in the scheduler.
 	ColdRead func(bytes int, took time.Duration)

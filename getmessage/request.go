@@ -8,7 +8,7 @@ import (
 // Request is one pull.
 //
 // The store's [Limits] apply, too, whatever MaxMessages and MaxBytes allow. By default a batch has at most 32 messages
-// and 256 KiB, a pull waits for at most 8 messages and 64 KiB from disk, and a filter examines 800 messages. Raise
+// and 256 KiB, only 8 messages and 64 KiB are read from disk for one pull alone, and a filter examines 800 messages. Raise
 // Options.Limits of the store for larger batches. A batch also ends with a queue file, and before the first record that
 // is not resident. So a short batch is not the end of the queue: compare NextOffset with MaxOffset. The first message
 // that matches is returned whatever its size.

@@ -101,11 +101,16 @@ func (s *scan) end(off int64) int64 {
 func (s *scan) entries(ctx context.Context, entries []byte, off, end int64) (next int64, full bool, err error) {
 	for len(entries) >= consumequeue.EntrySize && off < end {
 		n := 0
-		if s.filter == nil && s.mode != cold {
-			n = s.hotRecords(entries[:min(int64(len(entries)), (end-off)*consumequeue.EntrySize)], off)
+		rest := entries[:min(int64(len(entries)), (end-off)*consumequeue.EntrySize)]
+		switch {
+		case s.filter != nil:
+		case s.mode == cold:
+			n = s.copiedRecords(rest, off)
+		default:
+			n = s.hotRecords(rest, off)
 		}
 		if n == 0 {
-			s.rest = entries[:min(int64(len(entries)), (end-off)*consumequeue.EntrySize)]
+			s.rest = rest
 			full, err := s.entry(ctx, consumequeue.Decode(entries), off, false)
 			if err != nil || full {
 				return off, full, err

@@ -4,7 +4,7 @@
 // calls, so a slow or stopped one keeps nothing from the others. docs/page-cache.md gives the reasons for the design.
 //
 //	read.go, lookup.go     the steps of a read by queue, and by physical offset
-//	pieces.go              pins the parts of extents that a reader copies
+//	pins.go                pins the extents that a reader copies from
 //	stream.go, streams.go  where the readers are, how fast they move, and which part of the log each one claims
 //	convoy.go              keeps fast readers of one scan together
 //	plan.go, costs.go      scan or exact reads, and how far ahead

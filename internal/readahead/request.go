@@ -53,13 +53,14 @@ type Request struct {
 	Filter Filter // nil: all entries
 	// Spans are the records that the reader can use, at least one. They ascend and do not overlap.
 	Spans []Span
-	// Need is the number of Spans that the reader waits for, at least one. It gets the others if they are loaded.
+	// Need is the number of Spans that are worth a read for this reader alone, at least one. It gets the others if they are
+	// loaded, or if it shares a scan that reads them.
 	Need int
 	// SamePull is set after the first Read of a pull. One pull alone starts no read in the background.
 	SamePull bool
 
-	ahead  []Span  // for readAhead
-	pieces []piece // for pin
+	ahead  []Span   // for readAhead
+	pinned []pinned // ascending: see Cache.pin
 }
 
 // AppendSpans appends the records of encoded entries to spans until there are limit spans. index is the queue offset of

@@ -1,0 +1,5 @@
+//go:build !amd64
+
+package readahead
+
+func prefetch([]byte) {}
