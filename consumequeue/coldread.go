@@ -15,7 +15,7 @@ const (
 	// The reads of a sequential reader grow up to maxBlockSize, or until their records span blockSpan bytes of the log. The
 	// reader waits for each one behind its own reads of the log, so they must be rare.
 	maxBlockSize = 32 * blockSize
-	blockSpan    = 32 << 20
+	blockSpan    = 256 << 20
 )
 
 // readCold returns bytes of a file that is not resident, starting at an entry. It keeps a copy for the next calls. Bytes from

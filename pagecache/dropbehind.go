@@ -3,6 +3,8 @@ package pagecache
 import (
 	"io"
 	"os"
+	"runtime"
+	"sync/atomic"
 )
 
 // maxPrefetch is the number of bytes in one FADV_WILLNEED. The kernel reads at most the device's read-ahead or its
@@ -34,6 +36,9 @@ func Evict(f *os.File) error {
 	return err
 }
 
+// shortReads counts the drop-behind reads of up to maxPrefetch bytes that wait for the disk.
+var shortReads atomic.Int32
+
 // ReadDropBehind reads like f.ReadAt and then drops the pages that were not resident before, so that reading the past
 // displaces nothing. The kernel reads nothing ahead, even if an earlier read has left its read-ahead mark in the range.
 // If residency is unknown, it is a plain read. mapping is as for [Prober.Resident].
@@ -48,6 +53,14 @@ func (p *Prober) ReadDropBehind(f *os.File, mapping, b []byte, off int64) (int, 
 		Prefetch(f, r[0], r[1]-r[0]) // otherwise the kernel reads ahead, and those pages stay
 	}
 	defer Drop(f, absent)
+	if len(absent) > 0 && len(b) <= maxPrefetch {
+		// A goroutine keeps its processor during a short read, so the consumers of many queues would read their files one
+		// after the other. A single reader does not yield: on busy processors that takes much longer than its read.
+		defer shortReads.Add(-1)
+		if shortReads.Add(1) > 1 {
+			runtime.Gosched()
+		}
+	}
 	if !unmarked && readMapped(f, b, off, absent) {
 		return len(b), nil
 	}

@@ -81,13 +81,18 @@ var available = sync.OnceValue(func() bool {
 func Available() bool { return available() }
 
 // ReadAll runs up to [MaxReads] reads concurrently, and waits for them. It skips empty ones. It reports no errors: the caller
-// repeats the reads that are not Done in another way.
-func ReadAll(f *os.File, reads []Read) {
+// repeats the reads that are not Done in another way. With yield, other goroutines run first while the disk works. The wait
+// itself keeps its processor until the Go runtime notices that it blocks.
+func ReadAll(f *os.File, reads []Read, yield bool) {
 	q := acquire()
 	if q == nil {
 		return
 	}
-	for pending := q.submit(f, reads); pending > 0; {
+	pending := q.submit(f, reads)
+	if yield {
+		runtime.Gosched()
+	}
+	for pending > 0 {
 		n, _, errno := unix.Syscall6(unix.SYS_IO_GETEVENTS, q.id, pending, pending, uintptr(unsafe.Pointer(&q.events)), 0, 0)
 		if errno == unix.EINTR {
 			continue

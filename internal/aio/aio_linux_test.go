@@ -34,7 +34,7 @@ func TestOnlyCompleteReadsAreDone(t *testing.T) {
 	reads[empty].Bytes = nil
 	reads[beyond].Offset = 63 * page
 	reads[refused].Offset = -page
-	ReadAll(f, reads)
+	ReadAll(f, reads, false)
 	for i, r := range reads {
 		if want := i != empty && i != beyond && i != refused; r.Done != want {
 			t.Errorf("read %d: done is %v", i, r.Done)

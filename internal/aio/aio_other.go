@@ -8,4 +8,4 @@ import "os"
 func Available() bool { return false }
 
 // ReadAll reads nothing.
-func ReadAll(*os.File, []Read) {}
+func ReadAll(*os.File, []Read, bool) {}

@@ -15,8 +15,8 @@ func BatchAlignment(m *File) int64 {
 }
 
 // ReadBatch runs direct reads concurrently. It skips those that are not aligned or have resident pages, and clears their
-// Bytes. The caller repeats all that are not Done with [File.ReadCold].
-func ReadBatch(m *File, reads []aio.Read) {
+// Bytes. The caller repeats all that are not Done with [File.ReadCold]. yield is as for [aio.ReadAll].
+func ReadBatch(m *File, reads []aio.Read, yield bool) {
 	align := BatchAlignment(m)
 	if align == 0 {
 		return
@@ -33,5 +33,5 @@ func ReadBatch(m *File, reads []aio.Read) {
 			}
 		}
 	}
-	aio.ReadAll(m.openDirect(prober), reads)
+	aio.ReadAll(m.openDirect(prober), reads, yield)
 }

@@ -13,7 +13,12 @@ type batch struct {
 	extents []*extent
 	bytes   int64
 	queued  time.Duration
+	crowded bool // see minCrowd
 }
+
+// minCrowd is the number of busy streams from which on they get the processor of a batch while the disk works. That makes a
+// replay of 1,000 queues a seventh faster. With few streams on busy processors, it would leave the disk idle.
+const minCrowd = 32
 
 type batchKey struct {
 	group string
@@ -52,6 +57,7 @@ func (c *Cache) run(b *batch) {
 		delete(c.batches, b.key)
 	}
 	closed := c.closed
+	b.crowded = c.streams.busy >= minCrowd
 	c.mu.Unlock()
 
 	var reads [aio.MaxReads]aio.Read
@@ -102,6 +108,6 @@ func (d *disk) readTogether(b *batch, reads []aio.Read) {
 		}
 	}
 	if file, ok := mapping.(*mapfile.File); ok {
-		mapfile.ReadBatch(file, reads)
+		mapfile.ReadBatch(file, reads, b.crowded)
 	}
 }
