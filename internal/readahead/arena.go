@@ -1,8 +1,8 @@
 package readahead
 
 import (
+	"math"
 	"slices"
-	"time"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -46,8 +46,9 @@ type frame struct {
 // arena stores extents. Its memory is outside of the Go heap, where garbage collection would double it and return it late.
 // The lock of the cache guards it.
 type arena struct {
-	created   time.Duration
-	oversized bool // see Cache.expire
+	oversized bool     // see Cache.expire
+	evicted   interval // includes all blocks of scans that were evicted
+	reread    int64    // bytes that were loaded in that range since
 
 	mapping []byte
 	unused  []byte   // the part of mapping that was never touched
@@ -61,7 +62,7 @@ type arena struct {
 }
 
 // newArena reserves addresses for size bytes. The kernel supplies the memory when it is touched.
-func newArena(size int64, now time.Duration) (*arena, error) {
+func newArena(size int64) (*arena, error) {
 	mapping, err := unix.Mmap(-1, 0, int(size+hugePage), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE|unix.MAP_NORESERVE)
 	if err != nil {
 		return nil, err
@@ -69,7 +70,7 @@ func newArena(size int64, now time.Duration) (*arena, error) {
 	skip := -uintptr(unsafe.Pointer(unsafe.SliceData(mapping))) % hugePage
 	memory := mapping[skip:][:size]
 	adviseHugePages(memory)
-	return &arena{created: now, mapping: mapping, unused: memory, blocks: map[int64][]*extent{}}, nil
+	return &arena{evicted: interval{from: math.MaxInt64}, mapping: mapping, unused: memory, blocks: map[int64][]*extent{}}, nil
 }
 
 // unmap returns the memory to the kernel. No frame may be pinned.
@@ -159,6 +160,9 @@ func (a *arena) add(seg segment, from, to int64) *extent {
 // remove makes an extent unreachable. Its memory is reused with its frame.
 func (a *arena) remove(e *extent) {
 	e.loaded = false
+	if e.scanned {
+		a.evicted = interval{min(a.evicted.from, e.from), max(a.evicted.to, e.to)}
+	}
 	rest := slices.DeleteFunc(a.blocks[e.block], func(other *extent) bool { return other == e })
 	if len(rest) == 0 {
 		delete(a.blocks, e.block)

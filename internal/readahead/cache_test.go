@@ -45,6 +45,55 @@ func TestFastReadersStayTogether(t *testing.T) {
 	})
 }
 
+// Consumers behind a network pause between their pulls, but are still faster than a slow disk.
+func TestRemoteReadersStayTogetherOnASlowDisk(t *testing.T) {
+	simulate(t, volume, 12*mib, func(t *testing.T, s *simulation) {
+		s.fill(64, recordSize, 128*mib)
+		readers := s.readers("g")
+		for i, r := range readers {
+			r.pause = time.Duration(5+i%16) * time.Millisecond
+		}
+		s.replay(t.Context(), readers)
+		s.wantReadOnce()
+	})
+}
+
+// The first pass keeps little, because new memory is as slow as this disk. The second one shows that it is worth keeping.
+func TestQueuesThatAreReadOneAfterTheOtherShareLaterPasses(t *testing.T) {
+	simulate(t, ssd, 96*mib, func(t *testing.T, s *simulation) {
+		s.fill(8, recordSize, 64*mib)
+		for i, r := range s.readers("g") {
+			s.replay(t.Context(), []*reader{r})
+			if i == 0 && s.peak > 2*minHistory {
+				t.Errorf("%d bytes after the first pass", s.peak)
+			}
+		}
+		if st := s.Stats(); st.ReadBytes > s.end*5/2 {
+			t.Errorf("a log of %d bytes: %+v", s.end, st)
+		}
+	})
+}
+
+func TestExactReadsAreNotKeptForOtherQueues(t *testing.T) {
+	simulate(t, ssd, 512*mib, func(t *testing.T, s *simulation) {
+		s.fill(1000, 64<<10, 512*mib)
+		s.replay(t.Context(), s.readers("g"))
+		if st := s.Stats(); s.peak > s.end/2 || st.ReadBytes > s.end*12/10 {
+			t.Errorf("%d bytes of memory for a log of %d: %+v", s.peak, s.end, st)
+		}
+	})
+}
+
+func TestSharedScanFillsThePulls(t *testing.T) {
+	simulate(t, ssd, 256*mib, func(t *testing.T, s *simulation) {
+		s.fill(1000, recordSize, 256*mib)
+		s.replay(t.Context(), s.readers("g"))
+		if mean := s.end / recordSize / s.pulls; mean < 16 { // each one needs 8
+			t.Errorf("%d records in a pull", mean)
+		}
+	})
+}
+
 func TestOneGoroutineServesManyQueues(t *testing.T) {
 	simulate(t, ssd, 24*mib, func(t *testing.T, s *simulation) {
 		s.fill(1000, recordSize, 96*mib)

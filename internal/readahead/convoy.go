@@ -7,17 +7,22 @@ import (
 )
 
 const (
-	// maxSpread is the largest part of the log that a convoy reads at one time. A pull from one of 1,000 queues spans 38 MB.
-	maxSpread = 48 << 20
+	// maxSpread is the largest part of the log that a convoy reads at one time. A pull from one of 1,000 queues spans 38 MB,
+	// and the members are up to one pull apart.
+	maxSpread = 96 << 20
 	// maxLink is the largest distance between two neighbours in a convoy.
 	maxLink = 64 << 20
 	// maxStartPause is the longest wait for further streams of a start.
 	maxStartPause = 200 * time.Millisecond
 	// maxStartTime is the longest wait for all of them.
 	maxStartTime = time.Second
-	// A stream holds others back only while it spends less than maxThinkTime between two pulls on average, and its current
-	// pause is below maxPause. The Go scheduler interrupts a goroutine for 10 ms, and longer for each other busy stream.
-	maxThinkTime   = 2 * time.Millisecond
+	// A stream holds others back only while its mean time between two pulls is below that of a scan of thinkBytes, within
+	// these bounds. On a slow disk that includes consumers behind a network.
+	thinkBytes   = 4 << 20
+	minThinkTime = 2 * time.Millisecond
+	maxThinkTime = 32 * time.Millisecond
+	// Its current pause may be twice as long, or maxPause: the Go scheduler interrupts a goroutine for 10 ms, and longer for
+	// each other busy stream.
 	maxPause       = 20 * time.Millisecond
 	pausePerStream = 50 * time.Microsecond
 	// Bounds of the time after which a stream stops waiting for its convoy.
@@ -39,9 +44,11 @@ func (c *convoy) mark() int64 { return c.rear + (c.limit-c.rear)/4 }
 
 // keepsUp reports whether a stream would move at least half as fast as a scan.
 func (t *streams) keepsUp(s *stream, now time.Duration) bool {
-	pause := maxPause + time.Duration(t.busy)*pausePerStream
+	think := time.Duration(thinkBytes / t.costs.scanRate() * float64(time.Second))
+	think = min(max(think, minThinkTime), maxThinkTime)
+	pause := max(maxPause, 2*think) + time.Duration(t.busy)*pausePerStream
 	outside := s.outside + s.idle(now) - pause
-	prompt := s.idle(now) < pause && outside < time.Duration(s.pulls)*maxThinkTime
+	prompt := s.idle(now) < pause && outside < time.Duration(s.pulls)*think
 	return s.kind != random && prompt && float64(s.moved) >= t.costs.scanRate()/2*outside.Seconds()
 }
 

@@ -105,7 +105,7 @@ func (c *Cache) countLookup(seg segment, off int64) {
 		return
 	}
 	from, to := c.arena.hole(seg, seg.floor(off, blockSize), off, seg.ceil(off+1, blockSize), minScan)
-	if c.makeRoom(to-from, now, false) {
+	if c.makeRoom(interval{from, to}, now, false) {
 		c.load(seg, c.arena.add(seg, from, to), "")
 	}
 }

@@ -5,19 +5,22 @@ import (
 	"time"
 )
 
-// Bytes that no stream claims are kept for readers that come later, up to minHistory plus historyRate for each second of
-// reading. New memory is about as slow as a fast disk, because the kernel clears it. A slow disk thus gets the whole budget.
+// Bytes that no stream claims are kept for readers that come later. With a disk below slowDisk bytes per second, they may fill
+// the budget. A faster one is about as fast as new memory, which the kernel has to clear. It gets minHistory, plus what had to
+// be read again.
 const (
-	minHistory  = 16 << 20
-	historyRate = 128 << 20
+	minHistory = 16 << 20
+	slowDisk   = 400e6
 )
 
-// makeRoom finds memory for an extent of n bytes, and reports whether there is some. urgent is set if a reader waits for it.
-// The caller holds mu.
-func (c *Cache) makeRoom(n int64, now time.Duration, urgent bool) bool {
-	a := c.arena
-	history := minHistory + int64((now-a.created).Seconds()*historyRate)
-	if !a.fits(n) && (a.size() < history || c.streams.starting(now)) {
+// makeRoom finds memory for an extent, and reports whether there is some. urgent is set if a reader waits for it. The caller
+// holds mu.
+func (c *Cache) makeRoom(in interval, now time.Duration, urgent bool) bool {
+	a, n := c.arena, in.to-in.from
+	if in.from >= a.evicted.from && in.to <= a.evicted.to {
+		a.reread += n
+	}
+	if !a.fits(n) && (a.size() < minHistory+a.reread || c.disk.costs.scanRate() < slowDisk || c.streams.starting(now)) {
 		a.grow()
 	}
 	if !a.fits(n) {
@@ -67,7 +70,7 @@ func (c *Cache) openArena() bool {
 	if c.budget < blockSize || c.retired != nil || c.closed {
 		return false
 	}
-	a, err := newArena(c.budget, c.disk.now())
+	a, err := newArena(c.budget)
 	if err != nil { // readers then read their own records
 		return false
 	}

@@ -129,7 +129,7 @@ func (p *plan) start(seg segment, missing int64, spans []Span, ahead bool) *exte
 		return nil
 	}
 	from, to := p.bounds(seg, missing, spans)
-	if !p.c.makeRoom(to-from, p.now, !ahead) {
+	if !p.c.makeRoom(interval{from, to}, p.now, !ahead) {
 		return nil
 	}
 	e := p.c.arena.add(seg, from, to)

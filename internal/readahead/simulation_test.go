@@ -74,6 +74,7 @@ type simulation struct {
 	file    file
 	bad     interval // cannot be read
 	freeAt  time.Time
+	pulls   int64
 	peak    int64         // of Stats.Memory
 	longest time.Duration // of a Read
 }
@@ -201,6 +202,7 @@ func (s *simulation) pull(ctx context.Context, r *reader) error {
 	memory := s.Stats().Memory
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.pulls++
 	s.peak = max(s.peak, memory)
 	s.longest = max(s.longest, time.Since(began))
 	return nil

@@ -211,8 +211,11 @@ func (t *streams) addClaim(next interval) {
 	}
 }
 
-// wants reports whether a stream is expected to need an extent.
+// wants reports whether a stream is expected to need an extent. An exact read serves only the readers of its queue.
 func (t *streams) wants(e *extent) bool {
+	if e.owner != nil && !e.scanned && !slices.ContainsFunc(e.owner.queue.all, func(s *stream) bool { return s.pos < e.to }) {
+		return false
+	}
 	i := sort.Search(len(t.claimed), func(i int) bool { return t.claimed[i].to > e.from })
 	return i < len(t.claimed) && t.claimed[i].from < e.to || e.unread()
 }
