@@ -48,7 +48,7 @@ func nextBlock(copies *mapfile.Copies, slot *mapfile.Slot, from int64) (start, s
 	}
 	start = from - from%unit
 	previous, last := copies.Get(slot, start-EntrySize)
-	if len(last) != EntrySize || len(previous) == 0 {
+	if len(last) != EntrySize || len(previous) == 0 || from-start >= minBlockSize {
 		return start, unit
 	}
 	size = int64(len(previous))

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"slices"
+	"sort"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -12,8 +13,6 @@ import (
 
 const (
 	defaultCopyBytes = 16 << 20
-	// maxCopiesPerFile bounds the search for a copy, and the memory that one fast reader leaves behind.
-	maxCopiesPerFile = 32
 	// copySweep is the interval at which unused copies are dropped.
 	copySweep = 2 * time.Second
 )
@@ -26,7 +25,7 @@ type Copies struct {
 	mu     sync.Mutex // held with no other lock
 	limit  int64
 	size   int64
-	bySlot map[*Slot][]*fileCopy // oldest first
+	bySlot map[*Slot][]*fileCopy // ascending; none contains a later one
 	all    []*fileCopy           // in the order of eviction; includes dropped copies
 	timer  *time.Timer           // calls sweep while there are copies
 }
@@ -38,6 +37,8 @@ type fileCopy struct {
 	bytes []byte // nil after it was dropped
 	used  bool   // since the last sweep or attempt to evict it
 }
+
+func (f *fileCopy) end() int64 { return f.from + int64(len(f.bytes)) }
 
 // CopiesOf returns the copies of the files of a cache.
 func CopiesOf(c *Cache) *Copies { return &c.copies }
@@ -68,13 +69,26 @@ func (c *Copies) Size() int64 {
 func (c *Copies) Get(s *Slot, off int64) (before, after []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, one := range slices.Backward(c.bySlot[s]) {
-		if at := off - one.from; at >= 0 && at < int64(len(one.bytes)) {
-			one.used = true
-			return one.bytes[:at], one.bytes[at:]
-		}
+	one := c.findLocked(s, off)
+	if one == nil {
+		return nil, nil
 	}
-	return nil, nil
+	one.used = true
+	return one.bytes[:off-one.from], one.bytes[off-one.from:]
+}
+
+// findLocked returns the copy that contains a byte and reaches farthest, or nil.
+func (c *Copies) findLocked(s *Slot, off int64) *fileCopy {
+	known := c.bySlot[s]
+	if i := firstAbove(known, off) - 1; i >= 0 && off < known[i].end() {
+		return known[i]
+	}
+	return nil
+}
+
+// firstAbove returns the index of the first copy that begins above an offset.
+func firstAbove(known []*fileCopy, off int64) int {
+	return sort.Search(len(known), func(i int) bool { return known[i].from > off })
 }
 
 // Load reads up to n bytes of the open file of a slot, like [File.ReadCold], and keeps them.
@@ -86,7 +100,9 @@ func (c *Copies) Load(s *Slot, f *File, off, n int64, direct bool) ([]byte, erro
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
 	}
-	c.add(s, off, bytes[:read])
+	if read > 0 {
+		c.add(s, off, bytes[:read])
+	}
 	return bytes[:read], nil
 }
 
@@ -100,11 +116,15 @@ func (c *Copies) add(s *Slot, off int64, bytes []byte) {
 		c.bySlot = map[*Slot][]*fileCopy{}
 		c.timer = time.AfterFunc(copySweep, c.sweep)
 	}
-	if known := c.bySlot[s]; len(known) >= maxCopiesPerFile {
-		c.dropLocked(known[0])
-	}
 	one := &fileCopy{slot: s, from: off, bytes: bytes, used: true}
-	c.bySlot[s] = append(c.bySlot[s], one)
+	if other := c.findLocked(s, off); other != nil && other.end() >= one.end() { // another reader was faster
+		return
+	}
+	i := firstAbove(c.bySlot[s], off-1)
+	for i < len(c.bySlot[s]) && c.bySlot[s][i].end() <= one.end() {
+		c.dropLocked(c.bySlot[s][i])
+	}
+	c.bySlot[s] = slices.Insert(c.bySlot[s], i, one)
 	c.all = append(c.all, one)
 	c.size += int64(cap(bytes))
 	c.evictLocked()
