@@ -24,14 +24,15 @@ func BenchmarkGetCold(b *testing.B) {
 	for _, batch := range []int{32, 8} {
 		for _, name := range []string{"random", "sequential"} {
 			b.Run(fmt.Sprintf("batch=%d/order=%s", batch, name), func(b *testing.B) {
+				c := coldFloor{b: b, p: pagecache.NewProber(work)}
+				c.open(s.dir)
+				c.evict() // resident pages that Open maps cannot be evicted later
 				o := warmlog.Options{Limits: getmessage.Limits{DiskMessages: batch, DiskBytes: int64(batch) * 8 << 10}}
 				p := &puller{store: s.open(b, o), req: request(batch)}
 				pulls := 200 // per round
 				if name == "sequential" && !testing.Short() {
 					pulls = int(s.messages)/batch - 1
 				}
-				c := coldFloor{b: b, p: pagecache.NewProber(work)}
-				c.open(s.dir)
 				var offs []int64
 				var engines, floors, ratios []float64
 				var asked, read int64
@@ -46,6 +47,7 @@ func BenchmarkGetCold(b *testing.B) {
 					p.next = func() (int, int64) { i++; return 0, offs[i-1] }
 					if name == "sequential" { // the store would keep the log of the last round
 						check(b, p.store.Close())
+						c.evict()
 						p.store = s.open(b, o)
 					}
 					c.evict()
