@@ -67,7 +67,7 @@ func (m *File) cachedData(from, to int64) uint32 {
 }
 
 // mapPages enters resident ranges into the page table, so that touching them causes no page fault. The ranges ascend
-// and begin at pages. MADV_RANDOM applies to them only meanwhile: see mapFile.
+// and begin at pages. MADV_RANDOM applies to them only during this call: see mapFile.
 func (m *File) mapPages(runs [][2]int64) {
 	r := &m.residency
 	if r.watch.keep { // read-ahead is welcome

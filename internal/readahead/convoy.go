@@ -52,7 +52,7 @@ func (t *streams) keepsUp(s *stream, now time.Duration) bool {
 	return s.kind != random && prompt && float64(s.moved) >= t.costs.scanRate()/2*outside.Seconds()
 }
 
-// joins reports whether a stream belongs to the convoy of the members behind it.
+// joins reports whether a stream belongs to the convoy of the members at lower offsets.
 func (t *streams) joins(s *stream, members []*stream) bool {
 	from, previous := s.pos-s.gap, members[len(members)-1]
 	switch {

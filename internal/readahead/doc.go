@@ -8,7 +8,7 @@
 //	stream.go, streams.go  where the readers are, how fast they move, and which part of the log each one claims
 //	convoy.go              keeps fast readers of one scan together
 //	plan.go, costs.go      scan or exact reads, and how far ahead
-//	memory.go, arena.go    the budget: what is kept and evicted
+//	memory.go, arena.go    the budget: which extents are kept and evicted
 //	load.go, disk.go       reads into the arena, and past it
 //
 // # Invariants
