@@ -38,8 +38,9 @@ func (f *files) readCold(one *file, mapped *mapfile.File, from, limit int64) ([]
 	return block[min(from-start, int64(len(block))):], err
 }
 
-// nextBlock returns the part of a file to read for a byte. It is larger if it continues a copy. The blocks of all queues
-// that are read together then span the same part of the log, so their total size does not depend on their number.
+// nextBlock returns the part of a file to read for a byte. It is larger if the byte lies just after a copy, as for a
+// sequential reader. The blocks of all queues that are read together then span the same part of the log, so their total size
+// does not depend on their number.
 func nextBlock(copies *mapfile.Copies, slot *mapfile.Slot, from int64) (start, size int64) {
 	memory := copies.Limit()
 	unit := int64(blockSize)
