@@ -4,8 +4,8 @@ import (
 	"os"
 	"sync"
 	"testing"
-	"time"
 
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/pagecache"
 )
 
@@ -20,15 +20,10 @@ func Must(t interface {
 	}
 }
 
-// Await waits until a condition is true, up to the time limit of the test.
+// Await waits until a condition is true, up to [waitfor.Limit]. Package waitfor has the forms that report a state.
 func Await(t testing.TB, what string, condition func() bool) {
 	t.Helper()
-	for !condition() {
-		if t.Failed() {
-			t.Fatal("waiting for", what)
-		}
-		time.Sleep(5 * time.Millisecond)
-	}
+	waitfor.True(t, what, condition)
 }
 
 // Each runs a test for each row of a table, in parallel.
