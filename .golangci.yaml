@@ -1,4 +1,4 @@
-# The linter checks the lines that are new since the release 34fa308, tests included. ./check runs it.
+# The linter checks the lines that are new since the release 34fa308, tests included. ./check --lint runs it.
 version: "2"
 
 linters:
@@ -9,11 +9,26 @@ linters:
     lll:
       line-length: 120
       tab-width: 4
+    errcheck:
+      # These print reports and pages. If that fails, there is no place to report it.
+      exclude-functions: [fmt.Fprint, fmt.Fprintf, fmt.Fprintln]
+  exclusions:
+    # The preset std-error-handling is too wide for a storage engine: it allows every unchecked Close and Flush.
+    rules:
+      # A deferred Close releases what was only read, or cleans up after another error. Code that writes checks Close.
+      - linters: [errcheck]
+        source: '^\s*defer \S+\.Close\(\)'
+      # Tests close connections and remove temporary files without an interest in the result.
+      - linters: [errcheck]
+        path: _test\.go$
+        text: '(\.Close|os\.Remove|os\.RemoveAll)` is not checked'
 
 issues:
   new-from-rev: 34fa308
   max-issues-per-linter: 0
   max-same-issues: 0
+  # A long line must not hide another finding in it.
+  uniq-by-line: false
 
 run:
   allow-parallel-runners: true
