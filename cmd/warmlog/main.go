@@ -113,6 +113,7 @@ Only append, repair, master, replicate, serve and demo write to a store.`,
 	root.PersistentFlags().BoolVar(&a.json, "json", false, "print JSON, one object per line")
 	root.AddCommand(a.cat(), a.get(), a.find(), a.inspect(), a.verify(), a.diff(), a.residency(), a.append(), a.repair(), a.backup(),
 		a.master(), a.replicate(), a.serve(), a.cluster(), a.demo())
+	a.registerVersion(root)
 	a.noteStart(root)
 	return root
 }
