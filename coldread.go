@@ -111,8 +111,8 @@ type coldMessages struct {
 	seen    *rewind // the last one before buffer was read
 }
 
-// record returns the record of the first of some encoded entries, which has the queue offset off. It returns false if the
-// record is resident or cannot be read. The caller then reads it alone, and gets the error.
+// record returns the record of the first of some encoded entries, which has the queue offset off. It returns false if
+// the record is resident or cannot be read. The caller then reads it alone, and gets the error.
 func (c *coldMessages) record(ctx context.Context, s *Store, entries []byte, off int64) (message.View, bool) {
 	e := consumequeue.Decode(entries)
 	if c.cursor.Find(e) == nil || c.seen.outdated() || e.Offset < s.log.Min() {

@@ -12,8 +12,8 @@ import (
 // detours tracks consumers that were sent to a slave which could not serve them.
 //
 // After an error code, RocketMQ's Java and Go push consumers wait for 3 s and ask the same broker again. After "retry
-// immediately" and "not found", they ask the suggested broker at once. So a slave returns such consumers with these codes,
-// and reports them in its brokerInfo. Source: DefaultMQPushConsumerImpl.pullMessage, pushConsumer.pullMessage.
+// immediately" and "not found", they ask the suggested broker at once. So a slave returns such consumers with these
+// codes, and reports them in its brokerInfo. Source: DefaultMQPushConsumerImpl.pullMessage, pushConsumer.pullMessage.
 type detours struct {
 	// At a slave.
 	returned recentPulls // sent back to the master; a client that repeats one cannot reach the master
@@ -24,8 +24,8 @@ type detours struct {
 	inferred refusals
 }
 
-// How long the master avoids a slave. The next attempt costs the consumer one round trip if the slave reports refusals, and
-// otherwise retryDelay.
+// How long the master avoids a slave. The next attempt costs the consumer one round trip if the slave reports refusals,
+// and otherwise retryDelay.
 const (
 	reportedFor = 10 * time.Second
 	inferredFor = time.Minute
@@ -45,8 +45,8 @@ func (b *Broker) reportRefusal(id pullID) {
 	}
 }
 
-// reportResult reports to the master whether this slave can serve the consumer of a pull. It returns true if the consumer
-// should continue at the master at once, without a long poll or retryDelay.
+// reportResult reports to the master whether this slave can serve the consumer of a pull. It returns true if the
+// consumer should continue at the master at once, without a long poll or retryDelay.
 func (b *Broker) reportResult(p *pullRequest, batch *getmessage.Batch, to routing.Answer) (leaves bool) {
 	if b.o.Rules == routing.RocketMQ || b.store.Role() != getmessage.Slave || p.subscriptionChanged {
 		return false

@@ -101,12 +101,18 @@ func (b *Broker) peers(all []routing.Peer, returnBelow int64) []routing.Peer {
 	for _, node := range nodes {
 		if id, ok := idOf(node.Name); ok {
 			info := known[id]
-			all = append(all, routing.Peer{ID: b.followerID(id), Alive: node.Connected, Readable: info.Readable, Start: info.Start, End: node.Written, Zone: info.Zone})
+			all = append(all, routing.Peer{
+				ID: b.followerID(id), Alive: node.Connected, Readable: info.Readable,
+				Start: info.Start, End: node.Written, Zone: info.Zone,
+			})
 		}
 	}
 	for id, info := range known {
 		if end, connected := info.logEnd(nodes); connected {
-			all = append(all, routing.Peer{ID: id, Alive: true, Readable: info.Readable, Start: info.Start, End: end, ReturnBelow: returnBelow})
+			all = append(all, routing.Peer{
+				ID: id, Alive: true, Readable: info.Readable,
+				Start: info.Start, End: end, ReturnBelow: returnBelow,
+			})
 		}
 	}
 	return all

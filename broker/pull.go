@@ -24,8 +24,8 @@ const (
 	// maxPullMessages is the limit of RocketMQ's clients (DefaultMQPushConsumerImpl.checkConfig). If a filter matches
 	// nothing, the store examines as many messages.
 	maxPullMessages = 1024
-	// If a connection has more than maxLargeCopies pulls from disk, further ones get at most smallCopyBytes. A consumer of
-	// 1,000 queues with answers of 256 KiB would reach remoting.Options.MaxMemory, and lose its connection.
+	// If a connection has more than maxLargeCopies pulls from disk, further ones get at most smallCopyBytes. A consumer
+	// of 1,000 queues with answers of 256 KiB would reach remoting.Options.MaxMemory, and lose its connection.
 	maxLargeCopies = 64
 	smallCopyBytes = 64 << 10
 )

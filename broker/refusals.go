@@ -24,11 +24,17 @@ type pullID struct {
 // pullIDOf identifies a request that may be invalid.
 func pullIDOf(r *remoting.Request) pullID {
 	h := header{fields: r.Fields}
-	return pullID{addrPortOf(r.Conn().RemoteAddr()), h.string("consumerGroup"), h.string("topic"), h.int32("queueId"), h.int64("queueOffset")}
+	return pullID{
+		client: addrPortOf(r.Conn().RemoteAddr()),
+		group:  h.string("consumerGroup"),
+		topic:  h.string("topic"),
+		queue:  h.int32("queueId"),
+		offset: h.int64("queueOffset"),
+	}
 }
 
-// consumerKey is a hash of the host, group and topic of a consumer, which is the same at all brokers. Without the host, a
-// client without any permission could keep the consumers of other machines away from a slave.
+// consumerKey is a hash of the host, group and topic of a consumer, which is the same at all brokers. Without the host,
+// a client without any permission could keep the consumers of other machines away from a slave.
 type consumerKey uint64
 
 func (id pullID) consumer() consumerKey {
@@ -59,8 +65,8 @@ func (r *recentPulls) has(id pullID) bool {
 // maxRefusals limits the entries of refusals. A consumer without an entry is sent to the slave in vain, and returns.
 const maxRefusals = 1024
 
-// refusals are the consumers that a slave has recently failed to serve. The master does not send them there: every second
-// pull would have no messages.
+// refusals are the consumers that a slave has recently failed to serve. The master does not send them there: every
+// second pull would have no messages.
 type refusals struct {
 	mu  sync.Mutex
 	all map[consumerKey]refusal // guarded by mu

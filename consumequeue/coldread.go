@@ -12,14 +12,14 @@ const (
 	minBlockSize = 5 * pagecache.Sector
 	// minBlocks is the number of first reads that should fit into memory: two for each of more than 1,000 queues.
 	minBlocks = 2400
-	// The reads of a sequential reader grow up to maxBlockSize, or until their records span blockSpan bytes of the log. The
-	// reader waits for each one behind its own reads of the log, so they must be rare.
+	// The reads of a sequential reader grow up to maxBlockSize, or until their records span blockSpan bytes of the log.
+	// The reader waits for each one behind its own reads of the log, so they must be rare.
 	maxBlockSize = 32 * blockSize
 	blockSpan    = 256 << 20
 )
 
-// readCold returns bytes of a file that is not resident, starting at an entry. It keeps a copy for the next calls. Bytes from
-// limit on may not be written yet.
+// readCold returns bytes of a file that is not resident, starting at an entry. It keeps a copy for the next calls.
+// Bytes from limit on may not be written yet.
 func (f *files) readCold(one *file, mapped *mapfile.File, from, limit int64) ([]byte, error) {
 	copies := mapfile.CopiesOf(f.cache)
 	if _, entries := copies.Get(one.slot, from); entries != nil {
@@ -39,8 +39,8 @@ func (f *files) readCold(one *file, mapped *mapfile.File, from, limit int64) ([]
 }
 
 // nextBlock returns the part of a file to read for a byte. It is larger if the byte lies just after a copy, as for a
-// sequential reader. The blocks of all queues that are read together then span the same part of the log, so their total size
-// does not depend on their number.
+// sequential reader. The blocks of all queues that are read together then span the same part of the log, so their total
+// size does not depend on their number.
 func nextBlock(copies *mapfile.Copies, slot *mapfile.Slot, from int64) (start, size int64) {
 	memory := copies.Limit()
 	unit := int64(blockSize)

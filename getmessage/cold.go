@@ -45,7 +45,8 @@ func (s *scan) loadCold(ctx context.Context, e consumequeue.Entry, off int64) (f
 	c := &s.b.cold
 	record := c.Find(e)
 	if record == nil {
-		if len(s.b.records) > 0 && s.extendsCold() && (c.last || s.exceedsDisk(len(s.b.records)+1, s.b.Bytes+int64(e.Size))) {
+		if len(s.b.records) > 0 && s.extendsCold() &&
+			(c.last || s.exceedsDisk(len(s.b.records)+1, s.b.Bytes+int64(e.Size))) {
 			return true, nil
 		}
 		if err := s.readCold(ctx, e, off); err != nil {
@@ -57,14 +58,15 @@ func (s *scan) loadCold(ctx context.Context, e consumequeue.Entry, off int64) (f
 	return false, nil
 }
 
-// copiedRecords is the fast path of a cold pull without a filter. It adds the records of the last read to the batch, as long
-// as they are intact and match their entries, and returns their number. [scan.wanted] has applied the limits.
+// copiedRecords is the fast path of a cold pull without a filter. It adds the records of the last read to the batch, as
+// long as they are intact and match their entries, and returns their number. [scan.wanted] has applied the limits.
 func (s *scan) copiedRecords(entries []byte, off int64) (n int) {
 	b := s.b
 	for ; len(entries) >= consumequeue.EntrySize; entries = entries[consumequeue.EntrySize:] {
 		e := consumequeue.Decode(entries)
 		record := b.cold.Find(e)
-		if len(record) < message.MinSize || !(*message.Head)(record).Names((*[12]byte)(entries), s.reader.QueueID, off+int64(n)) {
+		if len(record) < message.MinSize ||
+			!(*message.Head)(record).Names((*[12]byte)(entries), s.reader.QueueID, off+int64(n)) {
 			break
 		}
 		v := message.ViewOf(record)
@@ -116,7 +118,8 @@ func (s *scan) releaseRejected() {
 	}
 }
 
-// wanted appends the records that fit into the batch, starting at that of an entry. need of them are within the disk limits.
+// wanted appends the records that fit into the batch, starting at that of an entry. need of them are within the disk
+// limits.
 func (s *scan) wanted(spans []readahead.Span, e consumequeue.Entry, off int64) (_ []readahead.Span, need int) {
 	count, bytes := len(s.b.records), s.b.Bytes
 	limit := min(s.maxMessages, max(s.Limits.MemoryMessages, s.Limits.DiskMessages)) - count

@@ -67,8 +67,10 @@ const (
 
 // String returns the reason in a word.
 func (r Reason) String() string {
-	return [...]string{"not-read", "within-threshold", "beyond-threshold", "no-entry-reached", "next-in-memory", "next-on-disk", "nothing-next",
-		"mostly-in-memory"}[r]
+	return [...]string{
+		"not-read", "within-threshold", "beyond-threshold", "no-entry-reached",
+		"next-in-memory", "next-on-disk", "nothing-next", "mostly-in-memory",
+	}[r]
 }
 
 // Source is the source of the information whether the next record is resident.

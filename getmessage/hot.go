@@ -77,7 +77,8 @@ func (s *scan) extent(e consumequeue.Entry) int64 {
 		if s.filter != nil && !s.filter.MatchEntry(next.TagCode) {
 			continue
 		}
-		if !next.Real() || next.Offset < to || next.Offset-to > maxGap || next.End() > s.segmentEnd || s.full(count, bytes, next) {
+		if !next.Real() || next.Offset < to || next.Offset-to > maxGap ||
+			next.End() > s.segmentEnd || s.full(count, bytes, next) {
 			break
 		}
 		to, count, bytes = next.End(), count+1, bytes+int64(next.Size)

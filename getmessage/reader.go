@@ -71,9 +71,9 @@ type Reader struct {
 	Threshold func() int64
 	Policy    Policy
 	Strict    bool // a corrupt record is an error, instead of being skipped; implies Request.CheckAll
-	// IncludeLoaded applies the disk limits only to the records that are read for one pull alone. Records that were read
-	// ahead, or that a shared scan reads anyway, then fill the batch up to the memory limits. It has no effect with the
-	// policy Distance.
+	// IncludeLoaded applies the disk limits only to the records that are read for one pull alone. Records that were
+	// read ahead, or that a shared scan reads anyway, then fill the batch up to the memory limits. It has no effect
+	// with the policy Distance.
 	IncludeLoaded bool
 	// ColdRead, if set, is called after each successful Log.ReadCold. The time includes the wait in the scheduler.
 	ColdRead func(bytes int, took time.Duration)
@@ -139,7 +139,8 @@ func (r *Reader) get(ctx context.Context, q Queue, req *Request, b *Batch) error
 		}
 		return nil
 	}
-	s := scan{Reader: r, q: q, b: b, reader: readahead.Name{Group: req.Group, Topic: req.Topic, QueueID: req.QueueID}, filter: req.Filter,
+	s := scan{Reader: r, q: q, b: b, filter: req.Filter,
+		reader:   readahead.Name{Group: req.Group, Topic: req.Topic, QueueID: req.QueueID},
 		checkAll: req.CheckAll || r.Strict || r.distrusts.Load(), continues: continues, logMax: logMax,
 		threshold: b.Decision.Threshold, fresh: r.Log.Fresh()}
 	s.maxMessages, s.maxBytes = req.limits()

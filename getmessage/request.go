@@ -8,10 +8,10 @@ import (
 // Request is one pull.
 //
 // The store's [Limits] apply, too, whatever MaxMessages and MaxBytes allow. By default a batch has at most 32 messages
-// and 256 KiB, only 8 messages and 64 KiB are read from disk for one pull alone, and a filter examines 800 messages. Raise
-// Options.Limits of the store for larger batches. A batch also ends with a queue file, and before the first record that
-// is not resident. So a short batch is not the end of the queue: compare NextOffset with MaxOffset. The first message
-// that matches is returned whatever its size.
+// and 256 KiB, only 8 messages and 64 KiB are read from disk for one pull alone, and a filter examines 800 messages.
+// Raise Options.Limits of the store for larger batches. A batch also ends with a queue file, and before the first
+// record that is not resident. So a short batch is not the end of the queue: compare NextOffset with MaxOffset. The
+// first message that matches is returned whatever its size.
 type Request struct {
 	Group   string // consumer group
 	Topic   string
@@ -30,7 +30,8 @@ type Request struct {
 // Limits are upper limits of a batch, whatever the request allows. The first message that matches is always
 // returned, whatever its size.
 //
-// If both disk limits of a store are 0, records that were read ahead count as resident here: see [Reader.IncludeLoaded].
+// If both disk limits of a store are 0, records that were read ahead count as resident here.
+// See [Reader.IncludeLoaded].
 type Limits struct {
 	MemoryBytes    int64 // of records that are resident; 0: 262144
 	MemoryMessages int   // number of resident records; 0: 32

@@ -54,8 +54,8 @@ func (p *Prober) ReadDropBehind(f *os.File, mapping, b []byte, off int64) (int, 
 	}
 	defer Drop(f, absent)
 	if len(absent) > 0 && len(b) <= maxPrefetch {
-		// A goroutine keeps its processor during a short read, so the consumers of many queues would read their files one
-		// after the other. A single reader does not yield: on busy processors that takes much longer than its read.
+		// A goroutine keeps its processor during a short read, so the consumers of many queues would read their files
+		// one after the other. A single reader does not yield: on busy processors that takes much longer than its read.
 		defer shortReads.Add(-1)
 		if shortReads.Add(1) > 1 {
 			runtime.Gosched()

@@ -70,7 +70,8 @@ func (m *Memory) readCgroups(root string) error {
 				m.setLimit(v, group, path.Join(dir, name), limit)
 			}
 		}
-		if limit := sumFields(path.Join(dir, "memory.stat"), "hierarchical_memory_limit"); limit >= 0 && limit <= inherited {
+		limit := sumFields(path.Join(dir, "memory.stat"), "hierarchical_memory_limit")
+		if limit >= 0 && limit <= inherited {
 			top, inherited = group, limit
 		}
 		if group == "/" {

@@ -148,8 +148,8 @@ func (r *run) pause(ctx context.Context) {
 	}
 }
 
-// replay reads the first n queues in turn from an offset to their ends, and then all of them again and again. Two groups
-// that read the same part of the log would load it for each other, so they begin at different offsets.
+// replay reads the first n queues in turn from an offset to their ends, and then all of them again and again. Two
+// groups that read the same part of the log would load it for each other, so they begin at different offsets.
 func (r *run) replay(ctx context.Context, group string, n int, off int64, filter getmessage.Filter) error {
 	all := make([]*consumer, n)
 	for q := range all {

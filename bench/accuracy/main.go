@@ -4,9 +4,9 @@
 //
 //	go run ./bench/accuracy
 //
-// It writes a log of 1 GiB in which 8 queues alternate, and opens it once per policy, in a process with 256 MiB of memory.
-// Consumers pull there at the end of the log, where a producer appends, a little before the end, in order (all queues,
-// one queue, a rare tag), and at random places. The phases are:
+// It writes a log of 1 GiB in which 8 queues alternate, and opens it once per policy, in a process with 256 MiB of
+// memory. Consumers pull there at the end of the log, where a producer appends, a little before the end, in order (all
+// queues, one queue, a rare tag), and at random places. The phases are:
 //
 //	cold reopen     nothing was resident when the store was opened
 //	tail alone      only the consumers near the end, and the producer
@@ -20,8 +20,8 @@
 // The last columns are the smallest resident share of the last 16 MiB, the latency of pulls at the end, the throughput of
 // the consumers that read in order, and the page faults of the process that waited for the disk.
 //
-// The line "scattered" is about the first 24 MiB of the log, resident except for a random 6 % of their pages. A group reads
-// all queues there, and should stay at the master even where its next record is absent.
+// The line "scattered" is about the first 24 MiB of the log, resident except for a random 6 % of their pages. A group
+// reads all queues there, and should stay at the master even where its next record is absent.
 package main
 
 import (

@@ -42,8 +42,8 @@ func measureScattered(ctx context.Context, p *plan, x *index) (err error) {
 	}
 	cold, hot := &r.suggestions[0][0], &r.suggestions[0][1]
 	moved := cold[0].Load() + cold[1].Load()
-	fmt.Printf("%-15s %.1f %% resident: %d of %d pulls suggest the slave; the next record is absent after %d\n", "scattered",
-		100*share, moved, moved+hot[0].Load()+hot[1].Load(), cold[0].Load()+hot[0].Load())
+	fmt.Printf("%-15s %.1f %% resident: %d of %d pulls suggest the slave; the next record is absent after %d\n",
+		"scattered", 100*share, moved, moved+hot[0].Load()+hot[1].Load(), cold[0].Load()+hot[0].Load())
 	return nil
 }
 

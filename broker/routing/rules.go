@@ -66,8 +66,9 @@ type Peer struct {
 	Zone        string // empty: unknown
 }
 
-// Reader identifies the consumer that pulls, and its queue. With [Share], equal readers get the same slave. Leave QueueID 0
-// to keep the queues of a topic together: their records alternate in the log, so several slaves would read the same bytes.
+// Reader identifies the consumer that pulls, and its queue. With [Share], equal readers get the same slave. Leave
+// QueueID 0 to keep the queues of a topic together: their records alternate in the log, so several slaves would read
+// the same bytes.
 type Reader struct {
 	Group, Topic string
 	QueueID      int32

@@ -62,7 +62,9 @@ func (c *demoCursor) pull(ctx context.Context, pair demoPair, b *getmessage.Batc
 func (r *demoReadJSON) catchUp(ctx context.Context, pair demoPair, end int64) error {
 	var cursors [demoQueues]demoCursor
 	for id := range int32(demoQueues) {
-		cursors[id].req = getmessage.Request{Group: "demo", Topic: demoTopic, QueueID: id, Offset: demoOffset(id, r.Offset), MaxMessages: demoBatch}
+		cursors[id].req = getmessage.Request{
+			Group: "demo", Topic: demoTopic, QueueID: id, Offset: demoOffset(id, r.Offset), MaxMessages: demoBatch,
+		}
 		cursors[id].end = demoOffset(id, end)
 	}
 	var b getmessage.Batch
@@ -74,7 +76,8 @@ func (r *demoReadJSON) catchUp(ctx context.Context, pair demoPair, end int64) er
 		}
 		began := time.Now()
 		if err := c.pull(ctx, pair, &b); err != nil {
-			return fmt.Errorf("pull offset %d of queue %d from the %s: %w", c.req.Offset, c.req.QueueID, demoNodeNames[c.node], err)
+			return fmt.Errorf("pull offset %d of queue %d from the %s: %w",
+				c.req.Offset, c.req.QueueID, demoNodeNames[c.node], err)
 		}
 		r.count(c, &b, time.Since(began))
 		if next := pair.route(c.node, &c.req, &b); next != c.node {

@@ -24,7 +24,9 @@ var demoNodeNames = [2]string{demoMaster: "master", demoSlave: "slave"}
 type demoPair [2]*warmlog.Store
 
 // withDemoPair runs work while the slave follows the master.
-func withDemoPair(ctx context.Context, dirs [2]string, o warmlog.Options, work func(context.Context, demoPair) error) (err error) {
+func withDemoPair(
+	ctx context.Context, dirs [2]string, o warmlog.Options, work func(context.Context, demoPair) error,
+) (err error) {
 	o.Role = getmessage.Slave // the node sets the role
 	var pair demoPair
 	var master func() string // nil for the master itself
@@ -34,7 +36,8 @@ func withDemoPair(ctx context.Context, dirs [2]string, o warmlog.Options, work f
 		}
 		defer func() { err = errors.Join(err, pair[id].Close()) }()
 		var node *replication.Node
-		node, err = replication.Start(pair[id], replication.Options{Name: demoNodeNames[id], Listen: "127.0.0.1:0", Master: master})
+		options := replication.Options{Name: demoNodeNames[id], Listen: "127.0.0.1:0", Master: master}
+		node, err = replication.Start(pair[id], options)
 		if err != nil {
 			return err
 		}
@@ -75,7 +78,9 @@ func (p demoPair) route(id int64, req *getmessage.Request, b *getmessage.Batch) 
 	other := routing.Peer{ID: 1 - id, Alive: true, Readable: true, End: p.end(1 - id)}
 	group := routing.Group{WhenSlow: routing.AnySlave}
 	reader := routing.Reader{Group: req.Group, Topic: req.Topic, QueueID: req.QueueID}
-	pull := routing.Pull{Status: routing.Found, Offset: req.Offset, Suggest: d.SuggestSlave, Next: p.end(id) - d.Diff, End: p.end(id)}
+	pull := routing.Pull{
+		Status: routing.Found, Offset: req.Offset, Suggest: d.SuggestSlave, Next: p.end(id) - d.Diff, End: p.end(id),
+	}
 	if b.NextOffset >= b.MaxOffset {
 		pull.Next = pull.End
 	}

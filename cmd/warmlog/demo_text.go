@@ -3,7 +3,8 @@ package main
 import "io"
 
 func (d *demoJSON) print(w io.Writer) {
-	printf(w, "master and slave: a log of %s, with %d messages of %s in %d queues\n", size(d.LogBytes), d.Messages, size(int64(d.Body)), d.Queues)
+	printf(w, "master and slave: a log of %s, with %d messages of %s in %d queues\n",
+		size(d.LogBytes), d.Messages, size(int64(d.Body)), d.Queues)
 	for _, r := range d.Append {
 		printf(w, "    append %2d in a call %9.0f messages/s\n", r.Batch, float64(r.Messages)/r.Seconds)
 	}
@@ -13,7 +14,8 @@ func (d *demoJSON) print(w io.Writer) {
 	case backlog == 0:
 		printf(w, "\nthere is no backlog, because the log is smaller than --memory\n")
 	default:
-		printf(w, "\na backlog of %s is on disk, and a tail of %s in the page cache\n", size(backlog), size(d.LogBytes-backlog))
+		printf(w, "\na backlog of %s is on disk, and a tail of %s in the page cache\n",
+			size(backlog), size(d.LogBytes-backlog))
 	}
 	for _, r := range d.Read {
 		r.print(w)
@@ -42,7 +44,8 @@ func (r *demoReadJSON) print(w io.Writer) {
 			verb = "moves to"
 		}
 		printf(w, "    %-21s  diff %9s %9.0f messages/s %6.0f MB/s %7d messages",
-			verb+" the "+s.Node, size(s.Diff), float64(s.Messages)/s.Seconds, float64(s.Bytes)/1e6/s.Seconds, s.Messages)
+			verb+" the "+s.Node, size(s.Diff),
+			float64(s.Messages)/s.Seconds, float64(s.Bytes)/1e6/s.Seconds, s.Messages)
 		if s.FromDisk > 0 {
 			printf(w, ", %d from disk", s.FromDisk)
 		}
@@ -55,5 +58,6 @@ func (c *demoCacheJSON) print(w io.Writer) {
 	if c.Tail.Resident < c.Tail.Pages {
 		verdict = "the tail is not fully resident"
 	}
-	printf(w, "    %-7s %s: %d of %d pages; backlog: %d of %d\n", c.Node, verdict, c.Tail.Resident, c.Tail.Pages, c.Backlog.Resident, c.Backlog.Pages)
+	printf(w, "    %-7s %s: %d of %d pages; backlog: %d of %d\n",
+		c.Node, verdict, c.Tail.Resident, c.Tail.Pages, c.Backlog.Resident, c.Backlog.Pages)
 }

@@ -80,9 +80,9 @@ var available = sync.OnceValue(func() bool {
 // Available reports whether the kernel offers asynchronous I/O to this process.
 func Available() bool { return available() }
 
-// ReadAll runs up to [MaxReads] reads concurrently, and waits for them. It skips empty ones. It reports no errors: the caller
-// repeats the reads that are not Done in another way. With yield, other goroutines run first while the disk works. The wait
-// itself keeps its processor until the Go runtime notices that it blocks.
+// ReadAll runs up to [MaxReads] reads concurrently, and waits for them. It skips empty ones. It reports no errors: the
+// caller repeats the reads that are not Done in another way. With yield, other goroutines run first while the disk
+// works. The wait itself keeps its processor until the Go runtime notices that it blocks.
 func ReadAll(f *os.File, reads []Read, yield bool) {
 	q := acquire()
 	if q == nil {
@@ -93,7 +93,8 @@ func ReadAll(f *os.File, reads []Read, yield bool) {
 		runtime.Gosched()
 	}
 	for pending > 0 {
-		n, _, errno := unix.Syscall6(unix.SYS_IO_GETEVENTS, q.id, pending, pending, uintptr(unsafe.Pointer(&q.events)), 0, 0)
+		n, _, errno := unix.Syscall6(unix.SYS_IO_GETEVENTS, q.id, pending, pending,
+			uintptr(unsafe.Pointer(&q.events)), 0, 0)
 		if errno == unix.EINTR {
 			continue
 		}
@@ -118,7 +119,10 @@ func (q *queue) submit(f *os.File, reads []Read) uintptr {
 			continue
 		}
 		address := uint64(uintptr(unsafe.Pointer(&r.Bytes[0])))
-		q.controls[n] = control{data: uint64(i), opcode: opcodeRead, fd: fd, address: address, length: uint64(len(r.Bytes)), offset: r.Offset}
+		q.controls[n] = control{
+			data: uint64(i), opcode: opcodeRead, fd: fd,
+			address: address, length: uint64(len(r.Bytes)), offset: r.Offset,
+		}
 		q.list[n] = &q.controls[n]
 		n++
 	}

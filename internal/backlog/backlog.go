@@ -42,7 +42,9 @@ func (s Shape) Messages(topic string) func() *message.Message {
 	bodies := make([]byte, 2*s.Body)
 	_, _ = source.Read(bodies) // never fails
 	chance := rand.New(source)
-	m := &message.Message{Topic: topic, QueueID: -1, Body: bodies[:s.Body], Properties: []message.Property{{Name: "UNIQ_KEY"}}}
+	m := &message.Message{
+		Topic: topic, QueueID: -1, Body: bodies[:s.Body], Properties: []message.Property{{Name: "UNIQ_KEY"}},
+	}
 	return func() *message.Message {
 		m.QueueID = (m.QueueID + 1) % int32(s.Queues)
 		if s.Random {

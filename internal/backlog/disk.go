@@ -54,7 +54,7 @@ func DeviceBytes(t testing.TB, pid int) (n int64) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid))
 	storetest.Must(t, err)
 	for line := range strings.Lines(string(text)) {
-		fmt.Sscanf(line, "read_bytes: %d", &n)
+		_, _ = fmt.Sscanf(line, "read_bytes: %d", &n) // the other lines do not match
 	}
 	return n
 }

@@ -37,13 +37,16 @@ func (r *Reader) Next(store *warmlog.Store, b *getmessage.Batch) error {
 		return err
 	}
 	records := b.Records()
-	if b.NextOffset <= r.Offset || len(b.Corrupt) > 0 || r.Filter == nil && b.NextOffset != r.Offset+int64(len(records)) {
-		return fmt.Errorf("queue %d at %d: %v with %d messages up to %d, corrupt: %v", r.QueueID, r.Offset, b.Status, len(records), b.NextOffset, b.Corrupt)
+	if b.NextOffset <= r.Offset || len(b.Corrupt) > 0 ||
+		r.Filter == nil && b.NextOffset != r.Offset+int64(len(records)) {
+		return fmt.Errorf("queue %d at %d: %v with %d messages up to %d, corrupt: %v",
+			r.QueueID, r.Offset, b.Status, len(records), b.NextOffset, b.Corrupt)
 	}
 	for i := range records {
 		v := &records[i]
 		if v.QueueID() != r.QueueID || v.QueueOffset() < r.Offset || string(v.Topic()) != r.Topic {
-			return fmt.Errorf("queue %d at %d: received %s/%d at %d", r.QueueID, r.Offset, v.Topic(), v.QueueID(), v.QueueOffset())
+			return fmt.Errorf("queue %d at %d: received %s/%d at %d",
+				r.QueueID, r.Offset, v.Topic(), v.QueueID(), v.QueueOffset())
 		}
 		r.Offset = v.QueueOffset() + 1
 	}

@@ -14,8 +14,8 @@ func BatchAlignment(m *File) int64 {
 	return int64(w.prober().Alignment())
 }
 
-// ReadBatch runs direct reads concurrently. It skips those that are not aligned or have resident pages, and clears their
-// Bytes. The caller repeats all that are not Done with [File.ReadCold]. yield is as for [aio.ReadAll].
+// ReadBatch runs direct reads concurrently. It skips those that are not aligned or have resident pages, and clears
+// their Bytes. The caller repeats all that are not Done with [File.ReadCold]. yield is as for [aio.ReadAll].
 func ReadBatch(m *File, reads []aio.Read, yield bool) {
 	align := BatchAlignment(m)
 	if align == 0 {

@@ -17,8 +17,8 @@ const (
 	copySweep = 2 * time.Second
 )
 
-// Copies keeps parts of files that are not resident, within a limit. So a consumer with a backlog reads its queue once for
-// many pulls, and leaves no page of it in the page cache. The zero value is ready for use.
+// Copies keeps parts of files that are not resident, within a limit. So a consumer with a backlog reads its queue once
+// for many pulls, and leaves no page of it in the page cache. The zero value is ready for use.
 type Copies struct {
 	loading atomic.Int32 // see Loading
 

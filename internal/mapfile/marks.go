@@ -10,9 +10,9 @@ import (
 
 // A plain read of any process makes the kernel read a window ahead, and mark one page of it. A page fault or a read on
 // that page loads the next window, with the next mark. A consumer of a backlog would thus find every record resident,
-// and pull the whole file into the page cache. No system call shows or clears a mark. But it has no effect if the window
-// after it is resident, or in a mapping with MADV_RANDOM. Sources: page_cache_async_ra in the kernel's mm/readahead.c,
-// and do_async_mmap_readahead in mm/filemap.c.
+// and pull the whole file into the page cache. No system call shows or clears a mark. But it has no effect if the
+// window after it is resident, or in a mapping with MADV_RANDOM. Sources: page_cache_async_ra in the kernel's
+// mm/readahead.c, and do_async_mmap_readahead in mm/filemap.c.
 const (
 	// maxReadAhead is the largest window that is allowed for. The kernel's default is 128 KiB to a few MiB.
 	maxReadAhead = 32 << 20
@@ -20,8 +20,8 @@ const (
 	chunkSize = maxQuery
 )
 
-// nothingToReadAhead reports whether a range and the window after it are known to have no data on disk, so that marks in
-// the range are harmless. It asks the kernel about a limited number of chunks.
+// nothingToReadAhead reports whether a range and the window after it are known to have no data on disk, so that marks
+// in the range are harmless. It asks the kernel about a limited number of chunks.
 func (m *File) nothingToReadAhead(from, to int64, queries int) bool {
 	r := &m.residency
 	if !r.watch.prober().Fast() { // asking costs more than avoiding the marks

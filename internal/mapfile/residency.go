@@ -166,8 +166,8 @@ func (m *File) known(off, n int64) bool {
 	return r.reported.Load()
 }
 
-// Query implements [pagecache.Mapping]. Pages of a drop-behind read count as absent. Touching a range that it reports as
-// resident starts no read-ahead of the kernel.
+// Query implements [pagecache.Mapping]. Pages of a drop-behind read count as absent. Touching a range that it reports
+// as resident starts no read-ahead of the kernel.
 func (m *File) Query(off, n int64) pagecache.Answer { return m.query(off, n, false) }
 
 // QueryWritten is a cheaper [File.Query] for bytes that this process has just written. Their pages are not being read,
@@ -214,7 +214,7 @@ func (m *File) admit(from, to, off, n int64, now uint32) bool {
 	if m.allStamped(from, to, allPages, now, maxAge) {
 		return true
 	}
-	if m.residency.watch.prober().Fast() && !(m.delivered(off, off+n) && m.delivered(to-1, to)) {
+	if m.residency.watch.prober().Fast() && (!m.delivered(off, off+n) || !m.delivered(to-1, to)) {
 		return false
 	}
 	if to-from < maxQuery || !m.nothingToReadAhead(to, to, maxReadAhead/chunkSize) {
@@ -279,7 +279,8 @@ const (
 // not be trusted. The size is 0 in a partly resident region, where only single pages are of interest.
 func (m *File) querySize(off, n int64, now uint32) int64 {
 	r := &m.residency
-	if pages := stamp(r.stamps.of(m, regionSize)[off>>regionBits].Load()).resident(now); pages != 0 && pages != allPages {
+	pages := stamp(r.stamps.of(m, regionSize)[off>>regionBits].Load()).resident(now)
+	if pages != 0 && pages != allPages {
 		return 0
 	}
 	if p, _ := m.lookup(off, n); p != pagecache.Unknown || now-r.evicted.Load() <= maxAge || !r.watch.prober().Fast() {

@@ -1,4 +1,5 @@
-// Package memgroup runs processes with little memory or a slow disk, for tests and measurements. As root, the parent does:
+// Package memgroup runs processes with little memory or a slow disk, for tests and measurements.
+// As root, the parent does:
 //
 //	g, err := memgroup.New(256 << 20)
 //	cmd.Env = append(os.Environ(), g.Env())

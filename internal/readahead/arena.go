@@ -43,8 +43,8 @@ type frame struct {
 	pins    int // reads into it and copies out of it
 }
 
-// arena stores extents. Its memory is outside of the Go heap, where garbage collection would double it and return it late.
-// The lock of the cache guards it.
+// arena stores extents. Its memory is outside of the Go heap, where garbage collection would double it and return it
+// late. The lock of the cache guards it.
 type arena struct {
 	oversized bool     // see Cache.expire
 	evicted   interval // includes all blocks of scans that were evicted
@@ -56,21 +56,25 @@ type arena struct {
 	free    []*frame
 	open    *frame              // takes the next small extent; can be nil
 	blocks  map[int64][]*extent // by extent.block, oldest first
-	// recent has results of find. With many queues each record lies in another block, and the map would take 5 % of the time.
+	// recent has results of find. With many queues each record lies in another block, and the map would take
+	// 5 % of the time.
 	recent [256]*extent
 	pins   int // of all frames
 }
 
 // newArena reserves addresses for size bytes. The kernel supplies the memory when it is touched.
 func newArena(size int64) (*arena, error) {
-	mapping, err := unix.Mmap(-1, 0, int(size+hugePage), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE|unix.MAP_NORESERVE)
+	const flags = unix.MAP_ANON | unix.MAP_PRIVATE | unix.MAP_NORESERVE
+	mapping, err := unix.Mmap(-1, 0, int(size+hugePage), unix.PROT_READ|unix.PROT_WRITE, flags)
 	if err != nil {
 		return nil, err
 	}
 	skip := -uintptr(unsafe.Pointer(unsafe.SliceData(mapping))) % hugePage
 	memory := mapping[skip:][:size]
 	adviseHugePages(memory)
-	return &arena{evicted: interval{from: math.MaxInt64}, mapping: mapping, unused: memory, blocks: map[int64][]*extent{}}, nil
+	return &arena{
+		evicted: interval{from: math.MaxInt64}, mapping: mapping, unused: memory, blocks: map[int64][]*extent{},
+	}, nil
 }
 
 // unmap returns the memory to the kernel. No frame may be pinned.
@@ -147,7 +151,10 @@ func (a *arena) add(seg segment, from, to int64) *extent {
 		a.free = a.free[1:]
 		a.frames = append(a.frames, f)
 	}
-	e := &extent{from: from, to: to, block: seg.floor(from, blockSize), file: seg.file, bytes: f.memory[f.used:][:n:n], frame: f, done: make(chan struct{})}
+	e := &extent{
+		from: from, to: to, block: seg.floor(from, blockSize), file: seg.file,
+		bytes: f.memory[f.used:][:n:n], frame: f, done: make(chan struct{}),
+	}
 	f.used += (n + pagecache.DirectAlign - 1) &^ (pagecache.DirectAlign - 1)
 	f.extents = append(f.extents, e)
 	if a.open == nil || f.used < a.open.used {

@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	// maxSpread is the largest part of the log that a convoy reads at one time. A pull from one of 1,000 queues spans 38 MB,
-	// and the members are up to one pull apart.
+	// maxSpread is the largest part of the log that a convoy reads at one time. A pull from one of 1,000 queues spans
+	// 38 MB, and the members are up to one pull apart.
 	maxSpread = 96 << 20
 	// maxLink is the largest distance between two neighbours in a convoy.
 	maxLink = 64 << 20
@@ -16,13 +16,13 @@ const (
 	maxStartPause = 200 * time.Millisecond
 	// maxStartTime is the longest wait for all of them.
 	maxStartTime = time.Second
-	// A stream holds others back only while its mean time between two pulls is below that of a scan of thinkBytes, within
-	// these bounds. On a slow disk that includes consumers behind a network.
+	// A stream holds others back only while its mean time between two pulls is below that of a scan of thinkBytes,
+	// within these bounds. On a slow disk that includes consumers behind a network.
 	thinkBytes   = 4 << 20
 	minThinkTime = 2 * time.Millisecond
 	maxThinkTime = 32 * time.Millisecond
-	// Its current pause may be twice as long, or maxPause: the Go scheduler interrupts a goroutine for 10 ms, and longer for
-	// each other busy stream.
+	// Its current pause may be twice as long, or maxPause: the Go scheduler interrupts a goroutine for 10 ms, and
+	// longer for each other busy stream.
 	maxPause       = 20 * time.Millisecond
 	pausePerStream = 50 * time.Microsecond
 	// Bounds of the time after which a stream stops waiting for its convoy.
@@ -30,9 +30,9 @@ const (
 	minPatience = 30 * time.Millisecond
 )
 
-// convoy is a sequence of fast streams that share a scan. Without a limit they drift apart, because the scheduler favours
-// some, until the budget cannot hold the log between them: 1,000 readers with 32 MiB then get 30 MB/s. So the first ones
-// wait for the last ones, which only lack processor time. Slow and stopped streams are not members.
+// convoy is a sequence of fast streams that share a scan. Without a limit they drift apart, because the scheduler
+// favours some, until the budget cannot hold the log between them: 1,000 readers with 32 MiB then get 30 MB/s. So the
+// first ones wait for the last ones, which only lack processor time. Slow and stopped streams are not members.
 type convoy struct {
 	rear, limit int64 // physical offsets between which its members read
 	dense       bool  // the members below limit are enough for a scan
@@ -58,7 +58,8 @@ func (t *streams) joins(s *stream, members []*stream) bool {
 	switch {
 	case s.shape.contiguous() && s.origin > previous.pos+blockSize: // they have not shared a read
 		return false
-	case s.shape.length > 0 && s.shape.runs*assumedRequestBytes <= s.shape.bytes: // it reads well alone, and gains little by a wait
+	case s.shape.length > 0 && s.shape.runs*assumedRequestBytes <= s.shape.bytes:
+		// It reads well alone, and gains little by a wait.
 		return from-members[0].pos <= t.spread+2*blockSize
 	case s.start == previous.start && s.start > 0:
 		return from-previous.pos <= 8*maxLink
@@ -147,8 +148,8 @@ func (t *streams) formConvoy(members []*stream, now time.Duration) {
 	}
 }
 
-// start describes streams that have begun at about the same time and place. More may follow: a reader is unknown until it has
-// read the first entries of its queue.
+// start describes streams that have begun at about the same time and place. More may follow: a reader is unknown until
+// it has read the first entries of its queue.
 type start struct {
 	number      int64 // from 1 on
 	pos         int64 // the lowest one
@@ -179,8 +180,8 @@ func (t *streams) starting(now time.Duration) bool {
 	return now-t.start.last < limit
 }
 
-// patience returns the longest wait of a stream for its convoy: about the time that its pull would take if all readers made
-// exact reads. It is longer if the stream has been moving with the convoy, and so only waits for its own gap.
+// patience returns the longest wait of a stream for its convoy: about the time that its pull would take if all readers
+// made exact reads. It is longer if the stream has been moving with the convoy, and so only waits for its own gap.
 func (t *streams) patience(s *stream, now time.Duration) time.Duration {
 	if s.start == t.start.number && t.starting(now) {
 		return maxStartTime
@@ -193,8 +194,8 @@ func (t *streams) patience(s *stream, now time.Duration) time.Duration {
 	return min(patience, maxPatience)
 }
 
-// awaitConvoy waits until the convoy of a stream has come near, or its patience has ended. The caller holds mu, which is
-// released during the wait.
+// awaitConvoy waits until the convoy of a stream has come near, or its patience has ended. The caller holds mu, which
+// is released during the wait.
 func (c *Cache) awaitConvoy(ctx context.Context, s *stream, needed []Span, now time.Duration) {
 	proceed := make(chan struct{})
 	s.proceed = proceed
@@ -220,7 +221,8 @@ func (s *stream) wake() {
 	}
 }
 
-// watchConvoys repeats surveys while streams wait, because the last member of a convoy may have stopped. The caller holds mu.
+// watchConvoys repeats surveys while streams wait, because the last member of a convoy may have stopped. The caller
+// holds mu.
 func (c *Cache) watchConvoys() {
 	if c.watching || c.waiting == 0 {
 		return

@@ -10,21 +10,21 @@ import (
 const (
 	// largeRead is the size from which on a read measures the cost of bytes. Smaller reads measure that of requests.
 	largeRead = 256 << 10
-	// A measurement loses 63 % of its weight while the disk is busy for costMemory, or does the work of fastMemory seconds of
-	// the assumed SSD. The first is long, because a throttled volume alternates between bursts and pauses.
+	// A measurement loses 63 % of its weight while the disk is busy for costMemory, or does the work of fastMemory
+	// seconds of the assumed SSD. The first is long, because a throttled volume alternates between bursts and pauses.
 	costMemory = 3 * time.Second
 	fastMemory = 0.2
 
-	// The estimates include a few imaginary reads of a fast SSD. A kind of read that was not used lately therefore looks
-	// cheap, is tried, and is measured again.
+	// The estimates include a few imaginary reads of a fast SSD. A kind of read that was not used lately therefore
+	// looks cheap, is tried, and is measured again.
 	assumedTime         = 2e-3 // seconds, for each of the two
 	assumedRequests     = 200
 	assumedBytes        = 6e6
 	assumedRequestBytes = assumedBytes / assumedRequests
 )
 
-// costs estimates the throughput of the disk in requests and in bytes. With several reads in flight, the latency of one says
-// little. So each read is charged the time for which the disk has been busy since the previous one ended.
+// costs estimates the throughput of the disk in requests and in bytes. With several reads in flight, the latency of one
+// says little. So each read is charged the time for which the disk has been busy since the previous one ended.
 type costs struct {
 	request, rate, scanned atomic.Int64
 
@@ -93,5 +93,6 @@ func (c *costs) runsAhead() float64 { return min(max(c.scanRate()/4e6, maxRunsAh
 // batchBytes returns the largest size of reads that are submitted together. Other readers wait for that long.
 func (c *costs) batchBytes() int64 { return min(max(c.rate.Load()/500, blockSize), 4*blockSize) }
 
-// trustedBytes limits the read-ahead of a scan until its rate has been measured: exact reads may turn out to be cheaper.
+// trustedBytes limits the read-ahead of a scan until its rate has been measured: exact reads may turn out to be
+// cheaper.
 func (c *costs) trustedBytes() int64 { return blockSize + c.scanned.Load()/2 }

@@ -27,8 +27,8 @@ type disk struct {
 	costs   costs
 
 	small, batched, large scheduler
-	// single is for pulls at random offsets that need one read. It leaves a processor to resident pulls, because a read keeps
-	// its processor until the Go runtime notices that it blocks (BenchmarkStall).
+	// single is for pulls at random offsets that need one read. It leaves a processor to resident pulls, because a read
+	// keeps its processor until the Go runtime notices that it blocks (BenchmarkStall).
 	single scheduler
 
 	reads, bytes atomic.Int64
@@ -74,9 +74,11 @@ func (d *disk) count(n int, queued time.Duration) {
 	}
 }
 
-// readRange returns the bytes between two physical offsets. It reads whole sectors, which a device can write directly to
-// the buffer.
-func (d *disk) readRange(ctx context.Context, turns *scheduler, group string, seg segment, from, to int64) (*Buffer, error) {
+// readRange returns the bytes between two physical offsets. It reads whole sectors, which a device can write directly
+// to the buffer.
+func (d *disk) readRange(
+	ctx context.Context, turns *scheduler, group string, seg segment, from, to int64,
+) (*Buffer, error) {
 	queued := d.now()
 	if err := turns.acquire(ctx, group); err != nil {
 		return nil, err

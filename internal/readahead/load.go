@@ -16,8 +16,8 @@ type batch struct {
 	crowded bool // see minCrowd
 }
 
-// With at least minCrowd busy streams, a batch yields its processor to them while the disk works. That makes a replay of
-// 1,000 queues a seventh faster. With few streams on busy processors, the yield would leave the disk idle.
+// With at least minCrowd busy streams, a batch yields its processor to them while the disk works. That makes a replay
+// of 1,000 queues a seventh faster. With few streams on busy processors, the yield would leave the disk idle.
 const minCrowd = 32
 
 type batchKey struct {

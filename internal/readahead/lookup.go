@@ -7,12 +7,12 @@ import (
 	"github.com/warmlog/warmlog/message"
 )
 
-// minLookupBytes is the least cost of a lookup, in bytes of a scan. Lookups run one at a time, so they cost the latency of a
-// request.
+// minLookupBytes is the least cost of a lookup, in bytes of a scan. Lookups run one at a time, so they cost the latency
+// of a request.
 const minLookupBytes = 64 << 10
 
-// lookups counts the recent reads by physical offset in each block. Due timers are read that way: no queue lists them in
-// their order. The lock of the cache guards the counts.
+// lookups counts the recent reads by physical offset in each block. Due timers are read that way: no queue lists them
+// in their order. The lock of the cache guards the counts.
 type lookups struct {
 	// blocks has half as many entries as the budget has blocks. If lookups scatter over more, they replace each other's
 	// counts, and no block is loaded that would be evicted before its next use.
@@ -64,8 +64,9 @@ func (l *lookups) size(now time.Duration) (n int64) {
 	return n
 }
 
-// Lookup copies the record at a physical offset to buf or a larger buffer, and reports whether the cache had it. If not, the
-// caller reads it. Once such reads have cost half as much as their block, the block is loaded. The caller verifies the record.
+// Lookup copies the record at a physical offset to buf or a larger buffer, and reports whether the cache had it. If
+// not, the caller reads it. Once such reads have cost half as much as their block, the block is loaded. The caller
+// verifies the record.
 func (c *Cache) Lookup(off int64, buf []byte) ([]byte, bool) {
 	seg, err := c.disk.segmentAt(off)
 	if err != nil {

@@ -5,16 +5,16 @@ import (
 	"time"
 )
 
-// Bytes that no stream claims are kept for readers that come later. With a disk below slowDisk bytes per second, they may fill
-// the budget. A faster one is about as fast as new memory, which the kernel has to clear. It gets minHistory, plus what had to
-// be read again.
+// Bytes that no stream claims are kept for readers that come later. With a disk below slowDisk bytes per second, they
+// may fill the budget. A faster one is about as fast as new memory, which the kernel has to clear. It gets minHistory,
+// plus what had to be read again.
 const (
 	minHistory = 16 << 20
 	slowDisk   = 400e6
 )
 
-// makeRoom finds memory for an extent, and reports whether there is some. urgent is set if a reader waits for it. The caller
-// holds mu.
+// makeRoom finds memory for an extent, and reports whether there is some. urgent is set if a reader waits for it. The
+// caller holds mu.
 func (c *Cache) makeRoom(in interval, now time.Duration, urgent bool) bool {
 	a, n := c.arena, in.to-in.from
 	if in.from >= a.evicted.from && in.to <= a.evicted.to {
@@ -47,15 +47,16 @@ func (c *Cache) makeRoom(in interval, now time.Duration, urgent bool) bool {
 // maxRationed is the number of rationed streams that read at the same time.
 const maxRationed = 4
 
-// rationed reports whether a fast stream scans alone, and the budget has less than a few blocks for it. Such streams do not
-// read ahead, but take turns with whole blocks, each of which is consumed at once. That is twice as fast as small reads for
-// all of them (BenchmarkCatchUp/apart). The caller holds mu.
+// rationed reports whether a fast stream scans alone, and the budget has less than a few blocks for it. Such streams do
+// not read ahead, but take turns with whole blocks, each of which is consumed at once. That is twice as fast as small
+// reads for all of them (BenchmarkCatchUp/apart). The caller holds mu.
 func (c *Cache) rationed(s *stream, now time.Duration) bool {
-	return s.scans && s.convoy == nil && s.shape.contiguous() && c.streams.claim(s, now) < 2*blockSize && c.streams.keepsUp(s, now)
+	return s.scans && s.convoy == nil && s.shape.contiguous() &&
+		c.streams.claim(s, now) < 2*blockSize && c.streams.keepsUp(s, now)
 }
 
-// awaitRation waits for the turn of a rationed stream, and reports whether it has come before ctx ended. The caller holds mu,
-// which is released during the wait.
+// awaitRation waits for the turn of a rationed stream, and reports whether it has come before ctx ended. The caller
+// holds mu, which is released during the wait.
 func (c *Cache) awaitRation(ctx context.Context, s *stream) bool {
 	c.mu.Unlock()
 	defer c.mu.Lock()

@@ -29,8 +29,8 @@ func parts(spans []Span, extents []pinned) iter.Seq[[]byte] {
 	}
 }
 
-// copySpans copies records without their gaps. The disk has written them past the processor's caches. Asking for all of them
-// first saves a tenth of the time of a replay with small records or many queues.
+// copySpans copies records without their gaps. The disk has written them past the processor's caches. Asking for all of
+// them first saves a tenth of the time of a replay with small records or many queues.
 func copySpans(dst []byte, spans []Span, extents []pinned) {
 	const maxPrefetch = 2 << 10 // the processor continues by itself
 	for part := range parts(spans, extents) {
@@ -41,7 +41,8 @@ func copySpans(dst []byte, spans []Span, extents []pinned) {
 	}
 }
 
-// await waits for the reads of extents, and reports whether there were any. It begins with the last one, which saves wake-ups.
+// await waits for the reads of extents, and reports whether there were any. It begins with the last one, which saves
+// wake-ups.
 func await(ctx context.Context, extents []pinned) (waited bool, err error) {
 	for _, e := range slices.Backward(extents) {
 		if !e.loading {
@@ -65,8 +66,8 @@ func (c *Cache) repin(r *Request, seg segment, spans []Span, need int) int {
 	return c.pin(r, seg, spans, need)
 }
 
-// pin pins the extents of the leading records that have some, and returns the number of these records. After the first need
-// ones, they must be loaded. The caller holds mu.
+// pin pins the extents of the leading records that have some, and returns the number of these records. After the first
+// need ones, they must be loaded. The caller holds mu.
 func (c *Cache) pin(r *Request, seg segment, spans []Span, need int) (n int) {
 	var last pinned
 records:

@@ -27,7 +27,8 @@ type plan struct {
 	bytes     int64 // of those reads
 }
 
-// window returns the number of bytes that may be read ahead for the stream. It grows as the reader proves to be sequential.
+// window returns the number of bytes that may be read ahead for the stream. It grows as the reader proves to be
+// sequential.
 func (p *plan) window() int64 {
 	claim := p.c.streams.claim(p.s, p.now)
 	if c := p.s.convoy; c != nil && !p.alone {
@@ -57,8 +58,8 @@ func (p *plan) reach() int64 {
 	return int64(min(byRuns, byBytes, 2) * float64(shape.length))
 }
 
-// cover starts the reads that records of one segment lack. It returns the number of leading records that are covered. With
-// ahead, it ends at the reach of the stream.
+// cover starts the reads that records of one segment lack. It returns the number of leading records that are covered.
+// With ahead, it ends at the reach of the stream.
 func (p *plan) cover(seg segment, spans []Span, ahead bool) int {
 	covered := int64(0) // end of the last extent
 	for i, span := range spans {
@@ -84,8 +85,9 @@ func (p *plan) cover(seg segment, spans []Span, ahead bool) int {
 	return len(spans)
 }
 
-// outruns reports whether a read for a record would take the stream too far away from the others. Streams that take turns on a
-// few goroutines cannot wait for each other. They stay together because a pull moves a scan by only a part of the budget.
+// outruns reports whether a read for a record would take the stream too far away from the others. Streams that take
+// turns on a few goroutines cannot wait for each other. They stay together because a pull moves a scan by only a part
+// of the budget.
 func (p *plan) outruns(span Span) bool {
 	s := p.s
 	if p.rationed || !p.alone && s.beyondConvoy(span.From) {

@@ -6,11 +6,11 @@ import (
 	"github.com/warmlog/warmlog/message"
 )
 
-// Read returns a copy of the first n records of a request. n is at least 1. It is less than Need at the end of a segment,
-// before a record that cannot be read, and if the budget cannot hold the part of the log with all of them.
+// Read returns a copy of the first n records of a request. n is at least 1. It is less than Need at the end of a
+// segment, before a record that cannot be read, and if the budget cannot hold the part of the log with all of them.
 //
-// An error concerns the first record. It is that of ctx or the log, message.ErrTruncated if the record exceeds its segment,
-// or message.ErrOtherEntry if a large record has another size. The caller verifies the records.
+// An error concerns the first record. It is that of ctx or the log, message.ErrTruncated if the record exceeds its
+// segment, or message.ErrOtherEntry if a large record has another size. The caller verifies the records.
 func (c *Cache) Read(ctx context.Context, r *Request) (buf *Buffer, n int, err error) {
 	if err := ctx.Err(); err != nil {
 		return nil, 0, err
@@ -62,8 +62,8 @@ func (c *Cache) locate(spans []Span) (segment, []Span, error) {
 	return seg, seg.leading(spans), nil
 }
 
-// maxTrusted is the size up to which a record is read without checking its head first. The size comes from a queue, which
-// may be corrupt.
+// maxTrusted is the size up to which a record is read without checking its head first. The size comes from a queue,
+// which may be corrupt.
 const maxTrusted = 1 << 20
 
 // trusted returns the leading records whose sizes are small, or confirmed by the log.
@@ -100,9 +100,11 @@ func (c *Cache) checkSize(ctx context.Context, group string, seg segment, s Span
 	return nil
 }
 
-// enter starts the reads of the needed records, and pins the extents of the covered ones. ahead reports whether it is time
-// to read further ahead.
-func (c *Cache) enter(ctx context.Context, r *Request, seg segment, spans []Span, need int) (p plan, covered int, ahead bool) {
+// enter starts the reads of the needed records, and pins the extents of the covered ones. ahead reports whether it is
+// time to read further ahead.
+func (c *Cache) enter(
+	ctx context.Context, r *Request, seg segment, spans []Span, need int,
+) (p plan, covered int, ahead bool) {
 	now := c.disk.now()
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -139,8 +141,8 @@ func (c *Cache) enter(ctx context.Context, r *Request, seg segment, spans []Span
 	return p, covered, s.kind == sequential && !p.rationed && s.plannedTo < p.from+p.reach()/8*7
 }
 
-// readAhead starts the reads of the records that follow in the queue. Reading the queue can block, so it happens without the
-// lock. Only this call changes the plan of the busy stream.
+// readAhead starts the reads of the records that follow in the queue. Reading the queue can block, so it happens
+// without the lock. Only this call changes the plan of the busy stream.
 func (c *Cache) readAhead(p *plan, r *Request, seg segment) {
 	const minSpans, maxSpans = 16, 256
 	index := p.s.planned

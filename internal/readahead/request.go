@@ -53,8 +53,8 @@ type Request struct {
 	Filter Filter // nil: all entries
 	// Spans are the records that the reader can use, at least one. They ascend and do not overlap.
 	Spans []Span
-	// Need is the number of Spans that are worth a read for this reader alone, at least one. It gets the others if they are
-	// loaded, or if it shares a scan that reads them.
+	// Need is the number of Spans that are worth a read for this reader alone, at least one. It gets the others if they
+	// are loaded, or if it shares a scan that reads them.
 	Need int
 	// SamePull is set after the first Read of a pull. One pull alone starts no read in the background.
 	SamePull bool
@@ -80,8 +80,8 @@ func AppendSpans(spans []Span, limit int, entries []byte, index int64, filter Fi
 	return spans, index
 }
 
-// upcoming returns up to limit records of the queue, starting at an offset, and the offset at which to continue. That is
-// index itself if the queue cannot be read. The pull that gets there reports the error.
+// upcoming returns up to limit records of the queue, starting at an offset, and the offset at which to continue. That
+// is index itself if the queue cannot be read. The pull that gets there reports the error.
 func (r *Request) upcoming(index int64, limit int) (spans []Span, next int64) {
 	entries, ref, err := r.Queue.Slice(index)
 	if err != nil {
@@ -98,8 +98,8 @@ func (r *Request) upcoming(index int64, limit int) (spans []Span, next int64) {
 	return r.ahead, next
 }
 
-// list makes the queue load the entries of the next pull, unless they are below the queue offset listed. It returns the new
-// value of listed. If that pull waited for them, the reader would seem slow.
+// list makes the queue load the entries of the next pull, unless they are below the queue offset listed. It returns the
+// new value of listed. If that pull waited for them, the reader would seem slow.
 func (r *Request) list(listed int64) int64 {
 	const entriesAhead = 40
 	next := r.Spans[len(r.Spans)-1].Index + entriesAhead

@@ -6,8 +6,8 @@ import (
 	"sync"
 )
 
-// scheduler limits the number of concurrent reads. Consumer groups take turns: the next read of a group waits for at most
-// one read of each other group.
+// scheduler limits the number of concurrent reads. Consumer groups take turns: the next read of a group waits for at
+// most one read of each other group.
 type scheduler struct {
 	limit int
 
@@ -65,7 +65,8 @@ func (s *scheduler) start(group string, read func()) {
 	s.enqueue(group, waitingRead{run: read})
 }
 
-// work runs a read and those that follow it. A goroutine for each would leave the disk idle while it waits for a processor.
+// work runs a read and those that follow it. A goroutine for each would leave the disk idle while it waits for a
+// processor.
 func (s *scheduler) work(read func()) {
 	for ; read != nil; read = s.next() {
 		read()

@@ -8,7 +8,8 @@ import (
 // segment is the visible part of a file of the log.
 type segment struct {
 	base, end int64
-	// file identifies the file, and is only compared. After a truncation, another file has other bytes at the same offsets.
+	// file identifies the file, and is only compared. After a truncation, another file has other bytes at the same
+	// offsets.
 	file   pagecache.Mapping
 	align  int64 // of reads
 	direct bool  // it can be read in batches
@@ -23,7 +24,8 @@ func (d *disk) segmentAt(off int64) (segment, error) {
 	defer mapping.Release()
 	seg := segment{base: base, end: base + int64(len(data)), file: mapping, align: pagecache.Sector}
 	// Direct reads delay the writes to their file. So the segment must be full, or the log idle.
-	if file, ok := mapping.(*mapfile.File); ok && d.direct && (file.Size() == int64(len(data)) || d.log.Fresh() == seg.end) {
+	if file, ok := mapping.(*mapfile.File); ok && d.direct &&
+		(file.Size() == int64(len(data)) || d.log.Fresh() == seg.end) {
 		align := mapfile.BatchAlignment(file)
 		seg.align = max(seg.align, align)
 		seg.direct = align > 0

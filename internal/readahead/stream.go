@@ -28,7 +28,8 @@ type stream struct {
 	pos         int64 // physical offset below which it needs nothing more
 	origin      int64 // its first value of pos
 	gap         int64 // bytes between the records of its last two pulls
-	// Reads were started for the records below the queue offset planned. plannedTo is the physical offset that they reach.
+	// Reads were started for the records below the queue offset planned. plannedTo is the physical offset that they
+	// reach.
 	planned, plannedTo int64
 	listed             int64 // see Request.list
 	scans              bool  // its records are read with everything between them
@@ -42,7 +43,8 @@ type stream struct {
 
 	convoy   *convoy // can be nil
 	trailing bool    // see convoy
-	// While it waits for its convoy, proceed is the channel to close. exactCost is the cost of not waiting, in bytes of a scan.
+	// While it waits for its convoy, proceed is the channel to close. exactCost is the cost of not waiting, in bytes of
+	// a scan.
 	proceed    chan struct{}
 	waitsSince time.Duration
 	exactCost  int64
@@ -57,8 +59,8 @@ const (
 	sequential                   // a pull has continued the previous one
 )
 
-// shape describes how the records of a stream lie in the log: length bytes of the log up to end contain runs of adjacent
-// records, with a total size of bytes.
+// shape describes how the records of a stream lie in the log: length bytes of the log up to end contain runs of
+// adjacent records, with a total size of bytes.
 type shape struct{ runs, bytes, length, end int64 }
 
 // add adds the records that lie beyond the known ones.
@@ -90,8 +92,8 @@ func (s *shape) density(requestBytes int64) float64 {
 // contiguous reports whether the runs make up most of the log.
 func (s *shape) contiguous() bool { return 2*s.bytes > s.length }
 
-// continuedBy reports whether a pull that begins at a queue offset belongs to the stream. A sequential reader may repeat
-// its last pull, or skip records that were resident.
+// continuedBy reports whether a pull that begins at a queue offset belongs to the stream. A sequential reader may
+// repeat its last pull, or skip records that were resident.
 func (s *stream) continuedBy(index int64) bool {
 	low, high := s.next, s.next
 	if s.kind == sequential {

@@ -16,13 +16,13 @@ const (
 	// maxHorizon is the longest time for which bytes are kept for a stream, in seconds.
 	maxHorizon = 2.0
 	minHorizon = 1e-6
-	// scanDensity is the demand from which on a scan replaces exact reads. It is below 1, because a scan also serves readers
-	// that are not known yet.
+	// scanDensity is the demand from which on a scan replaces exact reads. It is below 1, because a scan also serves
+	// readers that are not known yet.
 	scanDensity = 0.9
 )
 
-// streams are the current readers. Each claims the part of the log that it will reach within the horizon. The horizon is as
-// long as the memory allows, so slow and stopped readers claim little. The lock of the cache guards them.
+// streams are the current readers. Each claims the part of the log that it will reach within the horizon. The horizon
+// is as long as the memory allows, so slow and stopped readers claim little. The lock of the cache guards them.
 type streams struct {
 	readingQueues func() bool // see Options
 	costs         *costs
@@ -95,7 +95,10 @@ func (t *streams) continued(r *Request) (best *stream) {
 func (t *streams) add(r *Request, now time.Duration) *stream {
 	// The strings of a request can be parts of a large frame.
 	name := Name{strings.Clone(r.Name.Group), strings.Clone(r.Name.Topic), r.Name.QueueID}
-	s := &stream{name: name, left: now, pos: r.Spans[0].From, origin: r.Spans[0].From, moved: r.Spans[0].Size(), shape: shape{end: r.Spans[0].To}}
+	s := &stream{
+		name: name, left: now,
+		pos: r.Spans[0].From, origin: r.Spans[0].From, moved: r.Spans[0].Size(), shape: shape{end: r.Spans[0].To},
+	}
 	s.queue = t.queues[name.queue()]
 	if s.queue == nil {
 		s.queue = &queueStreams{}
@@ -213,7 +216,8 @@ func (t *streams) addClaim(next interval) {
 
 // wants reports whether a stream is expected to need an extent. An exact read serves only the readers of its queue.
 func (t *streams) wants(e *extent) bool {
-	if e.owner != nil && !e.scanned && !slices.ContainsFunc(e.owner.queue.all, func(s *stream) bool { return s.pos < e.to }) {
+	if e.owner != nil && !e.scanned &&
+		!slices.ContainsFunc(e.owner.queue.all, func(s *stream) bool { return s.pos < e.to }) {
 		return false
 	}
 	i := sort.Search(len(t.claimed), func(i int) bool { return t.claimed[i].to > e.from })
@@ -223,8 +227,8 @@ func (t *streams) wants(e *extent) bool {
 // unread reports whether the stream that caused a read has yet to pass its extent.
 func (e *extent) unread() bool { return e.owner != nil && !e.owner.ended && e.owner.pos < e.to }
 
-// dense reports whether a scan of a part of the log is cheaper than the exact reads of all streams that claim it. The first
-// pull of a stream is no reason for a scan by itself.
+// dense reports whether a scan of a part of the log is cheaper than the exact reads of all streams that claim it. The
+// first pull of a stream is no reason for a scan by itself.
 func (t *streams) dense(s *stream, in interval, now time.Duration) bool {
 	if s.convoy != nil && s.convoy.dense && !s.beyondConvoy(in.from) {
 		return true
@@ -246,8 +250,8 @@ func (t *streams) dense(s *stream, in interval, now time.Duration) bool {
 	return false
 }
 
-// count returns the demand that a stream adds in this round. Streams of the same records share their exact reads, too, and
-// so count once.
+// count returns the demand that a stream adds in this round. Streams of the same records share their exact reads, too,
+// and so count once.
 func (t *streams) count(s *stream) float64 {
 	if s.queue.counted == t.round {
 		return 0
