@@ -101,8 +101,11 @@ func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 	return s, nil
 }
 
-// refuse returns an error if the store uses an unsupported feature of RocketMQ.
+// refuse returns an error if the store has the format of a later release, or uses an unsupported feature of RocketMQ.
 func (s *Store) refuse() error {
+	if err := layout.CheckVersions(s.paths); err != nil {
+		return err
+	}
 	batches := s.paths.BatchConsumeQueue()
 	named, err := consumequeue.List(batches)
 	if err != nil {

@@ -134,9 +134,10 @@ func (s *Store) quarantineEnd(seg *commitlog.Segment, end int64) error {
 
 // keepTail copies bytes after the end of the log to quarantine. If the disk is full, it drops them: the store
 // must open so that retention can free space. None of these bytes was acknowledged as durable. After a
-// truncation there is nothing to copy, because it has moved its bytes to quarantine itself.
+// truncation there is nothing to copy, because it has moved its bytes to quarantine itself. One of format 1 may not
+// have: it wrote its marker first.
 func (s *Store) keepTail(f *os.File, off, at, n int64) error {
-	if s.state.Truncating && s.stateKnown {
+	if s.state.Truncating && !s.adopting() {
 		return nil
 	}
 	err := s.quarantineBytes(f, off, at, n)

@@ -66,7 +66,9 @@ func lockStore(ctx context.Context, paths layout.Store, o Options) (*writer, err
 	if w.lock, err = takeLock(ctx, paths, o); err != nil {
 		return nil, err
 	}
-	w.state, w.known, err = layout.OpenState(paths.State())
+	if err = layout.RecordAdoption(paths); err == nil {
+		w.state, w.known, err = layout.OpenState(paths.State())
+	}
 	if errors.Is(err, ErrCorrupt) {
 		o.Logger.Warn("state file is corrupt, reading more of the log", "error", err)
 		w.stateLost, err = true, nil

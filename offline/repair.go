@@ -145,5 +145,8 @@ func quarantine(paths layout.Store, steps []RepairStep) error {
 			}
 		}
 	}
+	if err := layout.RecordAdoption(paths); err != nil {
+		return err
+	}
 	return layout.Remove(paths.State())
 }

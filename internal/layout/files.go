@@ -107,21 +107,23 @@ type Sealed struct {
 	Kind error // is wrapped by the error of a corrupt file
 }
 
-const sealedVersion = "1"
+const sealedVersion = 1
 
-// Read decodes the value into v. The error is fs.ErrNotExist for a missing file, and a *message.CorruptionError for a
-// corrupt one.
+// Read decodes the value into v. The error is fs.ErrNotExist for a missing file, a *message.CorruptionError for a
+// corrupt one, and a [NewerError] for a later version.
 func (f Sealed) Read(v any) error {
 	b, err := os.ReadFile(f.Path)
 	if err != nil {
 		return err
 	}
+	if err := CheckJSONVersion(f.Path, b, sealedVersion); err != nil {
+		return err
+	}
 	var all map[string]json.RawMessage
 	if err = json.Unmarshal(b, &all); err == nil {
-		if version := string(all["version"]); version != sealedVersion {
-			return fmt.Errorf("%s: version %q: %w", f.Path, version, ErrUnsupported)
-		}
-		if string(all["xxhash64"]) != jsonHash(all[f.Name]) {
+		if version := string(all["version"]); version != strconv.Itoa(sealedVersion) {
+			err = fmt.Errorf("invalid version %.20q", version)
+		} else if string(all["xxhash64"]) != jsonHash(all[f.Name]) {
 			err = errors.New("checksum mismatch")
 		} else {
 			err = json.Unmarshal(all[f.Name], v)
@@ -140,7 +142,7 @@ func (f Sealed) Write(v any) error {
 		return err
 	}
 	return Replace(f.Path, func(to *os.File) error {
-		_, err := fmt.Fprintf(to, `{"version":%s,%q:%s,"xxhash64":%s}`, sealedVersion, f.Name, raw, jsonHash(raw))
+		_, err := fmt.Fprintf(to, `{"version":%d,%q:%s,"xxhash64":%s}`, sealedVersion, f.Name, raw, jsonHash(raw))
 		return err
 	})
 }

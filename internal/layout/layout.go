@@ -14,6 +14,7 @@
 //	DIR/warmlog/deleted                            tombstones of deleted queues
 //	DIR/warmlog/replication                        epochs of the log
 //	DIR/warmlog/snapshot                           in a snapshot: the store that it is a copy of
+//	DIR/warmlog/adopted                            RocketMQ or format 1 has written the store: see IsAdopted
 //	DIR/warmlog/quarantine/                        bytes that were removed from the log
 //
 // Source of RocketMQ's files: StorePathConfigHelper, StoreCheckpoint and DefaultMessageStore.
@@ -28,7 +29,8 @@ import (
 	"github.com/warmlog/warmlog/message"
 )
 
-// ErrUnsupported is the class of errors for stores that use a feature of RocketMQ that this engine does not have.
+// ErrUnsupported is the class of errors for stores that use a feature of RocketMQ that this engine does not have, or
+// the format of a later release.
 var ErrUnsupported = errors.New("not supported")
 
 // Corruption of the files of a log or queue.
@@ -56,6 +58,7 @@ func (s Store) QueueTable(n int) string { return s.in("warmlog/queues." + strcon
 func (s Store) Deleted() string         { return s.in("warmlog/deleted") }
 func (s Store) Replication() string     { return s.in("warmlog/replication") }
 func (s Store) Snapshot() string        { return s.in("warmlog/snapshot") }
+func (s Store) Adopted() string         { return s.in("warmlog/adopted") }
 func (s Store) Quarantine() string      { return s.in("warmlog/quarantine") }
 
 // Parts returns the directories that may each be on a disk of their own, the commit log first.

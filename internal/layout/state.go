@@ -84,7 +84,8 @@ type TimeFall struct {
 //	8   8  physical offset
 //	16  8  xxhash64 of the bytes before
 //
-// All integers are big endian.
+// All integers are big endian. The digit in "warmlog2" is the format of the whole store. A release that stores anything
+// which earlier ones would misread raises it in both slots first, so that they refuse the store.
 const (
 	sector         = 512
 	stateMagic     = "warmlog2"
@@ -144,6 +145,15 @@ func decodeState(b []byte) (s State, seq uint64) {
 	return s, uint64(at(0))
 }
 
+// decodeSlot is decodeState for all formats.
+func decodeSlot(b []byte) (s State, seq uint64, format1 bool) {
+	if s, seq = decodeFormat1(b); seq > 0 {
+		return s, seq, true
+	}
+	s, seq = decodeState(b)
+	return s, seq, false
+}
+
 func encodeWatermark(off int64) []byte {
 	b := append(make([]byte, 0, sector), watermarkMagic...)
 	return appendHash(binary.BigEndian.AppendUint64(b, uint64(off)))[:sector]
@@ -154,15 +164,28 @@ func decodeWatermark(b []byte) int64 {
 	if len(bytes.TrimLeft(b, "\x00")) == 0 {
 		return math.MaxInt64
 	}
-	if f := fields(b, watermarkMagic, 16); f != nil {
-		return int64(binary.BigEndian.Uint64(f))
+	off, _ := decodeOffset(b, watermarkMagic)
+	return off
+}
+
+// decodeOffset returns the physical offset between a magic number and its hash, or 0 and false.
+func decodeOffset(b []byte, magic string) (off int64, ok bool) {
+	const hashAt = 16
+	if len(b) < hashAt+8 {
+		return 0, false
 	}
-	return 0
+	f := fields(b, magic, hashAt)
+	if f == nil {
+		return 0, false
+	}
+	off = int64(binary.BigEndian.Uint64(f))
+	return max(off, 0), off >= 0
 }
 
 // StateFile is the open state file of a store that is written. All methods may be called concurrently.
 type StateFile struct {
-	file *os.File
+	file    *os.File
+	format1 bool // the state that was read had that format
 
 	mu        sync.Mutex // guards the fields below
 	seq       uint64
@@ -172,7 +195,7 @@ type StateFile struct {
 }
 
 // OpenState opens or creates the state file. known is false if there was none. If the file is corrupt, OpenState
-// returns an empty state and an [ErrState].
+// returns an empty state and an [ErrState]. It migrates format 1, and refuses a later format with a [NewerError].
 func OpenState(path string) (f *StateFile, known bool, err error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return nil, false, err
@@ -182,7 +205,11 @@ func OpenState(path string) (f *StateFile, known bool, err error) {
 		return nil, false, err
 	}
 	f = &StateFile{file: file}
-	switch err = f.read(); {
+	err = f.read()
+	if err == nil && f.format1 {
+		err = f.migrate()
+	}
+	switch {
 	case errors.Is(err, io.EOF):
 		return f, false, nil
 	case errors.Is(err, ErrState):
@@ -191,19 +218,28 @@ func OpenState(path string) (f *StateFile, known bool, err error) {
 		file.Close()
 		return nil, false, err
 	}
+	removeFormat1(filepath.Dir(path))
 	return f, true, nil
 }
 
 // ReadState reads a state file. The error of a missing file is fs.ErrNotExist.
 func ReadState(path string) (State, error) {
+	f, err := readStateFile(path)
+	return f.last, err
+}
+
+// readStateFile returns the content of a state file, which is empty after an error. The file is closed.
+func readStateFile(path string) (*StateFile, error) {
 	file, err := os.Open(path)
 	if err != nil {
-		return State{}, err
+		return &StateFile{}, err
 	}
 	defer file.Close()
-	f := StateFile{file: file}
-	err = f.read()
-	return f.last, err
+	f := &StateFile{file: file}
+	if err := f.read(); err != nil {
+		return &StateFile{}, err
+	}
+	return f, nil
 }
 
 // read reads the newest valid state and the watermark. The error of an empty file is io.EOF.
@@ -217,13 +253,20 @@ func (f *StateFile) read() error {
 	if n == 0 {
 		return io.EOF
 	}
-	for _, slot := range [][]byte{b[:sector], b[sector : 2*sector]} {
-		if s, seq := decodeState(slot); seq > f.seq {
-			f.last, f.seq = s, seq
+	slots := [2][]byte{b[:sector], b[sector : 2*sector]}
+	if err := checkSlots(f.file.Name(), slots); err != nil {
+		return err
+	}
+	for _, slot := range slots {
+		if s, seq, format1 := decodeSlot(slot); seq > f.seq {
+			f.last, f.seq, f.format1 = s, seq, format1
 		}
 	}
 	if f.seq == 0 {
 		return &message.CorruptionError{File: f.file.Name(), Err: ErrState}
+	}
+	if f.format1 {
+		return f.readFormat1()
 	}
 	return nil
 }
@@ -243,6 +286,11 @@ func (f *StateFile) Update(change func(*State)) error {
 	if change(&next); next == f.last && f.seq > 0 && !f.unsure {
 		return nil
 	}
+	return f.write(next)
+}
+
+// write writes a state to the older slot, and syncs it. The caller holds mu, or is OpenState.
+func (f *StateFile) write(next State) error {
 	f.unsure = true
 	b, at := next.encode(f.seq+1), int64(f.seq+1)%2*sector
 	if f.seq == 0 { // write the whole file: later writes need no more space, however small the blocks of the disk are

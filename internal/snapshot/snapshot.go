@@ -255,6 +255,9 @@ func (c *copier) finish(end int64) error {
 	if err := errors.Join(fsutil.Sync(c.unsynced, c.to.Parts()), layout.CreateAbort(c.to.Abort())); err != nil {
 		return err
 	}
+	if err := layout.RecordAdoption(c.to); err != nil {
+		return err
+	}
 	if state, known, _ := layout.OpenState(c.to.State()); state != nil { // Recover handles the error
 		var err error
 		if known { // the copy is on disk: recovery need not rewrite it, and skips corrupt records
