@@ -214,6 +214,12 @@ func (s *Store) saveRecovery(ctx context.Context) error {
 		if err := s.endTruncation(s.queues.All()); err != nil {
 			return err
 		}
+	} else if s.state.Truncating {
+		// The log has been cut already, or another engine has written it since. With the next checkpoint the state
+		// counts again, and its mark would truncate new records.
+		if err := w.state.Update(func(st *layout.State) { st.Truncating, st.TruncateTo = false, 0 }); err != nil {
+			return err
+		}
 	}
 	w.recovered = true
 	st := w.state.Last()
