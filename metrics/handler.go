@@ -105,6 +105,9 @@ type status struct {
 	Peers              []peer     `json:",omitempty"`
 }
 
+// noticer is a Lagger with a text for the operator, which the page shows among the problems. The tool has one.
+type noticer interface{ Notice() string }
+
 // consumer is a group in a topic. Position and Age are those of its queue with the largest lag.
 type consumer struct {
 	Group, Topic string
@@ -146,6 +149,11 @@ func (h *handler) status(ctx context.Context) *status {
 	}
 	for _, c := range st.Conditions {
 		s.Problems = append(s.Problems, fmt.Sprintf("%s: %v", c.Name, c.Err))
+	}
+	for _, l := range h.laggers {
+		if n, ok := l.(noticer); ok && n.Notice() != "" {
+			s.Problems = append(s.Problems, n.Notice())
+		}
 	}
 	if h.node != nil {
 		node := h.node.Status()

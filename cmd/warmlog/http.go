@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"log/slog"
 	"net"
 	"net/http"
@@ -9,16 +10,26 @@ import (
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/metrics"
+	"github.com/warmlog/warmlog/progress"
 	"golang.org/x/net/netutil"
 )
 
 // maxHTTPConns keeps HTTP clients from using up the file descriptors of the store.
 const maxHTTPConns = 128
 
+// notice is a text for the operator on the status page; empty: none.
+type notice string
+
+// Notice returns the text, which package metrics looks for among its Laggers.
+func (n notice) Notice() string { return string(n) }
+
+// Lags implements metrics.Lagger.
+func (notice) Lags(context.Context) ([]progress.Lag, error) { return nil, nil }
+
 // serveHTTP serves the status page, metrics and profiles of a broker until the caller closes the server.
-func serveHTTP(l net.Listener, b *broker.Broker, logger *slog.Logger) *http.Server {
+func serveHTTP(l net.Listener, b *broker.Broker, n notice, logger *slog.Logger) *http.Server {
 	mux := http.NewServeMux()
-	mux.Handle("/", metrics.Handler(b.Store(), b, metrics.Replication(b.Node())))
+	mux.Handle("/", metrics.Handler(b.Store(), b, metrics.Replication(b.Node()), n))
 	mux.HandleFunc("/debug/pprof/", pprof.Index) // without cmdline, which can have a password
 	mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
 	mux.HandleFunc("/debug/pprof/symbol", pprof.Symbol)

@@ -8,12 +8,15 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/layout"
 )
 
 // retentionFlags select the messages that a broker deletes. The defaults are RocketMQ's.
 type retentionFlags struct {
 	warmlog.Retention
 	disk []int
+
+	ageGiven, diskGiven bool // --retention and --disk-limits are on the command line
 }
 
 func (f *retentionFlags) register(cmd *cobra.Command) {
@@ -25,7 +28,8 @@ func (f *retentionFlags) register(cmd *cobra.Command) {
 }
 
 // check validates the flags, and completes the Retention.
-func (f *retentionFlags) check() error {
+func (f *retentionFlags) check(changed func(name string) bool) error {
+	f.ageGiven, f.diskGiven = changed("retention"), changed("disk-limits")
 	switch {
 	case f.MaxAge < 0 || f.MaxBytes < 0:
 		return errors.New("--retention and --retention-bytes must not be negative")
@@ -36,6 +40,23 @@ func (f *retentionFlags) check() error {
 	}
 	f.WarnAbove, f.DeleteAbove, f.RefuseAbove = f.disk[0], f.disk[1], f.disk[2]
 	return nil
+}
+
+// applyTo switches off the defaults that delete messages, if a store is adopted and --retention is not given. Its
+// operator may keep messages for longer than the default. applyTo returns a notice if nothing is deleted then.
+func (f *retentionFlags) applyTo(dir string) notice {
+	if f.ageGiven || !layout.IsAdopted(layout.Store(dir)) {
+		return ""
+	}
+	f.MaxAge = 0
+	if !f.diskGiven {
+		f.DeleteAbove = 0
+	}
+	if f.MaxBytes > 0 || f.DeleteAbove > 0 {
+		return ""
+	}
+	return "retention is off: RocketMQ or an earlier release of warmlog wrote this store, so nothing is deleted " +
+		"until serve is started with --retention"
 }
 
 // String describes the limits for the operator.

@@ -64,7 +64,10 @@ messages may be lost: the refusal of -v 0 says which, and mqadmin brokerStatus a
 
 With --lease etcd elects the master of three or more brokers, which have ids above 0. A
 message is acknowledged once all brokers of the in-sync set have it: see warmlog cluster.
-If that set is lost, promote one broker with -v 0,force: an unclean election.`,
+If that set is lost, promote one broker with -v 0,force: an unclean election.
+
+In a store that RocketMQ or the release 4e9b361 has written, the defaults of --retention
+and --disk-limits delete nothing. Give --retention at each start to delete messages there.`,
 		Example: `  warmlog serve
   warmlog serve --dir /data/slave --broker-id 1 --namesrv 127.0.0.1:9876 --listen :10921 --ha :10922
   warmlog serve --dir /data/a --broker-id 1 --namesrv ns1:9876 --lease etcd://etcd1:2379 --listen :10911 --ha :10912 --init`,
@@ -142,7 +145,7 @@ func (f *serveFlags) check(changed func(string) bool) (err error) {
 	if err := f.security.check(f.broker.Protocol, true); err != nil {
 		return err
 	}
-	if err := errors.Join(f.lease.check(), f.retention.check()); err != nil {
+	if err := errors.Join(f.lease.check(), f.retention.check(changed)); err != nil {
 		return err
 	}
 	switch {
@@ -173,6 +176,7 @@ func (a *app) runServe(ctx context.Context, f *serveFlags) error {
 		return err
 	}
 	s := a.newShutdown(f.grace, "clients")
+	retentionOff := f.retention.applyTo(f.broker.Dir)
 	o := f.broker
 	o.Security, o.Store.Retention = security, f.retention.Retention
 	o.Remoting, o.Logger, o.NoSlaveRead, o.Store.Events.Closing = f.clients, a.logger(slog.LevelInfo), !f.slaveRead, s.waiting
@@ -218,12 +222,15 @@ func (a *app) runServe(ctx context.Context, f *serveFlags) error {
 		f.http = web.Addr().String()
 	}
 	o.Logger.Info(f.retention.String())
+	if retentionOff != "" {
+		o.Logger.Warn(string(retentionOff))
+	}
 	b, err := broker.Open(ctx, o)
 	if err != nil {
 		return err
 	}
 	if web != nil {
-		defer serveHTTP(web, b, o.Logger).Close()
+		defer serveHTTP(web, b, retentionOff, o.Logger).Close()
 	}
 	if a.json {
 		_ = writeJSON(a.out, servingJSON{b.Address(), b.Node().Address().String(), o.NameServers, f.http})
