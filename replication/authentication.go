@@ -72,7 +72,7 @@ func (n *Node) greet(l *link) (nonce []byte, err error) {
 	}
 	theirs, err := l.receiveProof(nonceSize)
 	if err != nil {
-		return nil, fmt.Errorf("no answer to the greeting; the other node may require TLS, or speak another protocol: %w", err)
+		return nil, noAnswer(err)
 	}
 	ours := []byte(randomID())
 	first, second, err := n.o.mac(l, ours, theirs)
@@ -96,6 +96,14 @@ func (n *Node) authenticate(l *link) (nonce []byte, err error) {
 	ours := []byte(randomID())
 	if err := l.sendProof(ours); err != nil {
 		return nil, err
+	}
+	old, err := l.speaksVersion1()
+	if err != nil {
+		return nil, err
+	}
+	if old {
+		_, err := negotiate(spoken, versions{Oldest: 1})
+		return nil, n.refuseVersions(l, err)
 	}
 	got, err := l.receiveProof(nonceSize + halfSize)
 	if err != nil {

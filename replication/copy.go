@@ -57,8 +57,15 @@ func (n *Node) introduce(l *link, why purpose) (nonce []byte, err error) {
 	if ends.Written <= ends.Min {
 		size = 0
 	}
-	return nonce, l.sendJSON(kindHello, hello{Version: wireVersion, Purpose: why, Cluster: n.o.Cluster, Name: n.o.Name, ID: st.ID, Process: process,
-		Address: n.advertised(), SegmentSize: size, Min: ends.Min, End: ends.Written, Epochs: st.Epochs})
+	h := hello{
+		Version: spoken.Oldest, Newest: spoken.Newest, Purpose: why, Cluster: n.o.Cluster, Name: n.o.Name, ID: st.ID,
+		Process: process, Address: n.advertised(), SegmentSize: size, Min: ends.Min, End: ends.Written,
+		Epochs: st.Epochs,
+	}
+	if why == toFollow {
+		h.Tail = n.tail(ends)
+	}
+	return nonce, l.sendJSON(kindHello, h)
 }
 
 // heartbeat returns a frame for an idle connection. A failed log ends the connection: the master must not count on it.
@@ -129,9 +136,13 @@ func (c *copier) frame(ctx context.Context, k kind, b []byte) error {
 	case kindRefuse:
 		return c.link.refusal(b)
 	case kindWelcome:
-		w, err := decode[welcome](k, b)
+		w, err := decodeWelcome(b)
 		if err != nil {
 			return err
+		}
+		if c.purpose == toComplete && c.n.contains(w.Tail, w.End) {
+			c.complete = true // the other log is a part of this one, whatever its epochs are
+			return nil
 		}
 		return c.start(ctx, &w)
 	}

@@ -1,8 +1,5 @@
 package replication
 
-// wireVersion is the version of this package's protocol.
-const wireVersion = 4
-
 // purpose is what a node wants from the one that it connects to.
 type purpose string
 
@@ -25,6 +22,9 @@ type hello struct {
 	Min         int64   `json:"min"`         // physical offset of its oldest record; equal to End if it has none
 	End         int64   `json:"end"`
 	Epochs      epochs  `json:"epochs"`
+
+	Newest int       `json:"newestVersion,omitempty"` // with Version, see versions
+	Tail   *logRange `json:"tail,omitempty"`          // see Node.tail
 }
 
 // refusal is the reason why a node ends a connection.
@@ -60,6 +60,9 @@ type welcome struct {
 	StartOver bool     `json:"startOver"`
 	Same      logRange `json:"same"`  // must be equal in both logs
 	Flush     bool     `json:"flush"` // the master waits until records are on the slave's disk
+
+	Version int       `json:"version,omitempty"` // of the protocol from here on
+	Tail    *logRange `json:"tail,omitempty"`    // for a node that completes its log: see Node.tail
 }
 
 // process identifies this run of the program.

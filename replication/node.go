@@ -36,6 +36,8 @@ type Node struct {
 	ended     causes // of accepted connections
 	documents documents
 
+	incompatible causes // of refusals for the protocol version
+
 	election *election // nil: the roles are configured
 	crashed  bool      // the node was not closed the last time
 	// suspect: the machine was restarted before the node was closed. The log may lack its last records.

@@ -52,6 +52,12 @@ func (n *Node) place(h *hello) (welcome, error) {
 	if len(h.Epochs) == 0 && es.shared(nil, h.End) < 0 && max(h.Min, ends.Min) < min(h.End, ends.Written) {
 		h.Epochs = es // a restored backup has no epochs: the comparison of the common part decides
 	}
+	switch {
+	case h.Purpose == toFollow:
+		n.recognize(h, es)
+	case es.shared(h.Epochs, h.End) < h.End: // the other node would truncate its log
+		w.Tail = n.tail(ends)
+	}
 	var last int64 // of the part that both logs have
 	var err error
 	if h.Purpose == toComplete && !es.lacks(ends.Min, ends.Written, h) {

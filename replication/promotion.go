@@ -107,7 +107,10 @@ func (n *Node) replace(ctx context.Context, address string) error {
 		if _, err := n.introduce(l, toReplace); err != nil {
 			return err
 		}
-		_, err := l.expect(kindWelcome)
+		b, err := l.expect(kindWelcome)
+		if err == nil {
+			_, err = decodeWelcome(b)
+		}
 		return err
 	})
 }

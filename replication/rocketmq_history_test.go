@@ -231,6 +231,9 @@ func TestEpochsEndWhereRocketMQsMasterBegins(t *testing.T) {
 	slave := start(t, t.TempDir(), slaveOf(master, "slave"))
 	caughtUp(t, slave, master)
 	slave.stop()
+	other := start(t, master.image(), masterOptions(replication.Options{}))
+	must(t, other.node.Ready(t.Context()))
+	other.fill(100, 30)
 	master.fill(10, 10)
 	slave = start(t, slave.dir, rocketmqSlaveOf(master, "slave"))
 	caughtUp(t, slave, master)
@@ -238,7 +241,7 @@ func TestEpochsEndWhereRocketMQsMasterBegins(t *testing.T) {
 		t.Errorf("%+v", s)
 	}
 	slave.stop()
-	slave = start(t, slave.dir, slaveOf(master, "slave"))
+	slave = start(t, slave.dir, slaveOf(other, "slave"))
 	until(t, slave, func(s replication.Status) bool { return strings.Contains(s.State, "this master was replaced") })
 }
 

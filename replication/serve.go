@@ -25,6 +25,8 @@ type server struct {
 	// proof is what the other node has to send before its acknowledgements count; proven: it did. Only receive uses proven.
 	proof  atomic.Pointer[[]byte]
 	proven bool
+
+	version int // of the protocol
 }
 
 // serveWarmlog serves a node that has greeted. The connection has a deadline until the node has identified itself.
@@ -36,6 +38,14 @@ func (n *Node) serveWarmlog(l *link) error {
 	b, err := l.expect(kindHello)
 	if err != nil {
 		return err
+	}
+	offered, err := decode[versions](kindHello, b) // first, because other fields can differ between versions
+	if err != nil {
+		return err
+	}
+	version, err := negotiate(spoken, offered)
+	if err != nil {
+		return n.refuseVersions(l, err)
 	}
 	them, err := decode[hello](kindHello, b)
 	if err != nil {
@@ -56,7 +66,7 @@ func (n *Node) serveWarmlog(l *link) error {
 		p.serves = net.JoinHostPort(cmp.Or(host, p.host()), port)
 	}
 	l.peer = p
-	s := &server{n: n, link: l, peer: p, them: them, nonce: nonce, docs: newExchange(n, l)}
+	s := &server{n: n, link: l, peer: p, them: them, nonce: nonce, docs: newExchange(n, l), version: version}
 	switch them.Purpose {
 	case toFollow:
 		err = n.during(true, s.serveSlave)
@@ -64,7 +74,7 @@ func (n *Node) serveWarmlog(l *link) error {
 		err = n.during(false, s.serveMissing)
 	case toReplace:
 		if err = n.giveWay(&them, p.serves); err == nil {
-			return l.sendJSON(kindWelcome, welcome{Name: n.o.Name, End: n.log.Ends().Written})
+			return l.sendJSON(kindWelcome, welcome{Name: n.o.Name, End: n.log.Ends().Written, Version: version})
 		}
 	}
 	if r := (*refusal)(nil); errors.As(err, &r) {
@@ -79,8 +89,6 @@ const maxName = 512
 // check returns an error if a node cannot belong to the group of this one.
 func (n *Node) check(h *hello) error {
 	switch {
-	case h.Version != wireVersion:
-		return fmt.Errorf("it uses version %d of the protocol, this node version %d", h.Version, wireVersion)
 	case h.Cluster != n.o.Cluster:
 		return fmt.Errorf("it belongs to the cluster %q, this node to %q", h.Cluster, n.o.Cluster)
 	case h.Process == process && h.Name == n.o.Name:
@@ -178,6 +186,7 @@ func (s *server) place(ctx context.Context) (welcome, error) {
 	if err != nil {
 		return w, err
 	}
+	w.Version = s.version
 	s.peer.sent.Store(w.From)
 	s.proof.Store(&proof)
 	if err := s.link.sendJSON(kindWelcome, w); err != nil {

@@ -58,10 +58,26 @@ func openState(dir string) (*stateFile, error) {
 		return nil, err
 	}
 	f.state.Store(st)
-	if st.ID == "" {
-		return f, f.update(func(s *state) { s.ID, s.Own = randomID(), s.Epochs.last().ID })
+	if st.ID != "" {
+		return f, nil
 	}
-	return f, nil
+	var old format1State
+	if err := f.file().Read(&old); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	return f, f.update(func(s *state) {
+		s.ID, s.Own = randomID(), s.Epochs.last().ID
+		if len(old.Members) > 0 || old.Guests {
+			s.Boot = "unknown" // the log may have lost its end
+		}
+	})
+}
+
+// format1State is what the release 4e9b361 records beside the epochs: the slaves that may have more than the disk of
+// this node, because it was not closed. Guests are slaves with RocketMQ's protocol.
+type format1State struct {
+	Members []string `json:"members"`
+	Guests  bool     `json:"guests"`
 }
 
 // get returns the current state.

@@ -1,11 +1,13 @@
 package etcdlease
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
 
+	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/replication"
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
@@ -35,6 +37,9 @@ type state struct {
 	InSync []replication.Member `json:"inSync"`
 }
 
+// valueVersion is the format of both values. They have no field "version" as long as it is 1.
+const valueVersion = 1
+
 // maxEpoch leaves room for the next epoch.
 const maxEpoch = math.MaxInt64 - 1
 
@@ -49,6 +54,13 @@ func encode(v any) string {
 
 // parse returns the state of the cluster without its revision. An error names the key.
 func (k *keys) parse(prefix string) (c replication.Cluster, err error) {
+	err = cmp.Or(
+		layout.CheckJSONVersion("etcd key "+prefix+"state", []byte(k.state.value), valueVersion),
+		layout.CheckJSONVersion("etcd key "+prefix+"leader", []byte(k.leader.value), valueVersion),
+	)
+	if err != nil {
+		return c, err
+	}
 	if k.state != (entry{}) {
 		s, err := parseState(k.state.value)
 		if err != nil {

@@ -1,0 +1,122 @@
+package replication
+
+import (
+	"encoding/json"
+	"errors"
+	"io"
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/warmlog/warmlog/internal/layout"
+	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
+)
+
+func TestNewestCommonVersionIsChosen(t *testing.T) {
+	for _, row := range []struct {
+		a, b versions
+		want int // 0: none
+	}{
+		{versions{4, 0}, versions{4, 4}, 4},
+		{versions{4, 4}, versions{4, 6}, 4},
+		{versions{4, 6}, versions{5, 9}, 6},
+		{versions{4, 5}, versions{6, 7}, 0},
+		{versions{4, 0}, versions{1, 0}, 0},
+		{versions{4, 4}, versions{0, 0}, 0},
+	} {
+		for _, pair := range [][2]versions{{row.a, row.b}, {row.b, row.a}} {
+			got, err := negotiate(pair[0], pair[1])
+			if got != row.want || (err == nil) != (row.want != 0) {
+				t.Errorf("%v with %v: %d, %v; want %d", pair[0], pair[1], got, err, row.want)
+			}
+		}
+	}
+}
+
+func wantBothVersions(t *testing.T, err error, other string) {
+	t.Helper()
+	if !errors.Is(err, ErrRefused) {
+		t.Fatalf("got %v, want a refusal", err)
+	}
+	if text := err.Error(); !strings.Contains(text, other) || !strings.Contains(text, spoken.String()) {
+		t.Errorf("%q does not name %s and %v", text, other, spoken)
+	}
+}
+
+// answerTo returns the welcome or the refusal that a master sends for a hello.
+func answerTo(t *testing.T, hello string) (welcome, error) {
+	n := startNode(t, openEmpty(t), Options{})
+	l, _ := client(t, func(c net.Conn) error { return n.serve(n.ctx, c) })
+	_, err := n.greet(l)
+	storetest.Must(t, err)
+	storetest.Must(t, l.sendJSON(kindHello, json.RawMessage(hello)))
+	b, err := l.expect(kindWelcome)
+	if err != nil {
+		return welcome{}, err
+	}
+	return decode[welcome](kindWelcome, b)
+}
+
+func TestMasterNegotiatesWithLaterReleases(t *testing.T) {
+	w, err := answerTo(t, `{"version":4,"newestVersion":99,"cluster":"default","name":"slave","unknown":true}`)
+	if err != nil || w.Version != newestVersion {
+		t.Errorf("version %d, %v", w.Version, err)
+	}
+	_, err = answerTo(t, `{"version":98,"newestVersion":99,"epochs":"of another type"}`)
+	wantBothVersions(t, err, "versions 98 to 99")
+}
+
+func TestSlaveRefusesVersionThatItHasNotOffered(t *testing.T) {
+	n := startNode(t, openEmpty(t), Options{Master: At("")})
+	l, result := client(t, func(c net.Conn) error { return n.attach(n.ctx, masterLink(n, c)) })
+	_, err := io.ReadFull(l.conn, make([]byte, len(greeting)))
+	storetest.Must(t, err)
+	_, err = n.authenticate(l)
+	storetest.Must(t, err)
+	b, err := l.expect(kindHello)
+	storetest.Must(t, err)
+	if offered, err := decode[versions](kindHello, b); err != nil || offered != spoken {
+		t.Errorf("the slave offers %v, %v", offered, err)
+	}
+	storetest.Must(t, l.sendJSON(kindWelcome, welcome{Version: 99, SegmentSize: 4096, StartOver: true}))
+	wantBothVersions(t, waitfor.Receive(t, "the end of the connection", result), "version 99")
+}
+
+func TestMasterNamesVersion1(t *testing.T) {
+	n := startNode(t, openEmpty(t), Options{})
+	l, result := client(t, func(c net.Conn) error { return n.serve(n.ctx, c) })
+	go func() { _, _ = io.Copy(io.Discard, l.conn) }()
+	storetest.Must(t, l.send([]byte(greeting)))
+	storetest.Must(t, l.sendJSON(kindHello, hello{Version: 1, Name: "slave"}))
+	wantBothVersions(t, waitfor.Receive(t, "the end of the connection", result), "version 1")
+}
+
+// The release 4e9b361 lists the slaves that may have more than the master's disk, until the master is closed.
+func TestUncleanStopOfFormat1MakesMasterWait(t *testing.T) {
+	for members, waits := range map[string]bool{`null`: false, `["slave"]`: true} {
+		store := openEmpty(t)
+		first := startNode(t, store, Options{})
+		_, err := store.Append(t.Context(), storetest.Message("orders", 0, 0, 100))
+		storetest.Must(t, errors.Join(err, first.Close()))
+		file := layout.Sealed{Path: layout.Store(store.Dir()).Replication(), Name: "state"}
+		old := `{"epochs":[{"number":1,"start":0,"id":"8f7f"}],"members":` + members + `,"compared":0}`
+		storetest.Must(t, file.Write(json.RawMessage(old)))
+
+		silent, err := net.Listen("tcp", "127.0.0.1:0")
+		storetest.Must(t, err)
+		defer silent.Close()
+		o := Options{Name: "master", Replicas: []string{silent.Addr().String()}, DeadAfter: 20 * time.Millisecond}
+		n, err := Start(store, o)
+		storetest.Must(t, err)
+		waitfor.State(t, "the master has decided", func() (string, bool) {
+			reason := *n.starting.Load()
+			return reason, n.master.open.Load() || strings.Contains(reason, "it waits for")
+		})
+		if n.master.open.Load() == waits {
+			t.Errorf("members %s: %s", members, n.Status().State)
+		}
+		storetest.Must(t, n.Close())
+	}
+}
