@@ -23,6 +23,7 @@ var (
 	ErrInvalid = message.ErrInvalid
 
 	// ErrFailed: a write or sync failed. The store accepts no messages until it is reopened; reads continue.
+	// The message of an append that returns it may be in the log.
 	ErrFailed = commitlog.ErrFailed
 
 	// ErrNoSpace: the disk has no space for the message. Nothing was written.
@@ -62,9 +63,14 @@ type Appended struct {
 
 // Append appends a message, and returns once it has the store's durability.
 //
-// After [ErrInvalid], [ErrNoSpace], [ErrBusy], [ErrFailed] and [ErrClosed] nothing was written, and no offset
-// is used up. If ctx ends during the wait for durability, the message is in the log at the returned place,
-// and can still become durable and visible.
+// A retry after an error can store the message twice in two cases:
+//
+//   - After [ErrFailed] the message may be in the log, whatever the result is. It is if only its sync has failed.
+//   - If another error comes with a place, whose Size is not 0, the message is in the log, and can still become
+//     durable and visible. Only the wait has failed: ctx has ended, or too few replicas have confirmed the message.
+//
+// After all other errors, such as [ErrInvalid], [ErrNoSpace], [ErrBusy], [ErrRole] and [ErrClosed], nothing was
+// written, and no offset is used up. docs/durability.md has a table of the errors.
 func (s *Store) Append(ctx context.Context, m *message.Message) (Appended, error) {
 	return s.AppendWith(ctx, m, StoreDefault)
 }
@@ -83,8 +89,11 @@ func (s *Store) AppendWith(ctx context.Context, m *message.Message, d Durability
 	return at, err
 }
 
-// AppendAll appends messages one after the other, and returns once all are durable. Either all are appended
-// or none. Together they must be smaller than a segment.
+// AppendAll appends messages one after the other, and returns once all are durable. Together they must be smaller
+// than a segment. The errors are those of [Store.Append]: if one message is refused, none is appended.
+//
+// The batch is not atomic. Readers can see its first messages before its last, and a crash, a fail-over or
+// [ErrFailed] can keep only its first messages.
 func (s *Store) AppendAll(ctx context.Context, ms []*message.Message, d Durability) ([]Appended, error) {
 	b := batches.Get().(*appendBatch)
 	defer b.giveBack()
@@ -107,7 +116,7 @@ func (s *Store) AppendAll(ctx context.Context, ms []*message.Message, d Durabili
 //
 // If the message is refused, done is called before AppendAsync returns. Otherwise goroutines of the store call it, in
 // the order of the appends: messages that arrive in quick succession share one write. done must not block, and can be
-// nil. The caller may reuse m at once.
+// nil. Its errors are those of [Store.Append]. The caller may reuse m at once.
 func (s *Store) AppendAsync(m *message.Message, d Durability, done func(Appended, error)) {
 	if done == nil {
 		done = func(Appended, error) {}

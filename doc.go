@@ -16,12 +16,14 @@
 // With [Options.ReadOnly], Open takes no lock and changes nothing. Another process, or a RocketMQ broker, may be writing
 // the store, and the reader follows it.
 //
+// The manual is in the directory docs of the repository. It begins with embedding.md.
+//
 // # Durability
 //
 // [Written] messages survive a crash of the process. The log is synced every half second, so a power cut can lose the
 // newest messages, including some that consumers have seen. [Flushed] messages survive a power cut, and consumers see
 // them only after the sync. After a failed sync, appends fail with [ErrFailed] until the store is reopened, and reads
-// continue.
+// continue. [Store.Append] says which errors allow a retry.
 //
 // # Waiting for messages
 //
@@ -49,13 +51,28 @@
 //
 // # Locks
 //
-// In a writable store, locks are taken in this order: writer.retainMu, writer.using (held for reading by appends and by
-// each step of retention), checkpointMu, dispatcher.mu, indexer.mu, the appender's lock, the locks of a queue, the locks
-// of the log, and those of the waiters. Close, SetRole, SetRetention and Truncate lock writer.using for writing.
-// writer.measureMu comes
-// before the appender's lock and conditions.mu. Only the callbacks Filter.MatchEntry
-// and Events.Failed run with a lock held.
+// Locks are taken in this order:
 //
-// A pull takes no lock if its queue has messages. At the end of a queue, it takes dispatcher.mu if the log has records to
-// dispatch.
+//  1. writer.retainMu, for a whole run of retention
+//  2. writer.measureMu, or the lock of package journal
+//  3. writer.using: for reading by appends, deletions and each step of retention; for writing by Close, SetRole,
+//     SetRetention, and the methods of [Replica] that truncate the log or set its segment size
+//  4. writer.checkpointMu
+//  5. dispatcher.mu
+//  6. indexer.mu
+//  7. the locks of the appender: see package commitlog
+//  8. the locks of a queue: see package consumequeue
+//  9. dispatcher.listMu, conditions.mu, acks.mu, Store.mu, and the locks of the log, the waiters and the state file,
+//     each without the others
+//
+// A pull takes none of these locks if its queue has messages and its files are mapped. At the end of a queue, it
+// writes buffered appends and dispatches the rest of the log, with the locks from dispatcher.mu on.
+//
+// These callbacks can run with locks held, and must neither block nor call the store: Events.Failed, Options.Clock,
+// Filter.MatchEntry, the methods of an [Observer], the function admit of [Replica.SetReplicas], and the handler of
+// Options.Logger, which may call [Store.Stats] only.
+//
+// Retention holds writer.retainMu while it waits for Retention.Readers, Events.Expiring, Events.Expired and the
+// function of [Replica.SetCompactor]. They may call the store, except for [Store.Retain]. Events.Deleted,
+// Events.Closing and the callbacks of [Store.AppendAsync] and [Store.Register] run without a lock.
 package warmlog

@@ -30,9 +30,10 @@
 // resident here, unless most of the log after it is. Records that were only read ahead do not count as resident. See
 // [Policy] and [Decision].
 //
-// A hot pull makes no system call, takes no lock, and does not allocate once the batch has grown. It loads the bounds
-// of queue and log and one word for each 64 KiB that it reads, and takes one reference for each segment and queue file
-// (a compare-and-swap and an add). Tests count system calls and allocations.
+// A hot pull does not allocate once the batch has grown. While its files are mapped and the residency cache has the
+// answer, it makes no system call and takes no lock. It loads the bounds of queue and log and one word for each 64 KiB
+// that it reads, and takes one reference for each segment and queue file (a compare-and-swap and an add). Tests count
+// system calls and allocations.
 //
 // All cold pulls of a Reader share their reads and one memory budget: that of its store, or else 64 MiB. Log.ReadCold is
 // called concurrently. docs/page-cache.md explains the design.
@@ -74,6 +75,6 @@
 //
 // # Locks
 //
-// Waiters.mu is held with no other lock. Filter.MatchEntry is called with
-// Waiters.mu held. Callbacks of waiters, and all methods of Log and Queue, are called without a lock.
+// No other lock is taken while Waiters.mu is held. Filter.MatchEntry is called with it held, and with the locks of the
+// caller of [Waiters.Visible]. Callbacks of waiters, and all methods of Log and Queue, are called without it.
 package getmessage

@@ -24,9 +24,9 @@ type Memory struct {
 	Note string
 }
 
-// ReadMemory reads how much memory this process may use. RocketMQ takes the RAM of the host, which is wrong in a
-// container. Unreadable cgroup limits are no error: see [Memory].Note. The error is [errors.ErrUnsupported] on systems
-// other than Linux and darwin.
+// ReadMemory reads how much memory this process may use. RocketMQ asks the JVM, which also reports the limit of a
+// container from JDK 14 on, and in later updates of 8 and 11. Unreadable cgroup limits are no error: see [Memory].Note.
+// The error is [errors.ErrUnsupported] on systems other than Linux and darwin.
 func ReadMemory() (Memory, error) {
 	m := Memory{Source: ramSource, Used: -1, Cache: -1}
 	if err := m.read(); err != nil {

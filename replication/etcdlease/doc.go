@@ -25,9 +25,5 @@
 // # Lost data of etcd
 //
 // An etcd with an empty disk looks like a new cluster: no node leads until an operator names the first leader (with
-// [replication.Node.Promote]). Choose the node that led last. After etcd was restored from a backup its in-sync set may be
-// out of date. Delete both keys then, and proceed in the same way.
-//
-// Remove Init from the configuration after the first start. With a new disk and an empty etcd, such a node begins a new
-// cluster. The other nodes keep their logs then, and do not follow it.
+// [replication.Node.Promote]). docs/replication.md has the steps, also for an etcd that was restored from a backup.
 package etcdlease
