@@ -8,6 +8,7 @@ import (
 	"math"
 	"net/netip"
 	"os"
+	"sync/atomic"
 	"time"
 
 	"github.com/warmlog/warmlog/commitlog"
@@ -201,9 +202,7 @@ func (o Options) withDefaults() (Options, error) {
 	if o.Events.Progress == nil {
 		o.Events.Progress = func(Progress) {}
 	}
-	if o.Events.Failed == nil {
-		o.Events.Failed = func(error) {}
-	}
+	o.Events.Failed = firstFailure(o.Events.Failed)
 	if o.Events.Deleted == nil {
 		o.Events.Deleted = func(Deletion) {}
 	}
@@ -211,6 +210,17 @@ func (o Options) withDefaults() (Options, error) {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	return o, errors.Join(faults...)
+}
+
+// firstFailure returns a function that passes only its first error to failed, which may be nil. The log and the store
+// can both report a failure.
+func firstFailure(failed func(error)) func(error) {
+	var reported atomic.Bool
+	return func(err error) {
+		if failed != nil && !reported.Swap(true) {
+			failed(err)
+		}
+	}
 }
 
 // Open opens the store in a directory, and creates it unless Options.ReadOnly is set.
