@@ -70,8 +70,8 @@ type Options struct {
 	// default is 40 % of the memory that this process may use.
 	Memory pagecache.ThresholdOptions
 	// ReadAheadBytes is the memory that all readers of old messages share, for parts of the log and of queues that were
-	// read ahead. It is taken as needed, and returned after a few idle seconds. 0: a sixteenth of the memory that this process
-	// may use, at most 1 GiB. Below 2 MiB, the log may not be read ahead at all.
+	// read ahead. It is taken as needed, and returned after a few idle seconds. 0: a sixteenth of the memory that this
+	// process may use, at most 1 GiB. Below 2 MiB, the log may not be read ahead at all.
 	ReadAheadBytes int64
 	// KeepCold leaves pages that pulls, followers and searches read from disk in the page cache. By default
 	// they are dropped, so that a consumer of old messages does not evict the newest.
@@ -100,6 +100,33 @@ type Options struct {
 	Events Events
 	// Logger receives messages for the operator. By default nothing is logged.
 	Logger *slog.Logger
+
+	// Index is the capacity of new index files, a keyindex.Layout. It is ignored if IndexEntries is set. Entries is
+	// rounded up to a multiple of four. A file has one slot for every four entries, whatever Slots is, because
+	// readers derive the layout from the file size.
+	//
+	// Deprecated: Use IndexEntries.
+	Index struct{ Slots, Entries int32 }
+	// Progress is called like Events.Progress, and after it if both are set.
+	//
+	// Deprecated: Use Events.Progress.
+	Progress func(Progress)
+	// Closing is called like Events.Closing, and after it if both are set.
+	//
+	// Deprecated: Use Events.Closing.
+	Closing func(step string)
+	// Failed is called like Events.Failed, and after it if both are set.
+	//
+	// Deprecated: Use Events.Failed.
+	Failed func(error)
+	// Expiring and Expired are called like the callbacks in Events, and after them if both are set.
+	//
+	// Deprecated: Use Events.Expiring and Events.Expired.
+	Expiring, Expired func(Expired)
+	// Deleted is called like Events.Deleted, and after it if both are set.
+	//
+	// Deprecated: Use Events.Deleted.
+	Deleted func(Deletion)
 
 	// elapsed is the monotonic time, which reveals steps of the clock. It is nil if Clock is set.
 	elapsed func() time.Duration
@@ -140,6 +167,9 @@ const (
 func (o Options) withDefaults() (Options, error) {
 	var faults []error
 	var err error
+	if err = o.moveDeprecated(); err != nil {
+		faults = append(faults, err)
+	}
 	o.defaultDiskLimits = o.Limits.DiskBytes == 0 && o.Limits.DiskMessages == 0
 	if o.Limits, err = o.Limits.WithDefaults(); err != nil {
 		faults = append(faults, fmt.Errorf("Options.Limits: %w", err))

@@ -29,6 +29,10 @@ type KeyResult struct {
 	More bool
 	// Corrupt lists corrupt index files. The search read the log instead.
 	Corrupt []*message.CorruptionError
+	// Damaged is the same list as Corrupt.
+	//
+	// Deprecated: Use Corrupt.
+	Damaged []*message.CorruptionError
 }
 
 // FindByKey searches for messages by key. Each result was compared with the record's own topic, keys and store time.
@@ -64,7 +68,9 @@ func (s *Store) FindByKey(ctx context.Context, q KeyQuery) (*KeyResult, error) {
 	if n := len(found) - query.Max; n > 0 {
 		found, more = found[n:], true
 	}
-	return &KeyResult{found, more || known.SearchedFrom > query.LogMin, known.Corrupt}, nil
+	result := &KeyResult{Offsets: found, More: more || known.SearchedFrom > query.LogMin, Corrupt: known.Corrupt}
+	result.fillDeprecated()
+	return result, nil
 }
 
 // maxResults is the largest limit of a search.

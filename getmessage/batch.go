@@ -33,6 +33,11 @@ type Batch struct {
 	cold     coldRecords
 	slices   [][]byte    // for WriteFrame
 	unsent   net.Buffers // likewise
+
+	// Damaged is the same list as Corrupt.
+	//
+	// Deprecated: Use Corrupt.
+	Damaged []*message.CorruptionError
 }
 
 // Records returns the messages. They are slices of the log's memory, valid until Release or the next Get with this
@@ -72,6 +77,7 @@ func (b *Batch) reset() {
 	b.released = false
 	b.MinOffset, b.MaxOffset, b.Bytes, b.Lost = 0, 0, 0, 0
 	b.Corrupt = b.Corrupt[:0]
+	b.resetDeprecated()
 }
 
 // Guard calls read, which reads records of a batch. If a page cannot be read, because its file was truncated
