@@ -67,7 +67,9 @@ func (c *Consumers) Sent(key Key, queue int32, sent, accepted int64) {
 	if p, exists := c.groups[k][queue]; exists && p.offset == sent {
 		c.commitLocked(k, queue, position{offset: accepted, epoch: c.epoch, limit: unlimited})
 	}
-	set(c.rocketmq.Table, key, queue, accepted)
+	if c.rocketmq.Table != nil { // nil before the master's first report
+		set(c.rocketmq.Table, key, queue, accepted)
+	}
 }
 
 func set(table map[Key]map[int32]int64, key Key, queue int32, value int64) {

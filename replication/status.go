@@ -54,6 +54,11 @@ type Slave struct {
 	// behind.
 	Complete bool `json:"complete"`
 	Eligible bool `json:"eligible"`
+	// InSync is set if the slave is connected and at most Options.MaxBehind bytes behind. Unlike Eligible it is also
+	// set for slaves that use RocketMQ's protocol, which never count for Options.Acks.
+	//
+	// Deprecated: Use Eligible, or Connected and Behind.
+	InSync bool `json:"inSync"`
 }
 
 // Link is the state of a connection, or the reason why there is none.
@@ -81,6 +86,7 @@ func (n *Node) Status() Status {
 		s.Role = "master"
 		s.Loss, _ = n.loss.Load().(string)
 		n.master.status(&s)
+		s.fillDeprecated(n.o.MaxBehind)
 		return s
 	}
 	link := n.following.Load().link()
