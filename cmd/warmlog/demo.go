@@ -85,6 +85,7 @@ With --dir the master's store is kept; the directory must be new or empty.`,
 	flags.Int64Var(&d.Messages, "messages", 200_000, "number of messages")
 	flags.IntVar(&d.Body, "body", 1024, "bytes of a message body")
 	flags.Int64Var(&d.Memory, "memory", 64<<20, "bytes at the end of the log that are in memory, and the threshold")
+	a.deprecatedDemoFlags(cmd)
 	cmd.AddCommand(a.demoFailover())
 	return cmd
 }
@@ -113,7 +114,8 @@ func (a *app) runDemo(ctx context.Context, d *demoJSON) (err error) {
 
 // run writes the logs, and reads them after a restart. Pages that a running store has mapped cannot be evicted.
 func (d *demoJSON) run(ctx context.Context, dirs [2]string) error {
-	o := warmlog.Options{SegmentSize: demoSegmentSize, MaxBody: maxBody, Memory: pagecache.ThresholdOptions{Bytes: d.Memory}}
+	o := warmlog.Options{SegmentSize: demoSegmentSize, MaxBody: maxBody}
+	o.Memory = pagecache.ThresholdOptions{Bytes: d.Memory}
 	if err := withDemoPair(ctx, dirs, o, d.produce); err != nil {
 		return err
 	}
@@ -138,7 +140,8 @@ func demoPolicy(left pagecache.Count) (policy getmessage.Policy, note string) {
 	case !left.Known:
 		return getmessage.Distance, "page residency is unknown in this directory, so the backlog may be in memory"
 	case left.Resident > left.Pages/2:
-		return getmessage.Distance, "the log cannot be evicted, as on tmpfs, so the backlog is in memory; use --dir on a disk"
+		return getmessage.Distance, "the log cannot be evicted, as on tmpfs, so the backlog is in memory; " +
+			"use --dir on a disk"
 	}
 	return getmessage.Hybrid, ""
 }

@@ -23,12 +23,21 @@ import (
 )
 
 const (
-	failoverBody      = 4096    // bytes; the first eight are the message's number
-	failoverThreshold = 2 << 20 // the master sends consumers that are farther behind to the slave
-	failoverTimeout   = time.Minute
-	sendInterval      = time.Second / 2000
-	retryPause        = 5 * time.Millisecond
+	failoverBody    = 4096 // bytes; the first eight are the message's number
+	failoverTimeout = time.Minute
+	retryPause      = 5 * time.Millisecond
 )
+
+// failoverLoad decides how soon the slow consumer is sent to the slave.
+type failoverLoad struct {
+	threshold int64         // bytes; the master sends consumers that are farther behind to the slave
+	interval  time.Duration // between two messages of the producer
+}
+
+// timeout returns how long a phase may wait for the consumer, which may first have to fall behind by the threshold.
+func (l failoverLoad) timeout() time.Duration {
+	return failoverTimeout + 2*time.Duration(l.threshold/failoverBody)*l.interval
+}
 
 // failoverJSON is the last line that demo failover prints with --json.
 type failoverJSON struct {
@@ -42,6 +51,7 @@ type failoverJSON struct {
 
 func (a *app) demoFailover() *cobra.Command {
 	var phase time.Duration
+	load := failoverLoad{threshold: 2 << 20, interval: time.Second / 2000}
 	cmd := &cobra.Command{
 		Use:   "failover",
 		Short: "Kill a master while a consumer reads, and count lost messages",
@@ -58,16 +68,18 @@ if a message was lost.`,
 			if phase <= 0 {
 				return misuse{errors.New("--phase must be positive")}
 			}
-			return a.runFailover(cmd.Context(), phase)
+			return a.runFailover(cmd.Context(), phase, load)
 		},
 	}
 	cmd.Flags().DurationVar(&phase, "phase", 3*time.Second, "minimum duration of each phase")
+	a.deprecatedFailoverFlags(cmd, &load)
 	return cmd
 }
 
 // failover is one run of the demo. Brokers are identified by their id: 0 is the master, 1 the slave.
 type failover struct {
 	app     *app
+	load    failoverLoad
 	dir     string
 	began   time.Time
 	brokers [2]brokerProcess
@@ -80,12 +92,12 @@ type failover struct {
 	from     [2]int64        // messages by broker; guarded by mu
 }
 
-func (a *app) runFailover(ctx context.Context, phase time.Duration) (err error) {
+func (a *app) runFailover(ctx context.Context, phase time.Duration, load failoverLoad) (err error) {
 	dir, err := os.MkdirTemp("", "warmlog-demo-")
 	if err != nil {
 		return err
 	}
-	f := failover{app: a, dir: dir, began: time.Now(), received: map[uint64]bool{}}
+	f := failover{app: a, load: load, dir: dir, began: time.Now(), received: map[uint64]bool{}}
 	defer func() {
 		f.brokers[0].kill()
 		f.brokers[1].kill()
@@ -124,6 +136,8 @@ func background(ctx context.Context, do func(context.Context)) (stop func()) {
 
 // play runs the phases. Each ends when the consumer reads from the expected broker.
 func (f *failover) play(ctx context.Context, phase time.Duration) error {
+	slow := fmt.Sprintf("the consumer becomes slow; when it is %s behind, the master sends it to the slave",
+		size(f.load.threshold))
 	for _, p := range []struct {
 		event string
 		begin func() error
@@ -131,7 +145,7 @@ func (f *failover) play(ctx context.Context, phase time.Duration) error {
 		paced bool
 	}{
 		{"the consumer reads from the master", func() error { return nil }, 0, false},
-		{fmt.Sprintf("the consumer becomes slow; when it is %s behind, the master sends it to the slave", size(failoverThreshold)), func() error {
+		{slow, func() error {
 			f.slow.Store(true)
 			return nil
 		}, 1, true},
@@ -171,8 +185,8 @@ func (f *failover) wait(ctx context.Context, atLeast time.Duration, condition fu
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if time.Since(began) > atLeast+failoverTimeout {
-			return fmt.Errorf("the consumer has received nothing for %v", failoverTimeout)
+		if time.Since(began) > atLeast+f.load.timeout() {
+			return fmt.Errorf("the consumer has received nothing for %v", f.load.timeout())
 		}
 	}
 	return nil
@@ -233,7 +247,8 @@ func (f *failover) start(id int) error {
 	b := &f.brokers[id]
 	listen, ha := cmp.Or(b.at.Address, "127.0.0.1:0"), cmp.Or(b.at.HA, "127.0.0.1:0")
 	args := []string{"serve", "--disk-limits=0", "--json", "--until-eof", "--dir", filepath.Join(f.dir, strconv.Itoa(id)), "--broker-id", strconv.Itoa(id),
-		"--listen", listen, "--ha", ha, "--name-service=", "--threshold", strconv.Itoa(failoverThreshold), "--segment-size", strconv.Itoa(demoSegmentSize)}
+		"--listen", listen, "--ha", ha, "--name-service=", "--threshold", strconv.FormatInt(f.load.threshold, 10),
+		"--segment-size", strconv.Itoa(demoSegmentSize)}
 	if id != 0 {
 		args = append(args, "--master-ha", f.brokers[0].at.HA)
 	}
@@ -305,7 +320,7 @@ func (c *brokerClient) close() {
 func (f *failover) produce(ctx context.Context) {
 	var c brokerClient
 	defer c.close()
-	tick := time.NewTicker(sendInterval)
+	tick := time.NewTicker(f.load.interval)
 	defer tick.Stop()
 	for ctx.Err() == nil {
 		<-tick.C
@@ -350,7 +365,7 @@ func (f *failover) consume(ctx context.Context) {
 // process takes four times as long for n messages as the producer.
 func (f *failover) process(ctx context.Context, n int) {
 	goal := f.sent.Load() + 4*int64(n)
-	time.Sleep(4 * time.Duration(n) * sendInterval)
+	time.Sleep(4 * time.Duration(n) * f.load.interval)
 	for f.paced.Load() && f.sent.Load() < goal && ctx.Err() == nil {
 		time.Sleep(retryPause)
 	}

@@ -62,6 +62,7 @@ others: after a power cut, or with a new disk. It waits for them if it may lack 
 	flags.DurationVar(&f.node.AckTimeout, "ack-timeout", 3*time.Second, "how long to wait for --acks slaves")
 	flags.StringSliceVar(&f.node.Replicas, "replica", nil, "--ha address of a slave that may have messages this store lacks; can be repeated")
 	flags.BoolVar(&f.node.AcceptLoss, "accept-loss", false, "start without replicas that are not reachable; messages that only they have are lost")
+	a.deprecatedMasterFlags(cmd)
 	_ = cmd.MarkFlagRequired("ha")
 	return cmd
 }
