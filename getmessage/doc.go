@@ -17,9 +17,9 @@
 //
 // A page that is not resident must not be touched by Go code. The page fault would hold the goroutine's processor until
 // the disk has answered, and a garbage collection would wait for it. So a batch is either hot or cold. A hot batch has
-// slices of the mapped log, up to the first record that is not resident. A cold batch has copies that were read by system
-// calls, and leaves no new pages in the page cache. The residency of a record is known from one of
-// these sources, of which the cheapest is used:
+// slices of the mapped log, up to the first record that is not resident. A cold batch has copies that were read by
+// system calls, and leaves no new pages in the page cache. The residency of a record is known from one of these
+// sources, of which the cheapest is used:
 //
 //	this process wrote it up to 0.2 s ago           Log.Fresh
 //	the kernel reported it up to 0.5 s ago          Mapping.Lookup, for regions of 64 KiB
@@ -35,8 +35,8 @@
 // that it reads, and takes one reference for each segment and queue file (a compare-and-swap and an add). Tests count
 // system calls and allocations.
 //
-// All cold pulls of a Reader share their reads and one memory budget: that of its store, or else 64 MiB. Log.ReadCold is
-// called concurrently. docs/page-cache.md explains the design.
+// All cold pulls of a Reader share their reads and one memory budget: that of its store, or else 64 MiB. Log.ReadCold
+// is called concurrently. docs/page-cache.md explains the design.
 //
 // # Differences from RocketMQ
 //

@@ -1,7 +1,8 @@
 // Package readahead reads records that are not in the page cache, once for all readers that need them.
 //
-// A pull passes the places of its records to [Cache.Read], and gets a copy of them. Readers never hold shared memory between
-// calls, so a slow or stopped one keeps nothing from the others. docs/page-cache.md gives the reasons for the design.
+// A pull passes the places of its records to [Cache.Read], and gets a copy of them. Readers never hold shared memory
+// between calls, so a slow or stopped one keeps nothing from the others. docs/page-cache.md gives the reasons for the
+// design.
 //
 //	read.go, lookup.go     the steps of a read by queue, and by physical offset
 //	pins.go                pins the extents that a reader copies from
@@ -13,7 +14,8 @@
 //
 // # Invariants
 //
-//   - An extent contains only bytes that were below the high watermark, and is found only with the file that it was read from.
+//   - An extent contains only bytes that were below the high watermark, and is found only with the file that it
+//     was read from.
 //   - A frame is neither reused nor unmapped while a read fills it or a reader copies from it.
 //   - If the cache cannot supply a record, the reader reads it alone. Only that read reports errors.
 //

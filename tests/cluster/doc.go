@@ -22,11 +22,12 @@
 //
 // One round of random faults takes about half a minute. This runs them for hours, until the first violation:
 //
-//	WARMLOG_CRASH_SEED=$RANDOM WARMLOG_CRASH_ROUNDS=1000 go test ./tests/cluster -count 1 -run RandomFaults -timeout 0 -failfast -v
+//	WARMLOG_CRASH_SEED=$RANDOM WARMLOG_CRASH_ROUNDS=1000 \
+//		go test ./tests/cluster -count 1 -run RandomFaults -timeout 0 -failfast -v
 //
 // The option -count is necessary, as the cache of go test does not know the tool that the tests build.
 //
 // A failed round prints its seed, its faults and the part of the history that concerns the violation.
-// The first round has a fixed seed, or WARMLOG_CRASH_SEED, and each further round the next number. A seed repeats the choice
-// of faults. Their effect can differ, as it depends on timing.
+// The first round has a fixed seed, or WARMLOG_CRASH_SEED, and each further round the next number. A seed repeats the
+// choice of faults. Their effect can differ, as it depends on timing.
 package cluster
