@@ -23,8 +23,8 @@ const referenceHead = `# Commands
 
 <!-- Generated from the help texts. Do not edit; run: ` + referenceCommand + ` -->
 
-This page has the help of each command, with the flags that the help hides. In a checkout, ` + "`go run ./cmd/warmlog`" + `
-runs the tool without installing it.
+This page has the help of each command, with the flags that the help hides. In a checkout,
+` + "`go run ./cmd/warmlog`" + ` runs the tool without installing it.
 
 Results go to standard output, errors and notes to standard error. The exit code is 0 for success, 1 if a command fails
 or finds a corruption or a difference, and 2 for wrong usage. All commands accept ` + "`--json` and `--help`" + `.
@@ -41,8 +41,11 @@ func TestCommandReferenceIsCurrent(t *testing.T) {
 		}
 	}
 	got, err := os.ReadFile(referenceFile)
-	if err != nil || string(got) != want {
-		t.Errorf("docs/commands.md is stale (read error: %v); in the root of the repository, run: %s", err, referenceCommand)
+	if err != nil {
+		t.Error(err)
+	}
+	if string(got) != want {
+		t.Errorf("docs/commands.md is stale; in the root of the repository, run: %s", referenceCommand)
 	}
 }
 
