@@ -6,7 +6,9 @@ set -eu
 cd "$(dirname "$0")/.."
 time=${1:-30s}
 [ $# -eq 0 ] || shift
-[ $# -gt 0 ] || set -- $(git grep -hoE '^func Fuzz[A-Za-z]+' -- '*_test.go' ':!tests/interop' | sed 's/^func //')
+# Lines of the form FILE:func TARGET.
+targets=$(grep -roE --include '*_test.go' --exclude-dir interop --exclude-dir testdata '^func Fuzz[A-Za-z0-9]+' .)
+[ $# -gt 0 ] || set -- $(echo "$targets" | sed 's/.*:func //')
 # Stores are rewritten for each input: use a tmpfs if there is one.
 disk=${TMPDIR:-/tmp}
 fast=$disk
@@ -17,6 +19,11 @@ for target in "$@"; do
 	echo "== $target $time"
 	export TMPDIR="$fast"
 	[ "$target" != FuzzColdReads ] || TMPDIR=$disk # a tmpfs is always resident
-	package=$(dirname "$(git grep -l "^func $target(" -- '*_test.go')")
-	go test -run '^$' -fuzz "^$target\$" -fuzztime "$time" -fuzzminimizetime 200x -parallel "${PARALLEL:-2}" "./$package"
+	file=$(echo "$targets" | sed -n "s/:func $target\$//p")
+	if [ -z "$file" ]; then
+		echo "$0: there is no fuzz target $target" >&2
+		exit 2
+	fi
+	go test -vet=off -run '^$' -fuzz "^$target\$" -fuzztime "$time" -fuzzminimizetime 200x -parallel "${PARALLEL:-2}" \
+		"$(dirname "$file")"
 done
