@@ -30,5 +30,10 @@ issues:
   # A long line must not hide another finding in it.
   uniq-by-line: false
 
+output:
+  formats:
+    text:
+      print-issued-lines: false
+
 run:
   allow-parallel-runners: true

@@ -34,6 +34,9 @@ func listSkipped(out io.Writer, results []result) {
 	}
 }
 
+// byDesign begins the message of a skip that no machine avoids, such as that of a test that only child processes run.
+const byDesign = "skipped by design"
+
 // neverRun returns what each test needs that was only skipped. The last message counts: a test that -short omits in one
 // run may need root in the next.
 func neverRun(results []result) map[testID]string {
@@ -44,7 +47,7 @@ func neverRun(results []result) map[testID]string {
 		}
 	}
 	for _, r := range results {
-		if r.outcome != skipped {
+		if r.outcome != skipped || needOf(r.message) == byDesign {
 			delete(needs, r.testID)
 		}
 	}

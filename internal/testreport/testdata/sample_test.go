@@ -49,6 +49,10 @@ func TestNeedsInSubtests(t *testing.T) {
 	t.Run("nothing", func(t *testing.T) {})
 }
 
+func TestNeedsParent(t *testing.T) {
+	t.Skip("skipped by design: runs only as a child process")
+}
+
 func TestNeedsUnknown(t *testing.T) {
 	t.SkipNow()
 }
