@@ -1,0 +1,64 @@
+package upgrade_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/warmlog/warmlog/internal/waitfor"
+)
+
+var byRocketMQ = []string{"--protocol", "rocketmq"}
+
+// startWire1Pair starts a pair of the release 4e9b361 under load.
+func startWire1Pair(t *testing.T) (master, slave *node, l *load) {
+	master, slave = newNode(t, t.TempDir()), newNode(t, t.TempDir())
+	master.flags = []string{"--segment-size=65536"}
+	slave.flags = []string{"--segment-size=65536", "--broker-id=1", "--master-ha", master.ha(), "--namesrv", master.names()}
+	master.start(wire1Release)
+	slave.start(wire1Release)
+	l = startLoad(t, master, slave)
+	l.wantMaster(master)
+	return master, slave, l
+}
+
+// anyDiskUse lets a test run on a full machine.
+const anyDiskUse = "--disk-limits=0"
+
+// wantBothVersions waits until a node has reported why it does not speak with the release 4e9b361.
+func wantBothVersions(t *testing.T, n *node) {
+	t.Helper()
+	waitfor.State(t, "an error with both versions", func() (string, bool) {
+		for line := range strings.Lines(n.output()) {
+			if strings.Contains(line, "version 1") && strings.Contains(line, "version 4") {
+				return line, strings.Contains(line, "--protocol rocketmq")
+			}
+		}
+		return n.output(), false
+	})
+}
+
+func TestWire1PairIsUpgradedSlaveFirst(t *testing.T) {
+	t.Parallel()
+	master, slave, l := startWire1Pair(t)
+	slave.start(today, anyDiskUse)
+	wantBothVersions(t, slave)
+	slave.start(today, append(byRocketMQ, anyDiskUse)...)
+	l.wantMaster(master)
+	master.start(today, anyDiskUse, "--replica", slave.ha())
+	l.wantMaster(master)
+	slave.start(today, anyDiskUse)
+	l.wantMaster(master)
+	l.finish()
+}
+
+func TestWire1PairIsUpgradedMasterFirst(t *testing.T) {
+	t.Parallel()
+	master, slave, l := startWire1Pair(t)
+	master.start(today, anyDiskUse)
+	wantBothVersions(t, master)
+	slave.start(wire1Release, byRocketMQ...)
+	l.wantMaster(master)
+	slave.start(today, anyDiskUse)
+	l.wantMaster(master)
+	l.finish()
+}

@@ -1,0 +1,317 @@
+package upgrade_test
+
+import (
+	"encoding/json"
+	"errors"
+	"flag"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/broker"
+	"github.com/warmlog/warmlog/broker/acl"
+	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/etcdtest"
+	"github.com/warmlog/warmlog/internal/fixtures"
+	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
+	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/replication/etcdlease"
+)
+
+var record = flag.Bool("record", false, "save the store of TestWorkOfLastRelease in testdata")
+
+var (
+	admin = remoting.Credentials{AccessKey: "admin", SecretKey: "admin-password"}
+	shop  = remoting.Credentials{AccessKey: "shop", SecretKey: "shop-password"}
+)
+
+const etcdPrefix = "/warmlog/DefaultCluster/broker-a/"
+
+// work is the file work.json beside a store with waiting work: what its clients and etcd had when the broker stopped.
+type work struct {
+	Stopped     time.Time
+	Lease       fields // acknowledges the message 1
+	Timer       fields // recalls the timer message "recalled"
+	Transaction fields // ends the transaction "open"
+	Etcd        map[string]string
+}
+
+func pop() *remoting.Command {
+	return request(remoting.PopMessage, "", progressOf("workers", "Orders").with(fields{
+		"maxMsgNums": "3", "invisibleTime": itoa(time.Hour.Milliseconds()),
+	}))
+}
+
+// popped returns the bodies in the answer to a pop, and the fields that acknowledge each.
+func popped(t *testing.T, answer *remoting.Command) (bodies []string, leases []fields) {
+	for b := answer.Body; len(b) > 0; {
+		v, err := message.Decode(b)
+		storetest.Must(t, err)
+		bodies = append(bodies, string(v.Body()))
+		leases = append(leases, progressOf("workers", "Orders").with(fields{
+			"offset": itoa(v.QueueOffset()), "extraInfo": "0 0 0 " + field(answer, "reviveQid"),
+		}))
+		b = b[v.Size():]
+	}
+	return bodies, leases
+}
+
+// beginTransaction returns the fields that end the transaction.
+func beginTransaction(c client, body string) fields {
+	answer := c.ask(send("Payments", 0, body, fields{"TRAN_MSG": "true", "PGROUP": "shop"}))
+	id := field(answer, "msgId")
+	offset, err := strconv.ParseInt(id[len(id)-16:], 16, 64)
+	storetest.Must(c.t, err)
+	return fields{
+		"producerGroup": "shop", "msgId": body, "commitLogOffset": itoa(offset),
+		"tranStateTableOffset": field(answer, "queueOffset"),
+	}
+}
+
+func endTransaction(transaction fields, result int32) *remoting.Command {
+	return request(remoting.EndTransaction, "", transaction.with(fields{"commitOrRollback": itoa(int64(result))}))
+}
+
+func dialEtcd(t *testing.T, etcd *etcdtest.Server) *clientv3.Client {
+	c, err := clientv3.New(clientv3.Config{Endpoints: []string{etcd.Address}, Logger: zap.NewNop()})
+	storetest.Must(t, err)
+	t.Cleanup(func() { _ = c.Close() })
+	return c
+}
+
+// leaveWork lets the broker of a release accept work that it does not finish. It returns the directory of the fixture.
+func leaveWork(t *testing.T, r release) string {
+	r.tool(t)
+	etcd, root := etcdtest.Start(t), filepath.Join(t.TempDir(), "warmlog-"+string(r)+"-work")
+	login := filepath.Join(t.TempDir(), "admin")
+	storetest.Must(t, os.WriteFile(login, []byte(admin.AccessKey+":"+admin.SecretKey), 0o600))
+	n := newNode(t, filepath.Join(root, "store"))
+	n.start(r, "--broker-id=1", "--lease", "etcd://"+etcd.Address, "--init", "--admin-file", login, anyDiskUse,
+		"--segment-size=65536", "--transaction-timeout=1h")
+	c := client{t, n.address(), admin}
+	var w work
+
+	c.retry(send("Orders", 0, "0", nil))
+	for _, body := range []string{"1", "2", "3"} {
+		c.ask(send("Orders", 0, body, nil))
+	}
+	c.commit("billing", "Orders", 2)
+	_, leases := popped(t, c.ask(pop()))
+	c.ask(request(remoting.AckMessage, "", leases[0]))
+	w.Lease = leases[1]
+
+	c.ask(send("Later", 0, "level", fields{"DELAY": "18"})) // 2 hours
+	c.ask(send("Later", 0, "soon", fields{"TIMER_DELAY_SEC": "3000"}))
+	c.ask(send("Later", 0, "late", fields{"TIMER_DELAY_SEC": "36000"}))
+	timer := c.ask(send("Later", 0, "recalled", fields{"TIMER_DELAY_SEC": "3000"}))
+	w.Timer = fields{"topic": "Later", "recallHandle": field(timer, "recallHandle")}
+
+	c.ask(endTransaction(beginTransaction(c, "committed"), message.SysFlagCommit))
+	c.ask(endTransaction(beginTransaction(c, "rolled-back"), message.SysFlagRollback))
+	w.Transaction = beginTransaction(c, "open")
+	beginTransaction(c, "checked")
+
+	c.ask(request(remoting.CreateUser, `{"password":"`+shop.SecretKey+`"}`, fields{"username": shop.AccessKey}))
+	const policy = `{"policies":[{"entries":[{"decision":"Allow","actions":["Pub"],"resource":"Topic:Orders"}]}]}`
+	c.ask(request(remoting.CreateACL, policy, fields{"subject": "User:" + shop.AccessKey}))
+
+	values, err := dialEtcd(t, etcd).Get(t.Context(), etcdPrefix, clientv3.WithPrefix())
+	storetest.Must(t, err)
+	w.Etcd = map[string]string{}
+	for _, kv := range values.Kvs {
+		w.Etcd[string(kv.Key)] = string(kv.Value)
+	}
+	n.stop()
+	w.Stopped = time.Now().UTC()
+	text, err := json.Marshal(w)
+	storetest.Must(t, err)
+	storetest.Must(t, os.WriteFile(filepath.Join(root, "work.json"), text, 0o644))
+	storetest.Must(t, os.WriteFile(filepath.Join(root, "messages.jsonl"), r.run(t, "cat", n.dir), 0o644))
+	return root
+}
+
+// successor is today's broker on a store with waiting work.
+type successor struct {
+	client
+	work
+	*broker.Broker
+	hours atomic.Int64 // by which the clock was set forward
+}
+
+// succeed opens the broker with a clock that continues where that of the release has stopped.
+func succeed(t *testing.T, f fixture, o broker.Options) *successor {
+	s := &successor{work: fixtures.Lines[work](t, filepath.Join(f.root, "work.json"))[0]}
+	began := time.Now()
+	o.Store.Clock = func() time.Time {
+		return s.Stopped.Add(time.Since(began) + time.Duration(s.hours.Load())*time.Hour)
+	}
+	o.Dir, o.Name, o.Listen, o.HA = f.dir(), "broker-a", "127.0.0.1:0", "127.0.0.1:0"
+	o.Store.LockWait = time.Minute
+	o.Transactions = broker.TransactionOptions{Timeout: time.Hour, CheckInterval: 10 * time.Millisecond, MaxChecks: 1 << 30}
+	var err error
+	o.Users, err = acl.Load(f.dir(), admin)
+	storetest.Must(t, err)
+	s.Broker, err = broker.Open(t.Context(), o)
+	storetest.Must(t, err)
+	t.Cleanup(func() { storetest.Must(t, s.Close()) })
+	s.client = client{t, s.Address(), admin}
+	waitfor.Call(t, "the master", s.Node().Ready)
+	return s
+}
+
+// awaitBodies waits until queue 0 of a topic has exactly these bodies, in any order.
+func (s *successor) awaitBodies(topic, want string) {
+	s.t.Helper()
+	waitfor.Equal(s.t, "the messages of "+topic, want, func() string {
+		var bodies []string
+		for v, err := range s.Store().Messages(s.t.Context(), topic, 0, 0) {
+			if !errors.Is(err, warmlog.ErrUnknownQueue) {
+				storetest.Must(s.t, err)
+				bodies = append(bodies, string(v.Body()))
+			}
+		}
+		slices.Sort(bodies)
+		return strings.Join(bodies, " ")
+	})
+}
+
+// wantPopped pops messages and acknowledges them.
+func (s *successor) wantPopped(want ...string) {
+	s.t.Helper()
+	got, leases := popped(s.t, s.ask(pop()))
+	if !slices.Equal(got, want) {
+		s.t.Errorf("popped %q, want %q", got, want)
+	}
+	for _, lease := range leases {
+		s.ask(request(remoting.AckMessage, "", lease))
+	}
+}
+
+// commitChecked connects a producer that commits each transaction that the broker checks.
+func (s *successor) commitChecked() {
+	commit := func(r *remoting.Request) {
+		end := endTransaction(fields{"producerGroup": "shop"}, message.SysFlagCommit)
+		end.Fields = append(end.Fields, r.Fields...)
+		_ = r.Conn().SendOneWay(end) // else the broker checks again
+	}
+	conn, err := remoting.Dial(s.t.Context(), s.address, remoting.Options{Credentials: admin, Handler: commit})
+	storetest.Must(s.t, err)
+	s.t.Cleanup(func() { _ = conn.Close() })
+	const heartbeat = `{"clientID":"producer","producerDataSet":[{"groupName":"shop"}]}`
+	_, err = call(s.t.Context(), conn, request(remoting.HeartBeat, heartbeat, nil))
+	storetest.Must(s.t, err)
+}
+
+// finishWork checks that the broker continues all that leaveWork has left, and repeats nothing.
+func (s *successor) finishWork() {
+	s.awaitProgress("billing", "Orders", 2)
+	s.wantPopped("3")
+	s.ask(request(remoting.AckMessage, "", s.Lease))
+	s.ask(request(remoting.RecallMessage, "", s.Timer))
+	s.awaitBodies("Later", "")
+	s.awaitBodies("Payments", "committed")
+	s.ask(endTransaction(s.Transaction, message.SysFlagCommit))
+	s.awaitBodies("Payments", "committed open")
+
+	s.hours.Add(3)
+	s.wantPopped("2")
+	s.awaitBodies("Later", "level soon")
+	s.commitChecked()
+	s.awaitBodies("Payments", "checked committed open")
+	s.hours.Add(8)
+	s.awaitBodies("Later", "late level soon")
+
+	user, unsigned := client{s.t, s.address, shop}, client{t: s.t, address: s.address}
+	user.ask(send("Orders", 0, "4", nil))
+	for topic, c := range map[string]client{"Later": user, "Orders": unsigned} {
+		if answer, err := c.try(send(topic, 0, "denied", nil)); answer == nil || answer.Code != remoting.NoPermission {
+			s.t.Errorf("user %q sends to %s: %v", c.user.AccessKey, topic, err)
+		}
+	}
+}
+
+func TestWaitingWorkIsContinued(t *testing.T) {
+	t.Parallel()
+	eachStore(t, "*-work", func(t *testing.T, f fixture) { succeed(t, f, broker.Options{}).finishWork() })
+}
+
+// The broker finds itself in the in-sync set that the release has stored, and leads the next epoch without Init.
+func TestValuesInEtcdAreContinued(t *testing.T) {
+	t.Parallel()
+	eachStore(t, "*-work", func(t *testing.T, f fixture) {
+		etcd := etcdtest.Start(t)
+		direct := dialEtcd(t, etcd)
+		for key, value := range fixtures.Lines[work](t, filepath.Join(f.root, "work.json"))[0].Etcd {
+			_, err := direct.Put(t.Context(), key, value)
+			storetest.Must(t, err)
+		}
+		lease, err := etcdlease.Open(etcdlease.Options{Endpoints: []string{etcd.Address}, Cluster: "DefaultCluster/broker-a"})
+		storetest.Must(t, err)
+		t.Cleanup(func() { _ = lease.Close() })
+		before, err := lease.Watch(t.Context(), 0)
+		if err != nil || before.Leader == nil || len(before.InSync) != 1 || before.InSync[0] != *before.Leader {
+			t.Fatalf("%+v, %v", before, err)
+		}
+		_, err = direct.Delete(t.Context(), etcdPrefix+"leader") // its lease has ended
+		storetest.Must(t, err)
+
+		s := succeed(t, f, broker.Options{ID: 1, Lease: lease})
+		if epoch := s.Node().Epoch(); epoch <= before.Epoch {
+			t.Errorf("epoch %d, before %d", epoch, before.Epoch)
+		}
+		s.finishWork()
+	})
+}
+
+func TestWorkOfLastRelease(t *testing.T) {
+	t.Parallel()
+	root := leaveWork(t, lastRelease)
+	if *record {
+		archive := fixtures.ReleaseArchive(string(lastRelease) + "-work")
+		tar := exec.Command("tar", "-czS", "--numeric-owner", "-f", archive, "-C", filepath.Dir(root), filepath.Base(root))
+		if out, err := tar.CombinedOutput(); err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+	}
+	succeed(t, fixtureIn(t, root), broker.Options{}).finishWork()
+}
+
+// The stores of the kind "broker" have the progress of a group, and five messages in each of three delay levels. Those
+// of the first level were delivered.
+func TestProgressAndDelayLevelsAreContinued(t *testing.T) {
+	t.Parallel()
+	eachStore(t, "*-broker", func(t *testing.T, f fixture) {
+		o := broker.Options{Dir: f.dir(), Listen: "127.0.0.1:0", HA: "127.0.0.1:0"}
+		o.DelayLevels = []time.Duration{200 * time.Millisecond, 7 * time.Second, 87600 * time.Hour}
+		o.Store.LockWait = time.Minute
+		var years atomic.Int64
+		written := time.UnixMilli(f.messages[0].StoreTimestamp)
+		o.Store.Clock = func() time.Time { return written.Add(time.Minute).AddDate(int(years.Load()), 0, 0) }
+		b, err := broker.Open(t.Context(), o)
+		storetest.Must(t, err)
+		defer func() { storetest.Must(t, b.Close()) }()
+		c := client{t: t, address: b.Address()}
+		c.awaitProgress("billing", "Orders", 12)
+		c.awaitProgress("billing", "Again", 3)
+		delivered := func() (n [3]int64) {
+			for i, topic := range []string{"Later1", "Later2", "Later3"} {
+				n[i], _ = b.Store().QueueEnd(t.Context(), topic, 0) // 0 for an unknown queue
+			}
+			return n
+		}
+		waitfor.Equal(t, "the second level", [3]int64{5, 5, 0}, delivered)
+		years.Add(11)
+		waitfor.Equal(t, "the third level", [3]int64{5, 5, 5}, delivered)
+	})
+}
