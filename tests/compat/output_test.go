@@ -1,0 +1,135 @@
+package compat
+
+import (
+	"encoding/json"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/warmlog/warmlog/internal/storetest"
+)
+
+// outputs collects the JSON fields that commands print.
+type outputs struct {
+	t       *testing.T
+	catalog catalog
+	facts   facts
+}
+
+func newOutputs(t *testing.T) *outputs {
+	return &outputs{t: t, catalog: catalogOf(source(t)), facts: facts{}}
+}
+
+// add adds the lines that a command has printed. Standard error also has plain text and logs, which are skipped.
+func (o *outputs) add(command string, s stream, lines []string) {
+	o.t.Helper()
+	for _, line := range lines {
+		sample, err := shapeOfSample(line)
+		switch {
+		case s == stderr && (err != nil || isLog(line)):
+		case err != nil:
+			o.t.Errorf("%s --json has printed %q: %v", command, line, err)
+		default:
+			o.catalog.describe(o.facts, command+" "+string(s), sample)
+		}
+	}
+}
+
+// run runs a command with --json, checks its exit code, and adds what it has printed to one stream.
+func (o *outputs) run(s stream, code int, command string, args ...string) {
+	o.t.Helper()
+	p := start(o.t, nil, slices.Concat(strings.Fields(command), args, []string{"--json"})...)
+	o.add(command, s, p.wait(code).lines(s))
+}
+
+// messages has each field that append --json accepts. A line with an unknown field is refused.
+const messages = `{"topic":"orders","queue":0,"tags":"paid","keys":"k1","properties":{"a":"b"},"body":"first body"}
+{"topic":"orders","bodyBase64":"c2Vjb25k"}
+`
+
+// newStore appends lines to a new store, and returns its directory.
+func (o *outputs) newStore(lines string, code int) string {
+	o.t.Helper()
+	dir := o.t.TempDir()
+	p := start(o.t, strings.NewReader(lines), "append", dir, "--json", "--segment-size", "65536").wait(code)
+	o.add("append", stdout, p.lines(stdout))
+	if code != 0 {
+		o.add("append", stderr, p.lines(stderr))
+	}
+	return dir
+}
+
+func TestJSONOutputIsKept(t *testing.T) {
+	t.Parallel()
+	o := newOutputs(t)
+	o.soundStore()
+	o.corruptStore()
+	o.replication()
+	o.broker()
+	o.run(stdout, 0, "demo", "--messages", "200", "--body", "100", "--memory", "10000")
+	o.run(stdout, 0, "demo failover", "--phase", "1ms")
+	if usage := start(t, nil, "--help").wait(0).lines(stdout); strings.Contains(strings.Join(usage, ""), "--version") {
+		o.run(stdout, 0, "--version") // which the first releases lack
+	}
+	guard(t, "output.txt", o.facts.String(), compareFacts)
+}
+
+func (o *outputs) soundStore() {
+	dir := o.newStore(messages, 0)
+	other := o.newStore(`{"topic":"other"}`+"\nnot JSON\n", 1)
+	o.run(stdout, 0, "cat", dir, "--body")
+	o.run(stderr, 0, "cat", dir, "--topic", "missing")
+	o.run(stdout, 0, "get", dir, "--topic", "orders", "--offset", "0", "--records")
+	o.run(stdout, 0, "find", dir, "--topic", "orders", "--key", "k1")
+	o.run(stdout, 0, "find", dir, "--topic", "orders", "--time", "0")
+	o.run(stderr, 0, "find", dir, "--topic", "missing", "--time", "0")
+	o.run(stdout, 0, "inspect", dir)
+	o.run(stdout, 0, "residency", dir)
+	o.run(stdout, 0, "backup", dir, filepath.Join(o.t.TempDir(), "copy"))
+	o.run(stdout, 1, "diff", dir, other)
+}
+
+func (o *outputs) corruptStore() {
+	dir := o.newStore(messages, 0)
+	const (
+		firstFile       = "00000000000000000000"
+		firstMagicCode  = 4      // position in the segment
+		secondEntrySize = 20 + 8 // position in the queue file
+	)
+	storetest.Flip(o.t, filepath.Join(dir, "commitlog", firstFile), firstMagicCode, 0)
+	storetest.Flip(o.t, filepath.Join(dir, "consumequeue", "orders", "0", firstFile), secondEntrySize, 6)
+	o.run(stderr, 1, "cat", dir)
+	o.run(stderr, 1, "get", dir, "--topic", "orders", "--offset", "0")
+	o.run(stderr, 1, "find", dir, "--topic", "orders", "--key", "k1")
+	o.run(stdout, 1, "verify", dir)
+	o.run(stdout, 1, "repair", dir)
+}
+
+func (o *outputs) replication() {
+	master := start(o.t, strings.NewReader(messages),
+		"master", "--json", "--dir", o.t.TempDir(), "--segment-size", "65536", "--ha", "127.0.0.1:0")
+	lines := master.await(stdout, 2)
+	o.add("master", stdout, lines)
+	o.add("master", stderr, master.await(stderr, 1))
+	var first struct{ Listening string }
+	storetest.Must(o.t, json.Unmarshal([]byte(lines[0]), &first))
+	if first.Listening == "" {
+		o.t.Fatalf("the first line of master lacks the field listening: %s", lines[0])
+	}
+	slave := start(o.t, nil, "replicate", "--json", "--dir", o.t.TempDir(), "--from", first.Listening)
+	o.add("replicate", stdout, slave.await(stdout, 1))
+}
+
+func (o *outputs) broker() {
+	b := serve(o.t)
+	o.add("serve", stdout, b.await(stdout, 1))
+	for _, line := range b.lines(stderr) {
+		if entry, err := shapeOfSample(line); err == nil {
+			common := []string{"time", "level", "msg"} // the other fields of a log line depend on the event
+			maps.DeleteFunc(entry.fields, func(name string, _ *shape) bool { return !slices.Contains(common, name) })
+			entry.describe(o.facts, "serve stderr ")
+		}
+	}
+}
