@@ -54,10 +54,14 @@ func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 	if err != nil {
 		return nil, err
 	}
-	s.readAhead = readahead.New(s.log, readahead.Options{Direct: true, Observe: s.observers.coldRead, ReadingQueues: mapfile.CopiesOf(s.cache).Loading})
+	s.readAhead = readahead.New(s.log, readahead.Options{
+		Direct: true, Observe: s.observers.coldRead, ReadingQueues: mapfile.CopiesOf(s.cache).Loading,
+	})
 	s.applyReadAheadBudget()
-	s.reader = &getmessage.Reader{Log: &cachedLog{s.log, s.readAhead}, Limits: o.Limits, Threshold: s.threshold.Bytes, Policy: o.Policy,
-		Strict: o.Strict, IncludeLoaded: o.defaultDiskLimits}
+	s.reader = &getmessage.Reader{
+		Log: &cachedLog{s.log, s.readAhead}, Limits: o.Limits, Threshold: s.threshold.Bytes, Policy: o.Policy,
+		Strict: o.Strict, IncludeLoaded: o.defaultDiskLimits,
+	}
 	s.reader.SetRole(o.Role)
 	s.waiters = s.newWaiters()
 	s.dispatch = newDispatcher(s)

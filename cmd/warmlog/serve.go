@@ -95,7 +95,8 @@ and --disk-limits delete nothing. Give --retention at each start to delete messa
 	flags.BoolVar(&f.slaveRead, "slave-read", true, "send consumers to slaves")
 	flags.BoolVar(&f.broker.NoSQLFilters, "no-sql-filters", false, "refuse consumers that filter by SQL92")
 	flags.StringVar(&f.routing, "routing", "balanced", "rules for sending consumers to slaves: balanced, rocketmq, or some of able,share,near,hold,steady")
-	flags.Int64Var(&f.broker.Store.ReadAheadBytes, "read-ahead-bytes", 0, "memory that consumers of old messages share (default a sixteenth of the memory limit, at most 1 GiB)")
+	flags.Int64Var(&f.broker.Store.ReadAheadBytes, "read-ahead-bytes", 0,
+		"memory that consumers of old messages share (default a sixteenth of the memory limit, at most 1 GiB)")
 	flags.Int64Var(&f.broker.Store.Memory.Bytes, "threshold", 0, "bytes behind the end of the log from which consumers are sent to slaves (default by page residency)")
 	flags.StringVar(&f.broker.Zone, "zone", "", "zone of the broker; consumers prefer a slave in theirs")
 	flags.Int64Var(&f.broker.Store.SegmentSize, "segment-size", 0, "bytes of a log segment of a new store (default 1 GiB)")
@@ -230,7 +231,8 @@ func (a *app) runServe(ctx context.Context, f *serveFlags) error {
 		return err
 	}
 	if web != nil {
-		defer serveHTTP(web, b, retentionOff, o.Logger).Close()
+		server := serveHTTP(web, b, retentionOff, o.Logger)
+		defer server.Close()
 	}
 	if a.json {
 		_ = writeJSON(a.out, servingJSON{b.Address(), b.Node().Address().String(), o.NameServers, f.http})

@@ -35,8 +35,8 @@ func ParseURL(url string) ([]string, error) {
 // client repeats requests that etcd has not answered.
 type client struct {
 	*clientv3.Client
-	// login requests tokens; nil without a user. Client would send its old token with that request. etcd 3.4 refuses the
-	// request then, if the token has expired or was lost in a restart, and Client repeats it without end.
+	// login requests tokens; nil without a user. Client would send its old token with that request. etcd 3.4 refuses
+	// the request then, if the token has expired or was lost in a restart, and Client repeats it without end.
 	login *clientv3.Client
 	ttl   time.Duration
 

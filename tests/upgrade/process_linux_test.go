@@ -16,6 +16,9 @@ import (
 	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
+// anyDiskUse lets a test run on a full machine.
+const anyDiskUse = "--disk-limits=0"
+
 // node is a broker that the tools of different releases serve in turn. It has a loopback address of its own, so its
 // ports stay free while it is stopped.
 type node struct {

@@ -73,7 +73,8 @@ func TestServeDeletesNothingInAdoptedStores(t *testing.T) {
 			{"--disk-limits=0,100,0", "deleted at any age above 100 % disk use (--disk-limits)", false},
 			{"--disk-limits=0", "never deleted", true},
 		} {
-			if limits, noticed := serveOnce(t, n, row.flag); !strings.HasPrefix(limits, row.limits) || noticed != row.noticed {
+			limits, noticed := serveOnce(t, n, row.flag)
+			if !strings.HasPrefix(limits, row.limits) || noticed != row.noticed {
 				t.Errorf("with %s messages are %s; notice: %v", row.flag, limits, noticed)
 			}
 		}

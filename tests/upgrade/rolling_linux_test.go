@@ -21,7 +21,7 @@ func newMember(t *testing.T, id int) *node {
 	storetest.Must(t, os.WriteFile(secret, []byte("the same for all brokers"), 0o600))
 	n := newNode(t, t.TempDir())
 	n.flags = []string{
-		"--broker-id", fmt.Sprint(id), "--in-sync=1", "--segment-size=65536", "--disk-limits=0", "--secret-file", secret,
+		"--broker-id", fmt.Sprint(id), "--in-sync=1", "--segment-size=65536", anyDiskUse, "--secret-file", secret,
 	}
 	return n
 }

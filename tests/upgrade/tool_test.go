@@ -59,8 +59,9 @@ func (r release) build() (path string, err error) {
 	var steps [][]string
 	if r != today {
 		source = path + ".source"
+		prefix := filepath.Base(source) + "/"
 		steps = [][]string{
-			{"git", "-C", moduleRoot, "archive", "--prefix", filepath.Base(source) + "/", "-o", path + ".tar", string(r)},
+			{"git", "-C", moduleRoot, "archive", "--prefix", prefix, "-o", path + ".tar", string(r)},
 			{"tar", "-x", "-f", path + ".tar", "-C", toolsDir},
 		}
 	}

@@ -13,16 +13,15 @@ var byRocketMQ = []string{"--protocol", "rocketmq"}
 func startWire1Pair(t *testing.T) (master, slave *node, l *load) {
 	master, slave = newNode(t, t.TempDir()), newNode(t, t.TempDir())
 	master.flags = []string{"--segment-size=65536"}
-	slave.flags = []string{"--segment-size=65536", "--broker-id=1", "--master-ha", master.ha(), "--namesrv", master.names()}
+	slave.flags = []string{
+		"--segment-size=65536", "--broker-id=1", "--master-ha", master.ha(), "--namesrv", master.names(),
+	}
 	master.start(wire1Release)
 	slave.start(wire1Release)
 	l = startLoad(t, master, slave)
 	l.wantMaster(master)
 	return master, slave, l
 }
-
-// anyDiskUse lets a test run on a full machine.
-const anyDiskUse = "--disk-limits=0"
 
 // wantBothVersions waits until a node has reported why it does not speak with the release 4e9b361.
 func wantBothVersions(t *testing.T, n *node) {

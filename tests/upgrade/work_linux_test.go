@@ -36,7 +36,10 @@ var (
 	shop  = remoting.Credentials{AccessKey: "shop", SecretKey: "shop-password"}
 )
 
-const etcdPrefix = "/warmlog/DefaultCluster/broker-a/"
+const (
+	clusterName = "DefaultCluster/broker-a"
+	etcdPrefix  = "/warmlog/" + clusterName + "/"
+)
 
 // work is the file work.json beside a store with waiting work: what its clients and etcd had when the broker stopped.
 type work struct {
@@ -158,7 +161,9 @@ func succeed(t *testing.T, f fixture, o broker.Options) *successor {
 	}
 	o.Dir, o.Name, o.Listen, o.HA = f.dir(), "broker-a", "127.0.0.1:0", "127.0.0.1:0"
 	o.Store.LockWait = time.Minute
-	o.Transactions = broker.TransactionOptions{Timeout: time.Hour, CheckInterval: 10 * time.Millisecond, MaxChecks: 1 << 30}
+	o.Transactions = broker.TransactionOptions{
+		Timeout: time.Hour, CheckInterval: 10 * time.Millisecond, MaxChecks: 1 << 30,
+	}
 	var err error
 	o.Users, err = acl.Load(f.dir(), admin)
 	storetest.Must(t, err)
@@ -256,7 +261,7 @@ func TestValuesInEtcdAreContinued(t *testing.T) {
 			_, err := direct.Put(t.Context(), key, value)
 			storetest.Must(t, err)
 		}
-		lease, err := etcdlease.Open(etcdlease.Options{Endpoints: []string{etcd.Address}, Cluster: "DefaultCluster/broker-a"})
+		lease, err := etcdlease.Open(etcdlease.Options{Endpoints: []string{etcd.Address}, Cluster: clusterName})
 		storetest.Must(t, err)
 		t.Cleanup(func() { _ = lease.Close() })
 		before, err := lease.Watch(t.Context(), 0)
@@ -279,7 +284,8 @@ func TestWorkOfLastRelease(t *testing.T) {
 	root := leaveWork(t, lastRelease)
 	if *record {
 		archive := fixtures.ReleaseArchive(string(lastRelease) + "-work")
-		tar := exec.Command("tar", "-czS", "--numeric-owner", "-f", archive, "-C", filepath.Dir(root), filepath.Base(root))
+		tar := exec.Command("tar", "-czS", "--numeric-owner", "-f", archive, filepath.Base(root))
+		tar.Dir = filepath.Dir(root)
 		if out, err := tar.CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}
