@@ -7,7 +7,7 @@
 //
 //	testreport skipped JOURNAL
 //
-// lists the tests that were skipped and ran in no other run, grouped by what they need. It omits those that are
+// lists the tests that were skipped and ran in no other run, grouped by need. It omits those that are
 // "skipped by design".
 package main
 
