@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"strconv"
@@ -31,14 +32,30 @@ func (a *app) deprecate(cmd *cobra.Command, list []deprecation) {
 	}
 }
 
+// ignoredMasterFlags are deprecated flags of master whose values are only checked.
+type ignoredMasterFlags struct {
+	degrade, showConfirmed bool
+	memberWait             time.Duration
+}
+
+func (o *ignoredMasterFlags) check(acks int) error {
+	switch {
+	case o.memberWait <= 0:
+		return errors.New("--member-wait must be positive")
+	case acks == 0 && (o.degrade || o.showConfirmed):
+		return errors.New("--degrade and --show-confirmed require --acks")
+	}
+	return nil
+}
+
 // deprecatedMasterFlags adds flags whose behaviour could lose messages. The master starts with the safe behaviour.
 // --overrule does not set --accept-loss: it may stand in a service file, and would then apply to every start.
-func (a *app) deprecatedMasterFlags(cmd *cobra.Command) {
+func (a *app) deprecatedMasterFlags(cmd *cobra.Command, o *ignoredMasterFlags) {
 	flags := cmd.Flags()
-	flags.Bool("degrade", false, "")
-	flags.Duration("member-wait", 10*time.Second, "")
+	flags.BoolVar(&o.degrade, "degrade", false, "")
+	flags.DurationVar(&o.memberWait, "member-wait", 10*time.Second, "")
 	flags.Bool("overrule", false, "")
-	flags.Bool("show-confirmed", false, "")
+	flags.BoolVar(&o.showConfirmed, "show-confirmed", false, "")
 	a.deprecate(cmd, []deprecation{
 		{"degrade", "and ignored: with fewer slaves than --acks no message is accepted; " +
 			"to continue with fewer, lower --acks"},

@@ -106,3 +106,14 @@ func TestDeprecatedFlagsAreHiddenAndCheckTheirValues(t *testing.T) {
 		}
 	}
 }
+
+func TestDeprecatedMasterFlagsRefuseWhatTheirReleaseRefused(t *testing.T) {
+	t.Parallel()
+	for flag, want := range map[string]string{
+		"--degrade": "require --acks", "--show-confirmed": "require --acks", "--member-wait=0s": "must be positive",
+	} {
+		p := start(t, "master", "--dir", t.TempDir(), "--ha", "127.0.0.1:0", flag)
+		p.reports(want)
+		p.exit(exitMisuse)
+	}
+}

@@ -18,6 +18,7 @@ import (
 type masterFlags struct {
 	nodeFlags
 	message message.Message // defaults of an input line
+	ignored ignoredMasterFlags
 }
 
 // listeningJSON is the first line that master prints.
@@ -62,7 +63,7 @@ others: after a power cut, or with a new disk. It waits for them if it may lack 
 	flags.DurationVar(&f.node.AckTimeout, "ack-timeout", 3*time.Second, "how long to wait for --acks slaves")
 	flags.StringSliceVar(&f.node.Replicas, "replica", nil, "--ha address of a slave that may have messages this store lacks; can be repeated")
 	flags.BoolVar(&f.node.AcceptLoss, "accept-loss", false, "start without replicas that are not reachable; messages that only they have are lost")
-	a.deprecatedMasterFlags(cmd)
+	a.deprecatedMasterFlags(cmd, &f.ignored)
 	_ = cmd.MarkFlagRequired("ha")
 	return cmd
 }
@@ -77,7 +78,7 @@ func (f *masterFlags) check(changed func(name string) bool) error {
 	case f.node.Acks == 0 && f.node.AckFlushed:
 		return errors.New("--ack-flushed requires --acks")
 	}
-	return errors.Join(checkMessage(&f.message, changed), f.nodeFlags.check(changed))
+	return errors.Join(checkMessage(&f.message, changed), f.nodeFlags.check(changed), f.ignored.check(f.node.Acks))
 }
 
 func (a *app) runMaster(ctx context.Context, f *masterFlags) error {
