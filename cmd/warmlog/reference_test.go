@@ -25,6 +25,7 @@ const referenceHead = `# Commands
 
 This page has the help of each command, with the flags that the help hides. In a checkout,
 ` + "`go run ./cmd/warmlog`" + ` runs the tool without installing it.
+[Upgrading](upgrading.md#flags) says what replaces the deprecated flags.
 
 Results go to standard output, errors and notes to standard error. The exit code is 0 for success, 1 if a command fails
 or finds a corruption or a difference, and 2 for wrong usage. All commands accept ` + "`--json` and `--help`" + `.
@@ -75,7 +76,12 @@ func withSubcommands(cmd *cobra.Command) []*cobra.Command {
 // fullHelp returns the help of a command, including its hidden and deprecated flags.
 func fullHelp(cmd *cobra.Command) string {
 	flags := cmd.LocalFlags()
-	flags.VisitAll(func(f *pflag.Flag) { f.Hidden = false })
+	flags.VisitAll(func(f *pflag.Flag) {
+		if f.Hidden && f.Usage == "" { // as the flags of deprecated.go are
+			f.Usage = "deprecated: see the page Upgrading"
+		}
+		f.Hidden = false
+	})
 	help := cmd.UseLine() + "\n\n" + strings.TrimSpace(cmd.Long) + "\n"
 	if cmd.HasExample() {
 		help += "\nExamples:\n" + cmd.Example + "\n"
