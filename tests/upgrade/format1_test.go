@@ -56,6 +56,40 @@ func TestMigrationLeavesOnlyFormat2(t *testing.T) {
 	})
 }
 
+// The migration writes three sectors, and then removes files. After a crash, any of the sectors can be on disk, but no
+// slot without the watermark.
+func TestInterruptedMigrationIsRepeated(t *testing.T) {
+	t.Parallel()
+	const sector, cut, watermark = 512, 4711, 4242
+	migrate := func(content []byte) (before, after []byte, state layout.State) {
+		f := unpack(t, "4e9b361-slave")
+		f.beginTruncation(t, cut)
+		f.writeOffset(t, "shown", "warmsee\x01", watermark)
+		if content != nil {
+			storetest.Must(t, os.WriteFile(f.State(), content, 0o644))
+		}
+		before = storetest.ReadAt(t, f.State(), 0, 2*sector)
+		file, _, err := layout.OpenState(f.State())
+		storetest.Must(t, err)
+		defer file.Close()
+		if state = file.Last(); !state.Truncating || state.TruncateTo != cut || file.Watermark() != watermark {
+			t.Errorf("%+v with the watermark %d", state, file.Watermark())
+		}
+		return before, storetest.ReadAt(t, f.State(), 0, 3*sector), state
+	}
+	old, migrated, want := migrate(nil)
+	for i, content := range [][]byte{
+		slices.Concat(old, migrated[2*sector:]),
+		slices.Concat(old[:sector], migrated[sector:]),
+		slices.Concat(migrated[:sector], old[sector:], migrated[2*sector:]),
+		migrated,
+	} {
+		if _, _, got := migrate(content); got != want {
+			t.Errorf("step %d: %+v, want %+v", i, got, want)
+		}
+	}
+}
+
 // A corrupt record below the durable offset costs only that record.
 func TestDurableOffsetOfFormat1Holds(t *testing.T) {
 	t.Parallel()
