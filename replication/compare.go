@@ -51,9 +51,9 @@ func (r *logRange) compare(log warmlog.Replica) error {
 }
 
 // Epochs do not always tell whether two logs are equal. A slave that uses RocketMQ's protocol learns none, and records
-// what it receives as an epoch of its own. When it returns to this package's protocol, it looks like a promoted node.
-// So a node whose last epoch is its own also offers a MAC of the end of its log. Each record has its physical offset
-// and its store time, so a log with the same end has the same history.
+// the received part as an epoch of its own. When it returns to this package's protocol, it looks like a promoted
+// node. So a node whose last epoch is its own also offers a MAC of the end of its log. Each record has its physical
+// offset and its store time, so a log with the same end has the same history.
 
 // tail returns the end of a log whose last epoch is this node's own, or nil.
 func (n *Node) tail(ends commitlog.Ends) *logRange {

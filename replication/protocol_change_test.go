@@ -64,6 +64,7 @@ func TestReturningSlaveGetsMissedDeletions(t *testing.T) {
 	t.Parallel()
 	master, slave := followedByRocketMQ(t)
 	must(t, master.store.DeleteQueue(t.Context(), "orders", 1))
+	must(t, master.store.DeleteQueue(t.Context(), "orders", 2))
 	storetest.Append(t, master.store, "other", 0, 0, 5)
 	follows(t, slave, master)
 	slave.stop()
@@ -72,6 +73,7 @@ func TestReturningSlaveGetsMissedDeletions(t *testing.T) {
 	follows(t, slave, master)
 	storetest.Whole(t, slave.store, "orders", 0, 200)
 	storetest.Whole(t, slave.store, "orders", 1, 3)
+	storetest.Whole(t, slave.store, "orders", 2, 0)
 	storetest.Whole(t, slave.store, "other", 0, 5)
 }
 
