@@ -283,7 +283,8 @@ var (
 	// ErrClosed: the store is closed.
 	ErrClosed = errors.New("store is closed")
 
-	// ErrUnsupported: the store uses a feature of RocketMQ that this engine does not have.
+	// ErrUnsupported: the store uses a feature of RocketMQ that this engine does not have, or a later release has
+	// written it.
 	ErrUnsupported = layout.ErrUnsupported
 
 	// ErrInUse: another process, or another Store of this one, has the store open for writing.

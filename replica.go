@@ -413,8 +413,9 @@ func (r Replica) SetHeadroom(bytes int64) {
 	}
 }
 
-// Submit is [Store.AppendAll] in two steps, for a caller that orders its appends with a lock. After an error nothing was
-// written. wait waits for durability and replicas. Both fail with [ErrRole] in another term.
+// Submit is [Store.AppendAll] in two steps, for a caller that orders its appends with a lock. After an error other
+// than [ErrFailed] nothing was written. wait waits for durability and replicas. Both fail with [ErrRole] in another
+// term.
 func (r Replica) Submit(ctx context.Context, term int64, p Priority, ms ...*message.Message) (at []Appended, wait func(context.Context) error, err error) {
 	fenced := func() error {
 		if r.Term() != term {

@@ -29,7 +29,8 @@ type writer struct {
 	appender *commitlog.Appender
 	acks     acks
 	index    *indexer
-	// using is held for reading by each append and change. Close, SetRole and Truncate lock it for writing.
+	// using is held for reading by each append and change. The package comment lists the calls that lock it
+	// for writing.
 	using sync.RWMutex
 
 	// failed is the first error of dispatch. Appends fail with it until the store is reopened.

@@ -62,8 +62,9 @@ To promote a slave: mqadmin updateBrokerConfig -b HOST:PORT -k brokerId -v 0. Th
 master becomes its slave, also after restarts. With -v 0,force it is promoted although
 messages may be lost: the refusal of -v 0 says which, and mqadmin brokerStatus afterwards.
 
-With --lease etcd elects the master of three or more brokers, which have ids above 0. A
+With --lease etcd elects the master of two or more brokers, which have ids above 0. A
 message is acknowledged once all brokers of the in-sync set have it: see warmlog cluster.
+Three brokers with --in-sync 1 keep two copies while one of them is down.
 If that set is lost, promote one broker with -v 0,force: an unclean election.
 
 In a store that RocketMQ or the release 4e9b361 has written, the defaults of --retention
