@@ -21,7 +21,9 @@ type deprecation struct {
 // does not fit, because cobra prints its warning among the results on standard output.
 func (a *app) deprecate(cmd *cobra.Command, list []deprecation) {
 	for _, d := range list {
-		cmd.Flags().Lookup(d.flag).Hidden = true
+		flag := cmd.Flags().Lookup(d.flag)
+		flag.Hidden = true
+		flag.Usage = "deprecated " + d.advice // for the command reference
 	}
 	cmd.PreRun = func(*cobra.Command, []string) {
 		for _, d := range list {
