@@ -13,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -89,7 +90,7 @@ func TestAppendAsync(t *testing.T) {
 				done.Done()
 			})
 		}
-		done.Wait()
+		waitfor.Return(t, "all callbacks", done.Wait)
 		storetest.Whole(t, s, "orders", 0, n)
 		must(t, s.Close())
 	}
@@ -118,7 +119,7 @@ func TestAsyncAppendsAreInTheFileAtTheirCallback(t *testing.T) {
 			}
 		}()
 	}
-	done.Wait()
+	waitfor.Return(t, "all callbacks", done.Wait)
 	for id := range int32(3) {
 		storetest.Whole(t, s, "orders", id, n)
 	}
@@ -161,7 +162,8 @@ func TestAppendsFollowAdmission(t *testing.T) {
 			}
 			results <- at
 		})
-		if async := <-results; at.Replicas != row.want || all[1].Replicas != row.want || async.Replicas != row.want {
+		async := waitfor.Receive(t, "the callback", results)
+		if at.Replicas != row.want || all[1].Replicas != row.want || async.Replicas != row.want {
 			t.Errorf("%s: held by %d, %d and %d, want %d", name, at.Replicas, all[1].Replicas, async.Replicas, row.want)
 		}
 	}
@@ -195,14 +197,14 @@ func TestAppendAsyncWaitsForReplicasFromItsOwnStart(t *testing.T) {
 				}
 				results <- at
 			})
-			<-asked
+			waitfor.Receive(t, "the wait for replicas", asked)
 		}
 		if len(results) > 0 {
 			t.Error("an append returned before the timeout")
 		}
 		close(timeout)
 		for i := range int64(4) {
-			if at := <-results; at.QueueOffset != i {
+			if at := waitfor.Receive(t, "the next callback", results); at.QueueOffset != i {
 				t.Errorf("result %d is that of message %d", i, at.QueueOffset)
 			}
 		}
@@ -287,7 +289,7 @@ func TestAppendedMessagesAreFoundAtOnce(t *testing.T) {
 		"AppendAsync": func(s *warmlog.Store, m *message.Message) error {
 			done := make(chan error, 1)
 			s.AppendAsync(m, warmlog.StoreDefault, func(_ warmlog.Appended, err error) { done <- err })
-			return <-done
+			return waitfor.Receive(t, "the callback", done)
 		},
 	}
 	looks := map[string]func(s *warmlog.Store, id int32) (end int64, err error){
@@ -351,7 +353,7 @@ func TestAsyncAppendNeedsReplicaThatJoinsDuringSync(t *testing.T) {
 	})
 	done := make(chan error, 1)
 	s.AppendAsync(storetest.Message("orders", 0, 0, 100), warmlog.Flushed, func(_ warmlog.Appended, err error) { done <- err })
-	if err := <-done; !errors.Is(err, lacks) {
+	if err := waitfor.Receive(t, "the callback", done); !errors.Is(err, lacks) {
 		t.Errorf("the append returns %v", err)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // Close returns while DeleteTopic, DeleteQueue or SetRole runs with a context that does not end. The call
@@ -44,9 +45,10 @@ func TestCloseDuringLongCalls(t *testing.T) {
 						close(begun)
 						done <- call(s)
 					}()
-					<-begun
+					waitfor.Receive(t, "the start of the call", begun)
 					must(t, s.Close())
-					if err := <-done; err != nil && !errors.Is(err, warmlog.ErrClosed) {
+					err := waitfor.Receive(t, "the end of the call", done)
+					if err != nil && !errors.Is(err, warmlog.ErrClosed) {
 						t.Fatal(err)
 					}
 					s = storetest.Create(t, dir, replicaOptions(d, getmessage.Master))
@@ -83,7 +85,7 @@ func TestCloseEndsScanForQueue(t *testing.T) {
 		pause := logWriter(func(line string) {
 			if strings.Contains(line, "reading the log for a queue") {
 				scan()
-				<-closing
+				waitfor.Receive(t, "the start of Close", closing)
 			}
 		})
 		s := storetest.Create(t, dir, warmlog.Options{Role: role, CheckBytes: 1, Logger: slog.New(slog.NewTextHandler(pause, nil)),
@@ -98,9 +100,9 @@ func TestCloseEndsScanForQueue(t *testing.T) {
 				appended <- err
 			}()
 		}
-		<-scanning
+		waitfor.Receive(t, "the start of the scan", scanning)
 		must(t, s.Close())
-		if role == getmessage.Master && !errors.Is(<-appended, warmlog.ErrClosed) {
+		if role == getmessage.Master && !errors.Is(waitfor.Receive(t, "the append", appended), warmlog.ErrClosed) {
 			t.Error("the append did not fail with ErrClosed")
 		}
 		if state, err := layout.ReadState(old.Paths.State()); err != nil || state.Dispatched != old.Pos() {

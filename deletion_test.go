@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -122,9 +123,12 @@ func TestDeletionUnderReaders(t *testing.T) {
 			if round%2 == 0 {
 				must(t, s.Checkpoint(ctx))
 			}
-			for was := pulls.Load(); pulls.Load() < was+4 && !t.Failed(); {
+			was := pulls.Load()
+			waitfor.Spin(t, "four more pulls", func() (int64, bool) {
 				must(t, s.Dispatch(ctx))
-			}
+				more := int64(pulls.Load() - was)
+				return more, more >= 4 || t.Failed()
+			})
 			if round%3 == 0 {
 				must(t, s.DeleteTopic(ctx, "orders"))
 			} else {
@@ -192,10 +196,10 @@ func TestDeletionAboveWatermarkDoesNotBlockStore(t *testing.T) {
 	storetest.Append(t, s, "orders", 0, 0, 10)
 	deleted := make(chan error, 1)
 	go func() { deleted <- s.DeleteTopic(ctx, "orders") }()
-	<-begun
+	waitfor.Receive(t, "the start of the scan", begun)
 	must(t, s.SetRole(ctx, getmessage.Slave))
 	must(t, s.Replica().SetVisibleLimit(math.MaxInt64))
-	must(t, <-deleted)
+	must(t, waitfor.Receive(t, "the deletion", deleted))
 	if names := s.Queues(); len(names) > 0 {
 		t.Errorf("queues after the deletion: %v", names)
 	}
@@ -211,7 +215,7 @@ func TestDeletedEventMayUseStore(t *testing.T) {
 		_, err := s.Append(ctx, storetest.Message("audit", 0, 0, 10))
 		must(t, err)
 		go func() { closed <- s.Close() }()
-		must(t, <-closed)
+		must(t, waitfor.Receive(t, "Close", closed))
 	}
 	s = storetest.Create(t, t.TempDir(), o)
 	storetest.Append(t, s, "orders", 0, 0, 10)

@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // sees checks that all ways to read return the first n messages of queue 0 and no other.
@@ -296,7 +297,7 @@ func TestAwaitReturnsOnAppend(t *testing.T) {
 		t.Error(err)
 	}
 	must(t, s.Close())
-	if err := <-ended; !errors.Is(err, warmlog.ErrClosed) {
+	if err := waitfor.Receive(t, "the end of the reader", ended); !errors.Is(err, warmlog.ErrClosed) {
 		t.Error(err)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // answer is the result of a pull without messages.
@@ -65,7 +66,7 @@ func TestPullFromLaggingReplica(t *testing.T) {
 		wait := func(off int64, most time.Duration) (getmessage.Woken, time.Duration) {
 			began, results := time.Now(), make(chan getmessage.Woken, 2)
 			slave.Register(&getmessage.Request{Topic: "orders", Offset: off}, began.Add(most), func(w getmessage.Woken) { results <- w })
-			w := <-results
+			w := waitfor.Receive(t, "the wake-up", results)
 			synctest.Wait()
 			if len(results) > 0 {
 				t.Error("woken twice")

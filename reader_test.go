@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/storetest"
 	"github.com/warmlog/warmlog/message"
@@ -54,7 +55,7 @@ func TestAReaderFollowsItsWriter(t *testing.T) {
 			return b.MaxOffset, next
 		},
 		"Await": func(r *warmlog.Store) (int64, int64) {
-			must(t, r.Replica().Await(ctx, func() bool { return r.Replica().Ends().Written >= end() }))
+			storetest.AwaitEnds(t, r, "the new messages", func(e commitlog.Ends) bool { return e.Written >= end() })
 			return 0, 0
 		},
 	} {
@@ -109,7 +110,9 @@ func TestAReaderFollowsALogWhoseFilesWereReplaced(t *testing.T) {
 		}
 		must(t, s.SetRole(ctx, getmessage.Master))
 		next = storetest.Append(t, s, "orders", 0, next, 3)
-		must(t, r.Replica().Await(ctx, func() bool { return r.Replica().Ends().Written == s.Replica().Ends().Written }))
+		storetest.AwaitEnds(t, r, "the end of the writer", func(e commitlog.Ends) bool {
+			return e.Written == s.Replica().Ends().Written
+		})
 		storetest.Whole(t, r, "orders", 0, next)
 
 		// A copy of the files is what a killed process leaves.
@@ -121,7 +124,9 @@ func TestAReaderFollowsALogWhoseFilesWereReplaced(t *testing.T) {
 		must(t, os.Rename(away, dir))
 		s = storetest.Create(t, dir, master)
 		next = storetest.Append(t, s, "orders", 0, next, 5)
-		must(t, r.Replica().Await(ctx, func() bool { return r.Replica().Ends().Written == s.Replica().Ends().Written }))
+		storetest.AwaitEnds(t, r, "the end of the writer", func(e commitlog.Ends) bool {
+			return e.Written == s.Replica().Ends().Written
+		})
 		storetest.Whole(t, r, "orders", 0, next)
 	}
 }

@@ -33,7 +33,9 @@ func replicate(t testing.TB, to, from *warmlog.Store, until int64) {
 	off := max(to.Stats().Written, from.Stats().Min)
 	buf := make([]byte, 0, 8<<10)
 	for off+int64(len(buf)) < until {
-		must(t, from.Replica().Await(context.Background(), func() bool { return from.Replica().Ends().Written > off+int64(len(buf)) }))
+		storetest.AwaitEnds(t, from, "more of the log", func(e commitlog.Ends) bool {
+			return e.Written > off+int64(len(buf))
+		})
 		n, err := from.Replica().ReadRaw(off+int64(len(buf)), buf[len(buf):min(cap(buf), len(buf)+1000, int(until-off))])
 		must(t, err)
 		buf = buf[:len(buf)+n]

@@ -19,6 +19,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // Each limit deletes whole segments from the oldest on. Events report the unread messages. Records that a
@@ -158,17 +159,17 @@ func TestCloseDoesNotWaitForCallbacksOfRetention(t *testing.T) {
 				s = storetest.Create(t, dir, o)
 				retained := make(chan error, 1)
 				if background {
-					<-called
+					waitfor.Receive(t, "the first callback", called)
 				}
 				go func() { // the background may call it first, and Retain then waits
 					_, err := s.Retain(context.Background())
 					retained <- err
 				}()
-				<-called
+				waitfor.Receive(t, "the second callback", called)
 				must(t, s.Close())
 				before := storetest.Tree(t, dir)
 				close(release)
-				if err := <-retained; !errors.Is(err, warmlog.ErrClosed) {
+				if err := waitfor.Receive(t, "the end of Retain", retained); !errors.Is(err, warmlog.ErrClosed) {
 					t.Errorf("Retain: %v", err)
 				}
 				if after := storetest.Tree(t, dir); !maps.Equal(before, after) {
@@ -434,7 +435,10 @@ func TestSetRetention(t *testing.T) {
 	_, err := s.Retain(t.Context())
 	must(t, err)
 	must(t, s.SetRetention(warmlog.Retention{MaxBytes: 1}))
-	storetest.Await(t, "segments are deleted, and conditions end", func() bool { return len(s.Segments()) == 1 && s.Health() == nil })
+	waitfor.State(t, "segments are deleted, and conditions end", func() (string, bool) {
+		segments, health := len(s.Segments()), s.Health()
+		return fmt.Sprintf("%d segments, health %v", segments, health), segments == 1 && health == nil
+	})
 	must(t, s.Close())
 	if err := s.SetRetention(warmlog.Retention{}); !errors.Is(err, warmlog.ErrClosed) {
 		t.Error(err)

@@ -16,6 +16,7 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/offline"
 )
@@ -288,7 +289,7 @@ func TestIndexCatchesUpDuringAppends(t *testing.T) {
 	for ; len(done) == 0 && n < 1000; n++ {
 		add("wanted")
 	}
-	must(t, <-done)
+	must(t, waitfor.Receive(t, "the search", done))
 	add("last")
 	must(t, s.Checkpoint(ctx))
 	found, err := s.FindByKey(ctx, warmlog.KeyQuery{Topic: "orders", Key: "wanted", Max: 2000})

@@ -16,6 +16,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // history is the log of a master with three queues over several segments.
@@ -332,9 +333,12 @@ func TestTruncateUnderReaders(t *testing.T) {
 						must(t, s.Checkpoint(ctx))
 					}
 					for id := range pulls { // each reads during the truncations
-						for was := pulls[id].Load(); pulls[id].Load() < was+20 && !t.Failed(); {
+						was := pulls[id].Load()
+						waitfor.Spin(t, "20 more pulls", func() (int64, bool) {
 							must(t, s.Dispatch(ctx))
-						}
+							more := int64(pulls[id].Load() - was)
+							return more, more >= 20 || t.Failed()
+						})
 					}
 					must(t, s.Replica().Truncate(ctx, cut))
 					for id := range int32(3) {

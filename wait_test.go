@@ -18,6 +18,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // waiting registers waiters of a store and records the calls of their callbacks.
@@ -78,7 +79,7 @@ func TestWaitMissesNothing(t *testing.T) {
 								t.Error(err)
 							}
 							for range consumers {
-								if !<-seen {
+								if !waitfor.Receive(t, "a consumer", seen) {
 									return
 								}
 							}
@@ -111,7 +112,8 @@ func TestWaitMissesNothing(t *testing.T) {
 								}
 								results := make(chan getmessage.Woken)
 								s.Register(&req, time.Now().Add(time.Hour), func(w getmessage.Woken) { results <- w })
-								if w := <-results; w != (getmessage.Woken{Offset: req.Offset}) {
+								w := waitfor.Receive(t, "the wake-up", results)
+								if w != (getmessage.Woken{Offset: req.Offset}) {
 									t.Errorf("queue %d at %d: %+v", id, req.Offset, w)
 									seen <- false
 									return

@@ -10,6 +10,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -220,7 +221,7 @@ func BenchmarkAppendAsyncServed(b *testing.B) {
 	node, err := replication.Start(served.store, replication.Options{Name: "master", Listen: "127.0.0.1:0"})
 	check(b, err)
 	b.Cleanup(func() { check(b, node.Close()) })
-	check(b, node.Ready(context.Background()))
+	waitfor.Call(b, "a ready master", node.Ready)
 	compare(b, served.async, namedFloor{"alone", alone.async})
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/backlog"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -107,7 +108,7 @@ func (t liveTail) produce(n int64) (times []time.Duration) {
 func (t liveTail) consume(req getmessage.Request, end int64) (times []time.Duration) {
 	var batch getmessage.Batch
 	defer batch.Release()
-	for req.Offset < end && !t.Failed() {
+	waitfor.Spin(t, "the end of the queue", func() (int64, bool) {
 		var err error
 		took := timed(func() { err = t.store.Get(t.Context(), &req, &batch) })
 		if err != nil {
@@ -120,7 +121,8 @@ func (t liveTail) consume(req getmessage.Request, end int64) (times []time.Durat
 		if req.Offset >= batch.MaxOffset {
 			time.Sleep(2 * time.Millisecond)
 		}
-	}
+		return req.Offset, req.Offset >= end || t.Failed()
+	})
 	return times
 }
 

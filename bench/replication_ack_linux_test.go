@@ -13,6 +13,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/pagecache"
 	"github.com/warmlog/warmlog/replication"
@@ -48,9 +49,10 @@ func BenchmarkReplicationAck(b *testing.B) {
 	second, err := replication.Start(slave, replication.Options{Name: "slave", Master: replication.At(node.Address().String())})
 	check(b, err)
 	defer second.Close()
-	for s := node.Status(); len(s.Slaves) == 0 || !s.Slaves[0].Eligible; s = node.Status() {
-		time.Sleep(time.Millisecond)
-	}
+	waitfor.State(b, "an eligible slave", func() ([]replication.Slave, bool) {
+		all := node.Status().Slaves
+		return all, len(all) > 0 && all[0].Eligible
+	})
 	ping, end := pinged(b)
 	defer end()
 	m := &message.Message{Topic: topic, Body: make([]byte, bodySize)}
@@ -131,8 +133,8 @@ func BenchmarkReplicationCatchUp(b *testing.B) {
 		var group sync.WaitGroup
 		done := make(chan struct{})
 		group.Go(func() {
+			defer close(done)
 			follow(b, node.Address().String(), end)
-			close(done)
 		})
 		busy = append(busy, appends(func() bool {
 			select {

@@ -10,6 +10,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/storetest"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -30,7 +31,7 @@ func BenchmarkReplicationRocketMQ(b *testing.B) {
 		began := time.Now()
 		slave, err := replication.Start(store, replication.Options{Name: "slave", Protocol: replication.RocketMQ, Master: replication.At(node.Address().String())})
 		check(b, err)
-		check(b, store.Replica().Await(ctx, func() bool { return store.Replica().Ends().Written >= end }))
+		storetest.AwaitEnds(b, store, "the copy", func(e commitlog.Ends) bool { return e.Written >= end })
 		check(b, store.Dispatch(ctx))
 		took := time.Since(began)
 		check(b, slave.Close())

@@ -12,7 +12,10 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -33,7 +36,7 @@ func served(b *testing.B) (*warmlog.Store, *replication.Node) {
 		check(b, node.Close())
 		check(b, store.Close())
 	})
-	check(b, node.Ready(context.Background()))
+	waitfor.Call(b, "a ready master", node.Ready)
 	return store, node
 }
 
@@ -77,7 +80,7 @@ func follow(b *testing.B, master string, end int64) time.Duration {
 	node, err := replication.Start(store, replication.Options{Name: "slave", Master: replication.At(master)})
 	check(b, err)
 	ctx, began := context.Background(), time.Now()
-	check(b, store.Replica().Await(ctx, func() bool { return store.Replica().Ends().Written >= end }))
+	storetest.AwaitEnds(b, store, "the copy", func(e commitlog.Ends) bool { return e.Written >= end })
 	check(b, store.Dispatch(ctx))
 	took := time.Since(began)
 	check(b, node.Close())

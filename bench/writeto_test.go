@@ -11,6 +11,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // drained returns a Unix socket whose peer reads everything until the end of the benchmark.
@@ -35,7 +36,7 @@ func drained(b *testing.B) *net.UnixConn {
 	}()
 	b.Cleanup(func() {
 		conn.Close()
-		<-done
+		waitfor.Receive(b, "the end of the reader", done)
 	})
 	return conn.(*net.UnixConn)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/acl"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -157,7 +158,9 @@ func TestUsersAreReplicated(t *testing.T) {
 	start := func(id int64) *broker.Broker { return begin(t, secured(t, g.options(dirs[id], id))) }
 	await := func(b *broker.Broker, user string, code int32) {
 		c := login(t, b, user, "secret")
-		until(func() bool { return c.ask(remoting.GetMaxOffset, "", "topic", "T", "queueId", 0).Code == code })
+		waitfor.Equal(t, "the answer to "+user, code, func() int32 {
+			return c.ask(remoting.GetMaxOffset, "", "topic", "T", "queueId", 0).Code
+		})
 	}
 	master, slave := start(0), start(1)
 	g.lead(master)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // While the master is away, the route is read-only and leads to the slave. A queue stays with its consumer both ways.
@@ -19,9 +20,10 @@ func TestSlaveActsAsMaster(t *testing.T) {
 		return begin(t, o)
 	}
 	awaitRoute := func(b *broker.Broker, perm int) {
-		until(func() bool {
+		waitfor.State(t, fmt.Sprint("a route with permission ", perm), func() (string, bool) {
 			route := string(routes.ask(remoting.GetRouteByTopic, "", "topic", "Orders").Body)
-			return strings.Contains(route, `"0":"`+b.Address()) && strings.Contains(route, `"1":"`) && strings.Contains(route, fmt.Sprint(`"perm":`, perm))
+			both := strings.Contains(route, `"0":"`+b.Address()) && strings.Contains(route, `"1":"`)
+			return route, both && strings.Contains(route, fmt.Sprint(`"perm":`, perm))
 		})
 	}
 	request := func(c client, code int32, id string) bool {
@@ -35,7 +37,7 @@ func TestSlaveActsAsMaster(t *testing.T) {
 	at.send("Orders", 0, "x")
 	awaitRoute(master, 6)
 	request(at, remoting.LockBatch, "first")
-	until(func() bool { return slave.LockHolder("billing", "Orders") == "first" })
+	waitfor.Equal(t, "the lock at the slave", "first", func() string { return slave.LockHolder("billing", "Orders") })
 	must(t, master.Close())
 
 	awaitRoute(slave, 4)
@@ -50,7 +52,8 @@ func TestSlaveActsAsMaster(t *testing.T) {
 	defer func() { must(t, master.Close()) }()
 	g.lead(master)
 	awaitRoute(master, 6)
-	until(func() bool { return master.LockHolder("billing", "Orders") == "second" })
+	holder := func() string { return master.LockHolder("billing", "Orders") }
+	waitfor.Equal(t, "the lock at the master", "second", holder)
 	request(there, remoting.UnlockBatch, "second")
-	until(func() bool { return master.LockHolder("billing", "Orders") == "" })
+	waitfor.Equal(t, "the release of the lock", "", holder)
 }

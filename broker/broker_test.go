@@ -9,10 +9,10 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"go.uber.org/goleak"
 )
@@ -68,9 +68,43 @@ func (c client) ask(code int32, body string, fields ...any) *remoting.Command {
 	c.t.Helper()
 	cmd := command(code, fields...)
 	cmd.Body = []byte(body)
-	a, err := c.conn.Call(context.Background(), cmd)
-	must(c.t, err)
+	var a *remoting.Command
+	waitfor.Call(c.t, fmt.Sprint("the answer to request ", code), func(ctx context.Context) (err error) {
+		a, err = c.conn.Call(ctx, cmd)
+		return err
+	})
 	return a
+}
+
+func (c client) runtimeInfo() string { return string(c.ask(remoting.GetBrokerRuntimeInfo, "").Body) }
+
+// awaitCode repeats a request until its answer has a code.
+func (c client) awaitCode(what string, code int32, request func() *remoting.Command) {
+	c.t.Helper()
+	waitfor.State(c.t, what, func() (string, bool) {
+		a := request()
+		return fmt.Sprintf("code %d: %s", a.Code, a.Remark), a.Code == code
+	})
+}
+
+// awaitMessage waits until a group can pull a message of queue 0 of Orders.
+func (c client) awaitMessage(group string, offset int64) {
+	c.t.Helper()
+	c.awaitCode("a message", remoting.Success, func() *remoting.Command {
+		return c.pull(group, "Orders", 0, offset, 0)
+	})
+}
+
+// awaitTopic waits until the broker has a topic.
+func (c client) awaitTopic(topic string) {
+	c.t.Helper()
+	waitfor.True(c.t, "the topic "+topic, func() bool { return c.topicQueues(topic) > 0 })
+}
+
+// awaitCommitted waits until the broker has the progress of a group in queue 0 of Orders.
+func (c client) awaitCommitted(group string, offset int64) {
+	c.t.Helper()
+	waitfor.Equal(c.t, "the progress of "+group, offset, func() int64 { return c.committed(group, "Orders", 0) })
 }
 
 func command(code int32, fields ...any) *remoting.Command {
@@ -208,21 +242,24 @@ func TestLongPoll(t *testing.T) {
 		}
 		answers <- a
 	}()
-	for i := 0; ; i++ {
+	i := 0
+	waitfor.Spin(t, "the answer to the long poll", func() (sent int, answered bool) {
 		select {
 		case a := <-answers:
 			if a == nil || a.Code != remoting.Success || i == 0 || !strings.HasPrefix(bodies(t, a.Body)[0], "paid") {
 				t.Errorf("%+v", a)
 			}
-			return
+			return i, true
 		default:
 			tag := "open"
 			if i > 20 {
 				tag = "paid"
 			}
 			c.send("Orders", 0, fmt.Sprint(tag, i), "TAGS", tag)
+			i++
+			return i, false
 		}
-	}
+	})
 }
 
 // A consumer of thousands of topics has a long poll for each queue. Its other requests on the same connection are
@@ -241,9 +278,7 @@ func TestManyLongPolls(t *testing.T) {
 			}
 		})
 	}
-	for !strings.Contains(string(c.ask(remoting.GetBrokerRuntimeInfo, "").Body), fmt.Sprintf(`"heldPulls":"%d"`, pulls)) {
-		time.Sleep(time.Millisecond)
-	}
+	waitfor.Text(t, "all long polls", fmt.Sprintf(`"heldPulls":"%d"`, pulls), c.runtimeInfo)
 	must(t, c.conn.Close())
 	calls.Wait()
 }
@@ -264,11 +299,9 @@ func TestLongPollEndsAfterChanges(t *testing.T) {
 				"maxMsgNums", 32, "sysFlag", 2, "commitOffset", 0, "suspendTimeoutMillis", 20000, "subVersion", version))
 			answer <- a
 		}()
-		for !strings.Contains(string(c.ask(remoting.GetBrokerRuntimeInfo, "").Body), `"heldPulls":"1"`) {
-			time.Sleep(time.Millisecond)
-		}
+		waitfor.Text(t, "the long poll", `"heldPulls":"1"`, c.runtimeInfo)
 		change()
-		return <-answer
+		return waitfor.Receive(t, "the answer", answer)
 	}
 	a := during(1, 1, func() {
 		c.send("Orders", 0, "second", "TAGS", "paid")

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/broker"
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // brokerVariable has the options of a broker in a child process, as JSON.
@@ -47,7 +48,8 @@ func killable(t testing.TB, o broker.Options) (address, ha string, kill func()) 
 		_ = cmd.Wait()
 	}
 	t.Cleanup(kill)
-	line, err := bufio.NewReader(r).ReadString('\n')
+	var line string
+	waitfor.Return(t, "the addresses of the child", func() { line, err = bufio.NewReader(r).ReadString('\n') })
 	must(t, err)
 	_, err = fmt.Sscan(line, &address, &ha)
 	must(t, err)

@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // A consumer has a pull for each of many queues, and the disk is faster than its connection. The answers that wait must not
@@ -41,7 +42,7 @@ func TestManyColdPullsKeepTheirConnection(t *testing.T) {
 	}
 	_, err = conn.Write(requests)
 	must(t, err)
-	until(func() bool { return b.FoundPulls() >= pulls*3/4 }) // full answers would exceed the limit now
+	waitfor.AtLeast(t, "answered pulls", pulls*3/4, b.FoundPulls) // full answers would exceed the limit now
 	for range pulls {
 		var size uint32
 		must(t, binary.Read(conn, binary.BigEndian, &size))

@@ -9,6 +9,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/pagecache"
 )
 
@@ -23,7 +24,7 @@ func TestColdReadsGoToSlave(t *testing.T) {
 		c.send("Orders", 0, strings.Repeat("x", 64<<10))
 	}
 	first := filepath.Join(dir, "commitlog", "00000000000000000000")
-	until(func() bool { return slave.Store().Replica().Ends().Visible == master.Store().Replica().Ends().Visible })
+	awaitVisible(t, slave, master)
 	must(t, master.Close())
 
 	f, err := os.Open(first)
@@ -34,7 +35,7 @@ func TestColdReadsGoToSlave(t *testing.T) {
 	defer func() { must(t, master.Close()) }()
 	c = connect(t, master)
 	there := connect(t, slave)
-	until(func() bool { return there.pull("billing", "Orders", 0, 0, 0).Code == remoting.Success }) // it has the topic
+	there.awaitMessage("billing", 0) // it has the topic
 	sent := func() int64 {
 		a := c.ask(remoting.PullMessage, "", "consumerGroup", "billing", "topic", "Orders", "queueId", 0, "queueOffset", 0, "maxMsgNums", 1,
 			"sysFlag", 4, "commitOffset", 0, "suspendTimeoutMillis", 0, "subscription", "*", "subVersion", 0)
@@ -43,9 +44,9 @@ func TestColdReadsGoToSlave(t *testing.T) {
 		}
 		return field(t, a, "suggestWhichBrokerId")
 	}
-	until(func() bool { // the slave has connected
+	waitfor.Equal(t, "the suggested broker", 1, func() int64 { // the slave has connected
 		must(t, pagecache.Evict(f)) // the last pull may have loaded pages
-		return sent() == 1
+		return sent()
 	})
 	// The consumer stays at the slave until little is left to read. It does not alternate.
 	at, id, moves := []client{c, there}, int64(0), []int64{}
@@ -63,9 +64,9 @@ func TestColdReadsGoToSlave(t *testing.T) {
 	if fmt.Sprint(moves) != "[1 0]" {
 		t.Error("the consumer is sent to ", moves)
 	}
-	until(func() bool {
+	waitfor.Equal(t, "the suggested broker", 0, func() int64 {
 		_, err := os.ReadFile(first)
 		must(t, err)
-		return sent() == 0
+		return sent()
 	})
 }

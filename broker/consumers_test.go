@@ -9,6 +9,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // A restarted master knows the consumers that are connected with its slave before it gets their heartbeats.
@@ -22,8 +23,8 @@ func TestConsumersAreKnownAfterRestart(t *testing.T) {
 	master = g.begin(dir, 0)
 	defer func() { must(t, master.Close()) }()
 	at := connect(t, master)
-	until(func() bool {
-		return at.ask(remoting.GetConsumerListByGroup, "", "consumerGroup", "billing").Code == remoting.Success
+	at.awaitCode("the list of consumers", remoting.Success, func() *remoting.Command {
+		return at.ask(remoting.GetConsumerListByGroup, "", "consumerGroup", "billing")
 	})
 	a := at.ask(remoting.PullMessage, "", "consumerGroup", "billing", "topic", "Orders", "queueId", 0, "queueOffset", 0, "maxMsgNums", 32,
 		"sysFlag", 0, "commitOffset", 0, "suspendTimeoutMillis", 0, "subVersion", 0)
@@ -50,7 +51,8 @@ func TestConsumerListIncludesCaller(t *testing.T) {
 	}()
 	time.Sleep(50 * time.Millisecond) // the request arrives first
 	c.consumer("billing", "Orders")
-	if a := <-answer; a == nil || string(a.Body) != `{"consumerIdList":["me"]}` {
+	a := waitfor.Receive(t, "the list of consumers", answer)
+	if a == nil || string(a.Body) != `{"consumerIdList":["me"]}` {
 		t.Errorf("%+v", a)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/progress"
 )
@@ -22,10 +23,10 @@ import (
 func delivered(t testing.TB, b *broker.Broker, level int32, end int64) (all []string) {
 	t.Helper()
 	c := connect(t, b)
-	until(func() bool {
+	waitfor.AtLeast(t, "the progress of the delay level", end, func() int64 {
 		delays, err := progress.ParseDelayOffsets("answer", c.ask(remoting.GetAllDelayOffset, "").Body)
 		must(t, err)
-		return delays.Table[level] >= end
+		return delays.Table[level]
 	})
 	b.Scheduler().Wake() // the progress may be from a file or a former master, and ahead of the log
 	for v, err := range b.Store().Messages(context.Background(), "Orders", 0, 0) {
@@ -89,9 +90,9 @@ func TestDelayedMessagesWithWrongProgress(t *testing.T) {
 			run(late, func(_ *broker.Broker, c client) { send(c, due, messages) })
 			must(t, os.WriteFile(filepath.Join(dir, "config", "delayOffset.json"), fmt.Appendf(nil, `{"offsetTable":{1:%d}}`, row.saved), 0o644))
 			run(soon, func(b *broker.Broker, c client) {
-				until(func() bool {
+				waitfor.AtLeast(t, "deliveries", messages, func() int64 {
 					_, end, _ := b.Store().QueueBounds(context.Background(), "Orders", 0)
-					return end >= messages
+					return end
 				})
 				if got := delivered(t, b, 1, messages); fmt.Sprint(got) != fmt.Sprint(numbers(0, messages)) {
 					t.Errorf("%d messages: %s", len(got), strings.Join(got, " "))
@@ -137,8 +138,8 @@ func TestDelayedMessagesAfterKill(t *testing.T) {
 	for i := range messages {
 		c.send("Orders", 0, fmt.Sprint(i), "DELAY", "9") // the highest level is used
 	}
-	until(func() bool {
-		return field(t, c.ask(remoting.GetMaxOffset, "", "topic", "Orders", "queueId", 0), "offset") > messages/4
+	waitfor.AtLeast(t, "deliveries", messages/4+1, func() int64 {
+		return field(t, c.ask(remoting.GetMaxOffset, "", "topic", "Orders", "queueId", 0), "offset")
 	})
 	kill()
 	b := open(t, o)
@@ -166,7 +167,8 @@ func TestDelayedMessagesAfterFailover(t *testing.T) {
 		_, end, _ := slave.Store().QueueBounds(context.Background(), topic, 0) // 0 while the queue is unknown
 		return end
 	}
-	until(func() bool { return end(message.ScheduleTopic) == messages && end("Orders") > messages/4 })
+	waitfor.Equal(t, "delayed messages", messages, func() int64 { return end(message.ScheduleTopic) })
+	waitfor.AtLeast(t, "deliveries", messages/4+1, func() int64 { return end("Orders") })
 	kill()
 	must(t, slave.Promote(context.Background(), false))
 	if got := delivered(t, slave, 1, messages); fmt.Sprint(got) != fmt.Sprint(numbers(0, messages)) {
@@ -188,7 +190,8 @@ func TestDelayedMessagesWithChangedLevels(t *testing.T) {
 	must(t, b.Store().Dispatch(context.Background()))
 	_, err := b.Store().Retain(context.Background())
 	must(t, err)
-	until(func() bool { return b.Store().Stats().UnlinkedBytes == 0 }) // the delivery keeps no deleted segment
+	// The delivery keeps no deleted segment.
+	waitfor.Equal(t, "unlinked bytes", 0, func() int64 { return b.Store().Stats().UnlinkedBytes })
 	low, _, err := b.Store().QueueBounds(context.Background(), message.ScheduleTopic, 2)
 	must(t, err)
 	must(t, b.Close())

@@ -10,6 +10,7 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/pagecache"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -39,9 +40,9 @@ func newBacklog(t *testing.T) *backlog {
 func (b *backlog) addSlave(o broker.Options) *broker.Broker {
 	before := b.master.UsableSlaves()
 	slave := open(b.t, o)
-	follows(slave, b.master)
+	follows(b.t, slave, b.master)
 	must(b.t, slave.Store().Dispatch(b.t.Context()))
-	until(func() bool { return b.master.UsableSlaves() > before })
+	waitfor.AtLeast(b.t, "usable slaves", before+1, b.master.UsableSlaves)
 	return slave
 }
 
@@ -53,11 +54,7 @@ func (b *backlog) suggested(group string, queue int, offset int64) int64 {
 // awaitSuggestion waits until the master suggests a broker to the group billing.
 func (b *backlog) awaitSuggestion(want int64) {
 	b.t.Helper()
-	for end := time.Now().Add(20 * time.Second); b.suggested("billing", 3, 0) != want; time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			b.t.Fatalf("the master does not suggest broker %d", want)
-		}
-	}
+	waitfor.Equal(b.t, "the suggested broker", want, func() int64 { return b.suggested("billing", 3, 0) })
 }
 
 // wantReturned checks that a slave returns the group billing to the master, without a delay or a long poll. A busy machine
@@ -192,7 +189,7 @@ func TestMasterInfersRefusalOfOlderSlave(t *testing.T) {
 	must(t, err)
 	defer func() { must(t, node.Close()) }()
 	node.SetDocument(replication.Document{Name: "about/1", Data: []byte(`{"read":true}`)})
-	until(func() bool { return b.master.UsableSlaves() == 1 })
+	waitfor.Equal(t, "usable slaves", 1, b.master.UsableSlaves)
 
 	var got []int64
 	for _, offset := range []int64{0, 5, 6, 7} { // the slave has served the offsets 1 to 4, but not 6

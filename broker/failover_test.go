@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/nameservice"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // names starts a name server, and returns its address, too.
@@ -21,7 +22,10 @@ func names(t testing.TB) (string, *nameservice.Server) {
 	s := nameservice.NewServer(remoting.Options{})
 	done := make(chan struct{})
 	go func() { defer close(done); _ = s.Serve(l) }() // returns when the server is closed
-	t.Cleanup(func() { s.Close(); <-done })
+	t.Cleanup(func() {
+		s.Close()
+		waitfor.Receive(t, "the end of the name server", done)
+	})
 	return l.Addr().String(), s
 }
 
@@ -49,7 +53,7 @@ func (g *group) begin(dir string, id int64) *broker.Broker {
 	b := begin(g.t, g.options(dir, id))
 	if id == 0 {
 		g.lead(b)
-		must(g.t, b.Node().Ready(g.t.Context()))
+		waitfor.Call(g.t, "a ready master", b.Node().Ready)
 	}
 	return b
 }
@@ -59,11 +63,18 @@ func (g *group) lead(b *broker.Broker) {
 	g.ha.Store(&at)
 }
 
-// until waits for a condition, without a time limit of its own.
-func until(condition func() bool) {
-	for !condition() {
-		time.Sleep(time.Millisecond)
-	}
+// awaitVisible waits until readers see the same log at a slave and at its master.
+func awaitVisible(t testing.TB, slave, master *broker.Broker) {
+	t.Helper()
+	waitfor.Equal(t, "the lag of the slave", 0, func() int64 {
+		return master.Store().Replica().Ends().Visible - slave.Store().Replica().Ends().Visible
+	})
+}
+
+// awaitDisconnected waits until a slave has lost the connection to its master.
+func awaitDisconnected(t testing.TB, slave *broker.Broker) {
+	t.Helper()
+	waitfor.True(t, "the end of the connection", func() bool { return !slave.Node().Status().Master.Connected })
 }
 
 // A slave is promoted after its master has stopped. Clients find it by the name server, it delivers the delayed
@@ -88,20 +99,21 @@ func TestPromote(t *testing.T) {
 	if a := there.send("Orders", 0, "x"); a.Code != remoting.ServiceNotAvailable {
 		t.Errorf("a slave accepts a message: %+v", a)
 	}
-	follows(slave, master)
+	follows(t, slave, master)
 	must(t, master.Close())
 
 	if a := there.ask(remoting.UpdateBrokerConfig, "brokerId=0\n"); a.Code != remoting.Success {
 		t.Fatalf("%+v", a)
 	}
 	g.lead(slave)
-	until(func() bool {
+	waitfor.State(t, "the slave as the only broker of the route", func() (string, bool) {
 		list, _ := table.Table.Brokers("Orders")
-		return len(list) == 1 && list[0].Addresses[0] == slave.Address() && len(list[0].Addresses) == 1
+		alone := len(list) == 1 && len(list[0].Addresses) == 1
+		return fmt.Sprint(list), alone && list[0].Addresses[0] == slave.Address()
 	})
-	until(func() bool {
+	waitfor.AtLeast(t, "deliveries", delayed, func() int64 {
 		_, end, _ := slave.Store().QueueBounds(context.Background(), "Orders", 0)
-		return end >= delayed
+		return end
 	})
 	if got := there.read("billing", 0); fmt.Sprint(got) != fmt.Sprint(numbers(0, delayed)) {
 		t.Errorf("delayed messages are delivered as %q", got)
@@ -110,9 +122,9 @@ func TestPromote(t *testing.T) {
 	former := g.begin(old, 2)
 	defer func() { must(t, former.Close()) }()
 	there.send("Orders", 1, "of the new master")
-	follows(former, slave)
+	follows(t, former, slave)
 	c := connect(t, former)
-	until(func() bool { return c.pull("billing", "Orders", 1, 0, 0).Code == remoting.Success })
+	c.awaitCode("a message", remoting.Success, func() *remoting.Command { return c.pull("billing", "Orders", 1, 0, 0) })
 }
 
 // Slaves that find their master by the name server follow a promoted one, too.
@@ -124,12 +136,12 @@ func TestSlavesFollowPromotedMaster(t *testing.T) {
 		all[id] = begin(t, broker.Options{ID: int64(id), NameServers: []string{service}})
 	}
 	connect(t, all[0]).send("Orders", 0, "x")
-	follows(all[2], all[0])
-	follows(all[1], all[0])
+	follows(t, all[2], all[0])
+	follows(t, all[1], all[0])
 	must(t, all[0].Close())
 	must(t, all[1].Promote(context.Background(), false))
 	connect(t, all[1]).send("Orders", 0, "y")
-	follows(all[2], all[1])
+	follows(t, all[2], all[1])
 	must(t, all[1].Close())
 	must(t, all[2].Close())
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // askAsGo sends a request with the language of RocketMQ's Go client.
@@ -73,13 +74,15 @@ func TestLongPollOutlastsRejectedRecords(t *testing.T) {
 	answers, began := make(chan *remoting.Command, 1), time.Now()
 	go func() { answers <- c.pull("G", "T", 0, 1, 20_000, "expressionType", "SQL92", "subscription", "n = 20") }()
 	for n := range 21 {
-		for len(answers) == 0 && !strings.Contains(string(c.ask(remoting.GetBrokerRuntimeInfo, "").Body), `"heldPulls":"1"`) {
-			time.Sleep(time.Millisecond)
-		}
+		waitfor.State(t, "the long poll, or its answer", func() (string, bool) {
+			info := c.runtimeInfo()
+			return info, len(answers) > 0 || strings.Contains(info, `"heldPulls":"1"`)
+		})
 		c.send("T", 0, fmt.Sprint(n), "n", fmt.Sprint(n))
 		c.pull("other", "T", 0, int64(n+1), 0) // dispatches the message
 	}
-	if a := <-answers; fmt.Sprint(bodies(t, a.Body)) != "[20]" && time.Since(began) < 20*time.Second {
+	a := waitfor.Receive(t, "the answer", answers)
+	if fmt.Sprint(bodies(t, a.Body)) != "[20]" && time.Since(began) < 20*time.Second {
 		t.Errorf("the long poll has ended early: %+v", a)
 	}
 }

@@ -8,13 +8,14 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/message"
 )
 
 // Otherwise thousands of small requests each keep a large record while their appends wait.
 func TestReturnedMessageCountsAsMemoryOfItsRequest(t *testing.T) {
 	b := open(t, broker.Options{Remoting: remoting.Options{MaxMemory: 256 << 10}})
-	must(t, b.Node().Ready(t.Context()))
+	waitfor.Call(t, "a ready master", b.Node().Ready)
 	stored, err := b.Store().AppendWith(t.Context(), &message.Message{Topic: "Orders", Body: make([]byte, 512<<10)}, warmlog.StoreDefault)
 	must(t, err)
 	cmd := command(remoting.ConsumerSendBack, "group", "G", "offset", stored.PhysicalOffset, "delayLevel", -1)
@@ -51,5 +52,5 @@ func TestCloseEndsHeartbeatWithManyGroups(t *testing.T) {
 	cmd.Body = []byte(`{"clientID":"me","consumerDataSet":[{"groupName":"` + strings.Join(numbers(0, 15000), `"},{"groupName":"`) + `"}]}`)
 	must(t, connect(t, b).conn.SendOneWay(cmd))
 	c := connect(t, b)
-	until(func() bool { return c.topicQueues("%RETRY%0") > 0 })
+	c.awaitTopic("%RETRY%0")
 }

@@ -1,7 +1,6 @@
 package broker_test
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/progress"
 )
 
@@ -90,7 +90,7 @@ func TestLostTablesReturnFromTheSlave(t *testing.T) {
 			same := func(c client) bool {
 				return c.topicQueues("Orders") == 7 && c.topicQueues("Deleted") == -1 && c.hasGroup("billing") && !c.hasGroup("deleted")
 			}
-			until(func() bool { return same(there) })
+			waitfor.True(t, "the tables at the slave", func() bool { return same(there) })
 			must(t, master.Close())
 			must(t, os.RemoveAll(config))
 			if snapshot {
@@ -100,13 +100,14 @@ func TestLostTablesReturnFromTheSlave(t *testing.T) {
 			master = g.begin(dir, 0)
 			defer func() { must(t, master.Close()) }()
 			at = connect(t, master)
-			for !same(at) {
+			waitfor.True(t, "the tables at the master", func() bool {
 				if there.topicQueues("Orders") != 7 || !there.hasGroup("billing") {
 					t.Fatal("the slave has lost its topic or group")
 				}
-			}
+				return same(at)
+			})
 			at.send("New", 0, "x") // the slave receives the tables of the master again
-			until(func() bool { return there.topicQueues("New") > 0 })
+			there.awaitTopic("New")
 			if !same(there) || !same(at) {
 				t.Error("topics and groups differ from those before the loss")
 			}
@@ -121,13 +122,13 @@ func TestGroupOfSlaveReachesMaster(t *testing.T) {
 	defer func() { must(t, slave.Close()) }()
 	there := connect(t, slave)
 	connect(t, master).send("Orders", 0, "x")
-	until(func() bool { return there.topicQueues("Orders") > 0 })
+	there.awaitTopic("Orders")
 	must(t, master.Close())
 	there.consumer("billing", "Orders")
 	master = g.begin(dir, 0)
 	defer func() { must(t, master.Close()) }()
 	at := connect(t, master)
-	until(func() bool { return at.hasGroup("billing") })
+	waitfor.True(t, "the group at the master", func() bool { return at.hasGroup("billing") })
 }
 
 // A master starts with a new disk. It has the topics of its replica before it accepts messages: otherwise the first one
@@ -139,15 +140,17 @@ func TestMasterWithNewDiskHasTablesOfReplica(t *testing.T) {
 	at, there := connect(t, master), connect(t, slave)
 	at.ask(remoting.UpdateAndCreateTopic, "", "topic", "Orders", "readQueueNums", 7, "writeQueueNums", 7, "perm", 6)
 	at.send("Orders", 0, "x")
-	until(func() bool { return there.topicQueues("Orders") == 7 })
-	until(func() bool { return slave.Store().Replica().Ends().Written == master.Store().Replica().Ends().Written })
+	waitfor.Equal(t, "the queues at the slave", 7, func() int { return there.topicQueues("Orders") })
+	waitfor.Equal(t, "the lag of the slave", 0, func() int64 {
+		return master.Store().Replica().Ends().Written - slave.Store().Replica().Ends().Written
+	})
 	must(t, master.Close())
 
 	o := g.options(t.TempDir(), 0)
 	o.Replicas = []string{slave.Node().Address().String()}
 	master = begin(t, o)
 	defer func() { must(t, master.Close()) }()
-	must(t, master.Node().Ready(context.Background()))
+	waitfor.Call(t, "a ready master", master.Node().Ready)
 	if n := connect(t, master).topicQueues("Orders"); n != 7 {
 		t.Errorf("the topic has %d queues", n)
 	}
@@ -162,8 +165,8 @@ func TestSlaveSavesTopicsAtOnce(t *testing.T) {
 	o.DisablePeriodicSaves()
 	open(t, o)
 	connect(t, master).send("Orders", 0, "x")
-	until(func() bool {
+	waitfor.State(t, "the topic in topics.json", func() (string, bool) {
 		topics, _, err := progress.LoadTopics(filepath.Join(dir, "config", "topics.json"))
-		return err == nil && topics.Table["Orders"].ReadQueues > 0
+		return fmt.Sprint(topics, err), err == nil && topics.Table["Orders"].ReadQueues > 0
 	})
 }

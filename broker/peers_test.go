@@ -6,6 +6,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker/routing"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -45,14 +46,14 @@ func BenchmarkPeers(b *testing.B) {
 		peers  int
 	}{{"master", brokers[0], 3}, {"slave", brokers[1], 1}} {
 		var room [8]routing.Peer
-		for able := 0; able < at.peers; {
-			able = 0
+		waitfor.AtLeast(b, "the peers of the "+at.name, at.peers, func() (able int) {
 			for _, p := range at.broker.peers(room[:0], 0) {
 				if p.Alive && p.End >= 0 {
 					able++
 				}
 			}
-		}
+			return able
+		})
 		b.Run(at.name, func(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {

@@ -118,7 +118,7 @@ func TestRecreatedTopicAtMasterAndSlave(t *testing.T) {
 		c.send("Orders", 0, "new")
 	}
 	for range 2 {
-		follows(slave, master)
+		follows(t, slave, master)
 		for _, b := range []*broker.Broker{master, slave} {
 			must(t, b.Store().Dispatch(context.Background()))
 			c := connect(t, b)

@@ -16,6 +16,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -76,9 +77,10 @@ func (c client) ack(handles ...[]any) {
 }
 
 func (c client) awaitPolls(n int64) {
-	for field(c.t, c.popAsk(remoting.PollingInfo), "pollingNum") != n {
-		time.Sleep(time.Millisecond)
-	}
+	c.t.Helper()
+	waitfor.Equal(c.t, "long polls", n, func() int64 {
+		return field(c.t, c.popAsk(remoting.PollingInfo), "pollingNum")
+	})
 }
 
 // hourClock sets the clock of a broker. The result moves it forward by hours.
@@ -173,7 +175,7 @@ func TestWaitingPopWakes(t *testing.T) {
 		}()
 		c.awaitPolls(1)
 		event()
-		return <-answer
+		return waitfor.Receive(t, "the answer", answer)
 	}
 	var handles [][]any
 	for _, step := range []struct {
@@ -260,7 +262,7 @@ func TestRetentionKeepsPoppedMessages(t *testing.T) {
 	}
 	first()
 	c.ack(c.pop("0+")...)
-	until(func() bool { return first() > 0 })
+	waitfor.AtLeast(t, "the first offset", 1, first)
 	c.send("Orders", 0, "newest")
 	c.pop("newest", "consumerGroup", "Late", "initMode", 1)
 }
@@ -274,7 +276,7 @@ func TestPopContinuesAfterFailOver(t *testing.T) {
 	c.sendNumbers(0, 4)
 	handles := c.pop("0 1 2", "maxMsgNums", 3)
 	c.ack(handles[0])
-	follows(slave, master)
+	follows(t, slave, master)
 	if a := next.popAsk(remoting.PopMessage); !strings.Contains(a.Remark, "slave") {
 		t.Errorf("the slave answers %+v", a)
 	}
@@ -282,7 +284,7 @@ func TestPopContinuesAfterFailOver(t *testing.T) {
 	if a := next.ask(remoting.UpdateBrokerConfig, "brokerId=0,force"); a.Code != remoting.Success {
 		t.Fatalf("%+v", a)
 	}
-	until(func() bool { return next.popAsk(remoting.PeekMessage).Code == remoting.Success })
+	next.awaitCode("a message", remoting.Success, func() *remoting.Command { return next.popAsk(remoting.PeekMessage) })
 	next.ack(handles[2])
 	next.ack(next.pop("3")...)
 	hours.Add(1)
@@ -324,7 +326,7 @@ func TestPopResetSurvivesLostEndOfLog(t *testing.T) {
 	c := connect(t, master)
 	c.sendNumbers(0, 3)
 	c.ack(c.pop("0 1 2")...)
-	follows(slave, master)
+	follows(t, slave, master)
 	must(t, slave.Close())
 	c.resetOffset("G", 0)
 	c.ack(c.pop("0", "maxMsgNums", 1)...)
@@ -338,7 +340,7 @@ func TestPopResetSurvivesLostEndOfLog(t *testing.T) {
 	c.pop("1", "maxMsgNums", 1)
 	must(t, slave.Close())
 	c = connect(t, open(t, g.options(dirs[1], 1)))
-	until(func() bool { return c.popAsk(remoting.PeekMessage).Code == remoting.Success })
+	c.awaitCode("a message", remoting.Success, func() *remoting.Command { return c.popAsk(remoting.PeekMessage) })
 	c.pop("2") // the reset is not repeated
 }
 
@@ -366,7 +368,7 @@ func TestConcurrentPopsGetEachMessageOnce(t *testing.T) {
 	const messages = 300
 	for range 4 {
 		consumers.Go(func() {
-			for count.Load() < messages {
+			waitfor.Spin(t, "all messages", func() (int64, bool) {
 				got, handles := receipts(t, c.popAsk(remoting.PopMessage, "pollTime", 20, "maxMsgNums", 3))
 				for _, body := range got {
 					if _, twice := seen.Swap(body, true); twice {
@@ -375,7 +377,9 @@ func TestConcurrentPopsGetEachMessageOnce(t *testing.T) {
 				}
 				count.Add(int64(len(got)))
 				c.ack(handles...)
-			}
+				n := count.Load()
+				return n, n >= messages
+			})
 		})
 	}
 	for i, body := range numbers(0, messages) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // read pulls all messages of Orders/0 from an offset on, like a running consumer.
@@ -40,18 +41,24 @@ func (c client) resetOffset(group string, timestamp int64) *remoting.Command {
 }
 
 // follows waits until a slave has the log, the epoch, the topics and the groups of its master. They arrive in any order.
-func follows(slave, master *broker.Broker) {
-	until(func() bool {
-		return slave.Store().Replica().Ends().Visible == master.Store().Replica().Ends().Written &&
-			slave.Node().Epoch() == master.Node().Epoch() && slave.HasTablesOf(master)
+func follows(t testing.TB, slave, master *broker.Broker) {
+	t.Helper()
+	type copied struct{ log, epoch, tables bool }
+	waitfor.Equal(t, "the copies at the slave", copied{true, true, true}, func() copied {
+		return copied{
+			log:    slave.Store().Replica().Ends().Visible == master.Store().Replica().Ends().Written,
+			epoch:  slave.Node().Epoch() == master.Node().Epoch(),
+			tables: slave.HasTablesOf(master),
+		}
 	})
 }
 
 // sends waits until a broker has sent progress that contains a text to the others.
-func sends(b *broker.Broker, text string) {
-	until(func() bool {
+func sends(t testing.TB, b *broker.Broker, text string) {
+	t.Helper()
+	waitfor.Text(t, "the sent progress", text, func() string {
 		d, _ := b.Node().Document("offsets/" + b.Node().Status().Name)
-		return strings.Contains(string(d.Data), text)
+		return string(d.Data)
 	})
 }
 
@@ -67,13 +74,13 @@ func TestMasterGetsProgressOfSlave(t *testing.T) {
 		atMaster.consumer(name, "Orders")
 		atMaster.commit(name, "Orders", 0, 10)
 	}
-	until(func() bool { return atSlave.committed("deleted", "Orders", 0) == 10 })
+	atSlave.awaitCommitted("deleted", 10)
 	atMaster.ask(remoting.DeleteGroup, "", "groupName", "deleted", "cleanOffset", true)
-	until(func() bool { return atSlave.committed("deleted", "Orders", 0) == -1 })
-	follows(slave, master)
+	atSlave.awaitCommitted("deleted", -1)
+	follows(t, slave, master)
 	must(t, master.Close())
 	atSlave.commit("billing", "Orders", 0, 40)
-	sends(slave, "{0:40}")
+	sends(t, slave, "{0:40}")
 
 	for _, dir := range []string{old, t.TempDir()} {
 		o := g.options(dir, 0)
@@ -103,17 +110,17 @@ func TestProgressFollowsRestartedQueue(t *testing.T) {
 	c.consumer("billing", "Orders")
 	c.commit("billing", "Orders", 0, 3)
 	c.ack(c.pop("0 1 2")...)
-	until(func() bool {
+	waitfor.AtLeast(t, "the start of the log", 1, func() int64 {
 		c.send("Filler", 0, strings.Repeat(" ", 600<<10))
 		hours.Add(1)
 		_, err := master.Store().Retain(t.Context())
 		must(t, err)
-		return master.Store().Replica().Ends().Min > 0
+		return master.Store().Replica().Ends().Min
 	})
 	slave := open(t, g.options("", 1))
 	c = connect(t, slave)
-	follows(slave, master)
-	until(func() bool {
+	follows(t, slave, master)
+	waitfor.True(t, "the topic, and the progress of both groups", func() bool {
 		return c.topicQueues("Orders") > 0 && c.committed("billing", "Orders", 0) >= 0 && c.committed("G", "Orders", 0) >= 0
 	})
 	must(t, master.Close())
@@ -122,7 +129,9 @@ func TestProgressFollowsRestartedQueue(t *testing.T) {
 	if got := c.read("billing", 3); fmt.Sprint(got) != "[3 4 5 6 7]" {
 		t.Errorf("a running consumer gets %v", got)
 	}
-	until(func() bool { return c.popAsk(remoting.PeekMessage).Code != remoting.SystemBusy })
+	waitfor.True(t, "an answer other than SystemBusy", func() bool {
+		return c.popAsk(remoting.PeekMessage).Code != remoting.SystemBusy
+	})
 	c.pop("3 4 5 6 7")
 }
 
@@ -134,13 +143,13 @@ func TestResetReachesRunningConsumer(t *testing.T) {
 	defer func() { must(t, master.Close()) }()
 	all := []client{connect(t, master), connect(t, slave)}
 	all[0].sendNumbers(0, 10)
-	follows(slave, master)
+	follows(t, slave, master)
 	for i, reset := range all {
 		reads := all[1-i]
 		all[0].consumer("billing", "Orders")
 		all[1].consumer("billing", "Orders") // clients send heartbeats to slaves, too
 		all[0].commit("billing", "Orders", 0, 9)
-		until(func() bool { return reads.committed("billing", "Orders", 0) == 9 })
+		reads.awaitCommitted("billing", 9)
 		answer := make(chan *remoting.Command)
 		go func() { // the long poll ends
 			a, err := reads.conn.Call(context.Background(), command(remoting.PullMessage, pullFields("billing", "Orders", 0, 10, 20_000)...))
@@ -152,16 +161,18 @@ func TestResetReachesRunningConsumer(t *testing.T) {
 		if a := reset.resetOffset("billing", 0); a.Code != remoting.Success || !strings.Contains(string(a.Body), `"queueId":0,"topic":"Orders"}:0`) {
 			t.Errorf("%+v, %s", a, a.Body)
 		}
-		if a := <-answer; a == nil || a.Code != remoting.PullOffsetMoved || field(t, a, "nextBeginOffset") != 0 {
+		a := waitfor.Receive(t, "the answer", answer)
+		if a == nil || a.Code != remoting.PullOffsetMoved || field(t, a, "nextBeginOffset") != 0 {
 			t.Errorf("the consumer gets %+v", a)
 		}
 		all[0].commit("billing", "Orders", 0, 0)
 		if n := all[0].committed("billing", "Orders", 0); n != 0 {
 			t.Errorf("the group is at %d", n)
 		}
-		until(func() bool { // once the other broker knows that the consumer has returned
+		// It is accepted once the other broker knows that the consumer has returned.
+		waitfor.Equal(t, "the progress", 3, func() int64 {
 			all[0].commit("billing", "Orders", 0, 3)
-			return all[0].committed("billing", "Orders", 0) == 3
+			return all[0].committed("billing", "Orders", 0)
 		})
 	}
 }
@@ -176,8 +187,8 @@ func TestProgressAfterPowerCut(t *testing.T) {
 	c.consumer("audit", "Orders")
 	c.commit("billing", "Orders", 0, 10)
 	c.commit("audit", "Orders", 0, 2)
-	sends(slave, "billing")
-	follows(slave, master)
+	sends(t, slave, "billing")
+	follows(t, slave, master)
 	must(t, master.Close())
 	must(t, slave.Close())
 	lose(t, dirs[0], 5)
@@ -186,13 +197,13 @@ func TestProgressAfterPowerCut(t *testing.T) {
 	master = g.begin(dirs[0], 0)
 	defer func() { must(t, master.Close()) }()
 	c = connect(t, master)
-	must(t, master.Node().Ready(context.Background()))
+	waitfor.Call(t, "a ready master", master.Node().Ready)
 	c.ask(remoting.UpdateConsumerOffset, "", "consumerGroup", "billing", "topic", "Orders", "queueId", 0, "commitOffset", 10) // a running consumer does not know
 	c.sendNumbers(5, 15)
 	slave = g.begin(dirs[1], 1)
 	defer func() { must(t, slave.Close()) }()
-	follows(slave, master)
-	sends(slave, "billing")
+	follows(t, slave, master)
+	sends(t, slave, "billing")
 	must(t, master.Store().Dispatch(context.Background()))
 	if n := c.committed("billing", "Orders", 0); n != 5 {
 		t.Errorf("the group is at %d", n)
@@ -216,8 +227,8 @@ func TestProgressForLostMessages(t *testing.T) {
 		c.consumer(name, "Orders")
 		c.commit(name, "Orders", 0, 8)
 	}
-	sends(slave, "running")
-	follows(slave, old)
+	sends(t, slave, "running")
+	follows(t, slave, old)
 	must(t, slave.Close())
 	c.sendNumbers(10, 18) // lost
 	c.commit("billing", "Orders", 0, 18)
@@ -250,14 +261,14 @@ func TestProgressForLostMessages(t *testing.T) {
 
 	old = g.begin(dirs[0], 2)
 	defer func() { must(t, old.Close()) }()
-	follows(old, slave)
-	sends(old, "billing")
+	follows(t, old, slave)
+	sends(t, old, "billing")
 	check("with the old master as a slave")
 	must(t, slave.Close())
 	slave = g.begin(dirs[1], 0)
 	defer func() { must(t, slave.Close()) }()
 	c = connect(t, slave)
-	follows(old, slave)
+	follows(t, old, slave)
 	check("after a restart")
 }
 
@@ -272,28 +283,28 @@ func TestConsumerOfOtherSlaveAfterPromotion(t *testing.T) {
 	c.consumer("billing", "Orders")
 	c.commit("billing", "Orders", 0, 5)
 	for _, b := range []*broker.Broker{slave, other} {
-		follows(b, old)
-		sends(b, "billing")
+		follows(t, b, old)
+		sends(t, b, "billing")
 	}
 	must(t, old.Close())
 	connect(t, other).commit("billing", "Orders", 0, 7)
 	must(t, slave.Promote(context.Background(), false))
 	g.lead(slave)
 	c = connect(t, slave)
-	until(func() bool { return c.committed("billing", "Orders", 0) == 7 })
-	follows(other, slave)
+	c.awaitCommitted("billing", 7)
+	follows(t, other, slave)
 	if got := connect(t, other).read("billing", 10); len(got) > 0 {
 		t.Errorf("it reads %q", got)
 	}
 	c.sendNumbers(10, 45)
-	follows(other, slave)
+	follows(t, other, slave)
 	must(t, other.Store().Dispatch(context.Background()))
 	if got := connect(t, other).read("billing", 10); fmt.Sprint(got) != fmt.Sprint(numbers(10, 45)) {
 		t.Errorf("it reads %q", got)
 	}
-	until(func() bool { // the promoted slave knows it within half a second
+	waitfor.Equal(t, "the progress", 45, func() int64 { // the promoted slave knows it within half a second
 		c.commit("billing", "Orders", 0, 45)
-		return c.committed("billing", "Orders", 0) == 45
+		return c.committed("billing", "Orders", 0)
 	})
 	if a := c.pull("billing", "Orders", 0, 45, 0); a.Code != remoting.PullNotFound {
 		t.Errorf("at the new master it gets %+v", a)
@@ -357,11 +368,11 @@ func TestFilterAfterRestart(t *testing.T) {
 	connect(t, master).send("Orders", 0, "x", "TAGS", "paid")
 	connect(t, slave).subscribe("billing", "Orders", "open", 1)
 	connect(t, master).subscribe("billing", "Orders", "open", 1)
-	sends(slave, "{")
+	sends(t, slave, "{")
 	must(t, master.Close())
 	master = g.begin(dir, 0)
 	defer func() { must(t, master.Close()) }()
-	follows(slave, master)
+	follows(t, slave, master)
 	must(t, master.Store().Dispatch(context.Background()))
 	a := connect(t, master).ask(remoting.PullMessage, "", "consumerGroup", "billing", "topic", "Orders", "queueId", 0, "queueOffset", 0, "maxMsgNums", 32,
 		"sysFlag", 0, "commitOffset", 0, "suspendTimeoutMillis", 0, "subVersion", 1)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/broker"
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // One of two name servers accepts connections and never answers. The first message of each new topic is acknowledged as
@@ -49,18 +50,20 @@ func TestPromotionChangesRouteAtOnce(t *testing.T) {
 		}
 	}
 	connect(t, brokers[0]).send("Orders", 0, "x")
-	route := func(master, slave int) func() bool {
-		return func() bool {
+	awaitRoute := func(master, slave int) {
+		t.Helper()
+		want := map[int64]string{0: brokers[master].Address(), 1: brokers[slave].Address()}
+		waitfor.State(t, fmt.Sprint("the route ", want), func() (string, bool) {
 			list, _ := service.Table.Brokers("Orders")
-			return len(list) == 1 && maps.Equal(list[0].Addresses, map[int64]string{0: brokers[master].Address(), 1: brokers[slave].Address()})
-		}
+			return fmt.Sprint(list), len(list) == 1 && maps.Equal(list[0].Addresses, want)
+		})
 	}
-	until(route(0, 1))
+	awaitRoute(0, 1)
 	for _, promoted := range []int{1, 0} {
-		follows(brokers[promoted], brokers[1-promoted])
+		follows(t, brokers[promoted], brokers[1-promoted])
 		must(t, brokers[promoted].Promote(context.Background(), false))
 		began := time.Now()
-		until(route(promoted, 1-promoted))
+		awaitRoute(promoted, 1-promoted)
 		if took := time.Since(began); took > 10*time.Second { // far less than the interval of registrations
 			t.Errorf("the route has the new master after %v", took)
 		}

@@ -18,6 +18,7 @@ import (
 	"github.com/warmlog/warmlog/broker/routing"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/pagecache"
 )
 
@@ -62,7 +63,7 @@ func TestColdReadsGoToUsableSlaves(t *testing.T) {
 
 	one := g.begin(t.TempDir(), 1)
 	defer func() { must(t, one.Close()) }()
-	until(func() bool { return master.UsableSlaves() == 1 })
+	waitfor.Equal(t, "usable slaves", 1, master.UsableSlaves)
 	expect("one slave", "[1]", sent("any", 0))
 	expect("7 is configured, but does not exist", "[1]", sent("seven", 0))
 
@@ -78,8 +79,8 @@ func TestColdReadsGoToUsableSlaves(t *testing.T) {
 	o.NoSlaveRead = true
 	nine := begin(t, o)
 	defer func() { must(t, nine.Close()) }()
-	until(func() bool { return master.UsableSlaves() == 3 })
-	until(func() bool { return nine.Store().Replica().Ends().Visible == master.Store().Replica().Ends().Visible })
+	waitfor.Equal(t, "usable slaves", 3, master.UsableSlaves)
+	awaitVisible(t, nine, master)
 	expect("9 must not be read", "[1 2 7]", sent("any", 0))
 	expect("7 is configured", "[7]", sent("seven", 0))
 	expect("the master is configured", "[0]", sent("home", 0))
@@ -87,10 +88,11 @@ func TestColdReadsGoToUsableSlaves(t *testing.T) {
 	expect("at the end", "[0]", sent("any", 10))
 
 	there := connect(t, two)
-	until(func() bool { return there.pull("any0", "Orders", 0, 0, 0).Code == remoting.Success }) // it has the topic
+	there.awaitMessage("any0", 0) // it has the topic
 	behind.slow.Store(true)
 	fill()
-	until(func() bool { return sent("any", 12) == "[1 7]" }) // 2 lacks these messages
+	// Broker 2 lacks these messages.
+	waitfor.Equal(t, "the suggested brokers", "[1 7]", func() string { return sent("any", 12) })
 	expect("2 has the messages", "[1 2 7]", sent("any", 0))
 	_, end, err := two.Store().QueueBounds(context.Background(), "Orders", 0)
 	must(t, err)
@@ -98,7 +100,7 @@ func TestColdReadsGoToUsableSlaves(t *testing.T) {
 		t.Errorf("at the end of 2, which is far behind: %+v", a)
 	}
 	must(t, seven.Close())
-	until(func() bool { return sent("any", 0) == "[1 2]" })
+	waitfor.Equal(t, "the suggested brokers", "[1 2]", func() string { return sent("any", 0) })
 	expect("7 is configured, and dead", "[1 2]", sent("seven", 0))
 }
 
@@ -168,8 +170,8 @@ func TestPullFromLaggingSlave(t *testing.T) {
 		c.send("Orders", 0, "x")
 	}
 	there, shut := connect(t, one), connect(t, closed)
-	follows(one, master)
-	follows(closed, master)
+	follows(t, one, master)
+	follows(t, closed, master)
 	for _, row := range []struct {
 		what        string
 		at          client
@@ -205,7 +207,8 @@ func TestPullFromLaggingSlave(t *testing.T) {
 		t.Errorf("no long poll at the end of the slave: %+v", a)
 	}
 	must(t, master.Close())
-	until(func() bool { return !one.Node().Status().Master.Connected && !closed.Node().Status().Master.Connected })
+	awaitDisconnected(t, one)
+	awaitDisconnected(t, closed)
 }
 
 // A slave has deleted messages that its master may still have. A consumer that needs them waits for the master instead
@@ -221,7 +224,7 @@ func TestPullBelowMinimumOfSlave(t *testing.T) {
 	for range 80 {
 		c.send("Orders", 0, strings.Repeat("x", 64<<10))
 	}
-	until(func() bool { return there.pull("billing", "Orders", 0, 79, 0).Code == remoting.Success })
+	there.awaitMessage("billing", 79)
 	_, err := slave.Store().Retain(ctx)
 	must(t, err)
 	check := func(state string, id int64) {
@@ -233,7 +236,7 @@ func TestPullBelowMinimumOfSlave(t *testing.T) {
 	}
 	check("with a master", 0)
 	must(t, master.Close())
-	until(func() bool { return !slave.Node().Status().Master.Connected })
+	awaitDisconnected(t, slave)
 	check("without a master", 1)
 }
 
@@ -259,13 +262,11 @@ func TestConsumersStayAtOneBroker(t *testing.T) {
 			at[0].send("Orders", 0, strings.Repeat("x", size))
 		}
 		must(t, brokers[0].Store().Dispatch(context.Background()))
-		until(func() bool {
-			return brokers[1].Store().Replica().Ends().Visible == brokers[0].Store().Replica().Ends().Visible
-		})
+		awaitVisible(t, brokers[1], brokers[0])
 		must(t, brokers[1].Store().Dispatch(context.Background()))
 	}
 	send(memory/size - 6)
-	until(func() bool { return at[1].pull("billing", "Orders", 0, 0, 0).Code == remoting.Success })
+	at[1].awaitMessage("billing", 0)
 	var moves []string
 	id, next := int64(0), int64(0)
 	for i := range pulls {
@@ -324,7 +325,7 @@ func TestRoutingByPolicy(t *testing.T) {
 			c.send("Orders", 0, strings.Repeat("x", far))
 			c.send("Orders", 0, "last")
 			must(t, master.Store().Dispatch(context.Background()))
-			until(func() bool { return master.UsableSlaves() == 1 })
+			waitfor.Equal(t, "usable slaves", 1, master.UsableSlaves)
 			storetest.LockFiles(t, master.Store().Dir())
 			for i, pull := range []struct {
 				name   string

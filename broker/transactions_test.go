@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
@@ -88,10 +89,10 @@ func commitChecked(t testing.TB, b *broker.Broker) {
 func (c client) awaitEnded(b *broker.Broker) {
 	end, err := b.Store().QueueEnd(c.t.Context(), halfTopic, 0)
 	must(c.t, err)
-	until(func() bool {
+	waitfor.Equal(c.t, "ended transactions", end, func() int64 {
 		all, err := progress.ParseOffsets("answer", c.ask(remoting.GetAllConsumerOffset, "").Body)
 		must(c.t, err)
-		return all.Table[progress.KeyOf(halfTopic, "CID_RMQ_SYS_TRANS")][0] == end
+		return all.Table[progress.KeyOf(halfTopic, "CID_RMQ_SYS_TRANS")][0]
 	})
 }
 
@@ -139,7 +140,7 @@ func TestTransactionsWithoutResultAreAbandoned(t *testing.T) {
 	patient := c.half("patient", "CHECK_IMMUNITY_TIME_IN_SECONDS", "3600")
 	c.half("unknown", "CHECK_IMMUNITY_TIME_IN_SECONDS", "0")
 	for _, want := range []string{"Orders unknown 1 <nil>", "Orders unknown 2 <nil>"} {
-		if got := <-checks; got != want {
+		if got := waitfor.Receive(t, "a check", checks); got != want {
 			t.Errorf("check %s, want %s", got, want)
 		}
 		step(time.Minute)
@@ -170,7 +171,9 @@ func TestOpenTransactionsAreLimited(t *testing.T) {
 	o := broker.Options{Transactions: quickChecks}
 	o.Transactions.MaxOpen = 2
 	c := connect(t, open(t, o))
-	until(func() bool { return c.send("Orders", 0, "x", "TRAN_MSG", "true").Code == remoting.ServiceNotAvailable })
+	c.awaitCode("a refusal", remoting.ServiceNotAvailable, func() *remoting.Command {
+		return c.send("Orders", 0, "x", "TRAN_MSG", "true")
+	})
 	wantCode(t, c.send("Orders", 0, "plain"), remoting.Success)
 }
 
@@ -213,9 +216,12 @@ func TestTransactionsAndTimersSurviveFailOver(t *testing.T) {
 	c.send("Later", 0, "kept", "TIMER_DELAY_SEC", "3600")
 	recalled := c.send("Later", 0, "recalled", "TIMER_DELAY_SEC", "3600")
 	_, end := master.Store().Bounds() // checks keep extending the log
-	until(func() bool { _, copied := slave.Store().Bounds(); return copied >= end })
+	waitfor.AtLeast(t, "the end of the copy", end, func() int64 {
+		_, copied := slave.Store().Bounds()
+		return copied
+	})
 	c = connect(t, slave)
-	until(func() bool { return c.topicQueues("Later") > 0 })
+	c.awaitTopic("Later")
 	must(t, master.Close())
 	must(t, slave.Promote(t.Context(), true))
 	wantCode(t, c.endHalf(paid, message.SysFlagCommit), remoting.Success)
@@ -289,7 +295,7 @@ func TestTransactionsNeedPermission(t *testing.T) {
 		both[i] = shopProducerWith(t, b, remoting.Options{Credentials: user, Handler: func(*remoting.Request) { checks[i].Add(1) }})
 	}
 	half := both[1].half("secret")
-	until(func() bool { return checks[1].Load() >= 10 })
+	waitfor.AtLeast(t, "checks", 10, checks[1].Load)
 	if wantCode(t, both[0].endHalf(half, message.SysFlagRollback), remoting.NoPermission); checks[0].Load() > 0 {
 		t.Error("eve has received a check")
 	}

@@ -9,7 +9,6 @@ import (
 	"math/rand/v2"
 	"net"
 	"path/filepath"
-	"runtime"
 	"strconv"
 	"strings"
 	"sync"
@@ -19,6 +18,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/progress"
 )
@@ -205,9 +205,8 @@ func TestRefusedClientsAreCounted(t *testing.T) {
 		_, _ = io.Copy(io.Discard, conn)  // returns when the broker has closed it
 	}
 	sendText("GET / HTTP/1.1\r\n\r\n")
-	for figure("connectionsBroken") != "1" || figure("connections") != "1" {
-		// the broker has not removed the connection yet
-	}
+	waitfor.Equal(t, "broken connections", "1", func() string { return figure("connectionsBroken") })
+	waitfor.Equal(t, "open connections", "1", func() string { return figure("connections") })
 	connect(t, b).ask(remoting.GetMinOffset, "", "topic", "T", "queueId", 0)
 	sendText("")
 	if n := figure("connectionsRefused"); n != "1" {
@@ -237,9 +236,7 @@ func TestCloseDuringRandomRequests(t *testing.T) {
 				}
 			})
 		}
-		for sent.Load() < 500 {
-			runtime.Gosched()
-		}
+		waitfor.AtLeast(t, "sent requests", 500, sent.Load)
 		must(t, b.Close())
 		clients.Wait()
 		checkStore(t, dir)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/layout"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -34,7 +35,7 @@ func TestGroupCommitYieldsOnceBesideComputation(t *testing.T) {
 	a.gather()
 	n := timeSlices.Load()
 	stop.Store(true)
-	<-done
+	waitfor.Receive(t, "the end of the goroutine", done)
 	if n > 2 {
 		t.Errorf("the leader has waited for %d time slices", n)
 	}

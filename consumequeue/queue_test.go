@@ -15,6 +15,7 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/mapfile"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/pagecache"
 	"pgregory.net/rapid"
@@ -174,8 +175,10 @@ func TestSkipDuringFlush(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	for q.FileEntry(0) == (consumequeue.Entry{}) && !t.Failed() {
-	}
+	waitfor.Spin(t, "the first entry in its file", func() (consumequeue.Entry, bool) {
+		e := q.FileEntry(0)
+		return e, e != (consumequeue.Entry{}) || t.Failed()
+	})
 	q.Skip(1 << 20)
 	put(t, q, log, 1, 0)
 	flushing.Wait()

@@ -16,6 +16,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 var must = storetest.Must
@@ -49,7 +50,8 @@ func start(t *testing.T, program string, args ...string) (stdout io.Reader, kill
 // serve starts a program, and returns the two addresses that it prints.
 func serve(t *testing.T, program string, args ...string) (first, second string, kill func()) {
 	stdout, kill := start(t, program, args...)
-	_, err := fmt.Fscan(stdout, &first, &second)
+	var err error
+	waitfor.Return(t, "the addresses", func() { _, err = fmt.Fscan(stdout, &first, &second) })
 	must(t, err)
 	return first, second, kill
 }
@@ -77,7 +79,7 @@ func TestShipperWritesEachRecordOnceAcrossKills(t *testing.T) {
 		end = storetest.Append(t, store, "orders", 0, end, 200)
 		storetest.Await(t, "a new position", func() bool { return !bytes.Equal(read(file+".position"), saved) })
 		end = storetest.Append(t, store, "orders", 0, end, 200)
-		storetest.Await(t, "all lines", func() bool { return int64(bytes.Count(read(file), []byte("\n"))) >= end })
+		waitfor.AtLeast(t, "all lines", end, func() int64 { return int64(bytes.Count(read(file), []byte("\n"))) })
 		kill()
 	}
 	var next int64
@@ -122,12 +124,14 @@ func TestReplicatedKeepsAcknowledgedEntriesAcrossAFailOver(t *testing.T) {
 	post(t, b+"/promote", "")
 	serve(t, program, "-dir", "a", "-master", haB)
 	write(b)
-	for lines := bufio.NewScanner(stream.Body); lines.Scan(); {
-		if delete(acknowledged, lines.Text()); len(acknowledged) == 0 {
-			return
+	waitfor.Return(t, "the acknowledged messages", func() {
+		for lines := bufio.NewScanner(stream.Body); len(acknowledged) > 0 && lines.Scan(); {
+			delete(acknowledged, lines.Text())
 		}
+	})
+	if len(acknowledged) > 0 {
+		t.Errorf("lost: %v", acknowledged)
 	}
-	t.Errorf("lost: %v", acknowledged)
 }
 
 func TestCustomBrokerAppliesItsRules(t *testing.T) {

@@ -23,6 +23,7 @@ import (
 
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/mapfile"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -126,7 +127,7 @@ func TestShortenedFileIsCorruption(t *testing.T) {
 					t.Errorf("%d of %d bytes: %v", n, b.Bytes, err)
 				}
 				ours.Close()
-				if all := <-got; int64(len(all)) != n {
+				if all := waitfor.Receive(t, "the frame", got); int64(len(all)) != n {
 					t.Errorf("the peer read %d bytes, %d were reported", len(all), n)
 				}
 			})
@@ -169,7 +170,7 @@ func TestShortenedFileOfAnotherPackageIsCorruption(t *testing.T) {
 			t.Error(err)
 		}
 		ours.Close()
-		if all := <-got; int64(len(all)) != n {
+		if all := waitfor.Receive(t, "the frame", got); int64(len(all)) != n {
 			t.Errorf("the peer read %d bytes, %d were reported", len(all), n)
 		}
 		n, err = b.WriteFrame(io.Discard, nil)
@@ -214,7 +215,7 @@ func TestTLSGetsFewWrites(t *testing.T) {
 	}
 	b.Release()
 	must(t, conn.Close())
-	if !bytes.Equal(<-got, l.frame("header")) {
+	if !bytes.Equal(waitfor.Receive(t, "the frame", got), l.frame("header")) {
 		t.Error("other bytes")
 	}
 }

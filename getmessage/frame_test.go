@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // connected returns both ends of a connection.
@@ -105,7 +106,7 @@ func TestFrameIsHeaderAndRecords(t *testing.T) {
 					}
 					b.Release()
 					ours.Close()
-					if all := <-got; !bytes.Equal(all, want) {
+					if all := waitfor.Receive(t, "the frame", got); !bytes.Equal(all, want) {
 						t.Errorf("the peer read %d bytes, not the %d of the frames", len(all), len(want))
 					}
 				})
@@ -236,7 +237,7 @@ func TestWrappedConnIsNotBypassed(t *testing.T) {
 	}
 	b.Release()
 	ours.Close()
-	if !bytes.Equal(<-got, l.frame("header")) {
+	if !bytes.Equal(waitfor.Receive(t, "the frame", got), l.frame("header")) {
 		t.Error("other bytes")
 	}
 }
@@ -255,7 +256,7 @@ func TestPeerClosesDuringAFrame(t *testing.T) {
 		if n < int64(len(begun)) || n >= b.Bytes || !errors.Is(err, syscall.EPIPE) && !errors.Is(err, syscall.ECONNRESET) {
 			t.Errorf("%d of %d bytes: %v", n, b.Bytes, err)
 		}
-		<-closed
+		waitfor.Receive(t, "the closed peer", closed)
 		if !bytes.Equal(begun, l.frame("header")[:len(begun)]) {
 			t.Error("the peer read other bytes")
 		}
@@ -277,7 +278,8 @@ func TestWrittenBytesAreReportedAfterATimeout(t *testing.T) {
 			t.Errorf("%d of %d bytes: %v", n, b.Bytes, err)
 		}
 		ours.Close()
-		if all := <-received(peer); !bytes.Equal(all, l.frame("header")[:n]) {
+		all := waitfor.Receive(t, "the frame", received(peer))
+		if !bytes.Equal(all, l.frame("header")[:n]) {
 			t.Errorf("the peer read %d bytes, %d were reported", len(all), n)
 		}
 	})
@@ -298,8 +300,8 @@ func TestRecordsAreValidWhileTheyAreWritten(t *testing.T) {
 		must(t, err)
 		must(t, os.Remove(l.path))
 		l.file.Close()
-		rest := <-received(peer)
-		must(t, <-written)
+		rest := waitfor.Receive(t, "the rest of the frame", received(peer))
+		must(t, waitfor.Receive(t, "the write", written))
 		if !bytes.Equal(append(first, rest...), l.frame("")) {
 			t.Error("other bytes")
 		}
@@ -332,7 +334,10 @@ func TestWriteFrameAllocatesNothing(t *testing.T) {
 				}
 			}
 		}()
-		defer func() { ours.Close(); <-drained }()
+		defer func() {
+			_ = ours.Close()
+			waitfor.Receive(t, "the end of the reader", drained)
+		}()
 	}
 	for name, w := range writers {
 		if n := testing.AllocsPerRun(200, func() {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"go.uber.org/goleak"
 )
 
@@ -59,7 +60,7 @@ func TestWaitersTakeLittleMemory(t *testing.T) {
 			} else {
 				queues[0].addVisible("x")
 			}
-			group.Wait()
+			waitfor.Return(t, "all wake-ups", group.Wait)
 			ws.Close()
 			for n := range called {
 				if c := called[n].Load(); c != 1 {

@@ -15,6 +15,7 @@ import (
 	"github.com/warmlog/warmlog/group"
 	"github.com/warmlog/warmlog/internal/disktest"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -62,9 +63,10 @@ func TestRetentionFreesFullDisk(t *testing.T) {
 		for size := 64 << 10; size > 0; size /= 8 {
 			is(t, n.fill(1<<20, size), warmlog.ErrNoSpace)
 		}
-		for err := error(nil); err == nil; {
-			_, err = n.Extend(ctx, lease, time.Second)
-		}
+		waitfor.Spin(t, "a refused extension", func() (string, bool) {
+			_, err := n.Extend(ctx, lease, time.Second)
+			return "extended", err != nil
+		})
 		n.expire()
 		disktest.Free(t, filler)
 		n.replay()
@@ -116,14 +118,16 @@ func TestPromotedSlaveContinues(t *testing.T) {
 			return n, r
 		}
 		master, leader := join(replication.Options{Name: "master"})
-		must(t, leader.Ready(ctx))
+		waitfor.Call(t, "a ready master", leader.Ready)
 		lease := master.begin()
 		if expired {
 			must(t, master.fill(3, 40<<10))
 			master.expire()
 		}
 		slave, follower := join(replication.Options{Name: "slave", Master: replication.At(leader.Address().String())})
-		storetest.Await(t, "the slave has the log", func() bool { return slave.store.Stats().Visible == master.store.Stats().Written })
+		waitfor.Equal(t, "the lag of the slave", 0, func() int64 {
+			return master.store.Stats().Written - slave.store.Stats().Visible
+		})
 		is(t, slave.Ack(ctx, lease), warmlog.ErrRole)
 		must(t, errors.Join(leader.Close(), slave.scheduler.Close(), follower.Promote(ctx, true)))
 		slave.send(0, "x", "y", "z")

@@ -17,6 +17,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/group"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule"
 )
@@ -231,7 +232,7 @@ func TestWaitingCallsWake(t *testing.T) {
 		case <-time.After(10 * time.Millisecond):
 		}
 		event()
-		return <-done
+		return waitfor.Receive(t, "the end of the call", done)
 	}
 	must(t, during(pull, func() { n.send(3, "a", "b") }))
 	l := b.Leases[0]
@@ -300,7 +301,8 @@ func (n *node) work(workers, max int, total int64) {
 			}
 		})
 	}
-	if done.Wait(); count.Load() != total {
+	waitfor.Return(n.t, "the workers", done.Wait)
+	if count.Load() != total {
 		n.t.Errorf("%d of %d messages", count.Load(), total)
 	}
 }

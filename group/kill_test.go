@@ -13,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/group"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule"
 )
@@ -74,8 +75,8 @@ func TestKillsLoseAndRepeatNothing(t *testing.T) {
 		_ = child.Wait() // reports the kill
 	}
 	s, g := open(dir, time.Hour)
-	for s.Wake(); forward(g); {
-	}
+	s.Wake()
+	waitfor.Spin(t, "the last job", func() (string, bool) { return "more jobs arrive", !forward(g) })
 	got := slices.Sorted(slices.Values(bodies(t, s.Store(), "out")))
 	for _, body := range accepted {
 		if _, found := slices.BinarySearch(got, body); !found {

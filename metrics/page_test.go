@@ -15,6 +15,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/metrics"
 	"github.com/warmlog/warmlog/progress"
 )
@@ -46,7 +47,8 @@ func (b *browser) call(method string, params map[string]any) result {
 		Result result
 	}
 	for answer.ID == 0 {
-		text, err := b.out.ReadBytes(0)
+		var text []byte
+		waitfor.Return(b.t, "an answer of the browser", func() { text, err = b.out.ReadBytes(0) })
 		storetest.Must(b.t, err)
 		storetest.Must(b.t, json.Unmarshal(text[:len(text)-1], &answer))
 	}
@@ -78,15 +80,16 @@ func browse(t *testing.T, url string) *browser {
 	b := &browser{t: t, in: in, out: bufio.NewReader(out)}
 	tab := b.call("Target.createTarget", map[string]any{"url": "about:blank"}).TargetID
 	b.session = b.call("Target.attachToTarget", map[string]any{"targetId": tab, "flatten": true}).SessionID
-	for {
-		switch failure := b.call("Page.navigate", map[string]any{"url": url}).ErrorText; failure {
-		case "":
-			return b
-		case "net::ERR_NETWORK_CHANGED", "net::ERR_ABORTED": // other tests create network interfaces
+	waitfor.Spin(t, "the page", func() (string, bool) {
+		failure := b.call("Page.navigate", map[string]any{"url": url}).ErrorText
+		switch failure {
+		case "", "net::ERR_NETWORK_CHANGED", "net::ERR_ABORTED": // other tests create network interfaces
 		default:
 			t.Fatal(failure)
 		}
-	}
+		return failure, failure == ""
+	})
+	return b
 }
 
 // shows returns the elements of the page, and reports whether they match a pattern.
@@ -103,10 +106,9 @@ func TestPageInChromium(t *testing.T) {
 	t.Cleanup(server.Close)
 	b := browse(t, server.URL+"/admin/")
 	var dom string
-	storetest.Await(t, "a rate and its chart", func() (ok bool) {
+	dom = waitfor.State(t, "a rate and its chart", func() (string, bool) {
 		end = storetest.Append(t, s, "orders", 0, end, 10)
-		dom, ok = b.shows(`(?s)>master, healthy<.*id="stored">[0.]*[1-9].*<polyline points="0,\d`)
-		return ok
+		return b.shows(`(?s)>master, healthy<.*id="stored">[0.]*[1-9].*<polyline points="0,\d`)
 	})
 	for _, want := range []string{
 		`id="map"[^>]*linear-gradient`, `left: 0%[^>]*><span>&lt;b&gt;late`,
@@ -117,8 +119,5 @@ func TestPageInChromium(t *testing.T) {
 		}
 	}
 	storetest.Must(t, s.Close())
-	storetest.Await(t, "the page to report the closed store", func() bool {
-		_, ok := b.shows(`>unavailable<`)
-		return ok
-	})
+	waitfor.State(t, "the page to report the closed store", func() (string, bool) { return b.shows(`>unavailable<`) })
 }

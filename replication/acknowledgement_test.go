@@ -10,19 +10,26 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/replication"
 )
 
 // appendUntil appends to a queue until the result is the wanted one, and returns it.
 func (e *end) appendUntil(wanted func(warmlog.Appended, error) bool) (warmlog.Appended, error) {
 	e.t.Helper()
-	for {
-		at, err := e.store.Append(context.Background(), storetest.Message("acks", 0, 0, 1000))
-		if wanted(at, err) {
-			return at, err
-		}
-		time.Sleep(100 * time.Microsecond) // a slave needs time to catch up
+	type result struct {
+		at  warmlog.Appended
+		err error
 	}
+	r := waitfor.Spin(e.t, "the wanted result of an append", func() (result, bool) {
+		at, err := e.store.Append(context.Background(), storetest.Message("acks", 0, 0, 1000))
+		done := wanted(at, err)
+		if !done {
+			time.Sleep(100 * time.Microsecond) // a slave needs time to catch up
+		}
+		return result{at, err}, done
+	})
+	return r.at, r.err
 }
 
 func is(want error) func(warmlog.Appended, error) bool {
@@ -38,7 +45,7 @@ func TestAppendWaitsForSlave(t *testing.T) {
 	t.Parallel()
 	few := is(replication.ErrTooFew)
 	master := start(t, t.TempDir(), masterOptions(replication.Options{Acks: 1, AckTimeout: 100 * time.Millisecond, MaxBehind: 20_000}))
-	must(t, master.node.Ready(context.Background()))
+	awaitReady(t, master)
 	master.appendUntil(few) // there is no slave
 
 	p := newProxy(t, master.node.Address().String(), always(faults{}))
@@ -69,7 +76,7 @@ func TestAppendWaitsForSlave(t *testing.T) {
 func TestAckFlushedWaitsForDisk(t *testing.T) {
 	t.Parallel()
 	master := start(t, t.TempDir(), masterOptions(replication.Options{Acks: 1, AckFlushed: true}))
-	must(t, master.node.Ready(context.Background()))
+	awaitReady(t, master)
 	slave := start(t, t.TempDir(), slaveOf(master, "slave"))
 	at, _ := master.appendUntil(heldBy(1))
 	if got := slave.store.Replica().Ends().Durable; got < at.PhysicalOffset+int64(at.Size) {
@@ -93,7 +100,7 @@ func TestSlaveServesUpToHighWatermark(t *testing.T) {
 	ctx := context.Background()
 	dir := t.TempDir()
 	master := startOn(t, dir, retaining(t, dir), masterOptions(replication.Options{}))
-	must(t, master.node.Ready(ctx))
+	awaitReady(t, master)
 	master.fill(0, 2100)
 	_, err := master.store.Retain(ctx)
 	must(t, err)
@@ -128,7 +135,7 @@ func TestSlaveServesUpToHighWatermark(t *testing.T) {
 	woken := make(chan getmessage.Woken, 1)
 	slave.store.Register(req, time.Time{}, func(w getmessage.Woken) { woken <- w })
 	must(t, master.store.Replica().SetVisibleLimit(math.MaxInt64))
-	if w := <-woken; w.Cause != getmessage.Arrived {
+	if w := waitfor.Receive(t, "the wake-up", woken); w.Cause != getmessage.Arrived {
 		t.Errorf("a long poll at the slave ends with %v", w.Cause)
 	}
 	pull(t, slave.store, "orders", 0, end)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // client returns the other end of a connection that a node serves, and the node's result.
@@ -48,13 +49,13 @@ func TestRecordedProofIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	l.conn.Close()
-	<-result
+	_ = waitfor.Receive(t, "the result", result)
 	l, result = client(t, serve)
 	go func() { _, _ = io.Copy(io.Discard, l.conn) }()
 	if _, err := l.conn.Write(record.written.Bytes()); err != nil {
 		t.Error(err)
 	}
-	if err := <-result; !errors.Is(err, ErrRefused) {
+	if err := waitfor.Receive(t, "the result", result); !errors.Is(err, ErrRefused) {
 		t.Error(err)
 	}
 }
@@ -76,7 +77,7 @@ func TestReflectedProofIsRefused(t *testing.T) {
 	if err := l.sendProof(b[nonceSize:]); err != nil {
 		t.Fatal(err)
 	}
-	if err := <-result; !errors.Is(err, ErrRefused) {
+	if err := waitfor.Receive(t, "the result", result); !errors.Is(err, ErrRefused) {
 		t.Error(err)
 	}
 }
@@ -104,9 +105,7 @@ func join(t *testing.T, n *Node, h hello) (l *link, nonce []byte, result <-chan 
 func TestNamesOfSlavesAreLimited(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, openEmpty(t), Options{Listen: "127.0.0.1:0", MaxLinks: 5})
-	if err := n.Ready(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	waitfor.Call(t, "a ready master", n.Ready)
 	for i := range 20 {
 		l, nonce, result := join(t, n, hello{Name: fmt.Sprint("slave", i), Address: "127.0.0.1:1"})
 		proof, err := new(logRange).mac(n.log, nonce)
@@ -115,7 +114,7 @@ func TestNamesOfSlavesAreLimited(t *testing.T) {
 		}
 		storetest.Await(t, "the slave is saved", func() bool { return n.state.get().Slaves[fmt.Sprint("slave", i)] != "" })
 		l.conn.Close()
-		<-result
+		_ = waitfor.Receive(t, "the result", result)
 	}
 	if s := n.state.get().Slaves; len(s) > 5 {
 		t.Errorf("%d slaves are remembered: %v", len(s), s)
@@ -126,9 +125,7 @@ func TestNamesOfSlavesAreLimited(t *testing.T) {
 func TestSlaveWithoutLogIsNotInSync(t *testing.T) {
 	store := openEmpty(t)
 	n := startNode(t, store, Options{Listen: "127.0.0.1:0"})
-	if err := n.Ready(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	waitfor.Call(t, "a ready master", n.Ready)
 	for i := range int64(10) {
 		if _, err := store.Append(t.Context(), storetest.Message("orders", 0, i, 100)); err != nil {
 			t.Fatal(err)
@@ -138,9 +135,7 @@ func TestSlaveWithoutLogIsNotInSync(t *testing.T) {
 		t.Fatal(err)
 	}
 	n = startNode(t, store, Options{Listen: "127.0.0.1:0", Acks: 1})
-	if err := n.Ready(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	waitfor.Call(t, "a ready master", n.Ready)
 	end := store.Replica().Ends().Written
 	for _, row := range []struct {
 		name string
@@ -160,7 +155,8 @@ func TestSlaveWithoutLogIsNotInSync(t *testing.T) {
 		t.Run(row.name, func(t *testing.T) {
 			l, nonce, result := join(t, n, hello{Name: "slave", End: row.has})
 			_ = row.send(l, nonce) // the node may close the connection earlier
-			if err := <-result; !errors.Is(err, ErrDiverged) && !errors.Is(err, ErrWire) {
+			err := waitfor.Receive(t, "the result", result)
+			if !errors.Is(err, ErrDiverged) && !errors.Is(err, ErrWire) {
 				t.Error(err)
 			}
 			if to := n.master.confirmed.Load(); to > row.has || row.has > 0 && to >= 0 {

@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -290,7 +291,8 @@ func (c *process) say(what, answer string) string {
 	if what != "" {
 		c.order(what)
 	}
-	for s := range c.lines {
+	what = fmt.Sprintf("the report %q of %s", answer, c.part.Name)
+	for s := waitfor.Receive(c.t, what, c.lines); s != ""; s = waitfor.Receive(c.t, what, c.lines) {
 		if strings.HasPrefix(s, answer) {
 			return s
 		}
@@ -327,8 +329,10 @@ func (c *process) finish() {
 }
 
 func (c *process) wait() error {
-	for range c.lines {
-	}
+	waitfor.Return(c.t, "the end of "+c.part.Name, func() {
+		for range c.lines {
+		}
+	})
 	err := c.cmd.Wait()
 	if out := c.output.String(); strings.Contains(out, "panic") || strings.Contains(out, "fatal error") || strings.Contains(out, "DATA RACE") || strings.Contains(out, "--- FAIL") {
 		c.t.Errorf("%s:\n%.6000s", c.part.Name, out)

@@ -2,6 +2,7 @@ package replication_test
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"net"
 	"os"
@@ -14,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -42,7 +44,7 @@ func TestAbandonedConnections(t *testing.T) {
 		probes = n
 	}
 	master := start(t, t.TempDir(), masterOptions(replication.Options{DeadAfter: dead, Security: replication.Security{NoRocketMQ: true}}))
-	must(t, master.node.Ready(context.Background()))
+	awaitReady(t, master)
 	address := master.node.Address().String()
 	first := start(t, t.TempDir(), slaveOf(master, "first"))
 	master.fill(0, 10)
@@ -76,9 +78,11 @@ func TestAbandonedConnections(t *testing.T) {
 	slave := start(t, t.TempDir(), slaveOf(master, "slave"))
 	caughtUp(t, slave, master)
 	slave.stop()
-	for runtime.NumGoroutine() > goroutines || sockets() > open {
-		time.Sleep(time.Millisecond) // they end in the background
-	}
+	what := fmt.Sprintf("%d goroutines and %d sockets", goroutines, open)
+	waitfor.State(t, what, func() ([2]int, bool) { // they end in the background
+		now := [2]int{runtime.NumGoroutine(), sockets()}
+		return now, now[0] <= goroutines && now[1] <= open
+	})
 }
 
 // Silent connections do not keep a slave out, even from its own address, and even if their clients connect again as soon
@@ -86,7 +90,7 @@ func TestAbandonedConnections(t *testing.T) {
 func TestSilentConnectionsMakeWay(t *testing.T) {
 	t.Parallel()
 	master := start(t, t.TempDir(), masterOptions(replication.Options{DeadAfter: time.Hour, MaxLinks: 8}))
-	must(t, master.node.Ready(t.Context()))
+	awaitReady(t, master)
 	master.fill(0, 10)
 	ctx, stop := context.WithCancel(context.Background())
 	var clients sync.WaitGroup
@@ -115,21 +119,20 @@ func TestIdleLinkStays(t *testing.T) {
 	t.Parallel()
 	o := masterOptions(replication.Options{DeadAfter: 8 * time.Second}) // a node sends four heartbeats in this time
 	master := start(t, t.TempDir(), o)
-	must(t, master.node.Ready(context.Background()))
+	awaitReady(t, master)
 	master.fill(0, 10)
 	slave := start(t, t.TempDir(), slaveOf(master, "slave"))
 	caughtUp(t, slave, master)
 	signs, heard := 0, time.Time{}
-	for signs < 2 {
-		s := slave.node.Status()
+	until(t, slave, func(s replication.Status) bool {
 		if strings.Contains(s.State, replication.ErrWire.Error()) || master.node.Status().Counters.Broken > 0 {
 			t.Fatalf("%+v", s)
 		}
 		if s.Master != nil && s.Master.Heard.After(heard) {
 			signs, heard = signs+1, s.Master.Heard
 		}
-		time.Sleep(10 * time.Millisecond)
-	}
+		return signs >= 2
+	})
 }
 
 // An idle connection stays open, and uses hardly any CPU time.
@@ -140,7 +143,7 @@ func TestIdleLinkSendsLittle(t *testing.T) {
 		quiet = d
 	}
 	master := start(t, t.TempDir(), masterOptions(replication.Options{DeadAfter: 4 * dead}))
-	must(t, master.node.Ready(context.Background()))
+	awaitReady(t, master)
 	p := newProxy(t, master.node.Address().String(), always(faults{}))
 	o := through(p, "slave")
 	o.DeadAfter = 4 * dead
@@ -158,7 +161,7 @@ func TestIdleLinkSendsLittle(t *testing.T) {
 func TestMasterAddressChange(t *testing.T) {
 	t.Parallel()
 	master := start(t, t.TempDir(), masterOptions(replication.Options{}))
-	must(t, master.node.Ready(context.Background()))
+	awaitReady(t, master)
 	var address atomic.Value
 	byName := func(e *end) {
 		_, port, err := net.SplitHostPort(e.node.Address().String())
@@ -172,7 +175,7 @@ func TestMasterAddressChange(t *testing.T) {
 	master.stop()
 	until(t, slave, func(s replication.Status) bool { return s.Master != nil && !s.Master.Connected })
 	master = start(t, master.dir, masterOptions(replication.Options{}))
-	must(t, master.node.Ready(context.Background()))
+	awaitReady(t, master)
 	byName(master)
 	master.fill(10, 10)
 	caughtUp(t, slave, master)
@@ -183,7 +186,7 @@ func TestMasterAddressChange(t *testing.T) {
 func TestReplicationNeedsNoAnswers(t *testing.T) {
 	t.Parallel()
 	master := start(t, t.TempDir(), masterOptions(replication.Options{DeadAfter: time.Hour}))
-	must(t, master.node.Ready(context.Background()))
+	awaitReady(t, master)
 	master.fill(0, 5000) // 2.5 MB: more than the initial buffers of a connection
 	here := make(chan struct{})
 	late := func(gone int64, b []byte) (int, event) {
@@ -211,7 +214,7 @@ func TestReplicationNeedsNoAnswers(t *testing.T) {
 func TestInvalidBytesEndConnection(t *testing.T) {
 	t.Parallel()
 	master := start(t, t.TempDir(), masterOptions(replication.Options{DeadAfter: time.Hour, Security: replication.Security{NoRocketMQ: true}}))
-	must(t, master.node.Ready(context.Background()))
+	awaitReady(t, master)
 	for _, row := range []struct{ name, bytes string }{
 		{"RocketMQ's, where it is not served", "\x00\x00\x00\x00\x00\x00\x00\x00"},
 		{"HTTP", "GET / HTTP/1.1\r\n\r\n"},

@@ -9,20 +9,25 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/replication"
 )
 
 // image copies a store as it is on disk, like after a kill of the process.
 func (e *end) image() string {
 	e.t.Helper()
-	for {
-		dir := filepath.Join(e.t.TempDir(), "image")
-		if err := os.CopyFS(dir, os.DirFS(e.dir)); !errors.Is(err, os.ErrNotExist) { // else the store has renamed a temporary file
+	var dir string
+	waitfor.Success(e.t, "a copy of the store", func() error {
+		dir = filepath.Join(e.t.TempDir(), "image")
+		err := os.CopyFS(dir, os.DirFS(e.dir))
+		if !errors.Is(err, os.ErrNotExist) { // else the store has renamed a temporary file
 			must(e.t, err)
-			return dir
 		}
-	}
+		return err
+	})
+	return dir
 }
 
 // lose removes the newest records of a closed store, like a power cut.
@@ -47,7 +52,7 @@ func state(text string) func(replication.Status) bool {
 // pair returns a master with messages and a slave that has them. The slave connects through a proxy.
 func pair(t *testing.T, listen string) (master, slave *end, p *proxy) {
 	master = start(t, t.TempDir(), masterOptions(replication.Options{}))
-	must(t, master.node.Ready(context.Background()))
+	awaitReady(t, master)
 	master.fill(0, 300)
 	p = newProxy(t, master.node.Address().String(), always(faults{}))
 	o := through(p, "slave")
@@ -81,7 +86,7 @@ func TestMasterCopiesLostEnd(t *testing.T) {
 	master.stop()
 	lose(t, dir, 3)
 	master = restart(t, dir, slave.node.Address().String(), p)
-	must(t, master.node.Ready(context.Background()))
+	awaitReady(t, master)
 	if got := master.store.Replica().Ends().Written; got != end {
 		t.Fatalf("its log ends at %d instead of %d", got, end)
 	}
@@ -107,7 +112,7 @@ func TestSlaveWithMoreThanItsMasterIsNotTruncated(t *testing.T) {
 	master.stop()
 	lose(t, dir, 3)
 	master = start(t, dir, masterOptions(replication.Options{}))
-	must(t, master.node.Ready(context.Background()))
+	awaitReady(t, master)
 	p.lead(master.node.Address().String(), always(faults{}))
 	until(t, slave, state("messages up to"))
 	until(t, master, says("messages up to"))
@@ -134,7 +139,7 @@ func TestMasterWithOldDiskCatchesUp(t *testing.T) {
 			master.stop()
 
 			old := restart(t, dir, slave.node.Address().String(), p)
-			must(t, old.node.Ready(context.Background()))
+			awaitReady(t, old)
 			if got := old.store.Replica().Ends().Written; got != end {
 				t.Errorf("its log ends at %d instead of %d", got, end)
 			}
@@ -162,7 +167,7 @@ func TestInterruptedCopyIsCompletedFirst(t *testing.T) {
 	source := newProxy(t, slave.node.Address().String(), always(faults{down: at(90_000, stall)}))
 	dir := t.TempDir()
 	master = restart(t, dir, source.address(), p)
-	must(t, master.store.Replica().Await(context.Background(), func() bool { return master.store.Replica().Ends().Written > 0 }))
+	storetest.AwaitEnds(t, master.store, "a part of the log", func(e commitlog.Ends) bool { return e.Written > 0 })
 	if _, err := master.store.Append(context.Background(), storetest.Message("orders", 0, 100, 10)); err == nil {
 		t.Error("a master with an incomplete log accepts messages")
 	}
@@ -176,7 +181,7 @@ func TestInterruptedCopyIsCompletedFirst(t *testing.T) {
 	}
 	must(t, store.Close())
 	master = restart(t, dir, slave.node.Address().String(), p)
-	must(t, master.node.Ready(context.Background()))
+	awaitReady(t, master)
 	if got := master.store.Replica().Ends().Written; got != end || master.node.Status().Incomplete != 0 {
 		t.Errorf("its log ends at %d instead of %d: %+v", got, end, master.node.Status())
 	}
@@ -194,7 +199,7 @@ func TestMasterResumesCopyOfLostEnd(t *testing.T) {
 	slave = start(t, slave.dir, replication.Options{Name: "slave", Listen: "127.0.0.1:0", Master: replication.At("")})
 	source := newProxy(t, slave.node.Address().String(), once(faults{down: at(50_000, cut)}))
 	master = restart(t, master.dir, source.address(), p)
-	must(t, master.node.Ready(t.Context()))
+	awaitReady(t, master)
 	if got := master.store.Replica().Ends().Written; got != end {
 		t.Errorf("its log ends at %d instead of %d", got, end)
 	}
@@ -207,7 +212,7 @@ func TestAcceptedLossIsQuarantined(t *testing.T) {
 	master.stop()
 	lose(t, dir, 3)
 	master = start(t, dir, masterOptions(replication.Options{AcceptLoss: true, Replicas: []string{"127.0.0.1:1"}}))
-	must(t, master.node.Ready(context.Background()))
+	awaitReady(t, master)
 	begin := master.store.Replica().Ends().Written
 	lost, err := os.ReadFile(filepath.Join(slave.dir, "commitlog", "00000000000000000000"))
 	must(t, err)
@@ -233,9 +238,9 @@ func TestAcceptedLossIsQuarantined(t *testing.T) {
 // Two logs have the same epochs and the same length, but different bytes. Neither is changed.
 func TestDivergedLogsOfEqualLength(t *testing.T) {
 	master := start(t, t.TempDir(), masterOptions(replication.Options{}))
-	must(t, master.node.Ready(context.Background()))
+	awaitReady(t, master)
 	other := start(t, t.TempDir(), replication.Options{Name: "slave", Listen: "127.0.0.1:0"})
-	must(t, other.node.Ready(context.Background()))
+	awaitReady(t, other)
 	for off := range int64(100) {
 		_, err := master.store.Append(context.Background(), storetest.Message("orders", 0, off, 100))
 		must(t, err)
@@ -258,7 +263,7 @@ func TestDivergedLogsOfEqualLength(t *testing.T) {
 func TestSlaveBelowMasterMinimumStartsOver(t *testing.T) {
 	dir := t.TempDir()
 	master := startOn(t, dir, retaining(t, dir), masterOptions(replication.Options{}))
-	must(t, master.node.Ready(context.Background()))
+	awaitReady(t, master)
 	master.fill(0, 300)
 	slave := start(t, t.TempDir(), slaveOf(master, "slave"))
 	caughtUp(t, slave, master)

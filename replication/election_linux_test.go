@@ -16,6 +16,7 @@ import (
 	"github.com/warmlog/warmlog/internal/etcdtest"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/replication"
 	"github.com/warmlog/warmlog/replication/etcdlease"
 )
@@ -105,32 +106,34 @@ func reboot(t *testing.T, dir string) {
 
 // leader waits for a leader among the running nodes that accepts messages.
 func (c *elected) leader() (id int) {
-	for {
-		for id, e := range c.nodes {
-			if s := e.node.Status(); s.Role == "master" && s.State == "accepts messages" {
-				return id
+	c.t.Helper()
+	waitfor.State(c.t, "a leader", func() (all []status, found bool) {
+		for candidate, e := range c.nodes {
+			s := e.node.Status()
+			if s.Role == "master" && s.State == "accepts messages" {
+				id = candidate
+				return nil, true
 			}
+			all = append(all, status(s))
 		}
-		if c.t.Context().Err() != nil {
-			c.t.Fatal("no leader")
-		}
-		time.Sleep(time.Millisecond)
-	}
+		return all, false
+	})
+	return id
 }
 
 // append appends messages until n more are acknowledged, by any leader.
 func (c *elected) append(n int) {
 	c.t.Helper()
-	for held := 0; held < n; {
-		at, err := c.nodes[c.leader()].store.Append(context.Background(), storetest.Message("orders", 0, c.acks, 100))
-		if errors.Is(err, replication.ErrNotHeld) { // the message is in the log, and the next acknowledgement covers it
-			c.acks = at.QueueOffset + 1
-		}
-		if err != nil {
-			time.Sleep(time.Millisecond)
-			continue
-		}
-		held++
+	for range n {
+		waitfor.Success(c.t, "an acknowledgement", func() error {
+			m := storetest.Message("orders", 0, c.acks, 100)
+			at, err := c.nodes[c.leader()].store.Append(context.Background(), m)
+			// After ErrNotHeld the message is in the log, and the next acknowledgement covers it.
+			if errors.Is(err, replication.ErrNotHeld) {
+				c.acks = at.QueueOffset + 1
+			}
+			return err
+		})
 		c.acks++
 	}
 }
@@ -138,12 +141,16 @@ func (c *elected) append(n int) {
 // inSync waits until the in-sync set has a size.
 func (c *elected) inSync(n int) {
 	c.t.Helper()
-	var s replication.Cluster
-	for len(s.InSync) != n {
-		var err error
-		s, err = c.lease.Watch(c.t.Context(), s.Revision)
-		must(c.t, err)
-	}
+	waitfor.Call(c.t, fmt.Sprintf("%d nodes in sync", n), func(ctx context.Context) error {
+		for s := (replication.Cluster{}); len(s.InSync) != n; {
+			next, err := c.lease.Watch(ctx, s.Revision)
+			if err != nil {
+				return fmt.Errorf("%v are in sync: %w", s.InSync, err)
+			}
+			s = next
+		}
+		return nil
+	})
 }
 
 // A new leader has all acknowledged messages. The old one follows it.
@@ -196,15 +203,17 @@ func TestLeaderWithoutEtcd(t *testing.T) {
 		c.append(1)
 	}
 	c.stop(2)
-	for {
+	waitfor.Success(t, "the end of the term", func() error {
 		_, err := c.nodes[1].store.Append(context.Background(), storetest.Message("orders", 0, 0, 10))
-		if errors.Is(err, replication.ErrLeaseLost) || errors.Is(err, replication.ErrStarting) || err != nil && !c.nodes[1].node.IsMaster() {
-			break
-		}
 		if err == nil {
 			t.Fatal("a message is acknowledged without the in-sync set")
 		}
-	}
+		lost := errors.Is(err, replication.ErrLeaseLost) || errors.Is(err, replication.ErrStarting)
+		if lost || !c.nodes[1].node.IsMaster() {
+			return nil
+		}
+		return err
+	})
 	c.etcd.Restart()
 	c.start(2, replication.Options{DeadAfter: promise})
 	c.append(1)
@@ -287,7 +296,7 @@ func TestLeaderWithHangingDiskHandsOver(t *testing.T) {
 	slave := c.start(2, replication.Options{})
 	c.inSync(2)
 	defer leader.node.BlockStateWrites()()
-	must(t, slave.node.Ready(t.Context()))
+	awaitReady(t, slave)
 }
 
 // late is a lease whose terms are nearly over when the node gets them.

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // line makes epochs from "id@start" words. The number is the id's first digit.
@@ -154,7 +156,7 @@ func TestOlderEpochDoesNotUndoPromotion(t *testing.T) {
 		t.Error(err)
 	}
 	n.roleMu.Unlock()
-	if err := <-result; err == nil || !n.IsMaster() {
+	if err := waitfor.Receive(t, "the result", result); err == nil || !n.IsMaster() {
 		t.Errorf("the node follows the master of an older epoch: %v", err)
 	}
 }

@@ -19,7 +19,7 @@ func TestFailedLogEndsConnection(t *testing.T) {
 		t.Run(protocol.String(), func(t *testing.T) {
 			t.Parallel()
 			master := start(t, t.TempDir(), masterOptions(replication.Options{DeadAfter: dead}))
-			must(t, master.node.Ready(context.Background()))
+			awaitReady(t, master)
 			o := slaveOf(master, "slave")
 			o.Protocol, o.DeadAfter = protocol, dead
 			slave := start(t, t.TempDir(), o)

@@ -1,7 +1,6 @@
 package replication_test
 
 import (
-	"context"
 	"fmt"
 	"testing"
 	"time"
@@ -22,7 +21,7 @@ func through(p *proxy, name string) replication.Options {
 func TestLinkFaults(t *testing.T) {
 	t.Parallel() // it mostly waits
 	master := start(t, t.TempDir(), masterOptions(replication.Options{DeadAfter: dead}))
-	must(t, master.node.Ready(context.Background()))
+	awaitReady(t, master)
 	master.fill(0, 400)
 	end := master.store.Replica().Ends().Written
 	for _, row := range []struct {
@@ -59,7 +58,7 @@ func TestLinkFaults(t *testing.T) {
 // A changed byte is detected by the checksum of its frame. The connection ends, and is counted.
 func TestAChangedByteIsFound(t *testing.T) {
 	master := start(t, t.TempDir(), masterOptions(replication.Options{}))
-	must(t, master.node.Ready(context.Background()))
+	awaitReady(t, master)
 	master.fill(0, 400)
 	spoilt := func(gone int64, b []byte) (int, event) {
 		if i := 30_000 - gone; i >= 0 && i < int64(len(b)) {

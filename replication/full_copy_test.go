@@ -43,7 +43,7 @@ func TestFullCopyWithInterruptions(t *testing.T) {
 		t.Run(row.name, func(t *testing.T) {
 			dir := t.TempDir()
 			master := startOn(t, dir, retaining(t, dir), masterOptions(replication.Options{Rate: 8 << 20}))
-			must(t, master.node.Ready(context.Background()))
+			awaitReady(t, master)
 			master.fill(0, messages)
 			p := newProxy(t, master.node.Address().String(), row.plan(master, master.store.Replica().Ends().Written))
 			slave := start(t, t.TempDir(), through(p, "slave"))
@@ -105,7 +105,7 @@ func TestRecreatedTopicIsReplicated(t *testing.T) {
 	for _, away := range []bool{false, true} {
 		t.Run(fmt.Sprint("away ", away), func(t *testing.T) {
 			master := start(t, t.TempDir(), masterOptions(replication.Options{}))
-			must(t, master.node.Ready(ctx))
+			awaitReady(t, master)
 			master.fill(0, 900)
 			slave := start(t, t.TempDir(), slaveOf(master, "slave"))
 			caughtUp(t, slave, master)
@@ -133,7 +133,7 @@ func TestRecreatedTopicIsReplicated(t *testing.T) {
 				}
 				master = start(t, master.dir, masterOptions(replication.Options{}))
 				slave = start(t, slave.dir, slaveOf(master, "slave"))
-				must(t, master.node.Ready(ctx))
+				awaitReady(t, master)
 			}
 		})
 	}

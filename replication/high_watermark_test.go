@@ -9,7 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -19,7 +21,7 @@ func TestHighWatermarkAfterKill(t *testing.T) {
 	t.Parallel() // it mostly waits
 	rng := storetest.Chance(t)
 	master := start(t, t.TempDir(), masterOptions(replication.Options{}))
-	must(t, master.node.Ready(context.Background()))
+	awaitReady(t, master)
 	must(t, master.store.Replica().SetVisibleLimit(0))
 	ctx, cancel := context.WithCancel(context.Background())
 	var work sync.WaitGroup
@@ -53,9 +55,8 @@ func TestHighWatermarkAfterKill(t *testing.T) {
 	for range kills(8) {
 		slave := j.run(t, part{Dir: dir, Name: "slave", Master: address, Sees: true})
 		slave.say("", "S")
-		for before := slave.seen.Load(); slave.seen.Load() == before; {
-			time.Sleep(time.Millisecond)
-		}
+		before := slave.seen.Load()
+		waitfor.True(t, "a new high watermark at the slave", func() bool { return slave.seen.Load() != before })
 		time.Sleep(time.Duration(rng.IntN(50)) * time.Millisecond)
 		slave.kill()
 		seen := slave.seen.Load()
@@ -80,13 +81,15 @@ func TestHighWatermarkAfterKill(t *testing.T) {
 func TestRestartedSlaveShowsWholeLog(t *testing.T) {
 	t.Parallel()
 	master := start(t, t.TempDir(), masterOptions(replication.Options{}))
-	must(t, master.node.Ready(context.Background()))
+	awaitReady(t, master)
 	dir := t.TempDir()
 	for _, o := range []replication.Options{slaveOf(master, "slave"), rocketmqSlaveOf(master, "slave")} {
 		slave := start(t, dir, o)
 		master.fill(0, 100)
 		end := master.store.Replica().Ends().Written
-		must(t, slave.store.Replica().Await(context.Background(), func() bool { return slave.store.Replica().Ends().Visible == end }))
+		storetest.AwaitEnds(t, slave.store, "the high watermark", func(e commitlog.Ends) bool {
+			return e.Visible == end
+		})
 		slave.stop()
 		slave.store = open(t, dir)
 		if got := slave.store.Replica().Ends().Visible; got != end {

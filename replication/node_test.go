@@ -1,7 +1,6 @@
 package replication_test
 
 import (
-	"context"
 	"errors"
 	"testing"
 
@@ -11,9 +10,8 @@ import (
 
 // A second node of a store would change the role that the first one relies on.
 func TestStartRefusesAStoreThatHasANode(t *testing.T) {
-	ctx := context.Background()
 	master := start(t, t.TempDir(), masterOptions(replication.Options{}))
-	must(t, master.node.Ready(ctx))
+	awaitReady(t, master)
 	master.fill(0, 3)
 	other := start(t, t.TempDir(), masterOptions(replication.Options{Name: "other"}))
 	follow := slaveOf(other, "second")
@@ -39,7 +37,7 @@ func TestStartRefusesAStoreThatHasANode(t *testing.T) {
 	var err error
 	master.node, err = replication.Start(master.store, masterOptions(replication.Options{}))
 	must(t, err)
-	must(t, master.node.Ready(ctx))
+	awaitReady(t, master)
 	must(t, first.Close())
 	refused("the first node is closed twice, and a second one runs")
 	master.fill(6, 3)

@@ -2,7 +2,9 @@ package replication_test
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
+	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -11,8 +13,10 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -68,12 +72,15 @@ func startOn(t testing.TB, dir string, store *warmlog.Store, o replication.Optio
 	if os.Getenv("WARMLOG_LOG") != "" && o.Logger == nil {
 		o.Logger = slog.New(slog.NewTextHandler(os.Stderr, nil)).With("node", o.Name)
 	}
-	node, err := replication.Start(store, o)
-	for errors.Is(err, syscall.EADDRINUSE) { // the child process of a parallel test holds a closed listener until its exec
-		time.Sleep(time.Millisecond)
+	var node *replication.Node
+	waitfor.Success(t, "a free address", func() (err error) {
 		node, err = replication.Start(store, o)
-	}
-	must(t, err)
+		// The child process of a parallel test holds a closed listener until its exec.
+		if !errors.Is(err, syscall.EADDRINUSE) {
+			must(t, err)
+		}
+		return err
+	})
 	e := &end{t, dir, store, node}
 	t.Cleanup(e.stop)
 	return e
@@ -108,20 +115,41 @@ func (e *end) fill(from, n int64) {
 	must(e.t, e.store.Dispatch(context.Background())) // retention keeps records that are not dispatched
 }
 
+// status prints the status of a node with the values behind its pointers.
+type status replication.Status
+
+func (s status) String() string {
+	text, err := json.Marshal(replication.Status(s))
+	if err != nil {
+		return err.Error()
+	}
+	return string(text)
+}
+
+// awaitReady waits until a node accepts messages.
+func awaitReady(t testing.TB, e *end) {
+	t.Helper()
+	waitfor.Call(t, "a ready master", func(ctx context.Context) error {
+		if err := e.node.Ready(ctx); err != nil {
+			return fmt.Errorf("%w: %v", err, status(e.node.Status()))
+		}
+		return nil
+	})
+}
+
 // caughtUp waits until a slave has the log that its master has now, and has dispatched the visible part.
 func caughtUp(t testing.TB, slave, master *end) {
 	t.Helper()
 	to := master.store.Replica().Ends()
-	must(t, slave.store.Replica().Await(context.Background(), func() bool {
-		has := slave.store.Replica().Ends()
+	storetest.AwaitEnds(t, slave.store, fmt.Sprintf("the log of the master: %+v", to), func(has commitlog.Ends) bool {
 		return has.Written >= to.Written && has.Visible >= to.Visible
-	}))
+	})
 	must(t, slave.store.Dispatch(context.Background()))
 }
 
 func TestSlaveFollows(t *testing.T) {
 	master := start(t, t.TempDir(), masterOptions(replication.Options{}))
-	must(t, master.node.Ready(context.Background()))
+	awaitReady(t, master)
 	master.fill(0, 1000)
 	slave := start(t, t.TempDir(), slaveOf(master, "slave"))
 	caughtUp(t, slave, master)

@@ -1,7 +1,6 @@
 package replication_test
 
 import (
-	"context"
 	"encoding/binary"
 	"sync"
 	"sync/atomic"
@@ -17,7 +16,7 @@ import (
 func TestOneConnectionCopiesWholeLog(t *testing.T) {
 	t.Parallel()
 	master := start(t, t.TempDir(), masterOptions(replication.Options{DeadAfter: time.Hour}))
-	must(t, master.node.Ready(context.Background()))
+	awaitReady(t, master)
 	master.fill(0, 3000)
 	var connections atomic.Int64
 	var slave *end

@@ -15,7 +15,7 @@ import (
 func TestPromotionReplacesLastMaster(t *testing.T) {
 	t.Parallel()
 	first := start(t, t.TempDir(), masterOptions(replication.Options{}))
-	must(t, first.node.Ready(t.Context()))
+	awaitReady(t, first)
 	first.fill(0, 100)
 	options := func(name string) replication.Options {
 		o := slaveOf(first, name)
@@ -43,7 +43,7 @@ func TestRestartedNodeReplacesFormerMaster(t *testing.T) {
 	o := masterOptions(replication.Options{})
 	o.Listen = ownAddress()
 	master := start(t, t.TempDir(), o)
-	must(t, master.node.Ready(t.Context()))
+	awaitReady(t, master)
 	master.fill(0, 10)
 	follows := slaveOf(master, "slave")
 	follows.Listen = ownAddress()
@@ -53,7 +53,7 @@ func TestRestartedNodeReplacesFormerMaster(t *testing.T) {
 	must(t, slave.node.Promote(t.Context(), false))
 	slave.stop()
 	slave = start(t, slave.dir, follows)
-	must(t, slave.node.Ready(t.Context()))
+	awaitReady(t, slave)
 
 	file := layout.Sealed{Path: layout.Store(master.dir).Replication(), Name: "state"}
 	state := map[string]any{}
@@ -68,7 +68,7 @@ func TestRestartedNodeReplacesFormerMaster(t *testing.T) {
 func TestFailedPromotionLeavesMaster(t *testing.T) {
 	t.Parallel()
 	master := start(t, t.TempDir(), masterOptions(replication.Options{}))
-	must(t, master.node.Ready(t.Context()))
+	awaitReady(t, master)
 	master.fill(0, 10)
 	o := slaveOf(master, "slave")
 	o.Listen = "127.0.0.1:0"
@@ -82,7 +82,7 @@ func TestFailedPromotionLeavesMaster(t *testing.T) {
 	if err := slave.node.Promote(t.Context(), false); !errors.Is(err, replication.ErrIncomplete) {
 		t.Fatal(err)
 	}
-	must(t, master.node.Ready(t.Context()))
+	awaitReady(t, master)
 	master.fill(10, 10)
 	caughtUp(t, slave, master)
 	if s := master.node.Status(); s.Epoch != 1 {

@@ -131,7 +131,7 @@ func ask(t *testing.T, m *end, at int64) (net.Conn, bool) {
 func TestRocketMQSlaveWithDivergedLog(t *testing.T) {
 	t.Parallel()
 	master := start(t, t.TempDir(), masterOptions(replication.Options{}))
-	must(t, master.node.Ready(t.Context()))
+	awaitReady(t, master)
 	master.fill(0, 10)
 	end := master.store.Replica().Ends().Written
 	if _, served := ask(t, master, end+100); served {
@@ -156,7 +156,7 @@ func TestRocketMQSlaveWithDivergedLog(t *testing.T) {
 	// After a crash, the master does not know how much of its log it has lost.
 	dir := master.image()
 	again := start(t, dir, masterOptions(replication.Options{}))
-	must(t, again.node.Ready(t.Context()))
+	awaitReady(t, again)
 	end = again.store.Replica().Ends().Written
 	again.fill(20, 10)
 	if _, served := ask(t, again, end+100); served {
@@ -168,7 +168,7 @@ func TestRocketMQSlaveWithDivergedLog(t *testing.T) {
 	// After a clean stop, the master has lost nothing.
 	again.stop()
 	again = start(t, dir, masterOptions(replication.Options{}))
-	must(t, again.node.Ready(t.Context()))
+	awaitReady(t, again)
 	end = again.store.Replica().Ends().Written
 	again.fill(30, 10)
 	if _, served := ask(t, again, end+100); !served {
@@ -181,7 +181,7 @@ func TestRocketMQSlaveWithDivergedLog(t *testing.T) {
 func TestNewRocketMQSlave(t *testing.T) {
 	t.Parallel()
 	master := start(t, t.TempDir(), masterOptions(replication.Options{}))
-	must(t, master.node.Ready(t.Context()))
+	awaitReady(t, master)
 	master.fill(0, 1100)
 	from := master.store.Replica().Ends().Written / segmentSize * segmentSize
 	if from < 9*segmentSize {
@@ -226,7 +226,7 @@ func TestRocketMQMasterHasOtherSegments(t *testing.T) {
 func TestEpochsEndWhereRocketMQsMasterBegins(t *testing.T) {
 	t.Parallel()
 	master := start(t, t.TempDir(), masterOptions(replication.Options{}))
-	must(t, master.node.Ready(t.Context()))
+	awaitReady(t, master)
 	master.fill(0, 10)
 	slave := start(t, t.TempDir(), slaveOf(master, "slave"))
 	caughtUp(t, slave, master)

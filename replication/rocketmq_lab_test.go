@@ -101,7 +101,7 @@ func messages(t *testing.T, path string, from int64) map[int64]string {
 func TestLabSlave(t *testing.T) {
 	releases(t, func(t *testing.T, release string) {
 		master := start(t, t.TempDir(), masterOptions(replication.Options{}))
-		must(t, master.node.Ready(t.Context()))
+		awaitReady(t, master)
 		master.fill(0, 500)
 		from := master.store.Replica().Ends().Written
 		from -= from % segmentSize

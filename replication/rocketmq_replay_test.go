@@ -9,9 +9,11 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/fixtures"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -63,8 +65,11 @@ func readReport(t testing.TB, conn net.Conn) int64 {
 // accept returns the next connection.
 func accept(t testing.TB, l net.Listener) net.Conn {
 	t.Helper()
-	conn, err := l.Accept()
+	var conn net.Conn
+	var err error
+	waitfor.Return(t, "a connection", func() { conn, err = l.Accept() })
 	must(t, err)
+	must(t, conn.SetDeadline(time.Now().Add(waitfor.Limit)))
 	t.Cleanup(func() { conn.Close() })
 	return conn
 }
@@ -74,6 +79,7 @@ func dial(t testing.TB, m *end) net.Conn {
 	t.Helper()
 	conn, err := net.Dial("tcp", m.node.Address().String())
 	must(t, err)
+	must(t, conn.SetDeadline(time.Now().Add(waitfor.Limit)))
 	t.Cleanup(func() { conn.Close() })
 	return conn
 }
@@ -132,8 +138,7 @@ func TestReplayedMaster(t *testing.T) {
 					}
 				}
 				play(t, conn, stream)
-				for readReport(t, conn) < to {
-				}
+				waitfor.AtLeast(t, "the report of the slave", to, func() int64 { return readReport(t, conn) })
 				t.Logf("%d frames, log [%d, %d)", n, begin, to)
 				must(t, conn.Close())
 			}
@@ -164,7 +169,7 @@ func TestReplayedSlave(t *testing.T) {
 	frames := framesOf(t, filepath.Join(dir, "1-master-to-slave.bin"))
 	first := frames[0].off
 	master := start(t, t.TempDir(), masterOptions(replication.Options{}))
-	must(t, master.node.Ready(t.Context()))
+	awaitReady(t, master)
 	// Bypass the node, to append the recorded log at its physical offsets.
 	must(t, master.store.SetRole(t.Context(), getmessage.Slave))
 	must(t, master.store.Replica().AppendRaw(t.Context(), 0, logBytes(t, filepath.Join(dir, "master"), 0, first)))
@@ -203,7 +208,7 @@ func TestReplayedCatchUp(t *testing.T) {
 			next := frames[0].off
 			to := next + int64(len(want))
 			master := start(t, t.TempDir(), masterOptions(replication.Options{}))
-			must(t, master.node.Ready(t.Context()))
+			awaitReady(t, master)
 			must(t, master.store.SetRole(t.Context(), getmessage.Slave)) // bypasses the node, as above
 			must(t, master.store.Replica().AppendRaw(t.Context(), 0, logBytes(t, filepath.Join(dir, "master"), 0, to)))
 			conn := dial(t, master)

@@ -6,12 +6,14 @@ import (
 	"errors"
 	"io"
 	"net"
+	"os"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -25,16 +27,10 @@ func rocketmqSlaveOf(m *end, name string) replication.Options {
 // until waits for a status of a node.
 func until(t testing.TB, e *end, wanted func(s replication.Status) bool) replication.Status {
 	t.Helper()
-	for {
+	return replication.Status(waitfor.State(t, "a status of the node", func() (status, bool) {
 		s := e.node.Status()
-		if wanted(s) {
-			return s
-		}
-		if t.Context().Err() != nil {
-			t.Fatalf("%+v", s)
-		}
-		time.Sleep(time.Millisecond)
-	}
+		return status(s), wanted(s)
+	}))
 }
 
 // says reports whether the status of a master has a slave whose state contains a text.
@@ -60,7 +56,7 @@ func serves(conn net.Conn) func(s replication.Status) bool {
 func TestRocketMQPair(t *testing.T) {
 	t.Parallel()
 	master := start(t, t.TempDir(), masterOptions(replication.Options{}))
-	must(t, master.node.Ready(t.Context()))
+	awaitReady(t, master)
 	slave := start(t, t.TempDir(), rocketmqSlaveOf(master, "slave"))
 	until(t, master, func(s replication.Status) bool { return len(s.Slaves) == 1 && s.Slaves[0].Written != nil })
 	master.fill(0, 500)
@@ -80,7 +76,7 @@ func TestRocketMQPair(t *testing.T) {
 func TestRocketMQLongRecords(t *testing.T) {
 	t.Parallel()
 	master := startLarge(t, masterOptions(replication.Options{}))
-	must(t, master.node.Ready(t.Context()))
+	awaitReady(t, master)
 	slave := startLarge(t, rocketmqSlaveOf(master, "slave"))
 	for i, size := range []int{10, 1 << 20, 256<<10 - 100, 10, 600_000} {
 		_, err := master.store.Append(t.Context(), storetest.Message("orders", 0, int64(i), size))
@@ -97,7 +93,7 @@ func TestRocketMQLongRecords(t *testing.T) {
 func TestRocketMQSlaveThatDoesNotRead(t *testing.T) {
 	t.Parallel()
 	master := startLarge(t, masterOptions(replication.Options{DeadAfter: dead}))
-	must(t, master.node.Ready(t.Context()))
+	awaitReady(t, master)
 	_, err := master.store.Append(t.Context(), storetest.Message("orders", 0, 0, 10))
 	must(t, err)
 	end := master.store.Replica().Ends().Written
@@ -126,7 +122,7 @@ func startLarge(t testing.TB, o replication.Options) *end {
 func TestRocketMQSlavesAreNotInSync(t *testing.T) {
 	t.Parallel()
 	master := start(t, t.TempDir(), masterOptions(replication.Options{Acks: 1}))
-	must(t, master.node.Ready(t.Context()))
+	awaitReady(t, master)
 	conn := dial(t, master)
 	report(t, conn, master.store.Replica().Ends().Written)
 	s := until(t, master, func(s replication.Status) bool { return len(s.Slaves) == 1 && s.Slaves[0].Written != nil })
@@ -143,7 +139,7 @@ func TestRocketMQSlavesAreNotInSync(t *testing.T) {
 func TestRocketMQReports(t *testing.T) {
 	t.Parallel()
 	master := start(t, t.TempDir(), masterOptions(replication.Options{}))
-	must(t, master.node.Ready(t.Context()))
+	awaitReady(t, master)
 	master.fill(0, 10)
 	at := master.store.Replica().Ends().Written
 	master.fill(10, 10)
@@ -164,7 +160,7 @@ func TestRocketMQReports(t *testing.T) {
 func TestInvalidRocketMQReports(t *testing.T) {
 	t.Parallel()
 	master := start(t, t.TempDir(), masterOptions(replication.Options{}))
-	must(t, master.node.Ready(t.Context()))
+	awaitReady(t, master)
 	master.fill(0, 10)
 	end := master.store.Replica().Ends().Written
 	for _, c := range []struct {
@@ -201,18 +197,20 @@ func TestIdleRocketMQConnections(t *testing.T) {
 	t.Parallel()
 	const dead = 2 * time.Second
 	master := start(t, t.TempDir(), masterOptions(replication.Options{DeadAfter: dead / 4}))
-	must(t, master.node.Ready(t.Context()))
+	awaitReady(t, master)
 	master.fill(0, 10)
 	end := master.store.Replica().Ends().Written
 	silent := dial(t, master)
 	report(t, silent, end)
-	for !stays(t, dial(t, master), end, dead) {
+	waitfor.True(t, "a connection without a pause", func() bool { return stays(t, dial(t, master), end, dead) })
+	if _, err := io.Copy(io.Discard, silent); errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Fatal("the master does not close the silent connection")
 	}
-	_, _ = io.Copy(io.Discard, silent) // returns when the master has closed it
 
 	l := listen(t)
 	start(t, t.TempDir(), replication.Options{Name: "slave", Protocol: replication.RocketMQ, Master: replication.At(l.Addr().String()), DeadAfter: 25 * time.Millisecond})
-	for reports := 0; reports < 2; { // the slave reconnects, because the master sends nothing
+	reports := 0
+	waitfor.AtLeast(t, "reports", 2, func() int { // the slave reconnects, because the master sends nothing
 		var at int64
 		if binary.Read(accept(t, l), binary.BigEndian, &at) == nil { // DeadAfter also limits the time to connect
 			reports++
@@ -220,7 +218,8 @@ func TestIdleRocketMQConnections(t *testing.T) {
 		if at != 0 {
 			t.Errorf("a slave with an empty log reports %d", at)
 		}
-	}
+		return reports
+	})
 }
 
 // stays fails the test if the master closes a connection on which both ends only send heartbeats. It returns false if

@@ -19,7 +19,7 @@ func TestSlaveFollowsRolledSegments(t *testing.T) {
 		o.SegmentSize, o.Retention.MaxAge, o.Retention.Interval = size, time.Hour, time.Hour
 		dir, slaveDir := t.TempDir(), t.TempDir()
 		master := startOn(t, dir, openWith(t, dir, o), masterOptions(replication.Options{}))
-		must(t, master.node.Ready(t.Context()))
+		awaitReady(t, master)
 		follow := slaveOf(master, "slave")
 		follow.Protocol = protocol
 		slave := startOn(t, slaveDir, openWith(t, slaveDir, o), follow)

@@ -2,7 +2,6 @@ package replication_test
 
 import (
 	"bytes"
-	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -14,11 +13,11 @@ import (
 	"log/slog"
 	"math/big"
 	"net"
-	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -63,7 +62,7 @@ func TestTLS(t *testing.T) {
 	t.Parallel()
 	ours, theirs := newAuthority(t), newAuthority(t)
 	master := start(t, t.TempDir(), masterOptions(replication.Options{Security: replication.Security{TLS: ours.node()}, MaxLinks: 3}))
-	must(t, master.node.Ready(context.Background()))
+	awaitReady(t, master)
 	master.fill(0, 100)
 	for i := range 3 {
 		o := slaveOf(master, fmt.Sprint("slave", i))
@@ -98,10 +97,10 @@ func (l *logged) Write(b []byte) (int, error) {
 	return l.b.Write(b)
 }
 
-func (l *logged) has(text string) bool {
+func (l *logged) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return strings.Contains(l.b.String(), text)
+	return l.b.String()
 }
 
 // Nodes with the same secret follow each other. If one node has another secret or none, both report it, and the slave gets
@@ -130,7 +129,7 @@ func TestSharedSecret(t *testing.T) {
 				m.TLS = ca.node()
 			}
 			master := start(t, t.TempDir(), m)
-			must(t, master.node.Ready(t.Context()))
+			awaitReady(t, master)
 			master.fill(0, 100)
 			s := slaveOf(master, "slave")
 			s.Secret = []byte(row.slave)
@@ -146,9 +145,7 @@ func TestSharedSecret(t *testing.T) {
 			if got := until(t, slave, state(reason)); got.Written != 0 {
 				t.Errorf("the slave has %d bytes of the log", got.Written)
 			}
-			for !log.has(reason) {
-				time.Sleep(time.Millisecond)
-			}
+			waitfor.Text(t, "the log", reason, log.String)
 		})
 	}
 }
@@ -158,7 +155,7 @@ func TestStartingMasterNeedsSecretOfReplica(t *testing.T) {
 	t.Parallel()
 	ours := replication.Security{Secret: []byte("0123456789abcdef")}
 	master := start(t, t.TempDir(), masterOptions(replication.Options{Security: ours}))
-	must(t, master.node.Ready(t.Context()))
+	awaitReady(t, master)
 	master.fill(0, 100)
 	o := slaveOf(master, "replica")
 	o.Security, o.Listen = ours, "127.0.0.1:0"
@@ -171,16 +168,14 @@ func TestStartingMasterNeedsSecretOfReplica(t *testing.T) {
 	var log logged
 	o = masterOptions(replication.Options{Replicas: []string{replica.node.Address().String()}, Logger: slog.New(slog.NewTextHandler(&log, nil))})
 	master = start(t, t.TempDir(), o)
-	for !log.has("the shared secrets of the two nodes differ") {
-		time.Sleep(time.Millisecond)
-	}
+	waitfor.Text(t, "the log", "the shared secrets of the two nodes differ", log.String)
 	if s := master.node.Status(); s.Written != 0 {
 		t.Errorf("%+v", s)
 	}
 	master.stop()
 	o.Security = ours
 	master = start(t, master.dir, o)
-	must(t, master.node.Ready(t.Context()))
+	awaitReady(t, master)
 	if s := master.node.Status(); s.Written != end {
 		t.Errorf("the master has the log up to %d, the replica up to %d", s.Written, end)
 	}
@@ -192,7 +187,7 @@ func TestSecretIsBoundToTLSConnection(t *testing.T) {
 	ca := newAuthority(t)
 	m := masterOptions(replication.Options{Security: replication.Security{TLS: ca.node(), Secret: []byte("0123456789abcdef")}})
 	master := start(t, t.TempDir(), m)
-	must(t, master.node.Ready(t.Context()))
+	awaitReady(t, master)
 	master.fill(0, 100)
 	l, err := tls.Listen("tcp", "127.0.0.1:0", ca.node())
 	must(t, err)

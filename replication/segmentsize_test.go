@@ -2,13 +2,13 @@ package replication_test
 
 import (
 	"context"
-	"strings"
 	"testing"
-	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -16,7 +16,7 @@ import (
 // one, it reports that and copies nothing.
 func TestSegmentSizeIsTheMasters(t *testing.T) {
 	master := start(t, t.TempDir(), masterOptions(replication.Options{}))
-	must(t, master.node.Ready(context.Background()))
+	awaitReady(t, master)
 	master.fill(0, 300)
 
 	follow := func(dir string, size int64) (*warmlog.Store, *replication.Node) {
@@ -29,7 +29,9 @@ func TestSegmentSizeIsTheMasters(t *testing.T) {
 		return store, node
 	}
 	store, node := follow(t.TempDir(), 0)
-	must(t, store.Replica().Await(context.Background(), func() bool { return store.Replica().Ends().Written >= master.store.Replica().Ends().Written }))
+	storetest.AwaitEnds(t, store, "the log of the master", func(e commitlog.Ends) bool {
+		return e.Written >= master.store.Replica().Ends().Written
+	})
 	must(t, node.Close())
 	if store.SegmentSize() != segmentSize || len(store.Segments()) < 2 || store.Segments()[0].Size != segmentSize {
 		t.Errorf("segments of %d bytes: %+v", store.SegmentSize(), store.Segments())
@@ -39,9 +41,7 @@ func TestSegmentSizeIsTheMasters(t *testing.T) {
 		t.Helper()
 		store, node := follow(dir, size)
 		had := store.Replica().Ends().Written
-		for !strings.Contains(node.Status().State, reason) {
-			time.Sleep(time.Millisecond)
-		}
+		waitfor.Text(t, "the state", reason, func() string { return node.Status().State })
 		if now := store.Replica().Ends().Written; now != had {
 			t.Errorf("the log had %d bytes, and now has %d", had, now)
 		}

@@ -35,7 +35,7 @@ func waitsForReplica(t *testing.T, master *end) {
 // startsAt checks the end of the log with which a master begins to accept messages.
 func startsAt(t *testing.T, master *end, want int64) {
 	t.Helper()
-	must(t, master.node.Ready(t.Context()))
+	awaitReady(t, master)
 	if got := master.node.AcceptedFrom(); got != want {
 		t.Fatalf("the master continues at %d instead of %d", got, want)
 	}
@@ -122,7 +122,7 @@ func TestAcceptedLossOutlastsRestart(t *testing.T) {
 	slave.stop()
 	master.stop()
 	master = start(t, master.dir, masterOptions(replication.Options{AcceptLoss: true}))
-	must(t, master.node.Ready(t.Context()))
+	awaitReady(t, master)
 	master.stop()
 	if !start(t, master.dir, masterOptions(replication.Options{})).node.IsMaster() {
 		t.Error("the master follows the lost node again")

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -17,7 +17,7 @@ import (
 func TestRefusedNodes(t *testing.T) {
 	t.Parallel()
 	master := start(t, t.TempDir(), masterOptions(replication.Options{Cluster: "ours"}))
-	must(t, master.node.Ready(context.Background()))
+	awaitReady(t, master)
 	master.fill(0, 100)
 	other := storeOptions
 	other.SegmentSize = 2 * segmentSize
@@ -51,7 +51,7 @@ func TestRefusedNodes(t *testing.T) {
 	var log logged // the state has the reason only until the node has connected to that master
 	o.Cluster, o.Logger = "ours", slog.New(slog.NewTextHandler(&log, nil))
 	start(t, t.TempDir(), o)
-	storetest.Await(t, "the refusal", func() bool { return log.has("this node is a slave of " + master.node.Address().String()) })
+	waitfor.Text(t, "the refusal", "this node is a slave of "+master.node.Address().String(), log.String)
 }
 
 // Nodes exchange documents in both directions, and the higher version wins. A restarted master gets the newer
@@ -61,7 +61,7 @@ func TestDocuments(t *testing.T) {
 	received := make(chan replication.Document, 100)
 	o := masterOptions(replication.Options{Received: func(d replication.Document) { received <- d }})
 	master := start(t, t.TempDir(), o)
-	must(t, master.node.Ready(context.Background()))
+	awaitReady(t, master)
 	master.node.SetDocument(replication.Document{Name: "topics", Version: 3, Data: []byte("three")})
 	has := func(e *end, name, data string) {
 		t.Helper()
@@ -77,7 +77,7 @@ func TestDocuments(t *testing.T) {
 		t.Error("an older document is taken")
 	}
 	slave.node.SetDocument(replication.Document{Name: "topics", Version: 4, Data: []byte("four")})
-	if d := <-received; d.Name != "topics" || string(d.Data) != "four" {
+	if d := waitfor.Receive(t, "the document", received); d.Name != "topics" || string(d.Data) != "four" {
 		t.Errorf("the master gets %+v", d)
 	}
 	// Without a version, changed data get the next one, even if the clock of another node is ahead.
@@ -89,7 +89,7 @@ func TestDocuments(t *testing.T) {
 	}
 	master.node.SetDocument(replication.Document{Name: "offsets", Data: []byte("b")})
 	has(slave, "offsets", "b")
-	<-received
+	waitfor.Receive(t, "the document", received)
 	large := make([]byte, 3<<20)
 	master.node.SetDocument(replication.Document{Name: "large", Version: 1, Data: large})
 	has(slave, "large", string(large))
@@ -97,7 +97,7 @@ func TestDocuments(t *testing.T) {
 	master.stop()
 	slave.node.SetDocument(replication.Document{Name: "progress", Version: 1, Data: []byte("new")})
 	master = start(t, master.dir, o)
-	must(t, master.node.Ready(context.Background()))
+	awaitReady(t, master)
 	p.lead(master.node.Address().String(), always(faults{}))
 	has(master, "progress", "new")
 	has(master, "topics", "four")
@@ -107,11 +107,11 @@ func TestDocuments(t *testing.T) {
 func TestStatus(t *testing.T) {
 	t.Parallel()
 	master := start(t, t.TempDir(), masterOptions(replication.Options{}))
-	must(t, master.node.Ready(context.Background()))
+	awaitReady(t, master)
 	master.fill(0, 200)
 	master.stop()
 	master = start(t, master.dir, masterOptions(replication.Options{Acks: 1, AckTimeout: 10 * time.Millisecond, MaxBehind: 5000}))
-	must(t, master.node.Ready(context.Background()))
+	awaitReady(t, master)
 	if s := master.node.Status(); s.Confirmed != nil || len(s.Slaves) != 0 || s.Master != nil || s.Role != "master" || s.Epoch != 1 {
 		t.Errorf("before any slave: %+v", s)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule"
 )
@@ -212,7 +213,10 @@ func TestSlaveKeepsWaitingMessagesAndDeliversAfterPromotion(t *testing.T) {
 	}
 	slave.expect(5, 0)
 	must(t, slave.store.SetRole(ctx, getmessage.Master))
-	storetest.Await(t, "a delivery without Wake", func() bool { end, _ := slave.store.QueueEnd(ctx, "out", 0); return end > 0 })
+	waitfor.AtLeast(t, "a delivery without Wake", 1, func() int64 {
+		end, _ := slave.store.QueueEnd(ctx, "out", 0)
+		return end
+	})
 	slave.expect(6, 0, "late")
 }
 
@@ -333,5 +337,8 @@ func TestLimitsAndIdleness(t *testing.T) {
 	is(t, err, schedule.ErrFull)
 	n.expect(59, 0)
 	n.seconds.Store(60)
-	storetest.Await(t, "a delivery without Wake", func() bool { end, _ := n.store.QueueEnd(ctx, "out", 0); return end > 0 })
+	waitfor.AtLeast(t, "a delivery without Wake", 1, func() int64 {
+		end, _ := n.store.QueueEnd(ctx, "out", 0)
+		return end
+	})
 }

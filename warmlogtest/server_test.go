@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/warmlogtest"
 )
@@ -80,8 +81,8 @@ func TestServerIsReadyAndEndsWithTheTest(t *testing.T) {
 		s.CreateTopic("Bills", 2)
 		call(inner, names, route("Bills"), remoting.Success)
 	})
-	<-names.Done()
-	<-client.Done()
+	waitfor.Receive(t, "the end of the connection to the name server", names.Done())
+	waitfor.Receive(t, "the end of the connection to the broker", client.Done())
 	if _, err := os.Stat(s.Broker().Store().Dir()); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("the directory is left: %v", err)
 	}

@@ -40,12 +40,12 @@ func TestSilentNameServerDelaysNothing(t *testing.T) {
 	defer s.Close()
 	r, set := registrar(t, silent(t), address)
 	ctx, began := context.Background(), time.Now()
-	r.Wait(ctx)
+	awaitRegistrar(t, r)
 	const topics = 20
 	for i := range topics {
 		set(orders(int32(i + 1)))
 		r.Update()
-		r.Wait(ctx)
+		awaitRegistrar(t, r)
 		if _, found := s.Table.Brokers("Orders"); len(found) != 1 || found[0].ReadQueues != int32(i+1) {
 			t.Errorf("change %d: the route is %v", i, found)
 		}
@@ -63,19 +63,18 @@ func TestBrokerRegistersAgain(t *testing.T) {
 	t.Parallel() // mostly waits
 	s, address := serve(t, "127.0.0.1:0")
 	r, _ := registrar(t, address)
-	r.Wait(context.Background())
-	registered := func() bool { return len(addresses(s, "")) == 1 }
+	awaitRegistrar(t, r)
 	for range 3 {
-		until(registered)
+		awaitAddresses(t, s, "", 1)
 		s.Close()
 		s, _ = serve(t, address)
 	}
-	until(registered)
+	awaitAddresses(t, s, "", 1)
 	s.removeExpired(time.Now().Add(Expiry))
-	until(registered)
+	awaitAddresses(t, s, "", 1)
 	began := time.Now()
 	s.Table.Unregister("b", "127.0.0.1:1") // without the end of the connection
-	until(registered)
+	awaitAddresses(t, s, "", 1)
 	if took := time.Since(began); took > lastInterval/2 {
 		t.Error("the broker registered again after", took)
 	}
@@ -96,9 +95,9 @@ func TestBrokerReturnsAfterStall(t *testing.T) {
 	defer s.Close()
 	go func() { _ = s.Serve(l) }() // until Close
 	began := time.Now()
-	until(func() bool { return len(addresses(s, "")) == 1 })
+	awaitAddresses(t, s, "", 1)
 	time.Sleep(2 * firstInterval)
-	until(func() bool { return len(addresses(s, "")) == 1 })
+	awaitAddresses(t, s, "", 1)
 	if took := time.Since(began); took > lastInterval/2 {
 		t.Error("the broker returned after", took)
 	}
@@ -116,8 +115,8 @@ func TestRegistrationEnds(t *testing.T) {
 		return &Registration{Cluster: "c", Name: "b", Address: "127.0.0.1:1"}
 	}})
 	defer r.Close()
-	until(func() bool { return len(addresses(s, "")) == 1 })
+	awaitAddresses(t, s, "", 1)
 	ended.Store(true)
 	r.Update()
-	until(func() bool { return len(addresses(s, "")) == 0 })
+	awaitAddresses(t, s, "", 0)
 }

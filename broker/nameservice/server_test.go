@@ -12,6 +12,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/fastjson"
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // serve starts a name server on an address. The caller closes it.
@@ -46,11 +47,18 @@ func ask(t testing.TB, conn *remoting.Conn, cmd *remoting.Command) *remoting.Com
 	return answer
 }
 
-// until waits for a condition. The time limit of the test ends it.
-func until(condition func() bool) {
-	for !condition() {
-		time.Sleep(time.Millisecond)
-	}
+// awaitAddresses waits until the route of a topic has n addresses.
+func awaitAddresses(t *testing.T, s *Server, topic string, n int) {
+	t.Helper()
+	waitfor.Equal(t, "the number of addresses", n, func() int { return len(addresses(s, topic)) })
+}
+
+func awaitRegistrar(t *testing.T, r *Registrar) {
+	t.Helper()
+	waitfor.Call(t, "the registration", func(ctx context.Context) error {
+		r.Wait(ctx)
+		return ctx.Err()
+	})
 }
 
 func addresses(s *Server, topic string) map[int64]string {
@@ -94,7 +102,7 @@ func TestClientsGetRoutesInTheirFormat(t *testing.T) {
 		t.Error("a body with another checksum is accepted:", answer)
 	}
 	_ = master.Close() // as if its process died
-	until(func() bool { return len(addresses(s, "Orders")) == 1 })
+	awaitAddresses(t, s, "Orders", 1)
 }
 
 // A broker has connected again before the name server saw the end of its first connection.
@@ -149,7 +157,10 @@ func TestNumberOfBrokersIsLimited(t *testing.T) {
 		t.Error("a known broker is refused")
 	}
 	_ = untrusted.Close()
-	until(func() bool { list, _ := s.Table.Brokers(""); return len(list) == 1 })
+	waitfor.Equal(t, "the number of brokers", 1, func() int {
+		list, _ := s.Table.Brokers("")
+		return len(list)
+	})
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.conns) != 1 {
@@ -164,5 +175,5 @@ func TestExpiredBrokersAreDisconnected(t *testing.T) {
 	conn := dial(t, address)
 	ask(t, conn, (&Registration{Cluster: "c", Name: "b", Address: "127.0.0.1:1"}).command())
 	s.removeExpired(time.Now().Add(Expiry))
-	<-conn.Done()
+	waitfor.Receive(t, "the end of the connection", conn.Done())
 }

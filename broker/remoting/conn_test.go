@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"go.uber.org/goleak"
+
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -27,7 +29,7 @@ func startServer(t *testing.T, o Options) (string, *Server) {
 	go func() { done <- s.Serve(l) }()
 	t.Cleanup(func() {
 		s.Close()
-		if err := <-done; err != nil {
+		if err := waitfor.Receive(t, "the end of Serve", done); err != nil {
 			t.Error(err)
 		}
 	})
@@ -126,7 +128,7 @@ func TestPeerThatReadsNoAnswers(t *testing.T) {
 		}
 	}
 	conn.Close()
-	if n := <-sent; len(handled)-100 > 1000 && n > 0 {
+	if n := waitfor.Receive(t, "the end of the writer", sent); len(handled)-100 > 1000 && n > 0 {
 		t.Errorf("%d of %d requests were handled, although no answer was read", len(handled)-100, n)
 	}
 }
@@ -153,9 +155,8 @@ func TestInvalidFramesCloseTheConnection(t *testing.T) {
 			t.Errorf("%x: answer %x", b, rest)
 		}
 		conn.Close()
-		for s.Counters().Broken == before {
-			// the server counts shortly after it has closed the connection
-		}
+		// The server counts shortly after it has closed the connection.
+		waitfor.AtLeast(t, "broken connections", before+1, func() int64 { return s.Counters().Broken })
 	}
 }
 
@@ -166,10 +167,11 @@ func TestMaxConns(t *testing.T) {
 		t.Fatal(err)
 	}
 	dial(t, address, Options{})
-	for s.Counters().Refused == 0 {
+	waitfor.AtLeast(t, "refused connections", 1, func() int64 {
 		c := dial(t, address, Options{})
 		_, _ = c.Call(context.Background(), &Command{})
-	}
+		return s.Counters().Refused
+	})
 	if a, err := first.Call(context.Background(), &Command{}); err != nil || a.Code != NotSupported {
 		t.Error(a, err)
 	}

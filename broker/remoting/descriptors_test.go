@@ -8,6 +8,8 @@ import (
 	"os"
 	"syscall"
 	"testing"
+
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // However many connections clients open, the process can still open files.
@@ -41,9 +43,7 @@ func TestConnectionsLeaveFileDescriptors(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer c.Close()
-		for s.Counters() == before {
-			// the server has not accepted or refused it yet
-		}
+		waitfor.True(t, "the server to accept or refuse", func() bool { return s.Counters() != before })
 	}
 	for range 20 {
 		f, err := os.Open(os.DevNull)

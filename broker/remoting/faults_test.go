@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // Both ends send large requests and answers at the same time. Neither blocks because the other one writes first.
@@ -28,7 +30,7 @@ func TestLargeFramesInBothDirections(t *testing.T) {
 		t.Fatal(err)
 	}
 	var group sync.WaitGroup
-	for _, c := range []*Conn{client, <-accepted} {
+	for _, c := range []*Conn{client, waitfor.Receive(t, "the connection", accepted)} {
 		for range 24 {
 			group.Go(func() {
 				if _, err := c.Call(context.Background(), &Command{Body: text}); err != nil {
@@ -37,7 +39,7 @@ func TestLargeFramesInBothDirections(t *testing.T) {
 			})
 		}
 	}
-	group.Wait()
+	waitfor.Return(t, "all calls", group.Wait)
 }
 
 // Requests without an answer block neither other connections nor Close.
@@ -64,7 +66,7 @@ func TestRequestsWithoutAnswer(t *testing.T) {
 		}
 	}
 	s.Close()
-	group.Wait() // all calls have returned
+	waitfor.Return(t, "all calls", group.Wait)
 	cancel()
 }
 
@@ -79,7 +81,7 @@ func TestSecondAnswerFails(t *testing.T) {
 		if a, err := c.Call(context.Background(), &Command{}); err != nil || a.Code != 1 {
 			t.Error(a, err)
 		}
-		if err := <-second; !errors.Is(err, ErrAnswered) {
+		if err := waitfor.Receive(t, "the second answer", second); !errors.Is(err, ErrAnswered) {
 			t.Error(err)
 		}
 	}
@@ -151,15 +153,16 @@ func TestMemoryOfKeptRequests(t *testing.T) {
 		_, err := c.Call(context.Background(), &Command{Body: make([]byte, size)})
 		answered <- err
 	}()
-	first := <-kept
+	first := waitfor.Receive(t, "the first request", kept)
 	if err := c.SendOneWay(&Command{Body: make([]byte, size)}); err != nil {
 		t.Fatal(err)
 	}
-	second := <-kept
+	second := waitfor.Receive(t, "the second request", kept)
 	if err := c.SendOneWay(&Command{}); err != nil {
 		t.Fatal(err)
 	}
-	third := <-kept // the input buffer of the second request is free now
+	// The input buffer of the second request is free now.
+	third := waitfor.Receive(t, "the third request", kept)
 	if used := s.usedMemory(); used < 2*size-uncountedMemory || used > 2*size {
 		t.Errorf("%d bytes are counted", used)
 	}
@@ -168,12 +171,10 @@ func TestMemoryOfKeptRequests(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	if err := <-answered; err != nil {
+	if err := waitfor.Receive(t, "the answer", answered); err != nil {
 		t.Error(err)
 	}
-	for s.usedMemory() > 0 {
-		// the last answer is being written
-	}
+	waitfor.Equal(t, "the memory after the last answer", 0, s.usedMemory)
 }
 
 // Many peers send incomplete frames, read no answers, or have many requests in progress. Their memory stays below the
@@ -236,14 +237,16 @@ func TestMaxMemory(t *testing.T) {
 		for _, conn := range conns {
 			conn.Close()
 		}
-		for s.Counters().Open > 1 || s.usedMemory() > 0 {
+		waitfor.State(t, "one connection, and no used memory", func() (string, bool) {
 			mu.Lock()
 			for _, ticket := range waiting {
 				_ = ticket.Answer(&Command{}) // the connection may have ended
 			}
 			waiting = nil
 			mu.Unlock()
-		}
+			open, used := s.Counters().Open, s.usedMemory()
+			return fmt.Sprintf("%d connections, %d bytes", open, used), open <= 1 && used <= 0
+		})
 	}
 }
 

@@ -7,6 +7,8 @@ import (
 	"net"
 	"testing"
 	"time"
+
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // watchedBody reports the writer that it is written to.
@@ -32,7 +34,8 @@ func TestTLSAndPlainOnOnePort(t *testing.T) {
 		if err != nil || !bytes.Equal(answer.Body, sent) {
 			t.Fatalf("client %d does not get its body back: %v", i, err)
 		}
-		if _, socket := (<-writers).(*net.TCPConn); socket != (config == nil) {
+		writer := waitfor.Receive(t, "the request", writers)
+		if _, socket := writer.(*net.TCPConn); socket != (config == nil) {
 			t.Errorf("client %d: the body is written to the socket: %v", i, socket)
 		}
 	}

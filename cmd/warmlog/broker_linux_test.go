@@ -10,10 +10,10 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // startBroker starts a broker and returns its address.
@@ -103,9 +103,7 @@ func TestMemoryOfLongPolls(t *testing.T) {
 			}
 		}()
 	}
-	for runtimeInfo(t, client, "heldPulls") < n {
-		time.Sleep(10 * time.Millisecond)
-	}
+	waitfor.AtLeast(t, "long polls", n, func() int64 { return runtimeInfo(t, client, "heldPulls") })
 	if used := memoryOf(t, p) - before; used > n*(256<<20)/10000 {
 		t.Errorf("%d bytes for each of %d long polls", used/n, n)
 	}
@@ -151,7 +149,8 @@ func TestMemoryUnderUntrustedClients(t *testing.T) {
 					}
 				})
 			}
-			for goal := runtimeInfo(t, client, "connectionsFull") + 5; runtimeInfo(t, client, "connectionsFull") < goal; {
+			goal := runtimeInfo(t, client, "connectionsFull") + 5
+			waitfor.AtLeast(t, "connections that are closed as full", goal, func() int64 {
 				send := command(remoting.SendMessageV2, make([]byte, 1000), "b T", "c TBW102", "e 0", "f 0", "g 1", "h 0")
 				if a, err := client.Call(context.Background(), send); err != nil || a.Code != remoting.Success {
 					t.Fatalf("another client gets %v %v", a, err)
@@ -159,7 +158,8 @@ func TestMemoryUnderUntrustedClients(t *testing.T) {
 				if now := memoryOf(t, p); now > before+4*maxMemory {
 					t.Fatalf("%d bytes of memory, %d before", now, before)
 				}
-			}
+				return runtimeInfo(t, client, "connectionsFull")
+			})
 		})
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // startWithHTTP runs the tool with a new store and free ports, which override those of args.
@@ -37,8 +38,10 @@ func TestServeHTTP(t *testing.T) {
 	_, master := startWithHTTP(t, "serve", "--slave-read=false")
 	_, slave := startWithHTTP(t, "serve", "--broker-id", "1", "--master-ha", master.HA)
 	for _, at := range []servingJSON{master, slave} {
-		storetest.Await(t, "the link", func() bool {
-			return regexp.MustCompile(`warmlog_replication_connected\{.*\} 1`).MatchString(fetch(t, at, "/metrics"))
+		connected := regexp.MustCompile(`warmlog_replication_connected\{.*\} 1`)
+		waitfor.State(t, "the link", func() (string, bool) {
+			metrics := fetch(t, at, "/metrics")
+			return metrics, connected.MatchString(metrics)
 		})
 	}
 	conn := dial(t, master.Address)
@@ -69,9 +72,9 @@ func TestServeHTTP(t *testing.T) {
 			t.Fatalf("no %s in\n%s", want, text)
 		}
 	}
-	storetest.Await(t, "the rates of topic and group", func() bool {
+	waitfor.State(t, "the rates of topic and group", func() (string, bool) {
 		stats := ask(remoting.GetTopicStatsInfo, "", "topic Orders") + ask(remoting.GetConsumeStats, "", "consumerGroup billing")
-		return !strings.Contains(stats, `Tps":0}`)
+		return stats, !strings.Contains(stats, `Tps":0}`)
 	})
 	for _, path := range []string{"/", "/status.json", "/healthz", "/debug/pprof/heap"} {
 		fetch(t, slave, path)

@@ -11,9 +11,8 @@ import (
 	"syscall"
 	"testing"
 	"testing/synctest"
-	"time"
 
-	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"golang.org/x/sys/unix"
 )
 
@@ -80,7 +79,7 @@ func TestAppendThatHangs(t *testing.T) {
 			p.signal(row.second)
 		}
 		p.reports(row.says)
-		_ = p.Wait() // reading the output earlier would let the shutdown continue
+		p.wait() // reading the output earlier would let the shutdown continue
 		acks := strings.Count(p.exit(row.code), "\n")
 		if inspected(t, dir).Clean {
 			t.Errorf("%+v: the store counts as closed", row)
@@ -110,9 +109,10 @@ func (p *process) block(dir string) {
 	if _, err := io.WriteString(p.in, "line\n"); err != nil {
 		p.t.Fatal(err)
 	}
-	for out := ""; out == ""; time.Sleep(time.Millisecond) {
-		out, _, _ = tool(p.t, "cat", dir)
-	}
+	waitfor.True(p.t, "the line in the store", func() bool {
+		out, _, _ := tool(p.t, "cat", dir)
+		return out != ""
+	})
 }
 
 // When the reader of the acknowledgements has gone, the store is still closed in order.
@@ -149,9 +149,9 @@ func TestServeShutsDownInOrder(t *testing.T) {
 		_, err := conn.Call(context.Background(), longPoll(0))
 		polled <- err
 	}()
-	storetest.Await(t, "the long poll", func() bool { return runtimeInfo(t, conn, "heldPulls") == 1 })
+	waitfor.Equal(t, "long polls", 1, func() int64 { return runtimeInfo(t, conn, "heldPulls") })
 	p.stop()
-	if err := <-polled; err == nil {
+	if err := waitfor.Receive(t, "the end of the long poll", polled); err == nil {
 		t.Error("the long poll was answered")
 	}
 }

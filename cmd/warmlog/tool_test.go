@@ -15,9 +15,9 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/warmlog/warmlog/internal/fixtures"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -167,7 +167,9 @@ func (p *process) start() error {
 // line returns the next line of the output.
 func (p *process) line() string {
 	p.t.Helper()
-	line, err := p.out.ReadString('\n')
+	var line string
+	var err error
+	waitfor.Return(p.t, "a line of output", func() { line, err = p.out.ReadString('\n') })
 	if err != nil {
 		p.t.Fatalf("%v: %v, %s", err, p.Wait(), p.err)
 	}
@@ -196,21 +198,16 @@ func (p *process) fill(n int) (end int64) {
 // reports returns when standard error has a text.
 func (p *process) reports(text string) {
 	p.t.Helper()
-	for began := time.Now(); !strings.Contains(p.err.String(), text); time.Sleep(time.Millisecond) {
-		if time.Since(began) > time.Minute {
-			p.t.Fatalf("no %q in %s", text, p.err)
-		}
-	}
+	waitfor.Text(p.t, "standard error", text, p.err.String)
 }
 
 // until returns the first status of a slave that is as wanted.
 func (p *process) until(wanted func(*replication.Status) bool) replication.Status {
 	p.t.Helper()
-	for {
-		if s := lines[replication.Status](p.t, p.line())[0]; wanted(&s) {
-			return s
-		}
-	}
+	return waitfor.Spin(p.t, "a status", func() (replication.Status, bool) {
+		s := lines[replication.Status](p.t, p.line())[0]
+		return s, wanted(&s)
+	})
 }
 
 // has returns when a slave has the log up to an offset.
@@ -226,11 +223,18 @@ func (p *process) signal(s syscall.Signal) {
 	}
 }
 
+// wait returns when the process has ended.
+func (p *process) wait() {
+	p.t.Helper()
+	waitfor.Return(p.t, "the end of the process", func() { _ = p.Wait() }) // ProcessState has the result
+}
+
 // exit returns the rest of the output when the process has ended, which must be with an exit code.
 func (p *process) exit(code int) (rest string) {
 	p.t.Helper()
-	b, _ := io.ReadAll(p.out)
-	_ = p.Wait()
+	var b []byte
+	waitfor.Return(p.t, "the end of the output", func() { b, _ = io.ReadAll(p.out) })
+	p.wait()
 	if got := p.ProcessState.ExitCode(); got != code {
 		p.t.Fatalf("exit %d (%v), want %d: %s", got, p.ProcessState, code, p.err)
 	}

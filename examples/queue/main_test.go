@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 func TestMain(m *testing.M) {
@@ -36,7 +37,8 @@ func TestKill(t *testing.T) {
 		server.Env = append(os.Environ(), "QUEUE_SERVER=1")
 		output := bufio.NewReader(must(server.StderrPipe()))
 		storetest.Must(t, server.Start())
-		line, _ := output.ReadString('\n')
+		var line string
+		waitfor.Return(t, "the address of the server", func() { line, _ = output.ReadString('\n') })
 		_, address, alive := strings.Cut(strings.TrimSpace(line), "listening on ")
 		if !alive {
 			t.Fatal(line)
@@ -73,9 +75,12 @@ func TestKill(t *testing.T) {
 				work(i%3 > 0)
 			}
 		}
-		for alive && len(open) > 0 {
-			work(true)
-		}
+		waitfor.Spin(t, "the open jobs", func() (map[string]bool, bool) {
+			if alive && len(open) > 0 {
+				work(true)
+			}
+			return open, !alive || len(open) == 0
+		})
 		_ = server.Process.Kill()
 		_ = server.Wait()
 	}

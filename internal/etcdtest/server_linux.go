@@ -13,6 +13,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // Server is an etcd with one member. Its methods must not be called concurrently.
@@ -70,13 +72,14 @@ func (s *Server) Restart() {
 		s.t.Fatal(err)
 	}
 	s.process, s.exited = cmd.Process, exited
-	for !s.healthy() {
+	waitfor.True(s.t, "a healthy etcd", func() bool {
 		select {
 		case <-exited:
 			s.t.Fatalf("etcd exited: %s", log.Bytes())
-		case <-time.After(10 * time.Millisecond):
+		default:
 		}
-	}
+		return s.healthy()
+	})
 }
 
 func (s *Server) healthy() bool {
@@ -93,7 +96,7 @@ func (s *Server) healthy() bool {
 func (s *Server) Stop() {
 	if s.process != nil {
 		_ = s.process.Kill()
-		<-s.exited
+		waitfor.Receive(s.t, "the end of etcd", s.exited)
 		s.process = nil
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"go.uber.org/goleak"
 )
@@ -98,7 +99,7 @@ func TestAcquireRacesLastRelease(t *testing.T) {
 			})
 		}
 		f.Close()
-		wg.Wait()
+		waitfor.Return(t, "Acquire to fail", wg.Wait)
 	}
 }
 

@@ -8,7 +8,9 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -118,4 +120,15 @@ func Short(offsets []int64) string {
 		s = s[:90] + " … " + s[len(s)-90:]
 	}
 	return fmt.Sprintf("%d: %s", len(offsets), s)
+}
+
+// AwaitEnds waits in [warmlog.Replica.Await] until the ends of a store's log are as wanted.
+func AwaitEnds(t testing.TB, s *warmlog.Store, what string, wanted func(commitlog.Ends) bool) {
+	t.Helper()
+	waitfor.Call(t, what, func(ctx context.Context) error {
+		if err := s.Replica().Await(ctx, func() bool { return wanted(s.Replica().Ends()) }); err != nil {
+			return fmt.Errorf("%w: %+v", err, s.Replica().Ends())
+		}
+		return nil
+	})
 }

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/internal/wake"
 )
 
@@ -31,7 +32,7 @@ func TestNoChangeIsMissed(t *testing.T) {
 		n.Add(1)
 		p.Changed()
 	}
-	group.Wait()
+	waitfor.Return(t, "all waiters to see the last change", group.Wait)
 }
 
 func TestWaitReturnsTheErrorOfItsContext(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/etcdtest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/replication"
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
@@ -210,10 +211,12 @@ func TestWatchSeesChangesByFewReadsIfEtcdReportsNone(t *testing.T) {
 			}
 			time.AfterFunc(retryPause, func() { _ = l.Release(t.Context(), term) })
 			l.ttl = minTTL // half of it is the interval of reads
-			for c.Leader != nil {
-				c, err = l.Watch(context.Background(), c.Revision)
-				must(t, err)
-			}
+			waitfor.Call(t, "the release", func(ctx context.Context) (err error) {
+				for c.Leader != nil && err == nil {
+					c, err = l.Watch(ctx, c.Revision)
+				}
+				return err
+			})
 		})
 	}
 }

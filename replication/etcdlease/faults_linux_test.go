@@ -11,6 +11,7 @@ import (
 
 	"github.com/warmlog/warmlog/internal/etcdtest"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/replication"
 	"github.com/warmlog/warmlog/replication/etcdlease"
 )
@@ -120,14 +121,11 @@ func TestTermsDoNotOverlap(t *testing.T) {
 	terms := h.terms
 	h.mu.Unlock()
 	t.Log(terms, "terms under faults")
-	for ; ; time.Sleep(10 * time.Millisecond) { // the cluster recovers
+	waitfor.AtLeast(t, "terms, with one after the faults", terms+1, func() int {
 		h.mu.Lock()
-		recovered := h.terms > terms
-		h.mu.Unlock()
-		if recovered {
-			return
-		}
-	}
+		defer h.mu.Unlock()
+		return h.terms
+	})
 }
 
 // compete leads whenever the node can.

@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"fmt"
 	"net/http/httptest"
 	"os"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/etcdtest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/replication"
 	"github.com/warmlog/warmlog/replication/etcdlease"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -83,16 +85,19 @@ func (n *node) look() replication.Cluster {
 // await waits until the state fulfills a condition.
 func (n *node) await(condition func(replication.Cluster) bool) {
 	n.t.Helper()
-	for after := int64(0); ; after = n.seen.Revision {
-		c, err := n.Watch(context.Background(), after)
-		if err != nil {
-			n.t.Log(err) // etcd is stopped or paused
-			continue
+	waitfor.Call(n.t, "a state of the cluster", func(ctx context.Context) error {
+		for after := int64(0); ctx.Err() == nil; after = n.seen.Revision {
+			c, err := n.Watch(ctx, after)
+			if err != nil {
+				n.t.Log(err) // etcd is stopped or paused
+				continue
+			}
+			if n.seen = c; condition(c) {
+				return nil
+			}
 		}
-		if n.seen = c; condition(c) {
-			return
-		}
-	}
+		return fmt.Errorf("%+v", n.seen)
+	})
 }
 
 func noLeader(c replication.Cluster) bool { return c.Leader == nil }
@@ -402,7 +407,7 @@ func TestWatchSurvivesACompaction(t *testing.T) {
 	must(t, err)
 	n.closeConnections()
 	n.block(false, false)
-	if c := <-result; len(c.InSync) != 2 {
+	if c := waitfor.Receive(t, "the change", result); len(c.InSync) != 2 {
 		t.Errorf("the watch returned %+v", c)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/etcdtest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/replication"
 	"github.com/warmlog/warmlog/replication/etcdlease"
 )
@@ -58,7 +59,8 @@ func TestPausedLeaderFindsItsTermOver(t *testing.T) {
 		_ = cmd.Wait()
 	}()
 	lines := bufio.NewScanner(out)
-	if lines.Scan(); lines.Text() != "leader <nil>" {
+	waitfor.Return(t, "the child to lead", func() { lines.Scan() })
+	if lines.Text() != "leader <nil>" {
 		t.Fatal(lines.Text())
 	}
 	must(t, cmd.Process.Signal(syscall.SIGSTOP))
@@ -67,7 +69,8 @@ func TestPausedLeaderFindsItsTermOver(t *testing.T) {
 	b.lead()
 	must(t, cmd.Process.Signal(syscall.SIGCONT))
 	fmt.Fprintln(in)
-	if lines.Scan(); lines.Text() != "over true true" {
+	waitfor.Return(t, "the report after the pause", func() { lines.Scan() })
+	if lines.Text() != "over true true" {
 		t.Errorf("after the pause: %s", lines.Text())
 	}
 }

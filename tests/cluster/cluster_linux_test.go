@@ -10,9 +10,9 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/warmlog/warmlog/internal/disktest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	tables "github.com/warmlog/warmlog/progress"
 )
 
@@ -137,36 +137,13 @@ func (c *cluster) report() string {
 	return text.String()
 }
 
-// await waits for a condition, until shortly before the time limit of go test.
-func (c *cluster) await(what string, condition func() error) {
-	c.t.Helper()
-	const reserve, notice = 20 * time.Second, time.Minute
-	began, printed := time.Now(), time.Now()
-	for {
-		err := condition()
-		if err == nil {
-			return
-		}
-		if t, ok := c.t.(*testing.T); ok {
-			if limit, ok := t.Deadline(); ok && time.Until(limit) < reserve {
-				t.Fatalf("after %v without faults: %s: %v", time.Since(began), what, err)
-			}
-		}
-		if time.Since(printed) > notice {
-			fmt.Fprintf(os.Stderr, "%s has waited %v for: %s: %v\n", c.t.Name(), time.Since(began), what, err)
-			printed = time.Now()
-		}
-		time.Sleep(20 * time.Millisecond)
-	}
-}
-
 // startNodes starts all nodes, and creates the topics.
 func (c *cluster) startNodes() {
 	c.t.Helper()
 	for _, n := range c.nodes {
 		must(c.t, n.start())
 	}
-	c.await("the topics are created", func() error {
+	waitfor.Success(c.t, "the topics are created", func() error {
 		leader, err := c.leader()
 		if err == nil {
 			err = c.operator.createTopic(leader.address(), topic, queues)
@@ -201,7 +178,7 @@ func (c *cluster) leader() (leader *node, err error) {
 // leads waits until one node leads.
 func (c *cluster) leads() (leader *node) {
 	c.t.Helper()
-	c.await("a node leads", func() (err error) {
+	waitfor.Success(c.t, "a node leads", func() (err error) {
 		leader, err = c.leader()
 		return err
 	})
@@ -231,7 +208,7 @@ func (c *cluster) whole() error {
 func (c *cluster) caughtUp() {
 	c.t.Helper()
 	goal := int64(-1)
-	c.await("all nodes have caught up", func() error {
+	waitfor.Success(c.t, "all nodes have caught up", func() error {
 		leader, err := c.leader()
 		if err != nil {
 			return err
@@ -260,7 +237,7 @@ func (c *cluster) caughtUp() {
 func (c *cluster) archiveSaved() {
 	c.t.Helper()
 	for _, n := range c.nodes {
-		c.await(n.name+" has saved the archive", func() error {
+		waitfor.Success(c.t, n.name+" has saved the archive", func() error {
 			offsets, _, err := tables.LoadOffsets(filepath.Join(n.dir(), "config", "consumerOffset.json"))
 			if err != nil {
 				return err

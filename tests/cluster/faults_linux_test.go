@@ -13,6 +13,7 @@ import (
 
 	"github.com/warmlog/warmlog/internal/disktest"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // disruption is a fault that can be removed.
@@ -187,7 +188,7 @@ func (r *chance) run(steps int) {
 	recovered := func() {
 		end()
 		if n := promote; n != nil { // the former master may have stopped for it
-			r.await("the promotion succeeds", func() error { return r.promote(n) })
+			waitfor.Success(r.t, "the promotion succeeds", func() error { return r.promote(n) })
 			promote = nil
 		}
 		r.accepts(200)
@@ -212,7 +213,7 @@ func (r *chance) run(steps int) {
 			r.replaceDisk(n)
 			faults++
 			if r.etcd == nil && n == leader && n != r.nodes[0] { // it was promoted, and does not know that any more
-				r.await("another node is promoted", func() error { return r.promote(r.nodes[0]) })
+				waitfor.Success(r.t, "another node is promoted", func() error { return r.promote(r.nodes[0]) })
 			}
 		case 2:
 			recovered()

@@ -11,11 +11,14 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // process is a program on a host. It is started again when it ends by itself, as a service manager does it.
 type process struct {
 	*host
+	t       testing.TB
 	program string
 	args    []string
 	env     []string
@@ -29,7 +32,8 @@ type process struct {
 const restartPause = 300 * time.Millisecond
 
 func newProcess(t testing.TB, h *host, program string, args ...string) *process {
-	p := &process{host: h, program: program, args: args, log: filepath.Join(t.TempDir(), "log"), ended: func(error) {}}
+	log := filepath.Join(t.TempDir(), "log")
+	p := &process{host: h, t: t, program: program, args: args, log: log, ended: func(error) {}}
 	t.Cleanup(p.kill)
 	return p
 }
@@ -102,7 +106,7 @@ func (p *process) kill() {
 	p.mu.Unlock()
 	if cmd != nil {
 		_ = cmd.Process.Kill() // it may have ended
-		<-stopped
+		waitfor.Receive(p.t, "the end of the process after SIGKILL", stopped)
 	}
 }
 
@@ -115,7 +119,7 @@ func (p *process) stop() {
 	if cmd != nil {
 		_ = cmd.Process.Signal(syscall.SIGTERM) // it may have ended
 		_ = cmd.Process.Signal(syscall.SIGCONT) // it may be paused
-		<-stopped
+		waitfor.Receive(p.t, "the end of the process after SIGTERM", stopped)
 	}
 }
 

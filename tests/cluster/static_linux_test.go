@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // static returns the flags of a master with id 0, and of slaves. Each node knows the others as its replicas.
@@ -73,7 +74,7 @@ func TestInterruptedCopyOfMasterIsFinished(t *testing.T) {
 	slow := c.slow(slave.host, 500_000)
 	c.begin(slow)
 	c.replaceDisk(master)
-	c.await("a part of the log is copied", func() error {
+	waitfor.Success(c.t, "a part of the log is copied", func() error {
 		_, err := os.Stat(filepath.Join(master.dir(), "commitlog", fmt.Sprintf("%020d", segmentSize)))
 		return err
 	})
@@ -200,7 +201,7 @@ func TestOldCopyOfMasterIsCompleted(t *testing.T) {
 	c := newCluster(t, 2, static)
 	must(t, c.nodes[0].start())
 	must(t, c.nodes[1].start())
-	c.await("both nodes run", c.whole)
+	waitfor.Success(c.t, "both nodes run", c.whole)
 	c.nodes[0].kill() // a running node renames files during the copy
 	snapshot := t.TempDir()
 	must(t, os.CopyFS(snapshot, os.DirFS(c.nodes[0].dir())))

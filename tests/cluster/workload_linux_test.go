@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 const (
@@ -211,10 +212,10 @@ func (c *cluster) finish() {
 	for _, stop := range c.stops[:producers] {
 		stop()
 	}
-	c.await("all nodes are equal", c.whole)
-	c.await("all nodes have the progress of the consumer", c.consumed)
+	waitfor.Success(c.t, "all nodes are equal", c.whole)
+	waitfor.Success(c.t, "all nodes have the progress of the consumer", c.consumed)
 	for _, n := range c.nodes {
-		c.await(n.name+" has the archive", func() error { return c.operator.archived(n.address()) })
+		waitfor.Success(c.t, n.name+" has the archive", func() error { return c.operator.archived(n.address()) })
 	}
 	c.stopClients()
 	c.operator.limit = time.Minute // the next calls are not repeated
@@ -236,7 +237,7 @@ func (c *cluster) finish() {
 func (c *cluster) accepts(more int64) {
 	c.t.Helper()
 	goal := c.acknowledged.Load() + more
-	c.await("messages are acknowledged", func() error {
+	waitfor.Success(c.t, "messages are acknowledged", func() error {
 		if missing := goal - c.acknowledged.Load(); missing > 0 {
 			return fmt.Errorf("%d are not", missing)
 		}

@@ -18,6 +18,7 @@ import (
 	"github.com/warmlog/warmlog/internal/disktest"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -128,10 +129,10 @@ func (f *onFullDisk) retain() {
 // awaitSpace waits for the space of a deleted segment. A process that a parallel test starts holds the file until its exec.
 func awaitSpace(t *testing.T, s *warmlog.Store) {
 	t.Helper()
-	storetest.Await(t, "free space", func() bool {
+	waitfor.AtLeast(t, "free space", 512<<10, func() int64 {
 		used, all, err := s.Disk()
 		must(t, err)
-		return all-used >= 512<<10
+		return all - used
 	})
 }
 
@@ -263,12 +264,14 @@ func TestRefusedSegmentTakesNoSpace(t *testing.T) {
 			f.untilFull()
 		}
 	})
-	for refused.Load() < 20 {
+	waitfor.Spin(t, "20 refusals", func() (int32, bool) {
 		used, all, err := f.s.Disk()
 		if must(t, err); all-used < 512<<10 {
 			t.Fatalf("%d bytes are free", all-used)
 		}
-	}
+		n := refused.Load()
+		return n, n >= 20
+	})
 	must(t, f.s.Checkpoint(t.Context()))
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/internal/disktest"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"golang.org/x/sys/unix"
 )
 
@@ -113,9 +114,9 @@ func TestDiskLevelsPerFileSystem(t *testing.T) {
 	for d.s.Replica().Ends().Written < nextSegment-64<<10 {
 		must(t, d.append())
 	}
-	storetest.Await(t, "the next segment", func() bool {
+	waitfor.Success(t, "the next segment", func() error {
 		_, err := os.Stat(filepath.Join(d.log, layout.FileName(nextSegment)))
-		return err == nil
+		return err
 	})
 	must(t, d.s.Dispatch(context.Background()))
 	steps := []struct {
@@ -256,17 +257,18 @@ func TestDiskLevelsDuringSlowDeletion(t *testing.T) {
 	}()
 	storetest.Await(t, "a blocked deletion", func() bool { return inCall(t, unix.SYS_UNLINKAT) })
 	fillTo(t, d.queues, 95)
-	storetest.Await(t, "the condition of the queue disk", func() bool { return d.names(d.queues) == warmlog.DiskFull })
+	condition := func() string { return d.names(d.queues) }
+	waitfor.Equal(t, "the condition of the queue disk", warmlog.DiskFull, condition)
 	if err := d.append(); !errors.Is(err, warmlog.ErrNoSpace) || !strings.Contains(err.Error(), d.queues) {
 		t.Errorf("append: %v", err)
 	}
 	disktest.Free(t, filepath.Join(d.queues, "filler"))
-	storetest.Await(t, "the end of the condition", func() bool { return d.names(d.queues) == "" })
+	waitfor.Equal(t, "the end of the condition", "", condition)
 	if len(gone) > 0 {
 		t.Error("the deletion ended too early for this test")
 	}
 	thaw()
-	if all := <-gone; len(all) == 0 {
+	if all := waitfor.Receive(t, "the deletion", gone); len(all) == 0 {
 		t.Error("nothing was deleted")
 	}
 	must(t, d.append())

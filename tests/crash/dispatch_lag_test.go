@@ -17,6 +17,7 @@ import (
 	"github.com/warmlog/warmlog/internal/keyindex"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -71,7 +72,7 @@ func newLaggingStore(t *testing.T, d warmlog.Durability) *laggingStore {
 	b.dispatched = state.Dispatched
 	b.blocking.Store(true)
 	b.append(b.s, 5*behindSegment)
-	<-b.blocked
+	waitfor.Receive(t, "the blocked dispatcher", b.blocked)
 	b.append(b.s, 7*behindSegment-behindSegment/2) // dispatch sees none of these
 	if st := b.s.Stats(); st.Dispatched > 6*behindSegment || st.OnDisk.Checkpointed != b.dispatched || b.dispatched == 0 {
 		t.Fatalf("dispatch is not blocked: %+v", st)
@@ -179,12 +180,14 @@ func TestRecoveryAfterKillWithDispatchLag(t *testing.T) {
 		killed := copyStore(t, b.dir)
 		closed := make(chan error)
 		go func() { closed <- b.s.Close() }()
-		for err := error(nil); !errors.Is(err, warmlog.ErrClosed); {
-			_, err = b.s.Append(context.Background(), &message.Message{}) // an invalid message: ErrClosed comes first once Close has begun
-		}
+		waitfor.Spin(t, "the start of Close", func() (string, bool) {
+			// The message is invalid. ErrClosed comes first once Close has begun.
+			_, err := b.s.Append(context.Background(), &message.Message{})
+			return fmt.Sprint(err), errors.Is(err, warmlog.ErrClosed)
+		})
 		closing := copyStore(t, b.dir)
 		close(b.unblock)
-		must(t, <-closed)
+		must(t, waitfor.Receive(t, "Close", closed))
 		places := b.places
 		for _, dir := range []string{killed, closing} {
 			if _, err := os.Stat(layout.Store(dir).Abort()); err != nil {
@@ -205,7 +208,7 @@ func TestCloseCompletesDispatch(t *testing.T) {
 		closed := make(chan error)
 		go func() { closed <- b.s.Close() }()
 		close(b.unblock)
-		must(t, <-closed)
+		must(t, waitfor.Receive(t, "Close", closed))
 		if _, err := os.Stat(layout.Store(b.dir).Abort()); !os.IsNotExist(err) {
 			t.Errorf("abort marker after Close: %v", err)
 		}

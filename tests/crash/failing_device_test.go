@@ -7,7 +7,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/disktest"
@@ -29,17 +28,7 @@ func TestFailingDeviceKeepsFlushedMessages(t *testing.T) {
 			p := plan{Dir: filepath.Join(d.dir, "store"), Flushed: row.flushed}
 			var j journal
 			c := j.start(t, p)
-			select {
-			case <-j.opened:
-			case <-j.ended:
-			}
-			for len(j.acked(true)) == 0 { // until the first acknowledgement
-				select {
-				case <-j.ended:
-					t.Fatal("the child has ended: ", j.errors, c.output.String())
-				case <-time.After(time.Millisecond):
-				}
-			}
+			j.awaitAcks(c, 1)
 			ballast := disktest.Fill(t, d.outer)
 			if err := j.finish(c); err != nil {
 				t.Errorf("the child: %v\n%.3000s", err, c.output.String())

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -12,10 +13,10 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // acknowledged is one acknowledged append.
@@ -126,11 +127,55 @@ func (j *journal) startWith(t *testing.T, p plan, attr *syscall.SysProcAttr, bel
 	return c
 }
 
+// mustRun ends the test if the child has ended.
+func (j *journal) mustRun(c *child) {
+	c.t.Helper()
+	select {
+	case <-j.ended:
+		c.t.Fatal("the child has ended: ", j.errors, j.violations, c.output.String())
+	default:
+	}
+}
+
+// awaitAcks waits until a running child has acknowledged n Flushed appends.
+func (j *journal) awaitAcks(c *child, n int) {
+	c.t.Helper()
+	waitfor.AtLeast(c.t, "acknowledgements", n, func() int {
+		j.mustRun(c)
+		return len(j.acked(true))
+	})
+}
+
+// awaitLog waits until a running child has acknowledged an append after a physical offset.
+func (j *journal) awaitLog(c *child, after int64, flushedOnly bool) {
+	c.t.Helper()
+	waitfor.AtLeast(c.t, "the last acknowledged offset", after+1, func() (last int64) {
+		j.mustRun(c)
+		for _, a := range j.acked(flushedOnly) {
+			last = max(last, a.pos)
+		}
+		return last
+	})
+}
+
+// awaitStage waits until the child has reached a stage, or has ended.
+func (j *journal) awaitStage(c *child, what string, stage <-chan struct{}) {
+	c.t.Helper()
+	waitfor.Call(c.t, what, func(ctx context.Context) error {
+		select {
+		case <-stage:
+		case <-j.ended:
+		case <-ctx.Done():
+		}
+		return ctx.Err()
+	})
+}
+
 // kill sends SIGKILL, unless the child has ended, and waits until all reports are read.
 func (j *journal) kill(c *child) {
 	_ = c.Process.Kill()
 	_ = c.Wait()
-	<-j.ended
+	waitfor.Receive(c.t, "the last report of the child", j.ended)
 	c.complain(j)
 }
 
@@ -145,15 +190,18 @@ func (c *child) complain(j *journal) {
 	}
 }
 
-// finish waits for the end of the child. Shortly before the deadline of the test binary it makes a hanging child
-// print its stacks.
-func (j *journal) finish(c *child) error {
-	if end, ok := c.t.Deadline(); ok {
-		hangs := time.AfterFunc(time.Until(end)-30*time.Second, func() { _ = c.Process.Signal(syscall.SIGQUIT) })
-		defer hangs.Stop()
-	}
-	err := c.Wait()
-	<-j.ended
+// finish waits for the end of the child. At the limit of the wait it makes the child print its stacks.
+func (j *journal) finish(c *child) (err error) {
+	c.t.Helper()
+	waitfor.Call(c.t, "the end of the child", func(ctx context.Context) error {
+		stop := context.AfterFunc(ctx, func() { _ = c.Process.Signal(syscall.SIGQUIT) })
+		err = c.Wait()
+		if !stop() {
+			return errors.New(c.output.String())
+		}
+		return nil
+	})
+	waitfor.Receive(c.t, "the last report of the child", j.ended)
 	c.complain(j)
 	return err
 }

@@ -54,15 +54,9 @@ func killOnce(t *testing.T, rng *rand.Rand, j *journal, p plan, round int) {
 		p.CloseAfter = 1 + rng.IntN(50)
 	}
 	c := j.start(t, p)
-	select {
-	case <-j.opened:
-	case <-j.ended:
-	}
+	j.awaitStage(c, "the open store", j.opened)
 	if p.CloseAfter > 0 {
-		select {
-		case <-j.closing:
-		case <-j.ended:
-		}
+		j.awaitStage(c, "the start of Close", j.closing)
 		time.Sleep(time.Duration(rng.IntN(15000)) * time.Microsecond)
 	} else {
 		time.Sleep(time.Duration(rng.IntN(100)) * time.Millisecond)

@@ -7,13 +7,13 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/disktest"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/mapfile"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/pagecache"
 	"golang.org/x/sys/unix"
 )
@@ -31,16 +31,7 @@ func TestRecoveryReadsOnlyAboveCheckpoint(t *testing.T) {
 	}
 	p.Messages, p.Pause = 0, 100
 	c = j.start(t, p)
-	for grown := false; !grown; {
-		select {
-		case <-j.ended:
-			t.Fatal("the child has ended: ", j.errors, c.output.String())
-		default:
-		}
-		for _, a := range j.acked(false) {
-			grown = grown || a.pos > covered+2*size
-		}
-	}
+	j.awaitLog(c, covered+2*size, false)
 	j.kill(c)
 	if at := stateOf(t, p.Dir).Dispatched; at != covered {
 		t.Skip("a checkpoint was written in between") // on a very slow machine
@@ -129,7 +120,7 @@ func convergence(t *testing.T, p plan, far func(layout.State) int64) (total int6
 		}
 		j := journal{progress: func(_, of int64) { total = max(total, of) }}
 		c := j.start(t, p)
-		<-j.ended
+		waitfor.Receive(t, "the end of the child", j.ended)
 		j.kill(c)
 		if len(j.errors) > 0 {
 			t.Fatal("the child: ", j.errors)
@@ -159,16 +150,7 @@ func TestKilledRecoveriesOfFlushedStoreMakeProgress(t *testing.T) {
 	was := plan{Dir: t.TempDir(), Flushed: true, SegmentSize: size, Queues: 3}
 	var j journal
 	c := j.start(t, was)
-	for far := false; !far; time.Sleep(time.Millisecond) {
-		select {
-		case <-j.ended:
-			t.Fatal("the child has ended: ", j.errors, c.output.String())
-		default:
-		}
-		for _, a := range j.acked(true) {
-			far = far || a.pos > segments*size
-		}
-	}
+	j.awaitLog(c, segments*size, true)
 	j.kill(c)
 	acks := j.acked(true)
 	if st := stateOf(t, was.Dir); st.Durable > size {

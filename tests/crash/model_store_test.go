@@ -19,6 +19,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/offline"
 	"pgregory.net/rapid"
@@ -278,16 +279,18 @@ func (m *modelStore) verify(t testing.TB) {
 // kill closes the store, but leaves its files as a kill at this moment would.
 func (m *modelStore) kill(t testing.TB, aside string, room func(func())) {
 	t.Helper()
-	for same := false; !same; { // repeat the copy if a background checkpoint changed files
+	// Repeat the copy if a background checkpoint changed files.
+	waitfor.True(t, "a copy without a change", func() bool {
 		must(t, os.RemoveAll(aside))
 		before := storetest.Tree(t, m.dir)
 		must(t, os.CopyFS(aside, os.DirFS(m.dir)))
 		after := storetest.Tree(t, m.dir)
-		same = len(before) == len(after)
+		same := len(before) == len(after)
 		for name, is := range before {
 			same = same && after[name] == is
 		}
-	}
+		return same
+	})
 	_ = m.store.Close()
 	room(func() {
 		must(t, os.RemoveAll(m.dir))

@@ -13,6 +13,7 @@ import (
 
 	"github.com/warmlog/warmlog/internal/disktest"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // The power is cut at random moments during appends, also after a kill and a restart. All messages that were
@@ -40,10 +41,7 @@ func TestPowerCutKeepsFlushedMessages(t *testing.T) {
 					must(t, os.RemoveAll(p.Dir))
 				}
 				c := j.start(t, p)
-				select {
-				case <-j.opened:
-				case <-j.ended:
-				}
+				j.awaitStage(c, "the open store", j.opened)
 				end := time.Now().Add(time.Duration(rng.IntN(700)) * time.Millisecond)
 				for time.Now().Before(end) {
 					time.Sleep(10 * time.Millisecond)
@@ -101,13 +99,7 @@ func TestRecoveryRewritesUnsyncedTail(t *testing.T) {
 			p := plan{Dir: filepath.Join(d.dir, "store"), Flushed: true, Queues: 48}
 			var j journal
 			c := j.start(t, p)
-			for len(j.acked(true)) < row.messages {
-				select {
-				case <-j.ended:
-					t.Fatal("the child has ended", j.errors)
-				case <-time.After(time.Millisecond):
-				}
-			}
+			j.awaitAcks(c, row.messages)
 			j.kill(c)
 			acks := j.acked(true)
 			segments, err := filepath.Glob(filepath.Join(p.Dir, "commitlog", "*"))
@@ -120,7 +112,7 @@ func TestRecoveryRewritesUnsyncedTail(t *testing.T) {
 				killed.Messages, killed.DieIn, killed.DieAt = -1, [...]string{"reading", "rewriting"}[n%2], [...]int64{5 << 18, 300_000}[n%2]
 				var j journal
 				c := j.start(t, killed)
-				<-j.ended
+				waitfor.Receive(t, "the end of the child", j.ended)
 				j.kill(c)
 				if j.finished || len(j.errors) > 0 {
 					t.Errorf("recovery %d was not killed: %v", n, j.errors)

@@ -10,13 +10,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 	"unsafe"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/disktest"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"golang.org/x/sys/unix"
 )
@@ -102,15 +102,13 @@ func quotaJob(t *testing.T, p *plan, s *warmlog.Store, report func(string, ...an
 			report("X round %d: checkpoint: %v", round, err)
 		}
 		report("N refused")
-		for {
+		waitfor.State(t, "free space", func() (string, bool) {
 			if _, err := s.Retain(ctx); err != nil { // measures the free space
 				report("X round %d: retain: %v", round, err)
 			}
-			if !errors.Is(s.Health(), warmlog.ErrNoSpace) {
-				break
-			}
-			time.Sleep(5 * time.Millisecond)
-		}
+			health := s.Health()
+			return fmt.Sprint(health), !errors.Is(health, warmlog.ErrNoSpace)
+		})
 	}
 }
 
@@ -127,15 +125,11 @@ func TestAppendsResumeAfterQuotaIsRaised(t *testing.T) {
 			var j journal
 			c := j.start(t, p)
 			for n := range rounds + 1 {
-				storetest.Await(t, "a refusal", func() bool {
+				waitfor.AtLeast(t, "refusals", n+1, func() int {
 					j.mu.Lock()
 					defer j.mu.Unlock()
-					select {
-					case <-j.ended:
-						t.Fatalf("the child has ended: %v, %v, %s", j.errors, j.violations, c.output.String())
-					default:
-					}
-					return len(j.notes) > n
+					j.mustRun(c)
+					return len(j.notes)
 				})
 				if n < rounds {
 					setQuota(t, dir, uint64(8+4*(n+1))<<10)

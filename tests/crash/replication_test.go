@@ -12,9 +12,11 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/disktest"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -48,27 +50,33 @@ func (m member) leave() error { return errors.Join(m.node.Close(), m.Close()) }
 func (m member) catchUp(t *testing.T, other member) {
 	t.Helper()
 	to := other.Replica().Ends().Written
-	must(t, m.Replica().Await(t.Context(), func() bool { return m.Replica().Ends().Visible >= to }))
+	storetest.AwaitEnds(t, m.Store, fmt.Sprint("the log up to ", to), func(e commitlog.Ends) bool {
+		return e.Visible >= to
+	})
 }
 
 // appendHeld appends until stop returns true, and returns the messages that a slave acknowledged.
 func (m member) appendHeld(t *testing.T, id int32, from int64, stop func(held int) bool) (acks []acknowledged) {
-	for off := from; !stop(len(acks)); off++ {
+	off := from
+	waitfor.Spin(t, "acknowledgements", func() (string, bool) {
+		if stop(len(acks)) {
+			return "", true
+		}
 		r, err := m.Append(context.Background(), crashMessage(id, off))
-		if errors.Is(err, replication.ErrNotHeld) {
-			continue // the record is in the log
-		}
-		if errors.Is(err, replication.ErrTooFew) {
-			off--
+		switch {
+		case errors.Is(err, replication.ErrNotHeld):
+			off++ // the record is in the log
+		case errors.Is(err, replication.ErrTooFew):
 			time.Sleep(time.Millisecond) // until the slave is back
-			continue
-		}
-		if err != nil {
+		case err != nil:
 			t.Errorf("append: %v", err)
-			return acks
+			return "", true
+		default:
+			acks = append(acks, acknowledged{id, r.QueueOffset, r.PhysicalOffset, false})
+			off++
 		}
-		acks = append(acks, acknowledged{id, r.QueueOffset, r.PhysicalOffset, false})
-	}
+		return fmt.Sprintf("%d acknowledged, last error %v", len(acks), err), false
+	})
 	return acks
 }
 
@@ -80,13 +88,13 @@ func TestMasterRecoversFromSlaveAfterPowerCut(t *testing.T) {
 	var address atomic.Value
 	o := replication.Options{Name: "master", Listen: "127.0.0.1:0", Acks: 1}
 	master := join(t, filepath.Join(d.dir, "store"), o)
-	must(t, master.node.Ready(context.Background()))
+	waitfor.Call(t, "a ready master", master.node.Ready)
 	address.Store(master.node.Address().String())
 	slaveDir := t.TempDir()
 	slave := join(t, slaveDir, replication.Options{Name: "slave", Listen: "127.0.0.1:0", Master: func() string { return address.Load().(string) }})
-	storetest.Await(t, "the slave", func() bool {
+	waitfor.State(t, "an eligible slave", func() ([]replication.Slave, bool) {
 		all := master.node.Status().Slaves
-		return len(all) == 1 && all[0].Eligible
+		return all, len(all) == 1 && all[0].Eligible
 	})
 	var group sync.WaitGroup
 	acks := make([][]acknowledged, 3)
@@ -108,7 +116,7 @@ func TestMasterRecoversFromSlaveAfterPowerCut(t *testing.T) {
 		t.Error("the power cut lost nothing, so that this test proves nothing")
 	}
 	address.Store(master.node.Address().String())
-	must(t, master.node.Ready(context.Background()))
+	waitfor.Call(t, "a ready master", master.node.Ready)
 	for _, some := range acks {
 		all = append(all, some...)
 	}
@@ -127,7 +135,7 @@ func TestSlaveResumesAfterPowerCutAndFullDisk(t *testing.T) {
 	t.Parallel()
 	d := newDisk(t, 48)
 	master := join(t, t.TempDir(), replication.Options{Name: "master", Listen: "127.0.0.1:0"})
-	must(t, master.node.Ready(context.Background()))
+	waitfor.Call(t, "a ready master", master.node.Ready)
 	o := replication.Options{Name: "slave", Master: replication.At(master.node.Address().String())}
 	slave := join(t, filepath.Join(d.dir, "store"), o)
 	acks := master.appendHeld(t, 0, 0, func(held int) bool { return held == 1000 })
@@ -149,11 +157,14 @@ func TestSlaveResumesAfterPowerCutAndFullDisk(t *testing.T) {
 		return false
 	}
 	next := int64(1100)
-	for !full() {
+	waitfor.True(t, "a full disk at the slave", func() bool {
+		if full() {
+			return true
+		}
 		acks = append(acks, master.appendHeld(t, 0, next, func(held int) bool { return held == 10 })...)
 		next += 10
-		time.Sleep(time.Millisecond)
-	}
+		return false
+	})
 	disktest.Free(t, filler)
 	slave.catchUp(t, master)
 	must(t, slave.Dispatch(context.Background()))
@@ -174,7 +185,7 @@ func TestSlaveWithFailingDiskLeavesSync(t *testing.T) {
 			d := newDisk(t, 96)
 			d.bypassPageCache(t)
 			master := join(t, t.TempDir(), replication.Options{Name: "master", Listen: "127.0.0.1:0", Acks: 1, AckFlushed: true})
-			must(t, master.node.Ready(ctx))
+			waitfor.Call(t, "a ready master", master.node.Ready)
 			p := plan{Dir: filepath.Join(d.dir, "store"), Flushed: flushed}
 			o := replication.Options{Name: "slave", Master: replication.At(master.node.Address().String())}
 			slave := joinAs(t, p, o)

@@ -13,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog/internal/disktest"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"golang.org/x/sys/unix"
 )
 
@@ -114,7 +115,7 @@ func TestDispatchDuringSlowFileRemoval(t *testing.T) {
 			}
 			thaw()
 			thaw = func() {}
-			must(t, <-removed)
+			must(t, waitfor.Receive(t, "the removal", removed))
 			must(t, s.Close())
 		})
 	}

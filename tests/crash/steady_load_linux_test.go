@@ -21,6 +21,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"golang.org/x/sys/unix"
 )
@@ -153,9 +154,16 @@ func startLoad(t *testing.T, l load, groups ...string) *loaded {
 	return c
 }
 
+// scan waits for the next line of the child, and reports whether there is one.
+func (c *loaded) scan() (ok bool) {
+	c.t.Helper()
+	waitfor.Return(c.t, "a report of the child", func() { ok = c.lines.Scan() })
+	return ok
+}
+
 func (c *loaded) figures() (f figures) {
 	c.t.Helper()
-	if !c.lines.Scan() {
+	if !c.scan() {
 		c.t.Fatal("no report of the child:  ", c.Wait())
 	}
 	must(c.t, json.Unmarshal(c.lines.Bytes(), &f))
@@ -294,7 +302,7 @@ func TestSlowDiskRefusesAppends(t *testing.T) {
 	throttle(1 << 20)
 	const limit = 4 << 20
 	c := startLoad(t, load{Dir: d.dir + "/store", MaxUnsynced: limit, Messages: 20_000}, blkio)
-	if !c.lines.Scan() || c.lines.Text() != "busy" {
+	if !c.scan() || c.lines.Text() != "busy" {
 		throttle(0)
 		t.Fatalf("nothing was refused: %q", c.lines.Text())
 	}

@@ -11,6 +11,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // killAfter runs a child and kills it after the n-th system call that changes or syncs a file of its store,
@@ -33,7 +35,7 @@ func (j *journal) killAfter(t *testing.T, p plan, n int) (calls int) {
 		<-j.ended
 		c.complain(j)
 	}()
-	<-done
+	waitfor.Receive(t, "the end of the traced child", done)
 	return calls
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/disktest"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // unreadStore is a store on a small disk whose messages are not consumed.
@@ -90,13 +91,16 @@ func TestRetentionReportsUnreadMessages(t *testing.T) {
 			_, err := k.s.Retain(ctx)
 			must(t, err)
 		}
-		for err := k.write(100); err != nil; err = k.write(100) {
+		waitfor.Success(t, "an append after retention", func() error {
+			err := k.write(100)
 			if !errors.Is(err, warmlog.ErrNoSpace) {
-				t.Fatal(err)
+				must(t, err)
+				return nil
 			}
-			_, err := k.s.Retain(ctx)
-			must(t, err)
-		}
+			_, retained := k.s.Retain(ctx)
+			must(t, retained)
+			return err
+		})
 	}
 	must(t, k.s.Dispatch(ctx))
 	_, err := k.s.Retain(ctx)
@@ -185,6 +189,6 @@ func TestRetentionKeepsUnreadMessages(t *testing.T) {
 	if kept := storetest.Condition(k.s, warmlog.KeptUnread, log); kept != nil {
 		t.Errorf("%+v", k.s.Stats().Conditions)
 	}
-	storetest.Await(t, "the space of the deleted segments", func() bool { return k.s.Health() == nil })
+	waitfor.Success(t, "the space of the deleted segments", k.s.Health)
 	must(t, k.write(10))
 }

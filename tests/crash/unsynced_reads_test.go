@@ -15,6 +15,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/disktest"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -135,19 +136,16 @@ func cutWhileFlushing(t *testing.T, flushed bool) (sightings, plan) {
 	// -D: the started process is the child itself, so that a kill hits it.
 	c := j.start(t, p, path, "-D", "-f", "--seccomp-bpf", "-o", os.DevNull, "-e", "trace=fdatasync", "-e", "inject=fdatasync:delay_enter=500000")
 	defer j.kill(c)
-	for {
-		select {
-		case <-j.ended:
-			t.Fatal("the child has ended", j.errors)
-		case <-time.After(time.Millisecond):
-		}
-		seen, round, acked := j.consumed()
-		if round < alwaysFlushed || flushed && acked >= round {
-			continue // not during a sync, or one of the first messages
-		}
-		p.Dir = filepath.Join(disktest.Mount(t, d.cut(t)), "store")
-		return seen, p
-	}
+	var seen sightings
+	waitfor.State(t, "a read during a sync", func() (string, bool) {
+		j.mustRun(c)
+		var round, acked int64
+		seen, round, acked = j.consumed()
+		early := round < alwaysFlushed || flushed && acked >= round // one of the first messages, or not during a sync
+		return fmt.Sprintf("round %d, acknowledged %d", round, acked), !early
+	})
+	p.Dir = filepath.Join(disktest.Mount(t, d.cut(t)), "store")
+	return seen, p
 }
 
 // consumed returns the child's reports: the messages that it saw, the last append for which all readers have

@@ -17,6 +17,7 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/offline"
 )
@@ -100,13 +101,14 @@ func TestReadersDuringSegmentDeletion(t *testing.T) {
 		}
 		time.Sleep(time.Millisecond)
 	}
-	storetest.Await(t, "the store to notice the deletions", func() bool {
+	waitfor.Equal(t, "the start of the log after the deletions", (segments-20)*size, func() int64 {
 		var b getmessage.Batch
 		must(t, store.Get(ctx, &getmessage.Request{Topic: "orders", Offset: s.Next("orders", 0)}, &b))
 		low, _ := store.Bounds()
-		return low == (segments-20)*size
+		return low
 	})
-	storetest.Await(t, "reads of deleted messages", func() bool { return gone.Load() > 0 && reads.Load() >= 300 })
+	waitfor.AtLeast(t, "reads of deleted messages", 1, gone.Load)
+	waitfor.AtLeast(t, "reads", 300, reads.Load)
 	close(stop)
 	group.Wait()
 	t.Logf("%d pulls, %d of deleted messages, %d wrong", reads.Load(), gone.Load(), fails.Load())

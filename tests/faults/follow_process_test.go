@@ -10,6 +10,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 const writerVariable = "WARMLOG_TEST_WRITER"
@@ -63,7 +64,10 @@ func TestFollowAnotherProcess(t *testing.T) {
 		for id := range consumers {
 			c := &consumers[id]
 			got := storetest.Drain(t, after, "orders", int32(id), 0)
-			storetest.Await(t, "the store to follow to the end", func() bool { must(t, c.poll()); return c.next >= int64(len(got.Offsets)) })
+			waitfor.AtLeast(t, "the store to follow to the end", int64(len(got.Offsets)), func() int64 {
+				must(t, c.poll())
+				return c.next
+			})
 			if int64(len(got.Offsets)) != c.next || len(got.Corrupt) > 0 {
 				t.Errorf("round %d: orders/%d: the following store saw %d messages, a new one has %d; corrupt %v", round, id, c.next, len(got.Offsets), got.Corrupt)
 			}

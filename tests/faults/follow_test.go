@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -15,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -91,12 +91,16 @@ func TestFollowAWriter(t *testing.T) {
 					group.Go(func() {
 						c := tailConsumer{store: store, topic: "orders", id: id}
 						defer c.batch.Release()
-						for ; !finished.Load() || c.next != put[id].Load(); runtime.Gosched() {
-							if err := c.poll(); err != nil {
-								t.Errorf("store %d: %v", late, err)
-								return
+						waitfor.Spin(t, "the last message", func() (int64, bool) {
+							if finished.Load() && c.next == put[id].Load() {
+								return c.next, true
 							}
-						}
+							err := c.poll()
+							if err != nil {
+								t.Errorf("store %d: %v", late, err)
+							}
+							return c.next, err != nil
+						})
 					})
 				}
 				time.Sleep(20 * time.Millisecond) // so that the next store opens later
@@ -235,7 +239,10 @@ func TestFollowARoll(t *testing.T) {
 			poll := func(when string, want int64) {
 				t.Helper()
 				// The store lists segment sizes once per second, so that its view can be outdated.
-				storetest.Await(t, "the new messages", func() bool { must(t, c.poll()); return c.next >= want })
+				waitfor.AtLeast(t, "the new messages", want, func() int64 {
+					must(t, c.poll())
+					return c.next
+				})
 				for range 3 {
 					must(t, c.poll())
 				}

@@ -8,6 +8,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // The first segments are deleted, so that some, most or all entries of a queue point below the log.
@@ -51,11 +52,11 @@ func TestMinimumOffsetFollowsLog(t *testing.T) {
 							s.All = s.All[1:]
 						}
 						if live {
-							storetest.Await(t, "the store to notice the deletion", func() bool {
+							waitfor.Equal(t, "the start of the log after the deletion", gone*size, func() int64 {
 								var b getmessage.Batch
 								must(t, store.Get(context.Background(), &getmessage.Request{Topic: "whole", Offset: s.Next("whole", 0)}, &b))
 								low, _ := store.Bounds()
-								return low == gone*size
+								return low
 							})
 						} else {
 							store.Close()

@@ -20,6 +20,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/offline"
 	"golang.org/x/sys/unix"
@@ -57,11 +58,11 @@ func TestOpenWaitsForLock(t *testing.T) {
 		}
 		opened <- s
 	}()
-	if phase := <-waits; !strings.Contains(phase, holder) {
+	if phase := waitfor.Receive(t, "the report of the wait", waits); !strings.Contains(phase, holder) {
 		t.Error(phase)
 	}
 	must(t, first.Close())
-	second := <-opened
+	second := waitfor.Receive(t, "the second Open", opened)
 	storetest.Append(t, second, "orders", 0, 0, 1)
 	must(t, second.Close())
 }
@@ -80,7 +81,7 @@ func TestCloseEndsWithContext(t *testing.T) {
 		close(called)
 		<-release
 	})
-	<-called
+	waitfor.Receive(t, "the callback", called)
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	if err := s.CloseContext(ctx); !errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), "background work") {
@@ -144,7 +145,9 @@ func lockedByAnother(t *testing.T, path string) (pid int, release func()) {
 	must(t, child.Start())
 	release = sync.OnceFunc(func() { in.Close(); _ = child.Wait() })
 	t.Cleanup(release)
-	if !readUntil(out, "locked") {
+	var locked bool
+	waitfor.Return(t, "the lock of the child", func() { locked = readUntil(out, "locked") })
+	if !locked {
 		t.Fatal("another process cannot take the lock")
 	}
 	return child.Process.Pid, release

@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // producedOffsets collects the physical offsets of appended messages by queue.
@@ -130,10 +131,11 @@ func TestReadersDuringRetentionAndAppends(t *testing.T) {
 			}
 		})
 		producers.Wait()
-		behind := func() bool { low, _ := s.Bounds(); return low < until-15*size || gone.Load() < 100 }
-		for behind() && fails.Load() == 0 {
-			runtime.Gosched()
-		}
+		waitfor.State(t, "deletions, and reads of deleted messages", func() (string, bool) {
+			low, _ := s.Bounds()
+			state := fmt.Sprintf("the log starts at %d of %d, %d reads", low, until, gone.Load())
+			return state, low >= until-15*size && gone.Load() >= 100 || t.Failed()
+		})
 		stop.Store(true)
 		others.Wait()
 		t.Logf("%d reads, %d of deleted messages, %d segments deleted", reads.Load(), gone.Load(), deleted.Load())

@@ -67,9 +67,7 @@ func TestTruncatedQueueFile(t *testing.T) {
 				}
 				must(t, os.Truncate(path, length))
 				cut.Store(true)
-				for after.Load() < 500 && failures.Load() < 4 {
-					runtime.Gosched()
-				}
+				awaitReads(t, after.Load)
 				done.Store(true)
 				group.Wait()
 				// Afterwards there are no errors: the queue is rebuilt from the log.

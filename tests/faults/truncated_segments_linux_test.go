@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -73,10 +74,12 @@ func TestTruncatedSegmentUnderAppends(t *testing.T) {
 			appended.Add(1)
 		}
 	})
-	storetest.Await(t, "reads and appends", func() bool { return pulls.Load() > 500 && appended.Load() > 10 })
+	waitfor.AtLeast(t, "reads", 501, pulls.Load)
+	waitfor.AtLeast(t, "appends", 11, appended.Load)
 	must(t, os.Truncate(path, 20<<10+100))
 	from, more := pulls.Load(), appended.Load()
-	storetest.Await(t, "reads and appends after the truncation", func() bool { return pulls.Load() > from+2000 && appended.Load() > more+100 })
+	waitfor.AtLeast(t, "reads after the truncation", from+2001, pulls.Load)
+	waitfor.AtLeast(t, "appends after the truncation", more+101, appended.Load)
 	stop.Store(true)
 	workers.Wait()
 }

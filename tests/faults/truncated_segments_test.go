@@ -15,6 +15,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/offline"
 )
@@ -180,9 +181,7 @@ func shortenUnderReaders(t *testing.T, s *storetest.Store, store *warmlog.Store,
 	}
 	must(t, os.Truncate(path, length))
 	cut.Store(true)
-	for after.Load() < 500 && failures.Load() < 3 {
-		runtime.Gosched()
-	}
+	awaitReads(t, after.Load)
 	done.Store(true)
 	group.Wait()
 	var b getmessage.Batch
@@ -350,4 +349,13 @@ func TestTruncatedTailWhileFollowing(t *testing.T) {
 		b.Release()
 		store.Close()
 	}
+}
+
+// awaitReads waits for 500 reads after a truncation. It returns at a failure, so that the caller can stop the readers.
+func awaitReads(t *testing.T, reads func() int64) {
+	t.Helper()
+	waitfor.State(t, "500 reads after the truncation", func() (int64, bool) {
+		n := reads()
+		return n, n >= 500 || t.Failed()
+	})
 }

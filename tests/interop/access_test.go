@@ -18,6 +18,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/producer"
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // mqadmin creates a user, which survives a kill. The Go client uses it, and the Java client does so over TLS.
@@ -67,10 +68,10 @@ func TestAccessControlAndTLS(t *testing.T) {
 		_, err := p.SendSync(t.Context(), primitive.NewMessage("Sales", []byte("go")))
 		return err
 	}
-	await(t, "a message is accepted", func() bool { return send() == nil })
+	waitfor.Success(t, "a message is accepted", send)
 	var got inbox
 	side.consume(t, "shop-go", "Sales", got.take, consumer.WithCredentials(shop))
-	await(t, "both messages are consumed", func() bool { return got.has("java") && got.has("go") })
+	waitfor.True(t, "both messages are consumed", func() bool { return got.has("java") && got.has("go") })
 	admin(`success`, "deleteUser -u shop")
 	if send() == nil {
 		t.Error("a deleted user sends a message")
@@ -93,7 +94,7 @@ func TestGoClientWithTLS(t *testing.T) {
 	var got inbox
 	side.consume(t, "sealed", "Letters", got.take, consumer.WithTls(true))
 	side.sender(t)(primitive.NewMessage("Letters", []byte("private")))
-	await(t, "the message is consumed", func() bool { return got.has("private") })
+	waitfor.True(t, "the message is consumed", func() bool { return got.has("private") })
 	if n := handshakes.Load(); n < 2 {
 		t.Errorf("%d of two clients use TLS", n)
 	}

@@ -2,12 +2,12 @@ package interop
 
 import (
 	"fmt"
-	"strings"
 	"testing"
 
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // Ordered consumers that start after the master was killed get their locks and offsets from the slave.
@@ -24,15 +24,17 @@ func TestOrderedConsumersWithoutMaster(t *testing.T) {
 		send(primitive.NewMessage("Moves", fmt.Append(nil, i)))
 	}
 	slave.start()
-	await(t, "the slave has the messages", func() bool { return field(pull(t, slave.address, "probe", "Moves", 0, 0), "nextBeginOffset") == "5" })
+	waitfor.Equal(t, "the messages at the slave", "5", func() string {
+		return field(pull(t, slave.address, "probe", "Moves", 0, 0), "nextBeginOffset")
+	})
 	master.kill()
-	await(t, "the route is read-only", func() bool {
-		return strings.Contains(string(ask(t, names, remoting.GetRouteByTopic, "", "topic", "Moves").Body), `"perm":4`)
+	waitfor.Text(t, "a read-only route", `"perm":4`, func() string {
+		return string(ask(t, names, remoting.GetRouteByTopic, "", "topic", "Moves").Body)
 	})
 	var got inbox
 	side.consume(t, "go-movers", "Moves", got.take, consumer.WithConsumerOrder(true))
 	if all := java(t, "readInOrder", names, "Moves", "java-movers", "5"); all != "0 1 2 3 4" {
 		t.Errorf("the Java client got %s", all)
 	}
-	await(t, "the Go client has the messages", func() bool { return got.count() >= 5 })
+	waitfor.AtLeast(t, "the messages at the Go client", 5, got.count)
 }

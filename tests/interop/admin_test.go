@@ -7,6 +7,7 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/routing"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // mqadmin works with this broker, and its changes apply at once.
@@ -33,7 +34,7 @@ func TestAdmin(t *testing.T) {
 	admin(`success`, "updateTopic", "-b", at, "-t", "Bills", "-r", "3", "-w", "3")
 	java(t, "send", names, "Bills", "0", "60")
 	java(t, "read", names, "Bills", "clerks", "0")
-	await(t, "all messages are read", func() bool { return java(t, "progress", "clerks")[:3] == "60 " })
+	waitfor.Equal(t, "the read messages", "60 ", func() string { return java(t, "progress", "clerks")[:3] })
 	end(t, at, "Bills", "clerks", 60)
 
 	admin(`DefaultCluster +broker-a +0 +`+at+` +warmlog`, "clusterList")

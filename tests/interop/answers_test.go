@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // question is a request to both brokers.
@@ -116,7 +117,7 @@ func (b *asked) conn(client string) *remoting.Conn {
 
 func (b *asked) answer(q *question) (a *remoting.Command) {
 	if q.code == isNotification {
-		await(b, q.name, func() bool {
+		waitfor.True(b, q.name, func() bool {
 			b.mu.Lock()
 			defer b.mu.Unlock()
 			a = b.notified[q.by]
@@ -136,7 +137,7 @@ func (b *asked) answer(q *question) (a *remoting.Command) {
 		must(b, b.conn(q.by).SendOneWay(cmd))
 		return &remoting.Command{}
 	}
-	await(b, q.name, func() bool {
+	waitfor.True(b, q.name, func() bool {
 		ctx, cancel := context.WithTimeout(b.Context(), time.Minute)
 		defer cancel()
 		var err error

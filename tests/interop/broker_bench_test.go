@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // BenchmarkBroker compares this broker with RocketMQ's. The Java client sends messages of 1 KiB with 256 in
@@ -45,7 +46,7 @@ func BenchmarkBroker(b *testing.B) {
 	}
 	n := max(b.N, 20000)
 	for i, address := range names {
-		await(b, "it is registered", func() bool {
+		waitfor.True(b, "it is registered", func() bool {
 			return strings.Contains(string(ask(b, address, remoting.GetBrokerClusterInfo, "").Body), "broker-a")
 		})
 		time("benchSend", i, n, "1024") // warm up

@@ -9,6 +9,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/backlog"
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // replayLimit ends a slow run. Its rate is that of the part that it has read.
@@ -104,7 +105,7 @@ func (c *comparison) ownBroker(names string, consume func() backlog.Result) back
 // createTopic creates the topic of the log at a broker, and waits for its route.
 func (c *comparison) createTopic(names, broker string) {
 	queues := len(c.log.Ends)
-	await(c, "the topic has a route", func() bool {
+	waitfor.True(c, "the topic has a route", func() bool {
 		ask(c, broker, remoting.UpdateAndCreateTopic, "", "topic", backlog.Topic, "defaultTopic", "TBW102",
 			"readQueueNums", queues, "writeQueueNums", queues, "perm", 6, "topicFilterType", "SINGLE_TAG", "order", false)
 		return ask(c, names, remoting.GetRouteByTopic, "", "topic", backlog.Topic).Code == remoting.Success

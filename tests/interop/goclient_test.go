@@ -18,6 +18,7 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/nameservice"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 func TestMain(m *testing.M) {
@@ -48,7 +49,7 @@ func named(t testing.TB) string {
 	go func() { served <- s.Serve(l) }()
 	t.Cleanup(func() {
 		s.Close()
-		must(t, <-served)
+		must(t, waitfor.Receive(t, "the end of the server", served))
 	})
 	return l.Addr().String()
 }
@@ -126,14 +127,10 @@ func TestGoClient(t *testing.T) {
 	defer c.Shutdown()
 	seen := map[string]bool{}
 	for len(seen) < len(want) {
-		select {
-		case body := <-got:
-			if !want[body] || seen[body] {
-				t.Errorf("%q arrived, which was sent: %v, and arrived before: %v", body, want[body], seen[body])
-			}
-			seen[body] = true
-		case <-time.After(5 * time.Minute):
-			t.Fatalf("%d of %d messages arrived", len(seen), len(want))
+		body := waitfor.Receive(t, fmt.Sprintf("message %d of %d", len(seen)+1, len(want)), got)
+		if !want[body] || seen[body] {
+			t.Errorf("%q arrived, which was sent: %v, and arrived before: %v", body, want[body], seen[body])
 		}
+		seen[body] = true
 	}
 }

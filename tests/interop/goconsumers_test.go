@@ -14,6 +14,8 @@ import (
 	rocketmq "github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
+
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // The features of the Go client's consumers, each with its own topic and groups.
@@ -53,7 +55,7 @@ func goBroadcast(t *testing.T, s goSide) {
 	for i := range 5 {
 		send(primitive.NewMessage("News", fmt.Append(nil, "after ", i)))
 	}
-	await(t, "all news at both", func() bool { return a.count() == 10 && b.count() == 10 })
+	waitfor.Equal(t, "the news at both", [2]int{10, 10}, func() [2]int { return [2]int{a.count(), b.count()} })
 }
 
 // Two consumers of a group share the queues. When one leaves, the other gets all of them, because the broker
@@ -64,7 +66,7 @@ func goShared(t *testing.T, s goSide) {
 	round := 0
 	// rounds sends eight messages at a time until they are distributed as expected.
 	rounds := func(what string, a, b *inbox, fits func(toA, toB int) bool) {
-		await(t, what, func() bool {
+		waitfor.True(t, what, func() bool {
 			round++
 			var all []string
 			for i := range 8 {
@@ -72,7 +74,7 @@ func goShared(t *testing.T, s goSide) {
 				send(primitive.NewMessage("Shared", []byte(all[i])).WithShardingKey(fmt.Sprint(i)))
 			}
 			toA, toB := 0, 0
-			await(t, "each message at one of them", func() bool {
+			waitfor.True(t, "each message at one of them", func() bool {
 				toA, toB = 0, 0
 				for _, body := range all {
 					if a.has(body) {
@@ -123,7 +125,7 @@ func goOrdered(t *testing.T, s goSide) {
 		next[key] = max(next[key], step+1)
 		return consumer.ConsumeSuccess
 	}, consumer.WithConsumerOrder(true))
-	await(t, "all steps", func() bool {
+	waitfor.True(t, "all steps", func() bool {
 		mu.Lock()
 		defer mu.Unlock()
 		return next["key0"] == steps && next["key1"] == steps && next["key2"] == steps && len(refused) == keys
@@ -152,7 +154,7 @@ func goRetry(t *testing.T, s goSide) {
 	s.found(t, "%DLQ%carriers")
 	var dead inbox
 	s.consume(t, "undertakers", "%DLQ%carriers", dead.take)
-	await(t, "a dead letter", func() bool { return dead.has("heavy") })
+	waitfor.True(t, "a dead letter", func() bool { return dead.has("heavy") })
 	mu.Lock()
 	defer mu.Unlock()
 	for try := range int32(3) { // the list can have duplicates: the client repeats the request after 3 s without an answer
@@ -173,7 +175,7 @@ func goDelay(t *testing.T, s goSide) {
 	})
 	sent := time.Now().UnixMilli()
 	send(primitive.NewMessage("Reminders", []byte("tea")).WithDelayTimeLevel(1))
-	m := <-got
+	m := waitfor.Receive(t, "the message", got)
 	if after := time.Now().UnixMilli() - sent; after < 1000 || m.Topic != "Reminders" || string(m.Body) != "tea" {
 		t.Errorf("%s of %s arrived after %d ms", m.Body, m.Topic, after)
 	}
@@ -190,12 +192,12 @@ func goPull(t *testing.T, s goSide) {
 	// start starts a consumer with an assigned queue: this client commits offsets only for those.
 	start := func() rocketmq.PullConsumer {
 		var c rocketmq.PullConsumer
-		await(t, "a pull consumer", func() bool {
+		waitfor.Success(t, "a pull consumer", func() error {
 			var err error
 			c, err = rocketmq.NewPullConsumer(s.options("browsers", []consumer.Option{consumer.WithPullBatchSize(3)})...)
 			must(t, err)
 			must(t, c.Assign("Pages", []*primitive.MessageQueue{queue()}))
-			return c.Start() == nil
+			return c.Start()
 		})
 		t.Cleanup(func() { c.Shutdown() })
 		return c
@@ -203,10 +205,10 @@ func goPull(t *testing.T, s goSide) {
 	poll := func(c rocketmq.PullConsumer, want string) {
 		t.Helper()
 		var r *consumer.ConsumeRequest
-		await(t, want, func() bool {
+		waitfor.Success(t, want, func() error {
 			var err error
 			r, err = c.Poll(t.Context(), time.Second)
-			return err == nil
+			return err
 		})
 		if got := bodies(r.GetMsgList()); got != want {
 			t.Errorf("%s arrived, not %s", got, want)
@@ -216,10 +218,10 @@ func goPull(t *testing.T, s goSide) {
 	c := start()
 	from := func(offset int64) (r *primitive.PullResult) {
 		t.Helper()
-		await(t, "an answer", func() bool { // fails until a heartbeat has returned the broker's version
+		waitfor.Success(t, "an answer", func() error { // fails until a heartbeat has returned the broker's version
 			var err error
 			r, err = c.PullFrom(t.Context(), queue(), offset, 3)
-			return err == nil
+			return err
 		})
 		return r
 	}
@@ -234,9 +236,9 @@ func goPull(t *testing.T, s goSide) {
 		t.Error("by time: ", at, err)
 	}
 	poll(c, "0 1 2")
-	await(t, "progress", func() bool {
+	waitfor.Equal(t, "progress", "3", func() string {
 		must(t, c.PersistOffset(t.Context(), "Pages"))
-		return s.committed(t, "browsers", "Pages", 0) == "3"
+		return s.committed(t, "browsers", "Pages", 0)
 	})
 	must(t, c.Shutdown())
 	poll(start(), "3 4 5")
@@ -259,16 +261,16 @@ func goProgress(t *testing.T, s goSide) {
 	}
 	var before, after inbox
 	c := s.consume(t, "payers", "Bills", before.take)
-	await(t, "progress", func() bool {
+	waitfor.Equal(t, "progress", "10", func() string {
 		must(t, c.(interface{ PersistConsumerOffset() error }).PersistConsumerOffset()) // else after 10 s
-		return s.committed(t, "payers", "Bills", 0) == "10"
+		return s.committed(t, "payers", "Bills", 0)
 	})
 	must(t, c.Shutdown())
 	for i := range 10 {
 		send(primitive.NewMessage("Bills", fmt.Append(nil, "new ", i)))
 	}
 	s.consume(t, "payers", "Bills", after.take)
-	await(t, "the new ones", func() bool { return after.has("new 9") && after.count() >= 10 })
+	waitfor.True(t, "the new ones", func() bool { return after.has("new 9") && after.count() >= 10 })
 	if before.count() != 10 || after.count() != 10 || after.has("old 9") {
 		t.Errorf("%d arrived before, %d after: %v", before.count(), after.count(), after.got)
 	}

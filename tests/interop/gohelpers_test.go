@@ -13,6 +13,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/apache/rocketmq-client-go/v2/producer"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // goSide has the addresses of a name service and a broker for the Go client.
@@ -39,8 +40,8 @@ func (s goSide) topic(t testing.TB, name string, queues int) {
 
 func (s goSide) found(t testing.TB, topic string) {
 	t.Helper()
-	await(t, "a route of "+topic, func() bool {
-		return ask(t, s.names, remoting.GetRouteByTopic, "", "topic", topic).Code == remoting.Success
+	waitfor.Equal(t, "the answer for the route of "+topic, remoting.Success, func() int32 {
+		return ask(t, s.names, remoting.GetRouteByTopic, "", "topic", topic).Code
 	})
 }
 
@@ -79,14 +80,15 @@ func (s goSide) options(group string, more []consumer.Option) []consumer.Option 
 func (s goSide) consume(t testing.TB, group, topic string, each func(context.Context, *primitive.MessageExt) consumer.ConsumeResult, more ...consumer.Option) rocketmq.PushConsumer {
 	t.Helper()
 	var c rocketmq.PushConsumer
-	await(t, "a consumer of "+topic, func() bool { // Start fails if the route request times out, as on a busy machine
+	// Start fails if the route request times out, as on a busy machine.
+	waitfor.Success(t, "a consumer of "+topic, func() error {
 		var err error
 		c, err = rocketmq.NewPushConsumer(s.options(group, more)...)
 		must(t, err)
 		must(t, c.Subscribe(topic, consumer.MessageSelector{}, func(ctx context.Context, all ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 			return each(ctx, all[0]), nil // by default there is one message per call
 		}))
-		return c.Start() == nil
+		return c.Start()
 	})
 	t.Cleanup(func() { c.Shutdown() })
 	return c
@@ -165,6 +167,7 @@ func (r *goReader) got() int {
 
 // goSender sends numbered messages. It repeats each until a broker has accepted it.
 type goSender struct {
+	t testing.TB
 	rocketmq.Producer
 	sent atomic.Int64
 }
@@ -175,19 +178,19 @@ func goSend(t testing.TB, names string) *goSender {
 		producer.WithInstanceName(fmt.Sprint("sender", goNames.Add(1))), producer.WithRetry(0))
 	must(t, err)
 	must(t, p.Start())
-	return &goSender{Producer: p}
+	return &goSender{t: t, Producer: p}
 }
 
 func (s *goSender) send(topic string, n int) {
 	for range n {
 		m := primitive.NewMessage(topic, fmt.Append(nil, "go ", s.sent.Load()))
-		for {
+		waitfor.State(s.t, "a master that accepts the message", func() (string, bool) {
 			r, err := s.SendSync(context.Background(), m)
-			if err == nil && r.Status == primitive.SendOK {
-				break
+			if err != nil {
+				return err.Error(), false
 			}
-			time.Sleep(10 * time.Millisecond) // the master is dead
-		}
+			return fmt.Sprint("status ", r.Status), r.Status == primitive.SendOK
+		})
 		s.sent.Add(1)
 	}
 }

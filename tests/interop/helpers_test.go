@@ -7,9 +7,9 @@ import (
 	"net"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // ask sends a request. Fields are names and values in turn.
@@ -18,8 +18,11 @@ func ask(t testing.TB, address string, code int32, body string, fields ...any) *
 	conn, err := remoting.Dial(t.Context(), address, remoting.Options{})
 	must(t, err)
 	defer conn.Close()
-	answer, err := conn.Call(context.Background(), command(code, body, fields...))
-	must(t, err)
+	var answer *remoting.Command
+	waitfor.Call(t, fmt.Sprint("the answer to request ", code), func(ctx context.Context) error {
+		answer, err = conn.Call(ctx, command(code, body, fields...))
+		return err
+	})
 	return answer
 }
 
@@ -41,17 +44,6 @@ func pull(t testing.TB, address, group, topic string, queue int, offset int64) *
 func field(c *remoting.Command, name string) string {
 	v, _ := c.Fields.Get(name)
 	return v
-}
-
-// await waits for a condition. The limit is long enough for a busy machine, and shorter than that of go test,
-// which would not report the condition.
-func await(t testing.TB, what string, holds func() bool) {
-	t.Helper()
-	for began := time.Now(); !holds(); time.Sleep(10 * time.Millisecond) {
-		if time.Since(began) > 5*time.Minute {
-			t.Fatal("timeout: ", what)
-		}
-	}
 }
 
 // given has the ports that tests have reserved, but may not use yet.

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // classPath is the variable with the class path of java/src and RocketMQ. ./run sets it.
@@ -38,7 +40,10 @@ var shared struct {
 // java runs a command of the shared console and returns its output.
 func java(t testing.TB, words ...string) string {
 	t.Helper()
-	text, err := consoleOf(t).run(words...)
+	var text string
+	var err error
+	c := consoleOf(t)
+	waitfor.Return(t, "the Java command "+strings.Join(words, " "), func() { text, err = c.run(words...) })
 	must(t, err)
 	return text
 }

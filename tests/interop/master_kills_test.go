@@ -1,6 +1,7 @@
 package interop
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"os"
 	"strconv"
@@ -8,6 +9,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // killsOf is the variable with the number of kills in TestMastersKilled. A kill takes about 4 s, and longer with
@@ -84,14 +87,14 @@ func (l *load) run(kills int) {
 	l.begin()
 	for n := range kills {
 		more := l.sent() + 1 + rand.IntN(1000)
-		await(l, "more messages are sent", func() bool { return l.sent() >= more })
+		waitfor.AtLeast(l, "sent messages", more, l.sent)
 		l.kill()
 		before := l.progress(l.slave)
 		time.Sleep(rand.N(2 * time.Second)) // time without a master
 		l.restart(true)
-		await(l, "the master has the progress of the slave", func() bool {
+		waitfor.State(l, fmt.Sprint("the master has the progress of the slave: ", before), func() ([2]int64, bool) {
 			now := l.progress(l.master)
-			return now[0] >= before[0] && now[1] >= before[1]
+			return now, now[0] >= before[0] && now[1] >= before[1]
 		})
 		if n%10 == 9 {
 			l.Log("killed, sent, read by Java and Go: ", n+1, l.sent(), counts(l, l.javas), l.read.got())
@@ -100,7 +103,9 @@ func (l *load) run(kills int) {
 	java(l, "finish", l.javas)
 	l.stop.Store(true)
 	l.done.Wait()
-	await(l, "all messages are read", func() bool { return got(l, l.javas) == l.sent() && l.read.got() == l.sent() })
+	waitfor.Equal(l, "unread messages", [2]int{}, func() [2]int {
+		return [2]int{l.sent() - got(l, l.javas), l.sent() - l.read.got()}
+	})
 	_, twice := l.read.counts()
 	l.Logf("%d kills, %d messages; Java client: messages, duplicates, longest pause in ms: %s; Go client: %d duplicates", kills, l.sent(), java(l, "progress", l.javas), twice)
 
@@ -110,10 +115,13 @@ func (l *load) run(kills int) {
 			l.Log("progress at the end: ", all, l.progress(l.master), l.progress(l.slave))
 		}
 	}()
-	await(l, "both brokers have the progress", func() bool { l.copy(); return l.progress(l.master) == all && l.progress(l.slave) == all })
+	waitfor.Equal(l, "the progress at both brokers", [2][2]int64{all, all}, func() [2][2]int64 {
+		l.copy()
+		return [2][2]int64{l.progress(l.master), l.progress(l.slave)}
+	})
 	java(l, "end", l.javas)
 	must(l, l.read.Shutdown())
 	l.kill()
 	l.restart(true)
-	await(l, "the master has the progress after a restart", func() bool { return l.progress(l.master) == all })
+	waitfor.Equal(l, "the progress at the master after a restart", all, func() [2]int64 { return l.progress(l.master) })
 }

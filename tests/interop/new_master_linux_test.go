@@ -12,6 +12,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/etcdtest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // The master is killed under load, and an operator promotes its slave with mqadmin. No acknowledged message is lost, and
@@ -27,8 +28,8 @@ func TestSlaveIsPromoted(t *testing.T) {
 	slave.start()
 	newMaster(t, names, "promoted", func() (*node, *node) {
 		master.kill()
-		await(t, "the slave is promoted", func() bool {
-			return strings.Contains(java(t, "admin", names, "updateBrokerConfig", "-b", slave.address, "-k", "brokerId", "-v", "0"), "success")
+		waitfor.Text(t, "the slave is promoted", "success", func() string {
+			return java(t, "admin", names, "updateBrokerConfig", "-b", slave.address, "-k", "brokerId", "-v", "0")
 		})
 		return master, slave
 	})
@@ -53,18 +54,21 @@ func TestMasterIsElected(t *testing.T) {
 	const group = "elected"
 	newMaster(t, names, group, func() (*node, *node) {
 		for range 3 { // on a busy machine any process can be late, but not each time
-			await(t, "all nodes are in sync", func() bool { return strings.Count(etcdValue(t, etcd, "state"), `"id"`) == 3 })
+			waitfor.State(t, "all nodes are in sync", func() (string, bool) {
+				state := etcdValue(t, etcd, "state")
+				return state, strings.Count(state, `"id"`) == 3
+			})
 			lease, old := etcdValue(t, etcd, "leader"), nodes[masterInRoute(t, names)]
 			old.kill()
-			await(t, "the lease has expired", func() bool { return etcdValue(t, etcd, "leader") != lease })
+			waitfor.True(t, "the lease has expired", func() bool { return etcdValue(t, etcd, "leader") != lease })
 			expired := time.Now()
-			await(t, "the name server returns another master", func() bool {
+			waitfor.State(t, "the name server returns another master", func() (string, bool) {
 				now := masterInRoute(t, names)
-				return now != "" && now != old.address
+				return now, now != "" && now != old.address
 			})
 			routed := time.Since(expired)
 			before, _ := written(t, group)
-			await(t, "the new master accepts messages", func() bool { n, _ := written(t, group); return n > before })
+			awaitWritten(t, "the new master accepts messages", group, before+1)
 			accepted := time.Since(expired)
 			t.Logf("after the lease had expired the name server returned the new master in %v, which accepted messages in %v", routed, accepted)
 			if routed < 2*time.Second && accepted < 4*time.Second {
@@ -109,24 +113,27 @@ func newMaster(t *testing.T, names, group string, replace func() (old, master *n
 	readers := group + "-archive"
 	java(t, "write", names, loaded, group)
 	java(t, "read", names, loaded, group, "0")
-	await(t, "the master has a slave and accepts messages", func() bool { n, _ := written(t, group); return n > 0 })
+	awaitWritten(t, "the master has a slave and accepts messages", group, 1)
 	java(t, "benchSend", names, archive, "3000", "100")
 	java(t, "read", names, archive, readers, "10")
-	await(t, "both consumers have begun", func() bool {
+	waitfor.AtLeast(t, "the first consumer has begun", 101, func() int { return got(t, group) })
+	waitfor.AtLeast(t, "the second consumer has begun", 101, func() int {
 		_, n, _ := received(t, readers) // its messages have the same body
-		return got(t, group) > 100 && n > 100
+		return n
 	})
 
 	old, master := replace()
 	before, _ := written(t, group)
-	await(t, "the new master has accepted messages", func() bool { n, _ := written(t, group); return n > before+100 })
+	awaitWritten(t, "the new master has accepted messages", group, before+101)
 	old.start()
-	await(t, "the former master follows", func() bool { return holds(t, old.address, loaded) > int64(before) })
+	waitfor.AtLeast(t, "the former master follows", int64(before)+1, func() int64 {
+		return holds(t, old.address, loaded)
+	})
 	java(t, "finish", group)
 	n, pause := written(t, group)
-	await(t, "all acknowledged messages are read", func() bool { return got(t, group) == n })
-	await(t, "the former master has all messages", func() bool {
-		return holds(t, old.address, loaded) == holds(t, master.address, loaded)
+	waitfor.Equal(t, "all acknowledged messages are read", n, func() int { return got(t, group) })
+	waitfor.Equal(t, "the messages that the former master lacks", 0, func() int64 {
+		return holds(t, master.address, loaded) - holds(t, old.address, loaded)
 	})
 	_, _, pauseOfReader := received(t, readers)
 	_, duplicates, _ := received(t, group)
@@ -134,4 +141,13 @@ func newMaster(t *testing.T, names, group string, replace func() (old, master *n
 		pause, pauseOfReader, n, duplicates)
 	java(t, "end", group)
 	java(t, "end", readers)
+}
+
+// awaitWritten waits until a Java producer has n acknowledged messages.
+func awaitWritten(t *testing.T, what, group string, n int) {
+	t.Helper()
+	waitfor.AtLeast(t, what, n, func() int {
+		acknowledged, _ := written(t, group)
+		return acknowledged
+	})
 }

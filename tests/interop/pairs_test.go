@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // pair is a master that can be killed, and its slave. One of them may be a RocketMQ broker.
@@ -32,7 +33,7 @@ func (n *node) startSlow(slow bool) {
 	} else {
 		n.start()
 	}
-	await(n, "the broker is registered", func() bool { return listed(n, n.names, n.address) })
+	waitfor.True(n, "the broker is registered", func() bool { return listed(n, n.names, n.address) })
 }
 
 func startPair(t testing.TB) pair {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 func TestJavaPushConsumerPops(t *testing.T) {
@@ -22,9 +23,9 @@ func TestPopSurvivesKills(t *testing.T) {
 	n := newNode(t, named(t))
 	succeeds := func(code int32, body string, fields ...any) (a *remoting.Command) {
 		t.Helper()
-		await(t, fmt.Sprint("request ", code, " succeeds"), func() bool { // a starting master refuses
-			a = ask(t, n.address, code, body, fields...)
-			return a.Code == remoting.Success
+		waitfor.Equal(t, fmt.Sprint("the answer to request ", code), remoting.Success, func() int32 {
+			a = ask(t, n.address, code, body, fields...) // a starting master refuses
+			return a.Code
 		})
 		return a
 	}
@@ -53,8 +54,9 @@ func TestPopSurvivesKills(t *testing.T) {
 	}
 	progress := func(want string) {
 		t.Helper()
-		await(t, "the progress is "+want, func() bool {
-			return field(succeeds(remoting.QueryConsumerOffset, "", "consumerGroup", "poppers", "topic", "Popped", "queueId", 0), "offset") == want
+		waitfor.Equal(t, "the progress", want, func() string {
+			a := succeeds(remoting.QueryConsumerOffset, "", "consumerGroup", "poppers", "topic", "Popped", "queueId", 0)
+			return field(a, "offset")
 		})
 	}
 	n.start()

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // RocketMQ's proxy runs in cluster mode in front of the broker and the name service. The clients are in grpc.
@@ -41,7 +42,7 @@ func TestProxy(t *testing.T) {
 	}
 	n.start()
 	for topic, kind := range map[string]string{"java": "NORMAL", "node": "NORMAL", "python": "NORMAL", "fifo": "FIFO", "delay": "DELAY", "transaction": "TRANSACTION"} {
-		await(t, "the topic is created", func() bool {
+		waitfor.True(t, "the topic is created", func() bool {
 			return ask(t, n.address, remoting.UpdateAndCreateTopic, "", "topic", topic, "readQueueNums", 2, "writeQueueNums", 2, "perm", 6,
 				"attributes", "+message.type="+kind).Code == remoting.Success
 		})
@@ -56,10 +57,14 @@ func TestProxy(t *testing.T) {
 	must(t, err)
 	must(t, proxy.Start())
 	t.Cleanup(func() { _ = proxy.Wait() }) // the end of the context kills it
-	for lines := bufio.NewScanner(out); !strings.Contains(lines.Text(), "startup successfully"); {
-		if !lines.Scan() {
-			t.Fatal("the proxy does not start")
+	started := false
+	waitfor.Return(t, "the start of the proxy", func() {
+		for lines := bufio.NewScanner(out); !started && lines.Scan(); {
+			started = strings.Contains(lines.Text(), "startup successfully")
 		}
+	})
+	if !started {
+		t.Fatal("the proxy does not start")
 	}
 	go func() { _, _ = io.Copy(io.Discard, out) }()
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
@@ -43,7 +44,7 @@ func startReal(t testing.TB, in *console, port int, names, dir string, settings 
 		"osPageCacheBusyTimeOutMills=60000", // else it rejects messages while an append takes 1 s
 	}, settings...)...)
 	must(t, err)
-	await(t, "it is registered", func() bool {
+	waitfor.True(t, "it is registered", func() bool {
 		if listed(t, names, local(port)) {
 			return true
 		}
@@ -116,23 +117,16 @@ func progressOf(t testing.TB, address, topic, group string) (n int64) {
 // end stops a reader after the broker has its final progress. The commit at the reader's end can be too late.
 func end(t testing.TB, address, topic, group string, n int64) {
 	t.Helper()
-	await(t, "the broker has the final progress of "+group, func() bool { return progressOf(t, address, topic, group) == n })
+	waitfor.Equal(t, "the final progress of "+group, n, func() int64 { return progressOf(t, address, topic, group) })
 	java(t, "end", group)
 }
 
 // follows waits until a slave has the tables and messages of its master. It calls copy before each check.
 func follows(t testing.TB, slave, master string, copy func()) {
 	t.Helper()
-	var missing string
-	defer func() {
-		if t.Failed() {
-			t.Log("the last that was missing: ", missing)
-		}
-	}()
-	await(t, "the slave has all", func() bool {
+	waitfor.Equal(t, "the part that the slave lacks", "", func() string {
 		copy()
-		missing = missingAt(t, slave, master)
-		return missing == ""
+		return missingAt(t, slave, master)
 	})
 }
 
@@ -200,7 +194,10 @@ func TestDelayedByRealMaster(t *testing.T) {
 	slave := openWith(t, names, func(o *broker.Options) {
 		o.ID, o.Protocol, o.Store.SegmentSize = 1, replication.RocketMQ, segment
 	})
-	await(t, "the slave follows", func() bool { m := slave.Node().Status().Master; return m != nil && m.Connected })
+	waitfor.State(t, "the slave follows", func() (string, bool) {
+		s := slave.Node().Status()
+		return s.State, s.Master != nil && s.Master.Connected
+	})
 	for i := range messages {
 		a := ask(t, local(port), remoting.SendMessageV2, fmt.Sprint(i), "a", "producers", "b", "Later", "c", "TBW102", "d", 4, "e", 0, "f", 0, "g", 1700000000000, "h", 0,
 			"i", fmt.Sprint("DELAY\x011\x02UNIQ_KEY\x01", i, "\x02"), "j", 0, "k", "false", "m", "false")
@@ -208,15 +205,16 @@ func TestDelayedByRealMaster(t *testing.T) {
 			t.Fatal(a)
 		}
 	}
-	await(t, "the slave has all, and some are delivered", func() bool {
-		return holds(t, slave.Address(), message.ScheduleTopic) == messages && holds(t, slave.Address(), "Later") > messages/5
+	waitfor.Equal(t, "delayed messages at the slave", messages, func() int64 {
+		return holds(t, slave.Address(), message.ScheduleTopic)
 	})
+	waitfor.AtLeast(t, "deliveries", messages/5+1, func() int64 { return holds(t, slave.Address(), "Later") })
 	kill()
 	t.Log("when the master is killed the slave has ", holds(t, slave.Address(), "Later"))
 	must(t, slave.Promote(t.Context(), false))
-	await(t, "all are delivered", func() bool {
+	waitfor.Equal(t, "all are delivered", messages, func() int64 {
 		_, _, _, delays := tablesOf(t, slave.Address())
-		return delays.Table[1] == messages
+		return delays.Table[1]
 	})
 	must(t, slave.Store().Dispatch(t.Context()))
 	next := 0
@@ -264,7 +262,7 @@ func TestStoreGoesToRealBroker(t *testing.T) {
 	read := func(t *testing.T, names, at, group, want string) {
 		t.Helper()
 		java(t, "read", names, "Ledger", group, "0")
-		await(t, group+" has read "+want, func() bool { return counts(t, group) == want })
+		waitfor.Equal(t, "the messages that "+group+" has read", want, func() string { return counts(t, group) })
 		end(t, at, "Ledger", group, all)
 	}
 	t.Run("first", func(t *testing.T) {
@@ -318,7 +316,7 @@ func TestRealBrokerOpensSnapshot(t *testing.T) {
 	at := realBroker(t, names, dir, "brokerId=0", "brokerRole=ASYNC_MASTER")
 	java(t, "send", names, "Saved", "100", "50")
 	java(t, "read", names, "Saved", "restorers", "0")
-	await(t, "all messages are read", func() bool { return counts(t, "restorers") == "150 0" })
+	waitfor.Equal(t, "all messages are read", "150 0", func() string { return counts(t, "restorers") })
 	end(t, at, "Saved", "restorers", 150)
 	if after, err := os.ReadFile(store.Segments()[0].File); !bytes.Equal(before, after) {
 		t.Errorf("the shared segment has changed: %v", err)

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // tool is the warmlog command. The first test that needs it builds it, and TestMain removes it.
@@ -73,12 +75,12 @@ func (n *node) start(more ...string) {
 			n.Logf("log of %s:\n%s", n.address, log.String())
 		}
 	})
-	await(n, "the broker accepts connections", func() bool {
+	waitfor.Success(n, "the broker accepts connections", func() error {
 		conn, err := net.Dial("tcp", n.address)
 		if err == nil {
 			conn.Close()
 		}
-		return err == nil
+		return err
 	})
 }
 
@@ -96,6 +98,8 @@ func (n *node) kill() {
 func (n *node) stop() {
 	n.Helper()
 	must(n, n.input.Close())
-	must(n, n.running.Wait())
+	var err error
+	waitfor.Return(n, "the end of the broker", func() { err = n.running.Wait() })
+	must(n, err)
 	n.running = nil
 }

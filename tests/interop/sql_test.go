@@ -16,6 +16,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/sql92"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -107,7 +108,7 @@ func TestGoClientFiltersBySQL(t *testing.T) {
 		send(m)
 	}
 	var got inbox
-	await(t, "a consumer", func() bool { // see goSide.consume
+	waitfor.True(t, "a consumer", func() bool { // see goSide.consume
 		c, err := rocketmq.NewPushConsumer(s.options("selectors", nil)...)
 		must(t, err)
 		must(t, c.Subscribe("Numbers", consumer.MessageSelector{Type: consumer.SQL92, Expression: "n > 7"},
@@ -117,7 +118,7 @@ func TestGoClientFiltersBySQL(t *testing.T) {
 		t.Cleanup(func() { c.Shutdown() })
 		return c.Start() == nil
 	})
-	await(t, "the matching messages", func() bool { return got.has("8") && got.has("9") })
+	waitfor.True(t, "the matching messages", func() bool { return got.has("8") && got.has("9") })
 	if got.count() != 2 {
 		t.Errorf("%d messages", got.count())
 	}

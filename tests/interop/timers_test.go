@@ -7,6 +7,7 @@ import (
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 func TestKillsBetweenStepsOfDelayedDelivery(t *testing.T) {
@@ -29,7 +30,7 @@ func TestKillsBetweenStepsOfDelayedDelivery(t *testing.T) {
 				send(primitive.NewMessage("Later", fmt.Append(nil, i)).WithDelayTimestamp(due))
 			}
 			delivered := func(count int) {
-				await(t, "deliveries", func() bool { return holds(t, n.address, "Later") >= int64(count) })
+				waitfor.AtLeast(t, "deliveries", int64(count), func() int64 { return holds(t, n.address, "Later") })
 			}
 			switch step {
 			case "due while stopped":

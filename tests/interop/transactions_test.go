@@ -14,6 +14,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/producer"
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -53,9 +54,10 @@ func (s goSide) shop(t testing.TB, check func(body string) outcome) *shop {
 	p.stop = sync.OnceFunc(func() { _ = p.Shutdown() })
 	t.Cleanup(p.stop)
 	p.execute = func() outcome { return rolledBack }
-	await(t, "a first transaction", func() bool { // the client sends heartbeats only to brokers that it has used
+	// The client sends heartbeats only to brokers that it has used.
+	waitfor.Success(t, "a first transaction", func() error {
 		_, err := p.SendMessageInTransaction(t.Context(), primitive.NewMessage("Payments", []byte("hello")))
-		return err == nil
+		return err
 	})
 	return p
 }
@@ -82,8 +84,9 @@ func (s *shop) pay(body string, result outcome, steps ...func()) {
 func (s goSide) awaitEnded(t testing.TB) {
 	t.Helper()
 	const topic = "RMQ_SYS_TRANS_HALF_TOPIC"
-	await(t, "all transactions have ended", func() bool {
-		return progressOf(t, s.address, topic, "CID_RMQ_SYS_TRANS") == holds(t, s.address, topic)
+	waitfor.Equal(t, "transactions that have not ended", 0, func() int64 {
+		ended := progressOf(t, s.address, topic, "CID_RMQ_SYS_TRANS")
+		return holds(t, s.address, topic) - ended
 	})
 }
 
@@ -112,7 +115,7 @@ func (n *node) killAndStart() {
 	n.Helper()
 	n.kill()
 	n.start()
-	await(n, "the broker accepts messages", func() bool {
+	waitfor.True(n, "the broker accepts messages", func() bool {
 		return found(ask(n, n.address, remoting.SendMessageV2, "x", "b", "Started", "c", "TBW102", "e", 0, "f", 0, "g", 1, "h", 0))
 	})
 }
@@ -138,7 +141,7 @@ func TestKillsBetweenStepsOfTransaction(t *testing.T) {
 				p.pay("paid", undecided)
 			case "check":
 				p.pay("paid", undecided)
-				await(t, "a check", checked.Load)
+				waitfor.True(t, "a check", checked.Load)
 			case "commit sent":
 				p.pay("paid", committed)
 			case "commit":
@@ -180,8 +183,9 @@ func TestTransactionsGoToRealBroker(t *testing.T) {
 		p.pay("our commit", committed)
 		p.pay("our rollback", rolledBack)
 		p.pay("open once", undecided)
-		await(t, "two are open", func() bool {
-			return holds(t, side.address, "RMQ_SYS_TRANS_HALF_TOPIC")-holds(t, side.address, "RMQ_SYS_TRANS_OP_HALF_TOPIC") == 2
+		waitfor.Equal(t, "open transactions", 2, func() int64 {
+			begun := holds(t, side.address, "RMQ_SYS_TRANS_HALF_TOPIC")
+			return begun - holds(t, side.address, "RMQ_SYS_TRANS_OP_HALF_TOPIC")
 		})
 	})
 	t.Run("real", func(t *testing.T) {
@@ -197,7 +201,7 @@ func TestTransactionsGoToRealBroker(t *testing.T) {
 		})
 		p.pay("real commit", committed)
 		p.pay("real open", undecided)
-		await(t, "three commits", func() bool { return holds(t, side.address, "Payments") >= 3 })
+		waitfor.AtLeast(t, "commits", 3, func() int64 { return holds(t, side.address, "Payments") })
 	})
 	t.Run("back", func(t *testing.T) {
 		side := ours(t)

@@ -10,6 +10,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/apache/rocketmq-client-go/v2/producer"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/warmlogtest"
 )
 
@@ -43,7 +44,7 @@ func TestGoClientWithTestServer(t *testing.T) {
 	_, err = p.SendSync(t.Context(), primitive.NewMessage("Reminders", []byte("now")))
 	must(t, err)
 	for _, want := range []string{"now", "in two hours"} {
-		if body := <-got; body != want {
+		if body := waitfor.Receive(t, "the message", got); body != want {
 			t.Fatalf("%q, want %q", body, want)
 		}
 		server.Advance(2 * time.Hour)

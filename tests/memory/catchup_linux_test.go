@@ -13,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog/group"
 	"github.com/warmlog/warmlog/internal/backlog"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/schedule"
 )
 
@@ -126,7 +127,7 @@ func TestHeldBatchesKeepNoSharedMemory(t *testing.T) {
 	if c := s.Stats().Cold; peak == 0 || peak > budget || c.Budget != budget {
 		t.Errorf("at most %d bytes: %+v", peak, c)
 	}
-	storetest.Await(t, "the memory is returned", func() bool { return s.Stats().Cold.Memory == 0 })
+	waitfor.Equal(t, "the memory of the read-ahead", 0, func() int64 { return s.Stats().Cold.Memory })
 	must(t, s.Close())
 	off := int64(0)
 	for _, b := range held {
@@ -163,9 +164,9 @@ func deliverColdTimers(t *testing.T) error {
 	scheduler, err = schedule.Open(s, schedule.Options{})
 	must(t, err)
 	defer scheduler.Close()
-	storetest.Await(t, "all timers are delivered", func() bool {
+	waitfor.Equal(t, "delivered timers", timers, func() int64 {
 		end, _ := s.QueueEnd(t.Context(), "t", 0) // the queue is unknown at first
-		return end == timers
+		return end
 	})
 	// The replay of the journal alone reads less than half of the log.
 	if c := s.Stats().Cold; c.DeliveredBytes < log {

@@ -9,6 +9,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/pagecache"
 )
 
@@ -76,7 +77,10 @@ func leaveMark(t *testing.T, path string, off, n int64) (end int64) {
 		must(t, err)
 	}
 	const all = 64 << 20
-	storetest.Await(t, "the read-ahead", func() bool { return p.Resident(f, nil, 0, all).Resident == cachedPages(t, f) })
+	waitfor.Equal(t, "pages that are still being read", 0, func() int64 {
+		resident := p.Resident(f, nil, 0, all).Resident
+		return cachedPages(t, f) - resident
+	})
 	runs, _ := p.Runs(f, nil, 0, all)
 	for _, run := range runs {
 		end = run[1]

@@ -11,6 +11,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/pagecache"
 	"golang.org/x/sys/unix"
@@ -100,7 +101,10 @@ func pullWithKeepCold(t *testing.T) error {
 // awaitHot returns when the store finds resident records: it caches for a while that they were on disk.
 func awaitHot(t *testing.T, s *warmlog.Store, b *getmessage.Batch, off int64) {
 	t.Helper()
-	storetest.Await(t, "resident records are found", func() bool { return !pull(t, s, b, off).Cold })
+	waitfor.State(t, "resident records are found", func() (getmessage.Decision, bool) {
+		d := pull(t, s, b, off)
+		return d, !d.Cold
+	})
 }
 
 // Records that another process made resident are returned as slices of the log. After the first pulls this needs no
@@ -126,9 +130,9 @@ func TestResidentRecordsNeedNoSystemCalls(t *testing.T) {
 		t.Errorf("%d queries", calls)
 	}
 	for off := int64(0); off < messages-64; off = b.NextOffset {
-		storetest.Await(t, "a cached answer", func() bool {
+		waitfor.State(t, "a cached answer", func() (getmessage.Decision, bool) {
 			d := pull(t, s, &b, off)
-			return d.Calls == 0 && d.Source == getmessage.Remembered && d.Age < time.Second
+			return d, d.Calls == 0 && d.Source == getmessage.Remembered && d.Age < time.Second
 		})
 	}
 }
@@ -156,14 +160,14 @@ func evictTail(t *testing.T) error {
 	}
 	b.Release()
 	must(t, s.Checkpoint(context.Background()))
-	storetest.Await(t, "evicted records are found on disk", func() bool {
+	waitfor.State(t, "evicted records are found on disk", func() (getmessage.Decision, bool) {
 		eachFile(t, dir, func(f *os.File, _ int64) {
 			unmap(t, f.Name())
 			must(t, pagecache.Evict(f))
 		}, segments, queueFiles)
 		d := pull(t, s, &b, 0)
 		b.Release()
-		return d.Cold && d.SuggestSlave
+		return d, d.Cold && d.SuggestSlave
 	})
 	produce(500, 100)
 	if d := pull(t, s, &b, 510); d.Cold || d.SuggestSlave {
