@@ -54,8 +54,8 @@ func (c *catchUp) beside(pause time.Duration) {
 	})
 }
 
-// startSlow returns when each reader has made four pulls, so that the store reads ahead for it. From then on the readers
-// hold each batch for a pause. Their pulls are evenly distributed over time.
+// startSlow returns when each reader has made four pulls, so that the store reads ahead for it. From then on the
+// readers hold each batch for a pause. Their pulls are evenly distributed over time.
 func (c *catchUp) startSlow(store *warmlog.Store, readers []backlog.Reader, pause time.Duration) (stop func()) {
 	ctx, cancel := context.WithCancel(c.Context())
 	var started, running sync.WaitGroup

@@ -114,7 +114,12 @@ func (c *catchUp) replayCold(l *backlog.Log, readers []backlog.Reader, perGorout
 
 // figures compares a replay with the rate of its floor.
 func figures(r backlog.Result, floor float64) backlog.Figures {
-	return backlog.Figures{"MB/s": r.Rate(), "floor-MB/s": floor, "of-floor": r.Rate() / floor, "read/delivered": r.Amplification()}
+	return backlog.Figures{
+		"MB/s":           r.Rate(),
+		"floor-MB/s":     floor,
+		"of-floor":       r.Rate() / floor,
+		"read/delivered": r.Amplification(),
+	}
 }
 
 func allQueues(c *catchUp)    { c.dense(1) }

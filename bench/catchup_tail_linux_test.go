@@ -13,8 +13,8 @@ import (
 	"github.com/warmlog/warmlog/message"
 )
 
-// besideTail replays a log of four times the memory limit while a producer and its consumers work at the end of the log.
-// The floor is their latency without the replay.
+// besideTail replays a log of four times the memory limit while a producer and its consumers work at the end of the
+// log. The floor is their latency without the replay.
 func besideTail(c *catchUp) {
 	l := backlog.Write(c, c.shape, scaled[int64](4*smallMemory))
 	tailBytes := scaled[int64](smallMemory / 4)

@@ -28,7 +28,8 @@ func withMemory(b *testing.B, limit int64, body func()) {
 	}
 	defer func() { check(b, group.Remove()) }()
 	pattern := "^" + strings.ReplaceAll(regexp.QuoteMeta(b.Name()), "/", "$/^") + "$"
-	child := exec.Command(os.Args[0], "-test.run=^$", "-test.bench="+pattern, "-test.benchtime=1x", "-test.v", fmt.Sprint("-test.short=", testing.Short()))
+	child := exec.Command(os.Args[0], "-test.run=^$", "-test.bench="+pattern, "-test.benchtime=1x", "-test.v",
+		fmt.Sprint("-test.short=", testing.Short()))
 	child.Env = append(os.Environ(), group.Env(), limitedEnv+"=1", "TMPDIR="+b.TempDir())
 	out, err := child.CombinedOutput()
 	if err != nil {

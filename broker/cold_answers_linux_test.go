@@ -15,8 +15,8 @@ import (
 	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
-// A consumer has a pull for each of many queues, and the disk is faster than its connection. The answers that wait must not
-// reach the memory limit, which would close the connection.
+// A consumer has a pull for each of many queues, and the disk is faster than its connection. The answers that wait must
+// not reach the memory limit, which would close the connection.
 func TestManyColdPullsKeepTheirConnection(t *testing.T) {
 	const pulls = 400
 	o := broker.Options{Dir: t.TempDir()}

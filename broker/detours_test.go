@@ -57,8 +57,8 @@ func (b *backlog) awaitSuggestion(want int64) {
 	waitfor.Equal(b.t, "the suggested broker", want, func() int64 { return b.suggested("billing", 3, 0) })
 }
 
-// wantReturned checks that a slave returns the group billing to the master, without a delay or a long poll. A busy machine
-// can delay some answers, but not all.
+// wantReturned checks that a slave returns the group billing to the master, without a delay or a long poll. A busy
+// machine can delay some answers, but not all.
 func wantReturned(t *testing.T, atSlave client, fields ...any) {
 	t.Helper()
 	const delay = 500 // ms
@@ -66,7 +66,8 @@ func wantReturned(t *testing.T, atSlave client, fields ...any) {
 		began := time.Now()
 		a := atSlave.pull("billing", "Orders", 0, offset, delay, fields...)
 		followed := a.Code == remoting.PullRetryImmediately || a.Code == remoting.PullNotFound
-		if !followed || len(a.Body) > 0 || field(t, a, "suggestWhichBrokerId") != 0 || field(t, a, "nextBeginOffset") != offset {
+		if !followed || len(a.Body) > 0 ||
+			field(t, a, "suggestWhichBrokerId") != 0 || field(t, a, "nextBeginOffset") != offset {
 			t.Fatalf("code %d, %q, fields %v", a.Code, a.Remark, a.Fields)
 		}
 		if time.Since(began) < delay*time.Millisecond {
@@ -92,7 +93,8 @@ func TestConsumerIsNotSentBelowStartOfSlave(t *testing.T) {
 	}
 }
 
-// Whatever the reason of a refusal, the consumer returns at once and stays at the master, until the refusal has expired.
+// Whatever the reason of a refusal, the consumer returns at once and stays at the master, until the refusal has
+// expired.
 func TestRefusedConsumerStaysAtMaster(t *testing.T) {
 	t.Parallel()
 	for name, row := range map[string]struct {
@@ -139,7 +141,8 @@ func TestRefusedConsumerStaysAtMaster(t *testing.T) {
 func TestConsumerBeyondQueueOfSlaveReturns(t *testing.T) {
 	t.Parallel()
 	b := newBacklog(t)
-	wantCode(t, b.atMaster.ask(remoting.UpdateAndCreateTopic, "", "topic", "Orders", "defaultTopic", "TBW102", "readQueueNums", 5, "writeQueueNums", 5, "perm", 6), remoting.Success)
+	wantCode(t, b.atMaster.ask(remoting.UpdateAndCreateTopic, "", "topic", "Orders", "defaultTopic", "TBW102",
+		"readQueueNums", 5, "writeQueueNums", 5, "perm", 6), remoting.Success)
 	atSlave := connect(t, b.addSlave(b.options(t.TempDir(), 1)))
 	wantReturned(t, atSlave, "queueId", 4)
 	b.awaitSuggestion(0)
@@ -185,7 +188,11 @@ func TestMasterInfersRefusalOfOlderSlave(t *testing.T) {
 	store, err := warmlog.Open(t.TempDir(), warmlog.Options{SegmentSize: 1 << 20, Role: getmessage.Slave})
 	must(t, err)
 	defer func() { must(t, store.Close()) }()
-	node, err := replication.Start(store, replication.Options{Cluster: "DefaultCluster/broker-a", Name: "broker-1", Master: replication.At(*b.ha.Load())})
+	node, err := replication.Start(store, replication.Options{
+		Cluster: "DefaultCluster/broker-a",
+		Name:    "broker-1",
+		Master:  replication.At(*b.ha.Load()),
+	})
 	must(t, err)
 	defer func() { must(t, node.Close()) }()
 	node.SetDocument(replication.Document{Name: "about/1", Data: []byte(`{"read":true}`)})

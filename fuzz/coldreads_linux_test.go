@@ -17,8 +17,9 @@ import (
 	"github.com/warmlog/warmlog/pagecache"
 )
 
-// FuzzColdReads reads a slave from disk between truncations and deletions. After a truncation, records of the same sizes take
-// the places of the old ones, so that only their bodies differ. steps has two bytes for each step: its kind and an argument.
+// FuzzColdReads reads a slave from disk between truncations and deletions. After a truncation, records of the same
+// sizes take the places of the old ones, so that only their bodies differ. steps has two bytes for each step: its kind
+// and an argument.
 func FuzzColdReads(f *testing.F) {
 	f.Add([]byte{0, 200, 4, 3, 1, 20, 4, 200, 6, 0, 1, 128, 6, 0, 7, 100, 1, 0, 7, 100, 2, 0, 7, 0}, uint8(1))
 	random := rand.NewChaCha8([32]byte{2})
@@ -30,10 +31,16 @@ func FuzzColdReads(f *testing.F) {
 	f.Fuzz(func(t *testing.T, steps []byte, segment uint8) {
 		size := []int64{200_000, 1 << 20, 1<<20 + 4097}[segment%3]
 		// Flushed records are not written through a mapping, which would keep them resident.
-		o := warmlog.Options{Role: getmessage.Slave, Durability: warmlog.Flushed, SegmentSize: size, NoIndex: true, ReadAheadBytes: 6 << 20}
+		o := warmlog.Options{
+			Role:           getmessage.Slave,
+			Durability:     warmlog.Flushed,
+			SegmentSize:    size,
+			NoIndex:        true,
+			ReadAheadBytes: 6 << 20,
+		}
 		synctest.Test(t, func(t *testing.T) {
 			s := coldSlave{t: t, store: storetest.Create(t, t.TempDir(), o)}
-			s.store.Replica().SetVisibleLimit(math.MaxInt64)
+			storetest.Must(t, s.store.Replica().SetVisibleLimit(math.MaxInt64))
 			s.append(slices.Repeat([]int{3000}, 400))
 			for i := 0; i+1 < min(len(steps), 60); i += 2 {
 				s.step(steps[i]%8, int32(steps[i]/8%2), int(steps[i+1]))
@@ -93,7 +100,8 @@ func (s *coldSlave) append(sizes []int) {
 	start, segment := s.store.Stats().Written, s.store.SegmentSize()
 	for _, size := range sizes {
 		n := len(s.records)
-		m := message.Message{Topic: "t", QueueID: int32(n % 2), BornHost: storetest.Host, Body: bytes.Repeat([]byte{s.version}, size)}
+		body := bytes.Repeat([]byte{s.version}, size)
+		m := message.Message{Topic: "t", QueueID: int32(n % 2), BornHost: storetest.Host, Body: body}
 		record := message.AppendRecord(nil, &m, storetest.Host, false)
 		if left := segment - (start+int64(len(raw)))%segment; int64(len(record)+message.BlankSize) > left {
 			blank := make([]byte, left)
@@ -124,7 +132,7 @@ func (s *coldSlave) replace(first int) {
 		sizes = append(sizes, len(v.Body()))
 	}
 	storetest.Must(s.t, s.store.Replica().Truncate(s.t.Context(), s.records[first].PhysicalOffset()))
-	s.store.Replica().SetVisibleLimit(math.MaxInt64)
+	storetest.Must(s.t, s.store.Replica().SetVisibleLimit(math.MaxInt64))
 	s.records = s.records[:first]
 	s.version++
 	s.append(sizes)
@@ -135,7 +143,8 @@ func (s *coldSlave) pull(queue int32, times int) {
 	defer b.Release()
 	for range times {
 		first, _ := s.store.Bounds()
-		storetest.Must(s.t, s.store.Get(s.t.Context(), &getmessage.Request{Topic: "t", QueueID: queue, Offset: s.next[queue]}, &b))
+		req := getmessage.Request{Topic: "t", QueueID: queue, Offset: s.next[queue]}
+		storetest.Must(s.t, s.store.Get(s.t.Context(), &req, &b))
 		if len(b.Corrupt) > 0 {
 			s.t.Fatal(b.Corrupt)
 		}
@@ -150,6 +159,7 @@ func (s *coldSlave) pull(queue int32, times int) {
 func (s *coldSlave) compare(v *message.View, first int64) {
 	want := s.records[2*v.QueueOffset()+int64(v.QueueID())]
 	if !bytes.Equal(v.Raw(), want.Raw()) || v.PhysicalOffset() < first {
-		s.t.Fatalf("the record at %d has version %d, want %d; the log begins at %d", v.PhysicalOffset(), v.Body()[0], want.Body()[0], first)
+		s.t.Fatalf("the record at %d has version %d, want %d; the log begins at %d",
+			v.PhysicalOffset(), v.Body()[0], want.Body()[0], first)
 	}
 }

@@ -126,7 +126,9 @@ func TestEvictedLogIsShownCold(t *testing.T) {
 	pulled, _ := total(t, h, `pulled_bytes_total{residency="cold"}`)
 	cold := s.Stats().Cold
 	expect(t, h, map[string]float64{
-		"cold_delivered_bytes_total": pulled, "cold_read_bytes_total": float64(cold.ReadBytes), "read_ahead_budget_bytes": float64(cold.Budget),
+		"cold_delivered_bytes_total": pulled,
+		"cold_read_bytes_total":      float64(cold.ReadBytes),
+		"read_ahead_budget_bytes":    float64(cold.Budget),
 	})
 	if reads, _ := total(t, h, "cold_read_duration_seconds_count"); reads == 0 {
 		t.Error("no cold read was counted")

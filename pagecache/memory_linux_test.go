@@ -31,8 +31,11 @@ func TestCgroupLimits(t *testing.T) {
 		"v1, own group":               {"5:cpu:/x\n4:memory:/a\n0::/y\n", map[string]string{v1 + "a/memory.limit_in_bytes": "104857600", v1 + "memory.limit_in_bytes": noLimitV1}, 100, "cgroup v1 /a", -1, ""},
 		"v1, container with a path":   {"4:memory:/docker/1\n", map[string]string{v1 + "memory.limit_in_bytes": "104857600"}, 100, "cgroup v1 /", -1, ""},
 		"v1, no limit of old kernels": {"4:memory:/a\n", map[string]string{v1 + "a/memory.limit_in_bytes": "18446744073709551615"}, 1000, "", 0, ""},
-		"v1, hidden parent": {"4:memory:/pod/1\n", map[string]string{v1 + "memory.limit_in_bytes": "209715200", v1 + "memory.usage_in_bytes": "4096",
-			v1 + "memory.stat": "cache 1\nhierarchical_memory_limit 104857600\n"}, 100, "cgroup v1 /", 4096, ""},
+		"v1, hidden parent": {"4:memory:/pod/1\n", map[string]string{
+			v1 + "memory.limit_in_bytes": "209715200",
+			v1 + "memory.usage_in_bytes": "4096",
+			v1 + "memory.stat":           "cache 1\nhierarchical_memory_limit 104857600\n",
+		}, 100, "cgroup v1 /", 4096, ""},
 		"v1, visible parent": {"4:memory:/a/b\n", map[string]string{v1 + "a/memory.limit_in_bytes": "104857600",
 			v1 + "a/b/memory.stat": "hierarchical_memory_limit 104857600\n"}, 100, "cgroup v1 /a", -1, ""},
 		"no cgroups": {"", nil, 1000, "", 0, ""},

@@ -37,7 +37,8 @@ func TestDemoShowsTheDecision(t *testing.T) {
 
 // smallDemo runs a demo with a backlog of 6 MiB and a tail of 3 MiB.
 func smallDemo(t *testing.T, dir string) (d demoJSON, text string) {
-	d = lines[demoJSON](t, good(t, "demo", "--json", "--dir", dir, "--messages", "2301", "--body", "4000", "--memory", "3145728"))[0]
+	d = lines[demoJSON](t, good(t, "demo", "--json", "--dir", dir,
+		"--messages", "2301", "--body", "4000", "--memory", "3145728"))[0]
 	var out strings.Builder
 	d.print(&out)
 	return d, out.String()
@@ -71,7 +72,8 @@ func TestDemoConsumerCatchesUpAtTheSlaveAndReturns(t *testing.T) {
 		if backlog := d.Cache[demoMaster].Backlog; backlog.Resident > backlog.Pages/10 {
 			t.Errorf("the master has cached the backlog:\n%s", text)
 		}
-		if visited(near) != "master" || visited(far) != "master slave master" || strings.Count(text, "the tail stayed resident") != 2 {
+		if visited(near) != "master" || visited(far) != "master slave master" ||
+			strings.Count(text, "the tail stayed resident") != 2 {
 			return fmt.Errorf("the tail was not resident:\n%s", text)
 		}
 		return nil
@@ -93,13 +95,15 @@ func TestDemoOnTmpfsDecidesByDistance(t *testing.T) {
 		t.Skip("/dev/shm is too small")
 	}
 	d, text := smallDemo(t, dir)
-	if d.Policy != "distance" || visited(d.Read[1]) != "master slave master" || strings.Contains(text, "kernel") || strings.Contains(text, "from disk") {
+	if d.Policy != "distance" || visited(d.Read[1]) != "master slave master" ||
+		strings.Contains(text, "kernel") || strings.Contains(text, "from disk") {
 		t.Error(text)
 	}
 }
 
 func TestDemoClaimsOnlyWhatItMeasured(t *testing.T) {
-	if policy, note := demoPolicy(pagecache.Count{Pages: 10}); policy != getmessage.Distance || !strings.Contains(note, "unknown") {
+	policy, note := demoPolicy(pagecache.Count{Pages: 10})
+	if policy != getmessage.Distance || !strings.Contains(note, "unknown") {
 		t.Errorf("unknown residency: %v, %q", policy, note)
 	}
 	for _, cache := range [][]demoCacheJSON{nil, {{Tail: demoPagesJSON{Pages: 10, Resident: 9}}}} {

@@ -213,7 +213,10 @@ func TestPagesOfAPartlyResidentRegionAreCached(t *testing.T) {
 		for range 2 * maxAge {
 			step()
 		}
-		for n, want := range map[int64]pagecache.Presence{pageSize: pagecache.InMemory, pageSize + 1: pagecache.Unknown} {
+		for n, want := range map[int64]pagecache.Presence{
+			pageSize:     pagecache.InMemory,
+			pageSize + 1: pagecache.Unknown,
+		} {
 			if got, _ := f.Lookup(pageSize, n); got != want {
 				t.Errorf("%d bytes of the second page: %v, want %v", n, got, want)
 			}

@@ -17,7 +17,10 @@ func TestQueuesAndGroupsShareOneScan(t *testing.T) {
 	for _, c := range []struct {
 		queues, groups int
 		size           int64
-	}{{1, 1, recordSize}, {8, 1, recordSize}, {64, 1, recordSize}, {1000, 1, recordSize}, {8, 4, recordSize}, {64, 1, 64 << 10}} {
+	}{
+		{1, 1, recordSize}, {8, 1, recordSize}, {64, 1, recordSize}, {1000, 1, recordSize},
+		{8, 4, recordSize}, {64, 1, 64 << 10},
+	} {
 		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
 			simulate(t, volume, 24*mib, func(t *testing.T, s *simulation) {
 				s.fill(c.queues, c.size, 72*mib)
@@ -58,7 +61,8 @@ func TestRemoteReadersStayTogetherOnASlowDisk(t *testing.T) {
 	})
 }
 
-// The first pass keeps little, because new memory is as slow as this disk. The second one shows that it is worth keeping.
+// The first pass keeps little, because new memory is as slow as this disk. The second one shows that it is worth
+// keeping.
 func TestQueuesThatAreReadOneAfterTheOtherShareLaterPasses(t *testing.T) {
 	simulate(t, ssd, 96*mib, func(t *testing.T, s *simulation) {
 		s.fill(8, recordSize, 64*mib)
@@ -110,7 +114,12 @@ func TestOneGoroutineServesManyQueues(t *testing.T) {
 
 // The same reader scans on one disk, and makes exact reads on another.
 func TestSparseReaderFollowsTheCostsOfItsDisk(t *testing.T) {
-	for name, d := range map[string]device{"SSD": ssd, "volume": volume, "few requests": {300, 125 * mib}, "few bytes": {50_000, 20 * mib}} {
+	for name, d := range map[string]device{
+		"SSD":          ssd,
+		"volume":       volume,
+		"few requests": {300, 125 * mib},
+		"few bytes":    {50_000, 20 * mib},
+	} {
 		for _, c := range []struct {
 			queues int
 			filter Filter

@@ -8,8 +8,9 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 )
 
-// FuzzReads appends records that end around the edges of sectors, blocks and segments. It truncates the log while reads are in
-// flight. Each record must have the bytes of the current file. steps has two bytes for each step: its kind and an argument.
+// FuzzReads appends records that end around the edges of sectors, blocks and segments. It truncates the log while reads
+// are in flight. Each record must have the bytes of the current file. steps has two bytes for each step: its kind and
+// an argument.
 func FuzzReads(f *testing.F) {
 	random := rand.NewChaCha8([32]byte{1})
 	for i := range uint8(24) {

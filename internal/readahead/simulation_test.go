@@ -14,8 +14,8 @@ import (
 	"github.com/warmlog/warmlog/pagecache"
 )
 
-// The decisions of the cache depend on time. These tests simulate disk and time, so that they do not depend on the machine.
-// tests/memory has the tests with real files.
+// The decisions of the cache depend on time. These tests simulate disk and time, so that they do not depend on the
+// machine. tests/memory has the tests with real files.
 
 const (
 	mib        = 1 << 20

@@ -432,8 +432,14 @@ func TestLeaseUsesTLSAndAPassword(t *testing.T) {
 
 	a := newNodeWith(t, "a", etcdlease.Options{Endpoints: []string{n.address}, TLS: &tls.Config{RootCAs: trusted}, Username: "root", Password: "secret"})
 	term := a.lead()
-	// etcd restores tokens from the entries of its log that are not in its database yet. Defragment commits the database.
-	admin, err := clientv3.New(clientv3.Config{Endpoints: []string{s.Address}, Username: "root", Password: "secret", Logger: zap.NewNop()})
+	// etcd restores tokens from the entries of its log that are not in its database yet. Defragment commits the
+	// database.
+	admin, err := clientv3.New(clientv3.Config{
+		Endpoints: []string{s.Address},
+		Username:  "root",
+		Password:  "secret",
+		Logger:    zap.NewNop(),
+	})
 	must(t, err)
 	defer admin.Close()
 	_, err = admin.Defragment(context.Background(), s.Address)

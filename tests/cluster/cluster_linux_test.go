@@ -232,8 +232,8 @@ func (c *cluster) caughtUp() {
 	})
 }
 
-// archiveSaved waits until all nodes have the progress of the archive in their files. Until then it is lost if all nodes
-// are killed, and no client commits it again.
+// archiveSaved waits until all nodes have the progress of the archive in their files. Until then it is lost if all
+// nodes are killed, and no client commits it again.
 func (c *cluster) archiveSaved() {
 	c.t.Helper()
 	for _, n := range c.nodes {

@@ -245,11 +245,12 @@ func (r *chance) run(steps int) {
 	recovered()
 }
 
-// defaultSeed chooses short faults for both kinds of cluster. They include a kill of each node, a frozen disk, a power cut
-// and lost packets.
+// defaultSeed chooses short faults for both kinds of cluster. They include a kill of each node, a frozen disk, a power
+// cut and lost packets.
 const defaultSeed = 5948
 
-// randomOf returns the random numbers of a round, and logs their seed. Seeds count up from WARMLOG_CRASH_SEED or defaultSeed.
+// randomOf returns the random numbers of a round, and logs their seed. Seeds count up from WARMLOG_CRASH_SEED or
+// defaultSeed.
 func randomOf(t *testing.T, round int) *rand.Rand {
 	t.Helper()
 	seed, err := strconv.ParseUint(os.Getenv("WARMLOG_CRASH_SEED"), 10, 64)

@@ -108,8 +108,8 @@ func TestDiskLevelsPerFileSystem(t *testing.T) {
 	t.Parallel()
 	never := storetest.StuckAt("orders", 0, map[string]int64{"stuck": 0})
 	d := newSplitDisks(t, warmlog.Written, warmlog.Retention{WarnAbove: 75, DeleteAbove: 85, RefuseAbove: 90, KeepUnread: true, Readers: never})
-	// Several segments, kept because of the unread messages. The store creates the next one in the background, which takes
-	// 2 % of the disk. So the test waits for it, and its later messages fit into the rest of the current one.
+	// Several segments, kept because of the unread messages. The store creates the next one in the background, which
+	// takes 2 % of the disk. So the test waits for it, and its later messages fit into the rest of the current one.
 	const nextSegment = 3 << 20
 	for d.s.Replica().Ends().Written < nextSegment-64<<10 {
 		must(t, d.append())

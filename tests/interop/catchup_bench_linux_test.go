@@ -56,7 +56,8 @@ func BenchmarkCatchUpBroker(b *testing.B) {
 	backlog.ReportMedians(b, func() backlog.Figures {
 		ownNames, realNames, port := named(b), named(b), ports(b)
 		ours := c.ownBroker(ownNames, consumer(ownNames))
-		startReal(b, real.console, port, realNames, c.log.Dir, "mappedFileSizeCommitLog=1073741824", "slaveReadEnable=false")
+		startReal(b, real.console, port, realNames, c.log.Dir,
+			"mappedFileSizeCommitLog=1073741824", "slaveReadEnable=false")
 		c.createTopic(realNames, local(port))
 		f := c.against(ours, fmt.Sprint(port), consumer(realNames))
 		f["msg/s"] = perMB * ours.Rate()
@@ -107,7 +108,8 @@ func (c *comparison) createTopic(names, broker string) {
 	queues := len(c.log.Ends)
 	waitfor.True(c, "the topic has a route", func() bool {
 		ask(c, broker, remoting.UpdateAndCreateTopic, "", "topic", backlog.Topic, "defaultTopic", "TBW102",
-			"readQueueNums", queues, "writeQueueNums", queues, "perm", 6, "topicFilterType", "SINGLE_TAG", "order", false)
+			"readQueueNums", queues, "writeQueueNums", queues, "perm", 6,
+			"topicFilterType", "SINGLE_TAG", "order", false)
 		return ask(c, names, remoting.GetRouteByTopic, "", "topic", backlog.Topic).Code == remoting.Success
 	})
 }

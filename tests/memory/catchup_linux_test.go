@@ -20,8 +20,8 @@ import (
 // sharedLog is small enough to be kept whole, so that the counts do not depend on how the readers are scheduled.
 const sharedLog = 12 << 20
 
-// readOnce returns an error unless a store has read its log about once, for ten or more messages a request. That can fail on a
-// machine that stalls for seconds.
+// readOnce returns an error unless a store has read its log about once, for ten or more messages a request. That can
+// fail on a machine that stalls for seconds.
 func readOnce(s *warmlog.Store, log, messages int64) error {
 	if c := s.Stats().Cold; c.DeliveredBytes < log/2 || c.ReadBytes > log*13/10 || c.Reads > messages/10 {
 		return fmt.Errorf("%d messages in %d bytes: %+v", messages, log, c)
@@ -36,7 +36,8 @@ func TestAllKindsOfReadersShareTheirReads(t *testing.T) {
 		messages += n
 	}
 	type replay func(t *testing.T, s *warmlog.Store, r backlog.Reader)
-	for name, read := range map[string]replay{"Pull": pullAll, "Follow": followAll, "Messages": iterateAll, "group": leaseAll} {
+	replays := map[string]replay{"Pull": pullAll, "Follow": followAll, "Messages": iterateAll, "group": leaseAll}
+	for name, read := range replays {
 		t.Run(name, func(t *testing.T) {
 			storetest.Retry(t, func(t *testing.T) (err error) {
 				l.Cold(t, func(s *warmlog.Store) {
@@ -101,7 +102,9 @@ func TestGroupsReadTheDiskOnce(t *testing.T) {
 	}
 	storetest.Retry(t, func(t *testing.T) (err error) {
 		l.Cold(t, func(s *warmlog.Store) {
-			r := backlog.Disk{}.Measure(t, os.Getpid(), func() backlog.Result { return backlog.Replay(t, s, readers, 1, time.Hour) })
+			r := backlog.Disk{}.Measure(t, os.Getpid(), func() backlog.Result {
+				return backlog.Replay(t, s, readers, 1, time.Hour)
+			})
 			if r.Delivered != 4*l.Bytes || r.Read > l.Bytes*13/10 {
 				err = fmt.Errorf("a log of %d bytes: %+v", l.Bytes, r)
 			}
@@ -145,7 +148,8 @@ func deliverColdTimers(t *testing.T) error {
 	const timers = 4000
 	var skipped atomic.Int64
 	dir, random := t.TempDir(), rand.New(rand.NewPCG(1, 2))
-	o := warmlog.Options{SegmentSize: 2 << 20, Clock: func() time.Time { return time.Now().Add(time.Duration(skipped.Load())) }}
+	clock := func() time.Time { return time.Now().Add(time.Duration(skipped.Load())) }
+	o := warmlog.Options{SegmentSize: 2 << 20, Clock: clock}
 	s := open(t, dir, o)
 	scheduler, err := schedule.Open(s, schedule.Options{})
 	must(t, err)

@@ -44,7 +44,9 @@ func (l coldBacklog) scatteredGaps(size int64) (gaps [][2]int64) {
 func suggestsSlave(d getmessage.Decision) bool { return d.SuggestSlave }
 
 func TestScatteredEvictionsDoNotMoveAConsumer(t *testing.T) {
-	for _, c := range []struct{ queues, body, gapPages int }{{1, 1000, 1}, {8, 1000, 1}, {8, 1000, 16}, {64, 1000, 1}, {4, 64 << 10, 1}} {
+	for _, c := range []struct{ queues, body, gapPages int }{
+		{1, 1000, 1}, {8, 1000, 1}, {8, 1000, 16}, {64, 1000, 1}, {4, 64 << 10, 1},
+	} {
 		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
 			l := newBacklog(t, t.TempDir(), 8<<20, c.queues, c.body)
 			hybrid, residency := l.openCold(t, getmessage.Hybrid), l.openCold(t, getmessage.Residency)

@@ -121,11 +121,15 @@ func TestReadsOfOtherProgramsStartNoReadAhead(t *testing.T) {
 				t.Skip(err)
 			}
 			defer direct.Close()
-			inOrder(t, func(b []byte, off int64) (int, error) { return s.Prober().ReadDirect(l.segment, direct, nil, b, off) })
+			inOrder(t, func(b []byte, off int64) (int, error) {
+				return s.Prober().ReadDirect(l.segment, direct, nil, b, off)
+			})
 		},
 	}
 	for name, read := range readers {
-		for _, c := range []struct{ off, n int64 }{{0, 1}, {0, 200 << 10}, {3<<20 + 5000, 20 << 10}, {0, 3500 << 10}, {1 << 20, 8 << 20}} {
+		for _, c := range []struct{ off, n int64 }{
+			{0, 1}, {0, 200 << 10}, {3<<20 + 5000, 20 << 10}, {0, 3500 << 10}, {1 << 20, 8 << 20},
+		} {
 			t.Run(fmt.Sprintf("%s after %d bytes at %d", name, c.n, c.off), func(t *testing.T) {
 				s := l.openCold(t, getmessage.Hybrid)
 				end := leaveMark(t, l.segment.Name(), c.off, c.n)
