@@ -90,7 +90,7 @@ func messagesOf(t *testing.T, dir string, logMin int64) []fixtures.Message {
 		}
 	}
 	if _, err := os.Stat(path); err != nil {
-		t.Skip("this store has no manifest of messages")
+		t.Skip("skipped by design: this store has no manifest of messages")
 	}
 	all := fixtures.Lines[fixtures.Message](t, path)
 	return slices.DeleteFunc(all, func(m fixtures.Message) bool { return m.Status != "" || m.PhysicalOffset < logMin })
@@ -199,11 +199,11 @@ func TestAnswersOfRealStores(t *testing.T) {
 	corpora(t, func(t *testing.T, dir string) {
 		path := filepath.Join(dir, "answers.jsonl")
 		if _, err := os.Stat(path); err != nil {
-			t.Skip("this store has no manifest of answers")
+			t.Skip("skipped by design: this store has no manifest of answers")
 		}
 		kind, role := shapeOf(t, dir).Kind, getmessage.Master
 		if kind == "behind" {
-			t.Skip("the real store gives less than its log holds")
+			t.Skip("skipped by design: the real store gives less than its log holds")
 		}
 		if kind == "slave" {
 			role = getmessage.Slave
@@ -280,7 +280,7 @@ func TestSearchByTimeOfRealStores(t *testing.T) {
 			var times []int64
 			for v, err := range store.Messages(ctx, q.Topic, q.ID, 0) {
 				if err != nil {
-					t.Skip("a corrupt store")
+					t.Skip("skipped by design: the store is corrupt")
 				}
 				times = append(times, v.StoreTimestamp())
 			}

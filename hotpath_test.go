@@ -47,7 +47,7 @@ const hotLoopEnv = "WARMLOG_TEST_HOT_LOOP"
 func TestHotLoopChild(t *testing.T) {
 	dir := os.Getenv(hotLoopEnv)
 	if dir == "" {
-		t.Skip("only a child runs this")
+		t.Skip("skipped by design: runs only as the child process of another test")
 	}
 	runtime.LockOSThread() // strace then shows one thread
 	store := storetest.Open(t, dir, warmlog.Options{})
@@ -65,11 +65,11 @@ var schedulerCall = regexp.MustCompile(`^(futex|sched_yield|nanosleep)\(|^write\
 
 func TestHotGetMakesNoSystemCall(t *testing.T) {
 	if storetest.RaceDetector {
-		t.Skip("the race detector makes system calls of its own")
+		t.Skip("needs a build without the race detector: it makes system calls of its own")
 	}
 	strace, err := exec.LookPath("strace")
 	if err != nil {
-		t.Skip("strace is not installed:", err)
+		t.Skip("needs strace in PATH")
 	}
 	dir := filepath.Join(fixtures.Unpack(t, "5.3.3-clean"), "store")
 	storetest.LockFiles(t, dir)
@@ -79,7 +79,7 @@ func TestHotGetMakesNoSystemCall(t *testing.T) {
 	cmd.Env = append(os.Environ(), hotLoopEnv+"="+dir, "GODEBUG=asyncpreemptoff=1", "GOGC=off")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		if strings.Contains(string(out), "ptrace") {
-			t.Skipf("tracing is not allowed here: %s", out)
+			t.Skipf("needs permission to use ptrace: %s", out)
 		}
 		t.Fatalf("%v: %s", err, out)
 	}

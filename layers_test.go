@@ -39,7 +39,7 @@ func layerOf(path string) int {
 func TestPackagesImportLowerLayersOnly(t *testing.T) {
 	goTool, err := exec.LookPath("go")
 	if err != nil {
-		t.Skip("the go command is not there to list imports:", err)
+		t.Skip("needs go in PATH")
 	}
 	out, err := exec.Command(goTool, "list", "-f", `{{$p := .ImportPath}}{{range .Imports}}{{$p}} {{.}}{{"\n"}}{{end}}`, "./...").Output()
 	if err != nil {

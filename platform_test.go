@@ -35,7 +35,7 @@ func platformErrors(t *testing.T, platform string) (wrong []string) {
 	t.Helper()
 	tool, err := exec.LookPath("go")
 	if err != nil {
-		t.Skip("there is no go tool here")
+		t.Skip("needs go in PATH")
 	}
 	goos, goarch, _ := strings.Cut(platform, "/")
 	c := exec.Command(tool, "list", "-deps", "-test", "-json=Dir,ImportPath,GoFiles,ImportMap,Module", "./...")
@@ -169,6 +169,6 @@ func TestUnsupportedPlatformsAreRefused(t *testing.T) {
 
 func skipSlowTypes(t *testing.T) {
 	if storetest.RaceDetector {
-		t.Skip("the race detector makes it six times slower, and there is nothing to find: ./check runs it without")
+		t.Skip("needs a build without the race detector: it makes the test six times slower")
 	}
 }

@@ -387,7 +387,7 @@ func TestCurrentSegmentExpires(t *testing.T) {
 
 func TestMaxBytesIgnoresTheRestOfRolledSegments(t *testing.T) {
 	if runtime.GOOS != "linux" {
-		t.Skip("holes are known on Linux only")
+		t.Skip("needs Linux")
 	}
 	c := newTestClock()
 	s := storetest.Create(t, t.TempDir(), warmlog.Options{SegmentSize: 8 << 20, Clock: c.now})

@@ -99,7 +99,7 @@ func (c *catchUp) openDirect(path string) (direct *os.File, align int64) {
 	defer f.Close()
 	direct, err = storetest.Prober(c).OpenDirect(f)
 	if err != nil {
-		c.Skip("the floor needs direct reads: ", err)
+		c.Skip("needs a file system with direct I/O:", err)
 	}
 	if _, err := direct.ReadAt(pagecache.Aligned(pagecache.Sector), pagecache.Sector); err != nil {
 		return direct, pagecache.DirectAlign

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/internal/memgroup"
+	"github.com/warmlog/warmlog/internal/storetest"
 )
 
 // limitedEnv is set in a child process of withMemory.
@@ -24,7 +25,7 @@ func withMemory(b *testing.B, limit int64, body func()) {
 	}
 	group, err := memgroup.New(limit)
 	if err != nil {
-		b.Skip("a memory limit needs root and cgroups: ", err)
+		b.Skip("needs root and cgroups:", err)
 	}
 	defer func() { check(b, group.Remove()) }()
 	pattern := "^" + strings.ReplaceAll(regexp.QuoteMeta(b.Name()), "/", "$/^") + "$"
@@ -37,7 +38,7 @@ func withMemory(b *testing.B, limit int64, body func()) {
 	}
 	result := regexp.MustCompile(`(?m)^Benchmark\S+ *\t +1\t(.*)$`).FindSubmatch(out)
 	if result == nil {
-		b.Skipf("%s", out)
+		storetest.SkipLikeChild(b, out)
 	}
 	b.ReportMetric(0, "ns/op")
 	for fields := strings.Fields(string(result[1])); len(fields) >= 2; fields = fields[2:] {

@@ -72,7 +72,7 @@ func BenchmarkOpenUnused(b *testing.B) {
 // reads 256 MiB and verifies checksums.
 func BenchmarkOpenKilled(b *testing.B) {
 	if testing.Short() {
-		b.Skip("takes more than a minute")
+		b.Skip("skipped by -short")
 	}
 	s := &logStore{dir: b.TempDir()}
 	inTurns(b, 1, func() time.Duration {

@@ -29,7 +29,7 @@ func BenchmarkResidency(b *testing.B) {
 	mapping := mapWhole(b, f.Name())
 	p := pagecache.NewProber(dir)
 	if !p.Known() {
-		b.Skip(p)
+		b.Skip("needs a file system that reports page residency:", p)
 	}
 	for _, pages := range []int64{1, 16, 256, most} {
 		b.Run(fmt.Sprintf("pages=%d", pages), func(b *testing.B) {

@@ -20,7 +20,7 @@ const brokerVariable = "WARMLOG_TEST_BROKER"
 func TestServe(t *testing.T) {
 	var o broker.Options
 	if json.Unmarshal([]byte(os.Getenv(brokerVariable)), &o) != nil {
-		t.Skip("helper process of other tests")
+		t.Skip("skipped by design: runs only as the child process of another test")
 	}
 	b := begin(t, o)
 	fmt.Fprintln(os.NewFile(3, "pipe"), b.Address(), b.Node().Address())

@@ -313,7 +313,7 @@ func TestRoutingByPolicy(t *testing.T) {
 			master := begin(t, o)
 			defer func() { must(t, master.Close()) }()
 			if p := master.Store().Prober(); by.policy == getmessage.Hybrid && !p.Known() {
-				t.Skip("page residency unavailable: ", p)
+				t.Skip("needs a file system that reports page residency:", p)
 			}
 			g.lead(master)
 			slave := g.begin(t.TempDir(), 1)

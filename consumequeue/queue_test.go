@@ -229,7 +229,7 @@ func TestFullDisk(t *testing.T) {
 	ctx := context.Background()
 	dir := t.TempDir()
 	if out, err := exec.Command("mount", "-t", "tmpfs", "-o", "size=64k", "tmpfs", dir).CombinedOutput(); err != nil {
-		t.Skipf("no small file system: %v: %s", err, out)
+		t.Skipf("needs root: cannot mount a tmpfs: %v: %s", err, out)
 	}
 	t.Cleanup(func() { storetest.Must(t, exec.Command("umount", "-l", dir).Run()) })
 	fill := func(name string) {

@@ -23,7 +23,7 @@ var must = storetest.Must
 
 func build(t *testing.T, name string) string {
 	if _, err := exec.LookPath("go"); err != nil {
-		t.Skip("the go command is missing:", err)
+		t.Skip("needs go in PATH")
 	}
 	program := filepath.Join(t.TempDir(), name)
 	if out, err := exec.Command("go", "build", "-buildvcs=false", "-ldflags=-s -w", "-o", program, "./"+name).CombinedOutput(); err != nil {

@@ -35,7 +35,7 @@ const tracedFrames = 100
 func TestFramesChild(t *testing.T) {
 	network := os.Getenv(framesEnv)
 	if network == "" {
-		t.Skip("only a child runs this")
+		t.Skip("skipped by design: runs only as the child process of another test")
 	}
 	l := newFileLog(t, 32, 200, scattered)
 	ours, peer := connected(t, network)
@@ -57,7 +57,7 @@ func TestFramesChild(t *testing.T) {
 func TestFrameIsOneSystemCall(t *testing.T) {
 	strace, err := exec.LookPath("strace")
 	if err != nil {
-		t.Skip("strace is not installed:", err)
+		t.Skip("needs strace in PATH")
 	}
 	eachNetwork(t, func(t *testing.T, network string) {
 		trace := filepath.Join(t.TempDir(), "trace")
@@ -66,7 +66,7 @@ func TestFrameIsOneSystemCall(t *testing.T) {
 		cmd.Env = append(os.Environ(), framesEnv+"="+network)
 		if out, err := cmd.CombinedOutput(); err != nil {
 			if strings.Contains(string(out), "ptrace") {
-				t.Skipf("tracing is not allowed here: %s", out)
+				t.Skipf("needs permission to use ptrace: %s", out)
 			}
 			t.Fatalf("%v: %s", err, out)
 		}

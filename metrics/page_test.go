@@ -58,7 +58,7 @@ func (b *browser) call(method string, params map[string]any) result {
 func browse(t *testing.T, url string) *browser {
 	chromium, err := exec.LookPath("chromium")
 	if err != nil {
-		t.Skip(err)
+		t.Skip("needs chromium in PATH")
 	}
 	home, err := os.MkdirTemp("/tmp", "page") // short enough for the path of a socket
 	storetest.Must(t, err)

@@ -62,7 +62,7 @@ func lock(t *testing.T, f *os.File, off, n int64) {
 	t.Cleanup(func() { must(t, unix.Munmap(b)) })
 	must(t, unix.Madvise(b, unix.MADV_RANDOM))
 	if err := unix.Mlock(b); err != nil {
-		t.Skip("pages cannot be locked here: ", err)
+		t.Skip("needs permission to lock pages (ulimit -l):", err)
 	}
 }
 
@@ -136,7 +136,8 @@ func TestResidencyReportsResidentPages(t *testing.T) {
 func checkSummary(t *testing.T, r *offline.Residency, pos int64) {
 	t.Helper()
 	if r.Begin != 7*segmentSize || r.End < pos || r.End > pos+page {
-		t.Skipf("the file system does not tell where data end: log from %d to %d, the last record ends at %d", r.Begin, r.End, pos)
+		t.Skipf("needs a file system that reports holes: log from %d to %d, the last record ends at %d",
+			r.Begin, r.End, pos)
 	}
 	const last, half, batch = 9 * segmentSize, 9*segmentSize + segmentSize/2, 256 << 10
 	resident := min(half, r.End) - last
@@ -170,7 +171,7 @@ func TestResidencyOfAStoreInUse(t *testing.T) {
 	lock(t, f, 0, end)
 	r := residency(t, dir)
 	if !r.Segments[0].Known {
-		t.Skip(r.Segments[0].Why)
+		t.Skip("needs a file system that reports page residency:", r.Segments[0].Why)
 	}
 	if got := r.Range(0, end); got.Bytes != end || !got.All() || r.End < end || r.Pulls[0].ByDistance || r.Failed != 0 {
 		t.Errorf("of %d bytes just written %+v; the log ends at %d, %+v, %q", end, got, r.End, r.Pulls, r.Notes)
@@ -212,7 +213,7 @@ func TestResidencyOfTwoOwners(t *testing.T) {
 	s := newStore(t)
 	path, _ := s.Segment(8 * segmentSize)
 	if err := os.Chown(path, 65534, 65534); errors.Is(err, fs.ErrPermission) {
-		t.Skip("only root can change the owner")
+		t.Skip("needs root")
 	} else {
 		must(t, err)
 	}

@@ -20,12 +20,12 @@ import (
 func eachMethod(t *testing.T, do func(t *testing.T, p *Prober)) {
 	p := NewProber(t.TempDir())
 	if !p.Known() {
-		t.Skip("page residency unavailable: ", p)
+		t.Skip("needs a file system that reports page residency:", p)
 	}
 	for name, cachestat := range map[string]bool{"mincore": false, "cachestat": true} {
 		t.Run(name, func(t *testing.T) {
 			if cachestat && !p.cachestat {
-				t.Skip(p)
+				t.Skip("needs a kernel with cachestat:", p)
 			}
 			do(t, &Prober{known: true, cachestat: cachestat, direct: p.direct})
 		})
@@ -54,7 +54,7 @@ func evict(t testing.TB, f *os.File) {
 	t.Helper()
 	must(t, Evict(f))
 	if slices.Contains(residentPages(t, f), true) {
-		t.Skip("pages cannot be evicted here")
+		t.Skip("needs a file system that can evict pages")
 	}
 }
 
@@ -251,7 +251,7 @@ func TestTmpfsIsNotReadDirectly(t *testing.T) {
 func mount(t *testing.T, kind, data string) string {
 	dir := t.TempDir()
 	if err := unix.Mount("none", dir, kind, 0, data); err != nil {
-		t.Skip("cannot mount ", kind, ": ", err)
+		t.Skip("needs root: cannot mount "+kind+":", err)
 	}
 	t.Cleanup(func() { must(t, unix.Unmount(dir, 0)) })
 	return dir

@@ -372,7 +372,7 @@ func TestBackupIsNotUsedAfterAReadError(t *testing.T) {
 func TestTooLarge(t *testing.T) {
 	path := put(t, "f.json", map[string]string{"f.json": `{"offsetTable":{}}`, "f.json.bak": `{"offsetTable":{"T@g":{0:9}}}`})
 	if err := os.Truncate(path, progress.MaxFileSize+1); err != nil {
-		t.Skip("no sparse file:", err)
+		t.Skip("needs a file system with sparse files:", err)
 	}
 	o, from, err := progress.LoadOffsets(path)
 	if err != nil || o.Table["T@g"][0] != 9 || !errors.Is(from.Why, progress.ErrTooLarge) || !strings.Contains(from.String(), "134217728") {

@@ -63,7 +63,7 @@ func (p *part) address() string {
 func TestNode(t *testing.T) {
 	var p part
 	if json.Unmarshal([]byte(os.Getenv(partVariable)), &p) != nil {
-		t.Skip("for other tests")
+		t.Skip("skipped by design: runs only as the child process of another test")
 	}
 	out := os.NewFile(3, "pipe")
 	tell := func(format string, args ...any) { // each line is one write

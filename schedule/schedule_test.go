@@ -239,7 +239,7 @@ func TestWaitingMessagesSurviveAge(t *testing.T) {
 func TestWaitingMessagesDoNotBlockCleaningOfFullDisk(t *testing.T) {
 	n := start(t, warmlog.Options{})
 	if used, all, _ := n.store.Disk(); used < all/25 {
-		t.Skip("the disk is too empty to exceed a limit")
+		t.Skip("needs a file system that is at least 4 % full")
 	}
 	n.at(5, "late")
 	n.fill(6)

@@ -81,7 +81,7 @@ func dial(t *testing.T, address string) *remoting.Conn {
 // A waiting consumer costs a broker at most 26 KiB. WARMLOG_HELD is the number of consumers.
 func TestMemoryOfLongPolls(t *testing.T) {
 	if storetest.RaceDetector {
-		t.Skip("the race detector needs more memory than the broker")
+		t.Skip("needs a build without the race detector: it uses more memory than the broker")
 	}
 	n := int64(500)
 	if text := os.Getenv("WARMLOG_HELD"); text != "" {
@@ -113,7 +113,7 @@ func TestMemoryOfLongPolls(t *testing.T) {
 // garbage collected. The broker still serves other clients.
 func TestMemoryUnderUntrustedClients(t *testing.T) {
 	if storetest.RaceDetector {
-		t.Skip("the race detector needs more memory than the broker")
+		t.Skip("needs a build without the race detector: it uses more memory than the broker")
 	}
 	const maxMemory = 64 << 20
 	p, address := startBroker(t, "--max-memory", fmt.Sprint(maxMemory))

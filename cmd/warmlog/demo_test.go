@@ -82,17 +82,17 @@ func TestDemoConsumerCatchesUpAtTheSlaveAndReturns(t *testing.T) {
 
 func TestDemoOnTmpfsDecidesByDistance(t *testing.T) {
 	if mounts, _ := os.ReadFile("/proc/mounts"); !strings.Contains(string(mounts), " /dev/shm tmpfs ") {
-		t.Skip("/dev/shm is no tmpfs")
+		t.Skip("needs a tmpfs at /dev/shm")
 	}
 	dir, err := os.MkdirTemp("/dev/shm", "warmlog-")
 	if err != nil {
-		t.Skip(err)
+		t.Skip("needs a tmpfs at /dev/shm:", err)
 	}
 	defer os.RemoveAll(dir)
 	var fs syscall.Statfs_t
 	storetest.Must(t, syscall.Statfs(dir, &fs))
 	if int64(fs.Bavail)*int64(fs.Bsize) < 8*demoSegmentSize {
-		t.Skip("/dev/shm is too small")
+		t.Skip("needs a tmpfs at /dev/shm: this one is too small")
 	}
 	d, text := smallDemo(t, dir)
 	if d.Policy != "distance" || visited(d.Read[1]) != "master slave master" ||

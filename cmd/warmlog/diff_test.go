@@ -101,7 +101,7 @@ func TestDiffPrefix(t *testing.T) {
 // diff finds the same byte as cmp(1), and the record there.
 func TestDiffFindsTheFirstDifference(t *testing.T) {
 	if _, err := exec.LookPath("cmp"); err != nil {
-		t.Skip(err)
+		t.Skip("needs cmp in PATH")
 	}
 	a, b := equalStores(t)
 	records := lines[messageJSON](t, good(t, "cat", a, "--log"))

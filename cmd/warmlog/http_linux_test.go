@@ -82,7 +82,7 @@ func TestServeHTTP(t *testing.T) {
 	t.Run("promtool", func(t *testing.T) {
 		cmd := exec.Command("promtool", "check", "metrics")
 		if cmd.Err != nil {
-			t.Skip(cmd.Err)
+			t.Skip("needs promtool in PATH")
 		}
 		cmd.Stdin = strings.NewReader(text)
 		if out, err := cmd.CombinedOutput(); err != nil {

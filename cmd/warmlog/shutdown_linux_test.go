@@ -20,13 +20,15 @@ import (
 // there.
 func startContained(t *testing.T, args ...string) *process {
 	t.Helper()
-	if os.Geteuid() != 0 {
-		t.Skip("only root can create a PID namespace")
-	}
 	p := prepare(t, args...)
 	p.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWPID}
+	if os.Geteuid() != 0 { // other users may create one in a user namespace
+		p.SysProcAttr.Cloneflags |= syscall.CLONE_NEWUSER
+		p.SysProcAttr.UidMappings = []syscall.SysProcIDMap{{ContainerID: os.Geteuid(), HostID: os.Geteuid(), Size: 1}}
+		p.SysProcAttr.GidMappings = []syscall.SysProcIDMap{{ContainerID: os.Getegid(), HostID: os.Getegid(), Size: 1}}
+	}
 	if err := p.start(); err != nil {
-		t.Skip("no PID namespace: ", err)
+		t.Skip("needs root or user namespaces: cannot create a PID namespace:", err)
 	}
 	return p
 }

@@ -27,7 +27,7 @@ func Volume(t testing.TB) Disk {
 	t.Helper()
 	g, err := memgroup.NewThrottle(os.TempDir(), VolumeRequests, VolumeBytes)
 	if err != nil {
-		t.Skip("the volume needs root, cgroups and a block device: ", err)
+		t.Skip("needs root, cgroups and a block device:", err)
 	}
 	t.Cleanup(func() { storetest.Must(t, g.Remove()) })
 	return Disk{g}
@@ -75,7 +75,7 @@ func (l *Log) Evict(t testing.TB) {
 		storetest.Must(t, f.Close())
 	}
 	if c := Resident(t, l.FirstSegment(), 0, max(l.Bytes-4<<20, 1)); c.Resident > c.Pages/100 {
-		t.Skipf("%s: %d of %d pages cannot be evicted", l.FirstSegment(), c.Resident, c.Pages)
+		t.Skipf("needs a file system that can evict pages: %s keeps %d of %d", l.FirstSegment(), c.Resident, c.Pages)
 	}
 }
 

@@ -31,11 +31,11 @@ func New(t testing.TB, megabytes int64) string {
 func Need(t testing.TB) {
 	t.Helper()
 	if os.Geteuid() != 0 {
-		t.Skip("only root can mount a file system")
+		t.Skip("needs root")
 	}
 	for _, name := range []string{"mkfs.ext4", "mount", "umount", "fsfreeze"} {
 		if _, err := exec.LookPath(name); err != nil {
-			t.Skip("cannot create file systems:", err)
+			t.Skip("needs " + name + " in PATH")
 		}
 	}
 }
@@ -53,7 +53,7 @@ func Mount(t testing.TB, image string) string {
 	t.Helper()
 	dir := t.TempDir()
 	if out, err := exec.Command("mount", "-o", "loop", image, dir).CombinedOutput(); err != nil {
-		t.Skipf("cannot mount: %v: %s", err, out)
+		t.Skipf("needs permission to mount loop devices: %v: %s", err, out)
 	}
 	t.Cleanup(func() {
 		if err := unmount(dir); err != nil && !errors.Is(err, unix.EINVAL) { // EINVAL: not mounted

@@ -34,7 +34,7 @@ type Server struct {
 func Start(t testing.TB) *Server {
 	t.Helper()
 	if _, err := exec.LookPath("etcd"); err != nil {
-		t.Skip("etcd is not installed; Debian's package is etcd-server")
+		t.Skip("needs etcd in PATH: Debian's package is etcd-server")
 	}
 	host := fmt.Sprintf("127.%d.%d.%d", 1+rand.IntN(254), rand.IntN(256), 1+rand.IntN(254))
 	s := &Server{Address: host + ":2379", t: t, host: host, dir: filepath.Join(t.TempDir(), "etcd")}

@@ -31,7 +31,7 @@ func TestDataEnd(t *testing.T) {
 		t.Fatal(err)
 	}
 	if DataEnd(f, 10*block) != 0 {
-		t.Skip("this file system does not tell of holes")
+		t.Skip("needs a file system that reports holes")
 	}
 	put(0)
 	at(10*block, block)

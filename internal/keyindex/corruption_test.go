@@ -98,7 +98,7 @@ func part(at, keys int64) string {
 func skipSlow(t *testing.T) {
 	t.Helper()
 	if testing.Short() {
-		t.Skip("long")
+		t.Skip("skipped by -short")
 	}
 }
 

@@ -78,7 +78,7 @@ func TestReferenceEqualsRocketMQ(t *testing.T) {
 			x.add(&last)
 		}
 		if s.log.min > 0 {
-			t.Skip("the log lacks records of the index")
+			t.Skip("skipped by design: the log lacks records of the index")
 		}
 		for i, f := range files {
 			theirs, err := os.ReadFile(f.Path)
@@ -159,7 +159,7 @@ func TestFindEqualsAnswersOfRocketMQ(t *testing.T) {
 	eachRocketMQStore(t, func(t *testing.T, s *rocketMQStore) {
 		path := filepath.Join(s.dir, "answers.jsonl")
 		if _, err := os.Stat(path); err != nil {
-			t.Skip(err)
+			t.Skip("skipped by design: this store has no manifest of answers")
 		}
 		for _, a := range fixtures.Lines[fixtures.Answer](t, path) {
 			if a.Ask != "key" || len(a.PhysicalOffsets) >= 64 { // its limit counts other keys, too

@@ -282,7 +282,7 @@ func TestLayoutsOfRocketMQ(t *testing.T) {
 			}
 		}
 		if err := f.Truncate(layout.Size()); err != nil {
-			t.Skip(err) // a file system without room for holes
+			t.Skip("needs a file system with sparse files:", err)
 		}
 		h, last := keyindex.Hash("T", "a"), layout.Entries-1
 		put(keyindex.Header{BeginTimestamp: now, EndTimestamp: now + 2000, BeginOffset: 0, EndOffset: l.offsets[2], SlotsUsed: 1, Count: layout.Entries}.Append(nil), 0)

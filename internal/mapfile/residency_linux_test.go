@@ -22,7 +22,7 @@ func withFileOfSize(t *testing.T, size int64, do func(t *testing.T, f *File, p *
 	path := write(t, "f", bytes.Repeat([]byte("w"), int(size)))
 	p := pagecache.NewProber(path)
 	if !p.Known() {
-		t.Skip("page residency unavailable: ", p)
+		t.Skip("needs a file system that reports page residency:", p)
 	}
 	c := NewCache(0)
 	c.SetProber(func() *pagecache.Prober { return p })
@@ -47,7 +47,7 @@ func evict(t *testing.T, f *File, p *pagecache.Prober, off, n int64) {
 	t.Helper()
 	pagecache.Drop(f.File(), [][2]int64{{off, off + n}})
 	if c := p.Resident(f.File(), f.Bytes(), off, n); c.Resident > 0 {
-		t.Skipf("%d of %d pages cannot be evicted", c.Resident, c.Pages)
+		t.Skipf("needs a file system that can evict pages: %d of %d stay", c.Resident, c.Pages)
 	}
 }
 
@@ -67,7 +67,7 @@ func lock(t *testing.T, f *File, n int64) {
 	t.Helper()
 	load(t, f, 0, n)
 	if err := unix.Mlock(f.Bytes()[:n]); err != nil {
-		t.Skip("pages cannot be locked here: ", err)
+		t.Skip("needs permission to lock pages (ulimit -l):", err)
 	}
 }
 
@@ -77,7 +77,7 @@ func TestColdReadsCountAsAbsent(t *testing.T) {
 		f.countColdRead(regionSize, regionSize, 1)
 		load(t, f, regionSize, regionSize)
 		if c := p.Resident(f.File(), f.Bytes(), regionSize, regionSize); !c.All() {
-			t.Skipf("the region does not become resident: %+v", c)
+			t.Skipf("needs more free memory: the region does not become resident: %+v", c)
 		}
 		if a := f.Query(regionSize, 100); a.Presence != pagecache.OnDisk || a.Calls == 0 {
 			t.Errorf("during the read: %+v", a)
@@ -121,7 +121,7 @@ func TestEvictionInvalidatesCachedAnswers(t *testing.T) {
 		lock(t, f, 3*regionSize)
 		load(t, f, 0, f.Size())
 		if a := f.Query(0, f.Size()); a.Presence != pagecache.InMemory {
-			t.Skipf("the file does not stay resident: %+v", a)
+			t.Skipf("needs more free memory: the file does not stay resident: %+v", a)
 		}
 		if r, age := f.Lookup(0, f.Size()); r != pagecache.InMemory || age != 0 {
 			t.Errorf("%v, %v old", r, age)
@@ -177,13 +177,13 @@ func TestUseOfMappedPagesCounts(t *testing.T) {
 	defer f.Close()
 	text, err := os.ReadFile("/proc/self/smaps")
 	if err != nil {
-		t.Skip(err)
+		t.Skip("needs VmFlags in /proc/self/smaps:", err)
 	}
 	_, ours, found := strings.Cut(string(text), f.Path())
 	_, flags, told := strings.Cut(ours, "VmFlags:")
 	flags, _, _ = strings.Cut(flags, "\n")
 	if !found || !told {
-		t.Skip("the kernel does not report the mapping")
+		t.Skip("needs VmFlags in /proc/self/smaps")
 	}
 	if s := strings.Fields(flags); slices.Contains(s, "rr") || slices.Contains(s, "sr") {
 		t.Errorf("the mapping's flags are%s", flags)
@@ -205,7 +205,7 @@ func TestQueriesLeaveTheMappingAsItWas(t *testing.T) {
 
 func TestPagesOfAPartlyResidentRegionAreCached(t *testing.T) {
 	if 4*pageSize > regionSize {
-		t.Skip("a region has too few pages")
+		t.Skip("needs smaller pages: a region has fewer than four")
 	}
 	withFile(t, 2, func(t *testing.T, f *File, _ *pagecache.Prober, step func()) {
 		lock(t, f, 2*pageSize)
@@ -291,7 +291,7 @@ func TestMarksCountAgainRightAfterAnEviction(t *testing.T) {
 	withFile(t, 8, func(t *testing.T, f *File, p *pagecache.Prober, _ func()) {
 		load(t, f, 0, f.Size())
 		if !f.nothingToReadAhead(0, 1, 1) {
-			t.Skip("needs cachestat and a resident file")
+			t.Skip("needs a kernel with cachestat: the file must also stay resident")
 		}
 		evict(t, f, p, 0, f.Size())
 		if f.nothingToReadAhead(0, 1, 1) {

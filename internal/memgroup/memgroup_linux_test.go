@@ -26,7 +26,7 @@ func TestMain(m *testing.M) {
 func TestChildJoinsGroup(t *testing.T) {
 	g, err := New(64 << 20)
 	if err != nil {
-		t.Skip("no memory group: ", err)
+		t.Skip("needs root and cgroups:", err)
 	}
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), g.Env())
@@ -54,7 +54,7 @@ func TestChildJoinsGroup(t *testing.T) {
 func TestProcessEntersAndLeavesThrottle(t *testing.T) {
 	g, err := NewThrottle(t.TempDir(), 3000, 125<<20)
 	if err != nil {
-		t.Skip(err)
+		t.Skip("needs root, cgroups and a block device:", err)
 	}
 	defer func() {
 		if err := g.Remove(); err != nil {

@@ -51,11 +51,11 @@ func pause()                   { time.Sleep(20 * time.Millisecond) }
 // An edit that no longer fits the source is a failure, too.
 func Check(t *testing.T, bugs []Bug) {
 	if testing.Short() {
-		t.Skip("builds test programs")
+		t.Skip("skipped by -short")
 	}
 	mod, err := exec.Command("go", "env", "GOMOD").Output()
 	if err != nil {
-		t.Skip("no go command: ", err)
+		t.Skip("needs go in PATH:", err)
 	}
 	root, dir := filepath.Dir(strings.TrimSpace(string(mod))), t.TempDir()
 	programs := map[string]string{}
@@ -119,7 +119,7 @@ func (b *Bug) check(t *testing.T, program, dir string) {
 	test, _, _ := strings.Cut(b.Test, "/")
 	switch s := string(out); {
 	case strings.Contains(s, "--- SKIP: "+test):
-		t.Skip("its test is skipped here")
+		t.Skip("needs what " + test + " needs")
 	case !strings.Contains(s, "=== RUN   "+b.Test):
 		t.Fatalf("%s did not run: %v\n%s", b.Test, err, s)
 	case err == nil:

@@ -15,7 +15,7 @@ func used(t testing.TB) Usage {
 	t.Helper()
 	f, err := os.Open("/proc/self/io")
 	if err != nil {
-		t.Skip("the kernel does not say what a process has read: ", err)
+		t.Skip("needs a kernel that counts the reads of a process:", err)
 	}
 	defer f.Close()
 	var u Usage

@@ -2,6 +2,7 @@ package storetest
 
 import (
 	"os"
+	"regexp"
 	"sync"
 	"testing"
 
@@ -36,6 +37,19 @@ func Each[V any](t *testing.T, rows map[string]V, test func(t *testing.T, row V)
 	}
 }
 
+var skipMessage = regexp.MustCompile(`\.go:\d+: ((?:needs|skipped by) .*)`)
+
+// SkipLikeChild skips a test for the reason in the output of a child process, which ran with -test.v. If the child was
+// not skipped, the test fails.
+func SkipLikeChild(t testing.TB, output []byte) {
+	t.Helper()
+	found := skipMessage.FindSubmatch(output)
+	if found == nil {
+		t.Fatalf("the child has no result, and was not skipped: %s", output)
+	}
+	t.Skipf("%s", found[1])
+}
+
 var prober = sync.OnceValue(func() *pagecache.Prober { return pagecache.NewProber(os.TempDir()) })
 
 // Prober returns a prober of page residency. If the kernel does not report it, the test is skipped.
@@ -43,7 +57,7 @@ func Prober(t testing.TB) *pagecache.Prober {
 	t.Helper()
 	p := prober()
 	if !p.Known() {
-		t.Skip("page residency unavailable: ", p)
+		t.Skip("needs a file system that reports page residency:", p)
 	}
 	return p
 }
@@ -55,6 +69,6 @@ func Evict(t testing.TB, f *os.File) {
 	Must(t, err)
 	Must(t, pagecache.Evict(f))
 	if c := Prober(t).Resident(f, nil, 0, st.Size()); c.Resident > 0 {
-		t.Skipf("%s: %d of %d pages cannot be evicted", f.Name(), c.Resident, c.Pages)
+		t.Skipf("needs a file system that can evict pages: %s keeps %d of %d", f.Name(), c.Resident, c.Pages)
 	}
 }

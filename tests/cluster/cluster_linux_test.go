@@ -67,7 +67,7 @@ func newCluster(t testing.TB, size int, flags func(c *cluster, id int) []string)
 		if err := missing(); err != nil {
 			t.Skip(err)
 		}
-		t.Skip("clusters are not tested with -short")
+		t.Skip("skipped by -short")
 	}
 	c := &cluster{t: t, history: newHistory()}
 	var names []string

@@ -15,7 +15,7 @@ func (c *cluster) startEtcd() {
 	c.t.Helper()
 	program, err := exec.LookPath("etcd")
 	if err != nil {
-		c.t.Skip("etcd is not installed; Debian's package is etcd-server")
+		c.t.Skip("needs etcd in PATH: Debian's package is etcd-server")
 	}
 	h := newHost(c.t, "etcd")
 	client, peer := "http://"+h.at(etcdPort), "http://"+h.at(etcdPort+1)

@@ -47,17 +47,17 @@ func TestMain(m *testing.M) {
 // missing returns why clusters cannot run on this machine.
 func missing() error {
 	if os.Geteuid() != 0 {
-		return errors.New("only root can create network namespaces")
+		return errors.New("needs root")
 	}
 	for _, name := range []string{"ip", "tc", "mkfs.ext4", "mount", "umount", "fsfreeze", "unshare"} {
 		if _, err := exec.LookPath(name); err != nil {
-			return err
+			return fmt.Errorf("needs %s in PATH", name)
 		}
 	}
 	cmd := exec.Command("ip", "link", "add", "probe", "type", "veth")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: unix.CLONE_NEWNET}
 	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("cannot create network namespaces: %w: %s", err, out)
+		return fmt.Errorf("needs permission to create network namespaces: %w: %s", err, out)
 	}
 	return nil
 }

@@ -116,7 +116,7 @@ func crashBody(id int32, off int64) int { return 20 + int((off*37+int64(id)*101)
 func TestCrashChild(t *testing.T) {
 	var p plan
 	if err := json.Unmarshal([]byte(os.Getenv(planVariable)), &p); err != nil {
-		t.Skip("started by other tests")
+		t.Skip("skipped by design: runs only as the child process of another test")
 	}
 	out := os.NewFile(3, "pipe")
 	report := func(format string, args ...any) { // one write per line

@@ -40,7 +40,7 @@ func (d *disk) cut(t *testing.T) string {
 	const script = `fsfreeze -f "$0" || exit 99; cp --sparse=always "$1" "$2"; copied=$?; fsfreeze -u "$0"; exit $copied`
 	out, err := exec.Command("sh", "-c", script, d.outer, d.image, to).CombinedOutput()
 	if exit := (*exec.ExitError)(nil); errors.As(err, &exit) && exit.ExitCode() == 99 {
-		t.Skipf("cannot freeze: %s", out)
+		t.Skipf("needs permission to freeze a file system: %s", out)
 	}
 	must(t, err)
 	return to

@@ -17,10 +17,10 @@ func strace(t *testing.T) string {
 	t.Helper()
 	path, err := exec.LookPath("strace")
 	if err != nil {
-		t.Skip("cannot inject errors:", err)
+		t.Skip("needs strace in PATH")
 	}
 	if out, err := exec.Command(path, "-f", "-e", "inject=sync:error=EIO", "true").CombinedOutput(); err != nil {
-		t.Skipf("strace cannot inject errors: %v: %s", err, out)
+		t.Skipf("needs an strace that can inject errors: %v: %s", err, out)
 	}
 	return path
 }

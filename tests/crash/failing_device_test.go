@@ -66,6 +66,6 @@ func (d *disk) bypassPageCache(t *testing.T) {
 		err = exec.Command("losetup", "--direct-io=on", strings.TrimSpace(string(device))).Run()
 	}
 	if err != nil {
-		t.Skip("cannot enable direct I/O for the device:  ", err)
+		t.Skip("needs a loop device with direct I/O:", err)
 	}
 }

@@ -34,7 +34,7 @@ func TestRecoveryReadsOnlyAboveCheckpoint(t *testing.T) {
 	j.awaitLog(c, covered+2*size, false)
 	j.kill(c)
 	if at := stateOf(t, p.Dir).Dispatched; at != covered {
-		t.Skip("a checkpoint was written in between") // on a very slow machine
+		t.Skip("needs a less busy machine: a checkpoint was written in between")
 	}
 	s, err := openCrashed(p)
 	must(t, err)
@@ -154,7 +154,7 @@ func TestKilledRecoveriesOfFlushedStoreMakeProgress(t *testing.T) {
 	j.kill(c)
 	acks := j.acked(true)
 	if st := stateOf(t, was.Dir); st.Durable > size {
-		t.Skip("a checkpoint was written in between") // on a very slow machine
+		t.Skip("needs a less busy machine: a checkpoint was written in between")
 	}
 	for _, row := range []struct {
 		phase string
@@ -191,7 +191,7 @@ func recoverWithResidentSegment(t *testing.T) error {
 	}
 	for i, path := range paths[:len(paths)-1] {
 		if n := inMemory(t, path); n > 0 && i != warm {
-			t.Skipf("%s: cannot evict pages: %d are resident", filepath.Base(path), n)
+			t.Skipf("needs a file system that can evict pages: %s keeps %d", filepath.Base(path), n)
 		}
 	}
 	store, err := warmlog.Open(b.Dir(), warmlog.Options{})

@@ -131,7 +131,7 @@ func (d *disk) zeroBlocks(t *testing.T, path string) {
 	storetest.LockFile(t, path) // the pages become the only copy
 	out, err := exec.Command("filefrag", "-v", "-b1024", path).Output()
 	if err != nil {
-		t.Skip("cannot locate the blocks of a file:", err)
+		t.Skip("needs filefrag in PATH:", err)
 	}
 	image, err := os.OpenFile(d.image, os.O_WRONLY, 0)
 	must(t, err)

@@ -34,7 +34,7 @@ func quotaDisk(t *testing.T) string {
 	disktest.Run(t, "mkfs.ext4", "-q", "-m", "0", "-O", "quota", "-E", "quotatype=usrquota", image)
 	dir := t.TempDir()
 	if out, err := exec.Command("mount", "-o", "loop,usrquota", image, dir).CombinedOutput(); err != nil {
-		t.Skipf("cannot mount a file system with quotas (does the kernel have CONFIG_QFMT_V2?): %v: %s", err, out)
+		t.Skipf("needs a kernel with quotas (CONFIG_QFMT_V2): %v: %s", err, out)
 	}
 	t.Cleanup(func() { disktest.Unmount(t, dir) })
 	must(t, os.Chmod(dir, 0o777))
@@ -54,7 +54,7 @@ func setQuota(t *testing.T, dir string, kib uint64) {
 	must(t, err)
 	defer f.Close()
 	if _, _, errno := unix.Syscall6(unix.SYS_QUOTACTL_FD, f.Fd(), setQuota, quotaUser, uintptr(unsafe.Pointer(&q)), 0, 0); errno == unix.ENOSYS {
-		t.Skip("the kernel has no quotactl_fd")
+		t.Skip("needs a kernel with quotactl_fd")
 	} else if errno != 0 {
 		t.Fatal("quotactl_fd: ", errno)
 	}

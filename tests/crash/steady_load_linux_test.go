@@ -51,7 +51,7 @@ type figures struct {
 func TestLoadChild(t *testing.T) {
 	var l load
 	if err := json.Unmarshal([]byte(os.Getenv(loadVariable)), &l); err != nil {
-		t.Skip("started by other tests")
+		t.Skip("skipped by design: runs only as the child process of another test")
 	}
 	runtime.LockOSThread()
 	out := os.NewFile(3, "pipe")
@@ -183,7 +183,7 @@ func newGroup(t *testing.T, controller string) string {
 		}
 		dir := filepath.Join("/sys/fs/cgroup", controller, at, fmt.Sprintf("warmlog-test-%d", time.Now().UnixNano()))
 		if err := os.Mkdir(dir, 0o755); err != nil {
-			t.Skip("cannot create a cgroup: ", err)
+			t.Skip("needs root and cgroups:", err)
 		}
 		t.Cleanup(func() {
 			err := os.Remove(dir)
@@ -195,7 +195,7 @@ func newGroup(t *testing.T, controller string) string {
 		})
 		return dir
 	}
-	t.Skip("there is no " + controller + " controller of cgroups v1")
+	t.Skip("needs the " + controller + " controller of cgroups v1")
 	return ""
 }
 
@@ -237,7 +237,7 @@ func steady(t *testing.T, l load, limit int64) error {
 	t.Helper()
 	memory := newGroup(t, "memory")
 	if err := os.WriteFile(filepath.Join(memory, "memory.limit_in_bytes"), []byte(strconv.FormatInt(limit, 10)), 0); err != nil {
-		t.Skip(err)
+		t.Skip("needs root and cgroups:", err)
 	}
 	l.Rate = 20 << 20
 	if os.Getenv("WARMLOG_SCALE") != "" {
@@ -296,7 +296,7 @@ func TestSlowDiskRefusesAppends(t *testing.T) {
 	throttle := func(bytes int) {
 		line := fmt.Sprintf("%d:%d %d", unix.Major(st.Dev), unix.Minor(st.Dev), bytes)
 		if err := os.WriteFile(filepath.Join(blkio, "blkio.throttle.write_bps_device"), []byte(line), 0); err != nil {
-			t.Skip("cannot throttle the device:  ", err)
+			t.Skip("needs a block device that cgroups can throttle:", err)
 		}
 	}
 	throttle(1 << 20)

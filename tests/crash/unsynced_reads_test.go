@@ -234,7 +234,7 @@ func TestConsumerAheadOfLogAfterPowerCut(t *testing.T) {
 	progress := seen.progress()
 	afterPowerCut(t, p, func(s *warmlog.Store, end int64) {
 		if end >= progress {
-			t.Skip("all was written back before the cut")
+			t.Skip("needs a less busy machine: all was written back before the cut")
 		}
 		if end < alwaysFlushed {
 			t.Errorf("%d messages, %d were acknowledged as flushed", end, alwaysFlushed)

@@ -19,7 +19,7 @@ const writerVariable = "WARMLOG_TEST_WRITER"
 func TestFollowChild(t *testing.T) {
 	dir := os.Getenv(writerVariable)
 	if dir == "" {
-		t.Skip("started by TestFollowAnotherProcess")
+		t.Skip("skipped by design: runs only as the child process of another test")
 	}
 	s := storetest.New(t, dir, storetest.Options{SegmentSize: 1 << 16, QueueFileSize: 20 * 200, Premake: true, Pieces: 97})
 	must(t, os.WriteFile(s.Paths.Abort(), []byte(fmt.Sprint(os.Getpid())), 0o644))

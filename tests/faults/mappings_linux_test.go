@@ -29,7 +29,7 @@ func occupy(t *testing.T, leave int) {
 	limit := 0
 	fmt.Sscan(string(b), &limit)
 	if limit > 1<<17 {
-		t.Skipf("vm.max_map_count is %d", limit)
+		t.Skipf("needs a vm.max_map_count of at most 131072: it is %d", limit)
 	}
 	page := os.Getpagesize()
 	region, err := unix.Mmap(-1, 0, (limit+1)*page, unix.PROT_NONE, unix.MAP_PRIVATE|unix.MAP_ANON|unix.MAP_NORESERVE)
@@ -44,11 +44,11 @@ func occupy(t *testing.T, leave int) {
 }
 
 // A process has almost no mappings left. The store unmaps idle files. If all files are in use, the error names
-// the limit and its value, and reads work again when some are released. It runs only with WARMLOG_SCALE=1,
+// the limit and its value, and reads work again when some are released. It runs in a child process,
 // because the Go runtime may crash as well.
 func TestMappingLimit(t *testing.T) {
-	if storetest.RaceDetector || os.Getenv("WARMLOG_SCALE") == "" {
-		t.Skip("needs WARMLOG_SCALE=1 and no race detector, which needs mappings itself")
+	if storetest.RaceDetector {
+		t.Skip("needs a build without the race detector: it needs mappings itself")
 	}
 	const files, leave = 300, 60
 	if dir := os.Getenv(mappingsVariable); dir != "" {
@@ -67,9 +67,9 @@ func TestMappingLimit(t *testing.T) {
 	out, err := c.CombinedOutput()
 	switch s := string(out); {
 	case strings.Contains(s, "--- SKIP"):
-		t.Skip("skipped in the child")
+		storetest.SkipLikeChild(t, out)
 	case err != nil && (strings.Contains(s, "fatal error: ") || strings.Contains(s, "pthread_create failed")):
-		t.Skipf("the Go runtime ran out of mappings: %.300s", s)
+		t.Skipf("needs another run: the Go runtime ran out of mappings: %.300s", s)
 	}
 	if err != nil {
 		t.Fatalf("%v\n%.4000s", err, out)

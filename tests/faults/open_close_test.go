@@ -117,7 +117,7 @@ const lockVariable = "WARMLOG_TEST_LOCK"
 func TestLockChild(t *testing.T) {
 	path := os.Getenv(lockVariable)
 	if path == "" {
-		t.Skip("started by other tests")
+		t.Skip("skipped by design: runs only as the child process of another test")
 	}
 	takeLock(t, path)
 	fmt.Println("locked")

@@ -20,7 +20,7 @@ func resident(t testing.TB) int64 {
 	t.Helper()
 	b, err := os.ReadFile("/proc/self/status")
 	if err != nil {
-		t.Skip("cannot read the resident memory: ", err)
+		t.Skip("needs /proc to read the resident memory:", err)
 	}
 	var kib int64
 	for line := range strings.Lines(string(b)) {

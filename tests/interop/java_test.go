@@ -50,7 +50,7 @@ func java(t testing.TB, words ...string) string {
 
 func consoleOf(t testing.TB) *console {
 	if os.Getenv(classPath) == "" {
-		t.Skip(classPath, "is not set; use ./run for tests with Java")
+		t.Skip("needs Java and Maven: tests/interop/run sets", classPath)
 	}
 	shared.Do(func() {
 		shared.console, shared.err = newConsole("-Xms256m", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1")

@@ -20,7 +20,7 @@ import (
 func TestProxy(t *testing.T) {
 	built := os.Getenv("WARMLOG_INTEROP_GRPC")
 	if built == "" {
-		t.Skip("WARMLOG_INTEROP_GRPC is not set; use grpc/run")
+		t.Skip("needs Java, Maven, Node.js and Python: tests/interop/grpc/run sets WARMLOG_INTEROP_GRPC")
 	}
 	ctx := t.Context()
 	if end, ok := t.Deadline(); ok { // a timeout of go test would leave the processes behind

@@ -190,7 +190,7 @@ func TestResidencyIsUnknownWithoutWriteAccess(t *testing.T) {
 	task := pullTask{Dir: dir, Memory: pagecache.ThresholdOptions{Bytes: 1 << 20}, Offsets: []int64{0, messages - 100}}
 	var r pullResult
 	if runChild(t, "TestPullChild", task, &r); !r.Known {
-		t.Skip("page residency unavailable: ", r.Prober)
+		t.Skip("needs a file system that reports page residency:", r.Prober)
 	} else if d := r.Decisions[0]; !d.SuggestSlave || d.Reason != getmessage.NextOnDisk {
 		t.Errorf("as root: %+v", d)
 	}
@@ -213,7 +213,7 @@ func TestThresholdFollowsContainerLimit(t *testing.T) {
 	const limit = 512 << 20
 	g, err := memgroup.New(limit)
 	if err != nil {
-		t.Skip(err)
+		t.Skip("needs root and cgroups:", err)
 	}
 	defer func() { must(t, g.Remove()) }()
 	var r pullResult

@@ -23,7 +23,7 @@ func (l coldBacklog) lockExcept(t *testing.T, gaps [][2]int64) {
 		if to := min(gap[0], l.size); from < to {
 			pagecache.Prefetch(l.segment, from, to-from)
 			if err := unix.Mlock(b[from:to]); err != nil {
-				t.Skip("pages cannot be locked here: ", err)
+				t.Skip("needs permission to lock pages (ulimit -l):", err)
 			}
 		}
 		from = gap[1]

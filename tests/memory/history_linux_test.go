@@ -69,7 +69,7 @@ func readHistory(t *testing.T, readers int) (r historyResult) {
 	}
 	g, err := memgroup.New(memory)
 	if err != nil {
-		t.Skip(err)
+		t.Skip("needs root and cgroups:", err)
 	}
 	defer func() { must(t, g.Remove()) }()
 	dir, old := t.TempDir(), 3*memory/2/historyBody

@@ -69,7 +69,7 @@ func cachedPages(t *testing.T, f *os.File) int64 {
 func leaveMark(t *testing.T, path string, off, n int64) (end int64) {
 	p, f := storetest.Prober(t), openFile(t, path)
 	if !p.Fast() {
-		t.Skip("without cachestat, the end of the read-ahead cannot be awaited")
+		t.Skip("needs a kernel with cachestat: it reports the end of the read-ahead")
 	}
 	b := make([]byte, 4<<10)
 	for at := off; at < off+n; at += int64(len(b)) {
@@ -118,7 +118,7 @@ func TestReadsOfOtherProgramsStartNoReadAhead(t *testing.T) {
 		"ReadDirect": func(t *testing.T, s *warmlog.Store, _ int64) {
 			direct, err := s.Prober().OpenDirect(l.segment)
 			if err != nil {
-				t.Skip(err)
+				t.Skip("needs a file system with direct I/O:", err)
 			}
 			defer direct.Close()
 			inOrder(t, func(b []byte, off int64) (int, error) {

@@ -96,7 +96,7 @@ func open(t *testing.T, dir string, o warmlog.Options) *warmlog.Store {
 	must(t, err)
 	t.Cleanup(func() { s.Close() })
 	if p := s.Prober(); !p.Known() {
-		t.Skip("page residency unavailable: ", p)
+		t.Skip("needs a file system that reports page residency:", p)
 	}
 	return s
 }
@@ -151,7 +151,7 @@ func runChild(t *testing.T, test string, task, result any, env ...string) {
 	r, w, err := os.Pipe()
 	must(t, err)
 	defer r.Close()
-	cmd := exec.Command(os.Args[0], "-test.run=^"+test+"$")
+	cmd := exec.Command(os.Args[0], "-test.run=^"+test+"$", "-test.v")
 	cmd.Env = append(append(os.Environ(), childVariable+"="+string(text)), env...)
 	cmd.ExtraFiles = []*os.File{w}
 	out, err := cmd.CombinedOutput()
@@ -160,7 +160,7 @@ func runChild(t *testing.T, test string, task, result any, env ...string) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	if err := json.NewDecoder(r).Decode(result); err != nil {
-		t.Skipf("%s was skipped: %s", test, out)
+		storetest.SkipLikeChild(t, out)
 	}
 }
 
@@ -168,7 +168,7 @@ func runChild(t *testing.T, test string, task, result any, env ...string) {
 func childTask(t *testing.T, task any) (reply func(result any)) {
 	t.Helper()
 	if err := json.Unmarshal([]byte(os.Getenv(childVariable)), task); err != nil {
-		t.Skip("runs in a child process")
+		t.Skip("skipped by design: runs only as the child process of another test")
 	}
 	must(t, memgroup.Join())
 	return func(result any) { must(t, json.NewEncoder(os.NewFile(3, "result")).Encode(result)) }

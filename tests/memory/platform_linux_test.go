@@ -21,7 +21,7 @@ func TestBacklogStaysOnDiskOnOtherFileSystems(t *testing.T) {
 	for _, mkfs := range []string{"mkfs.btrfs", "mkfs.xfs"} {
 		t.Run(mkfs, func(t *testing.T) {
 			if _, err := exec.LookPath(mkfs); err != nil {
-				t.Skip(err)
+				t.Skip("needs " + mkfs + " in PATH")
 			}
 			image := filepath.Join(t.TempDir(), "image")
 			must(t, os.WriteFile(image, nil, 0o600))
@@ -51,7 +51,7 @@ func TestResidencyIsKnownOnAReadOnlyMount(t *testing.T) {
 	dir, mounted := coldStore(t, 3000), t.TempDir()
 	eachFile(t, dir, func(f *os.File, _ int64) { must(t, f.Chown(otherUser, otherUser)) }, segments)
 	if err := unix.Mount(dir, mounted, "", unix.MS_BIND, ""); err != nil {
-		t.Skip(err)
+		t.Skip("needs permission to mount:", err)
 	}
 	t.Cleanup(func() { disktest.Unmount(t, mounted) })
 	must(t, unix.Mount("", mounted, "", unix.MS_BIND|unix.MS_REMOUNT|unix.MS_RDONLY, ""))

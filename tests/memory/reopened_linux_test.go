@@ -46,7 +46,7 @@ func TestFirstReadsRarelyQueryTheKernel(t *testing.T) {
 	const n = 10_000
 	dir := closedStore(t, n)
 	if !storetest.Prober(t).Fast() {
-		t.Skip("the kernel has no cachestat")
+		t.Skip("needs a kernel with cachestat")
 	}
 	storetest.LockFiles(t, dir)
 	s := open(t, dir, warmlog.Options{})
