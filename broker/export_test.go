@@ -40,3 +40,12 @@ func (b *Broker) FoundPulls() int64 {
 	defer b.counts.mu.Unlock()
 	return b.counts.found.total
 }
+
+// Closing reports whether Close has been called.
+func (b *Broker) Closing() bool { return b.ctx.Err() != nil }
+
+// TopicCount returns the number of topics.
+func (b *Broker) TopicCount() int {
+	topics, _, _ := b.tables.snapshot()
+	return len(topics.Table)
+}

@@ -45,12 +45,28 @@ func TestShortSubscriptionsAreLimited(t *testing.T) {
 	wantCode(t, c.ask(remoting.HeartBeat, `{"clientID":"me","consumerDataSet":[{"groupName":"G","subscriptionDataSet":[{"topic":"`+topics+`"}]}]}`), remoting.SystemBusy)
 }
 
-// Each new group of a heartbeat saves the tables, so this one would take many minutes.
+// Each new group of a heartbeat saves the tables, so this one would take many minutes. Close omits the rest of them.
 func TestCloseEndsHeartbeatWithManyGroups(t *testing.T) {
-	b := open(t, broker.Options{})
+	const groups = 15000
+	b := begin(t, broker.Options{})
 	cmd := command(remoting.HeartBeat)
-	cmd.Body = []byte(`{"clientID":"me","consumerDataSet":[{"groupName":"` + strings.Join(numbers(0, 15000), `"},{"groupName":"`) + `"}]}`)
+	names := strings.Join(numbers(0, groups), `"},{"groupName":"`)
+	cmd.Body = []byte(`{"clientID":"me","consumerDataSet":[{"groupName":"` + names + `"}]}`)
 	must(t, connect(t, b).conn.SendOneWay(cmd))
-	c := connect(t, b)
-	c.awaitTopic("%RETRY%0")
+	connect(t, b).awaitTopic("%RETRY%0")
+	closed := make(chan error, 1)
+	go func() { closed <- b.Close() }()
+	waitfor.True(t, "the start of Close", b.Closing)
+	before := b.TopicCount()
+	waitfor.True(t, "the end of Close", func() bool {
+		ended := len(closed) > 0
+		if more := b.TopicCount() - before; more > 1 { // one can be in progress
+			t.Fatalf("the heartbeat has created %d topics after the start of Close", more)
+		}
+		return ended
+	})
+	must(t, <-closed)
+	if before >= groups {
+		t.Error("the heartbeat has ended before Close, which then had nothing to end")
+	}
 }

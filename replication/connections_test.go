@@ -2,6 +2,7 @@ package replication_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -135,23 +136,49 @@ func TestIdleLinkStays(t *testing.T) {
 	})
 }
 
-// An idle connection stays open, and uses hardly any CPU time.
+// An idle connection carries only heartbeats, and uses hardly any CPU time. The test is not parallel, because it
+// measures the whole process.
 func TestIdleLinkSendsLittle(t *testing.T) {
-	t.Parallel()
-	quiet := 4 * dead
-	if d, err := time.ParseDuration(os.Getenv("WARMLOG_IDLE")); err == nil {
-		quiet = d
-	}
-	master := start(t, t.TempDir(), masterOptions(replication.Options{DeadAfter: 4 * dead}))
+	const (
+		interval       = time.Second // between two heartbeats
+		heartbeatBytes = 64          // at most
+	)
+	master := start(t, t.TempDir(), masterOptions(replication.Options{DeadAfter: 4 * interval}))
 	awaitReady(t, master)
-	p := newProxy(t, master.node.Address().String(), always(faults{}))
+	var up, down atomic.Int64
+	count := func(total *atomic.Int64) fault {
+		return func(_ int64, b []byte) (int, event) {
+			total.Add(int64(len(b)))
+			return len(b), goOn
+		}
+	}
+	p := newProxy(t, master.node.Address().String(), always(faults{up: count(&up), down: count(&down)}))
 	o := through(p, "slave")
-	o.DeadAfter = 4 * dead
+	o.DeadAfter = 4 * interval
 	slave := start(t, t.TempDir(), o)
 	until(t, slave, func(s replication.Status) bool { return s.Master != nil && s.Master.State == "follows" })
-	used := cpu()
-	time.Sleep(quiet) // the idle time is what is tested
-	t.Logf("%v of CPU in %v, for both nodes and other tests", cpu()-used, quiet)
+	idle := func() error {
+		runtime.GC() // of earlier tests
+		began, before := time.Now(), cpu()
+		up.Store(0)
+		down.Store(0)
+		time.Sleep(2 * interval) // the idle time is what is tested
+		fromSlave, fromMaster := up.Load(), down.Load()
+		used, took := cpu()-before, time.Since(began)
+		result := fmt.Sprintf("in %v: %d bytes from the slave, %d from the master, %v of CPU time",
+			took, fromSlave, fromMaster, used)
+		t.Log(result)
+		if max(fromSlave, fromMaster) > int64(took/interval+1)*heartbeatBytes || used > took/40 {
+			return errors.New(result)
+		}
+		return nil
+	}
+	// On a busy machine, a period can include the end of the handshake, or a new connection.
+	err := idle()
+	for tries := 1; err != nil && tries < 4; tries++ {
+		err = idle()
+	}
+	must(t, err)
 	master.fill(0, 10)
 	caughtUp(t, slave, master)
 }
