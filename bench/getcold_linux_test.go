@@ -119,7 +119,8 @@ func (c *coldFloor) evict() {
 		check(c.b, err)
 		check(c.b, pagecache.Evict(f))
 		if left := c.p.Resident(f, nil, 0, st.Size()); left.Resident > 16 { // a writer has mapped the pages for its next records
-			c.b.Skipf("needs a file system that can evict pages: %s keeps %d of %d", f.Name(), left.Resident, left.Pages)
+			c.b.Skipf("needs a file system that can evict pages: %s keeps %d of %d",
+				f.Name(), left.Resident, left.Pages)
 		}
 	}
 }
