@@ -32,8 +32,8 @@ const (
 
 // Handler serves these paths, without authentication:
 //
-//   - / is a page with throughput, lag, replication, disk, and the residency of the log. It polls /status.json, whose
-//     format can change. Its links are relative, so it works behind [http.StripPrefix].
+//   - / is a page with throughput, lag, replication, disk, and the residency of the log. It polls /status.json.
+//     Its links are relative, so it works behind [http.StripPrefix].
 //   - /metrics has the metrics of a [Collector], of the process, and of each Lagger that is a [prometheus.Collector].
 //   - /healthz has status 503 if the store is closed or a condition refuses appends, and otherwise 200. The body lists the
 //     conditions.
