@@ -30,7 +30,11 @@ func must(t testing.TB, err error) {
 func open(t testing.TB, o broker.Options) *broker.Broker {
 	t.Helper()
 	b := begin(t, o)
-	t.Cleanup(func() { must(t, b.Close()) })
+	t.Cleanup(func() {
+		var err error
+		waitfor.Return(t, "Close of the broker", func() { err = b.Close() })
+		must(t, err)
+	})
 	return b
 }
 

@@ -89,8 +89,12 @@ func startOn(t testing.TB, dir string, store *warmlog.Store, o replication.Optio
 // stop closes node and store, if they are open.
 func (e *end) stop() {
 	if e.node != nil {
-		must(e.t, e.node.Close())
-		must(e.t, e.store.Close())
+		var err error
+		node := e.node
+		waitfor.Return(e.t, "Close of the node and its store", func() {
+			err = errors.Join(node.Close(), e.store.Close())
+		})
+		must(e.t, err)
 	}
 	e.node = nil
 }

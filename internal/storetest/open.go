@@ -10,6 +10,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/layout"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/offline"
 )
@@ -23,7 +24,7 @@ func Open(t testing.TB, dir string, o warmlog.Options) *warmlog.Store {
 	}
 	s, err := warmlog.Open(dir, o)
 	Must(t, err)
-	t.Cleanup(func() { s.Close() })
+	closeAtEnd(t, s)
 	return s
 }
 
@@ -41,8 +42,13 @@ func Create(t testing.TB, dir string, o warmlog.Options) *warmlog.Store {
 	}
 	s, err := warmlog.Open(dir, o)
 	Must(t, err)
-	t.Cleanup(func() { _ = s.Close() }) // the test closes it if it checks the error
+	closeAtEnd(t, s)
 	return s
+}
+
+// closeAtEnd closes a store when the test ends. A test that checks the error closes it earlier.
+func closeAtEnd(t testing.TB, s *warmlog.Store) {
+	t.Cleanup(func() { waitfor.Return(t, "Close of the store", func() { _ = s.Close() }) })
 }
 
 // Append appends n messages for [Check] to a queue, from the offset next on, and returns the offset after them.
