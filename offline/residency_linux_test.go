@@ -210,10 +210,13 @@ func TestResidencyOfForeignFiles(t *testing.T) {
 
 // The kernel reports the residency of one owner's files, but not of the other's.
 func TestResidencyOfTwoOwners(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("needs root")
+	}
 	s := newStore(t)
 	path, _ := s.Segment(8 * segmentSize)
 	if err := os.Chown(path, 65534, 65534); errors.Is(err, fs.ErrPermission) {
-		t.Skip("needs root")
+		t.Skip("needs permission to change the owner of a file")
 	} else {
 		must(t, err)
 	}

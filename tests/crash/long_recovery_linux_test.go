@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/disktest"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/mapfile"
 	"github.com/warmlog/warmlog/internal/storetest"
@@ -180,7 +179,9 @@ func TestRecoveryPreservesPageCache(t *testing.T) { storetest.Retry(t, recoverWi
 
 func recoverWithResidentSegment(t *testing.T) error {
 	b := withoutCheckpoint(t, 40)
-	disktest.Run(t, "sync", "-f", b.Dir())
+	dir, err := os.Open(b.Dir())
+	must(t, err)
+	must(t, errors.Join(unix.Syncfs(int(dir.Fd())), dir.Close()))
 	paths, err := filepath.Glob(filepath.Join(b.Paths.CommitLog(), "*"))
 	must(t, err)
 	const warm = 3
