@@ -2,11 +2,11 @@ package interop
 
 import (
 	"bytes"
-	"encoding/json"
 	"fmt"
 	"net/netip"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -18,6 +18,7 @@ import (
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/storetest"
 	"github.com/warmlog/warmlog/internal/waitfor"
+	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -26,27 +27,33 @@ const (
 	copiedBody  = 30_000 // 35 messages fill a segment
 )
 
-// sendLarge sends n messages to a broker, and returns the end of its log.
+// sendLarge sends n messages to a broker, and returns the end of the last one in its log.
 func sendLarge(t *testing.T, address string, n int) (end int64) {
 	t.Helper()
+	succeeds := func(what string, request func() *remoting.Command) *remoting.Command {
+		var a *remoting.Command
+		waitfor.State(t, what, func() (string, bool) {
+			a = request()
+			return fmt.Sprintf("code %d: %s", a.Code, a.Remark), a.Code == remoting.Success
+		})
+		return a
+	}
+	var sent *remoting.Command
 	for i := range n {
 		body := strings.Repeat(fmt.Sprint(i%10), copiedBody+i)
-		waitfor.State(t, "an accepted message", func() (string, bool) { // a starting master refuses
-			a := ask(t, address, remoting.SendMessageV2, body,
+		sent = succeeds("an accepted message", func() *remoting.Command { // a starting master refuses
+			return ask(t, address, remoting.SendMessageV2, body,
 				"a", "producers", "b", copiedTopic, "c", "TBW102", "d", 4, "e", i%4, "f", 0, "g", 1, "h", 0)
-			return a.Remark, a.Code == remoting.Success
 		})
 	}
-	var info struct {
-		Table struct {
-			End int64 `json:"commitLogMaxOffset,string"`
-		}
-	}
-	must(t, json.Unmarshal(ask(t, address, remoting.GetBrokerRuntimeInfo, "").Body, &info))
-	if info.Table.End < int64(n)*copiedBody {
-		t.Fatalf("the log ends at %d after %d messages", info.Table.End, n)
-	}
-	return info.Table.End
+	offset, err := strconv.ParseInt(field(sent, "queueOffset"), 10, 64)
+	must(t, err)
+	pulled := succeeds("the last message", func() *remoting.Command {
+		return pull(t, address, "probe", copiedTopic, (n-1)%4, offset)
+	})
+	last, err := message.Decode(pulled.Body)
+	must(t, err)
+	return last.PhysicalOffset() + int64(last.Size())
 }
 
 // sameLog compares the segment files of two stores from their start up to a physical offset.
