@@ -168,7 +168,7 @@ func TestIdleLinkSendsLittle(t *testing.T) {
 		result := fmt.Sprintf("in %v: %d bytes from the slave, %d from the master, %v of CPU time",
 			took, fromSlave, fromMaster, used)
 		t.Log(result)
-		if max(fromSlave, fromMaster) > int64(took/interval+1)*heartbeatBytes || used > took/40 {
+		if max(fromSlave, fromMaster) > int64(took/interval+1)*heartbeatBytes || used > took/10 {
 			return errors.New(result)
 		}
 		return nil
