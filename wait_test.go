@@ -18,7 +18,6 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/storetest"
-	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // waiting registers waiters of a store and records the calls of their callbacks.
@@ -79,7 +78,7 @@ func TestWaitMissesNothing(t *testing.T) {
 								t.Error(err)
 							}
 							for range consumers {
-								if !waitfor.Receive(t, "a consumer", seen) {
+								if !<-seen {
 									return
 								}
 							}
@@ -112,8 +111,7 @@ func TestWaitMissesNothing(t *testing.T) {
 								}
 								results := make(chan getmessage.Woken)
 								s.Register(&req, time.Now().Add(time.Hour), func(w getmessage.Woken) { results <- w })
-								w := waitfor.Receive(t, "the wake-up", results)
-								if w != (getmessage.Woken{Offset: req.Offset}) {
+								if w := <-results; w != (getmessage.Woken{Offset: req.Offset}) {
 									t.Errorf("queue %d at %d: %+v", id, req.Offset, w)
 									seen <- false
 									return

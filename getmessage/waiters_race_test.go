@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // Messages become visible between a consumer's pull and its registration, and no later message wakes the
@@ -26,7 +25,7 @@ func TestWaitersMissNothing(t *testing.T) {
 				for range messages {
 					q.addVisible("red")
 					for range consumers {
-						if !waitfor.Receive(t, "a consumer", seen) {
+						if !<-seen {
 							return
 						}
 					}
@@ -50,8 +49,7 @@ func TestWaitersMissNothing(t *testing.T) {
 						}
 						woken := make(chan getmessage.Woken)
 						ws.Register(req, time.Now().Add(time.Hour), func(w getmessage.Woken) { woken <- w })
-						w := waitfor.Receive(t, "the wake-up", woken)
-						if w != (getmessage.Woken{Cause: getmessage.Arrived, Offset: off}) {
+						if w := <-woken; w != (getmessage.Woken{Cause: getmessage.Arrived, Offset: off}) {
 							t.Errorf("%s at %d: %+v", q.topic, off, w)
 							seen <- false
 							return
