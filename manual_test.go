@@ -44,7 +44,7 @@ func TestOperationsPageHasEachCondition(t *testing.T) {
 
 func TestFirstProgramOfTheReadmeRuns(t *testing.T) {
 	if _, err := exec.LookPath("go"); err != nil {
-		t.Skip("the go command is missing:", err)
+		t.Skip("needs go in PATH")
 	}
 	readme, err := os.ReadFile("README.md")
 	storetest.Must(t, err)
