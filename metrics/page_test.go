@@ -105,8 +105,7 @@ func TestPageInChromium(t *testing.T) {
 	server := httptest.NewServer(http.StripPrefix("/admin", metrics.Handler(s, lagging(progress.Lag{Topic: "orders", Group: "<b>late", End: end}))))
 	t.Cleanup(server.Close)
 	b := browse(t, server.URL+"/admin/")
-	var dom string
-	dom = waitfor.State(t, "a rate and its chart", func() (string, bool) {
+	dom := waitfor.State(t, "a rate and its chart", func() (string, bool) {
 		end = storetest.Append(t, s, "orders", 0, end, 10)
 		return b.shows(`(?s)>master, healthy<.*id="stored">[0.]*[1-9].*<polyline points="0,\d`)
 	})
