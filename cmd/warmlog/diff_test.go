@@ -110,13 +110,15 @@ func TestDiffFindsTheFirstDifference(t *testing.T) {
 		one, other := filepath.Join(a, "commitlog", name), filepath.Join(b, "commitlog", name)
 		before := change(t, other, at%65536, "")
 		change(t, other, at%65536, string([]byte{^before[0]}))
-		out, err := exec.Command("cmp", one, other).Output()
+		out, err := exec.Command("cmp", "-l", one, other).Output()
 		var differ *exec.ExitError
 		if !errors.As(err, &differ) || differ.ExitCode() != 1 {
 			t.Fatalf("cmp: %v, %s", err, out)
 		}
 		d := diffed(t, a, b)
-		if d.Relation != "differ" || *d.Offset != at || !strings.Contains(string(out), fmt.Sprintf("byte %d,", *d.B.At+1)) || d.A.File != one || d.B.File != other {
+		number := strings.Fields(string(out))[0] // of the byte; the text without -l depends on the locale
+		if d.Relation != "differ" || *d.Offset != at || number != fmt.Sprint(*d.B.At+1) ||
+			d.A.File != one || d.B.File != other {
 			t.Fatalf("%+v, cmp: %s", d, out)
 		}
 		if *d.A.Byte != int(before[0]) || *d.B.Byte != int(^before[0]) {
