@@ -255,14 +255,18 @@ func TestRetentionKeepsPoppedMessages(t *testing.T) {
 		return field(t, c.ask(remoting.GetMinOffset, "", "topic", "Orders", "queueId", 0), "offset")
 	}
 	for i, body := range numbers(0, 4) {
-		c.send("Orders", 0, body+strings.Repeat(" ", 600<<10))
+		// The last three exceed the limit without the rests of their segments, which may be holes.
+		c.send("Orders", 0, body+strings.Repeat(" ", 800<<10))
 		if handles := c.pop(body); i > 0 {
 			c.ack(handles...)
 		}
 	}
 	first()
 	c.ack(c.pop("0+")...)
-	waitfor.AtLeast(t, "the first offset", 1, first)
+	waitfor.State(t, "the first message is deleted", func() (string, bool) {
+		deleted := first() > 0
+		return fmt.Sprintf("progress %d, health %v", c.committed("G", "Orders", 0), b.Store().Health()), deleted
+	})
 	c.send("Orders", 0, "newest")
 	c.pop("newest", "consumerGroup", "Late", "initMode", 1)
 }
