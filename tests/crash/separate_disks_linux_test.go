@@ -140,6 +140,7 @@ func TestRetentionWhileIndexDiskIsFull(t *testing.T) {
 				must(t, err)
 				next++
 			}
+			waitfor.Call(t, "dispatch", s.Dispatch) // retention keeps records that are not dispatched
 		}
 		found := func() {
 			t.Helper()
