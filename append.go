@@ -65,7 +65,7 @@ type Appended struct {
 //
 // A retry after an error can store the message twice in two cases:
 //
-//   - After [ErrFailed] the message may be in the log, whatever the result is. It is if only its sync has failed.
+//   - After [ErrFailed] the message may be in the log, even without a place: its sync can fail after the write.
 //   - If another error comes with a place, whose Size is not 0, the message is in the log, and can still become
 //     durable and visible. Only the wait has failed: ctx has ended, or too few replicas have confirmed the message.
 //
