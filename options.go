@@ -138,6 +138,9 @@ type Options struct {
 type Events struct {
 	// Progress is called by Open from time to time, in its goroutine.
 	Progress func(Progress)
+	// Locked is called by Open when it has the write lock, before it changes or deletes any data. Load files of your
+	// own in the store's directory here: until then, another process can still write them. An error ends Open.
+	Locked func() error
 	// Closing is called by Close before each step that can take long. step describes what it waits for.
 	Closing func(step string)
 	// Failed is called once, when the store stops accepting messages until it is reopened. It must not call the

@@ -67,6 +67,12 @@ func lockStore(ctx context.Context, paths layout.Store, o Options) (*writer, err
 	if w.lock, err = takeLock(ctx, paths, o); err != nil {
 		return nil, err
 	}
+	if o.Events.Locked != nil {
+		if err := o.Events.Locked(); err != nil {
+			w.unlock()
+			return nil, err
+		}
+	}
 	if err = layout.RecordAdoption(paths); err == nil {
 		w.state, w.known, err = layout.OpenState(paths.State())
 	}
