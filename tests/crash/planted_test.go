@@ -21,7 +21,7 @@ func TestPlantedBugs(t *testing.T) {
 					return
 				}
 				` + copied}}},
-		{Name: "call back before write", Test: "TestAsyncAppendsAreInTheFileAtTheirCallback",
+		{Name: "call back before write", Test: "TestAsyncAppendsAreInTheFileAtTheirCallback", Program: "tests/store",
 			Edits: []planted.Edit{{File: "commitlog/appender.go", Old: "|| !a.buffering.Load() {", New: `|| !a.buffering.Load() || planted("call back before write") {`}}},
 		{Name: "publish before write", Test: "TestReadersSeeWholeRecordsAtLogEnd/durability_1", Program: "tests/crash", Env: rounds("1"),
 			Edits: []planted.Edit{{File: "commitlog/appender.go", Old: copied, New: `
@@ -51,7 +51,7 @@ func TestPlantedBugs(t *testing.T) {
 				} else if err := zero(f, at, n-at); err != nil {`}}},
 		{Name: "do not rewrite the tail", Test: "TestRecoveryRewritesUnsyncedTail", Program: "tests/crash", Env: rounds("1"),
 			Edits: []planted.Edit{{File: "tail.go", Old: "if seg.End() <= from || seg.Base >= end {", New: `if seg.End() <= from || seg.Base >= end || planted("do not rewrite the tail") {`}}},
-		{Name: "wait without a check", Test: "TestWaitMissesNothing",
+		{Name: "wait without a check", Test: "TestWaitMissesNothing", Program: "tests/store",
 			Edits: []planted.Edit{{File: "getmessage/waiters.go", Old: "\tstate, cause := ws.check(ctx, req)\n", New: `
 				if planted("wait without a check") {
 					return w

@@ -4,6 +4,7 @@
 //
 // Related packages:
 //
+//	tests/store    the store through its API
 //	tests/crash    killed processes, power cuts, and disks that fail, are full or slow
 //	tests/memory   page residency, and processes with little memory
 //	tests/interop  RocketMQ's clients, brokers and tools

@@ -1,4 +1,4 @@
-package warmlog_test
+package store_test
 
 import (
 	"context"
@@ -306,10 +306,11 @@ func TestWaitersOfAReader(t *testing.T) {
 			t.Error("not cancelled in time")
 		}
 		time.Sleep(time.Second)
-		before := r.KnownEnd()
+		before := len(r.Segments()) // Segments does not look for changes of the writer
 		add(t, s, "orders", 4, 1)
+		storetest.Append(t, s, "filler", 0, 0, 300) // more than a segment
 		time.Sleep(time.Minute)
-		if r.KnownEnd() != before {
+		if len(r.Segments()) != before {
 			t.Error("the store follows the log without waiters")
 		}
 		time.AfterFunc(time.Minute, func() { add(t, s, "orders", 5, 1) })
@@ -317,6 +318,9 @@ func TestWaitersOfAReader(t *testing.T) {
 			if got, err := pullOne(t, r, off); err != nil || got != off+1 {
 				t.Errorf("%+v, %v", got, err)
 			}
+		}
+		if len(r.Segments()) == before {
+			t.Error("the pulls have found no new segment")
 		}
 		w.at("orders", 6, "")
 		must(t, r.Close())
