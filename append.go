@@ -15,25 +15,6 @@ import (
 	"github.com/warmlog/warmlog/message"
 )
 
-var (
-	// ErrReadOnly: the store is open for reading only.
-	ErrReadOnly = errors.New("store is read-only")
-
-	// ErrInvalid: the message violates a limit of the format or of the store. Nothing was written.
-	ErrInvalid = message.ErrInvalid
-
-	// ErrFailed: a write or sync failed. The store accepts no messages until it is reopened; reads continue.
-	// The message of an append that returns it may be in the log.
-	ErrFailed = commitlog.ErrFailed
-
-	// ErrNoSpace: the disk has no space for the message. Nothing was written.
-	ErrNoSpace = commitlog.ErrNoSpace
-
-	// ErrBusy: the log has more unsynced bytes than Options.MaxUnsynced. Nothing was written; a later append
-	// may succeed.
-	ErrBusy = errors.New("too many unsynced bytes")
-)
-
 // Durability is the kind of failure that a message survives once its append has returned.
 type Durability uint8
 
@@ -125,7 +106,7 @@ func (s *Store) AppendAsync(m *message.Message, d Durability, done func(Appended
 	defer b.giveBack()
 	many := false
 	err := s.submit(context.Background(), b, d, func() { // within submit, so that Close waits for it
-		many = s.w.acks.add(ack{b.end(), s.w.flushes(d), b.replicas, b.result(0), done})
+		many = s.acks.add(ack{b.end(), s.flushes(d), b.replicas, b.result(0), done})
 	}, m)
 	switch {
 	case err != nil:
@@ -170,19 +151,6 @@ func (b *appendBatch) result(i int) Appended {
 // end returns the physical offset after the last record.
 func (b *appendBatch) end() int64 { return b.records[len(b.records)-1].End() }
 
-// enter begins a change of the store. Close waits until the caller calls writer.using.RUnlock.
-func (s *Store) enter() error {
-	if s.w == nil {
-		return ErrReadOnly
-	}
-	s.w.using.RLock()
-	if s.closed.Load() {
-		s.w.using.RUnlock()
-		return ErrClosed
-	}
-	return nil
-}
-
 // submit writes messages to the log, or buffers them and calls then if that is not nil. Close waits for both.
 func (s *Store) submit(ctx context.Context, b *appendBatch, d Durability, then func(), ms ...*message.Message) error {
 	if d > Flushed {
@@ -191,7 +159,7 @@ func (s *Store) submit(ctx context.Context, b *appendBatch, d Durability, then f
 	if err := s.enter(); err != nil {
 		return err
 	}
-	defer s.w.using.RUnlock() // deferred, because Options.Clock may panic
+	defer s.leave() // deferred, because Options.Clock may panic
 	err := s.write(ctx, b, then != nil, ms...)
 	if err == nil && then != nil {
 		then()
@@ -199,7 +167,7 @@ func (s *Store) submit(ctx context.Context, b *appendBatch, d Durability, then f
 	return err
 }
 
-// write writes messages to the log. The caller holds writer.using.
+// write writes messages to the log. The caller has entered the gate.
 func (s *Store) write(ctx context.Context, b *appendBatch, buffered bool, ms ...*message.Message) error {
 	if b.replicas = s.replicas.Load(); b.replicas != nil {
 		if err := b.replicas.admit(); err != nil {
@@ -233,10 +201,10 @@ func (s *Store) write(ctx context.Context, b *appendBatch, buffered bool, ms ...
 	if buffered {
 		put = (*commitlog.Appender).Buffer
 	}
-	err := put(s.w.appender, b.records, now)
+	err := put(s.appender, b.records, now)
 	// Full segments stay open until they are synced. At the limit of open files, sync them and try again.
-	if mapfile.AtLimit(err) && s.w.appender.Commit(ctx, s.w.appender.End()) == nil {
-		err = put(s.w.appender, b.records, now)
+	if mapfile.AtLimit(err) && s.appender.Commit(ctx, s.appender.End()) == nil {
+		err = put(s.appender, b.records, now)
 	}
 	if err = s.noteRoom(int64(len(b.buf)), err); err != nil {
 		if errors.Is(err, commitlog.ErrTooLarge) {
@@ -269,7 +237,7 @@ func (s *Store) busy() error {
 	if limit == 0 {
 		return nil
 	}
-	a := s.w.appender
+	a := s.appender
 	unsynced := a.End() - a.Durable()
 	if unsynced > limit/4 {
 		select {
@@ -329,8 +297,8 @@ func (s *Store) writable(ctx context.Context, topic string, id int32) (*consumeq
 	if err != nil {
 		return nil, fmt.Errorf("append to %s/%d: %w", topic, id, err)
 	}
-	s.w.appender.Lock()
-	defer s.w.appender.Unlock()
+	s.appender.Lock()
+	defer s.appender.Unlock()
 	if q.Next() == nil {
 		q.SetNext(end)
 	}
@@ -339,10 +307,10 @@ func (s *Store) writable(ctx context.Context, topic string, id int32) (*consumeq
 
 // commit waits until the log has a durability up to a physical offset.
 func (s *Store) commit(ctx context.Context, end int64, d Durability) error {
-	if !s.w.flushes(d) {
+	if !s.flushes(d) {
 		return nil
 	}
-	if err := s.w.appender.Commit(ctx, end); err != nil {
+	if err := s.appender.Commit(ctx, end); err != nil {
 		return fmt.Errorf("flush up to %d: %w", end, err)
 	}
 	return nil
@@ -480,7 +448,7 @@ func (a *acks) complete(s *Store, batch []ack, before <-chan struct{}) {
 	if r.waits() { // in parallel with the sync, because the timeout began with the append
 		waited.Go(func() { held, late = r.held(ctx, end) })
 	}
-	failed := cmp.Or(s.w.appender.Publish(), s.w.appender.Commit(context.Background(), flush))
+	failed := cmp.Or(s.appender.Publish(), s.appender.Commit(context.Background(), flush))
 	if failed != nil {
 		cancel()
 	}
@@ -507,3 +475,6 @@ func (a *acks) complete(s *Store, batch []ack, before <-chan struct{}) {
 		one.done(one.at, err)
 	}
 }
+
+// flushes reports whether an append has to be synced.
+func (s *Store) flushes(d Durability) bool { return d == Flushed || s.options.Durability == Flushed }

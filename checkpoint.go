@@ -16,7 +16,6 @@ import (
 	"github.com/warmlog/warmlog/internal/fsutil"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/mapfile"
-	"github.com/warmlog/warmlog/internal/snapshot"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -44,7 +43,7 @@ func (s *Store) persist(ctx context.Context) {
 		case <-tick.C:
 		case <-s.w.early:
 		}
-		if err := s.w.appender.Commit(ctx, s.w.appender.End()); err != nil && ctx.Err() == nil {
+		if err := s.appender.Commit(ctx, s.appender.End()); err != nil && ctx.Err() == nil {
 			s.options.Logger.Error("sync of the log failed; appends are refused until the store is reopened", "error", err)
 			return // no later sync can be trusted
 		}
@@ -62,48 +61,6 @@ func (s *Store) persist(ctx context.Context) {
 // from there. The store calls it in the background and in Close.
 func (s *Store) Checkpoint(ctx context.Context) error {
 	return s.whileOpen(func() error { return s.saveAll(ctx) })
-}
-
-// Snapshot makes a consistent copy of the store in a directory, while appends continue. The copy is a closed store on
-// disk that Open or a RocketMQ broker can open. It has every message that was visible before the call, and the other
-// files of the store's directory, such as saved consumer progress. It has no identity or epochs of replication. A
-// read-only store can take a snapshot beside its writer.
-//
-// dir must be missing, empty, or an unchanged snapshot of this store: then only changed files are copied. The copy is
-// built in dir+".partial", and replaces the former one when it is complete.
-//
-// On the same file system, full segments are hard links, which neither store changes. Deleting them frees no space while
-// the snapshot exists, so Retention.DeleteAbove deletes more. Other files are reflinks where possible.
-func (s *Store) Snapshot(ctx context.Context, dir string) error {
-	o := Options{DelayLevels: s.options.DelayLevels, QueueFileSize: s.options.QueueFileSize, IndexEntries: s.options.IndexEntries,
-		NoIndex: s.options.NoIndex, DropBehind: true}
-	bounds := func(dir string, o Options) (min, max, segmentSize int64, err error) {
-		opened, err := OpenContext(ctx, dir, o)
-		if err != nil {
-			return 0, 0, 0, err
-		}
-		return opened.log.Min(), opened.log.Max(), opened.SegmentSize(), errors.Join(opened.logMissing, opened.Close())
-	}
-	err := snapshot.Take(ctx, snapshot.Source{
-		Paths: s.paths,
-		Log: func() (min, max, segmentSize int64, err error) {
-			if s.closed.Load() {
-				return 0, 0, 0, ErrClosed
-			}
-			if s.w == nil { // s can lag behind the writer
-				return bounds(s.Dir(), Options{ReadOnly: true, DropBehind: true})
-			}
-			return s.log.Min(), s.log.Max(), s.SegmentSize(), nil
-		},
-		Recover: func(dir string) (int64, error) {
-			_, end, _, err := bounds(dir, o)
-			return end, err
-		},
-	}, dir)
-	if err != nil {
-		return fmt.Errorf("snapshot in %s: %w", dir, err)
-	}
-	return nil
 }
 
 // saveAll is Checkpoint without the check that the store is open.
@@ -124,10 +81,10 @@ func (s *Store) checkpointLocked(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := s.w.appender.Commit(ctx, at.pos); err != nil {
+	if err := s.appender.Commit(ctx, at.pos); err != nil {
 		return err
 	}
-	return s.save(ctx, at, s.w.appender.Durable())
+	return s.save(ctx, at, s.appender.Durable())
 }
 
 // position is the dispatched position and the state of the store there.
@@ -186,7 +143,7 @@ func (s *Store) save(ctx context.Context, at position, durable int64) error {
 		st.Checkpoint, st.Fall = c.Digest(), *s.fall.Load()
 		// During recovery the state keeps the mode of the last run, which wrote the rest of the log.
 		if st.Adopting = !w.recovered && s.adopting(); w.recovered {
-			st.Mode = w.mode()
+			st.Mode = s.mode()
 		}
 	}); err != nil {
 		return err
@@ -317,7 +274,7 @@ func (s *Store) readQueueTable(dispatched int64) (bool, error) {
 		}
 		if pos == dispatched {
 			s.queuesKnown.Store(all)
-			if s.w != nil {
+			if !s.readOnly {
 				s.w.nextTable = 1 - i
 			}
 			return true, nil

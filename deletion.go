@@ -162,7 +162,7 @@ func (s *Store) deleteQueues(ctx context.Context, queues []*consumequeue.Queue, 
 		s.options.Events.Deleted(one)
 	}
 	// Earlier messages are dispatched first. The high watermark may have to rise before, so no lock is held.
-	if err := s.w.appender.Commit(ctx, pos); err != nil {
+	if err := s.appender.Commit(ctx, pos); err != nil {
 		return s.explained(err)
 	}
 	if err := s.dispatch.untilDeleted(ctx, pos); err != nil {
@@ -183,8 +183,8 @@ func (s *Store) beginDeletion(ctx context.Context, queues []*consumequeue.Queue,
 	if err := s.enter(); err != nil {
 		return nil, 0, err
 	}
-	defer s.w.using.RUnlock()
-	if err := s.w.appender.Failed(); err != nil {
+	defer s.leave()
+	if err := s.appender.Failed(); err != nil {
 		return nil, 0, err // before anything changes
 	}
 	if len(queues) == 0 {
@@ -203,9 +203,9 @@ func (s *Store) beginDeletion(ctx context.Context, queues []*consumequeue.Queue,
 
 // endGenerations resets the numbering of queues at one position of the log.
 func (s *Store) endGenerations(queues []*consumequeue.Queue) (list []Deletion, pos int64, err error) {
-	s.w.appender.Lock()
-	defer s.w.appender.Unlock()
-	pos = s.w.appender.End()
+	s.appender.Lock()
+	defer s.appender.Unlock()
+	pos = s.appender.End()
 	for _, q := range queues {
 		list = append(list, Deletion{Topic: q.Topic(), QueueID: q.ID(), Position: pos})
 	}

@@ -98,7 +98,7 @@ func (s *Store) ApplyDeletions(list []Deletion) error { return s.Replica().Apply
 //
 // Deprecated: Use [Replica.Await], which also waits in a read-only store.
 func (s *Store) Await(ctx context.Context, ready func() bool) error {
-	if s.w == nil {
+	if s.readOnly {
 		return ErrReadOnly
 	}
 	return s.Replica().Await(ctx, ready)

@@ -122,7 +122,7 @@ func (d *dispatcher) run(ctx context.Context) {
 				return
 			}
 		}
-		if d.store.w.appender.Wait(ctx, d.behind) != nil {
+		if d.store.appender.Wait(ctx, d.behind) != nil {
 			return
 		}
 	}
@@ -141,7 +141,7 @@ func (d *dispatcher) behind() bool {
 // closed.
 func (d *dispatcher) until(ctx context.Context, reached func() bool) error {
 	s, done := d.store, false
-	if err := s.w.appender.Wait(ctx, func() bool {
+	if err := s.appender.Wait(ctx, func() bool {
 		for done = reached(); !done && d.step(); done = reached() {
 		}
 		done = done || reached() // another goroutine may have taken the last step
@@ -154,7 +154,7 @@ func (d *dispatcher) until(ctx context.Context, reached func() bool) error {
 
 // catchUp dispatches all visible records. It ignores errors, because reads can continue.
 func (d *dispatcher) catchUp() {
-	_ = d.store.w.appender.Publish() // asynchronous appends
+	_ = d.store.appender.Publish() // asynchronous appends
 	for to := d.store.log.Max(); d.pos.Load() < to && d.step(); {
 	}
 }
@@ -190,7 +190,7 @@ func (d *dispatcher) step() bool {
 	}
 	if d.stalled.Swap(nil) != nil {
 		d.store.condition(false, Condition{Name: DispatchWaits})
-		d.store.w.appender.Wake()
+		d.store.appender.Wake()
 	}
 	if err != nil && !errors.Is(err, ErrClosed) { // after ErrClosed the next Open dispatches the rest
 		d.store.fail(fmt.Errorf("dispatch at %d: %w", end, err))
@@ -476,8 +476,8 @@ func (d *dispatcher) deleteAt(pos int64, queues []*consumequeue.Queue) {
 	i, _ := slices.BinarySearchFunc(d.deletions, pos+1, func(p pendingDeletion, pos int64) int { return cmp.Compare(p.pos, pos) })
 	d.deletions = slices.Insert(d.deletions, i, pendingDeletion{pos, queues})
 	d.listMu.Unlock()
-	if d.store.w != nil {
-		d.store.w.appender.Wake()
+	if !d.store.readOnly {
+		d.store.appender.Wake()
 	}
 }
 
@@ -529,8 +529,8 @@ func (d *dispatcher) back(off int64) {
 
 // limitDeletions moves the pending deletions above a physical offset back to it.
 func (d *dispatcher) limitDeletions(off int64) {
-	if w := d.store.w; w != nil {
-		defer w.appender.Wake() // the dispatcher, and callers of FollowLog
+	if !d.store.readOnly {
+		defer d.store.appender.Wake() // the dispatcher, and callers of FollowLog
 	}
 	d.listMu.Lock()
 	defer d.listMu.Unlock()

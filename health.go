@@ -117,7 +117,7 @@ func (s *Store) conditions() (all []Condition) {
 	if w == nil {
 		return nil
 	}
-	if err := w.appender.Failed(); err != nil {
+	if err := s.appender.Failed(); err != nil {
 		all = append(all, Condition{Name: AppendFailed, Refuses: true, Err: err})
 	}
 	if err := w.failure(); err != nil {
@@ -226,7 +226,7 @@ func (s *Store) measure() (excess int64, err error) {
 			excess = max(1, d.Used-d.All/100*int64(endsAt(r.DeleteAbove)))
 		}
 	}
-	if n := w.noSpace.Load(); n > 0 && w.appender.Room(n) == nil {
+	if n := w.noSpace.Load(); n > 0 && s.appender.Room(n) == nil {
 		s.spaceFound()
 	}
 	return excess, nil
@@ -313,7 +313,7 @@ type OnDisk struct {
 
 // Stats returns the current figures. A read-only store first looks for new records of the writer.
 func (s *Store) Stats() Stats {
-	if s.w == nil {
+	if s.readOnly {
 		_ = s.refresh(context.Background()) // Replica.Ends reports the error
 	}
 	st := Stats{Conditions: s.conditions(), Segments: len(s.log.Segments()), OpenFiles: s.cache.Open(), UnlinkedBytes: s.log.Unlinked()}
@@ -323,12 +323,12 @@ func (s *Store) Stats() Stats {
 			st.Queues++
 		}
 	}
-	if w := s.w; w != nil {
+	if !s.readOnly {
 		// The higher offsets are read later, so that the order holds.
-		st.OnDisk = &OnDisk{Checkpointed: w.checkpointed.Load()}
+		st.OnDisk = &OnDisk{Checkpointed: s.w.checkpointed.Load()}
 		st.Dispatched = s.dispatch.pos.Load()
-		st.Visible, st.OnDisk.Durable = s.log.Max(), w.appender.Durable()
-		st.Written = w.appender.End()
+		st.Visible, st.OnDisk.Durable = s.log.Max(), s.appender.Durable()
+		st.Written = s.appender.End()
 		st.Min = min(s.log.Min(), st.OnDisk.Checkpointed)
 	} else {
 		end := s.log.Max()

@@ -21,8 +21,35 @@ import (
 	"github.com/warmlog/warmlog/progress"
 )
 
+// Open opens the store in a directory, and creates it unless Options.ReadOnly is set.
+func Open(dir string, o Options) (*Store, error) { return OpenContext(context.Background(), dir, o) }
+
+// OpenContext is [Open] with a context. If it ends, opening is abandoned.
+func OpenContext(ctx context.Context, dir string, o Options) (*Store, error) {
+	o, err := o.withDefaults()
+	if err != nil {
+		return nil, fmt.Errorf("open %s: %w", dir, err)
+	}
+	if !o.ReadOnly {
+		if err := os.MkdirAll(dir, 0o755); err != nil {
+			return nil, fmt.Errorf("open store: %w", err)
+		}
+	}
+	if st, err := os.Stat(dir); err != nil {
+		return nil, fmt.Errorf("open store: %w", err)
+	} else if !st.IsDir() {
+		return nil, fmt.Errorf("open store: %s is not a directory", dir)
+	}
+	s, err := open(ctx, dir, o)
+	if err != nil {
+		return nil, fmt.Errorf("open %s: %w", dir, mapfile.Explained(err))
+	}
+	return s, nil
+}
+
 func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 	s := &Store{options: o, paths: layout.Store(dir), cache: mapfile.NewCache(mapfile.DefaultLimit())}
+	s.readOnly = o.ReadOnly
 	s.retention.Store(&o.Retention)
 	s.index = keyindex.New(s.paths.Index(), s.dropBehind)
 	if err := s.refuse(); err != nil {
@@ -72,13 +99,13 @@ func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 	}
 	s.readState()
 	err = s.checkLog()
-	if s.w == nil && o.CheckBytes != 0 {
+	if s.readOnly && o.CheckBytes != 0 {
 		s.stateKnown = false // the caller selects how much of the log to read
 	}
-	if err == nil && s.w != nil {
+	if err == nil && !s.readOnly {
 		err = s.refuseSize()
 	}
-	if err == nil && s.w != nil && s.state.Truncating && s.stateKnown {
+	if err == nil && !s.readOnly && s.state.Truncating && s.stateKnown {
 		err = s.deleted.truncate(s.paths.Deleted(), s.state.TruncateTo)
 	}
 	if err != nil {
@@ -91,7 +118,7 @@ func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 	}
 	run, stop := context.WithCancel(context.Background())
 	s.run, s.stop = run, stop
-	if s.w != nil {
+	if !s.readOnly {
 		if err := s.startWriting(ctx, run); err != nil {
 			stop()
 			s.closeFiles()
@@ -152,7 +179,7 @@ func (s *Store) readMarkers() error {
 // readState reads the state file. It holds if it belongs to the checkpoint and the log as they are: a
 // RocketMQ broker may have written to the store since.
 func (s *Store) readState() {
-	if s.w != nil {
+	if !s.readOnly {
 		s.state, s.stateFound = s.w.state.Last(), s.w.known
 	} else {
 		var err error
@@ -182,11 +209,11 @@ func (s *Store) openQueues() error {
 	if size == 0 {
 		size = consumequeue.DefaultFileSize
 	}
-	s.queueOptions = consumequeue.Options{Dir: dir, FileSize: size, Files: s.cache, Log: queueLog{s}, ReadOnly: s.w == nil, Dirty: s.dispatch.markDirty, Background: s.rebuildLater}
+	s.queueOptions = consumequeue.Options{Dir: dir, FileSize: size, Files: s.cache, Log: queueLog{s}, ReadOnly: s.readOnly, Dirty: s.dispatch.markDirty, Background: s.rebuildLater}
 	if err := s.deleted.load(s.paths.Deleted()); err != nil {
 		return err
 	}
-	if deletions := s.deleted.list(); s.w != nil && len(deletions) > 0 {
+	if deletions := s.deleted.list(); !s.readOnly && len(deletions) > 0 {
 		for _, d := range deletions { // the process may have died before it removed the files
 			if err := consumequeue.Purge(dir, d, size); err != nil {
 				return err
@@ -200,7 +227,7 @@ func (s *Store) openQueues() error {
 	for _, q := range named {
 		s.ensureQueue(q.Topic, q.ID).SetExists()
 	}
-	if s.w != nil {
+	if !s.readOnly {
 		return nil
 	}
 	for _, d := range s.deleted.list() { // the writer removes the files at its next checkpoint
@@ -211,22 +238,6 @@ func (s *Store) openQueues() error {
 		}
 	}
 	return nil
-}
-
-// rebuildLater rebuilds a queue in the background, and then wakes its waiters. It returns false if the store
-// is closing.
-func (s *Store) rebuildLater(q *consumequeue.Queue, rebuild func(context.Context)) bool {
-	s.backgroundMu.Lock()
-	defer s.backgroundMu.Unlock()
-	if s.closed.Load() || s.run == nil {
-		return false
-	}
-	s.done.Go(func() {
-		s.options.Logger.Info("rebuilding a queue", "topic", q.Topic(), "queue", q.ID())
-		rebuild(s.run)
-		s.waiters.Wake(q.Topic(), q.ID(), getmessage.Changed)
-	})
-	return true
 }
 
 // corruption records a corrupt part that Open skipped.
@@ -261,7 +272,7 @@ func (s *Store) Prober() *pagecache.Prober { return s.cache.Prober() }
 
 // advanceFresh updates which part of the log counts as just written: see [commitlog.Log.Step].
 func (s *Store) advanceFresh() {
-	if s.w != nil {
-		s.log.Step(s.w.appender.End())
+	if !s.readOnly {
+		s.log.Step(s.appender.End())
 	}
 }

@@ -1,23 +1,17 @@
 package warmlog
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"math"
 	"net/netip"
-	"os"
 	"sync/atomic"
 	"time"
 
-	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/keyindex"
-	"github.com/warmlog/warmlog/internal/layout"
-	"github.com/warmlog/warmlog/internal/mapfile"
-	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/pagecache"
 )
 
@@ -255,59 +249,3 @@ func firstFailure(failed func(error)) func(error) {
 		}
 	}
 }
-
-// Open opens the store in a directory, and creates it unless Options.ReadOnly is set.
-func Open(dir string, o Options) (*Store, error) { return OpenContext(context.Background(), dir, o) }
-
-// OpenContext is [Open] with a context. If it ends, opening is abandoned.
-func OpenContext(ctx context.Context, dir string, o Options) (*Store, error) {
-	o, err := o.withDefaults()
-	if err != nil {
-		return nil, fmt.Errorf("open %s: %w", dir, err)
-	}
-	if !o.ReadOnly {
-		if err := os.MkdirAll(dir, 0o755); err != nil {
-			return nil, fmt.Errorf("open store: %w", err)
-		}
-	}
-	if st, err := os.Stat(dir); err != nil {
-		return nil, fmt.Errorf("open store: %w", err)
-	} else if !st.IsDir() {
-		return nil, fmt.Errorf("open store: %s is not a directory", dir)
-	}
-	s, err := open(ctx, dir, o)
-	if err != nil {
-		return nil, fmt.Errorf("open %s: %w", dir, mapfile.Explained(err))
-	}
-	return s, nil
-}
-
-var (
-	// ErrClosed: the store is closed.
-	ErrClosed = errors.New("store is closed")
-
-	// ErrUnsupported: the store uses a feature of RocketMQ that this engine does not have, or a later release has
-	// written it.
-	ErrUnsupported = layout.ErrUnsupported
-
-	// ErrInUse: another process, or another Store of this one, has the store open for writing.
-	ErrInUse = layout.ErrLocked
-
-	// ErrCorrupt: stored bytes violate the format. The error is or wraps a *message.CorruptionError, which
-	// has the file and the offset.
-	ErrCorrupt = message.ErrCorrupt
-
-	// ErrGone: a physical offset lies below the beginning of the log.
-	ErrGone = commitlog.ErrGone
-
-	// ErrBeyond: a physical offset lies beyond the end of the log.
-	ErrBeyond = commitlog.ErrBeyond
-
-	// ErrLimit: the process has reached its limit of open files or mappings. The error names the limit, its
-	// value and the share of the stores. Nothing has changed; try again after closing files or raising the
-	// limit.
-	ErrLimit = mapfile.ErrLimit
-
-	// ErrUnknownQueue: the store has no such queue.
-	ErrUnknownQueue = errors.New("unknown queue")
-)

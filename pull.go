@@ -143,7 +143,7 @@ func (s *Store) Register(req *getmessage.Request, deadline time.Time, fn func(ge
 // newWaiters returns the store's waiters. In a read-only store they start followForWaiters.
 func (s *Store) newWaiters() *getmessage.Waiters {
 	ws := getmessage.NewWaiters(s.findQueue, s.reader.Role)
-	if s.w == nil {
+	if s.readOnly {
 		s.waited = make(chan struct{}, 1)
 		ws.OnRegister = func() {
 			select {

@@ -18,7 +18,7 @@ import (
 
 // refresh dispatches the visible log, so that a reader finds every message whose append has returned.
 func (s *Store) refresh(ctx context.Context) error {
-	if s.w == nil {
+	if s.readOnly {
 		return s.follow(ctx)
 	}
 	s.dispatch.catchUp()
@@ -44,7 +44,7 @@ func (s *Store) follow(ctx context.Context) error {
 func (s *Store) synchronize(ctx context.Context) {
 	s.dispatch.mu.Lock()
 	defer s.dispatch.mu.Unlock()
-	if s.w == nil {
+	if s.readOnly {
 		s.listed = time.Time{}
 		_ = s.followLocked(ctx) // the next read returns the error
 	}

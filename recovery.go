@@ -16,14 +16,8 @@ import (
 	"github.com/warmlog/warmlog/message"
 )
 
-var (
-	// ErrLogMissing: the commit log, or its newest part, is missing, while queues and state exist. See
-	// [Options].AcceptLoss.
-	ErrLogMissing = errors.New("the newest part of the commit log is missing")
-
-	// errLostEnd is the corruption of a log that ends before the durable offset of the state file.
-	errLostEnd = message.NewKind("lost-end", "the log ends here, but it was longer before")
-)
+// errLostEnd is the corruption of a log that ends before the durable offset of the state file.
+var errLostEnd = message.NewKind("lost-end", "the log ends here, but it was longer before")
 
 // Recovery is the state of the log's end that Open found.
 type Recovery struct {
@@ -94,11 +88,11 @@ func (s *Store) checkLog() error {
 		return nil
 	}
 	s.logMissing = fmt.Errorf("%w: the log ends at %d, at the last checkpoint it ended at %d; restore %s, or open the store with AcceptLoss", name, end, was, name.File)
-	if s.w != nil && !s.options.AcceptLoss {
+	if !s.readOnly && !s.options.AcceptLoss {
 		return s.logMissing
 	}
 	s.note("%v: the log ends at %d, before it ended at %d", name, end, was)
-	if s.w != nil && end == 0 {
+	if !s.readOnly && end == 0 {
 		for _, q := range s.queues.All() {
 			q.Clear()
 		}
@@ -115,7 +109,7 @@ func (s *Store) recover(ctx context.Context) error {
 	segments := s.log.Segments()
 	if len(segments) == 0 {
 		s.queuesKnown.Store(true)
-		if s.w != nil {
+		if !s.readOnly {
 			return s.openIndex(ctx, 0)
 		}
 		return nil
@@ -165,7 +159,7 @@ func (s *Store) recover(ctx context.Context) error {
 	if from == s.log.Min() {
 		s.queuesKnown.Store(true)
 	}
-	if s.w != nil {
+	if !s.readOnly {
 		if err := s.openIndex(ctx, from); err != nil {
 			return err
 		}
@@ -187,7 +181,7 @@ func (s *Store) recover(ctx context.Context) error {
 	s.log.SetMax(end)
 	d.flush()
 	d.pos.Store(end)
-	if err := d.resolveDoubts(ctx, s.w != nil && s.Role() == getmessage.Master); err != nil {
+	if err := d.resolveDoubts(ctx, !s.readOnly && s.Role() == getmessage.Master); err != nil {
 		return err
 	}
 	r.countLost()
@@ -258,7 +252,7 @@ func (r *recovery) read(from int64) (int64, error) {
 	}
 	// Only the pipeline uses queues, dispatcher and index until it is drained.
 	stages := []func(*message.View) error{r.dispatch}
-	if s.w != nil {
+	if !s.readOnly {
 		stages = append(stages, func(v *message.View) error { s.w.index.addLocked(v); return nil })
 	}
 	pipe := pipeline.New(stages...)
@@ -457,7 +451,7 @@ func (s *Store) saveEvery() int64 { return min(1<<30, 16*s.log.SegmentSize()) }
 // whole segments are saved.
 func (r *recovery) saves(pos int64) bool {
 	s := r.s
-	return pos-r.saved >= s.saveEvery() && s.w != nil && s.abort.Exists && !r.hasHidden && !s.state.Truncating &&
+	return pos-r.saved >= s.saveEvery() && !s.readOnly && s.abort.Exists && !r.hasHidden && !s.state.Truncating &&
 		(!s.rewrites() || pos%s.log.SegmentSize() == 0)
 }
 

@@ -17,15 +17,6 @@ import (
 	"github.com/warmlog/warmlog/message"
 )
 
-var (
-	// ErrRole: the operation does not fit the store's role. Only a master accepts messages, and only a slave
-	// accepts the log of another store.
-	ErrRole = errors.New("wrong role")
-
-	// ErrDiscontinuous: the bytes of another store do not continue this log.
-	ErrDiscontinuous = commitlog.ErrDiscontinuous
-)
-
 // Replica is a store with the methods that package replication uses: access to the raw log, its ends and
 // truncation.
 type Replica struct{ *Store }
@@ -43,18 +34,14 @@ func (s *Store) SetRole(ctx context.Context, role getmessage.Role) error {
 	if role != getmessage.Master && role != getmessage.Slave {
 		return fmt.Errorf("invalid role %d", role)
 	}
-	if s.w == nil {
-		return ErrReadOnly
+	if err := s.enterAlone(); err != nil {
+		return err
 	}
-	s.w.using.Lock()
-	defer s.w.using.Unlock()
-	if s.closed.Load() {
-		return ErrClosed
-	}
+	defer s.leaveAlone()
 	if role == s.Role() {
 		return nil
 	}
-	if err := s.w.appender.Commit(ctx, s.w.appender.End()); err != nil {
+	if err := s.appender.Commit(ctx, s.appender.End()); err != nil {
 		return err
 	}
 	if role == getmessage.Master {
@@ -82,7 +69,7 @@ func (s *Store) SetRole(ctx context.Context, role getmessage.Role) error {
 // limitDeletions moves deletions beyond the end of the log back to it, because the messages that a new master
 // appends there are not deleted. A follower receives a deletion before the records that precede it.
 func (s *Store) limitDeletions(ctx context.Context) error {
-	end := s.w.appender.End()
+	end := s.appender.End()
 	if err := s.deleted.truncate(s.paths.Deleted(), end); err != nil { // first, because a full disk can prevent it
 		return err
 	}
@@ -99,8 +86,8 @@ func (s *Store) limitDeletions(ctx context.Context) error {
 
 // renumber sets the next offset of each queue to its end. The caller blocks appends.
 func (s *Store) renumber(ctx context.Context) error {
-	s.w.appender.Lock()
-	defer s.w.appender.Unlock()
+	s.appender.Lock()
+	defer s.appender.Unlock()
 	for q := range s.queues.Each {
 		if q.Next() == nil {
 			continue
@@ -132,7 +119,7 @@ func (r Replica) SetSegmentSize(n int64) error {
 	if err := s.retention.Load().allows(n); err != nil {
 		return err
 	}
-	return s.w.appender.SetSegmentSize(n)
+	return s.appender.SetSegmentSize(n)
 }
 
 // AppendRaw appends a part of a master's log to a slave's: whole records and blanks that continue the log at
@@ -154,14 +141,14 @@ func (s *Store) appendRaw(off int64, b []byte) error {
 	if err := s.enter(); err != nil {
 		return err
 	}
-	defer s.w.using.RUnlock()
+	defer s.leave()
 	if s.Role() != getmessage.Slave {
 		return fmt.Errorf("%w: the store is the master", ErrRole)
 	}
 	if err := s.accepts(); err != nil {
 		return err
 	}
-	return mapfile.Explained(s.noteRoom(int64(len(b)), s.w.appender.AppendRaw(off, b)))
+	return mapfile.Explained(s.noteRoom(int64(len(b)), s.appender.AppendRaw(off, b)))
 }
 
 // ReadRaw reads up to len(b) bytes of one segment, including records above the high watermark. The bytes may
@@ -174,8 +161,8 @@ func (r Replica) ReadRaw(off int64, b []byte) (n int, err error) {
 	if s.closed.Load() {
 		return 0, ErrClosed
 	}
-	if s.w != nil {
-		n, err = s.w.appender.ReadRaw(off, b)
+	if !s.readOnly {
+		n, err = s.appender.ReadRaw(off, b)
 	} else if off != s.log.Max() {
 		n, err = s.log.ReadCold(b, off)
 	}
@@ -185,7 +172,7 @@ func (r Replica) ReadRaw(off int64, b []byte) (n int, err error) {
 // Flush waits until the log is on disk up to a physical offset, or up to its end.
 func (r Replica) Flush(ctx context.Context, to int64) error {
 	s := r.Store
-	if s.w == nil {
+	if s.readOnly {
 		return ErrReadOnly
 	}
 	return s.commit(ctx, to, Flushed)
@@ -206,7 +193,7 @@ func (s *Store) applyDeletions(list []Deletion) ([]Deletion, error) {
 	if err := s.enter(); err != nil {
 		return nil, err
 	}
-	defer s.w.using.RUnlock()
+	defer s.leave()
 	if s.Role() != getmessage.Slave {
 		return nil, fmt.Errorf("%w: the store is the master", ErrRole)
 	}
@@ -219,7 +206,7 @@ func (s *Store) applyDeletions(list []Deletion) ([]Deletion, error) {
 		if at, there := known[queueOf(one)]; there && at >= one.Position {
 			continue
 		}
-		if end := s.w.appender.End(); one.Position < end {
+		if end := s.appender.End(); one.Position < end {
 			return nil, fmt.Errorf("%w: deletion of %s/%d at %d, the log ends at %d", ErrDiscontinuous, one.Topic, one.QueueID, one.Position, end)
 		}
 		news = append(news, one)
@@ -227,9 +214,9 @@ func (s *Store) applyDeletions(list []Deletion) ([]Deletion, error) {
 	if len(news) == 0 {
 		return nil, nil
 	}
-	s.w.appender.Lock()
+	s.appender.Lock()
 	err := s.deleted.add(s.paths.Deleted(), news, s.log.Min())
-	s.w.appender.Unlock()
+	s.appender.Unlock()
 	if err != nil {
 		return nil, fmt.Errorf("delete queues: %w", err)
 	}
@@ -253,13 +240,13 @@ func (r Replica) SetVisibleLimit(off int64) error {
 func (s *Store) setVisibleLimit(off int64) error {
 	// First, so that readers see the same after a kill.
 	err := s.w.state.SetWatermark(max(off, s.log.Max()))
-	s.w.appender.SetLimit(off)
+	s.appender.SetLimit(off)
 	return err
 }
 
 // initialWatermark returns the high watermark with which the log is opened.
 func (s *Store) initialWatermark() int64 {
-	if s.w == nil || s.Role() == getmessage.Master {
+	if s.readOnly || s.Role() == getmessage.Master {
 		return math.MaxInt64
 	}
 	// Dispatched records were visible, and are still there after a power cut.
@@ -297,7 +284,7 @@ func (s *Store) SegmentSize() int64 { return s.log.SegmentSize() }
 
 // Writable returns why the store cannot append messages now, or nil: it has failed, or its disk is full.
 func (r Replica) Writable() error {
-	if r.w == nil {
+	if r.readOnly {
 		return ErrReadOnly
 	}
 	if r.w.noSpace.Load() > 0 {
@@ -311,15 +298,15 @@ func (r Replica) Writable() error {
 func (r Replica) Ends() commitlog.Ends {
 	s := r.Store
 	var followed error
-	if s.w == nil {
+	if s.readOnly {
 		followed = s.refresh(context.Background())
 	}
 	e := commitlog.Ends{Min: s.log.Min(), Deletions: s.deleted.changes.Load()}
-	if w := s.w; w != nil {
+	if !s.readOnly {
 		e.Failed = s.failed()
-		e.Time, e.Durable, e.Visible = s.dispatch.newest.Load(), w.appender.Durable(), s.log.Max()
+		e.Time, e.Durable, e.Visible = s.dispatch.newest.Load(), s.appender.Durable(), s.log.Max()
 		// Last, because it is the highest, and so that earlier deletions are counted.
-		e.Written = w.appender.Written()
+		e.Written = s.appender.Written()
 		e.Deletions = s.deleted.changes.Load()
 	} else {
 		e.Written, e.Failed = s.log.Max(), followed
@@ -354,11 +341,11 @@ func (r Replica) QueueOffset(ctx context.Context, topic string, id int32, physic
 // fails if ctx ends or the store is closed.
 func (r Replica) Await(ctx context.Context, ready func() bool) error {
 	s := r.Store
-	if s.w == nil {
+	if s.readOnly {
 		return s.awaitWriter(ctx, ready)
 	}
 	done := false
-	err := s.w.appender.Wait(ctx, func() bool {
+	err := s.appender.Wait(ctx, func() bool {
 		done = ready()
 		return done || s.closed.Load()
 	})
@@ -408,8 +395,8 @@ const (
 // SetHeadroom keeps disk space for [Compacting] appends, up to about a segment. Without it, the floor of [JournalTopic]
 // could not rise on a full disk, and retention could never free that disk.
 func (r Replica) SetHeadroom(bytes int64) {
-	if r.w != nil {
-		r.w.appender.Headroom.Store(min(max(bytes, 0), r.SegmentSize()))
+	if !r.readOnly {
+		r.appender.Headroom.Store(min(max(bytes, 0), r.SegmentSize()))
 	}
 }
 
@@ -434,8 +421,8 @@ func (r Replica) Submit(ctx context.Context, term int64, p Priority, ms ...*mess
 			return err
 		}
 		err := r.write(ctx, b, false, ms...)
-		if err == nil && r.w.flushes(StoreDefault) { // the caller need not wait
-			r.w.acks.add(ack{end: b.end(), flush: true, done: func(Appended, error) {}})
+		if err == nil && r.flushes(StoreDefault) { // the caller need not wait
+			r.acks.add(ack{end: b.end(), flush: true, done: func(Appended, error) {}})
 		}
 		return err
 	})
@@ -457,7 +444,7 @@ func (r Replica) Submit(ctx context.Context, term int64, p Priority, ms ...*mess
 // its age.
 func (r Replica) SetCompactor(f func(ctx context.Context, below int64, forced bool) error) error {
 	switch {
-	case r.w == nil:
+	case r.readOnly:
 		return ErrReadOnly
 	case f == nil:
 		r.w.compactor.Store(nil)

@@ -98,14 +98,10 @@ func (s *Store) Retention() Retention { return *s.retention.Load() }
 // SetRetention replaces Options.Retention until the store is closed. A nil Readers keeps the present one. Once it has
 // returned, the former limits delete nothing. The new ones are applied in the background, or by [Store.Retain].
 func (s *Store) SetRetention(r Retention) error {
-	if s.w == nil {
-		return ErrReadOnly
+	if err := s.enterAlone(); err != nil {
+		return err
 	}
-	s.w.using.Lock()
-	defer s.w.using.Unlock()
-	if s.closed.Load() {
-		return ErrClosed
-	}
+	defer s.leaveAlone()
 	if r.Readers == nil {
 		r.Readers = s.Retention().Readers
 	}
@@ -125,7 +121,7 @@ func (s *Store) SetRetention(r Retention) error {
 func (s *Store) fitSegments(r *Retention) error {
 	if r.MaxBytes > 0 && s.options.SegmentSize == 0 && len(s.log.Segments()) == 0 && s.replicas.Load() == nil {
 		const unit = 64 << 10
-		return s.w.appender.SetSegmentSize(min(max(r.MaxBytes/4/unit, 1)*unit, 1<<30))
+		return s.appender.SetSegmentSize(min(max(r.MaxBytes/4/unit, 1)*unit, 1<<30))
 	}
 	return r.allows(s.log.SegmentSize())
 }
@@ -175,7 +171,7 @@ func (e *Expired) end() int64 { return e.From + e.Bytes }
 // [ErrClosed].
 func (s *Store) Retain(ctx context.Context) ([]Expired, error) {
 	switch {
-	case s.w == nil:
+	case s.readOnly:
 		return nil, ErrReadOnly
 	case s.closed.Load():
 		return nil, ErrClosed
@@ -240,7 +236,7 @@ func (s *Store) Retain(ctx context.Context) ([]Expired, error) {
 
 // roll ends the current segment if its first record is old, so that it can expire. The caller holds retainMu and using.
 func (s *Store) roll(ctx context.Context, e *expiry) {
-	segments, a := s.log.Segments(), s.w.appender
+	segments, a := s.log.Segments(), s.appender
 	last := segments[len(segments)-1]
 	if times := s.log.FirstTimes(last.Base); !slices.ContainsFunc(times, func(t int64) bool { return t > 0 && t < e.now-e.age/2 }) {
 		return
@@ -275,16 +271,6 @@ func (s *Store) mayRoll() bool {
 func (s *Store) justRolled(seg *commitlog.Segment, e *expiry) bool {
 	since := e.now - s.w.rolledAt
 	return s.replicas.Load() != nil && seg.End() == s.w.rolledEnd && since >= 0 && since < min(e.age/2, time.Minute.Milliseconds())
-}
-
-// whileOpen calls f, which may change files of the store. Close waits for f. After Close, f is not called,
-// because another process may have the store.
-func (s *Store) whileOpen(f func() error) error {
-	if err := s.enter(); err != nil {
-		return err
-	}
-	defer s.w.using.RUnlock()
-	return f()
 }
 
 // call runs a callback of the user. Close does not wait for it. After Close, call returns [ErrClosed], and f

@@ -63,7 +63,7 @@ type Store struct {
 	dispatch     *dispatcher
 	observers    observers
 
-	roleChanges atomic.Int64 // changed with writer.using locked
+	roleChanges atomic.Int64 // changed within enterAlone
 
 	// queuesKnown is set if the table has every queue that ever had a message.
 	queuesKnown atomic.Bool
@@ -97,14 +97,18 @@ type Store struct {
 	endReason *message.CorruptionError   // why the log ends where it does; nil: at the end of a segment. Set by Open
 	corrupt   []*message.CorruptionError // found by Open, in order of offset; guarded by mu
 
-	w *writer // nil in a read-only store
+	w        *writer             // nil in a read-only store
+	appender *commitlog.Appender // likewise
 
-	closed       atomic.Bool
 	closing      atomic.Pointer[string] // the step that Close waits for
 	run          context.Context        // ends when the store closes
 	stop         context.CancelFunc
 	backgroundMu sync.Mutex     // held to add to done while the store is open
 	done         sync.WaitGroup // goroutines of the store
+
+	// Appends write to the end of gate and to acks. They come last, apart from the fields that pulls read.
+	gate
+	acks acks
 }
 
 // Get answers one pull. It reuses the caller's batch. Package getmessage describes statuses, errors and the
@@ -141,14 +145,6 @@ func (s *Store) Get(ctx context.Context, req *getmessage.Request, b *getmessage.
 	return nil
 }
 
-// explained returns the error of a read for the caller: ErrClosed if the read met Close.
-func (s *Store) explained(err error) error {
-	if err != nil && s.closed.Load() {
-		return ErrClosed
-	}
-	return mapfile.Explained(err)
-}
-
 func (s *Store) get(ctx context.Context, req *getmessage.Request, b *getmessage.Batch) error {
 	found := s.queues.Get(req.Topic, req.QueueID)
 	if found == nil {
@@ -164,7 +160,7 @@ func (s *Store) get(ctx context.Context, req *getmessage.Request, b *getmessage.
 // Bounds returns the physical offsets of the oldest byte of the log and of its end. A read-only store first looks for
 // new records of the writer.
 func (s *Store) Bounds() (min, max int64) {
-	if s.w == nil {
+	if s.readOnly {
 		_ = s.refresh(context.Background()) // the next read returns the error
 	}
 	return s.log.Min(), s.log.Max()
@@ -193,7 +189,7 @@ func (s *Store) Segments() []SegmentInfo {
 // Queues returns the queues that have a directory or a message, sorted by topic and id. A read-only store first looks
 // for new records of the writer.
 func (s *Store) Queues() []consumequeue.Named {
-	if s.w == nil {
+	if s.readOnly {
 		_ = s.refresh(context.Background()) // the next pull returns the error
 	}
 	var all []consumequeue.Named
@@ -264,70 +260,6 @@ func (s *Store) note(format string, args ...any) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.notes = append(s.notes, line)
-}
-
-// Close flushes and closes the store. Records that callers hold stay valid until they are released.
-func (s *Store) Close() error { return s.CloseContext(context.Background()) }
-
-// CloseContext is [Store.Close] with a limit on the wait. If ctx ends first, the error names the step under
-// way, and closing continues in the background. If the process ends before it is done, the next Open recovers
-// as after a crash.
-func (s *Store) CloseContext(ctx context.Context) error {
-	s.backgroundMu.Lock()
-	closed := s.closed.Swap(true)
-	s.backgroundMu.Unlock()
-	if closed {
-		return ErrClosed
-	}
-	s.closingStep("waiters and background work")
-	if ctx.Done() == nil {
-		return s.close()
-	}
-	done := make(chan error, 1)
-	go func() { done <- s.close() }()
-	select {
-	case err := <-done:
-		return err
-	case <-ctx.Done():
-		return fmt.Errorf("close %s: %w, waiting for %s", s.paths, ctx.Err(), *s.closing.Load())
-	}
-}
-
-// closingStep reports what Close waits for.
-func (s *Store) closingStep(format string, args ...any) {
-	step := fmt.Sprintf(format, args...)
-	s.closing.Store(&step)
-	if s.options.Events.Closing != nil {
-		s.options.Events.Closing(step)
-	}
-}
-
-func (s *Store) close() error {
-	s.waiters.Close()
-	s.stop()
-	if s.w != nil {
-		s.w.appender.Wake() // callers of Await
-	}
-	s.done.Wait()
-	var err error
-	if s.w != nil {
-		err = s.w.close(s)
-	}
-	s.dispatch.mu.Lock() // wait for a reader that follows another process
-	s.dispatch.ended = true
-	s.dispatch.mu.Unlock()
-	s.closeFiles()
-	return err
-}
-
-// closeFiles closes the files that are open for reading.
-func (s *Store) closeFiles() {
-	s.reader.Close()
-	mapfile.CopiesOf(s.cache).Clear()
-	for _, q := range s.queues.All() {
-		q.Close()
-	}
-	s.log.Close()
 }
 
 // idleInterval is the time after which an unused file is closed and unmapped. It can take up to twice as long.

@@ -15,9 +15,6 @@ import (
 	"github.com/warmlog/warmlog/message"
 )
 
-// ErrNoBoundary: the log cannot be truncated at a physical offset, because no record or blank ends there.
-var ErrNoBoundary = errors.New("no record ends at this offset")
-
 // Truncate removes the records of a follower after a physical offset, which belong to an abandoned epoch.
 // Their bytes are moved to quarantine, and their messages disappear from queues and index. Slices that
 // readers hold stay valid. Truncate returns once everything is on disk. If the process dies earlier, the next
@@ -32,8 +29,7 @@ func (r Replica) Truncate(ctx context.Context, off int64) error {
 		return fmt.Errorf("truncate at %d: %w", off, err)
 	}
 	defer release()
-	w := s.w
-	switch end := w.appender.End(); {
+	switch end := s.appender.End(); {
 	case off < s.log.Min():
 		return fmt.Errorf("truncate at %d: %w", off, ErrGone)
 	case off > end:
@@ -45,7 +41,7 @@ func (r Replica) Truncate(ctx context.Context, off int64) error {
 		return err
 	}
 	// The search for the boundary reads the files.
-	if err := w.appender.Commit(ctx, w.appender.End()); err != nil {
+	if err := s.appender.Commit(ctx, s.appender.End()); err != nil {
 		return err
 	}
 	last, stored, err := s.lastBelow(ctx, off)
@@ -75,19 +71,15 @@ func (r Replica) Truncate(ctx context.Context, off int64) error {
 
 // holdFollower locks out appends, deletions and checkpoints until release is called.
 func (s *Store) holdFollower() (release func(), err error) {
-	w := s.w
-	if w == nil {
-		return nil, ErrReadOnly
+	if err := s.enterAlone(); err != nil {
+		return nil, err
 	}
-	w.using.Lock()
-	w.checkpointMu.Lock()
+	s.w.checkpointMu.Lock()
 	release = func() {
-		w.checkpointMu.Unlock()
-		w.using.Unlock()
+		s.w.checkpointMu.Unlock()
+		s.leaveAlone()
 	}
 	switch {
-	case s.closed.Load():
-		err = ErrClosed
 	case s.Role() != getmessage.Slave:
 		err = fmt.Errorf("%w: the store is the master", ErrRole)
 	default:
@@ -186,12 +178,12 @@ func (s *Store) truncateAll(ctx context.Context, off, last, stored int64, rest *
 		cut = append(cut, q)
 		if q.Next() != nil {
 			_, end, _ := q.Bounds(ctx)
-			w.appender.Lock()
+			s.appender.Lock()
 			q.SetNext(end)
-			w.appender.Unlock()
+			s.appender.Unlock()
 		}
 	}
-	if err := w.appender.Truncate(ctx, off, func() error { return s.truncateFiles(off, rest) }); err != nil {
+	if err := s.appender.Truncate(ctx, off, func() error { return s.truncateFiles(off, rest) }); err != nil {
 		return nil, err
 	}
 	d.back(off)
@@ -302,7 +294,7 @@ func (r Replica) StartOver(ctx context.Context) error {
 	if len(s.log.Segments()) == 0 {
 		return nil
 	}
-	if err := s.w.appender.Commit(ctx, s.w.appender.End()); err != nil {
+	if err := s.appender.Commit(ctx, s.appender.End()); err != nil {
 		return err
 	}
 	if err := s.startOver(context.WithoutCancel(ctx)); err != nil {
@@ -344,11 +336,11 @@ func (s *Store) dropAll(ctx context.Context) error {
 	defer s.waiters.WakeAll(getmessage.Changed)
 	for _, q := range s.queues.All() {
 		q.Clear()
-		w.appender.Lock()
+		s.appender.Lock()
 		q.SetNext(0)
-		w.appender.Unlock()
+		s.appender.Unlock()
 	}
-	if err := w.appender.Truncate(ctx, 0, func() error {
+	if err := s.appender.Truncate(ctx, 0, func() error {
 		s.log.Drop(0)
 		return commitlog.RemoveAll(s.paths.CommitLog())
 	}); err != nil {

@@ -19,19 +19,13 @@ import (
 
 // writer is the part of a Store that only a writable one has.
 type writer struct {
-	durability Durability
-	lock       *layout.Lock
-	state      *layout.StateFile
-	known      bool // there was a state file, and it is sound
-	stateLost  bool // the state file is corrupt
-	nextTable  int  // number of the next queue table; guarded by checkpointMu
+	lock      *layout.Lock
+	state     *layout.StateFile
+	known     bool // there was a state file, and it is sound
+	stateLost bool // the state file is corrupt
+	nextTable int  // number of the next queue table; guarded by checkpointMu
 
-	appender *commitlog.Appender
-	acks     acks
-	index    *indexer
-	// using is held for reading by each append and change. The package comment lists the calls that lock it
-	// for writing.
-	using sync.RWMutex
+	index *indexer
 
 	// failed is the first error of dispatch. Appends fail with it until the store is reopened.
 	failed atomic.Pointer[error]
@@ -62,7 +56,7 @@ type writer struct {
 
 // lockStore acquires the store's write lock and loads the state file.
 func lockStore(ctx context.Context, paths layout.Store, o Options) (*writer, error) {
-	w := &writer{durability: o.Durability, early: make(chan struct{}, 1), acks: acks{wake: make(chan struct{}, 1)}, clean: make(chan struct{}, 1)}
+	w := &writer{early: make(chan struct{}, 1), clean: make(chan struct{}, 1)}
 	var err error
 	if w.lock, err = takeLock(ctx, paths, o); err != nil {
 		return nil, err
@@ -161,8 +155,8 @@ func (s *Store) startWriting(ctx, run context.Context) error {
 	if err != nil {
 		return err
 	}
-	w.appender, err = s.log.OpenAppender(end, durable, max(s.dispatch.newest.Load(), s.endTime, s.checkpoint.PhysicTime), commitlog.AppendOptions{
-		Synced: s.observers.synced, Flushed: w.durability == Flushed, RecordCRC: s.options.RecordCRC, Failed: s.logFailed,
+	s.appender, err = s.log.OpenAppender(end, durable, max(s.dispatch.newest.Load(), s.endTime, s.checkpoint.PhysicTime), commitlog.AppendOptions{
+		Synced: s.observers.synced, Flushed: s.options.Durability == Flushed, RecordCRC: s.options.RecordCRC, Failed: s.logFailed,
 	})
 	if err != nil {
 		return err
@@ -180,13 +174,14 @@ func (s *Store) startWriting(ctx, run context.Context) error {
 		err = layout.CreateAbort(s.paths.Abort())
 	}
 	if err != nil {
-		w.appender.Close()
+		s.appender.Close()
 		return err
 	}
 	w.closing = run.Done()
+	s.acks.wake = make(chan struct{}, 1)
 	s.dispatch.foreign.Store(visible < end || s.Role() == getmessage.Slave)
 	s.done.Go(func() { s.dispatch.run(run) })
-	s.done.Go(func() { w.acks.run(run, s) })
+	s.done.Go(func() { s.acks.run(run, s) })
 	s.done.Go(func() { s.persist(run) })
 	s.done.Go(func() { s.keepMeasured(run) })
 	if r := s.options.Retention; end > 0 && (r.MaxAge > 0 || r.MaxBytes > 0 || r.DeleteAbove > 0) {
@@ -233,8 +228,8 @@ func (s *Store) saveRecovery(ctx context.Context) error {
 	switch {
 	case s.adopting(), s.trim:
 	case s.abort.Exists: // the state is still valid, and a checkpoint would have much to sync
-		return w.state.Update(func(st *layout.State) { st.Mode = w.mode() })
-	case len(s.dispatch.dirty) == 0 && st.Dispatched == end && st.Indexed == end && st.Durable == s.end && st.Mode == w.mode():
+		return w.state.Update(func(st *layout.State) { st.Mode = s.mode() })
+	case len(s.dispatch.dirty) == 0 && st.Dispatched == end && st.Indexed == end && st.Durable == s.end && st.Mode == s.mode():
 		return nil // a checkpoint would change nothing
 	}
 	err := s.checkpointLocked(ctx)
@@ -265,22 +260,19 @@ func (s *Store) durableTo(end int64) (int64, error) {
 		}
 	}
 	// In a Flushed store, readers see durable messages only.
-	if len(left) <= maxUnsynced && s.w.mode() == layout.Written {
+	if len(left) <= maxUnsynced && s.mode() == layout.Written {
 		return durable, nil
 	}
 	return end, fsutil.Sync(append(left, s.paths.CommitLog()), s.paths.Parts())
 }
 
 // mode returns the way in which appends reach the log.
-func (w *writer) mode() layout.Mode {
-	if w.durability == Flushed {
+func (s *Store) mode() layout.Mode {
+	if s.options.Durability == Flushed {
 		return layout.Flushed
 	}
 	return layout.Written
 }
-
-// flushes reports whether an append has to be synced.
-func (w *writer) flushes(d Durability) bool { return d == Flushed || w.durability == Flushed }
 
 func (w *writer) failure() error {
 	if err := w.failed.Load(); err != nil {
@@ -291,7 +283,7 @@ func (w *writer) failure() error {
 
 // failed returns the error that stopped appends, or nil.
 func (s *Store) failed() error {
-	return cmp.Or(s.w.failure(), s.w.appender.Failed())
+	return cmp.Or(s.w.failure(), s.appender.Failed())
 }
 
 // fail stops dispatch and appends: messages that cannot be dispatched would be invisible.
@@ -327,7 +319,7 @@ func (w *writer) wakeRetention() {
 // Dispatch waits until the queues have every message of the visible log, and deletions up to there are
 // complete. Consumers do not need it: pulls dispatch what they need.
 func (s *Store) Dispatch(ctx context.Context) error {
-	if s.w == nil {
+	if s.readOnly {
 		return ErrReadOnly
 	}
 	s.dispatch.catchUp()
@@ -343,16 +335,14 @@ func (s *Store) Dispatch(ctx context.Context) error {
 // recovers.
 func (w *writer) close(s *Store) error {
 	s.closingStep("appends under way")
-	w.using.Lock() // wait for appends under way
-	//lint:ignore SA2001 nothing is guarded: a callback may try to append, and must be refused
-	w.using.Unlock()
-	s.closingStep("sync of the log, %d bytes", w.appender.End()-w.appender.Durable())
-	w.acks.drain(s)
-	err := w.appender.Commit(context.Background(), w.appender.End())
+	s.awaitChanges()
+	s.closingStep("sync of the log, %d bytes", s.appender.End()-s.appender.Durable())
+	s.acks.drain(s)
+	err := s.appender.Commit(context.Background(), s.appender.End())
 	if err == nil {
-		err = w.appender.Failed() // a sync can have failed although all earlier appends are durable
+		err = s.appender.Failed() // a sync can have failed although all earlier appends are durable
 	}
-	s.closingStep("queues and index, %d bytes of the log behind", w.appender.End()-w.checkpointed.Load())
+	s.closingStep("queues and index, %d bytes of the log behind", s.appender.End()-w.checkpointed.Load())
 	for err == nil && s.dispatch.step() {
 	}
 	err = errors.Join(err, w.failure())
@@ -371,7 +361,7 @@ func (w *writer) close(s *Store) error {
 	}
 	w.index.mu.Lock()
 	defer w.index.mu.Unlock()
-	err = errors.Join(err, w.index.w.Close(), w.appender.Close())
+	err = errors.Join(err, w.index.w.Close(), s.appender.Close())
 	if err == nil {
 		err = layout.RemoveAbort(s.paths.Abort())
 	}

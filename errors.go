@@ -1,0 +1,86 @@
+package warmlog
+
+import (
+	"errors"
+
+	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/internal/layout"
+	"github.com/warmlog/warmlog/internal/mapfile"
+	"github.com/warmlog/warmlog/message"
+)
+
+// Errors of opening and reading.
+var (
+	// ErrClosed: the store is closed.
+	ErrClosed = errors.New("store is closed")
+
+	// ErrUnsupported: the store uses a feature of RocketMQ that this engine does not have, or a later release has
+	// written it.
+	ErrUnsupported = layout.ErrUnsupported
+
+	// ErrInUse: another process, or another Store of this one, has the store open for writing.
+	ErrInUse = layout.ErrLocked
+
+	// ErrCorrupt: stored bytes violate the format. The error is or wraps a *message.CorruptionError, which
+	// has the file and the offset.
+	ErrCorrupt = message.ErrCorrupt
+
+	// ErrGone: a physical offset lies below the beginning of the log.
+	ErrGone = commitlog.ErrGone
+
+	// ErrBeyond: a physical offset lies beyond the end of the log.
+	ErrBeyond = commitlog.ErrBeyond
+
+	// ErrLimit: the process has reached its limit of open files or mappings. The error names the limit, its
+	// value and the share of the stores. Nothing has changed; try again after closing files or raising the
+	// limit.
+	ErrLimit = mapfile.ErrLimit
+
+	// ErrUnknownQueue: the store has no such queue.
+	ErrUnknownQueue = errors.New("unknown queue")
+
+	// ErrLogMissing: the commit log, or its newest part, is missing, while queues and state exist. See
+	// [Options].AcceptLoss.
+	ErrLogMissing = errors.New("the newest part of the commit log is missing")
+)
+
+// Errors of appends.
+var (
+	// ErrReadOnly: the store is open for reading only.
+	ErrReadOnly = errors.New("store is read-only")
+
+	// ErrInvalid: the message violates a limit of the format or of the store. Nothing was written.
+	ErrInvalid = message.ErrInvalid
+
+	// ErrFailed: a write or sync failed. The store accepts no messages until it is reopened; reads continue.
+	// The message of an append that returns it may be in the log.
+	ErrFailed = commitlog.ErrFailed
+
+	// ErrNoSpace: the disk has no space for the message. Nothing was written.
+	ErrNoSpace = commitlog.ErrNoSpace
+
+	// ErrBusy: the log has more unsynced bytes than Options.MaxUnsynced. Nothing was written; a later append
+	// may succeed.
+	ErrBusy = errors.New("too many unsynced bytes")
+)
+
+// Errors of replication.
+var (
+	// ErrRole: the operation does not fit the store's role. Only a master accepts messages, and only a slave
+	// accepts the log of another store.
+	ErrRole = errors.New("wrong role")
+
+	// ErrDiscontinuous: the bytes of another store do not continue this log.
+	ErrDiscontinuous = commitlog.ErrDiscontinuous
+
+	// ErrNoBoundary: the log cannot be truncated at a physical offset, because no record or blank ends there.
+	ErrNoBoundary = errors.New("no record ends at this offset")
+)
+
+// explained returns the error of a read for the caller: ErrClosed if the read met Close.
+func (s *Store) explained(err error) error {
+	if err != nil && s.closed.Load() {
+		return ErrClosed
+	}
+	return mapfile.Explained(err)
+}

@@ -1,0 +1,156 @@
+package warmlog
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+
+	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/mapfile"
+)
+
+// cacheLine is the size of a cache line in bytes, on the processors with the largest ones.
+const cacheLine = 128
+
+// gate admits changes of a store while it is open. Close waits for the changes under way. No change begins after Close,
+// because another process may have the store then.
+type gate struct {
+	readOnly bool
+	closed   atomic.Bool
+
+	// Each append writes to using, and each pull reads closed. They must not share a cache line.
+	_ [cacheLine]byte
+	// using is held for reading by each append and change. The package comment lists the calls that lock it for
+	// writing.
+	using sync.RWMutex
+}
+
+// enter begins a change of the store. Close waits until the caller calls leave.
+func (g *gate) enter() error {
+	if g.readOnly {
+		return ErrReadOnly
+	}
+	g.using.RLock()
+	if g.closed.Load() {
+		g.using.RUnlock()
+		return ErrClosed
+	}
+	return nil
+}
+
+// leave ends the change that enter began.
+func (g *gate) leave() { g.using.RUnlock() }
+
+// whileOpen calls f, which may change files of the store. Close waits for f. After Close, f is not called.
+func (g *gate) whileOpen(f func() error) error {
+	if err := g.enter(); err != nil {
+		return err
+	}
+	defer g.leave()
+	return f()
+}
+
+// enterAlone is like enter, but waits for all other changes, and blocks new ones until the caller calls leaveAlone.
+func (g *gate) enterAlone() error {
+	if g.readOnly {
+		return ErrReadOnly
+	}
+	g.using.Lock()
+	if g.closed.Load() {
+		g.using.Unlock()
+		return ErrClosed
+	}
+	return nil
+}
+
+// leaveAlone ends the change that enterAlone began.
+func (g *gate) leaveAlone() { g.using.Unlock() }
+
+// awaitChanges waits for the changes that began before the store was marked closed.
+func (g *gate) awaitChanges() {
+	g.using.Lock()
+	//lint:ignore SA2001 nothing is guarded: a callback may try to append, and must be refused
+	g.using.Unlock() //nolint:staticcheck // likewise
+}
+
+// rebuildLater rebuilds a queue in the background, and then wakes its waiters. It returns false if the store
+// is closing.
+func (s *Store) rebuildLater(q *consumequeue.Queue, rebuild func(context.Context)) bool {
+	s.backgroundMu.Lock()
+	defer s.backgroundMu.Unlock()
+	if s.closed.Load() || s.run == nil {
+		return false
+	}
+	s.done.Go(func() {
+		s.options.Logger.Info("rebuilding a queue", "topic", q.Topic(), "queue", q.ID())
+		rebuild(s.run)
+		s.waiters.Wake(q.Topic(), q.ID(), getmessage.Changed)
+	})
+	return true
+}
+
+// Close flushes and closes the store. Records that callers hold stay valid until they are released.
+func (s *Store) Close() error { return s.CloseContext(context.Background()) }
+
+// CloseContext is [Store.Close] with a limit on the wait. If ctx ends first, the error names the step under
+// way, and closing continues in the background. If the process ends before it is done, the next Open recovers
+// as after a crash.
+func (s *Store) CloseContext(ctx context.Context) error {
+	s.backgroundMu.Lock()
+	closed := s.closed.Swap(true)
+	s.backgroundMu.Unlock()
+	if closed {
+		return ErrClosed
+	}
+	s.closingStep("waiters and background work")
+	if ctx.Done() == nil {
+		return s.close()
+	}
+	done := make(chan error, 1)
+	go func() { done <- s.close() }()
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+		return fmt.Errorf("close %s: %w, waiting for %s", s.paths, ctx.Err(), *s.closing.Load())
+	}
+}
+
+// closingStep reports what Close waits for.
+func (s *Store) closingStep(format string, args ...any) {
+	step := fmt.Sprintf(format, args...)
+	s.closing.Store(&step)
+	if s.options.Events.Closing != nil {
+		s.options.Events.Closing(step)
+	}
+}
+
+func (s *Store) close() error {
+	s.waiters.Close()
+	s.stop()
+	if !s.readOnly {
+		s.appender.Wake() // callers of Await
+	}
+	s.done.Wait()
+	var err error
+	if !s.readOnly {
+		err = s.w.close(s)
+	}
+	s.dispatch.mu.Lock() // wait for a reader that follows another process
+	s.dispatch.ended = true
+	s.dispatch.mu.Unlock()
+	s.closeFiles()
+	return err
+}
+
+// closeFiles closes the files that are open for reading.
+func (s *Store) closeFiles() {
+	s.reader.Close()
+	mapfile.CopiesOf(s.cache).Clear()
+	for _, q := range s.queues.All() {
+		q.Close()
+	}
+	s.log.Close()
+}

@@ -1,0 +1,51 @@
+package warmlog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/warmlog/warmlog/internal/snapshot"
+)
+
+// Snapshot makes a consistent copy of the store in a directory, while appends continue. The copy is a closed store on
+// disk that Open or a RocketMQ broker can open. It has every message that was visible before the call, and the other
+// files of the store's directory, such as saved consumer progress. It has no identity or epochs of replication. A
+// read-only store can take a snapshot beside its writer.
+//
+// dir must be missing, empty, or an unchanged snapshot of this store: then only changed files are copied. The copy is
+// built in dir+".partial", and replaces the former one when it is complete.
+//
+// On the same file system, full segments are hard links, which neither store changes. Deleting them frees no space while
+// the snapshot exists, so Retention.DeleteAbove deletes more. Other files are reflinks where possible.
+func (s *Store) Snapshot(ctx context.Context, dir string) error {
+	o := Options{DelayLevels: s.options.DelayLevels, QueueFileSize: s.options.QueueFileSize, IndexEntries: s.options.IndexEntries,
+		NoIndex: s.options.NoIndex, DropBehind: true}
+	bounds := func(dir string, o Options) (min, max, segmentSize int64, err error) {
+		opened, err := OpenContext(ctx, dir, o)
+		if err != nil {
+			return 0, 0, 0, err
+		}
+		return opened.log.Min(), opened.log.Max(), opened.SegmentSize(), errors.Join(opened.logMissing, opened.Close())
+	}
+	err := snapshot.Take(ctx, snapshot.Source{
+		Paths: s.paths,
+		Log: func() (min, max, segmentSize int64, err error) {
+			if s.closed.Load() {
+				return 0, 0, 0, ErrClosed
+			}
+			if s.readOnly { // s can lag behind the writer
+				return bounds(s.Dir(), Options{ReadOnly: true, DropBehind: true})
+			}
+			return s.log.Min(), s.log.Max(), s.SegmentSize(), nil
+		},
+		Recover: func(dir string) (int64, error) {
+			_, end, _, err := bounds(dir, o)
+			return end, err
+		},
+	}, dir)
+	if err != nil {
+		return fmt.Errorf("snapshot in %s: %w", dir, err)
+	}
+	return nil
+}
