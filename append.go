@@ -177,7 +177,7 @@ func (s *Store) write(ctx context.Context, b *appendBatch, buffered bool, ms ...
 	if s.Role() != getmessage.Master {
 		return fmt.Errorf("%w: the store is a slave", ErrRole)
 	}
-	if err := s.accepts(); err != nil && (b.priority == Ordinary || s.failed() != nil) {
+	if err := s.health.CheckWritable(); err != nil && (b.priority == Ordinary || s.health.Failure() != nil) {
 		return err
 	}
 	if err := s.busy(); err != nil || len(ms) == 0 {
@@ -206,7 +206,8 @@ func (s *Store) write(ctx context.Context, b *appendBatch, buffered bool, ms ...
 	if mapfile.AtLimit(err) && s.appender.Commit(ctx, s.appender.End()) == nil {
 		err = put(s.appender, b.records, now)
 	}
-	if err = s.noteRoom(int64(len(b.buf)), err); err != nil {
+	s.health.RecordAppend(int64(len(b.buf)), err)
+	if err != nil {
 		if errors.Is(err, commitlog.ErrTooLarge) {
 			err = fmt.Errorf("%w: %w", ErrInvalid, err)
 		}
@@ -216,17 +217,6 @@ func (s *Store) write(ctx context.Context, b *appendBatch, buffered bool, ms ...
 		if q != nil {
 			q.SetExists()
 		}
-	}
-	return nil
-}
-
-// accepts returns the error with which appends fail at present, or nil.
-func (s *Store) accepts() error {
-	if err := s.failed(); err != nil {
-		return err
-	}
-	if err := s.w.conditions.refuses.Load(); err != nil {
-		return *err
 	}
 	return nil
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/fsutil"
+	"github.com/warmlog/warmlog/internal/health"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/mapfile"
 	"github.com/warmlog/warmlog/message"
@@ -68,7 +69,11 @@ func (s *Store) saveAll(ctx context.Context) error {
 	s.w.checkpointMu.Lock()
 	defer s.w.checkpointMu.Unlock()
 	err := mapfile.Explained(s.checkpointLocked(ctx))
-	s.condition(err != nil && ctx.Err() == nil, Condition{Name: NoCheckpoint, Path: string(s.paths), Err: err})
+	cause := err
+	if ctx.Err() != nil {
+		cause = nil
+	}
+	s.health.Update(health.NoCheckpoint, string(s.paths), cause)
 	return err
 }
 
@@ -120,7 +125,7 @@ func (s *Store) save(ctx context.Context, at position, durable int64) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	s.condition(err != nil, Condition{Name: IndexBehind, Path: s.paths.Index(), Err: err})
+	s.health.Update(health.IndexBehind, s.paths.Index(), err)
 	c := s.checkpoint
 	c.IndexTime = w.index.w.FilledTime()
 	// If this run has dispatched no record, the previous values hold, unless the log was truncated below

@@ -14,6 +14,7 @@ import (
 
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/health"
 	"github.com/warmlog/warmlog/internal/mapfile"
 	"github.com/warmlog/warmlog/message"
 )
@@ -130,7 +131,7 @@ func (d *dispatcher) run(ctx context.Context) {
 
 // behind reports whether the visible log has records to dispatch.
 func (d *dispatcher) behind() bool {
-	if d.store.w.failure() != nil {
+	if d.store.health.DispatchFailure() != nil {
 		return false
 	}
 	pos, deletion := d.nextDeletion()
@@ -145,11 +146,11 @@ func (d *dispatcher) until(ctx context.Context, reached func() bool) error {
 		for done = reached(); !done && d.step(); done = reached() {
 		}
 		done = done || reached() // another goroutine may have taken the last step
-		return done || s.w.failure() != nil || s.closed.Load()
+		return done || s.health.DispatchFailure() != nil || s.closed.Load()
 	}); err != nil || done {
 		return err
 	}
-	return cmp.Or(s.w.failure(), ErrClosed)
+	return cmp.Or(s.health.DispatchFailure(), ErrClosed)
 }
 
 // catchUp dispatches all visible records. It ignores errors, because reads can continue.
@@ -163,7 +164,7 @@ func (d *dispatcher) catchUp() {
 func (d *dispatcher) step() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.ended || d.store.w.failure() != nil {
+	if d.ended || d.store.health.DispatchFailure() != nil {
 		return false
 	}
 	from := max(d.pos.Load(), d.store.log.Min()) // a log without segments can begin anywhere
@@ -185,15 +186,15 @@ func (d *dispatcher) step() bool {
 	if mapfile.AtLimit(err) { // temporary: step is called again
 		err = mapfile.Explained(err)
 		d.stalled.Store(&err)
-		d.store.condition(true, Condition{Name: DispatchWaits, Err: err})
+		d.store.health.Update(health.DispatchWaits, "", err)
 		return false
 	}
 	if d.stalled.Swap(nil) != nil {
-		d.store.condition(false, Condition{Name: DispatchWaits})
+		d.store.health.Update(health.DispatchWaits, "", nil)
 		d.store.appender.Wake()
 	}
 	if err != nil && !errors.Is(err, ErrClosed) { // after ErrClosed the next Open dispatches the rest
-		d.store.fail(fmt.Errorf("dispatch at %d: %w", end, err))
+		d.store.health.Fail(fmt.Errorf("dispatch at %d: %w", end, err))
 	}
 	d.rebuildGaps(context.Background())
 	return err == nil

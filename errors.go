@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/internal/health"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/mapfile"
 	"github.com/warmlog/warmlog/message"
@@ -12,7 +13,7 @@ import (
 // Errors of opening and reading.
 var (
 	// ErrClosed: the store is closed.
-	ErrClosed = errors.New("store is closed")
+	ErrClosed = health.ErrClosed
 
 	// ErrUnsupported: the store uses a feature of RocketMQ that this engine does not have, or a later release has
 	// written it.

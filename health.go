@@ -2,12 +2,6 @@ package warmlog
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"io/fs"
-	"log/slog"
-	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -57,75 +51,15 @@ type Condition struct {
 	Err     error     // the cause; for a file system with its use and the limit
 }
 
-// harmless reports whether the store still works without restrictions.
-func (c *Condition) harmless() bool { return c.Name == DiskWarning || c.Name == DiskCleaning }
-
-// conditions are the conditions of a writable store.
-type conditions struct {
-	// refuses is the error with which appends fail, or nil.
-	refuses atomic.Pointer[error]
-
-	mu  sync.Mutex
-	all []Condition // in order of appearance; guarded by mu
-}
-
-// condition sets or clears a condition.
-func (s *Store) condition(on bool, c Condition) {
-	all := &s.w.conditions
-	all.mu.Lock()
-	i := slices.IndexFunc(all.all, func(o Condition) bool { return o.Name == c.Name && o.Path == c.Path })
-	switch {
-	case on && i < 0:
-		c.Since = s.options.Clock()
-		all.all = append(all.all, c)
-	case on:
-		c.Since = all.all[i].Since
-		all.all[i] = c
-	case i >= 0:
-		all.all = slices.Delete(all.all, i, i+1)
-	}
-	var refuses *error
-	if first := slices.IndexFunc(all.all, func(o Condition) bool { return o.Refuses }); first >= 0 {
-		err := all.all[first].Err
-		refuses = &err
-	}
-	all.refuses.Store(refuses)
-	all.mu.Unlock()
-	switch { // without the lock: the handler may call Stats
-	case on && i < 0:
-		level := slog.LevelError
-		if c.harmless() {
-			level = slog.LevelWarn
-		}
-		s.options.Logger.Log(context.Background(), level, "condition began", "name", c.Name, "path", c.Path, "error", c.Err)
-	case !on && i >= 0:
-		s.options.Logger.Info("condition ended", "name", c.Name, "path", c.Path)
-	}
-}
-
-// has reports whether a condition is set.
-func (s *Store) has(name, path string) bool {
-	all := &s.w.conditions
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	return slices.ContainsFunc(all.all, func(o Condition) bool { return o.Name == name && o.Path == path })
-}
-
 // conditions returns the current conditions.
-func (s *Store) conditions() (all []Condition) {
-	w := s.w
-	if w == nil {
-		return nil
+func (s *Store) conditions() []Condition {
+	var all []Condition
+	for _, c := range s.health.Conditions() {
+		all = append(all, Condition{
+			Name: string(c.Name), Path: c.Path, Since: c.Since, Refuses: c.Refuses(), Err: c.Err,
+		})
 	}
-	if err := s.appender.Failed(); err != nil {
-		all = append(all, Condition{Name: AppendFailed, Refuses: true, Err: err})
-	}
-	if err := w.failure(); err != nil {
-		all = append(all, Condition{Name: DispatchFailed, Refuses: true, Err: err})
-	}
-	w.conditions.mu.Lock()
-	defer w.conditions.mu.Unlock()
-	return append(all, w.conditions.all...)
+	return all
 }
 
 // Health returns nil if the store works without restrictions. Otherwise it returns the reasons: appends fail,
@@ -138,27 +72,7 @@ func (s *Store) Health() error {
 	if s.closed.Load() {
 		return ErrClosed
 	}
-	var errs []error
-	for _, c := range s.conditions() {
-		if !c.harmless() {
-			errs = append(errs, c.Err)
-		}
-	}
-	return errors.Join(errs...)
-}
-
-// disk is a file system with a part of the store.
-type disk struct {
-	dir string // the first part of the store on it
-	fsutil.Usage
-}
-
-// percent returns the used part, rounded up.
-func (d *disk) percent() int {
-	if d.All <= 0 {
-		return 0
-	}
-	return int((d.Used*100 + d.All - 1) / d.All)
+	return s.health.Restrictions()
 }
 
 // Disk returns the used and total bytes of the log's file system. Space that is reserved for root does not
@@ -166,119 +80,6 @@ func (d *disk) percent() int {
 func (s *Store) Disk() (used, all int64, err error) {
 	d, err := fsutil.DiskUsage(s.paths.CommitLog())
 	return d.Used, d.All, err
-}
-
-// relief is the distance in percent between setting and clearing a condition. Without it, the condition would
-// change with every message.
-const relief = 2
-
-// endsAt returns the percentage at which the condition of a limit ends.
-func endsAt(limit int) int { return limit - min(relief, limit/10) }
-
-// over reports whether a percentage exceeds a limit. was is the previous result.
-func over(was bool, percent, limit int) bool {
-	if was {
-		limit = endsAt(limit)
-	}
-	return percent > limit
-}
-
-// disks measures the file systems of the store, the log's first. Deleted files that are still open count as
-// free.
-func (s *Store) disks() (all []disk, err error) {
-	for _, dir := range s.paths.Parts() {
-		u, err := fsutil.DiskUsage(dir)
-		if errors.Is(err, fs.ErrNotExist) {
-			continue // does not exist yet
-		}
-		if err != nil {
-			return nil, err
-		}
-		if slices.ContainsFunc(all, func(d disk) bool { return d.Device == u.Device }) {
-			continue
-		}
-		if dir == s.paths.CommitLog() {
-			u.Used = max(0, u.Used-s.log.Unlinked())
-		}
-		all = append(all, disk{dir, u})
-	}
-	return all, nil
-}
-
-// measure updates the conditions that depend on disk space. It never waits for a deletion. It returns by how
-// many bytes the log exceeds Retention.DeleteAbove.
-func (s *Store) measure() (excess int64, err error) {
-	w := s.w
-	w.measureMu.Lock()
-	defer w.measureMu.Unlock()
-	r := s.retention.Load()
-	var disks []disk
-	if r.WarnAbove > 0 || r.RefuseAbove > 0 || r.DeleteAbove > 0 || len(s.conditions()) > 0 { // those of former limits must end
-		if disks, err = s.disks(); err != nil {
-			return 0, err
-		}
-	}
-	for i := range disks {
-		d := &disks[i]
-		s.level(d, DiskWarning, r.WarnAbove)
-		s.level(d, DiskFull, r.RefuseAbove)
-		if d.dir == s.paths.CommitLog() && s.level(d, DiskCleaning, r.DeleteAbove) {
-			excess = max(1, d.Used-d.All/100*int64(endsAt(r.DeleteAbove)))
-		}
-	}
-	if n := w.noSpace.Load(); n > 0 && s.appender.Room(n) == nil {
-		s.spaceFound()
-	}
-	return excess, nil
-}
-
-// level updates the condition of a limit, and reports whether it is set.
-func (s *Store) level(d *disk, name string, limit int) bool {
-	on := limit > 0 && over(s.has(name, d.dir), d.percent(), limit)
-	err := fmt.Errorf("%s: file system use %d %% (%d of %d bytes), limit %d %%", d.dir, d.percent(), d.Used, d.All, limit)
-	if name == DiskFull {
-		err = fmt.Errorf("%w: %w", ErrNoSpace, err)
-	}
-	s.condition(on, Condition{Name: name, Path: d.dir, Refuses: name == DiskFull, Err: err})
-	return on
-}
-
-// noteRoom updates the condition NoSpace after an append of n bytes, and returns the error of the append.
-func (s *Store) noteRoom(n int64, err error) error {
-	switch lacked := s.w.noSpace.Load(); {
-	case errors.Is(err, ErrNoSpace):
-		s.w.noSpace.Store(n)
-		s.condition(true, Condition{Name: NoSpace, Path: s.paths.CommitLog(), Err: err})
-	case err == nil && lacked > 0 && n >= lacked:
-		s.spaceFound()
-	}
-	return err
-}
-
-// spaceFound clears the condition NoSpace.
-func (s *Store) spaceFound() {
-	s.w.noSpace.Store(0)
-	s.condition(false, Condition{Name: NoSpace, Path: s.paths.CommitLog()})
-}
-
-// measureInterval is the longest time between measurements of the file systems.
-const measureInterval = time.Second
-
-// keepMeasured measures the file systems until ctx ends. It is separate from retention, because deleting a
-// large file can take long.
-func (s *Store) keepMeasured(ctx context.Context) {
-	for {
-		excess, err := s.measure()
-		s.condition(err != nil, Condition{Name: RetentionFailed, Path: string(s.paths), Err: err})
-		if excess > 0 {
-			s.w.wakeRetention()
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(min(measureInterval, s.Retention().Interval)):
-		}
-	}
 }
 
 // Stats are figures of a store. Offsets are physical, in bytes, and ordered:

@@ -2,9 +2,16 @@ package warmlog_test
 
 import (
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 )
+
+// storeParts are the packages that own the state of a Store, and the helper of their tests.
+var storeParts = []string{
+	"internal/health",
+	"internal/enginetest",
+}
 
 // layerOf returns the layer of a package in ARCHITECTURE.md, 0 for one of another module.
 func layerOf(path string) int {
@@ -21,6 +28,9 @@ func layerOf(path string) int {
 	}
 	if name == "internal/readahead" {
 		return 3
+	}
+	if slices.Contains(storeParts, name) {
+		return 4
 	}
 	switch first, _, _ := strings.Cut(name, "/"); first {
 	case "":

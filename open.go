@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/health"
 	"github.com/warmlog/warmlog/internal/keyindex"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/mapfile"
@@ -81,6 +82,9 @@ func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 	if err != nil {
 		return nil, err
 	}
+	s.health = health.New(health.Options{
+		Paths: s.paths, Log: s.log, Clock: o.Clock, Logger: o.Logger, Failed: o.Events.Failed,
+	})
 	s.readAhead = readahead.New(s.log, readahead.Options{
 		Direct: true, Observe: s.observers.coldRead, ReadingQueues: mapfile.CopiesOf(s.cache).Loading,
 	})

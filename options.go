@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"math"
 	"net/netip"
-	"sync/atomic"
 	"time"
 
 	"github.com/warmlog/warmlog/consumequeue"
@@ -229,7 +228,6 @@ func (o Options) withDefaults() (Options, error) {
 	if o.Events.Progress == nil {
 		o.Events.Progress = func(Progress) {}
 	}
-	o.Events.Failed = firstFailure(o.Events.Failed)
 	if o.Events.Deleted == nil {
 		o.Events.Deleted = func(Deletion) {}
 	}
@@ -237,15 +235,4 @@ func (o Options) withDefaults() (Options, error) {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	return o, errors.Join(faults...)
-}
-
-// firstFailure returns a function that passes only its first error to failed, which may be nil. The log and the store
-// can both report a failure.
-func firstFailure(failed func(error)) func(error) {
-	var reported atomic.Bool
-	return func(err error) {
-		if failed != nil && !reported.Swap(true) {
-			failed(err)
-		}
-	}
 }

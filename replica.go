@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/health"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/mapfile"
 	"github.com/warmlog/warmlog/message"
@@ -145,10 +146,12 @@ func (s *Store) appendRaw(off int64, b []byte) error {
 	if s.Role() != getmessage.Slave {
 		return fmt.Errorf("%w: the store is the master", ErrRole)
 	}
-	if err := s.accepts(); err != nil {
+	if err := s.health.CheckWritable(); err != nil {
 		return err
 	}
-	return mapfile.Explained(s.noteRoom(int64(len(b)), s.appender.AppendRaw(off, b)))
+	err := s.appender.AppendRaw(off, b)
+	s.health.RecordAppend(int64(len(b)), err)
+	return mapfile.Explained(err)
 }
 
 // ReadRaw reads up to len(b) bytes of one segment, including records above the high watermark. The bytes may
@@ -287,10 +290,10 @@ func (r Replica) Writable() error {
 	if r.readOnly {
 		return ErrReadOnly
 	}
-	if r.w.noSpace.Load() > 0 {
+	if r.health.LacksSpace() {
 		return ErrNoSpace
 	}
-	return r.accepts()
+	return r.health.CheckWritable()
 }
 
 // Ends returns the offsets of the log. It is cheaper than [Store.Stats]. A read-only store first looks for
@@ -303,7 +306,7 @@ func (r Replica) Ends() commitlog.Ends {
 	}
 	e := commitlog.Ends{Min: s.log.Min(), Deletions: s.deleted.changes.Load()}
 	if !s.readOnly {
-		e.Failed = s.failed()
+		e.Failed = s.health.Failure()
 		e.Time, e.Durable, e.Visible = s.dispatch.newest.Load(), s.appender.Durable(), s.log.Max()
 		// Last, because it is the highest, and so that earlier deletions are counted.
 		e.Written = s.appender.Written()
@@ -484,7 +487,10 @@ func (s *Store) journalKeeps(ctx context.Context, e *Expired, forced, compact bo
 		}
 	}
 	why = fmt.Errorf("%s is kept (%s): it has waiting messages or leases: %w", e.File, e.Why, why)
-	s.condition(keeps, Condition{Name: KeptJournal, Path: s.paths.CommitLog(), Err: why})
+	if !keeps {
+		why = nil
+	}
+	s.health.Update(health.KeptJournal, s.paths.CommitLog(), why)
 	// The copies must be on disk before the originals are deleted.
 	return keeps, s.whileOpen(func() error { return s.commit(ctx, s.log.Max(), Flushed) })
 }

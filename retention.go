@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/health"
 	"github.com/warmlog/warmlog/internal/layout"
 )
 
@@ -180,7 +181,7 @@ func (s *Store) Retain(ctx context.Context) ([]Expired, error) {
 	defer s.w.retainMu.Unlock()
 	r := s.retention.Load()
 	// Measure once: a file system can report freed space late.
-	excess, err := s.measure()
+	excess, err := s.health.Measure(s.diskLimits)
 	if err != nil {
 		return nil, err
 	}
@@ -214,7 +215,7 @@ func (s *Store) Retain(ctx context.Context) ([]Expired, error) {
 	if len(all) == 0 {
 		return nil, ctx.Err()
 	}
-	if _, err := s.measure(); err != nil {
+	if _, err := s.health.Measure(s.diskLimits); err != nil {
 		return all, err
 	}
 	for _, q := range s.queues.All() {
@@ -312,8 +313,8 @@ func (s *Store) retainOne(ctx context.Context, r *Retention, excess int64, old *
 	}
 	kept := Condition{Name: KeptUnread, Path: s.paths.CommitLog()}
 	if e == nil {
-		s.condition(false, kept)
-		s.condition(false, Condition{Name: KeptJournal, Path: kept.Path})
+		s.health.Update(health.KeptUnread, kept.Path, nil)
+		s.health.Update(health.KeptJournal, kept.Path, nil)
 		return nil, nil
 	}
 	var positions []reading
@@ -339,7 +340,7 @@ func (s *Store) retainOne(ctx context.Context, r *Retention, excess int64, old *
 	if err != nil {
 		return nil, err
 	}
-	s.condition(kept.Err != nil, kept)
+	s.health.Update(health.KeptUnread, kept.Path, kept.Err)
 	if !checkpointed {
 		return nil, nil
 	}
@@ -492,7 +493,7 @@ func (w *clockWatch) read(wall time.Time, elapsed time.Duration) time.Duration {
 func (s *Store) expiry(age time.Duration) *expiry {
 	doubtful := Condition{Name: ClockDoubtful, Path: s.paths.CommitLog()}
 	if age == 0 {
-		s.condition(false, doubtful)
+		s.health.Update(health.ClockDoubtful, doubtful.Path, nil)
 		return nil
 	}
 	now := s.options.Clock()
@@ -516,7 +517,7 @@ func (s *Store) expiry(age time.Duration) *expiry {
 	case trial > 0:
 		doubtful.Err = fmt.Errorf("clock set forward by more than %v: no segment expires by age for %v", maxClockStep, trial.Round(time.Second))
 	}
-	s.condition(doubtful.Err != nil, doubtful)
+	s.health.Update(health.ClockDoubtful, doubtful.Path, doubtful.Err)
 	if !near || trial > 0 {
 		return nil
 	}
@@ -592,4 +593,12 @@ func (s *Store) disorder() consumequeue.Disorder {
 		return consumequeue.Disorder(f.Back)
 	}
 	return 0
+}
+
+// diskLimits returns the limits of Retention that concern file systems.
+func (s *Store) diskLimits() health.DiskLimits {
+	r := s.retention.Load()
+	return health.DiskLimits{
+		WarnAbove: r.WarnAbove, DeleteAbove: r.DeleteAbove, RefuseAbove: r.RefuseAbove, Interval: r.Interval,
+	}
 }

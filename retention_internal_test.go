@@ -62,7 +62,7 @@ func TestRetentionWaitsAfterTheClockWasSetAhead(t *testing.T) {
 		if err != nil || (len(all) > 0) != want {
 			t.Errorf("%s: %d segments deleted, %v", when, len(all), err)
 		}
-		if doubtful := s.has(ClockDoubtful, s.paths.CommitLog()); doubtful && want {
+		if doubtful := s.health.IsSet(ClockDoubtful, s.paths.CommitLog()); doubtful && want {
 			t.Errorf("%s: the clock is doubtful", when)
 		}
 	}
@@ -71,7 +71,7 @@ func TestRetentionWaitsAfterTheClockWasSetAhead(t *testing.T) {
 	now = now.Add(10 * 365 * day)
 	append(1)
 	expired(false, "ten years ahead")
-	if !s.has(ClockDoubtful, s.paths.CommitLog()) {
+	if !s.health.IsSet(ClockDoubtful, s.paths.CommitLog()) {
 		t.Error("ten years ahead: the clock is not doubtful")
 	}
 	now, elapsed = now.Add(time.Hour), elapsed+time.Hour

@@ -16,11 +16,13 @@ import (
 // dir must be missing, empty, or an unchanged snapshot of this store: then only changed files are copied. The copy is
 // built in dir+".partial", and replaces the former one when it is complete.
 //
-// On the same file system, full segments are hard links, which neither store changes. Deleting them frees no space while
-// the snapshot exists, so Retention.DeleteAbove deletes more. Other files are reflinks where possible.
+// On the same file system, full segments are hard links, which neither store changes. Deleting them frees no space
+// while the snapshot exists, so Retention.DeleteAbove deletes more. Other files are reflinks where possible.
 func (s *Store) Snapshot(ctx context.Context, dir string) error {
-	o := Options{DelayLevels: s.options.DelayLevels, QueueFileSize: s.options.QueueFileSize, IndexEntries: s.options.IndexEntries,
-		NoIndex: s.options.NoIndex, DropBehind: true}
+	o := Options{
+		DelayLevels: s.options.DelayLevels, QueueFileSize: s.options.QueueFileSize,
+		IndexEntries: s.options.IndexEntries, NoIndex: s.options.NoIndex, DropBehind: true,
+	}
 	bounds := func(dir string, o Options) (min, max, segmentSize int64, err error) {
 		opened, err := OpenContext(ctx, dir, o)
 		if err != nil {

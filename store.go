@@ -11,6 +11,7 @@ import (
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/health"
 	"github.com/warmlog/warmlog/internal/keyindex"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/mapfile"
@@ -61,6 +62,7 @@ type Store struct {
 	replicas     atomic.Pointer[replicas]  // nil: appends do not wait for other stores
 	waited       chan struct{}             // signals that a consumer waits in a read-only store
 	dispatch     *dispatcher
+	health       *health.Monitor
 	observers    observers
 
 	roleChanges atomic.Int64 // changed within enterAlone

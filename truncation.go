@@ -63,8 +63,8 @@ func (r Replica) Truncate(ctx context.Context, off int64) error {
 	// Ignore cancellation from here on: a half-done truncation must complete.
 	if err := s.truncate(context.WithoutCancel(ctx), off, last, stored, rest); err != nil {
 		err = fmt.Errorf("truncate at %d: %w", off, err)
-		s.fail(err)
-		return s.failed()
+		s.health.Fail(err)
+		return s.health.Failure()
 	}
 	return nil
 }
@@ -83,7 +83,7 @@ func (s *Store) holdFollower() (release func(), err error) {
 	case s.Role() != getmessage.Slave:
 		err = fmt.Errorf("%w: the store is the master", ErrRole)
 	default:
-		if err = s.accepts(); errors.Is(err, ErrNoSpace) {
+		if err = s.health.CheckWritable(); errors.Is(err, ErrNoSpace) {
 			err = nil
 		}
 	}
@@ -128,7 +128,7 @@ func (s *Store) beginTruncation(off int64) error {
 	}
 	if err != nil {
 		if undone := state.Update(func(st *layout.State) { st.Truncating, st.TruncateTo = false, 0 }); undone != nil {
-			s.fail(undone)
+			s.health.Fail(undone)
 		}
 	}
 	return err
@@ -299,8 +299,8 @@ func (r Replica) StartOver(ctx context.Context) error {
 	}
 	if err := s.startOver(context.WithoutCancel(ctx)); err != nil {
 		err = fmt.Errorf("start over: %w", err)
-		s.fail(err)
-		return s.failed()
+		s.health.Fail(err)
+		return s.health.Failure()
 	}
 	return nil
 }

@@ -1,7 +1,6 @@
 package warmlog
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/fsutil"
+	"github.com/warmlog/warmlog/internal/health"
 	"github.com/warmlog/warmlog/internal/layout"
 )
 
@@ -27,18 +27,12 @@ type writer struct {
 
 	index *indexer
 
-	// failed is the first error of dispatch. Appends fail with it until the store is reopened.
-	failed atomic.Pointer[error]
-
-	conditions conditions
-	noSpace    atomic.Int64    // size of the last append that found no disk space; 0: there is space
-	measureMu  sync.Mutex      // guards the measuring of disks
-	clean      chan struct{}   // wakes retention
-	retainMu   sync.Mutex      // guards Retain; locked before using
-	clock      clockWatch      // guarded by retainMu
-	rolledEnd  int64           // end of the segment that was last rolled by age; guarded by retainMu
-	rolledAt   int64           // when, in ms since 1970
-	closing    <-chan struct{} // closed when Close begins
+	clean     chan struct{}   // wakes retention
+	retainMu  sync.Mutex      // guards Retain; locked before using
+	clock     clockWatch      // guarded by retainMu
+	rolledEnd int64           // end of the segment that was last rolled by age; guarded by retainMu
+	rolledAt  int64           // when, in ms since 1970
+	closing   <-chan struct{} // closed when Close begins
 
 	compactor atomic.Pointer[func(context.Context, int64, bool) error] // see Replica.SetCompactor
 
@@ -161,6 +155,7 @@ func (s *Store) startWriting(ctx, run context.Context) error {
 	if err != nil {
 		return err
 	}
+	s.health.Start(s.appender)
 	if err = s.setVisibleLimit(s.initialWatermark()); fsutil.NoSpace(err) {
 		err = nil // the follower shows less after it is reopened
 	}
@@ -183,7 +178,7 @@ func (s *Store) startWriting(ctx, run context.Context) error {
 	s.done.Go(func() { s.dispatch.run(run) })
 	s.done.Go(func() { s.acks.run(run, s) })
 	s.done.Go(func() { s.persist(run) })
-	s.done.Go(func() { s.keepMeasured(run) })
+	s.done.Go(func() { s.health.MeasureLoop(run, s.diskLimits, w.wakeRetention) })
 	if r := s.options.Retention; end > 0 && (r.MaxAge > 0 || r.MaxBytes > 0 || r.DeleteAbove > 0) {
 		w.wakeRetention()
 	}
@@ -196,7 +191,7 @@ func (s *Store) logFailed(err error) {
 	if noted := s.w.state.Update(func(st *layout.State) { st.SyncFailed = true }); noted != nil {
 		s.options.Logger.Error("cannot record the failed sync in the state file", "error", noted)
 	}
-	s.options.Events.Failed(err)
+	s.health.ReportFailure(err)
 }
 
 // saveRecovery saves the results of recovery that the next Open depends on.
@@ -274,26 +269,6 @@ func (s *Store) mode() layout.Mode {
 	return layout.Written
 }
 
-func (w *writer) failure() error {
-	if err := w.failed.Load(); err != nil {
-		return *err
-	}
-	return nil
-}
-
-// failed returns the error that stopped appends, or nil.
-func (s *Store) failed() error {
-	return cmp.Or(s.w.failure(), s.appender.Failed())
-}
-
-// fail stops dispatch and appends: messages that cannot be dispatched would be invisible.
-func (s *Store) fail(err error) {
-	err = fmt.Errorf("%w: %w", ErrFailed, err)
-	if s.w.failed.CompareAndSwap(nil, &err) {
-		s.options.Events.Failed(err)
-	}
-}
-
 // keepLimits applies retention at intervals until ctx ends.
 func (s *Store) keepLimits(ctx context.Context) {
 	for {
@@ -305,7 +280,10 @@ func (s *Store) keepLimits(ctx context.Context) {
 		}
 		_, err := s.Retain(ctx)
 		failed := err != nil && ctx.Err() == nil && !errors.Is(err, ErrClosed) // the store is marked closed before ctx ends
-		s.condition(failed, Condition{Name: RetentionFailed, Path: s.paths.CommitLog(), Err: err})
+		if !failed {
+			err = nil
+		}
+		s.health.Update(health.RetentionFailed, s.paths.CommitLog(), err)
 	}
 }
 
@@ -345,7 +323,7 @@ func (w *writer) close(s *Store) error {
 	s.closingStep("queues and index, %d bytes of the log behind", s.appender.End()-w.checkpointed.Load())
 	for err == nil && s.dispatch.step() {
 	}
-	err = errors.Join(err, w.failure())
+	err = errors.Join(err, s.health.DispatchFailure())
 	if stalled := s.dispatch.stalled.Load(); stalled != nil {
 		err = errors.Join(err, *stalled)
 	}

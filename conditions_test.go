@@ -1,0 +1,30 @@
+package warmlog
+
+import (
+	"testing"
+
+	"github.com/warmlog/warmlog/internal/health"
+)
+
+// The names are declared twice, so that the documentation of this package shows their values.
+func TestConditionsHaveTheirDocumentedNames(t *testing.T) {
+	for documented, reported := range map[string]health.Name{
+		DiskWarning:     health.DiskWarning,
+		DiskCleaning:    health.DiskCleaning,
+		DiskFull:        health.DiskFull,
+		NoSpace:         health.NoSpace,
+		KeptUnread:      health.KeptUnread,
+		KeptJournal:     health.KeptJournal,
+		ClockDoubtful:   health.ClockDoubtful,
+		RetentionFailed: health.RetentionFailed,
+		NoCheckpoint:    health.NoCheckpoint,
+		IndexBehind:     health.IndexBehind,
+		DispatchWaits:   health.DispatchWaits,
+		AppendFailed:    health.AppendFailed,
+		DispatchFailed:  health.DispatchFailed,
+	} {
+		if documented != string(reported) {
+			t.Errorf("the condition %s is reported as %s", documented, reported)
+		}
+	}
+}

@@ -1,0 +1,39 @@
+package health
+
+import "time"
+
+// Name is the kind of a condition.
+type Name string
+
+// Package warmlog documents these names for users.
+const (
+	DiskWarning     Name = "disk-warning"
+	DiskCleaning    Name = "disk-cleaning"
+	DiskFull        Name = "disk-full"
+	NoSpace         Name = "no-space"
+	KeptUnread      Name = "kept-unread"
+	KeptJournal     Name = "kept-journal"
+	ClockDoubtful   Name = "clock-doubtful"
+	RetentionFailed Name = "retention-failed"
+	NoCheckpoint    Name = "no-checkpoint"
+	IndexBehind     Name = "index-behind"
+	DispatchWaits   Name = "dispatch-waits"
+	AppendFailed    Name = "append-failed"
+	DispatchFailed  Name = "dispatch-failed"
+)
+
+// Condition is a reason why the store works with restrictions, or soon may. Name and Path identify it.
+type Condition struct {
+	Name  Name
+	Path  string    // the directory concerned; empty: the whole store
+	Since time.Time // by the store's clock; zero: unknown
+	Err   error     // the cause
+}
+
+// Refuses reports whether appends fail while the condition lasts.
+func (c Condition) Refuses() bool {
+	return c.Name == DiskFull || c.Name == AppendFailed || c.Name == DispatchFailed
+}
+
+// isWarning reports whether the store still works without restrictions.
+func (c Condition) isWarning() bool { return c.Name == DiskWarning || c.Name == DiskCleaning }
