@@ -2,7 +2,9 @@ package replication
 
 import (
 	"errors"
+	"fmt"
 
+	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/commitlog"
 )
 
@@ -37,4 +39,6 @@ var (
 	ErrWire = errors.New("broken frame")
 
 	errGone = commitlog.ErrGone
+
+	errClosedSlave = fmt.Errorf("%w: the store is a slave, and %w", warmlog.ErrRole, ErrClosed)
 )

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/etcdtest"
 	"github.com/warmlog/warmlog/internal/storetest"
 	"github.com/warmlog/warmlog/replication"
@@ -249,6 +250,8 @@ func TestClosedLeaderAcknowledgesNothing(t *testing.T) {
 	if _, err := leader.store.Append(t.Context(), storetest.Message("orders", 0, 1, 100)); err == nil {
 		t.Error("a message is acknowledged without the lease")
 	}
+	refusesAppends(t, leader.store, warmlog.ErrRole, replication.ErrClosed)
+	storetest.Whole(t, leader.store, "orders", 0, c.acks)
 }
 
 // A member that waits for the end of its promise follows a new leader at once. That happens when etcd returns after an outage

@@ -85,7 +85,7 @@ func (m *master) openLog(ctx context.Context) error {
 	}
 	m.confirmed.Store(-1)
 	m.shown.Store(-1)
-	if m.showsConfirmed() {
+	if n.o.waitsForSlaves() {
 		if err := n.log.SetVisibleLimit(end); err != nil { // SetRole has removed the limit
 			return err
 		}
@@ -94,11 +94,6 @@ func (m *master) openLog(ctx context.Context) error {
 	n.o.Logger.Info("the master accepts messages", "epoch", n.state.get().Epochs.last().Number, "from", end)
 	n.changed.Changed()
 	return nil
-}
-
-// showsConfirmed reports whether consumers see only what enough slaves have.
-func (m *master) showsConfirmed() bool {
-	return m.n.election != nil || m.n.o.Acks > 0
 }
 
 // close ends the time as the master.
@@ -124,7 +119,7 @@ func (m *master) admit() error {
 	case !m.n.leading.Load():
 		return nil // the store itself refuses
 	case !m.open.Load():
-		return fmt.Errorf("%w: %s", ErrStarting, *m.n.starting.Load())
+		return m.admitWhileNotOpen()
 	case m.n.election != nil && !m.n.election.valid():
 		return ErrLeaseLost
 	case m.eligible.Load() < int64(o.Acks):
@@ -133,20 +128,39 @@ func (m *master) admit() error {
 	return nil
 }
 
+// admitWhileNotOpen is admit for a master that starts or is being closed. During Close, appends get the same result as
+// after it.
+func (m *master) admitWhileNotOpen() error {
+	switch n := m.n; {
+	case n.ctx.Err() == nil:
+		return fmt.Errorf("%w: %s", ErrStarting, *n.starting.Load())
+	case n.o.waitsForSlaves():
+		return errClosedSlave
+	default:
+		return n.admitAfterClose()
+	}
+}
+
 // held waits until enough slaves have the log up to a physical offset and consumers see it. It returns their number.
 func (m *master) held(ctx context.Context, end int64) (int, error) {
 	n := m.n
 	done := func() bool { return min(m.confirmed.Load(), m.shown.Load()) >= end }
+	// Slaves that have confirmed the message may have disconnected since.
+	confirmers := func() int { return max(m.holders(end), n.o.Acks) }
 	if done() {
-		return m.holders(end), nil
+		return confirmers(), nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, n.o.AckTimeout)
 	defer cancel()
-	err := n.changed.Wait(ctx, func() bool { return done() || !m.open.Load() })
+	reached := false // with a lease, confirmed can fall again
+	err := n.changed.Wait(ctx, func() bool {
+		reached = done()
+		return reached || !m.open.Load()
+	})
 	count := m.holders(end)
 	switch {
-	case m.confirmed.Load() >= end:
-		return count, nil
+	case reached || done(): // confirmed is not enough: the high watermark stops when the master closes
+		return confirmers(), nil
 	case err == nil:
 		err = ErrClosed
 	case errors.Is(err, context.DeadlineExceeded):
@@ -209,7 +223,7 @@ func (m *master) count() {
 	}
 	m.mu.Unlock()
 	defer n.changed.Changed()
-	if m.showsConfirmed() && m.open.Load() {
+	if n.o.waitsForSlaves() && m.open.Load() {
 		m.showing.Lock()
 		defer m.showing.Unlock()
 		confirmed := m.confirmed.Load()

@@ -75,6 +75,8 @@ type role struct {
 // [Node.Ready].
 //
 // Close the node before the store. A store has one node at a time: a second Start fails with [ErrStarted].
+// That error and invalid options leave the store unchanged. After other errors, the store is a slave if the options
+// have Acks or a Lease.
 func Start(store *warmlog.Store, o Options) (*Node, error) {
 	o, err := o.withDefaults()
 	if err != nil {
@@ -99,6 +101,13 @@ func Start(store *warmlog.Store, o Options) (*Node, error) {
 var started sync.Map
 
 func start(store *warmlog.Store, o Options) (*Node, error) {
+	// First, so that a failed start leaves no master without its slaves, and so that no append without slaves ends
+	// above the high watermark with which the master begins.
+	if o.waitsForSlaves() {
+		if err := store.SetRole(context.Background(), getmessage.Slave); err != nil {
+			return nil, err
+		}
+	}
 	state, err := openState(store.Dir())
 	if err != nil {
 		return nil, err
@@ -128,7 +137,7 @@ func start(store *warmlog.Store, o Options) (*Node, error) {
 		}
 	}
 	held := n.master.held
-	if o.Acks == 0 && o.Lease == nil {
+	if !o.waitsForSlaves() {
 		held = nil
 	}
 	n.log.SetReplicas(n.master.admit, held)
@@ -226,6 +235,14 @@ func (n *Node) wrongRole() error {
 
 // Close ends all connections, and releases the store for another node. A master first syncs its log, so that its next
 // start does not have to wait for replicas. A second Close does nothing and returns the same error.
+//
+// The store stays open for reads, and its role depends on the options:
+//
+//   - With Acks or a Lease, it is a slave. Appends write nothing, and their error is both [warmlog.ErrRole] and
+//     [ErrClosed]. Appends that wait for slaves end with [ErrNotHeld]. Consumers see all acknowledged messages.
+//   - Otherwise it keeps its role. A master that was ready continues alone, and consumers see all its messages.
+//
+// [warmlog.Store.SetRole] turns a slave into a master without replication.
 func (n *Node) Close() error { return n.closeOnce() }
 
 func (n *Node) close() error {
@@ -242,14 +259,33 @@ func (n *Node) close() error {
 	_ = n.endRole()
 	n.roleMu.Unlock()
 	n.done.Wait()
-	if n.election != nil { // another node can be the leader now
-		err = errors.Join(err, n.log.SetRole(context.Background(), getmessage.Slave))
-	}
-	n.log.SetReplicas(nil, nil)
+	err = errors.Join(err, n.releaseStore())
 	if failed := n.log.Flush(context.Background(), n.log.Ends().Written); failed != nil || n.suspect.Load() {
 		return errors.Join(err, failed)
 	}
 	return errors.Join(err, n.state.update(func(s *state) { s.Boot = "" })) // the next start can rely on the log
+}
+
+// releaseStore ends the dependence of appends on the node. If they had to wait for slaves, the store becomes a slave:
+// no slave confirms a message from now on, and with a lease another node can be the leader.
+func (n *Node) releaseStore() error {
+	if n.o.waitsForSlaves() {
+		err := n.log.SetRole(context.Background(), getmessage.Slave)
+		if err != nil && !errors.Is(err, warmlog.ErrClosed) {
+			return err // master.admit still refuses appends
+		}
+		n.leading.Store(false)
+	}
+	n.log.SetReplicas(n.admitAfterClose, nil)
+	return nil
+}
+
+// admitAfterClose adds the reason to the refusal of a slave. It admits all appends to a master.
+func (n *Node) admitAfterClose() error {
+	if n.log.Role() == getmessage.Master {
+		return nil
+	}
+	return errClosedSlave
 }
 
 // trustLog records that the log has all records that this node has acknowledged.

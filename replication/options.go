@@ -100,6 +100,9 @@ func (o *Options) dead(p Protocol) time.Duration {
 	return o.DeadAfter
 }
 
+// waitsForSlaves reports whether appends wait for slaves. Consumers then see only what enough slaves have.
+func (o *Options) waitsForSlaves() bool { return o.Acks > 0 || o.Lease != nil }
+
 // At returns a function for [Options].Master that always returns the same address.
 func At(address string) func() string { return func() string { return address } }
 

@@ -18,6 +18,9 @@ import (
 //
 // With a lease, Promote is an unclean election. It needs force, and a cluster without a leader.
 func (n *Node) Promote(ctx context.Context, force bool) error {
+	if n.ctx.Err() != nil {
+		return ErrClosed
+	}
 	if n.election != nil && !n.leading.Load() {
 		return n.election.promote(ctx, force)
 	}
