@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/warmlog/warmlog/broker/acl"
+	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule/journal"
@@ -29,7 +30,7 @@ func (b *Broker) authenticated(next func(*remoting.Request)) func(*remoting.Requ
 	}
 	return func(r *remoting.Request) {
 		if _, err := b.o.Users.Authenticate(&r.Command); err != nil {
-			b.deny(r, refuse(remoting.NoPermission, "%v", err))
+			b.deny(r, protocol.Refuse(remoting.NoPermission, "%v", err))
 			return
 		}
 		next(r)
@@ -43,7 +44,7 @@ func (b *Broker) authorize(r *remoting.Request) error {
 	}
 	rules := permissions[r.Code]
 	if len(rules) == 0 {
-		return refuse(remoting.NotSupported, "request code %d is not supported", r.Code)
+		return protocol.Refuse(remoting.NotSupported, "request code %d is not supported", r.Code)
 	}
 	a := b.accessOf(r)
 	for _, check := range rules {
@@ -59,7 +60,7 @@ func (b *Broker) authorizeRecord(r *remoting.Request, v *message.View, actions a
 		return nil
 	}
 	topic := string(v.Topic())
-	if target := v.Property(journal.PropTopic); len(target) > 0 && isInternalTopic(topic) {
+	if target := v.Property(journal.PropTopic); len(target) > 0 && protocol.IsInternalTopic(topic) {
 		topic = string(target)
 	}
 	a := b.accessOf(r)
@@ -73,7 +74,7 @@ func (b *Broker) authorizeRecord(r *remoting.Request, v *message.View, actions a
 		}
 		break
 	}
-	return refuse(remoting.NoPermission, "offset %d has no message of a queue", v.PhysicalOffset())
+	return protocol.Refuse(remoting.NoPermission, "offset %d has no message of a queue", v.PhysicalOffset())
 }
 
 // deny answers a request with an error. To keep the log short, it logs the first, second, fourth, eighth …
@@ -86,7 +87,7 @@ func (b *Broker) deny(r *remoting.Request, err error) {
 		return
 	}
 	answer := &remoting.Command{}
-	setError(answer, err)
+	protocol.SetError(answer, err)
 	_ = r.Ticket().Answer(answer) // fails if the client has left
 }
 
@@ -112,14 +113,14 @@ func (a *access) field(name string) string {
 // bodyOf decodes the body of the request. A body that cannot be decoded denies it.
 func bodyOf[T any](a *access) (body T) {
 	if a.err == nil {
-		a.err = unmarshal(a.request.Body, &body)
+		a.err = protocol.Unmarshal(a.request.Body, &body)
 	}
 	return body
 }
 
 func (a *access) need(resource string, actions acl.Actions) {
 	if a.err == nil && !a.user.May(actions, resource, a.from) {
-		a.err = refuse(remoting.NoPermission, "user %q at %s lacks the permission %s for %.300q",
+		a.err = protocol.Refuse(remoting.NoPermission, "user %q at %s lacks the permission %s for %.300q",
 			a.request.AccessKey(), a.from, strings.Join(actions.Names(), " or "), resource)
 	}
 }
@@ -129,12 +130,12 @@ func (a *access) group(name string, actions acl.Actions) { a.need(acl.Group+name
 // topic checks a topic. A retry topic belongs to its group, whose consumers also send to it. Only super users read
 // internal topics, which have the messages of all others.
 func (a *access) topic(name string, actions acl.Actions) {
-	switch group, retry := isRetry(name); {
+	switch group, retry := protocol.RetryGroup(name); {
 	case retry && actions == acl.Pub:
 		a.group(group, acl.Sub)
 	case retry:
 		a.group(group, actions)
-	case isInternalTopic(name) && actions&acl.Sub != 0:
+	case protocol.IsInternalTopic(name) && actions&acl.Sub != 0:
 		superUser(a)
 	default:
 		a.need(acl.Topic+name, actions)

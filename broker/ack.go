@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/group"
 )
@@ -29,28 +30,29 @@ func setHandle(answer *remoting.Command, at time.Time, invisible time.Duration, 
 
 // parseLease returns the lease of a request with a receipt handle. A handle begins with an offset and the three fields of
 // setHandle. Source: ExtraInfoUtil.
-func parseLease(h *header) (popTarget, group.Lease) {
-	t, handle, token := parsePopTarget(h), h.string("extraInfo"), ""
+func parseLease(h *protocol.Header) (popTarget, group.Lease) {
+	t, handle, token := parsePopTarget(h), h.String("extraInfo"), ""
 	if parts := strings.Fields(handle[:min(len(handle), maxHandle)]); len(parts) > 3 {
 		token = parts[3]
 	}
-	return t, group.Lease{Topic: t.topic, QueueID: t.queue, Offset: h.int64("offset"), Token: h.parseInt("extraInfo[3]", token, 32)}
+	return t, group.Lease{Topic: t.topic, QueueID: t.queue, Offset: h.Int64("offset"), Token: h.ParseInt("extraInfo[3]", token, 32)}
 }
 
 // ack handles ACK_MESSAGE. As in RocketMQ, an old handle of an existing message succeeds without effect: the client may
 // repeat a request whose answer was lost. Source: AckMessageProcessor.
 func (b *Broker) ack(r *remoting.Request, _ *remoting.Command) error {
-	h := header{fields: r.Fields}
+	h := protocol.Header{Fields: r.Fields}
 	t, lease := parseLease(&h)
-	if h.err != nil {
-		return h.err
+	if h.Err != nil {
+		return h.Err
 	}
 	if err := b.acknowledge(t, lease); !errors.Is(err, group.ErrStale) {
 		return err
 	}
 	low, high, err := b.bounds(t.topic, t.queue)
 	if err == nil && (lease.Offset < low || lease.Offset >= high) {
-		return refuse(remoting.NoMessage, "offset %d is not in queue %s/%d, which has %d to %d", lease.Offset, t.topic, t.queue, low, high)
+		return protocol.Refuse(remoting.NoMessage, "offset %d is not in queue %s/%d, which has %d to %d",
+			lease.Offset, t.topic, t.queue, low, high)
 	}
 	return err
 }
@@ -81,7 +83,7 @@ type batchAcks struct {
 // batchAck handles BATCH_ACK_MESSAGE. It ignores old handles.
 func (b *Broker) batchAck(r *remoting.Request, _ *remoting.Command) error {
 	var body batchAcks
-	if err := unmarshal(r.Body, &body); err != nil {
+	if err := protocol.Unmarshal(r.Body, &body); err != nil {
 		return err
 	}
 	n := 0
@@ -91,7 +93,7 @@ func (b *Broker) batchAck(r *remoting.Request, _ *remoting.Command) error {
 		}
 	}
 	if n == 0 || n > maxBatchAcks {
-		return refuse(remoting.NoMessage, "field acks has %d messages, must have 1 to %d", n, maxBatchAcks)
+		return protocol.Refuse(remoting.NoMessage, "field acks has %d messages, must have 1 to %d", n, maxBatchAcks)
 	}
 	if err := r.Ticket().AddMemory(n * ackBytes); err != nil {
 		return err
@@ -116,11 +118,11 @@ func (b *Broker) batchAck(r *remoting.Request, _ *remoting.Command) error {
 // changeInvisibleTime handles CHANGE_MESSAGE_INVISIBLETIME, with which clients renew a lease or delay a retry. The old handle
 // stays valid. Source: ChangeInvisibleTimeProcessor.
 func (b *Broker) changeInvisibleTime(r *remoting.Request, answer *remoting.Command) error {
-	h := header{fields: r.Fields}
+	h := protocol.Header{Fields: r.Fields}
 	t, lease := parseLease(&h)
-	invisible := milliseconds(h.int64("invisibleTime"), maxInvisible)
-	if h.err != nil {
-		return h.err
+	invisible := milliseconds(h.Int64("invisibleTime"), maxInvisible)
+	if h.Err != nil {
+		return h.Err
 	}
 	setHandle(answer, b.store.Now(), invisible, lease.Token) // clients decode the fields of errors, too
 	leases, err := b.popGroup(t)
@@ -128,7 +130,7 @@ func (b *Broker) changeInvisibleTime(r *remoting.Request, answer *remoting.Comma
 		return err
 	}
 	if _, err = leases.Extend(b.ctx, lease, invisible); errors.Is(err, group.ErrStale) {
-		return refuse(remoting.NoMessage, "%v", err)
+		return protocol.Refuse(remoting.NoMessage, "%v", err)
 	}
 	return err
 }

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/progress"
 )
@@ -26,14 +27,14 @@ type requestMode struct {
 // setMode handles SET_MESSAGE_REQUEST_MODE. The mode is saved, replicated and deleted with its group.
 func (b *Broker) setMode(r *remoting.Request, _ *remoting.Command) error {
 	m := requestMode{Mode: modePull}
-	if err := unmarshal(r.Body, &m); err != nil {
+	if err := protocol.Unmarshal(r.Body, &m); err != nil {
 		return err
 	}
 	if m.Mode != modePull && m.Mode != modePop {
-		return refuse(remoting.InvalidParameter, "field mode is %.20q, not PULL or POP", m.Mode)
+		return protocol.Refuse(remoting.InvalidParameter, "field mode is %.20q, not PULL or POP", m.Mode)
 	}
-	if _, retry := isRetry(m.Topic); retry {
-		return refuse(remoting.NoPermission, "the mode of retry topic %s cannot be changed", m.Topic)
+	if _, retry := protocol.RetryGroup(m.Topic); retry {
+		return protocol.Refuse(remoting.NoPermission, "the mode of retry topic %s cannot be changed", m.Topic)
 	}
 	if _, err := b.popGroup(popTarget{group: m.Group, topic: m.Topic}); err != nil {
 		return err
@@ -77,19 +78,20 @@ func (b *Broker) allModes(_ *remoting.Request, answer *remoting.Command) (err er
 // Source: QueryAssignmentProcessor.
 func (b *Broker) queryAssignment(r *remoting.Request, answer *remoting.Command) (err error) {
 	var q struct{ Topic, ConsumerGroup, ClientID, StrategyName, MessageModel string }
-	if err := unmarshal(r.Body, &q); err != nil {
+	if err := protocol.Unmarshal(r.Body, &q); err != nil {
 		return err
 	}
 	members, circle := b.memberIDs(q.ConsumerGroup), q.StrategyName == "AVG_BY_CIRCLE"
 	_, groups, _ := b.tables.snapshot()
 	share, pops := groups.Table[q.ConsumerGroup].PopTopics[q.Topic]
 	switch {
-	case !validTopic(q.Topic):
-		return refuse(remoting.InvalidParameter, "invalid topic name %q", q.Topic)
+	case !protocol.ValidTopic(q.Topic):
+		return protocol.Refuse(remoting.InvalidParameter, "invalid topic name %q", q.Topic)
 	case q.MessageModel == "BROADCASTING":
 		members, pops = []string{q.ClientID}, false
 	case !circle && q.StrategyName != "AVG":
-		return refuse(remoting.InvalidParameter, "field strategyName is %.40q, not AVG or AVG_BY_CIRCLE", q.StrategyName)
+		return protocol.Refuse(remoting.InvalidParameter, "field strategyName is %.40q, not AVG or AVG_BY_CIRCLE",
+			q.StrategyName)
 	}
 	self, n := slices.Index(members, q.ClientID), len(members)
 	popsAll := pops && (share <= 0 || int(share) >= n-1)
@@ -140,7 +142,7 @@ func (b *Broker) clusterQueues(name string, merged bool) (queues []queueKey) {
 		if merged && to > 0 {
 			from, to = -1, 0
 		}
-		for id := from; id < to && len(queues) < maxQueues; id++ {
+		for id := from; id < to && len(queues) < protocol.MaxQueues; id++ {
 			queues = append(queues, queueKey{broker, id, name})
 		}
 	}

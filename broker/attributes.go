@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 )
 
@@ -28,15 +29,17 @@ var attributes = map[string]attribute{
 func (a *attribute) check(name, value string) error {
 	if a.values == nil {
 		if n, err := strconv.ParseInt(value, 10, 64); err != nil || n < -1 || len(value) > 20 {
-			return refuse(remoting.SystemError, "the attribute %s must be an integer from -1 on, not %.40q", name, value)
+			return protocol.Refuse(remoting.SystemError, "the attribute %s must be an integer from -1 on, not %.40q",
+				name, value)
 		}
 		return nil
 	}
 	if !slices.Contains(a.values, value) {
-		return refuse(remoting.SystemError, "the attribute %s must be one of %s, not %.40q", name, strings.Join(a.values, ", "), value)
+		return protocol.Refuse(remoting.SystemError, "the attribute %s must be one of %s, not %.40q",
+			name, strings.Join(a.values, ", "), value)
 	}
 	if value == a.unsupported {
-		return refuse(remoting.InvalidParameter, "this broker does not support %s=%s", name, value)
+		return protocol.Refuse(remoting.InvalidParameter, "this broker does not support %s=%s", name, value)
 	}
 	return nil
 }
@@ -55,19 +58,22 @@ func changeAttributes(old map[string]string, changes string) (map[string]string,
 		signed, value, sets := strings.Cut(change, "=")
 		name := strings.TrimLeft(signed, "+-")
 		if sign := map[bool]string{true: "+", false: "-"}[sets]; signed != sign+name {
-			return nil, refuse(remoting.SystemError, "a change of attributes must be +name=value or -name, not %.40q", change)
+			return nil, protocol.Refuse(remoting.SystemError,
+				"a change of attributes must be +name=value or -name, not %.40q", change)
 		}
 		a, known := attributes[name]
 		_, exists := old[name]
 		switch {
 		case !known:
-			return nil, refuse(remoting.SystemError, "unknown attribute %.40q, the attributes are %s", name, strings.Join(slices.Sorted(maps.Keys(attributes)), ", "))
+			return nil, protocol.Refuse(remoting.SystemError, "unknown attribute %.40q, the attributes are %s",
+				name, strings.Join(slices.Sorted(maps.Keys(attributes)), ", "))
 		case changed[name]:
-			return nil, refuse(remoting.SystemError, "the attribute %s is changed twice", name)
+			return nil, protocol.Refuse(remoting.SystemError, "the attribute %s is changed twice", name)
 		case a.fixed && old != nil:
-			return nil, refuse(remoting.SystemError, "the attribute %s can only be set when a topic is created", name)
+			return nil, protocol.Refuse(remoting.SystemError,
+				"the attribute %s can only be set when a topic is created", name)
 		case !sets && !exists:
-			return nil, refuse(remoting.SystemError, "the topic does not have the attribute %s", name)
+			return nil, protocol.Refuse(remoting.SystemError, "the topic does not have the attribute %s", name)
 		}
 		changed[name] = true
 		if !sets {

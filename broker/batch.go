@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/binary"
 
+	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/message"
 )
@@ -35,36 +36,41 @@ const (
 // MessageDecoder.encodeMessage.
 func (b *Broker) unpack(t remoting.Ticket, batch *message.Message) (all []*message.Message, err error) {
 	if limit := cmp.Or(b.o.Store.MaxBody, maxBatch); len(batch.Body) > limit {
-		return nil, refuse(remoting.MessageIllegal, "the batch has %d bytes, the limit is %d", len(batch.Body), limit)
+		return nil, protocol.Refuse(remoting.MessageIllegal, "the batch has %d bytes, the limit is %d",
+			len(batch.Body), limit)
 	}
-	common := withoutProperties(batch.Properties, message.PropUniqueKey)
+	common := protocol.WithoutProperties(batch.Properties, message.PropUniqueKey)
 	be, rest := binary.BigEndian, append([]byte(nil), batch.Body...) // the request is reused before the append
 	for len(rest) > 0 {
 		if len(all) == maxBatchMessages {
-			return nil, refuse(remoting.MessageIllegal, "the batch has more than %d messages", maxBatchMessages)
+			return nil, protocol.Refuse(remoting.MessageIllegal, "the batch has more than %d messages",
+				maxBatchMessages)
 		}
 		if len(rest) < batchHeader {
-			return nil, refuse(remoting.MessageIllegal, "the batch ends within message %d", len(all))
+			return nil, protocol.Refuse(remoting.MessageIllegal, "the batch ends within message %d", len(all))
 		}
 		size, body := int64(int32(be.Uint32(rest))), int64(int32(be.Uint32(rest[16:])))
 		if body < 0 || size > int64(len(rest)) || size < batchHeader+body+2 {
-			return nil, refuse(remoting.MessageIllegal, "message %d of the batch has %d bytes, its body has %d", len(all), size, body)
+			return nil, protocol.Refuse(remoting.MessageIllegal,
+				"message %d of the batch has %d bytes, its body has %d", len(all), size, body)
 		}
 		encoded := rest[:size]
 		rest = rest[size:]
 		props := encoded[batchHeader+body:]
 		if n := int64(be.Uint16(props)); n != int64(len(props))-2 {
-			return nil, refuse(remoting.MessageIllegal, "the properties of message %d of the batch have %d bytes, %d are left", len(all), n, len(props)-2)
+			return nil, protocol.Refuse(remoting.MessageIllegal,
+				"the properties of message %d of the batch have %d bytes, %d are left", len(all), n, len(props)-2)
 		}
 		m := *batch
 		m.Flag, m.Body = int32(be.Uint32(encoded[12:])), encoded[batchHeader:batchHeader+body]
-		m.Properties = append(parseProperties(string(props[2:])), common...)
-		level := property(m.Properties, message.PropDelay)
-		if due, err := b.deliveryTime(m.Properties); due != 0 || err != nil || level != "" && level != "0" || property(m.Properties, propHalf) != "" {
-			return nil, refuse(remoting.MessageIllegal, "message %d of the batch is delayed or part of a transaction", len(all))
+		m.Properties = append(protocol.ParseProperties(string(props[2:])), common...)
+		level := protocol.Property(m.Properties, message.PropDelay)
+		if due, err := b.deliveryTime(m.Properties); due != 0 || err != nil || level != "" && level != "0" || protocol.Property(m.Properties, protocol.PropHalf) != "" {
+			return nil, protocol.Refuse(remoting.MessageIllegal,
+				"message %d of the batch is delayed or part of a transaction", len(all))
 		}
-		if property(m.Properties, message.PropUniqueKey) == "" {
-			m.Properties = append(m.Properties, message.Property{Name: message.PropUniqueKey, Value: newUniqueKey()})
+		if protocol.Property(m.Properties, message.PropUniqueKey) == "" {
+			m.Properties = append(m.Properties, message.Property{Name: message.PropUniqueKey, Value: protocol.NewUniqueKey()})
 		}
 		memory := batchMessageBytes + len(encoded)
 		for _, p := range m.Properties {
@@ -76,7 +82,7 @@ func (b *Broker) unpack(t remoting.Ticket, batch *message.Message) (all []*messa
 		all = append(all, &m)
 	}
 	if len(all) == 0 {
-		return nil, refuse(remoting.MessageIllegal, "the batch is empty")
+		return nil, protocol.Refuse(remoting.MessageIllegal, "the batch is empty")
 	}
 	return all, nil
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/acl"
+	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/group"
 	"github.com/warmlog/warmlog/message"
@@ -46,7 +47,7 @@ func (b *Broker) checkDue(ctx context.Context) (more bool, err error) {
 		return false, err
 	}
 	t := &b.transactions
-	open, oldest, err := t.group.Backlog(ctx, halfTopic, 0)
+	open, oldest, err := t.group.Backlog(ctx, protocol.HalfTopic, 0)
 	if err != nil {
 		return false, err
 	}
@@ -54,7 +55,7 @@ func (b *Broker) checkDue(ctx context.Context) (more bool, err error) {
 	b.publishTransactions(ctx, oldest)
 	var batch group.Batch
 	for end := time.Now().Add(checkRound); time.Now().Before(end); {
-		err := t.group.TakeFrom(ctx, group.Request{Topic: halfTopic}, &batch)
+		err := t.group.TakeFrom(ctx, group.Request{Topic: protocol.HalfTopic}, &batch)
 		if batch.Lost > 0 || len(batch.Corrupt) > 0 {
 			b.o.Logger.Error("half messages of transactions are lost", "deleted", batch.Lost, "corrupt", batch.Corrupt)
 		}
@@ -82,7 +83,7 @@ func (b *Broker) checkDue(ctx context.Context) (more bool, err error) {
 // check. checkHalf waits for a slow producer until a deadline.
 func (b *Broker) checkHalf(ctx context.Context, lease group.Lease, deadline time.Time) error {
 	t := &b.transactions
-	half, err := b.transactionRecord(ctx, halfTopic, lease.Offset)
+	half, err := b.transactionRecord(ctx, protocol.HalfTopic, lease.Offset)
 	if errors.Is(err, warmlog.ErrCorrupt) {
 		b.o.Logger.Error("the half message of a transaction is corrupt and is not delivered", "error", err)
 		return t.group.Ack(ctx, lease)
@@ -90,7 +91,7 @@ func (b *Broker) checkHalf(ctx context.Context, lease group.Lease, deadline time
 		return err
 	}
 	wait := t.Timeout
-	if seconds := intProperty(half, propFirstCheck); seconds >= 0 {
+	if seconds := protocol.IntProperty(half, propFirstCheck); seconds >= 0 {
 		wait = time.Duration(min(seconds, maxFirstCheck)) * time.Second
 	}
 	wait -= max(0, b.store.Now().Sub(time.UnixMilli(half.StoreTimestamp())))
@@ -136,8 +137,8 @@ func (b *Broker) producerFor(half *message.View) *remoting.Conn {
 // END_TRANSACTION.
 func (b *Broker) checkRequest(half *message.View, checks int) *remoting.Command {
 	// The properties stay within their limit, because more is removed than added.
-	m := restoreHalf(half, journal.PropTopic, journal.PropQueue, propTraced)
-	m.Properties = withProperty(m.Properties, propChecks, strconv.Itoa(checks))
+	m := restoreHalf(half, journal.PropTopic, journal.PropQueue, protocol.PropTraced)
+	m.Properties = protocol.WithProperty(m.Properties, propChecks, strconv.Itoa(checks))
 	if m.Validate(false) != nil {
 		return nil
 	}
@@ -157,11 +158,11 @@ func (b *Broker) checkRequest(half *message.View, checks int) *remoting.Command 
 
 // abandonHalf ends a transaction without a result, and keeps its message for the operator.
 func (b *Broker) abandonHalf(ctx context.Context, half *message.View) error {
-	b.o.Logger.Warn("no producer has reported the result of a transaction; its message moves to "+abandonedTopic,
+	b.o.Logger.Warn("no producer has reported the result of a transaction; its message moves to "+protocol.AbandonedTopic,
 		"group", string(half.Property(propProducerGroup)), "offset", half.PhysicalOffset())
-	_, _ = b.tables.makeTopic(abandonedTopic, 1) // a full table must not keep transactions open
+	_, _ = b.tables.makeTopic(protocol.AbandonedTopic, 1) // a full table must not keep transactions open
 	m := journal.MessageOf(half)
-	m.Topic = abandonedTopic
+	m.Topic = protocol.AbandonedTopic
 	err := b.completeHalf(ctx, half, m)
 	if errors.Is(err, warmlog.ErrInvalid) {
 		b.o.Logger.Error("the message of a transaction is invalid and is dropped", "offset", half.PhysicalOffset(), "error", err)

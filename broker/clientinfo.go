@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"github.com/warmlog/warmlog/broker/acl"
+	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/fastjson"
 )
@@ -31,7 +32,7 @@ func (b *Broker) producerConnections(r *remoting.Request, answer *remoting.Comma
 		all = append(all, connection{p.id, p.conn.RemoteAddr().String(), p.language.String(), p.version})
 	}
 	if all == nil {
-		return refuse(remoting.SystemError, "the producer group[%s] not exist", group)
+		return protocol.Refuse(remoting.SystemError, "the producer group[%s] not exist", group)
 	}
 	answer.Body, err = json.Marshal(map[string]any{"connectionSet": all})
 	return err
@@ -80,14 +81,14 @@ func copyFields(r *remoting.Request, names ...string) (fields remoting.Fields) {
 
 // relay sends a request to the consumer that it names, and copies the answer.
 func (b *Broker) relay(r *remoting.Request, answer *remoting.Command, fields remoting.Fields, body []byte) error {
-	h := header{fields: r.Fields}
-	group, id := h.string("consumerGroup"), h.string("clientId")
-	if h.err != nil {
-		return h.err
+	h := protocol.Header{Fields: r.Fields}
+	group, id := h.String("consumerGroup"), h.String("clientId")
+	if h.Err != nil {
+		return h.Err
 	}
 	conn := b.clients.conns(group, id)[id]
 	if conn == nil {
-		return refuse(remoting.SystemError, "The Consumer <%s> <%s> not online", group, id)
+		return protocol.Refuse(remoting.SystemError, "The Consumer <%s> <%s> not online", group, id)
 	}
 	got, err := b.callClient(conn, r.Code, append(fields, copyFields(r, "consumerGroup", "clientId")...), body)
 	if err == nil {
@@ -106,7 +107,7 @@ func (b *Broker) consumeDirectly(r *remoting.Request, answer *remoting.Command) 
 	id, _ := r.Fields.Get("msgId")
 	offset, err := strconv.ParseInt(id[max(len(id)-16, 0):], 16, 64) // the address of a broker precedes it
 	if err != nil {
-		return refuse(remoting.InvalidParameter, "field msgId is %.60q, not a message id", id)
+		return protocol.Refuse(remoting.InvalidParameter, "field msgId is %.60q, not a message id", id)
 	}
 	v, err := b.readRecord(r, offset, acl.Sub|acl.Get)
 	if err != nil {
@@ -123,20 +124,20 @@ var queueWithOffset = regexp.MustCompile(`\{[^{}]*\}:-?\d+`)
 // consumerStatus handles INVOKE_BROKER_TO_GET_CONSUMER_STATUS. The answer has the offsets that the members of a group have in
 // their memory. Members that fail to report them are omitted.
 func (b *Broker) consumerStatus(r *remoting.Request, answer *remoting.Command) error {
-	h := header{fields: r.Fields}
-	group, _ := h.string("group"), h.string("topic")
-	if h.err != nil {
-		return h.err
+	h := protocol.Header{Fields: r.Fields}
+	group, _ := h.String("group"), h.String("topic")
+	if h.Err != nil {
+		return h.Err
 	}
-	conns := b.clients.conns(group, h.optionalString("clientAddr"))
+	conns := b.clients.conns(group, h.OptionalString("clientAddr"))
 	if len(conns) == 0 {
-		return refuse(remoting.SystemError, "No Any Consumer online in the consumer group: [%s]", group)
+		return protocol.Refuse(remoting.SystemError, "No Any Consumer online in the consumer group: [%s]", group)
 	}
 	tables := map[string][]byte{}
 	for _, id := range slices.Sorted(maps.Keys(conns)) {
 		got, err := b.callClient(conns[id], remoting.GetConsumerStatusFromClient, copyFields(r, "group", "topic"), nil)
 		if err == nil && got.Code == remoting.Success {
-			tables[id] = bytes.Join(queueWithOffset.FindAll(got.Body, maxQueues), []byte{','})
+			tables[id] = bytes.Join(queueWithOffset.FindAll(got.Body, protocol.MaxQueues), []byte{','})
 		}
 		if err := r.Ticket().AddMemory(len(tables[id])); err != nil {
 			return err

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 )
 
@@ -102,11 +103,11 @@ func (g *consumerGroup) expireSubscriptions(since time.Time) {
 // ClientManageProcessor.
 func (b *Broker) heartbeat(r *remoting.Request, answer *remoting.Command) error {
 	var beat heartbeatData
-	if err := unmarshal(r.Body, &beat); err != nil {
+	if err := protocol.Unmarshal(r.Body, &beat); err != nil {
 		return err
 	}
 	if beat.ClientID == "" || len(beat.ClientID) > maxClientID {
-		return refuse(remoting.InvalidParameter, "invalid client id %.20q", beat.ClientID)
+		return protocol.Refuse(remoting.InvalidParameter, "invalid client id %.20q", beat.ClientID)
 	}
 	polls := longPollsOf(r.Conn())
 	if polls.client != beat.ClientID { // a connection has only one client
@@ -146,7 +147,7 @@ func (c *clients) update(beat *heartbeatData, r *remoting.Request, polls *longPo
 	defer c.mu.Unlock()
 	reserve := func(bytes int) bool {
 		if c.bytes+bytes > c.maxBytes {
-			err = refuse(remoting.SystemBusy, "too many clients and subscriptions: they use %d bytes", c.bytes)
+			err = protocol.Refuse(remoting.SystemBusy, "too many clients and subscriptions: they use %d bytes", c.bytes)
 			return false
 		}
 		c.bytes += bytes
@@ -249,14 +250,14 @@ func (c *clients) remove(matches func(group, id string, m *groupMember) bool) {
 }
 
 // subscription returns the filter of a group for a topic, and its version, a time of the client's clock.
-func (c *clients) subscription(group, topic string) (filter expression, version int64, ok bool) {
+func (c *clients) subscription(group, topic string) (filter protocol.Expression, version int64, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if g := c.groups[group]; g != nil {
 		s, ok := g.subscriptions[topic]
 		return s.expression(), s.SubVersion, ok
 	}
-	return expression{}, 0, false
+	return protocol.Expression{}, 0, false
 }
 
 // ignores reports whether a group has subscriptions, but none of this topic.
@@ -287,13 +288,13 @@ func (c *clients) groupsReading(topic string) map[string]string {
 
 // unregisterClient handles UNREGISTER_CLIENT: a client leaves one of its groups.
 func (b *Broker) unregisterClient(r *remoting.Request, _ *remoting.Command) error {
-	h := header{fields: r.Fields}
-	client, group := h.string("clientID"), h.optionalString("consumerGroup")
-	if h.err != nil {
-		return h.err
+	h := protocol.Header{Fields: r.Fields}
+	client, group := h.String("clientID"), h.OptionalString("consumerGroup")
+	if h.Err != nil {
+		return h.Err
 	}
 	b.clients.remove(func(name, id string, _ *groupMember) bool { return id == client && name == group })
-	producerGroup := h.optionalString("producerGroup")
+	producerGroup := h.OptionalString("producerGroup")
 	b.producers.remove(func(p *producer) bool { return p.conn == r.Conn() && p.group == producerGroup })
 	return nil
 }
@@ -308,7 +309,7 @@ func (b *Broker) consumerList(r *remoting.Request, answer *remoting.Command) err
 	}
 	ids := b.memberIDs(group)
 	if len(ids) == 0 {
-		return refuse(remoting.SystemError, "no consumer for this group, %s", group)
+		return protocol.Refuse(remoting.SystemError, "no consumer for this group, %s", group)
 	}
 	var err error
 	answer.Body, err = json.Marshal(map[string][]string{"consumerIdList": ids})

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/message"
@@ -149,7 +150,7 @@ func messageKind(properties []message.Property) string {
 		switch p.Name {
 		case "__SHARDINGKEY":
 			return kindFIFO
-		case message.PropDelay, propDelaySeconds, propDelayMillis, propDeliverAt:
+		case message.PropDelay, protocol.PropDelaySeconds, protocol.PropDelayMillis, protocol.PropDeliverAt:
 			return kindDelay
 		}
 	}
@@ -219,7 +220,7 @@ func (c *counts) forgetPulls(topic, group string, queue int32) {
 
 // addSentBack counts a message that a consumer has returned. It ignores invalid topics, as addDead does.
 func (c *counts) addSentBack(k flowKey) {
-	if validTopic(k.topic) {
+	if protocol.ValidTopic(k.topic) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.out.get(k).sentBack++
@@ -228,7 +229,7 @@ func (c *counts) addSentBack(k flowKey) {
 
 // addDead counts a dead letter. It ignores keys without a valid topic, which clients can set as a property.
 func (c *counts) addDead(k flowKey) {
-	if k.group != "" && validTopic(k.topic) {
+	if k.group != "" && protocol.ValidTopic(k.topic) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.out.get(k).dead++

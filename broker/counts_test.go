@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/progress"
 )
 
@@ -41,7 +42,7 @@ func TestFlowsAreBoundedAndEndWithTheirTopic(t *testing.T) {
 		t.Fatal(err)
 	}
 	c, one := b.counts, make([]warmlog.Appended, 1)
-	c.addSend(traceTopic, kindNormal, one)
+	c.addSend(protocol.TraceTopic, kindNormal, one)
 	for i := range maxFlows + 9 {
 		c.addSend(fmt.Sprint("deleted", i), kindNormal, one)
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/broker/sql92"
 	"github.com/warmlog/warmlog/getmessage"
@@ -14,37 +15,33 @@ import (
 // maxSubscription limits the tags or conditions that each message is compared with.
 const maxSubscription = 16 << 10 // bytes
 
-// Kinds of expressions. The empty kind means tags. Source: ExpressionType.
-const byTags, bySQL = "TAG", "SQL92"
-
-// expression is the part of a subscription that selects messages.
-type expression struct{ kind, text string }
-
-func (e expression) isTags() bool { return e.kind == "" || e.kind == byTags }
-
-func (s *subscription) expression() expression { return expression{s.ExpressionType, s.SubString} }
+func (s *subscription) expression() protocol.Expression {
+	return protocol.Expression{Kind: s.ExpressionType, Text: s.SubString}
+}
 
 // errNoSQL has RocketMQ's code and remark.
-var errNoSQL = refuse(remoting.SystemError, "The broker does not support consumer to filter message by SQL92")
+var errNoSQL = protocol.Refuse(remoting.SystemError, "The broker does not support consumer to filter message by SQL92")
 
 // filter returns the filter of a subscription, or the answer that refuses it. kind is its expressionType. A nil filter
 // accepts all messages. Tags are compared by their hashes, because clients compare them again.
 func (b *Broker) filter(kind, text string) (getmessage.Filter, error) {
 	switch {
 	case len(text) > maxSubscription:
-		return nil, refuse(remoting.SubscriptionParseFailed, "the subscription has %d bytes, the limit is %d", len(text), maxSubscription)
-	case kind == bySQL && b.o.NoSQLFilters:
+		return nil, protocol.Refuse(remoting.SubscriptionParseFailed, "the subscription has %d bytes, the limit is %d",
+			len(text), maxSubscription)
+	case kind == protocol.BySQL && b.o.NoSQLFilters:
 		return nil, errNoSQL
-	case kind == bySQL:
+	case kind == protocol.BySQL:
 		f, err := sql92.Parse(text)
 		if err != nil {
-			return nil, refuse(remoting.SubscriptionParseFailed, "invalid SQL92 subscription: %v", err)
+			return nil, protocol.Refuse(remoting.SubscriptionParseFailed, "invalid SQL92 subscription: %v", err)
 		}
 		return f, nil
-	case kind != "" && kind != byTags:
-		return nil, refuse(remoting.SubscriptionParseFailed, "expressionType is %.20q, must be TAG or SQL92", kind)
+	case kind != "" && kind != protocol.ByTags:
+		return nil, protocol.Refuse(remoting.SubscriptionParseFailed, "expressionType is %.20q, must be TAG or SQL92",
+			kind)
 	case text != "" && len(text)%2 == 0 && strings.Trim(text, "|") == "":
-		return nil, refuse(remoting.SubscriptionParseFailed, "subscription %.20q has no tags", text)
+		return nil, protocol.Refuse(remoting.SubscriptionParseFailed, "subscription %.20q has no tags", text)
 	}
 	return getmessage.NewTagFilter(text, false), nil
 }
@@ -63,7 +60,7 @@ func (b *Broker) checkClient(r *remoting.Request, _ *remoting.Command) error {
 	var body struct {
 		SubscriptionData subscription `json:"subscriptionData"`
 	}
-	if err := unmarshal(r.Body, &body); err != nil {
+	if err := protocol.Unmarshal(r.Body, &body); err != nil {
 		return err
 	}
 	_, err := b.filter(body.SubscriptionData.ExpressionType, body.SubscriptionData.SubString)
@@ -72,18 +69,18 @@ func (b *Broker) checkClient(r *remoting.Request, _ *remoting.Command) error {
 
 // headerFilter returns the filter of a pull that has a subscription. RocketMQ's Go client sends the type TAG also with SQL92.
 // Read as a tag, the condition would match nothing, and the client would commit past all messages.
-func (p *pullRequest) headerFilter(e expression, language remoting.Language) (getmessage.Filter, error) {
-	if language != remoting.Go || !e.isTags() || !mayBeSQL(e.text) {
-		return p.b.filter(e.kind, e.text)
+func (p *pullRequest) headerFilter(e protocol.Expression, language remoting.Language) (getmessage.Filter, error) {
+	if language != remoting.Go || !e.IsTags() || !mayBeSQL(e.Text) {
+		return p.b.filter(e.Kind, e.Text)
 	}
-	if known, _, _ := p.b.clients.subscription(p.req.Group, p.req.Topic); known.text == e.text {
-		return p.b.filter(known.kind, known.text)
+	if known, _, _ := p.b.clients.subscription(p.req.Group, p.req.Topic); known.Text == e.Text {
+		return p.b.filter(known.Kind, known.Text)
 	}
-	condition, err := p.b.filter(bySQL, e.text)
+	condition, err := p.b.filter(protocol.BySQL, e.Text)
 	if err != nil {
 		return nil, nil // all messages, until a heartbeat has the type
 	}
-	return conditionOrTags{condition.(*sql92.Filter), getmessage.NewTagFilter(e.text, true)}, nil
+	return conditionOrTags{condition.(*sql92.Filter), getmessage.NewTagFilter(e.Text, true)}, nil
 }
 
 // mayBeSQL reports whether a text has a comparison, a string, or several words that are not a list of tags.
@@ -107,11 +104,13 @@ func (p *pullRequest) groupFilter(version int64, sql bool) (getmessage.Filter, e
 	switch {
 	case ok && knownVersion >= version:
 		p.groupSubscription = &known
-		return p.b.filter(known.kind, known.text)
+		return p.b.filter(known.Kind, known.Text)
 	case !ok && !p.b.lacksHeartbeats(p.req.Group):
-		return nil, refuse(remoting.SubscriptionNotExist, "group %s has no subscription of topic %s", p.req.Group, p.req.Topic)
+		return nil, protocol.Refuse(remoting.SubscriptionNotExist, "group %s has no subscription of topic %s",
+			p.req.Group, p.req.Topic)
 	case sql:
-		return nil, refuse(remoting.SubscriptionNotLatest, "the subscription of group %s is unknown until the next heartbeat", p.req.Group)
+		return nil, protocol.Refuse(remoting.SubscriptionNotLatest,
+			"the subscription of group %s is unknown until the next heartbeat", p.req.Group)
 	}
 	// The next heartbeat may follow 30 s later. Until then send all messages: clients filter by tags, too.
 	return nil, nil
@@ -124,7 +123,7 @@ const attributeFilter = "warmlog.filter"
 // markSQLGroups sets attributeFilter for the groups of a heartbeat.
 func (b *Broker) markSQLGroups(beat *heartbeatData) {
 	for _, c := range beat.ConsumerDataSet {
-		if b.ctx.Err() != nil || !slices.ContainsFunc(c.SubscriptionDataSet, func(s subscription) bool { return s.ExpressionType == bySQL }) {
+		if b.ctx.Err() != nil || !slices.ContainsFunc(c.SubscriptionDataSet, func(s subscription) bool { return s.ExpressionType == protocol.BySQL }) {
 			continue
 		}
 		_ = b.tables.change(func() (bool, error) { // if the table is full, the next heartbeat retries
@@ -134,7 +133,7 @@ func (b *Broker) markSQLGroups(beat *heartbeatData) {
 			}
 			marked := map[string]string{}
 			maps.Copy(marked, g.Attributes)
-			g.Attributes, marked[attributeFilter] = marked, bySQL
+			g.Attributes, marked[attributeFilter] = marked, protocol.BySQL
 			return true, b.tables.setGroupLocked(c.GroupName, &g)
 		})
 	}

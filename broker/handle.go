@@ -1,8 +1,7 @@
 package broker
 
 import (
-	"errors"
-
+	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 )
 
@@ -141,14 +140,14 @@ func (b *Broker) runAsync(t remoting.Ticket, f func()) {
 // reply runs a handler and sends its answer.
 func (b *Broker) reply(r *remoting.Request, h handler) {
 	answer := &remoting.Command{}
-	err := refuse(remoting.NotSupported, "request code %d is not supported", r.Code)
+	err := protocol.Refuse(remoting.NotSupported, "request code %d is not supported", r.Code)
 	if h.handle != nil {
 		err = h.handle(b, r, answer)
 	}
 	if err == nil && h.mode&saves != 0 {
 		err = b.tables.save()
 	}
-	setError(answer, err)
+	protocol.SetError(answer, err)
 	_ = r.Ticket().Answer(answer) // fails if the client has left
 }
 
@@ -157,17 +156,5 @@ func (b *Broker) requireMaster() error {
 	if b.node.IsMaster() {
 		return nil
 	}
-	return refuse(remoting.ServiceNotAvailable, "this broker is a slave: send the request to its master")
-}
-
-// setError turns an answer into an error, unless err is nil.
-func setError(answer *remoting.Command, err error) {
-	if err == nil {
-		return
-	}
-	answer.Code, answer.Remark, answer.Body = remoting.SystemError, err.Error(), nil
-	var refused answerError
-	if errors.As(err, &refused) {
-		answer.Code = refused.code
-	}
+	return protocol.Refuse(remoting.ServiceNotAvailable, "this broker is a slave: send the request to its master")
 }

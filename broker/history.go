@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 )
 
@@ -136,14 +137,14 @@ func (c *counts) statistic(name, key string) map[string]statsItem {
 
 // statsData handles VIEW_BROKER_STATS_DATA.
 func (b *Broker) statsData(r *remoting.Request, answer *remoting.Command) (err error) {
-	h := header{fields: r.Fields}
-	name, key := h.string("statsName"), h.string("statsKey")
-	if h.err != nil {
-		return h.err
+	h := protocol.Header{Fields: r.Fields}
+	name, key := h.String("statsName"), h.String("statsKey")
+	if h.Err != nil {
+		return h.Err
 	}
 	items := b.counts.statistic(name, key)
 	if items == nil {
-		return refuse(remoting.SystemError, "The stats <%s> <%s> not exist", name, key)
+		return protocol.Refuse(remoting.SystemError, "The stats <%s> <%s> not exist", name, key)
 	}
 	answer.Body, err = json.Marshal(items)
 	return err

@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/message"
 )
@@ -37,11 +38,11 @@ func (b *Broker) accept(messages ...*message.Message) error {
 	}
 	for _, m := range messages {
 		c := *m
-		c.Tags, c.Keys = property(m.Properties, message.PropTags), property(m.Properties, message.PropKeys)
+		c.Tags, c.Keys = protocol.Property(m.Properties, message.PropTags), protocol.Property(m.Properties, message.PropKeys)
 		if err := b.o.Accept(&c); errors.Is(err, warmlog.ErrBusy) {
-			return refuse(remoting.ServiceNotAvailable, "%v", err)
+			return protocol.Refuse(remoting.ServiceNotAvailable, "%v", err)
 		} else if err != nil {
-			return refuse(remoting.MessageIllegal, "%v", err)
+			return protocol.Refuse(remoting.MessageIllegal, "%v", err)
 		}
 		m.Body, m.Flag, m.Properties = c.Body, c.Flag, c.Properties
 	}

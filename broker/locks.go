@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -49,11 +50,12 @@ type lockRequest struct {
 }
 
 func parseLockRequest(r *remoting.Request) (body lockRequest, err error) {
-	if err := unmarshal(r.Body, &body); err != nil {
+	if err := protocol.Unmarshal(r.Body, &body); err != nil {
 		return body, err
 	}
-	if len(body.ClientID) > maxClientID || !validGroup(body.ConsumerGroup) {
-		return body, refuse(remoting.InvalidParameter, "invalid name of client %.20q or group %.20q", body.ClientID, body.ConsumerGroup)
+	if len(body.ClientID) > maxClientID || !protocol.ValidGroup(body.ConsumerGroup) {
+		return body, protocol.Refuse(remoting.InvalidParameter, "invalid name of client %.20q or group %.20q",
+			body.ClientID, body.ConsumerGroup)
 	}
 	return body, nil
 }
@@ -64,7 +66,7 @@ func (b *Broker) lockQueues(r *remoting.Request, answer *remoting.Command) error
 	if err != nil {
 		return err
 	}
-	body.MQSet = slices.DeleteFunc(body.MQSet, func(q queueKey) bool { return !validTopic(q.Topic) })
+	body.MQSet = slices.DeleteFunc(body.MQSet, func(q queueKey) bool { return !protocol.ValidTopic(q.Topic) })
 	answer.Body, err = json.Marshal(map[string][]queueKey{"lockOKMQSet": b.locks.lock(&body, time.Now())})
 	return err
 }

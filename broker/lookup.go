@@ -6,16 +6,17 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/acl"
+	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/message"
 )
 
 // viewMessage handles VIEW_MESSAGE_BY_ID. The answer has the record at a physical offset.
 func (b *Broker) viewMessage(r *remoting.Request, answer *remoting.Command) error {
-	h := header{fields: r.Fields}
-	offset := h.int64("offset")
-	if h.err != nil {
-		return h.err
+	h := protocol.Header{Fields: r.Fields}
+	offset := h.Int64("offset")
+	if h.Err != nil {
+		return h.Err
 	}
 	v, err := b.readRecord(r, offset, acl.Sub|acl.Get)
 	if err != nil {
@@ -38,7 +39,7 @@ func (b *Broker) readRecord(r *remoting.Request, offset int64, actions acl.Actio
 	}
 	v, _, err := b.store.Record(offset, nil)
 	if err != nil {
-		return v, refuse(remoting.SystemError, "can not find message by the offset, %d: %v", offset, err)
+		return v, protocol.Refuse(remoting.SystemError, "can not find message by the offset, %d: %v", offset, err)
 	}
 	if err := b.authorizeRecord(r, &v, actions); err != nil {
 		return v, err
@@ -51,12 +52,12 @@ const maxFoundBytes = 8 << 20
 
 // queryMessage handles QUERY_MESSAGE. The answer has the newest messages of a topic with a key.
 func (b *Broker) queryMessage(r *remoting.Request, answer *remoting.Command) error {
-	h := header{fields: r.Fields}
-	q := warmlog.KeyQuery{Topic: h.string("topic"), Key: h.string("key"), From: h.int64("beginTimestamp"), To: h.int64("endTimestamp"), Max: int(h.int32("maxNum"))}
-	if h.err != nil {
-		return h.err
+	h := protocol.Header{Fields: r.Fields}
+	q := warmlog.KeyQuery{Topic: h.String("topic"), Key: h.String("key"), From: h.Int64("beginTimestamp"), To: h.Int64("endTimestamp"), Max: int(h.Int32("maxNum"))}
+	if h.Err != nil {
+		return h.Err
 	}
-	if h.optionalString("_UNIQUE_KEY_QUERY") == "true" {
+	if h.OptionalString("_UNIQUE_KEY_QUERY") == "true" {
 		q.Max = 32
 	}
 	q.Max = max(1, min(q.Max, 64))
@@ -80,7 +81,7 @@ func (b *Broker) queryMessage(r *remoting.Request, answer *remoting.Command) err
 	answer.Fields.Set("indexLastUpdateTimestamp", strconv.FormatInt(ends.Time, 10))
 	answer.Fields.Set("indexLastUpdatePhyoffset", strconv.FormatInt(ends.Visible, 10))
 	if len(answer.Body) == 0 {
-		return refuse(remoting.QueryNotFound, "can not find message, maybe time range not correct")
+		return protocol.Refuse(remoting.QueryNotFound, "can not find message, maybe time range not correct")
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule/journal"
 )
@@ -33,33 +34,33 @@ func (b *Broker) resumeTransactions(ctx context.Context) error {
 }
 
 func (b *Broker) importMarks(ctx context.Context) error {
-	low, high, err := b.bounds(markTopic, 0)
+	low, high, err := b.bounds(protocol.MarkTopic, 0)
 	if err != nil || low == high {
 		return err
 	}
 	var below int64
-	switch last, err := b.transactionRecord(ctx, markTopic, high-1); {
+	switch last, err := b.transactionRecord(ctx, protocol.MarkTopic, high-1); {
 	case errors.Is(err, warmlog.ErrCorrupt): // reported below
 	case err != nil || last.Property(journal.PropSource) != nil:
 		return err
-	case b.tables.consumers.IsReset(halfTopic, transactionGroup, 0):
+	case b.tables.consumers.IsReset(protocol.HalfTopic, transactionGroup, 0):
 		// The progress is from publishTransactions. A fail-over or power cut may have lost the commits that it counts.
 	default:
 		// The progress saves reading old marks. It can be ahead of the log, so it does not count for later half messages.
-		progress, _ := b.tables.consumers.Offset(halfTopic, transactionGroup, 0)
-		limit, _ := b.queueOffset(halfTopic, 0, last.PhysicalOffset())
+		progress, _ := b.tables.consumers.Offset(protocol.HalfTopic, transactionGroup, 0)
+		limit, _ := b.queueOffset(protocol.HalfTopic, 0, last.PhysicalOffset())
 		below = min(progress, limit)
 	}
 	g := b.transactions.group
-	if err := g.Skip(ctx, halfTopic, 0, below); err != nil {
+	if err := g.Skip(ctx, protocol.HalfTopic, 0, below); err != nil {
 		return err
 	}
-	_, oldest, err := g.Backlog(ctx, halfTopic, 0)
+	_, oldest, err := g.Backlog(ctx, protocol.HalfTopic, 0)
 	if err != nil {
 		return err
 	}
 	var ended []int64
-	for mark, err := range b.store.Messages(ctx, markTopic, 0, b.firstMark(ctx, oldest)) {
+	for mark, err := range b.store.Messages(ctx, protocol.MarkTopic, 0, b.firstMark(ctx, oldest)) {
 		if errors.Is(err, warmlog.ErrCorrupt) {
 			b.o.Logger.Error("a mark is corrupt: its transactions may be checked again", "error", err)
 			continue
@@ -72,13 +73,13 @@ func (b *Broker) importMarks(ctx context.Context) error {
 			}
 		}
 		if len(ended) >= importBatch {
-			if err := g.Skip(ctx, halfTopic, 0, 0, ended...); err != nil {
+			if err := g.Skip(ctx, protocol.HalfTopic, 0, 0, ended...); err != nil {
 				return err
 			}
 			ended = ended[:0]
 		}
 	}
-	return g.Skip(ctx, halfTopic, 0, 0, ended...)
+	return g.Skip(ctx, protocol.HalfTopic, 0, 0, ended...)
 }
 
 // importBatch is the number of imported transactions that share a sync.
@@ -88,8 +89,8 @@ const importBatch = 4096
 // if that is unknown.
 func (b *Broker) firstMark(ctx context.Context, half int64) int64 {
 	_, end := b.store.Bounds()
-	physical, _, err := b.store.Locate(ctx, halfTopic, 0, half)
-	if offset, ok := b.queueOffset(markTopic, 0, min(physical, end)); ok && err == nil {
+	physical, _, err := b.store.Locate(ctx, protocol.HalfTopic, 0, half)
+	if offset, ok := b.queueOffset(protocol.MarkTopic, 0, min(physical, end)); ok && err == nil {
 		return offset
 	}
 	return 0
@@ -98,13 +99,13 @@ func (b *Broker) firstMark(ctx context.Context, half int64) int64 {
 // publishTransactions sets the progress of transactionGroup to the oldest open transaction. A RocketMQ broker continues
 // there, and retention treats the half messages from there on as unread.
 func (b *Broker) publishTransactions(ctx context.Context, oldest int64) {
-	_, high, _ := b.bounds(halfTopic, 0)
-	if known, ok := b.progress().Offset(halfTopic, transactionGroup, 0); high == 0 || ok && known == oldest {
+	_, high, _ := b.bounds(protocol.HalfTopic, 0)
+	if known, ok := b.progress().Offset(protocol.HalfTopic, transactionGroup, 0); high == 0 || ok && known == oldest {
 		return
 	}
 	// Commit would ignore some offsets after a fail-over.
-	b.progress().Reset(halfTopic, transactionGroup, 0, oldest)
-	b.progress().Reset(markTopic, transactionGroup, 0, b.firstMark(ctx, oldest))
+	b.progress().Reset(protocol.HalfTopic, transactionGroup, 0, oldest)
+	b.progress().Reset(protocol.MarkTopic, transactionGroup, 0, b.firstMark(ctx, oldest))
 }
 
 // copiedByRocketMQ reports whether a RocketMQ broker has committed a half message, abandoned it, or appended it again for
@@ -114,7 +115,7 @@ func (b *Broker) copiedByRocketMQ(ctx context.Context, half *message.View) (bool
 	if half.PhysicalOffset() >= b.transactions.inherited.Load() || key == "" {
 		return false, nil
 	}
-	for _, topic := range []string{string(half.Property(journal.PropTopic)), halfTopic, abandonedTopic} {
+	for _, topic := range []string{string(half.Property(journal.PropTopic)), protocol.HalfTopic, protocol.AbandonedTopic} {
 		found, err := b.store.FindByKey(ctx, warmlog.KeyQuery{Topic: topic, Key: key, Max: maxSameKey})
 		if err != nil {
 			return false, err

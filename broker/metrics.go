@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/progress"
 )
@@ -95,8 +96,8 @@ func (b *Broker) collectLags(s *scrape) {
 }
 
 func consumerLabels(topic, group string) []string {
-	_, retry := isRetry(topic)
-	return []string{"topic", topic, "consumer_group", group, "is_retry", strconv.FormatBool(retry), "is_system", strconv.FormatBool(isSystemTopic(topic))}
+	_, retry := protocol.RetryGroup(topic)
+	return []string{"topic", topic, "consumer_group", group, "is_retry", strconv.FormatBool(retry), "is_system", strconv.FormatBool(protocol.IsSystemTopic(topic))}
 }
 
 // totals copies the flows, so that a scrape does not delay requests. The copies have no rates and offsets.
@@ -113,7 +114,7 @@ func (c *counts) collect(s *scrape) {
 	in, out, latencies := c.in.totals(), c.out.totals(), maps.Clone(c.latencies)
 	c.mu.Unlock()
 	for k, f := range in {
-		labels := []string{"topic", k.topic, "message_type", k.kind, "is_system", strconv.FormatBool(isSystemTopic(k.topic))}
+		labels := []string{"topic", k.topic, "message_type", k.kind, "is_system", strconv.FormatBool(protocol.IsSystemTopic(k.topic))}
 		s.counter("messages_in_total", "Sent messages.", f.messages.total, labels...)
 		s.counter("throughput_in_total", "Bytes of sent messages.", int64(f.sizes.sum), labels...)
 		s.histogram("message_size", "Bytes of each sent message.", f.sizes, sizeBounds, labels...)

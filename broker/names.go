@@ -3,35 +3,10 @@ package broker
 import (
 	"strings"
 
+	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/progress"
 )
-
-// Topics, groups and progress stay until a client deletes them. So the broker accepts only names that RocketMQ accepts,
-// which are the same in every file and on every system, and limits the tables to Options.MaxTable.
-
-// validTopic reports whether a client may use a name for a topic. Source: TopicValidator.
-func validTopic(name string) bool {
-	if strings.HasPrefix(name, retryPrefix) || strings.HasPrefix(name, deadPrefix) {
-		return validName(name, 255)
-	}
-	return validName(name, 127)
-}
-
-// validGroup reports the same for a group. The names of its retry topic and dead letter topic contain it.
-func validGroup(name string) bool { return validName(name, 255-len(retryPrefix)) }
-
-func validName(name string, maxBytes int) bool {
-	if name == "" || len(name) > maxBytes {
-		return false
-	}
-	for _, c := range []byte(name) {
-		if (c < '0' || c > '9') && (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') && c != '_' && c != '-' && c != '%' && c != '|' {
-			return false
-		}
-	}
-	return true
-}
 
 // queueBytes is the minimum size of a queue in the progress of a group that reads all queues.
 const queueBytes = 16
@@ -53,7 +28,8 @@ func (t *tables) limitQueuesLocked(name string, topic *progress.Topic) error {
 		}
 	}
 	if limit := t.maxBytes / queueBytes; all > limit {
-		return refuse(remoting.SystemBusy, "with the topic %s there would be %d queues, the limit is %d", name, all, limit)
+		return protocol.Refuse(remoting.SystemBusy, "with the topic %s there would be %d queues, the limit is %d",
+			name, all, limit)
 	}
 	return nil
 }
@@ -61,7 +37,8 @@ func (t *tables) limitQueuesLocked(name string, topic *progress.Topic) error {
 // growLocked adds to the size of a table, which has the name of its document. It returns an error if the table is full.
 func (t *tables) growLocked(table string, bytes int) error {
 	if bytes > 0 && t.bytes[table]+bytes > t.maxBytes {
-		return refuse(remoting.SystemBusy, "the table of %s is full: it has %d bytes, the limit is %d", strings.Trim(table, "/"), t.bytes[table], t.maxBytes)
+		return protocol.Refuse(remoting.SystemBusy, "the table of %s is full: it has %d bytes, the limit is %d",
+			strings.Trim(table, "/"), t.bytes[table], t.maxBytes)
 	}
 	t.bytes[table] += bytes
 	return nil

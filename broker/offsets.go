@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
@@ -19,11 +20,11 @@ import (
 // queryOffset handles QUERY_CONSUMER_OFFSET. A group without progress begins at 0 if the queue is young. Otherwise it
 // begins where the settings of its client say. Source: ConsumerManageProcessor.
 func (b *Broker) queryOffset(r *remoting.Request, answer *remoting.Command) error {
-	h := header{fields: r.Fields}
-	topic, group, queue := h.string("topic"), h.string("consumerGroup"), h.int32("queueId")
-	zero := h.optionalString("setZeroIfNotFound")
-	if h.err != nil {
-		return h.err
+	h := protocol.Header{Fields: r.Fields}
+	topic, group, queue := h.String("topic"), h.String("consumerGroup"), h.Int32("queueId")
+	zero := h.OptionalString("setZeroIfNotFound")
+	if h.Err != nil {
+		return h.Err
 	}
 	if err := b.awaitProgress(); err != nil {
 		return err
@@ -38,7 +39,8 @@ func (b *Broker) queryOffset(r *remoting.Request, answer *remoting.Command) erro
 			return err
 		}
 		if !young || zero == "false" {
-			return refuse(remoting.QueryNotFound, "group %s has no progress on queue %s/%d", group, topic, queue)
+			return protocol.Refuse(remoting.QueryNotFound, "group %s has no progress on queue %s/%d",
+				group, topic, queue)
 		}
 		if consumes {
 			offset = b.progress().OffsetOrBegin(topic, group, queue)
@@ -69,10 +71,10 @@ func (b *Broker) young(topic string, queue int32, empty bool) (bool, error) {
 
 // updateOffset handles UPDATE_CONSUMER_OFFSET.
 func (b *Broker) updateOffset(r *remoting.Request, _ *remoting.Command) error {
-	h := header{fields: r.Fields}
-	topic, group, queue, offset := h.string("topic"), h.string("consumerGroup"), h.int32("queueId"), h.int64("commitOffset")
-	if h.err != nil {
-		return h.err
+	h := protocol.Header{Fields: r.Fields}
+	topic, group, queue, offset := h.String("topic"), h.String("consumerGroup"), h.Int32("queueId"), h.Int64("commitOffset")
+	if h.Err != nil {
+		return h.Err
 	}
 	return b.commit(topic, group, queue, offset)
 }
@@ -81,19 +83,19 @@ func (b *Broker) updateOffset(r *remoting.Request, _ *remoting.Command) error {
 // later, in one queue or in all of a topic; with a negative time at the ends. For one queue the request can have an
 // offset instead. Source: AdminBrokerProcessor.resetOffset.
 func (b *Broker) resetOffset(r *remoting.Request, answer *remoting.Command) error {
-	h := header{fields: r.Fields}
-	name, group, stored := h.string("topic"), h.string("group"), h.int64("timestamp")
-	queue, wanted := h.optionalInt("queueId", -1), h.optionalInt("offset", -1)
-	if h.err != nil {
-		return h.err
+	h := protocol.Header{Fields: r.Fields}
+	name, group, stored := h.String("topic"), h.String("group"), h.Int64("timestamp")
+	queue, wanted := h.OptionalInt("queueId", -1), h.OptionalInt("offset", -1)
+	if h.Err != nil {
+		return h.Err
 	}
 	topic, ok := b.tables.topic(name)
 	if !ok {
-		return refuse(remoting.TopicNotExist, "topic[%s] not exist", name)
+		return protocol.Refuse(remoting.TopicNotExist, "topic[%s] not exist", name)
 	}
 	from, to := int32(0), topic.ReadQueues
 	if queue >= 0 {
-		from = int32(min(queue, maxQueues-1)) // ResetOffset refuses unknown queues
+		from = int32(min(queue, protocol.MaxQueues-1)) // ResetOffset refuses unknown queues
 		to = from + 1
 	}
 	return offsetTable(answer, "", 0, func(w *fastjson.Writer) error {
@@ -103,7 +105,8 @@ func (b *Broker) resetOffset(r *remoting.Request, answer *remoting.Command) erro
 			case err != nil:
 			case queue >= 0 && wanted >= 0:
 				if wanted < low || wanted > offset {
-					return refuse(remoting.SystemError, "offset %d is not in queue %s/%d, which has %d to %d", wanted, name, id, low, offset)
+					return protocol.Refuse(remoting.SystemError, "offset %d is not in queue %s/%d, which has %d to %d",
+						wanted, name, id, low, offset)
 				}
 				offset = wanted
 			case stored >= 0 && offset > 0:
@@ -166,10 +169,10 @@ func (b *Broker) minOffset(r *remoting.Request, answer *remoting.Command) error 
 }
 
 func (b *Broker) bound(r *remoting.Request, answer *remoting.Command, which func(min, max int64) int64) error {
-	h := header{fields: r.Fields}
-	topic, queue := h.string("topic"), h.int32("queueId")
-	if h.err != nil {
-		return h.err
+	h := protocol.Header{Fields: r.Fields}
+	topic, queue := h.String("topic"), h.Int32("queueId")
+	if h.Err != nil {
+		return h.Err
 	}
 	min, max, err := b.bounds(topic, queue)
 	answer.Fields.Set("offset", strconv.FormatInt(which(min, max), 10))
@@ -178,13 +181,13 @@ func (b *Broker) bound(r *remoting.Request, answer *remoting.Command, which func
 
 // searchOffset handles SEARCH_OFFSET_BY_TIMESTAMP.
 func (b *Broker) searchOffset(r *remoting.Request, answer *remoting.Command) error {
-	h := header{fields: r.Fields}
-	topic, queue, stored := h.string("topic"), h.int32("queueId"), h.int64("timestamp")
-	if h.err != nil {
-		return h.err
+	h := protocol.Header{Fields: r.Fields}
+	topic, queue, stored := h.String("topic"), h.Int32("queueId"), h.Int64("timestamp")
+	if h.Err != nil {
+		return h.Err
 	}
 	bound := consumequeue.Lower
-	if strings.EqualFold(h.optionalString("boundaryType"), "UPPER") {
+	if strings.EqualFold(h.OptionalString("boundaryType"), "UPPER") {
 		bound = consumequeue.Upper
 	}
 	offset, err := b.store.OffsetByTime(b.ctx, topic, queue, stored, bound)
@@ -197,10 +200,10 @@ func (b *Broker) searchOffset(r *remoting.Request, answer *remoting.Command) err
 
 // earliestTime handles GET_EARLIEST_MSG_STORETIME. The time is -1 if the queue has no message.
 func (b *Broker) earliestTime(r *remoting.Request, answer *remoting.Command) error {
-	h := header{fields: r.Fields}
-	topic, queue := h.string("topic"), h.int32("queueId")
-	if h.err != nil {
-		return h.err
+	h := protocol.Header{Fields: r.Fields}
+	topic, queue := h.String("topic"), h.Int32("queueId")
+	if h.Err != nil {
+		return h.Err
 	}
 	stored := int64(-1)
 	for v, err := range b.store.Messages(b.ctx, topic, queue, 0) {

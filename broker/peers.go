@@ -219,6 +219,6 @@ func (b *Broker) askInfo(ctx context.Context, address string) (info brokerInfo, 
 	info.Readable = strings.Contains("\n"+string(answer.Body), "\nslaveReadEnable=true")
 	info.host = hostOf(conn.RemoteAddr().String())
 	runtime := brokerStats(ctx, conn)
-	info.Start = runtime.int64("commitLogMinOffset")
-	return info, runtime.err
+	info.Start = runtime.Int64("commitLogMinOffset")
+	return info, runtime.Err
 }

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/warmlog/warmlog/broker/acl"
+	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 )
 
@@ -108,7 +109,7 @@ func onRecord(*access) {}
 
 func superUser(a *access) {
 	if a.err == nil && !a.user.Super {
-		a.err = refuse(remoting.NoPermission, "user %q is not a super user", a.request.AccessKey())
+		a.err = protocol.Refuse(remoting.NoPermission, "user %q is not a super user", a.request.AccessKey())
 	}
 }
 

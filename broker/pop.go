@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/group"
@@ -47,8 +48,8 @@ type popTarget struct {
 	queue        int32
 }
 
-func parsePopTarget(h *header) popTarget {
-	return popTarget{h.string("consumerGroup"), h.string("topic"), h.int32("queueId")}
+func parsePopTarget(h *protocol.Header) popTarget {
+	return popTarget{h.String("consumerGroup"), h.String("topic"), h.Int32("queueId")}
 }
 
 // popRequest is a pop, a peek or a notification.
@@ -64,20 +65,20 @@ type popRequest struct {
 }
 
 // parsePop reads the fields that these requests have in common. It creates an unknown group.
-func (b *Broker) parsePop(r *remoting.Request, h *header) (p *popRequest, err error) {
+func (b *Broker) parsePop(r *remoting.Request, h *protocol.Header) (p *popRequest, err error) {
 	p = &popRequest{popTarget: parsePopTarget(h), b: b, r: r}
-	p.deadline = time.Now().Add(milliseconds(h.optionalInt("pollTime", 0), maxPopWait))
+	p.deadline = time.Now().Add(milliseconds(h.OptionalInt("pollTime", 0), maxPopWait))
 	// The token travels as reviveQid: clients keep those 31 bits in a handle, also when its times change.
-	ordered, token := h.optionalString("order") == "true", rand.Uint32()
-	if id := h.optionalString("attemptId"); ordered && id != "" {
+	ordered, token := h.OptionalString("order") == "true", rand.Uint32()
+	if id := h.OptionalString("attemptId"); ordered && id != "" {
 		token = crc32.ChecksumIEEE([]byte(id))
 	}
 	p.template = group.Request{
 		Topic: p.topic, Ordered: ordered, Rewind: ordered, Token: int64(token%math.MaxInt32) + 1,
-		Max: int(min(max(h.optionalInt("maxMsgNums", 1), 1), maxPullMessages)),
+		Max: int(min(max(h.OptionalInt("maxMsgNums", 1), 1), maxPullMessages)),
 	}
-	if h.err != nil {
-		return nil, h.err
+	if h.Err != nil {
+		return nil, h.Err
 	}
 	if p.leases, err = b.popGroup(p.popTarget); err != nil {
 		return nil, err
@@ -100,11 +101,11 @@ func (b *Broker) popGroup(t popTarget) (*group.Group, error) {
 	}
 	switch _, exists := b.tables.topic(t.topic); {
 	case !exists:
-		return nil, refuse(remoting.TopicNotExist, "topic %s does not exist", t.topic)
-	case isInternalTopic(t.topic):
-		return nil, refuse(remoting.NoPermission, "topic %s is reserved for the broker", t.topic)
-	case !validGroup(t.group):
-		return nil, refuse(remoting.SubscriptionGroupNotExist, "%q is not a valid name of a group", t.group)
+		return nil, protocol.Refuse(remoting.TopicNotExist, "topic %s does not exist", t.topic)
+	case protocol.IsInternalTopic(t.topic):
+		return nil, protocol.Refuse(remoting.NoPermission, "topic %s is reserved for the broker", t.topic)
+	case !protocol.ValidGroup(t.group):
+		return nil, protocol.Refuse(remoting.SubscriptionGroupNotExist, "%q is not a valid name of a group", t.group)
 	}
 	return group.Open(b.scheduler, t.group, group.Options{})
 }
@@ -118,26 +119,27 @@ func (p *popRequest) requests() ([]group.Request, error) {
 	settings, hasGroup := groups.Table[p.group]
 	switch {
 	case !hasTopic:
-		return nil, refuse(remoting.TopicNotExist, "topic %s does not exist", p.topic)
+		return nil, protocol.Refuse(remoting.TopicNotExist, "topic %s does not exist", p.topic)
 	case !hasGroup:
-		return nil, refuse(remoting.SubscriptionGroupNotExist, "group %s does not exist", p.group)
+		return nil, protocol.Refuse(remoting.SubscriptionGroupNotExist, "group %s does not exist", p.group)
 	case !settings.ConsumeEnable:
-		return nil, refuse(remoting.NoPermission, "consuming is disabled for group %s", p.group)
-	case topic.Perm&permRead == 0:
-		return nil, refuse(remoting.NoPermission, "reading is disabled for topic %s", p.topic)
+		return nil, protocol.Refuse(remoting.NoPermission, "consuming is disabled for group %s", p.group)
+	case topic.Perm&protocol.PermRead == 0:
+		return nil, protocol.Refuse(remoting.NoPermission, "reading is disabled for topic %s", p.topic)
 	case max(p.queue, 0) >= topic.ReadQueues:
-		return nil, refuse(remoting.InvalidParameter, "topic %s has no queue %d, but %d queues", p.topic, p.queue, topic.ReadQueues)
+		return nil, protocol.Refuse(remoting.InvalidParameter, "topic %s has no queue %d, but %d queues",
+			p.topic, p.queue, topic.ReadQueues)
 	}
 	first, n := int(p.queue), 1
 	if p.queue < 0 {
-		n = int(min(topic.ReadQueues, maxQueues))
+		n = int(min(topic.ReadQueues, protocol.MaxQueues))
 		first = rand.IntN(n)
 	}
 	if err := p.r.Ticket().AddMemory((n - p.queues) * popQueueBytes); err != nil {
 		return nil, err // the connection has ended
 	}
 	p.queues = n
-	if p.topic != deadPrefix+p.group {
+	if p.topic != protocol.DeadPrefix+p.group {
 		p.template.MaxAttempts = max(int(settings.RetryMaxTimes)+1, 0)
 	}
 	all, save := make([]group.Request, n), false
@@ -201,8 +203,8 @@ func (p *popRequest) countWaiting(n int) {
 
 // pop handles POP_MESSAGE. It leases messages for the invisible time, and may wait for them. Source: PopMessageProcessor.
 func (b *Broker) pop(r *remoting.Request, answer *remoting.Command) error {
-	h := header{fields: r.Fields}
-	invisible, mode := max(milliseconds(h.int64("invisibleTime"), maxInvisible), time.Millisecond), h.optionalInt("initMode", 0)
+	h := protocol.Header{Fields: r.Fields}
+	invisible, mode := max(milliseconds(h.Int64("invisibleTime"), maxInvisible), time.Millisecond), h.OptionalInt("initMode", 0)
 	p, err := b.parsePop(r, &h)
 	if err != nil {
 		return err
@@ -210,7 +212,7 @@ func (b *Broker) pop(r *remoting.Request, answer *remoting.Command) error {
 	if p.start, p.template.AckWait = startFirst, invisible; mode != 0 { // source: ConsumeInitMode
 		p.start = startLast
 	}
-	if p.template.Filter, err = b.filter(h.optionalString("expType"), h.optionalString("exp")); err != nil {
+	if p.template.Filter, err = b.filter(h.OptionalString("expType"), h.OptionalString("exp")); err != nil {
 		return err
 	}
 	if err := chargeFilter(r.Ticket(), p.template.Filter); err != nil {
@@ -295,7 +297,7 @@ func (a *popped) add(batch *group.Batch) error {
 	}
 	if a.body, a.messages = body, a.messages+len(batch.Records()); offsets != nil {
 		kind := 0
-		if _, retry := isRetry(batch.Leases[0].Topic); retry {
+		if _, retry := protocol.RetryGroup(batch.Leases[0].Topic); retry {
 			kind = 1
 		}
 		queue := fmt.Sprintf("%d %d ", kind, batch.Leases[0].QueueID)
@@ -316,7 +318,7 @@ func (a *popped) fill(answer *remoting.Command, invisible time.Duration, token i
 
 // peek handles PEEK_MESSAGE. It returns messages that were never popped, without leases. Source: PeekMessageProcessor.
 func (b *Broker) peek(r *remoting.Request, answer *remoting.Command) error {
-	p, err := b.parsePop(r, &header{fields: r.Fields})
+	p, err := b.parsePop(r, &protocol.Header{Fields: r.Fields})
 	if err != nil {
 		return err
 	}
@@ -354,7 +356,7 @@ func (b *Broker) peek(r *remoting.Request, answer *remoting.Command) error {
 
 // notification handles NOTIFICATION. It waits like a pop, but leases nothing. Source: NotificationProcessor.
 func (b *Broker) notification(r *remoting.Request, answer *remoting.Command) error {
-	p, err := b.parsePop(r, &header{fields: r.Fields})
+	p, err := b.parsePop(r, &protocol.Header{Fields: r.Fields})
 	if err != nil {
 		return err
 	}
@@ -371,9 +373,9 @@ func (b *Broker) notification(r *remoting.Request, answer *remoting.Command) err
 
 // pollingInfo handles POLLING_INFO. The answer has the number of waiting pops and notifications.
 func (b *Broker) pollingInfo(r *remoting.Request, answer *remoting.Command) error {
-	h := header{fields: r.Fields}
+	h := protocol.Header{Fields: r.Fields}
 	b.pops.mu.Lock()
 	defer b.pops.mu.Unlock()
 	answer.Fields.Set("pollingNum", strconv.Itoa(b.pops.waiting[parsePopTarget(&h)]))
-	return h.err
+	return h.Err
 }

@@ -4,6 +4,7 @@ import (
 	"hash/crc32"
 	"sync"
 
+	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/group"
 )
 
@@ -90,7 +91,7 @@ func (p *popRequest) begin(queue int32, at group.Position) (int64, error) {
 		if err != nil {
 			return 0, err
 		}
-		if _, retry := isRetry(p.topic); p.start == startLast && !retry {
+		if _, retry := protocol.RetryGroup(p.topic); p.start == startLast && !retry {
 			if young, err := p.b.young(p.topic, queue, true); err != nil {
 				return 0, err
 			} else if !young {
@@ -136,7 +137,7 @@ func (b *Broker) deleteLeases(name string) error {
 	lags, err := leases.Lags(b.ctx)
 	var topics []string
 	for i, lag := range lags {
-		if !isInternalTopic(lag.Topic) && (i == 0 || lag.Topic != lags[i-1].Topic) {
+		if !protocol.IsInternalTopic(lag.Topic) && (i == 0 || lag.Topic != lags[i-1].Topic) {
 			topics = append(topics, lag.Topic)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 )
 
@@ -46,7 +47,7 @@ func (ps *producers) update(beat *heartbeatData, r *remoting.Request) (err error
 		ps.groups, ps.byID = map[string]map[*remoting.Conn]*producer{}, map[string]map[*producer]bool{}
 	}
 	for _, data := range beat.ProducerDataSet {
-		if !validName(data.GroupName, 255) {
+		if !protocol.ValidName(data.GroupName, 255) {
 			continue
 		}
 		p := &producer{data.GroupName, beat.ClientID, r.Conn(), time.Now(), r.Language, r.Version, r.AccessKey()}
@@ -54,7 +55,7 @@ func (ps *producers) update(beat *heartbeatData, r *remoting.Request) (err error
 			ps.removeLocked(old)
 		}
 		if ps.bytes+p.bytes() > ps.maxBytes {
-			err = refuse(remoting.SystemBusy, "too many producers: they use %d bytes", ps.bytes)
+			err = protocol.Refuse(remoting.SystemBusy, "too many producers: they use %d bytes", ps.bytes)
 			continue
 		}
 		ps.bytes += p.bytes()

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
@@ -88,7 +89,7 @@ func (b *Broker) limitProgress() {
 const progressWait = 3 * time.Second
 
 // errStarting is the answer to consumers whose master compares its log with those of its replicas. Clients retry.
-var errStarting = refuse(remoting.SystemBusy, "the master is starting")
+var errStarting = protocol.Refuse(remoting.SystemBusy, "the master is starting")
 
 // awaitProgress waits until a starting master has the progress of its slaves. Those of this project have sent it before the
 // master is ready.
@@ -134,7 +135,7 @@ func (b *Broker) ResetOffset(topic, group string, queue int32, offset int64) err
 	valid := b.progress().Reset(topic, group, queue, offset)
 	mu.Unlock()
 	if !valid {
-		return refuse(remoting.InvalidParameter, "offset %d of queue %s/%d is negative", offset, topic, queue)
+		return protocol.Refuse(remoting.InvalidParameter, "offset %d of queue %s/%d is negative", offset, topic, queue)
 	}
 	b.counts.forgetPulls(topic, group, queue)
 	b.clients.wake(group, func(p *pullRequest) bool { return p.req.Topic == topic && p.req.QueueID == queue })
@@ -151,7 +152,7 @@ func (b *Broker) commit(topic, group string, queue int32, offset int64) error {
 		return err
 	}
 	if !b.progress().Commit(topic, group, queue, offset) {
-		return refuse(remoting.InvalidParameter, "offset %d of queue %s/%d is negative", offset, topic, queue)
+		return protocol.Refuse(remoting.InvalidParameter, "offset %d of queue %s/%d is negative", offset, topic, queue)
 	}
 	return nil
 }
@@ -164,13 +165,14 @@ const positionBytes = 64
 func (b *Broker) checkProgress(topic, group string, queue int32) error {
 	config, ok := b.tables.topic(topic)
 	if !ok {
-		return refuse(remoting.TopicNotExist, "topic %s does not exist", topic)
+		return protocol.Refuse(remoting.TopicNotExist, "topic %s does not exist", topic)
 	}
 	if queues := max(config.ReadQueues, config.WriteQueues); queue < 0 || queue >= queues {
-		return refuse(remoting.InvalidParameter, "topic %s has no queue %d, but %d queues", topic, queue, queues)
+		return protocol.Refuse(remoting.InvalidParameter, "topic %s has no queue %d, but %d queues",
+			topic, queue, queues)
 	}
 	if !b.tables.hasGroup(group) {
-		return refuse(remoting.SubscriptionGroupNotExist, "group %s does not exist", group)
+		return protocol.Refuse(remoting.SubscriptionGroupNotExist, "group %s does not exist", group)
 	}
 	if _, exists := b.tables.consumers.Offset(topic, group, queue); exists {
 		return nil

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 )
 
@@ -38,7 +39,7 @@ func (b *Broker) config(_ *remoting.Request, answer *remoting.Command) error {
 	if b.o.Store.Durability == warmlog.Flushed {
 		flush = "SYNC_FLUSH"
 	}
-	template, _ := b.tables.topic(templateTopic)
+	template, _ := b.tables.topic(protocol.TemplateTopic)
 	for _, setting := range [][2]any{
 		{"brokerClusterName", b.o.Cluster}, {"brokerName", b.o.Name}, {"brokerId", b.brokerID()}, {"brokerRole", role},
 		{"brokerIP1", b.host.Addr()}, {"listenPort", b.host.Port()}, {"namesrvAddr", strings.Join(b.o.NameServers, ";")},
@@ -58,7 +59,7 @@ func (b *Broker) config(_ *remoting.Request, answer *remoting.Command) error {
 func (b *Broker) updateConfig(r *remoting.Request, answer *remoting.Command) error {
 	value, force := strings.CutSuffix(strings.TrimSpace(string(r.Body)), ",force")
 	if value != "brokerId=0" {
-		return refuse(remoting.NotSupported, "only brokerId=0 is supported, which promotes a slave")
+		return protocol.Refuse(remoting.NotSupported, "only brokerId=0 is supported, which promotes a slave")
 	}
 	err := b.Promote(b.ctx, force)
 	answer.Remark = b.node.Status().Loss

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/broker/routing"
 	"github.com/warmlog/warmlog/getmessage"
@@ -47,8 +48,8 @@ type pullRequest struct {
 	longPolls *longPolls // of the connection
 	moved     bool       // the consumer must continue at another offset than it has requested
 
-	groupSubscription   *expression // if the pull uses the subscription of the group's heartbeats; otherwise nil
-	subscriptionChanged bool        // during the long poll
+	groupSubscription   *protocol.Expression // if the pull uses the subscription of the group's heartbeats; otherwise nil
+	subscriptionChanged bool                 // during the long poll
 }
 
 // groupSettings are the settings of a group that an answer needs.
@@ -76,19 +77,19 @@ func (b *Broker) pull(r *remoting.Request) {
 
 // parsePull validates a pull, in the same order as RocketMQ.
 func (b *Broker) parsePull(r *remoting.Request) (*pullRequest, error) {
-	h := header{fields: r.Fields}
+	h := protocol.Header{Fields: r.Fields}
 	p := &pullRequest{b: b, ticket: r.Ticket()}
 	p.req = getmessage.Request{
 		CheckAll: true, // clients trust the lengths in a record
-		Group:    h.string("consumerGroup"), Topic: h.string("topic"), QueueID: h.int32("queueId"), Offset: h.int64("queueOffset"),
-		MaxMessages: min(max(int(h.int32("maxMsgNums")), 1), maxPullMessages), MaxBytes: h.optionalInt("maxMsgBytes", 0),
+		Group:    h.String("consumerGroup"), Topic: h.String("topic"), QueueID: h.Int32("queueId"), Offset: h.Int64("queueOffset"),
+		MaxMessages: min(max(int(h.Int32("maxMsgNums")), 1), maxPullMessages), MaxBytes: h.OptionalInt("maxMsgBytes", 0),
 	}
-	flag, commit, wait := h.int32("sysFlag"), h.optionalInt("commitOffset", 0), min(h.optionalInt("suspendTimeoutMillis", 0), maxLongPoll.Milliseconds())
-	if h.err != nil {
-		return nil, h.err
+	flag, commit, wait := h.Int32("sysFlag"), h.OptionalInt("commitOffset", 0), min(h.OptionalInt("suspendTimeoutMillis", 0), maxLongPoll.Milliseconds())
+	if h.Err != nil {
+		return nil, h.Err
 	}
 	if self := b.routingSelf(); self.Slave && !self.SlaveRead {
-		return nil, refuse(remoting.SystemBusy, "this broker is a slave, and reading from slaves is disabled")
+		return nil, protocol.Refuse(remoting.SystemBusy, "this broker is a slave, and reading from slaves is disabled")
 	}
 	group, err := b.tables.group(p.req.Group)
 	if err != nil {
@@ -97,20 +98,22 @@ func (b *Broker) parsePull(r *remoting.Request) (*pullRequest, error) {
 	topic, exists := b.tables.topic(p.req.Topic)
 	switch {
 	case !group.ConsumeEnable:
-		return nil, refuse(remoting.NoPermission, "consuming is disabled for group %s", p.req.Group)
+		return nil, protocol.Refuse(remoting.NoPermission, "consuming is disabled for group %s", p.req.Group)
 	case !exists:
-		return nil, refuse(remoting.TopicNotExist, "topic %s does not exist", p.req.Topic)
-	case topic.Perm&permRead == 0:
-		return nil, refuse(remoting.NoPermission, "reading is disabled for topic %s", p.req.Topic)
+		return nil, protocol.Refuse(remoting.TopicNotExist, "topic %s does not exist", p.req.Topic)
+	case topic.Perm&protocol.PermRead == 0:
+		return nil, protocol.Refuse(remoting.NoPermission, "reading is disabled for topic %s", p.req.Topic)
 	case p.req.QueueID < 0 || p.req.QueueID >= topic.ReadQueues:
-		return nil, refuse(remoting.InvalidParameter, "topic %s has no queue %d, but %d queues", p.req.Topic, p.req.QueueID, topic.ReadQueues)
+		return nil, protocol.Refuse(remoting.InvalidParameter, "topic %s has no queue %d, but %d queues",
+			p.req.Topic, p.req.QueueID, topic.ReadQueues)
 	}
 	p.settings = groupSettings{routing.Group{BrokerID: group.BrokerID, WhenSlow: group.WhichBrokerWhenSlow}, group.SysFlag}
-	p.topicFlag, p.zone = topic.SysFlag, h.optionalString(zoneField)
-	if e := (expression{h.optionalString("expressionType"), h.optionalString("subscription")}); flag&pullFilters != 0 {
+	p.topicFlag, p.zone = topic.SysFlag, h.OptionalString(zoneField)
+	e := protocol.Expression{Kind: h.OptionalString("expressionType"), Text: h.OptionalString("subscription")}
+	if flag&pullFilters != 0 {
 		p.req.Filter, err = p.headerFilter(e, r.Language)
 	} else {
-		p.req.Filter, err = p.groupFilter(h.optionalInt("subVersion", 0), !e.isTags() || group.Attributes[attributeFilter] != "")
+		p.req.Filter, err = p.groupFilter(h.OptionalInt("subVersion", 0), !e.IsTags() || group.Attributes[attributeFilter] != "")
 	}
 	if err != nil {
 		return nil, err

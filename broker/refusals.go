@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/cespare/xxhash/v2"
+	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 )
 
@@ -23,13 +24,13 @@ type pullID struct {
 
 // pullIDOf identifies a request that may be invalid.
 func pullIDOf(r *remoting.Request) pullID {
-	h := header{fields: r.Fields}
+	h := protocol.Header{Fields: r.Fields}
 	return pullID{
 		client: addrPortOf(r.Conn().RemoteAddr()),
-		group:  h.string("consumerGroup"),
-		topic:  h.string("topic"),
-		queue:  h.int32("queueId"),
-		offset: h.int64("queueOffset"),
+		group:  h.String("consumerGroup"),
+		topic:  h.String("topic"),
+		queue:  h.Int32("queueId"),
+		offset: h.Int64("queueOffset"),
 	}
 }
 

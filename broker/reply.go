@@ -6,12 +6,10 @@ import (
 	"strconv"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/message"
 )
-
-// replySuffix follows the cluster's name in the topic of replies. Source: MixAll.
-const replySuffix = "_REPLY_TOPIC"
 
 // sendReply handles SEND_REPLY_MESSAGE: a consumer replies to a request, which is an ordinary message with the id of its
 // producer. The reply is passed to that producer, and then stored. Source: ReplyMessageProcessor.
@@ -23,7 +21,7 @@ func (b *Broker) sendReply(r *remoting.Request, answer *remoting.Command) error 
 	}
 	m := messages[0]
 	if s.batch || s.due != 0 || m.Topic != s.topic {
-		return refuse(remoting.MessageIllegal, "a reply cannot be a batch, delayed, or part of a transaction")
+		return protocol.Refuse(remoting.MessageIllegal, "a reply cannot be a batch, delayed, or part of a transaction")
 	}
 	if err := r.Ticket().AddMemory(len(s.properties) + propertyBytes*len(m.Properties)); err != nil {
 		return err
@@ -48,19 +46,21 @@ func (b *Broker) sendReply(r *remoting.Request, answer *remoting.Command) error 
 func (b *Broker) pushReply(m *message.Message) error {
 	// A frame that is too large would end the connection of the producer.
 	if limit := cmp.Or(b.o.Store.MaxBody, maxBatch); len(m.Body) > limit {
-		return refuse(remoting.MessageIllegal, "the reply has %d bytes, the limit is %d", len(m.Body), limit)
+		return protocol.Refuse(remoting.MessageIllegal, "the reply has %d bytes, the limit is %d", len(m.Body), limit)
 	}
 	if err := m.Validate(false); err != nil {
-		return refuse(remoting.MessageIllegal, "%v", err)
+		return protocol.Refuse(remoting.MessageIllegal, "%v", err)
 	}
-	client := property(m.Properties, propReplyTo)
+	client := protocol.Property(m.Properties, protocol.PropReplyTo)
 	conn := b.producers.connOf(client)
 	if conn == nil {
-		return refuse(remoting.SystemError, "the producer %q of property %s is not connected, or several users have its id", client, propReplyTo)
+		return protocol.Refuse(remoting.SystemError,
+			"the producer %q of property %s is not connected, or several users have its id",
+			client, protocol.PropReplyTo)
 	}
 	now := strconv.FormatInt(b.store.Now().UnixMilli(), 10)
 	var properties []byte
-	for _, p := range withProperty(m.Properties, "PUSH_REPLY_TIME", now) {
+	for _, p := range protocol.WithProperty(m.Properties, "PUSH_REPLY_TIME", now) {
 		properties = fmt.Appendf(properties, "%s\x01%s\x02", p.Name, p.Value)
 	}
 	var fields remoting.Fields
@@ -69,13 +69,14 @@ func (b *Broker) pushReply(m *message.Message) error {
 		"bornHost": m.BornHost, "bornTimestamp": m.BornTimestamp, "storeHost": b.host, "storeTimestamp": now,
 		"reconsumeTimes": m.ReconsumeTimes,
 		// Clients require these fields, but do not use them.
-		"producerGroup": "DEFAULT_PRODUCER", "defaultTopic": templateTopic, "defaultTopicQueueNums": 1,
+		"producerGroup": "DEFAULT_PRODUCER", "defaultTopic": protocol.TemplateTopic, "defaultTopicQueueNums": 1,
 	} {
 		fields.Set(name, fmt.Sprint(value))
 	}
 	answer, err := b.callClient(conn, remoting.PushReplyToClient, fields, m.Body)
 	if err == nil && answer.Code != remoting.Success {
-		return refuse(remoting.SystemError, "the producer %q refuses the reply with code %d: %s", client, answer.Code, answer.Remark)
+		return protocol.Refuse(remoting.SystemError, "the producer %q refuses the reply with code %d: %s",
+			client, answer.Code, answer.Remark)
 	}
 	return err
 }

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/broker/routing"
 	"github.com/warmlog/warmlog/progress"
@@ -98,15 +99,15 @@ func slavePort(address string) (string, error) {
 // exchangeProgress merges the progress of a RocketMQ master, and sends it what it lacks.
 func (b *Broker) exchangeProgress(ctx context.Context, master *remoting.Conn) error {
 	h := brokerStats(ctx, master)
-	start := h.int64("bootTimestamp")
+	start := h.Int64("bootTimestamp")
 	offsets, err := offsetsOf(ctx, master)
-	if err = errors.Join(h.err, err); err != nil {
+	if err = errors.Join(h.Err, err); err != nil {
 		return fmt.Errorf("progress: %w", err)
 	}
 	for key, queues := range b.progress().MergeRocketMQMaster(offsets, start) {
 		for queue, offset := range queues {
 			accepted, err := sendProgress(ctx, master, key, queue, offset)
-			if refused := (answerError{}); err != nil && !errors.As(err, &refused) {
+			if refused := (protocol.Refusal{}); err != nil && !errors.As(err, &refused) {
 				return fmt.Errorf("progress: %w", err)
 			}
 			b.progress().Sent(key, queue, offset, accepted) // also if the master has deleted the group or topic
@@ -124,9 +125,9 @@ func sendProgress(ctx context.Context, master *remoting.Conn, key progress.Key, 
 	if err != nil {
 		return offset, err
 	}
-	h := header{fields: answer.Fields}
-	if accepted = min(offset, h.int64("offset")); h.err != nil {
-		return offset, h.err
+	h := protocol.Header{Fields: answer.Fields}
+	if accepted = min(offset, h.Int64("offset")); h.Err != nil {
+		return offset, h.Err
 	}
 	_, err = call(ctx, master, remoting.UpdateConsumerOffset, append(fields, "consumerGroup", group, "commitOffset", strconv.FormatInt(accepted, 10))...)
 	return accepted, err
@@ -192,15 +193,15 @@ func offsetsOf(ctx context.Context, broker *remoting.Conn) (*progress.Offsets, e
 }
 
 // brokerStats returns the statistics of another broker.
-func brokerStats(ctx context.Context, broker *remoting.Conn) (h header) {
+func brokerStats(ctx context.Context, broker *remoting.Conn) (h protocol.Header) {
 	answer, err := call(ctx, broker, remoting.GetBrokerRuntimeInfo)
 	var info struct{ Table map[string]string }
 	if err == nil {
 		err = json.Unmarshal(answer.Body, &info)
 	}
-	h.err = err
+	h.Err = err
 	for name, value := range info.Table {
-		h.fields.Set(name, value)
+		h.Fields.Set(name, value)
 	}
 	return h
 }
@@ -218,7 +219,7 @@ func call(ctx context.Context, conn *remoting.Conn, code int32, fields ...string
 	}
 	answer, err := conn.Call(ctx, cmd)
 	if err == nil && answer.Code != remoting.Success {
-		err = answerError{answer.Code, answer.Remark}
+		err = protocol.Refusal{Code: answer.Code, Remark: answer.Remark}
 	}
 	return answer, err
 }

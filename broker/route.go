@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/broker/routing"
 	"github.com/warmlog/warmlog/getmessage"
@@ -57,7 +58,7 @@ func (b *Broker) routingSelf() routing.Broker {
 // refusePull answers a pull that failed. A slave sends the consumer to the master instead: see detours.
 func (b *Broker) refusePull(ticket remoting.Ticket, id pullID, err error) {
 	answer := &remoting.Command{}
-	setError(answer, err)
+	protocol.SetError(answer, err)
 	delay := errors.Is(err, errNoSQL) // pull consumers retry at once
 	if to := b.o.Rules.Refuse(b.routingSelf(), answer.Code, b.peers(nil, 0)); to.Broker != routing.NoBroker {
 		answer.Code, answer.Fields = to.Code, pullFields(to, id.offset, id.offset, id.offset, 0, 0)

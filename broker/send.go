@@ -10,21 +10,11 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
-)
-
-// Properties that a broker sets or reads. Source: MessageConst.
-const (
-	propRetryTopic = "RETRY_TOPIC"
-	propOrigin     = "ORIGIN_MESSAGE_ID"
-	propHalf       = "TRAN_MSG"
-	propCluster    = "CLUSTER"
-	propRegion     = "MSG_REGION"
-	propTraced     = "TRACE_ON"
-	propReplyTo    = "REPLY_TO_CLIENT"
 )
 
 // sendRequest is the header of a send. SEND_MESSAGE_V2 and batches use fields with short names.
@@ -47,21 +37,21 @@ type sendRequest struct {
 func parseSend(c *remoting.Command) (s sendRequest, err error) {
 	s.code, s.began = c.Code, time.Now()
 	long := c.Code == remoting.SendMessage || c.Code == remoting.SendReplyMessage
-	h := header{fields: c.Fields}
+	h := protocol.Header{Fields: c.Fields}
 	name := func(full, short string) string {
 		if long {
 			return full
 		}
 		return short
 	}
-	s.topic, s.template = h.string(name("topic", "b")), h.optionalString(name("defaultTopic", "c"))
-	s.queues, s.queue = int32(h.optionalInt(name("defaultTopicQueueNums", "d"), 4)), h.int32(name("queueId", "e"))
-	s.sysFlag, s.born, s.flag = h.int32(name("sysFlag", "f")), h.int64(name("bornTimestamp", "g")), h.int32(name("flag", "h"))
-	s.properties = h.optionalString(name("properties", "i"))
-	s.reconsumed = int32(h.optionalInt(name("reconsumeTimes", "j"), 0))
-	s.maxReconsumed = h.optionalInt(name("maxReconsumeTimes", "l"), -1)
-	s.batch = c.Code == remoting.SendBatchMessage || h.optionalString(name("batch", "m")) == "true"
-	return s, h.err
+	s.topic, s.template = h.String(name("topic", "b")), h.OptionalString(name("defaultTopic", "c"))
+	s.queues, s.queue = int32(h.OptionalInt(name("defaultTopicQueueNums", "d"), 4)), h.Int32(name("queueId", "e"))
+	s.sysFlag, s.born, s.flag = h.Int32(name("sysFlag", "f")), h.Int64(name("bornTimestamp", "g")), h.Int32(name("flag", "h"))
+	s.properties = h.OptionalString(name("properties", "i"))
+	s.reconsumed = int32(h.OptionalInt(name("reconsumeTimes", "j"), 0))
+	s.maxReconsumed = h.OptionalInt(name("maxReconsumeTimes", "l"), -1)
+	s.batch = c.Code == remoting.SendBatchMessage || h.OptionalString(name("batch", "m")) == "true"
+	return s, h.Err
 }
 
 // send stores a message or a batch. Source: SendMessageProcessor.
@@ -70,7 +60,7 @@ func (b *Broker) send(r *remoting.Request) {
 	messages, s, err := b.parseMessages(r)
 	if err != nil {
 		answer := &remoting.Command{Fields: traceFields()}
-		setError(answer, err)
+		protocol.SetError(answer, err)
 		b.counts.addAnswer(s.code, answer.Code, time.Since(s.began))
 		_ = ticket.Answer(answer) // fails if the client has left
 		return
@@ -108,21 +98,22 @@ func (b *Broker) parseMessages(r *remoting.Request) (all []*message.Message, s s
 	if err := b.requireMaster(); err != nil {
 		return nil, s, err
 	}
-	if !validTopic(s.topic) {
-		return nil, s, refuse(remoting.InvalidParameter, "invalid topic name %q", s.topic)
+	if !protocol.ValidTopic(s.topic) {
+		return nil, s, protocol.Refuse(remoting.InvalidParameter, "invalid topic name %q", s.topic)
 	}
-	if isInternalTopic(s.topic) {
-		return nil, s, refuse(remoting.NoPermission, "clients must not send to topic %s", s.topic)
+	if protocol.IsInternalTopic(s.topic) {
+		return nil, s, protocol.Refuse(remoting.NoPermission, "clients must not send to topic %s", s.topic)
 	}
 	topic, err := b.topicFor(&s)
 	if err != nil {
 		return nil, s, err
 	}
 	if queues := max(topic.ReadQueues, topic.WriteQueues); s.queue >= queues {
-		return nil, s, refuse(remoting.InvalidParameter, "topic %s has no queue %d, but %d queues", s.topic, s.queue, queues)
+		return nil, s, protocol.Refuse(remoting.InvalidParameter, "topic %s has no queue %d, but %d queues",
+			s.topic, s.queue, queues)
 	}
 	if s.sysFlag&message.SysFlagInnerBatch != 0 { // consumers would decode the body as a batch
-		return nil, s, refuse(remoting.MessageIllegal, "the message has the flag of an inner batch")
+		return nil, s, protocol.Refuse(remoting.MessageIllegal, "the message has the flag of an inner batch")
 	}
 	if s.queue < 0 {
 		s.queue = rand.Int32N(max(topic.WriteQueues, 1))
@@ -131,14 +122,15 @@ func (b *Broker) parseMessages(r *remoting.Request) (all []*message.Message, s s
 		Topic: s.topic, QueueID: s.queue, Flag: s.flag, SysFlag: s.sysFlag, BornTimestamp: s.born,
 		BornHost: addrPortOf(r.Conn().RemoteAddr()), ReconsumeTimes: s.reconsumed, Body: r.Body,
 	}
-	m.Properties = append(parseProperties(s.properties), message.Property{Name: propCluster, Value: b.o.Cluster},
-		message.Property{Name: propRegion, Value: region}, message.Property{Name: propTraced, Value: "true"})
+	m.Properties = append(protocol.ParseProperties(s.properties), message.Property{Name: protocol.PropCluster, Value: b.o.Cluster},
+		message.Property{Name: protocol.PropRegion, Value: region}, message.Property{Name: protocol.PropTraced, Value: "true"})
 	s.kind = messageKind(m.Properties)
 	if s.batch {
-		if _, ok := isRetry(s.topic); ok {
-			return nil, s, refuse(remoting.MessageIllegal, "batches cannot be sent to the retry topic %s", s.topic)
+		if _, ok := protocol.RetryGroup(s.topic); ok {
+			return nil, s, protocol.Refuse(remoting.MessageIllegal, "batches cannot be sent to the retry topic %s",
+				s.topic)
 		}
-		s.uniqueKey = property(m.Properties, message.PropUniqueKey)
+		s.uniqueKey = protocol.Property(m.Properties, message.PropUniqueKey)
 		if all, err = b.unpack(r.Ticket(), &m); err == nil {
 			err = b.accept(all...)
 		}
@@ -148,7 +140,7 @@ func (b *Broker) parseMessages(r *remoting.Request) (all []*message.Message, s s
 		return nil, s, err
 	}
 	err = b.prepare(&m, &s)
-	s.uniqueKey = property(m.Properties, message.PropUniqueKey)
+	s.uniqueKey = protocol.Property(m.Properties, message.PropUniqueKey)
 	return []*message.Message{&m}, s, err
 }
 
@@ -156,9 +148,9 @@ func (b *Broker) parseMessages(r *remoting.Request) (all []*message.Message, s s
 // retried too often. For a timer message it sets s.due.
 func (b *Broker) prepare(m *message.Message, s *sendRequest) (err error) {
 	level := 0
-	if text := property(m.Properties, message.PropDelay); text != "" {
+	if text := protocol.Property(m.Properties, message.PropDelay); text != "" {
 		if level, err = strconv.Atoi(text); err != nil {
-			return refuse(remoting.SystemError, "invalid delay level %.20q", text)
+			return protocol.Refuse(remoting.SystemError, "invalid delay level %.20q", text)
 		}
 	}
 	if level <= 0 {
@@ -166,7 +158,7 @@ func (b *Broker) prepare(m *message.Message, s *sendRequest) (err error) {
 			return err
 		}
 	}
-	name, retry := isRetry(m.Topic)
+	name, retry := protocol.RetryGroup(m.Topic)
 	if retry {
 		group, err := b.tables.group(name)
 		if err != nil {
@@ -181,19 +173,19 @@ func (b *Broker) prepare(m *message.Message, s *sendRequest) (err error) {
 			if m.Topic, err = b.deadTopic(name); err != nil {
 				return err
 			}
-			s.dead = flowKey{topic: property(m.Properties, propRetryTopic), group: name}
-			s.due, m.QueueID, m.Properties = 0, 0, withoutProperties(m.Properties, message.PropDelay)
+			s.dead = flowKey{topic: protocol.Property(m.Properties, protocol.PropRetryTopic), group: name}
+			s.due, m.QueueID, m.Properties = 0, 0, protocol.WithoutProperties(m.Properties, message.PropDelay)
 		}
 	}
-	if property(m.Properties, message.PropUniqueKey) == "" {
-		m.Properties = append(m.Properties, message.Property{Name: message.PropUniqueKey, Value: newUniqueKey()})
+	if protocol.Property(m.Properties, message.PropUniqueKey) == "" {
+		m.Properties = append(m.Properties, message.Property{Name: message.PropUniqueKey, Value: protocol.NewUniqueKey()})
 	}
-	if strings.EqualFold(property(m.Properties, propHalf), "true") {
+	if strings.EqualFold(protocol.Property(m.Properties, protocol.PropHalf), "true") {
 		m.SysFlag &^= message.SysFlagTransactionMask
 		switch {
 		case retry: // a consumer returns a committed message
 		case level > 0 || s.due != 0:
-			return refuse(remoting.MessageIllegal, "the message of a transaction cannot be delayed")
+			return protocol.Refuse(remoting.MessageIllegal, "the message of a transaction cannot be delayed")
 		default:
 			s.kind = kindTransaction
 			return b.prepareHalf(m)
@@ -209,14 +201,14 @@ func (b *Broker) topicFor(s *sendRequest) (progress.Topic, error) {
 	if topic, ok := b.tables.topic(s.topic); ok {
 		return topic, nil
 	}
-	if group, ok := isRetry(s.topic); ok {
+	if group, ok := protocol.RetryGroup(s.topic); ok {
 		name, err := b.retryTopic(group)
 		topic, _ := b.tables.topic(name)
 		return topic, err
 	}
 	template, ok := b.tables.topic(s.template)
-	if !ok || template.Perm&permInherit == 0 || b.o.NoAutoTopics {
-		return template, refuse(remoting.TopicNotExist, "topic %s does not exist", s.topic)
+	if !ok || template.Perm&protocol.PermInherit == 0 || b.o.NoAutoTopics {
+		return template, protocol.Refuse(remoting.TopicNotExist, "topic %s does not exist", s.topic)
 	}
 	s.newTopic = true
 	return b.tables.makeTopic(s.topic, min(s.queues, template.WriteQueues))
@@ -266,7 +258,7 @@ const region = "DefaultRegion"
 
 // traceFields returns the fields that clients need to trace messages.
 func traceFields() remoting.Fields {
-	return append(make(remoting.Fields, 0, 6), remoting.Field{Name: propRegion, Value: region}, remoting.Field{Name: propTraced, Value: "true"})
+	return append(make(remoting.Fields, 0, 6), remoting.Field{Name: protocol.PropRegion, Value: region}, remoting.Field{Name: protocol.PropTraced, Value: "true"})
 }
 
 // addrPortOf converts the address of a TCP connection.

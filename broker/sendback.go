@@ -7,6 +7,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/acl"
+	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication"
@@ -17,11 +18,11 @@ import (
 // again in the retry topic of the consumer's group; after too many retries, in the topic of its dead letters. Source:
 // AbstractSendMessageProcessor.consumerSendMsgBack.
 func (b *Broker) sendBack(r *remoting.Request, _ *remoting.Command) error {
-	h := header{fields: r.Fields}
-	group, offset, level := h.string("group"), h.int64("offset"), h.int32("delayLevel")
-	id, limit := h.optionalString("originMsgId"), h.optionalInt("maxReconsumeTimes", -1)
-	if h.err != nil {
-		return h.err
+	h := protocol.Header{Fields: r.Fields}
+	group, offset, level := h.String("group"), h.Int64("offset"), h.Int32("delayLevel")
+	id, limit := h.OptionalString("originMsgId"), h.OptionalInt("maxReconsumeTimes", -1)
+	if h.Err != nil {
+		return h.Err
 	}
 	if err := b.requireMaster(); err != nil {
 		return err
@@ -34,27 +35,27 @@ func (b *Broker) sendBack(r *remoting.Request, _ *remoting.Command) error {
 	if err != nil {
 		return err
 	}
-	if string(v.Topic()) == warmlog.JournalTopic || string(v.Topic()) == halfTopic {
-		return refuse(remoting.SystemError, "offset %d has no message for consumers", offset)
+	if string(v.Topic()) == warmlog.JournalTopic || string(v.Topic()) == protocol.HalfTopic {
+		return protocol.Refuse(remoting.SystemError, "offset %d has no message for consumers", offset)
 	}
 	m := journal.MessageOf(&v)
 	// After a fail-over, another message may have this offset. Clients that get an error send the message themselves.
-	if id != "" && id != property(m.Properties, message.PropUniqueKey) && id != v.ID() {
-		return refuse(remoting.SystemError, "offset %d has another message than %s", offset, id)
+	if id != "" && id != protocol.Property(m.Properties, message.PropUniqueKey) && id != v.ID() {
+		return protocol.Refuse(remoting.SystemError, "offset %d has another message than %s", offset, id)
 	}
 	topic := string(v.Topic())
-	if first := property(m.Properties, propRetryTopic); first != "" {
+	if first := protocol.Property(m.Properties, protocol.PropRetryTopic); first != "" {
 		topic = first
 	}
-	m.Properties = withProperty(withProperty(m.Properties, propRetryTopic, topic), "WAIT", "false")
-	if property(m.Properties, propOrigin) == "" {
-		m.Properties = append(m.Properties, message.Property{Name: propOrigin, Value: v.ID()})
+	m.Properties = protocol.WithProperty(protocol.WithProperty(m.Properties, protocol.PropRetryTopic, topic), "WAIT", "false")
+	if protocol.Property(m.Properties, protocol.PropOrigin) == "" {
+		m.Properties = append(m.Properties, message.Property{Name: protocol.PropOrigin, Value: v.ID()})
 	}
 	if limit < 0 {
 		limit = int64(g.RetryMaxTimes)
 	}
 	times := v.ReconsumeTimes()
-	m.Properties = withoutProperties(m.Properties, message.PropDelay)
+	m.Properties = protocol.WithoutProperties(m.Properties, message.PropDelay)
 	if int64(times) >= limit || level < 0 {
 		m.Topic, err = b.deadTopic(group)
 		m.QueueID = 0
@@ -74,10 +75,10 @@ func (b *Broker) sendBack(r *remoting.Request, _ *remoting.Command) error {
 	b.scheduler.Delay(m)
 	// If too few slaves have the message, it is stored nevertheless. With an error, the consumer would send it again.
 	if _, err := b.store.AppendWith(b.ctx, m, warmlog.StoreDefault); err != nil && !errors.Is(err, replication.ErrNotHeld) {
-		return refuse(remoting.SystemError, "%v", err)
+		return protocol.Refuse(remoting.SystemError, "%v", err)
 	}
 	b.counts.addSentBack(flowKey{topic: topic, group: group})
-	if m.Topic == deadPrefix+group {
+	if m.Topic == protocol.DeadPrefix+group {
 		b.counts.addDead(flowKey{topic: topic, group: group})
 	}
 	return nil

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/fastjson"
 	"github.com/warmlog/warmlog/message"
@@ -145,7 +146,7 @@ func offsetTable(answer *remoting.Command, rate string, perSecond float64, write
 
 // writeQueues writes a member for each of the queues [from, to) of a topic. value writes its value.
 func (b *Broker) writeQueues(w *fastjson.Writer, topic string, from, to int32, value func(queue int32) error) (err error) {
-	for queue := from; queue < min(to, maxQueues) && err == nil; queue++ {
+	for queue := from; queue < min(to, protocol.MaxQueues) && err == nil; queue++ {
 		b.writeQueueKey(w, topic, queue)
 		err = value(queue)
 	}
@@ -157,7 +158,7 @@ func (b *Broker) topicStats(r *remoting.Request, answer *remoting.Command) error
 	name, _ := r.Fields.Get("topic")
 	topic, ok := b.tables.topic(name)
 	if !ok {
-		return refuse(remoting.TopicNotExist, "topic[%s] not exist", name)
+		return protocol.Refuse(remoting.TopicNotExist, "topic[%s] not exist", name)
 	}
 	return offsetTable(answer, "topicPutTps", b.counts.sendRate(name), func(w *fastjson.Writer) error {
 		return b.writeQueues(w, name, 0, max(topic.ReadQueues, topic.WriteQueues), func(queue int32) error {
@@ -186,12 +187,12 @@ func (b *Broker) lastStoreTime(topic string, queue int32, end int64) (stored int
 // consumeStats handles GET_CONSUME_STATS. The answer has the progress of a group in the given topics, by default in all
 // that it consumes.
 func (b *Broker) consumeStats(r *remoting.Request, answer *remoting.Command) error {
-	h := header{fields: r.Fields}
-	group, topic := h.string("consumerGroup"), h.optionalString("topic")
-	if h.err != nil {
-		return h.err
+	h := protocol.Header{Fields: r.Fields}
+	group, topic := h.String("consumerGroup"), h.OptionalString("topic")
+	if h.Err != nil {
+		return h.Err
 	}
-	topics := strings.FieldsFunc(h.optionalString("topicList"), func(c rune) bool { return c == ';' })
+	topics := strings.FieldsFunc(h.OptionalString("topicList"), func(c rune) bool { return c == ';' })
 	if len(topics) == 0 {
 		if topics = []string{topic}; topic == "" {
 			topics = b.tables.consumers.Topics(group)
@@ -293,7 +294,7 @@ func (b *Broker) connections(r *remoting.Request, answer *remoting.Command) erro
 	defer b.clients.mu.Unlock()
 	g := b.clients.groups[group]
 	if g == nil {
-		return refuse(remoting.ConsumerNotOnline, "the consumer group[%s] not online", group)
+		return protocol.Refuse(remoting.ConsumerNotOnline, "the consumer group[%s] not online", group)
 	}
 	var all []connection
 	fastjson.Sorted(g.members, func(id string, m *groupMember) {

@@ -7,28 +7,14 @@ import (
 	"io/fs"
 	"maps"
 	"path/filepath"
-	"strings"
 	"sync"
 	"sync/atomic"
 
+	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/progress"
-)
-
-// Permissions of a topic.
-const (
-	permRead    = 4
-	permWrite   = 2
-	permInherit = 1
-)
-
-const (
-	retryPrefix   = "%RETRY%"
-	deadPrefix    = "%DLQ%"
-	templateTopic = "TBW102" // clients name it as the template of new topics
-	traceTopic    = "RMQ_SYS_TRACE_TOPIC"
 )
 
 // tables has the state of a broker besides its messages: topics, groups, and the progress of consumers and of delayed
@@ -64,8 +50,8 @@ func loadTables(o *Options) (*tables, error) {
 		files: map[string]*progress.File{}, maxBytes: o.MaxTable, bytes: map[string]int{},
 		defaultQueues: o.DefaultQueues, delayLevels: int32(len(o.DelayLevels)), ownTopics: map[string]int32{},
 	}
-	for name, queues := range map[string]int32{o.Cluster: 16, o.Name: 1, o.Cluster + replySuffix: 1} {
-		if validTopic(name) {
+	for name, queues := range map[string]int32{o.Cluster: 16, o.Name: 1, o.Cluster + protocol.ReplySuffix: 1} {
+		if protocol.ValidTopic(name) {
 			t.ownTopics[name] = queues
 		}
 	}
@@ -130,14 +116,14 @@ func (t *tables) addSystemTopicsLocked() {
 		topic.Perm, topic.ReadQueues, topic.WriteQueues, topic.FilterType = perm, n, n, "SINGLE_TAG"
 		all[name] = topic
 	}
-	add(templateTopic, permRead|permWrite|permInherit, func(n int32) int32 { return cmp.Or(t.defaultQueues, n, defaultQueues) })
-	add(message.ScheduleTopic, permRead|permWrite, func(n int32) int32 { return max(n, t.delayLevels) })
-	for _, name := range []string{halfTopic, markTopic, traceTopic} { // the Go client does not create the trace topic
-		add(name, permRead|permWrite, func(n int32) int32 { return max(n, 1) })
+	add(protocol.TemplateTopic, protocol.PermRead|protocol.PermWrite|protocol.PermInherit, func(n int32) int32 { return cmp.Or(t.defaultQueues, n, defaultQueues) })
+	add(message.ScheduleTopic, protocol.PermRead|protocol.PermWrite, func(n int32) int32 { return max(n, t.delayLevels) })
+	for _, name := range []string{protocol.HalfTopic, protocol.MarkTopic, protocol.TraceTopic} { // the Go client does not create the trace topic
+		add(name, protocol.PermRead|protocol.PermWrite, func(n int32) int32 { return max(n, 1) })
 	}
 	for name, queues := range t.ownTopics {
 		if _, ok := all[name]; !ok {
-			add(name, permRead|permWrite|permInherit, func(int32) int32 { return queues })
+			add(name, protocol.PermRead|protocol.PermWrite|protocol.PermInherit, func(int32) int32 { return queues })
 		}
 	}
 	t.topics.Table = all
@@ -164,7 +150,7 @@ func (t *tables) restoreTopics(queues []consumequeue.Named) (restored []string) 
 func (t *tables) restoreGroups(offsets *progress.Offsets) {
 	for key, queues := range offsets.Table {
 		_, name := key.Split()
-		if _, ok := t.groups.Table[name]; !ok && len(queues) > 0 && validGroup(name) && !t.groups.Deleted(name) {
+		if _, ok := t.groups.Table[name]; !ok && len(queues) > 0 && protocol.ValidGroup(name) && !t.groups.Deleted(name) {
 			t.groups.Restore(name, progress.NewGroup())
 		}
 	}
@@ -271,7 +257,7 @@ func (t *tables) change(do func() (changed bool, err error)) error {
 
 func newTopic(queues int32) progress.Topic {
 	queues = max(queues, 1)
-	return progress.Topic{Perm: permRead | permWrite, ReadQueues: queues, WriteQueues: queues, FilterType: "SINGLE_TAG", Attributes: map[string]string{}}
+	return progress.Topic{Perm: protocol.PermRead | protocol.PermWrite, ReadQueues: queues, WriteQueues: queues, FilterType: "SINGLE_TAG", Attributes: map[string]string{}}
 }
 
 func (t *tables) setTopicLocked(name string, topic *progress.Topic) error {
@@ -337,8 +323,8 @@ func (t *tables) setGroupLocked(name string, group *progress.Group) error {
 		if group == nil {
 			return nil
 		}
-		if !validGroup(name) {
-			return refuse(remoting.SubscriptionGroupNotExist, "%q is not a valid name of a group", name)
+		if !protocol.ValidGroup(name) {
+			return protocol.Refuse(remoting.SubscriptionGroupNotExist, "%q is not a valid name of a group", name)
 		}
 	}
 	return setLocked(t, docGroups, &t.groups.Configs, name, group, groupBytes)
@@ -348,19 +334,16 @@ func (t *tables) setGroupLocked(name string, group *progress.Group) error {
 func (b *Broker) retryTopic(name string) (string, error) {
 	group, err := b.tables.group(name)
 	if err == nil {
-		_, err = b.tables.makeTopic(retryPrefix+name, group.RetryQueues)
+		_, err = b.tables.makeTopic(protocol.RetryPrefix+name, group.RetryQueues)
 	}
-	return retryPrefix + name, err
+	return protocol.RetryPrefix + name, err
 }
 
 // deadTopic returns the topic of messages that a group could not consume, and creates it if it does not exist.
 func (b *Broker) deadTopic(group string) (string, error) {
-	_, err := b.tables.makeTopic(deadPrefix+group, 1)
-	return deadPrefix + group, err
+	_, err := b.tables.makeTopic(protocol.DeadPrefix+group, 1)
+	return protocol.DeadPrefix + group, err
 }
-
-// isRetry reports whether a topic is the retry topic of a group.
-func isRetry(topic string) (group string, ok bool) { return strings.CutPrefix(topic, retryPrefix) }
 
 // delayed returns the offset of the next message of a delay level to deliver.
 func (t *tables) delayed(level int32) int64 {

@@ -10,24 +10,12 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule"
 	"github.com/warmlog/warmlog/schedule/journal"
 )
-
-// Properties of timer messages. Source: MessageConst.
-const (
-	propDelaySeconds = "TIMER_DELAY_SEC"
-	propDelayMillis  = "TIMER_DELAY_MS"
-	propDeliverAt    = "TIMER_DELIVER_MS"
-	propTimerDelete  = "TIMER_DEL_UNIQKEY"
-	// propTimerDue is set by the broker. If a consumer sends such a message again, it is not delayed again.
-	propTimerDue = "TIMER_OUT_MS"
-)
-
-// wheelTopic has the timer messages of all topics in a store that a RocketMQ broker has written.
-const wheelTopic = "rmq_sys_wheel_timer"
 
 // maxTimerValue is beyond all accepted delays and times, and does not overflow in ms.
 const maxTimerValue = 1 << 50
@@ -35,23 +23,24 @@ const maxTimerValue = 1 << 50
 // deliveryTime returns the time for which a message asks, in ms since 1970. It returns 0 if there is none, or if it has
 // passed. Source: HookUtils.transformTimerMessage.
 func (b *Broker) deliveryTime(properties []message.Property) (int64, error) {
-	for _, name := range [...]string{propDelaySeconds, propDelayMillis, propDeliverAt} {
-		text := property(properties, name)
-		if text == "" || property(properties, propTimerDue) != "" {
+	for _, name := range [...]string{protocol.PropDelaySeconds, protocol.PropDelayMillis, protocol.PropDeliverAt} {
+		text := protocol.Property(properties, name)
+		if text == "" || protocol.Property(properties, protocol.PropTimerDue) != "" {
 			continue
 		}
-		if property(properties, propTimerDelete) != "" {
-			return 0, refuse(remoting.MessageIllegal, "property %s is not supported: recall the message by its handle", propTimerDelete)
+		if protocol.Property(properties, protocol.PropTimerDelete) != "" {
+			return 0, protocol.Refuse(remoting.MessageIllegal,
+				"property %s is not supported: recall the message by its handle", protocol.PropTimerDelete)
 		}
 		due, err := strconv.ParseInt(text, 10, 64)
 		if err != nil {
-			return 0, refuse(remoting.MessageIllegal, "property %s is %.50q, not an integer", name, text)
+			return 0, protocol.Refuse(remoting.MessageIllegal, "property %s is %.50q, not an integer", name, text)
 		}
 		now := b.store.Now().UnixMilli()
 		switch due = min(max(due, 0), maxTimerValue); name {
-		case propDelaySeconds:
+		case protocol.PropDelaySeconds:
 			due = now + 1000*due
-		case propDelayMillis:
+		case protocol.PropDelayMillis:
 			due += now
 		}
 		if due <= now {
@@ -68,7 +57,7 @@ func (b *Broker) sendTimer(t remoting.Ticket, m *message.Message, due int64, ans
 		return
 	}
 	m.Body = bytes.Clone(m.Body) // the request is reused
-	m.Properties = withProperty(m.Properties, propTimerDue, strconv.FormatInt(due, 10))
+	m.Properties = protocol.WithProperty(m.Properties, protocol.PropTimerDue, strconv.FormatInt(due, 10))
 	b.runAsync(t, func() {
 		_, stored, err := b.scheduler.Append(b.ctx, m, time.UnixMilli(due))
 		if errors.Is(err, schedule.ErrFull) {
@@ -102,28 +91,30 @@ func parseRecallHandle(text string) (h recallHandle, ok bool) {
 // recall handles RECALL_MESSAGE. Success means that the message will not be delivered. So a repeated recall succeeds until
 // the delivery time, and so does that of an unknown message. Source: RecallMessageProcessor.
 func (b *Broker) recall(r *remoting.Request, answer *remoting.Command) error {
-	answer.Fields.Set(propRegion, region)
-	h := header{fields: r.Fields}
-	topic, text := h.string("topic"), h.string("recallHandle")
-	if h.err != nil {
-		return h.err
+	answer.Fields.Set(protocol.PropRegion, region)
+	h := protocol.Header{Fields: r.Fields}
+	topic, text := h.String("topic"), h.String("recallHandle")
+	if h.Err != nil {
+		return h.Err
 	}
 	if err := b.requireMaster(); err != nil {
 		return err
 	}
 	if _, ok := b.tables.topic(topic); !ok {
-		return refuse(remoting.TopicNotExist, "topic %s does not exist", topic)
+		return protocol.Refuse(remoting.TopicNotExist, "topic %s does not exist", topic)
 	}
 	handle, ok := parseRecallHandle(text)
 	if !ok || handle.topic != topic || handle.broker != b.o.Name {
-		return refuse(remoting.IllegalOperation, "field recallHandle has no handle of topic %s at broker %s", topic, b.o.Name)
+		return protocol.Refuse(remoting.IllegalOperation, "field recallHandle has no handle of topic %s at broker %s",
+			topic, b.o.Name)
 	}
 	cancelled, err := b.cancelTimers(handle)
 	if err != nil {
 		return err
 	}
 	if !cancelled && handle.due <= b.store.Now().UnixMilli() {
-		return refuse(remoting.IllegalOperation, "the delivery time of message %s has passed", handle.uniqueKey)
+		return protocol.Refuse(remoting.IllegalOperation, "the delivery time of message %s has passed",
+			handle.uniqueKey)
 	}
 	answer.Fields.Set("msgId", handle.uniqueKey)
 	return nil
@@ -147,18 +138,19 @@ func (b *Broker) cancelTimers(h recallHandle) (cancelled bool, err error) {
 		if err != nil {
 			return false, err
 		}
-		if string(v.Property(journal.PropTopic)) != h.topic || intProperty(&v, propTimerDue) != h.due ||
+		if string(v.Property(journal.PropTopic)) != h.topic || protocol.IntProperty(&v, protocol.PropTimerDue) != h.due ||
 			string(v.Property(message.PropUniqueKey)) != h.uniqueKey {
 			continue
 		}
-		if err := b.scheduler.Cancel(b.ctx, schedule.ID(intProperty(&v, journal.PropSource))); err == nil {
+		if err := b.scheduler.Cancel(b.ctx, schedule.ID(protocol.IntProperty(&v, journal.PropSource))); err == nil {
 			cancelled = true
 		} else if !errors.Is(err, schedule.ErrNotWaiting) {
 			return false, err
 		}
 	}
 	if found.More && !cancelled {
-		return false, refuse(remoting.IllegalOperation, "more than %d timer messages have the key %s", maxSameKey, h.uniqueKey)
+		return false, protocol.Refuse(remoting.IllegalOperation, "more than %d timer messages have the key %s",
+			maxSameKey, h.uniqueKey)
 	}
 	return cancelled, nil
 }

@@ -12,18 +12,16 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/broker/acl"
+	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/group"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule/journal"
 )
 
-// Each topic of transactions has one queue. Source: TransactionalMessageUtil, MessageConst.
+// Source: TransactionalMessageUtil, MessageConst.
 const (
-	halfTopic        = "RMQ_SYS_TRANS_HALF_TOPIC"
-	markTopic        = "RMQ_SYS_TRANS_OP_HALF_TOPIC" // a mark lists queue offsets of ended half messages
 	markTag          = "d"
-	abandonedTopic   = "TRANS_CHECK_MAX_TIME_TOPIC"
 	transactionGroup = "CID_RMQ_SYS_TRANS"
 
 	propProducerGroup = "PGROUP"
@@ -74,34 +72,35 @@ func (b *Broker) openTransactions() (err error) {
 	t.MaxChecks, t.MaxOpen = cmp.Or(o.MaxChecks, 15), cmp.Or(o.MaxOpen, 1_000_000)
 	t.ending = make(chan struct{}, maxEnding)
 	// Clients cannot use this name for a group.
-	t.group, err = group.Open(b.scheduler, "broker.transactions", group.Options{AckWait: t.CheckInterval, MaxPending: t.MaxOpen, DeadLetterTopic: abandonedTopic})
+	t.group, err = group.Open(b.scheduler, "broker.transactions", group.Options{AckWait: t.CheckInterval, MaxPending: t.MaxOpen, DeadLetterTopic: protocol.AbandonedTopic})
 	return err
 }
 
 // prepareHalf redirects the message that begins a transaction. Source: TransactionalMessageBridge.
 func (b *Broker) prepareHalf(m *message.Message) error {
 	if b.transactions.full.Load() {
-		return refuse(remoting.ServiceNotAvailable, "too many open transactions: the limit is %d", b.transactions.MaxOpen)
+		return protocol.Refuse(remoting.ServiceNotAvailable, "too many open transactions: the limit is %d",
+			b.transactions.MaxOpen)
 	}
-	m.Properties = append(withoutProperties(m.Properties, propTransactionID, journal.PropTopic, journal.PropQueue, propChecks, propFirstHalf),
-		message.Property{Name: propTransactionID, Value: property(m.Properties, message.PropUniqueKey)},
+	m.Properties = append(protocol.WithoutProperties(m.Properties, propTransactionID, journal.PropTopic, journal.PropQueue, propChecks, propFirstHalf),
+		message.Property{Name: propTransactionID, Value: protocol.Property(m.Properties, message.PropUniqueKey)},
 		message.Property{Name: journal.PropTopic, Value: m.Topic},
 		message.Property{Name: journal.PropQueue, Value: strconv.Itoa(int(m.QueueID))})
-	m.Topic, m.QueueID = halfTopic, 0
+	m.Topic, m.QueueID = protocol.HalfTopic, 0
 	return nil
 }
 
 // endTransaction handles END_TRANSACTION. The first commit or rollback counts, and later ones have no effect. Producers
 // do not wait for the answer: after a failure, the next check repeats the request. Source: EndTransactionProcessor.
 func (b *Broker) endTransaction(r *remoting.Request, _ *remoting.Command) error {
-	h := header{fields: r.Fields}
-	producers, result := h.string("producerGroup"), h.int32("commitOrRollback")
-	offset, physical := h.int64("tranStateTableOffset"), h.int64("commitLogOffset")
-	if h.err != nil || result == 0 { // 0: the producer does not know the result yet
-		return h.err
+	h := protocol.Header{Fields: r.Fields}
+	producers, result := h.String("producerGroup"), h.Int32("commitOrRollback")
+	offset, physical := h.Int64("tranStateTableOffset"), h.Int64("commitLogOffset")
+	if h.Err != nil || result == 0 { // 0: the producer does not know the result yet
+		return h.Err
 	}
 	if result != message.SysFlagCommit && result != message.SysFlagRollback {
-		return refuse(remoting.InvalidParameter, "field commitOrRollback is %d, not 0, 8 or 12", result)
+		return protocol.Refuse(remoting.InvalidParameter, "field commitOrRollback is %d, not 0, 8 or 12", result)
 	}
 	if err := b.requireMaster(); err != nil {
 		return err
@@ -112,7 +111,7 @@ func (b *Broker) endTransaction(r *remoting.Request, _ *remoting.Command) error 
 	if err := b.resumeTransactions(ctx); err != nil {
 		return err
 	}
-	half, err := b.transactionRecord(ctx, halfTopic, offset)
+	half, err := b.transactionRecord(ctx, protocol.HalfTopic, offset)
 	if err != nil {
 		return err
 	}
@@ -122,8 +121,9 @@ func (b *Broker) endTransaction(r *remoting.Request, _ *remoting.Command) error 
 	// After a fail-over, another transaction may have both offsets.
 	key := string(half.Property(message.PropUniqueKey))
 	if half.PhysicalOffset() != physical || string(half.Property(propProducerGroup)) != producers ||
-		key != "" && key != h.optionalString("transactionId") && key != h.optionalString("msgId") {
-		return refuse(remoting.SystemError, "half message %d has another commitLogOffset, producerGroup or transactionId", offset)
+		key != "" && key != h.OptionalString("transactionId") && key != h.OptionalString("msgId") {
+		return protocol.Refuse(remoting.SystemError,
+			"half message %d has another commitLogOffset, producerGroup or transactionId", offset)
 	}
 	if result == message.SysFlagRollback {
 		return b.completeHalf(ctx, half, nil)
@@ -131,7 +131,7 @@ func (b *Broker) endTransaction(r *remoting.Request, _ *remoting.Command) error 
 	if obsolete, err := b.dropObsolete(ctx, half); obsolete || err != nil {
 		return err
 	}
-	m := restoreHalf(half, propHalf, journal.PropTopic, journal.PropQueue)
+	m := restoreHalf(half, protocol.PropHalf, journal.PropTopic, journal.PropQueue)
 	m.SysFlag, m.PreparedTransactionOffset = m.SysFlag|message.SysFlagCommit, physical
 	return b.completeHalf(ctx, half, m)
 }
@@ -151,13 +151,13 @@ func (b *Broker) transactionRecord(ctx context.Context, topic string, offset int
 // restoreHalf returns a half message with its real queue, and without the named properties.
 func restoreHalf(half *message.View, without ...string) *message.Message {
 	m := journal.MessageOf(half, without...)
-	m.Topic, m.QueueID = string(half.Property(journal.PropTopic)), int32(intProperty(half, journal.PropQueue))
+	m.Topic, m.QueueID = string(half.Property(journal.PropTopic)), int32(protocol.IntProperty(half, journal.PropQueue))
 	return m
 }
 
 // dropObsolete ends a transaction whose queue was deleted since it began, or that a RocketMQ broker has ended or replaced.
 func (b *Broker) dropObsolete(ctx context.Context, half *message.View) (obsolete bool, err error) {
-	topic, queue := string(half.Property(journal.PropTopic)), int32(intProperty(half, journal.PropQueue))
+	topic, queue := string(half.Property(journal.PropTopic)), int32(protocol.IntProperty(half, journal.PropQueue))
 	err = b.scheduler.Journal().Do(ctx, func(st *journal.State) error {
 		obsolete = half.PhysicalOffset() < st.Generation(topic, queue)
 		return nil
@@ -175,16 +175,16 @@ func (b *Broker) dropObsolete(ctx context.Context, half *message.View) (obsolete
 // brokers need the mark that follows.
 func (b *Broker) completeHalf(ctx context.Context, half *message.View, m *message.Message) error {
 	all := []*message.Message{{
-		Topic: markTopic, Tags: markTag, Body: strconv.AppendInt(nil, half.QueueOffset(), 10),
+		Topic: protocol.MarkTopic, Tags: markTag, Body: strconv.AppendInt(nil, half.QueueOffset(), 10),
 		BornTimestamp: b.store.Now().UnixMilli(), BornHost: b.host,
 	}}
 	if m != nil {
 		all = slices.Insert(all, 0, m)
 	}
 	for _, m := range all {
-		m.Properties = withProperty(m.Properties, journal.PropSource, strconv.FormatInt(half.PhysicalOffset(), 10))
+		m.Properties = protocol.WithProperty(m.Properties, journal.PropSource, strconv.FormatInt(half.PhysicalOffset(), 10))
 	}
-	if err := b.transactions.group.Complete(ctx, halfTopic, 0, half.QueueOffset(), all[0], all[1:]...); !errors.Is(err, group.ErrStale) {
+	if err := b.transactions.group.Complete(ctx, protocol.HalfTopic, 0, half.QueueOffset(), all[0], all[1:]...); !errors.Is(err, group.ErrStale) {
 		return err
 	}
 	return nil

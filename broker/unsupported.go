@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 )
 
@@ -35,5 +36,5 @@ func (b *Broker) refuseStore() error {
 
 // staticTopic handles UPDATE_AND_CREATE_STATIC_TOPIC.
 func (b *Broker) staticTopic(*remoting.Request, *remoting.Command) error {
-	return refuse(remoting.NotSupported, "this broker does not support static topics")
+	return protocol.Refuse(remoting.NotSupported, "this broker does not support static topics")
 }

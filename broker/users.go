@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/warmlog/warmlog/broker/acl"
+	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -21,7 +22,7 @@ import (
 // docUsers is the document with the users that a broker has. The name of its node follows.
 const docUsers = "users/"
 
-var errNoUsers = refuse(remoting.NotSupported, "access control is not enabled at this broker")
+var errNoUsers = protocol.Refuse(remoting.NotSupported, "access control is not enabled at this broker")
 
 // userInfo is a user in requests and answers. Answers have no password.
 type userInfo struct {
@@ -67,7 +68,7 @@ func (c choice) format(on bool) string {
 
 func (c choice) parse(text string, on *bool) error {
 	if *on = strings.EqualFold(text, c.on); !*on && !strings.EqualFold(text, c.off) {
-		return refuse(remoting.InvalidParameter, "%s is %.20q, must be %s or %s", c.field, text, c.off, c.on)
+		return protocol.Refuse(remoting.InvalidParameter, "%s is %.20q, must be %s or %s", c.field, text, c.off, c.on)
 	}
 	return nil
 }
@@ -117,13 +118,13 @@ func (b *Broker) changeUser(r *remoting.Request, name string, change func(*acl.U
 }
 
 func unknownUser(name string) error {
-	return refuse(remoting.UserNotExist, "user %.50q does not exist", name)
+	return protocol.Refuse(remoting.UserNotExist, "user %.50q does not exist", name)
 }
 
 // setUser handles AUTH_CREATE_USER and AUTH_UPDATE_USER. Empty fields stay as they are.
 func (b *Broker) setUser(r *remoting.Request, _ *remoting.Command) error {
 	var info userInfo
-	if err := unmarshal(r.Body, &info); err != nil {
+	if err := protocol.Unmarshal(r.Body, &info); err != nil {
 		return err
 	}
 	name, _ := r.Fields.Get("username")
@@ -151,9 +152,9 @@ func (b *Broker) deleteUser(r *remoting.Request, _ *remoting.Command) error {
 
 // getUsers handles AUTH_GET_USER and AUTH_LIST_USER.
 func (b *Broker) getUsers(r *remoting.Request, answer *remoting.Command) error {
-	h := header{fields: r.Fields}
-	return b.describeUsers(answer, r.Code == remoting.ListUsers, h.optionalString("username"), func(name string, u *acl.User) (any, bool) {
-		return userInfo{name, "", userType.format(u.Super), userStatus.format(u.Disabled)}, strings.Contains(name, h.optionalString("filter"))
+	h := protocol.Header{Fields: r.Fields}
+	return b.describeUsers(answer, r.Code == remoting.ListUsers, h.OptionalString("username"), func(name string, u *acl.User) (any, bool) {
+		return userInfo{name, "", userType.format(u.Super), userStatus.format(u.Disabled)}, strings.Contains(name, h.OptionalString("filter"))
 	})
 }
 
@@ -196,7 +197,7 @@ const customPolicy = "Custom"
 
 func checkPolicyType(name string) error {
 	if name != "" && !strings.EqualFold(name, customPolicy) {
-		return refuse(remoting.NotSupported, "policyType %.20q is not supported: use %s", name, customPolicy)
+		return protocol.Refuse(remoting.NotSupported, "policyType %.20q is not supported: use %s", name, customPolicy)
 	}
 	return nil
 }
@@ -222,7 +223,7 @@ func (info *entryInfo) parse() (e acl.Entry, err error) {
 // setACL handles AUTH_CREATE_ACL and AUTH_UPDATE_ACL. An entry replaces the one with the same resource.
 func (b *Broker) setACL(r *remoting.Request, _ *remoting.Command) error {
 	var info aclInfo
-	if err := unmarshal(r.Body, &info); err != nil {
+	if err := protocol.Unmarshal(r.Body, &info); err != nil {
 		return err
 	}
 	entries := map[string]acl.Entry{}
@@ -233,10 +234,10 @@ func (b *Broker) setACL(r *remoting.Request, _ *remoting.Command) error {
 		for _, one := range policy.Entries {
 			e, err := one.parse()
 			if err != nil {
-				return refuse(remoting.InvalidParameter, "%v", err)
+				return protocol.Refuse(remoting.InvalidParameter, "%v", err)
 			}
 			if _, ok := entries[e.Resource]; ok {
-				return refuse(remoting.InvalidParameter, "resource %q has more than one entry", e.Resource)
+				return protocol.Refuse(remoting.InvalidParameter, "resource %q has more than one entry", e.Resource)
 			}
 			entries[e.Resource] = e
 		}
@@ -246,14 +247,14 @@ func (b *Broker) setACL(r *remoting.Request, _ *remoting.Command) error {
 
 // deleteACL handles AUTH_DELETE_ACL. Without a resource it deletes all entries of the user.
 func (b *Broker) deleteACL(r *remoting.Request, _ *remoting.Command) (err error) {
-	h := header{fields: r.Fields}
-	if err := checkPolicyType(h.optionalString("policyType")); err != nil {
+	h := protocol.Header{Fields: r.Fields}
+	if err := checkPolicyType(h.OptionalString("policyType")); err != nil {
 		return err
 	}
-	resource := h.optionalString("resource")
+	resource := h.OptionalString("resource")
 	if resource != "" {
 		if resource, err = acl.ParseResource(resource); err != nil {
-			return refuse(remoting.InvalidParameter, "%v", err)
+			return protocol.Refuse(remoting.InvalidParameter, "%v", err)
 		}
 	}
 	return b.changeEntries(r, nil, func(e acl.Entry) bool { return resource == "" || e.Resource == resource })
@@ -273,8 +274,8 @@ func (b *Broker) changeEntries(r *remoting.Request, add map[string]acl.Entry, re
 
 // getACLs handles AUTH_GET_ACL and AUTH_LIST_ACL.
 func (b *Broker) getACLs(r *remoting.Request, answer *remoting.Command) error {
-	h := header{fields: r.Fields}
-	subjects, resources := h.optionalString("subjectFilter"), h.optionalString("resourceFilter")
+	h := protocol.Header{Fields: r.Fields}
+	subjects, resources := h.OptionalString("subjectFilter"), h.OptionalString("resourceFilter")
 	return b.describeUsers(answer, r.Code == remoting.ListACLs, subjectOf(r), func(name string, u *acl.User) (any, bool) {
 		entries := []entryInfo{}
 		for _, e := range u.Entries {

@@ -1,0 +1,35 @@
+package protocol
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/warmlog/warmlog/broker/remoting"
+)
+
+// Refusal is an error with the code and the remark of its answer.
+type Refusal struct {
+	Code   int32
+	Remark string
+}
+
+func (r Refusal) Error() string { return r.Remark }
+
+// Refuse returns a Refusal with a formatted remark.
+func Refuse(code int32, format string, args ...any) error {
+	return Refusal{code, fmt.Sprintf(format, args...)}
+}
+
+// SetError turns an answer into an error, unless err is nil. An error that wraps no Refusal is a system error.
+func SetError(answer *remoting.Command, err error) {
+	if err == nil {
+		return
+	}
+	answer.Code = remoting.SystemError
+	answer.Remark = err.Error()
+	answer.Body = nil
+	var refusal Refusal
+	if errors.As(err, &refusal) {
+		answer.Code = refusal.Code
+	}
+}
