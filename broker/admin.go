@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/broker/internal/metadata"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/progress"
@@ -43,16 +44,16 @@ func (b *Broker) updateTopic(r *remoting.Request, _ *remoting.Command) error {
 	if topic.FilterType == "" {
 		topic.FilterType = "SINGLE_TAG"
 	}
-	old, exists := b.tables.topic(name)
+	old, exists := b.tables.Topic(name)
 	topic.Rest = old.Rest
 	if exists && old.Attributes == nil { // RocketMQ 4.9 has no attributes
 		old.Attributes = map[string]string{}
 	}
 	var err error
-	if topic.Attributes, err = changeAttributes(old.Attributes, h.OptionalString("attributes")); err != nil {
+	if topic.Attributes, err = metadata.ChangeAttributes(old.Attributes, h.OptionalString("attributes")); err != nil {
 		return err
 	}
-	if err := b.tables.setTopic(name, &topic); err != nil {
+	if err := b.tables.SetTopic(name, topic); err != nil {
 		return err
 	}
 	b.names.Wait(b.ctx)
@@ -61,7 +62,7 @@ func (b *Broker) updateTopic(r *remoting.Request, _ *remoting.Command) error {
 
 // systemTopics handles GET_SYSTEM_TOPIC_LIST_FROM_BROKER. The dashboard hides these topics.
 func (b *Broker) systemTopics(_ *remoting.Request, answer *remoting.Command) (err error) {
-	topics, _, _ := b.tables.snapshot()
+	topics := b.tables.Snapshot().Topics
 	list := []string{b.o.Cluster + protocol.ReplySuffix}
 	for name := range topics.Table {
 		if protocol.IsSystemTopic(name) {
@@ -75,7 +76,7 @@ func (b *Broker) systemTopics(_ *remoting.Request, answer *remoting.Command) (er
 // topicConfig handles GET_TOPIC_CONFIG.
 func (b *Broker) topicConfig(r *remoting.Request, answer *remoting.Command) error {
 	name, _ := r.Fields.Get("topic")
-	topic, ok := b.tables.topic(name)
+	topic, ok := b.tables.Topic(name)
 	if !ok {
 		return protocol.Refuse(remoting.TopicNotExist, "No topic in this broker. topic: %s", name)
 	}
@@ -94,7 +95,7 @@ func (b *Broker) deleteTopic(r *remoting.Request, _ *remoting.Command) error {
 	}
 	b.pops.topic(name).Lock()
 	defer b.pops.topic(name).Unlock()
-	_ = b.tables.setTopic(name, nil) // fails only if the table grows
+	b.tables.DeleteTopic(name)
 	b.progress().DeleteTopic(name)
 	if err := b.store.DeleteTopic(b.ctx, name); err != nil && !errors.Is(err, warmlog.ErrUnknownQueue) {
 		return err
@@ -124,16 +125,17 @@ func (b *Broker) updateGroup(r *remoting.Request, _ *remoting.Command) error {
 		return protocol.Refuse(remoting.InvalidParameter, "%d retry queues exceed the limit of %d",
 			g.RetryQueues, protocol.MaxQueues)
 	}
-	return b.tables.change(func() (bool, error) {
-		g.PopTopics = b.tables.groups.Table[body.GroupName].PopTopics // setMode changes them
-		return true, b.tables.setGroupLocked(body.GroupName, &g)
+	return b.tables.UpdateGroup(body.GroupName, func(stored *progress.Group, _ bool) bool {
+		g.PopTopics = stored.PopTopics // setMode changes them
+		*stored = g
+		return true
 	})
 }
 
 // groupConfig handles GET_SUBSCRIPTIONGROUP_CONFIG. It creates an unknown group, which RocketMQ's proxy relies on.
 func (b *Broker) groupConfig(r *remoting.Request, answer *remoting.Command) error {
 	name, _ := r.Fields.Get("group")
-	g, err := b.tables.group(name)
+	g, err := b.tables.EnsureGroup(name)
 	answer.Body = g.Encode(name)
 	return err
 }
@@ -148,7 +150,7 @@ func (b *Broker) deleteGroup(r *remoting.Request, _ *remoting.Command) error {
 		return protocol.Refuse(remoting.InvalidParameter, "field groupName has %d bytes, the limit is %d",
 			len(name), maxName)
 	}
-	_ = b.tables.setGroup(name, nil) // fails only if the table grows
+	b.tables.DeleteGroup(name)
 	defer b.share()
 	if clean, _ := r.Fields.Get("cleanOffset"); clean == "true" {
 		b.progress().DeleteGroup(name)
@@ -160,24 +162,24 @@ func (b *Broker) deleteGroup(r *remoting.Request, _ *remoting.Command) error {
 // RocketMQ's slaves copy the tables with the following requests.
 
 func (b *Broker) allTopics(_ *remoting.Request, answer *remoting.Command) error {
-	topics, _, _ := b.tables.snapshot()
+	topics := b.tables.Snapshot().Topics
 	answer.Body = topics.Encode()
 	return nil
 }
 
 func (b *Broker) allGroups(_ *remoting.Request, answer *remoting.Command) error {
-	_, groups, _ := b.tables.snapshot()
+	groups := b.tables.Snapshot().Groups
 	answer.Body = groups.Encode()
 	return nil
 }
 
 func (b *Broker) allOffsets(_ *remoting.Request, answer *remoting.Command) error {
-	answer.Body = b.tables.consumers.Offsets().Encode()
+	answer.Body = b.progress().Offsets().Encode()
 	return nil
 }
 
 func (b *Broker) allDelays(_ *remoting.Request, answer *remoting.Command) error {
-	_, _, delays := b.tables.snapshot()
+	delays := b.tables.Snapshot().Delays
 	answer.Body = delays.Encode()
 	return nil
 }

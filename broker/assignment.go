@@ -39,18 +39,14 @@ func (b *Broker) setMode(r *remoting.Request, _ *remoting.Command) error {
 	if _, err := b.popGroup(popTarget{group: m.Group, topic: m.Topic}); err != nil {
 		return err
 	}
-	err := b.tables.change(func() (bool, error) {
-		g, ok := b.tables.groups.Table[m.Group]
-		if !ok {
-			g = progress.NewGroup()
-		}
+	err := b.tables.UpdateGroup(m.Group, func(g *progress.Group, _ bool) bool {
 		topics := map[string]int32{}
 		maps.Copy(topics, g.PopTopics)
 		if topics[m.Topic] = m.Share; m.Mode == modePull {
 			delete(topics, m.Topic)
 		}
 		g.PopTopics = topics
-		return true, b.tables.setGroupLocked(m.Group, &g)
+		return true
 	})
 	if err == nil {
 		b.clients.notifyMembers(m.Group)
@@ -60,7 +56,7 @@ func (b *Broker) setMode(r *remoting.Request, _ *remoting.Command) error {
 
 // allModes handles GET_ALL_MESSAGE_REQUEST_MODE. The answer has the groups that pop, by topic.
 func (b *Broker) allModes(_ *remoting.Request, answer *remoting.Command) (err error) {
-	_, groups, _ := b.tables.snapshot()
+	groups := b.tables.Snapshot().Groups
 	modes := map[string]map[string]requestMode{}
 	for name, g := range groups.Table {
 		for topic, share := range g.PopTopics {
@@ -82,7 +78,7 @@ func (b *Broker) queryAssignment(r *remoting.Request, answer *remoting.Command) 
 		return err
 	}
 	members, circle := b.memberIDs(q.ConsumerGroup), q.StrategyName == "AVG_BY_CIRCLE"
-	_, groups, _ := b.tables.snapshot()
+	groups := b.tables.Snapshot().Groups
 	share, pops := groups.Table[q.ConsumerGroup].PopTopics[q.Topic]
 	switch {
 	case !protocol.ValidTopic(q.Topic):
@@ -134,7 +130,7 @@ func queueOwner(i, queues, members int, inTurn bool) int {
 // only the queue -1, which stands for all.
 func (b *Broker) clusterQueues(name string, merged bool) (queues []queueKey) {
 	counts := b.names.ReadQueues(b.ctx, name)
-	if topic, ok := b.tables.topic(name); ok && len(b.o.NameServers) == 0 {
+	if topic, ok := b.tables.Topic(name); ok && len(b.o.NameServers) == 0 {
 		counts = map[string]int32{b.o.Name: topic.ReadQueues}
 	}
 	for _, broker := range slices.Sorted(maps.Keys(counts)) {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/broker/internal/metadata"
 	"github.com/warmlog/warmlog/broker/nameservice"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/broker/routing"
@@ -29,7 +30,8 @@ type Broker struct {
 
 	store   *warmlog.Store
 	node    *replication.Node
-	tables  *tables
+	tables  *metadata.Tables
+	offsets offsets
 	clients clients
 	locks   locks
 	pops    pops
@@ -82,6 +84,17 @@ func Open(ctx context.Context, o Options) (_ *Broker, err error) {
 	b.counts, b.reading = newCounts(), make(chan struct{}, maxReading)
 	b.clients.maxBytes, b.locks.max = o.MaxTable, o.MaxTable/lockBytes
 	b.producers.maxBytes = o.MaxTable
+	b.offsets.maxBytes = o.MaxTable
+	b.tables = metadata.New(metadata.Options{
+		Dir:           o.Dir,
+		MaxBytes:      o.MaxTable,
+		Cluster:       o.Cluster,
+		BrokerName:    o.Name,
+		DefaultQueues: o.DefaultQueues,
+		DelayLevels:   int32(len(o.DelayLevels)),
+		Changed:       b.topicsChanged,
+		OwnsDelays:    b.ownsDelays,
+	})
 	b.ctx, b.stop = context.WithCancel(context.Background())
 	defer func() {
 		if err != nil {
@@ -91,13 +104,12 @@ func Open(ctx context.Context, o Options) (_ *Broker, err error) {
 	if err := b.listen(); err != nil {
 		return b, err
 	}
-	if b.tables, err = loadTables(&o); err != nil {
+	if err := b.loadTables(); err != nil {
 		return b, err
 	}
 	if err := errors.Join(b.refuseStore(), b.checkProtection()); err != nil {
 		return b, err
 	}
-	b.tables.changed = b.topicsChanged
 	o.Store.Role, o.Store.StoreHost, o.Store.Logger = getmessage.Slave, b.host, o.Logger
 	if o.Store.Retention.Readers == nil {
 		o.Store.Retention.Readers = b.readers
@@ -111,7 +123,7 @@ func Open(ctx context.Context, o Options) (_ *Broker, err error) {
 	if err = b.replicate(); err != nil {
 		return b, err
 	}
-	o.Schedule.Levels = schedule.Levels{Delays: o.DelayLevels, Load: b.tables.delayed, Save: b.tables.setDelayed}
+	o.Schedule.Levels = schedule.Levels{Delays: o.DelayLevels, Load: b.tables.Delayed, Save: b.tables.SetDelayed}
 	o.Schedule.Logger = o.Logger
 	if b.scheduler, err = schedule.Open(b.store, o.Schedule); err != nil {
 		return b, err
@@ -201,7 +213,8 @@ func (b *Broker) keep(ctx context.Context) {
 		case now := <-share.C:
 			b.expireRefusals(now)
 			b.shareLocks()
-			if n := b.tables.progressChanges() + b.clients.changes.Load(); n != changes && b.sharesOften() {
+			n := b.offsets.consumers.Changes() + b.tables.Snapshot().Delays.Version.Counter + b.clients.changes.Load()
+			if n != changes && b.sharesOften() {
 				changes = n
 				b.documentsChanged()
 			}
@@ -218,9 +231,25 @@ func (b *Broker) keep(ctx context.Context) {
 	}
 }
 
+// loadTables reads the progress of consumers, the topics and the groups.
+func (b *Broker) loadTables() error {
+	offsets, err := b.offsets.load(b.o.Dir)
+	if err != nil {
+		return err
+	}
+	if err := b.tables.Load(); err != nil {
+		return err
+	}
+	b.tables.RestoreGroups(offsets)
+	return nil
+}
+
+// saveTables writes the progress of consumers, the topics and the groups to their files.
+func (b *Broker) saveTables() error { return errors.Join(b.offsets.save(), b.tables.Save()) }
+
 // save saves the tables. After an error, keep retries.
 func (b *Broker) save() {
-	err := errors.Join(b.tables.save(), b.saveUsers())
+	err := errors.Join(b.saveTables(), b.saveUsers())
 	if failed := b.unsaved.Swap(err != nil); err != nil && !failed {
 		b.o.Logger.Error("saving topics, groups and progress fails; retrying", "error", err)
 	} else if err == nil && failed {
@@ -271,9 +300,10 @@ func (b *Broker) Close() error {
 		errs = append(errs, b.store.Close())
 	}
 	b.work.Wait() // the closed store has ended all waits
-	if b.tables != nil && b.store != nil {
-		errs = append(errs, b.tables.save(), b.saveUsers())
+	if b.store != nil {
+		errs = append(errs, b.saveTables(), b.saveUsers())
 	}
+	b.tables.Close()
 	return errors.Join(errs...)
 }
 

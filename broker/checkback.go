@@ -160,7 +160,7 @@ func (b *Broker) checkRequest(half *message.View, checks int) *remoting.Command 
 func (b *Broker) abandonHalf(ctx context.Context, half *message.View) error {
 	b.o.Logger.Warn("no producer has reported the result of a transaction; its message moves to "+protocol.AbandonedTopic,
 		"group", string(half.Property(propProducerGroup)), "offset", half.PhysicalOffset())
-	_, _ = b.tables.makeTopic(protocol.AbandonedTopic, 1) // a full table must not keep transactions open
+	_, _ = b.tables.EnsureTopic(protocol.AbandonedTopic, 1) // a full table must not keep transactions open
 	m := journal.MessageOf(half)
 	m.Topic = protocol.AbandonedTopic
 	err := b.completeHalf(ctx, half, m)

@@ -120,7 +120,7 @@ func (b *Broker) heartbeat(r *remoting.Request, answer *remoting.Command) error 
 		if b.ctx.Err() != nil { // each new group saves the tables, and Close waits for this handler
 			return true
 		}
-		_, err := b.retryTopic(c.GroupName)
+		_, err := b.tables.EnsureRetryTopic(c.GroupName)
 		return err != nil || len(c.ConsumeType)+len(c.MessageModel)+len(c.ConsumeFromWhere) > memberBytes
 	})
 	if r.Language == remoting.Go && b.node.IsMaster() {
@@ -336,7 +336,7 @@ const consumerListWait = 4 * time.Second
 // heartbeat. The list would not contain the client, which would give up its queues. If it gets no answer in time, it
 // keeps them.
 func (b *Broker) awaitsHeartbeat(c *remoting.Conn, group string) bool {
-	if time.Since(b.began) >= heartbeatPeriod || !b.tables.hadGroup(group) || len(b.slaveMembers(group)) > 0 {
+	if time.Since(b.began) >= heartbeatPeriod || !b.tables.IsInitialGroup(group) || len(b.slaveMembers(group)) > 0 {
 		return false
 	}
 	b.clients.mu.Lock()

@@ -315,7 +315,8 @@ func (c *counts) figures() map[string]string {
 func (b *Broker) pruneCounts() {
 	b.counts.mu.Lock() // before the snapshot, which must have the topics of all flows
 	defer b.counts.mu.Unlock()
-	topics, groups, _ := b.tables.snapshot()
+	tables := b.tables.Snapshot()
+	topics, groups := tables.Topics, tables.Groups
 	deleted := func(k flowKey, _ *flow) bool {
 		_, topic := topics.Table[k.topic]
 		_, group := groups.Table[k.group]

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/warmlog/warmlog/broker/internal/metadata"
 	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -12,16 +13,17 @@ import (
 // Documents with tables of a broker. All brokers with the same name send their topics, groups and progress, and merge those
 // of the others: see [progress.Configs] and [progress.Consumers]. The progress of delayed messages is the leader's.
 const (
-	docTopics  = "topics"
-	docGroups  = "groups"
-	docDelays  = "delays"
+	docTopics  = metadata.TopicsTable
+	docGroups  = metadata.GroupsTable
+	docDelays  = metadata.DelaysTable
 	docOffsets = "offsets/" // the name of the broker's node follows
 )
 
 // offerTables lets the other brokers have topics and groups. The version of the documents is the time of the last change, so
 // that a starting master whose tables are older, or were lost, has the newer ones before it accepts messages.
 func (b *Broker) offerTables() {
-	topics, groups, _ := b.tables.snapshot()
+	tables := b.tables.Snapshot()
+	topics, groups := tables.Topics, tables.Groups
 	version := func(v progress.DataVersion) int64 { return max(1, v.Timestamp*int64(time.Millisecond)) }
 	b.node.SetDocument(replication.Document{Name: docTopics, Version: version(topics.Version), Data: topics.Encode()})
 	b.node.SetDocument(replication.Document{Name: docGroups, Version: version(groups.Version), Data: groups.Encode()})
@@ -33,14 +35,14 @@ func (b *Broker) documentsChanged() {
 	defer b.sending.Unlock()
 	b.node.SetDocument(replication.Document{Name: docMembers + nodeName(b.o.ID), Data: b.clients.encodeMembers()})
 	b.node.SetDocument(replication.Document{Name: docOffsets + nodeName(b.o.ID), Data: b.progress().Offsets().Encode()})
-	unsent := b.tables.unsent.Swap(false) // before the snapshot: a later change sets it again
-	topics, groups, delays := b.tables.snapshot()
+	unsent := b.tables.TakeUnsent() // before the snapshot: a later change sets it again
+	tables := b.tables.Snapshot()
 	if unsent {
-		b.node.SetDocument(replication.Document{Name: docTopics, Data: topics.Encode()})
-		b.node.SetDocument(replication.Document{Name: docGroups, Data: groups.Encode()})
+		b.node.SetDocument(replication.Document{Name: docTopics, Data: tables.Topics.Encode()})
+		b.node.SetDocument(replication.Document{Name: docGroups, Data: tables.Groups.Encode()})
 	}
 	if b.node.IsMaster() {
-		b.node.SetDocument(replication.Document{Name: docDelays, Data: delays.Encode()})
+		b.node.SetDocument(replication.Document{Name: docDelays, Data: tables.Delays.Encode()})
 	}
 }
 
@@ -104,49 +106,16 @@ func (b *Broker) received(d replication.Document) {
 
 // receiveTable takes over what is newer in a table of another broker. The tables of a RocketMQ master have no stamps.
 func (b *Broker) receiveTable(d replication.Document, fromRocketMQ bool) error {
-	changed, newer := false, false
-	switch t := b.tables; d.Name {
-	case docTopics:
-		topics, err := progress.ParseTopics(d.Name, d.Data)
-		if err != nil {
-			return err
-		}
-		t.mu.Lock()
-		defer t.mu.Unlock()
-		if changed, newer = receive(&t.topics.Configs, topics.Configs, fromRocketMQ); changed {
-			t.addSystemTopicsLocked()
-		}
-	case docGroups:
-		groups, err := progress.ParseGroups(d.Name, d.Data)
-		if err != nil {
-			return err
-		}
-		t.mu.Lock()
-		defer t.mu.Unlock()
-		changed, newer = receive(&t.groups.Configs, groups.Configs, fromRocketMQ)
-	case docDelays:
-		delays, err := progress.ParseDelayOffsets(d.Name, d.Data)
-		if err != nil || b.node.IsMaster() || b.promoting.Load() {
-			return err
-		}
-		t.mu.Lock()
-		defer t.mu.Unlock()
-		t.delays = *delays
-	}
-	if changed {
+	merged, err := b.tables.Merge(d.Name, d.Data, fromRocketMQ)
+	if merged.Changed {
 		b.work.Go(b.saveTopics) // the caller receives the log, and must not wait for the disk
 		b.names.Update()
 	}
-	if newer {
-		b.tables.unsent.Store(true)
+	if merged.Newer {
 		b.share()
 	}
-	return nil
+	return err
 }
 
-func receive[V any](own *progress.Configs[V], from progress.Configs[V], fromRocketMQ bool) (changed, newer bool) {
-	if fromRocketMQ {
-		return own.Follow(from), false
-	}
-	return own.Merge(from)
-}
+// ownsDelays reports whether this broker delivers the delayed messages, or is about to.
+func (b *Broker) ownsDelays() bool { return b.node.IsMaster() || b.promoting.Load() }

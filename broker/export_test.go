@@ -14,10 +14,10 @@ func (o *Options) DisablePeriodicSaves() { o.saveInterval = 24 * time.Hour }
 
 // HasTablesOf reports whether the broker has all changes of topics and groups that another one has.
 func (b *Broker) HasTablesOf(other *Broker) bool {
-	topics, groups, _ := b.tables.snapshot()
-	theirTopics, theirGroups, _ := other.tables.snapshot()
-	lacksTopics, _ := topics.Merge(theirTopics.Configs)
-	lacksGroups, _ := groups.Merge(theirGroups.Configs)
+	own := b.tables.Snapshot()
+	theirs := other.tables.Snapshot()
+	lacksTopics, _ := own.Topics.Merge(theirs.Topics.Configs)
+	lacksGroups, _ := own.Groups.Merge(theirs.Groups.Configs)
 	return !lacksTopics && !lacksGroups
 }
 
@@ -46,6 +46,6 @@ func (b *Broker) Closing() bool { return b.ctx.Err() != nil }
 
 // TopicCount returns the number of topics.
 func (b *Broker) TopicCount() int {
-	topics, _, _ := b.tables.snapshot()
+	topics := b.tables.Snapshot().Topics
 	return len(topics.Table)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/warmlog/warmlog/broker/sql92"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/progress"
 )
 
 // maxSubscription limits the tags or conditions that each message is compared with.
@@ -126,15 +127,16 @@ func (b *Broker) markSQLGroups(beat *heartbeatData) {
 		if b.ctx.Err() != nil || !slices.ContainsFunc(c.SubscriptionDataSet, func(s subscription) bool { return s.ExpressionType == protocol.BySQL }) {
 			continue
 		}
-		_ = b.tables.change(func() (bool, error) { // if the table is full, the next heartbeat retries
-			g, ok := b.tables.groups.Table[c.GroupName]
-			if !ok || g.Attributes[attributeFilter] != "" {
-				return false, nil
+		// If the table is full, the next heartbeat retries.
+		_ = b.tables.UpdateGroup(c.GroupName, func(g *progress.Group, exists bool) bool {
+			if !exists || g.Attributes[attributeFilter] != "" {
+				return false
 			}
 			marked := map[string]string{}
 			maps.Copy(marked, g.Attributes)
-			g.Attributes, marked[attributeFilter] = marked, protocol.BySQL
-			return true, b.tables.setGroupLocked(c.GroupName, &g)
+			marked[attributeFilter] = protocol.BySQL
+			g.Attributes = marked
+			return true
 		})
 	}
 }

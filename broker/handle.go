@@ -145,7 +145,7 @@ func (b *Broker) reply(r *remoting.Request, h handler) {
 		err = h.handle(b, r, answer)
 	}
 	if err == nil && h.mode&saves != 0 {
-		err = b.tables.save()
+		err = b.saveTables()
 	}
 	protocol.SetError(answer, err)
 	_ = r.Ticket().Answer(answer) // fails if the client has left

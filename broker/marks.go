@@ -43,11 +43,11 @@ func (b *Broker) importMarks(ctx context.Context) error {
 	case errors.Is(err, warmlog.ErrCorrupt): // reported below
 	case err != nil || last.Property(journal.PropSource) != nil:
 		return err
-	case b.tables.consumers.IsReset(protocol.HalfTopic, transactionGroup, 0):
+	case b.progress().IsReset(protocol.HalfTopic, transactionGroup, 0):
 		// The progress is from publishTransactions. A fail-over or power cut may have lost the commits that it counts.
 	default:
 		// The progress saves reading old marks. It can be ahead of the log, so it does not count for later half messages.
-		progress, _ := b.tables.consumers.Offset(protocol.HalfTopic, transactionGroup, 0)
+		progress, _ := b.progress().Offset(protocol.HalfTopic, transactionGroup, 0)
 		limit, _ := b.queueOffset(protocol.HalfTopic, 0, last.PhysicalOffset())
 		below = min(progress, limit)
 	}

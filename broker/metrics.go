@@ -32,7 +32,7 @@ var (
 
 // Lags returns the lag of each group in each queue for which it has committed an offset.
 func (b *Broker) Lags(ctx context.Context) ([]progress.Lag, error) {
-	lags := b.tables.consumers.Lags(func(topic string, queue int32) (int64, bool) {
+	lags := b.progress().Lags(func(topic string, queue int32) (int64, bool) {
 		if ctx.Err() != nil {
 			return 0, false
 		}
@@ -49,7 +49,8 @@ func (b *Broker) Describe(chan<- *prometheus.Desc) {}
 func (b *Broker) Collect(to chan<- prometheus.Metric) {
 	s := &scrape{descs: map[string]*prometheus.Desc{}, node: prometheus.Labels{"cluster": b.o.Cluster, "node_type": "broker", "node_id": b.o.Name}, to: to}
 	st := b.store.Stats()
-	topics, groups, _ := b.tables.snapshot()
+	tables := b.tables.Snapshot()
+	topics, groups := tables.Topics, tables.Groups
 	s.gauge("topic_number", "Topics.", int64(len(topics.Table)))
 	s.gauge("consumer_group_number", "Consumer groups.", int64(len(groups.Table)))
 	s.gauge("storage_size", "Bytes of the log.", st.Written-st.Min)

@@ -89,7 +89,7 @@ func (b *Broker) resetOffset(r *remoting.Request, answer *remoting.Command) erro
 	if h.Err != nil {
 		return h.Err
 	}
-	topic, ok := b.tables.topic(name)
+	topic, ok := b.tables.Topic(name)
 	if !ok {
 		return protocol.Refuse(remoting.TopicNotExist, "topic[%s] not exist", name)
 	}
@@ -128,9 +128,9 @@ const scheduleGroup = "SCHEDULE_CONSUMER"
 // without progress counts if it would begin with the first message.
 func (b *Broker) readers(topic string, queue int32) iter.Seq2[string, int64] {
 	if topic == message.ScheduleTopic {
-		return maps.All(map[string]int64{scheduleGroup: b.tables.delayed(queue + 1)})
+		return maps.All(map[string]int64{scheduleGroup: b.tables.Delayed(queue + 1)})
 	}
-	groups := b.tables.consumers.Groups(topic, queue)
+	groups := b.offsets.consumers.Groups(topic, queue)
 	young := sync.OnceValue(func() bool { young, err := b.young(topic, queue, true); return young && err == nil })
 	for group, from := range b.clients.groupsReading(topic) {
 		if _, begun := groups[group]; !begun && (from == "CONSUME_FROM_FIRST_OFFSET" || young()) {

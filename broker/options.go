@@ -94,7 +94,6 @@ type Options struct {
 }
 
 const (
-	defaultQueues = 8
 	saveInterval  = 5 * time.Second
 	shareInterval = 500 * time.Millisecond // see Broker.sharesOften
 )

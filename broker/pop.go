@@ -83,7 +83,7 @@ func (b *Broker) parsePop(r *remoting.Request, h *protocol.Header) (p *popReques
 	if p.leases, err = b.popGroup(p.popTarget); err != nil {
 		return nil, err
 	}
-	if _, err := b.tables.group(p.group); err != nil {
+	if _, err := b.tables.EnsureGroup(p.group); err != nil {
 		return nil, err
 	}
 	return p, b.awaitProgress()
@@ -99,7 +99,7 @@ func (b *Broker) popGroup(t popTarget) (*group.Group, error) {
 	if err := b.requireMaster(); err != nil {
 		return nil, err
 	}
-	switch _, exists := b.tables.topic(t.topic); {
+	switch _, exists := b.tables.Topic(t.topic); {
 	case !exists:
 		return nil, protocol.Refuse(remoting.TopicNotExist, "topic %s does not exist", t.topic)
 	case protocol.IsInternalTopic(t.topic):
@@ -114,7 +114,8 @@ func (b *Broker) popGroup(t popTarget) (*group.Group, error) {
 // backlog in one does not starve the others. Start is the first offset that was not popped. The caller holds the lock of
 // the topic while it uses that offset.
 func (p *popRequest) requests() ([]group.Request, error) {
-	topics, groups, _ := p.b.tables.snapshot()
+	tables := p.b.tables.Snapshot()
+	topics, groups := tables.Topics, tables.Groups
 	topic, hasTopic := topics.Table[p.topic]
 	settings, hasGroup := groups.Table[p.group]
 	switch {
@@ -245,7 +246,7 @@ func (p *popRequest) take(req group.Request, to *popped) error {
 		defer batch.Release()
 		err := p.leases.TakeFrom(b.ctx, req, &batch)
 		if batch.DeadLetters > 0 {
-			_, _ = b.deadTopic(p.group) // if the table is full, the next start restores the topic from the log
+			_, _ = b.tables.EnsureDeadTopic(p.group) // if the table is full, the next start restores the topic from the log
 			for range batch.DeadLetters {
 				b.counts.addDead(flowKey{topic: p.topic, group: p.group})
 			}

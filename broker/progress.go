@@ -2,15 +2,65 @@ package broker
 
 import (
 	"errors"
+	"io/fs"
 	"math"
+	"path/filepath"
+	"sync"
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/broker/internal/metadata"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
 )
+
+// offsets contains the progress of consumer groups, and its file.
+type offsets struct {
+	consumers *progress.Consumers
+	maxBytes  int
+
+	saving sync.Mutex // held while the file is written; taken before mu
+	file   *progress.File
+
+	mu    sync.Mutex
+	bytes int // approximate size of the file; guarded by mu
+}
+
+// load reads config/consumerOffset.json. It returns nil if the file does not exist.
+func (o *offsets) load(dir string) (*progress.Offsets, error) {
+	path := filepath.Join(dir, "config", "consumerOffset.json")
+	loaded, origin, err := progress.LoadOffsets(path)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	o.file = progress.NewFile(path, origin)
+	o.consumers = progress.NewConsumers(loaded)
+	o.bytes = len(o.consumers.Offsets().Encode())
+	return loaded, nil
+}
+
+func (o *offsets) save() error {
+	o.saving.Lock()
+	defer o.saving.Unlock()
+	text := o.consumers.Offsets().Encode()
+	o.mu.Lock()
+	o.bytes = len(text)
+	o.mu.Unlock()
+	return o.file.Save(text)
+}
+
+// reserve adds to the size of the table, unless it would exceed the limit.
+func (o *offsets) reserve(bytes int) error {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.bytes+bytes > o.maxBytes {
+		return metadata.TableFull("offsets", o.bytes, o.maxBytes)
+	}
+	o.bytes += bytes
+	return nil
+}
 
 // progress returns the progress of consumer groups. If consumers see a new epoch of the log, progress for messages that
 // are lost is reduced first.
@@ -18,7 +68,7 @@ func (b *Broker) progress() *progress.Consumers {
 	if epoch := b.node.Epoch(); epoch != b.epoch.Load() {
 		b.setEpoch(epoch)
 	}
-	return b.tables.consumers
+	return b.offsets.consumers
 }
 
 func (b *Broker) setEpoch(epoch int64) {
@@ -29,7 +79,7 @@ func (b *Broker) setEpoch(epoch int64) {
 	b.epochMu.Lock()
 	defer b.epochMu.Unlock()
 	if b.epoch.Load() != epoch && b.store.Dispatch(b.ctx) == nil { // the ends of queues are known
-		b.tables.consumers.SetEpoch(epoch, b.epochEnd)
+		b.offsets.consumers.SetEpoch(epoch, b.epochEnd)
 		b.epoch.Store(epoch)
 	}
 }
@@ -163,7 +213,7 @@ const positionBytes = 64
 // checkProgress returns an error if a group cannot have progress on a queue: the queue or the group does not exist, or
 // the table is full.
 func (b *Broker) checkProgress(topic, group string, queue int32) error {
-	config, ok := b.tables.topic(topic)
+	config, ok := b.tables.Topic(topic)
 	if !ok {
 		return protocol.Refuse(remoting.TopicNotExist, "topic %s does not exist", topic)
 	}
@@ -171,13 +221,11 @@ func (b *Broker) checkProgress(topic, group string, queue int32) error {
 		return protocol.Refuse(remoting.InvalidParameter, "topic %s has no queue %d, but %d queues",
 			topic, queue, queues)
 	}
-	if !b.tables.hasGroup(group) {
+	if _, exists := b.tables.Group(group); !exists {
 		return protocol.Refuse(remoting.SubscriptionGroupNotExist, "group %s does not exist", group)
 	}
-	if _, exists := b.tables.consumers.Offset(topic, group, queue); exists {
+	if _, exists := b.offsets.consumers.Offset(topic, group, queue); exists {
 		return nil
 	}
-	b.tables.mu.Lock()
-	defer b.tables.mu.Unlock()
-	return b.tables.growLocked(docOffsets, 2*(len(topic)+len(group))+positionBytes)
+	return b.offsets.reserve(2*(len(topic)+len(group)) + positionBytes)
 }

@@ -39,7 +39,7 @@ func (b *Broker) config(_ *remoting.Request, answer *remoting.Command) error {
 	if b.o.Store.Durability == warmlog.Flushed {
 		flush = "SYNC_FLUSH"
 	}
-	template, _ := b.tables.topic(protocol.TemplateTopic)
+	template, _ := b.tables.Topic(protocol.TemplateTopic)
 	for _, setting := range [][2]any{
 		{"brokerClusterName", b.o.Cluster}, {"brokerName", b.o.Name}, {"brokerId", b.brokerID()}, {"brokerRole", role},
 		{"brokerIP1", b.host.Addr()}, {"listenPort", b.host.Port()}, {"namesrvAddr", strings.Join(b.o.NameServers, ";")},

@@ -91,11 +91,11 @@ func (b *Broker) parsePull(r *remoting.Request) (*pullRequest, error) {
 	if self := b.routingSelf(); self.Slave && !self.SlaveRead {
 		return nil, protocol.Refuse(remoting.SystemBusy, "this broker is a slave, and reading from slaves is disabled")
 	}
-	group, err := b.tables.group(p.req.Group)
+	group, err := b.tables.EnsureGroup(p.req.Group)
 	if err != nil {
 		return nil, err
 	}
-	topic, exists := b.tables.topic(p.req.Topic)
+	topic, exists := b.tables.Topic(p.req.Topic)
 	switch {
 	case !group.ConsumeEnable:
 		return nil, protocol.Refuse(remoting.NoPermission, "consuming is disabled for group %s", p.req.Group)

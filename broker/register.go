@@ -39,12 +39,12 @@ func (b *Broker) brokerID() int64 {
 // roleChanged registers the broker in its present role at once.
 func (b *Broker) roleChanged() {
 	queues := slices.DeleteFunc(b.store.Queues(), func(q consumequeue.Named) bool { return q.Topic == warmlog.JournalTopic })
-	if restored := b.tables.restoreTopics(queues); len(restored) > 0 {
+	if restored := b.tables.RestoreTopics(queues); len(restored) > 0 {
 		b.o.Logger.Warn("restored topics that have messages, but no configuration", "topics", restored)
 	}
 	if b.node.IsMaster() && b.store.Role() == getmessage.Master { // it accepts messages
 		b.node.SetDocument(replication.Document{Name: docLeader, Version: b.node.Epoch(), Data: strconv.AppendInt(nil, b.o.ID, 10)})
-		b.tables.unsent.Store(true)
+		b.tables.MarkUnsent()
 		b.share()
 	}
 	b.names.Update()
@@ -61,7 +61,7 @@ func (b *Broker) registration() *nameservice.Registration {
 	if at := b.node.Address(); at != nil {
 		r.HA = reachable(at)
 	}
-	topics, _, _ := b.tables.snapshot()
+	topics := b.tables.Snapshot().Topics
 	r.Version = topics.Version
 	r.Version.StateVersion = b.node.Epoch() // a master of an older epoch does not replace this one
 	if r.ID == routing.MasterID {
@@ -78,7 +78,7 @@ func (b *Broker) topicsChanged() {
 }
 
 func (b *Broker) saveTopics() {
-	if err := b.tables.saveNew(); err != nil {
+	if err := b.tables.SaveConfigs(); err != nil {
 		b.o.Logger.Error("topics and groups are not saved", "error", err)
 	}
 }

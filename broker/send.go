@@ -160,7 +160,7 @@ func (b *Broker) prepare(m *message.Message, s *sendRequest) (err error) {
 	}
 	name, retry := protocol.RetryGroup(m.Topic)
 	if retry {
-		group, err := b.tables.group(name)
+		group, err := b.tables.EnsureGroup(name)
 		if err != nil {
 			return err
 		}
@@ -170,7 +170,7 @@ func (b *Broker) prepare(m *message.Message, s *sendRequest) (err error) {
 		}
 		// Consumers that consume in order retry locally. They send back only messages that they give up.
 		if int64(m.ReconsumeTimes) > limit || b.locks.consumesInOrder(name) {
-			if m.Topic, err = b.deadTopic(name); err != nil {
+			if m.Topic, err = b.tables.EnsureDeadTopic(name); err != nil {
 				return err
 			}
 			s.dead = flowKey{topic: protocol.Property(m.Properties, protocol.PropRetryTopic), group: name}
@@ -198,20 +198,20 @@ func (b *Broker) prepare(m *message.Message, s *sendRequest) (err error) {
 // topicFor returns the topic of a message. If the topic does not exist, it is created when the template allows that.
 func (b *Broker) topicFor(s *sendRequest) (progress.Topic, error) {
 	// Messages are accepted even without write permission, because producers learn of a change only later.
-	if topic, ok := b.tables.topic(s.topic); ok {
+	if topic, ok := b.tables.Topic(s.topic); ok {
 		return topic, nil
 	}
 	if group, ok := protocol.RetryGroup(s.topic); ok {
-		name, err := b.retryTopic(group)
-		topic, _ := b.tables.topic(name)
+		name, err := b.tables.EnsureRetryTopic(group)
+		topic, _ := b.tables.Topic(name)
 		return topic, err
 	}
-	template, ok := b.tables.topic(s.template)
+	template, ok := b.tables.Topic(s.template)
 	if !ok || template.Perm&protocol.PermInherit == 0 || b.o.NoAutoTopics {
 		return template, protocol.Refuse(remoting.TopicNotExist, "topic %s does not exist", s.topic)
 	}
 	s.newTopic = true
-	return b.tables.makeTopic(s.topic, min(s.queues, template.WriteQueues))
+	return b.tables.EnsureTopic(s.topic, min(s.queues, template.WriteQueues))
 }
 
 // sendAnswer returns the answer to a send. It has the queue of the request, even if the message was redirected.

@@ -27,7 +27,7 @@ func (b *Broker) sendBack(r *remoting.Request, _ *remoting.Command) error {
 	if err := b.requireMaster(); err != nil {
 		return err
 	}
-	g, err := b.tables.group(group)
+	g, err := b.tables.EnsureGroup(group)
 	if err != nil || g.RetryQueues <= 0 {
 		return err
 	}
@@ -57,14 +57,14 @@ func (b *Broker) sendBack(r *remoting.Request, _ *remoting.Command) error {
 	times := v.ReconsumeTimes()
 	m.Properties = protocol.WithoutProperties(m.Properties, message.PropDelay)
 	if int64(times) >= limit || level < 0 {
-		m.Topic, err = b.deadTopic(group)
+		m.Topic, err = b.tables.EnsureDeadTopic(group)
 		m.QueueID = 0
 	} else {
 		if level == 0 {
 			level = 3 + times
 		}
-		m.Topic, err = b.retryTopic(group)
-		topic, _ := b.tables.topic(m.Topic) // it may have fewer queues than the group's current RetryQueues
+		m.Topic, err = b.tables.EnsureRetryTopic(group)
+		topic, _ := b.tables.Topic(m.Topic) // it may have fewer queues than the group's current RetryQueues
 		m.QueueID = rand.Int32N(max(topic.ReadQueues, 1))
 		m.Properties = append(m.Properties, message.Property{Name: message.PropDelay, Value: strconv.Itoa(int(level))})
 	}

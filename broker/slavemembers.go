@@ -15,7 +15,7 @@ const heartbeatPeriod = 35 * time.Second
 
 // lacksHeartbeats reports whether this broker has just started, and a group had members before.
 func (b *Broker) lacksHeartbeats(group string) bool {
-	return time.Since(b.began) < heartbeatPeriod && (b.tables.hadGroup(group) || len(b.slaveMembers(group)) > 0)
+	return time.Since(b.began) < heartbeatPeriod && (b.tables.IsInitialGroup(group) || len(b.slaveMembers(group)) > 0)
 }
 
 // encodeMembers returns the client ids of each group.

@@ -72,7 +72,7 @@ func (b *Broker) runtimeInfo(_ *remoting.Request, answer *remoting.Command) erro
 	}
 	for i := range b.o.DelayLevels { // delivered offset, maximal offset
 		if end, ok := b.end(message.ScheduleTopic, int32(i)); ok && end > 0 {
-			table[fmt.Sprint("scheduleMessageOffset_", i+1)] = fmt.Sprintf("%d,%d", b.tables.delayed(int32(i+1)), end)
+			table[fmt.Sprint("scheduleMessageOffset_", i+1)] = fmt.Sprintf("%d,%d", b.tables.Delayed(int32(i+1)), end)
 		}
 	}
 	var err error
@@ -156,7 +156,7 @@ func (b *Broker) writeQueues(w *fastjson.Writer, topic string, from, to int32, v
 // topicStats handles GET_TOPIC_STATS_INFO. The answer has the bounds of each queue of a topic.
 func (b *Broker) topicStats(r *remoting.Request, answer *remoting.Command) error {
 	name, _ := r.Fields.Get("topic")
-	topic, ok := b.tables.topic(name)
+	topic, ok := b.tables.Topic(name)
 	if !ok {
 		return protocol.Refuse(remoting.TopicNotExist, "topic[%s] not exist", name)
 	}
@@ -195,7 +195,7 @@ func (b *Broker) consumeStats(r *remoting.Request, answer *remoting.Command) err
 	topics := strings.FieldsFunc(h.OptionalString("topicList"), func(c rune) bool { return c == ';' })
 	if len(topics) == 0 {
 		if topics = []string{topic}; topic == "" {
-			topics = b.tables.consumers.Topics(group)
+			topics = b.progress().Topics(group)
 		}
 		topics = slices.DeleteFunc(topics, func(topic string) bool { return b.clients.ignores(group, topic) })
 	}
@@ -212,13 +212,13 @@ func (b *Broker) consumeStats(r *remoting.Request, answer *remoting.Command) err
 // writeProgress writes the progress of a group in a topic. It returns the number of uncommitted messages, and how many of
 // them the group has pulled.
 func (b *Broker) writeProgress(w *fastjson.Writer, group, name string) (unread, inflight int64) {
-	topic, _ := b.tables.topic(name)
+	topic, _ := b.tables.Topic(name)
 	_ = b.writeQueues(w, name, 0, topic.ReadQueues, func(queue int32) error {
 		if len(w.B) > b.o.Remoting.MaxFrame { // the connection replaces such an answer by an error
 			return remoting.ErrFrame
 		}
 		end, _ := b.end(name, queue) // 0 if unknown
-		offset, _ := b.tables.consumers.Offset(name, group, queue)
+		offset, _ := b.progress().Offset(name, group, queue)
 		pulled := b.counts.unpulled(progress.Lag{Topic: name, Group: group, QueueID: queue, Offset: offset, End: end}).Offset
 		writeIntegers(w, []string{"brokerOffset", "consumerOffset", "lastTimestamp", "pullOffset"}, end, offset, b.lastStoreTime(name, queue, offset), pulled)
 		unread, inflight = unread+end-offset, inflight+pulled-offset
@@ -243,7 +243,7 @@ func (b *Broker) allConsumeStats(r *remoting.Request, answer *remoting.Command) 
 			})
 		})
 	}
-	_, groups, _ := b.tables.snapshot()
+	groups := b.tables.Snapshot().Groups
 	w.Object(func() {
 		w.Name("brokerAddr")
 		w.String(b.address)
@@ -254,8 +254,8 @@ func (b *Broker) allConsumeStats(r *remoting.Request, answer *remoting.Command) 
 				w.Object(func() {
 					w.Name(group)
 					w.Array(func() {
-						for _, name := range slices.Sorted(slices.Values(b.tables.consumers.Topics(group))) {
-							if topic, _ := b.tables.topic(name); (topic.Order || ordered != "true") && !b.clients.ignores(group, name) {
+						for _, name := range slices.Sorted(slices.Values(b.progress().Topics(group))) {
+							if topic, _ := b.tables.Topic(name); (topic.Order || ordered != "true") && !b.clients.ignores(group, name) {
 								stats(group, name)
 							}
 						}
@@ -277,7 +277,7 @@ func (b *Broker) allConsumeStats(r *remoting.Request, answer *remoting.Command) 
 func (b *Broker) topicGroups(r *remoting.Request, answer *remoting.Command) error {
 	name, _ := r.Fields.Get("topic")
 	groups := b.clients.groupsReading(name)
-	for _, lag := range b.tables.consumers.Lags(func(topic string, _ int32) (int64, bool) { return 0, topic == name }) {
+	for _, lag := range b.progress().Lags(func(topic string, _ int32) (int64, bool) { return 0, topic == name }) {
 		groups[lag.Group] = ""
 	}
 	list := slices.AppendSeq([]string{}, maps.Keys(groups)) // not nil: mqadmin fails for null

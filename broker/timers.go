@@ -100,7 +100,7 @@ func (b *Broker) recall(r *remoting.Request, answer *remoting.Command) error {
 	if err := b.requireMaster(); err != nil {
 		return err
 	}
-	if _, ok := b.tables.topic(topic); !ok {
+	if _, ok := b.tables.Topic(topic); !ok {
 		return protocol.Refuse(remoting.TopicNotExist, "topic %s does not exist", topic)
 	}
 	handle, ok := parseRecallHandle(text)

@@ -25,7 +25,7 @@ func (b *Broker) refuseStore() error {
 	if text, err := os.ReadFile(mappings); err == nil && bytes.Contains(text, []byte(`"hostedQueues"`)) {
 		return fmt.Errorf("%s: static topics: %w", mappings, warmlog.ErrUnsupported)
 	}
-	topics, _, _ := b.tables.snapshot()
+	topics := b.tables.Snapshot().Topics
 	for name, topic := range topics.Table {
 		if topic.Attributes["cleanup.policy"] == "COMPACTION" {
 			return fmt.Errorf("%s: topic %s: compaction topics: %w", b.o.Dir, name, warmlog.ErrUnsupported)

@@ -1,4 +1,4 @@
-package broker
+package metadata
 
 import (
 	"maps"
@@ -13,16 +13,19 @@ import (
 // attribute describes an attribute of topics.
 type attribute struct {
 	fixed       bool     // it can only be set when the topic is created
-	values      []string // nil: an integer from -1 on
+	values      []string // nil: an integer of at least -1
 	unsupported string   // the value that this broker does not support
 }
 
-// attributes has all attributes by name. Source: TopicAttributes.
+// attributes contains all attributes by name. Source: TopicAttributes.
 var attributes = map[string]attribute{
 	"queue.type":     {fixed: true, values: []string{"SimpleCQ", "BatchCQ"}, unsupported: "BatchCQ"},
 	"cleanup.policy": {fixed: true, values: []string{"DELETE", "COMPACTION"}, unsupported: "COMPACTION"},
-	"message.type":   {values: []string{"UNSPECIFIED", "NORMAL", "FIFO", "DELAY", "TRANSACTION", "MIXED"}, unsupported: "MIXED"},
-	"reserve.time":   {},
+	"message.type": {
+		values:      []string{"UNSPECIFIED", "NORMAL", "FIFO", "DELAY", "TRANSACTION", "MIXED"},
+		unsupported: "MIXED",
+	},
+	"reserve.time": {},
 }
 
 // check returns an error if the attribute cannot have a value.
@@ -44,20 +47,23 @@ func (a *attribute) check(name, value string) error {
 	return nil
 }
 
-// changeAttributes returns the attributes of a topic after changes such as "+message.type=FIFO,-reserve.time". old is nil
-// for a new topic. Source: AttributeParser, AttributeUtil.
-func changeAttributes(old map[string]string, changes string) (map[string]string, error) {
-	next, changed := maps.Clone(old), map[string]bool{}
-	if next == nil {
-		next = map[string]string{}
-	}
+// ChangeAttributes returns the attributes of a topic after changes such as "+message.type=FIFO,-reserve.time". old is
+// nil for a new topic. Source: AttributeParser, AttributeUtil.
+func ChangeAttributes(old map[string]string, changes string) (map[string]string, error) {
+	next := map[string]string{}
+	maps.Copy(next, old)
 	if changes == "" {
 		return next, nil
 	}
+	changed := map[string]bool{}
 	for change := range strings.SplitSeq(changes, ",") {
 		signed, value, sets := strings.Cut(change, "=")
 		name := strings.TrimLeft(signed, "+-")
-		if sign := map[bool]string{true: "+", false: "-"}[sets]; signed != sign+name {
+		sign := "-"
+		if sets {
+			sign = "+"
+		}
+		if signed != sign+name {
 			return nil, protocol.Refuse(remoting.SystemError,
 				"a change of attributes must be +name=value or -name, not %.40q", change)
 		}

@@ -1,0 +1,109 @@
+package metadata
+
+import (
+	"errors"
+	"io/fs"
+	"path/filepath"
+
+	"github.com/warmlog/warmlog/progress"
+)
+
+// ErrClosed is the result of a save before Load has succeeded, or after Close.
+var ErrClosed = errors.New("the files of topics and groups are not open")
+
+type files struct{ topics, groups, delays *progress.File }
+
+// Load reads the files, and adds the topics that each broker needs. The caller holds the lock of the store until it has
+// called Close. Otherwise two processes could overwrite each other's changes.
+func (t *Tables) Load() error {
+	t.saving.Lock()
+	defer t.saving.Unlock()
+	dir := filepath.Join(t.o.Dir, "config")
+	topics, topicsFile, err := loadFile(filepath.Join(dir, "topics.json"), progress.LoadTopics)
+	if err != nil {
+		return err
+	}
+	groups, groupsFile, err := loadFile(filepath.Join(dir, "subscriptionGroup.json"), progress.LoadGroups)
+	if err != nil {
+		return err
+	}
+	delays, delaysFile, err := loadFile(filepath.Join(dir, "delayOffset.json"), progress.LoadDelayOffsets)
+	if err != nil {
+		return err
+	}
+	t.files = &files{topicsFile, groupsFile, delaysFile}
+
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if topics != nil {
+		t.topics = *topics
+	}
+	if groups != nil {
+		t.groups = *groups
+	}
+	if delays != nil {
+		t.delays = *delays
+	}
+	t.addSystemTopicsLocked()
+	t.initialGroups = t.groups.Table
+	t.bytes[TopicsTable] = len(t.topics.Encode())
+	t.bytes[GroupsTable] = len(t.groups.Encode())
+	return nil
+}
+
+// loadFile reads one table. It returns nil for it if the file does not exist.
+func loadFile[T any](path string, load func(string) (*T, progress.Origin, error)) (*T, *progress.File, error) {
+	table, origin, err := load(path)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, nil, err
+	}
+	return table, progress.NewFile(path, origin), nil
+}
+
+// Save writes all tables to their files.
+func (t *Tables) Save() error {
+	t.saving.Lock()
+	defer t.saving.Unlock()
+	if t.files == nil {
+		return ErrClosed
+	}
+	now := t.Snapshot()
+	topics := now.Topics.Encode()
+	groups := now.Groups.Encode()
+	t.setSizes(len(topics), len(groups))
+	return errors.Join(
+		t.files.topics.Save(topics),
+		t.files.groups.Save(groups),
+		t.files.delays.Save(now.Delays.Encode()),
+	)
+}
+
+// SaveConfigs writes the topics and the groups. Concurrent callers share one write.
+func (t *Tables) SaveConfigs() error {
+	call := t.requested.Add(1)
+	t.saving.Lock()
+	defer t.saving.Unlock()
+	if t.saved >= call {
+		return nil
+	}
+	if t.files == nil {
+		return ErrClosed
+	}
+	included := t.requested.Load() // before the snapshot
+	now := t.Snapshot()
+	err := errors.Join(
+		t.files.topics.Save(now.Topics.Encode()),
+		t.files.groups.Save(now.Groups.Encode()),
+	)
+	if err == nil {
+		t.saved = included
+	}
+	return err
+}
+
+// Close waits for a running save, and makes later ones fail with ErrClosed. It does not save. The tables stay readable.
+func (t *Tables) Close() {
+	t.saving.Lock()
+	defer t.saving.Unlock()
+	t.files = nil
+}

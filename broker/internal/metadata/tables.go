@@ -1,0 +1,120 @@
+// Package metadata owns the topics, the groups and the progress of delayed messages of a broker, with their files in
+// the directory config.
+//
+// Invariant: the map of a table is replaced and never changed, so a [Snapshot] needs no lock. Clients cannot grow a
+// table beyond Options.MaxBytes. Files are written only between [Tables.Load] and [Tables.Close].
+//
+// A crash during a save leaves each file or its backup complete: see [progress.File]. The files can be older than the
+// log, or lost. [Tables.RestoreTopics] and [Tables.RestoreGroups] then add the entries that are evidently missing.
+//
+// Lock order: Tables.saving, Tables.mu.
+package metadata
+
+import (
+	"maps"
+	"sync"
+	"sync/atomic"
+
+	"github.com/warmlog/warmlog/progress"
+)
+
+// Options configure Tables.
+type Options struct {
+	Dir      string // directory of the store
+	MaxBytes int    // limit of the topics and of the groups, as JSON
+
+	// Cluster and BrokerName are also topics, by which clients find brokers.
+	Cluster, BrokerName string
+	// DefaultQueues is the number of queues of the template for new topics. 0: the stored value, or 8.
+	DefaultQueues int32
+	// DelayLevels is the number of delay levels.
+	DelayLevels int32
+
+	// Changed is called without a lock after a topic or group was created, changed or deleted. Load, Merge and the
+	// methods that restore entries do not call it.
+	Changed func()
+	// OwnsDelays reports whether this broker delivers the delayed messages. Merge then ignores the progress of others.
+	OwnsDelays func() bool
+}
+
+// Names of the tables in errors, and between brokers.
+const (
+	TopicsTable = "topics"
+	GroupsTable = "groups"
+	DelaysTable = "delays"
+)
+
+// Tables contains the topics, the groups and the progress of delayed messages.
+type Tables struct {
+	o Options
+
+	initialGroups map[string]progress.Group // never changes after Load and RestoreGroups
+	unsent        atomic.Bool               // topics or groups have changed, or other brokers lack some
+
+	// mu guards the following fields. It is never held during I/O.
+	mu     sync.Mutex
+	topics progress.Topics
+	groups progress.Groups
+	delays progress.DelayOffsets
+	bytes  map[string]int // approximate size by table: measured by each Save, and estimated in between
+
+	requested atomic.Int64 // number of calls of SaveConfigs
+
+	// saving guards the following fields, and is held while files are written.
+	saving sync.Mutex
+	files  *files // nil before Load and after Close
+	saved  int64  // the value of requested that the files include
+}
+
+// New returns empty tables. It does not access files.
+func New(o Options) *Tables {
+	t := &Tables{o: o, bytes: map[string]int{}}
+	t.delays.Table = map[int32]int64{}
+	return t
+}
+
+// Snapshot contains the tables as they were at one moment. Its maps must not be changed.
+type Snapshot struct {
+	Topics progress.Topics
+	Groups progress.Groups
+	Delays progress.DelayOffsets
+}
+
+// Snapshot returns the current tables.
+func (t *Tables) Snapshot() Snapshot {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return Snapshot{t.topics, t.groups, t.delays}
+}
+
+// change calls apply with mu held. A successful change is marked as unsent, and reported to Options.Changed.
+func (t *Tables) change(apply func() (changed bool, err error)) error {
+	t.mu.Lock()
+	changed, err := apply()
+	t.mu.Unlock()
+	if changed && err == nil {
+		t.MarkUnsent()
+		t.o.Changed()
+	}
+	return err
+}
+
+// Delayed returns the offset of the next message of a delay level to deliver.
+func (t *Tables) Delayed(level int32) int64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.delays.Table[level]
+}
+
+// SetDelayed sets that offset. It increments the counter in the version of the table.
+func (t *Tables) SetDelayed(level int32, offset int64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.delays.Table[level] == offset {
+		return
+	}
+	next := maps.Clone(t.delays.Table)
+	next[level] = offset
+	t.delays.Table = next
+	t.delays.Version = t.delays.Version.Next()
+}
