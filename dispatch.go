@@ -411,7 +411,7 @@ func (d *dispatcher) resolveDoubts(ctx context.Context, numbers bool) error {
 // the queue: they have its name, or a corrupt one, or are unreadable.
 func (d *dispatcher) candidates(ctx context.Context, q *consumequeue.Queue, to int64) (n int64, err error) {
 	s := d.store
-	err = s.records(ctx, max(q.LastEnd(), s.log.Min()), to, func(v *message.View, pos int64) error {
+	err = s.records.Read(ctx, max(q.LastEnd(), s.log.Min()), to, func(v *message.View, pos int64) error {
 		for p := range v.Places() {
 			if !s.deleted.covers(p.Topic, p.QueueID, pos) && (string(p.Topic) == q.Topic() && p.QueueID == q.ID() || s.alone(p)) {
 				n++

@@ -7,6 +7,7 @@ import (
 	"github.com/warmlog/warmlog/internal/health"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/mapfile"
+	"github.com/warmlog/warmlog/internal/segments"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -75,7 +76,7 @@ var (
 	ErrDiscontinuous = commitlog.ErrDiscontinuous
 
 	// ErrNoBoundary: the log cannot be truncated at a physical offset, because no record or blank ends there.
-	ErrNoBoundary = errors.New("no record ends at this offset")
+	ErrNoBoundary = segments.ErrNoBoundary
 )
 
 // explained returns the error of a read for the caller: ErrClosed if the read met Close.

@@ -75,7 +75,7 @@ func (s *Store) openIndex(ctx context.Context, from int64) error {
 
 // indexFrom adds the records of a part of the log to the index. The caller holds indexer.mu.
 func (s *Store) indexFrom(ctx context.Context, from, to int64) error {
-	return s.records(ctx, from, to, func(v *message.View, pos int64) error {
+	return s.records.Read(ctx, from, to, func(v *message.View, pos int64) error {
 		if !s.w.recovered {
 			s.report("indexing", pos-from, to-from)
 		}

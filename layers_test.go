@@ -10,6 +10,7 @@ import (
 // storeParts are the packages that own the state of a Store, and the helper of their tests.
 var storeParts = []string{
 	"internal/health",
+	"internal/segments",
 	"internal/enginetest",
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/mapfile"
 	"github.com/warmlog/warmlog/internal/readahead"
+	"github.com/warmlog/warmlog/internal/segments"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/pagecache"
 	"github.com/warmlog/warmlog/progress"
@@ -82,6 +83,8 @@ func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 	if err != nil {
 		return nil, err
 	}
+	s.files = segments.Files{Log: s.log, Paths: s.paths, Clock: o.Clock, Note: s.noteLine}
+	s.records = segments.Reader{Log: s.log, DropBehind: o.DropBehind}
 	s.health = health.New(health.Options{
 		Paths: s.paths, Log: s.log, Clock: o.Clock, Logger: o.Logger, Failed: o.Events.Failed,
 	})

@@ -344,7 +344,7 @@ func (c *cursor) emitLog() {
 		c.emit(item, err)
 		return nil
 	}
-	err := s.records(c.ctx, c.next, end, func(v *message.View, pos int64) error {
+	err := s.records.Read(c.ctx, c.next, end, func(v *message.View, pos int64) error {
 		return emit(Item{*v, pos + int64(v.Size())}, nil)
 	}, func(corruption *message.CorruptionError, _, to int64) error {
 		s.synchronize(c.ctx)

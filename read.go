@@ -147,7 +147,7 @@ func (s *Store) Records(ctx context.Context, from int64) iter.Seq2[*message.View
 			return
 		}
 		stopped := errors.New("stopped")
-		err := s.records(ctx, max(from, s.log.Min()), s.log.Max(), func(v *message.View, _ int64) error {
+		err := s.records.Read(ctx, max(from, s.log.Min()), s.log.Max(), func(v *message.View, _ int64) error {
 			if !yield(v, nil) {
 				return stopped
 			}

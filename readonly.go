@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"math"
 	"os"
 	"time"
 
@@ -224,7 +223,7 @@ func (l queueLog) Scan(ctx context.Context, topic string, id int32, from, to int
 		return nil
 	}
 	s.options.Logger.Info("reading the log for a queue", "topic", topic, "queue", id, "from", from, "to", to)
-	return s.records(ctx, from, to, func(v *message.View, pos int64) error {
+	return s.records.Read(ctx, from, to, func(v *message.View, pos int64) error {
 		if s.closed.Load() { // Close waits for appends and for dispatch
 			return ErrClosed
 		}
@@ -242,53 +241,6 @@ func (l queueLog) Scan(ctx context.Context, topic string, id int32, from, to int
 		}
 		return nil
 	})
-}
-
-// records calls each for the valid records between two physical offsets, and corrupt for the corrupt ranges between
-// them. corrupt may be nil. A record or blank must begin at from.
-func (s *Store) records(ctx context.Context, from, to int64, each func(*message.View, int64) error, corrupt func(d *message.CorruptionError, from, to int64) error) error {
-	return s.recordsOf(ctx, s.log.Scan(from, to, true), to, each, corrupt)
-}
-
-// recordsOf is like records, but reads with a given scanner, which it closes.
-func (s *Store) recordsOf(ctx context.Context, scan *commitlog.Scanner, to int64, each func(*message.View, int64) error, corrupt func(d *message.CorruptionError, from, to int64) error) error {
-	defer scan.Close()
-	if s.options.DropBehind {
-		scan.DropBehind(math.MaxInt64)
-	}
-	for n := 0; ; n++ {
-		for scan.Next() {
-			if err := each(scan.View(), scan.Pos()); err != nil {
-				return err
-			}
-			if n++; n%1024 == 0 && ctx.Err() != nil {
-				return ctx.Err()
-			}
-		}
-		if scan.Err() == nil {
-			return ctx.Err()
-		}
-		if scan.SkipDeleted() {
-			continue
-		}
-		var corruption *message.CorruptionError
-		if !errors.As(scan.Err(), &corruption) {
-			return scan.Err()
-		}
-		at := scan.Offset()
-		if !scan.Resync(nil) {
-			next := to
-			if seg := s.log.Segment(at); seg != nil {
-				next = min(to, seg.Base+s.log.SegmentSize())
-			}
-			scan.Skip(next)
-		}
-		if corrupt != nil {
-			if err := corrupt(corruption, at, scan.Offset()); err != nil {
-				return err
-			}
-		}
-	}
 }
 
 // outOfService stops the use of a file whose mapping faulted. It returns true if the pull should be repeated:

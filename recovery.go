@@ -465,12 +465,7 @@ func (r *recovery) save(pos int64) error {
 			return err
 		}
 	} else {
-		var dirty []string
-		for _, seg := range s.log.Segments() {
-			if seg.End() > r.saved && seg.Base < pos {
-				dirty = append(dirty, seg.Path())
-			}
-		}
+		dirty := s.files.PathsBetween(r.saved, pos)
 		if err := fsutil.Sync(dirty, s.paths.Parts()); err != nil {
 			return err
 		}

@@ -177,7 +177,7 @@ func (f *keySearch) mayMatch(seg *commitlog.Segment) bool {
 func (f *keySearch) scanPart(ctx context.Context, from, to int64) error {
 	scan := f.store.log.Scan(f.boundary(from), to, true)
 	scan.BypassCache()
-	err := f.store.recordsOf(ctx, scan, to, func(v *message.View, pos int64) error {
+	err := f.store.records.ReadWith(ctx, scan, to, func(v *message.View, pos int64) error {
 		if pos >= from && pos < to && f.q.Matches(v) && !f.store.deleted.covers(v.Topic(), v.QueueID(), pos) {
 			f.found = append(f.found, pos)
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/mapfile"
 	"github.com/warmlog/warmlog/internal/readahead"
+	"github.com/warmlog/warmlog/internal/segments"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/pagecache"
 )
@@ -50,6 +51,8 @@ type Store struct {
 	anyFile      bool
 	cache        *mapfile.Cache
 	log          *commitlog.Log
+	files        segments.Files
+	records      segments.Reader
 	queues       consumequeue.Table
 	queueOptions consumequeue.Options
 	deleted      deletions
@@ -256,8 +259,9 @@ func (s *Store) Corruptions() []*message.CorruptionError {
 	return append([]*message.CorruptionError(nil), s.corrupt...)
 }
 
-func (s *Store) note(format string, args ...any) {
-	line := fmt.Sprintf(format, args...)
+func (s *Store) note(format string, args ...any) { s.noteLine(fmt.Sprintf(format, args...)) }
+
+func (s *Store) noteLine(line string) {
 	s.options.Logger.Warn(line)
 	s.mu.Lock()
 	defer s.mu.Unlock()

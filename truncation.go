@@ -5,14 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/fsutil"
 	"github.com/warmlog/warmlog/internal/layout"
-	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/internal/segments"
 )
 
 // Truncate removes the records of a follower after a physical offset, which belong to an abandoned epoch.
@@ -44,13 +43,13 @@ func (r Replica) Truncate(ctx context.Context, off int64) error {
 	if err := s.appender.Commit(ctx, s.appender.End()); err != nil {
 		return err
 	}
-	last, stored, err := s.lastBelow(ctx, off)
+	last, err := segments.FindLastRecord(ctx, s.log, off)
 	if err != nil {
 		return fmt.Errorf("truncate at %d: %w", off, err)
 	}
-	rest, err := s.prepareTruncation(off)
+	rest, err := s.files.PrepareTruncation(off)
 	if err == nil {
-		if err = s.beginTruncation(off); err != nil && rest != nil {
+		if err = s.beginTruncation(off); err != nil {
 			rest.Discard()
 		}
 	}
@@ -61,7 +60,7 @@ func (r Replica) Truncate(ctx context.Context, off int64) error {
 		return fmt.Errorf("truncate at %d: %w", off, err)
 	}
 	// Ignore cancellation from here on: a half-done truncation must complete.
-	if err := s.truncate(context.WithoutCancel(ctx), off, last, stored, rest); err != nil {
+	if err := s.truncate(context.WithoutCancel(ctx), off, last.Offset, last.StoreTime, rest); err != nil {
 		err = fmt.Errorf("truncate at %d: %w", off, err)
 		s.health.Fail(err)
 		return s.health.Failure()
@@ -94,31 +93,6 @@ func (s *Store) holdFollower() (release func(), err error) {
 	return release, nil
 }
 
-// prepareTruncation does the parts that need disk space: it copies the removed bytes to quarantine, and the
-// rest of their segment to a new file.
-func (s *Store) prepareTruncation(off int64) (rest *layout.Replacement, err error) {
-	for _, seg := range s.log.Segments() {
-		if seg.End() <= off {
-			continue
-		}
-		at := max(0, off-seg.Base)
-		n, err := used(seg.Path(), at, seg.Size)
-		if err == nil && n > at {
-			err = s.quarantineFile(seg, at, n-at)
-		}
-		if err == nil && seg.Base < off {
-			rest, err = s.copySegment(seg, at, func(int64) error { return nil })
-		}
-		if err != nil {
-			if rest != nil {
-				rest.Discard()
-			}
-			return nil, err
-		}
-	}
-	return rest, nil
-}
-
 // beginTruncation records the truncation in the state file.
 func (s *Store) beginTruncation(off int64) error {
 	state := s.w.state
@@ -134,18 +108,9 @@ func (s *Store) beginTruncation(off int64) error {
 	return err
 }
 
-func (s *Store) quarantineFile(seg *commitlog.Segment, at, n int64) error {
-	f, err := os.Open(seg.Path())
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	return s.quarantineBytes(f, seg.Base+at, at, n)
-}
-
 // truncate removes the log after a physical offset and writes a checkpoint. last and stored are the physical
 // offset and store time of the last record that stays, or 0.
-func (s *Store) truncate(ctx context.Context, off, last, stored int64, rest *layout.Replacement) error {
+func (s *Store) truncate(ctx context.Context, off, last, stored int64, rest *segments.Truncation) error {
 	cut, err := s.truncateAll(ctx, off, last, stored, rest)
 	if err == nil {
 		err = s.endTruncation(cut)
@@ -158,7 +123,7 @@ func (s *Store) truncate(ctx context.Context, off, last, stored int64, rest *lay
 
 // truncateAll truncates queues, log, index and tombstones while dispatch is stopped. It returns the queues
 // that lost messages.
-func (s *Store) truncateAll(ctx context.Context, off, last, stored int64, rest *layout.Replacement) (cut []*consumequeue.Queue, err error) {
+func (s *Store) truncateAll(ctx context.Context, off, last, stored int64, rest *segments.Truncation) (cut []*consumequeue.Queue, err error) {
 	w, d := s.w, s.dispatch
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -183,40 +148,13 @@ func (s *Store) truncateAll(ctx context.Context, off, last, stored int64, rest *
 			s.appender.Unlock()
 		}
 	}
-	if err := s.appender.Truncate(ctx, off, func() error { return s.truncateFiles(off, rest) }); err != nil {
+	if err := s.appender.Truncate(ctx, off, rest.Commit); err != nil {
 		return nil, err
 	}
 	d.back(off)
 	d.last.Store(last)
 	d.newest.Store(stored)
 	return cut, w.index.truncateLocked(off)
-}
-
-// truncateFiles removes the log after a physical offset, from its end backwards: after a kill, no record may
-// follow a missing part.
-func (s *Store) truncateFiles(off int64, rest *layout.Replacement) error {
-	segments := s.log.Segments()
-	for _, seg := range slices.Backward(segments) {
-		switch {
-		case seg.End() <= off:
-		case seg.Base < off:
-			if err := rest.Commit(); err != nil {
-				return err
-			}
-			s.log.Reopen(seg)
-		case seg == segments[0]: // the log continues in it
-			if err := s.rewriteSegment(seg, 0, func(int64) error { return nil }); err != nil {
-				return err
-			}
-			s.log.Reopen(seg)
-		default:
-			if err := layout.Remove(seg.Path()); err != nil {
-				return err
-			}
-		}
-	}
-	s.log.Drop(max(off, s.log.Min()+1)) // the first one stays
-	return fsutil.SyncDir(s.paths.CommitLog())
 }
 
 // endTruncation writes the truncated queues to disk, and clears the mark in the state file. If the mark
@@ -240,42 +178,6 @@ func (s *Store) endTruncation(cut []*consumequeue.Queue) error {
 			st.Dispatched = max(s.log.Min(), end-end%s.log.SegmentSize())
 		}
 	})
-}
-
-// lastBelow returns the physical offset and store time of the last record that ends at or below an offset.
-// Both are 0 if there is none. It fails with [ErrNoBoundary] if no record or blank ends at the offset.
-func (s *Store) lastBelow(ctx context.Context, off int64) (last, stored int64, err error) {
-	// Read from the beginning of a segment: bytes within a body can look like a record.
-	for base := off - off%s.log.SegmentSize(); base >= s.log.Min(); base -= s.log.SegmentSize() {
-		ends := base == off
-		scan := s.log.Scan(base, off, false)
-		for ctx.Err() == nil {
-			for scan.Next() && scan.Offset() <= off {
-				last, stored = scan.Pos(), scan.View().StoreTimestamp()
-			}
-			var corruption *message.CorruptionError
-			if !errors.As(scan.Err(), &corruption) || !scan.Resync(nil) {
-				break
-			}
-		}
-		ends = ends || scan.Offset() == off
-		err := scan.Err()
-		scan.Close()
-		switch {
-		case ctx.Err() != nil:
-			return 0, 0, ctx.Err()
-		case !ends && err != nil:
-			return 0, 0, err
-		case !ends:
-			return 0, 0, ErrNoBoundary
-		case stored != 0 || last != 0:
-			return last, stored, nil
-		}
-		if off = base; base == 0 {
-			break
-		}
-	}
-	return 0, 0, nil
 }
 
 // StartOver deletes the whole log of a follower, with queues and index. The next AppendRaw can begin at any
@@ -340,10 +242,7 @@ func (s *Store) dropAll(ctx context.Context) error {
 		q.SetNext(0)
 		s.appender.Unlock()
 	}
-	if err := s.appender.Truncate(ctx, 0, func() error {
-		s.log.Drop(0)
-		return commitlog.RemoveAll(s.paths.CommitLog())
-	}); err != nil {
+	if err := s.appender.Truncate(ctx, 0, s.files.DeleteAll); err != nil {
 		return err
 	}
 	d.back(0)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"sync"
@@ -248,12 +249,7 @@ func (s *Store) durableTo(end int64) (int64, error) {
 	if s.w.known {
 		durable = max(durable, min(s.w.state.Last().Durable, end))
 	}
-	var left []string
-	for _, seg := range s.log.Segments() {
-		if seg.End() > durable {
-			left = append(left, seg.Path())
-		}
-	}
+	left := s.files.PathsBetween(durable, math.MaxInt64)
 	// In a Flushed store, readers see durable messages only.
 	if len(left) <= maxUnsynced && s.mode() == layout.Written {
 		return durable, nil

@@ -47,10 +47,12 @@ func TestPlantedBugs(t *testing.T) {
 				{File: "commitlog/appender.go", Old: "if len(chunks) == 0 {", New: `if len(chunks) == 0 && !planted("sync after a failure") {`},
 				{File: "commitlog/groupcommit.go", Old: "syncing.Unlock()\n\tif err != nil {", New: "syncing.Unlock()\n\tif err != nil && !planted(\"sync after a failure\") {"}}},
 		{Name: "keep the tail", Test: "TestTruncatedTailDoesNotReturn", Program: "tests/crash", Env: rounds("1"),
-			Edits: []planted.Edit{{File: "tail.go", Old: "if err := zero(f, at, n-at); err != nil {", New: `if planted("keep the tail") {
-				} else if err := zero(f, at, n-at); err != nil {`}}},
+			Edits: []planted.Edit{{File: "internal/segments/tail.go",
+				Old: "if err := writeZeros(", New: `if planted("keep the tail") {
+				} else if err := writeZeros(`}}},
 		{Name: "do not rewrite the tail", Test: "TestRecoveryRewritesUnsyncedTail", Program: "tests/crash", Env: rounds("1"),
-			Edits: []planted.Edit{{File: "tail.go", Old: "if seg.End() <= from || seg.Base >= end {", New: `if seg.End() <= from || seg.Base >= end || planted("do not rewrite the tail") {`}}},
+			Edits: []planted.Edit{{File: "internal/segments/tail.go",
+				Old: "|| seg.Base >= end {", New: `|| seg.Base >= end || planted("do not rewrite the tail") {`}}},
 		{Name: "wait without a check", Test: "TestWaitMissesNothing", Program: "tests/store",
 			Edits: []planted.Edit{{File: "getmessage/waiters.go", Old: "\tstate, cause := ws.check(ctx, req)\n", New: `
 				if planted("wait without a check") {
