@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/warmlog/warmlog/broker/internal/clients"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/progress"
@@ -49,7 +50,7 @@ func (b *Broker) setMode(r *remoting.Request, _ *remoting.Command) error {
 		return true
 	})
 	if err == nil {
-		b.clients.notifyMembers(m.Group)
+		b.consumers.NotifyMembers(m.Group)
 	}
 	return err
 }
@@ -83,7 +84,7 @@ func (b *Broker) queryAssignment(r *remoting.Request, answer *remoting.Command) 
 	switch {
 	case !protocol.ValidTopic(q.Topic):
 		return protocol.Refuse(remoting.InvalidParameter, "invalid topic name %q", q.Topic)
-	case q.MessageModel == "BROADCASTING":
+	case q.MessageModel == clients.Broadcasting:
 		members, pops = []string{q.ClientID}, false
 	case !circle && q.StrategyName != "AVG":
 		return protocol.Refuse(remoting.InvalidParameter, "field strategyName is %.40q, not AVG or AVG_BY_CIRCLE",
@@ -97,8 +98,8 @@ func (b *Broker) queryAssignment(r *remoting.Request, answer *remoting.Command) 
 		return nil
 	}
 	type assignment struct {
-		Queue queueKey `json:"messageQueue"`
-		Mode  string   `json:"mode"`
+		Queue clients.Queue `json:"messageQueue"`
+		Mode  string        `json:"mode"`
 	}
 	assigned := []assignment{}
 	for i, queue := range queues {
@@ -128,7 +129,7 @@ func queueOwner(i, queues, members int, inTurn bool) int {
 
 // clusterQueues returns the sorted queues of a topic on all brokers, or nil if none is known. With merged, each broker has
 // only the queue -1, which stands for all.
-func (b *Broker) clusterQueues(name string, merged bool) (queues []queueKey) {
+func (b *Broker) clusterQueues(name string, merged bool) (queues []clients.Queue) {
 	counts := b.names.ReadQueues(b.ctx, name)
 	if topic, ok := b.tables.Topic(name); ok && len(b.o.NameServers) == 0 {
 		counts = map[string]int32{b.o.Name: topic.ReadQueues}
@@ -139,7 +140,7 @@ func (b *Broker) clusterQueues(name string, merged bool) (queues []queueKey) {
 			from, to = -1, 0
 		}
 		for id := from; id < to && len(queues) < protocol.MaxQueues; id++ {
-			queues = append(queues, queueKey{broker, id, name})
+			queues = append(queues, clients.Queue{BrokerName: broker, QueueID: id, Topic: name})
 		}
 	}
 	return queues

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/broker/internal/clients"
 	"github.com/warmlog/warmlog/broker/internal/metadata"
 	"github.com/warmlog/warmlog/broker/nameservice"
 	"github.com/warmlog/warmlog/broker/remoting"
@@ -28,25 +29,25 @@ type Broker struct {
 	host    netip.AddrPort // the same for records and message ids
 	began   time.Time      // when the broker was opened
 
-	store   *warmlog.Store
-	node    *replication.Node
-	tables  *metadata.Tables
-	offsets offsets
-	clients clients
-	locks   locks
-	pops    pops
-	master  atomic.Pointer[nameservice.Registered] // of a slave, from the name servers; nil: unknown
-	counts  *counts
-	oldest  atomic.Pointer[oldestRecord]
-	others  others
-	detours detours
-	denied  atomic.Int64 // requests, by access control
-	unsaved atomic.Bool  // the last attempt to save the tables has failed
+	store     *warmlog.Store
+	node      *replication.Node
+	tables    *metadata.Tables
+	offsets   offsets
+	consumers *clients.Consumers
+	producers *clients.Producers
+	locks     *clients.Locks
+	pops      pops
+	master    atomic.Pointer[nameservice.Registered] // of a slave, from the name servers; nil: unknown
+	counts    *counts
+	oldest    atomic.Pointer[oldestRecord]
+	others    others
+	detours   detours
+	denied    atomic.Int64 // requests, by access control
+	unsaved   atomic.Bool  // the last attempt to save the tables has failed
 
 	sendingInfo sync.Mutex // held by sendInfo, so that an older brokerInfo cannot replace a newer one
 
 	scheduler *schedule.Scheduler
-	producers producers
 
 	transactions transactions
 
@@ -82,8 +83,9 @@ func Open(ctx context.Context, o Options) (_ *Broker, err error) {
 	}
 	b := &Broker{o: o, began: time.Now(), shares: make(chan struct{}, 1), searching: make(chan struct{}, 2*runtime.GOMAXPROCS(0)), started: make(chan struct{}), progressReady: make(chan struct{})}
 	b.counts, b.reading = newCounts(), make(chan struct{}, maxReading)
-	b.clients.maxBytes, b.locks.max = o.MaxTable, o.MaxTable/lockBytes
-	b.producers.maxBytes = o.MaxTable
+	b.consumers = clients.NewConsumers(o.MaxTable)
+	b.producers = clients.NewProducers(o.MaxTable)
+	b.locks = clients.NewLocks(o.MaxTable)
 	b.offsets.maxBytes = o.MaxTable
 	b.tables = metadata.New(metadata.Options{
 		Dir:           o.Dir,
@@ -196,8 +198,8 @@ func (b *Broker) gone(c *remoting.Conn) {
 		defer l.handling.Unlock()
 		l.cancelAll()
 	}
-	b.clients.remove(func(_, _ string, m *groupMember) bool { return m.conn == c })
-	b.producers.remove(func(p *producer) bool { return p.conn == c })
+	b.consumers.RemoveConn(c)
+	b.producers.RemoveConn(c)
 }
 
 // keep saves the tables, sends them to the other brokers, and removes silent clients, until ctx ends.
@@ -213,7 +215,7 @@ func (b *Broker) keep(ctx context.Context) {
 		case now := <-share.C:
 			b.expireRefusals(now)
 			b.shareLocks()
-			n := b.offsets.consumers.Changes() + b.tables.Snapshot().Delays.Version.Counter + b.clients.changes.Load()
+			n := b.offsets.consumers.Changes() + b.tables.Snapshot().Delays.Version.Counter + b.consumers.Changes()
 			if n != changes && b.sharesOften() {
 				changes = n
 				b.documentsChanged()
@@ -221,10 +223,9 @@ func (b *Broker) keep(ctx context.Context) {
 		case now := <-tick.C:
 			b.save()
 			b.documentsChanged()
-			b.clients.remove(func(_, _ string, m *groupMember) bool { return now.Sub(m.lastSeen) > clientTimeout })
-			b.producers.remove(func(p *producer) bool { return now.Sub(p.lastSeen) > clientTimeout })
-			b.clients.recount(now)
-			b.locks.expire(now)
+			b.consumers.Expire(now)
+			b.producers.Expire(now)
+			b.locks.Expire(now)
 			b.pruneCounts()
 			b.counts.sample()
 		}

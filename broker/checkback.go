@@ -11,6 +11,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/acl"
+	"github.com/warmlog/warmlog/broker/internal/clients"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/group"
@@ -120,17 +121,17 @@ func (b *Broker) checkHalf(ctx context.Context, lease group.Lease, deadline time
 // producerFor returns the connection of a random producer that may end a transaction, or nil. Any user can join a producer
 // group, and a check contains the message.
 func (b *Broker) producerFor(half *message.View) *remoting.Conn {
-	all := b.producers.members(string(half.Property(propProducerGroup)))
+	all := b.producers.Members(string(half.Property(propProducerGroup)))
 	if b.o.Users != nil {
-		all = slices.DeleteFunc(all, func(p *producer) bool {
-			user, _ := b.o.Users.User(p.user)
-			return !user.May(acl.Pub, acl.Topic+string(half.Property(journal.PropTopic)), addrPortOf(p.conn.RemoteAddr()).Addr())
+		all = slices.DeleteFunc(all, func(p *clients.Producer) bool {
+			user, _ := b.o.Users.User(p.User)
+			return !user.May(acl.Pub, acl.Topic+string(half.Property(journal.PropTopic)), addrPortOf(p.Conn.RemoteAddr()).Addr())
 		})
 	}
 	if len(all) == 0 {
 		return nil
 	}
-	return all[rand.N(len(all))].conn
+	return all[rand.N(len(all))].Conn
 }
 
 // checkRequest returns CHECK_TRANSACTION_STATE, or nil if the half message has no valid queue. The producer responds with

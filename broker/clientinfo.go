@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"github.com/warmlog/warmlog/broker/acl"
+	"github.com/warmlog/warmlog/broker/internal/clients"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/fastjson"
@@ -24,12 +25,16 @@ type connection struct {
 	Version    int32  `json:"version"`
 }
 
+func connectionOf(c clients.Client) connection {
+	return connection{c.ID, c.Conn.RemoteAddr().String(), c.Language.String(), c.Version}
+}
+
 // producerConnections handles GET_PRODUCER_CONNECTION_LIST.
 func (b *Broker) producerConnections(r *remoting.Request, answer *remoting.Command) (err error) {
 	group, _ := r.Fields.Get("producerGroup")
 	var all []connection
-	for _, p := range b.producers.members(group) {
-		all = append(all, connection{p.id, p.conn.RemoteAddr().String(), p.language.String(), p.version})
+	for _, p := range b.producers.Members(group) {
+		all = append(all, connectionOf(p.Client))
 	}
 	if all == nil {
 		return protocol.Refuse(remoting.SystemError, "the producer group[%s] not exist", group)
@@ -41,31 +46,16 @@ func (b *Broker) producerConnections(r *remoting.Request, answer *remoting.Comma
 // allProducers handles GET_ALL_PRODUCER_INFO.
 func (b *Broker) allProducers(_ *remoting.Request, answer *remoting.Command) (err error) {
 	groups := map[string][]any{}
-	for _, group := range b.producers.groupNames() {
-		for _, p := range b.producers.members(group) {
+	for _, group := range b.producers.GroupNames() {
+		for _, p := range b.producers.Members(group) {
 			groups[group] = append(groups[group], map[string]any{
-				"clientId": p.id, "remoteIP": "/" + p.conn.RemoteAddr().String(), "language": p.language.String(),
-				"version": p.version, "lastUpdateTimestamp": p.lastSeen.UnixMilli(),
+				"clientId": p.ID, "remoteIP": "/" + p.Conn.RemoteAddr().String(), "language": p.Language.String(),
+				"version": p.Version, "lastUpdateTimestamp": p.LastSeen.UnixMilli(),
 			})
 		}
 	}
 	answer.Body, err = json.Marshal(map[string]any{"data": groups})
 	return err
-}
-
-// conns returns the connections of a group by client id: that of one client, or all if the id is empty.
-func (c *clients) conns(group, client string) map[string]*remoting.Conn {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	all := map[string]*remoting.Conn{}
-	if g := c.groups[group]; g != nil {
-		for id, m := range g.members {
-			if client == "" || client == id {
-				all[id] = m.conn
-			}
-		}
-	}
-	return all
 }
 
 // copyFields returns the named fields of a request. The others may have the administrator's signature, which a client must
@@ -86,7 +76,7 @@ func (b *Broker) relay(r *remoting.Request, answer *remoting.Command, fields rem
 	if h.Err != nil {
 		return h.Err
 	}
-	conn := b.clients.conns(group, id)[id]
+	conn := b.consumers.Conns(group, id)[id]
 	if conn == nil {
 		return protocol.Refuse(remoting.SystemError, "The Consumer <%s> <%s> not online", group, id)
 	}
@@ -129,7 +119,7 @@ func (b *Broker) consumerStatus(r *remoting.Request, answer *remoting.Command) e
 	if h.Err != nil {
 		return h.Err
 	}
-	conns := b.clients.conns(group, h.OptionalString("clientAddr"))
+	conns := b.consumers.Conns(group, h.OptionalString("clientAddr"))
 	if len(conns) == 0 {
 		return protocol.Refuse(remoting.SystemError, "No Any Consumer online in the consumer group: [%s]", group)
 	}

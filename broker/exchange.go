@@ -33,7 +33,7 @@ func (b *Broker) offerTables() {
 func (b *Broker) documentsChanged() {
 	b.sending.Lock()
 	defer b.sending.Unlock()
-	b.node.SetDocument(replication.Document{Name: docMembers + nodeName(b.o.ID), Data: b.clients.encodeMembers()})
+	b.node.SetDocument(replication.Document{Name: docMembers + nodeName(b.o.ID), Data: b.consumers.EncodeMembers()})
 	b.node.SetDocument(replication.Document{Name: docOffsets + nodeName(b.o.ID), Data: b.progress().Offsets().Encode()})
 	unsent := b.tables.TakeUnsent() // before the snapshot: a later change sets it again
 	tables := b.tables.Snapshot()
@@ -90,7 +90,7 @@ func (b *Broker) received(d replication.Document) {
 	} else if strings.HasPrefix(d.Name, docOffsets) {
 		err = b.mergeProgress(d)
 	} else if strings.HasPrefix(d.Name, docLocks) {
-		err = b.locks.merge(d, time.Now())
+		err = b.locks.Merge(d.Name, d.Data, time.Now())
 	} else if strings.HasPrefix(d.Name, docUsers) {
 		err = b.mergeUsers(d.Data)
 	} else {
@@ -119,3 +119,47 @@ func (b *Broker) receiveTable(d replication.Document, fromRocketMQ bool) error {
 
 // ownsDelays reports whether this broker delivers the delayed messages, or is about to.
 func (b *Broker) ownsDelays() bool { return b.node.IsMaster() || b.promoting.Load() }
+
+// docLocks is the document with the queue locks that a broker has granted. The name of its node follows.
+const docLocks = "locks/"
+
+// shareLocks sends the locks to the other brokers with this name, if they have changed.
+func (b *Broker) shareLocks() {
+	if b.locks.TakeUnsent() {
+		b.node.SetDocument(replication.Document{Name: docLocks + nodeName(b.o.ID), Data: b.locks.Encode()})
+	}
+}
+
+// docUsers is the document with the users that a broker has. The name of its node follows.
+const docUsers = "users/"
+
+// shareUsers sends the users to the other brokers with this name.
+func (b *Broker) shareUsers() {
+	if b.o.Users != nil {
+		b.sending.Lock()
+		defer b.sending.Unlock()
+		b.node.SetDocument(replication.Document{Name: docUsers + nodeName(b.o.ID), Data: b.o.Users.Export()})
+	}
+}
+
+// mergeUsers merges the users of another broker.
+func (b *Broker) mergeUsers(exported []byte) error {
+	if b.o.Users == nil {
+		return errNoUsers
+	}
+	differed, err := b.o.Users.Merge(exported)
+	if differed {
+		b.work.Go(func() { // the caller receives the log, and must not wait for the disk
+			b.shareUsers()
+			_ = b.saveUsers() // Broker.save retries, and logs the error
+		})
+	}
+	return err
+}
+
+func (b *Broker) saveUsers() error {
+	if b.o.Users == nil {
+		return nil
+	}
+	return b.o.Users.Save()
+}

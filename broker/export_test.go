@@ -3,11 +3,7 @@ package broker
 import "time"
 
 // LockHolder returns the client that has locked the first queue of a topic, or "".
-func (b *Broker) LockHolder(group, topic string) string {
-	b.locks.mu.Lock()
-	defer b.locks.mu.Unlock()
-	return b.locks.groups[group][queueKey{Topic: topic}].client
-}
+func (b *Broker) LockHolder(group, topic string) string { return b.locks.Holder(group, topic, 0) }
 
 // DisablePeriodicSaves leaves only the saves that follow changes.
 func (o *Options) DisablePeriodicSaves() { o.saveInterval = 24 * time.Hour }

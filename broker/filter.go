@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/warmlog/warmlog/broker/internal/clients"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/broker/sql92"
@@ -15,10 +16,6 @@ import (
 
 // maxSubscription limits the tags or conditions that each message is compared with.
 const maxSubscription = 16 << 10 // bytes
-
-func (s *subscription) expression() protocol.Expression {
-	return protocol.Expression{Kind: s.ExpressionType, Text: s.SubString}
-}
 
 // errNoSQL has RocketMQ's code and remark.
 var errNoSQL = protocol.Refuse(remoting.SystemError, "The broker does not support consumer to filter message by SQL92")
@@ -59,7 +56,7 @@ func chargeFilter(t remoting.Ticket, f getmessage.Filter) error {
 // checkClient handles CHECK_CLIENT_CONFIG. A Java consumer does not start if its subscription is refused.
 func (b *Broker) checkClient(r *remoting.Request, _ *remoting.Command) error {
 	var body struct {
-		SubscriptionData subscription `json:"subscriptionData"`
+		SubscriptionData clients.Subscription `json:"subscriptionData"`
 	}
 	if err := protocol.Unmarshal(r.Body, &body); err != nil {
 		return err
@@ -74,7 +71,7 @@ func (p *pullRequest) headerFilter(e protocol.Expression, language remoting.Lang
 	if language != remoting.Go || !e.IsTags() || !mayBeSQL(e.Text) {
 		return p.b.filter(e.Kind, e.Text)
 	}
-	if known, _, _ := p.b.clients.subscription(p.req.Group, p.req.Topic); known.Text == e.Text {
+	if known, _, _ := p.b.consumers.Subscription(p.req.Group, p.req.Topic); known.Text == e.Text {
 		return p.b.filter(known.Kind, known.Text)
 	}
 	condition, err := p.b.filter(protocol.BySQL, e.Text)
@@ -101,7 +98,7 @@ func (f conditionOrTags) MatchRecord(code int64, v *message.View) bool {
 
 // groupFilter returns the filter from the heartbeats of a pull's group. version is that of the client's subscription.
 func (p *pullRequest) groupFilter(version int64, sql bool) (getmessage.Filter, error) {
-	known, knownVersion, ok := p.b.clients.subscription(p.req.Group, p.req.Topic)
+	known, knownVersion, ok := p.b.consumers.Subscription(p.req.Group, p.req.Topic)
 	switch {
 	case ok && knownVersion >= version:
 		p.groupSubscription = &known
@@ -122,9 +119,9 @@ func (p *pullRequest) groupFilter(version int64, sql bool) (getmessage.Filter, e
 const attributeFilter = "warmlog.filter"
 
 // markSQLGroups sets attributeFilter for the groups of a heartbeat.
-func (b *Broker) markSQLGroups(beat *heartbeatData) {
+func (b *Broker) markSQLGroups(beat *clients.Heartbeat) {
 	for _, c := range beat.ConsumerDataSet {
-		if b.ctx.Err() != nil || !slices.ContainsFunc(c.SubscriptionDataSet, func(s subscription) bool { return s.ExpressionType == protocol.BySQL }) {
+		if b.ctx.Err() != nil || !slices.ContainsFunc(c.SubscriptionDataSet, func(s clients.Subscription) bool { return s.ExpressionType == protocol.BySQL }) {
 			continue
 		}
 		// If the table is full, the next heartbeat retries.

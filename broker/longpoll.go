@@ -4,6 +4,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/warmlog/warmlog/broker/internal/clients"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/getmessage"
 )
@@ -60,7 +61,7 @@ func (p *pullRequest) wake(w getmessage.Woken) {
 	p.longPolls.mu.Unlock()
 	p.b.counts.longPolls.Add(-1)
 	if p.groupSubscription != nil {
-		now, _, ok := p.b.clients.subscription(p.req.Group, p.req.Topic)
+		now, _, ok := p.b.consumers.Subscription(p.req.Group, p.req.Topic)
 		p.subscriptionChanged = ok && now != *p.groupSubscription
 	}
 	p.checkPosition() // before messages of a new epoch are passed over
@@ -70,12 +71,12 @@ func (p *pullRequest) wake(w getmessage.Woken) {
 	p.serve()
 }
 
-// wake serves the waiting pulls that match now, because their answer may have changed.
-func (l *longPolls) wake(matches func(*pullRequest) bool) {
+// Wake serves the selected pulls now, because their answer may have changed.
+func (l *longPolls) Wake(selected clients.Pulls) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for p, cancel := range l.pulls {
-		if matches(p) && cancel() {
+		if selected.Includes(p.req.Group, p.req.Topic, p.req.QueueID) && cancel() {
 			go p.wake(getmessage.Woken{Cause: getmessage.Changed})
 		}
 	}

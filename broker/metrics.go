@@ -60,7 +60,7 @@ func (b *Broker) Collect(to chan<- prometheus.Metric) {
 	}
 	s.gauge("storage_message_reserve_time", "Age of the oldest message in ms.", b.age(b.firstStoreTime(st.Min)))
 	b.counts.collect(s)
-	b.clients.collect(s)
+	b.collectConsumers(s)
 	b.collectLags(s)
 }
 
@@ -132,26 +132,14 @@ func (c *counts) collect(s *scrape) {
 	}
 }
 
-func (c *clients) collect(s *scrape) {
-	type key struct{ group, language, mode string }
-	members := map[key]int64{}
-	c.mu.Lock()
-	for i, name := range slices.Sorted(maps.Keys(c.groups)) {
-		g, mode := c.groups[name], "pull"
-		if g.consumeType == "CONSUME_PASSIVELY" {
+func (b *Broker) collectConsumers(s *scrape) {
+	for kind, n := range b.consumers.CountMembers(maxFlows) {
+		mode := "pull"
+		if kind.Push {
 			mode = "push"
 		}
-		if i >= maxFlows {
-			name = progress.Others
-		}
-		for _, m := range g.members {
-			members[key{name, m.language.String(), mode}]++
-		}
-	}
-	c.mu.Unlock()
-	for k, n := range members {
-		s.gauge("consumer_connections", "Connected consumers.", n,
-			"consumer_group", k.group, "language", strings.ToLower(k.language), "consume_mode", k.mode, "protocol_type", "remoting")
+		s.gauge("consumer_connections", "Connected consumers.", n, "consumer_group", kind.Group,
+			"language", strings.ToLower(kind.Language), "consume_mode", mode, "protocol_type", "remoting")
 	}
 }
 

@@ -32,7 +32,7 @@ func (b *Broker) queryOffset(r *remoting.Request, answer *remoting.Command) erro
 	offset, ok := b.progress().Offset(topic, group, queue)
 	if !ok {
 		// Tools query offsets, too. Only a consumer of the queue gets progress.
-		_, consumes := b.clients.groupsReading(topic)[group]
+		_, consumes := b.consumers.GroupsReading(topic)[group]
 		consumes = consumes && b.checkProgress(topic, group, queue) == nil
 		young, err := b.young(topic, queue, consumes)
 		if err != nil {
@@ -132,7 +132,7 @@ func (b *Broker) readers(topic string, queue int32) iter.Seq2[string, int64] {
 	}
 	groups := b.offsets.consumers.Groups(topic, queue)
 	young := sync.OnceValue(func() bool { young, err := b.young(topic, queue, true); return young && err == nil })
-	for group, from := range b.clients.groupsReading(topic) {
+	for group, from := range b.consumers.GroupsReading(topic) {
 		if _, begun := groups[group]; !begun && (from == "CONSUME_FROM_FIRST_OFFSET" || young()) {
 			groups[group] = 0
 		}

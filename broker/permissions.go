@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/warmlog/warmlog/broker/acl"
+	"github.com/warmlog/warmlog/broker/internal/clients"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 )
@@ -156,7 +157,7 @@ func onTopicList(a *access) {
 }
 
 func onSubscriptions(a *access) {
-	for _, c := range bodyOf[heartbeatData](a).ConsumerDataSet {
+	for _, c := range bodyOf[clients.Heartbeat](a).ConsumerDataSet {
 		a.group(c.GroupName, acl.Sub)
 		for _, s := range c.SubscriptionDataSet {
 			a.topic(s.Topic, acl.Sub)
@@ -182,14 +183,14 @@ func onTopicAndGroupInBody(actions acl.Actions) rule {
 func onCheckedSubscription(a *access) {
 	body := bodyOf[struct {
 		Group            string
-		SubscriptionData subscription
+		SubscriptionData clients.Subscription
 	}](a)
 	a.group(body.Group, acl.Sub)
 	a.topic(body.SubscriptionData.Topic, acl.Sub)
 }
 
 func onLockedQueues(a *access) {
-	body := bodyOf[lockRequest](a)
+	body := bodyOf[clients.LockRequest](a)
 	a.group(body.ConsumerGroup, acl.Sub)
 	for _, q := range body.MQSet {
 		a.topic(q.Topic, acl.Sub)

@@ -30,6 +30,12 @@ func (p *pops) lock(name string) *sync.Mutex {
 	return mu
 }
 
+// WithGroup calls change while no pop compares the position of a group with its progress.
+func (p *pops) WithGroup(name string, change func()) {
+	defer p.lock(name).Unlock()
+	change()
+}
+
 // topic returns the lock that the deletion of a topic holds. Requests hold it for reading while they use a position.
 // Otherwise they could apply it to the next topic with that name, and skip its first messages.
 func (p *pops) topic(name string) *sync.RWMutex {

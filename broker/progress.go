@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/broker/internal/clients"
 	"github.com/warmlog/warmlog/broker/internal/metadata"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
@@ -164,7 +165,7 @@ func (b *Broker) mergeProgress(d replication.Document) error {
 		return err
 	}
 	for _, group := range b.progress().Merge(offsets) {
-		b.clients.wake(group, func(*pullRequest) bool { return true })
+		b.consumers.Wake(clients.Pulls{Group: group})
 	}
 	return nil
 }
@@ -181,14 +182,13 @@ func (b *Broker) ResetOffset(topic, group string, queue int32, offset int64) err
 	if err := b.checkProgress(topic, group, queue); err != nil {
 		return err
 	}
-	mu := b.pops.lock(group)
-	valid := b.progress().Reset(topic, group, queue, offset)
-	mu.Unlock()
+	var valid bool
+	b.pops.WithGroup(group, func() { valid = b.progress().Reset(topic, group, queue, offset) })
 	if !valid {
 		return protocol.Refuse(remoting.InvalidParameter, "offset %d of queue %s/%d is negative", offset, topic, queue)
 	}
 	b.counts.forgetPulls(topic, group, queue)
-	b.clients.wake(group, func(p *pullRequest) bool { return p.req.Topic == topic && p.req.QueueID == queue })
+	b.consumers.Wake(clients.Pulls{Group: group, Topic: topic, Queue: queue})
 	b.share()
 	return nil
 }

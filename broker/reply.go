@@ -52,7 +52,7 @@ func (b *Broker) pushReply(m *message.Message) error {
 		return protocol.Refuse(remoting.MessageIllegal, "%v", err)
 	}
 	client := protocol.Property(m.Properties, protocol.PropReplyTo)
-	conn := b.producers.connOf(client)
+	conn := b.producers.ConnOf(client)
 	if conn == nil {
 		return protocol.Refuse(remoting.SystemError,
 			"the producer %q of property %s is not connected, or several users have its id",

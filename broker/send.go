@@ -169,7 +169,7 @@ func (b *Broker) prepare(m *message.Message, s *sendRequest) (err error) {
 			limit = s.maxReconsumed
 		}
 		// Consumers that consume in order retry locally. They send back only messages that they give up.
-		if int64(m.ReconsumeTimes) > limit || b.locks.consumesInOrder(name) {
+		if int64(m.ReconsumeTimes) > limit || b.locks.ConsumesInOrder(name) {
 			if m.Topic, err = b.tables.EnsureDeadTopic(name); err != nil {
 				return err
 			}

@@ -1,10 +1,9 @@
 package broker
 
 import (
-	"encoding/json"
-	"maps"
-	"slices"
 	"time"
+
+	"github.com/warmlog/warmlog/broker/internal/clients"
 )
 
 // docMembers is the document in which a slave reports the members of consumer groups. The name of its node follows.
@@ -18,18 +17,6 @@ func (b *Broker) lacksHeartbeats(group string) bool {
 	return time.Since(b.began) < heartbeatPeriod && (b.tables.IsInitialGroup(group) || len(b.slaveMembers(group)) > 0)
 }
 
-// encodeMembers returns the client ids of each group.
-func (c *clients) encodeMembers() []byte {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	groups := map[string][]string{}
-	for name, g := range c.groups {
-		groups[name] = slices.Sorted(maps.Keys(g.members))
-	}
-	data, _ := json.Marshal(groups) // strings only
-	return data
-}
-
 // slaveMembers returns the members of a group that are connected with slaves. A master that has just started does not
 // know all members yet. Without this, the known ones would take over the queues of the others.
 func (b *Broker) slaveMembers(group string) (ids []string) {
@@ -38,11 +25,11 @@ func (b *Broker) slaveMembers(group string) (ids []string) {
 	}
 	for _, slave := range b.node.Others(nil) {
 		if d, ok := b.node.Document(docMembers + slave.Name); ok && slave.Connected {
-			var groups map[string][]string
-			if err := json.Unmarshal(d.Data, &groups); err != nil {
+			members, err := clients.DecodeMembers(d.Data, group)
+			if err != nil {
 				b.o.Logger.Warn("a slave has reported invalid members of consumer groups", "slave", slave.Name, "error", err)
 			}
-			ids = append(ids, groups[group]...)
+			ids = append(ids, members...)
 		}
 	}
 	return ids

@@ -197,7 +197,7 @@ func (b *Broker) consumeStats(r *remoting.Request, answer *remoting.Command) err
 		if topics = []string{topic}; topic == "" {
 			topics = b.progress().Topics(group)
 		}
-		topics = slices.DeleteFunc(topics, func(topic string) bool { return b.clients.ignores(group, topic) })
+		topics = slices.DeleteFunc(topics, func(topic string) bool { return b.consumers.Ignores(group, topic) })
 	}
 	slices.Sort(topics)
 	topics = slices.Compact(topics)
@@ -255,7 +255,7 @@ func (b *Broker) allConsumeStats(r *remoting.Request, answer *remoting.Command) 
 					w.Name(group)
 					w.Array(func() {
 						for _, name := range slices.Sorted(slices.Values(b.progress().Topics(group))) {
-							if topic, _ := b.tables.Topic(name); (topic.Order || ordered != "true") && !b.clients.ignores(group, name) {
+							if topic, _ := b.tables.Topic(name); (topic.Order || ordered != "true") && !b.consumers.Ignores(group, name) {
 								stats(group, name)
 							}
 						}
@@ -276,7 +276,7 @@ func (b *Broker) allConsumeStats(r *remoting.Request, answer *remoting.Command) 
 // of it.
 func (b *Broker) topicGroups(r *remoting.Request, answer *remoting.Command) error {
 	name, _ := r.Fields.Get("topic")
-	groups := b.clients.groupsReading(name)
+	groups := b.consumers.GroupsReading(name)
 	for _, lag := range b.progress().Lags(func(topic string, _ int32) (int64, bool) { return 0, topic == name }) {
 		groups[lag.Group] = ""
 	}
@@ -290,19 +290,21 @@ func (b *Broker) topicGroups(r *remoting.Request, answer *remoting.Command) erro
 // connections handles GET_CONSUMER_CONNECTION_LIST. The answer has the members and subscriptions of a group.
 func (b *Broker) connections(r *remoting.Request, answer *remoting.Command) error {
 	group, _ := r.Fields.Get("consumerGroup")
-	b.clients.mu.Lock()
-	defer b.clients.mu.Unlock()
-	g := b.clients.groups[group]
-	if g == nil {
+	g, ok := b.consumers.Describe(group)
+	if !ok {
 		return protocol.Refuse(remoting.ConsumerNotOnline, "the consumer group[%s] not online", group)
 	}
 	var all []connection
-	fastjson.Sorted(g.members, func(id string, m *groupMember) {
-		all = append(all, connection{id, m.conn.RemoteAddr().String(), m.language.String(), m.version})
-	})
+	for _, m := range g.Members {
+		all = append(all, connectionOf(m))
+	}
 	var err error
 	answer.Body, err = json.Marshal(map[string]any{
-		"connectionSet": all, "consumeFromWhere": g.consumeFrom, "consumeType": g.consumeType, "messageModel": g.messageModel, "subscriptionTable": g.subscriptions,
+		"connectionSet":     all,
+		"consumeFromWhere":  g.ConsumeFromWhere,
+		"consumeType":       g.ConsumeType,
+		"messageModel":      g.MessageModel,
+		"subscriptionTable": g.Subscriptions,
 	})
 	return err
 }

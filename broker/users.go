@@ -12,15 +12,11 @@ import (
 	"github.com/warmlog/warmlog/broker/acl"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/replication"
 )
 
 // Slaves accept changes of users, too: mqadmin sends them to each broker, and a user can be disabled while the master is
 // away. A change may have arrived by replication before its request, so repeating one is not an error.
 // Source: AdminBrokerProcessor.
-
-// docUsers is the document with the users that a broker has. The name of its node follows.
-const docUsers = "users/"
 
 var errNoUsers = protocol.Refuse(remoting.NotSupported, "access control is not enabled at this broker")
 
@@ -71,37 +67,6 @@ func (c choice) parse(text string, on *bool) error {
 		return protocol.Refuse(remoting.InvalidParameter, "%s is %.20q, must be %s or %s", c.field, text, c.off, c.on)
 	}
 	return nil
-}
-
-// shareUsers sends the users to the other brokers with this name.
-func (b *Broker) shareUsers() {
-	if b.o.Users != nil {
-		b.sending.Lock()
-		defer b.sending.Unlock()
-		b.node.SetDocument(replication.Document{Name: docUsers + nodeName(b.o.ID), Data: b.o.Users.Export()})
-	}
-}
-
-// mergeUsers merges the users of another broker.
-func (b *Broker) mergeUsers(exported []byte) error {
-	if b.o.Users == nil {
-		return errNoUsers
-	}
-	differed, err := b.o.Users.Merge(exported)
-	if differed {
-		b.work.Go(func() { // the caller receives the log, and must not wait for the disk
-			b.shareUsers()
-			_ = b.saveUsers() // Broker.save retries, and logs the error
-		})
-	}
-	return err
-}
-
-func (b *Broker) saveUsers() error {
-	if b.o.Users == nil {
-		return nil
-	}
-	return b.o.Users.Save()
 }
 
 // changeUser changes a user as [acl.Table.Change] does, and sends it to the other brokers.

@@ -1,0 +1,129 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/warmlog/warmlog/broker/internal/clients"
+	"github.com/warmlog/warmlog/broker/internal/protocol"
+	"github.com/warmlog/warmlog/broker/remoting"
+)
+
+// heartbeat handles HEART_BEAT. If the members or subscriptions of a group change, its members are notified. Source:
+// ClientManageProcessor.
+func (b *Broker) heartbeat(r *remoting.Request, answer *remoting.Command) error {
+	beat, err := clients.ParseHeartbeat(r.Body)
+	if err != nil {
+		return err
+	}
+	polls := longPollsOf(r.Conn())
+	if polls.client != beat.ClientID { // a connection has only one client
+		b.consumers.RemoveConn(r.Conn())
+		polls.client = beat.ClientID
+	}
+	// RocketMQ ignores groups with invalid names, too.
+	beat.ConsumerDataSet = slices.DeleteFunc(beat.ConsumerDataSet, func(c clients.ConsumerData) bool {
+		if b.ctx.Err() != nil { // each new group saves the tables, and Close waits for this handler
+			return true
+		}
+		_, err := b.tables.EnsureRetryTopic(c.GroupName)
+		return err != nil || c.Oversized()
+	})
+	if r.Language == remoting.Go && b.node.IsMaster() {
+		b.markSQLGroups(beat)
+	}
+	answer.Fields.Set("IS_SUPPORT_HEART_BEAT_V2", "true")
+	answer.Fields.Set("IS_SUB_CHANGE", "true")
+	consumersErr := b.consumers.Update(beat, r, polls)
+	producersErr := b.producers.Update(beat, r)
+	return cmp.Or(consumersErr, producersErr)
+}
+
+// unregisterClient handles UNREGISTER_CLIENT: a client leaves one of its groups.
+func (b *Broker) unregisterClient(r *remoting.Request, _ *remoting.Command) error {
+	h := protocol.Header{Fields: r.Fields}
+	client := h.String("clientID")
+	if h.Err != nil {
+		return h.Err
+	}
+	b.consumers.Unregister(h.OptionalString("consumerGroup"), client)
+	b.producers.Unregister(h.OptionalString("producerGroup"), r.Conn())
+	return nil
+}
+
+// consumerList handles GET_CONSUMER_LIST_BY_GROUP. Clients assign queues to the members in this list.
+func (b *Broker) consumerList(r *remoting.Request, answer *remoting.Command) error {
+	group, _ := r.Fields.Get("consumerGroup")
+	for end := time.Now().Add(consumerListWait); b.awaitsHeartbeat(r.Conn(), group) && time.Now().Before(end); {
+		if !pause(b.ctx, consumerListWait/100) {
+			return b.ctx.Err()
+		}
+	}
+	ids := b.memberIDs(group)
+	if len(ids) == 0 {
+		return protocol.Refuse(remoting.SystemError, "no consumer for this group, %s", group)
+	}
+	var err error
+	answer.Body, err = json.Marshal(map[string][]string{"consumerIdList": ids})
+	return err
+}
+
+// memberIDs returns the sorted client ids of a group.
+func (b *Broker) memberIDs(group string) []string {
+	ids := append(b.consumers.MemberIDs(group), b.slaveMembers(group)...)
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}
+
+// consumerListWait is longer than clients wait for this answer.
+const consumerListWait = 4 * time.Second
+
+// awaitsHeartbeat reports whether this broker has just started, and a client requests the list before its first
+// heartbeat. The list would not contain the client, which would give up its queues. If it gets no answer in time, it
+// keeps them.
+func (b *Broker) awaitsHeartbeat(c *remoting.Conn, group string) bool {
+	if time.Since(b.began) >= heartbeatPeriod || !b.tables.IsInitialGroup(group) || len(b.slaveMembers(group)) > 0 {
+		return false
+	}
+	return !b.consumers.IsMember(group, c)
+}
+
+// lockQueues handles LOCK_BATCH_MQ. The answer has the queues that the client has locked.
+func (b *Broker) lockQueues(r *remoting.Request, answer *remoting.Command) error {
+	body, err := clients.ParseLockRequest(r.Body)
+	if err != nil {
+		return err
+	}
+	locked := b.locks.Lock(body, time.Now())
+	answer.Body, err = json.Marshal(map[string][]clients.Queue{"lockOKMQSet": locked})
+	return err
+}
+
+// unlockQueues handles UNLOCK_BATCH_MQ.
+func (b *Broker) unlockQueues(r *remoting.Request, _ *remoting.Command) error {
+	body, err := clients.ParseLockRequest(r.Body)
+	if err != nil {
+		return err
+	}
+	b.locks.Unlock(body)
+	return nil
+}
+
+// clientCallTimeout limits the wait for the answer of a client. Source: Broker2Client.
+const clientCallTimeout = 10 * time.Second
+
+// callClient sends a request to a producer or consumer, and returns its answer, whatever its code. A handler that calls it
+// needs the mode blocks.
+func (b *Broker) callClient(conn *remoting.Conn, code int32, fields remoting.Fields, body []byte) (*remoting.Command, error) {
+	ctx, cancel := context.WithTimeout(b.ctx, clientCallTimeout)
+	defer cancel()
+	answer, err := conn.Call(ctx, &remoting.Command{Code: code, Version: remoting.Version, Fields: fields, Body: body})
+	if err != nil {
+		return nil, fmt.Errorf("request %d to the client at %s: %w", code, conn.RemoteAddr(), err)
+	}
+	return answer, nil
+}

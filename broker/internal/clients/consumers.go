@@ -1,0 +1,239 @@
+package clients
+
+import (
+	"maps"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/warmlog/warmlog/broker/internal/protocol"
+	"github.com/warmlog/warmlog/broker/remoting"
+)
+
+// Pulls selects the waiting pulls of a group: those of one queue, or all if Topic is empty.
+type Pulls struct {
+	Group, Topic string
+	Queue        int32
+}
+
+// Includes reports whether a pull is selected.
+func (p Pulls) Includes(group, topic string, queue int32) bool {
+	return group == p.Group && (p.Topic == "" || topic == p.Topic && queue == p.Queue)
+}
+
+// A Waker owns the waiting pulls of one connection.
+type Waker interface {
+	// Wake serves the selected pulls now, because their answers may have changed.
+	Wake(Pulls)
+}
+
+// Consumers contains the members and subscriptions of consumer groups. Source: ConsumerManager.
+type Consumers struct {
+	maxBytes int
+	changes  atomic.Int64
+
+	mu     sync.Mutex                // guards the following fields
+	groups map[string]*consumerGroup // each has at least one member
+	bytes  int                       // approximate memory: Update adds to it, and Expire computes it again
+}
+
+type consumerGroup struct {
+	consumeType, messageModel, consumeFrom string
+	subscriptions                          map[string]Subscription // by topic
+	members                                map[string]*member      // by client id
+}
+
+type member struct {
+	Client
+	waker Waker
+}
+
+// NewConsumers returns an empty registry that uses up to maxBytes of memory.
+func NewConsumers(maxBytes int) *Consumers {
+	return &Consumers{maxBytes: maxBytes, groups: map[string]*consumerGroup{}}
+}
+
+// Changes returns a counter that grows when members or subscriptions change.
+func (c *Consumers) Changes() int64 { return c.changes.Load() }
+
+// Update stores a heartbeat. It wakes the pulls of groups whose filter has changed, and makes the members rebalance
+// their queues if necessary. Members and subscriptions without room are omitted, and result in an error.
+func (c *Consumers) Update(beat *Heartbeat, r *remoting.Request, waker Waker) error {
+	result := c.store(beat, r, waker)
+	for _, group := range result.refiltered {
+		c.Wake(Pulls{Group: group})
+	}
+	if result.rebalance {
+		c.changes.Add(1)
+		for _, data := range beat.ConsumerDataSet {
+			c.NotifyMembers(data.GroupName)
+		}
+	}
+	return result.err
+}
+
+// outcome collects the effects of one heartbeat.
+type outcome struct {
+	rebalance  bool
+	refiltered []string // groups with another expression for a topic
+	err        error
+}
+
+func (c *Consumers) store(beat *Heartbeat, r *remoting.Request, waker Waker) (result outcome) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for i := range beat.ConsumerDataSet {
+		c.joinLocked(&beat.ConsumerDataSet[i], &member{senderOf(beat, r), waker}, &result)
+	}
+	return result
+}
+
+// joinLocked adds a member with its subscriptions to a group, or renews them.
+func (c *Consumers) joinLocked(data *ConsumerData, m *member, result *outcome) {
+	g := c.groups[data.GroupName]
+	if g == nil {
+		g = &consumerGroup{subscriptions: map[string]Subscription{}, members: map[string]*member{}}
+	}
+	old := g.members[m.ID]
+	if old == nil && !c.reserveLocked(memberBytes+len(m.ID), result) {
+		return
+	}
+	c.groups[data.GroupName] = g
+	g.consumeType = data.ConsumeType
+	g.messageModel = data.MessageModel
+	g.consumeFrom = data.ConsumeFromWhere
+	g.members[m.ID] = m
+	if isNew := old == nil || old.Conn != m.Conn; isNew && data.MessageModel != Broadcasting {
+		result.rebalance = true
+	}
+	for _, s := range data.SubscriptionDataSet {
+		s.lastSeen = m.LastSeen
+		c.subscribeLocked(data.GroupName, s, result)
+	}
+	if len(g.members) == 1 { // no other member needs the subscriptions that this heartbeat lacks
+		g.expireSubscriptions(m.LastSeen)
+	}
+}
+
+// subscribeLocked stores a subscription if it is newer than the known one and there is room. Otherwise it renews the
+// known one.
+func (c *Consumers) subscribeLocked(group string, s Subscription, result *outcome) {
+	all := c.groups[group].subscriptions
+	known, exists := all[s.Topic]
+	if !exists {
+		if c.reserveLocked(s.bytes(), result) {
+			all[s.Topic] = s
+			result.rebalance = true
+		}
+		return
+	}
+	if s.SubVersion <= known.SubVersion || !c.reserveLocked(s.bytes()-known.bytes(), result) {
+		known.lastSeen = s.lastSeen
+		all[s.Topic] = known
+		return
+	}
+	all[s.Topic] = s
+	if s.Expression() != known.Expression() {
+		result.refiltered = append(result.refiltered, group)
+		result.rebalance = true
+	}
+}
+
+// reserveLocked adds to the used memory. If the limit is reached, it sets result.err and returns false.
+func (c *Consumers) reserveLocked(bytes int, result *outcome) bool {
+	if bytes <= 0 {
+		return true
+	}
+	if c.bytes+bytes > c.maxBytes {
+		result.err = protocol.Refuse(remoting.SystemBusy, "too many clients and subscriptions: they use %d bytes",
+			c.bytes)
+		return false
+	}
+	c.bytes += bytes
+	return true
+}
+
+// Wake calls the Waker of each member of a group.
+func (c *Consumers) Wake(pulls Pulls) {
+	var wakers []Waker
+	c.mu.Lock()
+	for _, m := range c.membersLocked(pulls.Group) {
+		wakers = append(wakers, m.waker)
+	}
+	c.mu.Unlock()
+	for _, w := range wakers {
+		w.Wake(pulls)
+	}
+}
+
+// NotifyMembers makes the members of a group rebalance their queues.
+func (c *Consumers) NotifyMembers(group string) {
+	cmd := &remoting.Command{Code: remoting.NotifyConsumerIDsChanged, Version: remoting.Version}
+	cmd.Fields.Set("consumerGroup", group)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, m := range c.membersLocked(group) {
+		_ = m.Conn.SendOneWay(cmd) // fails if the member has left
+	}
+}
+
+// membersLocked returns the members of a group by id, or nil if the group is unknown.
+func (c *Consumers) membersLocked(group string) map[string]*member {
+	if g := c.groups[group]; g != nil {
+		return g.members
+	}
+	return nil
+}
+
+// Unregister removes a client from one group.
+func (c *Consumers) Unregister(group, id string) {
+	c.remove(func(name string, m *member) bool { return name == group && m.ID == id })
+}
+
+// RemoveConn removes the client of a connection from all groups.
+func (c *Consumers) RemoveConn(conn *remoting.Conn) {
+	c.remove(func(_ string, m *member) bool { return m.Conn == conn })
+}
+
+// Expire removes the members and subscriptions that no heartbeat has renewed, and frees the memory of all removed ones.
+func (c *Consumers) Expire(now time.Time) {
+	c.remove(func(_ string, m *member) bool { return m.isSilent(now) })
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.bytes = 0
+	for _, g := range c.groups {
+		g.expireSubscriptions(now.Add(-clientTimeout))
+		for id := range g.members {
+			c.bytes += memberBytes + len(id)
+		}
+		for _, s := range g.subscriptions {
+			c.bytes += s.bytes()
+		}
+	}
+}
+
+// expireSubscriptions removes the subscriptions whose last heartbeat was before a time.
+func (g *consumerGroup) expireSubscriptions(before time.Time) {
+	maps.DeleteFunc(g.subscriptions, func(_ string, s Subscription) bool { return s.lastSeen.Before(before) })
+}
+
+// remove removes the matching members, and notifies the others of their groups.
+func (c *Consumers) remove(matches func(group string, m *member) bool) {
+	var changed []string
+	c.mu.Lock()
+	for name, g := range c.groups {
+		before := len(g.members)
+		maps.DeleteFunc(g.members, func(_ string, m *member) bool { return matches(name, m) })
+		if len(g.members) < before {
+			changed = append(changed, name)
+		}
+		if len(g.members) == 0 {
+			delete(c.groups, name)
+		}
+	}
+	c.mu.Unlock()
+	c.changes.Add(int64(len(changed)))
+	for _, name := range changed {
+		c.NotifyMembers(name)
+	}
+}

@@ -1,0 +1,219 @@
+package clients
+
+import (
+	"bytes"
+	"encoding/json"
+	"maps"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/warmlog/warmlog/broker/internal/protocol"
+	"github.com/warmlog/warmlog/broker/remoting"
+)
+
+const (
+	// lockBytes is the approximate memory of a lock.
+	lockBytes = 200
+	// lockTimeout is how long a lock lasts unless it is renewed. Source: RebalanceLockManager.
+	lockTimeout = time.Minute
+	// maxSharedLocks keeps the result of Encode within a frame.
+	maxSharedLocks = 8 << 20 // bytes
+)
+
+// Queue identifies a queue, as in RocketMQ's JSON.
+type Queue struct {
+	BrokerName string `json:"brokerName"`
+	QueueID    int32  `json:"queueId"`
+	Topic      string `json:"topic"`
+}
+
+// LockRequest is the body of a request that locks or unlocks queues.
+type LockRequest struct {
+	ClientID      string  `json:"clientId"`
+	ConsumerGroup string  `json:"consumerGroup"`
+	MQSet         []Queue `json:"mqSet"`
+}
+
+// ParseLockRequest decodes a body, and checks the names of its client and group.
+func ParseLockRequest(body []byte) (*LockRequest, error) {
+	r := new(LockRequest)
+	if err := protocol.Unmarshal(body, r); err != nil {
+		return nil, err
+	}
+	if len(r.ClientID) > maxClientID || !protocol.ValidGroup(r.ConsumerGroup) {
+		return nil, protocol.Refuse(remoting.InvalidParameter, "invalid name of client %.20q or group %.20q",
+			r.ClientID, r.ConsumerGroup)
+	}
+	return r, nil
+}
+
+// Locks contains the queue locks of clients that consume in order.
+//
+// Brokers with the same name share their locks through Encode and Merge. Consumers move between a master and its slave
+// one by one, and each of the two would otherwise give the same queue to another consumer.
+type Locks struct {
+	max    int         // number of locks
+	unsent atomic.Bool // see TakeUnsent
+
+	mu     sync.Mutex                       // guards the following fields
+	groups map[string]map[lockKey]queueLock // by group
+	count  int                              // of all groups
+}
+
+// lockKey omits the name of the broker, because clients may use different ones.
+type lockKey struct {
+	topic string
+	queue int32
+}
+
+type queueLock struct {
+	client string
+	until  time.Time
+	source string // the other broker that has granted it; empty: this one
+}
+
+// NewLocks returns an empty registry that uses up to maxBytes of memory.
+func NewLocks(maxBytes int) *Locks {
+	return &Locks{max: maxBytes / lockBytes, groups: map[string]map[lockKey]queueLock{}}
+}
+
+// Lock locks queues for a client, or renews its locks. It returns the requested queues that the client now holds.
+func (l *Locks) Lock(r *LockRequest, now time.Time) []Queue {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	lock := queueLock{client: r.ClientID, until: now.Add(lockTimeout)}
+	locked := []Queue{}
+	for _, q := range r.MQSet {
+		if protocol.ValidTopic(q.Topic) && l.grantLocked(r.ConsumerGroup, lockKey{q.Topic, q.QueueID}, lock, now) {
+			locked = append(locked, q)
+			l.unsent.Store(true)
+		}
+	}
+	return locked
+}
+
+// grantLocked stores a lock, unless another client holds the queue or the registry is full.
+func (l *Locks) grantLocked(group string, key lockKey, lock queueLock, now time.Time) bool {
+	old, exists := l.groups[group][key]
+	if exists && old.client != lock.client && old.until.After(now) {
+		return false
+	}
+	if !exists {
+		if l.count >= l.max {
+			return false
+		}
+		l.count++
+	}
+	if l.groups[group] == nil {
+		l.groups[group] = map[lockKey]queueLock{}
+	}
+	l.groups[group][key] = lock
+	return true
+}
+
+// Unlock releases the requested queues that the client holds.
+func (l *Locks) Unlock(r *LockRequest) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	group := l.groups[r.ConsumerGroup]
+	for _, q := range r.MQSet {
+		key := lockKey{q.Topic, q.QueueID}
+		if held, ok := group[key]; ok && held.client == r.ClientID {
+			delete(group, key)
+			l.count--
+			l.unsent.Store(true)
+		}
+	}
+}
+
+// Holder returns the client of the stored lock of a queue, or "".
+func (l *Locks) Holder(group, topic string, queue int32) string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.groups[group][lockKey{topic, queue}].client
+}
+
+// ConsumesInOrder reports whether a member of a group holds a lock.
+func (l *Locks) ConsumesInOrder(group string) bool {
+	now := time.Now()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, lock := range l.groups[group] {
+		if lock.until.After(now) {
+			return true
+		}
+	}
+	return false
+}
+
+// Expire removes the locks that were not renewed.
+func (l *Locks) Expire(now time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.removeLocked(func(lock queueLock) bool { return !lock.until.After(now) })
+}
+
+func (l *Locks) removeLocked(matches func(queueLock) bool) {
+	l.count = 0
+	for group, all := range l.groups {
+		maps.DeleteFunc(all, func(_ lockKey, lock queueLock) bool { return matches(lock) })
+		l.count += len(all)
+		if len(all) == 0 {
+			delete(l.groups, group)
+		}
+	}
+}
+
+// TakeUnsent reports whether clients have changed locks since its last call. The caller then sends the result of Encode.
+func (l *Locks) TakeUnsent() bool { return l.unsent.Swap(false) }
+
+// sharedLock is a line of the result of Encode.
+type sharedLock struct {
+	Group, Topic, Client string
+	Queue                int32
+	Until                int64 // ms since 1970
+}
+
+// Encode returns a line of JSON for each lock that this broker has granted.
+func (l *Locks) Encode() []byte {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	var text bytes.Buffer
+	lines := json.NewEncoder(&text)
+	for group, all := range l.groups {
+		for key, lock := range all {
+			if lock.source == "" && text.Len() < maxSharedLocks {
+				line := sharedLock{group, key.topic, lock.client, key.queue, lock.until.UnixMilli()}
+				_ = lines.Encode(line) // cannot fail
+			}
+		}
+	}
+	return text.Bytes()
+}
+
+// Merge replaces the locks of another broker, which source names, by its latest result of Encode. Of two locks of a
+// queue the later one counts, unless this broker has granted the queue to another client.
+func (l *Locks) Merge(source string, data []byte, now time.Time) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.removeLocked(func(lock queueLock) bool { return lock.source == source || !lock.until.After(now) })
+	for line := range bytes.Lines(data) {
+		var shared sharedLock
+		if err := json.Unmarshal(line, &shared); err != nil {
+			return err
+		}
+		key := lockKey{shared.Topic, shared.Queue}
+		known := l.groups[shared.Group][key]
+		until := now.Add(min(time.UnixMilli(shared.Until).Sub(now), lockTimeout)) // the other clock may be ahead
+		if !until.After(now) || !until.After(known.until) {
+			continue
+		}
+		if known.source != "" { // its client has released it at the other broker
+			delete(l.groups[shared.Group], key)
+			l.count--
+		}
+		l.grantLocked(shared.Group, key, queueLock{shared.Client, until, source}, now)
+	}
+	return nil
+}

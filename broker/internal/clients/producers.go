@@ -1,0 +1,146 @@
+package clients
+
+import (
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/warmlog/warmlog/broker/internal/protocol"
+	"github.com/warmlog/warmlog/broker/remoting"
+)
+
+// maxProducerGroup limits the name of a producer group, in bytes.
+const maxProducerGroup = 255
+
+// Producer is a member of a producer group. It never changes: the next heartbeat replaces it.
+type Producer struct {
+	Client
+	Group string
+	User  string // access key of its heartbeat
+}
+
+func (p *Producer) bytes() int { return 3*memberBytes + len(p.Group) + len(p.ID) + len(p.User) }
+
+// Producers contains the members of producer groups. Source: ProducerManager.
+type Producers struct {
+	maxBytes int
+
+	mu     sync.Mutex                              // guards the following fields
+	groups map[string]map[*remoting.Conn]*Producer // by group; all proxies have the same client id
+	byID   map[string]map[*Producer]bool           // the same by client id
+	bytes  int                                     // approximate memory
+}
+
+// NewProducers returns an empty registry that uses up to maxBytes of memory.
+func NewProducers(maxBytes int) *Producers {
+	return &Producers{
+		maxBytes: maxBytes,
+		groups:   map[string]map[*remoting.Conn]*Producer{},
+		byID:     map[string]map[*Producer]bool{},
+	}
+}
+
+// Update stores a heartbeat. It ignores groups with invalid names, and returns an error if a member finds no room.
+func (ps *Producers) Update(beat *Heartbeat, r *remoting.Request) (err error) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	for _, data := range beat.ProducerDataSet {
+		if !protocol.ValidName(data.GroupName, maxProducerGroup) {
+			continue
+		}
+		p := &Producer{senderOf(beat, r), data.GroupName, r.AccessKey()}
+		if old := ps.groups[p.Group][p.Conn]; old != nil {
+			ps.removeLocked(old)
+		}
+		if ps.bytes+p.bytes() > ps.maxBytes {
+			err = protocol.Refuse(remoting.SystemBusy, "too many producers: they use %d bytes", ps.bytes)
+			continue
+		}
+		ps.addLocked(p)
+	}
+	return err
+}
+
+func (ps *Producers) addLocked(p *Producer) {
+	ps.bytes += p.bytes()
+	if ps.groups[p.Group] == nil {
+		ps.groups[p.Group] = map[*remoting.Conn]*Producer{}
+	}
+	ps.groups[p.Group][p.Conn] = p
+	if ps.byID[p.ID] == nil {
+		ps.byID[p.ID] = map[*Producer]bool{}
+	}
+	ps.byID[p.ID][p] = true
+}
+
+func (ps *Producers) removeLocked(p *Producer) {
+	ps.bytes -= p.bytes()
+	delete(ps.groups[p.Group], p.Conn)
+	if len(ps.groups[p.Group]) == 0 {
+		delete(ps.groups, p.Group)
+	}
+	delete(ps.byID[p.ID], p)
+	if len(ps.byID[p.ID]) == 0 {
+		delete(ps.byID, p.ID)
+	}
+}
+
+// Unregister removes the client of a connection from one group.
+func (ps *Producers) Unregister(group string, conn *remoting.Conn) {
+	ps.remove(func(p *Producer) bool { return p.Conn == conn && p.Group == group })
+}
+
+// RemoveConn removes the client of a connection from all groups.
+func (ps *Producers) RemoveConn(conn *remoting.Conn) {
+	ps.remove(func(p *Producer) bool { return p.Conn == conn })
+}
+
+// Expire removes the members that no heartbeat has renewed.
+func (ps *Producers) Expire(now time.Time) {
+	ps.remove(func(p *Producer) bool { return p.isSilent(now) })
+}
+
+// remove removes the matching producers.
+func (ps *Producers) remove(matches func(*Producer) bool) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	for _, members := range ps.groups {
+		for _, p := range members {
+			if matches(p) {
+				ps.removeLocked(p)
+			}
+		}
+	}
+}
+
+// GroupNames returns the groups that have members, sorted.
+func (ps *Producers) GroupNames() []string {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	return slices.Sorted(maps.Keys(ps.groups))
+}
+
+// Members returns the members of a group in any order.
+func (ps *Producers) Members(group string) []*Producer {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	return slices.Collect(maps.Values(ps.groups[group]))
+}
+
+// ConnOf returns the connection of a client's last heartbeat, or nil. Any user can claim an id, so one that several
+// users claim has no connection.
+func (ps *Producers) ConnOf(id string) *remoting.Conn {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	last := &Producer{}
+	for p := range ps.byID[id] {
+		if last.Conn != nil && p.User != last.User {
+			return nil
+		}
+		if p.LastSeen.After(last.LastSeen) {
+			last = p
+		}
+	}
+	return last.Conn
+}
