@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/internal/clients"
 	"github.com/warmlog/warmlog/broker/internal/metadata"
+	"github.com/warmlog/warmlog/broker/internal/traffic"
 	"github.com/warmlog/warmlog/broker/nameservice"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/broker/routing"
@@ -38,7 +39,7 @@ type Broker struct {
 	locks     *clients.Locks
 	pops      pops
 	master    atomic.Pointer[nameservice.Registered] // of a slave, from the name servers; nil: unknown
-	counts    *counts
+	traffic   *traffic.Counters
 	oldest    atomic.Pointer[oldestRecord]
 	others    others
 	detours   detours
@@ -82,7 +83,8 @@ func Open(ctx context.Context, o Options) (_ *Broker, err error) {
 		return nil, fmt.Errorf("open broker: %w", err)
 	}
 	b := &Broker{o: o, began: time.Now(), shares: make(chan struct{}, 1), searching: make(chan struct{}, 2*runtime.GOMAXPROCS(0)), started: make(chan struct{}), progressReady: make(chan struct{})}
-	b.counts, b.reading = newCounts(), make(chan struct{}, maxReading)
+	b.traffic = traffic.New()
+	b.reading = make(chan struct{}, maxReading)
 	b.consumers = clients.NewConsumers(o.MaxTable)
 	b.producers = clients.NewProducers(o.MaxTable)
 	b.locks = clients.NewLocks(o.MaxTable)
@@ -226,8 +228,8 @@ func (b *Broker) keep(ctx context.Context) {
 			b.consumers.Expire(now)
 			b.producers.Expire(now)
 			b.locks.Expire(now)
-			b.pruneCounts()
-			b.counts.sample()
+			b.traffic.Prune(b.tables.Snapshot)
+			b.traffic.Sample()
 		}
 	}
 }

@@ -31,11 +31,7 @@ func (b *Broker) UsableSlaves() (n int) {
 func (b *Broker) ExpireRefusals() { b.expireRefusals(time.Now().Add(time.Hour)) }
 
 // FoundPulls returns the number of pulls that have read messages, including those whose answers are not written yet.
-func (b *Broker) FoundPulls() int64 {
-	b.counts.mu.Lock()
-	defer b.counts.mu.Unlock()
-	return b.counts.found.total
-}
+func (b *Broker) FoundPulls() int64 { return b.traffic.Totals().FoundPulls }
 
 // Closing reports whether Close has been called.
 func (b *Broker) Closing() bool { return b.ctx.Err() != nil }

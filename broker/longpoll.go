@@ -50,7 +50,7 @@ func (p *pullRequest) startLongPoll() {
 	}
 	p.waited = true
 	l.pulls[p] = p.b.store.Register(&p.req, p.deadline, func(w getmessage.Woken) { go p.wake(w) })
-	p.b.counts.longPolls.Add(1)
+	p.b.traffic.AddLongPolls(1)
 }
 
 // wake serves a waiting pull.
@@ -59,7 +59,7 @@ func (p *pullRequest) wake(w getmessage.Woken) {
 	p.longPolls.mu.Lock() // also waits until startLongPoll has stored the pull
 	delete(p.longPolls.pulls, p)
 	p.longPolls.mu.Unlock()
-	p.b.counts.longPolls.Add(-1)
+	p.b.traffic.AddLongPolls(-1)
 	if p.groupSubscription != nil {
 		now, _, ok := p.b.consumers.Subscription(p.req.Group, p.req.Topic)
 		p.subscriptionChanged = ok && now != *p.groupSubscription
@@ -89,7 +89,7 @@ func (l *longPolls) cancelAll() {
 	l.closed = true
 	for p, cancel := range l.pulls {
 		if cancel() {
-			p.b.counts.longPolls.Add(-1)
+			p.b.traffic.AddLongPolls(-1)
 			p.b.work.Done()
 			p.drop()
 		}

@@ -3,13 +3,13 @@ package broker
 import (
 	"cmp"
 	"context"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
+	"github.com/warmlog/warmlog/broker/internal/traffic"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/progress"
 )
@@ -59,7 +59,7 @@ func (b *Broker) Collect(to chan<- prometheus.Metric) {
 		s.gauge("storage_flush_behind_bytes", "Bytes of the log that are not synced yet.", st.Written-st.OnDisk.Durable)
 	}
 	s.gauge("storage_message_reserve_time", "Age of the oldest message in ms.", b.age(b.firstStoreTime(st.Min)))
-	b.counts.collect(s)
+	b.collectTraffic(s)
 	b.collectConsumers(s)
 	b.collectLags(s)
 }
@@ -74,11 +74,11 @@ func (b *Broker) age(stored int64) int64 {
 
 func (b *Broker) collectLags(s *scrape) {
 	lags, _ := b.Lags(b.ctx) // fails if the broker is closed
-	for i, sum := range progress.ByTopic(lags, maxFlows) {
+	for i, sum := range progress.ByTopic(lags, traffic.MaxFlows) {
 		labels := consumerLabels(sum.Topic, sum.Group)
 		var ready int64
 		for _, l := range sum.Queues {
-			ready += b.counts.unpulled(l).Messages()
+			ready += b.traffic.Unpulled(l).Messages()
 		}
 		s.gauge("consumer_lag_messages", "Messages that are not committed.", sum.Messages, labels...)
 		s.gauge("consumer_ready_messages", "Messages that are not pulled.", ready, labels...)
@@ -92,7 +92,7 @@ func (b *Broker) collectLags(s *scrape) {
 			}
 		}
 		latency("consumer_lag_latency", "committed", sum.Queues[0])
-		latency("consumer_queueing_latency", "pulled", b.counts.unpulled(sum.Queues[0]))
+		latency("consumer_queueing_latency", "pulled", b.traffic.Unpulled(sum.Queues[0]))
 	}
 }
 
@@ -101,39 +101,31 @@ func consumerLabels(topic, group string) []string {
 	return []string{"topic", topic, "consumer_group", group, "is_retry", strconv.FormatBool(retry), "is_system", strconv.FormatBool(protocol.IsSystemTopic(topic))}
 }
 
-// totals copies the flows, so that a scrape does not delay requests. The copies have no rates and offsets.
-func (all flows) totals() map[flowKey]flow {
-	copies := make(map[flowKey]flow, len(all))
-	for k, f := range all {
-		copies[k] = flow{messages: meter{total: f.messages.total}, sizes: f.sizes, bytes: f.bytes, dead: f.dead}
+func (b *Broker) collectTraffic(s *scrape) {
+	totals := b.traffic.Totals()
+	for k, f := range totals.In {
+		system := strconv.FormatBool(protocol.IsSystemTopic(k.Topic))
+		labels := []string{"topic", k.Topic, "message_type", k.Kind, "is_system", system}
+		s.counter("messages_in_total", "Sent messages.", f.Messages, labels...)
+		s.counter("throughput_in_total", "Bytes of sent messages.", int64(f.Sizes.Sum), labels...)
+		s.histogram("message_size", "Bytes of each sent message.", f.Sizes, traffic.SizeBounds, labels...)
 	}
-	return copies
-}
-
-func (c *counts) collect(s *scrape) {
-	c.mu.Lock()
-	in, out, latencies := c.in.totals(), c.out.totals(), maps.Clone(c.latencies)
-	c.mu.Unlock()
-	for k, f := range in {
-		labels := []string{"topic", k.topic, "message_type", k.kind, "is_system", strconv.FormatBool(protocol.IsSystemTopic(k.topic))}
-		s.counter("messages_in_total", "Sent messages.", f.messages.total, labels...)
-		s.counter("throughput_in_total", "Bytes of sent messages.", int64(f.sizes.sum), labels...)
-		s.histogram("message_size", "Bytes of each sent message.", f.sizes, sizeBounds, labels...)
+	for k, f := range totals.Out {
+		labels := consumerLabels(k.Topic, k.Group)
+		s.counter("messages_out_total", "Pulled messages.", f.Messages, labels...)
+		s.counter("throughput_out_total", "Bytes of pulled messages.", f.Bytes, labels...)
+		s.counter("send_to_dlq_messages_total", "Messages that went to the dead-letter topic.", f.Dead, labels...)
 	}
-	for k, f := range out {
-		labels := consumerLabels(k.topic, k.group)
-		s.counter("messages_out_total", "Pulled messages.", f.messages.total, labels...)
-		s.counter("throughput_out_total", "Bytes of pulled messages.", f.bytes, labels...)
-		s.counter("send_to_dlq_messages_total", "Messages that went to the dead-letter topic.", f.dead, labels...)
-	}
-	for k, h := range latencies {
-		s.histogram("rpc_latency", "Time in ms to answer a send.", h, latencyBounds, "protocol_type", "remoting", "is_long_polling", "false",
-			"request_code", requestNames[k[0]], "response_code", cmp.Or(responseNames[k[1]], strconv.Itoa(int(k[1]))))
+	for codes, h := range totals.Latencies {
+		response := cmp.Or(responseNames[codes.Response], strconv.Itoa(int(codes.Response)))
+		s.histogram("rpc_latency", "Time in ms to answer a send.", h, traffic.LatencyBounds,
+			"protocol_type", "remoting", "is_long_polling", "false",
+			"request_code", requestNames[codes.Request], "response_code", response)
 	}
 }
 
 func (b *Broker) collectConsumers(s *scrape) {
-	for kind, n := range b.consumers.CountMembers(maxFlows) {
+	for kind, n := range b.consumers.CountMembers(traffic.MaxFlows) {
 		mode := "pull"
 		if kind.Push {
 			mode = "push"
@@ -178,12 +170,12 @@ func (s *scrape) counter(name, help string, v int64, labels ...string) {
 	s.send(prometheus.NewConstMetric(desc, prometheus.CounterValue, float64(v), values...))
 }
 
-func (s *scrape) histogram(name, help string, h histogram, bounds []float64, labels ...string) {
+func (s *scrape) histogram(name, help string, h traffic.Histogram, bounds []float64, labels ...string) {
 	desc, values := s.describe(name, help, labels)
 	buckets, count := map[float64]uint64{}, uint64(0)
 	for i, bound := range bounds {
-		count += h.buckets[i]
+		count += h.Buckets[i]
 		buckets[bound] = count
 	}
-	s.send(prometheus.NewConstHistogram(desc, count+h.buckets[len(bounds)], h.sum, buckets, values...))
+	s.send(prometheus.NewConstHistogram(desc, count+h.Buckets[len(bounds)], h.Sum, buckets, values...))
 }

@@ -72,7 +72,8 @@ func (b *Broker) young(topic string, queue int32, empty bool) (bool, error) {
 // updateOffset handles UPDATE_CONSUMER_OFFSET.
 func (b *Broker) updateOffset(r *remoting.Request, _ *remoting.Command) error {
 	h := protocol.Header{Fields: r.Fields}
-	topic, group, queue, offset := h.String("topic"), h.String("consumerGroup"), h.Int32("queueId"), h.Int64("commitOffset")
+	topic, group := h.String("topic"), h.String("consumerGroup")
+	queue, offset := h.Int32("queueId"), h.Int64("commitOffset")
 	if h.Err != nil {
 		return h.Err
 	}

@@ -190,7 +190,7 @@ func (p *popRequest) poll(try func([]group.Request) (bool, error)) (found bool, 
 }
 
 func (p *popRequest) countWaiting(n int) {
-	p.b.counts.longPolls.Add(int64(n))
+	p.b.traffic.AddLongPolls(int64(n))
 	all := &p.b.pops
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -229,7 +229,7 @@ func (b *Broker) pop(r *remoting.Request, answer *remoting.Command) error {
 	})
 	got.fill(answer, invisible, p.template.Token)
 	if !found {
-		b.counts.addMiss(&getmessage.Request{}, 0) // of no single queue
+		b.traffic.AddMiss(&getmessage.Request{}, 0) // of no single queue
 		answer.Code = remoting.PollingTimeout
 		return err
 	}
@@ -248,7 +248,7 @@ func (p *popRequest) take(req group.Request, to *popped) error {
 		if batch.DeadLetters > 0 {
 			_, _ = b.tables.EnsureDeadTopic(p.group) // if the table is full, the next start restores the topic from the log
 			for range batch.DeadLetters {
-				b.counts.addDead(flowKey{topic: p.topic, group: p.group})
+				b.traffic.AddDead(p.topic, p.group)
 			}
 		}
 		if err != nil {
@@ -262,7 +262,7 @@ func (p *popRequest) take(req group.Request, to *popped) error {
 				return err
 			}
 			batch.NextOffset = next // also after a redelivery
-			b.counts.addPull(&getmessage.Request{Group: p.group, Topic: p.topic, QueueID: req.QueueID}, &batch.Batch)
+			b.traffic.AddPull(&getmessage.Request{Group: p.group, Topic: p.topic, QueueID: req.QueueID}, &batch.Batch)
 		}
 	}
 	end, _ := b.end(p.topic, req.QueueID) // 0 if unknown

@@ -187,7 +187,7 @@ func (b *Broker) ResetOffset(topic, group string, queue int32, offset int64) err
 	if !valid {
 		return protocol.Refuse(remoting.InvalidParameter, "offset %d of queue %s/%d is negative", offset, topic, queue)
 	}
-	b.counts.forgetPulls(topic, group, queue)
+	b.traffic.ForgetPulls(topic, group, queue)
 	b.consumers.Wake(clients.Pulls{Group: group, Topic: topic, Queue: queue})
 	b.share()
 	return nil

@@ -48,7 +48,7 @@ type pullRequest struct {
 	longPolls *longPolls // of the connection
 	moved     bool       // the consumer must continue at another offset than it has requested
 
-	groupSubscription   *protocol.Expression // if the pull uses the subscription of the group's heartbeats; otherwise nil
+	groupSubscription   *protocol.Expression // of the group's heartbeats, if the pull uses it; otherwise nil
 	subscriptionChanged bool                 // during the long poll
 }
 
@@ -80,11 +80,17 @@ func (b *Broker) parsePull(r *remoting.Request) (*pullRequest, error) {
 	h := protocol.Header{Fields: r.Fields}
 	p := &pullRequest{b: b, ticket: r.Ticket()}
 	p.req = getmessage.Request{
-		CheckAll: true, // clients trust the lengths in a record
-		Group:    h.String("consumerGroup"), Topic: h.String("topic"), QueueID: h.Int32("queueId"), Offset: h.Int64("queueOffset"),
-		MaxMessages: min(max(int(h.Int32("maxMsgNums")), 1), maxPullMessages), MaxBytes: h.OptionalInt("maxMsgBytes", 0),
+		CheckAll:    true, // clients trust the lengths in a record
+		Group:       h.String("consumerGroup"),
+		Topic:       h.String("topic"),
+		QueueID:     h.Int32("queueId"),
+		Offset:      h.Int64("queueOffset"),
+		MaxMessages: min(max(int(h.Int32("maxMsgNums")), 1), maxPullMessages),
+		MaxBytes:    h.OptionalInt("maxMsgBytes", 0),
 	}
-	flag, commit, wait := h.Int32("sysFlag"), h.OptionalInt("commitOffset", 0), min(h.OptionalInt("suspendTimeoutMillis", 0), maxLongPoll.Milliseconds())
+	flag := h.Int32("sysFlag")
+	commit := h.OptionalInt("commitOffset", 0)
+	wait := min(h.OptionalInt("suspendTimeoutMillis", 0), maxLongPoll.Milliseconds())
 	if h.Err != nil {
 		return nil, h.Err
 	}
@@ -113,7 +119,8 @@ func (b *Broker) parsePull(r *remoting.Request) (*pullRequest, error) {
 	if flag&pullFilters != 0 {
 		p.req.Filter, err = p.headerFilter(e, r.Language)
 	} else {
-		p.req.Filter, err = p.groupFilter(h.OptionalInt("subVersion", 0), !e.IsTags() || group.Attributes[attributeFilter] != "")
+		sql := !e.IsTags() || group.Attributes[attributeFilter] != ""
+		p.req.Filter, err = p.groupFilter(h.OptionalInt("subVersion", 0), sql)
 	}
 	if err != nil {
 		return nil, err
@@ -145,7 +152,7 @@ func (p *pullRequest) read(batch *getmessage.Batch) error {
 	if err := p.b.store.Get(p.b.ctx, &p.req, batch); err != nil {
 		return err
 	}
-	p.b.counts.addRead(time.Since(began))
+	p.b.traffic.AddRead(time.Since(began))
 	return nil
 }
 
@@ -188,7 +195,7 @@ func (p *pullRequest) serve() {
 		answer.Fields.Set("lostMessages", strconv.FormatInt(batch.Lost, 10))
 	}
 	if to.Code != remoting.Success {
-		b.counts.addMiss(&p.req, batch.NextOffset)
+		b.traffic.AddMiss(&p.req, batch.NextOffset)
 		again := to.Code == remoting.PullRetryImmediately && batch.NextOffset == p.req.Offset
 		batch.Release()
 		if again && !leaves && b.o.Rules != routing.RocketMQ {
@@ -197,7 +204,7 @@ func (p *pullRequest) serve() {
 		_ = p.ticket.Answer(answer) // fails if the client has left
 		return
 	}
-	b.counts.addPull(&p.req, batch)
+	b.traffic.AddPull(&p.req, batch)
 	_ = p.ticket.AnswerWith(answer, body{batch}) // fails if the client has left
 }
 

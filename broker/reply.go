@@ -34,7 +34,7 @@ func (b *Broker) sendReply(r *remoting.Request, answer *remoting.Command) error 
 	id := "0"
 	if err == nil {
 		id = message.ID(b.host, stored.PhysicalOffset)
-		b.counts.addSend(s.topic, s.kind, []warmlog.Appended{stored})
+		b.traffic.AddSend(s.topic, s.kind, []warmlog.Appended{stored})
 	}
 	answer.Fields.Set("msgId", id)
 	answer.Fields.Set("queueId", strconv.Itoa(int(s.queue)))

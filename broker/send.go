@@ -11,6 +11,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
+	"github.com/warmlog/warmlog/broker/internal/traffic"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/progress"
@@ -25,12 +26,12 @@ type sendRequest struct {
 	maxReconsumed                int64 // -1: as configured for the group
 	born                         int64
 	batch                        bool
-	uniqueKey                    string  // of a single message, or of the whole batch
-	newTopic                     bool    // the topic was created for this message
-	kind                         string  // see messageKind
-	dead                         flowKey // set if the message goes to a dead-letter topic
-	code                         int32   // of the request
-	due                          int64   // delivery time of a timer message, in ms since 1970
+	uniqueKey                    string      // of a single message, or of the whole batch
+	newTopic                     bool        // the topic was created for this message
+	kind                         string      // see traffic.MessageKind
+	dead                         traffic.Key // set if the message goes to a dead-letter topic
+	code                         int32       // of the request
+	due                          int64       // delivery time of a timer message, in ms since 1970
 	began                        time.Time
 }
 
@@ -61,7 +62,7 @@ func (b *Broker) send(r *remoting.Request) {
 	if err != nil {
 		answer := &remoting.Command{Fields: traceFields()}
 		protocol.SetError(answer, err)
-		b.counts.addAnswer(s.code, answer.Code, time.Since(s.began))
+		b.traffic.AddAnswer(s.code, answer.Code, time.Since(s.began))
 		_ = ticket.Answer(answer) // fails if the client has left
 		return
 	}
@@ -124,7 +125,7 @@ func (b *Broker) parseMessages(r *remoting.Request) (all []*message.Message, s s
 	}
 	m.Properties = append(protocol.ParseProperties(s.properties), message.Property{Name: protocol.PropCluster, Value: b.o.Cluster},
 		message.Property{Name: protocol.PropRegion, Value: region}, message.Property{Name: protocol.PropTraced, Value: "true"})
-	s.kind = messageKind(m.Properties)
+	s.kind = traffic.MessageKind(m.Properties)
 	if s.batch {
 		if _, ok := protocol.RetryGroup(s.topic); ok {
 			return nil, s, protocol.Refuse(remoting.MessageIllegal, "batches cannot be sent to the retry topic %s",
@@ -173,7 +174,7 @@ func (b *Broker) prepare(m *message.Message, s *sendRequest) (err error) {
 			if m.Topic, err = b.tables.EnsureDeadTopic(name); err != nil {
 				return err
 			}
-			s.dead = flowKey{topic: protocol.Property(m.Properties, protocol.PropRetryTopic), group: name}
+			s.dead = traffic.Key{Topic: protocol.Property(m.Properties, protocol.PropRetryTopic), Group: name}
 			s.due, m.QueueID, m.Properties = 0, 0, protocol.WithoutProperties(m.Properties, message.PropDelay)
 		}
 	}
@@ -187,7 +188,7 @@ func (b *Broker) prepare(m *message.Message, s *sendRequest) (err error) {
 		case level > 0 || s.due != 0:
 			return protocol.Refuse(remoting.MessageIllegal, "the message of a transaction cannot be delayed")
 		default:
-			s.kind = kindTransaction
+			s.kind = traffic.KindTransaction
 			return b.prepareHalf(m)
 		}
 	}
@@ -229,12 +230,12 @@ func (b *Broker) sendAnswer(s sendRequest, stored []warmlog.Appended, err error)
 	case err != nil:
 		answer.Code, answer.Remark = remoting.SystemError, err.Error()
 	}
-	b.counts.addAnswer(s.code, answer.Code, time.Since(s.began))
+	b.traffic.AddAnswer(s.code, answer.Code, time.Since(s.began))
 	if len(stored) == 0 || err != nil && answer.Code != remoting.FlushSlaveTimeout {
 		return answer
 	}
-	b.counts.addSend(s.topic, s.kind, stored)
-	b.counts.addDead(s.dead)
+	b.traffic.AddSend(s.topic, s.kind, stored)
+	b.traffic.AddDead(s.dead.Topic, s.dead.Group)
 	ids := make([]string, len(stored))
 	for i := range stored {
 		ids[i] = message.ID(b.host, stored[i].PhysicalOffset)

@@ -77,9 +77,9 @@ func (b *Broker) sendBack(r *remoting.Request, _ *remoting.Command) error {
 	if _, err := b.store.AppendWith(b.ctx, m, warmlog.StoreDefault); err != nil && !errors.Is(err, replication.ErrNotHeld) {
 		return protocol.Refuse(remoting.SystemError, "%v", err)
 	}
-	b.counts.addSentBack(flowKey{topic: topic, group: group})
+	b.traffic.AddSentBack(topic, group)
 	if m.Topic == protocol.DeadPrefix+group {
-		b.counts.addDead(flowKey{topic: topic, group: group})
+		b.traffic.AddDead(topic, group)
 	}
 	return nil
 }

@@ -53,7 +53,7 @@ func (b *Broker) runtimeInfo(_ *remoting.Request, answer *remoting.Command) erro
 		"dispatchBehindBytes":      fmt.Sprint(st.Visible - st.Dispatched),
 		"remainHowManyDataToFlush": fmt.Sprintf("%d B", st.Written-durable),
 		"earliestMessageTimeStamp": fmt.Sprint(b.firstStoreTime(st.Min)),
-		"heldPulls":                fmt.Sprint(b.counts.longPolls.Load()),
+		"heldPulls":                fmt.Sprint(b.traffic.LongPolls()),
 		"connections":              fmt.Sprint(clients.Open),
 		"connectionsRefused":       fmt.Sprint(clients.Refused),
 		"connectionsBroken":        fmt.Sprint(clients.Broken),
@@ -63,7 +63,7 @@ func (b *Broker) runtimeInfo(_ *remoting.Request, answer *remoting.Command) erro
 		"goroutines":               fmt.Sprint(runtime.NumGoroutine()),
 	}
 	table["consumeQueueDiskRatio"] = table["commitLogDiskRatio"]
-	maps.Copy(table, b.counts.figures())
+	maps.Copy(table, b.traffic.Figures())
 	if log.Loss != "" {
 		table["promotionLoss"] = log.Loss
 	}
@@ -160,7 +160,7 @@ func (b *Broker) topicStats(r *remoting.Request, answer *remoting.Command) error
 	if !ok {
 		return protocol.Refuse(remoting.TopicNotExist, "topic[%s] not exist", name)
 	}
-	return offsetTable(answer, "topicPutTps", b.counts.sendRate(name), func(w *fastjson.Writer) error {
+	return offsetTable(answer, "topicPutTps", b.traffic.SendRate(name), func(w *fastjson.Writer) error {
 		return b.writeQueues(w, name, 0, max(topic.ReadQueues, topic.WriteQueues), func(queue int32) error {
 			min, max, err := b.bounds(name, queue)
 			if err == nil {
@@ -201,7 +201,7 @@ func (b *Broker) consumeStats(r *remoting.Request, answer *remoting.Command) err
 	}
 	slices.Sort(topics)
 	topics = slices.Compact(topics)
-	return offsetTable(answer, "consumeTps", b.counts.pullRate(group, topics...), func(w *fastjson.Writer) error {
+	return offsetTable(answer, "consumeTps", b.traffic.PullRate(group, topics...), func(w *fastjson.Writer) error {
 		for _, name := range topics {
 			b.writeProgress(w, group, name)
 		}
@@ -219,7 +219,7 @@ func (b *Broker) writeProgress(w *fastjson.Writer, group, name string) (unread, 
 		}
 		end, _ := b.end(name, queue) // 0 if unknown
 		offset, _ := b.progress().Offset(name, group, queue)
-		pulled := b.counts.unpulled(progress.Lag{Topic: name, Group: group, QueueID: queue, Offset: offset, End: end}).Offset
+		pulled := b.traffic.Unpulled(progress.Lag{Topic: name, Group: group, QueueID: queue, Offset: offset, End: end}).Offset
 		writeIntegers(w, []string{"brokerOffset", "consumerOffset", "lastTimestamp", "pullOffset"}, end, offset, b.lastStoreTime(name, queue, offset), pulled)
 		unread, inflight = unread+end-offset, inflight+pulled-offset
 		return nil
@@ -235,7 +235,7 @@ func (b *Broker) allConsumeStats(r *remoting.Request, answer *remoting.Command) 
 	stats := func(group, name string) {
 		w.Item()
 		w.Object(func() {
-			writeRate(w, "consumeTps", b.counts.pullRate(group, name))
+			writeRate(w, "consumeTps", b.traffic.PullRate(group, name))
 			w.Name("offsetTable")
 			w.Object(func() {
 				all, pulled := b.writeProgress(w, group, name)
@@ -306,5 +306,20 @@ func (b *Broker) connections(r *remoting.Request, answer *remoting.Command) erro
 		"messageModel":      g.MessageModel,
 		"subscriptionTable": g.Subscriptions,
 	})
+	return err
+}
+
+// statsData handles VIEW_BROKER_STATS_DATA.
+func (b *Broker) statsData(r *remoting.Request, answer *remoting.Command) (err error) {
+	h := protocol.Header{Fields: r.Fields}
+	name, key := h.String("statsName"), h.String("statsKey")
+	if h.Err != nil {
+		return h.Err
+	}
+	items := b.traffic.Statistic(name, key)
+	if items == nil {
+		return protocol.Refuse(remoting.SystemError, "The stats <%s> <%s> not exist", name, key)
+	}
+	answer.Body, err = json.Marshal(items)
 	return err
 }

@@ -165,7 +165,7 @@ func (l *Locks) removeLocked(matches func(queueLock) bool) {
 	}
 }
 
-// TakeUnsent reports whether clients have changed locks since its last call. The caller then sends the result of Encode.
+// TakeUnsent reports whether clients have changed locks since its last call. The caller then sends them.
 func (l *Locks) TakeUnsent() bool { return l.unsent.Swap(false) }
 
 // sharedLock is a line of the result of Encode.

@@ -103,7 +103,8 @@ func TestFullTablesRefuseNewEntries(t *testing.T) {
 		_, topicErr = tables.EnsureTopic(fmt.Sprint("t", i), 1)
 		_, groupErr = tables.EnsureGroup(fmt.Sprint("g", i))
 	}
-	if !strings.Contains(fmt.Sprint(topicErr), "topics is full") || !strings.Contains(fmt.Sprint(groupErr), "groups is full") {
+	if !strings.Contains(fmt.Sprint(topicErr), "topics is full") ||
+		!strings.Contains(fmt.Sprint(groupErr), "groups is full") {
 		t.Fatalf("errors %v and %v", topicErr, groupErr)
 	}
 	now := tables.Snapshot()

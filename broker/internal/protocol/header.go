@@ -62,7 +62,8 @@ const (
 // Unmarshal decodes a JSON body.
 func Unmarshal(body []byte, v any) error {
 	if n := bytes.Count(body, []byte{','}); len(body) > maxJSON || n > maxJSONElements {
-		return Refuse(remoting.InvalidParameter, "the body has %d bytes and %d elements, the limits are %d and %d", len(body), n, maxJSON, maxJSONElements)
+		return Refuse(remoting.InvalidParameter, "the body has %d bytes and %d elements, the limits are %d and %d",
+			len(body), n, maxJSON, maxJSONElements)
 	}
 	if err := json.Unmarshal(body, v); err != nil {
 		return Refuse(remoting.InvalidParameter, "decoding the body: %v", err)

@@ -19,7 +19,8 @@ func TestHeaderReportsItsFirstBadField(t *testing.T) {
 	}
 	h.Int32("large")
 	h.String("absent")
-	if want := Refuse(remoting.InvalidParameter, `field large is "4294967296", not an integer of 32 bits`); h.Err != want {
+	want := Refuse(remoting.InvalidParameter, `field large is "4294967296", not an integer of 32 bits`)
+	if h.Err != want {
 		t.Errorf("error %v, want %v", h.Err, want)
 	}
 }

@@ -1,0 +1,73 @@
+package traffic
+
+import (
+	"strings"
+
+	"github.com/warmlog/warmlog/broker/internal/protocol"
+	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/progress"
+)
+
+// Values of the label message_type. Source: TopicMessageType.
+const (
+	KindNormal      = "normal"
+	KindFIFO        = "fifo"
+	KindDelay       = "delay"
+	KindTransaction = "transaction"
+)
+
+// MessageKind returns the kind of a message that does not begin a transaction.
+func MessageKind(properties []message.Property) string {
+	for _, p := range properties {
+		switch p.Name {
+		case "__SHARDINGKEY":
+			return KindFIFO
+		case message.PropDelay, protocol.PropDelaySeconds, protocol.PropDelayMillis, protocol.PropDeliverAt:
+			return KindDelay
+		}
+	}
+	return KindNormal
+}
+
+// Key names the messages of a kind that are sent to a topic, or those that a group pulls from it.
+type Key struct{ Topic, Group, Kind string }
+
+// flow counts the messages of a Key.
+type flow struct {
+	messages meter
+	sizes    Histogram       // of sent messages
+	bytes    int64           // of the messages
+	requests int64           // that have transferred messages
+	sentBack int64           // messages that the group has failed to consume
+	dead     int64           // messages that the group has given up
+	next     map[int32]int64 // by queue, the offset after the last pulled message
+	history  history
+}
+
+// add counts a request with its messages.
+func (f *flow) add(now, messages, bytes int64) {
+	f.messages.add(now, messages)
+	f.requests++
+	f.bytes += bytes
+}
+
+// MaxFlows limits memory and label values, because clients can create topics and groups.
+const MaxFlows = 1000
+
+type flows map[Key]*flow
+
+// get returns the flow of a key. Keys beyond MaxFlows share one.
+func (all flows) get(k Key) *flow {
+	if f := all[k]; f != nil {
+		return f
+	}
+	if len(all) >= MaxFlows {
+		k.Topic, k.Group = progress.Others, progress.Others
+	}
+	if all[k] == nil {
+		// The names are parts of a request, which must not stay in memory.
+		own := Key{strings.Clone(k.Topic), strings.Clone(k.Group), k.Kind}
+		all[own] = &flow{messages: newMeter(minuteWindow), next: map[int32]int64{}}
+	}
+	return all[k]
+}
