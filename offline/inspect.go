@@ -174,7 +174,7 @@ func (i *Info) groups(paths layout.Store) error {
 		i.Notes = append(i.Notes, origin.String())
 	}
 	for key, queues := range offsets.Table {
-		topic, group := key.Split()
+		topic, group := key.Names()
 		for id, off := range queues {
 			i.Groups = append(i.Groups, GroupInfo{Group: group, Topic: topic, QueueID: id, Offset: off})
 		}

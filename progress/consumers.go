@@ -18,6 +18,8 @@ import (
 // A position also has the epoch in which its consumer was seen last. If that epoch was abandoned at some offset of the
 // queue, the position is reduced to that offset, because other messages follow there: see [Consumers.SetEpoch]. A
 // consumer that runs does not know this. [Consumers.Resume] tells it where to continue.
+//
+// Topics and groups can have any names: see [Key.Names].
 type Consumers struct {
 	now func() time.Time
 
@@ -37,16 +39,6 @@ type Consumers struct {
 
 // EpochEndFunc returns the offset of a queue at which an epoch ends; ok is false if the end is not known.
 type EpochEndFunc func(topic string, queue int32, epoch int64) (offset int64, ok bool)
-
-// consumer is a group on a topic.
-type consumer struct{ topic, group string }
-
-func (k consumer) key() Key { return KeyOf(k.topic, k.group) }
-
-func consumerOf(k Key) consumer {
-	topic, group := k.Split()
-	return consumer{topic, group}
-}
 
 type position struct {
 	offset int64 // next to consume
@@ -248,7 +240,7 @@ func (c *Consumers) delete(which consumer) {
 	defer c.mu.Unlock()
 	last := c.deleted[which]
 	for k, queues := range c.groups {
-		if k.topic == which.topic || k.group == which.group {
+		if which.covers(k) {
 			for _, p := range queues {
 				last = max(last, p.stamp)
 			}
@@ -262,7 +254,7 @@ func (c *Consumers) delete(which consumer) {
 func (c *Consumers) deleteLocked(which consumer, stamp int64) {
 	c.deleted[which] = stamp
 	for k, queues := range c.groups {
-		if k.topic == which.topic || k.group == which.group {
+		if which.covers(k) {
 			maps.DeleteFunc(queues, func(_ int32, p position) bool { return p.stamp < stamp })
 			if len(queues) == 0 {
 				delete(c.groups, k)

@@ -7,7 +7,7 @@
 //	config/consumerOffset.json                       [LoadOffsets]
 //	  dataVersion        {counter, stateVersion, timestamp}; not in 4.9
 //	  groupTopicMap      group → topics; derived, ignored; not in 4.9
-//	  offsetTable        "topic@group" → queue id → next offset to consume
+//	  offsetTable        "topic@group" → queue id → next offset to consume; for other names see [Key.Names]
 //	  pullOffsetTable    like offsetTable; 5.5, kept as it is
 //	  warmlogPositions   epoch and stamp of each offset, and deletions: see [Consumers]
 //
