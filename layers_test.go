@@ -23,6 +23,9 @@ func layerOf(path string) int {
 	if name == "/internal/storetest" || name == "/internal/fixtures" || name == "/internal/backlog" {
 		return 5 // for tests
 	}
+	if name == "/internal/offsets" || name == "/internal/router" || name == "/internal/nodehook" {
+		return 5
+	}
 	name = strings.TrimPrefix(name, "/")
 	if name == "internal/keyindex" {
 		return 2

@@ -1,0 +1,166 @@
+package offsets
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/replication"
+)
+
+// recordBytes is the size of each record of a fakeLog.
+const recordBytes = 100
+
+// fakeLog is a log with one queue. Its fields count messages.
+type fakeLog struct {
+	master       bool
+	epochStarts  []int64 // of the epochs 1, 2 and so on
+	acceptedFrom int64
+	visible      int64
+}
+
+func (l *fakeLog) IsMaster() bool                 { return l.master }
+func (l *fakeLog) Epoch() int64                   { return int64(len(l.epochStarts)) }
+func (l *fakeLog) AcceptedFrom() int64            { return l.acceptedFrom * recordBytes }
+func (l *fakeLog) Bounds() (int64, int64)         { return 0, l.visible * recordBytes }
+func (l *fakeLog) Dispatch(context.Context) error { return nil }
+
+func (l *fakeLog) EpochEnd(epoch int64) (int64, bool) {
+	if epoch >= l.Epoch() {
+		return 0, false
+	}
+	return l.epochStarts[epoch] * recordBytes, true
+}
+
+func (l *fakeLog) QueueOffset(_ context.Context, _ string, _ int32, physical int64) (int64, error) {
+	return physical / recordBytes, nil
+}
+
+var billing = Position{Topic: "orders", Group: "billing"}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func load(t *testing.T, dir string, log *fakeLog) *Table {
+	t.Helper()
+	table, _, err := Load(Options{
+		Dir: dir, MaxBytes: 4096, Moved: func(string) {}, Urgent: func() {}, Logger: slog.New(slog.DiscardHandler),
+	})
+	must(t, err)
+	table.Attach(t.Context(), log)
+	return table
+}
+
+func offsetIs(t *testing.T, table *Table, want int64) {
+	t.Helper()
+	if got, _ := table.Current().Offset(billing.Topic, billing.Group, billing.Queue); got != want {
+		t.Errorf("the offset is %d, want %d", got, want)
+	}
+}
+
+func TestNewEpochReducesAnOffsetOnceConsumersSeeIt(t *testing.T) {
+	log := &fakeLog{epochStarts: []int64{0}, visible: 20}
+	table := load(t, t.TempDir(), log)
+	must(t, table.Commit(billing, 100))
+	log.epochStarts = append(log.epochStarts, 32)
+	offsetIs(t, table, 100) // the end of the queue in the first epoch is not known yet
+	log.visible = 150
+	offsetIs(t, table, 32)
+	if next := table.Resume(billing, 100); next != 32 {
+		t.Errorf("a running consumer continues at %d", next)
+	}
+}
+
+func TestStartingMasterMovesOffsetsOfLostMessagesBack(t *testing.T) {
+	dir := t.TempDir()
+	before := load(t, dir, &fakeLog{epochStarts: []int64{0}, visible: 100})
+	must(t, before.Commit(billing, 100))
+	must(t, before.Close())
+
+	log := &fakeLog{master: true, epochStarts: []int64{0}, acceptedFrom: 60, visible: 120}
+	table := load(t, dir, log)
+	if err := table.Commit(billing, 110); !errors.Is(err, replication.ErrStarting) {
+		t.Errorf("a commit before the start: %v", err)
+	}
+	table.Limit()
+	offsetIs(t, load(t, dir, log), 60) // saved at once
+	if next := table.Resume(billing, 110); next != 60 {
+		t.Errorf("a running consumer continues at %d", next)
+	}
+}
+
+func TestAwaitWaitsForTheOffsetsOfSlaves(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		table := load(t, t.TempDir(), &fakeLog{master: true})
+		collected := make(chan struct{})
+		go table.Prepare(func() { <-collected })
+		if err := table.Await(t.Context()); !errors.Is(err, replication.ErrStarting) {
+			t.Errorf("while the master collects: %v", err)
+		}
+		close(collected)
+		must(t, table.Await(t.Context()))
+	})
+}
+
+func TestSlaveAgreesOnceItKnowsThatAResetWasApplied(t *testing.T) {
+	master, slave := load(t, t.TempDir(), &fakeLog{}), load(t, t.TempDir(), &fakeLog{})
+	exchangeAndExpect := func(when string, want bool) {
+		t.Helper()
+		must(t, slave.Merge("master", master.Encode()))
+		must(t, master.Merge("slave", slave.Encode()))
+		if got := master.Agrees("slave", billing); got != want {
+			t.Errorf("%s the slave agrees: %v, want %v", when, got, want)
+		}
+	}
+	must(t, master.Commit(billing, 100))
+	exchangeAndExpect("without a reset", true)
+	for range 2 {
+		must(t, master.Reset(billing, 0))
+		if master.Agrees("slave", billing) {
+			t.Error("the slave agrees before it has received the reset")
+		}
+		exchangeAndExpect("while the reset is pending", false)
+		master.Resume(billing, 100)
+		exchangeAndExpect("after the move", true)
+		if next := slave.Resume(billing, 32); next != 32 {
+			t.Errorf("the slave moves the consumer to %d", next)
+		}
+	}
+	if err := master.Merge("slave", []byte("{")); err == nil || !strings.Contains(err.Error(), "offsets/slave") {
+		t.Errorf("a corrupt table: %v", err)
+	}
+}
+
+func TestEscapedNamesDoNotOverfillTheTable(t *testing.T) {
+	for _, letter := range []string{"g", "<", "\x01", "\xff"} {
+		table := load(t, t.TempDir(), &fakeLog{})
+		var err error
+		for length := 1; err == nil; length++ {
+			err = table.Commit(Position{Topic: "orders", Group: strings.Repeat(letter, 30+length)}, 1)
+		}
+		if size := len(table.Encode()); !errors.Is(err, ErrFull) || size > table.options.MaxBytes {
+			t.Errorf("with %q the table has %d bytes, and the error %v", letter, size, err)
+		}
+	}
+}
+
+func TestClosedTableWritesNoFile(t *testing.T) {
+	dir := t.TempDir()
+	table := load(t, dir, &fakeLog{})
+	must(t, table.Commit(billing, 5))
+	must(t, table.Close())
+	for _, err := range []error{table.Commit(billing, 6), table.Reset(billing, 7), table.Save()} {
+		if !errors.Is(err, warmlog.ErrClosed) {
+			t.Errorf("after Close: %v", err)
+		}
+	}
+	offsetIs(t, load(t, dir, &fakeLog{}), 5)
+}
