@@ -1,0 +1,84 @@
+package router
+
+import (
+	"slices"
+	"time"
+
+	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/broker/routing"
+	"github.com/warmlog/warmlog/getmessage"
+)
+
+// detours tracks consumers that were sent to a slave which could not serve them.
+//
+// After an error code, RocketMQ's Java and Go push consumers wait for 3 s and ask the same broker again. After "retry
+// immediately" and "not found", they ask the suggested broker at once. So a slave returns such consumers with these
+// codes, and reports them in its Info. Source: DefaultMQPushConsumerImpl.pullMessage, pushConsumer.pullMessage.
+type detours struct {
+	// At a slave.
+	returned recentPulls // sent back to the master; a client that repeats one cannot reach the master
+	reported refusals
+
+	// At a master, for slaves that report no refusals.
+	expected recentPulls // should arrive at such a slave; one that arrives here was not served there
+	inferred refusals
+}
+
+// How long the master avoids a slave. The next attempt costs the consumer one round trip if the slave reports refusals,
+// and otherwise RetryDelay.
+const (
+	reportedFor = 10 * time.Second
+	inferredFor = time.Minute
+)
+
+// reportRefusal makes the master keep the consumer of a pull away from this slave.
+func (r *Router) reportRefusal(id PullID) {
+	if r.detours.reported.add(id, reportedFor) {
+		r.announce()
+	}
+}
+
+// reportResult reports to the master whether this slave can serve the consumer of a pull. It returns true if the
+// consumer should continue at the master at once, without a long poll or RetryDelay.
+func (r *Router) reportResult(p *Pull, batch *getmessage.Batch, answer routing.Answer) (leaves bool) {
+	if r.options.Rules == routing.RocketMQ || r.store.Role() != getmessage.Slave || p.Outdated {
+		return false
+	}
+	switch {
+	case answer.Code == remoting.Success:
+		if r.detours.reported.remove(p.ID) {
+			r.announce()
+		}
+	case answer.Broker != routing.MasterID:
+	case answer.Code == remoting.PullNotFound && p.Request.Offset != batch.MaxOffset: // this queue lacks entries
+		r.reportRefusal(p.ID)
+		return r.detours.returned.add(p.ID)
+	case answer.Code == remoting.PullRetryImmediately && batch.NextOffset == p.Request.Offset: // outside of this log
+		r.announce()
+		return r.detours.returned.add(p.ID)
+	}
+	return false
+}
+
+// markRefusing marks the slaves of this master as not readable that have refused the consumer of a pull.
+func (r *Router) markRefusing(slaves []routing.Peer, id PullID) {
+	if r.detours.expected.contains(id) {
+		r.detours.inferred.add(id, inferredFor)
+	}
+	key := id.consumer()
+	for i, slave := range slaves {
+		info := r.Slave(slave.ID)
+		_, reported := slices.BinarySearch(info.Refused, key)
+		if reported || info.omitsRefusals() && r.detours.inferred.contains(key) {
+			slaves[i].Readable = false
+		}
+	}
+}
+
+// expectAt notes that this master sends the consumer of a pull to a slave, for the queue offset next.
+func (r *Router) expectAt(slave *Info, id PullID, next int64) {
+	if slave.omitsRefusals() {
+		id.Offset = next
+		r.detours.expected.add(id)
+	}
+}

@@ -1,0 +1,166 @@
+package router
+
+import (
+	"time"
+
+	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/broker/routing"
+	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/offsets"
+)
+
+// Pull is a pull without an answer. Its owner takes these steps, and repeats them after a long poll:
+//
+//  1. [Router.Resume], or [Router.Wake] after a long poll
+//  2. Store.Get with Request; if that fails, [Router.Refuse]
+//  3. [Router.Decide]
+type Pull struct {
+	// Request has the offset to read from. The router moves it after a reset, and past messages that a filter rejects.
+	Request  getmessage.Request
+	ID       PullID        // contains the offset that the consumer has requested
+	Zone     string        // of the consumer; empty: unknown
+	Brokers  routing.Group // that the group reads from
+	Deadline time.Time     // of the long poll; zero: none
+
+	Waited bool // a long poll has ended
+	Moved  bool // the consumer must continue at another offset than it has requested
+	// Outdated is set by the owner if the consumer's filter has changed during the long poll. It must pull again.
+	Outdated bool
+
+	epoch int64 // in which the offset was checked
+}
+
+// Position returns the position of the pull's group in its queue.
+func (p *Pull) Position() offsets.Position {
+	return offsets.Position{Topic: p.Request.Topic, Group: p.Request.Group, Queue: p.Request.QueueID}
+}
+
+// Resume notes where the consumer is. If a reset or a new epoch requires another offset, it moves the pull there.
+func (r *Router) Resume(p *Pull) {
+	p.epoch = r.options.Offsets.Epoch()
+	if next := r.options.Offsets.Resume(p.Position(), p.Request.Offset); next != p.Request.Offset {
+		p.Request.Offset = next
+		p.Moved = true
+	}
+}
+
+// Wake ends the long poll of a pull.
+func (r *Router) Wake(p *Pull, w getmessage.Woken) {
+	p.Waited = true
+	r.Resume(p) // before messages of a new epoch are passed over
+	if !p.Outdated && !p.Moved && (w.Cause == getmessage.Arrived || w.Cause == getmessage.TimedOut) {
+		p.Request.Offset = w.Offset
+	}
+}
+
+// RetryDelay delays answers after which a consumer would repeat its pull in a busy loop, for example at a slave
+// because it cannot reach the master.
+const RetryDelay = 500 * time.Millisecond
+
+// Verdict is what the owner of a pull does next.
+type Verdict struct {
+	// Answer contains the public id of the node for the next pull. Only with remoting.Success the consumer gets the
+	// records.
+	routing.Answer
+	Waits  bool // do not answer yet, but begin a long poll
+	Delays bool // answer after RetryDelay
+}
+
+// Decide returns the verdict on a pull that has read a batch, and corrects the batch's NextOffset.
+func (r *Router) Decide(p *Pull, batch *getmessage.Batch) Verdict {
+	if !p.Moved && p.epoch != r.options.Offsets.Epoch() { // the batch may contain messages of the new epoch
+		r.Resume(p)
+	}
+	status := routing.Status(batch.Status) // both enumerations have the same order
+	switch {
+	case p.Moved:
+		status = routing.OffsetReset
+		batch.NextOffset = p.Request.Offset
+	case p.Outdated:
+		status = routing.NoMatchedMessage
+		batch.NextOffset = p.ID.Offset
+	}
+	answer := r.route(p, batch, status)
+	leaves := r.reportResult(p, batch, answer)
+
+	// A pull waits a second time only if its filter has rejected the records that woke it.
+	rejected := p.Waited && !p.Outdated && status == routing.NoMatchedMessage && batch.NextOffset == batch.MaxOffset
+	empty := !p.Waited && answer.Code == remoting.PullNotFound && !leaves
+	if (rejected || empty) && time.Now().Before(p.Deadline) {
+		if rejected {
+			p.Request.Offset = batch.NextOffset
+		}
+		return Verdict{Answer: answer, Waits: true}
+	}
+	repeats := answer.Code == remoting.PullRetryImmediately && batch.NextOffset == p.Request.Offset
+	return Verdict{Answer: answer, Delays: repeats && !leaves && r.options.Rules != routing.RocketMQ}
+}
+
+// Refuse returns the verdict on a pull that has failed with a code. A slave sends the consumer to the master: see
+// detours. If the verdict names routing.NoBroker, the consumer gets the error.
+func (r *Router) Refuse(id PullID, code int32) Verdict {
+	answer := r.options.Rules.Refuse(r.describe(), code, r.Peers(nil, 0))
+	if answer.Broker == routing.NoBroker {
+		return Verdict{Answer: answer}
+	}
+	r.reportRefusal(id)
+	return Verdict{Answer: answer, Delays: !r.detours.returned.add(id)}
+}
+
+// ServesPulls reports whether consumers may read from this node now.
+func (r *Router) ServesPulls() bool {
+	self := r.describe()
+	return !self.Slave || self.SlaveRead
+}
+
+// describe returns this node for the rules. A master's store is a slave while it starts. It serves reads then, even if
+// reading from slaves is disabled.
+func (r *Router) describe() routing.Broker {
+	self := routing.Broker{ID: r.PublicID(), Slave: r.store.Role() == getmessage.Slave}
+	self.SlaveRead = !r.options.NoSlaveRead || self.Slave && self.ID == routing.MasterID
+	return self
+}
+
+// maxReturnBelow limits the unread bytes of a consumer that returns from a slave to the master. After a restart, the
+// master has nothing in the page cache, and would send a consumer with many unread bytes back to the slave.
+const maxReturnBelow = 1 << 20
+
+// route returns the code of the answer to a pull, and the node for the next one.
+func (r *Router) route(p *Pull, batch *getmessage.Batch, status routing.Status) routing.Answer {
+	self := r.describe()
+	self.ReturnBelow = max(min(batch.Decision.Threshold/2, maxReturnBelow), 1)
+	pull := routing.Pull{Status: status, Offset: p.Request.Offset, Suggest: batch.Decision.SuggestSlave}
+	var room [8]routing.Peer
+	peers := room[:0]
+	if self.Slave || pull.Suggest { // otherwise the rules do not use the peers
+		peers = r.Peers(peers, batch.Decision.Threshold)
+		pull.End = r.store.Replica().Ends().Visible
+		pull.Next = nextRecord(batch, pull.End)
+	}
+	if !self.Slave && len(peers) > 0 {
+		r.markRefusing(peers, p.ID)
+	}
+	reader := routing.Reader{Group: p.Request.Group, Topic: p.Request.Topic, Zone: p.Zone} // one slave for all queues
+	answer := r.options.Rules.Answer(self, p.Brokers, pull, reader, peers)
+	if self.Slave || answer.Broker == routing.MasterID {
+		return answer
+	}
+	slave := r.Slave(answer.Broker)
+	if slave.Name != "" && !r.options.Offsets.Agrees(slave.Name, p.Position()) { // foreign slaves receive no resets
+		answer.Broker = routing.MasterID
+		return answer
+	}
+	r.expectAt(&slave, p.ID, batch.NextOffset)
+	return answer
+}
+
+// nextRecord returns the physical offset of the record that the pull after a batch reads first, or else end.
+func nextRecord(batch *getmessage.Batch, end int64) int64 {
+	switch {
+	case batch.NextOffset >= batch.MaxOffset:
+		return end
+	case batch.Decision.From == 0: // the policy Distance does not look up the next record
+		return end - batch.Decision.Diff
+	}
+	return batch.Decision.From
+}
