@@ -1,0 +1,63 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/message"
+)
+
+// NotMasterError is the error of a request that only the master serves. Nothing was written. It is a warmlog.ErrRole.
+type NotMasterError struct {
+	// Master is the node that this slave follows, or the last master that it knows. It is zero if there is none.
+	Master Member `json:"master"`
+}
+
+func (e *NotMasterError) Error() string {
+	if e.Master.Address == "" {
+		return "this node is a slave, and does not know its master"
+	}
+	return fmt.Sprintf("this node is a slave: the master is at %q", e.Master.Address)
+}
+
+// Unwrap returns warmlog.ErrRole.
+func (e *NotMasterError) Unwrap() error { return warmlog.ErrRole }
+
+// Append appends a message, and returns once it is durable and enough slaves have it. A slave returns a
+// [*NotMasterError], and a master that is not ready replication.ErrStarting. [warmlog.Store.Append] describes the other
+// errors, and which of them allow a retry.
+func (n *Node) Append(ctx context.Context, m *message.Message) (warmlog.Appended, error) {
+	placed, err := n.store.Append(ctx, m)
+	return placed, n.explainRefusal(err, placed.Size > 0)
+}
+
+// AppendAll is [Node.Append] for a batch: see [warmlog.Store.AppendAll].
+func (n *Node) AppendAll(ctx context.Context, ms []*message.Message) ([]warmlog.Appended, error) {
+	placed, err := n.store.AppendAll(ctx, ms, warmlog.StoreDefault)
+	return placed, n.explainRefusal(err, len(placed) > 0)
+}
+
+// AppendAsync is [Node.Append] with a callback for the result: see [warmlog.Store.AppendAsync].
+func (n *Node) AppendAsync(m *message.Message, done func(warmlog.Appended, error)) {
+	n.store.AppendAsync(m, warmlog.StoreDefault, func(placed warmlog.Appended, err error) {
+		if done != nil {
+			done(placed, n.explainRefusal(err, placed.Size > 0))
+		}
+	})
+}
+
+// explainRefusal replaces the error of a change that the store has refused for its role or because the node closes.
+func (n *Node) explainRefusal(err error, written bool) error {
+	if err == nil || written || errors.Is(err, warmlog.ErrFailed) {
+		return err
+	}
+	if closed := n.checkOpen(); closed != nil {
+		return closed
+	}
+	if errors.Is(err, warmlog.ErrRole) {
+		return n.wrongRole()
+	}
+	return err
+}

@@ -1,0 +1,184 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"maps"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/offsets"
+	"github.com/warmlog/warmlog/message"
+)
+
+var (
+	// ErrInvalid is returned for a topic, group, queue or offset that cannot exist. The error names the field.
+	ErrInvalid = errors.New("invalid request")
+
+	// ErrOffsetsFull is returned for the first offset of a group in a queue, if the offsets have reached
+	// Options.MaxOffsetBytes. Existing offsets can still change. [Node.DeleteGroup] makes room.
+	ErrOffsetsFull = offsets.ErrFull
+)
+
+// maxGroupBytes limits the name of a group.
+const maxGroupBytes = 255
+
+// checkQueue returns an error if no store can have a queue.
+func checkQueue(topic string, queue int32) error {
+	if queue < 0 {
+		return fmt.Errorf("%w: queue %d is negative", ErrInvalid, queue)
+	}
+	if !consumequeue.Valid([]byte(topic), queue) {
+		return fmt.Errorf("%w: topic %.300q must be a directory name of 1 to %d bytes",
+			ErrInvalid, topic, message.MaxTopic)
+	}
+	return nil
+}
+
+func checkGroup(group string) error {
+	if group == "" || len(group) > maxGroupBytes {
+		return fmt.Errorf("%w: group %.300q must have 1 to %d bytes", ErrInvalid, group, maxGroupBytes)
+	}
+	return nil
+}
+
+func checkPosition(p offsets.Position, offset int64) error {
+	if offset < 0 {
+		return fmt.Errorf("%w: offset %d is negative", ErrInvalid, offset)
+	}
+	if err := checkQueue(p.Topic, p.Queue); err != nil {
+		return err
+	}
+	return checkGroup(p.Group)
+}
+
+// Commit stores that a group has consumed all messages of a queue below an offset. A group can have any name of 1 to
+// 255 bytes. Commit at the node that has answered the pull.
+//
+// A commit is ignored if a reset or a fail-over has moved the group, and its consumer has not pulled since. A master
+// that is not ready returns replication.ErrStarting.
+func (n *Node) Commit(topic, group string, queue int32, offset int64) error {
+	position := offsets.Position{Topic: topic, Group: group, Queue: queue}
+	if err := checkPosition(position, offset); err != nil {
+		return err
+	}
+	return n.offsets.Commit(position, offset)
+}
+
+// Offset returns the offset at which a group continues in a queue. If the group has none, it returns 0 and false.
+//
+// A starting master waits for the offsets of its slaves. After 3 s it returns replication.ErrStarting.
+func (n *Node) Offset(ctx context.Context, topic, group string, queue int32) (offset int64, found bool, err error) {
+	if err := checkPosition(offsets.Position{Topic: topic, Group: group, Queue: queue}, 0); err != nil {
+		return 0, false, err
+	}
+	if err := n.offsets.Await(ctx); err != nil {
+		return 0, false, err
+	}
+	offset, found = n.offsets.Current().Offset(topic, group, queue)
+	return offset, found, nil
+}
+
+// Reset makes a group continue at an offset of a queue, which can be lower or higher than its own. The next pull of a
+// running consumer moves it there, once, at whichever node it arrives. Reset returns when the offset is saved at this
+// node. If only the save fails, the reset applies nevertheless.
+func (n *Node) Reset(topic, group string, queue int32, offset int64) error {
+	position := offsets.Position{Topic: topic, Group: group, Queue: queue}
+	if err := checkPosition(position, offset); err != nil {
+		return err
+	}
+	if err := n.offsets.Reset(position, offset); err != nil {
+		return err
+	}
+	n.resets.Changed()
+	return n.offsets.Save()
+}
+
+// DeleteGroup deletes the offsets of a group at all nodes. Retention no longer keeps messages for it.
+func (n *Node) DeleteGroup(group string) error {
+	if err := checkGroup(group); err != nil {
+		return err
+	}
+	n.offsets.Current().DeleteGroup(group)
+	n.sharing.Request()
+	return n.offsets.Save()
+}
+
+// DeleteTopic deletes the messages of a topic, and the offsets of its groups, at all nodes. New messages get offsets
+// starting at 0. Stop the consumers of the topic first. A slave returns a [*NotMasterError].
+func (n *Node) DeleteTopic(ctx context.Context, topic string) error {
+	if err := checkQueue(topic, 0); err != nil {
+		return err
+	}
+	if !n.router.Leads() {
+		return n.explainRefusal(warmlog.ErrRole, false)
+	}
+	// The offsets go first: after a crash between the steps, the groups repeat messages instead of skipping some.
+	n.offsets.Current().DeleteTopic(topic)
+	n.sharing.Request()
+	if err := n.offsets.Save(); err != nil {
+		return err
+	}
+	if err := n.store.DeleteTopic(ctx, topic); !errors.Is(err, warmlog.ErrUnknownQueue) {
+		return n.explainRefusal(err, false)
+	}
+	return nil
+}
+
+// loadOffsets loads the offsets. The store calls it under its lock, before recovery and retention.
+func (n *Node) loadOffsets(dir string) error {
+	table, stored, err := offsets.Load(offsets.Options{
+		Dir:      dir,
+		MaxBytes: n.options.MaxOffsetBytes,
+		Moved:    n.wakeGroup,
+		Urgent:   n.sharing.Request,
+		Logger:   n.options.Logger,
+	})
+	if err != nil {
+		return err
+	}
+	n.offsets = table
+	n.hooks.Offsets = table
+	if n.hooks.Loaded != nil {
+		if err := n.hooks.Loaded(stored); err != nil {
+			return err
+		}
+	}
+	if locked := n.options.Store.Events.Locked; locked != nil {
+		return locked()
+	}
+	return nil
+}
+
+// wakeGroup ends the long polls of a group that another node has reset.
+func (n *Node) wakeGroup(group string) {
+	n.resets.Changed()
+	if n.hooks.Moved != nil {
+		n.hooks.Moved(group)
+	}
+}
+
+// readers returns the groups of a queue for retention: those with offsets, and those of Options.Store.
+func (n *Node) readers(topic string, queue int32) iter.Seq2[string, int64] {
+	if n.hooks.Readers != nil {
+		return n.hooks.Readers(topic, queue)
+	}
+	groups := n.offsets.Groups(topic, queue)
+	var others iter.Seq2[string, int64]
+	if readers := n.options.Store.Retention.Readers; readers != nil {
+		others = readers(topic, queue)
+	}
+	if others != nil {
+		for group, offset := range others {
+			if own, ok := groups[group]; !ok || offset < own {
+				groups[group] = offset
+			}
+		}
+	}
+	if len(groups) == 0 {
+		return nil
+	}
+	return maps.All(groups)
+}

@@ -1,0 +1,221 @@
+package node_test
+
+import (
+	"errors"
+	"fmt"
+	"iter"
+	"maps"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
+	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/node"
+)
+
+// retain applies limits, and returns the first offset that the queue still has.
+func (m *member) retain(r warmlog.Retention) int64 {
+	m.t.Helper()
+	storetest.Must(m.t, m.Store().Dispatch(m.t.Context()))
+	storetest.Must(m.t, m.Store().SetRetention(r))
+	_, err := m.Store().Retain(m.t.Context())
+	storetest.Must(m.t, err)
+	first, _, err := m.Store().QueueBounds(m.t.Context(), topic, 0)
+	storetest.Must(m.t, err)
+	return first
+}
+
+func TestOffsetsOfAnyNamesReachTheSlaveAndSurviveARestart(t *testing.T) {
+	t.Parallel()
+	master, slave := openPair(t)
+	names := [][2]string{
+		{"ann@example", "billing"}, {"ann", "example@billing"}, {"größe \"1\"\n", "a/b\x00"},
+		{"t", "\xff"}, {"t", "\xfe"},
+	}
+	for i, name := range names {
+		for range i + 1 {
+			_, err := master.Append(t.Context(), &message.Message{Topic: name[0], Body: []byte("x")})
+			storetest.Must(t, err)
+		}
+		storetest.Must(t, master.Commit(name[0], name[1], 0, int64(i+1)))
+	}
+	check := func(m *member) {
+		for i, name := range names {
+			waitfor.Equal(t, fmt.Sprintf("the offset of %q", name), int64(i+1), func() int64 {
+				offset, _, _ := m.Offset(t.Context(), name[0], name[1], 0)
+				return offset
+			})
+		}
+	}
+	check(slave)
+	slave.close()
+	master.close()
+	check(slave.open())
+	slave.close()
+	check(master.open())
+}
+
+func TestCommitsAreReplicatedBothWaysAndSavedWithoutClose(t *testing.T) {
+	t.Parallel()
+	master := newMember(t, "a")
+	master.options.SaveInterval = 10 * time.Millisecond
+	slave := master.open().newSlave("b").open()
+	master.fill("old", 10)
+	slave.follows(master)
+	master.commit(3)
+	slave.hasOffset(3)
+	slave.commit(8)
+	master.hasOffset(8)
+	waitfor.Equal(t, "the saved offset", 8, master.savedOffset)
+	if p := master.pull(node.Committed); !slices.Equal(p.offsets, []int64{8, 9}) {
+		t.Errorf("a new consumer receives %v", p.offsets)
+	}
+}
+
+func TestResetAppliesOnce(t *testing.T) {
+	t.Parallel()
+	for _, resetAt := range []string{"a", "b"} {
+		for _, firstPullAt := range []string{"a", "b"} {
+			t.Run("reset at "+resetAt+", first pull at "+firstPullAt, func(t *testing.T) {
+				t.Parallel()
+				master, slave := openPair(t)
+				nodes := map[string]*member{"a": master, "b": slave}
+				master.fill("old", 2000)
+				slave.follows(master)
+				master.commit(2000)
+				slave.hasOffset(2000)
+				storetest.Must(t, nodes[resetAt].Reset(topic, group, 0, 0))
+				if saved := nodes[resetAt].savedOffset(); saved != 0 {
+					t.Errorf("the file has the offset %d", saved)
+				}
+				master.hasOffset(0)
+				slave.hasOffset(0)
+
+				c := newConsumer(2000, nodes[firstPullAt], master, slave)
+				c.readTo(2000)
+				c.hasReceived(0, 2000)
+				if c.moves != 1 {
+					t.Errorf("the consumer was moved %d times", c.moves)
+				}
+				waitfor.Equal(t, "the node for a backlog", "b", func() string { return master.pull(0).Next.Name })
+				if p := slave.pull(32); p.Moved {
+					t.Errorf("the slave moves the consumer to %d", p.NextOffset)
+				}
+			})
+		}
+	}
+}
+
+// The slave lacks the last messages of its master when it is promoted. Other messages then get their offsets.
+func TestNothingIsSkippedAfterAFailOverThatLosesMessages(t *testing.T) {
+	t.Parallel()
+	for name, commits := range map[string]bool{"with commits": true, "before the first commit": false} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			master, slave := openPair(t)
+			master.fill("kept", 32)
+			slave.follows(master)
+			master.pull(node.Committed)
+			resume := int64(0)
+			if commits {
+				resume = 32
+				master.commit(resume)
+			}
+			slave.hasOffset(resume)
+			slave.close()
+			master.fill("lost", 68)
+			if commits {
+				master.commit(100)
+			}
+			master.close()
+			storetest.Must(t, slave.open().Promote(t.Context(), true))
+			slave.fill("new", 150)
+
+			master.open().follows(slave)
+			slave.commit(100) // of the consumer that still runs
+			for _, m := range []*member{master, slave} {
+				m.hasOffset(resume)
+				if p := m.pull(100); !p.Moved || p.NextOffset != resume {
+					t.Errorf("%s answers %+v, want a move to %d", m.self().Name, p.PullResult, resume)
+				}
+			}
+			c := newConsumer(100, slave, master)
+			c.readTo(182)
+			c.hasReceived(resume, 182)
+		})
+	}
+}
+
+func TestRetentionKeepsUnreadMessagesFromItsFirstRun(t *testing.T) {
+	t.Parallel()
+	m := newMember(t, "a").open()
+	m.fill("old", 5000)
+	m.commit(1500)
+	m.close()
+	m.options.Store.Retention = warmlog.Retention{MaxBytes: 1 << 20, KeepUnread: true}
+	if first := m.open().retain(m.options.Store.Retention); first == 0 || first > 1500 {
+		t.Errorf("the queue begins at %d, and the group at 1500", first)
+	}
+	storetest.Must(t, m.DeleteGroup(group))
+	if first := m.retain(m.options.Store.Retention); first <= 1500 {
+		t.Errorf("after the deletion of the group the queue begins at %d", first)
+	}
+}
+
+func TestRetentionAlsoAsksTheReadersOfTheOptions(t *testing.T) {
+	t.Parallel()
+	m := newMember(t, "a")
+	m.options.Store.Retention.Readers = func(string, int32) iter.Seq2[string, int64] {
+		return maps.All(map[string]int64{"archive": 2500})
+	}
+	m.open().fill("old", 5000)
+	limits := warmlog.Retention{MaxBytes: 1 << 20, KeepUnread: true}
+	for _, offsets := range [][2]int64{{1500, 1500}, {5000, 2500}} {
+		m.commit(offsets[0])
+		if first := m.retain(limits); first > offsets[1] || first < offsets[1]-1000 {
+			t.Errorf("the queue begins at %d, and its slowest reader at %d", first, offsets[1])
+		}
+	}
+}
+
+func TestOffsetsAreLimited(t *testing.T) {
+	t.Parallel()
+	m := newMember(t, "a")
+	m.options.MaxOffsetBytes = 4096
+	m.open().commit(0)
+	var err error
+	for i := 0; err == nil && i < 1000; i++ {
+		err = m.Commit(topic, fmt.Sprint("group", i), 0, 0)
+	}
+	if !errors.Is(err, node.ErrOffsetsFull) {
+		t.Fatalf("the last commit: %v", err)
+	}
+	m.commit(1)
+	for i := range 20 {
+		storetest.Must(t, m.DeleteGroup(fmt.Sprint("group", i)))
+	}
+	storetest.Must(t, m.Commit(topic, "another", 0, 0))
+}
+
+func TestDeletedTopicBeginsAgainForItsGroups(t *testing.T) {
+	t.Parallel()
+	master, slave := openPair(t)
+	master.fill("old", 5)
+	master.commit(5)
+	slave.hasOffset(5)
+	var notMaster *node.NotMasterError
+	if err := slave.DeleteTopic(t.Context(), topic); !errors.As(err, &notMaster) {
+		t.Errorf("DeleteTopic at the slave: %v", err)
+	}
+	storetest.Must(t, master.DeleteTopic(t.Context(), topic))
+	master.fill("new", 7)
+	for _, m := range []*member{master, slave} {
+		waitfor.State(t, "the new messages", func() ([]string, bool) {
+			p := m.pull(node.Committed)
+			return p.labels, slices.Equal(p.labels, slices.Repeat([]string{"new"}, 7))
+		})
+	}
+}

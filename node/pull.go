@@ -1,0 +1,237 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/broker/routing"
+	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/router"
+	"github.com/warmlog/warmlog/internal/wake"
+)
+
+// Committed, as the Offset of a [PullRequest], selects the offset of the group, or 0 if it has none.
+const Committed = -1
+
+// PullRequest asks for the messages of a queue.
+type PullRequest struct {
+	// Group is the consumer group. A pull without one is neither moved by resets nor protected across fail-overs.
+	Group   string
+	Topic   string
+	QueueID int32
+	// Offset is [Committed] for the first pull of a consumer, and then the NextOffset of the last result.
+	Offset int64
+	// Wait is the longest time to wait for a message (long polling). 0: the pull returns at once.
+	Wait time.Duration
+
+	// MaxMessages, MaxBytes, Filter and CheckAll are those of [getmessage.Request].
+	MaxMessages int
+	MaxBytes    int64
+	Filter      getmessage.Filter
+	CheckAll    bool
+	// Zone is the location of the consumer: see [Options].Zone.
+	Zone string
+}
+
+// PullResult tells a consumer how to continue.
+type PullResult struct {
+	// NextOffset is the offset of the next pull. Commit it when the records are processed.
+	NextOffset int64 `json:"nextOffset"`
+	// Moved is set if the consumer cannot continue at the requested offset. The group was reset, a fail-over has lost
+	// messages, or the offset is outside of the queue. The batch has no records.
+	Moved bool `json:"moved,omitempty"`
+	// Lost is the number of messages that retention deleted before this pull, if that has moved the consumer.
+	Lost int64 `json:"lost,omitempty"`
+	Next Next  `json:"next"`
+}
+
+// Next is the node for the next pull of a queue.
+type Next struct {
+	Member
+	Reason Reason `json:"reason"`
+}
+
+// Reason explains the choice of the node for the next pull.
+type Reason string
+
+// The reasons for the choice of a node.
+const (
+	// AtMaster keeps a consumer at the master: the next messages are in its memory, or no slave can serve them.
+	AtMaster Reason = "at-master"
+	// Backlog sends a consumer to a slave, or keeps it there: the master would have to read from its disk.
+	Backlog Reason = "backlog"
+	// CaughtUp returns a consumer to the master: little is left to read at the slave.
+	CaughtUp Reason = "caught-up"
+	// Unserved returns a consumer to the master: the slave lacks its messages, cannot read them, or has moved it.
+	Unserved Reason = "unserved"
+	// NoMaster keeps a consumer at a slave that has no connection with a master.
+	NoMaster Reason = "no-master"
+)
+
+// pulls avoids an allocation for each pull.
+var pulls = sync.Pool{New: func() any { return new(router.Pull) }}
+
+// Pull reads messages into a batch. The records are views of the log, without a copy, and stay valid until the batch is
+// released or used again: see [getmessage.Batch]. A result can have no records, also before Wait is over.
+//
+// The consumer continues at the offset and the node of the result. Do not follow batch.Decision.SuggestSlave: it does
+// not know whether a slave can serve the consumer, or when the consumer should return.
+//
+// The errors are [ErrInvalid], and those of [warmlog.Store.Get], [Node.Offset] and ctx. A slave that cannot read
+// sends the consumer to its master instead of failing. If it has no master and Options.NoSlaveRead is set, it returns
+// a [*NotMasterError].
+func (n *Node) Pull(ctx context.Context, request PullRequest, batch *getmessage.Batch) (PullResult, error) {
+	if batch == nil {
+		return PullResult{}, fmt.Errorf("%w: the batch is nil", ErrInvalid)
+	}
+	batch.Release()
+	p := pulls.Get().(*router.Pull)
+	defer pulls.Put(p)
+	if err := n.preparePull(ctx, &request, p); err != nil {
+		return PullResult{}, err
+	}
+	if !n.router.ServesPulls() {
+		return n.refusePull(ctx, p, n.wrongRole())
+	}
+	n.router.Resume(p)
+	for {
+		if err := n.store.Get(ctx, &p.Request, batch); err != nil {
+			batch.Release()
+			return n.refusePull(ctx, p, err)
+		}
+		verdict := n.router.Decide(p, batch)
+		if verdict.Code != remoting.Success {
+			batch.Release()
+		}
+		if !verdict.Waits {
+			return n.answerPull(ctx, p, batch, verdict), nil
+		}
+		if err := n.longPoll(ctx, p); err != nil {
+			return PullResult{}, err
+		}
+	}
+}
+
+// preparePull validates a request, and overwrites p with it.
+func (n *Node) preparePull(ctx context.Context, r *PullRequest, p *router.Pull) (err error) {
+	if err := cmp.Or(n.checkOpen(), ctx.Err(), r.check()); err != nil {
+		return err
+	}
+	if r.Offset == Committed {
+		r.Offset, _, err = n.Offset(ctx, r.Topic, r.Group, r.QueueID)
+	}
+	*p = router.Pull{
+		Request: getmessage.Request{
+			Group: r.Group, Topic: r.Topic, QueueID: r.QueueID, Offset: r.Offset,
+			MaxMessages: r.MaxMessages, MaxBytes: r.MaxBytes, Filter: r.Filter, CheckAll: r.CheckAll,
+		},
+		ID:      router.PullID{Group: r.Group, Topic: r.Topic, Queue: r.QueueID, Offset: r.Offset},
+		Zone:    r.Zone,
+		Brokers: routing.Group{WhenSlow: routing.AnySlave},
+	}
+	if r.Wait > 0 {
+		p.Deadline = time.Now().Add(r.Wait)
+	}
+	return err
+}
+
+func (r *PullRequest) check() error {
+	if r.Offset < Committed {
+		return fmt.Errorf("%w: offset %d is negative", ErrInvalid, r.Offset)
+	}
+	if r.Group != "" {
+		if err := checkGroup(r.Group); err != nil {
+			return err
+		}
+	}
+	return checkQueue(r.Topic, r.QueueID)
+}
+
+// longPoll waits until the answer to a pull may have changed, or until its deadline.
+func (n *Node) longPoll(ctx context.Context, p *router.Pull) error {
+	waiting, stop := context.WithCancel(ctx)
+	defer stop()
+	arrivals := make(chan getmessage.Woken, 1)
+	cancel := n.store.Register(&p.Request, p.Deadline, func(w getmessage.Woken) {
+		arrivals <- w
+		stop()
+	})
+	at := p.Position()
+	isReset := func() bool { return n.offsets.Current().IsReset(at.Topic, at.Group, at.Queue) }
+	_ = n.resets.Wait(waiting, isReset) // fails unless the group is reset
+
+	woken := getmessage.Woken{Cause: getmessage.Changed}
+	if !cancel() {
+		woken = <-arrivals
+	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	n.router.Wake(p, woken)
+	return nil
+}
+
+// answerPull returns the result of a pull that has read a batch.
+func (n *Node) answerPull(ctx context.Context, p *router.Pull, b *getmessage.Batch, v router.Verdict) PullResult {
+	result := PullResult{NextOffset: b.NextOffset, Moved: p.Moved || v.Code == remoting.PullOffsetMoved}
+	if result.Moved && !p.Moved {
+		result.Lost = b.Lost
+	}
+	if v.Code == remoting.Success && p.Request.Group != "" && p.ID.Offset <= b.MinOffset {
+		n.offsets.Begin(p.Position())
+	}
+	if v.Delays {
+		delayRetry(ctx, p)
+	}
+	served := !result.Moved && (v.Code == remoting.Success || b.NextOffset == b.MaxOffset || b.NextOffset > p.ID.Offset)
+	result.Next = n.nextNode(v.Broker, served)
+	return result
+}
+
+// refusePull sends the consumer of a failed pull to the master, or else returns the failure.
+func (n *Node) refusePull(ctx context.Context, p *router.Pull, failure error) (PullResult, error) {
+	if ctx.Err() != nil || errors.Is(failure, warmlog.ErrClosed) {
+		return PullResult{}, failure
+	}
+	p.ID.Offset = p.Request.Offset // the consumer may have been moved
+	verdict := n.router.Refuse(p.ID, remoting.SystemError)
+	if verdict.Broker == routing.NoBroker {
+		return PullResult{}, failure
+	}
+	if verdict.Delays {
+		delayRetry(ctx, p)
+	}
+	return PullResult{NextOffset: p.Request.Offset, Moved: p.Moved, Next: n.nextNode(verdict.Broker, false)}, nil
+}
+
+// delayRetry keeps a consumer that may wait from repeating its pull in a busy loop.
+func delayRetry(ctx context.Context, p *router.Pull) {
+	wake.Pause(ctx, min(router.RetryDelay, time.Until(p.Deadline)))
+}
+
+// nextNode returns the node with a public id. served reports whether this node could continue the consumer's queue.
+func (n *Node) nextNode(id int64, served bool) Next {
+	self := memberOf(n.router.Self())
+	if n.replication.IsMaster() {
+		if slave := n.router.Slave(id); id != routing.MasterID && slave.ClientAddress != "" {
+			return Next{memberOf(slave), Backlog}
+		}
+		return Next{self, AtMaster}
+	}
+	master := n.router.Master()
+	switch {
+	case !n.router.Follows():
+		return Next{self, NoMaster}
+	case id != routing.MasterID || master.ClientAddress == "":
+		return Next{self, Backlog}
+	case served:
+		return Next{memberOf(master), CaughtUp}
+	}
+	return Next{memberOf(master), Unserved}
+}

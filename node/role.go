@@ -1,0 +1,148 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/router"
+	"github.com/warmlog/warmlog/replication"
+)
+
+// Role is the part that a node has among the others.
+type Role string
+
+// The roles of a node.
+const (
+	Slave    Role = "slave"    // copies the log of the master, or waits for a master
+	Starting Role = "starting" // a master that does not accept messages yet
+	Master   Role = "master"   // accepts messages
+)
+
+// Member identifies a node.
+type Member struct {
+	Name    string `json:"name"`    // Options.Replication.Name
+	Address string `json:"address"` // Options.ClientAddress
+}
+
+func memberOf(info router.Info) Member { return Member{Name: info.Name, Address: info.ClientAddress} }
+
+// State is the place of a node among the others.
+type State struct {
+	Role Role `json:"role"`
+	// Epoch grows with each change of the master.
+	Epoch int64 `json:"epoch"`
+	// Master is this node, the node that it follows, or the last master that it knows. It is zero if there is none.
+	Master Member `json:"master"`
+}
+
+// Status describes a node for operators and clients.
+type Status struct {
+	State
+	Self Member `json:"self"`
+	// Others are the nodes that this one has learned of since it was opened, by name. They may be dead.
+	Others []Member `json:"others,omitempty"`
+	// OffsetsUnsaved is set while saving the offsets fails. The log has the error.
+	OffsetsUnsaved bool `json:"offsetsUnsaved,omitempty"`
+	// Replication describes the connections, and how far each slave is behind.
+	Replication replication.Status `json:"replication"`
+}
+
+// Status returns the current status. Store().Health() reports the conditions of the store.
+func (n *Node) Status() Status {
+	status := Status{
+		State:          n.state(),
+		Self:           memberOf(n.router.Self()),
+		OffsetsUnsaved: n.offsets.Unsaved(),
+		Replication:    n.replication.Status(),
+	}
+	for _, info := range n.router.Known() {
+		if info.Name != "" && info.Name != status.Self.Name {
+			status.Others = append(status.Others, memberOf(info))
+		}
+	}
+	slices.SortFunc(status.Others, func(a, b Member) int { return cmp.Compare(a.Name, b.Name) })
+	return status
+}
+
+func (n *Node) state() State {
+	role := Slave
+	if n.router.Leads() {
+		role = Master
+	} else if n.replication.IsMaster() {
+		role = Starting
+	}
+	return State{Role: role, Epoch: n.replication.Epoch(), Master: memberOf(n.router.Master())}
+}
+
+// wrongRole returns the error for a change that the store has refused as a slave.
+func (n *Node) wrongRole() error {
+	if n.replication.IsMaster() {
+		return replication.ErrStarting
+	}
+	return &NotMasterError{Master: memberOf(n.router.Master())}
+}
+
+// Ready waits until this node is a master that accepts messages and commits.
+func (n *Node) Ready(ctx context.Context) error {
+	err := n.replication.Ready(ctx)
+	if errors.Is(err, replication.ErrClosed) {
+		return warmlog.ErrClosed
+	} else if err != nil {
+		return err
+	}
+	select {
+	case <-n.offsets.Prepared():
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-n.ctx.Done():
+		return warmlog.ErrClosed
+	}
+}
+
+// Promote makes a slave the master, and returns when it accepts messages. It does nothing at a master. The former
+// master becomes a slave, also after a restart with its old options. [replication.Node.Promote] describes when a
+// promotion fails, and the effect of force.
+func (n *Node) Promote(ctx context.Context, force bool) error {
+	if err := n.checkOpen(); err != nil {
+		return err
+	}
+	if err := n.replication.Promote(ctx, force); err != nil {
+		return err
+	}
+	n.router.AnnounceLeader()
+	n.sharing.Request()
+	return nil
+}
+
+// leadLoop begins and ends each time in which this node is the master, until the node closes.
+func (n *Node) leadLoop() {
+	for n.replication.Ready(n.ctx) == nil && n.ctx.Err() == nil {
+		n.router.AnnounceLeader()
+		n.offsets.Prepare(n.collectOffsets)
+		n.watching.Request()
+		_ = n.replication.WaitSuperseded(n.ctx) // fails if the node closes
+		n.watching.Request()
+	}
+}
+
+func (n *Node) collectOffsets() {
+	if n.hooks.Collect != nil {
+		n.hooks.Collect(n.ctx)
+	}
+}
+
+// reportStates calls Options.RoleChanged for each new state, until the node closes.
+func (n *Node) reportStates() {
+	var reported State
+	n.watching.Request()
+	n.watching.Run(n.ctx, func() {
+		if state := n.state(); state != reported && n.ctx.Err() == nil {
+			reported = state
+			n.options.RoleChanged(state)
+		}
+	})
+}

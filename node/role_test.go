@@ -1,0 +1,163 @@
+package node_test
+
+import (
+	"errors"
+	"slices"
+	"sync"
+	"testing"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/etcdtest"
+	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
+	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/node"
+	"github.com/warmlog/warmlog/replication"
+	"github.com/warmlog/warmlog/replication/etcdlease"
+)
+
+// appendErrors returns the errors of all kinds of appends.
+func (m *member) appendErrors() map[string]error {
+	one := &message.Message{Topic: topic, Body: []byte("x")}
+	_, appendErr := m.Append(m.t.Context(), one)
+	_, allErr := m.AppendAll(m.t.Context(), []*message.Message{one, one})
+	async := make(chan error, 1)
+	m.AppendAsync(one, func(_ warmlog.Appended, err error) { async <- err })
+	return map[string]error{
+		"Append": appendErr, "AppendAll": allErr, "AppendAsync": waitfor.Receive(m.t, "the callback", async),
+	}
+}
+
+// namesMaster checks that a slave refuses appends, and names a master.
+func (m *member) namesMaster(master node.Member) {
+	m.t.Helper()
+	for name, err := range m.appendErrors() {
+		var notMaster *node.NotMasterError
+		if !errors.As(err, &notMaster) || notMaster.Master != master || !errors.Is(err, warmlog.ErrRole) {
+			m.t.Errorf("%s: %v, want an error that names %+v", name, err, master)
+		}
+	}
+}
+
+// watch records the events of a node that is not open yet. The result waits until the last one is a state.
+func (m *member) watch() (reaches func(node.State)) {
+	var mu sync.Mutex
+	var states []node.State
+	m.options.RoleChanged = func(s node.State) {
+		mu.Lock()
+		defer mu.Unlock()
+		if len(states) > 0 && states[len(states)-1] == s {
+			m.t.Errorf("%+v is reported twice", s)
+		}
+		states = append(states, s)
+	}
+	return func(want node.State) {
+		m.t.Helper()
+		waitfor.State(m.t, "the last event", func() ([]node.State, bool) {
+			mu.Lock()
+			defer mu.Unlock()
+			return slices.Clone(states), len(states) > 0 && states[len(states)-1] == want
+		})
+	}
+}
+
+func TestSlaveNamesItsMaster(t *testing.T) {
+	t.Parallel()
+	master, slave := openPair(t)
+	for name, err := range master.appendErrors() {
+		if err != nil {
+			t.Errorf("%s at the master: %v", name, err)
+		}
+	}
+	slave.namesMaster(node.Member{Name: "a", Address: "a-clients"})
+	status := slave.Status()
+	if status.Role != node.Slave || !slices.Equal(status.Others, []node.Member{master.self()}) {
+		t.Errorf("the status of the slave is %+v", status)
+	}
+	master.close()
+	slave.close()
+	slave.open().namesMaster(node.Member{})
+}
+
+func TestPromotionSwapsTheRolesAndAnnouncesTheEpoch(t *testing.T) {
+	t.Parallel()
+	a := newMember(t, "a")
+	aReaches := a.watch()
+	b := a.open().newSlave("b")
+	bReaches := b.watch()
+	b.open()
+	a.fill("first", 3)
+	aReaches(node.State{Role: node.Master, Epoch: 1, Master: a.self()})
+	bReaches(node.State{Role: node.Slave, Epoch: 1, Master: a.self()})
+
+	storetest.Must(t, b.Promote(t.Context(), false))
+	b.fill("second", 3)
+	bReaches(node.State{Role: node.Master, Epoch: 2, Master: b.self()})
+	aReaches(node.State{Role: node.Slave, Epoch: 2, Master: b.self()})
+	a.namesMaster(b.self())
+	c := newConsumer(0, a)
+	c.nodes["b-clients"] = b // the table learns this address
+	c.readTo(6)
+	c.step()
+	c.hasReceived(0, 6)
+	if !slices.Equal(c.visited, []string{"a", "b"}) {
+		t.Errorf("the consumer has visited %v", c.visited)
+	}
+}
+
+func TestStartingMasterAcceptsNeitherMessagesNorCommits(t *testing.T) {
+	t.Parallel()
+	master, slave := openPair(t)
+	slave.close()
+	master.close()
+	master.dir = t.TempDir() // an empty log may lack what the replica has
+	master.options.Replication.Replicas = []string{slave.options.Replication.Listen}
+	reaches := master.watch()
+	master.open()
+	reaches(node.State{Role: node.Starting, Master: master.self()})
+	errs := master.appendErrors()
+	errs["Commit"] = master.Commit(topic, group, 0, 0)
+	errs["DeleteTopic"] = master.DeleteTopic(t.Context(), topic)
+	for name, err := range errs {
+		if !errors.Is(err, replication.ErrStarting) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+	slave.open()
+	master.fill("first", 1)
+	master.commit(1)
+}
+
+func TestLeaseElectsAnotherMaster(t *testing.T) {
+	t.Parallel()
+	etcd := etcdtest.Start(t)
+	elected := func(name string) *member {
+		lease, err := etcdlease.Open(etcdlease.Options{Endpoints: []string{etcd.Address}, Cluster: "default"})
+		storetest.Must(t, err)
+		t.Cleanup(func() { lease.Close() })
+		m := newMember(t, name)
+		m.options.Replication.Lease = lease
+		return m
+	}
+	a, b := elected("a"), elected("b")
+	a.options.Replication.Init = true
+	a.options.Replication.Acks = 1 // b is in sync once an append has returned
+	a.open()
+	bReaches := b.watch()
+	b.open()
+	waitfor.Call(t, "the slave", a.Replication().WaitForSlaves)
+	a.fill("first", 40)
+	b.follows(a)
+	b.namesMaster(a.self())
+	c := newConsumer(node.Committed, a, b)
+	c.step()
+	a.commit(c.offset)
+	b.hasOffset(c.offset)
+
+	epoch := a.Status().Epoch
+	a.close()
+	bReaches(node.State{Role: node.Master, Epoch: epoch + 1, Master: b.self()})
+	b.fill("second", 10)
+	c.readTo(50)
+	c.hasReceived(0, 50)
+}
