@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/warmlog/warmlog/broker/acl"
+	"github.com/warmlog/warmlog/broker/internal/clients"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/message"
@@ -67,7 +68,8 @@ func (b *Broker) authorizeRecord(r *remoting.Request, v *message.View, actions a
 	if a.topic(topic, actions); a.err != nil || a.user.Super {
 		return a.err
 	}
-	// A body can contain a forged record, whose length includes the next messages of other topics. No queue has that one.
+	// A body can contain a forged record, whose length includes the next messages of other topics. No queue has that
+	// one.
 	for queued, err := range b.store.Messages(b.ctx, string(v.Topic()), v.QueueID(), v.QueueOffset()) {
 		if err != nil || bytes.Equal(queued.Raw(), v.Raw()) {
 			return err
@@ -75,6 +77,15 @@ func (b *Broker) authorizeRecord(r *remoting.Request, v *message.View, actions a
 		break
 	}
 	return protocol.Refuse(remoting.NoPermission, "offset %d has no message of a queue", v.PhysicalOffset())
+}
+
+// mayPublish reports whether the user of a producer's heartbeat may send to a topic.
+func (b *Broker) mayPublish(p *clients.Producer, topic string) bool {
+	if b.o.Users == nil {
+		return true
+	}
+	user, _ := b.o.Users.User(p.User)
+	return user.May(acl.Pub, acl.Topic+topic, addrPortOf(p.Conn.RemoteAddr()).Addr())
 }
 
 // deny answers a request with an error. To keep the log short, it logs the first, second, fourth, eighth …

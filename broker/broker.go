@@ -15,6 +15,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/clients"
 	"github.com/warmlog/warmlog/broker/internal/metadata"
 	"github.com/warmlog/warmlog/broker/internal/traffic"
+	"github.com/warmlog/warmlog/broker/internal/transaction"
 	"github.com/warmlog/warmlog/broker/nameservice"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/broker/routing"
@@ -50,7 +51,7 @@ type Broker struct {
 
 	scheduler *schedule.Scheduler
 
-	transactions transactions
+	transactions *transaction.Coordinator
 
 	server    *remoting.Server
 	listeners []net.Listener
@@ -270,7 +271,7 @@ func (b *Broker) lead(ctx context.Context) {
 			b.prepareProgress()
 			b.commitAllPopped()
 		})
-		done.Go(func() { b.checkTransactions(run) })
+		done.Go(func() { b.transactions.CheckLoop(run) })
 		done.Go(func() { b.findRocketMQSlaves(run) })
 		_ = b.node.WaitSuperseded(ctx) // fails if ctx has ended
 		b.roleChanged()

@@ -189,7 +189,7 @@ func (b *Broker) prepare(m *message.Message, s *sendRequest) (err error) {
 			return protocol.Refuse(remoting.MessageIllegal, "the message of a transaction cannot be delayed")
 		default:
 			s.kind = traffic.KindTransaction
-			return b.prepareHalf(m)
+			return b.transactions.Prepare(m)
 		}
 	}
 	b.scheduler.Delay(m)

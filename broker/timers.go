@@ -88,8 +88,8 @@ func parseRecallHandle(text string) (h recallHandle, ok bool) {
 	return recallHandle{parts[1], parts[2], due, parts[4]}, err == nil
 }
 
-// recall handles RECALL_MESSAGE. Success means that the message will not be delivered. So a repeated recall succeeds until
-// the delivery time, and so does that of an unknown message. Source: RecallMessageProcessor.
+// recall handles RECALL_MESSAGE. Success means that the message will not be delivered. So a repeated recall succeeds
+// until the delivery time, and so does that of an unknown message. Source: RecallMessageProcessor.
 func (b *Broker) recall(r *remoting.Request, answer *remoting.Command) error {
 	answer.Fields.Set(protocol.PropRegion, region)
 	h := protocol.Header{Fields: r.Fields}
@@ -120,16 +120,13 @@ func (b *Broker) recall(r *remoting.Request, answer *remoting.Command) error {
 	return nil
 }
 
-// maxSameKey limits a search for the messages with one unique key. Producers can send a message several times.
-const maxSameKey = 1024
-
 // cancelTimers cancels the waiting messages of a handle.
 func (b *Broker) cancelTimers(h recallHandle) (cancelled bool, err error) {
 	// The search misses messages above the high watermark, and those that a starting master has yet to copy.
 	if err := b.scheduler.Journal().Commit(b.ctx, func(*journal.State) error { return nil }); err != nil {
 		return false, err
 	}
-	found, err := b.store.FindByKey(b.ctx, warmlog.KeyQuery{Topic: warmlog.JournalTopic, Key: h.uniqueKey, Max: maxSameKey})
+	found, err := b.store.FindByKey(b.ctx, warmlog.KeyQuery{Topic: warmlog.JournalTopic, Key: h.uniqueKey, Max: protocol.MaxSameKey})
 	if err != nil {
 		return false, err
 	}
@@ -150,7 +147,7 @@ func (b *Broker) cancelTimers(h recallHandle) (cancelled bool, err error) {
 	}
 	if found.More && !cancelled {
 		return false, protocol.Refuse(remoting.IllegalOperation, "more than %d timer messages have the key %s",
-			maxSameKey, h.uniqueKey)
+			protocol.MaxSameKey, h.uniqueKey)
 	}
 	return cancelled, nil
 }

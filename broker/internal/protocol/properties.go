@@ -78,6 +78,9 @@ func WithProperty(list []message.Property, name, value string) []message.Propert
 	return append(WithoutProperties(list, name), message.Property{Name: name, Value: value})
 }
 
+// MaxSameKey limits a search for the messages with one unique key. Producers can send a message several times.
+const MaxSameKey = 1024
+
 var (
 	keyPrefix  [8]byte // random, different in each process
 	keyCounter atomic.Uint32

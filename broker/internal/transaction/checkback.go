@@ -1,0 +1,193 @@
+package transaction
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/broker/internal/clients"
+	"github.com/warmlog/warmlog/broker/internal/protocol"
+	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/internal/wake"
+	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/schedule/journal"
+)
+
+const (
+	// checkRound is the longest pause between two rounds of checks, and the time after which a round ends. Most
+	// transactions begin and end within a pause, and need no lease.
+	checkRound = time.Second
+	// maxFirstCheck limits the property CHECK_IMMUNITY_TIME_IN_SECONDS.
+	maxFirstCheck = 24 * 60 * 60
+)
+
+// CheckLoop asks producers for the results of open transactions, until ctx ends. Without it, the crash of a
+// producer or a lost request would leave a transaction open forever. Source: TransactionalMessageServiceImpl.check.
+func (c *Coordinator) CheckLoop(ctx context.Context) {
+	for failing := false; ctx.Err() == nil; {
+		more, err := c.checkDue(ctx)
+		if err != nil && !failing && ctx.Err() == nil {
+			c.o.Logger.Warn("checking transactions fails; retrying", "error", err)
+		}
+		failing = err != nil
+		if failing || !more {
+			wake.Pause(ctx, min(checkRound, c.o.Timeout, c.o.CheckInterval))
+		}
+	}
+}
+
+// checkDue runs one round of checks. It reports whether more may be due.
+func (c *Coordinator) checkDue(ctx context.Context) (more bool, err error) {
+	if err := c.resume(ctx); err != nil {
+		return false, err
+	}
+	open, oldest, err := c.group.Backlog(ctx, protocol.HalfTopic, 0)
+	if err != nil {
+		return false, err
+	}
+	c.full.Store(open >= int64(c.o.MaxOpen))
+	c.publishProgress(ctx, oldest)
+	var batch group.Batch
+	for end := time.Now().Add(checkRound); time.Now().Before(end); {
+		err := c.group.TakeFrom(ctx, group.Request{Topic: protocol.HalfTopic}, &batch)
+		if batch.Lost > 0 || len(batch.Corrupt) > 0 {
+			c.o.Logger.Error("half messages of transactions are lost",
+				"deleted", batch.Lost, "corrupt", batch.Corrupt)
+		}
+		batch.Release()
+		if err != nil || len(batch.Leases) == 0 {
+			return false, err
+		}
+		if err := c.checkAll(ctx, batch.Leases, end); err != nil {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// checkAll checks half messages concurrently, so that they share syncs. It ignores transactions that end meanwhile.
+func (c *Coordinator) checkAll(ctx context.Context, leases []group.Lease, deadline time.Time) error {
+	var checks sync.WaitGroup
+	errs := make([]error, len(leases))
+	for i, lease := range leases {
+		checks.Go(func() {
+			if err := c.checkHalf(ctx, lease, deadline); !errors.Is(err, group.ErrStale) {
+				errs[i] = err
+			}
+		})
+	}
+	checks.Wait()
+	return errors.Join(errs...)
+}
+
+// checkHalf handles a new lease of a half message. The first lease lasts until the first check, and each later one is a
+// check. checkHalf waits for a slow producer until a deadline.
+func (c *Coordinator) checkHalf(ctx context.Context, lease group.Lease, deadline time.Time) error {
+	half, err := c.readRecord(ctx, protocol.HalfTopic, lease.Offset)
+	if errors.Is(err, warmlog.ErrCorrupt) {
+		c.o.Logger.Error("the half message of a transaction is corrupt and is not delivered", "error", err)
+		return c.group.Ack(ctx, lease)
+	}
+	if err != nil {
+		return err
+	}
+	wait := c.o.Timeout
+	if seconds := protocol.IntProperty(half, propFirstCheck); seconds >= 0 {
+		wait = time.Duration(min(seconds, maxFirstCheck)) * time.Second
+	}
+	wait -= max(0, c.o.Store.Now().Sub(time.UnixMilli(half.StoreTimestamp())))
+	checks := lease.Attempt - 1
+	if checks == 0 || checks == 1 && wait > checkRound { // a crash can prevent the first extension
+		_, err := c.group.Extend(ctx, lease, max(wait, 0))
+		return err
+	}
+	if obsolete, err := c.dropObsolete(ctx, half); obsolete || err != nil {
+		return err
+	}
+	if checks > c.o.MaxChecks {
+		return c.abandonHalf(ctx, half)
+	}
+	c.askProducer(ctx, half, checks, deadline)
+	return nil
+}
+
+// askProducer sends a check to a producer, if one is connected. It retries until the deadline if that one is slow.
+func (c *Coordinator) askProducer(ctx context.Context, half *message.View, checks int, deadline time.Time) {
+	conn := c.producerFor(half)
+	if conn == nil {
+		return
+	}
+	request := c.checkRequest(half, checks)
+	if request == nil {
+		return
+	}
+	for errors.Is(conn.SendOneWay(request), remoting.ErrSlow) && time.Now().Before(deadline) {
+		if !wake.Pause(ctx, checkRound/100) {
+			return
+		}
+	}
+}
+
+// producerFor returns the connection of a random producer that may end a transaction, or nil. Any user can join a
+// producer group, and a check contains the message.
+func (c *Coordinator) producerFor(half *message.View) *remoting.Conn {
+	all := c.o.Producers.Members(string(half.Property(propProducerGroup)))
+	topic, _ := realQueue(half)
+	all = slices.DeleteFunc(all, func(p *clients.Producer) bool { return !c.o.MayPublish(p, topic) })
+	if len(all) == 0 {
+		return nil
+	}
+	return all[rand.N(len(all))].Conn
+}
+
+// checkRequest returns CHECK_TRANSACTION_STATE, or nil if the half message has no valid queue. The producer responds
+// with END_TRANSACTION.
+func (c *Coordinator) checkRequest(half *message.View, checks int) *remoting.Command {
+	// The properties stay within their limit, because more is removed than added.
+	m := restoreHalf(half, journal.PropTopic, journal.PropQueue, protocol.PropTraced)
+	m.Properties = protocol.WithProperty(m.Properties, propChecks, strconv.Itoa(checks))
+	if m.Validate(false) != nil {
+		return nil
+	}
+	record := message.AppendRecord(nil, m, c.o.Host, false)
+	message.Stamp(record, half.QueueOffset(), half.PhysicalOffset(), half.StoreTimestamp(), false)
+	key := string(half.Property(message.PropUniqueKey))
+	fields := remoting.Fields{
+		{Name: "topic", Value: m.Topic},
+		{Name: "bname", Value: c.o.BrokerName},
+		{Name: "tranStateTableOffset", Value: strconv.FormatInt(half.QueueOffset(), 10)},
+		{Name: "commitLogOffset", Value: strconv.FormatInt(half.PhysicalOffset(), 10)},
+		{Name: "offsetMsgId", Value: message.ID(c.o.Host, half.PhysicalOffset())},
+		{Name: "msgId", Value: key},
+		{Name: "transactionId", Value: key},
+	}
+	return &remoting.Command{
+		Code:    remoting.CheckTransactionState,
+		Version: remoting.Version,
+		Fields:  fields,
+		Body:    record,
+	}
+}
+
+// abandonHalf ends a transaction without a result, and keeps its message for the operator.
+func (c *Coordinator) abandonHalf(ctx context.Context, half *message.View) error {
+	c.o.Logger.Warn(
+		"no producer has reported the result of a transaction; its message moves to "+protocol.AbandonedTopic,
+		"group", string(half.Property(propProducerGroup)), "offset", half.PhysicalOffset())
+	_, _ = c.o.Tables.EnsureTopic(protocol.AbandonedTopic, 1) // a full table must not keep transactions open
+	m := journal.MessageOf(half)
+	m.Topic = protocol.AbandonedTopic
+	err := c.completeHalf(ctx, half, m)
+	if errors.Is(err, warmlog.ErrInvalid) {
+		c.o.Logger.Error("the message of a transaction is invalid and is dropped",
+			"offset", half.PhysicalOffset(), "error", err)
+		return c.completeHalf(ctx, half, nil)
+	}
+	return err
+}

@@ -1,0 +1,242 @@
+// Package transaction owns the open transactions of a broker. A transaction begins with a half message in an internal
+// topic. It ends when its producer commits or rolls it back, or when too many checks have had no result.
+//
+// Invariant: a transaction ends once. A [group.Group] reads the half messages, and those that it has not completed are
+// open. Their leases time the checks.
+//
+// All of that state is in the log. The committed message and the end of its transaction take effect together, so a
+// crash or fail-over neither loses nor repeats a commit: it leaves the transaction open, and the next check ends it.
+//
+// Coordinator.importing is the only mutex. It is taken before the locks of the journal, of the progress and of the
+// store.
+package transaction
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/broker/internal/clients"
+	"github.com/warmlog/warmlog/broker/internal/metadata"
+	"github.com/warmlog/warmlog/broker/internal/protocol"
+	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/progress"
+	"github.com/warmlog/warmlog/schedule"
+	"github.com/warmlog/warmlog/schedule/journal"
+)
+
+// Source: TransactionalMessageUtil, MessageConst.
+const (
+	markTag          = "d"
+	transactionGroup = "CID_RMQ_SYS_TRANS"
+
+	propProducerGroup = "PGROUP"
+	propTransactionID = "__transactionId__"
+	propChecks        = "TRANSACTION_CHECK_TIMES"
+	propFirstCheck    = "CHECK_IMMUNITY_TIME_IN_SECONDS"
+	propFirstHalf     = "TRAN_PREPARED_QUEUE_OFFSET"
+)
+
+// maxEnding limits the requests that have a half message in memory. They share syncs.
+const maxEnding = 64
+
+// Settings are the fields of broker.TransactionOptions, which documents them and their defaults.
+type Settings struct {
+	Timeout       time.Duration
+	CheckInterval time.Duration
+	MaxChecks     int
+	MaxOpen       int
+}
+
+// Options connect a Coordinator with the rest of the broker.
+type Options struct {
+	Settings
+	BrokerName string
+	Host       netip.AddrPort // of the broker, for records and message ids
+
+	Store     *warmlog.Store
+	Scheduler *schedule.Scheduler
+	Tables    *metadata.Tables
+	Producers *clients.Producers
+	Logger    *slog.Logger
+
+	// Progress returns the progress of consumer groups.
+	Progress func() *progress.Consumers
+	// Bounds returns the bounds of a queue, or 0 and 0 if it does not exist.
+	Bounds func(topic string, queue int32) (low, high int64, err error)
+	// MayPublish reports whether a producer has the permission to send to a topic.
+	MayPublish func(p *clients.Producer, topic string) bool
+}
+
+// Coordinator begins, checks and ends transactions.
+type Coordinator struct {
+	o      Options
+	group  *group.Group
+	full   atomic.Bool   // MaxOpen is reached
+	ending chan struct{} // contains an element for each running End
+
+	importing sync.Mutex   // held while the marks of a RocketMQ broker are read
+	term      int64        // of the store when they were read; guarded by importing
+	inherited atomic.Int64 // the end of the log at that time
+}
+
+// Open returns a Coordinator. It does not access the store, and needs no Close.
+func Open(o Options) (*Coordinator, error) {
+	if o.Timeout < 0 || o.CheckInterval < 0 || o.MaxChecks < 0 || o.MaxOpen < 0 {
+		return nil, fmt.Errorf("a field of Transactions is negative: %+v", o.Settings)
+	}
+	o.Timeout = cmp.Or(o.Timeout, 6*time.Second)
+	o.CheckInterval = cmp.Or(o.CheckInterval, 30*time.Second)
+	o.MaxChecks = cmp.Or(o.MaxChecks, 15)
+	o.MaxOpen = cmp.Or(o.MaxOpen, 1_000_000)
+	// Clients cannot use this name for a group.
+	halves, err := group.Open(o.Scheduler, "broker.transactions", group.Options{
+		AckWait:         o.CheckInterval,
+		MaxPending:      o.MaxOpen,
+		DeadLetterTopic: protocol.AbandonedTopic,
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &Coordinator{o: o, group: halves, ending: make(chan struct{}, maxEnding)}, nil
+}
+
+// Prepare turns the message that begins a transaction into a half message, which the caller appends. Source:
+// TransactionalMessageBridge.
+func (c *Coordinator) Prepare(m *message.Message) error {
+	if c.full.Load() {
+		return protocol.Refuse(remoting.ServiceNotAvailable, "too many open transactions: the limit is %d", c.o.MaxOpen)
+	}
+	key := protocol.Property(m.Properties, message.PropUniqueKey)
+	m.Properties = protocol.WithoutProperties(m.Properties,
+		propTransactionID, journal.PropTopic, journal.PropQueue, propChecks, propFirstHalf)
+	m.Properties = append(m.Properties,
+		message.Property{Name: propTransactionID, Value: key},
+		message.Property{Name: journal.PropTopic, Value: m.Topic},
+		message.Property{Name: journal.PropQueue, Value: strconv.Itoa(int(m.QueueID))})
+	m.Topic, m.QueueID = protocol.HalfTopic, 0
+	return nil
+}
+
+// Decision is the result of a transaction, as its producer reports it.
+type Decision struct {
+	Commit bool // false: roll back
+
+	QueueOffset, PhysicalOffset int64 // of the half message
+	ProducerGroup               string
+	TransactionID, MessageID    string // one of them is the unique key of the half message
+}
+
+// names reports whether the decision is about a half message. After a fail-over, another one may have both offsets.
+func (d *Decision) names(half *message.View) bool {
+	if half.PhysicalOffset() != d.PhysicalOffset || string(half.Property(propProducerGroup)) != d.ProducerGroup {
+		return false
+	}
+	key := string(half.Property(message.PropUniqueKey))
+	return key == "" || key == d.TransactionID || key == d.MessageID
+}
+
+// End commits or rolls back a transaction, unless authorize returns an error for its half message. The first decision
+// counts, and later ones have no effect.
+func (c *Coordinator) End(ctx context.Context, d Decision, authorize func(half *message.View) error) error {
+	c.ending <- struct{}{}
+	defer func() { <-c.ending }()
+	if err := c.resume(ctx); err != nil {
+		return err
+	}
+	half, err := c.readRecord(ctx, protocol.HalfTopic, d.QueueOffset)
+	if err != nil {
+		return err
+	}
+	if err := authorize(half); err != nil {
+		return err
+	}
+	if !d.names(half) {
+		return protocol.Refuse(remoting.SystemError,
+			"half message %d has another commitLogOffset, producerGroup or transactionId", d.QueueOffset)
+	}
+	if !d.Commit {
+		return c.completeHalf(ctx, half, nil)
+	}
+	obsolete, err := c.dropObsolete(ctx, half)
+	if obsolete || err != nil {
+		return err
+	}
+	m := restoreHalf(half, protocol.PropHalf, journal.PropTopic, journal.PropQueue)
+	m.SysFlag |= message.SysFlagCommit
+	m.PreparedTransactionOffset = d.PhysicalOffset
+	return c.completeHalf(ctx, half, m)
+}
+
+// readRecord reads a half message or a mark by its queue offset. A physical offset from a client could point to a
+// forged record within a body.
+func (c *Coordinator) readRecord(ctx context.Context, topic string, offset int64) (*message.View, error) {
+	for v, err := range c.o.Store.Messages(ctx, topic, 0, offset) {
+		if err != nil || v.QueueOffset() == offset {
+			return v, err
+		}
+		break
+	}
+	return nil, fmt.Errorf("topic %s has no message at offset %d", topic, offset)
+}
+
+// realQueue returns the queue that the producer has sent a half message to.
+func realQueue(half *message.View) (topic string, queue int32) {
+	return string(half.Property(journal.PropTopic)), int32(protocol.IntProperty(half, journal.PropQueue))
+}
+
+// restoreHalf returns a half message with its real queue, and without the named properties.
+func restoreHalf(half *message.View, without ...string) *message.Message {
+	m := journal.MessageOf(half, without...)
+	m.Topic, m.QueueID = realQueue(half)
+	return m
+}
+
+// dropObsolete ends a transaction whose queue was deleted since it began, or that a RocketMQ broker has ended or
+// replaced.
+func (c *Coordinator) dropObsolete(ctx context.Context, half *message.View) (obsolete bool, err error) {
+	topic, queue := realQueue(half)
+	err = c.o.Scheduler.Journal().Do(ctx, func(st *journal.State) error {
+		obsolete = half.PhysicalOffset() < st.Generation(topic, queue)
+		return nil
+	})
+	if err == nil && !obsolete {
+		obsolete, err = c.copiedByRocketMQ(ctx, half)
+	}
+	if err == nil && obsolete {
+		err = c.completeHalf(ctx, half, nil)
+	}
+	return obsolete, err
+}
+
+// completeHalf ends a transaction and appends m, which may be nil, unless the transaction has ended before. Only
+// RocketMQ brokers need the mark that follows.
+func (c *Coordinator) completeHalf(ctx context.Context, half *message.View, m *message.Message) error {
+	all := []*message.Message{{
+		Topic: protocol.MarkTopic, Tags: markTag, Body: strconv.AppendInt(nil, half.QueueOffset(), 10),
+		BornTimestamp: c.o.Store.Now().UnixMilli(), BornHost: c.o.Host,
+	}}
+	if m != nil {
+		all = slices.Insert(all, 0, m)
+	}
+	source := strconv.FormatInt(half.PhysicalOffset(), 10)
+	for _, m := range all {
+		m.Properties = protocol.WithProperty(m.Properties, journal.PropSource, source)
+	}
+	err := c.group.Complete(ctx, protocol.HalfTopic, 0, half.QueueOffset(), all[0], all[1:]...)
+	if errors.Is(err, group.ErrStale) {
+		return nil
+	}
+	return err
+}
