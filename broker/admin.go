@@ -93,14 +93,16 @@ func (b *Broker) deleteTopic(r *remoting.Request, _ *remoting.Command) error {
 	if err := b.requireMaster(); err != nil {
 		return err
 	}
-	b.pops.topic(name).Lock()
-	defer b.pops.topic(name).Unlock()
-	b.tables.DeleteTopic(name)
-	b.progress().DeleteTopic(name)
-	if err := b.store.DeleteTopic(b.ctx, name); err != nil && !errors.Is(err, warmlog.ErrUnknownQueue) {
-		return err
+	var err error
+	b.pops.WithTopic(name, func() {
+		b.tables.DeleteTopic(name)
+		b.progress().DeleteTopic(name)
+		err = b.store.DeleteTopic(b.ctx, name)
+	})
+	if errors.Is(err, warmlog.ErrUnknownQueue) {
+		return nil
 	}
-	return nil
+	return err
 }
 
 // updateGroup handles UPDATE_AND_CREATE_SUBSCRIPTIONGROUP. The body has a group as in subscriptionGroup.json.
@@ -154,7 +156,7 @@ func (b *Broker) deleteGroup(r *remoting.Request, _ *remoting.Command) error {
 	defer b.share()
 	if clean, _ := r.Fields.Get("cleanOffset"); clean == "true" {
 		b.progress().DeleteGroup(name)
-		return b.deleteLeases(name)
+		return b.pops.DeleteLeases(b.ctx, name)
 	}
 	return nil
 }

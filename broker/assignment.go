@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/warmlog/warmlog/broker/internal/clients"
+	"github.com/warmlog/warmlog/broker/internal/pop"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/progress"
@@ -37,7 +38,7 @@ func (b *Broker) setMode(r *remoting.Request, _ *remoting.Command) error {
 	if _, retry := protocol.RetryGroup(m.Topic); retry {
 		return protocol.Refuse(remoting.NoPermission, "the mode of retry topic %s cannot be changed", m.Topic)
 	}
-	if _, err := b.popGroup(popTarget{group: m.Group, topic: m.Topic}); err != nil {
+	if err := b.pops.CheckTarget(pop.Target{Group: m.Group, Topic: m.Topic}); err != nil {
 		return err
 	}
 	err := b.tables.UpdateGroup(m.Group, func(g *progress.Group, _ bool) bool {

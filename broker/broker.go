@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/internal/clients"
 	"github.com/warmlog/warmlog/broker/internal/metadata"
+	"github.com/warmlog/warmlog/broker/internal/pop"
 	"github.com/warmlog/warmlog/broker/internal/traffic"
 	"github.com/warmlog/warmlog/broker/internal/transaction"
 	"github.com/warmlog/warmlog/broker/nameservice"
@@ -38,7 +39,7 @@ type Broker struct {
 	consumers *clients.Consumers
 	producers *clients.Producers
 	locks     *clients.Locks
-	pops      pops
+	pops      *pop.Service
 	master    atomic.Pointer[nameservice.Registered] // of a slave, from the name servers; nil: unknown
 	traffic   *traffic.Counters
 	oldest    atomic.Pointer[oldestRecord]
@@ -133,6 +134,7 @@ func Open(ctx context.Context, o Options) (_ *Broker, err error) {
 	if b.scheduler, err = schedule.Open(b.store, o.Schedule); err != nil {
 		return b, err
 	}
+	b.pops = b.newPops()
 	if err = b.openTransactions(); err != nil {
 		return b, err
 	}
@@ -269,7 +271,7 @@ func (b *Broker) lead(ctx context.Context) {
 		var done sync.WaitGroup
 		done.Go(func() {
 			b.prepareProgress()
-			b.commitAllPopped()
+			b.pops.CommitPositions(b.ctx)
 		})
 		done.Go(func() { b.transactions.CheckLoop(run) })
 		done.Go(func() { b.findRocketMQSlaves(run) })

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/warmlog/warmlog/broker/internal/pop"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/group"
@@ -28,14 +29,21 @@ func setHandle(answer *remoting.Command, at time.Time, invisible time.Duration, 
 	answer.Fields.Set("reviveQid", strconv.FormatInt(token, 10))
 }
 
-// parseLease returns the lease of a request with a receipt handle. A handle begins with an offset and the three fields of
-// setHandle. Source: ExtraInfoUtil.
-func parseLease(h *protocol.Header) (popTarget, group.Lease) {
-	t, handle, token := parsePopTarget(h), h.String("extraInfo"), ""
+// parseLease returns the lease of a request with a receipt handle. A handle begins with an offset and the three fields
+// of setHandle. Source: ExtraInfoUtil.
+func parseLease(h *protocol.Header) (pop.Target, group.Lease) {
+	t := parsePopTarget(h)
+	handle := h.String("extraInfo")
+	token := ""
 	if parts := strings.Fields(handle[:min(len(handle), maxHandle)]); len(parts) > 3 {
 		token = parts[3]
 	}
-	return t, group.Lease{Topic: t.topic, QueueID: t.queue, Offset: h.Int64("offset"), Token: h.ParseInt("extraInfo[3]", token, 32)}
+	return t, group.Lease{
+		Topic:   t.Topic,
+		QueueID: t.Queue,
+		Offset:  h.Int64("offset"),
+		Token:   h.ParseInt("extraInfo[3]", token, 32),
+	}
 }
 
 // ack handles ACK_MESSAGE. As in RocketMQ, an old handle of an existing message succeeds without effect: the client may
@@ -46,26 +54,15 @@ func (b *Broker) ack(r *remoting.Request, _ *remoting.Command) error {
 	if h.Err != nil {
 		return h.Err
 	}
-	if err := b.acknowledge(t, lease); !errors.Is(err, group.ErrStale) {
+	if err := b.pops.Ack(b.ctx, t, lease); !errors.Is(err, group.ErrStale) {
 		return err
 	}
-	low, high, err := b.bounds(t.topic, t.queue)
+	low, high, err := b.bounds(t.Topic, t.Queue)
 	if err == nil && (lease.Offset < low || lease.Offset >= high) {
 		return protocol.Refuse(remoting.NoMessage, "offset %d is not in queue %s/%d, which has %d to %d",
-			lease.Offset, t.topic, t.queue, low, high)
+			lease.Offset, t.Topic, t.Queue, low, high)
 	}
 	return err
-}
-
-func (b *Broker) acknowledge(t popTarget, all ...group.Lease) error {
-	leases, err := b.popGroup(t)
-	if err != nil {
-		return err
-	}
-	b.pops.topic(t.topic).RLock()
-	defer b.pops.topic(t.topic).RUnlock()
-	defer b.commitPopped(leases, t)
-	return leases.Ack(b.ctx, all...)
 }
 
 // batchAcks is the body of BATCH_ACK_MESSAGE. Source: BatchAck.
@@ -98,25 +95,26 @@ func (b *Broker) batchAck(r *remoting.Request, _ *remoting.Command) error {
 	if err := r.Ticket().AddMemory(n * ackBytes); err != nil {
 		return err
 	}
-	queues := map[popTarget][]group.Lease{}
+	queues := map[pop.Target][]group.Lease{}
 	for _, a := range body.Acks {
-		t := popTarget{a.Group, a.Topic, a.Queue}
+		t := pop.Target{Group: a.Group, Topic: a.Topic, Queue: a.Queue}
 		for i := range 8 * len(a.Bits) {
 			if a.Bits[i/8]>>(i%8)&1 != 0 {
-				queues[t] = append(queues[t], group.Lease{Topic: a.Topic, QueueID: a.Queue, Offset: a.Start + int64(i), Token: a.Token})
+				lease := group.Lease{Topic: a.Topic, QueueID: a.Queue, Offset: a.Start + int64(i), Token: a.Token}
+				queues[t] = append(queues[t], lease)
 			}
 		}
 	}
 	for t, leases := range queues {
-		if err := b.acknowledge(t, leases...); err != nil && !errors.Is(err, group.ErrStale) {
+		if err := b.pops.Ack(b.ctx, t, leases...); err != nil && !errors.Is(err, group.ErrStale) {
 			return err
 		}
 	}
 	return nil
 }
 
-// changeInvisibleTime handles CHANGE_MESSAGE_INVISIBLETIME, with which clients renew a lease or delay a retry. The old handle
-// stays valid. Source: ChangeInvisibleTimeProcessor.
+// changeInvisibleTime handles CHANGE_MESSAGE_INVISIBLETIME, with which clients renew a lease or delay a retry. The old
+// handle stays valid. Source: ChangeInvisibleTimeProcessor.
 func (b *Broker) changeInvisibleTime(r *remoting.Request, answer *remoting.Command) error {
 	h := protocol.Header{Fields: r.Fields}
 	t, lease := parseLease(&h)
@@ -125,11 +123,8 @@ func (b *Broker) changeInvisibleTime(r *remoting.Request, answer *remoting.Comma
 		return h.Err
 	}
 	setHandle(answer, b.store.Now(), invisible, lease.Token) // clients decode the fields of errors, too
-	leases, err := b.popGroup(t)
-	if err != nil {
-		return err
-	}
-	if _, err = leases.Extend(b.ctx, lease, invisible); errors.Is(err, group.ErrStale) {
+	err := b.pops.Extend(b.ctx, t, lease, invisible)
+	if errors.Is(err, group.ErrStale) {
 		return protocol.Refuse(remoting.NoMessage, "%v", err)
 	}
 	return err

@@ -1,0 +1,173 @@
+package broker
+
+import (
+	"fmt"
+	"hash/crc32"
+	"math"
+	"math/rand/v2"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/warmlog/warmlog/broker/internal/pop"
+	"github.com/warmlog/warmlog/broker/internal/protocol"
+	"github.com/warmlog/warmlog/broker/remoting"
+)
+
+const (
+	// maxPopWait is below the time after which a silent connection is closed.
+	maxPopWait = time.Minute
+	// maxInvisible keeps times far from an overflow.
+	maxInvisible = 10 * 365 * 24 * time.Hour
+)
+
+func (b *Broker) newPops() *pop.Service {
+	return pop.New(pop.Options{
+		Store:         b.store,
+		Scheduler:     b.scheduler,
+		Tables:        b.tables,
+		Traffic:       b.traffic,
+		RequireMaster: b.requireMaster,
+		Progress:      b.progress,
+		AwaitProgress: b.awaitProgress,
+		Commit:        b.commit,
+		SaveProgress: func() {
+			b.save()
+			b.share()
+		},
+		Bounds: b.bounds,
+		Young:  b.young,
+	})
+}
+
+func parsePopTarget(h *protocol.Header) pop.Target {
+	return pop.Target{Group: h.String("consumerGroup"), Topic: h.String("topic"), Queue: h.Int32("queueId")}
+}
+
+// parsePop reads the fields that a pop, a peek and a notification have in common.
+func parsePop(r *remoting.Request, h *protocol.Header) pop.Request {
+	request := pop.Request{
+		Target:    parsePopTarget(h),
+		Deadline:  time.Now().Add(milliseconds(h.OptionalInt("pollTime", 0), maxPopWait)),
+		Max:       int(min(max(h.OptionalInt("maxMsgNums", 1), 1), maxPullMessages)),
+		Ordered:   h.OptionalString("order") == "true",
+		AddMemory: r.Ticket().AddMemory,
+	}
+	// The token travels as reviveQid: clients keep those 31 bits in a handle, also when its times change.
+	token := rand.Uint32()
+	if id := h.OptionalString("attemptId"); request.Ordered && id != "" {
+		token = crc32.ChecksumIEEE([]byte(id))
+	}
+	request.Token = int64(token%math.MaxInt32) + 1
+	return request
+}
+
+// milliseconds converts a field to a duration from 0 to limit.
+func milliseconds(n int64, limit time.Duration) time.Duration {
+	return time.Duration(min(max(n, 0), limit.Milliseconds())) * time.Millisecond
+}
+
+// pop handles POP_MESSAGE. It leases messages for the invisible time, and may wait for them. Source:
+// PopMessageProcessor.
+func (b *Broker) pop(r *remoting.Request, answer *remoting.Command) error {
+	h := protocol.Header{Fields: r.Fields}
+	invisible := max(milliseconds(h.Int64("invisibleTime"), maxInvisible), time.Millisecond)
+	start := pop.StartFirst
+	if h.OptionalInt("initMode", 0) != 0 { // source: ConsumeInitMode
+		start = pop.StartLast
+	}
+	request := parsePop(r, &h)
+	if h.Err != nil {
+		return h.Err
+	}
+	reader, err := b.pops.NewReader(request)
+	if err != nil {
+		return err
+	}
+	filter, err := b.filter(h.OptionalString("expType"), h.OptionalString("exp"))
+	if err != nil {
+		return err
+	}
+	if err := chargeFilter(r.Ticket(), filter); err != nil {
+		return err
+	}
+	result, err := reader.Pop(b.ctx, start, invisible, filter)
+	answer.Body = result.Body
+	setHandle(answer, result.At, invisible, request.Token)
+	answer.Fields.Set("restNum", strconv.FormatInt(result.Rest, 10))
+	if result.Messages == 0 {
+		answer.Code = remoting.PollingTimeout
+	} else if !result.Forwarded { // without these fields, clients replace the handle that a message has
+		setLeasedOffsets(answer, request.Topic, result.Leased)
+	}
+	return err
+}
+
+// setLeasedOffsets sets the fields with the first offset, and with all offsets, of each queue. Source: ExtraInfoUtil.
+func setLeasedOffsets(answer *remoting.Command, topic string, queues []pop.Leased) {
+	kind := 0
+	if _, retry := protocol.RetryGroup(topic); retry {
+		kind = 1
+	}
+	var starts, lists []string
+	for _, q := range queues {
+		var offsets []string
+		for _, offset := range q.Offsets {
+			offsets = append(offsets, strconv.FormatInt(offset, 10))
+		}
+		prefix := fmt.Sprintf("%d %d ", kind, q.Queue)
+		starts = append(starts, prefix+offsets[0])
+		lists = append(lists, prefix+strings.Join(offsets, ","))
+	}
+	answer.Fields.Set("startOffsetInfo", strings.Join(starts, ";"))
+	answer.Fields.Set("msgOffsetInfo", strings.Join(lists, ";"))
+}
+
+// popReader returns the reader of a peek or a notification.
+func (b *Broker) popReader(r *remoting.Request) (*pop.Reader, error) {
+	h := protocol.Header{Fields: r.Fields}
+	request := parsePop(r, &h)
+	if h.Err != nil {
+		return nil, h.Err
+	}
+	return b.pops.NewReader(request)
+}
+
+// peek handles PEEK_MESSAGE. It returns messages that were never popped, without leases. Source: PeekMessageProcessor.
+func (b *Broker) peek(r *remoting.Request, answer *remoting.Command) error {
+	reader, err := b.popReader(r)
+	if err != nil {
+		return err
+	}
+	result, err := reader.Peek(b.ctx)
+	if err != nil {
+		return err
+	}
+	answer.Body = result.Body
+	setHandle(answer, result.At, 0, 0)
+	answer.Fields.Set("restNum", strconv.FormatInt(result.Rest, 10))
+	if result.Messages == 0 {
+		answer.Code = remoting.PullNotFound
+	}
+	return nil
+}
+
+// notification handles NOTIFICATION. It waits like a pop, but leases nothing. Source: NotificationProcessor.
+func (b *Broker) notification(r *remoting.Request, answer *remoting.Command) error {
+	reader, err := b.popReader(r)
+	if err != nil {
+		return err
+	}
+	found, err := reader.Await(b.ctx)
+	answer.Fields.Set("hasMsg", strconv.FormatBool(found))
+	answer.Fields.Set("pollingFull", "false")
+	return err
+}
+
+// pollingInfo handles POLLING_INFO. The answer has the number of waiting pops and notifications.
+func (b *Broker) pollingInfo(r *remoting.Request, answer *remoting.Command) error {
+	h := protocol.Header{Fields: r.Fields}
+	waiting := b.pops.Waiting(parsePopTarget(&h))
+	answer.Fields.Set("pollingNum", strconv.Itoa(waiting))
+	return h.Err
+}

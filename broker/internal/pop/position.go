@@ -1,0 +1,133 @@
+package pop
+
+import (
+	"context"
+
+	"github.com/warmlog/warmlog/broker/internal/protocol"
+	"github.com/warmlog/warmlog/group"
+)
+
+// Start says where a group without progress begins.
+type Start byte
+
+const (
+	startLater Start = iota // the request leaves that to the first pop
+	StartFirst              // at the oldest message
+	StartLast               // at the newest message, unless the queue is young
+)
+
+// resetPending reports whether the progress of a group was reset, and its position does not include that yet.
+func (s *Service) resetPending(t Target, at group.Position) bool {
+	table := s.o.Progress()
+	return table.IsReset(t.Topic, t.Group, t.Queue) || table.Stamp(t.Topic, t.Group, t.Queue) > at.Version
+}
+
+// resume moves the group to its progress in a queue, if that was reset or pull consumers have changed it. It returns
+// the first offset that was not popped, and whether the progress must be saved.
+func (r *Reader) resume(ctx context.Context, t Target) (next int64, changed bool, err error) {
+	lock := r.s.groupLock(t.Group)
+	lock.Lock()
+	defer lock.Unlock()
+	at, err := r.leases.Position(ctx, t.Topic, t.Queue)
+	if err != nil {
+		return 0, false, err
+	}
+	committed, known := r.s.o.Progress().Offset(t.Topic, t.Group, t.Queue)
+	if !known {
+		if r.start == startLater {
+			return at.Next, false, nil
+		}
+		if committed, err = r.beginProgress(t, at); err != nil {
+			return 0, false, err
+		}
+	}
+	reset := r.s.resetPending(t, at)
+	switch {
+	case !at.Begun && (!reset || r.start == startLater):
+		return committed, !known, nil
+	case !reset && committed <= at.Oldest:
+		return at.Next, !known, nil
+	}
+	next, err = r.seekProgress(ctx, t, committed)
+	return next, true, err
+}
+
+// seekProgress moves the position to the progress, and returns that offset. If the log refuses it, the next pop tries
+// again.
+func (r *Reader) seekProgress(ctx context.Context, t Target, committed int64) (offset int64, err error) {
+	table := r.s.o.Progress()
+	low, high, err := r.s.o.Bounds(t.Topic, t.Queue)
+	if err != nil {
+		return 0, err
+	}
+	offset = table.Resume(t.Topic, t.Group, t.Queue, committed)
+	offset = min(max(offset, low), high)
+	// The commit comes first, because a lower offset changes the stamp.
+	if err := r.s.o.Commit(t.Topic, t.Group, t.Queue, offset); err != nil {
+		return 0, err
+	}
+	return offset, r.leases.SeekVersion(ctx, t.Topic, t.Queue, offset, table.Stamp(t.Topic, t.Group, t.Queue))
+}
+
+// beginProgress commits the first progress of a group, and returns it.
+func (r *Reader) beginProgress(t Target, at group.Position) (offset int64, err error) {
+	offset = at.Oldest
+	if !at.Begun {
+		if offset, err = r.startOffset(t); err != nil {
+			return 0, err
+		}
+	}
+	return offset, r.s.o.Commit(t.Topic, t.Group, t.Queue, offset)
+}
+
+// startOffset returns where a group without position and progress begins.
+func (r *Reader) startOffset(t Target) (int64, error) {
+	low, high, err := r.s.o.Bounds(t.Topic, t.Queue)
+	if err != nil {
+		return 0, err
+	}
+	if _, retry := protocol.RetryGroup(t.Topic); retry || r.start != StartLast {
+		return low, nil
+	}
+	young, err := r.s.o.Young(t.Topic, t.Queue, true)
+	if err != nil || young {
+		return low, err
+	}
+	return max(low, high-1), nil
+}
+
+// commitPosition advances the progress of a group to its position, and returns that. It reports no errors, because the
+// next pop or acknowledgement commits again. The caller holds the lock of the topic.
+func (s *Service) commitPosition(ctx context.Context, leases *group.Group, t Target) group.Position {
+	lock := s.groupLock(t.Group)
+	lock.Lock()
+	defer lock.Unlock()
+	at, err := leases.Position(ctx, t.Topic, t.Queue)
+	if err != nil {
+		return at
+	}
+	table := s.o.Progress()
+	committed, known := table.Offset(t.Topic, t.Group, t.Queue)
+	if known && at.Oldest > committed && !s.resetPending(t, at) {
+		table.Resume(t.Topic, t.Group, t.Queue, committed) // the position belongs to the current epoch
+		_ = s.o.Commit(t.Topic, t.Group, t.Queue, at.Oldest)
+	}
+	return at
+}
+
+// CommitPositions advances the progress of all groups to their positions. A new master needs that, because its progress
+// can be some seconds older than its log.
+func (s *Service) CommitPositions(ctx context.Context) {
+	allQueues := func(string, int32) (int64, bool) { return 0, true }
+	for _, lag := range s.o.Progress().Lags(allQueues) {
+		t := Target{lag.Group, lag.Topic, lag.QueueID}
+		leases, err := s.openLeases(t)
+		if err != nil {
+			continue
+		}
+		lock := s.topicLock(t.Topic)
+		lock.RLock()
+		s.commitPosition(ctx, leases, t)
+		lock.RUnlock()
+	}
+}
