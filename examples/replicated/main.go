@@ -7,6 +7,9 @@
 //	GET  /log/{from}   stream the entries from an offset on; any node answers
 //	POST /promote      make this node the master
 //
+// It replicates a bare log, whose readers keep their own positions. For consumer groups, reads from slaves and clients
+// that find the master, use package node instead: see examples/httpbroker.
+//
 // To elect the master automatically, set replication.Options.Lease: see package etcdlease.
 package main
 

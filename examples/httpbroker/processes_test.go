@@ -1,0 +1,260 @@
+package main
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"net"
+	"net/url"
+	"os"
+	"os/exec"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+
+	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
+	"github.com/warmlog/warmlog/node"
+)
+
+const (
+	topic = "ann@example"
+	group = "billing & \x1b\xff"
+)
+
+var must = storetest.Must
+
+// The test binary is also the program. So it is built once, the race detector covers it, and the cache of go test
+// knows its sources.
+func TestMain(m *testing.M) {
+	if os.Getenv("HTTPBROKER_MAIN") != "" {
+		main()
+		return
+	}
+	m.Run()
+}
+
+// process is a run of the program.
+type process struct {
+	t    *testing.T
+	cmd  *exec.Cmd
+	wait func() error
+
+	mu     sync.Mutex
+	output bytes.Buffer // of both streams; guarded by mu
+}
+
+// start runs the program until the test ends.
+func start(t *testing.T, args ...string) *process {
+	p := &process{t: t, cmd: exec.Command(os.Args[0], args...)}
+	p.cmd.Env = append(os.Environ(), "HTTPBROKER_MAIN=1", "GORACE=halt_on_error=1 atexit_sleep_ms=0")
+	p.cmd.Stdout, p.cmd.Stderr = p, p
+	must(t, p.cmd.Start())
+	p.wait = sync.OnceValue(p.cmd.Wait)
+	t.Cleanup(func() {
+		p.kill()
+		if text := p.text(); t.Failed() || strings.Contains(text, "DATA RACE") {
+			t.Errorf("the output of %.40q:\n%s", args[:min(len(args), 7)], messageLine.ReplaceAllString(text, "$1 "))
+		}
+	})
+	return p
+}
+
+func (p *process) Write(b []byte) (int, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.output.Write(b)
+}
+
+func (p *process) text() string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.output.String()
+}
+
+func (p *process) kill() {
+	_ = p.cmd.Process.Kill() // it may have ended
+	_ = p.wait()
+}
+
+func (p *process) exitCode() int {
+	p.t.Helper()
+	waitfor.Return(p.t, "the end of the process", func() { _ = p.wait() })
+	return p.cmd.ProcessState.ExitCode()
+}
+
+func (p *process) succeeds() {
+	p.t.Helper()
+	if code := p.exitCode(); code != 0 {
+		p.t.Fatalf("exit code %d", code)
+	}
+}
+
+func (p *process) stop() {
+	p.t.Helper()
+	must(p.t, p.cmd.Process.Signal(syscall.SIGTERM))
+	p.succeeds()
+}
+
+// pause returns when the process stands still.
+func (p *process) pause() (resume func()) {
+	p.t.Helper()
+	must(p.t, p.cmd.Process.Signal(syscall.SIGSTOP))
+	waitfor.Success(p.t, "the pause", func() error {
+		_, err := syscall.Wait4(p.cmd.Process.Pid, nil, syscall.WUNTRACED, nil)
+		return err
+	})
+	return func() { must(p.t, p.cmd.Process.Signal(syscall.SIGCONT)) }
+}
+
+var (
+	messageLine = regexp.MustCompile(`(?m)^(\d+) ".*"\n`)
+	nodeLine    = regexp.MustCompile(`(?m)^reading at (.*)\n`)
+	moveLine    = regexp.MustCompile(`(?m)^moved to offset (.*)\n`)
+)
+
+// printed returns the values in the lines of one kind.
+func (p *process) printed(line *regexp.Regexp) (values []string) {
+	for _, match := range line.FindAllStringSubmatch(p.text(), -1) {
+		values = append(values, match[1])
+	}
+	return values
+}
+
+// hasPrinted checks the values in the lines of one kind.
+func (p *process) hasPrinted(line *regexp.Regexp, want ...string) {
+	p.t.Helper()
+	if got := p.printed(line); !slices.Equal(got, want) {
+		p.t.Errorf("the consumer has printed %q, want %q", got, want)
+	}
+}
+
+// receives waits until a consumer has printed exactly some lines of messages.
+func (p *process) receives(want ...[]string) {
+	p.t.Helper()
+	all := slices.Concat(want...)
+	waitfor.State(p.t, fmt.Sprint(len(all), " messages"), func() (int, bool) {
+		got := messageLine.FindAllString(p.text(), -1)
+		for i, line := range got {
+			if i >= len(all) || line != all[i] {
+				p.t.Fatalf("message %d of %d is %.40q, want %.40q", i, len(all), line, all[min(i, len(all)-1)])
+			}
+		}
+		return len(got), len(got) == len(all)
+	})
+}
+
+var usedPorts atomic.Int32
+
+// freeAddress returns a port below those that the kernel assigns, so that it stays free while its node is down.
+func freeAddress(t *testing.T) (address string) {
+	waitfor.Success(t, "a free port", func() error {
+		address = fmt.Sprint("127.0.0.1:", 20000+(os.Getpid()*1009+int(usedPorts.Add(1)))%12000)
+		connection, err := net.Listen("tcp", address)
+		if err != nil {
+			return err
+		}
+		return connection.Close()
+	})
+	return address
+}
+
+// server is a node that a test can stop and start again.
+type server struct {
+	*process
+	address string
+	args    []string
+}
+
+func startServer(t *testing.T, args ...string) *server {
+	s := &server{address: freeAddress(t)}
+	s.args = append([]string{"serve", "-listen", s.address, "-dir", t.TempDir(), "-backlog", "131072"}, args...)
+	s.restart(t)
+	return s
+}
+
+func (s *server) restart(t *testing.T) {
+	s.process = start(t, s.args...)
+	waitfor.Text(t, "the start of the server", "listening on "+s.address, s.text)
+}
+
+// request sends a request about the topic and the group, and returns the answer.
+func (s *server) request(method, path, parameters string) []byte {
+	s.t.Helper()
+	q, err := url.ParseQuery(parameters)
+	must(s.t, err)
+	q.Set("topic", topic)
+	q.Set("group", group)
+	answer, err := call(s.t.Context(), method, s.address, path, q, nil)
+	must(s.t, err)
+	return answer
+}
+
+func (s *server) status() (status node.Status) {
+	s.t.Helper()
+	must(s.t, json.Unmarshal(s.request("GET", "/status", ""), &status))
+	return status
+}
+
+func (s *server) pull(parameters string) (answer pullAnswer) {
+	s.t.Helper()
+	must(s.t, json.Unmarshal(s.request("GET", "/pull", parameters), &answer))
+	return answer
+}
+
+// follows waits until a slave has the whole log of its master, and both know each other.
+func (s *server) follows(master *server) {
+	s.t.Helper()
+	waitfor.State(s.t, "the slave follows", func() ([2]node.Status, bool) {
+		mine, theirs := s.status(), master.status()
+		slaves := theirs.Replication.Slaves
+		connected := len(slaves) == 1 && slaves[0].Connected && slaves[0].Complete
+		known := mine.Master == theirs.Self && slices.Contains(theirs.Others, mine.Self)
+		copied := mine.Epoch == theirs.Epoch && mine.Replication.Visible == theirs.Replication.Written
+		return [2]node.Status{mine, theirs}, connected && known && copied
+	})
+}
+
+// hasOffset waits until a new consumer of the group would begin at an offset.
+func (s *server) hasOffset(want int64) {
+	s.t.Helper()
+	waitfor.Equal(s.t, "the offset of the group at "+s.address, want, func() int64 {
+		answer := s.pull("")
+		return answer.NextOffset - int64(len(answer.Messages))
+	})
+}
+
+// cluster starts the clients of some servers.
+type cluster struct {
+	t     *testing.T
+	nodes string
+}
+
+func startPair(t *testing.T) (c cluster, master, slave *server) {
+	ha := freeAddress(t)
+	master = startServer(t, "-ha", ha)
+	slave = startServer(t, "-ha", freeAddress(t), "-master", ha)
+	slave.follows(master)
+	return cluster{t, master.address + "," + slave.address}, master, slave
+}
+
+// send appends messages of 1 KiB, and returns the lines that a consumer prints for them if they begin at an offset.
+func (c cluster) send(label string, from, count int) (lines []string) {
+	c.t.Helper()
+	args := []string{"send", "-nodes", c.nodes, "-topic", topic}
+	for offset := from; offset < from+count; offset++ {
+		body := fmt.Sprintf("%-1024s", fmt.Sprint(label, "\n\x1b\xff", offset))
+		args = append(args, body)
+		lines = append(lines, fmt.Sprintf("%d %q\n", offset, body))
+	}
+	start(c.t, args...).succeeds()
+	return lines
+}
+
+func (c cluster) consume() *process {
+	return start(c.t, "consume", "-nodes", c.nodes, "-topic", topic, "-group", group)
+}
