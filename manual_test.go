@@ -43,14 +43,23 @@ func TestOperationsPageHasEachCondition(t *testing.T) {
 }
 
 func TestFirstProgramOfTheReadmeRuns(t *testing.T) {
+	testProgramOfPage(t, "README.md", "0 hello\n", "1 hello\n")
+}
+
+func TestProgramOfTheStorePageRuns(t *testing.T) {
+	testProgramOfPage(t, "docs/store.md", "0 hello\n", "0 hello\n1 hello\n")
+}
+
+// testProgramOfPage builds the first complete program of a page, and runs it once for each output.
+func testProgramOfPage(t *testing.T, page string, outputs ...string) {
 	if _, err := exec.LookPath("go"); err != nil {
 		t.Skip("needs go in PATH")
 	}
-	readme, err := os.ReadFile("README.md")
+	text, err := os.ReadFile(page)
 	storetest.Must(t, err)
-	source := goProgram.FindSubmatch(readme)
+	source := goProgram.FindSubmatch(text)
 	if source == nil {
-		t.Fatal("README.md has no complete program")
+		t.Fatalf("%s has no complete program", page)
 	}
 	dir := t.TempDir()
 	file, program := filepath.Join(dir, "main.go"), filepath.Join(dir, "first")
@@ -59,7 +68,7 @@ func TestFirstProgramOfTheReadmeRuns(t *testing.T) {
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	for _, want := range []string{"0 hello\n", "0 hello\n1 hello\n"} {
+	for _, want := range outputs {
 		run := exec.CommandContext(t.Context(), program)
 		run.Dir = dir
 		if out, err := run.CombinedOutput(); err != nil || string(out) != want {
