@@ -64,14 +64,11 @@ func (b *Broker) unpack(t remoting.Ticket, batch *message.Message) (all []*messa
 		m := *batch
 		m.Flag, m.Body = int32(be.Uint32(encoded[12:])), encoded[batchHeader:batchHeader+body]
 		m.Properties = append(protocol.ParseProperties(string(props[2:])), common...)
-		level := protocol.Property(m.Properties, message.PropDelay)
-		if due, err := b.deliveryTime(m.Properties); due != 0 || err != nil || level != "" && level != "0" || protocol.Property(m.Properties, protocol.PropHalf) != "" {
+		if b.mustWait(m.Properties) {
 			return nil, protocol.Refuse(remoting.MessageIllegal,
 				"message %d of the batch is delayed or part of a transaction", len(all))
 		}
-		if protocol.Property(m.Properties, message.PropUniqueKey) == "" {
-			m.Properties = append(m.Properties, message.Property{Name: message.PropUniqueKey, Value: protocol.NewUniqueKey()})
-		}
+		m.Properties = protocol.EnsureUniqueKey(m.Properties)
 		memory := batchMessageBytes + len(encoded)
 		for _, p := range m.Properties {
 			memory += propertyBytes + len(p.Name) + len(p.Value)
@@ -85,4 +82,13 @@ func (b *Broker) unpack(t remoting.Ticket, batch *message.Message) (all []*messa
 		return nil, protocol.Refuse(remoting.MessageIllegal, "the batch is empty")
 	}
 	return all, nil
+}
+
+// mustWait reports whether the properties of a message ask for a delay, valid or not, or for a transaction.
+func (b *Broker) mustWait(properties []message.Property) bool {
+	if due, err := b.deliveryTime(properties); due != 0 || err != nil {
+		return true
+	}
+	level := protocol.Property(properties, message.PropDelay)
+	return level != "" && level != "0" || protocol.Property(properties, protocol.PropHalf) != ""
 }

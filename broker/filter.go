@@ -1,17 +1,13 @@
 package broker
 
 import (
-	"maps"
-	"slices"
 	"strings"
 
-	"github.com/warmlog/warmlog/broker/internal/clients"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/broker/sql92"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/message"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // maxSubscription limits the tags or conditions that each message is compared with.
@@ -51,18 +47,6 @@ func chargeFilter(t remoting.Ticket, f getmessage.Filter) error {
 		return t.AddMemory(sized.Bytes())
 	}
 	return nil
-}
-
-// checkClient handles CHECK_CLIENT_CONFIG. A Java consumer does not start if its subscription is refused.
-func (b *Broker) checkClient(r *remoting.Request, _ *remoting.Command) error {
-	var body struct {
-		SubscriptionData clients.Subscription `json:"subscriptionData"`
-	}
-	if err := protocol.Unmarshal(r.Body, &body); err != nil {
-		return err
-	}
-	_, err := b.filter(body.SubscriptionData.ExpressionType, body.SubscriptionData.SubString)
-	return err
 }
 
 // headerFilter returns the filter of a pull that has a subscription. RocketMQ's Go client sends the type TAG also with SQL92.
@@ -117,23 +101,3 @@ func (p *pullRequest) groupFilter(version int64, sql bool) (getmessage.Filter, e
 // attributeFilter marks groups whose Go clients have subscribed with SQL92, which their pulls do not show. Without the mark, a
 // broker that has restarted would send them all messages until their next heartbeat.
 const attributeFilter = "warmlog.filter"
-
-// markSQLGroups sets attributeFilter for the groups of a heartbeat.
-func (b *Broker) markSQLGroups(beat *clients.Heartbeat) {
-	for _, c := range beat.ConsumerDataSet {
-		if b.ctx.Err() != nil || !slices.ContainsFunc(c.SubscriptionDataSet, func(s clients.Subscription) bool { return s.ExpressionType == protocol.BySQL }) {
-			continue
-		}
-		// If the table is full, the next heartbeat retries.
-		_ = b.tables.UpdateGroup(c.GroupName, func(g *progress.Group, exists bool) bool {
-			if !exists || g.Attributes[attributeFilter] != "" {
-				return false
-			}
-			marked := map[string]string{}
-			maps.Copy(marked, g.Attributes)
-			marked[attributeFilter] = protocol.BySQL
-			g.Attributes = marked
-			return true
-		})
-	}
-}

@@ -5,12 +5,14 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/warmlog/warmlog/broker/internal/clients"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/progress"
 )
 
 // heartbeat handles HEART_BEAT. If the members or subscriptions of a group change, its members are notified. Source:
@@ -41,6 +43,39 @@ func (b *Broker) heartbeat(r *remoting.Request, answer *remoting.Command) error 
 	consumersErr := b.consumers.Update(beat, r, polls)
 	producersErr := b.producers.Update(beat, r)
 	return cmp.Or(consumersErr, producersErr)
+}
+
+// markSQLGroups sets attributeFilter for the groups of a heartbeat.
+func (b *Broker) markSQLGroups(beat *clients.Heartbeat) {
+	isSQL := func(s clients.Subscription) bool { return s.ExpressionType == protocol.BySQL }
+	for _, c := range beat.ConsumerDataSet {
+		if b.ctx.Err() != nil || !slices.ContainsFunc(c.SubscriptionDataSet, isSQL) {
+			continue
+		}
+		// If the table is full, the next heartbeat retries.
+		_ = b.tables.UpdateGroup(c.GroupName, func(g *progress.Group, exists bool) bool {
+			if !exists || g.Attributes[attributeFilter] != "" {
+				return false
+			}
+			marked := map[string]string{}
+			maps.Copy(marked, g.Attributes)
+			marked[attributeFilter] = protocol.BySQL
+			g.Attributes = marked
+			return true
+		})
+	}
+}
+
+// checkClient handles CHECK_CLIENT_CONFIG. A Java consumer does not start if its subscription is refused.
+func (b *Broker) checkClient(r *remoting.Request, _ *remoting.Command) error {
+	var body struct {
+		SubscriptionData clients.Subscription `json:"subscriptionData"`
+	}
+	if err := protocol.Unmarshal(r.Body, &body); err != nil {
+		return err
+	}
+	_, err := b.filter(body.SubscriptionData.ExpressionType, body.SubscriptionData.SubString)
+	return err
 }
 
 // unregisterClient handles UNREGISTER_CLIENT: a client leaves one of its groups.
@@ -116,14 +151,15 @@ func (b *Broker) unlockQueues(r *remoting.Request, _ *remoting.Command) error {
 // clientCallTimeout limits the wait for the answer of a client. Source: Broker2Client.
 const clientCallTimeout = 10 * time.Second
 
-// callClient sends a request to a producer or consumer, and returns its answer, whatever its code. A handler that calls it
-// needs the mode blocks.
-func (b *Broker) callClient(conn *remoting.Conn, code int32, fields remoting.Fields, body []byte) (*remoting.Command, error) {
+// callClient sends a request to a producer or consumer, and returns its answer, whatever its code. A handler that calls
+// it needs the mode blocks.
+func (b *Broker) callClient(conn *remoting.Conn, request *remoting.Command) (*remoting.Command, error) {
 	ctx, cancel := context.WithTimeout(b.ctx, clientCallTimeout)
 	defer cancel()
-	answer, err := conn.Call(ctx, &remoting.Command{Code: code, Version: remoting.Version, Fields: fields, Body: body})
+	request.Version = remoting.Version
+	answer, err := conn.Call(ctx, request)
 	if err != nil {
-		return nil, fmt.Errorf("request %d to the client at %s: %w", code, conn.RemoteAddr(), err)
+		return nil, fmt.Errorf("request %d to the client at %s: %w", request.Code, conn.RemoteAddr(), err)
 	}
 	return answer, nil
 }

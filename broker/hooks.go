@@ -38,7 +38,8 @@ func (b *Broker) accept(messages ...*message.Message) error {
 	}
 	for _, m := range messages {
 		c := *m
-		c.Tags, c.Keys = protocol.Property(m.Properties, message.PropTags), protocol.Property(m.Properties, message.PropKeys)
+		c.Tags = protocol.Property(m.Properties, message.PropTags)
+		c.Keys = protocol.Property(m.Properties, message.PropKeys)
 		if err := b.o.Accept(&c); errors.Is(err, warmlog.ErrBusy) {
 			return protocol.Refuse(remoting.ServiceNotAvailable, "%v", err)
 		} else if err != nil {

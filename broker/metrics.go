@@ -98,7 +98,12 @@ func (b *Broker) collectLags(s *scrape) {
 
 func consumerLabels(topic, group string) []string {
 	_, retry := protocol.RetryGroup(topic)
-	return []string{"topic", topic, "consumer_group", group, "is_retry", strconv.FormatBool(retry), "is_system", strconv.FormatBool(protocol.IsSystemTopic(topic))}
+	return []string{
+		"topic", topic,
+		"consumer_group", group,
+		"is_retry", strconv.FormatBool(retry),
+		"is_system", strconv.FormatBool(protocol.IsSystemTopic(topic)),
+	}
 }
 
 func (b *Broker) collectTraffic(s *scrape) {

@@ -88,8 +88,16 @@ var (
 
 func init() { _, _ = rand.Read(keyPrefix[:]) } // never fails
 
-// NewUniqueKey returns a key for a message without one. It has RocketMQ's format: 32 hexadecimal digits.
-func NewUniqueKey() string {
+// EnsureUniqueKey appends a new unique key to the list, unless it contains one.
+func EnsureUniqueKey(list []message.Property) []message.Property {
+	if Property(list, message.PropUniqueKey) != "" {
+		return list
+	}
+	return append(list, message.Property{Name: message.PropUniqueKey, Value: newUniqueKey()})
+}
+
+// newUniqueKey returns a key for a message without one. It has RocketMQ's format: 32 hexadecimal digits.
+func newUniqueKey() string {
 	b := binary.BigEndian.AppendUint32(keyPrefix[:8:8], uint32(time.Now().Unix()))
 	b = binary.BigEndian.AppendUint32(b, keyCounter.Add(1))
 	return strings.ToUpper(hex.EncodeToString(b))

@@ -118,9 +118,11 @@ func (b *Broker) deleteUser(r *remoting.Request, _ *remoting.Command) error {
 // getUsers handles AUTH_GET_USER and AUTH_LIST_USER.
 func (b *Broker) getUsers(r *remoting.Request, answer *remoting.Command) error {
 	h := protocol.Header{Fields: r.Fields}
-	return b.describeUsers(answer, r.Code == remoting.ListUsers, h.OptionalString("username"), func(name string, u *acl.User) (any, bool) {
-		return userInfo{name, "", userType.format(u.Super), userStatus.format(u.Disabled)}, strings.Contains(name, h.OptionalString("filter"))
-	})
+	describe := func(name string, u *acl.User) (any, bool) {
+		info := userInfo{name, "", userType.format(u.Super), userStatus.format(u.Disabled)}
+		return info, strings.Contains(name, h.OptionalString("filter"))
+	}
+	return b.describeUsers(answer, r.Code == remoting.ListUsers, h.OptionalString("username"), describe)
 }
 
 // describeUsers answers with the description of one user, or with a list of those that match.
@@ -240,7 +242,8 @@ func (b *Broker) changeEntries(r *remoting.Request, add map[string]acl.Entry, re
 // getACLs handles AUTH_GET_ACL and AUTH_LIST_ACL.
 func (b *Broker) getACLs(r *remoting.Request, answer *remoting.Command) error {
 	h := protocol.Header{Fields: r.Fields}
-	subjects, resources := h.OptionalString("subjectFilter"), h.OptionalString("resourceFilter")
+	subjects := h.OptionalString("subjectFilter")
+	resources := h.OptionalString("resourceFilter")
 	return b.describeUsers(answer, r.Code == remoting.ListACLs, subjectOf(r), func(name string, u *acl.User) (any, bool) {
 		entries := []entryInfo{}
 		for _, e := range u.Entries {

@@ -19,8 +19,12 @@ func (b *Broker) updateTopic(r *remoting.Request, _ *remoting.Command) error {
 	h := protocol.Header{Fields: r.Fields}
 	name := h.String("topic")
 	topic := progress.Topic{
-		ReadQueues: h.Int32("readQueueNums"), WriteQueues: h.Int32("writeQueueNums"), Perm: h.Int32("perm"),
-		FilterType: h.OptionalString("topicFilterType"), Order: h.OptionalString("order") == "true", SysFlag: int32(h.OptionalInt("topicSysFlag", 0)),
+		ReadQueues:  h.Int32("readQueueNums"),
+		WriteQueues: h.Int32("writeQueueNums"),
+		Perm:        h.Int32("perm"),
+		FilterType:  h.OptionalString("topicFilterType"),
+		Order:       h.OptionalString("order") == "true",
+		SysFlag:     int32(h.OptionalInt("topicSysFlag", 0)),
 	}
 	switch {
 	case h.Err != nil:

@@ -19,8 +19,11 @@ import (
 // AbstractSendMessageProcessor.consumerSendMsgBack.
 func (b *Broker) sendBack(r *remoting.Request, _ *remoting.Command) error {
 	h := protocol.Header{Fields: r.Fields}
-	group, offset, level := h.String("group"), h.Int64("offset"), h.Int32("delayLevel")
-	id, limit := h.OptionalString("originMsgId"), h.OptionalInt("maxReconsumeTimes", -1)
+	group := h.String("group")
+	offset := h.Int64("offset")
+	level := h.Int32("delayLevel")
+	id := h.OptionalString("originMsgId")
+	limit := h.OptionalInt("maxReconsumeTimes", -1)
 	if h.Err != nil {
 		return h.Err
 	}
@@ -47,7 +50,8 @@ func (b *Broker) sendBack(r *remoting.Request, _ *remoting.Command) error {
 	if first := protocol.Property(m.Properties, protocol.PropRetryTopic); first != "" {
 		topic = first
 	}
-	m.Properties = protocol.WithProperty(protocol.WithProperty(m.Properties, protocol.PropRetryTopic, topic), "WAIT", "false")
+	m.Properties = protocol.WithProperty(m.Properties, protocol.PropRetryTopic, topic)
+	m.Properties = protocol.WithProperty(m.Properties, "WAIT", "false")
 	if protocol.Property(m.Properties, protocol.PropOrigin) == "" {
 		m.Properties = append(m.Properties, message.Property{Name: protocol.PropOrigin, Value: v.ID()})
 	}

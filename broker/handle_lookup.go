@@ -53,7 +53,13 @@ const maxFoundBytes = 8 << 20
 // queryMessage handles QUERY_MESSAGE. The answer has the newest messages of a topic with a key.
 func (b *Broker) queryMessage(r *remoting.Request, answer *remoting.Command) error {
 	h := protocol.Header{Fields: r.Fields}
-	q := warmlog.KeyQuery{Topic: h.String("topic"), Key: h.String("key"), From: h.Int64("beginTimestamp"), To: h.Int64("endTimestamp"), Max: int(h.Int32("maxNum"))}
+	q := warmlog.KeyQuery{
+		Topic: h.String("topic"),
+		Key:   h.String("key"),
+		From:  h.Int64("beginTimestamp"),
+		To:    h.Int64("endTimestamp"),
+		Max:   int(h.Int32("maxNum")),
+	}
 	if h.Err != nil {
 		return h.Err
 	}

@@ -29,6 +29,28 @@ func connectionOf(c clients.Client) connection {
 	return connection{c.ID, c.Conn.RemoteAddr().String(), c.Language.String(), c.Version}
 }
 
+// connections handles GET_CONSUMER_CONNECTION_LIST. The answer has the members and subscriptions of a group.
+func (b *Broker) connections(r *remoting.Request, answer *remoting.Command) error {
+	group, _ := r.Fields.Get("consumerGroup")
+	g, ok := b.consumers.Describe(group)
+	if !ok {
+		return protocol.Refuse(remoting.ConsumerNotOnline, "the consumer group[%s] not online", group)
+	}
+	var all []connection
+	for _, m := range g.Members {
+		all = append(all, connectionOf(m))
+	}
+	var err error
+	answer.Body, err = json.Marshal(map[string]any{
+		"connectionSet":     all,
+		"consumeFromWhere":  g.ConsumeFromWhere,
+		"consumeType":       g.ConsumeType,
+		"messageModel":      g.MessageModel,
+		"subscriptionTable": g.Subscriptions,
+	})
+	return err
+}
+
 // producerConnections handles GET_PRODUCER_CONNECTION_LIST.
 func (b *Broker) producerConnections(r *remoting.Request, answer *remoting.Command) (err error) {
 	group, _ := r.Fields.Get("producerGroup")
@@ -72,7 +94,8 @@ func copyFields(r *remoting.Request, names ...string) (fields remoting.Fields) {
 // relay sends a request to the consumer that it names, and copies the answer.
 func (b *Broker) relay(r *remoting.Request, answer *remoting.Command, fields remoting.Fields, body []byte) error {
 	h := protocol.Header{Fields: r.Fields}
-	group, id := h.String("consumerGroup"), h.String("clientId")
+	group := h.String("consumerGroup")
+	id := h.String("clientId")
 	if h.Err != nil {
 		return h.Err
 	}
@@ -80,7 +103,8 @@ func (b *Broker) relay(r *remoting.Request, answer *remoting.Command, fields rem
 	if conn == nil {
 		return protocol.Refuse(remoting.SystemError, "The Consumer <%s> <%s> not online", group, id)
 	}
-	got, err := b.callClient(conn, r.Code, append(fields, copyFields(r, "consumerGroup", "clientId")...), body)
+	fields = append(fields, copyFields(r, "consumerGroup", "clientId")...)
+	got, err := b.callClient(conn, &remoting.Command{Code: r.Code, Fields: fields, Body: body})
 	if err == nil {
 		answer.Code, answer.Remark, answer.Body = got.Code, got.Remark, got.Body
 	}
@@ -115,7 +139,8 @@ var queueWithOffset = regexp.MustCompile(`\{[^{}]*\}:-?\d+`)
 // their memory. Members that fail to report them are omitted.
 func (b *Broker) consumerStatus(r *remoting.Request, answer *remoting.Command) error {
 	h := protocol.Header{Fields: r.Fields}
-	group, _ := h.String("group"), h.String("topic")
+	group := h.String("group")
+	h.String("topic") // required, and passed on below
 	if h.Err != nil {
 		return h.Err
 	}
@@ -125,7 +150,8 @@ func (b *Broker) consumerStatus(r *remoting.Request, answer *remoting.Command) e
 	}
 	tables := map[string][]byte{}
 	for _, id := range slices.Sorted(maps.Keys(conns)) {
-		got, err := b.callClient(conns[id], remoting.GetConsumerStatusFromClient, copyFields(r, "group", "topic"), nil)
+		fields := copyFields(r, "group", "topic")
+		got, err := b.callClient(conns[id], &remoting.Command{Code: remoting.GetConsumerStatusFromClient, Fields: fields})
 		if err == nil && got.Code == remoting.Success {
 			tables[id] = bytes.Join(queueWithOffset.FindAll(got.Body, protocol.MaxQueues), []byte{','})
 		}

@@ -45,9 +45,13 @@ func parseSend(c *remoting.Command) (s sendRequest, err error) {
 		}
 		return short
 	}
-	s.topic, s.template = h.String(name("topic", "b")), h.OptionalString(name("defaultTopic", "c"))
-	s.queues, s.queue = int32(h.OptionalInt(name("defaultTopicQueueNums", "d"), 4)), h.Int32(name("queueId", "e"))
-	s.sysFlag, s.born, s.flag = h.Int32(name("sysFlag", "f")), h.Int64(name("bornTimestamp", "g")), h.Int32(name("flag", "h"))
+	s.topic = h.String(name("topic", "b"))
+	s.template = h.OptionalString(name("defaultTopic", "c"))
+	s.queues = int32(h.OptionalInt(name("defaultTopicQueueNums", "d"), 4))
+	s.queue = h.Int32(name("queueId", "e"))
+	s.sysFlag = h.Int32(name("sysFlag", "f"))
+	s.born = h.Int64(name("bornTimestamp", "g"))
+	s.flag = h.Int32(name("flag", "h"))
 	s.properties = h.OptionalString(name("properties", "i"))
 	s.reconsumed = int32(h.OptionalInt(name("reconsumeTimes", "j"), 0))
 	s.maxReconsumed = h.OptionalInt(name("maxReconsumeTimes", "l"), -1)
@@ -123,8 +127,10 @@ func (b *Broker) parseMessages(r *remoting.Request) (all []*message.Message, s s
 		Topic: s.topic, QueueID: s.queue, Flag: s.flag, SysFlag: s.sysFlag, BornTimestamp: s.born,
 		BornHost: addrPortOf(r.Conn().RemoteAddr()), ReconsumeTimes: s.reconsumed, Body: r.Body,
 	}
-	m.Properties = append(protocol.ParseProperties(s.properties), message.Property{Name: protocol.PropCluster, Value: b.o.Cluster},
-		message.Property{Name: protocol.PropRegion, Value: region}, message.Property{Name: protocol.PropTraced, Value: "true"})
+	m.Properties = append(protocol.ParseProperties(s.properties),
+		message.Property{Name: protocol.PropCluster, Value: b.o.Cluster},
+		message.Property{Name: protocol.PropRegion, Value: region},
+		message.Property{Name: protocol.PropTraced, Value: "true"})
 	s.kind = traffic.MessageKind(m.Properties)
 	if s.batch {
 		if _, ok := protocol.RetryGroup(s.topic); ok {
@@ -178,9 +184,7 @@ func (b *Broker) prepare(m *message.Message, s *sendRequest) (err error) {
 			s.due, m.QueueID, m.Properties = 0, 0, protocol.WithoutProperties(m.Properties, message.PropDelay)
 		}
 	}
-	if protocol.Property(m.Properties, message.PropUniqueKey) == "" {
-		m.Properties = append(m.Properties, message.Property{Name: message.PropUniqueKey, Value: protocol.NewUniqueKey()})
-	}
+	m.Properties = protocol.EnsureUniqueKey(m.Properties)
 	if strings.EqualFold(protocol.Property(m.Properties, protocol.PropHalf), "true") {
 		m.SysFlag &^= message.SysFlagTransactionMask
 		switch {
@@ -259,7 +263,9 @@ const region = "DefaultRegion"
 
 // traceFields returns the fields that clients need to trace messages.
 func traceFields() remoting.Fields {
-	return append(make(remoting.Fields, 0, 6), remoting.Field{Name: protocol.PropRegion, Value: region}, remoting.Field{Name: protocol.PropTraced, Value: "true"})
+	return append(make(remoting.Fields, 0, 6),
+		remoting.Field{Name: protocol.PropRegion, Value: region},
+		remoting.Field{Name: protocol.PropTraced, Value: "true"})
 }
 
 // addrPortOf converts the address of a TCP connection.

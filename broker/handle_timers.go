@@ -93,7 +93,8 @@ func parseRecallHandle(text string) (h recallHandle, ok bool) {
 func (b *Broker) recall(r *remoting.Request, answer *remoting.Command) error {
 	answer.Fields.Set(protocol.PropRegion, region)
 	h := protocol.Header{Fields: r.Fields}
-	topic, text := h.String("topic"), h.String("recallHandle")
+	topic := h.String("topic")
+	text := h.String("recallHandle")
 	if h.Err != nil {
 		return h.Err
 	}
@@ -126,7 +127,8 @@ func (b *Broker) cancelTimers(h recallHandle) (cancelled bool, err error) {
 	if err := b.scheduler.Journal().Commit(b.ctx, func(*journal.State) error { return nil }); err != nil {
 		return false, err
 	}
-	found, err := b.store.FindByKey(b.ctx, warmlog.KeyQuery{Topic: warmlog.JournalTopic, Key: h.uniqueKey, Max: protocol.MaxSameKey})
+	query := warmlog.KeyQuery{Topic: warmlog.JournalTopic, Key: h.uniqueKey, Max: protocol.MaxSameKey}
+	found, err := b.store.FindByKey(b.ctx, query)
 	if err != nil {
 		return false, err
 	}
@@ -135,7 +137,8 @@ func (b *Broker) cancelTimers(h recallHandle) (cancelled bool, err error) {
 		if err != nil {
 			return false, err
 		}
-		if string(v.Property(journal.PropTopic)) != h.topic || protocol.IntProperty(&v, protocol.PropTimerDue) != h.due ||
+		if string(v.Property(journal.PropTopic)) != h.topic ||
+			protocol.IntProperty(&v, protocol.PropTimerDue) != h.due ||
 			string(v.Property(message.PropUniqueKey)) != h.uniqueKey {
 			continue
 		}

@@ -188,7 +188,8 @@ func (b *Broker) lastStoreTime(topic string, queue int32, end int64) (stored int
 // that it consumes.
 func (b *Broker) consumeStats(r *remoting.Request, answer *remoting.Command) error {
 	h := protocol.Header{Fields: r.Fields}
-	group, topic := h.String("consumerGroup"), h.OptionalString("topic")
+	group := h.String("consumerGroup")
+	topic := h.OptionalString("topic")
 	if h.Err != nil {
 		return h.Err
 	}
@@ -219,7 +220,8 @@ func (b *Broker) writeProgress(w *fastjson.Writer, group, name string) (unread, 
 		}
 		end, _ := b.end(name, queue) // 0 if unknown
 		offset, _ := b.progress().Offset(name, group, queue)
-		pulled := b.traffic.Unpulled(progress.Lag{Topic: name, Group: group, QueueID: queue, Offset: offset, End: end}).Offset
+		lag := progress.Lag{Topic: name, Group: group, QueueID: queue, Offset: offset, End: end}
+		pulled := b.traffic.Unpulled(lag).Offset
 		writeIntegers(w, []string{"brokerOffset", "consumerOffset", "lastTimestamp", "pullOffset"}, end, offset, b.lastStoreTime(name, queue, offset), pulled)
 		unread, inflight = unread+end-offset, inflight+pulled-offset
 		return nil
@@ -255,7 +257,8 @@ func (b *Broker) allConsumeStats(r *remoting.Request, answer *remoting.Command) 
 					w.Name(group)
 					w.Array(func() {
 						for _, name := range slices.Sorted(slices.Values(b.progress().Topics(group))) {
-							if topic, _ := b.tables.Topic(name); (topic.Order || ordered != "true") && !b.consumers.Ignores(group, name) {
+							topic, _ := b.tables.Topic(name)
+							if (topic.Order || ordered != "true") && !b.consumers.Ignores(group, name) {
 								stats(group, name)
 							}
 						}
@@ -287,32 +290,11 @@ func (b *Broker) topicGroups(r *remoting.Request, answer *remoting.Command) erro
 	return err
 }
 
-// connections handles GET_CONSUMER_CONNECTION_LIST. The answer has the members and subscriptions of a group.
-func (b *Broker) connections(r *remoting.Request, answer *remoting.Command) error {
-	group, _ := r.Fields.Get("consumerGroup")
-	g, ok := b.consumers.Describe(group)
-	if !ok {
-		return protocol.Refuse(remoting.ConsumerNotOnline, "the consumer group[%s] not online", group)
-	}
-	var all []connection
-	for _, m := range g.Members {
-		all = append(all, connectionOf(m))
-	}
-	var err error
-	answer.Body, err = json.Marshal(map[string]any{
-		"connectionSet":     all,
-		"consumeFromWhere":  g.ConsumeFromWhere,
-		"consumeType":       g.ConsumeType,
-		"messageModel":      g.MessageModel,
-		"subscriptionTable": g.Subscriptions,
-	})
-	return err
-}
-
 // statsData handles VIEW_BROKER_STATS_DATA.
 func (b *Broker) statsData(r *remoting.Request, answer *remoting.Command) (err error) {
 	h := protocol.Header{Fields: r.Fields}
-	name, key := h.String("statsName"), h.String("statsKey")
+	name := h.String("statsName")
+	key := h.String("statsKey")
 	if h.Err != nil {
 		return h.Err
 	}
