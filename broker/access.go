@@ -38,25 +38,25 @@ func (b *Broker) authenticated(next func(*remoting.Request)) func(*remoting.Requ
 	}
 }
 
-// authorize returns an error unless the user of an authenticated request has the permissions for it.
-func (b *Broker) authorize(r *remoting.Request) error {
+// authorize returns an error unless the user of an authenticated request has the permissions for it. t is nil for an
+// unknown code.
+func (b *Broker) authorize(r *remoting.Request, t *requestType) error {
 	if b.o.Users == nil {
 		return nil
 	}
-	rules := permissions[r.Code]
-	if len(rules) == 0 {
-		return protocol.Refuse(remoting.NotSupported, "request code %d is not supported", r.Code)
+	if t == nil || len(t.needs) == 0 {
+		return unsupportedCode(r.Code)
 	}
 	a := b.accessOf(r)
-	for _, check := range rules {
-		check(a)
+	for _, rule := range t.needs {
+		rule.check(a)
 	}
 	return a.err
 }
 
-// authorizeRecord checks the topic of a record that a request names by its offset. A message that waits in an internal
-// topic belongs to its real topic.
-func (b *Broker) authorizeRecord(r *remoting.Request, v *message.View, actions acl.Actions) error {
+// authorizeRecord checks the topic of a record that a request names by its offset: see onRecord. A message that waits
+// in an internal topic belongs to its real topic.
+func (b *Broker) authorizeRecord(r *remoting.Request, v *message.View) error {
 	if b.o.Users == nil {
 		return nil
 	}
@@ -64,8 +64,13 @@ func (b *Broker) authorizeRecord(r *remoting.Request, v *message.View, actions a
 	if target := v.Property(journal.PropTopic); len(target) > 0 && protocol.IsInternalTopic(topic) {
 		topic = string(target)
 	}
+	var actions acl.Actions
+	for _, rule := range requestsByCode[r.Code].needs {
+		actions |= rule.record
+	}
 	a := b.accessOf(r)
-	if a.topic(topic, actions); a.err != nil || a.user.Super {
+	a.topic(topic, actions)
+	if a.err != nil || a.user.Super {
 		return a.err
 	}
 	// A body can contain a forged record, whose length includes the next messages of other topics. No queue has that
@@ -97,9 +102,7 @@ func (b *Broker) deny(r *remoting.Request, err error) {
 		b.refusePull(r.Ticket(), pullIDOf(r), err)
 		return
 	}
-	answer := &remoting.Command{}
-	protocol.SetError(answer, err)
-	_ = r.Ticket().Answer(answer) // fails if the client has left
+	answerRequest(r, &remoting.Command{}, err)
 }
 
 // access checks the permissions of a request. err is the answer to the client if one is missing.
@@ -136,6 +139,12 @@ func (a *access) need(resource string, actions acl.Actions) {
 	}
 }
 
+func (a *access) superUser() {
+	if a.err == nil && !a.user.Super {
+		a.err = protocol.Refuse(remoting.NoPermission, "user %q is not a super user", a.request.AccessKey())
+	}
+}
+
 func (a *access) group(name string, actions acl.Actions) { a.need(acl.Group+name, actions) }
 
 // topic checks a topic. A retry topic belongs to its group, whose consumers also send to it. Only super users read
@@ -147,7 +156,7 @@ func (a *access) topic(name string, actions acl.Actions) {
 	case retry:
 		a.group(group, actions)
 	case protocol.IsInternalTopic(name) && actions&acl.Sub != 0:
-		superUser(a)
+		a.superUser()
 	default:
 		a.need(acl.Topic+name, actions)
 	}

@@ -42,7 +42,7 @@ type Broker struct {
 	pops      *pop.Service
 	master    atomic.Pointer[nameservice.Registered] // of a slave, from the name servers; nil: unknown
 	traffic   *traffic.Counters
-	oldest    atomic.Pointer[oldestRecord]
+	oldest    oldestCache
 	others    others
 	detours   detours
 	denied    atomic.Int64 // requests, by access control
@@ -74,8 +74,8 @@ type Broker struct {
 	promoting atomic.Bool    // set during a promotion: the progress of delayed messages is no longer the old master's
 	sending   sync.Mutex     // held while tables are sent to the other brokers
 	work      sync.WaitGroup // goroutines that answer requests
-	searching chan struct{}  // has an element for each running search
-	reading   chan struct{}  // likewise for Broker.readRecord
+	searching slots          // of the handlers with the mode searches
+	reading   slots          // of Broker.readRecord
 }
 
 // Open opens a broker. When it returns, the broker serves clients. A master accepts messages later, when it has

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/warmlog/warmlog/broker/acl"
 	"github.com/warmlog/warmlog/broker/internal/clients"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
@@ -123,7 +122,7 @@ func (b *Broker) consumeDirectly(r *remoting.Request, answer *remoting.Command) 
 	if err != nil {
 		return protocol.Refuse(remoting.InvalidParameter, "field msgId is %.60q, not a message id", id)
 	}
-	v, err := b.readRecord(r, offset, acl.Sub|acl.Get)
+	v, err := b.readRecord(r, offset)
 	if err != nil {
 		return err
 	}
@@ -150,8 +149,9 @@ func (b *Broker) consumerStatus(r *remoting.Request, answer *remoting.Command) e
 	}
 	tables := map[string][]byte{}
 	for _, id := range slices.Sorted(maps.Keys(conns)) {
-		fields := copyFields(r, "group", "topic")
-		got, err := b.callClient(conns[id], &remoting.Command{Code: remoting.GetConsumerStatusFromClient, Fields: fields})
+		request := &remoting.Command{Code: remoting.GetConsumerStatusFromClient}
+		request.Fields = copyFields(r, "group", "topic")
+		got, err := b.callClient(conns[id], request)
 		if err == nil && got.Code == remoting.Success {
 			tables[id] = bytes.Join(queueWithOffset.FindAll(got.Body, protocol.MaxQueues), []byte{','})
 		}

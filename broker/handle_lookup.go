@@ -5,7 +5,6 @@ import (
 	"strconv"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/broker/acl"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/message"
@@ -18,7 +17,7 @@ func (b *Broker) viewMessage(r *remoting.Request, answer *remoting.Command) erro
 	if h.Err != nil {
 		return h.Err
 	}
-	v, err := b.readRecord(r, offset, acl.Sub|acl.Get)
+	v, err := b.readRecord(r, offset)
 	if err != nil {
 		return err
 	}
@@ -29,19 +28,17 @@ func (b *Broker) viewMessage(r *remoting.Request, answer *remoting.Command) erro
 // maxReading limits the records that are read, but not yet counted as memory of their requests.
 const maxReading = 8
 
-// readRecord returns the record at a physical offset, if the user of a request has one of the permissions for it.
-func (b *Broker) readRecord(r *remoting.Request, offset int64, actions acl.Actions) (message.View, error) {
-	select {
-	case b.reading <- struct{}{}:
-		defer func() { <-b.reading }()
-	case <-r.Conn().Done():
+// readRecord returns the record at a physical offset, if the user of a request has the permission for it.
+func (b *Broker) readRecord(r *remoting.Request, offset int64) (message.View, error) {
+	if !b.reading.acquire(r.Conn()) {
 		return message.View{}, remoting.ErrClosed
 	}
+	defer b.reading.release()
 	v, _, err := b.store.Record(offset, nil)
 	if err != nil {
 		return v, protocol.Refuse(remoting.SystemError, "can not find message by the offset, %d: %v", offset, err)
 	}
-	if err := b.authorizeRecord(r, &v, actions); err != nil {
+	if err := b.authorizeRecord(r, &v); err != nil {
 		return v, err
 	}
 	return v, r.Ticket().AddMemory(len(v.Raw()))

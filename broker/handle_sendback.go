@@ -6,7 +6,6 @@ import (
 	"strconv"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/broker/acl"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/message"
@@ -34,7 +33,7 @@ func (b *Broker) sendBack(r *remoting.Request, _ *remoting.Command) error {
 	if err != nil || g.RetryQueues <= 0 {
 		return err
 	}
-	v, err := b.readRecord(r, offset, acl.Sub)
+	v, err := b.readRecord(r, offset)
 	if err != nil {
 		return err
 	}

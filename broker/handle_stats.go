@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -9,8 +10,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
+	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/fastjson"
@@ -80,21 +83,26 @@ func (b *Broker) runtimeInfo(_ *remoting.Request, answer *remoting.Command) erro
 	return err
 }
 
+// firstStoreTime returns the store time of the first message starting at a physical offset, or -1 if there is none.
+func (b *Broker) firstStoreTime(from int64) int64 {
+	return b.oldest.storeTime(b.ctx, b.store, b.node.Epoch(), from)
+}
+
+// oldestCache remembers the store time of the oldest record. Otherwise each scrape would read that record from disk.
+type oldestCache struct{ known atomic.Pointer[oldestRecord] }
+
 // oldestRecord is the store time at a physical offset. Another epoch can have another record there.
 type oldestRecord struct{ epoch, offset, stored int64 }
 
-// firstStoreTime returns the store time of the first message from a physical offset on, or -1 if there is none. It
-// remembers the result: otherwise each scrape would read the oldest record from disk.
-func (b *Broker) firstStoreTime(from int64) int64 {
-	epoch := b.node.Epoch()
-	if known := b.oldest.Load(); known != nil && known.offset == from && known.epoch == epoch {
+func (c *oldestCache) storeTime(ctx context.Context, store *warmlog.Store, epoch, from int64) int64 {
+	if known := c.known.Load(); known != nil && known.offset == from && known.epoch == epoch {
 		return known.stored
 	}
-	for v, err := range b.store.Records(b.ctx, from) {
+	for v, err := range store.Records(ctx, from) {
 		if err != nil {
 			break
 		}
-		b.oldest.Store(&oldestRecord{epoch, from, v.StoreTimestamp()})
+		c.known.Store(&oldestRecord{epoch, from, v.StoreTimestamp()})
 		return v.StoreTimestamp()
 	}
 	return -1

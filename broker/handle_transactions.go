@@ -3,7 +3,6 @@ package broker
 import (
 	"time"
 
-	"github.com/warmlog/warmlog/broker/acl"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/internal/transaction"
 	"github.com/warmlog/warmlog/broker/remoting"
@@ -66,6 +65,6 @@ func (b *Broker) endTransaction(r *remoting.Request, _ *remoting.Command) error 
 	if err := b.requireMaster(); err != nil {
 		return err
 	}
-	authorize := func(half *message.View) error { return b.authorizeRecord(r, half, acl.Pub) }
+	authorize := func(half *message.View) error { return b.authorizeRecord(r, half) }
 	return b.transactions.End(b.ctx, decision, authorize)
 }
