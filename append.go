@@ -277,7 +277,7 @@ func (s *Store) encode(ctx context.Context, b *appendBatch, m *message.Message, 
 func (s *Store) writable(ctx context.Context, topic string, id int32) (*consumequeue.Queue, error) {
 	q := s.queues.Get(topic, id)
 	if q == nil {
-		q = s.ensureQueue(topic, id)
+		q = s.dispatch.EnsureQueue(topic, id)
 	}
 	if q.Next() != nil {
 		return q, nil

@@ -13,6 +13,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/dispatch"
 	"github.com/warmlog/warmlog/internal/fsutil"
 	"github.com/warmlog/warmlog/internal/health"
 	"github.com/warmlog/warmlog/internal/layout"
@@ -48,7 +49,7 @@ func (s *Store) persist(ctx context.Context) {
 			s.options.Logger.Error("sync of the log failed; appends are refused until the store is reopened", "error", err)
 			return // no later sync can be trusted
 		}
-		behind := s.dispatch.pos.Load() - s.w.checkpointed.Load()
+		behind := s.dispatch.Offset() - s.w.checkpointed.Load()
 		if since := time.Since(last); behind >= maxCheckpointBytes || behind > 0 && since >= checkpointInterval ||
 			behind >= minCheckpointBytes && since >= checkpointShare*took {
 			last = time.Now()
@@ -99,35 +100,36 @@ type position struct {
 	queues       []byte
 }
 
-func (s *Store) position(ctx context.Context) (position, error) {
-	d := s.dispatch
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if err := d.resolveDoubts(ctx, true); err != nil { // the next Open does not read their records
-		return position{}, err
-	}
-	pos := d.pos.Load()
-	return position{pos, d.newest.Load(), d.last.Load(), s.queueTable(pos)}, nil
+func (s *Store) position(ctx context.Context) (at position, err error) {
+	err = s.dispatch.Pause(ctx, func(p dispatch.Position) {
+		at = position{p.Offset, p.Last.StoreTime, p.Last.Offset, s.queueTable(p.Offset)}
+	})
+	return at, err
 }
 
 // save syncs queues and index up to a position, and records it. The log is on disk already. checkpointMu is
 // held.
 func (s *Store) save(ctx context.Context, at position, durable int64) error {
 	w := s.w
-	if err := s.flushQueues(at.pos); err != nil {
+	var err error
+	if w.unsynced, err = s.dispatch.FlushQueues(at.pos, w.unsynced); err != nil {
 		return err
 	}
 	if err := s.syncQueues(); err != nil {
 		return err
 	}
 	// Retention continues without the index: searches read the log instead.
-	indexed, keyless, err := s.syncIndex(ctx, at.pos)
+	index, err := s.dispatch.SyncIndex(ctx, at.pos)
+	indexed, keyless := index.Indexed, index.Keyless
+	if before := w.state.Last(); err != nil {
+		indexed, keyless = min(before.Indexed, indexed), before.Keyless
+	}
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
 	s.health.Update(health.IndexBehind, s.paths.Index(), err)
 	c := s.checkpoint
-	c.IndexTime = w.index.w.FilledTime()
+	c.IndexTime = s.dispatch.IndexFilledTime()
 	// If this run has dispatched no record, the previous values hold, unless the log was truncated below
 	// them.
 	if at.newest > 0 || c.LogicsOffset >= at.pos {
@@ -145,7 +147,7 @@ func (s *Store) save(ctx context.Context, at position, durable int64) error {
 	s.mu.Unlock()
 	if err := w.state.Update(func(st *layout.State) {
 		st.Durable, st.Dispatched, st.Indexed, st.Keyless = durable, at.pos, indexed, keyless
-		st.Checkpoint, st.Fall = c.Digest(), *s.fall.Load()
+		st.Checkpoint, st.Fall = c.Digest(), s.dispatch.TimeFall()
 		// During recovery the state keeps the mode of the last run, which wrote the rest of the log.
 		if st.Adopting = !w.recovered && s.adopting(); w.recovered {
 			st.Mode = s.mode()
@@ -154,26 +156,6 @@ func (s *Store) save(ctx context.Context, at position, durable int64) error {
 		return err
 	}
 	w.checkpointed.Store(at.pos)
-	return nil
-}
-
-// flushQueues writes the entries of records below a physical offset to the queue files.
-func (s *Store) flushQueues(below int64) error {
-	d := s.dispatch
-	dirty := d.takeDirty()
-	for i, q := range dirty {
-		var left bool
-		var err error
-		if s.w.unsynced, left, err = q.Flush(below, s.w.unsynced); left {
-			d.markDirty(q)
-		}
-		if err != nil {
-			for _, q := range dirty[i+1:] {
-				d.markDirty(q)
-			}
-			return err
-		}
-	}
 	return nil
 }
 
@@ -219,7 +201,7 @@ var errTable = message.NewKind("bad-queue-table", "the table of queues cannot be
 func (s *Store) queueTable(dispatched int64) []byte {
 	be := binary.BigEndian
 	b := append([]byte(nil), tableOfAll...)
-	all := s.queuesKnown.Load()
+	all := s.dispatch.AllQueuesKnown()
 	b = be.AppendUint64(b, uint64(dispatched))
 	for q := range s.queues.Each { // unsorted, because dispatch waits
 		known, ok := q.Known()
@@ -263,14 +245,14 @@ func (s *Store) writeQueueTable(b []byte) error {
 
 // readQueueTable sets the bounds of the queues from the table of a dispatched position. It returns false if
 // there is none.
-func (s *Store) readQueueTable(dispatched int64) (bool, error) {
+func (s *Store) readQueueTable(dispatched int64) (found, all bool, err error) {
 	for i := range 2 {
 		b, err := os.ReadFile(s.paths.QueueTable(i))
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
 		if err != nil {
-			return false, err
+			return false, false, err
 		}
 		pos, all, err := s.parseQueueTable(b, dispatched)
 		if err != nil {
@@ -278,14 +260,13 @@ func (s *Store) readQueueTable(dispatched int64) (bool, error) {
 			continue
 		}
 		if pos == dispatched {
-			s.queuesKnown.Store(all)
 			if !s.readOnly {
 				s.w.nextTable = 1 - i
 			}
-			return true, nil
+			return true, all, nil
 		}
 	}
-	return false, nil
+	return false, false, nil
 }
 
 // parseQueueTable decodes a table. It sets the bounds if the table belongs to a dispatched position.
@@ -306,8 +287,8 @@ func (s *Store) parseQueueTable(b []byte, dispatched int64) (pos int64, all bool
 		topic, f := rest[2:2+be.Uint16(rest)], rest[2+be.Uint16(rest):]
 		id := int32(be.Uint32(f))
 		at := func(i int) int64 { return int64(be.Uint64(f[4+8*i:])) }
-		if !s.deleted.covers(topic, id, dispatched-1) { // else it was deleted since
-			s.ensureQueue(string(topic), id).SetBounds(consumequeue.Bounds{Min: at(0), Max: at(1), LogMin: at(2)})
+		if !s.dispatch.IsDeleted(topic, id, dispatched-1) { // else it was deleted since
+			s.dispatch.EnsureQueue(string(topic), id).SetBounds(consumequeue.Bounds{Min: at(0), Max: at(1), LogMin: at(2)})
 		}
 		rest = f[fixed:]
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/dispatch"
 	"github.com/warmlog/warmlog/internal/mapfile"
 	"github.com/warmlog/warmlog/internal/readahead"
 	"github.com/warmlog/warmlog/message"
@@ -108,14 +109,14 @@ type coldMessages struct {
 	request readahead.Request
 	buffer  *readahead.Buffer // can be nil
 	cursor  readahead.Cursor
-	seen    *rewind // the last one before buffer was read
+	seen    *dispatch.Rewind // the last one before buffer was read
 }
 
 // record returns the record of the first of some encoded entries, which has the queue offset off. It returns false if
 // the record is resident or cannot be read. The caller then reads it alone, and gets the error.
 func (c *coldMessages) record(ctx context.Context, s *Store, entries []byte, off int64) (message.View, bool) {
 	e := consumequeue.Decode(entries)
-	if c.cursor.Find(e) == nil || c.seen.outdated() || e.Offset < s.log.Min() {
+	if c.cursor.Find(e) == nil || c.seen.Outdated() || e.Offset < s.log.Min() {
 		c.release()
 		if !s.resident(e.Offset) {
 			c.read(ctx, s, entries, off)
@@ -136,7 +137,7 @@ func (c *coldMessages) read(ctx context.Context, s *Store, entries []byte, off i
 		return
 	}
 	c.request.Spans, c.request.Need = spans[:n], 1
-	c.seen = s.dispatch.lastRewind()
+	c.seen = s.dispatch.LastRewind()
 	if buffer, n, err := s.readAhead.Read(ctx, &c.request); err == nil {
 		c.buffer = buffer
 		c.cursor = readahead.Cursor{Spans: spans[:n], Bytes: buffer.Bytes}

@@ -115,7 +115,7 @@ type OnDisk struct {
 // Stats returns the current figures. A read-only store first looks for new records of the writer.
 func (s *Store) Stats() Stats {
 	if s.readOnly {
-		_ = s.refresh(context.Background()) // Replica.Ends reports the error
+		_ = s.dispatch.Refresh(context.Background()) // Replica.Ends reports the error
 	}
 	st := Stats{Conditions: s.conditions(), Segments: len(s.log.Segments()), OpenFiles: s.cache.Open(), UnlinkedBytes: s.log.Unlinked()}
 	st.Cold = s.coldStats()
@@ -127,7 +127,7 @@ func (s *Store) Stats() Stats {
 	if !s.readOnly {
 		// The higher offsets are read later, so that the order holds.
 		st.OnDisk = &OnDisk{Checkpointed: s.w.checkpointed.Load()}
-		st.Dispatched = s.dispatch.pos.Load()
+		st.Dispatched = s.dispatch.Offset()
 		st.Visible, st.OnDisk.Durable = s.log.Max(), s.appender.Durable()
 		st.Written = s.appender.End()
 		st.Min = min(s.log.Min(), st.OnDisk.Checkpointed)
@@ -152,6 +152,7 @@ type Observer interface {
 func (s *Store) Observe(o Observer) {
 	for o != nil {
 		if next := s.observers.Load(); s.observers.CompareAndSwap(next, &observer{o, next}) {
+			s.dispatch.SetObserver(s.observers.dispatched)
 			return
 		}
 	}
@@ -163,6 +164,12 @@ type observers struct{ atomic.Pointer[observer] }
 type observer struct {
 	Observer
 	next *observer
+}
+
+func (list *observers) dispatched(messages int) {
+	for o := list.Load(); o != nil; o = o.next {
+		o.Dispatched(messages)
+	}
 }
 
 func (list *observers) coldRead(bytes int, took time.Duration) {

@@ -11,6 +11,7 @@ import (
 var storeParts = []string{
 	"internal/health",
 	"internal/segments",
+	"internal/dispatch",
 	"internal/enginetest",
 }
 

@@ -138,9 +138,7 @@ func (s *Store) close() error {
 	if !s.readOnly {
 		err = s.w.close(s)
 	}
-	s.dispatch.mu.Lock() // wait for a reader that follows another process
-	s.dispatch.ended = true
-	s.dispatch.mu.Unlock()
+	s.dispatch.Stop() // waits for a reader that follows another process
 	s.closeFiles()
 	return err
 }
@@ -149,8 +147,6 @@ func (s *Store) close() error {
 func (s *Store) closeFiles() {
 	s.reader.Close()
 	mapfile.CopiesOf(s.cache).Clear()
-	for _, q := range s.queues.All() {
-		q.Close()
-	}
+	s.dispatch.CloseQueues()
 	s.log.Close()
 }

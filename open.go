@@ -7,11 +7,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"time"
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/dispatch"
 	"github.com/warmlog/warmlog/internal/health"
 	"github.com/warmlog/warmlog/internal/keyindex"
 	"github.com/warmlog/warmlog/internal/layout"
@@ -63,7 +63,7 @@ func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 		}
 		defer func() {
 			if err != nil {
-				s.w.unlock()
+				s.unlock()
 			}
 		}()
 	}
@@ -97,13 +97,19 @@ func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 		Strict: o.Strict, IncludeLoaded: o.defaultDiskLimits,
 	}
 	s.reader.SetRole(o.Role)
-	s.waiters = s.newWaiters()
-	s.dispatch = newDispatcher(s)
-	s.listed = time.Now()
-	if err := s.openQueues(); err != nil {
+	s.waiters = getmessage.NewWaiters(s.findQueue, s.reader.Role)
+	s.dispatch, err = dispatch.Open(dispatch.Options{
+		Paths: s.paths, Log: s.log, Files: s.cache, ReadOnly: o.ReadOnly,
+		QueueFileSize: o.QueueFileSize, DelayLevels: o.DelayLevels,
+		IndexEntries: o.IndexEntries, NoIndex: o.NoIndex, DropBehind: o.DropBehind,
+		Waiters: s.waiters, Health: s.health, Logger: o.Logger, Closed: &s.closed,
+		Role: s.reader.Role, Truncated: s.readAhead.Reset, Background: s.rebuildLater,
+	})
+	if err != nil {
 		s.log.Close()
 		return nil, err
 	}
+	s.queues = s.dispatch.Queues()
 	s.readState()
 	err = s.checkLog()
 	if s.readOnly && o.CheckBytes != 0 {
@@ -113,7 +119,7 @@ func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 		err = s.refuseSize()
 	}
 	if err == nil && !s.readOnly && s.state.Truncating && s.stateKnown {
-		err = s.deleted.truncate(s.paths.Deleted(), s.state.TruncateTo)
+		err = s.dispatch.TruncateTombstones(s.state.TruncateTo)
 	}
 	if err != nil {
 		s.log.Close()
@@ -132,7 +138,7 @@ func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 			return nil, err
 		}
 	} else {
-		s.done.Go(func() { s.followForWaiters(run) })
+		s.done.Go(func() { s.dispatch.FollowLoop(run) })
 	}
 	s.done.Go(func() { s.keepThreshold(run) })
 	s.done.Go(func() { s.cache.Watch(run, s.advanceFresh) })
@@ -193,58 +199,9 @@ func (s *Store) readState() {
 		s.state, err = layout.ReadState(s.paths.State())
 		s.stateFound = err == nil
 	}
-	s.fall.Store(&s.state.Fall)
 	ours := s.stateFound && s.state.Checkpoint == s.checkpoint.Digest() && s.state.Dispatched >= s.log.Min()
-	s.queuesLost = ours && !s.anyFile && s.state.Dispatched > s.log.Min()
+	s.queuesLost = ours && !s.dispatch.AnyQueueFile() && s.state.Dispatched > s.log.Min()
 	s.stateKnown = ours && !s.queuesLost
-}
-
-// openQueues adds each queue that has a directory. Its files are read at first use.
-func (s *Store) openQueues() error {
-	dir := s.paths.ConsumeQueue()
-	named, err := consumequeue.List(dir)
-	if err != nil {
-		return err
-	}
-	size := consumequeue.FindFileSize(dir, named)
-	if want := s.options.QueueFileSize; want != 0 {
-		if size != 0 && size != want {
-			return fmt.Errorf("%s: queue files have %d bytes, requested %d: %w", dir, size, want, layout.ErrFileSize)
-		}
-		size = want
-	}
-	if size == 0 {
-		size = consumequeue.DefaultFileSize
-	}
-	s.queueOptions = consumequeue.Options{Dir: dir, FileSize: size, Files: s.cache, Log: queueLog{s}, ReadOnly: s.readOnly, Dirty: s.dispatch.markDirty, Background: s.rebuildLater}
-	if err := s.deleted.load(s.paths.Deleted()); err != nil {
-		return err
-	}
-	if deletions := s.deleted.list(); !s.readOnly && len(deletions) > 0 {
-		for _, d := range deletions { // the process may have died before it removed the files
-			if err := consumequeue.Purge(dir, d, size); err != nil {
-				return err
-			}
-		}
-		if named, err = consumequeue.List(dir); err != nil {
-			return err
-		}
-	}
-	s.anyFile = consumequeue.AnyFile(dir, named)
-	for _, q := range named {
-		s.ensureQueue(q.Topic, q.ID).SetExists()
-	}
-	if !s.readOnly {
-		return nil
-	}
-	for _, d := range s.deleted.list() { // the writer removes the files at its next checkpoint
-		if _, only, err := consumequeue.Outdated(dir, d, size); err != nil {
-			return err
-		} else if q := s.queues.Get(d.Topic, d.QueueID); q != nil && only {
-			q.SetBounds(consumequeue.Bounds{})
-		}
-	}
-	return nil
 }
 
 // corruption records a corrupt part that Open skipped.

@@ -5,13 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"math"
 	"math/rand/v2"
-	"sync/atomic"
 	"time"
 
-	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/dispatch"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -45,7 +43,7 @@ func (s *Store) PullAny(ctx context.Context, reqs []getmessage.Request, b *getme
 	if first <= 0 || first > len(reqs) {
 		first = rand.IntN(len(reqs))
 	}
-	for seen := s.dispatch.lastRewind(); ; {
+	for seen := s.dispatch.LastRewind(); ; {
 		b.Release()
 		if err := ctx.Err(); err != nil {
 			return -1, err
@@ -55,9 +53,9 @@ func (s *Store) PullAny(ctx context.Context, reqs []getmessage.Request, b *getme
 			i := (first + n) % len(reqs)
 			from := reqs[i].Offset
 			done, err := s.tryPull(ctx, &reqs[i], b)
-			if seen.outdated() {
+			if seen.Outdated() {
 				reqs[i].Offset, idle = from, false
-				seen = seen.applyTo(reqs)
+				seen = seen.ApplyTo(reqs)
 				break
 			}
 			if done || err != nil {
@@ -70,7 +68,7 @@ func (s *Store) PullAny(ctx context.Context, reqs []getmessage.Request, b *getme
 		}
 		if idle {
 			s.waitAny(ctx, reqs)
-			seen = seen.applyTo(reqs)
+			seen = seen.ApplyTo(reqs)
 		}
 	}
 }
@@ -78,7 +76,7 @@ func (s *Store) PullAny(ctx context.Context, reqs []getmessage.Request, b *getme
 // tryPull pulls once, and reports whether the batch is an answer of [Store.Pull]. If not, it moves req.Offset.
 func (s *Store) tryPull(ctx context.Context, req *getmessage.Request, b *getmessage.Batch) (done bool, err error) {
 	if err = s.Get(ctx, req, b); err == nil && b.NextOffset < req.Offset {
-		s.synchronize(ctx)
+		s.dispatch.Synchronize(ctx)
 		err = s.Get(ctx, req, b)
 	}
 	if err != nil {
@@ -140,21 +138,6 @@ func (s *Store) Register(req *getmessage.Request, deadline time.Time, fn func(ge
 	return s.waiters.Register(req, deadline, fn)
 }
 
-// newWaiters returns the store's waiters. In a read-only store they start followForWaiters.
-func (s *Store) newWaiters() *getmessage.Waiters {
-	ws := getmessage.NewWaiters(s.findQueue, s.reader.Role)
-	if s.readOnly {
-		s.waited = make(chan struct{}, 1)
-		ws.OnRegister = func() {
-			select {
-			case s.waited <- struct{}{}:
-			default: // followForWaiters has not received the last signal yet
-			}
-		}
-	}
-	return ws
-}
-
 // findQueue returns a queue for waiters, nil for an unknown one.
 func (s *Store) findQueue(topic string, id int32) getmessage.Queue {
 	if q := s.queues.Get(topic, id); q != nil {
@@ -189,9 +172,9 @@ func (s *Store) Follow(ctx context.Context, topic string, queue int32, from int6
 			req.Offset = c.next
 			done, err := s.tryPull(ctx, req, &b)
 			switch {
-			case c.seen.outdated():
+			case c.seen.Outdated():
 				req.Offset = c.next
-				c.seen = c.seen.applyTo(reqs)
+				c.seen = c.seen.ApplyTo(reqs)
 				c.jump(req.Offset)
 			case err != nil:
 				c.fail(err)
@@ -216,16 +199,16 @@ func (s *Store) FollowLog(ctx context.Context, from int64) iter.Seq2[Item, error
 			return c.next > s.log.Max() && s.Role() == getmessage.Master && c.next > s.Replica().Ends().Written
 		}
 		for c.active() {
-			err := s.Replica().Await(ctx, func() bool { return s.log.Max() > c.next || c.seen.outdated() || beyond() })
+			err := s.Replica().Await(ctx, func() bool { return s.log.Max() > c.next || c.seen.Outdated() || beyond() })
 			if beyond() {
-				s.synchronize(ctx)
+				s.dispatch.Synchronize(ctx)
 			}
 			switch {
 			case err != nil:
 				c.fail(err)
-			case c.seen.outdated():
-				c.seen = c.seen.next.Load()
-				c.jump(min(c.next, c.seen.log))
+			case c.seen.Outdated():
+				c.seen = c.seen.Next()
+				c.jump(min(c.next, c.seen.LogEnd()))
 			case beyond():
 				c.jump(s.log.Max())
 			case c.next < s.log.Min():
@@ -243,14 +226,14 @@ type cursor struct {
 	ctx    context.Context
 	name   string // for errors
 	yield  func(Item, error) bool
-	seen   *rewind
+	seen   *dispatch.Rewind
 	next   int64
 	oldest bool // the caller asked for the oldest record, and has had no item yet
 	ended  bool
 }
 
 func (s *Store) newCursor(ctx context.Context, name string, from int64, yield func(Item, error) bool) *cursor {
-	return &cursor{store: s, ctx: ctx, name: name, yield: yield, seen: s.dispatch.lastRewind(), next: max(from, 0), oldest: from <= 0}
+	return &cursor{store: s, ctx: ctx, name: name, yield: yield, seen: s.dispatch.LastRewind(), next: max(from, 0), oldest: from <= 0}
 }
 
 // active reports whether the iteration continues. It ends it if the context has ended or the store is closed.
@@ -298,7 +281,7 @@ func (c *cursor) jump(to int64) {
 func (c *cursor) emitBatch(req *getmessage.Request, b *getmessage.Batch) {
 	records, corrupt := b.Records(), b.Corrupt
 	for off := req.Offset; off < b.NextOffset; off++ {
-		if c.ended || c.seen.outdated() {
+		if c.ended || c.seen.Outdated() {
 			return
 		}
 		var found bool
@@ -336,7 +319,7 @@ var errInterrupted = errors.New("interrupted")
 // emitLog emits records up to the high watermark, or until the cursor has to jump.
 func (c *cursor) emitLog() {
 	s, end := c.store, c.store.log.Max()
-	interrupted := func() bool { return c.ended || c.seen.outdated() || c.next < s.log.Min() }
+	interrupted := func() bool { return c.ended || c.seen.Outdated() || c.next < s.log.Min() }
 	emit := func(item Item, err error) error {
 		if interrupted() {
 			return errInterrupted
@@ -347,11 +330,11 @@ func (c *cursor) emitLog() {
 	err := s.records.Read(c.ctx, c.next, end, func(v *message.View, pos int64) error {
 		return emit(Item{*v, pos + int64(v.Size())}, nil)
 	}, func(corruption *message.CorruptionError, _, to int64) error {
-		s.synchronize(c.ctx)
+		s.dispatch.Synchronize(c.ctx)
 		return emit(Item{Next: min(to, end)}, corruption)
 	})
 	if err != nil && err != errInterrupted {
-		s.synchronize(c.ctx)
+		s.dispatch.Synchronize(c.ctx)
 	}
 	switch {
 	case err == errInterrupted || interrupted():
@@ -360,50 +343,4 @@ func (c *cursor) emitLog() {
 	default:
 		c.next = max(c.next, end) // after a blank
 	}
-}
-
-// rewind is a truncation or deletion, after which offsets are used again. Without it, a slow reader would skip the new
-// records below its position. Rewinds form a list. The store refers to the last one, and each reader to the last one
-// that it has applied. A rewind is added before new records are visible, so readers check for one after each read.
-type rewind struct {
-	log    int64                        // the new end of the log
-	queues map[consumequeue.Named]int64 // the new ends of queues
-	next   atomic.Pointer[rewind]
-}
-
-// noTruncation is rewind.log of a deletion.
-const noTruncation = math.MaxInt64
-
-func (r *rewind) outdated() bool { return r.next.Load() != nil }
-
-// applyTo applies the rewinds after r to requests, and returns the last one.
-func (r *rewind) applyTo(reqs []getmessage.Request) *rewind {
-	for r.outdated() {
-		r = r.next.Load()
-		for i, req := range reqs {
-			if end, ok := r.queues[consumequeue.Named{Topic: req.Topic, ID: req.QueueID}]; ok {
-				reqs[i].Offset = min(req.Offset, end)
-			}
-		}
-	}
-	return r
-}
-
-func (d *dispatcher) lastRewind() *rewind {
-	if d.rewind.Load() == nil {
-		d.rewind.CompareAndSwap(nil, &rewind{})
-	}
-	return d.rewind.Load()
-}
-
-// addRewind publishes the new ends of the log and of queues. d.mu is held.
-func (d *dispatcher) addRewind(log int64, queues []*consumequeue.Queue) {
-	r := &rewind{log: log, queues: map[consumequeue.Named]int64{}}
-	for _, q := range queues {
-		if known, ok := q.Known(); ok {
-			r.queues[consumequeue.Named{Topic: q.Topic(), ID: q.ID()}] = known.Max
-		}
-	}
-	d.lastRewind().next.Store(r)
-	d.rewind.Store(r)
 }

@@ -142,7 +142,7 @@ func (s *Store) Records(ctx context.Context, from int64) iter.Seq2[*message.View
 			yield(nil, ErrClosed)
 			return
 		}
-		if err := s.refresh(ctx); err != nil {
+		if err := s.dispatch.Refresh(ctx); err != nil {
 			yield(nil, err)
 			return
 		}
@@ -173,7 +173,7 @@ func (s *Store) OffsetByTime(ctx context.Context, topic string, id int32, t int6
 		return 0, err
 	}
 	var buf []byte
-	return q.OffsetByTime(ctx, t, bound, s.disorder(), func(e consumequeue.Entry) (int64, bool) {
+	return q.OffsetByTime(ctx, t, bound, s.dispatch.Disorder(), func(e consumequeue.Entry) (int64, bool) {
 		v, b, err := s.log.ReadRecordCold(e.Offset, e.Size, buf)
 		buf = b
 		if err != nil {

@@ -6,10 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"slices"
 
 	"github.com/warmlog/warmlog/commitlog"
-	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/dispatch"
 	"github.com/warmlog/warmlog/internal/fsutil"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/pipeline"
@@ -67,7 +66,8 @@ type recovery struct {
 	visible, visibleEnd int64
 	hasHidden           bool
 
-	corrupt [][2]int64 // skipped parts of the log, by physical offset
+	replay  dispatch.Replay
+	corrupt []dispatch.Range // skipped parts of the log, by physical offset
 }
 
 // checkLog compares the length of the log with the state file, before anything is changed.
@@ -83,7 +83,7 @@ func (s *Store) checkLog() error {
 	switch {
 	case known && was > end && !(st.Truncating && st.TruncateTo <= end):
 	case !s.stateFound && was > 0 && was >= end: // a record began there
-	case !known && end == 0 && s.anyFile:
+	case !known && end == 0 && s.dispatch.AnyQueueFile():
 	default:
 		return nil
 	}
@@ -104,15 +104,14 @@ func (s *Store) checkLog() error {
 
 // recover finds the end of the log, and dispatches the records since the last checkpoint.
 func (s *Store) recover(ctx context.Context) error {
-	d := s.dispatch
-	d.foreign.Store(true)
+	start := dispatch.ReplayStart{Fall: s.state.Fall, StateTrusted: s.stateKnown, LogMissing: s.logMissing != nil}
 	segments := s.log.Segments()
 	if len(segments) == 0 {
-		s.queuesKnown.Store(true)
-		if !s.readOnly {
-			return s.openIndex(ctx, 0)
+		replay := s.dispatch.BeginReplay(start)
+		if err := s.openIndex(ctx, replay, 0); err != nil {
+			return err
 		}
-		return nil
+		return replay.Finish(ctx, 0, nil)
 	}
 	s.log.SetMax(s.log.Limit()) // allows reads before the end is known
 	last := s.log.LastStarted()
@@ -136,14 +135,13 @@ func (s *Store) recover(ctx context.Context) error {
 		table := false
 		if s.state.Dispatched <= r.to {
 			var err error
-			if table, err = s.readQueueTable(s.state.Dispatched); err != nil {
+			if table, start.AllQueuesKnown, err = s.readQueueTable(s.state.Dispatched); err != nil {
 				return err
 			}
 		}
 		if table {
 			from = s.state.Dispatched
-			d.newest.Store(s.checkpoint.PhysicTime)
-			d.last.Store(s.checkpoint.LogicsOffset)
+			start.Last.Offset, start.Last.StoreTime = s.checkpoint.LogicsOffset, s.checkpoint.PhysicTime
 		} else {
 			from = min(from, max(segments[0].Base, r.to-r.to%s.log.SegmentSize()))
 		}
@@ -155,19 +153,12 @@ func (s *Store) recover(ctx context.Context) error {
 	}
 	// Corruption above the watermark ends the log: the leader sends those records again.
 	r.durable = min(r.durable, r.visible, r.to)
-	s.queueOptions.Recovered = from
-	if from == s.log.Min() {
-		s.queuesKnown.Store(true)
+	s.from, start.From, start.StateTrusted = from, from, s.stateKnown
+	r.replay = s.dispatch.BeginReplay(start)
+	if err := s.openIndex(ctx, r.replay, from); err != nil {
+		return err
 	}
-	if !s.readOnly {
-		if err := s.openIndex(ctx, from); err != nil {
-			return err
-		}
-	}
-	d.pos.Store(from)
-	d.all = from == s.log.Min()
 	end, err := r.read(from)
-	d.all = false
 	if err != nil {
 		return err
 	}
@@ -178,15 +169,42 @@ func (s *Store) recover(ctx context.Context) error {
 	if r.hasHidden {
 		end = r.visibleEnd
 	}
-	s.log.SetMax(end)
-	d.flush()
-	d.pos.Store(end)
-	if err := d.resolveDoubts(ctx, !s.readOnly && s.Role() == getmessage.Master); err != nil {
+	return r.replay.Finish(ctx, end, r.corrupt)
+}
+
+// openIndex opens the index for writing, and adds what it lacks of the records below a physical offset.
+func (s *Store) openIndex(ctx context.Context, replay dispatch.Replay, from int64) error {
+	if s.readOnly {
+		return nil
+	}
+	indexed := from
+	if s.stateKnown {
+		indexed = max(s.log.Min(), min(from, s.state.Indexed))
+	}
+	files, err := fsutil.List(s.paths.Index())
+	if err != nil {
 		return err
 	}
-	r.countLost()
-	d.rebuildGaps(ctx)
-	return nil
+	if len(files) == 0 && !(s.stateKnown && s.state.Keyless) {
+		indexed = s.log.Min() // the files were lost
+	}
+	lost := func(from int64) error {
+		return s.w.state.Update(func(st *layout.State) { st.Indexed = min(st.Indexed, from) })
+	}
+	if s.stateKnown && indexed < s.state.Indexed {
+		// If the process is killed during the rebuild, the next Open must not take the index for complete.
+		if err := lost(indexed); err != nil {
+			return err
+		}
+	}
+	end := int64(math.MaxInt64)
+	if s.abort.Exists || s.state.Truncating {
+		end = indexed // the unsynced part may be incomplete, and the log may end earlier
+	}
+	return replay.OpenIndex(ctx, dispatch.IndexStart{
+		Indexed: indexed, RemoveFrom: end, Lost: lost, Note: s.noteLine,
+		Progress: func(done, total int64) { s.report("indexing", done, total) },
+	})
 }
 
 // adopting reports whether another engine has written to the store since this engine's last checkpoint.
@@ -213,7 +231,7 @@ func (s *Store) recoveryBegin(segments []*commitlog.Segment, last *commitlog.Seg
 		i--
 	}
 	check := s.options.CheckBytes
-	if last == nil || check < 0 || !s.anyFile {
+	if last == nil || check < 0 || !s.dispatch.AnyQueueFile() {
 		return segments[0].Base
 	}
 	if check == 0 {
@@ -251,9 +269,9 @@ func (r *recovery) read(from int64) (int64, error) {
 		scan.DropBehind(r.last)
 	}
 	// Only the pipeline uses queues, dispatcher and index until it is drained.
-	stages := []func(*message.View) error{r.dispatch}
+	stages := []func(*message.View) error{r.replay.Dispatch}
 	if !s.readOnly {
-		stages = append(stages, func(v *message.View) error { s.w.index.addLocked(v); return nil })
+		stages = append(stages, r.replay.Index)
 	}
 	pipe := pipeline.New(stages...)
 	defer pipe.Close()
@@ -275,7 +293,7 @@ func (r *recovery) read(from int64) (int64, error) {
 				if err := pipe.Drain(); err != nil {
 					return 0, err
 				}
-				if s.unfinished(scan) {
+				if r.replay.IsTornWrite(scan) {
 					s.endReason = s.log.Corruption(scan.Pos(), message.ErrUnfinished)
 					return scan.Pos(), nil
 				}
@@ -316,7 +334,7 @@ func (r *recovery) read(from int64) (int64, error) {
 			return at, nil
 		}
 		s.corruption(corruption)
-		r.corrupt = append(r.corrupt, [2]int64{at, scan.Offset()})
+		r.corrupt = append(r.corrupt, dispatch.Range{From: at, To: scan.Offset()})
 	}
 }
 
@@ -331,110 +349,14 @@ func (r *recovery) continues(scan *commitlog.Scanner) bool {
 		return false // the log is older than the state
 	case at < r.durable && r.noted: // the last records are corrupt
 		scan.Skip(r.durable)
-	case !s.abort.Exists && scan.Resync(s.filed):
-	case !s.abort.Exists && r.claimed(at) > at:
+	case !s.abort.Exists && scan.Resync(r.replay.HasQueueEntry):
+	case !s.abort.Exists && r.replay.FindClaimedEnd(dispatch.Range{From: at, To: r.to}) > at:
 		// The broker that closed the log left queue entries for its last records, which are corrupt.
-		scan.Skip(r.claimed(at))
+		scan.Skip(r.replay.FindClaimedEnd(dispatch.Range{From: at, To: r.to}))
 	default:
 		return false
 	}
 	return true
-}
-
-// dispatch dispatches a record. The scan has verified its physical offset.
-func (r *recovery) dispatch(v *message.View) error {
-	d := r.s.dispatch
-	if err := d.record(v, v.PhysicalOffset()); err != nil {
-		return err
-	}
-	if d.batch.count >= maxBatch {
-		d.flush()
-	}
-	return nil
-}
-
-// unfinished reports whether the record of a scan is a torn write: it looks incomplete, its queue has no
-// entry for it, and no record follows.
-func (s *Store) unfinished(scan *commitlog.Scanner) bool {
-	if !scan.View().Torn() {
-		return false
-	}
-	if !s.filed(scan.View()) && !scan.Followed() {
-		return true
-	}
-	return !scan.Reread() // read it again, because its writer may have finished it
-}
-
-// filed reports whether the queue's file has the entry of a record. A record after corruption without one may
-// be a leftover of an earlier truncation.
-func (s *Store) filed(v *message.View) bool {
-	q := s.queueOf(v.Topic(), v.QueueID())
-	return q != nil && v.Queued() && q.FileEntry(v.QueueOffset()) == s.entryOf(v, v.PhysicalOffset())
-}
-
-// claimed returns the end of the last record for which a queue has an entry.
-func (r *recovery) claimed(at int64) int64 {
-	end := at
-	r.s.dispatch.flush()
-	for q := range r.s.queues.Each {
-		known, ok := q.Known()
-		for off := known.Max; ok; off++ {
-			e := q.FileEntry(off)
-			if ok = e.Real() && e.Offset >= end && e.End() <= r.to; ok {
-				end = e.End()
-			}
-		}
-	}
-	return end
-}
-
-// countLost adds entries for corrupt records at the end of their queues, so that their offsets are not used
-// again.
-func (r *recovery) countLost() {
-	if len(r.corrupt) == 0 {
-		return
-	}
-	isCorrupt := func(from, to int64) bool {
-		return slices.ContainsFunc(r.corrupt, func(part [2]int64) bool { return from >= part[0] && to <= part[1] })
-	}
-	for q := range r.s.queues.Each {
-		_, end, err := q.Bounds(r.ctx)
-		if err != nil {
-			continue // the next use of the queue returns the error
-		}
-		var lost []byte
-		for e := q.FileEntry(end); e.Real() && isCorrupt(e.Offset, e.End()); e = q.FileEntry(end) {
-			lost = e.Lost().AppendTo(lost)
-			end++
-		}
-		if len(lost) > 0 {
-			q.Append(lost)
-		}
-	}
-	for _, part := range r.corrupt {
-		r.countUnfiled(part[0], part[1])
-	}
-}
-
-// countUnfiled does the same for corrupt records whose entries were not on disk yet. It goes by the records, of which
-// usually only the body is corrupt.
-func (r *recovery) countUnfiled(pos, to int64) {
-	s := r.s
-	for pos < to {
-		v, _, err := s.log.ReadRecord(pos, 0, nil)
-		if err != nil {
-			return
-		}
-		if v.Queued() {
-			for _, p := range s.places(nil, &v, pos) {
-				q := s.ensureQueue(string(p.Topic), p.QueueID)
-				if _, end, err := q.Bounds(r.ctx); err == nil && end == p.Offset {
-					q.Append(s.entryOf(&v, pos).Lost().AppendTo(nil))
-				}
-			}
-		}
-		pos += int64(v.Size())
-	}
 }
 
 func (s *Store) report(phase string, done, total int64) {
@@ -458,8 +380,7 @@ func (r *recovery) saves(pos int64) bool {
 // save syncs everything up to a physical offset, and records it in the state file.
 func (r *recovery) save(pos int64) error {
 	s := r.s
-	s.dispatch.flush()
-	s.dispatch.pos.Store(pos)
+	r.replay.Advance(pos)
 	if s.rewrites() {
 		if err := s.rewriteTail(r.ctx, s.w.state.Last().Durable, pos); err != nil {
 			return err

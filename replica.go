@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/dispatch"
 	"github.com/warmlog/warmlog/internal/health"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/mapfile"
@@ -49,56 +50,14 @@ func (s *Store) SetRole(ctx context.Context, role getmessage.Role) error {
 		if err := s.setVisibleLimit(math.MaxInt64); err != nil {
 			return err
 		}
-		to := s.log.Max()
-		if err := s.dispatch.until(ctx, func() bool { return s.dispatch.pos.Load() >= to }); err != nil {
-			return err
-		}
-		if err := s.limitDeletions(ctx); err != nil {
-			return err
-		}
-		if err := s.renumber(ctx); err != nil {
+		if err := s.dispatch.Promote(ctx); err != nil {
 			return err
 		}
 	}
-	s.dispatch.foreign.Store(role == getmessage.Slave)
+	s.dispatch.SetForeign(role == getmessage.Slave)
 	s.reader.SetRole(role)
 	s.roleChanges.Add(1)
 	s.waiters.WakeAll(getmessage.Changed)
-	return nil
-}
-
-// limitDeletions moves deletions beyond the end of the log back to it, because the messages that a new master
-// appends there are not deleted. A follower receives a deletion before the records that precede it.
-func (s *Store) limitDeletions(ctx context.Context) error {
-	end := s.appender.End()
-	if err := s.deleted.truncate(s.paths.Deleted(), end); err != nil { // first, because a full disk can prevent it
-		return err
-	}
-	d := s.dispatch
-	d.mu.Lock()
-	err := d.resolveDoubts(ctx, true)
-	d.back(end)
-	d.mu.Unlock()
-	if err != nil {
-		return err
-	}
-	return d.untilDeleted(ctx, end)
-}
-
-// renumber sets the next offset of each queue to its end. The caller blocks appends.
-func (s *Store) renumber(ctx context.Context) error {
-	s.appender.Lock()
-	defer s.appender.Unlock()
-	for q := range s.queues.Each {
-		if q.Next() == nil {
-			continue
-		}
-		_, end, err := q.Bounds(ctx)
-		if err != nil {
-			return err
-		}
-		q.SetNext(end)
-	}
 	return nil
 }
 
@@ -200,13 +159,12 @@ func (s *Store) applyDeletions(list []Deletion) ([]Deletion, error) {
 	if s.Role() != getmessage.Slave {
 		return nil, fmt.Errorf("%w: the store is the master", ErrRole)
 	}
-	known := s.deleted.positions()
 	var news []Deletion
 	for _, one := range list {
 		if !consumequeue.Valid([]byte(one.Topic), one.QueueID) {
 			return nil, fmt.Errorf("%w: deletion of %q/%d", ErrInvalid, one.Topic, one.QueueID)
 		}
-		if at, there := known[queueOf(one)]; there && at >= one.Position {
+		if s.dispatch.ContainsTombstone(one) {
 			continue
 		}
 		if end := s.appender.End(); one.Position < end {
@@ -217,16 +175,8 @@ func (s *Store) applyDeletions(list []Deletion) ([]Deletion, error) {
 	if len(news) == 0 {
 		return nil, nil
 	}
-	s.appender.Lock()
-	err := s.deleted.add(s.paths.Deleted(), news, s.log.Min())
-	s.appender.Unlock()
-	if err != nil {
-		return nil, fmt.Errorf("delete queues: %w", err)
-	}
-	for _, one := range news {
-		if q := s.queues.Get(one.Topic, one.QueueID); q != nil {
-			s.dispatch.deleteAt(one.Position, []*consumequeue.Queue{q})
-		}
+	if err := s.dispatch.AddTombstones(news); err != nil {
+		return nil, err
 	}
 	return news, nil
 }
@@ -302,15 +252,15 @@ func (r Replica) Ends() commitlog.Ends {
 	s := r.Store
 	var followed error
 	if s.readOnly {
-		followed = s.refresh(context.Background())
+		followed = s.dispatch.Refresh(context.Background())
 	}
-	e := commitlog.Ends{Min: s.log.Min(), Deletions: s.deleted.changes.Load()}
+	e := commitlog.Ends{Min: s.log.Min(), Deletions: s.dispatch.TombstoneChanges()}
 	if !s.readOnly {
 		e.Failed = s.health.Failure()
-		e.Time, e.Durable, e.Visible = s.dispatch.newest.Load(), s.appender.Durable(), s.log.Max()
+		e.Time, e.Durable, e.Visible = s.dispatch.LastTime(), s.appender.Durable(), s.log.Max()
 		// Last, because it is the highest, and so that earlier deletions are counted.
 		e.Written = s.appender.Written()
-		e.Deletions = s.deleted.changes.Load()
+		e.Deletions = s.dispatch.TombstoneChanges()
 	} else {
 		e.Written, e.Failed = s.log.Max(), followed
 		e.Visible, e.Durable = e.Written, e.Written
@@ -323,7 +273,7 @@ func (r Replica) Ends() commitlog.Ends {
 // end. It fails with [ErrBeyond] if the log is not dispatched up to there, and with [ErrUnknownQueue] like
 // [Store.QueueBounds].
 func (r Replica) QueueOffset(ctx context.Context, topic string, id int32, physical int64) (int64, error) {
-	if to := r.dispatch.pos.Load(); physical > to {
+	if to := r.dispatch.Offset(); physical > to {
 		return 0, fmt.Errorf("%w: the log is dispatched up to %d", ErrBeyond, to)
 	}
 	q, err := r.queue(ctx, topic, id)
@@ -360,10 +310,10 @@ func (r Replica) Await(ctx context.Context, ready func() bool) error {
 
 // awaitWriter is Await for a read-only store.
 func (s *Store) awaitWriter(ctx context.Context, ready func() bool) error {
-	look := time.NewTicker(followInterval)
+	look := time.NewTicker(dispatch.FollowInterval)
 	defer look.Stop()
 	for {
-		if err := s.refresh(ctx); err != nil {
+		if err := s.dispatch.Refresh(ctx); err != nil {
 			return err
 		}
 		if ready() {

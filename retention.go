@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"math"
 	"os"
 	"slices"
 	"time"
@@ -15,7 +14,6 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/health"
-	"github.com/warmlog/warmlog/internal/layout"
 )
 
 // Retention selects the segments to delete. The zero value deletes none and refuses no message. The oldest
@@ -227,11 +225,7 @@ func (s *Store) Retain(ctx context.Context) ([]Expired, error) {
 			return all, err
 		}
 	}
-	err = s.whileOpen(func() error {
-		s.w.index.mu.Lock()
-		defer s.w.index.mu.Unlock()
-		return s.w.index.w.DeleteBelow(s.log.Min())
-	})
+	err = s.whileOpen(s.dispatch.ExpireIndex)
 	return all, cmp.Or(err, ctx.Err())
 }
 
@@ -253,7 +247,7 @@ func (s *Store) roll(ctx context.Context, e *expiry) {
 	if err != nil { // older segments still expire, which may free the space that is missing
 		s.options.Logger.Warn("cannot roll the segment", "file", last.Path(), "error", err)
 	}
-	s.dispatch.catchUp()
+	s.dispatch.CatchUp()
 }
 
 // mayRoll reports whether the store may append a blank. Outside of its own epoch, its log would diverge from the others.
@@ -569,30 +563,6 @@ func (e *expiry) newest(times []int64) (newest int64, ok bool) {
 		}
 	}
 	return newest, ok
-}
-
-// timeFell records that the store time of a record is lower than that of the previous record, because the clock was set
-// back. It is called before the record is visible. The dispatcher's mu is held.
-func (s *Store) timeFell(from, to, pos int64) {
-	next := layout.TimeFall{Highest: from, Pos: pos}
-	if before := s.fall.Load(); before.Pos > s.log.Min() {
-		next.Highest, next.Back = max(from, before.Highest), before.Back
-	}
-	back := next.Highest - to
-	if back < 0 { // an implausible time
-		back = math.MaxInt64
-	}
-	next.Back = max(next.Back, back)
-	s.fall.Store(&next)
-}
-
-// disorder returns the largest difference by which a store time can lie below an earlier one. Searches by
-// time depend on it. A fall counts while the log has records from before it.
-func (s *Store) disorder() consumequeue.Disorder {
-	if f := s.fall.Load(); f.Pos > s.log.Min() {
-		return consumequeue.Disorder(f.Back)
-	}
-	return 0
 }
 
 // diskLimits returns the limits of Retention that concern file systems.

@@ -41,7 +41,7 @@ func (s *Store) FindByKey(ctx context.Context, q KeyQuery) (*KeyResult, error) {
 	if s.closed.Load() {
 		return nil, ErrClosed
 	}
-	if err := s.refresh(ctx); err != nil {
+	if err := s.dispatch.Refresh(ctx); err != nil {
 		return nil, err
 	}
 	trust, err := s.indexTrust()
@@ -108,7 +108,7 @@ func (r *indexRecords) Record(off int64) (message.View, error) {
 	if errors.Is(err, commitlog.ErrGone) || errors.Is(err, commitlog.ErrBeyond) {
 		err = fmt.Errorf("%w: %w", keyindex.ErrGone, err)
 	}
-	if err == nil && r.store.deleted.covers(v.Topic(), v.QueueID(), off) {
+	if err == nil && r.store.dispatch.IsDeleted(v.Topic(), v.QueueID(), off) {
 		err = fmt.Errorf("%w: the queue was deleted", keyindex.ErrGone)
 	}
 	return v, err
@@ -156,7 +156,7 @@ func (f *keySearch) enough(at int64) bool {
 // mayMatch reports whether a segment can have messages from the time of the query. Its store times lie between those of
 // its first record and of the next segment's first record, unless the clock was set back.
 func (f *keySearch) mayMatch(seg *commitlog.Segment) bool {
-	disorder := f.store.disorder()
+	disorder := f.store.dispatch.Disorder()
 	first := func(off int64) (int64, bool) {
 		v, _, err := f.store.log.ReadRecordCold(off, 0, nil)
 		if err != nil {
@@ -178,7 +178,7 @@ func (f *keySearch) scanPart(ctx context.Context, from, to int64) error {
 	scan := f.store.log.Scan(f.boundary(from), to, true)
 	scan.BypassCache()
 	err := f.store.records.ReadWith(ctx, scan, to, func(v *message.View, pos int64) error {
-		if pos >= from && pos < to && f.q.Matches(v) && !f.store.deleted.covers(v.Topic(), v.QueueID(), pos) {
+		if pos >= from && pos < to && f.q.Matches(v) && !f.store.dispatch.IsDeleted(v.Topic(), v.QueueID(), pos) {
 			f.found = append(f.found, pos)
 		}
 		return nil

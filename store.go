@@ -11,6 +11,7 @@ import (
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/dispatch"
 	"github.com/warmlog/warmlog/internal/health"
 	"github.com/warmlog/warmlog/internal/keyindex"
 	"github.com/warmlog/warmlog/internal/layout"
@@ -45,33 +46,25 @@ import (
 //   - Files: [Store.Snapshot], [Store.Dir], [Store.Segments], [Store.SegmentSize].
 //   - Flushing: [Store.Checkpoint], [Store.Dispatch], [Store.CloseContext].
 type Store struct {
-	options Options
-	paths   layout.Store
-	// anyFile is false if no queue has a file. The queues are then rebuilt from the whole log.
-	anyFile      bool
-	cache        *mapfile.Cache
-	log          *commitlog.Log
-	files        segments.Files
-	records      segments.Reader
-	queues       consumequeue.Table
-	queueOptions consumequeue.Options
-	deleted      deletions
-	threshold    *pagecache.Threshold
-	index        *keyindex.Index
-	reader       *getmessage.Reader
-	readAhead    *readahead.Cache
-	waiters      *getmessage.Waiters
-	retention    atomic.Pointer[Retention] // replaces options.Retention
-	replicas     atomic.Pointer[replicas]  // nil: appends do not wait for other stores
-	waited       chan struct{}             // signals that a consumer waits in a read-only store
-	dispatch     *dispatcher
-	health       *health.Monitor
-	observers    observers
+	options   Options
+	paths     layout.Store
+	cache     *mapfile.Cache
+	log       *commitlog.Log
+	files     segments.Files
+	records   segments.Reader
+	queues    *consumequeue.Table // of the dispatcher, for lookups
+	threshold *pagecache.Threshold
+	index     *keyindex.Index
+	reader    *getmessage.Reader
+	readAhead *readahead.Cache
+	waiters   *getmessage.Waiters
+	retention atomic.Pointer[Retention] // replaces options.Retention
+	replicas  atomic.Pointer[replicas]  // nil: appends do not wait for other stores
+	dispatch  *dispatch.Dispatcher
+	health    *health.Monitor
+	observers observers
 
 	roleChanges atomic.Int64 // changed within enterAlone
-
-	// queuesKnown is set if the table has every queue that ever had a message.
-	queuesKnown atomic.Bool
 
 	// checkpoint is the content of RocketMQ's checkpoint file. It is guarded by mu, and in a writable store
 	// by checkpointMu as well.
@@ -90,12 +83,7 @@ type Store struct {
 	// end is the physical offset where the log ended when it was opened. endTime is the highest store time in
 	// the part that a follower hides. Set by Open.
 	end, endTime int64
-	// fall is the last place where store times fell. It is stored with dispatcher.mu held.
-	fall atomic.Pointer[layout.TimeFall]
-
-	// The state of following another process, guarded by dispatcher.mu.
-	listed      time.Time // when the segments were last listed
-	deletedFile []byte    // content of the file of tombstones
+	from         int64 // where recovery began
 
 	mu        sync.Mutex
 	notes     []string                   // guarded by mu
@@ -133,7 +121,7 @@ func (s *Store) Get(ctx context.Context, req *getmessage.Request, b *getmessage.
 	}
 	switch b.Status {
 	case getmessage.OffsetOverflowOne, getmessage.OffsetOverflowBadly, getmessage.NoMessageInQueue:
-		if err := s.refresh(ctx); err != nil {
+		if err := s.dispatch.Refresh(ctx); err != nil {
 			return s.explained(err)
 		}
 		if q := s.queues.Get(req.Topic, req.QueueID); q != nil {
@@ -162,11 +150,22 @@ func (s *Store) get(ctx context.Context, req *getmessage.Request, b *getmessage.
 	return err
 }
 
+// outOfService stops the use of a file whose mapping faulted. It returns true if the pull should be repeated:
+// queue entries are rebuilt from the log, and records before a bad segment can be returned.
+func (s *Store) outOfService(err error, q *consumequeue.Queue) (again bool) {
+	var corruption *message.CorruptionError
+	if !errors.Is(err, mapfile.ErrFault) || !errors.As(err, &corruption) {
+		return false
+	}
+	s.options.Logger.Error("file out of service", "file", corruption.File, "offset", corruption.Offset)
+	return s.log.Quarantine(corruption) || q.Quarantine(corruption)
+}
+
 // Bounds returns the physical offsets of the oldest byte of the log and of its end. A read-only store first looks for
 // new records of the writer.
 func (s *Store) Bounds() (min, max int64) {
 	if s.readOnly {
-		_ = s.refresh(context.Background()) // the next read returns the error
+		_ = s.dispatch.Refresh(context.Background()) // the next read returns the error
 	}
 	return s.log.Min(), s.log.Max()
 }
@@ -195,7 +194,7 @@ func (s *Store) Segments() []SegmentInfo {
 // for new records of the writer.
 func (s *Store) Queues() []consumequeue.Named {
 	if s.readOnly {
-		_ = s.refresh(context.Background()) // the next pull returns the error
+		_ = s.dispatch.Refresh(context.Background()) // the next pull returns the error
 	}
 	var all []consumequeue.Named
 	for _, q := range s.queues.All() {
@@ -236,7 +235,7 @@ func (s *Store) queue(ctx context.Context, topic string, id int32) (*consumequeu
 	if s.closed.Load() {
 		return nil, ErrClosed
 	}
-	if err := s.refresh(ctx); err != nil {
+	if err := s.dispatch.Refresh(ctx); err != nil {
 		return nil, err
 	}
 	if q := s.queues.Get(topic, id); q != nil {

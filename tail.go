@@ -29,7 +29,7 @@ func (s *Store) quarantineTail(ctx context.Context) error {
 		}
 		return s.w.state.Update(func(st *layout.State) { st.SyncFailed = false })
 	case s.abort.Exists && s.w.stateLost: // mode and durable offset of the last run are unknown
-		return s.rewriteTail(ctx, s.queueOptions.Recovered, end)
+		return s.rewriteTail(ctx, s.from, end)
 	case !changed:
 		return nil
 	}

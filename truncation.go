@@ -34,10 +34,7 @@ func (r Replica) Truncate(ctx context.Context, off int64) error {
 	case off > end:
 		return fmt.Errorf("truncate at %d: %w: the log ends at %d", off, ErrBeyond, end)
 	case off == end: // a follower receives a deletion before the records that precede it
-		if err = s.deleted.truncate(s.paths.Deleted(), off); err == nil {
-			s.dispatch.limitDeletions(off)
-		}
-		return err
+		return s.dispatch.LimitDeletions(off)
 	}
 	// The search for the boundary reads the files.
 	if err := s.appender.Commit(ctx, s.appender.End()); err != nil {
@@ -60,7 +57,7 @@ func (r Replica) Truncate(ctx context.Context, off int64) error {
 		return fmt.Errorf("truncate at %d: %w", off, err)
 	}
 	// Ignore cancellation from here on: a half-done truncation must complete.
-	if err := s.truncate(context.WithoutCancel(ctx), off, last.Offset, last.StoreTime, rest); err != nil {
+	if err := s.truncate(context.WithoutCancel(ctx), off, last, rest); err != nil {
 		err = fmt.Errorf("truncate at %d: %w", off, err)
 		s.health.Fail(err)
 		return s.health.Failure()
@@ -98,7 +95,7 @@ func (s *Store) beginTruncation(off int64) error {
 	state := s.w.state
 	err := state.Update(func(st *layout.State) { st.Truncating, st.TruncateTo = true, off })
 	if err == nil {
-		err = s.deleted.truncate(s.paths.Deleted(), off)
+		err = s.dispatch.TruncateTombstones(off)
 	}
 	if err != nil {
 		if undone := state.Update(func(st *layout.State) { st.Truncating, st.TruncateTo = false, 0 }); undone != nil {
@@ -110,8 +107,8 @@ func (s *Store) beginTruncation(off int64) error {
 
 // truncate removes the log after a physical offset and writes a checkpoint. last and stored are the physical
 // offset and store time of the last record that stays, or 0.
-func (s *Store) truncate(ctx context.Context, off, last, stored int64, rest *segments.Truncation) error {
-	cut, err := s.truncateAll(ctx, off, last, stored, rest)
+func (s *Store) truncate(ctx context.Context, off int64, last segments.LastRecord, rest *segments.Truncation) error {
+	cut, err := s.dispatch.Truncate(ctx, off, last, rest.Commit)
 	if err == nil {
 		err = s.endTruncation(cut)
 	}
@@ -119,42 +116,6 @@ func (s *Store) truncate(ctx context.Context, off, last, stored int64, rest *seg
 		s.options.Logger.Warn("no checkpoint after the truncation; the next open reads more of the log")
 	}
 	return err
-}
-
-// truncateAll truncates queues, log, index and tombstones while dispatch is stopped. It returns the queues
-// that lost messages.
-func (s *Store) truncateAll(ctx context.Context, off, last, stored int64, rest *segments.Truncation) (cut []*consumequeue.Queue, err error) {
-	w, d := s.w, s.dispatch
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	w.index.mu.Lock()
-	defer w.index.mu.Unlock()
-	// Before dispatch continues: waiters may have rejected messages at offsets that get new ones.
-	defer s.waiters.WakeAll(getmessage.Changed)
-	// The queues first, so that no entry leads a reader to a removed record.
-	for _, q := range s.queues.All() {
-		changed, err := q.Truncate(off)
-		if err != nil {
-			return nil, err
-		}
-		if !changed {
-			continue
-		}
-		cut = append(cut, q)
-		if q.Next() != nil {
-			_, end, _ := q.Bounds(ctx)
-			s.appender.Lock()
-			q.SetNext(end)
-			s.appender.Unlock()
-		}
-	}
-	if err := s.appender.Truncate(ctx, off, rest.Commit); err != nil {
-		return nil, err
-	}
-	d.back(off)
-	d.last.Store(last)
-	d.newest.Store(stored)
-	return cut, w.index.truncateLocked(off)
 }
 
 // endTruncation writes the truncated queues to disk, and clears the mark in the state file. If the mark
@@ -211,7 +172,7 @@ func (s *Store) startOver(ctx context.Context) error {
 	if err := s.w.state.Update(func(st *layout.State) { st.StartingOver = true }); err != nil {
 		return err
 	}
-	if err := s.dropAll(ctx); err != nil {
+	if err := s.dispatch.Clear(ctx, s.files.DeleteAll); err != nil {
 		return err
 	}
 	for _, q := range s.queues.All() {
@@ -227,33 +188,6 @@ func (s *Store) startOver(ctx context.Context) error {
 
 // reset sets the state of a store without a log.
 func reset(st *layout.State) { *st = layout.State{Mode: st.Mode} }
-
-// dropAll deletes the log, and clears queues, index and tombstones, while dispatch is stopped.
-func (s *Store) dropAll(ctx context.Context) error {
-	w, d := s.w, s.dispatch
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	w.index.mu.Lock()
-	defer w.index.mu.Unlock()
-	defer s.waiters.WakeAll(getmessage.Changed)
-	for _, q := range s.queues.All() {
-		q.Clear()
-		s.appender.Lock()
-		q.SetNext(0)
-		s.appender.Unlock()
-	}
-	if err := s.appender.Truncate(ctx, 0, s.files.DeleteAll); err != nil {
-		return err
-	}
-	d.back(0)
-	d.last.Store(0)
-	d.newest.Store(0)
-	s.fall.Store(&layout.TimeFall{})
-	if err := w.index.truncateLocked(0); err != nil {
-		return err
-	}
-	return s.deleted.save(s.paths.Deleted(), map[Deletion]int64{})
-}
 
 // finishStartOver completes the StartOver of a process that died.
 func finishStartOver(paths layout.Store, state *layout.StateFile) error {

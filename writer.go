@@ -26,8 +26,6 @@ type writer struct {
 	stateLost bool // the state file is corrupt
 	nextTable int  // number of the next queue table; guarded by checkpointMu
 
-	index *indexer
-
 	clean     chan struct{}   // wakes retention
 	retainMu  sync.Mutex      // guards Retain; locked before using
 	clock     clockWatch      // guarded by retainMu
@@ -113,9 +111,6 @@ func takeLock(ctx context.Context, paths layout.Store, o Options) (*layout.Lock,
 
 // unlock closes the writer's files and releases the lock.
 func (w *writer) unlock() {
-	if w.index != nil {
-		_ = w.index.w.Close() // the next Open indexes what is missing
-	}
 	if w.state != nil {
 		_ = w.state.Close() // each write was synced
 	}
@@ -139,7 +134,7 @@ func (s *Store) startWriting(ctx, run context.Context) error {
 	}
 	end, visible := s.end, s.log.Max()
 	if s.Role() == getmessage.Master { // a power cut can lose the end of the log but not the tombstones
-		if err := s.deleted.truncate(s.paths.Deleted(), end); err != nil {
+		if err := s.dispatch.TruncateTombstones(end); err != nil {
 			return err
 		}
 	}
@@ -150,13 +145,14 @@ func (s *Store) startWriting(ctx, run context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.appender, err = s.log.OpenAppender(end, durable, max(s.dispatch.newest.Load(), s.endTime, s.checkpoint.PhysicTime), commitlog.AppendOptions{
+	s.appender, err = s.log.OpenAppender(end, durable, max(s.dispatch.LastTime(), s.endTime, s.checkpoint.PhysicTime), commitlog.AppendOptions{
 		Synced: s.observers.synced, Flushed: s.options.Durability == Flushed, RecordCRC: s.options.RecordCRC, Failed: s.logFailed,
 	})
 	if err != nil {
 		return err
 	}
 	s.health.Start(s.appender)
+	s.dispatch.Start(s.appender)
 	if err = s.setVisibleLimit(s.initialWatermark()); fsutil.NoSpace(err) {
 		err = nil // the follower shows less after it is reopened
 	}
@@ -175,8 +171,8 @@ func (s *Store) startWriting(ctx, run context.Context) error {
 	}
 	w.closing = run.Done()
 	s.acks.wake = make(chan struct{}, 1)
-	s.dispatch.foreign.Store(visible < end || s.Role() == getmessage.Slave)
-	s.done.Go(func() { s.dispatch.run(run) })
+	s.dispatch.SetForeign(visible < end || s.Role() == getmessage.Slave)
+	s.done.Go(func() { s.dispatch.DispatchLoop(run) })
 	s.done.Go(func() { s.acks.run(run, s) })
 	s.done.Go(func() { s.persist(run) })
 	s.done.Go(func() { s.health.MeasureLoop(run, s.diskLimits, w.wakeRetention) })
@@ -225,7 +221,7 @@ func (s *Store) saveRecovery(ctx context.Context) error {
 	case s.adopting(), s.trim:
 	case s.abort.Exists: // the state is still valid, and a checkpoint would have much to sync
 		return w.state.Update(func(st *layout.State) { st.Mode = s.mode() })
-	case len(s.dispatch.dirty) == 0 && st.Dispatched == end && st.Indexed == end && st.Durable == s.end && st.Mode == s.mode():
+	case !s.dispatch.AnyQueueDirty() && st.Dispatched == end && st.Indexed == end && st.Durable == s.end && st.Mode == s.mode():
 		return nil // a checkpoint would change nothing
 	}
 	err := s.checkpointLocked(ctx)
@@ -296,13 +292,7 @@ func (s *Store) Dispatch(ctx context.Context) error {
 	if s.readOnly {
 		return ErrReadOnly
 	}
-	s.dispatch.catchUp()
-	to := s.log.Max()
-	return s.dispatch.until(ctx, func() bool {
-		at := s.dispatch.pos.Load()
-		next, deletion := s.dispatch.nextDeletion()
-		return at >= min(to, s.log.Max()) && !(deletion && next <= at)
-	})
+	return s.dispatch.AwaitVisible(ctx)
 }
 
 // close dispatches and syncs all appended messages. If that fails, the abort file stays, and the next Open
@@ -317,25 +307,17 @@ func (w *writer) close(s *Store) error {
 		err = s.appender.Failed() // a sync can have failed although all earlier appends are durable
 	}
 	s.closingStep("queues and index, %d bytes of the log behind", s.appender.End()-w.checkpointed.Load())
-	for err == nil && s.dispatch.step() {
+	if err == nil {
+		s.dispatch.Drain()
 	}
-	err = errors.Join(err, s.health.DispatchFailure())
-	if stalled := s.dispatch.stalled.Load(); stalled != nil {
-		err = errors.Join(err, *stalled)
-	}
+	err = errors.Join(err, s.health.DispatchFailure(), s.dispatch.Stalled())
 	if err == nil {
 		err = s.saveAll(context.Background())
 	}
 	// From here on, pulls under way change no files.
-	s.dispatch.mu.Lock()
-	s.dispatch.ended = true
-	s.dispatch.mu.Unlock()
-	for _, q := range s.queues.All() {
-		q.Close()
-	}
-	w.index.mu.Lock()
-	defer w.index.mu.Unlock()
-	err = errors.Join(err, w.index.w.Close(), s.appender.Close())
+	s.dispatch.Stop()
+	s.dispatch.CloseQueues()
+	err = errors.Join(err, s.dispatch.CloseIndex(), s.appender.Close())
 	if err == nil {
 		err = layout.RemoveAbort(s.paths.Abort())
 	}
@@ -344,4 +326,12 @@ func (w *writer) close(s *Store) error {
 		return fmt.Errorf("close: %w", err)
 	}
 	return nil
+}
+
+// unlock closes the files of a store that failed to open, and releases the lock.
+func (s *Store) unlock() {
+	if s.dispatch != nil {
+		_ = s.dispatch.CloseIndex() // the next Open indexes what is missing
+	}
+	s.w.unlock()
 }

@@ -1,0 +1,136 @@
+package dispatch
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/getmessage"
+)
+
+// pendingDeletion is the deletion of queues once all records below a position are dispatched.
+type pendingDeletion struct {
+	pos    int64
+	queues []*consumequeue.Queue
+}
+
+// DeleteQueues ends the generations of a master's queues at the end of the log: their next messages get offset 0. It
+// returns the tombstones, which are on disk, and their position. The queues are cleared when dispatch arrives there.
+func (d *Dispatcher) DeleteQueues(queues []*consumequeue.Queue) (list []consumequeue.Deletion, pos int64, err error) {
+	d.appender.Lock()
+	defer d.appender.Unlock()
+	pos = d.appender.End()
+	for _, q := range queues {
+		list = append(list, consumequeue.Deletion{Topic: q.Topic(), QueueID: q.ID(), Position: pos})
+	}
+	if err := d.tombstones.add(list, d.log.Min()); err != nil {
+		return nil, 0, fmt.Errorf("delete queues: %w", err)
+	}
+	for _, q := range queues {
+		q.SetNext(0)
+	}
+	d.scheduleDeletion(pos, queues)
+	return list, pos, nil
+}
+
+// AddTombstones saves the tombstones of a master in a slave. None may lie below the end of the log. Each queue is
+// cleared when dispatch arrives at its tombstone.
+func (d *Dispatcher) AddTombstones(list []consumequeue.Deletion) error {
+	d.appender.Lock()
+	err := d.tombstones.add(list, d.log.Min())
+	d.appender.Unlock()
+	if err != nil {
+		return fmt.Errorf("delete queues: %w", err)
+	}
+	for _, one := range list {
+		d.scheduleTombstone(one)
+	}
+	return nil
+}
+
+// AwaitDeletions waits for all deletions up to a position. It fails if dispatch has failed or the store is closed.
+func (d *Dispatcher) AwaitDeletions(ctx context.Context, pos int64) error {
+	return d.dispatchUntil(ctx, func() bool { return !d.isDeletionDue(pos) })
+}
+
+// LimitDeletions moves the tombstones and pending deletions beyond the end of the log back to it. A follower receives a
+// deletion before the records that precede it, and those may never arrive. The caller blocks appends and deletions.
+func (d *Dispatcher) LimitDeletions(end int64) error {
+	if err := d.TruncateTombstones(end); err != nil {
+		return err
+	}
+	d.limitPending(end)
+	return nil
+}
+
+// scheduleTombstone schedules the deletion of the queue of a tombstone, if the store has that queue.
+func (d *Dispatcher) scheduleTombstone(one consumequeue.Deletion) {
+	if q := d.queues.Get(one.Topic, one.QueueID); q != nil {
+		d.scheduleDeletion(one.Position, []*consumequeue.Queue{q})
+	}
+}
+
+// scheduleDeletion deletes queues once the log is dispatched up to a position.
+func (d *Dispatcher) scheduleDeletion(pos int64, queues []*consumequeue.Queue) {
+	d.listMu.Lock()
+	i, _ := slices.BinarySearchFunc(d.pending, pos+1, func(p pendingDeletion, pos int64) int {
+		return cmp.Compare(p.pos, pos)
+	})
+	d.pending = slices.Insert(d.pending, i, pendingDeletion{pos, queues})
+	d.listMu.Unlock()
+	d.wakeWaitersOfLog()
+}
+
+// limitPending moves the pending deletions above a physical offset back to it.
+func (d *Dispatcher) limitPending(off int64) {
+	d.listMu.Lock()
+	for i := range d.pending {
+		d.pending[i].pos = min(d.pending[i].pos, off)
+	}
+	d.listMu.Unlock()
+	d.wakeWaitersOfLog()
+}
+
+// wakeWaitersOfLog wakes DispatchLoop, and readers that follow the log of a writable store.
+func (d *Dispatcher) wakeWaitersOfLog() {
+	if !d.options.ReadOnly {
+		d.appender.Wake()
+	}
+}
+
+// nextDeletion returns the position of the first pending deletion.
+func (d *Dispatcher) nextDeletion() (pos int64, ok bool) {
+	d.listMu.Lock()
+	defer d.listMu.Unlock()
+	if len(d.pending) == 0 {
+		return 0, false
+	}
+	return d.pending[0].pos, true
+}
+
+// isDeletionDue reports whether a deletion is pending at or below a physical offset.
+func (d *Dispatcher) isDeletionDue(off int64) bool {
+	pos, ok := d.nextDeletion()
+	return ok && pos <= off
+}
+
+// executeDeletion clears the queues of the first pending deletion. The deletion stays in the list until it is complete.
+// The caller holds mu.
+func (d *Dispatcher) executeDeletion() {
+	d.listMu.Lock()
+	queues := d.pending[0].queues
+	d.listMu.Unlock()
+	for _, q := range queues {
+		delete(d.unconfirmed, q)
+		q.Clear()
+	}
+	d.addRewind(noTruncation, queues)
+	for _, q := range queues {
+		d.options.Waiters.Wake(q.Topic(), q.ID(), getmessage.Deleted)
+	}
+	d.listMu.Lock()
+	d.pending = d.pending[1:] // later ones have higher positions
+	d.listMu.Unlock()
+}

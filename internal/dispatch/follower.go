@@ -1,0 +1,282 @@
+package dispatch
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"os"
+	"time"
+
+	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/health"
+	"github.com/warmlog/warmlog/internal/layout"
+	"github.com/warmlog/warmlog/message"
+)
+
+// FollowInterval is the interval at which a read-only store polls for new messages while readers wait. It reads a few
+// bytes each time.
+const FollowInterval = 50 * time.Millisecond
+
+// listInterval is the interval at which a read-only store lists the segments.
+const listInterval = time.Second
+
+// follower is the state of a read-only store that follows the writing process.
+type follower struct {
+	listed        time.Time // when the segments were last listed
+	tombstoneFile []byte    // its content at that time
+	// missedBelow is the physical offset below which the writer deleted records before they were dispatched here.
+	missedBelow int64
+	// registered signals that a consumer waits. It needs no lock.
+	registered chan struct{}
+}
+
+func (d *Dispatcher) initFollower() {
+	d.follower.listed = time.Now()
+	d.follower.registered = make(chan struct{}, 1)
+	d.options.Waiters.OnRegister = func() {
+		select {
+		case d.follower.registered <- struct{}{}:
+		default: // FollowLoop has not received the last signal yet
+		}
+	}
+}
+
+// FollowLoop follows the log of another process while there are waiters, until ctx ends.
+func (d *Dispatcher) FollowLoop(ctx context.Context) {
+	for {
+		select {
+		case <-d.follower.registered:
+		case <-ctx.Done():
+			return
+		}
+		for d.options.Waiters.Len() > 0 {
+			select {
+			case <-time.After(FollowInterval):
+			case <-ctx.Done():
+				return
+			}
+			err := d.follow(ctx)
+			if errors.Is(err, health.ErrClosed) {
+				return
+			}
+			if err != nil {
+				d.options.Waiters.WakeAll(getmessage.Changed)
+			}
+		}
+	}
+}
+
+// Synchronize waits for a truncation that is under way. A read-only store also looks for all changes of the writer.
+// Readers call it before they report that a position is wrong.
+func (d *Dispatcher) Synchronize(ctx context.Context) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.options.ReadOnly {
+		d.follower.listed = time.Time{}
+		_ = d.followLocked(ctx) // the next read returns the error
+	}
+}
+
+// follow dispatches the records that another process has written. If another goroutine is doing that, it returns at
+// once.
+func (d *Dispatcher) follow(ctx context.Context) error {
+	if !d.mu.TryLock() {
+		return nil
+	}
+	defer d.mu.Unlock()
+	return d.followLocked(ctx)
+}
+
+// followLocked is follow with mu held.
+func (d *Dispatcher) followLocked(ctx context.Context) error {
+	if d.options.Closed.Load() {
+		return health.ErrClosed
+	}
+	complete, err := d.followFiles()
+	if err != nil {
+		return err
+	}
+	from := d.log.Max()
+	if from > d.offset.Load() {
+		d.follower.missedBelow = from
+	}
+	scan := d.log.Scan(from, d.log.Limit(), true)
+	defer scan.Close()
+	skipped, err := d.followRecords(ctx, scan, complete)
+	if err != nil {
+		return err
+	}
+	d.flushBatch()
+	if skipped {
+		d.offset.Store(d.log.Max()) // a rebuild reads the log up to here
+		defer d.options.Waiters.WakeAll(getmessage.Changed)
+		if err := d.resolveUnconfirmed(ctx, false); err != nil {
+			return err
+		}
+	}
+	d.rebuildGaps(ctx)
+	// The scan ended at the tail, or at an incomplete record.
+	d.log.SetMax(max(scan.Offset(), d.log.Max()))
+	d.offset.Store(d.log.Max())
+	return nil
+}
+
+// followFiles looks for new segments, truncations and deletions, if that is due. It returns the result of
+// findCompleteOffset, or 0 if it has not looked.
+func (d *Dispatcher) followFiles() (complete int64, err error) {
+	now := time.Now()
+	if now.Sub(d.follower.listed) < listInterval && d.log.Max() != d.log.Limit() {
+		return 0, nil
+	}
+	d.follower.listed = now
+	if err := d.log.Refresh(); err != nil {
+		return 0, err
+	}
+	if err := d.followTruncation(); err != nil {
+		return 0, err
+	}
+	if err := d.followDeletions(); err != nil {
+		return 0, err
+	}
+	return d.findCompleteOffset(), nil
+}
+
+// followRecords collects the complete records of a scan, and raises the high watermark. It reports whether it has
+// skipped corruption.
+func (d *Dispatcher) followRecords(
+	ctx context.Context, scan *commitlog.Scanner, complete int64,
+) (skipped bool, err error) {
+	for first := true; ; first = false {
+		for !scan.Next() {
+			if !d.skipCorruption(scan, complete) {
+				return skipped, nil
+			}
+			skipped = true
+		}
+		if d.isTornWrite(scan) {
+			scan.Skip(scan.Pos())
+			return skipped, nil
+		}
+		if first { // tombstones are on disk before the records after them
+			if err := d.followDeletions(); err != nil {
+				return skipped, err
+			}
+		}
+		for d.isDeletionDue(scan.Pos()) {
+			d.flushBatch()
+			d.executeDeletion()
+		}
+		if err := d.collectRecord(scan.View(), scan.Pos()); err != nil {
+			return skipped, err
+		}
+		// The log first: no entry may point beyond its end.
+		d.log.SetMax(scan.Offset())
+		if d.batch.isFull() {
+			d.flushBatch()
+			if ctx.Err() != nil {
+				return skipped, nil
+			}
+		}
+	}
+}
+
+// findCompleteOffset returns a physical offset below which the writing process has no write under way.
+func (d *Dispatcher) findCompleteOffset() int64 {
+	var off int64
+	if state, err := layout.ReadState(d.options.Paths.State()); err == nil && !state.Truncating {
+		off = state.Durable
+	}
+	if d.log.Limit()-d.log.Max() > d.log.SegmentSize() {
+		if last := d.log.LastStarted(); last != nil {
+			off = max(off, last.Base)
+		}
+	}
+	return off
+}
+
+// skipCorruption moves a scan past corrupt bytes below the result of findCompleteOffset, and reports whether it did.
+// Otherwise a reader would wait forever for the writer to complete them.
+func (d *Dispatcher) skipCorruption(scan *commitlog.Scanner, complete int64) bool {
+	at := scan.Offset()
+	if at >= complete || !errors.Is(scan.Err(), message.ErrCorrupt) || d.logMissing {
+		return false
+	}
+	size := d.log.SegmentSize()
+	// Only a valid record or blank after them proves that the log continues.
+	for !scan.Resync(nil) {
+		next := scan.Offset() - scan.Offset()%size + size
+		if next > complete || next >= d.log.Limit() {
+			scan.Skip(at)
+			return false
+		}
+		scan.Skip(next)
+		if scan.Next() {
+			scan.Skip(next)
+			break
+		}
+	}
+	return true
+}
+
+// followTruncation removes the messages that another process has truncated. A restarted writer can also have replaced
+// files with the same records.
+func (d *Dispatcher) followTruncation() error {
+	from := d.log.Replaced()
+	if from >= d.log.Max() {
+		return nil
+	}
+	v, _, err := d.log.ReadRecord(d.lastOffset.Load(), 0, nil)
+	if err == nil && v.StoreTimestamp() == d.lastTime.Load() {
+		return nil
+	}
+	for _, q := range d.queues.All() {
+		if _, err := q.Truncate(from); err != nil {
+			return err
+		}
+	}
+	d.log.SetMax(from)
+	d.rewindTo(from)
+	d.options.Waiters.WakeAll(getmessage.Changed)
+	return nil
+}
+
+// followDeletions deletes the queues that another process has deleted.
+func (d *Dispatcher) followDeletions() error {
+	content, err := os.ReadFile(d.tombstones.path) // inode, size and time can be the same after a change
+	if err != nil || bytes.Equal(content, d.follower.tombstoneFile) {
+		return nil
+	}
+	known := d.tombstones.get()
+	if err := d.tombstones.load(); err != nil {
+		return err
+	}
+	d.follower.tombstoneFile = content
+	for _, one := range d.Tombstones() {
+		if pos, ok := known[queueOf(one)]; !ok || pos != one.Position {
+			d.scheduleTombstone(one)
+		}
+	}
+	for d.isDeletionDue(d.log.Max()) {
+		d.executeDeletion()
+	}
+	return nil
+}
+
+// isTornWrite reports whether the record of a scan is incomplete: it looks so, its queue has no entry for it, and no
+// record follows.
+func (d *Dispatcher) isTornWrite(scan *commitlog.Scanner) bool {
+	if !scan.View().Torn() {
+		return false
+	}
+	if !d.hasQueueEntry(scan.View()) && !scan.Followed() {
+		return true
+	}
+	return !scan.Reread() // read it again, because its writer may have finished it
+}
+
+// hasQueueEntry reports whether the file of a record's queue contains its entry.
+func (d *Dispatcher) hasQueueEntry(v *message.View) bool {
+	q := d.findQueue(v.Topic(), v.QueueID())
+	return q != nil && v.Queued() && q.FileEntry(v.QueueOffset()) == d.entryOf(v, v.PhysicalOffset())
+}

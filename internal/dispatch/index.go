@@ -1,0 +1,173 @@
+package dispatch
+
+import (
+	"context"
+	"fmt"
+	"sync"
+
+	"github.com/warmlog/warmlog/internal/fsutil"
+	"github.com/warmlog/warmlog/internal/keyindex"
+	"github.com/warmlog/warmlog/message"
+)
+
+// indexer adds records to the key index. If that fails, dispatch continues, and the next checkpoint tries again.
+type indexer struct {
+	// progress is IndexStart.Progress until Start, and then nil.
+	progress func(done, total int64)
+
+	mu     sync.Mutex // guards the following fields
+	writer *keyindex.Writer
+	// behind is the physical offset of the first record that was not added, or notBehind.
+	behind int64
+	// end is the physical offset after the last dispatched record.
+	end int64
+}
+
+const notBehind = -1
+
+// IndexStart describes the index that recovery has found. Offsets are physical.
+type IndexStart struct {
+	// Indexed is the offset below which the files contain the keys of all records.
+	Indexed int64
+	// RemoveFrom is the offset starting at which entries are removed, or math.MaxInt64.
+	RemoveFrom int64
+	// Lost is called before a corrupt file is removed, with the offset starting at which keys are then missing. The
+	// caller records it, so that an Open after a kill does not take the index for complete. A truncation calls it, too.
+	Lost func(from int64) error
+	// Progress receives the bytes of the log whose missing keys were added.
+	Progress func(done, total int64)
+	// Note receives a line for the operator.
+	Note func(line string)
+}
+
+// OpenIndex opens the index for writing, and adds the keys that it lacks of the records before the replay.
+func (r Replay) OpenIndex(ctx context.Context, start IndexStart) error {
+	d := r.d
+	x := &indexer{behind: notBehind, progress: start.Progress}
+	lost := func(from int64) error {
+		from = max(from, d.log.Min())
+		if x.behind == notBehind || x.behind > from {
+			x.behind = from
+		}
+		return start.Lost(from)
+	}
+	options := keyindex.WriterOptions{Layout: keyindex.LayoutOf(d.options.IndexEntries), Lost: lost}
+	writer, err := keyindex.OpenWriter(d.options.Paths.Index(), start.RemoveFrom, options)
+	if err != nil {
+		return err
+	}
+	x.writer = writer
+	d.index = x
+	indexed := start.Indexed
+	if x.behind != notBehind {
+		indexed = min(indexed, x.behind)
+	}
+	if d.options.NoIndex {
+		x.behind = indexed
+		return nil
+	}
+	x.behind = notBehind
+	err = d.indexRange(ctx, indexed, d.offset.Load())
+	if fsutil.NoSpace(err) {
+		start.Note(fmt.Sprintf("index: no space for the keys of records from %d on: %v", indexed, err))
+		x.behind = indexed
+		return nil
+	}
+	return err
+}
+
+// indexRange adds the records between two physical offsets to the index. The caller holds indexer.mu.
+func (d *Dispatcher) indexRange(ctx context.Context, from, to int64) error {
+	return d.records.Read(ctx, from, to, func(v *message.View, pos int64) error {
+		if d.index.progress != nil {
+			d.index.progress(pos-from, to-from)
+		}
+		return d.index.writer.Add(v)
+	}, nil)
+}
+
+// addLocked adds a record to the index. The caller holds mu.
+func (x *indexer) addLocked(v *message.View) {
+	x.end = v.PhysicalOffset() + int64(v.Size())
+	if x.behind == notBehind && x.writer.Add(v) != nil {
+		x.behind = v.PhysicalOffset() // the next checkpoint reports the error
+	}
+}
+
+// truncateLocked removes the keys of the records starting at a physical offset. The caller holds mu.
+func (x *indexer) truncateLocked(off int64) error {
+	x.behind = min(x.behind, off)
+	x.end = min(x.end, off)
+	return x.writer.Truncate(off)
+}
+
+// SyncedIndex is the result of SyncIndex.
+type SyncedIndex struct {
+	// Indexed is the physical offset below which all keys are on disk. After an error it is only an upper bound.
+	Indexed int64
+	// Keyless is set if the index has no file, because no record has a key.
+	Keyless bool
+}
+
+// SyncIndex adds the keys of all records below a physical offset, and syncs the index.
+func (d *Dispatcher) SyncIndex(ctx context.Context, below int64) (SyncedIndex, error) {
+	indexed, err := d.flushIndex(ctx, below)
+	// Most of the data is synced without the lock, which dispatch needs. It is in the last two files.
+	var names []string
+	if err == nil {
+		names, err = fsutil.List(d.options.Paths.Index())
+	}
+	if err == nil {
+		err = fsutil.SyncEach(names[max(0, len(names)-2):])
+	}
+	if err == nil {
+		d.index.mu.Lock()
+		defer d.index.mu.Unlock()
+		err = d.index.writer.Sync()
+	}
+	if err != nil {
+		return SyncedIndex{Indexed: indexed}, fmt.Errorf("index: %w", err)
+	}
+	return SyncedIndex{Indexed: indexed, Keyless: len(names) == 0}, nil
+}
+
+// flushIndex writes the buffered keys, and adds those that were skipped below a physical offset. It returns that
+// offset, or a lower one if the index is switched off.
+func (d *Dispatcher) flushIndex(ctx context.Context, below int64) (indexed int64, err error) {
+	x := d.index
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	err = x.writer.Flush()
+	if d.options.NoIndex {
+		return min(below, x.behind), err
+	}
+	if err != nil || x.behind == notBehind || x.behind >= below {
+		return below, err
+	}
+	// Dispatch may have passed the offset by now, and has skipped those records, too.
+	if err := d.indexRange(ctx, max(x.behind, d.log.Min()), max(below, x.end)); err != nil {
+		return below, err
+	}
+	x.behind = notBehind
+	return below, nil
+}
+
+// IndexFilledTime returns [keyindex.Writer.FilledTime], which needs no lock.
+func (d *Dispatcher) IndexFilledTime() int64 { return d.index.writer.FilledTime() }
+
+// ExpireIndex deletes the index files whose records are no longer in the log.
+func (d *Dispatcher) ExpireIndex() error {
+	d.index.mu.Lock()
+	defer d.index.mu.Unlock()
+	return d.index.writer.DeleteBelow(d.log.Min())
+}
+
+// CloseIndex syncs and closes the index, if it is open for writing.
+func (d *Dispatcher) CloseIndex() error {
+	if d.index == nil {
+		return nil
+	}
+	d.index.mu.Lock()
+	defer d.index.mu.Unlock()
+	return d.index.writer.Close()
+}

@@ -1,0 +1,74 @@
+package dispatch
+
+import (
+	"context"
+
+	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/layout"
+	"github.com/warmlog/warmlog/internal/segments"
+)
+
+// Truncate removes the records after a physical offset from queues, log and index, while dispatch is stopped. last is
+// the last record that stays, and cutLog changes the files of the log. Truncate returns the queues that lost messages:
+// their files change with their next flush. The caller blocks appends, deletions and checkpoints.
+func (d *Dispatcher) Truncate(
+	ctx context.Context, off int64, last segments.LastRecord, cutLog func() error,
+) (shortened []*consumequeue.Queue, err error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.index.mu.Lock()
+	defer d.index.mu.Unlock()
+	// Before dispatch continues: waiters may have rejected messages at offsets that get new ones.
+	defer d.options.Waiters.WakeAll(getmessage.Changed)
+	// The queues first, so that no entry leads a reader to a removed record.
+	for _, q := range d.queues.All() {
+		changed, err := q.Truncate(off)
+		if err != nil {
+			return nil, err
+		}
+		if !changed {
+			continue
+		}
+		shortened = append(shortened, q)
+		if q.Next() != nil {
+			_, end, _ := q.Bounds(ctx)
+			d.setNextOffset(q, end)
+		}
+	}
+	if err := d.appender.Truncate(ctx, off, cutLog); err != nil {
+		return nil, err
+	}
+	d.rewindTo(off)
+	d.setLastRecord(last)
+	return shortened, d.index.truncateLocked(off)
+}
+
+// Clear is Truncate for the whole log, whose files deleteLog deletes. It also removes the tombstones.
+func (d *Dispatcher) Clear(ctx context.Context, deleteLog func() error) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.index.mu.Lock()
+	defer d.index.mu.Unlock()
+	defer d.options.Waiters.WakeAll(getmessage.Changed)
+	for _, q := range d.queues.All() {
+		q.Clear()
+		d.setNextOffset(q, 0)
+	}
+	if err := d.appender.Truncate(ctx, 0, deleteLog); err != nil {
+		return err
+	}
+	d.rewindTo(0)
+	d.setLastRecord(segments.LastRecord{})
+	d.fall.Store(&layout.TimeFall{})
+	if err := d.index.truncateLocked(0); err != nil {
+		return err
+	}
+	return d.tombstones.save(positions{})
+}
+
+func (d *Dispatcher) setNextOffset(q *consumequeue.Queue, off int64) {
+	d.appender.Lock()
+	defer d.appender.Unlock()
+	q.SetNext(off)
+}

@@ -1,0 +1,88 @@
+package enginetest
+
+import (
+	"math"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"testing"
+
+	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/dispatch"
+	"github.com/warmlog/warmlog/internal/health"
+	"github.com/warmlog/warmlog/internal/layout"
+	"github.com/warmlog/warmlog/internal/mapfile"
+	"github.com/warmlog/warmlog/internal/waitfor"
+)
+
+// Parts are the log, the monitor and the dispatcher of a store. None of their loops runs.
+type Parts struct {
+	*Log
+	Health     *health.Monitor
+	Dispatcher *dispatch.Dispatcher
+	Role       getmessage.Role
+}
+
+// NewParts returns the parts of an empty, writable store in a temporary directory.
+func NewParts(t testing.TB) *Parts {
+	t.Helper()
+	p := OpenParts(t, layout.Store(t.TempDir()), false)
+	replay := p.Dispatcher.BeginReplay(dispatch.ReplayStart{StateTrusted: true})
+	Must(t, replay.OpenIndex(t.Context(), dispatch.IndexStart{RemoveFrom: math.MaxInt64}))
+	Must(t, replay.Finish(t.Context(), 0, nil))
+	p.Start(t, 0)
+	return p
+}
+
+// OpenParts opens the parts of a master in a directory, as Open does before recovery. The test closes them.
+func OpenParts(t testing.TB, paths layout.Store, readOnly bool) *Parts {
+	t.Helper()
+	Must(t, os.MkdirAll(filepath.Dir(paths.State()), 0o755))
+	p := &Parts{Log: OpenLog(t, paths), Role: getmessage.Master}
+	role := func() getmessage.Role { return p.Role }
+	waiters := getmessage.NewWaiters(func(string, int32) getmessage.Queue { return nil }, role)
+	t.Cleanup(waiters.Close)
+	p.Health = health.New(health.Options{Paths: paths, Log: p.Log.Log, Clock: p.Clock, Logger: Logger})
+	var err error
+	p.Dispatcher, err = dispatch.Open(dispatch.Options{
+		Paths: paths, Log: p.Log.Log, Files: mapfile.NewCache(0), ReadOnly: readOnly,
+		QueueFileSize: 4 * consumequeue.EntrySize, IndexEntries: 8,
+		Waiters: waiters, Health: p.Health, Logger: Logger, Closed: new(atomic.Bool), Role: role, Truncated: func() {},
+	})
+	Must(t, err)
+	t.Cleanup(func() {
+		p.Dispatcher.CloseQueues()
+		_ = p.Dispatcher.CloseIndex() // the test may have removed its files
+	})
+	return p
+}
+
+// Start opens the log for appends at its end, after recovery.
+func (p *Parts) Start(t testing.TB, end int64) {
+	t.Helper()
+	p.StartAppender(t, end)
+	p.Health.Start(p.Appender)
+	p.Dispatcher.Start(p.Appender)
+}
+
+// Dispatch is Append followed by the dispatch of the whole log.
+func (p *Parts) Dispatch(t testing.TB, queue int32, n int) []commitlog.Record {
+	t.Helper()
+	records := p.Append(t, queue, n)
+	waitfor.Call(t, "dispatch", p.Dispatcher.AwaitVisible)
+	return records
+}
+
+// Queue returns a queue of Topic.
+func (p *Parts) Queue(id int32) *consumequeue.Queue { return p.Dispatcher.EnsureQueue(Topic, id) }
+
+// CheckBounds checks the offset of the first message of a queue, and the offset after its last one.
+func (p *Parts) CheckBounds(t testing.TB, queue int32, wantMin, wantMax int64) {
+	t.Helper()
+	low, end, err := p.Queue(queue).Bounds(t.Context())
+	if err != nil || low != wantMin || end != wantMax {
+		t.Errorf("queue %d contains %d to %d, want %d to %d; error: %v", queue, low, end, wantMin, wantMax, err)
+	}
+}
