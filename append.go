@@ -230,10 +230,7 @@ func (s *Store) busy() error {
 	a := s.appender
 	unsynced := a.End() - a.Durable()
 	if unsynced > limit/4 {
-		select {
-		case s.w.early <- struct{}{}:
-		default:
-		}
+		s.checkpoints.RequestSync()
 	}
 	if unsynced > limit {
 		return fmt.Errorf("%w: %d, limit %d", ErrBusy, unsynced, limit)

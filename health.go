@@ -126,7 +126,7 @@ func (s *Store) Stats() Stats {
 	}
 	if !s.readOnly {
 		// The higher offsets are read later, so that the order holds.
-		st.OnDisk = &OnDisk{Checkpointed: s.w.checkpointed.Load()}
+		st.OnDisk = &OnDisk{Checkpointed: s.checkpoints.Offset()}
 		st.Dispatched = s.dispatch.Offset()
 		st.Visible, st.OnDisk.Durable = s.log.Max(), s.appender.Durable()
 		st.Written = s.appender.End()

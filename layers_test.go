@@ -12,6 +12,7 @@ var storeParts = []string{
 	"internal/health",
 	"internal/segments",
 	"internal/dispatch",
+	"internal/checkpoint",
 	"internal/enginetest",
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/checkpoint"
 	"github.com/warmlog/warmlog/internal/dispatch"
 	"github.com/warmlog/warmlog/internal/health"
 	"github.com/warmlog/warmlog/internal/keyindex"
@@ -110,6 +111,12 @@ func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 		return nil, err
 	}
 	s.queues = s.dispatch.Queues()
+	if !s.readOnly {
+		s.checkpoints = checkpoint.NewWriter(checkpoint.Options{
+			Paths: s.paths, State: s.w.state, Log: s.log, Dispatcher: s.dispatch, Health: s.health, Logger: o.Logger,
+			Mode: s.mode(), Previous: s.checkpoint,
+		})
+	}
 	s.readState()
 	err = s.checkLog()
 	if s.readOnly && o.CheckBytes != 0 {
@@ -193,7 +200,7 @@ func (s *Store) readMarkers() error {
 // RocketMQ broker may have written to the store since.
 func (s *Store) readState() {
 	if !s.readOnly {
-		s.state, s.stateFound = s.w.state.Last(), s.w.known
+		s.state, s.stateFound = s.w.state.Last(), s.w.state.WasFound()
 	} else {
 		var err error
 		s.state, err = layout.ReadState(s.paths.State())

@@ -8,6 +8,7 @@ import (
 	"math"
 
 	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/internal/checkpoint"
 	"github.com/warmlog/warmlog/internal/dispatch"
 	"github.com/warmlog/warmlog/internal/fsutil"
 	"github.com/warmlog/warmlog/internal/layout"
@@ -132,14 +133,23 @@ func (s *Store) recover(ctx context.Context) error {
 		if s.state.Truncating {
 			r.to = min(r.to, s.state.TruncateTo)
 		}
-		table := false
+		var table *checkpoint.Table
 		if s.state.Dispatched <= r.to {
-			var err error
-			if table, start.AllQueuesKnown, err = s.readQueueTable(s.state.Dispatched); err != nil {
+			found, corrupt, err := checkpoint.ReadTable(s.paths, s.state.Dispatched)
+			if err != nil {
 				return err
 			}
+			for _, one := range corrupt {
+				s.note("%v", one)
+			}
+			table = found
 		}
-		if table {
+		if table != nil {
+			table.Apply(s.dispatch)
+			if !s.readOnly {
+				s.checkpoints.KeepTable(table)
+			}
+			start.AllQueuesKnown = table.Complete
 			from = s.state.Dispatched
 			start.Last.Offset, start.Last.StoreTime = s.checkpoint.LogicsOffset, s.checkpoint.PhysicTime
 		} else {
@@ -188,9 +198,7 @@ func (s *Store) openIndex(ctx context.Context, replay dispatch.Replay, from int6
 	if len(files) == 0 && !(s.stateKnown && s.state.Keyless) {
 		indexed = s.log.Min() // the files were lost
 	}
-	lost := func(from int64) error {
-		return s.w.state.Update(func(st *layout.State) { st.Indexed = min(st.Indexed, from) })
-	}
+	lost := s.w.state.LowerIndexed
 	if s.stateKnown && indexed < s.state.Indexed {
 		// If the process is killed during the rebuild, the next Open must not take the index for complete.
 		if err := lost(indexed); err != nil {
@@ -392,11 +400,7 @@ func (r *recovery) save(pos int64) error {
 		}
 	}
 	r.saved = pos
-	at, err := s.position(r.ctx)
-	if err != nil {
-		return err
-	}
-	return s.save(r.ctx, at, pos)
+	return s.checkpoints.SaveRecovered(r.ctx, pos, s.adopting())
 }
 
 // rewrites reports whether the end of the log has to be rewritten: see rewriteTail.

@@ -71,11 +71,11 @@ func (r Replica) SetSegmentSize(n int64) error {
 	if want := s.options.SegmentSize; want != 0 {
 		return fmt.Errorf("segments of %d bytes, opened with %d: %w", n, want, layout.ErrFileSize)
 	}
-	release, err := s.holdFollower()
+	x, err := s.holdFollower()
 	if err != nil {
 		return fmt.Errorf("segments of %d bytes: %w", n, err)
 	}
-	defer release()
+	defer s.releaseFollower(x)
 	if err := s.retention.Load().allows(n); err != nil {
 		return err
 	}
@@ -202,8 +202,7 @@ func (s *Store) initialWatermark() int64 {
 	if s.readOnly || s.Role() == getmessage.Master {
 		return math.MaxInt64
 	}
-	// Dispatched records were visible, and are still there after a power cut.
-	return max(s.w.state.Watermark(), s.w.state.Last().Dispatched)
+	return s.w.state.SlaveWatermark()
 }
 
 // replicas are the callbacks for other stores with the same log. An append uses the same ones from its

@@ -325,10 +325,10 @@ func (s *Store) retainOne(ctx context.Context, r *Retention, excess int64, old *
 			return nil
 		}
 		// The next Open reads the log from the checkpoint on.
-		if e.end() > s.w.checkpointed.Load() {
-			err = s.saveAll(ctx)
+		if e.end() > s.checkpoints.Offset() {
+			err = s.checkpoints.Save(ctx)
 		}
-		checkpointed = e.end() <= s.w.checkpointed.Load() // else it is not dispatched yet
+		checkpointed = e.end() <= s.checkpoints.Offset() // else it is not dispatched yet
 		return err
 	})
 	if err != nil {
@@ -350,7 +350,7 @@ func (s *Store) retainOne(ctx context.Context, r *Retention, excess int64, old *
 	removed := false
 	err = s.whileOpen(func() (err error) {
 		// The log may have been truncated since, or the limits changed.
-		if removed = s.log.Min() == e.From && e.end() <= s.w.checkpointed.Load() && r == s.retention.Load(); removed {
+		if removed = s.log.Min() == e.From && e.end() <= s.checkpoints.Offset() && r == s.retention.Load(); removed {
 			e.Bytes, err = s.log.RemoveFirst()
 		}
 		return err

@@ -93,7 +93,11 @@ func (s *Store) indexTrust() (func(keyindex.Header) bool, error) {
 	if held, _, err := layout.LockHolder(s.paths.Lock()); err != nil || held {
 		return nil, err // the pages of a running writer are in the page cache
 	}
-	return func(h keyindex.Header) bool { return h.EndTimestamp <= s.checkpoint.IndexTime }, nil
+	synced := s.checkpoint.IndexTime
+	if !s.readOnly {
+		synced = s.checkpoints.Last().IndexTime
+	}
+	return func(h keyindex.Header) bool { return h.EndTimestamp <= synced }, nil
 }
 
 // indexRecords reads the records to which index entries refer.

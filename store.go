@@ -11,6 +11,7 @@ import (
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/checkpoint"
 	"github.com/warmlog/warmlog/internal/dispatch"
 	"github.com/warmlog/warmlog/internal/health"
 	"github.com/warmlog/warmlog/internal/keyindex"
@@ -66,10 +67,9 @@ type Store struct {
 
 	roleChanges atomic.Int64 // changed within enterAlone
 
-	// checkpoint is the content of RocketMQ's checkpoint file. It is guarded by mu, and in a writable store
-	// by checkpointMu as well.
+	// checkpoint and abort are the files of RocketMQ that Open found.
 	checkpoint layout.Checkpoint
-	abort      layout.Abort // likewise
+	abort      layout.Abort
 	// state is the state file of the last run. stateFound is set if there was one, stateKnown if it describes
 	// the present files. Set by Open.
 	state                  layout.State
@@ -90,8 +90,9 @@ type Store struct {
 	endReason *message.CorruptionError   // why the log ends where it does; nil: at the end of a segment. Set by Open
 	corrupt   []*message.CorruptionError // found by Open, in order of offset; guarded by mu
 
-	w        *writer             // nil in a read-only store
-	appender *commitlog.Appender // likewise
+	w           *writer             // nil in a read-only store
+	appender    *commitlog.Appender // likewise
+	checkpoints *checkpoint.Writer  // likewise
 
 	closing      atomic.Pointer[string] // the step that Close waits for
 	run          context.Context        // ends when the store closes

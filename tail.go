@@ -2,12 +2,8 @@ package warmlog
 
 import (
 	"context"
-	"errors"
-	"io/fs"
-	"path/filepath"
 
 	"github.com/warmlog/warmlog/internal/fsutil"
-	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/segments"
 )
 
@@ -27,32 +23,13 @@ func (s *Store) quarantineTail(ctx context.Context) error {
 		if err := s.rewriteTail(ctx, s.w.state.Last().Durable, end); err != nil {
 			return err
 		}
-		return s.w.state.Update(func(st *layout.State) { st.SyncFailed = false })
-	case s.abort.Exists && s.w.stateLost: // mode and durable offset of the last run are unknown
+		return s.w.state.ClearSyncFailed()
+	case s.abort.Exists && s.w.state.WasCorrupt(): // mode and durable offset of the last run are unknown
 		return s.rewriteTail(ctx, s.from, end)
 	case !changed:
 		return nil
 	}
 	return fsutil.SyncDir(s.paths.CommitLog())
-}
-
-// unsyncedPaths returns the queue and index files that another engine may have left unsynced. The appender syncs
-// the segments.
-func (s *Store) unsyncedPaths() (paths []string, err error) {
-	for _, dir := range []string{s.paths.ConsumeQueue(), s.paths.Index()} {
-		err := filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
-			if err == nil {
-				paths = append(paths, path)
-			} else if errors.Is(err, fs.ErrNotExist) {
-				err = nil
-			}
-			return err
-		})
-		if err != nil {
-			return nil, err
-		}
-	}
-	return paths, nil
 }
 
 // rewriteTail copies the log above the durable offset to new files, and syncs them. After a failed sync, the
@@ -63,10 +40,10 @@ func (s *Store) rewriteTail(ctx context.Context, from, end int64) error {
 	return s.files.Rewrite(ctx, from, end, segments.RewriteEvents{
 		Progress: func(done, total int64) { s.report("rewriting the end of the log", done, total) },
 		Synced: func(durable int64) error {
-			if !s.stateFound || durable <= s.w.state.Last().Durable {
+			if !s.stateFound {
 				return nil
 			}
-			return s.w.state.Update(func(st *layout.State) { st.Durable = durable })
+			return s.w.state.RaiseDurable(durable)
 		},
 	})
 }

@@ -7,8 +7,8 @@ import (
 	"os"
 
 	"github.com/warmlog/warmlog/commitlog"
-	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/checkpoint"
 	"github.com/warmlog/warmlog/internal/fsutil"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/segments"
@@ -23,11 +23,11 @@ import (
 // error stops appends until the store is reopened.
 func (r Replica) Truncate(ctx context.Context, off int64) error {
 	s := r.Store
-	release, err := s.holdFollower()
+	x, err := s.holdFollower()
 	if err != nil {
 		return fmt.Errorf("truncate at %d: %w", off, err)
 	}
-	defer release()
+	defer s.releaseFollower(x)
 	switch end := s.appender.End(); {
 	case off < s.log.Min():
 		return fmt.Errorf("truncate at %d: %w", off, ErrGone)
@@ -44,10 +44,11 @@ func (r Replica) Truncate(ctx context.Context, off int64) error {
 	if err != nil {
 		return fmt.Errorf("truncate at %d: %w", off, err)
 	}
-	rest, err := s.files.PrepareTruncation(off)
+	cut, err := s.files.PrepareTruncation(off)
 	if err == nil {
-		if err = s.beginTruncation(off); err != nil {
-			rest.Discard()
+		err = x.BeginTruncation(off)
+		if err != nil {
+			cut.Discard()
 		}
 	}
 	if err != nil {
@@ -57,7 +58,7 @@ func (r Replica) Truncate(ctx context.Context, off int64) error {
 		return fmt.Errorf("truncate at %d: %w", off, err)
 	}
 	// Ignore cancellation from here on: a half-done truncation must complete.
-	if err := s.truncate(context.WithoutCancel(ctx), off, last, rest); err != nil {
+	if err := s.truncate(context.WithoutCancel(ctx), x, off, last, cut); err != nil {
 		err = fmt.Errorf("truncate at %d: %w", off, err)
 		s.health.Fail(err)
 		return s.health.Failure()
@@ -65,80 +66,47 @@ func (r Replica) Truncate(ctx context.Context, off int64) error {
 	return nil
 }
 
-// holdFollower locks out appends, deletions and checkpoints until release is called.
-func (s *Store) holdFollower() (release func(), err error) {
+// holdFollower locks out appends, deletions and checkpoints until releaseFollower is called.
+func (s *Store) holdFollower() (checkpoint.Exclusive, error) {
 	if err := s.enterAlone(); err != nil {
-		return nil, err
+		return checkpoint.Exclusive{}, err
 	}
-	s.w.checkpointMu.Lock()
-	release = func() {
-		s.w.checkpointMu.Unlock()
-		s.leaveAlone()
-	}
+	x := s.checkpoints.Exclusive()
+	err := s.health.CheckWritable()
 	switch {
 	case s.Role() != getmessage.Slave:
 		err = fmt.Errorf("%w: the store is the master", ErrRole)
-	default:
-		if err = s.health.CheckWritable(); errors.Is(err, ErrNoSpace) {
-			err = nil
-		}
+	case errors.Is(err, ErrNoSpace):
+		err = nil
 	}
 	if err != nil {
-		release()
-		return nil, err
+		s.releaseFollower(x)
+		return checkpoint.Exclusive{}, err
 	}
-	return release, nil
+	return x, nil
 }
 
-// beginTruncation records the truncation in the state file.
-func (s *Store) beginTruncation(off int64) error {
-	state := s.w.state
-	err := state.Update(func(st *layout.State) { st.Truncating, st.TruncateTo = true, off })
-	if err == nil {
-		err = s.dispatch.TruncateTombstones(off)
-	}
+// releaseFollower ends what holdFollower began.
+func (s *Store) releaseFollower(x checkpoint.Exclusive) {
+	x.Release()
+	s.leaveAlone()
+}
+
+// truncate removes the log after a physical offset, and writes a checkpoint. last is the last record that stays.
+func (s *Store) truncate(
+	ctx context.Context, x checkpoint.Exclusive, off int64, last segments.LastRecord, cut *segments.Truncation,
+) error {
+	shortened, err := s.dispatch.Truncate(ctx, off, last, cut.Commit)
 	if err != nil {
-		if undone := state.Update(func(st *layout.State) { st.Truncating, st.TruncateTo = false, 0 }); undone != nil {
-			s.health.Fail(undone)
-		}
-	}
-	return err
-}
-
-// truncate removes the log after a physical offset and writes a checkpoint. last and stored are the physical
-// offset and store time of the last record that stays, or 0.
-func (s *Store) truncate(ctx context.Context, off int64, last segments.LastRecord, rest *segments.Truncation) error {
-	cut, err := s.dispatch.Truncate(ctx, off, last, rest.Commit)
-	if err == nil {
-		err = s.endTruncation(cut)
-	}
-	if err == nil && s.checkpointLocked(ctx) != nil {
-		s.options.Logger.Warn("no checkpoint after the truncation; the next open reads more of the log")
-	}
-	return err
-}
-
-// endTruncation writes the truncated queues to disk, and clears the mark in the state file. If the mark
-// stayed, the next Open would truncate new records. checkpointMu is held.
-func (s *Store) endTruncation(cut []*consumequeue.Queue) error {
-	w := s.w
-	for _, q := range cut {
-		var err error
-		if w.unsynced, _, err = q.Flush(0, w.unsynced); err != nil {
-			return err
-		}
-	}
-	if err := s.syncQueues(); err != nil {
 		return err
 	}
-	return w.state.Update(func(st *layout.State) {
-		end := st.TruncateTo
-		st.Truncating, st.TruncateTo = false, 0
-		st.Durable, st.Indexed = min(st.Durable, end), min(st.Indexed, end)
-		if st.Dispatched > end { // invalidates the queue table of that position
-			st.Dispatched = max(s.log.Min(), end-end%s.log.SegmentSize())
-		}
-	})
+	if err := x.EndTruncation(shortened); err != nil {
+		return err
+	}
+	if x.Save(ctx) != nil {
+		s.options.Logger.Warn("no checkpoint after the truncation; the next open reads more of the log")
+	}
+	return nil
 }
 
 // StartOver deletes the whole log of a follower, with queues and index. The next AppendRaw can begin at any
@@ -149,18 +117,18 @@ func (s *Store) endTruncation(cut []*consumequeue.Queue) error {
 // until the store is reopened.
 func (r Replica) StartOver(ctx context.Context) error {
 	s := r.Store
-	release, err := s.holdFollower()
+	x, err := s.holdFollower()
 	if err != nil {
 		return fmt.Errorf("start over: %w", err)
 	}
-	defer release()
+	defer s.releaseFollower(x)
 	if len(s.log.Segments()) == 0 {
 		return nil
 	}
 	if err := s.appender.Commit(ctx, s.appender.End()); err != nil {
 		return err
 	}
-	if err := s.startOver(context.WithoutCancel(ctx)); err != nil {
+	if err := s.startOver(context.WithoutCancel(ctx), x); err != nil {
 		err = fmt.Errorf("start over: %w", err)
 		s.health.Fail(err)
 		return s.health.Failure()
@@ -168,29 +136,21 @@ func (r Replica) StartOver(ctx context.Context) error {
 	return nil
 }
 
-func (s *Store) startOver(ctx context.Context) error {
-	if err := s.w.state.Update(func(st *layout.State) { st.StartingOver = true }); err != nil {
+func (s *Store) startOver(ctx context.Context, x checkpoint.Exclusive) error {
+	if err := x.BeginStartOver(); err != nil {
 		return err
 	}
 	if err := s.dispatch.Clear(ctx, s.files.DeleteAll); err != nil {
 		return err
 	}
-	for _, q := range s.queues.All() {
-		if _, _, err := q.Flush(0, nil); err != nil {
-			return err
-		}
-	}
-	if err := s.w.state.Update(reset); err != nil {
+	if err := x.EndStartOver(); err != nil {
 		return err
 	}
-	return s.checkpointLocked(ctx)
+	return x.Save(ctx)
 }
 
-// reset sets the state of a store without a log.
-func reset(st *layout.State) { *st = layout.State{Mode: st.Mode} }
-
 // finishStartOver completes the StartOver of a process that died.
-func finishStartOver(paths layout.Store, state *layout.StateFile) error {
+func finishStartOver(paths layout.Store, state *checkpoint.StateFile) error {
 	if err := commitlog.RemoveAll(paths.CommitLog()); err != nil {
 		return err
 	}
@@ -207,5 +167,5 @@ func finishStartOver(paths layout.Store, state *layout.StateFile) error {
 			return err
 		}
 	}
-	return state.Update(reset)
+	return state.Reset()
 }

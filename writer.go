@@ -13,6 +13,7 @@ import (
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/checkpoint"
 	"github.com/warmlog/warmlog/internal/fsutil"
 	"github.com/warmlog/warmlog/internal/health"
 	"github.com/warmlog/warmlog/internal/layout"
@@ -21,11 +22,7 @@ import (
 // writer is the part of a Store that only a writable one has.
 type writer struct {
 	lock      *layout.Lock
-	state     *layout.StateFile
-	known     bool // there was a state file, and it is sound
-	stateLost bool // the state file is corrupt
-	nextTable int  // number of the next queue table; guarded by checkpointMu
-
+	state     *checkpoint.StateFile
 	clean     chan struct{}   // wakes retention
 	retainMu  sync.Mutex      // guards Retain; locked before using
 	clock     clockWatch      // guarded by retainMu
@@ -35,21 +32,11 @@ type writer struct {
 
 	compactor atomic.Pointer[func(context.Context, int64, bool) error] // see Replica.SetCompactor
 
-	early chan struct{} // requests an early sync
-
-	// checkpointed is the dispatched position in the state file.
-	checkpointed atomic.Int64
-
-	checkpointMu sync.Mutex // guards checkpoints
-	unsynced     []string   // queue files and directories to sync; guarded by checkpointMu
-	left         bool       // another engine may have left unsynced files; guarded by checkpointMu
-	recovered    bool       // recovery has finished; guarded by checkpointMu
-	notSynced    error      // the failed sync after which there are no more checkpoints; guarded by checkpointMu
 }
 
 // lockStore acquires the store's write lock and loads the state file.
 func lockStore(ctx context.Context, paths layout.Store, o Options) (*writer, error) {
-	w := &writer{early: make(chan struct{}, 1), clean: make(chan struct{}, 1)}
+	w := &writer{clean: make(chan struct{}, 1)}
 	var err error
 	if w.lock, err = takeLock(ctx, paths, o); err != nil {
 		return nil, err
@@ -60,13 +47,7 @@ func lockStore(ctx context.Context, paths layout.Store, o Options) (*writer, err
 			return nil, err
 		}
 	}
-	if err = layout.RecordAdoption(paths); err == nil {
-		w.state, w.known, err = layout.OpenState(paths.State())
-	}
-	if errors.Is(err, ErrCorrupt) {
-		o.Logger.Warn("state file is corrupt, reading more of the log", "error", err)
-		w.stateLost, err = true, nil
-	}
+	w.state, err = checkpoint.OpenStateFile(paths, o.Logger)
 	if err == nil && w.state.Last().StartingOver {
 		err = finishStartOver(paths, w.state)
 	}
@@ -139,13 +120,13 @@ func (s *Store) startWriting(ctx, run context.Context) error {
 		}
 	}
 	if s.stateKnown { // retention uses it until the next checkpoint
-		w.checkpointed.Store(min(s.state.Dispatched, end))
+		s.checkpoints.RestoreOffset(min(s.state.Dispatched, end))
 	}
 	durable, err := s.durableTo(end)
 	if err != nil {
 		return err
 	}
-	s.appender, err = s.log.OpenAppender(end, durable, max(s.dispatch.LastTime(), s.endTime, s.checkpoint.PhysicTime), commitlog.AppendOptions{
+	s.appender, err = s.log.OpenAppender(end, durable, max(s.dispatch.LastTime(), s.endTime, s.checkpoints.Last().PhysicTime), commitlog.AppendOptions{
 		Synced: s.observers.synced, Flushed: s.options.Durability == Flushed, RecordCRC: s.options.RecordCRC, Failed: s.logFailed,
 	})
 	if err != nil {
@@ -153,6 +134,7 @@ func (s *Store) startWriting(ctx, run context.Context) error {
 	}
 	s.health.Start(s.appender)
 	s.dispatch.Start(s.appender)
+	s.checkpoints.Start(s.appender)
 	if err = s.setVisibleLimit(s.initialWatermark()); fsutil.NoSpace(err) {
 		err = nil // the follower shows less after it is reopened
 	}
@@ -174,7 +156,7 @@ func (s *Store) startWriting(ctx, run context.Context) error {
 	s.dispatch.SetForeign(visible < end || s.Role() == getmessage.Slave)
 	s.done.Go(func() { s.dispatch.DispatchLoop(run) })
 	s.done.Go(func() { s.acks.run(run, s) })
-	s.done.Go(func() { s.persist(run) })
+	s.done.Go(func() { s.checkpoints.SyncLoop(run) })
 	s.done.Go(func() { s.health.MeasureLoop(run, s.diskLimits, w.wakeRetention) })
 	if r := s.options.Retention; end > 0 && (r.MaxAge > 0 || r.MaxBytes > 0 || r.DeleteAbove > 0) {
 		w.wakeRetention()
@@ -185,7 +167,7 @@ func (s *Store) startWriting(ctx, run context.Context) error {
 
 // logFailed records a failed sync in the state file: the next Open must rewrite the end of the log.
 func (s *Store) logFailed(err error) {
-	if noted := s.w.state.Update(func(st *layout.State) { st.SyncFailed = true }); noted != nil {
+	if noted := s.w.state.MarkSyncFailed(); noted != nil {
 		s.options.Logger.Error("cannot record the failed sync in the state file", "error", noted)
 	}
 	s.health.ReportFailure(err)
@@ -194,7 +176,6 @@ func (s *Store) logFailed(err error) {
 // saveRecovery saves the results of recovery that the next Open depends on.
 func (s *Store) saveRecovery(ctx context.Context) error {
 	w, end := s.w, s.log.Max()
-	w.left = s.abort.Exists && s.adopting()
 	if s.trim {
 		for _, q := range s.queues.All() {
 			if err := q.Trim(); err != nil {
@@ -202,29 +183,31 @@ func (s *Store) saveRecovery(ctx context.Context) error {
 			}
 		}
 	}
-	w.checkpointMu.Lock()
-	defer w.checkpointMu.Unlock()
+	x := s.checkpoints.Exclusive()
+	defer x.Release()
+	if s.abort.Exists && s.adopting() {
+		x.RequestFullSync()
+	}
 	if s.state.Truncating && s.stateKnown {
-		if err := s.endTruncation(s.queues.All()); err != nil {
+		if err := x.EndTruncation(s.queues.All()); err != nil {
 			return err
 		}
 	} else if s.state.Truncating {
 		// The log has been cut already, or another engine has written it since. With the next checkpoint the state
 		// counts again, and its mark would truncate new records.
-		if err := w.state.Update(func(st *layout.State) { st.Truncating, st.TruncateTo = false, 0 }); err != nil {
+		if err := w.state.CancelTruncation(); err != nil {
 			return err
 		}
 	}
-	w.recovered = true
 	st := w.state.Last()
 	switch {
 	case s.adopting(), s.trim:
 	case s.abort.Exists: // the state is still valid, and a checkpoint would have much to sync
-		return w.state.Update(func(st *layout.State) { st.Mode = s.mode() })
+		return w.state.SetMode(s.mode())
 	case !s.dispatch.AnyQueueDirty() && st.Dispatched == end && st.Indexed == end && st.Durable == s.end && st.Mode == s.mode():
 		return nil // a checkpoint would change nothing
 	}
-	err := s.checkpointLocked(ctx)
+	err := x.Save(ctx)
 	if fsutil.NoSpace(err) {
 		s.note("opened without a checkpoint: %v", err) // the full disk needs reads and deletions
 		err = nil
@@ -242,7 +225,7 @@ func (s *Store) durableTo(end int64) (int64, error) {
 		return end, nil
 	}
 	durable := s.log.Min()
-	if s.w.known {
+	if s.w.state.WasFound() {
 		durable = max(durable, min(s.w.state.Last().Durable, end))
 	}
 	left := s.files.PathsBetween(durable, math.MaxInt64)
@@ -286,6 +269,12 @@ func (w *writer) wakeRetention() {
 	}
 }
 
+// Checkpoint syncs all appended and dispatched data, and records the position: the next Open reads the log
+// from there. The store calls it in the background and in Close.
+func (s *Store) Checkpoint(ctx context.Context) error {
+	return s.whileOpen(func() error { return s.checkpoints.Save(ctx) })
+}
+
 // Dispatch waits until the queues have every message of the visible log, and deletions up to there are
 // complete. Consumers do not need it: pulls dispatch what they need.
 func (s *Store) Dispatch(ctx context.Context) error {
@@ -306,13 +295,13 @@ func (w *writer) close(s *Store) error {
 	if err == nil {
 		err = s.appender.Failed() // a sync can have failed although all earlier appends are durable
 	}
-	s.closingStep("queues and index, %d bytes of the log behind", s.appender.End()-w.checkpointed.Load())
+	s.closingStep("queues and index, %d bytes of the log behind", s.appender.End()-s.checkpoints.Offset())
 	if err == nil {
 		s.dispatch.Drain()
 	}
 	err = errors.Join(err, s.health.DispatchFailure(), s.dispatch.Stalled())
 	if err == nil {
-		err = s.saveAll(context.Background())
+		err = s.checkpoints.Save(context.Background())
 	}
 	// From here on, pulls under way change no files.
 	s.dispatch.Stop()

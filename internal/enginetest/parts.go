@@ -1,15 +1,16 @@
 package enginetest
 
 import (
+	"errors"
+	"io/fs"
 	"math"
-	"os"
-	"path/filepath"
 	"sync/atomic"
 	"testing"
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/checkpoint"
 	"github.com/warmlog/warmlog/internal/dispatch"
 	"github.com/warmlog/warmlog/internal/health"
 	"github.com/warmlog/warmlog/internal/layout"
@@ -17,12 +18,16 @@ import (
 	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
-// Parts are the log, the monitor and the dispatcher of a store. None of their loops runs.
+// Parts are the parts of a store below retention. None of their loops runs.
 type Parts struct {
 	*Log
 	Health     *health.Monitor
 	Dispatcher *dispatch.Dispatcher
 	Role       getmessage.Role
+
+	// These are nil in a read-only store.
+	State       *checkpoint.StateFile
+	Checkpoints *checkpoint.Writer
 }
 
 // NewParts returns the parts of an empty, writable store in a temporary directory.
@@ -39,7 +44,6 @@ func NewParts(t testing.TB) *Parts {
 // OpenParts opens the parts of a master in a directory, as Open does before recovery. The test closes them.
 func OpenParts(t testing.TB, paths layout.Store, readOnly bool) *Parts {
 	t.Helper()
-	Must(t, os.MkdirAll(filepath.Dir(paths.State()), 0o755))
 	p := &Parts{Log: OpenLog(t, paths), Role: getmessage.Master}
 	role := func() getmessage.Role { return p.Role }
 	waiters := getmessage.NewWaiters(func(string, int32) getmessage.Queue { return nil }, role)
@@ -56,7 +60,26 @@ func OpenParts(t testing.TB, paths layout.Store, readOnly bool) *Parts {
 		p.Dispatcher.CloseQueues()
 		_ = p.Dispatcher.CloseIndex() // the test may have removed its files
 	})
+	if !readOnly {
+		p.openCheckpoints(t)
+	}
 	return p
+}
+
+func (p *Parts) openCheckpoints(t testing.TB) {
+	t.Helper()
+	var err error
+	p.State, err = checkpoint.OpenStateFile(p.Paths, Logger)
+	Must(t, err)
+	t.Cleanup(func() { Must(t, p.State.Close()) })
+	previous, err := layout.ReadCheckpoint(p.Paths.Checkpoint())
+	if !errors.Is(err, fs.ErrNotExist) {
+		Must(t, err)
+	}
+	p.Checkpoints = checkpoint.NewWriter(checkpoint.Options{
+		Paths: p.Paths, State: p.State, Log: p.Log.Log, Dispatcher: p.Dispatcher, Health: p.Health, Logger: Logger,
+		Previous: previous,
+	})
 }
 
 // Start opens the log for appends at its end, after recovery.
@@ -65,6 +88,7 @@ func (p *Parts) Start(t testing.TB, end int64) {
 	p.StartAppender(t, end)
 	p.Health.Start(p.Appender)
 	p.Dispatcher.Start(p.Appender)
+	p.Checkpoints.Start(p.Appender)
 }
 
 // Dispatch is Append followed by the dispatch of the whole log.

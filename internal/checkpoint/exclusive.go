@@ -1,0 +1,74 @@
+package checkpoint
+
+import (
+	"context"
+
+	"github.com/warmlog/warmlog/consumequeue"
+)
+
+// Exclusive keeps other checkpoints away from a change that spans log, queues and index. A checkpoint in between would
+// record a position that the files no longer have.
+type Exclusive struct{ w *Writer }
+
+// Exclusive waits for the checkpoint under way. The caller must call Release.
+func (w *Writer) Exclusive() Exclusive {
+	w.mu.Lock()
+	return Exclusive{w}
+}
+
+// Release admits checkpoints again.
+func (x Exclusive) Release() { x.w.mu.Unlock() }
+
+// Save is [Writer.Save], but sets no condition.
+func (x Exclusive) Save(ctx context.Context) error { return x.w.saveLocked(ctx) }
+
+// RequestFullSync makes the next sync of queues include all queue and index files, because another engine may have left
+// them unsynced.
+func (x Exclusive) RequestFullSync() { x.w.syncAll = true }
+
+// BeginTruncation marks a truncation in the state file, and moves the tombstones back to its offset. After an error it
+// removes the mark. If that fails too, so does the store.
+func (x Exclusive) BeginTruncation(off int64) error {
+	o := &x.w.options
+	err := o.State.markTruncation(off)
+	if err == nil {
+		err = o.Dispatcher.TruncateTombstones(off)
+	}
+	if err == nil {
+		return nil
+	}
+	if notCancelled := o.State.CancelTruncation(); notCancelled != nil {
+		o.Health.Fail(notCancelled)
+	}
+	return err
+}
+
+// EndTruncation writes the shortened queues to disk, and removes the mark from the state file. If the mark stayed, the
+// next Open would truncate new records.
+func (x Exclusive) EndTruncation(shortened []*consumequeue.Queue) error {
+	w := x.w
+	for _, q := range shortened {
+		var err error
+		w.unsynced, _, err = q.Flush(0, w.unsynced)
+		if err != nil {
+			return err
+		}
+	}
+	if err := w.syncQueuesLocked(); err != nil {
+		return err
+	}
+	return w.options.State.completeTruncation(w.options.Log)
+}
+
+// BeginStartOver marks the deletion of all data in the state file.
+func (x Exclusive) BeginStartOver() error { return x.w.options.State.markStartOver() }
+
+// EndStartOver removes the files of the cleared queues, and then the mark from the state file.
+func (x Exclusive) EndStartOver() error {
+	for _, q := range x.w.options.Dispatcher.Queues().All() {
+		if _, _, err := q.Flush(0, nil); err != nil {
+			return err
+		}
+	}
+	return x.w.options.State.Reset()
+}

@@ -1,0 +1,63 @@
+package checkpoint
+
+import (
+	"context"
+	"time"
+)
+
+const (
+	syncInterval       = 500 * time.Millisecond // between syncs of the log
+	checkpointInterval = 10 * time.Second
+	// After a kill, Open reads the log since the last checkpoint. So a checkpoint follows after minCheckpointBytes of
+	// the log. If checkpoints would then take more than a share of the time, as with many queues, it waits for up to
+	// maxCheckpointBytes.
+	minCheckpointBytes = 32 << 20
+	maxCheckpointBytes = 256 << 20
+	checkpointShare    = 4
+)
+
+// isDue reports whether to write a checkpoint. behind is the number of bytes that were dispatched after the last one,
+// since is the time since it began, and took is its duration.
+func isDue(behind int64, since, took time.Duration) bool {
+	switch {
+	case behind >= maxCheckpointBytes:
+		return true
+	case behind >= minCheckpointBytes && since >= checkpointShare*took:
+		return true
+	}
+	return behind > 0 && since >= checkpointInterval
+}
+
+// RequestSync makes SyncLoop sync the log before its interval has passed. It does not block.
+func (w *Writer) RequestSync() {
+	select {
+	case w.syncNow <- struct{}{}:
+	default:
+	}
+}
+
+// SyncLoop syncs the log, and writes checkpoints, until ctx ends or a sync of the log fails.
+func (w *Writer) SyncLoop(ctx context.Context) {
+	tick := time.NewTicker(syncInterval)
+	defer tick.Stop()
+	began := time.Now() // the last checkpoint
+	var took time.Duration
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		case <-w.syncNow:
+		}
+		if err := w.appender.Commit(ctx, w.appender.End()); err != nil && ctx.Err() == nil {
+			const text = "sync of the log failed; appends are refused until the store is reopened"
+			w.options.Logger.Error(text, "error", err)
+			return // no later sync can be trusted
+		}
+		if isDue(w.options.Dispatcher.Offset()-w.Offset(), time.Since(began), took) {
+			began = time.Now()
+			_ = w.Save(ctx) // a condition reports the error
+			took = time.Since(began)
+		}
+	}
+}
