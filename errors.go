@@ -7,6 +7,7 @@ import (
 	"github.com/warmlog/warmlog/internal/health"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/mapfile"
+	"github.com/warmlog/warmlog/internal/recovery"
 	"github.com/warmlog/warmlog/internal/segments"
 	"github.com/warmlog/warmlog/message"
 )
@@ -43,7 +44,7 @@ var (
 
 	// ErrLogMissing: the commit log, or its newest part, is missing, while queues and state exist. See
 	// [Options].AcceptLoss.
-	ErrLogMissing = errors.New("the newest part of the commit log is missing")
+	ErrLogMissing = recovery.ErrLogMissing
 )
 
 // Errors of appends.

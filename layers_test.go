@@ -13,6 +13,7 @@ var storeParts = []string{
 	"internal/segments",
 	"internal/dispatch",
 	"internal/checkpoint",
+	"internal/recovery",
 	"internal/enginetest",
 }
 

@@ -2,12 +2,14 @@ package warmlog
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
 
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/mapfile"
 )
 
@@ -75,6 +77,25 @@ func (g *gate) awaitChanges() {
 	g.using.Unlock() //nolint:staticcheck // likewise
 }
 
+// startLoops starts the background work of the store. Close ends it.
+func (s *Store) startLoops() {
+	ctx := s.run
+	if s.readOnly {
+		s.done.Go(func() { s.dispatch.FollowLoop(ctx) })
+	} else {
+		s.done.Go(func() { s.dispatch.DispatchLoop(ctx) })
+		s.done.Go(func() { s.acks.run(ctx, s) })
+		s.done.Go(func() { s.checkpoints.SyncLoop(ctx) })
+		s.done.Go(func() { s.health.MeasureLoop(ctx, s.diskLimits, s.w.wakeRetention) })
+		if r := s.options.Retention; s.recovered.End > 0 && (r.MaxAge > 0 || r.MaxBytes > 0 || r.DeleteAbove > 0) {
+			s.w.wakeRetention()
+		}
+		s.done.Go(func() { s.keepLimits(ctx) })
+	}
+	s.done.Go(func() { s.keepThreshold(ctx) })
+	s.done.Go(func() { s.cache.Watch(ctx, s.advanceFresh) })
+}
+
 // rebuildLater rebuilds a queue in the background, and then wakes its waiters. It returns false if the store
 // is closing.
 func (s *Store) rebuildLater(q *consumequeue.Queue, rebuild func(context.Context)) bool {
@@ -136,7 +157,7 @@ func (s *Store) close() error {
 	s.done.Wait()
 	var err error
 	if !s.readOnly {
-		err = s.w.close(s)
+		err = s.stopWriting()
 	}
 	s.dispatch.Stop() // waits for a reader that follows another process
 	s.closeFiles()
@@ -149,4 +170,37 @@ func (s *Store) closeFiles() {
 	mapfile.CopiesOf(s.cache).Clear()
 	s.dispatch.CloseQueues()
 	s.log.Close()
+}
+
+// stopWriting dispatches and syncs all appended messages, and releases the lock. If that fails, the abort file stays,
+// and the next Open recovers.
+func (s *Store) stopWriting() error {
+	s.closingStep("appends under way")
+	s.awaitChanges()
+	s.closingStep("sync of the log, %d bytes", s.appender.End()-s.appender.Durable())
+	s.acks.drain(s)
+	err := s.appender.Commit(context.Background(), s.appender.End())
+	if err == nil {
+		err = s.appender.Failed() // a sync can have failed although all earlier appends are durable
+	}
+	s.closingStep("queues and index, %d bytes of the log behind", s.appender.End()-s.checkpoints.Offset())
+	if err == nil {
+		s.dispatch.Drain()
+	}
+	err = errors.Join(err, s.health.DispatchFailure(), s.dispatch.Stalled())
+	if err == nil {
+		err = s.checkpoints.Save(context.Background())
+	}
+	// From here on, pulls under way change no files.
+	s.dispatch.Stop()
+	s.dispatch.CloseQueues()
+	err = errors.Join(err, s.dispatch.CloseIndex(), s.appender.Close())
+	if err == nil {
+		err = layout.RemoveAbort(s.paths.Abort())
+	}
+	s.unlock()
+	if err != nil {
+		return fmt.Errorf("close: %w", err)
+	}
+	return nil
 }

@@ -13,13 +13,14 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/checkpoint"
 	"github.com/warmlog/warmlog/internal/dispatch"
+	"github.com/warmlog/warmlog/internal/fsutil"
 	"github.com/warmlog/warmlog/internal/health"
 	"github.com/warmlog/warmlog/internal/keyindex"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/mapfile"
 	"github.com/warmlog/warmlog/internal/readahead"
+	"github.com/warmlog/warmlog/internal/recovery"
 	"github.com/warmlog/warmlog/internal/segments"
-	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/pagecache"
 	"github.com/warmlog/warmlog/progress"
 )
@@ -50,45 +51,73 @@ func OpenContext(ctx context.Context, dir string, o Options) (*Store, error) {
 	return s, nil
 }
 
+// open opens the store in an existing directory. The package comment describes the steps.
 func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 	s := &Store{options: o, paths: layout.Store(dir), cache: mapfile.NewCache(mapfile.DefaultLimit())}
 	s.readOnly = o.ReadOnly
+	s.notes.logger = o.Logger
 	s.retention.Store(&o.Retention)
 	s.index = keyindex.New(s.paths.Index(), s.dropBehind)
 	if err := s.refuse(); err != nil {
 		return nil, err
 	}
-	if !o.ReadOnly {
-		if s.w, err = lockStore(ctx, s.paths, o); err != nil {
+	defer func() {
+		if err != nil {
+			s.unlock()
+		}
+	}()
+	if !s.readOnly {
+		if err := s.lockStore(ctx); err != nil {
 			return nil, err
 		}
-		defer func() {
-			if err != nil {
-				s.unlock()
-			}
-		}()
 	}
-	if s.threshold, err = pagecache.NewThreshold(o.Memory); err != nil {
+	s.threshold, err = pagecache.NewThreshold(o.Memory)
+	if err != nil {
 		return nil, err
 	}
-	if err := s.readMarkers(); err != nil {
+	markers, err := recovery.ReadMarkers(s.paths, s.notes.add)
+	if err != nil {
 		return nil, err
 	}
+	if err := s.openLog(); err != nil {
+		return nil, err
+	}
+	if err := s.openParts(markers.Checkpoint); err != nil {
+		s.log.Close()
+		return nil, err
+	}
+	if err := s.recoverLog(ctx, markers); err != nil {
+		s.closeFiles()
+		return nil, err
+	}
+	s.run, s.stop = context.WithCancel(context.Background())
+	if !s.readOnly {
+		if err := s.startWriting(ctx); err != nil {
+			s.stop()
+			s.closeFiles()
+			return nil, err
+		}
+	}
+	s.startLoops()
+	return s, nil
+}
+
+// openLog lists the segments, and creates the readers of the log.
+func (s *Store) openLog() error {
+	o := &s.options
 	s.cache.SetProber(s.newProber)
 	if o.KeepCold {
 		s.cache.KeepCold()
 	}
+	var err error
 	s.log, err = commitlog.Open(s.paths.CommitLog(), commitlog.Options{
 		SegmentSize: o.SegmentSize, RefuseHoles: o.RefuseHoles, Files: s.cache,
 	})
 	if err != nil {
-		return nil, err
+		return err
 	}
-	s.files = segments.Files{Log: s.log, Paths: s.paths, Clock: o.Clock, Note: s.noteLine}
+	s.files = segments.Files{Log: s.log, Paths: s.paths, Clock: o.Clock, Note: s.notes.add}
 	s.records = segments.Reader{Log: s.log, DropBehind: o.DropBehind}
-	s.health = health.New(health.Options{
-		Paths: s.paths, Log: s.log, Clock: o.Clock, Logger: o.Logger, Failed: o.Events.Failed,
-	})
 	s.readAhead = readahead.New(s.log, readahead.Options{
 		Direct: true, Observe: s.observers.coldRead, ReadingQueues: mapfile.CopiesOf(s.cache).Loading,
 	})
@@ -99,6 +128,16 @@ func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 	}
 	s.reader.SetRole(o.Role)
 	s.waiters = getmessage.NewWaiters(s.findQueue, s.reader.Role)
+	return nil
+}
+
+// openParts creates the parts that recovery works with. previous is RocketMQ's checkpoint file.
+func (s *Store) openParts(previous layout.Checkpoint) error {
+	o := &s.options
+	s.health = health.New(health.Options{
+		Paths: s.paths, Log: s.log, Clock: o.Clock, Logger: o.Logger, Failed: o.Events.Failed,
+	})
+	var err error
 	s.dispatch, err = dispatch.Open(dispatch.Options{
 		Paths: s.paths, Log: s.log, Files: s.cache, ReadOnly: o.ReadOnly,
 		QueueFileSize: o.QueueFileSize, DelayLevels: o.DelayLevels,
@@ -107,49 +146,75 @@ func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 		Role: s.reader.Role, Truncated: s.readAhead.Reset, Background: s.rebuildLater,
 	})
 	if err != nil {
-		s.log.Close()
-		return nil, err
+		return err
 	}
 	s.queues = s.dispatch.Queues()
-	if !s.readOnly {
-		s.checkpoints = checkpoint.NewWriter(checkpoint.Options{
-			Paths: s.paths, State: s.w.state, Log: s.log, Dispatcher: s.dispatch, Health: s.health, Logger: o.Logger,
-			Mode: s.mode(), Previous: s.checkpoint,
-		})
+	if s.readOnly {
+		return nil
 	}
-	s.readState()
-	err = s.checkLog()
-	if s.readOnly && o.CheckBytes != 0 {
-		s.stateKnown = false // the caller selects how much of the log to read
+	mode := layout.Written
+	if o.Durability == Flushed {
+		mode = layout.Flushed
 	}
-	if err == nil && !s.readOnly {
-		err = s.refuseSize()
+	s.checkpoints = checkpoint.NewWriter(checkpoint.Options{
+		Paths: s.paths, State: s.state, Log: s.log, Dispatcher: s.dispatch, Health: s.health, Logger: o.Logger,
+		Mode: mode, Previous: previous,
+	})
+	return nil
+}
+
+// startWriting prepares a recovered store for appends.
+func (s *Store) startWriting(ctx context.Context) error {
+	hidesRecords := s.log.Max() < s.recovered.End
+	if err := s.openAppender(); err != nil {
+		return err
 	}
-	if err == nil && !s.readOnly && s.state.Truncating && s.stateKnown {
-		err = s.dispatch.TruncateTombstones(s.state.TruncateTo)
+	s.w = &writer{clean: make(chan struct{}, 1), closing: s.run.Done()}
+	err := s.setVisibleLimit(s.initialWatermark())
+	if fsutil.NoSpace(err) {
+		err = nil // the follower shows less after it is reopened
+	}
+	if err == nil {
+		err = s.fitSegments(&s.options.Retention)
+	}
+	if err == nil {
+		err = recovery.Commit(ctx, s.recoveryParts(), s.recovered)
+	}
+	if err == nil {
+		err = layout.CreateAbort(s.paths.Abort())
 	}
 	if err != nil {
-		s.log.Close()
-		return nil, err
+		_ = s.appender.Close() // nothing was appended
+		return err
 	}
-	if err := s.recover(ctx); err != nil {
-		s.closeFiles()
-		return nil, err
+	s.dispatch.SetForeign(hidesRecords || s.Role() == getmessage.Slave)
+	return nil
+}
+
+// openAppender opens the log for appends at its end, and passes the appender to the parts.
+func (s *Store) openAppender() error {
+	newest := max(s.dispatch.LastTime(), s.recovered.HiddenTime, s.checkpoints.Last().PhysicTime)
+	var err error
+	s.appender, err = s.log.OpenAppender(s.recovered.End, s.recovered.Durable, newest, commitlog.AppendOptions{
+		Flushed: s.options.Durability == Flushed, RecordCRC: s.options.RecordCRC,
+		Synced: s.observers.synced, Failed: s.logFailed,
+	})
+	if err != nil {
+		return err
 	}
-	run, stop := context.WithCancel(context.Background())
-	s.run, s.stop = run, stop
-	if !s.readOnly {
-		if err := s.startWriting(ctx, run); err != nil {
-			stop()
-			s.closeFiles()
-			return nil, err
-		}
-	} else {
-		s.done.Go(func() { s.dispatch.FollowLoop(run) })
+	s.acks.wake = make(chan struct{}, 1)
+	s.health.Start(s.appender)
+	s.dispatch.Start(s.appender)
+	s.checkpoints.Start(s.appender)
+	return nil
+}
+
+// logFailed records a failed sync in the state file: the next Open must rewrite the end of the log.
+func (s *Store) logFailed(err error) {
+	if noted := s.state.MarkSyncFailed(); noted != nil {
+		s.options.Logger.Error("cannot record the failed sync in the state file", "error", noted)
 	}
-	s.done.Go(func() { s.keepThreshold(run) })
-	s.done.Go(func() { s.cache.Watch(run, s.advanceFresh) })
-	return s, nil
+	s.health.ReportFailure(err)
 }
 
 // refuse returns an error if the store has the format of a later release, or uses an unsupported feature of RocketMQ.
@@ -169,7 +234,7 @@ func (s *Store) refuse() error {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
-		s.note("cannot read the topics: %v", err)
+		s.notes.add(fmt.Sprintf("cannot read the topics: %v", err))
 	default:
 		for name, topic := range topics.Table {
 			if (&topic).BatchQueue() {
@@ -178,46 +243,6 @@ func (s *Store) refuse() error {
 		}
 	}
 	return nil
-}
-
-// readMarkers reads RocketMQ's checkpoint and abort files.
-func (s *Store) readMarkers() error {
-	var err error
-	s.checkpoint, err = layout.ReadCheckpoint(s.paths.Checkpoint())
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-	case errors.Is(err, ErrCorrupt):
-		// Without a checkpoint, more of the log is read.
-		s.note("%v", err)
-	case err != nil:
-		return err
-	}
-	s.abort, err = layout.ReadAbort(s.paths.Abort())
-	return err
-}
-
-// readState reads the state file. It holds if it belongs to the checkpoint and the log as they are: a
-// RocketMQ broker may have written to the store since.
-func (s *Store) readState() {
-	if !s.readOnly {
-		s.state, s.stateFound = s.w.state.Last(), s.w.state.WasFound()
-	} else {
-		var err error
-		s.state, err = layout.ReadState(s.paths.State())
-		s.stateFound = err == nil
-	}
-	ours := s.stateFound && s.state.Checkpoint == s.checkpoint.Digest() && s.state.Dispatched >= s.log.Min()
-	s.queuesLost = ours && !s.dispatch.AnyQueueFile() && s.state.Dispatched > s.log.Min()
-	s.stateKnown = ours && !s.queuesLost
-}
-
-// corruption records a corrupt part that Open skipped.
-func (s *Store) corruption(d *message.CorruptionError) {
-	s.reader.Distrust()
-	s.options.Logger.Warn("corruption skipped", "file", d.File, "offset", d.Offset, "error", d.Err)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.corrupt = append(s.corrupt, d)
 }
 
 // newProber returns a prober for the file system of the commit log.

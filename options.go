@@ -154,9 +154,8 @@ type Progress struct {
 }
 
 const (
-	defaultCheckBytes = 1 << 30
-	defaultMaxBody    = 4 << 20
-	minSegmentSize    = 4096
+	defaultMaxBody = 4 << 20
+	minSegmentSize = 4096
 )
 
 // withDefaults returns a copy with the defaults filled in, or an error that lists all invalid fields.

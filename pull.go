@@ -233,7 +233,10 @@ type cursor struct {
 }
 
 func (s *Store) newCursor(ctx context.Context, name string, from int64, yield func(Item, error) bool) *cursor {
-	return &cursor{store: s, ctx: ctx, name: name, yield: yield, seen: s.dispatch.LastRewind(), next: max(from, 0), oldest: from <= 0}
+	return &cursor{
+		store: s, ctx: ctx, name: name, yield: yield,
+		seen: s.dispatch.LastRewind(), next: max(from, 0), oldest: from <= 0,
+	}
 }
 
 // active reports whether the iteration continues. It ends it if the context has ended or the store is closed.

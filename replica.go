@@ -192,17 +192,17 @@ func (r Replica) SetVisibleLimit(off int64) error {
 
 func (s *Store) setVisibleLimit(off int64) error {
 	// First, so that readers see the same after a kill.
-	err := s.w.state.SetWatermark(max(off, s.log.Max()))
+	err := s.state.SetWatermark(max(off, s.log.Max()))
 	s.appender.SetLimit(off)
 	return err
 }
 
 // initialWatermark returns the high watermark with which the log is opened.
 func (s *Store) initialWatermark() int64 {
-	if s.readOnly || s.Role() == getmessage.Master {
+	if s.Role() == getmessage.Master {
 		return math.MaxInt64
 	}
-	return s.w.state.SlaveWatermark()
+	return s.state.SlaveWatermark()
 }
 
 // replicas are the callbacks for other stores with the same log. An append uses the same ones from its

@@ -87,13 +87,13 @@ func (s *Store) dropBehind(f *os.File) io.ReaderAt {
 // indexTrust returns a function that reports whether an index file can be used, or nil if all can. A power cut may have
 // removed any page of a file that was not full yet. RocketMQ deletes such files at its next start.
 func (s *Store) indexTrust() (func(keyindex.Header) bool, error) {
-	if !s.abort.Exists {
+	if !s.recovered.Plan.Unclean {
 		return nil, nil
 	}
 	if held, _, err := layout.LockHolder(s.paths.Lock()); err != nil || held {
 		return nil, err // the pages of a running writer are in the page cache
 	}
-	synced := s.checkpoint.IndexTime
+	synced := s.recovered.Checkpoint.IndexTime
 	if !s.readOnly {
 		synced = s.checkpoints.Last().IndexTime
 	}

@@ -28,7 +28,8 @@ func (s *Store) Snapshot(ctx context.Context, dir string) error {
 		if err != nil {
 			return 0, 0, 0, err
 		}
-		return opened.log.Min(), opened.log.Max(), opened.SegmentSize(), errors.Join(opened.logMissing, opened.Close())
+		min, max = opened.log.Bounds()
+		return min, max, opened.SegmentSize(), errors.Join(opened.recovered.Missing, opened.Close())
 	}
 	err := snapshot.Take(ctx, snapshot.Source{
 		Paths: s.paths,

@@ -18,6 +18,7 @@ import (
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/mapfile"
 	"github.com/warmlog/warmlog/internal/readahead"
+	"github.com/warmlog/warmlog/internal/recovery"
 	"github.com/warmlog/warmlog/internal/segments"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/pagecache"
@@ -67,29 +68,11 @@ type Store struct {
 
 	roleChanges atomic.Int64 // changed within enterAlone
 
-	// checkpoint and abort are the files of RocketMQ that Open found.
-	checkpoint layout.Checkpoint
-	abort      layout.Abort
-	// state is the state file of the last run. stateFound is set if there was one, stateKnown if it describes
-	// the present files. Set by Open.
-	state                  layout.State
-	stateFound, stateKnown bool
-	// logMissing is the ErrLogMissing of a store that was opened nevertheless. Set by Open.
-	logMissing error
-	// queuesLost is set if all queue files are missing. The state still describes the log.
-	queuesLost bool
-	// trim is set if queue files may have entries beyond the end of the log. Set by Open.
-	trim bool
-	// end is the physical offset where the log ended when it was opened. endTime is the highest store time in
-	// the part that a follower hides. Set by Open.
-	end, endTime int64
-	from         int64 // where recovery began
+	recovered recovery.Result
+	notes     notes
 
-	mu        sync.Mutex
-	notes     []string                   // guarded by mu
-	endReason *message.CorruptionError   // why the log ends where it does; nil: at the end of a segment. Set by Open
-	corrupt   []*message.CorruptionError // found by Open, in order of offset; guarded by mu
-
+	lock        *layout.Lock
+	state       *checkpoint.StateFile
 	w           *writer             // nil in a read-only store
 	appender    *commitlog.Appender // likewise
 	checkpoints *checkpoint.Writer  // likewise
@@ -245,27 +228,19 @@ func (s *Store) queue(ctx context.Context, topic string, id int32) (*consumequeu
 	return nil, fmt.Errorf("%w: %s/%d", ErrUnknownQueue, topic, id)
 }
 
-// Notes returns irregularities of the store's files that Open found, one line each.
-func (s *Store) Notes() []string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return append(s.log.Notes(), s.notes...)
+// Checkpoint syncs all appended and dispatched data, and records the position: the next Open reads the log
+// from there. The store calls it in the background and in Close.
+func (s *Store) Checkpoint(ctx context.Context) error {
+	return s.whileOpen(func() error { return s.checkpoints.Save(ctx) })
 }
 
-// Corruptions returns the corrupt parts that Open skipped.
-func (s *Store) Corruptions() []*message.CorruptionError {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return append([]*message.CorruptionError(nil), s.corrupt...)
-}
-
-func (s *Store) note(format string, args ...any) { s.noteLine(fmt.Sprintf(format, args...)) }
-
-func (s *Store) noteLine(line string) {
-	s.options.Logger.Warn(line)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.notes = append(s.notes, line)
+// Dispatch waits until the queues have every message of the visible log, and deletions up to there are
+// complete. Consumers do not need it: pulls dispatch what they need.
+func (s *Store) Dispatch(ctx context.Context) error {
+	if s.readOnly {
+		return ErrReadOnly
+	}
+	return s.dispatch.AwaitVisible(ctx)
 }
 
 // idleInterval is the time after which an unused file is closed and unmapped. It can take up to twice as long.

@@ -4,13 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 
-	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/checkpoint"
 	"github.com/warmlog/warmlog/internal/fsutil"
-	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/segments"
 )
 
@@ -147,25 +144,4 @@ func (s *Store) startOver(ctx context.Context, x checkpoint.Exclusive) error {
 		return err
 	}
 	return x.Save(ctx)
-}
-
-// finishStartOver completes the StartOver of a process that died.
-func finishStartOver(paths layout.Store, state *checkpoint.StateFile) error {
-	if err := commitlog.RemoveAll(paths.CommitLog()); err != nil {
-		return err
-	}
-	all := []string{paths.Deleted()}
-	for _, dir := range []string{paths.ConsumeQueue(), paths.Index()} { // which may be links or mount points
-		entries, err := fsutil.List(dir)
-		if err != nil {
-			return err
-		}
-		all = append(all, entries...)
-	}
-	for _, path := range all {
-		if err := os.RemoveAll(path); err != nil {
-			return err
-		}
-	}
-	return state.Reset()
 }

@@ -1,0 +1,210 @@
+package recovery
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+
+	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/internal/dispatch"
+	"github.com/warmlog/warmlog/internal/fsutil"
+	"github.com/warmlog/warmlog/internal/pipeline"
+	"github.com/warmlog/warmlog/message"
+)
+
+// errLostEnd is the corruption of a log that ends before the durable offset of the state file.
+var errLostEnd = message.NewKind("lost-end", "the log ends here, but it was longer before")
+
+// progressInterval is the number of records between two reports of progress.
+const progressInterval = 1024
+
+// logScan reads the part of the log that the plan selects. Until its pipeline is drained, only that uses the replay.
+type logScan struct {
+	*run
+	ScanPlan
+	scanner *commitlog.Scanner
+	pipe    *pipeline.Pipeline
+
+	saved      int64 // offset at which the next Open continues if this one is killed
+	hidden     bool  // the scan has passed the watermark
+	visibleEnd int64 // end of the last record below the watermark
+	skipped    []dispatch.Range
+}
+
+// scanLog finds the end of a log that has segments, and finishes the replay.
+func (r *run) scanLog(ctx context.Context) error {
+	plan := r.plan.Scan
+	s := &logScan{run: r, ScanPlan: plan, saved: plan.From, visibleEnd: plan.From}
+	end, err := s.findEnd(ctx)
+	if err != nil {
+		return err
+	}
+	r.result.End = end
+	if end < plan.FormerEnd {
+		place := r.Log.Corruption(end, errLostEnd)
+		r.Note(fmt.Sprintf("%v: physical offsets %d to %d are lost", place, end, plan.FormerEnd))
+	}
+	if s.hidden {
+		end = s.visibleEnd
+	}
+	return r.replay.Finish(ctx, end, s.skipped)
+}
+
+// findEnd reads the log, and returns its end.
+func (s *logScan) findEnd(ctx context.Context) (int64, error) {
+	s.scanner = s.Log.Scan(s.From, s.To, true)
+	defer s.scanner.Close()
+	if s.findings.DropBehind {
+		s.scanner.DropBehind(math.MaxInt64)
+	} else if s.plan.Unclean {
+		// Readers need the last segment. Earlier ones must not evict it from the page cache.
+		s.scanner.DropBehind(s.LastStarted)
+	}
+	stages := []func(*message.View) error{s.replay.Dispatch}
+	if !s.findings.ReadOnly {
+		stages = append(stages, s.replay.Index)
+	}
+	s.pipe = pipeline.New(stages...)
+	defer s.pipe.Close()
+	s.scanner.SwapBuffer(s.pipe.Trade)
+	for {
+		torn, err := s.readRecords(ctx)
+		switch {
+		case err != nil:
+			return 0, err
+		case torn:
+			s.result.EndReason = s.Log.Corruption(s.scanner.Pos(), message.ErrUnfinished)
+			return s.scanner.Pos(), nil
+		case s.scanner.Err() == nil:
+			return s.scanner.Offset(), nil
+		case s.scanner.SkipDeleted():
+			continue
+		}
+		var corruption *message.CorruptionError
+		if !errors.As(s.scanner.Err(), &corruption) {
+			return 0, s.scanner.Err()
+		}
+		at := s.scanner.Offset()
+		if !s.skipCorruption() {
+			s.result.EndReason = corruption
+			s.reportLostEnd(at)
+			return at, nil
+		}
+		s.reportCorruption(corruption)
+		s.skipped = append(s.skipped, dispatch.Range{From: at, To: s.scanner.Offset()})
+	}
+}
+
+// readRecords passes valid records to the pipeline until the scanner stops, or finds a torn write. Unless it fails,
+// the pipeline is drained afterwards.
+func (s *logScan) readRecords(ctx context.Context) (torn bool, err error) {
+	scanner := s.scanner
+	for n := 0; scanner.Next(); n++ {
+		v, pos := scanner.View(), scanner.Pos()
+		s.hidden = s.hidden || scanner.Offset() > s.Watermark
+		if s.isSaveDue(pos) {
+			if err := s.saveProgress(ctx, pos); err != nil {
+				return false, err
+			}
+		}
+		if s.plan.Unclean && v.Torn() {
+			if err := s.pipe.Drain(); err != nil {
+				return false, err
+			}
+			if s.replay.IsTornWrite(scanner) {
+				return true, nil
+			}
+		}
+		if s.hidden {
+			s.result.HiddenTime = max(s.result.HiddenTime, v.StoreTimestamp())
+		} else {
+			s.pipe.Put(v)
+			s.visibleEnd = scanner.Offset()
+		}
+		if n%progressInterval == 0 {
+			if err := cmp.Or(ctx.Err(), s.pipe.Err()); err != nil {
+				return false, err
+			}
+			s.Progress("reading the log", pos-s.From, max(s.LastStarted+s.Log.SegmentSize(), pos)-s.From)
+		}
+	}
+	return false, s.pipe.Drain()
+}
+
+// skipCorruption moves the scanner past the corruption that stopped it. It returns false if the log ends there. These
+// rules are not part of the plan, because each depends on the bytes after the corruption.
+func (s *logScan) skipCorruption() bool {
+	scanner := s.scanner
+	at, size := scanner.Offset(), s.Log.SegmentSize()
+	wasDurable := at < s.Durable
+	switch {
+	case wasDurable && scanner.Resync(nil):
+	case wasDurable && at < s.LastStarted:
+		scanner.Skip(at - at%size + size)
+	case scanner.Unwritten(), s.lacksDurableRecord():
+		return false
+	case wasDurable && s.DurableRecorded: // the last records are corrupt
+		scanner.Skip(s.Durable)
+	case s.plan.Unclean:
+		return false
+	case scanner.Resync(s.replay.HasQueueEntry):
+	default:
+		// The broker that closed the log may have left queue entries for its last records, which are corrupt.
+		claimed := s.replay.FindClaimedEnd(dispatch.Range{From: at, To: s.To})
+		if claimed == at {
+			return false
+		}
+		scanner.Skip(claimed)
+	}
+	return true
+}
+
+// lacksDurableRecord reports whether the log is older than the state: no record ends at its durable offset.
+func (s *logScan) lacksDurableRecord() bool {
+	return s.DurableRecorded && s.Durable == s.findings.State.Durable && noRecordEndsAt(s.Log, s.Durable)
+}
+
+// reportLostEnd reports a log that ends below the durable offset of the state file.
+func (s *logScan) reportLostEnd(end int64) {
+	if !s.DurableRecorded || end >= s.Durable {
+		return
+	}
+	s.reportCorruption(s.Log.Corruption(end, errLostEnd))
+	s.Note(fmt.Sprintf("the log ends at %d, but was on disk up to %d: %d bytes are lost",
+		end, s.Durable, s.Durable-end))
+}
+
+func (s *logScan) reportCorruption(c *message.CorruptionError) {
+	s.Logger.Warn("corruption skipped", "file", c.File, "offset", c.Offset, "error", c.Err)
+	s.result.Corrupt = append(s.result.Corrupt, c)
+}
+
+// isSaveDue reports whether to save the progress before the record at a physical offset is dispatched.
+func (s *logScan) isSaveDue(pos int64) bool {
+	if s.SaveEvery == 0 || pos-s.saved < s.SaveEvery || s.hidden {
+		return false
+	}
+	// If the log has to be rewritten, only whole segments are saved.
+	return s.plan.Rewrite != RewriteAboveDurable || pos%s.Log.SegmentSize() == 0
+}
+
+// saveProgress syncs everything up to a physical offset, and writes a checkpoint there.
+func (s *logScan) saveProgress(ctx context.Context, pos int64) error {
+	err := s.pipe.Drain()
+	if err != nil {
+		return err
+	}
+	s.replay.Advance(pos)
+	if s.plan.Rewrite == RewriteAboveDurable {
+		err = s.rewriteLog(ctx, s.State.Last().Durable, pos)
+	} else {
+		err = fsutil.Sync(s.PathsBetween(s.saved, pos), s.Paths.Parts())
+	}
+	if err != nil {
+		return err
+	}
+	s.saved = pos
+	return s.Checkpoints.SaveRecovered(ctx, pos, s.plan.Adopting)
+}
