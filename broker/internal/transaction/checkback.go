@@ -71,7 +71,7 @@ func (c *Coordinator) checkDue(ctx context.Context) (more bool, err error) {
 	return true, nil
 }
 
-// checkAll checks half messages concurrently, so that they share syncs. It ignores transactions that end meanwhile.
+// checkAll checks half messages concurrently, so that they share syncs. It ignores stale leases.
 func (c *Coordinator) checkAll(ctx context.Context, leases []group.Lease, deadline time.Time) error {
 	var checks sync.WaitGroup
 	errs := make([]error, len(leases))
