@@ -139,7 +139,7 @@ func TestResetAppliesOnce(t *testing.T) {
 	master.hasOffset(backlog)
 	slave.hasOffset(backlog)
 
-	master.request("POST", "/reset", "offset=7")
+	slave.request("POST", "/reset", "offset=7") // the consumer waits at the master, so both nodes get the reset
 	consumer.receives(old, old[7:])
 
 	// The master sends the group to the slave only when that knows of the move. A second backlog leads it there.
