@@ -82,6 +82,10 @@ func openPair(t *testing.T) (master, slave *member) {
 
 func (m *member) self() node.Member { return m.Status().Self }
 
+func (m *member) asNext(reason node.Reason) node.Next {
+	return node.Next{Member: m.self(), Reason: reason}
+}
+
 // follows waits until m is connected with a master, has its log, and both have described themselves.
 func (m *member) follows(master *member) {
 	m.t.Helper()
@@ -230,6 +234,15 @@ func (c *consumer) readTo(end int64) {
 	waitfor.Spin(c.t, "the consumer's offset", func() (int64, bool) {
 		c.step()
 		return c.offset, c.offset == end
+	})
+}
+
+// returnsTo pulls until a node has answered.
+func (c *consumer) returnsTo(name string) {
+	c.t.Helper()
+	waitfor.Equal(c.t, "the consumer's node", name, func() string {
+		c.step()
+		return c.visited[len(c.visited)-1]
 	})
 }
 

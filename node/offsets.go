@@ -14,13 +14,20 @@ import (
 )
 
 var (
-	// ErrInvalid is returned for a topic, group, queue or offset that cannot exist. The error names the field.
-	ErrInvalid = errors.New("invalid request")
+	// ErrInvalid is returned for an invalid message, and for a topic, group, queue or offset that cannot exist. The
+	// error names the field. It is the same as warmlog.ErrInvalid.
+	ErrInvalid = warmlog.ErrInvalid
 
 	// ErrOffsetsFull is returned for the first offset of a group in a queue, if the offsets have reached
 	// Options.MaxOffsetBytes. Existing offsets can still change. [Node.DeleteGroup] makes room.
 	ErrOffsetsFull = offsets.ErrFull
 )
+
+// invalidError is an ErrInvalid that is not about a message.
+type invalidError string
+
+func (e invalidError) Error() string { return "invalid request: " + string(e) }
+func (e invalidError) Unwrap() error { return ErrInvalid }
 
 // maxGroupBytes limits the name of a group.
 const maxGroupBytes = 255
@@ -28,25 +35,24 @@ const maxGroupBytes = 255
 // checkQueue returns an error if no store can have a queue.
 func checkQueue(topic string, queue int32) error {
 	if queue < 0 {
-		return fmt.Errorf("%w: queue %d is negative", ErrInvalid, queue)
+		return invalidError(fmt.Sprintf("queue %d is negative", queue))
 	}
 	if !consumequeue.Valid([]byte(topic), queue) {
-		return fmt.Errorf("%w: topic %.300q must be a directory name of 1 to %d bytes",
-			ErrInvalid, topic, message.MaxTopic)
+		return invalidError(fmt.Sprintf("topic %.300q must be a file name of 1 to %d bytes", topic, message.MaxTopic))
 	}
 	return nil
 }
 
 func checkGroup(group string) error {
 	if group == "" || len(group) > maxGroupBytes {
-		return fmt.Errorf("%w: group %.300q must have 1 to %d bytes", ErrInvalid, group, maxGroupBytes)
+		return invalidError(fmt.Sprintf("group %.300q must have 1 to %d bytes", group, maxGroupBytes))
 	}
 	return nil
 }
 
 func checkPosition(p offsets.Position, offset int64) error {
 	if offset < 0 {
-		return fmt.Errorf("%w: offset %d is negative", ErrInvalid, offset)
+		return invalidError(fmt.Sprintf("offset %d is negative", offset))
 	}
 	if err := checkQueue(p.Topic, p.Queue); err != nil {
 		return err

@@ -109,6 +109,45 @@ func TestResetAppliesOnce(t *testing.T) {
 	}
 }
 
+// A new consumer begins at the offset of a reset, so that the slave does not have to move it.
+func TestResetDoesNotMoveAConsumerThatBeganAfterIt(t *testing.T) {
+	t.Parallel()
+	master, slave := openPair(t)
+	master.fill("old", 100)
+	storetest.Must(t, master.Reset(topic, group, 0, 10))
+	slave.follows(master)
+	slave.hasOffset(10)
+	c := newConsumer(node.Committed, slave, master)
+	c.readTo(100)
+	c.returnsTo("a")
+	c.hasReceived(10, 100)
+}
+
+func TestPromotionWithoutLossRepeatsNothing(t *testing.T) {
+	t.Parallel()
+	for _, firstPullAt := range []string{"a", "b"} {
+		t.Run("first pull at "+firstPullAt, func(t *testing.T) {
+			t.Parallel()
+			a, b := openPair(t)
+			a.fill("first", 20)
+			a.commit(20)
+			b.hasOffset(20)
+			storetest.Must(t, b.Promote(t.Context(), false))
+			end := map[string]int{"a": 25, "b": 2000}[firstPullAt] // the consumer is sent to the other node
+			b.fill("second", end-20)
+			a.follows(b)
+
+			c := newConsumer(20, map[string]*member{"a": a, "b": b}[firstPullAt], a, b)
+			c.readTo(int64(end))
+			c.returnsTo("b")
+			c.hasReceived(20, int64(end))
+			if c.moves != 0 {
+				t.Errorf("the consumer was moved %d times", c.moves)
+			}
+		})
+	}
+}
+
 // The slave lacks the last messages of its master when it is promoted. Other messages then get their offsets.
 func TestNothingIsSkippedAfterAFailOverThatLosesMessages(t *testing.T) {
 	t.Parallel()

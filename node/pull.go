@@ -21,9 +21,10 @@ const Committed = -1
 
 // PullRequest asks for the messages of a queue.
 type PullRequest struct {
-	// Group is the consumer group. A pull without one is neither moved by resets nor protected across fail-overs.
+	Topic string
+	// Group is the consumer group. It must have one consumer for each queue: only the first pull after a reset or a
+	// fail-over is moved. A pull without a group is never moved by these.
 	Group   string
-	Topic   string
 	QueueID int32
 	// Offset is [Committed] for the first pull of a consumer, and then the NextOffset of the last result.
 	Offset int64
@@ -48,7 +49,9 @@ type PullResult struct {
 	Moved bool `json:"moved,omitempty"`
 	// Lost is the number of messages that retention deleted before this pull, if that has moved the consumer.
 	Lost int64 `json:"lost,omitempty"`
-	Next Next  `json:"next"`
+	// From is the node that has answered. Commit there.
+	From Member `json:"from"`
+	Next Next   `json:"next"`
 }
 
 // Next is the node for the next pull of a queue.
@@ -70,6 +73,8 @@ const (
 	CaughtUp Reason = "caught-up"
 	// Unserved returns a consumer to the master: the slave lacks its messages, cannot read them, or has moved it.
 	Unserved Reason = "unserved"
+	// Handover keeps a consumer at a slave until the master knows that it has followed a reset or a fail-over.
+	Handover Reason = "handover"
 	// NoMaster keeps a consumer at a slave that has no connection with a master.
 	NoMaster Reason = "no-master"
 )
@@ -88,7 +93,7 @@ var pulls = sync.Pool{New: func() any { return new(router.Pull) }}
 // a [*NotMasterError].
 func (n *Node) Pull(ctx context.Context, request PullRequest, batch *getmessage.Batch) (PullResult, error) {
 	if batch == nil {
-		return PullResult{}, fmt.Errorf("%w: the batch is nil", ErrInvalid)
+		return PullResult{}, invalidError("the batch is nil")
 	}
 	batch.Release()
 	p := pulls.Get().(*router.Pull)
@@ -143,7 +148,7 @@ func (n *Node) preparePull(ctx context.Context, r *PullRequest, p *router.Pull) 
 
 func (r *PullRequest) check() error {
 	if r.Offset < Committed {
-		return fmt.Errorf("%w: offset %d is negative", ErrInvalid, r.Offset)
+		return invalidError(fmt.Sprintf("offset %d is negative", r.Offset))
 	}
 	if r.Group != "" {
 		if err := checkGroup(r.Group); err != nil {
@@ -189,8 +194,8 @@ func (n *Node) answerPull(ctx context.Context, p *router.Pull, b *getmessage.Bat
 	if v.Delays {
 		delayRetry(ctx, p)
 	}
-	served := !result.Moved && (v.Code == remoting.Success || b.NextOffset == b.MaxOffset || b.NextOffset > p.ID.Offset)
-	result.Next = n.nextNode(v.Broker, served)
+	result.From = memberOf(n.router.Self())
+	result.Next = n.nextNode(v, router.Served(p, b, v.Answer))
 	return result
 }
 
@@ -207,7 +212,8 @@ func (n *Node) refusePull(ctx context.Context, p *router.Pull, failure error) (P
 	if verdict.Delays {
 		delayRetry(ctx, p)
 	}
-	return PullResult{NextOffset: p.Request.Offset, Moved: p.Moved, Next: n.nextNode(verdict.Broker, false)}, nil
+	self := memberOf(n.router.Self())
+	return PullResult{NextOffset: p.Request.Offset, Moved: p.Moved, From: self, Next: n.nextNode(verdict, false)}, nil
 }
 
 // delayRetry keeps a consumer that may wait from repeating its pull in a busy loop.
@@ -215,11 +221,11 @@ func delayRetry(ctx context.Context, p *router.Pull) {
 	wake.Pause(ctx, min(router.RetryDelay, time.Until(p.Deadline)))
 }
 
-// nextNode returns the node with a public id. served reports whether this node could continue the consumer's queue.
-func (n *Node) nextNode(id int64, served bool) Next {
+// nextNode returns the node that a verdict names. served reports whether this node could continue the consumer's queue.
+func (n *Node) nextNode(v router.Verdict, served bool) Next {
 	self := memberOf(n.router.Self())
 	if n.replication.IsMaster() {
-		if slave := n.router.Slave(id); id != routing.MasterID && slave.ClientAddress != "" {
+		if slave := n.router.Slave(v.Broker); v.Broker != routing.MasterID && slave.ClientAddress != "" {
 			return Next{memberOf(slave), Backlog}
 		}
 		return Next{self, AtMaster}
@@ -228,7 +234,9 @@ func (n *Node) nextNode(id int64, served bool) Next {
 	switch {
 	case !n.router.Follows():
 		return Next{self, NoMaster}
-	case id != routing.MasterID || master.ClientAddress == "":
+	case v.Holds:
+		return Next{self, Handover}
+	case v.Broker != routing.MasterID || master.ClientAddress == "":
 		return Next{self, Backlog}
 	case served:
 		return Next{memberOf(master), CaughtUp}

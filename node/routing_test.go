@@ -48,7 +48,7 @@ func TestConsumerStaysAtAMasterWithoutAnAbleSlave(t *testing.T) {
 	if !slices.Equal(c.reasons, []node.Reason{node.AtMaster}) {
 		t.Errorf("the reasons are %v", c.reasons)
 	}
-	back := node.PullResult{NextOffset: 7, Next: node.Next{Member: master.self(), Reason: node.Unserved}}
+	back := node.PullResult{NextOffset: 7, From: refusing.self(), Next: master.asNext(node.Unserved)}
 	if p := refusing.pull(7); p.PullResult != back || p.offsets != nil {
 		t.Errorf("the refusing slave answers %+v", p)
 	}
@@ -91,10 +91,7 @@ func TestConsumerFallsBackToTheSlaveAndReturns(t *testing.T) {
 	slave.commit(100)
 	master.open().hasOffset(100)
 	master.fill("second", 10)
-	waitfor.Equal(t, "the consumer's node", "a", func() string {
-		c.step()
-		return c.visited[len(c.visited)-1]
-	})
+	c.returnsTo("a")
 	c.readTo(110)
 	c.hasReceived(0, 110)
 	if want := []string{"a", "b", "a"}; !slices.Equal(c.visited, want) || !slices.Contains(c.reasons, node.NoMaster) {
@@ -109,7 +106,7 @@ func TestSlaveReturnsAConsumerThatIsAheadOfIt(t *testing.T) {
 	slave.follows(master)
 	p := slave.tryPull(t.Context(), node.PullRequest{Group: group, Topic: topic, Offset: 50, Wait: forever})
 	storetest.Must(t, p.err)
-	want := node.PullResult{NextOffset: 50, Next: node.Next{Member: master.self(), Reason: node.Unserved}}
+	want := node.PullResult{NextOffset: 50, From: slave.self(), Next: master.asNext(node.Unserved)}
 	if p.PullResult != want {
 		t.Errorf("the slave answers %+v, want %+v", p.PullResult, want)
 	}

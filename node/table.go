@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"sync"
 	"time"
@@ -56,8 +57,9 @@ func NewTable(addresses ...string) *Table {
 
 var errNoAddress = errors.New("the table has no address of a node")
 
-// Pull calls send with the address of the node for a request, and notes the node that the result names for the next
-// one. If send fails, Pull tries each other node once, and then returns all errors. It stops when ctx ends.
+// Pull calls send with the address of the node for the topic, group and queue of a request. It notes the node that the
+// result names for the next one. If send fails, Pull tries each other node once, and then returns all errors. It stops
+// when ctx ends, and after [ErrInvalid].
 func (t *Table) Pull(
 	ctx context.Context, r PullRequest, send func(address string) (PullResult, error),
 ) (PullResult, error) {
@@ -70,7 +72,7 @@ func (t *Table) Pull(
 			return result, nil
 		}
 		failures = append(failures, fmt.Errorf("pull at %q: %w", address, err))
-		if ctx.Err() != nil { // the node is not at fault
+		if ctx.Err() != nil || errors.Is(err, ErrInvalid) { // the node is not at fault
 			break
 		}
 		t.noteFailure(address)
@@ -149,8 +151,8 @@ func (t *Table) learnLocked(address string) {
 	t.addresses = append(t.addresses, address)
 }
 
-// Append calls send with the address of the master. If send returns a [*NotMasterError], Append continues with the
-// master that it names, or with another node. It tries each node once.
+// Append calls send with the address of the master. If send returns a [*NotMasterError], or the [*net.OpError] of a
+// failed dial, Append continues with the master that is named, or with another node. It tries each node once.
 //
 // After any other error the message may be stored, so Append returns the error without a retry. The next Append begins
 // at another node, which names the master if it is not the master itself.
@@ -164,14 +166,25 @@ func (t *Table) Append(send func(address string) error) error {
 			return nil
 		}
 		tried = append(tried, address)
-		var refusal *NotMasterError
-		if !errors.As(err, &refusal) || len(tried) > t.configured+maxLearned {
-			t.chooseMaster("", tried)
+		if errors.Is(err, ErrInvalid) { // the node is not at fault
 			break
 		}
-		address = t.chooseMaster(refusal.Master.Address, tried)
+		named, unsent := classifyAppend(err)
+		address = t.chooseMaster(named, tried)
+		if !unsent || len(tried) > t.configured+maxLearned {
+			break
+		}
 	}
 	return err
+}
+
+// classifyAppend reports whether a failed append has certainly stored nothing, and returns the master that it names.
+func classifyAppend(err error) (master string, unsent bool) {
+	if refusal, ok := errors.AsType[*NotMasterError](err); ok {
+		return refusal.Master.Address, true
+	}
+	failure, ok := errors.AsType[*net.OpError](err)
+	return "", ok && failure.Op == "dial"
 }
 
 func (t *Table) confirmMaster(address string) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"testing"
@@ -13,7 +14,10 @@ import (
 	"github.com/warmlog/warmlog/node"
 )
 
-var errDead = errors.New("connection refused")
+var (
+	errDead = &net.OpError{Op: "read", Err: errors.New("connection reset")}
+	errDial = fmt.Errorf("post: %w", &net.OpError{Op: "dial", Err: errors.New("connection refused")})
+)
 
 func next(address string, reason node.Reason) node.Next {
 	return node.Next{Member: node.Member{Address: address}, Reason: reason}
@@ -78,19 +82,21 @@ func TestTableLeavesADeadSlaveAndTriesAllNodes(t *testing.T) {
 	})
 }
 
-func TestTableDoesNotBlameANodeForACancelledPull(t *testing.T) {
-	table := node.NewTable("a", "b")
-	ctx, cancel := context.WithCancel(t.Context())
+func TestTableDoesNotBlameANodeForACancelledOrInvalidPull(t *testing.T) {
+	cancelled, cancel := context.WithCancel(t.Context())
 	cancel()
-	calls := 0
-	_, err := table.Pull(ctx, node.PullRequest{}, func(string) (node.PullResult, error) {
-		calls++
-		return node.PullResult{}, ctx.Err()
-	})
-	if calls != 1 || !errors.Is(err, context.Canceled) {
-		t.Errorf("%d calls, error %v", calls, err)
+	for failure, ctx := range map[error]context.Context{context.Canceled: cancelled, node.ErrInvalid: t.Context()} {
+		table := node.NewTable("a", "b")
+		calls := 0
+		_, err := table.Pull(ctx, node.PullRequest{}, func(string) (node.PullResult, error) {
+			calls++
+			return node.PullResult{}, failure
+		})
+		if calls != 1 || !errors.Is(err, failure) {
+			t.Errorf("%d calls, error %v", calls, err)
+		}
+		pullVisits(t, table, 0, answers{"a": next("a", node.AtMaster)}, "a")
 	}
-	pullVisits(t, table, 0, answers{"a": next("a", node.AtMaster)}, "a")
 }
 
 func slaveOf(address string) error {
@@ -109,6 +115,9 @@ func TestTableFindsTheMasterAndRepeatsNoAppend(t *testing.T) {
 		{map[string]error{}, []string{"c"}, false},
 		{map[string]error{"c": errDead}, []string{"c"}, true},
 		{map[string]error{"a": slaveOf("")}, []string{"a", "b"}, false},
+		{map[string]error{"b": node.ErrInvalid}, []string{"b"}, true},
+		{map[string]error{"b": errDial, "c": errDial}, []string{"b", "c", "a"}, false},
+		{map[string]error{"a": slaveOf("b")}, []string{"a", "b"}, false},
 		{map[string]error{"a": slaveOf("b"), "b": slaveOf("a"), "c": slaveOf("")}, []string{"b", "a", "c"}, true},
 	} {
 		var visited []string

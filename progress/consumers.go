@@ -225,6 +225,15 @@ func (c *Consumers) Stamp(topic, group string, queue int32) int64 {
 	return c.groups[consumer{topic, group}][queue].stamp
 }
 
+// Epoch returns the epoch in which a group's consumer of a queue was seen last. ok is false if the group has no offset,
+// or one from a file of RocketMQ.
+func (c *Consumers) Epoch(topic, group string, queue int32) (epoch int64, ok bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	p, ok := c.groups[consumer{topic, group}][queue]
+	return p.epoch, ok && p.epoch != unknownEpoch
+}
+
 // stampAfter returns the present time as a stamp that is later than another one.
 func (c *Consumers) stampAfter(last int64) int64 { return max(c.now().UnixMilli(), last+1) }
 

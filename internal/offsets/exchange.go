@@ -17,37 +17,52 @@ func (t *Table) Merge(node string, text []byte) error {
 	for _, group := range t.Current().Merge(theirs) {
 		t.options.Moved(group)
 	}
-	stamps := settledStamps(theirs)
-	t.stampsMu.Lock()
-	defer t.stampsMu.Unlock()
-	t.stamps[node] = stamps
+	marks := marksOf(theirs)
+	t.marksMu.Lock()
+	defer t.marksMu.Unlock()
+	t.marks[node] = marks
 	return nil
 }
 
-// settledStamps returns the stamps of the positions that went back at some time, and have no pending reset.
-func settledStamps(table *progress.Offsets) map[Position]int64 {
+// mark is the part of a position that decides whether a node moves a running consumer.
+type mark struct {
+	stamp    int64
+	epoch    int64
+	hasEpoch bool
+	reset    bool // a reset is not applied yet
+}
+
+func markOf(c *progress.Consumers, p Position) (m mark) {
+	m.stamp = c.Stamp(p.Topic, p.Group, p.Queue)
+	m.epoch, m.hasEpoch = c.Epoch(p.Topic, p.Group, p.Queue)
+	return m
+}
+
+func marksOf(table *progress.Offsets) map[Position]mark {
 	consumers := progress.NewConsumers(table)
-	stamps := map[Position]int64{}
+	marks := map[Position]mark{}
 	for key, queues := range table.Table {
 		topic, group := key.Names()
 		for queue := range queues {
-			stamp := consumers.Stamp(topic, group, queue)
-			if stamp != 0 && !consumers.IsReset(topic, group, queue) {
-				stamps[Position{topic, group, queue}] = stamp
-			}
+			p := Position{topic, group, queue}
+			m := markOf(consumers, p)
+			m.reset = consumers.IsReset(topic, group, queue)
+			marks[p] = m
 		}
 	}
-	return stamps
+	return marks
 }
 
-// Agrees reports whether another node knows that the last reset of a position was applied. Until then that node would
-// move the consumer a second time, so the consumer must not be sent there.
+// Agrees reports whether another node knows that a consumer has followed the last reset, and has entered the epoch that
+// it has here. Until then that node would move the consumer back, so the consumer must not be sent there.
 func (t *Table) Agrees(node string, p Position) bool {
-	stamp := t.consumers.Stamp(p.Topic, p.Group, p.Queue)
-	if stamp == 0 {
-		return true
-	}
-	t.stampsMu.Lock()
-	defer t.stampsMu.Unlock()
-	return t.stamps[node][p] >= stamp
+	own := markOf(t.consumers, p)
+	t.marksMu.Lock()
+	theirs := t.marks[node][p]
+	t.marksMu.Unlock()
+	lacksEpoch := own.hasEpoch && theirs.hasEpoch && theirs.epoch < own.epoch
+	return !theirs.reset && theirs.stamp >= own.stamp && !lacksEpoch
 }
+
+// Share makes the node send the table soon, after a change through [Table.Current] that must not wait.
+func (t *Table) Share() { t.options.Urgent() }

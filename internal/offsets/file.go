@@ -22,7 +22,7 @@ func Load(o Options) (*Table, *progress.Offsets, error) {
 		options:   o,
 		consumers: progress.NewConsumers(stored),
 		prepared:  make(chan struct{}),
-		stamps:    map[string]map[Position]int64{},
+		marks:     map[string]map[Position]mark{},
 		file:      progress.NewFile(path, origin),
 	}
 	t.size = len(t.consumers.Offsets().Encode())

@@ -6,7 +6,7 @@
 // last save, and their messages are delivered again.
 //
 // Locks are taken in this order: Table.epochMu or Table.saving, the lock of progress.Consumers, the locks of the store.
-// Table.sizeMu and Table.stampsMu are held without another one.
+// Table.sizeMu and Table.marksMu are held without another one.
 package offsets
 
 import (
@@ -66,8 +66,8 @@ type Table struct {
 	sizeMu sync.Mutex
 	size   int // bytes at the last save, and an estimate for later positions; guarded by sizeMu
 
-	stampsMu sync.Mutex
-	stamps   map[string]map[Position]int64 // by node: see Table.Agrees; guarded by stampsMu
+	marksMu sync.Mutex
+	marks   map[string]map[Position]mark // of the last table of each other node: see Table.Agrees; guarded by marksMu
 
 	saving  sync.Mutex
 	file    *progress.File // nil after Close; guarded by saving

@@ -76,8 +76,8 @@ func (r *Router) markRefusing(slaves []routing.Peer, id PullID) {
 }
 
 // expectAt notes that this master sends the consumer of a pull to a slave, for the queue offset next.
-func (r *Router) expectAt(slave *Info, id PullID, next int64) {
-	if slave.omitsRefusals() {
+func (r *Router) expectAt(slave int64, id PullID, next int64) {
+	if info := r.Slave(slave); info.omitsRefusals() {
 		id.Offset = next
 		r.detours.expected.add(id)
 	}

@@ -64,6 +64,8 @@ type Verdict struct {
 	routing.Answer
 	Waits  bool // do not answer yet, but begin a long poll
 	Delays bool // answer after RetryDelay
+	// Holds is set if the consumer stays only because the node for its next pull would move it back.
+	Holds bool
 }
 
 // Decide returns the verdict on a pull that has read a batch, and corrects the batch's NextOffset.
@@ -81,6 +83,12 @@ func (r *Router) Decide(p *Pull, batch *getmessage.Batch) Verdict {
 		batch.NextOffset = p.ID.Offset
 	}
 	answer := r.route(p, batch, status)
+	holds := r.mustHold(p, batch, answer)
+	if holds {
+		answer.Broker = r.PublicID()
+	} else if answer.Broker != routing.MasterID && r.store.Role() == getmessage.Master {
+		r.expectAt(answer.Broker, p.ID, batch.NextOffset)
+	}
 	leaves := r.reportResult(p, batch, answer)
 
 	// A pull waits a second time only if its filter has rejected the records that woke it.
@@ -93,7 +101,33 @@ func (r *Router) Decide(p *Pull, batch *getmessage.Batch) Verdict {
 		return Verdict{Answer: answer, Waits: true}
 	}
 	repeats := answer.Code == remoting.PullRetryImmediately && batch.NextOffset == p.Request.Offset
-	return Verdict{Answer: answer, Delays: repeats && !leaves && r.options.Rules != routing.RocketMQ}
+	return Verdict{Answer: answer, Holds: holds, Delays: repeats && !leaves && r.options.Rules != routing.RocketMQ}
+}
+
+// mustHold reports whether the node that an answer names lacks the last change of the consumer's position. Foreign
+// nodes have no name here: they know neither resets nor epochs.
+func (r *Router) mustHold(p *Pull, batch *getmessage.Batch, answer routing.Answer) bool {
+	var target string
+	switch isMaster := r.replication.IsMaster(); {
+	case isMaster && answer.Broker != routing.MasterID:
+		target = r.Slave(answer.Broker).Name
+	case !isMaster && answer.Broker == routing.MasterID && r.Follows() && Served(p, batch, answer):
+		target = r.Master().Name // a moved consumer leaves: its next pull is at the offset that the master expects
+	}
+	return target != "" && !r.options.Offsets.Agrees(target, p.Position())
+}
+
+// Served reports whether a node has continued the queue of a pull, or has nothing more for it.
+func Served(p *Pull, batch *getmessage.Batch, answer routing.Answer) bool {
+	switch {
+	case p.Moved:
+		return false
+	case answer.Code == remoting.PullNotFound:
+		return p.Request.Offset == batch.MaxOffset
+	case answer.Code == remoting.PullRetryImmediately:
+		return batch.NextOffset > p.Request.Offset
+	}
+	return answer.Code == remoting.Success
 }
 
 // Refuse returns the verdict on a pull that has failed with a code. A slave sends the consumer to the master: see
@@ -141,17 +175,7 @@ func (r *Router) route(p *Pull, batch *getmessage.Batch, status routing.Status) 
 		r.markRefusing(peers, p.ID)
 	}
 	reader := routing.Reader{Group: p.Request.Group, Topic: p.Request.Topic, Zone: p.Zone} // one slave for all queues
-	answer := r.options.Rules.Answer(self, p.Brokers, pull, reader, peers)
-	if self.Slave || answer.Broker == routing.MasterID {
-		return answer
-	}
-	slave := r.Slave(answer.Broker)
-	if slave.Name != "" && !r.options.Offsets.Agrees(slave.Name, p.Position()) { // foreign slaves receive no resets
-		answer.Broker = routing.MasterID
-		return answer
-	}
-	r.expectAt(&slave, p.ID, batch.NextOffset)
-	return answer
+	return r.options.Rules.Answer(self, p.Brokers, pull, reader, peers)
 }
 
 // nextRecord returns the physical offset of the record that the pull after a batch reads first, or else end.
