@@ -14,6 +14,7 @@ var storeParts = []string{
 	"internal/dispatch",
 	"internal/checkpoint",
 	"internal/recovery",
+	"internal/retention",
 	"internal/enginetest",
 }
 

@@ -86,11 +86,11 @@ func (s *Store) startLoops() {
 		s.done.Go(func() { s.dispatch.DispatchLoop(ctx) })
 		s.done.Go(func() { s.acks.run(ctx, s) })
 		s.done.Go(func() { s.checkpoints.SyncLoop(ctx) })
-		s.done.Go(func() { s.health.MeasureLoop(ctx, s.diskLimits, s.w.wakeRetention) })
-		if r := s.options.Retention; s.recovered.End > 0 && (r.MaxAge > 0 || r.MaxBytes > 0 || r.DeleteAbove > 0) {
-			s.w.wakeRetention()
+		s.done.Go(func() { s.health.MeasureLoop(ctx, s.retention.DiskLimits, s.retention.Wake) })
+		if s.recovered.End > 0 && s.retention.Limits().DeletesAnything() {
+			s.retention.Wake()
 		}
-		s.done.Go(func() { s.keepLimits(ctx) })
+		s.done.Go(func() { s.retention.RetentionLoop(ctx) })
 	}
 	s.done.Go(func() { s.keepThreshold(ctx) })
 	s.done.Go(func() { s.cache.Watch(ctx, s.advanceFresh) })

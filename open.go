@@ -56,7 +56,6 @@ func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 	s := &Store{options: o, paths: layout.Store(dir), cache: mapfile.NewCache(mapfile.DefaultLimit())}
 	s.readOnly = o.ReadOnly
 	s.notes.logger = o.Logger
-	s.retention.Store(&o.Retention)
 	s.index = keyindex.New(s.paths.Index(), s.dropBehind)
 	if err := s.refuse(); err != nil {
 		return nil, err
@@ -169,13 +168,12 @@ func (s *Store) startWriting(ctx context.Context) error {
 	if err := s.openAppender(); err != nil {
 		return err
 	}
-	s.w = &writer{clean: make(chan struct{}, 1), closing: s.run.Done()}
 	err := s.setVisibleLimit(s.initialWatermark())
 	if fsutil.NoSpace(err) {
 		err = nil // the follower shows less after it is reopened
 	}
 	if err == nil {
-		err = s.fitSegments(&s.options.Retention)
+		err = s.openRetention()
 	}
 	if err == nil {
 		err = recovery.Commit(ctx, s.recoveryParts(), s.recovered)

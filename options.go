@@ -11,6 +11,7 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/keyindex"
+	"github.com/warmlog/warmlog/internal/retention"
 	"github.com/warmlog/warmlog/pagecache"
 )
 
@@ -181,9 +182,9 @@ func (o Options) withDefaults() (Options, error) {
 	if err := o.Memory.Validate(); err != nil {
 		faults = append(faults, fmt.Errorf("Options.Memory: %w", err))
 	}
-	faults = append(faults, o.Retention.faults()...)
+	faults = append(faults, retention.Limits(o.Retention).Validate()...)
 	if o.Retention.Interval == 0 {
-		o.Retention.Interval = retentionInterval
+		o.Retention.Interval = retention.DefaultInterval
 	}
 	if o.Durability > Flushed {
 		faults = append(faults, fmt.Errorf("Options.Durability is %d, must be Written or Flushed", o.Durability))

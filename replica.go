@@ -3,7 +3,6 @@ package warmlog
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
@@ -13,7 +12,6 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/dispatch"
-	"github.com/warmlog/warmlog/internal/health"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/mapfile"
 	"github.com/warmlog/warmlog/message"
@@ -76,7 +74,7 @@ func (r Replica) SetSegmentSize(n int64) error {
 		return fmt.Errorf("segments of %d bytes: %w", n, err)
 	}
 	defer s.releaseFollower(x)
-	if err := s.retention.Load().allows(n); err != nil {
+	if err := s.retention.Limits().CheckSegmentSize(n); err != nil {
 		return err
 	}
 	return s.appender.SetSegmentSize(n)
@@ -399,47 +397,11 @@ func (r Replica) SetCompactor(f func(ctx context.Context, below int64, forced bo
 	case r.readOnly:
 		return ErrReadOnly
 	case f == nil:
-		r.w.compactor.Store(nil)
+		r.retention.RemoveCompactor()
 	case r.closed.Load():
 		return ErrClosed
-	case !r.w.compactor.CompareAndSwap(nil, &f):
+	case !r.retention.SetCompactor(f):
 		return errors.New("the store already has a scheduler")
 	}
 	return nil
-}
-
-func (s *Store) compactJournal(ctx context.Context, below int64, forced bool) error {
-	if f := s.w.compactor.Load(); f != nil && s.Role() == getmessage.Master {
-		return (*f)(ctx, below, forced)
-	}
-	return nil
-}
-
-// journalKeeps reports whether the journal needs a dispatched segment. With compact, it first tries to raise the floor.
-func (s *Store) journalKeeps(ctx context.Context, e *Expired, forced, compact bool) (bool, error) {
-	why := errors.New("the master's scheduler has not appended them again")
-	if compact {
-		why = cmp.Or(s.compactJournal(ctx, e.end(), forced), why)
-	}
-	end, err := s.QueueEnd(ctx, JournalTopic, 0)
-	if errors.Is(err, ErrUnknownQueue) {
-		return false, nil
-	} else if err != nil {
-		return true, err
-	}
-	keeps := false
-	for v, err := range s.Messages(ctx, JournalTopic, 0, end-64) { // the last ones may be corrupt
-		if err == nil && len(v.Body()) >= 8 {
-			keeps = int64(binary.BigEndian.Uint64(v.Body())) < e.end()
-		} else if err != nil && !errors.Is(err, ErrCorrupt) {
-			return true, err
-		}
-	}
-	why = fmt.Errorf("%s is kept (%s): it has waiting messages or leases: %w", e.File, e.Why, why)
-	if !keeps {
-		why = nil
-	}
-	s.health.Update(health.KeptJournal, s.paths.CommitLog(), why)
-	// The copies must be on disk before the originals are deleted.
-	return keeps, s.whileOpen(func() error { return s.commit(ctx, s.log.Max(), Flushed) })
 }

@@ -40,11 +40,13 @@ func TestFilesChangeOnlyWhileTheStoreIsOpen(t *testing.T) {
 func TestRetentionWaitsAfterTheClockWasSetAhead(t *testing.T) {
 	const day = 24 * time.Hour
 	now, elapsed := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC), time.Duration(0)
-	s, err := Open(t.TempDir(), Options{SegmentSize: 1 << 14, Retention: Retention{Interval: day}, Clock: func() time.Time { return now }, elapsed: func() time.Duration { return elapsed }})
+	s, err := Open(t.TempDir(), Options{
+		SegmentSize: 1 << 14, Retention: Retention{MaxAge: 2 * day, Interval: day}, // no run in the background
+		Clock: func() time.Time { return now }, elapsed: func() time.Duration { return elapsed },
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.retention.Store(&Retention{MaxAge: 2 * day, Interval: day}) // unlike SetRetention, this does not wake the background
 	append := func(n int) {
 		t.Helper()
 		for range n {

@@ -19,6 +19,7 @@ import (
 	"github.com/warmlog/warmlog/internal/mapfile"
 	"github.com/warmlog/warmlog/internal/readahead"
 	"github.com/warmlog/warmlog/internal/recovery"
+	"github.com/warmlog/warmlog/internal/retention"
 	"github.com/warmlog/warmlog/internal/segments"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/pagecache"
@@ -48,6 +49,7 @@ import (
 //   - Files: [Store.Snapshot], [Store.Dir], [Store.Segments], [Store.SegmentSize].
 //   - Flushing: [Store.Checkpoint], [Store.Dispatch], [Store.CloseContext].
 type Store struct {
+	// Open sets these fields. Each part has its own locks.
 	options   Options
 	paths     layout.Store
 	cache     *mapfile.Cache
@@ -60,22 +62,21 @@ type Store struct {
 	reader    *getmessage.Reader
 	readAhead *readahead.Cache
 	waiters   *getmessage.Waiters
-	retention atomic.Pointer[Retention] // replaces options.Retention
-	replicas  atomic.Pointer[replicas]  // nil: appends do not wait for other stores
-	dispatch  *dispatch.Dispatcher
 	health    *health.Monitor
-	observers observers
-
-	roleChanges atomic.Int64 // changed within enterAlone
-
+	dispatch  *dispatch.Dispatcher
 	recovered recovery.Result
 	notes     notes
 
+	// These are nil in a read-only store.
 	lock        *layout.Lock
 	state       *checkpoint.StateFile
-	w           *writer             // nil in a read-only store
-	appender    *commitlog.Appender // likewise
-	checkpoints *checkpoint.Writer  // likewise
+	appender    *commitlog.Appender
+	checkpoints *checkpoint.Writer
+	retention   *retention.Manager
+
+	replicas    atomic.Pointer[replicas] // nil: appends do not wait for other stores
+	roleChanges atomic.Int64             // changed within enterAlone
+	observers   observers
 
 	closing      atomic.Pointer[string] // the step that Close waits for
 	run          context.Context        // ends when the store closes

@@ -1,0 +1,136 @@
+package retention
+
+import (
+	"context"
+	"slices"
+
+	"github.com/warmlog/warmlog/commitlog"
+)
+
+// Expired describes a segment that is deleted.
+type Expired struct {
+	File   string
+	From   int64 // physical offset of its first byte
+	Bytes  int64
+	Why    string // the limit that it exceeds
+	Unread []Unread
+}
+
+// end returns the physical offset after the segment.
+func (e *Expired) end() int64 { return e.From + e.Bytes }
+
+// findings are the input of makePlan. Offsets are physical.
+type findings struct {
+	limits     *Limits
+	expiry     *expiry // nil: no segment expires by age
+	diskExcess int64   // bytes above Limits.DeleteAbove
+
+	segments int
+	oldest   Expired
+	// endTime is the store time of the last record of the oldest segment, or a later one; 0: none is plausible.
+	endTime int64
+	// exceedsBytes is set if the log contains Limits.MaxBytes without the oldest segment.
+	exceedsBytes bool
+	lastRoll     roll
+	hasReplicas  bool
+
+	// The holders are inspected when the plan asks for them.
+	readersKnown      bool  // oldest.Unread and checkpointed are set
+	checkpointed      int64 // offset of the last checkpoint
+	checkpointWritten bool  // for this segment
+	journal           *journal
+}
+
+// roll is the last end of a segment by age.
+type roll struct {
+	end int64 // physical offset after the segment
+	at  int64 // ms since 1970
+}
+
+// journal is the journal of the store after an attempt to raise its floor.
+type journal struct {
+	exists bool
+	floor  int64 // the lowest physical offset that it needs
+	// compactErr is the error of the attempt, or nil.
+	compactErr error
+}
+
+// inspectClock reads the clock and the store times of the newest records.
+func (r *run) inspectClock() clockFindings {
+	o := &r.options
+	f := clockFindings{now: o.Clock()}
+	if o.Elapsed != nil {
+		f.trial = r.clock.observe(f.now.Round(0), o.Elapsed())
+	}
+	for _, seg := range slices.Backward(o.Log.Segments()) {
+		if end := min(seg.End(), o.Log.Max()); end > seg.Base && len(f.newest) < commitlog.MinStoreTimes {
+			f.newest = append(o.Log.LastTimes(end), f.newest...)
+		}
+	}
+	return f
+}
+
+// inspectLog compares the oldest segment with the limits. It skips the reads whose results the plan would not use.
+func (r *run) inspectLog() *findings {
+	log := r.options.Log
+	all := log.Segments()
+	f := &findings{
+		limits: r.applied, expiry: r.expiry, diskExcess: r.diskExcess,
+		segments: len(all), lastRoll: r.lastRoll, hasReplicas: r.options.Host.HasReplicas(),
+	}
+	if len(all) < 2 {
+		return f
+	}
+	f.oldest = Expired{File: all[0].Path(), From: all[0].Base, Bytes: all[0].Size}
+	if f.mayExpire() {
+		f.endTime = r.readEndTime(all)
+	}
+	if f.limits.MaxBytes > 0 && !f.isExpired() {
+		f.exceedsBytes = log.Holds(all[1:], f.limits.MaxBytes)
+	}
+	return f
+}
+
+// readEndTime returns findings.endTime. If the store times at the end of the oldest segment are implausible, the end of
+// the next segment decides, which is not older.
+func (r *run) readEndTime(all []*commitlog.Segment) int64 {
+	log := r.options.Log
+	first := log.FirstTimes(all[0].Base)
+	for _, seg := range all {
+		end := min(seg.End(), log.Max())
+		if end <= seg.Base {
+			break
+		}
+		if t := r.expiry.endTime(first, log.LastTimes(end)); t > 0 {
+			return t
+		}
+	}
+	return 0
+}
+
+// inspectReaders adds the unread messages of the oldest segment and the last checkpoint to the findings.
+func (r *run) inspectReaders(ctx context.Context, f *findings) error {
+	var readers []reader
+	err := r.callUser(func() { readers = listReaders(r.options.Dispatcher.Queues(), r.Limits()) })
+	if err != nil {
+		return err
+	}
+	return r.options.Host.WhileOpen(func() error {
+		unread, err := countUnread(ctx, readers, f.oldest.end())
+		f.oldest.Unread = unread
+		f.checkpointed = r.options.Checkpoints.Offset()
+		f.readersKnown = true
+		return err
+	})
+}
+
+// inspectJournal tries to raise the floor of the journal above the oldest segment, and adds it to the findings.
+func (r *run) inspectJournal(ctx context.Context, f *findings, forced bool) error {
+	f.journal = &journal{}
+	if f.oldest.From < r.began { // else the run would copy its own copies
+		f.journal.compactErr = r.compactJournal(ctx, f.oldest.end(), forced)
+	}
+	var err error
+	f.journal.floor, f.journal.exists, err = r.options.Host.JournalFloor(ctx)
+	return err
+}

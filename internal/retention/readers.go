@@ -1,0 +1,96 @@
+package retention
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/warmlog/warmlog/consumequeue"
+)
+
+// Unread is the number of messages of a queue that a consumer group has not read in a segment.
+type Unread struct {
+	Group    string
+	Topic    string
+	QueueID  int32
+	Messages int64
+}
+
+// describeUnread describes the first group of a list that is not empty.
+func describeUnread(all []Unread) string {
+	u := all[0]
+	text := fmt.Sprintf("group %s has %d unread messages of %s/%d in it", u.Group, u.Messages, u.Topic, u.QueueID)
+	if more := len(all) - 1; more > 0 {
+		text += fmt.Sprintf(", and %d more", more)
+	}
+	return text
+}
+
+// reader is a consumer group in a queue.
+type reader struct {
+	queue *consumequeue.Queue
+	group string
+	next  int64 // queue offset
+}
+
+// groupOffsets are the next offsets in the queues of one topic, by group and queue id.
+type groupOffsets map[string]map[int32]int64
+
+// listReaders returns the results of Limits.Readers, in the order of the queues. A group of one queue counts for all
+// queues of the topic.
+func listReaders(table *consumequeue.Table, limits Limits) []reader {
+	if limits.Readers == nil {
+		return nil
+	}
+	queues := table.All()
+	topics := map[string]groupOffsets{}
+	for _, q := range queues {
+		groups := limits.Readers(q.Topic(), q.ID())
+		if groups == nil {
+			continue
+		}
+		if topics[q.Topic()] == nil {
+			topics[q.Topic()] = groupOffsets{}
+		}
+		topic := topics[q.Topic()]
+		for group, next := range groups {
+			if topic[group] == nil {
+				topic[group] = map[int32]int64{}
+			}
+			topic[group][q.ID()] = next
+		}
+	}
+	var all []reader
+	for _, q := range queues {
+		for group, offsets := range topics[q.Topic()] {
+			all = append(all, reader{q, group, offsets[q.ID()]})
+		}
+	}
+	return all
+}
+
+// countUnread returns the unread messages below a physical offset, sorted by topic, queue and group.
+func countUnread(ctx context.Context, readers []reader, below int64) ([]Unread, error) {
+	var all []Unread
+	var q *consumequeue.Queue
+	var first, end int64 // the messages of q below the offset
+	for _, r := range readers {
+		if r.queue != q {
+			q = r.queue
+			var err error
+			first, _, err = q.Bounds(ctx)
+			if err != nil {
+				return nil, err
+			}
+			end = q.FirstAt(below)
+		}
+		if n := end - max(r.next, first); n > 0 {
+			all = append(all, Unread{Group: r.group, Topic: q.Topic(), QueueID: q.ID(), Messages: n})
+		}
+	}
+	slices.SortFunc(all, func(a, b Unread) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.QueueID, b.QueueID), cmp.Compare(a.Group, b.Group))
+	})
+	return all, nil
+}
