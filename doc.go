@@ -36,43 +36,60 @@
 // A store is a master, or a slave with a copy of its master's log. Package replication connects them and sets their
 // roles. [Store.Replica] is the interface that it uses.
 //
+// # Parts
+//
+// A Store is a facade. It appends, pulls, reads and searches itself. Its other state belongs to packages in the
+// directory internal, each of which imports only those above it in this list:
+//
+//   - health: the conditions, the failure of the store, and the measurement of disks
+//   - segments: file operations on the log outside of appends
+//   - dispatch: the queues, the tombstones, the index writer and the dispatched offset
+//   - checkpoint: the state file, the queue tables, and the syncs in the background
+//   - recovery: the rules and steps of Open
+//   - retention: the limits, and the deletion of segments
+//
 // # How a store is opened
 //
-//  1. List the segments. Unsupported features of RocketMQ are refused. Unexpected files and missing segments are noted.
-//  2. Read the state file and the queue table. They hold if they belong to RocketMQ's checkpoint file, because otherwise
-//     a RocketMQ broker has written to the store since. If the log ends before the position that they name, a part of it
-//     is missing: [ErrLogMissing].
-//  3. Read the log from the last checkpoint on, and dispatch its records to queues and index. Without a valid state file,
-//     read from a segment near the end (Options.CheckBytes). An invalid record below the durable offset is corrupt and is
-//     skipped. Above it, an invalid record ends the log.
-//  4. Complete a truncation, deletion or StartOver that a dead process had begun.
+//  1. Refuse the format of a later release, and unsupported features of RocketMQ.
+//  2. Take the write lock, call Events.Locked, and open the state file. Complete a StartOver that a dead process had
+//     begun.
+//  3. List segments and queues. Unexpected files and missing segments are noted. Remove the files of deleted queues.
+//  4. Inspect the state file, the queue table and the end of the log, and make a plan. The state holds if it belongs to
+//     RocketMQ's checkpoint file, because otherwise a RocketMQ broker has written to the store since. If the log ends
+//     before the position that it names, a part of the log is missing: [ErrLogMissing].
+//  5. Read the log starting at the last checkpoint, and dispatch its records to queues and index. Without a valid state
+//     file, start at a segment near the end (Options.CheckBytes). An invalid record below the durable offset is corrupt
+//     and is skipped. Above it, an invalid record ends the log.
+//  6. Move the bytes after the end of the log to quarantine, and open the log for appends. Complete a truncation that a
+//     dead process had begun, and write a checkpoint if the next Open depends on it.
 //
-// The files of a queue are read when it is first used.
+// A read-only store skips steps 2 and 6, and changes no file in the others. The files of a queue are read when it is
+// first used.
 //
 // # Locks
 //
-// Locks are taken in this order:
+// Each mutex of the store and its parts is locked only by its owner. Locks are taken in this order:
 //
-//  1. writer.retainMu, for a whole run of retention
-//  2. writer.measureMu, or the lock of package journal
-//  3. writer.using: for reading by appends, deletions and each step of retention; for writing by Close, SetRole,
-//     SetRetention, and the methods of [Replica] that truncate the log or set its segment size
-//  4. writer.checkpointMu
-//  5. dispatcher.mu
-//  6. indexer.mu
+//  1. retention.Manager.mu, for a whole run of retention
+//  2. health.Monitor.measureMu, or the lock of package journal
+//  3. gate.using: for reading by appends, deletions, [Store.Checkpoint] and each step of retention; for writing by
+//     Close, SetRole, SetRetention, and the methods of [Replica] that truncate the log or set its segment size
+//  4. checkpoint.Writer.mu, during a checkpoint, and during those methods of [Replica]
+//  5. dispatch.Dispatcher.mu
+//  6. dispatch.indexer.mu
 //  7. the locks of the appender: see package commitlog
 //  8. the locks of a queue: see package consumequeue
-//  9. dispatcher.listMu, conditions.mu, acks.mu, Store.mu, and the locks of the log, the waiters and the state file,
-//     each without the others
+//  9. dispatch.Dispatcher.listMu, health.Monitor.mu, acks.mu, Store.backgroundMu, and the locks of the log, the waiters
+//     and the state file, each without the others
 //
 // A pull takes none of these locks if its queue has messages and its files are mapped. At the end of a queue, it
-// writes buffered appends and dispatches the rest of the log, with the locks from dispatcher.mu on.
+// writes buffered appends and dispatches the rest of the log, with the locks starting at dispatch.Dispatcher.mu.
 //
 // These callbacks can run with locks held, and must neither block nor call the store: Events.Failed, Options.Clock,
 // Filter.MatchEntry, the methods of an [Observer], the function admit of [Replica.SetReplicas], and the handler of
 // Options.Logger, which may call [Store.Stats] only.
 //
-// Retention holds writer.retainMu while it waits for Retention.Readers, Events.Expiring, Events.Expired and the
-// function of [Replica.SetCompactor]. They may call the store, except for [Store.Retain]. Events.Deleted,
-// Events.Closing and the callbacks of [Store.AppendAsync] and [Store.Register] run without a lock.
+// Retention holds its lock while it waits for Retention.Readers, Events.Expiring, Events.Expired and the function of
+// [Replica.SetCompactor]. They may call the store, except for [Store.Retain]. Events.Deleted, Events.Closing and the
+// callbacks of [Store.AppendAsync] and [Store.Register] run without a lock.
 package warmlog
