@@ -79,3 +79,23 @@ func TestFaultsOfTheFile(t *testing.T) {
 		t.Errorf("an empty file: %v", err)
 	}
 }
+
+func TestReloadReadsOtherProcessesAndKeepsMergedUsers(t *testing.T) {
+	dir := t.TempDir()
+	running, remote := load(t, dir, "secret"), load(t, t.TempDir(), "secret")
+	must(t, running.Change("leaving", create))
+	waiting := load(t, dir, "secret")
+	must(t, remote.Change("merged", create))
+	_, err := waiting.Merge(remote.Export())
+	must(t, err)
+	must(t, running.Change("leaving", func(*User) (*User, error) { return nil, nil }))
+	must(t, running.Change("joining", create))
+
+	must(t, waiting.Reload())
+	must(t, waiting.Save())
+	for name, want := range map[string]bool{"leaving": false, "joining": true, "merged": true} {
+		if _, exists := load(t, dir, "secret").User(name); exists != want {
+			t.Errorf("user %s exists: %v", name, exists)
+		}
+	}
+}

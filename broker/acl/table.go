@@ -49,15 +49,11 @@ func Load(dir string, admin remoting.Credentials) (*Table, error) {
 	if err := checkUser(admin.AccessKey, &User{Password: admin.SecretKey}); err != nil {
 		return nil, fmt.Errorf("administrator: %w", err)
 	}
-	t, all := &Table{path: File(dir), admin: admin}, new(users)
-	text, err := os.ReadFile(t.path)
-	if err == nil {
-		t.saved, err = all, json.Unmarshal(text, all)
+	t := &Table{path: File(dir), admin: admin}
+	t.users.Store(new(users))
+	if err := t.Reload(); err != nil {
+		return nil, err
 	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("load %s (remove it to get the users of the other brokers): %w", t.path, err)
-	}
-	t.users.Store(all)
 	key, err := hkdf.Key(sha256.New, []byte(admin.SecretKey), []byte(admin.AccessKey), "warmlog users", 32)
 	if err != nil {
 		return nil, err
@@ -68,6 +64,33 @@ func Load(dir string, admin remoting.Credentials) (*Table, error) {
 	}
 	t.aead, err = cipher.NewGCMWithRandomNonce(block)
 	return t, err
+}
+
+// Reload reads the file again, and keeps the changes of [Table.Merge] that are not saved yet. A broker calls it when it
+// has the lock of its store: until then another process can still change the users.
+func (t *Table) Reload() error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	stored := new(users)
+	text, err := os.ReadFile(t.path)
+	if errors.Is(err, fs.ErrNotExist) {
+		t.saved = nil
+		return nil
+	} else if err == nil {
+		err = json.Unmarshal(text, stored)
+	}
+	if err != nil {
+		return fmt.Errorf("load %s (remove it to get the users of the other brokers): %w", t.path, err)
+	}
+	current := stored
+	if old := t.users.Load(); old != t.saved && len(old.Stamps) > 0 {
+		merged := *stored
+		merged.Merge(*old)
+		current = &merged
+	}
+	t.saved = stored
+	t.users.Store(current)
+	return nil
 }
 
 func checkUser(name string, u *User) error {
