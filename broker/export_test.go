@@ -19,7 +19,7 @@ func (b *Broker) HasTablesOf(other *Broker) bool {
 
 // UsableSlaves returns the number of slaves that have reported the whole log, and that consumers may read from.
 func (b *Broker) UsableSlaves() (n int) {
-	for _, p := range b.peers(nil, 0) {
+	for _, p := range b.router.Peers(nil, 0) {
 		if p.Alive && p.Readable && p.End == b.store.Replica().Ends().Written {
 			n++
 		}
@@ -28,7 +28,7 @@ func (b *Broker) UsableSlaves() (n int) {
 }
 
 // ExpireRefusals forgets all refusals, as if their time was over.
-func (b *Broker) ExpireRefusals() { b.expireRefusals(time.Now().Add(time.Hour)) }
+func (b *Broker) ExpireRefusals() { b.router.Refresh(time.Now().Add(time.Hour)) }
 
 // FoundPulls returns the number of pulls that have read messages, including those whose answers are not written yet.
 func (b *Broker) FoundPulls() int64 { return b.traffic.Totals().FoundPulls }

@@ -55,7 +55,7 @@ func (p *pullRequest) headerFilter(e protocol.Expression, language remoting.Lang
 	if language != remoting.Go || !e.IsTags() || !mayBeSQL(e.Text) {
 		return p.b.filter(e.Kind, e.Text)
 	}
-	if known, _, _ := p.b.consumers.Subscription(p.req.Group, p.req.Topic); known.Text == e.Text {
+	if known, _, _ := p.b.consumers.Subscription(p.Request.Group, p.Request.Topic); known.Text == e.Text {
 		return p.b.filter(known.Kind, known.Text)
 	}
 	condition, err := p.b.filter(protocol.BySQL, e.Text)
@@ -82,17 +82,17 @@ func (f conditionOrTags) MatchRecord(code int64, v *message.View) bool {
 
 // groupFilter returns the filter from the heartbeats of a pull's group. version is that of the client's subscription.
 func (p *pullRequest) groupFilter(version int64, sql bool) (getmessage.Filter, error) {
-	known, knownVersion, ok := p.b.consumers.Subscription(p.req.Group, p.req.Topic)
+	known, knownVersion, ok := p.b.consumers.Subscription(p.Request.Group, p.Request.Topic)
 	switch {
 	case ok && knownVersion >= version:
 		p.groupSubscription = &known
 		return p.b.filter(known.Kind, known.Text)
-	case !ok && !p.b.lacksHeartbeats(p.req.Group):
+	case !ok && !p.b.cluster.LacksHeartbeats(p.Request.Group):
 		return nil, protocol.Refuse(remoting.SubscriptionNotExist, "group %s has no subscription of topic %s",
-			p.req.Group, p.req.Topic)
+			p.Request.Group, p.Request.Topic)
 	case sql:
 		return nil, protocol.Refuse(remoting.SubscriptionNotLatest,
-			"the subscription of group %s is unknown until the next heartbeat", p.req.Group)
+			"the subscription of group %s is unknown until the next heartbeat", p.Request.Group)
 	}
 	// The next heartbeat may follow 30 s later. Until then send all messages: clients filter by tags, too.
 	return nil, nil

@@ -71,7 +71,7 @@ func (b *Broker) runAsync(t remoting.Ticket, f func()) {
 // requireMaster returns an error if this broker is a slave. Its code makes producers of all versions try another
 // broker.
 func (b *Broker) requireMaster() error {
-	if b.node.IsMaster() {
+	if b.replication.IsMaster() {
 		return nil
 	}
 	return protocol.Refuse(remoting.ServiceNotAvailable, "this broker is a slave: send the request to its master")

@@ -57,7 +57,7 @@ func (b *Broker) ack(r *remoting.Request, _ *remoting.Command) error {
 	if err := b.pops.Ack(b.ctx, t, lease); !errors.Is(err, group.ErrStale) {
 		return err
 	}
-	low, high, err := b.bounds(t.Topic, t.Queue)
+	low, high, err := b.offsets.Bounds(t.Topic, t.Queue)
 	if err == nil && (lease.Offset < low || lease.Offset >= high) {
 		return protocol.Refuse(remoting.NoMessage, "offset %d is not in queue %s/%d, which has %d to %d",
 			lease.Offset, t.Topic, t.Queue, low, high)

@@ -29,7 +29,7 @@ func (b *Broker) updateTopic(r *remoting.Request, _ *remoting.Command) error {
 	switch {
 	case h.Err != nil:
 		return h.Err
-	case !b.node.IsMaster():
+	case !b.replication.IsMaster():
 		return b.requireMaster()
 	case !protocol.ValidTopic(name):
 		return protocol.Refuse(remoting.InvalidParameter, "invalid topic name %q", name)
@@ -60,7 +60,7 @@ func (b *Broker) updateTopic(r *remoting.Request, _ *remoting.Command) error {
 	if err := b.tables.SetTopic(name, topic); err != nil {
 		return err
 	}
-	b.names.Wait(b.ctx)
+	b.cluster.Names().Wait(b.ctx)
 	return nil
 }
 
@@ -100,7 +100,7 @@ func (b *Broker) deleteTopic(r *remoting.Request, _ *remoting.Command) error {
 	var err error
 	b.pops.WithTopic(name, func() {
 		b.tables.DeleteTopic(name)
-		b.progress().DeleteTopic(name)
+		b.offsets.Progress().DeleteTopic(name)
 		err = b.store.DeleteTopic(b.ctx, name)
 	})
 	if errors.Is(err, warmlog.ErrUnknownQueue) {
@@ -157,9 +157,9 @@ func (b *Broker) deleteGroup(r *remoting.Request, _ *remoting.Command) error {
 			len(name), maxName)
 	}
 	b.tables.DeleteGroup(name)
-	defer b.share()
+	defer b.shareTables()
 	if clean, _ := r.Fields.Get("cleanOffset"); clean == "true" {
-		b.progress().DeleteGroup(name)
+		b.offsets.Progress().DeleteGroup(name)
 		return b.pops.DeleteLeases(b.ctx, name)
 	}
 	return nil
@@ -180,7 +180,7 @@ func (b *Broker) allGroups(_ *remoting.Request, answer *remoting.Command) error 
 }
 
 func (b *Broker) allOffsets(_ *remoting.Request, answer *remoting.Command) error {
-	answer.Body = b.progress().Offsets().Encode()
+	answer.Body = b.offsets.Progress().Offsets().Encode()
 	return nil
 }
 

@@ -131,7 +131,7 @@ func queueOwner(i, queues, members int, inTurn bool) int {
 // clusterQueues returns the sorted queues of a topic on all brokers, or nil if none is known. With merged, each broker has
 // only the queue -1, which stands for all.
 func (b *Broker) clusterQueues(name string, merged bool) (queues []clients.Queue) {
-	counts := b.names.ReadQueues(b.ctx, name)
+	counts := b.cluster.Names().ReadQueues(b.ctx, name)
 	if topic, ok := b.tables.Topic(name); ok && len(b.o.NameServers) == 0 {
 		counts = map[string]int32{b.o.Name: topic.ReadQueues}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/clients"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/wake"
 	"github.com/warmlog/warmlog/progress"
 )
 
@@ -35,7 +36,7 @@ func (b *Broker) heartbeat(r *remoting.Request, answer *remoting.Command) error 
 		_, err := b.tables.EnsureRetryTopic(c.GroupName)
 		return err != nil || c.Oversized()
 	})
-	if r.Language == remoting.Go && b.node.IsMaster() {
+	if r.Language == remoting.Go && b.replication.IsMaster() {
 		b.markSQLGroups(beat)
 	}
 	answer.Fields.Set("IS_SUPPORT_HEART_BEAT_V2", "true")
@@ -94,7 +95,7 @@ func (b *Broker) unregisterClient(r *remoting.Request, _ *remoting.Command) erro
 func (b *Broker) consumerList(r *remoting.Request, answer *remoting.Command) error {
 	group, _ := r.Fields.Get("consumerGroup")
 	for end := time.Now().Add(consumerListWait); b.awaitsHeartbeat(r.Conn(), group) && time.Now().Before(end); {
-		if !pause(b.ctx, consumerListWait/100) {
+		if !wake.Pause(b.ctx, consumerListWait/100) {
 			return b.ctx.Err()
 		}
 	}
@@ -109,7 +110,7 @@ func (b *Broker) consumerList(r *remoting.Request, answer *remoting.Command) err
 
 // memberIDs returns the sorted client ids of a group.
 func (b *Broker) memberIDs(group string) []string {
-	ids := append(b.consumers.MemberIDs(group), b.slaveMembers(group)...)
+	ids := append(b.consumers.MemberIDs(group), b.cluster.SlaveMembers(group)...)
 	slices.Sort(ids)
 	return slices.Compact(ids)
 }
@@ -121,7 +122,7 @@ const consumerListWait = 4 * time.Second
 // heartbeat. The list would not contain the client, which would give up its queues. If it gets no answer in time, it
 // keeps them.
 func (b *Broker) awaitsHeartbeat(c *remoting.Conn, group string) bool {
-	if time.Since(b.began) >= heartbeatPeriod || !b.tables.IsInitialGroup(group) || len(b.slaveMembers(group)) > 0 {
+	if !b.cluster.JustStarted() || !b.tables.IsInitialGroup(group) || len(b.cluster.SlaveMembers(group)) > 0 {
 		return false
 	}
 	return !b.consumers.IsMember(group, c)

@@ -28,15 +28,15 @@ func (b *Broker) newPops() *pop.Service {
 		Tables:        b.tables,
 		Traffic:       b.traffic,
 		RequireMaster: b.requireMaster,
-		Progress:      b.progress,
-		AwaitProgress: b.awaitProgress,
-		Commit:        b.commit,
+		Progress:      b.offsets.Progress,
+		AwaitProgress: b.offsets.Await,
+		Commit:        b.offsets.Commit,
 		SaveProgress: func() {
-			b.save()
-			b.share()
+			_ = b.saveTables() // the periodic saves retry, and log the error
+			b.shareTables()
 		},
-		Bounds: b.bounds,
-		Young:  b.young,
+		Bounds: b.offsets.Bounds,
+		Young:  b.offsets.Young,
 	})
 }
 

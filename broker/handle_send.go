@@ -76,7 +76,7 @@ func (b *Broker) send(r *remoting.Request) {
 			return
 		}
 		b.work.Go(func() { // Wait waits for name servers
-			b.names.Wait(b.ctx)
+			b.cluster.Names().Wait(b.ctx)
 			_ = ticket.Answer(b.sendAnswer(s, stored, err))
 		})
 	}

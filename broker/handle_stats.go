@@ -39,7 +39,7 @@ func (b *Broker) runtimeInfo(_ *remoting.Request, answer *remoting.Command) erro
 	if st.OnDisk != nil {
 		durable = st.OnDisk.Durable
 	}
-	clients, log := b.server.Counters(), b.node.Status()
+	clients, log := b.server.Counters(), b.replication.Status()
 	used, disk, _ := b.store.Disk() // both are 0 after an error
 	table := map[string]string{
 		"brokerActive":             "true",
@@ -50,7 +50,7 @@ func (b *Broker) runtimeInfo(_ *remoting.Request, answer *remoting.Command) erro
 		"commitLogMinOffset":       fmt.Sprint(st.Min),
 		"commitLogMaxOffset":       fmt.Sprint(st.Visible),
 		"logEpoch":                 fmt.Sprint(log.Epoch),
-		"brokerId":                 fmt.Sprint(b.brokerID()),
+		"brokerId":                 fmt.Sprint(b.router.PublicID()),
 		"commitLogDirCapacity":     fmt.Sprintf("Total : %.1f GiB, Free : %.1f GiB.", float64(disk)/(1<<30), float64(disk-used)/(1<<30)),
 		"commitLogDiskRatio":       fmt.Sprintf("%.2f", float64(used)/float64(max(disk, 1))),
 		"dispatchBehindBytes":      fmt.Sprint(st.Visible - st.Dispatched),
@@ -74,7 +74,7 @@ func (b *Broker) runtimeInfo(_ *remoting.Request, answer *remoting.Command) erro
 		table[name] = "0"
 	}
 	for i := range b.o.DelayLevels { // delivered offset, maximal offset
-		if end, ok := b.end(message.ScheduleTopic, int32(i)); ok && end > 0 {
+		if end, ok := b.offsets.End(message.ScheduleTopic, int32(i)); ok && end > 0 {
 			table[fmt.Sprint("scheduleMessageOffset_", i+1)] = fmt.Sprintf("%d,%d", b.tables.Delayed(int32(i+1)), end)
 		}
 	}
@@ -85,7 +85,7 @@ func (b *Broker) runtimeInfo(_ *remoting.Request, answer *remoting.Command) erro
 
 // firstStoreTime returns the store time of the first message starting at a physical offset, or -1 if there is none.
 func (b *Broker) firstStoreTime(from int64) int64 {
-	return b.oldest.storeTime(b.ctx, b.store, b.node.Epoch(), from)
+	return b.oldest.storeTime(b.ctx, b.store, b.replication.Epoch(), from)
 }
 
 // oldestCache remembers the store time of the oldest record. Otherwise each scrape would read that record from disk.
@@ -170,7 +170,7 @@ func (b *Broker) topicStats(r *remoting.Request, answer *remoting.Command) error
 	}
 	return offsetTable(answer, "topicPutTps", b.traffic.SendRate(name), func(w *fastjson.Writer) error {
 		return b.writeQueues(w, name, 0, max(topic.ReadQueues, topic.WriteQueues), func(queue int32) error {
-			min, max, err := b.bounds(name, queue)
+			min, max, err := b.offsets.Bounds(name, queue)
 			if err == nil {
 				writeIntegers(w, []string{"lastUpdateTimestamp", "maxOffset", "minOffset"}, b.lastStoreTime(name, queue, max), max, min)
 			}
@@ -204,7 +204,7 @@ func (b *Broker) consumeStats(r *remoting.Request, answer *remoting.Command) err
 	topics := strings.FieldsFunc(h.OptionalString("topicList"), func(c rune) bool { return c == ';' })
 	if len(topics) == 0 {
 		if topics = []string{topic}; topic == "" {
-			topics = b.progress().Topics(group)
+			topics = b.offsets.Progress().Topics(group)
 		}
 		topics = slices.DeleteFunc(topics, func(topic string) bool { return b.consumers.Ignores(group, topic) })
 	}
@@ -226,8 +226,8 @@ func (b *Broker) writeProgress(w *fastjson.Writer, group, name string) (unread, 
 		if len(w.B) > b.o.Remoting.MaxFrame { // the connection replaces such an answer by an error
 			return remoting.ErrFrame
 		}
-		end, _ := b.end(name, queue) // 0 if unknown
-		offset, _ := b.progress().Offset(name, group, queue)
+		end, _ := b.offsets.End(name, queue) // 0 if unknown
+		offset, _ := b.offsets.Progress().Offset(name, group, queue)
 		lag := progress.Lag{Topic: name, Group: group, QueueID: queue, Offset: offset, End: end}
 		pulled := b.traffic.Unpulled(lag).Offset
 		writeIntegers(w, []string{"brokerOffset", "consumerOffset", "lastTimestamp", "pullOffset"}, end, offset, b.lastStoreTime(name, queue, offset), pulled)
@@ -264,7 +264,7 @@ func (b *Broker) allConsumeStats(r *remoting.Request, answer *remoting.Command) 
 				w.Object(func() {
 					w.Name(group)
 					w.Array(func() {
-						for _, name := range slices.Sorted(slices.Values(b.progress().Topics(group))) {
+						for _, name := range slices.Sorted(slices.Values(b.offsets.Progress().Topics(group))) {
 							topic, _ := b.tables.Topic(name)
 							if (topic.Order || ordered != "true") && !b.consumers.Ignores(group, name) {
 								stats(group, name)
@@ -288,7 +288,8 @@ func (b *Broker) allConsumeStats(r *remoting.Request, answer *remoting.Command) 
 func (b *Broker) topicGroups(r *remoting.Request, answer *remoting.Command) error {
 	name, _ := r.Fields.Get("topic")
 	groups := b.consumers.GroupsReading(name)
-	for _, lag := range b.progress().Lags(func(topic string, _ int32) (int64, bool) { return 0, topic == name }) {
+	ofTopic := func(topic string, _ int32) (int64, bool) { return 0, topic == name }
+	for _, lag := range b.offsets.Progress().Lags(ofTopic) {
 		groups[lag.Group] = ""
 	}
 	list := slices.AppendSeq([]string{}, maps.Keys(groups)) // not nil: mqadmin fails for null

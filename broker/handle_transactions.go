@@ -35,8 +35,8 @@ func (b *Broker) openTransactions() (err error) {
 		Tables:     b.tables,
 		Producers:  b.producers,
 		Logger:     b.o.Logger,
-		Progress:   b.progress,
-		Bounds:     b.bounds,
+		Progress:   b.offsets.Progress,
+		Bounds:     b.offsets.Bounds,
 		MayPublish: b.mayPublish,
 	})
 	return err

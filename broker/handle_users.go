@@ -74,11 +74,10 @@ func (b *Broker) changeUser(r *remoting.Request, name string, change func(*acl.U
 	if b.o.Users == nil {
 		return errNoUsers
 	}
-	if err := b.o.Users.Change(name, change); err != nil {
+	if err := b.cluster.ChangeUser(name, change); err != nil {
 		return err
 	}
 	b.o.Logger.Info("user changed", "user", name, "code", r.Code, "by", r.AccessKey(), "address", r.Conn().RemoteAddr())
-	b.shareUsers()
 	return nil
 }
 

@@ -15,15 +15,7 @@ func (b *Broker) wrappedHandler() func(*remoting.Request) {
 		return b.handle
 	}
 	wrapped := b.o.Wrap(func(r *remoting.Request) {
-		l := longPollsOf(r.Conn())
-		l.handling.Lock()
-		defer l.handling.Unlock()
-		select {
-		case <-r.Conn().Done():
-			_ = r.Ticket().Answer(&remoting.Command{}) // frees the request
-		default:
-			b.handle(r)
-		}
+		longPollsOf(r.Conn()).handleAlone(r, b.handle)
 	})
 	return func(r *remoting.Request) {
 		longPollsOf(r.Conn()) // sets Conn.Value before another goroutine can read it

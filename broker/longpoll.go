@@ -12,7 +12,7 @@ import (
 // longPolls are the pulls of one connection that wait for messages.
 type longPolls struct {
 	client string // id of the client in its last heartbeat; only the connection's handler uses it
-	// handling keeps the calls of Broker.handle and Broker.gone apart if Options.Wrap postpones requests.
+	// handling keeps the calls of Broker.handle and close apart if Options.Wrap postpones requests.
 	handling sync.Mutex
 	// copying counts the connection's pulls that read, or whose unwritten answers have records from disk.
 	copying atomic.Int32
@@ -32,9 +32,20 @@ func longPollsOf(c *remoting.Conn) *longPolls {
 	return l
 }
 
-// startLongPoll postpones the answer until there is a message, or the deadline is over.
-func (p *pullRequest) startLongPoll() {
-	l := p.longPolls
+// handleAlone handles a request that Options.Wrap may have postponed, unless its connection has ended.
+func (l *longPolls) handleAlone(r *remoting.Request, handle func(*remoting.Request)) {
+	l.handling.Lock()
+	defer l.handling.Unlock()
+	select {
+	case <-r.Conn().Done():
+		_ = r.Ticket().Answer(&remoting.Command{}) // frees the request
+	default:
+		handle(r)
+	}
+}
+
+// start postpones the answer to a pull until there is a message, or the deadline is over.
+func (l *longPolls) start(p *pullRequest) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closed {
@@ -44,30 +55,31 @@ func (p *pullRequest) startLongPoll() {
 	if l.pulls == nil {
 		l.pulls = map[*pullRequest]func() bool{}
 	}
-	p.b.work.Add(1) // until wake or cancelAll
-	if !p.waited {
+	p.b.work.Add(1) // until wake or close
+	if !p.Waited {
 		_ = p.ticket.AddMemory(-goroutineBytes) // the goroutine ends
 	}
-	p.waited = true
-	l.pulls[p] = p.b.store.Register(&p.req, p.deadline, func(w getmessage.Woken) { go p.wake(w) })
+	l.pulls[p] = p.b.store.Register(&p.Request, p.Deadline, func(w getmessage.Woken) { go p.wake(w) })
 	p.b.traffic.AddLongPolls(1)
+}
+
+// remove forgets a pull that was woken. It also waits until start has stored the pull.
+func (l *longPolls) remove(p *pullRequest) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.pulls, p)
 }
 
 // wake serves a waiting pull.
 func (p *pullRequest) wake(w getmessage.Woken) {
 	defer p.b.work.Done()
-	p.longPolls.mu.Lock() // also waits until startLongPoll has stored the pull
-	delete(p.longPolls.pulls, p)
-	p.longPolls.mu.Unlock()
+	p.longPolls.remove(p)
 	p.b.traffic.AddLongPolls(-1)
 	if p.groupSubscription != nil {
-		now, _, ok := p.b.consumers.Subscription(p.req.Group, p.req.Topic)
-		p.subscriptionChanged = ok && now != *p.groupSubscription
+		now, _, ok := p.b.consumers.Subscription(p.Request.Group, p.Request.Topic)
+		p.Outdated = ok && now != *p.groupSubscription
 	}
-	p.checkPosition() // before messages of a new epoch are passed over
-	if !p.subscriptionChanged && !p.moved && (w.Cause == getmessage.Arrived || w.Cause == getmessage.TimedOut) {
-		p.req.Offset = w.Offset
-	}
+	p.b.router.Wake(&p.Pull, w)
 	p.serve()
 }
 
@@ -76,14 +88,16 @@ func (l *longPolls) Wake(selected clients.Pulls) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for p, cancel := range l.pulls {
-		if selected.Includes(p.req.Group, p.req.Topic, p.req.QueueID) && cancel() {
+		if selected.Includes(p.Request.Group, p.Request.Topic, p.Request.QueueID) && cancel() {
 			go p.wake(getmessage.Woken{Cause: getmessage.Changed})
 		}
 	}
 }
 
-// cancelAll drops all waiting pulls. The connection has ended.
-func (l *longPolls) cancelAll() {
+// close drops all waiting pulls. The connection has ended. It waits for a request that is being handled.
+func (l *longPolls) close() {
+	l.handling.Lock()
+	defer l.handling.Unlock()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.closed = true

@@ -32,11 +32,11 @@ var (
 
 // Lags returns the lag of each group in each queue for which it has committed an offset.
 func (b *Broker) Lags(ctx context.Context) ([]progress.Lag, error) {
-	lags := b.progress().Lags(func(topic string, queue int32) (int64, bool) {
+	lags := b.offsets.Progress().Lags(func(topic string, queue int32) (int64, bool) {
 		if ctx.Err() != nil {
 			return 0, false
 		}
-		return b.end(topic, queue)
+		return b.offsets.End(topic, queue)
 	})
 	return lags, ctx.Err()
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"os"
 	"time"
 
@@ -94,8 +93,7 @@ type Options struct {
 }
 
 const (
-	saveInterval  = 5 * time.Second
-	shareInterval = 500 * time.Millisecond // see Broker.sharesOften
+	saveInterval = 5 * time.Second
 )
 
 func (o Options) withDefaults() (Options, error) {
@@ -136,22 +134,4 @@ func (o Options) withDefaults() (Options, error) {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	return o, errors.Join(faults...)
-}
-
-// reachable returns an address of a TCP listener that other machines can use, if there is one.
-func reachable(l net.Addr) string {
-	at := l.(*net.TCPAddr)
-	if !at.IP.IsUnspecified() {
-		return at.String()
-	}
-	host := net.IPv4(127, 0, 0, 1)
-	if all, err := net.InterfaceAddrs(); err == nil {
-		for _, a := range all {
-			if n, ok := a.(*net.IPNet); ok && !n.IP.IsLoopback() && n.IP.To4() != nil {
-				host = n.IP
-				break
-			}
-		}
-	}
-	return (&net.TCPAddr{IP: host, Port: at.Port}).String()
 }

@@ -5,24 +5,9 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/broker/routing"
-	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/replication"
 )
-
-// Package routing has its own constants for the statuses of pulls, with the same values as getmessage.
-func TestRoutingHasTheStatusesOfPulls(t *testing.T) {
-	for of, to := range map[getmessage.Status]routing.Status{
-		getmessage.Found: routing.Found, getmessage.NoMatchedMessage: routing.NoMatchedMessage, getmessage.MessageWasRemoving: routing.MessageWasRemoving,
-		getmessage.OffsetFoundNull: routing.OffsetFoundNull, getmessage.OffsetOverflowBadly: routing.OffsetOverflowBadly,
-		getmessage.OffsetOverflowOne: routing.OffsetOverflowOne, getmessage.OffsetTooSmall: routing.OffsetTooSmall,
-		getmessage.NoMatchedLogicQueue: routing.NoMatchedLogicQueue, getmessage.NoMessageInQueue: routing.NoMessageInQueue,
-	} {
-		if routing.Status(of) != to {
-			t.Errorf("%v is %d, and %d in routing", of, of, to)
-		}
-	}
-}
 
 // BenchmarkPeers measures the list of peers, which many pulls need: at a master with three slaves, and at a slave.
 func BenchmarkPeers(b *testing.B) {
@@ -31,7 +16,7 @@ func BenchmarkPeers(b *testing.B) {
 		o := Options{Dir: b.TempDir(), Name: "broker-a", ID: int64(id), Listen: "127.0.0.1:0", HA: "127.0.0.1:0"}
 		o.Store.SegmentSize = 1 << 20
 		if id != routing.MasterID {
-			o.Master = replication.At(brokers[0].node.Address().String())
+			o.Master = replication.At(brokers[0].replication.Address().String())
 		}
 		one, err := Open(context.Background(), o)
 		if err != nil {
@@ -47,7 +32,7 @@ func BenchmarkPeers(b *testing.B) {
 	}{{"master", brokers[0], 3}, {"slave", brokers[1], 1}} {
 		var room [8]routing.Peer
 		waitfor.AtLeast(b, "the peers of the "+at.name, at.peers, func() (able int) {
-			for _, p := range at.broker.peers(room[:0], 0) {
+			for _, p := range at.broker.router.Peers(room[:0], 0) {
 				if p.Alive && p.End >= 0 {
 					able++
 				}
@@ -57,7 +42,7 @@ func BenchmarkPeers(b *testing.B) {
 		b.Run(at.name, func(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
-				at.broker.peers(room[:0], 0)
+				at.broker.router.Peers(room[:0], 0)
 			}
 		})
 	}

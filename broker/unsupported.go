@@ -10,6 +10,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/progress"
 )
 
 // refuseStore returns an error if RocketMQ has used the directory with a feature whose messages this broker would miss, or
@@ -25,7 +26,10 @@ func (b *Broker) refuseStore() error {
 	if text, err := os.ReadFile(mappings); err == nil && bytes.Contains(text, []byte(`"hostedQueues"`)) {
 		return fmt.Errorf("%s: static topics: %w", mappings, warmlog.ErrUnsupported)
 	}
-	topics := b.tables.Snapshot().Topics
+	topics, _, err := progress.LoadTopics(filepath.Join(b.o.Dir, "config", "topics.json"))
+	if err != nil {
+		return nil // a new store, or an error that the tables report
+	}
 	for name, topic := range topics.Table {
 		if topic.Attributes["cleanup.policy"] == "COMPACTION" {
 			return fmt.Errorf("%s: topic %s: compaction topics: %w", b.o.Dir, name, warmlog.ErrUnsupported)

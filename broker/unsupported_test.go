@@ -29,6 +29,9 @@ func TestStoresWithUnsupportedFeaturesAreRefused(t *testing.T) {
 		if !errors.Is(err, warmlog.ErrUnsupported) || !strings.Contains(err.Error(), row.feature) {
 			t.Errorf("%s: %v", row.feature, err)
 		}
+		if entries, _ := os.ReadDir(dir); len(entries) != 1 {
+			t.Errorf("%s: the refused store has %v", row.feature, entries)
+		}
 	}
 }
 

@@ -66,11 +66,11 @@ func (t *Table) epochEnd(topic string, queue int32, epoch int64) (int64, bool) {
 	if !ended {
 		return math.MaxInt64, true
 	}
-	return t.QueueOffset(topic, queue, physical)
+	return t.queueOffset(topic, queue, physical)
 }
 
-// QueueOffset returns the offset that a queue has at a physical offset; ok is false if that is not known.
-func (t *Table) QueueOffset(topic string, queue int32, physical int64) (offset int64, ok bool) {
+// queueOffset returns the offset that a queue has at a physical offset; ok is false if that is not known.
+func (t *Table) queueOffset(topic string, queue int32, physical int64) (offset int64, ok bool) {
 	offset, err := t.log.QueueOffset(t.ctx, topic, queue, physical)
 	return offset, err == nil || errors.Is(err, warmlog.ErrUnknownQueue)
 }

@@ -12,7 +12,7 @@ import (
 
 // FirstAccepted returns the offset of the first message of a queue that this master can have accepted.
 func (t *Table) FirstAccepted(topic string, queue int32) (offset int64, ok bool) {
-	return t.QueueOffset(topic, queue, t.log.AcceptedFrom())
+	return t.queueOffset(topic, queue, t.log.AcceptedFrom())
 }
 
 // Limit moves offsets beyond the end of their queue back to that end, once a starting master accepts messages. A power

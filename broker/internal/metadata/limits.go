@@ -34,7 +34,8 @@ func countQueues(topic *progress.Topic) int { return int(max(topic.ReadQueues, t
 // reserveLocked adds to the size of a table, unless it would exceed the limit. growth can be negative.
 func (t *Tables) reserveLocked(table string, growth int) error {
 	if growth > 0 && t.bytes[table]+growth > t.o.MaxBytes {
-		return TableFull(table, t.bytes[table], t.o.MaxBytes)
+		return protocol.Refuse(remoting.SystemBusy, "the table of %s is full: it has %d bytes, the limit is %d",
+			table, t.bytes[table], t.o.MaxBytes)
 	}
 	t.bytes[table] += growth
 	return nil
@@ -46,12 +47,6 @@ func (t *Tables) setSizes(topics, groups int) {
 	defer t.mu.Unlock()
 	t.bytes[TopicsTable] = topics
 	t.bytes[GroupsTable] = groups
-}
-
-// TableFull returns the refusal of an entry for which a table has no room.
-func TableFull(table string, bytes, limit int) error {
-	return protocol.Refuse(remoting.SystemBusy, "the table of %s is full: it has %d bytes, the limit is %d",
-		table, bytes, limit)
 }
 
 // topicBytes returns the size of a topic in the text of its table, with some reserve.

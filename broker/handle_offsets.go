@@ -2,19 +2,14 @@ package broker
 
 import (
 	"errors"
-	"iter"
-	"maps"
 	"strconv"
 	"strings"
-	"sync"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/consumequeue"
-	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/fastjson"
-	"github.com/warmlog/warmlog/message"
 )
 
 // queryOffset handles QUERY_CONSUMER_OFFSET. A group without progress begins at 0 if the queue is young. Otherwise it
@@ -26,15 +21,15 @@ func (b *Broker) queryOffset(r *remoting.Request, answer *remoting.Command) erro
 	if h.Err != nil {
 		return h.Err
 	}
-	if err := b.awaitProgress(); err != nil {
+	if err := b.offsets.Await(); err != nil {
 		return err
 	}
-	offset, ok := b.progress().Offset(topic, group, queue)
+	offset, ok := b.offsets.Progress().Offset(topic, group, queue)
 	if !ok {
 		// Tools query offsets, too. Only a consumer of the queue gets progress.
 		_, consumes := b.consumers.GroupsReading(topic)[group]
-		consumes = consumes && b.checkProgress(topic, group, queue) == nil
-		young, err := b.young(topic, queue, consumes)
+		consumes = consumes && b.offsets.Check(topic, group, queue) == nil
+		young, err := b.offsets.Young(topic, queue, consumes)
 		if err != nil {
 			return err
 		}
@@ -43,30 +38,11 @@ func (b *Broker) queryOffset(r *remoting.Request, answer *remoting.Command) erro
 				group, topic, queue)
 		}
 		if consumes {
-			offset = b.progress().OffsetOrBegin(topic, group, queue)
+			offset = b.offsets.Progress().OffsetOrBegin(topic, group, queue)
 		}
 	}
 	answer.Fields.Set("offset", strconv.FormatInt(offset, 10))
 	return nil
-}
-
-// young reports whether a queue still has its first message, and that is near the end of the log. A new group reads all
-// of such a queue, but not the backlog of an old one. young returns empty for a queue without messages: a consumer that
-// began at its end could miss the first message.
-func (b *Broker) young(topic string, queue int32, empty bool) (bool, error) {
-	batch := batches.Get().(*getmessage.Batch)
-	defer batches.Put(batch)
-	defer batch.Release()
-	if err := b.store.Get(b.ctx, &getmessage.Request{Topic: topic, QueueID: queue, MaxMessages: 1}, batch); err != nil {
-		return false, err
-	}
-	switch batch.Status {
-	case getmessage.Found:
-		return batch.Decision.Diff <= batch.Decision.Threshold, nil
-	case getmessage.NoMessageInQueue:
-		return empty, nil
-	}
-	return false, nil
 }
 
 // updateOffset handles UPDATE_CONSUMER_OFFSET.
@@ -77,11 +53,11 @@ func (b *Broker) updateOffset(r *remoting.Request, _ *remoting.Command) error {
 	if h.Err != nil {
 		return h.Err
 	}
-	return b.commit(topic, group, queue, offset)
+	return b.offsets.Commit(topic, group, queue, offset)
 }
 
-// resetOffset handles INVOKE_BROKER_TO_RESET_OFFSET: a group continues at the first message that was stored at a time or
-// later, in one queue or in all of a topic; with a negative time at the ends. For one queue the request can have an
+// resetOffset handles INVOKE_BROKER_TO_RESET_OFFSET: a group continues at the first message that was stored at a time
+// or later, in one queue or in all of a topic; with a negative time at the ends. For one queue the request can have an
 // offset instead. Source: AdminBrokerProcessor.resetOffset.
 func (b *Broker) resetOffset(r *remoting.Request, answer *remoting.Command) error {
 	h := protocol.Header{Fields: r.Fields}
@@ -101,7 +77,7 @@ func (b *Broker) resetOffset(r *remoting.Request, answer *remoting.Command) erro
 	}
 	return offsetTable(answer, "", 0, func(w *fastjson.Writer) error {
 		return b.writeQueues(w, name, from, to, func(id int32) error {
-			low, offset, err := b.bounds(name, id)
+			low, offset, err := b.offsets.Bounds(name, id)
 			switch {
 			case err != nil:
 			case queue >= 0 && wanted >= 0:
@@ -122,43 +98,6 @@ func (b *Broker) resetOffset(r *remoting.Request, answer *remoting.Command) erro
 	})
 }
 
-// scheduleGroup is the consumer group of delayed messages: the broker itself. Source: MixAll.
-const scheduleGroup = "SCHEDULE_CONSUMER"
-
-// readers returns the groups that lose messages if the store deletes them from a queue, with the offset of each. A group
-// without progress counts if it would begin with the first message.
-func (b *Broker) readers(topic string, queue int32) iter.Seq2[string, int64] {
-	if topic == message.ScheduleTopic {
-		return maps.All(map[string]int64{scheduleGroup: b.tables.Delayed(queue + 1)})
-	}
-	groups := b.offsets.consumers.Groups(topic, queue)
-	young := sync.OnceValue(func() bool { young, err := b.young(topic, queue, true); return young && err == nil })
-	for group, from := range b.consumers.GroupsReading(topic) {
-		if _, begun := groups[group]; !begun && (from == "CONSUME_FROM_FIRST_OFFSET" || young()) {
-			groups[group] = 0
-		}
-	}
-	if len(groups) == 0 {
-		return nil
-	}
-	return maps.All(groups)
-}
-
-// bounds returns the bounds of a queue, or 0 and 0 if the store does not have it.
-func (b *Broker) bounds(topic string, queue int32) (min, max int64, err error) {
-	min, max, err = b.store.QueueBounds(b.ctx, topic, queue)
-	if errors.Is(err, warmlog.ErrUnknownQueue) {
-		return 0, 0, nil
-	}
-	return min, max, err
-}
-
-// end returns the end of a queue, or 0 if the store does not have it. ok is false if the end is not known.
-func (b *Broker) end(topic string, queue int32) (end int64, ok bool) {
-	end, err := b.store.QueueEnd(b.ctx, topic, queue)
-	return end, err == nil || errors.Is(err, warmlog.ErrUnknownQueue)
-}
-
 // maxOffset handles GET_MAX_OFFSET.
 func (b *Broker) maxOffset(r *remoting.Request, answer *remoting.Command) error {
 	return b.bound(r, answer, func(_, max int64) int64 { return max })
@@ -175,7 +114,7 @@ func (b *Broker) bound(r *remoting.Request, answer *remoting.Command, which func
 	if h.Err != nil {
 		return h.Err
 	}
-	min, max, err := b.bounds(topic, queue)
+	min, max, err := b.offsets.Bounds(topic, queue)
 	answer.Fields.Set("offset", strconv.FormatInt(which(min, max), 10))
 	return err
 }

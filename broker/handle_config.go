@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"context"
 	"fmt"
 	"strings"
 
@@ -10,27 +9,10 @@ import (
 	"github.com/warmlog/warmlog/broker/remoting"
 )
 
-// Promote makes a slave the master, and returns when it accepts messages. It gets the id 0 at the name servers, and the
-// former master gets the id of this broker. Promote does nothing if this broker is the master.
-// [replication.Node.Promote] describes when it fails, and the effect of force.
-func (b *Broker) Promote(ctx context.Context, force bool) error {
-	if b.node.IsMaster() {
-		return nil
-	}
-	b.promoting.Store(true)
-	defer b.promoting.Store(false)
-	if err := b.node.Promote(ctx, force); err != nil {
-		return fmt.Errorf("promote: %w", err)
-	}
-	b.roleChanged()
-	b.documentsChanged()
-	return nil
-}
-
 // config handles GET_BROKER_CONFIG. The answer has the settings that RocketMQ has, too.
 func (b *Broker) config(_ *remoting.Request, answer *remoting.Command) error {
 	role, flush := "SLAVE", "ASYNC_FLUSH"
-	if b.node.IsMaster() {
+	if b.replication.IsMaster() {
 		role = "ASYNC_MASTER"
 		if b.o.Acks > 0 {
 			role = "SYNC_MASTER"
@@ -41,7 +23,8 @@ func (b *Broker) config(_ *remoting.Request, answer *remoting.Command) error {
 	}
 	template, _ := b.tables.Topic(protocol.TemplateTopic)
 	for _, setting := range [][2]any{
-		{"brokerClusterName", b.o.Cluster}, {"brokerName", b.o.Name}, {"brokerId", b.brokerID()}, {"brokerRole", role},
+		{"brokerClusterName", b.o.Cluster}, {"brokerName", b.o.Name},
+		{"brokerId", b.router.PublicID()}, {"brokerRole", role},
 		{"brokerIP1", b.host.Addr()}, {"listenPort", b.host.Port()}, {"namesrvAddr", strings.Join(b.o.NameServers, ";")},
 		{"storePathRootDir", b.o.Dir}, {"flushDiskType", flush}, {"slaveReadEnable", !b.o.NoSlaveRead},
 		{"autoCreateTopicEnable", !b.o.NoAutoTopics}, {"defaultTopicQueueNums", template.WriteQueues},
@@ -62,6 +45,6 @@ func (b *Broker) updateConfig(r *remoting.Request, answer *remoting.Command) err
 		return protocol.Refuse(remoting.NotSupported, "only brokerId=0 is supported, which promotes a slave")
 	}
 	err := b.Promote(b.ctx, force)
-	answer.Remark = b.node.Status().Loss
+	answer.Remark = b.replication.Status().Loss
 	return err
 }

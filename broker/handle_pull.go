@@ -1,0 +1,255 @@
+package broker
+
+import (
+	"cmp"
+	"errors"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/warmlog/warmlog/broker/internal/protocol"
+	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/broker/routing"
+	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/router"
+	"github.com/warmlog/warmlog/internal/wake"
+)
+
+// Bits of a pull's sysFlag. Source: PullSysFlag.
+const (
+	pullCommits = 1 << iota // commitOffset is valid
+	pullWaits               // the client accepts a long poll
+	pullFilters             // the header has a subscription
+)
+
+const (
+	// maxLongPoll is below the 30 s after which clients give up.
+	maxLongPoll = 20 * time.Second
+	// maxPullMessages is the limit of RocketMQ's clients (DefaultMQPushConsumerImpl.checkConfig). If a filter matches
+	// nothing, the store examines as many messages.
+	maxPullMessages = 1024
+	// If a connection has more than maxLargeCopies pulls from disk, further ones get at most smallCopyBytes. A consumer
+	// of 1,000 queues with answers of 256 KiB would reach remoting.Options.MaxMemory, and lose its connection.
+	maxLargeCopies = 64
+	smallCopyBytes = 64 << 10
+)
+
+// zoneField has the zone of a Java client. Source: DynamicalExtFieldRPCHook.
+const zoneField = "__ZONE_NAME"
+
+// pullRequest is a pull without an answer.
+type pullRequest struct {
+	router.Pull
+	b                    *Broker
+	ticket               remoting.Ticket
+	topicFlag, groupFlag int32
+	longPolls            *longPolls           // of the connection
+	groupSubscription    *protocol.Expression // of the group's heartbeats, if the pull uses it; otherwise nil
+}
+
+var batches = sync.Pool{New: func() any { return new(getmessage.Batch) }}
+
+// pull answers with messages. If there are none, it may wait for them: see longPolls. Source: PullMessageProcessor,
+// PullRequestHoldService.
+func (b *Broker) pull(r *remoting.Request) {
+	polls := longPollsOf(r.Conn())
+	p, err := b.parsePull(r)
+	if err != nil {
+		b.refusePull(r.Ticket(), pullIDOf(r), err)
+		return
+	}
+	p.longPolls = polls
+	p.ID = pullIDOf(r)
+	if chargeFilter(p.ticket, p.Request.Filter) == nil {
+		b.runAsync(p.ticket, p.begin) // it may wait for the disk
+	}
+}
+
+// parsePull validates a pull, in the same order as RocketMQ.
+func (b *Broker) parsePull(r *remoting.Request) (*pullRequest, error) {
+	h := protocol.Header{Fields: r.Fields}
+	p := &pullRequest{b: b, ticket: r.Ticket()}
+	p.Request = getmessage.Request{
+		CheckAll:    true, // clients trust the lengths in a record
+		Group:       h.String("consumerGroup"),
+		Topic:       h.String("topic"),
+		QueueID:     h.Int32("queueId"),
+		Offset:      h.Int64("queueOffset"),
+		MaxMessages: min(max(int(h.Int32("maxMsgNums")), 1), maxPullMessages),
+		MaxBytes:    h.OptionalInt("maxMsgBytes", 0),
+	}
+	flag := h.Int32("sysFlag")
+	commit := h.OptionalInt("commitOffset", 0)
+	wait := min(h.OptionalInt("suspendTimeoutMillis", 0), maxLongPoll.Milliseconds())
+	if h.Err != nil {
+		return nil, h.Err
+	}
+	if !b.router.ServesPulls() {
+		return nil, protocol.Refuse(remoting.SystemBusy, "this broker is a slave, and reading from slaves is disabled")
+	}
+	group, err := b.tables.EnsureGroup(p.Request.Group)
+	if err != nil {
+		return nil, err
+	}
+	topic, exists := b.tables.Topic(p.Request.Topic)
+	switch {
+	case !group.ConsumeEnable:
+		return nil, protocol.Refuse(remoting.NoPermission, "consuming is disabled for group %s", p.Request.Group)
+	case !exists:
+		return nil, protocol.Refuse(remoting.TopicNotExist, "topic %s does not exist", p.Request.Topic)
+	case topic.Perm&protocol.PermRead == 0:
+		return nil, protocol.Refuse(remoting.NoPermission, "reading is disabled for topic %s", p.Request.Topic)
+	case p.Request.QueueID < 0 || p.Request.QueueID >= topic.ReadQueues:
+		return nil, protocol.Refuse(remoting.InvalidParameter, "topic %s has no queue %d, but %d queues",
+			p.Request.Topic, p.Request.QueueID, topic.ReadQueues)
+	}
+	p.Brokers = routing.Group{BrokerID: group.BrokerID, WhenSlow: group.WhichBrokerWhenSlow}
+	p.Zone = h.OptionalString(zoneField)
+	p.topicFlag, p.groupFlag = topic.SysFlag, group.SysFlag
+	e := protocol.Expression{Kind: h.OptionalString("expressionType"), Text: h.OptionalString("subscription")}
+	if flag&pullFilters != 0 {
+		p.Request.Filter, err = p.headerFilter(e, r.Language)
+	} else {
+		sql := !e.IsTags() || group.Attributes[attributeFilter] != ""
+		p.Request.Filter, err = p.groupFilter(h.OptionalInt("subVersion", 0), sql)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if flag&pullCommits != 0 && b.replication.IsMaster() {
+		// The answer to a pull cannot report this error.
+		_ = b.offsets.Commit(p.Request.Topic, p.Request.Group, p.Request.QueueID, commit)
+	}
+	if flag&pullWaits != 0 && wait > 0 {
+		p.Deadline = time.Now().Add(time.Duration(wait) * time.Millisecond)
+	}
+	return p, nil
+}
+
+// pullIDOf identifies a request that may be invalid.
+func pullIDOf(r *remoting.Request) router.PullID {
+	h := protocol.Header{Fields: r.Fields}
+	return router.PullID{
+		Client: addrPortOf(r.Conn().RemoteAddr()),
+		Group:  h.String("consumerGroup"),
+		Topic:  h.String("topic"),
+		Queue:  h.Int32("queueId"),
+		Offset: h.Int64("queueOffset"),
+	}
+}
+
+// begin serves a new pull.
+func (p *pullRequest) begin() {
+	p.b.router.Resume(&p.Pull)
+	p.serve()
+}
+
+// read reads the messages of a pull.
+func (p *pullRequest) read(batch *getmessage.Batch) error {
+	copying := p.longPolls.copying.Add(1)
+	defer p.longPolls.copying.Add(-1)
+	if copying > maxLargeCopies {
+		p.Request.MaxBytes = min(cmp.Or(p.Request.MaxBytes, smallCopyBytes), smallCopyBytes)
+	}
+	began := time.Now()
+	if err := p.b.store.Get(p.b.ctx, &p.Request, batch); err != nil {
+		return err
+	}
+	p.b.traffic.AddRead(time.Since(began))
+	return nil
+}
+
+// serve reads messages, and answers the pull or starts a long poll.
+func (p *pullRequest) serve() {
+	b := p.b
+	batch := batches.Get().(*getmessage.Batch)
+	defer batches.Put(batch)
+	defer batch.Release()
+	if err := p.read(batch); err != nil {
+		p.ID.Offset = p.Request.Offset // the consumer may have been moved
+		b.refusePull(p.ticket, p.ID, err)
+		return
+	}
+	if batch.Decision.Cold {
+		p.longPolls.copying.Add(1)
+		defer p.longPolls.copying.Add(-1)
+	}
+	verdict := b.router.Decide(&p.Pull, batch)
+	if verdict.Waits {
+		p.longPolls.start(p)
+		return
+	}
+	answer := p.encodeAnswer(verdict.Answer, batch)
+	if verdict.Code != remoting.Success {
+		b.traffic.AddMiss(&p.Request, batch.NextOffset)
+		batch.Release()
+		if verdict.Delays {
+			wake.Pause(b.ctx, router.RetryDelay)
+		}
+		_ = p.ticket.Answer(answer) // fails if the client has left
+		return
+	}
+	b.traffic.AddPull(&p.Request, batch)
+	_ = p.ticket.AnswerWith(answer, body{batch}) // fails if the client has left
+}
+
+// encodeAnswer returns the answer to a pull, without its body.
+func (p *pullRequest) encodeAnswer(to routing.Answer, batch *getmessage.Batch) *remoting.Command {
+	answer := &remoting.Command{
+		Code:   to.Code,
+		Remark: batch.Status.String(),
+		Fields: pullFields(to, batch.NextOffset, batch.MinOffset, batch.MaxOffset, p.topicFlag, p.groupFlag),
+	}
+	if p.Moved {
+		answer.Remark = "OFFSET_RESET"
+	} else if p.Outdated { // the client would filter by its old subscription
+		answer.Remark = "SUBSCRIPTION_CHANGED"
+	}
+	if to.Code == remoting.PullOffsetMoved && batch.Lost > 0 { // they were deleted before the group read them
+		answer.Fields.Set("lostMessages", strconv.FormatInt(batch.Lost, 10))
+	}
+	return answer
+}
+
+// refusePull answers a pull that has failed. A slave sends the consumer to the master instead.
+func (b *Broker) refusePull(ticket remoting.Ticket, id router.PullID, err error) {
+	answer := &remoting.Command{}
+	protocol.SetError(answer, err)
+	delays := errors.Is(err, errNoSQL) // pull consumers retry at once
+	if verdict := b.router.Refuse(id, answer.Code); verdict.Broker != routing.NoBroker {
+		answer.Code = verdict.Code
+		answer.Fields = pullFields(verdict.Answer, id.Offset, id.Offset, id.Offset, 0, 0)
+		delays = verdict.Delays
+	}
+	if !delays {
+		_ = ticket.Answer(answer) // fails if the client has left
+		return
+	}
+	b.runAsync(ticket, func() {
+		wake.Pause(b.ctx, router.RetryDelay)
+		_ = ticket.Answer(answer) // fails if the client has left
+	})
+}
+
+// pullFields returns the fields of an answer to a pull: offsets of the queue, and flags of the topic and the group.
+func pullFields(to routing.Answer, next, low, high int64, topic, group int32) remoting.Fields {
+	return remoting.Fields{
+		{Name: "suggestWhichBrokerId", Value: strconv.FormatInt(to.Broker, 10)},
+		{Name: "nextBeginOffset", Value: strconv.FormatInt(next, 10)},
+		{Name: "minOffset", Value: strconv.FormatInt(low, 10)},
+		{Name: "maxOffset", Value: strconv.FormatInt(high, 10)},
+		{Name: "topicSysFlag", Value: strconv.Itoa(int(topic))},
+		{Name: "groupSysFlag", Value: strconv.Itoa(int(group))},
+	}
+}
+
+// body is a batch as the body of an answer.
+type body struct{ *getmessage.Batch }
+
+func (b body) Bytes() int64 { return b.Batch.Bytes }
+func (b body) Copied() int64 {
+	if b.Decision.Cold {
+		return b.Batch.Bytes
+	}
+	return 0
+}

@@ -1,0 +1,178 @@
+// Package cluster connects a broker with the others of its name and with the name servers. It registers the broker,
+// and exchanges topics, groups, users, members and queue locks. RocketMQ's brokers send no documents, so it transfers
+// their tables by requests. The log, the offsets and the routing of pulls belong to the node.
+//
+// Invariant: a document is sent with the state at that moment, so an older state never replaces a newer one. The
+// package keeps nothing across a crash: a starting broker receives the documents of the others again.
+//
+// Locks are taken in this order: Cluster.changingUsers, Cluster.sending, those of the tables, the clients and package
+// replication.
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/broker/acl"
+	"github.com/warmlog/warmlog/broker/internal/clients"
+	"github.com/warmlog/warmlog/broker/internal/metadata"
+	"github.com/warmlog/warmlog/broker/nameservice"
+	"github.com/warmlog/warmlog/broker/routing"
+	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/offsets"
+	"github.com/warmlog/warmlog/internal/router"
+	"github.com/warmlog/warmlog/internal/wake"
+	"github.com/warmlog/warmlog/node"
+	"github.com/warmlog/warmlog/replication"
+)
+
+// Options describe a broker. Most fields are those of broker.Options.
+type Options struct {
+	Cluster, Name string
+	ID            int64
+	Address       string // for clients
+	NameServers   []string
+	Master        func() string
+	Protocol      replication.Protocol
+	NoSlaveRead   bool
+	Logger        *slog.Logger
+
+	Tables    *metadata.Tables
+	Users     *acl.Table // nil: no access control
+	Consumers *clients.Consumers
+	Locks     *clients.Locks
+}
+
+// Cluster is one broker among the others. All methods may be called concurrently. Before [Cluster.Start], only the
+// callbacks of the node may be called: Receive, CollectOffsets and MasterAddress.
+type Cluster struct {
+	o     Options
+	began time.Time
+	names *nameservice.Registrar
+
+	node        *node.Node
+	replication *replication.Node
+	router      *router.Router
+	offsets     *offsets.Table
+	started     chan struct{} // closed when the four fields above are set
+
+	master    atomic.Pointer[nameservice.Registered] // of a slave, from the name servers; nil: unknown
+	promoting atomic.Bool                            // the progress of delayed messages is no longer the old master's
+
+	changingUsers sync.Mutex // held by ChangeUser, so that Close can wait for its write
+
+	sending sync.Mutex // held while documents are encoded and sent
+	sharing wake.Job   // sends the tables
+	saving  wake.Job   // saves received tables: the receiver also copies the log, and must not wait for the disk
+
+	ctx  context.Context // ends with Close
+	stop context.CancelFunc
+	done sync.WaitGroup
+}
+
+// New returns a cluster that does not register its broker yet.
+func New(o Options) *Cluster {
+	c := &Cluster{o: o, began: time.Now(), started: make(chan struct{}), sharing: wake.NewJob(), saving: wake.NewJob()}
+	c.ctx, c.stop = context.WithCancel(context.Background())
+	c.names = nameservice.NewRegistrar(nameservice.RegistrarOptions{
+		Servers:     o.NameServers,
+		Current:     c.registration,
+		Registered:  c.noteMaster,
+		Credentials: o.Users.Admin(),
+		Logger:      o.Logger,
+	})
+	return c
+}
+
+// Start begins the registration and the exchange of tables, for an open node and its parts.
+func (c *Cluster) Start(n *node.Node, r *router.Router, table *offsets.Table) {
+	c.node = n
+	c.replication = n.Replication()
+	c.router = r
+	c.offsets = table
+	c.offerTables()
+	c.shareUsers()
+	close(c.started)
+	c.RoleChanged()
+
+	c.done.Go(c.shareLoop)
+	c.done.Go(func() { c.sharing.Run(c.ctx, c.sendTables) })
+	c.done.Go(func() { c.saving.Run(c.ctx, c.saveReceived) })
+	if c.o.Master == nil {
+		c.done.Go(c.findMasterLoop)
+	}
+	if c.o.ID != routing.MasterID && c.o.Protocol == replication.RocketMQ {
+		c.done.Go(c.copyTablesLoop)
+	}
+}
+
+// awaitStart reports whether Start was called, and waits for it unless the cluster is closed.
+func (c *Cluster) awaitStart() bool {
+	select {
+	case <-c.started:
+		return true
+	case <-c.ctx.Done():
+		return false
+	}
+}
+
+// Close unregisters the broker and ends the exchange. The cluster writes no file afterwards.
+func (c *Cluster) Close() {
+	c.stop()
+	c.names.Close()
+	c.done.Wait()
+	c.changingUsers.Lock() // a later ChangeUser sees that the cluster is closed
+	defer c.changingUsers.Unlock()
+}
+
+// ChangeUser changes a user as [acl.Table.Change] does, and sends it to the other brokers.
+func (c *Cluster) ChangeUser(name string, change func(*acl.User) (*acl.User, error)) error {
+	c.changingUsers.Lock()
+	defer c.changingUsers.Unlock()
+	if c.ctx.Err() != nil {
+		return warmlog.ErrClosed
+	}
+	if err := c.o.Users.Change(name, change); err != nil {
+		return err
+	}
+	c.shareUsers()
+	return nil
+}
+
+// RoleChanged registers the broker in its present role at once.
+func (c *Cluster) RoleChanged() {
+	isJournal := func(q consumequeue.Named) bool { return q.Topic == warmlog.JournalTopic }
+	queues := slices.DeleteFunc(c.node.Store().Queues(), isJournal)
+	if restored := c.o.Tables.RestoreTopics(queues); len(restored) > 0 {
+		c.o.Logger.Warn("restored topics that have messages, but no configuration", "topics", restored)
+	}
+	if c.router.Leads() {
+		c.o.Tables.MarkUnsent()
+		c.Share()
+	}
+	c.names.Update()
+}
+
+// Promote makes a slave the master: see [node.Node.Promote].
+func (c *Cluster) Promote(ctx context.Context, force bool) error {
+	if c.replication.IsMaster() {
+		return nil
+	}
+	c.promoting.Store(true)
+	defer c.promoting.Store(false)
+	if err := c.node.Promote(ctx, force); err != nil {
+		return fmt.Errorf("promote: %w", err)
+	}
+	c.RoleChanged()
+	c.sendTables()
+	return nil
+}
+
+// OwnsDelays reports whether this broker delivers the delayed messages, or is about to.
+func (c *Cluster) OwnsDelays() bool { return c.replication.IsMaster() || c.promoting.Load() }

@@ -1,0 +1,82 @@
+package cluster
+
+import (
+	"log/slog"
+	"path/filepath"
+	"testing"
+
+	"github.com/warmlog/warmlog/broker/internal/clients"
+	"github.com/warmlog/warmlog/broker/internal/metadata"
+	"github.com/warmlog/warmlog/internal/nodehook"
+	"github.com/warmlog/warmlog/internal/router"
+	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
+	"github.com/warmlog/warmlog/node"
+	"github.com/warmlog/warmlog/progress"
+	"github.com/warmlog/warmlog/replication"
+)
+
+// start returns a cluster on a real node, without a broker. master is nil for the master.
+func start(t *testing.T, id int64, master *Cluster) *Cluster {
+	dir := t.TempDir()
+	var c *Cluster
+	tables := metadata.New(metadata.Options{
+		Dir: dir, MaxBytes: 1 << 20,
+		Changed:    func() { c.TopicsChanged() },
+		OwnsDelays: func() bool { return c.OwnsDelays() },
+	})
+	storetest.Must(t, tables.Load())
+	c = New(Options{
+		Name: "a", ID: id, Address: "192.0.2.1:10911", Logger: slog.New(slog.DiscardHandler),
+		Tables: tables, Consumers: clients.NewConsumers(1 << 20), Locks: clients.NewLocks(1 << 20),
+	})
+	hooks := nodehook.Hooks{Received: c.Receive, Collect: c.CollectOffsets}
+	options := node.Options{ClientAddress: c.o.Address}
+	options.Store.SegmentSize = 1 << 20
+	options.Replication = replication.Options{Name: router.BrokerName(id), Listen: "127.0.0.1:0"}
+	if master != nil {
+		options.Replication.Master = replication.At(master.replication.Address().String())
+	}
+	n, err := node.Open(nodehook.With(t.Context(), &hooks), dir, options)
+	storetest.Must(t, err)
+	c.Start(n, hooks.Router, hooks.Offsets)
+	t.Cleanup(func() {
+		c.Close()
+		storetest.Must(t, n.Close())
+	})
+	return c
+}
+
+func TestTopicsAreSentBothWaysAndSaved(t *testing.T) {
+	master := start(t, 0, nil)
+	slave := start(t, 1, master)
+	for topic, pair := range map[string][2]*Cluster{"Down": {master, slave}, "Up": {slave, master}} {
+		_, err := pair[0].o.Tables.EnsureTopic(topic, 3)
+		storetest.Must(t, err)
+		path := filepath.Join(pair[1].node.Store().Dir(), "config", "topics.json")
+		waitfor.Equal(t, "the saved queues of "+topic, 3, func() int32 {
+			saved, _, err := progress.LoadTopics(path)
+			if err != nil {
+				return 0
+			}
+			return saved.Table[topic].ReadQueues
+		})
+	}
+}
+
+func TestPromotionSwapsTheIDsAndTheOwnerOfDelays(t *testing.T) {
+	first := start(t, 0, nil)
+	second := start(t, 7, first)
+	expect := func(master, slave *Cluster, delayed int64) {
+		t.Helper()
+		master.o.Tables.SetDelayed(1, delayed)
+		waitfor.Equal(t, "the delays of the slave", delayed, func() int64 { return slave.o.Tables.Delayed(1) })
+		waitfor.Equal(t, "the id of the slave", 7, func() int64 { return slave.registration().ID })
+		if r := master.registration(); r.ID != 0 || r.Topics == nil || slave.registration().Topics != nil {
+			t.Errorf("the master registers as %+v, and the slave as %+v", r, slave.registration())
+		}
+	}
+	expect(first, second, 5)
+	storetest.Must(t, second.Promote(t.Context(), false))
+	expect(second, first, 9)
+}

@@ -1,0 +1,182 @@
+package cluster
+
+import (
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/warmlog/warmlog/broker/internal/metadata"
+	"github.com/warmlog/warmlog/internal/router"
+	"github.com/warmlog/warmlog/progress"
+	"github.com/warmlog/warmlog/replication"
+)
+
+// Prefixes of the documents that each broker sends under its own name. Topics, groups and delays are one document each
+// for all brokers, named like their tables. All brokers merge topics and groups: see [progress.Configs]. The progress
+// of delayed messages is the master's.
+const (
+	locksPrefix   = "locks/"   // the queue locks that a broker has granted
+	membersPrefix = "members/" // the members of its consumer groups; read on demand
+	usersPrefix   = "users/"
+)
+
+// receivers contains the handler for each prefix of a document's name.
+var receivers = []struct {
+	prefix  string
+	receive func(*Cluster, replication.Document) error
+}{
+	{metadata.TopicsTable, (*Cluster).receiveTable},
+	{metadata.GroupsTable, (*Cluster).receiveTable},
+	{metadata.DelaysTable, (*Cluster).receiveTable},
+	{locksPrefix, (*Cluster).receiveLocks},
+	{usersPrefix, (*Cluster).receiveUsers},
+	{router.LeaderDocument, (*Cluster).receiveLeader},
+}
+
+// Receive merges a document of another broker.
+func (c *Cluster) Receive(d replication.Document) {
+	if !c.awaitStart() {
+		return
+	}
+	for _, r := range receivers {
+		if !strings.HasPrefix(d.Name, r.prefix) {
+			continue
+		}
+		if err := r.receive(c, d); err != nil {
+			c.o.Logger.Error("a table of another broker is ignored", "name", d.Name, "error", err)
+		}
+	}
+}
+
+func (c *Cluster) receiveTable(d replication.Document) error {
+	return c.mergeTable(d.Name, d.Data, false)
+}
+
+func (c *Cluster) receiveLocks(d replication.Document) error {
+	return c.o.Locks.Merge(d.Name, d.Data, time.Now())
+}
+
+// receiveLeader registers the broker again: its id can depend on the master's.
+func (c *Cluster) receiveLeader(replication.Document) error {
+	c.RoleChanged()
+	return nil
+}
+
+var errNoUsers = errors.New("access control is not enabled at this broker")
+
+func (c *Cluster) receiveUsers(d replication.Document) error {
+	if c.o.Users == nil {
+		return errNoUsers
+	}
+	differed, err := c.o.Users.Merge(d.Data)
+	if differed {
+		c.saving.Request()
+	}
+	return err
+}
+
+// mergeTable takes over what is newer in a table of another broker.
+func (c *Cluster) mergeTable(name string, data []byte, fromRocketMQ bool) error {
+	merged, err := c.o.Tables.Merge(name, data, fromRocketMQ)
+	if merged.Changed {
+		c.saving.Request()
+		c.names.Update()
+	}
+	if merged.Newer {
+		c.Share()
+	}
+	return err
+}
+
+// saveReceived saves the topics, groups and users after a merge, and returns the merged users to the other brokers.
+func (c *Cluster) saveReceived() {
+	c.shareUsers()
+	c.saveConfigs()
+	if c.o.Users != nil {
+		_ = c.o.Users.Save() // the broker's periodic save retries, and logs the error
+	}
+}
+
+func (c *Cluster) saveConfigs() {
+	if err := c.o.Tables.SaveConfigs(); err != nil {
+		c.o.Logger.Error("topics and groups are not saved", "error", err)
+	}
+}
+
+// TopicsChanged saves the topics and groups, and sends them to the name servers and the other brokers.
+func (c *Cluster) TopicsChanged() {
+	c.saveConfigs()
+	c.names.Update()
+	c.Share()
+}
+
+// Share makes the broker send its tables soon.
+func (c *Cluster) Share() { c.sharing.Request() }
+
+// shareUsers sends the users to the other brokers.
+func (c *Cluster) shareUsers() {
+	if c.o.Users == nil {
+		return
+	}
+	c.sending.Lock()
+	defer c.sending.Unlock()
+	c.sendOwn(usersPrefix, c.o.Users.Export())
+}
+
+// offerTables sends the stored topics and groups. Their version is the time of the last change. So a starting master
+// whose tables are older, or were lost, has the newer ones before it accepts messages.
+func (c *Cluster) offerTables() {
+	offer := func(name string, v progress.DataVersion, data []byte) {
+		version := max(1, v.Timestamp*int64(time.Millisecond))
+		c.replication.SetDocument(replication.Document{Name: name, Version: version, Data: data})
+	}
+	tables := c.o.Tables.Snapshot()
+	offer(metadata.TopicsTable, tables.Topics.Version, tables.Topics.Encode())
+	offer(metadata.GroupsTable, tables.Groups.Version, tables.Groups.Encode())
+}
+
+// sendTables sends the members, the changed topics and groups, and a master's progress of delayed messages.
+func (c *Cluster) sendTables() {
+	c.sending.Lock()
+	defer c.sending.Unlock()
+	c.sendOwn(membersPrefix, c.o.Consumers.EncodeMembers())
+	unsent := c.o.Tables.TakeUnsent() // before the snapshot: a later change sets it again
+	tables := c.o.Tables.Snapshot()
+	if unsent {
+		c.send(metadata.TopicsTable, tables.Topics.Encode())
+		c.send(metadata.GroupsTable, tables.Groups.Encode())
+	}
+	if c.replication.IsMaster() {
+		c.send(metadata.DelaysTable, tables.Delays.Encode())
+	}
+}
+
+func (c *Cluster) send(name string, data []byte) {
+	c.replication.SetDocument(replication.Document{Name: name, Data: data})
+}
+
+func (c *Cluster) sendOwn(prefix string, data []byte) { c.send(prefix+router.BrokerName(c.o.ID), data) }
+
+// shareInterval is the time between two transfers of changed locks, members and delays.
+const shareInterval = 500 * time.Millisecond
+
+// shareLoop sends what changes too often for a transfer each time, until the cluster is closed.
+func (c *Cluster) shareLoop() {
+	tick := time.NewTicker(shareInterval)
+	defer tick.Stop()
+	c.Share()
+	for shared := int64(0); ; {
+		select {
+		case <-c.ctx.Done():
+			return
+		case <-tick.C:
+		}
+		if c.o.Locks.TakeUnsent() {
+			c.sendOwn(locksPrefix, c.o.Locks.Encode())
+		}
+		if changes := c.o.Tables.Snapshot().Delays.Version.Counter + c.o.Consumers.Changes(); changes != shared {
+			shared = changes
+			c.Share()
+		}
+	}
+}

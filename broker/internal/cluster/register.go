@@ -1,0 +1,95 @@
+package cluster
+
+import (
+	"net"
+	"time"
+
+	"github.com/warmlog/warmlog/broker/nameservice"
+	"github.com/warmlog/warmlog/broker/routing"
+	"github.com/warmlog/warmlog/internal/wake"
+)
+
+// Names returns the broker's connection with the name servers.
+func (c *Cluster) Names() *nameservice.Registrar { return c.names }
+
+// registration returns the registration of this broker as it is now, or nil before Start.
+func (c *Cluster) registration() *nameservice.Registration {
+	select {
+	case <-c.started:
+	default:
+		return nil
+	}
+	r := &nameservice.Registration{
+		Cluster:      c.o.Cluster,
+		Name:         c.o.Name,
+		ID:           c.router.PublicID(),
+		Address:      c.o.Address,
+		ActingMaster: !c.o.NoSlaveRead,
+	}
+	if at, ok := c.replication.Address().(*net.TCPAddr); ok {
+		r.HA = Reachable(at)
+	}
+	topics := c.o.Tables.Snapshot().Topics
+	r.Version = topics.Version
+	r.Version.StateVersion = c.replication.Epoch() // a master of an older epoch does not replace this one
+	if r.ID == routing.MasterID {
+		r.Topics = topics.Table
+	}
+	return r
+}
+
+// Reachable returns an address of a listener that other machines can use, if there is one.
+func Reachable(at *net.TCPAddr) string {
+	if !at.IP.IsUnspecified() {
+		return at.String()
+	}
+	host := net.IPv4(127, 0, 0, 1)
+	addresses, _ := net.InterfaceAddrs() // without them, only this machine can connect
+	for _, address := range addresses {
+		if n, ok := address.(*net.IPNet); ok && !n.IP.IsLoopback() && n.IP.To4() != nil {
+			host = n.IP
+			break
+		}
+	}
+	return (&net.TCPAddr{IP: host, Port: at.Port}).String()
+}
+
+const (
+	// connectionCheck is how soon a slave registers again when its master disconnects or returns.
+	connectionCheck = 200 * time.Millisecond
+	// searchInterval is the time between registrations of a slave without a master.
+	searchInterval = time.Second
+)
+
+// findMasterLoop lets a slave without a master register more often, until the cluster is closed. The answer contains
+// the master's address.
+func (c *Cluster) findMasterLoop() {
+	wasConnected := false
+	registered := time.Now()
+	for wake.Pause(c.ctx, connectionCheck) {
+		connected := c.replication.IsMaster() || c.router.Follows()
+		if connected != wasConnected || !connected && time.Since(registered) >= searchInterval {
+			registered = time.Now()
+			c.names.Update()
+		}
+		wasConnected = connected
+	}
+}
+
+// noteMaster stores the master's address that a name server has returned.
+func (c *Cluster) noteMaster(r nameservice.Registered) {
+	if r.MasterHA != "" {
+		c.master.Store(&r)
+	}
+}
+
+// MasterAddress returns the master's address for slaves, or an empty string while it is unknown.
+func (c *Cluster) MasterAddress() string {
+	if c.o.Master != nil {
+		return c.o.Master()
+	}
+	if master := c.master.Load(); master != nil {
+		return master.MasterHA
+	}
+	return ""
+}

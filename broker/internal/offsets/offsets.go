@@ -1,0 +1,105 @@
+// Package offsets applies RocketMQ's rules to the offsets of a node: which groups may have progress, where a new group
+// begins, and which groups retention must consider. The node owns the table and its file.
+//
+// Invariant: a group gets progress only on a queue of a configured topic, and only if the group is configured. So a
+// client cannot fill the table with names that no deletion reaches. The package has no lock and no file.
+package offsets
+
+import (
+	"context"
+	"errors"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/broker/internal/clients"
+	"github.com/warmlog/warmlog/broker/internal/metadata"
+	"github.com/warmlog/warmlog/broker/internal/protocol"
+	"github.com/warmlog/warmlog/broker/remoting"
+	nodeoffsets "github.com/warmlog/warmlog/internal/offsets"
+	"github.com/warmlog/warmlog/progress"
+	"github.com/warmlog/warmlog/replication"
+)
+
+// Offsets is the progress of a broker's consumer groups. All methods but Attach may be called concurrently.
+type Offsets struct {
+	ctx       context.Context // ends when the broker closes
+	table     *nodeoffsets.Table
+	tables    *metadata.Tables
+	consumers *clients.Consumers
+	store     *warmlog.Store
+}
+
+// New returns the offsets of a node that is being opened. Until Attach, only Readers may be called.
+func New(ctx context.Context, table *nodeoffsets.Table, tables *metadata.Tables, c *clients.Consumers) *Offsets {
+	return &Offsets{ctx: ctx, table: table, tables: tables, consumers: c}
+}
+
+// Attach sets the store, before the first client connects.
+func (o *Offsets) Attach(store *warmlog.Store) { o.store = store }
+
+// Progress returns the table for the current epoch. Call Check before you add a position to it.
+func (o *Offsets) Progress() *progress.Consumers { return o.table.Current() }
+
+// Check returns an error if a group cannot have progress on a queue: the queue or the group does not exist, or the
+// table is full.
+func (o *Offsets) Check(topic, group string, queue int32) error {
+	if err := o.checkConfigured(topic, group, queue); err != nil {
+		return err
+	}
+	return refusalOf(o.table.Reserve(nodeoffsets.Position{Topic: topic, Group: group, Queue: queue}))
+}
+
+func (o *Offsets) checkConfigured(topic, group string, queue int32) error {
+	config, ok := o.tables.Topic(topic)
+	if !ok {
+		return protocol.Refuse(remoting.TopicNotExist, "topic %s does not exist", topic)
+	}
+	if queues := max(config.ReadQueues, config.WriteQueues); queue < 0 || queue >= queues {
+		return protocol.Refuse(remoting.InvalidParameter, "topic %s has no queue %d, but %d queues",
+			topic, queue, queues)
+	}
+	if _, exists := o.tables.Group(group); !exists {
+		return protocol.Refuse(remoting.SubscriptionGroupNotExist, "group %s does not exist", group)
+	}
+	return nil
+}
+
+// Commit stores the progress of a group.
+func (o *Offsets) Commit(topic, group string, queue int32, offset int64) error {
+	if err := o.table.CheckStarted(); err != nil { // first: a starting master may still receive the topic
+		return refusalOf(err)
+	}
+	if err := o.checkConfigured(topic, group, queue); err != nil {
+		return err
+	}
+	return refusalOf(o.table.Commit(nodeoffsets.Position{Topic: topic, Group: group, Queue: queue}, offset))
+}
+
+// Reset makes a group continue at an offset. The caller wakes its long polls, and saves the table.
+func (o *Offsets) Reset(topic, group string, queue int32, offset int64) error {
+	if err := o.checkConfigured(topic, group, queue); err != nil {
+		return err
+	}
+	return refusalOf(o.table.Reset(nodeoffsets.Position{Topic: topic, Group: group, Queue: queue}, offset))
+}
+
+// Save writes the table to its file.
+func (o *Offsets) Save() error { return o.table.Save() }
+
+// Share sends the table to the other brokers soon.
+func (o *Offsets) Share() { o.table.Share() }
+
+// Await waits until a starting master has the progress of its slaves.
+func (o *Offsets) Await() error { return refusalOf(o.table.Await(o.ctx)) }
+
+// refusalOf gives an error of the table its code. Clients retry after "system busy".
+func refusalOf(err error) error {
+	switch {
+	case errors.Is(err, replication.ErrStarting):
+		return protocol.Refuse(remoting.SystemBusy, "the master is starting")
+	case errors.Is(err, nodeoffsets.ErrFull):
+		return protocol.Refuse(remoting.SystemBusy, "%v", err)
+	case errors.Is(err, nodeoffsets.ErrNegative):
+		return protocol.Refuse(remoting.InvalidParameter, "%v", err)
+	}
+	return err
+}

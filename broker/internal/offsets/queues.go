@@ -1,0 +1,71 @@
+package offsets
+
+import (
+	"errors"
+	"iter"
+	"maps"
+	"sync"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/message"
+)
+
+// Bounds returns the bounds of a queue, or 0 and 0 if the store does not contain it.
+func (o *Offsets) Bounds(topic string, queue int32) (low, high int64, err error) {
+	low, high, err = o.store.QueueBounds(o.ctx, topic, queue)
+	if errors.Is(err, warmlog.ErrUnknownQueue) {
+		return 0, 0, nil
+	}
+	return low, high, err
+}
+
+// End returns the end of a queue, or 0 if the store does not contain it. ok is false if the end is not known.
+func (o *Offsets) End(topic string, queue int32) (end int64, ok bool) {
+	end, err := o.store.QueueEnd(o.ctx, topic, queue)
+	return end, err == nil || errors.Is(err, warmlog.ErrUnknownQueue)
+}
+
+// Young reports whether a queue still contains its first message, and that is near the end of the log. A new group
+// reads all of such a queue, but not the backlog of an old one. Young returns empty for a queue without messages: a
+// consumer that began at its end could miss the first message.
+func (o *Offsets) Young(topic string, queue int32, empty bool) (bool, error) {
+	var batch getmessage.Batch
+	defer batch.Release()
+	first := getmessage.Request{Topic: topic, QueueID: queue, MaxMessages: 1}
+	if err := o.store.Get(o.ctx, &first, &batch); err != nil {
+		return false, err
+	}
+	switch batch.Status {
+	case getmessage.Found:
+		return batch.Decision.Diff <= batch.Decision.Threshold, nil
+	case getmessage.NoMessageInQueue:
+		return empty, nil
+	}
+	return false, nil
+}
+
+// scheduleGroup is the consumer group of delayed messages: the broker itself. Source: MixAll.
+const scheduleGroup = "SCHEDULE_CONSUMER"
+
+// Readers returns the groups that lose messages if the store deletes them from a queue, with the offset of each. A
+// connected group without progress counts if it would begin with the first message.
+func (o *Offsets) Readers(topic string, queue int32) iter.Seq2[string, int64] {
+	if topic == message.ScheduleTopic {
+		return maps.All(map[string]int64{scheduleGroup: o.tables.Delayed(queue + 1)})
+	}
+	groups := o.table.Groups(topic, queue)
+	isYoung := sync.OnceValue(func() bool {
+		young, err := o.Young(topic, queue, true)
+		return young && err == nil
+	})
+	for group, from := range o.consumers.GroupsReading(topic) {
+		if _, begun := groups[group]; !begun && (from == "CONSUME_FROM_FIRST_OFFSET" || isYoung()) {
+			groups[group] = 0
+		}
+	}
+	if len(groups) == 0 {
+		return nil
+	}
+	return maps.All(groups)
+}

@@ -1,0 +1,228 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"runtime"
+	"sync"
+	"time"
+
+	"github.com/warmlog/warmlog/broker/internal/clients"
+	"github.com/warmlog/warmlog/broker/internal/cluster"
+	"github.com/warmlog/warmlog/broker/internal/metadata"
+	"github.com/warmlog/warmlog/broker/internal/offsets"
+	"github.com/warmlog/warmlog/broker/internal/traffic"
+	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/broker/routing"
+	"github.com/warmlog/warmlog/internal/nodehook"
+	"github.com/warmlog/warmlog/internal/router"
+	"github.com/warmlog/warmlog/node"
+	"github.com/warmlog/warmlog/progress"
+	"github.com/warmlog/warmlog/replication"
+	"github.com/warmlog/warmlog/schedule"
+)
+
+// Open opens a broker. When it returns, the broker serves clients. A master accepts messages later, when it has
+// compared its log with its replicas: see package replication.
+func Open(ctx context.Context, o Options) (*Broker, error) {
+	o, err := o.withDefaults()
+	if err != nil {
+		return nil, fmt.Errorf("open broker: %w", err)
+	}
+	b := newBroker(o)
+	if err := b.open(ctx); err != nil {
+		return b, errors.Join(fmt.Errorf("open broker: %w", err), b.Close())
+	}
+	return b, nil
+}
+
+// newBroker returns a broker with the parts that need neither a port nor a file.
+func newBroker(o Options) *Broker {
+	b := &Broker{
+		o:         o,
+		began:     time.Now(),
+		consumers: clients.NewConsumers(o.MaxTable),
+		producers: clients.NewProducers(o.MaxTable),
+		locks:     clients.NewLocks(o.MaxTable),
+		traffic:   traffic.New(),
+		searching: make(slots, 2*runtime.GOMAXPROCS(0)),
+		reading:   make(slots, maxReading),
+	}
+	b.tables = metadata.New(metadata.Options{
+		Dir:           o.Dir,
+		MaxBytes:      o.MaxTable,
+		Cluster:       o.Cluster,
+		BrokerName:    o.Name,
+		DefaultQueues: o.DefaultQueues,
+		DelayLevels:   int32(len(o.DelayLevels)),
+		Changed:       func() { b.cluster.TopicsChanged() },
+		OwnsDelays:    func() bool { return b.cluster.OwnsDelays() },
+	})
+	b.ctx, b.stop = context.WithCancel(context.Background())
+	b.closeOnce = sync.OnceValue(b.close)
+	return b
+}
+
+func (b *Broker) open(ctx context.Context) error {
+	if err := b.listen(); err != nil {
+		return err
+	}
+	if err := b.checkStore(); err != nil { // before the lock, which leaves files
+		return err
+	}
+	b.cluster = b.newCluster()
+	if err := b.openNode(ctx); err != nil {
+		return err
+	}
+	if err := b.openScheduler(); err != nil {
+		return err
+	}
+	b.pops = b.newPops()
+	if err := b.openTransactions(); err != nil {
+		return err
+	}
+	b.done.Go(b.leadLoop)
+	b.done.Go(b.maintenanceLoop)
+	b.serve()
+	b.cluster.Names().Wait(ctx) // now clients can find the broker
+	return nil
+}
+
+// listen opens the port for clients, and the one two below it, which RocketMQ's slaves use for requests.
+func (b *Broker) listen() error {
+	l, err := net.Listen("tcp", b.o.Listen)
+	if err != nil {
+		return err
+	}
+	b.listeners = append(b.listeners, l)
+	at := l.Addr().(*net.TCPAddr)
+	if second, err := net.Listen("tcp", (&net.TCPAddr{IP: at.IP, Port: at.Port - 2}).String()); err == nil {
+		b.listeners = append(b.listeners, second)
+	} else {
+		b.o.Logger.Warn("opening the second port failed: RocketMQ brokers cannot be slaves of this one", "error", err)
+	}
+	if b.address = b.o.Address; b.address == "" {
+		b.address = cluster.Reachable(at)
+	}
+	to, err := net.ResolveTCPAddr("tcp", b.address)
+	if err != nil {
+		return fmt.Errorf("address for clients: %w", err)
+	}
+	b.host = addrPortOf(to)
+	return nil
+}
+
+func (b *Broker) newCluster() *cluster.Cluster {
+	o := &b.o
+	return cluster.New(cluster.Options{
+		Cluster: o.Cluster, Name: o.Name, ID: o.ID, Address: b.address,
+		NameServers: o.NameServers, Master: o.Master, Protocol: o.Protocol, NoSlaveRead: o.NoSlaveRead,
+		Tables: b.tables, Users: o.Users, Consumers: b.consumers, Locks: b.locks,
+		Logger: o.Logger,
+	})
+}
+
+// openNode opens the store, the tables and replication.
+func (b *Broker) openNode(ctx context.Context) (err error) {
+	hooks := &nodehook.Hooks{
+		Rules:    b.o.Rules,
+		Readers:  b.o.Store.Retention.Readers,
+		Collect:  b.cluster.CollectOffsets,
+		Moved:    func(group string) { b.consumers.Wake(clients.Pulls{Group: group}) },
+		Received: b.cluster.Receive,
+	}
+	hooks.Loaded = func(stored *progress.Offsets) error {
+		b.offsets = offsets.New(b.ctx, hooks.Offsets, b.tables, b.consumers)
+		if hooks.Readers == nil {
+			hooks.Readers = b.offsets.Readers
+		}
+		return b.loadTables(stored)
+	}
+	b.node, err = node.Open(nodehook.With(ctx, hooks), b.o.Dir, b.nodeOptions())
+	if err != nil {
+		return err
+	}
+	b.store = b.node.Store()
+	b.replication = b.node.Replication()
+	b.router = hooks.Router
+	b.offsets.Attach(b.store)
+	b.cluster.Start(b.node, hooks.Router, hooks.Offsets)
+	b.warnOfOpenReplicationPort()
+	return nil
+}
+
+func (b *Broker) nodeOptions() node.Options {
+	o := &b.o
+	options := node.Options{
+		ClientAddress:  b.address,
+		Zone:           o.Zone,
+		NoSlaveRead:    o.NoSlaveRead,
+		Store:          o.Store,
+		SaveInterval:   o.saveInterval,
+		MaxOffsetBytes: o.MaxTable,
+		Logger:         o.Logger,
+		Replication: replication.Options{
+			Cluster: o.Cluster + "/" + o.Name, Name: router.BrokerName(o.ID),
+			Listen: o.HA, Address: b.replicationAddress(), Protocol: o.Protocol, Security: o.Security,
+			Acks: o.Acks, Replicas: o.Replicas, AcceptLoss: o.AcceptLoss, Lease: o.Lease, Init: o.Init,
+		},
+	}
+	options.Store.StoreHost = b.host
+	options.Store.Logger = o.Logger
+	if o.ID != routing.MasterID {
+		options.Replication.Master = b.cluster.MasterAddress
+	}
+	return options
+}
+
+// replicationAddress returns Options.HA with the host for clients, if it names a port and no host. Otherwise it returns
+// an empty string, which selects the address of the listener.
+func (b *Broker) replicationAddress() string {
+	host, port, err := net.SplitHostPort(b.o.HA)
+	if err != nil || port == "0" || host != "" && !net.ParseIP(host).IsUnspecified() {
+		return ""
+	}
+	own, _, _ := net.SplitHostPort(b.address)
+	return net.JoinHostPort(own, port)
+}
+
+// checkStore returns an error if this broker must not open the store.
+func (b *Broker) checkStore() error { return errors.Join(b.refuseStore(), b.checkProtection()) }
+
+// loadTables reads the topics, the groups and the users. It runs under the store's lock, so that it sees the last
+// changes of the previous process, and before recovery.
+func (b *Broker) loadTables(stored *progress.Offsets) error {
+	if err := b.checkStore(); err != nil { // that process may have changed the store meanwhile
+		return err
+	}
+	if err := b.tables.Load(); err != nil {
+		return err
+	}
+	b.tables.RestoreGroups(stored)
+	if b.o.Users == nil {
+		return nil
+	}
+	return b.o.Users.Reload()
+}
+
+func (b *Broker) openScheduler() (err error) {
+	o := b.o.Schedule
+	o.Levels = schedule.Levels{Delays: b.o.DelayLevels, Load: b.tables.Delayed, Save: b.tables.SetDelayed}
+	o.Logger = b.o.Logger
+	b.scheduler, err = schedule.Open(b.store, o)
+	return err
+}
+
+// serve begins to accept the connections of clients.
+func (b *Broker) serve() {
+	o := b.o.Remoting
+	o.Handler = b.authenticated(b.wrappedHandler())
+	o.Closed = b.forgetConn
+	o.Logger = b.o.Logger
+	b.server = remoting.NewServer(o)
+	for _, l := range b.listeners {
+		b.done.Go(func() { _ = b.server.Serve(l) }) // until Close
+	}
+}
