@@ -75,9 +75,8 @@ type consumer struct {
 // consumeBatch pulls messages, prints them, and commits them at the node that has sent them.
 func (c *consumer) consumeBatch(ctx context.Context) error {
 	var answer pullAnswer
-	var answered string
 	pullAt := func(address string) (node.PullResult, error) {
-		answer, answered = pullAnswer{}, address
+		answer = pullAnswer{}
 		text, err := call(ctx, "GET", address, "/pull", c.query, nil)
 		if err == nil {
 			err = json.Unmarshal(text, &answer)
@@ -88,17 +87,18 @@ func (c *consumer) consumeBatch(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	c.print(answered, answer)
+	c.print(answer)
 	c.query.Set("offset", fmt.Sprint(answer.NextOffset))
 	if len(answer.Messages) == 0 {
 		return nil
 	}
-	_, err = call(context.WithoutCancel(ctx), "POST", answered, "/commit", c.query, nil) // also after a signal
+	_, err = call(context.WithoutCancel(ctx), "POST", c.address, "/commit", c.query, nil) // also after a signal
 	return err
 }
 
 // print writes the messages to standard output, and changes of the node or the offset to standard error.
-func (c *consumer) print(address string, answer pullAnswer) {
+func (c *consumer) print(answer pullAnswer) {
+	address := answer.From.Address
 	switch address {
 	case c.address:
 	case c.next.Address:

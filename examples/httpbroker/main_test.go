@@ -75,23 +75,13 @@ func TestProducerAndConsumerFollowAPromotion(t *testing.T) {
 		t.Errorf("an append at the former master: %v", err)
 	}
 	after := cluster{t, a.address}.send("after", 20, 40) // this producer must learn the address of b
-	want := slices.Concat(before, after)
-	waitfor.Text(t, "the last message", want[len(want)-1], consumer.text)
-	// b repeats the messages of its epoch that a has delivered, unless it has received their commit in time.
-	var got []string
-	for _, line := range messageLine.FindAllString(consumer.text(), -1) {
-		if !slices.Contains(got, line) || slices.Contains(before, line) {
-			got = append(got, line)
-		}
-	}
-	if !slices.Equal(got, want) {
-		t.Errorf("the consumer has received %.20q, want %.20q", got, want)
-	}
+	consumer.receives(before, after)
 	waitfor.True(t, "the consumer's change of the node", func() bool {
 		cluster{t, a.address}.send("more", 0, 1)
 		return len(consumer.printed(nodeLine)) >= 2
 	})
 	consumer.hasPrinted(nodeLine, a.address+": first to answer", b.address+": caught-up")
+	consumer.hasPrinted(moveLine)
 }
 
 // The promoted slave lacks messages that the consumer has read and committed. Other messages get their offsets.

@@ -13,7 +13,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/node"
 )
 
@@ -59,7 +58,7 @@ func (h handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		_ = json.NewEncoder(w).Encode(notMaster) // it fails only if the client is gone
 	case errors.As(err, &tooLarge):
 		http.Error(w, err.Error(), http.StatusRequestEntityTooLarge)
-	case errors.Is(err, errBadRequest), errors.Is(err, node.ErrInvalid), errors.Is(err, message.ErrInvalid):
+	case errors.Is(err, errBadRequest), errors.Is(err, node.ErrInvalid):
 		http.Error(w, err.Error(), http.StatusBadRequest)
 	default:
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
