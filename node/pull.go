@@ -16,7 +16,8 @@ import (
 	"github.com/warmlog/warmlog/internal/wake"
 )
 
-// Committed, as the Offset of a [PullRequest], selects the offset of the group, or 0 if it has none.
+// Committed, as the Offset of a [PullRequest], selects the offset of the group. A group without one begins at the first
+// message that the master still has.
 const Committed = -1
 
 // PullRequest asks for the messages of a queue.
@@ -129,7 +130,7 @@ func (n *Node) preparePull(ctx context.Context, r *PullRequest, p *router.Pull) 
 		return err
 	}
 	if r.Offset == Committed {
-		r.Offset, _, err = n.Offset(ctx, r.Topic, r.Group, r.QueueID)
+		r.Offset, err = n.startOffset(ctx, r)
 	}
 	*p = router.Pull{
 		Request: getmessage.Request{
@@ -144,6 +145,19 @@ func (n *Node) preparePull(ctx context.Context, r *PullRequest, p *router.Pull) 
 		p.Deadline = time.Now().Add(r.Wait)
 	}
 	return err
+}
+
+// startOffset returns the offset at which a new consumer begins.
+func (n *Node) startOffset(ctx context.Context, r *PullRequest) (int64, error) {
+	offset, found, err := n.Offset(ctx, r.Topic, r.Group, r.QueueID)
+	if err != nil || found || !n.router.Leads() { // the master may have older messages than a slave
+		return offset, err
+	}
+	first, _, err := n.store.QueueBounds(ctx, r.Topic, r.QueueID)
+	if errors.Is(err, warmlog.ErrUnknownQueue) {
+		return 0, nil
+	}
+	return first, err
 }
 
 func (r *PullRequest) check() error {
@@ -188,8 +202,8 @@ func (n *Node) answerPull(ctx context.Context, p *router.Pull, b *getmessage.Bat
 	if result.Moved && !p.Moved {
 		result.Lost = b.Lost
 	}
-	if v.Code == remoting.Success && p.Request.Group != "" && p.ID.Offset <= b.MinOffset {
-		n.offsets.Begin(p.Position())
+	if v.Code == remoting.Success && p.Request.Group != "" && p.ID.Offset == b.MinOffset {
+		n.offsets.Begin(p.Position(), b.MinOffset)
 	}
 	if v.Delays {
 		delayRetry(ctx, p)

@@ -89,6 +89,10 @@ func TestMasterMovesAConsumerIntoItsQueue(t *testing.T) {
 	if p := master.pull(1); first == 0 || !p.Moved || p.NextOffset != first || p.Lost != first-1 {
 		t.Errorf("below the first message, %d, the answer is %+v", first, p.PullResult)
 	}
+	if p := master.pull(node.Committed); p.Moved || len(p.offsets) == 0 || p.offsets[0] != first {
+		t.Errorf("a new group gets %v, and the answer %+v", p.offsets, p.PullResult)
+	}
+	master.hasOffset(first)
 }
 
 func TestInvalidRequestsNameTheirField(t *testing.T) {

@@ -102,13 +102,13 @@ func (t *Table) Reset(p Position, offset int64) error {
 	return t.checkOpen()
 }
 
-// Begin gives a group the offset 0 if it has none, and if the table has room. Retention and a later master then know
-// of the group before its first commit.
-func (t *Table) Begin(p Position) {
+// Begin gives a group the offset of a queue's first message if it has none, and if the table has room. Retention and a
+// later master then know of the group before its first commit.
+func (t *Table) Begin(p Position, first int64) {
 	if t.contains(p) || t.Reserve(p) != nil {
 		return
 	}
-	t.Current().OffsetOrBegin(p.Topic, p.Group, p.Queue)
+	t.Current().Commit(p.Topic, p.Group, p.Queue, first)
 	t.options.Urgent()
 }
 
