@@ -16,7 +16,7 @@
 // With [Options.ReadOnly], Open takes no lock and changes nothing. Another process, or a RocketMQ broker, may be writing
 // the store, and the reader follows it.
 //
-// The manual is in the directory docs of the repository. It begins with embedding.md.
+// The manual is in the directory docs of the repository. store.md describes this package.
 //
 // # Durability
 //
@@ -34,7 +34,8 @@
 // # Replication
 //
 // A store is a master, or a slave with a copy of its master's log. Package replication connects them and sets their
-// roles. [Store.Replica] is the interface that it uses.
+// roles. [Store.Replica] is the interface that it uses. Package node joins a store, its replication and the offsets of
+// consumer groups: begin there if you write a broker.
 //
 // # Parts
 //
