@@ -1,5 +1,5 @@
 // Package checkpoint syncs the log, the queues and the index, and records the position up to which they are on disk.
-// It alone writes the state file, the queue tables and RocketMQ's checkpoint file.
+// In an open store, it alone writes the state file, the queue tables and RocketMQ's checkpoint file.
 //
 // Invariant: the state file never names a position before everything below it is on disk. A checkpoint therefore syncs
 // in this order: log, queues, index, queue table, RocketMQ's checkpoint file, state file.
