@@ -194,7 +194,7 @@ func (b *Broker) checkStore() error { return errors.Join(b.refuseStore(), b.chec
 // loadTables reads the topics, the groups and the users. It runs under the store's lock, so that it sees the last
 // changes of the previous process, and before recovery.
 func (b *Broker) loadTables(stored *progress.Offsets) error {
-	if err := b.checkStore(); err != nil { // that process may have changed the store meanwhile
+	if err := b.checkStore(); err != nil { // that process may have changed the store
 		return err
 	}
 	if err := b.tables.Load(); err != nil {

@@ -12,7 +12,7 @@ import (
 
 const (
 	// avoidFor is how long a client prefers other nodes to one whose pull has failed. A slave can take seconds to
-	// notice that its master is dead, and suggests the master meanwhile.
+	// notice that its master is dead, and suggests the master until then.
 	avoidFor = 2 * time.Second
 	// maxLearned limits the addresses that a table learns from answers.
 	maxLearned = 64
