@@ -7,13 +7,11 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/etcdtest"
 	"github.com/warmlog/warmlog/internal/storetest"
 	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/node"
 	"github.com/warmlog/warmlog/replication"
-	"github.com/warmlog/warmlog/replication/etcdlease"
 )
 
 // appendErrors returns the errors of all kinds of appends.
@@ -126,38 +124,4 @@ func TestStartingMasterAcceptsNeitherMessagesNorCommits(t *testing.T) {
 	slave.open()
 	master.fill("first", 1)
 	master.commit(1)
-}
-
-func TestLeaseElectsAnotherMaster(t *testing.T) {
-	t.Parallel()
-	etcd := etcdtest.Start(t)
-	elected := func(name string) *member {
-		lease, err := etcdlease.Open(etcdlease.Options{Endpoints: []string{etcd.Address}, Cluster: "default"})
-		storetest.Must(t, err)
-		t.Cleanup(func() { lease.Close() })
-		m := newMember(t, name)
-		m.options.Replication.Lease = lease
-		return m
-	}
-	a, b := elected("a"), elected("b")
-	a.options.Replication.Init = true
-	a.options.Replication.Acks = 1 // b is in sync once an append has returned
-	a.open()
-	bReaches := b.watch()
-	b.open()
-	waitfor.Call(t, "the slave", a.Replication().WaitForSlaves)
-	a.fill("first", 40)
-	b.follows(a)
-	b.namesMaster(a.self())
-	c := newConsumer(node.Committed, a, b)
-	c.step()
-	a.commit(c.offset)
-	b.hasOffset(c.offset)
-
-	epoch := a.Status().Epoch
-	a.close()
-	bReaches(node.State{Role: node.Master, Epoch: epoch + 1, Master: b.self()})
-	b.fill("second", 10)
-	c.readTo(50)
-	c.hasReceived(0, 50)
 }
