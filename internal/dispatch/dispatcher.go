@@ -290,9 +290,11 @@ func (d *Dispatcher) step() bool {
 	if from >= to {
 		return false
 	}
-	d.index.mu.Lock()
-	end, err := d.collectSegment(from, to)
-	d.index.mu.Unlock()
+	var end int64
+	err := d.index.hold(func() (err error) {
+		end, err = d.collectSegment(from, to)
+		return err
+	})
 	d.flushBatch()
 	d.offset.Store(end)
 	if mapfile.AtLimit(err) { // temporary: step is called again

@@ -7,11 +7,15 @@ import (
 
 	"github.com/warmlog/warmlog/internal/fsutil"
 	"github.com/warmlog/warmlog/internal/keyindex"
+	"github.com/warmlog/warmlog/internal/segments"
 	"github.com/warmlog/warmlog/message"
 )
 
 // indexer adds records to the key index. If that fails, dispatch continues, and the next checkpoint tries again.
 type indexer struct {
+	dir      string
+	records  segments.Reader
+	disabled bool // Options.NoIndex
 	// progress is IndexStart.Progress until Start, and then nil.
 	progress func(done, total int64)
 
@@ -43,7 +47,10 @@ type IndexStart struct {
 // OpenIndex opens the index for writing, and adds the keys that it lacks of the records before the replay.
 func (r Replay) OpenIndex(ctx context.Context, start IndexStart) error {
 	d := r.d
-	x := &indexer{behind: notBehind, progress: start.Progress}
+	x := &indexer{
+		dir: d.options.Paths.Index(), records: d.records, disabled: d.options.NoIndex,
+		behind: notBehind, progress: start.Progress,
+	}
 	lost := func(from int64) error {
 		from = max(from, d.log.Min())
 		if x.behind == notBehind || x.behind > from {
@@ -52,7 +59,7 @@ func (r Replay) OpenIndex(ctx context.Context, start IndexStart) error {
 		return start.Lost(from)
 	}
 	options := keyindex.WriterOptions{Layout: keyindex.LayoutOf(d.options.IndexEntries), Lost: lost}
-	writer, err := keyindex.OpenWriter(d.options.Paths.Index(), start.RemoveFrom, options)
+	writer, err := keyindex.OpenWriter(x.dir, start.RemoveFrom, options)
 	if err != nil {
 		return err
 	}
@@ -62,12 +69,12 @@ func (r Replay) OpenIndex(ctx context.Context, start IndexStart) error {
 	if x.behind != notBehind {
 		indexed = min(indexed, x.behind)
 	}
-	if d.options.NoIndex {
+	if x.disabled {
 		x.behind = indexed
 		return nil
 	}
 	x.behind = notBehind
-	err = d.indexRange(ctx, indexed, d.offset.Load())
+	err = x.addRangeLocked(ctx, indexed, d.offset.Load())
 	if fsutil.NoSpace(err) {
 		start.Note(fmt.Sprintf("index: no space for the keys of records from %d on: %v", indexed, err))
 		x.behind = indexed
@@ -76,13 +83,20 @@ func (r Replay) OpenIndex(ctx context.Context, start IndexStart) error {
 	return err
 }
 
-// indexRange adds the records between two physical offsets to the index. The caller holds indexer.mu.
-func (d *Dispatcher) indexRange(ctx context.Context, from, to int64) error {
-	return d.records.Read(ctx, from, to, func(v *message.View, pos int64) error {
-		if d.index.progress != nil {
-			d.index.progress(pos-from, to-from)
+// hold calls f with mu held. f may call the methods whose names end with Locked.
+func (x *indexer) hold(f func() error) error {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return f()
+}
+
+// addRangeLocked adds the records between two physical offsets to the index. The caller holds mu.
+func (x *indexer) addRangeLocked(ctx context.Context, from, to int64) error {
+	return x.records.Read(ctx, from, to, func(v *message.View, pos int64) error {
+		if x.progress != nil {
+			x.progress(pos-from, to-from)
 		}
-		return d.index.writer.Add(v)
+		return x.writer.Add(v)
 	}, nil)
 }
 
@@ -111,19 +125,17 @@ type SyncedIndex struct {
 
 // SyncIndex adds the keys of all records below a physical offset, and syncs the index.
 func (d *Dispatcher) SyncIndex(ctx context.Context, below int64) (SyncedIndex, error) {
-	indexed, err := d.flushIndex(ctx, below)
+	indexed, err := d.index.flush(ctx, below)
 	// Most of the data is synced without the lock, which dispatch needs. It is in the last two files.
 	var names []string
 	if err == nil {
-		names, err = fsutil.List(d.options.Paths.Index())
+		names, err = fsutil.List(d.index.dir)
 	}
 	if err == nil {
 		err = fsutil.SyncEach(names[max(0, len(names)-2):])
 	}
 	if err == nil {
-		d.index.mu.Lock()
-		defer d.index.mu.Unlock()
-		err = d.index.writer.Sync()
+		err = d.index.hold(d.index.writer.Sync)
 	}
 	if err != nil {
 		return SyncedIndex{Indexed: indexed}, fmt.Errorf("index: %w", err)
@@ -131,21 +143,20 @@ func (d *Dispatcher) SyncIndex(ctx context.Context, below int64) (SyncedIndex, e
 	return SyncedIndex{Indexed: indexed, Keyless: len(names) == 0}, nil
 }
 
-// flushIndex writes the buffered keys, and adds those that were skipped below a physical offset. It returns that
+// flush writes the buffered keys, and adds those that were skipped below a physical offset. It returns that
 // offset, or a lower one if the index is switched off.
-func (d *Dispatcher) flushIndex(ctx context.Context, below int64) (indexed int64, err error) {
-	x := d.index
+func (x *indexer) flush(ctx context.Context, below int64) (indexed int64, err error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	err = x.writer.Flush()
-	if d.options.NoIndex {
+	if x.disabled {
 		return min(below, x.behind), err
 	}
 	if err != nil || x.behind == notBehind || x.behind >= below {
 		return below, err
 	}
 	// Dispatch may have passed the offset by now, and has skipped those records, too.
-	if err := d.indexRange(ctx, max(x.behind, d.log.Min()), max(below, x.end)); err != nil {
+	if err := x.addRangeLocked(ctx, max(x.behind, x.records.Log.Min()), max(below, x.end)); err != nil {
 		return below, err
 	}
 	x.behind = notBehind
@@ -157,9 +168,7 @@ func (d *Dispatcher) IndexFilledTime() int64 { return d.index.writer.FilledTime(
 
 // ExpireIndex deletes the index files whose records are no longer in the log.
 func (d *Dispatcher) ExpireIndex() error {
-	d.index.mu.Lock()
-	defer d.index.mu.Unlock()
-	return d.index.writer.DeleteBelow(d.log.Min())
+	return d.index.hold(func() error { return d.index.writer.DeleteBelow(d.log.Min()) })
 }
 
 // CloseIndex syncs and closes the index, if it is open for writing.
@@ -167,7 +176,5 @@ func (d *Dispatcher) CloseIndex() error {
 	if d.index == nil {
 		return nil
 	}
-	d.index.mu.Lock()
-	defer d.index.mu.Unlock()
-	return d.index.writer.Close()
+	return d.index.hold(d.index.writer.Close)
 }

@@ -15,12 +15,27 @@ import (
 func (d *Dispatcher) Truncate(
 	ctx context.Context, off int64, last segments.LastRecord, cutLog func() error,
 ) (shortened []*consumequeue.Queue, err error) {
+	err = d.whileStopped(func() (err error) {
+		shortened, err = d.truncateLocked(ctx, off, last, cutLog)
+		return err
+	})
+	return shortened, err
+}
+
+// whileStopped calls change while no record is dispatched or indexed, and then wakes all waiters.
+func (d *Dispatcher) whileStopped(change func() error) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.index.mu.Lock()
-	defer d.index.mu.Unlock()
-	// Before dispatch continues: waiters may have rejected messages at offsets that get new ones.
-	defer d.options.Waiters.WakeAll(getmessage.Changed)
+	return d.index.hold(func() error {
+		// Before dispatch continues: waiters may have rejected messages at offsets that get new ones.
+		defer d.options.Waiters.WakeAll(getmessage.Changed)
+		return change()
+	})
+}
+
+func (d *Dispatcher) truncateLocked(
+	ctx context.Context, off int64, last segments.LastRecord, cutLog func() error,
+) (shortened []*consumequeue.Queue, err error) {
 	// The queues first, so that no entry leads a reader to a removed record.
 	for _, q := range d.queues.All() {
 		changed, err := q.Truncate(off)
@@ -46,11 +61,10 @@ func (d *Dispatcher) Truncate(
 
 // Clear is Truncate for the whole log, whose files deleteLog deletes. It also removes the tombstones.
 func (d *Dispatcher) Clear(ctx context.Context, deleteLog func() error) error {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.index.mu.Lock()
-	defer d.index.mu.Unlock()
-	defer d.options.Waiters.WakeAll(getmessage.Changed)
+	return d.whileStopped(func() error { return d.clearLocked(ctx, deleteLog) })
+}
+
+func (d *Dispatcher) clearLocked(ctx context.Context, deleteLog func() error) error {
 	for _, q := range d.queues.All() {
 		q.Clear()
 		d.setNextOffset(q, 0)
