@@ -227,7 +227,9 @@ func TestFlushedMessagesSurviveReopenAfterFailedSync(t *testing.T) {
 		s, err := warmlog.Open(p.Dir, p.options())
 		must(t, err)
 		_, next, err := s.QueueBounds(context.Background(), crashTopic, 0)
-		must(t, err)
+		if !errors.Is(err, warmlog.ErrUnknownQueue) { // the sync can fail before the first append to this queue
+			must(t, err)
+		}
 		for off := next; off < next+20; off++ {
 			r, err := s.AppendWith(context.Background(), crashMessage(0, off), warmlog.Flushed)
 			must(t, err)
