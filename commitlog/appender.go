@@ -353,9 +353,23 @@ func (a *Appender) copyLocked(b []byte, n int64, buffered bool) {
 		data := a.mu.chunks[len(a.mu.chunks)-1].data
 		*data = append(*data, b...)
 	} else {
-		copy(seg.mapped.Bytes()[a.mu.pos-seg.Base:], b)
+		a.storeLocked(seg, b)
 	}
 	a.advanceLocked(n, buffered)
+}
+
+// storeLocked copies bytes into the mapping at the end of the log. If that faults in a file of the right size, it
+// writes them by system call. On a full disk, ext4 refuses a store unless the page's whole folio has space, but a write
+// needs space for its own bytes only. Any other fault reaches the caller as a panic.
+func (a *Appender) storeLocked(seg *segmentWriter, b []byte) {
+	stored := false
+	defer func() {
+		if !stored && seg.hasFullSize() && a.prepared.write(seg, a.mu.pos, b) == nil {
+			_ = mapfile.FaultError(recover()) // it panics again unless this was a fault
+		}
+	}()
+	copy(seg.mapped.Bytes()[a.mu.pos-seg.Base:], b)
+	stored = true
 }
 
 // advanceLocked moves the end of the log past a complete record or blank.

@@ -154,6 +154,12 @@ func (w *segmentWriter) reserve(n int64) error {
 	return nil
 }
 
+// hasFullSize reports whether the file still has the size of a segment.
+func (w *segmentWriter) hasFullSize() bool {
+	info, err := w.file.Stat()
+	return err == nil && info.Size() == w.Size
+}
+
 // release frees the preallocated space after a physical offset.
 func (w *segmentWriter) release(end int64) {
 	used := (end - w.Base + pageSize - 1) / pageSize * pageSize
