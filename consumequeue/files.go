@@ -28,6 +28,8 @@ type files struct {
 	mu    sync.Mutex // held to replace open
 	// open has the files that were read, in order. Immutable.
 	open atomic.Pointer[[]*file]
+	// ownerless is set when the queue is closed. A reader then closes each file that it opens.
+	ownerless atomic.Bool
 }
 
 // file is a file that may exist.
@@ -110,6 +112,13 @@ func (f *files) close(below int64) {
 	}
 }
 
+// releaseIfOwnerless closes the file with an entry after a read of a closed queue. Held references stay valid.
+func (f *files) releaseIfOwnerless(off int64) {
+	if f.ownerless.Load() {
+		f.reopen(off) // with a slot that is not open yet
+	}
+}
+
 // read reads at most n entries of one file by system call, into buf or a larger buffer. It returns fewer if the file is
 // shorter, and none if it is missing. cold leaves no page in the page cache.
 func (f *files) read(off, n int64, buf []byte, cold bool) ([]byte, error) {
@@ -130,6 +139,7 @@ func (f *files) read(off, n int64, buf []byte, cold bool) ([]byte, error) {
 	if errors.Is(err, mapfile.ErrClosed) && f.get(off) != one {
 		return f.read(off, n/EntrySize, buf, cold)
 	}
+	f.releaseIfOwnerless(off)
 	if err != nil && !errors.Is(err, io.EOF) && !missing(err) {
 		return nil, err
 	}
@@ -160,6 +170,7 @@ func (f *files) slice(off, end int64) ([]byte, interface{ Release() }, error) {
 	case err != nil:
 		return nil, nil, err
 	}
+	f.releaseIfOwnerless(off)
 	// Touching a page that is not resident would block. The residency cache has one answer for each region.
 	to := min(mapfile.RegionEnd(from), limit)
 	if to -= to % EntrySize; to <= from {

@@ -525,5 +525,6 @@ func (q *Queue) Close() {
 	q.fileMu.Lock()
 	defer q.fileMu.Unlock()
 	q.closed = true
+	q.files.ownerless.Store(true) // first: a pull may be opening a file
 	q.files.close(math.MaxInt64)
 }

@@ -510,3 +510,21 @@ func BenchmarkAppendFlush(b *testing.B) {
 	}
 	b.SetBytes(int64(1000 * len(batch)))
 }
+
+// A pull can still be under way when its store is closed.
+func TestReaderLeavesNoFileOpenAfterClose(t *testing.T) {
+	log := &commitLog{}
+	q, o := newQueue(t.TempDir(), log, 8)
+	put(t, q, log, 20, 0)
+	flush(t, q, log)
+	entryAt(t, q, 0)
+	q.Close()
+	for _, off := range []int64{0, 8} { // a file that was open, and one that was not
+		if e := entryAt(t, q, off); e != log.records[off].entry {
+			t.Errorf("offset %d: %v, want %v", off, e, log.records[off].entry)
+		}
+	}
+	if open := o.Files.Open(); open != 0 {
+		t.Errorf("%d files stay open", open)
+	}
+}
