@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"iter"
 	"maps"
+	"path/filepath"
 	"slices"
 	"testing"
 	"time"
@@ -106,6 +107,23 @@ func TestResetAppliesOnce(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+func TestResetIsReportedAlthoughItsMessageCannotBeRead(t *testing.T) {
+	t.Parallel()
+	m := newMember(t, "a")
+	m.options.Store.Strict = true
+	m.open().fill("old", 5)
+	storetest.Must(t, m.Store().Checkpoint(t.Context()))
+	storetest.Flip(t, filepath.Join(m.dir, "commitlog", "00000000000000000000"), 4, 0) // the first magic number
+	storetest.Must(t, m.Reset(topic, group, 0, 0))
+	if p := m.pull(5); !p.Moved || p.NextOffset != 0 || p.Next != m.asNext(node.AtMaster) {
+		t.Errorf("the answer is %+v", p)
+	}
+	p := m.tryPull(t.Context(), node.PullRequest{Topic: topic, Group: group})
+	if !errors.Is(p.err, warmlog.ErrCorrupt) {
+		t.Errorf("the next pull returns %+v", p)
 	}
 }
 

@@ -202,8 +202,9 @@ func (n *Node) answerPull(ctx context.Context, p *router.Pull, b *getmessage.Bat
 	if result.Moved && !p.Moved {
 		result.Lost = b.Lost
 	}
-	if v.Code == remoting.Success && p.Request.Group != "" && p.ID.Offset == b.MinOffset {
-		n.offsets.Begin(p.Position(), b.MinOffset)
+	isFirst := p.ID.Offset == 0 || p.ID.Offset == b.MinOffset && n.router.Leads() // a slave may lack earlier messages
+	if v.Code == remoting.Success && p.Request.Group != "" && isFirst {
+		n.offsets.Begin(p.Position(), p.ID.Offset)
 	}
 	if v.Delays {
 		delayRetry(ctx, p)
@@ -220,7 +221,7 @@ func (n *Node) refusePull(ctx context.Context, p *router.Pull, failure error) (P
 	}
 	p.ID.Offset = p.Request.Offset // the consumer may have been moved
 	verdict := n.router.Refuse(p.ID, remoting.SystemError)
-	if verdict.Broker == routing.NoBroker {
+	if verdict.Broker == routing.NoBroker && !p.Moved { // a move is reported only once, so its result comes first
 		return PullResult{}, failure
 	}
 	if verdict.Delays {
