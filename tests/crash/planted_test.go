@@ -9,7 +9,7 @@ import (
 // The tests of crashes find deliberate bugs in appends, recovery and waiting.
 func TestPlantedBugs(t *testing.T) {
 	rounds := func(n string) []string { return []string{"WARMLOG_CRASH_ROUNDS=" + n} }
-	const copied = "\t\tcopy(seg.mapped.Bytes()[a.mu.pos-seg.Base:], b)\n"
+	const copied = "\t\ta.storeLocked(seg, b)\n"
 	planted.Check(t, []planted.Bug{
 		{Name: "acknowledge before write", Test: "TestKillKeepsAcknowledgedMessages/flushed_false_crc_false", Program: "tests/crash", Env: rounds("1"),
 			Edits: []planted.Edit{{File: "commitlog/appender.go", Old: copied, New: `
