@@ -181,6 +181,10 @@ func (m *modelStore) compare(t testing.TB, s *warmlog.Store) {
 		known[r.modelQueue] = true
 	}
 	for q := range known {
+		if m.deleted[q] > m.end {
+			m.compareBeforeDeletion(t, s, q)
+			continue
+		}
 		var want []int64
 		for _, r := range m.has(q) {
 			want = append(want, r.off)
@@ -208,6 +212,22 @@ func (m *modelStore) compare(t testing.TB, s *warmlog.Store) {
 		if got := storetest.Drain(t, s, q.topic, q.id, low); !slices.Equal(got.Offsets, want) || len(got.Corrupt) > 0 && !m.badQueues {
 			m.differs(t, "messages by Get", q, storetest.Short(got.Offsets), storetest.Short(want), got.Corrupt)
 		}
+	}
+}
+
+// compareBeforeDeletion checks a queue of a follower whose log has not reached the queue's tombstone. The queue is
+// cleared when the log arrives there. Until then it may still contain its last messages, but no others.
+func (m *modelStore) compareBeforeDeletion(t testing.TB, s *warmlog.Store, q modelQueue) {
+	t.Helper()
+	var stored []int64
+	for _, r := range m.log {
+		if r.modelQueue == q && r.pos >= m.min && !m.bad[r.pos] {
+			stored = append(stored, r.off)
+		}
+	}
+	got, _ := storetest.Messages(t, s, q.topic, q.id)
+	if len(got) > len(stored) || !slices.Equal(got, stored[len(stored)-len(got):]) {
+		m.differs(t, "messages before a deletion", q, storetest.Short(got), storetest.Short(stored))
 	}
 }
 
