@@ -273,6 +273,9 @@ func TestModelOfFaults(t *testing.T) {
 	t.Parallel()
 	checks := flag.Lookup("rapid.checks")
 	fixed := checks.Value.String() == checks.DefValue
+	if seed := flag.Lookup("rapid.seed"); fixed && seed.Value.String() == seed.DefValue {
+		must(t, seed.Value.Set("1")) // with -rapid.checks the sequences are new each time
+	}
 	run := func(name string, n int, disk func(*testing.T) string) {
 		if testing.Short() {
 			n = n/4 + 1
