@@ -61,6 +61,7 @@ func (a *Appender) AppendRaw(off int64, b []byte) error {
 	if err := a.Failed(); err != nil {
 		return err
 	}
+	before := a.mu.pos
 	if a.mu.cur == nil && len(a.log.Segments()) == 0 && off%a.log.SegmentSize() == 0 {
 		a.restartLocked(off)
 	}
@@ -75,6 +76,9 @@ func (a *Appender) AppendRaw(off int64, b []byte) error {
 			a.enterLocked()
 		}
 		if err != nil {
+			if len(a.log.Segments()) == 0 { // the log has not begun at off after all
+				a.restartLocked(before)
+			}
 			return a.failDisk(err)
 		}
 		n := min(int64(len(b)), a.leftLocked())
@@ -176,6 +180,9 @@ func (a *Appender) raiseWatermark() {
 	to := a.Written()
 	if a.o.Flushed {
 		to = a.Durable()
+	}
+	if len(a.log.Segments()) == 0 { // AppendRaw has moved to its first offset, and is creating the segment
+		return
 	}
 	if limit := a.watermark.limit.Load(); limit < to {
 		to = a.log.boundary(a.log.Max(), limit)

@@ -278,8 +278,8 @@ func (d *Dispatcher) step() bool {
 	if d.stopped || monitor.DispatchFailure() != nil {
 		return false
 	}
-	from := max(d.offset.Load(), d.log.Min()) // a log without segments can begin anywhere
-	to := d.log.Max()
+	to := d.log.Max() // first: a log without segments can begin anywhere, and its minimum is set before its maximum
+	from := max(d.offset.Load(), d.log.Min())
 	if pos, ok := d.nextDeletion(); ok {
 		if pos <= from {
 			d.executeDeletion()

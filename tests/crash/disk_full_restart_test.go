@@ -147,6 +147,35 @@ func TestNewFollowerAfterFullDisk(t *testing.T) {
 	})
 }
 
+// The first bytes of a new follower begin above 0, and find no space. A high watermark arrives nevertheless.
+func TestWatermarkOfAFollowerWithoutASegment(t *testing.T) {
+	t.Parallel()
+	log := newLeaderLog(t, 150)
+	storetest.Each(t, durabilities, func(t *testing.T, d warmlog.Durability) {
+		disk := disktest.New(t, 16)
+		o := warmlog.Options{SegmentSize: leaderSegment, QueueFileSize: 2000, Durability: d, Role: getmessage.Slave}
+		s := storetest.Create(t, filepath.Join(disk, "store"), o)
+		filler := disktest.Fill(t, disk)
+		err := s.Replica().AppendRaw(t.Context(), leaderSegment, log.raw[leaderSegment:])
+		if !errors.Is(err, warmlog.ErrNoSpace) {
+			t.Fatalf("full disk: %v", err)
+		}
+		if end := s.Replica().Ends().Written; end != 0 {
+			t.Errorf("the empty log ends at %d", end)
+		}
+		disktest.Free(t, filler)
+		must(t, s.Replica().SetVisibleLimit(int64(len(log.raw))))
+		must(t, s.Dispatch(t.Context()))
+
+		_, err = s.Retain(t.Context()) // measures the free space
+		must(t, err)
+		must(t, s.Replica().AppendRaw(t.Context(), leaderSegment, log.raw[leaderSegment:]))
+		if _, high, err := s.QueueBounds(t.Context(), "orders", 0); high != int64(len(log.ends)) || err != nil {
+			t.Errorf("the queue ends at %d, want %d; error %v", high, len(log.ends), err)
+		}
+	})
+}
+
 // A process is killed in the middle of a record, and the disk is full at the next start. The store opens, so
 // that retention can free space.
 func TestTornTailOnFullDisk(t *testing.T) {
