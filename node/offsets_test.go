@@ -115,7 +115,7 @@ func TestResetIsReportedAlthoughItsMessageCannotBeRead(t *testing.T) {
 	m := newMember(t, "a")
 	m.options.Store.Strict = true
 	m.open().fill("old", 5)
-	storetest.Must(t, m.Store().Checkpoint(t.Context()))
+	storetest.Must(t, m.Store().Dispatch(t.Context()))
 	storetest.Flip(t, filepath.Join(m.dir, "commitlog", "00000000000000000000"), 4, 0) // the first magic number
 	storetest.Must(t, m.Reset(topic, group, 0, 0))
 	if p := m.pull(5); !p.Moved || p.NextOffset != 0 || p.Next != m.asNext(node.AtMaster) {
