@@ -58,8 +58,11 @@ func marksOf(table *progress.Offsets) map[Position]mark {
 func (t *Table) Agrees(node string, p Position) bool {
 	own := markOf(t.consumers, p)
 	t.marksMu.Lock()
-	theirs := t.marks[node][p]
+	theirs, reported := t.marks[node][p]
 	t.marksMu.Unlock()
+	if !reported { // the node may have received the position since its last table, in the first epoch or later
+		theirs = mark{epoch: 1, hasEpoch: true}
+	}
 	lacksEpoch := own.hasEpoch && theirs.hasEpoch && theirs.epoch < own.epoch
 	return !theirs.reset && theirs.stamp >= own.stamp && !lacksEpoch
 }

@@ -139,6 +139,28 @@ func TestSlaveAgreesOnceItKnowsThatAResetWasApplied(t *testing.T) {
 	}
 }
 
+func TestNodeAgreesOnceItHasReportedThePositionInTheNewEpoch(t *testing.T) {
+	log := &fakeLog{epochStarts: []int64{0}, visible: 25}
+	here, there := load(t, t.TempDir(), log), load(t, t.TempDir(), log)
+	expect := func(when string, want bool) {
+		t.Helper()
+		if got := here.Agrees("there", billing); got != want {
+			t.Errorf("%s the node agrees: %v, want %v", when, got, want)
+		}
+	}
+	must(t, here.Commit(billing, 20))
+	must(t, there.Merge("here", here.Encode()))
+	expect("in the first epoch", true)
+	log.epochStarts = append(log.epochStarts, 20)
+	here.Resume(billing, 20)
+	expect("before it has reported the position", false)
+	must(t, here.Merge("there", there.Encode()))
+	expect("with the position of the first epoch", false)
+	must(t, there.Merge("here", here.Encode()))
+	must(t, here.Merge("there", there.Encode()))
+	expect("after the exchange", true)
+}
+
 func TestEscapedNamesDoNotOverfillTheTable(t *testing.T) {
 	for _, letter := range []string{"g", "<", "\x01", "\xff"} {
 		table := load(t, t.TempDir(), &fakeLog{})
