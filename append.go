@@ -10,7 +10,6 @@ import (
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
-	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/mapfile"
 	"github.com/warmlog/warmlog/message"
 )
@@ -124,7 +123,7 @@ type appendBatch struct {
 	queues  []*consumequeue.Queue
 	// replicas have admitted the messages. nil: appends wait for no other store.
 	replicas *replicas
-	priority Priority
+	admission
 }
 
 var batches = sync.Pool{New: func() any { return new(appendBatch) }}
@@ -136,7 +135,7 @@ func (b *appendBatch) giveBack() {
 	if cap(b.buf) > maxPooled || cap(b.records) > maxPooled/64 {
 		return
 	}
-	b.priority = Ordinary
+	b.admission = admission{}
 	clear(b.records)
 	clear(b.queues)
 	b.buf, b.ends, b.records, b.queues, b.replicas = b.buf[:0], b.ends[:0], b.records[:0], b.queues[:0], nil
@@ -169,18 +168,7 @@ func (s *Store) submit(ctx context.Context, b *appendBatch, d Durability, then f
 
 // write writes messages to the log. The caller has entered the gate.
 func (s *Store) write(ctx context.Context, b *appendBatch, buffered bool, ms ...*message.Message) error {
-	if b.replicas = s.replicas.Load(); b.replicas != nil {
-		if err := b.replicas.admit(); err != nil {
-			return err
-		}
-	}
-	if s.Role() != getmessage.Master {
-		return fmt.Errorf("%w: the store is a slave", ErrRole)
-	}
-	if err := s.health.CheckWritable(); err != nil && (b.priority == Ordinary || s.health.Failure() != nil) {
-		return err
-	}
-	if err := s.busy(); err != nil || len(ms) == 0 {
+	if err := s.admit(b); err != nil || len(ms) == 0 {
 		return err
 	}
 	now := s.options.Clock().UnixMilli()
@@ -188,6 +176,9 @@ func (s *Store) write(ctx context.Context, b *appendBatch, buffered bool, ms ...
 		if err := s.encode(ctx, b, m, now); err != nil {
 			return mapfile.Explained(err)
 		}
+	}
+	if err := s.admitBytes(ctx, b, ms); err != nil {
+		return err
 	}
 	from := 0
 	for i, q := range b.queues { // the buffer does not move any more
@@ -221,30 +212,13 @@ func (s *Store) write(ctx context.Context, b *appendBatch, buffered bool, ms ...
 	return nil
 }
 
-// busy returns ErrBusy if too many bytes are unsynced. From a quarter of that on, it requests a sync.
-func (s *Store) busy() error {
-	limit := s.options.MaxUnsynced
-	if limit == 0 {
-		return nil
-	}
-	a := s.appender
-	unsynced := a.End() - a.Durable()
-	if unsynced > limit/4 {
-		s.checkpoints.RequestSync()
-	}
-	if unsynced > limit {
-		return fmt.Errorf("%w: %d, limit %d", ErrBusy, unsynced, limit)
-	}
-	return nil
-}
-
 // encode adds the record of a message to a batch.
 func (s *Store) encode(ctx context.Context, b *appendBatch, m *message.Message, now int64) error {
 	if err := m.Validate(s.options.RecordCRC); err != nil {
 		return err
 	}
-	if n := len(m.Body); n > s.options.MaxBody && (b.priority == Ordinary || m.Topic != JournalTopic) {
-		return fmt.Errorf("%w: body has %d bytes, limit %d", ErrInvalid, n, s.options.MaxBody)
+	if err := s.admitMessage(ctx, b, m); err != nil {
+		return err
 	}
 	given := *m
 	if given.BornTimestamp == 0 {

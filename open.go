@@ -21,6 +21,7 @@ import (
 	"github.com/warmlog/warmlog/internal/readahead"
 	"github.com/warmlog/warmlog/internal/recovery"
 	"github.com/warmlog/warmlog/internal/segments"
+	"github.com/warmlog/warmlog/internal/storehook"
 	"github.com/warmlog/warmlog/pagecache"
 	"github.com/warmlog/warmlog/progress"
 )
@@ -97,6 +98,9 @@ func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 			return nil, err
 		}
 	}
+	s.access = storehook.NewAccess(storehook.Parts{
+		Appender: s.appender, Health: s.health, Retention: s.retention, Work: s.work,
+	})
 	s.startLoops()
 	return s, nil
 }
@@ -173,7 +177,7 @@ func (s *Store) startWriting(ctx context.Context) error {
 		err = nil // the follower shows less after it is reopened
 	}
 	if err == nil {
-		err = s.openRetention()
+		err = s.openRetention(ctx)
 	}
 	if err == nil {
 		err = recovery.Commit(ctx, s.recoveryParts(), s.recovered)

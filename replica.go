@@ -103,7 +103,7 @@ func (s *Store) appendRaw(off int64, b []byte) error {
 	if s.Role() != getmessage.Slave {
 		return fmt.Errorf("%w: the store is the master", ErrRole)
 	}
-	if err := s.health.CheckWritable(); err != nil {
+	if err := s.admitRaw(); err != nil {
 		return err
 	}
 	err := s.appender.AppendRaw(off, b)
@@ -324,7 +324,8 @@ func (s *Store) awaitWriter(ctx context.Context, ready func() bool) error {
 	}
 }
 
-// JournalTopic has the state of packages schedule and group. Other code must not append to it.
+// JournalTopic has the state of packages schedule and group. Appends to it fail with [ErrInvalid], except
+// for those of [Replica.Submit].
 //
 // Each body in its queue 0 begins with the floor: the lowest physical offset that the state needs, in 8 big-endian bytes.
 // Retention keeps the log from the newest floor on. To discard the state, delete the topic while no scheduler is open.
@@ -365,7 +366,7 @@ func (r Replica) Submit(ctx context.Context, term int64, p Priority, ms ...*mess
 	}
 	b := batches.Get().(*appendBatch)
 	defer b.giveBack()
-	b.priority = p
+	b.admission = admission{priority: p, submitted: true}
 	err = r.whileOpen(func() error {
 		if err := fenced(); err != nil {
 			return err

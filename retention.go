@@ -11,6 +11,8 @@ import (
 
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/retention"
+	"github.com/warmlog/warmlog/internal/storehook"
+	"github.com/warmlog/warmlog/message"
 )
 
 // Retention selects the segments to delete. The zero value deletes none and refuses no message. The oldest
@@ -140,12 +142,14 @@ func retentionEvent(event func(Expired)) func(retention.Expired) {
 }
 
 // openRetention creates the manager of retention. It fails if the segments are too large for the limits.
-func (s *Store) openRetention() error {
+func (s *Store) openRetention(ctx context.Context) error {
+	s.openLedger()
 	o := &s.options
 	var err error
 	s.retention, err = retention.New(retention.Options{
 		Paths: s.paths, Log: s.log, Appender: s.appender, Dispatcher: s.dispatch, Checkpoints: s.checkpoints,
-		Health: s.health, Host: retentionHost{s}, Logger: o.Logger,
+		Health: s.health, Work: s.work, Host: retentionHost{s}, Logger: o.Logger,
+		Paused:           storehook.IsRetentionPaused(ctx),
 		FixedSegmentSize: o.SegmentSize != 0, Clock: o.Clock, Elapsed: o.elapsed,
 		Expiring: retentionEvent(o.Events.Expiring), Expired: retentionEvent(o.Events.Expired), Closing: s.run.Done(),
 	}, retention.Limits(o.Retention))
@@ -171,9 +175,17 @@ func (h retentionHost) MayRoll() bool {
 	return os.IsNotExist(err)
 }
 
-// JournalFloor returns the floor in the newest valid record of [JournalTopic], or math.MaxInt64 if there is none.
+const (
+	// journalHeaderSize is the size of the header with which each body in queue 0 of JournalTopic begins.
+	journalHeaderSize = 32
+	// maxFloorSearch is the number of records at the end of the journal in which its floor is searched.
+	maxFloorSearch = 64
+)
+
+// JournalFloor returns the floor in the newest valid record of [JournalTopic], or math.MaxInt64 if there is none. A
+// corrupt record after it may have lowered the floor to its own place, so that place counts as well.
 func (h retentionHost) JournalFloor(ctx context.Context) (floor int64, exists bool, err error) {
-	end, err := h.s.QueueEnd(ctx, JournalTopic, 0)
+	low, end, err := h.s.QueueBounds(ctx, JournalTopic, 0)
 	if errors.Is(err, ErrUnknownQueue) {
 		return 0, false, nil
 	}
@@ -181,13 +193,27 @@ func (h retentionHost) JournalFloor(ctx context.Context) (floor int64, exists bo
 		return 0, false, err
 	}
 	floor = math.MaxInt64
-	for v, err := range h.s.Messages(ctx, JournalTopic, 0, end-64) { // the last ones may be corrupt
-		if err != nil && !errors.Is(err, ErrCorrupt) {
-			return 0, false, err
-		}
-		if err == nil && len(v.Body()) >= 8 {
+	lastValid := h.s.log.Min()
+	for v, err := range h.s.Messages(ctx, JournalTopic, 0, max(low, end-maxFloorSearch)) {
+		switch {
+		case err == nil && isJournalRecord(v):
 			floor = int64(binary.BigEndian.Uint64(v.Body()))
+			lastValid = v.PhysicalOffset()
+		case err == nil || errors.Is(err, ErrCorrupt):
+			floor = min(floor, lastValid)
+		default:
+			return 0, false, err
 		}
 	}
 	return floor, true, nil
+}
+
+// isJournalRecord reports whether a record has a possible floor. The release 34fa308 lets any program append to
+// JournalTopic.
+func isJournalRecord(v *message.View) bool {
+	if len(v.Body()) < journalHeaderSize {
+		return false
+	}
+	floor := int64(binary.BigEndian.Uint64(v.Body()))
+	return floor == math.MaxInt64 || floor >= 0 && floor <= v.PhysicalOffset()
 }

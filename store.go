@@ -21,6 +21,8 @@ import (
 	"github.com/warmlog/warmlog/internal/recovery"
 	"github.com/warmlog/warmlog/internal/retention"
 	"github.com/warmlog/warmlog/internal/segments"
+	"github.com/warmlog/warmlog/internal/storehook"
+	"github.com/warmlog/warmlog/internal/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/pagecache"
 )
@@ -73,6 +75,9 @@ type Store struct {
 	appender    *commitlog.Appender
 	checkpoints *checkpoint.Writer
 	retention   *retention.Manager
+	work        *work.Ledger
+
+	access
 
 	replicas    atomic.Pointer[replicas] // nil: appends do not wait for other stores
 	roleChanges atomic.Int64             // changed within enterAlone
@@ -88,6 +93,9 @@ type Store struct {
 	gate
 	acks acks
 }
+
+// access implements storehook.Store.
+type access = storehook.Access
 
 // Get answers one pull. It reuses the caller's batch. Package getmessage describes statuses, errors and the
 // lifetime of the records.

@@ -9,7 +9,6 @@ import (
 	"runtime/debug"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/warmlog/warmlog/internal/layout"
@@ -232,45 +231,6 @@ func (a *Appender) append(records []Record, now int64, buffered bool) (err error
 	return nil
 }
 
-// Publish writes the buffered records in Written mode, which makes them visible. In Flushed mode it does nothing.
-func (a *Appender) Publish() error {
-	if a.o.Flushed || !a.buffering.Load() {
-		return nil
-	}
-	return a.writeBuffered()
-}
-
-// writeBuffered writes all buffered records to their segments. It does not block appends.
-func (a *Appender) writeBuffered() error {
-	a.writing.Lock()
-	defer a.writing.Unlock()
-	// A failed write has dropped its chunks. No later one may move the written offset past them.
-	if err := a.Failed(); err != nil {
-		return err
-	}
-	a.mu.Lock()
-	end, chunks := a.mu.pos, a.mu.chunks
-	a.mu.chunks = nil
-	a.mu.Unlock()
-	if len(chunks) == 0 {
-		return nil
-	}
-	for _, c := range chunks {
-		if err := a.prepared.write(c.seg, c.pos, *c.data); err != nil {
-			return a.fail(err)
-		}
-		*c.data = (*c.data)[:0]
-		chunkBuffers.Put(c.data)
-	}
-	a.setWritten(end)
-	a.raiseWatermark() // some of the records may lie below the limit
-	a.mu.Lock()
-	a.buffering.Store(len(a.mu.chunks) > 0)
-	a.mu.Unlock()
-	a.moved.Changed() // a follower may receive the records before they are on disk here
-	return nil
-}
-
 // MaxTimeLead is the largest lead of store times over the clock, in ms. If the clock is set back by at most that much,
 // as in corrections of a synchronized clock, store times stand still until it has caught up, so that they never
 // decrease. If it is set back by more, it was wrong before, and store times follow it at once.
@@ -281,54 +241,6 @@ func (a *Appender) setTimeLocked(now int64) {
 	if now >= a.mu.time || now < a.mu.time-MaxTimeLead {
 		a.mu.time = now
 	}
-}
-
-// makeRoomLocked does everything that can fail for lack of space: it reserves disk space for the records in
-// the current segment and, if they do not fit, in the next one. mapped is set if they will be copied into
-// mappings.
-func (a *Appender) makeRoomLocked(records []Record, mapped bool) error {
-	left := a.leftLocked()
-	here, total := int64(0), int64(0)
-	for i := range records {
-		total += int64(len(records[i].Data))
-		if total+message.BlankSize > a.log.SegmentSize() {
-			return fmt.Errorf("%w: %d bytes in %d records, segments of %d", ErrTooLarge, total, i+1, a.log.SegmentSize())
-		}
-		if total+message.BlankSize <= left {
-			here = total
-		}
-	}
-	if a.Headroom.Load() > 0 && total > 0 && !records[0].UsesHeadroom {
-		if err := a.roomLocked(total); err != nil {
-			return err
-		}
-	}
-	return a.reserveLocked(here, total-here, mapped)
-}
-
-// reserveLocked reserves space for bytes of records in the current segment and in the next one, each with a blank.
-func (a *Appender) reserveLocked(here, next int64, mapped bool) error {
-	if a.leftLocked() > 0 { // there is at least the blank that ends the segment
-		if err := a.readyLocked(a.mu.cur, a.mu.pos-a.mu.cur.Base+here+message.BlankSize, mapped); err != nil {
-			return err
-		}
-	}
-	if next == 0 {
-		return nil
-	}
-	w, err := a.prepared.segment(a.nextBaseLocked(), next+message.BlankSize)
-	if err != nil {
-		return err
-	}
-	return a.readyLocked(w, next+message.BlankSize, mapped)
-}
-
-// readyLocked prepares the first n bytes of a segment for writes, or for stores into the mapping.
-func (a *Appender) readyLocked(w *segmentWriter, n int64, mapped bool) error {
-	if mapped {
-		return a.prepared.ready(w, w.Base+min(n, w.Size))
-	}
-	return w.reserve(n)
 }
 
 // leftLocked returns the number of bytes left in the current segment.
@@ -356,20 +268,6 @@ func (a *Appender) copyLocked(b []byte, n int64, buffered bool) {
 		a.storeLocked(seg, b)
 	}
 	a.advanceLocked(n, buffered)
-}
-
-// storeLocked copies bytes into the mapping at the end of the log. If that faults in a file of the right size, it
-// writes them by system call. On a full disk, ext4 refuses a store unless the page's whole folio has space, but a write
-// needs space for its own bytes only. Any other fault reaches the caller as a panic.
-func (a *Appender) storeLocked(seg *segmentWriter, b []byte) {
-	stored := false
-	defer func() {
-		if !stored && seg.hasFullSize() && a.prepared.write(seg, a.mu.pos, b) == nil {
-			_ = mapfile.FaultError(recover()) // it panics again unless this was a fault
-		}
-	}()
-	copy(seg.mapped.Bytes()[a.mu.pos-seg.Base:], b)
-	stored = true
 }
 
 // advanceLocked moves the end of the log past a complete record or blank.
@@ -421,24 +319,6 @@ func (a *Appender) enterLocked() {
 	a.mu.dirty = append(a.mu.dirty, w)
 }
 
-// Room reserves disk space for n bytes of records, as [Appender.Append] does, and returns the error of that. If n is
-// larger than a segment, it reserves a full one.
-func (a *Appender) Room(n int64) error {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if err := a.Failed(); err != nil {
-		return err
-	}
-	return a.roomLocked(n)
-}
-
-func (a *Appender) roomLocked(n int64) error {
-	if n = min(n+a.Headroom.Load(), a.log.SegmentSize()-message.BlankSize); n+message.BlankSize <= a.leftLocked() {
-		return a.reserveLocked(n, 0, false)
-	}
-	return a.reserveLocked(a.leftLocked(), n, false)
-}
-
 // SetSegmentSize sets the size of the segments of a log that has none yet. Nothing may be appended at the same time.
 func (a *Appender) SetSegmentSize(n int64) error {
 	a.mu.Lock()
@@ -470,14 +350,6 @@ func (a *Appender) fail(cause error) error {
 		a.o.Failed(err)
 	}
 	return *a.failed.Load()
-}
-
-// failDisk latches an error if it means that the disk or its file system is out of service.
-func (a *Appender) failDisk(err error) error {
-	if errors.Is(err, syscall.EROFS) || errors.Is(err, syscall.EIO) {
-		return a.fail(err)
-	}
-	return err
 }
 
 // Close stops the appender, frees its preallocated space and closes its files. It syncs nothing: call

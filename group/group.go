@@ -28,6 +28,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/storehook"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/schedule"
@@ -89,6 +90,7 @@ func Open(s *schedule.Scheduler, name string, o Options) (*Group, error) {
 			return nil, fmt.Errorf("open group %s: Topics or DeadLetterTopic: %w", name, err)
 		}
 	}
+	storehook.Of(s.Store()).Work.Subscribe(name, o.Topics)
 	return &Group{name: name, o: o, store: s.Store(), journal: s.Journal()}, nil
 }
 
@@ -194,7 +196,14 @@ func (g *Group) Delete(ctx context.Context, topics ...string) error {
 		}
 		// Cursors come first, so that an interrupted deletion skips no message.
 		slices.SortFunc(changes, func(a, b journal.Change) int { return cmp.Compare(a.Key.Kind, b.Key.Kind) })
-		return st.Write(ctx, nil, changes...)
+		if err := st.Write(ctx, nil, changes...); err != nil {
+			return err
+		}
+		if len(topics) == 0 {
+			topics = g.o.Topics
+		}
+		storehook.Of(g.store).Work.Unsubscribe(g.name, topics)
+		return nil
 	})
 }
 

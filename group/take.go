@@ -9,7 +9,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule/journal"
 )
@@ -261,16 +263,29 @@ func (t *taking) step(ctx context.Context) (more bool, err error) {
 			}
 			return st.Write(ctx, nil, remove(t.q.leases, p.offset))
 		case p.action == deadLetter:
-			if err = g.deadLetter(ctx, st, t.q, &dead, p.offset); err == nil {
-				t.dead++
-			}
-			return err
+			return t.deadLetter(ctx, st, &dead, p.offset)
 		case offsets[len(offsets)-1] != p.offset+int64(len(offsets)-1): // the read has skipped a corrupt message
 			t.req.Max = 1
 			return nil
 		}
-		return t.lease(ctx, st, offsets)
+		return t.lease(work.WithOrigin(ctx, work.Repeated), st, offsets)
 	})
+}
+
+// deadLetter moves a message to the dead-letter topic. Without disk space it postpones that by Options.AckWait, so that
+// the next call continues with other messages.
+func (t *taking) deadLetter(ctx context.Context, st *journal.State, v *message.View, offset int64) error {
+	g := t.g
+	err := g.deadLetter(work.WithOrigin(ctx, work.Accepted), st, t.q, v, offset)
+	if err == nil {
+		t.dead++
+	}
+	if !errors.Is(err, warmlog.ErrNoSpace) {
+		return err
+	}
+	row, _ := st.Table(t.q.leases).Get(offset)
+	row.Due = g.store.Now().Add(g.o.AckWait).UnixMilli()
+	return cmp.Or(st.Write(work.WithOrigin(ctx, work.Repeated), nil, journal.Change{Key: t.q.leases, Row: row}), err)
 }
 
 // leaseNew leases the messages of the batch, unless one of them is completed. Then the next step reads around that one.
@@ -302,7 +317,10 @@ func (t *taking) rewind(ctx context.Context, st *journal.State, offsets []int64)
 	}
 	cursor, _ := st.Table(t.q.cursor).First()
 	t.lost, t.corrupt = t.lost+t.b.Lost, append(t.corrupt, t.b.Corrupt...)
-	return t.lease(ctx, st, offsets, t.q.moveTo(max(cursor.Value, t.b.NextOffset)))
+	if t.b.NextOffset <= cursor.Value {
+		return t.lease(work.WithOrigin(ctx, work.Repeated), st, offsets)
+	}
+	return t.lease(ctx, st, offsets, t.q.moveTo(t.b.NextOffset))
 }
 
 // lease writes leases and other changes in one record.

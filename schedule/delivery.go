@@ -7,6 +7,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule/journal"
 )
@@ -104,7 +105,7 @@ func (s *Scheduler) deliverTimers(now int64) (due int64, err error) {
 
 // deliver appends a message, which may be nil, with the change that marks it as delivered.
 func (s *Scheduler) deliver(st *journal.State, m *message.Message, mark journal.Change) error {
-	err := st.Write(s.ctx, m, mark)
+	err := st.Write(work.WithOrigin(s.ctx, work.Owed), m, mark)
 	if m != nil && errors.Is(err, warmlog.ErrInvalid) { // it would fail again
 		s.o.Logger.Error("a scheduled message is invalid and is not delivered", "topic", m.Topic, "error", err)
 		return st.Write(s.ctx, nil, mark)

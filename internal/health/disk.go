@@ -16,6 +16,9 @@ const (
 	// hysteresis is the distance in percent between setting and clearing a condition. Without it, the condition would
 	// change with every message.
 	hysteresis = 2
+	// maxCommitted is the percentage of a disk that may be used or set aside before segments are deleted. Appends are
+	// refused a few percent above it.
+	maxCommitted = 92
 	// maxMeasureInterval is the longest time between measurements of the file systems.
 	maxMeasureInterval = time.Second
 )
@@ -25,6 +28,9 @@ type DiskLimits struct {
 	WarnAbove   int // DiskWarning
 	DeleteAbove int // DiskCleaning, on the log's file system only
 	RefuseAbove int // DiskFull
+	// SetAside is the space that accepted work needs on the log's file system, in bytes. If it does not fit above
+	// DeleteAbove, that limit falls.
+	SetAside int64
 	// Interval is the time between measurements. A longer one than a second counts as a second.
 	Interval time.Duration
 }
@@ -58,6 +64,14 @@ func (d disk) exceeds(limit int, wasSet bool) bool {
 	return d.percent() > limit
 }
 
+// cleaningLimit returns the percentage above which segments are deleted, or 0.
+func (d disk) cleaningLimit(l DiskLimits) int {
+	if l.DeleteAbove == 0 || l.SetAside == 0 || d.All <= 0 {
+		return l.DeleteAbove
+	}
+	return min(l.DeleteAbove, max(1, maxCommitted-int(min(l.SetAside, d.All)*100/d.All)))
+}
+
 // excess returns the bytes to free so that the condition of a limit ends, at least 1.
 func (d disk) excess(limit int) int64 { return max(1, d.Used-d.All/100*int64(clearingLevel(limit))) }
 
@@ -85,8 +99,8 @@ func (m *Monitor) Measure(limits func() DiskLimits) (excess int64, err error) {
 		if d.dir != m.options.Paths.CommitLog() {
 			continue
 		}
-		if m.applyLimit(d, DiskCleaning, l.DeleteAbove) {
-			excess = d.excess(l.DeleteAbove)
+		if limit := d.cleaningLimit(l); m.applyLimit(d, DiskCleaning, limit) {
+			excess = d.excess(limit)
 		}
 	}
 	if lacked := m.lackedBytes.Load(); lacked > 0 && m.appender.Room(lacked) == nil {

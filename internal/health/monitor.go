@@ -111,6 +111,9 @@ func (m *Monitor) IsSet(name Name, path string) bool {
 	return m.findLocked(name, path) >= 0
 }
 
+// IsCleaning reports whether the condition DiskCleaning is set.
+func (m *Monitor) IsCleaning() bool { return m.IsSet(DiskCleaning, m.options.Paths.CommitLog()) }
+
 // Conditions returns the failures, followed by the other conditions in order of appearance.
 func (m *Monitor) Conditions() []Condition {
 	var all []Condition

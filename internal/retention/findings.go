@@ -2,9 +2,13 @@ package retention
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/internal/health"
+	"github.com/warmlog/warmlog/internal/work"
 )
 
 // Expired describes a segment that is deleted.
@@ -29,13 +33,14 @@ type findings struct {
 	oldest   Expired
 	// endTime is the store time of the last record of the oldest segment, or a later one; 0: none is plausible.
 	endTime int64
-	// exceedsBytes is set if the log contains Limits.MaxBytes without the oldest segment.
+	// exceedsBytes is set if the log contains Limits.MaxBytes without the oldest segment and without copies.
 	exceedsBytes bool
 	lastRoll     roll
 	hasReplicas  bool
 
 	// The holders are inspected when the plan asks for them.
 	readersKnown      bool  // oldest.Unread and checkpointed are set
+	groupsKnown       bool  // oldest.Unread includes the groups of the journal
 	checkpointed      int64 // offset of the last checkpoint
 	checkpointWritten bool  // for this segment
 	journal           *journal
@@ -55,6 +60,9 @@ type journal struct {
 	compactErr error
 }
 
+// mayHaveGroups reports whether the journal has any state.
+func (j *journal) mayHaveGroups() bool { return j.exists && j.floor != work.Nothing }
+
 // inspectClock reads the clock and the store times of the newest records.
 func (r *run) inspectClock() clockFindings {
 	o := &r.options
@@ -71,7 +79,7 @@ func (r *run) inspectClock() clockFindings {
 }
 
 // inspectLog compares the oldest segment with the limits. It skips the reads whose results the plan would not use.
-func (r *run) inspectLog() *findings {
+func (r *run) inspectLog(ctx context.Context) (*findings, error) {
 	log := r.options.Log
 	all := log.Segments()
 	f := &findings{
@@ -79,16 +87,34 @@ func (r *run) inspectLog() *findings {
 		segments: len(all), lastRoll: r.lastRoll, hasReplicas: r.options.Host.HasReplicas(),
 	}
 	if len(all) < 2 {
-		return f
+		return f, nil
 	}
 	f.oldest = Expired{File: all[0].Path(), From: all[0].Base, Bytes: all[0].Size}
 	if f.mayExpire() {
 		f.endTime = r.readEndTime(all)
 	}
-	if f.limits.MaxBytes > 0 && !f.isExpired() {
-		f.exceedsBytes = log.Holds(all[1:], f.limits.MaxBytes)
+	if f.limits.MaxBytes == 0 || f.isExpired() || !log.Holds(all[1:], f.limits.MaxBytes) {
+		return f, nil
 	}
-	return f
+	copies, err := r.countCopies(ctx, all[1].Base)
+	f.exceedsBytes = log.Holds(all[1:], f.limits.MaxBytes+copies)
+	return f, err
+}
+
+// countCopies returns the size of the copies of waiting messages from a physical offset on, with their records in the
+// journal.
+func (r *run) countCopies(ctx context.Context, from int64) (int64, error) {
+	o := &r.options
+	q := o.Dispatcher.Queues().Get(work.JournalTopic, work.CopyQueue)
+	if q == nil || o.Work == nil {
+		return 0, nil
+	}
+	o.Dispatcher.CatchUp()
+	if _, _, err := q.Bounds(ctx); err != nil {
+		return 0, err
+	}
+	messages, bytes, err := r.copies.Sum(q, q.FirstAt(from))
+	return bytes + messages*o.Work.Costs().Change(0), err
 }
 
 // readEndTime returns findings.endTime. If the store times at the end of the oldest segment are implausible, the end of
@@ -110,8 +136,13 @@ func (r *run) readEndTime(all []*commitlog.Segment) int64 {
 
 // inspectReaders adds the unread messages of the oldest segment and the last checkpoint to the findings.
 func (r *run) inspectReaders(ctx context.Context, f *findings) error {
+	positions, known, err := r.inspectGroups(ctx)
+	if err != nil {
+		return fmt.Errorf("read the positions of groups: %w", err)
+	}
+	f.groupsKnown = known
 	var readers []reader
-	err := r.callUser(func() { readers = listReaders(r.options.Dispatcher.Queues(), r.Limits()) })
+	err = r.callUser(func() { readers = listReaders(r.options.Dispatcher.Queues(), r.Limits(), positions) })
 	if err != nil {
 		return err
 	}
@@ -122,6 +153,30 @@ func (r *run) inspectReaders(ctx context.Context, f *findings) error {
 		f.readersKnown = true
 		return err
 	})
+}
+
+// inspectGroups returns the positions of the groups in the journal, and whether they are known.
+func (r *run) inspectGroups(ctx context.Context) (positions []work.Position, known bool, err error) {
+	o := &r.options
+	if r.replayed != nil {
+		return *r.replayed, true, nil
+	}
+	isMaster := o.Host.IsMaster()
+	if o.Work == nil || !isMaster && !r.applied.KeepUnread {
+		return nil, false, nil
+	}
+	j := o.Work.Journal()
+	if j == nil {
+		return nil, false, nil
+	}
+	positions, err = j.Positions(ctx)
+	if errors.Is(err, health.ErrClosed) { // the scheduler or the store; the next step notices the latter
+		return nil, false, nil
+	}
+	if err == nil && !isMaster {
+		r.replayed = &positions
+	}
+	return positions, true, err
 }
 
 // inspectJournal tries to raise the floor of the journal above the oldest segment, and adds it to the findings.

@@ -25,6 +25,7 @@ import (
 	"github.com/warmlog/warmlog/internal/dispatch"
 	"github.com/warmlog/warmlog/internal/health"
 	"github.com/warmlog/warmlog/internal/layout"
+	"github.com/warmlog/warmlog/internal/work"
 )
 
 // Host is the store, for the questions that its parts cannot answer.
@@ -49,9 +50,12 @@ type Options struct {
 	Dispatcher  *dispatch.Dispatcher
 	Checkpoints *checkpoint.Writer
 	Health      *health.Monitor
+	Work        *work.Ledger // may be nil
 	Host        Host
 	Logger      *slog.Logger
 
+	// Paused keeps runs from doing anything before Resume.
+	Paused bool
 	// FixedSegmentSize is set if the user has chosen the size of segments.
 	FixedSegmentSize bool
 	// Clock returns the time of day.
@@ -74,11 +78,13 @@ type Manager struct {
 	limits    atomic.Pointer[Limits] // immutable
 	compactor atomic.Pointer[Compactor]
 	wake      chan struct{}
+	paused    atomic.Bool
 
 	// mu is held for a whole run, and is locked before Host.WhileOpen. It guards the following fields.
 	mu       sync.Mutex
 	clock    clockWatch
 	lastRoll roll
+	copies   work.Tally // of work.CopyQueue
 }
 
 // New returns a manager with valid limits. Like SetLimits, it fits the segment size to them.
@@ -88,7 +94,14 @@ func New(o Options, limits Limits) (*Manager, error) {
 		return nil, err
 	}
 	m.limits.Store(&limits)
+	m.paused.Store(o.Paused)
 	return m, nil
+}
+
+// Resume ends Options.Paused.
+func (m *Manager) Resume() {
+	m.paused.Store(false)
+	m.Wake()
 }
 
 // Limits returns the limits that apply.
@@ -97,9 +110,13 @@ func (m *Manager) Limits() Limits { return *m.limits.Load() }
 // DiskLimits returns the limits that concern file systems.
 func (m *Manager) DiskLimits() health.DiskLimits {
 	l := m.limits.Load()
-	return health.DiskLimits{
+	limits := health.DiskLimits{
 		WarnAbove: l.WarnAbove, DeleteAbove: l.DeleteAbove, RefuseAbove: l.RefuseAbove, Interval: l.Interval,
 	}
+	if m.options.Work != nil {
+		limits.SetAside = m.options.Work.LastDebt()
+	}
+	return limits
 }
 
 // SetLimits replaces the limits, and wakes RetentionLoop. A nil Readers keeps the present one. The caller blocks

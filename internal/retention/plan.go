@@ -19,6 +19,7 @@ const (
 	keepUnread
 	keepUndispatched
 	keepForJournal
+	keepForUnknownGroups
 	deleteSegment
 )
 
@@ -67,11 +68,13 @@ func (f *findings) checkHolders(forced bool) step {
 	case end > f.checkpointed:
 		return keepUndispatched
 
-	// The journal holds waiting messages and the state of groups.
+	// The floor of the journal covers timers, delay levels, open transactions and the state of groups.
 	case f.journal == nil:
 		return inspectJournal
 	case f.journal.exists && f.journal.floor < end:
 		return keepForJournal
+	case forced && f.limits.KeepUnread && f.journal.mayHaveGroups() && !f.groupsKnown:
+		return keepForUnknownGroups
 	}
 	return deleteSegment
 }

@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"iter"
 	"slices"
 
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/work"
 )
 
 // Unread is the number of messages of a queue that a consumer group has not read in a segment.
@@ -37,37 +39,56 @@ type reader struct {
 // groupOffsets are the next offsets in the queues of one topic, by group and queue id.
 type groupOffsets map[string]map[int32]int64
 
-// listReaders returns the results of Limits.Readers, in the order of the queues. A group of one queue counts for all
-// queues of the topic.
-func listReaders(table *consumequeue.Table, limits Limits) []reader {
-	if limits.Readers == nil {
+// topicOffsets are the offsets of all groups, by topic.
+type topicOffsets map[string]groupOffsets
+
+func (all topicOffsets) set(p work.Position) {
+	if all[p.Topic] == nil {
+		all[p.Topic] = groupOffsets{}
+	}
+	if all[p.Topic][p.Group] == nil {
+		all[p.Topic][p.Group] = map[int32]int64{}
+	}
+	all[p.Topic][p.Group][p.QueueID] = p.Offset
+}
+
+// listReaders returns the results of Limits.Readers, and the groups of the journal that it does not name in their
+// topic, in the order of the queues. A group of one queue counts for all queues of the topic.
+func listReaders(table *consumequeue.Table, limits Limits, journal []work.Position) []reader {
+	if limits.Readers == nil && len(journal) == 0 {
 		return nil
 	}
 	queues := table.All()
-	topics := map[string]groupOffsets{}
+	named, unnamed := topicOffsets{}, topicOffsets{}
 	for _, q := range queues {
-		groups := limits.Readers(q.Topic(), q.ID())
-		if groups == nil {
-			continue
+		for group, next := range limits.readers(q) {
+			named.set(work.Position{Group: group, Topic: q.Topic(), QueueID: q.ID(), Offset: next})
 		}
-		if topics[q.Topic()] == nil {
-			topics[q.Topic()] = groupOffsets{}
-		}
-		topic := topics[q.Topic()]
-		for group, next := range groups {
-			if topic[group] == nil {
-				topic[group] = map[int32]int64{}
-			}
-			topic[group][q.ID()] = next
+	}
+	for _, p := range journal {
+		if named[p.Topic][p.Group] == nil {
+			unnamed.set(p)
 		}
 	}
 	var all []reader
 	for _, q := range queues {
-		for group, offsets := range topics[q.Topic()] {
-			all = append(all, reader{q, group, offsets[q.ID()]})
+		for _, topics := range [...]topicOffsets{named, unnamed} {
+			for group, offsets := range topics[q.Topic()] {
+				all = append(all, reader{q, group, offsets[q.ID()]})
+			}
 		}
 	}
 	return all
+}
+
+// readers calls Readers. Both the function and its result may be nil.
+func (l Limits) readers(q *consumequeue.Queue) iter.Seq2[string, int64] {
+	if l.Readers != nil {
+		if groups := l.Readers(q.Topic(), q.ID()); groups != nil {
+			return groups
+		}
+	}
+	return func(func(string, int64) bool) {}
 }
 
 // countUnread returns the unread messages below a physical offset, sorted by topic, queue and group.

@@ -7,10 +7,14 @@ import (
 	"fmt"
 
 	"github.com/warmlog/warmlog/internal/health"
+	"github.com/warmlog/warmlog/internal/work"
 )
 
 // errNotCompacted is the reason why the journal keeps a segment, unless the compactor has returned another one.
 var errNotCompacted = errors.New("the master's scheduler has not appended them again")
+
+// errNoScheduler is the reason for keepForUnknownGroups.
+var errNoScheduler = errors.New("groups may not have read it, and no scheduler is open that knows their positions")
 
 // run is one application of the limits. Manager.mu is held while it exists.
 type run struct {
@@ -19,10 +23,15 @@ type run struct {
 	expiry     *expiry // nil: no segment expires by age
 	diskExcess int64   // bytes above Limits.DeleteAbove that are left to delete
 	began      int64   // the end of the log before the first deletion
+	// replayed are the positions of a slave's groups, once they were read. Reading them replays the journal.
+	replayed *[]work.Position
 }
 
 // Run applies the limits now, and returns the deleted segments.
 func (m *Manager) Run(ctx context.Context) ([]Expired, error) {
+	if m.paused.Load() {
+		return nil, nil
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	r := &run{Manager: m, applied: m.limits.Load()}
@@ -47,14 +56,14 @@ func (m *Manager) Run(ctx context.Context) ([]Expired, error) {
 	if len(all) == 0 {
 		return nil, ctx.Err()
 	}
-	return all, cmp.Or(r.finish(), ctx.Err())
+	return all, cmp.Or(r.finish(ctx), ctx.Err())
 }
 
 // begin measures the disks, checks the clock, and rolls the current segment if that is due.
 func (r *run) begin(ctx context.Context) error {
 	o := &r.options
 	var err error
-	r.diskExcess, err = o.Health.Measure(r.DiskLimits) // once: a file system can report freed space late
+	r.diskExcess, err = r.measure(ctx) // once: a file system can report freed space late
 	if err != nil {
 		return err
 	}
@@ -77,10 +86,21 @@ func (r *run) begin(ctx context.Context) error {
 	return nil
 }
 
-// finish measures the disks again, and deletes the queue and index files of the deleted segments.
-func (r *run) finish() error {
+// measure counts the accepted work and measures the disks. It returns the bytes above Limits.DeleteAbove.
+func (r *run) measure(ctx context.Context) (excess int64, err error) {
 	o := &r.options
-	if _, err := o.Health.Measure(r.DiskLimits); err != nil {
+	if o.Work != nil {
+		if err := o.Host.WhileOpen(func() error { return o.Work.Refresh(ctx) }); err != nil {
+			return 0, err
+		}
+	}
+	return o.Health.Measure(r.DiskLimits)
+}
+
+// finish measures the disks again, and deletes the queue and index files of the deleted segments.
+func (r *run) finish(ctx context.Context) error {
+	o := &r.options
+	if _, err := r.measure(ctx); err != nil {
 		return err
 	}
 	for _, q := range o.Dispatcher.Queues().All() {
@@ -121,9 +141,9 @@ func (r *run) rollSegment(ctx context.Context) {
 // handleOldest carries out the plan for the oldest segment. It returns the segment if it was deleted.
 func (r *run) handleOldest(ctx context.Context) (*Expired, error) {
 	var f *findings
-	err := r.options.Host.WhileOpen(func() error {
-		f = r.inspectLog()
-		return nil
+	err := r.options.Host.WhileOpen(func() (err error) {
+		f, err = r.inspectLog(ctx)
+		return err
 	})
 	for err == nil {
 		p := makePlan(f)
@@ -165,6 +185,8 @@ func (r *run) keepSegment(ctx context.Context, f *findings, reason step) error {
 		r.updateCondition(health.KeptUnread, fmt.Errorf("%s is kept (%s): %s", e.File, e.Why, describeUnread(e.Unread)))
 	case keepUndispatched:
 		r.updateCondition(health.KeptUnread, nil)
+	case keepForUnknownGroups:
+		r.updateCondition(health.KeptJournal, fmt.Errorf("%s is kept (%s): %w", e.File, e.Why, errNoScheduler))
 	case keepForJournal:
 		cause := cmp.Or(f.journal.compactErr, errNotCompacted)
 		cause = fmt.Errorf("%s is kept (%s): it has waiting messages or leases: %w", e.File, e.Why, cause)

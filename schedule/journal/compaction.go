@@ -2,14 +2,12 @@ package journal
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/internal/work"
 )
 
 const (
@@ -18,63 +16,30 @@ const (
 	// messageCost is the number of changes that a message counts as, because a replay reads it by system calls. Without
 	// it, a growing number of timers would never cause a snapshot (BenchmarkTimers).
 	messageCost = 8
-	// rowBytes and recordBytes estimate the size of a row in a snapshot, and of a journal record with one change.
-	rowBytes, recordBytes = 48, 200
 	// maxCompactionWait limits the time for which retention waits for replicas.
 	maxCompactionWait = 3 * time.Second
+	// maxSteps is the number of steps in which the floor follows the end of the log. A slave can delete after each.
+	maxSteps = 8
+	// minGainShare is the part of its copies that a round must free on a disk that is short of space.
+	minGainShare = 8
 )
 
 // compaction has the figures that decide when the state is appended again.
 type compaction struct {
-	rows, live int64 // number of rows, and the bytes that it takes to append them again
 	changes    int64 // that a replay would read
 	start, end int64 // physical offsets of the last snapshot, and after the last write
+	// held is the lowest physical offset that holders need. lowered is the lowest one that they have announced since
+	// they were last asked.
+	held, lowered int64
 	// A round of compaction covers the log below the physical offset round. It has appended copied bytes.
 	round, copied int64
-	priority      warmlog.Priority // the lowest one of writes; above Ordinary during a snapshot or compaction
-}
-
-// keepHeadroom reserves the disk space for a compaction.
-func (s *State) keepHeadroom() {
-	bytes := int64(0)
-	if s.head.Floor != noFloor {
-		bytes = s.live + int64(len(s.tables))*maxKeyBytes + min(s.j.store.SegmentSize()/16, 64<<10)
-	}
-	s.j.store.SetHeadroom(bytes)
-}
-
-func (c *compaction) count(r Row, sign int64) {
-	c.rows += sign
-	if c.live += sign * rowBytes; r.size > 0 {
-		c.live += sign * (r.size + recordBytes)
-	}
-}
-
-// Attached returns the record that is attached to a row. It returns nil if the record is lost, or if the queue in its
-// PropTopic and PropQueue was deleted after the [State.Stamp] in Row.Value. Above the high watermark it fails with
-// [warmlog.ErrBeyond].
-func (s *State) Attached(r Row) (*message.View, error) {
-	if _, visible := s.j.store.Bounds(); r.body >= visible {
-		return nil, fmt.Errorf("waiting message at %d: %w", r.body, warmlog.ErrBeyond)
-	}
-	v, _, err := s.j.store.Record(r.body, nil)
-	if errors.Is(err, warmlog.ErrCorrupt) || errors.Is(err, warmlog.ErrGone) {
-		s.j.logger.Error("a waiting message is lost", "error", err)
-		return nil, nil
-	} else if err != nil {
-		return nil, err
-	}
-	queue, _ := strconv.Atoi(string(v.Property(PropQueue))) // the delivery reports an invalid one
-	if s.Generation(string(v.Property(PropTopic)), int32(queue)) > r.Value {
-		return nil, nil
-	}
-	return &v, nil
+	compacting    bool // during a snapshot or a copy
 }
 
 // snapshot appends all rows, and then moves the start of replays to them.
 func (s *State) snapshot(ctx context.Context) error {
-	defer func(p warmlog.Priority) { s.priority = p }(s.priority)
-	s.priority = max(s.priority, warmlog.Urgent)
+	defer func(was bool) { s.compacting = was }(s.compacting)
+	s.compacting = true
 	_, first, err := s.append(ctx, s.head, nil, nil)
 	if err != nil {
 		return err
@@ -102,7 +67,7 @@ func (s *State) snapshot(ctx context.Context) error {
 
 // advance appends a record with the place of the last snapshot, and the floor that results from it.
 func (s *State) advance(ctx context.Context, start, physical int64) error {
-	h := header{Floor: noFloor, Start: start, Token: s.head.Token}
+	h := header{Floor: s.held, Start: start, Token: s.head.Token}
 	for k, t := range s.tables {
 		if k.Kind != Levels {
 			h.Floor = min(h.Floor, physical)
@@ -118,18 +83,30 @@ func (s *State) advance(ctx context.Context, start, physical int64) error {
 	return err
 }
 
+// hold sets the physical offset that holders need, and lowers the floor to it.
+func (s *State) hold(ctx context.Context, physical int64) error {
+	s.held = physical
+	var err error
+	if h := s.head; physical < h.Floor {
+		h.Floor = physical
+		_, _, err = s.append(work.WithOrigin(ctx, work.Freeing), h, nil, nil)
+	}
+	s.keepHeadroom()
+	return err
+}
+
 // target returns the physical offset below which the log is to be freed, or 0. See [warmlog.Replica.SetCompactor].
 func (s *State) target(below int64, forced bool, end int64) int64 {
 	segment := s.j.store.SegmentSize()
 	switch {
-	case below == 0 && end-s.head.Floor > 2*segment+4*s.live:
+	case below == 0 && end-s.head.Floor > 2*segment+2*(s.live+s.j.ledger.HeldBytes()):
 		// The floor follows the end of the log, because slaves cannot raise it.
 		return end - segment
 	case below <= s.head.Floor:
 		return 0
 	case forced && below > s.round:
-		// Copies do not shrink a log of waiting messages. A round must free as many bytes of other records as it appends.
-		if end-max(s.round+s.copied, s.head.Floor+s.live) < s.live {
+		// Copies do not shrink a log of waiting messages. A round must free enough bytes of other records.
+		if end-max(s.round+s.copied, s.head.Floor+s.live) < s.minGain() {
 			return 0
 		}
 		s.round, s.copied = end, 0
@@ -137,16 +114,88 @@ func (s *State) target(below int64, forced bool, end int64) int64 {
 	return below
 }
 
-// compact raises the floor by appending the attachments and rows below it again. Deliveries continue between its steps.
-func (j *Journal) compact(ctx context.Context, below int64, forced bool) error {
-	ids, priority := map[Key][]int64{}, warmlog.Urgent
-	if below > 0 { // the deleted segment restores the headroom
-		priority = warmlog.Compacting
+// minGain returns the number of bytes that a round must free: as many as it appends, unless the disk is short of space.
+func (s *State) minGain() int64 {
+	store := s.j.store
+	copies := s.live
+	if s.held != noFloor { // the copies of a holder need not be attachments
+		copies = max(copies, s.copied)
 	}
+	if store.Writable() == nil && s.j.ledger.Refusal() == nil && !s.j.parts.Health.IsCleaning() {
+		return copies
+	}
+	return min(copies, max(store.SegmentSize(), copies/minGainShare))
+}
+
+// compact raises the floor by appending the work and the rows below it again. Deliveries continue between its steps.
+func (j *Journal) compact(ctx context.Context, below int64, forced bool) error {
+	origin := work.Accepted
+	if below > 0 { // the deleted segment restores the headroom
+		origin = work.Freeing
+	}
+	ctx = work.WithOrigin(ctx, origin)
+	if _, err := j.askHolders(ctx); err != nil {
+		return err
+	}
+	var floor int64
 	err := j.Do(ctx, func(s *State) error {
-		if below = s.target(below, forced, max(s.end, j.store.Ends().Written)); below == 0 {
-			return nil
+		floor = s.head.Floor
+		below = s.target(below, forced, j.parts.Appender.End())
+		return nil
+	})
+	if err != nil || below == 0 {
+		return err
+	}
+	stride := max(j.store.SegmentSize(), (below-floor)/maxSteps)
+	for floor < below && err == nil {
+		floor = min(floor+stride, below)
+		err = j.raiseFloor(ctx, floor)
+	}
+	if err != nil {
+		return err
+	}
+	end := j.parts.Appender.End()
+	if err := j.store.Flush(ctx, end); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, maxCompactionWait)
+	defer cancel()
+	return j.store.Await(ctx, func() bool { return j.store.Ends().Visible >= end })
+}
+
+// askHolders returns the lowest physical offset that holders need, and makes the floor cover it.
+func (j *Journal) askHolders(ctx context.Context) (held int64, err error) {
+	var asking *State
+	err = j.Do(ctx, func(s *State) error {
+		asking, s.lowered = s, noFloor
+		return nil
+	})
+	if err != nil {
+		return 0, err
+	}
+	held = noFloor
+	for _, h := range j.ledger.Holders() {
+		oldest, err := h.Oldest(ctx)
+		if err != nil {
+			return 0, fmt.Errorf("find the oldest work in %s: %w", h.Topic(), err)
 		}
+		held = min(held, oldest)
+	}
+	return held, j.Do(ctx, func(s *State) error {
+		if s != asking {
+			return fmt.Errorf("%w: the role has changed", warmlog.ErrRole)
+		}
+		return s.hold(ctx, min(held, s.lowered))
+	})
+}
+
+// raiseFloor appends everything that is needed below a physical offset again, and then a record with the new floor.
+func (j *Journal) raiseFloor(ctx context.Context, below int64) error {
+	if err := j.releaseHolders(ctx, below); err != nil {
+		return err
+	}
+	ids := map[Key][]int64{}
+	err := j.Do(ctx, func(s *State) error {
 		for k, t := range s.tables {
 			for r := range t.All() {
 				if r.size > 0 && r.body < below {
@@ -156,58 +205,54 @@ func (j *Journal) compact(ctx context.Context, below int64, forced bool) error {
 		}
 		return nil
 	})
-	if err != nil || below == 0 {
+	if err != nil {
 		return err
-	}
-	var end int64
-	step := func(f func(*State) error) error {
-		return j.Do(ctx, func(s *State) error {
-			before := max(s.end, j.store.Ends().Written)
-			s.priority = priority
-			defer func() { s.priority, s.copied, end = warmlog.Ordinary, s.copied+max(0, s.end-before), s.end }()
-			return f(s)
-		})
 	}
 	for k, list := range ids {
 		slices.Sort(list) // about the order of the log
 		for _, id := range list {
-			if err := step(func(s *State) error { return s.move(ctx, k, id) }); err != nil {
+			if err := j.copyStep(ctx, func(s *State) error { return s.move(ctx, k, id) }); err != nil {
 				return err
 			}
 		}
 	}
-	err = step(func(s *State) error {
+	return j.copyStep(ctx, func(s *State) error {
 		if s.start < below {
 			return s.snapshot(ctx)
 		}
 		return s.advance(ctx, s.head.Start, s.start)
 	})
-	if err == nil {
-		err = j.store.Flush(ctx, end)
-	}
-	if err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, maxCompactionWait)
-	defer cancel()
-	return j.store.Await(ctx, func() bool { return j.store.Ends().Visible >= end })
 }
 
-// move appends the attachment of a row again.
-func (s *State) move(ctx context.Context, k Key, id int64) error {
-	r, ok := s.tables[k].Get(id)
-	if !ok {
-		return nil
+// releaseHolders makes the holders append their work below a physical offset again. It fails if some is left there.
+func (j *Journal) releaseHolders(ctx context.Context, below int64) error {
+	before := j.parts.Appender.End()
+	for _, h := range j.ledger.Holders() {
+		if err := h.Release(ctx, below); err != nil {
+			return fmt.Errorf("append the work in %s again: %w", h.Topic(), err)
+		}
 	}
-	v, err := s.Attached(r)
+	held, err := j.askHolders(ctx)
 	if err != nil {
 		return err
 	}
-	if v != nil {
-		if err = s.Write(ctx, MessageOf(v), Change{Op: Attach, Key: k, Row: r}); !errors.Is(err, warmlog.ErrInvalid) {
-			return err
-		}
-		s.j.logger.Error("a waiting message is invalid and is dropped", "offset", r.body, "error", err)
+	if held < below {
+		return fmt.Errorf("the record at %d is still needed", held)
 	}
-	return s.Write(ctx, nil, Change{Op: Delete, Key: k, Row: Row{ID: id}})
+	return j.Do(ctx, func(s *State) error {
+		s.copied += max(0, s.end-before)
+		return nil
+	})
+}
+
+// copyStep is Do for the writes of a compaction. It counts their bytes.
+func (j *Journal) copyStep(ctx context.Context, f func(*State) error) error {
+	return j.Do(ctx, func(s *State) error {
+		before := j.parts.Appender.End()
+		s.compacting = true
+		err := f(s)
+		s.compacting = false
+		s.copied += max(0, s.end-before)
+		return err
+	})
 }

@@ -1,0 +1,105 @@
+package warmlog
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/health"
+	"github.com/warmlog/warmlog/internal/work"
+	"github.com/warmlog/warmlog/message"
+)
+
+// admission selects the limits that apply to an append.
+type admission struct {
+	priority  Priority
+	submitted bool // by Replica.Submit
+}
+
+// admit returns an error if the store takes no append now. It sets the replicas of the batch.
+func (s *Store) admit(b *appendBatch) error {
+	b.replicas = s.replicas.Load()
+	if b.replicas != nil {
+		if err := b.replicas.admit(); err != nil {
+			return err
+		}
+	}
+	if s.Role() != getmessage.Master {
+		return fmt.Errorf("%w: the store is a slave", ErrRole)
+	}
+	if err := s.health.CheckWritable(); err != nil && (b.priority == Ordinary || s.health.Failure() != nil) {
+		return err
+	}
+	return s.busy()
+}
+
+// admitMessage returns an error if the store forbids a valid message.
+func (s *Store) admitMessage(ctx context.Context, b *appendBatch, m *message.Message) error {
+	if m.Topic == JournalTopic && !b.submitted {
+		return fmt.Errorf("%w: topic %s is reserved", ErrInvalid, JournalTopic)
+	}
+	n := len(m.Body)
+	if n <= s.options.MaxBody {
+		return nil
+	}
+	// The limit may have been higher when a waiting message was accepted.
+	if b.priority != Ordinary && (m.Topic == JournalTopic || work.OriginOf(ctx) != work.New) {
+		return nil
+	}
+	return fmt.Errorf("%w: body has %d bytes, limit %d", ErrInvalid, n, s.options.MaxBody)
+}
+
+// admitBytes returns an error if the encoded messages need disk space that is set aside for accepted work.
+func (s *Store) admitBytes(ctx context.Context, b *appendBatch, ms []*message.Message) error {
+	if b.priority != Ordinary {
+		return nil
+	}
+	if err := s.work.Admit(ctx, work.Append{Sender: work.Producer, Messages: ms, Bytes: int64(len(b.buf))}); err != nil {
+		return fmt.Errorf("append to %s/%d: %w", ms[0].Topic, ms[0].QueueID, err)
+	}
+	return nil
+}
+
+// admitRaw returns an error if a slave takes no records of its master now. Retention.RefuseAbove does not apply while
+// the journal may keep the oldest segment: only further records can release it.
+func (s *Store) admitRaw() error {
+	err := s.health.CheckWritable()
+	if err == nil || s.health.Failure() != nil || s.queues.Get(JournalTopic, 0) == nil {
+		return err
+	}
+	if log := s.paths.CommitLog(); s.health.IsSet(health.KeptJournal, log) || s.health.IsSet(health.KeptUnread, log) {
+		return nil
+	}
+	return err
+}
+
+// openLedger creates the ledger of accepted work.
+func (s *Store) openLedger() {
+	o := &s.options
+	// The body of the shortest journal record is its header.
+	empty := message.Message{Topic: JournalTopic, Body: make([]byte, journalHeaderSize), BornHost: o.StoreHost}
+	s.work = work.NewLedger(work.Options{
+		Paths: s.paths, Log: s.log, Appender: s.appender, Queues: s.queues, Health: s.health,
+		Costs:        work.Costs{Record: int64(len(message.AppendRecord(nil, &empty, o.StoreHost, o.RecordCRC)))},
+		Dispatched:   s.dispatch.Offset,
+		IsMaster:     func() bool { return s.Role() == getmessage.Master },
+		EvictsUnread: func() bool { return s.retention.Limits().EvictsUnread() },
+	})
+}
+
+// busy returns ErrBusy if too many bytes are unsynced. From a quarter of that on, it requests a sync.
+func (s *Store) busy() error {
+	limit := s.options.MaxUnsynced
+	if limit == 0 {
+		return nil
+	}
+	a := s.appender
+	unsynced := a.End() - a.Durable()
+	if unsynced > limit/4 {
+		s.checkpoints.RequestSync()
+	}
+	if unsynced > limit {
+		return fmt.Errorf("%w: %d, limit %d", ErrBusy, unsynced, limit)
+	}
+	return nil
+}

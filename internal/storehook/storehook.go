@@ -1,0 +1,44 @@
+// Package storehook gives the packages above the store access to parts that the store does not export.
+package storehook
+
+import (
+	"context"
+
+	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/internal/health"
+	"github.com/warmlog/warmlog/internal/retention"
+	"github.com/warmlog/warmlog/internal/work"
+)
+
+// Parts are parts of a store. In a read-only store, all but Health are nil.
+type Parts struct {
+	Appender  *commitlog.Appender
+	Health    *health.Monitor
+	Retention *retention.Manager
+	Work      *work.Ledger
+}
+
+// Access is embedded in the store. It adds no exported name to it.
+type Access struct{ parts Parts }
+
+// NewAccess returns the access to parts.
+func NewAccess(p Parts) Access { return Access{p} }
+
+func (a *Access) storeParts() *Parts { return &a.parts }
+
+// Store is a *warmlog.Store.
+type Store interface{ storeParts() *Parts }
+
+// Of returns the parts of a store.
+func Of(s Store) *Parts { return s.storeParts() }
+
+type pausedKey struct{}
+
+// WithRetentionPaused returns a context with which warmlog.OpenContext deletes no segment before
+// [retention.Manager.Resume]. The caller registers its holders in between.
+func WithRetentionPaused(ctx context.Context) context.Context {
+	return context.WithValue(ctx, pausedKey{}, true)
+}
+
+// IsRetentionPaused reports whether a context comes from [WithRetentionPaused].
+func IsRetentionPaused(ctx context.Context) bool { return ctx.Value(pausedKey{}) != nil }

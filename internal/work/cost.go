@@ -1,0 +1,65 @@
+package work
+
+import "github.com/warmlog/warmlog/consumequeue"
+
+const (
+	// JournalTopic is warmlog.JournalTopic.
+	JournalTopic = "rmq_sys_WARMLOG_JOURNAL"
+	// CopyQueue is the queue of JournalTopic with the copies of waiting messages. They do not count for
+	// Retention.MaxBytes.
+	CopyQueue = 3
+)
+
+// Upper bounds for the parts of a journal record, in bytes.
+const (
+	// KeyBytes is the size of a table's key, without the names of group and topic.
+	KeyBytes = 14
+	// RowBytes is the size of a row.
+	RowBytes = 42
+	// idBytes is the size of a row that has a single number, as in a cursor or a deletion.
+	idBytes = 12
+	// indexBytes is the size of two entries of the key index.
+	indexBytes = 40
+)
+
+// HeldRecords is the number of journal records for each message of a [Claim]: a transaction has a lease, its
+// extension, its end and a mark.
+const HeldRecords = 4
+
+// Costs computes the disk space that finishing work takes, in bytes.
+type Costs struct {
+	// Record is the size of a journal record without changes.
+	Record int64
+}
+
+// Change returns the cost of a journal record with one change. names is the length of its group and topic.
+func (c Costs) Change(names int) int64 {
+	return c.Record + consumequeue.EntrySize + KeyBytes + int64(names) + RowBytes
+}
+
+// Ack returns the cost of acknowledging a lease.
+func (c Costs) Ack(names int) int64 { return c.Change(names) - RowBytes + idBytes }
+
+// Job returns the cost of leasing and acknowledging a message by itself. In between, its row needs room in a snapshot.
+func (c Costs) Job(names int) int64 {
+	cursor := KeyBytes + int64(names) + idBytes
+	return c.Change(names) + cursor + RowBytes + c.Ack(names)
+}
+
+// Delivery returns the cost of appending a record of a size again, with its change of the journal. A record that
+// leaves no room for another one in its segment takes the rest of it.
+func (c Costs) Delivery(size, segment int64) int64 {
+	size += c.Change(0)
+	return max(size, segment/max(1, segment/size)) + consumequeue.EntrySize + indexBytes
+}
+
+// held returns the cost of finishing the work in a number of held messages, whose records have a size.
+func (c Costs) held(messages, bytes, segment int64) int64 {
+	if messages == 0 {
+		return 0
+	}
+	return messages * (c.Delivery(bytes/messages, segment) + (HeldRecords-1)*c.Change(heldNames))
+}
+
+// heldNames bounds the length of the names of group and topic in the journal records of a holder.
+const heldNames = 48

@@ -1,0 +1,136 @@
+package journal
+
+import (
+	"context"
+	"slices"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/work"
+	"github.com/warmlog/warmlog/message"
+)
+
+const (
+	// rowBytes and recordBytes estimate the size of a row in a snapshot, and of a journal record with one change.
+	rowBytes, recordBytes = 48, 200
+	// maxSlack is the headroom beyond the estimates, in bytes. It also covers seeks and deletions of groups.
+	maxSlack = 64 << 10
+)
+
+// usage is the disk space that a state takes and will take, in bytes.
+type usage struct {
+	rows, waiting int64 // all rows, and those with an attachment
+	live          int64 // to append all rows and attachments again
+	deliveries    int64 // to deliver all attachments
+	acks          int64 // to acknowledge all leases
+}
+
+// count adds a row to the usage, or subtracts it with a sign of -1.
+func (s *State) count(k Key, r Row, sign int64) {
+	s.rows += sign
+	s.live += sign * rowBytes
+	if r.size > 0 {
+		s.waiting += sign
+		s.live += sign * (r.size + recordBytes)
+	}
+	if s.current {
+		s.countDebt(k, r, sign)
+	}
+}
+
+// countDebt is the part of count that only the master needs.
+func (s *State) countDebt(k Key, r Row, sign int64) {
+	costs := s.j.ledger.Costs()
+	if r.size > 0 {
+		s.deliveries += sign * costs.Delivery(r.size, s.j.store.SegmentSize())
+	}
+	if k.Kind == Leases {
+		s.acks += sign * costs.Ack(len(k.Group)+len(k.Topic))
+	}
+}
+
+// keepHeadroom reports the usage to the ledger. It also makes the log allocate the disk space for freeing its oldest
+// segment: for the copies of the work in it, a snapshot, and the acknowledgements of all leases.
+func (s *State) keepHeadroom() {
+	s.j.ledger.SetRows(s.deliveries+s.acks, s.waiting)
+	var bytes int64
+	if s.head.Floor != noFloor {
+		copies := min(s.deliveries+s.j.ledger.HeldBytes(), s.maxCopies())
+		snapshot := s.rows*rowBytes + int64(len(s.tables))*maxKeyBytes
+		bytes = copies + snapshot + s.acks + min(s.j.store.SegmentSize()/16, maxSlack)
+	}
+	s.j.parts.Appender.Headroom.Store(bytes)
+}
+
+// maxCopies returns the disk space for the copies of one segment. They also need entries in queues.
+func (s *State) maxCopies() int64 { return s.j.store.SegmentSize() * 5 / 4 }
+
+// fund is the disk space that a write may use. Each includes the ones before it.
+type fund uint8
+
+const (
+	newWork  fund = iota // what producers may use, up to Retention.RefuseAbove
+	spare                // the same without that limit
+	margin               // what producers leave to consumers
+	setAside             // what the ledger counts for accepted work
+	headroom             // what the log keeps allocated
+)
+
+func (f fund) priority() warmlog.Priority {
+	switch f {
+	case newWork:
+		return warmlog.Ordinary
+	case headroom:
+		return warmlog.Compacting
+	}
+	return warmlog.Urgent
+}
+
+// fundOf decides which disk space a write may use.
+func (s *State) fundOf(origin work.Origin, hasMessage bool, changes []Change) fund {
+	has := func(op Op, kind Kind) bool {
+		return slices.ContainsFunc(changes, func(c Change) bool { return c.Op == op && c.Key.Kind == kind })
+	}
+	attaches := slices.ContainsFunc(changes, func(c Change) bool { return c.Op == Attach })
+	switch {
+	case origin == work.Freeing:
+		return headroom
+	case s.compacting: // it only shortens replays, or the log of slaves
+		return spare
+	case attaches && origin == work.New:
+		return newWork
+	case attaches:
+		return spare
+	case has(Delete, Timers) && s.deliveries <= s.maxCopies(): // the headroom shrinks by as much
+		return headroom
+	case has(Delete, Timers) || has(Put, Levels) || origin == work.Owed:
+		return setAside
+	case hasMessage:
+		return margin
+	case has(Delete, Leases) || slices.ContainsFunc(changes, func(c Change) bool { return c.Op == Clear }):
+		return headroom
+	case has(Put, Cursors):
+		return setAside
+	}
+	return margin
+}
+
+// admit asks the ledger for the disk space of a record and its messages, unless that space is set aside. The store
+// itself asks for new work.
+func (s *State) admit(ctx context.Context, from fund, all []*message.Message) error {
+	if from != spare && from != margin {
+		return nil
+	}
+	a := work.Append{Sender: work.Consumer}
+	if from == spare {
+		a.Sender = work.Copier
+	} else {
+		a.Messages = all[1:]
+	}
+	for _, m := range all {
+		a.Bytes += s.j.ledger.Costs().Record + int64(len(m.Body)+len(m.Topic)+len(m.Tags)+len(m.Keys))
+		for _, p := range m.Properties {
+			a.Bytes += int64(len(p.Name) + len(p.Value) + 2)
+		}
+	}
+	return s.j.ledger.Admit(ctx, a)
+}

@@ -1,0 +1,174 @@
+package journal
+
+import (
+	"context"
+	"errors"
+	"math"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/work"
+	"github.com/warmlog/warmlog/message"
+)
+
+// Write appends changes and applies them. With a message, either it and all changes take effect, or none of them.
+// Without one, changes beyond [State.MaxChanges] can take several records, and a failure can leave only the first ones
+// in effect.
+//
+// Only new attachments are subject to Retention.RefuseAbove. Disk space is set aside for the writes that finish work:
+// deliveries, first leases and deletions. Others fail with [warmlog.ErrNoSpace] before they would take that space.
+func (s *State) Write(ctx context.Context, m *message.Message, changes ...Change) error {
+	return s.WriteAll(ctx, m, nil, changes...)
+}
+
+// WriteAll is like Write, and appends more messages directly after m, unless m is nil. A crash or fail-over can lose
+// them although the write takes effect.
+func (s *State) WriteAll(ctx context.Context, m *message.Message, more []*message.Message, changes ...Change) error {
+	for len(changes) > 0 {
+		n, last, err := s.append(ctx, s.head, m, changes, more...)
+		if errors.Is(err, warmlog.ErrNoSpace) && work.OriginOf(ctx) == work.Repeated {
+			n, err = len(changes), nil
+		}
+		if err != nil {
+			return err
+		}
+		if m == nil {
+			last.Size = 0
+		}
+		s.apply(changes[:n], last.PhysicalOffset, int64(last.Size))
+		s.keepHeadroom()
+		changes = changes[n:]
+	}
+	return nil
+}
+
+// Last returns the place of the message that the last write has appended.
+func (s *State) Last() warmlog.Appended { return s.last }
+
+// MaxChanges returns the number of changes that fit into a record, if they are sorted by at most two tables. Any three
+// fit.
+func (s *State) MaxChanges() int { return int(min(max(s.j.store.SegmentSize()/128, 3), 512)) }
+
+// append writes one record without applying it. It returns the number of its changes, and the place of m or else its
+// own.
+func (s *State) append(
+	ctx context.Context, h header, m *message.Message, changes []Change, more ...*message.Message,
+) (int, warmlog.Appended, error) {
+	record := &message.Message{Topic: warmlog.JournalTopic, QueueID: changeQueue}
+	all := []*message.Message{record}
+	limit := 2*maxKeyBytes + s.MaxChanges()*maxRowBytes
+	h.Message = 0
+	if m != nil {
+		all = append(append(all, m), more...)
+		limit = math.MaxInt
+		h.Message = fingerprint(m)
+	}
+	for i := range changes {
+		c := &changes[i]
+		c.stamp = s.Stamp(c.Key.Topic, c.Key.QueueID)
+		if h.Floor == noFloor && c.Key.Kind != Levels {
+			h.Floor = s.j.store.Ends().Written
+		}
+	}
+	var n int
+	s.buf, n = encode(s.buf[:0], h, changes, limit)
+	record.Body = s.buf
+	at, wait, err := s.submit(ctx, all, changes[:n])
+	if err != nil {
+		return 0, warmlog.Appended{}, err
+	}
+	s.head, s.wait = h, wait
+	last := at[len(at)-1]
+	s.end = last.PhysicalOffset + int64(last.Size)
+	s.last = at[min(1, len(at)-1)]
+	return n, s.last, nil
+}
+
+// submit appends a record with its messages, if the disk space that they may use suffices.
+func (s *State) submit(
+	ctx context.Context, all []*message.Message, changes []Change,
+) ([]warmlog.Appended, func(context.Context) error, error) {
+	store := s.j.store
+	origin := work.OriginOf(ctx)
+	from := s.fundOf(origin, len(all) > 1, changes)
+	if err := s.admit(ctx, from, all); err != nil {
+		return nil, nil, err
+	}
+	at, wait, err := store.Submit(ctx, s.term, from.priority(), all...)
+	// Copies can exceed Options.MaxUnsynced.
+	for (from == spare || origin == work.Freeing) && errors.Is(err, warmlog.ErrBusy) {
+		if err := store.Flush(ctx, math.MaxInt64); err != nil {
+			return nil, nil, err
+		}
+		at, wait, err = store.Submit(ctx, s.term, from.priority(), all...)
+	}
+	return at, wait, err
+}
+
+// apply changes the tables. body and size are the place of the write's message.
+func (s *State) apply(changes []Change, body, size int64) {
+	s.changes += int64(len(changes))
+	if size > 0 {
+		s.changes += messageCost
+	}
+	for _, c := range changes {
+		if s.current {
+			s.j.wakeGroup(c.Key.Group)
+		}
+		if c.stamp < s.Generation(c.Key.Topic, c.Key.QueueID) {
+			continue
+		}
+		if c.Op == Attach {
+			c.Row.body, c.Row.size = body, size
+		}
+		switch c.Op {
+		case Put, Attach:
+			s.put(c.Key, c.Row, c.stamp)
+		case Delete:
+			s.remove(c.Key, c.Row.ID)
+		case Clear:
+			s.drop(c.Key)
+		}
+	}
+}
+
+// put adds or replaces a row. stamp is that of a new table.
+func (s *State) put(k Key, r Row, stamp int64) {
+	t := s.tables[k]
+	if t == nil {
+		t = &Table{rowHeap{index: map[int64]int{}}, stamp}
+		s.tables[k] = t
+	}
+	if old, ok := t.Get(r.ID); ok {
+		s.count(k, old, -1)
+	}
+	t.put(r)
+	s.count(k, r, 1)
+	if k.Kind == Cursors && s.current {
+		s.j.ledger.SetCursor(positionOf(k, r.Value))
+	}
+}
+
+// remove deletes a row, if it exists.
+func (s *State) remove(k Key, id int64) {
+	t := s.tables[k]
+	r, ok := t.Get(id)
+	if !ok {
+		return
+	}
+	s.count(k, r, -1)
+	t.remove(id)
+	if t.Len() == 0 {
+		s.drop(k)
+	}
+}
+
+// drop deletes a table.
+func (s *State) drop(k Key) {
+	for r := range s.tables[k].All() {
+		s.count(k, r, -1)
+	}
+	delete(s.tables, k)
+	if k.Kind == Cursors && s.current {
+		s.j.ledger.DeleteCursor(k.Group, k.Topic, k.QueueID)
+	}
+}
