@@ -17,14 +17,11 @@ import (
 	"github.com/warmlog/warmlog/internal/fsutil"
 )
 
-// New formats and mounts a disk until the end of the test, and returns its mount point. It skips the test without
-// the permission or the tools for that.
+// New formats and mounts an ext4 disk until the end of the test, and returns its mount point. It skips the test
+// without the permission or the tools for that.
 func New(t testing.TB, megabytes int64) string {
 	t.Helper()
-	Need(t)
-	image := filepath.Join(t.TempDir(), "image")
-	Format(t, image, megabytes)
-	return Mount(t, image)
+	return Ext4.New(t, megabytes)
 }
 
 // Need skips the test if file systems cannot be created and mounted.
@@ -33,7 +30,7 @@ func Need(t testing.TB) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root")
 	}
-	for _, name := range []string{"mkfs.ext4", "mount", "umount", "fsfreeze"} {
+	for _, name := range []string{"mkfs.ext4", "mount", "umount", "fsfreeze", "sync"} {
 		if _, err := exec.LookPath(name); err != nil {
 			t.Skip("needs " + name + " in PATH")
 		}
@@ -43,17 +40,21 @@ func Need(t testing.TB) {
 // Format creates an image file with an ext4 file system.
 func Format(t testing.TB, path string, megabytes int64) {
 	t.Helper()
-	must(t, os.WriteFile(path, nil, 0o600))
-	must(t, os.Truncate(path, megabytes<<20))
-	Run(t, "mkfs.ext4", "-q", "-m", "0", path)
+	Ext4.Format(t, path, megabytes)
 }
 
 // Mount mounts an image until the end of the test, and returns the mount point.
 func Mount(t testing.TB, image string) string {
 	t.Helper()
+	return mount(t, "loop devices", "-o", "loop", image)
+}
+
+// mount runs mount(8) with a new mount point as its last argument. what names the need of a skipped test.
+func mount(t testing.TB, what string, args ...string) string {
+	t.Helper()
 	dir := t.TempDir()
-	if out, err := exec.Command("mount", "-o", "loop", image, dir).CombinedOutput(); err != nil {
-		t.Skipf("needs permission to mount loop devices: %v: %s", err, out)
+	if out, err := exec.Command("mount", append(args, dir)...).CombinedOutput(); err != nil {
+		t.Skipf("needs permission to mount %s: %v: %s", what, err, out)
 	}
 	t.Cleanup(func() {
 		if err := unmount(dir); err != nil && !errors.Is(err, unix.EINVAL) { // EINVAL: not mounted
@@ -64,7 +65,8 @@ func Mount(t testing.TB, image string) string {
 	return dir
 }
 
-// CutPower removes everything that was not synced from a mounted image. No process may have open files on it.
+// CutPower removes everything that was not synced from a mounted image of ext4 or XFS. No process may have open
+// files on it.
 func CutPower(t testing.TB, dir, image string) {
 	t.Helper()
 	f, err := os.Open(dir)
@@ -112,10 +114,26 @@ func Fill(t testing.TB, dir string) string {
 	f, err := os.OpenFile(filepath.Join(dir, "filler"), os.O_RDWR|os.O_CREATE, 0o600)
 	must(t, err)
 	defer f.Close()
-	disk, err := fsutil.DiskUsage(dir)
+	for range 2 { // a sync returns the space that XFS and btrfs have held for pending writes
+		extend(t, f)
+		Run(t, "sync", "-f", dir)
+	}
+	extend(t, f)
+	return f.Name()
+}
+
+// extend makes a file longer until its disk is full.
+func extend(t testing.TB, f *os.File) {
+	t.Helper()
+	disk, err := fsutil.DiskUsage(f.Name())
 	must(t, err)
-	if err := fsutil.Allocate(f, 0, disk.All); !errors.Is(err, syscall.ENOSPC) { // ext4 keeps the part that fits
+	// ext4 keeps the part of an allocation that fits. The others allocate all or nothing.
+	for n := disk.All - disk.Used; n >= 64<<10; n /= 2 {
+		end, err := f.Seek(0, io.SeekEnd)
 		must(t, err)
+		if err := fsutil.Allocate(f, end, n); !errors.Is(err, syscall.ENOSPC) {
+			must(t, err)
+		}
 	}
 	_, err = f.Seek(0, io.SeekEnd)
 	must(t, err)
@@ -127,15 +145,14 @@ func Fill(t testing.TB, dir string) string {
 			t.Fatal(err)
 		}
 	}
-	return f.Name()
 }
 
-// Free removes a file of Fill. ext4 reuses its blocks only after the next commit of the journal.
+// Free removes a file of Fill, and waits until its blocks can be used again.
 func Free(t testing.TB, path string) {
 	t.Helper()
 	must(t, os.Truncate(path, 0)) // a process that is just being started may hold the file
 	must(t, os.Remove(path))
-	must(t, fsutil.SyncEach([]string{filepath.Dir(path)}))
+	Run(t, "sync", "-f", filepath.Dir(path))
 }
 
 func must(t testing.TB, err error) {

@@ -41,3 +41,21 @@ func TestCutPowerKeepsSyncedFilesOnly(t *testing.T) {
 		t.Errorf("the file that was not synced has %q", text)
 	}
 }
+
+func TestFillLeavesNoBlock(t *testing.T) {
+	disktest.Each(t, func(t *testing.T, kind disktest.Kind) {
+		dir := kind.New(t, 16)
+		write := func() error { return os.WriteFile(filepath.Join(dir, "file"), make([]byte, 8<<10), 0o600) }
+		if disk, err := fsutil.DiskUsage(dir); err != nil || disk.All-disk.Used > 17<<20 {
+			t.Errorf("the new disk has %+v, %v", disk, err)
+		}
+		filler := disktest.Fill(t, dir)
+		if err := write(); !fsutil.NoSpace(err) {
+			t.Errorf("a write to the full disk returned %v", err)
+		}
+		disktest.Free(t, filler)
+		if err := write(); err != nil {
+			t.Error(err)
+		}
+	})
+}

@@ -1,2 +1,3 @@
-// Package disktest gives tests small disks: ext4 file systems in image files, which can be filled, frozen and replaced.
+// Package disktest gives tests small disks, which can be filled, frozen and replaced: ext4, XFS and btrfs in image
+// files, and tmpfs.
 package disktest
