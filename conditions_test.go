@@ -20,6 +20,8 @@ func TestConditionsHaveTheirDocumentedNames(t *testing.T) {
 		NoCheckpoint:    health.NoCheckpoint,
 		IndexBehind:     health.IndexBehind,
 		DispatchWaits:   health.DispatchWaits,
+		DeliveryFailed:  health.DeliveryFailed,
+		WorkLost:        health.WorkLost,
 		AppendFailed:    health.AppendFailed,
 		DispatchFailed:  health.DispatchFailed,
 	} {

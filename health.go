@@ -35,6 +35,11 @@ const (
 	// DispatchWaits: new messages do not reach their queues, because the process has no files or mappings
 	// left: see [ErrLimit].
 	DispatchWaits = "dispatch-waits"
+	// DeliveryFailed: a waiting message is due, but cannot be delivered. It is kept, and tried again.
+	DeliveryFailed = "delivery-failed"
+	// WorkLost: accepted work, such as a waiting message, was given up because its record is corrupt, gone or invalid.
+	// The cause has the count, and the places of the first loss and the last. It lasts until the store is closed.
+	WorkLost = "work-lost"
 	// AppendFailed: appends fail until the store is reopened: see [ErrFailed].
 	AppendFailed = "append-failed"
 	// DispatchFailed: new messages do not reach their queues, and appends fail, until the store is reopened.
@@ -63,8 +68,8 @@ func (s *Store) conditions() []Condition {
 }
 
 // Health returns nil if the store works without restrictions. Otherwise it returns the reasons: appends fail,
-// new messages do not reach their queues or the disk, or retention cannot delete. Warnings are in
-// Stats.Conditions only.
+// new messages do not reach their queues or the disk, retention cannot delete, or accepted work is late or lost.
+// Warnings are in Stats.Conditions only.
 //
 // Some restrictions do not affect producers, such as a segment that is kept for a slow consumer. Condition.Refuses is set
 // if appends fail.

@@ -18,6 +18,8 @@ const (
 	NoCheckpoint    Name = "no-checkpoint"
 	IndexBehind     Name = "index-behind"
 	DispatchWaits   Name = "dispatch-waits"
+	DeliveryFailed  Name = "delivery-failed"
+	WorkLost        Name = "work-lost"
 	AppendFailed    Name = "append-failed"
 	DispatchFailed  Name = "dispatch-failed"
 )
