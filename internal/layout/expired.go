@@ -1,0 +1,71 @@
+package layout
+
+import (
+	"encoding/binary"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+)
+
+// The file warmlog/expired has the physical offset below which retention may have deleted the log. Without it, a
+// snapshot cannot tell retention from a lost first segment, and would drop the only copy of that segment.
+//
+//	0   8  "warmexp1"
+//	8   8  physical offset
+//	16  8  xxhash64 of the bytes before; all integers are big endian
+//
+// A missing file means that the offset is unknown, as in a store that RocketMQ writes.
+const (
+	expiredMagic = "warmexp1"
+	expiredSize  = 24
+)
+
+// Expired returns the path of the file that [RecordExpired] writes.
+func (s Store) Expired() string { return s.in("warmlog/expired") }
+
+// RecordExpired is called before retention deletes the log below a physical offset. It overwrites the file in place.
+// If that fails, it removes the file: retention must go on, and an outdated offset would report a loss.
+func RecordExpired(s Store, below int64) {
+	if writeExpired(s.Expired(), below) != nil {
+		_ = os.Remove(s.Expired()) // the next call or Open creates it again
+	}
+}
+
+func writeExpired(path string, below int64) error {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o644)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(appendHash(binary.BigEndian.AppendUint64([]byte(expiredMagic), uint64(below))))
+	if err == nil {
+		err = f.Sync()
+	}
+	return errors.Join(err, f.Close())
+}
+
+// BeginExpired records the beginning of the log, unless the store has an offset already.
+func BeginExpired(s Store, logMin int64) {
+	if info, err := os.Stat(s.Expired()); err != nil || info.Size() == 0 {
+		RecordExpired(s, logMin)
+	}
+}
+
+// ReadExpired returns the offset of [RecordExpired]. known is false if the last writer has not recorded it. A corrupt
+// file counts as the offset 0, so that no missing segment passes for expired.
+func ReadExpired(s Store) (below int64, known bool, err error) {
+	f, err := os.Open(s.Expired())
+	if errors.Is(err, fs.ErrNotExist) {
+		return 0, false, nil
+	}
+	if err != nil {
+		return 0, false, err
+	}
+	defer f.Close()
+	b, err := io.ReadAll(io.LimitReader(f, expiredSize))
+	if err != nil || len(b) == 0 || writtenByOther(s) {
+		return 0, false, err
+	}
+	below, _ = decodeOffset(b, expiredMagic)
+	return below, true, nil
+}
