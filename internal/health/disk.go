@@ -151,6 +151,7 @@ func (m *Monitor) applyLimit(d disk, name Name, limit int) bool {
 // is separate from that of retention, because deleting a large file can take long.
 func (m *Monitor) MeasureLoop(ctx context.Context, limits func() DiskLimits, onExcess func()) {
 	for {
+		m.retryBlocked()
 		excess, err := m.Measure(limits)
 		m.Update(RetentionFailed, string(m.options.Paths), err)
 		if excess > 0 {

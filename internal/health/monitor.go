@@ -46,6 +46,7 @@ type Monitor struct {
 	refusal atomic.Pointer[error]
 	// lackedBytes is the size of the last append that found no disk space; 0: there is space.
 	lackedBytes atomic.Int64
+	blocked     blockedPaths
 
 	// measureMu is held during a measurement, so that an older one cannot overwrite the conditions of a newer one.
 	measureMu sync.Mutex
@@ -93,7 +94,7 @@ func (m *Monitor) replace(c Condition) (wasSet bool) {
 		m.conditions = slices.Delete(m.conditions, i, i+1)
 	}
 	var refusal *error
-	if first := slices.IndexFunc(m.conditions, Condition.Refuses); first >= 0 {
+	if first := slices.IndexFunc(m.conditions, Condition.stopsAppends); first >= 0 {
 		refusal = new(m.conditions[first].Err)
 	}
 	m.refusal.Store(refusal)
@@ -185,8 +186,9 @@ func (m *Monitor) CheckWritable() error {
 	return nil
 }
 
-// RecordAppend updates the condition NoSpace with the result of an append of some bytes.
+// RecordAppend updates the conditions NoSpace and AppendBlocked with the result of an append of some bytes.
 func (m *Monitor) RecordAppend(bytes int64, err error) {
+	m.recordBlocked(bytes, err)
 	lacked := m.lackedBytes.Load()
 	switch {
 	case errors.Is(err, commitlog.ErrNoSpace):
