@@ -60,14 +60,18 @@ func (s *Store) admitBytes(ctx context.Context, b *appendBatch, ms []*message.Me
 	return nil
 }
 
-// admitRaw returns an error if a slave takes no records of its master now. Retention.RefuseAbove does not apply while
-// the journal may keep the oldest segment: only further records can release it.
+// admitRaw returns an error if a slave takes no records of its master now.
+//
+// With a journal, Retention.RefuseAbove applies only while retention can free the disk. The master finishes accepted
+// work above that limit, and only those records can release the oldest segment.
 func (s *Store) admitRaw() error {
 	err := s.health.CheckWritable()
 	if err == nil || s.health.Failure() != nil || s.queues.Get(JournalTopic, 0) == nil {
 		return err
 	}
-	if log := s.paths.CommitLog(); s.health.IsSet(health.KeptJournal, log) || s.health.IsSet(health.KeptUnread, log) {
+	log := s.paths.CommitLog()
+	isKept := s.health.IsSet(health.KeptJournal, log) || s.health.IsSet(health.KeptUnread, log)
+	if isKept || s.retention.Limits().DeleteAbove == 0 {
 		return nil
 	}
 	return err
@@ -81,6 +85,7 @@ func (s *Store) openLedger() {
 	s.work = work.NewLedger(work.Options{
 		Paths: s.paths, Log: s.log, Appender: s.appender, Queues: s.queues, Health: s.health,
 		Costs:        work.Costs{Record: int64(len(message.AppendRecord(nil, &empty, o.StoreHost, o.RecordCRC)))},
+		Closed:       &s.closed,
 		Dispatched:   s.dispatch.Offset,
 		IsMaster:     func() bool { return s.Role() == getmessage.Master },
 		EvictsUnread: func() bool { return s.retention.Limits().EvictsUnread() },

@@ -12,6 +12,7 @@
 //	DIR/warmlog/owner                              the process that writes, for error messages: see Owner
 //	DIR/warmlog/queues.0, queues.1                 the bounds of each queue at the last checkpoints
 //	DIR/warmlog/deleted                            tombstones of deleted queues
+//	DIR/warmlog/debt                               the disk space that accepted work needs
 //	DIR/warmlog/replication                        epochs of the log
 //	DIR/warmlog/snapshot                           in a snapshot: the store that it is a copy of
 //	DIR/warmlog/adopted                            RocketMQ or format 1 has written the store: see IsAdopted
@@ -56,6 +57,7 @@ func (s Store) State() string           { return s.in("warmlog/state") }
 func (s Store) Owner() string           { return s.in("warmlog/owner") }
 func (s Store) QueueTable(n int) string { return s.in("warmlog/queues." + strconv.Itoa(n)) }
 func (s Store) Deleted() string         { return s.in("warmlog/deleted") }
+func (s Store) Debt() string            { return s.in("warmlog/debt") }
 func (s Store) Replication() string     { return s.in("warmlog/replication") }
 func (s Store) Snapshot() string        { return s.in("warmlog/snapshot") }
 func (s Store) Adopted() string         { return s.in("warmlog/adopted") }

@@ -133,6 +133,9 @@ func (m *Manager) SetLimits(limits Limits) error {
 		return err
 	}
 	m.limits.Store(&limits)
+	if m.options.Work != nil {
+		m.options.Work.Invalidate()
+	}
 	m.Wake()
 	return nil
 }
@@ -163,6 +166,9 @@ func (m *Manager) Wake() {
 
 // RetentionLoop calls Run at intervals until ctx ends. The condition RetentionFailed reports its errors.
 func (m *Manager) RetentionLoop(ctx context.Context) {
+	if m.options.Work != nil {
+		defer m.options.Work.Save(context.WithoutCancel(ctx))
+	}
 	for {
 		select {
 		case <-ctx.Done():

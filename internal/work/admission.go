@@ -26,9 +26,9 @@ const (
 
 	// allowanceShare is the part of the remaining space that is admitted before the next measurement.
 	allowanceShare = 4
-	// After a refusal whose count took longer than slowCount, appends are refused for refusalPause times as long. With
-	// 100,000 queues, refused producers would otherwise keep the lock from the groups.
-	slowCount    = 5 * time.Millisecond
+	// A refusal that has counted more than manyQueues lasts refusalPause times as long as the count. Refused producers
+	// would otherwise keep the lock from the groups.
+	manyQueues   = 1000
 	refusalPause = 10
 )
 
@@ -36,9 +36,10 @@ const (
 type Sender uint8
 
 const (
-	Producer Sender = iota // adds work
-	Copier                 // appends work again, although no segment has to be deleted
-	Consumer               // makes any other write to the journal
+	Producer  Sender = iota // adds work
+	Copier                  // appends work again, although no segment has to be deleted
+	Latecomer               // leases messages for a group that is not funded: see [Ledger.IsFunded]
+	Consumer                // makes any other write to the journal
 )
 
 // Append describes an append whose disk space is not set aside.
@@ -58,16 +59,20 @@ type refusal struct {
 // space is a measurement of the log's file system, in bytes.
 type space struct {
 	free, all int64
-	debt      int64
+	debt      debt
 }
 
 // room returns the space that a sender may take.
 func (s space) room(sender Sender) int64 {
 	margin := min(max(s.all/marginShare, minMargin), maxMargin)
-	if sender != Consumer {
-		margin *= 2
+	room := s.free - s.debt.all - margin
+	switch sender {
+	case Producer, Copier:
+		room -= margin
+	case Latecomer:
+		room += s.debt.unfunded
 	}
-	return s.free - s.debt - margin
+	return room
 }
 
 // Invalidate makes the next append measure the disk, which other processes may have filled.
@@ -75,15 +80,14 @@ func (l *Ledger) Invalidate() { l.allowance.Store(0) }
 
 // Admit returns commitlog.ErrNoSpace if an append, with the work that it adds, needs space that is set aside.
 func (l *Ledger) Admit(ctx context.Context, a Append) error {
-	if l.journal.Load() == nil {
+	if l.journal.Load() == nil && l.inherited.Load() == 0 {
 		return nil
 	}
 	bytes, waiting := l.charge(a)
 	if l.allowance.Add(-bytes-waiting-int64(len(a.Messages))*l.jobCost.Load()) >= 0 {
 		return nil
 	}
-	began := time.Now()
-	err := l.admitMeasured(ctx, a, began)
+	err := l.admitMeasured(ctx, a)
 	if a.Sender == Producer {
 		l.report()
 	}
@@ -108,14 +112,14 @@ func (l *Ledger) charge(a Append) (bytes, waiting int64) {
 }
 
 // admitMeasured is Admit without an allowance. It grants the next one.
-func (l *Ledger) admitMeasured(ctx context.Context, a Append, began time.Time) error {
+func (l *Ledger) admitMeasured(ctx context.Context, a Append) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.Invalidate()
+	began := time.Now()
 	if a.Sender == Producer && l.refusal.err != nil && began.Before(l.refusal.until) {
 		return l.refusal.err
 	}
-	began = time.Now()
 	s, err := l.measureLocked(ctx)
 	if err != nil {
 		return fmt.Errorf("measure the space for accepted work: %w", err)
@@ -124,18 +128,20 @@ func (l *Ledger) admitMeasured(ctx context.Context, a Append, began time.Time) e
 	if !l.options.EvictsUnread() {
 		added += l.addedJobsLocked(a.Messages)
 	}
-	s.debt += added
-	if s.debt > 0 && s.all > 0 && s.room(a.Sender) < bytes {
+	s.debt.all += added
+	if s.debt.all > 0 && s.room(a.Sender) < bytes {
 		err = fmt.Errorf("%w: %s has %d free bytes, and accepted work needs %d to be delivered and acknowledged: %w",
-			commitlog.ErrNoSpace, l.options.Paths.CommitLog(), s.free, s.debt, syscall.ENOSPC)
-	}
-	if a.Sender == Producer {
-		l.refusal = refusal{err: err, bytes: bytes + added}
-	}
-	if took := time.Since(began); a.Sender == Producer && took > slowCount {
-		l.refusal.until = time.Now().Add(refusalPause * took)
+			commitlog.ErrNoSpace, l.options.Paths.CommitLog(), s.free, s.debt.all, syscall.ENOSPC)
 	}
 	l.allowance.Store(max(0, s.room(Producer)-bytes) / allowanceShare)
+	if a.Sender != Producer {
+		return err
+	}
+	l.saveLocked() // only the append of a producer runs within the store's gate
+	l.refusal = refusal{err: err, bytes: bytes + added}
+	if s.debt.queues > manyQueues {
+		l.refusal.until = time.Now().Add(refusalPause * time.Since(began))
+	}
 	return err
 }
 
@@ -153,7 +159,7 @@ func (l *Ledger) addedJobsLocked(messages []*message.Message) (bytes int64) {
 
 // measureLocked counts the debt, and then measures the disk. Work that is finished in between counts twice.
 func (l *Ledger) measureLocked(ctx context.Context) (space, error) {
-	debt, err := l.debtLocked(ctx)
+	d, err := l.debtLocked(ctx)
 	if err != nil {
 		return space{}, err
 	}
@@ -162,10 +168,14 @@ func (l *Ledger) measureLocked(ctx context.Context) (space, error) {
 	if err != nil {
 		return space{}, err
 	}
-	if usage.All == 0 { // no limit
-		return space{free: Nothing / 2, debt: debt}, nil
+	s := space{free: usage.All - usage.Used + preallocated, all: usage.All, debt: d}
+	if usage.All == 0 { // the file system has no limit
+		s.free = Nothing / 2
 	}
-	return space{free: usage.All - usage.Used + preallocated, all: usage.All, debt: debt}, nil
+	if s.room(Consumer) >= 0 {
+		l.fundAllLocked()
+	}
+	return s, nil
 }
 
 // preallocated returns the disk space that the current segment and the next one have after the end of the log.
@@ -187,13 +197,14 @@ func (l *Ledger) Refresh(ctx context.Context) error {
 	defer l.report()
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	defer l.saveLocked()
 	l.Invalidate()
 	if l.refusal.err == nil {
 		_, err := l.debtLocked(ctx)
 		return err
 	}
 	s, err := l.measureLocked(ctx)
-	if err == nil && (s.debt == 0 || s.room(Producer) >= l.refusal.bytes) {
+	if err == nil && (s.debt.all == 0 || s.room(Producer) >= l.refusal.bytes) {
 		l.refusal = refusal{}
 	}
 	return err

@@ -9,29 +9,46 @@ import (
 // LastDebt returns the disk space that finishing all accepted work takes, in bytes, as last counted.
 func (l *Ledger) LastDebt() int64 { return l.debt.Load() }
 
-// debtLocked counts the result of LastDebt.
-func (l *Ledger) debtLocked(ctx context.Context) (debt int64, err error) {
-	defer func() { l.debt.Store(debt) }()
-	if l.Journal() == nil || !l.options.IsMaster() {
-		return 0, nil
+// debt is the disk space that finishing accepted work takes, in bytes.
+type debt struct {
+	all      int64
+	unfunded int64 // the part for first leases of unfunded readers
+	queues   int   // that were visited to count it
+}
+
+// debtLocked counts the debt, and updates LastDebt.
+func (l *Ledger) debtLocked(ctx context.Context) (d debt, err error) {
+	if l.options.IsMaster() {
+		d, err = l.countLocked(ctx)
 	}
-	// The rows are read between the two, because work moves from claims to rows, and from rows to queues.
+	if err == nil {
+		l.debt.Store(d.all)
+	}
+	return d, err
+}
+
+// countLocked counts the debt of a master.
+func (l *Ledger) countLocked(ctx context.Context) (d debt, err error) {
+	if q := l.options.Queues.Get(JournalTopic, 0); !l.loaded && q != nil && q.Exists() {
+		return debt{all: l.inherited.Load()}, nil
+	}
+	// The rows are read between the other two, because work moves from claims to rows, and from rows to queues.
 	heldMessages, held, err := l.countClaimsLocked(ctx)
 	if err != nil {
-		return 0, err
+		return d, err
 	}
 	l.heldBytes.Store(held)
 	rows, waiting := l.rowBytes.Load(), l.waiting.Load()
-	if l.options.EvictsUnread() {
-		return held + rows, nil
+	if !l.options.EvictsUnread() {
+		d, err = l.countJobsLocked(ctx)
+		d.all += (heldMessages + waiting) * l.jobCost.Load() // a waiting message becomes a job when it is delivered
 	}
-	jobs, err := l.countJobsLocked(ctx)
-	// A waiting message becomes a job when it is delivered.
-	return held + rows + jobs + (heldMessages+waiting)*l.jobCost.Load(), err
+	d.all += held + rows
+	return d, err
 }
 
 // countJobsLocked returns the cost of the messages that groups have not leased yet. It also updates jobCost.
-func (l *Ledger) countJobsLocked(ctx context.Context) (bytes int64, err error) {
+func (l *Ledger) countJobsLocked(ctx context.Context) (d debt, err error) {
 	var jobCost int64
 	for topic := range l.topics {
 		if !l.IsHeld(topic) {
@@ -40,23 +57,28 @@ func (l *Ledger) countJobsLocked(ctx context.Context) (bytes int64, err error) {
 	}
 	l.jobCost.Store(jobCost)
 	if jobCost == 0 {
-		return 0, nil
+		return d, nil
 	}
 	for q := range l.options.Queues.Each {
+		d.queues++
 		groups := l.topics[q.Topic()]
 		if groups == nil || l.IsHeld(q.Topic()) {
 			continue
 		}
 		low, end, err := l.bounds(ctx, q)
 		if err != nil {
-			return 0, err
+			return d, err
 		}
 		for group, r := range groups {
 			backlog := max(0, end-max(low, r.cursors[q.ID()]))
-			bytes += backlog * l.options.Costs.Job(len(group)+len(q.Topic()))
+			bytes := backlog * l.options.Costs.Job(len(group)+len(q.Topic()))
+			d.all += bytes
+			if r.unfunded {
+				d.unfunded += bytes
+			}
 		}
 	}
-	return bytes, nil
+	return d, nil
 }
 
 // countClaimsLocked returns the number of messages that holders claim, and their cost.

@@ -9,7 +9,7 @@
 // for each group to lease and acknowledge each of its messages once. That space is counted, not allocated: another
 // process can take it. The space that deleting a segment needs is allocated: see commitlog.Appender.Headroom.
 //
-// Crash: the package stores nothing. The journal reports its state again when it is loaded.
+// Crash: the journal reports its state again when it is loaded. Until then the last saved count applies.
 //
 // Ledger.mu is locked after the journal and the store's gate, and before the appender.
 package work
@@ -35,6 +35,8 @@ type Options struct {
 	Costs    Costs
 	// Dispatched returns the physical offset up to which the queues are complete.
 	Dispatched func() int64
+	// Closed is set once the store closes.
+	Closed *atomic.Bool
 	// IsMaster reports whether the store is a master. A slave owes nothing.
 	IsMaster func() bool
 	// EvictsUnread reports whether retention frees a full disk by deleting unread messages. Groups then need no space
@@ -68,29 +70,29 @@ type Ledger struct {
 	rowBytes, waiting atomic.Int64
 	// debt is the cost of all work at the last count, and heldBytes the part of the holders' claims.
 	debt, heldBytes atomic.Int64
+	// inherited is the debt of a journal that is not loaded, or 0.
+	inherited atomic.Int64
+	// unfunded is set if a reader may be unfunded. It is stored with mu held.
+	unfunded atomic.Bool
 	// jobCost is at least the cost of a message for all groups of its topic. It is stored with mu held.
 	jobCost atomic.Int64
 	// allowance is the number of bytes that are admitted without a measurement.
 	allowance atomic.Int64
 
 	mu      sync.Mutex // guards the rest
+	loaded  bool       // the cursors and rows are those of the journal
 	topics  map[string]topicGroups
 	tallies map[consumequeue.Named]*Tally
 	refusal refusal
+	saved   int64 // the debt in the file
 }
 
-// topicGroups are the groups of a topic, by name.
-type topicGroups map[string]*reader
-
-// reader is a group in a topic. It counts for all queues, also for those that it has not read yet.
-type reader struct {
-	subscribed bool            // the group was opened with the topic
-	cursors    map[int32]int64 // by queue: the first offset that was never leased
-}
-
-// NewLedger returns a ledger without work.
+// NewLedger returns a ledger with the saved debt.
 func NewLedger(o Options) *Ledger {
-	return &Ledger{options: o, topics: map[string]topicGroups{}, tallies: map[consumequeue.Named]*Tally{}}
+	l := &Ledger{options: o, topics: map[string]topicGroups{}, tallies: map[consumequeue.Named]*Tally{}}
+	l.saved = readDebt(o.Paths.Debt())
+	l.inherited.Store(l.saved)
+	return l
 }
 
 // Costs returns Options.Costs.
@@ -102,10 +104,16 @@ func (l *Ledger) Open(j Journal) {
 	l.Invalidate()
 }
 
-// Close forgets the journal with its groups and holders.
+// Close forgets the journal with its groups and holders. Their debt stays until the next journal is loaded.
 func (l *Ledger) Close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if l.options.Closed.Load() { // Save may still follow
+		return
+	}
+	_, _ = l.debtLocked(context.Background()) // after an error, the previous count applies
+	l.inherited.Store(l.debt.Load())
+	l.loaded = false
 	l.journal.Store(nil)
 	l.holders.Store(nil)
 	l.SetRows(0, 0)
@@ -130,92 +138,3 @@ func (l *Ledger) SetRows(bytes, waiting int64) {
 
 // HeldBytes returns the cost of the holders' claims, as last counted.
 func (l *Ledger) HeldBytes() int64 { return l.heldBytes.Load() }
-
-// Subscribe records that a group reads some topics, although it may have no cursor there yet.
-func (l *Ledger) Subscribe(group string, topics []string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, topic := range topics {
-		l.readerLocked(group, topic).subscribed = true
-	}
-}
-
-// Unsubscribe undoes Subscribe.
-func (l *Ledger) Unsubscribe(group string, topics []string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, topic := range topics {
-		if r := l.topics[topic][group]; r != nil {
-			r.subscribed = false
-			l.pruneLocked(group, topic)
-		}
-	}
-}
-
-// SetCursor records the first offset that a group has never leased.
-func (l *Ledger) SetCursor(p Position) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	cursors := l.readerLocked(p.Group, p.Topic).cursors
-	if p.Offset < cursors[p.QueueID] {
-		l.Invalidate()
-	}
-	cursors[p.QueueID] = p.Offset
-}
-
-// DeleteCursor undoes SetCursor.
-func (l *Ledger) DeleteCursor(group, topic string, queueID int32) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if r := l.topics[topic][group]; r != nil {
-		delete(r.cursors, queueID)
-		l.pruneLocked(group, topic)
-	}
-}
-
-// DeleteCursors deletes the cursors of all groups.
-func (l *Ledger) DeleteCursors() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for topic, groups := range l.topics {
-		for group, r := range groups {
-			clear(r.cursors)
-			l.pruneLocked(group, topic)
-		}
-	}
-	l.Invalidate()
-}
-
-// readerLocked returns the reader of a group in a topic, and creates it if necessary.
-func (l *Ledger) readerLocked(group, topic string) *reader {
-	if r := l.topics[topic][group]; r != nil {
-		return r
-	}
-	if l.topics[topic] == nil {
-		l.topics[topic] = topicGroups{}
-	}
-	r := &reader{cursors: map[int32]int64{}}
-	l.topics[topic][group] = r
-	l.jobCost.Store(max(l.jobCost.Load(), l.topicCostLocked(topic)))
-	l.Invalidate()
-	return r
-}
-
-// pruneLocked deletes a reader that has neither a subscription nor a cursor.
-func (l *Ledger) pruneLocked(group, topic string) {
-	groups := l.topics[topic]
-	if r := groups[group]; !r.subscribed && len(r.cursors) == 0 {
-		delete(groups, group)
-	}
-	if len(groups) == 0 {
-		delete(l.topics, topic)
-	}
-}
-
-// topicCostLocked returns the cost of a message for all groups of its topic.
-func (l *Ledger) topicCostLocked(topic string) (bytes int64) {
-	for group := range l.topics[topic] {
-		bytes += l.options.Costs.Job(len(group) + len(topic))
-	}
-	return bytes
-}

@@ -145,6 +145,7 @@ func (j *Journal) Do(ctx context.Context, f func(*State) error) error {
 		return ctx.Err()
 	case j.store.Role() != getmessage.Master:
 		j.state = nil
+		j.ledger.Unload()
 		return fmt.Errorf("%w: the store is a slave", warmlog.ErrRole)
 	case j.state == nil || j.state.term != term:
 		var err error

@@ -3,6 +3,7 @@ package journal
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/work"
@@ -12,16 +13,17 @@ import (
 func (s *State) makeCurrent() {
 	s.current = true
 	s.held = s.head.Floor // until the holders are asked
-	s.j.ledger.DeleteCursors()
+	var cursors []work.Position
 	for k, t := range s.tables {
 		for r := range t.All() {
 			s.countDebt(k, r, 1)
 			if k.Kind == Cursors {
-				s.j.ledger.SetCursor(positionOf(k, r.Value))
+				cursors = append(cursors, positionOf(k, r.Value))
 			}
 		}
 	}
 	s.keepHeadroom()
+	s.j.ledger.Load(cursors)
 }
 
 func positionOf(k Key, offset int64) work.Position {
@@ -54,8 +56,12 @@ func (l ledgerJournal) Positions(ctx context.Context) (all []work.Position, err 
 	return s.positions(), nil
 }
 
-// positions returns the oldest unacknowledged offset of each group, except in the topics of holders.
-func (s *State) positions() (all []work.Position) {
+// positions returns the oldest unacknowledged offset of each group, except in the topics of holders. An open group
+// without a cursor has read nothing.
+func (s *State) positions() []work.Position {
+	all := slices.DeleteFunc(s.j.ledger.Subscriptions(), func(p work.Position) bool {
+		return s.tables[Key{Kind: Cursors, Group: p.Group, Topic: p.Topic}] != nil
+	})
 	for k, t := range s.tables {
 		if k.Kind != Cursors || s.j.ledger.IsHeld(k.Topic) {
 			continue

@@ -2,7 +2,6 @@ package journal
 
 import (
 	"context"
-	"slices"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/work"
@@ -71,6 +70,7 @@ const (
 	newWork  fund = iota // what producers may use, up to Retention.RefuseAbove
 	spare                // the same without that limit
 	margin               // what producers leave to consumers
+	unfunded             // what all other work leaves to a group whose backlog does not fit
 	setAside             // what the ledger counts for accepted work
 	headroom             // what the log keeps allocated
 )
@@ -85,31 +85,63 @@ func (f fund) priority() warmlog.Priority {
 	return warmlog.Urgent
 }
 
-// fundOf decides which disk space a write may use.
-func (s *State) fundOf(origin work.Origin, hasMessage bool, changes []Change) fund {
-	has := func(op Op, kind Kind) bool {
-		return slices.ContainsFunc(changes, func(c Change) bool { return c.Op == op && c.Key.Kind == kind })
+// effect summarizes the changes of a record.
+type effect struct {
+	attaches bool
+	// It ends the wait of a timer, or of a message in a delay level.
+	endsTimer, endsDelay bool
+	frees                bool // it deletes a lease or a table
+	// advances is set if it moves a cursor forward, and isFunded unless the space for that group is missing.
+	advances, isFunded bool
+	seeks              bool
+}
+
+func (s *State) effectOf(changes []Change) (e effect) {
+	for _, c := range changes {
+		switch k := c.Key; {
+		case c.Op == Attach:
+			e.attaches = true
+		case c.Op == Delete && k.Kind == Timers:
+			e.endsTimer = true
+		case c.Op == Put && k.Kind == Levels:
+			e.endsDelay = true
+		case c.Op == Delete && k.Kind == Leases, c.Op == Clear && s.tables[k] != nil:
+			e.frees = true
+		case c.Op == Put && k.Kind == Versions:
+			e.seeks = true
+		case c.Op == Put && k.Kind == Cursors:
+			old, exists := s.tables[k].First()
+			e.advances = !exists || c.Row.Value > old.Value
+			e.isFunded = s.j.ledger.IsFunded(k.Group, k.Topic)
+		}
 	}
-	attaches := slices.ContainsFunc(changes, func(c Change) bool { return c.Op == Attach })
+	return e
+}
+
+// fundOf decides which disk space a write may use. Only writes that finish work may use space that is set aside, so
+// that no sequence of calls can exhaust it.
+func (s *State) fundOf(origin work.Origin, hasMessage bool, e effect) fund {
 	switch {
 	case origin == work.Freeing:
 		return headroom
 	case s.compacting: // it only shortens replays, or the log of slaves
 		return spare
-	case attaches && origin == work.New:
+	case e.attaches && origin == work.New:
 		return newWork
-	case attaches:
+	case e.attaches:
 		return spare
-	case has(Delete, Timers) && s.deliveries <= s.maxCopies(): // the headroom shrinks by as much
+	case e.endsTimer && s.deliveries <= s.maxCopies(): // the headroom shrinks by as much
 		return headroom
-	case has(Delete, Timers) || has(Put, Levels) || origin == work.Owed:
+	case e.endsTimer || e.endsDelay || origin == work.Owed:
 		return setAside
 	case hasMessage:
 		return margin
-	case has(Delete, Leases) || slices.ContainsFunc(changes, func(c Change) bool { return c.Op == Clear }):
+	case e.frees || e.seeks && e.advances:
 		return headroom
-	case has(Put, Cursors):
+	case e.advances && e.isFunded:
 		return setAside
+	case e.advances:
+		return unfunded
 	}
 	return margin
 }
@@ -117,14 +149,16 @@ func (s *State) fundOf(origin work.Origin, hasMessage bool, changes []Change) fu
 // admit asks the ledger for the disk space of a record and its messages, unless that space is set aside. The store
 // itself asks for new work.
 func (s *State) admit(ctx context.Context, from fund, all []*message.Message) error {
-	if from != spare && from != margin {
-		return nil
-	}
-	a := work.Append{Sender: work.Consumer}
-	if from == spare {
+	var a work.Append
+	switch from {
+	case spare:
 		a.Sender = work.Copier
-	} else {
-		a.Messages = all[1:]
+	case margin:
+		a = work.Append{Sender: work.Consumer, Messages: all[1:]}
+	case unfunded:
+		a.Sender = work.Latecomer
+	default:
+		return nil
 	}
 	for _, m := range all {
 		a.Bytes += s.j.ledger.Costs().Record + int64(len(m.Body)+len(m.Topic)+len(m.Tags)+len(m.Keys))

@@ -89,7 +89,7 @@ func (s *State) submit(
 ) ([]warmlog.Appended, func(context.Context) error, error) {
 	store := s.j.store
 	origin := work.OriginOf(ctx)
-	from := s.fundOf(origin, len(all) > 1, changes)
+	from := s.fundOf(origin, len(all) > 1, s.effectOf(changes))
 	if err := s.admit(ctx, from, all); err != nil {
 		return nil, nil, err
 	}

@@ -1,0 +1,60 @@
+package work
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"os"
+)
+
+// The file warmlog/debt has the last count of a master. It applies until the journal is loaded: producers could
+// otherwise take the space of accepted work after each restart (TestSpaceStaysSetAsideWithoutAScheduler).
+//
+//	0  8  debt in bytes, big endian
+//	8  8  its complement
+//
+// It is overwritten in place and never synced. A missing or corrupt file counts as no debt.
+const debtFileSize = 16
+
+// readDebt returns the debt in a file.
+func readDebt(path string) int64 {
+	f, err := os.Open(path)
+	if err != nil {
+		return 0
+	}
+	defer func() { _ = f.Close() }()
+	var b [debtFileSize]byte
+	_, err = f.ReadAt(b[:], 0)
+	debt := int64(binary.BigEndian.Uint64(b[:]))
+	if err != nil || debt < 0 || debt != ^int64(binary.BigEndian.Uint64(b[8:])) {
+		return 0
+	}
+	return debt
+}
+
+func writeDebt(path string, debt int64) error {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o644)
+	if err != nil {
+		return err
+	}
+	b := binary.BigEndian.AppendUint64(nil, uint64(debt))
+	_, err = f.WriteAt(binary.BigEndian.AppendUint64(b, uint64(^debt)), 0)
+	return errors.Join(err, f.Close())
+}
+
+// saveLocked writes the last count if it has changed. The store is open. After an error the next count tries again.
+func (l *Ledger) saveLocked() {
+	debt := l.debt.Load()
+	if debt != l.saved && l.options.IsMaster() && writeDebt(l.options.Paths.Debt(), debt) == nil {
+		l.saved = debt
+	}
+}
+
+// Save counts the debt and writes it. The store calls it while it closes.
+func (l *Ledger) Save(ctx context.Context) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if _, err := l.debtLocked(ctx); err == nil {
+		l.saveLocked()
+	}
+}
