@@ -187,5 +187,20 @@ func (r *run) inspectJournal(ctx context.Context, f *findings, forced bool) erro
 	}
 	var err error
 	f.journal.floor, f.journal.exists, err = r.options.Host.JournalFloor(ctx)
+	if err == nil && r.options.Work != nil && r.options.Host.IsMaster() {
+		f.journal.addHolders(ctx, r.options.Work)
+	}
 	return err
+}
+
+// addHolders lowers the floor to the oldest record of a holder. The record with that floor may not be written yet, or
+// not visible.
+func (j *journal) addHolders(ctx context.Context, ledger *work.Ledger) {
+	oldest, err := ledger.OldestHeld(ctx)
+	if err != nil {
+		oldest, j.compactErr = 0, err
+	}
+	if oldest != work.Nothing && (!j.exists || oldest < j.floor) {
+		j.exists, j.floor = true, oldest
+	}
 }

@@ -59,15 +59,10 @@ func (m *Manager) Run(ctx context.Context) ([]Expired, error) {
 	return all, cmp.Or(r.finish(ctx), ctx.Err())
 }
 
-// begin measures the disks, checks the clock, and rolls the current segment if that is due.
+// begin checks the clock, rolls the current segment if that is due, and measures the disks.
 func (r *run) begin(ctx context.Context) error {
 	o := &r.options
-	var err error
-	r.diskExcess, err = r.measure(ctx) // once: a file system can report freed space late
-	if err != nil {
-		return err
-	}
-	err = o.Host.WhileOpen(func() error {
+	err := o.Host.WhileOpen(func() error {
 		var doubt error
 		if r.applied.MaxAge > 0 {
 			r.expiry, doubt = planExpiry(r.applied.MaxAge, r.inspectClock())
@@ -83,7 +78,9 @@ func (r *run) begin(ctx context.Context) error {
 	}
 	_ = r.compactJournal(ctx, 0, false) // a failure matters once it keeps a segment: see keepForJournal
 	r.began = o.Log.Max()
-	return nil
+	// The compactor has loaded the journal, so the accepted work is known.
+	r.diskExcess, err = r.measure(ctx) // once: a file system can report freed space late
+	return err
 }
 
 // measure counts the accepted work and measures the disks. It returns the bytes above Limits.DeleteAbove.

@@ -6,8 +6,14 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 )
 
-// LastDebt returns the disk space that finishing all accepted work takes, in bytes, as last counted.
-func (l *Ledger) LastDebt() int64 { return l.debt.Load() }
+// LastDebt returns the disk space that finishing all accepted work takes, in bytes, as last counted. It returns 0
+// while the saved count applies, which is no reason to delete segments.
+func (l *Ledger) LastDebt() int64 {
+	if l.inherited.Load() > 0 {
+		return 0
+	}
+	return l.debt.Load()
+}
 
 // debt is the disk space that finishing accepted work takes, in bytes.
 type debt struct {

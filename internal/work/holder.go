@@ -2,6 +2,7 @@ package work
 
 import (
 	"context"
+	"fmt"
 	"math"
 	"slices"
 )
@@ -50,6 +51,19 @@ func (l *Ledger) Holders() []Holder {
 		return *holders
 	}
 	return nil
+}
+
+// OldestHeld returns the physical offset of the oldest record that a holder needs, or [Nothing].
+func (l *Ledger) OldestHeld(ctx context.Context) (int64, error) {
+	held := int64(Nothing)
+	for _, h := range l.Holders() {
+		oldest, err := h.Oldest(ctx)
+		if err != nil {
+			return 0, fmt.Errorf("find the oldest work in %s: %w", h.Topic(), err)
+		}
+		held = min(held, oldest)
+	}
+	return held, nil
 }
 
 // IsHeld reports whether a holder has its work in a topic.

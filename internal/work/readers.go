@@ -117,6 +117,7 @@ func (l *Ledger) Load(cursors []Position) {
 		l.setCursorLocked(p)
 	}
 	l.loaded = true
+	l.debt.Store(0)
 	l.inherited.Store(0)
 	l.Invalidate()
 }

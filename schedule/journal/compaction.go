@@ -173,13 +173,9 @@ func (j *Journal) askHolders(ctx context.Context) (held int64, err error) {
 	if err != nil {
 		return 0, err
 	}
-	held = noFloor
-	for _, h := range j.ledger.Holders() {
-		oldest, err := h.Oldest(ctx)
-		if err != nil {
-			return 0, fmt.Errorf("find the oldest work in %s: %w", h.Topic(), err)
-		}
-		held = min(held, oldest)
+	held, err = j.ledger.OldestHeld(ctx)
+	if err != nil {
+		return 0, err
 	}
 	return held, j.Do(ctx, func(s *State) error {
 		if s != asking {

@@ -1,0 +1,225 @@
+package group_test
+
+import (
+	"errors"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/internal/disktest"
+	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/message"
+)
+
+// smallDisk returns the free space of a test in MiB. XFS and btrfs have a minimum size, of which the store keeps a part
+// free.
+func smallDisk(kind disktest.Kind) int64 { return 6 + kind.MinMegabytes()/25 }
+
+var smallFiles = warmlog.Options{SegmentSize: 256 << 10, QueueFileSize: 20_000}
+
+// startOnSmallDisk returns a node with the recommended limits, which keep the group's messages.
+func startOnSmallDisk(t *testing.T, kind disktest.Kind, o group.Options) *node {
+	dir := filepath.Join(kind.New(t, smallDisk(kind)), "store")
+	n := startIn(t, dir, smallFiles, o)
+	limits := warmlog.RocketMQRetention()
+	if kind.MinMegabytes() > 0 { // most of the disk is used by another file
+		limits = warmlog.Retention{MaxBytes: 1 << 20}
+	}
+	limits.KeepUnread, limits.Readers, limits.Interval = true, n.Readers, time.Hour
+	must(t, n.store.SetRetention(limits))
+	return n
+}
+
+// untilRefused repeats a call until it fails with ErrNoSpace, and returns the number of successes.
+func untilRefused(t testing.TB, call func(i int) error) int {
+	t.Helper()
+	const more = 1_000_000 // than a disk has room for
+	for i := range more {
+		err := call(i)
+		if errors.Is(err, warmlog.ErrNoSpace) {
+			return i
+		}
+		must(t, err)
+	}
+	t.Fatalf("%d calls were accepted", more)
+	return 0
+}
+
+// produce appends small messages to three queues until the store refuses them.
+func (n *node) produce(topic string) int {
+	n.t.Helper()
+	return untilRefused(n.t, func(i int) error {
+		_, err := n.store.Append(ctx, &message.Message{Topic: topic, QueueID: int32(i % 3), Body: make([]byte, 20)})
+		return err
+	})
+}
+
+// drain leases and acknowledges messages one by one, without any help of retention.
+func drain(g *group.Group) (done int, err error) {
+	var b group.Batch
+	defer b.Release()
+	for ; ; done++ {
+		if err := g.Take(1, &b); err != nil || len(b.Leases) == 0 {
+			return done, err
+		}
+		if err := g.Ack(ctx, b.Leases...); err != nil {
+			return done, err
+		}
+	}
+}
+
+func mustDrain(t testing.TB, g *group.Group, want int) {
+	t.Helper()
+	if done, err := drain(g); done != want || err != nil {
+		t.Fatalf("%d of %d messages are acknowledged: %v", done, want, err)
+	}
+}
+
+// mustResume checks that retention makes room for producers.
+func (n *node) mustResume() {
+	n.t.Helper()
+	must(n.t, n.store.Dispatch(ctx))
+	_, err := n.store.Retain(ctx)
+	must(n.t, err)
+	n.send(0, "new")
+	if c := storetest.Condition(n.store, warmlog.NoSpace, n.store.Dir()); c != nil {
+		n.t.Error(c.Err)
+	}
+}
+
+func (n *node) another(name string) *group.Group {
+	g, err := group.Open(n.scheduler, name, n.o)
+	must(n.t, err)
+	return g
+}
+
+func TestGroupsDrainAFullDisk(t *testing.T) {
+	disktest.Each(t, func(t *testing.T, kind disktest.Kind) {
+		n := startOnSmallDisk(t, kind, group.Options{})
+		second := n.another("a second group with a long name")
+		jobs := n.produce("jobs")
+		if jobs < 2000 {
+			t.Errorf("only %d jobs are accepted", jobs)
+		}
+		is(t, n.store.Health(), warmlog.ErrNoSpace)
+		n.produce("other")
+		mustDrain(t, n.Group, jobs)
+		mustDrain(t, second, jobs)
+		n.mustResume()
+	})
+}
+
+// Calls that finish no work end with ErrNoSpace, and leave the space of the backlog.
+func TestOtherCallsLeaveTheSpaceOfTheBacklog(t *testing.T) {
+	calls := map[string]func(*node, group.Lease) error{
+		"extend": func(n *node, l group.Lease) error {
+			_, err := n.Extend(ctx, l, time.Second)
+			return err
+		},
+		"seek": func(n *node, _ group.Lease) error { return n.Seek(ctx, "jobs", 7, group.First) },
+		"timer": func(n *node, _ group.Lease) error {
+			id, err := n.scheduler.At(ctx, &message.Message{Topic: "other"}, n.store.Now().Add(time.Hour))
+			if err != nil {
+				return err
+			}
+			return n.scheduler.Cancel(ctx, id)
+		},
+		"late group": func(n *node, _ group.Lease) error {
+			late := n.another("late")
+			_, err := drain(late)
+			return errors.Join(err, late.Delete(ctx))
+		},
+	}
+	storetest.Each(t, calls, func(t *testing.T, call func(*node, group.Lease) error) {
+		n := startOnSmallDisk(t, disktest.Tmpfs, group.Options{})
+		n.send(0, "a")
+		lease := n.expect(one, "a1")[0]
+		jobs := n.produce("jobs")
+		untilRefused(t, func(int) error { return call(n, lease) })
+		n.passMinute()
+		mustDrain(t, n.Group, jobs+1)
+		n.mustResume()
+	})
+}
+
+// Workers that keep failing use up the spare space. Their messages are still leased, so that they can be acknowledged.
+func TestExpiredLeasesNeedNoSpace(t *testing.T) {
+	n := startOnSmallDisk(t, disktest.Tmpfs, group.Options{})
+	n.send(0, "a")
+	jobs := n.produce("jobs")
+	var b group.Batch
+	defer b.Release()
+	const attempts = 5000
+	for attempt := 1; attempt <= attempts; attempt++ {
+		must(t, n.TakeFrom(ctx, group.Request{Topic: "jobs", Max: 1}, &b))
+		if len(b.Leases) != 1 || b.Leases[0].Offset != 0 || b.Leases[0].Attempt != attempt {
+			t.Fatalf("attempt %d has the leases %#v", attempt, b.Leases)
+		}
+		n.seconds.Add(11)
+	}
+	if records := n.end(warmlog.JournalTopic); records >= attempts {
+		t.Fatalf("the disk had space for all %d records", records)
+	}
+	mustDrain(t, n.Group, jobs+1)
+	n.replay()
+	n.passMinute()
+	mustDrain(t, n.Group, 0)
+}
+
+func TestDeadLetterWithoutSpaceBlocksNoOtherMessage(t *testing.T) {
+	n := startOnSmallDisk(t, disktest.Tmpfs, group.Options{Backoff: []time.Duration{0}})
+	n.send(0, "a")
+	n.expect(one, "a1")
+	n.passMinute()
+	lease := n.expect(one, "a2")[0]
+	jobs := n.produce("jobs")
+	untilRefused(t, func(int) error {
+		_, err := n.Extend(ctx, lease, time.Second)
+		return err
+	})
+	n.passMinute()
+	var b group.Batch
+	is(t, n.TakeFrom(ctx, group.Request{Topic: "jobs"}, &b), warmlog.ErrNoSpace)
+	mustDrain(t, n.Group, jobs)
+	n.passMinute()
+	mustDrain(t, n.Group, 0)
+	if dead := n.end("%DLQ%g"); dead != 1 {
+		t.Errorf("%d dead letters", dead)
+	}
+}
+
+func TestSpaceStaysSetAsideWithoutAScheduler(t *testing.T) {
+	storetest.Each(t, map[string]bool{"closed scheduler": false, "reopened store": true}, func(t *testing.T, reopen bool) {
+		n := startOnSmallDisk(t, disktest.Tmpfs, group.Options{})
+		n.send(0, "a")
+		must(t, n.Ack(ctx, n.expect(one, "a1")...))
+		const jobs = 4000
+		for range jobs {
+			n.send(0, "b")
+		}
+		if reopen {
+			must(t, n.store.Close())
+			n.store = storetest.Create(t, n.store.Dir(), smallFiles)
+		}
+		must(t, n.scheduler.Close())
+		n.produce("other")
+		n.replay()
+		mustDrain(t, n.Group, jobs)
+	})
+}
+
+// Retention that deletes unread messages frees the disk by itself, so a backlog does not lower the limit of producers.
+func TestBacklogTakesNoSpaceIfRetentionEvictsIt(t *testing.T) {
+	n := startOnSmallDisk(t, disktest.Tmpfs, group.Options{})
+	must(t, n.store.SetRetention(warmlog.Retention{DeleteAbove: 85, Interval: time.Hour}))
+	const jobs = 20_000 // half of the disk
+	for range jobs {
+		n.send(0, "a")
+	}
+	deleted, err := n.store.Retain(ctx)
+	if len(deleted) > 0 || err != nil {
+		t.Errorf("deleted: %v, error: %v", deleted, err)
+	}
+}

@@ -1,0 +1,53 @@
+package schedule_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/message"
+)
+
+// The copies of waiting messages take more than MaxBytes here. They do not push newer messages out of the log.
+func TestCopiesDoNotCountForMaxBytes(t *testing.T) {
+	const maxBytes, timers = 256 << 10, 300
+	n := start(t, warmlog.Options{Retention: warmlog.Retention{MaxBytes: maxBytes}})
+	body := strings.Repeat("x", 1000)
+	for range timers {
+		n.at(5, body)
+	}
+	for round := range 100 {
+		n.fill(2)
+		n.retain()
+		if round == 50 {
+			n.restart()
+		}
+		low, end, err := n.store.QueueBounds(ctx, "filler", 0)
+		must(t, err)
+		if kept := (end - low) * 15 << 10; low > 0 && kept < maxBytes*3/4 {
+			t.Fatalf("round %d: only the newest %d bytes of messages are left", round, kept)
+		}
+		if stats := n.store.Stats(); stats.Written-stats.Min > maxBytes+4*timers*1300 {
+			t.Fatalf("round %d: the log has %d bytes", round, stats.Written-stats.Min)
+		}
+	}
+	n.seconds.Store(5)
+	n.Wake()
+	if delivered, err := n.store.QueueEnd(ctx, "out", 0); delivered != timers {
+		t.Errorf("%d of %d messages are delivered: %v", delivered, timers, err)
+	}
+}
+
+func TestAppendsToTheJournalAreRefused(t *testing.T) {
+	n := start(t, warmlog.Options{})
+	n.at(5, "late")
+	m := &message.Message{Topic: warmlog.JournalTopic, Body: make([]byte, 32)}
+	_, err := n.store.Append(ctx, m)
+	is(t, err, warmlog.ErrInvalid)
+	_, err = n.store.AppendAll(ctx, []*message.Message{{Topic: "other"}, m}, warmlog.Written)
+	is(t, err, warmlog.ErrInvalid)
+	n.store.AppendAsync(m, warmlog.Written, func(_ warmlog.Appended, refusal error) { err = refusal })
+	is(t, err, warmlog.ErrInvalid)
+	n.restart()
+	n.expect(5, 0, "late")
+}

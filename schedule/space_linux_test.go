@@ -1,0 +1,120 @@
+package schedule_test
+
+import (
+	"errors"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/disktest"
+	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/schedule"
+)
+
+const (
+	smallDisk    = 8 << 20
+	smallSegment = 256 << 10
+)
+
+func startOnSmallDisk(t *testing.T, kind disktest.Kind, o warmlog.Options) *node {
+	n := &node{t: t, o: o}
+	n.o.SegmentSize, n.o.QueueFileSize, n.o.Retention.Interval = smallSegment, 20_000, time.Hour
+	n.o.Clock = func() time.Time { return second(n.seconds.Load()) }
+	megabytes := smallDisk>>20 + kind.MinMegabytes()/25 // the store keeps a part of the whole disk free
+	n.store = storetest.Create(t, filepath.Join(kind.New(t, megabytes), "store"), n.o)
+	n.open(schedule.Options{})
+	return n
+}
+
+// untilRefused repeats a call until it fails with ErrNoSpace, and returns the number of successes.
+func untilRefused(t *testing.T, call func() error) (accepted int64) {
+	t.Helper()
+	for ; accepted < smallDisk/20; accepted++ {
+		err := call()
+		if errors.Is(err, warmlog.ErrNoSpace) {
+			return accepted
+		}
+		must(t, err)
+	}
+	t.Fatal("the disk does not get full")
+	return 0
+}
+
+func (n *node) timer(size int) error {
+	_, err := n.At(ctx, &message.Message{Topic: "out", Body: make([]byte, size)}, second(5))
+	return err
+}
+
+func (n *node) order() error {
+	_, err := n.store.Append(ctx, &message.Message{Topic: "orders", Body: make([]byte, 1000)})
+	return err
+}
+
+func (n *node) checkDelivered(want int64) {
+	n.t.Helper()
+	n.seconds.Store(5)
+	n.Wake()
+	if delivered, err := n.store.QueueEnd(ctx, "out", 0); delivered != want {
+		n.t.Errorf("%d of %d messages are delivered: %v", delivered, want, errors.Join(err, n.store.Health()))
+	}
+}
+
+func TestTimersThatFillTheDiskAreDelivered(t *testing.T) {
+	disktest.Each(t, func(t *testing.T, kind disktest.Kind) {
+		sizes := map[string]int{"small": 100, "more than half a segment": smallSegment * 6 / 10}
+		storetest.Each(t, sizes, func(t *testing.T, size int) {
+			n := startOnSmallDisk(t, kind, warmlog.Options{})
+			timers := untilRefused(t, func() error { return n.timer(size) })
+			if timers*int64(size+400) < smallDisk/10 {
+				t.Errorf("only %d timers are accepted", timers)
+			}
+			untilRefused(t, n.order)
+			n.checkDelivered(timers)
+		})
+	})
+}
+
+// The space for delivering the timers does not fit above DeleteAbove, so segments are deleted below that limit.
+func TestProducersContinueBesideManyTimers(t *testing.T) {
+	n := startOnSmallDisk(t, disktest.Tmpfs, warmlog.Options{Retention: warmlog.RocketMQRetention()})
+	const timers = smallDisk / 3 / 1400
+	for range timers {
+		must(t, n.timer(1000))
+	}
+	for i := range 2 * smallDisk / 1000 {
+		if i%50 == 0 {
+			n.retain()
+		}
+		must(t, n.order())
+	}
+	n.checkDelivered(timers)
+}
+
+// Only the master can raise the floor, and its own disk gives it no reason to.
+func TestSlaveWithASmallDiskFollowsBesideTimers(t *testing.T) {
+	master := start(t, warmlog.Options{SegmentSize: smallSegment})
+	slave := startOnSmallDisk(t, disktest.Tmpfs, warmlog.Options{
+		Role: getmessage.Slave, Retention: warmlog.RocketMQRetention(),
+	})
+	const timers = smallDisk / 4 / 1400
+	for range timers {
+		must(t, master.timer(1000))
+	}
+	block := make([]byte, smallSegment)
+	for range 2 * smallDisk / (8 * 15 << 10) {
+		master.fill(8)
+		master.retain()
+		for at := slave.store.Stats().Written; at < master.store.Stats().Written; at = slave.store.Stats().Written {
+			size, err := master.store.Replica().ReadRaw(at, block)
+			must(t, err)
+			must(t, slave.store.Replica().AppendRaw(ctx, at, block[:size]))
+			slave.retain()
+		}
+	}
+	must(t, slave.store.SetRole(ctx, getmessage.Master))
+	slave.retain()
+	slave.checkDelivered(timers)
+}
