@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/warmlog/warmlog/internal/health"
+	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/work"
 )
 
@@ -215,6 +216,7 @@ func (r *run) deleteSegment(ctx context.Context, f *findings) (*Expired, error) 
 		// The log may have been truncated since, or the limits changed.
 		current = o.Log.Min() == e.From && e.end() <= o.Checkpoints.Offset() && r.applied == r.limits.Load()
 		if current {
+			layout.RecordExpired(o.Paths, e.end())
 			e.Bytes, err = o.Log.RemoveFirst()
 		}
 		return err
