@@ -182,7 +182,7 @@ func (q *Queue) current() (*state, error) {
 	if logMin := q.o.Log.Min(); logMin != st.logMin {
 		r := q.reader(st)
 		next := *st
-		next.logMin, next.min = logMin, r.firstFrom(logMin, st.min, st.max)
+		next.logMin, next.min = logMin, q.firstInLog(r, logMin)
 		if r.err != nil {
 			return nil, r.err
 		}
@@ -241,6 +241,16 @@ func (q *Queue) FileEntry(off int64) Entry { return q.fileReader().at(off) }
 func (q *Queue) FirstAt(pos int64) int64 {
 	st := q.state.Load()
 	return q.reader(st).firstFrom(pos, st.min, st.max)
+}
+
+// Boundary is like [Queue.FirstAt], but does not rely on the entries: it compares them with their records, and searches
+// the log if they are missing or wrong.
+func (q *Queue) Boundary(pos int64) (int64, error) {
+	st, err := q.current()
+	if err != nil {
+		return 0, err
+	}
+	return q.boundary(st, pos)
 }
 
 // LastEnd returns the physical offset after the record of the last message; the beginning of the log if unknown.

@@ -67,6 +67,44 @@ func (q *Queue) load() (*state, error) {
 	return st, errors.Join(err, r.err)
 }
 
+// firstInLog returns the offset of the first message of a reader's state in a log that begins at a physical offset.
+//
+// The state can be older than the files: it comes from the table of a checkpoint, or another process expires the files.
+// So missing files at its beginning have either expired or are lost. The messages of lost files stay in the queue.
+func (q *Queue) firstInLog(r *reader, logMin int64) int64 {
+	st := r.st
+	first := r.firstFrom(logMin, st.min, st.max)
+	if first == st.max || r.at(first).Real() {
+		return first
+	}
+	files := r.files()
+	if len(files) == 0 || first >= files[0] {
+		return first
+	}
+	begin := min(files[0], st.flushed())
+	inFiles := r.firstFrom(logMin, begin, st.max)
+	const minWitnesses = 2 // entries of deleted records; a single one may be corrupt
+	if inFiles-begin >= minWitnesses || q.isFirstInLog(r, inFiles, logMin) {
+		return inFiles
+	}
+	return first
+}
+
+// isFirstInLog reports whether the log certainly has no message of the queue before an offset.
+func (q *Queue) isFirstInLog(r *reader, off, logMin int64) bool {
+	end := q.o.Log.Dispatched()
+	if off < r.st.max && r.valid(off) {
+		end = r.at(off).Offset
+	}
+	isFirst := false
+	stop := errors.New("found")
+	err := q.o.Log.Scan(context.Background(), q.topic, q.id, logMin, end, func(found int64, _ Entry) error {
+		isFirst = found >= off
+		return stop
+	})
+	return err == nil || isFirst
+}
+
 // maxZeros limits the search for entries after zeros. The file system knows the end of the data to one block, unless
 // the file was copied without its holes.
 const maxZeros = 4096
