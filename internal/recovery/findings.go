@@ -56,6 +56,8 @@ type Findings struct {
 
 	// ZerosAtCheckpoint is set if the log has zeros where the last checkpoint had a record.
 	ZerosAtCheckpoint bool
+	// EndsBeforeFlush is set if all records of the last started segment are older than the last flush.
+	EndsBeforeFlush bool
 	// Table is the queue table of State.Dispatched, or nil.
 	Table         *checkpoint.Table
 	CorruptTables []*message.CorruptionError
@@ -140,16 +142,6 @@ func (f *Findings) readLog(p Parts) error {
 	log := p.Log
 	log.SetMax(log.Limit()) // allows reads before the end is known
 	f.Started = slices.Index(log.Segments(), log.LastStarted()) + 1
-	if f.searchesFlushedSegment() {
-		for i := f.firstCheckedSegment(); i > 0; i-- {
-			if v, _, err := log.ReadRecord(f.Segments[i].Base, 0, nil); err == nil {
-				f.Segments[i].FirstTime = v.StoreTimestamp()
-			}
-			if f.beginsBeforeFlush(f.Segments[i]) {
-				break
-			}
-		}
-	}
 	if f.expectsRecordAtCheckpoint() {
 		f.ZerosAtCheckpoint = isUnwritten(log, f.Checkpoint.LogicsOffset) || noRecordEndsAt(log, f.State.Dispatched)
 	}
@@ -157,7 +149,46 @@ func (f *Findings) readLog(p Parts) error {
 	if f.mayResume() {
 		f.Table, f.CorruptTables, err = checkpoint.ReadTable(p.Paths, f.State.Dispatched)
 	}
+	if !f.resumes() && f.searchesFlushedSegment() && f.firstCheckedSegment() > 0 {
+		f.readTimes(log)
+	}
 	return err
+}
+
+// readTimes reads the store times that show where the log was at the last flush.
+func (f *Findings) readTimes(log *commitlog.Log) {
+	for i := range f.Segments[:f.Started] {
+		if v, _, err := log.ReadRecord(f.Segments[i].Base, 0, nil); err == nil {
+			f.Segments[i].FirstTime = v.StoreTimestamp()
+		}
+	}
+	last := f.Segments[f.Started-1]
+	if f.beginsBeforeFlush(last) {
+		f.EndsBeforeFlush = !f.reachesFlush(log, last)
+	}
+}
+
+// reachesFlush reports whether a segment has a record that is not older than the last flush.
+func (f *Findings) reachesFlush(log *commitlog.Log, s Segment) bool {
+	c := f.Checkpoint
+	flushed := c.MinTimestamp()
+	if c.LogicsOffset >= s.Base { // saves the scan
+		v, _, err := log.ReadRecord(c.LogicsOffset, 0, nil)
+		if err == nil && v.StoreTimestamp() >= flushed {
+			return true
+		}
+	}
+	scan := log.Scan(s.Base, s.end(), false)
+	defer scan.Close()
+	if f.DropBehind {
+		scan.DropBehind(math.MaxInt64)
+	}
+	for scan.Next() {
+		if scan.View().StoreTimestamp() >= flushed {
+			return true
+		}
+	}
+	return false
 }
 
 // isUnwritten reports whether the log has only zeros at a physical offset.

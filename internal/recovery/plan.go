@@ -246,8 +246,8 @@ func (f *Findings) firstUndispatched() int64 {
 		return f.State.Dispatched
 	}
 	i := f.firstCheckedSegment()
-	for f.searchesFlushedSegment() && i > 0 && !f.beginsBeforeFlush(f.Segments[i]) {
-		i--
+	if f.searchesFlushedSegment() {
+		i = f.findFlushedSegment(i)
 	}
 	if f.trustsState() {
 		return min(f.Segments[i].Base, f.segmentBase(f.scanEnd()))
@@ -271,6 +271,26 @@ func (f *Findings) firstCheckedSegment() int {
 // searchesFlushedSegment reports whether RocketMQ's rule after an unclean stop applies: begin with a segment whose
 // first record is older than the last flush.
 func (f *Findings) searchesFlushedSegment() bool { return f.Aborted || f.isLogMissing() }
+
+// findFlushedSegment returns the index of a segment, at most limit, before which all records were flushed. The
+// checkpoint has only the time of the flush. If the clock was set back, records after the flush can be older than that,
+// so only the part of the log counts in which store times rise and stay below it.
+func (f *Findings) findFlushedSegment(limit int) int {
+	if f.EndsBeforeFlush { // the clock was set back after the flush, maybe within any segment
+		return 0
+	}
+	found := 0
+	for i, s := range f.Segments[:limit+1] {
+		switch {
+		case s.FirstTime <= 0: // unreadable
+		case !f.beginsBeforeFlush(s), s.FirstTime < f.Segments[found].FirstTime:
+			return found
+		default:
+			found = i
+		}
+	}
+	return found
+}
 
 func (f *Findings) beginsBeforeFlush(s Segment) bool {
 	return s.FirstTime > 0 && s.FirstTime <= f.Checkpoint.MinTimestamp()
