@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+
+	"github.com/warmlog/warmlog/internal/generation"
 )
 
 // Table finds queues by topic and id. Queues are added, and never removed. A lookup takes no lock, allocates nothing,
@@ -103,3 +105,6 @@ func (t *Table) All() []*Queue {
 		return cmp.Or(cmp.Compare(a.topic, b.topic), cmp.Compare(a.id, b.id))
 	})
 }
+
+// history implements generation.Queue.
+type history = generation.History

@@ -1,0 +1,77 @@
+// Package generation lets a reader notice that the offsets of its queue were used again, after a deletion or a
+// truncation. Without it, the reader would skip the new messages below its offset.
+//
+// Each queue has a [History] of [Generation] values. Requests and batches have a [Mark] with the generation of their
+// last pull. The public types embed [History] and [Marks], which add no exported name to them.
+//
+// Invariant: a generation ends before a message of the next one is visible. So a reader that finds its generation
+// current after a read has read no later one.
+package generation
+
+import (
+	"errors"
+	"sync/atomic"
+)
+
+// Removed is the next offset of a deleted queue that has left the table of queues. An append that still refers to that
+// queue fails with [ErrRemoved], and looks it up again.
+const Removed = -1
+
+// ErrRemoved is the error of an append to a queue whose next offset is [Removed]. Nothing was written.
+var ErrRemoved = errors.New("the queue has left the table of queues")
+
+// Generation is the time between two deletions or truncations of a queue. It refers to nothing but later generations of
+// that queue, so an idle reader holds little memory.
+type Generation struct {
+	topic string
+	id    int32
+	end   atomic.Pointer[end] // nil while it lasts
+}
+
+// end is the end of a generation.
+type end struct {
+	kept int64       // the messages below this queue offset stay
+	next *Generation // nil if none stays: later generations then cannot move a reader further
+}
+
+// Ended reports whether the queue was deleted or truncated since. g may be nil.
+func (g *Generation) Ended() bool { return g != nil && g.end.Load() != nil }
+
+// Rewind returns the offset at which a reader of this generation continues now. g may be nil.
+func (g *Generation) Rewind(offset int64) int64 {
+	for g.Ended() {
+		e := g.end.Load()
+		offset = min(offset, e.kept)
+		g = e.next
+	}
+	return offset
+}
+
+// History is the present generation of a queue.
+type History struct{ current atomic.Pointer[Generation] }
+
+func (h *History) ownHistory() *History { return h }
+
+// Queue is a *consumequeue.Queue.
+type Queue interface{ ownHistory() *History }
+
+// Begin begins the first generation of a queue.
+func Begin(q Queue, topic string, id int32) {
+	q.ownHistory().current.Store(&Generation{topic: topic, id: id})
+}
+
+// Of returns the present generation of a queue.
+func Of(q Queue) *Generation { return q.ownHistory().current.Load() }
+
+// End begins the next generation of a queue, which keeps the messages below an offset. One goroutine at a time may call
+// it for a queue.
+func End(q Queue, kept int64) {
+	last := Of(q)
+	next := &Generation{topic: last.topic, id: last.id}
+	e := &end{kept: kept}
+	if kept > 0 {
+		e.next = next
+	}
+	q.ownHistory().current.Store(next) // first, so that no reader waits for it
+	last.end.Store(e)
+}
