@@ -114,7 +114,7 @@ func SyncEach(paths []string) error {
 // allocateByWriting allocates disk space for a range of a file by reading and rewriting it. Nothing else may write
 // to the range.
 func allocateByWriting(f *os.File, off, n int64) error {
-	b := make([]byte, 1<<20)
+	b := make([]byte, max(0, min(n, 1<<20)))
 	for n > 0 {
 		piece := b[:min(n, int64(len(b)))]
 		if _, err := f.ReadAt(piece, off); err != nil && !errors.Is(err, io.EOF) {
@@ -126,4 +126,16 @@ func allocateByWriting(f *os.File, off, n int64) error {
 		off, n = off+int64(len(piece)), n-int64(len(piece))
 	}
 	return nil
+}
+
+// createAndUnlink is CreateScratch for file systems without unnamed files.
+func createAndUnlink(dir string) (*os.File, error) {
+	f, err := os.CreateTemp(dir, "*.tmp")
+	if err != nil {
+		return nil, err
+	}
+	if err := os.Remove(f.Name()); err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return f, nil
 }

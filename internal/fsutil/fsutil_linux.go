@@ -3,12 +3,14 @@ package fsutil
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"math"
 	"os"
 	"path/filepath"
 	"strconv"
+	"sync"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -19,8 +21,11 @@ import (
 const maxSingle = 64
 
 // Sync syncs files and directories. All of them lie below roots, each of which may be a file system of its own.
-func Sync(paths, roots []string) error {
-	if len(paths) <= maxSingle {
+func Sync(paths, roots []string) error { return syncOn(kernelRelease(), paths, roots) }
+
+// syncOn is Sync for a release of the kernel.
+func syncOn(release string, paths, roots []string) error {
+	if len(paths) <= maxSingle || !syncfsReportsErrors(release) {
 		return SyncEach(paths)
 	}
 	synced := map[uint64]bool{}
@@ -44,6 +49,25 @@ func Sync(paths, roots []string) error {
 		}
 	}
 	return nil
+}
+
+// kernelRelease returns the release of the kernel, as in "5.8.0-63-generic", or "" if it is unknown.
+var kernelRelease = sync.OnceValue(func() string {
+	var name unix.Utsname
+	if unix.Uname(&name) != nil {
+		return ""
+	}
+	return unix.ByteSliceToString(name.Release[:])
+})
+
+// syncfsReportsErrors reports whether syncfs fails if a file could not be written back. According to syncfs(2), it does
+// from Linux 5.8 on.
+func syncfsReportsErrors(release string) bool {
+	var major, minor int
+	if _, err := fmt.Sscanf(release, "%d.%d", &major, &minor); err != nil {
+		return false
+	}
+	return major > 5 || major == 5 && minor >= 8
 }
 
 // SyncData syncs the content of a file, including stores through a mapping, without times and other metadata that

@@ -4,6 +4,7 @@ package fsutil
 
 import (
 	"os"
+	"syscall"
 
 	"golang.org/x/sys/unix"
 )
@@ -25,9 +26,38 @@ func DiskUsage(dir string) (u Usage, err error) {
 	if err := unix.Statfs(dir, &fs); err != nil {
 		return u, &os.PathError{Op: "statfs", Path: dir, Err: err}
 	}
-	block := int64(fs.Bsize)
+	return usageOf(uint64(st.Dev), &fs), nil
+}
+
+func usageOf(device uint64, fs *unix.Statfs_t) Usage {
+	block := blockSize(fs)
 	used := (int64(fs.Blocks) - int64(fs.Bfree)) * block
-	return Usage{uint64(st.Dev), used, used + int64(fs.Bavail)*block}, nil
+	return Usage{device, used, used + int64(fs.Bavail)*block}
+}
+
+// Unlimited is the free space of a file system that reports no size. Sums with it do not overflow.
+const Unlimited = 1 << 60
+
+// Free returns the free bytes of the file system that has a path, or [Unlimited] if they are unknown.
+func Free(path string) int64 {
+	var fs unix.Statfs_t
+	if unix.Statfs(path, &fs) != nil {
+		return Unlimited
+	}
+	return usageOf(0, &fs).Free()
+}
+
+// Free returns the free bytes. A file system without a size, such as a tmpfs without a limit, has [Unlimited].
+func (u Usage) Free() int64 {
+	if u.All <= 0 {
+		return Unlimited
+	}
+	return u.All - u.Used
+}
+
+// Allocated returns the disk space of a file in bytes, at most its size.
+func Allocated(info os.FileInfo) int64 {
+	return min(info.Size(), info.Sys().(*syscall.Stat_t).Blocks*512)
 }
 
 // Shared reports whether a file has several hard links.

@@ -16,6 +16,7 @@
 //	DIR/warmlog/replication                        epochs of the log
 //	DIR/warmlog/snapshot                           in a snapshot: the store that it is a copy of
 //	DIR/warmlog/adopted                            RocketMQ or format 1 has written the store: see IsAdopted
+//	DIR/warmlog/reserve/                           files without content that hold disk space: see package reserve
 //	DIR/warmlog/quarantine/                        bytes that were removed from the log
 //
 // Source of RocketMQ's files: StorePathConfigHelper, StoreCheckpoint and DefaultMessageStore.
@@ -61,6 +62,7 @@ func (s Store) Debt() string            { return s.in("warmlog/debt") }
 func (s Store) Replication() string     { return s.in("warmlog/replication") }
 func (s Store) Snapshot() string        { return s.in("warmlog/snapshot") }
 func (s Store) Adopted() string         { return s.in("warmlog/adopted") }
+func (s Store) Reserve() string         { return s.in("warmlog/reserve") }
 func (s Store) Quarantine() string      { return s.in("warmlog/quarantine") }
 
 // Parts returns the directories that may each be on a disk of their own, the commit log first.

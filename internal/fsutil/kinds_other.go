@@ -1,0 +1,15 @@
+//go:build unix && !linux
+
+package fsutil
+
+import (
+	"os"
+
+	"golang.org/x/sys/unix"
+)
+
+func blockSize(fs *unix.Statfs_t) int64          { return int64(fs.Bsize) }
+func NeedsWorkingSpace(string) bool              { return true } // APFS copies on write
+func SettleUsage(string) error                   { return nil }
+func OverwriteInPlace(*os.File)                  {}
+func CreateScratch(dir string) (*os.File, error) { return createAndUnlink(dir) }
