@@ -2,10 +2,13 @@ package warmlog
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
+	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/generation"
 )
 
 // Deletion is a tombstone: records of a queue below a physical offset are deleted.
@@ -83,4 +86,27 @@ func (s *Store) beginDeletion(ctx context.Context, queues []*consumequeue.Queue,
 		return nil, 0, fmt.Errorf("delete %s: %w: only the master deletes", what, ErrRole)
 	}
 	return s.dispatch.DeleteQueues(queues)
+}
+
+// putRecords passes the records of a batch to the appender. Their queues may have been deleted, and removed from the
+// table, since they were looked up.
+func (s *Store) putRecords(
+	ctx context.Context, b *appendBatch, put func(*commitlog.Appender, []commitlog.Record, int64) error, now int64,
+) error {
+	for {
+		err := put(s.appender, b.records, now)
+		if !errors.Is(err, generation.ErrRemoved) {
+			return err
+		}
+		for i, q := range b.queues {
+			if q == nil {
+				continue
+			}
+			b.queues[i], err = s.writable(ctx, q.Topic(), q.ID())
+			if err != nil {
+				return err
+			}
+			b.records[i].Queue = b.queues[i].Next()
+		}
+	}
 }

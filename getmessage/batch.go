@@ -3,6 +3,7 @@ package getmessage
 import (
 	"net"
 
+	"github.com/warmlog/warmlog/internal/generation"
 	"github.com/warmlog/warmlog/internal/mapfile"
 	"github.com/warmlog/warmlog/message"
 )
@@ -33,12 +34,16 @@ type Batch struct {
 	cold     coldRecords
 	slices   [][]byte    // for WriteFrame
 	unsent   net.Buffers // likewise
+	marks
 
 	// Damaged is the same list as Corrupt.
 	//
 	// Deprecated: Use Corrupt.
 	Damaged []*message.CorruptionError
 }
+
+// marks implements generation.Batch.
+type marks = generation.Marks
 
 // Records returns the messages. They are slices of the log's memory, valid until Release or the next Get with this
 // batch.

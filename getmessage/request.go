@@ -3,6 +3,8 @@ package getmessage
 import (
 	"errors"
 	"fmt"
+
+	"github.com/warmlog/warmlog/internal/generation"
 )
 
 // Request is one pull.
@@ -25,7 +27,12 @@ type Request struct {
 	// the first and the last one, which is faster, until a corrupt record is known. Set it if the records go to a
 	// decoder that trusts their lengths.
 	CheckAll bool
+
+	mark // of the last Store.Pull or Store.PullAny
 }
+
+// mark implements generation.Request.
+type mark = generation.RequestMark
 
 // Limits are upper limits of a batch, whatever the request allows. The first message that matches is always
 // returned, whatever its size.

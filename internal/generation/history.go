@@ -2,7 +2,7 @@
 // truncation. Without it, the reader would skip the new messages below its offset.
 //
 // Each queue has a [History] of [Generation] values. Requests and batches have a [Mark] with the generation of their
-// last pull. The public types embed [History] and [Marks], which add no exported name to them.
+// last pull. The public types embed [History], [RequestMark] and [Marks], which add no exported name to them.
 //
 // Invariant: a generation ends before a message of the next one is visible. So a reader that finds its generation
 // current after a read has read no later one.

@@ -27,7 +27,10 @@ func (m *Mark) isAbandoned(offset int64) bool { return offset == m.Abandoned && 
 // Rewind returns the offset at which a pull continues whose offset the mark covers.
 func (m *Mark) Rewind(offset int64) int64 { return m.Generation.Rewind(min(offset, m.Next)) }
 
-func (m *Mark) ownMark() *Mark { return m }
+// RequestMark is the mark of a request. It has no exported name that the request would inherit.
+type RequestMark struct{ last Mark }
+
+func (m *RequestMark) ownMark() *Mark { return &m.last }
 
 // Request is a *getmessage.Request.
 type Request interface{ ownMark() *Mark }

@@ -1,6 +1,16 @@
 package journal
 
-import "github.com/warmlog/warmlog"
+import (
+	"hash/crc32"
+
+	"github.com/warmlog/warmlog"
+)
+
+// Destination returns the Row.Token of a timer whose message waits for a queue. A deletion then reads only the records
+// of the timers that it may concern.
+func Destination(topic string, queue int32) int64 {
+	return int64(crc32.ChecksumIEEE([]byte(topic)))<<32 | int64(uint32(queue))
+}
 
 // Generation returns the physical offset at which a queue was last deleted, or 0.
 func (s *State) Generation(topic string, queue int32) int64 {
