@@ -54,9 +54,6 @@ func (e *bodyError) Error() string        { return "compressed body: " + e.err.E
 func (e *bodyError) Unwrap() error        { return e.err }
 func (e *bodyError) Is(target error) bool { return target == ErrCorrupt }
 
-// minWindow is the window that a Zstandard decoder should support (RFC 8878). The usual compression levels need less.
-const minWindow = 8 << 20
-
 // decoder returns a reader of the decompressed body. The caller calls done at the end.
 func decoder(kind int32, body []byte, limit int64) (r io.Reader, done func(), err error) {
 	nothing := func() {}
@@ -70,13 +67,7 @@ func decoder(kind int32, body []byte, limit int64) (r io.Reader, done func(), er
 	case SysFlagLZ4:
 		return lz4.NewReader(bytes.NewReader(body)), nothing, nil
 	case SysFlagZstd:
-		// The window is allocated before the first byte is decoded, and a frame of ten bytes can request any size.
-		window := zstd.WithDecoderMaxWindow(uint64(min(max(limit, minWindow), zstd.MaxWindowSize)))
-		z, err := zstd.NewReader(bytes.NewReader(body), zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), window)
-		if err != nil {
-			return nil, nil, &bodyError{err}
-		}
-		return z, z.Close, nil
+		return zstdDecoder(body, limit)
 	}
 	return nil, nil, fmt.Errorf("%w %#x", ErrCompression, kind)
 }
