@@ -4,14 +4,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
-	"runtime"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 // ErrLocked is returned if another process, or another store of this process, writes the directory.
@@ -23,31 +18,12 @@ type Lock struct {
 	owner string // path of the owner file
 }
 
-// lockCommands returns the fcntl commands that query and set a lock. On Linux the lock belongs to the open file
-// description: two stores of one process exclude each other, and a query drops no lock when its file is closed.
-func lockCommands() (get, set int) {
-	if runtime.GOOS == "linux" {
-		return 36, 37 // F_OFD_GETLK, F_OFD_SETLK
-	}
-	return unix.F_GETLK, unix.F_SETLK
-}
-
-func firstByte() *unix.Flock_t {
-	return &unix.Flock_t{Type: unix.F_WRLCK, Whence: io.SeekStart, Start: 0, Len: 1}
-}
-
 // AcquireLock acquires the write lock of a store, without waiting. If it is held, the error is an [ErrLocked] that
 // names the process, if that is known.
 func AcquireLock(s Store) (*Lock, error) {
 	path := s.Lock()
-	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o644)
-	if err != nil {
-		return nil, err
-	}
-	_, set := lockCommands()
-	err = unix.FcntlFlock(f.Fd(), set, firstByte())
-	if errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EACCES) {
-		f.Close()
+	f, err := lockFile(path)
+	if errors.Is(err, ErrLocked) {
 		owner := readOwner(s.Owner())
 		if _, pid, err := LockHolder(path); err == nil && pid > 0 && pid != owner.PID {
 			owner = Owner{PID: pid} // a RocketMQ broker
@@ -57,11 +33,11 @@ func AcquireLock(s Store) (*Lock, error) {
 		}
 		return nil, fmt.Errorf("%s: %w", path, ErrLocked)
 	}
-	if err == nil {
-		_, err = f.WriteAt([]byte("lock"), 0)
-	}
 	if err != nil {
-		f.Close()
+		return nil, err
+	}
+	if _, err := f.WriteAt([]byte("lock"), 0); err != nil {
+		_ = unlockFile(f)
 		return nil, fmt.Errorf("lock %s: %w", path, err)
 	}
 	writeOwner(s.Owner())
@@ -71,30 +47,7 @@ func AcquireLock(s Store) (*Lock, error) {
 // Release releases the lock.
 func (l *Lock) Release() error {
 	_ = os.Remove(l.owner) // before the next owner can write its own
-	// Close alone is not enough: a child process that is just being started has a copy of the descriptor.
-	_, set := lockCommands()
-	unlock := firstByte()
-	unlock.Type = unix.F_UNLCK
-	return errors.Join(os.NewSyscallError("fcntl", unix.FcntlFlock(l.file.Fd(), set, unlock)), l.file.Close())
-}
-
-// LockHolder reports whether a process holds the lock file at a path, and its id. The id is 0 if the kernel does not
-// return it, as for locks of open file descriptions. LockHolder acquires nothing.
-func LockHolder(path string) (held bool, pid int, err error) {
-	f, err := os.Open(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return false, 0, nil
-	}
-	if err != nil {
-		return false, 0, err
-	}
-	defer f.Close()
-	get, _ := lockCommands()
-	lock := firstByte()
-	if err := unix.FcntlFlock(f.Fd(), get, lock); err != nil {
-		return false, 0, os.NewSyscallError("fcntl", err)
-	}
-	return lock.Type != unix.F_UNLCK, max(0, int(lock.Pid)), nil
+	return unlockFile(l.file)
 }
 
 // Owner describes the process that writes a store. That process writes it into warmlog/owner, because the
