@@ -54,7 +54,8 @@ func (s *Store) admitBytes(ctx context.Context, b *appendBatch, ms []*message.Me
 	if b.priority != Ordinary {
 		return nil
 	}
-	if err := s.work.Admit(ctx, work.Append{Sender: work.Producer, Messages: ms, Bytes: int64(len(b.buf))}); err != nil {
+	a := work.Append{Sender: work.Producer, Messages: ms, Bytes: int64(len(b.buf))}
+	if err := s.work.Admit(ctx, a); err != nil {
 		return fmt.Errorf("append to %s/%d: %w", ms[0].Topic, ms[0].QueueID, err)
 	}
 	return nil

@@ -11,8 +11,8 @@
 // log, so it survives crashes, retention and fail-over. On a slave, methods fail with [warmlog.ErrRole].
 //
 // Deleting a queue deletes its position and leases. Retention deletes unacknowledged messages like any others, unless
-// Retention.KeepUnread is set: see [Group.Readers]. Batch.Lost counts them. Groups continue above Retention.RefuseAbove,
-// so that they can drain a full disk. Set that limit with KeepUnread: leases and acknowledgements need disk space.
+// Retention.KeepUnread is set. Batch.Lost counts them. The store sets disk space aside for one lease and one
+// acknowledgement of each message, so that groups can drain a disk that refuses producers.
 package group
 
 import (
@@ -71,8 +71,8 @@ type Group struct {
 	turn    atomic.Uint64 // selects the queue that Take tries first
 }
 
-// Open returns the group with a name. It reads and writes nothing, and the group needs no Close. Groups with the same name
-// share their state.
+// Open returns the group with a name. It reads and writes nothing, and the group needs no Close. Groups with the same
+// name share their state. From now on, retention and the limits of disk space count the group in Options.Topics.
 func Open(s *schedule.Scheduler, name string, o Options) (*Group, error) {
 	switch {
 	case s == nil:
@@ -278,8 +278,8 @@ func (g *Group) Position(ctx context.Context, topic string, queueID int32) (p Po
 	return p, err
 }
 
-// Readers yields the group with its oldest unacknowledged offset, if it reads the queue. Pass it to
-// [warmlog.Store.SetRetention] together with the limits: those of Open apply before the group exists. A slave yields nothing.
+// Readers yields the group with its oldest unacknowledged offset, if it reads the queue. It fits Retention.Readers,
+// which Retention.KeepUnread requires. A slave yields nothing: its retention reads the positions from the log.
 func (g *Group) Readers(topic string, queueID int32) iter.Seq2[string, int64] {
 	ctx, q, found := context.Background(), g.queue(topic, queueID), map[string]int64{}
 	err := g.journal.Do(ctx, func(st *journal.State) error {

@@ -191,7 +191,8 @@ func TestDeadLetterWithoutSpaceBlocksNoOtherMessage(t *testing.T) {
 }
 
 func TestSpaceStaysSetAsideWithoutAScheduler(t *testing.T) {
-	storetest.Each(t, map[string]bool{"closed scheduler": false, "reopened store": true}, func(t *testing.T, reopen bool) {
+	cases := map[string]bool{"closed scheduler": false, "reopened store": true}
+	storetest.Each(t, cases, func(t *testing.T, reopen bool) {
 		n := startOnSmallDisk(t, disktest.Tmpfs, group.Options{})
 		n.send(0, "a")
 		must(t, n.Ack(ctx, n.expect(one, "a1")...))

@@ -3,27 +3,16 @@ package work
 import (
 	"context"
 	"fmt"
-	"os"
-	"path/filepath"
 	"syscall"
 	"time"
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
-	"github.com/warmlog/warmlog/internal/fsutil"
 	"github.com/warmlog/warmlog/internal/health"
-	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/message"
 )
 
 const (
-	// A margin is this part of the disk, within the following bounds in bytes. One margin is never admitted: it covers
-	// whole blocks, new files and concurrent appends. Producers leave a second one to groups, for dead letters,
-	// extensions and forwarded messages.
-	marginShare = 64
-	minMargin   = 128 << 10
-	maxMargin   = 256 << 20
-
 	// allowanceShare is the part of the remaining space that is admitted before the next measurement.
 	allowanceShare = 4
 	// A refusal that has counted more than manyQueues lasts refusalPause times as long as the count. Refused producers
@@ -54,25 +43,6 @@ type refusal struct {
 	err   error // nil: an append was admitted since
 	bytes int64 // that it needed
 	until time.Time
-}
-
-// space is a measurement of the log's file system, in bytes.
-type space struct {
-	free, all int64
-	debt      debt
-}
-
-// room returns the space that a sender may take.
-func (s space) room(sender Sender) int64 {
-	margin := min(max(s.all/marginShare, minMargin), maxMargin)
-	room := s.free - s.debt.all - margin
-	switch sender {
-	case Producer, Copier:
-		room -= margin
-	case Latecomer:
-		room += s.debt.unfunded
-	}
-	return room
 }
 
 // Invalidate makes the next append measure the disk, which other processes may have filled.
@@ -155,41 +125,6 @@ func (l *Ledger) addedJobsLocked(messages []*message.Message) (bytes int64) {
 		}
 	}
 	return bytes
-}
-
-// measureLocked counts the debt, and then measures the disk. Work that is finished in between counts twice.
-func (l *Ledger) measureLocked(ctx context.Context) (space, error) {
-	d, err := l.debtLocked(ctx)
-	if err != nil {
-		return space{}, err
-	}
-	preallocated := l.preallocated()
-	usage, err := fsutil.DiskUsage(l.options.Paths.CommitLog())
-	if err != nil {
-		return space{}, err
-	}
-	s := space{free: usage.All - usage.Used + preallocated, all: usage.All, debt: d}
-	if usage.All == 0 { // the file system has no limit
-		s.free = Nothing / 2
-	}
-	if s.room(Consumer) >= 0 {
-		l.fundAllLocked()
-	}
-	return s, nil
-}
-
-// preallocated returns the disk space that the current segment and the next one have after the end of the log.
-func (l *Ledger) preallocated() int64 {
-	size := l.options.Log.SegmentSize()
-	base := l.options.Appender.End() / size * size
-	var bytes int64
-	for _, at := range [...]int64{base, base + size} {
-		info, err := os.Stat(filepath.Join(l.options.Paths.CommitLog(), layout.FileName(at)))
-		if err == nil {
-			bytes += min(size, info.Sys().(*syscall.Stat_t).Blocks*512)
-		}
-	}
-	return max(0, bytes-(l.options.Appender.End()-base))
 }
 
 // Refresh counts the debt again. It ends the condition NoSpace once the refused append would fit.

@@ -84,7 +84,8 @@ type Ledger struct {
 	topics  map[string]topicGroups
 	tallies map[consumequeue.Named]*Tally
 	refusal refusal
-	saved   int64 // the debt in the file
+	settled logRange // at the last exact measurement
+	saved   int64    // the debt in the file
 }
 
 // NewLedger returns a ledger with the saved debt.

@@ -16,7 +16,7 @@ func TestTallyFollowsItsQueue(t *testing.T) {
 		t.Helper()
 		messages, bytes, err := tally.Sum(p.Queue(0), from)
 		if messages != want || bytes != want*size || err != nil {
-			t.Errorf("from %d: %d messages with %d bytes, want %d of %d each: %v", from, messages, bytes, want, size, err)
+			t.Errorf("from %d: %d messages, %d bytes; want %d of %d: %v", from, messages, bytes, want, size, err)
 		}
 	}
 	check(0, 10)
