@@ -231,7 +231,11 @@ func (s *scan) failed(ctx context.Context, e consumequeue.Entry, off int64, rebu
 	var segment *message.CorruptionError // that is out of service
 	switch {
 	case errors.Is(err, ErrRemoved):
-		if low, _, _ := s.q.Bounds(ctx); off >= low && !rebuilt { // the message has not expired, so its entry is wrong
+		low, _, _ := s.q.Bounds(ctx)
+		if off < low { // the message has expired during the pull; a new one counts it in Batch.Lost
+			return false, errMoved
+		}
+		if !rebuilt { // the message has not expired, so its entry is wrong
 			return s.corrupt(ctx, e, off, rebuilt, consumequeue.ErrEntry)
 		}
 		s.use(e)
@@ -246,7 +250,7 @@ func (s *scan) failed(ctx context.Context, e consumequeue.Entry, off int64, rebu
 	return false, err
 }
 
-// errMoved ends a pull if its queue was truncated or deleted during the pull.
+// errMoved ends a pull if its queue was truncated or deleted during the pull, or if its next message has expired.
 var errMoved = errors.New("the queue has changed")
 
 // corrupt rebuilds an entry that is wrong or refers to a wrong record, and tries it again. If the entry was
