@@ -12,7 +12,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/retention"
 	"github.com/warmlog/warmlog/internal/storehook"
-	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/internal/work"
 )
 
 // Retention selects the segments to delete. The zero value deletes none and refuses no message. The oldest
@@ -175,12 +175,11 @@ func (h retentionHost) MayRoll() bool {
 	return os.IsNotExist(err)
 }
 
-const (
-	// journalHeaderSize is the size of the header with which each body in queue 0 of JournalTopic begins.
-	journalHeaderSize = 32
-	// maxFloorSearch is the number of records at the end of the journal in which its floor is searched.
-	maxFloorSearch = 64
-)
+// journalHeaderSize is the size of the header with which each body in queue 0 of JournalTopic begins.
+const journalHeaderSize = work.HeaderBytes
+
+// maxFloorSearch is the number of records at the end of the journal in which its floor is searched.
+const maxFloorSearch = 64
 
 // JournalFloor returns the floor in the newest valid record of [JournalTopic], or math.MaxInt64 if there is none. A
 // corrupt record after it may have lowered the floor to its own place, so that place counts as well.
@@ -196,7 +195,7 @@ func (h retentionHost) JournalFloor(ctx context.Context) (floor int64, exists bo
 	lastValid := h.s.log.Min()
 	for v, err := range h.s.Messages(ctx, JournalTopic, 0, max(low, end-maxFloorSearch)) {
 		switch {
-		case err == nil && isJournalRecord(v):
+		case err == nil && work.IsJournalRecord(v):
 			floor = int64(binary.BigEndian.Uint64(v.Body()))
 			lastValid = v.PhysicalOffset()
 		case err == nil || errors.Is(err, ErrCorrupt):
@@ -206,14 +205,4 @@ func (h retentionHost) JournalFloor(ctx context.Context) (floor int64, exists bo
 		}
 	}
 	return floor, true, nil
-}
-
-// isJournalRecord reports whether a record has a possible floor. The release 34fa308 lets any program append to
-// JournalTopic.
-func isJournalRecord(v *message.View) bool {
-	if len(v.Body()) < journalHeaderSize {
-		return false
-	}
-	floor := int64(binary.BigEndian.Uint64(v.Body()))
-	return floor == math.MaxInt64 || floor >= 0 && floor <= v.PhysicalOffset()
 }

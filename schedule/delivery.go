@@ -1,12 +1,17 @@
 package schedule
 
 import (
+	"cmp"
 	"errors"
+	"fmt"
 	"math"
+	"strconv"
 	"time"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/health"
+	"github.com/warmlog/warmlog/internal/storehook"
 	"github.com/warmlog/warmlog/internal/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule/journal"
@@ -17,6 +22,8 @@ const (
 	maxSleep = 500 * time.Millisecond
 	// retryPause follows a failed delivery.
 	retryPause = 100 * time.Millisecond
+	// failurePause follows a failed delivery of a timer whose cause does not concern the other messages.
+	failurePause = 10 * time.Second
 	// maxRun is the number of messages that the timers and each level deliver in turn.
 	maxRun = 1024
 	// never is the due time if no message waits.
@@ -38,6 +45,28 @@ func (s *Scheduler) disarm() {
 	if s.unwatch != nil {
 		s.unwatch()
 	}
+	if s.ctx.Err() != nil {
+		s.setFailure(nil)
+	}
+}
+
+// setFailure sets the condition DeliveryFailed, or clears it with nil.
+func (s *Scheduler) setFailure(cause error) {
+	if cause != nil && !s.failing {
+		s.o.Logger.Warn("delivering scheduled messages fails; retrying", "error", cause)
+	}
+	if cause != nil || s.failing {
+		storehook.Of(s.store).Health.Update(health.DeliveryFailed, "", cause)
+	}
+	s.failing = cause != nil
+}
+
+// failureOf returns an error of a run, unless it only waits for replicas or ends with the scheduler.
+func (s *Scheduler) failureOf(err error) error {
+	if s.ctx.Err() != nil || errors.Is(err, warmlog.ErrBeyond) {
+		return nil
+	}
+	return err
 }
 
 // run delivers due messages, and arranges the next run. It reports whether more can be delivered at once.
@@ -59,17 +88,20 @@ func (s *Scheduler) run() (more bool) {
 	now := s.store.Now().UnixMilli()
 	timerDue, timerErr := s.deliverTimers(now)
 	if s.store.Role() != getmessage.Master {
+		s.setFailure(nil)
 		s.journal.Wake()
 		return false
 	}
 	levelDue, levelErr := s.deliverLevels(now)
 	// The wait limits the deliveries that are not durable. They stay in the log if it fails.
-	_ = s.journal.Commit(s.ctx, func(*journal.State) error { return nil })
-	due, err := min(timerDue, levelDue), errors.Join(timerErr, levelErr)
-	if err != nil && !s.failing && s.ctx.Err() == nil && !errors.Is(err, warmlog.ErrBeyond) {
-		s.o.Logger.Warn("delivering scheduled messages fails; retrying", "error", err)
-	}
-	if s.failing = err != nil; s.failing {
+	var postponed error
+	_ = s.journal.Commit(s.ctx, func(st *journal.State) error {
+		postponed = st.Postponed()
+		return nil
+	})
+	s.setFailure(cmp.Or(s.failureOf(timerErr), s.failureOf(levelErr), postponed))
+	due := min(timerDue, levelDue)
+	if timerErr != nil || levelErr != nil {
 		due = min(due, now+retryPause.Milliseconds())
 	}
 	if due != never {
@@ -90,11 +122,7 @@ func (s *Scheduler) deliverTimers(now int64) (due int64, err error) {
 			if due > now {
 				return nil
 			}
-			v, err := st.Attached(row)
-			if err != nil {
-				return err
-			}
-			return s.deliver(st, restore(v), journal.Change{Op: journal.Delete, Key: timers, Row: journal.Row{ID: row.ID}})
+			return s.deliverTimer(st, row, now)
 		})
 		if err != nil {
 			return never, err
@@ -103,12 +131,58 @@ func (s *Scheduler) deliverTimers(now int64) (due int64, err error) {
 	return due, nil
 }
 
-// deliver appends a message, which may be nil, with the change that marks it as delivered.
+// deliverTimer delivers a message of At, or postpones it if it alone fails.
+func (s *Scheduler) deliverTimer(st *journal.State, row journal.Row, now int64) error {
+	mark := journal.Change{Op: journal.Delete, Key: timers, Row: journal.Row{ID: row.ID}}
+	v, err := st.Attached(row)
+	m := restore(v)
+	switch {
+	case err != nil:
+	case m != nil && m.Validate(false) != nil:
+		err = s.giveUp(st, v.PhysicalOffset(), m, mark, m.Validate(false))
+	default: // a store with other options may accept a message that this one refuses
+		err = st.Write(work.WithOrigin(s.ctx, work.Owed), m, mark)
+	}
+	if err == nil || concernsAll(err) {
+		return err
+	}
+	// If this write fails, too, the store takes none, and the messages keep their order.
+	if st.Postpone(s.ctx, timers, row, now+failurePause.Milliseconds(), err) != nil {
+		return err
+	}
+	return nil
+}
+
+// concernsAll reports whether an error of a delivery is one of the store, under which a small write can still succeed.
+func concernsAll(err error) bool {
+	return errors.Is(err, warmlog.ErrBeyond) || errors.Is(err, warmlog.ErrBusy) || errors.Is(err, warmlog.ErrNoSpace)
+}
+
+// deliver appends a message, which may be nil, with the change that marks it as delivered. It gives up an invalid one.
 func (s *Scheduler) deliver(st *journal.State, m *message.Message, mark journal.Change) error {
 	err := st.Write(work.WithOrigin(s.ctx, work.Owed), m, mark)
 	if m != nil && errors.Is(err, warmlog.ErrInvalid) { // it would fail again
-		s.o.Logger.Error("a scheduled message is invalid and is not delivered", "topic", m.Topic, "error", err)
-		return st.Write(s.ctx, nil, mark)
+		return s.giveUp(st, placeOf(m), m, mark, err)
 	}
 	return err
+}
+
+// placeOf returns the physical offset at which a message of a delay level has waited, or -1.
+func placeOf(m *message.Message) int64 {
+	for _, p := range m.Properties {
+		if at, err := strconv.ParseInt(p.Value, 10, 64); p.Name == journal.PropSource && err == nil {
+			return at
+		}
+	}
+	return -1
+}
+
+// giveUp marks the message at a physical offset as delivered, and reports its loss.
+func (s *Scheduler) giveUp(st *journal.State, at int64, m *message.Message, mark journal.Change, cause error) error {
+	if err := st.Write(work.WithOrigin(s.ctx, work.Owed), nil, mark); err != nil {
+		return err
+	}
+	what := fmt.Sprintf("waiting message for %.255q/%d", m.Topic, m.QueueID)
+	storehook.Of(s.store).Health.ReportLoss(health.Loss{What: what, Offset: at, Cause: cause})
+	return nil
 }

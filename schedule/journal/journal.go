@@ -72,6 +72,8 @@ type State struct {
 
 	usage
 	compaction
+	unreadable
+	postponements
 }
 
 // Open returns the journal of a writable store, which can have one at a time. The first use reads it.
@@ -149,7 +151,7 @@ func (j *Journal) Do(ctx context.Context, f func(*State) error) error {
 		return fmt.Errorf("%w: the store is a slave", warmlog.ErrRole)
 	case j.state == nil || j.state.term != term:
 		var err error
-		if j.state, err = j.load(ctx, term); err != nil {
+		if j.state, err = j.restore(ctx, term); err != nil {
 			return fmt.Errorf("replay %s: %w", warmlog.JournalTopic, err)
 		}
 		j.state.makeCurrent()

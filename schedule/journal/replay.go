@@ -1,41 +1,124 @@
 package journal
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
+	"slices"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/work"
 	"github.com/warmlog/warmlog/message"
 )
 
-// load replays the journal from the last snapshot. If a record is corrupt, it replays all records that the log still has,
-// because earlier ones may have the same rows.
+// noSnapshot is the queue offset of a snapshot that was not found.
+const noSnapshot = -1
+
+// replay is one pass over the records of the journal. It writes nothing, and changes only its own state.
+type replay struct {
+	s *State
+	// from is the queue offset of the first record, and next that of the record after the last valid one.
+	from, next int64
+	// snapshot is the queue offset of the newest intact snapshot.
+	snapshot int64
+	// begun has the queue offsets at which a snapshot may have begun whose end is still to come: the last record
+	// without changes, and the last one that may be foreign.
+	begun struct{ own, foreign int64 }
+	// isBased is set if the state needs no record before the first.
+	isBased bool
+	// hasForeignEnd is set if the last record of the queue is of another program.
+	hasForeignEnd bool
+
+	damage
+}
+
+// load replays the journal from the newest intact snapshot, or else from the oldest record. If records are missing, the
+// positions of groups fall back to the messages that are certainly acknowledged.
 func (j *Journal) load(ctx context.Context, term int64) (*State, error) {
-	empty := func() *State { return &State{j: j, term: term, tables: map[Key]*Table{}, head: header{Floor: noFloor}} }
-	end, err := j.store.QueueEnd(ctx, warmlog.JournalTopic, changeQueue)
+	r, err := j.replayNewest(ctx, term)
+	if err != nil {
+		return nil, err
+	}
+	return r.s, nil
+}
+
+// replayNewest is load with the findings of the replay.
+func (j *Journal) replayNewest(ctx context.Context, term int64) (*replay, error) {
+	low, end, err := j.store.QueueBounds(ctx, warmlog.JournalTopic, changeQueue)
 	if errors.Is(err, warmlog.ErrUnknownQueue) {
-		return empty(), nil
-	} else if err != nil {
-		return nil, err
-	}
-	last, s := empty(), empty()
-	if _, err := last.replay(ctx, end-1); err != nil {
-		return nil, err
-	}
-	corrupt, err := s.replay(ctx, last.head.Start)
-	if corrupt != nil && err == nil {
-		j.logger.Error("a corrupt journal record is skipped: its messages may be repeated or lost", "error", corrupt)
-		s = empty()
-		_, err = s.replay(ctx, 0)
-	}
-	if err == nil {
-		err = s.findRestarted(ctx)
+		return j.newReplay(term, 0), nil
 	}
 	if err != nil {
 		return nil, err
 	}
-	return s, nil
+	start, err := j.lastStart(ctx, low, end)
+	if err != nil {
+		return nil, err
+	}
+	r := j.newReplay(term, max(start, low))
+	err = r.run(ctx, end)
+	if err == nil && r.snapshot == noSnapshot && r.from > low {
+		r = j.newReplay(term, low)
+		err = r.run(ctx, end)
+	}
+	if err == nil && r.snapshot > r.from {
+		r = j.newReplay(term, r.snapshot)
+		err = r.run(ctx, end)
+	}
+	if err == nil && !r.isBased && r.snapshot != r.from && (r.s.end > 0 || r.skipped > 0) {
+		r = j.newReplay(term, r.from)
+		r.lackBeginning()
+		err = r.run(ctx, end)
+	}
+	if err == nil {
+		err = r.fallBack(ctx)
+	}
+	if err == nil {
+		err = r.s.findRestarted(ctx)
+	}
+	return r, err
+}
+
+func (j *Journal) newReplay(term, from int64) *replay {
+	s := &State{j: j, term: term, tables: map[Key]*Table{}, head: header{Floor: noFloor}}
+	s.dropDeleted()
+	r := &replay{s: s, from: from, next: from, snapshot: noSnapshot, isBased: from == 0}
+	r.endSnapshot()
+	return r
+}
+
+// lastStart returns header.Start of the last record, or low if that record is corrupt or foreign.
+func (j *Journal) lastStart(ctx context.Context, low, end int64) (int64, error) {
+	for v, err := range j.store.Messages(ctx, warmlog.JournalTopic, changeQueue, end-1) {
+		if err != nil && !isUnreadable(err) {
+			return 0, err
+		}
+		if err != nil {
+			break
+		}
+		if h, _, ok := decodeOwn(v); ok {
+			return h.Start, nil
+		}
+	}
+	return low, nil
+}
+
+// isUnreadable reports whether a read has failed for good.
+func isUnreadable(err error) bool {
+	return errors.Is(err, warmlog.ErrCorrupt) || errors.Is(err, warmlog.ErrGone)
+}
+
+// decodeOwn decodes a record. ok is false if another program has written it.
+func decodeOwn(v *message.View) (h header, changes []Change, ok bool) {
+	if !work.IsJournalRecord(v) {
+		return h, nil, false
+	}
+	h, changes, err := decode(v.Body())
+	if len(changes) == 0 {
+		// A journal can write a header of zeros, too, but only while it changes nothing.
+		return h, nil, err == nil && h != header{} && h.Message == 0
+	}
+	return h, changes, err == nil && v.Body()[headerSize]&newKey != 0
 }
 
 // findRestarted finds the positions in queues that begin at 0 again without a deletion. That happens at a slave that joined
@@ -76,59 +159,135 @@ func (s *State) findRestarted(ctx context.Context) error {
 	return nil
 }
 
-// replay applies the records from a queue offset on. It skips corrupt ones, and returns the error of the last.
-func (s *State) replay(ctx context.Context, from int64) (corrupt, _ error) {
-	s.dropDeleted()
-	first := true
-	for v, err := range s.j.store.Messages(ctx, warmlog.JournalTopic, changeQueue, from) {
-		if err == nil {
-			if first {
-				s.start, first = v.PhysicalOffset(), false
-			}
-			s.end, err = v.PhysicalOffset()+int64(v.Size()), s.replayRecord(v)
+// run applies the records below a queue offset.
+func (r *replay) run(ctx context.Context, end int64) error {
+	var cause error
+	for v, err := range r.s.j.store.Messages(ctx, warmlog.JournalTopic, changeQueue, r.from) {
+		if isUnreadable(err) {
+			cause = cmp.Or(cause, err)
+			continue
 		}
-		if errors.Is(err, warmlog.ErrCorrupt) {
-			corrupt = err
-		} else if err != nil && !errors.Is(err, warmlog.ErrGone) {
-			return nil, err
+		if err != nil {
+			return err
+		}
+		r.skipTo(v.QueueOffset(), v.PhysicalOffset(), cause)
+		cause = nil
+		r.next++
+		if err := r.applyRecord(v); err != nil {
+			return err
 		}
 	}
-	return corrupt, nil
+	r.skipTo(end, noFloor, cause)
+	return nil
 }
 
-func (s *State) replayRecord(v *message.View) error {
-	h, changes, err := decode(v.Body())
-	if err != nil {
-		return fmt.Errorf("record at %d: %w", v.PhysicalOffset(), err)
+// skipTo records a gap if the replay has not reached a queue offset, whose record is at a physical offset.
+func (r *replay) skipTo(offset, physical int64, cause error) {
+	if offset > r.next {
+		r.addGap(gap{records: offset - r.next, from: r.s.end, to: physical, cause: cause})
+		r.next = offset
+		r.endSnapshot()
 	}
-	if s.head = h; h.Message == 0 {
-		s.apply(changes, 0, 0)
-		return nil
-	}
-	next, err := s.recordAfter(v)
-	if errors.Is(err, warmlog.ErrBeyond) {
-		return nil
-	}
-	// The records of one append have one store time.
-	if err == nil && next.StoreTimestamp() == v.StoreTimestamp() && fingerprint(MessageOf(&next)) == h.Message {
-		s.apply(changes, next.PhysicalOffset(), int64(next.Size()))
-	}
-	return err
 }
 
-// recordAfter returns the record that follows another one, maybe in the next segment.
-func (s *State) recordAfter(v *message.View) (next message.View, err error) {
-	at := v.PhysicalOffset() + int64(v.Size())
+func (r *replay) applyRecord(v *message.View) error {
+	s := r.s
+	h, changes, ok := decodeOwn(v)
+	r.hasForeignEnd = !ok
+	r.followSnapshot(v, h, changes, ok)
+	if !ok {
+		return nil
+	}
+	if s.end == 0 {
+		s.start = v.PhysicalOffset()
+	}
+	s.end = v.PhysicalOffset() + int64(v.Size())
+	// Retention deletes records that the floor does not cover, and with them the snapshot of a state without rows.
+	if h.Start < r.from && r.snapshot == noSnapshot {
+		oldest, _ := s.j.store.Bounds()
+		r.isBased = r.isBased || oldest > 0 && h.Floor >= oldest
+	}
+	h.Token = max(h.Token, s.head.Token)
+	s.head = h
+	if h.Message == 0 {
+		r.apply(changes, 0, 0)
+		return nil
+	}
+	return r.applyWithMessage(v, changes)
+}
+
+// followSnapshot recognizes a snapshot: a record without changes, records that only put rows, and a record without
+// changes that names the first.
+func (r *replay) followSnapshot(v *message.View, h header, changes []Change, isOwn bool) {
+	isOther := func(c Change) bool { return c.Op != Put }
+	switch {
+	case !isOwn && len(v.Body()) == headerSize:
+		r.begun.foreign = v.QueueOffset()
+	case !isOwn:
+	case h.Message != 0 || slices.ContainsFunc(changes, isOther):
+		r.endSnapshot()
+	case len(changes) > 0:
+	case h.Start == r.begun.own || h.Start == r.begun.foreign:
+		r.snapshot = h.Start
+		r.endSnapshot()
+	case h.Start < v.QueueOffset() || h.Start == 0: // it names the previous snapshot
+		r.begun.own = v.QueueOffset()
+	}
+}
+
+func (r *replay) endSnapshot() { r.begun.own, r.begun.foreign = noSnapshot, noSnapshot }
+
+// applyWithMessage applies the changes of a record if its message follows it.
+func (r *replay) applyWithMessage(v *message.View, changes []Change) error {
+	s := r.s
+	attach := slices.IndexFunc(changes, func(c Change) bool { return c.Op == Attach })
+	next, at, err := s.recordAfter(v)
+	switch {
+	case errors.Is(err, warmlog.ErrBeyond):
+	case isUnreadable(err) && attach >= 0:
+		r.needsSnapshot = true
+		r.suspect(changes[attach].Row.ID)
+		r.apply(changes, at, message.MinSize)
+	case isUnreadable(err): // the message is delivered again
+		r.needsSnapshot = true
+		r.skipped++
+	case err != nil:
+		return err
+	case isMessageOf(v, s.head, &next), attach >= 0 && isAttachment(s.head, changes[attach].Row, &next):
+		s.end = at + int64(next.Size())
+		r.apply(changes, at, int64(next.Size()))
+	}
+	return nil
+}
+
+// isMessageOf reports whether next is the message of a journal record. The records of one append have one store time.
+func isMessageOf(v *message.View, h header, next *message.View) bool {
+	return next.StoreTimestamp() == v.StoreTimestamp() && fingerprint(MessageOf(next)) == h.Message
+}
+
+// isAttachment reports whether next is the message of a row although one of its fields without a checksum is corrupt.
+func isAttachment(h header, row Row, next *message.View) bool {
+	if uint32(fingerprint(MessageOf(next))) != uint32(h.Message) { // the part with the checksum of the body
+		return false
+	}
+	id, _ := sourceOf(next)
+	return id == row.ID || string(next.Topic()) == warmlog.JournalTopic && next.QueueID() != changeQueue
+}
+
+// recordAfter returns the record that follows another one, maybe in the next segment, and its physical offset.
+func (s *State) recordAfter(v *message.View) (next message.View, at int64, err error) {
+	at = v.PhysicalOffset() + int64(v.Size())
 	next, s.buf, err = s.j.store.Record(at, s.buf)
 	if err == nil || errors.Is(err, warmlog.ErrBeyond) {
-		return next, err
+		return next, at, err
 	}
 	var head [message.BlankSize]byte
 	if _, err := s.j.store.ReadRaw(at, head[:]); err != nil {
-		return next, err
+		return next, at, err
 	}
 	if size, magic := message.Size(head[:]); magic == message.MagicBlank {
-		next, s.buf, err = s.j.store.Record(at+int64(size), s.buf)
+		at += int64(size)
+		next, s.buf, err = s.j.store.Record(at, s.buf)
 	}
-	return next, err
+	return next, at, err
 }

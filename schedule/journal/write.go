@@ -58,7 +58,7 @@ func (s *State) append(
 	limit := 2*maxKeyBytes + s.MaxChanges()*maxRowBytes
 	h.Message = 0
 	if m != nil {
-		all = append(append(all, m), more...)
+		all = append(append(all, withDue(m, changes)), more...)
 		limit = math.MaxInt
 		h.Message = fingerprint(m)
 	}
