@@ -9,6 +9,7 @@ import (
 	"github.com/warmlog/warmlog/internal/checkpoint"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/recovery"
+	"github.com/warmlog/warmlog/internal/snapshot"
 )
 
 // lockStore acquires the store's write lock, and opens the state file. After an error the caller calls unlock.
@@ -16,6 +17,9 @@ func (s *Store) lockStore(ctx context.Context) error {
 	var err error
 	s.lock, err = takeLock(ctx, s.paths, s.options)
 	if err != nil {
+		return err
+	}
+	if err := snapshot.Complete(s.paths); err != nil {
 		return err
 	}
 	if locked := s.options.Events.Locked; locked != nil {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/recovery"
 	"github.com/warmlog/warmlog/message"
 )
@@ -78,6 +79,9 @@ func (s *Store) recoverLog(ctx context.Context, markers recovery.Markers) error 
 		return err
 	}
 	s.recovered, err = recovery.Run(ctx, parts, findings, recovery.MakePlan(findings))
+	if err == nil && !o.ReadOnly {
+		layout.BeginExpired(s.paths, s.log.Min())
+	}
 	if len(s.recovered.Corrupt) > 0 {
 		s.reader.Distrust()
 	}

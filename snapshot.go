@@ -1,11 +1,15 @@
 package warmlog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 
+	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/snapshot"
+	"github.com/warmlog/warmlog/progress"
 )
 
 // Snapshot makes a consistent copy of the store in a directory, while appends continue. The copy is a closed store on
@@ -14,7 +18,12 @@ import (
 // read-only store can take a snapshot beside its writer.
 //
 // dir must be missing, empty, or an unchanged snapshot of this store: then only changed files are copied. The copy is
-// built in dir+".partial", and replaces the former one when it is complete.
+// built in dir+".partial", or in dir+"/.partial" if dir is a mount point, and replaces the former one when it is
+// complete.
+//
+// Snapshot fails, and keeps the former copy, if that has messages which the store has lost other than by retention, or
+// consumer progress, topics or groups whose file the store has lost. It also fails if a segment is missing in the
+// middle of the log.
 //
 // On the same file system, full segments are hard links, which neither store changes. Deleting them frees no space
 // while the snapshot exists, so Retention.DeleteAbove deletes more. Other files are reflinks where possible.
@@ -46,9 +55,29 @@ func (s *Store) Snapshot(ctx context.Context, dir string) error {
 			_, end, _, err := bounds(dir, o)
 			return end, err
 		},
+		Compare: compareTables,
 	}, dir)
 	if err != nil {
 		return fmt.Errorf("snapshot in %s: %w", dir, err)
 	}
 	return nil
+}
+
+// compareTables returns an error if the next copy cannot load a table that the last snapshot can.
+func compareTables(last, next layout.Store) error {
+	return cmp.Or(
+		compareTable(last, next, "consumerOffset.json", progress.LoadOffsets),
+		compareTable(last, next, "topics.json", progress.LoadTopics),
+		compareTable(last, next, "subscriptionGroup.json", progress.LoadGroups),
+	)
+}
+
+func compareTable[T any](last, next layout.Store, name string, load func(string) (T, progress.Origin, error)) error {
+	if _, _, err := load(filepath.Join(next.Config(), name)); err == nil {
+		return nil
+	}
+	if _, _, err := load(filepath.Join(last.Config(), name)); err != nil {
+		return nil
+	}
+	return fmt.Errorf("config/%s of the store is missing or corrupt", name)
 }

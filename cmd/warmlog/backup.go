@@ -16,8 +16,11 @@ func (a *app) backup() *cobra.Command {
 open the copy with warmlog or a RocketMQ broker.
 
 COPY is a new or empty directory, or the last backup of DIR: then only files that have
-changed are copied. The new backup is built in COPY.partial and replaces the old one when
-it is complete, so COPY cannot be a mount point.
+changed are copied. The new backup is built in COPY.partial, or in COPY/.partial if COPY is
+a mount point, and replaces the old one when it is complete.
+
+If the store has lost messages of the last backup other than by retention, that backup
+stays as it is, and the exit code is 1.
 
 On the same file system, full segments are hard links. They do not protect against a disk
 failure, and retention does not free their space until the backup is replaced or removed.`,

@@ -20,7 +20,11 @@ func IsAdopted(s Store) bool { return exists(s.Adopted()) || writtenByOther(s) }
 // RecordAdoption keeps the result of [IsAdopted] in an empty file. A writer calls it with the lock held, before it
 // changes the state file or the checkpoint: afterwards the store looks like any other.
 func RecordAdoption(s Store) error {
-	if exists(s.Adopted()) || !writtenByOther(s) {
+	if !writtenByOther(s) {
+		return nil
+	}
+	_ = os.Remove(s.Expired()) // the other writer has deleted segments without a record
+	if exists(s.Adopted()) {
 		return nil
 	}
 	dir := filepath.Dir(s.Adopted())

@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"github.com/warmlog/warmlog/internal/fsutil"
 )
 
 // ErrLocked is returned if another process, or another store of this process, writes the directory.
@@ -36,7 +38,7 @@ func AcquireLock(s Store) (*Lock, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, err := f.WriteAt([]byte("lock"), 0); err != nil {
+	if _, err := f.WriteAt([]byte("lock"), 0); err != nil && !fsutil.NoSpace(err) { // the content locks nothing
 		_ = unlockFile(f)
 		return nil, fmt.Errorf("lock %s: %w", path, err)
 	}

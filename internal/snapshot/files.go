@@ -24,6 +24,9 @@ type copier struct {
 	work     os.FileInfo // of the directory around to; a symbolic link in the source can lead there
 	previous string      // directory of the last snapshot
 	unsynced []string    // paths in the copy
+
+	last          marker // of the last snapshot; zero if there is none
+	recordsExpiry bool   // for the next marker
 }
 
 // in returns the path that a file of the source has in another directory.
@@ -35,17 +38,15 @@ func (c *copier) in(dir, path string) string {
 func (c *copier) tree(path string, full bool, skip []string) error {
 	st, err := os.Stat(path)
 	switch {
-	case err != nil, slices.Contains(skip, path), st.Name() == "lost+found":
+	case err != nil, slices.Contains(skip, path), st.Name() == lostFound:
 	case st.Mode().IsRegular():
 		err = c.file(path, math.MaxInt64, full)
 	case os.SameFile(st, c.work):
 		return fmt.Errorf("the directory lies within the store, as %s", path)
 	case st.IsDir():
-		to := c.in(string(c.to), path)
-		if err := os.MkdirAll(to, st.Mode().Perm()|0o700); err != nil {
-			return err
+		if err = c.directory(path); err != nil {
+			break
 		}
-		c.unsynced = append(c.unsynced, to)
 		var entries []os.DirEntry
 		entries, err = os.ReadDir(path)
 		derived := strings.HasPrefix(path+"/", c.Paths.ConsumeQueue()+"/") || path == c.Paths.Index()
@@ -57,6 +58,17 @@ func (c *copier) tree(path string, full bool, skip []string) error {
 		return nil
 	}
 	return err
+}
+
+// directory creates the copy of a directory, without its entries.
+func (c *copier) directory(path string) error {
+	st, err := os.Stat(path)
+	if err != nil {
+		return err
+	}
+	to := c.in(string(c.to), path)
+	c.unsynced = append(c.unsynced, to)
+	return os.MkdirAll(to, st.Mode().Perm()|0o700)
 }
 
 // link makes the copy of a file a hard link to an existing one.

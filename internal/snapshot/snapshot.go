@@ -1,12 +1,15 @@
 // Package snapshot copies the files of a store while any process writes it.
 //
-// It takes no lock of that store. Instead each file is copied before the files that it refers to: consumer progress, the
-// checkpoint, queues and index, and last the log. The result resembles a store after a power cut, and the ordinary
-// recovery completes it. A truncation or deletion in between starts the copy again.
+// It takes no lock of that store. Instead each file is copied before the files that it refers to: the checkpoint,
+// queues and index, consumer progress, and last the log. The result resembles a store after a power cut, and the
+// ordinary recovery completes it. A truncation in between starts the copy again.
+//
+// Invariant: a snapshot replaces the last one only if it has every valid record of it that retention has not deleted.
+//
+// Crash: the last snapshot stays until the new one is complete and on disk.
 package snapshot
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -26,6 +29,8 @@ type Source struct {
 	Log func() (min, max, segmentSize int64, err error)
 	// Recover opens and closes the copy in a directory, and returns the end of its log.
 	Recover func(dir string) (end int64, err error)
+	// Compare returns an error if the next copy has lost files of the last snapshot, other than those of the log.
+	Compare func(last, next layout.Store) error
 }
 
 // marker identifies a directory as a snapshot. No other directory is replaced.
@@ -33,11 +38,14 @@ type marker struct {
 	Source string `json:"source"`
 	End    int64  `json:"end"`
 	Newest int64  `json:"newest"` // store time in the checkpoint; it changes if the copy gets messages
+	Min    int64  `json:"min"`
+	// RecordsExpiry is set if the source had an offset for [layout.ReadExpired].
+	RecordsExpiry bool `json:"recordsExpiry"`
 }
 
 var (
 	errMarker  = message.NewKind("bad-snapshot", "the description of the snapshot cannot be read")
-	errChanged = errors.New("the log was truncated, or a queue or segment was deleted during the copy")
+	errChanged = errors.New("the log was truncated, or a segment was deleted during the copy")
 )
 
 func markerFile(s layout.Store) layout.Sealed {
@@ -46,7 +54,7 @@ func markerFile(s layout.Store) layout.Sealed {
 
 const maxAttempts = 10
 
-// Take builds a snapshot in DIR.partial/new, and then moves it to dir.
+// Take builds a snapshot in a work directory, and then moves it to dir.
 func Take(ctx context.Context, s Source, dir string) error {
 	from, err := resolve(string(s.Paths))
 	if err == nil {
@@ -55,58 +63,32 @@ func Take(ctx context.Context, s Source, dir string) error {
 	if err != nil {
 		return err
 	}
-	work := dir + ".partial"
+	work := dir + workName
 	for _, pair := range [][2]string{{from, dir}, {dir, from}, {work, from}} {
 		if rel, _ := filepath.Rel(pair[0], pair[1]); filepath.IsLocal(rel) {
 			return fmt.Errorf("%s lies within %s", pair[1], pair[0])
 		}
 	}
-	if err := os.MkdirAll(work, 0o755); err != nil {
-		return err
-	}
-	lock, err := layout.AcquireLock(layout.Store(work))
+	t, err := openTarget(dir, from)
 	if err != nil {
 		return err
 	}
-	next, old := filepath.Join(work, "new"), filepath.Join(work, "old")
-	defer func() {
-		w := layout.Store(work)
-		_ = errors.Join(os.RemoveAll(next), os.Remove(w.Lock()), lock.Release(), os.Remove(filepath.Dir(w.Owner())), os.Remove(work))
-	}()
-	if _, err := os.Stat(dir); os.IsNotExist(err) {
-		_ = os.Rename(old, dir) // the last run may have died between its two renames
-	}
-	var last marker
-	if entries, err := os.ReadDir(dir); len(entries) > 0 {
-		var held *layout.Lock
-		if last, held, err = lockPrevious(layout.Store(dir), from); err != nil {
-			return err
-		}
-		defer held.Release()
-	} else if err != nil && !os.IsNotExist(err) {
-		return err
-	}
+	defer t.close()
 	s.Paths = layout.Store(from)
-	c := copier{Source: s, ctx: ctx, to: layout.Store(next), previous: dir}
-	if c.work, err = os.Stat(work); err != nil {
+	c := copier{Source: s, ctx: ctx, to: layout.Store(t.stage(stageNew)), previous: dir, last: t.last}
+	if c.work, err = os.Stat(t.work); err != nil {
 		return err
 	}
 	err = errChanged
 	for n := 0; n < maxAttempts && errors.Is(err, errChanged); n++ {
-		if err = errors.Join(os.RemoveAll(old), os.RemoveAll(next)); err == nil {
-			err = c.build(last.End)
+		if err = t.clear(); err == nil {
+			err = c.build()
 		}
 	}
 	if err != nil {
 		return err
 	}
-	if err := os.Rename(dir, old); err != nil && !os.IsNotExist(err) {
-		return err
-	}
-	if err := errors.Join(os.Rename(next, dir), fsutil.SyncDir(filepath.Dir(dir))); err != nil {
-		return err
-	}
-	return os.RemoveAll(old)
+	return t.replace()
 }
 
 // resolve returns an absolute path without symbolic links. The path need not exist.
@@ -123,26 +105,8 @@ func resolve(path string) (string, error) {
 	return target, err
 }
 
-// lockPrevious locks a directory if it is an unchanged snapshot of a store.
-func lockPrevious(dir layout.Store, source string) (m marker, lock *layout.Lock, err error) {
-	if err := markerFile(dir).Read(&m); err != nil {
-		return m, nil, fmt.Errorf("the directory is neither empty nor a snapshot: %w", err)
-	}
-	if m.Source != source {
-		return m, nil, fmt.Errorf("the directory is a snapshot of %s", m.Source)
-	}
-	if lock, err = layout.AcquireLock(dir); err != nil {
-		return m, nil, err
-	}
-	c, _ := layout.ReadCheckpoint(dir.Checkpoint())
-	if abort, _ := layout.ReadAbort(dir.Abort()); abort.Exists || c.PhysicTime != m.Newest {
-		return m, nil, errors.Join(errors.New("the directory was written since its snapshot; choose another one"), lock.Release())
-	}
-	return m, lock, nil
-}
-
-// build copies and recovers the store, whose log must reach a physical offset.
-func (c *copier) build(minEnd int64) error {
+// build copies and recovers the store.
+func (c *copier) build() error {
 	p := c.Paths
 	c.unsynced = nil
 	before, err := c.pin()
@@ -150,7 +114,9 @@ func (c *copier) build(minEnd int64) error {
 		return err
 	}
 	defer before.last.Close()
-	deleted, _ := os.ReadFile(p.Deleted())
+	if err := c.checkBounds(before); err != nil { // before the long part
+		return err
+	}
 	if err := c.copyAllButLog(); err != nil {
 		return err
 	}
@@ -159,11 +125,16 @@ func (c *copier) build(minEnd int64) error {
 		return err
 	}
 	defer log.last.Close()
-	if now, _ := os.ReadFile(p.Deleted()); !bytes.Equal(now, deleted) || before.replaced() {
+	// The tombstones follow the end of the log, so they hide every deleted generation that the copy has files or
+	// records of. Recovery treats a deletion during the copy as one that a crash has interrupted.
+	if err := c.tree(p.Deleted(), false, nil); err != nil {
+		return err
+	}
+	if before.replaced() {
 		return errChanged
 	}
-	if log.end < minEnd {
-		return fmt.Errorf("the log ends at %d, but that of the last snapshot at %d; choose another directory", log.end, minEnd)
+	if err := c.checkBounds(log); err != nil {
+		return err
 	}
 	if err := c.copyLog(log); err != nil {
 		return err
@@ -171,18 +142,28 @@ func (c *copier) build(minEnd int64) error {
 	if log.replaced() {
 		return errChanged
 	}
-	return c.finish(log.end)
+	if err := c.checkRecords(log.min); err != nil {
+		return err
+	}
+	if err := c.Compare(layout.Store(c.previous), c.to); err != nil {
+		return refusal(err)
+	}
+	return c.finish(log.min, log.end)
 }
 
-// copyAllButLog copies the small files, then queues and index.
+// copyAllButLog copies the checkpoint, queues and index. The small files follow, so that they are nearly as new as the
+// tombstones.
 func (c *copier) copyAllButLog() error {
 	p := c.Paths
 	checkpoint := []string{p.State(), p.Checkpoint(), p.QueueTable(0), p.QueueTable(1)}
 	// With the state of replication, a restored copy would count as in sync although it lacks messages.
 	skip := append([]string{p.CommitLog(), p.ConsumeQueue(), p.Index(), p.Lock(), p.Abort(), p.Owner(), p.Quarantine(),
-		p.Replication(), p.Snapshot()}, checkpoint...)
-	if err := c.tree(string(p), false, skip); err != nil {
-		return err
+		p.Replication(), p.Snapshot(), p.Deleted(), p.Expired(), p.Reserve(), filepath.Join(string(p), workName)},
+		checkpoint...)
+	for _, dir := range []string{string(p), filepath.Dir(p.State())} {
+		if err := c.directory(dir); err != nil && !os.IsNotExist(err) {
+			return err
+		}
 	}
 	for stable := false; !stable; {
 		before, _ := layout.ReadState(p.State())
@@ -198,7 +179,10 @@ func (c *copier) copyAllButLog() error {
 		after, _ := layout.ReadState(p.State())
 		stable = before == after
 	}
-	return errors.Join(c.tree(p.ConsumeQueue(), false, nil), c.tree(p.Index(), false, nil))
+	if err := errors.Join(c.tree(p.ConsumeQueue(), false, nil), c.tree(p.Index(), false, nil)); err != nil {
+		return err
+	}
+	return c.tree(string(p), false, skip)
 }
 
 // pinned is the extent of the log at one time.
@@ -245,13 +229,13 @@ func (c *copier) copyLog(log pinned) error {
 		}
 	}
 	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%w: %w", errChanged, err)
+		return fmt.Errorf("%w: %w; if this persists, verify the store and restore the segment", errChanged, err)
 	}
 	return err
 }
 
 // finish syncs and recovers the copy, and marks it as a snapshot.
-func (c *copier) finish(end int64) error {
+func (c *copier) finish(begin, end int64) error {
 	if err := errors.Join(fsutil.Sync(c.unsynced, c.to.Parts()), layout.CreateAbort(c.to.Abort())); err != nil {
 		return err
 	}
@@ -272,9 +256,14 @@ func (c *copier) finish(end int64) error {
 	} else if got != end {
 		return fmt.Errorf("the log of the copy ends at %d instead of %d; verify the store", got, end)
 	}
+	if err := os.RemoveAll(c.to.Reserve()); err != nil { // a writable Open creates it again
+		return err
+	}
 	checkpoint, err := layout.ReadCheckpoint(c.to.Checkpoint())
 	if err != nil {
 		return err
 	}
-	return markerFile(c.to).Write(marker{string(c.Paths), end, checkpoint.PhysicTime})
+	return markerFile(c.to).Write(marker{
+		Source: string(c.Paths), Min: begin, End: end, Newest: checkpoint.PhysicTime, RecordsExpiry: c.recordsExpiry,
+	})
 }

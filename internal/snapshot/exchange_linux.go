@@ -1,0 +1,8 @@
+package snapshot
+
+import "golang.org/x/sys/unix"
+
+// exchange swaps two existing paths at once, if their file system can do that.
+func exchange(a, b string) error {
+	return unix.Renameat2(unix.AT_FDCWD, a, unix.AT_FDCWD, b, unix.RENAME_EXCHANGE)
+}
