@@ -1,16 +1,20 @@
 package schedule
 
 import (
-	"bytes"
+	"context"
 	"errors"
+	"fmt"
 	"math"
-	"sort"
+	"slices"
 	"strconv"
 	"sync/atomic"
 	"time"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/health"
+	"github.com/warmlog/warmlog/internal/storehook"
+	"github.com/warmlog/warmlog/internal/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule/journal"
 )
@@ -38,24 +42,51 @@ func (s *Scheduler) Delay(m *message.Message) {
 	if n = min(n, len(s.o.Levels.Delays)); n > 0 {
 		setProperty(m, message.PropDelay, strconv.Itoa(n))
 		redirect(m, message.ScheduleTopic, int32(n-1))
+		s.holdNewMessages()
 	}
 }
 
-// level is the state of a delay level during one term.
+// level is the state of a delay level during one term. Its messages wait in its queue from next on. Earlier ones are
+// delivered, or wait as copies.
 type level struct {
 	queue   int32
-	next    int64 // offset to deliver; -1: unknown
-	due     int64 // of that message, if it was read
+	delay   int64 // ms
+	next    int64 // queue offset; -1: unknown
+	due     int64 // of the first waiting message, if it was read
 	idle    atomic.Bool
 	unwatch func() bool // cancels the waiter of an idle level
-	// After the clock was set back, messages below the offset cappedBelow are due at cappedDue at the latest.
+	// After the clock was set back, messages below the physical offset cappedBelow are due at cappedDue at the latest.
 	cappedBelow, cappedDue int64
 	generation             int64
+	saved                  int64 // the last argument of Levels.Save; -1: none
+
+	firstCopy int64 // physical offset of the original of the first copy, or work.Nothing
+	exchanged bool  // a RocketMQ broker may have delivered the originals of the copies
 }
 
 // key names the table whose only row has the next offset as its Value.
 func (l *level) key() journal.Key {
 	return journal.Key{Kind: journal.Levels, Topic: message.ScheduleTopic, QueueID: l.queue}
+}
+
+// moveTo returns the change that stores a next offset, with the cap.
+func (l *level) moveTo(next int64) journal.Change {
+	return journal.Change{Key: l.key(), Row: journal.Row{Value: next, Due: l.cappedDue, Token: l.cappedBelow}}
+}
+
+// delayed is a waiting message of a level.
+type delayed struct {
+	record           *message.View // the original or a copy
+	physical, stored int64         // offset and store time of the original
+}
+
+func original(v *message.View) delayed { return delayed{v, v.PhysicalOffset(), v.StoreTimestamp()} }
+
+// message returns the message to deliver.
+func (d delayed) message() *message.Message {
+	m := restore(d.record, message.PropDelay)
+	setProperty(m, journal.PropSource, strconv.FormatInt(d.physical, 10))
+	return m
 }
 
 func (s *Scheduler) dropLevels() {
@@ -67,167 +98,181 @@ func (s *Scheduler) dropLevels() {
 	s.levels = nil
 }
 
-// deliverLevels delivers the messages of all levels. It returns when the next one is due.
-func (s *Scheduler) deliverLevels(now int64) (due int64, err error) {
-	count := int32(len(s.o.Levels.Delays))
-	if term := s.store.Replica().Term(); count > 0 && term != s.term {
-		s.dropLevels()
-		s.term = term
-		for queue := range count {
-			s.levels = append(s.levels, &level{queue: queue, next: -1})
+// openLevels creates the levels of a new term.
+func (s *Scheduler) openLevels() error {
+	delays, term := s.o.Levels.Delays, s.store.Replica().Term()
+	if len(delays) == 0 || term == s.term {
+		return nil
+	}
+	var queues []int32
+	for queue := range delays {
+		queues = append(queues, int32(queue))
+	}
+	for _, q := range s.store.Queues() { // earlier options may have had more levels
+		if q.Topic == message.ScheduleTopic && q.ID < math.MaxInt32 {
+			queues = append(queues, q.ID)
 		}
-		for _, q := range s.store.Queues() { // earlier options may have had more levels
-			if q.Topic == message.ScheduleTopic && q.ID >= count && q.ID < math.MaxInt32 {
-				s.levels = append(s.levels, &level{queue: q.ID, next: -1})
+	}
+	err := s.journal.Do(s.ctx, func(st *journal.State) error {
+		for k := range st.Keys() {
+			if k == copiesOf(k.QueueID) {
+				queues = append(queues, k.QueueID)
 			}
 		}
-	}
-	due = never
-	for _, l := range s.levels {
-		before := l.next
-		if failed := s.deliverLevel(l, now); failed != nil {
-			err = failed
-		} else {
-			due = min(due, l.due)
-		}
-		if l.next != before && l.next >= 0 && s.o.Levels.Save != nil {
-			s.o.Levels.Save(l.queue+1, l.next)
-		}
-	}
-	return due, err
-}
-
-func (s *Scheduler) deliverLevel(l *level, now int64) error {
-	delay := s.o.Levels.Delays[min(int(l.queue), len(s.o.Levels.Delays)-1)].Milliseconds()
-	if now < l.due && l.due <= now+delay {
 		return nil
-	}
-	low, high, err := s.store.QueueBounds(s.ctx, message.ScheduleTopic, l.queue)
-	if err != nil && !errors.Is(err, warmlog.ErrUnknownQueue) {
+	})
+	if err != nil {
 		return err
 	}
-	if err := s.resume(l, low, high); err != nil {
-		return err
-	}
-	if l.next = max(l.next, low); l.next >= high {
-		if l.due = never; !l.idle.Swap(true) {
-			l.unwatch = s.store.Register(&getmessage.Request{Topic: message.ScheduleTopic, QueueID: l.queue, Offset: l.next}, time.Time{}, func(getmessage.Woken) {
-				l.idle.Store(false)
-				s.trigger()
-			})
-		}
-		return nil
-	}
-	l.due = now
-	end := min(high, l.next+maxRun)
-	for v, err := range s.store.Messages(s.ctx, message.ScheduleTopic, l.queue, l.next) {
-		if errors.Is(err, warmlog.ErrCorrupt) {
-			s.o.Logger.Error("a delayed message is corrupt and is not delivered", "error", err)
-			l.next++
-			continue
-		} else if err != nil {
-			return err
-		}
-		if l.next = v.QueueOffset(); l.next >= end {
-			break
-		}
-		if l.due = v.StoreTimestamp() + delay; l.next < l.cappedBelow {
-			l.due = min(l.due, l.cappedDue)
-		}
-		if latest := s.store.Now().UnixMilli() + delay; l.due > latest {
-			l.due, l.cappedDue, l.cappedBelow = latest, latest, high
-		}
-		if l.due > now {
-			break
-		}
-		if err := s.deliverDelayed(l, v); err != nil {
-			return err
-		}
-		l.next++
+	s.dropLevels()
+	s.term, s.lastNow = term, s.store.Replica().Ends().Time
+	slices.Sort(queues)
+	for _, queue := range slices.Compact(queues) {
+		delay := delays[min(int(queue), len(delays)-1)].Milliseconds()
+		s.levels = append(s.levels, &level{queue: queue, delay: delay, next: -1, saved: -1, firstCopy: work.Nothing})
 	}
 	return nil
 }
 
-func (s *Scheduler) deliverDelayed(l *level, v *message.View) error {
-	m := restore(v, message.PropDelay)
-	setProperty(m, journal.PropSource, strconv.FormatInt(v.PhysicalOffset(), 10))
+// deliverLevels delivers the messages of all levels. It returns when the next one is due.
+func (s *Scheduler) deliverLevels(now int64) (due int64, err error) {
+	if err := s.openLevels(); err != nil {
+		return never, err
+	}
+	defer s.publishClaims()
+	setBack := s.store.Now().UnixMilli() < s.lastNow
+	due, s.lastNow = never, now
+	for _, l := range s.levels {
+		if !setBack && now < l.due && l.due <= now+l.delay {
+			due = min(due, l.due)
+			continue
+		}
+		if failed := s.deliverLevel(l, now, setBack); failed != nil {
+			err = failed
+		} else {
+			due = min(due, l.due)
+		}
+		s.saveProgress(l)
+	}
+	return due, err
+}
+
+func (s *Scheduler) deliverLevel(l *level, now int64, setBack bool) error {
+	high, err := s.resume(l)
+	if err != nil {
+		return err
+	}
+	l.due = now
+	if setBack && (l.next < high || l.firstCopy != work.Nothing) {
+		s.capLevel(l)
+	}
+	if err := s.deliverCopies(l, now); err != nil || l.firstCopy != work.Nothing {
+		return err
+	}
+	if l.next >= high {
+		s.watchLevel(l)
+		return nil
+	}
+	return s.takeOriginals(s.ctx, l, func(d delayed) (bool, error) {
+		l.due = s.dueOf(l, d)
+		if l.due > now {
+			// Retention repeats this in each run, and reports a failure.
+			_ = storehook.Of(s.store).Work.Hold(s.ctx, d.physical)
+			return false, nil
+		}
+		return true, s.changeLevel(l, func(st *journal.State) error {
+			m := d.message()
+			if d.physical < st.Generation(m.Topic, m.QueueID) {
+				m = nil
+			}
+			return s.deliver(st, m, l.moveTo(l.next+1))
+		})
+	})
+}
+
+// watchLevel makes the next message of an empty level start a run.
+func (s *Scheduler) watchLevel(l *level) {
+	l.due = never
+	if l.idle.Swap(true) {
+		return
+	}
+	end := &getmessage.Request{Topic: message.ScheduleTopic, QueueID: l.queue, Offset: l.next}
+	l.unwatch = s.store.Register(end, time.Time{}, func(getmessage.Woken) {
+		l.idle.Store(false)
+		s.trigger()
+	})
+}
+
+// takeOriginals calls take for up to maxRun messages in the queue of a level, as long as it reports that it has stored
+// the offset after the message. It skips corrupt messages, and reports them.
+func (s *Scheduler) takeOriginals(ctx context.Context, l *level, take func(delayed) (bool, error)) error {
+	end := l.next + maxRun
+	for v, err := range s.store.Messages(ctx, message.ScheduleTopic, l.queue, l.next) {
+		switch {
+		case errors.Is(err, warmlog.ErrCorrupt):
+			err = s.skipLost(l, l.next+1, err)
+		case err == nil && v.QueueOffset() > l.next:
+			return s.skipLost(l, v.QueueOffset(), warmlog.ErrGone)
+		case err == nil:
+			taken, err := take(original(v))
+			if !taken || err != nil {
+				return err
+			}
+			l.next++
+		}
+		if err != nil || l.next >= end {
+			return err
+		}
+	}
+	return nil
+}
+
+// skipLost gives up the messages of a level below a queue offset, and reports them.
+func (s *Scheduler) skipLost(l *level, next int64, cause error) error {
+	err := s.changeLevel(l, func(st *journal.State) error { return st.Write(s.ctx, nil, l.moveTo(next)) })
+	if err != nil {
+		return err
+	}
+	what := fmt.Sprintf("delayed message %d of level %d", l.next, l.queue+1)
+	storehook.Of(s.store).Health.ReportLoss(health.Loss{What: what, Count: next - l.next, Offset: -1, Cause: cause})
+	l.next = next
+	return nil
+}
+
+// changeLevel is [journal.Journal.Do] for a level, which must still be valid.
+func (s *Scheduler) changeLevel(l *level, change func(*journal.State) error) error {
 	return s.journal.Do(s.ctx, func(st *journal.State) error {
 		if st.Term() != s.term || st.Generation(message.ScheduleTopic, l.queue) > l.generation {
 			return errors.New("the role has changed, or the queue of the level was deleted")
 		}
-		if v.PhysicalOffset() < st.Generation(m.Topic, m.QueueID) {
-			m = nil
-		}
-		return s.deliver(st, m, journal.Change{Key: l.key(), Row: journal.Row{Value: l.next + 1}})
+		return change(st)
 	})
 }
 
-// resume finds the next offset of a level if that is unknown. The journal has all deliveries of a scheduler. A RocketMQ
-// broker may have delivered more since, and its saved progress can be wrong. So those are searched for by their keys.
-func (s *Scheduler) resume(l *level, low, high int64) error {
-	var row journal.Row
-	var marked bool
-	err := s.journal.Do(s.ctx, func(st *journal.State) error {
-		if g := st.Generation(message.ScheduleTopic, l.queue); g > l.generation {
-			l.generation, l.next, l.cappedBelow = g, -1, 0
-		}
-		row, marked = st.Table(l.key()).Get(0)
-		return nil
-	})
-	if err != nil || l.next >= 0 {
-		return err
+// dueOf returns the due time of the first waiting message of a level, in ms since 1970.
+func (s *Scheduler) dueOf(l *level, d delayed) int64 {
+	if l.capped(d) > s.store.Now().UnixMilli()+l.delay {
+		l.cappedBelow = 0
+		s.capLevel(l)
 	}
-	next := min(max(row.Value, low), high)
-	waits := func(i int) bool {
-		offset := next + int64(i)
-		for v, err := range s.store.Messages(s.ctx, message.ScheduleTopic, l.queue, offset) {
-			if err == nil {
-				if delivered, known := s.findDelivery(v); known {
-					return !delivered
-				}
-			}
-			break
-		}
-		return marked && i == 0 || offset >= s.o.Levels.Load(l.queue+1)
-	}
-	if s.o.Levels.Load != nil && next < high && !waits(0) {
-		next += int64(sort.Search(int(high-next), waits))
-	}
-	if s.ctx.Err() == nil {
-		l.next = next
-	}
-	return s.ctx.Err()
+	return l.capped(d)
 }
 
-// findDelivery reports whether the topic of a delayed message has it. known is false if the message has no unique key, its
-// topic was deleted, or the search fails.
-func (s *Scheduler) findDelivery(v *message.View) (delivered, known bool) {
-	topic, key := string(v.Property(journal.PropTopic)), string(v.Property(message.PropUniqueKey))
-	for _, d := range s.store.Deletions() {
-		if d.Topic == topic && v.PhysicalOffset() < d.Position {
-			return false, false
-		}
+func (l *level) capped(d delayed) int64 {
+	if d.physical < l.cappedBelow {
+		return min(d.stored+l.delay, l.cappedDue)
 	}
-	if key == "" {
-		return false, false
+	return d.stored + l.delay
+}
+
+// capLevel makes all present messages of a level due after its delay at the latest, unless an earlier cap still waits.
+func (s *Scheduler) capLevel(l *level) {
+	end := s.store.Replica().Ends().Written
+	now := s.store.Now().UnixMilli()
+	if l.cappedBelow > 0 && now < l.cappedDue && l.cappedDue <= now+l.delay {
+		return
 	}
-	found, err := s.store.FindByKey(s.ctx, warmlog.KeyQuery{Topic: topic, Key: key, From: v.StoreTimestamp()})
-	if err != nil {
-		return false, false
-	}
-	for _, offset := range found.Offsets {
-		r, _, err := s.store.Record(offset, nil)
-		if err != nil || offset < v.PhysicalOffset() {
-			continue
-		}
-		// Other messages can have the same key: retries, and those of a producer that sends one message several times.
-		same := string(r.Property(journal.PropSource)) == strconv.FormatInt(v.PhysicalOffset(), 10)
-		if r.Property(journal.PropSource) == nil && r.Property(journal.PropTopic) != nil { // as RocketMQ delivers it
-			same = r.BornTimestamp() == v.BornTimestamp() && r.ReconsumeTimes() == v.ReconsumeTimes() && bytes.Equal(r.Body(), v.Body())
-		}
-		if same {
-			return true, true
-		}
-	}
-	return false, !found.More
+	l.cappedBelow, l.cappedDue = end, now+l.delay
+	// After a failure, the next delivery stores the cap.
+	_ = s.changeLevel(l, func(st *journal.State) error { return st.Write(s.ctx, nil, l.moveTo(l.next)) })
 }

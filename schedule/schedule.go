@@ -20,7 +20,8 @@
 // The master reserves disk space for the copies, up to a segment, so that retention can free a full disk. If more
 // messages wait, set Retention.RefuseAbove.
 //
-// Messages with a delay level stay where RocketMQ expects them. Retention treats them like other unread messages.
+// The same holds for messages with a delay level, if Options.Levels is set. They wait where RocketMQ expects them, until
+// their segment is deleted. A RocketMQ broker does not deliver their copies.
 package schedule
 
 import (
@@ -36,6 +37,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/storehook"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule/journal"
 )
@@ -52,7 +54,7 @@ type Options struct {
 	// MaxDelay is the longest delay that At accepts. 0: 366 days.
 	MaxDelay time.Duration
 	// MaxWaiting limits the number of waiting messages. Each takes about 100 bytes of memory; bodies stay in the log.
-	// 0: 1,000,000.
+	// As many messages of delay levels can wait as copies; further ones keep their segments. 0: 1,000,000.
 	MaxWaiting int
 	// Levels configures RocketMQ's delay levels. By default they are not delivered.
 	Levels Levels
@@ -72,11 +74,15 @@ type Scheduler struct {
 	stop    context.CancelFunc
 	queued  atomic.Bool // a run is about to begin
 
+	claims  atomic.Pointer[termClaims] // immutable
+	covered atomic.Int64               // the term in which the floor covers new messages of levels, or 0
+
 	mu      sync.Mutex // held by a run, before the journal's lock; guards the rest
 	timer   *time.Timer
 	unwatch func() bool
 	levels  []*level
 	term    int64 // for which levels is valid
+	lastNow int64 // the clock at the last run of the levels, in ms since 1970
 	failing bool
 }
 
@@ -93,14 +99,27 @@ func Open(store *warmlog.Store, o Options) (*Scheduler, error) {
 	}
 	o.MaxDelay, o.MaxWaiting = cmp.Or(o.MaxDelay, 366*24*time.Hour), cmp.Or(o.MaxWaiting, 1_000_000)
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
-	j, err := journal.Open(store, o.Logger)
-	if err != nil {
+	s := &Scheduler{store: store, o: o}
+	if err := s.openJournal(); err != nil {
 		return nil, fmt.Errorf("open scheduler: %w", err)
 	}
-	s := &Scheduler{store: store, journal: j, o: o}
-	s.ctx, s.stop = context.WithCancel(context.Background())
 	s.trigger()
 	return s, nil
+}
+
+// openJournal registers the levels first, because retention can raise the floor as soon as the journal is open.
+func (s *Scheduler) openJournal() (err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	ledger := storehook.Of(s.store).Work
+	if len(s.o.Levels.Delays) > 0 && ledger != nil && ledger.Journal() == nil {
+		ledger.AddHolder(levelHolder{s})
+	}
+	s.journal, err = journal.Open(s.store, s.o.Logger)
+	if err == nil {
+		s.ctx, s.stop = context.WithCancel(context.Background())
+	}
+	return err
 }
 
 // Close stops the scheduler and its groups; their methods then fail with [warmlog.ErrClosed]. Closing the store has the

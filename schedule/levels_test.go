@@ -1,0 +1,256 @@
+package schedule_test
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/health"
+	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/schedule"
+)
+
+var smallLog = warmlog.Options{Retention: warmlog.Retention{MaxBytes: 256 << 10}}
+
+// openLevel replaces the scheduler by one whose only level has a delay in seconds.
+func (n *node) openLevel(seconds time.Duration, o schedule.Options) *node {
+	must(n.t, n.Close())
+	o.Levels.Delays = []time.Duration{seconds * time.Second}
+	var err error
+	n.Scheduler, err = schedule.Open(n.store, o)
+	must(n.t, err)
+	return n
+}
+
+// delay appends a message of level 1. Its body is also its key.
+func (n *node) delay(body string) warmlog.Appended {
+	m := &message.Message{Topic: "out", Body: []byte(body), Properties: []message.Property{
+		{Name: message.PropDelay, Value: "1"},
+		{Name: message.PropUniqueKey, Value: body},
+	}}
+	n.Delay(m)
+	stored, err := n.store.Append(ctx, m)
+	must(n.t, err)
+	return stored
+}
+
+// evict makes retention delete the present segments of a store with the options smallLog.
+func (n *node) evict() {
+	n.t.Helper()
+	end := n.store.Stats().Written
+	n.fill(24 + int(end-n.store.Stats().Min)/(15<<10))
+	n.retain()
+	if oldest := n.store.Stats().Min; oldest < end {
+		n.t.Fatalf("the log begins at %d, below %d: %v", oldest, end, n.store.Health())
+	}
+}
+
+// lost returns the number of messages that the store reports as lost.
+func (n *node) lost() int64 {
+	if loss, ok := errors.AsType[*health.LossError](n.store.Health()); ok {
+		return loss.Count
+	}
+	return 0
+}
+
+func TestCopiesOfLevelKeepTimeOrderAndProperties(t *testing.T) {
+	n := start(t, smallLog).openLevel(10, schedule.Options{})
+	var want []string
+	for i := range 1100 { // more than a run delivers
+		want = append(want, fmt.Sprint(i))
+		n.delay(want[i])
+	}
+	last := n.delay("last")
+	n.seconds.Store(5)
+	n.evict()
+	n.delay("later")
+	n.expect(9, 0)
+	n.expect(10, 0, append(want, "last")...)
+	n.expect(15, 1100, "last", "later")
+	for v, err := range n.store.Messages(ctx, "out", 0, 1100) {
+		must(t, err)
+		got := map[string]string{}
+		for name, value := range v.Properties().All() {
+			got[string(name)] = string(value)
+		}
+		want := map[string]string{"UNIQ_KEY": "last", "DELAYED_FROM": strconv.FormatInt(last.PhysicalOffset, 10)}
+		if fmt.Sprint(got) != fmt.Sprint(want) {
+			t.Errorf("properties %v, want %v", got, want)
+		}
+		break
+	}
+}
+
+func TestLevelSurvivesRetentionBeforeSchedulerIsOpen(t *testing.T) {
+	for name, limits := range map[string]warmlog.Retention{
+		"MaxAge": {MaxAge: time.Minute}, "MaxBytes": smallLog.Retention, "DeleteAbove": {DeleteAbove: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := start(t, warmlog.Options{})
+			if used, all, _ := n.store.Disk(); limits.DeleteAbove > 0 && used < all/25 {
+				t.Skip("needs a file system that is at least 4 % full")
+			}
+			n.delay("due")
+			must(t, n.Close())
+			n.fill(30)
+			n.seconds.Store(500)
+			n.o.Retention = limits
+			n.restart()
+			n.expect(500, 0, "due")
+			n.retain()
+			if n.store.Stats().Min == 0 {
+				t.Error("nothing is deleted:", n.store.Health())
+			}
+		})
+	}
+}
+
+func TestSlaveKeepsLevelAndDeliversItsCopyAfterPromotion(t *testing.T) {
+	master := start(t, warmlog.Options{})
+	slave := start(t, warmlog.Options{Role: getmessage.Slave, Retention: smallLog.Retention})
+	master.delay("late")
+	master.fill(30)
+	slave.copyFrom(master)
+	slave.retain()
+	if slave.store.Stats().Min > 0 {
+		t.Fatal("the slave has deleted the message")
+	}
+	master.retain() // deletes nothing, but raises the floor
+	slave.copyFrom(master)
+	slave.retain()
+	if slave.store.Stats().Min == 0 {
+		t.Error("the slave deletes nothing")
+	}
+	must(t, slave.store.SetRole(ctx, getmessage.Master))
+	slave.expect(0, 0)
+	slave.expect(1, 0, "late")
+}
+
+// The master is truncated before each record of its copies and their deliveries.
+func TestCopiesOfLevelAreExactAfterEveryTruncation(t *testing.T) {
+	for cut, count := 0, 1; cut < count; cut++ {
+		n := start(t, warmlog.Options{})
+		n.delay("a")
+		n.delay("b")
+		n.fill(16)
+		from := n.store.Stats().Written
+		n.retain() // copies for slaves
+		n.expect(1, 0, "a", "b")
+		var records []int64
+		for v, err := range n.store.Records(ctx, from) {
+			must(t, err)
+			records = append(records, v.PhysicalOffset())
+		}
+		count = len(records)
+		if count <= 8 {
+			t.Fatalf("%d records cannot include copies", count)
+		}
+		must(t, n.store.SetRole(ctx, getmessage.Slave))
+		n.Wake()
+		must(t, n.store.Replica().Truncate(ctx, records[cut]))
+		must(t, n.store.SetRole(ctx, getmessage.Master))
+		n.expect(1, 0, "a", "b")
+	}
+}
+
+func TestDeletionOfTopicEndsCopiesOfLevel(t *testing.T) {
+	n := start(t, smallLog)
+	for _, copied := range []bool{false, true} {
+		n.at(0, "first")
+		n.delay("deleted")
+		if copied {
+			n.evict()
+		}
+		n.Wake()
+		must(t, n.store.DeleteTopic(ctx, "out"))
+	}
+	n.delay("kept")
+	n.evict()
+	n.restart()
+	n.expect(1, 0, "kept")
+	if n.lost() > 0 {
+		t.Error(n.store.Health())
+	}
+}
+
+func TestLevelBeyondMaxWaitingKeepsItsSegment(t *testing.T) {
+	n := start(t, smallLog).openLevel(1, schedule.Options{MaxWaiting: 1})
+	n.delay("a")
+	n.delay("b")
+	n.fill(30)
+	n.retain()
+	is(t, n.store.Health(), schedule.ErrFull)
+	n.expect(1, 0, "a", "b")
+	n.evict()
+}
+
+func TestCorruptMessageOfLevelIsReportedOnce(t *testing.T) {
+	for _, copied := range []bool{false, true} {
+		n := start(t, smallLog)
+		n.delay("a")
+		corrupt := n.delay(strings.Repeat("corrupt", 100))
+		storetest.Flip(t, n.store.Segments()[0].File, corrupt.PhysicalOffset+200, 1)
+		if copied {
+			n.evict()
+		}
+		n.expect(1, 0, "a")
+		n.openLevel(1, schedule.Options{})
+		n.delay("b")
+		n.expect(2, 0, "a", "b")
+		if n.lost() != 1 {
+			t.Errorf("copied %v: %v", copied, n.store.Health())
+		}
+	}
+}
+
+// The second message is stamped 5 s ahead. Its wait begins with the correction, and a restart does not extend it.
+func TestLevelWaitsItsDelayAfterClockIsSetBack(t *testing.T) {
+	n := start(t, smallLog).openLevel(10, schedule.Options{})
+	n.delay("a")
+	n.seconds.Store(6)
+	n.delay("b")
+	n.expect(6, 0)
+	n.expect(1, 0)
+	n.evict()
+	n.seconds.Store(7)
+	n.openLevel(10, schedule.Options{})
+	n.expect(10, 0, "a")
+	n.expect(11, 0, "a", "b")
+}
+
+// A RocketMQ broker continues with the originals of copies. What it has delivered is not repeated.
+func TestCopiesOfLevelAreExchangedWithRocketMQ(t *testing.T) {
+	n := start(t, warmlog.Options{})
+	must(t, n.store.Close())
+	n.o.NoIndex = false
+	n.store = storetest.Create(t, t.TempDir(), n.o)
+	saved := int64(-1)
+	n.openLevel(1, schedule.Options{Levels: schedule.Levels{Save: func(_ int32, offset int64) { saved = offset }}})
+	n.delay("a")
+	n.delay("b")
+	n.fill(16)
+	n.retain() // copies for slaves
+	n.expect(1, 0, "a", "b")
+	n.delay("c")
+	n.delay("d")
+	n.fill(16)
+	n.retain()
+	n.Wake()
+	must(t, n.Close())
+	if saved != 2 {
+		t.Errorf("the saved progress is %d, want 2", saved)
+	}
+	_, err := n.store.Append(ctx, &message.Message{
+		Topic: "out", Body: []byte("c"), BornTimestamp: second(1).UnixMilli(),
+		Properties: []message.Property{{Name: "UNIQ_KEY", Value: "c"}, {Name: "REAL_TOPIC", Value: "out"}},
+	})
+	must(t, errors.Join(err, n.store.Dispatch(ctx)))
+	n.openLevel(1, schedule.Options{Levels: schedule.Levels{Load: func(int32) int64 { return 3 }}})
+	n.expect(2, 0, "a", "b", "c", "d")
+}
