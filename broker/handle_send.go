@@ -71,12 +71,18 @@ func (b *Broker) send(r *remoting.Request) {
 		return
 	}
 	answer := func(stored []warmlog.Appended, err error) {
-		if !s.newTopic {
+		uncovered := s.kind == traffic.KindTransaction && !b.transactions.IsCovered()
+		if !s.newTopic && !uncovered {
 			_ = ticket.Answer(b.sendAnswer(s, stored, err))
 			return
 		}
-		b.work.Go(func() { // Wait waits for name servers
-			b.cluster.Names().Wait(b.ctx)
+		b.work.Go(func() { // waits for the journal, or for name servers
+			if uncovered {
+				b.transactions.Cover(b.ctx)
+			}
+			if s.newTopic {
+				b.cluster.Names().Wait(b.ctx)
+			}
 			_ = ticket.Answer(b.sendAnswer(s, stored, err))
 		})
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/warmlog/warmlog/broker/routing"
 	"github.com/warmlog/warmlog/internal/nodehook"
 	"github.com/warmlog/warmlog/internal/router"
+	"github.com/warmlog/warmlog/internal/storehook"
 	"github.com/warmlog/warmlog/node"
 	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
@@ -83,6 +84,7 @@ func (b *Broker) open(ctx context.Context) error {
 	if err := b.openTransactions(); err != nil {
 		return err
 	}
+	storehook.Of(b.store).Retention.Resume() // it now knows the delay levels and the transactions
 	b.done.Go(b.leadLoop)
 	b.done.Go(b.maintenanceLoop)
 	b.serve()
@@ -124,7 +126,7 @@ func (b *Broker) newCluster() *cluster.Cluster {
 	})
 }
 
-// openNode opens the store, the tables and replication.
+// openNode opens the store, the tables and replication. Retention is paused.
 func (b *Broker) openNode(ctx context.Context) (err error) {
 	hooks := &nodehook.Hooks{
 		Rules:    b.o.Rules,
@@ -140,6 +142,7 @@ func (b *Broker) openNode(ctx context.Context) (err error) {
 		}
 		return b.loadTables(stored)
 	}
+	ctx = storehook.WithRetentionPaused(ctx)
 	b.node, err = node.Open(nodehook.With(ctx, hooks), b.o.Dir, b.nodeOptions())
 	if err != nil {
 		return err

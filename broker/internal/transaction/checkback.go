@@ -15,6 +15,7 @@ import (
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/group"
 	"github.com/warmlog/warmlog/internal/wake"
+	"github.com/warmlog/warmlog/internal/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule/journal"
 )
@@ -47,28 +48,45 @@ func (c *Coordinator) checkDue(ctx context.Context) (more bool, err error) {
 	if err := c.resume(ctx); err != nil {
 		return false, err
 	}
+	defer func() { err = errors.Join(err, c.publishClaim(ctx)) }()
 	open, oldest, err := c.group.Backlog(ctx, protocol.HalfTopic, 0)
 	if err != nil {
 		return false, err
 	}
-	c.full.Store(open >= int64(c.o.MaxOpen))
-	c.publishProgress(ctx, oldest)
-	var batch group.Batch
-	for end := time.Now().Add(checkRound); time.Now().Before(end); {
-		err := c.group.TakeFrom(ctx, group.Request{Topic: protocol.HalfTopic}, &batch)
-		if batch.Lost > 0 || len(batch.Corrupt) > 0 {
-			c.o.Logger.Error("half messages of transactions are lost",
-				"deleted", batch.Lost, "corrupt", batch.Corrupt)
-		}
-		batch.Release()
-		if err != nil || len(batch.Leases) == 0 {
-			return false, err
-		}
-		if err := c.checkAll(ctx, batch.Leases, end); err != nil {
-			return false, err
-		}
+	copied, oldestCopied, err := c.copiedBacklog(ctx)
+	if err != nil {
+		return false, err
 	}
-	return true, nil
+	c.full.Store(open+copied >= int64(c.o.MaxOpen))
+	c.publishProgress(ctx, min(oldest, oldestCopied))
+	ctx = work.WithOrigin(ctx, work.Owed)
+	if err := c.capChecks(ctx); err != nil {
+		return false, err
+	}
+	more = true
+	for end := time.Now().Add(checkRound); more && err == nil && time.Now().Before(end); {
+		moreCopies, copiesErr := c.checkCopies(ctx, end)
+		more, err = c.checkOriginals(ctx, end)
+		more, err = more || moreCopies, errors.Join(copiesErr, err)
+	}
+	return more, err
+}
+
+// checkOriginals leases a batch of half messages and checks them. It reports whether there were any.
+func (c *Coordinator) checkOriginals(ctx context.Context, deadline time.Time) (found bool, err error) {
+	var batch group.Batch
+	err = c.group.TakeFrom(ctx, group.Request{Topic: protocol.HalfTopic}, &batch)
+	if batch.Lost > 0 {
+		c.reportLoss(batch.Lost, -1, warmlog.ErrGone)
+	}
+	for _, corrupt := range batch.Corrupt {
+		c.reportLoss(1, -1, corrupt)
+	}
+	batch.Release()
+	if err != nil || len(batch.Leases) == 0 {
+		return false, err
+	}
+	return true, c.checkAll(ctx, batch.Leases, deadline)
 }
 
 // checkAll checks half messages concurrently, so that they share syncs. It ignores stale leases.
@@ -89,24 +107,33 @@ func (c *Coordinator) checkAll(ctx context.Context, leases []group.Lease, deadli
 // checkHalf handles a new lease of a half message. The first lease lasts until the first check, and each later one is a
 // check. checkHalf waits for a slow producer until a deadline.
 func (c *Coordinator) checkHalf(ctx context.Context, lease group.Lease, deadline time.Time) error {
-	half, err := c.readRecord(ctx, protocol.HalfTopic, lease.Offset)
-	if errors.Is(err, warmlog.ErrCorrupt) {
-		c.o.Logger.Error("the half message of a transaction is corrupt and is not delivered", "error", err)
-		return c.group.Ack(ctx, lease)
+	half, err := c.readHalf(ctx, lease.Offset)
+	if errors.Is(err, warmlog.ErrCorrupt) || errors.Is(err, errNoRecord) {
+		return c.giveUp(ctx, lease.Offset, err)
 	}
 	if err != nil {
 		return err
 	}
-	wait := c.o.Timeout
-	if seconds := protocol.IntProperty(half, propFirstCheck); seconds >= 0 {
-		wait = time.Duration(min(seconds, maxFirstCheck)) * time.Second
-	}
-	wait -= max(0, c.o.Store.Now().Sub(time.UnixMilli(half.StoreTimestamp())))
+	wait := c.untilFirstCheck(half)
 	checks := lease.Attempt - 1
 	if checks == 0 || checks == 1 && wait > checkRound { // a crash can prevent the first extension
 		_, err := c.group.Extend(ctx, lease, max(wait, 0))
 		return err
 	}
+	return c.check(ctx, half, checks, deadline)
+}
+
+// untilFirstCheck returns the time until the first check of a transaction, which is negative if that has passed.
+func (c *Coordinator) untilFirstCheck(half *halfMessage) time.Duration {
+	wait := c.o.Timeout
+	if seconds := protocol.IntProperty(half.View, propFirstCheck); seconds >= 0 {
+		wait = time.Duration(min(seconds, maxFirstCheck)) * time.Second
+	}
+	return wait - max(0, c.o.Store.Now().Sub(time.UnixMilli(half.StoreTimestamp())))
+}
+
+// check makes the check with a number from 1 on, or ends the transaction.
+func (c *Coordinator) check(ctx context.Context, half *halfMessage, checks int, deadline time.Time) error {
 	if obsolete, err := c.dropObsolete(ctx, half); obsolete || err != nil {
 		return err
 	}
@@ -118,7 +145,7 @@ func (c *Coordinator) checkHalf(ctx context.Context, lease group.Lease, deadline
 }
 
 // askProducer sends a check to a producer, if one is connected. It retries until the deadline if that one is slow.
-func (c *Coordinator) askProducer(ctx context.Context, half *message.View, checks int, deadline time.Time) {
+func (c *Coordinator) askProducer(ctx context.Context, half *halfMessage, checks int, deadline time.Time) {
 	conn := c.producerFor(half)
 	if conn == nil {
 		return
@@ -136,7 +163,7 @@ func (c *Coordinator) askProducer(ctx context.Context, half *message.View, check
 
 // producerFor returns the connection of a random producer that may end a transaction, or nil. Any user can join a
 // producer group, and a check contains the message.
-func (c *Coordinator) producerFor(half *message.View) *remoting.Conn {
+func (c *Coordinator) producerFor(half *halfMessage) *remoting.Conn {
 	all := c.o.Producers.Members(string(half.Property(propProducerGroup)))
 	topic, _ := realQueue(half)
 	all = slices.DeleteFunc(all, func(p *clients.Producer) bool { return !c.o.MayPublish(p, topic) })
@@ -148,7 +175,7 @@ func (c *Coordinator) producerFor(half *message.View) *remoting.Conn {
 
 // checkRequest returns CHECK_TRANSACTION_STATE, or nil if the half message has no valid queue. The producer responds
 // with END_TRANSACTION.
-func (c *Coordinator) checkRequest(half *message.View, checks int) *remoting.Command {
+func (c *Coordinator) checkRequest(half *halfMessage, checks int) *remoting.Command {
 	// The properties stay within their limit, because more is removed than added.
 	m := restoreHalf(half, journal.PropTopic, journal.PropQueue, protocol.PropTraced)
 	m.Properties = protocol.WithProperty(m.Properties, propChecks, strconv.Itoa(checks))
@@ -176,18 +203,20 @@ func (c *Coordinator) checkRequest(half *message.View, checks int) *remoting.Com
 }
 
 // abandonHalf ends a transaction without a result, and keeps its message for the operator.
-func (c *Coordinator) abandonHalf(ctx context.Context, half *message.View) error {
+func (c *Coordinator) abandonHalf(ctx context.Context, half *halfMessage) error {
 	c.o.Logger.Warn(
 		"no producer has reported the result of a transaction; its message moves to "+protocol.AbandonedTopic,
 		"group", string(half.Property(propProducerGroup)), "offset", half.PhysicalOffset())
 	_, _ = c.o.Tables.EnsureTopic(protocol.AbandonedTopic, 1) // a full table must not keep transactions open
-	m := journal.MessageOf(half)
-	m.Topic = protocol.AbandonedTopic
-	err := c.completeHalf(ctx, half, m)
-	if errors.Is(err, warmlog.ErrInvalid) {
-		c.o.Logger.Error("the message of a transaction is invalid and is dropped",
-			"offset", half.PhysicalOffset(), "error", err)
-		return c.completeHalf(ctx, half, nil)
+	m := half.message()
+	m.Topic, m.QueueID = protocol.AbandonedTopic, 0
+	cause := c.completeHalf(ctx, half, m)
+	if !errors.Is(cause, warmlog.ErrInvalid) {
+		return cause
+	}
+	err := c.completeHalf(ctx, half, nil)
+	if err == nil {
+		c.reportLoss(1, half.View.PhysicalOffset(), cause)
 	}
 	return err
 }

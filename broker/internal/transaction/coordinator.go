@@ -7,8 +7,11 @@
 // All of that state is in the log. The committed message and the end of its transaction take effect together, so a
 // crash or fail-over neither loses nor repeats a commit: it leaves the transaction open, and the next check ends it.
 //
-// Coordinator.importing is the only mutex. It is taken before the locks of the journal, of the progress and of the
-// store.
+// Before retention deletes the half message of an open transaction, one write completes it for the group and attaches
+// a copy to a row of the journal. That row then times the checks: see copies.go.
+//
+// Coordinator.importing is the only mutex. It is taken after the lock of retention, and before the locks of the
+// journal, of the progress and of the store.
 package transaction
 
 import (
@@ -30,6 +33,9 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/internal/health"
+	"github.com/warmlog/warmlog/internal/storehook"
+	"github.com/warmlog/warmlog/internal/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/schedule"
@@ -47,6 +53,9 @@ const (
 	propFirstCheck    = "CHECK_IMMUNITY_TIME_IN_SECONDS"
 	propFirstHalf     = "TRAN_PREPARED_QUEUE_OFFSET"
 )
+
+// leaseGroup reads the half messages. Clients cannot use this name for a group.
+const leaseGroup = "broker.transactions"
 
 // maxEnding limits the requests that have a half message in memory. They share syncs.
 const maxEnding = 64
@@ -89,9 +98,16 @@ type Coordinator struct {
 	importing sync.Mutex   // held while the marks of a RocketMQ broker are read
 	term      int64        // of the store when they were read; guarded by importing
 	inherited atomic.Int64 // the end of the log at that time
+
+	covered atomic.Int64              // the term in which the floor of the journal covers new half messages
+	claim   atomic.Pointer[termClaim] // as of the last round of checks
+
+	// Only the rounds of checks use the following fields.
+	sizes     map[int64]int32 // of the records of leased half messages, by queue offset
+	lastRound round
 }
 
-// Open returns a Coordinator. It does not access the store, and needs no Close.
+// Open returns a Coordinator, and registers it with retention. It needs no Close.
 func Open(o Options) (*Coordinator, error) {
 	if o.Timeout < 0 || o.CheckInterval < 0 || o.MaxChecks < 0 || o.MaxOpen < 0 {
 		return nil, fmt.Errorf("a field of Transactions is negative: %+v", o.Settings)
@@ -100,8 +116,7 @@ func Open(o Options) (*Coordinator, error) {
 	o.CheckInterval = cmp.Or(o.CheckInterval, 30*time.Second)
 	o.MaxChecks = cmp.Or(o.MaxChecks, 15)
 	o.MaxOpen = cmp.Or(o.MaxOpen, 1_000_000)
-	// Clients cannot use this name for a group.
-	halves, err := group.Open(o.Scheduler, "broker.transactions", group.Options{
+	halves, err := group.Open(o.Scheduler, leaseGroup, group.Options{
 		AckWait:         o.CheckInterval,
 		MaxPending:      o.MaxOpen,
 		DeadLetterTopic: protocol.AbandonedTopic,
@@ -109,7 +124,9 @@ func Open(o Options) (*Coordinator, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Coordinator{o: o, group: halves, ending: make(chan struct{}, maxEnding)}, nil
+	c := &Coordinator{o: o, group: halves, ending: make(chan struct{}, maxEnding)}
+	storehook.Of(o.Store).Work.AddHolder(holder{c})
+	return c, nil
 }
 
 // Prepare turns the message that begins a transaction into a half message, which the caller appends. Source:
@@ -139,8 +156,11 @@ type Decision struct {
 }
 
 // names reports whether the decision is about a half message. After a fail-over, another one may have both offsets.
-func (d *Decision) names(half *message.View) bool {
-	if half.PhysicalOffset() != d.PhysicalOffset || string(half.Property(propProducerGroup)) != d.ProducerGroup {
+func (d *Decision) names(half *halfMessage) bool {
+	if half.QueueOffset() != d.QueueOffset || half.PhysicalOffset() != d.PhysicalOffset {
+		return false
+	}
+	if string(half.Property(propProducerGroup)) != d.ProducerGroup {
 		return false
 	}
 	key := string(half.Property(message.PropUniqueKey))
@@ -155,11 +175,12 @@ func (c *Coordinator) End(ctx context.Context, d Decision, authorize func(half *
 	if err := c.resume(ctx); err != nil {
 		return err
 	}
-	half, err := c.readRecord(ctx, protocol.HalfTopic, d.QueueOffset)
+	ctx = work.WithOrigin(ctx, work.Owed)
+	half, err := c.findHalf(ctx, &d)
 	if err != nil {
 		return err
 	}
-	if err := authorize(half); err != nil {
+	if err := authorize(half.View); err != nil {
 		return err
 	}
 	if !d.names(half) {
@@ -179,6 +200,30 @@ func (c *Coordinator) End(ctx context.Context, d Decision, authorize func(half *
 	return c.completeHalf(ctx, half, m)
 }
 
+// findHalf returns the half message at the offsets of a decision, or else its copy.
+func (c *Coordinator) findHalf(ctx context.Context, d *Decision) (*halfMessage, error) {
+	half, err := c.readHalf(ctx, d.QueueOffset)
+	if err == nil && half.PhysicalOffset() == d.PhysicalOffset {
+		return half, nil
+	}
+	if copied, err := c.readCopy(ctx, d.PhysicalOffset); copied != nil || err != nil {
+		return copied, err
+	}
+	return half, err
+}
+
+// readHalf reads the original half message at a queue offset.
+func (c *Coordinator) readHalf(ctx context.Context, offset int64) (*halfMessage, error) {
+	v, err := c.readRecord(ctx, protocol.HalfTopic, offset)
+	if err != nil {
+		return nil, err
+	}
+	return &halfMessage{View: v, offset: offset, physical: v.PhysicalOffset(), stored: v.StoreTimestamp()}, nil
+}
+
+// errNoRecord is the error of readRecord for an offset outside of the queue.
+var errNoRecord = errors.New("no message")
+
 // readRecord reads a half message or a mark by its queue offset. A physical offset from a client could point to a
 // forged record within a body.
 func (c *Coordinator) readRecord(ctx context.Context, topic string, offset int64) (*message.View, error) {
@@ -188,24 +233,24 @@ func (c *Coordinator) readRecord(ctx context.Context, topic string, offset int64
 		}
 		break
 	}
-	return nil, fmt.Errorf("topic %s has no message at offset %d", topic, offset)
+	return nil, fmt.Errorf("topic %s has %w at offset %d", topic, errNoRecord, offset)
 }
 
 // realQueue returns the queue that the producer has sent a half message to.
-func realQueue(half *message.View) (topic string, queue int32) {
-	return string(half.Property(journal.PropTopic)), int32(protocol.IntProperty(half, journal.PropQueue))
+func realQueue(half *halfMessage) (topic string, queue int32) {
+	return string(half.Property(journal.PropTopic)), int32(protocol.IntProperty(half.View, journal.PropQueue))
 }
 
 // restoreHalf returns a half message with its real queue, and without the named properties.
-func restoreHalf(half *message.View, without ...string) *message.Message {
-	m := journal.MessageOf(half, without...)
+func restoreHalf(half *halfMessage, without ...string) *message.Message {
+	m := half.message(without...)
 	m.Topic, m.QueueID = realQueue(half)
 	return m
 }
 
 // dropObsolete ends a transaction whose queue was deleted since it began, or that a RocketMQ broker has ended or
 // replaced.
-func (c *Coordinator) dropObsolete(ctx context.Context, half *message.View) (obsolete bool, err error) {
+func (c *Coordinator) dropObsolete(ctx context.Context, half *halfMessage) (obsolete bool, err error) {
 	topic, queue := realQueue(half)
 	err = c.o.Scheduler.Journal().Do(ctx, func(st *journal.State) error {
 		obsolete = half.PhysicalOffset() < st.Generation(topic, queue)
@@ -222,7 +267,7 @@ func (c *Coordinator) dropObsolete(ctx context.Context, half *message.View) (obs
 
 // completeHalf ends a transaction and appends m, which may be nil, unless the transaction has ended before. Only
 // RocketMQ brokers need the mark that follows.
-func (c *Coordinator) completeHalf(ctx context.Context, half *message.View, m *message.Message) error {
+func (c *Coordinator) completeHalf(ctx context.Context, half *halfMessage, m *message.Message) error {
 	all := []*message.Message{{
 		Topic: protocol.MarkTopic, Tags: markTag, Body: strconv.AppendInt(nil, half.QueueOffset(), 10),
 		BornTimestamp: c.o.Store.Now().UnixMilli(), BornHost: c.o.Host,
@@ -234,9 +279,34 @@ func (c *Coordinator) completeHalf(ctx context.Context, half *message.View, m *m
 	for _, m := range all {
 		m.Properties = protocol.WithProperty(m.Properties, journal.PropSource, source)
 	}
-	err := c.group.Complete(ctx, protocol.HalfTopic, 0, half.QueueOffset(), all[0], all[1:]...)
+	if !half.isCopy {
+		err := c.group.Complete(ctx, protocol.HalfTopic, 0, half.QueueOffset(), all[0], all[1:]...)
+		if !errors.Is(err, group.ErrStale) {
+			return err
+		}
+	}
+	return c.o.Scheduler.Journal().Commit(ctx, func(st *journal.State) error {
+		if _, open := st.Table(copies).Get(half.PhysicalOffset()); !open {
+			return nil
+		}
+		return st.WriteAll(ctx, all[0], all[1:], deletion(copies, half.PhysicalOffset()))
+	})
+}
+
+// giveUp ends the transaction at a queue offset, whose half message cannot be read, and reports that.
+func (c *Coordinator) giveUp(ctx context.Context, offset int64, cause error) error {
+	err := c.group.Complete(ctx, protocol.HalfTopic, 0, offset, nil)
 	if errors.Is(err, group.ErrStale) {
 		return nil
 	}
+	if err == nil {
+		c.reportLoss(1, -1, cause)
+	}
 	return err
+}
+
+// reportLoss reports transactions that have ended without a result and without their messages.
+func (c *Coordinator) reportLoss(count, physical int64, cause error) {
+	loss := health.Loss{What: "half message of a transaction", Count: count, Offset: physical, Cause: cause}
+	storehook.Of(c.o.Store).Health.ReportLoss(loss)
 }

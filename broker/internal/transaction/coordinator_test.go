@@ -32,6 +32,13 @@ func start(t *testing.T, settings Settings) *fixture {
 	f := &fixture{t: t}
 	clock := func() time.Time { return time.Unix(1_800_000_000+f.seconds.Load(), 0) }
 	f.store = storetest.Create(t, t.TempDir(), warmlog.Options{Clock: clock})
+	f.open(settings)
+	return f
+}
+
+// open opens a scheduler and a Coordinator.
+func (f *fixture) open(settings Settings) {
+	t := f.t
 	scheduler, err := schedule.Open(f.store, schedule.Options{})
 	must(t, err)
 	t.Cleanup(func() { must(t, scheduler.Close()) })
@@ -50,7 +57,6 @@ func start(t *testing.T, settings Settings) *fixture {
 		},
 	})
 	must(t, err)
-	return f
 }
 
 func (f *fixture) append(m *message.Message) warmlog.Appended {

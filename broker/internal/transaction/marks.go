@@ -117,7 +117,7 @@ func (c *Coordinator) firstMark(ctx context.Context, half int64) int64 {
 }
 
 // publishProgress sets the progress of transactionGroup to the oldest open transaction. A RocketMQ broker continues
-// there, and retention treats the half messages starting there as unread.
+// there.
 func (c *Coordinator) publishProgress(ctx context.Context, oldest int64) {
 	_, high, _ := c.o.Bounds(protocol.HalfTopic, 0)
 	known, ok := c.o.Progress().Offset(protocol.HalfTopic, transactionGroup, 0)
@@ -131,7 +131,7 @@ func (c *Coordinator) publishProgress(ctx context.Context, oldest int64) {
 
 // copiedByRocketMQ reports whether a RocketMQ broker has committed a half message, abandoned it, or appended it again
 // for a check. It writes the mark of a commit seconds later, and none in the other cases.
-func (c *Coordinator) copiedByRocketMQ(ctx context.Context, half *message.View) (bool, error) {
+func (c *Coordinator) copiedByRocketMQ(ctx context.Context, half *halfMessage) (bool, error) {
 	key := string(half.Property(message.PropUniqueKey))
 	if half.PhysicalOffset() >= c.inherited.Load() || key == "" {
 		return false, nil
@@ -153,7 +153,7 @@ func (c *Coordinator) copiedByRocketMQ(ctx context.Context, half *message.View) 
 }
 
 // supersedes reports whether v is a RocketMQ broker's copy of a half message, which has ended or replaced it.
-func supersedes(v, half *message.View) bool {
+func supersedes(v *message.View, half *halfMessage) bool {
 	if v.Property(journal.PropSource) != nil {
 		return false
 	}
