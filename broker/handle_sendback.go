@@ -8,6 +8,8 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/storehook"
+	"github.com/warmlog/warmlog/internal/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication"
 	"github.com/warmlog/warmlog/schedule/journal"
@@ -77,7 +79,7 @@ func (b *Broker) sendBack(r *remoting.Request, _ *remoting.Command) error {
 	m.ReconsumeTimes = times + 1
 	b.scheduler.Delay(m)
 	// If too few slaves have the message, it is stored nevertheless. With an error, the consumer would send it again.
-	if _, err := b.store.AppendWith(b.ctx, m, warmlog.StoreDefault); err != nil && !errors.Is(err, replication.ErrNotHeld) {
+	if err := b.appendReturned(m, int64(v.Size())); err != nil && !errors.Is(err, replication.ErrNotHeld) {
 		return protocol.Refuse(remoting.SystemError, "%v", err)
 	}
 	b.traffic.AddSentBack(topic, group)
@@ -85,4 +87,21 @@ func (b *Broker) sendBack(r *remoting.Request, _ *remoting.Command) error {
 		b.traffic.AddDead(topic, group)
 	}
 	return nil
+}
+
+// appendReturned appends a message that a consumer has sent back, whose record has about a size. The consumer cannot
+// commit its progress before that, and a full disk may wait for that progress. So Retention.RefuseAbove does not apply,
+// and the message may use the disk space that producers leave to consumers.
+func (b *Broker) appendReturned(m *message.Message, size int64) error {
+	ctx := work.WithOrigin(b.ctx, work.Accepted)
+	request := work.Append{Sender: work.Consumer, Messages: []*message.Message{m}, Bytes: size}
+	if err := storehook.Of(b.store).Work.Admit(ctx, request); err != nil {
+		return err
+	}
+	replica := b.store.Replica()
+	_, wait, err := replica.Submit(ctx, replica.Term(), warmlog.Urgent, m)
+	if err != nil {
+		return err
+	}
+	return wait(ctx)
 }
