@@ -158,10 +158,14 @@ func (b *Broker) deleteGroup(r *remoting.Request, _ *remoting.Command) error {
 	}
 	b.tables.DeleteGroup(name)
 	defer b.shareTables()
-	if clean, _ := r.Fields.Get("cleanOffset"); clean == "true" {
-		b.offsets.Progress().DeleteGroup(name)
-		return b.pops.DeleteLeases(b.ctx, name)
+	if clean, _ := r.Fields.Get("cleanOffset"); clean != "true" {
+		return b.pops.RetireDeletedGroups(b.ctx)
 	}
+	// The leases come first. Without the progress, retention would take them for those of a group that still exists.
+	if err := b.pops.DeleteLeases(b.ctx, name); err != nil {
+		return err
+	}
+	b.offsets.Progress().DeleteGroup(name)
 	return nil
 }
 

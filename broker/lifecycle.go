@@ -18,6 +18,9 @@ func (b *Broker) leadLoop() {
 		tasks.Go(func() {
 			if b.node.Ready(term) == nil { // the progress is complete
 				b.pops.CommitPositions(b.ctx)
+				if err := b.pops.RetireDeletedGroups(term); err != nil && term.Err() == nil {
+					b.o.Logger.Warn("deleted groups may keep segments or disk space until the next start", "error", err)
+				}
 			}
 		})
 		tasks.Go(func() { b.transactions.CheckLoop(term) })

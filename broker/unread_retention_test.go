@@ -17,8 +17,8 @@ import (
 )
 
 // Retention deletes messages that some groups have not consumed. The broker reports how many each group loses, by its
-// committed or initial offset. It also reports delayed messages that were not delivered. A consumer gets the number of
-// lost messages, and continues with the first remaining one.
+// committed or initial offset. Delayed messages are not lost. A consumer gets the number of lost messages,
+// and continues with the first remaining one.
 func TestRetentionReportsUnreadMessages(t *testing.T) {
 	var mu sync.Mutex
 	lost := map[string]int64{}
@@ -59,7 +59,7 @@ func TestRetentionReportsUnreadMessages(t *testing.T) {
 	mu.Lock()
 	unbegun := lost["new of Orders/0"] // a group without progress: the number depends on where it would start
 	delete(lost, "new of Orders/0")
-	want := map[string]int64{"billing of Orders/0": low - 3, "stuck of Orders/0": low, "SCHEDULE_CONSUMER of SCHEDULE_TOPIC_XXXX/17": 2}
+	want := map[string]int64{"billing of Orders/0": low - 3, "stuck of Orders/0": low}
 	if low <= 3 || unbegun == 0 || !maps.Equal(lost, want) {
 		t.Errorf("the first message is %d, the lost messages are %v", low, lost)
 	}

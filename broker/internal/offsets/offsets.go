@@ -28,7 +28,7 @@ type Offsets struct {
 	store     *warmlog.Store
 }
 
-// New returns the offsets of a node that is being opened. Until Attach, only Readers may be called.
+// New returns the offsets of a node that is being opened. No method may be called before Attach.
 func New(ctx context.Context, table *nodeoffsets.Table, tables *metadata.Tables, c *clients.Consumers) *Offsets {
 	return &Offsets{ctx: ctx, table: table, tables: tables, consumers: c}
 }

@@ -2,13 +2,9 @@ package offsets
 
 import (
 	"errors"
-	"iter"
-	"maps"
-	"sync"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/message"
 )
 
 // Bounds returns the bounds of a queue, or 0 and 0 if the store does not contain it.
@@ -43,29 +39,4 @@ func (o *Offsets) Young(topic string, queue int32, empty bool) (bool, error) {
 		return empty, nil
 	}
 	return false, nil
-}
-
-// scheduleGroup is the consumer group of delayed messages: the broker itself. Source: MixAll.
-const scheduleGroup = "SCHEDULE_CONSUMER"
-
-// Readers returns the groups that lose messages if the store deletes them from a queue, with the offset of each. A
-// connected group without progress counts if it would begin with the first message.
-func (o *Offsets) Readers(topic string, queue int32) iter.Seq2[string, int64] {
-	if topic == message.ScheduleTopic {
-		return maps.All(map[string]int64{scheduleGroup: o.tables.Delayed(queue + 1)})
-	}
-	groups := o.table.Groups(topic, queue)
-	isYoung := sync.OnceValue(func() bool {
-		young, err := o.Young(topic, queue, true)
-		return young && err == nil
-	})
-	for group, from := range o.consumers.GroupsReading(topic) {
-		if _, begun := groups[group]; !begun && (from == "CONSUME_FROM_FIRST_OFFSET" || isYoung()) {
-			groups[group] = 0
-		}
-	}
-	if len(groups) == 0 {
-		return nil
-	}
-	return maps.All(groups)
 }
