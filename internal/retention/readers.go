@@ -91,20 +91,33 @@ func (l Limits) readers(q *consumequeue.Queue) iter.Seq2[string, int64] {
 	return func(func(string, int64) bool) {}
 }
 
-// countUnread returns the unread messages below a physical offset, sorted by topic, queue and group.
+// countUnread returns the unread messages below a physical offset, sorted by topic, queue and group. Missing or
+// corrupt queue entries hide none.
 func countUnread(ctx context.Context, readers []reader, below int64) ([]Unread, error) {
 	var all []Unread
 	var q *consumequeue.Queue
-	var first, end int64 // the messages of q below the offset
+	var first, high int64 // the bounds of q
+	var end int64         // after its messages below the offset
+	const unknown = -1
 	for _, r := range readers {
 		if r.queue != q {
 			q = r.queue
 			var err error
-			first, _, err = q.Bounds(ctx)
+			first, high, err = q.Bounds(ctx)
 			if err != nil {
 				return nil, err
 			}
-			end = q.FirstAt(below)
+			end = unknown
+		}
+		if max(r.next, first) >= high { // saves the reads of the log
+			continue
+		}
+		if end == unknown {
+			var err error
+			end, err = q.Boundary(below)
+			if err != nil {
+				return nil, fmt.Errorf("count the unread messages of %s/%d: %w", q.Topic(), q.ID(), err)
+			}
 		}
 		if n := end - max(r.next, first); n > 0 {
 			all = append(all, Unread{Group: r.group, Topic: q.Topic(), QueueID: q.ID(), Messages: n})

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"iter"
 	"maps"
+	"os"
 	"slices"
 	"sync"
 	"testing"
@@ -163,4 +164,20 @@ func TestLoopAppliesNewLimitsAtOnce(t *testing.T) {
 	waitfor.Equal(t, "the beginning of the log", 2*size, f.Min)
 	cancel()
 	waitfor.Return(t, "the end of the loop", loop.Wait)
+}
+
+// readsUpTo returns the readers of a group that has read the messages below an offset.
+func readsUpTo(next int64) func(string, int32) iter.Seq2[string, int64] {
+	return func(string, int32) iter.Seq2[string, int64] { return maps.All(map[string]int64{"billing": next}) }
+}
+
+func TestUnreadMessagesAreKeptWithoutTheirEntries(t *testing.T) {
+	for lost := range 2 {
+		f := newFixture(t, retention.Limits{MaxBytes: 1, KeepUnread: true, Readers: readsUpTo(5)})
+		must(t, f.Checkpoints.Save(t.Context()))
+		files, err := fsutil.List(consumequeue.Dir(f.Paths.ConsumeQueue(), enginetest.Topic, 0))
+		must(t, err)
+		must(t, os.Truncate(files[lost], 0))
+		f.checkRun(t, 1)
+	}
 }
