@@ -42,7 +42,7 @@ func CheckVersions(s Store) error {
 	if _, err := ReadState(s.State()); errors.Is(err, ErrUnsupported) {
 		return err
 	}
-	for _, path := range []string{s.Deleted(), s.Replication()} {
+	for _, path := range []string{s.Deleted(), s.Replication(), s.Clock()} {
 		text, _ := os.ReadFile(path)
 		if err := CheckJSONVersion(path, text, sealedVersion); err != nil {
 			return err

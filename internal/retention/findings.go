@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
-	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/internal/health"
 	"github.com/warmlog/warmlog/internal/work"
 )
@@ -63,21 +61,6 @@ type journal struct {
 // mayHaveGroups reports whether the journal has any state.
 func (j *journal) mayHaveGroups() bool { return j.exists && j.floor != work.Nothing }
 
-// inspectClock reads the clock and the store times of the newest records.
-func (r *run) inspectClock() clockFindings {
-	o := &r.options
-	f := clockFindings{now: o.Clock()}
-	if o.Elapsed != nil {
-		f.trial = r.clock.observe(f.now.Round(0), o.Elapsed())
-	}
-	for _, seg := range slices.Backward(o.Log.Segments()) {
-		if end := min(seg.End(), o.Log.Max()); end > seg.Base && len(f.newest) < commitlog.MinStoreTimes {
-			f.newest = append(o.Log.LastTimes(end), f.newest...)
-		}
-	}
-	return f
-}
-
 // inspectLog compares the oldest segment with the limits. It skips the reads whose results the plan would not use.
 func (r *run) inspectLog(ctx context.Context) (*findings, error) {
 	log := r.options.Log
@@ -117,23 +100,6 @@ func (r *run) countCopies(ctx context.Context, from int64) (int64, error) {
 	return bytes + messages*o.Work.Costs().Change(0), err
 }
 
-// readEndTime returns findings.endTime. If the store times at the end of the oldest segment are implausible, the end of
-// the next segment decides, which is not older.
-func (r *run) readEndTime(all []*commitlog.Segment) int64 {
-	log := r.options.Log
-	first := log.FirstTimes(all[0].Base)
-	for _, seg := range all {
-		end := min(seg.End(), log.Max())
-		if end <= seg.Base {
-			break
-		}
-		if t := r.expiry.endTime(first, log.LastTimes(end)); t > 0 {
-			return t
-		}
-	}
-	return 0
-}
-
 // inspectReaders adds the unread messages of the oldest segment and the last checkpoint to the findings.
 func (r *run) inspectReaders(ctx context.Context, f *findings) error {
 	positions, known, err := r.inspectGroups(ctx)
@@ -141,6 +107,7 @@ func (r *run) inspectReaders(ctx context.Context, f *findings) error {
 		return fmt.Errorf("read the positions of groups: %w", err)
 	}
 	f.groupsKnown = known
+	f.checkpointed = r.options.Checkpoints.Offset() // first: the queues are complete up to there
 	var readers []reader
 	err = r.callUser(func() { readers = listReaders(r.options.Dispatcher.Queues(), r.Limits(), positions) })
 	if err != nil {
@@ -149,7 +116,6 @@ func (r *run) inspectReaders(ctx context.Context, f *findings) error {
 	return r.options.Host.WhileOpen(func() error {
 		unread, err := countUnread(ctx, readers, f.oldest.end())
 		f.oldest.Unread = unread
-		f.checkpointed = r.options.Checkpoints.Offset()
 		f.readersKnown = true
 		return err
 	})

@@ -1,7 +1,7 @@
 // Package retention deletes the oldest segments of a log that exceeds its limits. Queue and index files follow the log.
 //
 // For each segment it inspects the store (findings.go), decides in a pure function (plan.go), and acts (run.go). The
-// rules that decide whether the clock can be trusted are in clock.go.
+// rules that decide whether the clock can be trusted are in clock.go, and their input in clockfindings.go.
 //
 // Invariant: only the oldest segment is deleted, and only if it lies below the last checkpoint and below the floor of
 // the journal. No file changes after Close has returned.
@@ -60,7 +60,8 @@ type Options struct {
 	FixedSegmentSize bool
 	// Clock returns the time of day.
 	Clock func() time.Time
-	// Elapsed returns a monotonic time, which reveals steps of Clock. It may be nil.
+	// Elapsed returns a monotonic time, which reveals steps of Clock and measures its trials. If it is nil, Clock is
+	// trusted as soon as the newest records agree with it.
 	Elapsed func() time.Duration
 	// Expiring is called before a segment is deleted, and Expired after it. Each may be nil.
 	Expiring, Expired func(Expired)
@@ -81,10 +82,13 @@ type Manager struct {
 	paused    atomic.Bool
 
 	// mu is held for a whole run, and is locked before Host.WhileOpen. It guards the following fields.
-	mu       sync.Mutex
-	clock    clockWatch
-	lastRoll roll
-	copies   work.Tally // of work.CopyQueue
+	mu         sync.Mutex
+	clock      clockWatch
+	reach      reach
+	sightings  sightings
+	savedClock savedClock // the content of its file
+	lastRoll   roll
+	copies     work.Tally // of work.CopyQueue
 }
 
 // New returns a manager with valid limits. Like SetLimits, it fits the segment size to them.
@@ -95,6 +99,7 @@ func New(o Options, limits Limits) (*Manager, error) {
 	}
 	m.limits.Store(&limits)
 	m.paused.Store(o.Paused)
+	m.loadClock()
 	return m, nil
 }
 

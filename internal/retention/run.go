@@ -72,6 +72,9 @@ func (r *run) begin(ctx context.Context) error {
 		if r.expiry != nil {
 			r.rollSegment(ctx)
 		}
+		if r.applied.MaxAge > 0 {
+			r.saveClock()
+		}
 		return nil
 	})
 	if err != nil {
@@ -118,15 +121,17 @@ func (r *run) rollSegment(ctx context.Context) {
 	o := &r.options
 	all := o.Log.Segments()
 	last := all[len(all)-1]
-	if !r.expiry.isRollDue(o.Log.FirstTimes(last.Base)) {
+	if !r.expiry.isRollDue(r.readBeginTimes(last)) {
 		return
 	}
 	// A slave receives the blank, and then only begins the next segment.
 	if o.Appender.End() < last.End() && !o.Host.MayRoll() {
 		return
 	}
+	recordsEnd := o.Appender.End()
 	err := o.Appender.Roll(last.Base)
 	if err == nil {
+		r.sightings.addBlank(recordsEnd, last.End())
 		r.lastRoll = roll{end: last.End(), at: r.expiry.now}
 		err = o.Appender.Commit(ctx, last.End())
 	}
@@ -168,6 +173,7 @@ func (r *run) writeCheckpoint(ctx context.Context, f *findings) error {
 		err := r.options.Checkpoints.Save(ctx)
 		f.checkpointed = r.options.Checkpoints.Offset()
 		f.checkpointWritten = true
+		f.readersKnown = false // the queues may have lacked messages of the segment
 		return err
 	})
 }
