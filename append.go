@@ -72,8 +72,8 @@ func (s *Store) AppendWith(ctx context.Context, m *message.Message, d Durability
 // AppendAll appends messages one after the other, and returns once all are durable. Together they must be smaller
 // than a segment. The errors are those of [Store.Append]: if one message is refused, none is appended.
 //
-// The batch is not atomic. Readers can see its first messages before its last, and a crash, a fail-over or
-// [ErrFailed] can keep only its first messages.
+// The batch is atomic, also across queues. Readers see all of its messages or none, and a crash, a power cut, a
+// fail-over or [ErrFailed] keeps all or none. docs/durability.md has the limits, such as nodes of earlier releases.
 func (s *Store) AppendAll(ctx context.Context, ms []*message.Message, d Durability) ([]Appended, error) {
 	b := batches.Get().(*appendBatch)
 	defer b.giveBack()
@@ -182,7 +182,7 @@ func (s *Store) write(ctx context.Context, b *appendBatch, buffered bool, ms ...
 	}
 	from := 0
 	for i, q := range b.queues { // the buffer does not move any more
-		p := commitlog.Record{Data: b.buf[from:b.ends[i]], UsesHeadroom: b.priority == Compacting}
+		p := commitlog.Record{Data: b.buf[from:b.ends[i]], UsesHeadroom: b.priority == Compacting, Continues: true}
 		if q != nil {
 			p.Queue = q.Next()
 		}
@@ -192,10 +192,10 @@ func (s *Store) write(ctx context.Context, b *appendBatch, buffered bool, ms ...
 	if buffered {
 		put = (*commitlog.Appender).Buffer
 	}
-	err := put(s.appender, b.records, now)
+	err := s.putRecords(ctx, b, put, now)
 	// Full segments stay open until they are synced. At the limit of open files, sync them and try again.
 	if mapfile.AtLimit(err) && s.appender.Commit(ctx, s.appender.End()) == nil {
-		err = put(s.appender, b.records, now)
+		err = s.putRecords(ctx, b, put, now)
 	}
 	s.health.RecordAppend(int64(len(b.buf)), err)
 	if err != nil {

@@ -28,8 +28,8 @@ func (s *Store) Replica() Replica { return Replica{s} }
 func (s *Store) Role() getmessage.Role { return s.reader.Role() }
 
 // SetRole changes the role. It first waits until all appended messages are on disk. A slave that becomes a
-// master shows its whole log, whatever [Replica.SetVisibleLimit] was, and continues the numbering of its
-// queues.
+// master removes a batch of which it has only a part. It shows the rest of its log, whatever
+// [Replica.SetVisibleLimit] was, and continues the numbering of its queues.
 func (s *Store) SetRole(ctx context.Context, role getmessage.Role) error {
 	if role != getmessage.Master && role != getmessage.Slave {
 		return fmt.Errorf("invalid role %d", role)
@@ -45,10 +45,7 @@ func (s *Store) SetRole(ctx context.Context, role getmessage.Role) error {
 		return err
 	}
 	if role == getmessage.Master {
-		if err := s.setVisibleLimit(math.MaxInt64); err != nil {
-			return err
-		}
-		if err := s.dispatch.Promote(ctx); err != nil {
+		if err := s.promote(ctx); err != nil {
 			return err
 		}
 	}
@@ -57,6 +54,22 @@ func (s *Store) SetRole(ctx context.Context, role getmessage.Role) error {
 	s.roleChanges.Add(1)
 	s.waiters.WakeAll(getmessage.Changed)
 	return nil
+}
+
+// promote prepares the log and the queues of a slave for appends. The caller has shut the gate.
+func (s *Store) promote(ctx context.Context) error {
+	if s.appender.Whole() < s.appender.End() {
+		x := s.checkpoints.Exclusive()
+		err := s.dropOpenBatch(ctx, x)
+		x.Release()
+		if err != nil {
+			return err
+		}
+	}
+	if err := s.setVisibleLimit(math.MaxInt64); err != nil {
+		return err
+	}
+	return s.dispatch.Promote(ctx)
 }
 
 // SetSegmentSize sets the segment size of an empty slave to that of its master. It fails if the log has
@@ -82,7 +95,7 @@ func (r Replica) SetSegmentSize(n int64) error {
 
 // AppendRaw appends a part of a master's log to a slave's: whole records and blanks that continue the log at
 // a physical offset. An empty log can begin at any segment. AppendRaw returns once the bytes have the store's
-// durability. Readers see them up to [Replica.SetVisibleLimit].
+// durability. Readers see them up to [Replica.SetVisibleLimit], and a batch once it is complete.
 //
 // Invalid bytes are refused as a whole, with [ErrDiscontinuous] or [ErrCorrupt] and their physical offset.
 // After [ErrNoSpace] a part may be in the log: see [Stats].Written. Only one goroutine may call AppendRaw at
@@ -179,8 +192,8 @@ func (s *Store) applyDeletions(list []Deletion) ([]Deletion, error) {
 	return news, nil
 }
 
-// SetVisibleLimit sets the high watermark: readers see the log up to this physical offset. Records that were
-// visible stay so. The default, math.MaxInt64, is no limit.
+// SetVisibleLimit sets the high watermark: readers see the batches that end at or below this physical offset, also
+// in read-only stores. Records that were visible stay so. The default, math.MaxInt64, is no limit.
 //
 // A follower keeps its watermark when it is reopened, until it gets another one or becomes the master. After
 // a power cut it can be that of the last checkpoint.
@@ -255,14 +268,16 @@ func (r Replica) Ends() commitlog.Ends {
 	if !s.readOnly {
 		e.Failed = s.health.Failure()
 		e.Time, e.Durable, e.Visible = s.dispatch.LastTime(), s.appender.Durable(), s.log.Max()
+		e.Whole = s.appender.Whole()
 		// Last, because it is the highest, and so that earlier deletions are counted.
 		e.Written = s.appender.Written()
 		e.Deletions = s.dispatch.TombstoneChanges()
 	} else {
 		e.Written, e.Failed = s.log.Max(), followed
-		e.Visible, e.Durable = e.Written, e.Written
+		e.Visible, e.Durable, e.Whole = e.Written, e.Written, e.Written
 	}
 	e.Min, e.Durable, e.Visible = min(e.Min, e.Written), min(e.Durable, e.Written), min(e.Visible, e.Written)
+	e.Whole = min(e.Whole, e.Written)
 	return e
 }
 

@@ -14,7 +14,7 @@ import (
 // Truncate removes the records of a follower after a physical offset, which belong to an abandoned epoch.
 // Their bytes are moved to quarantine, and their messages disappear from queues and index. Slices that
 // readers hold stay valid. Truncate returns once everything is on disk. If the process dies earlier, the next
-// Open completes the truncation.
+// Open completes the truncation. If the offset lies within a batch, its first records stay in the log, but are hidden.
 //
 // After [ErrRole], [ErrGone], [ErrBeyond], [ErrNoBoundary] and [ErrNoSpace] nothing has changed. Any other
 // error stops appends until the store is reopened.
@@ -32,6 +32,8 @@ func (r Replica) Truncate(ctx context.Context, off int64) error {
 		return fmt.Errorf("truncate at %d: %w: the log ends at %d", off, ErrBeyond, end)
 	case off == end: // a follower receives a deletion before the records that precede it
 		return s.dispatch.LimitDeletions(off)
+	case off == s.appender.Whole():
+		return s.dropOpenBatch(ctx, x)
 	}
 	// The search for the boundary reads the files.
 	if err := s.appender.Commit(ctx, s.appender.End()); err != nil {
@@ -58,6 +60,29 @@ func (r Replica) Truncate(ctx context.Context, off int64) error {
 	if err := s.truncate(context.WithoutCancel(ctx), x, off, last, cut); err != nil {
 		err = fmt.Errorf("truncate at %d: %w", off, err)
 		s.health.Fail(err)
+		return s.health.Failure()
+	}
+	return nil
+}
+
+// dropOpenBatch removes the last batch of a follower's log if that is incomplete. Its bytes are moved to quarantine.
+func (s *Store) dropOpenBatch(ctx context.Context, x checkpoint.Exclusive) error {
+	off := s.appender.Whole()
+	if off == s.appender.End() {
+		return nil
+	}
+	if err := x.BeginTruncation(off); err != nil {
+		return fmt.Errorf("remove the incomplete batch at %d: %w", off, err)
+	}
+	ctx = context.WithoutCancel(ctx) // a half-done truncation must complete
+	files := s.files
+	files.Note = func(line string) { s.options.Logger.Warn(line) }
+	err := s.dispatch.TruncateHidden(ctx, off, func() error { return files.CutInPlace(ctx, off) })
+	if err == nil {
+		err = x.EndTruncation(nil)
+	}
+	if err != nil {
+		s.health.Fail(fmt.Errorf("remove the incomplete batch at %d: %w", off, err))
 		return s.health.Failure()
 	}
 	return nil

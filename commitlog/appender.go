@@ -34,6 +34,9 @@ type AppendOptions struct {
 	RecordCRC bool
 	// Failed, if not nil, is called once when the log stops to take appends. It must not call the appender.
 	Failed func(error)
+	// Durable, if set, is called in Flushed mode with the end of the whole batches that are on disk, before readers see
+	// them and after a truncation. The calls do not overlap. It must not call the appender.
+	Durable func(end int64)
 	// Synced, if set, is called after each successful sync of a segment by a group commit.
 	Synced func(took time.Duration)
 }
@@ -55,6 +58,8 @@ type Appender struct {
 		chunks []chunk        // not written yet, in order
 		// dirty are the segments that were written since their last sync, including cur.
 		dirty []*segmentWriter
+		// inBatch is set while Append copies a batch, up to its last record. The written offset waits for that.
+		inBatch bool
 	}
 	pos atomic.Int64 // mu.pos
 	// buffering is set from the first buffered record until all are written. Stored under mu.
@@ -82,6 +87,9 @@ type Record struct {
 	Data []byte
 	// UsesHeadroom in the first record exempts the append from Appender.Headroom.
 	UsesHeadroom bool
+	// Continues makes the next record of the same call a part of this one's batch. The records of a batch become
+	// visible together: see [message.View.BatchContinues].
+	Continues bool
 	// Queue points to the next offset of the record's queue, which Append assigns and increments. It is guarded by
 	// [Appender.Lock]. nil for a record without a queue.
 	Queue *int64
@@ -103,7 +111,12 @@ func (l *Log) OpenAppender(end, durable, newest int64, o AppendOptions) (_ *Appe
 	}
 	a := &Appender{log: l, o: o}
 	a.mu.time = newest
-	a.moveTo(end)
+	whole, err := l.BatchStart(end)
+	if err != nil {
+		return nil, err
+	}
+	a.moveTo(end, whole)
+	a.setSynced(min(whole, durable))
 	a.group.durable.Store(durable)
 	l.durable.Store(&a.group.durable)
 	a.watermark.limit.Store(math.MaxInt64)
@@ -138,8 +151,10 @@ func (l *Log) OpenAppender(end, durable, newest int64, o AppendOptions) (_ *Appe
 	return a, nil
 }
 
-// moveTo sets the end of the log while nothing is appended.
-func (a *Appender) moveTo(end int64) {
+// moveTo sets the end of the log while nothing is appended. Its whole batches end at whole.
+func (a *Appender) moveTo(end, whole int64) {
+	a.watermark.rawWhole.Store(whole)
+	a.watermark.rawEnd.Store(end)
 	a.prepared.since.Store(end)
 	a.mu.pos = end
 	a.pos.Store(end)
@@ -214,6 +229,9 @@ func (a *Appender) append(records []Record, now int64, buffered bool) (err error
 	if err := a.Failed(); err != nil {
 		return err
 	}
+	if err := checkRecords(records); err != nil {
+		return err
+	}
 	buffered = buffered || a.o.Flushed || a.buffering.Load() // the file gets the records in order
 	if err := a.makeRoomLocked(records, !buffered); err != nil {
 		return a.failDisk(err)
@@ -225,6 +243,7 @@ func (a *Appender) append(records []Record, now int64, buffered bool) (err error
 	for i := range records {
 		r := &records[i]
 		a.rollLocked(int64(len(r.Data)), buffered)
+		a.mu.inBatch = r.Continues && i < len(records)-1
 		a.stampLocked(r)
 		a.copyLocked(r.Data, int64(len(r.Data)), buffered)
 	}
@@ -274,7 +293,7 @@ func (a *Appender) copyLocked(b []byte, n int64, buffered bool) {
 func (a *Appender) advanceLocked(n int64, buffered bool) {
 	a.mu.pos += n
 	a.pos.Store(a.mu.pos)
-	if !buffered {
+	if !buffered && !a.mu.inBatch {
 		a.setWritten(a.mu.pos)
 	}
 }
@@ -293,6 +312,9 @@ func (a *Appender) stampLocked(r *Record) {
 	if r.Queue != nil {
 		r.QueueOffset = *r.Queue
 		*r.Queue++
+	}
+	if a.mu.inBatch {
+		message.ContinueBatch(r.Data, r.Offset)
 	}
 	message.Stamp(r.Data, r.QueueOffset, r.Offset, r.StoreTime, a.o.RecordCRC)
 }

@@ -31,6 +31,9 @@
 // preallocated; if that fails, Append returns [ErrNoSpace]. After a failed sync the log is read-only until it is
 // reopened ([ErrFailed]).
 //
+// The records of one Append can be a batch ([Record].Continues). All but the last then carry a mark, and the high
+// watermark never lies between them, also if they are in two segments or arrive in parts.
+//
 // [Appender.ReadRaw] and [Appender.AppendRaw] copy a log byte for byte to another one, and [Appender.SetLimit] keeps
 // records invisible until other replicas have them.
 //

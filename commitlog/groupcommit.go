@@ -122,6 +122,7 @@ func (a *Appender) lead() error {
 	}
 	a.mu.Lock()
 	end, dirty := a.Written(), a.mu.dirty[:len(a.mu.dirty):len(a.mu.dirty)]
+	whole := a.Whole()
 	a.mu.Unlock()
 	renamed := false
 	for _, w := range dirty {
@@ -147,9 +148,7 @@ func (a *Appender) lead() error {
 	if err != nil {
 		return err
 	}
-	if a.o.Flushed && end <= a.watermark.limit.Load() {
-		a.log.SetMax(end) // before the durable offset moves: durable records must be readable
-	}
+	a.showSynced(whole) // before the durable offset moves: durable records must be readable
 	a.prepared.synced.Store(true)
 	a.group.durable.Store(end)
 	a.raiseWatermark() // the limit may have moved during the sync

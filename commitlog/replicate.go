@@ -14,7 +14,7 @@ import (
 // ErrDiscontinuous is returned for bytes that do not continue the log at its end.
 var ErrDiscontinuous = errors.New("the bytes do not continue the log")
 
-// Ends are the offsets that replication compares, as physical offsets. Min, Durable and Visible are at most Written.
+// Ends are the offsets that replication compares, as physical offsets. None of them is above Written.
 type Ends struct {
 	Min     int64 // of the oldest byte
 	Written int64 // end of the written log
@@ -26,6 +26,8 @@ type Ends struct {
 	Deletions uint64
 	// Failed is the error that stopped appends, or nil.
 	Failed error
+	// Whole is the end of the last whole batch. It is below Written while a follower has only a part of a batch.
+	Whole int64
 }
 
 // ReadRaw reads written bytes of the log, visible or not: up to len(b), of one segment, like [Log.ReadCold]. It
@@ -42,8 +44,9 @@ func (a *Appender) ReadRaw(off int64, b []byte) (int, error) {
 // log at a physical offset. It checks all of them first: see [CheckRaw]. A log without segments begins with these
 // bytes, if they are at the beginning of a segment. The head of a [LongBlank], given alone, stands for all of it.
 //
-// In Written mode they are visible when it returns, in Flushed mode after [Appender.Commit]. If the disk becomes full,
-// a part may have been appended: see [Appender.End]. AppendRaw must not be called concurrently, nor with Append.
+// In Written mode they are visible when it returns, in Flushed mode after [Appender.Commit]. The records of a batch
+// wait for its last one. If the disk becomes full, a part may have been appended: see [Appender.End]. AppendRaw must
+// not be called concurrently, nor with Append.
 func (a *Appender) AppendRaw(off int64, b []byte) error {
 	last, err := CheckRaw(off, b, a.log.SegmentSize())
 	headOnly := len(b) == message.BlankSize && LongBlank(off, b, a.log.SegmentSize()) > 0
@@ -63,7 +66,7 @@ func (a *Appender) AppendRaw(off int64, b []byte) error {
 	}
 	before := a.mu.pos
 	if a.mu.cur == nil && len(a.log.Segments()) == 0 && off%a.log.SegmentSize() == 0 {
-		a.restartLocked(off)
+		a.restartLocked(off, off)
 	}
 	if off != a.mu.pos {
 		return fmt.Errorf("%w: they begin at physical offset %d, the log ends at %d", ErrDiscontinuous, off, a.mu.pos)
@@ -77,7 +80,7 @@ func (a *Appender) AppendRaw(off int64, b []byte) error {
 		}
 		if err != nil {
 			if len(a.log.Segments()) == 0 { // the log has not begun at off after all
-				a.restartLocked(before)
+				a.restartLocked(before, before)
 			}
 			return a.failDisk(err)
 		}
@@ -88,20 +91,36 @@ func (a *Appender) AppendRaw(off int64, b []byte) error {
 		if last > 0 {
 			a.mu.time = last
 		}
+		whole := wholeAfter(a.Whole(), a.mu.pos, b[:n])
 		if b = b[n:]; headOnly {
 			a.mu.cur.release(a.mu.pos + n)
 			a.prepared.since.Store(a.mu.cur.End())
 			n = a.leftLocked()
 		}
-		a.advanceLocked(n, false)
+		a.advanceRawLocked(n, whole)
 	}
 	return nil
 }
 
-// restartLocked makes the log continue at a physical offset.
-func (a *Appender) restartLocked(off int64) {
-	a.moveTo(off)
+// advanceRawLocked moves the end of the log past n written bytes, whose whole batches end at whole.
+func (a *Appender) advanceRawLocked(n, whole int64) {
+	a.mu.pos += n
+	a.pos.Store(a.mu.pos)
+	// In this order, Whole returns the former value or the new one.
+	a.watermark.rawWhole.Store(a.Whole())
+	a.watermark.rawEnd.Store(a.mu.pos)
+	a.group.written.Store(a.mu.pos)
+	a.watermark.rawWhole.Store(whole)
+	if !a.o.Flushed && whole <= a.watermark.limit.Load() {
+		raise(&a.log.max, whole)
+	}
+}
+
+// restartLocked makes the log continue at a physical offset. Its whole batches end at whole.
+func (a *Appender) restartLocked(off, whole int64) {
+	a.moveTo(off, whole)
 	a.prepared.reset()
+	a.setSynced(whole)
 	a.group.durable.Store(off)
 }
 
@@ -158,13 +177,39 @@ func CheckRaw(off int64, b []byte, segmentSize int64) (last int64, err error) {
 	return last, nil
 }
 
-// watermark limits the high watermark to what replicas have.
+// watermark limits the high watermark to whole batches that replicas have. Offsets are physical.
 type watermark struct {
-	limit atomic.Int64 // physical offset; math.MaxInt64 for none
-	mu    sync.Mutex   // held while the high watermark follows the limit; taken before the appender's lock
+	limit atomic.Int64 // math.MaxInt64 for none
+	// rawEnd is the written offset after the last AppendRaw or truncation, and rawWhole the end of its whole batches.
+	rawEnd, rawWhole atomic.Int64
+	synced           atomic.Int64 // end of the whole batches on disk; in Flushed mode only
+
+	mu sync.Mutex // held while the high watermark follows the limit; taken before the appender's lock
+	// open is the part of a batch that boundary has read, or it would read a large batch again for each new limit.
+	// Guarded by mu.
+	open struct{ from, to int64 }
 }
 
-// SetLimit limits the high watermark: readers see no record that ends above a physical offset. The high watermark
+// setSynced records the end of the whole batches on disk.
+func (a *Appender) setSynced(whole int64) {
+	if a.o.Flushed && a.o.Durable != nil {
+		a.o.Durable(whole)
+	}
+	a.watermark.synced.Store(whole)
+}
+
+// showSynced moves the high watermark of Flushed mode after a sync, if its limit allows that.
+func (a *Appender) showSynced(whole int64) {
+	if !a.o.Flushed {
+		return
+	}
+	a.setSynced(whole)
+	if whole <= a.watermark.limit.Load() {
+		raise(&a.log.max, whole)
+	}
+}
+
+// SetLimit limits the high watermark: readers see no batch that ends above a physical offset. The high watermark
 // never falls.
 func (a *Appender) SetLimit(off int64) {
 	a.watermark.limit.Store(off)
@@ -177,35 +222,31 @@ func (a *Appender) SetLimit(off int64) {
 func (a *Appender) raiseWatermark() {
 	a.watermark.mu.Lock()
 	defer a.watermark.mu.Unlock()
-	to := a.Written()
+	to := a.Whole()
 	if a.o.Flushed {
-		to = a.Durable()
+		to = a.watermark.synced.Load()
 	}
 	if len(a.log.Segments()) == 0 { // AppendRaw has moved to its first offset, and is creating the segment
 		return
 	}
 	if limit := a.watermark.limit.Load(); limit < to {
-		to = a.log.boundary(a.log.Max(), limit)
+		to = a.boundary(limit)
 	}
 	raise(&a.log.max, to)
 }
 
-// boundary returns the highest end of a record or blank that is not above a physical offset. The search begins at
-// another such end.
-func (l *Log) boundary(from, to int64) int64 {
-	from = max(from, l.Min()) // the log of a follower can begin anywhere
-	scan := l.Scan(from, to, false)
+// boundary returns the highest end of a batch or blank between the high watermark and a physical offset. The caller holds
+// watermark.mu.
+func (a *Appender) boundary(to int64) int64 {
+	from := max(a.log.Max(), a.log.Min()) // the log of a follower can begin anywhere
+	open := &a.watermark.open
+	if open.from != from {
+		open.from, open.to = from, from
+	}
+	scan := a.log.Scan(open.to, to, false)
 	defer scan.Close()
-	for scan.Next() {
-		if scan.Offset() > to {
-			return scan.Pos()
-		}
-		from = scan.Offset()
-	}
-	if scan.Offset() <= to { // else a blank reaches above
-		return scan.Offset()
-	}
-	return from
+	open.from, open.to = scan.skipBatches(from)
+	return open.from
 }
 
 // raise sets n to a value if that is higher.
@@ -219,6 +260,7 @@ func raise(n *atomic.Int64, to int64) {
 }
 
 // Truncate ends the log at a physical offset at which a record or blank ends. Nothing may be appended at the same time.
+// If the offset lies within a batch, the high watermark falls to the beginning of that.
 //
 // The caller changes the files in a callback, during which nothing is written: it deletes the segments above the offset,
 // replaces the one that contains it by a file without the bytes above, and calls [Log.Reopen] and [Log.Drop]. Mapped
@@ -239,7 +281,12 @@ func (a *Appender) Truncate(ctx context.Context, off int64, files func() error) 
 	a.mu.Lock()
 	defer a.moved.Changed()
 	defer a.mu.Unlock()
-	a.log.SetMax(min(off, a.log.Max()))
+	whole, err := a.log.BatchStart(off)
+	if err != nil {
+		return a.fail(err)
+	}
+	a.log.SetMax(min(whole, a.log.Max()))
+	a.watermark.open.from, a.watermark.open.to = 0, 0
 	if err := files(); err != nil {
 		return a.fail(err)
 	}
@@ -249,6 +296,6 @@ func (a *Appender) Truncate(ctx context.Context, off int64, files func() error) 
 			return a.fail(err)
 		}
 	}
-	a.restartLocked(off)
+	a.restartLocked(off, whole)
 	return nil
 }

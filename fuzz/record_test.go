@@ -311,7 +311,7 @@ func encodeAgain(t *testing.T, v *message.View, want *twinRecord, raw []byte) {
 	}
 	representable := bytes.Equal(rebuilt, props) && v.Check() == nil && want.bornPort <= math.MaxUint16 && want.storePort <= math.MaxUint16 &&
 		(want.version == 2) == (len(want.topic) > message.MaxTopicV1)
-	if !representable || m.Validate(crc) != nil {
+	if !representable || want.marked || m.Validate(crc) != nil {
 		return
 	}
 	again := message.AppendRecord([]byte("before"), &m, v.StoreHost(), crc)

@@ -20,6 +20,7 @@ type twinRecord struct {
 	storePort                       uint32
 	reconsume                       int32
 	prepared                        int64
+	marked                          bool
 	body, topic, props              []byte
 	version                         int
 	bodyAt, topicAt, propsAt, after int
@@ -71,6 +72,12 @@ func twinDecode(b []byte) (rec twinRecord, ok bool) {
 	}
 	rec.bodyCRC, rec.queueID, rec.flag = r.i32(), r.i32(), r.i32()
 	rec.queueOffset, rec.physOffset, rec.sysFlag, rec.born = r.i64(), r.i64(), r.i32(), r.i64()
+	switch uint64(rec.prepared) >> 56 { // the marks of a batch
+	case 0xB7:
+		rec.prepared, rec.marked = 0, true
+	case 0xB8:
+		rec.prepared, rec.marked = rec.prepared<<8>>8, true
+	}
 	address := func(v6 int32) int64 {
 		if rec.sysFlag&v6 != 0 {
 			return 16

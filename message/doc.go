@@ -23,7 +23,7 @@
 //	48+B            8      store timestamp, ms
 //	56+B            S      store host
 //	56+B+S          4      reconsume times
-//	60+B+S          8      prepared transaction offset
+//	60+B+S          8      prepared transaction offset; its top byte can mark a batch: see View.BatchContinues
 //	68+B+S          4+L    body
 //	72+B+S+L        K+T    topic
 //	72+B+S+L+K+T    2+P    properties: name 0x01 value 0x02, repeated

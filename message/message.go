@@ -60,7 +60,7 @@ func AppendRecord(dst []byte, m *Message, storeHost netip.AddrPort, withCRC bool
 	dst = be.AppendUint64(dst, 0) // store time
 	dst = appendHost(dst, storeHost)
 	dst = be.AppendUint32(dst, uint32(m.ReconsumeTimes))
-	dst = be.AppendUint64(dst, uint64(m.PreparedTransactionOffset))
+	dst = be.AppendUint64(dst, uint64(withoutMark(uint64(m.PreparedTransactionOffset))))
 	dst = be.AppendUint32(dst, uint32(len(m.Body)))
 	dst = append(dst, m.Body...)
 	if magic == MagicV2 {

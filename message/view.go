@@ -125,13 +125,8 @@ func SetReconsumeTimes(rec []byte, n int32) {
 }
 
 // PreparedTransactionOffset returns the physical offset of the prepared message of a committed transaction.
-func (v *View) PreparedTransactionOffset() int64 {
-	at := bodyAt(v.SysFlag()) - 12
-	if at+8 > len(v.raw) {
-		return 0
-	}
-	return int64(be.Uint64(v.raw[at:]))
-}
+// The mark of a batch, which shares the field, is no part of it: see [View.BatchContinues].
+func (v *View) PreparedTransactionOffset() int64 { return withoutMark(v.preparedField()) }
 
 // Body returns the stored body, which may be compressed: see [View.DecodedBody].
 func (v *View) Body() []byte {

@@ -33,6 +33,8 @@ type master struct {
 	// protocol reports the end of a log only. If this master has lost messages, a slave may still have them, and must not
 	// continue after this log has grown beyond them.
 	rocketEnd atomic.Int64
+	// compared is set if the starting master has copied what it lacked from all other nodes.
+	compared atomic.Bool
 }
 
 type counters struct{ refused, broken, late atomic.Int64 }
@@ -47,11 +49,15 @@ func (m *master) accept(ctx context.Context, newEpoch bool) error {
 }
 
 // beginEpoch begins an epoch with a number of at least minNumber, if newEpoch is set or another node has begun the last one.
-// Slaves can follow then.
+// It removes a batch of which the log has only a part. Slaves can follow then.
 func (m *master) beginEpoch(newEpoch bool, minNumber int64) error {
 	n := m.n
-	end, st := n.log.Ends().Written, n.state.get()
+	ends, st := n.log.Ends(), n.state.get()
+	end := ends.Whole
 	own := st.Own == st.Epochs.last().ID
+	// Slaves may have that part, too, and remove it only for a new epoch. After a power cut, a slave that was not
+	// compared may have all of the batch, and more: it must keep that.
+	newEpoch = newEpoch || end < ends.Written && (m.compared.Load() || !n.suspect.Load())
 	if begin := newEpoch || len(st.Epochs) == 0 || !own; begin || st.Incomplete > 0 {
 		err := n.state.update(func(s *state) {
 			if s.Incomplete = 0; begin {
@@ -60,6 +66,12 @@ func (m *master) beginEpoch(newEpoch bool, minNumber int64) error {
 			}
 		})
 		if err != nil {
+			return err
+		}
+	}
+	if end < ends.Written {
+		n.o.Logger.Warn("the last batch is incomplete, and is moved to quarantine", "from", end, "to", ends.Written)
+		if err := n.log.Truncate(n.ctx, end); err != nil {
 			return err
 		}
 	}

@@ -129,6 +129,7 @@ func (n *Node) completeLog(ctx context.Context, others []string, doubt string) (
 		}
 		doubt = cmp.Or(doubt, n.missing()) // a copy may have been interrupted
 		if waiting = missed; !slices.ContainsFunc(waiting, needed) || doubt == "" || n.o.AcceptLoss {
+			n.master.compared.Store(len(waiting) == 0)
 			return len(waiting) > 0 && n.o.AcceptLoss, nil
 		}
 		n.setStarting(fmt.Sprintf("%s; it waits for %q", doubt, waiting))

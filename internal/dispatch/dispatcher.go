@@ -3,8 +3,8 @@
 // tombstones, which hide the records of deleted queues.
 //
 // Invariant: every record below [Dispatcher.Offset] has its entry in its queue, unless a tombstone covers it, and no
-// entry points beyond the high watermark. A queue offset that does not continue its queue must be confirmed by other
-// records.
+// entry points beyond the high watermark. That offset never lies within a batch. A queue offset that does not continue
+// its queue must be confirmed by other records.
 //
 // Crash: queue entries and keys stay in memory until a checkpoint, so a crash loses them, and recovery dispatches their
 // records again: see [Replay]. A tombstone is on disk before its queue is cleared.
@@ -100,6 +100,7 @@ type Dispatcher struct {
 	stopped     bool // the store is closed
 	wholeLog    bool // a replay reads the whole log
 	batch       batch
+	open        openBatch
 	unconfirmed map[*consumequeue.Queue]unconfirmedEntry
 	gaps        []gap
 	view        message.View          // the current record
@@ -292,7 +293,7 @@ func (d *Dispatcher) step() bool {
 	}
 	var end int64
 	err := d.index.hold(func() (err error) {
-		end, err = d.collectSegment(from, to)
+		end, err = d.collectBatches(from, to)
 		return err
 	})
 	d.flushBatch()
@@ -314,6 +315,20 @@ func (d *Dispatcher) step() bool {
 	return err == nil
 }
 
+// collectBatches collects entries from some records between two physical offsets, and returns the offset after the last
+// one. It never stops within a batch of the log, so that readers and checkpoints get all of its entries or none.
+func (d *Dispatcher) collectBatches(from, to int64) (int64, error) {
+	d.open.isOpen = false
+	end, err := d.collectSegment(from, to)
+	for err == nil && d.open.isOpen && end < to {
+		end, err = d.collectSegment(end, to)
+	}
+	if err != nil && d.open.isOpen {
+		end = d.forgetOpenBatch()
+	}
+	return end, err
+}
+
 // collectSegment collects entries from the records of one segment, between two physical offsets. It returns the offset
 // after the last record.
 func (d *Dispatcher) collectSegment(from, to int64) (int64, error) {
@@ -332,7 +347,7 @@ func (d *Dispatcher) collectSegment(from, to int64) (int64, error) {
 // collectBytes collects entries from the bytes of a segment. base is the physical offset of data, pos that of the first
 // record. It returns the offset after the last record.
 func (d *Dispatcher) collectBytes(data []byte, base, pos int64) (int64, error) {
-	for pos < base+int64(len(data)) && !d.batch.isFull() {
+	for pos < base+int64(len(data)) && (d.open.isOpen || !d.batch.isFull()) {
 		rest := data[pos-base:]
 		if _, magic := message.Size(rest); magic == message.MagicBlank {
 			return base + d.log.SegmentSize(), nil
@@ -342,9 +357,11 @@ func (d *Dispatcher) collectBytes(data []byte, base, pos int64) (int64, error) {
 		if err != nil {
 			return pos, d.log.Corruption(pos, err)
 		}
+		continues := d.trackBatch(&d.view, pos)
 		if err := d.collectRecord(&d.view, pos); err != nil {
 			return pos, err
 		}
+		d.open.isOpen = continues
 		d.index.addLocked(&d.view)
 		pos += int64(d.view.Size())
 	}

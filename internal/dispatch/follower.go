@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"sync"
 	"time"
 
 	"github.com/warmlog/warmlog/commitlog"
@@ -29,6 +30,8 @@ type follower struct {
 	missedBelow int64
 	// registered signals that a consumer waits. It needs no lock.
 	registered chan struct{}
+	// flushing is held while entries are added to queues. It is taken after Dispatcher.mu, or alone.
+	flushing sync.RWMutex
 }
 
 func (d *Dispatcher) initFollower() {
@@ -78,10 +81,12 @@ func (d *Dispatcher) Synchronize(ctx context.Context) {
 	}
 }
 
-// follow dispatches the records that another process has written. If another goroutine is doing that, it returns at
-// once.
+// follow dispatches the records that another process has written. If another goroutine is doing that, it waits
+// only until the batches that are visible in some queues are so in all.
 func (d *Dispatcher) follow(ctx context.Context) error {
 	if !d.mu.TryLock() {
+		d.follower.flushing.RLock()
+		defer d.follower.flushing.RUnlock()
 		return nil
 	}
 	defer d.mu.Unlock()
@@ -107,7 +112,9 @@ func (d *Dispatcher) followLocked(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.flushBatch()
+	// The scan ended at the tail, at an incomplete record or batch, or at the writer's high watermark.
+	d.log.SetMax(max(scan.Offset(), d.log.Max()))
+	d.flushFollowed()
 	if skipped {
 		d.offset.Store(d.log.Max()) // a rebuild reads the log up to here
 		defer d.options.Waiters.WakeAll(getmessage.Changed)
@@ -116,10 +123,15 @@ func (d *Dispatcher) followLocked(ctx context.Context) error {
 		}
 	}
 	d.rebuildGaps(ctx)
-	// The scan ended at the tail, or at an incomplete record.
-	d.log.SetMax(max(scan.Offset(), d.log.Max()))
 	d.offset.Store(d.log.Max())
 	return nil
+}
+
+// flushFollowed is flushBatch for a read-only store.
+func (d *Dispatcher) flushFollowed() {
+	d.follower.flushing.Lock()
+	defer d.follower.flushing.Unlock()
+	d.flushBatch()
 }
 
 // followFiles looks for new segments, truncations and deletions, if that is due. It returns the result of
@@ -147,8 +159,26 @@ func (d *Dispatcher) followFiles() (complete int64, err error) {
 func (d *Dispatcher) followRecords(
 	ctx context.Context, scan *commitlog.Scanner, complete int64,
 ) (skipped bool, err error) {
+	horizon := Horizon{
+		Log: d.log, To: d.log.Limit(), IsTorn: d.isTornWrite,
+		Limit:     func() (int64, error) { return layout.ReadVisible(d.options.Paths) },
+		IsCorrupt: func(ahead *commitlog.Scanner) bool { return d.skipCorruption(ahead, complete) },
+	}
+	scan.SwapBuffer(func(used []byte) []byte {
+		horizon.Expire()
+		return used
+	})
+	d.open.isOpen = false
+	defer func() {
+		if err != nil && d.open.isOpen {
+			d.forgetOpenBatch()
+		}
+	}()
 	for first := true; ; first = false {
 		for !scan.Next() {
+			if d.open.isOpen && !errors.Is(scan.Err(), message.ErrCorrupt) && scan.Err() != nil {
+				return skipped, scan.Err()
+			}
 			if !d.skipCorruption(scan, complete) {
 				return skipped, nil
 			}
@@ -158,22 +188,32 @@ func (d *Dispatcher) followRecords(
 			scan.Skip(scan.Pos())
 			return skipped, nil
 		}
+		pos := scan.Pos()
+		if visible, err := horizon.Admits(scan); !visible {
+			scan.Skip(pos)
+			return skipped, err
+		}
 		if first { // tombstones are on disk before the records after them
 			if err := d.followDeletions(); err != nil {
 				return skipped, err
 			}
 		}
 		for d.isDeletionDue(scan.Pos()) {
-			d.flushBatch()
+			d.flushFollowed()
 			d.executeDeletion()
 		}
+		continues := d.trackBatch(scan.View(), pos)
 		if err := d.collectRecord(scan.View(), scan.Pos()); err != nil {
 			return skipped, err
+		}
+		d.open.isOpen = continues
+		if continues {
+			continue
 		}
 		// The log first: no entry may point beyond its end.
 		d.log.SetMax(scan.Offset())
 		if d.batch.isFull() {
-			d.flushBatch()
+			d.flushFollowed()
 			if ctx.Err() != nil {
 				return skipped, nil
 			}
@@ -229,6 +269,9 @@ func (d *Dispatcher) followTruncation() error {
 	v, _, err := d.log.ReadRecord(d.lastOffset.Load(), 0, nil)
 	if err == nil && v.StoreTimestamp() == d.lastTime.Load() {
 		return nil
+	}
+	if start, err := d.log.BatchStart(from); err == nil { // a batch can span two segments
+		from = start
 	}
 	for _, q := range d.queues.All() {
 		if _, err := q.Truncate(from); err != nil {

@@ -36,9 +36,16 @@ func (d *Dispatcher) whileStopped(change func() error) error {
 func (d *Dispatcher) truncateLocked(
 	ctx context.Context, off int64, last segments.LastRecord, cutLog func() error,
 ) (shortened []*consumequeue.Queue, err error) {
+	keep, err := d.log.BatchStart(off) // the first records of a batch stay in the log, but are hidden
+	if err == nil && keep < off {
+		last, err = segments.FindLastRecord(ctx, d.log, keep)
+	}
+	if err != nil {
+		return nil, err
+	}
 	// The queues first, so that no entry leads a reader to a removed record.
 	for _, q := range d.queues.All() {
-		changed, err := q.Truncate(off)
+		changed, err := q.Truncate(keep)
 		if err != nil {
 			return nil, err
 		}
@@ -54,9 +61,9 @@ func (d *Dispatcher) truncateLocked(
 	if err := d.appender.Truncate(ctx, off, cutLog); err != nil {
 		return nil, err
 	}
-	d.rewindTo(off)
+	d.rewindTo(keep)
 	d.setLastRecord(last)
-	return shortened, d.index.truncateLocked(off)
+	return shortened, d.index.truncateLocked(keep)
 }
 
 // Clear is Truncate for the whole log, whose files deleteLog deletes. It also removes the tombstones.

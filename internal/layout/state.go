@@ -78,11 +78,15 @@ type TimeFall struct {
 //	80  8  physical offset from which on store times increase
 //	88  8  xxhash64 of the bytes before
 //
-// The third sector holds the high watermark of a follower, which changes with each message:
+// The third sector holds what changes with each message: the limit that replication sets for the high watermark, and
+// for read-only stores the offset of [StateFile.SetSynced].
 //
 //	0   8  "warmsee1"
 //	8   8  physical offset
 //	16  8  xxhash64 of the bytes before
+//	32  8  "warmsyn1"
+//	40  8  physical offset
+//	48  8  xxhash64 of the 16 bytes before
 //
 // All integers are big endian. The digit in "warmlog2" is the format of the whole store. A release that stores anything
 // which earlier ones would misread raises it in both slots first, so that they refuse the store.
@@ -155,8 +159,9 @@ func decodeSlot(b []byte) (s State, seq uint64, format1 bool) {
 }
 
 func encodeWatermark(off int64) []byte {
-	b := append(make([]byte, 0, sector), watermarkMagic...)
-	return appendHash(binary.BigEndian.AppendUint64(b, uint64(off)))[:sector]
+	b := make([]byte, sector)
+	copy(b, encodeOffset(watermarkMagic, off))
+	return b
 }
 
 // decodeWatermark returns math.MaxInt64 if no watermark was ever written, and 0 if it is corrupt.
@@ -186,6 +191,7 @@ func decodeOffset(b []byte, magic string) (off int64, ok bool) {
 type StateFile struct {
 	file    *os.File
 	format1 bool // the state that was read had that format
+	locked  bool // see SetSynced, which alone uses it
 
 	mu        sync.Mutex // guards the fields below
 	seq       uint64
@@ -322,7 +328,7 @@ func (f *StateFile) SetWatermark(off int64) error {
 	if off == f.watermark {
 		return nil
 	}
-	_, err := f.file.WriteAt(encodeWatermark(off), 2*sector)
+	_, err := f.file.WriteAt(encodeOffset(watermarkMagic, off), 2*sector)
 	if err == nil && off < f.watermark {
 		err = errors.Join(f.file.Sync(), fsutil.SyncDir(filepath.Dir(f.file.Name())))
 	}

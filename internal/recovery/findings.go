@@ -42,7 +42,8 @@ type Findings struct {
 	State        layout.State // zero unless StateFound
 	StateFound   bool
 	StateCorrupt bool // known in a writable store only
-	// Watermark is the high watermark with which the log is opened: math.MaxInt64, except in a writable slave.
+	// Watermark is the high watermark with which the log is opened: math.MaxInt64, except in a slave and beside a
+	// writer that hides records.
 	Watermark int64
 
 	Segments []Segment
@@ -96,6 +97,12 @@ func (f *Findings) segmentBase(off int64) int64 { return max(f.logMin(), off-off
 func Inspect(p Parts, settings Settings, markers Markers) (*Findings, error) {
 	f := &Findings{Settings: settings, Markers: markers, AnyQueueFile: p.Dispatcher.AnyQueueFile()}
 	f.readState(p)
+	if f.ReadOnly {
+		var err error
+		if f.Watermark, err = layout.ReadVisible(p.Paths); err != nil {
+			return nil, err
+		}
+	}
 	f.listSegments(p.Log)
 	if len(f.Segments) > 0 {
 		if err := f.readLog(p); err != nil {

@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 
@@ -46,7 +47,8 @@ type run struct {
 // Run carries out a plan. Afterwards the queues contain the visible log, and a writable log is ready for an appender.
 func Run(ctx context.Context, p Parts, f *Findings, plan Plan) (Result, error) {
 	r := &run{Parts: p, findings: f, plan: plan}
-	r.result = Result{Plan: plan, Checkpoint: f.Checkpoint, State: f.State}
+	r.result = Result{Checkpoint: f.Checkpoint, State: f.State}
+	r.includeOpenBatch()
 	if err := r.checkLog(); err != nil {
 		return Result{}, err
 	}
@@ -63,6 +65,7 @@ func Run(ctx context.Context, p Parts, f *Findings, plan Plan) (Result, error) {
 			return Result{}, err
 		}
 	}
+	r.result.Plan = r.plan
 	return r.result, nil
 }
 
@@ -157,6 +160,11 @@ func progressOf(report func(phase string, done, total int64), phase string) func
 // prepareAppends removes the bytes after the end of the log, and finds its durable offset.
 func (r *run) prepareAppends(ctx context.Context) error {
 	end := r.result.End
+	if reason := r.result.EndReason; reason != nil && errors.Is(reason, errTornBatch) {
+		if err := r.dropTornBatch(end); err != nil {
+			return err
+		}
+	}
 	if err := r.repairTail(ctx, end); err != nil {
 		return err
 	}

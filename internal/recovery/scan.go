@@ -26,9 +26,11 @@ type logScan struct {
 	ScanPlan
 	scanner *commitlog.Scanner
 	pipe    *pipeline.Pipeline
+	horizon *dispatch.Horizon
 
 	saved      int64 // offset at which the next Open continues if this one is killed
-	hidden     bool  // the scan has passed the watermark
+	hidden     bool  // the scan has passed the watermark, or is within the torn batch at the end
+	inBatch    bool  // the next record continues a batch
 	visibleEnd int64 // end of the last record below the watermark
 	skipped    []dispatch.Range
 }
@@ -68,14 +70,18 @@ func (s *logScan) findEnd(ctx context.Context) (int64, error) {
 	}
 	s.pipe = pipeline.New(stages...)
 	defer s.pipe.Close()
-	s.scanner.SwapBuffer(s.pipe.Trade)
+	s.horizon = s.newHorizon()
+	s.scanner.SwapBuffer(func(used []byte) []byte {
+		s.horizon.Expire()
+		return s.pipe.Trade(used)
+	})
 	for {
 		torn, err := s.readRecords(ctx)
 		switch {
 		case err != nil:
 			return 0, err
-		case torn:
-			s.result.EndReason = s.Log.Corruption(s.scanner.Pos(), message.ErrUnfinished)
+		case torn != nil:
+			s.result.EndReason = s.Log.Corruption(s.scanner.Pos(), torn)
 			return s.scanner.Pos(), nil
 		case s.scanner.Err() == nil:
 			return s.scanner.Offset(), nil
@@ -87,7 +93,7 @@ func (s *logScan) findEnd(ctx context.Context) (int64, error) {
 			return 0, s.scanner.Err()
 		}
 		at := s.scanner.Offset()
-		if !s.skipCorruption() {
+		if !s.skipCorruption(s.scanner) {
 			s.result.EndReason = corruption
 			s.reportLostEnd(at)
 			return at, nil
@@ -97,26 +103,38 @@ func (s *logScan) findEnd(ctx context.Context) (int64, error) {
 	}
 }
 
-// readRecords passes valid records to the pipeline until the scanner stops, or finds a torn write. Unless it fails,
-// the pipeline is drained afterwards.
-func (s *logScan) readRecords(ctx context.Context) (torn bool, err error) {
+// readRecords passes valid records to the pipeline until the scanner stops, or finds a torn write, whose kind it
+// returns. Unless it fails, the pipeline is drained afterwards.
+func (s *logScan) readRecords(ctx context.Context) (torn, err error) {
 	scanner := s.scanner
 	for n := 0; scanner.Next(); n++ {
 		v, pos := scanner.View(), scanner.Pos()
-		s.hidden = s.hidden || scanner.Offset() > s.Watermark
-		if s.isSaveDue(pos) {
-			if err := s.saveProgress(ctx, pos); err != nil {
-				return false, err
-			}
-		}
 		if s.plan.Unclean && v.Torn() {
 			if err := s.pipe.Drain(); err != nil {
-				return false, err
+				return nil, err
 			}
 			if s.replay.IsTornWrite(scanner) {
-				return true, nil
+				return message.ErrUnfinished, nil
 			}
 		}
+		if !s.hidden {
+			visible, err := s.horizon.Admits(scanner)
+			if err != nil {
+				return nil, err
+			}
+			s.hidden = !visible
+		}
+		// A slave keeps the part of a batch, because its master can send the rest.
+		if s.hidden && !s.findings.Slave && !s.findings.ReadOnly {
+			s.hidden = false
+			return errTornBatch, cmp.Or(scanner.Err(), s.pipe.Drain())
+		}
+		if s.isSaveDue(pos) {
+			if err := s.saveProgress(ctx, pos); err != nil {
+				return nil, err
+			}
+		}
+		s.inBatch = v.BatchContinues()
 		if s.hidden {
 			s.result.HiddenTime = max(s.result.HiddenTime, v.StoreTimestamp())
 		} else {
@@ -125,18 +143,17 @@ func (s *logScan) readRecords(ctx context.Context) (torn bool, err error) {
 		}
 		if n%progressInterval == 0 {
 			if err := cmp.Or(ctx.Err(), s.pipe.Err()); err != nil {
-				return false, err
+				return nil, err
 			}
 			s.Progress("reading the log", pos-s.From, max(s.LastStarted+s.Log.SegmentSize(), pos)-s.From)
 		}
 	}
-	return false, s.pipe.Drain()
+	return nil, s.pipe.Drain()
 }
 
-// skipCorruption moves the scanner past the corruption that stopped it. It returns false if the log ends there. These
+// skipCorruption moves a scanner past the corruption that stopped it. It returns false if the log ends there. These
 // rules are not part of the plan, because each depends on the bytes after the corruption.
-func (s *logScan) skipCorruption() bool {
-	scanner := s.scanner
+func (s *logScan) skipCorruption(scanner *commitlog.Scanner) bool {
 	at, size := scanner.Offset(), s.Log.SegmentSize()
 	wasDurable := at < s.Durable
 	switch {
@@ -187,10 +204,14 @@ func (s *logScan) isSaveDue(pos int64) bool {
 		return false
 	}
 	// If the log has to be rewritten, only whole segments are saved.
-	return s.plan.Rewrite != RewriteAboveDurable || pos%s.Log.SegmentSize() == 0
+	if s.plan.Rewrite == RewriteAboveDurable {
+		return pos%s.Log.SegmentSize() == 0
+	}
+	return !s.inBatch
 }
 
-// saveProgress syncs everything up to a physical offset, and writes a checkpoint there.
+// saveProgress syncs everything up to a physical offset, and writes a checkpoint there unless that is within a
+// batch.
 func (s *logScan) saveProgress(ctx context.Context, pos int64) error {
 	err := s.pipe.Drain()
 	if err != nil {
@@ -206,5 +227,8 @@ func (s *logScan) saveProgress(ctx context.Context, pos int64) error {
 		return err
 	}
 	s.saved = pos
+	if s.inBatch {
+		return nil
+	}
 	return s.Checkpoints.SaveRecovered(ctx, pos, s.plan.Adopting)
 }

@@ -93,6 +93,16 @@ func (t *Truncation) Commit() error {
 	return fsutil.SyncDir(f.Paths.CommitLog())
 }
 
+// CutInPlace removes the bytes after a physical offset without a copy of their segment, so it needs no disk space. No
+// reader may ever have seen them. It is a callback of [commitlog.Appender.Truncate].
+func (f Files) CutInPlace(ctx context.Context, off int64) error {
+	if _, err := f.ClearTail(ctx, off, QuarantineTail); err != nil {
+		return err
+	}
+	f.dropAbove(off) // ClearTail may have listed the segment that the appender has prepared
+	return fsutil.SyncDir(f.Paths.CommitLog())
+}
+
 // DeleteAll deletes all segments. It is a callback of [commitlog.Appender.Truncate].
 func (f Files) DeleteAll() error {
 	f.Log.Drop(0)

@@ -1,0 +1,90 @@
+package dispatch
+
+import (
+	"errors"
+
+	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/message"
+)
+
+// Horizon decides which records of a scan become visible, where no appender has set the high watermark: in recovery
+// and in a read-only store. It admits whole batches below a limit. A second scanner reads ahead to find their ends, so
+// that no record has to be held in memory.
+type Horizon struct {
+	Log *commitlog.Log
+	// To is the physical offset at which the scan ends.
+	To int64
+	// Limit returns the physical offset above which records stay hidden. It is called again after [Horizon.Expire].
+	Limit func() (int64, error)
+	// IsTorn reports whether the record of a scanner is an incomplete write.
+	IsTorn func(*commitlog.Scanner) bool
+	// IsCorrupt reports whether the log continues after the invalid bytes that have stopped a scanner, which it may
+	// move. They then count as the end of their batch: corruption must not cost the intact records before it.
+	IsCorrupt func(*commitlog.Scanner) bool
+
+	whole      int64 // the records below this physical offset are admitted
+	limit      int64
+	limitKnown bool
+}
+
+// probeBytes is the least distance that a Horizon reads ahead. Small batches share the reads, and the bytes are still in
+// the cache of the processor when the scan gets there.
+const probeBytes = 1 << 20
+
+// Expire makes the horizon ask for the limit again. The caller calls it whenever its scanner reads from a file.
+func (h *Horizon) Expire() { h.limitKnown = false }
+
+// Admits reports whether the record of a scanner is visible. After false, no later one is.
+func (h *Horizon) Admits(scan *commitlog.Scanner) (bool, error) {
+	if scan.Offset() <= h.whole {
+		return true, nil
+	}
+	if !scan.View().BatchContinues() {
+		return h.isWithinLimit(scan.Offset())
+	}
+	if err := h.probe(scan.Pos()); err != nil {
+		return false, err
+	}
+	// The buffer of the scanner can be older than the last records of the batch.
+	return scan.Offset() <= h.whole && scan.Reread(), nil
+}
+
+func (h *Horizon) isWithinLimit(end int64) (bool, error) {
+	if !h.limitKnown {
+		var err error
+		if h.limit, err = h.Limit(); err != nil {
+			return false, err
+		}
+		h.limitKnown = true
+	}
+	return end <= h.limit, nil
+}
+
+// probe raises whole past the visible batches that begin at a physical offset.
+func (h *Horizon) probe(from int64) error {
+	ahead := h.Log.Scan(from, h.To, true)
+	defer ahead.Close()
+	ahead.SwapBuffer(func(used []byte) []byte {
+		h.Expire()
+		return used
+	})
+	for h.whole < from+probeBytes && ahead.Next() {
+		if within, err := h.isWithinLimit(ahead.Offset()); !within {
+			return err
+		}
+		if ahead.View().Torn() && h.IsTorn(ahead) {
+			return nil
+		}
+		if !ahead.View().BatchContinues() {
+			h.whole = ahead.Offset()
+		}
+	}
+	err := ahead.Err()
+	if !errors.Is(err, message.ErrCorrupt) {
+		return err
+	}
+	if at := ahead.Offset(); h.whole <= from && h.IsCorrupt(ahead) {
+		h.whole = at
+	}
+	return nil
+}
