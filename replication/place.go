@@ -25,11 +25,13 @@ func (es epochs) place(begin, end int64, h *hello) (shared int64, startOver bool
 	case es.replacedBy(h, shared):
 		return 0, false, fmt.Errorf("its log has epoch %d, but the newest one of this master is %d: this master was replaced", h.Epochs.below(h.End).last().Number, es.last().Number)
 	case shared < 0:
-		return 0, false, errors.New("its log has no epoch in common with this one: remove its files to copy this log")
+		return 0, false, errors.New("its log has no epoch in common with this one: " +
+			"move its directory aside to copy this log")
 	case shared > end:
 		return 0, false, fmt.Errorf("%w: it has messages up to %d that this master has lost, which ends at %d: restart the master with the address of this replica", ErrDiverged, shared, end)
 	case shared < h.Min:
-		return 0, false, fmt.Errorf("its log begins at %d, but differs from this one above %d: remove its files to copy this log", h.Min, shared)
+		return 0, false, fmt.Errorf("its log begins at %d, but differs from this one above %d: "+
+			"move its directory aside to copy this log", h.Min, shared)
 	}
 	return shared, shared < begin, nil
 }

@@ -158,9 +158,12 @@ func (n *Node) compareEnd(ctx context.Context, p *peer, end int64) error {
 	}
 	switch to := from + int64(len(theirs)); {
 	case !bytes.Equal(ours, theirs):
-		return fmt.Errorf("%w before %d, the end of this node's: remove the files of this store to copy the master's", ErrDiverged, end)
+		return fmt.Errorf("%w before %d, the end of this node's: "+
+			"move the directory of this store aside to copy the master's", ErrDiverged, end)
 	case to < end:
-		return fmt.Errorf("%w: this node's ends at %d, and the master sends nothing from %d on, because its log is shorter or it has deleted this part: remove the files of this store to copy the master's", ErrDiverged, end, to)
+		return fmt.Errorf("%w: this node's ends at %d, and the master sends nothing from %d on, "+
+			"because its log is shorter or it has deleted this part: "+
+			"move the directory of this store aside to copy the master's", ErrDiverged, end, to)
 	}
 	return nil
 }
