@@ -40,6 +40,9 @@ const (
 	// WorkLost: accepted work, such as a waiting message, was given up because its record is corrupt, gone or invalid.
 	// The cause has the count, and the places of the first loss and the last. It lasts until the store is closed.
 	WorkLost = "work-lost"
+	// AppendBlocked: appends fail because of the files in Condition.Path: the next segment cannot be created, or a
+	// queue cannot be read. Later appends are still tried.
+	AppendBlocked = "append-blocked"
 	// AppendFailed: appends fail until the store is reopened: see [ErrFailed].
 	AppendFailed = "append-failed"
 	// DispatchFailed: new messages do not reach their queues, and appends fail, until the store is reopened.

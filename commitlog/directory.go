@@ -54,7 +54,7 @@ func list(dir string) (files []listed, notes []string, err error) {
 		files = append(files, listed{base, st.Size(), path, st})
 	}
 	slices.SortFunc(files, func(a, b listed) int { return cmp.Compare(a.base, b.base) })
-	if last := len(files) - 1; last >= 0 && files[last].size == 0 {
+	for last := len(files) - 1; last >= 0 && files[last].size == 0; last-- {
 		notes = append(notes, files[last].path+": empty last segment, ignored")
 		files = files[:last]
 	}
@@ -96,6 +96,7 @@ func segmentSize(files []listed, want int64) (int64, error) {
 // contiguous checks the sizes of the files and returns those that form the log. If files are missing in the middle, the
 // log begins after the last gap that is followed by records. contiguous returns a note for each part that it leaves out.
 func contiguous(files []listed, size int64, refuseHoles bool) (run []listed, notes []string, err error) {
+	files, notes = withoutStrays(files, size)
 	for i, f := range files {
 		switch {
 		case f.size < size && i == len(files)-1:
@@ -128,6 +129,21 @@ func contiguous(files []listed, size int64, refuseHoles bool) (run []listed, not
 		run = files[:i]
 	}
 	return run, notes, nil
+}
+
+// withoutStrays leaves out the last files if they have neither the size of a segment nor its first record, with a note
+// for each. A short file stays if it follows a full one: it may be a segment that was cut short.
+func withoutStrays(files []listed, size int64) (kept []listed, notes []string) {
+	for last := len(files) - 1; last > 0; last-- {
+		f, before := files[last], files[last-1]
+		continues := f.size < size && before.size == size && f.base == before.base+size
+		if f.size == size || continues || !layout.IsForeign(f.path, f.base) {
+			break
+		}
+		notes = append(notes, fmt.Sprintf("%s: has %d bytes and no record, ignored", f.path, f.size))
+		files = files[:last]
+	}
+	return files, notes
 }
 
 // regularGap returns the distance between neighbours if it is the same for three or more files, else 0. RocketMQ can
@@ -166,17 +182,16 @@ func startsWithZeros(path string) (bool, error) {
 	return head == [message.BlankSize]byte{}, nil
 }
 
-// removeUnwritten deletes a segment in which no record begins: a killed process has created it in advance. Any other
-// file at the path is an error.
+// removeUnwritten deletes a file that is empty or has only zeros: a killed process has created it in advance. Anything
+// else at the path is an error.
 func removeUnwritten(path string) error {
-	unwritten, err := startsWithZeros(path)
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		return nil
-	case err != nil:
+	vacant, err := layout.IsVacant(path)
+	if err != nil {
 		return err
-	case !unwritten:
-		return &fs.PathError{Op: "create", Path: path, Err: fs.ErrExist}
+	}
+	if !vacant {
+		err = fmt.Errorf("%w and is no segment of this log; move it aside, or repair the store", fs.ErrExist)
+		return &fs.PathError{Op: "create", Path: path, Err: err}
 	}
 	return layout.Remove(path)
 }

@@ -99,6 +99,16 @@ func Inspect(ctx context.Context, s *warmlog.Store) (*Info, error) {
 	i.Segments = append([]warmlog.SegmentInfo{}, s.Segments()...)
 	recovery := s.Recovery()
 	i.Clean, i.End = recovery.Clean, recovery.End
+	obstacles, err := findObstacles(s)
+	if err != nil {
+		return nil, err
+	}
+	for _, o := range obstacles {
+		i.Notes = append(i.Notes, o.note())
+	}
+	if isWriteProtected(paths.CommitLog()) {
+		i.Notes = append(i.Notes, writeProtectedNote(paths.CommitLog()))
+	}
 	for _, read := range []func(layout.Store) error{i.process, i.checkpoint, i.index, i.groups} {
 		if err := read(paths); err != nil {
 			return nil, err

@@ -37,24 +37,29 @@ type Repaired struct {
 const (
 	acceptLoss      = "continue without the missing part of the log"
 	removeTail      = "move the bytes after the end of the log to quarantine"
+	permitWrites    = "give the owner of the directory write permission"
+	moveObstacle    = "move what has the name of a future segment to quarantine"
 	rebuildQueue    = "move the queue file to quarantine and rebuild it from the log"
 	rebuildIndex    = "move the index to quarantine and rebuild it from the log"
 	keepRecord      = "keep the corrupt record, which readers skip"
 	completeDerived = "complete the queues and the index from the log"
 )
 
-// Repair rebuilds corrupt queue files and a corrupt index from the log, and removes a torn tail. Removed bytes go to
-// the quarantine directory of the store. Queues that were deleted stay deleted. With dryRun it changes nothing and
-// returns the steps that it would take.
+// Repair rebuilds corrupt queue files and a corrupt index from the log, and removes a torn tail and whatever keeps the
+// log from its next segment. Removed bytes go to the quarantine directory of the store. Queues that were deleted stay
+// deleted. With dryRun it changes nothing and returns the steps that it would take.
 //
 // o are the options with which the store will be opened afterwards. If a part of the log is missing, Repair returns an
 // [warmlog.ErrLogMissing] unless they have AcceptLoss. If the store is in use, it returns an [warmlog.ErrInUse].
 func Repair(ctx context.Context, dir string, o warmlog.Options, dryRun bool) (*Repaired, error) {
 	r, err := planRepair(ctx, dir, o)
-	if err != nil || dryRun || len(r.Steps) == 0 {
+	if err != nil || dryRun {
 		return r, err
 	}
 	paths := layout.Store(dir)
+	if len(r.Steps) == 0 {
+		return r, checkWritable(paths.CommitLog())
+	}
 	if named, _ := consumequeue.List(paths.ConsumeQueue()); o.QueueFileSize == 0 { // all files may go to quarantine
 		o.QueueFileSize = consumequeue.FindFileSize(paths.ConsumeQueue(), named)
 	}
@@ -102,9 +107,20 @@ func planRepair(ctx context.Context, dir string, o warmlog.Options) (*Repaired, 
 	if !recovery.Clean || !errors.Is(recovery.End, message.ErrMagic) {
 		add(removeTail, recovery.End.File, nil)
 	}
+	if isWriteProtected(paths.CommitLog()) {
+		add(permitWrites, paths.CommitLog(), nil)
+	}
+	obstacles, err := findObstacles(store)
+	if err != nil {
+		return nil, err
+	}
+	for _, o := range obstacles {
+		add(moveObstacle, o.File, o.CorruptionError)
+	}
 	rebuilt := map[string]bool{}
 	v, err := Verify(ctx, store, o.Events.Progress, func(c *message.CorruptionError) {
 		switch dir := filepath.Dir(c.File); {
+		case errors.Is(c, errObstacle):
 		case dir == paths.CommitLog():
 			add(keepRecord, c.File, c)
 		case rebuilt[c.File]:
@@ -124,21 +140,28 @@ func planRepair(ctx context.Context, dir string, o warmlog.Options) (*Repaired, 
 	return r, nil
 }
 
-// quarantine moves queue files that have to be rebuilt to quarantine. If the index has to be rebuilt, it
+// quarantine moves obstacles, and queue files that have to be rebuilt, to quarantine. If the index has to be rebuilt, it
 // moves all of its files. It removes the state file, so that the next Open reads the whole log.
 func quarantine(paths layout.Store, steps []RepairStep) error {
 	for _, step := range steps {
 		files := []string{step.File}
-		if step.What == rebuildIndex {
+		switch step.What {
+		case permitWrites:
+			if err := allowWrites(step.File); err != nil {
+				return err
+			}
+			continue
+		case rebuildIndex:
 			files, _ = fsutil.List(paths.Index()) // Open returns the error
-		} else if step.What != rebuildQueue {
+		case rebuildQueue, moveObstacle:
+		default:
 			continue
 		}
 		for _, file := range files {
 			name := strings.TrimPrefix(file, string(paths)+string(filepath.Separator))
 			to, err := fsutil.FreeName(paths.Quarantine(), strings.ReplaceAll(name, string(filepath.Separator), "_"))
 			if err == nil {
-				err = fsutil.Move(file, to)
+				err = moveAny(file, to)
 			}
 			if err != nil && !errors.Is(err, fs.ErrNotExist) { // missing files are rebuilt as well
 				return err
@@ -146,6 +169,9 @@ func quarantine(paths layout.Store, steps []RepairStep) error {
 		}
 	}
 	if err := layout.RecordAdoption(paths); err != nil {
+		return err
+	}
+	if err := checkWritable(paths.CommitLog()); err != nil {
 		return err
 	}
 	return layout.Remove(paths.State())

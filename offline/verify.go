@@ -70,6 +70,9 @@ func Verify(ctx context.Context, s *warmlog.Store, progress func(warmlog.Progres
 	if err := v.finishQueues(); err != nil {
 		return nil, err
 	}
+	if err := v.obstacles(); err != nil {
+		return nil, err
+	}
 	v.notes(&keys)
 	return v.result, nil
 }
@@ -138,6 +141,22 @@ func (v *verifier) log(ctx context.Context, progress func(warmlog.Progress)) err
 		v.gap(next, end)
 	}
 	return nil
+}
+
+// obstacles reports what keeps the log from growing.
+func (v *verifier) obstacles() error {
+	all, err := findObstacles(v.store)
+	for _, o := range all {
+		if o.mayBeTorn && !v.recovery.Clean {
+			v.result.Notes = append(v.result.Notes, o.note())
+		} else {
+			v.report(o.CorruptionError)
+		}
+	}
+	if dir := layout.Store(v.store.Dir()).CommitLog(); isWriteProtected(dir) {
+		v.result.Notes = append(v.result.Notes, writeProtectedNote(dir))
+	}
+	return err
 }
 
 func (v *verifier) gap(from, to int64) {

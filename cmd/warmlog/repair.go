@@ -31,9 +31,9 @@ func (a *app) repair() *cobra.Command {
 		Use:   "repair DIR",
 		Short: "Repair a store",
 		Long: `repair removes what verify reports: it cuts the log after its last valid record, and
-rebuilds corrupt queue files and a corrupt index from the log. Corrupt records stay in the
-log, where readers skip them. Removed files are kept in quarantine. The store must not be
-in use.
+rebuilds corrupt queue files and a corrupt index from the log. It also clears the names of
+future segments. Corrupt records stay in the log, where readers skip them. Removed files
+are kept in quarantine. The store must not be in use.
 
 repair prints each step. The exit code is 1 if corrupt records remain.`,
 		Example: `  warmlog repair /data/store --dry-run

@@ -9,16 +9,14 @@ import (
 	"syscall"
 
 	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/internal/mapfile"
 )
-
-// AppendBlocked is set for the directory of the log or of a queue while its files make appends fail. Appends are still
-// tried: those to other queues may work, and one that succeeds ends the condition.
-const AppendBlocked Name = "append-blocked"
 
 // maxBlocked bounds the directories with the condition. If all queues are unreadable, a few of them show that.
 const maxBlocked = 16
 
-// blockedPaths are the directories with the condition AppendBlocked.
+// blockedPaths are the directories of the log and of queues whose files make appends fail: the condition AppendBlocked.
+// Appends are still tried: those to other queues may work, and one that succeeds ends the condition.
 type blockedPaths struct {
 	// logBytes is the size of the last append that the log has failed; 0: the log is not blocked.
 	logBytes atomic.Int64
@@ -102,9 +100,10 @@ func (m *Monitor) retryBlocked() {
 	}
 }
 
-// isFileError reports whether a file operation has failed, and no other condition describes that.
+// isFileError reports whether a file operation has failed, and no other condition describes that. A lack of
+// descriptors or mappings is no fault of the files.
 func isFileError(err error) bool {
-	if errors.Is(err, commitlog.ErrNoSpace) || errors.Is(err, commitlog.ErrFailed) {
+	if errors.Is(err, commitlog.ErrNoSpace) || errors.Is(err, commitlog.ErrFailed) || mapfile.AtLimit(err) {
 		return false
 	}
 	_, path := errors.AsType[*fs.PathError](err)

@@ -20,6 +20,7 @@ const (
 	DispatchWaits   Name = "dispatch-waits"
 	DeliveryFailed  Name = "delivery-failed"
 	WorkLost        Name = "work-lost"
+	AppendBlocked   Name = "append-blocked"
 	AppendFailed    Name = "append-failed"
 	DispatchFailed  Name = "dispatch-failed"
 )
@@ -34,7 +35,7 @@ type Condition struct {
 
 // Refuses reports whether appends fail while the condition lasts.
 func (c Condition) Refuses() bool {
-	return c.Name == DiskFull || c.Name == AppendFailed || c.Name == DispatchFailed
+	return c.Name == DiskFull || c.Name == AppendBlocked || c.Name == AppendFailed || c.Name == DispatchFailed
 }
 
 // isWarning reports whether the store still works without restrictions.
