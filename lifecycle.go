@@ -9,6 +9,7 @@ import (
 
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/fsutil"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/mapfile"
 )
@@ -86,6 +87,7 @@ func (s *Store) startLoops() {
 		s.done.Go(func() { s.dispatch.DispatchLoop(ctx) })
 		s.done.Go(func() { s.acks.run(ctx, s) })
 		s.done.Go(func() { s.checkpoints.SyncLoop(ctx) })
+		s.done.Go(func() { s.reserve().AdjustLoop(ctx) })
 		s.done.Go(func() { s.health.MeasureLoop(ctx, s.retention.DiskLimits, s.retention.Wake) })
 		if s.recovered.End > 0 && s.retention.Limits().DeletesAnything() {
 			s.retention.Wake()
@@ -194,10 +196,18 @@ func (s *Store) stopWriting() error {
 	// From here on, pulls under way change no files.
 	s.dispatch.Stop()
 	s.dispatch.CloseQueues()
-	err = errors.Join(err, s.dispatch.CloseIndex(), s.appender.Close())
-	if err == nil {
+	indexErr := s.dispatch.CloseIndex()
+	// The index is not worth the reserve: the checkpoint has recorded the keys that it lacks, and recovery adds them.
+	indexIsFull := fsutil.NoSpace(indexErr)
+	if indexIsFull {
+		s.options.Logger.Warn("no space for the key index; the next start recovers it", "error", indexErr)
+		indexErr = nil
+	}
+	err = errors.Join(err, indexErr, s.appender.Close())
+	if err == nil && !indexIsFull {
 		err = layout.RemoveAbort(s.paths.Abort())
 	}
+	s.reserve().Close()
 	s.unlock()
 	if err != nil {
 		return fmt.Errorf("close: %w", err)

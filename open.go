@@ -20,6 +20,7 @@ import (
 	"github.com/warmlog/warmlog/internal/mapfile"
 	"github.com/warmlog/warmlog/internal/readahead"
 	"github.com/warmlog/warmlog/internal/recovery"
+	"github.com/warmlog/warmlog/internal/reserve"
 	"github.com/warmlog/warmlog/internal/segments"
 	"github.com/warmlog/warmlog/internal/storehook"
 	"github.com/warmlog/warmlog/pagecache"
@@ -37,7 +38,7 @@ func OpenContext(ctx context.Context, dir string, o Options) (*Store, error) {
 	}
 	if !o.ReadOnly {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
-			return nil, fmt.Errorf("open store: %w", err)
+			return nil, fmt.Errorf("open store: %w", reserve.Classified(err))
 		}
 	}
 	if st, err := os.Stat(dir); err != nil {
@@ -47,7 +48,7 @@ func OpenContext(ctx context.Context, dir string, o Options) (*Store, error) {
 	}
 	s, err := open(ctx, dir, o)
 	if err != nil {
-		return nil, fmt.Errorf("open %s: %w", dir, mapfile.Explained(err))
+		return nil, fmt.Errorf("open %s: %w", dir, reserve.Classified(mapfile.Explained(err)))
 	}
 	return s, nil
 }
@@ -94,6 +95,7 @@ func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 	if !s.readOnly {
 		if err := s.startWriting(ctx); err != nil {
 			s.stop()
+			s.reserve().Close()
 			s.closeFiles()
 			return nil, err
 		}
@@ -118,6 +120,10 @@ func (s *Store) openLog() error {
 	})
 	if err != nil {
 		return err
+	}
+	if !s.readOnly {
+		reserve.Attach(s.log, reserve.Open(s.paths))
+		s.reserve().Loosen()
 	}
 	s.files = segments.Files{Log: s.log, Paths: s.paths, Clock: o.Clock, Note: s.notes.add}
 	s.records = segments.Reader{Log: s.log, DropBehind: o.DropBehind}
@@ -155,6 +161,7 @@ func (s *Store) openParts(previous layout.Checkpoint) error {
 	if s.readOnly {
 		return nil
 	}
+	s.reserve().SetQueues(s.dispatch.DescribeQueues())
 	mode := layout.Written
 	if o.Durability == Flushed {
 		mode = layout.Flushed
@@ -183,12 +190,13 @@ func (s *Store) startWriting(ctx context.Context) error {
 		err = recovery.Commit(ctx, s.recoveryParts(), s.recovered)
 	}
 	if err == nil {
-		err = layout.CreateAbort(s.paths.Abort())
+		err = s.reserve().Spend(func() error { return layout.CreateAbort(s.paths.Abort()) })
 	}
 	if err != nil {
 		_ = s.appender.Close() // nothing was appended
 		return err
 	}
+	s.reserve().Adjust()
 	s.dispatch.SetForeign(hidesRecords || s.Role() == getmessage.Slave)
 	return nil
 }
@@ -204,11 +212,25 @@ func (s *Store) openAppender() error {
 	if err != nil {
 		return err
 	}
+	s.inheritReserve()
 	s.acks.wake = make(chan struct{}, 1)
 	s.health.Start(s.appender)
 	s.dispatch.Start(s.appender)
 	s.checkpoints.Start(s.appender)
 	return nil
+}
+
+// reserve returns the disk space that is kept for freeing space, or nil in a read-only store.
+func (s *Store) reserve() *reserve.Reserve { return reserve.Of(s.log) }
+
+// inheritReserve decides which parts of the last run's reserve are still needed.
+func (s *Store) inheritReserve() {
+	if s.dispatch.AnyQueueDirty() || s.log.Max() < s.recovered.End {
+		s.reserve().ChargeReplayed(s.recovered.End)
+	}
+	if s.queues.Get(JournalTopic, 0) == nil {
+		s.appender.Headroom.Store(0)
+	}
 }
 
 // logFailed records a failed sync in the state file: the next Open must rewrite the end of the log.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/mapfile"
+	"github.com/warmlog/warmlog/internal/reserve"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/pagecache"
 )
@@ -45,6 +46,8 @@ func NewFileCache(limit int) *FileCache { return mapfile.NewCache(limit) }
 
 // Log is a commit log. All methods may be called concurrently.
 type Log struct {
+	reserveSlot
+
 	dir   string
 	files *FileCache
 	notes []string     // see Notes
@@ -64,6 +67,9 @@ type Log struct {
 	unlinked []*mapfile.File // deleted segments that readers may still hold; guarded by mu
 	replaced int64           // see Replaced; guarded by mu
 }
+
+// reserveSlot lets a store attach its reserve.
+type reserveSlot = reserve.Slot
 
 // Segment is one file of the log.
 type Segment struct {

@@ -3,7 +3,6 @@ package commitlog
 import (
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/warmlog/warmlog/internal/fsutil"
 	"github.com/warmlog/warmlog/internal/mapfile"
+	"github.com/warmlog/warmlog/internal/reserve"
 )
 
 // preallocator prepares, in the background, the file space that the next appends need: disk space, pages
@@ -24,6 +24,8 @@ type preallocator struct {
 	a    *Appender
 	quit context.CancelFunc
 	done sync.WaitGroup
+
+	space *reserve.Reserve // that of the store, or one of its own if the log has none
 
 	mu   sync.Mutex     // held while a segment is created: an append that needs it waits
 	next *segmentWriter // the next segment, or nil if there is none yet; guarded by mu
@@ -64,6 +66,11 @@ var zeros [maxPiece]byte // never written to
 
 func (p *preallocator) start(a *Appender) {
 	p.a, p.last = a, -1
+	p.space = reserve.Of(a.log)
+	if p.space == nil {
+		p.space = reserve.ForLog(a.log.dir)
+	}
+	p.space.Track(&a.Headroom)
 	p.piece.Store(minPiece)
 	ctx, quit := context.WithCancel(context.Background())
 	p.quit = quit
@@ -80,6 +87,9 @@ func (p *preallocator) ahead(limit int64) int64 {
 func (p *preallocator) stop() {
 	p.quit()
 	p.done.Wait()
+	if reserve.Of(p.a.log) == nil {
+		p.space.Close()
+	}
 }
 
 // run prepares space while the log grows. When it does not, it waits for the next append.
@@ -145,7 +155,7 @@ func (p *preallocator) prepare(end, rate int64) {
 // prepareMapping prepares the pages after end, so that records can be copied into them without faults.
 func (p *preallocator) prepareMapping(cur *segmentWriter, mapped *mapfile.File, end, rate int64) {
 	// Allocation can take long on a disk that is nearly full: begin a second before.
-	_ = cur.reserve(end - cur.Base + p.ahead(max(rate, minReserved)))
+	cur.reserveAhead(end, p.ahead(max(rate, minReserved)))
 	if p.bypassed.Load() {
 		return
 	}
@@ -154,7 +164,7 @@ func (p *preallocator) prepareMapping(cur *segmentWriter, mapped *mapfile.File, 
 		piece *= 2
 	}
 	p.piece.Store(piece)
-	to := min(end+min(max(2*piece, rate/distanceShare), maxDistance), cur.End())
+	to := min(end+min(max(2*piece, rate/distanceShare), maxDistance), cur.Base+cur.reserved.Load())
 	_ = mapfile.Guard(func() {
 		if p.synced.Swap(false) {
 			makeWritable(cur, mapped, end, cur.filled.Load())
@@ -185,19 +195,12 @@ func (p *preallocator) fill(w *segmentWriter, mapped *mapfile.File, to int64) er
 	}
 	at, piece := from-w.Base, p.piece.Load()
 	n := min(piece-at%piece, w.Size-at)
-	err := w.reserve(at + n)
-	if errors.Is(err, ErrNoSpace) && n > to-from { // there may be space for less
-		n = to - from
-		err = w.reserve(at + n)
-	}
-	if err != nil {
+	if err := w.reserve(at + min(n, to-from)); err != nil {
 		return err
 	}
+	n = min(n, w.reserved.Load()-at) // the disk may have no space for the whole piece
 	if _, err := w.file.WriteAt(zeros[:n], at); err != nil {
-		if fsutil.NoSpace(err) {
-			return fmt.Errorf("%w: %w", ErrNoSpace, err)
-		}
-		return err
+		return reserve.Classified(err)
 	}
 	if mapped != nil {
 		makeWritable(w, mapped, from, from+n)
@@ -218,11 +221,12 @@ func makeWritable(w *segmentWriter, mapped *mapfile.File, from, to int64) {
 
 // syncZeros writes zeros and syncs them. A later sync of records that overwrite them has no extents to update.
 func (p *preallocator) syncZeros(w *segmentWriter, end, distance int64) {
+	w.reserveAhead(end, distance)
 	to, wrote := min(end+distance, w.End()), false
 	for {
 		p.writeMu.Lock()
 		from := max(w.filled.Load(), end)
-		n := min(zeroPiece, to-from)
+		n := min(zeroPiece, to-from, w.Base+w.reserved.Load()-from)
 		if n <= 0 || from > end && to-from < distance/2 && !wrote {
 			p.writeMu.Unlock()
 			break
@@ -249,8 +253,13 @@ func (p *preallocator) syncZeros(w *segmentWriter, end, distance int64) {
 	}
 }
 
-// write writes bytes of the log to their segment.
+// write writes bytes of the log to their segment. They have their offsets, and cannot be refused any more. A file system
+// that copies on write can lack space for them although it was allocated: they then get it from the reserve.
 func (p *preallocator) write(w *segmentWriter, pos int64, b []byte) error {
+	return p.space.Spend(func() error { return p.writeOnce(w, pos, b) })
+}
+
+func (p *preallocator) writeOnce(w *segmentWriter, pos int64, b []byte) error {
 	p.writeMu.Lock()
 	defer p.writeMu.Unlock()
 	if _, err := w.file.WriteAt(b, pos-w.Base); err != nil {
@@ -265,7 +274,11 @@ func (p *preallocator) createNext(base int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	end := p.a.End()
-	if p.next == nil && base != p.last && end <= base && end >= base-p.a.log.SegmentSize() { // else the log was truncated
+	truncated := base == p.last || end > base || end < base-p.a.log.SegmentSize()
+	if p.next != nil || truncated || !p.mayRunAhead() {
+		return
+	}
+	if room, _ := p.room(); room >= min(minAhead, p.a.log.SegmentSize()) {
 		p.next, _ = p.a.createSegment(base) // the append that needs it returns the error
 	}
 }

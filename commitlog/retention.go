@@ -10,6 +10,7 @@ import (
 	"github.com/warmlog/warmlog/internal/fsutil"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/mapfile"
+	"github.com/warmlog/warmlog/internal/reserve"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -22,7 +23,13 @@ func (a *Appender) Roll(base int64) error {
 		return err
 	}
 	a.prepared.since.Store(a.nextBaseLocked())
-	if err := a.reserveLocked(0, message.MinSize, false); err != nil {
+	d := demand{next: message.MinSize}
+	err := a.reserveLocked(d)
+	if errors.Is(err, ErrNoSpace) { // the segment cannot be deleted before it has ended
+		a.reclaimLocked(d)
+		err = a.prepared.space.Spend(func() error { return a.reserveLocked(d) })
+	}
+	if err != nil {
 		return a.failDisk(err)
 	}
 	if a.leftLocked() > 0 {
@@ -68,6 +75,7 @@ func (l *Log) Holds(newest []*Segment, n int64) bool {
 // RemoveFirst deletes the oldest segment, and returns the size of its file. It never deletes the last one, which is in
 // use: then it returns 0. Mapped bytes stay valid until they are released.
 func (l *Log) RemoveFirst() (freed int64, err error) {
+	defer reserve.Of(l).Refill()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	known := l.Segments()

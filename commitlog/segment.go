@@ -1,33 +1,23 @@
 package commitlog
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
-	"syscall"
 
 	"github.com/warmlog/warmlog/internal/fsutil"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/mapfile"
+	"github.com/warmlog/warmlog/internal/reserve"
 	"github.com/warmlog/warmlog/message"
 )
 
 // ErrNoSpace is returned if the disk has no space for a record. The log is unchanged, and a later append may succeed.
-var ErrNoSpace = errors.New("no space for the record")
+var ErrNoSpace = reserve.ErrNoSpace
 
-const (
-	defaultSegmentSize = 1 << 30 // RocketMQ's default
-
-	// reserveStep is the most disk space that is allocated for a segment at once, in bytes.
-	reserveStep = 32 << 20
-
-	// spareShare is the part of a segment's size that must stay free on the disk when a segment is created. Checkpoints
-	// need it, and no segment is deleted without a checkpoint.
-	spareShare = 16
-)
+const defaultSegmentSize = 1 << 30 // RocketMQ's default
 
 // segmentWriter is a segment that is open for writing.
 type segmentWriter struct {
@@ -55,7 +45,7 @@ func (a *Appender) createSegment(base int64) (*segmentWriter, error) {
 		w, err = a.tryCreate(base)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("create segment: %w", err)
+		return nil, fmt.Errorf("create segment: %w", reserve.Classified(err))
 	}
 	return w, nil
 }
@@ -68,17 +58,11 @@ func (a *Appender) tryCreate(base int64) (_ *segmentWriter, err error) {
 	if err := removeUnwritten(path); err != nil {
 		return nil, err
 	}
-	// Before any allocation: a refused segment must not take the space of a checkpoint, not even for a moment.
-	disk, err := fsutil.DiskUsage(a.log.dir)
-	if left := disk.All - disk.Used - min(size, reserveStep); err == nil && left < size/spareShare {
-		return nil, fmt.Errorf("%w: only %d bytes of the disk would be free after creating %s: %w", ErrNoSpace, max(0, left), path, syscall.ENOSPC)
-	}
 	f, err := fsutil.CreateUnnamed(path)
-	if fsutil.NoSpace(err) {
-		return nil, fmt.Errorf("%w: %w", ErrNoSpace, err)
-	} else if err != nil {
+	if err != nil {
 		return nil, err
 	}
+	fsutil.OverwriteInPlace(f) // records overwrite zeros, and each other's pages
 	w := &segmentWriter{Segment: a.log.newSegment(listed{base, size, path, nil}), file: f, prepared: &a.prepared}
 	defer func() {
 		if err != nil {
@@ -119,6 +103,8 @@ func (a *Appender) continueLocked(s *Segment, from int64) error {
 // open opens a segment in the way that the mode needs, for writing from a physical offset on.
 func (a *Appender) open(w *segmentWriter, from int64) (err error) {
 	w.filled.Store(from)
+	page := int64(os.Getpagesize())
+	raise(&w.reserved, (from-w.Base)/page*page) // the records before have their space
 	if a.o.Flushed {
 		w.zeroFile, err = os.OpenFile(w.Path(), os.O_WRONLY, 0)
 	} else {
@@ -127,43 +113,10 @@ func (a *Appender) open(w *segmentWriter, from int64) (err error) {
 	return err
 }
 
-// reserve makes sure that the disk has space for the first n bytes of the segment. A store to a mapped page without
-// disk space would raise SIGBUS.
-func (w *segmentWriter) reserve(n int64) error {
-	page := int64(os.Getpagesize()) // the store needs all blocks of the page: ext4 can have blocks of 1 KiB
-	n = min((n+page-1)/page*page, w.Size)
-	if n <= w.reserved.Load() {
-		return nil
-	}
-	w.reserveMu.Lock()
-	defer w.reserveMu.Unlock()
-	from := w.reserved.Load()
-	if n <= from {
-		return nil
-	}
-	to := min(w.Size, max(n, from+2*w.prepared.ahead(reserveStep/2)))
-	err := fsutil.Allocate(w.file, from, to-from)
-	if fsutil.NoSpace(err) { // for a whole step; there may be space for n bytes
-		if to = n; fsutil.Allocate(w.file, from, to-from) != nil {
-			return fmt.Errorf("%w: reserve %s to byte %d: %w", ErrNoSpace, w.Path(), to, err)
-		}
-	} else if err != nil {
-		return fmt.Errorf("reserve %s to byte %d: %w", w.Path(), to, err)
-	}
-	w.reserved.Store(to)
-	return nil
-}
-
 // hasFullSize reports whether the file still has the size of a segment.
 func (w *segmentWriter) hasFullSize() bool {
 	info, err := w.file.Stat()
 	return err == nil && info.Size() == w.Size
-}
-
-// release frees the preallocated space after a physical offset.
-func (w *segmentWriter) release(end int64) {
-	used := (end - w.Base + pageSize - 1) / pageSize * pageSize
-	fsutil.Deallocate(w.file, used, w.Size-used)
 }
 
 // discard deletes a segment without records.

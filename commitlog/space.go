@@ -5,12 +5,20 @@ import (
 	"fmt"
 	"syscall"
 
+	"github.com/warmlog/warmlog/internal/fsutil"
+	"github.com/warmlog/warmlog/internal/reserve"
 	"github.com/warmlog/warmlog/message"
 )
 
-// makeRoomLocked does everything that can fail for lack of space: it reserves disk space for the records in
-// the current segment and, if they do not fit, in the next one. mapped is set if they will be copied into
-// mappings.
+// demand is the space that an append takes in the log.
+type demand struct {
+	here, next int64 // bytes in the current segment and in the next one, without blanks
+	mapped     bool  // they will be copied into mappings
+}
+
+// makeRoomLocked does everything that can fail for lack of space: it reserves disk space for the records in the current
+// segment and, if they do not fit, in the next one, and for their queue entries. mapped is set if they will be copied
+// into mappings.
 func (a *Appender) makeRoomLocked(records []Record, mapped bool) error {
 	left := a.leftLocked()
 	here, total := int64(0), int64(0)
@@ -23,29 +31,173 @@ func (a *Appender) makeRoomLocked(records []Record, mapped bool) error {
 			here = total
 		}
 	}
-	if a.Headroom.Load() > 0 && total > 0 && !records[0].UsesHeadroom {
-		if err := a.roomLocked(total); err != nil {
+	if total == 0 {
+		return nil
+	}
+	space := a.prepared.space
+	space.SetFollowing(false)
+	cost := a.entryCostLocked(records)
+	if cost > 0 {
+		space.Charge(a.mu.pos+total, cost)
+	}
+	d := demand{here: here, next: total - here, mapped: mapped}
+	var err error
+	if records[0].UsesHeadroom {
+		err = a.provideFromHeadroomLocked(d)
+	} else {
+		err = a.provideLocked(d)
+	}
+	if err != nil && cost > 0 {
+		space.Cancel()
+	}
+	return err
+}
+
+// entryCostLocked returns the disk space that a checkpoint will need for the queue entries of records.
+func (a *Appender) entryCostLocked(records []Record) (cost int64) {
+	for i := range records {
+		if next := records[i].Queue; next != nil {
+			cost += a.prepared.space.EntryCost(*next)
+			*next++ // for later records of the same queue
+		}
+	}
+	for i := range records {
+		if next := records[i].Queue; next != nil {
+			*next--
+		}
+	}
+	return cost
+}
+
+// makeRawRoomLocked is makeRoomLocked for the valid bytes of another log that continue this one, as far as they belong
+// into one segment. If that is the next one, it enters it.
+func (a *Appender) makeRawRoomLocked(b []byte) error {
+	d := demand{here: min(int64(len(b)), a.leftLocked())}
+	if d.here == 0 {
+		d.next = min(int64(len(b)), a.log.SegmentSize())
+	}
+	b = b[:d.here+d.next]
+	space := a.prepared.space
+	space.SetFollowing(true)
+	cost := space.RawCost(b)
+	if cost > 0 {
+		space.Charge(a.mu.pos+int64(len(b)), cost)
+	}
+	err := a.provideLocked(d)
+	if err != nil && cost > 0 {
+		space.Cancel()
+	}
+	if err == nil && d.next > 0 {
+		a.enterLocked()
+	}
+	return err
+}
+
+// provideLocked reserves the space of an append that must leave the reserve intact.
+func (a *Appender) provideLocked(d demand) error {
+	if !a.prepared.space.IsSecured() {
+		if err := a.secureLocked(d); err != nil {
 			return err
 		}
 	}
-	return a.reserveLocked(here, total-here, mapped)
+	err := a.reserveLocked(d)
+	if err != nil && errors.Is(err, ErrNoSpace) {
+		a.reclaimLocked(d)
+		err = a.reserveLocked(d)
+	}
+	return err
+}
+
+// provideFromHeadroomLocked reserves the space of an append that may use the headroom.
+func (a *Appender) provideFromHeadroomLocked(d demand) error {
+	err := a.reserveLocked(d)
+	if errors.Is(err, ErrNoSpace) {
+		a.reclaimLocked(d)
+		err = a.prepared.space.SpendHeadroom(func() error { return a.reserveLocked(d) })
+	}
+	if err == nil {
+		a.prepared.space.SecureEntries()
+	}
+	return err
+}
+
+// secureLocked makes the reserve hold its need. On a full disk, the segments give up space that an append leaves.
+func (a *Appender) secureLocked(d demand) error {
+	space := a.prepared.space
+	err := space.Secure()
+	if errors.Is(err, ErrNoSpace) && space.DropSlack() {
+		err = space.Secure()
+	}
+	if !errors.Is(err, ErrNoSpace) {
+		return err
+	}
+	keepNext := d.next + message.BlankSize
+	surplus := a.prepared.nextSurplus(keepNext) + a.surplusLocked(d)
+	lacks := space.Lacks()
+	if surplus == 0 || surplus+fsutil.Free(a.log.dir) < lacks {
+		return err
+	}
+	for _, n := range [...]int64{lacks, surplus} { // a file system may need more than the blocks themselves
+		if n -= a.prepared.trimNext(keepNext, n); n > 0 && a.mu.cur != nil {
+			a.mu.cur.trim(a.keepLocked(d), n)
+		}
+		a.settleFreed()
+		if err = space.Secure(); !errors.Is(err, ErrNoSpace) {
+			break
+		}
+	}
+	return err
+}
+
+// reclaimLocked frees the space that is allocated for later, because an append has found none.
+func (a *Appender) reclaimLocked(d demand) {
+	a.prepared.space.DropSlack()
+	freed := a.prepared.trimNext(d.next+message.BlankSize, fsutil.Unlimited)
+	if surplus := a.surplusLocked(d); surplus > 0 {
+		a.mu.cur.trim(a.keepLocked(d), fsutil.Unlimited)
+		freed += surplus
+	}
+	if freed > 0 {
+		a.settleFreed()
+	} else {
+		_ = fsutil.SettleUsage(a.log.dir) // other files may have been deleted
+	}
+}
+
+// settleFreed waits until freed blocks can be used: ext4 and btrfs must commit first. Errors show in the next attempt.
+func (a *Appender) settleFreed() {
+	_ = fsutil.SyncDir(a.log.dir)
+	_ = fsutil.SettleUsage(a.log.dir)
+}
+
+// keepLocked returns the bytes of the current segment that are in use after an append.
+func (a *Appender) keepLocked(d demand) int64 {
+	return a.mu.pos - a.mu.cur.Base + d.here + message.BlankSize
+}
+
+// surplusLocked returns the disk space of the current segment that an append leaves unused.
+func (a *Appender) surplusLocked(d demand) int64 {
+	if a.mu.cur == nil {
+		return 0
+	}
+	return a.mu.cur.surplus(a.keepLocked(d))
 }
 
 // reserveLocked reserves space for bytes of records in the current segment and in the next one, each with a blank.
-func (a *Appender) reserveLocked(here, next int64, mapped bool) error {
+func (a *Appender) reserveLocked(d demand) error {
 	if a.leftLocked() > 0 { // there is at least the blank that ends the segment
-		if err := a.readyLocked(a.mu.cur, a.mu.pos-a.mu.cur.Base+here+message.BlankSize, mapped); err != nil {
+		if err := a.readyLocked(a.mu.cur, a.keepLocked(d), d.mapped); err != nil {
 			return err
 		}
 	}
-	if next == 0 {
+	if d.next == 0 {
 		return nil
 	}
-	w, err := a.prepared.segment(a.nextBaseLocked(), next+message.BlankSize)
+	w, err := a.prepared.segment(a.nextBaseLocked(), d.next+message.BlankSize)
 	if err != nil {
 		return err
 	}
-	return a.readyLocked(w, next+message.BlankSize, mapped)
+	return a.readyLocked(w, d.next+message.BlankSize, d.mapped)
 }
 
 // readyLocked prepares the first n bytes of a segment for writes, or for stores into the mapping.
@@ -64,14 +216,11 @@ func (a *Appender) Room(n int64) error {
 	if err := a.Failed(); err != nil {
 		return err
 	}
-	return a.roomLocked(n)
-}
-
-func (a *Appender) roomLocked(n int64) error {
-	if n = min(n+a.Headroom.Load(), a.log.SegmentSize()-message.BlankSize); n+message.BlankSize <= a.leftLocked() {
-		return a.reserveLocked(n, 0, false)
+	n = min(n, a.log.SegmentSize()-message.BlankSize)
+	if n+message.BlankSize <= a.leftLocked() {
+		return a.provideLocked(demand{here: n})
 	}
-	return a.reserveLocked(a.leftLocked(), n, false)
+	return a.provideLocked(demand{here: a.leftLocked(), next: n})
 }
 
 // failDisk latches an error if it means that the disk or its file system is out of service.
@@ -79,5 +228,5 @@ func (a *Appender) failDisk(err error) error {
 	if errors.Is(err, syscall.EROFS) || errors.Is(err, syscall.EIO) {
 		return a.fail(err)
 	}
-	return err
+	return reserve.Classified(err)
 }

@@ -55,6 +55,9 @@ func (f *files) writeFile(path string, at int64, entries []byte, begin int64) (c
 	if err = fillBefore(file, at, begin); err == nil {
 		_, err = file.WriteAt(entries, at)
 	}
+	if err != nil && created { // the next attempt must create it again, so that its name is synced
+		_ = os.Remove(path)
+	}
 	return created, err
 }
 

@@ -48,8 +48,10 @@ func (x Exclusive) BeginTruncation(off int64) error {
 func (x Exclusive) EndTruncation(shortened []*consumequeue.Queue) error {
 	w := x.w
 	for _, q := range shortened {
-		var err error
-		w.unsynced, _, err = q.Flush(0, w.unsynced)
+		err := w.reserve.Spend(func() (err error) {
+			w.unsynced, _, err = q.Flush(0, w.unsynced)
+			return err
+		})
 		if err != nil {
 			return err
 		}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/internal/layout"
+	"github.com/warmlog/warmlog/internal/reserve"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -15,6 +16,7 @@ type StateFile struct {
 	file    *layout.StateFile
 	found   bool
 	corrupt bool
+	reserve *reserve.Reserve // nil before NewWriter
 }
 
 // OpenStateFile opens or creates the state file. A corrupt one counts as empty. The caller holds the store's lock.
@@ -30,6 +32,11 @@ func OpenStateFile(paths layout.Store, logger *slog.Logger) (*StateFile, error) 
 		return nil, err
 	}
 	return &StateFile{file: file, found: found, corrupt: corrupt}, nil
+}
+
+// update changes the state. A file system that copies on write needs space for that.
+func (f *StateFile) update(change func(*layout.State)) error {
+	return f.reserve.Spend(func() error { return f.file.Update(change) })
 }
 
 // Close closes the file.
@@ -51,21 +58,23 @@ func (f *StateFile) SlaveWatermark() int64 {
 }
 
 // SetWatermark records the high watermark of a slave. Only a decrease is synced: see [layout.StateFile.SetWatermark].
-func (f *StateFile) SetWatermark(off int64) error { return f.file.SetWatermark(off) }
+func (f *StateFile) SetWatermark(off int64) error {
+	return f.reserve.Spend(func() error { return f.file.SetWatermark(off) })
+}
 
 // SetMode records how appends reach the log from now on.
 func (f *StateFile) SetMode(mode layout.Mode) error {
-	return f.file.Update(func(st *layout.State) { st.Mode = mode })
+	return f.update(func(st *layout.State) { st.Mode = mode })
 }
 
 // MarkSyncFailed records a failed sync of the log: the next Open must rewrite its end.
 func (f *StateFile) MarkSyncFailed() error {
-	return f.file.Update(func(st *layout.State) { st.SyncFailed = true })
+	return f.update(func(st *layout.State) { st.SyncFailed = true })
 }
 
 // ClearSyncFailed records that the end of the log was rewritten.
 func (f *StateFile) ClearSyncFailed() error {
-	return f.file.Update(func(st *layout.State) { st.SyncFailed = false })
+	return f.update(func(st *layout.State) { st.SyncFailed = false })
 }
 
 // RaiseDurable records that the log is on disk up to a physical offset. It ignores an offset that is not higher.
@@ -73,28 +82,28 @@ func (f *StateFile) RaiseDurable(off int64) error {
 	if off <= f.Last().Durable {
 		return nil
 	}
-	return f.file.Update(func(st *layout.State) { st.Durable = off })
+	return f.update(func(st *layout.State) { st.Durable = off })
 }
 
 // LowerIndexed records that the index may lack keys starting at a physical offset.
 func (f *StateFile) LowerIndexed(off int64) error {
-	return f.file.Update(func(st *layout.State) { st.Indexed = min(st.Indexed, off) })
+	return f.update(func(st *layout.State) { st.Indexed = min(st.Indexed, off) })
 }
 
 // markTruncation records that the log is being truncated at a physical offset.
 func (f *StateFile) markTruncation(off int64) error {
-	return f.file.Update(func(st *layout.State) {
+	return f.update(func(st *layout.State) {
 		st.Truncating = true
 		st.TruncateTo = off
 	})
 }
 
 // CancelTruncation removes the mark of a truncation that must not be completed.
-func (f *StateFile) CancelTruncation() error { return f.file.Update(clearTruncation) }
+func (f *StateFile) CancelTruncation() error { return f.update(clearTruncation) }
 
 // completeTruncation removes the mark of a truncation, and lowers the offsets to the new end of the log.
 func (f *StateFile) completeTruncation(log *commitlog.Log) error {
-	return f.file.Update(func(st *layout.State) {
+	return f.update(func(st *layout.State) {
 		end := st.TruncateTo
 		clearTruncation(st)
 		st.Durable = min(st.Durable, end)
@@ -112,10 +121,10 @@ func clearTruncation(st *layout.State) {
 
 // markStartOver records that all data of the store is being deleted.
 func (f *StateFile) markStartOver() error {
-	return f.file.Update(func(st *layout.State) { st.StartingOver = true })
+	return f.update(func(st *layout.State) { st.StartingOver = true })
 }
 
 // Reset records the state of a store without a log, which ends a start-over.
 func (f *StateFile) Reset() error {
-	return f.file.Update(func(st *layout.State) { *st = layout.State{Mode: st.Mode} })
+	return f.update(func(st *layout.State) { *st = layout.State{Mode: st.Mode} })
 }

@@ -25,6 +25,7 @@ import (
 	"github.com/warmlog/warmlog/internal/health"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/mapfile"
+	"github.com/warmlog/warmlog/internal/reserve"
 )
 
 // Options configure a writer.
@@ -45,6 +46,7 @@ type Options struct {
 type Writer struct {
 	options  Options
 	appender *commitlog.Appender // nil before Start
+	reserve  *reserve.Reserve    // nil: the log has none
 	syncNow  chan struct{}
 
 	offset atomic.Int64                      // the dispatched position in the state file; stored with mu held
@@ -60,7 +62,8 @@ type Writer struct {
 
 // NewWriter returns a writer. Until Start, it writes only the checkpoints of SaveRecovered.
 func NewWriter(o Options) *Writer {
-	w := &Writer{options: o, syncNow: make(chan struct{}, 1)}
+	w := &Writer{options: o, reserve: reserve.Of(o.Log), syncNow: make(chan struct{}, 1)}
+	o.State.reserve = w.reserve
 	w.last.Store(&w.options.Previous)
 	return w
 }
@@ -159,11 +162,14 @@ func (w *Writer) capture(ctx context.Context) (content, error) {
 // writeLocked syncs queues and index up to a position, and records it. The log is on disk already. The caller holds mu.
 func (w *Writer) writeLocked(ctx context.Context, c content) error {
 	d, paths := w.options.Dispatcher, w.options.Paths
-	var err error
-	w.unsynced, err = d.FlushQueues(c.Offset, w.unsynced)
+	err := w.reserve.Spend(func() (err error) {
+		w.unsynced, err = d.FlushQueues(c.Offset, w.unsynced)
+		return err
+	})
 	if err != nil {
 		return err
 	}
+	w.reserve.Flushed(c.Offset)
 	if err := w.syncQueuesLocked(); err != nil {
 		return err
 	}
@@ -172,15 +178,16 @@ func (w *Writer) writeLocked(ctx context.Context, c content) error {
 		return err
 	}
 	next := advanceCheckpoint(w.Last(), c.Position, d.IndexFilledTime())
-	if err := writeTable(paths.QueueTable(w.nextTable), c.table); err != nil {
+	if err := w.reserve.Spend(func() error { return writeTable(paths.QueueTable(w.nextTable), c.table) }); err != nil {
 		return err
 	}
+	w.reserve.MeasureFiles()
 	w.nextTable = 1 - w.nextTable
-	if err := layout.WriteCheckpoint(paths.Checkpoint(), next); err != nil {
+	if err := w.reserve.Spend(func() error { return layout.WriteCheckpoint(paths.Checkpoint(), next) }); err != nil {
 		return err
 	}
 	w.last.Store(&next)
-	err = w.options.State.file.Update(func(st *layout.State) {
+	err = w.options.State.update(func(st *layout.State) {
 		st.Durable = c.durable
 		st.Dispatched = c.Offset
 		st.Indexed = index.Indexed

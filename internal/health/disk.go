@@ -21,6 +21,8 @@ const (
 	maxCommitted = 92
 	// maxMeasureInterval is the longest time between measurements of the file systems.
 	maxMeasureInterval = time.Second
+	// maxFreedPause is the last pause of awaitFreed. It waits twice as long in all, also if a snapshot keeps the space.
+	maxFreedPause = 128 * time.Millisecond
 )
 
 // DiskLimits are the percentages of a file system above which a condition is set. 0 is no limit.
@@ -64,6 +66,14 @@ func (d disk) exceeds(limit int, wasSet bool) bool {
 	return d.percent() > limit
 }
 
+// isNear reports whether the disk exceeds a limit that deletes or refuses, or the level at which its condition ends.
+func (d disk) isNear(l DiskLimits) bool {
+	return d.exceeds(d.cleaningLimit(l), true) || d.exceeds(l.RefuseAbove, true)
+}
+
+// measurement is the use of the log's file system in bytes, with the beginning of the log at that time.
+type measurement struct{ used, logMin int64 }
+
 // cleaningLimit returns the percentage above which segments are deleted, or 0.
 func (d disk) cleaningLimit(l DiskLimits) int {
 	if l.DeleteAbove == 0 || l.SetAside == 0 || d.All <= 0 {
@@ -88,7 +98,7 @@ func (m *Monitor) Measure(limits func() DiskLimits) (excess int64, err error) {
 	l := limits()
 	var disks []disk
 	if !l.isZero() || len(m.Conditions()) > 0 { // those of former limits must end
-		disks, err = m.measureDisks()
+		disks, err = m.measureSettled(l)
 		if err != nil {
 			return 0, err
 		}
@@ -107,6 +117,40 @@ func (m *Monitor) Measure(limits func() DiskLimits) (excess int64, err error) {
 		m.clearNoSpace()
 	}
 	return excess, nil
+}
+
+// measureSettled is measureDisks, but makes sure that no limit is exceeded only because a file system reports freed
+// space late. Each measurement until then would delete more segments.
+func (m *Monitor) measureSettled(l DiskLimits) ([]disk, error) {
+	last, logMin := m.lastMeasured, m.options.Log.Min()
+	disks, err := m.measureDisks()
+	if err != nil || len(disks) == 0 {
+		return disks, err
+	}
+	if m.LacksSpace() || slices.ContainsFunc(disks, func(d disk) bool { return d.isNear(l) }) {
+		for _, d := range disks {
+			if err := fsutil.SettleUsage(d.dir); err != nil {
+				return nil, err
+			}
+		}
+		disks, err = m.awaitFreed(last.used-(logMin-last.logMin)/2, logMin > last.logMin && m.IsCleaning())
+	}
+	if err == nil && len(disks) > 0 {
+		m.lastMeasured = measurement{used: disks[0].Used, logMin: logMin}
+	}
+	return disks, err
+}
+
+// awaitFreed measures the disks. After a deletion it waits a short time for the use of the log's disk to fall to a
+// number of bytes: XFS frees the blocks of a file in the background.
+func (m *Monitor) awaitFreed(used int64, deleted bool) ([]disk, error) {
+	for pause := time.Millisecond; ; pause *= 2 {
+		disks, err := m.measureDisks()
+		if err != nil || !deleted || len(disks) == 0 || disks[0].Used <= used || pause > maxFreedPause {
+			return disks, err
+		}
+		time.Sleep(pause)
+	}
 }
 
 // measureDisks measures the file systems of the store, the log's first. Deleted files that are still open count as

@@ -49,7 +49,8 @@ type Monitor struct {
 	blocked     blockedPaths
 
 	// measureMu is held during a measurement, so that an older one cannot overwrite the conditions of a newer one.
-	measureMu sync.Mutex
+	measureMu    sync.Mutex
+	lastMeasured measurement // guarded by measureMu
 
 	mu         sync.Mutex
 	conditions []Condition // in order of appearance; guarded by mu
