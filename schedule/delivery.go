@@ -115,6 +115,7 @@ func (s *Scheduler) deliverTimers(now int64) (due int64, err error) {
 	due = now
 	for i := 0; i < maxRun && due <= now; i++ {
 		err := s.journal.Do(s.ctx, func(st *journal.State) error {
+			now = min(now, s.store.Now().UnixMilli()) // the journal may just have followed a step back
 			row, ok := st.Table(timers).First()
 			if due = row.Due; !ok {
 				due = never

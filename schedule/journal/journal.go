@@ -70,6 +70,8 @@ type State struct {
 	generations map[warmlog.Deletion]int64 // the keys have Position 0
 	deletions   uint64                     // the store's count when generations was read
 
+	clock clock
+
 	usage
 	compaction
 	unreadable
@@ -162,6 +164,9 @@ func (j *Journal) Do(ctx context.Context, f func(*State) error) error {
 		return err
 	}
 	s.resets = nil
+	if err := s.followClock(ctx, j.store.Now()); err != nil {
+		return fmt.Errorf("correct due times after a step of the clock: %w", err)
+	}
 	if s.changes > 2*s.rows+minReplay {
 		// Writes of f report the cause of a failure. Trying again at once would fill the log with incomplete snapshots.
 		_, s.changes = s.snapshot(work.WithOrigin(ctx, work.Accepted)), s.rows

@@ -68,6 +68,9 @@ func encode(b []byte, h header, changes []Change, limit int) ([]byte, int) {
 				b = append(b, text...)
 			}
 		}
+		if c.Key == timers {
+			c.Row = storedTimer(c.Row)
+		}
 		numbers(c.Row.ID, c.Row.Due, c.Row.Value, c.Row.Token, c.Row.body, c.Row.size)
 	}
 	return b, len(changes)
@@ -103,7 +106,10 @@ func decode(b []byte) (h header, changes []Change, err error) {
 			c.Key.Kind, c.Key.QueueID, c.stamp = Kind(number()), int32(number()), number()
 			c.Key.Group, c.Key.Topic = text(), text()
 		}
-		c.Row = Row{number(), number(), number(), number(), number(), number()}
+		c.Row = Row{ID: number(), Due: number(), Value: number(), Token: number(), body: number(), size: number()}
+		if c.Key == timers {
+			c.Row = loadedTimer(c.Row)
+		}
 	}
 	return h, changes, err
 }

@@ -208,6 +208,7 @@ func (r *replay) applyRecord(v *message.View) error {
 		r.isBased = r.isBased || oldest > 0 && h.Floor >= oldest
 	}
 	h.Token = max(h.Token, s.head.Token)
+	s.clock.written = v.StoreTimestamp()
 	s.head = h
 	if h.Message == 0 {
 		r.apply(changes, 0, 0)

@@ -20,6 +20,9 @@ const (
 	Versions       // the version of a group's last seek
 )
 
+// clockSteps is the kind of the table with the steps of the clock. The journal itself owns it.
+const clockSteps Kind = 6
+
 // Key names a table. A table with a topic is deleted with that queue.
 type Key struct {
 	Kind    Kind
@@ -33,6 +36,9 @@ type Row struct {
 	ID, Due, Value, Token int64
 
 	body, size int64 // physical offset and bytes of the attached record; size 0: none
+	// given is the time at which a timer or lease got its duration, in ms since 1970. After a step of the clock, it and
+	// Due of a timer are earlier than in the log by early.
+	given, early int64
 }
 
 // Table is a set of rows, ordered by Due and ID. A nil Table is empty.
@@ -83,6 +89,17 @@ func (t *Table) put(r Row) {
 	}
 	h.list[i], h.index[r.ID] = r, i
 	heap.Fix(h, i)
+}
+
+// update replaces each row by a version with the same ID.
+func (t *Table) update(change func(Row) Row) {
+	if t == nil {
+		return
+	}
+	for i, r := range t.rows.list {
+		t.rows.list[i] = change(r)
+	}
+	heap.Init(&t.rows)
 }
 
 func (t *Table) remove(id int64) {

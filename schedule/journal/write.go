@@ -77,6 +77,7 @@ func (s *State) append(
 		return 0, warmlog.Appended{}, err
 	}
 	s.head, s.wait = h, wait
+	s.clock.written = at[0].StoreTimestamp
 	last := at[len(at)-1]
 	s.end = last.PhysicalOffset + int64(last.Size)
 	s.last = at[min(1, len(at)-1)]
@@ -141,6 +142,7 @@ func (s *State) put(k Key, r Row, stamp int64) {
 	if old, ok := t.Get(r.ID); ok {
 		s.count(k, old, -1)
 	}
+	s.clock.date(k, &r)
 	t.put(r)
 	s.count(k, r, 1)
 	if k.Kind == Cursors && s.current {
