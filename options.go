@@ -54,6 +54,8 @@ type Options struct {
 	NoIndex bool
 	// Clock returns the time of day. The default is time.Now. If it is set back by up to a minute, store
 	// times stand still until it has caught up. After a larger step they follow it.
+	//
+	// A clock that is set here may move forward in steps of any size. It is never on trial: see Retention.MaxAge.
 	Clock func() time.Time
 
 	// Limits bound the batches of [Store.Get].
