@@ -2,6 +2,7 @@ package schedule_test
 
 import (
 	"errors"
+	"fmt"
 	"path/filepath"
 	"testing"
 	"time"
@@ -75,6 +76,23 @@ func TestTimersThatFillTheDiskAreDelivered(t *testing.T) {
 			n.checkDelivered(timers)
 		})
 	})
+}
+
+func TestTimersForNewQueuesAreDelivered(t *testing.T) {
+	n := startOnSmallDisk(t, disktest.Ext4, warmlog.Options{})
+	queues := 0
+	timers := untilRefused(t, func() error {
+		queues++
+		_, err := n.At(ctx, &message.Message{Topic: fmt.Sprint("reply", queues)}, second(5))
+		return err
+	})
+	untilRefused(t, n.order)
+	n.seconds.Store(5)
+	n.Wake()
+	if end, err := n.store.QueueEnd(ctx, fmt.Sprint("reply", timers), 0); end != 1 {
+		t.Fatalf("the last of %d messages is not delivered: %v", timers, errors.Join(err, n.store.Health()))
+	}
+	must(t, n.store.Checkpoint(ctx))
 }
 
 // The space for delivering the timers does not fit above DeleteAbove, so segments are deleted below that limit.

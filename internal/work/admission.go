@@ -57,7 +57,7 @@ func (l *Ledger) Admit(ctx context.Context, a Append) error {
 	if l.allowance.Add(-bytes-waiting-int64(len(a.Messages))*l.jobCost.Load()) >= 0 {
 		return nil
 	}
-	err := l.admitMeasured(ctx, a)
+	err := l.admitMeasured(ctx, a, bytes, waiting)
 	if a.Sender == Producer {
 		l.report()
 	}
@@ -73,16 +73,19 @@ func (l *Ledger) charge(a Append) (bytes, waiting int64) {
 			timers = 1 // an append has at most one
 		} else if l.IsHeld(m.Topic) {
 			held++
+		} else {
+			continue
 		}
+		waiting += l.addDestination(m)
 	}
 	if timers > 0 {
-		waiting = costs.Delivery(a.Bytes, segment)
+		waiting += costs.Delivery(a.Bytes, segment)
 	}
 	return a.Bytes + int64(len(a.Messages))*consumequeue.EntrySize, waiting + costs.held(held, a.Bytes, segment)
 }
 
-// admitMeasured is Admit without an allowance. It grants the next one.
-func (l *Ledger) admitMeasured(ctx context.Context, a Append) error {
+// admitMeasured is Admit without an allowance, for the results of charge. It grants the next allowance.
+func (l *Ledger) admitMeasured(ctx context.Context, a Append, bytes, added int64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.Invalidate()
@@ -94,7 +97,6 @@ func (l *Ledger) admitMeasured(ctx context.Context, a Append) error {
 	if err != nil {
 		return fmt.Errorf("measure the space for accepted work: %w", err)
 	}
-	bytes, added := l.charge(a)
 	if !l.options.EvictsUnread() {
 		added += l.addedJobsLocked(a.Messages)
 	}

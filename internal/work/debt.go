@@ -43,13 +43,13 @@ func (l *Ledger) countLocked(ctx context.Context) (d debt, err error) {
 	if err != nil {
 		return d, err
 	}
-	l.heldBytes.Store(held)
-	rows, waiting := l.rowBytes.Load(), l.waiting.Load()
+	rows := l.setHeld(held)
+	waiting := heldMessages + rows.Waiting
 	if !l.options.EvictsUnread() {
 		d, err = l.countJobsLocked(ctx)
-		d.all += (heldMessages + waiting) * l.jobCost.Load() // a waiting message becomes a job when it is delivered
+		d.all += waiting * l.jobCost.Load() // a waiting message becomes a job when it is delivered
 	}
-	d.all += held + rows
+	d.all += held + rows.Deliveries + rows.Acks + l.countDestinationsLocked(waiting)
 	return d, err
 }
 

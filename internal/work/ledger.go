@@ -66,8 +66,6 @@ type Ledger struct {
 	journal atomic.Pointer[Journal]  // nil: no scheduler is open, and nothing is owed
 	holders atomic.Pointer[[]Holder] // immutable; stored with mu held
 
-	// rowBytes is the cost of finishing the rows of the journal, of which waiting have a message to deliver.
-	rowBytes, waiting atomic.Int64
 	// debt is the cost of all work at the last count, and heldBytes the part of the holders' claims.
 	debt, heldBytes atomic.Int64
 	// inherited is the debt of a journal that is not loaded, or 0.
@@ -79,18 +77,24 @@ type Ledger struct {
 	// allowance is the number of bytes that are admitted without a measurement.
 	allowance atomic.Int64
 
+	rowsMu sync.Mutex // guards rows; locked last
+	rows   Rows
+
 	mu      sync.Mutex // guards the rest
 	loaded  bool       // the cursors and rows are those of the journal
 	topics  map[string]topicGroups
 	tallies map[consumequeue.Named]*Tally
-	refusal refusal
-	settled logRange // at the last exact measurement
-	saved   int64    // the debt in the file
+	// newQueues are the queues that deliveries will create, for the messages that were accepted since Open.
+	newQueues map[consumequeue.Named]struct{}
+	refusal   refusal
+	settled   logRange // at the last exact measurement
+	saved     int64    // the debt in the file
 }
 
 // NewLedger returns a ledger with the saved debt.
 func NewLedger(o Options) *Ledger {
 	l := &Ledger{options: o, topics: map[string]topicGroups{}, tallies: map[consumequeue.Named]*Tally{}}
+	l.newQueues = map[consumequeue.Named]struct{}{}
 	l.saved = readDebt(o.Paths.Debt())
 	l.inherited.Store(l.saved)
 	return l
@@ -117,10 +121,12 @@ func (l *Ledger) Close() {
 	l.loaded = false
 	l.journal.Store(nil)
 	l.holders.Store(nil)
-	l.SetRows(0, 0)
 	l.jobCost.Store(0)
 	clear(l.topics)
 	clear(l.tallies)
+	l.rowsMu.Lock()
+	defer l.rowsMu.Unlock()
+	l.rows = Rows{} // the headroom stays for the next journal
 }
 
 // Journal returns the open journal, or nil.
@@ -131,11 +137,42 @@ func (l *Ledger) Journal() Journal {
 	return nil
 }
 
-// SetRows records the cost of finishing all rows of the journal, and the number of waiting messages among them.
-func (l *Ledger) SetRows(bytes, waiting int64) {
-	l.rowBytes.Store(bytes)
-	l.waiting.Store(waiting)
+// Rows is the work in the tables of the journal. Costs are in bytes.
+type Rows struct {
+	Waiting    int64 // messages
+	Deliveries int64 // the cost of delivering those
+	Acks       int64 // the cost of acknowledging all leases
+	Snapshot   int64 // the cost of appending all rows again; 0: the journal needs no segment
 }
+
+// SetRows records the work in the journal.
+func (l *Ledger) SetRows(r Rows) {
+	l.rowsMu.Lock()
+	defer l.rowsMu.Unlock()
+	l.rows = r
+	l.keepHeadroomLocked()
+}
+
+// setHeld records the cost of the holders' claims, and returns the work in the journal.
+func (l *Ledger) setHeld(bytes int64) Rows {
+	l.rowsMu.Lock()
+	defer l.rowsMu.Unlock()
+	l.heldBytes.Store(bytes)
+	if l.loaded {
+		l.keepHeadroomLocked()
+	}
+	return l.rows
+}
+
+// keepHeadroomLocked makes the log allocate the disk space for freeing its oldest segment: for the copies of the work
+// in it, a snapshot, and the acknowledgements of all leases. The caller holds rowsMu.
+func (l *Ledger) keepHeadroomLocked() {
+	copies := min(l.rows.Deliveries+l.HeldBytes(), l.MaxCopies())
+	l.options.Appender.Headroom.Store(copies + l.rows.Snapshot + l.rows.Acks)
+}
+
+// MaxCopies returns the disk space for the copies of one segment. They also need entries in queues.
+func (l *Ledger) MaxCopies() int64 { return l.options.Log.SegmentSize() * 5 / 4 }
 
 // HeldBytes returns the cost of the holders' claims, as last counted.
 func (l *Ledger) HeldBytes() int64 { return l.heldBytes.Load() }

@@ -47,21 +47,14 @@ func (s *State) countDebt(k Key, r Row, sign int64) {
 	}
 }
 
-// keepHeadroom reports the usage to the ledger. It also makes the log allocate the disk space for freeing its oldest
-// segment: for the copies of the work in it, a snapshot, and the acknowledgements of all leases.
+// keepHeadroom reports the usage to the ledger, which makes the log allocate a part of it.
 func (s *State) keepHeadroom() {
-	s.j.ledger.SetRows(s.deliveries+s.acks, s.waiting)
-	var bytes int64
+	rows := work.Rows{Waiting: s.waiting, Deliveries: s.deliveries, Acks: s.acks}
 	if s.head.Floor != noFloor {
-		copies := min(s.deliveries+s.j.ledger.HeldBytes(), s.maxCopies())
-		snapshot := s.rows*rowBytes + int64(len(s.tables))*maxKeyBytes
-		bytes = copies + snapshot + s.acks + min(s.j.store.SegmentSize()/16, maxSlack)
+		rows.Snapshot = s.rows*rowBytes + int64(len(s.tables))*maxKeyBytes + min(s.j.store.SegmentSize()/16, maxSlack)
 	}
-	s.j.parts.Appender.Headroom.Store(bytes)
+	s.j.ledger.SetRows(rows)
 }
-
-// maxCopies returns the disk space for the copies of one segment. They also need entries in queues.
-func (s *State) maxCopies() int64 { return s.j.store.SegmentSize() * 5 / 4 }
 
 // fund is the disk space that a write may use. Each includes the ones before it.
 type fund uint8
@@ -130,7 +123,7 @@ func (s *State) fundOf(origin work.Origin, hasMessage bool, e effect) fund {
 		return newWork
 	case e.attaches:
 		return spare
-	case e.endsTimer && s.deliveries <= s.maxCopies(): // the headroom shrinks by as much
+	case e.endsTimer && s.deliveries+s.j.ledger.HeldBytes() <= s.j.ledger.MaxCopies(): // the headroom shrinks too
 		return headroom
 	case e.endsTimer || e.endsDelay || origin == work.Owed:
 		return setAside
