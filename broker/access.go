@@ -19,7 +19,8 @@ import (
 func (b *Broker) checkProtection() error {
 	file := acl.File(b.o.Dir)
 	if _, err := os.Stat(file); err == nil && b.o.Users == nil {
-		return fmt.Errorf("the store has access control: set Options.Users (--admin-file), or move %s aside to admit all clients", file)
+		return fmt.Errorf("the store has access control: set Options.Users (--admin-file), "+
+			"or move %s aside to admit all clients", file)
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/broker/routing"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/generation"
 	"github.com/warmlog/warmlog/internal/router"
 	"github.com/warmlog/warmlog/internal/wake"
 )
@@ -152,6 +153,7 @@ func (p *pullRequest) read(batch *getmessage.Batch) error {
 		p.Request.MaxBytes = min(cmp.Or(p.Request.MaxBytes, smallCopyBytes), smallCopyBytes)
 	}
 	began := time.Now()
+	generation.Forget(batch) // clients share the batch
 	if err := p.b.store.Get(p.b.ctx, &p.Request, batch); err != nil {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"time"
 
 	"github.com/warmlog/warmlog"
@@ -204,13 +205,25 @@ func (s *Scheduler) copyLevel(ctx context.Context, l *level, below int64) error 
 			if s.countCopies(st) >= s.o.MaxWaiting {
 				return fmt.Errorf("%w: Options.MaxWaiting is %d", ErrFull, s.o.MaxWaiting)
 			}
-			m := journal.MessageOf(d.record, message.PropDelay)
-			m.Topic, m.QueueID = warmlog.JournalTopic, work.CopyQueue
 			row := journal.Row{ID: d.physical, Value: d.physical, Token: d.stored}
 			attach := journal.Change{Op: journal.Attach, Key: copiesOf(l.queue), Row: row}
-			return st.Write(ctx, m, attach, l.moveTo(l.next+1))
+			return st.Write(ctx, d.copy(l.capped(d)), attach, l.moveTo(l.next+1))
 		})
 	})
+}
+
+// copy returns the message to attach. With its source and its due time, a replay can restore it as a timer if its
+// record in the journal is corrupt.
+func (d delayed) copy(due int64) *message.Message {
+	m := journal.MessageOf(d.record, message.PropDelay)
+	m.Topic, m.QueueID = warmlog.JournalTopic, work.CopyQueue
+	restorable := *m
+	restorable.PreparedTransactionOffset = max(due, 1)
+	setProperty(&restorable, journal.PropSource, strconv.FormatInt(d.physical, 10))
+	if restorable.Validate(true) != nil { // the properties are at their limit
+		return m
+	}
+	return &restorable
 }
 
 // countCopies returns the number of copies of all levels.

@@ -20,8 +20,8 @@
 // The master reserves disk space for the copies, up to a segment, so that retention can free a full disk. If more
 // messages wait, set Retention.RefuseAbove.
 //
-// The same holds for messages with a delay level, if Options.Levels is set. They wait where RocketMQ expects them, until
-// their segment is deleted. A RocketMQ broker does not deliver their copies.
+// The same holds for messages with a delay level, if Options.Levels is set. They wait where RocketMQ expects them,
+// until their segment is deleted. A RocketMQ broker does not deliver their copies.
 package schedule
 
 import (
@@ -188,6 +188,7 @@ func (s *Scheduler) Append(ctx context.Context, m *message.Message, at time.Time
 			return fmt.Errorf("%w: Options.MaxWaiting is %d", ErrFull, s.o.MaxWaiting)
 		}
 		row := journal.Row{ID: st.Token(), Due: at.UnixMilli(), Value: st.Stamp(m.Topic, m.QueueID)}
+		row.Token = journal.Destination(m.Topic, m.QueueID)
 		waiting := *m
 		redirect(&waiting, warmlog.JournalTopic, journal.BodyQueue)
 		setProperty(&waiting, journal.PropSource, strconv.FormatInt(row.ID, 10))

@@ -2,6 +2,7 @@ package pop
 
 import (
 	"context"
+	"fmt"
 	"math/rand/v2"
 	"time"
 
@@ -9,6 +10,9 @@ import (
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/internal/generation"
+	"github.com/warmlog/warmlog/internal/health"
+	"github.com/warmlog/warmlog/internal/storehook"
 	"github.com/warmlog/warmlog/progress"
 )
 
@@ -124,6 +128,7 @@ func (r *Reader) Peek(ctx context.Context) (Result, error) {
 		if get.MaxMessages == 0 {
 			continue
 		}
+		generation.Forget(&batch.Batch) // the queues share the batch
 		if err := r.s.o.Store.Get(ctx, &get, &batch.Batch); err != nil {
 			return Result{}, err
 		}
@@ -254,6 +259,10 @@ func (r *Reader) lease(ctx context.Context, req group.Request, result *Result) (
 	var batch group.Batch
 	defer batch.Release()
 	err = r.leases.TakeFrom(ctx, req, &batch)
+	for _, corrupt := range batch.Corrupt { // the protocol cannot tell the consumer
+		what := fmt.Sprintf("message of %s/%d for group %s", t.Topic, t.Queue, t.Group)
+		storehook.Of(r.s.o.Store).Health.ReportLoss(health.Loss{What: what, Offset: -1, Cause: corrupt})
+	}
 	if batch.DeadLetters > 0 {
 		// If the table is full, the next start restores the topic from the log.
 		_, _ = r.s.o.Tables.EnsureDeadTopic(t.Group)

@@ -116,7 +116,9 @@ func (c *Coordinator) checkHalf(ctx context.Context, lease group.Lease, deadline
 	}
 	wait := c.untilFirstCheck(half)
 	checks := lease.Attempt - 1
-	if checks == 0 || checks == 1 && wait > checkRound { // a crash can prevent the first extension
+	// A crash can prevent the first extension. After the clock was set back, the store time cannot show that.
+	isEarly := wait > checkRound && half.StoreTimestamp() <= c.o.Store.Now().UnixMilli()
+	if checks == 0 || checks == 1 && isEarly {
 		_, err := c.group.Extend(ctx, lease, max(wait, 0))
 		return err
 	}

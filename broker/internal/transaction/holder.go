@@ -138,6 +138,9 @@ func (c *Coordinator) copyHalf(ctx context.Context, st *journal.State, half *hal
 	case isCompleted:
 		return st.Write(ctx, nil, end, deletion(completed, offset))
 	}
+	if half.PhysicalOffset() < st.Generation(realQueue(half)) { // the tombstone can expire before a copy
+		return st.Write(ctx, nil, end)
+	}
 	return st.Write(ctx, half.copy(), journal.Change{Op: journal.Attach, Key: copies, Row: row}, end)
 }
 
