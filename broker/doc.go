@@ -59,10 +59,10 @@
 //  8. longPolls.mu, the registries of package clients, Service.mu, the other locks of the node's offsets and router
 //  9. the locks of the store from its gate on, those of a connection, and replication's documents.mu
 //
-// Other packages call the broker with locks that come before these: the store calls Offsets.Readers during a run of
-// retention, replication calls Cluster.Receive with documents.receiving held, and the scheduler holds its lock while
-// it reads and sets the progress of delay levels. With [Options].Wrap, the handlers that do not block and
-// Options.Accept run with longPolls.handling held.
+// Other packages call the broker with locks that come before these: a run of retention calls Offsets.Readers and
+// the holder of transactions, replication calls Cluster.Receive with documents.receiving held, and the scheduler holds
+// its lock while it reads and sets the progress of delay levels. With [Options].Wrap, the handlers that do not block
+// and Options.Accept run with longPolls.handling held.
 //
 // # Files
 //
