@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 
@@ -197,6 +198,11 @@ func (s *Store) startWriting(ctx context.Context) error {
 		return err
 	}
 	s.reserve().Adjust()
+	synced := int64(math.MaxInt64)
+	if s.options.Durability == Flushed {
+		synced = s.appender.Whole()
+	}
+	s.state.SetSynced(synced)
 	s.dispatch.SetForeign(hidesRecords || s.Role() == getmessage.Slave)
 	return nil
 }
@@ -207,7 +213,7 @@ func (s *Store) openAppender() error {
 	var err error
 	s.appender, err = s.log.OpenAppender(s.recovered.End, s.recovered.Durable, newest, commitlog.AppendOptions{
 		Flushed: s.options.Durability == Flushed, RecordCRC: s.options.RecordCRC,
-		Synced: s.observers.synced, Failed: s.logFailed,
+		Synced: s.observers.synced, Failed: s.logFailed, Durable: s.state.SetSynced,
 	})
 	if err != nil {
 		return err

@@ -62,6 +62,10 @@ func (f *StateFile) SetWatermark(off int64) error {
 	return f.reserve.Spend(func() error { return f.file.SetWatermark(off) })
 }
 
+// SetSynced tells read-only stores up to which physical offset syncs allow them to show the log: see
+// [layout.StateFile.SetSynced]. After an error, as on a full disk that copies on write, they lag until the next call.
+func (f *StateFile) SetSynced(off int64) { _ = f.file.SetSynced(off) }
+
 // SetMode records how appends reach the log from now on.
 func (f *StateFile) SetMode(mode layout.Mode) error {
 	return f.update(func(st *layout.State) { st.Mode = mode })
