@@ -254,7 +254,7 @@ func (s *Store) writable(ctx context.Context, topic string, id int32) (*consumeq
 		return q, nil
 	}
 	// The end is stable: the queue gets no messages before its next offset is set.
-	_, end, err := q.Bounds(ctx)
+	end, err := s.appendOffset(ctx, q)
 	if err != nil {
 		return nil, fmt.Errorf("append to %s/%d: %w", topic, id, err)
 	}

@@ -27,8 +27,10 @@ func (s *logScan) newHorizon() *dispatch.Horizon {
 			return s.plan.Unclean && s.replay.IsTornWrite(ahead)
 		},
 		IsCorrupt: func(ahead *commitlog.Scanner) bool {
-			// A closed log has only zeros after its end.
-			return !s.plan.Unclean && !ahead.Unwritten() || s.skipCorruption(ahead)
+			_ = s.pipe.Drain() // likewise
+			// A closed store has dispatched the batch, so it was complete. Its last entries cannot prove that yet.
+			wasComplete := !s.plan.Unclean && !ahead.Unwritten() && s.replay.HasQueueEntry(s.scanner.View())
+			return wasComplete || s.skipCorruption(ahead)
 		},
 	}
 }

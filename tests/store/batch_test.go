@@ -185,9 +185,10 @@ func TestCorruptRecordCostsNoOtherRecordOfItsBatch(t *testing.T) {
 	t.Parallel()
 	l := newBatchLog(t)
 	must(t, l.Close())
-	for _, corrupt := range []int64{l.cuts[0], l.cuts[3], l.cuts[4]} {
+	for i, corrupt := range []int64{l.cuts[0], l.cuts[3], l.cuts[4], l.cuts[4]} {
 		dir := copyOf(t, l.Dir())
-		must(t, os.RemoveAll(layout.Store(dir).ConsumeQueue())) // Open reads the batch again
+		// Without the queues or the state, Open reads the batch again.
+		must(t, os.RemoveAll([]string{layout.Store(dir).ConsumeQueue(), layout.Store(dir).State()}[i%2]))
 		writeLog(t, dir, corrupt+200, []byte("corrupt"))
 		for _, s := range []*warmlog.Store{
 			storetest.Open(t, dir, warmlog.Options{}), storetest.Create(t, dir, batchOptions(getmessage.Master)),
