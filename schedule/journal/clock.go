@@ -213,12 +213,14 @@ func (s *State) planLeases(now int64) (changes []Change) {
 // and keep it in their copies.
 const (
 	tokenBits = 20
+	tokenMask = 1<<tokenBits - 1
 	maxGiven  = 1<<(64-tokenBits) - 1
 )
 
 // storedTimer returns a timer as the log has it.
 func storedTimer(r Row) Row {
 	r = r.moved(-r.early)
+	r.Token &= tokenMask
 	r.Token |= min(max(r.given, 0), maxGiven) << tokenBits
 	return r
 }
@@ -226,6 +228,6 @@ func storedTimer(r Row) Row {
 // loadedTimer undoes storedTimer. Without a time of acceptance, that of the record applies.
 func loadedTimer(r Row) Row {
 	r.given = int64(uint64(r.Token) >> tokenBits)
-	r.Token &= 1<<tokenBits - 1
+	r.Token &= tokenMask
 	return r
 }
