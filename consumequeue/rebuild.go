@@ -187,10 +187,14 @@ func (b *builder) add(e Entry) error {
 // addLost adds the entries of messages that the log does not have, up to an offset. next is the entry of that offset.
 func (b *builder) addLost(to int64, next Entry) error {
 	if b.last == (Entry{}) {
-		// The log begins here. Messages before are lost only if an entry refers to their record.
+		// The log begins here. Messages before are lost only if an entry refers to their record, or if the log
+		// has never lost a segment.
 		off := b.current.next(b.first, to)
 		for off < to && b.current.at(off).Offset < b.st.logMin {
 			off = b.current.next(off+1, to)
+		}
+		if b.st.logMin == 0 && to <= next.Offset/message.MinSize {
+			off = b.first
 		}
 		b.first, b.begin = off, off
 	} else if to-b.end() > (next.Offset-b.last.End())/message.MinSize {

@@ -3,9 +3,11 @@ package main
 import (
 	"context"
 	"errors"
+	"path/filepath"
 
 	"github.com/spf13/cobra"
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -82,12 +84,23 @@ type printer struct {
 	body    bool
 	left    int64 // messages to print; below 0: no limit
 	corrupt bool
+	// reported has the corruptions that Open has found, and whether each was reported.
+	reported map[place]bool
+}
+
+type place struct {
+	file   string
+	offset int64
 }
 
 func (p *printer) queues(ctx context.Context, store *warmlog.Store, f *catFlags) error {
 	found := false
+	p.reported = map[place]bool{}
+	for _, c := range store.Corruptions() {
+		p.reported[place{c.File, c.Offset}] = false
+	}
 	for _, q := range store.Queues() {
-		if f.topic != "" && q.Topic != f.topic || f.queue >= 0 && q.ID != f.queue {
+		if !f.selects(q.Topic, q.ID) {
 			continue
 		}
 		found = true
@@ -100,7 +113,27 @@ func (p *printer) queues(ctx context.Context, store *warmlog.Store, f *catFlags)
 	if !found && f.topic != "" {
 		p.note("the store has no such queue")
 	}
+	p.unclaimed(store, f)
 	return nil
+}
+
+// unclaimed reports the corrupt records that Open has found, and that may belong to the selected queues although
+// these have no entry for them.
+func (p *printer) unclaimed(store *warmlog.Store, f *catFlags) {
+	for _, c := range store.Corruptions() {
+		base, _ := layout.ParseFileName(filepath.Base(c.File))
+		v, _, err := store.Record(base+c.Offset, nil)
+		// Its header is readable if only a checksum is wrong.
+		known := errors.Is(err, message.ErrBodyCRC) || errors.Is(err, message.ErrPropCRC)
+		elsewhere := known && (!f.selects(string(v.Topic()), v.QueueID()) || v.QueueOffset() < f.offset)
+		if !elsewhere && !p.reported[place{c.File, c.Offset}] {
+			_ = p.print(nil, c)
+		}
+	}
+}
+
+func (f *catFlags) selects(topic string, queue int32) bool {
+	return (f.topic == "" || topic == f.topic) && (f.queue < 0 || queue == f.queue)
 }
 
 func (p *printer) log(ctx context.Context, store *warmlog.Store, from int64) error {
@@ -123,6 +156,9 @@ func (p *printer) log(ctx context.Context, store *warmlog.Store, from int64) err
 func (p *printer) print(v *message.View, err error) error {
 	if c, ok := asCorruption(err); ok {
 		p.corrupt = true
+		if _, found := p.reported[place{c.File, c.Offset}]; found {
+			p.reported[place{c.File, c.Offset}] = true
+		}
 		p.corruption(c)
 		return nil
 	}

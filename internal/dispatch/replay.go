@@ -14,7 +14,10 @@ import (
 
 // Replay dispatches the records that recovery reads. It takes no lock, because the store is not open yet. Dispatch and
 // Index may each run in a goroutine of their own. The other methods are called while both are idle.
-type Replay struct{ d *Dispatcher }
+type Replay struct {
+	d       *Dispatcher
+	skipped *skippedParts
+}
 
 // ReplayStart is the state of the store where a replay begins.
 type ReplayStart struct {
@@ -43,11 +46,15 @@ func (d *Dispatcher) BeginReplay(start ReplayStart) Replay {
 	d.offset.Store(start.From)
 	d.setLastRecord(start.Last)
 	d.fall.Store(new(start.Fall))
-	return Replay{d}
+	return Replay{d, &skippedParts{d: d}}
 }
 
 // Dispatch adds a record to its queues. The scan has verified its physical offset.
 func (r Replay) Dispatch(v *message.View) error {
+	if r.d.wholeLog {
+		r.skipped.track(v)
+		r.skipped.beginQueues(v)
+	}
 	if err := r.d.collectRecord(v, v.PhysicalOffset()); err != nil {
 		return err
 	}
@@ -74,13 +81,16 @@ func (r Replay) IsTornWrite(scan *commitlog.Scanner) bool { return r.d.isTornWri
 
 // HasQueueEntry reports whether the file of a record's queue contains its entry. A record after corruption without one
 // may be a leftover of an earlier truncation.
-func (r Replay) HasQueueEntry(v *message.View) bool { return r.d.hasQueueEntry(v) }
+// In a store without queue files, the store time decides.
+func (r Replay) HasQueueEntry(v *message.View) bool {
+	return r.d.hasQueueEntry(v) || r.d.followsLastRecord(v)
+}
 
 // FindClaimedEnd returns the end of the last record in a range for which a queue file contains an entry, or the
-// beginning of the range.
+// beginning of the range. In a store without queue files, the headers of the records decide.
 func (r Replay) FindClaimedEnd(within Range) int64 {
 	r.d.flushBatch()
-	end := within.From
+	end := r.d.findHeadsEnd(within)
 	for q := range r.d.queues.Each {
 		known, ok := q.Known()
 		if !ok {
