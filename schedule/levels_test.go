@@ -3,6 +3,7 @@ package schedule_test
 import (
 	"errors"
 	"fmt"
+	"iter"
 	"strconv"
 	"strings"
 	"testing"
@@ -130,6 +131,32 @@ func TestSlaveKeepsLevelAndDeliversItsCopyAfterPromotion(t *testing.T) {
 	must(t, slave.store.SetRole(ctx, getmessage.Master))
 	slave.expect(0, 0)
 	slave.expect(1, 0, "late")
+}
+
+// The master has a journal, but its floor does not cover levels, as in the release 34fa308.
+func TestSlaveOfEarlierMasterKeepsLevelAsUnread(t *testing.T) {
+	limits := smallLog.Retention
+	limits.KeepUnread, limits.Readers = true, func(string, int32) iter.Seq2[string, int64] { return nil }
+	master := start(t, warmlog.Options{})
+	slave := start(t, warmlog.Options{Role: getmessage.Slave, Retention: limits})
+	must(t, master.Close())
+	master.delay("late")
+	var err error
+	master.Scheduler, err = schedule.Open(master.store, schedule.Options{})
+	must(t, err)
+	master.fill(30)
+	master.at(100, "timer")
+	slave.copyFrom(master)
+	slave.retain()
+	if slave.store.Stats().Min > 0 {
+		t.Fatal("the slave has deleted the message")
+	}
+	master.openLevel(1, schedule.Options{}).retain()
+	slave.copyFrom(master)
+	slave.retain()
+	if slave.store.Stats().Min == 0 {
+		t.Error("the copied message keeps its segment:", slave.store.Health())
+	}
 }
 
 // The master is truncated before each record of its copies and their deliveries.

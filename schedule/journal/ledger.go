@@ -7,6 +7,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/work"
+	"github.com/warmlog/warmlog/message"
 )
 
 // makeCurrent turns a replayed state into that of the master, and reports it to the ledger.
@@ -53,7 +54,41 @@ func (l ledgerJournal) Positions(ctx context.Context) (all []work.Position, err 
 	if err != nil {
 		return nil, err
 	}
-	return s.positions(), nil
+	return append(s.positions(), s.heldPositions()...), nil
+}
+
+// levelGroup is the name under which a slave reports the progress of delay levels. Source: MixAll.
+const levelGroup = "SCHEDULE_CONSUMER"
+
+// heldPositions returns the oldest offsets in the topics of holders. A slave needs them if its master has the release
+// 34fa308, whose floor does not cover that work. A later master advances them when it copies the work.
+func (s *State) heldPositions() (all []work.Position) {
+	if s.j.ledger.IsHeld(message.ScheduleTopic) { // also for levels without progress
+		all = append(all, work.Position{Group: levelGroup, Topic: message.ScheduleTopic})
+	}
+	for k, t := range s.tables {
+		switch {
+		case !s.j.ledger.IsHeld(k.Topic):
+		case k.Kind == Cursors:
+			all = append(all, s.oldestOf(k))
+		case k.Kind == Levels:
+			progress, _ := t.First()
+			k.Group = levelGroup
+			all = append(all, positionOf(k, progress.Value))
+		}
+	}
+	return all
+}
+
+// oldestOf returns the oldest unacknowledged offset for the key of a cursor.
+func (s *State) oldestOf(k Key) work.Position {
+	cursor, _ := s.tables[k].First()
+	p := positionOf(k, cursor.Value)
+	k.Kind = Leases
+	for lease := range s.tables[k].All() {
+		p.Offset = min(p.Offset, lease.ID)
+	}
+	return p
 }
 
 // positions returns the oldest unacknowledged offset of each group, except in the topics of holders. An open group
@@ -62,17 +97,10 @@ func (s *State) positions() []work.Position {
 	all := slices.DeleteFunc(s.j.ledger.Subscriptions(), func(p work.Position) bool {
 		return s.tables[Key{Kind: Cursors, Group: p.Group, Topic: p.Topic}] != nil
 	})
-	for k, t := range s.tables {
-		if k.Kind != Cursors || s.j.ledger.IsHeld(k.Topic) {
-			continue
+	for k := range s.tables {
+		if k.Kind == Cursors && !s.j.ledger.IsHeld(k.Topic) {
+			all = append(all, s.oldestOf(k))
 		}
-		cursor, _ := t.First()
-		p := positionOf(k, cursor.Value)
-		k.Kind = Leases
-		for lease := range s.tables[k].All() {
-			p.Offset = min(p.Offset, lease.ID)
-		}
-		all = append(all, p)
 	}
 	return all
 }
