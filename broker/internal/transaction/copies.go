@@ -78,10 +78,11 @@ func (c *Coordinator) readCopy(ctx context.Context, physical int64) (half *halfM
 		}
 		return nil
 	}
-	// The wait of Commit makes a new copy visible.
-	err = c.o.Scheduler.Journal().Commit(ctx, read)
-	if errors.Is(err, warmlog.ErrBeyond) {
-		err = c.o.Scheduler.Journal().Do(ctx, read)
+	j := c.o.Scheduler.Journal()
+	err = j.Do(ctx, read)
+	if errors.Is(err, warmlog.ErrBeyond) { // a new copy is visible once it has the store's durability and replicas
+		_ = j.Commit(ctx, func(*journal.State) error { return nil }) // the next read fails if the wait has
+		err = j.Do(ctx, read)
 	}
 	return half, err
 }
