@@ -57,6 +57,10 @@ type Findings struct {
 
 	// ZerosAtCheckpoint is set if the log has zeros where the last checkpoint had a record.
 	ZerosAtCheckpoint bool
+	// WrittenAfterState is set if the log continues after the durable offset although there is no abort file.
+	WrittenAfterState bool
+	// QueuesExceedLog is set if a state that does not match the checkpoint is right about a longer log.
+	QueuesExceedLog bool
 	// EndsBeforeFlush is set if all records of the last started segment are older than the last flush.
 	EndsBeforeFlush bool
 	// Table is the queue table of State.Dispatched, or nil.
@@ -104,6 +108,9 @@ func Inspect(p Parts, settings Settings, markers Markers) (*Findings, error) {
 		}
 	}
 	f.listSegments(p.Log)
+	if err := f.compareQueuesWithLog(p); err != nil {
+		return nil, err
+	}
 	if len(f.Segments) > 0 {
 		if err := f.readLog(p); err != nil {
 			return nil, err
@@ -151,6 +158,9 @@ func (f *Findings) readLog(p Parts) error {
 	f.Started = slices.Index(log.Segments(), log.LastStarted()) + 1
 	if f.expectsRecordAtCheckpoint() {
 		f.ZerosAtCheckpoint = isUnwritten(log, f.Checkpoint.LogicsOffset) || noRecordEndsAt(log, f.State.Dispatched)
+	}
+	if f.mayLackAbort() {
+		f.WrittenAfterState = !isUnwritten(log, f.State.Durable)
 	}
 	var err error
 	if f.mayResume() {

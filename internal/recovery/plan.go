@@ -143,7 +143,7 @@ func (f *Findings) recordedEnd() int64 {
 func (f *Findings) isLogMissing() bool {
 	recorded, limit := f.recordedEnd(), f.logLimit()
 	// A RocketMQ broker that has written to the store since would have left a checkpoint.
-	if f.ownsCheckpoint() || f.StateFound && f.Checkpoint == (layout.Checkpoint{}) {
+	if f.ownsCheckpoint() || f.StateFound && (f.Checkpoint == layout.Checkpoint{} || f.QueuesExceedLog) {
 		truncated := f.State.Truncating && f.State.TruncateTo <= limit
 		return recorded > limit && !truncated
 	}
@@ -176,7 +176,7 @@ func (f *Findings) trustsState() bool { return f.stateFitsFiles() && !f.isLogOld
 // isShortened reports whether the log has lost its end. It then ends after its last valid record.
 func (f *Findings) isShortened() bool { return f.isLogMissing() || f.isLogOlderThanState() }
 
-func (f *Findings) isUnclean() bool { return f.Aborted || f.isShortened() }
+func (f *Findings) isUnclean() bool { return f.Aborted || f.WrittenAfterState || f.isShortened() }
 
 func (f *Findings) isAdopting() bool { return !f.trustsState() || f.State.Adopting }
 

@@ -114,7 +114,10 @@ func (r *run) replayLog(ctx context.Context) error {
 	if len(r.findings.Segments) == 0 {
 		return r.replay.Finish(ctx, 0, nil)
 	}
-	return r.scanLog(ctx)
+	if err := r.scanLog(ctx); err != nil {
+		return err
+	}
+	return r.reportUndeleted()
 }
 
 func (r *run) beginReplay() {

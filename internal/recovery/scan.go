@@ -44,9 +44,9 @@ func (r *run) scanLog(ctx context.Context) error {
 		return err
 	}
 	r.result.End = end
-	if end < plan.FormerEnd {
+	if former := max(plan.FormerEnd, r.findings.witnessedEnd()); end < former {
 		place := r.Log.Corruption(end, errLostEnd)
-		r.Note(fmt.Sprintf("%v: physical offsets %d to %d are lost", place, end, plan.FormerEnd))
+		r.Note(fmt.Sprintf("%v: physical offsets %d to %d are lost", place, end, former))
 	}
 	if s.hidden {
 		end = s.visibleEnd
@@ -156,15 +156,18 @@ func (s *logScan) readRecords(ctx context.Context) (torn, err error) {
 func (s *logScan) skipCorruption(scanner *commitlog.Scanner) bool {
 	at, size := scanner.Offset(), s.Log.SegmentSize()
 	wasDurable := at < s.Durable
+	// Queue entries must confirm it: an engine that shortens the log removes them.
+	wasWitnessed := at < min(s.findings.witnessedEnd(), s.Watermark)
 	switch {
 	case wasDurable && scanner.Resync(nil):
 	case wasDurable && at < s.LastStarted:
 		scanner.Skip(at - at%size + size)
+	case wasWitnessed && scanner.Resync(s.replay.HasQueueEntry):
 	case scanner.Unwritten(), s.lacksDurableRecord():
 		return false
 	case wasDurable && s.DurableRecorded: // the last records are corrupt
 		scanner.Skip(s.Durable)
-	case s.plan.Unclean:
+	case s.plan.Unclean && !wasWitnessed:
 		return false
 	case scanner.Resync(s.replay.HasQueueEntry):
 	default:
