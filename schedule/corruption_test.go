@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/storetest"
 	"github.com/warmlog/warmlog/internal/work"
 	"github.com/warmlog/warmlog/message"
@@ -142,7 +141,7 @@ func TestCorruptWaitingMessageIsDeliveredOrReported(t *testing.T) {
 	})
 }
 
-// copyForward makes the journal copy its waiting messages, without the deletion of a segment.
+// copyForward makes the journal copy its waiting messages. Segments are deleted only if they exceed a limit.
 func (n *node) copyForward() {
 	n.fill(16)
 	n.retain()
@@ -188,7 +187,6 @@ func TestTimersSurviveAnyCorruptRecordAfterEarlierOnesExpired(t *testing.T) {
 func TestTimersOfLostSegmentAreReported(t *testing.T) {
 	for _, later := range [][]string{nil, {"later"}} {
 		n := start(t, warmlog.Options{})
-		layout.BeginExpired(layout.Store(n.store.Dir()), 0)
 		n.at(1, "lost")
 		n.fill(5)
 		for _, body := range later {
@@ -266,11 +264,24 @@ func TestLowerMaxBodyCostsNoTimer(t *testing.T) {
 	n.expect(5, 1, body)
 }
 
-func TestFailingTimerIsKeptAndBlocksNoOthers(t *testing.T) {
+func TestFailingMessageIsKeptAndBlocksNoOthers(t *testing.T) {
+	storetest.Each(t, map[string]bool{"timer": false, "delay level": true}, testFailingMessage)
+}
+
+func testFailingMessage(t *testing.T, hasLevel bool) {
 	n := start(t, warmlog.Options{})
-	_, err := n.At(ctx, &message.Message{Topic: "broken", Body: []byte("kept")}, second(1))
-	must(t, err)
-	n.at(2, "next")
+	for _, topic := range []string{"broken", "out"} {
+		m := &message.Message{Topic: topic, Body: []byte("next")}
+		var err error
+		if hasLevel {
+			m.Properties = []message.Property{{Name: message.PropDelay, Value: "1"}}
+			n.Delay(m)
+			_, err = n.store.Append(ctx, m)
+		} else {
+			_, err = n.At(ctx, m, second(1))
+		}
+		must(t, err)
+	}
 	loop := filepath.Join(n.store.Dir(), "consumequeue", "broken", "0")
 	n.reopen(func() {
 		must(t, os.MkdirAll(filepath.Dir(loop), 0o755))
@@ -278,6 +289,7 @@ func TestFailingTimerIsKeptAndBlocksNoOthers(t *testing.T) {
 		must(t, os.Symlink("0", loop))
 	})
 	n.expect(2, 0, "next")
+	n.Wake()
 	n.wantCondition(warmlog.DeliveryFailed, true)
 	must(t, os.Remove(loop))
 	n.expect(60, 0, "next")
@@ -295,4 +307,20 @@ func TestTimerWithoutDestinationIsReported(t *testing.T) {
 	n.flip(p, int64(bytes.Index(record, []byte(journal.PropQueue))))
 	n.expect(1, 0, "next")
 	n.wantCondition(warmlog.WorkLost, true)
+}
+
+func TestTimerSurvivesCorruptQueueEntry(t *testing.T) {
+	storetest.Each(t, map[string]int64{"offset": 5, "size": 11}, func(t *testing.T, field int64) {
+		n := start(t, warmlog.Options{Retention: warmlog.Retention{MaxBytes: 128 << 10}})
+		n.at(5, "a")
+		n.copyForward()
+		n.at(5, "b")
+		entry, err := n.store.QueueEnd(ctx, warmlog.JournalTopic, 0)
+		must(t, err)
+		n.at(5, "c")
+		n.at(5, "d")
+		file := filepath.Join(n.store.Dir(), "consumequeue", warmlog.JournalTopic, "0", fmt.Sprintf("%020d", 0))
+		n.reopen(func() { storetest.WriteAt(t, file, entry*20+field, []byte{0}) })
+		n.expect(5, 0, "a", "b", "c", "d")
+	})
 }

@@ -159,13 +159,37 @@ func concernsAll(err error) bool {
 	return errors.Is(err, warmlog.ErrBeyond) || errors.Is(err, warmlog.ErrBusy) || errors.Is(err, warmlog.ErrNoSpace)
 }
 
-// deliver appends a message, which may be nil, with the change that marks it as delivered. It gives up an invalid one.
+// deliver appends a message of a delay level, which may be nil, with the change that marks it as delivered. If that
+// message alone fails, it becomes a timer, so that it does not block its level.
 func (s *Scheduler) deliver(st *journal.State, m *message.Message, mark journal.Change) error {
 	err := st.Write(work.WithOrigin(s.ctx, work.Owed), m, mark)
-	if m != nil && errors.Is(err, warmlog.ErrInvalid) { // it would fail again
+	if err == nil || m == nil || concernsAll(err) {
+		return err
+	}
+	if m.Validate(false) != nil {
 		return s.giveUp(st, placeOf(m), m, mark, err)
 	}
-	return err
+	if st.Table(timers).Len() >= s.o.MaxWaiting {
+		return err
+	}
+	switch refusal := s.keepAsTimer(st, m, mark); {
+	case errors.Is(refusal, warmlog.ErrInvalid) && errors.Is(err, warmlog.ErrInvalid):
+		return s.giveUp(st, placeOf(m), m, mark, err)
+	case refusal != nil:
+		return err
+	}
+	s.trigger()
+	return nil
+}
+
+// keepAsTimer stores a message as a timer that is due, together with a change.
+func (s *Scheduler) keepAsTimer(st *journal.State, m *message.Message, mark journal.Change) error {
+	row := journal.Row{ID: st.Token(), Due: s.store.Now().UnixMilli(), Value: st.Stamp(m.Topic, m.QueueID)}
+	waiting := *m
+	redirect(&waiting, warmlog.JournalTopic, work.CopyQueue)
+	setProperty(&waiting, journal.PropSource, strconv.FormatInt(row.ID, 10))
+	attach := journal.Change{Op: journal.Attach, Key: timers, Row: row}
+	return st.Write(work.WithOrigin(s.ctx, work.Accepted), &waiting, attach, mark)
 }
 
 // placeOf returns the physical offset at which a message of a delay level has waited, or -1.

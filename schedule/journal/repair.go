@@ -154,7 +154,7 @@ func (r *replay) adopt(v *message.View) {
 		return
 	}
 	if !exists {
-		k, row = timers, Row{ID: id, Due: dueOf(v), Value: at}
+		k, row = timers, Row{ID: id, Due: dueOf(v), Value: at, given: v.StoreTimestamp()}
 	}
 	row.body, row.size = at, int64(v.Size())
 	s.put(k, row, s.Stamp(k.Topic, k.QueueID))
