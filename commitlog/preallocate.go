@@ -26,6 +26,8 @@ type preallocator struct {
 	done sync.WaitGroup
 
 	space *reserve.Reserve // that of the store, or one of its own if the log has none
+	// bySystemCall is set if no record may be copied into a mapping: see [fsutil.StoresCanHang].
+	bySystemCall bool
 
 	mu   sync.Mutex     // held while a segment is created: an append that needs it waits
 	next *segmentWriter // the next segment, or nil if there is none yet; guarded by mu
@@ -71,6 +73,7 @@ func (p *preallocator) start(a *Appender) {
 		p.space = reserve.ForLog(a.log.dir)
 	}
 	p.space.Track(&a.Headroom)
+	p.bySystemCall = fsutil.StoresCanHang(a.log.dir)
 	p.piece.Store(minPiece)
 	ctx, quit := context.WithCancel(context.Background())
 	p.quit = quit
@@ -156,7 +159,7 @@ func (p *preallocator) prepare(end, rate int64) {
 func (p *preallocator) prepareMapping(cur *segmentWriter, mapped *mapfile.File, end, rate int64) {
 	// Allocation can take long on a disk that is nearly full: begin a second before.
 	cur.reserveAhead(end, p.ahead(max(rate, minReserved)))
-	if p.bypassed.Load() {
+	if p.bySystemCall || p.bypassed.Load() {
 		return
 	}
 	piece := int64(minPiece)

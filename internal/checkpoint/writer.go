@@ -136,7 +136,12 @@ func (w *Writer) SaveRecovered(ctx context.Context, durable int64, adopting bool
 	c.durable = durable
 	c.mode = w.options.State.Last().Mode // of the last run, which wrote the rest of the log
 	c.adopting = adopting
-	return w.writeLocked(ctx, c)
+	err = w.writeLocked(ctx, c)
+	if fsutil.NoSpace(err) && w.syncErr == nil { // the store must open, so that space can be freed
+		w.options.Logger.Warn("recovery continues without a checkpoint", "error", err)
+		return nil
+	}
+	return err
 }
 
 // content is the content of a checkpoint.

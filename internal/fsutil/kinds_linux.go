@@ -27,6 +27,10 @@ func NeedsWorkingSpace(path string) bool {
 	return magic == unix.XFS_SUPER_MAGIC || magic == unix.BTRFS_SUPER_MAGIC
 }
 
+// StoresCanHang reports whether a store into a mapped file can fault without end. On a full btrfs it does so for files
+// of [OverwriteInPlace], and the Go runtime cannot interrupt it.
+func StoresCanHang(path string) bool { return magicOf(path) == unix.BTRFS_SUPER_MAGIC }
+
 // SettleUsage makes the next [DiskUsage] include all earlier allocations and deletions. btrfs counts them when it
 // commits its transaction, by default every 30 s. On other file systems SettleUsage costs one statfs.
 func SettleUsage(dir string) error {

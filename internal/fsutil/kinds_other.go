@@ -10,6 +10,7 @@ import (
 
 func blockSize(fs *unix.Statfs_t) int64          { return int64(fs.Bsize) }
 func NeedsWorkingSpace(string) bool              { return true } // APFS copies on write
+func StoresCanHang(string) bool                  { return false }
 func SettleUsage(string) error                   { return nil }
 func OverwriteInPlace(*os.File)                  {}
 func CreateScratch(dir string) (*os.File, error) { return createAndUnlink(dir) }
