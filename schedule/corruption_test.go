@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/storehook"
 	"github.com/warmlog/warmlog/internal/storetest"
 	"github.com/warmlog/warmlog/internal/work"
 	"github.com/warmlog/warmlog/message"
@@ -323,4 +325,31 @@ func TestTimerSurvivesCorruptQueueEntry(t *testing.T) {
 		n.reopen(func() { storetest.WriteAt(t, file, entry*20+field, []byte{0}) })
 		n.expect(5, 0, "a", "b", "c", "d")
 	})
+}
+
+func TestDiscardedJournalIsNoLoss(t *testing.T) {
+	n := start(t, warmlog.Options{})
+	n.at(1, "discarded")
+	must(t, n.Close())
+	must(t, n.store.DeleteQueue(ctx, warmlog.JournalTopic, 0))
+	n.reopen(func() {})
+	n.at(1, "new")
+	n.reopen(func() {})
+	n.expect(1, 0, "new")
+	n.wantCondition(warmlog.WorkLost, false)
+}
+
+func TestPromotedSlaveRepairsItsJournal(t *testing.T) {
+	master, slave := start(t, warmlog.Options{}), start(t, warmlog.Options{Role: getmessage.Slave})
+	master.at(1, "a")
+	master.at(2, "b")
+	slave.copyFrom(master)
+	must(t, slave.store.Dispatch(ctx))
+	slave.flip(master.records(0)[0], fields["body"])
+	_, err := storehook.Of(slave.store).Work.Journal().Positions(ctx)
+	must(t, err)
+	slave.wantCondition(warmlog.WorkLost, false)
+	must(t, slave.store.SetRole(ctx, getmessage.Master))
+	slave.expect(1, 0, "a")
+	slave.wantCondition(warmlog.WorkLost, true)
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // The state file, the checkpoint, the abort file and the tombstones each guard against a fault. The rules here replace
-// one that is missing or corrupt by what the other files prove.
+// one that is missing or corrupt by the evidence of the other files.
 
 // witnessedEnd returns the offset up to which the log was on disk, for a state that is lost or does not match the
 // checkpoint. Another engine may have shortened the log since.
