@@ -235,8 +235,8 @@ func (a *Appender) raiseWatermark() {
 	raise(&a.log.max, to)
 }
 
-// boundary returns the highest end of a batch or blank between the high watermark and a physical offset. The caller holds
-// watermark.mu.
+// boundary returns the highest end of a batch or blank between the high watermark and a physical offset. The caller
+// holds watermark.mu.
 func (a *Appender) boundary(to int64) int64 {
 	from := max(a.log.Max(), a.log.Min()) // the log of a follower can begin anywhere
 	open := &a.watermark.open

@@ -1,7 +1,7 @@
 package message
 
-// All records of a batch but the last carry a mark, in the top byte of the prepared transaction offset. RocketMQ's broker
-// and clients decode that field and never use it. Unlike SysFlag, it is not copied to the retry or delivery of a
+// All records of a batch but the last carry a mark, in the top byte of the prepared transaction offset. RocketMQ's
+// broker and clients decode that field and never use it. Unlike SysFlag, it is not copied to the retry or delivery of a
 // message. Source: CommitLog, MessageDecoder, AbstractSendMessageProcessor, EndTransactionProcessor.
 //
 // The other 7 bytes hold the offset that the producer gave. If that is 0, they hold the physical offset of the record,

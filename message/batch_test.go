@@ -41,7 +41,8 @@ func TestBatchMarkLeavesFieldsAsGiven(t *testing.T) {
 		}
 	}
 	for _, given := range []int64{1 << 55, math.MaxInt64, math.MinInt64} {
-		if v := stored(t, message.Message{PreparedTransactionOffset: given}, 0, false); message.CanContinueBatch(v.Raw()) {
+		v := stored(t, message.Message{PreparedTransactionOffset: given}, 0, false)
+		if message.CanContinueBatch(v.Raw()) {
 			t.Errorf("the mark would change the offset %d", given)
 		}
 	}

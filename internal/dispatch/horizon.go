@@ -27,8 +27,8 @@ type Horizon struct {
 	limitKnown bool
 }
 
-// probeBytes is the least distance that a Horizon reads ahead. Small batches share the reads, and the bytes are still in
-// the cache of the processor when the scan gets there.
+// probeBytes is the least distance that a Horizon reads ahead. Small batches share the reads, and the bytes are still
+// in the cache of the processor when the scan gets there.
 const probeBytes = 1 << 20
 
 // Expire makes the horizon ask for the limit again. The caller calls it whenever its scanner reads from a file.

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/storetest"
 )
@@ -36,4 +37,26 @@ func TestReadOnlyStoreKeepsToHighWatermark(t *testing.T) {
 	checkpoint.PhysicTime++
 	must(t, layout.WriteCheckpoint(path, checkpoint))
 	storetest.Whole(t, storetest.Open(t, s.Dir(), warmlog.Options{}), "orders", 0, 14)
+}
+
+func TestReadOnlyStoreWaitsForSyncOfFlushedWriter(t *testing.T) {
+	t.Parallel()
+	l := newBatchLog(t)
+	o := batchOptions(getmessage.Slave)
+	o.Durability = warmlog.Flushed
+	s := l.slave(t, o, l.end)
+	must(t, s.Replica().Truncate(t.Context(), 0)) // lowers the durable offset
+	first := l.cuts[0] / beforeBatch
+	must(t, s.Replica().AppendRaw(t.Context(), 0, l.bytes(t, 0, first)))
+	follower := storetest.Open(t, s.Dir(), warmlog.Options{})
+
+	second := l.bytes(t, first, l.cuts[0])
+	writeLog(t, s.Dir(), first, second) // as between the write and the sync
+	storetest.Whole(t, follower, "orders", 0, 1)
+	storetest.Whole(t, storetest.Open(t, s.Dir(), warmlog.Options{}), "orders", 0, 1)
+	// After a kill, the next writer keeps the record.
+	storetest.Whole(t, storetest.Open(t, copyOf(t, s.Dir()), warmlog.Options{}), "orders", 0, 2)
+
+	must(t, s.Replica().AppendRaw(t.Context(), first, second))
+	storetest.Whole(t, follower, "orders", 0, 2)
 }
