@@ -43,7 +43,7 @@ type AppendOptions struct {
 
 // Appender is the single writer of a log. All methods may be called concurrently.
 type Appender struct {
-	// Headroom is the disk space, in bytes, that must stay reserved after an append, up to about a segment.
+	// Headroom is the disk space, in bytes, that must stay reserved after an append without Record.UsesHeadroom.
 	Headroom atomic.Int64
 
 	log *Log
@@ -232,6 +232,7 @@ func (a *Appender) append(records []Record, now int64, buffered bool) (err error
 	if err := checkRecords(records); err != nil {
 		return err
 	}
+	buffered = buffered || a.prepared.bySystemCall
 	buffered = buffered || a.o.Flushed || a.buffering.Load() // the file gets the records in order
 	if err := a.makeRoomLocked(records, !buffered); err != nil {
 		return a.failDisk(err)

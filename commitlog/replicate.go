@@ -73,12 +73,7 @@ func (a *Appender) AppendRaw(off int64, b []byte) error {
 	}
 	a.prepared.bypassed.Store(true)
 	for len(b) > 0 { // records do not cross segments: each part ends with a record or blank
-		if a.leftLocked() > 0 {
-			err = a.mu.cur.reserve(a.mu.pos - a.mu.cur.Base + int64(len(b)))
-		} else if _, err = a.prepared.segment(a.mu.pos, int64(len(b))); err == nil {
-			a.enterLocked()
-		}
-		if err != nil {
+		if err := a.makeRawRoomLocked(b); err != nil {
 			if len(a.log.Segments()) == 0 { // the log has not begun at off after all
 				a.restartLocked(before, before)
 			}

@@ -25,6 +25,7 @@ import (
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/fsutil"
 	"github.com/warmlog/warmlog/internal/health"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/mapfile"
@@ -298,7 +299,7 @@ func (d *Dispatcher) step() bool {
 	})
 	d.flushBatch()
 	d.offset.Store(end)
-	if mapfile.AtLimit(err) { // temporary: step is called again
+	if mapfile.AtLimit(err) || fsutil.NoSpace(err) { // temporary: step is called again
 		err = mapfile.Explained(err)
 		d.stalled.Store(new(err))
 		monitor.Update(health.DispatchWaits, "", err)
