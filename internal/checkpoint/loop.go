@@ -54,7 +54,10 @@ func (w *Writer) SyncLoop(ctx context.Context) {
 			w.options.Logger.Error(text, "error", err)
 			return // no later sync can be trusted
 		}
-		if isDue(w.options.Dispatcher.Offset()-w.Offset(), time.Since(began), took) {
+		behind, since := w.options.Dispatcher.Offset()-w.Offset(), time.Since(began)
+		// The reserve holds more for queue entries than they take in their files. A checkpoint frees the difference.
+		freesSpace := behind > 0 && w.options.Health.LacksSpace() && since >= checkpointShare*took
+		if freesSpace || isDue(behind, since, took) {
 			began = time.Now()
 			_ = w.Save(ctx) // a condition reports the error
 			took = time.Since(began)

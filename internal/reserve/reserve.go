@@ -16,8 +16,8 @@
 // the log or the queues have a file system of their own, their file has no name, because RocketMQ refuses unknown
 // names there. It is allocated again after Open.
 //
-// Locks are taken in this order: those of the appender and the state file's callers, Reserve.mu, those of the operation
-// in Spend. Calls of Spend must not be nested.
+// Locks are taken in this order: those of dispatcher and appender, Reserve.mu, those of an operation in Spend. Calls of
+// Spend must not be nested.
 package reserve
 
 import (
@@ -285,10 +285,10 @@ func (r *Reserve) AdjustLoop(ctx context.Context) {
 }
 
 // Loosen frees a part of the reserve if the disk is full, for the writes of a recovery, which cannot be repeated. The
-// next Adjust takes the rest of it back.
+// next Adjust takes the rest of it back. Repeated restarts leave the other part to checkpoints.
 func (r *Reserve) Loosen() {
 	if part := r.base / 2; fsutil.Free(r.files.dir) < part {
-		r.files.shrinkTo(max(0, r.files.held.Load()-part))
+		r.files.shrinkTo(max(r.loanFloor(), r.files.held.Load()-part))
 	}
 }
 
@@ -312,9 +312,11 @@ func (r *Reserve) Spend(operation func() error) error {
 // half of the base, as working space for a new segment. Checkpoints keep the rest.
 func (r *Reserve) SpendHeadroom(operation func() error) error {
 	piece := max(minPiece, wholeBlocks(r.log.held.Load()/headroomShare))
-	floor := wholeBlocks(r.filesNeed.Load() - r.base/2)
-	return r.spend(operation, piece, source{file: &r.log}, source{&r.files, floor})
+	return r.spend(operation, piece, source{file: &r.log}, source{&r.files, r.loanFloor()})
 }
+
+// loanFloor returns the space for small files that only Spend may use.
+func (r *Reserve) loanFloor() int64 { return wholeBlocks(r.filesNeed.Load() - r.base/2) }
 
 func (r *Reserve) spend(operation func() error, piece int64, sources ...source) error {
 	r.mu.Lock()
