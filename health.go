@@ -18,7 +18,8 @@ const (
 	DiskCleaning = "disk-cleaning"
 	// DiskFull: a file system is fuller than Retention.RefuseAbove. Appends are refused.
 	DiskFull = "disk-full"
-	// NoSpace: the last append found no disk space. Later appends are still tried.
+	// NoSpace: the last append found no disk space, or only space that accepted work needs. Later appends are still
+	// tried.
 	NoSpace = "no-space"
 	// KeptUnread: a segment exceeds a limit but has unread messages: see Retention.KeepUnread.
 	KeptUnread = "kept-unread"

@@ -26,14 +26,21 @@ type Retention struct {
 	// takes no disk space, except at a slave that is a RocketMQ broker. A store with the file warmlog/replication
 	// rolls only while it leads.
 	//
-	// A wrong clock must not delete the log. No segment expires by age while the clock and the newest record
-	// are more than a year apart, or for a day after the clock was set forward by more than an hour: see
-	// [ClockDoubtful]. After more than a year without messages, segments expire again
-	// once a message is appended. The other limits always apply.
+	// A wrong clock must not delete the log. No segment expires by age while the clock is on trial: see
+	// [ClockDoubtful]. A trial begins when the clock is set forward by more than an hour, or when it follows more than
+	// a year without records. It ends after a day of running time, summed over restarts, or when the clock is set
+	// back. The other limits always apply. A clock that is ahead by less than a year at Open is trusted, because the
+	// store may have been closed for so long. An Options.Clock has no trial: no segment expires by age while it and
+	// the newest record are more than a year apart.
+	//
+	// The age of a record with a store time in the future counts from the check that first sees it, until the clock
+	// reaches that time.
 	MaxAge time.Duration
 	// MaxBytes deletes the oldest segments of a larger log. 0: no limit. The log keeps MaxBytes and up to one segment
 	// more. Without Options.SegmentSize, a new store gets segments of a quarter of MaxBytes (64 KiB to 1 GiB), which
 	// also limits the size of a message. Segments that are larger than both MaxBytes and 16 MiB are refused.
+	//
+	// The copies of waiting messages do not count: see package schedule.
 	MaxBytes int64
 	// WarnAbove sets the condition [DiskWarning] while a file system of the store is fuller than this percentage. 0:
 	// never.
@@ -42,7 +49,7 @@ type Retention struct {
 	WarnAbove int
 	// DeleteAbove deletes the oldest segments, whatever their age, while the log's file system is fuller than
 	// this percentage. 0: never. If queues or index are on another disk, that one does not count, because
-	// deleting segments may not free it.
+	// deleting segments may not free it. The limit falls if the space for accepted work does not fit above it.
 	DeleteAbove int
 	// RefuseAbove refuses appends with [ErrNoSpace] while a file system of the store is fuller than this
 	// percentage. 0: never.
@@ -50,6 +57,9 @@ type Retention struct {
 	// KeepUnread keeps segments with messages that a consumer group of Readers has not read, unless they
 	// exceed MaxAge. A full disk then refuses appends. By default they are deleted, and reported by
 	// Events.Expiring, Events.Expired and the log.
+	//
+	// The groups of package group count, too, in the topics where Readers does not name them. While their scheduler is
+	// not open, only MaxAge deletes segments.
 	KeepUnread bool
 	// Readers returns the consumer groups of a queue, with the offset of the next message that each reads, or
 	// nil. It is called before a segment is deleted. With package progress, return maps.All(consumers.Groups(topic,
