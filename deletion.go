@@ -1,52 +1,86 @@
 package warmlog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strconv"
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/dispatch"
 	"github.com/warmlog/warmlog/internal/generation"
+	"github.com/warmlog/warmlog/message"
 )
 
 // Deletion is a tombstone: records of a queue below a physical offset are deleted.
 type Deletion = consumequeue.Deletion
 
-// Deletions returns the tombstones of deleted queues whose records may still be in the log, sorted by position.
+// AllQueues is the QueueID of the tombstone by which [Store.DeleteTopic] deletes the messages that wait for a topic, also
+// for queues that never had a message. Only a store with timers, delay levels, transactions or groups has such
+// tombstones. Events.Deleted does not report them.
+const AllQueues int32 = dispatch.AllQueues
+
+// Deletions returns the tombstones of deleted queues whose records may still be in the log, sorted by position. See also
+// [AllQueues].
 func (s *Store) Deletions() []Deletion { return s.dispatch.Tombstones() }
 
-// DeleteTopic deletes all queues of a topic. New messages in them get offsets from 0 on. The deleted records
-// stay in the log, hidden, until retention deletes their segments. DeleteTopic returns once everything is on
-// disk. Slices that callers hold stay valid. After [ErrFailed] nothing can be deleted.
+// DeleteTopic deletes all queues of a topic, the messages that wait for it, and the state of groups in it. New messages
+// get offsets from 0 on. The deleted records stay in the log, hidden, until retention deletes their segments.
+// DeleteTopic returns once everything is on disk. Slices that callers hold stay valid.
+//
+// The error is [ErrUnknownQueue] if the store knows nothing of the topic. After [ErrFailed] nothing can be deleted.
 func (s *Store) DeleteTopic(ctx context.Context, topic string) error {
-	var queues []*consumequeue.Queue
-	for _, q := range s.queues.All() {
-		if q.Topic() == topic && q.Exists() {
-			queues = append(queues, q)
-		}
-	}
-	return s.deleteQueues(ctx, queues, topic)
+	return s.deleteQueues(ctx, scope{topic: topic, isTopic: true})
 }
 
-// DeleteQueue deletes one queue: see [Store.DeleteTopic].
+// DeleteQueue deletes one queue: see [Store.DeleteTopic]. A queue with the id [AllQueues] can only be deleted with its
+// topic.
 func (s *Store) DeleteQueue(ctx context.Context, topic string, id int32) error {
-	var queues []*consumequeue.Queue
-	if q := s.queues.Get(topic, id); q != nil && q.Exists() {
-		queues = append(queues, q)
-	}
-	return s.deleteQueues(ctx, queues, fmt.Sprintf("%s/%d", topic, id))
+	return s.deleteQueues(ctx, scope{topic: topic, id: id})
 }
 
-// deleteQueues deletes queues. what describes them in errors.
-func (s *Store) deleteQueues(ctx context.Context, queues []*consumequeue.Queue, what string) error {
-	list, pos, err := s.beginDeletion(ctx, queues, what)
+// scope is the topic or queue that a deletion concerns.
+type scope struct {
+	topic   string
+	id      int32
+	isTopic bool
+}
+
+func (w scope) includes(topic string, id int32) bool {
+	return topic == w.topic && (w.isTopic || id == w.id)
+}
+
+// String describes the scope in errors.
+func (w scope) String() string {
+	if w.isTopic {
+		return w.topic
+	}
+	return fmt.Sprintf("%s/%d", w.topic, w.id)
+}
+
+// deleteQueues deletes a topic or queue.
+func (s *Store) deleteQueues(ctx context.Context, what scope) error {
+	if s.readOnly {
+		return ErrReadOnly
+	}
+	hasWork := len(s.usedQueues(what)) == 0 && (s.work.HasCursor(what.topic, what.includes) || s.mayBeAwaited(ctx, what))
+	var list []Deletion
+	var pos int64
+	err := s.work.Delete(func() (err error) {
+		list, pos, err = s.beginDeletion(what, hasWork)
+		return err
+	})
 	if err != nil {
 		return err
 	}
 	for _, one := range list {
-		s.options.Events.Deleted(one)
+		if one.QueueID != AllQueues {
+			s.options.Events.Deleted(one)
+		}
 	}
 	// Earlier messages are dispatched first. The high watermark may have to rise before, so no lock is held.
 	if err := s.appender.Commit(ctx, pos); err != nil {
@@ -56,17 +90,16 @@ func (s *Store) deleteQueues(ctx context.Context, queues []*consumequeue.Queue, 
 		return err
 	}
 	return s.whileOpen(func() error {
-		for _, q := range queues { // remove the files
-			if _, _, err := q.Flush(0, nil); err != nil {
-				return fmt.Errorf("delete %s: %w", what, err)
-			}
+		if err := s.dispatch.RemoveFiles(list); err != nil {
+			return fmt.Errorf("delete %s: %w", what, err)
 		}
 		return nil
 	})
 }
 
-// beginDeletion writes the tombstones of queues, and returns them with their position.
-func (s *Store) beginDeletion(ctx context.Context, queues []*consumequeue.Queue, what string) (list []Deletion, pos int64, err error) {
+// beginDeletion writes the tombstones of a topic or queue, and returns them with their position. hasWork is set if it
+// has no message, but waiting messages or groups.
+func (s *Store) beginDeletion(what scope, hasWork bool) (list []Deletion, pos int64, err error) {
 	if err := s.enter(); err != nil {
 		return nil, 0, err
 	}
@@ -74,18 +107,102 @@ func (s *Store) beginDeletion(ctx context.Context, queues []*consumequeue.Queue,
 	if err := s.appender.Failed(); err != nil {
 		return nil, 0, err // before anything changes
 	}
-	if len(queues) == 0 {
+	queues := s.usedQueues(what)
+	switch {
+	case len(queues) == 0 && !hasWork:
 		return nil, 0, fmt.Errorf("%w: %s", ErrUnknownQueue, what)
-	}
-	for _, q := range queues {
-		if _, err := s.writable(ctx, q.Topic(), q.ID()); err != nil {
-			return nil, 0, err
-		}
-	}
-	if s.Role() != getmessage.Master {
+	case s.Role() != getmessage.Master:
 		return nil, 0, fmt.Errorf("delete %s: %w: only the master deletes", what, ErrRole)
+	case what.topic == JournalTopic && s.work.Journal() != nil:
+		return nil, 0, fmt.Errorf("delete %s: %w: close the scheduler first", what, ErrInvalid)
+	case !what.isTopic && what.id == AllQueues:
+		return nil, 0, fmt.Errorf("delete %s: %w: this queue can only be deleted with its topic", what, ErrInvalid)
+	}
+	if !what.isTopic {
+		queues = []*consumequeue.Queue{s.dispatch.EnsureQueue(what.topic, what.id)}
+	} else if len(s.waitingQueues()) > 0 {
+		queues = slices.Compact(append(queues, s.dispatch.EnsureQueue(what.topic, AllQueues)))
 	}
 	return s.dispatch.DeleteQueues(queues)
+}
+
+// usedQueues returns the queues that have a directory or a message, sorted by id.
+func (s *Store) usedQueues(what scope) []*consumequeue.Queue {
+	var queues []*consumequeue.Queue
+	for q := range s.queues.Each {
+		if what.includes(q.Topic(), q.ID()) && (q.Exists() || s.nextOffset(q) > 0) {
+			queues = append(queues, q)
+		}
+	}
+	slices.SortFunc(queues, func(a, b *consumequeue.Queue) int { return cmp.Compare(a.ID(), b.ID()) })
+	return queues
+}
+
+// nextOffset returns the offset of a master's next message in a queue, or 0 if it has not numbered one.
+func (s *Store) nextOffset(q *consumequeue.Queue) int64 {
+	s.appender.Lock()
+	defer s.appender.Unlock()
+	if next := q.Next(); next != nil && s.Role() == getmessage.Master {
+		return *next
+	}
+	return 0
+}
+
+// The topic in which a broker keeps open transactions, and the properties with the destination of a waiting message.
+// Source: TopicValidator and MessageConst.
+const (
+	halfTopic     = "RMQ_SYS_TRANS_HALF_TOPIC"
+	propRealTopic = "REAL_TOPIC"
+	propRealQueue = "REAL_QID"
+)
+
+// waitingQueues returns the queues in which messages wait for other queues, and those of the journal.
+func (s *Store) waitingQueues() []*consumequeue.Queue {
+	var queues []*consumequeue.Queue
+	for q := range s.queues.Each {
+		if topic := q.Topic(); topic == JournalTopic || topic == message.ScheduleTopic || topic == halfTopic {
+			queues = append(queues, q)
+		}
+	}
+	return queues
+}
+
+// maxAwaitedSearch limits the messages that mayBeAwaited reads.
+const maxAwaitedSearch = 4096
+
+// mayBeAwaited reports whether messages may wait for a topic or queue. It reads them, so that it needs no scheduler. In
+// doubt it returns true: a needless tombstone does no harm.
+func (s *Store) mayBeAwaited(ctx context.Context, what scope) bool {
+	if !consumequeue.Valid([]byte(what.topic), what.id) {
+		return false
+	}
+	left := int64(maxAwaitedSearch)
+	for _, q := range s.waitingQueues() {
+		if q.Topic() == JournalTopic && q.ID() == 0 { // the changes of the journal
+			continue
+		}
+		low, high, err := s.QueueBounds(ctx, q.Topic(), q.ID())
+		left -= high - low
+		if err != nil || left < 0 || s.nextOffset(q) > high {
+			return true
+		}
+		for v, err := range s.Messages(ctx, q.Topic(), q.ID(), low) {
+			if err != nil || s.waitsFor(v, what) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// waitsFor reports whether a record has its destination in a topic or queue, which was not deleted since.
+func (s *Store) waitsFor(v *message.View, what scope) bool {
+	id, _ := strconv.ParseInt(string(v.Property(propRealQueue)), 10, 32) // 0 if it is invalid
+	if !what.includes(string(v.Property(propRealTopic)), int32(id)) {
+		return false
+	}
+	deleted := max(s.dispatch.DeletedBelow(what.topic, int32(id)), s.dispatch.DeletedBelow(what.topic, AllQueues))
+	return v.PhysicalOffset() >= deleted
 }
 
 // putRecords passes the records of a batch to the appender. Their queues may have been deleted, and removed from the

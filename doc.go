@@ -28,8 +28,8 @@
 // # Waiting for messages
 //
 // [Store.Pull] and [Store.PullAny] wait for a batch. [Store.Follow] and [Store.FollowLog] iterate over single records,
-// each with the position to resume from, which a progress.Bookmark keeps on disk. [Store.Register] holds long polls
-// without a goroutine for each. All work on slaves and in read-only stores.
+// each with the [Position] to resume from, which a progress.Bookmark keeps on disk for [Store.FollowFrom].
+// [Store.Register] holds long polls without a goroutine for each. All work on slaves and in read-only stores.
 //
 // # Replication
 //

@@ -1,6 +1,7 @@
 package warmlog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,15 +11,20 @@ import (
 
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/dispatch"
+	"github.com/warmlog/warmlog/internal/generation"
 	"github.com/warmlog/warmlog/message"
 )
 
 // Pull is [Store.Get] that waits. It returns with records, or with Lost or Corrupt set in the batch. Continue at the
 // batch's NextOffset.
 //
-// While it waits, Pull keeps req.Offset current. It moves it past messages that the filter rejects, and back if the
-// queue is deleted or truncated. A master moves an offset beyond the end of the queue to that end; a slave waits for
-// it. If a slave reports Lost, its master may still have the messages.
+// Pull keeps req.Offset current. It moves it past messages that the filter rejects, and back if the queue is deleted or
+// truncated. That includes the time between two calls, because the request and the batch remember the generation of
+// their last pull: reuse one of them. An offset outside of that pull is taken literally. For a position that outlasts
+// the process, see [Position].
+//
+// A master moves an offset beyond the end of the queue to that end, or to 0 if the offset can be from before a deletion
+// of the queue. A slave waits for it. If a slave reports Lost, its master may still have the messages.
 //
 // The errors are those of Get and of ctx, and [ErrUnknownQueue] for an empty topic or a negative queue id.
 func (s *Store) Pull(ctx context.Context, req *getmessage.Request, b *getmessage.Batch) error {
@@ -27,7 +33,7 @@ func (s *Store) Pull(ctx context.Context, req *getmessage.Request, b *getmessage
 	}
 	one := [1]getmessage.Request{*req}
 	_, err := s.PullAny(ctx, one[:], b)
-	req.Offset = one[0].Offset
+	*req = one[0]
 	return err
 }
 
@@ -43,7 +49,8 @@ func (s *Store) PullAny(ctx context.Context, reqs []getmessage.Request, b *getme
 	if first <= 0 || first > len(reqs) {
 		first = rand.IntN(len(reqs))
 	}
-	for seen := s.dispatch.LastRewind(); ; {
+	marks := generation.MarksOf(b)
+	for isFirstRound := true; ; isFirstRound = false {
 		b.Release()
 		if err := ctx.Err(); err != nil {
 			return -1, err
@@ -51,37 +58,47 @@ func (s *Store) PullAny(ctx context.Context, reqs []getmessage.Request, b *getme
 		idle := true
 		for n := range reqs {
 			i := (first + n) % len(reqs)
-			from := reqs[i].Offset
-			done, err := s.tryPull(ctx, &reqs[i], b)
-			if seen.Outdated() {
-				reqs[i].Offset, idle = from, false
-				seen = seen.ApplyTo(reqs)
-				break
+			req := &reqs[i]
+			mark := generation.MarkOf(req)
+			if isFirstRound {
+				req.Offset = marks.Adopt(mark, readerOf(req), req.Offset)
 			}
+			from := req.Offset
+			done, err := s.tryPull(ctx, req, b)
+			marks.Remember(mark)
 			if done || err != nil {
 				if len(reqs) > 1 {
 					b.Turn = i + 1
 				}
 				return i, err
 			}
-			idle = idle && reqs[i].Offset == from
+			idle = idle && req.Offset == from
 		}
 		if idle {
 			s.waitAny(ctx, reqs)
-			seen = seen.ApplyTo(reqs)
 		}
 	}
 }
 
-// tryPull pulls once, and reports whether the batch is an answer of [Store.Pull]. If not, it moves req.Offset.
+// tryPull pulls once, and reports whether the batch is an answer of [Store.Pull]. If not, it moves req.Offset. The
+// offset belongs to the generation in the request's mark, which tryPull updates.
 func (s *Store) tryPull(ctx context.Context, req *getmessage.Request, b *getmessage.Batch) (done bool, err error) {
-	if err = s.Get(ctx, req, b); err == nil && b.NextOffset < req.Offset {
+	if rewind(req) {
+		return false, nil
+	}
+	read, err := s.answer(ctx, req, b)
+	if err == nil && b.NextOffset < req.Offset {
 		s.dispatch.Synchronize(ctx)
-		err = s.Get(ctx, req, b)
+		read, err = s.answer(ctx, req, b)
+	}
+	if rewind(req) {
+		return false, nil
 	}
 	if err != nil {
 		return false, err
 	}
+	mark := generation.MarkOf(req)
+	mark.Generation = cmp.Or(read, mark.Generation) // a deleted queue leaves the table
 	switch b.Status {
 	case getmessage.NoMatchedLogicQueue:
 		return false, fmt.Errorf("pull: %w: %q/%d", ErrUnknownQueue, req.Topic, req.QueueID)
@@ -91,12 +108,41 @@ func (s *Store) tryPull(ctx context.Context, req *getmessage.Request, b *getmess
 		if len(b.Corrupt) == 0 {
 			b.Lost = b.NextOffset - req.Offset
 		}
+	case getmessage.OffsetOverflowBadly, getmessage.NoMessageInQueue:
+		if b.NextOffset < req.Offset && s.mayPrecedeDeletion(req) {
+			b.NextOffset = 0
+			mark.Abandon(0)
+		}
 	}
 	if b.Status == getmessage.Found || b.Lost > 0 || len(b.Corrupt) > 0 {
+		mark.Answer(b.NextOffset)
 		return true, nil
 	}
 	req.Offset = b.NextOffset
+	mark.Move(req.Offset)
 	return false, nil
+}
+
+func readerOf(req *getmessage.Request) *generation.Reader {
+	return &generation.Reader{Group: req.Group, Topic: req.Topic, QueueID: req.QueueID}
+}
+
+// rewind moves a request back if its queue was deleted or truncated below its offset, and reports whether it did.
+func rewind(req *getmessage.Request) bool {
+	mark := generation.MarkOf(req)
+	to := mark.Generation.Rewind(req.Offset)
+	if to == req.Offset {
+		return false
+	}
+	req.Offset = to
+	mark.Abandon(to)
+	return true
+}
+
+// mayPrecedeDeletion reports whether a deleted generation of a queue can have reached the offset of a request. A higher
+// offset is a caller's way to ask for the end of the queue.
+func (s *Store) mayPrecedeDeletion(req *getmessage.Request) bool {
+	return req.Offset <= s.dispatch.DeletedBelow(req.Topic, req.QueueID)/message.MinSize
 }
 
 // waitAny returns when one of the pulls should be repeated, or ctx has ended.
@@ -107,13 +153,26 @@ func (s *Store) waitAny(ctx context.Context, reqs []getmessage.Request) {
 	}
 	woken := make(chan wakeup, len(reqs))
 	for i := range reqs {
-		cancel := s.Register(&reqs[i], time.Time{}, func(w getmessage.Woken) { woken <- wakeup{i, w.Offset} })
+		req := &reqs[i]
+		cancel := s.Register(req, time.Time{}, func(w getmessage.Woken) { woken <- wakeup{i, w.Offset} })
 		defer cancel()
+		if generation.MarkOf(req).Generation.Rewind(req.Offset) != req.Offset { // since the pull
+			return
+		}
 	}
 	select {
 	case w := <-woken:
-		reqs[w.index].Offset = w.offset
+		s.skipRejected(&reqs[w.index], w.offset)
 	case <-ctx.Done():
+	}
+}
+
+// skipRejected moves a request past the messages that its waiter has rejected, unless they are of another generation.
+func (s *Store) skipRejected(req *getmessage.Request, to int64) {
+	mark := generation.MarkOf(req)
+	if q := s.queues.Get(req.Topic, req.QueueID); q != nil && generation.Of(q) == mark.Generation {
+		req.Offset = to
+		mark.Move(to)
 	}
 }
 
@@ -150,7 +209,11 @@ func (s *Store) findQueue(topic string, id int32) getmessage.Queue {
 // [message.View.Clone]. An item that comes with an error has no view.
 type Item struct {
 	message.View
-	Next int64 // the position to resume from, also beside an error
+	// Next is the offset to resume from, also beside an error. After a deletion or truncation, a saved offset can name
+	// another message.
+	Next int64
+	// Position is the same place in a form that is safe to save.
+	Position Position
 }
 
 // Follow iterates over the messages of a queue from a queue offset on, and waits for new ones. 0 is the oldest message
@@ -163,25 +226,30 @@ type Item struct {
 //
 // Any other error ends it, such as that of ctx or [ErrClosed].
 func (s *Store) Follow(ctx context.Context, topic string, queue int32, from int64) iter.Seq2[Item, error] {
+	return s.FollowFrom(ctx, topic, queue, Position{next: max(from, 0)})
+}
+
+// FollowFrom is [Store.Follow] from a saved position. If the reader cannot continue exactly there, the first item has
+// the report of [Store.Resume] as its error, and the iteration continues.
+func (s *Store) FollowFrom(ctx context.Context, topic string, queue int32, from Position) iter.Seq2[Item, error] {
 	return func(yield func(Item, error) bool) {
 		var b getmessage.Batch
 		defer b.Release()
 		c := s.newCursor(ctx, fmt.Sprintf("%s/%d", topic, queue), from, yield)
 		reqs := []getmessage.Request{{Topic: topic, QueueID: queue, CheckAll: true}}
+		c.begin(s.resumeQueue(ctx, &reqs[0], from))
 		for req := &reqs[0]; c.active(); {
 			req.Offset = c.next
 			done, err := s.tryPull(ctx, req, &b)
 			switch {
-			case c.seen.Outdated():
-				req.Offset = c.next
-				c.seen = c.seen.ApplyTo(reqs)
-				c.jump(req.Offset)
 			case err != nil:
 				c.fail(err)
 			case done && b.Lost == 0:
 				c.emitBatch(req, &b)
-			case b.NextOffset != c.next:
+			case done:
 				c.jump(b.NextOffset)
+			case req.Offset != c.next:
+				c.jump(req.Offset)
 			default:
 				s.waitAny(ctx, reqs)
 			}
@@ -193,8 +261,14 @@ func (s *Store) Follow(ctx context.Context, topic string, queue int32, from int6
 // record, or the Next of an item, which is a physical offset. Like [Store.Records] it includes records that are in no
 // queue, and those of deleted topics. The errors are those of [Store.Follow].
 func (s *Store) FollowLog(ctx context.Context, from int64) iter.Seq2[Item, error] {
+	return s.FollowLogFrom(ctx, Position{next: max(from, 0)})
+}
+
+// FollowLogFrom is [Store.FollowLog] from the position of one of its items: see [Store.FollowFrom].
+func (s *Store) FollowLogFrom(ctx context.Context, from Position) iter.Seq2[Item, error] {
 	return func(yield func(Item, error) bool) {
 		c := s.newCursor(ctx, "the log", from, yield)
+		c.begin(c.resumeLog())
 		beyond := func() bool {
 			return c.next > s.log.Max() && s.Role() == getmessage.Master && c.next > s.Replica().Ends().Written
 		}
@@ -226,16 +300,26 @@ type cursor struct {
 	ctx    context.Context
 	name   string // for errors
 	yield  func(Item, error) bool
-	seen   *dispatch.Rewind
+	seen   *dispatch.Rewind // in the log
 	next   int64
-	oldest bool // the caller asked for the oldest record, and has had no item yet
+	saved  Position // of the last item
+	oldest bool     // the caller asked for the oldest record, and has had no item yet
 	ended  bool
 }
 
-func (s *Store) newCursor(ctx context.Context, name string, from int64, yield func(Item, error) bool) *cursor {
-	return &cursor{
-		store: s, ctx: ctx, name: name, yield: yield,
-		seen: s.dispatch.LastRewind(), next: max(from, 0), oldest: from <= 0,
+func (s *Store) newCursor(ctx context.Context, name string, from Position, yield func(Item, error) bool) *cursor {
+	return &cursor{store: s, ctx: ctx, name: name, yield: yield, next: from.next, saved: from, oldest: from == Position{}}
+}
+
+// begin moves the cursor to the place where its position resumes, and reports a difference to the caller.
+func (c *cursor) begin(at resumption, err error) {
+	if err != nil {
+		c.fail(err)
+		return
+	}
+	c.next = at.offset
+	if at.report != nil {
+		c.emit(Item{Position: at.position, Next: at.offset}, fmt.Errorf("follow %s %w", c.name, at.report))
 	}
 }
 
@@ -252,7 +336,7 @@ func (c *cursor) active() bool {
 // fail ends the iteration with an error.
 func (c *cursor) fail(err error) {
 	if !c.ended {
-		c.yield(Item{Next: c.next}, c.store.explained(err))
+		c.yield(Item{Position: c.saved, Next: c.next}, c.store.explained(err))
 	}
 	c.ended = true
 }
@@ -263,6 +347,7 @@ func (c *cursor) emit(item Item, err error) {
 		c.fail(err)
 	}
 	if c.active() {
+		c.saved = item.Position
 		c.next, c.oldest, c.ended = item.Next, false, !c.yield(item, err)
 	}
 }
@@ -277,17 +362,19 @@ func (c *cursor) jump(to int64) {
 	if to < c.next {
 		reason = ErrBeyond
 	}
-	c.emit(Item{Next: to}, fmt.Errorf("follow %s at %d: %w; continuing at %d", c.name, c.next, reason, to))
+	item := Item{Position: c.saved.movedTo(to), Next: to}
+	c.emit(item, fmt.Errorf("follow %s at %d: %w; continuing at %d", c.name, c.next, reason, to))
 }
 
 // emitBatch emits the records and corruptions of a batch in the order of their offsets.
 func (c *cursor) emitBatch(req *getmessage.Request, b *getmessage.Batch) {
 	records, corrupt := b.Records(), b.Corrupt
 	for off := req.Offset; off < b.NextOffset; off++ {
-		if c.ended || c.seen.Outdated() {
+		if c.ended || generation.MarkOf(req).Generation.Ended() {
 			return
 		}
 		var found bool
+		var last anchored
 		var err error
 		item := Item{Next: off + 1}
 		fault := getmessage.Guard(func() {
@@ -298,6 +385,7 @@ func (c *cursor) emitBatch(req *getmessage.Request, b *getmessage.Batch) {
 				err = c.store.log.Corruption(records[0].PhysicalOffset(), err)
 			} else {
 				item.View = records[0]
+				last = anchorOf(&records[0])
 			}
 		})
 		switch {
@@ -311,6 +399,10 @@ func (c *cursor) emitBatch(req *getmessage.Request, b *getmessage.Batch) {
 			continue // expired during the pull
 		}
 		c.jump(off)
+		item.Position = c.saved
+		if err == nil {
+			item.Position.advance(last, item.Next)
+		}
 		c.emit(item, err)
 	}
 	c.jump(b.NextOffset)
@@ -331,10 +423,12 @@ func (c *cursor) emitLog() {
 		return nil
 	}
 	err := s.records.Read(c.ctx, c.next, end, func(v *message.View, pos int64) error {
-		return emit(Item{*v, pos + int64(v.Size())}, nil)
+		item := Item{View: *v, Position: c.saved, Next: pos + int64(v.Size())}
+		item.Position.advance(anchorOf(v), item.Next)
+		return emit(item, nil)
 	}, func(corruption *message.CorruptionError, _, to int64) error {
 		s.dispatch.Synchronize(c.ctx)
-		return emit(Item{Next: min(to, end)}, corruption)
+		return emit(Item{Position: c.saved, Next: min(to, end)}, corruption)
 	})
 	if err != nil && err != errInterrupted {
 		s.dispatch.Synchronize(c.ctx)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/generation"
 	"github.com/warmlog/warmlog/internal/readahead"
 	"github.com/warmlog/warmlog/message"
 )
@@ -17,7 +18,8 @@ import (
 // Unlike [Store.Get] it reads with system calls, touches no mapped page of the log, and verifies checksums.
 //
 // A view is valid until the next iteration. For a corrupt message, the error is a *message.CorruptionError,
-// and the iteration continues. Any other error ends it.
+// and the iteration continues. Any other error ends it. So does a message that was deleted or truncated since the
+// iteration began.
 func (s *Store) Messages(ctx context.Context, topic string, id int32, from int64) iter.Seq2[*message.View, error] {
 	return func(yield func(*message.View, error) bool) {
 		q, err := s.queue(ctx, topic, id)
@@ -25,6 +27,7 @@ func (s *Store) Messages(ctx context.Context, topic string, id int32, from int64
 			yield(nil, err)
 			return
 		}
+		began := generation.Of(q)
 		low, high, err := q.Bounds(ctx)
 		if err != nil {
 			yield(nil, err)
@@ -35,6 +38,9 @@ func (s *Store) Messages(ctx context.Context, topic string, id int32, from int64
 		r.cold.request = readahead.Request{Name: readahead.Name{Topic: topic, QueueID: id}, Queue: q, End: high}
 		for off := max(from, low); off < high; off++ {
 			v, err := r.read(off)
+			if off >= began.Rewind(high) {
+				return
+			}
 			if errors.Is(err, commitlog.ErrGone) || errors.Is(err, commitlog.ErrBeyond) { // deleted or truncated since
 				var end int64
 				if low, end, err = q.Bounds(ctx); err == nil {
@@ -99,6 +105,9 @@ func (r *messageReader) read(off int64) (*message.View, error) {
 		if err == nil {
 			return &r.view, nil
 		}
+		if errors.Is(err, ErrGone) && !rebuilt && !r.hasExpired(off) { // the entry is corrupt
+			err = r.q.Corruption(off, consumequeue.ErrEntry)
+		}
 		if rebuilt || e.IsLost() || !errors.Is(err, ErrCorrupt) || errors.Is(err, message.ErrBodyCRC) || errors.Is(err, message.ErrPropCRC) {
 			return nil, err // the entry is right, and the record is corrupt
 		}
@@ -110,6 +119,12 @@ func (r *messageReader) read(off int64) (*message.View, error) {
 		}
 		r.entries = r.entries[:0]
 	}
+}
+
+// hasExpired reports whether an offset lies below the queue.
+func (r *messageReader) hasExpired(off int64) bool {
+	low, _, err := r.q.Bounds(r.ctx)
+	return err == nil && off < low
 }
 
 // record reads and verifies the record of an entry.

@@ -13,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/checkpoint"
 	"github.com/warmlog/warmlog/internal/dispatch"
+	"github.com/warmlog/warmlog/internal/generation"
 	"github.com/warmlog/warmlog/internal/health"
 	"github.com/warmlog/warmlog/internal/keyindex"
 	"github.com/warmlog/warmlog/internal/layout"
@@ -42,6 +43,7 @@ import (
 //
 //   - Appending: [Store.AppendAll], [Store.AppendWith].
 //   - Queues: [Store.Queues], [Store.QueueEnd], [Store.Messages], [Store.Register].
+//   - Saved positions: [Store.FollowFrom], [Store.FollowLogFrom], [Store.Resume].
 //   - The log: [Store.FollowLog], [Store.Records], [Store.Record], [Store.RecordAt], [Store.Bounds].
 //   - Searching: [Store.FindByKey], [Store.OffsetByTime], [Store.Locate].
 //   - Deleting: [Store.DeleteQueue], [Store.Deletions], [Store.Retention], [Store.SetRetention], [Store.Retain].
@@ -102,25 +104,58 @@ type access = storehook.Access
 //
 // At the end of a queue, Get first dispatches the rest of the log: it finds every message whose append has
 // returned.
+//
+// A reader that continues at the NextOffset of its batch notices if the queue was deleted or truncated below it since.
+// It gets no records, but getmessage.OffsetOverflowBadly with the offset of the first new message, also on a slave.
 func (s *Store) Get(ctx context.Context, req *getmessage.Request, b *getmessage.Batch) error {
 	if req == nil || b == nil {
 		return errors.New("get: the request or the batch is nil")
 	}
-	if s.closed.Load() {
-		return ErrClosed
+	read, err := s.answer(ctx, req, b)
+	if err != nil {
+		return err
 	}
-	if err := s.get(ctx, req, b); err != nil {
-		return s.explained(err)
+	marks := generation.MarksOf(b)
+	if to := marks.Rewind(readerOf(req), req.Offset); to < req.Offset && to < b.NextOffset {
+		moveBack(b, to)
+	}
+	if b.NextOffset > b.MaxOffset { // the reader has its offset from another node
+		read = nil
+	}
+	marks.Remember(&generation.Mark{Generation: read, Group: req.Group, From: b.NextOffset, Next: b.NextOffset})
+	return nil
+}
+
+// moveBack replaces an answer by one without records, which sends the reader to a lower offset.
+func moveBack(b *getmessage.Batch, to int64) {
+	b.Release()
+	b.Status, b.Hint, b.NextOffset = getmessage.OffsetOverflowBadly, getmessage.NoHint, to
+	b.Bytes, b.Lost = 0, 0
+	b.Corrupt, b.Damaged = nil, nil
+	b.Decision.SuggestSlave = false
+}
+
+// answer answers a pull whose offset belongs to the present generation of the queue. It returns the generation of the
+// answer, or nil if the queue is unknown.
+func (s *Store) answer(
+	ctx context.Context, req *getmessage.Request, b *getmessage.Batch,
+) (*generation.Generation, error) {
+	if s.closed.Load() {
+		return nil, ErrClosed
+	}
+	read, err := s.get(ctx, req, b)
+	if err != nil {
+		return nil, s.explained(err)
 	}
 	switch b.Status {
 	case getmessage.OffsetOverflowOne, getmessage.OffsetOverflowBadly, getmessage.NoMessageInQueue:
 		if err := s.dispatch.Refresh(ctx); err != nil {
-			return s.explained(err)
+			return nil, s.explained(err)
 		}
 		if q := s.queues.Get(req.Topic, req.QueueID); q != nil {
 			if known, _ := q.Known(); known.Max != b.MaxOffset {
-				if err := s.get(ctx, req, b); err != nil {
-					return s.explained(err)
+				if read, err = s.get(ctx, req, b); err != nil {
+					return nil, s.explained(err)
 				}
 			}
 		}
@@ -128,19 +163,25 @@ func (s *Store) Get(ctx context.Context, req *getmessage.Request, b *getmessage.
 	for o := s.observers.Load(); o != nil; o = o.next {
 		o.Pulled(b)
 	}
-	return nil
+	return read, nil
 }
 
-func (s *Store) get(ctx context.Context, req *getmessage.Request, b *getmessage.Batch) error {
-	found := s.queues.Get(req.Topic, req.QueueID)
-	if found == nil {
-		return s.reader.Get(ctx, nil, req, b) // a nil *Queue in an interface would not be nil
+// get reads a batch from one generation of a queue, and returns that generation.
+func (s *Store) get(ctx context.Context, req *getmessage.Request, b *getmessage.Batch) (*generation.Generation, error) {
+	for {
+		found := s.queues.Get(req.Topic, req.QueueID)
+		if found == nil {
+			return nil, s.reader.Get(ctx, nil, req, b) // a nil *Queue in an interface would not be nil
+		}
+		read := generation.Of(found)
+		err := s.reader.Get(ctx, found, req, b)
+		if err != nil && s.outOfService(err, found) {
+			err = s.reader.Get(ctx, found, req, b)
+		}
+		if !read.Ended() {
+			return read, err
+		}
 	}
-	err := s.reader.Get(ctx, found, req, b)
-	if err != nil && s.outOfService(err, found) {
-		return s.reader.Get(ctx, found, req, b)
-	}
-	return err
 }
 
 // outOfService stops the use of a file whose mapping faulted. It returns true if the pull should be repeated:
@@ -231,7 +272,7 @@ func (s *Store) queue(ctx context.Context, topic string, id int32) (*consumequeu
 	if err := s.dispatch.Refresh(ctx); err != nil {
 		return nil, err
 	}
-	if q := s.queues.Get(topic, id); q != nil {
+	if q := s.dispatch.LookupQueue(topic, id); q != nil {
 		return q, nil
 	}
 	return nil, fmt.Errorf("%w: %s/%d", ErrUnknownQueue, topic, id)

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/message"
@@ -98,7 +99,7 @@ func FindFileSize(dir string, queues []Named) int64 {
 	return best
 }
 
-// Purge removes the files of a deleted generation: see [Outdated].
+// Purge removes the files of a deleted generation, and the directories that are empty then: see [Outdated].
 func Purge(dir string, d Deletion, fileSize int64) error {
 	paths, _, err := Outdated(dir, d, fileSize)
 	for _, path := range paths {
@@ -106,6 +107,8 @@ func Purge(dir string, d Deletion, fileSize int64) error {
 			return err
 		}
 	}
+	_ = syscall.Rmdir(Dir(dir, d.Topic, d.QueueID)) // fails if it has files of the next generation
+	_ = syscall.Rmdir(filepath.Join(dir, d.Topic))
 	return err
 }
 

@@ -57,6 +57,7 @@ type Queue struct {
 	id    int32
 	o     *Options
 	files files
+	history
 
 	// state is nil before the first use.
 	state  atomic.Pointer[state]
@@ -534,6 +535,28 @@ func (q *Queue) Expire() (freed int64, err error) {
 func (q *Queue) Close() {
 	q.fileMu.Lock()
 	defer q.fileMu.Unlock()
+	q.closeLocked()
+}
+
+// closeIfVacant closes a queue without messages and files, and reports whether it did. It does not wait for a flush.
+func (q *Queue) closeIfVacant() bool {
+	if !q.fileMu.TryLock() {
+		return false
+	}
+	defer q.fileMu.Unlock()
+	q.mu.Lock()
+	st := q.state.Load()
+	hasFiles := !q.o.ReadOnly && (q.deleted || q.stale)
+	q.mu.Unlock()
+	if st == nil || st.max > 0 || hasFiles || q.Exists() {
+		return false
+	}
+	q.closeLocked()
+	return true
+}
+
+// closeLocked is Close with fileMu held.
+func (q *Queue) closeLocked() {
 	q.closed = true
 	q.files.ownerless.Store(true) // first: a pull may be opening a file
 	q.files.close(math.MaxInt64)

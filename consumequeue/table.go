@@ -10,12 +10,13 @@ import (
 	"github.com/warmlog/warmlog/internal/generation"
 )
 
-// Table finds queues by topic and id. Queues are added, and never removed. A lookup takes no lock, allocates nothing,
-// and hashes the topic once: each pull does one.
+// Table finds queues by topic and id. A lookup takes no lock, allocates nothing, and hashes the topic once: each
+// pull does one.
 type Table struct {
 	slots atomic.Pointer[[]slot] // its length is a power of two; at most half of it is used
-	mu    sync.Mutex             // held to add a queue
-	count int                    // guarded by mu
+	mu    sync.Mutex             // held to add or remove a queue
+	count int                    // of queues; guarded by mu
+	used  int                    // slots with a queue or with vacated; guarded by mu
 }
 
 // slot holds a queue. The hash is stored before the queue.
@@ -23,6 +24,10 @@ type slot struct {
 	hash  uint64
 	queue atomic.Pointer[Queue]
 }
+
+// vacated is in the slot of a removed queue, so that lookups continue past it. The slot is not used again, because
+// lookups read its hash without a lock.
+var vacated = &Queue{id: -1}
 
 const minSlots = 64
 
@@ -60,19 +65,51 @@ func (t *Table) Ensure(topic string, id int32, create func() *Queue) *Queue {
 	if q := t.Get(topic, id); q != nil {
 		return q
 	}
-	slots := t.slots.Load()
-	if slots == nil || 2*(t.count+1) > len(*slots) {
-		grown := make([]slot, max(minSlots, 4*t.count)) // twice as many as before
-		for q := range t.Each {
-			place(grown, q)
-		}
-		t.slots.Store(&grown)
-		slots = &grown
+	if slots := t.slots.Load(); slots == nil || 2*(t.used+1) > len(*slots) {
+		t.resizeLocked()
 	}
 	q := create()
-	place(*slots, q)
+	generation.Begin(q, topic, id)
+	place(*t.slots.Load(), q)
 	t.count++
+	t.used++
 	return q
+}
+
+// resizeLocked replaces the slots by about four for each queue.
+func (t *Table) resizeLocked() {
+	size := minSlots
+	for size < 4*t.count {
+		size *= 2
+	}
+	slots := make([]slot, size)
+	for q := range t.Each {
+		place(slots, q)
+	}
+	t.slots.Store(&slots)
+	t.used = t.count
+}
+
+// Remove removes and closes a queue that has had no message since [Queue.Clear], and whose files [Queue.Flush] has
+// removed. It returns false for any other queue. Nothing may be appended to the queue during or after the call.
+func (t *Table) Remove(q *Queue) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.Get(q.topic, q.id) != q || !q.closeIfVacant() {
+		return false
+	}
+	slots := *t.slots.Load()
+	mask := uint64(len(slots) - 1)
+	i := hash(q.topic, q.id)
+	for slots[i&mask].queue.Load() != q {
+		i++
+	}
+	slots[i&mask].queue.Store(vacated)
+	t.count--
+	if len(slots) > max(minSlots, 16*t.count) {
+		t.resizeLocked()
+	}
+	return true
 }
 
 func place(slots []slot, q *Queue) {
@@ -93,7 +130,7 @@ func (t *Table) Each(yield func(*Queue) bool) {
 		return
 	}
 	for i := range *slots {
-		if q := (*slots)[i].queue.Load(); q != nil && !yield(q) {
+		if q := (*slots)[i].queue.Load(); q != nil && q != vacated && !yield(q) {
 			return
 		}
 	}

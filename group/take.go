@@ -11,6 +11,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/generation"
 	"github.com/warmlog/warmlog/internal/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule/journal"
@@ -230,6 +231,7 @@ func (t *taking) step(ctx context.Context) (more bool, err error) {
 	if scans {
 		get.Filter = t.req.Filter
 	}
+	generation.Forget(&b.Batch) // the journal has the position, which other workers move
 	if err := g.store.Get(ctx, &get, &b.Batch); err != nil || b.Status == getmessage.OffsetFoundNull {
 		return false, err
 	}

@@ -24,7 +24,8 @@ const Committed = -1
 type PullRequest struct {
 	Topic string
 	// Group is the consumer group. It must have one consumer for each queue: only the first pull after a reset or a
-	// fail-over is moved. A pull without a group is never moved by these.
+	// fail-over is moved. A pull without a group is not moved by these, unless its batch shows that
+	// the node has removed messages of the previous pull: see [warmlog.Store.Get].
 	Group   string
 	QueueID int32
 	// Offset is [Committed] for the first pull of a consumer, and then the NextOffset of the last result.
@@ -46,7 +47,7 @@ type PullResult struct {
 	// NextOffset is the offset of the next pull. Commit it when the records are processed.
 	NextOffset int64 `json:"nextOffset"`
 	// Moved is set if the consumer cannot continue at the requested offset. The group was reset, a fail-over has lost
-	// messages, or the offset is outside of the queue. The batch has no records.
+	// messages, the topic was deleted, or the offset is outside of the queue. The batch has no records.
 	Moved bool `json:"moved,omitempty"`
 	// Lost is the number of messages that retention deleted before this pull, if that has moved the consumer.
 	Lost int64 `json:"lost,omitempty"`
@@ -110,6 +111,10 @@ func (n *Node) Pull(ctx context.Context, request PullRequest, batch *getmessage.
 		if err := n.store.Get(ctx, &p.Request, batch); err != nil {
 			batch.Release()
 			return n.refusePull(ctx, p, err)
+		}
+		if batch.NextOffset < p.Request.Offset && !p.Moved && n.store.Role() == getmessage.Slave {
+			p.Request.Offset = batch.NextOffset // only after a deletion or truncation
+			p.Moved = true
 		}
 		verdict := n.router.Decide(p, batch)
 		if verdict.Code != remoting.Success {

@@ -11,8 +11,8 @@ import (
 )
 
 // Bookmark keeps the position of one reader in a file, so that the reader can resume after a crash or a power cut. T is
-// an offset, or a struct with exported fields and no pointers. All methods may be called concurrently. Only one
-// Bookmark may use a file at a time.
+// a warmlog.Position, an offset, or a struct with exported fields and no pointers. A file with an offset can be opened
+// for a warmlog.Position. All methods may be called concurrently. Only one Bookmark may use a file at a time.
 //
 // A save takes two syncs, so a goroutine saves five times a second instead of after each record. After a crash, the
 // reader repeats the records since the last save.

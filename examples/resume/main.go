@@ -5,6 +5,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log"
 	"os"
@@ -22,7 +23,7 @@ func main() {
 	ctx, dir, words := context.Background(), os.Args[1], os.Args[2:]
 	store, err := warmlog.Open(dir, warmlog.Options{Durability: warmlog.Flushed})
 	check(err)
-	bookmark, err := progress.OpenBookmark[int64](filepath.Join(dir, "consumer.json"), nil)
+	bookmark, err := progress.OpenBookmark[warmlog.Position](filepath.Join(dir, "consumer.json"), nil)
 	check(err)
 
 	appended := make(chan struct{})
@@ -35,10 +36,14 @@ func main() {
 	}()
 
 	left := len(words)
-	for item, err := range store.Follow(ctx, "words", 0, bookmark.Position()) {
+	for item, err := range store.FollowFrom(ctx, "words", 0, bookmark.Position()) {
+		if errors.Is(err, warmlog.ErrGone) || errors.Is(err, warmlog.ErrBeyond) {
+			log.Print(err) // messages have expired, were deleted or will be repeated
+			continue
+		}
 		check(err)
 		fmt.Printf("%d %s\n", item.QueueOffset(), item.Body())
-		check(bookmark.Set(item.Next))
+		check(bookmark.Set(item.Position))
 		if left--; left == 0 {
 			break // a real consumer keeps waiting
 		}

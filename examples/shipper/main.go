@@ -17,8 +17,11 @@ import (
 	"github.com/warmlog/warmlog/progress"
 )
 
-// position is an offset in the log, and the size of the output at that offset.
-type position struct{ Log, Output int64 }
+// position is a place in the log, and the size of the output at that place.
+type position struct {
+	Log    warmlog.Position
+	Output int64
+}
 
 func main() {
 	if len(os.Args) != 3 {
@@ -37,7 +40,7 @@ func main() {
 	at := bookmark.Position()
 	check(out.Truncate(at.Output)) // later lines are written again
 
-	for item, err := range store.FollowLog(ctx, at.Log) {
+	for item, err := range store.FollowLogFrom(ctx, at.Log) {
 		if err == nil {
 			line, err := json.Marshal(map[string]any{"topic": string(item.Topic()), "offset": item.QueueOffset(), "body": item.Body()})
 			check(err)
@@ -47,7 +50,7 @@ func main() {
 		} else if !errors.Is(err, context.Canceled) {
 			log.Print(err) // the loop continues after corrupt, expired and truncated records
 		}
-		at.Log = item.Next
+		at.Log = item.Position
 		check(bookmark.Set(at))
 	}
 	check(bookmark.Close())

@@ -63,6 +63,9 @@ func encodeTable(dispatched int64, queues *consumequeue.Table, complete bool) []
 			complete = complete && !q.Exists()
 			continue
 		}
+		if known.Max == 0 && !q.Exists() { // deleted, or never used
+			continue
+		}
 		b = be.AppendUint16(b, uint16(len(q.Topic())))
 		b = append(b, q.Topic()...)
 		b = be.AppendUint32(b, uint32(q.ID()))
@@ -122,7 +125,9 @@ func decodeRow(b []byte) tableRow {
 func (t *Table) Apply(d *dispatch.Dispatcher) {
 	for rest := t.rows; len(rest) > 0; rest = rest[rowSize(rest):] {
 		row := decodeRow(rest)
-		if !d.IsDeleted(row.topic, row.id, t.Dispatched-1) {
+		// Earlier releases kept a row for each deleted queue.
+		isVacant := row.bounds.Max == 0 && d.Queues().Get(string(row.topic), row.id) == nil
+		if !isVacant && !d.IsDeleted(row.topic, row.id, t.Dispatched-1) {
 			d.EnsureQueue(string(row.topic), row.id).SetBounds(row.bounds)
 		}
 	}

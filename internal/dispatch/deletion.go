@@ -25,11 +25,12 @@ func (d *Dispatcher) DeleteQueues(queues []*consumequeue.Queue) (list []consumeq
 	for _, q := range queues {
 		list = append(list, consumequeue.Deletion{Topic: q.Topic(), QueueID: q.ID(), Position: pos})
 	}
-	if err := d.tombstones.add(list, d.log.Min()); err != nil {
+	if err := d.tombstones.add(list); err != nil {
 		return nil, 0, fmt.Errorf("delete queues: %w", err)
 	}
-	for _, q := range queues {
-		q.SetNext(0)
+	for i, q := range queues {
+		queues[i] = d.EnsureQueue(q.Topic(), q.ID()) // another deletion may have removed it from the table
+		queues[i].SetNext(0)
 	}
 	d.scheduleDeletion(pos, queues)
 	return list, pos, nil
@@ -39,9 +40,8 @@ func (d *Dispatcher) DeleteQueues(queues []*consumequeue.Queue) (list []consumeq
 // cleared when dispatch arrives at its tombstone.
 func (d *Dispatcher) AddTombstones(list []consumequeue.Deletion) error {
 	d.appender.Lock()
-	err := d.tombstones.add(list, d.log.Min())
-	d.appender.Unlock()
-	if err != nil {
+	defer d.appender.Unlock() // also keeps the queues in the table until their deletions are pending
+	if err := d.tombstones.add(list); err != nil {
 		return fmt.Errorf("delete queues: %w", err)
 	}
 	for _, one := range list {
@@ -131,6 +131,10 @@ func (d *Dispatcher) executeDeletion() {
 		d.options.Waiters.Wake(q.Topic(), q.ID(), getmessage.Deleted)
 	}
 	d.listMu.Lock()
+	d.pending[0] = pendingDeletion{}
 	d.pending = d.pending[1:] // later ones have higher positions
 	d.listMu.Unlock()
+	if d.options.ReadOnly {
+		d.removeQueues(queues)
+	}
 }

@@ -11,9 +11,9 @@ import (
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
-	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/dispatch"
 	"github.com/warmlog/warmlog/internal/enginetest"
+	"github.com/warmlog/warmlog/internal/generation"
 	"github.com/warmlog/warmlog/internal/segments"
 	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/message"
@@ -112,7 +112,7 @@ func TestCorruptRecordStopsDispatchAndAppends(t *testing.T) {
 func TestDeletionTakesEffectAtItsPosition(t *testing.T) {
 	p := enginetest.NewParts(t)
 	old := p.Append(t, 0, 3)
-	seen := p.Dispatcher.LastRewind()
+	deleted, other := generation.Of(p.Queue(0)), generation.Of(p.Queue(1))
 	list, pos, err := p.Dispatcher.DeleteQueues([]*consumequeue.Queue{p.Queue(0)})
 	must(t, err)
 	p.Next[0] = 0
@@ -122,9 +122,8 @@ func TestDeletionTakesEffectAtItsPosition(t *testing.T) {
 	if e := entryAt(t, p, 0); e.Offset != fresh[0].Offset || pos != old[2].End() {
 		t.Errorf("the first entry is %+v, the tombstone is at %d", e, pos)
 	}
-	reqs := []getmessage.Request{{Topic: topic, Offset: 3}, {Topic: topic, QueueID: 1, Offset: 3}}
-	if seen.ApplyTo(reqs).Outdated() || reqs[0].Offset != 0 || reqs[1].Offset != 3 {
-		t.Errorf("readers continue at %d and %d, want 0 and 3", reqs[0].Offset, reqs[1].Offset)
+	if deleted.Rewind(3) != 0 || other.Rewind(3) != 3 {
+		t.Errorf("readers continue at %d and %d, want 0 and 3", deleted.Rewind(3), other.Rewind(3))
 	}
 	reopened := enginetest.OpenParts(t, p.Paths, true).Dispatcher
 	if !slices.Equal(reopened.Tombstones(), list) {

@@ -26,8 +26,23 @@ func (d *Dispatcher) AllQueuesKnown() bool { return d.allQueuesKnown }
 // EnsureQueue returns a queue. It adds one if necessary.
 func (d *Dispatcher) EnsureQueue(topic string, id int32) *consumequeue.Queue {
 	return d.queues.Ensure(topic, id, func() *consumequeue.Queue {
-		return consumequeue.NewQueue(topic, id, &d.queueOptions)
+		q := consumequeue.NewQueue(topic, id, &d.queueOptions)
+		// From the replay on, a deleted queue begins empty, although the writing process may still have its files.
+		if d.options.ReadOnly && d.foreign.Load() && d.DeletedBelow(topic, id) > 0 {
+			q.Begin(0)
+		}
+		return q
 	})
+}
+
+// LookupQueue returns a queue for a reader, or nil. A deleted queue is empty until its tombstone expires.
+func (d *Dispatcher) LookupQueue(topic string, id int32) *consumequeue.Queue {
+	q := d.queues.Get(topic, id)
+	if q == nil && d.DeletedBelow(topic, id) > 0 {
+		q = consumequeue.NewQueue(topic, id, &d.queueOptions)
+		q.Begin(0)
+	}
+	return q
 }
 
 // findQueue returns the queue of a record, or nil.
@@ -131,8 +146,11 @@ func (d *Dispatcher) AnyQueueDirty() bool {
 }
 
 // FlushQueues writes the entries of records below a physical offset to the queue files. It appends the paths that need
-// a sync to unsynced, and returns that list also after an error.
+// a sync to unsynced, and returns that list also after an error. It also calls [Dispatcher.ForgetDeleted].
 func (d *Dispatcher) FlushQueues(below int64, unsynced []string) ([]string, error) {
+	defer d.ForgetDeleted()
+	d.tombstones.directoryMu.Lock()
+	defer d.tombstones.directoryMu.Unlock()
 	dirty := d.takeDirty()
 	for i, q := range dirty {
 		paths, left, err := q.Flush(below, unsynced)

@@ -4,13 +4,23 @@ import (
 	"cmp"
 	"errors"
 	"io/fs"
+	"maps"
+	"math"
+	"os"
+	"path/filepath"
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/fsutil"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/message"
 )
+
+// AllQueues is the queue id of a tombstone for all work that waits for a topic. It hides no record of other queues, so
+// earlier releases store and replicate it like any other.
+const AllQueues = math.MaxInt32
 
 // errTombstones is the corruption of the file.
 var errTombstones = message.NewKind("bad-deleted", "the list of deleted queues cannot be read")
@@ -21,11 +31,15 @@ var errTombstones = message.NewKind("bad-deleted", "the list of deleted queues c
 //
 // The log keeps the records until they expire. The tombstones hide them when queues are rebuilt.
 //
-// Readers take no lock. Writers hold the lock of the appender, or are the only change of the store.
+// Readers take no lock.
 type tombstones struct {
+	mu      sync.Mutex // held to change them, unless that is the only change of the store
 	path    string
 	current atomic.Pointer[positions] // immutable
 	changes atomic.Uint64             // since the store was opened
+
+	// directoryMu is held to create or remove the directories of topics.
+	directoryMu sync.Mutex
 }
 
 // positions contains, by queue, the physical offset below which its records are deleted.
@@ -95,21 +109,48 @@ func (t *tombstones) save(all positions) error {
 	return nil
 }
 
-// add saves more tombstones. It drops those whose records have expired.
-func (t *tombstones) add(list []consumequeue.Deletion, logMin int64) error {
+// add saves more tombstones.
+func (t *tombstones) add(list []consumequeue.Deletion) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	all := positions{}
-	for q, pos := range t.get() {
-		if pos > logMin {
-			all[q] = pos
-		}
-	}
+	maps.Copy(all, t.get())
 	all.setAll(list)
 	return t.save(all)
+}
+
+// expireTombstones drops the tombstones below the log. One at its beginning stays, because the queue table of the last
+// checkpoint may be from just before that deletion.
+func (d *Dispatcher) expireTombstones() error {
+	t := &d.tombstones
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	logMin := d.log.Min()
+	if !slices.ContainsFunc(slices.Collect(maps.Values(t.get())), func(pos int64) bool { return pos < logMin }) {
+		return nil
+	}
+	// Retention removes a segment from the log before it deletes the file. No crash may bring that file back.
+	dir := d.options.Paths.CommitLog()
+	if _, err := os.Lstat(filepath.Join(dir, layout.FileName(logMin-d.log.SegmentSize()))); err == nil {
+		return nil
+	}
+	if err := fsutil.SyncDir(dir); err != nil {
+		return err
+	}
+	kept := positions{}
+	for q, pos := range t.get() {
+		if pos >= logMin {
+			kept[q] = pos
+		}
+	}
+	return t.save(kept)
 }
 
 // TruncateTombstones moves the tombstones beyond the end of a truncated log back to it: new records there are not
 // deleted. The caller blocks appends and deletions.
 func (d *Dispatcher) TruncateTombstones(end int64) error {
+	d.tombstones.mu.Lock()
+	defer d.tombstones.mu.Unlock()
 	all := positions{}
 	moved := false
 	for q, pos := range d.tombstones.get() {
@@ -128,10 +169,16 @@ func (d *Dispatcher) IsDeleted(topic []byte, id int32, pos int64) bool {
 	return len(all) > 0 && pos < all[consumequeue.Named{Topic: string(topic), ID: id}]
 }
 
-// ContainsTombstone reports whether the queue of a tombstone already has one at the same position or above.
+// DeletedBelow returns the position of a queue's tombstone, or 0.
+func (d *Dispatcher) DeletedBelow(topic string, id int32) int64 {
+	return d.tombstones.get()[consumequeue.Named{Topic: topic, ID: id}]
+}
+
+// ContainsTombstone reports whether the queue of a tombstone already has one at the same position or above, or whether
+// the tombstone has expired here.
 func (d *Dispatcher) ContainsTombstone(one consumequeue.Deletion) bool {
 	pos, ok := d.tombstones.get()[queueOf(one)]
-	return ok && pos >= one.Position
+	return ok && pos >= one.Position || one.Position < d.log.Min()
 }
 
 // Tombstones returns the tombstones, sorted by position.

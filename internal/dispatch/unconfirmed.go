@@ -81,8 +81,6 @@ func (d *Dispatcher) jumpTo(b *queueBatch, off int64, e consumequeue.Entry) bool
 		q.Begin(off)
 	case off < end:
 		q.Rewind(off)
-		d.addRewind(noTruncation, []*consumequeue.Queue{q})
-		d.options.Waiters.Wake(q.Topic(), q.ID(), getmessage.Deleted)
 	case end == 0:
 		q.Skip(off)
 	case off-end > (e.Offset-q.LastEnd())/message.MinSize:
@@ -90,6 +88,10 @@ func (d *Dispatcher) jumpTo(b *queueBatch, off int64, e consumequeue.Entry) bool
 	default:
 		q.Skip(off)
 		d.gaps = append(d.gaps, gap{q, off - 1})
+	}
+	if off < end {
+		d.addRewind(noTruncation, []*consumequeue.Queue{q})
+		d.options.Waiters.Wake(q.Topic(), q.ID(), getmessage.Deleted)
 	}
 	b.end = off
 	return true

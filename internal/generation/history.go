@@ -72,6 +72,6 @@ func End(q Queue, kept int64) {
 	if kept > 0 {
 		e.next = next
 	}
-	q.ownHistory().current.Store(next) // first, so that no reader waits for it
-	last.end.Store(e)
+	last.end.Store(e) // first: a reader that finds the next generation must find the end of its own
+	q.ownHistory().current.Store(next)
 }

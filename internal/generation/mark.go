@@ -3,29 +3,48 @@ package generation
 // Mark is the place of a reader after a pull. The zero value matches no request.
 type Mark struct {
 	Generation *Generation // nil: the queue was unknown
-	From, Next int64       // the pull has covered the queue offsets between these
-	// Abandoned is the offset of an earlier generation that the reader was moved from, until the reader gets an answer.
+	Group      string
+	From, Next int64 // the pull has covered the queue offsets between these
+
+	// abandoned is the offset of an earlier generation that the reader was moved from, until the reader gets an answer.
 	// A caller whose pull has timed out may ask for it again. 0: none.
-	Abandoned int64
+	abandoned int64
+	borrowed  bool // the request came without a mark, so the batch has to keep this one
 }
 
-// Names reports whether the mark belongs to a queue.
-func (m *Mark) Names(topic string, id int32) bool {
-	return m.Generation != nil && m.Generation.id == id && m.Generation.topic == topic
+// names reports whether the mark belongs to a reader.
+func (m *Mark) names(r *Reader) bool {
+	g := m.Generation
+	return g != nil && g.id == r.QueueID && g.topic == r.Topic && m.Group == r.Group
 }
 
-// Continues reports whether a pull at an offset continues where the marked one has ended.
-func (m *Mark) Continues(offset int64) bool { return offset == m.Next || m.isAbandoned(offset) }
-
-// Covers is like Continues, and also accepts a pull that repeats messages of the marked one.
-func (m *Mark) Covers(offset int64) bool {
-	return offset >= m.From && offset <= m.Next || m.isAbandoned(offset)
+// continues reports whether a pull at an offset continues where the marked one has ended.
+func (m *Mark) continues(offset int64) bool {
+	return offset == m.Next || offset == m.abandoned && offset > m.Next
 }
 
-func (m *Mark) isAbandoned(offset int64) bool { return offset == m.Abandoned && offset > m.Next }
+// covers is like continues, and also accepts a pull that repeats messages of the marked one.
+func (m *Mark) covers(offset int64) bool {
+	return m.continues(offset) || offset >= m.From && offset <= m.Next
+}
 
-// Rewind returns the offset at which a pull continues whose offset the mark covers.
-func (m *Mark) Rewind(offset int64) int64 { return m.Generation.Rewind(min(offset, m.Next)) }
+// Move records that the reader continues at another offset, without an answer.
+func (m *Mark) Move(to int64) {
+	m.From = min(m.From, to)
+	m.Next = to
+}
+
+// Abandon is Move for a reader whose offset belongs to an earlier generation.
+func (m *Mark) Abandon(to int64) {
+	m.abandoned = max(m.abandoned, m.From)
+	m.Move(to)
+}
+
+// Answer records that the reader has received the messages below an offset.
+func (m *Mark) Answer(next int64) {
+	m.abandoned = 0
+	m.Next = next
+}
 
 // RequestMark is the mark of a request. It has no exported name that the request would inherit.
 type RequestMark struct{ last Mark }
@@ -41,12 +60,13 @@ func MarkOf(r Request) *Mark { return r.ownMark() }
 // Marks are the marks of the pulls with one batch. They serve a caller that makes a new request for each pull.
 type Marks struct {
 	last   Mark
-	others map[queueName]Mark
+	others map[Reader]Mark
 }
 
-type queueName struct {
-	topic string
-	id    int32
+// Reader names a consumer group in a queue.
+type Reader struct {
+	Group, Topic string
+	QueueID      int32
 }
 
 // maxMarks limits the queues that a batch remembers. A caller with more queues has to reuse its requests.
@@ -57,26 +77,59 @@ func (m *Marks) ownMarks() *Marks { return m }
 // Batch is a *getmessage.Batch.
 type Batch interface{ ownMarks() *Marks }
 
-// Last returns the mark of the last pull with a batch.
-func Last(b Batch) *Mark { return &b.ownMarks().last }
+// MarksOf returns the marks of a batch.
+func MarksOf(b Batch) *Marks { return b.ownMarks() }
 
 // Forget makes the next Get with a batch take its offset literally. It is for a batch that several readers share.
-func Forget(b Batch) { *Last(b) = Mark{} }
+func Forget(b Batch) { b.ownMarks().last = Mark{} }
 
-// Recall returns the mark that a batch has for a queue. It saves the last mark if that belongs to another queue.
-func Recall(b Batch, topic string, id int32) Mark { return b.ownMarks().recall(topic, id) }
-
-func (m *Marks) recall(topic string, id int32) Mark {
-	if m.last.Names(topic, id) {
-		return m.last
-	}
-	found := m.others[queueName{topic, id}]
-	if g := m.last.Generation; g != nil {
-		name := queueName{g.topic, g.id}
-		if _, known := m.others[name]; m.others == nil || !known && len(m.others) >= maxMarks {
-			m.others = map[queueName]Mark{}
+// Adopt prepares the mark of a request for a pull, and returns the offset to pull from. The offset belongs to the
+// generation of the request's last pull if it lies within that pull, and else to that of the batch's last pull from the
+// queue if it continues that one. Any other offset is the caller's choice, and belongs to the present generation.
+func (m *Marks) Adopt(own *Mark, r *Reader, offset int64) int64 {
+	if own.names(r) && own.covers(offset) {
+		own.borrowed = false
+	} else {
+		*own = m.last
+		if !own.names(r) {
+			*own = m.others[*r]
 		}
-		m.others[name] = m.last
+		if !own.continues(offset) {
+			*own = Mark{Next: offset}
+		}
+		own.Group = r.Group
+		own.borrowed = true
 	}
-	return found
+	offset = min(offset, own.Next)
+	own.From, own.Next = offset, offset
+	return offset
+}
+
+// Rewind returns the offset at which a reader continues that asks for the end of the last pull with the batch. It
+// returns any other offset unchanged.
+func (m *Marks) Rewind(r *Reader, offset int64) int64 {
+	if m.last.Generation.Ended() && offset == m.last.Next && m.last.names(r) {
+		return m.last.Generation.Rewind(offset)
+	}
+	return offset
+}
+
+// Remember makes a mark the last one.
+func (m *Marks) Remember(mark *Mark) {
+	if m.last.borrowed && m.last.Generation != nil {
+		m.saveLast(mark)
+	}
+	m.last = *mark
+}
+
+// saveLast keeps the last mark, unless the next one belongs to the same reader.
+func (m *Marks) saveLast(next *Mark) {
+	r := Reader{m.last.Group, m.last.Generation.topic, m.last.Generation.id}
+	if next.names(&r) {
+		return
+	}
+	if _, known := m.others[r]; m.others == nil || !known && len(m.others) >= maxMarks {
+		m.others = map[Reader]Mark{}
+	}
+	m.others[r] = m.last
 }

@@ -2,19 +2,27 @@ package journal
 
 import (
 	"hash/crc32"
+	"math"
+	"strconv"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/work"
 )
 
-// Destination returns the Row.Token of a timer whose message waits for a queue. A deletion then reads only the records
-// of the timers that it may concern.
+// queueBits is the number of low bits of a [Destination] that depend on the queue.
+const queueBits = 4
+
+// Destination returns the Row.Token of a timer whose message waits for a queue: a hash of 20 bits that is not 0. A
+// deletion then reads only the records of the timers that it may concern.
 func Destination(topic string, queue int32) int64 {
-	return int64(crc32.ChecksumIEEE([]byte(topic)))<<32 | int64(uint32(queue))
+	ofTopic := int64(crc32.ChecksumIEEE([]byte(topic)))%math.MaxUint16 + 1
+	return ofTopic<<queueBits | int64(queue)&(1<<queueBits-1)
 }
 
-// Generation returns the physical offset at which a queue was last deleted, or 0.
+// Generation returns the physical offset at which a queue or its topic was last deleted, or 0.
 func (s *State) Generation(topic string, queue int32) int64 {
-	return s.generations[warmlog.Deletion{Topic: topic, QueueID: queue}]
+	ofQueue := s.generations[warmlog.Deletion{Topic: topic, QueueID: queue}]
+	return max(ofQueue, s.generations[warmlog.Deletion{Topic: topic, QueueID: warmlog.AllQueues}])
 }
 
 // Stamp returns a physical offset to store with the state of a queue. The state is deleted once [State.Generation] is
@@ -24,20 +32,97 @@ func (s *State) Stamp(topic string, queue int32) int64 {
 	return max(oldest, s.Generation(topic, queue))
 }
 
-// dropDeleted drops the tables of deleted queues. That needs no record: the store keeps a tombstone as long as the records
-// before it.
+// dropDeleted drops the tables and timers of deleted queues. That needs no record: the store keeps a tombstone as long
+// as the records before it.
 func (s *State) dropDeleted() {
 	count := s.j.store.Ends().Deletions
 	if s.generations != nil && count == s.deletions {
 		return
 	}
+	applied := s.generations
+	if s.deletions == timersUnchecked {
+		applied = nil
+	}
 	s.generations, s.deletions = map[warmlog.Deletion]int64{}, count
 	for _, d := range s.j.store.Deletions() {
 		s.generations[warmlog.Deletion{Topic: d.Topic, QueueID: d.QueueID}] = d.Position
 	}
+	rows := s.rows
 	for k, t := range s.tables {
 		if t.stamp < s.Generation(k.Topic, k.QueueID) {
 			s.drop(k)
 		}
 	}
+	if !s.current {
+		s.deletions = timersUnchecked
+		return
+	}
+	for _, r := range s.suspectTimers(applied) {
+		s.checkTimer(r)
+	}
+	if s.rows < rows {
+		s.start = 0 // a replay adds the rows again, so only a snapshot may raise the floor past their records
+		s.keepHeadroom()
+	}
+}
+
+// timersUnchecked is State.deletions during a replay, which may add the timers of any deleted queue.
+const timersUnchecked = math.MaxUint64
+
+// suspectTimers returns the timers that may wait for a deleted queue. It ignores the deletions in applied.
+func (s *State) suspectTimers(applied map[warmlog.Deletion]int64) (suspects []Row) {
+	deleted := map[int64]int64{} // by Destination; 0 is that of timers which have none
+	add := func(destination, position int64) { deleted[destination] = max(deleted[destination], position) }
+	for d, position := range s.generations {
+		if applied[d] == position {
+			continue
+		}
+		add(0, position)
+		add(Destination(d.Topic, d.QueueID), position)
+		if d.QueueID == warmlog.AllQueues {
+			for queue := range int32(1 << queueBits) {
+				add(Destination(d.Topic, queue), position)
+			}
+		}
+	}
+	if len(deleted) == 0 {
+		return nil
+	}
+	for r := range s.tables[Key{Kind: Timers}].All() {
+		if r.Value < deleted[r.Token] {
+			suspects = append(suspects, r)
+		}
+	}
+	return suspects
+}
+
+// checkTimer reads the destination of a timer, and removes the timer if that queue was deleted after its stamp.
+func (s *State) checkTimer(r Row) {
+	v, buf, err := s.j.store.Record(r.body, s.buf)
+	s.buf = buf
+	if err != nil {
+		return // the delivery decides
+	}
+	topic := string(v.Property(PropTopic))
+	queue, _ := strconv.Atoi(string(v.Property(PropQueue))) // the delivery reports an invalid one
+	key := Key{Kind: Timers}
+	if r.Value < s.Generation(topic, int32(queue)) {
+		s.remove(key, r.ID)
+	} else if r.Token == 0 {
+		r.Token = Destination(topic, int32(queue))
+		s.tables[key].put(r)
+	}
+}
+
+var _ work.Deleter = ledgerJournal{}
+
+// Delete implements [work.Deleter].
+func (l ledgerJournal) Delete(writeTombstones func() error) error {
+	l.j.mu.Lock()
+	defer l.j.mu.Unlock()
+	err := writeTombstones()
+	if s := l.j.state; err == nil && s != nil && s.term == l.j.store.Term() {
+		s.dropDeleted()
+	}
+	return err
 }

@@ -1,0 +1,128 @@
+package store_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"runtime"
+	"sync"
+	"testing"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/layout"
+	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/work"
+	"github.com/warmlog/warmlog/message"
+)
+
+func liveHeap() int64 {
+	var m runtime.MemStats
+	runtime.GC()
+	runtime.GC()
+	runtime.ReadMemStats(&m)
+	return int64(m.HeapAlloc)
+}
+
+func TestDeletedQueuesLeaveMemoryAndDisk(t *testing.T) {
+	master := storetest.Create(t, t.TempDir(), expiringOptions())
+	o := expiringOptions()
+	o.Role = getmessage.Slave
+	slave := storetest.Create(t, t.TempDir(), o)
+	reader := storetest.Open(t, master.Dir(), warmlog.Options{})
+	follow := func() {
+		must(t, slave.Replica().ApplyDeletions(master.Deletions()))
+		replicate(t, slave, master, master.Stats().Written)
+		must(t, slave.Dispatch(t.Context()))
+		reader.Bounds()
+	}
+	storetest.Append(t, master, "reply", 0, 0, 1)
+	must(t, master.Checkpoint(t.Context()))
+	var before int64
+	for round := range 4 {
+		topic := fmt.Sprint("reply", round)
+		for id := range int32(1000) {
+			_, err := master.Append(t.Context(), &message.Message{Topic: topic, QueueID: id})
+			must(t, err)
+		}
+		follow()
+		must(t, master.DeleteTopic(t.Context(), topic))
+		if round == 0 {
+			must(t, master.DeleteTopic(t.Context(), "reply"))
+		}
+		follow()
+		fillLog(t, master)
+		follow()
+		retained(t, master)
+		must(t, master.Checkpoint(t.Context()))
+		retained(t, slave)
+		must(t, slave.Checkpoint(t.Context()))
+		if round == 0 {
+			before = liveHeap()
+		}
+	}
+	if grown := liveHeap() - before; grown > 1<<20 {
+		t.Errorf("3000 deleted queues take %d KiB in three stores", grown>>10)
+	}
+	for _, s := range []*warmlog.Store{master, slave} {
+		paths := layout.Store(s.Dir())
+		topics, err := os.ReadDir(paths.ConsumeQueue())
+		must(t, err)
+		table, err := os.Stat(paths.QueueTable(0))
+		must(t, err)
+		if len(topics) != 1 || table.Size() > 100 || len(s.Deletions()) > 0 {
+			t.Errorf("directories %v, a table of %d bytes, %d tombstones", topics, table.Size(), len(s.Deletions()))
+		}
+	}
+}
+
+func TestDeletedQueueIsNotListedAfterAKill(t *testing.T) {
+	s := storetest.Create(t, t.TempDir(), warmlog.Options{SegmentSize: replicaSegment, NoIndex: true})
+	storetest.Append(t, s, "orders", 0, 0, 1)
+	must(t, s.Checkpoint(t.Context()))
+	killed := t.TempDir()
+	must(t, os.CopyFS(killed, os.DirFS(s.Dir())))
+	deleteOrders(t, s)
+	tombstones, err := os.ReadFile(layout.Store(s.Dir()).Deleted())
+	must(t, err)
+	must(t, os.WriteFile(layout.Store(killed).Deleted(), tombstones, 0o644))
+
+	s = storetest.Create(t, killed, warmlog.Options{SegmentSize: replicaSegment, NoIndex: true})
+	_, err = os.Stat(filepath.Join(layout.Store(killed).ConsumeQueue(), "orders"))
+	if len(s.Queues()) > 0 || !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("queues %v; their directory: %v", s.Queues(), err)
+	}
+}
+
+// pausingContext calls a function when the store asks it for a value, which happens for a body above Options.MaxBody.
+type pausingContext struct {
+	context.Context
+	pause func()
+}
+
+func (c pausingContext) Value(key any) any {
+	c.pause()
+	return c.Context.Value(key)
+}
+
+// The append has looked up the queue of its first message when the queue is deleted and used again.
+func TestAppendThatHoldsADeletedQueueContinuesTheNewOne(t *testing.T) {
+	s := storetest.Create(t, t.TempDir(), warmlog.Options{MaxBody: 1000})
+	storetest.Append(t, s, "orders", 0, 0, 5)
+	ctx := pausingContext{work.WithOrigin(t.Context(), work.Owed), sync.OnceFunc(func() {
+		deleteOrders(t, s)
+		storetest.Append(t, s, "orders", 0, 0, 2)
+	})}
+	r := s.Replica()
+	large := &message.Message{Topic: "others", Body: make([]byte, 2000)}
+	at, wait, err := r.Submit(ctx, r.Term(), warmlog.Urgent, storetest.Message("orders", 0, 2, 200), large)
+	must(t, err)
+	must(t, wait(t.Context()))
+	if at[0].QueueOffset != 2 || len(s.Deletions()) != 1 {
+		t.Errorf("the message has offset %d after the deletions %v", at[0].QueueOffset, s.Deletions())
+	}
+	storetest.Append(t, s, "orders", 0, 3, 1)
+	storetest.Whole(t, s, "orders", 0, 4)
+}
