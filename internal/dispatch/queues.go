@@ -11,6 +11,7 @@ import (
 	"github.com/warmlog/warmlog/internal/health"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/mapfile"
+	"github.com/warmlog/warmlog/internal/reserve"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -66,6 +67,7 @@ func (d *Dispatcher) openQueues() error {
 		Dir: dir, FileSize: size, Files: d.options.Files, Log: queueLog{d}, ReadOnly: d.options.ReadOnly,
 		Dirty: d.markDirty, Background: d.options.Background,
 	}
+	d.tombstones.reserve = reserve.Of(d.log)
 	if err := d.tombstones.load(); err != nil {
 		return err
 	}
@@ -146,9 +148,8 @@ func (d *Dispatcher) AnyQueueDirty() bool {
 }
 
 // FlushQueues writes the entries of records below a physical offset to the queue files. It appends the paths that need
-// a sync to unsynced, and returns that list also after an error. It also calls [Dispatcher.ForgetDeleted].
+// a sync to unsynced, and returns that list also after an error.
 func (d *Dispatcher) FlushQueues(below int64, unsynced []string) ([]string, error) {
-	defer d.ForgetDeleted()
 	d.tombstones.directoryMu.Lock()
 	defer d.tombstones.directoryMu.Unlock()
 	dirty := d.takeDirty()

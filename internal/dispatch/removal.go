@@ -26,9 +26,6 @@ func (d *Dispatcher) RemoveFiles(list []consumequeue.Deletion) error {
 // ForgetDeleted removes the deleted queues without files or new messages from memory, with the directories of their
 // topics, and drops the tombstones whose records have expired. The next call repeats what this one cannot do.
 func (d *Dispatcher) ForgetDeleted() {
-	if d.appender == nil {
-		return
-	}
 	var deleted []*consumequeue.Queue
 	for name := range d.tombstones.get() {
 		if q := d.queues.Get(name.Topic, name.ID); q != nil && !q.Exists() {

@@ -15,6 +15,7 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/fsutil"
 	"github.com/warmlog/warmlog/internal/layout"
+	"github.com/warmlog/warmlog/internal/reserve"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -35,6 +36,7 @@ var errTombstones = message.NewKind("bad-deleted", "the list of deleted queues c
 type tombstones struct {
 	mu      sync.Mutex // held to change them, unless that is the only change of the store
 	path    string
+	reserve *reserve.Reserve          // nil in a read-only store
 	current atomic.Pointer[positions] // immutable
 	changes atomic.Uint64             // since the store was opened
 
@@ -101,9 +103,11 @@ func (t *tombstones) load() error {
 
 // save replaces all tombstones, first on disk.
 func (t *tombstones) save(all positions) error {
-	if err := t.file().Write(all.sorted()); err != nil {
+	list := all.sorted()
+	if err := t.reserve.Spend(func() error { return t.file().Write(list) }); err != nil {
 		return err
 	}
+	t.reserve.MeasureFiles()
 	t.current.Store(&all)
 	t.changes.Add(1)
 	return nil

@@ -98,7 +98,7 @@ func (r *run) measure(ctx context.Context) (excess int64, err error) {
 	return o.Health.Measure(r.DiskLimits)
 }
 
-// finish measures the disks again, and deletes the queue and index files of the deleted segments.
+// finish measures the disks again, and deletes the queue files, index files and tombstones of the deleted segments.
 func (r *run) finish(ctx context.Context) error {
 	o := &r.options
 	if _, err := r.measure(ctx); err != nil {
@@ -113,7 +113,10 @@ func (r *run) finish(ctx context.Context) error {
 			return err
 		}
 	}
-	return o.Host.WhileOpen(o.Dispatcher.ExpireIndex)
+	return o.Host.WhileOpen(func() error {
+		o.Dispatcher.ForgetDeleted()
+		return o.Dispatcher.ExpireIndex()
+	})
 }
 
 // rollSegment ends the current segment if its first record is old. It is called within Host.WhileOpen.
