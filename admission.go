@@ -54,9 +54,32 @@ func (s *Store) admitBytes(ctx context.Context, b *appendBatch, ms []*message.Me
 	if b.priority != Ordinary {
 		return nil
 	}
+	if err := s.admitHeld(b, ms); err != nil {
+		return err
+	}
 	a := work.Append{Sender: work.Producer, Messages: ms, Bytes: int64(len(b.buf))}
 	if err := s.work.Admit(ctx, a); err != nil {
 		return fmt.Errorf("append to %s/%d: %w", ms[0].Topic, ms[0].QueueID, err)
+	}
+	return nil
+}
+
+// heldReserve is the part of a segment that a delayed message or half message leaves for the records that accompany
+// its delivery, in bytes.
+const heldReserve = 1024
+
+// admitHeld returns an error if an encoded message waits for a delivery that would not fit into a segment.
+func (s *Store) admitHeld(b *appendBatch, ms []*message.Message) error {
+	limit := int(s.log.SegmentSize()) - heldReserve
+	if len(b.buf) <= limit {
+		return nil
+	}
+	from := 0
+	for i, end := range b.ends {
+		if end-from > limit && s.work.IsHeld(ms[i].Topic) {
+			return fmt.Errorf("%w: a waiting record has %d bytes, segments allow %d", ErrInvalid, end-from, limit)
+		}
+		from = end
 	}
 	return nil
 }

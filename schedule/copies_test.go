@@ -51,3 +51,24 @@ func TestAppendsToTheJournalAreRefused(t *testing.T) {
 	n.restart()
 	n.expect(5, 0, "late")
 }
+
+func TestDelayedMessageIsRefusedOrDelivered(t *testing.T) {
+	n := start(t, warmlog.Options{})
+	var accepted int64
+	for size := n.store.SegmentSize(); accepted == 0; size -= 16 {
+		m := &message.Message{Topic: "out", Body: make([]byte, size)}
+		m.Properties = []message.Property{{Name: message.PropDelay, Value: "1"}}
+		n.Delay(m)
+		_, err := n.store.Append(ctx, m)
+		if err == nil {
+			accepted++
+		} else {
+			is(t, err, warmlog.ErrInvalid)
+		}
+	}
+	n.seconds.Store(1)
+	n.Wake()
+	if delivered, _ := n.store.QueueEnd(ctx, "out", 0); delivered != accepted {
+		t.Error("the largest accepted message is not delivered:", n.store.Health())
+	}
+}

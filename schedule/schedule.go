@@ -5,7 +5,8 @@
 //
 // Each message is appended to its queue exactly once, also after a crash or a promotion. Messages are delivered in the
 // order of their times, and then of their calls. Deleting a queue deletes the messages that wait for it. Times are those
-// of [warmlog.Store.Now].
+// of [warmlog.Store.Now]. If the clock is set back by more than a minute, no message waits longer than the delay with
+// which it was accepted.
 //
 // Open a scheduler on every node, after its replication. It delivers while its store is the master; a slave fails with
 // [warmlog.ErrRole]. An idle scheduler has no goroutine. The state is in [warmlog.JournalTopic], which a broker must close
@@ -17,8 +18,7 @@
 // also a slave or a store without a scheduler: see [warmlog.KeptJournal]. Waiting messages take precedence over limits of
 // size: the log can exceed them by a few times the size of these messages.
 //
-// The master reserves disk space for the copies, up to a segment, so that retention can free a full disk. If more
-// messages wait, set Retention.RefuseAbove.
+// The master sets disk space aside for the copies and the deliveries, and refuses producers before they take it.
 //
 // The same holds for messages with a delay level, if Options.Levels is set. They wait where RocketMQ expects them,
 // until their segment is deleted. A RocketMQ broker does not deliver their copies.
