@@ -164,7 +164,7 @@ func regularGap(files []listed) int64 {
 // begun reports whether a file begins with a record. A file that cannot be read counts, too: it may have one.
 func begun(f listed) bool {
 	unwritten, err := startsWithZeros(f.path)
-	return !unwritten && !errors.Is(err, io.EOF)
+	return !unwritten && !errors.Is(err, io.EOF) && !layout.IsForeign(f.path, f.base)
 }
 
 // startsWithZeros reports whether neither a record nor a blank begins at the beginning of a file.

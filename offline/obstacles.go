@@ -9,6 +9,7 @@ import (
 	"syscall"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/fsutil"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/message"
@@ -55,6 +56,35 @@ func findObstacles(s *warmlog.Store) ([]obstacle, error) {
 		all = append(all, obstacle{&message.CorruptionError{File: path, Err: errObstacle}, mayBeTorn})
 	}
 	return all, nil
+}
+
+// errNoDirectory is the corruption of a path that keeps a queue from its files.
+var errNoDirectory = message.NewKind("not-a-directory", "it has the name of a topic or queue, but is no directory")
+
+// findQueueObstacles lists what stands in the place of the directory of a queue or its topic.
+func findQueueObstacles(s *warmlog.Store) []*message.CorruptionError {
+	var all []*message.CorruptionError
+	seen := map[string]bool{}
+	for _, q := range s.Queues() {
+		dir := consumequeue.Dir(layout.Store(s.Dir()).ConsumeQueue(), q.Topic, q.ID)
+		for _, path := range []string{filepath.Dir(dir), dir} {
+			if !seen[path] && isNoDirectory(path) {
+				seen[path] = true
+				all = append(all, &message.CorruptionError{File: path, Err: errNoDirectory})
+			}
+		}
+	}
+	return all
+}
+
+// isNoDirectory reports whether a path exists, and does not lead to a directory.
+func isNoDirectory(path string) bool {
+	own, err := os.Lstat(path)
+	if err != nil || own.IsDir() {
+		return false
+	}
+	target, err := os.Stat(path)
+	return err != nil || !target.IsDir()
 }
 
 // ownerWrites are the permissions that the owner of a directory needs to create a file in it.

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
@@ -117,10 +118,14 @@ func planRepair(ctx context.Context, dir string, o warmlog.Options) (*Repaired, 
 	for _, o := range obstacles {
 		add(moveObstacle, o.File, o.CorruptionError)
 	}
+	blocked := findQueueObstacles(store)
+	for _, c := range blocked {
+		add(rebuildQueue, c.File, c)
+	}
 	rebuilt := map[string]bool{}
 	v, err := Verify(ctx, store, o.Events.Progress, func(c *message.CorruptionError) {
 		switch dir := filepath.Dir(c.File); {
-		case errors.Is(c, errObstacle):
+		case errors.Is(c, errObstacle), errors.Is(c, errNoDirectory):
 		case dir == paths.CommitLog():
 			add(keepRecord, c.File, c)
 		case rebuilt[c.File]:
@@ -131,6 +136,9 @@ func planRepair(ctx context.Context, dir string, o warmlog.Options) (*Repaired, 
 		}
 		rebuilt[c.File] = true
 	})
+	if len(blocked) > 0 && errors.Is(err, syscall.ELOOP) { // the other files can be verified after this repair
+		return r, nil
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -140,8 +148,8 @@ func planRepair(ctx context.Context, dir string, o warmlog.Options) (*Repaired, 
 	return r, nil
 }
 
-// quarantine moves obstacles, and queue files that have to be rebuilt, to quarantine. If the index has to be rebuilt, it
-// moves all of its files. It removes the state file, so that the next Open reads the whole log.
+// quarantine moves obstacles, and queue files that have to be rebuilt, to quarantine. If the index has to be rebuilt,
+// it moves all of its files. It removes the state file, so that the next Open reads the whole log.
 func quarantine(paths layout.Store, steps []RepairStep) error {
 	for _, step := range steps {
 		files := []string{step.File}

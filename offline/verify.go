@@ -143,7 +143,7 @@ func (v *verifier) log(ctx context.Context, progress func(warmlog.Progress)) err
 	return nil
 }
 
-// obstacles reports what keeps the log from growing.
+// obstacles reports what keeps the log or a queue from growing.
 func (v *verifier) obstacles() error {
 	all, err := findObstacles(v.store)
 	for _, o := range all {
@@ -152,6 +152,9 @@ func (v *verifier) obstacles() error {
 		} else {
 			v.report(o.CorruptionError)
 		}
+	}
+	for _, c := range findQueueObstacles(v.store) {
+		v.report(c)
 	}
 	if dir := layout.Store(v.store.Dir()).CommitLog(); isWriteProtected(dir) {
 		v.result.Notes = append(v.result.Notes, writeProtectedNote(dir))

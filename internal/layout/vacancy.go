@@ -51,8 +51,8 @@ func isRegular(path string) bool {
 	return err == nil && info.Mode().IsRegular()
 }
 
-// IsForeign reports whether a path with the name of the segment at a physical offset is no file, or a file that does not
-// begin with a record of that offset. A file that cannot be read may be the segment.
+// IsForeign reports whether a path with the name of the segment at a physical offset is no file, or a file that does
+// not begin with a record of that offset. A file that cannot be read may be the segment.
 func IsForeign(path string, base int64) bool {
 	if !isRegular(path) {
 		return true

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/storetest"
 	"github.com/warmlog/warmlog/offline"
@@ -114,6 +115,20 @@ func TestBlockedLogRecovers(t *testing.T) {
 	})
 }
 
+func TestUnreadableQueueBlocksOnlyItself(t *testing.T) {
+	t.Parallel()
+	s, _ := storeWithNextSegment(t)
+	dir := consumequeue.Dir(layout.Store(s.Dir()).ConsumeQueue(), "loop", 0)
+	storetest.Must(t, os.MkdirAll(filepath.Dir(dir), 0o755))
+	storetest.Must(t, os.Symlink("0", dir))
+	_, err := s.Append(t.Context(), storetest.Message("loop", 0, 0, 10))
+	storetest.Append(t, s, "orders", 0, 3, 1)
+	mustBeBlocked(t, s, dir, err)
+	storetest.Must(t, os.Remove(dir))
+	storetest.Await(t, "the end of the condition", func() bool { return s.Health() == nil })
+	storetest.Append(t, s, "loop", 0, 0, 1)
+}
+
 func TestRepairRestoresWritePermission(t *testing.T) {
 	t.Parallel()
 	s, next := storeWithNextSegment(t)
@@ -128,5 +143,35 @@ func TestRepairRestoresWritePermission(t *testing.T) {
 	storetest.Must(t, err)
 	if info, err := os.Stat(dir); err != nil || info.Mode().Perm() != 0o755 {
 		t.Errorf("%v, %v", info, err)
+	}
+}
+
+func TestRepairClearsTheDirectoryOfAQueue(t *testing.T) {
+	t.Parallel()
+	storetest.Each(t, map[string]func(queue string) error{
+		"file":          func(queue string) error { return os.WriteFile(queue, []byte("notes"), 0o644) },
+		"loop of links": func(queue string) error { return os.Symlink("0", queue) },
+	}, func(t *testing.T, create func(string) error) {
+		s, _ := storeWithNextSegment(t)
+		storetest.Must(t, s.Close())
+		queue := consumequeue.Dir(layout.Store(s.Dir()).ConsumeQueue(), "orders", 0)
+		storetest.Must(t, errors.Join(os.RemoveAll(queue), create(queue)))
+		_, err := offline.Repair(t.Context(), s.Dir(), warmlog.Options{QueueFileSize: 2000}, false)
+		storetest.Must(t, err)
+		s = storetest.Create(t, s.Dir(), warmlog.Options{})
+		storetest.Whole(t, s, "orders", 0, storetest.Append(t, s, "orders", 0, 3, 1))
+	})
+}
+
+// Taken for a segment, the file would make the log begin above a hole.
+func TestForeignFileFarAheadDoesNotHideTheLog(t *testing.T) {
+	t.Parallel()
+	s, next := storeWithNextSegment(t)
+	storetest.Must(t, s.Close())
+	path := filepath.Join(filepath.Dir(next), layout.FileName(5*s.SegmentSize()))
+	storetest.Must(t, os.WriteFile(path, bytes.Repeat([]byte("x"), int(s.SegmentSize())), 0o644))
+	storetest.Whole(t, storetest.Open(t, s.Dir(), warmlog.Options{}), "orders", 0, 3)
+	if _, corrupt := storetest.Verify(t, s.Dir()); len(corrupt) != 1 || corrupt[0].File != path {
+		t.Errorf("verify reports %v", corrupt)
 	}
 }
