@@ -95,10 +95,7 @@ type place struct {
 
 func (p *printer) queues(ctx context.Context, store *warmlog.Store, f *catFlags) error {
 	found := false
-	p.reported = map[place]bool{}
-	for _, c := range store.Corruptions() {
-		p.reported[place{c.File, c.Offset}] = false
-	}
+	p.watch(store)
 	for _, q := range store.Queues() {
 		if !f.selects(q.Topic, q.ID) {
 			continue
@@ -113,20 +110,28 @@ func (p *printer) queues(ctx context.Context, store *warmlog.Store, f *catFlags)
 	if !found && f.topic != "" {
 		p.note("the store has no such queue")
 	}
-	p.unclaimed(store, f)
+	p.unclaimed(store, func(v *message.View) bool {
+		return f.selects(string(v.Topic()), v.QueueID()) && v.QueueOffset() >= f.offset
+	})
 	return nil
 }
 
-// unclaimed reports the corrupt records that Open has found, and that may belong to the selected queues although
-// these have no entry for them.
-func (p *printer) unclaimed(store *warmlog.Store, f *catFlags) {
+// watch notes from now on which of the corruptions that Open has found are reported.
+func (p *printer) watch(store *warmlog.Store) {
+	p.reported = map[place]bool{}
+	for _, c := range store.Corruptions() {
+		p.reported[place{c.File, c.Offset}] = false
+	}
+}
+
+// unclaimed reports the other ones, to which no entry of a queue or the index has led, if they may be wanted.
+func (p *printer) unclaimed(store *warmlog.Store, wanted func(*message.View) bool) {
 	for _, c := range store.Corruptions() {
 		base, _ := layout.ParseFileName(filepath.Base(c.File))
 		v, _, err := store.Record(base+c.Offset, nil)
 		// Its header is readable if only a checksum is wrong.
 		known := errors.Is(err, message.ErrBodyCRC) || errors.Is(err, message.ErrPropCRC)
-		elsewhere := known && (!f.selects(string(v.Topic()), v.QueueID()) || v.QueueOffset() < f.offset)
-		if !elsewhere && !p.reported[place{c.File, c.Offset}] {
+		if (!known || wanted(&v)) && !p.reported[place{c.File, c.Offset}] {
 			_ = p.print(nil, c)
 		}
 	}

@@ -69,3 +69,21 @@ func TestCorruptRecordIsReportedWithoutDerivedFiles(t *testing.T) {
 		}
 	})
 }
+
+func TestFindAndGetReportACorruptFirstMessage(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	_, _, code := toolWith(t, "first\nsecond\n", "append", dir, "--topic=orders", "--keys=k1", "--segment-size=65536")
+	for _, name := range []string{"warmlog", "index"} {
+		storetest.Must(t, os.RemoveAll(filepath.Join(dir, name)))
+	}
+	storetest.Flip(t, filepath.Join(layout.Store(dir).CommitLog(), layout.FileName(0)), 90, 0)
+	for args, want := range map[string]int{
+		"find --key=k1": exitFailed, "find --key=other": exitGood, "get --offset=0": exitFailed,
+	} {
+		_, errOut, got := tool(t, append(strings.Fields(args), dir, "--topic=orders")...)
+		if code != exitGood || got != want {
+			t.Errorf("%s: exit %d, %s", args, got, errOut)
+		}
+	}
+}

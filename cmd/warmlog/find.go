@@ -1,12 +1,14 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
 
 	"github.com/spf13/cobra"
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/message"
 )
 
 func (a *app) find() *cobra.Command {
@@ -84,6 +86,7 @@ func (a *app) findKey(ctx context.Context, dir string, q warmlog.KeyQuery) error
 		return err
 	}
 	p := printer{app: a, left: -1}
+	p.watch(store)
 	for _, c := range r.Corrupt {
 		_ = p.print(nil, c)
 	}
@@ -95,6 +98,9 @@ func (a *app) findKey(ctx context.Context, dir string, q warmlog.KeyQuery) error
 			return err
 		}
 	}
+	p.unclaimed(store, func(v *message.View) bool {
+		return string(v.Topic()) == q.Topic && bytes.Contains(v.Properties(), []byte(q.Key))
+	})
 	if r.More {
 		a.note("there are older messages with this key")
 	}
