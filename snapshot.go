@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"strings"
 
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/snapshot"
@@ -73,11 +74,13 @@ func compareTables(last, next layout.Store) error {
 }
 
 func compareTable[T any](last, next layout.Store, name string, load func(string) (T, progress.Origin, error)) error {
-	if _, _, err := load(filepath.Join(next.Config(), name)); err == nil {
+	_, _, cause := load(filepath.Join(next.Config(), name))
+	if cause == nil {
 		return nil
 	}
 	if _, _, err := load(filepath.Join(last.Config(), name)); err != nil {
 		return nil
 	}
-	return fmt.Errorf("config/%s of the store is missing or corrupt", name)
+	// The copy is about to be removed, so the paths are made relative to the store.
+	return fmt.Errorf("the store has lost a table: %s", strings.ReplaceAll(cause.Error(), string(next)+"/", ""))
 }
