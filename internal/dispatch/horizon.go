@@ -14,6 +14,8 @@ type Horizon struct {
 	Log *commitlog.Log
 	// To is the physical offset at which the scan ends.
 	To int64
+	// DropBehind is the argument of the scan's [commitlog.Scanner.DropBehind].
+	DropBehind int64
 	// Limit returns the physical offset above which records stay hidden. It is called again after [Horizon.Expire].
 	Limit func() (int64, error)
 	// IsTorn reports whether the record of a scanner is an incomplete write.
@@ -27,9 +29,9 @@ type Horizon struct {
 	limitKnown bool
 }
 
-// probeBytes is the least distance that a Horizon reads ahead. Small batches share the reads, and the bytes are still
-// in the cache of the processor when the scan gets there.
-const probeBytes = 1 << 20
+// probeBytes is the distance that a Horizon reads ahead within a segment. Each probe makes both scanners discard a
+// block: with 1 MiB, the recovery of small batches takes 2.5 times as long as without a probe.
+const probeBytes = 16 << 20
 
 // Expire makes the horizon ask for the limit again. The caller calls it whenever its scanner reads from a file.
 func (h *Horizon) Expire() { h.limitKnown = false }
@@ -68,7 +70,10 @@ func (h *Horizon) probe(from int64) error {
 		h.Expire()
 		return used
 	})
-	for h.whole < from+probeBytes && ahead.Next() {
+	size := h.Log.SegmentSize()
+	until := min(from+probeBytes, from-from%size+size)
+	for h.whole < until && ahead.Next() {
+		ahead.DropBehind(h.DropBehind) // applies from the next segment on, which the scan must find as it was
 		if within, err := h.isWithinLimit(ahead.Offset()); !within {
 			return err
 		}

@@ -15,7 +15,7 @@ var errTornBatch = message.NewKind("torn-batch", "the last batch is incomplete")
 // newHorizon returns the horizon of a scan. It applies the scan's own rules for the end of the log.
 func (s *logScan) newHorizon() *dispatch.Horizon {
 	return &dispatch.Horizon{
-		Log: s.Log, To: s.To,
+		Log: s.Log, To: s.To, DropBehind: s.dropBelow(),
 		Limit: func() (int64, error) {
 			if s.findings.ReadOnly { // the writer can lower it during the scan
 				return layout.ReadVisible(s.Paths)

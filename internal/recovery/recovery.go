@@ -8,7 +8,8 @@
 // state after that.
 //
 // Invariant: no record below the durable offset is dropped. An invalid one there is corrupt and is skipped. Only above
-// that offset does an invalid record end the log, and the bytes after the end go to quarantine.
+// that offset does an invalid record end the log, and the bytes after the end go to quarantine. The exception is a
+// batch that lacks its last record: a master's log ends before it, and a slave hides it.
 //
 // Crash: the last run may have ended with a kill or a power cut at any point, also within a truncation or a recovery.
 // Each step can therefore be repeated, and a long recovery saves its progress.

@@ -58,12 +58,7 @@ func (r *run) scanLog(ctx context.Context) error {
 func (s *logScan) findEnd(ctx context.Context) (int64, error) {
 	s.scanner = s.Log.Scan(s.From, s.To, true)
 	defer s.scanner.Close()
-	if s.findings.DropBehind {
-		s.scanner.DropBehind(math.MaxInt64)
-	} else if s.plan.Unclean {
-		// Readers need the last segment. Earlier ones must not evict it from the page cache.
-		s.scanner.DropBehind(s.LastStarted)
-	}
+	s.scanner.DropBehind(s.dropBelow())
 	stages := []func(*message.View) error{s.replay.Dispatch}
 	if !s.findings.ReadOnly {
 		stages = append(stages, s.replay.Index)
@@ -101,6 +96,17 @@ func (s *logScan) findEnd(ctx context.Context) (int64, error) {
 		s.reportCorruption(corruption)
 		s.skipped = append(s.skipped, dispatch.Range{From: at, To: s.scanner.Offset()})
 	}
+}
+
+// dropBelow returns the physical offset below which the scan leaves no new pages in the page cache.
+func (s *logScan) dropBelow() int64 {
+	switch {
+	case s.findings.DropBehind:
+		return math.MaxInt64
+	case s.plan.Unclean: // readers need the last segment, and earlier ones must not evict it
+		return s.LastStarted
+	}
+	return 0
 }
 
 // readRecords passes valid records to the pipeline until the scanner stops, or finds a torn write, whose kind it
