@@ -208,6 +208,15 @@ func (s *Store) setVisibleLimit(off int64) error {
 	return err
 }
 
+// IgnoreWatermark makes a read-only store show the records above the high watermark of its writer, too, for tools that
+// examine a log. Those records can still be truncated or lost. It does nothing in a writable store.
+func (r Replica) IgnoreWatermark(ctx context.Context) error {
+	if !r.readOnly {
+		return nil
+	}
+	return r.dispatch.IgnoreWatermark(ctx)
+}
+
 // initialWatermark returns the high watermark with which the log is opened.
 func (s *Store) initialWatermark() int64 {
 	if s.Role() == getmessage.Master {

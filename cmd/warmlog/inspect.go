@@ -46,6 +46,9 @@ func (a *app) runInspect(ctx context.Context, dir string) error {
 		return err
 	}
 	defer store.Close()
+	if err := store.Replica().IgnoreWatermark(ctx); err != nil {
+		return err
+	}
 	info, err := offline.Inspect(ctx, store)
 	if err != nil {
 		return err

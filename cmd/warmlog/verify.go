@@ -39,6 +39,9 @@ func (a *app) runVerify(ctx context.Context, dir string) error {
 		return err
 	}
 	defer store.Close()
+	if err := store.Replica().IgnoreWatermark(ctx); err != nil {
+		return err
+	}
 	v, err := offline.Verify(ctx, store, b.update, report)
 	b.finish()
 	if err != nil {

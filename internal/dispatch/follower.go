@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"math"
 	"os"
 	"sync"
 	"time"
@@ -30,6 +31,7 @@ type follower struct {
 	missedBelow int64
 	// registered signals that a consumer waits. It needs no lock.
 	registered chan struct{}
+	unlimited  bool // see IgnoreWatermark
 	// flushing is held while entries are added to queues. It is taken after Dispatcher.mu, or alone.
 	flushing sync.RWMutex
 }
@@ -161,7 +163,7 @@ func (d *Dispatcher) followRecords(
 ) (skipped bool, err error) {
 	horizon := Horizon{
 		Log: d.log, To: d.log.Limit(), IsTorn: d.isTornWrite,
-		Limit:     func() (int64, error) { return layout.ReadVisible(d.options.Paths) },
+		Limit:     d.writerLimit,
 		IsCorrupt: func(ahead *commitlog.Scanner) bool { return d.skipCorruption(ahead, complete) },
 	}
 	scan.SwapBuffer(func(used []byte) []byte {
@@ -219,6 +221,23 @@ func (d *Dispatcher) followRecords(
 			}
 		}
 	}
+}
+
+// IgnoreWatermark makes a read-only store dispatch all whole batches of the log, now and later.
+func (d *Dispatcher) IgnoreWatermark(ctx context.Context) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.follower.unlimited = true
+	d.follower.listed = time.Time{}
+	return d.followLocked(ctx)
+}
+
+// writerLimit returns the physical offset above which a read-only store hides records.
+func (d *Dispatcher) writerLimit() (int64, error) {
+	if d.follower.unlimited {
+		return math.MaxInt64, nil
+	}
+	return layout.ReadVisible(d.options.Paths)
 }
 
 // findCompleteOffset returns a physical offset below which the writing process has no write under way.

@@ -36,6 +36,9 @@ const probeBytes = 16 << 20
 // Expire makes the horizon ask for the limit again. The caller calls it whenever its scanner reads from a file.
 func (h *Horizon) Expire() { h.limitKnown = false }
 
+// Verified returns the physical offset up to which the horizon has read ahead and found whole batches, or 0.
+func (h *Horizon) Verified() int64 { return h.whole }
+
 // Admits reports whether the record of a scanner is visible. After false, no later one is.
 func (h *Horizon) Admits(scan *commitlog.Scanner) (bool, error) {
 	if scan.Offset() <= h.whole {

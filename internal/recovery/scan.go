@@ -209,26 +209,31 @@ func (s *logScan) reportCorruption(c *message.CorruptionError) {
 
 // isSaveDue reports whether to save the progress before the record at a physical offset is dispatched.
 func (s *logScan) isSaveDue(pos int64) bool {
-	if s.SaveEvery == 0 || pos-s.saved < s.SaveEvery || s.hidden {
+	if s.SaveEvery == 0 || pos-s.saved < s.SaveEvery || s.hidden || s.inBatch {
 		return false
 	}
-	// If the log has to be rewritten, only whole segments are saved.
-	if s.plan.Rewrite == RewriteAboveDurable {
-		return pos%s.Log.SegmentSize() == 0
-	}
-	return !s.inBatch
+	// If the log has to be rewritten, only whole segments are saved. A batch can span their end, so the checkpoint may
+	// precede it, once the rest of the segment is known to be valid.
+	return s.plan.Rewrite != RewriteAboveDurable || s.roundUp(pos) <= max(pos, s.horizon.Verified())
 }
 
-// saveProgress syncs everything up to a physical offset, and writes a checkpoint there unless that is within a
-// batch.
+// roundUp returns the first end of a segment at or after a physical offset.
+func (s *logScan) roundUp(pos int64) int64 {
+	size := s.Log.SegmentSize()
+	return (pos + size - 1) / size * size
+}
+
+// saveProgress syncs everything up to a physical offset, and writes a checkpoint there.
 func (s *logScan) saveProgress(ctx context.Context, pos int64) error {
 	err := s.pipe.Drain()
 	if err != nil {
 		return err
 	}
 	s.replay.Advance(pos)
+	durable := pos
 	if s.plan.Rewrite == RewriteAboveDurable {
-		err = s.rewriteLog(ctx, s.State.Last().Durable, pos)
+		durable = s.roundUp(pos)
+		err = s.rewriteLog(ctx, s.State.Last().Durable, durable)
 	} else {
 		err = fsutil.Sync(s.PathsBetween(s.saved, pos), s.Paths.Parts())
 	}
@@ -236,8 +241,5 @@ func (s *logScan) saveProgress(ctx context.Context, pos int64) error {
 		return err
 	}
 	s.saved = pos
-	if s.inBatch {
-		return nil
-	}
-	return s.Checkpoints.SaveRecovered(ctx, pos, s.plan.Adopting)
+	return s.Checkpoints.SaveRecovered(ctx, durable, s.plan.Adopting)
 }

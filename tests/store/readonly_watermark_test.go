@@ -29,6 +29,8 @@ func TestReadOnlyStoreKeepsToHighWatermark(t *testing.T) {
 	shows(copyOf(t, s.Dir()), 3) // killed
 	must(t, s.Close())
 	shows(s.Dir(), 3)
+	must(t, follower.Replica().IgnoreWatermark(t.Context()))
+	storetest.Whole(t, follower, "orders", 0, 14)
 
 	// A RocketMQ broker knows no limit. It has taken the store over once the checkpoint is its own.
 	path := layout.Store(s.Dir()).Checkpoint()
