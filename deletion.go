@@ -19,13 +19,13 @@ import (
 // Deletion is a tombstone: records of a queue below a physical offset are deleted.
 type Deletion = consumequeue.Deletion
 
-// AllQueues is the QueueID of the tombstone by which [Store.DeleteTopic] deletes the messages that wait for a topic, also
-// for queues that never had a message. Only a store with timers, delay levels, transactions or groups has such
+// AllQueues is the QueueID of the tombstone by which [Store.DeleteTopic] deletes the messages that wait for a topic,
+// also for queues that never had a message. Only a store with timers, delay levels, transactions or groups has such
 // tombstones. Events.Deleted does not report them.
 const AllQueues int32 = dispatch.AllQueues
 
-// Deletions returns the tombstones of deleted queues whose records may still be in the log, sorted by position. See also
-// [AllQueues].
+// Deletions returns the tombstones of deleted queues whose records may still be in the log, sorted by position. See
+// also [AllQueues].
 func (s *Store) Deletions() []Deletion { return s.dispatch.Tombstones() }
 
 // DeleteTopic deletes all queues of a topic, the messages that wait for it, and the state of groups in it. New messages
@@ -67,7 +67,10 @@ func (s *Store) deleteQueues(ctx context.Context, what scope) error {
 	if s.readOnly {
 		return ErrReadOnly
 	}
-	hasWork := len(s.usedQueues(what)) == 0 && (s.work.HasCursor(what.topic, what.includes) || s.mayBeAwaited(ctx, what))
+	hasWork := false
+	if len(s.usedQueues(what)) == 0 {
+		hasWork = s.work.HasCursor(what.topic, what.includes) || s.mayBeAwaited(ctx, what)
+	}
 	var list []Deletion
 	var pos int64
 	err := s.work.Delete(func() (err error) {

@@ -308,7 +308,10 @@ type cursor struct {
 }
 
 func (s *Store) newCursor(ctx context.Context, name string, from Position, yield func(Item, error) bool) *cursor {
-	return &cursor{store: s, ctx: ctx, name: name, yield: yield, next: from.next, saved: from, oldest: from == Position{}}
+	return &cursor{
+		store: s, ctx: ctx, name: name, yield: yield,
+		next: from.next, saved: from, oldest: from == Position{},
+	}
 }
 
 // begin moves the cursor to the place where its position resumes, and reports a difference to the caller.

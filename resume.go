@@ -47,7 +47,7 @@ func resumeAt(saved, found Position, offset int64) resumption {
 	var cause error
 	switch {
 	case found != saved:
-		cause = fmt.Errorf("%w: the log has lost the last message that was read, and earlier ones may repeat", ErrBeyond)
+		cause = fmt.Errorf("%w: the log has lost the last message that was read; earlier ones repeat", ErrBeyond)
 	case offset < saved.next:
 		cause = fmt.Errorf("%w: the queue was deleted", ErrBeyond)
 	case offset > saved.next:
@@ -55,7 +55,8 @@ func resumeAt(saved, found Position, offset int64) resumption {
 	default:
 		return resumption{offset: offset, position: saved}
 	}
-	return resumption{offset, found.movedTo(offset), fmt.Errorf("at %d: %w; continuing at %d", saved.next, cause, offset)}
+	report := fmt.Errorf("at %d: %w; continuing at %d", saved.next, cause, offset)
+	return resumption{offset: offset, position: found.movedTo(offset), report: report}
 }
 
 // resumeQueue sets the offset and the mark of a request to the place of a position.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -117,7 +118,9 @@ func (s *Store) Get(ctx context.Context, req *getmessage.Request, b *getmessage.
 	}
 	marks := generation.MarksOf(b)
 	if to := marks.Rewind(readerOf(req), req.Offset); to < req.Offset && to < b.NextOffset {
-		moveBack(b, to)
+		if err := s.moveBack(ctx, *req, b, to); err != nil {
+			return s.explained(err)
+		}
 	}
 	if b.NextOffset > b.MaxOffset { // the reader has its offset from another node
 		read = nil
@@ -127,12 +130,11 @@ func (s *Store) Get(ctx context.Context, req *getmessage.Request, b *getmessage.
 }
 
 // moveBack replaces an answer by one without records, which sends the reader to a lower offset.
-func moveBack(b *getmessage.Batch, to int64) {
-	b.Release()
+func (s *Store) moveBack(ctx context.Context, req getmessage.Request, b *getmessage.Batch, to int64) error {
+	req.Offset = math.MaxInt64
+	_, err := s.get(ctx, &req, b)
 	b.Status, b.Hint, b.NextOffset = getmessage.OffsetOverflowBadly, getmessage.NoHint, to
-	b.Bytes, b.Lost = 0, 0
-	b.Corrupt, b.Damaged = nil, nil
-	b.Decision.SuggestSlave = false
+	return err
 }
 
 // answer answers a pull whose offset belongs to the present generation of the queue. It returns the generation of the

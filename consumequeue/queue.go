@@ -57,6 +57,7 @@ type Queue struct {
 	id    int32
 	o     *Options
 	files files
+	//lint:ignore U1000 package generation uses it
 	history
 
 	// state is nil before the first use.

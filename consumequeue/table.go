@@ -144,4 +144,6 @@ func (t *Table) All() []*Queue {
 }
 
 // history implements generation.Queue.
+//
+//lint:ignore U1000 package generation uses it
 type history = generation.History

@@ -28,10 +28,13 @@ type Request struct {
 	// decoder that trusts their lengths.
 	CheckAll bool
 
+	//lint:ignore U1000 package generation uses it
 	mark // of the last Store.Pull or Store.PullAny
 }
 
 // mark implements generation.Request.
+//
+//lint:ignore U1000 package generation uses it
 type mark = generation.RequestMark
 
 // Limits are upper limits of a batch, whatever the request allows. The first message that matches is always

@@ -78,7 +78,8 @@ func TestDeletionOfATopicThatHasOnlyWaitingMessages(t *testing.T) {
 
 func TestDeletedTimersFreeTheirPlacesAndDiskSpaceAtOnce(t *testing.T) {
 	var events []warmlog.Deletion
-	n := start(t, warmlog.Options{Events: warmlog.Events{Deleted: func(d warmlog.Deletion) { events = append(events, d) }}})
+	record := func(d warmlog.Deletion) { events = append(events, d) }
+	n := start(t, warmlog.Options{Events: warmlog.Events{Deleted: record}})
 	must(t, n.Close())
 	n.open(schedule.Options{MaxWaiting: 3})
 	for _, id := range []int32{0, 1, 17} { // the last two have the same hash

@@ -48,7 +48,9 @@ func (d *Dispatcher) removeUnnumbered(queues []*consumequeue.Queue) []*consumequ
 	d.appender.Lock()
 	defer d.appender.Unlock()
 	if d.options.Role() == getmessage.Master { // the numbers of a slave are outdated
-		queues = slices.DeleteFunc(queues, func(q *consumequeue.Queue) bool { return q.Next() != nil && *q.Next() != 0 })
+		queues = slices.DeleteFunc(queues, func(q *consumequeue.Queue) bool {
+			return q.Next() != nil && *q.Next() != 0
+		})
 	}
 	removed := d.removeQueues(queues)
 	for _, q := range removed {
@@ -74,7 +76,9 @@ func (d *Dispatcher) removeQueues(queues []*consumequeue.Queue) (removed []*cons
 	}
 	d.listMu.Lock()
 	defer d.listMu.Unlock()
-	d.dirty = slices.DeleteFunc(d.dirty, func(q *consumequeue.Queue) bool { return d.queues.Get(q.Topic(), q.ID()) != q })
+	d.dirty = slices.DeleteFunc(d.dirty, func(q *consumequeue.Queue) bool {
+		return d.queues.Get(q.Topic(), q.ID()) != q
+	})
 	return removed
 }
 

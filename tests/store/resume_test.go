@@ -93,7 +93,8 @@ func TestSavedPositionAfterADeletion(t *testing.T) {
 					f.item(warmlog.ErrBeyond)
 					f.messages(0, end)
 					stop()
-					if err := r.Resume(t.Context(), &req, saved); !errors.Is(err, warmlog.ErrBeyond) || req.Offset != 0 {
+					err := r.Resume(t.Context(), &req, saved)
+					if !errors.Is(err, warmlog.ErrBeyond) || req.Offset != 0 {
 						t.Errorf("resumes at %d: %v", req.Offset, err)
 					}
 				}
@@ -212,7 +213,8 @@ func TestMalformedPositionsAreRefused(t *testing.T) {
 	s := storetest.Create(t, t.TempDir(), warmlog.Options{})
 	storetest.Append(t, s, "orders", 0, 0, 1)
 	var valid string
-	for item := range s.Follow(t.Context(), "orders", 0, 0) {
+	for item, err := range s.Follow(t.Context(), "orders", 0, 0) {
+		must(t, err)
 		valid = item.Position.String()
 		break
 	}
