@@ -61,9 +61,9 @@ func (s *Scheduler) setFailure(cause error) {
 	s.failing = cause != nil
 }
 
-// failureOf returns an error of a run, unless it only waits for replicas or ends with the scheduler.
+// failureOf returns an error of a run, unless it only waits for replicas or ends with scheduler or store.
 func (s *Scheduler) failureOf(err error) error {
-	if s.ctx.Err() != nil || errors.Is(err, warmlog.ErrBeyond) {
+	if s.ctx.Err() != nil || errors.Is(err, warmlog.ErrBeyond) || errors.Is(err, warmlog.ErrClosed) {
 		return nil
 	}
 	return err
@@ -86,6 +86,7 @@ func (s *Scheduler) run() (more bool) {
 		s.trigger()
 	})
 	now := s.store.Now().UnixMilli()
+	_, visible := s.store.Bounds()
 	timerDue, timerErr := s.deliverTimers(now)
 	if s.store.Role() != getmessage.Master {
 		s.setFailure(nil)
@@ -103,6 +104,9 @@ func (s *Scheduler) run() (more bool) {
 	due := min(timerDue, levelDue)
 	if timerErr != nil || levelErr != nil {
 		due = min(due, now+retryPause.Milliseconds())
+	}
+	if _, risen := s.store.Bounds(); risen > visible && errors.Is(errors.Join(timerErr, levelErr), warmlog.ErrBeyond) {
+		due = now // the wait may have made the message visible
 	}
 	if due != never {
 		s.timer = time.AfterFunc(min(time.UnixMilli(due).Sub(s.store.Now()), maxSleep), s.trigger)
