@@ -1,0 +1,31 @@
+// Package model tests retention, timers, delay levels and groups together, on small disks. A seed selects the
+// configuration and the steps of a run. The steps use the public API, and include kills, wrong clocks and snapshots.
+// TestModelOfWork checks two rules:
+//
+//   - No accepted message or work disappears without a reported reason that applies. Waiting messages are delivered
+//     exactly once. With Retention.KeepUnread, only MaxAge deletes unacknowledged messages.
+//   - A full store drains: it delivers its waiting messages, its groups acknowledge their messages one by one,
+//     retention frees the disk, and appends succeed again.
+//
+// A run takes place in a child process, which appends each event to a history. The model is a function of that history,
+// so that the next child continues after a kill. Background goroutines make the runs of one seed differ. The model
+// accepts each order of their work.
+//
+//	config_test.go   what a seed selects
+//	steps_test.go    the steps of a run
+//	drain_test.go    filling and draining the store
+//	session_test.go  an open store, and the comparison of its queues with the model
+//	history_test.go  the events
+//	model_test.go    the expected state, and the rules for messages and work
+//	expiry_test.go   the rules for deleted segments
+//	process_test.go  the test and its child processes
+//	planted_test.go  deliberate bugs, which the test must find
+//
+// By default the test runs fixed seeds for a few seconds. Without root it uses a directory, which never fills up. After
+// a change of retention, scheduling or groups, run random seeds on all file systems for a longer time:
+//
+//	go test ./tests/model -v -run TestModelOfWork -timeout 0 -model.time 20m
+//
+// The last line counts what the runs have done. A failed run prints its seed, and -model.seed repeats it. With
+// -model.keep DIR, the history of a failed run is saved there. -model.skip omits steps, to find a shorter run.
+package model

@@ -1,0 +1,403 @@
+package model_test
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/internal/disktest"
+	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/schedule"
+)
+
+type step struct {
+	name   string
+	weight int
+	take   func(*run, dice)
+}
+
+var steps = []step{
+	{"produce", 20, (*run).produce},
+	{"fill", 4, (*run).fill},
+	{"consume", 18, (*run).consume},
+	{"answer leases", 5, (*run).answerLeases},
+	{"cancel", 3, (*run).cancel},
+	{"time passes", 10, (*run).passTime},
+	{"set the clock", 4, (*run).setClockWrong},
+	{"retain", 10, func(r *run, _ dice) { r.retain() }},
+	{"change limits", 2, func(r *run, d dice) { r.setLimits(r.config.drawLimits(d)) }},
+	{"checkpoint", 2, func(r *run, _ dice) { r.may("Checkpoint", r.store.Checkpoint(r.t.Context())) }},
+	{"delete a topic", 2, (*run).deleteTopic},
+	{"snapshot", 2, (*run).snapshot},
+	{"restart", 4, (*run).restart},
+	{"kill", 6, (*run).planKill},
+	{"crowd the disk", 2, (*run).crowdAndReopen},
+	{"clear the disk", 6, func(r *run, _ dice) { r.clear() }},
+	{"drain", 1, (*run).drain},
+}
+
+func drawStep(d dice) step {
+	var all []step
+	for _, s := range steps {
+		all = append(all, slices.Repeat([]step{s}, s.weight)...)
+	}
+	return pick(d, all...)
+}
+
+// takeSteps continues the run after its last step. The final drain is repeated after a kill.
+func (r *run) takeSteps(seed uint64, skipped func(step int) bool) {
+	last, c := r.model.step, r.config
+	r.open(r.model.limits, newDice(seed, -last).percent(50))
+	for n := min(last+1, c.Steps+2); n <= c.Steps+2; n++ {
+		d := newDice(seed, n)
+		s := drawStep(d)
+		switch {
+		case n == c.Steps+2:
+			s = step{name: "drain", take: (*run).drain}
+		case skipped(n):
+			continue
+		case n == c.Steps+1:
+			s = step{name: "fill", take: (*run).fill}
+		}
+		r.add(event{Kind: stepBegins, Step: n, Text: s.name})
+		s.take(r, d)
+		r.compare(false)
+	}
+	r.compare(true)
+	r.close()
+	r.add(event{Kind: ended})
+}
+
+func (r *run) limits() limits { return look(r, func(m *model) limits { return m.limits }) }
+
+func (r *run) produce(d dice) {
+	for range pick(d, 1, 5, 30, 120) {
+		r.send(r.drawOffers(d))
+	}
+}
+
+// drawOffers returns a timer, a message with a delay level, or a batch of other messages.
+func (r *run) drawOffers(d dice) []offer {
+	c, now := r.config, r.clock.Load()
+	o := r.drawOffer(d, 0)
+	switch n := d.IntN(100); {
+	case n < c.TimerShare:
+		o.Delay = time.Duration(d.Int64N(int64(pick(d, time.Second, time.Hour, 100*time.Hour))))
+		o.Due = now + o.Delay.Milliseconds()
+	case n < c.TimerShare+c.LevelShare:
+		o.Level = 1 + d.IntN(len(delayLevels))
+		o.Delay = delayLevels[o.Level-1]
+		o.Due = now + o.Delay.Milliseconds()
+	case d.percent(20):
+		return []offer{o, r.drawOffer(d, 1), r.drawOffer(d, 2)}
+	}
+	return []offer{o}
+}
+
+// drawOffer returns the message at an index of the next batch.
+func (r *run) drawOffer(d dice, index int) offer {
+	return offer{
+		ID:    workID(look(r, func(m *model) int { return len(m.works) }) + 1 + index),
+		Queue: queueName{pick(d, topics[0], topics[0], topics[1], topics[2]), d.Int32N(r.config.Queues)},
+		Body:  d.IntN(r.config.MaxBody),
+	}
+}
+
+// send appends messages together, and reports whether they were accepted.
+func (r *run) send(offers []offer) bool {
+	ctx := r.t.Context()
+	var messages []*message.Message
+	for _, o := range offers {
+		messages = append(messages, r.messageOf(o))
+	}
+	r.add(event{Kind: offered, Offers: offers})
+	var timer schedule.ID
+	var err error
+	switch o := offers[0]; {
+	case o.Due > 0 && o.Level == 0:
+		timer, err = r.scheduler.At(ctx, messages[0], time.UnixMilli(o.Due))
+	case len(offers) == 1:
+		_, err = r.store.Append(ctx, messages[0])
+	default:
+		_, err = r.store.AppendAll(ctx, messages, warmlog.StoreDefault)
+	}
+	return r.answer("append", timer, err)
+}
+
+// answer records the result of the last offers.
+func (r *run) answer(what string, timer schedule.ID, err error) bool {
+	if err != nil && !errors.Is(err, warmlog.ErrNoSpace) {
+		r.must(what, err)
+	}
+	if !r.may(what, err) {
+		r.add(event{Kind: refused})
+		return false
+	}
+	r.add(event{Kind: accepted, Timer: timer})
+	return true
+}
+
+func (r *run) cancel(d dice) {
+	timers := look(r, (*model).waitingWork)
+	timers = slices.DeleteFunc(timers, func(w *work) bool { return w.timer == 0 })
+	d.Shuffle(len(timers), func(i, j int) { timers[i], timers[j] = timers[j], timers[i] })
+	for _, w := range timers[:min(len(timers), pick(d, 1, 20))] {
+		if look(r, func(*model) fate { return w.fate }) != waiting {
+			continue
+		}
+		r.add(event{Kind: cancelling, ID: w.ID})
+		err := r.scheduler.Cancel(r.t.Context(), w.timer)
+		r.scan()
+		isLate := errors.Is(err, schedule.ErrNotWaiting) && look(r, func(*model) fate { return w.fate }) == delivered
+		r.add(event{Kind: cancelled, ID: w.ID, OK: !isLate && r.may("Cancel", err)})
+	}
+}
+
+// consume lets a group lease messages. It acknowledges most of them.
+func (r *run) consume(d dice) {
+	if len(r.config.Groups) == 0 {
+		return
+	}
+	g := d.IntN(len(r.config.Groups))
+	queues := look(r, func(m *model) []queueName { return m.queuesOf(g) })
+	size, kept := pick(d, 1, 4, 32), pick(d, 0, 0, 10, 100)
+	for range pick(d, 2, 10, 60) {
+		leases, _ := r.take(g, pick(d, queues...), size)
+		if d.percent(kept) {
+			r.leases[g] = append(r.leases[g], leases...)
+		} else if len(leases) > 0 {
+			r.ack(g, leases...)
+		}
+	}
+}
+
+// take leases messages of a queue. isIdle reports that the queue has nothing for the group now.
+func (r *run) take(g int, name queueName, size int) (leases []group.Lease, isIdle bool) {
+	ctx := r.t.Context()
+	var b group.Batch
+	defer b.Release()
+	err := r.group(g).TakeFrom(ctx, group.Request{Topic: name.Topic, QueueID: name.ID, Max: size}, &b)
+	e := event{Kind: leased, Group: g, Queue: name, Lost: b.Lost, OK: err == nil}
+	if r.config.Groups[g].DeadLetters { // they have no space set aside
+		r.may("TakeFrom", err)
+		r.may("Sync", r.group(g).Sync(ctx))
+		r.scan()
+	} else {
+		r.mustFit("TakeFrom", err)
+	}
+	if len(b.Corrupt) > 0 {
+		r.must("TakeFrom", b.Corrupt[0])
+	}
+	for i, l := range b.Leases {
+		r.checkLease(l, idOf(&b.Records()[i]))
+		e.Offsets = append(e.Offsets, l.Offset)
+	}
+	if len(b.Leases) > 0 || b.Lost > 0 {
+		r.add(e)
+	}
+	isFirst := len(b.Leases) > 0 && !look(r, func(m *model) bool { return m.queue(name).readers[g].begun })
+	if isFirst && r.may("Sync", r.group(g).Sync(ctx)) {
+		r.add(event{Kind: begun, Group: g, Queue: name, Offsets: e.Offsets[:1]})
+	}
+	return b.Leases, err == nil && len(b.Leases) == 0
+}
+
+// checkLease compares a leased message with the model.
+func (r *run) checkLease(l group.Lease, id workID) {
+	r.must("TakeFrom", look(r, func(m *model) error {
+		q := m.queue(queueName{l.Topic, l.QueueID})
+		if l.Offset >= int64(len(q.entries)) {
+			if err := r.scanLocked(r.store); err != nil {
+				return err
+			}
+		}
+		if l.Offset >= int64(len(q.entries)) || q.entries[l.Offset].ID != id {
+			return fmt.Errorf("the lease %+v has message %d, which is not at its offset", l, id)
+		}
+		return nil
+	}))
+}
+
+// mustFit is may for a write of a group whose disk space is set aside.
+func (r *run) mustFit(what string, err error) bool {
+	r.t.Helper()
+	if look(r, func(m *model) bool { return m.isCrowded || m.limits.evictsUnread() }) {
+		return r.may(what, err)
+	}
+	r.must(what+", which needs no space that was not set aside", err)
+	return true
+}
+
+// ack acknowledges new leases of one queue, and reports whether it has succeeded.
+func (r *run) ack(g int, leases ...group.Lease) bool {
+	return r.finish(g, leases, func() bool { return r.mustFit("Ack", r.group(g).Ack(r.t.Context(), leases...)) })
+}
+
+// finish records a call that acknowledges messages if it returns true.
+func (r *run) finish(g int, leases []group.Lease, call func() bool) bool {
+	e := event{Kind: acking, Group: g, Queue: queueName{leases[0].Topic, leases[0].QueueID}}
+	for _, l := range leases {
+		e.Offsets = append(e.Offsets, l.Offset)
+	}
+	r.add(e)
+	e.Kind, e.OK = acked, call()
+	r.add(e)
+	return e.OK
+}
+
+// answerLeases acknowledges, forwards, extends or abandons the leases that workers hold. They may be stale by now.
+func (r *run) answerLeases(d dice) {
+	ctx := r.t.Context()
+	for g, leases := range r.leases {
+		r.leases[g] = nil
+		for _, l := range leases {
+			if r.isFinishing(g, l) {
+				continue
+			}
+			switch d.IntN(4) {
+			case 0:
+				r.finish(g, []group.Lease{l}, func() bool {
+					err := r.group(g).Ack(ctx, l)
+					return !errors.Is(err, group.ErrStale) && r.mustFit("Ack", err)
+				})
+			case 1:
+				r.finish(g, []group.Lease{l}, func() bool { return r.forward(g, l, r.drawOffer(d, 0)) })
+			case 2:
+				if _, err := r.group(g).Extend(ctx, l, pick(d, 0, ackWait)); !errors.Is(err, group.ErrStale) {
+					r.may("Extend", err)
+				}
+			}
+		}
+	}
+}
+
+// isFinishing reports whether the message of a lease may have been acknowledged.
+func (r *run) isFinishing(g int, l group.Lease) bool {
+	return look(r, func(m *model) bool {
+		return m.queue(queueName{l.Topic, l.QueueID}).entries[l.Offset].groups[g] != open
+	})
+}
+
+func (r *run) forward(g int, l group.Lease, o offer) bool {
+	r.add(event{Kind: offered, Offers: []offer{o}})
+	err := r.group(g).Forward(r.t.Context(), l, r.messageOf(o))
+	if errors.Is(err, group.ErrStale) {
+		r.add(event{Kind: refused})
+		return false
+	}
+	return r.answer("Forward", 0, err)
+}
+
+// setClock lets time pass, and sets the error of the clock.
+func (r *run) setClock(passed, skew time.Duration) {
+	now := look(r, func(m *model) int64 { return m.now }) + passed.Milliseconds()
+	r.add(event{Kind: clockSet, Time: now, Skew: skew})
+	r.clock.Store(now + skew.Milliseconds())
+}
+
+func (r *run) skew() time.Duration { return look(r, func(m *model) time.Duration { return m.skew }) }
+
+func (r *run) passTime(d dice) {
+	r.setClock(pick(d, time.Second, time.Minute, time.Minute, 2*time.Hour, 40*time.Hour), r.skew())
+	if d.percent(70) {
+		r.scheduler.Wake()
+	}
+}
+
+func (r *run) setClockWrong(d dice) {
+	if r.config.WrongClocks {
+		r.setClock(0, pick(d, 0, 0, 0, time.Minute, -30*time.Minute, yearsWrong, -yearsWrong))
+	}
+}
+
+func (r *run) deleteTopic(d dice) {
+	topic := pick(d, topics...)
+	r.withoutKill(func() {
+		r.add(event{Kind: deleting, Queue: queueName{Topic: topic}})
+		err := r.store.DeleteTopic(r.t.Context(), topic)
+		isDone := !errors.Is(err, warmlog.ErrUnknownQueue) && r.may("DeleteTopic", err)
+		r.scan()
+		r.add(event{Kind: deleted, Queue: queueName{Topic: topic}, OK: isDone})
+	})
+	for g := range r.leases {
+		r.leases[g] = slices.DeleteFunc(r.leases[g], func(l group.Lease) bool { return l.Topic == topic })
+	}
+}
+
+func (r *run) restart(d dice) {
+	r.close()
+	r.setClock(pick(d, 0, time.Minute, 120*time.Hour), r.skew())
+	if d.percent(30) {
+		r.setClockWrong(d)
+	}
+	r.open(r.limits(), d.percent(50))
+}
+
+func (r *run) crowdAndReopen(d dice) {
+	r.crowd()
+	switch d.IntN(3) {
+	case 0:
+		r.kill()
+	case 1:
+		r.restart(d)
+	}
+}
+
+// crowd lets another file take all free space.
+func (r *run) crowd() {
+	if r.disk != "" {
+		r.withoutKill(func() {
+			r.add(event{Kind: crowded})
+			disktest.Fill(r.t, r.disk)
+		})
+	}
+}
+
+func (r *run) clear() {
+	if look(r, func(m *model) bool { return m.isCrowded }) {
+		r.withoutKill(func() {
+			disktest.Free(r.t, filepath.Join(r.disk, "filler"))
+			r.add(event{Kind: cleared})
+		})
+	}
+}
+
+// snapshot copies the store to another disk. The copy must have the messages and the work of the history up to its end.
+func (r *run) snapshot(dice) {
+	ctx, dir := r.t.Context(), filepath.Join(r.t.TempDir(), "snapshot")
+	defer os.RemoveAll(dir)
+	r.scan()
+	before, _ := r.store.Bounds()
+	known := look(r, func(*model) int { return len(r.events) })
+	err := r.store.Snapshot(ctx, dir)
+	if after, _ := r.store.Bounds(); err != nil && after > before { // retention has overtaken each attempt
+		return
+	}
+	r.must("Snapshot", err)
+	r.scan()
+	reader, err := warmlog.Open(dir, warmlog.Options{ReadOnly: true})
+	r.must("open the snapshot", err)
+	_, end := reader.Bounds()
+	r.must("close the snapshot", reader.Close())
+
+	events := look(r, func(*model) []event { return slices.Clone(r.events) })
+	later := slices.DeleteFunc(events[known:], func(e event) bool {
+		return e.Kind == stored && e.Record.Physical >= end || e.Kind == expiring
+	})
+	restored := newRun(r.t, r.config, dir, append(events[:known], later...), io.Discard)
+	restored.model.announced = look(r, func(m *model) int64 { return m.announced })
+	restored.model.isCrowded = false
+	restored.t.Log("checking the snapshot up to", end)
+	restored.open(limits{}, false)
+	restored.deliverAll()
+	restored.consumeAll(256)
+	restored.close()
+	restored.t.Log("the snapshot is complete")
+	r.add(event{Kind: copied})
+}
