@@ -35,7 +35,8 @@ func (s *Store) admit(b *appendBatch) error {
 
 // admitMessage returns an error if the store forbids a valid message.
 func (s *Store) admitMessage(ctx context.Context, b *appendBatch, m *message.Message) error {
-	if m.Topic == JournalTopic && !b.submitted {
+	// A record in the queue of attachments has no effect unless the journal names it.
+	if m.Topic == JournalTopic && m.QueueID != work.BodyQueue && !b.submitted {
 		return fmt.Errorf("%w: topic %s is reserved", ErrInvalid, JournalTopic)
 	}
 	n := len(m.Body)

@@ -5,6 +5,8 @@ import "github.com/warmlog/warmlog/consumequeue"
 const (
 	// JournalTopic is warmlog.JournalTopic.
 	JournalTopic = "rmq_sys_WARMLOG_JOURNAL"
+	// BodyQueue is the queue of JournalTopic in which messages begin to wait.
+	BodyQueue = 1
 	// CopyQueue is the queue of JournalTopic with the copies of waiting messages. They do not count for
 	// Retention.MaxBytes.
 	CopyQueue = 3
