@@ -71,6 +71,8 @@ type Log struct {
 // reserveSlot lets a store attach its reserve.
 type reserveSlot = reserve.Slot
 
+var _ reserve.Log = (*Log)(nil)
+
 // Segment is one file of the log.
 type Segment struct {
 	Base int64 // physical offset of its first byte

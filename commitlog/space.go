@@ -25,7 +25,8 @@ func (a *Appender) makeRoomLocked(records []Record, mapped bool) error {
 	for i := range records {
 		total += int64(len(records[i].Data))
 		if total+message.BlankSize > a.log.SegmentSize() {
-			return fmt.Errorf("%w: %d bytes in %d records, segments of %d", ErrTooLarge, total, i+1, a.log.SegmentSize())
+			const format = "%w: %d bytes in %d records, segments of %d"
+			return fmt.Errorf(format, ErrTooLarge, total, i+1, a.log.SegmentSize())
 		}
 		if total+message.BlankSize <= left {
 			here = total
