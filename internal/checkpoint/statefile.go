@@ -17,6 +17,9 @@ type StateFile struct {
 	found   bool
 	corrupt bool
 	reserve *reserve.Reserve // nil before NewWriter
+
+	logger       *slog.Logger
+	syncedFailed bool // in the last call of SetSynced, whose calls do not overlap
 }
 
 // OpenStateFile opens or creates the state file. A corrupt one counts as empty. The caller holds the store's lock.
@@ -31,7 +34,7 @@ func OpenStateFile(paths layout.Store, logger *slog.Logger) (*StateFile, error) 
 	} else if err != nil {
 		return nil, err
 	}
-	return &StateFile{file: file, found: found, corrupt: corrupt}, nil
+	return &StateFile{file: file, found: found, corrupt: corrupt, logger: logger}, nil
 }
 
 // update changes the state. A file system that copies on write needs space for that.
@@ -64,7 +67,13 @@ func (f *StateFile) SetWatermark(off int64) error {
 
 // SetSynced tells read-only stores up to which physical offset syncs allow them to show the log: see
 // [layout.StateFile.SetSynced]. After an error, as on a full disk that copies on write, they lag until the next call.
-func (f *StateFile) SetSynced(off int64) { _ = f.file.SetSynced(off) }
+func (f *StateFile) SetSynced(off int64) {
+	err := f.file.SetSynced(off)
+	if err != nil && !f.syncedFailed {
+		f.logger.Error("read-only stores may lag behind this one", "error", err)
+	}
+	f.syncedFailed = err != nil
+}
 
 // SetMode records how appends reach the log from now on.
 func (f *StateFile) SetMode(mode layout.Mode) error {

@@ -96,6 +96,7 @@ func (w *Writer) RestoreOffset(off int64) {
 
 // Save syncs all appended and dispatched data, and records the position. It updates the condition NoCheckpoint.
 func (w *Writer) Save(ctx context.Context) error {
+	defer w.options.Dispatcher.ForgetDeleted() // the checkpoint has removed their files
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	err := mapfile.Explained(w.saveLocked(ctx))
