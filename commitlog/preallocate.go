@@ -259,6 +259,10 @@ func (p *preallocator) syncZeros(w *segmentWriter, end, distance int64) {
 // write writes bytes of the log to their segment. They have their offsets, and cannot be refused any more. A file
 // system that copies on write can lack space for them although it was allocated: they then get it from the reserve.
 func (p *preallocator) write(w *segmentWriter, pos int64, b []byte) error {
+	err := p.writeOnce(w, pos, b)
+	if !fsutil.NoSpace(err) || !p.bySystemCall && fsutil.Free(p.a.log.dir) > int64(len(b))+maxSpare {
+		return err // on a disk with free space, the error has another cause, and the reserve does not help
+	}
 	return p.space.Spend(func() error { return p.writeOnce(w, pos, b) })
 }
 
