@@ -112,7 +112,7 @@ func (m *model) trustedClock() int64 {
 	if m.isDoubtful {
 		return m.now + time.Minute.Milliseconds() // the error that the clock may have had before
 	}
-	return m.clock()
+	return max(m.clock(), m.now) // records from the future of a clock that is behind grow old, too
 }
 
 func (m *model) queue(name queueName) *queue {

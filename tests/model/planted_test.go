@@ -1,0 +1,87 @@
+package model_test
+
+import (
+	"fmt"
+	"os"
+	"testing"
+
+	"github.com/warmlog/warmlog/internal/planted"
+)
+
+// plantedBug reverts one measure against lost work or a stuck store. The run of a fixed seed must fail with it.
+type plantedBug struct {
+	name      string
+	seed      uint64
+	needsDisk bool // it shows only on a full disk
+	edit      planted.Edit
+}
+
+var plantedBugs = []plantedBug{
+	{name: "ignore the groups of the journal", seed: 114, edit: planted.Edit{
+		File: "internal/retention/findings.go",
+		Old:  "positions, err = j.Positions(ctx)\n",
+		New: `positions, err = j.Positions(ctx)
+			if planted("ignore the groups of the journal") {
+				positions = nil
+			}
+			`,
+	}},
+	{name: "delete before the groups are known", seed: 170, edit: planted.Edit{
+		File: "internal/retention/plan.go",
+		Old:  "&& !f.groupsKnown",
+		New:  `&& !f.groupsKnown && !planted("delete before the groups are known")`,
+	}},
+	{name: "levels are no holder", seed: 111, edit: planted.Edit{
+		File: "internal/work/holder.go",
+		Old:  "AddHolder(h Holder) {\n",
+		New: `AddHolder(h Holder) {
+			if planted("levels are no holder") {
+				return
+			}
+			`,
+	}},
+	{name: "copies count for MaxBytes", seed: 111, edit: planted.Edit{
+		File: "internal/retention/findings.go",
+		Old:  "f.limits.MaxBytes+copies)",
+		New:  `f.limits.MaxBytes+copies) || planted("copies count for MaxBytes")`,
+	}},
+	{name: "take missing queue files for lost", seed: 336, edit: planted.Edit{
+		File: "consumequeue/recovery.go",
+		Old:  "first == st.max || r.at(first).Real()",
+		New:  `first == st.max || r.at(first).Real() || planted("take missing queue files for lost")`,
+	}},
+	{name: "admit everything", seed: 164, needsDisk: true, edit: planted.Edit{
+		File: "internal/work/admission.go",
+		Old:  "Admit(ctx context.Context, a Append) error {\n",
+		New: `Admit(ctx context.Context, a Append) error {
+			if planted("admit everything") {
+				return nil
+			}
+			`,
+	}},
+	{name: "never spend the reserve", seed: 374, needsDisk: true, edit: planted.Edit{
+		File: "internal/reserve/reserve.go",
+		Old:  "sources ...source) error {\n",
+		New: `sources ...source) error {
+			if planted("never spend the reserve") {
+				return Classified(operation())
+			}
+			`,
+	}},
+}
+
+// The model finds deliberate bugs in retention, and in the space for accepted work.
+func TestPlantedBugs(t *testing.T) {
+	var bugs []planted.Bug
+	for _, b := range plantedBugs {
+		if b.needsDisk && os.Geteuid() != 0 {
+			t.Run(b.name, func(t *testing.T) { t.Skip("needs root") })
+			continue
+		}
+		bugs = append(bugs, planted.Bug{
+			Name: b.name, Test: fmt.Sprint("TestModelOfWork/seed_", b.seed), Program: "tests/model",
+			Edits: []planted.Edit{b.edit},
+		})
+	}
+	planted.Check(t, bugs)
+}
