@@ -28,4 +28,5 @@
 //
 // The last line counts what the runs have done. A failed run prints its seed, and -model.seed repeats it. With
 // -model.keep DIR, the history of a failed run is saved there. -model.skip omits steps, to find a shorter run.
+// A stuck store fails its run after three minutes, or earlier with WARMLOG_MODEL_TIMEOUT=20s.
 package model

@@ -80,7 +80,7 @@ func TestPlantedBugs(t *testing.T) {
 		}
 		bugs = append(bugs, planted.Bug{
 			Name: b.name, Test: fmt.Sprint("TestModelOfWork/seed_", b.seed), Program: "tests/model",
-			Edits: []planted.Edit{b.edit},
+			Edits: []planted.Edit{b.edit}, Env: []string{timeoutVariable + "=15s"},
 		})
 	}
 	planted.Check(t, bugs)

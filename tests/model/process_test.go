@@ -1,6 +1,7 @@
 package model_test
 
 import (
+	"cmp"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -24,7 +25,6 @@ var (
 	seedFlag = flag.Uint64("model.seed", 0, "run this seed; with -model.time, repeat it")
 	skipFlag = flag.String("model.skip", "", "omit these steps, such as 3,5,8")
 	keepFlag = flag.String("model.keep", "", "save the histories of failed runs in this directory")
-	hangFlag = flag.Duration("model.timeout", 10*time.Minute, "the timeout of a child process")
 )
 
 // fixedSeeds are the runs without flags. They include those of plantedBugs, and have three digits each.
@@ -103,7 +103,11 @@ type task struct {
 	History string
 }
 
-const taskVariable = "WARMLOG_MODEL_TASK"
+const (
+	taskVariable = "WARMLOG_MODEL_TASK"
+	// timeoutVariable replaces the timeout of a child, which also limits its wait for a store that is stuck.
+	timeoutVariable = "WARMLOG_MODEL_TIMEOUT"
+)
 
 // supervise starts child processes until one has completed the run of a seed.
 func supervise(t *testing.T, seed uint64, sum *totals) {
@@ -117,9 +121,10 @@ func supervise(t *testing.T, seed uint64, sum *totals) {
 	text, err := json.Marshal(k)
 	storetest.Must(t, err)
 	storetest.Must(t, os.WriteFile(k.History, nil, 0o600))
+	timeout := cmp.Or(os.Getenv(timeoutVariable), "10m")
 	var output []byte
 	for isKilled := true; isKilled; {
-		child := exec.Command(os.Args[0], "-test.run=^TestModelChild$", "-test.timeout="+hangFlag.String())
+		child := exec.Command(os.Args[0], "-test.run=^TestModelChild$", "-test.timeout="+timeout)
 		child.Env = append(os.Environ(), taskVariable+"="+string(text), "TMPDIR="+scratch, "GOTMPDIR="+scratch)
 		output, err = child.CombinedOutput()
 		isKilled = err != nil && child.ProcessState != nil &&
