@@ -11,8 +11,11 @@ import (
 // fill appends until several producers are refused, or until they have sent more than the disk holds.
 func (r *run) fill(d dice) {
 	const recordBytes = 150 // without the body
-	refusals := 0
-	for left := r.config.diskBytes(); left > 0 && refusals < 8; {
+	left, refusals := r.config.diskBytes(), 0
+	if r.disk == "" { // a directory does not fill up
+		left /= 8
+	}
+	for left > 0 && refusals < 8 {
 		offers := r.drawOffers(d)
 		if !r.send(offers) {
 			refusals++

@@ -315,7 +315,7 @@ func (r *run) compare(reads bool) {
 	}
 }
 
-// compareQueue compares a queue with entries that it had before the call. Deliveries and retention continue meanwhile.
+// compareQueue compares a queue with entries that it had before the call. Deliveries and retention continue.
 func (r *run) compareQueue(name queueName, entries []*entry, reads bool) error {
 	ctx := r.t.Context()
 	expected := &queue{entries: entries}
