@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/disktest"
 	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
@@ -199,7 +200,8 @@ func (r *run) shrinkCrowded() {
 	before, _ := r.store.Bounds()
 	r.lowerMaxBytes()
 	_, err := r.store.Retain(r.t.Context())
-	if low, _ := r.store.Bounds(); low == before && r.store.Stats().Segments > maxSegments {
+	isExact := r.config.FileSystem == disktest.Tmpfs // the others free blocks late, and may need a second run
+	if low, _ := r.store.Bounds(); isExact && low == before && r.store.Stats().Segments > maxSegments {
 		r.must("delete the first segment, which needs no space that was not set aside", err)
 	}
 	waitfor.State(r.t, "a short log on a full disk", func() (string, bool) {
