@@ -348,8 +348,8 @@ func (s *Store) awaitWriter(ctx context.Context, ready func() bool) error {
 	}
 }
 
-// JournalTopic has the state of packages schedule and group. Appends to it fail with [ErrInvalid], except
-// for those of [Replica.Submit].
+// JournalTopic has the state of packages schedule and group. Other code must not append to it: an append that
+// would disturb the state fails with [ErrInvalid].
 //
 // Each body in its queue 0 begins with the floor: the lowest physical offset that the state needs, in 8 big-endian bytes.
 // Retention keeps the log from the newest floor on. To discard the state, delete the topic while no scheduler is open.

@@ -176,6 +176,7 @@ func (w *Writer) writeLocked(ctx context.Context, c content) error {
 		return err
 	}
 	w.reserve.Flushed(c.Offset)
+	w.reserve.Adjust() // until then the entries take their space twice, and can exceed a limit of disk use
 	if err := w.syncQueuesLocked(); err != nil {
 		return err
 	}

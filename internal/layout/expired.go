@@ -24,11 +24,15 @@ const (
 // Expired returns the path of the file that [RecordExpired] writes.
 func (s Store) Expired() string { return s.in("warmlog/expired") }
 
-// RecordExpired is called before retention deletes the log below a physical offset. It overwrites the file in place.
-// If that fails, it removes the file: retention must go on, and an outdated offset would report a loss.
+// ForgetExpired is called before retention deletes a segment, because an outdated offset would report a loss. Unlike a
+// write, it needs no disk space. RecordExpired or the next Open creates the file again.
+func ForgetExpired(s Store) { _ = os.Remove(s.Expired()) }
+
+// RecordExpired records that retention has deleted the log below a physical offset. If that fails, the offset is
+// unknown.
 func RecordExpired(s Store, below int64) {
 	if writeExpired(s.Expired(), below) != nil {
-		_ = os.Remove(s.Expired()) // the next call or Open creates it again
+		ForgetExpired(s)
 	}
 }
 

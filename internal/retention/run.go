@@ -225,8 +225,9 @@ func (r *run) deleteSegment(ctx context.Context, f *findings) (*Expired, error) 
 		// The log may have been truncated since, or the limits changed.
 		current = o.Log.Min() == e.From && e.end() <= o.Checkpoints.Offset() && r.applied == r.limits.Load()
 		if current {
-			layout.RecordExpired(o.Paths, e.end())
+			layout.ForgetExpired(o.Paths)
 			e.Bytes, err = o.Log.RemoveFirst()
+			layout.RecordExpired(o.Paths, o.Log.Min())
 		}
 		return err
 	})

@@ -44,7 +44,7 @@ func (c *copier) checkBounds(log pinned) error {
 	if log.end < c.last.End {
 		return refusal(fmt.Errorf("the log ends at %d, but that of the last snapshot at %d", log.end, c.last.End))
 	}
-	expired, known, err := layout.ReadExpired(c.Paths) // after the bounds, because retention writes it first
+	expired, known, err := layout.ReadExpired(c.Paths) // after the bounds, because retention removes it first
 	if err != nil {
 		return err
 	}
