@@ -10,6 +10,7 @@ import (
 	"github.com/warmlog/warmlog/group"
 	"github.com/warmlog/warmlog/internal/disktest"
 	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -81,9 +82,12 @@ func mustDrain(t testing.TB, g *group.Group, want int) {
 func (n *node) mustResume() {
 	n.t.Helper()
 	must(n.t, n.store.Dispatch(ctx))
-	_, err := n.store.Retain(ctx)
-	must(n.t, err)
-	n.send(0, "new")
+	waitfor.Success(n.t, "an append after retention", func() error {
+		_, err := n.store.Retain(ctx)
+		must(n.t, err)
+		_, err = n.store.Append(ctx, &message.Message{Topic: "jobs"})
+		return err
+	})
 	if c := storetest.Condition(n.store, warmlog.NoSpace, n.store.Dir()); c != nil {
 		n.t.Error(c.Err)
 	}
@@ -170,17 +174,21 @@ func TestExpiredLeasesNeedNoSpace(t *testing.T) {
 
 func TestDeadLetterWithoutSpaceBlocksNoOtherMessage(t *testing.T) {
 	n := startOnSmallDisk(t, disktest.Tmpfs, group.Options{Backoff: []time.Duration{0}})
-	n.send(0, "a")
-	n.expect(one, "a1")
-	n.passMinute()
-	lease := n.expect(one, "a2")[0]
+	_, err := n.store.Append(ctx, &message.Message{Topic: "jobs", Body: make([]byte, 200<<10)})
+	must(t, err)
+	var b group.Batch
+	defer b.Release()
+	for range 2 {
+		n.passMinute()
+		must(t, n.Take(1, &b))
+	}
+	lease := b.Leases[0]
 	jobs := n.produce("jobs")
 	untilRefused(t, func(int) error {
 		_, err := n.Extend(ctx, lease, time.Second)
 		return err
 	})
 	n.passMinute()
-	var b group.Batch
 	is(t, n.TakeFrom(ctx, group.Request{Topic: "jobs"}, &b), warmlog.ErrNoSpace)
 	mustDrain(t, n.Group, jobs)
 	n.passMinute()

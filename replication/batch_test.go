@@ -75,6 +75,7 @@ func TestRestartedMasterRemovesPartOfBatchEverywhere(t *testing.T) {
 	paths := layout.Store(master.dir)
 	must(t, os.Remove(paths.State()))
 	must(t, os.Remove(paths.Checkpoint()))
+	must(t, layout.CreateAbort(paths.Abort()))
 	withoutQueues(t, master.dir)
 	storetest.WriteAt(t, master.store.Segments()[0].File, 500_000, make([]byte, 200_000))
 

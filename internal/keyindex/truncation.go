@@ -19,8 +19,8 @@ import (
 // may be incomplete.
 //
 // Files that begin at or above end are removed, the newest first. The file that contains end is shortened in
-// place. This needs no disk space, so that a store with a full disk can be opened. Corrupt files stay, except
-// for one that has to be shortened: see [WriterOptions.Lost].
+// place. If that file is corrupt, or the disk has no space for the change, it is removed as well, so that the store
+// can be opened: see [WriterOptions.Lost]. Other corrupt files stay.
 //
 // After an error the writer accepts no more keys. A new writer can repeat the truncation.
 func (w *Writer) Truncate(end int64) error {
@@ -52,7 +52,7 @@ func (w *Writer) truncate(end int64) error {
 			if err == nil {
 				break
 			}
-			if !errors.Is(err, message.ErrCorrupt) || w.o.Lost == nil {
+			if !errors.Is(err, message.ErrCorrupt) && !fsutil.NoSpace(err) || w.o.Lost == nil {
 				return err
 			}
 			w.closeFiles()

@@ -338,6 +338,35 @@ func TestTruncateRemovesCorruptFile(t *testing.T) {
 	sound(t, dir, l)
 }
 
+// A torn entry can reach into a hole, and btrfs needs space for any write.
+func TestTruncateWithoutSpaceGivesUpTheFile(t *testing.T) {
+	l, dir := newLog(), t.TempDir()
+	for i := range 60 {
+		l.put(t, now, "T", "", fmt.Sprint("key", i), "")
+	}
+	lost := int64(-1)
+	w, err := keyindex.OpenWriter(dir, afterStop, keyindex.WriterOptions{
+		Layout: keyindex.LayoutOf(32), Lost: func(from int64) error { lost = from; return nil },
+	})
+	must(t, err)
+	addTo(t, w, l, 0, len(l.offsets))
+	must(t, w.Sync())
+	w.SetHook(func(n int) (int, error) {
+		if n > 0 {
+			return 0, syscall.ENOSPC
+		}
+		return 0, nil
+	})
+	must(t, w.Truncate(l.offsets[45]))
+	if lost != l.offsets[31] {
+		t.Fatalf("records are to be added again from %d on, want %d", lost, l.offsets[31])
+	}
+	w.SetHook(nil)
+	addTo(t, w, l, 31, len(l.offsets))
+	must(t, w.Close())
+	sound(t, dir, l)
+}
+
 // A truncation takes no disk space, because a store with a full disk must open.
 func TestTruncateTakesNoSpace(t *testing.T) {
 	l, dir := newLog(), t.TempDir()

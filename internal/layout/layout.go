@@ -13,6 +13,8 @@
 //	DIR/warmlog/queues.0, queues.1                 the bounds of each queue at the last checkpoints
 //	DIR/warmlog/deleted                            tombstones of deleted queues
 //	DIR/warmlog/debt                               the disk space that accepted work needs
+//	DIR/warmlog/expired                            how far retention has deleted the log: see RecordExpired
+//	DIR/warmlog/clock                              doubts about the clock
 //	DIR/warmlog/replication                        epochs of the log
 //	DIR/warmlog/snapshot                           in a snapshot: the store that it is a copy of
 //	DIR/warmlog/adopted                            RocketMQ or format 1 has written the store: see IsAdopted

@@ -80,10 +80,11 @@ type Ledger struct {
 	rowsMu sync.Mutex // guards rows; locked last
 	rows   Rows
 
-	mu      sync.Mutex // guards the rest
-	loaded  bool       // the cursors and rows are those of the journal
-	topics  map[string]topicGroups
-	tallies map[consumequeue.Named]*Tally
+	mu       sync.Mutex // guards the rest
+	loaded   bool       // the cursors and rows are those of the journal
+	reloaded bool       // the readers have been unfunded since Load
+	topics   map[string]topicGroups
+	tallies  map[consumequeue.Named]*Tally
 	// newQueues are the queues that deliveries will create, for the messages that were accepted since Open.
 	newQueues map[consumequeue.Named]struct{}
 	refusal   refusal

@@ -57,7 +57,8 @@ func (l *Ledger) measureLocked(ctx context.Context) (space, error) {
 		_ = fsutil.SettleUsage(l.options.Paths.CommitLog()) // the measurement is then no worse than the first
 		s, err = l.measureDisk(d)
 	}
-	if err == nil && s.room(Consumer) >= 0 {
+	// The groups of a loaded journal may have used the margin before, and recovery takes a part of it.
+	if err == nil && (s.room(Consumer) >= 0 || l.reloaded && s.free >= s.debt.all) {
 		l.fundAllLocked()
 	}
 	return s, err

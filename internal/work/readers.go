@@ -68,6 +68,7 @@ func (l *Ledger) IsFunded(group, topic string) bool {
 
 // fundAllLocked notes that the disk has the space for all readers.
 func (l *Ledger) fundAllLocked() {
+	l.reloaded = false
 	if !l.unfunded.Swap(false) {
 		return
 	}
@@ -116,7 +117,7 @@ func (l *Ledger) Load(cursors []Position) {
 	for _, p := range cursors {
 		l.setCursorLocked(p)
 	}
-	l.loaded = true
+	l.loaded, l.reloaded = true, true
 	l.debt.Store(0)
 	l.inherited.Store(0)
 	l.Invalidate()
