@@ -102,6 +102,14 @@ func (s *Store) admitRaw() error {
 	return err
 }
 
+// admitKeys returns an error if the key index would take disk space that is set aside for accepted work.
+func (s *Store) admitKeys(bytes int64) error {
+	if s.work == nil { // during recovery
+		return work.AdmitKeysOfRecovery(s.paths, bytes)
+	}
+	return s.work.AdmitKeys(bytes)
+}
+
 // openLedger creates the ledger of accepted work.
 func (s *Store) openLedger() {
 	o := &s.options

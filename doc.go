@@ -47,6 +47,7 @@
 //   - dispatch: the queues, the tombstones, the index writer and the dispatched offset
 //   - checkpoint: the state file, the queue tables, and the syncs in the background
 //   - recovery: the rules and steps of Open
+//   - work: the records and the disk space that accepted work needs
 //   - retention: the limits, and the deletion of segments
 //
 // # How a store is opened
@@ -60,7 +61,8 @@
 //     before the position that it names, a part of the log is missing: [ErrLogMissing].
 //  5. Read the log starting at the last checkpoint, and dispatch its records to queues and index. Without a valid state
 //     file, start at a segment near the end (Options.CheckBytes). An invalid record below the durable offset is corrupt
-//     and is skipped. Above it, an invalid record ends the log.
+//     and is skipped. Above it, an invalid record ends the log. A master's log ends before a batch that lacks its last
+//     record. A slave hides that batch.
 //  6. Move the bytes after the end of the log to quarantine, and open the log for appends. Complete a truncation that a
 //     dead process had begun, and write a checkpoint if the next Open depends on it.
 //
@@ -72,10 +74,10 @@
 // Each mutex of the store and its parts is locked only by its owner. Locks are taken in this order:
 //
 //  1. retention.Manager.mu, for a whole run of retention
-//  2. health.Monitor.measureMu, or the lock of package journal
+//  2. health.Monitor.measureMu, or the lock of a scheduler and then that of package journal, which a deletion takes, too
 //  3. gate.using: for reading by appends, deletions, [Store.Checkpoint] and each step of retention; for writing by
 //     Close, SetRole, SetRetention, and the methods of [Replica] that truncate the log or set its segment size
-//  4. checkpoint.Writer.mu, during a checkpoint, and during those methods of [Replica]
+//  4. checkpoint.Writer.mu, during a checkpoint, and during those methods of [Replica]; or work.Ledger.mu
 //  5. dispatch.Dispatcher.mu
 //  6. dispatch.indexer.mu
 //  7. the locks of the appender: see package commitlog

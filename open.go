@@ -151,7 +151,7 @@ func (s *Store) openParts(previous layout.Checkpoint) error {
 	s.dispatch, err = dispatch.Open(dispatch.Options{
 		Paths: s.paths, Log: s.log, Files: s.cache, ReadOnly: o.ReadOnly,
 		QueueFileSize: o.QueueFileSize, DelayLevels: o.DelayLevels,
-		IndexEntries: o.IndexEntries, NoIndex: o.NoIndex, DropBehind: o.DropBehind,
+		IndexEntries: o.IndexEntries, NoIndex: o.NoIndex, DropBehind: o.DropBehind, IndexMayGrow: s.admitKeys,
 		Waiters: s.waiters, Health: s.health, Logger: o.Logger, Closed: &s.closed,
 		Role: s.reader.Role, Truncated: s.readAhead.Reset, Background: s.rebuildLater,
 	})

@@ -22,7 +22,7 @@
 // reach the file:
 //
 //   - Written: records are copied into a mapping of the segment. Large appends, and those of [Appender.Buffer], are
-//     buffered and written by one system call. Both survive a crash of the process.
+//     buffered and written by one system call. Both survive a crash of the process. On btrfs all are written so.
 //   - Flushed: records are buffered until [Appender.Commit] writes and syncs them. Concurrent callers share one sync
 //     (group commit); the high watermark moves after it.
 //
@@ -42,7 +42,7 @@
 // Locks are taken in this order:
 //
 //   - Appender.writing → watermark.mu → Appender.mu → preallocator.mu → Log.mu
-//   - Appender.mu → preallocator.writeMu → segmentWriter.reserveMu
+//   - Appender.mu → the reserve's lock → preallocator.mu → preallocator.writeMu → segmentWriter.reserveMu
 //
 // preallocator.syncing and groupCommit.mu are taken alone. The list of segments is an immutable snapshot behind an atomic
 // pointer: readers take no lock. Log.mu serializes its changes, and is never held during a read of a segment.

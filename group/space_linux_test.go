@@ -3,6 +3,7 @@ package group_test
 import (
 	"errors"
 	"path/filepath"
+	"strconv"
 	"testing"
 	"time"
 
@@ -113,6 +114,23 @@ func TestGroupsDrainAFullDisk(t *testing.T) {
 		mustDrain(t, second, jobs)
 		n.mustResume()
 	})
+}
+
+// The slot table of the index is larger than this disk, and its keys are written at the next checkpoint.
+func TestKeysLeaveTheSpaceOfTheBacklog(t *testing.T) {
+	o := smallFiles
+	o.IndexEntries = 20_000_000
+	n := startIn(t, filepath.Join(disktest.Tmpfs.New(t, 6), "store"), o, group.Options{})
+	jobs := untilRefused(t, func(i int) error {
+		_, err := n.store.Append(ctx, &message.Message{Topic: "jobs", Keys: strconv.Itoa(i * 7919)})
+		return err
+	})
+	must(t, errors.Join(n.store.Dispatch(ctx), n.store.Checkpoint(ctx)))
+	found, err := n.store.FindByKey(ctx, warmlog.KeyQuery{Topic: "jobs", Key: "7919"})
+	if len(found.Offsets) != 1 || err != nil {
+		t.Errorf("the search finds %v: %v", found.Offsets, err)
+	}
+	mustDrain(t, n.Group, jobs)
 }
 
 // Calls that finish no work end with ErrNoSpace, and leave the space of the backlog.

@@ -46,6 +46,8 @@ type Options struct {
 	IndexEntries  int             // of a new index file; 0: as in the newest one, or the default
 	NoIndex       bool            // no keys are added to the index
 	DropBehind    bool            // scans of the log leave no new pages in the page cache
+	// IndexMayGrow is keyindex.WriterOptions.MayGrow.
+	IndexMayGrow func(bytes int64) error
 
 	Waiters *getmessage.Waiters
 	Health  *health.Monitor

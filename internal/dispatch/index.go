@@ -58,7 +58,9 @@ func (r Replay) OpenIndex(ctx context.Context, start IndexStart) error {
 		}
 		return start.Lost(from)
 	}
-	options := keyindex.WriterOptions{Layout: keyindex.LayoutOf(d.options.IndexEntries), Lost: lost}
+	options := keyindex.WriterOptions{
+		Layout: keyindex.LayoutOf(d.options.IndexEntries), Lost: lost, MayGrow: d.options.IndexMayGrow,
+	}
 	writer, err := keyindex.OpenWriter(x.dir, start.RemoveFrom, options)
 	if err != nil {
 		return err

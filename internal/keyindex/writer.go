@@ -26,6 +26,10 @@ type WriterOptions struct {
 	// Lost is called before a corrupt file is removed that a truncation would have to shorten. The caller has to add
 	// all records from that physical offset on again.
 	Lost func(from int64) error
+
+	// MayGrow, if set, is called before keys are written, with the most disk space that they can take, in bytes. After
+	// an error they stay buffered.
+	MayGrow func(bytes int64) error
 }
 
 // Writer adds the keys of records to the index files, byte for byte as RocketMQ does. It is not safe for concurrent use,
@@ -148,6 +152,9 @@ func (w *Writer) writeBatch() error {
 	}
 	first := max(f.Header.Count, 1)
 	keys := w.buf[:min(int(f.Layout.Entries-first), len(w.buf))]
+	if err := w.checkGrowth(len(keys)); err != nil {
+		return err
+	}
 	head := f.Header
 	if first == 1 {
 		// The first key is written alone. A header without keys in front of several entries is thus a lost one.
@@ -184,6 +191,20 @@ func (w *Writer) writeBatch() error {
 		w.buf = w.buf[:copy(w.buf, w.buf[len(keys):])]
 	}
 	return err
+}
+
+// checkGrowth calls MayGrow for a number of keys. The slot table is sparse, so a key can take two blocks of it.
+func (w *Writer) checkGrowth(keys int) error {
+	if w.o.MayGrow == nil {
+		return nil
+	}
+	f := w.cur
+	info, err := f.fd.Stat()
+	if err != nil {
+		return fmt.Errorf("keyindex: %w", err)
+	}
+	holes := max(0, f.Layout.EntryAt(f.Header.Count)-fsutil.Allocated(info))
+	return w.o.MayGrow(int64(keys)*entrySize + min(holes, int64(keys)*2*minBlock))
 }
 
 // link encodes the entries of a batch into image. Each links to the newest entry of its chain. It counts in head the

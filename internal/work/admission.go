@@ -105,7 +105,9 @@ func (l *Ledger) admitMeasured(ctx context.Context, a Append, bytes, added int64
 		err = fmt.Errorf("%w: %s has %d free bytes, and accepted work needs %d to be delivered and acknowledged: %w",
 			commitlog.ErrNoSpace, l.options.Paths.CommitLog(), s.free, s.debt.all, syscall.ENOSPC)
 	}
-	l.allowance.Store(max(0, s.room(Producer)-bytes) / allowanceShare)
+	allowance := max(0, s.room(Producer)-bytes) / allowanceShare
+	l.promise(s.debt.all, allowance)
+	l.allowance.Store(allowance)
 	if a.Sender != Producer {
 		return err
 	}
@@ -135,6 +137,7 @@ func (l *Ledger) Refresh(ctx context.Context) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	defer l.saveLocked()
+	defer func() { l.promise(l.debt.Load(), 0) }()
 	l.Invalidate()
 	if l.refusal.err == nil {
 		_, err := l.debtLocked(ctx)

@@ -74,6 +74,8 @@ type Ledger struct {
 	unfunded atomic.Bool
 	// jobCost is at least the cost of a message for all groups of its topic. It is stored with mu held.
 	jobCost atomic.Int64
+	// promised is the last count of the debt, with the allowance that was granted since.
+	promised atomic.Int64
 	// allowance is the number of bytes that are admitted without a measurement.
 	allowance atomic.Int64
 
@@ -98,6 +100,7 @@ func NewLedger(o Options) *Ledger {
 	l.newQueues = map[consumequeue.Named]struct{}{}
 	l.saved = readDebt(o.Paths.Debt())
 	l.inherited.Store(l.saved)
+	l.promised.Store(l.saved)
 	return l
 }
 
