@@ -74,7 +74,7 @@
 // Each mutex of the store and its parts is locked only by its owner. Locks are taken in this order:
 //
 //  1. retention.Manager.mu, for a whole run of retention
-//  2. health.Monitor.measureMu, or the lock of a scheduler and then that of package journal, which a deletion takes, too
+//  2. health.Monitor.measureMu, or the lock of a scheduler and then that of its journal, which deletions take, too
 //  3. gate.using: for reading by appends, deletions, [Store.Checkpoint] and each step of retention; for writing by
 //     Close, SetRole, SetRetention, and the methods of [Replica] that truncate the log or set its segment size
 //  4. checkpoint.Writer.mu, during a checkpoint, and during those methods of [Replica]; or work.Ledger.mu

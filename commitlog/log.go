@@ -46,7 +46,7 @@ func NewFileCache(limit int) *FileCache { return mapfile.NewCache(limit) }
 
 // Log is a commit log. All methods may be called concurrently.
 type Log struct {
-	reserveSlot
+	reserveSlot //nolint:unused // package reserve calls its method
 
 	dir   string
 	files *FileCache
@@ -69,7 +69,7 @@ type Log struct {
 }
 
 // reserveSlot lets a store attach its reserve.
-type reserveSlot = reserve.Slot
+type reserveSlot = reserve.Slot //nolint:unused // see Log
 
 var _ reserve.Log = (*Log)(nil)
 

@@ -60,6 +60,9 @@ func Diff(ctx context.Context, a, b string, progress func(warmlog.Progress)) (*L
 		}
 		defer s.Close()
 		stores[i] = s.Replica()
+		if err := stores[i].IgnoreWatermark(ctx); err != nil {
+			return nil, err
+		}
 	}
 	// Usually the leader is the first store. It is examined last, so that it has all records of its follower.
 	for i, s := range slices.Backward(stores[:]) {

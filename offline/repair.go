@@ -95,6 +95,9 @@ func planRepair(ctx context.Context, dir string, o warmlog.Options) (*Repaired, 
 		return nil, err
 	}
 	defer store.Close()
+	if err := store.Replica().IgnoreWatermark(ctx); err != nil {
+		return nil, err
+	}
 	r, paths, recovery := &Repaired{}, layout.Store(dir), store.Recovery()
 	add := func(what, file string, c *message.CorruptionError) {
 		r.Steps = append(r.Steps, RepairStep{what, file, c})

@@ -255,7 +255,7 @@ func (f *StateFile) read() error {
 	if err != nil && !errors.Is(err, io.EOF) {
 		return err
 	}
-	f.watermark = decodeWatermark(b[2*sector:min(len(b), 2*sector+syncedAt)])
+	f.watermark = decodeWatermark(b[2*sector : min(len(b), 2*sector+syncedAt)])
 	if n == 0 {
 		return io.EOF
 	}

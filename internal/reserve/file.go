@@ -89,13 +89,26 @@ func (f *file) growTo(size int64) error {
 			}
 			fsutil.OverwriteInPlace(open)
 		}
-		if err := fsutil.Allocate(open, held, size-held); err != nil {
+		if err := allocate(open, held, size); err != nil {
 			_ = open.Truncate(held) // ext4 keeps the part that fits
 			return err
 		}
 		f.held.Store(size)
 		return nil
 	})
+}
+
+// maxWritten is the largest first size of a file that is written instead of allocated, in bytes.
+const maxWritten = 128 << 10
+
+// allocate grows a file from one size to another. Its first few blocks are written, which reserves them at once: an
+// allocation can take seconds on a nearly full disk, and the first append would wait for it.
+func allocate(open *os.File, from, to int64) error {
+	if from > 0 || to > maxWritten {
+		return fsutil.Allocate(open, from, to-from)
+	}
+	_, err := open.WriteAt(make([]byte, to), 0)
+	return err
 }
 
 // fill makes the file hold its need, with slack if the disk has plenty of space.

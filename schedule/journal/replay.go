@@ -121,8 +121,8 @@ func decodeOwn(v *message.View) (h header, changes []Change, ok bool) {
 	return h, changes, err == nil && v.Body()[headerSize]&newKey != 0
 }
 
-// findRestarted finds the positions in queues that begin at 0 again without a deletion. That happens at a slave that joined
-// after all their messages had expired. The old positions would skip new messages.
+// findRestarted finds the positions in queues that begin at 0 again without a deletion. That happens at a slave that
+// joined after all their messages had expired. The old positions would skip new messages.
 func (s *State) findRestarted(ctx context.Context) error {
 	store := s.j.store
 	if store.Ends().Min == 0 {
@@ -153,7 +153,8 @@ func (s *State) findRestarted(ctx context.Context) error {
 		if restarted {
 			leases, completed := k, k
 			leases.Kind, completed.Kind = Leases, Completed
-			s.resets = append(s.resets, Change{Op: Clear, Key: leases}, Change{Op: Clear, Key: completed}, Change{Key: k})
+			s.resets = append(s.resets,
+				Change{Op: Clear, Key: leases}, Change{Op: Clear, Key: completed}, Change{Key: k})
 		}
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"testing"
+	"time"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/storetest"
@@ -17,6 +18,8 @@ const (
 	batchDirEnv = "WARMLOG_BATCH_DIR"
 	// batchHalf is the number of messages that a batch has in each of its two queues.
 	batchHalf = 30
+	// maxKillDelay is about the time of a few batches.
+	maxKillDelay = 3 * time.Millisecond
 )
 
 // A batch takes more than half of a segment, so most span two, and are written by two system calls.
@@ -54,6 +57,8 @@ func TestKillKeepsAllOfBatchOrNone(t *testing.T) {
 			for lines := bufio.NewScanner(out); lines.Scan() && lines.Text() == "appended"; {
 				acked++
 				if acked == killAt {
+					// The delay places the kill within a later batch.
+					time.Sleep(time.Duration(rng.Int64N(int64(maxKillDelay))))
 					_ = child.Process.Kill() // it may have ended
 				}
 			}

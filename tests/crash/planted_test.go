@@ -22,7 +22,8 @@ func TestPlantedBugs(t *testing.T) {
 				}
 				` + copied}}},
 		{Name: "call back before write", Test: "TestAsyncAppendsAreInTheFileAtTheirCallback", Program: "tests/store",
-			Edits: []planted.Edit{{File: "commitlog/write.go", Old: "|| !a.buffering.Load() {", New: `|| !a.buffering.Load() || planted("call back before write") {`}}},
+			Edits: []planted.Edit{{File: "commitlog/write.go", Old: "|| !a.buffering.Load() {",
+				New: `|| !a.buffering.Load() || planted("call back before write") {`}}},
 		{Name: "publish before write", Test: "TestReadersSeeWholeRecordsAtLogEnd/durability_1", Program: "tests/crash", Env: rounds("1"),
 			Edits: []planted.Edit{{File: "commitlog/appender.go", Old: copied, New: `
 				if planted("publish before write") {
@@ -43,8 +44,10 @@ func TestPlantedBugs(t *testing.T) {
 		{Name: "sync after a failure", Test: "TestFailedSystemCallsAreReported/pwrite64_EIO", Program: "tests/crash", Env: rounds("8"),
 			Edits: []planted.Edit{
 				{File: "commitlog/groupcommit.go", Old: "\n\t\tif err := a.Failed(); err != nil {", New: "\n\t\tif err := a.Failed(); err != nil && !planted(\"sync after a failure\") {"},
-				{File: "commitlog/write.go", Old: "past them.\n\tif err := a.Failed(); err != nil {", New: "\n\tif err := a.Failed(); err != nil && !planted(\"sync after a failure\") {"},
-				{File: "commitlog/write.go", Old: "if len(chunks) == 0 {", New: `if len(chunks) == 0 && !planted("sync after a failure") {`},
+				{File: "commitlog/write.go", Old: "past them.\n\tif err := a.Failed(); err != nil {",
+					New: "\n\tif err := a.Failed(); err != nil && !planted(\"sync after a failure\") {"},
+				{File: "commitlog/write.go", Old: "if len(chunks) == 0 {",
+					New: `if len(chunks) == 0 && !planted("sync after a failure") {`},
 				{File: "commitlog/groupcommit.go", Old: "syncing.Unlock()\n\tif err != nil {", New: "syncing.Unlock()\n\tif err != nil && !planted(\"sync after a failure\") {"}}},
 		{Name: "keep the tail", Test: "TestTruncatedTailDoesNotReturn", Program: "tests/crash", Env: rounds("1"),
 			Edits: []planted.Edit{{File: "internal/segments/tail.go",

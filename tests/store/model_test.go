@@ -33,6 +33,7 @@ type modelMessage struct {
 	n     int // size of the body
 	key   string
 	store int64
+	batch int64 // physical offset of the first message of its append
 }
 
 // storeModel applies each operation to a store and to a plain model of it.
@@ -115,6 +116,7 @@ func TestModel(t *testing.T) {
 				q := m.queue(t)
 				msg, mm := m.message(t, q, 0)
 				r, err := m.store.Append(ctx, msg)
+				mm.batch = r.PhysicalOffset
 				m.appended(t, q, mm, r, err)
 			},
 			"append many": func(t *rapid.T) {
@@ -136,6 +138,7 @@ func TestModel(t *testing.T) {
 					t.Fatal(rs, err)
 				}
 				for i := range mms {
+					mms[i].batch = rs[0].PhysicalOffset
 					m.appended(t, q, mms[i], rs[i], nil)
 				}
 			},
@@ -224,13 +227,15 @@ func TestModel(t *testing.T) {
 	})
 }
 
-// truncate truncates the log at the beginning of a random message.
+// truncate truncates the log at the beginning of a random message. The promotion removes the rest of its batch.
 func (m *storeModel) truncate(t *rapid.T) {
 	ctx := context.Background()
 	var begins []int64
+	batches := map[int64]int64{}
 	for _, all := range m.queues {
 		for _, mm := range all {
 			begins = append(begins, mm.pos)
+			batches[mm.pos] = mm.batch
 		}
 	}
 	if len(begins) == 0 {
@@ -242,6 +247,7 @@ func (m *storeModel) truncate(t *rapid.T) {
 	must(t, m.store.SetRole(ctx, getmessage.Slave))
 	must(t, m.store.Replica().Truncate(ctx, at))
 	must(t, m.store.SetRole(ctx, getmessage.Master))
+	at = batches[at]
 	for q, all := range m.queues {
 		i := sort.Search(len(all), func(i int) bool { return all[i].pos >= at })
 		if i < len(all) {
