@@ -46,7 +46,8 @@ func NewFileCache(limit int) *FileCache { return mapfile.NewCache(limit) }
 
 // Log is a commit log. All methods may be called concurrently.
 type Log struct {
-	reserveSlot //nolint:unused // package reserve calls its method
+	//lint:ignore U1000 package reserve calls its method
+	reserveSlot //nolint:unused // likewise
 
 	dir   string
 	files *FileCache
@@ -69,7 +70,9 @@ type Log struct {
 }
 
 // reserveSlot lets a store attach its reserve.
-type reserveSlot = reserve.Slot //nolint:unused // see Log
+//
+//lint:ignore U1000 see Log
+type reserveSlot = reserve.Slot //nolint:unused // likewise
 
 var _ reserve.Log = (*Log)(nil)
 

@@ -30,7 +30,7 @@ func (o obstacle) note() string {
 	return fmt.Sprintf("%s: lies after the end of the log and is no segment; repair moves it to quarantine", o.File)
 }
 
-// findObstacles lists the obstacles of a store. It ignores segments that a writer adds meanwhile.
+// findObstacles lists the obstacles of a store. It ignores segments that a writer adds during the call.
 func findObstacles(s *warmlog.Store) ([]obstacle, error) {
 	paths, err := fsutil.List(layout.Store(s.Dir()).CommitLog())
 	if err != nil {

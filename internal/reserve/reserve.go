@@ -234,7 +234,7 @@ func (r *Reserve) DropSlack() (freed bool) {
 	return freed
 }
 
-// Adjust frees a surplus, and allocates as much of what is lacking as the disk has.
+// Adjust frees a surplus, and allocates the missing space as far as the disk has it.
 func (r *Reserve) Adjust() {
 	if r == nil {
 		return

@@ -28,7 +28,7 @@ type Holder interface {
 }
 
 // Claim is unfinished work in a queue of a holder's topic. The ledger sets aside the disk space to append each of its
-// messages once more, with [HeldRecords] records of the journal.
+// messages again, with [HeldRecords] records of the journal.
 type Claim struct {
 	QueueID int32
 	From    int64 // the messages from this queue offset on wait

@@ -7,7 +7,7 @@ type topicGroups map[string]*reader
 type reader struct {
 	subscribed bool // the group was opened with the topic
 	// unfunded is set from the time when the group begins or goes back until the disk has the space for its backlog.
-	// Meanwhile its leases must leave the space of all other work.
+	// Until then its leases must leave the space of all other work.
 	unfunded bool
 	cursors  map[int32]int64 // by queue: the first offset that was never leased
 }

@@ -60,12 +60,12 @@ func (s *State) keepHeadroom() {
 type fund uint8
 
 const (
-	newWork  fund = iota // what producers may use, up to Retention.RefuseAbove
+	newWork  fund = iota // the space of producers, up to Retention.RefuseAbove
 	spare                // the same without that limit
-	margin               // what producers leave to consumers
-	unfunded             // what all other work leaves to a group whose backlog does not fit
-	setAside             // what the ledger counts for accepted work
-	headroom             // what the log keeps allocated
+	margin               // the margin that producers leave to consumers
+	unfunded             // the space that all other work leaves to a group whose backlog does not fit
+	setAside             // the space that the ledger counts for accepted work
+	headroom             // the space that the log keeps allocated
 )
 
 func (f fund) priority() warmlog.Priority {
