@@ -1,6 +1,7 @@
 package reserve
 
 import (
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -157,7 +158,12 @@ func (r *Reserve) Cancel() { r.entries.cancel() }
 
 // ChargeReplayed keeps the space that the last run has left for entries: recovery has dispatched their records again,
 // up to a physical offset.
-func (r *Reserve) ChargeReplayed(end int64) { r.entries.add(end, r.queues.held.Load()) }
+func (r *Reserve) ChargeReplayed(end int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.entries.settle(math.MaxInt64)
+	r.entries.add(end, r.queues.held.Load())
+}
 
 // Flushed removes the entries of the records below a physical offset from the need. They are in their files.
 func (r *Reserve) Flushed(below int64) {

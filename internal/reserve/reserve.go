@@ -24,6 +24,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"sync"
@@ -114,6 +115,8 @@ func Open(paths layout.Store) *Reserve {
 	if fsutil.NeedsWorkingSpace(r.files.dir) {
 		r.base = workingSpace
 	}
+	// Until ChargeReplayed. A checkpoint of the recovery must not free the space of the entries that it leaves.
+	r.entries.add(math.MaxInt64, r.queues.held.Load())
 	r.MeasureFiles()
 	r.headroom.Load().Store(r.log.held.Load())
 	return r

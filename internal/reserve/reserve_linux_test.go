@@ -110,3 +110,25 @@ func TestLogOnAnotherDiskHasAnUnnamedFile(t *testing.T) {
 		t.Errorf("the disk has %d free bytes and the files %v; error %v", free, names, err)
 	}
 }
+
+// A long recovery writes a checkpoint before it has dispatched all records again.
+func TestCheckpointOfARecoveryKeepsTheSpaceOfLaterEntries(t *testing.T) {
+	const need = 1 << 20
+	dir := disktest.Tmpfs.New(t, 4)
+	killed, _ := open(t, dir)
+	killed.Charge(1000, need)
+	must(t, killed.Secure())
+
+	r, _ := open(t, dir)
+	r.Flushed(500)
+	r.Adjust()
+	r.ChargeReplayed(1000)
+	if held := r.queues.held.Load(); held < need {
+		t.Fatalf("%d of %d bytes are left", held, need)
+	}
+	r.Flushed(1000)
+	r.Adjust()
+	if held := r.queues.held.Load(); held > 0 {
+		t.Errorf("%d bytes are left after the last entry", held)
+	}
+}
