@@ -23,6 +23,9 @@ var smallFiles = warmlog.Options{SegmentSize: 256 << 10, QueueFileSize: 20_000}
 
 // startOnSmallDisk returns a node with the recommended limits, which keep the group's messages.
 func startOnSmallDisk(t *testing.T, kind disktest.Kind, o group.Options) *node {
+	if testing.Short() {
+		t.Skip("skipped by -short")
+	}
 	dir := filepath.Join(kind.New(t, smallDisk(kind)), "store")
 	n := startIn(t, dir, smallFiles, o)
 	limits := warmlog.RocketMQRetention()

@@ -21,6 +21,9 @@ const (
 )
 
 func startOnSmallDisk(t *testing.T, kind disktest.Kind, o warmlog.Options) *node {
+	if testing.Short() {
+		t.Skip("skipped by -short")
+	}
 	n := &node{t: t, o: o}
 	n.o.SegmentSize, n.o.QueueFileSize, n.o.Retention.Interval = smallSegment, 20_000, time.Hour
 	n.o.Clock = func() time.Time { return second(n.seconds.Load()) }

@@ -97,11 +97,16 @@ func (m *model) logFrom(physical int64) []logged {
 
 // expire checks that a limit applies to a segment, and that the groups that lose messages are reported.
 func (m *model) expire(e *expiry) error {
+	// After a kill within its deletion a segment is back, although groups have skipped it and reported the loss.
+	isRepeated := e.From < m.announced
 	m.announced = max(m.announced, e.From+e.Bytes)
 	unread := m.unreadIn(e)
 	var faults []error
 	for _, l := range m.window.limits {
 		err := m.checkLimit(e, l, unread)
+		if err == nil && isRepeated {
+			return nil
+		}
 		if err == nil {
 			return m.checkReport(e, unread)
 		}
