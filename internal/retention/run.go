@@ -83,7 +83,7 @@ func (r *run) begin(ctx context.Context) error {
 	_ = r.compactJournal(ctx, 0, false) // a failure matters once it keeps a segment: see keepForJournal
 	r.began = o.Log.Max()
 	// The compactor has loaded the journal, so the accepted work is known.
-	r.diskExcess, err = r.measure(ctx) // once: a file system can report freed space late
+	r.diskExcess, err = r.measure(ctx)
 	return err
 }
 
@@ -163,12 +163,26 @@ func (r *run) handleOldest(ctx context.Context) (*Expired, error) {
 			r.updateCondition(health.KeptUnread, nil)
 			err = r.inspectJournal(ctx, f, p.forced)
 		case deleteSegment:
-			return r.deleteSegment(ctx, f)
+			if p.forced && !f.exceedsBytes {
+				err = r.confirmExcess(f)
+			}
+			if err == nil && makePlan(f).step == deleteSegment {
+				return r.deleteSegment(ctx, f)
+			}
 		default:
 			return nil, r.keepSegment(ctx, f, p.step)
 		}
 	}
 	return nil, err
+}
+
+// confirmExcess measures the disk again, because a checkpoint or another process may have freed space during the run.
+// The excess only falls: a file system can report freed space late.
+func (r *run) confirmExcess(f *findings) error {
+	excess, err := r.options.Health.Measure(r.DiskLimits)
+	r.diskExcess = min(r.diskExcess, excess)
+	f.diskExcess = r.diskExcess
+	return err
 }
 
 func (r *run) writeCheckpoint(ctx context.Context, f *findings) error {

@@ -2,6 +2,7 @@ package crash_test
 
 import (
 	"path/filepath"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -92,4 +93,27 @@ func TestDiskWithoutASizeTakesMessages(t *testing.T) {
 	}
 	must(t, s.Health())
 	must(t, s.Close())
+}
+
+// Space that becomes free during a run of retention saves the remaining segments.
+func TestRetentionStopsWhenAnotherProcessFreesTheDisk(t *testing.T) {
+	disk := disktest.Tmpfs.New(t, 8)
+	var filler string
+	var deleted atomic.Int64
+	o := warmlog.Options{SegmentSize: 256 << 10}
+	o.Events.Expired = func(warmlog.Expired) {
+		if deleted.Add(1) == 1 {
+			disktest.Free(t, filler)
+		}
+	}
+	s := storetest.Create(t, filepath.Join(disk, "store"), o)
+	for range 100 {
+		must(t, appendRound(t, s, "orders", 1, 20_000))
+	}
+	filler = disktest.Fill(t, disk)
+	must(t, s.SetRetention(warmlog.Retention{DeleteAbove: 50}))
+	_, err := s.Retain(t.Context())
+	if deleted.Load() != 1 || err != nil {
+		t.Errorf("%d segments are deleted: %v", deleted.Load(), err)
+	}
 }
