@@ -111,7 +111,11 @@ func Run(t testing.TB, name string, args ...string) {
 // Fill creates or extends a file so that it takes all free space of a directory's disk, and returns its path.
 func Fill(t testing.TB, dir string) string {
 	t.Helper()
-	f, err := os.OpenFile(filepath.Join(dir, "filler"), os.O_RDWR|os.O_CREATE, 0o600)
+	path := filepath.Join(dir, "filler")
+	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
+	if errors.Is(err, syscall.ENOSPC) { // a full XFS has no space for the file itself
+		return path
+	}
 	must(t, err)
 	defer f.Close()
 	for range 2 { // a sync returns the space that XFS and btrfs have held for pending writes
@@ -150,7 +154,11 @@ func extend(t testing.TB, f *os.File) {
 // Free removes a file of Fill, and waits until its blocks can be used again.
 func Free(t testing.TB, path string) {
 	t.Helper()
-	must(t, os.Truncate(path, 0)) // a process that is just being started may hold the file
+	err := os.Truncate(path, 0)         // a process that is just being started may hold the file
+	if errors.Is(err, os.ErrNotExist) { // see Fill
+		return
+	}
+	must(t, err)
 	must(t, os.Remove(path))
 	Run(t, "sync", "-f", filepath.Dir(path))
 }
