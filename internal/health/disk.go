@@ -119,6 +119,20 @@ func (m *Monitor) Measure(limits func() DiskLimits) (excess int64, err error) {
 	return excess, nil
 }
 
+// Excess returns the bytes that are left to free until the condition DiskCleaning ends. Unlike Measure it neither waits
+// nor changes a condition, so the result can include space that was just freed.
+func (m *Monitor) Excess(l DiskLimits) (int64, error) {
+	disks, err := m.measureDisks()
+	if err != nil || len(disks) == 0 {
+		return 0, err
+	}
+	limit := disks[0].cleaningLimit(l)
+	if !disks[0].exceeds(limit, true) {
+		return 0, nil
+	}
+	return disks[0].excess(limit), nil
+}
+
 // measureSettled is measureDisks, but makes sure that no limit is exceeded only because a file system reports freed
 // space late. Each measurement until then would delete more segments.
 func (m *Monitor) measureSettled(l DiskLimits) ([]disk, error) {

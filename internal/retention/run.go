@@ -179,7 +179,7 @@ func (r *run) handleOldest(ctx context.Context) (*Expired, error) {
 // confirmExcess measures the disk again, because a checkpoint or another process may have freed space during the run.
 // The excess only falls: a file system can report freed space late.
 func (r *run) confirmExcess(f *findings) error {
-	excess, err := r.options.Health.Measure(r.DiskLimits)
+	excess, err := r.options.Health.Excess(r.DiskLimits())
 	r.diskExcess = min(r.diskExcess, excess)
 	f.diskExcess = r.diskExcess
 	return err
