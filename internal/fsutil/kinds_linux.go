@@ -27,6 +27,9 @@ func NeedsWorkingSpace(path string) bool {
 	return magic == unix.XFS_SUPER_MAGIC || magic == unix.BTRFS_SUPER_MAGIC
 }
 
+// FreesAtOnce reports whether a file system is known to count the space of a file as free when its removal returns.
+func FreesAtOnce(path string) bool { return magicOf(path) == unix.TMPFS_MAGIC }
+
 // StoresCanHang reports whether a store into a mapped file can fault without end. On a full btrfs it does so for files
 // of [OverwriteInPlace], and the Go runtime cannot interrupt it.
 func StoresCanHang(path string) bool { return magicOf(path) == unix.BTRFS_SUPER_MAGIC }

@@ -72,7 +72,7 @@ func (d disk) isNear(l DiskLimits) bool {
 }
 
 // measurement is the use of the log's file system in bytes, with the beginning of the log at that time.
-type measurement struct{ used, logMin int64 }
+type measurement struct{ used, logMin, logEnd int64 }
 
 // cleaningLimit returns the percentage above which segments are deleted, or 0.
 func (d disk) cleaningLimit(l DiskLimits) int {
@@ -136,7 +136,7 @@ func (m *Monitor) Excess(l DiskLimits) (int64, error) {
 // measureSettled is measureDisks, but makes sure that no limit is exceeded only because a file system reports freed
 // space late. Each measurement until then would delete more segments.
 func (m *Monitor) measureSettled(l DiskLimits) ([]disk, error) {
-	last, logMin := m.lastMeasured, m.options.Log.Min()
+	last, logMin, logEnd := m.lastMeasured, m.options.Log.Min(), m.appender.End()
 	disks, err := m.measureDisks()
 	if err != nil || len(disks) == 0 {
 		return disks, err
@@ -147,10 +147,12 @@ func (m *Monitor) measureSettled(l DiskLimits) ([]disk, error) {
 				return nil, err
 			}
 		}
-		disks, err = m.awaitFreed(last.used-(logMin-last.logMin)/2, logMin > last.logMin && m.IsCleaning())
+		expected := last.used + logEnd - last.logEnd - (logMin-last.logMin)/2
+		isPending := logMin > last.logMin && m.IsCleaning() && !fsutil.FreesAtOnce(m.options.Paths.CommitLog())
+		disks, err = m.awaitFreed(expected, isPending)
 	}
 	if err == nil && len(disks) > 0 {
-		m.lastMeasured = measurement{used: disks[0].Used, logMin: logMin}
+		m.lastMeasured = measurement{used: disks[0].Used, logMin: logMin, logEnd: logEnd}
 	}
 	return disks, err
 }
