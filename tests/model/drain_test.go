@@ -2,10 +2,12 @@ package model_test
 
 import (
 	"fmt"
+	"os"
 	"slices"
 	"time"
 
 	"github.com/warmlog/warmlog/internal/disktest"
+	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
@@ -192,11 +194,27 @@ func (m *model) checkFinished(logMin, end int64) error {
 	return nil
 }
 
+// reservedBytes returns the size of the files in the store's reserve.
+func (r *run) reservedBytes() (bytes int64) {
+	files, _ := os.ReadDir(layout.Store(r.dir).Reserve()) // none if it was never needed
+	for _, f := range files {
+		if info, err := f.Info(); err == nil {
+			bytes += info.Size()
+		}
+	}
+	return bytes
+}
+
 // shrinkCrowded waits until retention has shortened a log without work, although another file has all free space.
 func (r *run) shrinkCrowded() {
 	const maxSegments = 4
 	l := r.limits()
+	reserved := r.reservedBytes()
 	r.crowd()
+	if r.reservedBytes() < reserved { // the other file was still growing, and may have taken what a checkpoint released
+		r.clear()
+		return
+	}
 	before, _ := r.store.Bounds()
 	r.lowerMaxBytes()
 	_, err := r.store.Retain(r.t.Context())
