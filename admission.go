@@ -114,7 +114,7 @@ func (s *Store) admitKeys(bytes int64) error {
 func (s *Store) openLedger() {
 	o := &s.options
 	// The body of the shortest journal record is its header.
-	empty := message.Message{Topic: JournalTopic, Body: make([]byte, journalHeaderSize), BornHost: o.StoreHost}
+	empty := message.Message{Topic: JournalTopic, Body: make([]byte, work.HeaderBytes), BornHost: o.StoreHost}
 	s.work = work.NewLedger(work.Options{
 		Paths: s.paths, Log: s.log, Appender: s.appender, Queues: s.queues, Health: s.health,
 		Costs:        work.Costs{Record: int64(len(message.AppendRecord(nil, &empty, o.StoreHost, o.RecordCRC)))},

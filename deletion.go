@@ -13,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/dispatch"
 	"github.com/warmlog/warmlog/internal/generation"
+	"github.com/warmlog/warmlog/internal/work"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -151,13 +152,8 @@ func (s *Store) nextOffset(q *consumequeue.Queue) int64 {
 	return 0
 }
 
-// The topic in which a broker keeps open transactions, and the properties with the destination of a waiting message.
-// Source: TopicValidator and MessageConst.
-const (
-	halfTopic     = "RMQ_SYS_TRANS_HALF_TOPIC"
-	propRealTopic = "REAL_TOPIC"
-	propRealQueue = "REAL_QID"
-)
+// halfTopic is the topic in which a broker keeps open transactions. Source: TopicValidator.
+const halfTopic = "RMQ_SYS_TRANS_HALF_TOPIC"
 
 // waitingQueues returns the queues in which messages wait for other queues, and those of the journal.
 func (s *Store) waitingQueues() []*consumequeue.Queue {
@@ -200,8 +196,8 @@ func (s *Store) mayBeAwaited(ctx context.Context, what scope) bool {
 
 // waitsFor reports whether a record has its destination in a topic or queue, which was not deleted since.
 func (s *Store) waitsFor(v *message.View, what scope) bool {
-	id, _ := strconv.ParseInt(string(v.Property(propRealQueue)), 10, 32) // 0 if it is invalid
-	if !what.includes(string(v.Property(propRealTopic)), int32(id)) {
+	id, _ := strconv.ParseInt(string(v.Property(work.PropQueue)), 10, 32) // 0 if it is invalid
+	if !what.includes(string(v.Property(work.PropTopic)), int32(id)) {
 		return false
 	}
 	deleted := max(s.dispatch.DeletedBelow(what.topic, int32(id)), s.dispatch.DeletedBelow(what.topic, AllQueues))

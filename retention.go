@@ -185,9 +185,6 @@ func (h retentionHost) MayRoll() bool {
 	return os.IsNotExist(err)
 }
 
-// journalHeaderSize is the size of the header with which each body in queue 0 of JournalTopic begins.
-const journalHeaderSize = work.HeaderBytes
-
 // maxFloorSearch is the number of records at the end of the journal in which its floor is searched.
 const maxFloorSearch = 64
 

@@ -251,7 +251,7 @@ func TestLevelWaitsItsDelayAfterClockIsSetBack(t *testing.T) {
 	n.expect(11, 0, "a", "b")
 }
 
-// A RocketMQ broker continues with the originals of copies. What it has delivered is not repeated.
+// A RocketMQ broker continues with the originals of copies. Its deliveries are not repeated.
 func TestCopiesOfLevelAreExchangedWithRocketMQ(t *testing.T) {
 	n := start(t, warmlog.Options{})
 	must(t, n.store.Close())
