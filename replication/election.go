@@ -41,11 +41,6 @@ type election struct {
 // promise is how long a member of the in-sync set does not take over after an acknowledgement.
 func (e *election) promise() time.Duration { return e.n.o.DeadAfter }
 
-var began = time.Now()
-
-// clock returns the time since the start of the process, which is not changed with the clock of the machine.
-func clock() int64 { return int64(time.Since(began)) }
-
 // valid reports whether no other node can be the leader.
 func (e *election) valid() bool { return clock() < e.until.Load() }
 

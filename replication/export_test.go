@@ -1,5 +1,14 @@
 package replication
 
+// Network replaces TCP between nodes.
+type Network = network
+
+// WithNetwork returns the options with another network.
+func (o Options) WithNetwork(n Network) Options {
+	o.network = n
+	return o
+}
+
 // BlockStateWrites makes writes of the state file hang, until the returned function is called.
 func (n *Node) BlockStateWrites() (unblock func()) {
 	n.state.mu.Lock()

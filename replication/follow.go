@@ -2,10 +2,8 @@ package replication
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"math/rand/v2"
-	"net"
 	"strings"
 	"sync"
 	"time"
@@ -147,12 +145,7 @@ func (n *Node) connect(ctx context.Context, address string, use func(context.Con
 	if address == "" {
 		return errors.New("the address of the master is not known yet")
 	}
-	plain := &net.Dialer{Timeout: n.o.DeadAfter}
-	dial := plain.DialContext
-	if n.o.TLS != nil && n.o.Protocol == Warmlog {
-		dial = (&tls.Dialer{NetDialer: plain, Config: n.o.TLS}).DialContext
-	}
-	conn, err := dial(ctx, "tcp", address)
+	conn, err := n.o.dial(ctx, address)
 	if err != nil {
 		return err
 	}

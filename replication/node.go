@@ -132,7 +132,7 @@ func start(store *warmlog.Store, o Options) (*Node, error) {
 	n.following.Store(none)
 	n.documents.all = map[string]Document{}
 	if o.Listen != "" {
-		if n.listener, err = net.Listen("tcp", o.Listen); err != nil {
+		if n.listener, err = o.network.Listen(o.Listen); err != nil {
 			return nil, err
 		}
 	}

@@ -90,6 +90,8 @@ type Options struct {
 	//
 	// Deprecated: Use MaxBehind.
 	InSyncBytes int64
+
+	network network // nil: TCP
 }
 
 // dead returns how long a connection with a protocol may be silent.
@@ -131,6 +133,9 @@ func (o Options) withDefaults() (Options, error) {
 	o.MaxBehind = cmp.Or(o.MaxBehind, 256<<20)
 	o.MaxLinks = cmp.Or(o.MaxLinks, 64)
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	if o.network == nil {
+		o.network = tcp{}
+	}
 	if o.Received == nil {
 		o.Received = func(Document) {}
 	}

@@ -15,6 +15,11 @@ type Status struct {
 	// State describes in one line what the node does.
 	State string `json:"state"`
 	Epoch int64  `json:"epoch"`
+	// Accepts is set if the node is a master and replication lets it accept messages. Otherwise State has the reason.
+	Accepts bool `json:"accepts"`
+	// InSync are the names of the nodes that keep up with a master, including its own, in ascending order. With a lease
+	// an append waits for all of them, otherwise for Options.Acks slaves among them.
+	InSync []string `json:"inSync,omitempty"`
 	// Written and Visible are the end and the high watermark of this node's log, as physical offsets.
 	Written int64 `json:"written"`
 	Visible int64 `json:"visible"`
@@ -100,9 +105,9 @@ func (n *Node) Status() Status {
 
 // status adds what only a master knows.
 func (m *master) status(s *Status) {
-	s.State = "accepts messages"
+	s.State, s.Accepts = "accepts messages", true
 	if err := m.admit(); err != nil {
-		s.State = err.Error()
+		s.State, s.Accepts = err.Error(), false
 	}
 	if at := m.confirmed.Load(); m.n.o.Acks > 0 && at >= 0 {
 		s.Confirmed = &at
@@ -112,6 +117,13 @@ func (m *master) status(s *Status) {
 	for _, p := range m.peers {
 		s.Slaves = append(s.Slaves, p.slave(s.Written, m.waitsFor(p, s.Written)))
 	}
+	s.InSync = []string{s.Name}
+	for _, slave := range s.Slaves {
+		if slave.Eligible {
+			s.InSync = append(s.InSync, slave.Name)
+		}
+	}
+	slices.Sort(s.InSync)
 	slices.SortFunc(s.Slaves, func(a, b Slave) int { return cmp.Compare(a.Name, b.Name) })
 }
 

@@ -7,11 +7,11 @@ import (
 
 // Versions of this package's protocol. A node speaks all from the oldest to the newest.
 //
-// Version 1 is that of the release 4e9b361, and version 4 that of 34fa308. New fields in JSON frames need no new
-// version if a node that ignores them stays correct.
+// Version 1 is that of the release 4e9b361, and version 4 that of 34fa308. Version 5 adds the kinds of frames after
+// kindProof. New fields in JSON frames need no new version if a node that ignores them stays correct.
 const (
 	wireVersion   = 4 // the oldest
-	newestVersion = 4
+	newestVersion = 5
 )
 
 // versions is the range of versions that a node speaks. The connecting node sends it in its hello, and the other one

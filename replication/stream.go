@@ -1,0 +1,110 @@
+package replication
+
+import (
+	"context"
+	"crypto/hmac"
+	"fmt"
+	"slices"
+
+	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/consumequeue"
+)
+
+// heartbeat returns a frame for an idle connection.
+func (s *server) heartbeat() []byte {
+	if s.peer.written.Load() < 0 || s.them.Purpose != toFollow {
+		return seal(make([]byte, headSize), kindWait)
+	}
+	ends := s.n.log.Ends()
+	return heartbeat(ends.Written, ends)
+}
+
+// stream sends new records, deletions and the high watermark.
+func (s *server) stream(ctx context.Context, from int64) error {
+	f := newFeed(s.n, s.link, headSize+logHeadSize, from)
+	log := s.n.log
+	var sent commitlog.Ends
+	deletions := ^uint64(0) // sent so far; at first all are sent
+	for {
+		// A deletion is recorded before anything is appended after it. So it is sent before those records.
+		ends := log.Ends()
+		if ends.Deletions != deletions {
+			deletions = ends.Deletions
+			if err := s.link.sendDeletions(log.Deletions(), from); err != nil {
+				return err
+			}
+		}
+		switch {
+		case f.next < ends.Written:
+			if ends.Written-f.next > blockSize {
+				s.peer.setState("catches up")
+			}
+			if err := f.block(ctx, ends.Written, ends); err != nil {
+				return err
+			}
+			sent = ends
+			continue
+		case f.next > ends.Written:
+			return fmt.Errorf("the log ends at %d, the slave is at %d", ends.Written, f.next)
+		case ends.Visible != sent.Visible:
+			sent = ends
+			if err := s.link.send(heartbeat(f.next, ends)); err != nil {
+				return err
+			}
+		}
+		s.peer.setState("follows")
+		err := log.Await(ctx, func() bool {
+			now := log.Ends()
+			return now.Written != f.next || now.Visible != sent.Visible || now.Deletions != deletions
+		})
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// sendDeletions sends the deletions of queues after a physical offset. The other node knows the earlier ones, or has none
+// of their records.
+func (l *link) sendDeletions(list []consumequeue.Deletion, from int64) error {
+	later := slices.DeleteFunc(slices.Clone(list), func(d consumequeue.Deletion) bool { return d.Position < from })
+	if len(later) == 0 {
+		return nil
+	}
+	return l.sendJSON(kindDeletions, later)
+}
+
+// receive processes the frames of the other node until the connection ends.
+func (s *server) receive() error {
+	for {
+		k, b, err := s.link.in.next()
+		if err != nil {
+			return err
+		}
+		switch k {
+		case kindProof:
+			want := s.proof.Load()
+			if want == nil || !hmac.Equal(b, *want) {
+				return fmt.Errorf("%w: the node cannot prove that it has the log before the offset where it continues", ErrDiverged)
+			}
+			s.proven = true
+		case kindAck:
+			a, err := decodeAck(b)
+			if sent := s.peer.sent.Load(); err == nil && (!s.proven || a.written > sent) {
+				err = fmt.Errorf("%w: the node acknowledges the log up to %d, and was sent it up to %d", ErrWire, a.written, sent)
+			}
+			if err != nil {
+				return err
+			}
+			s.n.master.acked(s.peer, a)
+		case kindDocument:
+			if err := s.docs.receive(b); err != nil {
+				return err
+			}
+		case kindWait: // a heartbeat
+		case kindRefuse:
+			return s.link.refusal(b)
+		default:
+			return fmt.Errorf("%w: kind %d from a slave", ErrWire, k)
+		}
+	}
+}
