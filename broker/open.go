@@ -170,6 +170,7 @@ func (b *Broker) nodeOptions() node.Options {
 			Cluster: o.Cluster + "/" + o.Name, Name: router.BrokerName(o.ID),
 			Listen: o.HA, Address: b.replicationAddress(), Protocol: o.Protocol, Security: o.Security,
 			Acks: o.Acks, Replicas: o.Replicas, AcceptLoss: o.AcceptLoss, Lease: o.Lease, Init: o.Init,
+			DeadAfter: o.DeadAfter,
 		},
 	}
 	options.Store.StoreHost = b.host

@@ -39,6 +39,9 @@ type Options struct {
 	// the first master of a new cluster.
 	Lease replication.Lease
 	Init  bool
+	// DeadAfter is how long another broker may be silent, or a slave of the in-sync set behind, before this broker
+	// continues without it; 0: 5 s. See [replication.Options].
+	DeadAfter time.Duration
 
 	Security replication.Security // of the connections between brokers
 	// Users enables access control: see [acl.Load]. Signatures are verified before Wrap gets a request, and permissions

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"os"
@@ -31,6 +32,7 @@ func (f *nodeFlags) register(cmd *cobra.Command) {
 	flags.StringVar(&f.node.Cluster, "cluster", "default", "cluster of the node; nodes of other clusters are refused")
 	flags.StringVar(&f.node.Name, "name", "", "unique name of the node in its cluster (default host and directory)")
 	flags.Int64Var(&f.node.Rate, "rate", 0, "maximum bytes per second sent to each slave")
+	registerDeadAfter(cmd, &f.node.DeadAfter)
 	f.security.register(cmd)
 	_ = cmd.MarkFlagRequired("dir")
 }
@@ -39,7 +41,23 @@ func (f *nodeFlags) check(changed func(name string) bool) error {
 	if f.node.Rate < 0 {
 		return errors.New("--rate must not be negative")
 	}
-	return errors.Join(f.security.check(f.node.Protocol, f.node.Listen != ""), f.storeFlags.check(changed))
+	return errors.Join(f.security.check(f.node.Protocol, f.node.Listen != ""), f.storeFlags.check(changed),
+		checkDeadAfter(f.node.DeadAfter))
+}
+
+// minDeadAfter is the minimum of --dead-after. With less, a busy scheduler already breaks connections.
+const minDeadAfter = 100 * time.Millisecond
+
+func registerDeadAfter(cmd *cobra.Command, d *time.Duration) {
+	cmd.Flags().DurationVar(d, "dead-after", 5*time.Second,
+		"how long another node may be silent, or a slave of the in-sync set behind, before it is given up")
+}
+
+func checkDeadAfter(d time.Duration) error {
+	if d < minDeadAfter {
+		return fmt.Errorf("--dead-after is %v, must be at least %v", d, minDeadAfter)
+	}
+	return nil
 }
 
 // complete loads the certificates and the secret, and sets the default name.

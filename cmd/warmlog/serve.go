@@ -18,6 +18,7 @@ import (
 	"github.com/warmlog/warmlog/broker/routing"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/replication"
+	"github.com/warmlog/warmlog/replication/etcdlease"
 )
 
 // servingJSON is the output of serve with --json. It is printed once the broker accepts clients.
@@ -66,6 +67,7 @@ With --lease etcd elects the master of two or more brokers, which have ids above
 message is acknowledged once all brokers of the in-sync set have it: see warmlog cluster.
 Three brokers with --in-sync 1 keep two copies while one of them is down.
 If that set is lost, promote one broker with -v 0,force: an unclean election.
+Sends pause for --lease-ttl if the master fails, and for --dead-after if a slave hangs.
 
 In a store that RocketMQ or the release 4e9b361 has written, the defaults of --retention
 and --disk-limits delete nothing. Give --retention at each start to delete messages there.`,
@@ -109,6 +111,9 @@ and --disk-limits delete nothing. Give --retention at each start to delete messa
 	f.security.register(cmd)
 	f.access.register(cmd)
 	f.lease.register(cmd)
+	flags.DurationVar(&f.lease.options.TTL, "lease-ttl", 10*time.Second,
+		"duration of the lease, in whole seconds: the time until another broker replaces a failed master")
+	registerDeadAfter(cmd, &f.broker.DeadAfter)
 	f.retention.register(cmd)
 	flags.BoolVar(&f.broker.Init, "init", false, "with --lease, let this broker be the first master of a new cluster; no effect once its store has been a master or slave")
 	flags.Int64Var(&f.clients.MaxMemory, "max-memory", 512<<20, "maximum bytes buffered for all clients, beyond 64 KiB each")
@@ -147,10 +152,10 @@ func (f *serveFlags) check(changed func(string) bool) (err error) {
 	if err := f.security.check(f.broker.Protocol, true); err != nil {
 		return err
 	}
-	if err := errors.Join(f.lease.check(), f.retention.check(changed)); err != nil {
+	if err := errors.Join(f.lease.check(), f.retention.check(changed), checkDeadAfter(f.broker.DeadAfter)); err != nil {
 		return err
 	}
-	switch {
+	switch ttl := f.lease.options.TTL; {
 	case f.broker.Dir == "" || f.broker.Name == "" || f.broker.Listen == "" || f.broker.HA == "":
 		return errors.New("--dir, --broker-name, --listen and --ha must not be empty")
 	case f.clients.MaxConns <= 0 || f.clients.MaxMemory <= 0:
@@ -163,6 +168,10 @@ func (f *serveFlags) check(changed func(string) bool) (err error) {
 		return errors.New("--lease requires a --broker-id above 0, and excludes --replica, --accept-loss, --master-ha and --protocol rocketmq")
 	case f.lease.url == "" && f.broker.Init:
 		return errors.New("--init requires --lease")
+	case f.lease.url == "" && changed("lease-ttl"):
+		return errors.New("--lease-ttl requires --lease")
+	case ttl < etcdlease.MinTTL || ttl%time.Second != 0:
+		return fmt.Errorf("--lease-ttl is %v, must be whole seconds, at least %v", ttl, etcdlease.MinTTL)
 	case f.lease.url == "" && f.broker.ID != 0 && f.nameServers == "" && f.nameService == "" && f.masterHA == "":
 		return errors.New("a slave requires --namesrv or --master-ha to find its master")
 	}
