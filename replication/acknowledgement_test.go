@@ -42,34 +42,35 @@ func heldBy(n int) func(warmlog.Appended, error) bool {
 
 // An append waits for one slave. Without one that follows closely it fails, and nothing is written.
 func TestAppendWaitsForSlave(t *testing.T) {
-	t.Parallel()
-	few := is(replication.ErrTooFew)
-	master := start(t, t.TempDir(), masterOptions(replication.Options{Acks: 1, AckTimeout: 100 * time.Millisecond, MaxBehind: 20_000}))
-	awaitReady(t, master)
-	master.appendUntil(few) // there is no slave
+	bubble(t, func(t *testing.T) {
+		few := is(replication.ErrTooFew)
+		master := start(t, t.TempDir(), masterOptions(replication.Options{Acks: 1, AckTimeout: 100 * time.Millisecond, MaxBehind: 20_000}))
+		awaitReady(t, master)
+		master.appendUntil(few) // there is no slave
 
-	p := newProxy(t, master.node.Address().String(), always(faults{}))
-	slave := start(t, t.TempDir(), through(p, "slave"))
-	master.appendUntil(heldBy(1))
+		p := newProxy(t, master.node.Address().String(), always(faults{}))
+		slave := start(t, t.TempDir(), through(p, "slave"))
+		master.appendUntil(heldBy(1))
 
-	slave.stop()
-	master.appendUntil(few)
-	before := master.store.Replica().Ends().Written
-	if _, err := master.store.Append(context.Background(), storetest.Message("acks", 0, 0, 10)); err == nil || master.store.Replica().Ends().Written > before {
-		t.Errorf("an append without a slave: %v", err)
-	}
+		slave.stop()
+		master.appendUntil(few)
+		before := master.store.Replica().Ends().Written
+		if _, err := master.store.Append(context.Background(), storetest.Message("acks", 0, 0, 10)); err == nil || master.store.Replica().Ends().Written > before {
+			t.Errorf("an append without a slave: %v", err)
+		}
 
-	// The connection is alive, but the log does not get through.
-	slave = start(t, slave.dir, through(p, "slave"))
-	master.appendUntil(heldBy(1))
-	slave.stop()
-	p.lead(master.node.Address().String(), always(faults{down: at(5000, stall)}))
-	start(t, slave.dir, through(p, "slave"))
-	master.appendUntil(few)
+		// The connection is alive, but the log does not get through.
+		slave = start(t, slave.dir, through(p, "slave"))
+		master.appendUntil(heldBy(1))
+		slave.stop()
+		p.lead(master.node.Address().String(), always(faults{down: at(5000, stall)}))
+		start(t, slave.dir, through(p, "slave"))
+		master.appendUntil(few)
 
-	p.lead(master.node.Address().String(), always(faults{}))
-	p.closeAll()
-	master.appendUntil(heldBy(1))
+		p.lead(master.node.Address().String(), always(faults{}))
+		p.closeAll()
+		master.appendUntil(heldBy(1))
+	})
 }
 
 // With AckFlushed an append returns once the message is on the slave's disk.

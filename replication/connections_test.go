@@ -89,50 +89,52 @@ func TestAbandonedConnections(t *testing.T) {
 // Silent connections do not keep a slave out, even from its own address, and even if their clients connect again as soon
 // as the master closes one.
 func TestSilentConnectionsMakeWay(t *testing.T) {
-	t.Parallel()
-	master := start(t, t.TempDir(), masterOptions(replication.Options{DeadAfter: time.Hour, MaxLinks: 8}))
-	awaitReady(t, master)
-	master.fill(0, 10)
-	ctx, stop := context.WithCancel(context.Background())
-	var clients sync.WaitGroup
-	defer clients.Wait()
-	defer stop()
-	for range 16 {
-		clients.Go(func() {
-			for ctx.Err() == nil {
-				c, err := net.Dial("tcp", master.node.Address().String())
-				if err != nil {
-					t.Error(err)
-					return
+	bubble(t, func(t *testing.T) {
+		master := start(t, t.TempDir(), masterOptions(replication.Options{DeadAfter: time.Hour, MaxLinks: 8}))
+		awaitReady(t, master)
+		master.fill(0, 10)
+		ctx, stop := context.WithCancel(context.Background())
+		var clients sync.WaitGroup
+		defer clients.Wait()
+		defer stop()
+		for range 16 {
+			clients.Go(func() {
+				for ctx.Err() == nil {
+					c, err := networkOf(t).Dial(context.Background(), master.node.Address().String())
+					if err != nil {
+						t.Error(err)
+						return
+					}
+					ends := context.AfterFunc(ctx, func() { c.Close() })
+					_, _ = c.Read(make([]byte, 1)) // until the master closes it
+					ends()
+					c.Close()
 				}
-				ends := context.AfterFunc(ctx, func() { c.Close() })
-				_, _ = c.Read(make([]byte, 1)) // until the master closes it
-				ends()
-				c.Close()
-			}
-		})
-	}
-	caughtUp(t, start(t, t.TempDir(), slaveOf(master, "slave")), master)
+			})
+		}
+		caughtUp(t, start(t, t.TempDir(), slaveOf(master, "slave")), master)
+	})
 }
 
 // Both ends of an idle connection send heartbeats.
 func TestIdleLinkStays(t *testing.T) {
-	t.Parallel()
-	o := masterOptions(replication.Options{DeadAfter: 8 * time.Second}) // a node sends four heartbeats in this time
-	master := start(t, t.TempDir(), o)
-	awaitReady(t, master)
-	master.fill(0, 10)
-	slave := start(t, t.TempDir(), slaveOf(master, "slave"))
-	caughtUp(t, slave, master)
-	signs, heard := 0, time.Time{}
-	until(t, slave, func(s replication.Status) bool {
-		if strings.Contains(s.State, replication.ErrWire.Error()) || master.node.Status().Counters.Broken > 0 {
-			t.Fatalf("%+v", s)
-		}
-		if s.Master != nil && s.Master.Heard.After(heard) {
-			signs, heard = signs+1, s.Master.Heard
-		}
-		return signs >= 2
+	bubble(t, func(t *testing.T) {
+		o := masterOptions(replication.Options{DeadAfter: 8 * time.Second}) // a node sends four heartbeats in this time
+		master := start(t, t.TempDir(), o)
+		awaitReady(t, master)
+		master.fill(0, 10)
+		slave := start(t, t.TempDir(), slaveOf(master, "slave"))
+		caughtUp(t, slave, master)
+		signs, heard := 0, time.Time{}
+		until(t, slave, func(s replication.Status) bool {
+			if strings.Contains(s.State, replication.ErrWire.Error()) || master.node.Status().Counters.Broken > 0 {
+				t.Fatalf("%+v", s)
+			}
+			if s.Master != nil && s.Master.Heard.After(heard) {
+				signs, heard = signs+1, s.Master.Heard
+			}
+			return signs >= 2
+		})
 	})
 }
 
@@ -211,29 +213,30 @@ func TestMasterAddressChange(t *testing.T) {
 // A master sends the log without waiting for acknowledgements, so that the distance to a slave does not limit
 // the rate.
 func TestReplicationNeedsNoAnswers(t *testing.T) {
-	t.Parallel()
-	master := start(t, t.TempDir(), masterOptions(replication.Options{DeadAfter: time.Hour}))
-	awaitReady(t, master)
-	master.fill(0, 5000) // 2.5 MB: more than the initial buffers of a connection
-	here := make(chan struct{})
-	late := func(gone int64, b []byte) (int, event) {
-		if gone > 0 { // the first frames pass: the slave must prove that it has the secret and the log
-			select {
-			case <-here:
-			default:
-				if gone > 700 {
-					<-here
+	bubble(t, func(t *testing.T) {
+		master := start(t, t.TempDir(), masterOptions(replication.Options{DeadAfter: time.Hour}))
+		awaitReady(t, master)
+		master.fill(0, 5000) // 2.5 MB: more than the initial buffers of a connection
+		here := make(chan struct{})
+		late := func(gone int64, b []byte) (int, event) {
+			if gone > 0 { // the first frames pass: the slave must prove that it has the secret and the log
+				select {
+				case <-here:
+				default:
+					if gone > 700 {
+						<-here
+					}
 				}
 			}
+			return len(b), goOn
 		}
-		return len(b), goOn
-	}
-	p := newProxy(t, master.node.Address().String(), always(faults{up: late}))
-	slave := start(t, t.TempDir(), replication.Options{Name: "slave", Master: replication.At(p.address()), DeadAfter: time.Hour})
-	caughtUp(t, slave, master)
-	close(here)
-	until(t, master, func(s replication.Status) bool {
-		return len(s.Slaves) == 1 && s.Slaves[0].Eligible && *s.Slaves[0].Behind == 0
+		p := newProxy(t, master.node.Address().String(), always(faults{up: late}))
+		slave := start(t, t.TempDir(), replication.Options{Name: "slave", Master: replication.At(p.address()), DeadAfter: time.Hour})
+		caughtUp(t, slave, master)
+		close(here)
+		until(t, master, func(s replication.Status) bool {
+			return len(s.Slaves) == 1 && s.Slaves[0].Eligible && *s.Slaves[0].Behind == 0
+		})
 	})
 }
 

@@ -15,9 +15,9 @@ import (
 // A slave whose log has failed reports that to its master, and does not count any more. It still serves
 // consumers, and follows again after its store was reopened.
 func TestFailedLogEndsConnection(t *testing.T) {
+	t.Parallel()
 	for _, protocol := range []replication.Protocol{replication.Warmlog, replication.RocketMQ} {
-		t.Run(protocol.String(), func(t *testing.T) {
-			t.Parallel()
+		t.Run(protocol.String(), inBubble(func(t *testing.T) {
 			master := start(t, t.TempDir(), masterOptions(replication.Options{DeadAfter: dead}))
 			awaitReady(t, master)
 			o := slaveOf(master, "slave")
@@ -56,6 +56,6 @@ func TestFailedLogEndsConnection(t *testing.T) {
 			slave = start(t, slave.dir, o)
 			caughtUp(t, slave, master)
 			until(t, master, follows)
-		})
+		}))
 	}
 }

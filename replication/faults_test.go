@@ -19,11 +19,7 @@ func through(p *proxy, name string) replication.Options {
 
 // A slave gets the whole log, whatever happens to its connections at any byte.
 func TestLinkFaults(t *testing.T) {
-	t.Parallel() // it mostly waits
-	master := start(t, t.TempDir(), masterOptions(replication.Options{DeadAfter: dead}))
-	awaitReady(t, master)
-	master.fill(0, 400)
-	end := master.store.Replica().Ends().Written
+	t.Parallel()
 	for _, row := range []struct {
 		name string
 		plan func(int) faults
@@ -42,8 +38,11 @@ func TestLinkFaults(t *testing.T) {
 		{"the master closes its half", once(faults{down: at(50_000, half)})},
 		{"the slave closes its half", once(faults{up: at(500, half)})},
 	} {
-		t.Run(row.name, func(t *testing.T) {
-			t.Parallel()
+		t.Run(row.name, inBubble(func(t *testing.T) {
+			master := start(t, t.TempDir(), masterOptions(replication.Options{DeadAfter: dead}))
+			awaitReady(t, master)
+			master.fill(0, 400)
+			end := master.store.Replica().Ends().Written
 			p := newProxy(t, master.node.Address().String(), row.plan)
 			o := through(p, fmt.Sprintf("slave of %s", row.name))
 			o.DeadAfter = dead
@@ -51,7 +50,7 @@ func TestLinkFaults(t *testing.T) {
 			caughtUp(t, slave, master)
 			slave.stop()
 			sameLogs(t, master.dir, slave.dir, 0, end)
-		})
+		}))
 	}
 }
 

@@ -40,7 +40,7 @@ func TestFullCopyWithInterruptions(t *testing.T) {
 			}})
 		}},
 	} {
-		t.Run(row.name, func(t *testing.T) {
+		t.Run(row.name, inBubble(func(t *testing.T) {
 			dir := t.TempDir()
 			master := startOn(t, dir, retaining(t, dir), masterOptions(replication.Options{Rate: 8 << 20}))
 			awaitReady(t, master)
@@ -54,7 +54,7 @@ func TestFullCopyWithInterruptions(t *testing.T) {
 			ends := master.store.Replica().Ends()
 			slave.stop()
 			sameLogs(t, master.dir, slave.dir, ends.Min, ends.Written)
-		})
+		}))
 	}
 }
 
@@ -103,7 +103,7 @@ func TestRecreatedTopicIsReplicated(t *testing.T) {
 	t.Parallel()
 	ctx := context.Background()
 	for _, away := range []bool{false, true} {
-		t.Run(fmt.Sprint("away ", away), func(t *testing.T) {
+		t.Run(fmt.Sprint("away ", away), inBubble(func(t *testing.T) {
 			master := start(t, t.TempDir(), masterOptions(replication.Options{}))
 			awaitReady(t, master)
 			master.fill(0, 900)
@@ -135,6 +135,6 @@ func TestRecreatedTopicIsReplicated(t *testing.T) {
 				slave = start(t, slave.dir, slaveOf(master, "slave"))
 				awaitReady(t, master)
 			}
-		})
+		}))
 	}
 }

@@ -74,7 +74,7 @@ func startOn(t testing.TB, dir string, store *warmlog.Store, o replication.Optio
 	}
 	var node *replication.Node
 	waitfor.Success(t, "a free address", func() (err error) {
-		node, err = replication.Start(store, o)
+		node, err = tryStart(t, store, o)
 		// The child process of a parallel test holds a closed listener until its exec.
 		if !errors.Is(err, syscall.EADDRINUSE) {
 			must(t, err)

@@ -1,6 +1,7 @@
 package replication_test
 
 import (
+	"context"
 	"io"
 	"net"
 	"sync"
@@ -69,7 +70,7 @@ func once(f faults) func(int) faults {
 // newProxy starts a proxy for the node at an address.
 func newProxy(t testing.TB, to string, plan func(int) faults) *proxy {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := networkOf(t).Listen("127.0.0.1:0")
 	must(t, err)
 	p := &proxy{t: t, listener: l, to: to, plan: plan, conns: map[net.Conn]string{}}
 	p.done.Go(p.accept)
@@ -109,7 +110,7 @@ func (p *proxy) accept() {
 		to, f := p.to, p.plan(p.count)
 		p.count++
 		p.mu.Unlock()
-		master, err := net.Dial("tcp", to)
+		master, err := networkOf(p.t).Dial(context.Background(), to)
 		if err != nil {
 			slave.Close()
 			continue
@@ -151,14 +152,14 @@ func carry(to, from net.Conn, f fault) {
 			switch then {
 			case cut, reset:
 				if then == reset {
-					_ = to.(*net.TCPConn).SetLinger(0)
-					_ = from.(*net.TCPConn).SetLinger(0)
+					_ = to.(socket).SetLinger(0)
+					_ = from.(socket).SetLinger(0)
 				}
 				to.Close()
 				from.Close()
 				return
 			case half:
-				_ = to.(*net.TCPConn).CloseWrite()
+				_ = to.(socket).CloseWrite()
 				_, _ = io.Copy(io.Discard, from)
 				return
 			case stall:
@@ -168,7 +169,7 @@ func carry(to, from net.Conn, f fault) {
 			}
 		}
 		if err != nil {
-			_ = to.(*net.TCPConn).CloseWrite() // the other direction may continue
+			_ = to.(socket).CloseWrite() // the other direction may continue
 			return
 		}
 	}

@@ -77,7 +77,7 @@ func accept(t testing.TB, l net.Listener) net.Conn {
 // dial connects to a master.
 func dial(t testing.TB, m *end) net.Conn {
 	t.Helper()
-	conn, err := net.Dial("tcp", m.node.Address().String())
+	conn, err := networkOf(t).Dial(t.Context(), m.node.Address().String())
 	must(t, err)
 	must(t, conn.SetDeadline(time.Now().Add(waitfor.Limit)))
 	t.Cleanup(func() { conn.Close() })
@@ -87,7 +87,7 @@ func dial(t testing.TB, m *end) net.Conn {
 // listen returns a listener for a simulated master.
 func listen(t testing.TB) net.Listener {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := networkOf(t).Listen("127.0.0.1:0")
 	must(t, err)
 	t.Cleanup(func() { l.Close() })
 	return l

@@ -91,22 +91,23 @@ func TestRocketMQLongRecords(t *testing.T) {
 
 // A slave that neither reads nor reports is disconnected, although the master waits to send to it.
 func TestRocketMQSlaveThatDoesNotRead(t *testing.T) {
-	t.Parallel()
-	master := startLarge(t, masterOptions(replication.Options{DeadAfter: dead}))
-	awaitReady(t, master)
-	_, err := master.store.Append(t.Context(), storetest.Message("orders", 0, 0, 10))
-	must(t, err)
-	end := master.store.Replica().Ends().Written
-	for i := range int64(12) { // more than the buffers of a connection hold
-		_, err := master.store.Append(t.Context(), storetest.Message("orders", 0, i+1, 1<<20))
+	bubble(t, func(t *testing.T) {
+		master := startLarge(t, masterOptions(replication.Options{DeadAfter: dead}))
+		awaitReady(t, master)
+		_, err := master.store.Append(t.Context(), storetest.Message("orders", 0, 0, 10))
 		must(t, err)
-	}
-	conn := dial(t, master)
-	report(t, conn, end)
-	_, err = conn.Read(make([]byte, 1)) // the master has accepted the slave
-	must(t, err)
-	until(t, master, func(s replication.Status) bool {
-		return !slices.ContainsFunc(s.Slaves, func(one replication.Slave) bool { return one.Connected })
+		end := master.store.Replica().Ends().Written
+		for i := range int64(12) { // more than the buffers of a connection hold
+			_, err := master.store.Append(t.Context(), storetest.Message("orders", 0, i+1, 1<<20))
+			must(t, err)
+		}
+		conn := dial(t, master)
+		report(t, conn, end)
+		_, err = conn.Read(make([]byte, 1)) // the master has accepted the slave
+		must(t, err)
+		until(t, master, func(s replication.Status) bool {
+			return !slices.ContainsFunc(s.Slaves, func(one replication.Slave) bool { return one.Connected })
+		})
 	})
 }
 
@@ -194,31 +195,32 @@ func TestInvalidRocketMQReports(t *testing.T) {
 
 // A connection ends if the other end is silent, but not if it only sends heartbeats.
 func TestIdleRocketMQConnections(t *testing.T) {
-	t.Parallel()
-	const dead = 2 * time.Second
-	master := start(t, t.TempDir(), masterOptions(replication.Options{DeadAfter: dead / 4}))
-	awaitReady(t, master)
-	master.fill(0, 10)
-	end := master.store.Replica().Ends().Written
-	silent := dial(t, master)
-	report(t, silent, end)
-	waitfor.True(t, "a connection without a pause", func() bool { return stays(t, dial(t, master), end, dead) })
-	if _, err := io.Copy(io.Discard, silent); errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Fatal("the master does not close the silent connection")
-	}
+	bubble(t, func(t *testing.T) {
+		const dead = 2 * time.Second
+		master := start(t, t.TempDir(), masterOptions(replication.Options{DeadAfter: dead / 4}))
+		awaitReady(t, master)
+		master.fill(0, 10)
+		end := master.store.Replica().Ends().Written
+		silent := dial(t, master)
+		report(t, silent, end)
+		waitfor.True(t, "a connection without a pause", func() bool { return stays(t, dial(t, master), end, dead) })
+		if _, err := io.Copy(io.Discard, silent); errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Fatal("the master does not close the silent connection")
+		}
 
-	l := listen(t)
-	start(t, t.TempDir(), replication.Options{Name: "slave", Protocol: replication.RocketMQ, Master: replication.At(l.Addr().String()), DeadAfter: 25 * time.Millisecond})
-	reports := 0
-	waitfor.AtLeast(t, "reports", 2, func() int { // the slave reconnects, because the master sends nothing
-		var at int64
-		if binary.Read(accept(t, l), binary.BigEndian, &at) == nil { // DeadAfter also limits the time to connect
-			reports++
-		}
-		if at != 0 {
-			t.Errorf("a slave with an empty log reports %d", at)
-		}
-		return reports
+		l := listen(t)
+		start(t, t.TempDir(), replication.Options{Name: "slave", Protocol: replication.RocketMQ, Master: replication.At(l.Addr().String()), DeadAfter: 25 * time.Millisecond})
+		reports := 0
+		waitfor.AtLeast(t, "reports", 2, func() int { // the slave reconnects, because the master sends nothing
+			var at int64
+			if binary.Read(accept(t, l), binary.BigEndian, &at) == nil { // DeadAfter also limits the time to connect
+				reports++
+			}
+			if at != 0 {
+				t.Errorf("a slave with an empty log reports %d", at)
+			}
+			return reports
+		})
 	})
 }
 
