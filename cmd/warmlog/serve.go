@@ -18,7 +18,6 @@ import (
 	"github.com/warmlog/warmlog/broker/routing"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/replication"
-	"github.com/warmlog/warmlog/replication/etcdlease"
 )
 
 // servingJSON is the output of serve with --json. It is printed once the broker accepts clients.
@@ -28,6 +27,9 @@ type servingJSON struct {
 	NameServers []string `json:"nameServers"`
 	HTTP        string   `json:"http,omitempty"`
 }
+
+// minLeaseTTL is the shortest lease that package etcdlease accepts.
+const minLeaseTTL = 2 * time.Second
 
 type serveFlags struct {
 	broker      broker.Options
@@ -170,8 +172,8 @@ func (f *serveFlags) check(changed func(string) bool) (err error) {
 		return errors.New("--init requires --lease")
 	case f.lease.url == "" && changed("lease-ttl"):
 		return errors.New("--lease-ttl requires --lease")
-	case ttl < etcdlease.MinTTL || ttl%time.Second != 0:
-		return fmt.Errorf("--lease-ttl is %v, must be whole seconds, at least %v", ttl, etcdlease.MinTTL)
+	case ttl < minLeaseTTL || ttl%time.Second != 0:
+		return fmt.Errorf("--lease-ttl is %v, must be whole seconds, at least %v", ttl, minLeaseTTL)
 	case f.lease.url == "" && f.broker.ID != 0 && f.nameServers == "" && f.nameService == "" && f.masterHA == "":
 		return errors.New("a slave requires --namesrv or --master-ha to find its master")
 	}

@@ -210,7 +210,7 @@ func TestWatchSeesChangesByFewReadsIfEtcdReportsNone(t *testing.T) {
 				t.Errorf("%d reads, want %d at most", kv.gets, limit)
 			}
 			time.AfterFunc(retryPause, func() { _ = l.Release(t.Context(), term) })
-			l.ttl = MinTTL // half of it is the interval of reads
+			l.ttl = minTTL // half of it is the interval of reads
 			waitfor.Call(t, "the release", func(ctx context.Context) (err error) {
 				for c.Leader != nil && err == nil {
 					c, err = l.Watch(ctx, c.Revision)

@@ -29,10 +29,10 @@ type Options struct {
 	Username, Password string
 }
 
-// MinTTL is the minimum of Options.TTL.
-const MinTTL = 2 * time.Second
-
-const defaultTTL = 10 * time.Second
+const (
+	defaultTTL = 10 * time.Second
+	minTTL     = 2 * time.Second
+)
 
 // Lease elects the leader of one cluster.
 type Lease struct {
@@ -55,8 +55,8 @@ func Open(o Options) (*Lease, error) {
 		return nil, errors.New("Options.Endpoints is empty")
 	case o.Cluster == "":
 		return nil, errors.New("Options.Cluster is empty")
-	case o.TTL < MinTTL || o.TTL%time.Second != 0:
-		return nil, fmt.Errorf("Options.TTL is %v, must be whole seconds, at least %v", o.TTL, MinTTL)
+	case o.TTL < minTTL || o.TTL%time.Second != 0:
+		return nil, fmt.Errorf("Options.TTL is %v, must be whole seconds, at least %v", o.TTL, minTTL)
 	}
 	c, err := newClient(&o)
 	if err != nil {
