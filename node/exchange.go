@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"strings"
 	"time"
 
@@ -15,6 +16,8 @@ const (
 	// A table of at least largeTableBytes is sent only every largeShareInterval: encoding it takes too long.
 	largeTableBytes    = 128 << 10
 	largeShareInterval = 5 * time.Second
+	// deliveryTimeout is the time by which a hung node can delay a planned stop.
+	deliveryTimeout = 200 * time.Millisecond
 )
 
 // maintenanceLoop saves the offsets and sends them to the other nodes, until the node closes.
@@ -35,7 +38,7 @@ func (n *Node) maintenanceLoop() {
 			n.router.Refresh(now)
 			n.watching.Request() // no event announces the epoch of a slave
 			changes := n.offsets.Current().Changes()
-			if changes != sharedChanges && now.Sub(sharedAt) >= n.minShareInterval() {
+			if (changes != sharedChanges || n.unshared.Load()) && now.Sub(sharedAt) >= n.minShareInterval() {
 				sharedChanges, sharedAt = changes, now
 				n.sharing.Request()
 			}
@@ -44,7 +47,8 @@ func (n *Node) maintenanceLoop() {
 }
 
 func (n *Node) minShareInterval() time.Duration {
-	if sent, _ := n.replication.Document(n.offsetsDocument()); len(sent.Data) >= largeTableBytes {
+	sent, _ := n.replication.Document(n.offsetsDocument())
+	if len(sent.Data) >= largeTableBytes || n.unshared.Load() {
 		return largeShareInterval
 	}
 	return 0
@@ -52,9 +56,26 @@ func (n *Node) minShareInterval() time.Duration {
 
 func (n *Node) offsetsDocument() string { return offsets.DocumentPrefix + n.options.Replication.Name }
 
-// shareOffsets sends the offsets to the other nodes. Only one goroutine calls it at a time.
+// shareOffsets sends the offsets to the other nodes.
 func (n *Node) shareOffsets() {
-	n.replication.SetDocument(replication.Document{Name: n.offsetsDocument(), Data: n.offsets.Encode()})
+	n.shareMu.Lock()
+	defer n.shareMu.Unlock()
+	err := n.replication.ShareDocument(replication.Document{Name: n.offsetsDocument(), Data: n.offsets.Encode()})
+	if failedBefore := n.unshared.Swap(err != nil); err != nil && !failedBefore {
+		n.options.Logger.Error("the offsets are not sent to the other nodes, so a fail-over repeats messages",
+			"error", err)
+	}
+}
+
+// deliverOffsets sends the offsets and the other documents, and waits until the connected nodes have them. A node that
+// takes longer than deliveryTimeout repeats the messages since the last transfer.
+func (n *Node) deliverOffsets(ctx context.Context) {
+	n.shareOffsets()
+	ctx, cancel := context.WithTimeout(ctx, deliveryTimeout)
+	defer cancel()
+	if err := n.replication.FlushDocuments(ctx); err != nil {
+		n.options.Logger.Warn("another node has not confirmed the last offsets", "error", err)
+	}
 }
 
 // receive handles a document of another node.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
@@ -29,6 +30,9 @@ type Node struct {
 	sharing  wake.Job   // sends the offsets to the other nodes
 	watching wake.Job   // calls Options.RoleChanged
 	resets   wake.Point // wakes the long polls of groups that were reset
+
+	shareMu  sync.Mutex  // held by shareOffsets, so that an older table cannot replace a newer one
+	unshared atomic.Bool // replication has refused the last table
 
 	ctx       context.Context // ends with Close
 	stop      context.CancelFunc
@@ -107,14 +111,16 @@ func (n *Node) Store() *warmlog.Store { return n.store }
 // Replication returns the node's replication, for documents of your own and for waits. Do not close it.
 func (n *Node) Replication() *replication.Node { return n.replication }
 
-// Close ends replication, saves the offsets, and closes the store. Waiting pulls and appends return with an error.
-// A second Close does nothing and returns the same error.
+// Close sends the last offsets to the connected nodes, ends replication, saves the offsets, and closes the store. It
+// waits at most 200 ms for the other nodes to confirm the offsets. Waiting pulls and appends return with an error. A
+// second Close does nothing and returns the same error.
 //
 // Save files of your own in the store's directory before Close: afterwards another process can have its lock.
 func (n *Node) Close() error { return n.closeOnce() }
 
 func (n *Node) close() error {
-	n.stop()
+	n.stop() // first: no commit succeeds from here on
+	n.deliverOffsets(context.Background())
 	replicationErr := n.replication.Close()
 	n.done.Wait()
 	offsetsErr := n.offsets.Close() // while the store is locked

@@ -33,7 +33,7 @@ type Options struct {
 	// SaveInterval is the time between saves of the offsets. 0: 5 s. Resets and Close save them at once.
 	SaveInterval time.Duration
 	// MaxOffsetBytes limits the offsets of all groups, as JSON. 0: 8 MiB, enough for 80,000 pairs of a group and a
-	// queue, or more. The other nodes do not receive a table of more than 12 MiB.
+	// queue, or more. The tables of all nodes together must stay below 256 MiB: see [Status].OffsetsUnshared.
 	MaxOffsetBytes int
 
 	// RoleChanged is called with the first state of the node, and whenever its role, epoch or master changes. Calls

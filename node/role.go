@@ -46,6 +46,8 @@ type Status struct {
 	Others []Member `json:"others,omitempty"`
 	// OffsetsUnsaved is set while saving the offsets fails. The log has the error.
 	OffsetsUnsaved bool `json:"offsetsUnsaved,omitempty"`
+	// OffsetsUnshared is set while the offsets are too large for the other nodes. The log has the error.
+	OffsetsUnshared bool `json:"offsetsUnshared,omitempty"`
 	// Replication describes the connections, and how far each slave is behind.
 	Replication replication.Status `json:"replication"`
 }
@@ -53,10 +55,11 @@ type Status struct {
 // Status returns the current status. Store().Health() reports the conditions of the store.
 func (n *Node) Status() Status {
 	status := Status{
-		State:          n.state(),
-		Self:           memberOf(n.router.Self()),
-		OffsetsUnsaved: n.offsets.Unsaved(),
-		Replication:    n.replication.Status(),
+		State:           n.state(),
+		Self:            memberOf(n.router.Self()),
+		OffsetsUnsaved:  n.offsets.Unsaved(),
+		OffsetsUnshared: n.unshared.Load(),
+		Replication:     n.replication.Status(),
 	}
 	for _, info := range n.router.Known() {
 		if info.Name != "" && info.Name != status.Self.Name {

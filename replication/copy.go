@@ -127,6 +127,9 @@ func (c *copier) frame(ctx context.Context, k kind, b []byte) error {
 			return nil
 		}
 		c.version = cmp.Or(w.Version, wireVersion)
+		if !c.placed.Load() { // start refuses a second welcome
+			c.docs.version = c.version
+		}
 		return c.start(ctx, &w)
 	}
 	if !c.placed.Load() {
@@ -141,8 +144,8 @@ func (c *copier) frame(ctx context.Context, k kind, b []byte) error {
 			return err
 		}
 		return c.n.log.ApplyDeletions(list)
-	case kindDocument:
-		return c.docs.receive(b)
+	case kindDocument, kindDocumentHead, kindDocumentPart, kindDocumentAck:
+		return c.docs.receive(k, b)
 	default:
 		return fmt.Errorf("%w: kind %d from a master", ErrWire, k)
 	}

@@ -3,12 +3,19 @@ package replication
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/warmlog/warmlog/internal/wake"
 )
+
+// ErrDocument is returned for a document that other nodes cannot receive: see [Node.ShareDocument].
+var ErrDocument = errors.New("the document cannot be shared")
 
 // Document is data of the embedding broker that all nodes share, such as topics or consumer offsets. Nodes exchange
 // documents in both directions, and the highest version wins.
@@ -25,31 +32,74 @@ type documents struct {
 	mu        sync.Mutex
 	all       map[string]Document // guarded by mu
 	bytes     int                 // of all; guarded by mu
+
+	exchanges map[*exchange]bool // those that run; guarded by mu
+	changed   wake.Point         // for changes of all, and of the exchanges
+	refused   causes             // of SetDocument
 }
 
-// Limits for documents of other nodes.
+// Limits of documents.
 const (
-	maxDocuments = 256 << 20 // bytes of all documents
-	maxVersion   = 1 << 62   // far beyond the current time in ns; a document with the highest version could not change again
+	maxDocumentName = 64 << 10  // bytes
+	maxDocuments    = 256 << 20 // bytes of all documents
+	maxVersion      = 1 << 62   // far beyond the current time in ns, and leaves room for later versions
 )
 
 func (d *Document) bytes() int { return len(d.Name) + len(d.Data) + 100 }
 
 // check returns an error if a document of another node exceeds the limits.
-func (d *documents) check(one *Document) error {
+func (d *documents) check(one *Document) error { return d.checkHead(headOf(one)) }
+
+// checkHead is check for a document whose data have not arrived.
+func (d *documents) checkHead(h documentHead) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	old := d.all[one.Name]
-	if one.Version < 0 || one.Version > maxVersion || d.bytes+one.bytes()-old.bytes() > maxDocuments {
-		return fmt.Errorf("%w: document %.50q with version %d and %d bytes exceeds the limits; all documents have %d bytes", ErrWire, one.Name, one.Version, len(one.Data), d.bytes)
+	if err := d.checkLocked(h); err != nil {
+		return fmt.Errorf("%w: %w", ErrWire, err)
 	}
 	return nil
+}
+
+func (d *documents) checkLocked(h documentHead) error {
+	old, there := d.all[h.Name]
+	others := d.bytes
+	if there {
+		others -= old.bytes()
+	}
+	empty := Document{Name: h.Name}
+	switch {
+	case len(h.Name) > maxDocumentName:
+		return fmt.Errorf("the name %.50q has more than %d bytes", h.Name, maxDocumentName)
+	case h.Version < 0 || h.Version > maxVersion:
+		return fmt.Errorf("%.50q has version %d, must be 0 to %d", h.Name, h.Version, maxVersion)
+	case h.Size > maxDocuments-others-empty.bytes() && (!there || h.Size > len(old.Data)):
+		return fmt.Errorf("%.50q has %d bytes and the other documents %d, the limit for all is %d",
+			h.Name, h.Size, others, maxDocuments)
+	}
+	return nil
+}
+
+// set is put for a document of this node, which must be within the limits of the other nodes.
+func (d *documents) set(one Document) (bool, error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if old, there := d.all[one.Name]; there && old.Version >= one.Version {
+		return false, nil
+	}
+	if err := d.checkLocked(headOf(&one)); err != nil {
+		return false, fmt.Errorf("%w: %w", ErrDocument, err)
+	}
+	return d.putLocked(one), nil
 }
 
 // put stores a document if it is newer than the known version, and reports whether it is.
 func (d *documents) put(one Document) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	return d.putLocked(one)
+}
+
+func (d *documents) putLocked(one Document) bool {
 	old, there := d.all[one.Name]
 	if there && old.Version >= one.Version {
 		return false
@@ -59,6 +109,7 @@ func (d *documents) put(one Document) bool {
 	}
 	d.bytes += one.bytes()
 	d.all[one.Name] = one
+	d.changed.Changed()
 	return true
 }
 
@@ -75,22 +126,65 @@ func (d *documents) newer(theirs map[string]int64) (list []Document) {
 	return list
 }
 
-// SetDocument sends a document to the other nodes, including those that connect later. It returns false if this
-// node has the same or a higher version. With version 0, the document gets the next version, unless its data are
-// unchanged. The caller must not change the data afterwards. A document of about 12 MiB or more is logged, and not sent.
+// ShareDocument sends a document to the other nodes, including those that connect later. It does nothing if this node
+// has the same or a higher version. With version 0, the document gets the next version, unless its data are unchanged.
+// The caller must not change the data afterwards.
+//
+// All documents together can have 256 MiB. ShareDocument refuses more with [ErrDocument], as it does a version that is
+// negative or above 1<<62. The last version of the document then stays. A node of the release 34fa308 does not receive
+// a document of about 12 MiB or more, which is logged.
+func (n *Node) ShareDocument(d Document) error {
+	_, err := n.setDocument(d)
+	return err
+}
+
+// SetDocument is like [Node.ShareDocument], and reports whether the document is sent. It logs a refusal.
 func (n *Node) SetDocument(d Document) bool {
+	newer, err := n.setDocument(d)
+	if err != nil && n.documents.refused.isNew(err) {
+		n.o.Logger.Error("a document is not sent to the other nodes", "error", err)
+	}
+	return newer
+}
+
+func (n *Node) setDocument(d Document) (newer bool, err error) {
 	if d.Version == 0 {
 		known, ok := n.Document(d.Name)
 		if ok && bytes.Equal(known.Data, d.Data) {
-			return false
+			return false, nil
 		}
 		d.Version = max(time.Now().UnixNano(), known.Version+1) // the clock of another node may be ahead
 	}
-	newer := n.documents.put(d)
-	if newer {
-		n.changed.Changed()
+	return n.documents.set(d)
+}
+
+// FlushDocuments waits until the connected nodes have the documents of this one, and their Options.Received has
+// returned. A node that disconnects ends the wait for it. The error is that of ctx.
+//
+// A node of the release 34fa308 confirms nothing, so FlushDocuments waits only until its documents are sent.
+func (n *Node) FlushDocuments(ctx context.Context) error {
+	d := &n.documents
+	return d.changed.Wait(ctx, func() bool {
+		d.mu.Lock()
+		running := slices.Collect(maps.Keys(d.exchanges))
+		d.mu.Unlock()
+		return !slices.ContainsFunc(running, (*exchange).isPending)
+	})
+}
+
+// setRunning adds or removes an exchange that FlushDocuments waits for.
+func (d *documents) setRunning(x *exchange, runs bool) {
+	defer d.changed.Changed()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	switch {
+	case !runs:
+		delete(d.exchanges, x)
+	case d.exchanges == nil:
+		d.exchanges = map[*exchange]bool{x: true}
+	default:
+		d.exchanges[x] = true
 	}
-	return newer
 }
 
 // Document returns the newest version of a document that this node has.
@@ -99,68 +193,4 @@ func (n *Node) Document(name string) (d Document, ok bool) {
 	defer n.documents.mu.Unlock()
 	d, ok = n.documents.all[name]
 	return d, ok
-}
-
-// exchange exchanges documents with another node: first all, later those that change.
-type exchange struct {
-	n      *Node
-	link   *link
-	theirs map[string]int64 // versions that the other node has, as far as known; guarded by documents.mu
-}
-
-func newExchange(n *Node, l *link) *exchange {
-	return &exchange{n: n, link: l, theirs: map[string]int64{}}
-}
-
-// has records the version of a document that the other node has.
-func (x *exchange) has(d Document) {
-	x.n.documents.mu.Lock()
-	defer x.n.documents.mu.Unlock()
-	x.theirs[d.Name] = max(x.theirs[d.Name], d.Version)
-}
-
-// send sends the documents that the other node may lack.
-func (x *exchange) send() error {
-	for _, d := range x.n.documents.newer(x.theirs) {
-		frame, err := encode(kindDocument, d)
-		if len(frame) > maxFrame { // the other node would end every connection
-			x.n.o.Logger.Error("a document is too large for other nodes", "name", d.Name, "bytes", len(d.Data))
-		} else if err == nil {
-			err = x.link.send(frame)
-		}
-		if err != nil {
-			return err
-		}
-		x.has(d)
-	}
-	return nil
-}
-
-// run sends documents until ctx or the connection ends. The receiving goroutine gets the same error.
-func (x *exchange) run(ctx context.Context) {
-	for x.send() == nil && x.n.changed.Wait(ctx, func() bool { return len(x.n.documents.newer(x.theirs)) > 0 }) == nil {
-	}
-}
-
-// receive handles a frame with a document.
-func (x *exchange) receive(b []byte) error {
-	d, err := decode[Document](kindDocument, b)
-	if err == nil {
-		err = x.n.documents.check(&d)
-	}
-	if err != nil {
-		return err
-	}
-	x.has(d)
-	x.n.documents.receiving.Lock()
-	defer x.n.documents.receiving.Unlock()
-	if !x.n.documents.put(d) {
-		return nil
-	}
-	x.n.changed.Changed() // for the other connections
-	if d.Name == slavesDocument {
-		return x.n.saveSlaves(d)
-	}
-	x.n.o.Received(d)
-	return nil
 }

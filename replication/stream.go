@@ -75,6 +75,7 @@ func (l *link) sendDeletions(list []consumequeue.Deletion, from int64) error {
 
 // receive processes the frames of the other node until the connection ends.
 func (s *server) receive() error {
+	s.docs.version = s.version // no document is sent before the first acknowledgement
 	for {
 		k, b, err := s.link.in.next()
 		if err != nil {
@@ -96,8 +97,8 @@ func (s *server) receive() error {
 				return err
 			}
 			s.n.master.acked(s.peer, a)
-		case kindDocument:
-			if err := s.docs.receive(b); err != nil {
+		case kindDocument, kindDocumentHead, kindDocumentPart, kindDocumentAck:
+			if err := s.docs.receive(k, b); err != nil {
 				return err
 			}
 		case kindWait: // a heartbeat

@@ -26,6 +26,14 @@ const (
 	kindDeletions                 // from the master: queues that were deleted at this offset of the log, as JSON
 	kindDocument                  // from either end: JSON of Document
 	kindProof                     // from either end: nonces and MACs, see Security.mac and logRange.mac
+
+	// Since version 5.
+	kindDocumentHead // from either end: JSON of documentHead; the data follow in parts
+	kindDocumentPart // from either end: the next bytes of that document
+	kindDocumentAck  // from either end: the number of handled frames of documents, in 8 bytes
+	kindNumbering    // from the master, before the welcome: see numbering.go
+
+	kindEnd // follows the last kind
 )
 
 // Head of a frame. All numbers are big-endian:
@@ -85,7 +93,7 @@ func (f *frames) next() (kind, []byte, error) {
 	}
 	n := int(binary.BigEndian.Uint32(head[8:]))
 	k := kind(head[12])
-	if n > f.max || k == 0 || k > kindProof || head[13]|head[14]|head[15] != 0 {
+	if n > f.max || k == 0 || k >= kindEnd || head[13]|head[14]|head[15] != 0 {
 		return 0, nil, fmt.Errorf("%w: kind %d, %d bytes", ErrWire, k, n)
 	}
 	// The buffer grows with the received bytes: the length alone must not reserve memory.
