@@ -2,10 +2,12 @@ package warmlog
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/health"
+	"github.com/warmlog/warmlog/internal/storehook"
 	"github.com/warmlog/warmlog/internal/work"
 	"github.com/warmlog/warmlog/message"
 )
@@ -14,13 +16,14 @@ import (
 type admission struct {
 	priority  Priority
 	submitted bool // by Replica.Submit
+	optional  bool // see storehook.WithReplicasOptional
 }
 
 // admit returns an error if the store takes no append now. It sets the replicas of the batch.
 func (s *Store) admit(b *appendBatch) error {
 	b.replicas = s.replicas.Load()
 	if b.replicas != nil {
-		if err := b.replicas.admit(); err != nil {
+		if err := b.replicas.admit(); err != nil && !(b.optional && errors.Is(err, storehook.ErrTooFew)) {
 			return err
 		}
 	}

@@ -6,14 +6,17 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"sync/atomic"
 	"time"
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/dispatch"
+	"github.com/warmlog/warmlog/internal/health"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/mapfile"
+	"github.com/warmlog/warmlog/internal/storehook"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -230,6 +233,7 @@ func (s *Store) initialWatermark() int64 {
 type replicas struct {
 	admit func() error
 	held  func(ctx context.Context, end int64) (int, error)
+	stall atomic.Pointer[stall]
 }
 
 // waits reports whether appends wait for other stores. r may be nil.
@@ -245,7 +249,7 @@ func (r Replica) SetReplicas(admit func() error, held func(ctx context.Context, 
 		r.replicas.Store(nil)
 		return
 	}
-	r.replicas.Store(&replicas{admit, held})
+	r.replicas.Store(&replicas{admit: admit, held: held})
 }
 
 // Dir returns the directory of the store.
@@ -254,12 +258,13 @@ func (s *Store) Dir() string { return string(s.paths) }
 // SegmentSize returns the size of a segment in bytes.
 func (s *Store) SegmentSize() int64 { return s.log.SegmentSize() }
 
-// Writable returns why the store cannot append messages now, or nil: it has failed, or its disk is full.
+// Writable returns why the store cannot append messages now, or nil: it has failed, its disk is full, or the
+// rest of the disk is set aside for accepted work.
 func (r Replica) Writable() error {
 	if r.readOnly {
 		return ErrReadOnly
 	}
-	if r.health.LacksSpace() {
+	if r.health.LacksSpace() || r.health.IsSet(health.NoSpace, string(r.paths)) { // the second is that of the ledger
 		return ErrNoSpace
 	}
 	return r.health.CheckWritable()
@@ -390,7 +395,7 @@ func (r Replica) Submit(ctx context.Context, term int64, p Priority, ms ...*mess
 	}
 	b := batches.Get().(*appendBatch)
 	defer b.giveBack()
-	b.admission = admission{priority: p, submitted: true}
+	b.admission = admission{priority: p, submitted: true, optional: storehook.AreReplicasOptional(ctx)}
 	err = r.whileOpen(func() error {
 		if err := fenced(); err != nil {
 			return err
@@ -407,11 +412,8 @@ func (r Replica) Submit(ctx context.Context, term int64, p Priority, ms ...*mess
 	for i := range ms {
 		at = append(at, b.result(i))
 	}
-	end, replicas := b.end(), b.replicas
-	return at, func(ctx context.Context) error {
-		_, err := r.commitAll(ctx, end, replicas, StoreDefault)
-		return cmp.Or(err, fenced())
-	}, nil
+	written := submitted{b.end(), b.replicas, b.optional}
+	return at, func(ctx context.Context) error { return cmp.Or(r.awaitSubmitted(ctx, written), fenced()) }, nil
 }
 
 // SetCompactor sets the function that raises the floor of [JournalTopic], or removes it with nil. A master's retention calls

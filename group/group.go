@@ -10,6 +10,10 @@
 // A group has no members. A message is leased again until it is acknowledged or becomes a dead letter. The state is in the
 // log, so it survives crashes, retention and fail-over. On a slave, methods fail with [warmlog.ErrRole].
 //
+// Leases, extensions and acknowledgements wait up to a second for replicas. While too few slaves are in sync, or one is
+// silent, they succeed without them, and a fail-over may repeat their messages. All other changes need replicas as
+// appends do.
+//
 // Deleting a queue deletes its position and leases. Retention deletes unacknowledged messages like any others, unless
 // Retention.KeepUnread is set. Batch.Lost counts them. The store sets disk space aside for one lease and one
 // acknowledgement of each message, so that groups can drain a disk that refuses producers.
@@ -29,6 +33,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/storehook"
+	"github.com/warmlog/warmlog/internal/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/schedule"
@@ -92,6 +97,12 @@ func Open(s *schedule.Scheduler, name string, o Options) (*Group, error) {
 	}
 	storehook.Of(s.Store()).Work.Subscribe(name, o.Topics)
 	return &Group{name: name, o: o, store: s.Store(), journal: s.Journal()}, nil
+}
+
+// replicasOptional returns the context for leases and acknowledgements. The broker's own work, which has another origin,
+// still needs replicas: its attempts would run out while it cannot append their results.
+func replicasOptional(ctx context.Context) context.Context {
+	return storehook.WithReplicasOptional(ctx, work.OriginOf(ctx) == work.New)
 }
 
 func validQueue(topic string, id int32) error {

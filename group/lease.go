@@ -53,11 +53,12 @@ func (g *Group) stale(topic string, queueID int32, offset int64) error {
 	return fmt.Errorf("%w: group %s, offset %d of %s/%d", ErrStale, g.name, offset, topic, queueID)
 }
 
-// Ack acknowledges messages, and returns when that has the store's durability and replicas. Concurrent calls share syncs. If
-// some leases are stale, it acknowledges the others and returns [ErrStale].
+// Ack acknowledges messages, and returns when that has the store's durability, and the replicas that keep up.
+// Concurrent calls share syncs. If some leases are stale, it acknowledges the others and returns [ErrStale].
 //
 // An acknowledgement is as durable as a message: it survives a power cut only in a [warmlog.Flushed] store.
 func (g *Group) Ack(ctx context.Context, leases ...Lease) error {
+	ctx = replicasOptional(ctx)
 	return g.journal.Commit(ctx, func(st *journal.State) (stale error) {
 		changes := make([]journal.Change, 0, len(leases))
 		for _, l := range leases {
@@ -77,6 +78,7 @@ func (g *Group) Extend(ctx context.Context, l Lease, d time.Duration) (Lease, er
 	if d < 0 {
 		return l, fmt.Errorf("extend: the duration %v is negative", d)
 	}
+	ctx = replicasOptional(ctx)
 	err := g.journal.Commit(ctx, func(st *journal.State) error {
 		table, row, err := g.find(st, l)
 		if err != nil {
@@ -100,7 +102,7 @@ func (g *Group) due(l Lease) int64 {
 }
 
 // Forward acknowledges a message and appends another one. Both take effect or neither, also in a crash or fail-over. It
-// waits like Ack.
+// waits for replicas as an append does.
 func (g *Group) Forward(ctx context.Context, l Lease, m *message.Message) error {
 	return g.journal.Commit(ctx, func(st *journal.State) error {
 		table, _, err := g.find(st, l)

@@ -89,9 +89,9 @@ func (g *Group) Pull(ctx context.Context, max int, b *Batch) error {
 	}
 }
 
-// Sync returns when the leases of earlier calls have the store's durability and replicas.
+// Sync returns when the leases of earlier calls have the store's durability, and the replicas that keep up.
 func (g *Group) Sync(ctx context.Context) error {
-	return g.journal.Commit(ctx, func(*journal.State) error { return nil })
+	return g.journal.Commit(replicasOptional(ctx), func(*journal.State) error { return nil })
 }
 
 // Ready reports whether [Group.TakeFrom] may find messages now. Like [Group.Wait], it does not apply the filter.
@@ -99,6 +99,7 @@ func (g *Group) Ready(ctx context.Context, req Request) (ready bool, err error) 
 	if err := req.validate(); err != nil {
 		return false, err
 	}
+	ctx = replicasOptional(ctx)
 	err = g.journal.Do(ctx, func(st *journal.State) error {
 		p, err := g.plan(ctx, st, &req, g.store.Now().UnixMilli())
 		ready = err == nil && p.action > idle
@@ -129,6 +130,7 @@ func (g *Group) sleep(ctx context.Context, requests []Request) (ready bool, err 
 	due := now + maxSleep.Milliseconds()
 	var changed <-chan struct{}
 	var reads []getmessage.Request
+	ctx = replicasOptional(ctx)
 	err = g.journal.Do(ctx, func(st *journal.State) error {
 		for _, req := range requests {
 			p, err := g.plan(ctx, st, &req, now)

@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/generation"
+	"github.com/warmlog/warmlog/internal/storehook"
 	"github.com/warmlog/warmlog/internal/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule/journal"
@@ -193,6 +194,7 @@ func (g *Group) TakeFrom(ctx context.Context, req Request, b *Batch) error {
 func (g *Group) take(ctx context.Context, req Request, b *Batch) error {
 	t := taking{g: g, q: g.queue(req.Topic, req.QueueID), req: req, b: b, lost: b.Lost, corrupt: b.Corrupt, dead: b.DeadLetters}
 	b.Corrupt = nil
+	ctx = replicasOptional(ctx)
 	err := req.validate()
 	for more := true; more && err == nil && len(b.Leases) == 0; {
 		more, err = t.step(ctx)
@@ -213,11 +215,18 @@ type taking struct {
 	lost    int64
 	dead    int
 	corrupt []*message.CorruptionError
+	// now is the time of the step in ms since 1970. It stands still once a dead letter is postponed, so that the call
+	// does not meet that message again.
+	now          int64
+	hasPostponed bool
 }
 
 // step plans a read, reads, and applies the result. It reports whether another step can find messages.
 func (t *taking) step(ctx context.Context) (more bool, err error) {
-	g, b, now := t.g, t.b, t.g.store.Now().UnixMilli()
+	if !t.hasPostponed {
+		t.now = t.g.store.Now().UnixMilli()
+	}
+	g, b, now := t.g, t.b, t.now
 	var p plan
 	err = g.journal.Do(ctx, func(st *journal.State) (err error) {
 		p, err = g.plan(ctx, st, &t.req, now)
@@ -274,19 +283,28 @@ func (t *taking) step(ctx context.Context) (more bool, err error) {
 	})
 }
 
+// minPostponement keeps short leases from making a waiting call try a dead letter without a pause.
+const minPostponement = time.Second
+
 // deadLetter moves a message to the dead-letter topic. Without disk space it postpones that by Options.AckWait, so that
-// the next call continues with other messages.
+// the next call continues with other messages. Without slaves it postpones that by the duration of a lease, and this
+// call continues.
 func (t *taking) deadLetter(ctx context.Context, st *journal.State, v *message.View, offset int64) error {
 	g := t.g
 	err := g.deadLetter(work.WithOrigin(ctx, work.Accepted), st, t.q, v, offset)
 	if err == nil {
 		t.dead++
 	}
-	if !errors.Is(err, warmlog.ErrNoSpace) {
+	row, _ := st.Table(t.q.leases).Get(offset)
+	switch {
+	case errors.Is(err, storehook.ErrTooFew) && storehook.AreReplicasOptional(ctx):
+		pause := max(min(cmp.Or(t.req.AckWait, g.o.AckWait), g.o.AckWait), minPostponement)
+		row.Due, t.hasPostponed, err = t.now+pause.Milliseconds(), true, nil
+	case errors.Is(err, warmlog.ErrNoSpace):
+		row.Due = g.store.Now().Add(g.o.AckWait).UnixMilli()
+	default:
 		return err
 	}
-	row, _ := st.Table(t.q.leases).Get(offset)
-	row.Due = g.store.Now().Add(g.o.AckWait).UnixMilli()
 	return cmp.Or(st.Write(work.WithOrigin(ctx, work.Repeated), nil, journal.Change{Key: t.q.leases, Row: row}), err)
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/internal/storehook"
 )
 
 var (
@@ -20,7 +21,7 @@ var (
 	ErrNotHeld = errors.New("not held by enough slaves in time")
 
 	// ErrTooFew: fewer slaves follow closely than Options.Acks. Nothing was written.
-	ErrTooFew = errors.New("too few slaves")
+	ErrTooFew = storehook.ErrTooFew
 
 	// ErrStarting: the master does not accept messages yet, because a replica may have messages that it lacks. Nothing
 	// was written.

@@ -16,6 +16,8 @@ type Parts struct {
 	Health    *health.Monitor
 	Retention *retention.Manager
 	Work      *work.Ledger
+	// ReplicasRefusal returns why replication admits no append now, or nil.
+	ReplicasRefusal func() error
 }
 
 // Access is embedded in the store. It adds no exported name to it.

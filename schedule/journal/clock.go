@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/internal/storehook"
 	"github.com/warmlog/warmlog/internal/work"
 )
 
@@ -87,7 +88,7 @@ func (s *State) followClock(ctx context.Context, reading time.Time) error {
 		return nil
 	}
 	c.isFollowed = false
-	ctx = work.WithOrigin(ctx, work.Repeated)
+	ctx = storehook.WithReplicasOptional(work.WithOrigin(ctx, work.Repeated), true)
 	if err := s.Write(ctx, nil, s.planSteps(now, forward)...); err != nil {
 		return err
 	}

@@ -76,6 +76,7 @@ type State struct {
 	compaction
 	unreadable
 	postponements
+	unconfirmed
 }
 
 // Open returns the journal of a writable store, which can have one at a time. The first use reads it.
@@ -160,13 +161,16 @@ func (j *Journal) Do(ctx context.Context, f func(*State) error) error {
 	}
 	s := j.state
 	s.dropDeleted()
-	if err := s.Write(ctx, nil, s.resets...); err != nil {
-		return err
+	if s.resets != nil { // a new master finds them again
+		if err := s.Write(storehook.WithReplicasOptional(ctx, true), nil, s.resets...); err != nil {
+			return err
+		}
+		s.resets = nil
 	}
-	s.resets = nil
 	if err := s.followClock(ctx, j.store.Now()); err != nil {
 		return fmt.Errorf("correct due times after a step of the clock: %w", err)
 	}
+	s.saveRenewals(ctx)
 	if s.changes > 2*s.rows+minReplay {
 		// Writes of f report the cause of a failure. Trying again at once would fill the log with incomplete snapshots.
 		_, s.changes = s.snapshot(work.WithOrigin(ctx, work.Accepted)), s.rows
@@ -182,7 +186,7 @@ func (j *Journal) Commit(ctx context.Context, f func(*State) error) error {
 		defer func() { wait = s.wait }()
 		return f(s)
 	})
-	if wait == nil {
+	if wait == nil || errors.Is(err, storehook.ErrTooFew) { // the error of the wait would hide the refusal
 		return err
 	}
 	return cmp.Or(wait(ctx), err)

@@ -6,6 +6,7 @@ import (
 	"math"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/storehook"
 	"github.com/warmlog/warmlog/internal/work"
 	"github.com/warmlog/warmlog/message"
 )
@@ -25,14 +26,16 @@ func (s *State) Write(ctx context.Context, m *message.Message, changes ...Change
 func (s *State) WriteAll(ctx context.Context, m *message.Message, more []*message.Message, changes ...Change) error {
 	for len(changes) > 0 {
 		n, last, err := s.append(ctx, s.head, m, changes, more...)
-		if errors.Is(err, warmlog.ErrNoSpace) && work.OriginOf(ctx) == work.Repeated {
-			n, err = len(changes), nil
+		if err != nil && m == nil {
+			n, err = len(changes), s.keepInMemory(ctx, err, changes)
 		}
 		if err != nil {
 			return err
 		}
 		if m == nil {
 			last.Size = 0
+		} else {
+			s.noteForwarded(changes)
 		}
 		s.apply(changes[:n], last.PhysicalOffset, int64(last.Size))
 		s.keepHeadroom()
@@ -93,6 +96,9 @@ func (s *State) submit(
 	from := s.fundOf(origin, len(all) > 1, s.effectOf(changes))
 	if err := s.admit(ctx, from, all); err != nil {
 		return nil, nil, err
+	}
+	if s.needsReplicas(len(all) > 1, changes) {
+		ctx = storehook.WithReplicasOptional(ctx, false)
 	}
 	at, wait, err := store.Submit(ctx, s.term, from.priority(), all...)
 	// Copies can exceed Options.MaxUnsynced.

@@ -5,6 +5,8 @@ import (
 
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/internal/storehook"
+	"github.com/warmlog/warmlog/schedule/journal"
 )
 
 // Start says where a group without progress begins.
@@ -66,6 +68,7 @@ func (r *Reader) seekProgress(ctx context.Context, t Target, committed int64) (o
 	if err := r.s.o.Commit(t.Topic, t.Group, t.Queue, offset); err != nil {
 		return 0, err
 	}
+	ctx = storehook.WithReplicasOptional(ctx, true) // the version shows if a fail-over has lost the seek
 	return offset, r.leases.SeekVersion(ctx, t.Topic, t.Queue, offset, table.Stamp(t.Topic, t.Group, t.Queue))
 }
 
@@ -108,11 +111,21 @@ func (s *Service) commitPosition(ctx context.Context, leases *group.Group, t Tar
 	}
 	table := s.o.Progress()
 	committed, known := table.Offset(t.Topic, t.Group, t.Queue)
-	if known && at.Oldest > committed && !s.resetPending(t, at) {
+	if known && at.Oldest > committed && !s.resetPending(t, at) && !s.isForwarding(ctx, t.Group) {
 		table.Resume(t.Topic, t.Group, t.Queue, committed) // the position belongs to the current epoch
 		_ = s.o.Commit(t.Topic, t.Group, t.Queue, at.Oldest)
 	}
 	return at
+}
+
+// isForwarding reports whether a fail-over can still lose a dead letter of a group. Progress that has passed the message
+// would outlast that, and skip it.
+func (s *Service) isForwarding(ctx context.Context, name string) (is bool) {
+	err := s.o.Scheduler.Journal().Do(ctx, func(st *journal.State) error {
+		is = st.IsForwarding(name)
+		return nil
+	})
+	return is || err != nil
 }
 
 // CommitPositions advances the progress of all groups to their positions. A new master needs that, because its progress

@@ -1,0 +1,187 @@
+package group_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/internal/storehook"
+	"github.com/warmlog/warmlog/internal/waitfor"
+	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/replication"
+)
+
+// slaves are replicas that confirm nothing.
+type slaves struct {
+	n       *node
+	refusal atomic.Pointer[error]
+	waits   atomic.Int64
+}
+
+// loseSlaves stops the high watermark, and makes appends fail with an error. With nil they wait in vain.
+func (n *node) loseSlaves(refusal error) *slaves {
+	s, r := &slaves{n: n}, n.store.Replica()
+	s.refusal.Store(&refusal)
+	must(n.t, r.SetVisibleLimit(r.Ends().Written))
+	r.SetReplicas(func() error { return *s.refusal.Load() }, func(ctx context.Context, end int64) (int, error) {
+		if storehook.AreReplicasOptional(ctx) { // not the scheduler
+			s.waits.Add(1)
+		}
+		if err := r.Await(ctx, func() bool { return r.Ends().Visible >= end }); err != nil {
+			return 0, fmt.Errorf("%w: %w", replication.ErrNotHeld, err)
+		}
+		return 1, nil
+	})
+	return s
+}
+
+func (s *slaves) comeBack() {
+	r := s.n.store.Replica()
+	r.SetReplicas(nil, nil)
+	must(s.n.t, r.SetVisibleLimit(math.MaxInt64))
+}
+
+func TestGroupGoesOnWithoutSlaves(t *testing.T) {
+	for _, durability := range []warmlog.Durability{warmlog.Written, warmlog.Flushed} {
+		n := start(t, warmlog.Options{Durability: durability}, group.Options{})
+		n.send(0, "a", "b", "c")
+		lost := n.loseSlaves(replication.ErrTooFew)
+
+		var b group.Batch
+		must(t, n.Pull(t.Context(), 3, &b))
+		b.Release()
+		must(t, n.Ack(t.Context(), b.Leases[1]))
+		_, err := n.Extend(t.Context(), b.Leases[2], time.Hour)
+		must(t, err)
+		if ends := n.store.Replica().Ends(); durability == warmlog.Flushed && ends.Durable < ends.Written {
+			t.Errorf("the extension is not on disk: %+v", ends)
+		}
+		is(t, n.Ack(t.Context(), b.Leases[1]), group.ErrStale)
+		n.passMinute()
+		n.expect(group.Request{}, "a2")
+
+		// These would be lost in a fail-over. Their errors must not suggest that they were written.
+		m := &message.Message{Topic: "jobs"}
+		is(t, n.Forward(t.Context(), b.Leases[2], m), replication.ErrTooFew)
+		is(t, n.Seek(t.Context(), "jobs", 0, group.First), replication.ErrTooFew)
+		_, err = n.scheduler.At(t.Context(), m, n.store.Now().Add(time.Hour))
+		is(t, err, replication.ErrTooFew)
+		_, _, err = n.Backlog(t.Context(), "jobs", 0)
+		is(t, err, replication.ErrTooFew)
+		if waits := lost.waits.Load(); waits > 0 {
+			t.Errorf("%d calls have waited for slaves", waits)
+		}
+
+		lost.comeBack()
+		n.replay()
+		n.passMinute()
+		n.expect(group.Request{}, "a3")
+	}
+}
+
+func TestGroupWaitsOnceForSilentSlave(t *testing.T) {
+	t.Parallel()
+	n := start(t, warmlog.Options{}, group.Options{})
+	n.send(0, "a", "b")
+	silent := n.loseSlaves(nil)
+	_, _, err := n.store.Replica().Submit(ctx, n.store.Replica().Term(), warmlog.Ordinary, &message.Message{Topic: "jobs"})
+	must(t, err)
+	var b group.Batch
+	waitfor.Call(t, "a pull", func(ctx context.Context) error { return n.Pull(ctx, 10, &b) })
+	b.Release()
+	if len(b.Leases) != 2 {
+		t.Fatalf("%d messages are leased, and 2 are below the high watermark", len(b.Leases))
+	}
+	waits := silent.waits.Load()
+	if waits == 0 {
+		t.Error("the pull has not waited for the slave")
+	}
+	for _, l := range b.Leases {
+		waitfor.Call(t, "an acknowledgement", func(ctx context.Context) error { return n.Ack(ctx, l) })
+	}
+	if more := silent.waits.Load() - waits; more > 0 {
+		t.Errorf("%d more calls have waited", more)
+	}
+}
+
+func TestGroupStopsWhenTheLeaseIsLost(t *testing.T) {
+	n := start(t, warmlog.Options{}, group.Options{})
+	n.send(0, "a", "b")
+	lost := n.loseSlaves(replication.ErrTooFew)
+	lease := n.expect(one, "a1")[0]
+	lost.refusal.Store(&replication.ErrLeaseLost)
+
+	var b group.Batch
+	is(t, n.Sync(t.Context()), replication.ErrLeaseLost)
+	is(t, n.Take(1, &b), replication.ErrLeaseLost)
+	is(t, n.Ack(t.Context(), lease), replication.ErrLeaseLost)
+	_, err := n.Extend(t.Context(), lease, time.Hour)
+	is(t, err, replication.ErrLeaseLost)
+	n.passMinute()
+	is(t, n.Take(1, &b), replication.ErrLeaseLost)
+}
+
+func TestRenewalsWithoutSlavesDoNotFillTheLog(t *testing.T) {
+	n := start(t, warmlog.Options{}, group.Options{})
+	const messages = 400
+	for range messages {
+		n.send(0, "a")
+	}
+	lost := n.loseSlaves(replication.ErrTooFew)
+	var leases []group.Lease
+	round := func() {
+		n.seconds.Add(60)
+		for leases = nil; len(leases) < messages; {
+			var b group.Batch
+			must(t, n.Take(messages, &b))
+			b.Release()
+			leases = append(leases, b.Leases...)
+		}
+	}
+	for range 150 { // 1.5 MB
+		round()
+	}
+	written := n.store.Stats().Written
+	for range 30 { // enough for a snapshot
+		round()
+	}
+	_, err := n.Extend(t.Context(), leases[0], time.Hour)
+	must(t, err)
+	if now := n.store.Stats().Written; now != written {
+		t.Errorf("the log has grown from %d to %d", written, now)
+	}
+	must(t, n.Ack(t.Context(), leases[2:]...))
+
+	lost.comeBack()
+	n.expect(one, "")
+	n.replay()
+	n.passMinute()
+	n.expect(group.Request{}, "a181")
+	must(t, n.Ack(t.Context(), leases[0]))
+}
+
+func TestDeadLettersWaitForSlaves(t *testing.T) {
+	n, req := start(t, warmlog.Options{}, group.Options{}), group.Request{Max: 1, MaxAttempts: 1}
+	n.send(0, "a", "b")
+	n.expect(req, "a1")
+	lost := n.loseSlaves(replication.ErrTooFew)
+	n.passMinute()
+	must(t, n.Ack(t.Context(), n.expect(req, "b1")...))
+	if at, err := n.Position(ctx, "jobs", 0); at.Oldest != 0 || err != nil {
+		t.Errorf("the group has passed the dead letter: %+v, %v", at, err)
+	}
+
+	lost.comeBack()
+	n.passMinute()
+	n.expect(req, "")
+	must(t, errors.Join(n.Sync(ctx), n.store.Dispatch(ctx)))
+	if dead := n.end("%DLQ%g"); dead != 1 {
+		t.Errorf("%d dead letters", dead)
+	}
+}
