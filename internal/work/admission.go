@@ -19,6 +19,9 @@ const (
 	// would otherwise keep the lock from the groups.
 	manyQueues   = 1000
 	refusalPause = 10
+	// formerMasterPause is how long a refusal outlasts the time as the master. A slave owes nothing, so it cannot tell
+	// whether it would refuse again. Nodes with equal disks would otherwise pass the lease back and forth.
+	formerMasterPause = 5 * time.Minute
 )
 
 // Sender is the source of an append.
@@ -42,6 +45,8 @@ type Append struct {
 type refusal struct {
 	err   error // nil: an append was admitted since
 	bytes int64 // that it needed
+	free  int64 // the free bytes with which it would have been admitted
+	at    time.Time
 	until time.Time
 }
 
@@ -112,7 +117,7 @@ func (l *Ledger) admitMeasured(ctx context.Context, a Append, bytes, added int64
 		return err
 	}
 	l.saveLocked() // only the append of a producer runs within the store's gate
-	l.refusal = refusal{err: err, bytes: bytes + added}
+	l.refusal = refusal{err: err, bytes: bytes + added, free: s.free - s.room(Producer) + bytes, at: began}
 	if s.debt.queues > manyQueues {
 		l.refusal.until = time.Now().Add(refusalPause * time.Since(began))
 	}
@@ -144,10 +149,18 @@ func (l *Ledger) Refresh(ctx context.Context) error {
 		return err
 	}
 	s, err := l.measureLocked(ctx)
-	if err == nil && (s.debt.all == 0 || s.room(Producer) >= l.refusal.bytes) {
+	if err == nil && l.refusal.isOver(s, l.options.IsMaster(), time.Now()) {
 		l.refusal = refusal{}
 	}
 	return err
+}
+
+// isOver reports whether the refused append would be admitted now.
+func (r refusal) isOver(s space, isMaster bool, now time.Time) bool {
+	if !isMaster {
+		return s.free >= r.free || now.Sub(r.at) >= formerMasterPause
+	}
+	return s.debt.all == 0 || s.room(Producer) >= r.bytes
 }
 
 // Refusal returns the error of the last producer's append if it was refused, or nil.
