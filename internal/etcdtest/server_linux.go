@@ -1,4 +1,4 @@
-// Package etcdtest runs a real etcd for tests, which can stop, pause and restart it.
+// Package etcdtest runs a real etcd for tests, which can stop, pause, isolate, restart and restore its members.
 package etcdtest
 
 import (
@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"syscall"
 	"testing"
 	"time"
@@ -17,29 +18,45 @@ import (
 	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
-// Server is an etcd with one member. Its methods must not be called concurrently.
+// Server is a member of etcd. Its methods must not be called concurrently.
 type Server struct {
 	Address string // HOST:PORT for clients; a restart keeps it
 
 	t       testing.TB
 	host    string
 	dir     string
+	peer    string // URL for the other members
+	initial string // names and URLs of all members
+	flags   []string
+	login   []string // flags of etcdctl
 	process *os.Process
 	exited  chan struct{}
+	log     *bytes.Buffer // complete once exited is closed
 }
 
-// Start starts an etcd with an empty disk, and ends it with the test. It skips the test if no etcd is installed.
-//
-// The server has a loopback address of its own, so its ports are free, and stay free while it is stopped.
-func Start(t testing.TB) *Server {
+// Start starts an etcd with one member and an empty disk, and ends it with the test. It skips the test if no etcd is
+// installed. The flags are passed to etcd.
+func Start(t testing.TB, flags ...string) *Server {
+	t.Helper()
+	s := newServer(t, peerPort, flags)
+	s.Restart()
+	return s
+}
+
+const peerPort = ":2380"
+
+// newServer returns a stopped server that other members reach at a port. It has a loopback address of its own, so its
+// ports are free, and stay free while it is stopped.
+func newServer(t testing.TB, port string, flags []string) *Server {
 	t.Helper()
 	if _, err := exec.LookPath("etcd"); err != nil {
 		t.Skip("needs etcd in PATH: Debian's package is etcd-server")
 	}
 	host := fmt.Sprintf("127.%d.%d.%d", 1+rand.IntN(254), rand.IntN(256), 1+rand.IntN(254))
-	s := &Server{Address: host + ":2379", t: t, host: host, dir: filepath.Join(t.TempDir(), "etcd")}
+	s := &Server{Address: host + ":2379", t: t, host: host, dir: filepath.Join(t.TempDir(), "etcd"), flags: flags}
+	s.peer = "http://" + host + port
+	s.initial = host + "=" + s.peer
 	t.Cleanup(s.Stop)
-	s.Restart()
 	return s
 }
 
@@ -47,15 +64,28 @@ func Start(t testing.TB) *Server {
 func (s *Server) Restart() {
 	s.t.Helper()
 	s.Stop()
-	client, peer := "http://"+s.Address, "http://"+s.host+":2380"
+	s.launch()
+	s.awaitHealth()
+}
+
+// identity returns the flags that a start and a restore have in common.
+func (s *Server) identity() []string {
+	return []string{"--name", s.host, "--data-dir", s.dir,
+		"--initial-advertise-peer-urls", s.peer, "--initial-cluster", s.initial}
+}
+
+func (s *Server) launch() {
+	s.t.Helper()
+	client := "http://" + s.Address
 	// Leases have a minimum duration of 1.5 election timeouts, rounded up to seconds.
-	cmd := exec.Command("etcd", "--name", "test", "--data-dir", s.dir, "--logger", "zap", "--log-level", "error",
+	cmd := exec.Command("etcd", slices.Concat(s.identity(), []string{"--logger", "zap", "--log-level", "error",
 		"--listen-client-urls", client, "--advertise-client-urls", client,
-		"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster", "test="+peer,
+		"--listen-peer-urls", "http://" + s.host + peerPort,
 		"--heartbeat-interval", "50", "--election-timeout", "500", "--bcrypt-cost", "4",
-		"--unsafe-no-fsync") // the data survives a kill, and a busy disk delays no answer
-	var log bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &log, &log
+		"--unsafe-no-fsync", // the data survives a kill, and a busy disk delays no answer
+	}, s.flags)...)
+	s.log = new(bytes.Buffer)
+	cmd.Stdout, cmd.Stderr = s.log, s.log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	started, exited := make(chan error), make(chan struct{})
 	go func() {
@@ -72,10 +102,14 @@ func (s *Server) Restart() {
 		s.t.Fatal(err)
 	}
 	s.process, s.exited = cmd.Process, exited
+}
+
+func (s *Server) awaitHealth() {
+	s.t.Helper()
 	waitfor.True(s.t, "a healthy etcd", func() bool {
 		select {
-		case <-exited:
-			s.t.Fatalf("etcd exited: %s", log.Bytes())
+		case <-s.exited:
+			s.t.Fatalf("etcd exited: %s", s.log.Bytes())
 		default:
 		}
 		return s.healthy()

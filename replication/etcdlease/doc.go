@@ -22,8 +22,15 @@
 // is acknowledged only when the whole in-sync set has it, and only a member of that set can lead. As soon as it does, it
 // refuses records of earlier epochs.
 //
+// # Faulty members of etcd
+//
+// A request goes to the member that answered last, and after 50 ms without an answer to the next one, too. Watches run
+// at all members. So a member that is dead, hangs or is cut off from the others delays a request by 50 ms at most. If
+// it was etcd's leader, requests wait for etcd's election, by default for 1 to 2 s. A term outlasts that if seven tenths
+// of the TTL do. This needs the address of each member, and not that of a load balancer.
+//
 // # Lost data of etcd
 //
 // An etcd with an empty disk looks like a new cluster: no node leads until an operator names the first leader (with
-// [replication.Node.Promote]). docs/replication.md has the steps, also for an etcd that was restored from a backup.
+// [replication.Node.Promote]). docs/operations.md has the steps, also for an etcd that was restored from a backup.
 package etcdlease

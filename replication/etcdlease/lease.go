@@ -17,7 +17,7 @@ import (
 
 // Options configure a [Lease].
 type Options struct {
-	Endpoints []string // HOST:PORT of etcd's members; see [ParseURL]
+	Endpoints []string // HOST:PORT of all of etcd's members; see [ParseURL]
 	Cluster   string   // as in [replication.Options]; the keys begin with /warmlog/CLUSTER/
 
 	// TTL is the time until another node can lead after the leader has failed, in whole seconds; 0: 10 s. etcd extends
@@ -40,9 +40,14 @@ type Lease struct {
 	prefix string // of the keys
 	ttl    time.Duration
 
+	abandoned sync.WaitGroup     // releases of terms that Acquire has not returned
+	closing   context.Context    // ends them
+	cancel    context.CancelFunc // of closing
+
 	mu       sync.Mutex
 	revision int64 // of keys, as Watch returns it; guarded by mu
 	keys     keys  // as read last; guarded by mu
+	closed   bool  // guarded by mu
 }
 
 var _ replication.Lease = (*Lease)(nil)
@@ -62,11 +67,22 @@ func Open(o Options) (*Lease, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Lease{client: c, prefix: "/warmlog/" + o.Cluster + "/", ttl: o.TTL}, nil
+	l := &Lease{client: c, prefix: "/warmlog/" + o.Cluster + "/", ttl: o.TTL}
+	l.closing, l.cancel = context.WithCancel(context.Background())
+	return l, nil
 }
 
-// Close closes the connections to etcd. It does not end a term; see [Lease.Release].
-func (l *Lease) Close() error { return l.client.Close() }
+// Close closes the connections to etcd. It does not end a term; see [Lease.Release]. After a failed Acquire it waits up
+// to a second for the removal of the leader key.
+func (l *Lease) Close() error {
+	defer time.AfterFunc(time.Second, l.cancel).Stop()
+	l.mu.Lock()
+	l.closed = true
+	l.mu.Unlock()
+	l.abandoned.Wait()
+	l.cancel()
+	return l.client.Close()
+}
 
 func (l *Lease) leaderKey() string { return l.prefix + "leader" }
 func (l *Lease) stateKey() string  { return l.prefix + "state" }
@@ -78,21 +94,34 @@ func (l *Lease) Watch(ctx context.Context, after int64) (replication.Cluster, er
 		if err != nil || c.Revision != after {
 			return c, err
 		}
-		l.awaitEvent(ctx, next)
+		if l.awaitEvent(ctx, next); ctx.Err() != nil {
+			return replication.Cluster{}, fmt.Errorf("%s: %w", l.client.name, ctx.Err())
+		}
 	}
 }
 
 // read returns the state of the cluster, and the revision of etcd that follows it.
 func (l *Lease) read(ctx context.Context) (c replication.Cluster, next int64, err error) {
-	var r *clientv3.GetResponse
-	err = l.client.do(ctx, func(ctx context.Context) (err error) {
-		r, err = l.client.Get(ctx, l.prefix, clientv3.WithPrefix())
-		return err
-	})
-	if err != nil {
-		return c, 0, err
+	for c.Revision == 0 {
+		before, _ := l.lastRead()
+		var r *clientv3.GetResponse
+		err = l.client.do(ctx, func(ctx context.Context) (err error) {
+			r, err = l.client.Get(ctx, l.prefix, clientv3.WithPrefix())
+			return err
+		})
+		if err != nil {
+			return replication.Cluster{}, 0, err
+		}
+		k := l.keysOf(r)
+		if c, err = k.parse(l.prefix); err != nil {
+			return c, 0, err
+		}
+		c.Revision, next = l.remember(k, before), r.Header.Revision+1
 	}
-	var k keys
+	return c, next, nil
+}
+
+func (l *Lease) keysOf(r *clientv3.GetResponse) (k keys) {
 	for _, kv := range r.Kvs {
 		switch string(kv.Key) {
 		case l.leaderKey():
@@ -101,18 +130,30 @@ func (l *Lease) read(ctx context.Context) (c replication.Cluster, next int64, er
 			k.state = entry{string(kv.Value), kv.ModRevision}
 		}
 	}
-	if c, err = k.parse(l.prefix); err != nil {
-		return c, 0, err
-	}
+	return k
+}
+
+// lastRead returns the newest keys that were read, and their revision.
+func (l *Lease) lastRead() (int64, keys) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	// The revisions of etcd itself would not do: they start again when etcd loses its data.
+	return l.revision, l.keys
+}
+
+// remember stores the keys of a read that began at the revision before, and returns their revision. It returns 0 if a
+// concurrent read has stored other keys, which may be newer. The revisions of etcd itself cannot order the two: they go
+// back when etcd is restored or loses its data.
+func (l *Lease) remember(k keys, before int64) int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	if l.revision == 0 || k != l.keys {
+		if l.revision != before {
+			return 0
+		}
 		l.revision++
 		l.keys = k
 	}
-	c.Revision = l.revision
-	return c, r.Header.Revision + 1, nil
+	return l.revision
 }
 
 // awaitEvent returns when a key has changed at or after a revision of etcd. It also returns after half a TTL, because a
@@ -131,9 +172,7 @@ func (l *Lease) awaitEvent(ctx context.Context, revision int64) {
 
 // Acquire implements [replication.Lease].
 func (l *Lease) Acquire(ctx context.Context, c replication.Candidate) (replication.Term, error) {
-	l.mu.Lock()
-	revision, seen := l.revision, l.keys
-	l.mu.Unlock()
+	revision, seen := l.lastRead()
 	cluster, err := seen.parse(l.prefix)
 	switch {
 	case err != nil:
@@ -166,6 +205,9 @@ func (l *Lease) Acquire(ctx context.Context, c replication.Candidate) (replicati
 				clientv3.OpPut(l.stateKey(), encode(state{epoch, cluster.InSync}))).
 			Else(clientv3.OpGet(l.leaderKey())).
 			Commit()
+		if errors.Is(err, rpctypes.ErrLeaseNotFound) {
+			return fmt.Errorf("%w: it expired during the request", replication.ErrLeaseTaken)
+		}
 		if err != nil || r.Succeeded {
 			return err
 		}
@@ -175,10 +217,24 @@ func (l *Lease) Acquire(ctx context.Context, c replication.Candidate) (replicati
 		}
 		return nil
 	})
+	t := replication.Term{Epoch: epoch, Until: until(asked, granted.TTL), Key: int64(granted.ID)}
 	if err != nil {
+		if !errors.Is(err, replication.ErrLeaseTaken) {
+			l.abandon(t)
+		}
 		return replication.Term{}, err
 	}
-	return replication.Term{Epoch: epoch, Until: until(asked, granted.TTL), Key: int64(granted.ID)}, nil
+	return t, nil
+}
+
+// abandon releases a term in the background. Its transaction may have taken effect, or may still do so. The leader key
+// would then name a node that does not lead, for a whole TTL.
+func (l *Lease) abandon(t replication.Term) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.closed {
+		l.abandoned.Go(func() { _ = l.Release(l.closing, t) }) // after a failure the lease expires
+	}
 }
 
 // until returns the end of a term of a number of seconds. The clock of etcd may be faster than ours.
@@ -192,9 +248,7 @@ func (l *Lease) Renew(ctx context.Context, t replication.Term) (replication.Term
 	err := l.client.do(ctx, func(ctx context.Context) error {
 		asked := time.Now()
 		kept, err := l.client.KeepAliveOnce(ctx, clientv3.LeaseID(t.Key))
-		if errors.Is(err, rpctypes.ErrLeaseNotFound) {
-			return replication.ErrLeaseLost
-		} else if err != nil {
+		if err != nil {
 			return err
 		}
 		r, err := l.client.Get(ctx, l.leaderKey())
@@ -204,9 +258,9 @@ func (l *Lease) Renew(ctx context.Context, t replication.Term) (replication.Term
 		if len(r.Kvs) == 0 || r.Kvs[0].Lease != t.Key {
 			return replication.ErrLeaseLost
 		}
-		// A former leader of etcd may renew leases that have expired (https://github.com/etcd-io/etcd/issues/15247). It
-		// cannot answer the second request, which needs a majority.
-		if kept.RaftTerm != r.Header.RaftTerm {
+		// A former leader of etcd may renew leases that have expired (https://github.com/etcd-io/etcd/issues/15247), and
+		// does not know newer ones. It cannot answer the second request, which needs a majority.
+		if kept.RaftTerm != r.Header.RaftTerm || kept.TTL <= 0 {
 			return errors.New("etcd elected another leader during the renewal")
 		}
 		t.Until = until(asked, kept.TTL)
@@ -235,13 +289,16 @@ func (l *Lease) SetInSync(ctx context.Context, t replication.Term, nodes []repli
 			If(clientv3.Compare(clientv3.LeaseValue(l.leaderKey()), "=", t.Key),
 				clientv3.Compare(clientv3.ModRevision(l.stateKey()), "=", old.Kvs[0].ModRevision)).
 			Then(clientv3.OpPut(l.stateKey(), value)).
-			Else(clientv3.OpGet(l.leaderKey())).
+			Else(clientv3.OpGet(l.leaderKey()), clientv3.OpGet(l.stateKey())).
 			Commit()
 		if err != nil || r.Succeeded {
 			return err
 		}
 		if kvs := r.Responses[0].GetResponseRange().Kvs; len(kvs) == 0 || kvs[0].Lease != t.Key {
 			return replication.ErrLeaseLost
+		}
+		if kvs := r.Responses[1].GetResponseRange().Kvs; len(kvs) > 0 && string(kvs[0].Value) == value {
+			return nil // a copy of this request, sent to another member, has changed the revision
 		}
 		return errors.New("another request changed the state")
 	})
