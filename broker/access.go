@@ -91,13 +91,13 @@ func (b *Broker) mayPublish(p *clients.Producer, topic string) bool {
 		return true
 	}
 	user, _ := b.o.Users.User(p.User)
-	return user.May(acl.Pub, acl.Topic+topic, addrPortOf(p.Conn.RemoteAddr()).Addr())
+	return user.May(acl.Pub, acl.Topic+topic, clientAddress(p.Conn).Addr())
 }
 
 // deny answers a request with an error. To keep the log short, it logs the first, second, fourth, eighth …
 func (b *Broker) deny(r *remoting.Request, err error) {
 	if n := b.denied.Add(1); n&(n-1) == 0 {
-		b.o.Logger.Warn("request denied", "code", r.Code, "address", r.Conn().RemoteAddr(), "count", n, "error", err)
+		b.o.Logger.Warn("request denied", "code", r.Code, "address", clientAddress(r.Conn()), "count", n, "error", err)
 	}
 	if r.Code == remoting.PullMessage || r.Code == remoting.LitePullMessage { // the master may admit it
 		b.refusePull(r.Ticket(), pullIDOf(r), err)
@@ -117,7 +117,7 @@ type access struct {
 
 func (b *Broker) accessOf(r *remoting.Request) *access {
 	user, _ := b.o.Users.User(r.AccessKey()) // without permissions if it was just deleted
-	return &access{request: r, user: user, from: addrPortOf(r.Conn().RemoteAddr()).Addr(), cluster: b.o.Cluster}
+	return &access{request: r, user: user, from: clientAddress(r.Conn()).Addr(), cluster: b.o.Cluster}
 }
 
 func (a *access) field(name string) string {

@@ -11,6 +11,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/internal/clients"
 	"github.com/warmlog/warmlog/broker/internal/cluster"
+	"github.com/warmlog/warmlog/broker/internal/forward"
 	"github.com/warmlog/warmlog/broker/internal/metadata"
 	"github.com/warmlog/warmlog/broker/internal/offsets"
 	"github.com/warmlog/warmlog/broker/internal/pop"
@@ -47,8 +48,11 @@ type Broker struct {
 	scheduler    *schedule.Scheduler
 	transactions *transaction.Coordinator
 	pops         *pop.Service
+	forwarder    *forward.Forwarder
 	oldest       oldestCache
-	denied       atomic.Int64 // requests, by access control
+	denied       atomic.Int64              // requests, by access control
+	lastLed      atomic.Pointer[time.Time] // when this broker has last begun or ceased to be the master; nil: never
+	draining     atomic.Bool
 
 	server    *remoting.Server
 	listeners []net.Listener

@@ -24,6 +24,9 @@
 // with their own ids. Package replication decides which broker is the master. All of them exchange and merge their
 // tables. RocketMQ's brokers do not, so their tables are transferred by requests.
 //
+// Members of a cluster with a lease, and former masters, forward sends to the master: see forwarding.go. A master that
+// stops hands over first, and can go on forwarding until all clients have new routes: see [Broker.Drain].
+//
 // A slave that cannot serve a pull returns the consumer to the master, instead of answering with an error.
 // Answers of [Options].Wrap are not changed.
 //

@@ -41,3 +41,6 @@ func (b *Broker) TopicCount() int {
 	topics := b.tables.Snapshot().Topics
 	return len(topics.Table)
 }
+
+// SetHoldTime sets how long a send waits for a master. The other timeouts of forwarding and of Close grow with it.
+func (o *Options) SetHoldTime(d time.Duration) { o.holdTime = d }

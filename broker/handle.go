@@ -15,15 +15,33 @@ func (b *Broker) handle(r *remoting.Request) {
 	switch {
 	case t == nil:
 		answerRequest(r, &remoting.Command{}, unsupportedCode(r.Code))
+	case t.mode&writes != 0:
+		b.forwarder.Handle(forwardingOf(r.Conn()), r)
+	default:
+		b.dispatch(r, t, func() {})
+	}
+}
+
+// dispatch runs the handler of a request in its mode. It calls finished when the request is answered or dropped,
+// unless the handler answers itself.
+func (b *Broker) dispatch(r *remoting.Request, t *requestType, finished func()) {
+	switch {
 	case t.mode&answersItself != 0:
 		_ = t.handle(b, r, nil) // its errors are in its answer
+		return
 	case t.mode&(blocks|searches) == 0:
 		b.runHandler(r, t)
 	default:
-		if kept := r.Keep(); kept != nil {
-			b.runAsync(r.Ticket(), func() { b.runBlocking(kept, t) })
+		kept := r.Keep()
+		run := func() {
+			defer finished()
+			b.runBlocking(kept, t)
+		}
+		if kept != nil && b.runAsync(r.Ticket(), run) {
+			return
 		}
 	}
+	finished()
 }
 
 func unsupportedCode(code int32) error {
@@ -61,11 +79,13 @@ func answerRequest(r *remoting.Request, answer *remoting.Command, err error) {
 // goroutineBytes is the approximate memory of a goroutine that handles a request.
 const goroutineBytes = 8 << 10
 
-// runAsync runs f in a goroutine, unless the connection has ended. f answers the request.
-func (b *Broker) runAsync(t remoting.Ticket, f func()) {
-	if t.AddMemory(goroutineBytes) == nil {
-		b.work.Go(f)
+// runAsync runs f in a goroutine, and returns true, unless the connection has ended. f answers the request.
+func (b *Broker) runAsync(t remoting.Ticket, f func()) bool {
+	if t.AddMemory(goroutineBytes) != nil {
+		return false
 	}
+	b.work.Go(f)
+	return true
 }
 
 // requireMaster returns an error if this broker is a slave. Its code makes producers of all versions try another

@@ -43,6 +43,7 @@ func (b *Broker) heartbeat(r *remoting.Request, answer *remoting.Command) error 
 	answer.Fields.Set("IS_SUB_CHANGE", "true")
 	consumersErr := b.consumers.Update(beat, r, polls)
 	producersErr := b.producers.Update(beat, r)
+	polls.forwarding.NoteHeartbeat(beat.ClientID)
 	return cmp.Or(consumersErr, producersErr)
 }
 

@@ -59,21 +59,25 @@ func parseSend(c *remoting.Command) (s sendRequest, err error) {
 	return s, h.Err
 }
 
-// send stores a message or a batch. Source: SendMessageProcessor.
+// send stores a message or a batch, and reports its answer to the forwarder. Source: SendMessageProcessor.
 func (b *Broker) send(r *remoting.Request) {
 	ticket := r.Ticket()
+	finish := func(answer *remoting.Command) {
+		_ = ticket.Answer(answer) // fails if the client has left
+		b.forwarder.Done()
+	}
 	messages, s, err := b.parseMessages(r)
 	if err != nil {
 		answer := &remoting.Command{Fields: traceFields()}
 		protocol.SetError(answer, err)
 		b.traffic.AddAnswer(s.code, answer.Code, time.Since(s.began))
-		_ = ticket.Answer(answer) // fails if the client has left
+		finish(answer)
 		return
 	}
 	answer := func(stored []warmlog.Appended, err error) {
 		uncovered := s.kind == traffic.KindTransaction && !b.transactions.IsCovered()
 		if !s.newTopic && !uncovered {
-			_ = ticket.Answer(b.sendAnswer(s, stored, err))
+			finish(b.sendAnswer(s, stored, err))
 			return
 		}
 		b.work.Go(func() { // waits for the journal, or for name servers
@@ -83,7 +87,7 @@ func (b *Broker) send(r *remoting.Request) {
 			if s.newTopic {
 				b.cluster.Names().Wait(b.ctx)
 			}
-			_ = ticket.Answer(b.sendAnswer(s, stored, err))
+			finish(b.sendAnswer(s, stored, err))
 		})
 	}
 	if s.due != 0 {
@@ -131,7 +135,7 @@ func (b *Broker) parseMessages(r *remoting.Request) (all []*message.Message, s s
 	}
 	m := message.Message{
 		Topic: s.topic, QueueID: s.queue, Flag: s.flag, SysFlag: s.sysFlag, BornTimestamp: s.born,
-		BornHost: addrPortOf(r.Conn().RemoteAddr()), ReconsumeTimes: s.reconsumed, Body: r.Body,
+		BornHost: clientAddress(r.Conn()), ReconsumeTimes: s.reconsumed, Body: r.Body,
 	}
 	m.Properties = append(protocol.ParseProperties(s.properties),
 		message.Property{Name: protocol.PropCluster, Value: b.o.Cluster},

@@ -12,6 +12,7 @@ import (
 // leadLoop runs the tasks of a master whenever this broker is one, until it closes.
 func (b *Broker) leadLoop() {
 	for b.replication.Ready(b.ctx) == nil && b.ctx.Err() == nil {
+		b.noteLeading()
 		b.cluster.RoleChanged()
 		term, stop := context.WithCancel(b.ctx)
 		var tasks sync.WaitGroup
@@ -26,6 +27,7 @@ func (b *Broker) leadLoop() {
 		tasks.Go(func() { b.transactions.CheckLoop(term) })
 		tasks.Go(func() { b.cluster.FindRocketMQSlaves(term) })
 		_ = b.replication.WaitSuperseded(b.ctx) // fails if the broker closes
+		b.noteLeading()
 		b.cluster.RoleChanged()
 		stop()
 		tasks.Wait()
@@ -80,16 +82,21 @@ func (b *Broker) shareTables() {
 func (b *Broker) forgetConn(c *remoting.Conn) {
 	if l, ok := c.Value.(*longPolls); ok {
 		l.close()
+		l.forwarding.Close()
 	}
 	b.consumers.RemoveConn(c)
 	b.producers.RemoveConn(c)
 }
 
-// Close closes the broker and its connections. A second Close does nothing and returns the same error.
+// Close answers the sends in flight, and closes the broker and its connections. A master with a lease first hands over.
+// A second Close does nothing and returns the same error.
 func (b *Broker) Close() error { return b.closeOnce() }
 
 // close also closes a broker that has failed to open.
 func (b *Broker) close() error {
+	if b.server != nil {
+		b.finishWrites()
+	}
 	b.stop()
 	if b.cluster != nil {
 		b.cluster.Close()
@@ -99,6 +106,7 @@ func (b *Broker) close() error {
 	}
 	if b.server != nil {
 		b.server.Close()
+		b.forwarder.Close()
 	}
 	b.done.Wait()
 	var errs []error

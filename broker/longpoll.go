@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/warmlog/warmlog/broker/internal/clients"
+	"github.com/warmlog/warmlog/broker/internal/forward"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/getmessage"
 )
@@ -16,6 +17,8 @@ type longPolls struct {
 	handling sync.Mutex
 	// copying counts the connection's pulls that read, or whose unwritten answers have records from disk.
 	copying atomic.Int32
+	// forwarding has the connection's writes that wait for a master.
+	forwarding forward.Client
 
 	mu     sync.Mutex
 	pulls  map[*pullRequest]func() bool // each with the function that cancels its wait; guarded by mu

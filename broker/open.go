@@ -85,6 +85,7 @@ func (b *Broker) open(ctx context.Context) error {
 		return err
 	}
 	storehook.Of(b.store).Retention.Resume() // it now knows the delay levels and the transactions
+	b.forwarder = b.newForwarder()
 	b.done.Go(b.leadLoop)
 	b.done.Go(b.maintenanceLoop)
 	b.serve()
@@ -222,7 +223,7 @@ func (b *Broker) openScheduler() (err error) {
 // serve begins to accept the connections of clients.
 func (b *Broker) serve() {
 	o := b.o.Remoting
-	o.Handler = b.authenticated(b.wrappedHandler())
+	o.Handler = b.withTunnels(b.authenticated(b.wrappedHandler()))
 	o.Closed = b.forgetConn
 	o.Logger = b.o.Logger
 	b.server = remoting.NewServer(o)

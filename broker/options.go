@@ -59,12 +59,13 @@ type Options struct {
 
 	// Wrap returns the handler of all requests, for permissions and request codes of your own. The handler answers a
 	// request or passes it to next, and must not block. To decide later, pass the result of Request.Keep to next, on any
-	// goroutine. Conn.Value belongs to the broker.
+	// goroutine. Conn.Value belongs to the broker. A send that is forwarded to the master passes Wrap only at the broker
+	// that the client is connected to.
 	Wrap func(next func(*remoting.Request)) func(*remoting.Request)
 	// Accept is called with each message of a producer, after its topic was found or created. An error refuses the
 	// message, or its whole batch, with the error's text: as "service not available" for warmlog.ErrBusy, else as
 	// "message illegal". Accept may replace Body, Flag and Properties. The body is as it was sent, maybe compressed.
-	// Accept is called concurrently, and must neither block nor keep the message.
+	// Accept is called at the master, concurrently, and must neither block nor keep the message.
 	Accept func(*message.Message) error
 
 	NoSlaveRead bool          // consumers never read from slaves
@@ -93,6 +94,7 @@ type Options struct {
 	Logger *slog.Logger // nil: logs are discarded
 
 	saveInterval time.Duration // set by tests
+	holdTime     time.Duration // set by tests
 }
 
 const (
@@ -132,6 +134,7 @@ func (o Options) withDefaults() (Options, error) {
 	o.Store.Limits.MemoryMessages = cmp.Or(o.Store.Limits.MemoryMessages, maxPullMessages)
 	o.Remoting.MaxFrame = cmp.Or(o.Remoting.MaxFrame, 16<<20)
 	o.MaxTable = cmp.Or(o.MaxTable, 8<<20)
+	o.holdTime = cmp.Or(o.holdTime, holdTime)
 	o.saveInterval = cmp.Or(o.saveInterval, saveInterval)
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)

@@ -42,6 +42,9 @@ const (
 	searches
 	// saves is added for a handler that changes the tables. They are saved before the answer.
 	saves
+	// writes is added for a request that other brokers forward to their master: see package forward. A handler that
+	// answers itself calls Forwarder.Done.
+	writes
 )
 
 // requestsByCode is the index of requestTypes. Handlers use it, so an initializer would be a cycle.
@@ -59,21 +62,21 @@ func init() {
 // Source of the permissions: DefaultAuthorizationContextBuilder, and the annotations of RocketMQ's request headers.
 var requestTypes = []requestType{
 	// Producers.
-	{remoting.SendMessage, "SEND_MESSAGE", selfAnswering((*Broker).send), answersItself,
+	{remoting.SendMessage, "SEND_MESSAGE", selfAnswering((*Broker).send), answersItself | writes,
 		[]rule{onTopic("topic", acl.Pub)}},
-	{remoting.SendMessageV2, "SEND_MESSAGE_V2", selfAnswering((*Broker).send), answersItself,
+	{remoting.SendMessageV2, "SEND_MESSAGE_V2", selfAnswering((*Broker).send), answersItself | writes,
 		[]rule{onTopic("b", acl.Pub)}},
-	{remoting.SendBatchMessage, "SEND_BATCH_MESSAGE", selfAnswering((*Broker).send), answersItself,
+	{remoting.SendBatchMessage, "SEND_BATCH_MESSAGE", selfAnswering((*Broker).send), answersItself | writes,
 		[]rule{onTopic("b", acl.Pub)}},
 
 	// Transactions, timer messages and replies.
-	{remoting.EndTransaction, "END_TRANSACTION", (*Broker).endTransaction, blocks,
+	{remoting.EndTransaction, "END_TRANSACTION", (*Broker).endTransaction, blocks | writes,
 		[]rule{onRecord(acl.Pub)}},
-	{remoting.RecallMessage, "RECALL_MESSAGE", (*Broker).recall, searches,
+	{remoting.RecallMessage, "RECALL_MESSAGE", (*Broker).recall, searches | writes,
 		[]rule{onTopic("topic", acl.Pub)}},
-	{remoting.SendReplyMessage, "SEND_REPLY_MESSAGE", (*Broker).sendReply, blocks,
+	{remoting.SendReplyMessage, "SEND_REPLY_MESSAGE", (*Broker).sendReply, blocks | writes,
 		[]rule{onTopic("topic", acl.Pub)}},
-	{remoting.SendReplyMessageV2, "SEND_REPLY_MESSAGE_V2", (*Broker).sendReply, blocks,
+	{remoting.SendReplyMessageV2, "SEND_REPLY_MESSAGE_V2", (*Broker).sendReply, blocks | writes,
 		[]rule{onTopic("b", acl.Pub)}},
 
 	// Consumers.
@@ -81,7 +84,7 @@ var requestTypes = []requestType{
 		[]rule{onTopic("topic", acl.Sub), onGroup("consumerGroup", acl.Sub)}},
 	{remoting.LitePullMessage, "LITE_PULL_MESSAGE", selfAnswering((*Broker).pull), answersItself,
 		[]rule{onTopic("topic", acl.Sub), onGroup("consumerGroup", acl.Sub)}},
-	{remoting.ConsumerSendBack, "CONSUMER_SEND_MSG_BACK", (*Broker).sendBack, blocks,
+	{remoting.ConsumerSendBack, "CONSUMER_SEND_MSG_BACK", (*Broker).sendBack, blocks | writes,
 		[]rule{onGroup("group", acl.Sub), onRecord(acl.Sub)}},
 	{remoting.QueryConsumerOffset, "QUERY_CONSUMER_OFFSET", (*Broker).queryOffset, blocks,
 		[]rule{onTopic("topic", acl.Sub|acl.Get), onGroup("consumerGroup", acl.Sub|acl.Get)}},

@@ -122,26 +122,48 @@ func (c *Conn) readRequests() error {
 
 // Call sends a request and returns the answer. It chooses the command's opaque.
 func (c *Conn) Call(ctx context.Context, cmd *Command) (*Command, error) {
-	answer := make(chan *Command, 1)
+	call, err := c.Start(cmd)
+	if err != nil {
+		return nil, err
+	}
+	return call.Wait(ctx)
+}
+
+// Call is a request that was sent by [Conn.Start].
+type Call struct {
+	conn   *Conn
+	opaque int32
+	answer chan *Command
+}
+
+// Start is [Conn.Call] without the wait, so that several requests can be sent in a certain order. After an error nothing
+// was sent. Otherwise the caller must call [Call.Wait] once.
+func (c *Conn) Start(cmd *Command) (*Call, error) {
+	call := &Call{conn: c, opaque: c.opaque.Add(1), answer: make(chan *Command, 1)}
 	request := *cmd
-	request.Opaque, request.Flag = c.opaque.Add(1), 0
+	request.Opaque, request.Flag = call.opaque, 0
 	c.callMu.Lock()
 	if c.calls == nil {
 		c.callMu.Unlock()
 		return nil, ErrClosed
 	}
-	c.calls[request.Opaque] = answer
+	c.calls[call.opaque] = call.answer
 	c.callMu.Unlock()
-	defer func() {
-		c.callMu.Lock()
-		delete(c.calls, request.Opaque)
-		c.callMu.Unlock()
-	}()
 	if err := c.send(&request); err != nil {
+		call.forget()
 		return nil, err
 	}
+	return call, nil
+}
+
+// Wait returns the answer. One that has arrived is returned even if ctx has ended.
+func (c *Call) Wait(ctx context.Context) (*Command, error) {
+	defer c.forget()
+	if len(c.answer) > 0 {
+		return <-c.answer, nil
+	}
 	select {
-	case a, ok := <-answer:
+	case a, ok := <-c.answer:
 		if !ok {
 			return nil, ErrClosed
 		}
@@ -149,6 +171,12 @@ func (c *Conn) Call(ctx context.Context, cmd *Command) (*Command, error) {
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
+}
+
+func (c *Call) forget() {
+	c.conn.callMu.Lock()
+	defer c.conn.callMu.Unlock()
+	delete(c.conn.calls, c.opaque)
 }
 
 // SendOneWay sends a request that gets no answer. It does not wait: if too much is still unread by the peer, it returns

@@ -113,6 +113,27 @@ func (s *Server) unregister(c *Conn) {
 	delete(s.conns, c)
 }
 
+// Flush returns when the answers that were given before are written, or when ctx ends. [Server.Close] drops unwritten
+// answers.
+func (s *Server) Flush(ctx context.Context) {
+	s.mu.Lock()
+	written := make(chan struct{}, len(s.conns))
+	for c := range s.conns {
+		go func() { // ends with the connection at the latest
+			c.flush()
+			written <- struct{}{}
+		}()
+	}
+	s.mu.Unlock()
+	for range cap(written) {
+		select {
+		case <-written:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
 // Close closes all listeners and connections. It returns after the last handler has returned.
 func (s *Server) Close() {
 	s.mu.Lock()

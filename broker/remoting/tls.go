@@ -48,6 +48,14 @@ func (c *Conn) detectTLS() error {
 	return nil
 }
 
+// TLS returns the state of the connection's TLS session. ok is false for a plain connection.
+func (c *Conn) TLS() (state tls.ConnectionState, ok bool) {
+	if secure, ok := c.writer.(*tls.Conn); ok {
+		return secure.ConnectionState(), true
+	}
+	return state, false
+}
+
 // prefixedConn is a connection whose first bytes are read a second time.
 type prefixedConn struct {
 	net.Conn

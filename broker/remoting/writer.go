@@ -132,6 +132,9 @@ func (c *Conn) flush() {
 	c.out, c.spare, c.unsentAnswers, c.flushing = c.spare[:0], nil, 0, false
 	c.changed.Signal()
 	c.mu.Unlock()
+	if len(b) == 0 {
+		return
+	}
 	err := c.write(func() error { _, err := c.writer.Write(b); return err })
 	c.mu.Lock()
 	defer c.mu.Unlock()

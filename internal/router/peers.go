@@ -21,6 +21,9 @@ type Info struct {
 	Refused []consumerKey `json:"refused,omitempty"`
 	// Reports is set if it sends Start and Refused. Older releases do not.
 	Reports bool `json:"reports,omitempty"`
+	// Token is a random text of its process. By it the other nodes prove at its address for clients that they take
+	// part in replication. Older releases have none.
+	Token string `json:"token,omitempty"`
 
 	// Host is set for a foreign slave, which is a RocketMQ broker and sends no documents. Its connections for the log
 	// come from this host, but do not contain its id.

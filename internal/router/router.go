@@ -10,6 +10,7 @@
 package router
 
 import (
+	"crypto/rand"
 	"encoding/json"
 	"fmt"
 	"strconv"
@@ -39,7 +40,8 @@ type Options struct {
 // Router routes the pulls of one node. All methods may be called concurrently.
 type Router struct {
 	options     Options
-	id          int64 // configured: see ID
+	id          int64  // configured: see ID
+	token       string // see Info.Token
 	store       *warmlog.Store
 	replication *replication.Node
 
@@ -50,7 +52,7 @@ type Router struct {
 
 // New returns a router, and describes its node to the others.
 func New(o Options) *Router {
-	r := &Router{options: o, id: ID(o.Name), store: o.Store, replication: o.Replication}
+	r := &Router{options: o, id: ID(o.Name), token: rand.Text(), store: o.Store, replication: o.Replication}
 	r.announce()
 	return r
 }
@@ -73,7 +75,10 @@ func (r *Router) announce() {
 // Self returns the settings of this node.
 func (r *Router) Self() Info {
 	o := &r.options
-	return Info{Name: o.Name, ClientAddress: o.ClientAddress, Readable: !o.NoSlaveRead, Zone: o.Zone, Reports: true}
+	return Info{
+		Name: o.Name, ClientAddress: o.ClientAddress, Token: r.token,
+		Readable: !o.NoSlaveRead, Zone: o.Zone, Reports: true,
+	}
 }
 
 // Refresh lets consumers try their slaves again whose refusals have expired. The master also learns where this log

@@ -128,6 +128,18 @@ func (ps *Producers) Members(group string) []*Producer {
 	return slices.Collect(maps.Values(ps.groups[group]))
 }
 
+// Memberships returns the producers of a client on one connection, one for each of its groups, in any order.
+func (ps *Producers) Memberships(id string, conn *remoting.Conn) (all []*Producer) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	for p := range ps.byID[id] {
+		if p.Conn == conn {
+			all = append(all, p)
+		}
+	}
+	return all
+}
+
 // ConnOf returns the connection of a client's last heartbeat, or nil. Any user can claim an id, so one that several
 // users claim has no connection.
 func (ps *Producers) ConnOf(id string) *remoting.Conn {

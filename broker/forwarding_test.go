@@ -1,0 +1,165 @@
+package broker_test
+
+import (
+	"encoding/binary"
+	"fmt"
+	"net/netip"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/warmlog/warmlog/broker"
+	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/waitfor"
+	"github.com/warmlog/warmlog/message"
+)
+
+// promotedPair returns a former master and its promoted slave. change adjusts the options of both.
+func promotedPair(t testing.TB, change func(broker.Options) broker.Options) (former, master *broker.Broker) {
+	g := &group{t: t}
+	var both [2]*broker.Broker
+	for id := range both {
+		o := g.options(t.TempDir(), int64(id))
+		o.SetHoldTime(time.Hour)
+		both[id] = open(t, change(o))
+		g.lead(both[0])
+	}
+	former, master = both[0], both[1]
+	waitfor.Call(t, "the first master", former.Node().Ready)
+	follows(t, master, former)
+	must(t, master.Promote(t.Context(), false))
+	waitfor.True(t, "the former master is a slave", func() bool { return !former.Node().IsMaster() })
+	return former, master
+}
+
+// sendFields are the fields of a send to Orders/0.
+func sendFields(more ...any) []any {
+	return append([]any{"a", "producers", "b", "Orders", "c", "TBW102", "d", 4, "e", 0, "f", 0, "g", 1, "h", 0}, more...)
+}
+
+func TestFormerMasterForwardsAllKindsOfWrites(t *testing.T) {
+	t.Parallel()
+	former, master := promotedPair(t, func(o broker.Options) broker.Options {
+		o.DelayLevels = []time.Duration{time.Millisecond}
+		return o
+	})
+	c := connect(t, former)
+	single := c.send("Orders", 0, "single")
+	wantCode(t, single, remoting.Success)
+	id, _ := single.Fields.Get("msgId")
+	if id != message.ID(netip.MustParseAddrPort(master.Address()), offsetOf(t, id)) {
+		t.Errorf("the id %s does not name the master", id)
+	}
+	wantCode(t, c.ask(remoting.SendMessage, "long names",
+		"topic", "Orders", "queueId", 0, "sysFlag", 0, "bornTimestamp", 1, "flag", 0), remoting.Success)
+	member := binary.BigEndian.AppendUint32(nil, uint32(22+len("batch")))
+	member = binary.BigEndian.AppendUint32(append(member, make([]byte, 12)...), uint32(len("batch")))
+	wantCode(t, c.ask(remoting.SendBatchMessage, strings.Repeat(string(member)+"batch\x00\x00", 2), sendFields()...),
+		remoting.Success)
+	oneWay := command(remoting.SendMessageV2, sendFields()...)
+	oneWay.Body = []byte("one-way")
+	must(t, c.conn.SendOneWay(oneWay))
+	wantCode(t, c.send("Orders", 0, "delayed", "DELAY", "1"), remoting.Success)
+	wantCode(t, c.recall("Orders", c.send("Orders", 0, "recalled", "TIMER_DELAY_SEC", "3600")), remoting.Success)
+	wantCode(t, c.endHalf(c.half("committed"), message.SysFlagCommit), remoting.Success)
+	wantCode(t, c.send("Orders", 99, "refused"), remoting.InvalidParameter)
+	wantCode(t, c.ask(remoting.ConsumerSendBack, "", "group", "billing", "offset", offsetOf(t, id), "delayLevel", -1),
+		remoting.Success)
+
+	connect(t, master).awaitMessage("billing", 6)
+	wantStored(t, master, "Orders", "batch", "batch", "committed", "delayed", "long names", "one-way", "single")
+	wantStored(t, master, "%DLQ%billing", "single")
+	for v, err := range master.Store().Messages(t.Context(), "Orders", 0, 0) {
+		must(t, err)
+		if v.BornHost().String() != c.conn.LocalAddr().String() {
+			t.Errorf("%s was born at %v, the producer is at %v", v.Body(), v.BornHost(), c.conn.LocalAddr())
+		}
+	}
+}
+
+// A producer sends its heartbeats only to the master of its route.
+func TestChecksAndRepliesReachAProducerAtTheFormerMaster(t *testing.T) {
+	t.Parallel()
+	former, master := promotedPair(t, func(o broker.Options) broker.Options {
+		o.Transactions = quickChecks
+		return o
+	})
+	replies := make(chan string, 1)
+	producer := shopProducer(t, former, func(r *remoting.Request) {
+		if r.Code == remoting.PushReplyToClient {
+			replies <- string(r.Body)
+			_ = r.Ticket().Answer(&remoting.Command{})
+			return
+		}
+		end := command(remoting.EndTransaction, "producerGroup", "shop", "commitOrRollback", message.SysFlagCommit)
+		end.Fields = append(end.Fields, r.Fields...)
+		_ = r.Conn().SendOneWay(end)
+	})
+	producer.half("checked")
+	connect(t, master).awaitMessage("billing", 0)
+	wantStored(t, master, "Orders", "checked")
+
+	for _, at := range []*broker.Broker{former, master} {
+		wantCode(t, connect(t, at).ask(remoting.SendReplyMessageV2, at.Address(), "b", "DefaultCluster_REPLY_TOPIC",
+			"e", 0, "f", 0, "g", 1, "h", 0, "i", properties("REPLY_TO_CLIENT", "ann")), remoting.Success)
+		if got := waitfor.Receive(t, "the reply", replies); got != at.Address() {
+			t.Errorf("the reply is %q", got)
+		}
+	}
+
+	producers := func() string {
+		return string(connect(t, master).ask(remoting.GetAllProducerInfo, "").Body)
+	}
+	producer.ask(remoting.HeartBeat, `{"clientID":"ann","producerDataSet":[{"groupName":"joined-later"}]}`)
+	wantCode(t, producer.send("Orders", 0, "x"), remoting.Success)
+	if got := producers(); !strings.Contains(got, "joined-later") {
+		t.Errorf("the master has the producers %s", got)
+	}
+	must(t, producer.conn.Close())
+	waitfor.True(t, "the producer has left the master", func() bool { return !strings.Contains(producers(), "ann") })
+}
+
+func TestForwardedSendPassesWrapOnce(t *testing.T) {
+	t.Parallel()
+	var accepted atomic.Int64
+	former, master := promotedPair(t, func(o broker.Options) broker.Options {
+		o.Wrap = func(next func(*remoting.Request)) func(*remoting.Request) {
+			return func(r *remoting.Request) {
+				if r.Code == remoting.SendMessageV2 {
+					r.Body = fmt.Appendf(nil, "wrapped %s", r.Body)
+				}
+				next(r)
+			}
+		}
+		o.Accept = func(*message.Message) error { accepted.Add(1); return nil }
+		return secured(t, o)
+	})
+	wantCode(t, login(t, former, "root", "wrong").send("Orders", 0, "forged"), remoting.NoPermission)
+	wantCode(t, login(t, former, "root", "secret").send("Orders", 0, "x"), remoting.Success)
+	wantStored(t, master, "Orders", "wrapped x")
+	if accepted.Load() != 1 {
+		t.Errorf("Accept was called %d times", accepted.Load())
+	}
+}
+
+func TestCloseAnswersTheWritesInFlight(t *testing.T) {
+	t.Parallel()
+	var o broker.Options
+	o.SetHoldTime(time.Hour)
+	b := open(t, o)
+	pushed := make(chan remoting.Ticket, 1)
+	shopProducer(t, b, func(r *remoting.Request) { pushed <- r.Ticket() })
+	c := connect(t, b)
+	fields := sendFields("i", properties("REPLY_TO_CLIENT", "ann"))
+	reply, err := c.conn.Start(command(remoting.SendReplyMessageV2, fields...))
+	must(t, err)
+	push := waitfor.Receive(t, "the reply at the producer", pushed)
+
+	go b.Close() // the cleanup gets the same result
+	c.awaitCode("a refusal", remoting.ServiceNotAvailable, func() *remoting.Command { return c.send("Orders", 1, "x") })
+	must(t, push.Answer(&remoting.Command{}))
+	answer, err := reply.Wait(t.Context())
+	must(t, err)
+	wantCode(t, answer, remoting.Success)
+}

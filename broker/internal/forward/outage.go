@@ -1,0 +1,37 @@
+package forward
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// outage is a time in which writes find no master. Writes wait only at its beginning, which covers a hand-over. In a
+// longer outage they are refused at once, so that producers lose no time before they try another broker name.
+type outage struct {
+	active atomic.Bool
+
+	mu          sync.Mutex
+	first, last time.Time // failures; guarded by mu
+}
+
+// outageMemory is the time without a failure after which the next one begins a new outage.
+const outageMemory = 10 * time.Second
+
+// fail records that a write has found no master, and returns the age of the outage.
+func (o *outage) fail(now time.Time) time.Duration {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if !o.active.Swap(true) || now.Sub(o.last) > outageMemory {
+		o.first = now
+	}
+	o.last = now
+	return now.Sub(o.first)
+}
+
+// end records that a write has found a master.
+func (o *outage) end() {
+	if o.active.Load() { // a store for each write would make the processors contend
+		o.active.Store(false)
+	}
+}
