@@ -57,7 +57,9 @@ func (w *Writer) SyncLoop(ctx context.Context) {
 		behind, since := w.options.Dispatcher.Offset()-w.Offset(), time.Since(began)
 		// The reserve holds more for queue entries than they take in their files. A checkpoint frees the difference.
 		freesSpace := behind > 0 && w.options.Health.LacksSpace() && since >= checkpointShare*took
-		if freesSpace || isDue(behind, since, took) {
+		// Queues change without the log if a follower adopts their numbering.
+		hasQueues := since >= checkpointInterval && w.options.Dispatcher.AnyQueueDirty()
+		if freesSpace || hasQueues || isDue(behind, since, took) {
 			began = time.Now()
 			_ = w.Save(ctx) // a condition reports the error
 			took = time.Since(began)

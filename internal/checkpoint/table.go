@@ -125,10 +125,15 @@ func decodeRow(b []byte) tableRow {
 func (t *Table) Apply(d *dispatch.Dispatcher) {
 	for rest := t.rows; len(rest) > 0; rest = rest[rowSize(rest):] {
 		row := decodeRow(rest)
+		hasDirectory := d.Queues().Get(string(row.topic), row.id) != nil
 		// Earlier releases kept a row for each deleted queue.
-		isVacant := row.bounds.Max == 0 && d.Queues().Get(string(row.topic), row.id) == nil
-		if !isVacant && !d.IsDeleted(row.topic, row.id, t.Dispatched-1) {
-			d.EnsureQueue(string(row.topic), row.id).SetBounds(row.bounds)
+		if row.bounds.Max == 0 && !hasDirectory || d.IsDeleted(row.topic, row.id, t.Dispatched-1) {
+			continue
+		}
+		q := d.EnsureQueue(string(row.topic), row.id)
+		q.SetBounds(row.bounds)
+		if !hasDirectory {
+			q.KeepNumbering()
 		}
 	}
 }

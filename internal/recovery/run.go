@@ -114,9 +114,18 @@ func (r *run) replayLog(ctx context.Context) error {
 	if len(r.findings.Segments) == 0 {
 		return r.replay.Finish(ctx, 0, nil)
 	}
+	ends, err := r.readLostEnds() // first: a long scan writes new tables
+	if err != nil {
+		return err
+	}
 	if err := r.scanLog(ctx); err != nil {
 		return err
 	}
+	moved, err := r.Dispatcher.ContinueQueues(ctx, ends)
+	if err != nil {
+		return err
+	}
+	r.Dispatcher.KeepNumbering(moved)
 	return r.reportUndeleted()
 }
 

@@ -55,6 +55,26 @@ func (f *Findings) mayLackAbort() bool {
 	return !f.Aborted && f.trustsState() && f.State.Durable < f.logLimit()
 }
 
+// readLostEnds returns the ends that the queues had at the last checkpoint, if their files are lost. The log cannot
+// restore the numbering of a queue whose messages have expired.
+func (r *run) readLostEnds() ([]consumequeue.Start, error) {
+	f := r.findings
+	if !f.areQueuesLost() || f.isLogMissing() || f.State.Truncating {
+		return nil, nil
+	}
+	table, _, err := checkpoint.ReadTable(r.Paths, f.State.Dispatched)
+	if table == nil {
+		return nil, err
+	}
+	var ends []consumequeue.Start
+	for name, end := range table.Ends() {
+		if r.Dispatcher.DeletedBelow(name.Topic, name.ID) < table.Dispatched {
+			ends = append(ends, consumequeue.Start{Topic: name.Topic, QueueID: name.ID, Offset: end})
+		}
+	}
+	return ends, nil
+}
+
 // reportUndeleted reports the deleted queues that the replay has built again, because their tombstones are lost. It
 // keeps their messages: removing the file of tombstones is also the way to get them back.
 func (r *run) reportUndeleted() error {
