@@ -26,7 +26,9 @@ type Registration struct {
 	HA      string        // for slaves
 	Expiry  time.Duration // 0: [Expiry]
 	Version progress.DataVersion
-	Topics  map[string]progress.Topic // topics that are not in it stay as they are: see [Table.DeleteTopic]
+	// Topics of a master are added to the routes. Those that are not in it stay as they are: see [Table.DeleteTopic].
+	// Those of a slave with ActingMaster replace its earlier ones, and count only while there is no master.
+	Topics map[string]progress.Topic
 
 	ActingMaster bool // as a slave, it serves consumers in place of an absent master
 }
@@ -43,7 +45,8 @@ var ErrFull = errors.New("the name service has reached its limit of brokers or t
 // Table has the registered brokers. The zero value is ready for use. All methods may be called concurrently.
 type Table struct {
 	// MaxBrokers and MaxTopics limit the table; 0: 10,000 brokers and 1,000,000 topics. A topic counts once for each name
-	// of brokers that have it. Set them before the first use.
+	// of brokers that have it. The topics of slaves have the same limit once more, beyond which they are ignored. Set
+	// both before the first use.
 	MaxBrokers, MaxTopics int
 
 	mu     sync.Mutex
@@ -53,8 +56,8 @@ type Table struct {
 // group has the brokers with the same name.
 type group struct {
 	cluster string
-	brokers map[int64]*broker // by id
-	topics  map[string]progress.Topic
+	brokers map[int64]*broker         // by id
+	topics  map[string]progress.Topic // of masters
 }
 
 type broker struct {
@@ -62,7 +65,8 @@ type broker struct {
 	seen        time.Time // last registration or heartbeat
 	expiry      time.Duration
 	version     progress.DataVersion
-	acting      bool // see Registration.ActingMaster
+	acting      bool                      // see Registration.ActingMaster
+	topics      map[string]progress.Topic // of a slave that can act as the master
 }
 
 func (b *broker) alive(now time.Time) bool { return now.Sub(b.seen) < b.expiry }
@@ -86,6 +90,9 @@ func (t *Table) Register(r *Registration, now time.Time) (Registered, error) {
 	old := g.brokers[r.ID]
 	if old == nil || old.address == r.Address || !old.alive(now) || old.version.StateVersion <= r.Version.StateVersion {
 		g.register(r, now)
+		if r.ID != masterID && r.ActingMaster && t.slaveTopicsLocked()+len(r.Topics) <= t.maxTopics() {
+			g.brokers[r.ID].topics = readOnly(r.Topics)
+		}
 	}
 	if master := g.brokers[masterID]; r.ID != masterID && master != nil && master.alive(now) {
 		return Registered{master.address, master.ha}, nil
@@ -100,13 +107,59 @@ func (g *group) register(r *Registration, now time.Time) {
 	if expiry <= 0 {
 		expiry = Expiry
 	}
-	g.brokers[r.ID] = &broker{r.Address, r.HA, now, expiry, r.Version, r.ActingMaster}
+	g.brokers[r.ID] = &broker{r.Address, r.HA, now, expiry, r.Version, r.ActingMaster, nil}
 	if r.ID != masterID {
 		return
 	}
 	for name, topic := range r.Topics { // RocketMQ's brokers send changed topics only
-		g.topics[name] = progress.Topic{Perm: topic.Perm, ReadQueues: topic.ReadQueues, WriteQueues: topic.WriteQueues, SysFlag: topic.SysFlag}
+		g.topics[name] = routeOf(topic)
 	}
+}
+
+// routeOf returns the settings of a topic that routes have.
+func routeOf(t progress.Topic) progress.Topic {
+	return progress.Topic{Perm: t.Perm, ReadQueues: t.ReadQueues, WriteQueues: t.WriteQueues, SysFlag: t.SysFlag}
+}
+
+// readOnly returns the routes of topics without the permission to write.
+func readOnly(topics map[string]progress.Topic) map[string]progress.Topic {
+	routes := make(map[string]progress.Topic, len(topics))
+	for name, topic := range topics {
+		topic.Perm &^= permWrite
+		routes[name] = routeOf(topic)
+	}
+	return routes
+}
+
+func (t *Table) maxTopics() int { return cmp.Or(t.MaxTopics, 1_000_000) }
+
+func (t *Table) slaveTopicsLocked() (n int) {
+	for _, g := range t.groups {
+		for _, b := range g.brokers {
+			n += len(b.topics)
+		}
+	}
+	return n
+}
+
+// actingMaster returns the slave that serves a topic in place of the master, or nil. It prefers slaves that have
+// registered the topic, among those the newest epoch, and then the lowest id.
+func (g *group) actingMaster(topic string) (best *broker) {
+	if g.brokers[masterID] != nil {
+		return nil
+	}
+	rank := func(b *broker) int64 {
+		if _, ok := b.topics[topic]; ok {
+			return max(b.version.StateVersion, 0)
+		}
+		return -1
+	}
+	for _, id := range slices.Sorted(maps.Keys(g.brokers)) {
+		if b := g.brokers[id]; b.acting && (best == nil || rank(b) > rank(best)) {
+			best = b
+		}
+	}
+	return best
 }
 
 // fitsLocked reports whether a registration is within the limits.
@@ -125,7 +178,7 @@ func (t *Table) fitsLocked(g *group, r *Registration) bool {
 			}
 		}
 	}
-	return brokers <= cmp.Or(t.MaxBrokers, 10_000) && topics <= cmp.Or(t.MaxTopics, 1_000_000)
+	return brokers <= cmp.Or(t.MaxBrokers, 10_000) && topics <= t.maxTopics()
 }
 
 // Heartbeat extends the time of a broker in the routes. It returns false for an unknown broker.
@@ -190,12 +243,15 @@ func (t *Table) removeLocked(match func(name string, b *broker) bool) {
 	}
 }
 
-// DeleteTopic removes a topic from all routes until a master registers it again.
+// DeleteTopic removes a topic from all routes until a broker registers it again.
 func (t *Table) DeleteTopic(topic string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, g := range t.groups {
 		delete(g.topics, topic)
+		for _, b := range g.brokers {
+			delete(b.topics, topic)
+		}
 	}
 }
 
@@ -213,6 +269,14 @@ func (t *Table) clusterTopics(cluster string) []string {
 		for topic := range g.topics {
 			all[topic] = true
 		}
+		if g.brokers[masterID] != nil {
+			continue
+		}
+		for _, b := range g.brokers {
+			for topic := range b.topics {
+				all[topic] = true
+			}
+		}
 	}
 	t.mu.Unlock()
 	return slices.Sorted(maps.Keys(all))
@@ -222,7 +286,7 @@ func (t *Table) clusterTopics(cluster string) []string {
 type Brokers struct {
 	Name, Cluster string
 	Addresses     map[int64]string // by id
-	ActingMaster  string           // while there is no master, the address of the first slave that can act as one
+	ActingMaster  string           // while there is no master, the address of a slave that can act as one
 }
 
 // Brokers returns the brokers that have a topic, sorted by name, with the configuration of the topic at each name. An
@@ -232,17 +296,20 @@ func (t *Table) Brokers(topic string) (list []Brokers, topics []progress.Topic) 
 	defer t.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(t.groups)) {
 		g := t.groups[name]
+		acting := g.actingMaster(topic)
 		config, ok := g.topics[topic]
+		if !ok && acting != nil {
+			config, ok = acting.topics[topic]
+		}
 		if topic != "" && !ok {
 			continue
 		}
 		one := Brokers{Name: name, Cluster: g.cluster, Addresses: map[int64]string{}}
-		for _, id := range slices.Sorted(maps.Keys(g.brokers)) {
-			b := g.brokers[id]
+		for id, b := range g.brokers {
 			one.Addresses[id] = b.address
-			if b.acting && one.ActingMaster == "" && g.brokers[masterID] == nil {
-				one.ActingMaster = b.address
-			}
+		}
+		if acting != nil {
+			one.ActingMaster = acting.address
 		}
 		list, topics = append(list, one), append(topics, config)
 	}

@@ -32,7 +32,7 @@ func (c *Cluster) registration() *nameservice.Registration {
 	topics := c.o.Tables.Snapshot().Topics
 	r.Version = topics.Version
 	r.Version.StateVersion = c.replication.Epoch() // a master of an older epoch does not replace this one
-	if r.ID == routing.MasterID {
+	if r.ID == routing.MasterID || r.ActingMaster { // name servers use those of a slave while there is no master
 		r.Topics = topics.Table
 	}
 	return r
