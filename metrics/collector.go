@@ -72,7 +72,7 @@ var descs = func() map[string]*prometheus.Desc {
 	add := func(name, help string, labels ...string) {
 		all[name] = prometheus.NewDesc("warmlog_"+name, help, labels, nil)
 	}
-	add("healthy", "1 if the store works without restrictions.")
+	add("healthy", "1 if the store works without restrictions, and replication lets a master accept messages.")
 	add("condition", "1 for each current restriction or warning.", "name")
 	add("master", "1 if the store is the master.")
 	add("log_offset_bytes", "Physical offsets of the log. The rate of the position written is the write throughput.", "position")
@@ -99,6 +99,9 @@ var descs = func() map[string]*prometheus.Desc {
 	add("replication_connected", "1 if the link to a slave, or to the master, is up.", "peer")
 	add("replication_lag_bytes", "Bytes of the master's log that the slave of a link lacks.", "peer")
 	add("replication_eligible_slaves", "Slaves that appends can wait for.")
+	add("replication_accepts", "1 if the node is a master that replication lets accept messages.")
+	add("replication_in_sync", "1 for each node that keeps up with this master, including itself.", "peer")
+	add("replication_in_sync_nodes", "Nodes that keep up with this master, including itself; 0 at a slave.")
 	add("replication_refused_connections_total", "Refused connections.")
 	add("replication_broken_connections_total", "Connections that ended with a protocol error.")
 	add("replication_late_appends_total", "Appends that too few slaves confirmed in time.")
@@ -136,7 +139,7 @@ func oneIf(b bool) int64 {
 
 func (c *collector) Collect(to chan<- prometheus.Metric) {
 	s, err := scrape(to), c.store.Health()
-	s.set("healthy", oneIf(err == nil))
+	s.set("healthy", oneIf(err == nil && c.replicationRefusal() == ""))
 	if errors.Is(err, warmlog.ErrClosed) {
 		return
 	}
@@ -222,6 +225,11 @@ func (s scrape) replication(st replication.Status) {
 		eligible += oneIf(slave.Eligible)
 	}
 	s.set("replication_eligible_slaves", eligible)
+	s.set("replication_accepts", oneIf(st.Accepts))
+	s.set("replication_in_sync_nodes", int64(len(st.InSync)))
+	for _, name := range inSync(st) {
+		s.set("replication_in_sync", 1, name)
+	}
 	s.set("replication_epoch", st.Epoch)
 	s.set("replication_refused_connections_total", st.Counters.Refused)
 	s.set("replication_broken_connections_total", st.Counters.Broken)
@@ -243,6 +251,11 @@ type peer struct {
 
 // maxPeers limits the label values that untrusted clients of the replication port can create.
 const maxPeers = 64
+
+// inSync returns the names of the in-sync set of a master, each once.
+func inSync(st replication.Status) []string {
+	return slices.Compact(slices.Clone(st.InSync[:min(len(st.InSync), maxPeers+1)]))
+}
 
 // peers returns the master of a slave, or the slaves of a master, each name once.
 func peers(st replication.Status) (all []peer) {

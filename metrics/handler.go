@@ -9,7 +9,6 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"slices"
 	"sort"
 	"time"
 
@@ -35,8 +34,8 @@ const (
 //   - / is a page with throughput, lag, replication, disk, and the residency of the log. It polls /status.json.
 //     Its links are relative, so it works behind [http.StripPrefix].
 //   - /metrics has the metrics of a [Collector], of the process, and of each Lagger that is a [prometheus.Collector].
-//   - /healthz has status 503 if the store is closed or a condition refuses appends, and otherwise 200. The body lists the
-//     conditions.
+//   - /healthz has status 503 if the store is closed, a condition refuses appends, or a master lacks disk space,
+//     slaves or its lease, or is starting. Otherwise it has 200. The body lists the reasons and conditions.
 func Handler(store *warmlog.Store, laggers ...Lagger) http.Handler {
 	h := &handler{collector: newCollector(store, laggers), began: time.Now(), busy: make(chan struct{}, 1)}
 	registry := prometheus.NewRegistry()
@@ -73,21 +72,6 @@ func (h *handler) refuseClosed(w http.ResponseWriter) bool {
 	return closed
 }
 
-func (h *handler) serveHealth(w http.ResponseWriter, _ *http.Request) {
-	if h.refuseClosed(w) {
-		return
-	}
-	conditions, text := h.store.Stats().Conditions, "ok\n"
-	if slices.ContainsFunc(conditions, func(c warmlog.Condition) bool { return c.Refuses }) {
-		w.WriteHeader(http.StatusServiceUnavailable)
-		text = "appends are refused\n"
-	}
-	for _, c := range conditions {
-		text += fmt.Sprintf("%s: %v\n", c.Name, c.Err)
-	}
-	_, _ = io.WriteString(w, text) // fails if the client has left
-}
-
 // status is one update of the page, which computes rates from the counters of several.
 type status struct {
 	Dir                string
@@ -103,6 +87,7 @@ type status struct {
 	Consumers          []consumer `json:",omitempty"`
 	Replication        string     // empty: none
 	Peers              []peer     `json:",omitempty"`
+	InSync             []string   `json:",omitempty"` // of a master
 }
 
 // noticer is a Lagger with a text for the operator, which the page shows among the problems. The tool has one.
@@ -147,9 +132,7 @@ func (h *handler) status(ctx context.Context) *status {
 	if st.OnDisk != nil {
 		s.Unsynced = st.Written - st.OnDisk.Durable
 	}
-	for _, c := range st.Conditions {
-		s.Problems = append(s.Problems, fmt.Sprintf("%s: %v", c.Name, c.Err))
-	}
+	s.Problems, _ = h.problems(st.Conditions)
 	for _, l := range h.laggers {
 		if n, ok := l.(noticer); ok && n.Notice() != "" {
 			s.Problems = append(s.Problems, n.Notice())
@@ -158,6 +141,7 @@ func (h *handler) status(ctx context.Context) *status {
 	if h.node != nil {
 		node := h.node.Status()
 		s.Replication, s.Peers = fmt.Sprintf("epoch %d: %s", node.Epoch, node.State), peers(node)
+		s.Master, s.InSync = s.Master || node.Role == "master", inSync(node) // the store of a starting master is a slave
 	}
 	lags, err := h.lags(ctx, pageLags)
 	if err != nil {

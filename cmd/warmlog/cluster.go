@@ -79,7 +79,10 @@ func (a *app) cluster() *cobra.Command {
 		Short: "Show the leader and the in-sync set of a cluster",
 		Long: `cluster shows the state of a cluster whose leader is elected with etcd: the leader, its epoch,
 and the in-sync set. Only nodes of this set can become the leader, because they have all
-acknowledged messages.`,
+acknowledged messages.
+
+With --in-sync N the set keeps at least N+1 nodes, so it can list nodes that are down. The status
+page of the leader, and inSyncNodes of mqadmin brokerStatus, show those that keep up now.`,
 		Example: `  warmlog cluster --lease etcd://10.0.0.1:2379,10.0.0.2:2379
   warmlog cluster --lease etcd://10.0.0.1:2379 --cluster DefaultCluster/broker-b --json`,
 		Args: cobra.NoArgs,

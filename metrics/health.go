@@ -1,0 +1,59 @@
+package metrics
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/storehook"
+)
+
+// replicationRefusal returns why replication lets a master accept no messages, or an empty string.
+func (c *collector) replicationRefusal() string {
+	if c.node != nil {
+		if st := c.node.Status(); st.Role == "master" && !st.Accepts {
+			return "replication: " + st.State
+		}
+		return ""
+	}
+	if refusal := storehook.Of(c.store).ReplicasRefusal; refusal != nil { // nil in a read-only store
+		if err := refusal(); err != nil {
+			return "replication: " + err.Error()
+		}
+	}
+	return ""
+}
+
+// problems returns a line for each restriction or warning, and reports whether one of them refuses appends.
+func (c *collector) problems(conditions []warmlog.Condition) (lines []string, refuses bool) {
+	if refusal := c.replicationRefusal(); refusal != "" {
+		lines, refuses = append(lines, refusal), true
+	}
+	for _, one := range conditions {
+		lines = append(lines, fmt.Sprintf("%s: %v", one.Name, one.Err))
+		refuses = refuses || one.Refuses
+	}
+	lacksSpace := c.store.Role() == getmessage.Master && errors.Is(c.store.Replica().Writable(), warmlog.ErrNoSpace)
+	return lines, refuses || lacksSpace
+}
+
+func (h *handler) serveHealth(w http.ResponseWriter, _ *http.Request) {
+	if h.refuseClosed(w) {
+		return
+	}
+	w.Header().Set("Content-Type", "text/plain; charset=utf-8") // the reasons can have names of other nodes
+	w.Header().Set("X-Content-Type-Options", "nosniff")
+	lines, refuses := h.problems(h.store.Stats().Conditions)
+	text := "ok\n"
+	if refuses {
+		w.WriteHeader(http.StatusServiceUnavailable)
+		text = "appends are refused\n"
+	}
+	for _, line := range lines {
+		text += line + "\n"
+	}
+	_, _ = io.WriteString(w, text) // fails if the client has left
+}
