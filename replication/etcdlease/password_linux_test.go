@@ -2,7 +2,6 @@ package etcdlease_test
 
 import (
 	"context"
-	"strings"
 	"testing"
 	"time"
 
@@ -36,20 +35,23 @@ func TestExpiredTokenIsReplaced(t *testing.T) {
 	})
 }
 
-// A Renew that spins does not return the reason, because only the end of its context stops it.
-func TestRenewReportsThatEtcdIsDown(t *testing.T) {
-	t.Parallel()
+// The test counts allocations, because a busy machine does not add to them. They are those of the whole process, so it
+// is not parallel.
+func TestRenewDoesNotSpinWhileEtcdIsDown(t *testing.T) {
 	s := etcdtest.Start(t)
 	s.EnableAuth()
 	a := newNodeWith(t, "a", withPassword(etcdlease.Options{Endpoints: []string{s.Address}}))
 	term := a.lead()
 	s.Stop()
-	waitfor.State(t, "an error with the reason", func() (error, bool) {
-		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+	allocations := testing.AllocsPerRun(1, func() {
+		ctx, cancel := context.WithTimeout(t.Context(), 250*time.Millisecond)
 		defer cancel()
 		_, err := a.Renew(ctx, term)
-		return err, err != nil && strings.Contains(err.Error(), "connection refused")
+		want(t, "renewal", err, context.DeadlineExceeded)
 	})
+	if t.Log(allocations, "allocations"); allocations > 10_000 {
+		t.Error("Renew spins")
+	}
 }
 
 // A restored etcd has lower revisions, the leases of the snapshot, and a log that is too short for earlier tokens.
