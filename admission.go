@@ -91,10 +91,13 @@ func (s *Store) admitHeld(b *appendBatch, ms []*message.Message) error {
 // admitRaw returns an error if a slave takes no records of its master now.
 //
 // With a journal, Retention.RefuseAbove applies only while retention can free the disk. The master finishes accepted
-// work above that limit, and only those records can release the oldest segment.
+// work and deletes topics and groups above that limit, and only those records can release the oldest segment.
 func (s *Store) admitRaw() error {
 	err := s.health.CheckWritable()
-	if err == nil || s.health.Failure() != nil || s.queues.Get(JournalTopic, 0) == nil {
+	if err == nil || s.health.Failure() != nil {
+		return err
+	}
+	if s.queues.Get(JournalTopic, 0) == nil && s.queues.Get(JournalTopic, work.SettingsQueue) == nil {
 		return err
 	}
 	log := s.paths.CommitLog()

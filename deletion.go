@@ -159,7 +159,8 @@ const halfTopic = "RMQ_SYS_TRANS_HALF_TOPIC"
 func (s *Store) waitingQueues() []*consumequeue.Queue {
 	var queues []*consumequeue.Queue
 	for q := range s.queues.Each {
-		if topic := q.Topic(); topic == JournalTopic || topic == message.ScheduleTopic || topic == halfTopic {
+		isJournal := q.Topic() == JournalTopic && q.ID() != work.SettingsQueue
+		if isJournal || q.Topic() == message.ScheduleTopic || q.Topic() == halfTopic {
 			queues = append(queues, q)
 		}
 	}

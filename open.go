@@ -103,7 +103,8 @@ func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 	}
 	s.access = storehook.NewAccess(storehook.Parts{
 		Appender: s.appender, Health: s.health, Retention: s.retention, Work: s.work,
-		ReplicasRefusal: s.replicasRefusal,
+		ReplicasRefusal: s.replicasRefusal, ReplaceTombstones: s.replaceTombstones,
+		AroundTruncation: storehook.AroundTruncationOf(ctx),
 	})
 	s.startLoops()
 	return s, nil

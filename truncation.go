@@ -9,6 +9,7 @@ import (
 	"github.com/warmlog/warmlog/internal/checkpoint"
 	"github.com/warmlog/warmlog/internal/fsutil"
 	"github.com/warmlog/warmlog/internal/segments"
+	"github.com/warmlog/warmlog/internal/storehook"
 )
 
 // Truncate removes the records of a follower after a physical offset, which belong to an abandoned epoch.
@@ -20,6 +21,14 @@ import (
 // error stops appends until the store is reopened.
 func (r Replica) Truncate(ctx context.Context, off int64) error {
 	s := r.Store
+	around := storehook.Of(s).AroundTruncation
+	if around == nil || s.Role() != getmessage.Slave || off < s.log.Min() || off >= s.log.Max() {
+		return s.truncateAt(ctx, off)
+	}
+	return around(ctx, off, func() error { return s.truncateAt(ctx, off) })
+}
+
+func (s *Store) truncateAt(ctx context.Context, off int64) error {
 	x, err := s.holdFollower()
 	if err != nil {
 		return fmt.Errorf("truncate at %d: %w", off, err)
@@ -129,6 +138,22 @@ func (s *Store) truncate(
 		s.options.Logger.Warn("no checkpoint after the truncation; the next open reads more of the log")
 	}
 	return nil
+}
+
+// replaceTombstones is storehook.Parts.ReplaceTombstones.
+func (s *Store) replaceTombstones(ctx context.Context, list []Deletion) error {
+	x, err := s.holdFollower()
+	if err != nil {
+		return err
+	}
+	defer s.releaseFollower(x)
+	if err := s.appender.Commit(ctx, s.appender.End()); err != nil {
+		return err
+	}
+	return s.dispatch.ReplaceTombstones(ctx, list, func() error {
+		x.RequestFullSync()
+		return x.Save(ctx)
+	})
 }
 
 // StartOver deletes the whole log of a follower, with queues and index. The next AppendRaw can begin at any

@@ -31,6 +31,7 @@ func (b *Broker) authenticated(next func(*remoting.Request)) func(*remoting.Requ
 		return next
 	}
 	return func(r *remoting.Request) {
+		b.cluster.Settings().Prepare(b.ctx)
 		if _, err := b.o.Users.Authenticate(&r.Command); err != nil {
 			b.deny(r, protocol.Refuse(remoting.NoPermission, "%v", err))
 			return

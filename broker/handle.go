@@ -7,6 +7,7 @@ import (
 
 // handle handles a request of a client, as its row in requestTypes says. It does not block.
 func (b *Broker) handle(r *remoting.Request) {
+	b.cluster.Settings().Prepare(b.ctx)
 	t := requestsByCode[r.Code]
 	if err := b.authorize(r, t); err != nil {
 		b.deny(r, err)

@@ -1,12 +1,15 @@
 package broker
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/broker/internal/cluster"
 	"github.com/warmlog/warmlog/broker/internal/metadata"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
+	"github.com/warmlog/warmlog/broker/internal/settings"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/progress"
 )
@@ -48,20 +51,31 @@ func (b *Broker) updateTopic(r *remoting.Request, _ *remoting.Command) error {
 	if topic.FilterType == "" {
 		topic.FilterType = "SINGLE_TAG"
 	}
-	old, exists := b.tables.Topic(name)
-	topic.Rest = old.Rest
-	if exists && old.Attributes == nil { // RocketMQ 4.9 has no attributes
-		old.Attributes = map[string]string{}
+	err := b.cluster.Settings().Change(b.ctx, topicKey(name), func(tables *metadata.Tables) (err error) {
+		old, exists := tables.Topic(name)
+		topic.Rest = old.Rest
+		if exists && old.Attributes == nil { // RocketMQ 4.9 has no attributes
+			old.Attributes = map[string]string{}
+		}
+		if topic.Attributes, err = metadata.ChangeAttributes(old.Attributes, h.OptionalString("attributes")); err != nil {
+			return err
+		}
+		return tables.SetTopic(name, topic)
+	})
+	if err == nil {
+		b.cluster.Names().Wait(b.ctx)
 	}
-	var err error
-	if topic.Attributes, err = metadata.ChangeAttributes(old.Attributes, h.OptionalString("attributes")); err != nil {
-		return err
-	}
-	if err := b.tables.SetTopic(name, topic); err != nil {
-		return err
-	}
-	b.cluster.Names().Wait(b.ctx)
-	return nil
+	return err
+}
+
+func topicKey(name string) settings.Key { return settings.Key{Table: settings.Topics, Name: name} }
+func groupKey(name string) settings.Key { return settings.Key{Table: settings.Groups, Name: name} }
+
+// changeGroup changes a group as [metadata.Tables.UpdateGroup] does, and waits until that is confirmed.
+func (b *Broker) changeGroup(name string, update func(*progress.Group, bool) bool) error {
+	return b.cluster.Settings().Change(b.ctx, groupKey(name), func(tables *metadata.Tables) error {
+		return tables.UpdateGroup(name, update)
+	})
 }
 
 // systemTopics handles GET_SYSTEM_TOPIC_LIST_FROM_BROKER. The dashboard hides these topics.
@@ -94,14 +108,34 @@ func (b *Broker) deleteTopic(r *remoting.Request, _ *remoting.Command) error {
 	if name == "" || len(name) > maxName || protocol.IsSystemTopic(name) {
 		return protocol.Refuse(remoting.InvalidParameter, "topic %q cannot be deleted", name)
 	}
-	if err := b.requireMaster(); err != nil {
+	if !b.replication.IsMaster() {
+		return b.deleteAtMaster(r)
+	}
+	return b.cluster.Settings().Delete(b.ctx, topicKey(name), true)
+}
+
+// deleteAtMaster passes a deletion on to the master. mqadmin sends it to each broker, in no fixed order, and stops at
+// the first error.
+func (b *Broker) deleteAtMaster(r *remoting.Request) error {
+	if err := b.cluster.AskMaster(r); !errors.Is(err, cluster.ErrNoMaster) {
 		return err
 	}
-	var err error
-	b.pops.WithTopic(name, func() {
-		b.tables.DeleteTopic(name)
-		b.offsets.Progress().DeleteTopic(name)
-		err = b.store.DeleteTopic(b.ctx, name)
+	return protocol.Refuse(remoting.ServiceNotAvailable, "this broker is a slave: send the request to its master")
+}
+
+// purge deletes what belongs to a deleted topic or group: see [settings.Options].
+func (b *Broker) purge(ctx context.Context, key settings.Key) (err error) {
+	defer b.shareTables()
+	if key.Table == settings.Groups {
+		// The leases come first. Without the progress, retention would take them for those of a group that still exists.
+		if err = b.pops.DeleteLeases(ctx, key.Name); err == nil {
+			b.offsets.Progress().DeleteGroup(key.Name)
+		}
+		return err
+	}
+	b.pops.WithTopic(key.Name, func() {
+		b.offsets.Progress().DeleteTopic(key.Name)
+		err = b.store.DeleteTopic(ctx, key.Name)
 	})
 	if errors.Is(err, warmlog.ErrUnknownQueue) {
 		return nil
@@ -131,7 +165,7 @@ func (b *Broker) updateGroup(r *remoting.Request, _ *remoting.Command) error {
 		return protocol.Refuse(remoting.InvalidParameter, "%d retry queues exceed the limit of %d",
 			g.RetryQueues, protocol.MaxQueues)
 	}
-	return b.tables.UpdateGroup(body.GroupName, func(stored *progress.Group, _ bool) bool {
+	return b.changeGroup(body.GroupName, func(stored *progress.Group, _ bool) bool {
 		g.PopTopics = stored.PopTopics // setMode changes them
 		*stored = g
 		return true
@@ -148,25 +182,19 @@ func (b *Broker) groupConfig(r *remoting.Request, answer *remoting.Command) erro
 
 // deleteGroup handles DELETE_SUBSCRIPTIONGROUP. It deletes a group, and its progress if the request says so.
 func (b *Broker) deleteGroup(r *remoting.Request, _ *remoting.Command) error {
-	if err := b.requireMaster(); err != nil {
-		return err
-	}
 	name, _ := r.Fields.Get("groupName")
 	if len(name) > maxName {
 		return protocol.Refuse(remoting.InvalidParameter, "field groupName has %d bytes, the limit is %d",
 			len(name), maxName)
 	}
-	b.tables.DeleteGroup(name)
-	defer b.shareTables()
-	if clean, _ := r.Fields.Get("cleanOffset"); clean != "true" {
-		return b.pops.RetireDeletedGroups(b.ctx)
+	if !b.replication.IsMaster() {
+		return b.deleteAtMaster(r)
 	}
-	// The leases come first. Without the progress, retention would take them for those of a group that still exists.
-	if err := b.pops.DeleteLeases(b.ctx, name); err != nil {
+	clean, _ := r.Fields.Get("cleanOffset")
+	if err := b.cluster.Settings().Delete(b.ctx, groupKey(name), clean == "true"); err != nil || clean == "true" {
 		return err
 	}
-	b.offsets.Progress().DeleteGroup(name)
-	return nil
+	return b.pops.RetireDeletedGroups(b.ctx)
 }
 
 // RocketMQ's slaves copy the tables with the following requests.

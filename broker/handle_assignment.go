@@ -41,7 +41,7 @@ func (b *Broker) setMode(r *remoting.Request, _ *remoting.Command) error {
 	if err := b.pops.CheckTarget(pop.Target{Group: m.Group, Topic: m.Topic}); err != nil {
 		return err
 	}
-	err := b.tables.UpdateGroup(m.Group, func(g *progress.Group, _ bool) bool {
+	err := b.changeGroup(m.Group, func(g *progress.Group, _ bool) bool {
 		topics := map[string]int32{}
 		maps.Copy(topics, g.PopTopics)
 		if topics[m.Topic] = m.Share; m.Mode == modePull {

@@ -55,7 +55,7 @@ func (b *Broker) markSQLGroups(beat *clients.Heartbeat) {
 			continue
 		}
 		// If the table is full, the next heartbeat retries.
-		_ = b.tables.UpdateGroup(c.GroupName, func(g *progress.Group, exists bool) bool {
+		_ = b.tables.AmendGroup(c.GroupName, func(g *progress.Group, exists bool) bool {
 			if !exists || g.Attributes[attributeFilter] != "" {
 				return false
 			}

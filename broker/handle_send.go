@@ -212,6 +212,11 @@ func (b *Broker) prepare(m *message.Message, s *sendRequest) (err error) {
 
 // topicFor returns the topic of a message. If the topic does not exist, it is created when the template allows that.
 func (b *Broker) topicFor(s *sendRequest) (progress.Topic, error) {
+	changes := b.cluster.Settings()
+	changes.Prepare(b.ctx) // the request may have waited for the promotion
+	if changes.IsDeleting(s.topic) {
+		return progress.Topic{}, protocol.Refuse(remoting.ServiceNotAvailable, "topic %s is being deleted", s.topic)
+	}
 	// Messages are accepted even without write permission, because producers learn of a change only later.
 	if topic, ok := b.tables.Topic(s.topic); ok {
 		return topic, nil
@@ -226,7 +231,7 @@ func (b *Broker) topicFor(s *sendRequest) (progress.Topic, error) {
 		return template, protocol.Refuse(remoting.TopicNotExist, "topic %s does not exist", s.topic)
 	}
 	s.newTopic = true
-	return b.tables.EnsureTopic(s.topic, min(s.queues, template.WriteQueues))
+	return changes.EnsureTopic(b.ctx, s.topic, min(s.queues, template.WriteQueues))
 }
 
 // sendAnswer returns the answer to a send. It has the queue of the request, even if the message was redirected.

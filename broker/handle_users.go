@@ -14,8 +14,8 @@ import (
 	"github.com/warmlog/warmlog/broker/remoting"
 )
 
-// Slaves accept changes of users, too: mqadmin sends them to each broker, and a user can be disabled while the master is
-// away. A change may have arrived by replication before its request, so repeating one is not an error.
+// Slaves accept changes of users, too, because mqadmin sends them to each broker: see [cluster.Cluster.ChangeUser].
+// A change may have arrived by replication before its request, so repeating one is not an error.
 // Source: AdminBrokerProcessor.
 
 var errNoUsers = protocol.Refuse(remoting.NotSupported, "access control is not enabled at this broker")
@@ -69,12 +69,12 @@ func (c choice) parse(text string, on *bool) error {
 	return nil
 }
 
-// changeUser changes a user as [acl.Table.Change] does, and sends it to the other brokers.
+// changeUser changes a user as [acl.Table.Change] does, at all brokers.
 func (b *Broker) changeUser(r *remoting.Request, name string, change func(*acl.User) (*acl.User, error)) error {
 	if b.o.Users == nil {
 		return errNoUsers
 	}
-	if err := b.cluster.ChangeUser(name, change); err != nil {
+	if err := b.cluster.ChangeUser(r, name, change); err != nil {
 		return err
 	}
 	b.o.Logger.Info("user changed", "user", name, "code", r.Code, "by", r.AccessKey(), "address", r.Conn().RemoteAddr())
@@ -87,8 +87,12 @@ func unknownUser(name string) error {
 
 // setUser handles AUTH_CREATE_USER and AUTH_UPDATE_USER. Empty fields stay as they are.
 func (b *Broker) setUser(r *remoting.Request, _ *remoting.Command) error {
+	body, err := b.cluster.BodyOf(r)
+	if err != nil {
+		return err
+	}
 	var info userInfo
-	if err := protocol.Unmarshal(r.Body, &info); err != nil {
+	if err := protocol.Unmarshal(body, &info); err != nil {
 		return err
 	}
 	name, _ := r.Fields.Get("username")

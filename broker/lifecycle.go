@@ -24,6 +24,7 @@ func (b *Broker) leadLoop() {
 				}
 			}
 		})
+		tasks.Go(func() { b.cluster.Settings().Lead(term) })
 		tasks.Go(func() { b.transactions.CheckLoop(term) })
 		tasks.Go(func() { b.cluster.FindRocketMQSlaves(term) })
 		_ = b.replication.WaitSuperseded(b.ctx) // fails if the broker closes
@@ -63,10 +64,14 @@ func (b *Broker) maintenanceLoop() {
 
 // saveSettings saves the files that the node does not own: topics, groups, the progress of delays, and users.
 func (b *Broker) saveSettings() error {
-	if b.o.Users == nil {
-		return b.tables.Save()
+	err := b.tables.Save()
+	if err == nil {
+		err = b.tables.SaveDigests()
 	}
-	return errors.Join(b.tables.Save(), b.o.Users.Save())
+	if b.o.Users != nil {
+		err = errors.Join(err, b.o.Users.Save())
+	}
+	return err
 }
 
 // saveTables saves the tables that a request can change. During Close it fails, and writes nothing.

@@ -119,10 +119,12 @@ func (b *Broker) listen() error {
 
 func (b *Broker) newCluster() *cluster.Cluster {
 	o := &b.o
+	waits := o.Acks > 0 || o.Lease != nil
 	return cluster.New(cluster.Options{
 		Cluster: o.Cluster, Name: o.Name, ID: o.ID, Address: b.address,
 		NameServers: o.NameServers, Master: o.Master, Protocol: o.Protocol, NoSlaveRead: o.NoSlaveRead,
 		Tables: b.tables, Users: o.Users, Consumers: b.consumers, Locks: b.locks,
+		ExpectsReplicas: waits || o.ID != routing.MasterID || len(o.Replicas) > 0, WaitsForSlaves: waits, Purge: b.purge,
 		Logger: o.Logger,
 	})
 }
@@ -143,7 +145,7 @@ func (b *Broker) openNode(ctx context.Context) (err error) {
 		}
 		return b.loadTables(stored)
 	}
-	ctx = storehook.WithRetentionPaused(ctx)
+	ctx = storehook.WithAroundTruncation(storehook.WithRetentionPaused(ctx), b.cluster.AroundTruncation)
 	b.node, err = node.Open(nodehook.With(ctx, hooks), b.o.Dir, b.nodeOptions())
 	if err != nil {
 		return err

@@ -243,6 +243,29 @@ func (c *Consumers) DeleteGroup(group string) { c.delete(consumer{group: group})
 // DeleteTopic deletes the progress of all groups on a topic.
 func (c *Consumers) DeleteTopic(topic string) { c.delete(consumer{topic: topic}) }
 
+// Deletion returns the stamp of the last [Consumers.DeleteTopic] if group is empty, or of the last
+// [Consumers.DeleteGroup] if topic is empty. It is 0 if there was none.
+func (c *Consumers) Deletion(topic, group string) int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.deleted[consumer{topic, group}]
+}
+
+// SetDeletion takes over a [Consumers.Deletion] of another broker, unless it knows a later one. The stamp 0 withdraws
+// the deletion instead, so that [Consumers.Merge] brings the progress back.
+func (c *Consumers) SetDeletion(topic, group string, stamp int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	which := consumer{topic, group}
+	if stamp == 0 {
+		delete(c.deleted, which)
+		c.changedLocked()
+	} else if stamp > c.deleted[which] {
+		c.deleteLocked(which, stamp)
+		c.limitDeletedLocked()
+	}
+}
+
 // delete deletes the positions of a topic or group. It covers those that only other brokers have.
 func (c *Consumers) delete(which consumer) {
 	c.mu.Lock()

@@ -17,6 +17,7 @@ import (
 	"sync/atomic"
 	"unicode/utf8"
 
+	"github.com/warmlog/warmlog/broker/internal/userhook"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/fsutil"
 	"github.com/warmlog/warmlog/progress"
@@ -27,10 +28,14 @@ const (
 	maxTable   = 4 << 20 // bytes of the file
 )
 
-type users = progress.Configs[User]
+type (
+	users  = progress.Configs[User]
+	access = userhook.Access[User]
+)
 
 // Table has the users of a broker. All methods may be called concurrently.
 type Table struct {
+	*access
 	path  string
 	admin remoting.Credentials
 	aead  cipher.AEAD
@@ -63,6 +68,10 @@ func Load(dir string, admin remoting.Credentials) (*Table, error) {
 		return nil, err
 	}
 	t.aead, err = cipher.NewGCMWithRandomNonce(block)
+	t.access = userhook.NewAccess(userhook.Parts[User]{
+		Cipher: t.aead, Edit: t.edit, Draft: t.draft,
+		Users: func() users { return *t.users.Load() },
+	})
 	return t, err
 }
 
@@ -144,12 +153,26 @@ func (t *Table) Authenticate(c *remoting.Command) (User, error) {
 // Change replaces a user by the result of change, which gets a copy. nil stands for a user that does not exist. The
 // change takes effect once it is on disk.
 func (t *Table) Change(name string, change func(*User) (*User, error)) error {
-	if name == t.admin.AccessKey {
-		return fmt.Errorf("user %q is set at the start of the broker, and cannot be changed", name)
-	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	next, err := t.draft(name, change)
+	if err != nil {
+		return err
+	}
+	if err := t.write(encode(&next)); err != nil {
+		return err
+	}
+	t.saved = &next
+	t.users.Store(&next)
+	return nil
+}
+
+// draft returns the users as they are after a change.
+func (t *Table) draft(name string, change func(*User) (*User, error)) (users, error) {
 	next := *t.users.Load()
+	if name == t.admin.AccessKey {
+		return next, fmt.Errorf("user %q is set at the start of the broker, and cannot be changed", name)
+	}
 	var u *User
 	if old, ok := next.Table[name]; ok {
 		old.Entries = slices.Clone(old.Entries)
@@ -160,19 +183,22 @@ func (t *Table) Change(name string, change func(*User) (*User, error)) error {
 		err = checkUser(name, u)
 	}
 	if err != nil || len(name) > maxName { // no broker has a user with such a name to delete
-		return err
+		return next, err
 	}
 	next.Set(name, u)
-	text := encode(&next)
-	if u != nil && len(text) > maxTable {
-		return fmt.Errorf("the table of users would have %d bytes, the limit is %d", len(text), maxTable)
+	if size := len(encode(&next)); u != nil && size > maxTable {
+		return next, fmt.Errorf("the table of users would have %d bytes, the limit is %d", size, maxTable)
 	}
-	if err := t.write(text); err != nil {
-		return err
+	return next, nil
+}
+
+// edit replaces the users in memory if change returns true.
+func (t *Table) edit(change func(*users) bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if next := *t.users.Load(); change(&next) {
+		t.users.Store(&next)
 	}
-	t.saved = &next
-	t.users.Store(&next)
-	return nil
 }
 
 func encode(u *users) []byte {
@@ -195,14 +221,12 @@ func (t *Table) Merge(exported []byte) (differed bool, err error) {
 	if err := json.Unmarshal(text, &from); err != nil {
 		return false, err
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	next := *t.users.Load()
-	changed, newer := next.Merge(from)
-	if changed {
-		t.users.Store(&next)
-	}
-	return changed || newer, nil
+	t.edit(func(own *users) bool {
+		changed, newer := own.Merge(from)
+		differed = changed || newer
+		return changed
+	})
+	return differed, nil
 }
 
 // Save writes the changes of Merge to the file. It creates the file even without users, which marks the store as protected.

@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/health"
 	"github.com/warmlog/warmlog/internal/retention"
 	"github.com/warmlog/warmlog/internal/work"
@@ -18,6 +19,11 @@ type Parts struct {
 	Work      *work.Ledger
 	// ReplicasRefusal returns why replication admits no append now, or nil.
 	ReplicasRefusal func() error
+	// ReplaceTombstones gives queues of a slave other tombstones, or none with position 0, and builds them again from
+	// the log. Appends wait for that. It fails with warmlog.ErrBeyond until the old and new positions are visible.
+	ReplaceTombstones func(context.Context, []consumequeue.Deletion) error
+	// AroundTruncation is the function of [WithAroundTruncation], or nil.
+	AroundTruncation AroundTruncation
 }
 
 // Access is embedded in the store. It adds no exported name to it.

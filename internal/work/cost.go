@@ -10,6 +10,9 @@ const (
 	// CopyQueue is the queue of JournalTopic with the copies of waiting messages. They do not count for
 	// Retention.MaxBytes.
 	CopyQueue = 3
+	// SettingsQueue is the queue of JournalTopic with a broker's changes of topics, groups and users. The floor does
+	// not cover it.
+	SettingsQueue = 4
 )
 
 // Upper bounds for the parts of a journal record, in bytes.

@@ -6,7 +6,7 @@
 // package keeps nothing across a crash: a starting broker receives the documents of the others again.
 //
 // Locks are taken in this order: Cluster.changingUsers, Cluster.sending, those of the tables, the clients and package
-// replication.
+// replication. Package settings places its own among them.
 package cluster
 
 import (
@@ -22,6 +22,7 @@ import (
 	"github.com/warmlog/warmlog/broker/acl"
 	"github.com/warmlog/warmlog/broker/internal/clients"
 	"github.com/warmlog/warmlog/broker/internal/metadata"
+	"github.com/warmlog/warmlog/broker/internal/settings"
 	"github.com/warmlog/warmlog/broker/nameservice"
 	"github.com/warmlog/warmlog/broker/routing"
 	"github.com/warmlog/warmlog/consumequeue"
@@ -43,6 +44,10 @@ type Options struct {
 	NoSlaveRead   bool
 	Logger        *slog.Logger
 
+	// ExpectsReplicas, WaitsForSlaves and Purge are those of [settings.Options].
+	ExpectsReplicas, WaitsForSlaves bool
+	Purge                           func(context.Context, settings.Key) error
+
 	Tables    *metadata.Tables
 	Users     *acl.Table // nil: no access control
 	Consumers *clients.Consumers
@@ -50,7 +55,7 @@ type Options struct {
 }
 
 // Cluster is one broker among the others. All methods may be called concurrently. Before [Cluster.Start], only the
-// callbacks of the node may be called: Receive, CollectOffsets and MasterAddress.
+// callbacks of the node may be called: Receive, CollectOffsets, MasterAddress and AroundTruncation.
 type Cluster struct {
 	o     Options
 	began time.Time
@@ -60,7 +65,8 @@ type Cluster struct {
 	replication *replication.Node
 	router      *router.Router
 	offsets     *offsets.Table
-	started     chan struct{} // closed when the four fields above are set
+	settings    *settings.Log
+	started     chan struct{} // closed when the five fields above are set
 
 	master    atomic.Pointer[nameservice.Registered] // of a slave, from the name servers; nil: unknown
 	promoting atomic.Bool                            // the progress of delayed messages is no longer the old master's
@@ -96,12 +102,14 @@ func (c *Cluster) Start(n *node.Node, r *router.Router, table *offsets.Table) {
 	c.replication = n.Replication()
 	c.router = r
 	c.offsets = table
+	c.settings = c.openSettings()
 	c.offerTables()
 	c.shareUsers()
 	close(c.started)
 	c.RoleChanged()
 
 	c.done.Go(c.shareLoop)
+	c.done.Go(func() { c.settings.Follow(c.ctx) })
 	c.done.Go(func() { c.sharing.Run(c.ctx, c.sendTables) })
 	c.done.Go(func() { c.saving.Run(c.ctx, c.saveReceived) })
 	if c.o.Master == nil {
@@ -131,24 +139,12 @@ func (c *Cluster) Close() {
 	defer c.changingUsers.Unlock()
 }
 
-// ChangeUser changes a user as [acl.Table.Change] does, and sends it to the other brokers.
-func (c *Cluster) ChangeUser(name string, change func(*acl.User) (*acl.User, error)) error {
-	c.changingUsers.Lock()
-	defer c.changingUsers.Unlock()
-	if c.ctx.Err() != nil {
-		return warmlog.ErrClosed
-	}
-	if err := c.o.Users.Change(name, change); err != nil {
-		return err
-	}
-	c.shareUsers()
-	return nil
-}
-
 // RoleChanged registers the broker in its present role at once.
 func (c *Cluster) RoleChanged() {
-	isJournal := func(q consumequeue.Named) bool { return q.Topic == warmlog.JournalTopic }
-	queues := slices.DeleteFunc(c.node.Store().Queues(), isJournal)
+	c.settings.Prepare(c.ctx)
+	queues := slices.DeleteFunc(c.node.Store().Queues(), func(q consumequeue.Named) bool {
+		return q.Topic == warmlog.JournalTopic || c.settings.IsDeleting(q.Topic)
+	})
 	if restored := c.o.Tables.RestoreTopics(queues); len(restored) > 0 {
 		c.o.Logger.Warn("restored topics that have messages, but no configuration", "topics", restored)
 	}

@@ -1,19 +1,19 @@
 package cluster
 
 import (
-	"errors"
 	"strings"
 	"time"
 
 	"github.com/warmlog/warmlog/broker/internal/metadata"
+	"github.com/warmlog/warmlog/broker/internal/settings"
 	"github.com/warmlog/warmlog/internal/router"
 	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
 )
 
 // Prefixes of the documents that each broker sends under its own name. Topics, groups and delays are one document each
-// for all brokers, named like their tables. All brokers merge topics and groups: see [progress.Configs]. The progress
-// of delayed messages is the master's.
+// for all brokers, named like their tables. All brokers merge topics, groups and users: see package settings. The
+// progress of delayed messages is the master's.
 const (
 	locksPrefix   = "locks/"   // the queue locks that a broker has granted
 	membersPrefix = "members/" // the members of its consumer groups; read on demand
@@ -27,7 +27,8 @@ var receivers = []struct {
 }{
 	{metadata.TopicsTable, (*Cluster).receiveTable},
 	{metadata.GroupsTable, (*Cluster).receiveTable},
-	{metadata.DelaysTable, (*Cluster).receiveTable},
+	{metadata.DelaysTable, (*Cluster).receiveDelays},
+	{settings.TombstonesDocument, (*Cluster).receiveTombstones},
 	{locksPrefix, (*Cluster).receiveLocks},
 	{usersPrefix, (*Cluster).receiveUsers},
 	{router.LeaderDocument, (*Cluster).receiveLeader},
@@ -38,6 +39,7 @@ func (c *Cluster) Receive(d replication.Document) {
 	if !c.awaitStart() {
 		return
 	}
+	c.settings.NoteReplica()
 	for _, r := range receivers {
 		if !strings.HasPrefix(d.Name, r.prefix) {
 			continue
@@ -49,7 +51,17 @@ func (c *Cluster) Receive(d replication.Document) {
 }
 
 func (c *Cluster) receiveTable(d replication.Document) error {
+	return c.afterMerge(c.settings.Merge(settings.Table(d.Name), d.Data))
+}
+
+func (c *Cluster) receiveDelays(d replication.Document) error {
 	return c.mergeTable(d.Name, d.Data, false)
+}
+
+// receiveTombstones corrects the queues before the slave copies more of the log.
+func (c *Cluster) receiveTombstones(replication.Document) error {
+	c.settings.AdoptTombstones(c.ctx)
+	return nil
 }
 
 func (c *Cluster) receiveLocks(d replication.Document) error {
@@ -62,27 +74,27 @@ func (c *Cluster) receiveLeader(replication.Document) error {
 	return nil
 }
 
-var errNoUsers = errors.New("access control is not enabled at this broker")
-
 func (c *Cluster) receiveUsers(d replication.Document) error {
-	if c.o.Users == nil {
-		return errNoUsers
-	}
-	differed, err := c.o.Users.Merge(d.Data)
-	if differed {
+	merged, err := c.settings.Merge(settings.Users, d.Data)
+	if merged.Changed || merged.Newer {
 		c.saving.Request()
 	}
 	return err
 }
 
-// mergeTable takes over what is newer in a table of another broker.
+// mergeTable takes over what is newer in a table of another broker, without regard to the log.
 func (c *Cluster) mergeTable(name string, data []byte, fromRocketMQ bool) error {
-	merged, err := c.o.Tables.Merge(name, data, fromRocketMQ)
+	return c.afterMerge(c.o.Tables.Merge(name, data, fromRocketMQ))
+}
+
+// afterMerge saves, registers and sends the topics and groups as a merge requires. It returns the merge's error.
+func (c *Cluster) afterMerge(merged metadata.Merged, err error) error {
 	if merged.Changed {
 		c.saving.Request()
 		c.names.Update()
 	}
 	if merged.Newer {
+		c.o.Tables.MarkUnsent()
 		c.Share()
 	}
 	return err
@@ -120,7 +132,7 @@ func (c *Cluster) shareUsers() {
 	}
 	c.sending.Lock()
 	defer c.sending.Unlock()
-	c.sendOwn(usersPrefix, c.o.Users.Export())
+	c.sendOwn(usersPrefix, c.settings.Document(settings.Users))
 }
 
 // offerTables sends the stored topics and groups. Their version is the time of the last change. So a starting master
@@ -131,8 +143,8 @@ func (c *Cluster) offerTables() {
 		c.replication.SetDocument(replication.Document{Name: name, Version: version, Data: data})
 	}
 	tables := c.o.Tables.Snapshot()
-	offer(metadata.TopicsTable, tables.Topics.Version, tables.Topics.Encode())
-	offer(metadata.GroupsTable, tables.Groups.Version, tables.Groups.Encode())
+	offer(metadata.TopicsTable, tables.Topics.Version, c.settings.Document(settings.Topics))
+	offer(metadata.GroupsTable, tables.Groups.Version, c.settings.Document(settings.Groups))
 }
 
 // sendTables sends the members, the changed topics and groups, and a master's progress of delayed messages.
@@ -140,15 +152,18 @@ func (c *Cluster) sendTables() {
 	c.sending.Lock()
 	defer c.sending.Unlock()
 	c.sendOwn(membersPrefix, c.o.Consumers.EncodeMembers())
-	unsent := c.o.Tables.TakeUnsent() // before the snapshot: a later change sets it again
-	tables := c.o.Tables.Snapshot()
-	if unsent {
-		c.send(metadata.TopicsTable, tables.Topics.Encode())
-		c.send(metadata.GroupsTable, tables.Groups.Encode())
+	if c.o.Tables.TakeUnsent() { // before the encoding: a later change sets it again
+		c.sendConfigsLocked()
 	}
 	if c.replication.IsMaster() {
-		c.send(metadata.DelaysTable, tables.Delays.Encode())
+		delays := c.o.Tables.Snapshot().Delays
+		c.send(metadata.DelaysTable, delays.Encode())
 	}
+}
+
+func (c *Cluster) sendConfigsLocked() {
+	c.send(metadata.TopicsTable, c.settings.Document(settings.Topics))
+	c.send(metadata.GroupsTable, c.settings.Document(settings.Groups))
 }
 
 func (c *Cluster) send(name string, data []byte) {

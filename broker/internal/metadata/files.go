@@ -11,7 +11,10 @@ import (
 // ErrClosed is the result of a save before Load has succeeded, or after Close.
 var ErrClosed = errors.New("the files of topics and groups are not open")
 
-type files struct{ topics, groups, delays *progress.File }
+type files struct {
+	topics, groups, delays *progress.File
+	digested               *[2]progress.DataVersion // of the topics and the groups in the file of digests; nil: unknown
+}
 
 // Load reads the files, and adds the topics that each broker needs. The caller holds the lock of the store until it has
 // called Close. Otherwise two processes could overwrite each other's changes.
@@ -31,15 +34,18 @@ func (t *Tables) Load() error {
 	if err != nil {
 		return err
 	}
-	t.files = &files{topicsFile, groupsFile, delaysFile}
+	t.files = &files{topics: topicsFile, groups: groupsFile, delays: delaysFile}
+	saved := t.loadDigests()
 
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if topics != nil {
 		t.topics = *topics
+		stampEdits(&t.topics.Configs, saved.Topics, (*progress.Topic).Encode)
 	}
 	if groups != nil {
 		t.groups = *groups
+		stampEdits(&t.groups.Configs, saved.Groups, (*progress.Group).Encode)
 	}
 	if delays != nil {
 		t.delays = *delays

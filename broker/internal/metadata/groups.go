@@ -22,7 +22,7 @@ func (t *Tables) EnsureGroup(name string) (group progress.Group, err error) {
 			return false, nil
 		}
 		group = progress.NewGroup()
-		return true, t.setGroupLocked(name, group)
+		return true, t.setGroupLocked(name, group, automatic)
 	})
 	return group, err
 }
@@ -31,6 +31,15 @@ func (t *Tables) EnsureGroup(name string) (group progress.Group, err error) {
 // true, the copy is stored. update runs with the lock of the tables held. It must replace the group's maps instead of
 // changing them.
 func (t *Tables) UpdateGroup(name string, update func(group *progress.Group, exists bool) bool) error {
+	return t.updateGroup(name, explicit, update)
+}
+
+// AmendGroup is UpdateGroup for a change that no administrator has requested.
+func (t *Tables) AmendGroup(name string, update func(group *progress.Group, exists bool) bool) error {
+	return t.updateGroup(name, automatic, update)
+}
+
+func (t *Tables) updateGroup(name string, why cause, update func(group *progress.Group, exists bool) bool) error {
 	return t.change(func() (bool, error) {
 		group, exists := t.groups.Table[name]
 		if !exists {
@@ -39,7 +48,7 @@ func (t *Tables) UpdateGroup(name string, update func(group *progress.Group, exi
 		if !update(&group, exists) {
 			return false, nil
 		}
-		return true, t.setGroupLocked(name, group)
+		return true, t.setGroupLocked(name, group, why)
 	})
 }
 
@@ -79,7 +88,7 @@ func (t *Tables) IsInitialGroup(name string) bool {
 	return ok
 }
 
-func (t *Tables) setGroupLocked(name string, group progress.Group) error {
+func (t *Tables) setGroupLocked(name string, group progress.Group, why cause) error {
 	old, exists := t.groups.Table[name]
 	if !exists && !protocol.ValidGroup(name) {
 		return protocol.Refuse(remoting.SubscriptionGroupNotExist, "%q is not a valid name of a group", name)
@@ -91,6 +100,6 @@ func (t *Tables) setGroupLocked(name string, group progress.Group) error {
 	if err := t.reserveLocked(GroupsTable, growth); err != nil {
 		return err
 	}
-	t.groups.Set(name, &group)
+	setEntry(&t.groups.Configs, name, &group, why)
 	return nil
 }

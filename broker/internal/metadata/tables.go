@@ -7,6 +7,8 @@
 // A crash during a save leaves each file or its backup complete: see [progress.File]. The files can be older than the
 // log, or lost. [Tables.RestoreTopics] and [Tables.RestoreGroups] then add the entries that are evidently missing.
 //
+// An entry that an operator has edited in a file gets a new stamp, so that it replaces those of other brokers.
+//
 // Lock order: Tables.saving, Tables.mu.
 package metadata
 

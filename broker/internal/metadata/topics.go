@@ -27,7 +27,7 @@ func (t *Tables) SetTopic(name string, topic progress.Topic) error {
 		if old, ok := t.topics.Table[name]; ok && equalTopics(&old, &topic) {
 			return false, nil
 		}
-		return true, t.setTopicLocked(name, topic)
+		return true, t.setTopicLocked(name, topic, explicit)
 	})
 }
 
@@ -50,7 +50,7 @@ func (t *Tables) EnsureTopic(name string, queues int32) (topic progress.Topic, e
 			return false, nil
 		}
 		topic = newTopic(queues)
-		return true, t.setTopicLocked(name, topic)
+		return true, t.setTopicLocked(name, topic, automatic)
 	})
 	return topic, err
 }
@@ -91,7 +91,7 @@ func (t *Tables) RestoreTopics(queues []consumequeue.Named) (restored []string) 
 	return restored
 }
 
-func (t *Tables) setTopicLocked(name string, topic progress.Topic) error {
+func (t *Tables) setTopicLocked(name string, topic progress.Topic, why cause) error {
 	if err := t.checkQueuesLocked(name, &topic); err != nil {
 		return err
 	}
@@ -102,7 +102,7 @@ func (t *Tables) setTopicLocked(name string, topic progress.Topic) error {
 	if err := t.reserveLocked(TopicsTable, growth); err != nil {
 		return err
 	}
-	t.topics.Set(name, &topic)
+	setEntry(&t.topics.Configs, name, &topic, why)
 	return nil
 }
 

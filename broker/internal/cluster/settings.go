@@ -1,0 +1,93 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/broker/acl"
+	"github.com/warmlog/warmlog/broker/internal/protocol"
+	"github.com/warmlog/warmlog/broker/internal/settings"
+	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/broker/routing"
+	"github.com/warmlog/warmlog/internal/offsets"
+	"github.com/warmlog/warmlog/replication"
+)
+
+func (c *Cluster) openSettings() *settings.Log {
+	return settings.Open(c.ctx, settings.Options{
+		Store: c.node.Store(), Replication: c.replication, Tables: c.o.Tables, Users: c.o.Users,
+		Progress: c.offsets.Current, Logger: c.o.Logger,
+
+		ExpectsReplicas: c.o.ExpectsReplicas, WaitsForSlaves: c.o.WaitsForSlaves,
+		CopiesTables: c.o.ID != routing.MasterID && c.o.Protocol == replication.RocketMQ,
+
+		Purge: c.o.Purge, Changed: c.settingsChanged, TakenBack: c.settingsTakenBack,
+	})
+}
+
+// Settings returns the history of topics, groups and users in the log.
+func (c *Cluster) Settings() *settings.Log { return c.settings }
+
+func (c *Cluster) settingsChanged(share bool) {
+	c.saving.Request()
+	c.names.Update()
+	if share {
+		c.o.Tables.MarkUnsent()
+		c.Share()
+	}
+}
+
+// AroundTruncation is a storehook.AroundTruncation: see [settings.Log.AroundTruncation].
+func (c *Cluster) AroundTruncation(ctx context.Context, off int64, truncate func() error) error {
+	if !c.awaitStart() {
+		return warmlog.ErrClosed
+	}
+	return c.settings.AroundTruncation(ctx, off, truncate)
+}
+
+// settingsTakenBack replaces the files and the documents, before the new master can receive the old ones. The node has
+// the lock of the store until the truncation has ended.
+func (c *Cluster) settingsTakenBack() error {
+	c.names.Update()
+	c.shareUsers()
+	c.sending.Lock()
+	c.sendConfigsLocked()
+	c.sendOwn(offsets.DocumentPrefix, c.offsets.Encode())
+	c.sending.Unlock()
+	err := errors.Join(c.o.Tables.SaveConfigs(), c.offsets.Save())
+	if c.o.Users != nil {
+		err = errors.Join(err, c.o.Users.Save())
+	}
+	return err
+}
+
+// ChangeUser performs a request that changes a user as [acl.Table.Change] does. A slave passes it on to its master.
+//
+// A slave changes its own table instead if its master does not record its users. So it does without a master, to lock
+// a user out, unless messages wait for slaves.
+func (c *Cluster) ChangeUser(r *remoting.Request, name string, change func(*acl.User) (*acl.User, error)) error {
+	if !c.replication.IsMaster() && c.router.Follows() && c.settings.MasterRecordsUsers() {
+		if err := c.AskMaster(r); !errors.Is(err, ErrNoMaster) {
+			return err
+		}
+	}
+	c.changingUsers.Lock()
+	defer c.changingUsers.Unlock()
+	var err error
+	switch {
+	case c.ctx.Err() != nil:
+		return warmlog.ErrClosed
+	case c.replication.IsMaster():
+		err = c.settings.ChangeUser(c.ctx, name, change)
+	case isPassedOn(r), c.o.WaitsForSlaves && (!c.router.Follows() || c.settings.MasterRecordsUsers()):
+		return protocol.Refuse(remoting.ServiceNotAvailable, "nothing was changed: %v", ErrNoMaster)
+	default:
+		err = c.o.Users.Change(name, change)
+	}
+	if err != nil {
+		return err
+	}
+	c.shareUsers()
+	return c.o.Users.Save()
+}

@@ -1,0 +1,157 @@
+package settings
+
+import (
+	"context"
+	"errors"
+	"unicode/utf8"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/broker/acl"
+	"github.com/warmlog/warmlog/broker/internal/metadata"
+	"github.com/warmlog/warmlog/broker/internal/protocol"
+	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/progress"
+)
+
+// Change changes the topic or group of a key, and returns when the change is confirmed like a message. change makes it
+// in the tables that it gets, which may be a draft.
+//
+// If the master would refuse a message, so does Change, and nothing changes. After a refusal with the code
+// FlushSlaveTimeout the change is in the log. It takes effect if a later message could, and otherwise never.
+func (l *Log) Change(ctx context.Context, key Key, change func(*metadata.Tables) error) error {
+	if !l.isRecorded(ctx, key) {
+		return change(l.o.Tables)
+	}
+	return l.commit(ctx, record{Key: key}, func() (entry, error) { return l.draft(key, change) })
+}
+
+// isRecorded reports whether the change of an entry goes through the log. No table has a name that JSON cannot hold.
+func (l *Log) isRecorded(ctx context.Context, key Key) bool {
+	return l.writesRecords(ctx) && utf8.ValidString(key.Name)
+}
+
+// draft returns a topic or group as it would be after a change.
+func (l *Log) draft(key Key, change func(*metadata.Tables) error) (entry, error) {
+	tables := l.o.Tables.Draft()
+	err := change(tables)
+	if key.Table == Topics {
+		return topicTable(tables).entry(key.Name), err
+	}
+	return groupTable(tables).entry(key.Name), err
+}
+
+// ChangeUser is like Change for [acl.Table.Change]. The caller saves the users.
+func (l *Log) ChangeUser(ctx context.Context, name string, change func(*acl.User) (*acl.User, error)) error {
+	key := Key{Users, name}
+	if !l.isRecorded(ctx, key) || len(name) > maxName {
+		return l.o.Users.Change(name, change)
+	}
+	return l.commit(ctx, record{Key: key}, func() (entry, error) {
+		users, err := l.users.Draft(name, change)
+		return userTable(l.users).entryIn(users, name), err
+	})
+}
+
+// maxName is the length that no name of an entry exceeds.
+const maxName = 255 // bytes
+
+// commit completes a record with the entry that draft returns, appends it, and applies it when it is confirmed.
+func (l *Log) commit(ctx context.Context, r record, draft func() (entry, error)) error {
+	if status := l.o.Replication.Status(); !status.Accepts { // before the lock, whose holder may wait for slaves
+		return protocol.Refuse(remoting.ServiceNotAvailable, "nothing was changed: %s", status.State)
+	}
+	l.changing.Lock()
+	defer l.changing.Unlock()
+	term := l.store.Term()
+	if err := l.awaitEarlier(ctx, r.Key); err != nil {
+		return protocol.Refuse(remoting.ServiceNotAvailable, "nothing was changed: an earlier change is pending: %v", err)
+	}
+	var err error
+	if r.After, err = draft(); err != nil {
+		return err
+	}
+	// Also a change without a difference gets a record: slaves may lack the entry.
+	r.Before = l.tables[r.Table].entry(r.Name)
+	r.After.Stamp = metadata.NextStamp(r.Before.Stamp)
+
+	l.setUnconfirmed(&submission{record: r, term: term}) // no message may follow the beginning of a deletion
+	s, err := l.submit(ctx, term, r)
+	l.setUnconfirmed(s)
+	switch {
+	case errors.Is(err, warmlog.ErrNoSpace) && r.After.Value == nil:
+		return l.deleteWithoutRecord(ctx, &r, err)
+	case errors.Is(err, warmlog.ErrInvalid):
+		return protocol.Refuse(remoting.InvalidParameter, "nothing was changed: %v", err)
+	case err != nil:
+		return protocol.Refuse(remoting.ServiceNotAvailable, "nothing was changed: %v", err)
+	}
+	if err := l.confirm(ctx, s); err != nil {
+		return protocol.Refuse(remoting.FlushSlaveTimeout, "the change is in the log, but not confirmed: %v", err)
+	}
+	if r.Step == begins {
+		return l.completeDeletion(ctx, r.Key, true)
+	}
+	return nil
+}
+
+func (l *Log) setUnconfirmed(s *submission) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.unconfirmed = s
+	l.publishDeletionsLocked()
+}
+
+var errNotApplied = errors.New("its record cannot be read")
+
+// confirm waits until a record is confirmed and applied.
+func (l *Log) confirm(ctx context.Context, s *submission) error {
+	if err := s.wait(ctx); err != nil {
+		return err
+	}
+	l.CatchUp(ctx)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.applied < s.end {
+		return errNotApplied
+	}
+	return nil
+}
+
+// awaitEarlier waits until the tables have all explicit changes in the log, and no deletion of an entry is under way.
+// The next change builds on them.
+func (l *Log) awaitEarlier(ctx context.Context, key Key) error {
+	l.CatchUp(ctx)
+	l.mu.Lock()
+	s := l.unconfirmed
+	l.mu.Unlock()
+	if s != nil {
+		if status := l.o.Replication.Status(); !status.Accepts {
+			return errors.New(status.State)
+		}
+		if err := l.confirm(ctx, s); err != nil {
+			return err
+		}
+	}
+	return l.completeDeletion(ctx, key, false)
+}
+
+// EnsureTopic is [metadata.Tables.EnsureTopic] for the topic of a message. It does not wait for slaves: the record
+// precedes the message, and is confirmed with it. If the master refuses the record, the topic is not created.
+func (l *Log) EnsureTopic(ctx context.Context, name string, queues int32) (topic progress.Topic, err error) {
+	r := record{Key: Key{Topics, name}}
+	if !l.isRecorded(ctx, r.Key) {
+		return l.o.Tables.EnsureTopic(name, queues)
+	}
+	r.Before = l.tables[Topics].entry(name)
+	r.After, err = l.draft(r.Key, func(draft *metadata.Tables) (err error) {
+		topic, err = draft.EnsureTopic(name, queues)
+		return err
+	})
+	if err != nil || r.Before.Value != nil || r.After.Stamp != r.Before.Stamp+1 { // another request has created it
+		return topic, err
+	}
+	if _, err := l.submit(ctx, l.store.Term(), r); err != nil {
+		return topic, protocol.Refuse(remoting.ServiceNotAvailable, "create topic %s: %v", name, err)
+	}
+	return l.o.Tables.EnsureTopic(name, queues)
+}

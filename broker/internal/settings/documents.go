@@ -1,0 +1,114 @@
+package settings
+
+import (
+	"maps"
+
+	"github.com/warmlog/warmlog/broker/internal/metadata"
+)
+
+// offer is a newer entry in a document whose record the log has not reached.
+type offer struct {
+	entry
+	from origin
+}
+
+// verdict is the decision on an entry of another broker.
+type verdict uint8
+
+const (
+	undecided verdict = iota
+	accepted
+	rejected
+)
+
+// judgeLocked decides whether an entry with an origin belongs to the history of this log.
+func (l *Log) judgeLocked(key Key, from origin) verdict {
+	if l.origins[key] == from {
+		return accepted
+	}
+	if end, ended := l.o.Replication.EpochEnd(from.Epoch); ended && from.End > end {
+		return rejected
+	}
+	switch oldest, _ := l.store.Bounds(); {
+	case from.End <= max(oldest, l.unreadable):
+		return accepted
+	case from.End <= l.applied: // the log has a later record of the entry, or another record at that place
+		return rejected
+	}
+	return undecided
+}
+
+// Document returns a table for [Log.Merge] at other brokers. Earlier releases can merge it, too.
+func (l *Log) Document(name Table) []byte {
+	origins := map[string]origin{}
+	l.mu.Lock()
+	encode := l.tables[name].document()
+	for key, from := range l.origins {
+		if key.Table == name {
+			origins[key.Name] = from
+		}
+	}
+	l.mu.Unlock()
+	return encode(origins)
+}
+
+// Merge takes over what is newer in the document of another broker, as far as the invariant allows.
+func (l *Log) Merge(name Table, data []byte) (metadata.Merged, error) {
+	t := l.tables[name]
+	if t == nil && name == Users {
+		return metadata.Merged{}, errNoUsers
+	} else if t == nil { // a document of a later release
+		return metadata.Merged{}, nil
+	}
+	merge, err := t.parse(data)
+	if err != nil {
+		return metadata.Merged{}, err
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	isStale := false
+	m := merge(func(entryName string, from origin, theirs func() entry, isNewer bool) bool {
+		key := Key{name, entryName}
+		if !isNewer {
+			return l.origins[key] == from
+		}
+		v := l.judgeLocked(key, from)
+		if v == undecided {
+			l.deferred[key] = offer{theirs(), from}
+		}
+		isStale = isStale || v == rejected
+		return v == accepted
+	})
+	// Slaves that join later get the newest document of a name, which must not be this one.
+	m.Newer = m.Newer || isStale && l.isMaster()
+	return m, nil
+}
+
+// takeOffersLocked decides on the deferred entries again, and reports whether a table has changed.
+func (l *Log) takeOffersLocked() (changed bool) {
+	taken := map[Key]entry{}
+	maps.DeleteFunc(l.deferred, func(key Key, o offer) bool {
+		v := l.judgeLocked(key, o.from)
+		if v == accepted {
+			taken[key] = o.entry
+		}
+		return v != undecided
+	})
+	return updateTables(l, taken, l.store.Now().UnixMilli(), func(_ Key, theirs, now entry) (entry, bool) {
+		return theirs, theirs.Stamp > now.Stamp
+	})
+}
+
+// forgetOriginsLocked drops the origins of expired records and of forgotten deletions, and reports whether it has.
+func (l *Log) forgetOriginsLocked() bool {
+	oldest, _ := l.store.Bounds()
+	stamps := map[Table]map[string]int64{}
+	for name, t := range l.tables {
+		stamps[name], _ = t.stamps()
+	}
+	before := len(l.origins)
+	maps.DeleteFunc(l.origins, func(key Key, from origin) bool {
+		return from.End <= oldest || stamps[key.Table][key.Name] == 0
+	})
+	return len(l.origins) < before
+}

@@ -1,0 +1,101 @@
+package settings
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/work"
+	"github.com/warmlog/warmlog/message"
+)
+
+// queue is the queue of warmlog.JournalTopic with the records. Brokers of all releases keep that topic from clients.
+const queue = work.SettingsQueue
+
+// entry is the state of a topic, group or user.
+type entry struct {
+	Value json.RawMessage `json:"value,omitempty"` // as in the file of its table; nil: it does not exist
+	Stamp int64           `json:"stamp"`           // see progress.Configs
+}
+
+// step is the part that a record has in a deletion with Options.Purge.
+type step string
+
+const (
+	begins step = "begins"
+	ends   step = "ends" // changes no entry
+)
+
+// record is the body of a record, as JSON.
+type record struct {
+	Key
+	Epoch  int64 `json:"epoch"`
+	Before entry `json:"before,omitzero"`
+	After  entry `json:"after,omitzero"`
+	Step   step  `json:"step,omitempty"`
+	// Progress is the [progress.Consumers.Deletion] after a deletion has ended.
+	Progress int64 `json:"progress,omitempty"`
+	// Sealed is the encrypted record of a user. All other fields but the table are empty then.
+	Sealed []byte `json:"sealed,omitempty"`
+}
+
+// origin is the place of a record in the history of the log.
+type origin struct {
+	Epoch int64 `json:"epoch"`
+	End   int64 `json:"end"` // physical offset after the record
+}
+
+// submission is a record that a master has appended.
+type submission struct {
+	record
+	term, end int64
+	wait      func(context.Context) error // until it is confirmed
+}
+
+// submit appends a record. After an error, nothing was written.
+func (l *Log) submit(ctx context.Context, term int64, r record) (*submission, error) {
+	r.Epoch = l.o.Replication.Epoch()
+	body, err := json.Marshal(r)
+	if err == nil && r.Table == Users {
+		body, err = json.Marshal(record{Key: Key{Table: Users}, Sealed: l.users.Cipher.Seal(nil, nil, body, nil)})
+	}
+	if err != nil {
+		return nil, err
+	}
+	priority := warmlog.Urgent
+	if r.After.Value == nil { // a deletion may be what frees the disk
+		priority = warmlog.Compacting
+	}
+	m := &message.Message{Topic: warmlog.JournalTopic, QueueID: queue, Body: body}
+	at, wait, err := l.store.Submit(ctx, term, priority, m)
+	if err != nil {
+		return nil, err
+	}
+	return &submission{record: r, term: term, end: at[0].PhysicalOffset + int64(at[0].Size), wait: wait}, nil
+}
+
+var errNoUsers = errors.New("access control is not enabled at this broker")
+
+// decode returns the content of a record.
+func (l *Log) decode(body []byte) (r record, err error) {
+	if err := json.Unmarshal(body, &r); err != nil {
+		return r, err
+	}
+	switch r.Table {
+	case Topics, Groups:
+		return r, nil
+	case Users:
+		if l.users == nil {
+			return r, errNoUsers
+		}
+		text, err := l.users.Cipher.Open(nil, nil, r.Sealed, nil)
+		if err != nil {
+			return r, fmt.Errorf("a broker with another administrator or password has changed a user: %w", err)
+		}
+		err = json.Unmarshal(text, &r)
+		return r, err
+	}
+	return r, fmt.Errorf("unknown table %.20q", r.Table)
+}

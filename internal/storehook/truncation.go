@@ -1,0 +1,20 @@
+package storehook
+
+import "context"
+
+// AroundTruncation runs instead of a truncation that removes visible records, from a physical offset on. It can still
+// read them, and calls truncate to remove them.
+type AroundTruncation func(ctx context.Context, off int64, truncate func() error) error
+
+type aroundKey struct{}
+
+// WithAroundTruncation returns a context with which warmlog.OpenContext opens a store whose Replica.Truncate calls f.
+func WithAroundTruncation(ctx context.Context, f AroundTruncation) context.Context {
+	return context.WithValue(ctx, aroundKey{}, f)
+}
+
+// AroundTruncationOf returns the function of [WithAroundTruncation], or nil.
+func AroundTruncationOf(ctx context.Context) AroundTruncation {
+	f, _ := ctx.Value(aroundKey{}).(AroundTruncation)
+	return f
+}
