@@ -10,6 +10,8 @@
 //	faults_linux_test.go    faults, and their random choice
 //	static_linux_test.go    tests of clusters whose roles come from the configuration
 //	lease_linux_test.go     tests of clusters that elect their leader with etcd
+//	etcd_linux_test.go      tests with an etcd that was restored or has lost its data
+//	outage_linux_test.go    a benchmark of the time without acknowledgements after each failure
 //	history_test.go         the calls of clients and their results
 //	check_test.go           the promises that a history must keep
 //
