@@ -44,7 +44,8 @@ func heldBy(n int) func(warmlog.Appended, error) bool {
 func TestAppendWaitsForSlave(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		few := is(replication.ErrTooFew)
-		master := start(t, t.TempDir(), masterOptions(replication.Options{Acks: 1, AckTimeout: 100 * time.Millisecond, MaxBehind: 20_000}))
+		o := replication.Options{Acks: 1, AckTimeout: 100 * time.Millisecond, MaxBehind: 20_000}
+		master := start(t, t.TempDir(), masterOptions(o))
 		awaitReady(t, master)
 		master.appendUntil(few) // there is no slave
 
@@ -55,7 +56,8 @@ func TestAppendWaitsForSlave(t *testing.T) {
 		slave.stop()
 		master.appendUntil(few)
 		before := master.store.Replica().Ends().Written
-		if _, err := master.store.Append(context.Background(), storetest.Message("acks", 0, 0, 10)); err == nil || master.store.Replica().Ends().Written > before {
+		_, err := master.store.Append(context.Background(), storetest.Message("acks", 0, 0, 10))
+		if err == nil || master.store.Replica().Ends().Written > before {
 			t.Errorf("an append without a slave: %v", err)
 		}
 

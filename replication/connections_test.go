@@ -231,7 +231,9 @@ func TestReplicationNeedsNoAnswers(t *testing.T) {
 			return len(b), goOn
 		}
 		p := newProxy(t, master.node.Address().String(), always(faults{up: late}))
-		slave := start(t, t.TempDir(), replication.Options{Name: "slave", Master: replication.At(p.address()), DeadAfter: time.Hour})
+		o := through(p, "slave")
+		o.DeadAfter = time.Hour
+		slave := start(t, t.TempDir(), o)
 		caughtUp(t, slave, master)
 		close(here)
 		until(t, master, func(s replication.Status) bool {

@@ -209,7 +209,10 @@ func TestIdleRocketMQConnections(t *testing.T) {
 		}
 
 		l := listen(t)
-		start(t, t.TempDir(), replication.Options{Name: "slave", Protocol: replication.RocketMQ, Master: replication.At(l.Addr().String()), DeadAfter: 25 * time.Millisecond})
+		start(t, t.TempDir(), replication.Options{
+			Name: "slave", Protocol: replication.RocketMQ, Master: replication.At(l.Addr().String()),
+			DeadAfter: 25 * time.Millisecond,
+		})
 		reports := 0
 		waitfor.AtLeast(t, "reports", 2, func() int { // the slave reconnects, because the master sends nothing
 			var at int64

@@ -111,9 +111,12 @@ func TestStatus(t *testing.T) {
 		awaitReady(t, master)
 		master.fill(0, 200)
 		master.stop()
-		master = start(t, master.dir, masterOptions(replication.Options{Acks: 1, AckTimeout: 10 * time.Millisecond, MaxBehind: 5000}))
+		master = start(t, master.dir, masterOptions(replication.Options{
+			Acks: 1, AckTimeout: 10 * time.Millisecond, MaxBehind: 5000,
+		}))
 		awaitReady(t, master)
-		if s := master.node.Status(); s.Confirmed != nil || len(s.Slaves) != 0 || s.Master != nil || s.Role != "master" || s.Epoch != 1 {
+		s := master.node.Status()
+		if s.Confirmed != nil || len(s.Slaves) != 0 || s.Master != nil || s.Role != "master" || s.Epoch != 1 {
 			t.Errorf("before any slave: %+v", s)
 		}
 		p := newProxy(t, master.node.Address().String(), always(faults{down: at(20_000, stall)}))
@@ -126,17 +129,22 @@ func TestStatus(t *testing.T) {
 		one := func(as func(replication.Slave) bool) func(replication.Status) bool {
 			return func(s replication.Status) bool {
 				for _, one := range s.Slaves {
-					if one.Behind != nil && *one.Behind < 0 || one.Written != nil && *one.Written < 0 || one.Flushed != nil && *one.Flushed < 0 {
+					if one.Behind != nil && *one.Behind < 0 || one.Written != nil && *one.Written < 0 ||
+						one.Flushed != nil && *one.Flushed < 0 {
 						t.Errorf("a negative number: %+v", one)
 					}
 				}
 				return len(s.Slaves) == 1 && as(s.Slaves[0])
 			}
 		}
-		until(t, master, one(func(s replication.Slave) bool { return s.Behind != nil && *s.Behind > 0 && !s.Eligible && !s.Complete }))
+		until(t, master, one(func(s replication.Slave) bool {
+			return s.Behind != nil && *s.Behind > 0 && !s.Eligible && !s.Complete
+		}))
 		p.lead(master.node.Address().String(), always(faults{}))
 		p.closeAll()
-		until(t, master, one(func(s replication.Slave) bool { return s.Behind != nil && *s.Behind == 0 && s.Eligible && s.Complete }))
+		until(t, master, one(func(s replication.Slave) bool {
+			return s.Behind != nil && *s.Behind == 0 && s.Eligible && s.Complete
+		}))
 		until(t, master, func(s replication.Status) bool { return s.Confirmed != nil && *s.Confirmed == s.Written })
 		slave.stop()
 		until(t, master, one(func(s replication.Slave) bool { return !s.Connected && !s.Eligible }))
