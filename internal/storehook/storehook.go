@@ -7,6 +7,7 @@ import (
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/health"
+	"github.com/warmlog/warmlog/internal/reserve"
 	"github.com/warmlog/warmlog/internal/retention"
 	"github.com/warmlog/warmlog/internal/work"
 )
@@ -17,6 +18,8 @@ type Parts struct {
 	Health    *health.Monitor
 	Retention *retention.Manager
 	Work      *work.Ledger
+	Reserve   *reserve.Reserve
+	Flushed   bool // the store syncs each record before it is acknowledged
 	// ReplicasRefusal returns why replication admits no append now, or nil.
 	ReplicasRefusal func() error
 	// ReplaceTombstones gives queues of a slave other tombstones, or none with position 0, and builds them again from
