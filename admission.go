@@ -23,7 +23,7 @@ type admission struct {
 func (s *Store) admit(b *appendBatch) error {
 	b.replicas = s.replicas.Load()
 	if b.replicas != nil {
-		if err := b.replicas.admit(); err != nil && !(b.optional && errors.Is(err, storehook.ErrTooFew)) {
+		if err := b.replicas.admit(); err != nil && (!b.optional || !errors.Is(err, storehook.ErrTooFew)) {
 			return err
 		}
 	}

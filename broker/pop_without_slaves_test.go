@@ -31,8 +31,8 @@ func (c client) popInEachWay() {
 	c.t.Helper()
 	handles := c.pop("0 1 2", "maxMsgNums", 3)
 	c.ack(handles[0])
-	last := c.popAsk(remoting.PopMessage)
-	batch := fmt.Sprintf(`{"acks":[{"c":"G","t":"Orders","q":0,"rq":%d,"so":3,"b":"AQ=="}]}`, field(c.t, last, "reviveQid"))
+	token := field(c.t, c.popAsk(remoting.PopMessage), "reviveQid")
+	batch := fmt.Sprintf(`{"acks":[{"c":"G","t":"Orders","q":0,"rq":%d,"so":3,"b":"AQ=="}]}`, token)
 	if a := c.ask(remoting.BatchAckMessage, batch); a.Code != remoting.Success {
 		c.t.Fatalf("%+v", a)
 	}
@@ -84,7 +84,9 @@ func TestPopsContinueWithoutSlave(t *testing.T) {
 	must(t, master.Close())
 	must(t, slave.Promote(t.Context(), true))
 	next := connect(t, slave)
-	next.awaitCode("no message", remoting.PollingTimeout, func() *remoting.Command { return next.popAsk(remoting.PopMessage) })
+	next.awaitCode("no message", remoting.PollingTimeout, func() *remoting.Command {
+		return next.popAsk(remoting.PopMessage)
+	})
 	hours.Add(2)
 	next.pop("1++")
 }

@@ -15,7 +15,8 @@ func (c client) awaitRoute(b *broker.Broker, perm int) {
 	c.t.Helper()
 	waitfor.State(c.t, fmt.Sprint("a route with permission ", perm), func() (string, bool) {
 		route := string(c.ask(remoting.GetRouteByTopic, "", "topic", "Orders").Body)
-		return route, strings.Contains(route, `"0":"`+b.Address()) && strings.Contains(route, fmt.Sprint(`"perm":`, perm))
+		leads := strings.Contains(route, `"0":"`+b.Address())
+		return route, leads && strings.Contains(route, fmt.Sprint(`"perm":`, perm))
 	})
 }
 

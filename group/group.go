@@ -99,8 +99,8 @@ func Open(s *schedule.Scheduler, name string, o Options) (*Group, error) {
 	return &Group{name: name, o: o, store: s.Store(), journal: s.Journal()}, nil
 }
 
-// replicasOptional returns the context for leases and acknowledgements. The broker's own work, which has another origin,
-// still needs replicas: its attempts would run out while it cannot append their results.
+// replicasOptional returns the context for leases and acknowledgements. The broker's own work, which has another
+// origin, still needs replicas: its attempts would run out while it cannot append their results.
 func replicasOptional(ctx context.Context) context.Context {
 	return storehook.WithReplicasOptional(ctx, work.OriginOf(ctx) == work.New)
 }

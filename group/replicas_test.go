@@ -90,7 +90,8 @@ func TestGroupWaitsOnceForSilentSlave(t *testing.T) {
 	n := start(t, warmlog.Options{}, group.Options{})
 	n.send(0, "a", "b")
 	silent := n.loseSlaves(nil)
-	_, _, err := n.store.Replica().Submit(ctx, n.store.Replica().Term(), warmlog.Ordinary, &message.Message{Topic: "jobs"})
+	replica := n.store.Replica()
+	_, _, err := replica.Submit(ctx, replica.Term(), warmlog.Ordinary, &message.Message{Topic: "jobs"})
 	must(t, err)
 	var b group.Batch
 	waitfor.Call(t, "a pull", func(ctx context.Context) error { return n.Pull(ctx, 10, &b) })

@@ -141,7 +141,8 @@ func (h *handler) status(ctx context.Context) *status {
 	if h.node != nil {
 		node := h.node.Status()
 		s.Replication, s.Peers = fmt.Sprintf("epoch %d: %s", node.Epoch, node.State), peers(node)
-		s.Master, s.InSync = s.Master || node.Role == "master", inSync(node) // the store of a starting master is a slave
+		s.InSync = inSync(node)
+		s.Master = s.Master || node.Role == "master" // the store of a starting master is a slave
 	}
 	lags, err := h.lags(ctx, pageLags)
 	if err != nil {

@@ -11,8 +11,8 @@ var ErrTooFew = errors.New("too few slaves")
 type optionalKey struct{}
 
 // WithReplicasOptional returns a context for writes whose loss in a fail-over only repeats messages. With it,
-// Replica.Submit ignores [ErrTooFew], and its wait succeeds without replicas that are missing or silent. Other refusals,
-// such as that of a lost lease, still apply.
+// Replica.Submit ignores [ErrTooFew], and its wait succeeds without replicas that are missing or silent. Other
+// refusals, such as that of a lost lease, still apply.
 func WithReplicasOptional(ctx context.Context, isOptional bool) context.Context {
 	if AreReplicasOptional(ctx) == isOptional {
 		return ctx

@@ -95,8 +95,8 @@ func (s *State) noteForwarded(changes []Change) {
 	}
 }
 
-// IsForwarding reports whether a dead letter or forwarded message of a group is above the high watermark. A fail-over can
-// still lose it, so the position of the group must not be saved outside the log.
+// IsForwarding reports whether a dead letter or forwarded message of a group is above the high watermark. A fail-over
+// can still lose it, so the position of the group must not be saved outside the log.
 func (s *State) IsForwarding(group string) bool {
 	if _, visible := s.j.store.Bounds(); s.forwarded[group] > visible {
 		return true

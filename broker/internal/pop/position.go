@@ -118,8 +118,8 @@ func (s *Service) commitPosition(ctx context.Context, leases *group.Group, t Tar
 	return at
 }
 
-// isForwarding reports whether a fail-over can still lose a dead letter of a group. Progress that has passed the message
-// would outlast that, and skip it.
+// isForwarding reports whether a fail-over can still lose a dead letter of a group. Progress that has passed the
+// message would outlast that, and skip it.
 func (s *Service) isForwarding(ctx context.Context, name string) (is bool) {
 	err := s.o.Scheduler.Journal().Do(ctx, func(st *journal.State) error {
 		is = st.IsForwarding(name)
