@@ -35,7 +35,8 @@ func TestInvalidTimeoutsAreRefused(t *testing.T) {
 func TestLeaseHasTheDurationOfItsFlag(t *testing.T) {
 	t.Parallel()
 	address := etcdtest.Start(t).Address
-	startBroker(t, "--broker-id", "1", "--lease", "etcd://"+address, "--init", "--lease-ttl", "3s", "--dead-after", "3s")
+	startBroker(t, "--broker-id", "1", "--lease", "etcd://"+address, "--init",
+		"--lease-ttl", "3s", "--dead-after", "3s")
 	etcd, err := clientv3.New(clientv3.Config{Endpoints: []string{address}, Logger: zap.NewNop()})
 	if err != nil {
 		t.Fatal(err)

@@ -81,7 +81,7 @@ func (c *Cluster) startProxy(s *Server) {
 		proxy.ServeHTTP(w, r.WithContext(ctx))
 	})}
 	go func() { _ = server.Serve(l) }() // until Close
-	c.t.Cleanup(func() { server.Close() })
+	c.t.Cleanup(func() { _ = server.Close() })
 }
 
 // track lets Isolate cancel a request until done is called.

@@ -26,8 +26,8 @@
 //
 // A request goes to the member that answered last, and after 50 ms without an answer to the next one, too. Watches run
 // at all members. So a member that is dead, hangs or is cut off from the others delays a request by 50 ms at most. If
-// it was etcd's leader, requests wait for etcd's election, by default for 1 to 2 s. A term outlasts that if seven tenths
-// of the TTL do. This needs the address of each member, and not that of a load balancer.
+// it was etcd's leader, requests wait for etcd's election, by default for 1 to 2 s. A term outlasts that if it takes
+// less than seven tenths of the TTL. All this needs the address of each member, and not that of a load balancer.
 //
 // # Lost data of etcd
 //

@@ -258,8 +258,8 @@ func (l *Lease) Renew(ctx context.Context, t replication.Term) (replication.Term
 		if len(r.Kvs) == 0 || r.Kvs[0].Lease != t.Key {
 			return replication.ErrLeaseLost
 		}
-		// A former leader of etcd may renew leases that have expired (https://github.com/etcd-io/etcd/issues/15247), and
-		// does not know newer ones. It cannot answer the second request, which needs a majority.
+		// A former leader of etcd may renew leases that have expired (https://github.com/etcd-io/etcd/issues/15247),
+		// and does not know newer ones. It cannot answer the second request, which needs a majority.
 		if kept.RaftTerm != r.Header.RaftTerm || kept.TTL <= 0 {
 			return errors.New("etcd elected another leader during the renewal")
 		}

@@ -84,7 +84,8 @@ func TestFaultyMemberDelaysNoRequest(t *testing.T) {
 	}
 }
 
-// handOverDuring makes each kind of request after a fault has begun. Each has its own Lease, which has not met the fault.
+// handOverDuring makes each kind of request after a fault has begun. Each has its own Lease, which still
+// prefers the faulty member.
 func handOverDuring(t *testing.T, o etcdlease.Options, fault func()) {
 	open := func(name string) *node {
 		n := newNodeWith(t, name, o)
@@ -108,7 +109,8 @@ func handOverDuring(t *testing.T, o etcdlease.Options, fault func()) {
 	}
 	acquiring.await(noLeader)
 	waitfor.Call(t, "Acquire", func(ctx context.Context) error {
-		next, err := acquiring.Acquire(ctx, replication.Candidate{Member: member("b"), Revision: acquiring.seen.Revision})
+		candidate := replication.Candidate{Member: member("b"), Revision: acquiring.seen.Revision}
+		next, err := acquiring.Acquire(ctx, candidate)
 		if err == nil && next.Epoch != term.Epoch+1 {
 			t.Errorf("epoch %d after %d", next.Epoch, term.Epoch)
 		}
@@ -121,8 +123,8 @@ func handOverDuring(t *testing.T, o etcdlease.Options, fault func()) {
 }
 
 // BenchmarkFaultyMember measures a leader that renews as a node does, with etcd's default timeouts and a password. The
-// fault begins just before a renewal. It reports the least time that was left of the term, which is negative if the term
-// has ended, and then the duration of a hand-over.
+// fault begins just before a renewal. It reports the least time that was left of the term, which is negative if the
+// term has ended, and then the duration of a hand-over.
 func BenchmarkFaultyMember(b *testing.B) {
 	if testing.Short() {
 		b.Skip("skipped by -short")
@@ -135,8 +137,8 @@ func BenchmarkFaultyMember(b *testing.B) {
 				least, longest := ttl, time.Duration(0)
 				for b.Loop() {
 					victim, endpoints := fault.victim(c)
-					o := withPassword(etcdlease.Options{Endpoints: endpoints, Cluster: fmt.Sprint(time.Now()), TTL: ttl})
-					left, handOver := measureFault(b, o, func() { fault.begin(c, victim) })
+					o := etcdlease.Options{Endpoints: endpoints, Cluster: fmt.Sprint(time.Now()), TTL: ttl}
+					left, handOver := measureFault(b, withPassword(o), func() { fault.begin(c, victim) })
 					least, longest = min(least, left), max(longest, handOver)
 					c.Heal()
 				}

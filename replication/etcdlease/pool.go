@@ -28,7 +28,8 @@ const (
 
 // hedge sends a request to the preferred member, then to one member after another, and returns the first answer.
 // Earlier copies stay open, so a slow etcd can still answer them. A member gets further copies, because it drops those
-// that it has forwarded to a failed leader. hedge gives up when all members have the request and all copies have failed.
+// that it has forwarded to a failed leader. hedge gives up when all members have the request and all copies have
+// failed.
 func hedge[T any](ctx context.Context, p *pool, request func(context.Context, *grpc.ClientConn) (T, error)) (T, error) {
 	type result struct {
 		member int

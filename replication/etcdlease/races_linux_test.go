@@ -95,7 +95,9 @@ type ignorantLease struct {
 	asked bool
 }
 
-func (l *ignorantLease) KeepAliveOnce(ctx context.Context, id clientv3.LeaseID) (*clientv3.LeaseKeepAliveResponse, error) {
+func (l *ignorantLease) KeepAliveOnce(
+	ctx context.Context, id clientv3.LeaseID,
+) (*clientv3.LeaseKeepAliveResponse, error) {
 	if !l.asked {
 		l.asked = true
 		id = 1

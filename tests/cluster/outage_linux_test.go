@@ -24,8 +24,8 @@ func (c *cluster) follower() *node {
 }
 
 // BenchmarkOutage reports the longest time without an acknowledged message, for three brokers with --in-sync 1,
-// --lease-ttl 3s and --dead-after 3s. The producers try all brokers at once, so the time that a client needs to find the
-// new leader is not included.
+// --lease-ttl 3s and --dead-after 3s. The producers try all brokers at once, so the time that a client needs to find
+// the new leader is not included.
 func BenchmarkOutage(b *testing.B) {
 	for _, event := range []struct {
 		name  string
@@ -91,7 +91,7 @@ func (p *pauses) take() time.Duration {
 	return longest
 }
 
-// startProbes starts a producer for each node. It gives up early, because a follower may forward to a leader that hangs.
+// startProbes starts a producer for each node. It gives up early, because a follower may forward to a hung leader.
 func (c *cluster) startProbes() *pauses {
 	p := &pauses{last: time.Now()}
 	for _, n := range c.nodes {
