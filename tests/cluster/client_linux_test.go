@@ -3,8 +3,11 @@ package cluster_test
 import (
 	"cmp"
 	"context"
+	"encoding/binary"
+	"encoding/hex"
 	"encoding/json"
 	"fmt"
+	"net/netip"
 	"strconv"
 	"strings"
 	"time"
@@ -93,9 +96,10 @@ func (k *client) route() error {
 	return nil
 }
 
-// send sends a message once and returns the event for the history.
+// send sends a message once and returns the event for the history. Its node is an address: that of the broker that
+// has stored the message, which differs from the given one after forwarding.
 func (k *client) send(address string, number, queue int, size int) event {
-	e := event{kind: send, number: number, place: place{queue: queue}, outcome: unknown}
+	e := event{kind: send, node: address, number: number, place: place{queue: queue}, outcome: unknown}
 	body := fmt.Sprint(number, " ", strings.Repeat("x", size))
 	answer, err := k.call(address, remoting.SendMessageV2, body, "a", "producers", "b", topic, "c", "TBW102", "d", queues, "e", queue, "f", 0,
 		"g", time.Now().UnixMilli(), "h", 0, "i", "", "j", 0, "k", false)
@@ -105,13 +109,24 @@ func (k *client) send(address string, number, queue int, size int) event {
 	case answer.Code == remoting.Success:
 		e.outcome, e.offset = acknowledged, field(answer, "queueOffset")
 		id, _ := answer.Fields.Get("msgId")
-		e.physical, _ = strconv.ParseInt(id[max(0, len(id)-16):], 16, 64) // a wrong one breaks the order of the history
+		e.node, e.physical = placeOf(id)
 	case answer.Code == remoting.SystemBusy || answer.Code == remoting.ServiceNotAvailable:
 		e.outcome, e.text = refused, answer.Remark
 	default:
 		e.text = fmt.Sprintf("code %d: %s", answer.Code, answer.Remark)
 	}
 	return e
+}
+
+// placeOf returns the broker's address and the physical offset in a message id. Those of an invalid id break the order of
+// the history.
+func placeOf(id string) (address string, physical int64) {
+	b, err := hex.DecodeString(id)
+	if err != nil || len(b) != 16 {
+		return id, 0
+	}
+	host := netip.AddrPortFrom(netip.AddrFrom4([4]byte(b)), binary.BigEndian.Uint16(b[6:]))
+	return host.String(), int64(binary.BigEndian.Uint64(b[8:]))
 }
 
 // pulled is the answer to a pull.

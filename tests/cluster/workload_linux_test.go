@@ -58,7 +58,7 @@ func (c *cluster) produce(k *client, stopped func() bool) {
 		}
 		from := c.history.now()
 		e := k.send(leader, int(c.numbers.Add(1)), rand.IntN(queues), rand.IntN(maxBody))
-		e.from, e.node = from, c.nameOf(leader)
+		e.from, e.node = from, c.nameOf(e.node)
 		c.history.add(e)
 		if e.outcome == acknowledged {
 			c.acknowledged.Add(1)
