@@ -172,6 +172,12 @@ func (c *Cluster) send(name string, data []byte) {
 
 func (c *Cluster) sendOwn(prefix string, data []byte) { c.send(prefix+router.BrokerName(c.o.ID), data) }
 
+func (c *Cluster) sendLocks() {
+	if c.o.Locks.TakeUnsent() {
+		c.sendOwn(locksPrefix, c.o.Locks.Encode())
+	}
+}
+
 // shareInterval is the time between two transfers of changed locks, members and delays.
 const shareInterval = 500 * time.Millisecond
 
@@ -183,12 +189,12 @@ func (c *Cluster) shareLoop() {
 	for shared := int64(0); ; {
 		select {
 		case <-c.ctx.Done():
+			c.sendLocks() // the node delivers both when it closes
+			c.sendTables()
 			return
 		case <-tick.C:
 		}
-		if c.o.Locks.TakeUnsent() {
-			c.sendOwn(locksPrefix, c.o.Locks.Encode())
-		}
+		c.sendLocks()
 		if changes := c.o.Tables.Snapshot().Delays.Version.Counter + c.o.Consumers.Changes(); changes != shared {
 			shared = changes
 			c.Share()
