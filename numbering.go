@@ -76,5 +76,13 @@ func (s *Store) adoptNumbering(ctx context.Context, at int64, list []QueueStart)
 	// The queue table is enough for now. The files of 100,000 queues take seconds, in which the leader's retention can
 	// delete the segment that this store is about to copy.
 	defer s.dispatch.KeepNumbering(moved)
-	return x.Save(ctx)
+	if err := x.Save(ctx); err != nil {
+		return err
+	}
+	layout.RecordNumbered(s.paths)
+	return nil
 }
+
+// IsNumbered reports whether the store certainly needs no [Replica.AdoptNumbering]: its log begins at 0, or it has
+// adopted a numbering since the last [Replica.StartOver].
+func (r Replica) IsNumbered() bool { return r.log.Min() == 0 || layout.IsNumbered(r.paths) }

@@ -8,6 +8,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/checkpoint"
 	"github.com/warmlog/warmlog/internal/fsutil"
+	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/segments"
 	"github.com/warmlog/warmlog/internal/storehook"
 )
@@ -169,6 +170,10 @@ func (r Replica) StartOver(ctx context.Context) error {
 		return fmt.Errorf("start over: %w", err)
 	}
 	defer s.releaseFollower(x)
+	if err := layout.ForgetNumbered(s.paths); err != nil {
+		s.health.Fail(fmt.Errorf("start over: %w", err))
+		return s.health.Failure()
+	}
 	if len(s.log.Segments()) == 0 {
 		return nil
 	}

@@ -3,6 +3,7 @@ package dispatch
 import (
 	"context"
 	"fmt"
+	"unicode/utf8"
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
@@ -25,8 +26,11 @@ func (d *Dispatcher) Numbering(ctx context.Context, at int64) ([]consumequeue.St
 		if err != nil {
 			return nil, fmt.Errorf("%s/%d: %w", q.Topic(), q.ID(), err)
 		}
-		if first > 0 && d.DeletedBelow(q.Topic(), q.ID()) < at { // after the bounds: a tombstone precedes their change
-			list = append(list, consumequeue.Start{Topic: q.Topic(), QueueID: q.ID(), Offset: first})
+		start := consumequeue.Start{Topic: q.Topic(), QueueID: q.ID(), Offset: first}
+		isDeleted := d.DeletedBelow(q.Topic(), q.ID()) >= at // after the bounds: a tombstone precedes their change
+		// Another name comes from a corrupt record, and no message can be appended under it.
+		if first > 0 && !isDeleted && ValidStart(start) && utf8.ValidString(q.Topic()) {
+			list = append(list, start)
 		}
 	}
 	if begin := d.log.Min(); begin > at { // last: retention runs concurrently

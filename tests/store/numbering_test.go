@@ -133,6 +133,19 @@ func TestNumberingIsAdoptedAfterTheCopy(t *testing.T) {
 	continuesAt(t, slave, "busy", 0, 400)
 }
 
+func TestStartOverForgetsTheAdoption(t *testing.T) {
+	master, slave := expiredMaster(t), newSlave(t, t.TempDir())
+	adopt(t, slave, master)
+	must(t, slave.Close())
+	if slave = newSlave(t, slave.Dir()); !slave.Replica().IsNumbered() {
+		t.Error("a restart has forgotten the adoption")
+	}
+	must(t, slave.Replica().StartOver(t.Context()))
+	if replicate(t, slave, master, master.Stats().Written); slave.Replica().IsNumbered() {
+		t.Error("a new copy counts as numbered")
+	}
+}
+
 func TestDeletionEndsAnAdoptedNumbering(t *testing.T) {
 	for _, deleted := range []string{"before the adoption", "after it", "after it, with a kill"} {
 		t.Run(deleted, func(t *testing.T) {
