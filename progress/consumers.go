@@ -252,14 +252,14 @@ func (c *Consumers) Deletion(topic, group string) int64 {
 }
 
 // SetDeletion takes over a [Consumers.Deletion] of another broker, unless it knows a later one. The stamp 0 withdraws
-// the deletion instead, so that [Consumers.Merge] brings the progress back.
+// the deletion instead, with the progress since then, so that [Consumers.Merge] brings the earlier progress back.
 func (c *Consumers) SetDeletion(topic, group string, stamp int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	which := consumer{topic, group}
-	if stamp == 0 {
+	if stamp == 0 && c.deleted[which] > 0 {
+		c.deleteLocked(which, math.MaxInt64)
 		delete(c.deleted, which)
-		c.changedLocked()
 	} else if stamp > c.deleted[which] {
 		c.deleteLocked(which, stamp)
 		c.limitDeletedLocked()

@@ -58,6 +58,7 @@ func (t *Table) enterEpoch(epoch int64) {
 	}
 	t.consumers.SetEpoch(epoch, t.epochEnd)
 	t.epoch.Store(epoch)
+	t.Share() // a document names its epoch
 }
 
 // epochEnd returns the offset of a queue at which an epoch of the log ends.

@@ -1,12 +1,59 @@
 package offsets
 
-import "github.com/warmlog/warmlog/progress"
+import (
+	"encoding/json"
+	"maps"
+
+	"github.com/warmlog/warmlog/progress"
+)
 
 // DocumentPrefix begins the name of the document in which a node sends its table. The name of the node follows.
 const DocumentPrefix = "offsets/"
 
 // Encode returns the table for the other nodes.
-func (t *Table) Encode() []byte { return t.Current().Offsets().Encode() }
+func (t *Table) Encode() []byte {
+	epoch := t.Epoch() // first: the table must not be older
+	all := t.consumers.Offsets()
+	var members map[string]json.RawMessage
+	_ = json.Unmarshal(all.Rest, &members) // cannot fail: it was just encoded
+	members[epochMember], _ = json.Marshal(epoch)
+	all.Rest, _ = json.Marshal(members)
+	return all.Encode()
+}
+
+// Members of a document. The second one is written by package progress.
+const (
+	epochMember     = "warmlogEpoch"
+	positionsMember = "warmlogPositions"
+)
+
+// dropEarlierDeletions removes the unknown deletions from a table that was sent in an earlier epoch, with the offsets
+// that were committed after them. The deletion of the topic or group may have been abandoned with the rest of that
+// epoch. Otherwise the sender repeats it in the present one.
+func (t *Table) dropEarlierDeletions(table *progress.Offsets) {
+	var members, positions map[string]json.RawMessage
+	var sent int64
+	if json.Unmarshal(table.Rest, &members) != nil || json.Unmarshal(members[epochMember], &sent) != nil {
+		return // of an earlier release
+	}
+	var deleted map[progress.Key]int64
+	if sent >= t.log.Epoch() || json.Unmarshal(members[positionsMember], &positions) != nil ||
+		json.Unmarshal(positions["deleted"], &deleted) != nil {
+		return
+	}
+	unknown := map[[2]string]bool{}
+	for key, stamp := range deleted {
+		topic, group := key.Names()
+		unknown[[2]string{topic, group}] = stamp > t.consumers.Deletion(topic, group)
+	}
+	maps.DeleteFunc(table.Table, func(key progress.Key, _ map[int32]int64) bool {
+		topic, group := key.Names()
+		return unknown[[2]string{topic, ""}] || unknown[[2]string{"", group}]
+	})
+	delete(positions, "deleted")
+	members[positionsMember], _ = json.Marshal(positions) // cannot fail: it was decoded from JSON
+	table.Rest, _ = json.Marshal(members)
+}
 
 // Merge merges the table that another node has sent.
 func (t *Table) Merge(node string, text []byte) error {
@@ -14,6 +61,7 @@ func (t *Table) Merge(node string, text []byte) error {
 	if err != nil {
 		return err
 	}
+	t.dropEarlierDeletions(theirs)
 	for _, group := range t.Current().Merge(theirs) {
 		t.options.Moved(group)
 	}

@@ -143,7 +143,11 @@ func (c *Cluster) Close() {
 func (c *Cluster) RoleChanged() {
 	c.settings.Prepare(c.ctx)
 	queues := slices.DeleteFunc(c.node.Store().Queues(), func(q consumequeue.Named) bool {
-		return q.Topic == warmlog.JournalTopic || c.settings.IsDeleting(q.Topic)
+		if _, exists := c.o.Tables.Topic(q.Topic); exists || q.Topic == warmlog.JournalTopic {
+			return true
+		}
+		end, err := c.node.Store().QueueEnd(c.ctx, q.Topic, q.ID)
+		return end == 0 && err == nil || c.settings.IsDeleting(q.Topic) // a truncation leaves empty queues
 	})
 	if restored := c.o.Tables.RestoreTopics(queues); len(restored) > 0 {
 		c.o.Logger.Warn("restored topics that have messages, but no configuration", "topics", restored)

@@ -79,13 +79,15 @@ func progressOf(key Key) (topic, group string) {
 }
 
 // followDeletionLocked notes the steps of deletions in the records of an entry.
-func (l *Log) followDeletionLocked(key Key, s *summary) {
+func (l *Log) followDeletionLocked(key Key, s *summary, isReplay bool) {
 	if s.lastStep == begins {
 		l.deletions[key] = &deletion{}
 	} else {
 		delete(l.deletions, key)
 	}
-	if s.progress > 0 { // the master may fail before it has sent its progress
+	// The master may fail before it has sent its progress. In a replay, the progress of an entry that exists again may
+	// be from RocketMQ, and have no stamps.
+	if s.progress > 0 && (!isReplay || l.tables[key.Table].entry(key.Name).Value == nil) {
 		topic, group := progressOf(key)
 		l.o.Progress().SetDeletion(topic, group, s.progress)
 	}
@@ -145,7 +147,7 @@ func (l *Log) completeDeletion(ctx context.Context, key Key, isFresh bool) error
 
 // Lead completes deletions and announces the tombstones, until ctx ends with the term of a master.
 func (l *Log) Lead(ctx context.Context) {
-	var announced *uint64
+	var announced comparison
 	for pause := time.Duration(0); wake.Pause(ctx, pause); pause = checkInterval {
 		l.Prepare(ctx)
 		l.mu.Lock()
@@ -154,9 +156,11 @@ func (l *Log) Lead(ctx context.Context) {
 		for _, key := range keys {
 			_ = l.completeDeletion(ctx, key, false) // the refusals of messages and changes report a lasting failure
 		}
-		if changes := l.store.Ends().Deletions; announced == nil || *announced != changes {
-			announced = &changes
+		// The document of an earlier master replaces this one if its clock was ahead.
+		if now := l.present(); now != announced {
 			l.announceTombstones()
+			announced = now
+			announced.document = l.present().document
 		}
 	}
 }

@@ -205,7 +205,6 @@ func (l *Log) applyLocked(h *history, isReplay bool) (changed, isAhead bool) {
 		if s.last != (origin{}) {
 			l.origins[key], changes[key] = s.last, s
 		}
-		l.followDeletionLocked(key, s)
 	}
 	changed = updateTables(l, changes, h.time, func(key Key, s *summary, now entry) (entry, bool) {
 		switch {
@@ -219,6 +218,9 @@ func (l *Log) applyLocked(h *history, isReplay bool) (changed, isAhead bool) {
 		}
 		return s.after, true
 	})
+	for key, s := range h.entries {
+		l.followDeletionLocked(key, s, isReplay)
+	}
 	return changed, isAhead
 }
 

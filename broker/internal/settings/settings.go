@@ -71,6 +71,8 @@ type Options struct {
 	Changed func(share bool)
 	// TakenBack saves and sends the tables and the progress before a truncation. An error prevents the truncation.
 	TakenBack func() error
+	// Rebuilt is called after a slave has built queues again, because its deletions differed from the master's.
+	Rebuilt func()
 }
 
 // Log is the history of the settings in the log of a broker. Its methods may be called concurrently.

@@ -61,8 +61,7 @@ func (l *Log) MasterRecordsUsers() bool {
 func (l *Log) AdoptTombstones(ctx context.Context) {
 	l.adopting.Lock()
 	defer l.adopting.Unlock()
-	d, _ := l.o.Replication.Document(TombstonesDocument)
-	inputs := comparison{d.Version, l.o.Replication.Epoch(), l.store.Ends().Deletions}
+	inputs := l.present()
 	if inputs == l.adopted || l.o.Replication.IsMaster() {
 		return
 	}
@@ -83,15 +82,21 @@ func (l *Log) AdoptTombstones(ctx context.Context) {
 			l.o.Logger.Error("this slave hides other messages than its master until it is restarted", "error", err)
 		} else {
 			l.o.Logger.Warn("deletions of queues differed from those of the master", "queues", len(different))
+			l.o.Rebuilt()
 		}
 	}
 	l.adopted = inputs
 }
 
-// comparison identifies the inputs of AdoptTombstones.
+// comparison identifies an announcement and the tombstones of this broker.
 type comparison struct {
 	document, epoch int64
 	tombstones      uint64
+}
+
+func (l *Log) present() comparison {
+	d, _ := l.o.Replication.Document(TombstonesDocument)
+	return comparison{d.Version, l.o.Replication.Epoch(), l.store.Ends().Deletions}
 }
 
 // corrections returns the tombstones that a slave must have instead of its own, with position 0 for none. oldest and

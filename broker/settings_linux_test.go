@@ -1,0 +1,39 @@
+package broker_test
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/broker"
+	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/disktest"
+	"github.com/warmlog/warmlog/internal/waitfor"
+)
+
+// Unread messages fill the disk of the master. The deletion of their topic is confirmed, and frees it.
+func TestDeletionIsReplicatedFromAFullDisk(t *testing.T) {
+	o := broker.Options{Dir: filepath.Join(disktest.Tmpfs.New(t, 12), "store"), Acks: 1}
+	o.Store.NoIndex = true
+	o.Store.Retention = warmlog.Retention{MaxBytes: 2 << 20, KeepUnread: true, Interval: time.Hour}
+	master := open(t, o)
+	slave := open(t, broker.Options{ID: 1, Master: master.Node().Address().String})
+	awaitAccepts(t, master, true)
+	c := connect(t, master)
+	c.consumer("G", "Orders")
+	c.succeeds(c.send("Orders", 0, "unread"))
+	c.commit("G", "Orders", 0, 0)
+	for _, size := range []int{100_000, 3000, 1} {
+		for c.send("Orders", 0, strings.Repeat(" ", size)).Code == remoting.Success {
+		}
+	}
+	wantTrimmed(t, master, false)
+
+	c.succeeds(c.ask(remoting.DeleteTopicInBroker, "", "topic", "Orders"))
+	waitfor.Equal(t, "the queues at the slave", -1, func() int { return connect(t, slave).topicQueues("Orders") })
+	waitfor.True(t, "space for producers", func() bool {
+		return isTrimmed(t, master) && c.send("Orders", 0, "new").Code == remoting.Success
+	})
+}
