@@ -6,6 +6,7 @@ import (
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/corrupt"
 	"github.com/warmlog/warmlog/internal/dispatch"
 	"github.com/warmlog/warmlog/internal/mapfile"
 	"github.com/warmlog/warmlog/internal/readahead"
@@ -39,6 +40,12 @@ type cachedLog struct {
 }
 
 func (l *cachedLog) ReadAhead() *readahead.Cache { return l.cache }
+
+// Corruption returns the error of a record that a pull cannot use, and notes it for a repair.
+func (l *cachedLog) Corruption(off int64, err error) *message.CorruptionError {
+	corrupt.Of(l.Log).Suspect(off)
+	return l.Log.Corruption(off, err)
+}
 
 // readAheadBudget returns Options.ReadAheadBytes or its default.
 func (s *Store) readAheadBudget() int64 {

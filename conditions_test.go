@@ -22,6 +22,7 @@ func TestConditionsHaveTheirDocumentedNames(t *testing.T) {
 		DispatchWaits:   health.DispatchWaits,
 		DeliveryFailed:  health.DeliveryFailed,
 		WorkLost:        health.WorkLost,
+		CorruptRecords:  health.CorruptRecords,
 		AppendBlocked:   health.AppendBlocked,
 		AppendFailed:    health.AppendFailed,
 		DispatchFailed:  health.DispatchFailed,

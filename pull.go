@@ -385,7 +385,7 @@ func (c *cursor) emitBatch(req *getmessage.Request, b *getmessage.Batch) {
 				return
 			}
 			if err = records[0].Check(); err != nil {
-				err = c.store.log.Corruption(records[0].PhysicalOffset(), err)
+				err = c.store.reader.Log.Corruption(records[0].PhysicalOffset(), err)
 			} else {
 				item.View = records[0]
 				last = anchorOf(&records[0])

@@ -9,6 +9,7 @@ import (
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/corrupt"
 	"github.com/warmlog/warmlog/internal/generation"
 	"github.com/warmlog/warmlog/internal/readahead"
 	"github.com/warmlog/warmlog/message"
@@ -109,6 +110,9 @@ func (r *messageReader) read(off int64) (*message.View, error) {
 			err = r.q.Corruption(off, consumequeue.ErrEntry)
 		}
 		if rebuilt || e.IsLost() || !errors.Is(err, ErrCorrupt) || errors.Is(err, message.ErrBodyCRC) || errors.Is(err, message.ErrPropCRC) {
+			if e.Real() && errors.Is(err, ErrCorrupt) {
+				corrupt.Of(r.store.log).Suspect(e.Offset)
+			}
 			return nil, err // the entry is right, and the record is corrupt
 		}
 		if err := r.q.Rebuild(r.ctx, off, true); err != nil {
@@ -231,6 +235,7 @@ func (s *Store) Record(off int64, buf []byte) (message.View, []byte, error) {
 		return v, buf, fmt.Errorf("record at %d: %w", off, err)
 	}
 	if err = v.Check(); err != nil {
+		corrupt.Of(s.log).Suspect(off)
 		err = s.log.Corruption(off, err)
 	}
 	return v, buf, err

@@ -3,9 +3,9 @@ package warmlog
 import (
 	"context"
 	"log/slog"
-	"slices"
 
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/corrupt"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/recovery"
 	"github.com/warmlog/warmlog/message"
@@ -42,9 +42,6 @@ func (s *Store) Recovery() Recovery {
 	return r
 }
 
-// Corruptions returns the corrupt parts that Open skipped.
-func (s *Store) Corruptions() []*message.CorruptionError { return slices.Clone(s.recovered.Corrupt) }
-
 // Notes returns irregularities of the store's files that Open found, one line each.
 func (s *Store) Notes() []string { return append(s.log.Notes(), s.notes.lines...) }
 
@@ -71,6 +68,9 @@ func (s *Store) recoveryParts() recovery.Parts {
 // recoverLog finds the end of the log, and dispatches the records since the last checkpoint.
 func (s *Store) recoverLog(ctx context.Context, markers recovery.Markers) error {
 	o, parts := &s.options, s.recoveryParts()
+	if err := corrupt.Of(s.log).Load(s.paths); err != nil {
+		s.notes.add(err.Error())
+	}
 	findings, err := recovery.Inspect(parts, recovery.Settings{
 		ReadOnly: o.ReadOnly, Slave: o.Role == getmessage.Slave, AcceptLoss: o.AcceptLoss, DropBehind: o.DropBehind,
 		CheckBytes: o.CheckBytes, SegmentSize: o.SegmentSize,

@@ -21,6 +21,7 @@ import (
 	"github.com/warmlog/warmlog/internal/mapfile"
 	"github.com/warmlog/warmlog/internal/readahead"
 	"github.com/warmlog/warmlog/internal/recovery"
+	"github.com/warmlog/warmlog/internal/repair"
 	"github.com/warmlog/warmlog/internal/retention"
 	"github.com/warmlog/warmlog/internal/segments"
 	"github.com/warmlog/warmlog/internal/storehook"
@@ -79,6 +80,7 @@ type Store struct {
 	checkpoints *checkpoint.Writer
 	retention   *retention.Manager
 	work        *work.Ledger
+	repairer    *repair.Repairer
 
 	access
 
@@ -312,6 +314,7 @@ func (s *Store) keepThreshold(ctx context.Context) {
 				s.options.Logger.Warn("cannot refresh the memory limits", "error", err)
 			}
 			s.applyReadAheadBudget()
+			s.forgetExpiredCorruption()
 			s.cache.SetLimit(mapfile.DefaultLimit())
 			if time.Since(swept) >= idleInterval {
 				s.cache.Sweep()

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/warmlog/warmlog/internal/corrupt"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/mapfile"
 	"github.com/warmlog/warmlog/internal/reserve"
@@ -64,6 +65,8 @@ type Log struct {
 	durable atomic.Pointer[atomic.Int64]
 	fresh   fresh
 
+	corruptSlot
+
 	mu       sync.Mutex
 	unlinked []*mapfile.File // deleted segments that readers may still hold; guarded by mu
 	replaced int64           // see Replaced; guarded by mu
@@ -75,6 +78,9 @@ type Log struct {
 type reserveSlot = reserve.Slot //nolint:unused // likewise
 
 var _ reserve.Log = (*Log)(nil)
+
+// corruptSlot has the list of the log's corrupt ranges.
+type corruptSlot = corrupt.Slot
 
 // Segment is one file of the log.
 type Segment struct {

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/warmlog/warmlog/internal/corrupt"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -50,6 +51,10 @@ func (a *Appender) ReadRaw(off int64, b []byte) (int, error) {
 func (a *Appender) AppendRaw(off int64, b []byte) error {
 	last, err := CheckRaw(off, b, a.log.SegmentSize())
 	headOnly := len(b) == message.BlankSize && LongBlank(off, b, a.log.SegmentSize()) > 0
+	listed, isCorrupt := a.listedAs(off, int64(len(b)))
+	if isCorrupt {
+		last, err, headOnly = 0, nil, int64(len(b)) < listed.Size()
+	}
 	if err != nil && !headOnly {
 		return err
 	}
@@ -86,7 +91,10 @@ func (a *Appender) AppendRaw(off int64, b []byte) error {
 		if last > 0 {
 			a.mu.time = last
 		}
-		whole := wholeAfter(a.Whole(), a.mu.pos, b[:n])
+		whole := listed.To // corruption ends a batch, because it may hide its last record
+		if !isCorrupt {
+			whole = wholeAfter(a.Whole(), a.mu.pos, b[:n])
+		}
 		if b = b[n:]; headOnly {
 			a.mu.cur.release(a.mu.pos + n)
 			a.prepared.since.Store(a.mu.cur.End())
@@ -95,6 +103,13 @@ func (a *Appender) AppendRaw(off int64, b []byte) error {
 		a.advanceRawLocked(n, whole)
 	}
 	return nil
+}
+
+// listedAs returns the corrupt range for which n bytes at a physical offset stand, if the store has announced one. They
+// are all its bytes, or zeros follow them up to the end of the segment.
+func (a *Appender) listedAs(off, n int64) (corrupt.Range, bool) {
+	r, ok := corrupt.Of(a.log).At(off)
+	return r, ok && r.From == off && (n == r.Size() || n < r.Size() && r.To%a.log.SegmentSize() == 0)
 }
 
 // advanceRawLocked moves the end of the log past n written bytes, whose whole batches end at whole.
@@ -240,8 +255,15 @@ func (a *Appender) boundary(to int64) int64 {
 	}
 	scan := a.log.Scan(open.to, to, false)
 	defer scan.Close()
-	open.from, open.to = scan.skipBatches(from)
-	return open.from
+	for {
+		open.from, open.to = scan.skipBatches(open.from)
+		listed, ok := corrupt.Of(a.log).At(open.to)
+		if !ok || listed.To > to {
+			return open.from
+		}
+		scan.Skip(listed.To)
+		open.from = listed.To
+	}
 }
 
 // raise sets n to a value if that is higher.
@@ -285,7 +307,8 @@ func (a *Appender) Truncate(ctx context.Context, off int64, files func() error) 
 	if err := files(); err != nil {
 		return a.fail(err)
 	}
-	_ = a.closeDirty() // Commit has synced them
+	_ = corrupt.Of(a.log).Truncate(off) // its next change writes the file again, and readers check the bytes
+	_ = a.closeDirty()                  // Commit has synced them
 	if s := a.log.Segment(off); s != nil {
 		if err := a.continueLocked(s, off); err != nil {
 			return a.fail(err)

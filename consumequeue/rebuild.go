@@ -36,7 +36,7 @@ type section struct {
 // Rebuild is called for an offset within the bounds whose entry does not refer to its message. It rebuilds
 // the entries between the nearest valid ones from the log. Afterwards the entry refers to the message, or is
 // marked as lost. If much of the log has to be read and wait is false, that runs in the background, and the
-// error is [ErrRebuilding].
+// error is [ErrRebuilding]. With wait, it also searches again for a message that is marked as lost.
 func (q *Queue) Rebuild(ctx context.Context, off int64, wait bool) error {
 	if q.rebuilding.Load() != nil && !wait {
 		return ErrRebuilding
@@ -44,7 +44,7 @@ func (q *Queue) Rebuild(ctx context.Context, off int64, wait bool) error {
 	q.rebuildMu.Lock()
 	defer q.rebuildMu.Unlock()
 	q.files.reopen(off) // the file may have changed since it was read
-	s, err := q.sectionAround(off)
+	s, err := q.sectionAround(off, wait)
 	if err != nil || s == nil {
 		return err
 	}
@@ -68,15 +68,16 @@ func (q *Queue) Available(off int64) bool {
 	return s == nil || off <= s.low || off >= s.high
 }
 
-// sectionAround returns the section around an offset that has to be rebuilt, or nil if its entry is valid or marked as
-// lost.
-func (q *Queue) sectionAround(off int64) (*section, error) {
+// sectionAround returns the section around an offset that has to be rebuilt, or nil if its entry is valid. One that
+// is marked as lost is rebuilt only with retryLost.
+func (q *Queue) sectionAround(off int64, retryLost bool) (*section, error) {
 	st, err := q.current()
 	if err != nil || off < st.min || off >= st.max {
 		return nil, err
 	}
 	r := q.reader(st)
-	if e := r.at(off); e.Real() && e.IsLost() || r.valid(off) {
+	e := r.at(off)
+	if isLost := e.Real() && e.IsLost(); isLost && !retryLost || !isLost && r.valid(off) {
 		return nil, r.err
 	}
 	s := &section{generation: st.generation, low: st.min - 1, high: st.max, from: st.logMin, to: q.o.Log.Dispatched()}

@@ -296,7 +296,7 @@ func (d *Dispatcher) step() bool {
 	}
 	var end int64
 	err := d.index.hold(func() (err error) {
-		end, err = d.collectBatches(from, to)
+		end, err = d.collectNext(from, to)
 		return err
 	})
 	d.flushBatch()

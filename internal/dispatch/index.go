@@ -3,6 +3,7 @@ package dispatch
 import (
 	"context"
 	"fmt"
+	"runtime"
 	"sync"
 
 	"github.com/warmlog/warmlog/internal/fsutil"
@@ -156,6 +157,20 @@ func (x *indexer) flush(ctx context.Context, below int64) (indexed int64, err er
 	}
 	if err != nil || x.behind == notBehind || x.behind >= below {
 		return below, err
+	}
+	for x.behind = max(x.behind, x.records.Log.Min()); ; {
+		size := x.records.Log.SegmentSize()
+		end := x.behind - x.behind%size + size
+		if end >= below {
+			break
+		}
+		if err := x.addRangeLocked(ctx, x.behind, end); err != nil {
+			return below, err
+		}
+		x.behind = end
+		x.mu.Unlock() // dispatch continues after each segment
+		runtime.Gosched()
+		x.mu.Lock()
 	}
 	// Dispatch may have passed the offset by now, and has skipped those records, too.
 	if err := x.addRangeLocked(ctx, max(x.behind, x.records.Log.Min()), max(below, x.end)); err != nil {

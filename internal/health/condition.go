@@ -20,6 +20,7 @@ const (
 	DispatchWaits   Name = "dispatch-waits"
 	DeliveryFailed  Name = "delivery-failed"
 	WorkLost        Name = "work-lost"
+	CorruptRecords  Name = "corrupt-records"
 	AppendBlocked   Name = "append-blocked"
 	AppendFailed    Name = "append-failed"
 	DispatchFailed  Name = "dispatch-failed"

@@ -8,6 +8,7 @@ import (
 	"math"
 
 	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/internal/corrupt"
 	"github.com/warmlog/warmlog/internal/dispatch"
 	"github.com/warmlog/warmlog/internal/fsutil"
 	"github.com/warmlog/warmlog/internal/pipeline"
@@ -95,7 +96,42 @@ func (s *logScan) findEnd(ctx context.Context) (int64, error) {
 		}
 		s.reportCorruption(corruption)
 		s.skipped = append(s.skipped, dispatch.Range{From: at, To: s.scanner.Offset()})
+		if err := s.passListed(at); err != nil {
+			return 0, err
+		}
 	}
+}
+
+// passListed treats the listed corruption at a physical offset, which the scanner has skipped, like a whole batch.
+func (s *logScan) passListed(at int64) error {
+	listed, ok := corrupt.Of(s.Log).At(at)
+	if !ok || listed.To != s.scanner.Offset() {
+		return nil
+	}
+	s.hidden = s.hidden || listed.To > s.Watermark
+	if s.hidden {
+		return nil
+	}
+	s.visibleEnd, s.inBatch = listed.To, false
+	return s.replay.PassCorrupt(listed)
+}
+
+// skipListed moves a scanner past corruption that the store has listed. Zeros can also be a range that was listed but
+// never written, so they need evidence.
+func (s *logScan) skipListed(scanner *commitlog.Scanner) bool {
+	listed, ok := corrupt.Of(s.Log).At(scanner.Offset())
+	if !ok || listed.To > s.To {
+		return false
+	}
+	if scanner.Unwritten() && listed.To > s.Durable {
+		after := s.Log.Scan(listed.To, s.To, true)
+		defer after.Close()
+		if !after.Next() {
+			return false
+		}
+	}
+	scanner.Skip(listed.To)
+	return true
 }
 
 // dropBelow returns the physical offset below which the scan leaves no new pages in the page cache.
@@ -165,6 +201,7 @@ func (s *logScan) skipCorruption(scanner *commitlog.Scanner) bool {
 	// Queue entries must confirm it: an engine that shortens the log removes them.
 	wasWitnessed := at < min(s.findings.witnessedEnd(), s.Watermark)
 	switch {
+	case s.skipListed(scanner):
 	case wasDurable && scanner.Resync(nil):
 	case wasDurable && at < s.LastStarted:
 		scanner.Skip(at - at%size + size)

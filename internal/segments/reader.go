@@ -6,6 +6,7 @@ import (
 	"math"
 
 	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/internal/corrupt"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -73,6 +74,7 @@ func (r Reader) ReadWith(
 // skipCorruption moves a scan to the next valid record of its segment, or else to the next segment. to is its end.
 func (r Reader) skipCorruption(scan *commitlog.Scanner, to int64) {
 	at := scan.Offset()
+	corrupt.Of(r.Log).Suspect(at)
 	if scan.Resync(nil) {
 		return
 	}

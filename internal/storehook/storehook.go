@@ -7,6 +7,7 @@ import (
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/health"
+	"github.com/warmlog/warmlog/internal/repair"
 	"github.com/warmlog/warmlog/internal/reserve"
 	"github.com/warmlog/warmlog/internal/retention"
 	"github.com/warmlog/warmlog/internal/work"
@@ -16,6 +17,7 @@ import (
 type Parts struct {
 	Appender  *commitlog.Appender
 	Health    *health.Monitor
+	Repair    *repair.Repairer
 	Retention *retention.Manager
 	Work      *work.Ledger
 	Reserve   *reserve.Reserve

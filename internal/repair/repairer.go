@@ -1,0 +1,117 @@
+// Package repair finds corrupt records in the log of an open store, and replaces them by the bytes of another replica.
+// It also stores corrupt bytes that a follower receives. Package replication moves the bytes between the stores.
+//
+// Invariant: a repair writes only valid records and blanks, and only over bytes that are shown to be corrupt. Those
+// are in quarantine first. A segment that a snapshot shares is replaced before that.
+//
+// Crash: a range is in the [corrupt.List] before its bytes change, and stays there until queues and index have its
+// records on disk. After a kill the repair is repeated or completed.
+package repair
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/internal/checkpoint"
+	"github.com/warmlog/warmlog/internal/corrupt"
+	"github.com/warmlog/warmlog/internal/dispatch"
+	"github.com/warmlog/warmlog/internal/health"
+	"github.com/warmlog/warmlog/internal/segments"
+	"github.com/warmlog/warmlog/message"
+)
+
+// Options are the parts of a writable store.
+type Options struct {
+	Files       segments.Files
+	Appender    *commitlog.Appender
+	Dispatcher  *dispatch.Dispatcher
+	Checkpoints *checkpoint.Writer
+	State       *checkpoint.StateFile
+	Health      *health.Monitor
+	Logger      *slog.Logger
+
+	// WhileOpen calls a function while the log is not truncated or closed. Alone also blocks appends and retention.
+	WhileOpen, Alone func(func() error) error
+	// AppendRaw appends to the log of a follower.
+	AppendRaw func(ctx context.Context, off int64, b []byte) error
+	// IsIndexed reports whether the index has the keys of a record.
+	IsIndexed func(ctx context.Context, v *message.View) bool
+	// Overwritten is called after bytes of the log have changed. The store drops its copies of them.
+	Overwritten func()
+}
+
+// Repairer repairs the log of one store. Its methods may be called concurrently, except for Review.
+type Repairer struct {
+	o       Options
+	log     *commitlog.Log
+	list    *corrupt.List
+	changed chan struct{}
+
+	notifyMu sync.Mutex // keeps an older state of the list from overwriting the condition
+
+	patchMu sync.Mutex   // held by Patch; taken before the locks of the store
+	patches atomic.Int64 // spans that were overwritten
+
+	// Review alone uses the following fields. They save it from reading the same bytes again.
+	cleared  map[int64]time.Time // suspects that were not corrupt
+	reviewed map[span]int64      // listed ranges, with the value of patches at their last review
+}
+
+// New returns the repairer of a store that has recovered its log.
+func New(o Options) *Repairer {
+	r := &Repairer{o: o, log: o.Files.Log, list: corrupt.Of(o.Files.Log), changed: make(chan struct{}, 1)}
+	r.cleared, r.reviewed = map[int64]time.Time{}, map[span]int64{}
+	r.list.SetNotify(r.notify)
+	r.notify()
+	return r
+}
+
+// Changed signals that Review has work, or that the corrupt ranges have changed. It has one receiver.
+func (r *Repairer) Changed() <-chan struct{} { return r.changed }
+
+// notify updates the condition, and signals a change.
+func (r *Repairer) notify() {
+	r.notifyMu.Lock()
+	defer r.notifyMu.Unlock()
+	var cause error
+	if all := r.list.All(); len(all) > 0 {
+		cause = fmt.Errorf("corrupt parts of the log wait for a replica that has their records: %d, the first is %w",
+			len(all), Describe(r.log, all[0]))
+	}
+	r.o.Health.Update(health.CorruptRecords, r.o.Files.Paths.CommitLog(), cause)
+	select {
+	case r.changed <- struct{}{}:
+	default: // the last signal was not received yet
+	}
+}
+
+var errListed = message.NewKind("unrepaired", "the record is corrupt, and not repaired yet")
+
+// Describe returns the error of a listed range.
+func Describe(log *commitlog.Log, listed corrupt.Range) *message.CorruptionError {
+	return log.Corruption(listed.From, fmt.Errorf("%w (%d bytes)", errListed, listed.Size()))
+}
+
+// List returns the corrupt ranges and the suspects of the log.
+func (r *Repairer) List() *corrupt.List { return r.list }
+
+// Patches returns the number of corrupt ranges that were overwritten since the store was opened.
+func (r *Repairer) Patches() int64 { return r.patches.Load() }
+
+// Read returns the written bytes of the log between two physical offsets, or those up to its end.
+func (r *Repairer) Read(from, to int64) ([]byte, error) {
+	b := make([]byte, max(0, min(to, r.o.Appender.Written())-from))
+	for done := 0; done < len(b); {
+		n, err := r.o.Appender.ReadRaw(from+int64(done), b[done:])
+		if err != nil || n == 0 {
+			return b[:done], err
+		}
+		done += n
+	}
+	return b, nil
+}
