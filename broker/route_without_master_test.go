@@ -38,3 +38,16 @@ func TestSlaveRegistersRouteWithoutMaster(t *testing.T) {
 	connect(t, slave).awaitMessage("billing", 0)
 	routes.awaitRoute(open(t, masterOptions), 6)
 }
+
+// The name server has never met the master, so the route begins when the slave loses it.
+func TestSlaveRegistersRouteWhenItLosesItsMaster(t *testing.T) {
+	g := &group{t: t}
+	service, _ := names(t)
+	master, o := g.begin(t.TempDir(), 0), g.options("", 1)
+	o.NameServers = []string{service}
+	slave := open(t, o)
+	connect(t, master).send("Orders", 0, "x")
+	follows(t, slave, master)
+	must(t, master.Close())
+	connectTo(t, service).awaitRoute(slave, 4)
+}

@@ -7,9 +7,9 @@
 // broker leaves the routes when its connection ends, when it unregisters, or when it has not registered for too long.
 //
 // While brokers have no master, their routes are read-only, and name a slave as the acting master: clients ask only the
-// id 0 for queue locks and for the bounds of queues. Such slaves register their topics, too, so that the routes outlast
-// restarts of the name server and of the slaves. These topics count only while there is no master, and only if the last
-// master has not registered them.
+// id 0 for queue locks and for the bounds of queues. Slaves without a master register their topics, so that the routes
+// outlast restarts of the name server and of the slaves. These topics count only while no master is registered, and
+// replace none that a master has registered.
 //
 // The state version of a registration is the epoch of the broker's log. While a master is registered, a broker of an
 // older epoch cannot take its place. RocketMQ's name server has the same rule.

@@ -112,9 +112,7 @@ func (c *Cluster) Start(n *node.Node, r *router.Router, table *offsets.Table) {
 	c.done.Go(func() { c.settings.Follow(c.ctx) })
 	c.done.Go(func() { c.sharing.Run(c.ctx, c.sendTables) })
 	c.done.Go(func() { c.saving.Run(c.ctx, c.saveReceived) })
-	if c.o.Master == nil {
-		c.done.Go(c.findMasterLoop)
-	}
+	c.done.Go(c.findMasterLoop)
 	if c.o.ID != routing.MasterID && c.o.Protocol == replication.RocketMQ {
 		c.done.Go(c.copyTablesLoop)
 	}

@@ -32,7 +32,9 @@ func (c *Cluster) registration() *nameservice.Registration {
 	topics := c.o.Tables.Snapshot().Topics
 	r.Version = topics.Version
 	r.Version.StateVersion = c.replication.Epoch() // a master of an older epoch does not replace this one
-	if r.ID == routing.MasterID || r.ActingMaster { // name servers use those of a slave while there is no master
+	// The topics of a slave can be stale, and RocketMQ's name servers keep them. So only a slave without a master
+	// sends them.
+	if r.ID == routing.MasterID || r.ActingMaster && !c.router.Follows() {
 		r.Topics = topics.Table
 	}
 	return r
@@ -61,8 +63,8 @@ const (
 	searchInterval = time.Second
 )
 
-// findMasterLoop lets a slave without a master register more often, until the cluster is closed. The answer contains
-// the master's address.
+// findMasterLoop lets a slave without a master register more often, until the cluster is closed. The registration has
+// its topics then, and the answer the master's address.
 func (c *Cluster) findMasterLoop() {
 	wasConnected := false
 	registered := time.Now()
