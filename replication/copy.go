@@ -6,10 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"sync/atomic"
+	"time"
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
 // copier copies the log of another node over one connection.
@@ -23,21 +25,23 @@ type copier struct {
 	rate    rate                    // of received bytes
 	fail    context.CancelCauseFunc // ends the connection
 
-	placed   atomic.Bool  // the other node has said where the log continues
-	from     int64        // there; written before placed
-	next     int64        // physical offset of the next byte
-	partial  []byte       // of a record or blank that is not complete yet; it ends at next
-	end      int64        // the copy is incomplete below this offset
-	complete bool         // a node that is not a slave has everything
-	clock    atomic.Int64 // of the last frame; see ack
+	placed   atomic.Bool   // the other node has said where the log continues
+	from     int64         // there; written before placed
+	next     int64         // physical offset of the next byte
+	partial  []byte        // of a record or blank that is not complete yet; it ends at next
+	end      int64         // the copy is incomplete below this offset; 0: not any more
+	promise  time.Duration // for which an acknowledgement keeps this node from leading; 0: there is no lease
+	result   core.Copied   // of a node that is not a slave
+	complete bool          // a node that is not a slave has everything
+	clock    atomic.Int64  // of the last frame; see ack
 }
 
 // copyFrom copies the log of the node at the other end of a connection: as a slave until the connection ends, otherwise
-// until this log is complete.
-func (n *Node) copyFrom(ctx context.Context, l *link, why purpose) error {
-	nonce, err := n.introduce(l, why)
+// until it has what it wants.
+func (n *Node) copyFrom(ctx context.Context, l *link, why purpose, what want) (core.Copied, error) {
+	nonce, err := n.introduceWanting(l, why, what)
 	if err != nil {
-		return err
+		return core.Copied{}, err
 	}
 	inner, cancel := context.WithCancelCause(ctx)
 	c := &copier{n: n, link: l, nonce: nonce, purpose: why, docs: newExchange(n, l), rate: rate{perSecond: n.o.Rate}, fail: cancel}
@@ -47,7 +51,7 @@ func (n *Node) copyFrom(ctx context.Context, l *link, why purpose) error {
 	if err != nil && ctx.Err() == nil && !errors.Is(err, ErrRefused) {
 		_ = l.sendJSON(kindRefuse, refusal{Reason: err.Error()}) // for the other node's status; the connection may be closed
 	}
-	return err
+	return c.result, err
 }
 
 // heartbeat returns a frame for an idle connection. A failed log ends the connection: the master must not count on it.
@@ -111,6 +115,7 @@ func (c *copier) run(ctx context.Context) error {
 func (c *copier) frame(ctx context.Context, k kind, b []byte) error {
 	switch k {
 	case kindWait:
+		c.link.receiveWait(b)
 		if !c.placed.Load() { // the other node sends these until it has the first acknowledgement
 			c.link.peer.setState("waits until the master accepts slaves")
 		}
@@ -122,8 +127,11 @@ func (c *copier) frame(ctx context.Context, k kind, b []byte) error {
 		if err != nil {
 			return err
 		}
+		if c.result.Report, err = c.link.reportIn(w.Report); err != nil {
+			return err
+		}
 		if c.purpose == toComplete && c.n.contains(w.Tail, w.End) {
-			c.complete = true // the other log is a part of this one, whatever its epochs are
+			c.complete, c.result.Contained = true, true // the other log is a part of this one, whatever its epochs are
 			return nil
 		}
 		c.version = cmp.Or(w.Version, wireVersion)
@@ -158,8 +166,8 @@ func (c *copier) records(ctx context.Context, b []byte) error {
 		return err
 	}
 	if c.purpose == toFollow {
-		if e := c.n.election; e != nil { // first the promise, then the acknowledgement that contains it
-			e.promised.Store(clock() + int64(e.promise()))
+		if c.promise > 0 { // first the promise, then the acknowledgement that contains it
+			c.n.promised.Store(clock() + int64(c.promise))
 			c.clock.Store(h.clock)
 		}
 		c.link.peer.written.Store(h.visible)
@@ -179,7 +187,7 @@ func (c *copier) records(ctx context.Context, b []byte) error {
 	}
 	c.link.peer.bytes.Add(int64(len(b)))
 	held := c.held()
-	if err := c.caughtUp(held.written); err != nil {
+	if err := c.caughtUp(ctx, held.written); err != nil {
 		return err
 	}
 	return c.link.send(held.frame())

@@ -7,11 +7,12 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/internal/storehook"
+	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
 var (
 	// ErrClosed: the node is closed.
-	ErrClosed = errors.New("the node is closed")
+	ErrClosed = core.ErrClosed
 
 	// ErrStarted: the store has another node. Close that first.
 	ErrStarted = errors.New("the store has a replication node that is not closed")
@@ -28,13 +29,13 @@ var (
 	ErrStarting = errors.New("the master does not accept messages yet")
 
 	// ErrIncomplete: the log of this node may lack messages that others have. See [Options].Replicas and AcceptLoss.
-	ErrIncomplete = errors.New("the log may be incomplete")
+	ErrIncomplete = core.ErrIncomplete
 
 	// ErrRefused: the other node refuses the connection. The error has its reason.
-	ErrRefused = errors.New("refused")
+	ErrRefused = core.ErrRefused
 
 	// ErrDiverged: two logs differ at an offset where they should be equal. Nothing was changed.
-	ErrDiverged = errors.New("the logs differ")
+	ErrDiverged = core.ErrDiverged
 
 	// ErrWire: received bytes violate the protocol.
 	ErrWire = errors.New("broken frame")

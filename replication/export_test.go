@@ -11,12 +11,12 @@ func (o Options) WithNetwork(n Network) Options {
 
 // BlockStateWrites makes writes of the state file hang, until the returned function is called.
 func (n *Node) BlockStateWrites() (unblock func()) {
-	n.state.mu.Lock()
-	return n.state.mu.Unlock
+	n.state.writing.lock()
+	return n.state.writing.unlock
 }
 
 // BlockWatermark keeps a master from moving the high watermark, until the returned function is called.
 func (n *Node) BlockWatermark() (unblock func()) {
-	n.master.showing.Lock()
-	return n.master.showing.Unlock
+	n.master.showing.lock()
+	return n.master.showing.unlock
 }

@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math/rand/v2"
@@ -9,48 +10,30 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
 // Follow makes the node a slave of a master, or changes its master. Records of an epoch that the master has
 // abandoned are removed from the log, and kept in the store's warmlog/quarantine.
 func (n *Node) Follow(ctx context.Context, master func() string) error {
-	n.roleMu.Lock()
-	defer n.roleMu.Unlock()
-	return n.followInstead(ctx, master, "")
+	if n.o.Lease != nil {
+		return errors.New("replication: the lease chooses the master of this node")
+	}
+	n.configured.Store(&master)
+	return n.driver.step(ctx, core.Demote{})
 }
 
-// followInstead makes the node a slave, and forgets an earlier promotion. After a restart, it is a slave of the node at the
-// saved address; empty: it has its configured role. The caller holds roleMu.
-func (n *Node) followInstead(ctx context.Context, master func() string, saved string) error {
-	if err := n.endRole(); err != nil {
-		return err
+// masterAddresses returns the addresses at which a slave looks for its master: the one that the core has named, and the
+// configured one. If neither is known, it returns one empty address.
+func (n *Node) masterAddresses(named string) []string {
+	var configured string
+	if master := n.configured.Load(); master != nil && *master != nil {
+		configured = (*master)()
 	}
-	if err := n.state.update(func(s *state) { s.Promoted, s.Master, s.Former = false, saved, "" }); err != nil {
-		n.o.Logger.Error("the new master is forgotten at the next restart", "error", err)
+	if named == "" || configured == "" || named == configured {
+		return []string{cmp.Or(named, configured)}
 	}
-	return n.follow(ctx, master)
-}
-
-// follow makes the node a slave. The caller holds roleMu, or is Start.
-func (n *Node) follow(ctx context.Context, master func() string) error {
-	if err := n.log.SetRole(ctx, getmessage.Slave); err != nil {
-		return err
-	}
-	n.mu.Lock()
-	n.address = master
-	n.mu.Unlock()
-	n.leading.Store(false)
-	n.beginRole(n.followMaster)
-	return nil
-}
-
-// masterAddress returns the address of a slave's master, or an empty string if it is not known.
-func (n *Node) masterAddress() string {
-	n.mu.Lock()
-	address := n.address
-	n.mu.Unlock()
-	return address()
+	return []string{named, configured}
 }
 
 // The time between attempts to connect grows from the first to the second, and to the third while the master refuses.
@@ -61,45 +44,67 @@ const (
 )
 
 // followMaster connects to the master again and again, until ctx ends.
-func (n *Node) followMaster(ctx context.Context) {
+func (n *Node) followMaster(ctx context.Context, named string) {
 	var logged causes
-	address := n.masterAddress()
-	for wait := minRetry; ctx.Err() == nil; {
+	var redirect string
+	for wait, turn := minRetry, 0; ctx.Err() == nil; {
+		addresses := n.masterAddresses(named)
+		address := cmp.Or(redirect, addresses[turn%len(addresses)])
 		had, last, began := n.log.Ends().Written, n.following.Load(), time.Now()
-		tried, err := address, n.connect(ctx, address, n.attach)
-		address = n.masterAddress()
-		if refused := (*refusal)(nil); errors.As(err, &refused) {
-			if n.wasReplacedInVain(tried, refused) {
-				n.done.Go(n.leadAgain)
-				return
-			}
-			if refused.Follows != "" {
-				address = refused.Follows // it may know a later master
-			}
-			if refused.Copied {
-				err = errors.Join(err, n.state.update(func(s *state) { s.ID = randomID() }))
-			}
-		}
+		err := n.connect(ctx, address, n.attach)
+		p := n.following.Load()
 		if ctx.Err() != nil {
+			p.end(context.Cause(ctx))
 			return
+		}
+		p.end(err)
+		refused := &refusal{}
+		if errors.As(err, &refused) {
+			err = errors.Join(err, n.hearRefusal(ctx, address, refused))
+		}
+		if redirect == "" && (p == last || !p.placed.Load()) {
+			turn++
+		}
+		if redirect = refused.Follows; n.o.Lease != nil { // else that node may know a later master
+			redirect = ""
 		}
 		if errors.Is(err, ErrWire) {
 			n.counters.broken.Add(1)
 		}
 		limit := maxRetry
-		if n.following.Load() != last && time.Since(began) < time.Second { // connected, and refused
+		// It has connected, and was refused for another reason than a change of roles.
+		if p != last && time.Since(began) < time.Second && refused.Report == nil && refused.Epoch == nil {
 			limit = refusedRetry
 		}
-		if n.log.Ends().Written > had {
+		if n.log.Ends().Written > had || p != last && p.placed.Load() && time.Since(began) >= time.Second {
 			wait = minRetry
 		}
 		if logged.isNew(err) {
 			n.o.Logger.Info("no connection to the master, retrying", "error", err)
 		}
-		n.following.Load().end(err)
+		wait = min(wait, limit)
 		sleep(ctx, wait/2+rand.N(wait))
-		wait = min(2*wait, limit)
+		wait *= 2
 	}
+}
+
+// hearRefusal tells the core what the refusal of the node at an address has shown.
+func (n *Node) hearRefusal(ctx context.Context, address string, r *refusal) error {
+	if r.Copied {
+		return n.driver.step(ctx, core.Cloned{})
+	}
+	report := r.Report
+	if report == nil {
+		report = n.legacySlave(address, r)
+	}
+	if report == nil {
+		return nil
+	}
+	if err := checkReport(report); err != nil {
+		return err
+	}
+	report.Member.Address = address
+	return n.driver.step(ctx, core.Heard{Report: *report})
 }
 
 // causes remembers the last error of connections, so that one that repeats is logged once a minute.
@@ -132,12 +137,8 @@ func (n *Node) attach(ctx context.Context, l *link) error {
 	if n.o.Protocol == RocketMQ {
 		return n.followRocketMQ(ctx, l)
 	}
-	return n.copyFrom(ctx, l, toFollow)
-}
-
-// copyMissing copies what the node at an address has and this log lacks.
-func (n *Node) copyMissing(ctx context.Context, address string) error {
-	return n.connect(ctx, address, func(ctx context.Context, l *link) error { return n.copyFrom(ctx, l, toComplete) })
+	_, err := n.copyFrom(ctx, l, toFollow, wantsMissing)
+	return err
 }
 
 // connect connects to the node at an address. The connection ends when use returns, or with ctx.

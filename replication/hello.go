@@ -1,12 +1,28 @@
 package replication
 
+import (
+	"time"
+
+	"github.com/warmlog/warmlog/replication/internal/core"
+)
+
 // purpose is what a node wants from the one that it connects to.
 type purpose string
 
 const (
 	toFollow   purpose = ""         // to be a slave
 	toComplete purpose = "complete" // a master that starts, or a slave that is promoted: the messages that it lacks
-	toReplace  purpose = "replace"  // a promoted slave: the former master becomes its slave
+	toReplace  purpose = "replace"  // a promoted slave of the release 34fa308: the former master becomes its slave
+)
+
+// want narrows toComplete. The release 34fa308 ignores it, and sends the part of its log that it finds missing.
+type want string
+
+const (
+	wantsMissing   want = ""
+	wantsReport    want = "report"    // only the welcome, which a master sends, too
+	wantsDocuments want = "documents" // and nothing of the log
+	wantsLog       want = "log"       // whichever of the two logs has the newer epoch
 )
 
 // hello is the first frame of a node that connects.
@@ -25,18 +41,32 @@ type hello struct {
 
 	Newest int       `json:"newestVersion,omitempty"` // with Version, see versions
 	Tail   *logRange `json:"tail,omitempty"`          // see Node.tail
+
+	// The release 34fa308 sends none of these.
+	Wants     want          `json:"wants,omitempty"`
+	DeadAfter time.Duration `json:"deadAfter,omitempty"`
+	Report    *core.Report  `json:"report,omitempty"` // without its epochs, which are above
+}
+
+// history describes the log of the node.
+func (h *hello) history() *core.History {
+	return &core.History{Epochs: h.Epochs, Min: h.Min, End: h.End}
 }
 
 // refusal is the reason why a node ends a connection.
 type refusal struct {
 	Reason string `json:"reason"`
 	// Master is the last epoch of a node that refuses because it is the master.
-	Master *Epoch `json:"master,omitempty"`
+	Master *core.Epoch `json:"master,omitempty"`
 	// Follows is the address of the master of a node that refuses because it is a slave, and Epoch its last epoch.
-	Follows string `json:"follows,omitempty"`
-	Epoch   *Epoch `json:"epoch,omitempty"`
+	Follows string      `json:"follows,omitempty"`
+	Epoch   *core.Epoch `json:"epoch,omitempty"`
 	// Copied: the other store has the identity of the node that refuses or of a slave, because its files were copied.
 	Copied bool `json:"copied,omitempty"`
+	// Self: the node has connected to itself.
+	Self bool `json:"self,omitempty"`
+	// Report is that of a node that refuses because of its role.
+	Report *core.Report `json:"report,omitempty"`
 }
 
 // Error implements error, for the node that is refused.
@@ -63,6 +93,13 @@ type welcome struct {
 
 	Version int       `json:"version,omitempty"` // of the protocol from here on
 	Tail    *logRange `json:"tail,omitempty"`    // for a node that completes its log: see Node.tail
+
+	// The release 34fa308 sends none of these.
+	DeadAfter time.Duration `json:"deadAfter,omitempty"`
+	Promise   time.Duration `json:"promise,omitempty"` // see core.Quorum
+	Term      core.Term     `json:"term,omitzero"`
+	Policy    core.Policy   `json:"policy,omitzero"`
+	Report    *core.Report  `json:"report,omitempty"` // for a node that is not a slave
 }
 
 // process identifies this run of the program.

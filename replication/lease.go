@@ -2,8 +2,9 @@ package replication
 
 import (
 	"context"
-	"errors"
 	"time"
+
+	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
 // Lease elects the leader of a cluster, and stores the in-sync set: the nodes that have all acknowledged messages.
@@ -32,13 +33,13 @@ type Lease interface {
 
 var (
 	// ErrLeaseTaken: another node is the leader, or the state of the cluster has changed.
-	ErrLeaseTaken = errors.New("the lease was not acquired")
+	ErrLeaseTaken = core.ErrLeaseTaken
 
 	// ErrNotInSync: the candidate may lack acknowledged messages.
-	ErrNotInSync = errors.New("the node is not in the in-sync set")
+	ErrNotInSync = core.ErrNotInSync
 
 	// ErrLeaseLost: the term has ended.
-	ErrLeaseLost = errors.New("the lease is lost")
+	ErrLeaseLost = core.ErrLeaseLost
 )
 
 // Cluster is the state of a cluster that elects its leader.

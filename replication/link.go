@@ -3,11 +3,13 @@ package replication
 import (
 	"bufio"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"net"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -20,13 +22,18 @@ type link struct {
 	dead time.Duration  // how long the other node may be silent
 	work sync.WaitGroup // goroutines that end with the connection
 
-	trusted bool       // each read has its own deadline
-	mu      sync.Mutex // held while a frame is written
+	trusted bool // each read has its own deadline
+	writing lock // held while a frame is written
+
+	// period is the time in which four heartbeats are sent, in ns. hurry wakes their sender when it is shortened.
+	period atomic.Int64
+	hurry  chan struct{}
 }
 
 // newLink returns a link that accepts only small frames: see trust.
 func newLink(conn net.Conn, dead time.Duration) *link {
-	l := &link{conn: conn, dead: dead}
+	l := &link{conn: conn, dead: dead, writing: newLock(), hurry: make(chan struct{}, 1)}
+	l.period.Store(int64(dead))
 	l.r = bufio.NewReaderSize(l, 4<<10)
 	l.in = frames{r: l.r, max: maxProof}
 	return l
@@ -68,8 +75,8 @@ func (l *link) duplex(ctx context.Context, receive func() error, send func(conte
 
 // send sends a sealed frame.
 func (l *link) send(frame []byte) error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+	l.writing.lock()
+	defer l.writing.unlock()
 	_, err := l.conn.Write(frame)
 	return err
 }
@@ -106,10 +113,39 @@ func (l *link) refusal(b []byte) error {
 
 // sendHeartbeats sends heartbeats until ctx ends. Other frames do not replace them: documents renew no promise.
 func (l *link) sendHeartbeats(ctx context.Context, heartbeat func() []byte) {
-	interval := max(l.dead/4, time.Millisecond)
-	for sleep(ctx, interval); ctx.Err() == nil; sleep(ctx, interval) {
-		l.mu.Lock()                      // first, so that a heartbeat is never older than the frame before it
+	for {
+		select {
+		case <-time.After(max(time.Duration(l.period.Load())/4, time.Millisecond)):
+		case <-l.hurry:
+		case <-ctx.Done():
+			return
+		}
+		l.writing.lock()                 // first, so that a heartbeat is never older than the frame before it
 		_, _ = l.conn.Write(heartbeat()) // the receiving goroutine gets the same error
-		l.mu.Unlock()
+		l.writing.unlock()
+	}
+}
+
+// beatWithin makes the heartbeats often enough for another node that needs one within a time; 0: it has not said.
+func (l *link) beatWithin(d time.Duration) {
+	if d <= 0 || int64(d) >= l.period.Load() {
+		return
+	}
+	l.period.Store(int64(d))
+	select {
+	case l.hurry <- struct{}{}:
+	default:
+	}
+}
+
+// waitFrame returns the heartbeat of a node before the other one follows. It tells how long that one may be silent.
+func (l *link) waitFrame() []byte {
+	return seal(binary.BigEndian.AppendUint64(make([]byte, headSize), uint64(l.dead)), kindWait)
+}
+
+// receiveWait handles the content of such a heartbeat. That of the release 34fa308 has none.
+func (l *link) receiveWait(b []byte) {
+	if len(b) == 8 {
+		l.beatWithin(time.Duration(binary.BigEndian.Uint64(b)))
 	}
 }

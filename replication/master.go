@@ -1,15 +1,16 @@
 package replication
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
 // master is the state of a node as the master of others.
@@ -20,71 +21,41 @@ type master struct {
 	// the number of slaves for which an append can wait. Appends read them without a lock.
 	open      atomic.Bool
 	serves    atomic.Bool  // slaves can follow
+	paused    atomic.Bool  // the leader hands over
 	from      atomic.Int64 // physical offset of the first message after open was set last
 	confirmed atomic.Int64
 	eligible  atomic.Int64
+	until     atomic.Int64 // with a lease, no other node begins an epoch before this clock time
+	quorum    atomic.Pointer[core.Quorum]
 
-	mu    sync.Mutex
-	peers map[string]*peer // the last connection of each slave, by name; guarded by mu
+	mu     sync.Mutex
+	peers  map[string]*peer // the last connection of each slave, by name; guarded by mu
+	slaves []core.Slave     // a buffer of count; guarded by mu
 
-	showing sync.Mutex   // held while the high watermark is set to confirmed
+	showing lock         // held while the high watermark is set to confirmed
 	shown   atomic.Int64 // the value of confirmed for which it was set last
 	// rocketEnd is the physical offset up to which the logs of RocketMQ slaves are known to be equal to this one. Their
 	// protocol reports the end of a log only. If this master has lost messages, a slave may still have them, and must not
 	// continue after this log has grown beyond them.
 	rocketEnd atomic.Int64
-	// compared is set if the starting master has copied what it lacked from all other nodes.
-	compared atomic.Bool
 }
 
 type counters struct{ refused, broken, late atomic.Int64 }
 
-// accept makes the master accept messages. They belong to a new epoch if newEpoch is set, or if another node has begun the
-// last one.
-func (m *master) accept(ctx context.Context, newEpoch bool) error {
-	if err := m.beginEpoch(newEpoch, 0); err != nil {
-		return err
-	}
-	return m.openLog(ctx)
-}
-
-// beginEpoch begins an epoch with a number of at least minNumber, if newEpoch is set or another node has begun the last one.
-// It removes a batch of which the log has only a part. Slaves can follow then.
-func (m *master) beginEpoch(newEpoch bool, minNumber int64) error {
-	n := m.n
-	ends, st := n.log.Ends(), n.state.get()
-	end := ends.Whole
-	own := st.Own == st.Epochs.last().ID
-	// Slaves may have that part, too, and remove it only for a new epoch. After a power cut, a slave that was not
-	// compared may have all of the batch, and more: it must keep that.
-	newEpoch = newEpoch || end < ends.Written && (m.compared.Load() || !n.suspect.Load())
-	if begin := newEpoch || len(st.Epochs) == 0 || !own; begin || st.Incomplete > 0 {
-		err := n.state.update(func(s *state) {
-			if s.Incomplete = 0; begin {
-				s.Epochs = s.Epochs.begin(end, minNumber)
-				s.Own, s.Elected = s.Epochs.last().ID, s.Elected || n.election != nil
-			}
-		})
-		if err != nil {
-			return err
-		}
-	}
-	if end < ends.Written {
-		n.o.Logger.Warn("the last batch is incomplete, and is moved to quarantine", "from", end, "to", ends.Written)
-		if err := n.log.Truncate(n.ctx, end); err != nil {
-			return err
-		}
-	}
-	if err := n.trustLog(); err != nil {
-		return err
-	}
-	m.rocketEnd.Store(end)
-	if !newEpoch && own && !n.crashed { // nothing was lost
+// serve lets slaves follow. continues: the log has every record that this node has ever sent.
+func (m *master) serve(continues bool) {
+	m.rocketEnd.Store(m.n.log.Ends().Written)
+	if continues {
 		m.rocketEnd.Store(never)
 	}
 	m.serves.Store(true)
-	n.changed.Changed()
-	return nil
+	m.n.changed.Changed()
+}
+
+// require sets the slaves that confirm records. When it returns, no record is confirmed by the earlier quorum.
+func (m *master) require(q core.Quorum) {
+	m.quorum.Store(&q)
+	m.count()
 }
 
 // openLog makes the store accept messages.
@@ -102,8 +73,10 @@ func (m *master) openLog(ctx context.Context) error {
 			return err
 		}
 	}
+	m.paused.Store(false)
 	m.open.Store(true)
-	n.o.Logger.Info("the master accepts messages", "epoch", n.state.get().Epochs.last().Number, "from", end)
+	m.count() // the slaves may have the whole log already
+	n.o.Logger.Info("the master accepts messages", "epoch", n.state.get().Epochs.Last().Number, "from", end)
 	n.changed.Changed()
 	return nil
 }
@@ -118,7 +91,6 @@ func (m *master) close() {
 // run counts the slaves from time to time, until ctx ends. The master accepts no messages afterwards.
 func (m *master) run(ctx context.Context) {
 	defer m.close()
-	m.n.done.Go(func() { m.n.replaceFormer(ctx) })
 	for ; ctx.Err() == nil; sleep(ctx, max(m.n.o.DeadAfter/4, time.Millisecond)) {
 		m.count() // a slave can be silent
 	}
@@ -130,9 +102,9 @@ func (m *master) admit() error {
 	switch {
 	case !m.n.leading.Load():
 		return nil // the store itself refuses
-	case !m.open.Load():
+	case !m.open.Load() || m.paused.Load():
 		return m.admitWhileNotOpen()
-	case m.n.election != nil && !m.n.election.valid():
+	case o.Lease != nil && clock() >= m.until.Load():
 		return ErrLeaseLost
 	case m.eligible.Load() < int64(o.Acks):
 		return fmt.Errorf("%w: %d of %d; slaves that use RocketMQ's protocol never count", ErrTooFew, m.eligible.Load(), o.Acks)
@@ -144,8 +116,8 @@ func (m *master) admit() error {
 // after it.
 func (m *master) admitWhileNotOpen() error {
 	switch n := m.n; {
-	case n.ctx.Err() == nil:
-		return fmt.Errorf("%w: %s", ErrStarting, *n.starting.Load())
+	case !n.closing.Load():
+		return fmt.Errorf("%w: %s", ErrStarting, cmp.Or(n.driver.view().Waiting, "it changes its role"))
 	case n.o.waitsForSlaves():
 		return errClosedSlave
 	default:
@@ -198,16 +170,26 @@ func (m *master) acked(p *peer, a ack) {
 	before := p.holds(m.n.o.AckFlushed)
 	p.written.Store(max(a.written, p.written.Load())) // several goroutines of the slave send acknowledgements
 	p.flushed.Store(max(a.flushed, p.flushed.Load()))
-	if m.n.election != nil && a.clock > 0 {
-		p.promised.Store(a.clock + int64(m.n.election.promise()*19/20)) // clocks can differ in speed
+	promise := p.promise.Load()
+	if promise > 0 && a.clock > 0 {
+		p.promised.Store(a.clock + promise*19/20) // clocks can differ in speed
 	}
-	advanced := p.holds(m.n.o.AckFlushed) != before
-	if advanced {
-		p.advanced.Store(clock())
-	}
-	if advanced || m.n.election != nil {
+	if promise > 0 || p.holds(m.n.o.AckFlushed) != before {
 		m.count()
 	}
+}
+
+// appendSlaves appends the connected slaves that can confirm records. The caller holds mu.
+func (m *master) appendSlaves(all []core.Slave) []core.Slave {
+	for _, p := range m.peers {
+		if p.protocol == Warmlog && !p.gone.Load() {
+			all = append(all, core.Slave{
+				Member: core.Member{ID: p.id, Name: p.name, Address: p.serves}, Held: p.holds(m.n.o.AckFlushed),
+				Since: core.Time(p.since), Heard: core.Time(p.heard.Load()), Promised: core.Time(p.promised.Load()),
+			})
+		}
+	}
+	return all
 }
 
 // count updates what appends read.
@@ -215,42 +197,30 @@ func (m *master) count() {
 	n := m.n
 	written := n.log.Ends().Written
 	m.mu.Lock()
-	eligible, held := 0, make([]int64, 0, 8)
-	for _, p := range m.peers {
-		held = append(held, p.holds(n.o.AckFlushed))
-		if m.waitsFor(p, written) {
-			eligible++
-		}
-	}
-	if n.election != nil {
-		confirmed, others := n.election.count(m.peers)
-		m.eligible.Store(int64(others))
-		if others >= n.o.Acks { // the set can shrink while appends wait
-			m.confirmed.Store(confirmed)
-		}
+	q := m.quorum.Load()
+	m.slaves = m.appendSlaves(m.slaves[:0])
+	confirmed, eligible := q.Confirmed(m.slaves), q.Live
+	if q.Elected {
+		m.until.Store(int64(q.ValidUntil(m.slaves)))
 	} else {
-		m.eligible.Store(int64(eligible))
-		// Confirmed offsets stay so if a slave disconnects.
-		m.confirmed.Store(max(m.confirmed.Load(), nthHighest(n.o.Acks, held)))
+		confirmed = max(confirmed, m.confirmed.Load()) // records stay confirmed if a slave disconnects
+		for _, p := range m.peers {
+			if m.waitsFor(p, written) {
+				eligible++
+			}
+		}
 	}
+	m.confirmed.Store(confirmed)
+	m.eligible.Store(int64(eligible))
 	m.mu.Unlock()
 	defer n.changed.Changed()
 	if n.o.waitsForSlaves() && m.open.Load() {
-		m.showing.Lock()
-		defer m.showing.Unlock()
+		m.showing.lock()
+		defer m.showing.unlock()
 		confirmed := m.confirmed.Load()
 		_ = n.log.SetVisibleLimit(max(m.from.Load(), confirmed)) // a disk that fails here fails appends, too
 		m.shown.Store(confirmed)
 	}
-}
-
-// nthHighest returns the n-th highest offset, or -1 if there are fewer. It sorts them.
-func nthHighest(n int, offsets []int64) int64 {
-	if n < 1 || n > len(offsets) {
-		return -1
-	}
-	slices.Sort(offsets)
-	return offsets[len(offsets)-n]
 }
 
 // waitsFor reports whether an append can wait for a slave of a log that ends at written.
@@ -263,7 +233,7 @@ func (m *master) waitsFor(p *peer, written int64) bool {
 func (m *master) join(p *peer) error {
 	m.mu.Lock()
 	for _, other := range m.peers {
-		if m.n.election != nil && p.id != "" && other.id == p.id && other.name != p.name && !other.gone.Load() {
+		if m.n.o.Lease != nil && p.id != "" && other.id == p.id && other.name != p.name && !other.gone.Load() {
 			m.mu.Unlock()
 			return &refusal{Reason: fmt.Sprintf("its store has the same identity as that of %q", other.name), Copied: true}
 		}

@@ -11,12 +11,13 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/wake"
+	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
 // Node is a store in a replication group: its master, or a slave. All methods may be called concurrently.
 //
 //   - Waiting for a role: [Node.Ready], [Node.WaitForSlaves], [Node.WaitSuperseded].
-//   - Changing it: [Node.Promote], [Node.Follow], [Node.Close].
+//   - Changing it: [Node.Promote], [Node.Follow], [Node.HandOver], [Node.Close].
 //   - Monitoring: [Node.IsMaster], [Node.Status], [Node.Others], [Node.Address].
 //   - Data beside the log: [Node.SetDocument], [Node.Document].
 //   - Epochs: [Node.Epoch], [Node.EpochEnd], [Node.AcceptedFrom].
@@ -38,36 +39,20 @@ type Node struct {
 
 	incompatible causes // of refusals for the protocol version
 
-	election *election // nil: the roles are configured
-	crashed  bool      // the node was not closed the last time
-	// suspect: the machine was restarted before the node was closed. The log may lack its last records.
-	suspect atomic.Bool
-
-	master    master
-	promoting atomic.Bool // Promote is running
-	leading   atomic.Bool // this node is the master; changed with roleMu held
+	driver  driver
+	master  master
+	leading atomic.Bool // this node is the master
 	// following is the last connection with the master. Only the goroutine of the role changes it.
 	following atomic.Pointer[peer]
-	// accepted is the address of the last master that has accepted this node as its slave.
-	accepted atomic.Pointer[string]
-	starting atomic.Pointer[string] // what a master waits for before it accepts messages
-	loss     atomic.Value           // string; see Status.Loss
+	promised  atomic.Int64 // clock time until which this node has promised its leader not to lead
+	// configured returns the address of the master, as the options or Follow have named it.
+	configured atomic.Pointer[func() string]
 
-	roleMu sync.Mutex // held while the role changes; locked before mu
-
+	closing   atomic.Bool
 	closeOnce func() error // calls close once, and returns its result again
 
-	mu           sync.Mutex
-	address      func() string // of the master; guarded by mu
-	role         *role         // guarded by mu, changed with roleMu held
-	foreignEpoch string        // ID of the epoch of the records that a RocketMQ master has sent; guarded by mu
-}
-
-// role is the lifetime of a node as the master, or as a slave.
-type role struct {
-	ctx  context.Context
-	stop context.CancelCauseFunc
-	done sync.WaitGroup // added to with Node.mu held, and only before ctx has ended
+	mu   sync.Mutex
+	role *role // guarded by mu; only the driver changes it
 }
 
 // Start adds a store to a replication group, as a slave of Options.Master, or as the master if that is nil.
@@ -108,52 +93,50 @@ func start(store *warmlog.Store, o Options) (*Node, error) {
 			return nil, err
 		}
 	}
-	state, err := openState(store.Dir())
+	state, err := openState(store)
 	if err != nil {
 		return nil, err
 	}
-	n := &Node{log: store.Replica(), address: At(""), o: o, state: state, connections: connections{max: o.MaxLinks}}
-	boot := state.get().Boot
-	n.crashed = boot != ""
-	n.suspect.Store(n.crashed && boot != bootID())
-	if !n.suspect.Load() {
-		if err := n.trustLog(); err != nil {
-			return nil, err
-		}
-	}
-	n.closeOnce = sync.OnceValue(n.close)
-	n.ctx, n.stop = context.WithCancel(context.Background())
-	n.master.n, n.master.peers = n, map[string]*peer{}
-	n.master.confirmed.Store(-1)
-	n.setStarting("it starts")
-	none := newPeer("", "", o.Protocol)
-	none.gone.Store(true)
-	none.setState("") // until the first attempt to connect has ended
-	n.following.Store(none)
-	n.documents.all = map[string]Document{}
+	n := newNode(store, o, state)
 	if o.Listen != "" {
 		if n.listener, err = o.network.Listen(o.Listen); err != nil {
+			n.stop()
 			return nil, err
 		}
 	}
+	n.driver.init(n)
 	held := n.master.held
 	if !o.waitsForSlaves() {
 		held = nil
 	}
 	n.log.SetReplicas(n.master.admit, held)
-	if o.Lease != nil {
-		err = n.startElection(n.ctx)
-	} else {
-		err = n.startConfigured(n.ctx)
-	}
-	if err != nil {
-		_ = n.close() // nothing has begun that could be lost
+	if err := n.driver.start(); err != nil {
+		_ = n.shutDown() // nothing has begun that could be lost; the state still shows an earlier crash
 		return nil, err
 	}
 	if n.listener != nil {
 		n.done.Go(n.accept)
 	}
 	return n, nil
+}
+
+// newNode returns a node without a role.
+func newNode(store *warmlog.Store, o Options, state *stateFile) *Node {
+	n := &Node{log: store.Replica(), o: o, state: state, connections: connections{max: o.MaxLinks}}
+	n.closeOnce = sync.OnceValue(n.close)
+	n.ctx, n.stop = context.WithCancel(context.Background())
+	n.master.n, n.master.peers, n.master.showing = n, map[string]*peer{}, newLock()
+	n.master.confirmed.Store(-1)
+	n.master.quorum.Store(&core.Quorum{})
+	none := newPeer("", "", o.Protocol)
+	none.gone.Store(true)
+	none.setState("") // until the first attempt to connect has ended
+	n.following.Store(none)
+	n.documents.all = map[string]Document{}
+	if o.Master != nil && o.Lease == nil {
+		n.configured.Store(&o.Master)
+	}
+	return n
 }
 
 // Address returns the address on which the node listens for other nodes, or nil.
@@ -176,65 +159,9 @@ func (n *Node) advertised() string {
 	return a.String()
 }
 
-var errRoleEnds = errors.New("this node changes its role")
-
-// endRole ends the current role with its connections, and waits for its goroutines. The caller holds roleMu.
-func (n *Node) endRole() error {
-	n.mu.Lock()
-	r := n.role
-	if r != nil {
-		r.stop(errRoleEnds)
-	}
-	n.mu.Unlock()
-	if r != nil {
-		r.done.Wait()
-	}
-	if n.ctx.Err() != nil {
-		return ErrClosed
-	}
-	return nil
-}
-
-// beginRole runs a function until the role ends. The caller holds roleMu, or is Start.
-func (n *Node) beginRole(run func(ctx context.Context)) {
-	r := &role{}
-	r.ctx, r.stop = context.WithCancelCause(n.ctx)
-	r.done.Go(func() { run(r.ctx) })
-	n.mu.Lock()
-	n.role = r
-	n.mu.Unlock()
-	n.changed.Changed()
-}
-
-// during serves a connection that needs a master, or a node that is none. Its context ends when the role does.
-func (n *Node) during(master bool, serve func(ctx context.Context) error) error {
-	n.mu.Lock()
-	r := n.role
-	if r == nil || r.ctx.Err() != nil || n.leading.Load() != master {
-		n.mu.Unlock()
-		return n.wrongRole()
-	}
-	r.done.Add(1)
-	n.mu.Unlock()
-	defer r.done.Done()
-	return serve(r.ctx)
-}
-
-// wrongRole returns the refusal of a connection that needs another role.
-func (n *Node) wrongRole() error {
-	promoting := n.promoting.Load() // first: a promotion that ends now must not look like a failed one
-	last, master := n.state.get().Epochs.last(), n.masterAddress()
-	switch {
-	case n.leading.Load() && !promoting:
-		return &refusal{Reason: "this node is the master", Master: &last}
-	case promoting:
-		return &refusal{Reason: "this node is being promoted"}
-	}
-	return &refusal{Reason: "this node is a slave of " + master, Follows: master, Epoch: &last}
-}
-
 // Close ends all connections, and releases the store for another node. A master first syncs its log, so that its next
-// start does not have to wait for replicas. A second Close does nothing and returns the same error.
+// start does not have to wait for replicas. With a lease, a leader hands over and a follower leaves the in-sync set, so
+// that the others need not wait for a timeout. A second Close does nothing and returns the same error.
 //
 // The store stays open for reads, and its role depends on the options:
 //
@@ -247,6 +174,20 @@ func (n *Node) Close() error { return n.closeOnce() }
 
 func (n *Node) close() error {
 	defer started.Delete(n.log.Dir())
+	n.closing.Store(true)
+	if n.o.Lease != nil {
+		_ = n.driver.request(n.ctx, core.ToLeave, core.Leave{}) // it has no error of its own
+	}
+	err := n.shutDown()
+	if failed := n.log.Flush(context.Background(), n.log.Ends().Written); failed != nil {
+		return errors.Join(err, failed)
+	}
+	return errors.Join(err, n.driver.handle(core.Closed{})) // the next start can rely on the log
+}
+
+// shutDown ends the goroutines and connections of the node, and releases the store.
+func (n *Node) shutDown() error {
+	n.closing.Store(true)
 	n.stop()
 	n.changed.Changed()
 	var err error
@@ -255,15 +196,9 @@ func (n *Node) close() error {
 			err = nil
 		}
 	}
-	n.roleMu.Lock()
-	_ = n.endRole()
-	n.roleMu.Unlock()
 	n.done.Wait()
-	err = errors.Join(err, n.releaseStore())
-	if failed := n.log.Flush(context.Background(), n.log.Ends().Written); failed != nil || n.suspect.Load() {
-		return errors.Join(err, failed)
-	}
-	return errors.Join(err, n.state.update(func(s *state) { s.Boot = "" })) // the next start can rely on the log
+	n.endRole()
+	return errors.Join(err, n.releaseStore())
 }
 
 // releaseStore ends the dependence of appends on the node. If they had to wait for slaves, the store becomes a slave:
@@ -288,31 +223,8 @@ func (n *Node) admitAfterClose() error {
 	return errClosedSlave
 }
 
-// trustLog records that the log has all records that this node has acknowledged.
-func (n *Node) trustLog() error {
-	n.suspect.Store(false)
-	if n.state.get().Boot == bootID() {
-		return nil
-	}
-	return n.state.update(func(s *state) { s.Boot = bootID() })
-}
-
 // IsMaster reports whether the node is the master. It may not accept messages yet: see [Node.Ready].
 func (n *Node) IsMaster() bool { return n.leading.Load() }
-
-// Epoch returns the number of the current epoch.
-func (n *Node) Epoch() int64 { return n.state.get().Epochs.last().Number }
-
-// EpochEnd returns the physical offset where an epoch ends: at the beginning of the next one of this log. It returns false
-// if the epoch is the current one.
-func (n *Node) EpochEnd(number int64) (int64, bool) {
-	for _, e := range n.state.get().Epochs {
-		if e.Number > number {
-			return e.Start, true
-		}
-	}
-	return 0, false
-}
 
 // Ready waits until the node is a master that accepts messages. The error is that of ctx, or [ErrClosed].
 func (n *Node) Ready(ctx context.Context) error { return n.wait(ctx, n.master.open.Load) }

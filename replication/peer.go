@@ -17,25 +17,26 @@ type peer struct {
 	process  string       // one run of a node
 	serves   string       // address on which a slave serves other nodes; empty: none
 	close    func() error // ends the connection
+	since    int64        // clock time at which it began
 
 	written atomic.Int64 // physical offset up to which a slave has the log, or a master shows it; -1: unknown
 	flushed atomic.Int64 // the same on disk
 	sent    atomic.Int64 // physical offset up to which it was sent the log
 	heard   atomic.Int64 // clock time when something was received last
 	bytes   atomic.Int64 // of the log, sent or received
-	// advanced is when a slave has acknowledged something new, or had the whole log, in clock time. promised is the
-	// time until which it does not become the leader, in clock time of this node.
-	advanced, promised atomic.Int64
-	gone               atomic.Bool // the connection has ended
+	// promised is the time until which a slave does not become the leader, in clock time of this node. It promises for
+	// the duration promise with each acknowledgement.
+	promised, promise atomic.Int64
+	placed            atomic.Bool // a master has said where the log continues
+	gone              atomic.Bool // the connection has ended
 
 	masterName, state atomic.Value // strings
 }
 
 func newPeer(name, address string, protocol Protocol) *peer {
-	p := &peer{name: name, protocol: protocol, address: address}
+	p := &peer{name: name, protocol: protocol, address: address, since: clock()}
 	p.written.Store(-1)
 	p.flushed.Store(-1)
-	p.advanced.Store(clock())
 	p.touch()
 	p.masterName.Store("")
 	p.state.Store("connected")

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/internal/layout"
+	"github.com/warmlog/warmlog/internal/storetest"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -64,30 +65,28 @@ func TestRestartedNodeReplacesFormerMaster(t *testing.T) {
 	until(t, master, func(s replication.Status) bool { return s.Role == "slave" && s.Master.Connected })
 }
 
-// A promotion fails after it has stopped the master. The master leads again.
+// A promotion fails after it has stopped the master, because it cannot copy the master's log. The master leads again.
 func TestFailedPromotionLeavesMaster(t *testing.T) {
 	t.Parallel()
 	master := start(t, t.TempDir(), masterOptions(replication.Options{}))
 	awaitReady(t, master)
-	master.fill(0, 10)
-	o := slaveOf(master, "slave")
+	master.fill(0, 100)
+	p := newProxy(t, master.node.Address().String(), always(faults{down: at(5000, cut)}))
+	o := through(p, "slave")
 	o.Listen = "127.0.0.1:0"
 	slave := start(t, t.TempDir(), o)
-	caughtUp(t, slave, master)
-	o.Name = "absent" // a promotion needs every other slave
-	absent := start(t, t.TempDir(), o)
-	caughtUp(t, absent, master)
-	until(t, slave, func(replication.Status) bool { return strings.Contains(readState(t, slave.dir), "absent") })
-	absent.stop()
+	until(t, slave, func(s replication.Status) bool { return s.Incomplete > 0 })
 	if err := slave.node.Promote(t.Context(), false); !errors.Is(err, replication.ErrIncomplete) {
 		t.Fatal(err)
 	}
-	awaitReady(t, master)
-	master.fill(10, 10)
-	caughtUp(t, slave, master)
-	if s := master.node.Status(); s.Epoch != 1 {
-		t.Errorf("%+v", s)
+	if !strings.Contains(readState(t, master.dir), `"owner":"slave"`) && master.node.Epoch() == 1 {
+		t.Error("the promotion has not reached the master")
 	}
+	p.lead(master.node.Address().String(), always(faults{}))
+	awaitReady(t, master)
+	master.fill(100, 10)
+	caughtUp(t, slave, master)
+	storetest.Whole(t, slave.store, "orders", 0, 37)
 }
 
 // Two slaves that cannot reach each other are promoted by force, with the same epoch number. When they meet, one follows

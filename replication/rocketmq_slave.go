@@ -10,6 +10,7 @@ import (
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
 var errSegmentSize = errors.New("the master's segments have another size")
@@ -22,6 +23,8 @@ type rocketStream struct {
 	omitted int64  // zeros of a long blank at the beginning of log, which were received and dropped
 	buf     []byte
 	rate    rate
+
+	recorded bool // the core knows that the log has records of this master
 }
 
 // request asks a master for its log from a physical offset on. 0: from its last segment on.
@@ -84,8 +87,11 @@ func (n *Node) appendRocketMQ(ctx context.Context, s *rocketStream) error {
 	if whole == 0 {
 		return nil
 	}
-	if err := n.foreign(begin); err != nil {
-		return err
+	if !s.recorded {
+		if err := n.driver.step(ctx, core.Foreign{From: begin}); err != nil {
+			return err
+		}
+		s.recorded = true
 	}
 	err := n.log.AppendRaw(ctx, begin, s.log[:whole])
 	if errors.Is(err, message.ErrTruncated) { // maybe no start of a record, instead of an incomplete one
@@ -104,20 +110,6 @@ func (n *Node) appendRocketMQ(ctx context.Context, s *rocketStream) error {
 		return err
 	}
 	return n.appendRocketMQ(ctx, s) // records can follow a long blank
-}
-
-// foreign records that the log has records of a RocketMQ master from a physical offset on, which has no epochs.
-func (n *Node) foreign(from int64) error {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if last := n.state.get().Epochs.last().ID; last == "" || last == n.foreignEpoch {
-		return nil // the log is from before the first epoch, or it is recorded
-	}
-	return n.state.update(func(s *state) {
-		s.Epochs = s.Epochs.begin(from, 0)
-		s.Own = s.Epochs.last().ID // this node can become the master by its configuration
-		n.foreignEpoch = s.Own
-	})
 }
 
 // comparedEnd is how much of the end of this node's log is compared with a RocketMQ master's.

@@ -7,6 +7,9 @@ import (
 	"fmt"
 	"net"
 	"sync/atomic"
+	"time"
+
+	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
 // server serves the log over one connection, by this package's protocol.
@@ -52,7 +55,7 @@ func (n *Node) serveWarmlog(l *link) error {
 	if err := l.trust(); err != nil {
 		return err
 	}
-	if !n.connections.move(l.conn, ofWarmlog) {
+	if them.Wants != wantsReport && !n.connections.move(l.conn, ofWarmlog) { // a report takes only a moment
 		return n.refuse(l, fmt.Errorf("this node already has %d slaves", n.o.MaxLinks))
 	}
 	p := newPeer(them.Name, l.conn.RemoteAddr().String(), Warmlog)
@@ -62,20 +65,35 @@ func (n *Node) serveWarmlog(l *link) error {
 	}
 	l.peer = p
 	s := &server{n: n, link: l, peer: p, them: them, nonce: nonce, docs: newExchange(n, l), version: version}
-	switch them.Purpose {
-	case toFollow:
-		err = n.during(true, s.serveSlave)
-	case toComplete:
-		err = n.during(false, s.serveMissing)
-	case toReplace:
-		if err = n.giveWay(&them, p.serves); err == nil {
-			return l.sendJSON(kindWelcome, welcome{Name: n.o.Name, End: n.log.Ends().Written, Version: version})
-		}
-	}
+	l.beatWithin(them.DeadAfter)
+	err = s.serve()
 	if r := (*refusal)(nil); errors.As(err, &r) {
 		return n.refuse(l, r)
 	}
 	return err
+}
+
+// serve tells the core about the other node, which may fence this one, and then gives that node what it wants.
+func (s *server) serve() error {
+	n := s.n
+	report, err := s.report()
+	if err == nil && s.them.Purpose == toReplace {
+		report, err = n.legacyPromotion(report)
+	}
+	if err == nil {
+		err = n.driver.step(n.ctx, core.Heard{Report: report})
+	}
+	switch {
+	case err != nil:
+		return err
+	case s.them.Purpose == toReplace || s.them.Wants == wantsReport:
+		ours := n.driver.view().report
+		w := welcome{Name: n.o.Name, End: ours.Log.End, Version: s.version, Report: &ours}
+		return s.link.sendJSON(kindWelcome, w)
+	case s.them.Purpose == toFollow:
+		return n.during(true, s.serveSlave)
+	}
+	return n.during(false, s.serveMissing)
 }
 
 // maxName limits the names and addresses that other nodes make this one remember, in bytes.
@@ -87,7 +105,7 @@ func (n *Node) check(h *hello) error {
 	case h.Cluster != n.o.Cluster:
 		return fmt.Errorf("it belongs to the cluster %q, this node to %q", h.Cluster, n.o.Cluster)
 	case h.Process == process && h.Name == n.o.Name:
-		return errors.New("it is this node itself")
+		return &refusal{Reason: "it is this node itself", Self: true}
 	case h.Name == n.o.Name || h.Name == "":
 		return fmt.Errorf("its name is %q, like that of this node", h.Name)
 	case len(h.Name) > maxName || len(h.Address) > maxName:
@@ -100,6 +118,8 @@ func (n *Node) check(h *hello) error {
 		return fmt.Errorf("its log begins at %d and ends at %d", h.Min, h.End)
 	case h.Purpose != toFollow && h.Purpose != toComplete && h.Purpose != toReplace:
 		return fmt.Errorf("unknown purpose %q", h.Purpose)
+	case h.Wants != wantsMissing && h.Purpose != toComplete:
+		return fmt.Errorf("it wants %.20q with the purpose %q", h.Wants, h.Purpose)
 	}
 	return nil
 }
@@ -130,15 +150,39 @@ func (s *server) serveSlave(ctx context.Context) (err error) {
 		if err := s.n.wait(ctx, m.serves.Load); err != nil {
 			return err
 		}
+		if err := s.admit(ctx); err != nil {
+			return err
+		}
 		w, err := s.place(ctx)
+		if err == nil {
+			err = s.n.driver.step(ctx, nil) // saves the address of the slave before it confirms a record
+		}
 		if err != nil {
 			return err
 		}
-		m.shareSlaves()
 		s.link.work.Go(func() { s.docs.run(ctx) })
 		s.n.o.Logger.Info("a slave has connected", "slave", s.them.Name, "address", s.peer.address, "from", w.From)
 		return s.stream(ctx, w.From)
 	})
+}
+
+// admit lets the core decide whether the other node may follow.
+func (s *server) admit(ctx context.Context) error {
+	s.n.recognize(&s.them, s.n.state.get().Epochs)
+	report, err := s.report()
+	if err == nil {
+		err = s.n.driver.step(ctx, core.Joining{Report: report})
+	}
+	if err != nil && ctx.Err() == nil {
+		s.peer.setState(err.Error())
+		return s.n.refuse(s.link, err)
+	}
+	if promise := s.n.master.quorum.Load().Promise; promise > 0 {
+		promise = min(promise, cmp.Or(max(s.them.DeadAfter, 0), promise))
+		s.peer.promise.Store(int64(promise))
+		s.link.beatWithin(promise)
+	}
+	return err
 }
 
 // serveMissing sends a node the documents, and the part of the log that it lacks. A heartbeat of the log ends the copy, and
@@ -152,7 +196,7 @@ func (s *server) serveMissing(ctx context.Context) error {
 		}
 		ends := s.n.log.Ends()
 		err = s.docs.send()
-		if err == nil && w.Epochs.last() == s.n.state.get().Epochs.last() { // else the deletions may be abandoned
+		if err == nil && w.Epochs.Last().Is(s.n.state.get().Epochs.Last()) { // else the deletions may be abandoned
 			err = s.link.sendDeletions(s.n.log.Deletions(), w.From)
 		}
 		if err != nil {
@@ -181,7 +225,10 @@ func (s *server) place(ctx context.Context) (welcome, error) {
 	if err != nil {
 		return w, err
 	}
-	w.Version = s.version
+	w.Version, w.Promise = s.version, time.Duration(s.peer.promise.Load())
+	if s.them.Purpose != toFollow {
+		w.Report = &s.n.driver.view().report
+	}
 	s.peer.sent.Store(w.From)
 	s.proof.Store(&proof)
 	if err := s.link.sendJSON(kindWelcome, w); err != nil {

@@ -9,39 +9,22 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/fsutil"
 	"github.com/warmlog/warmlog/internal/layout"
+	"github.com/warmlog/warmlog/internal/reserve"
+	"github.com/warmlog/warmlog/internal/storehook"
 	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
-// state is what a node records about its log and its role, in warmlog/replication: see [layout.Sealed].
-type state struct {
-	// ID identifies the store.
-	ID     string `json:"id"`
-	Epochs epochs `json:"epochs"`
-	// Own is the ID of the last epoch that this node began as the master.
-	Own string `json:"own,omitempty"`
-	// Elected: a lease has elected the masters of this group.
-	Elected bool `json:"elected,omitempty"`
-	// Incomplete is the physical offset up to which an interrupted copy of another log has to continue; 0: there is none.
-	Incomplete int64 `json:"incomplete,omitempty"`
-	// Boot identifies the start of the machine since which the log has been complete; empty: the node was closed.
-	Boot string `json:"boot,omitempty"`
-
-	// A promotion outlasts restarts with the former configuration. Promoted: the node is the master. Master: it is a
-	// slave of the node with this address. Former is the address of a master that does not know of the promotion yet.
-	Promoted bool   `json:"promoted,omitempty"`
-	Master   string `json:"master,omitempty"`
-	Former   string `json:"former,omitempty"`
-	// Slaves are the addresses of the other slaves of this group, by name.
-	Slaves map[string]string `json:"slaves,omitempty"`
-}
-
-// stateFile is the state on disk and in memory.
+// stateFile is the state of the core as it is on disk, in warmlog/replication: see [layout.Sealed].
 type stateFile struct {
-	paths layout.Store
+	paths   layout.Store
+	reserve *reserve.Reserve // lets a node with a full disk take over
 
-	mu    sync.Mutex            // held by update
-	state atomic.Pointer[state] // never nil; the state is replaced and not changed
+	writing lock
+	state   atomic.Pointer[core.State] // never nil; the state is replaced and not changed
 }
 
 var errState = message.NewKind("bad-replication", "the state of replication cannot be read")
@@ -50,10 +33,10 @@ func (f *stateFile) file() layout.Sealed {
 	return layout.Sealed{Path: f.paths.Replication(), Name: "state", Kind: errState}
 }
 
-// openState reads the state of the store in a directory. A store without one gets an identity.
-func openState(dir string) (*stateFile, error) {
-	f := &stateFile{paths: layout.Store(dir)}
-	st := &state{}
+// openState reads the state of a store. A store without one gets an identity, which the core saves when it starts.
+func openState(store *warmlog.Store) (*stateFile, error) {
+	f := &stateFile{paths: layout.Store(store.Dir()), reserve: storehook.Of(store).Reserve, writing: newLock()}
+	st := &core.State{}
 	if err := f.file().Read(st); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
@@ -65,12 +48,11 @@ func openState(dir string) (*stateFile, error) {
 	if err := f.file().Read(&old); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	return f, f.update(func(s *state) {
-		s.ID, s.Own = randomID(), s.Epochs.last().ID
-		if len(old.Members) > 0 || old.Guests {
-			s.Boot = "unknown" // the log may have lost its end
-		}
-	})
+	st.ID, st.Own = randomID(), st.Epochs.Last().ID
+	if len(old.Members) > 0 || old.Guests {
+		st.Boot = "unknown" // the log may have lost its end
+	}
+	return f, nil
 }
 
 // format1State is what the release 4e9b361 records beside the epochs: the slaves that may have more than the disk of
@@ -80,20 +62,35 @@ type format1State struct {
 	Guests  bool     `json:"guests"`
 }
 
-// get returns the current state.
-func (f *stateFile) get() state { return *f.state.Load() }
+// get returns the saved state.
+func (f *stateFile) get() *core.State { return f.state.Load() }
 
-// update changes the state. It is on disk when update returns.
-func (f *stateFile) update(change func(*state)) error {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	next := f.get()
-	change(&next)
-	if err := f.file().Write(next); err != nil {
+// save replaces the state. It is on disk when save returns.
+func (f *stateFile) save(next core.State) error {
+	f.writing.lock()
+	defer f.writing.unlock()
+	if err := f.reserve.Spend(func() error { return f.file().Write(next) }); err != nil {
 		return fmt.Errorf("save the state of replication: %w", err)
 	}
 	f.state.Store(&next)
 	return nil
+}
+
+// probe writes the state again, to find out whether the disk hangs. The store reports a disk that is full or has failed.
+func (f *stateFile) probe() {
+	f.writing.lock()
+	defer f.writing.unlock()
+	_ = f.file().Write(f.get())
+}
+
+// machine identifies the place of the store. Its state file stands for all files: it is changed in place, and so often
+// that a program which restores only changed files replaces it, too.
+func (f *stateFile) machine() core.Machine {
+	m := core.Machine{Boot: bootID()}
+	if m.Files, m.Mount = fsutil.Identify(f.paths.State()); m.Mount != "" {
+		m.Mount = m.Boot + "/" + m.Mount
+	}
+	return m
 }
 
 // bootID identifies the current start of the machine, or of this process if that is not known. A process that was killed

@@ -80,7 +80,7 @@ type Link struct {
 func (n *Node) Status() Status {
 	ends, st := n.log.Ends(), n.state.get()
 	s := Status{
-		Cluster: n.o.Cluster, Name: n.o.Name, Role: "slave", Epoch: st.Epochs.last().Number,
+		Cluster: n.o.Cluster, Name: n.o.Name, Role: "slave", Epoch: st.Epochs.Last().Number,
 		Written: ends.Written, Visible: ends.Visible, Incomplete: st.Incomplete,
 		Counters: Counters{n.counters.refused.Load(), n.counters.broken.Load(), n.counters.late.Load()},
 	}
@@ -89,13 +89,16 @@ func (n *Node) Status() Status {
 	}
 	if n.leading.Load() {
 		s.Role = "master"
-		s.Loss, _ = n.loss.Load().(string)
+		s.Loss = n.driver.view().Loss
 		n.master.status(&s)
 		s.fillDeprecated(n.o.MaxBehind)
 		return s
 	}
 	link := n.following.Load().link()
 	s.State, s.Master = cmp.Or(link.State, "looks for its master"), &link
+	if waiting := n.driver.view().Waiting; waiting != "" {
+		s.State = "takes over: " + waiting
+	}
 	if to := n.following.Load().written.Load(); to >= 0 {
 		behind := max(0, to-ends.Written)
 		s.Behind = &behind
@@ -124,6 +127,9 @@ func (m *master) status(s *Status) {
 		}
 	}
 	slices.Sort(s.InSync)
+	if m.n.o.Lease != nil {
+		s.InSync = slices.Clone(m.n.driver.view().InSync)
+	}
 	slices.SortFunc(s.Slaves, func(a, b Slave) int { return cmp.Compare(a.Name, b.Name) })
 }
 

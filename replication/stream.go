@@ -13,7 +13,7 @@ import (
 // heartbeat returns a frame for an idle connection.
 func (s *server) heartbeat() []byte {
 	if s.peer.written.Load() < 0 || s.them.Purpose != toFollow {
-		return seal(make([]byte, headSize), kindWait)
+		return s.link.waitFrame()
 	}
 	ends := s.n.log.Ends()
 	return heartbeat(ends.Written, ends)

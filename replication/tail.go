@@ -12,7 +12,7 @@ func (n *Node) tail(ends commitlog.Ends) *logRange {
 	st := n.state.get()
 	inSegment := ends.Written % n.log.SegmentSize()
 	// At the end of a segment, the range may have only the zeros of a blank.
-	if st.Own != st.Epochs.last().ID || ends.Written <= ends.Min || inSegment == 0 {
+	if st.Own != st.Epochs.Last().ID || ends.Written <= ends.Min || inSegment == 0 {
 		return nil
 	}
 	r := &logRange{From: ends.Written - min(inSegment, comparedBytes), To: ends.Written}
@@ -37,7 +37,7 @@ func (n *Node) contains(tail *logRange, end int64) bool {
 // RocketMQ's protocol transfers no deletions of queues, and a slave must have one before the records that follow it. So
 // its log counts only up to the first deletion that it may have missed.
 func (n *Node) recognize(h *hello, es epochs) {
-	shared := es.shared(h.Epochs, h.End)
+	shared := es.Shared(h.Epochs, h.End)
 	if shared == h.End || !n.contains(h.Tail, h.End) {
 		return
 	}

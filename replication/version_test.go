@@ -111,7 +111,7 @@ func TestUncleanStopOfFormat1MakesMasterWait(t *testing.T) {
 		n, err := Start(store, o)
 		storetest.Must(t, err)
 		waitfor.State(t, "the master has decided", func() (string, bool) {
-			reason := *n.starting.Load()
+			reason := n.Status().State
 			return reason, n.master.open.Load() || strings.Contains(reason, "it waits for")
 		})
 		if n.master.open.Load() == waits {

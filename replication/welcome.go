@@ -1,23 +1,32 @@
 package replication
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+
+	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
 // introduce authenticates both ends of a connection, and says what this node wants. It returns the nonce of the other node.
 func (n *Node) introduce(l *link, why purpose) (nonce []byte, err error) {
+	return n.introduceWanting(l, why, wantsMissing)
+}
+
+func (n *Node) introduceWanting(l *link, why purpose, what want) (nonce []byte, err error) {
 	if nonce, err = n.greet(l); err != nil {
 		return nil, err
 	}
+	report := n.driver.view().report
 	ends, size, st := n.log.Ends(), n.log.SegmentSize(), n.state.get()
+	report.Log.Epochs = nil
 	if ends.Written <= ends.Min {
 		size = 0
 	}
 	h := hello{
 		Version: spoken.Oldest, Newest: spoken.Newest, Purpose: why, Cluster: n.o.Cluster, Name: n.o.Name, ID: st.ID,
 		Process: process, Address: n.advertised(), SegmentSize: size, Min: ends.Min, End: ends.Written,
-		Epochs: st.Epochs,
+		Epochs: st.Epochs, Wants: what, DeadAfter: n.o.DeadAfter, Report: &report,
 	}
 	if why == toFollow {
 		h.Tail = n.tail(ends)
@@ -43,38 +52,7 @@ func (c *copier) start(ctx context.Context, w *welcome) error {
 	if ends.Failed != nil {
 		return ends.Failed
 	}
-	keep := w.From
-	if w.StartOver {
-		keep = w.Shared
-	}
-	if keep < ends.Written && ends.Written > ends.Min {
-		n.o.Logger.Warn("the end of this log is of an abandoned epoch, and is moved to quarantine", "from", keep, "to", ends.Written)
-		c.link.peer.setState(fmt.Sprintf("removes %d bytes of an abandoned epoch, above %d", ends.Written-keep, keep))
-	} else {
-		keep = ends.Written // only deletions beyond the end move; the other node sends those that it has again
-	}
-	if err := log.Truncate(ctx, keep); err != nil {
-		return err
-	}
-	c.end = w.End
-	// First the state: a copy that is interrupted from now on is known to be incomplete. The epochs of the other log hold
-	// for this one once the rest was removed.
-	if c.purpose == toFollow {
-		n.accepted.Store(&c.link.peer.name)
-	}
-	err := n.state.update(func(s *state) {
-		s.Epochs = w.Epochs
-		if c.purpose == toFollow && s.Master != "" {
-			s.Master = c.link.peer.name
-		}
-		if c.purpose == toFollow {
-			s.Incomplete = 0 // else another replica may have more
-		}
-		if w.From < w.End {
-			s.Incomplete = max(s.Incomplete, w.End)
-		}
-	})
-	if err != nil {
+	if err := c.accept(ctx, w); err != nil {
 		return err
 	}
 	if w.StartOver {
@@ -92,13 +70,9 @@ func (c *copier) start(ctx context.Context, w *welcome) error {
 	if err != nil {
 		return err
 	}
-	if c.purpose == toFollow {
-		if err := c.caughtUp(w.From); err != nil {
-			return err
-		}
-	}
 	c.from, c.next = w.From, w.From
 	c.placed.Store(true)
+	c.link.peer.placed.Store(true)
 	c.link.peer.masterName.Store(w.Name)
 	c.link.peer.setState("follows")
 	if err := c.link.send(c.held().frame()); err != nil {
@@ -114,19 +88,38 @@ func (c *copier) start(ctx context.Context, w *welcome) error {
 	return nil
 }
 
-// caughtUp records that the copy is complete if the log has what the other node had when this one connected. A slave then has
-// all acknowledged messages.
-func (c *copier) caughtUp(to int64) error {
-	if to < c.end {
+// accept lets the core check a welcome, remove the records of an abandoned epoch, and save the epochs of the other log.
+func (c *copier) accept(ctx context.Context, w *welcome) error {
+	o := &c.n.o
+	if err := checkTerms(w.Epochs, w.Term); err != nil {
+		return err
+	}
+	c.link.beatWithin(w.DeadAfter)
+	if o.Lease != nil {
+		c.promise = min(o.DeadAfter, cmp.Or(max(w.Promise, 0), o.DeadAfter))
+	}
+	e := core.Welcomed{
+		Name: w.Name, Address: c.link.peer.name, Copy: c.purpose != toFollow, Epochs: w.Epochs,
+		Keep: w.From, From: w.From, End: w.End, Term: w.Term, Policy: w.Policy, Flush: w.Flush,
+	}
+	if w.StartOver {
+		e.Keep = w.Shared
+	}
+	if ends := c.n.log.Ends(); e.Keep < ends.Written && ends.Written > ends.Min {
+		c.link.peer.setState(fmt.Sprintf("removes %d bytes of an abandoned epoch, above %d", ends.Written-e.Keep, e.Keep))
+	}
+	if w.From < w.End {
+		c.end = w.End
+	}
+	return c.n.driver.step(ctx, e)
+}
+
+// caughtUp lets the core record that the log has what the other node had when this one connected, before a slave
+// acknowledges that.
+func (c *copier) caughtUp(ctx context.Context, to int64) error {
+	if c.end == 0 || to < c.end {
 		return nil
 	}
-	if end := c.n.state.get().Incomplete; end > 0 && to >= end {
-		if err := c.n.state.update(func(s *state) { s.Incomplete = 0 }); err != nil {
-			return err
-		}
-	}
-	if c.purpose == toFollow && c.n.suspect.Load() {
-		return c.n.trustLog()
-	}
-	return nil
+	c.end = 0
+	return c.n.driver.step(ctx, nil)
 }

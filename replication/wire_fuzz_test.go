@@ -195,7 +195,7 @@ func FuzzOffsets(f *testing.F) {
 	f.Add(int64(100), int64(200), int64(4096), int64(100), int64(0), int64(100), false)
 	f.Add(int64(0), int64(0), int64(4096), int64(0), int64(math.MinInt64), int64(math.MaxInt64), false)
 	f.Fuzz(func(t *testing.T, from, end, segmentSize, shared, sameFrom, sameTo int64, startOver bool) {
-		epochs := epochs{{1, shared, "a"}, {2, sameFrom, "b"}}
+		epochs := epochs{{Number: 1, Start: shared, ID: "a"}, {Number: 2, Start: sameFrom, ID: "b"}}
 		connect(t, nil, func(l *link) ([]byte, error) {
 			nonce, err := master.greet(l)
 			return nonce, errors.Join(err, l.sendJSON(kindHello, hello{Version: wireVersion, Cluster: "default", Name: "slave", SegmentSize: segmentSize, Min: from, End: end, Epochs: epochs}))

@@ -1,16 +1,13 @@
-package replication
+package core
 
 import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
-
-	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // line makes epochs from "id@start" words. The number is the id's first digit.
-func line(text string) (es epochs) {
+func line(text string) (es Epochs) {
 	for _, word := range strings.Fields(text) {
 		var e Epoch
 		if _, err := fmt.Sscanf(strings.Replace(word, "@", " ", 1), "%s %d", &e.ID, &e.Start); err != nil {
@@ -45,31 +42,33 @@ func TestSharedHistory(t *testing.T) {
 		{"epochs that were forgotten here", "8a@500 9a@700", "1a@0 2a@300 8a@500", 600, 600},
 		{"and there", "1a@0 2a@300 8a@500 9a@900", "8a@500", 600, 600},
 	} {
-		if got := line(row.ours).shared(line(row.theirs), row.end); got != row.want {
+		if got := line(row.ours).Shared(line(row.theirs), row.end); got != row.want {
 			t.Errorf("%s: %d, want %d", row.name, got, row.want)
 		}
 	}
 }
 
 func TestEpochsBegin(t *testing.T) {
-	es := line("1a@0 2a@300 3a@500").begin(400, 1)
-	if len(es) != 3 || es[2].Start != 400 || es[2].Number != 4 || len(es[2].ID) != 26 {
+	c := New(Config{}, State{})
+	next := func(start, number int64) Epoch { return Epoch{Number: number, Start: start, ID: c.newID()} }
+	es := line("1a@0 2a@300 3a@500").begin(next(400, 1))
+	if len(es) != 3 || es[2].Start != 400 || es[2].Number != 4 {
 		t.Errorf("an epoch without bytes: %v", es)
 	}
-	if es := es.begin(500, 9); es.last().Number != 9 {
+	if es := es.begin(next(500, 9)); es.Last().Number != 9 {
 		t.Errorf("the number is given: %v", es)
 	}
-	if again := es.begin(400, 1); len(again) != 3 || again[2].ID == es[2].ID {
+	if again := es.begin(next(400, 1)); len(again) != 3 || again[2].ID == es[2].ID {
 		t.Errorf("begun again: %v", again)
 	}
-	if es := line("1a@0").begin(0, 1).begin(0, 1); len(es) != 2 || es[0].ID != "1a" || es[1].Number != 3 {
+	if es := line("1a@0").begin(next(0, 1)).begin(next(0, 1)); len(es) != 2 || es[0].ID != "1a" || es[1].Number != 3 {
 		t.Errorf("begun with nothing: %v", es)
 	}
 	for at := range int64(2 * maxEpochs) {
-		es = es.begin(1000+at, 1)
+		es = es.begin(next(1000+at, 1))
 	}
-	if len(es) != maxEpochs || es.last().Start != 1000+2*maxEpochs-1 || es.last().Number < 2*maxEpochs {
-		t.Errorf("%d epochs, the last %v", len(es), es.last())
+	if len(es) != maxEpochs || es.Last().Start != 1000+2*maxEpochs-1 || es.Last().Number < 2*maxEpochs {
+		t.Errorf("%d epochs, the last %v", len(es), es.Last())
 	}
 }
 
@@ -98,7 +97,8 @@ func TestPlace(t *testing.T) {
 		{"all that it has is abandoned", "1a@0 3a@300", 0, 900, "1a@0 2b@300", 400, 700, 0, false, "begins at 400"},
 		{"more than the master, in one epoch", "1a@0", 0, 600, "1a@0", 0, 700, 0, false, "which ends at 600"},
 	} {
-		shared, anew, err := line(row.ours).place(row.least, row.end, &hello{Min: row.min, End: row.theEnd, Epochs: line(row.theirs)})
+		ours := History{Epochs: line(row.ours), Min: row.least, End: row.end}
+		shared, anew, err := ours.Place(&History{Min: row.min, End: row.theEnd, Epochs: line(row.theirs)})
 		if (err != nil) != (row.refused != "") || err != nil && !strings.Contains(err.Error(), row.refused) {
 			t.Errorf("%s: %v", row.name, err)
 		}
@@ -127,7 +127,8 @@ func TestMasterLacksRecordsOfReplica(t *testing.T) {
 		{"the replica is empty", "", 0, "1a@0", 0, 500, false},
 		{"nothing in common", "2b@0", 700, "1a@0", 0, 500, true},
 	} {
-		if got := line(row.replica).lacks(0, row.end, &hello{Min: row.min, End: row.last, Epochs: line(row.master)}); got != row.want {
+		replica := History{Epochs: line(row.replica), End: row.end}
+		if got := replica.IsNeededBy(&History{Min: row.min, End: row.last, Epochs: line(row.master)}); got != row.want {
 			t.Errorf("%s: %v", row.name, got)
 		}
 	}
@@ -142,21 +143,5 @@ func TestNthHighest(t *testing.T) {
 		if got := nthHighest(row.n, row.at); got != row.want {
 			t.Errorf("%d of %v: %d, want %d", row.n, row.at, got, row.want)
 		}
-	}
-}
-
-// A former master asks a node to follow it while that node begins a newer epoch.
-func TestOlderEpochDoesNotUndoPromotion(t *testing.T) {
-	n := startNode(t, openEmpty(t), Options{})
-	former, result := &hello{Epochs: n.state.get().Epochs}, make(chan error, 1)
-	n.roleMu.Lock() // as Promote does
-	go func() { result <- n.giveWay(former, "127.0.0.1:1") }()
-	time.Sleep(20 * time.Millisecond) // a later request is refused, too
-	if err := n.master.beginEpoch(true, 0); err != nil {
-		t.Error(err)
-	}
-	n.roleMu.Unlock()
-	if err := waitfor.Receive(t, "the result", result); err == nil || !n.IsMaster() {
-		t.Errorf("the node follows the master of an older epoch: %v", err)
 	}
 }

@@ -1,0 +1,332 @@
+package replication
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/storehook"
+	"github.com/warmlog/warmlog/replication/internal/core"
+)
+
+// driver runs the core of a node in one goroutine: it delivers the events, and executes the actions.
+type driver struct {
+	n     *Node
+	core  *core.Core
+	lease leaseClient
+
+	events   chan event
+	listed   chan core.Listed // holds the newest list; its sender must not wait for the core
+	requests [core.ToLeave + 1]request
+	current  atomic.Pointer[view]
+
+	seen core.Observed
+	asks []string // the addresses that are asked when the changes are complete
+}
+
+// event is an event for the core. The driver sends the refusal or failure that it leads to, or nil, to result.
+type event struct {
+	core.Event // nil: the core only looks at the node
+	result     chan<- error
+}
+
+// request serializes the requests of one kind.
+type request struct {
+	running lock
+	done    chan error
+}
+
+// view is the state of the core after its last complete step.
+type view struct {
+	core.Status
+	report    core.Report
+	addresses []string
+}
+
+func (d *driver) view() *view { return d.current.Load() }
+
+// others returns the addresses of the other nodes: the configured replicas, and those that were connected before.
+func (n *Node) others() []string { return slices.Clone(n.driver.view().addresses) }
+
+func (d *driver) init(n *Node) {
+	o := &n.o
+	d.n, d.events, d.listed = n, make(chan event), make(chan core.Listed, 1)
+	d.lease = leaseClient{n: n, refreshes: make(chan chan<- error)}
+	for i := range d.requests {
+		d.requests[i] = request{running: newLock(), done: make(chan error, 1)}
+	}
+	config := core.Config{
+		Name: o.Name, Address: n.advertised(), Run: randomID(),
+		Machine: n.state.machine(), Flushed: storehook.Of(n.log.Store).Flushed,
+		Elected: o.Lease != nil, Init: o.Init, Master: o.Master == nil, Force: o.AcceptLoss,
+		RocketMQ: o.Protocol == RocketMQ, Acks: o.Acks, DeadAfter: o.DeadAfter, MaxSlaves: o.MaxLinks,
+	}
+	if o.Lease == nil {
+		config.Replicas = slices.Clone(o.Replicas)
+	}
+	d.core = core.New(config, *n.state.get())
+	d.current.Store(&view{})
+}
+
+// start gives the node its first role, and starts the goroutine.
+func (d *driver) start() error {
+	if err := d.settle(); err != nil {
+		return err
+	}
+	d.n.done.Go(d.run)
+	if d.n.o.Lease != nil {
+		d.n.done.Go(d.lease.watch)
+	}
+	return nil
+}
+
+func (d *driver) run() {
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	for {
+		// The core logs a failure, and repeats the change.
+		select {
+		case e := <-d.events:
+			e.result <- d.handle(e.Event)
+		case listed := <-d.listed:
+			_ = d.handle(listed)
+		case <-timer.C:
+			_ = d.settle()
+		case <-d.n.ctx.Done():
+			return
+		}
+		timer.Stop()
+		if interval := d.core.Interval(); interval > 0 {
+			timer.Reset(interval)
+		}
+	}
+}
+
+// step delivers an event, and returns when the changes that it leads to are complete. With nil, it returns when the core
+// has seen the node as it is now.
+func (d *driver) step(ctx context.Context, e core.Event) error {
+	result := make(chan error, 1)
+	select {
+	case d.events <- event{e, result}:
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	case <-d.n.ctx.Done():
+		return ErrClosed
+	}
+	select {
+	case err := <-result:
+		return err
+	case <-ctx.Done(): // a change may wait for the caller
+		return context.Cause(ctx)
+	}
+}
+
+// request delivers a request of the operator, and waits for its end.
+func (d *driver) request(ctx context.Context, kind core.Request, e core.Event) error {
+	r := &d.requests[kind]
+	select {
+	case r.running <- struct{}{}:
+		defer r.running.unlock()
+	case <-ctx.Done():
+	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	select {
+	case <-r.done: // of a caller that has given up
+	default:
+	}
+	_ = d.step(d.n.ctx, e) // a failure ends the request, too
+	select {
+	case err := <-r.done:
+		return err
+	case <-d.n.ctx.Done():
+		return ErrClosed
+	case <-ctx.Done():
+	}
+	if kind == core.ToPromote {
+		_ = d.step(d.n.ctx, core.Cancel{Err: ctx.Err()})
+	}
+	return ctx.Err()
+}
+
+// handle delivers an event between two observations. It returns the refusal of the event, or the failure of a change.
+func (d *driver) handle(e core.Event) error {
+	if _, closed := e.(core.Closed); closed {
+		return d.execute(e)
+	}
+	err := d.settle()
+	if e != nil {
+		err = d.execute(e)
+		_ = d.settle() // concerns the next steps, and not this event
+	}
+	return err
+}
+
+// settle lets the core observe the node until it has nothing more to do. Then it publishes the view, and sends it to the
+// nodes that the core wants to ask.
+func (d *driver) settle() (failure error) {
+	n := d.n
+	for idle := false; !idle && n.ctx.Err() == nil; {
+		d.observe()
+		actions := d.core.Step(core.Time(clock()), &d.seen)
+		if idle = len(actions) == 0; !idle {
+			if err := d.executeAll(actions); err != nil {
+				failure, idle = err, true
+			}
+		}
+	}
+	d.publish()
+	for _, address := range d.asks {
+		n.done.Go(func() { _ = d.step(n.ctx, n.ask(address)) })
+	}
+	d.asks = d.asks[:0]
+	return failure
+}
+
+func (d *driver) observe() {
+	n := d.n
+	ends, p := n.log.Ends(), n.following.Load()
+	n.master.mu.Lock()
+	slaves := n.master.appendSlaves(d.seen.Slaves[:0])
+	n.master.mu.Unlock()
+	slices.SortFunc(slaves, func(a, b core.Slave) int { return strings.Compare(a.Name, b.Name) })
+	d.seen = core.Observed{
+		Min: ends.Min, End: ends.Written, Whole: ends.Whole, Visible: ends.Visible,
+		Full: n.o.Lease != nil && n.log.Writable() != nil, Failed: ends.Failed,
+		Linked: p.placed.Load() && !p.gone.Load(), Promised: core.Time(n.promised.Load()), Slaves: slaves,
+	}
+}
+
+func (d *driver) publish() {
+	n := d.n
+	v := &view{Status: d.core.Status(), report: d.core.Report(), addresses: d.core.Addresses()}
+	d.current.Store(v)
+	// A store that could not be made a slave stays under the admission of a master.
+	if leads := v.Master || n.leading.Load() && n.log.Role() == getmessage.Master; n.leading.Swap(leads) != leads {
+		n.changed.Changed()
+	}
+}
+
+func (d *driver) execute(e core.Event) error {
+	return d.executeAll(d.core.Step(core.Time(clock()), e))
+}
+
+// executeAll executes the actions of one step. It returns a refusal among them, or the failure of a change.
+func (d *driver) executeAll(actions []core.Action) (err error) {
+	if d.core.IsMaster() && d.n.ctx.Err() == nil {
+		d.n.leading.Store(true) // before the store accepts messages
+	}
+	var failure error
+	for _, a := range actions {
+		switch a := a.(type) {
+		case core.Change:
+			if failure == nil {
+				failure = d.change(a)
+			}
+		case core.Refuse:
+			err = a.Err
+		case core.Done:
+			d.publish() // the caller may look at the status next
+			select {
+			case d.requests[a.Request].done <- a.Err:
+			default:
+			}
+		default:
+			d.begin(a)
+		}
+	}
+	if failure == nil {
+		return err
+	}
+	if d.n.ctx.Err() == nil {
+		_ = d.execute(core.Failed{State: *d.n.state.get(), Err: failure}) // the first failure is the cause
+	}
+	return failure
+}
+
+// change executes a change of this node.
+func (d *driver) change(c core.Change) error {
+	n := d.n
+	switch c := c.(type) {
+	case core.Follow:
+		return n.changeRole(&role{master: c.Address})
+	case core.Stand:
+		return n.changeRole(&role{leads: true})
+	case core.Serve:
+		if n.currentRole() == nil {
+			n.beginRole(&role{leads: true})
+		}
+		n.master.serve(c.Continues)
+	case core.Open:
+		return n.master.openLog(n.ctx)
+	case core.Pause:
+		n.master.paused.Store(true)
+	case core.Require:
+		n.master.require(c.Quorum)
+	case core.Truncate:
+		return n.log.Truncate(n.ctx, c.To)
+	case core.Sync:
+		return n.log.Flush(n.ctx, n.log.Ends().Written)
+	case core.Save:
+		return n.state.save(c.State)
+	}
+	return nil
+}
+
+// begin begins an action that does not change this node.
+func (d *driver) begin(a core.Action) {
+	n := d.n
+	switch a := a.(type) {
+	case core.Notice:
+		n.o.Logger.LogAttrs(context.Background(), a.Level, a.Message, a.Attrs...)
+	case core.Ask:
+		d.asks = append(d.asks, a.Address)
+	case core.Copy:
+		d.publish() // the hello has the report
+		r := n.currentRole()
+		r.done.Go(func() { _ = d.step(r.ctx, n.copyMissing(r.ctx, a)) })
+	case core.Share:
+		data, _ := json.Marshal(a.Slaves) // strings only
+		n.SetDocument(Document{Name: slavesDocument, Data: data})
+	default:
+		n.done.Go(func() { _ = d.step(n.ctx, d.lease.call(a)) })
+	}
+}
+
+// copyMissing copies the documents of another node, and what this log lacks if the core wants that.
+func (n *Node) copyMissing(ctx context.Context, c core.Copy) (result core.Copied) {
+	what := wantsDocuments
+	if c.Log {
+		what = wantsLog
+	}
+	err := n.connect(ctx, c.Address, func(ctx context.Context, l *link) (err error) {
+		result, err = n.copyFrom(ctx, l, toComplete, what)
+		return err
+	})
+	result.Address, result.Err = c.Address, err
+	return result
+}
+
+// slavesDocument has the addresses of all slaves, by name. Each node saves them, to ask the others before it becomes the
+// master.
+const slavesDocument = "replication/slaves"
+
+// saveSlaves passes the addresses of the slaves to the core. The caller holds documents.receiving.
+func (n *Node) saveSlaves(d Document) error {
+	var all map[string]string
+	if err := json.Unmarshal(d.Data, &all); err != nil {
+		return fmt.Errorf("%w: document %s: %w", ErrWire, d.Name, err)
+	}
+	select {
+	case <-n.driver.listed:
+	default:
+	}
+	n.driver.listed <- core.Listed{Slaves: all}
+	return nil
+}

@@ -1,0 +1,143 @@
+package core
+
+import (
+	"errors"
+	"log/slog"
+	"maps"
+	"slices"
+)
+
+// contact is an address of another node, and the result of the last request to it.
+type contact struct {
+	address    string // empty: the node cannot be asked
+	name       string // empty: unknown
+	configured bool   // it is in Config.Replicas
+
+	asking bool
+	asked  Time // when the last request began or ended; 0: there was none
+	tried  bool // a request has ended in this round
+	report *Report
+	err    error
+
+	copied   bool // this node has what it needs from there
+	failures int  // of copies
+	led      bool // it has reported that it leads
+}
+
+// listContacts begins a new round with all nodes that this one knows, and some more.
+func (c *Core) listContacts(more []Member) {
+	s, old := &c.state, c.contacts
+	c.contacts = nil
+	add := func(address, name string, configured bool) {
+		i := slices.IndexFunc(c.contacts, func(k contact) bool { return k.address == address })
+		if i < 0 || address == "" {
+			asking := slices.ContainsFunc(old, func(k contact) bool { return k.address == address && k.asking })
+			c.contacts = append(c.contacts, contact{address: address, configured: configured, asking: asking})
+			i = len(c.contacts) - 1
+		}
+		if name != "" {
+			c.contacts[i].name = name
+		}
+	}
+	for _, address := range c.config.Replicas {
+		add(address, s.Names[address], true)
+	}
+	if s.Former != "" {
+		add(s.Former, "", false)
+	}
+	for _, m := range more {
+		if m.Name != c.config.Name {
+			add(m.Address, m.Name, false)
+		}
+	}
+	if len(s.Slaves) > 0 {
+		for _, name := range slices.Sorted(maps.Keys(s.Slaves)) {
+			add(s.Slaves[name], name, false)
+		}
+	}
+}
+
+func (c *Core) contactAt(address string) *contact {
+	for i := range c.contacts {
+		if c.contacts[i].address == address {
+			return &c.contacts[i]
+		}
+	}
+	return nil
+}
+
+// ask exchanges reports with a node, unless a request is running or has ended within an interval.
+func (c *Core) ask(k *contact, interval Time) {
+	if k.address == "" {
+		k.tried = true
+		return
+	}
+	if k.asking || k.asked != 0 && c.now-k.asked < interval {
+		return
+	}
+	k.asking, k.asked = true, c.now
+	c.do(Ask{Address: k.address})
+}
+
+func (a Answered) apply(c *Core) {
+	if k := c.contactAt(a.Address); k != nil {
+		k.asking = false
+		c.record(k, &a)
+	}
+	if a.Err == nil {
+		c.hear(&a.Report)
+	}
+}
+
+// record stores the answer of a contact.
+func (c *Core) record(k *contact, a *Answered) {
+	r, log := &a.Report, c.history()
+	err := a.Err
+	switch {
+	case err != nil:
+	case log.isForeignTo(&r.Log) && !log.isEmpty() && !r.Log.isEmpty():
+		err = errors.New("its log has no epoch in common with this one")
+	case c.attempt != nil && c.attempt.fenced && c.state.Term.After(r.Term) && !k.tried && k.asked == 0:
+		return // the request is from before the fence, and is repeated
+	}
+	if a.Err == nil {
+		c.learnName(k, r.Member.Name)
+		k.led = k.led || r.Role == Leader
+	}
+	if err != nil && c.attempt != nil && k.err == nil {
+		c.notice(slog.LevelWarn, "another node has not been compared with this log",
+			slog.String("address", k.address), slog.Any("error", err))
+	}
+	k.asked, k.tried, k.err, k.report = c.now, true, err, r
+	if err != nil {
+		k.report = nil
+	}
+}
+
+// learnName records which node has answered at the address of a contact.
+func (c *Core) learnName(k *contact, name string) {
+	if name == "" {
+		return // a leader of the release 34fa308
+	}
+	k.name = name
+	if k.configured && c.state.Names[k.address] != name {
+		names := map[string]string{k.address: name}
+		for _, address := range c.config.Replicas {
+			if known, ok := c.state.Names[address]; ok && address != k.address {
+				names[address] = known
+			}
+		}
+		c.state.Names = names
+		c.save()
+	}
+}
+
+// Addresses returns those of the other nodes that this one knows.
+func (c *Core) Addresses() (all []string) {
+	for i := range c.contacts {
+		if k := &c.contacts[i]; k.address != "" && k.name != c.config.Name {
+			all = append(all, k.address)
+		}
+	}
+	return all
+}

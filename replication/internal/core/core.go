@@ -1,0 +1,220 @@
+package core
+
+import (
+	"fmt"
+	"log/slog"
+	"strconv"
+	"time"
+)
+
+// Config is what the options and the machine tell about a node.
+type Config struct {
+	Name, Address string
+	// Run is unique for each start of the node. New IDs begin with it.
+	Run     string
+	Machine Machine
+	Flushed bool // the store syncs each record before it is acknowledged
+
+	Elected  bool // a lease grants the terms
+	Init     bool // with a lease: the node may begin a new cluster
+	Master   bool // without a lease: the options make the node the master
+	Force    bool // such a master starts without the replicas that it needs
+	RocketMQ bool // the node follows with RocketMQ's protocol
+	Replicas []string
+
+	Acks      int
+	DeadAfter Time
+	MaxSlaves int // that are remembered
+}
+
+const (
+	// retryInterval is the time between requests to a node or a lease that is needed.
+	retryInterval = 250 * time.Millisecond
+	// patience is how long a node waits for something that is useful but not needed.
+	patience = 200 * time.Millisecond
+	// idleInterval is the time between requests that nothing waits for.
+	idleInterval = time.Second
+)
+
+// Core is the state machine of one node. It must not be used concurrently.
+type Core struct {
+	config   Config
+	state    State
+	evidence Evidence
+	crashed  bool  // the node was not closed the last time
+	prior    Term  // see Report.Prior
+	highest  int64 // the highest number of an epoch that the node has seen
+	ids      int   // made so far
+
+	now     Time
+	seen    Observed
+	actions []Action
+	started bool
+	// resume is when the node takes up its role again after a failed change; 0: none has failed.
+	resume Time
+
+	role     Role
+	link     link
+	contacts []contact
+	attempt  *attempt    // nil unless the node takes over
+	lead     *leadership // nil unless the role is Leader
+	election election
+	leaving  *departure // nil before Leave
+
+	promoting bool            // a Promote waits for its Done
+	yielded   map[string]bool // the slaves from which this node has tried to copy what it lacked as the leader
+	loss      string
+}
+
+// New returns the core of a node that starts with a saved state.
+func New(config Config, state State) *Core {
+	c := &Core{config: config, state: state, crashed: state.Boot != "", prior: state.Term}
+	c.evidence, c.state.Doubt = state.judge(config.Machine)
+	return c
+}
+
+// Step handles an event at a time. The actions are valid until the next step.
+func (c *Core) Step(now Time, e Event) []Action {
+	c.now, c.actions = now, c.actions[:0]
+	e.apply(c)
+	return c.actions
+}
+
+// Interval returns the longest time until the next Observed, or 0 if the node waits for other events only.
+func (c *Core) Interval() Time {
+	switch {
+	case c.lead != nil && c.lead.awaitsSlaves():
+		return 5 * time.Millisecond
+	case c.attempt != nil || c.leaving != nil || c.config.Elected || c.link.behind:
+		return max(time.Millisecond, min(patience/4, c.config.DeadAfter/20))
+	case len(c.contacts) > 0 || c.resume != 0:
+		return idleInterval / 4
+	}
+	return 0
+}
+
+func (c *Core) do(a Action) { c.actions = append(c.actions, a) }
+
+func (c *Core) save() { c.do(Save{State: c.state}) }
+
+func (c *Core) notice(level slog.Level, message string, attrs ...slog.Attr) {
+	c.do(Notice{Level: level, Message: message, Attrs: attrs})
+}
+
+func (c *Core) newID() string {
+	c.ids++
+	return c.config.Run + strconv.Itoa(c.ids)
+}
+
+// grace is how long a node waits for others that may have more than a log that is probably whole.
+func (c *Core) grace() Time { return c.config.DeadAfter * 3 / 2 }
+
+func (o *Observed) apply(c *Core) {
+	c.seen = *o
+	if c.leaving != nil {
+		c.advanceDeparture()
+	}
+	switch {
+	case !c.started:
+		c.start()
+		c.started = true
+	case c.resume != 0:
+		if c.now >= c.resume {
+			c.resume = 0
+			c.takeRole()
+		}
+	case c.lead != nil:
+		c.advanceLeader()
+	case c.attempt != nil && c.role == Candidate:
+		c.advanceAttempt()
+	default:
+		c.advanceFollower()
+	}
+	if c.config.Elected && len(c.actions) == 0 {
+		c.advanceElection()
+	}
+}
+
+// start records that the log is open, and gives the node its first role.
+func (c *Core) start() {
+	s, m := &c.state, c.config.Machine
+	if s.Boot == "" || c.evidence != Doubtful { // else the release 34fa308 finds its own reason for doubt
+		s.Boot = m.Boot
+	}
+	s.Files = m.Files
+	if c.evidence < Kept {
+		s.Mount = "" // a further restart does not improve the evidence
+	}
+	if len(s.Epochs) > 0 && !s.holdsTerm() { // it may have promised something before the restart
+		c.link.promise = promise{to: s.Term.Owner, term: s.Term, until: c.now + c.config.DeadAfter}
+	}
+	switch {
+	case c.config.Elected:
+	case c.config.Master && s.Master != "" && c.config.Force:
+		s.Master = ""
+	case c.config.Master && s.Master != "":
+		c.notice(slog.LevelWarn, "another node was promoted: this one is its slave, although it is configured as the master",
+			slog.String("master", s.Master))
+	case !c.config.Master && s.Promoted:
+		c.notice(slog.LevelWarn, "this node was promoted: it is the master, although it is configured as a slave")
+	}
+	c.listContacts(nil)
+	if gap := c.knownGap(); c.isMaster() && gap != "" && len(c.contacts) == 0 && !c.config.Force {
+		c.do(Refuse{Err: fmt.Errorf("%w: %s; set Options.Replicas, or AcceptLoss", ErrIncomplete, gap)})
+		return
+	}
+	c.save()
+	c.takeRole()
+}
+
+// isMaster reports whether the options or a promotion make the node the master in static mode.
+func (c *Core) isMaster() bool {
+	return !c.config.Elected && !c.link.demoted && (c.state.Promoted || c.config.Master && c.state.Master == "")
+}
+
+// takeRole gives the node the role of its configuration and its saved state.
+func (c *Core) takeRole() {
+	switch {
+	case c.config.Elected:
+		c.follow(c.electedLeader())
+	case c.isMaster():
+		c.startMaster(c.config.Force)
+	default:
+		c.follow(c.state.Master)
+	}
+}
+
+// trust records that the log has all records that this node has acknowledged. The caller saves the state.
+func (c *Core) trust(flushed bool) {
+	if flushed && !c.state.Flushed {
+		c.do(Sync{})
+	}
+	m := c.config.Machine
+	c.evidence = Current
+	c.state.Doubt, c.state.Incomplete, c.state.Flushed = "", 0, flushed
+	c.state.Boot, c.state.Mount = m.Boot, m.Mount
+}
+
+// After a failed change the node may be in any role. It gives up each of them, and starts from its saved state.
+func (f Failed) apply(c *Core) {
+	c.notice(slog.LevelError, "a change of the role or of the saved state has failed, and is repeated",
+		slog.Any("error", f.Err))
+	doubt := c.state.Doubt
+	c.state = f.State
+	if c.state.Doubt != "" || doubt != "" {
+		c.evidence = Doubtful
+	}
+	c.prior = c.state.Term
+	if c.resume == 0 { // else Stand itself has failed
+		c.stepDown(f.Err)
+		c.do(Stand{})
+	}
+	c.role, c.resume = Follower, c.now+idleInterval
+}
+
+func (Closed) apply(c *Core) {
+	if c.state.Doubt == "" {
+		c.state.Boot = ""
+		c.save()
+	}
+}

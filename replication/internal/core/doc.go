@@ -1,0 +1,28 @@
+// Package core decides which node of a replication group leads, and which records a node may remove.
+//
+// Invariant: a node begins an epoch only after a take-over has shown that its log has all confirmed records, or after
+// an operator has accepted the loss. The rule is in proof.go.
+//
+// A [Core] has no goroutine, I/O or clock. Its driver calls [Core.Step] with each [Event], and executes the returned
+// actions in their order. Package replication drives it with a store, sockets and a lease, and package sim with a model
+// of them. The bytes of the log never pass through it.
+//
+// # The driver
+//
+//   - It delivers an [Observed] first, before each other event, after each step that has returned actions, and at least
+//     once in each [Core.Interval].
+//   - It completes a [Change] before the next action. If one fails, it skips the other changes of that step, and
+//     delivers [Failed].
+//   - It runs each other action in the background, and delivers its result as an event.
+//   - It sends other nodes a [Core.Report] only after all changes so far are complete.
+//
+// # A take-over
+//
+// The start of a configured master, a promotion and an election take the same steps:
+//
+//	survey   ask the other nodes for their reports, and change nothing unless the proof can succeed
+//	grant    get a [Term]: from the configuration, the operator or the lease
+//	fence    ask again; a node saves the term before it answers, and acknowledges nothing for earlier ones
+//	copy     make the log equal to the best one among the answers
+//	begin    check the proof, and begin an epoch
+package core

@@ -1,0 +1,14 @@
+package core
+
+import "errors"
+
+// Package replication exports these errors, and describes them.
+var (
+	ErrClosed     = errors.New("the node is closed")
+	ErrIncomplete = errors.New("the log may be incomplete")
+	ErrRefused    = errors.New("refused")
+	ErrDiverged   = errors.New("the logs differ")
+	ErrLeaseTaken = errors.New("the lease was not acquired")
+	ErrNotInSync  = errors.New("the node is not in the in-sync set")
+	ErrLeaseLost  = errors.New("the lease is lost")
+)

@@ -1,0 +1,95 @@
+package core
+
+import (
+	"fmt"
+	"log/slog"
+	"slices"
+)
+
+func (h Heard) apply(c *Core) { c.hear(&h.Report) }
+
+// hear reacts to the report of another node. A later term in it fences this node.
+func (c *Core) hear(r *Report) {
+	log := c.history()
+	foreign := log.isForeignTo(&r.Log) && (r.Role == Follower || c.role == Follower)
+	if foreign || r.Member.Name == c.config.Name || c.resume != 0 {
+		return
+	}
+	c.highest = max(c.highest, r.Log.Epochs.Last().Number)
+	c.checkPromise(r)
+	if c.lead != nil && r.Leaving && slices.ContainsFunc(c.lead.stored, r.Member.is) {
+		c.lead.progressOf(r.Member).leave(c.now)
+	}
+	switch {
+	case r.Term.After(c.state.Term):
+		c.adopt(r)
+	case r.Term != c.state.Term || c.config.Elected:
+	case c.role == Follower:
+		c.hearInSameTerm(r)
+	case r.Role == Leader && (c.role == Candidate || r.Log.Epochs.Last().After(log.Epochs.Last())):
+		c.giveWay(r) // this node has its term from a copied store, or was configured as a second master
+	}
+}
+
+// adopt saves a later term. From then on the node acknowledges nothing for earlier ones.
+func (c *Core) adopt(r *Report) {
+	s := &c.state
+	held := s.holdsTerm()
+	c.prior, s.Term = s.Term, r.Term
+	forgotten := r.Term.Owner == c.config.Name // by a restored state
+	// The configuration of a new master overrules that of an earlier one, but not a promotion.
+	overrules := c.attempt != nil && c.attempt.grant == byConfiguration &&
+		(c.attempt.forced || !held && !r.Term.Promoted)
+	if c.role != Follower && c.isMaster() && r.Role == Follower && (forgotten || overrules) {
+		c.save()
+		c.startMaster(c.attempt != nil && c.attempt.forced)
+		return
+	}
+	c.giveWay(r)
+}
+
+// giveWay makes the node a follower of the owner of the term in a report.
+func (c *Core) giveWay(r *Report) {
+	s, led := &c.state, c.role != Follower
+	if led {
+		c.notice(slog.LevelWarn, "another node has taken over: this one is its slave from now on",
+			slog.String("master", r.Term.Owner), slog.String("address", r.owner()))
+		c.stepDown(fmt.Errorf("%q has taken over", r.Term.Owner))
+	}
+	address := c.link.address
+	switch {
+	case c.config.Elected:
+		if address = c.electedLeader(); r.Role != Follower {
+			address = r.owner()
+		}
+	case led || r.Term.Promoted:
+		address = r.owner()
+		s.Promoted, s.Master, s.Former = false, address, ""
+		c.link.demoted, c.link.accepted = address == "", ""
+	}
+	c.follow(address)
+	c.save()
+}
+
+// hearInSameTerm handles a report with the term of this follower, in static mode.
+func (c *Core) hearInSameTerm(r *Report) {
+	s := &c.state
+	switch {
+	case r.Role == Candidate && c.seen.Linked:
+		c.follow(c.link.address) // records from before the master's restart must not arrive after this answer
+	case r.Role != Follower && r.Term.Promoted && !c.seen.Linked && !c.link.demoted && r.owner() != c.link.address:
+		c.giveWay(r)
+	case r.Role == Follower && r.Member.Name == s.Term.Owner && r.Led != s.Term && c.wasLastMaster(r):
+		c.notice(slog.LevelWarn, "the promotion of another node has failed: this node is the master again")
+		s.Master, s.Promoted = "", !c.config.Master
+		c.save()
+		c.startMaster(false)
+	}
+}
+
+// wasLastMaster reports whether this node was the master before the node of a report fenced it.
+func (c *Core) wasLastMaster(r *Report) bool {
+	s := &c.state
+	last := s.Epochs.Last()
+	return c.attempt == nil && s.Master != "" && s.Led != Term{} && s.ownsLastEpoch() && !r.Log.Epochs.Last().After(last)
+}

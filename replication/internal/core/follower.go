@@ -1,0 +1,180 @@
+package core
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+)
+
+// link is what a follower knows about its leader.
+type link struct {
+	address  string // of the last Follow
+	accepted string // the address of the last leader that has welcomed this node
+	name     string // of that leader
+	// demoted: the operator has chosen the master, and no later term has overruled that.
+	demoted bool
+
+	// behind is set from a welcome until the log has reached the physical offset target, where the leader's ended then.
+	behind  bool
+	target  int64
+	flushed bool // see State.Flushed
+
+	promise      promise
+	foreignEpoch string // the ID of the epoch of the records that a RocketMQ master has sent
+}
+
+// promise keeps a follower from beginning an epoch while its last leader may accept messages.
+type promise struct {
+	to    string // the name of that leader
+	term  Term
+	until Time // for a promise from before the start; Observed has the others
+	void  bool // the leader has stepped down
+}
+
+func (c *Core) isBoundByPromise() bool {
+	p := &c.link.promise
+	return c.config.Elected && !p.void && c.now < max(p.until, c.seen.Promised)
+}
+
+// checkPromise ends the promise if a report shows that its leader has stepped down.
+func (c *Core) checkPromise(r *Report) {
+	p := &c.link.promise
+	if p.void || r.Member.Name != p.to || r.Legacy {
+		return
+	}
+	p.void = r.Term.After(p.term) || r.Term == p.term && r.Role == Follower
+	if p.void && c.now < p.until && !r.Leaving { // after a restart of both, the last leader has the best log
+		c.election.abstain(c.now + hesitation)
+	}
+}
+
+// follow makes the node a follower of the leader at an address. An attempt that has only surveyed goes on.
+func (c *Core) follow(address string) {
+	c.role, c.link.address, c.link.behind = Follower, address, false
+	c.seen.Linked = false
+	c.do(Follow{Address: address})
+}
+
+// stepDown ends a take-over or the time as the leader. The caller changes the role next.
+func (c *Core) stepDown(cause error) {
+	c.attempt, c.lead = nil, nil
+	c.finishPromotion(cause)
+	c.releaseLease()
+}
+
+func (c *Core) advanceFollower() {
+	if c.link.behind && c.seen.End >= c.link.target {
+		c.link.behind = false
+		c.trust(c.link.flushed)
+		c.save()
+		return
+	}
+	if c.attempt != nil {
+		c.advanceAttempt()
+		return
+	}
+	if !c.config.Elected && !c.config.RocketMQ {
+		for i := range c.contacts { // to learn their names, and terms that a restored state has forgotten
+			if k := &c.contacts[i]; k.configured && (k.name == "" || !k.tried) {
+				c.ask(k, idleInterval)
+			}
+		}
+	}
+}
+
+func (w Welcomed) apply(c *Core) {
+	log := c.history()
+	if err := c.checkWelcome(&w, &log); err != nil {
+		c.do(Refuse{Err: err})
+		return
+	}
+	keep := log.End // then only deletions beyond the end move; the other node sends those that it has again
+	if w.Keep < log.End && !log.isEmpty() {
+		keep = w.Keep
+		c.notice(slog.LevelWarn, "the end of this log is of an abandoned epoch, and is moved to quarantine",
+			slog.Int64("from", keep), slog.Int64("to", log.End))
+	}
+	// The epochs of the other log hold for this one once the rest was removed.
+	c.do(Truncate{To: keep})
+	s := &c.state
+	c.highest = max(c.highest, s.Epochs.Last().Number)
+	s.Epochs, s.Confirmed, s.Policy.Confirms = w.Epochs, min(log.Confirmed, keep), false
+	if !w.Copy {
+		c.join(&w, min(c.seen.Visible, keep))
+	}
+	if w.From < w.End {
+		s.Incomplete = max(s.Incomplete, w.End)
+	}
+	c.save()
+}
+
+// checkWelcome returns why the node must not continue with another log, or nil.
+func (c *Core) checkWelcome(w *Welcomed, log *History) error {
+	legacy := w.Term == Term{} && !w.Copy
+	switch {
+	case w.Copy != (c.role == Candidate) || c.role == Leader || c.resume != 0:
+		return errors.New("this node has changed its role")
+	case legacy, w.Copy && c.attempt.forced:
+		return nil
+	case !w.Copy && c.state.Term.After(w.Term):
+		return fmt.Errorf("the master was replaced by %q", c.state.Term.Owner)
+	case log.mustKeep(w.Keep, w.Epochs):
+		return conflictError(w.Keep, log.Confirmed)
+	}
+	return nil
+}
+
+// conflictError describes confirmed records of a slave that its master lacks.
+func conflictError(from, to int64) error {
+	return fmt.Errorf("%w: the slave has confirmed messages up to %d, and the master lacks those above %d: "+
+		"force a promotion of the master to move them to quarantine", ErrDiverged, to, from)
+}
+
+// join records the leader that has welcomed this node, whose consumers see the log up to a physical offset.
+func (c *Core) join(w *Welcomed, visible int64) {
+	s, l := &c.state, &c.link
+	if w.Term != s.Term {
+		c.prior, s.Term = s.Term, w.Term
+	}
+	s.Policy = w.Policy
+	s.Policy.Shown = max(w.Policy.Shown, visible)
+	s.Incomplete = 0 // the end of another log does not count any more
+	if s.Master != "" {
+		s.Master = w.Address
+	}
+	l.accepted, l.name = w.Address, w.Name
+	l.promise = promise{to: w.Name, term: w.Term}
+	l.target, l.behind, l.flushed = w.End, w.From < w.End, w.Flush || c.config.Flushed
+	s.Flushed = s.Flushed && l.flushed
+	if !l.behind {
+		c.trust(l.flushed)
+	}
+}
+
+// A RocketMQ master has no epochs. Its records become an epoch of this node, which can then be made the master by its
+// configuration.
+func (f Foreign) apply(c *Core) {
+	s := &c.state
+	if last := s.Epochs.Last().ID; last == "" || last == c.link.foreignEpoch {
+		return // the log is from before the first epoch, or it is recorded
+	}
+	s.Confirmed, s.Policy = min(c.history().Confirmed, f.From), Policy{}
+	number := s.Epochs.Last().Number + 1 // also as its term: a restart of the earlier master does not replace it
+	s.Epochs = s.Epochs.begin(Epoch{Number: number, Start: f.From, ID: c.newID(), Term: number})
+	s.Own = s.Epochs.Last().ID
+	c.link.foreignEpoch = s.Own
+	c.save()
+}
+
+func (Cloned) apply(c *Core) {
+	c.state.ID = c.newID()
+	c.save()
+}
+
+func (Demote) apply(c *Core) {
+	c.stepDown(errors.New("the node was told to follow"))
+	c.state.Promoted, c.state.Master, c.state.Former = false, "", ""
+	c.link.demoted, c.link.accepted = true, ""
+	c.follow("")
+	c.save()
+}

@@ -1,0 +1,108 @@
+package core
+
+import (
+	"errors"
+	"log/slog"
+	"slices"
+)
+
+// handOver is the planned end of a leadership. The store refuses new messages, and those that it has accepted get a
+// moment to be confirmed.
+type handOver struct{ since Time }
+
+// departure is the planned end of a node.
+type departure struct {
+	since Time
+	done  bool
+}
+
+func (HandOver) apply(c *Core) {
+	c.election.handedOver = true
+	switch {
+	case !c.config.Elected || c.lead == nil:
+		c.finishHandOver(nil)
+	case !slices.ContainsFunc(c.lead.stored, c.canSucceed):
+		c.finishHandOver(errors.New("no other member of the in-sync set can take over"))
+	default:
+		c.startHandOver()
+	}
+}
+
+func (c *Core) finishHandOver(err error) {
+	if c.election.handedOver {
+		c.election.handedOver = false
+		c.do(Done{Request: ToHandOver, Err: err})
+	}
+}
+
+// canSucceed reports whether a member of the in-sync set is another node that follows and keeps up.
+func (c *Core) canSucceed(m Member) bool { return findSlave(c.seen.Slaves, m) != nil && c.keepsUp(m) }
+
+func (c *Core) startHandOver() {
+	if c.lead.handOver == nil {
+		c.lead.handOver = &handOver{since: c.now}
+		c.do(Pause{})
+	}
+}
+
+// advanceHandOver resigns when a hand-over has waited for the last acknowledgements. It begins one if the store refuses
+// producers and that of another member does not. If all are full, the leader stays: only a leader lets consumers and
+// operators free space.
+func (c *Core) advanceHandOver() {
+	l, e := c.lead, &c.election
+	if h := l.handOver; h != nil {
+		if c.seen.Visible >= c.seen.End || !l.open || c.now-h.since >= patience {
+			c.resign(nil)
+			e.abstain(c.now + 2*hesitation)
+		}
+		return
+	}
+	if !c.seen.Full || c.now < e.yieldAgain {
+		return
+	}
+	for i := range c.contacts {
+		k := &c.contacts[i]
+		if r := k.report; r != nil && c.now-k.asked < idleInterval && !r.Full && r.Term == c.state.Term &&
+			slices.ContainsFunc(l.stored, func(m Member) bool { return m.Name == k.name && c.canSucceed(m) }) {
+			c.notice(slog.LevelWarn, "the store refuses messages: another member takes over", slog.String("member", k.name))
+			e.yieldAgain = c.now + 2*c.grace()
+			c.startHandOver()
+			return
+		}
+		c.ask(k, idleInterval)
+	}
+}
+
+func (Leave) apply(c *Core) {
+	c.leaving = &departure{since: c.now}
+	c.finishPromotion(ErrClosed)
+	c.finishHandOver(ErrClosed)
+	if !c.config.Elected {
+		return
+	}
+	switch {
+	case c.lead != nil:
+		c.startHandOver()
+	case c.attempt != nil:
+		c.abandon(ErrClosed)
+		c.contacts = nil
+	case c.seen.Linked: // the leader need not wait for this member
+		c.contacts = []contact{{address: c.link.accepted}}
+		c.ask(&c.contacts[0], 0)
+	default:
+		c.contacts = nil
+	}
+}
+
+// advanceDeparture ends a Leave when the lease is released and the other nodes are told, or when that takes too long.
+func (c *Core) advanceDeparture() {
+	d, e := c.leaving, &c.election
+	waited := c.now - d.since
+	hasLease := e.lease.Epoch != 0 || e.acquiring || e.releasing
+	telling := c.config.Elected && slices.ContainsFunc(c.contacts, func(k contact) bool { return k.asking })
+	if d.done || hasLease && waited < c.config.DeadAfter+patience || telling && waited < idleInterval {
+		return
+	}
+	d.done = true
+	c.do(Done{Request: ToLeave})
+}

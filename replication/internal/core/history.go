@@ -1,0 +1,117 @@
+package core
+
+import (
+	"errors"
+	"fmt"
+)
+
+// History describes a log without its bytes. All numbers are physical offsets.
+type History struct {
+	Epochs Epochs `json:"epochs,omitempty"`
+	Min    int64  `json:"min"` // of the oldest record; equal to End if there is none
+	End    int64  `json:"end"`
+	// Confirmed is the end of the records of which the node knows that they are confirmed. Others may be, too.
+	Confirmed int64 `json:"confirmed,omitempty"`
+}
+
+func (h *History) isEmpty() bool { return h.End <= h.Min }
+
+// newest returns the epoch of the last record.
+func (h *History) newest() Epoch { return h.Epochs.below(h.End).Last() }
+
+// shared returns the physical offset up to which both logs have the same records, or -1.
+func (h *History) shared(other *History) int64 {
+	return min(h.Epochs.Shared(other.Epochs, other.End), h.End)
+}
+
+// isForeignTo reports whether two logs have epochs, but none in common.
+func (h *History) isForeignTo(other *History) bool {
+	return len(h.Epochs) > 0 && len(other.Epochs) > 0 && h.Epochs.Shared(other.Epochs, Never) < 0
+}
+
+// mustKeep reports whether the log has confirmed records above a physical offset, from which on a log with other epochs
+// differs, and no operator has given them up.
+func (h *History) mustKeep(shared int64, other Epochs) bool {
+	return h.Confirmed > shared && !h.isEmpty() && !h.Epochs.forcedApart(other, shared)
+}
+
+// isBehind reports whether another log is the better one to lead with. Each epoch begins with all records that were
+// confirmed until then, so that is the log with the later epoch, or the longer one.
+func (h *History) isBehind(other *History) bool {
+	shared := h.shared(other)
+	switch {
+	case other.isEmpty():
+		return false
+	case h.isEmpty():
+		return true
+	case shared < 0: // a restored backup has no epochs; the copy compares its bytes
+		return len(h.Epochs) == 0 && h.End < other.End
+	case shared >= other.End || shared >= h.End:
+		return h.End < other.End
+	}
+	ours, theirs := h.mustKeep(shared, other.Epochs), other.mustKeep(shared, h.Epochs)
+	if ours != theirs {
+		return theirs
+	}
+	return other.newest().After(h.newest())
+}
+
+// Place returns up to where the log of a slave has the history of this one, and whether the slave has to start over; or
+// why it cannot follow.
+//
+//	the slave has nothing                              it starts over, with the oldest record
+//	its log is a part of this one                      it continues at its end
+//	… but ends below the oldest record                 it starts over
+//	it has more, of an abandoned epoch                 it is truncated
+//	it has more, of an epoch that is newer             refused: this master was replaced
+//	it has more, of the same epoch                     refused: this master has lost messages
+//	the logs have nothing in common                    refused: it may be all that is left of another log
+func (h *History) Place(slave *History) (shared int64, startOver bool, err error) {
+	if last := h.Epochs.Last(); !slave.isEmpty() && isReplaced(last, slave, h.Epochs.Shared(slave.Epochs, slave.End)) {
+		return 0, false, fmt.Errorf("its log has epoch %d, but the newest one of this master is %d: "+
+			"this master was replaced", slave.newest().Number, last.Number)
+	}
+	return h.Supply(slave)
+}
+
+// Supply is Place for a candidate that has chosen this log, whichever of them has the newer epoch.
+func (h *History) Supply(slave *History) (shared int64, startOver bool, err error) {
+	shared = h.Epochs.Shared(slave.Epochs, slave.End)
+	// A log whose records have all expired continues if it can: its queues keep their numbering.
+	if slave.isEmpty() && (slave.End == 0 || shared != slave.End || shared < h.Min || shared > h.End) {
+		return 0, true, nil
+	}
+	const advice = "move its directory aside to copy this log"
+	switch {
+	case shared < 0:
+		return 0, false, errors.New("its log has no epoch in common with this one: " + advice)
+	case shared > h.End:
+		return 0, false, lostError(shared, h.End)
+	case shared < slave.Min:
+		return 0, false, fmt.Errorf("its log begins at %d, but differs from this one above %d: %s",
+			slave.Min, shared, advice)
+	}
+	return shared, shared < h.Min, nil
+}
+
+// lostError is the refusal of a slave that has the continuation of its master's log.
+func lostError(theirs, ours int64) error {
+	return fmt.Errorf("%w: it has messages up to %d that this master has lost, which ends at %d: "+
+		"restart the master with the address of this replica", ErrDiverged, theirs, ours)
+}
+
+// isReplaced reports whether another log has records of an epoch that is newer than the last one of this log.
+func isReplaced(last Epoch, other *History, shared int64) bool {
+	newest := other.newest()
+	if newest.Term == 0 || last.Term == 0 {
+		return shared < other.End && newest.Number > last.Number
+	}
+	return shared < other.End && newest.After(last)
+}
+
+// IsNeededBy reports whether a master of the release 34fa308 that starts with another log lacks records of this one.
+// Later releases decide that themselves.
+func (h *History) IsNeededBy(master *History) bool {
+	shared := h.Epochs.Shared(master.Epochs, master.End)
+	return !h.isEmpty() && (master.isEmpty() || shared < 0 || shared < h.End && !isReplaced(h.newest(), master, shared))
+}

@@ -1,0 +1,264 @@
+package core
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// obstacle is the reason why a take-over has not shown that the best log among its answers has all confirmed records.
+type obstacle uint8
+
+const (
+	none obstacle = iota
+	// inGrace: the logs are probably whole, but a node that has not answered may have more.
+	inGrace
+	// unproven: each node with a confirmed record may be one that has not answered, or has lost its tail.
+	unproven
+	// incomplete: this log is known to lack records.
+	incomplete
+	// uncooperative: a node runs, and has refused the request.
+	uncooperative
+)
+
+// census counts the nodes of a take-over, including this one.
+type census struct {
+	silent   int // they have not answered
+	doubtful int // they have answered, but their logs prove nothing
+	proving  int
+
+	silentReplicas int // those of silent that are configured
+	refusing       int // those of silent that run
+	// master is the evidence of the owner of the latest earlier term, if it has answered and has led in that term.
+	master    Evidence
+	hasMaster bool
+	acks      int   // of the masters of the group; 0: they wait for no slave
+	end       int64 // of the longest log
+}
+
+// prove is the one rule for who may lead. Each confirmed record is on a set of nodes: with a lease on all members of the
+// in-sync set, otherwise on some master and Acks of its slaves. The take-over must have fenced one node of each such
+// set that still has all it acknowledged, or else the whole set. Then no earlier master confirms another record, and the
+// best log among the answers has all that were confirmed.
+func (c *Core) prove() obstacle {
+	a, n := c.attempt, c.count()
+	switch {
+	case a.grant == byLease:
+		return c.proveWithSet(&n)
+	case a.grant == byConfiguration && c.needsReplicas() && c.lacksReplicas(&n):
+		return incomplete
+	case n.silent == 0:
+		return none
+	case n.acks == 0:
+		return c.proveWithoutAcks(&n)
+	case a.resumes && c.proves(c.evidence):
+		return none // a later term has fenced this node, or too many slaves for it to confirm a record
+	case n.hasMaster && c.proves(n.master) && n.proving > n.acks:
+		return none // a later term would have fenced one of these nodes
+	case n.silent+n.doubtful > n.acks:
+		return unproven
+	}
+	return c.checkPromotion(&n)
+}
+
+// proveWithoutAcks is prove for a group that confirms no records. A master waits for its slaves for a limited time. A
+// promotion needs the master, or all other nodes.
+func (c *Core) proveWithoutAcks(n *census) obstacle {
+	switch a := c.attempt; {
+	case a.grant == byConfiguration && c.evidence < Kept && c.now-a.since < c.grace():
+		return inGrace
+	case a.grant == byConfiguration || n.hasMaster:
+		return none
+	case n.silent > 1:
+		return unproven
+	}
+	return c.checkPromotion(n)
+}
+
+// checkPromotion finds what an operator must know before a promotion without the master.
+func (c *Core) checkPromotion(n *census) obstacle {
+	switch {
+	case c.attempt.grant != byOperator:
+		return none
+	case n.refusing > 0:
+		return uncooperative
+	case c.state.Incomplete > n.end:
+		return incomplete
+	}
+	return none
+}
+
+// proveWithSet is prove with a lease.
+func (c *Core) proveWithSet(n *census) obstacle {
+	a := c.attempt
+	best, silent := Doubtful, 0
+	for _, m := range a.members {
+		evidence, answered := c.evidenceOf(m)
+		best = max(best, evidence)
+		if !answered {
+			silent++
+		}
+	}
+	switch {
+	case n.silent == 0:
+		return none
+	case a.distrusts || a.replaces:
+		return unproven
+	case c.proves(best), best == Likely && silent == 0:
+		return none
+	case best == Likely, silent == 0 && c.now-a.since < c.grace(): // a former member may have more
+		return inGrace
+	case silent > 0:
+		return unproven
+	}
+	return none
+}
+
+// proves reports whether a log counts as having all that its node has acknowledged. One that is only likely to does after
+// the other nodes have had time to return, or an operator has given up on them.
+func (c *Core) proves(e Evidence) bool {
+	a := c.attempt
+	return e >= Kept || e == Likely && (a.grant == byOperator || c.now-a.since >= c.grace())
+}
+
+// evidenceOf returns the evidence of a member of the in-sync set. One with a new disk has answered, but proves nothing.
+func (c *Core) evidenceOf(m Member) (e Evidence, answered bool) {
+	if m.Name == c.config.Name {
+		if m.is(c.self()) {
+			return c.evidence, true
+		}
+		return Doubtful, true
+	}
+	for i := range c.contacts {
+		if r := c.answerOf(&c.contacts[i]); r != nil && r.Member.Name == m.Name {
+			if r.Member.is(m) || r.Legacy {
+				return r.Evidence, true
+			}
+			answered = true
+		}
+	}
+	return Doubtful, answered
+}
+
+// knownGap returns why this log lacks records that others may have, as far as the node itself knows; empty: it has all.
+func (c *Core) knownGap() string {
+	switch s := &c.state; {
+	case s.Incomplete > 0:
+		return fmt.Sprintf("a copy of another log has ended at %d instead of %d", c.seen.End, s.Incomplete)
+	case !s.ownsLastEpoch():
+		return fmt.Sprintf("another node was the master in the last epoch, %d", s.Epochs.Last().Number)
+	}
+	return ""
+}
+
+// needsReplicas reports whether a starting master has no log of its own to continue.
+func (c *Core) needsReplicas() bool {
+	s := &c.state
+	isNew := c.seen.End <= c.seen.Min || len(s.Epochs) == 0
+	return s.Incomplete > 0 || !s.ownsLastEpoch() || isNew && len(c.config.Replicas) > 0
+}
+
+// lacksReplicas reports whether one of the configured replicas has not answered, or without those any other node.
+func (c *Core) lacksReplicas(n *census) bool {
+	return n.silentReplicas > 0 || n.silent > 0 && len(c.config.Replicas) == 0
+}
+
+// count takes the census of the current round.
+func (c *Core) count() census {
+	a, self := c.attempt, c.Report()
+	n := census{}
+	var latest, led Term
+	add := func(r *Report, wasLeader bool) {
+		if c.proves(r.Evidence) {
+			n.proving++
+		} else {
+			n.doubtful++
+		}
+		if r.Acks > 0 && (n.acks == 0 || r.Acks < n.acks) {
+			n.acks = r.Acks
+		}
+		n.end = max(n.end, r.Log.End)
+		earlier := r.Term
+		if a.fenced && !a.resumes {
+			earlier = r.Prior
+		}
+		if earlier.After(latest) && !r.Legacy {
+			latest = earlier
+		}
+		if r.Led.After(led) || r.Legacy && wasLeader {
+			led, n.master = r.Led, r.Evidence
+			n.hasMaster = r.Legacy
+		}
+	}
+	if c.state.Term == (Term{}) || a.fenced && c.prior == (Term{}) {
+		self.Acks = c.config.Acks // no master has told its own
+	}
+	add(&self, false)
+	for i := range c.contacts {
+		k := &c.contacts[i]
+		if !c.represents(i) {
+			continue
+		}
+		if r := c.answerOf(k); r != nil {
+			add(r, k.led)
+			continue
+		}
+		n.silent++
+		if slices.ContainsFunc(c.contacts, func(o contact) bool { return o.configured && k.isSameNode(&o) }) {
+			n.silentReplicas++
+		}
+		if errors.Is(k.err, ErrRefused) {
+			n.refusing++
+		}
+	}
+	n.hasMaster = n.hasMaster || led == latest && led != Term{}
+	return n
+}
+
+// represents reports whether the contact at an index stands for its node: it is the first one that has answered, or the
+// first one of all.
+func (c *Core) represents(i int) bool {
+	k := &c.contacts[i]
+	answered := c.answerOf(k) != nil
+	for j := range c.contacts {
+		if other := &c.contacts[j]; j != i && k.isSameNode(other) {
+			if theirs := c.answerOf(other) != nil; theirs && !answered || theirs == answered && j < i {
+				return false
+			}
+		}
+	}
+	return k.name != c.config.Name
+}
+
+func (k *contact) isSameNode(other *contact) bool {
+	return k.name == other.name && (k.name != "" || k.address == other.address)
+}
+
+// explain describes what the take-over waits for, or would lose.
+func (c *Core) explain() string {
+	var reasons []string
+	if gap := c.knownGap(); gap != "" && (c.attempt.grant == byConfiguration || c.state.Incomplete > 0) {
+		reasons = append(reasons, gap)
+	} else if c.state.Doubt != "" {
+		reasons = append(reasons, c.state.Doubt)
+	}
+	if c.attempt.distrusts {
+		reasons = append(reasons, "the in-sync set of the lease may be out of date")
+	}
+	for i := range c.contacts {
+		k := &c.contacts[i]
+		switch r := c.answerOf(k); {
+		case !c.represents(i):
+		case r == nil && k.address == "":
+			reasons = append(reasons, "the master cannot be asked")
+		case r == nil && k.err != nil:
+			reasons = append(reasons, fmt.Sprintf("the node at %s has not been compared: %v", k.address, k.err))
+		case r == nil:
+			reasons = append(reasons, fmt.Sprintf("the node at %s has not answered", k.address))
+		case !c.proves(r.Evidence):
+			reasons = append(reasons, fmt.Sprintf("the log of %q may have lost its end", k.name))
+		}
+	}
+	return strings.Join(reasons, "; ")
+}

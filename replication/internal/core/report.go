@@ -1,0 +1,88 @@
+package core
+
+import "cmp"
+
+// Term is the authority to lead. A promotion, an election or the configuration of a new master grants a later one. A
+// master that restarts keeps its term, although it may begin another epoch. The zero Term is before all others.
+type Term struct {
+	Number int64  `json:"number"`
+	Owner  string `json:"owner"` // the name of the node that got it
+	// Promoted is set if an operator has granted it. The other nodes then follow its owner, whatever their options say.
+	Promoted bool `json:"promoted,omitempty"`
+}
+
+// After reports whether a term replaces another one.
+func (t Term) After(other Term) bool {
+	return cmp.Or(cmp.Compare(t.Number, other.Number), cmp.Compare(t.Owner, other.Owner)) > 0
+}
+
+// Role is what a node does.
+type Role uint8
+
+const (
+	Follower  Role = iota // it copies the log of a leader, or waits for one
+	Candidate             // it follows no node, and takes over
+	Leader                // it has begun its epoch
+)
+
+// Member identifies a node.
+type Member struct {
+	ID      string `json:"id"` // of its store
+	Name    string `json:"name"`
+	Address string `json:"address"` // empty: other nodes cannot connect to it
+}
+
+// is reports whether two values describe the same node with the same store. A copied store has the same ID, until a
+// leader refuses it.
+func (m Member) is(other Member) bool { return m.ID == other.ID && m.Name == other.Name }
+
+// Report is what a node tells another one about itself, in each request and each answer.
+type Report struct {
+	Member   Member   `json:"member"`
+	Role     Role     `json:"role"`
+	Log      History  `json:"log"`
+	Evidence Evidence `json:"evidence"`
+
+	Term Term `json:"term,omitzero"`
+	// Prior is the term that the node knew before Term, or Term if it has been restarted since.
+	Prior Term `json:"prior,omitzero"`
+	Led   Term `json:"led,omitzero"` // the last term in which it has led
+	// Master is the address of the owner of Term, if the node knows it.
+	Master string `json:"master,omitempty"`
+	Acks   int    `json:"acks,omitempty"` // of its last master
+
+	Full    bool `json:"full,omitempty"`    // its store refuses producers
+	Leaving bool `json:"leaving,omitempty"` // it is being closed
+	// Legacy is set for a node of the release 34fa308, whose report the driver has inferred.
+	Legacy bool `json:"-"`
+}
+
+// owner returns the address of the node that has the term of a report, or an empty string.
+func (r *Report) owner() string {
+	if r.Role != Follower || r.Term.Owner == r.Member.Name {
+		return r.Member.Address
+	}
+	return r.Master
+}
+
+// Report returns the current report of this node.
+func (c *Core) Report() Report {
+	return Report{
+		Member: c.self(), Role: c.role, Log: c.history(), Evidence: c.evidence,
+		Term: c.state.Term, Prior: c.prior, Led: c.state.Led,
+		Master: cmp.Or(c.state.Master, c.link.accepted), Acks: c.state.Policy.Acks,
+		Full: c.seen.Full, Leaving: c.leaving != nil,
+	}
+}
+
+func (c *Core) self() Member {
+	return Member{ID: c.state.ID, Name: c.config.Name, Address: c.config.Address}
+}
+
+func (c *Core) history() History {
+	confirmed := c.state.Confirmed
+	if p := c.state.Policy; p.Confirms && c.seen.Visible > p.Shown {
+		confirmed = max(confirmed, c.seen.Visible)
+	}
+	return History{Epochs: c.state.Epochs, Min: c.seen.Min, End: c.seen.End, Confirmed: min(confirmed, c.seen.End)}
+}

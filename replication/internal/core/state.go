@@ -1,0 +1,101 @@
+package core
+
+// State is what a node saves about its log and its role. Its maps are replaced, and never changed. The release 34fa308
+// knows the fields up to Slaves, and drops the others.
+type State struct {
+	// ID identifies the store.
+	ID     string `json:"id"`
+	Epochs Epochs `json:"epochs"`
+	// Own is the ID of the last epoch that this node began.
+	Own string `json:"own,omitempty"`
+	// Elected: a lease has elected the masters of this group.
+	Elected bool `json:"elected,omitempty"`
+	// Incomplete is the physical offset up to which an interrupted copy of another log has to continue; 0: none.
+	Incomplete int64 `json:"incomplete,omitempty"`
+	// Boot identifies the start of the machine since which the log has been open; empty: the node was closed.
+	Boot string `json:"boot,omitempty"`
+
+	// A promotion outlasts restarts with the former configuration. Promoted: the node is the master. Master: it is a
+	// slave of the node with this address. Former is the address of a master that does not know of the promotion yet.
+	Promoted bool   `json:"promoted,omitempty"`
+	Master   string `json:"master,omitempty"`
+	Former   string `json:"former,omitempty"`
+	// Slaves are the addresses of the other slaves of this group, by name.
+	Slaves map[string]string `json:"slaves,omitempty"`
+
+	// Names are those of the nodes at the configured addresses, by address. They tell whether two addresses that do not
+	// answer belong to one node.
+	Names map[string]string `json:"names,omitempty"`
+	// Term is the latest term that the node knows. It acknowledges nothing for earlier ones. Led is the last one in
+	// which it has led.
+	Term Term `json:"term,omitzero"`
+	Led  Term `json:"led,omitzero"`
+	// Policy is that of the last master. Confirmed is the end of the records that were confirmed before it.
+	Policy    Policy `json:"policy,omitzero"`
+	Confirmed int64  `json:"confirmed,omitempty"`
+
+	// Files and Mount are those of the [Machine] on which the log was last known to be whole.
+	Files string `json:"files,omitempty"`
+	Mount string `json:"mount,omitempty"`
+	// Flushed: each record was on disk when this node acknowledged it.
+	Flushed bool `json:"flushed,omitempty"`
+	// Doubt is why the log may lack records that this node has acknowledged, until it has caught up or led.
+	Doubt string `json:"doubt,omitempty"`
+}
+
+// ownsLastEpoch reports whether this node began the last epoch of its log, or the log has none.
+func (s *State) ownsLastEpoch() bool { return s.Own == s.Epochs.Last().ID }
+
+// holdsTerm reports whether this node has led in the latest term that it knows.
+func (s *State) holdsTerm() bool { return s.Led == s.Term && s.Term != Term{} }
+
+// Policy tells how a master confirms records.
+type Policy struct {
+	// Acks is the number of slaves that it waits for at least.
+	Acks int `json:"acks,omitempty"`
+	// Confirms is set if its high watermark moves only over confirmed records, once it is above the physical offset
+	// Shown.
+	Confirms bool  `json:"confirms,omitempty"`
+	Shown    int64 `json:"shown,omitempty"`
+}
+
+// Machine identifies the place where a node runs.
+type Machine struct {
+	Boot  string // changes when the machine is restarted
+	Mount string // also changes when the file system is mounted again; empty: unknown
+	Files string // changes when the files of the store are replaced by copies; empty: unknown
+}
+
+// Evidence is how sure a node is that its log has each record that it has acknowledged.
+type Evidence uint8
+
+const (
+	// Doubtful logs prove nothing: they may have lost their tail.
+	Doubtful Evidence = iota
+	// Likely logs were closed, flushed, or only their process was killed. A snapshot of a volume looks the same.
+	Likely
+	// Kept logs were closed, and have stayed in the same mounted file system since they were whole.
+	Kept
+	// Current logs have led, or have caught up with a leader, since the node started.
+	Current
+)
+
+// judge returns the evidence for a log when its node starts, and the reason if it is doubtful.
+func (s *State) judge(m Machine) (Evidence, string) {
+	switch {
+	case s.Doubt != "":
+		return Doubtful, s.Doubt
+	case len(s.Epochs) == 0:
+		return Doubtful, "the log is new, or a restored backup"
+	case s.Files != m.Files && s.Files != "":
+		return Doubtful, "the files of the store are copies, and may be a restored snapshot"
+	case s.Incomplete > 0:
+		return Doubtful, "the node was stopped while it copied another log"
+	case s.Boot != m.Boot && s.Boot != "" && !s.Flushed:
+		return Doubtful, "the machine was restarted while the log was open"
+	case s.Boot == "" && s.Files == "": // the release 34fa308 has closed it, and its rules still apply
+	case s.Boot != "" || s.Mount != m.Mount || m.Mount == "":
+		return Likely, ""
+	}
+	return Kept, ""
+}

@@ -1,0 +1,53 @@
+package core
+
+import (
+	"fmt"
+	"slices"
+)
+
+// Status is the state of a core, as others may see it.
+type Status struct {
+	Role Role
+	// Master is set for a leader, and for a candidate that is the master by its configuration or has led in its term.
+	Master bool
+	// Waiting is why such a node accepts no messages yet, or what a follower waits for before it takes over.
+	Waiting string
+	// InSync are the names of an elected leader and of the members that keep up, in ascending order.
+	InSync []string
+	Loss   string // what a forced promotion may have lost
+}
+
+// Status returns the current status.
+func (c *Core) Status() Status {
+	s := Status{Role: c.role, Master: c.IsMaster(), Loss: c.loss}
+	switch a, l := c.attempt, c.lead; {
+	case c.resume != 0:
+		s.Waiting = "it cannot change its role or save its state"
+	case a != nil && a.copying != "":
+		s.Waiting = "it copies what it lacks from " + a.copying
+	case a != nil && a.obstacle != none:
+		s.Waiting = fmt.Sprintf("it waits for other nodes: %s", c.explain())
+	case a != nil:
+		s.Waiting = "it compares its log with those of the other nodes"
+	case l != nil && l.handOver != nil:
+		s.Waiting = "it hands over to another member"
+	case l != nil && !l.open:
+		s.Waiting = "the in-sync set does not have the whole log yet"
+	}
+	if c.lead != nil && c.config.Elected {
+		for _, m := range c.lead.stored {
+			if m.is(c.self()) || c.keepsUp(m) {
+				s.InSync = append(s.InSync, m.Name)
+			}
+		}
+		slices.Sort(s.InSync)
+	}
+	return s
+}
+
+// IsMaster returns Status().Master.
+func (c *Core) IsMaster() bool {
+	a := c.attempt
+	return c.role == Leader || c.role == Candidate && (a.grant == byConfiguration || a.again) ||
+		c.resume != 0 && c.isMaster()
+}

@@ -1,0 +1,276 @@
+package core
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+)
+
+// grant is the source of the term of a take-over.
+type grant uint8
+
+const (
+	byConfiguration grant = iota
+	byOperator
+	byLease
+)
+
+// attempt is one take-over.
+type attempt struct {
+	grant  grant
+	forced bool // the operator accepts a loss
+	since  Time
+
+	// fenced is set once the node has its term. From then on only answers with that term count. resumes: it is the term
+	// in which the node has led before.
+	fenced, resumes bool
+	fencedAt        Time
+	again           bool   // a leader compares its log once more
+	copying         string // the address of the running Copy
+
+	master Member // of a promotion: the master that this node has followed
+
+	// With a lease, members is the in-sync set. replaces: this node becomes its only member. distrusts: the set may lack
+	// nodes that have confirmed records.
+	members             []Member
+	replaces, distrusts bool
+
+	obstacle obstacle // of the last proof
+}
+
+// maxCopyFailures is how often a take-over tries to copy from a node before it goes on without, if it may.
+const maxCopyFailures = 3
+
+// startMaster begins the take-over of a node that is the master in static mode.
+func (c *Core) startMaster(forced bool) {
+	s := &c.state
+	if s.Term == (Term{}) && len(s.Epochs) > 0 && s.ownsLastEpoch() { // it has led in the release 34fa308
+		s.Term = Term{Number: s.Epochs.Last().Number, Owner: c.config.Name, Promoted: s.Promoted}
+		s.Led = s.Term
+	}
+	c.attempt = &attempt{grant: byConfiguration, forced: forced, since: c.now, fencedAt: c.now}
+	c.attempt.fenced, c.attempt.resumes = s.holdsTerm(), s.holdsTerm()
+	c.listContacts(nil)
+	if !c.started && len(c.contacts) == 0 {
+		c.role = Candidate // a store that is a master already goes on without a break
+		return
+	}
+	c.stand()
+}
+
+// stand makes the node a candidate. It acknowledges and accepts no records from now on.
+func (c *Core) stand() {
+	c.role, c.lead, c.link.behind = Candidate, nil, false
+	c.do(Stand{})
+}
+
+func (p Promote) apply(c *Core) {
+	c.promoting = true
+	switch {
+	case c.leaving != nil:
+		c.finishPromotion(ErrClosed)
+	case c.lead != nil && c.lead.conflict && p.Force:
+		c.overrule()
+	case c.lead != nil || c.role == Candidate && !c.config.Elected && !p.Force:
+		c.finishPromotion(nil)
+	case c.seen.Failed != nil:
+		c.finishPromotion(c.seen.Failed)
+	case c.resume != 0:
+		c.finishPromotion(errors.New("the node cannot change its role or save its state: see its log"))
+	case c.config.Elected:
+		c.forceElection(p.Force)
+	case c.role == Candidate:
+		c.attempt.forced = true
+	default:
+		c.startPromotion(p)
+	}
+}
+
+// startPromotion begins the take-over of a slave in static mode.
+func (c *Core) startPromotion(p Promote) {
+	master := Member{Name: c.link.name, Address: c.link.accepted}
+	if master.Address == "" {
+		master = Member{Name: c.state.Term.Owner, Address: c.state.Master}
+	}
+	if master.Address == "" {
+		master.Address = p.Master
+	}
+	if c.config.RocketMQ {
+		master = Member{}
+	}
+	c.attempt = &attempt{grant: byOperator, forced: p.Force, since: c.now, master: master}
+	c.listContacts([]Member{master})
+}
+
+func (e Cancel) apply(c *Core) {
+	if c.attempt != nil && c.promoting && (c.attempt.grant == byOperator || c.attempt.grant == byLease) {
+		c.abandon(e.Err)
+	}
+	c.finishPromotion(e.Err)
+}
+
+func (c *Core) finishPromotion(err error) {
+	if c.promoting {
+		c.promoting = false
+		c.do(Done{Request: ToPromote, Err: err})
+	}
+}
+
+// abandon ends a promotion or an election, and lets the node follow again.
+func (c *Core) abandon(cause error) {
+	stood := c.role == Candidate
+	c.stepDown(cause)
+	if stood {
+		c.takeRole()
+	}
+}
+
+// advanceAttempt takes the next step of a take-over.
+func (c *Core) advanceAttempt() {
+	a := c.attempt
+	if a.copying != "" || c.election.acquiring {
+		return
+	}
+	for i := range c.contacts {
+		if k := &c.contacts[i]; c.answerOf(k) == nil {
+			c.ask(k, retryInterval)
+		}
+	}
+	if !c.hasHeardEnough() || a.fenced && c.copyNext() {
+		return
+	}
+	a.obstacle = c.prove()
+	switch {
+	case a.obstacle != none && !a.forced:
+		c.stall()
+	case !a.fenced && a.grant == byLease:
+		c.acquire()
+	case !a.fenced:
+		promoted := a.grant == byOperator || c.state.Promoted || c.state.Term.Promoted
+		c.fence(Term{Number: c.highestNumber() + 1, Owner: c.config.Name, Promoted: promoted})
+	case !c.isBoundByPromise():
+		c.begin()
+	}
+}
+
+// highestNumber returns the highest number of an epoch or term that the node has seen.
+func (c *Core) highestNumber() int64 {
+	return max(c.highest, c.state.Term.Number, c.state.Epochs.Last().Number)
+}
+
+// stall handles a proof that has failed. A promotion fails with it, and a node that has the lease lets others try.
+func (c *Core) stall() {
+	if a := c.attempt; a.grant == byOperator || a.grant == byLease && a.fenced {
+		c.abandon(c.lossError())
+		c.election.abstain(c.now + retryInterval)
+	}
+}
+
+// lossError describes what a forced take-over loses.
+func (c *Core) lossError() error {
+	return fmt.Errorf("%w: a forced promotion loses the messages above the physical offset %d: %s",
+		ErrIncomplete, c.seen.End, c.explain())
+}
+
+// fence saves the term of this node, and begins the round in which the others save it.
+func (c *Core) fence(t Term) {
+	a := c.attempt
+	if c.role != Candidate {
+		c.stand()
+	}
+	c.prior, c.state.Term = c.state.Term, t
+	c.save()
+	a.fenced, a.fencedAt = true, c.now
+	for i := range c.contacts {
+		k := &c.contacts[i]
+		// The take-over does not wait a second time for a node that has not answered.
+		k.tried, k.asked, k.report = k.tried && k.report == nil, 0, nil
+	}
+}
+
+// answerOf returns the report of a contact if it counts for the take-over, or nil.
+func (c *Core) answerOf(k *contact) *Report {
+	r := k.report
+	if r == nil || r.Member.Name == c.config.Name {
+		return r
+	}
+	if c.attempt.fenced && (r.Term != c.state.Term || r.Role == Leader) {
+		return nil
+	}
+	return r
+}
+
+// hasHeardEnough reports whether the take-over has waited for the answers of this round. A current member of the
+// in-sync set needs none. It gives the others a moment, except the leader whose failure it handles.
+func (c *Core) hasHeardEnough() bool {
+	a := c.attempt
+	hurries := a.grant == byLease && c.evidence == Current && !a.replaces && !a.distrusts
+	if hurries && (!a.fenced || c.now-a.fencedAt >= patience) {
+		return true
+	}
+	for i := range c.contacts {
+		if k := &c.contacts[i]; !k.tried && (!hurries || k.name != c.election.former.Name) {
+			return false
+		}
+	}
+	return true
+}
+
+// copyNext begins a copy from the best log, if that is not this one. Then it gets the documents of the other nodes,
+// unless this node has just followed an elected leader. It reports whether a copy runs.
+func (c *Core) copyNext() bool {
+	a, log := c.attempt, c.history()
+	best := &log
+	var source, other *contact
+	for i := range c.contacts {
+		k := &c.contacts[i]
+		r := c.answerOf(k)
+		if r == nil || k.copied || k.name == c.config.Name {
+			continue
+		}
+		if other = k; best.isBehind(&r.Log) {
+			best, source = &r.Log, k
+		}
+	}
+	switch {
+	case source != nil:
+		a.copying = source.address
+	case other != nil && (a.grant != byLease || c.evidence != Current):
+		a.copying = other.address
+	default:
+		return false
+	}
+	c.do(Copy{Address: a.copying, Log: source != nil})
+	return true
+}
+
+func (e Copied) apply(c *Core) {
+	a, k := c.attempt, c.contactAt(e.Address)
+	if a == nil || a.copying != e.Address {
+		return
+	}
+	a.copying = ""
+	if e.Err != nil {
+		c.notice(slog.LevelWarn, "a copy from another node has failed",
+			slog.String("address", e.Address), slog.Any("error", e.Err))
+		k.failures++
+		k.report, k.err, k.asked, k.tried = nil, e.Err, c.now, k.failures >= maxCopyFailures
+		for i := range c.contacts { // this log may have become shorter
+			c.contacts[i].copied = false
+		}
+		return
+	}
+	if c.state.Incomplete != 0 && c.seen.End >= c.state.Incomplete {
+		c.state.Incomplete = 0
+		c.save()
+	}
+	if e.Report == nil {
+		k.copied = true
+		return
+	}
+	// A node that was restarted since its answer may have another log now, and other evidence.
+	log := c.history()
+	k.report = e.Report
+	k.copied = !log.isBehind(&e.Report.Log) || e.Contained
+	c.hear(e.Report)
+}

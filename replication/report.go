@@ -1,0 +1,113 @@
+package replication
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/warmlog/warmlog/replication/internal/core"
+)
+
+// ask exchanges reports with the node at an address.
+func (n *Node) ask(address string) core.Answered {
+	ctx, cancel := context.WithTimeout(n.ctx, n.o.DeadAfter)
+	defer cancel()
+	ours := n.driver.view().report
+	report, err := n.askOnce(ctx, address, &ours)
+	if err == nil && report.Legacy && n.mustReplace(&ours, &report) {
+		if err = n.replace(ctx, address); err == nil {
+			report, err = n.askOnce(ctx, address, &ours)
+		} else if newer := (*refusal)(nil); errors.As(err, &newer) && newer.Master != nil {
+			report, err = n.legacyMaster(address, newer.Master, &ours), nil
+		}
+	}
+	if err != nil && ctx.Err() != nil {
+		err = fmt.Errorf("no answer within %v", n.o.DeadAfter)
+	}
+	return core.Answered{Address: address, Report: report, Err: err}
+}
+
+// askOnce asks over one connection. ours is not newer than the report that it sends.
+func (n *Node) askOnce(ctx context.Context, address string, ours *core.Report) (report core.Report, err error) {
+	err = n.connect(ctx, address, func(_ context.Context, l *link) error {
+		if _, err := n.introduceWanting(l, toComplete, wantsReport); err != nil {
+			return err
+		}
+		w, err := l.expectWelcome()
+		if err != nil {
+			return err
+		}
+		theirs, err := l.reportIn(w.Report)
+		if report = legacyReport(address, &w, ours); theirs != nil {
+			report = *theirs
+		}
+		return err
+	})
+	refused := &refusal{}
+	switch {
+	case !errors.As(err, &refused):
+	case refused.Self:
+		return *ours, nil
+	case refused.Master != nil:
+		return n.legacyMaster(address, refused.Master, ours), nil
+	}
+	return report, err
+}
+
+// expectWelcome returns the welcome of the other node, after its heartbeats.
+func (l *link) expectWelcome() (welcome, error) {
+	for {
+		switch k, b, err := l.in.next(); {
+		case err != nil:
+			return welcome{}, err
+		case k == kindWelcome:
+			return decodeWelcome(b)
+		case k == kindRefuse:
+			return welcome{}, l.refusal(b)
+		case k != kindWait:
+			return welcome{}, fmt.Errorf("%w: kind %d instead of %d", ErrWire, k, kindWelcome)
+		}
+	}
+}
+
+// reportIn checks the report of a node to which this one has connected, if there is one. The node has the address that
+// was dialled.
+func (l *link) reportIn(r *core.Report) (*core.Report, error) {
+	if r == nil {
+		return nil, nil
+	}
+	r.Member.Address = l.peer.name
+	return r, checkReport(r)
+}
+
+// report returns the report of the node that has connected.
+func (s *server) report() (core.Report, error) {
+	h := &s.them
+	r := core.Report{Legacy: true}
+	if h.Report != nil {
+		r = *h.Report
+	}
+	r.Member = core.Member{ID: h.ID, Name: h.Name, Address: s.peer.serves}
+	r.Log = core.History{Epochs: h.Epochs, Min: h.Min, End: h.End, Confirmed: min(r.Log.Confirmed, h.End)}
+	return r, checkReport(&r)
+}
+
+// checkReport returns an error if a report has values that the core must not save.
+func checkReport(r *core.Report) error {
+	switch {
+	case r.Role > core.Leader || r.Evidence > core.Current:
+		return fmt.Errorf("%w: a report with the role %d and the evidence %d", ErrWire, r.Role, r.Evidence)
+	case len(r.Member.Name) > maxName || len(r.Master) > maxName:
+		return fmt.Errorf("%w: a report with a name or address of more than %d bytes", ErrWire, maxName)
+	}
+	return checkTerms(r.Log.Epochs, r.Term)
+}
+
+// checkTerms returns an error if the last epoch or the term leaves no room for later ones.
+func checkTerms(es epochs, t core.Term) error {
+	const maxNumber = 1 << 62
+	if number := max(es.Last().Number, t.Number); number > maxNumber || len(t.Owner) > maxName {
+		return fmt.Errorf("%w: epoch or term %d of %.50q exceeds the limits", ErrWire, number, t.Owner)
+	}
+	return nil
+}
