@@ -40,12 +40,10 @@ func (h *History) mustKeep(shared int64, other Epochs) bool {
 func (h *History) isBehind(other *History) bool {
 	shared := h.shared(other)
 	switch {
-	case other.isEmpty():
-		return false
-	case h.isEmpty():
-		return true
+	case other.End == 0 || h.End == 0: // a log whose records have all expired still has their numbering
+		return h.End < other.End
 	case shared < 0: // a restored backup has no epochs; the copy compares its bytes
-		return len(h.Epochs) == 0 && h.End < other.End
+		return len(h.Epochs) == 0 && h.End < other.End || h.isEmpty() && !other.isEmpty()
 	case shared >= other.End || shared >= h.End:
 		return h.End < other.End
 	}
