@@ -6,6 +6,7 @@ import (
 	"net"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
@@ -166,4 +167,20 @@ func TestPopsContinueWhileSlaveHangs(t *testing.T) {
 		c.popAsk(remoting.PopMessage, poison...)
 		return c.committed("Strict", "Orders", 0)
 	})
+}
+
+// A script creates its groups directly after it has started the brokers. The slave connects a moment later.
+func TestChangeOfSettingsWaitsForConnectingSlave(t *testing.T) {
+	t.Parallel()
+	master := open(t, broker.Options{Acks: 1})
+	waitfor.Call(t, "a ready master", master.Node().Ready)
+	path := newValve(t, master.Node().Address().String())
+	path.Lock()
+	open(t, broker.Options{ID: 1, Master: func() string { return path.address }})
+	began := time.Now()
+	time.AfterFunc(100*time.Millisecond, path.Unlock)
+	a := connect(t, master).ask(remoting.UpdateAndCreateGroup, `{"groupName":"G"}`)
+	if a.Code != remoting.Success && time.Since(began) < time.Second { // on a slow machine it may give up later
+		t.Errorf("the change is refused at once: %+v", a)
+	}
 }

@@ -3,6 +3,7 @@ package settings
 import (
 	"context"
 	"errors"
+	"time"
 	"unicode/utf8"
 
 	"github.com/warmlog/warmlog"
@@ -57,8 +58,8 @@ const maxName = 255 // bytes
 
 // commit completes a record with the entry that draft returns, appends it, and applies it when it is confirmed.
 func (l *Log) commit(ctx context.Context, r record, draft func() (entry, error)) error {
-	if status := l.o.Replication.Status(); !status.Accepts { // before the lock, whose holder may wait for slaves
-		return protocol.Refuse(remoting.ServiceNotAvailable, "nothing was changed: %s", status.State)
+	if err := l.awaitSlaves(ctx); err != nil { // before the lock, whose holder may wait for slaves
+		return err
 	}
 	l.changing.Lock()
 	defer l.changing.Unlock()
@@ -90,6 +91,22 @@ func (l *Log) commit(ctx context.Context, r record, draft func() (entry, error))
 	}
 	if r.Step == begins {
 		return l.completeDeletion(ctx, r.Key, true)
+	}
+	return nil
+}
+
+// maxSlaveWait limits the wait for slaves that are about to connect. Tools give up after 3 s, and do not try again.
+const maxSlaveWait = 1500 * time.Millisecond
+
+// awaitSlaves returns a refusal unless the master accepts messages now or soon.
+func (l *Log) awaitSlaves(ctx context.Context) error {
+	if l.o.Replication.IsMaster() {
+		ctx, cancel := context.WithTimeout(ctx, maxSlaveWait)
+		defer cancel()
+		_ = l.o.Replication.WaitForSlaves(ctx) // the status has the reason
+	}
+	if status := l.o.Replication.Status(); !status.Accepts {
+		return protocol.Refuse(remoting.ServiceNotAvailable, "nothing was changed: %s", status.State)
 	}
 	return nil
 }
