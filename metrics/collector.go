@@ -105,6 +105,7 @@ var descs = func() map[string]*prometheus.Desc {
 	add("replication_refused_connections_total", "Refused connections.")
 	add("replication_broken_connections_total", "Connections that ended with a protocol error.")
 	add("replication_late_appends_total", "Appends that too few slaves confirmed in time.")
+	add("replication_repairs_total", "Corrupt parts of the log that were replaced by the bytes of a replica.")
 	return all
 }()
 
@@ -234,6 +235,7 @@ func (s scrape) replication(st replication.Status) {
 	s.set("replication_refused_connections_total", st.Counters.Refused)
 	s.set("replication_broken_connections_total", st.Counters.Broken)
 	s.set("replication_late_appends_total", st.Counters.Late)
+	s.set("replication_repairs_total", st.Counters.Repaired)
 	for _, p := range peers(st) {
 		s.set("replication_connected", oneIf(p.Connected), p.Name)
 		if p.Behind != nil {

@@ -1,11 +1,14 @@
 package replication
 
 import (
+	"context"
 	"crypto/hmac"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/repair"
 )
 
 // logRange is a part of the log that must be equal in both logs.
@@ -47,4 +50,100 @@ func (r *logRange) compare(log warmlog.Replica) error {
 		err = fmt.Errorf("%w between %d and %d", ErrDiverged, r.From, r.To)
 	}
 	return err
+}
+
+// If the MACs differ, one of the logs may be corrupt. Both nodes then compare the bytes, in frames of kind kindCompare:
+//
+//	connecting node                     listening node
+//	its bytes of the range ───────────▶ repairs its log
+//	repairs its log                   ◀── its bytes; none if the logs have diverged
+//	proof of an empty range ──────────▶
+//
+// The connecting node sends first, so its bytes replace the MAC as the proof that it has the log.
+
+// begin continues the log where a welcome says, unless the logs have to be compared byte by byte first.
+func (c *copier) begin(ctx context.Context, w *welcome) error {
+	if c.compared != nil {
+		return fmt.Errorf("%w: a second welcome", ErrWire)
+	}
+	err := c.startCopy(ctx, w)
+	if !errors.Is(err, ErrDiverged) || c.version < repairVersion || w.Same.To-w.Same.From > comparedBytes {
+		return err
+	}
+	ours, err := c.n.repairs.store.Read(w.Same.From, w.Same.To)
+	if err != nil {
+		return err
+	}
+	c.compared = w
+	return c.link.send(seal(append(make([]byte, headSize), ours...), kindCompare))
+}
+
+// startCopy is start with the exchange of repairs.
+func (c *copier) startCopy(ctx context.Context, w *welcome) error {
+	err := c.start(ctx, w)
+	if err == nil && c.purpose == toFollow && c.version >= repairVersion {
+		c.donor.start(ctx)
+	}
+	return err
+}
+
+// compareBytes processes the listening node's frame of kind kindCompare.
+func (c *copier) compareBytes(ctx context.Context, theirs []byte) error {
+	w := c.compared
+	if w == nil || c.placed.Load() || len(theirs) > 0 && int64(len(theirs)) != w.Same.To-w.Same.From {
+		return fmt.Errorf("%w: %d bytes to compare", ErrWire, len(theirs))
+	}
+	diverged := fmt.Errorf("%w between %d and %d", ErrDiverged, w.Same.From, w.Same.To)
+	if len(theirs) == 0 {
+		return diverged
+	}
+	_, err := c.n.repairs.store.Patch(ctx, c.link.peer.name, w.Same.From, theirs)
+	if errors.Is(err, repair.ErrDiverged) {
+		return fmt.Errorf("%w: %w", diverged, err)
+	}
+	if err != nil {
+		return err
+	}
+	w.Same.From = w.Same.To
+	return c.startCopy(ctx, w)
+}
+
+// compareBytes processes the connecting node's frame of kind kindCompare.
+func (s *server) compareBytes(ctx context.Context, theirs []byte) error {
+	same, store := s.same.Swap(nil), s.n.repairs.store
+	if same == nil || s.proven || int64(len(theirs)) != same.To-same.From {
+		return fmt.Errorf("%w: %d bytes to compare", ErrWire, len(theirs))
+	}
+	frame := make([]byte, headSize)
+	err := store.Resembles(ctx, same.From, theirs)
+	if errors.Is(err, repair.ErrDiverged) {
+		return s.link.send(seal(frame, kindCompare)) // the other node ends the connection with the reason
+	}
+	if err != nil {
+		return err
+	}
+	if _, err := store.Patch(ctx, s.peer.name, same.From, theirs); err != nil { // the other log is usable nevertheless
+		s.n.o.Logger.Warn("cannot repair the log from a replica", "replica", s.peer.name, "error", err)
+	}
+	ours, err := store.Read(same.From, same.To)
+	if err != nil {
+		return err
+	}
+	proof, err := new(logRange).mac(s.n.log, s.nonce)
+	if err != nil {
+		return err
+	}
+	s.proof.Store(&proof)
+	return s.link.send(seal(append(frame, ours...), kindCompare))
+}
+
+// suspectCompared has the compared range examined, after a node that cannot compare bytes has refused it.
+func (s *server) suspectCompared() {
+	same, size := s.same.Load(), s.n.log.SegmentSize()
+	if same == nil || s.proven || s.version >= repairVersion {
+		return
+	}
+	for at := same.From; at < same.To; at += size - at%size {
+		s.n.repairs.store.List().Suspect(at)
+	}
 }

@@ -22,6 +22,7 @@ type copier struct {
 	nonce   []byte // of the other node; see logRange.mac
 	purpose purpose
 	docs    *exchange
+	donor   *donor
 	rate    rate                    // of received bytes
 	fail    context.CancelCauseFunc // ends the connection
 
@@ -34,6 +35,9 @@ type copier struct {
 	result   core.Copied   // of a node that is not a slave
 	complete bool          // a node that is not a slave has everything
 	clock    atomic.Int64  // of the last frame; see ack
+
+	compared  *welcome // whose range is compared byte by byte, or nil
+	collected []byte   // of a corrupt range that is not complete yet; it begins at next
 }
 
 // copyFrom copies the log of the node at the other end of a connection: as a slave until the connection ends, otherwise
@@ -45,6 +49,7 @@ func (n *Node) copyFrom(ctx context.Context, l *link, why purpose, what want) (c
 	}
 	inner, cancel := context.WithCancelCause(ctx)
 	c := &copier{n: n, link: l, nonce: nonce, purpose: why, docs: newExchange(n, l), rate: rate{perSecond: n.o.Rate}, fail: cancel}
+	c.donor = newDonor(n, l)
 	defer cancel(nil)
 	l.work.Go(func() { l.sendHeartbeats(inner, c.heartbeat) })
 	err = c.run(inner)
@@ -138,7 +143,9 @@ func (c *copier) frame(ctx context.Context, k kind, b []byte) error {
 		if !c.placed.Load() { // start refuses a second welcome
 			c.docs.version = c.version
 		}
-		return c.start(ctx, &w)
+		return c.begin(ctx, &w)
+	case kindCompare:
+		return c.compareBytes(ctx, b)
 	}
 	if !c.placed.Load() {
 		return fmt.Errorf("%w: kind %d before a welcome", ErrWire, k)
@@ -154,6 +161,10 @@ func (c *copier) frame(ctx context.Context, k kind, b []byte) error {
 		return c.n.log.ApplyDeletions(list)
 	case kindDocument, kindDocumentHead, kindDocumentPart, kindDocumentAck:
 		return c.docs.receive(k, b)
+	case kindCorrupt:
+		return c.corrupt(ctx, b)
+	case kindFetch, kindBytes:
+		return c.donor.receive(k, b)
 	default:
 		return fmt.Errorf("%w: kind %d from a master", ErrWire, k)
 	}
@@ -186,6 +197,11 @@ func (c *copier) records(ctx context.Context, b []byte) error {
 		return err
 	}
 	c.link.peer.bytes.Add(int64(len(b)))
+	return c.acknowledge(ctx)
+}
+
+// acknowledge reports the end of the log after an append.
+func (c *copier) acknowledge(ctx context.Context) error {
 	held := c.held()
 	if err := c.caughtUp(ctx, held.written); err != nil {
 		return err

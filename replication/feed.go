@@ -17,10 +17,23 @@ type feed struct {
 	rest int64  // bytes of a record that is longer than a block, and was sent in part
 	buf  []byte // one block
 	rate rate
+
+	// The receiver verifies all records, and connects again if one is corrupt. So the sender verifies only its first
+	// block, blocks whose sizes do not add up or with listed corruption, and all blocks once it is wary.
+	isWary   bool
+	mayTrust bool // the next block
+	version  int  // of the protocol
 }
 
 func newFeed(n *Node, l *link, head int, from int64) *feed {
 	return &feed{n: n, link: l, head: head, next: from, buf: make([]byte, head+blockSize), rate: rate{perSecond: n.o.Rate}}
+}
+
+// newFeed returns a feed for the other node. A copy that completes a log must not fail at the first attempt.
+func (s *server) newFeed(from int64) *feed {
+	f := newFeed(s.n, s.link, headSize+logHeadSize, from)
+	f.version, f.isWary = s.version, s.them.Purpose != toFollow
+	return f
 }
 
 // read returns a block with the next part of the log below a physical offset. It ends with a complete record if
@@ -34,13 +47,28 @@ func (f *feed) read(ctx context.Context, to int64) ([]byte, error) {
 	if f.rest > 0 {
 		n = int(min(f.rest, int64(n)))
 		f.rest -= int64(n)
-	} else if whole := commitlog.CompleteRaw(f.next, b[:n], f.n.log.SegmentSize()); whole > 1 {
+		return f.buf[:f.head+n], f.rate.wait(ctx, n)
+	}
+	whole := commitlog.CompleteRaw(f.next, b[:n], f.n.log.SegmentSize())
+	f.mayTrust = whole == n || f.beginsRecord(f.next+int64(whole), b[whole:n], to)
+	if whole > 1 {
 		n = whole
 	} else if whole == 0 && n >= message.BlankSize {
 		size, _ := message.Size(b)
 		f.rest = int64(size) - int64(n)
 	}
 	return f.buf[:f.head+n], f.rate.wait(ctx, n)
+}
+
+// beginsRecord reports whether the last bytes of a block, at a physical offset, are shown to begin a record or blank
+// that ends at or below another offset.
+func (f *feed) beginsRecord(off int64, b []byte, to int64) bool {
+	if len(b) < message.BlankSize || commitlog.CompleteRaw(off, b, f.n.log.SegmentSize()) != 0 {
+		return false
+	}
+	size, magic := message.Size(b)
+	isPlausible := magic == message.MagicBlank || len(b) < message.HeaderSize || message.PlausibleHead(b, off)
+	return isPlausible && off+int64(size) <= to
 }
 
 // send sends a block that read has returned. The log continues after omitted more bytes.
@@ -55,13 +83,33 @@ func (f *feed) send(block []byte, omitted int64) error {
 	return nil
 }
 
-// block sends a frame with the next part of the log below a physical offset.
+// block sends the next part of the log below a physical offset.
 func (f *feed) block(ctx context.Context, to int64, ends commitlog.Ends) error {
+	listed, isListed := f.n.repairs.store.List().Next(f.next)
+	verifies := f.rest == 0 && (f.isWary || !f.mayTrust || isListed && listed.From < f.next+blockSize)
+	if verifies {
+		switch found, err := f.check(ctx, to); {
+		case err != nil:
+			return err
+		case found == nil:
+		case found.From > f.next:
+			to = found.From
+		case f.version >= repairVersion:
+			return f.sendCorrupt(ctx, *found, ends.Visible)
+		default:
+			f.rest = found.Size() // the other node refuses these bytes, unless they pass its checks
+		}
+	}
 	within := f.rest > 0
 	b, err := f.read(ctx, to)
 	if err != nil {
 		return err
 	}
+	if !within && !verifies && !f.mayTrust {
+		f.rest = 0
+		return f.block(ctx, to, ends)
+	}
+	f.mayTrust = true
 	omitted := int64(0)
 	if n := commitlog.LongBlank(f.next, b[f.head:], f.n.log.SegmentSize()); n > 0 && !within {
 		b, omitted, f.rest = b[:f.head+message.BlankSize], n-message.BlankSize, 0

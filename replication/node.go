@@ -36,6 +36,7 @@ type Node struct {
 	counters  counters
 	ended     causes // of accepted connections
 	documents documents
+	repairs   *repairs
 
 	incompatible causes // of refusals for the protocol version
 
@@ -114,6 +115,7 @@ func start(store *warmlog.Store, o Options) (*Node, error) {
 		_ = n.shutDown() // nothing has begun that could be lost; the state still shows an earlier crash
 		return nil, err
 	}
+	n.done.Go(func() { n.repairs.run(n.ctx) })
 	if n.listener != nil {
 		n.done.Go(n.accept)
 	}
@@ -123,6 +125,7 @@ func start(store *warmlog.Store, o Options) (*Node, error) {
 // newNode returns a node without a role.
 func newNode(store *warmlog.Store, o Options, state *stateFile) *Node {
 	n := &Node{log: store.Replica(), o: o, state: state, connections: connections{max: o.MaxLinks}}
+	n.repairs = newRepairs(n)
 	n.closeOnce = sync.OnceValue(n.close)
 	n.ctx, n.stop = context.WithCancel(context.Background())
 	n.master.n, n.master.peers, n.master.showing = n, map[string]*peer{}, newLock()

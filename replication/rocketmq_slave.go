@@ -94,6 +94,11 @@ func (n *Node) appendRocketMQ(ctx context.Context, s *rocketStream) error {
 		s.recorded = true
 	}
 	err := n.log.AppendRaw(ctx, begin, s.log[:whole])
+	if errors.Is(err, message.ErrCorrupt) {
+		if passed, failed := n.repairs.store.Salvage(ctx, begin, s.log); passed > 0 {
+			whole, err = passed, failed
+		}
+	}
 	if errors.Is(err, message.ErrTruncated) { // maybe no start of a record, instead of an incomplete one
 		_, err = commitlog.CheckRaw(begin, s.log, size)
 		if errors.Is(err, commitlog.ErrBlank) || errors.Is(err, message.ErrSize) {
@@ -149,7 +154,7 @@ func (n *Node) compareEnd(ctx context.Context, p *peer, end int64) error {
 		return err
 	}
 	switch to := from + int64(len(theirs)); {
-	case !bytes.Equal(ours, theirs):
+	case !bytes.Equal(ours, theirs) && !n.repairs.store.Explains(ctx, from, theirs):
 		return fmt.Errorf("%w before %d, the end of this node's: "+
 			"move the directory of this store aside to copy the master's", ErrDiverged, end)
 	case to < end:

@@ -23,6 +23,8 @@ type server struct {
 	// proof is what the other node has to send before its acknowledgements count; proven: it did. Only receive uses proven.
 	proof  atomic.Pointer[[]byte]
 	proven bool
+	same   atomic.Pointer[logRange] // of the welcome, until its bytes are compared
+	donor  *donor
 
 	version int // of the protocol
 }
@@ -65,6 +67,7 @@ func (n *Node) serveWarmlog(l *link) error {
 	}
 	l.peer = p
 	s := &server{n: n, link: l, peer: p, them: them, nonce: nonce, docs: newExchange(n, l), version: version}
+	s.donor = newDonor(n, l)
 	l.beatWithin(them.DeadAfter)
 	err = s.serve()
 	if r := (*refusal)(nil); errors.As(err, &r) {
@@ -202,7 +205,7 @@ func (s *server) serveMissing(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		f := newFeed(s.n, s.link, headSize+logHeadSize, w.From)
+		f := s.newFeed(w.From)
 		for f.next < w.End {
 			if err := f.block(ctx, w.End, ends); err != nil {
 				return err
@@ -231,6 +234,7 @@ func (s *server) place(ctx context.Context) (welcome, error) {
 	}
 	s.peer.sent.Store(w.From)
 	s.proof.Store(&proof)
+	s.same.Store(new(w.Same))
 	if err := s.link.sendJSON(kindWelcome, w); err != nil {
 		return w, err
 	}

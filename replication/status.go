@@ -44,6 +44,9 @@ type Counters struct {
 	Refused int64 `json:"refused"` // refused connections
 	Broken  int64 `json:"broken"`  // connections that ended with an [ErrWire]
 	Late    int64 `json:"late"`    // appends that ended with [ErrNotHeld]
+	// Repaired counts the corrupt parts of the log that were replaced by the bytes of a replica, since the store was
+	// opened.
+	Repaired int64 `json:"repaired"`
 }
 
 // Slave is the state of a slave, as the master knows it.
@@ -82,7 +85,10 @@ func (n *Node) Status() Status {
 	s := Status{
 		Cluster: n.o.Cluster, Name: n.o.Name, Role: "slave", Epoch: st.Epochs.Last().Number,
 		Written: ends.Written, Visible: ends.Visible, Incomplete: st.Incomplete,
-		Counters: Counters{n.counters.refused.Load(), n.counters.broken.Load(), n.counters.late.Load()},
+		Counters: Counters{
+			Refused: n.counters.refused.Load(), Broken: n.counters.broken.Load(), Late: n.counters.late.Load(),
+			Repaired: n.repairs.store.Patches(),
+		},
 	}
 	if a := n.Address(); a != nil {
 		s.Address = a.String()

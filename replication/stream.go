@@ -21,7 +21,10 @@ func (s *server) heartbeat() []byte {
 
 // stream sends new records, deletions and the high watermark.
 func (s *server) stream(ctx context.Context, from int64) error {
-	f := newFeed(s.n, s.link, headSize+logHeadSize, from)
+	if s.version >= repairVersion {
+		s.donor.start(ctx)
+	}
+	f := s.newFeed(from)
 	log := s.n.log
 	var sent commitlog.Ends
 	deletions := ^uint64(0) // sent so far; at first all are sent
@@ -101,8 +104,20 @@ func (s *server) receive() error {
 			if err := s.docs.receive(k, b); err != nil {
 				return err
 			}
+		case kindCompare:
+			if err := s.compareBytes(s.n.ctx, b); err != nil {
+				return err
+			}
+		case kindFetch, kindBytes:
+			if !s.proven {
+				return fmt.Errorf("%w: kind %d before the proof", ErrWire, k)
+			}
+			if err := s.donor.receive(k, b); err != nil {
+				return err
+			}
 		case kindWait: // a heartbeat
 		case kindRefuse:
+			s.suspectCompared()
 			return s.link.refusal(b)
 		default:
 			return fmt.Errorf("%w: kind %d from a slave", ErrWire, k)

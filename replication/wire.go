@@ -32,6 +32,10 @@ const (
 	kindDocumentPart // from either end: the next bytes of that document
 	kindDocumentAck  // from either end: the number of handled frames of documents, in 8 bytes
 	kindNumbering    // from the master, before the welcome: see numbering.go
+	kindCompare      // from either end, after the welcome: its bytes of the compared range; see compare.go
+	kindCorrupt      // from the master: JSON of corruptPart
+	kindFetch        // from either end: JSON of fetch
+	kindBytes        // from either end: the answer to a fetch
 
 	kindEnd // follows the last kind
 )

@@ -31,6 +31,13 @@ func (r *Repairer) Resembles(ctx context.Context, from int64, theirs []byte) err
 	return nil
 }
 
+// Explains reports whether each difference between this log and the bytes of another one at a physical offset lies in a
+// record that is shown to be corrupt in one of them.
+func (r *Repairer) Explains(ctx context.Context, from int64, theirs []byte) bool {
+	_, _, c, err := r.compareWith(ctx, from, theirs)
+	return err == nil && len(c.suspects)+len(c.doubtful) == 0
+}
+
 // compareWith compares the bytes of another replica at a physical offset with this log.
 func (r *Repairer) compareWith(ctx context.Context, from int64, b []byte) (ours, theirs *excerpt, c comparison, err error) {
 	own, err := r.Read(from, from+int64(len(b)))
@@ -123,13 +130,17 @@ func (r *Repairer) apply(source string, theirs *excerpt, c comparison) error {
 		if seg == nil {
 			continue // deleted by retention
 		}
-		err := r.list.Add(corrupt.Range{Previous: p.from, From: p.from, To: p.to, Contradicted: p.isContradicted})
+		listed := corrupt.Range{Previous: p.from, From: p.from, To: p.to, Contradicted: p.isContradicted}
+		err := r.list.Add(listed)
 		if err == nil {
 			err = r.o.Files.Overwrite(seg, p.from, theirs.bytes(p.span))
 			r.o.Overwritten()
 		}
 		if err != nil {
 			return fmt.Errorf("repair %d bytes at %d: %w", p.to-p.from, p.from, err)
+		}
+		if p.isContradicted {
+			r.corrected = append(r.corrected[max(0, len(r.corrected)+1-maxCorrected):], listed)
 		}
 		r.patches.Add(1)
 		r.o.Logger.Warn("corrupt records were repaired, and the old bytes are in quarantine",

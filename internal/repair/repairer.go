@@ -12,6 +12,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -56,6 +57,8 @@ type Repairer struct {
 
 	patchMu sync.Mutex   // held by Patch; taken before the locks of the store
 	patches atomic.Int64 // spans that were overwritten
+	// corrected are the last records that were replaced although they passed their checks. Guarded by patchMu.
+	corrected []corrupt.Range
 
 	// Review alone uses the following fields. They save it from reading the same bytes again.
 	cleared  map[int64]time.Time // suspects that were not corrupt
@@ -102,6 +105,17 @@ func (r *Repairer) List() *corrupt.List { return r.list }
 
 // Patches returns the number of corrupt ranges that were overwritten since the store was opened.
 func (r *Repairer) Patches() int64 { return r.patches.Load() }
+
+// maxCorrected limits the result of Corrected.
+const maxCorrected = 16
+
+// Corrected returns the last records that were repaired although they passed their checks. Other replicas may have
+// copied them without noticing.
+func (r *Repairer) Corrected() []corrupt.Range {
+	r.patchMu.Lock()
+	defer r.patchMu.Unlock()
+	return slices.Clone(r.corrected)
+}
 
 // Read returns the written bytes of the log between two physical offsets, or those up to its end.
 func (r *Repairer) Read(from, to int64) ([]byte, error) {

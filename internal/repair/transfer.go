@@ -3,6 +3,7 @@ package repair
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 
@@ -91,24 +92,33 @@ func (r *Repairer) Import(ctx context.Context, received corrupt.Range, b []byte)
 	return err
 }
 
-// Delimit returns the corrupt range at the beginning of bytes that a leader has sent without an Export. It returns
-// false unless they are shown to be at their place: by the head of their record, or by a later record of the segment.
-func (r *Repairer) Delimit(off int64, b []byte) (corrupt.Range, bool) {
+// Salvage appends the beginning of bytes that a follower has refused, from a leader that has no Export: the valid
+// records, or else a corrupt range. That must be shown to be at its place, by the head of its record or by a later
+// record of the segment. Salvage returns the number of appended bytes.
+func (r *Repairer) Salvage(ctx context.Context, off int64, b []byte) (int, error) {
 	size := r.log.SegmentSize()
-	b = b[:min(int64(len(b)), size-off%size)]
+	items, end := parse(off, b, size, isNeverValid).items, off
+	for ; len(items) > 0 && items[0].from == end && items[0].to <= off+int64(len(b)); items = items[1:] {
+		end = items[0].to
+	}
+	if end > off {
+		return int(end - off), r.o.AppendRaw(ctx, off, b[:end-off])
+	}
 	found := corrupt.Range{Previous: off, From: off}
 	if v, err := message.Decode(b); err == nil && v.PhysicalOffset() == off {
 		found.To = off + int64(v.Size())
-		return found, v.Check() != nil && r.Validate(found) == nil
+	} else if len(items) > 0 && !beginsWithBlank(b[:items[0].from-off]) {
+		found.To = items[0].from
 	}
-	items := parse(off, b, size, isNeverValid).items
-	if len(items) == 0 {
-		return found, false
+	if r.Validate(found) != nil {
+		return 0, nil
 	}
-	found.To = items[0].from
-	_, magic := message.Size(b)
-	// A blank before the end of this segment shows that the leader's segments are smaller.
-	return found, magic != message.MagicBlank && r.Validate(found) == nil
+	return int(found.Size()), r.Import(ctx, found, b[:found.Size()])
+}
+
+// beginsWithBlank reports whether bytes begin with a blank. If that is invalid, the leader may have smaller segments.
+func beginsWithBlank(b []byte) bool {
+	return len(b) >= message.BlankSize && binary.BigEndian.Uint32(b[4:]) == message.MagicBlank
 }
 
 func isNeverValid(int64) bool { return false }

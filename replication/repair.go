@@ -1,0 +1,115 @@
+package replication
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/warmlog/warmlog/internal/corrupt"
+	"github.com/warmlog/warmlog/internal/repair"
+	"github.com/warmlog/warmlog/internal/storehook"
+)
+
+// repairVersion is the first version of the protocol with frames for corrupt records.
+const repairVersion = 5
+
+// reviewInterval is the interval at which a node looks for work while its log has corrupt ranges.
+const reviewInterval = time.Second
+
+// repairs replaces the corrupt records of a node's log by those of the nodes that it is connected with. A master asks
+// its slaves, and a slave its master. So a record reaches each log from any other one, also from a slave that does not
+// listen.
+type repairs struct {
+	n     *Node
+	store *repair.Repairer
+	again chan struct{} // a donor is new, or has new records
+
+	mu     sync.Mutex
+	donors []*donor // guarded by mu
+}
+
+func newRepairs(n *Node) *repairs {
+	return &repairs{n: n, store: storehook.Of(n.log.Store).Repair, again: make(chan struct{}, 1)}
+}
+
+// run repairs the log until ctx ends.
+func (r *repairs) run(ctx context.Context) {
+	var logged causes
+	announced := r.store.Patches()
+	for ctx.Err() == nil {
+		if err := r.store.Review(ctx); err != nil && ctx.Err() == nil && logged.isNew(err) {
+			r.n.o.Logger.Warn("cannot examine the log or complete its repair, retrying", "error", err)
+		}
+		ranges := r.store.List().All()
+		for _, listed := range ranges {
+			r.ask(ctx, listed, nil)
+		}
+		for _, d := range r.connected() {
+			for _, record := range d.takeCorrected() {
+				r.askOne(ctx, d, record)
+			}
+		}
+		if patches := r.store.Patches(); patches != announced {
+			announced = patches
+			for _, d := range r.connected() {
+				d.announceRepair()
+			}
+		}
+		var later <-chan time.Time
+		if len(ranges) > 0 {
+			later = time.After(reviewInterval)
+		}
+		select {
+		case <-r.store.Changed():
+		case <-r.again:
+		case <-later:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// ask repairs a range from the donors, except the one of a link.
+func (r *repairs) ask(ctx context.Context, listed corrupt.Range, except *link) {
+	for _, d := range r.connected() {
+		if d.link != except {
+			r.askOne(ctx, d, listed)
+		}
+	}
+}
+
+func (r *repairs) askOne(ctx context.Context, d *donor, listed corrupt.Range) {
+	if err := d.repair(ctx, listed); err != nil && ctx.Err() == nil && d.ctx.Err() == nil {
+		r.n.o.Logger.Warn("cannot repair the log from a replica",
+			"offset", listed.From, "replica", d.link.peer.name, "error", err)
+	}
+}
+
+func (r *repairs) connected() []*donor {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Clone(r.donors)
+}
+
+func (r *repairs) add(d *donor) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.donors = append(r.donors, d)
+	r.wake()
+}
+
+func (r *repairs) remove(d *donor) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.donors = slices.DeleteFunc(r.donors, func(other *donor) bool { return other == d })
+}
+
+func (r *repairs) wake() { signal(r.again) }
+
+// signal fills a channel with a capacity of one, unless it is full.
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
