@@ -7,11 +7,15 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/memnet"
 	"github.com/warmlog/warmlog/replication"
 )
+
+// latency is that of a network in memory. Without it, a reaction would have the same simulated time as its cause.
+const latency = time.Millisecond
 
 // bubbles has the *memnet.Process of each test that runs in a bubble, by its *testing.T.
 var bubbles sync.Map
@@ -25,7 +29,7 @@ func bubble(t *testing.T, test func(*testing.T)) {
 	t.Helper()
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		bubbles.Store(t, memnet.New().Process(netip.MustParseAddr("127.0.0.1")))
+		bubbles.Store(t, memnet.New(latency).Process(netip.MustParseAddr("127.0.0.1")))
 		t.Cleanup(func() { bubbles.Delete(t) })
 		test(t)
 	})

@@ -85,7 +85,7 @@ func (c *Conn) lock() (unlock func()) {
 	return c.owner.n.mu.Unlock
 }
 
-func (c *Conn) fault(s *stream) Fault { return c.owner.n.faults[s.path] }
+func (c *Conn) fault(s *stream) Fault { return c.owner.n.fault(s.path) }
 
 // delivers reports whether the packets of a stream reach its reader.
 func (c *Conn) delivers(s *stream) bool { return c.fault(s).Cut == Intact }

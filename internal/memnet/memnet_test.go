@@ -35,7 +35,7 @@ func want(t *testing.T, what string, err, expected error) {
 }
 
 func connect(t *testing.T) connection {
-	c := connection{Network: memnet.New()}
+	c := connection{Network: memnet.New(0)}
 	c.dialer, c.listener = c.Process(clientIP), c.Process(serverIP)
 	l, err := c.listener.Listen(":80")
 	want(t, "listen", err, nil)

@@ -40,17 +40,30 @@ type path struct{ from, to netip.Addr }
 
 // Network connects processes. All methods of this package may be called concurrently.
 type Network struct {
+	latency time.Duration
+
 	mu        sync.Mutex // guards the network with all its processes, listeners and connections
 	faults    map[path]Fault
 	listeners map[netip.AddrPort]*listener
 	conns     map[*Conn]struct{} // the open ones
 	lastPort  uint16
+	dials     int
 	changed   signal // of faults, and of the end of a process
 }
 
-// New returns an empty network. In a bubble, call it in the bubble.
-func New() *Network {
-	return &Network{faults: map[path]Fault{}, listeners: map[netip.AddrPort]*listener{}, conns: map[*Conn]struct{}{}}
+// New returns an empty network. Its latency adds to the Delay of each path. In a bubble, call it in the bubble.
+func New(latency time.Duration) *Network {
+	return &Network{
+		latency: latency,
+		faults:  map[path]Fault{}, listeners: map[netip.AddrPort]*listener{}, conns: map[*Conn]struct{}{},
+	}
+}
+
+// fault returns the fault of a path, including the latency. The caller holds mu.
+func (n *Network) fault(p path) Fault {
+	f := n.faults[p]
+	f.Delay += n.latency
+	return f
 }
 
 // SetFault replaces the fault of the path from one address to another, for open connections and later ones.
@@ -69,6 +82,13 @@ func (n *Network) SetFault(from, to netip.Addr, f Fault) {
 		c.out.changed.notify()
 	}
 	n.changed.notify()
+}
+
+// Dials returns how many dials have begun.
+func (n *Network) Dials() int {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.dials
 }
 
 // freePort returns an address with a port on which no process listens. The caller holds mu.
@@ -152,8 +172,9 @@ func (p *Process) Dial(ctx context.Context, address string) (net.Conn, error) {
 	n := p.n
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	n.dials++
 	for began := time.Now(); ; {
-		out, back := n.faults[path{p.ip, to.Addr()}], n.faults[path{to.Addr(), p.ip}]
+		out, back := n.fault(path{p.ip, to.Addr()}), n.fault(path{to.Addr(), p.ip})
 		answered := began.Add(out.Delay + back.Delay)
 		switch {
 		case ctx.Err() != nil:
