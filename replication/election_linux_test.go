@@ -1,59 +1,33 @@
 package replication_test
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
-	"sync"
+	"sync/atomic"
 	"testing"
-	"time"
 
-	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/etcdtest"
-	"github.com/warmlog/warmlog/internal/layout"
-	"github.com/warmlog/warmlog/internal/storetest"
-	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/replication"
 	"github.com/warmlog/warmlog/replication/etcdlease"
 )
-
-// elected is a cluster whose leader is elected with a real etcd.
-type elected struct {
-	t         *testing.T
-	etcd      *etcdtest.Server
-	lease     *etcdlease.Lease
-	dir       string
-	addresses map[int]string
-	nodes     map[int]*end
-	store     warmlog.Options
-	acks      int64
-	wrap      func(replication.Lease) replication.Lease // changes the lease of nodes that start
-	ttl       time.Duration                             // of their lease
-	healthy   sync.Map                                  // names of the running nodes that have no fault
-}
-
-// shortTTL is for tests that wait for a renewal or the end of a lease.
-const shortTTL = 2 * time.Second
 
 // steady is a lease that a busy machine does not disturb. A healthy node that is late stays in the in-sync set, so that
 // it can take over when the test stops the leader.
 type steady struct {
 	replication.Lease
-	c *elected
+	view    replication.Lease // Watch of the node's own lease would change its revision
+	stopped *atomic.Value     // the name of the node that is not healthy
 }
 
 func (l steady) SetInSync(ctx context.Context, t replication.Term, nodes []replication.Member) error {
-	now, err := l.c.lease.Watch(ctx, 0)
+	now, err := l.view.Watch(ctx, 0)
 	if err != nil {
 		return err
 	}
 	for _, old := range now.InSync {
 		stays := slices.ContainsFunc(nodes, func(m replication.Member) bool { return m.Name == old.Name })
-		if _, healthy := l.c.healthy.Load(old.Name); healthy && !stays {
+		if !stays && l.stopped.Load() != old.Name {
 			return fmt.Errorf("%s is only late", old.Name)
 		}
 	}
@@ -64,99 +38,21 @@ func (l steady) Release(ctx context.Context, t replication.Term) error {
 	return l.Lease.Release(context.WithoutCancel(ctx), t)
 }
 
-func newElected(t *testing.T) *elected {
-	c := &elected{t: t, etcd: etcdtest.Start(t), dir: t.TempDir(), addresses: map[int]string{1: ownAddress(), 2: ownAddress(), 3: ownAddress()}, nodes: map[int]*end{}, store: storeOptions, ttl: time.Minute}
-	c.lease = c.openLease()
-	return c
-}
-
-func (c *elected) openLease() *etcdlease.Lease {
-	lease, err := etcdlease.Open(etcdlease.Options{Endpoints: []string{c.etcd.Address}, Cluster: "test", TTL: c.ttl})
-	must(c.t, err)
-	c.t.Cleanup(func() { _ = lease.Close() })
-	return lease
-}
-
-func (c *elected) start(id int, o replication.Options) *end {
-	o.Cluster, o.Name, o.Listen, o.Lease, o.DeadAfter = "test", fmt.Sprint("node", id), c.addresses[id], steady{c.openLease(), c}, cmp.Or(o.DeadAfter, time.Second)
-	c.healthy.Store(o.Name, true)
-	if c.wrap != nil {
-		o.Lease = c.wrap(o.Lease)
-	}
-	dir := filepath.Join(c.dir, o.Name)
-	c.nodes[id] = startOn(c.t, dir, openWith(c.t, dir, c.store), o)
-	return c.nodes[id]
-}
-
-func (c *elected) stop(id int) {
-	c.nodes[id].stop()
-	delete(c.nodes, id)
-	c.healthy.Delete(fmt.Sprint("node", id))
-}
-
-// reboot makes a closed store look as if its machine was restarted while it was open.
-func reboot(t *testing.T, dir string) {
-	t.Helper()
-	file := layout.Sealed{Path: layout.Store(dir).Replication(), Name: "state"}
-	state := map[string]any{}
-	must(t, file.Read(&state))
-	state["boot"] = "before the restart of the machine"
-	must(t, file.Write(state))
-}
-
-// leader waits for a leader among the running nodes that accepts messages.
-func (c *elected) leader() (id int) {
-	c.t.Helper()
-	waitfor.State(c.t, "a leader", func() (all []status, found bool) {
-		for candidate, e := range c.nodes {
-			s := e.node.Status()
-			if s.Role == "master" && s.State == "accepts messages" {
-				id = candidate
-				return nil, true
-			}
-			all = append(all, status(s))
-		}
-		return all, false
-	})
-	return id
-}
-
-// append appends messages until n more are acknowledged, by any leader.
-func (c *elected) append(n int) {
-	c.t.Helper()
-	for range n {
-		waitfor.Success(c.t, "an acknowledgement", func() error {
-			m := storetest.Message("orders", 0, c.acks, 100)
-			at, err := c.nodes[c.leader()].store.Append(context.Background(), m)
-			// After ErrNotHeld the message is in the log, and the next acknowledgement covers it.
-			if errors.Is(err, replication.ErrNotHeld) {
-				c.acks = at.QueueOffset + 1
-			}
-			return err
-		})
-		c.acks++
-	}
-}
-
-// inSync waits until the in-sync set has a size.
-func (c *elected) inSync(n int) {
-	c.t.Helper()
-	waitfor.Call(c.t, fmt.Sprintf("%d nodes in sync", n), func(ctx context.Context) error {
-		for s := (replication.Cluster{}); len(s.InSync) != n; {
-			next, err := c.lease.Watch(ctx, s.Revision)
-			if err != nil {
-				return fmt.Errorf("%v are in sync: %w", s.InSync, err)
-			}
-			s = next
-		}
-		return nil
-	})
-}
-
-// A new leader has all acknowledged messages. The old one follows it.
+// A new leader has all acknowledged messages. The old one follows it. This test has real sockets and a
+// real etcd; the other tests of elections run in bubbles.
 func TestElectedLeaderHasAcknowledgedMessages(t *testing.T) {
 	t.Parallel()
-	c := newElected(t)
+	c, etcd := newElected(t), etcdtest.Start(t)
+	c.openLease = func() replication.Lease {
+		o := etcdlease.Options{Endpoints: []string{etcd.Address}, Cluster: "test", TTL: c.ttl}
+		lease, err := etcdlease.Open(o)
+		must(t, err)
+		t.Cleanup(func() { _ = lease.Close() })
+		return lease
+	}
+	c.lease = c.openLease()
+	var stopped atomic.Value
+	c.wrap = func(l replication.Lease) replication.Lease { return steady{l, c.lease, &stopped} }
 	for id := range 3 {
 		c.start(id+1, replication.Options{Init: id == 0})
 	}
@@ -167,8 +63,10 @@ func TestElectedLeaderHasAcknowledgedMessages(t *testing.T) {
 	for range 3 {
 		c.append(50)
 		old := c.leader()
+		stopped.Store(fmt.Sprint("node", old))
 		c.stop(old)
 		c.append(50)
+		stopped.Store("")
 		c.start(old, replication.Options{})
 		c.inSync(3)
 	}
@@ -185,133 +83,4 @@ func TestElectedLeaderHasAcknowledgedMessages(t *testing.T) {
 		e.stop()
 		sameLogs(t, e.dir, leader.dir, 0, end)
 	}
-}
-
-// Without etcd the leader continues as long as all others promise not to take over. A leader without others stops before
-// its lease ends.
-func TestLeaderWithoutEtcd(t *testing.T) {
-	t.Parallel()
-	c := newElected(t)
-	c.ttl = shortTTL
-	const promise = 15 * time.Second // outlasts the pauses of a busy machine
-	c.start(1, replication.Options{Init: true, DeadAfter: promise})
-	c.start(2, replication.Options{DeadAfter: promise})
-	c.inSync(2)
-	c.append(1)
-	c.etcd.Stop()
-	for began := time.Now(); time.Since(began) < 2*shortTTL; time.Sleep(10 * time.Millisecond) {
-		c.append(1)
-	}
-	c.stop(2)
-	waitfor.Success(t, "the end of the term", func() error {
-		_, err := c.nodes[1].store.Append(context.Background(), storetest.Message("orders", 0, 0, 10))
-		if err == nil {
-			t.Fatal("a message is acknowledged without the in-sync set")
-		}
-		lost := errors.Is(err, replication.ErrLeaseLost) || errors.Is(err, replication.ErrStarting)
-		if lost || !c.nodes[1].node.IsMaster() {
-			return nil
-		}
-		return err
-	})
-	c.etcd.Restart()
-	c.start(2, replication.Options{DeadAfter: promise})
-	c.append(1)
-}
-
-// After their machines were restarted, nodes compare their logs with the leader's. Then each can become the leader again.
-func TestRestartedMachinesCanLead(t *testing.T) {
-	t.Parallel()
-	c := newElected(t)
-	for id := range 3 {
-		c.start(id+1, replication.Options{Init: id == 0})
-	}
-	c.inSync(3)
-	c.append(10)
-	for _, id := range []int{2, 3} {
-		c.nodes[id].stop()
-		reboot(t, c.nodes[id].dir)
-		c.start(id, replication.Options{})
-		until(t, c.nodes[id], func(s replication.Status) bool { return s.Master.Connected && s.State == "follows" })
-	}
-	c.inSync(3)
-	c.stop(1)
-	c.append(10)
-}
-
-// A leader whose disk is full hands over to a node that can accept messages.
-func TestLeaderWithFullDiskHandsOver(t *testing.T) {
-	t.Parallel()
-	c := newElected(t)
-	full := storeOptions
-	full.Retention.RefuseAbove = 1 // percent of the disk, which is always fuller
-	c.store, c.ttl = full, shortTTL
-	c.start(1, replication.Options{Init: true})
-	c.healthy.Delete("node1")
-	c.inSync(1)
-	c.store = storeOptions
-	c.start(2, replication.Options{})
-	c.append(10)
-	if id := c.leader(); id != 2 {
-		t.Errorf("node %d leads", id)
-	}
-}
-
-// The files of the leader were copied to make a new slave. It joins the in-sync set with an identity of its own.
-func TestCopiedStoreJoinsInSyncSet(t *testing.T) {
-	t.Parallel()
-	c := newElected(t)
-	c.start(1, replication.Options{Init: true})
-	c.append(10)
-	c.nodes[1].stop()
-	must(t, os.CopyFS(filepath.Join(c.dir, "node2"), os.DirFS(filepath.Join(c.dir, "node1"))))
-	c.start(1, replication.Options{})
-	c.leader()
-	c.start(2, replication.Options{})
-	c.inSync(2)
-	c.append(10)
-}
-
-// A node without Init never becomes the first leader of a new cluster.
-func TestFirstLeaderIsConfigured(t *testing.T) {
-	t.Parallel()
-	c := newElected(t)
-	c.startUnelected(2, replication.Options{})
-	if s, err := c.lease.Watch(t.Context(), 0); err != nil || s.Leader != nil || s.Epoch != 0 {
-		t.Errorf("%+v, %v", s, err)
-	}
-	c.start(1, replication.Options{Init: true})
-	if id := c.leader(); id != 1 {
-		t.Errorf("node %d leads", id)
-	}
-}
-
-// A leader whose disk hangs loses its lease, although it reaches etcd and its slave.
-func TestLeaderWithHangingDiskHandsOver(t *testing.T) {
-	t.Parallel()
-	c := newElected(t)
-	c.ttl = shortTTL
-	leader := c.start(1, replication.Options{Init: true})
-	c.healthy.Delete("node1")
-	slave := c.start(2, replication.Options{})
-	c.inSync(2)
-	defer leader.node.BlockStateWrites()()
-	awaitReady(t, slave)
-}
-
-// late is a lease whose terms are nearly over when the node gets them.
-type late struct{ replication.Lease }
-
-func (l late) Acquire(ctx context.Context, c replication.Candidate) (replication.Term, error) {
-	t, err := l.Lease.Acquire(ctx, c)
-	t.Until = time.Now()
-	return t, err
-}
-
-func TestLeaderRenewsAfterSlowElection(t *testing.T) {
-	t.Parallel()
-	c := newElected(t)
-	c.wrap = func(l replication.Lease) replication.Lease { return late{l} }
-	c.start(1, replication.Options{Init: true})
-	c.append(1)
 }

@@ -58,49 +58,54 @@ func shortened(t *testing.T, dir string, lost int) string {
 
 // A backup has no epochs. A master that is restored from it waits for its replica, and copies the rest.
 func TestRestoredBackupIsCompleted(t *testing.T) {
-	t.Parallel()
-	master := start(t, t.TempDir(), masterOptions(replication.Options{}))
-	master.fill(0, 30)
-	backups := []string{filepath.Join(t.TempDir(), "backup"), filepath.Join(t.TempDir(), "backup")}
-	for _, dir := range backups {
-		must(t, master.store.Snapshot(t.Context(), dir))
-	}
-	master.fill(30, 30)
-	end := master.node.Status().Written
-	master.stop()
-	replica := start(t, master.dir, detached("replica")).node.Address().String()
+	bubble(t, func(t *testing.T) {
+		master := start(t, t.TempDir(), masterOptions(replication.Options{}))
+		master.fill(0, 30)
+		backups := []string{filepath.Join(t.TempDir(), "backup"), filepath.Join(t.TempDir(), "backup")}
+		for _, dir := range backups {
+			must(t, master.store.Snapshot(t.Context(), dir))
+		}
+		master.fill(30, 30)
+		end := master.node.Status().Written
+		master.stop()
+		replica := start(t, master.dir, detached("replica")).node.Address().String()
 
-	p := newProxy(t, unreachable, always(faults{}))
-	master = start(t, backups[0], masterOptions(replication.Options{Replicas: []string{p.address()}}))
-	waitsForReplica(t, master)
-	p.lead(replica, always(faults{}))
-	startsAt(t, master, end)
-	caughtUp(t, start(t, backups[1], slaveOf(master, "slave")), master)
+		p := newProxy(t, unreachable, always(faults{}))
+		master = start(t, backups[0], masterOptions(replication.Options{Replicas: []string{p.address()}}))
+		waitsForReplica(t, master)
+		p.lead(replica, always(faults{}))
+		startsAt(t, master, end)
+		caughtUp(t, start(t, backups[1], slaveOf(master, "slave")), master)
+	})
 }
 
 // A replica has a longer log and a deletion, both of an abandoned epoch.
 func TestStartingMasterCopiesNoAbandonedEpoch(t *testing.T) {
-	t.Parallel()
-	dir, _ := closedMaster(t, 30)
-	master := start(t, shortened(t, dir, 10), masterOptions(replication.Options{AcceptLoss: true}))
-	master.fill(20, 1) // ends where a record of the replica begins
-	end := master.node.Status().Written
-	master.stop()
-	replica := start(t, dir, replication.Options{Name: "replica", Listen: "127.0.0.1:0"})
-	must(t, replica.store.DeleteTopic(t.Context(), "orders"))
-	must(t, replica.node.Follow(t.Context(), replication.At(unreachable)))
+	bubble(t, func(t *testing.T) {
+		dir, _ := closedMaster(t, 30)
+		master := start(t, shortened(t, dir, 10), masterOptions(replication.Options{AcceptLoss: true}))
+		master.fill(20, 1) // ends where a record of the replica begins
+		end := master.node.Status().Written
+		master.stop()
+		replica := start(t, dir, replication.Options{Name: "replica", Listen: "127.0.0.1:0"})
+		must(t, replica.store.DeleteTopic(t.Context(), "orders"))
+		must(t, replica.node.Follow(t.Context(), replication.At(unreachable)))
 
-	master = start(t, master.dir, masterOptions(replication.Options{Replicas: []string{replica.node.Address().String()}}))
-	startsAt(t, master, end)
-	pull(t, master.store, "orders", 2, 6)
+		o := replication.Options{Replicas: []string{replica.node.Address().String()}}
+		master = start(t, master.dir, masterOptions(o))
+		startsAt(t, master, end)
+		pull(t, master.store, "orders", 2, 6)
+	})
 }
 
 // An empty replica has the default segment size until it follows.
 func TestEmptyReplicaHasNoSegmentSize(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	replica := startOn(t, dir, openWith(t, dir, warmlog.Options{Role: getmessage.Slave}), detached("replica"))
-	startsAt(t, start(t, t.TempDir(), masterOptions(replication.Options{Replicas: []string{replica.node.Address().String()}})), 0)
+	bubble(t, func(t *testing.T) {
+		dir := t.TempDir()
+		replica := startOn(t, dir, openWith(t, dir, warmlog.Options{Role: getmessage.Slave}), detached("replica"))
+		o := replication.Options{Replicas: []string{replica.node.Address().String()}}
+		startsAt(t, start(t, t.TempDir(), masterOptions(o)), 0)
+	})
 }
 
 // listeningPair returns a master, and a slave that can be promoted.
@@ -116,78 +121,84 @@ func listeningPair(t *testing.T) (master, slave *end) {
 
 // The promoted node is lost, and the former master is started once with AcceptLoss.
 func TestAcceptedLossOutlastsRestart(t *testing.T) {
-	t.Parallel()
-	master, slave := listeningPair(t)
-	must(t, slave.node.Promote(t.Context(), false))
-	slave.stop()
-	master.stop()
-	master = start(t, master.dir, masterOptions(replication.Options{AcceptLoss: true}))
-	awaitReady(t, master)
-	master.stop()
-	if !start(t, master.dir, masterOptions(replication.Options{})).node.IsMaster() {
-		t.Error("the master follows the lost node again")
-	}
+	bubble(t, func(t *testing.T) {
+		master, slave := listeningPair(t)
+		must(t, slave.node.Promote(t.Context(), false))
+		slave.stop()
+		master.stop()
+		master = start(t, master.dir, masterOptions(replication.Options{AcceptLoss: true}))
+		awaitReady(t, master)
+		master.stop()
+		if !start(t, master.dir, masterOptions(replication.Options{})).node.IsMaster() {
+			t.Error("the master follows the lost node again")
+		}
+	})
 }
 
 // The end of the context does not mean that the master is unreachable.
 func TestCancelledPromotionChangesNothing(t *testing.T) {
-	t.Parallel()
-	master, slave := listeningPair(t)
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	if err := slave.node.Promote(ctx, false); !errors.Is(err, context.Canceled) || slave.node.Epoch() != 1 {
-		t.Fatalf("epoch %d: %v", slave.node.Epoch(), err)
-	}
-	master.fill(10, 1)
-	caughtUp(t, slave, master)
+	bubble(t, func(t *testing.T) {
+		master, slave := listeningPair(t)
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		if err := slave.node.Promote(ctx, false); !errors.Is(err, context.Canceled) || slave.node.Epoch() != 1 {
+			t.Fatalf("epoch %d: %v", slave.node.Epoch(), err)
+		}
+		master.fill(10, 1)
+		caughtUp(t, slave, master)
+	})
 }
 
 // A slave has received a deletion, but not the records before it. Its next master appends other messages there.
 func TestEarlyDeletionSparesMessagesOfNextMaster(t *testing.T) {
-	t.Parallel()
-	dir, end := closedMaster(t, 30)
-	master, slave := start(t, shortened(t, dir, 10), detached("master")), start(t, shortened(t, dir, 10), detached("slave"))
-	early := []warmlog.Deletion{{Topic: "orders", Position: end}}
-	must(t, errors.Join(master.store.Replica().ApplyDeletions(early), slave.store.Replica().ApplyDeletions(early)))
-	must(t, master.node.Promote(t.Context(), false))
-	master.fill(0, 60)
-	must(t, slave.node.Follow(t.Context(), replication.At(master.node.Address().String())))
-	until(t, slave, func(s replication.Status) bool { return s.Visible == master.node.Status().Written })
-	must(t, slave.store.Dispatch(t.Context()))
-	for off := range int64(20) {
-		pull(t, slave.store, "orders", 0, off)
-	}
+	bubble(t, func(t *testing.T) {
+		dir, end := closedMaster(t, 30)
+		master := start(t, shortened(t, dir, 10), detached("master"))
+		slave := start(t, shortened(t, dir, 10), detached("slave"))
+		early := []warmlog.Deletion{{Topic: "orders", Position: end}}
+		must(t, errors.Join(master.store.Replica().ApplyDeletions(early), slave.store.Replica().ApplyDeletions(early)))
+		must(t, master.node.Promote(t.Context(), false))
+		master.fill(0, 60)
+		must(t, slave.node.Follow(t.Context(), replication.At(master.node.Address().String())))
+		until(t, slave, func(s replication.Status) bool { return s.Visible == master.node.Status().Written })
+		must(t, slave.store.Dispatch(t.Context()))
+		for off := range int64(20) {
+			pull(t, slave.store, "orders", 0, off)
+		}
+	})
 }
 
 // A slave has received a deletion, but not the records before it. It connects to the same master again.
 func TestEarlyDeletionOutlastsConnection(t *testing.T) {
-	t.Parallel()
-	dir, _ := closedMaster(t, 30)
-	slave := start(t, shortened(t, dir, 10), detached("slave"))
-	master := start(t, dir, masterOptions(replication.Options{}))
-	must(t, master.store.DeleteTopic(t.Context(), "orders"))
-	master.fill(0, 6)
-	must(t, slave.store.Replica().ApplyDeletions(master.store.Deletions()))
-	must(t, slave.node.Follow(t.Context(), replication.At(master.node.Address().String())))
-	until(t, slave, func(s replication.Status) bool { return s.Visible == master.node.Status().Written })
-	must(t, slave.store.Dispatch(t.Context()))
-	pull(t, slave.store, "orders", 0, 0)
-	if end, err := slave.store.QueueEnd(t.Context(), "orders", 0); end != 2 || len(slave.store.Corruptions()) > 0 {
-		t.Errorf("the queue ends at %d: %v, %v", end, err, slave.store.Corruptions())
-	}
+	bubble(t, func(t *testing.T) {
+		dir, _ := closedMaster(t, 30)
+		slave := start(t, shortened(t, dir, 10), detached("slave"))
+		master := start(t, dir, masterOptions(replication.Options{}))
+		must(t, master.store.DeleteTopic(t.Context(), "orders"))
+		master.fill(0, 6)
+		must(t, slave.store.Replica().ApplyDeletions(master.store.Deletions()))
+		must(t, slave.node.Follow(t.Context(), replication.At(master.node.Address().String())))
+		until(t, slave, func(s replication.Status) bool { return s.Visible == master.node.Status().Written })
+		must(t, slave.store.Dispatch(t.Context()))
+		pull(t, slave.store, "orders", 0, 0)
+		if end, err := slave.store.QueueEnd(t.Context(), "orders", 0); end != 2 || len(slave.store.Corruptions()) > 0 {
+			t.Errorf("the queue ends at %d: %v, %v", end, err, slave.store.Corruptions())
+		}
+	})
 }
 
 // A document that fits into no frame does not stop the replication.
 func TestOversizedDocumentIsNotSent(t *testing.T) {
-	t.Parallel()
-	master, slave := listeningPair(t)
-	master.node.SetDocument(replication.Document{Name: "large", Data: make([]byte, 13<<20)})
-	master.node.SetDocument(replication.Document{Name: "small"})
-	until(t, slave, func(s replication.Status) bool {
-		if s.Counters.Broken > 0 {
-			t.Fatal("the connection has ended")
-		}
-		_, ok := slave.node.Document("small")
-		return ok
+	bubble(t, func(t *testing.T) {
+		master, slave := listeningPair(t)
+		master.node.SetDocument(replication.Document{Name: "large", Data: make([]byte, 13<<20)})
+		master.node.SetDocument(replication.Document{Name: "small"})
+		until(t, slave, func(s replication.Status) bool {
+			if s.Counters.Broken > 0 {
+				t.Fatal("the connection has ended")
+			}
+			_, ok := slave.node.Document("small")
+			return ok
+		})
 	})
 }
