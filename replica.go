@@ -258,8 +258,8 @@ func (s *Store) Dir() string { return string(s.paths) }
 // SegmentSize returns the size of a segment in bytes.
 func (s *Store) SegmentSize() int64 { return s.log.SegmentSize() }
 
-// Writable returns why the store cannot append messages now, or nil: it has failed, its disk is full, or the
-// rest of the disk is set aside for accepted work.
+// Writable returns why the store cannot append messages now, or nil: it has failed, its disk is full, the
+// rest of the disk is set aside for accepted work, or the log cannot create its next segment.
 func (r Replica) Writable() error {
 	if r.readOnly {
 		return ErrReadOnly
@@ -267,7 +267,7 @@ func (r Replica) Writable() error {
 	if r.health.LacksSpace() || r.health.IsSet(health.NoSpace, string(r.paths)) { // the second is that of the ledger
 		return ErrNoSpace
 	}
-	return r.health.CheckWritable()
+	return cmp.Or(r.health.CheckWritable(), r.health.LogBlocked())
 }
 
 // Ends returns the offsets of the log. It is cheaper than [Store.Stats]. A read-only store first looks for

@@ -68,6 +68,19 @@ func (m *Monitor) Unblock(dir string) {
 	m.Update(AppendBlocked, dir, nil)
 }
 
+// LogBlocked returns the cause of the condition AppendBlocked of the log, or nil.
+func (m *Monitor) LogBlocked() error {
+	if m.blocked.logBytes.Load() == 0 {
+		return nil
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if i := m.findLocked(AppendBlocked, m.options.Paths.CommitLog()); i >= 0 {
+		return m.conditions[i].Err
+	}
+	return nil
+}
+
 // recordBlocked updates the condition AppendBlocked of the log. A smaller append than the failed one does not end it:
 // it may still fit into the current segment.
 func (m *Monitor) recordBlocked(bytes int64, err error) {
