@@ -121,6 +121,21 @@ func (n *Node) Promote(ctx context.Context, force bool) error {
 	return nil
 }
 
+// HandOver lets another node with the same lease become the master, before a planned stop. It first sends the offsets,
+// and waits up to 200 ms for the connected nodes to confirm them. This node stays open as a slave.
+// [replication.Node.HandOver] describes when a hand-over fails or does nothing.
+func (n *Node) HandOver(ctx context.Context) error {
+	if err := n.checkOpen(); err != nil {
+		return err
+	}
+	n.deliverOffsets(ctx)
+	err := n.replication.HandOver(ctx)
+	if errors.Is(err, replication.ErrClosed) {
+		return warmlog.ErrClosed
+	}
+	return err
+}
+
 // leadLoop begins and ends each time in which this node is the master, until the node closes.
 func (n *Node) leadLoop() {
 	for n.replication.Ready(n.ctx) == nil && n.ctx.Err() == nil {
