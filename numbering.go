@@ -83,6 +83,6 @@ func (s *Store) adoptNumbering(ctx context.Context, at int64, list []QueueStart)
 	return nil
 }
 
-// IsNumbered reports whether the store certainly needs no [Replica.AdoptNumbering]: its log begins at 0, or it has
-// adopted a numbering since the last [Replica.StartOver].
+// IsNumbered reports whether the store certainly needs no [Replica.AdoptNumbering]: since the last [Replica.StartOver]
+// its log has begun at 0, or it has adopted a numbering.
 func (r Replica) IsNumbered() bool { return r.log.Min() == 0 || layout.IsNumbered(r.paths) }

@@ -26,6 +26,8 @@ type copier struct {
 	rate    rate                    // of received bytes
 	fail    context.CancelCauseFunc // ends the connection
 
+	numbering *awaitedNumbering // nil unless the start of the copy waits for it
+
 	placed   atomic.Bool   // the other node has said where the log continues
 	from     int64         // there; written before placed
 	next     int64         // physical offset of the next byte
@@ -128,6 +130,9 @@ func (c *copier) frame(ctx context.Context, k kind, b []byte) error {
 	case kindRefuse:
 		return c.link.refusal(b)
 	case kindWelcome:
+		if c.version != 0 {
+			return fmt.Errorf("%w: a second welcome", ErrWire)
+		}
 		w, err := decodeWelcome(b)
 		if err != nil {
 			return err
@@ -140,10 +145,10 @@ func (c *copier) frame(ctx context.Context, k kind, b []byte) error {
 			return nil
 		}
 		c.version = cmp.Or(w.Version, wireVersion)
-		if !c.placed.Load() { // start refuses a second welcome
-			c.docs.version = c.version
-		}
-		return c.begin(ctx, &w)
+		c.docs.version = c.version
+		return c.welcomed(ctx, &w)
+	case kindNumbering:
+		return c.receiveNumbering(ctx, b)
 	case kindCompare:
 		return c.compareBytes(ctx, b)
 	}

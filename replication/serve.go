@@ -26,7 +26,8 @@ type server struct {
 	same   atomic.Pointer[logRange] // of the welcome, until its bytes are compared
 	donor  *donor
 
-	version int // of the protocol
+	version  int  // of the protocol
+	numbered bool // the other node has asked for the numbering; only receive uses it
 }
 
 // serveWarmlog serves a node that has greeted. The connection has a deadline until the node has identified itself.
@@ -67,6 +68,7 @@ func (n *Node) serveWarmlog(l *link) error {
 	}
 	l.peer = p
 	s := &server{n: n, link: l, peer: p, them: them, nonce: nonce, docs: newExchange(n, l), version: version}
+	s.docs.version = version
 	s.donor = newDonor(n, l)
 	l.beatWithin(them.DeadAfter)
 	err = s.serve()

@@ -78,7 +78,6 @@ func (l *link) sendDeletions(list []consumequeue.Deletion, from int64) error {
 
 // receive processes the frames of the other node until the connection ends.
 func (s *server) receive() error {
-	s.docs.version = s.version // no document is sent before the first acknowledgement
 	for {
 		k, b, err := s.link.in.next()
 		if err != nil {
@@ -113,6 +112,10 @@ func (s *server) receive() error {
 				return fmt.Errorf("%w: kind %d before the proof", ErrWire, k)
 			}
 			if err := s.donor.receive(k, b); err != nil {
+				return err
+			}
+		case kindNumbering:
+			if err := s.answerNumbering(b); err != nil {
 				return err
 			}
 		case kindWait: // a heartbeat

@@ -37,10 +37,7 @@ func (n *Node) introduceWanting(l *link, why purpose, what want) (nonce []byte, 
 // start prepares the log to continue where the other node says.
 func (c *copier) start(ctx context.Context, w *welcome) error {
 	n, log := c.n, c.n.log
-	if c.placed.Load() {
-		return fmt.Errorf("%w: a second welcome", ErrWire)
-	}
-	if c.purpose == toFollow || w.From < w.End { // an empty replica has no segment size yet
+	if c.purpose == toFollow || w.From < w.End || w.StartOver && w.From > 0 { // a blank replica has no segment size yet
 		if err := log.SetSegmentSize(w.SegmentSize); err != nil {
 			return fmt.Errorf("the other log has %w", err)
 		}
@@ -55,13 +52,12 @@ func (c *copier) start(ctx context.Context, w *welcome) error {
 	if err := c.accept(ctx, w); err != nil {
 		return err
 	}
-	if w.StartOver {
-		if ends.Written > ends.Min {
-			n.o.Logger.Warn("the other node no longer has any part of this log, which starts over", "from", w.From, "had", ends.Written)
-		}
-		if err := log.StartOver(ctx); err != nil {
-			return err
-		}
+	if w.StartOver && ends.Written > ends.Min {
+		n.o.Logger.Warn("the other node no longer has any part of this log, which starts over",
+			"from", w.From, "had", ends.Written)
+	}
+	if err := c.prepareLog(ctx, w); err != nil {
+		return err
 	}
 	proof, err := w.Same.mac(log, c.nonce)
 	if err == nil {

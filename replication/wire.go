@@ -31,7 +31,7 @@ const (
 	kindDocumentHead // from either end: JSON of documentHead; the data follow in parts
 	kindDocumentPart // from either end: the next bytes of that document
 	kindDocumentAck  // from either end: the number of handled frames of documents, in 8 bytes
-	kindNumbering    // from the master, before the welcome: see numbering.go
+	kindNumbering    // from the slave after the welcome, and from the master in answer: JSON of numbering
 	kindCompare      // from either end, after the welcome: its bytes of the compared range; see compare.go
 	kindCorrupt      // from the master: JSON of corruptPart
 	kindFetch        // from either end: JSON of fetch

@@ -9,8 +9,8 @@ import (
 	"github.com/warmlog/warmlog/internal/fsutil"
 )
 
-// The empty file warmlog/numbered shows that a store has adopted the numbering of the queues that have no record in its
-// log. Without the file, a follower would ask for all queues at each connection.
+// The empty file warmlog/numbered shows that a store has the numbering of the queues that have no record in its log: it
+// has adopted it, or its log once began at 0. Without the file, a follower would ask for all queues at each connection.
 
 func (s Store) numbered() string { return s.in("warmlog/numbered") }
 

@@ -242,6 +242,9 @@ func (r *run) deleteSegment(ctx context.Context, f *findings) (*Expired, error) 
 			layout.ForgetExpired(o.Paths)
 			e.Bytes, err = o.Log.RemoveFirst()
 			layout.RecordExpired(o.Paths, o.Log.Min())
+			if e.From == 0 { // the queues have had all messages
+				layout.RecordNumbered(o.Paths)
+			}
 		}
 		return err
 	})

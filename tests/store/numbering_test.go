@@ -135,6 +135,9 @@ func TestNumberingIsAdoptedAfterTheCopy(t *testing.T) {
 
 func TestStartOverForgetsTheAdoption(t *testing.T) {
 	master, slave := expiredMaster(t), newSlave(t, t.TempDir())
+	if !master.Replica().IsNumbered() {
+		t.Error("a store that has had the whole log does not count as numbered")
+	}
 	adopt(t, slave, master)
 	must(t, slave.Close())
 	if slave = newSlave(t, slave.Dir()); !slave.Replica().IsNumbered() {
