@@ -1,9 +1,73 @@
 package broker
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"time"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/wake"
 )
+
+// DefaultDrain is a period for [Broker.Drain]. It is a little longer than the 30 s after which RocketMQ's clients
+// refresh their routes.
+const DefaultDrain = 35 * time.Second
+
+const (
+	// successorWait is how long Drain tries to hand over. A slave that is behind for a moment must not prevent that.
+	successorWait = 3 * time.Second
+	// handOverRetry is the time between two attempts to hand over.
+	handOverRetry = 200 * time.Millisecond
+)
+
+// Drain prepares a planned stop that producers do not notice. A master with a lease hands over, and registers as a
+// slave. Drain returns a period after this broker has ceased to be the master, which may have been before the call.
+// Until Close the broker forwards the sends of producers that still have an old route.
+//
+// Drain returns nil at once if the broker has never been the master, and at a master without a lease, which cannot
+// hand over. It fails if no other broker takes over within 3 s, with the error of ctx, or with warmlog.ErrClosed.
+func (b *Broker) Drain(ctx context.Context, period time.Duration) error {
+	b.draining.Store(true)
+	for began := time.Now(); ; {
+		err := b.handOver(ctx)
+		if err == nil {
+			break
+		}
+		if time.Since(began) >= successorWait || !wake.Pause(ctx, handOverRetry) {
+			return fmt.Errorf("drain: %w", cmp.Or(ctx.Err(), err))
+		}
+	}
+	led := b.lastLed.Load()
+	if led == nil || !b.forwards() || time.Since(*led) >= period {
+		return nil
+	}
+	if err := b.forwardUntil(ctx, led.Add(period)); err != nil {
+		return fmt.Errorf("drain: %w", err)
+	}
+	return nil
+}
+
+// Draining reports whether [Broker.Drain] was called.
+func (b *Broker) Draining() bool { return b.draining.Load() }
+
+// forwardUntil waits until a time. If this broker is elected meanwhile, it hands over again before clients learn of it.
+// That does not move the end, because two brokers that drain could keep each other running.
+func (b *Broker) forwardUntil(ctx context.Context, end time.Time) error {
+	b.o.Logger.Info("draining: forwarding sends to the master", "for", time.Until(end).Round(time.Millisecond))
+	wait, cancel := context.WithDeadline(ctx, end)
+	defer cancel()
+	for {
+		if err := b.node.Ready(wait); errors.Is(err, warmlog.ErrClosed) {
+			return err
+		}
+		if !wake.Pause(wait, handOverRetry) { // the other brokers connect first
+			return ctx.Err()
+		}
+		_ = b.handOver(wait) // without a successor, this broker serves the producers itself
+	}
+}
 
 // noteLeading records that this broker is the master, or was until now.
 func (b *Broker) noteLeading() {
@@ -11,12 +75,34 @@ func (b *Broker) noteLeading() {
 	b.lastLed.Store(&now)
 }
 
-// finishWrites refuses new writes, and sends the answers to the others. It waits only briefly for slaves and clients.
+// handOver makes another broker the master, if this one has the lease. New writes wait meanwhile. The others are
+// answered first, because a master that has handed over cannot acknowledge them.
+func (b *Broker) handOver(ctx context.Context) error {
+	if b.o.Lease == nil || !b.replication.IsMaster() {
+		return nil
+	}
+	answered, cancel := context.WithTimeout(ctx, b.o.holdTime/3)
+	defer cancel()
+	resume := b.forwarder.Pause(answered)
+	defer resume()
+	if err := b.replication.HandOver(ctx); err != nil {
+		return err
+	}
+	b.noteLeading() // leadLoop, which also registers the new role, may not have run yet
+	return nil
+}
+
+// finishWrites begins Close. It hands over, refuses new writes, and sends the answers to the others. It waits only
+// briefly for other brokers and for clients.
 func (b *Broker) finishWrites() {
-	ctx, cancel := context.WithTimeout(b.ctx, b.o.holdTime/3)
-	defer cancel()
-	b.forwarder.Finish(ctx)
-	ctx, cancel = context.WithTimeout(b.ctx, b.o.holdTime/10)
-	defer cancel()
-	b.server.Flush(ctx)
+	within := func(limit time.Duration, step func(context.Context)) {
+		ctx, cancel := context.WithTimeout(b.ctx, limit)
+		defer cancel()
+		step(ctx)
+	}
+	within(b.o.holdTime, func(ctx context.Context) {
+		_ = b.handOver(ctx) // without a successor, replication gives up the lease when it closes
+	})
+	within(b.o.holdTime/3, b.forwarder.Finish)
+	within(b.o.holdTime/10, b.server.Flush)
 }

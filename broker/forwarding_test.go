@@ -35,7 +35,7 @@ func promotedPair(t testing.TB, change func(broker.Options) broker.Options) (for
 
 // sendFields are the fields of a send to Orders/0.
 func sendFields(more ...any) []any {
-	return append([]any{"a", "producers", "b", "Orders", "c", "TBW102", "d", 4, "e", 0, "f", 0, "g", 1, "h", 0}, more...)
+	return append([]any{"a", "shop", "b", "Orders", "c", "TBW102", "d", 4, "e", 0, "f", 0, "g", 1, "h", 0}, more...)
 }
 
 func TestFormerMasterForwardsAllKindsOfWrites(t *testing.T) {

@@ -59,8 +59,8 @@ type Options struct {
 
 	// Wrap returns the handler of all requests, for permissions and request codes of your own. The handler answers a
 	// request or passes it to next, and must not block. To decide later, pass the result of Request.Keep to next, on any
-	// goroutine. Conn.Value belongs to the broker. A send that is forwarded to the master passes Wrap only at the broker
-	// that the client is connected to.
+	// goroutine. Conn.Value belongs to the broker. A send that is forwarded to the master passes Wrap only at the
+	// broker that the client is connected to.
 	Wrap func(next func(*remoting.Request)) func(*remoting.Request)
 	// Accept is called with each message of a producer, after its topic was found or created. An error refuses the
 	// message, or its whole batch, with the error's text: as "service not available" for warmlog.ErrBusy, else as

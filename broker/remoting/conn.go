@@ -136,8 +136,8 @@ type Call struct {
 	answer chan *Command
 }
 
-// Start is [Conn.Call] without the wait, so that several requests can be sent in a certain order. After an error nothing
-// was sent. Otherwise the caller must call [Call.Wait] once.
+// Start is [Conn.Call] without the wait, so that several requests can be sent in a certain order. After an error
+// nothing was sent. Otherwise the caller must call [Call.Wait] once.
 func (c *Conn) Start(cmd *Command) (*Call, error) {
 	call := &Call{conn: c, opaque: c.opaque.Add(1), answer: make(chan *Command, 1)}
 	request := *cmd

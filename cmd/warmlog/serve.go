@@ -46,6 +46,7 @@ type serveFlags struct {
 	access      accessFlags
 	retention   retentionFlags
 	lease       leaseFlags
+	drain       drainFlag
 	grace       time.Duration
 	untilEOF    bool
 }
@@ -70,6 +71,9 @@ message is acknowledged once all brokers of the in-sync set have it: see warmlog
 Three brokers with --in-sync 1 keep two copies while one of them is down.
 If that set is lost, promote one broker with -v 0,force: an unclean election.
 Sends pause for --lease-ttl if the master fails, and for --dead-after if a slave hangs.
+
+After a signal, a master with a lease hands over. With --drain it then forwards sends for
+35 s, or as in --drain=10s, until all producers have new routes. --grace begins afterwards.
 
 In a store that RocketMQ or the release 4e9b361 has written, the defaults of --retention
 and --disk-limits delete nothing. Give --retention at each start to delete messages there.`,
@@ -117,6 +121,7 @@ and --disk-limits delete nothing. Give --retention at each start to delete messa
 		"duration of the lease, in whole seconds: the time until another broker replaces a failed master")
 	registerDeadAfter(cmd, &f.broker.DeadAfter)
 	f.retention.register(cmd)
+	f.drain.register(cmd)
 	flags.BoolVar(&f.broker.Init, "init", false, "with --lease, let this broker be the first master of a new cluster; no effect once its store has been a master or slave")
 	flags.Int64Var(&f.clients.MaxMemory, "max-memory", 512<<20, "maximum bytes buffered for all clients, beyond 64 KiB each")
 	flags.DurationSliceVar(&f.broker.DelayLevels, "delay-levels", nil, "delays of level 1, 2 and so on, as in 1s,5s,24h (default RocketMQ's 18)")
@@ -155,6 +160,9 @@ func (f *serveFlags) check(changed func(string) bool) (err error) {
 		return err
 	}
 	if err := errors.Join(f.lease.check(), f.retention.check(changed), checkDeadAfter(f.broker.DeadAfter)); err != nil {
+		return err
+	}
+	if err := f.drain.check(); err != nil {
 		return err
 	}
 	switch ttl := f.lease.options.TTL; {
@@ -266,8 +274,7 @@ func (a *app) runServe(ctx context.Context, f *serveFlags) error {
 			stop()
 		}()
 	}
-	return s.run(ctx, func() error {
-		<-ctx.Done()
-		return b.Close()
-	})
+	<-ctx.Done()
+	f.drain.run(context.WithoutCancel(ctx), b, o.Logger)
+	return s.run(ctx, b.Close)
 }

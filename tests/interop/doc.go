@@ -11,6 +11,11 @@
 // and print for how long clients could not read or write. The Java clients of these tests refresh their routes twice a second;
 // by default they do so every 30 s.
 //
+// TestRollingRestart restarts three brokers with --drain, and kills their master. BenchmarkRollingRestart does so with the
+// defaults of client and broker, which takes three minutes, and reports the longest times without an acknowledged send:
+//
+//	./run -run '^$' -bench RollingRestart
+//
 // grpc/run runs TestProxy: the gRPC clients for Java, Node.js and Python use the broker through RocketMQ's proxy. ./run skips
 // it, because it needs downloads from Maven, npm and PyPI.
 //

@@ -69,6 +69,8 @@ public class Console {
             case "transactions": return Producers::transactions;
             case "request": return Producers::request;
             case "write": return Writer::write;
+            case "writeWithDefaults": return Writer::writeWithDefaults;
+            case "resetPause": return Writer::resetPause;
             case "written": return Writer::written;
             case "finish": return Writer::finish;
             case "benchSend": return Bench::send;

@@ -23,6 +23,19 @@ class Writer extends Thread {
         return "";
     }
 
+    /** NAMESERVER TOPIC NAME MILLIS: the same with the client's defaults. MILLIS replaces the interval of routes, unless it is 0. */
+    static String writeWithDefaults(String[] w) throws Exception {
+        DefaultMQProducer producer = new DefaultMQProducer("producers");
+        producer.setNamesrvAddr(w[0]);
+        producer.setInstanceName(w[2]);
+        if (!w[3].equals("0")) producer.setPollNameServerInterval(Integer.parseInt(w[3]));
+        producer.start();
+        Writer writer = new Writer(producer, w[1]);
+        writers.put(w[2], writer);
+        writer.start();
+        return "";
+    }
+
     Writer(DefaultMQProducer producer, String topic) {
         this.producer = producer;
         this.topic = topic;
@@ -49,6 +62,12 @@ class Writer extends Thread {
     static String written(String[] w) {
         Writer writer = writers.get(w[0]);
         return writer.sent + " " + writer.pause / 1_000_000;
+    }
+
+    /** NAME: forgets the longest pause. */
+    static String resetPause(String[] w) {
+        writers.get(w[0]).pause = 0;
+        return "";
     }
 
     /** NAME: ends the producer after its current message. */
