@@ -57,7 +57,8 @@ func (b *Broker) updateTopic(r *remoting.Request, _ *remoting.Command) error {
 		if exists && old.Attributes == nil { // RocketMQ 4.9 has no attributes
 			old.Attributes = map[string]string{}
 		}
-		if topic.Attributes, err = metadata.ChangeAttributes(old.Attributes, h.OptionalString("attributes")); err != nil {
+		topic.Attributes, err = metadata.ChangeAttributes(old.Attributes, h.OptionalString("attributes"))
+		if err != nil {
 			return err
 		}
 		return tables.SetTopic(name, topic)
@@ -127,7 +128,7 @@ func (b *Broker) deleteAtMaster(r *remoting.Request) error {
 func (b *Broker) purge(ctx context.Context, key settings.Key) (err error) {
 	defer b.shareTables()
 	if key.Table == settings.Groups {
-		// The leases come first. Without the progress, retention would take them for those of a group that still exists.
+		// The leases come first. Without the progress, retention would take them for those of an existing group.
 		if err = b.pops.DeleteLeases(ctx, key.Name); err == nil {
 			b.offsets.Progress().DeleteGroup(key.Name)
 		}

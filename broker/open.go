@@ -124,7 +124,8 @@ func (b *Broker) newCluster() *cluster.Cluster {
 		Cluster: o.Cluster, Name: o.Name, ID: o.ID, Address: b.address,
 		NameServers: o.NameServers, Master: o.Master, Protocol: o.Protocol, NoSlaveRead: o.NoSlaveRead,
 		Tables: b.tables, Users: o.Users, Consumers: b.consumers, Locks: b.locks,
-		ExpectsReplicas: waits || o.ID != routing.MasterID || len(o.Replicas) > 0, WaitsForSlaves: waits, Purge: b.purge,
+		ExpectsReplicas: waits || o.ID != routing.MasterID || len(o.Replicas) > 0, WaitsForSlaves: waits,
+		Purge:  b.purge,
 		Logger: o.Logger,
 	})
 }

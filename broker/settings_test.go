@@ -222,7 +222,8 @@ func TestSettingsOfAnAbandonedEpochAreTakenBack(t *testing.T) {
 	m := newMembers(t, nil)
 	at, there, third := m.start(0, 0), m.start(1, 1), m.start(2, 2)
 	follows(t, m.running[1], m.running[0])
-	at.succeeds(at.send("Orders", 0, "of an earlier topic"), at.ask(remoting.DeleteTopicInBroker, "", "topic", "Orders"))
+	at.succeeds(at.send("Orders", 0, "of an earlier topic"))
+	at.succeeds(at.ask(remoting.DeleteTopicInBroker, "", "topic", "Orders"))
 	at.populate()
 	there.awaitCommitted("Staff", 1)
 	follows(t, m.running[1], m.running[0])
@@ -323,7 +324,8 @@ func TestSlavePassesChangesOnToItsMaster(t *testing.T) {
 	at.populate()
 	for _, c := range []client{there, at} {
 		c.succeeds(c.createUser("bob"), c.ask(remoting.DeleteUser, "", "username", "ann"),
-			c.ask(remoting.DeleteTopicInBroker, "", "topic", "Orders"), c.ask(remoting.DeleteGroup, "", "groupName", "Audit"))
+			c.ask(remoting.DeleteTopicInBroker, "", "topic", "Orders"),
+			c.ask(remoting.DeleteGroup, "", "groupName", "Audit"))
 		at.wantSettings("[Bills:3 Staff:6] [bob]")
 		there.awaitSettings("[Bills:3 Staff:6] [bob]")
 	}
@@ -405,5 +407,13 @@ func TestLoneBrokerWritesNoRecordsOfSettings(t *testing.T) {
 		if q.Topic == warmlog.JournalTopic {
 			t.Errorf("the store has %v", q)
 		}
+	}
+}
+
+// BenchmarkCreateTopics creates topics at a lone broker. Each saves the whole table, so compare equal counts.
+func BenchmarkCreateTopics(b *testing.B) {
+	c := connect(b, open(b, broker.Options{}))
+	for i := 0; b.Loop(); i++ {
+		c.succeeds(c.setQueues(fmt.Sprint("Topic", i), 4))
 	}
 }

@@ -30,7 +30,9 @@ type recorder struct {
 }
 
 // startRecorder is like start. The master is ready.
-func startRecorder(t *testing.T, id int64, master *recorder, purge func(context.Context, settings.Key) error) *recorder {
+func startRecorder(
+	t *testing.T, id int64, master *recorder, purge func(context.Context, settings.Key) error,
+) *recorder {
 	dir := t.TempDir()
 	r := &recorder{}
 	tables := metadata.New(metadata.Options{

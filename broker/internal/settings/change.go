@@ -65,7 +65,7 @@ func (l *Log) commit(ctx context.Context, r record, draft func() (entry, error))
 	defer l.changing.Unlock()
 	term := l.store.Term()
 	if err := l.awaitEarlier(ctx, r.Key); err != nil {
-		return protocol.Refuse(remoting.ServiceNotAvailable, "nothing was changed: an earlier change is pending: %v", err)
+		return protocol.Refuse(remoting.ServiceNotAvailable, "nothing was changed: an earlier change waits: %v", err)
 	}
 	var err error
 	if r.After, err = draft(); err != nil {

@@ -134,7 +134,8 @@ func (l *Log) completeDeletion(ctx context.Context, key Key, isFresh bool) error
 	}
 	var err error
 	if d.end == nil || d.end.term != term {
-		d.end, err = l.submit(ctx, term, record{Key: key, Step: ends, Progress: l.o.Progress().Deletion(progressOf(key))})
+		stamp := l.o.Progress().Deletion(progressOf(key))
+		d.end, err = l.submit(ctx, term, record{Key: key, Step: ends, Progress: stamp})
 	}
 	if err == nil {
 		err = l.confirm(ctx, d.end)
