@@ -201,6 +201,7 @@ func TestGroupWithFullDisksHasLeader(t *testing.T) {
 		g := startGroup(t, leasedGroups["three members"])
 		for _, m := range g.members {
 			m.fillDisk()
+			g.await("a full disk", func() bool { return m.store.Replica().Writable() != nil })
 		}
 		time.Sleep(defaultTTL)
 		leader, epoch := g.converge(g.members...), g.leases.Cluster().Epoch
@@ -213,7 +214,7 @@ func TestGroupWithFullDisksHasLeader(t *testing.T) {
 		second := g.converge(others...)
 
 		leader.start() // without its limit
-		must(t, g.except(leader, second)[0].store.SetRetention(storeOptions.Retention))
+		g.except(leader, second)[0].freeDisk()
 		g.confirm(1) // the full leader hands over
 	})
 }

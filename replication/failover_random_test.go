@@ -96,6 +96,11 @@ func (r *randomRun) lastingFaults() {
 		r.t.Fatal("the healthy members acknowledge nothing")
 	}
 	r.converge(healthy...)
+	r.restart(oneOf(r.random, healthy...))
+	if !r.resumes(r.ttl+3*r.deadAfter+margin, healthy) {
+		r.t.Fatal("the healthy members acknowledge nothing after a restart")
+	}
+	r.converge(healthy...)
 }
 
 // resumes reports whether one of the members acknowledges a message in time.
@@ -126,7 +131,7 @@ func (r *randomRun) passingFaults() {
 		} else {
 			oneOf(r.random, (*machine).kill, (*machine).stop, (*machine).hang, (*machine).connect, r.isolate,
 				r.restart, r.breakPath, r.breakPath, r.breakLease, r.damage, r.damage,
-				r.changeMaster, r.changeMaster)(m)
+				r.changeMaster, r.changeMaster, (*machine).fillDisk)(m)
 		}
 		r.pause()
 	}
@@ -197,6 +202,7 @@ func (r *randomRun) repair() {
 		if m.node == nil {
 			m.start()
 		}
+		m.freeDisk()
 	}
 	limit := 2 * (r.ttl + 2*r.deadAfter)
 	if !r.resumes(limit, r.members) && r.ttl == 0 && !r.hasMaster() {

@@ -378,13 +378,13 @@ func (m *machine) connect() {
 	}
 }
 
-// fillDisk makes the store refuse producers, as at the limit of its disk.
+// fillDisk makes the store refuse records soon, as at the limit of its disk. That lasts until freeDisk or a restart.
 func (m *machine) fillDisk() {
-	m.g.t.Helper()
 	m.note("full disk")
 	must(m.g.t, m.store.SetRetention(warmlog.Retention{RefuseAbove: 1})) // percent of the disk, which is always fuller
-	m.g.await("a full disk", func() bool { return m.store.Replica().Writable() != nil })
 }
+
+func (m *machine) freeDisk() { must(m.g.t, m.store.SetRetention(warmlog.Retention{})) }
 
 func (m *machine) promote(force bool) (err error) {
 	m.g.t.Helper()
