@@ -22,9 +22,8 @@ func (s *Store) Corruptions() []*message.CorruptionError {
 		all = slices.DeleteFunc(all, func(c *message.CorruptionError) bool { return s.repairer.IsIntact(offsetOf(c)) })
 	}
 	for _, listed := range list.All() {
-		c := repair.Describe(s.log, listed)
-		if !slices.ContainsFunc(all, func(other *message.CorruptionError) bool { return offsetOf(other) == listed.From }) {
-			all = append(all, c)
+		if !slices.ContainsFunc(all, func(c *message.CorruptionError) bool { return offsetOf(c) == listed.From }) {
+			all = append(all, repair.Describe(s.log, listed))
 		}
 	}
 	return all

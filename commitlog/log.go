@@ -65,7 +65,8 @@ type Log struct {
 	durable atomic.Pointer[atomic.Int64]
 	fresh   fresh
 
-	corruptSlot
+	//lint:ignore U1000 package corrupt calls its method
+	corruptSlot //nolint:unused // likewise
 
 	mu       sync.Mutex
 	unlinked []*mapfile.File // deleted segments that readers may still hold; guarded by mu
@@ -80,7 +81,9 @@ type reserveSlot = reserve.Slot //nolint:unused // likewise
 var _ reserve.Log = (*Log)(nil)
 
 // corruptSlot has the list of the log's corrupt ranges.
-type corruptSlot = corrupt.Slot
+//
+//lint:ignore U1000 see Log
+type corruptSlot = corrupt.Slot //nolint:unused // likewise
 
 // Segment is one file of the log.
 type Segment struct {

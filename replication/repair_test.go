@@ -259,7 +259,8 @@ func TestStartingMasterCopiesCorruptLog(t *testing.T) {
 	intact.stop()
 	master.stop()
 	corruptions["size"](source, l)
-	master = start(t, t.TempDir(), masterOptions(replication.Options{Replicas: []string{source.node.Address().String()}}))
+	replicas := []string{source.node.Address().String()}
+	master = start(t, t.TempDir(), masterOptions(replication.Options{Replicas: replicas}))
 	awaitReady(t, master)
 	sameLog(t, master.dir, source.dir, 0, l.end())
 	must(t, source.node.Follow(t.Context(), replication.At(master.node.Address().String())))

@@ -39,7 +39,9 @@ func (r *Repairer) Explains(ctx context.Context, from int64, theirs []byte) bool
 }
 
 // compareWith compares the bytes of another replica at a physical offset with this log.
-func (r *Repairer) compareWith(ctx context.Context, from int64, b []byte) (ours, theirs *excerpt, c comparison, err error) {
+func (r *Repairer) compareWith(
+	ctx context.Context, from int64, b []byte,
+) (ours, theirs *excerpt, c comparison, err error) {
 	own, err := r.Read(from, from+int64(len(b)))
 	if err == nil && len(own) < len(b) {
 		err = fmt.Errorf("compare %d bytes at %d: %w", len(b), from, commitlog.ErrBeyond)

@@ -248,7 +248,8 @@ func TestRepairReplacesSharedSegments(t *testing.T) {
 
 		r.patch()
 		r.isRepaired()
-		if !bytes.Equal(storetest.ReadAt(t, link, off%segmentSize, len(old)), old) || !bytes.Equal(b.Records()[0].Raw(), old) {
+		shared := storetest.ReadAt(t, link, off%segmentSize, len(old))
+		if !bytes.Equal(shared, old) || !bytes.Equal(b.Records()[0].Raw(), old) {
 			t.Error("the shared file has changed")
 		}
 		names, _ := filepath.Glob(filepath.Join(r.Dir(), "warmlog", "quarantine", "*"))
@@ -279,7 +280,8 @@ func TestEachChangedByteIsCorruption(t *testing.T) {
 	const size, magic, crc, queue, queueOffset, physical = 3, 7, 8, 15, 27, 35
 	topic := body + int64(len(v.Body())) + 1
 	for _, off := range []int64{
-		from + size, from + magic, from + crc, from + queue, from + queueOffset, from + physical, body - 1, body, topic, tag,
+		from + size, from + magic, from + crc, from + queue, from + queueOffset, from + physical,
+		body - 1, body, topic, tag,
 	} {
 		r.flip(off)
 		r.patch()
@@ -337,7 +339,22 @@ func TestZerosDoNotResembleALog(t *testing.T) {
 func TestWrongSuspectIsCleared(t *testing.T) {
 	t.Parallel()
 	r := newMaster(t)
-	for range r.Records(t.Context(), r.at[3]+1) {
+	var errs []error
+	for _, err := range r.Records(t.Context(), r.at[3]+1) {
+		errs = append(errs, err)
+	}
+	if !errors.Is(errors.Join(errs...), warmlog.ErrCorrupt) {
+		t.Fatalf("errors: %v", errs)
 	}
 	r.isRepaired()
+}
+
+// A slave can leave an epoch that begins with a segment, although the blank before that is corrupt.
+func TestTruncationAfterCorruptBlank(t *testing.T) {
+	t.Parallel()
+	slave := newMaster(t).slaveUpTo(records)
+	i, _ := slices.BinarySearch(slave.at, segmentSize)
+	size, _ := message.Size(slave.intact[slave.at[i-1]:])
+	slave.flip(slave.at[i-1] + int64(size) + 5)
+	must(t, slave.Replica().Truncate(t.Context(), segmentSize))
 }

@@ -154,7 +154,7 @@ func (r *Repairer) Review(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// examine lists the corrupt ranges of a segment with suspects. Only a scan from its beginning knows where records begin.
+// examine lists the corrupt ranges of a segment with suspects. It reads from the beginning, where a record begins.
 func (r *Repairer) examine(ctx context.Context, segment span, suspects []int64) error {
 	truncations := r.list.Truncations()
 	var contradicted []corrupt.Range
@@ -207,7 +207,8 @@ func (r *Repairer) complete(ctx context.Context, listed corrupt.Range) error {
 		}
 	}
 	isWrong, unindexed := false, int64(-1)
-	rest, err := r.scan(ctx, listed.Previous, span{listed.From, listed.To}, listed.To, func(v *message.View) (err error) {
+	all := span{listed.From, listed.To}
+	rest, err := r.scan(ctx, listed.Previous, all, all.to, func(v *message.View) (err error) {
 		if listed.Contradicted {
 			if isWrong, err = r.isContradicted(ctx, v); isWrong || err != nil {
 				return err

@@ -146,6 +146,7 @@ func findLastInSegment(ctx context.Context, log *commitlog.Log, base, off int64)
 	switch {
 	case ctx.Err() != nil:
 		return LastRecord{}, ctx.Err()
+	case off == base+log.SegmentSize() && errors.Is(scan.Err(), message.ErrCorrupt): // no record crosses the end
 	case base != off && scan.Offset() != off:
 		return LastRecord{}, cmp.Or(scan.Err(), ErrNoBoundary)
 	}

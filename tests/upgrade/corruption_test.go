@@ -1,0 +1,49 @@
+package upgrade_test
+
+import (
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/layout"
+	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/waitfor"
+	"github.com/warmlog/warmlog/replication"
+)
+
+// A slave of the last release cannot store corrupt records. It copies the log once the master has repaired it.
+func TestLastReleaseCopiesRepairedLog(t *testing.T) {
+	t.Parallel()
+	tool := lastRelease.tool(t)
+	start := func(o replication.Options) (*warmlog.Store, *replication.Node) {
+		s := storetest.Create(t, t.TempDir(), warmlog.Options{Role: getmessage.Slave})
+		node, err := replication.Start(s, o)
+		storetest.Must(t, err)
+		t.Cleanup(func() { storetest.Must(t, node.Close()) })
+		return s, node
+	}
+	s, master := start(replication.Options{Name: "master", Listen: "127.0.0.1:0"})
+	waitfor.Call(t, "the master", master.Ready)
+	storetest.Append(t, s, "orders", 0, 0, 50)
+	awaitCopies := func(want int) {
+		waitfor.Equal(t, "slaves with the log", want, func() int {
+			st := master.Status()
+			lacks := func(one replication.Slave) bool { return one.Written == nil || *one.Written < st.Written }
+			return len(slices.DeleteFunc(st.Slaves, lacks))
+		})
+	}
+	start(replication.Options{Name: "intact", Master: replication.At(master.Address().String())})
+	awaitCopies(1)
+	storetest.Flip(t, filepath.Join(s.Dir(), "commitlog", layout.FileName(0)), 100, 0)
+
+	slave := exec.Command(tool, "replicate", "--from", master.Address().String(), "--dir", t.TempDir())
+	storetest.Must(t, slave.Start())
+	defer func() {
+		_ = slave.Process.Kill() // it may have ended
+		_ = slave.Wait()         // the error is the signal
+	}()
+	awaitCopies(2)
+}
