@@ -81,15 +81,19 @@ func (s *Server) Snapshot() string {
 	return path
 }
 
+// RestoreProgram returns the name of the program that has the command "snapshot restore".
+func RestoreProgram() string {
+	if _, err := exec.LookPath("etcdutl"); err == nil { // since etcd 3.5
+		return "etcdutl"
+	}
+	return "etcdctl"
+}
+
 // Restore stops the server, replaces its data by a snapshot, and starts it.
 func (s *Server) Restore(snapshot string) {
 	s.t.Helper()
 	s.Stop()
 	s.Wipe()
-	program := "etcdutl" // since etcd 3.5
-	if _, err := exec.LookPath(program); err != nil {
-		program = "etcdctl"
-	}
-	s.run(program, append([]string{"snapshot", "restore", snapshot}, s.identity()...))
+	s.run(RestoreProgram(), append([]string{"snapshot", "restore", snapshot}, s.identity()...))
 	s.Restart()
 }

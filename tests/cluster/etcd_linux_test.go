@@ -5,7 +5,13 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
 
+	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/etcdtest"
 	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -39,4 +45,167 @@ func (c *cluster) inSync(size int) {
 		}
 		return nil
 	})
+}
+
+// etcdctl repeats a command until etcd has answered it.
+func (c *cluster) etcdctl(args ...string) {
+	c.t.Helper()
+	waitfor.Success(c.t, "etcdctl", func() error {
+		_, err := c.run("etcdctl", append([]string{"--endpoints", c.etcd.at(etcdPort)}, args...)...)
+		return err
+	})
+}
+
+// saveEtcd returns the path of a new snapshot.
+func (c *cluster) saveEtcd() string {
+	c.t.Helper()
+	path := filepath.Join(c.t.TempDir(), "snapshot.db")
+	c.etcdctl("snapshot", "save", path)
+	return path
+}
+
+// replaceEtcd restarts etcd with the data of a snapshot; empty: without data.
+func (c *cluster) replaceEtcd(snapshot string) {
+	c.t.Helper()
+	value := func(flag string) string { return c.etcd.args[slices.Index(c.etcd.args, flag)+1] }
+	c.etcd.kill()
+	must(c.t, os.RemoveAll(value("--data-dir")))
+	c.history.fault("etcd has lost its data")
+	if snapshot != "" {
+		args := []string{"snapshot", "restore", snapshot}
+		for _, flag := range []string{"--name", "--data-dir", "--initial-cluster", "--initial-advertise-peer-urls"} {
+			args = append(args, flag, value(flag))
+		}
+		_, err := c.run(etcdtest.RestoreProgram(), args...)
+		must(c.t, err)
+		c.history.fault("etcd is restored")
+	}
+	must(c.t, c.etcd.start())
+}
+
+// force makes a node the leader, as mqadmin updateBrokerConfig -k brokerId -v 0,force does, once all nodes answer.
+func (c *cluster) force(n *node) {
+	c.t.Helper()
+	k := c.operator.fork()
+	defer k.close()
+	k.limit = 20 * time.Second
+	waitfor.Success(c.t, "a forced promotion", func() error {
+		for _, other := range c.nodes {
+			if _, err := k.state(other.address()); err != nil {
+				return err
+			}
+		}
+		c.history.fault("%s is promoted by force", n.name)
+		return succeeds(k.call(n.address(), remoting.UpdateBrokerConfig, "brokerId=0,force\n"))
+	})
+}
+
+// startForRestore starts a cluster with its clients, and returns when all nodes are in sync.
+func startForRestore(t *testing.T) *cluster {
+	t.Helper()
+	if _, err := exec.LookPath("etcdctl"); err != nil {
+		t.Skip("needs etcdctl in PATH: Debian's package is etcd-client")
+	}
+	c := newCluster(t, 3, hastyLeased)
+	c.startNodes()
+	c.startClients()
+	c.inSync(3)
+	return c
+}
+
+// leaveBehind stops a node, and lets the others acknowledge messages without it.
+func (c *cluster) leaveBehind(n *node) disruption {
+	c.t.Helper()
+	d := c.stopped(n.process)
+	c.begin(d)
+	c.inSync(2)
+	c.accepts(100)
+	return d
+}
+
+// The tests of this file follow "Restoring etcd" in docs/operations.md.
+
+func TestRunningBrokersCorrectARestoredEtcd(t *testing.T) {
+	t.Parallel()
+	c := startForRestore(t)
+	snapshot := c.saveEtcd()
+
+	// The snapshot has the present lease, and a set with a node that lacks messages.
+	behind := c.leaveBehind(c.follower())
+	c.replaceEtcd(snapshot)
+	c.inSync(2)
+	c.accepts(100)
+	c.end(behind)
+	c.inSync(3)
+
+	// The snapshot has an earlier epoch, and the lease of its leader.
+	c.end(c.leaveBehind(c.leads()))
+	c.inSync(3)
+	epoch := c.highestEpoch()
+	c.replaceEtcd(snapshot)
+	waitfor.AtLeast(t, "the epoch", epoch+1, c.highestEpoch)
+	c.finish()
+}
+
+// highestEpoch returns the highest epoch of all nodes that answer.
+func (c *cluster) highestEpoch() (epoch int64) {
+	for _, n := range c.nodes {
+		if s, err := c.operator.state(n.address()); err == nil {
+			epoch = max(epoch, s.epoch)
+		}
+	}
+	return epoch
+}
+
+func TestForcedPromotionAfterLossOfEtcdLosesNothing(t *testing.T) {
+	t.Parallel()
+	c := startForRestore(t)
+	snapshot := c.saveEtcd()
+
+	// All brokers are stopped. The snapshot names a leader that lacks an epoch, and the operator promotes that one.
+	former := c.leads()
+	c.leaveBehind(former)
+	for _, n := range c.nodes {
+		n.kill()
+	}
+	c.replaceEtcd(snapshot)
+	c.etcdctl("del", "--prefix", "/warmlog/DefaultCluster/broker-a/")
+	for _, n := range c.nodes {
+		must(t, n.start())
+	}
+	c.force(former)
+	c.inSync(3)
+	c.accepts(100)
+
+	// The brokers run, and etcd is empty.
+	next := c.follower()
+	c.replaceEtcd("")
+	c.force(next)
+	c.inSync(3)
+	c.finish()
+}
+
+// The operator does not delete the keys, and the first broker that starts lacks messages. It is elected, but cannot
+// acknowledge alone, and has to copy from the others when they return.
+func TestStaleSetOfARestoredEtcdLosesNoConfirmedMessage(t *testing.T) {
+	t.Parallel()
+	choices := map[string]func(*cluster) *node{"same": (*cluster).follower, "earlier": (*cluster).leads}
+	for name, choose := range choices {
+		t.Run(name+" epoch", func(t *testing.T) {
+			t.Parallel()
+			c := startForRestore(t)
+			snapshot := c.saveEtcd()
+			behind := c.leaveBehind(choose(c))
+			for _, n := range c.nodes {
+				n.kill()
+			}
+			c.replaceEtcd(snapshot)
+			c.end(behind)
+			waitfor.AtLeast(t, "the epoch of the node that lacks messages", 2, c.highestEpoch)
+			for _, n := range c.nodes {
+				must(t, n.start())
+			}
+			c.finish()
+		})
+	}
 }
