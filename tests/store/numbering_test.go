@@ -6,9 +6,11 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/storetest"
@@ -131,6 +133,20 @@ func TestNumberingIsAdoptedAfterTheCopy(t *testing.T) {
 	continuesAt(t, slave, "older", 0, 3)
 	continuesAt(t, slave, "quiet", 0, 7)
 	continuesAt(t, slave, "busy", 0, 400)
+}
+
+// RocketMQ finds the numbering only in the files of the queues.
+func TestIdleSlaveWritesTheFilesOfAdoptedQueues(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		slave := newSlave(t, t.TempDir())
+		list := []warmlog.QueueStart{{Topic: "quiet", Offset: 7}}
+		must(t, slave.Replica().AdoptNumbering(t.Context(), replicaSegment, list))
+		time.Sleep(time.Minute)
+		synctest.Wait()
+		if !consumequeue.AnyFile(layout.Store(slave.Dir()).ConsumeQueue(), slave.Queues()) {
+			t.Error("the queue has no file")
+		}
+	})
 }
 
 func TestStartOverForgetsTheAdoption(t *testing.T) {
