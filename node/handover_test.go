@@ -32,8 +32,12 @@ func TestHandOverGivesTheNextMasterTheLastCommit(t *testing.T) {
 	a.commit(1)
 	b.hasOffset(1)
 
+	before, _ := a.Replication().Document("offsets/a")
 	a.commit(9)
 	storetest.Must(t, a.HandOver(t.Context()))
+	if sent, _ := a.Replication().Document("offsets/a"); sent.Version == before.Version {
+		t.Error("the last commit was not sent")
+	}
 	waitfor.Call(t, "the next master", b.Ready)
 	b.hasOffset(9)
 	a.follows(b)

@@ -188,7 +188,7 @@ func TestEarlyDeletionOutlastsConnection(t *testing.T) {
 }
 
 // A document that fits into no frame does not stop the replication.
-func TestOversizedDocumentIsNotSent(t *testing.T) {
+func TestLargeDocumentDoesNotEndTheConnection(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		master, slave := listeningPair(t)
 		master.node.SetDocument(replication.Document{Name: "large", Data: make([]byte, 13<<20)})

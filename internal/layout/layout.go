@@ -15,6 +15,7 @@
 //	DIR/warmlog/corrupt                            corrupt parts of the log that wait for a repair
 //	DIR/warmlog/debt                               the disk space that accepted work needs
 //	DIR/warmlog/expired                            how far retention has deleted the log: see RecordExpired
+//	DIR/warmlog/numbered                           the queues without a record have their numbering: see IsNumbered
 //	DIR/warmlog/clock                              doubts about the clock
 //	DIR/warmlog/replication                        epochs of the log
 //	DIR/warmlog/snapshot                           in a snapshot: the store that it is a copy of
