@@ -152,18 +152,31 @@ const (
 	changed   = "[Bills:9 New:1 Sent:4 Shop:8 Staff:7] [bob]"
 )
 
-// changeAll makes a change of each kind, and returns the answers.
-func (c client) changeAll() []*remoting.Command {
+// changes returns a request for each kind of change.
+func (c client) changes() []func() *remoting.Command {
+	ask := func(code int32, body string, fields ...any) func() *remoting.Command {
+		return func() *remoting.Command { return c.ask(code, body, fields...) }
+	}
+	return []func() *remoting.Command{
+		func() *remoting.Command { return c.setQueues("Bills", 8) },
+		func() *remoting.Command { return c.setQueues("Bills", 9) },
+		func() *remoting.Command { return c.setQueues("New", 1) },
+		func() *remoting.Command { return c.send("Sent", 0, "x") },
+		ask(remoting.DeleteTopicInBroker, "", "topic", "Orders"),
+		func() *remoting.Command { return c.setRetries("Staff", 7) },
+		func() *remoting.Command { return c.setRetries("Shop", 8) },
+		ask(remoting.SetMessageRequestMode, `{"consumerGroup":"Staff","topic":"Bills","mode":"POP"}`),
+		ask(remoting.DeleteGroup, "", "groupName", "Audit", "cleanOffset", true),
+		func() *remoting.Command { return c.createUser("bob") },
+		ask(remoting.CreateACL, `{"policies":[]}`, "subject", "User:ann"),
+		ask(remoting.DeleteUser, "", "username", "ann"),
+	}
+}
+
+func (c client) changeAll() {
 	c.t.Helper()
-	return []*remoting.Command{
-		c.setQueues("Bills", 8), c.setQueues("Bills", 9), c.setQueues("New", 1), c.send("Sent", 0, "x"),
-		c.ask(remoting.DeleteTopicInBroker, "", "topic", "Orders"),
-		c.setRetries("Staff", 7), c.setRetries("Shop", 8),
-		c.ask(remoting.SetMessageRequestMode, `{"consumerGroup":"Staff","topic":"Bills","mode":"POP"}`),
-		c.ask(remoting.DeleteGroup, "", "groupName", "Audit", "cleanOffset", true),
-		c.createUser("bob"),
-		c.ask(remoting.CreateACL, `{"policies":[]}`, "subject", "User:ann"),
-		c.ask(remoting.DeleteUser, "", "username", "ann"),
+	for _, change := range c.changes() {
+		c.succeeds(change())
 	}
 }
 
@@ -177,11 +190,15 @@ func TestChangesOfSettingsAreRefusedLikeMessages(t *testing.T) {
 	at.populate()
 	m.stop(1)
 	awaitAccepts(t, m.running[0], false)
-	for i, a := range at.changeAll() {
-		if a.Code != remoting.ServiceNotAvailable {
-			t.Errorf("change %d without a slave: %+v", i, a)
-		}
+	var requests sync.WaitGroup // each waits a moment for the slave
+	for i, change := range at.changes() {
+		requests.Go(func() {
+			if a := change(); a.Code != remoting.ServiceNotAvailable {
+				t.Errorf("change %d without a slave: %+v", i, a)
+			}
+		})
 	}
+	requests.Wait()
 	at.wantSettings(populated)
 	at.awaitOrders(0, 3)
 
@@ -198,7 +215,7 @@ func TestConfirmedSettingsAreInTheLogOfTheSlave(t *testing.T) {
 	at, _ := m.start(0, 0), m.start(1, 1)
 	awaitAccepts(t, m.running[0], true)
 	at.populate()
-	at.succeeds(at.changeAll()...)
+	at.changeAll()
 	at.wantSettings(changed)
 	m.stop(1, 0)
 	must(t, os.RemoveAll(m.file(1, "")))
@@ -230,7 +247,7 @@ func TestSettingsOfAnAbandonedEpochAreTakenBack(t *testing.T) {
 	m.stop(1, 0)
 
 	at = m.start(0, 0)
-	at.succeeds(at.changeAll()...)
+	at.changeAll()
 	at.consumer("Audit", "Bills") // creates the group again
 	at.succeeds(at.send("Orders", 0, "of a later topic"))
 	follows(t, m.running[2], m.running[0])
@@ -300,7 +317,7 @@ func TestSettingsOutlastTheirRecords(t *testing.T) {
 	at, _ := m.start(0, 0), m.start(1, 1)
 	follows(t, m.running[1], m.running[0])
 	at.populate()
-	at.succeeds(at.changeAll()...)
+	at.changeAll()
 	for range 40 {
 		at.succeeds(at.send("Sent", 0, strings.Repeat("x", 100_000)))
 	}
@@ -401,7 +418,7 @@ func TestLoneBrokerWritesNoRecordsOfSettings(t *testing.T) {
 	m := newMembers(t, nil)
 	at := m.start(0, 0)
 	at.populate()
-	at.succeeds(at.changeAll()...)
+	at.changeAll()
 	at.wantSettings(changed)
 	for _, q := range m.running[0].Store().Queues() {
 		if q.Topic == warmlog.JournalTopic {
