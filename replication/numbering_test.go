@@ -149,7 +149,7 @@ func TestNumberingOfSeveralFramesArrivesBeforeTheFirstAcknowledgement(t *testing
 	}
 }
 
-// Retention deletes the beginning of the copy before the master has answered the request for the numbering, or after it.
+// Retention deletes the beginning of the copy before or after the master has sent the numbering.
 func TestNumberingFollowsRetentionDuringTheCopy(t *testing.T) {
 	for _, framesAfterRequest := range []int{0, 1} {
 		master := newAgingMaster(t)
