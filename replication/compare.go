@@ -63,9 +63,6 @@ func (r *logRange) compare(log warmlog.Replica) error {
 
 // begin continues the log where a welcome says, unless the logs have to be compared byte by byte first.
 func (c *copier) begin(ctx context.Context, w *welcome) error {
-	if c.compared != nil {
-		return fmt.Errorf("%w: a second welcome", ErrWire)
-	}
 	err := c.startCopy(ctx, w)
 	if !errors.Is(err, ErrDiverged) || c.version < repairVersion || w.Same.To-w.Same.From > comparedBytes {
 		return err

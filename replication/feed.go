@@ -50,7 +50,7 @@ func (f *feed) read(ctx context.Context, to int64) ([]byte, error) {
 		return f.buf[:f.head+n], f.rate.wait(ctx, n)
 	}
 	whole := commitlog.CompleteRaw(f.next, b[:n], f.n.log.SegmentSize())
-	f.mayTrust = whole == n || f.beginsRecord(f.next+int64(whole), b[whole:n], to)
+	f.mayTrust = whole == n || f.isCutAtRecord(b[:n], whole, to)
 	if whole > 1 {
 		n = whole
 	} else if whole == 0 && n >= message.BlankSize {
@@ -60,10 +60,14 @@ func (f *feed) read(ctx context.Context, to int64) ([]byte, error) {
 	return f.buf[:f.head+n], f.rate.wait(ctx, n)
 }
 
-// beginsRecord reports whether the last bytes of a block, at a physical offset, are shown to begin a record or blank
-// that ends at or below another offset.
-func (f *feed) beginsRecord(off int64, b []byte, to int64) bool {
-	if len(b) < message.BlankSize || commitlog.CompleteRaw(off, b, f.n.log.SegmentSize()) != 0 {
+// isCutAtRecord reports whether the bytes of a block after the result of CompleteRaw can begin a record or blank that
+// ends at or below a physical offset.
+func (f *feed) isCutAtRecord(block []byte, whole int, to int64) bool {
+	off, b, segmentSize := f.next+int64(whole), block[whole:], f.n.log.SegmentSize()
+	if len(b) < message.BlankSize { // whole is one byte too large after an invalid head
+		return whole > 0 && commitlog.CompleteRaw(f.next, block[:whole], segmentSize) == whole
+	}
+	if commitlog.CompleteRaw(off, b, segmentSize) != 0 {
 		return false
 	}
 	size, magic := message.Size(b)
