@@ -47,14 +47,14 @@ func TestAppendWaitsForSlave(t *testing.T) {
 		o := replication.Options{Acks: 1, AckTimeout: 100 * time.Millisecond, MaxBehind: 20_000}
 		master := start(t, t.TempDir(), masterOptions(o))
 		awaitReady(t, master)
-		master.appendUntil(few) // there is no slave
+		_, _ = master.appendUntil(few) // there is no slave
 
 		p := newProxy(t, master.node.Address().String(), always(faults{}))
 		slave := start(t, t.TempDir(), through(p, "slave"))
-		master.appendUntil(heldBy(1))
+		_, _ = master.appendUntil(heldBy(1))
 
 		slave.stop()
-		master.appendUntil(few)
+		_, _ = master.appendUntil(few)
 		before := master.store.Replica().Ends().Written
 		_, err := master.store.Append(context.Background(), storetest.Message("acks", 0, 0, 10))
 		if err == nil || master.store.Replica().Ends().Written > before {
@@ -63,15 +63,15 @@ func TestAppendWaitsForSlave(t *testing.T) {
 
 		// The connection is alive, but the log does not get through.
 		slave = start(t, slave.dir, through(p, "slave"))
-		master.appendUntil(heldBy(1))
+		_, _ = master.appendUntil(heldBy(1))
 		slave.stop()
 		p.lead(master.node.Address().String(), always(faults{down: at(5000, stall)}))
 		start(t, slave.dir, through(p, "slave"))
-		master.appendUntil(few)
+		_, _ = master.appendUntil(few)
 
 		p.lead(master.node.Address().String(), always(faults{}))
 		p.closeAll()
-		master.appendUntil(heldBy(1))
+		_, _ = master.appendUntil(heldBy(1))
 	})
 }
 

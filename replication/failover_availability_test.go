@@ -104,6 +104,7 @@ func TestPromotionBesideRunningMasterInterruptsBriefly(t *testing.T) {
 }
 
 func TestFailedLeaderIsReplacedWithItsLease(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	failures := map[string]func(*machine){
 		"killed":        (*machine).kill,
@@ -184,6 +185,7 @@ func (m *machine) breakDisk() {
 }
 
 func TestMemberThatCannotStoreLeavesInSyncSet(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	for i, role := range []string{"leader", "follower"} {
 		t.Run(role, inBubble(func(t *testing.T) {

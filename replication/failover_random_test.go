@@ -29,6 +29,9 @@ func TestRandomFaultsLoseNoMessages(t *testing.T) {
 	})
 	for i := range storetest.Rounds(8) {
 		t.Run(fmt.Sprint(i), inBubble(func(t *testing.T) {
+			if i >= 2 {
+				skipIfShort(t)
+			}
 			began := time.Now()
 			r := newRandomRun(t)
 			r.produce(500*time.Millisecond, 10)
