@@ -51,6 +51,7 @@ func (n *Node) followMaster(ctx context.Context, named string) {
 		addresses := n.masterAddresses(named)
 		address := cmp.Or(redirect, addresses[turn%len(addresses)])
 		had, last, began := n.log.Ends().Written, n.following.Load(), time.Now()
+		_ = n.driver.step(ctx, nil) // for a current report; connect fails if ctx has ended
 		err := n.connect(ctx, address, n.attach)
 		p := n.following.Load()
 		if ctx.Err() != nil {

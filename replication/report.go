@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"syscall"
 
 	"github.com/warmlog/warmlog/replication/internal/core"
 )
@@ -21,7 +22,10 @@ func (n *Node) ask(address string) core.Answered {
 			report, err = n.legacyMaster(address, newer.Master, &ours), nil
 		}
 	}
-	if err != nil && ctx.Err() != nil {
+	switch {
+	case errors.Is(err, syscall.ECONNREFUSED):
+		err = fmt.Errorf("%w: %w", core.ErrDown, err)
+	case err != nil && ctx.Err() != nil:
 		err = fmt.Errorf("no answer within %v", n.o.DeadAfter)
 	}
 	return core.Answered{Address: address, Report: report, Err: err}

@@ -85,12 +85,13 @@ func (s *server) serve() error {
 	if err == nil && s.them.Purpose == toReplace {
 		report, err = n.legacyPromotion(report)
 	}
-	if err == nil {
-		err = n.driver.step(n.ctx, core.Heard{Report: report})
-	}
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
+	}
+	failed := n.driver.step(n.ctx, core.Heard{Report: report})
+	switch {
+	case failed != nil && (n.ctx.Err() != nil || report.Legacy): // other nodes see the failure in the report
+		return failed
 	case s.them.Purpose == toReplace || s.them.Wants == wantsReport:
 		ours := n.driver.view().report
 		w := welcome{Name: n.o.Name, End: ours.Log.End, Version: s.version, Report: &ours}

@@ -57,6 +57,16 @@ func (c *Core) listContacts(more []Member) {
 	}
 }
 
+// addContact lets the running take-over count a node that it has not known.
+func (c *Core) addContact(m Member) {
+	known := slices.ContainsFunc(c.contacts, func(k contact) bool {
+		return k.address == m.Address || k.name == m.Name && k.err == nil
+	})
+	if !known && m.Address != "" && len(c.contacts) < 2*c.config.MaxSlaves {
+		c.contacts = append(c.contacts, contact{address: m.Address, name: m.Name})
+	}
+}
+
 func (c *Core) contactAt(address string) *contact {
 	for i := range c.contacts {
 		if c.contacts[i].address == address {

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"strconv"
@@ -62,7 +63,7 @@ type Core struct {
 	leaving  *departure // nil before Leave
 
 	promoting bool            // a Promote waits for its Done
-	yielded   map[string]bool // the slaves from which this node has tried to copy what it lacked as the leader
+	yielded   map[string]Time // when this node has last tried to copy what it lacked as the leader, by slave
 	loss      string
 }
 
@@ -190,7 +191,7 @@ func (c *Core) trust(flushed bool) {
 		c.do(Sync{})
 	}
 	m := c.config.Machine
-	c.evidence = Current
+	c.evidence, c.election.seeking = Current, 0
 	c.state.Doubt, c.state.Incomplete, c.state.Flushed = "", 0, flushed
 	c.state.Boot, c.state.Mount = m.Boot, m.Mount
 }
@@ -199,9 +200,8 @@ func (c *Core) trust(flushed bool) {
 func (f Failed) apply(c *Core) {
 	c.notice(slog.LevelError, "a change of the role or of the saved state has failed, and is repeated",
 		slog.Any("error", f.Err))
-	doubt := c.state.Doubt
-	c.state = f.State
-	if c.state.Doubt != "" || doubt != "" {
+	f.State.Doubt = cmp.Or(f.State.Doubt, c.state.Doubt)
+	if c.state = f.State; c.state.Doubt != "" {
 		c.evidence = Doubtful
 	}
 	c.prior = c.state.Term

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -13,6 +14,7 @@ type election struct {
 	cluster Cluster // Revision is 0 until the first Watched
 	vacant  Time    // since when no other node has had the lease
 	former  Member  // the last other leader
+	seeking Time    // when the node has first stood since it had a leader; 0: it has not
 	next    Time    // the node does not stand before
 
 	acquiring, releasing, renewing, storing bool // the request is running
@@ -21,7 +23,8 @@ type election struct {
 	promise Time  // see Quorum.Promise
 	renewal Time  // when the lease is renewed next
 
-	yieldAgain Time  // a leader with a full disk does not hand over before
+	yieldAgain Time  // a leader that refuses producers does not let others try before
+	isolations int   // how often it has done that in a row for lack of members
 	handedOver bool  // a HandOver waits for its Done
 	problem    error // the last one that was logged
 }
@@ -111,7 +114,8 @@ func (c *Core) shouldStand() bool {
 	case c.seen.Linked && c.isBoundByPromise() && c.now-e.vacant < c.grace():
 		return false // the leader goes on by the promises, and may get the lease again
 	}
-	return !c.seen.Full || len(e.cluster.InSync) < 2 || c.now-e.vacant >= hesitation
+	hesitates := c.seen.Full || e.isolations > 0
+	return !hesitates || len(e.cluster.InSync) < 2 || c.now-e.vacant >= hesitation
 }
 
 // standForElection begins a take-over, if the lease allows this node one.
@@ -142,7 +146,8 @@ func (c *Core) noteProblem(err error) {
 
 func (c *Core) startElection(replaces bool) {
 	cluster := &c.election.cluster
-	c.attempt = &attempt{grant: byLease, since: c.now, members: cluster.InSync, replaces: replaces}
+	c.election.seeking = cmp.Or(c.election.seeking, c.now)
+	c.attempt = &attempt{grant: byLease, since: c.election.seeking, began: c.now, members: cluster.InSync, replaces: replaces}
 	c.attempt.distrusts = c.isLeaseBehind()
 	c.listContacts(cluster.InSync)
 	c.advanceAttempt()
@@ -159,10 +164,8 @@ func (c *Core) forceElection(force bool) {
 	switch {
 	case !c.isVacant():
 		c.finishPromotion(fmt.Errorf("%w: the cluster has elected another leader", ErrLeaseTaken))
-	case e.lease.Epoch != 0 || e.acquiring: // it is being elected
-		if c.attempt == nil {
-			c.finishPromotion(fmt.Errorf("%w: the state of the lease is changing", ErrLeaseTaken))
-		}
+	case (e.lease.Epoch != 0 || e.acquiring) && c.attempt != nil: // it is being elected
+		c.attempt.forced = c.attempt.forced || force
 	case !force:
 		c.finishPromotion(fmt.Errorf("%w: a forced promotion loses the messages above the physical offset %d "+
 			"that no running node has: the in-sync set %v of epoch %d is replaced",

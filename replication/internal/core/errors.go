@@ -12,3 +12,7 @@ var (
 	ErrNotInSync  = errors.New("the node is not in the in-sync set")
 	ErrLeaseLost  = errors.New("the lease is lost")
 )
+
+// ErrDown is wrapped by the error of an [Ask] if the machine of the other node has refused the connection. That node
+// does not run, whereas a silent one may only be cut off.
+var ErrDown = errors.New("the node does not run")

@@ -17,6 +17,9 @@ func (c *Core) hear(r *Report) {
 	}
 	c.highest = max(c.highest, r.Log.Epochs.Last().Number)
 	c.checkPromise(r)
+	if c.attempt != nil {
+		c.addContact(r.Member)
+	}
 	if c.lead != nil && r.Leaving && slices.ContainsFunc(c.lead.stored, r.Member.is) {
 		c.lead.progressOf(r.Member).leave(c.now)
 	}

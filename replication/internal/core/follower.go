@@ -142,7 +142,7 @@ func (c *Core) join(w *Welcomed, visible int64) {
 	if s.Master != "" {
 		s.Master = w.Address
 	}
-	l.accepted, l.name = w.Address, w.Name
+	l.accepted, l.name, c.election.isolations = w.Address, w.Name, 0
 	l.promise = promise{to: w.Name, term: w.Term}
 	l.target, l.behind, l.flushed = w.End, w.From < w.End, w.Flush || c.config.Flushed
 	s.Flushed = s.Flushed && l.flushed

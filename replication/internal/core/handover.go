@@ -4,6 +4,7 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"time"
 )
 
 // handOver is the planned end of a leadership. The store refuses new messages, and those that it has accepted get a
@@ -45,9 +46,8 @@ func (c *Core) startHandOver() {
 	}
 }
 
-// advanceHandOver resigns when a hand-over has waited for the last acknowledgements. It begins one if the store refuses
-// producers and that of another member does not. If all are full, the leader stays: only a leader lets consumers and
-// operators free space.
+// advanceHandOver resigns when a hand-over has waited for the last acknowledgements. It also lets a leader go that
+// refuses producers, if another member might not.
 func (c *Core) advanceHandOver() {
 	l, e := c.lead, &c.election
 	if h := l.handOver; h != nil {
@@ -57,9 +57,48 @@ func (c *Core) advanceHandOver() {
 		}
 		return
 	}
-	if !c.seen.Full || c.now < e.yieldAgain {
-		return
+	if l.live >= c.config.Acks {
+		l.supported, e.isolations = c.now, 0
 	}
+	switch {
+	case c.now < e.yieldAgain:
+	case c.now-l.supported >= c.config.DeadAfter/2:
+		c.checkIsolation()
+	case c.seen.Full:
+		c.lookForSpace()
+	}
+}
+
+// maxYieldInterval limits the time between two attempts of an isolated leader to let others lead.
+const maxYieldInterval = time.Minute
+
+// checkIsolation gives up the lease of a leader with too few members, if enough nodes are silent to confirm records
+// without it. They may reach each other and the lease. If none takes over, this node leads again, and tries less often.
+func (c *Core) checkIsolation() {
+	l, e := c.lead, &c.election
+	others, silentMember := len(c.seen.Slaves), false
+	for i := range c.contacts {
+		k := &c.contacts[i]
+		if slices.ContainsFunc(c.seen.Slaves, func(s Slave) bool { return s.Name == k.name }) {
+			continue
+		}
+		c.ask(k, idleInterval)
+		if k.err != nil && !errors.Is(k.err, ErrDown) && k.asked > l.supported {
+			others++
+			silentMember = silentMember || slices.ContainsFunc(l.stored, func(m Member) bool { return m.Name == k.name })
+		}
+	}
+	if silentMember && others > c.config.Acks {
+		e.yieldAgain = c.now + min(maxYieldInterval, c.config.DeadAfter<<min(e.isolations, 8))
+		e.isolations++
+		c.resign(errors.New("too few members answer: they get a chance to elect another leader"))
+	}
+}
+
+// lookForSpace begins a hand-over if the store of another member accepts producers. If all are full, the leader stays:
+// only a leader lets consumers and operators free space.
+func (c *Core) lookForSpace() {
+	l, e := c.lead, &c.election
 	for i := range c.contacts {
 		k := &c.contacts[i]
 		if r := k.report; r != nil && c.now-k.asked < idleInterval && !r.Full && r.Term == c.state.Term &&

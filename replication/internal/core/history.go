@@ -101,9 +101,7 @@ func lostError(theirs, ours int64) error {
 // isReplaced reports whether another log has records of an epoch that is newer than the last one of this log.
 func isReplaced(last Epoch, other *History, shared int64) bool {
 	newest := other.newest()
-	if newest.Term == 0 || last.Term == 0 {
-		return shared < other.End && newest.Number > last.Number
-	}
+	newest.ID, last.ID = "", "" // of two epochs with one number, that of the running master stays
 	return shared < other.End && newest.After(last)
 }
 

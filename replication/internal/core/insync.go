@@ -171,7 +171,7 @@ func (c *Core) measure() {
 			continue
 		}
 		p := l.progressOf(s.Member)
-		if s.Since <= p.left {
+		if s.Since <= p.left && s.Heard < p.left+2*idleInterval { // else the announcement was of an earlier run
 			continue
 		}
 		at := s.Heard

@@ -21,6 +21,7 @@ type leadership struct {
 	// next is the epoch that begins when the store has stopped its appends; nil: there is none.
 	next      *Epoch
 	valid     Time // the end of the promises of the other members, once the lease has run out
+	supported Time // when enough members have last kept up
 	hasSlaves bool
 	shared    bool // the slaves have the current list of their addresses
 
@@ -45,7 +46,7 @@ func (c *Core) begin() {
 		c.loss = c.lossError().Error()
 		c.notice(slog.LevelError, "the promotion is forced", slog.String("error", c.loss))
 	}
-	c.lead = &leadership{since: c.now, evidence: c.evidence}
+	c.lead = &leadership{since: c.now, supported: c.now, evidence: c.evidence}
 	if compared || a.forced {
 		c.lead.evidence = Current
 	}
@@ -160,15 +161,19 @@ func (c *Core) admitSlave(r *Report) error {
 	if shared < 0 || shared >= r.Log.End || r.Log.isEmpty() {
 		return nil // History.Place decides
 	}
+	ours, theirs := log.Epochs.Last(), r.Log.newest()
 	confirmed := r.Log.mustKeep(shared, log.Epochs)
 	forced := log.Epochs.forcedApart(r.Log.Epochs, shared)
-	lost := shared == log.End && (confirmed || !forced && l.evidence < Kept || log.Epochs.Last().Is(r.Log.newest()))
+	lost := shared == log.End && (confirmed || !forced && l.evidence < Kept || ours.Is(theirs))
+	// One attempt is enough for records that may be given up.
+	last, tried := c.yielded[r.Member.Name]
+	mayTry := !tried || confirmed && c.now-last >= c.grace()
 	switch {
-	case lost && r.Member.Address != "" && !c.yielded[r.Member.Name] && len(c.yielded) < c.config.MaxSlaves:
-		if c.yielded == nil {
-			c.yielded = map[string]bool{}
+	case lost && r.Member.Address != "" && mayTry:
+		if c.yielded == nil || len(c.yielded) >= c.config.MaxSlaves {
+			c.yielded = map[string]Time{}
 		}
-		c.yielded[r.Member.Name] = true
+		c.yielded[r.Member.Name] = c.now
 		c.retake(r.Member, "a slave has messages that this master lacks: it copies them first")
 		return errors.New("the master first copies the messages of this slave")
 	case confirmed:
@@ -177,8 +182,8 @@ func (c *Core) admitSlave(r *Report) error {
 	case lost && r.Member.Address == "" && l.evidence == Doubtful:
 		l.conflict = true
 		return lostError(r.Log.End, log.End)
-	case r.Log.newest().Number > log.Epochs.Last().Number && log.Epochs.Last().After(r.Log.newest()):
-		// It has led alone in an earlier term. The numbers of its epochs must not go back.
+	case theirs.Term > 0 && theirs.Term <= ours.Term && theirs.Number > ours.Number:
+		// Its epoch is of a master that has restarted alone. The numbers of its epochs must not go back.
 		c.renumber(false)
 		return errors.New("the master first begins a new epoch")
 	}
@@ -188,7 +193,7 @@ func (c *Core) admitSlave(r *Report) error {
 // retake lets the leader compare its log again, in its term.
 func (c *Core) retake(other Member, why string) {
 	c.notice(slog.LevelWarn, why, slog.String("slave", other.Name))
-	a := &attempt{grant: byConfiguration, since: c.now, fenced: true, resumes: true, fencedAt: c.now}
+	a := &attempt{grant: byConfiguration, since: c.now, fenced: true, resumes: true, began: c.now}
 	if c.config.Elected {
 		a.grant, a.members = byLease, c.lead.possibleMembers()
 	}
@@ -230,6 +235,11 @@ func (c *Core) updateSlaves() {
 		}
 		if known[name] = address; address == "" {
 			delete(known, name)
+		}
+	}
+	for _, m := range l.stored { // the last leader has never been a slave
+		if m.Name != c.config.Name && m.Address != "" && known[m.Name] == "" && c.now-l.since < forgetAfter {
+			set(m.Name, m.Address)
 		}
 	}
 	whole := 0 // slaves that have the whole log
@@ -289,9 +299,7 @@ func (e Listed) apply(c *Core) {
 		c.listContacts(nil)
 		return
 	}
-	for _, name := range slices.Sorted(maps.Keys(slaves)) { // the take-over has to count them, too
-		if c.contactAt(slaves[name]) == nil {
-			c.contacts = append(c.contacts, contact{address: slaves[name], name: name})
-		}
+	for _, name := range slices.Sorted(maps.Keys(slaves)) {
+		c.addContact(Member{Name: name, Address: slaves[name]})
 	}
 }

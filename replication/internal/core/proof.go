@@ -83,7 +83,7 @@ func (c *Core) checkPromotion(n *census) obstacle {
 		return none
 	case n.refusing > 0:
 		return uncooperative
-	case c.state.Incomplete > n.end:
+	case c.state.Incomplete > n.end, n.end == 0 && len(c.state.Epochs) == 0 && c.state.Term != Term{}:
 		return incomplete
 	}
 	return none
@@ -146,7 +146,7 @@ func (c *Core) knownGap() string {
 	switch s := &c.state; {
 	case s.Incomplete > 0:
 		return fmt.Sprintf("a copy of another log has ended at %d instead of %d", c.seen.End, s.Incomplete)
-	case !s.ownsLastEpoch():
+	case !s.ownsLastEpoch() && !s.holdsTerm():
 		return fmt.Sprintf("another node was the master in the last epoch, %d", s.Epochs.Last().Number)
 	}
 	return ""
@@ -156,7 +156,7 @@ func (c *Core) knownGap() string {
 func (c *Core) needsReplicas() bool {
 	s := &c.state
 	isNew := c.seen.End <= c.seen.Min || len(s.Epochs) == 0
-	return s.Incomplete > 0 || !s.ownsLastEpoch() || isNew && len(c.config.Replicas) > 0
+	return s.Incomplete > 0 || !s.ownsLastEpoch() && !s.holdsTerm() || isNew && len(c.config.Replicas) > 0
 }
 
 // lacksReplicas reports whether one of the configured replicas has not answered, or without those any other node.

@@ -52,6 +52,7 @@ type Report struct {
 	Acks   int    `json:"acks,omitempty"` // of its last master
 
 	Full    bool `json:"full,omitempty"`    // its store refuses producers
+	Stuck   bool `json:"stuck,omitempty"`   // it cannot save its state, and follows no leader
 	Leaving bool `json:"leaving,omitempty"` // it is being closed
 	// Legacy is set for a node of the release 34fa308, whose report the driver has inferred.
 	Legacy bool `json:"-"`
@@ -71,7 +72,7 @@ func (c *Core) Report() Report {
 		Member: c.self(), Role: c.role, Log: c.history(), Evidence: c.evidence,
 		Term: c.state.Term, Prior: c.prior, Led: c.state.Led,
 		Master: cmp.Or(c.state.Master, c.link.accepted), Acks: c.state.Policy.Acks,
-		Full: c.seen.Full, Leaving: c.leaving != nil,
+		Full: c.seen.Full, Stuck: c.resume != 0, Leaving: c.leaving != nil,
 	}
 }
 
@@ -84,5 +85,5 @@ func (c *Core) history() History {
 	if p := c.state.Policy; p.Confirms && c.seen.Visible > p.Shown {
 		confirmed = max(confirmed, c.seen.Visible)
 	}
-	return History{Epochs: c.state.Epochs, Min: c.seen.Min, End: c.seen.End, Confirmed: min(confirmed, c.seen.End)}
+	return History{Epochs: c.state.Epochs, Min: c.seen.Min, End: c.seen.End, Confirmed: min(confirmed, c.seen.Whole)}
 }

@@ -19,12 +19,12 @@ const (
 type attempt struct {
 	grant  grant
 	forced bool // the operator accepts a loss
-	since  Time
+	// since is when the node began to wait for the others, and began when the current round did.
+	since, began Time
 
 	// fenced is set once the node has its term. From then on only answers with that term count. resumes: it is the term
 	// in which the node has led before.
 	fenced, resumes bool
-	fencedAt        Time
 	again           bool   // a leader compares its log once more
 	copying         string // the address of the running Copy
 
@@ -48,8 +48,10 @@ func (c *Core) startMaster(forced bool) {
 		s.Term = Term{Number: s.Epochs.Last().Number, Owner: c.config.Name, Promoted: s.Promoted}
 		s.Led = s.Term
 	}
-	c.attempt = &attempt{grant: byConfiguration, forced: forced, since: c.now, fencedAt: c.now}
-	c.attempt.fenced, c.attempt.resumes = s.holdsTerm(), s.holdsTerm()
+	c.attempt = &attempt{grant: byConfiguration, forced: forced, since: c.now, began: c.now}
+	// A store under another name may be a copy, whose original resumes the term, too.
+	resumes := s.holdsTerm() && (s.Term.Owner == c.config.Name || c.evidence >= Kept)
+	c.attempt.fenced, c.attempt.resumes = resumes, resumes
 	c.listContacts(nil)
 	if !c.started && len(c.contacts) == 0 {
 		c.role = Candidate // a store that is a master already goes on without a break
@@ -162,7 +164,7 @@ func (c *Core) highestNumber() int64 {
 func (c *Core) stall() {
 	if a := c.attempt; a.grant == byOperator || a.grant == byLease && a.fenced {
 		c.abandon(c.lossError())
-		c.election.abstain(c.now + retryInterval)
+		c.election.abstain(c.now + hesitation)
 	}
 }
 
@@ -180,7 +182,7 @@ func (c *Core) fence(t Term) {
 	}
 	c.prior, c.state.Term = c.state.Term, t
 	c.save()
-	a.fenced, a.fencedAt = true, c.now
+	a.fenced, a.began = true, c.now
 	for i := range c.contacts {
 		k := &c.contacts[i]
 		// The take-over does not wait a second time for a node that has not answered.
@@ -194,6 +196,12 @@ func (c *Core) answerOf(k *contact) *Report {
 	if r == nil || r.Member.Name == c.config.Name {
 		return r
 	}
+	if r.Stuck { // it follows no leader, but may forget the term; with a lease it finds that there again
+		if c.config.Elected {
+			return r
+		}
+		return nil
+	}
 	if c.attempt.fenced && (r.Term != c.state.Term || r.Role == Leader) {
 		return nil
 	}
@@ -204,9 +212,15 @@ func (c *Core) answerOf(k *contact) *Report {
 // in-sync set needs none. It gives the others a moment, except the leader whose failure it handles.
 func (c *Core) hasHeardEnough() bool {
 	a := c.attempt
-	hurries := a.grant == byLease && c.evidence == Current && !a.replaces && !a.distrusts
-	if hurries && (!a.fenced || c.now-a.fencedAt >= patience) {
+	isMember := a.grant == byLease && !a.replaces && !a.distrusts && !a.again
+	hurries := isMember && c.evidence == Current
+	switch {
+	case hurries && (!a.fenced || c.now-a.began >= patience):
 		return true
+	case a.grant == byLease && a.fenced && c.now-a.began < 2*retryInterval && (a.forced || c.mayKnowTooFew()):
+		return false // nodes that this one does not know connect when they see who has the lease
+	case isMember && !a.fenced && c.proves(c.evidence) && c.now-a.began >= patience:
+		return true // it waits for the others once it has the lease
 	}
 	for i := range c.contacts {
 		if k := &c.contacts[i]; !k.tried && (!hurries || k.name != c.election.former.Name) {
@@ -216,6 +230,9 @@ func (c *Core) hasHeardEnough() bool {
 	return true
 }
 
+// mayKnowTooFew reports whether the saved list of the other nodes may be an old one.
+func (c *Core) mayKnowTooFew() bool { return c.evidence < Kept && !c.attempt.replaces }
+
 // copyNext begins a copy from the best log, if that is not this one. Then it gets the documents of the other nodes,
 // unless this node has just followed an elected leader. It reports whether a copy runs.
 func (c *Core) copyNext() bool {
@@ -224,11 +241,14 @@ func (c *Core) copyNext() bool {
 	var source, other *contact
 	for i := range c.contacts {
 		k := &c.contacts[i]
-		r := c.answerOf(k)
-		if r == nil || k.copied || k.name == c.config.Name {
+		r := k.report
+		if r == nil || !r.Stuck && c.answerOf(k) == nil || k.copied || k.name == c.config.Name {
 			continue
 		}
-		if other = k; best.isBehind(&r.Log) {
+		if other == nil || other.report.Log.isBehind(&r.Log) { // a backup gets the epochs of the first one
+			other = k
+		}
+		if best.isBehind(&r.Log) {
 			best, source = &r.Log, k
 		}
 	}

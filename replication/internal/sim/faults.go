@@ -1,0 +1,313 @@
+package sim
+
+import (
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/warmlog/warmlog/replication/internal/core"
+)
+
+// fault is something that happens to a node.
+type fault struct {
+	name   string
+	weight int
+	strike func(n *node)
+}
+
+// faults strike in the first part of a history. Most end by themselves after a random time.
+var faults = []fault{
+	{"kill", 6, func(n *node) { n.halt(func() {}) }},
+	{"kill between two actions", 8, (*node).crashSoon},
+	{"stop", 5, (*node).stopAndRestart},
+	{"power cut", 6, func(n *node) { n.halt(n.cutPower) }},
+	{"power cut of all", 2, (*node).cutAllPower},
+	{"pause", 5, (*node).pause},
+	{"cut one link", 8, func(n *node) { n.w.cutFor(n, n.w.anyNode(), n.w.duration()) }},
+	{"isolate", 4, (*node).isolate},
+	{"lose the lease", 3, func(n *node) { n.suffer(&n.noLease) }},
+	{"slow", 3, func(n *node) { n.suffer(&n.slow) }},
+	{"fill", 2, func(n *node) { n.suffer(&n.full) }},
+	{"break the disk", 2, func(n *node) { n.suffer(&n.broken) }},
+	{"corrupt a record", 2, func(n *node) { n.corrupt, n.disturbed = true, n.w.now }},
+	{"corrupt the state", 1, func(n *node) { n.halt(n.loseState) }},
+	{"restore", 5, func(n *node) { n.halt(func() { n.restore(n, true) }) }},
+	{"roll back", 1, func(n *node) { n.halt(func() { n.restore(n, false) }) }},
+	{"clone", 1, func(n *node) { n.halt(func() { n.restore(n.w.anyNode(), true) }) }},
+	{"replace the disk", 2, func(n *node) { n.halt(func() { n.changeDisk(n.wipe) }) }},
+	{"promote", 10, func(n *node) { n.operate(false) }},
+	{"promote behind a cut", 6, (*node).promoteBehindCut},
+	{"lose the holders", 6, (*node).loseHolders},
+	{"force", 2, func(n *node) { n.operate(true) }},
+	{"start with force", 1, (*node).forceStart},
+	{"erase the lease", 1, func(n *node) { n.w.eraseLease() }},
+}
+
+// strike is the first part of a history. Each history has its own mix of faults, so that rare combinations occur.
+func (w *world) strike() {
+	var mix []*fault
+	for i := range faults {
+		if w.chance(3) {
+			for range faults[i].weight {
+				mix = append(mix, &faults[i])
+			}
+		}
+	}
+	w.oracle.striking = true
+	for range 2 + w.rand.IntN(10) {
+		if len(mix) == 0 {
+			break
+		}
+		for _, n := range w.nodes {
+			if len(n.snapshots) == 0 || w.chance(4) {
+				n.snapshots = append(n.snapshots, n.snapshot())
+			}
+		}
+		w.runFor(w.between(0, deadAfter>>w.rand.IntN(4)))
+		f, n := mix[w.rand.IntN(len(mix))], w.anyNode()
+		if master := w.master(); master != nil && w.chance(4) {
+			n = master.node
+		}
+		w.logf(n, "FAULT %s", f.name)
+		w.totals.Faults++
+		f.strike(n)
+		w.noteConvergence()
+	}
+	w.runFor(w.between(0, 2*deadAfter))
+	w.oracle.striking = false
+}
+
+// duration returns how long a fault lasts.
+func (w *world) duration() time.Duration { return w.between(0, 6*deadAfter>>w.rand.IntN(5)) }
+
+// heal ends a fault after a random time, unless the first part of the history is over.
+func (w *world) healAfter(d time.Duration, heal func()) {
+	w.after(d, func() {
+		if w.oracle.striking {
+			heal()
+		}
+	})
+}
+
+func (n *node) suffer(fault *bool) {
+	*fault, n.disturbed = true, n.w.now
+	n.w.healAfter(n.w.duration(), func() { *fault, n.disturbed = false, n.w.now })
+}
+
+func (w *world) setCut(a, b *node, cut bool) {
+	if a != b && w.cut[a.index][b.index] != cut {
+		w.cut[a.index][b.index], w.cut[b.index][a.index] = cut, cut
+		a.disturbed, b.disturbed = w.now, w.now
+	}
+}
+
+func (w *world) cutFor(a, b *node, d time.Duration) {
+	w.setCut(a, b, true)
+	w.healAfter(d, func() { w.setCut(a, b, false) })
+}
+
+func (n *node) isolate() {
+	d := n.w.duration()
+	for _, other := range n.w.nodes {
+		n.w.cutFor(n, other, d)
+	}
+	if n.w.chance(2) {
+		n.suffer(&n.noLease)
+	}
+}
+
+func (n *node) pause() {
+	if p := n.process; p != nil {
+		p.paused, n.disturbed = true, n.w.now
+		n.w.healAfter(n.w.duration(), p.resume)
+	}
+}
+
+// halt kills the process, changes the node, and starts it again later.
+func (n *node) halt(change func()) {
+	if p := n.process; p != nil {
+		p.kill(n.w.chance(2))
+	}
+	change()
+	n.w.healAfter(n.w.duration(), func() { n.start(false) })
+}
+
+func (n *node) crashSoon() {
+	if p := n.process; p != nil {
+		p.crashIn = 1 + n.w.rand.IntN(16)
+	}
+}
+
+// crash ends a process between two actions.
+func (w *world) crash(p *process) {
+	w.logf(p.node, "FAULT crash")
+	p.halt(func() {
+		if w.chance(3) {
+			p.cutPower()
+		}
+	})
+}
+
+func (n *node) stopAndRestart() {
+	if n.isRunning() {
+		n.process.stop()
+		n.w.healAfter(deadAfter/2+n.w.duration(), func() { n.start(false) })
+	}
+}
+
+func (n *node) cutAllPower() {
+	for _, one := range n.w.nodes {
+		one.halt(one.cutPower)
+	}
+}
+
+// cutPower restarts the machine, without the records that were not on disk.
+func (n *node) cutPower() {
+	w := n.w
+	n.boot = strconv.Itoa(w.unique())
+	n.suspect = n.suspect || n.state.Boot != "" && !w.flushed
+	n.changeDisk(func() {
+		n.cut(n.durable + w.rand.Int64N(n.end()-n.durable+1))
+		n.durable = n.end()
+	})
+}
+
+// changeDisk lets a fault change the disk of a node that does not run.
+func (n *node) changeDisk(change func()) {
+	w, before := n.w, n.disk
+	change()
+	w.noteLoss(n, &before)
+	if before.state.Led == w.oracle.latest && n.state.Led != w.oracle.latest {
+		w.oracle.latest = core.Term{} // its number may be used again
+	}
+	// Without a lease, nothing but the nodes remembers a term.
+	if !w.elected && before.state.Term.After(n.state.Term) && w.hasMasterBefore(before.state.Term, n) {
+		w.noteUndetectable(n)
+	}
+}
+
+// hasMasterBefore reports whether a node other than n still counts itself as the master of an earlier term.
+func (w *world) hasMasterBefore(t core.Term, n *node) bool {
+	for _, other := range w.nodes {
+		if s := &other.state; other != n && s.Led == s.Term && s.Term.Number > 0 && t.After(s.Term) {
+			return true
+		}
+	}
+	return false
+}
+
+func (n *node) snapshot() disk {
+	d := n.disk
+	d.log = d.log[:len(d.log):len(d.log)]
+	return d
+}
+
+// restore replaces the disk with a snapshot of a node. A copy of the files can be told from the original. A volume that
+// is rolled back cannot.
+func (n *node) restore(from *node, copied bool) {
+	w := n.w
+	w.oracle.cloned = w.oracle.cloned || from != n
+	n.changeDisk(func() {
+		n.disk = from.snapshots[w.rand.IntN(len(from.snapshots))]
+		if n.durable = n.end(); copied {
+			n.files, n.suspect = strconv.Itoa(w.unique()), true
+		}
+	})
+	// A snapshot can bring back records that all nodes had lost, and whose epoch has been continued since.
+	if last := n.end() - 1; last >= 0 && !slices.ContainsFunc(w.nodes, func(other *node) bool {
+		return other != n && other.has(last, n.log[last].id)
+	}) {
+		w.oracle.revived = true
+	}
+	if !copied {
+		n.suspect = true
+		w.noteUndetectable(n)
+	}
+}
+
+// loseState removes a state file that cannot be read, which leaves a store like a restored backup.
+func (n *node) loseState() {
+	n.changeDisk(func() {
+		n.state, n.told, n.suspect = core.State{ID: n.name + strconv.Itoa(n.w.unique())}, 0, true
+	})
+	n.w.oracle.rolled = true
+	// Without its epochs, the log cannot show that it has records which the others lack.
+	n.w.excuse(func(c confirmation) bool { return c.holders&(1<<n.index) != 0 || n.w.elected })
+}
+
+// operate is a promotion, or without force the hand-over of an elected leader.
+func (n *node) operate(force bool) {
+	p := n.process
+	switch {
+	case !n.isRunning():
+	case n.w.elected && !force:
+		_ = p.step(core.HandOver{})
+	default:
+		p.promote(force)
+		if n.w.chance(8) {
+			n.w.after(n.w.between(0, 100*time.Millisecond), func() {
+				p.run(func() { _ = p.step(core.Cancel{Err: errTimeout}) })
+			})
+		}
+	}
+}
+
+// promoteBehindCut promotes a slave that does not reach its master. Other nodes restart, or lose their links, before
+// they follow it.
+func (n *node) promoteBehindCut() {
+	w := n.w
+	if master := w.master(); master != nil {
+		w.cutFor(n, master.node, 4*deadAfter)
+	}
+	n.operate(false)
+	for p := n.process; p != nil && p.isAlive() && p.promoting && p.promoted == nil && !p.paused && w.failure == nil; {
+		w.runFor(5 * time.Millisecond)
+	}
+	for _, other := range w.nodes {
+		if w.chance(2) {
+			w.cutFor(n, other, w.duration())
+		}
+		if other != n && w.chance(3) {
+			other.halt(func() { other.start(false) })
+		}
+	}
+}
+
+// loseHolders lets a node fall behind. Then it damages one of the others, and keeps the rest away for a while.
+func (n *node) loseHolders() {
+	w := n.w
+	for _, other := range w.nodes {
+		w.cutFor(n, other, deadAfter)
+	}
+	w.runFor(deadAfter)
+	damaged := w.anyNode()
+	for _, other := range w.nodes {
+		if other != n && other != damaged && other.process != nil && !w.chance(4) {
+			other.process.kill(true)
+			w.healAfter(w.between(deadAfter, 4*deadAfter), func() { other.start(false) })
+		}
+	}
+	damaged.halt(func() {
+		if w.chance(2) {
+			damaged.cutPower()
+		} else {
+			damaged.restore(damaged, !w.chance(3))
+		}
+		damaged.start(false)
+	})
+	w.runFor(2 * deadAfter)
+}
+
+func (n *node) forceStart() {
+	if master := n.w.nodes[0]; !n.w.elected {
+		master.halt(func() { master.start(true) })
+	}
+}
+
+func (w *world) eraseLease() {
+	if w.elected {
+		w.lease = lease{revision: w.lease.revision}
+		w.oracle.rolled = true
+		w.changeLease()
+	}
+}

@@ -1,0 +1,146 @@
+package sim
+
+import (
+	"slices"
+	"time"
+
+	"github.com/warmlog/warmlog/replication/internal/core"
+)
+
+// lease is etcd, as package etcdlease uses it.
+type lease struct {
+	revision, epoch int64
+	leader          *core.Member
+	key             int64
+	expiry          core.Time
+	inSync          []core.Member
+}
+
+// changeLease tells the nodes about a change.
+func (w *world) changeLease() {
+	w.lease.revision++
+	w.logf(nil, "lease: epoch %d, leader %v, in sync %v", w.lease.epoch, w.lease.leader, w.lease.inSync)
+	for _, n := range w.nodes {
+		if p := n.process; p != nil && !p.paused {
+			p.watchLease()
+		}
+	}
+}
+
+// expireLease ends the lease when its time is over.
+func (w *world) expireLease() {
+	if l := &w.lease; l.leader != nil && w.now >= l.expiry {
+		l.leader, l.key = nil, 0
+		w.changeLease()
+	}
+}
+
+func (p *process) leaseDelay() time.Duration { return p.w.delay(p.node, p.node) }
+
+// watchLease sends the process the state of the lease, if it does not have it.
+func (p *process) watchLease() {
+	w, l := p.w, &p.w.lease
+	if !w.elected || p.noLease || p.watching || p.revision == l.revision+1 {
+		return
+	}
+	c := core.Cluster{Revision: l.revision + 1, Epoch: l.epoch, Leader: l.leader, InSync: l.inSync}
+	p.watching, p.revision = true, c.Revision
+	w.after(p.leaseDelay(), func() {
+		p.run(func() {
+			p.watching = false
+			_ = p.step(core.Watched{Cluster: c})
+			p.watchLease()
+		})
+	})
+}
+
+// callLease executes a request. The request or its answer can be lost.
+func (p *process) callLease(a core.Action) {
+	w, asked := p.w, p.w.now
+	deliver := func(after time.Duration, e core.Event) {
+		w.after(after, func() { p.run(func() { _ = p.step(e) }) })
+	}
+	w.after(p.leaseDelay(), func() {
+		if p.noLease {
+			deliver(deadAfter/2, resultOf(a, core.Lease{}, errTimeout))
+			return
+		}
+		granted, err := w.serveLease(a)
+		granted.Until = asked + w.ttl*19/20
+		if w.oracle.striking && w.chance(20) {
+			deliver(deadAfter/2, resultOf(a, core.Lease{}, errTimeout))
+			return
+		}
+		deliver(p.leaseDelay(), resultOf(a, granted, err))
+	})
+}
+
+func resultOf(a core.Action, granted core.Lease, err error) core.Event {
+	switch a := a.(type) {
+	case core.Acquire:
+		return core.Acquired{Lease: granted, Err: err}
+	case core.Renew:
+		a.Lease.Until = granted.Until
+		return core.Renewed{Lease: a.Lease, Err: err}
+	case core.Store:
+		return core.Stored{Epoch: a.Lease.Epoch, Err: err}
+	}
+	return core.Released{}
+}
+
+func (w *world) serveLease(a core.Action) (core.Lease, error) {
+	l := &w.lease
+	switch a := a.(type) {
+	case core.Acquire:
+		return w.acquire(a)
+	case core.Renew:
+		if a.Lease.Key != l.key {
+			return core.Lease{}, core.ErrLeaseLost
+		}
+		w.extendLease()
+	case core.Store:
+		if a.Lease.Key != l.key {
+			return core.Lease{}, core.ErrLeaseLost
+		}
+		if len(a.Members) <= w.acks && len(a.Members) < len(l.inSync) && !w.oracle.cloned {
+			w.fail(Eligible, "the set shrinks from %v to %v", l.inSync, a.Members)
+		}
+		l.inSync = a.Members
+		w.changeLease()
+		w.excuseLostByMembers()
+		w.checkMembers()
+	case core.Release:
+		if a.Lease.Key == l.key {
+			l.expiry = w.now
+			w.expireLease()
+		}
+	}
+	return core.Lease{}, nil
+}
+
+func (w *world) acquire(a core.Acquire) (core.Lease, error) {
+	l := &w.lease
+	switch {
+	case a.Revision != l.revision+1 || l.leader != nil && *l.leader != a.Member:
+		return core.Lease{}, core.ErrLeaseTaken
+	case a.Replace:
+		l.inSync = []core.Member{a.Member}
+		w.oracle.forced, w.oracle.replaced = w.oracle.formed, true
+	case !slices.ContainsFunc(l.inSync, func(m core.Member) bool { return m.ID == a.Member.ID }):
+		return core.Lease{}, core.ErrNotInSync
+	}
+	l.epoch, l.leader, l.key = max(l.epoch, a.Epoch)+1, &a.Member, int64(w.unique())
+	w.extendLease()
+	w.changeLease()
+	return core.Lease{Epoch: l.epoch, Key: l.key}, nil
+}
+
+func (w *world) extendLease() {
+	w.lease.expiry = w.now + w.ttl
+	w.after(w.ttl, w.expireLease)
+}
+
+// isMember reports whether a node is in the in-sync set with its current store.
+func (w *world) isMember(n *node) bool {
+	return slices.Contains(w.lease.inSync, core.Member{ID: n.state.ID, Name: n.name, Address: n.name})
+}

@@ -1,0 +1,209 @@
+package sim
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/warmlog/warmlog/replication/internal/core"
+)
+
+// master is the state of a process that leads or is about to.
+type master struct {
+	serves, open bool
+	refuses      bool // it hands over
+	slaves       []*connection
+	buffer       []core.Slave
+
+	quorum core.Quorum
+	until  core.Time // see core.Quorum.ValidUntil
+	// from is where the records of this leadership begin, and answered where those begin whose producers wait.
+	from, answered int64
+}
+
+// greet handles the hello of a slave.
+func (p *process) greet(c *connection) {
+	if p.step(core.Heard{Report: c.hello}) != nil {
+		p.drop(c, nil)
+		return
+	}
+	if p.w.elected && p.isClone(c.hello.Member) {
+		c.toSlave(func() {
+			c.slave.reconnect("")
+			_ = c.slave.step(core.Cloned{})
+		})
+		return
+	}
+	if !p.leads {
+		p.drop(c, &refusal{report: p.core.Report(), follows: cmp.Or(p.named, p.configuredMaster())})
+		return
+	}
+	if i := slices.IndexFunc(p.slaves, func(old *connection) bool { return old.slave.node == c.slave.node }); i >= 0 {
+		p.drop(p.slaves[i], nil)
+	}
+	c.Slave, c.up.heard = core.Slave{Member: c.hello.Member, Held: -1, Since: p.w.now}, p.w.now
+	p.slaves = append(p.slaves, c)
+	p.admit(c)
+}
+
+// isClone reports whether another node has the identity of this one, or of one of its slaves.
+func (p *process) isClone(m core.Member) bool {
+	return m.ID == p.state.ID || slices.ContainsFunc(p.slaves, func(c *connection) bool {
+		return c.ID == m.ID && c.Name != m.Name
+	})
+}
+
+// drop ends the connection of a slave.
+func (p *process) drop(c *connection, r *refusal) {
+	p.slaves = slices.DeleteFunc(p.slaves, func(one *connection) bool { return one == c })
+	c.toSlave(func() { c.slave.refused(r) })
+}
+
+func (p *process) serve() {
+	p.serves = true
+	for _, c := range p.slaves {
+		p.after(0, func() { p.admit(c) })
+	}
+}
+
+// admit tells a slave where its log continues, once the master serves.
+func (p *process) admit(c *connection) {
+	if !p.serves || c.welcomed || !slices.Contains(p.slaves, c) {
+		return
+	}
+	err := p.step(core.Joining{Report: c.hello})
+	if !p.isAlive() || !slices.Contains(p.slaves, c) {
+		return
+	}
+	o, misplaced := p.offerTo(&c.hello.Log, (*core.History).Place)
+	if err != nil || misplaced != nil {
+		p.w.logf(p.node, "refuses %s: %v, %v", c.Name, err, misplaced)
+		p.drop(c, nil)
+		return
+	}
+	c.welcomed, c.sent, c.promise = true, o.From, p.quorum.Promise
+	c.toSlave(func() { c.slave.welcomed(c, &o) })
+}
+
+// feed sends a slave the next records, or a heartbeat.
+func (p *process) feed(c *connection) {
+	if c.Held < 0 {
+		c.toSlave(func() {})
+		return
+	}
+	to := p.end()
+	if c.slave.slow || p.w.chance(8) {
+		to = min(to, c.sent+1)
+	}
+	if c.slave.slow && (c.sent > c.Held || p.w.chance(2)) {
+		to = c.sent
+	}
+	if to > c.sent && p.takeCorruption() {
+		p.drop(c, nil)
+		return
+	}
+	records, visible, clock := p.log[c.sent:to], p.visible, p.w.now
+	c.sent = to
+	c.toSlave(func() { c.slave.receive(c, records, visible, clock) })
+}
+
+func (p *process) acknowledged(c *connection, held int64, clock core.Time) {
+	first := c.Held < 0
+	c.Held = held
+	if clock > 0 && c.promise > 0 {
+		c.Promised = clock + c.promise*19/20
+	}
+	p.count()
+	if c.sent < p.end() && !c.slave.slow {
+		p.feed(c)
+	}
+	if first || p.core.Interval() < tickInterval/10 {
+		p.settle()
+	}
+	if first && p.isAlive() {
+		p.list(c, p.state.Slaves)
+	}
+}
+
+func (p *process) share(slaves map[string]string) {
+	for _, c := range p.slaves {
+		if c.Held >= 0 {
+			p.list(c, slaves)
+		}
+	}
+}
+
+func (p *process) list(c *connection, slaves map[string]string) {
+	c.toSlave(func() { _ = c.slave.step(core.Listed{Slaves: slaves}) })
+}
+
+func (p *process) appendSlaves(all []core.Slave) []core.Slave {
+	for _, c := range p.slaves {
+		c.Heard = c.up.heard
+		all = append(all, c.Slave)
+	}
+	return all
+}
+
+func (p *process) waitsForSlaves() bool { return p.w.acks > 0 || p.w.elected }
+
+func (p *process) openLog() {
+	p.open, p.from, p.answered, p.durable = true, p.end(), p.end(), p.end()
+	p.setLimit(core.Never)
+	if p.waitsForSlaves() {
+		p.limit = p.end()
+	}
+}
+
+// count answers the producers whose records are confirmed.
+func (p *process) count() {
+	p.buffer = p.appendSlaves(p.buffer[:0])
+	p.until = p.quorum.ValidUntil(p.buffer)
+	confirmed := p.whole(p.quorum.Confirmed(p.buffer))
+	if !p.waitsForSlaves() {
+		confirmed = p.end()
+	}
+	if !p.open || confirmed <= p.answered {
+		return
+	}
+	p.w.acknowledge(p, p.answered, confirmed)
+	p.answered = confirmed
+	if p.waitsForSlaves() {
+		p.setLimit(confirmed)
+		p.told = confirmed
+	}
+}
+
+// admits reports whether the node accepts a message now.
+func (p *process) admits() bool {
+	if !p.open || p.refuses || p.full || p.broken {
+		return false
+	}
+	if p.w.elected {
+		return p.w.now < p.until && p.quorum.Live >= p.w.acks
+	}
+	following := 0
+	for _, c := range p.slaves {
+		if c.Held >= 0 {
+			following++
+		}
+	}
+	return following >= p.w.acks
+}
+
+// produce offers a batch to each node.
+func (w *world) produce() {
+	for _, n := range w.nodes {
+		p := n.process
+		if p == nil || p.paused || !p.admits() {
+			continue
+		}
+		if w.chance(4) {
+			n.append([]record{{id: w.unique(), continues: true}})
+		}
+		n.append([]record{{id: w.unique()}})
+		p.count()
+		for i := len(p.slaves) - 1; i >= 0; i-- {
+			p.feed(p.slaves[i])
+		}
+	}
+}

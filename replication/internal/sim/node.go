@@ -1,0 +1,126 @@
+package sim
+
+import (
+	"slices"
+	"strconv"
+
+	"github.com/warmlog/warmlog/replication/internal/core"
+)
+
+// record is a message. continues: the next one belongs to its batch.
+type record struct {
+	id        int
+	continues bool
+}
+
+// disk is the store of a node. Its log is appended to or replaced, so a copy of the struct is a snapshot.
+type disk struct {
+	state core.State
+	log   []record
+	files string // see core.Machine
+
+	durable, visible, limit int64
+	// told is the end of the records that a master has shown to this node as confirmed.
+	told int64
+}
+
+func (d *disk) end() int64 { return int64(len(d.log)) }
+
+// whole returns the end of the last whole batch at or below a physical offset.
+func (d *disk) whole(end int64) int64 {
+	for end = min(end, d.end()); end > 0 && d.log[end-1].continues; {
+		end--
+	}
+	return end
+}
+
+func (d *disk) setLimit(limit int64) {
+	d.limit = limit
+	d.visible = max(d.visible, d.whole(limit))
+}
+
+func (d *disk) cut(end int64) {
+	d.log = slices.Clip(d.log[:end])
+	d.durable, d.visible, d.told = min(d.durable, end), d.whole(d.visible), d.whole(d.told)
+}
+
+func (d *disk) has(at int64, id int) bool { return at < d.end() && d.log[at].id == id }
+
+// node is a machine. Its name is also its address.
+type node struct {
+	w     *world
+	index int
+	name  string
+	disk
+	boot      string
+	snapshots []disk
+	process   *process // nil: the node does not run
+
+	// The faults that last.
+	slow    bool // each message takes long, and the node copies one record with each
+	full    bool // the store refuses producers
+	broken  bool // the store refuses all changes
+	noLease bool // the lease is not reachable
+	corrupt bool // the next transfer of the log fails
+
+	// suspect is set if the log may have lost records since the node has caught up or led.
+	suspect bool
+	// disturbed is when a fault has last struck the node or one of its links.
+	disturbed core.Time
+}
+
+func newNode(w *world, index int) *node {
+	n := &node{w: w, index: index, name: string(rune('a' + index)), boot: "first"}
+	n.wipe()
+	return n
+}
+
+// wipe gives the node an empty disk.
+func (n *node) wipe() {
+	n.disk = disk{files: strconv.Itoa(n.w.unique()), limit: core.Never}
+	n.state.ID, n.suspect = n.name+n.files, true
+}
+
+func (w *world) nodeAt(address string) *node {
+	if address == "" {
+		return nil
+	}
+	return w.nodes[address[0]-'a']
+}
+
+// start starts the process of the node, unless it runs. The first node is the master, or begins the cluster.
+func (n *node) start(force bool) {
+	if n.process != nil || n.broken {
+		return
+	}
+	w := n.w
+	config := core.Config{
+		Name: n.name, Address: n.name, Run: n.name + strconv.Itoa(w.unique()) + "-",
+		Machine: core.Machine{Boot: n.boot, Mount: n.boot, Files: n.files}, Flushed: w.flushed,
+		Elected: w.elected, Init: n.index == 0 && w.lease.epoch == 0 && !w.oracle.formed, Master: n.index == 0, Force: force,
+		Acks: w.acks, DeadAfter: deadAfter, MaxSlaves: maxNodes,
+	}
+	for _, other := range w.nodes {
+		if other != n && !w.elected {
+			config.Replicas = append(config.Replicas, other.name)
+		}
+	}
+	w.logf(n, "starts with %d records, force %v: %+v", n.end(), force, n.state)
+	n.suspect = n.suspect || n.state.Incomplete > 0
+	n.limit = max(n.limit, n.visible)
+	p := &process{node: n, core: core.New(config, n.state), forcedSince: w.now}
+	n.process = p
+	p.tick()
+}
+
+// append appends records to the log.
+func (n *node) append(records []record) {
+	n.log = append(n.log, records...)
+	if n.w.flushed {
+		n.durable = n.end()
+	}
+	n.setLimit(n.limit)
+}
+
+// isRunning reports whether the node has a process that takes part.
+func (n *node) isRunning() bool { return n.process != nil && !n.process.paused && !n.process.leaving }

@@ -1,0 +1,266 @@
+package sim
+
+import (
+	"slices"
+
+	"github.com/warmlog/warmlog/replication/internal/core"
+)
+
+// Rule is a property that each history must have. The error of [Run] wraps one.
+type Rule string
+
+func (r Rule) Error() string { return string(r) }
+
+// The rules.
+const (
+	// Kept: no node removes a confirmed record, and a node that begins an epoch has all of them.
+	Kept Rule = "confirmed records are kept"
+	// Fenced: once a term has begun, masters of earlier ones confirm no record that its log lacks.
+	Fenced Rule = "earlier masters are fenced"
+	// InSync: each member of the in-sync set has each confirmed record, unless a fault has taken it.
+	InSync Rule = "members have all confirmed records"
+	// Known: even after a loss beyond the guarantee, only force removes a record from a node that knows it as confirmed.
+	Known Rule = "only force removes records that a node knows as confirmed"
+	// Matching: logs with the same epoch have the same records in it.
+	Matching Rule = "an epoch has one content"
+	// OneLeader: with a lease, at most one node accepts messages.
+	OneLeader Rule = "one leader accepts messages"
+	// Eligible: the in-sync set does not shrink below its minimum, because its members then miss nothing.
+	Eligible Rule = "members stay eligible"
+	// Liveness: writes resume while nodes stay faulty, if an eligible node and Acks others are healthy.
+	Liveness Rule = "writes resume"
+	// Convergence: without faults, the nodes agree on one master and one log.
+	Convergence Rule = "the nodes converge"
+)
+
+// confirmation is a record that was acknowledged after a wait for a replica.
+type confirmation struct {
+	at   int64
+	id   int
+	term core.Term
+	// holders have confirmed it, and losers have lost it by a fault and not got it back; a bit for each node.
+	holders, losers uint8
+}
+
+// oracle knows what the nodes have promised.
+//
+// A record is beyond the guarantee once each node that must have it has lost it, or an operator has forced a take-over
+// while no reachable node had it. Two logs may then have different confirmed records: the group is split, and promises
+// nothing new until it has converged.
+type oracle struct {
+	confirmed []confirmation
+	// latest is the latest term that has begun, and begun its log at that time.
+	latest core.Term
+	begun  disk
+
+	split    bool
+	forced   bool // an operator has forced a take-over since the group has last converged
+	replaced bool // that has replaced the in-sync set, and no epoch has begun since
+	cloned   bool // two nodes have had one identity
+	revived  bool // a snapshot has records that no other node has
+	rolled   bool // a fault has changed a log or the lease in a way that no node can detect
+
+	formed, striking bool
+	acknowledged     core.Time // when a producer has last got a success
+}
+
+// acknowledge records that a master has confirmed a part of its log.
+func (w *world) acknowledge(p *process, from, to int64) {
+	o := &w.oracle
+	o.acknowledged = w.now
+	holders := uint8(1) << p.index
+	for _, c := range p.slaves {
+		counts := !w.elected || slices.Contains(p.quorum.Needed, c.Member)
+		if counts && c.Held >= to {
+			holders |= 1 << c.slave.index
+		}
+	}
+	if !p.waitsForSlaves() || o.split {
+		return
+	}
+	if holders == 1<<p.index { // a leader alone
+		return
+	}
+	if last := to - 1; o.latest.After(p.state.Term) && !o.begun.has(last, p.log[last].id) {
+		w.fail(Fenced, "%s confirms the record at %d after %s has taken over", p.name, last, o.latest.Owner)
+	}
+	for at := from; at < to; at++ {
+		if r := p.log[at]; !r.continues { // the last record stands for its batch
+			o.confirmed = append(o.confirmed, confirmation{at: at, id: r.id, term: p.state.Term, holders: holders})
+			w.totals.Confirmed++
+		}
+	}
+	// An acknowledgement can arrive after its sender has lost the records.
+	for _, n := range w.nodes {
+		if holders&(1<<n.index) != 0 && !n.has(to-1, p.log[to-1].id) {
+			w.noteLateLoss(n)
+		}
+	}
+	w.checkMembers()
+}
+
+// checkMembers fails if a member of the in-sync set lacks a confirmed record without a fault.
+func (w *world) checkMembers() {
+	o := &w.oracle
+	for _, n := range w.nodes {
+		if !w.elected || o.split || o.rolled || n.suspect || !w.isMember(n) {
+			continue
+		}
+		for _, c := range o.confirmed {
+			if !n.has(c.at, c.id) && c.losers&(1<<n.index) == 0 {
+				w.fail(InSync, "%s lacks the record at %d", n.name, c.at)
+			}
+		}
+	}
+}
+
+// checkComplete fails if a master lacks a record that was confirmed up to its term.
+func (w *world) checkComplete(n *node) {
+	for _, c := range w.oracle.confirmed {
+		if !c.term.After(n.state.Term) && !n.has(c.at, c.id) {
+			w.fail(Kept, "the master %s lacks the record at %d", n.name, c.at)
+			return
+		}
+	}
+}
+
+func (w *world) checkTruncation(n *node, to int64) {
+	if to < n.told && !w.oracle.forced {
+		w.fail(Known, "%s removes the records from %d to %d", n.name, to, n.told)
+	}
+	for _, c := range w.oracle.confirmed {
+		if c.at >= to && n.has(c.at, c.id) {
+			w.fail(Kept, "%s removes the record at %d", n.name, c.at)
+			return
+		}
+	}
+}
+
+// checkFork handles two logs that differ where their epochs are equal. A backup has no epochs.
+func (w *world) checkFork(n *node, other string) {
+	if !w.oracle.rolled && !w.oracle.revived {
+		w.fail(Matching, "the logs of %s and %s differ", n.name, other)
+	}
+	w.oracle.split = true
+}
+
+func (w *world) checkOneLeader() {
+	if !w.elected || w.oracle.forced || w.oracle.rolled {
+		return
+	}
+	var leader *node
+	for _, n := range w.nodes {
+		if p := n.process; p != nil && p.admits() {
+			if leader != nil {
+				w.fail(OneLeader, "%s and %s accept messages", leader.name, n.name)
+			}
+			leader = n
+		}
+	}
+}
+
+// excuse gives up the records for which a condition holds.
+func (w *world) excuse(isExcused func(c confirmation) bool) {
+	o := &w.oracle
+	before := len(o.confirmed)
+	o.confirmed = slices.DeleteFunc(o.confirmed, isExcused)
+	if len(o.confirmed) < before {
+		w.logf(nil, "%d records are beyond the guarantee", before-len(o.confirmed))
+		o.split = true
+	}
+}
+
+// noteLoss records that a fault has changed the disk of a node, which had another content before.
+func (w *world) noteLoss(n *node, before *disk) {
+	for i := range w.oracle.confirmed {
+		if c := &w.oracle.confirmed[i]; before.has(c.at, c.id) && !n.has(c.at, c.id) {
+			c.losers |= 1 << n.index
+		}
+	}
+	w.excuseLostByHolders()
+}
+
+// noteLateLoss records that a node has lost records before they were confirmed with its acknowledgement.
+func (w *world) noteLateLoss(n *node) {
+	for i := range w.oracle.confirmed {
+		if c := &w.oracle.confirmed[i]; c.holders&(1<<n.index) != 0 && !n.has(c.at, c.id) {
+			c.losers |= 1 << n.index
+		}
+	}
+	w.excuseLostByHolders()
+}
+
+// excuseLostByHolders gives up the records that all nodes have lost that had to keep them.
+func (w *world) excuseLostByHolders() {
+	for i := range w.oracle.confirmed {
+		c := &w.oracle.confirmed[i]
+		for _, n := range w.nodes {
+			if n.has(c.at, c.id) {
+				c.losers &^= 1 << n.index
+			}
+		}
+	}
+	if w.elected {
+		w.excuseLostByMembers()
+	} else {
+		w.excuse(func(c confirmation) bool { return c.holders&^c.losers == 0 })
+	}
+}
+
+// excuseLostByMembers gives up the records that the whole in-sync set has lost.
+func (w *world) excuseLostByMembers() {
+	w.excuse(func(c confirmation) bool {
+		return !slices.ContainsFunc(w.lease.inSync, func(m core.Member) bool {
+			n := w.nodeAt(m.Address)
+			return c.losers&(1<<n.index) == 0 || n.has(c.at, c.id)
+		})
+	})
+}
+
+// noteUndetectable records a fault that leaves a node with a wrong belief: that its log is whole, or that it has never
+// been fenced. The records that it has lost then depend on other nodes that answer in time.
+func (w *world) noteUndetectable(n *node) {
+	w.oracle.split, w.oracle.rolled = true, true
+	w.excuse(func(c confirmation) bool { return !n.has(c.at, c.id) })
+}
+
+// noteEpoch records that a node has begun an epoch.
+func (w *world) noteEpoch(p *process) {
+	w.totals.Epochs++
+	o := &w.oracle
+	if len(p.state.Epochs) == 1 && o.formed { // a new log
+		o.rolled = true
+	}
+	if o.replaced || p.state.Epochs.Last().Forced {
+		o.replaced = false
+		w.noteForce(p.node)
+	}
+	w.checkComplete(p.node)
+	if !o.latest.After(p.state.Term) {
+		o.latest, o.begun = p.state.Term, p.snapshot()
+	}
+}
+
+// noteForce records a forced take-over. It may lose the records that no node has which it could reach all the time.
+func (w *world) noteForce(n *node) {
+	o := &w.oracle
+	if !o.formed {
+		return
+	}
+	wasSplit := o.split // then a reachable log may have other confirmed records instead
+	o.forced, o.split = true, true
+	w.excuse(func(c confirmation) bool {
+		return !n.has(c.at, c.id) && (wasSplit || !slices.ContainsFunc(w.nodes, func(other *node) bool {
+			return other.has(c.at, c.id) && w.wasReachable(n, other)
+		}))
+	})
+}
+
+// wasReachable reports whether two nodes have been healthy and connected since the first one was told to take over.
+func (w *world) wasReachable(n, other *node) bool {
+	if n.process == nil || w.cut[n.index][other.index] {
+		return false
+	}
+	since := n.process.forcedSince - deadAfter
+	return other.isRunning() && !other.slow && !other.broken && !n.slow && max(n.disturbed, other.disturbed) < since
+}

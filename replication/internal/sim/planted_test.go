@@ -1,0 +1,87 @@
+package sim_test
+
+import (
+	"errors"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/warmlog/warmlog/internal/planted"
+	"github.com/warmlog/warmlog/replication/internal/sim"
+)
+
+// guard is a condition of the core that a rule depends on. Without it, the text old of a file is replaced.
+type guard struct {
+	name     string
+	rule     sim.Rule
+	file     string
+	old, new string
+}
+
+var guards = []guard{
+	{"copy from the best log", sim.Kept, "history.go",
+		"case other.End == 0 ||", "case planted(NAME):\nreturn false\ncase other.End == 0 ||"},
+	{"force copies first", sim.Kept, "takeover.go",
+		"a.fenced && c.copyNext()", `a.fenced && !(planted(NAME) && a.forced) && c.copyNext()`},
+	{"restored files prove nothing", sim.Kept, "state.go",
+		`case s.Files != m.Files && s.Files != "":`, `case !planted(NAME) && s.Files != m.Files && s.Files != "":`},
+	{"a log proves nothing after a power cut", sim.Kept, "state.go",
+		`case s.Boot != m.Boot && s.Boot != ""`, `case !planted(NAME) && s.Boot != m.Boot && s.Boot != ""`},
+	{"a promotion needs enough slaves", sim.Kept, "proof.go",
+		"case n.silent+n.doubtful > n.acks:", `case !planted(NAME) && n.silent+n.doubtful > n.acks:`},
+	{"a fenced slave ends its connection", sim.Fenced, "follower.go",
+		"\tc.role, c.link.address,", "if planted(NAME) && c.seen.Linked { return }\nc.role, c.link.address,"},
+	{"a fence is saved", sim.Fenced, "fence.go",
+		"\n}\n\n// hearInSameTerm", "\nif planted(NAME) { c.actions = c.actions[:len(c.actions)-1] }\n}\n\n// hearInSameTerm"},
+	{"a member joins with all confirmed records", sim.InSync, "insync.go",
+		"case c.haveJoined(change) &&", "case (planted(NAME) || c.haveJoined(change)) &&"},
+	{"records wait for each possible set", sim.InSync, "insync.go",
+		"\tneeded := l.possibleMembers()\n", "needed := l.possibleMembers()\nif planted(NAME) { needed = l.stored }\n"},
+	{"a node keeps what it knows as confirmed", sim.Known, "history.go",
+		"return h.Confirmed > shared &&", "return !planted(NAME) && h.Confirmed > shared &&"},
+	{"an uncompared master begins an epoch", sim.Matching, "leader.go",
+		"(compared || alone &&", "(planted(NAME) || compared || alone &&"},
+	{"a follower keeps its promise", sim.OneLeader, "follower.go",
+		"return c.config.Elected && !p.void", "return !planted(NAME) && c.config.Elected && !p.void"},
+	{"members stay eligible below the minimum", sim.Eligible, "insync.go",
+		"|| responsive < c.config.Acks)", "|| !planted(NAME) && responsive < c.config.Acks)"},
+	{"flushed members lead after a power cut", sim.Liveness, "state.go",
+		"&& !s.Flushed:", "&& (planted(NAME) || !s.Flushed):"},
+	{"an isolated leader lets others try", sim.Liveness, "handover.go",
+		"if silentMember &&", "if !planted(NAME) && silentMember &&"},
+	{"a full leader hands over", sim.Liveness, "handover.go",
+		"case c.seen.Full:", "case !planted(NAME) && c.seen.Full:"},
+	{"two masters become one", sim.Convergence, "leader.go",
+		"if !follows && k.name", "if !planted(NAME) && !follows && k.name"},
+}
+
+const guardVariable = "WARMLOG_SIM_GUARD"
+
+// The simulator finds a rule broken when one of its guards is removed.
+func TestPlantedBugs(t *testing.T) {
+	var bugs []planted.Bug
+	for _, g := range guards {
+		edit := planted.Edit{File: "replication/internal/core/" + g.file, Old: g.old}
+		edit.New = strings.ReplaceAll(g.new, "NAME", strconv.Quote(g.name))
+		bugs = append(bugs, planted.Bug{
+			Name: g.name, Test: "TestRuleHolds", Program: "replication/internal/sim",
+			Env: []string{guardVariable + "=" + g.name}, Edits: []planted.Edit{edit},
+		})
+	}
+	planted.Check(t, bugs)
+}
+
+// TestRuleHolds searches for a history that breaks the rule of one guard.
+func TestRuleHolds(t *testing.T) {
+	i := slices.IndexFunc(guards, func(g guard) bool { return g.name == os.Getenv(guardVariable) })
+	if i < 0 {
+		t.Skip("skipped by design: runs only as the child process of TestPlantedBugs")
+	}
+	for seed := range *histories {
+		if _, err := sim.Run(*first+seed, nil); errors.Is(err, guards[i].rule) {
+			t.Fatalf("seed %d: %v", *first+seed, err)
+		}
+	}
+}

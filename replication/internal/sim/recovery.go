@@ -1,0 +1,215 @@
+package sim
+
+import (
+	"slices"
+
+	"github.com/warmlog/warmlog/replication/internal/core"
+)
+
+// bound is the time within which writes resume. The leader and each faulty member can cost a lease, and some timeouts.
+const bound = 15 * deadAfter
+
+// formGroup waits until a new group has copied some records.
+func (w *world) formGroup() {
+	if !w.runUntil(bound, func() bool { return w.oracle.acknowledged > 0 && w.hasConverged() }) {
+		w.fail(Liveness, "a new group does not form")
+	}
+	w.oracle.formed = true
+}
+
+// master returns the first node that accepts messages, or nil.
+func (w *world) master() *process {
+	for _, n := range w.nodes {
+		if p := n.process; p != nil && p.admits() {
+			return p
+		}
+	}
+	return nil
+}
+
+// hasConverged reports whether all nodes follow one master, and have what it has confirmed.
+func (w *world) hasConverged() bool {
+	master := w.master()
+	return master != nil && len(master.slaves) == len(w.nodes)-1 && !slices.ContainsFunc(master.slaves, func(c *connection) bool {
+		n := c.slave
+		return !n.isAlive() || n.link != c || c.Held < master.from || n.suspect || n.state.Term != master.state.Term ||
+			w.elected && !w.isMember(n.node)
+	})
+}
+
+// noteConvergence lets the guarantee begin again if the group has converged.
+func (w *world) noteConvergence() {
+	if o := &w.oracle; o.split && w.hasConverged() {
+		o.split, o.latest = false, core.Term{}
+	}
+}
+
+// repair ends all faults of a node, and starts it.
+func (n *node) repair() {
+	n.slow, n.full, n.broken, n.noLease, n.corrupt = false, false, false, false, false
+	if p := n.process; p != nil {
+		p.crashIn = 0
+		if p.resume(); p.leaving && p.isAlive() {
+			p.kill(true)
+		}
+	}
+	n.start(false)
+}
+
+func (w *world) repairAll() {
+	for _, n := range w.nodes {
+		for _, other := range w.nodes {
+			w.setCut(n, other, false)
+		}
+	}
+	for _, n := range w.nodes {
+		n.repair()
+	}
+}
+
+// afflict gives a node a fault that stays.
+func (n *node) afflict() {
+	w := n.w
+	kind := w.rand.IntN(7)
+	w.logf(n, "STAYS faulty: %d", kind)
+	switch n.disturbed = w.now; kind {
+	case 0, 1:
+		n.process.kill(kind == 0)
+	case 2:
+		n.process.paused = true
+	case 3:
+		n.slow = true
+	case 4:
+		n.full = true
+	case 5:
+		n.broken = true
+	default:
+		n.noLease = w.chance(2)
+		for _, other := range w.nodes {
+			w.setCut(n, other, true)
+		}
+	}
+}
+
+// resume is the second part of a history: Acks+1 or more nodes are healthy, and the others stay faulty.
+func (w *world) resume() {
+	w.repairAll()
+	healthy := slices.Clone(w.nodes)
+	w.rand.Shuffle(len(healthy), func(i, j int) { healthy[i], healthy[j] = healthy[j], healthy[i] })
+	count := w.acks + 1 + w.rand.IntN(len(healthy)-w.acks)
+	for _, n := range healthy[count:] {
+		n.afflict()
+	}
+	healthy = healthy[:count]
+	w.runFor(tickInterval) // for the messages that are on their way
+	began := w.now
+	resumed := func() bool { return w.oracle.acknowledged > began }
+	var needsForce bool
+	if w.elected {
+		needsForce = w.awaitElection(healthy, resumed)
+	} else {
+		needsForce = w.awaitPromotion(healthy, resumed)
+	}
+	switch {
+	case resumed():
+		w.totals.Unaided++
+	case !needsForce:
+		w.fail(Liveness, "no message is acknowledged")
+	case !w.forceUntil(healthy, resumed):
+		w.fail(Liveness, "no message is acknowledged, even with force")
+	}
+}
+
+// awaitElection waits for a leader. It reports whether the group may need force.
+func (w *world) awaitElection(healthy []*node, resumed func() bool) (needsForce bool) {
+	isEligible := func(n *node) bool { return w.isMember(n) && !n.suspect }
+	w.runUntil(bound, func() bool {
+		return resumed() || w.lease.leader == nil && w.now > w.lease.expiry+3*deadAfter && !slices.ContainsFunc(healthy, isEligible)
+	})
+	return w.oracle.split || w.oracle.rolled || !slices.ContainsFunc(healthy, isEligible)
+}
+
+// awaitPromotion promotes a healthy node, unless the master goes on. It reports whether the group may need force.
+func (w *world) awaitPromotion(healthy []*node, resumed func() bool) (needsForce bool) {
+	if w.runUntil(deadAfter, resumed) {
+		return false
+	}
+	candidate := healthy[0]
+	for i := 0; i < 3 && !resumed(); i++ {
+		candidate.process.promote(false)
+		w.runUntil(2*deadAfter, resumed)
+	}
+	proving := 0
+	for _, n := range healthy {
+		if !n.suspect && n.state.Incomplete == 0 {
+			proving++
+		}
+	}
+	return w.oracle.split || w.oracle.rolled || len(w.nodes)-proving > max(w.acks, 1) || candidate.suspect ||
+		candidate.state.Incomplete > 0
+}
+
+// forceUntil is an operator who forces promotions until a condition holds. The operator also empties the disks of nodes
+// whose logs have nothing in common with the master's.
+func (w *world) forceUntil(healthy []*node, condition func() bool) bool {
+	for round := range 8 {
+		candidate := healthy[0]
+		if i := slices.IndexFunc(healthy, func(n *node) bool { return n.process.serves }); i >= 0 {
+			candidate = healthy[i]
+		}
+		if l := w.lease.leader; l != nil && !slices.Contains(healthy, w.nodeAt(l.Address)) && round > 1 {
+			w.nodeAt(l.Address).noLease = true // the operator stops a sick leader
+		}
+		w.logf(candidate, "OPERATOR forces")
+		if candidate.process.promote(true); w.runUntil(3*deadAfter, condition) {
+			return true
+		}
+		for _, n := range healthy {
+			if n != candidate && candidate.process.serves && isForeign(n, candidate) {
+				n.halt(func() { n.changeDisk(n.wipe) })
+				n.start(false)
+			}
+		}
+	}
+	return false
+}
+
+// isForeign reports whether the epochs of two logs do not tell where they differ.
+func isForeign(n, master *node) bool {
+	shared := master.state.Epochs.Shared(n.state.Epochs, n.end())
+	common := min(shared, master.end())
+	return n.end() > 0 && (shared < 0 || shared > master.end() || !slices.Equal(n.log[:common], master.log[:common]))
+}
+
+// converge is the last part of a history.
+func (w *world) converge() {
+	w.logf(nil, "ALL faults end")
+	w.repairAll()
+	o := &w.oracle
+	limit := bound
+	if o.split || o.rolled {
+		limit = 2 * deadAfter
+	}
+	switch {
+	case w.runUntil(limit, w.hasConverged):
+	case !o.split && !o.rolled && !w.hasConflict():
+		w.fail(Convergence, "not without force")
+	case !w.forceUntil(w.nodes, w.hasConverged):
+		w.fail(Convergence, "not even with force")
+	}
+	if w.failure == nil {
+		for _, c := range o.confirmed {
+			if master := w.master(); !master.has(c.at, c.id) {
+				w.fail(Kept, "the last master, %s, lacks the record at %d", master.name, c.at)
+			}
+		}
+	}
+}
+
+// hasConflict reports whether a node keeps records that a leader has acknowledged alone, and has lost.
+func (w *world) hasConflict() bool {
+	master := w.master()
+	return master != nil && w.elected && w.acks == 0 && slices.ContainsFunc(w.nodes, func(n *node) bool {
+		return n.told > 0 && !master.has(n.told-1, n.log[n.told-1].id)
+	})
+}

@@ -1,0 +1,203 @@
+// Package sim runs the core of replication in a deterministic model of nodes, disks, a network and a lease. A seed
+// draws a configuration and a history, and repeats it exactly.
+//
+// A history has three parts:
+//
+//  1. Producers write while faults strike at random.
+//  2. Some nodes stay faulty. Writes must resume within a bound.
+//  3. All faults end. The nodes must agree on one master and one log.
+//
+// The rules of safety in oracle.go are checked after each step. A record stands for its bytes, and takes one unit of
+// the physical offset.
+package sim
+
+import (
+	"container/heap"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"time"
+
+	"github.com/warmlog/warmlog/replication/internal/core"
+)
+
+const (
+	deadAfter = 2 * time.Second
+	// tickInterval is the time between two looks of a node at its timeouts, if no event comes earlier.
+	tickInterval  = 250 * time.Millisecond
+	writeInterval = 400 * time.Millisecond
+)
+
+// setup is the configuration of a group.
+type setup struct {
+	nodes, acks         int
+	elected             bool
+	flushed, ackFlushed bool
+	ttl                 time.Duration // of the lease
+}
+
+// Totals count what histories have done.
+type Totals struct {
+	Histories, Steps, Faults, Confirmed, Epochs int64
+	// Unaided is the number of histories in which writes resumed without force while nodes stayed faulty.
+	Unaided int64
+	Time    time.Duration
+}
+
+// Add adds other totals.
+func (t *Totals) Add(other Totals) {
+	t.Histories += other.Histories
+	t.Steps += other.Steps
+	t.Faults += other.Faults
+	t.Confirmed += other.Confirmed
+	t.Epochs += other.Epochs
+	t.Unaided += other.Unaided
+	t.Time += other.Time
+}
+
+// world is the state of one history.
+type world struct {
+	setup
+	rand   *rand.Rand
+	now    core.Time
+	queue  queue
+	serial int // orders events of the same time, and makes IDs
+
+	nodes  []*node
+	cut    [maxNodes][maxNodes]bool // nothing arrives between two nodes
+	lease  lease
+	oracle oracle
+
+	totals  Totals
+	trace   io.Writer // nil: none
+	failure error
+}
+
+const maxNodes = 5
+
+// Run runs the history of a seed, and returns the first rule that it breaks. It describes each step to trace, unless that
+// is nil.
+func Run(seed uint64, trace io.Writer) (Totals, error) {
+	w := &world{rand: rand.New(rand.NewPCG(seed, 0)), now: time.Second, trace: trace}
+	w.setup = setup{nodes: 2 + w.rand.IntN(maxNodes-1), elected: w.chance(2), flushed: w.chance(3), ackFlushed: w.chance(4)}
+	w.acks = w.rand.IntN(min(w.setup.nodes, 3))
+	if w.chance(2) {
+		w.acks = 1
+	}
+	w.ttl = w.between(deadAfter, 2*deadAfter)
+	w.logf(nil, "%+v", w.setup)
+	for i := range w.setup.nodes {
+		w.nodes = append(w.nodes, newNode(w, i))
+	}
+	for _, n := range w.nodes {
+		n.start(false)
+	}
+	w.every(writeInterval, w.produce)
+	for _, part := range []func(){w.formGroup, w.strike, w.resume, w.converge} {
+		if w.failure == nil {
+			part()
+		}
+	}
+	w.totals.Histories, w.totals.Time = 1, w.now
+	return w.totals, w.failure
+}
+
+// chance returns true in one of n calls.
+func (w *world) chance(n int) bool { return w.rand.IntN(n) == 0 }
+
+func (w *world) between(least, most time.Duration) time.Duration {
+	return least + time.Duration(w.rand.Int64N(int64(most-least)+1))
+}
+
+func (w *world) anyNode() *node { return w.nodes[w.rand.IntN(len(w.nodes))] }
+
+func (w *world) unique() int {
+	w.serial++
+	return w.serial
+}
+
+// fail ends the history with a broken rule.
+func (w *world) fail(rule Rule, format string, args ...any) {
+	if w.failure == nil {
+		w.failure = fmt.Errorf("%w: at %v: %s", rule, w.now, fmt.Sprintf(format, args...))
+	}
+}
+
+// logf adds a line about a node, or about the world, to the trace.
+func (w *world) logf(n *node, format string, args ...any) {
+	if w.trace == nil || w.failure != nil {
+		return
+	}
+	name := "-"
+	if n != nil {
+		name = n.name
+	}
+	fmt.Fprintf(w.trace, "%8.3f %s %s\n", w.now.Seconds(), name, fmt.Sprintf(format, args...))
+}
+
+// after calls a function after a time.
+func (w *world) after(d time.Duration, f func()) { w.queue.push(timer{w.now + d, w.unique(), f}) }
+
+// every calls a function again and again.
+func (w *world) every(d time.Duration, f func()) {
+	var again func()
+	again = func() {
+		f()
+		w.after(d, again)
+	}
+	w.after(d, again)
+}
+
+// runUntil runs the world until a condition holds, for a time at most. It reports whether the condition holds.
+func (w *world) runUntil(limit time.Duration, condition func() bool) bool {
+	for end := w.now + limit; w.now < end && w.failure == nil; {
+		if condition() {
+			return true
+		}
+		w.runFor(min(tickInterval, end-w.now))
+	}
+	return w.failure == nil && condition()
+}
+
+func (w *world) runFor(d time.Duration) {
+	end := w.now + d
+	for w.failure == nil && len(w.queue) > 0 && w.queue[0].at <= end {
+		next := w.queue.pop()
+		w.now = next.at
+		next.run()
+		w.checkOneLeader()
+	}
+	w.now = end
+}
+
+// timer is a future event.
+type timer struct {
+	at     core.Time
+	serial int
+	run    func()
+}
+
+// queue is a heap of timers. Its push and pop avoid the allocations of those of package heap.
+type queue []timer
+
+func (q queue) Len() int      { return len(q) }
+func (q queue) Swap(i, j int) { q[i], q[j] = q[j], q[i] }
+func (q queue) Less(i, j int) bool {
+	return q[i].at < q[j].at || q[i].at == q[j].at && q[i].serial < q[j].serial
+}
+func (q *queue) Push(t any) { *q = append(*q, t.(timer)) }
+func (q *queue) Pop() any {
+	*q = (*q)[:len(*q)-1]
+	return nil
+}
+
+func (q *queue) push(t timer) {
+	*q = append(*q, t)
+	heap.Fix(q, len(*q)-1)
+}
+
+func (q *queue) pop() timer {
+	first := (*q)[0]
+	heap.Pop(q)
+	return first
+}
