@@ -85,7 +85,7 @@ func (b *Broker) handOver(ctx context.Context) error {
 	defer cancel()
 	resume := b.forwarder.Pause(answered)
 	defer resume()
-	if err := b.replication.HandOver(ctx); err != nil {
+	if err := b.node.HandOver(ctx); err != nil {
 		return err
 	}
 	b.noteLeading() // leadLoop, which also registers the new role, may not have run yet

@@ -3,7 +3,9 @@ package upgrade_test
 import (
 	"context"
 	"fmt"
+	"net/netip"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -12,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/storetest"
 	"github.com/warmlog/warmlog/internal/waitfor"
+	"github.com/warmlog/warmlog/message"
 )
 
 const (
@@ -64,7 +67,7 @@ func (l *load) produce(ctx context.Context, id int32) {
 		n := l.nodes[attempt%len(l.nodes)]
 		conn, err := remoting.Dial(ctx, n.address(), remoting.Options{})
 		for i := 0; err == nil; i++ {
-			err = l.sendOne(ctx, n, conn, id, fmt.Sprintf("%d-%d-%d", id, attempt, i))
+			err = l.sendOne(ctx, conn, id, fmt.Sprintf("%d-%d-%d", id, attempt, i))
 			time.Sleep(pause)
 		}
 		if conn != nil {
@@ -77,7 +80,7 @@ func (l *load) produce(ctx context.Context, id int32) {
 	}
 }
 
-func (l *load) sendOne(ctx context.Context, n *node, conn *remoting.Conn, id int32, body string) error {
+func (l *load) sendOne(ctx context.Context, conn *remoting.Conn, id int32, body string) error {
 	answer, err := call(ctx, conn, send(loadTopic, id, body, nil))
 	if err != nil {
 		return err
@@ -89,8 +92,21 @@ func (l *load) sendOne(ctx context.Context, n *node, conn *remoting.Conn, id int
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.acked = append(l.acked, acknowledgement{id, offset, body})
-	l.master = n
+	l.master = l.storedAt(field(answer, "msgId"))
 	return nil
+}
+
+// storedAt returns the node that a message id names. Another node may have forwarded the send.
+func (l *load) storedAt(id string) *node {
+	const offsetDigits = 16
+	for _, n := range l.nodes {
+		first := message.ID(netip.MustParseAddrPort(n.address()), 0)
+		if strings.HasPrefix(id, first[:len(first)-offsetDigits]) {
+			return n
+		}
+	}
+	l.t.Errorf("the message id %q names no node", id)
+	return l.master
 }
 
 // advance waits until more messages are acknowledged, and all running nodes have them. It returns the master.
