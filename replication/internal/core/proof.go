@@ -146,17 +146,23 @@ func (c *Core) knownGap() string {
 	switch s := &c.state; {
 	case s.Incomplete > 0:
 		return fmt.Sprintf("a copy of another log has ended at %d instead of %d", c.seen.End, s.Incomplete)
-	case !s.ownsLastEpoch() && !s.holdsTerm():
+	case c.hasFollowed():
 		return fmt.Sprintf("another node was the master in the last epoch, %d", s.Epochs.Last().Number)
 	}
 	return ""
+}
+
+// hasFollowed reports whether the log is that of another master. A node that has copied it in its own term does not count.
+func (c *Core) hasFollowed() bool {
+	s := &c.state
+	return !s.ownsLastEpoch() && !s.holdsTerm() && s.Term.Owner != c.config.Name
 }
 
 // needsReplicas reports whether a starting master has no log of its own to continue.
 func (c *Core) needsReplicas() bool {
 	s := &c.state
 	isNew := c.seen.End <= c.seen.Min || len(s.Epochs) == 0
-	return s.Incomplete > 0 || !s.ownsLastEpoch() && !s.holdsTerm() || isNew && len(c.config.Replicas) > 0
+	return s.Incomplete > 0 || c.hasFollowed() || isNew && len(c.config.Replicas) > 0
 }
 
 // lacksReplicas reports whether one of the configured replicas has not answered, or without those any other node.

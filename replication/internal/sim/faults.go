@@ -80,7 +80,7 @@ func (w *world) strike() {
 // duration returns how long a fault lasts.
 func (w *world) duration() time.Duration { return w.between(0, 6*deadAfter>>w.rand.IntN(5)) }
 
-// heal ends a fault after a random time, unless the first part of the history is over.
+// healAfter ends a fault after a time, unless the first part of the history is over.
 func (w *world) healAfter(d time.Duration, heal func()) {
 	w.after(d, func() {
 		if w.oracle.striking {

@@ -200,7 +200,7 @@ func (w *world) produce() {
 		if w.chance(4) {
 			n.append([]record{{id: w.unique(), continues: true}})
 		}
-		n.append([]record{{id: w.unique()}})
+		n.append([]record{{id: w.unique(), at: w.now}})
 		p.count()
 		for i := len(p.slaves) - 1; i >= 0; i-- {
 			p.feed(p.slaves[i])

@@ -11,6 +11,7 @@ import (
 type record struct {
 	id        int
 	continues bool
+	at        core.Time // when it was produced
 }
 
 // disk is the store of a node. Its log is appended to or replaced, so a copy of the struct is a snapshot.

@@ -67,7 +67,9 @@ type oracle struct {
 // acknowledge records that a master has confirmed a part of its log.
 func (w *world) acknowledge(p *process, from, to int64) {
 	o := &w.oracle
-	o.acknowledged = w.now
+	if w.now-p.log[to-1].at <= deadAfter { // else the producer has given up
+		o.acknowledged = w.now
+	}
 	holders := uint8(1) << p.index
 	for _, c := range p.slaves {
 		counts := !w.elected || slices.Contains(p.quorum.Needed, c.Member)

@@ -51,6 +51,8 @@ var guards = []guard{
 		"&& !s.Flushed:", "&& (planted(NAME) || !s.Flushed):"},
 	{"an isolated leader lets others try", sim.Liveness, "handover.go",
 		"if silentMember &&", "if !planted(NAME) && silentMember &&"},
+	{"a slow member leaves the set", sim.Liveness, "insync.go",
+		"at = min(at, l.samples[j].at)", "if !planted(NAME) { at = min(at, l.samples[j].at) }"},
 	{"a full leader hands over", sim.Liveness, "handover.go",
 		"case c.seen.Full:", "case !planted(NAME) && c.seen.Full:"},
 	{"two masters become one", sim.Convergence, "leader.go",

@@ -30,7 +30,10 @@ func (w *world) master() *process {
 // hasConverged reports whether all nodes follow one master, and have what it has confirmed.
 func (w *world) hasConverged() bool {
 	master := w.master()
-	return master != nil && len(master.slaves) == len(w.nodes)-1 && !slices.ContainsFunc(master.slaves, func(c *connection) bool {
+	if master == nil || len(master.slaves) < len(w.nodes)-1 {
+		return false
+	}
+	return !slices.ContainsFunc(master.slaves, func(c *connection) bool {
 		n := c.slave
 		return !n.isAlive() || n.link != c || c.Held < master.from || n.suspect || n.state.Term != master.state.Term ||
 			w.elected && !w.isMember(n.node)
@@ -102,6 +105,9 @@ func (w *world) resume() {
 	}
 	healthy = healthy[:count]
 	w.runFor(tickInterval) // for the messages that are on their way
+	if slices.ContainsFunc(w.nodes, func(n *node) bool { return n.slow }) {
+		w.runFor(3 * deadAfter) // until it has fallen behind
+	}
 	began := w.now
 	resumed := func() bool { return w.oracle.acknowledged > began }
 	var needsForce bool
@@ -124,7 +130,8 @@ func (w *world) resume() {
 func (w *world) awaitElection(healthy []*node, resumed func() bool) (needsForce bool) {
 	isEligible := func(n *node) bool { return w.isMember(n) && !n.suspect }
 	w.runUntil(bound, func() bool {
-		return resumed() || w.lease.leader == nil && w.now > w.lease.expiry+3*deadAfter && !slices.ContainsFunc(healthy, isEligible)
+		isHopeless := w.now > w.lease.expiry+3*deadAfter && !slices.ContainsFunc(healthy, isEligible)
+		return resumed() || isHopeless
 	})
 	return w.oracle.split || w.oracle.rolled || !slices.ContainsFunc(healthy, isEligible)
 }
