@@ -2,8 +2,6 @@ package replication
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -44,14 +42,10 @@ type request struct {
 // view is the state of the core after its last complete step.
 type view struct {
 	core.Status
-	report    core.Report
-	addresses []string
+	report core.Report
 }
 
 func (d *driver) view() *view { return d.current.Load() }
-
-// others returns the addresses of the other nodes: the configured replicas, and those that were connected before.
-func (n *Node) others() []string { return slices.Clone(n.driver.view().addresses) }
 
 func (d *driver) init(n *Node) {
 	o := &n.o
@@ -107,8 +101,8 @@ func (d *driver) run() {
 	}
 }
 
-// step delivers an event, and returns when the changes that it leads to are complete. With nil, it returns when the core
-// has seen the node as it is now.
+// step delivers an event, and returns when the changes that it leads to are complete. With nil, it returns when the
+// core has seen the node as it is now.
 func (d *driver) step(ctx context.Context, e core.Event) error {
 	result := make(chan error, 1)
 	select {
@@ -138,7 +132,8 @@ func (d *driver) request(ctx context.Context, kind core.Request, e core.Event) e
 		return err
 	}
 	select {
-	case <-r.done: // of a caller that has given up
+	case abandoned := <-r.done:
+		d.n.o.Logger.Debug("a request has ended after its caller", "error", abandoned)
 	default:
 	}
 	_ = d.step(d.n.ctx, e) // a failure ends the request, too
@@ -168,8 +163,8 @@ func (d *driver) handle(e core.Event) error {
 	return err
 }
 
-// settle lets the core observe the node until it has nothing more to do. Then it publishes the view, and sends it to the
-// nodes that the core wants to ask.
+// settle lets the core observe the node until it has nothing more to do. Then it publishes the view, and sends it to
+// the nodes that the core wants to ask.
 func (d *driver) settle() (failure error) {
 	n := d.n
 	for idle := false; !idle && n.ctx.Err() == nil; {
@@ -205,7 +200,7 @@ func (d *driver) observe() {
 
 func (d *driver) publish() {
 	n := d.n
-	v := &view{Status: d.core.Status(), report: d.core.Report(), addresses: d.core.Addresses()}
+	v := &view{Status: d.core.Status(), report: d.core.Report()}
 	d.current.Store(v)
 	// A store that could not be made a slave stays under the admission of a master.
 	if leads := v.Master || n.leading.Load() && n.log.Role() == getmessage.Master; n.leading.Swap(leads) != leads {
@@ -292,41 +287,8 @@ func (d *driver) begin(a core.Action) {
 		r := n.currentRole()
 		r.done.Go(func() { _ = d.step(r.ctx, n.copyMissing(r.ctx, a)) })
 	case core.Share:
-		data, _ := json.Marshal(a.Slaves) // strings only
-		n.SetDocument(Document{Name: slavesDocument, Data: data})
+		n.shareSlaves(a.Slaves)
 	default:
 		n.done.Go(func() { _ = d.step(n.ctx, d.lease.call(a)) })
 	}
-}
-
-// copyMissing copies the documents of another node, and what this log lacks if the core wants that.
-func (n *Node) copyMissing(ctx context.Context, c core.Copy) (result core.Copied) {
-	what := wantsDocuments
-	if c.Log {
-		what = wantsLog
-	}
-	err := n.connect(ctx, c.Address, func(ctx context.Context, l *link) (err error) {
-		result, err = n.copyFrom(ctx, l, toComplete, what)
-		return err
-	})
-	result.Address, result.Err = c.Address, err
-	return result
-}
-
-// slavesDocument has the addresses of all slaves, by name. Each node saves them, to ask the others before it becomes the
-// master.
-const slavesDocument = "replication/slaves"
-
-// saveSlaves passes the addresses of the slaves to the core. The caller holds documents.receiving.
-func (n *Node) saveSlaves(d Document) error {
-	var all map[string]string
-	if err := json.Unmarshal(d.Data, &all); err != nil {
-		return fmt.Errorf("%w: document %s: %w", ErrWire, d.Name, err)
-	}
-	select {
-	case <-n.driver.listed:
-	default:
-	}
-	n.driver.listed <- core.Listed{Slaves: all}
-	return nil
 }

@@ -26,8 +26,8 @@ func randomID() string { return rand.Text() }
 // Epoch returns the number of the current epoch.
 func (n *Node) Epoch() int64 { return n.state.get().Epochs.Last().Number }
 
-// EpochEnd returns the physical offset where an epoch ends: at the beginning of the next one of this log. It returns false
-// if the epoch is the current one.
+// EpochEnd returns the physical offset where an epoch ends: at the beginning of the next one of this log. It returns
+// false if the epoch is the current one.
 func (n *Node) EpochEnd(number int64) (int64, bool) {
 	for _, e := range n.state.get().Epochs {
 		if e.Number > number {

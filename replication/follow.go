@@ -14,7 +14,7 @@ import (
 )
 
 // Follow makes the node a slave of a master, or changes its master. Records of an epoch that the master has
-// abandoned are removed from the log, and kept in the store's warmlog/quarantine.
+// abandoned are removed from the log, and kept in the store's warmlog/quarantine. It fails with a lease.
 func (n *Node) Follow(ctx context.Context, master func() string) error {
 	if n.o.Lease != nil {
 		return errors.New("replication: the lease chooses the master of this node")
@@ -140,6 +140,20 @@ func (n *Node) attach(ctx context.Context, l *link) error {
 	}
 	_, err := n.copyFrom(ctx, l, toFollow, wantsMissing)
 	return err
+}
+
+// copyMissing copies the documents of another node, and what this log lacks if the core wants that.
+func (n *Node) copyMissing(ctx context.Context, c core.Copy) (result core.Copied) {
+	what := wantsDocuments
+	if c.Log {
+		what = wantsLog
+	}
+	err := n.connect(ctx, c.Address, func(ctx context.Context, l *link) (err error) {
+		result, err = n.copyFrom(ctx, l, toComplete, what)
+		return err
+	})
+	result.Address, result.Err = c.Address, err
+	return result
 }
 
 // connect connects to the node at an address. The connection ends when use returns, or with ctx.

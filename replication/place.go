@@ -23,7 +23,8 @@ func (n *Node) place(h *hello) (welcome, error) {
 	ours := core.History{Epochs: es, Min: ends.Min, End: ends.Written}
 	var last int64 // of the part that both logs have
 	var err error
-	if h.Wants == wantsDocuments || h.Purpose == toComplete && h.Wants == wantsMissing && !ours.IsNeededBy(h.history()) {
+	lacksNothing := h.Purpose == toComplete && h.Wants == wantsMissing && !ours.IsNeededBy(h.history())
+	if h.Wants == wantsDocuments || lacksNothing {
 		w.Epochs, w.From, w.Shared, w.End = h.Epochs, h.End, h.End, h.End // further records are of an abandoned epoch
 		last = max(ends.Min, min(es.Shared(h.Epochs, h.End), ends.Written))
 	} else {

@@ -76,7 +76,8 @@ func (f *stateFile) save(next core.State) error {
 	return nil
 }
 
-// probe writes the state again, to find out whether the disk hangs. The store reports a disk that is full or has failed.
+// probe writes the state again, to find out whether the disk hangs. The store reports a disk that is full or has
+// failed.
 func (f *stateFile) probe() {
 	f.writing.lock()
 	defer f.writing.unlock()
@@ -93,8 +94,8 @@ func (f *stateFile) machine() core.Machine {
 	return m
 }
 
-// bootID identifies the current start of the machine, or of this process if that is not known. A process that was killed
-// loses nothing of its log, but a machine that was restarted can.
+// bootID identifies the current start of the machine, or of this process if that is not known. A process that was
+// killed loses nothing of its log, but a machine that was restarted can.
 var bootID = sync.OnceValue(func() string {
 	id, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil { // only Linux has it

@@ -66,8 +66,8 @@ func (s *server) stream(ctx context.Context, from int64) error {
 	}
 }
 
-// sendDeletions sends the deletions of queues after a physical offset. The other node knows the earlier ones, or has none
-// of their records.
+// sendDeletions sends the deletions of queues after a physical offset. The other node knows the earlier ones, or has
+// none of their records.
 func (l *link) sendDeletions(list []consumequeue.Deletion, from int64) error {
 	later := slices.DeleteFunc(slices.Clone(list), func(d consumequeue.Deletion) bool { return d.Position < from })
 	if len(later) == 0 {
@@ -87,13 +87,15 @@ func (s *server) receive() error {
 		case kindProof:
 			want := s.proof.Load()
 			if want == nil || !hmac.Equal(b, *want) {
-				return fmt.Errorf("%w: the node cannot prove that it has the log before the offset where it continues", ErrDiverged)
+				return fmt.Errorf("%w: the node cannot prove that it has the log before the offset where it continues",
+					ErrDiverged)
 			}
 			s.proven = true
 		case kindAck:
 			a, err := decodeAck(b)
 			if sent := s.peer.sent.Load(); err == nil && (!s.proven || a.written > sent) {
-				err = fmt.Errorf("%w: the node acknowledges the log up to %d, and was sent it up to %d", ErrWire, a.written, sent)
+				err = fmt.Errorf("%w: the node acknowledges the log up to %d, and was sent it up to %d",
+					ErrWire, a.written, sent)
 			}
 			if err != nil {
 				return err

@@ -8,7 +8,8 @@ import (
 	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
-// introduce authenticates both ends of a connection, and says what this node wants. It returns the nonce of the other node.
+// introduce authenticates both ends of a connection, and says what this node wants. It returns the nonce of the other
+// node.
 func (n *Node) introduce(l *link, why purpose) (nonce []byte, err error) {
 	return n.introduceWanting(l, why, wantsMissing)
 }
@@ -75,7 +76,8 @@ func (c *copier) start(ctx context.Context, w *welcome) error {
 		return err
 	}
 	if c.purpose == toFollow {
-		n.o.Logger.Info("connected to the master", "name", w.Name, "address", c.link.peer.address, "from", w.From, "to", w.End)
+		n.o.Logger.Info("connected to the master",
+			"name", w.Name, "address", c.link.peer.address, "from", w.From, "to", w.End)
 		c.link.work.Go(func() { c.docs.run(ctx) })
 		if w.Flush {
 			c.link.work.Go(func() { c.flush(ctx) })
@@ -102,7 +104,8 @@ func (c *copier) accept(ctx context.Context, w *welcome) error {
 		e.Keep = w.Shared
 	}
 	if ends := c.n.log.Ends(); e.Keep < ends.Written && ends.Written > ends.Min {
-		c.link.peer.setState(fmt.Sprintf("removes %d bytes of an abandoned epoch, above %d", ends.Written-e.Keep, e.Keep))
+		removed := ends.Written - e.Keep
+		c.link.peer.setState(fmt.Sprintf("removes %d bytes of an abandoned epoch, above %d", removed, e.Keep))
 	}
 	if w.From < w.End {
 		c.end = w.End

@@ -24,6 +24,13 @@ type contact struct {
 	led      bool // it has reported that it leads
 }
 
+func (k *contact) is(m Member) bool { return k.name == m.Name }
+
+// isSlave reports whether the node of a contact is connected to this leader.
+func (c *Core) isSlave(k *contact) bool {
+	return slices.ContainsFunc(c.seen.Slaves, func(s Slave) bool { return k.is(s.Member) })
+}
+
 // listContacts begins a new round with all nodes that this one knows, and some more.
 func (c *Core) listContacts(more []Member) {
 	s, old := &c.state, c.contacts
@@ -140,14 +147,4 @@ func (c *Core) learnName(k *contact, name string) {
 		c.state.Names = names
 		c.save()
 	}
-}
-
-// Addresses returns those of the other nodes that this one knows.
-func (c *Core) Addresses() (all []string) {
-	for i := range c.contacts {
-		if k := &c.contacts[i]; k.address != "" && k.name != c.config.Name {
-			all = append(all, k.address)
-		}
-	}
-	return all
 }

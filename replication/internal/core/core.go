@@ -154,7 +154,8 @@ func (c *Core) start() {
 	case c.config.Master && s.Master != "" && c.config.Force:
 		s.Master = ""
 	case c.config.Master && s.Master != "":
-		c.notice(slog.LevelWarn, "another node was promoted: this one is its slave, although it is configured as the master",
+		c.notice(slog.LevelWarn,
+			"another node was promoted: this one is its slave, although it is configured as the master",
 			slog.String("master", s.Master))
 	case !c.config.Master && s.Promoted:
 		c.notice(slog.LevelWarn, "this node was promoted: it is the master, although it is configured as a slave")

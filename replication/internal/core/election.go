@@ -68,8 +68,8 @@ func (w Watched) apply(c *Core) {
 	}
 }
 
-// checkOwnLease handles a state of the lease while this node holds it. The state may be an old one, or the lease may have
-// been restored from a backup.
+// checkOwnLease handles a state of the lease while this node holds it. The state may be an old one, or the lease may
+// have been restored from a backup.
 func (c *Core) checkOwnLease() {
 	e, l := &c.election, c.lead
 	switch {
@@ -147,8 +147,10 @@ func (c *Core) noteProblem(err error) {
 func (c *Core) startElection(replaces bool) {
 	cluster := &c.election.cluster
 	c.election.seeking = cmp.Or(c.election.seeking, c.now)
-	c.attempt = &attempt{grant: byLease, since: c.election.seeking, began: c.now, members: cluster.InSync, replaces: replaces}
-	c.attempt.distrusts = c.isLeaseBehind()
+	c.attempt = &attempt{
+		grant: byLease, since: c.election.seeking, began: c.now,
+		members: cluster.InSync, replaces: replaces, distrusts: c.isLeaseBehind(),
+	}
 	c.listContacts(cluster.InSync)
 	c.advanceAttempt()
 }

@@ -139,7 +139,10 @@ func TestNthHighest(t *testing.T) {
 		n    int
 		at   []int64
 		want int64
-	}{{1, nil, -1}, {0, []int64{5}, -1}, {1, []int64{5}, 5}, {1, []int64{5, 9, 7}, 9}, {2, []int64{5, 9, 7}, 7}, {3, []int64{5, 9, 7}, 5}, {4, []int64{5, 9, 7}, -1}} {
+	}{
+		{1, nil, -1}, {0, []int64{5}, -1}, {1, []int64{5}, 5},
+		{1, []int64{5, 9, 7}, 9}, {2, []int64{5, 9, 7}, 7}, {3, []int64{5, 9, 7}, 5}, {4, []int64{5, 9, 7}, -1},
+	} {
 		if got := nthHighest(row.n, row.at); got != row.want {
 			t.Errorf("%d of %v: %d, want %d", row.n, row.at, got, row.want)
 		}

@@ -93,6 +93,6 @@ func (c *Core) hearInSameTerm(r *Report) {
 // wasLastMaster reports whether this node was the master before the node of a report fenced it.
 func (c *Core) wasLastMaster(r *Report) bool {
 	s := &c.state
-	last := s.Epochs.Last()
-	return c.attempt == nil && s.Master != "" && s.Led != Term{} && s.ownsLastEpoch() && !r.Log.Epochs.Last().After(last)
+	wasReplaced := s.Master != "" && s.Led != Term{} && s.ownsLastEpoch()
+	return c.attempt == nil && wasReplaced && !r.Log.Epochs.Last().After(s.Epochs.Last())
 }

@@ -79,13 +79,13 @@ func (c *Core) checkIsolation() {
 	others, silentMember := len(c.seen.Slaves), false
 	for i := range c.contacts {
 		k := &c.contacts[i]
-		if slices.ContainsFunc(c.seen.Slaves, func(s Slave) bool { return s.Name == k.name }) {
+		if c.isSlave(k) {
 			continue
 		}
 		c.ask(k, idleInterval)
 		if k.err != nil && !errors.Is(k.err, ErrDown) && k.asked > l.supported {
 			others++
-			silentMember = silentMember || slices.ContainsFunc(l.stored, func(m Member) bool { return m.Name == k.name })
+			silentMember = silentMember || slices.ContainsFunc(l.stored, k.is)
 		}
 	}
 	if silentMember && others > c.config.Acks {
@@ -101,9 +101,11 @@ func (c *Core) lookForSpace() {
 	l, e := c.lead, &c.election
 	for i := range c.contacts {
 		k := &c.contacts[i]
-		if r := k.report; r != nil && c.now-k.asked < idleInterval && !r.Full && r.Term == c.state.Term &&
-			slices.ContainsFunc(l.stored, func(m Member) bool { return m.Name == k.name && c.canSucceed(m) }) {
-			c.notice(slog.LevelWarn, "the store refuses messages: another member takes over", slog.String("member", k.name))
+		r := k.report
+		hasSpace := r != nil && !r.Full && r.Term == c.state.Term && c.now-k.asked < idleInterval
+		if hasSpace && slices.ContainsFunc(l.stored, func(m Member) bool { return k.is(m) && c.canSucceed(m) }) {
+			c.notice(slog.LevelWarn, "the store refuses messages: another member takes over",
+				slog.String("member", k.name))
 			e.yieldAgain = c.now + 2*c.grace()
 			c.startHandOver()
 			return

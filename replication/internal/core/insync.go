@@ -25,8 +25,8 @@ type inSyncSet struct {
 	samples  []sample // of the last DeadAfter, and one before
 }
 
-// setChange is a new set. Acknowledgements wait for its joining members from the start. It is sent to the lease when they
-// also have the log up to mark, which was confirmed without them.
+// setChange is a new set. Acknowledgements wait for its joining members from the start. It is sent to the lease when
+// they also have the log up to mark, which was confirmed without them.
 type setChange struct {
 	members []Member
 	since   Time
@@ -211,7 +211,8 @@ func (c *Core) wantedSet() []Member {
 }
 
 func sameSet(one, other []Member) bool {
-	return len(one) == len(other) && !slices.ContainsFunc(one, func(m Member) bool { return !slices.Contains(other, m) })
+	isMissing := func(m Member) bool { return !slices.Contains(other, m) }
+	return len(one) == len(other) && !slices.ContainsFunc(one, isMissing)
 }
 
 // advanceInSyncSet keeps the set in the lease up to date.

@@ -37,10 +37,10 @@ type census struct {
 	end       int64 // of the longest log
 }
 
-// prove is the one rule for who may lead. Each confirmed record is on a set of nodes: with a lease on all members of the
-// in-sync set, otherwise on some master and Acks of its slaves. The take-over must have fenced one node of each such
-// set that still has all it acknowledged, or else the whole set. Then no earlier master confirms another record, and the
-// best log among the answers has all that were confirmed.
+// prove is the one rule for who may lead. Each confirmed record is on a set of nodes: with a lease on all members of
+// the in-sync set, otherwise on some master and Acks of its slaves. The take-over must have fenced one node of each
+// such set that still has all it acknowledged, or else the whole set. Then no earlier master confirms another record,
+// and the best log among the answers has all that were confirmed.
 func (c *Core) prove() obstacle {
 	a, n := c.attempt, c.count()
 	switch {
@@ -115,8 +115,8 @@ func (c *Core) proveWithSet(n *census) obstacle {
 	return none
 }
 
-// proves reports whether a log counts as having all that its node has acknowledged. One that is only likely to does after
-// the other nodes have had time to return, or an operator has given up on them.
+// proves reports whether a log counts as having all that its node has acknowledged. One that is only likely to does
+// after the other nodes have had time to return, or an operator has given up on them.
 func (c *Core) proves(e Evidence) bool {
 	a := c.attempt
 	return e >= Kept || e == Likely && (a.grant == byOperator || c.now-a.since >= c.grace())
@@ -152,7 +152,8 @@ func (c *Core) knownGap() string {
 	return ""
 }
 
-// hasFollowed reports whether the log is that of another master. A node that has copied it in its own term does not count.
+// hasFollowed reports whether the log is that of another master. A node that has copied it in its own term does not
+// count.
 func (c *Core) hasFollowed() bool {
 	s := &c.state
 	return !s.ownsLastEpoch() && !s.holdsTerm() && s.Term.Owner != c.config.Name

@@ -30,8 +30,8 @@ type attempt struct {
 
 	master Member // of a promotion: the master that this node has followed
 
-	// With a lease, members is the in-sync set. replaces: this node becomes its only member. distrusts: the set may lack
-	// nodes that have confirmed records.
+	// With a lease, members is the in-sync set. replaces: this node becomes its only member. distrusts: the set may
+	// lack nodes that have confirmed records.
 	members             []Member
 	replaces, distrusts bool
 

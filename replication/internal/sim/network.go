@@ -80,10 +80,12 @@ type offer struct {
 }
 
 // offerTo returns where the log of another node continues.
-func (p *process) offerTo(theirs *core.History, place func(ours, theirs *core.History) (int64, bool, error)) (offer, error) {
+func (p *process) offerTo(
+	theirs *core.History, place func(ours, theirs *core.History) (int64, bool, error),
+) (offer, error) {
 	ours := core.History{Epochs: p.state.Epochs, End: p.end()}
-	if len(theirs.Epochs) == 0 && ours.Epochs.Shared(nil, theirs.End) < 0 && min(theirs.End, ours.End) > 0 { // a restored backup: the records decide
-		theirs.Epochs = ours.Epochs
+	if len(theirs.Epochs) == 0 && ours.Epochs.Shared(nil, theirs.End) < 0 && min(theirs.End, ours.End) > 0 {
+		theirs.Epochs = ours.Epochs // a restored backup: the records decide
 	}
 	from, _, err := place(&ours, theirs)
 	return offer{log: p.log, Welcomed: core.Welcomed{

@@ -98,7 +98,7 @@ func (n *node) start(force bool) {
 	config := core.Config{
 		Name: n.name, Address: n.name, Run: n.name + strconv.Itoa(w.unique()) + "-",
 		Machine: core.Machine{Boot: n.boot, Mount: n.boot, Files: n.files}, Flushed: w.flushed,
-		Elected: w.elected, Init: n.index == 0 && w.lease.epoch == 0 && !w.oracle.formed, Master: n.index == 0, Force: force,
+		Elected: w.elected, Init: n.index == 0 && !w.oracle.formed, Master: n.index == 0, Force: force,
 		Acks: w.acks, DeadAfter: deadAfter, MaxSlaves: maxNodes,
 	}
 	for _, other := range w.nodes {

@@ -19,7 +19,8 @@ const (
 	Fenced Rule = "earlier masters are fenced"
 	// InSync: each member of the in-sync set has each confirmed record, unless a fault has taken it.
 	InSync Rule = "members have all confirmed records"
-	// Known: even after a loss beyond the guarantee, only force removes a record from a node that knows it as confirmed.
+	// Known: even after a loss beyond the guarantee, only force removes a record from a node that knows it as
+	// confirmed.
 	Known Rule = "only force removes records that a node knows as confirmed"
 	// Matching: logs with the same epoch have the same records in it.
 	Matching Rule = "an epoch has one content"

@@ -75,11 +75,13 @@ type world struct {
 
 const maxNodes = 5
 
-// Run runs the history of a seed, and returns the first rule that it breaks. It describes each step to trace, unless that
-// is nil.
+// Run runs the history of a seed, and returns the first rule that it breaks. It describes each step to trace, unless
+// that is nil.
 func Run(seed uint64, trace io.Writer) (Totals, error) {
 	w := &world{rand: rand.New(rand.NewPCG(seed, 0)), now: time.Second, trace: trace}
-	w.setup = setup{nodes: 2 + w.rand.IntN(maxNodes-1), elected: w.chance(2), flushed: w.chance(3), ackFlushed: w.chance(4)}
+	w.setup = setup{
+		nodes: 2 + w.rand.IntN(maxNodes-1), elected: w.chance(2), flushed: w.chance(3), ackFlushed: w.chance(4),
+	}
 	w.acks = w.rand.IntN(min(w.setup.nodes, 3))
 	if w.chance(2) {
 		w.acks = 1

@@ -1,0 +1,94 @@
+package core
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+)
+
+// forgetAfter is how long a leader remembers a slave that is not configured and does not connect. Until then each
+// take-over counts it as a node that may have confirmed records.
+const forgetAfter = time.Hour
+
+// updateSlaves records the addresses of the slaves, and shares them.
+func (c *Core) updateSlaves() {
+	l, known := c.lead, c.state.Slaves
+	changed := false
+	set := func(name, address string) {
+		if !changed {
+			changed, known = true, maps.Clone(known)
+		}
+		if known == nil {
+			known = map[string]string{}
+		}
+		if known[name] = address; address == "" {
+			delete(known, name)
+		}
+	}
+	for _, m := range l.stored { // the last leader has never been a slave
+		if m.Name != c.config.Name && m.Address != "" && known[m.Name] == "" && c.now-l.since < forgetAfter {
+			set(m.Name, m.Address)
+		}
+	}
+	whole := 0 // slaves that have the whole log
+	for i := range c.seen.Slaves {
+		s := &c.seen.Slaves[i]
+		if s.Held < 0 || s.Address == "" {
+			continue
+		}
+		l.progressOf(s.Member).connected = c.now
+		if known[s.Name] != s.Address {
+			set(s.Name, s.Address)
+		}
+		if s.Held >= c.seen.Visible {
+			whole++
+		}
+	}
+	if c.now-l.since >= forgetAfter && whole >= c.config.Acks {
+		for name := range c.state.Slaves {
+			if c.now-l.lastConnected(name) >= forgetAfter {
+				set(name, "")
+			}
+		}
+	}
+	for len(known) > c.config.MaxSlaves {
+		oldest := slices.MinFunc(slices.Sorted(maps.Keys(known)), func(a, b string) int {
+			return cmp.Compare(l.lastConnected(a), l.lastConnected(b))
+		})
+		set(oldest, "")
+	}
+	if changed {
+		l.forgetOthers(known)
+		c.state.Slaves = known
+		c.save()
+		c.listContacts(nil)
+	}
+	if changed || !l.shared && len(known) > 0 {
+		l.shared = true
+		c.do(Share{Slaves: known})
+	}
+}
+
+func (e Listed) apply(c *Core) {
+	slaves := maps.Clone(e.Slaves)
+	delete(slaves, c.config.Name)
+	if c.role != Follower && slaves != nil { // the list of an earlier leader adds to what this node knows
+		maps.Copy(slaves, c.state.Slaves)
+	}
+	if c.lead != nil {
+		c.lead.shared = len(slaves) == len(e.Slaves) && maps.Equal(slaves, e.Slaves)
+	}
+	if maps.Equal(slaves, c.state.Slaves) {
+		return
+	}
+	c.state.Slaves = slaves
+	c.save()
+	if c.attempt == nil {
+		c.listContacts(nil)
+		return
+	}
+	for _, name := range slices.Sorted(maps.Keys(slaves)) {
+		c.addContact(Member{Name: name, Address: slaves[name]})
+	}
+}
