@@ -45,45 +45,47 @@ func startForBatch(t *testing.T, dir string, o replication.Options) *end {
 }
 
 func TestPromotedSlaveHasNoPartOfBatch(t *testing.T) {
-	t.Parallel()
-	o := replication.Options{Name: "master", Listen: ownAddress()}
-	master, slave, begin := partOfBatch(t, o)
-	slave.stop()
-	slave = startForBatch(t, slave.dir, replication.Options{
-		Name: "slave", Listen: ownAddress(), Master: replication.At(o.Listen),
-	})
-	epoch := slave.node.Epoch()
-	must(t, slave.node.Promote(t.Context(), true))
-	storetest.Whole(t, slave.store, "orders", 0, 10)
-	if end, _ := slave.node.EpochEnd(epoch); end != begin || slave.node.AcceptedFrom() != begin {
-		t.Errorf("the epoch ends at %d, the next begins at %d; want %d", end, slave.node.AcceptedFrom(), begin)
-	}
-	storetest.Append(t, slave.store, "orders", 0, 10, 5)
+	bubble(t, func(t *testing.T) {
+		o := replication.Options{Name: "master", Listen: ownAddress()}
+		master, slave, begin := partOfBatch(t, o)
+		slave.stop()
+		slave = startForBatch(t, slave.dir, replication.Options{
+			Name: "slave", Listen: ownAddress(), Master: replication.At(o.Listen),
+		})
+		epoch := slave.node.Epoch()
+		must(t, slave.node.Promote(t.Context(), true))
+		storetest.Whole(t, slave.store, "orders", 0, 10)
+		if end, _ := slave.node.EpochEnd(epoch); end != begin || slave.node.AcceptedFrom() != begin {
+			t.Errorf("the epoch ends at %d, the next begins at %d; want %d", end, slave.node.AcceptedFrom(), begin)
+		}
+		storetest.Append(t, slave.store, "orders", 0, 10, 5)
 
-	master = startForBatch(t, master.dir, slaveOf(slave, "master"))
-	until(t, master, func(replication.Status) bool { return master.node.Epoch() == slave.node.Epoch() })
-	caughtUp(t, master, slave)
-	storetest.Whole(t, master.store, "orders", 0, 15)
+		master = startForBatch(t, master.dir, slaveOf(slave, "master"))
+		until(t, master, func(replication.Status) bool { return master.node.Epoch() == slave.node.Epoch() })
+		caughtUp(t, master, slave)
+		storetest.Whole(t, master.store, "orders", 0, 15)
+	})
 }
 
 // The master has lost the end of the batch, as in a power cut. Its slave must give up its own part.
 func TestRestartedMasterRemovesPartOfBatchEverywhere(t *testing.T) {
-	t.Parallel()
-	o := replication.Options{Name: "master", Listen: ownAddress()}
-	master, slave, _ := partOfBatch(t, o)
-	slave.stop()
-	paths := layout.Store(master.dir)
-	must(t, os.Remove(paths.State()))
-	must(t, os.Remove(paths.Checkpoint()))
-	must(t, layout.CreateAbort(paths.Abort()))
-	withoutQueues(t, master.dir)
-	storetest.WriteAt(t, master.store.Segments()[0].File, 500_000, make([]byte, 200_000))
+	bubble(t, func(t *testing.T) {
+		o := replication.Options{Name: "master", Listen: ownAddress()}
+		master, slave, _ := partOfBatch(t, o)
+		slave.stop()
+		paths := layout.Store(master.dir)
+		must(t, os.Remove(paths.State()))
+		must(t, os.Remove(paths.Checkpoint()))
+		must(t, layout.CreateAbort(paths.Abort()))
+		withoutQueues(t, master.dir)
+		storetest.WriteAt(t, master.store.Segments()[0].File, 500_000, make([]byte, 200_000))
 
-	master = startForBatch(t, master.dir, o)
-	awaitReady(t, master)
-	storetest.Append(t, master.store, "orders", 0, 10, 5)
-	slave = startForBatch(t, slave.dir, slaveOf(master, "slave"))
-	until(t, slave, func(replication.Status) bool { return slave.node.Epoch() == master.node.Epoch() })
-	caughtUp(t, slave, master)
-	storetest.Whole(t, slave.store, "orders", 0, 15)
+		master = startForBatch(t, master.dir, o)
+		awaitReady(t, master)
+		storetest.Append(t, master.store, "orders", 0, 10, 5)
+		slave = startForBatch(t, slave.dir, slaveOf(master, "slave"))
+		until(t, slave, func(replication.Status) bool { return slave.node.Epoch() == master.node.Epoch() })
+		caughtUp(t, slave, master)
+		storetest.Whole(t, slave.store, "orders", 0, 15)
+	})
 }
