@@ -118,8 +118,8 @@ func (k *client) send(address string, number, queue int, size int) event {
 	return e
 }
 
-// placeOf returns the broker's address and the physical offset in a message id. Those of an invalid id break the order of
-// the history.
+// placeOf returns the broker's address and the physical offset in a message id. Those of an invalid id break the
+// order of the history.
 func placeOf(id string) (address string, physical int64) {
 	b, err := hex.DecodeString(id)
 	if err != nil || len(b) != 16 {
