@@ -79,7 +79,7 @@ func (b *Broker) Store() *warmlog.Store { return b.store }
 func (b *Broker) Scheduler() *schedule.Scheduler { return b.scheduler }
 
 // Promote makes a slave the master, and returns when it accepts messages. It gets the id 0 at the name servers, and the
-// former master gets the id of this broker. Promote does nothing if this broker is the master.
+// former master gets the id of this broker. Without force, it does nothing if this broker is the master.
 // [replication.Node.Promote] describes when it fails, and the effect of force.
 func (b *Broker) Promote(ctx context.Context, force bool) error { return b.cluster.Promote(ctx, force) }
 

@@ -106,9 +106,9 @@ func (n *Node) Ready(ctx context.Context) error {
 	}
 }
 
-// Promote makes a slave the master, and returns when it accepts messages. It does nothing at a master. The former
-// master becomes a slave, also after a restart with its old options. [replication.Node.Promote] describes when a
-// promotion fails, and the effect of force.
+// Promote makes a slave the master, and returns when it accepts messages. Without force it does nothing at a master.
+// The former master becomes a slave, also after a restart with its old options. [replication.Node.Promote] describes
+// when a promotion fails, and the effect of force.
 func (n *Node) Promote(ctx context.Context, force bool) error {
 	if err := n.checkOpen(); err != nil {
 		return err

@@ -7,7 +7,7 @@
 //     master first copies the messages that it lacks from Options.Replicas. [Node.Promote] makes a slave the master.
 //   - Lease: with Options.Lease, the nodes elect a leader. Package etcdlease does it with etcd. The lease also stores
 //     the in-sync set: the nodes that have all acknowledged messages. Only one of them can become the leader. A leader
-//     stops accepting messages before another node can have the lease.
+//     stops accepting messages before the next one begins.
 //
 // Each change of the master begins an [Epoch] of the log.
 //
@@ -18,8 +18,9 @@
 //   - in static mode, of as many slaves as Options.Acks says; by default none,
 //   - in lease mode, of the whole in-sync set, which must have at least Options.Acks slaves.
 //
-// So a message survives the loss of the master if the new master is one of these nodes. With Options.AckFlushed it
-// is on the disks of the slaves, too, and survives a power cut. Consumers do not see a message before that.
+// A message that has waited for a slave is confirmed. A node leads only if it has shown that it has all confirmed
+// messages, and no node removes one, unless an operator forces it. With Options.AckFlushed it is on the disks of the
+// slaves, too, and survives a power cut. Consumers do not see a message before that.
 //
 // Set Security.Secret, because otherwise every client that reaches the port can pose as a slave, or replace the master.
 //
@@ -31,6 +32,9 @@
 //
 // # Locks
 //
-//	Node.roleMu → Node.mu → stateFile.mu
-//	Node.roleMu → documents.receiving → documents.mu, master.mu, stateFile.mu
+// One goroutine, the driver, runs the state machine of package core, and alone changes the role and the saved state. It
+// waits for the connections of a role to end, so these never wait for it without their context.
+//
+//	documents.receiving → documents.mu
+//	master.showing → the locks of the store
 package replication

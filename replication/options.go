@@ -48,10 +48,10 @@ type Options struct {
 	// Security protects the connections with other nodes.
 	Security
 
-	// Replicas are the addresses of the slaves of a master, as in their Options.Listen. A starting master compares its log
-	// with theirs, and copies what it lacks before it accepts messages. It waits for them if its log is empty, incomplete
-	// or a restored backup, or if the machine was restarted while the log was open.
-	// Without replicas an empty store is a new one.
+	// Replicas are the addresses of the other nodes, as in their Options.Listen. A starting master and a promoted slave
+	// compare their logs with those, and copy what they lack. A master waits for all of them if its log is empty,
+	// incomplete or a restored backup. If it may have lost its end, it waits for 1.5 times DeadAfter, or with Acks
+	// until enough have answered. Without replicas an empty store is a new one.
 	Replicas []string
 	// AcceptLoss lets a master accept messages without replicas that it would have to wait for, in a new epoch. Messages that
 	// only they have are lost: they are moved to quarantine there. Set it for one start.
@@ -72,7 +72,8 @@ type Options struct {
 	MaxBehind int64
 
 	// DeadAfter is how long a connection may be silent before it is closed; 0: 5 s. With RocketMQ's protocol it is four times
-	// as long. A node sends a heartbeat four times in that period.
+	// as long. A node sends a heartbeat four times in that period, or in that of the other node if it is shorter. With
+	// a lease, a slave leaves the in-sync set when it has not had the whole log for so long.
 	DeadAfter time.Duration
 	// MaxLinks limits the connected slaves; 0: 64. The same limit applies to the slaves with RocketMQ's protocol, and to
 	// the connections whose clients have not identified themselves. There the oldest connection is closed for a new one.

@@ -159,7 +159,7 @@ func (c *Cluster) RoleChanged() {
 
 // Promote makes a slave the master: see [node.Node.Promote].
 func (c *Cluster) Promote(ctx context.Context, force bool) error {
-	if c.replication.IsMaster() {
+	if c.replication.IsMaster() && !force {
 		return nil
 	}
 	c.promoting.Store(true)
