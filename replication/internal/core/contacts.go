@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"errors"
 	"log/slog"
 	"maps"
@@ -42,9 +43,7 @@ func (c *Core) listContacts(more []Member) {
 			c.contacts = append(c.contacts, contact{address: address, configured: configured, asking: asking})
 			i = len(c.contacts) - 1
 		}
-		if name != "" {
-			c.contacts[i].name = name
-		}
+		c.contacts[i].name = cmp.Or(c.contacts[i].name, name)
 	}
 	for _, address := range c.config.Replicas {
 		add(address, s.Names[address], true)

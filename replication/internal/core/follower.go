@@ -9,8 +9,7 @@ import (
 // link is what a follower knows about its leader.
 type link struct {
 	address  string // of the last Follow
-	accepted string // the address of the last leader that has welcomed this node
-	name     string // of that leader
+	accepted string // the address of the last leader that has welcomed this node in this run
 	// demoted: the operator has chosen the master, and no later term has overruled that.
 	demoted bool
 
@@ -142,7 +141,8 @@ func (c *Core) join(w *Welcomed, visible int64) {
 	if s.Master != "" {
 		s.Master = w.Address
 	}
-	l.accepted, l.name, c.election.isolations = w.Address, w.Name, 0
+	s.Leader = Member{Name: w.Name, Address: w.Address}
+	l.accepted, c.election.isolations = w.Address, 0
 	l.promise = promise{to: w.Name, term: w.Term}
 	l.target, l.behind, l.flushed = w.End, w.From < w.End, w.Flush || c.config.Flushed
 	s.Flushed = s.Flushed && l.flushed

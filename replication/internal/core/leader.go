@@ -47,7 +47,7 @@ func (c *Core) begin() {
 	}
 	if a.grant == byOperator {
 		s.Promoted, s.Master, s.Former = true, "", ""
-		if k := c.contactAt(a.master.Address); k != nil && c.answerOf(k) == nil {
+		if k := c.contactAt(a.master); k != nil && c.answerOf(k) == nil {
 			s.Former = k.address
 		}
 		c.link.demoted = false
@@ -70,6 +70,7 @@ func (c *Core) beginEpoch(continues, forced bool) {
 		s.Epochs = s.Epochs.begin(Epoch{Number: number, Start: end, ID: c.newID(), Term: s.Term.Number, Forced: forced})
 		s.Own, s.Elected = s.Epochs.Last().ID, s.Elected || c.config.Elected
 	}
+	s.Leader = Member{}
 	s.Led, s.Confirmed = s.Term, min(c.history().Confirmed, end)
 	s.Policy = Policy{Acks: c.config.Acks, Confirms: c.config.Acks > 0 || c.config.Elected, Shown: end}
 	c.trust(c.config.Flushed)

@@ -30,6 +30,8 @@ type State struct {
 	// which it has led.
 	Term Term `json:"term,omitzero"`
 	Led  Term `json:"led,omitzero"`
+	// Leader is the last master that has welcomed this node, unless that has led since.
+	Leader Member `json:"leader,omitzero"`
 	// Policy is that of the last master. Confirmed is the end of the records that were confirmed before it.
 	Policy    Policy `json:"policy,omitzero"`
 	Confirmed int64  `json:"confirmed,omitempty"`

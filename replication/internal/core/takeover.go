@@ -28,7 +28,7 @@ type attempt struct {
 	again           bool   // a leader compares its log once more
 	copying         string // the address of the running Copy
 
-	master Member // of a promotion: the master that this node has followed
+	master string // of a promotion: the address of the master that this node has followed
 
 	// With a lease, members is the in-sync set. replaces: this node becomes its only member. distrusts: the set may
 	// lack nodes that have confirmed records.
@@ -90,18 +90,28 @@ func (p Promote) apply(c *Core) {
 
 // startPromotion begins the take-over of a slave in static mode.
 func (c *Core) startPromotion(p Promote) {
-	master := Member{Name: c.link.name, Address: c.link.accepted}
-	if master.Address == "" {
-		master = Member{Name: c.state.Term.Owner, Address: c.state.Master}
+	masters := c.possibleMasters(p.Master)
+	c.attempt = &attempt{grant: byOperator, forced: p.Force, since: c.now, master: masters[0].Address}
+	c.listContacts(masters)
+}
+
+// possibleMasters returns the nodes that may lead while this one is a slave, the most likely one first. There is always
+// one, even if neither its name nor its address is known.
+func (c *Core) possibleMasters(configured string) []Member {
+	s := &c.state
+	switch {
+	case c.config.RocketMQ:
+		return []Member{{}}
+	case s.Master != "" && s.Master != s.Leader.Address && s.Leader.Address != "":
+		return []Member{{Address: s.Master}, s.Leader}
+	case s.Master != "" && s.Leader.Address == "":
+		return []Member{{Address: s.Master}}
+	case s.Leader.Address == "":
+		return []Member{{Address: configured}}
+	case c.link.accepted == "" && configured != "" && !s.Term.Promoted: // it may have moved
+		return []Member{{Name: s.Leader.Name, Address: configured}, s.Leader}
 	}
-	if master.Address == "" {
-		master.Address = p.Master
-	}
-	if c.config.RocketMQ {
-		master = Member{}
-	}
-	c.attempt = &attempt{grant: byOperator, forced: p.Force, since: c.now, master: master}
-	c.listContacts([]Member{master})
+	return []Member{s.Leader}
 }
 
 func (e Cancel) apply(c *Core) {

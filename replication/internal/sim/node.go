@@ -110,7 +110,8 @@ func (n *node) start(force bool) {
 	n.suspect = n.suspect || n.state.Incomplete > 0
 	n.limit = max(n.limit, n.visible)
 	p := &process{node: n, core: core.New(config, n.state), forcedSince: w.now}
-	n.process = p
+	n.process, n.disturbed = p, w.now
+	w.oracle.forced = w.oracle.forced || force
 	p.tick()
 }
 

@@ -55,7 +55,7 @@ type oracle struct {
 	begun  disk
 
 	split    bool
-	forced   bool // an operator has forced a take-over since the group has last converged
+	forced   bool // an operator has asked for force
 	replaced bool // that has replaced the in-sync set, and no epoch has begun since
 	cloned   bool // two nodes have had one identity
 	revived  bool // a snapshot has records that no other node has
@@ -64,6 +64,9 @@ type oracle struct {
 	formed, striking bool
 	acknowledged     core.Time // when a producer has last got a success
 }
+
+// mayNeedForce reports whether a fault beyond the guarantee can have left two logs that only an operator can reconcile.
+func (o *oracle) mayNeedForce() bool { return o.split || o.rolled || o.revived }
 
 // acknowledge records that a master has confirmed a part of its log.
 func (w *world) acknowledge(p *process, from, to int64) {
@@ -254,7 +257,7 @@ func (w *world) noteForce(n *node) {
 	o.forced, o.split = true, true
 	w.excuse(func(c confirmation) bool {
 		return !n.has(c.at, c.id) && (wasSplit || !slices.ContainsFunc(w.nodes, func(other *node) bool {
-			return other.has(c.at, c.id) && w.wasReachable(n, other)
+			return other.has(c.at, c.id) && len(other.state.Epochs) > 0 && w.wasReachable(n, other)
 		}))
 	})
 }

@@ -265,6 +265,7 @@ func (p *process) promote(force bool) {
 	if p.promoting && p.promoted == nil {
 		return
 	}
+	p.w.oracle.forced = p.w.oracle.forced || force
 	p.promoting, p.promoted, p.forcedSince = true, nil, p.w.now
 	_ = p.step(core.Promote{Force: force, Master: p.configuredMaster()})
 }

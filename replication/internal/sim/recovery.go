@@ -133,7 +133,7 @@ func (w *world) awaitElection(healthy []*node, resumed func() bool) (needsForce 
 		isHopeless := w.now > w.lease.expiry+3*deadAfter && !slices.ContainsFunc(healthy, isEligible)
 		return resumed() || isHopeless
 	})
-	return w.oracle.split || w.oracle.rolled || !slices.ContainsFunc(healthy, isEligible)
+	return w.oracle.mayNeedForce() || !slices.ContainsFunc(healthy, isEligible)
 }
 
 // awaitPromotion promotes a healthy node, unless the master goes on. It reports whether the group may need force.
@@ -152,7 +152,7 @@ func (w *world) awaitPromotion(healthy []*node, resumed func() bool) (needsForce
 			proving++
 		}
 	}
-	return w.oracle.split || w.oracle.rolled || len(w.nodes)-proving > max(w.acks, 1) || candidate.suspect ||
+	return w.oracle.mayNeedForce() || len(w.nodes)-proving > max(w.acks, 1) || candidate.suspect ||
 		candidate.state.Incomplete > 0
 }
 
@@ -194,12 +194,12 @@ func (w *world) converge() {
 	w.repairAll()
 	o := &w.oracle
 	limit := bound
-	if o.split || o.rolled {
+	if o.mayNeedForce() {
 		limit = 2 * deadAfter
 	}
 	switch {
 	case w.runUntil(limit, w.hasConverged):
-	case !o.split && !o.rolled && !w.hasConflict():
+	case !o.mayNeedForce() && !w.hasConflict():
 		w.fail(Convergence, "not without force")
 	case !w.forceUntil(w.nodes, w.hasConverged):
 		w.fail(Convergence, "not even with force")
