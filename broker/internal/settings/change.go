@@ -153,10 +153,11 @@ func (l *Log) awaitEarlier(ctx context.Context, key Key) error {
 }
 
 // EnsureTopic is [metadata.Tables.EnsureTopic] for the topic of a message. It does not wait for slaves: the record
-// precedes the message, and is confirmed with it. If the master refuses the record, the topic is not created.
+// precedes the message, and is confirmed with it. If the master refuses the record, the topic is not created. If
+// messages wait for no slave, a fail-over can lose them, too, and the topic needs no record.
 func (l *Log) EnsureTopic(ctx context.Context, name string, queues int32) (topic progress.Topic, err error) {
 	r := record{Key: Key{Topics, name}}
-	if !l.isRecorded(ctx, r.Key) {
+	if !l.o.WaitsForSlaves || !l.isRecorded(ctx, r.Key) {
 		return l.o.Tables.EnsureTopic(name, queues)
 	}
 	r.Before = l.tables[Topics].entry(name)
