@@ -41,7 +41,7 @@ func negotiate(listening, connecting versions) (int, error) {
 	if common >= max(listening.Oldest, connecting.Oldest) {
 		return common, nil
 	}
-	advice := "upgrade the older node"
+	advice := fmt.Sprintf("upgrade the older node to version %d or later", max(listening.Oldest, connecting.Oldest))
 	if connecting.newest() == 1 {
 		advice += ", or let the slave use RocketMQ's protocol (--protocol rocketmq) until then"
 	}
@@ -83,5 +83,6 @@ func (l *link) speaksVersion1() (bool, error) {
 // sent one to find out: a RocketMQ master would read those bytes as an acknowledgement.
 func noAnswer(err error) error {
 	return fmt.Errorf("no answer to the greeting; the other node may require TLS, or speak another protocol: "+
-		"this node speaks %v, and follows one of version 1 or RocketMQ with --protocol rocketmq: %w", spoken, err)
+		"this node needs version %d or later, and follows one of version 1 or RocketMQ with --protocol rocketmq: %w",
+		spoken.Oldest, err)
 }

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -156,7 +157,7 @@ func (c *Core) knownGap() string {
 // count.
 func (c *Core) hasFollowed() bool {
 	s := &c.state
-	return !s.ownsLastEpoch() && !s.holdsTerm() && s.Term.Owner != c.config.Name
+	return !s.ownsLastEpoch() && !s.holdsTerm() && (s.Stood != s.Term || s.Term == Term{})
 }
 
 // needsReplicas reports whether a starting master has no log of its own to continue.
@@ -242,17 +243,23 @@ func (k *contact) isSameNode(other *contact) bool {
 	return k.name == other.name && (k.name != "" || k.address == other.address)
 }
 
-// explain describes what the take-over waits for, or would lose.
-func (c *Core) explain() string {
+// explainSelf describes why this node does not lead on its own authority.
+func (c *Core) explainSelf() string {
+	a := c.attempt
+	switch gap := c.knownGap(); {
+	case gap != "" && (a.grant == byConfiguration || c.state.Incomplete > 0):
+		return gap
+	case a.distrusts:
+		return "the in-sync set of the lease may be out of date"
+	case c.seen.End <= c.seen.Min:
+		return "the log is empty"
+	}
+	return cmp.Or(c.state.Doubt, "other nodes may have messages that this log lacks")
+}
+
+// explainOthers describes the nodes that prove nothing for the take-over.
+func (c *Core) explainOthers() string {
 	var reasons []string
-	if gap := c.knownGap(); gap != "" && (c.attempt.grant == byConfiguration || c.state.Incomplete > 0) {
-		reasons = append(reasons, gap)
-	} else if c.state.Doubt != "" {
-		reasons = append(reasons, c.state.Doubt)
-	}
-	if c.attempt.distrusts {
-		reasons = append(reasons, "the in-sync set of the lease may be out of date")
-	}
 	for i := range c.contacts {
 		k := &c.contacts[i]
 		switch r := c.answerOf(k); {
@@ -267,5 +274,5 @@ func (c *Core) explain() string {
 			reasons = append(reasons, fmt.Sprintf("the log of %q may have lost its end", k.name))
 		}
 	}
-	return strings.Join(reasons, "; ")
+	return cmp.Or(strings.Join(reasons, "; "), "all known nodes have answered")
 }

@@ -26,10 +26,11 @@ type State struct {
 	// Names are those of the nodes at the configured addresses, by address. They tell whether two addresses that do not
 	// answer belong to one node.
 	Names map[string]string `json:"names,omitempty"`
-	// Term is the latest term that the node knows. It acknowledges nothing for earlier ones. Led is the last one in
-	// which it has led.
-	Term Term `json:"term,omitzero"`
-	Led  Term `json:"led,omitzero"`
+	// Term is the latest term that the node knows. It acknowledges nothing for earlier ones. Stood is the last one
+	// that it was granted, and Led the last one in which it has led.
+	Term  Term `json:"term,omitzero"`
+	Stood Term `json:"stood,omitzero"`
+	Led   Term `json:"led,omitzero"`
 	// Leader is the last master that has welcomed this node, unless that has led since.
 	Leader Member `json:"leader,omitzero"`
 	// Policy is that of the last master. Confirmed is the end of the records that were confirmed before it.

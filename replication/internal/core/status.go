@@ -1,7 +1,6 @@
 package core
 
 import (
-	"fmt"
 	"slices"
 )
 
@@ -26,7 +25,7 @@ func (c *Core) Status() Status {
 	case a != nil && a.copying != "":
 		s.Waiting = "it copies what it lacks from " + a.copying
 	case a != nil && a.obstacle != none:
-		s.Waiting = fmt.Sprintf("it waits for other nodes: %s", c.explain())
+		s.Waiting = c.explainSelf() + "; it waits for other nodes: " + c.explainOthers()
 	case a != nil:
 		s.Waiting = "it compares its log with those of the other nodes"
 	case l != nil && l.handOver != nil:

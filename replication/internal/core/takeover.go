@@ -180,8 +180,8 @@ func (c *Core) stall() {
 
 // lossError describes what a forced take-over loses.
 func (c *Core) lossError() error {
-	return fmt.Errorf("%w: a forced promotion loses the messages above the physical offset %d: %s",
-		ErrIncomplete, c.seen.End, c.explain())
+	return fmt.Errorf("%w: a forced promotion loses the messages above the physical offset %d: %s; %s",
+		ErrIncomplete, c.seen.End, c.explainSelf(), c.explainOthers())
 }
 
 // fence saves the term of this node, and begins the round in which the others save it.
@@ -190,7 +190,7 @@ func (c *Core) fence(t Term) {
 	if c.role != Candidate {
 		c.stand()
 	}
-	c.prior, c.state.Term = c.state.Term, t
+	c.prior, c.state.Term, c.state.Stood = c.state.Term, t, t
 	c.save()
 	a.fenced, a.began = true, c.now
 	for i := range c.contacts {
