@@ -63,7 +63,7 @@ func TestOnlyForceRemovesConfirmedMessages(t *testing.T) {
 		g.confirm(3)
 
 		b.start()
-		g.await("the conflict", func() bool { return strings.Contains(b.node.Status().State, "has confirmed messages") })
+		g.await("the conflict", func() bool { return strings.Contains(b.node.Status().State, "has confirmed") })
 		must(t, a.promote(false))
 		time.Sleep(longWait)
 		if s := b.node.Status(); s.Written != end || s.Master.Connected {

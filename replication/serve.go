@@ -20,7 +20,8 @@ type server struct {
 	them  hello
 	docs  *exchange
 	nonce []byte // of this node; see logRange.mac
-	// proof is what the other node has to send before its acknowledgements count; proven: it did. Only receive uses proven.
+	// proof is what the other node has to send before its acknowledgements count; proven: it did. Only receive uses
+	// proven.
 	proof  atomic.Pointer[[]byte]
 	proven bool
 	same   atomic.Pointer[logRange] // of the welcome, until its bytes are compared
@@ -88,9 +89,12 @@ func (s *server) serve() error {
 	if err != nil {
 		return err
 	}
-	failed := n.driver.step(n.ctx, core.Heard{Report: report})
+	// Requests must not pile up while the disk hangs.
+	ctx, cancel := context.WithTimeout(n.ctx, max(n.o.DeadAfter, time.Minute))
+	defer cancel()
+	failed := n.driver.step(ctx, core.Heard{Report: report})
 	switch {
-	case failed != nil && (n.ctx.Err() != nil || report.Legacy): // other nodes see the failure in the report
+	case failed != nil && (ctx.Err() != nil || report.Legacy): // other nodes see the failure in the report
 		return failed
 	case s.them.Purpose == toReplace || s.them.Wants == wantsReport:
 		ours := n.driver.view().report
@@ -191,8 +195,8 @@ func (s *server) admit(ctx context.Context) error {
 	return err
 }
 
-// serveMissing sends a node the documents, and the part of the log that it lacks. A heartbeat of the log ends the copy, and
-// the node ends the connection.
+// serveMissing sends a node the documents, and the part of the log that it lacks. A heartbeat of the log ends the copy,
+// and the node ends the connection.
 func (s *server) serveMissing(ctx context.Context) error {
 	return s.link.duplex(ctx, s.receive, func(ctx context.Context) error {
 		s.link.work.Go(func() { s.link.sendHeartbeats(ctx, s.heartbeat) })

@@ -137,7 +137,7 @@ var errNoSet = errors.New("the cluster has no in-sync set: start a new store wit
 	"or force the promotion of the node that led last")
 
 func (c *Core) noteProblem(err error) {
-	if e := &c.election; e.problem == nil || e.problem != err && e.problem.Error() != err.Error() {
+	if e := &c.election; e.problem == nil || e.problem.Error() != err.Error() {
 		e.problem = err
 		c.notice(slog.LevelWarn, "this node does not follow an elected leader, and is not the leader",
 			slog.Any("error", err))

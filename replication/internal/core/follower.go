@@ -62,7 +62,7 @@ func (c *Core) stepDown(cause error) {
 }
 
 func (c *Core) advanceFollower() {
-	if c.link.behind && c.seen.End >= c.link.target {
+	if c.link.behind && c.seen.Linked && c.seen.End >= c.link.target {
 		c.link.behind = false
 		c.trust(c.link.flushed)
 		c.save()
