@@ -152,8 +152,13 @@ const (
 	changed   = "[Bills:9 New:1 Sent:4 Shop:8 Staff:7] [bob]"
 )
 
-// changes returns a request for each kind of change.
+// changes returns a request for each kind of change that gets a record if messages wait for slaves.
 func (c client) changes() []func() *remoting.Command {
+	return append(c.explicitChanges(), func() *remoting.Command { return c.send("Sent", 0, "x") })
+}
+
+// explicitChanges returns a request for each kind of change by an administrator.
+func (c client) explicitChanges() []func() *remoting.Command {
 	ask := func(code int32, body string, fields ...any) func() *remoting.Command {
 		return func() *remoting.Command { return c.ask(code, body, fields...) }
 	}
@@ -161,7 +166,6 @@ func (c client) changes() []func() *remoting.Command {
 		func() *remoting.Command { return c.setQueues("Bills", 8) },
 		func() *remoting.Command { return c.setQueues("Bills", 9) },
 		func() *remoting.Command { return c.setQueues("New", 1) },
-		func() *remoting.Command { return c.send("Sent", 0, "x") },
 		ask(remoting.DeleteTopicInBroker, "", "topic", "Orders"),
 		func() *remoting.Command { return c.setRetries("Staff", 7) },
 		func() *remoting.Command { return c.setRetries("Shop", 8) },
@@ -247,7 +251,9 @@ func TestSettingsOfAnAbandonedEpochAreTakenBack(t *testing.T) {
 	m.stop(1, 0)
 
 	at = m.start(0, 0)
-	at.changeAll()
+	for _, change := range at.explicitChanges() {
+		at.succeeds(change())
+	}
 	at.consumer("Audit", "Bills") // creates the group again
 	at.succeeds(at.send("Orders", 0, "of a later topic"))
 	follows(t, m.running[2], m.running[0])

@@ -16,6 +16,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"regexp"
 	"time"
 
 	"github.com/warmlog/warmlog/replication/internal/core"
@@ -134,8 +135,12 @@ func (w *world) logf(n *node, format string, args ...any) {
 	if n != nil {
 		name = n.name
 	}
-	fmt.Fprintf(w.trace, "%8.3f %s %s\n", w.now.Seconds(), name, fmt.Sprintf(format, args...))
+	line := pointer.ReplaceAllString(fmt.Sprintf(format, args...), "&")
+	fmt.Fprintf(w.trace, "%8.3f %s %s\n", w.now.Seconds(), name, line)
 }
+
+// pointer matches the addresses of values, which differ between two runs of one history.
+var pointer = regexp.MustCompile(`0x[0-9a-f]+`)
 
 // after calls a function after a time.
 func (w *world) after(d time.Duration, f func()) { w.queue.push(timer{w.now + d, w.unique(), f}) }
