@@ -40,9 +40,9 @@ type Lease struct {
 	prefix string // of the keys
 	ttl    time.Duration
 
-	abandoned sync.WaitGroup     // releases of terms that Acquire has not returned
-	closing   context.Context    // ends them
-	cancel    context.CancelFunc // of closing
+	abandoned sync.WaitGroup      // releases of terms that Acquire has not returned
+	closing   context.Context     // ends them
+	cancel    *context.CancelFunc // of closing; the pointer keeps the struct comparable
 
 	mu       sync.Mutex
 	revision int64 // of keys, as Watch returns it; guarded by mu
@@ -68,19 +68,20 @@ func Open(o Options) (*Lease, error) {
 		return nil, err
 	}
 	l := &Lease{client: c, prefix: "/warmlog/" + o.Cluster + "/", ttl: o.TTL}
-	l.closing, l.cancel = context.WithCancel(context.Background())
+	closing, cancel := context.WithCancel(context.Background())
+	l.closing, l.cancel = closing, &cancel
 	return l, nil
 }
 
 // Close closes the connections to etcd. It does not end a term; see [Lease.Release]. After a failed Acquire it waits up
 // to a second for the removal of the leader key.
 func (l *Lease) Close() error {
-	defer time.AfterFunc(time.Second, l.cancel).Stop()
+	defer time.AfterFunc(time.Second, *l.cancel).Stop()
 	l.mu.Lock()
 	l.closed = true
 	l.mu.Unlock()
 	l.abandoned.Wait()
-	l.cancel()
+	(*l.cancel)()
 	return l.client.Close()
 }
 
