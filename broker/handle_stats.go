@@ -67,10 +67,12 @@ func (b *Broker) runtimeInfo(_ *remoting.Request, answer *remoting.Command) erro
 	}
 	table["consumeQueueDiskRatio"] = table["commitLogDiskRatio"]
 	maps.Copy(table, b.traffic.Figures())
-	table["acceptsMessages"] = fmt.Sprint(log.Accepts && b.store.Replica().Writable() == nil)
-	table["replicationState"] = log.State
-	if len(log.InSync) > 0 {
-		table["inSyncNodes"] = strings.Join(log.InSync, ",")
+	// A broker that works alone has nothing to add.
+	if accepts := log.Accepts && b.store.Replica().Writable() == nil; !accepts || len(log.Slaves) > 0 {
+		table["acceptsMessages"], table["replicationState"] = fmt.Sprint(accepts), log.State
+		if len(log.InSync) > 0 {
+			table["inSyncNodes"] = strings.Join(log.InSync, ",")
+		}
 	}
 	if log.Loss != "" {
 		table["promotionLoss"] = log.Loss

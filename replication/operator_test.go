@@ -23,6 +23,21 @@ func TestLeaderThatIsCutOffLetsMembersElectAnother(t *testing.T) {
 	})
 }
 
+// Silent members may be dead as well. Each attempt to let them lead interrupts the consumers.
+func TestLeaderWithSilentMembersYieldsLessAndLess(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		g := startGroup(t, groupOptions{size: 3, ttl: defaultTTL, acks: 1})
+		a := g.members[0]
+		first := a.node.Epoch()
+		g.members[1].hang()
+		g.members[2].hang()
+		time.Sleep(4 * time.Minute)
+		if n := a.node.Epoch() - first; n < 1 || n > 7 {
+			t.Errorf("the leader has begun %d epochs", n)
+		}
+	})
+}
+
 // Members that do not run cannot take over, so the leader goes on serving consumers.
 func TestLeaderWithDeadMembersKeepsItsLease(t *testing.T) {
 	bubble(t, func(t *testing.T) {

@@ -164,13 +164,13 @@ func (s *server) serveSlave(ctx context.Context) (err error) {
 			return err
 		}
 		w, err := s.place(ctx)
-		if err == nil {
-			err = s.n.driver.step(ctx, nil) // saves the address of the slave before it confirms a record
-		}
 		if err != nil {
 			return err
 		}
 		s.link.work.Go(func() { s.docs.run(ctx) })
+		if err := s.n.driver.step(ctx, nil); err != nil { // saves the address of the slave before it confirms a record
+			return err
+		}
 		s.n.o.Logger.Info("a slave has connected", "slave", s.them.Name, "address", s.peer.address, "from", w.From)
 		return s.stream(ctx, w.From)
 	})

@@ -114,8 +114,12 @@ func (c *Core) shouldStand() bool {
 	case c.seen.Linked && c.isBoundByPromise() && c.now-e.vacant < c.grace():
 		return false // the leader goes on by the promises, and may get the lease again
 	}
-	hesitates := c.seen.Full || e.isolations > 0
-	return !hesitates || len(e.cluster.InSync) < 2 || c.now-e.vacant >= hesitation
+	// The others may need a whole round of requests, in which this node is silent.
+	delay := min(Time(e.isolations)*hesitation, c.config.DeadAfter+2*hesitation)
+	if c.seen.Full {
+		delay = max(delay, hesitation)
+	}
+	return len(e.cluster.InSync) < 2 || c.now-e.vacant >= delay
 }
 
 // standForElection begins a take-over, if the lease allows this node one.

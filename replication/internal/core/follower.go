@@ -113,6 +113,8 @@ func (c *Core) checkWelcome(w *Welcomed, log *History) error {
 	switch {
 	case w.Copy != (c.role == Candidate) || c.role == Leader || c.resume != 0:
 		return errors.New("this node has changed its role")
+	case w.Copy && w.Keep < log.End && !c.isAsReported(w):
+		return errors.New("the other log has changed since its report")
 	case legacy, w.Copy && c.attempt.forced:
 		return nil
 	case !w.Copy && c.state.Term.After(w.Term):
@@ -121,6 +123,16 @@ func (c *Core) checkWelcome(w *Welcomed, log *History) error {
 		return conflictError(w.Keep, log.Confirmed)
 	}
 	return nil
+}
+
+// isAsReported reports whether the source of a copy still has the log for which the take-over has chosen it.
+func (c *Core) isAsReported(w *Welcomed) bool {
+	k := c.contactAt(w.Address)
+	if k == nil || k.report == nil {
+		return false
+	}
+	reported := &k.report.Log
+	return w.End >= reported.End && w.Epochs.below(reported.End).Last().Is(reported.newest())
 }
 
 // conflictError describes confirmed records of a slave that its master lacks.

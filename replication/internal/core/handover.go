@@ -58,7 +58,10 @@ func (c *Core) advanceHandOver() {
 		return
 	}
 	if l.live >= c.config.Acks {
-		l.supported, e.isolations = c.now, 0
+		l.supported = c.now
+	}
+	if l.open && l.live >= c.config.Acks && len(c.seen.Slaves) >= c.config.Acks { // a new leader only assumes that
+		e.isolations = 0
 	}
 	switch {
 	case c.now < e.yieldAgain:
@@ -70,7 +73,7 @@ func (c *Core) advanceHandOver() {
 }
 
 // maxYieldInterval limits the time between two attempts of an isolated leader to let others lead.
-const maxYieldInterval = time.Minute
+const maxYieldInterval = 5 * time.Minute
 
 // checkIsolation gives up the lease of a leader with too few members, if enough nodes are silent to confirm records
 // without it. They may reach each other and the lease. If none takes over, this node leads again, and tries less often.

@@ -14,6 +14,7 @@ type lease struct {
 	key             int64
 	expiry          core.Time
 	inSync          []core.Member
+	unanswered      bool // the leader may not know the set
 }
 
 // changeLease tells the nodes about a change.
@@ -68,6 +69,7 @@ func (p *process) callLease(a core.Action) {
 		granted, err := w.serveLease(a)
 		granted.Until = asked + w.ttl*19/20
 		if w.oracle.striking && w.chance(20) {
+			w.lease.unanswered = true
 			deliver(deadAfter/2, resultOf(a, core.Lease{}, errTimeout))
 			return
 		}
@@ -102,10 +104,10 @@ func (w *world) serveLease(a core.Action) (core.Lease, error) {
 		if a.Lease.Key != l.key {
 			return core.Lease{}, core.ErrLeaseLost
 		}
-		if len(a.Members) <= w.acks && len(a.Members) < len(l.inSync) && !w.oracle.cloned {
+		if len(a.Members) <= w.acks && len(a.Members) < len(l.inSync) && !w.oracle.cloned && !l.unanswered {
 			w.fail(Eligible, "the set shrinks from %v to %v", l.inSync, a.Members)
 		}
-		l.inSync = a.Members
+		l.inSync, l.unanswered = a.Members, false
 		w.changeLease()
 		w.excuseLostByMembers()
 		w.checkMembers()
