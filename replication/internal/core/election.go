@@ -171,7 +171,9 @@ func (c *Core) forceElection(force bool) {
 	case !c.isVacant():
 		c.finishPromotion(fmt.Errorf("%w: the cluster has elected another leader", ErrLeaseTaken))
 	case (e.lease.Epoch != 0 || e.acquiring) && c.attempt != nil: // it is being elected
-		c.attempt.forced = c.attempt.forced || force
+		if force {
+			c.forceAttempt()
+		}
 	case !force:
 		c.finishPromotion(fmt.Errorf("%w: a forced promotion loses the messages above the physical offset %d "+
 			"that no running node has: the in-sync set %v of epoch %d is replaced",

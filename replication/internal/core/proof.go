@@ -199,9 +199,6 @@ func (c *Core) count() census {
 			n.hasMaster = r.Legacy
 		}
 	}
-	if c.state.Term == (Term{}) || a.fenced && c.prior == (Term{}) {
-		self.Acks = c.config.Acks // no master has told its own
-	}
 	add(&self, false)
 	for i := range c.contacts {
 		k := &c.contacts[i]
@@ -220,6 +217,7 @@ func (c *Core) count() census {
 			n.refusing++
 		}
 	}
+	n.acks = cmp.Or(n.acks, c.config.Acks) // the nodes may have lost what their master has told them
 	n.hasMaster = n.hasMaster || led == latest && led != Term{}
 	return n
 }

@@ -66,8 +66,18 @@ func (c *Core) updateSlaves() {
 	}
 	if changed || !l.shared && len(known) > 0 {
 		l.shared = true
-		c.do(Share{Slaves: known})
+		c.do(Share{Slaves: c.listedWith(known)})
 	}
+}
+
+// listedWith returns the list that a leader shares. An elected one adds itself, because no configuration names it.
+func (c *Core) listedWith(slaves map[string]string) map[string]string {
+	if !c.config.Elected || c.config.Address == "" {
+		return slaves
+	}
+	all := map[string]string{c.config.Name: c.config.Address}
+	maps.Copy(all, slaves)
+	return all
 }
 
 func (e Listed) apply(c *Core) {

@@ -82,9 +82,19 @@ func (p Promote) apply(c *Core) {
 	case c.config.Elected:
 		c.forceElection(p.Force)
 	case c.role == Candidate:
-		c.attempt.forced = true
+		c.forceAttempt()
 	default:
 		c.startPromotion(p)
+	}
+}
+
+// forceAttempt lets the running take-over accept a loss. It first repeats the copies that have failed.
+func (c *Core) forceAttempt() {
+	c.attempt.forced = true
+	for i := range c.contacts {
+		if k := &c.contacts[i]; k.failures > 0 {
+			k.failures, k.tried = 0, k.report != nil
+		}
 	}
 }
 

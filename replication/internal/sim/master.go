@@ -12,6 +12,7 @@ type master struct {
 	serves, open bool
 	refuses      bool // it hands over
 	slaves       []*connection
+	listed       map[string]string // what it has shared last
 	buffer       []core.Slave
 
 	quorum core.Quorum
@@ -119,12 +120,13 @@ func (p *process) acknowledged(c *connection, held int64, clock core.Time) {
 	if first || p.core.Interval() < tickInterval/10 {
 		p.settle()
 	}
-	if first && p.isAlive() {
-		p.list(c, p.state.Slaves)
+	if first && p.isAlive() && p.listed != nil {
+		p.list(c, p.listed)
 	}
 }
 
 func (p *process) share(slaves map[string]string) {
+	p.listed = slaves
 	for _, c := range p.slaves {
 		if c.Held >= 0 {
 			p.list(c, slaves)

@@ -253,7 +253,7 @@ func (w *world) noteForce(n *node) {
 	if !o.formed {
 		return
 	}
-	wasSplit := o.split // then a reachable log may have other confirmed records instead
+	wasSplit := o.mayNeedForce() // then a reachable log may have other confirmed records instead
 	o.forced, o.split = true, true
 	w.excuse(func(c confirmation) bool {
 		return !n.has(c.at, c.id) && (wasSplit || !slices.ContainsFunc(w.nodes, func(other *node) bool {

@@ -141,7 +141,11 @@ func (w *world) awaitPromotion(healthy []*node, resumed func() bool) (needsForce
 	if w.runUntil(deadAfter, resumed) {
 		return false
 	}
+	// A promotion does nothing at a master that waits for its replicas.
 	candidate := healthy[0]
+	if i := slices.IndexFunc(healthy, func(n *node) bool { return !n.process.core.IsMaster() }); i >= 0 {
+		candidate = healthy[i]
+	}
 	for i := 0; i < 3 && !resumed(); i++ {
 		candidate.process.promote(false)
 		w.runUntil(2*deadAfter, resumed)
