@@ -82,7 +82,7 @@ func (d *donor) serve() {
 	for {
 		select {
 		case f := <-d.requests:
-			b, _ := d.repairs.store.Read(f.From, f.To) // the other node asks another one for the rest
+			b, _ := d.repairs.store.ReadBetweenPatches(f.From, f.To) // the other node asks another one for the rest
 			frame := binary.BigEndian.AppendUint64(make([]byte, headSize), uint64(f.From))
 			_ = d.link.send(seal(append(frame, b...), kindBytes))
 		case f := <-d.outgoing:
@@ -173,8 +173,10 @@ func (d *donor) repair(ctx context.Context, listed corrupt.Range) error {
 		if err != nil {
 			return err
 		}
-		if reached == from {
-			reached += int64(len(b))
+		// The donor may repair its log between two windows. A second one would then lack the garbled end of the
+		// previous record.
+		if end := from + int64(len(b)); reached == from || end >= listed.To {
+			reached = end
 		}
 		from = reached
 	}

@@ -87,8 +87,10 @@ func filledMaster(t *testing.T) (master, slave *end, l intactLog) {
 func (l intactLog) isIntact(t *testing.T, e *end) {
 	t.Helper()
 	waitfor.Success(t, "the repair of the log", func() error {
-		if !bytes.Equal(logBytes(t, e.dir, 0, l.end()), l.bytes) {
-			return fmt.Errorf("the log is corrupt: %v", status(e.node.Status()))
+		for off, b := range logBytes(t, e.dir, 0, l.end()) {
+			if b != l.bytes[off] {
+				return fmt.Errorf("the log is corrupt at %d: %v", off, status(e.node.Status()))
+			}
 		}
 		return e.store.Health()
 	})

@@ -117,6 +117,14 @@ func (r *Repairer) Corrected() []corrupt.Range {
 	return slices.Clone(r.corrected)
 }
 
+// ReadBetweenPatches is Read for the repair of another log. In a part of a patch, a record with a garbled end would
+// precede a valid one, and the other log would keep it.
+func (r *Repairer) ReadBetweenPatches(from, to int64) ([]byte, error) {
+	r.patchMu.Lock()
+	defer r.patchMu.Unlock()
+	return r.Read(from, to)
+}
+
 // Read returns the written bytes of the log between two physical offsets, or those up to its end.
 func (r *Repairer) Read(from, to int64) ([]byte, error) {
 	b := make([]byte, max(0, min(to, r.o.Appender.Written())-from))
