@@ -104,10 +104,7 @@ func TestUncleanStopOfFormat1MakesMasterWait(t *testing.T) {
 		old := `{"epochs":[{"number":1,"start":0,"id":"8f7f"}],"members":` + members + `,"compared":0}`
 		storetest.Must(t, file.Write(json.RawMessage(old)))
 
-		silent, err := net.Listen("tcp", "127.0.0.1:0")
-		storetest.Must(t, err)
-		defer silent.Close()
-		o := Options{Name: "master", Replicas: []string{silent.Addr().String()}, DeadAfter: 20 * time.Millisecond}
+		o := Options{Name: "master", Replicas: []string{"127.0.0.1:1"}, DeadAfter: time.Hour} // limits the wait
 		n, err := Start(store, o)
 		storetest.Must(t, err)
 		waitfor.State(t, "the master has decided", func() (string, bool) {

@@ -168,8 +168,10 @@ func (w *world) forceUntil(healthy []*node, condition func() bool) bool {
 		if i := slices.IndexFunc(healthy, func(n *node) bool { return n.process.serves }); i >= 0 {
 			candidate = healthy[i]
 		}
-		if l := w.lease.leader; l != nil && !slices.Contains(healthy, w.nodeAt(l.Address)) && round > 1 {
-			w.nodeAt(l.Address).noLease = true // the operator stops a sick leader
+		for _, n := range w.nodes {
+			if round > 1 && !slices.Contains(healthy, n) {
+				n.noLease = true // the operator stops the sick nodes, which may take the lease first
+			}
 		}
 		w.logf(candidate, "OPERATOR forces")
 		if candidate.process.promote(true); w.runUntil(3*deadAfter, condition) {
