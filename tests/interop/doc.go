@@ -11,8 +11,8 @@
 // and print for how long clients could not read or write. The Java clients of these tests refresh their routes twice a second;
 // by default they do so every 30 s.
 //
-// TestRollingRestart restarts three brokers with --drain, and kills their master. BenchmarkRollingRestart does so with the
-// defaults of client and broker, which takes three minutes, and reports the longest times without an acknowledged send:
+// TestRollingRestart restarts three brokers with --drain, and kills their master. BenchmarkRollingRestart does so with
+// the defaults of client and broker, which takes three minutes, and reports the longest pauses of the producer:
 //
 //	./run -run '^$' -bench RollingRestart
 //
