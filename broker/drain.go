@@ -52,7 +52,7 @@ func (b *Broker) Drain(ctx context.Context, period time.Duration) error {
 // Draining reports whether [Broker.Drain] was called.
 func (b *Broker) Draining() bool { return b.draining.Load() }
 
-// forwardUntil waits until a time. If this broker is elected meanwhile, it hands over again before clients learn of it.
+// forwardUntil waits until a time. If this broker is elected again, it hands over before clients learn of it.
 // That does not move the end, because two brokers that drain could keep each other running.
 func (b *Broker) forwardUntil(ctx context.Context, end time.Time) error {
 	b.o.Logger.Info("draining: forwarding sends to the master", "for", time.Until(end).Round(time.Millisecond))
@@ -75,7 +75,7 @@ func (b *Broker) noteLeading() {
 	b.lastLed.Store(&now)
 }
 
-// handOver makes another broker the master, if this one has the lease. New writes wait meanwhile. The others are
+// handOver makes another broker the master, if this one has the lease. New writes wait for it. The others are
 // answered first, because a master that has handed over cannot acknowledge them.
 func (b *Broker) handOver(ctx context.Context) error {
 	if b.o.Lease == nil || !b.replication.IsMaster() {

@@ -2,7 +2,7 @@ package core
 
 import "time"
 
-// Time is the time since an origin that the driver chooses. It never goes back.
+// Time is the time since an origin that the driver chooses. It is positive, and never goes back.
 type Time = time.Duration
 
 // Event is an input of [Core.Step].

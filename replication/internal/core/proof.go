@@ -38,7 +38,7 @@ type census struct {
 	end       int64 // of the longest log
 }
 
-// prove is the one rule for who may lead. Each confirmed record is on a set of nodes: with a lease on all members of
+// prove decides whether a node may lead. Each confirmed record is on a set of nodes: with a lease on all members of
 // the in-sync set, otherwise on some master and Acks of its slaves. The take-over must have fenced one node of each
 // such set that still has all it acknowledged, or else the whole set. Then no earlier master confirms another record,
 // and the best log among the answers has all that were confirmed.

@@ -12,7 +12,7 @@ type master struct {
 	serves, open bool
 	refuses      bool // it hands over
 	slaves       []*connection
-	listed       map[string]string // what it has shared last
+	listed       map[string]string // the last list of slaves that it has shared
 	buffer       []core.Slave
 
 	quorum core.Quorum
