@@ -8,6 +8,7 @@ import (
 	"io"
 	"log"
 	"os"
+	"regexp"
 	"runtime"
 	"slices"
 	"time"
@@ -19,6 +20,7 @@ type bench struct {
 	logMiB, rounds     int
 	appendTime         time.Duration
 	dir, plots, format string
+	rows, stores       *regexp.Regexp // nil: all
 
 	fixtures map[fixtureKey]*fixture
 }
@@ -31,11 +33,23 @@ func main() {
 	flag.StringVar(&b.dir, "dir", os.TempDir(), "`directory` for the stores, on a disk")
 	flag.StringVar(&b.plots, "plots", ".", "`directory` for the plots; empty: the table only")
 	flag.StringVar(&b.format, "format", "svg", "format of the plots: svg or png")
+	flag.Func("rows", "measure only the rows that match a `regexp`, and draw no plots", compile(&b.rows))
+	flag.Func("stores", "measure only the subjects that match a `regexp`, and draw no plots", compile(&b.stores))
 	flag.Parse()
 	if err := b.run(os.Stdout); err != nil {
 		log.Fatal(err)
 	}
 }
+
+// compile returns the function of a flag that sets a regular expression.
+func compile(to **regexp.Regexp) func(string) error {
+	return func(text string) (err error) {
+		*to, err = regexp.Compile(text)
+		return err
+	}
+}
+
+func selects(r *regexp.Regexp, name string) bool { return r == nil || r.MatchString(name) }
 
 func (b *bench) run(out io.Writer) (err error) {
 	if b.logMiB < 1 || b.rounds < 1 {
@@ -47,7 +61,7 @@ func (b *bench) run(out io.Writer) (err error) {
 	defer os.RemoveAll(b.dir)
 	b.fixtures = map[fixtureKey]*fixture{}
 	rows, err := b.table(out)
-	if err != nil || b.plots == "" {
+	if err != nil || b.plots == "" || b.rows != nil || b.stores != nil {
 		return err
 	}
 	return b.draw(rows)
@@ -74,6 +88,9 @@ func (b *bench) measure(w work) (result, error) {
 	for round := range b.rounds {
 		for turn := range subjects {
 			i := (round + turn) % len(subjects)
+			if !selects(b.stores, subjects[i].name) {
+				continue
+			}
 			runtime.GC()
 			times, err := w(subjects[i])
 			if err != nil {

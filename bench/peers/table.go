@@ -50,6 +50,9 @@ func (b *bench) table(out io.Writer) (map[string]result, error) {
 	fmt.Fprintf(out, " winner |\n| --- |%s --- |\n", strings.Repeat(" ---: |", len(subjects)))
 	results := map[string]result{}
 	for _, row := range rows {
+		if !selects(b.rows, row.name) {
+			continue
+		}
 		r, err := b.measure(row.work)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", row.name, err)
@@ -72,6 +75,9 @@ func (r result) cells() []string {
 		if subjects[i].name != floorName {
 			competitors = append(competitors, i)
 		}
+	}
+	if len(competitors) == 0 {
+		return append(cells, "–")
 	}
 	winner := slices.MinFunc(competitors, func(i, j int) int { return cmp.Compare(quantile(r[i], 0.5), quantile(r[j], 0.5)) })
 	cells[winner] = "**" + cells[winner] + "**"
