@@ -53,6 +53,7 @@ func (s *Store) FindByKey(ctx context.Context, q KeyQuery) (*KeyResult, error) {
 	}
 	query := keyindex.Query{Topic: q.Topic, Key: q.Key, From: q.From, To: q.To, Max: min(q.Max, maxResults), Trust: trust}
 	query.LogMin, query.LogEnd = s.log.Min(), s.log.Max()
+	query.Buffered = s.dispatch.BufferedKeys()
 	known, err := s.index.Find(ctx, query, &indexRecords{store: s})
 	if err != nil {
 		return nil, err

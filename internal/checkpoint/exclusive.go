@@ -20,7 +20,7 @@ func (w *Writer) Exclusive() Exclusive {
 func (x Exclusive) Release() { x.w.mu.Unlock() }
 
 // Save is [Writer.Save], but sets no condition.
-func (x Exclusive) Save(ctx context.Context) error { return x.w.saveLocked(ctx) }
+func (x Exclusive) Save(ctx context.Context) error { return x.w.saveLocked(ctx, withIndex) }
 
 // RequestFullSync makes the next sync of queues include all queue and index files, because another engine may have left
 // them unsynced.

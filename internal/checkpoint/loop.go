@@ -3,6 +3,8 @@ package checkpoint
 import (
 	"context"
 	"time"
+
+	"github.com/warmlog/warmlog/internal/dispatch"
 )
 
 const (
@@ -14,6 +16,10 @@ const (
 	minCheckpointBytes = 32 << 20
 	maxCheckpointBytes = 256 << 20
 	checkpointShare    = 4
+	// A few thousand keys change nearly every page of the index's slot table, which has 20 MB. So the checkpoints of
+	// SyncLoop leave the keys in memory until the log has grown by indexShare times the bytes that a sync of the index
+	// writes, or by maxCheckpointBytes. After a kill, Open takes them from the log again.
+	indexShare = 12
 )
 
 // isDue reports whether to write a checkpoint. behind is the number of bytes that were dispatched after the last one,
@@ -26,6 +32,16 @@ func isDue(behind int64, since, took time.Duration) bool {
 		return true
 	}
 	return behind > 0 && since >= checkpointInterval
+}
+
+// isIndexDue reports whether a checkpoint at a physical offset should include the index.
+func isIndexDue(at int64, backlog dispatch.IndexBacklog) bool {
+	return backlog.Cost == 0 || at-backlog.Synced >= min(indexShare*backlog.Cost, maxCheckpointBytes)
+}
+
+// isIndexOverdue reports whether the index alone calls for a checkpoint at a physical offset.
+func isIndexOverdue(at int64, backlog dispatch.IndexBacklog) bool {
+	return backlog.Cost > 0 && at-backlog.Synced >= maxCheckpointBytes
 }
 
 // RequestSync makes SyncLoop sync the log before its interval has passed. It does not block.
@@ -59,9 +75,10 @@ func (w *Writer) SyncLoop(ctx context.Context) {
 		freesSpace := behind > 0 && w.options.Health.LacksSpace() && since >= checkpointShare*took
 		// Queues change without the log if a follower adopts their numbering.
 		hasQueues := since >= checkpointInterval && w.options.Dispatcher.AnyQueueDirty()
-		if freesSpace || hasQueues || isDue(behind, since, took) {
+		hasKeys := isIndexOverdue(w.options.Dispatcher.Offset(), w.options.Dispatcher.IndexBacklog())
+		if freesSpace || hasQueues || hasKeys || isDue(behind, since, took) {
 			began = time.Now()
-			_ = w.Save(ctx) // a condition reports the error
+			_ = w.save(ctx, indexIfDue) // a condition reports the error
 			took = time.Since(began)
 		}
 	}

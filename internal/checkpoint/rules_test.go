@@ -35,6 +35,27 @@ func TestCheckpointIsDueByBytesOrTime(t *testing.T) {
 	}
 }
 
+func TestIndexIsDueByItsShareOrByBytes(t *testing.T) {
+	const synced, table = 1 << 30, 20_000_000
+	for name, row := range map[string]struct {
+		behind, cost int64
+		due, overdue bool
+	}{
+		"no keys":                   {behind: 1, due: true},
+		"no keys in many bytes":     {behind: 1 << 30, due: true},
+		"few keys":                  {behind: 1 << 20, cost: 8 << 10, due: true},
+		"many keys":                 {behind: 200 << 20, cost: table},
+		"many keys in many bytes":   {behind: 12 * table, cost: table, due: true},
+		"large table":               {behind: 256<<20 - 1, cost: 5 * table},
+		"large table, at the limit": {behind: 256 << 20, cost: 5 * table, due: true, overdue: true},
+	} {
+		at, backlog := synced+row.behind, dispatch.IndexBacklog{Synced: synced, Cost: row.cost}
+		if due, overdue := isIndexDue(at, backlog), isIndexOverdue(at, backlog); due != row.due || overdue != row.overdue {
+			t.Errorf("%s: due is %v, overdue is %v", name, due, overdue)
+		}
+	}
+}
+
 func TestCheckpointOfRocketMQFollowsTheLastRecord(t *testing.T) {
 	at := func(offset, storeTime int64) layout.Checkpoint {
 		return layout.Checkpoint{

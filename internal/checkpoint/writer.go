@@ -2,7 +2,8 @@
 // In an open store, it alone writes the state file, the queue tables and RocketMQ's checkpoint file.
 //
 // Invariant: the state file never names a position before everything below it is on disk. A checkpoint therefore syncs
-// in this order: log, queues, index, queue table, RocketMQ's checkpoint file, state file.
+// in this order: log, queues, index, queue table, RocketMQ's checkpoint file, state file. The index has a position of
+// its own, which checkpoints in the background move less often.
 //
 // Crash: after a kill or power cut between any two of these steps, the state file still names the previous position,
 // whose queue table is intact, or it does not match RocketMQ's checkpoint file, and recovery reads more of the log. A
@@ -95,11 +96,21 @@ func (w *Writer) RestoreOffset(off int64) {
 }
 
 // Save syncs all appended and dispatched data, and records the position. It updates the condition NoCheckpoint.
-func (w *Writer) Save(ctx context.Context) error {
+func (w *Writer) Save(ctx context.Context) error { return w.save(ctx, withIndex) }
+
+// indexRule selects whether a checkpoint syncs the key index.
+type indexRule uint8
+
+const (
+	withIndex  indexRule = iota
+	indexIfDue           // see isIndexDue
+)
+
+func (w *Writer) save(ctx context.Context, index indexRule) error {
 	defer w.options.Dispatcher.ForgetDeleted() // the checkpoint has removed their files
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	err := mapfile.Explained(w.saveLocked(ctx))
+	err := mapfile.Explained(w.saveLocked(ctx, index))
 	cause := err
 	if ctx.Err() != nil {
 		cause = nil
@@ -109,7 +120,7 @@ func (w *Writer) Save(ctx context.Context) error {
 }
 
 // saveLocked is Save without the condition. The caller holds mu.
-func (w *Writer) saveLocked(ctx context.Context) error {
+func (w *Writer) saveLocked(ctx context.Context, index indexRule) error {
 	if w.syncErr != nil {
 		return fmt.Errorf("no checkpoint since a sync failed: %w", w.syncErr)
 	}
@@ -122,6 +133,7 @@ func (w *Writer) saveLocked(ctx context.Context) error {
 	}
 	c.durable = w.appender.Durable()
 	c.mode = w.options.Mode
+	c.index = index
 	return w.writeLocked(ctx, c)
 }
 
@@ -152,6 +164,7 @@ type content struct {
 	durable  int64
 	mode     layout.Mode
 	adopting bool
+	index    indexRule
 }
 
 // capture returns the dispatched position with its queue table.
@@ -180,7 +193,7 @@ func (w *Writer) writeLocked(ctx context.Context, c content) error {
 	if err := w.syncQueuesLocked(); err != nil {
 		return err
 	}
-	index, err := w.syncIndex(ctx, c.Offset)
+	index, err := w.syncIndex(ctx, c.Offset, c.index)
 	if err != nil {
 		return err
 	}
@@ -227,8 +240,11 @@ func advanceCheckpoint(c layout.Checkpoint, at dispatch.Position, indexTime int6
 
 // syncIndex syncs the index, and updates the condition IndexBehind. It fails only if ctx ends. Checkpoints and
 // retention continue without the index, because searches can read the log instead.
-func (w *Writer) syncIndex(ctx context.Context, below int64) (dispatch.SyncedIndex, error) {
+func (w *Writer) syncIndex(ctx context.Context, below int64, rule indexRule) (dispatch.SyncedIndex, error) {
 	before := w.options.State.Last()
+	if backlog := w.options.Dispatcher.IndexBacklog(); rule == indexIfDue && !isIndexDue(below, backlog) {
+		return dispatch.SyncedIndex{Indexed: min(before.Indexed, backlog.Synced), Keyless: before.Keyless}, nil
+	}
 	index, err := w.options.Dispatcher.SyncIndex(ctx, below)
 	if ctx.Err() != nil {
 		return index, ctx.Err()

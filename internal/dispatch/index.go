@@ -26,9 +26,14 @@ type indexer struct {
 	behind int64
 	// end is the physical offset after the last dispatched record.
 	end int64
+	// synced is the physical offset below which all keys are on disk, or unknown after an error.
+	synced int64
 }
 
-const notBehind = -1
+const (
+	notBehind = -1
+	unknown   = -1
+)
 
 // IndexStart describes the index that recovery has found. Offsets are physical.
 type IndexStart struct {
@@ -72,6 +77,7 @@ func (r Replay) OpenIndex(ctx context.Context, start IndexStart) error {
 	if x.behind != notBehind {
 		indexed = min(indexed, x.behind)
 	}
+	x.synced = indexed
 	if x.disabled {
 		x.behind = indexed
 		return nil
@@ -115,6 +121,7 @@ func (x *indexer) addLocked(v *message.View) {
 func (x *indexer) truncateLocked(off int64) error {
 	x.behind = min(x.behind, off)
 	x.end = min(x.end, off)
+	x.synced = unknown // it may remove a corrupt file with earlier keys
 	return x.writer.Truncate(off)
 }
 
@@ -140,10 +147,52 @@ func (d *Dispatcher) SyncIndex(ctx context.Context, below int64) (SyncedIndex, e
 	if err == nil {
 		err = d.index.hold(d.index.writer.Sync)
 	}
+	d.index.setSynced(indexed, err)
 	if err != nil {
 		return SyncedIndex{Indexed: indexed}, fmt.Errorf("index: %w", err)
 	}
 	return SyncedIndex{Indexed: indexed, Keyless: len(names) == 0}, nil
+}
+
+// setSynced records the result of a sync.
+func (x *indexer) setSynced(below int64, err error) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.synced = below
+	if err != nil {
+		x.synced = unknown
+	}
+}
+
+// IndexBacklog describes the keys that are not on disk. The zero value means that SyncIndex should not be put off: it
+// has nothing to write, or must repair the index.
+type IndexBacklog struct {
+	// Synced is the physical offset below which all keys are on disk.
+	Synced int64
+	// Cost is the result of [keyindex.Writer.SyncCost], in bytes.
+	Cost int64
+}
+
+// IndexBacklog returns the keys that wait for SyncIndex.
+func (d *Dispatcher) IndexBacklog() IndexBacklog {
+	x := d.index
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.synced == unknown || x.behind != notBehind {
+		return IndexBacklog{}
+	}
+	return IndexBacklog{Synced: x.synced, Cost: x.writer.SyncCost()}
+}
+
+// BufferedKeys returns the keys of dispatched records that are not in the index files yet. A read-only store has none.
+func (d *Dispatcher) BufferedKeys() keyindex.Buffered {
+	x := d.index
+	if x == nil {
+		return keyindex.Buffered{}
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return x.writer.Buffered()
 }
 
 // flush writes the buffered keys, and adds those that were skipped below a physical offset. It returns that

@@ -2,7 +2,7 @@
 // the commit log, in RocketMQ's format.
 //
 //   - [Index.Find] searches for a key.
-//   - [Writer] adds keys, truncates the index and removes old files.
+//   - [Writer] adds keys, truncates the index and removes old files. Its process also searches the [Buffered] keys.
 //   - [Checker] compares the index with the log.
 //
 // Readers work beside a running writer, RocketMQ's or this one: files may grow, appear, shrink or vanish at any time.

@@ -24,6 +24,8 @@ type Query struct {
 	// Trust, if not nil, reports whether a file can be used. After a power failure, pages of a file may be missing
 	// although its header is complete.
 	Trust func(Header) bool
+	// Buffered are the keys that the files may lack.
+	Buffered Buffered
 }
 
 // Matches reports whether a record is a result: it compares topic, key and store time.
@@ -111,10 +113,14 @@ func (x *Index) Find(ctx context.Context, q Query, records Records) (Result, err
 			f.close()
 		}
 	}()
+	if err := s.buffered(); err != nil {
+		return Result{}, err
+	}
 	if err := s.run(files); err != nil {
 		return Result{}, err
 	}
-	r := Result{Offsets: s.found, SearchedFrom: s.from, Uncovered: uncovered(files, q.LogMin, q.LogEnd)}
+	r := Result{Offsets: s.found, SearchedFrom: s.from}
+	r.Uncovered = uncovered(files, q.LogMin, q.LogEnd, q.Buffered.covered())
 	if len(r.Offsets) > q.Max {
 		r.Offsets = r.Offsets[:q.Max]
 		r.SearchedFrom = max(r.SearchedFrom, r.Offsets[q.Max-1])
@@ -253,13 +259,12 @@ func (s *search) compare(f *file, n int32, e Entry) (bool, error) {
 }
 
 // uncovered returns the parts of [logMin, logEnd) that the index does not contain, in ascending order. files
-// are in the order of their names.
+// are in the order of their names. covered are further parts whose keys are known.
 //
 // A file has all keys of the records strictly between its begin and end offsets. Of the records at these two
 // offsets it may have only some keys, and the adjacent files have the others. If a file begins with the last
 // record of the previous file, the two files together have all keys of that record.
-func uncovered(files []*file, logMin, logEnd int64) (gaps []Range) {
-	var covered []Range
+func uncovered(files []*file, logMin, logEnd int64, covered ...Range) (gaps []Range) {
 	for i, f := range files {
 		r := Range{f.Header.BeginOffset + 1, f.Header.EndOffset}
 		if r.From == 1 { // no file is missing before the first record of the log

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"slices"
 	"sort"
 
 	"github.com/warmlog/warmlog/internal/fsutil"
@@ -35,7 +34,7 @@ func (w *Writer) truncate(end int64) error {
 		return err
 	}
 	w.closeFiles()
-	w.buf = slices.DeleteFunc(w.buf, func(p pending) bool { return p.offset >= end })
+	w.dropBuffered(0, sort.Search(len(w.buf), func(i int) bool { return w.buf[i].offset >= end }))
 	files, _, err := w.index.Files()
 	if err != nil {
 		return err

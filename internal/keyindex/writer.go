@@ -15,8 +15,9 @@ import (
 	"github.com/warmlog/warmlog/message"
 )
 
-// maxBuffered is the number of keys after which [Writer.Add] flushes. They take up to 4 MiB.
-const maxBuffered = 64 << 10
+// maxBuffered is the number of keys after which [Writer.Add] flushes. They take 16 MiB with their batch. Each flush of
+// that many keys reads and writes the whole slot table.
+const maxBuffered = 512 << 10
 
 // WriterOptions are the options of a [Writer].
 type WriterOptions struct {
@@ -50,15 +51,16 @@ type Writer struct {
 	names  bool    // the directory was changed since the last sync
 
 	buf        []pending
+	lent       bool  // searches may read buf: see Buffered
+	unsynced   int64 // number of keys that were added since the last Sync
 	last       int64 // physical offset of the newest record that was added or is in the index
 	err        error // of a failed sync or truncation; nothing can be written any more
 	filledTime atomic.Int64
 
 	// The following buffers are reused by each batch.
 	hashes []int32
-	order  []uint64 // slot<<32 | position in buf, in ascending order
-	image  []byte   // encoded entries
-	block  []byte   // part of the slot table
+	batch  batch
+	block  []byte // a part of the slot table, or encoded entries
 
 	maxBuffered int
 	hook        func(n int) (int, error) // for tests: called before n bytes are written, or with 0 before a sync or removal
@@ -68,6 +70,7 @@ type Writer struct {
 type pending struct {
 	offset, store int64
 	hash          int32
+	prev          int32 // see batch.link; searches do not read it
 }
 
 var errClosed = errors.New("keyindex: the writer is closed")
@@ -100,9 +103,11 @@ func (w *Writer) Add(v *message.View) error {
 		}
 	}
 	w.hashes = KeyHashes(w.hashes[:0], v, false)
+	stored := v.StoreTimestamp()
 	for _, h := range w.hashes {
-		w.buf = append(w.buf, pending{at, v.StoreTimestamp(), h})
+		w.buf = append(w.buf, pending{offset: at, store: stored, hash: h})
 	}
+	w.unsynced += int64(len(w.hashes))
 	w.last = at
 	return nil
 }
@@ -164,33 +169,53 @@ func (w *Writer) writeBatch() error {
 	last := keys[len(keys)-1]
 	head.EndOffset, head.EndTimestamp, head.Count = last.offset, last.store, first+int32(len(keys))
 
-	w.order = w.order[:0]
-	for i, p := range keys {
-		w.order = append(w.order, uint64(p.hash%f.Layout.Slots)<<32|uint64(i))
-	}
-	slices.Sort(w.order)
-	if err := w.link(keys, first, &head); err != nil {
+	w.batch.arrange(keys, f.Layout)
+	used, err := w.batch.link(f, w.block, keys, first)
+	if err != nil {
 		return err
 	}
+	head.SlotsUsed += used
 	w.dirty = true
-	if err := w.write(w.image, f.Layout.EntryAt(first)); err != nil {
+	if err := w.writeEntries(keys, first); err != nil {
 		return err
 	}
 	w.torn = true
-	err := w.slots(func(b []byte, from int32, part []uint64) error {
-		for _, o := range part { // of equal slots, the newest entry comes last
-			be.PutUint32(b[slotSize*(int32(o>>32)-from):], uint32(first+int32(uint32(o))))
+	if err := w.writeSlots(first); err != nil {
+		return err
+	}
+	if err := w.writeHeader(head); err != nil {
+		return err
+	}
+	w.torn = false
+	w.dropBuffered(len(keys), len(w.buf))
+	return nil
+}
+
+// writeEntries writes the entries of linked keys. The first one gets the number first.
+func (w *Writer) writeEntries(keys []pending, first int32) error {
+	// For entry 1 this is the time of the file before: RocketMQ sets the new one after it has computed the seconds.
+	begin := w.cur.Header.BeginTimestamp
+	for part := range slices.Chunk(keys, len(w.block)/entrySize) {
+		image := w.block[:0]
+		for _, k := range part {
+			image = Entry{k.hash, k.offset, Seconds(begin, k.store), k.prev}.Append(image)
 		}
-		return w.write(b, f.Layout.SlotAt(from))
+		if err := w.write(image, w.cur.Layout.EntryAt(first)); err != nil {
+			return err
+		}
+		first += int32(len(part))
+	}
+	return nil
+}
+
+// writeSlots makes the slots lead to the entries of the batch. Of equal slots, the newest entry comes last.
+func (w *Writer) writeSlots(first int32) error {
+	return w.batch.eachRun(w.cur, w.block, func(run *slotRun) error {
+		for _, p := range run.keys {
+			be.PutUint32(run.at(p.slot), uint32(first+p.key))
+		}
+		return w.write(run.table, w.cur.Layout.SlotAt(run.first))
 	})
-	if err == nil {
-		err = w.writeHeader(head)
-	}
-	if err == nil {
-		w.torn = false
-		w.buf = w.buf[:copy(w.buf, w.buf[len(keys):])]
-	}
-	return err
 }
 
 // checkGrowth calls MayGrow for a number of keys. The slot table is sparse, so a key can take two blocks of it.
@@ -205,57 +230,6 @@ func (w *Writer) checkGrowth(keys int) error {
 	}
 	holes := max(0, f.Layout.EntryAt(f.Header.Count)-fsutil.Allocated(info))
 	return w.o.MayGrow(int64(keys)*entrySize + min(holes, int64(keys)*2*minBlock))
-}
-
-// link encodes the entries of a batch into image. Each links to the newest entry of its chain. It counts in head the
-// slots that were empty.
-func (w *Writer) link(keys []pending, first int32, head *Header) error {
-	f, begin := w.cur, head.BeginTimestamp
-	if first == 1 {
-		begin = f.Header.BeginTimestamp // RocketMQ sets the new one after it has computed the seconds
-	}
-	w.image = slices.Grow(w.image[:0], len(keys)*entrySize)[:len(keys)*entrySize]
-	return w.slots(func(b []byte, from int32, part []uint64) error {
-		var prev int32
-		for i, o := range part {
-			if slot := int32(o >> 32); i == 0 || slot != int32(part[i-1]>>32) {
-				prev = int32(be.Uint32(b[slotSize*(slot-from):]))
-				if prev < 0 || prev >= first {
-					return f.corruption(f.Layout.SlotAt(slot), ErrSlot, "it holds %d of %d entries", prev, first-1)
-				}
-				if prev == 0 {
-					head.SlotsUsed++
-				}
-			}
-			k := int32(uint32(o))
-			e := Entry{keys[k].hash, keys[k].offset, Seconds(begin, keys[k].store), prev}
-			e.Append(w.image[:k*entrySize])
-			prev = first + k
-		}
-		return nil
-	})
-}
-
-// slots reads the slots of a batch in parts, and calls f for each part: b begins at slot from and ends with
-// the last slot of part. A full batch needs nearly every page of a slot table of default size. This way it
-// takes 80 reads for 20 MB, instead of one for each key.
-func (w *Writer) slots(f func(b []byte, from int32, part []uint64) error) error {
-	const near, most = minBlock / slotSize, maxBlock / slotSize
-	slot := func(i int) int32 { return int32(w.order[i] >> 32) }
-	for i, j := 0, 0; i < len(w.order); i = j {
-		from := slot(i)
-		for j = i + 1; j < len(w.order) && slot(j)-slot(j-1) <= near && slot(j)-from < most; {
-			j++
-		}
-		b := w.block[:slotSize*(slot(j-1)-from+1)]
-		if err := w.cur.read(b, w.cur.Layout.SlotAt(from)); err != nil {
-			return err
-		}
-		if err := f(b, from, w.order[i:j]); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // create creates the next file.
@@ -326,7 +300,17 @@ func (w *Writer) Sync() error {
 	if err := w.Flush(); err != nil {
 		return err
 	}
-	return w.syncFiles()
+	if err := w.syncFiles(); err != nil {
+		return err
+	}
+	w.unsynced = 0
+	return nil
+}
+
+// SyncCost returns the most bytes of a slot table that [Writer.Sync] would write to the disk. Hashes are scattered, so
+// each key changes another page, until all have changed.
+func (w *Writer) SyncCost() int64 {
+	return min(w.unsynced*minBlock, w.o.Layout.EntryAt(0))
 }
 
 func (w *Writer) syncFiles() error {
