@@ -194,8 +194,11 @@ func (f *keySearch) scanPart(ctx context.Context, from, to int64) error {
 }
 
 // boundary returns the beginning of the first record of a range, from which the range can be scanned. A range begins
-// with a segment, or one byte after the beginning of a record.
+// with a segment, with a record, or one byte after the beginning of one.
 func (f *keySearch) boundary(from int64) int64 {
+	if _, _, err := f.store.log.ReadRecordCold(from, 0, nil); err == nil {
+		return from
+	}
 	if v, _, err := f.store.log.ReadRecordCold(from-1, 0, nil); err == nil {
 		return from - 1 + int64(v.Size())
 	}
