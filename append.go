@@ -194,7 +194,7 @@ func (s *Store) write(ctx context.Context, b *appendBatch, buffered bool, ms ...
 	}
 	err := s.putRecords(ctx, b, put, now)
 	// Full segments stay open until they are synced. At the limit of open files, sync them and try again.
-	if mapfile.AtLimit(err) && s.appender.Commit(ctx, s.appender.End()) == nil {
+	if err != nil && mapfile.AtLimit(err) && s.appender.Commit(ctx, s.appender.End()) == nil {
 		err = s.putRecords(ctx, b, put, now)
 	}
 	s.health.RecordAppend(int64(len(b.buf)), err)

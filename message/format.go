@@ -68,14 +68,7 @@ const (
 
 // bodyAt returns the offset of the body, which follows its length.
 func bodyAt(sysFlag int32) int {
-	at := minHeader
-	if sysFlag&SysFlagBornHostV6 != 0 {
-		at += hostV6 - hostV4
-	}
-	if sysFlag&SysFlagStoreHostV6 != 0 {
-		at += hostV6 - hostV4
-	}
-	return at
+	return minHeader + (hostV6-hostV4)*int(sysFlag>>4&1+sysFlag>>5&1) // SysFlagBornHostV6 and SysFlagStoreHostV6
 }
 
 // bornHostSize returns the size of the born host.

@@ -1,6 +1,7 @@
 package message
 
 import (
+	"encoding/binary"
 	"encoding/hex"
 	"net/netip"
 	"strconv"
@@ -27,6 +28,13 @@ func JavaString(b []byte) string {
 func JavaHash(b []byte) int32 {
 	h := int32(0)
 	for i := 0; i < len(b); {
+		if len(b)-i >= 8 {
+			if word := binary.LittleEndian.Uint64(b[i:]); word&highBits == 0 {
+				h = h*pow31x8 + hashOfEight(word)
+				i += 8
+				continue
+			}
+		}
 		if c := b[i]; c < utf8.RuneSelf {
 			h = 31*h + int32(c)
 			i++
@@ -43,6 +51,21 @@ func JavaHash(b []byte) int32 {
 		h = 31*h + r
 	}
 	return h
+}
+
+const (
+	lowBits  = 0x0101010101010101 // of each byte in a word
+	highBits = 0x80 * lowBits
+	pow31x8  = 31*31*31*31*31*31*31*31%(1<<32) - 1<<32 // 31⁸ in 32 bits
+)
+
+// hashOfEight returns the Java hash of eight ASCII characters, the first in the lowest byte. It combines them in pairs,
+// and those in pairs again. Each sum fits into its part of the word.
+func hashOfEight(word uint64) int32 {
+	const evenBytes, evenPairs = 0x00FF00FF00FF00FF, 0x0000FFFF0000FFFF
+	pairs := word&evenBytes*31 + word>>8&evenBytes
+	fours := pairs&evenPairs*(31*31) + pairs>>16&evenPairs
+	return int32(fours)*(31*31*31*31) + int32(fours>>32)
 }
 
 // javaRune decodes one character as java.lang.String does. For malformed bytes it returns U+FFFD and how many of them

@@ -1,6 +1,7 @@
 package message
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
@@ -48,14 +49,14 @@ func AppendRecord(dst []byte, m *Message, storeHost netip.AddrPort, withCRC bool
 	if len(m.Topic) > MaxTopicV1 {
 		magic = MagicV2
 	}
-	dst = be.AppendUint32(dst, 0) // total size, set below
-	dst = be.AppendUint32(dst, magic)
-	dst = be.AppendUint32(dst, BodyCRC(m.Body))
-	dst = be.AppendUint32(dst, uint32(m.QueueID))
-	dst = be.AppendUint32(dst, uint32(m.Flag))
-	dst = append(dst, make([]byte, 16)...) // queue and physical offset
-	dst = be.AppendUint32(dst, uint32(sysFlag))
-	dst = be.AppendUint64(dst, uint64(m.BornTimestamp))
+	dst = append(dst, make([]byte, atBornHost)...) // the total size is set below, and the offsets by Stamp
+	head := (*[atBornHost]byte)(dst[from:])
+	be.PutUint32(head[atMagic:], magic)
+	be.PutUint32(head[atBodyCRC:], BodyCRC(m.Body))
+	be.PutUint32(head[atQueueID:], uint32(m.QueueID))
+	be.PutUint32(head[atFlag:], uint32(m.Flag))
+	be.PutUint32(head[atSysFlag:], uint32(sysFlag))
+	be.PutUint64(head[atBornTimestamp:], uint64(m.BornTimestamp))
 	dst = appendHost(dst, m.BornHost)
 	dst = be.AppendUint64(dst, 0) // store time
 	dst = appendHost(dst, storeHost)
@@ -191,10 +192,24 @@ func (m *Message) Validate(withCRC bool) error {
 
 // separates reports whether a name or value contains a separator or a zero byte.
 func separates(s string) bool {
-	for i := range len(s) {
-		if s[i] <= '\x02' {
-			return true
+	if len(s) < 8 {
+		for i := range len(s) {
+			if s[i] <= valueEnd {
+				return true
+			}
 		}
+		return false
 	}
-	return false
+	found := separatorsIn(s[len(s)-8:])
+	for ; len(s) > 8; s = s[8:] {
+		found |= separatorsIn(s)
+	}
+	return found != 0
+}
+
+// separatorsIn returns 0 unless one of the first 8 bytes is a separator or zero. The subtraction sets the high bit of
+// such a byte, and borrows only after one.
+func separatorsIn(s string) uint64 {
+	word := binary.LittleEndian.Uint64([]byte(s[:8]))
+	return (word - (valueEnd+1)*lowBits) &^ word & highBits
 }

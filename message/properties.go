@@ -3,6 +3,7 @@ package message
 import (
 	"bytes"
 	"iter"
+	"strings"
 )
 
 const (
@@ -39,12 +40,8 @@ func (p Properties) All() iter.Seq2[[]byte, []byte] {
 // next returns the first valid pair and the bytes after it. name is nil at the end.
 func (p Properties) next() (name, value []byte, rest Properties) {
 	for len(p) > 0 {
-		piece := []byte(p)
-		if end := bytes.IndexByte(p, valueEnd); end >= 0 {
-			piece, p = p[:end:end], p[end+1:]
-		} else {
-			p = nil
-		}
+		var piece []byte
+		piece, p = p.cut()
 		if i := bytes.IndexByte(piece, nameEnd); i > 0 && i < len(piece)-1 {
 			return piece[:i:i], piece[i+1:], p
 		}
@@ -52,15 +49,32 @@ func (p Properties) next() (name, value []byte, rest Properties) {
 	return nil, nil, nil
 }
 
+// cut returns the bytes of the first pair, which may be invalid, and those after it.
+func (p Properties) cut() (piece []byte, rest Properties) {
+	if end := bytes.IndexByte(p, valueEnd); end >= 0 {
+		return p[:end:end], p[end+1:]
+	}
+	return p, nil
+}
+
+// hasName reports whether a piece is a valid pair with a name, which is not empty and has no separator. That is cheaper
+// than a search for the separator.
+func hasName(piece []byte, name string) bool {
+	return len(piece) > len(name)+1 && piece[len(name)] == nameEnd && string(piece[:len(name)]) == name
+}
+
 // Get returns the value of a property, or nil if it is absent.
-func (p Properties) Get(name string) []byte {
-	var found []byte
-	for n, v, rest := p.next(); n != nil; n, v, rest = rest.next() {
-		if string(n) == name {
-			found = v
+func (p Properties) Get(name string) (value []byte) {
+	for len(p) > 0 {
+		var piece []byte
+		if piece, p = p.cut(); hasName(piece, name) {
+			value = piece[len(name)+1:]
 		}
 	}
-	return found
+	if value != nil && (name == "" || strings.IndexByte(name, nameEnd) >= 0) {
+		return nil
+	}
+	return value
 }
 
 // Map returns all pairs as strings: see [JavaString].
@@ -90,12 +104,13 @@ func (v *View) IndexKeys() iter.Seq[[]byte] {
 			return
 		}
 		var unique, keys []byte
-		for name, value := range v.Properties().All() {
-			switch string(name) {
-			case PropUniqueKey:
-				unique = value
-			case PropKeys:
-				keys = value
+		for rest := v.Properties(); len(rest) > 0; {
+			var piece []byte
+			switch piece, rest = rest.cut(); {
+			case hasName(piece, PropUniqueKey):
+				unique = piece[len(PropUniqueKey)+1:]
+			case hasName(piece, PropKeys):
+				keys = piece[len(PropKeys)+1:]
 			}
 		}
 		if len(unique) > 0 && !yield(unique) {

@@ -3,7 +3,6 @@ package message
 import (
 	"bytes"
 	"encoding/binary"
-	"math"
 	"net/netip"
 )
 
@@ -162,45 +161,52 @@ func (v *View) Queued() bool {
 // exceed the record or, for properties, do not add up to it.
 
 func (v *View) body() (from, to int, ok bool) {
-	from = bodyAt(v.SysFlag())
-	if from > len(v.raw) {
+	if from, to = bodyOf(v.raw); to > len(v.raw) {
 		return 0, 0, false
 	}
-	n := uint(be.Uint32(v.raw[from-4:])) // a negative one is larger than any record
-	if n > uint(len(v.raw)-from) {
-		return 0, 0, false
+	return from, to, true
+}
+
+// bodyOf returns the position of the body. to exceeds a record whose lengths are wrong. Each check of a record calls it,
+// so it must stay small enough to be inlined.
+func bodyOf(raw []byte) (from, to int) {
+	from = bodyAt(int32(raw[atSysFlag+3]))
+	if from > len(raw) {
+		return from, from
 	}
-	return from, from + int(n), true
+	return from, from + int(be.Uint32(raw[from-4:])) // a negative length is larger than any record
 }
 
 func (v *View) topic() (from, to int, ok bool) {
-	_, at, ok := v.body()
-	if !ok || at+2 > len(v.raw) { // at least two bytes of properties follow
+	raw := v.raw
+	_, at := bodyOf(raw)
+	if at+2 > len(raw) { // at least two bytes of properties follow
 		return 0, 0, false
 	}
-	var n, limit int
-	if v.Version() == 1 {
-		from, n, limit = at+1, int(v.raw[at]), MaxTopicV1
-	} else {
-		from, n, limit = at+2, int(be.Uint16(v.raw[at:])), math.MaxInt16
+	from, n := at+1, int(raw[at])
+	if n > MaxTopicV1 { // the lengths are signed in Java: a record with a longer topic cannot be written
+		return 0, 0, false
 	}
-	// The lengths are signed in Java: a record with a longer topic cannot be written.
-	if n > limit || n > len(v.raw)-from {
+	if be.Uint32(raw[atMagic:]) == MagicV2 {
+		from, n = at+2, n<<8|int(raw[at+1])
+	}
+	if n > len(raw)-from {
 		return 0, 0, false
 	}
 	return from, from + n, true
 }
 
 func (v *View) properties() (from int, ok bool) {
-	_, at, ok := v.topic()
-	if !ok || at+2 > len(v.raw) {
-		return len(v.raw), false
+	if _, at, ok := v.topic(); ok && endsWithProperties(v.raw, at) {
+		return at + 2, true
 	}
-	n := int(be.Uint16(v.raw[at:]))
-	if n > MaxProperties || at+2+n != len(v.raw) {
-		return len(v.raw), false
-	}
-	return at + 2, true
+	return len(v.raw), false
+}
+
+// endsWithProperties reports whether the length of the properties at a position covers the rest of a record.
+func endsWithProperties(raw []byte, at int) bool {
+	n := len(raw) - at - 2
+	return uint(n) <= MaxProperties && int(be.Uint16(raw[at:])) == n
 }
 
 // PlausibleHead reports whether the first [HeaderSize] bytes of a record match its total size and physical offset. The
@@ -243,9 +249,13 @@ func (v *View) Whole() bool {
 }
 
 // Is reports whether the record is message off of a queue: its own queue, or one of its multi-dispatch properties (see
-// [View.Places]).
+// [View.Places]). A record whose lengths do not add up is no message.
 func (v *View) Is(topic string, queueID int32, off int64) bool {
-	if v.QueueID() == queueID && string(v.Topic()) == topic {
+	from, to, ok := v.topic()
+	if !ok || !endsWithProperties(v.raw, to) {
+		return false
+	}
+	if v.QueueID() == queueID && string(v.raw[from:to]) == topic {
 		return v.QueueOffset() == off && v.Queued()
 	}
 	return v.dispatchedTo(topic, queueID, off)

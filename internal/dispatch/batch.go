@@ -52,11 +52,13 @@ func (d *Dispatcher) collectRecord(v *message.View, pos int64) error {
 		d.collectEntry(q, v.QueueOffset(), d.entryOf(v, pos))
 	}
 	stored := v.StoreTimestamp()
-	if before := d.lastTime.Load(); stored < before {
-		d.recordTimeFall(before, stored, pos)
+	if before := d.lastTime.Load(); stored != before { // an atomic store takes as long as a lookup of the queue
+		if stored < before {
+			d.recordTimeFall(before, stored, pos)
+		}
+		d.lastTime.Store(stored)
 	}
-	d.lastTime.Store(stored)
-	d.lastOffset.Store(pos)
+	d.lastOffset = pos
 	return nil
 }
 

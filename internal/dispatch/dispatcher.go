@@ -88,11 +88,10 @@ type Dispatcher struct {
 	allQueuesKnown bool
 
 	// offset is the physical offset below which all records are dispatched. It is stored with mu held, as are the next
-	// three fields.
-	offset     atomic.Int64
-	lastOffset atomic.Int64 // physical offset of the last record
-	lastTime   atomic.Int64 // its store time
-	fall       atomic.Pointer[layout.TimeFall]
+	// two fields.
+	offset   atomic.Int64
+	lastTime atomic.Int64 // store time of the last record
+	fall     atomic.Pointer[layout.TimeFall]
 	// foreign is set if another store may have numbered the records.
 	foreign atomic.Bool
 	// stalled is the error that delays dispatch, or nil.
@@ -100,8 +99,9 @@ type Dispatcher struct {
 
 	// mu is held while records are dispatched. It guards the following fields.
 	mu          sync.Mutex
-	stopped     bool // the store is closed
-	wholeLog    bool // a replay reads the whole log
+	stopped     bool  // the store is closed
+	wholeLog    bool  // a replay reads the whole log
+	lastOffset  int64 // physical offset of the last record
 	batch       batch
 	open        openBatch
 	unconfirmed map[*consumequeue.Queue]unconfirmedEntry
@@ -156,7 +156,7 @@ func (d *Dispatcher) Offset() int64 { return d.offset.Load() }
 func (d *Dispatcher) LastTime() int64 { return d.lastTime.Load() }
 
 func (d *Dispatcher) setLastRecord(last segments.LastRecord) {
-	d.lastOffset.Store(last.Offset)
+	d.lastOffset = last.Offset
 	d.lastTime.Store(last.StoreTime)
 }
 
@@ -174,7 +174,7 @@ func (d *Dispatcher) Pause(ctx context.Context, f func(Position)) error {
 	if err := d.resolveUnconfirmed(ctx, true); err != nil {
 		return err
 	}
-	last := segments.LastRecord{Offset: d.lastOffset.Load(), StoreTime: d.lastTime.Load()}
+	last := segments.LastRecord{Offset: d.lastOffset, StoreTime: d.lastTime.Load()}
 	f(Position{Offset: d.offset.Load(), Last: last})
 	return nil
 }

@@ -285,7 +285,7 @@ func (d *Dispatcher) followTruncation() error {
 	if from >= d.log.Max() {
 		return nil
 	}
-	v, _, err := d.log.ReadRecord(d.lastOffset.Load(), 0, nil)
+	v, _, err := d.log.ReadRecord(d.lastOffset, 0, nil)
 	if err == nil && v.StoreTimestamp() == d.lastTime.Load() {
 		return nil
 	}

@@ -19,7 +19,7 @@ type openBatch struct {
 func (d *Dispatcher) trackBatch(v *message.View, pos int64) (continues bool) {
 	continues = v.BatchContinues()
 	if continues && !d.open.isOpen {
-		before := segments.LastRecord{Offset: d.lastOffset.Load(), StoreTime: d.lastTime.Load()}
+		before := segments.LastRecord{Offset: d.lastOffset, StoreTime: d.lastTime.Load()}
 		d.open = openBatch{isOpen: true, start: pos, before: before}
 	}
 	return continues
