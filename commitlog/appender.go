@@ -120,7 +120,7 @@ func (l *Log) OpenAppender(end, durable, newest int64, o AppendOptions) (_ *Appe
 	a.group.durable.Store(durable)
 	l.durable.Store(&a.group.durable)
 	a.watermark.limit.Store(math.MaxInt64)
-	a.group.round = make(chan struct{})
+	a.group.round = newRound()
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, a.closeDirty())

@@ -19,9 +19,29 @@ type groupCommit struct {
 
 	mu      sync.Mutex
 	leading bool // guarded by mu
-	// followers wait for the round in progress, before waited for the last one. Guarded by mu.
-	followers, before int
-	round             chan struct{} // closed when the round in progress ends; guarded by mu
+	// round is in progress or the next one, last has ended. Guarded by mu.
+	round, last *round
+}
+
+// round is one sync with the callers that wait for it.
+type round struct {
+	followers int           // guarded by groupCommit.mu
+	ended     chan struct{} // closed by the leader
+	// present counts the leader and the followers that have not left yet. The last one closes left.
+	present atomic.Int32
+	left    chan struct{}
+}
+
+func newRound() *round {
+	r := &round{ended: make(chan struct{}), left: make(chan struct{})}
+	r.present.Store(1)
+	return r
+}
+
+func (r *round) leave() {
+	if r.present.Add(-1) == 0 {
+		close(r.left)
+	}
 }
 
 // chunkBuffers has buffers of written chunks.
@@ -65,14 +85,16 @@ func (a *Appender) joinRound(ctx context.Context) (leader bool, err error) {
 	leading, round := g.leading, g.round
 	g.leading = true
 	if leading {
-		g.followers++
+		round.followers++
+		round.present.Add(1)
 	}
 	g.mu.Unlock()
 	if !leading {
 		return true, nil
 	}
+	defer round.leave()
 	select {
-	case <-round:
+	case <-round.ended:
 		return false, nil
 	case <-ctx.Done():
 		return false, ctx.Err()
@@ -82,11 +104,11 @@ func (a *Appender) joinRound(ctx context.Context) (leader bool, err error) {
 func (a *Appender) endRound() {
 	g := &a.group
 	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.leading = false
-	g.before, g.followers = g.followers, 0
-	close(g.round)
-	g.round = make(chan struct{})
+	ended := g.round
+	g.leading, g.last, g.round = false, ended, newRound()
+	g.mu.Unlock()
+	close(ended.ended)
+	ended.leave()
 }
 
 // Limits of gather. On an idle machine a yield takes less than a microsecond. If other goroutines compute, it takes
@@ -96,23 +118,36 @@ const (
 	maxGather = 200 * time.Microsecond // about one sync of an SSD
 )
 
-// gather yields the processor to the producers that the end of the last round has woken, so that their next appends
-// are part of this round. Without it, most of them would wait for one more sync.
+// gather waits for the producers that the end of the last round has woken, so that their next appends are part of this
+// round. Without it, most of them would wait for one more sync.
 func (a *Appender) gather() {
 	g := &a.group
+	last, complete := g.gathered()
+	if complete {
+		return
+	}
 	began := time.Now()
+	if last.present.Load() > 0 { // a yield is not enough: it does not take goroutines from another processor's queue
+		limit := time.NewTimer(maxGather)
+		select {
+		case <-last.left:
+		case <-limit.C:
+		}
+		limit.Stop()
+	}
 	for range maxYields {
-		g.mu.Lock()
-		complete := g.followers >= g.before
-		g.mu.Unlock()
-		if complete {
+		if _, complete := g.gathered(); complete || time.Since(began) > maxGather {
 			return
 		}
 		runtime.Gosched()
-		if time.Since(began) > maxGather {
-			return
-		}
 	}
+}
+
+// gathered returns the last round, and reports whether the one in progress has as many followers.
+func (g *groupCommit) gathered() (last *round, complete bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.last, g.last == nil || g.round.followers >= g.last.followers
 }
 
 // lead writes and syncs everything that was appended.

@@ -5,8 +5,10 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/warmlog/warmlog/internal/layout"
@@ -31,7 +33,7 @@ func TestGroupCommitYieldsOnceBesideComputation(t *testing.T) {
 		}
 	}()
 	var a Appender
-	a.group.before = 1
+	a.group.round, a.group.last = newRound(), &round{followers: 1}
 	a.gather()
 	n := timeSlices.Load()
 	stop.Store(true)
@@ -127,4 +129,28 @@ func TestRefreshFindsSegmentBeforeItIsAdded(t *testing.T) {
 			held.Release()
 		}
 	})
+}
+
+// The producers of the last round can wait in the queue of a processor that is not running. The leader must not start
+// without them, unless they take too long.
+func TestGroupCommitWaitsForWokenProducers(t *testing.T) {
+	for _, delay := range []time.Duration{maxGather / 2, time.Hour} {
+		synctest.Test(t, func(t *testing.T) {
+			var a Appender
+			g := &a.group
+			g.leading, g.round, g.last = true, newRound(), newRound()
+			g.last.followers = 1
+			var producer sync.WaitGroup
+			defer producer.Wait()
+			producer.Go(func() {
+				time.Sleep(delay)
+				g.last.leave()
+			})
+			began := time.Now()
+			a.gather()
+			if got, want := time.Since(began), min(delay, maxGather); got != want {
+				t.Errorf("with a producer that resumes after %v, the leader waits for %v, want %v", delay, got, want)
+			}
+		})
+	}
 }
