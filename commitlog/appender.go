@@ -58,7 +58,7 @@ type Appender struct {
 		chunks []chunk        // not written yet, in order
 		// dirty are the segments that were written since their last sync, including cur.
 		dirty []*segmentWriter
-		// inBatch is set while Append copies a batch, up to its last record. The written offset waits for that.
+		// inBatch is set while Append copies a batch, up to its last record. End and Written wait for that.
 		inBatch bool
 	}
 	pos atomic.Int64 // mu.pos
@@ -185,7 +185,8 @@ func (a *Appender) Append(records []Record, now int64) error {
 	for i := range records {
 		size += len(records[i].Data)
 	}
-	if err := a.append(records, now, size >= minWrite); err != nil {
+	isLarge := int64(size) >= max(minWrite, a.prepared.piece.Load()/pieceAppends)
+	if err := a.append(records, now, isLarge); err != nil {
 		return err
 	}
 	return a.Publish()
@@ -203,9 +204,11 @@ func (a *Appender) Buffer(records []Record, now int64) error {
 }
 
 const (
-	// minWrite is the size from which on an append is written by a system call in Written mode, too. That costs less than
-	// zero-filling pages and copying into the mapping.
-	minWrite = 16 << 10
+	// minWrite is the size from which on an append is written by a system call in Written mode, too, unless
+	// pieceAppends of them fit into a piece of zeros. The call costs less than small pieces do. Large pieces are prepared
+	// on another processor, and a copy into them takes a fifth of the time of the call.
+	minWrite     = 16 << 10
+	pieceAppends = 4
 	// maxBuffered keeps the buffer of Written mode within the cache of a processor.
 	maxBuffered = 256 << 10
 )
@@ -293,8 +296,11 @@ func (a *Appender) copyLocked(b []byte, n int64, buffered bool) {
 // advanceLocked moves the end of the log past a complete record or blank.
 func (a *Appender) advanceLocked(n int64, buffered bool) {
 	a.mu.pos += n
+	if a.mu.inBatch { // an atomic store would wait for the copy of each record
+		return
+	}
 	a.pos.Store(a.mu.pos)
-	if !buffered && !a.mu.inBatch {
+	if !buffered {
 		a.setWritten(a.mu.pos)
 	}
 }

@@ -59,8 +59,10 @@ type Log struct {
 	segments atomic.Pointer[[]*Segment]
 	// min is the offset of the first segment, 0 in a log that never had any. Stored under mu.
 	min atomic.Int64
-	// max is the high watermark.
+	// max is the high watermark. Each append stores it, so it has a cache line of its own.
+	_   [cacheLine]byte
 	max atomic.Int64
+	_   [cacheLine]byte
 	// durable is the durable offset of the log's appender, or nil if this process does not write the log.
 	durable atomic.Pointer[atomic.Int64]
 	fresh   fresh
@@ -72,6 +74,9 @@ type Log struct {
 	unlinked []*mapfile.File // deleted segments that readers may still hold; guarded by mu
 	replaced int64           // see Replaced; guarded by mu
 }
+
+// cacheLine is the size of a cache line in bytes, on the processors with the largest ones.
+const cacheLine = 128
 
 // reserveSlot lets a store attach its reserve.
 //

@@ -47,21 +47,23 @@ type preallocator struct {
 // Distances between the end of the log and the prepared space. They are short, because zeros are written for
 // nothing if they are synced before records overwrite them, and because a sync writes the whole piece that
 // contains a record. So the distance is the amount that arrives within milliseconds, and pieces are small at
-// low rates.
+// low rates. Where the file system has large folios, a piece of maxPiece bytes becomes one huge page: the writer and
+// each reader map it with a single fault.
 const (
 	minPiece      = 16 << 10
-	maxPiece      = 1 << 20
-	pieceShare    = 512 // of the bytes that arrive within a second
+	maxPiece      = 2 << 20
+	pieceShare    = 256 // of the bytes that arrive within a second
 	distanceShare = 64  // of the bytes that arrive within a second
 	maxDistance   = 8 << 20
 	minAhead      = 128 << 10
 	minReserved   = reserveStep / 2
 	segmentShare  = 8 // the next segment is created when this part of the current one is left
 	zeroDistance  = 16 << 20
-	zeroPiece     = 256 << 10
+	zeroShare     = 8 // of the bytes that were appended so far
+	minZeroPiece  = 256 << 10
 	pageSize      = 4096
 	pollInterval  = 2 * time.Millisecond
-	idlePolls     = 50
+	ratePeriod    = 32 * time.Millisecond // over which the rate is averaged
 )
 
 var zeros [maxPiece]byte // never written to
@@ -95,35 +97,33 @@ func (p *preallocator) stop() {
 	}
 }
 
-// run prepares space while the log grows. When it does not, it waits for the next append.
+// run prepares space after appends and syncs, at most once in pollInterval. It does not poll a quiet log: the wake-ups
+// would take a few percent of a processor.
 func (p *preallocator) run(ctx context.Context) {
-	tick := time.NewTicker(pollInterval)
-	defer tick.Stop()
-	last, idle := p.a.End(), 0
-	rate, began := int64(0), time.Now() // bytes per second
+	pause := time.NewTimer(pollInterval)
+	defer pause.Stop()
+	last, measured := p.a.End(), time.Now()
+	rate := 0.0 // bytes per second
 	for {
-		end := p.a.End()
-		if end != last {
-			idle = 0
-		} else if idle++; idle > idlePolls {
-			tick.Stop()
-			if p.a.Wait(ctx, func() bool { return p.a.End() != end }) != nil {
-				return
-			}
-			idle = 0
-			tick.Reset(pollInterval)
-		}
-		if d := time.Since(began); d >= 10*pollInterval {
-			rate = max(0, (rate+int64(float64(end-max(last, p.since.Load()))/d.Seconds()))/2)
-			last, began = end, time.Now()
-		}
-		p.prepare(end, rate)
+		end, durable, now := p.a.End(), p.a.Durable(), time.Now()
+		rate = nextRate(rate, end-max(last, p.since.Load()), now.Sub(measured))
+		last, measured = end, now
+		pause.Reset(pollInterval)
+		p.prepare(end, int64(rate))
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-pause.C:
+		}
+		if p.a.Wait(ctx, func() bool { return p.a.End() != end || p.a.Durable() != durable }) != nil {
+			return
 		}
 	}
+}
+
+// nextRate returns a moving average in bytes per second, after some bytes have arrived within a time.
+func nextRate(rate float64, bytes int64, within time.Duration) float64 {
+	return (rate*ratePeriod.Seconds() + float64(max(0, bytes))) / (ratePeriod + within).Seconds()
 }
 
 // prepare prepares the space after end, at a rate of bytes per second. It ignores errors: the append that needs the
@@ -148,7 +148,7 @@ func (p *preallocator) prepare(end, rate int64) {
 		p.prepareMapping(cur, mapped, end, rate)
 		mapped.Release()
 	} else {
-		p.syncZeros(cur, end, p.ahead(zeroDistance))
+		p.syncZeros(cur, end, rate)
 	}
 	if end+max(rate/distanceShare, cur.Size/segmentShare) > limit {
 		p.createNext(limit)
@@ -159,14 +159,12 @@ func (p *preallocator) prepare(end, rate int64) {
 func (p *preallocator) prepareMapping(cur *segmentWriter, mapped *mapfile.File, end, rate int64) {
 	// Allocation can take long on a disk that is nearly full: begin a second before.
 	cur.reserveAhead(end, p.ahead(max(rate, minReserved)))
+	cur.dropWritten(mapped, end)
+	piece := pieceFor(rate)
+	p.piece.Store(piece)
 	if p.bySystemCall || p.bypassed.Load() {
 		return
 	}
-	piece := int64(minPiece)
-	for piece < min(rate/pieceShare, maxPiece) {
-		piece *= 2
-	}
-	p.piece.Store(piece)
 	to := min(end+min(max(2*piece, rate/distanceShare), maxDistance), cur.Base+cur.reserved.Load())
 	_ = mapfile.Guard(func() {
 		if p.synced.Swap(false) {
@@ -175,6 +173,15 @@ func (p *preallocator) prepareMapping(cur *segmentWriter, mapped *mapfile.File, 
 		for cur.filled.Load() < to && p.fill(cur, mapped, to) == nil {
 		}
 	})
+}
+
+// pieceFor returns how many zeros are written at once at a rate of bytes per second. It is a power of two.
+func pieceFor(rate int64) int64 {
+	piece := int64(minPiece)
+	for piece < min(rate/pieceShare, maxPiece) {
+		piece *= 2
+	}
+	return piece
 }
 
 // ready prepares the pages of a segment up to a physical offset. The caller holds the appender's lock.
@@ -223,13 +230,16 @@ func makeWritable(w *segmentWriter, mapped *mapfile.File, from, to int64) {
 }
 
 // syncZeros writes zeros and syncs them. A later sync of records that overwrite them has no extents to update.
-func (p *preallocator) syncZeros(w *segmentWriter, end, distance int64) {
-	w.reserveAhead(end, distance)
+// The zeros compete with the records for the disk, so a young log gets few more than it needs at its rate.
+func (p *preallocator) syncZeros(w *segmentWriter, end, rate int64) {
+	w.reserveAhead(end, p.ahead(zeroDistance))
+	distance := min(max(rate/distanceShare, p.ahead(zeroShare*zeroDistance)/zeroShare, minAhead), zeroDistance)
+	piece := max(minZeroPiece, pieceFor(2*rate))
 	to, wrote := min(end+distance, w.End()), false
 	for {
 		p.writeMu.Lock()
 		from := max(w.filled.Load(), end)
-		n := min(zeroPiece, to-from, w.Base+w.reserved.Load()-from)
+		n := min(piece-(from-w.Base)%piece, to-from, w.Base+w.reserved.Load()-from)
 		if n <= 0 || from > end && to-from < distance/2 && !wrote {
 			p.writeMu.Unlock()
 			break

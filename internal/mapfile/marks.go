@@ -88,6 +88,10 @@ func (m *File) mapPages(runs [][2]int64) {
 	_ = unix.Madvise(all, unix.MADV_NORMAL)
 }
 
+// Drop removes a range, which begins at a page, from the page table. The pages keep their content and stay in the page
+// cache.
+func (m *File) Drop(from, to int64) { _ = unix.Madvise(m.data[from:to], unix.MADV_DONTNEED) }
+
 func touchPages(b []byte) {
 	var sum byte
 	for i := 0; i < len(b); i += int(pageSize) {

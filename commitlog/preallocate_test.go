@@ -1,0 +1,69 @@
+package commitlog
+
+import (
+	"bytes"
+	"testing"
+	"time"
+
+	"github.com/warmlog/warmlog/message"
+)
+
+func TestPiecesFollowTheRate(t *testing.T) {
+	after := func(rate float64, d time.Duration, perSecond int64) float64 {
+		for range d / pollInterval {
+			rate = nextRate(rate, perSecond/int64(time.Second/pollInterval), pollInterval)
+		}
+		return rate
+	}
+	busy := after(0, time.Second, 1e9)
+	for name, row := range map[string]struct {
+		rate float64
+		want int64
+	}{
+		"500 messages a second":   {after(0, time.Second, 600e3), minPiece},
+		"5,000 messages a second": {after(0, time.Second, 6e6), 32 << 10},
+		"12 ms of a burst":        {after(0, 12*time.Millisecond, 1e9), maxPiece},
+		"one message of 64 KiB":   {nextRate(0, 64<<10, pollInterval), minPiece},
+		"a pause after a burst":   {nextRate(busy, 1<<10, 10*time.Second), minPiece},
+		"a truncation":            {nextRate(0, -1<<30, pollInterval), minPiece},
+	} {
+		if got := pieceFor(int64(row.rate)); got != row.want || row.rate < 0 {
+			t.Errorf("%s: pieces of %d bytes at a rate of %.0f, want %d", name, got, row.rate, row.want)
+		}
+	}
+}
+
+// At a high rate, large batches are copied into the mapping, whose written part is dropped from the page table. The
+// files must have all bytes, also of a batch that spans two segments.
+func TestLargeBatchesOfABusyLogAreMapped(t *testing.T) {
+	const segmentSize, batch = 3 * dropStep, 64
+	openBoth(t, segmentSize, 0, func(string) {}, func(l *Log, a *Appender) {
+		a.prepared.quit() // the test sets the rate
+		a.prepared.done.Wait()
+		var all []Record
+		for len(l.Segments()) < 2 {
+			a.prepared.prepare(a.End(), 1e9)
+			records := make([]Record, batch)
+			for i := range records {
+				m := message.Message{Topic: "orders", Body: bytes.Repeat([]byte{byte(len(all) + i)}, 1000)}
+				records[i] = Record{Data: message.AppendRecord(nil, &m, m.BornHost, false), Continues: true}
+			}
+			if err := a.Append(records, 1); err != nil {
+				t.Fatal(err)
+			}
+			mayBuffer := len(all) == 0 || a.o.Flushed || a.prepared.bySystemCall
+			if a.prepared.bypassed.Load() && !mayBuffer || a.End() != records[batch-1].End() {
+				t.Fatalf("the batch at %d is buffered, or the log ends at %d", records[0].Offset, a.End())
+			}
+			all = append(all, records...)
+		}
+		if err := a.Commit(t.Context(), a.End()); err != nil {
+			t.Fatal(err)
+		}
+		for _, r := range all {
+			if v, _, err := l.ReadRecord(r.Offset, 0, nil); err != nil || !bytes.Equal(v.Raw(), r.Data) {
+				t.Fatalf("the record at %d differs: %v", r.Offset, err)
+			}
+		}
+	})
+}
