@@ -25,6 +25,9 @@ const (
 	maxAbsentAge = 1
 	// maxIdle is the number of steps after its last lookup for which the answers about a file are refreshed.
 	maxIdle = 50
+	// maxChunkIdle is the same for each chunk of the file. Asking about a GiB of small pages takes 8 ms, and most readers
+	// are in a few chunks.
+	maxChunkIdle = 10
 )
 
 // watch is the state that the files of a cache share.
@@ -94,6 +97,8 @@ type residency struct {
 	// reported is set once the kernel has reported the residency of this file. That depends on its owner and mode.
 	reported atomic.Bool
 	lookedUp atomic.Uint32 // step of the last lookup
+	// used has the step of the last lookup or query in each chunk.
+	used table[atomic.Uint32]
 	// evicted is the last step in which a resident page had disappeared. The kernel is then evicting, and no answer of
 	// the cache is reliable.
 	evicted atomic.Uint32
@@ -127,6 +132,7 @@ func (m *File) lookup(off, n int64) (p pagecache.Presence, age uint32) {
 	if stamps == nil {
 		return pagecache.Unknown, 0
 	}
+	m.markUsed(off, n, now)
 	p = pagecache.InMemory
 	if now-r.evicted.Load() <= maxAge {
 		p = pagecache.Unknown
@@ -148,6 +154,16 @@ func (m *File) lookup(off, n int64) (p pagecache.Presence, age uint32) {
 		age = 0
 	}
 	return p, age
+}
+
+// markUsed has the chunks of a range refreshed for the next steps.
+func (m *File) markUsed(off, n int64, now uint32) {
+	used := m.residency.used.of(m, chunkSize)
+	for i := uint64(off) / chunkSize; i <= uint64(off+n-1)/chunkSize; i++ {
+		if used[i].Load() != now {
+			used[i].Store(now)
+		}
+	}
 }
 
 // known reports whether a range is in the file, and the kernel reports its residency.
@@ -179,6 +195,7 @@ func (m *File) query(off, n int64, written bool) (a pagecache.Answer) {
 		return a
 	}
 	now := m.residency.watch.step.Load()
+	m.markUsed(off, n, now)
 	size := int64(regionSize)
 	if !written {
 		size = m.querySize(off, n, now)
@@ -315,14 +332,16 @@ func (m *File) allStamped(from, to int64, pages, now, age uint32) bool {
 	return true
 }
 
-// refresh queries all regions again that the cache has as resident. Of the partly resident ones, which need a system
-// call each, it queries only the latest: that is usually the end of a growing file.
+// refresh queries the regions again that the cache has as resident, and forgets those that are no longer used. Of the
+// partly resident ones, which need a system call each, it queries only the latest: that is usually the end of a growing
+// file.
 func (m *File) refresh() {
 	r := &m.residency
 	stamps, now := r.stamps.Load(), r.watch.step.Load()
 	if stamps == nil {
 		return
 	}
+	m.forgetUnused(now)
 	if end := r.mixed.Load(); end > 0 {
 		m.refreshPages((end-1)>>regionBits, now)
 	}
@@ -334,6 +353,17 @@ func (m *File) refresh() {
 		}
 		if i > first {
 			m.refreshRange(int64(first)<<regionBits, min(int64(i)<<regionBits, m.size), now)
+		}
+	}
+}
+
+// forgetUnused removes the answers about chunks without a recent lookup or query.
+func (m *File) forgetUnused(now uint32) {
+	stamps, used := m.residency.stamps.of(m, regionSize), m.residency.used.of(m, chunkSize)
+	for i := range stamps {
+		old := stamps[i].Load()
+		if old != 0 && now-used[i/(chunkSize/regionSize)].Load() > maxChunkIdle {
+			stamps[i].CompareAndSwap(old, 0)
 		}
 	}
 }

@@ -322,3 +322,28 @@ func TestEvictionAtTheEndOfAnyFileIsNoticed(t *testing.T) {
 		})
 	}
 }
+
+// Only the chunks that readers use are refreshed. An answer that is not refreshed must not be given.
+func TestUnusedChunksAreForgotten(t *testing.T) {
+	withFileOfSize(t, 2*chunkSize, func(t *testing.T, f *File, _ *pagecache.Prober, step func()) {
+		lock(t, f, f.Size())
+		for _, off := range []int64{0, chunkSize} {
+			if a := f.Query(off, 1); a.Presence != pagecache.InMemory {
+				t.Fatalf("byte %d: %+v", off, a)
+			}
+		}
+		for range maxChunkIdle + 1 {
+			f.Lookup(0, 1)
+			step()
+		}
+		if p, age := f.Lookup(0, 1); p != pagecache.InMemory || age != 0 {
+			t.Errorf("the used chunk is %v since %v", p, age)
+		}
+		if p, _ := f.Lookup(chunkSize, 1); p != pagecache.Unknown {
+			t.Errorf("the unused chunk is %v", p)
+		}
+		if a := f.Query(chunkSize, 1); a.Presence != pagecache.InMemory {
+			t.Errorf("the unused chunk, asked again: %+v", a)
+		}
+	})
+}
