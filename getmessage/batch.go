@@ -36,6 +36,8 @@ type Batch struct {
 	cold     coldRecords
 	slices   [][]byte    // for WriteFrame
 	unsent   net.Buffers // likewise
+	// propertyBytes is the size of the last record's properties. It predicts where the topics of the next ones are.
+	propertyBytes int64
 	marks
 
 	// Damaged is the same list as Corrupt.

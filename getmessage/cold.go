@@ -70,7 +70,7 @@ func (s *scan) copiedRecords(entries []byte, off int64) (n int) {
 			break
 		}
 		v := message.ViewOf(record)
-		if !s.intact(&v) {
+		if !s.intact(&v, off+int64(n)) {
 			break
 		}
 		b.records = append(b.records, v)

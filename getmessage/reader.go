@@ -140,9 +140,9 @@ func (r *Reader) get(ctx context.Context, q Queue, req *Request, b *Batch) error
 		return nil
 	}
 	s := scan{Reader: r, q: q, b: b, filter: req.Filter,
-		reader:   readahead.Name{Group: req.Group, Topic: req.Topic, QueueID: req.QueueID},
-		checkAll: req.CheckAll || r.Strict || r.distrusts.Load(), continues: continues, logMax: logMax,
-		threshold: b.Decision.Threshold, fresh: r.Log.Fresh()}
+		reader:    readahead.Name{Group: req.Group, Topic: req.Topic, QueueID: req.QueueID},
+		continues: continues, logMax: logMax, threshold: b.Decision.Threshold, fresh: r.Log.Fresh()}
+	s.checkAll = req.CheckAll || req.Filter != nil || r.Strict || r.distrusts.Load()
 	s.maxMessages, s.maxBytes = req.limits()
 	err := s.run(ctx, req.Offset)
 	switch {

@@ -25,7 +25,7 @@ type Request struct {
 	Filter      Filter // nil: all messages
 	// CheckAll checks the topic and the inner lengths of every record. By default a pull of resident records does that for
 	// the first and the last one, which is faster, until a corrupt record is known. Set it if the records go to a
-	// decoder that trusts their lengths.
+	// decoder that trusts their lengths. A Filter implies it.
 	CheckAll bool
 
 	//lint:ignore U1000 package generation uses it

@@ -103,11 +103,10 @@ func (s *scan) entries(ctx context.Context, entries []byte, off, end int64) (nex
 		n := 0
 		rest := entries[:min(int64(len(entries)), (end-off)*consumequeue.EntrySize)]
 		switch {
-		case s.filter != nil:
-		case s.mode == cold:
-			n = s.copiedRecords(rest, off)
-		default:
+		case s.mode != cold:
 			n = s.hotRecords(rest, off)
+		case s.filter == nil:
+			n = s.copiedRecords(rest, off)
 		}
 		if n == 0 {
 			s.rest = rest

@@ -3,7 +3,10 @@ package readahead
 import (
 	"context"
 	"iter"
+	"math"
 	"slices"
+
+	"github.com/warmlog/warmlog/internal/prefetch"
 )
 
 // pinned is an extent that a reader copies from.
@@ -16,7 +19,10 @@ type pinned struct {
 func parts(spans []Span, extents []pinned) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		e, rest := extents[0], extents[1:]
-		for _, s := range spans {
+		for len(spans) > 0 {
+			run := leadingRun(spans, 0, math.MaxInt64) // one long copy is faster than many short ones
+			s := Span{From: run[0].From, To: run[len(run)-1].To}
+			spans = spans[len(run):]
 			for at := s.From; at < s.To; at = e.to {
 				if at >= e.to {
 					e, rest = rest[0], rest[1:]
@@ -34,7 +40,7 @@ func parts(spans []Span, extents []pinned) iter.Seq[[]byte] {
 func copySpans(dst []byte, spans []Span, extents []pinned) {
 	const maxPrefetch = 2 << 10 // the processor continues by itself
 	for part := range parts(spans, extents) {
-		prefetch(part[:min(len(part), maxPrefetch)])
+		prefetch.Bytes(part[:min(len(part), maxPrefetch)])
 	}
 	for part := range parts(spans, extents) {
 		dst = dst[copy(dst, part):]
