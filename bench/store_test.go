@@ -15,6 +15,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/backlog"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/memgroup"
 	"github.com/warmlog/warmlog/message"
@@ -187,15 +188,15 @@ func check(b testing.TB, err error) {
 // writerEnv names the directory of a child process that runs writeAndDie.
 const writerEnv = "WARMLOG_BENCH_WRITER"
 
-// writeAndDie appends 1 GiB within five seconds, and ends the process without Close. It continues for up to a second, so
-// that the end is not always at the same distance from a checkpoint.
+// writeAndDie appends 1 GiB with keys within five seconds, and ends the process without Close. It continues for up to a
+// second, so that the end is not always at the same distance from a checkpoint.
 func writeAndDie(dir string) {
 	store, err := warmlog.Open(dir, warmlog.Options{})
-	m := &message.Message{Topic: topic, Tags: "paid", Body: slices.Repeat([]byte{1}, bodySize+20)}
+	p := backlog.NewProducer(backlog.Shape{Queues: 8, Body: bodySize - 30}, true, 2<<20, 0)
 	began := time.Now()
 	for mib := range 1024 + rand.N[time.Duration](205) {
 		for i := 0; i < 1024 && err == nil; i++ {
-			_, err = store.Append(context.Background(), m)
+			_, err = store.Append(context.Background(), p.Next())
 		}
 		time.Sleep(5*time.Second*mib/1024 - time.Since(began))
 	}

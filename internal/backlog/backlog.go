@@ -51,7 +51,7 @@ func (s Shape) Messages(topic string) func() *message.Message {
 			m.QueueID = chance.Int32N(int32(s.Queues))
 			m.Body = bodies[:chance.IntN(len(bodies)+1)]
 		}
-		m.Tags = "paid"
+		m.Tags = Tag
 		if chance.IntN(50) == 0 {
 			m.Tags = RareTag
 		}

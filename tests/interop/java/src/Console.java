@@ -80,6 +80,7 @@ public class Console {
             case "memoryRatio": return CatchUp::memoryRatio;
             case "releasePages": return CatchUp::releasePages;
             case "replay": return CatchUp::replay;
+            case "fill": return Appends::fill;
             case "consume": return CatchUp::consume;
             case "store": return Servers::store;
             case "nameserver": return Servers::nameServer;

@@ -1,0 +1,86 @@
+package bench
+
+import (
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/backlog"
+)
+
+// BenchmarkAppendKeys fills a new store with messages that have a tag, a key and a unique key. The floor is the same
+// engine with records of equal size that have none.
+func BenchmarkAppendKeys(b *testing.B) {
+	for _, shape := range backlog.FillShapes {
+		b.Run(shape.String(), func(b *testing.B) {
+			n := backlog.FillMessages(shape)
+			backlog.ReportMedians(b, func() backlog.Figures {
+				keyed, plain := float64(backlog.Fill(b, shape, true, n)), float64(backlog.Fill(b, shape, false, n))
+				return backlog.Figures{
+					"ns/msg": keyed / float64(n), "floor-ns/msg": plain / float64(n), "x-floor": keyed / plain,
+				}
+			})
+		})
+	}
+}
+
+// BenchmarkDeviceBytes appends at a steady rate, and counts all writes to the device of the temporary directory. A run
+// with keys lasts until the index was written once, which takes 8 minutes at the lower rate.
+func BenchmarkDeviceBytes(b *testing.B) {
+	for _, rate := range []int{500, 5000} {
+		for _, keys := range []bool{true, false} {
+			b.Run(fmt.Sprintf("rate=%d/keys=%t", rate, keys), func(b *testing.B) {
+				n := 31 * rate // three checkpoints
+				if keys {
+					n = 228_000 // a little more than 256 MiB
+				}
+				if testing.Short() {
+					n = rate / 10
+				}
+				b.ReportMetric(0, "ns/op")
+				b.ReportMetric(writeAmplification(b, n, rate, keys), "device/log")
+			})
+		}
+	}
+}
+
+// writeAmplification appends n messages at a rate per second, and returns the device's bytes for each byte of the log.
+func writeAmplification(b *testing.B, n, rate int, keys bool) float64 {
+	dir := b.TempDir()
+	store, err := warmlog.Open(dir, warmlog.Options{})
+	check(b, err)
+	defer func() { check(b, store.Close()) }()
+	p := backlog.NewProducer(backlog.Shape{Queues: 8, Body: 1024}, keys, n, 0)
+	before, began := deviceWrites(b, dir), time.Now()
+	for i := range n {
+		time.Sleep(time.Duration(i)*time.Second/time.Duration(rate) - time.Since(began))
+		_, err := store.Append(b.Context(), p.Next())
+		check(b, err)
+	}
+	_, end := store.Bounds()
+	return float64(deviceWrites(b, dir)-before) / float64(end)
+}
+
+// deviceWrites syncs the file system of a directory, and returns the bytes that were written to its device.
+func deviceWrites(b *testing.B, dir string) int64 {
+	f, err := os.Open(dir)
+	check(b, err)
+	defer f.Close()
+	check(b, unix.Syncfs(int(f.Fd())))
+	var st unix.Stat_t
+	check(b, unix.Fstat(int(f.Fd()), &st))
+	stat, err := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/stat", unix.Major(st.Dev), unix.Minor(st.Dev)))
+	if err != nil {
+		b.Skip("needs a block device:", err)
+	}
+	const writtenSectors, sector = 6, 512 // source: Documentation/block/stat.rst of Linux
+	sectors, err := strconv.ParseInt(strings.Fields(string(stat))[writtenSectors], 10, 64)
+	check(b, err)
+	return sectors * sector
+}
