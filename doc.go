@@ -62,7 +62,7 @@
 //  5. Read the log starting at the last checkpoint, and dispatch its records to queues and index. Without a valid state
 //     file, start at a segment near the end (Options.CheckBytes). An invalid record below the durable offset is corrupt
 //     and is skipped. Above it, an invalid record ends the log. A master's log ends before a batch that lacks its last
-//     record. A slave hides that batch.
+//     record. A slave hides that batch. Keys that the index lacks before the checkpoint are added first.
 //  6. Move the bytes after the end of the log to quarantine, and open the log for appends. Complete a truncation that a
 //     dead process had begun, and write a checkpoint if the next Open depends on it.
 //

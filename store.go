@@ -283,7 +283,7 @@ func (s *Store) queue(ctx context.Context, topic string, id int32) (*consumequeu
 }
 
 // Checkpoint syncs all appended and dispatched data, and records the position: the next Open reads the log
-// from there. The store calls it in the background and in Close.
+// from there. Close does the same. So does the store in the background, where it syncs the key index less often.
 func (s *Store) Checkpoint(ctx context.Context) error {
 	return s.whileOpen(func() error { return s.checkpoints.Save(ctx) })
 }

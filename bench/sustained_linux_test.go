@@ -115,7 +115,7 @@ func (t *traffic) consume(queues []getmessage.Request, n int) {
 			return
 		}
 		if got := int64(len(batch.Records())); batch.NextOffset != queues[i].Offset+got {
-			t.b.Errorf("queue %d: %d messages from %d to %d", queues[i].QueueID, got, queues[i].Offset, batch.NextOffset)
+			t.b.Errorf("%+v: %d messages up to %d", queues[i], got, batch.NextOffset)
 			return
 		}
 		queues[i].Offset = batch.NextOffset

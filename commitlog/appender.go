@@ -205,8 +205,8 @@ func (a *Appender) Buffer(records []Record, now int64) error {
 
 const (
 	// minWrite is the size from which on an append is written by a system call in Written mode, too, unless
-	// pieceAppends of them fit into a piece of zeros. The call costs less than small pieces do. Large pieces are prepared
-	// on another processor, and a copy into them takes a fifth of the time of the call.
+	// pieceAppends of them fit into a piece of zeros. The call costs less than small pieces do. Large pieces are
+	// prepared on another processor, and a copy into them takes a fifth of the time of the call.
 	minWrite     = 16 << 10
 	pieceAppends = 4
 	// maxBuffered keeps the buffer of Written mode within the cache of a processor.

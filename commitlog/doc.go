@@ -21,8 +21,9 @@
 // An [Appender] is the single writer of a log. Append assigns offsets under one lock. The two modes differ in how bytes
 // reach the file:
 //
-//   - Written: records are copied into a mapping of the segment. Large appends, and those of [Appender.Buffer], are
-//     buffered and written by one system call. Both survive a crash of the process. On btrfs all are written so.
+//   - Written: records are copied into a mapping of the segment. Appends that are large for the rate of the log, and
+//     those of [Appender.Buffer], are buffered and written by one system call. Both survive a crash of the process. On
+//     btrfs all are written so.
 //   - Flushed: records are buffered until [Appender.Commit] writes and syncs them. Concurrent callers share one sync
 //     (group commit); the high watermark moves after it.
 //

@@ -13,9 +13,9 @@ import (
 // match their entries, and do not exceed the limits. It returns their number. It makes no system call, takes no lock,
 // and does not allocate once the batch has grown.
 //
-// It compares the head of each record with its entry: position, size, queue and queue offset. That is one cache miss for
-// each record, and a full check would be three. The first and the last record are checked in full. This finds the queue
-// file of another topic, and a truncated segment, whose last page is filled up with zeros. See also Request.CheckAll.
+// It compares the head of each record with its entry: position, size, queue and queue offset. A full check also needs
+// the end of the record, which is another cache miss. The first and the last record get one. This finds the queue file
+// of another topic, and a truncated segment, whose last page is filled up with zeros. See also Request.CheckAll.
 func (s *scan) hotRecords(entries []byte, off int64) int {
 	b := s.b
 	n := min(s.maxMessages, s.Limits.MemoryMessages) - len(b.records)
@@ -183,7 +183,9 @@ func loadHeads(data, entries []byte, base int64, low uint64) (sum byte) {
 // viewsOf makes views of the records of entries. The first entry has the queue offset off, and data is a
 // segment that begins at base. viewsOf stops before a record that is below low or beyond data, does not match
 // its entry, or exceeds room. It returns the number of views.
-func viewsOf(views []message.View, entries, data []byte, base int64, low uint64, room int64, queueID int32, off int64) int {
+func viewsOf(
+	views []message.View, entries, data []byte, base int64, low uint64, room int64, queueID int32, off int64,
+) int {
 	for i := range views {
 		e := (*[12]byte)(entries[i*consumequeue.EntrySize:])
 		pos := binary.BigEndian.Uint64(e[:])

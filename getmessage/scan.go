@@ -99,10 +99,12 @@ func (s *scan) end(off int64) int64 {
 // entries reads the records of encoded entries, the first for offset off. It returns the offset after the last
 // entry that it used, and whether the batch is full.
 func (s *scan) entries(ctx context.Context, entries []byte, off, end int64) (next int64, full bool, err error) {
+	skipping := false // the last entry has added no record, so the next one will probably not either
 	for len(entries) >= consumequeue.EntrySize && off < end {
 		n := 0
 		rest := entries[:min(int64(len(entries)), (end-off)*consumequeue.EntrySize)]
 		switch {
+		case skipping:
 		case s.mode != cold:
 			n = s.hotRecords(rest, off)
 		case s.filter == nil:
@@ -110,11 +112,12 @@ func (s *scan) entries(ctx context.Context, entries []byte, off, end int64) (nex
 		}
 		if n == 0 {
 			s.rest = rest
+			before := len(s.b.records)
 			full, err := s.entry(ctx, consumequeue.Decode(entries), off, false)
 			if err != nil || full {
 				return off, full, err
 			}
-			n = 1
+			n, skipping = 1, len(s.b.records) == before
 		}
 		off, entries = off+int64(n), entries[n*consumequeue.EntrySize:]
 		if len(s.b.records) >= max(s.maxMessages, 1) {

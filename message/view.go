@@ -167,8 +167,8 @@ func (v *View) body() (from, to int, ok bool) {
 	return from, to, true
 }
 
-// bodyOf returns the position of the body. to exceeds a record whose lengths are wrong. Each check of a record calls it,
-// so it must stay small enough to be inlined.
+// bodyOf returns the position of the body. to exceeds a record whose lengths are wrong. Each check of a record calls
+// it, so it must stay small enough to be inlined.
 func bodyOf(raw []byte) (from, to int) {
 	from = bodyAt(int32(raw[atSysFlag+3]))
 	if from > len(raw) {

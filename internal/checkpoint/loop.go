@@ -44,6 +44,13 @@ func isIndexOverdue(at int64, backlog dispatch.IndexBacklog) bool {
 	return backlog.Cost > 0 && at-backlog.Synced >= maxCheckpointBytes
 }
 
+// hasOverdueKeys asks the state first, so that syncs of the log do not usually wait for the lock of the index.
+func (w *Writer) hasOverdueKeys() bool {
+	d := w.options.Dispatcher
+	at := d.Offset()
+	return at-w.options.State.Last().Indexed >= maxCheckpointBytes && isIndexOverdue(at, d.IndexBacklog())
+}
+
 // RequestSync makes SyncLoop sync the log before its interval has passed. It does not block.
 func (w *Writer) RequestSync() {
 	select {
@@ -75,8 +82,7 @@ func (w *Writer) SyncLoop(ctx context.Context) {
 		freesSpace := behind > 0 && w.options.Health.LacksSpace() && since >= checkpointShare*took
 		// Queues change without the log if a follower adopts their numbering.
 		hasQueues := since >= checkpointInterval && w.options.Dispatcher.AnyQueueDirty()
-		hasKeys := isIndexOverdue(w.options.Dispatcher.Offset(), w.options.Dispatcher.IndexBacklog())
-		if freesSpace || hasQueues || hasKeys || isDue(behind, since, took) {
+		if freesSpace || hasQueues || isDue(behind, since, took) || w.hasOverdueKeys() {
 			began = time.Now()
 			_ = w.save(ctx, indexIfDue) // a condition reports the error
 			took = time.Since(began)

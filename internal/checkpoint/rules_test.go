@@ -50,7 +50,8 @@ func TestIndexIsDueByItsShareOrByBytes(t *testing.T) {
 		"large table, at the limit": {behind: 256 << 20, cost: 5 * table, due: true, overdue: true},
 	} {
 		at, backlog := synced+row.behind, dispatch.IndexBacklog{Synced: synced, Cost: row.cost}
-		if due, overdue := isIndexDue(at, backlog), isIndexOverdue(at, backlog); due != row.due || overdue != row.overdue {
+		due, overdue := isIndexDue(at, backlog), isIndexOverdue(at, backlog)
+		if due != row.due || overdue != row.overdue {
 			t.Errorf("%s: due is %v, overdue is %v", name, due, overdue)
 		}
 	}

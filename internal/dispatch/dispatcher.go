@@ -6,8 +6,8 @@
 // entry points beyond the high watermark. That offset never lies within a batch. A queue offset that does not continue
 // its queue must be confirmed by other records.
 //
-// Crash: queue entries and keys stay in memory until a checkpoint, so a crash loses them, and recovery dispatches their
-// records again: see [Replay]. A tombstone is on disk before its queue is cleared.
+// Crash: queue entries stay in memory until a checkpoint, and keys until one that includes the index. A crash loses
+// them, and recovery dispatches their records again: see [Replay]. A tombstone is on disk before its queue is cleared.
 //
 // Locks are taken in this order: Dispatcher.mu, indexer.mu, those of the appender, those of a queue, Dispatcher.listMu.
 package dispatch

@@ -25,8 +25,8 @@ const (
 	maxAbsentAge = 1
 	// maxIdle is the number of steps after its last lookup for which the answers about a file are refreshed.
 	maxIdle = 50
-	// maxChunkIdle is the same for each chunk of the file. Asking about a GiB of small pages takes 8 ms, and most readers
-	// are in a few chunks.
+	// maxChunkIdle is the same for each chunk of the file. Asking about a GiB of small pages takes 8 ms, and most
+	// readers are in a few chunks.
 	maxChunkIdle = 10
 )
 

@@ -94,7 +94,7 @@ func TestCheckedPullsSkipCorruptRecords(t *testing.T) {
 			req.Topic, req.Offset = "orders", 0
 			must(t, s.Get(t.Context(), &req, &b))
 			if len(b.Records()) != messages-1 || len(b.Corrupt) != 1 {
-				t.Errorf("%s, byte %d of message %d: %d records, corrupt: %v", name, at, victim, len(b.Records()), b.Corrupt)
+				t.Errorf("%s, message %d: %d records, corrupt: %v", name, victim, len(b.Records()), b.Corrupt)
 			}
 			b.Release()
 		}
