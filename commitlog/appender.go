@@ -185,8 +185,7 @@ func (a *Appender) Append(records []Record, now int64) error {
 	for i := range records {
 		size += len(records[i].Data)
 	}
-	isLarge := int64(size) >= max(minWrite, a.prepared.piece.Load()/pieceAppends)
-	if err := a.append(records, now, isLarge); err != nil {
+	if err := a.append(records, now, a.prepared.prefersWrite(int64(size))); err != nil {
 		return err
 	}
 	return a.Publish()
@@ -203,15 +202,8 @@ func (a *Appender) Buffer(records []Record, now int64) error {
 	return a.append(records, now, true)
 }
 
-const (
-	// minWrite is the size from which on an append is written by a system call in Written mode, too, unless
-	// pieceAppends of them fit into a piece of zeros. The call costs less than small pieces do. Large pieces are
-	// prepared on another processor, and a copy into them takes a fifth of the time of the call.
-	minWrite     = 16 << 10
-	pieceAppends = 4
-	// maxBuffered keeps the buffer of Written mode within the cache of a processor.
-	maxBuffered = 256 << 10
-)
+// maxBuffered keeps the buffer of Written mode within the cache of a processor.
+const maxBuffered = 256 << 10
 
 // append assigns offsets to records, and copies them to the buffer or into the mapping.
 func (a *Appender) append(records []Record, now int64, buffered bool) (err error) {

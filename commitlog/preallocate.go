@@ -42,29 +42,9 @@ type preallocator struct {
 	piece    atomic.Int64 // how many zeros are written at once
 	since    atomic.Int64 // end of the log when it was opened, truncated or rolled early
 	synced   atomic.Bool  // a sync has made the pages read-only again
+	// hasSmallPages is set if the last large piece took a fault for each page.
+	hasSmallPages atomic.Bool
 }
-
-// Distances between the end of the log and the prepared space. They are short, because zeros are written for
-// nothing if they are synced before records overwrite them, and because a sync writes the whole piece that
-// contains a record. So the distance is the amount that arrives within milliseconds, and pieces are small at
-// low rates. Where the file system has large folios, a piece of maxPiece bytes becomes one huge page: the writer and
-// each reader map it with a single fault.
-const (
-	minPiece      = 16 << 10
-	maxPiece      = 2 << 20
-	pieceShare    = 256 // of the bytes that arrive within a second
-	distanceShare = 64  // of the bytes that arrive within a second
-	maxDistance   = 8 << 20
-	minAhead      = 128 << 10
-	minReserved   = reserveStep / 2
-	segmentShare  = 8 // the next segment is created when this part of the current one is left
-	zeroDistance  = 16 << 20
-	zeroShare     = 8 // of the bytes that were appended so far
-	minZeroPiece  = 256 << 10
-	pageSize      = 4096
-	pollInterval  = 2 * time.Millisecond
-	ratePeriod    = 32 * time.Millisecond // over which the rate is averaged
-)
 
 var zeros [maxPiece]byte // never written to
 
@@ -80,12 +60,6 @@ func (p *preallocator) start(a *Appender) {
 	ctx, quit := context.WithCancel(context.Background())
 	p.quit = quit
 	p.done.Go(func() { p.run(ctx) })
-}
-
-// ahead returns how many bytes to prepare, up to a limit: as many as were appended so far. A busy log reaches the limit
-// within milliseconds, and a quiet one stays small.
-func (p *preallocator) ahead(limit int64) int64 {
-	return min(max(p.a.End()-p.since.Load(), minAhead), limit)
 }
 
 // stop ends the goroutine. The caller must not hold the appender's lock.
@@ -119,11 +93,6 @@ func (p *preallocator) run(ctx context.Context) {
 			return
 		}
 	}
-}
-
-// nextRate returns a moving average in bytes per second, after some bytes have arrived within a time.
-func nextRate(rate float64, bytes int64, within time.Duration) float64 {
-	return (rate*ratePeriod.Seconds() + float64(max(0, bytes))) / (ratePeriod + within).Seconds()
 }
 
 // prepare prepares the space after end, at a rate of bytes per second. It ignores errors: the append that needs the
@@ -175,15 +144,6 @@ func (p *preallocator) prepareMapping(cur *segmentWriter, mapped *mapfile.File, 
 	})
 }
 
-// pieceFor returns how many zeros are written at once at a rate of bytes per second. It is a power of two.
-func pieceFor(rate int64) int64 {
-	piece := int64(minPiece)
-	for piece < min(rate/pieceShare, maxPiece) {
-		piece *= 2
-	}
-	return piece
-}
-
 // ready prepares the pages of a segment up to a physical offset. The caller holds the appender's lock.
 func (p *preallocator) ready(w *segmentWriter, to int64) error {
 	for w.filled.Load() < to {
@@ -213,7 +173,10 @@ func (p *preallocator) fill(w *segmentWriter, mapped *mapfile.File, to int64) er
 		return reserve.Classified(err)
 	}
 	if mapped != nil {
-		makeWritable(w, mapped, from, from+n)
+		isSmall := mapfile.FaultsEachPage(n, func() { makeWritable(w, mapped, from, from+n) })
+		if n >= pieceAppends*minWrite {
+			p.hasSmallPages.Store(isSmall)
+		}
 	}
 	w.filled.Store(from + n)
 	return nil

@@ -33,6 +33,26 @@ func TestPiecesFollowTheRate(t *testing.T) {
 	}
 }
 
+func TestLargeAppendsBypassSmallPiecesAndSmallPages(t *testing.T) {
+	for name, row := range map[string]struct {
+		size, piece      int64
+		smallPages, want bool
+	}{
+		"small append":      {size: minWrite - 1, piece: minPiece, smallPages: true},
+		"small pieces":      {size: minWrite, piece: minPiece, want: true},
+		"large pieces":      {size: 64 << 10, piece: maxPiece},
+		"small pages":       {size: 64 << 10, piece: maxPiece, smallPages: true, want: true},
+		"very large append": {size: 1 << 20, piece: maxPiece, want: true},
+	} {
+		var p preallocator
+		p.piece.Store(row.piece)
+		p.hasSmallPages.Store(row.smallPages)
+		if got := p.prefersWrite(row.size); got != row.want {
+			t.Errorf("%s: bypasses the mapping: %v", name, got)
+		}
+	}
+}
+
 // At a high rate, large batches are copied into the mapping, whose written part is dropped from the page table. The
 // files must have all bytes, also of a batch that spans two segments.
 func TestLargeBatchesOfABusyLogAreMapped(t *testing.T) {
@@ -43,6 +63,7 @@ func TestLargeBatchesOfABusyLogAreMapped(t *testing.T) {
 		var all []Record
 		for len(l.Segments()) < 2 {
 			a.prepared.prepare(a.End(), 1e9)
+			a.prepared.hasSmallPages.Store(false) // on any file system
 			records := make([]Record, batch)
 			for i := range records {
 				m := message.Message{Topic: "orders", Body: bytes.Repeat([]byte{byte(len(all) + i)}, 1000)}

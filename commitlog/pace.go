@@ -1,0 +1,58 @@
+package commitlog
+
+import "time"
+
+// Distances between the end of the log and the prepared space. They are short, because zeros are written for
+// nothing if they are synced before records overwrite them, and because a sync writes the whole piece that
+// contains a record. So the distance is the amount that arrives within milliseconds, and pieces are small at
+// low rates. Where the file system has large folios, a piece of maxPiece bytes becomes one huge page: the writer and
+// each reader map it with a single fault.
+const (
+	minPiece      = 16 << 10
+	maxPiece      = 2 << 20
+	pieceShare    = 256 // of the bytes that arrive within a second
+	distanceShare = 64  // of the bytes that arrive within a second
+	maxDistance   = 8 << 20
+	minAhead      = 128 << 10
+	minReserved   = reserveStep / 2
+	segmentShare  = 8 // the next segment is created when this part of the current one is left
+	zeroDistance  = 16 << 20
+	zeroShare     = 8 // of the bytes that were appended so far
+	minZeroPiece  = 256 << 10
+	pageSize      = 4096
+	pollInterval  = 2 * time.Millisecond
+	ratePeriod    = 32 * time.Millisecond // over which the rate is averaged
+)
+
+// nextRate returns a moving average in bytes per second, after some bytes have arrived within a time.
+func nextRate(rate float64, bytes int64, within time.Duration) float64 {
+	return (rate*ratePeriod.Seconds() + float64(max(0, bytes))) / (ratePeriod + within).Seconds()
+}
+
+// ahead returns how many bytes to prepare, up to a limit: as many as were appended so far. A busy log reaches the limit
+// within milliseconds, and a quiet one stays small.
+func (p *preallocator) ahead(limit int64) int64 {
+	return min(max(p.a.End()-p.since.Load(), minAhead), limit)
+}
+
+// pieceFor returns how many zeros are written at once at a rate of bytes per second. It is a power of two.
+func pieceFor(rate int64) int64 {
+	piece := int64(minPiece)
+	for piece < min(rate/pieceShare, maxPiece) {
+		piece *= 2
+	}
+	return piece
+}
+
+// An append of minWrite bytes or more is written by a system call in Written mode, too. That costs less than small
+// pieces or small pages do. It is copied into the mapping if pieceAppends of its size fit into a piece of large folios:
+// those are prepared on another processor, and the copy takes a fifth of the time of the call.
+const (
+	minWrite     = 16 << 10
+	pieceAppends = 4
+)
+
+// prefersWrite reports whether an append of n bytes should bypass the mapping.
+func (p *preallocator) prefersWrite(n int64) bool {
+	return n >= minWrite && (n >= p.piece.Load()/pieceAppends || p.hasSmallPages.Load())
+}
