@@ -137,7 +137,7 @@ func (p *preallocator) prepareMapping(cur *segmentWriter, mapped *mapfile.File, 
 	to := min(end+min(max(2*piece, rate/distanceShare), maxDistance), cur.Base+cur.reserved.Load())
 	_ = mapfile.Guard(func() {
 		if p.synced.Swap(false) {
-			makeWritable(cur, mapped, end, cur.filled.Load())
+			makeWritable(cur, mapped, end, min(to, cur.filled.Load())) // the next sync writes these pages again
 		}
 		for cur.filled.Load() < to && p.fill(cur, mapped, to) == nil {
 		}

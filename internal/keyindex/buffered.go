@@ -8,8 +8,8 @@ import (
 	"github.com/warmlog/warmlog/message"
 )
 
-// Buffered are the keys that a [Writer] had not written at some time. They do not change, and may be used beside the
-// writer. The zero value has none.
+// Buffered are the keys that a [Writer] had not written when they were lent. They do not change, and may be used beside
+// the writer. The zero value has none.
 type Buffered struct {
 	keys []pending
 	last int64 // physical offset of the newest record that was added
