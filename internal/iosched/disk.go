@@ -61,6 +61,8 @@ type turn struct {
 	running int           // pieces
 	busy    time.Duration // for which any piece has been running, up to since
 	since   time.Time     // when running last left or reached 0
+	// isMeasured is set unless all pieces were sparse. Their bytes are not known, so they do not show the disk's speed.
+	isMeasured bool
 }
 
 // BeginSync records the start of a sync of n bytes of the log. If syncs overlap, turns yield until the first one ends.
@@ -97,6 +99,27 @@ func (d *Disk) Hold() (release func()) {
 		d.holds--
 		d.wakeLocked()
 	}
+}
+
+// Yield returns when the sync that is under way has ended, or after maxYield. It is for writes that need no turn.
+func (d *Disk) Yield() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	_ = d.yieldLocked(context.Background(), func() bool { return false }) // it cannot fail
+}
+
+// yieldLocked waits for up to maxYield, until the sync that is under way has ended and isHeld returns false.
+func (d *Disk) yieldLocked(ctx context.Context, isHeld func() bool) error {
+	for syncs, due := d.syncs, time.Now(); isHeld() || d.syncing && d.syncs == syncs; {
+		left := maxYield - time.Since(due)
+		if left <= 0 {
+			break
+		}
+		if err := d.waitLocked(ctx, left); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // hasWriter reports whether background I/O runs in turns.
@@ -172,7 +195,7 @@ func (d *Disk) admit(ctx context.Context, work Work, n int64) (int64, error) {
 	if err := d.awaitRoomLocked(ctx, work, n); err != nil {
 		return 0, err
 	}
-	n = min(n, d.roomLocked())
+	n = min(n, max(d.roomLocked(), MinCost)) // turns can have become smaller during the wait
 	t := &d.turn
 	if t.running == 0 {
 		t.since = time.Now()
@@ -212,14 +235,8 @@ func (d *Disk) awaitRoomLocked(ctx context.Context, work Work, n int64) error {
 	}
 	// A piece that is sent during a sync delays its next step, or waits behind all of its bytes. So it begins between
 	// two syncs, or with the next one if they follow each other at once.
-	for syncs, due := d.syncs, time.Now(); d.holds > 0 || d.syncing && d.syncs == syncs; {
-		left := maxYield - time.Since(due)
-		if left <= 0 {
-			break
-		}
-		if err := d.waitLocked(ctx, left); err != nil {
-			return err
-		}
+	if err := d.yieldLocked(ctx, func() bool { return d.holds > 0 }); err != nil {
+		return err
 	}
 	if isFull {
 		d.beginTurnLocked()
@@ -235,7 +252,9 @@ func (d *Disk) untilDueLocked() time.Duration {
 // beginTurnLocked ends the turn, whose I/O has ended, and begins the next.
 func (d *Disk) beginTurnLocked() {
 	now := time.Now()
-	d.speed.observe(d.turn.cost, d.turn.busy, now)
+	if d.turn.isMeasured {
+		d.speed.observe(d.turn.cost, d.turn.busy, now)
+	}
 	d.turn = turn{}
 	// A turn that begins late, as after a sync or a coarse timer, does not delay the next one.
 	interval := d.speed.interval()
@@ -250,6 +269,7 @@ func (d *Disk) finish(cost int64, isSparse bool, began time.Time) {
 	if isSparse {
 		t.cost -= cost - min(cost, d.speed.bytesIn(now.Sub(began)))
 	}
+	t.isMeasured = t.isMeasured || !isSparse
 	t.running--
 	if t.running == 0 {
 		t.busy += now.Sub(t.since)

@@ -234,3 +234,69 @@ func TestTurnsYieldToAHoldAndLongSyncsToTheRunningPiece(t *testing.T) {
 		running.Wait()
 	})
 }
+
+// Each search for a higher rate delays some syncs. Once the limit is known, they are too few to set the 99th percentile.
+func TestRateRestsLongAtAKnownLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := &model{device: volume(125), pause: 5 * time.Millisecond, syncSteps: 1, readBytes: mib}
+		m.run(3*time.Second, 4)
+		o := m.run(20*time.Second, 4)
+		if o.p99() > 2*fast || o.ofLeft < 0.8 {
+			t.Errorf("syncs take %v instead of %v; the reads got %.2f", o.p99(), fast, o.ofLeft)
+		}
+	})
+}
+
+// Most pieces of a checkpoint have no dirty page. Their speed is not that of the disk.
+func TestSparsePiecesDoNotChangeTheRate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var d Disk
+		d.BeginSync(0)
+		for _, took := range []time.Duration{50 * time.Microsecond, 20 * time.Millisecond} {
+			err := d.transfer(t.Context(), Writes, 64*mib, true, func(_, _ int64) error {
+				time.Sleep(took)
+				return nil
+			})
+			if err != nil || d.Rate() != firstRate {
+				t.Errorf("the rate is %.0f after pieces of %v: %v", d.Rate(), took, err)
+			}
+		}
+	})
+}
+
+// A faster sync shortens the turns, also one that a piece is waiting to join.
+func TestPieceIsNotEmptyWhenItsTurnHasShrunk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var d Disk
+		d.EndSync(maxTurnTime)
+		if _, err := pieces(t.Context(), t, &d, Reads, 2*minTurnBytes); err != nil {
+			t.Fatal(err)
+		}
+		d.BeginSync(0)
+		time.AfterFunc(maxYield/2, func() { d.EndSync(fast) })
+		if _, err := pieces(t.Context(), t, &d, Reads, mib); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestYieldWaitsForOneSyncAndNotForEver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var d Disk
+		wantYield := func(when string, want time.Duration) {
+			began := time.Now()
+			if d.Yield(); time.Since(began) != want {
+				t.Errorf("%s: %v, want %v", when, time.Since(began), want)
+			}
+		}
+		defer d.Hold()() // as its caller does
+		wantYield("without a sync", 0)
+		d.BeginSync(0)
+		time.AfterFunc(time.Millisecond, func() {
+			d.EndSync(fast)
+			d.BeginSync(0)
+		})
+		wantYield("during a series of syncs", time.Millisecond)
+		wantYield("during an endless sync", maxYield)
+	})
+}
