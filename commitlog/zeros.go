@@ -36,7 +36,8 @@ func (p *preallocator) syncZeros(w *segmentWriter, end, rate int64) {
 		return
 	}
 	// Syncs of records are slower until the zeros are synced. Background I/O must not add to that.
-	defer mapfile.DiskOf(p.a.log.files).Hold()()
+	disk := mapfile.DiskOf(p.a.log.files)
+	defer disk.Hold()()
 	for {
 		p.writeMu.Lock()
 		from = max(w.filled.Load(), end)
@@ -53,8 +54,10 @@ func (p *preallocator) syncZeros(w *segmentWriter, end, rate int64) {
 		if err != nil {
 			return
 		}
-		// A sync of records waits for all dirty pages of the file: keep them few.
+		// A sync of records waits for all dirty pages of the file: keep them few. It would also wait for each further
+		// piece that is being written when it gets there.
 		fsutil.WriteBack(w.zeroFile, from-w.Base, n)
+		disk.Yield()
 	}
 	p.syncing.Lock()
 	defer p.syncing.Unlock()

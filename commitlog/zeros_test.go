@@ -5,30 +5,41 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/mapfile"
 	"github.com/warmlog/warmlog/message"
 )
+
+func openFlushed(t *testing.T) *Appender {
+	t.Helper()
+	l, err := Open(t.TempDir(), Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(l.Close)
+	a, err := l.OpenAppender(0, 0, 0, AppendOptions{Flushed: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = a.Close() })
+	return a
+}
+
+func appendBody(t *testing.T, a *Appender, size int) {
+	t.Helper()
+	m := message.Message{Topic: "orders", Body: make([]byte, size)}
+	if err := a.Append([]Record{{Data: message.AppendRecord(nil, &m, m.BornHost, false)}}, 1); err != nil {
+		t.Fatal(err)
+	}
+}
 
 // Zeros are in front of small syncs, stop while syncs are large, and return afterwards.
 func TestZerosAreWrittenForSmallSyncsOnly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, err := Open(t.TempDir(), Options{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer l.Close()
-		a, err := l.OpenAppender(0, 0, 0, AppendOptions{Flushed: true})
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer a.Close()
+		a := openFlushed(t)
 		// zerosAfter returns the bytes of zeros in front of the log after some syncs of a size.
 		zerosAfter := func(syncs, size int) int64 {
-			m := message.Message{Topic: "orders", Body: make([]byte, size)}
 			for range syncs {
-				records := []Record{{Data: message.AppendRecord(nil, &m, m.BornHost, false)}}
-				if err := a.Append(records, 1); err != nil {
-					t.Fatal(err)
-				}
+				appendBody(t, a, size)
 				if err := a.Commit(t.Context(), a.End()); err != nil {
 					t.Fatal(err)
 				}
@@ -45,6 +56,26 @@ func TestZerosAreWrittenForSmallSyncsOnly(t *testing.T) {
 		}
 		if zerosAfter(2*syncMemory, 1<<10) == 0 {
 			t.Error("no zeros after the syncs have become small again")
+		}
+	})
+}
+
+// A sync waits for the piece that is being written when it begins, and for no further one.
+func TestZerosPauseDuringASync(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := openFlushed(t)
+		disk := mapfile.DiskOf(a.log.files)
+		disk.BeginSync(0)
+		for range 8 {
+			appendBody(t, a, 2<<20)
+		}
+		time.Sleep(2 * pollInterval)
+		synctest.Wait()
+		during := a.mu.cur.filled.Load() - a.End()
+		disk.EndSync(time.Millisecond)
+		synctest.Wait()
+		if after := a.mu.cur.filled.Load() - a.End(); during > maxPiece || after <= maxPiece {
+			t.Errorf("%d zeros during a sync, and %d after it", during, after)
 		}
 	})
 }
