@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/iosched"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -204,6 +205,19 @@ func TestRandomPullsDoNotReadAhead(t *testing.T) {
 		}
 		if st := s.Stats(); st.ReadBytes > st.DeliveredBytes*11/10 {
 			t.Errorf("%+v", st)
+		}
+	})
+}
+
+// Clearing new memory would take a processor from the producers.
+func TestHistoryDoesNotGrowBesideAProducer(t *testing.T) {
+	simulate(t, volume, 256*mib, func(t *testing.T, s *simulation) {
+		s.disk.turns = new(iosched.Disk)
+		s.disk.turns.BeginSync(0)
+		s.fill(1, 8<<10, 96*mib)
+		s.replay(t.Context(), s.readers("g"))
+		if s.wantReadOnce(); s.peak > 2*minHistory {
+			t.Errorf("%d bytes of memory", s.peak)
 		}
 	})
 }

@@ -7,7 +7,7 @@ import (
 
 // Bytes that no stream claims are kept for readers that come later. With a disk below slowDisk bytes per second, they
 // may fill the budget. A faster one is about as fast as new memory, which the kernel has to clear. It gets minHistory,
-// plus what had to be read again.
+// plus what had to be read again. So does any disk beside producers, whose appends wait while memory is cleared.
 const (
 	minHistory = 16 << 20
 	slowDisk   = 400e6
@@ -20,7 +20,7 @@ func (c *Cache) makeRoom(in interval, now time.Duration, urgent bool) bool {
 	if in.from >= a.evicted.from && in.to <= a.evicted.to {
 		a.reread += n
 	}
-	if !a.fits(n) && (a.size() < minHistory+a.reread || c.disk.costs.scanRate() < slowDisk || c.streams.starting(now)) {
+	if !a.fits(n) && (a.size() < minHistory+a.reread || c.keepsHistory() || c.streams.starting(now)) {
 		a.grow()
 	}
 	if !a.fits(n) {
@@ -42,6 +42,11 @@ func (c *Cache) makeRoom(in interval, now time.Duration, urgent bool) bool {
 		a.evict(1, func(*extent) bool { return false })
 	}
 	return a.fits(n)
+}
+
+// keepsHistory reports whether bytes that no stream claims may fill the budget.
+func (c *Cache) keepsHistory() bool {
+	return c.disk.costs.scanRate() < slowDisk && !c.disk.turns.IsPacing()
 }
 
 // maxRationed is the number of rationed streams that read at the same time.
