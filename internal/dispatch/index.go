@@ -72,6 +72,7 @@ func (r Replay) OpenIndex(ctx context.Context, start IndexStart) error {
 	}
 	options := keyindex.WriterOptions{
 		Layout: keyindex.LayoutOf(d.options.IndexEntries), Lost: lost, MayGrow: d.options.IndexMayGrow,
+		Disk: d.disk(),
 	}
 	writer, err := keyindex.OpenWriter(x.dir, start.RemoveFrom, options)
 	if err != nil {

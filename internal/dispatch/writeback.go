@@ -3,6 +3,7 @@ package dispatch
 import (
 	"context"
 
+	"github.com/warmlog/warmlog/internal/iosched"
 	"github.com/warmlog/warmlog/internal/mapfile"
 )
 
@@ -13,8 +14,16 @@ const maxYieldBytes = 64 << 20
 // WriteBack writes queue or index files for the checkpoint at a physical offset, as background I/O. The caller syncs
 // them next, and treats an error as that of the sync. On a full disk nothing is delayed: the checkpoint frees space.
 func (d *Dispatcher) WriteBack(ctx context.Context, at int64, paths []string) error {
-	if d.options.Files == nil || d.options.Health.LacksSpace() {
+	if d.disk() == nil || d.options.Health.LacksSpace() {
 		return nil
 	}
-	return mapfile.DiskOf(d.options.Files).WriteBack(ctx, paths, func() bool { return d.Offset()-at >= maxYieldBytes })
+	return d.disk().WriteBack(ctx, paths, func() bool { return d.Offset()-at >= maxYieldBytes })
+}
+
+// disk returns the scheduler of the store, or nil.
+func (d *Dispatcher) disk() *iosched.Disk {
+	if d.options.Files == nil {
+		return nil
+	}
+	return mapfile.DiskOf(d.options.Files)
 }

@@ -102,6 +102,12 @@ func WriteOut(f *os.File, off, n int64) error {
 	return &os.PathError{Op: "sync_file_range", Path: f.Name(), Err: err}
 }
 
+// NoReadAhead makes reads through f load only the pages that they ask for, and those one by one. Read-ahead would
+// combine them to folios of up to 2 MiB, which [WriteOut] cannot write in parts.
+func NoReadAhead(f *os.File) {
+	_ = control(f, func(fd int) error { return unix.Fadvise(fd, 0, 0, unix.FADV_RANDOM) })
+}
+
 // Allocate allocates disk space for a range of a file. Its bytes do not change.
 func Allocate(f *os.File, off, n int64) error {
 	for {

@@ -9,6 +9,7 @@ func SyncData(f *os.File) error               { return f.Sync() }
 func WriteBack(*os.File, int64, int64)        {}
 func WriteOut(*os.File, int64, int64) error   { return nil }
 func Allocate(f *os.File, off, n int64) error { return allocateByWriting(f, off, n) }
+func NoReadAhead(*os.File)                    {}
 func Deallocate(*os.File, int64, int64)       {}
 func Link(*os.File) error                     { return nil }
 func DataFrom(_ *os.File, off int64) int64    { return off }

@@ -5,22 +5,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"golang.org/x/sys/unix"
+	"github.com/warmlog/warmlog/internal/disktest"
 )
-
-// dirtyBytes returns the bytes of a file that wait for write-back.
-func dirtyBytes(t *testing.T, path string) int {
-	f, err := os.Open(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	var stat unix.Cachestat_t
-	if err := unix.Cachestat(uint(f.Fd()), &unix.CachestatRange{}, &stat, 0); err != nil {
-		t.Skip("needs cachestat:", err)
-	}
-	return int(stat.Dirty) * os.Getpagesize()
-}
 
 func TestWriteBackCleansFilesInPiecesUntilItIsLate(t *testing.T) {
 	dir := t.TempDir()
@@ -28,7 +14,7 @@ func TestWriteBackCleansFilesInPiecesUntilItIsLate(t *testing.T) {
 	if err := os.WriteFile(path, make([]byte, 8*minTurnBytes), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if dirtyBytes(t, path) == 0 {
+	if disktest.DirtyBytes(t, path) == 0 {
 		t.Skip("needs a file system with write-back")
 	}
 	var d Disk
@@ -40,7 +26,7 @@ func TestWriteBackCleansFilesInPiecesUntilItIsLate(t *testing.T) {
 		t.Errorf("a late caller has waited for %d pieces: %v", pieces, err)
 	}
 	err = d.WriteBack(t.Context(), paths[:3], func() bool { pieces++; return false })
-	if dirty := dirtyBytes(t, path); err != nil || pieces < 1+4 || dirty > 0 {
+	if dirty := disktest.DirtyBytes(t, path); err != nil || pieces < 1+4 || dirty > 0 {
 		t.Errorf("%d bytes are dirty after %d pieces: %v", dirty, pieces, err)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/warmlog/warmlog/internal/fsutil"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -141,6 +142,7 @@ func (f *file) open(reader func(*os.File) io.ReaderAt) (info os.FileInfo, err er
 	if err != nil {
 		return nil, &message.CorruptionError{File: f.Path, Err: err}
 	}
+	fsutil.NoReadAhead(f.fd)
 	f.Size, f.data = info.Size(), reader(f.fd)
 	return info, nil
 }

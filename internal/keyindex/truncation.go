@@ -3,6 +3,7 @@ package keyindex
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -10,6 +11,7 @@ import (
 	"sort"
 
 	"github.com/warmlog/warmlog/internal/fsutil"
+	"github.com/warmlog/warmlog/internal/iosched"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -109,6 +111,7 @@ func (w *Writer) resume(f *File, end int64) error {
 	if err != nil {
 		return fmt.Errorf("keyindex: %w", err)
 	}
+	fsutil.NoReadAhead(fd)
 	w.cur = &file{File: *f, fd: fd, data: fd}
 	head := f.Header
 	keys := int32(sort.Search(int(head.Keys()), func(i int) bool {
@@ -154,7 +157,10 @@ func (w *Writer) rollback(head Header) error {
 		return nil
 	}
 	before := make([]byte, f.Layout.EntryAt(0))
-	if err := f.read(before, 0); err != nil {
+	err = w.o.Disk.Transfer(context.Background(), iosched.Reads, int64(len(before)), func(from, to int64) error {
+		return f.read(before[from:to], from)
+	})
+	if err != nil {
 		return err
 	}
 	after := bytes.Clone(before)
@@ -197,6 +203,9 @@ func (w *Writer) rollback(head Header) error {
 			}
 		}
 	}
+	if err := w.o.Disk.WriteBack(context.Background(), []string{f.Path}, func() bool { return false }); err != nil {
+		return err
+	}
 	if err := w.sync(f); err != nil {
 		return err
 	}
@@ -212,7 +221,7 @@ func (w *Writer) rollback(head Header) error {
 // storedEnd returns the number after the last stored entry, searching from number n on. It stops at two
 // entries of zeros: a single one can be valid, for a key with hash 0 in the first record of the log.
 func (f *file) storedEnd(n int32) (int32, error) {
-	r := bufio.NewReader(io.NewSectionReader(f.data, f.Layout.EntryAt(n), f.Size))
+	r := bufio.NewReaderSize(io.NewSectionReader(f.data, f.Layout.EntryAt(n), f.Size), maxBlock/4)
 	end := n
 	for ; n < f.Layout.Entries && n < end+2; n++ {
 		var e [entrySize]byte

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/fsutil"
+	"github.com/warmlog/warmlog/internal/iosched"
 	"github.com/warmlog/warmlog/internal/mapfile"
 	"github.com/warmlog/warmlog/message"
 )
@@ -27,6 +28,9 @@ type WriterOptions struct {
 	// MayGrow, if set, is called before keys are written, with the most disk space that they can take, in bytes. After
 	// an error they stay buffered.
 	MayGrow func(bytes int64) error
+
+	// Disk, if set, paces the repair of a slot table in [OpenWriter]. That of a snapshot runs beside an open store.
+	Disk *iosched.Disk
 }
 
 // Writer adds the keys of records to the index files, byte for byte as RocketMQ does. It is not safe for concurrent use,
@@ -70,6 +74,7 @@ func OpenWriter(dir string, end int64, o WriterOptions) (*Writer, error) {
 		w.closeFiles()
 		return nil, err
 	}
+	w.o.Disk = nil // appends wait for a later truncation
 	return w, nil
 }
 
@@ -247,6 +252,7 @@ func (w *Writer) create() error {
 		return fmt.Errorf("keyindex: %w", err)
 	}
 	f.data = f.fd
+	fsutil.NoReadAhead(f.fd)
 	if err := f.fd.Truncate(f.Size); err != nil {
 		f.close()
 		os.Remove(f.Path)
