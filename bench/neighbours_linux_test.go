@@ -52,6 +52,7 @@ var neighboursVariants = []neighboursRow{
 	{"variant/body=65536", replayAtStore, func(n *neighbours) { n.Body, n.Rate = 64<<10, 250 }},
 	{"variant/queues=1000", replayAtStore, func(n *neighbours) { n.Queues = 1000 }},
 	{"variant/groups=4", replayAtStore, func(n *neighbours) { n.groups = 4 }},
+	{"variant/lastSegment", replayAtStore, func(n *neighbours) { n.InLastSegment = true }},
 	{"variant/disk=fast", replayAtStore, func(n *neighbours) { n.Disk.Requests *= 3; n.Disk.Bytes *= 3 }},
 	{"variant/disk=slow", replayAtStore, func(n *neighbours) { n.Disk.Requests /= 2; n.Disk.Bytes /= 2 }},
 }
@@ -92,14 +93,13 @@ func (n *neighbours) newLog() *backlog.Log {
 	return backlog.WriteIn(n, n.newDisk(), n.Shape, n.LogBytes())
 }
 
-// report reports the medians of runs with the limits of the disks. Each run must open its stores: then it starts with
-// no read-ahead, and with nothing that the engine has learned about the disk.
+// report reports the medians of runs. Each run must open its stores: then it starts with no read-ahead, and with
+// nothing that the engine has learned about the disk.
 func (n *neighbours) report(run func() backlog.Figures, logs ...*backlog.Log) {
 	backlog.ReportMedians(n.B, func() backlog.Figures {
 		for _, l := range logs {
 			l.Evict(n) // resident pages that Open maps cannot be evicted later
 		}
-		n.limit(n.Disk)
 		return run()
 	})
 }
@@ -110,8 +110,10 @@ func (n *neighbours) limit(l disktest.Limits) {
 	}
 }
 
-// measure lifts the limits afterwards, so that the stores close quickly.
+// measure sets the limits of the disks only for its own time, so that the stores open and close quickly.
 func (n *neighbours) measure(broker backlog.Broker, job backlog.Job) backlog.Figures {
+	n.Age(n, broker)
+	n.limit(n.Disk)
 	defer n.limit(disktest.Limits{})
 	return n.Measure(n, broker, job)
 }

@@ -50,6 +50,7 @@ func measurePair(b *testing.B, start func(c *comparison, slaveDir string) flushe
 		master, slave := dialBroker(b, p.master), dialBroker(b, p.slave)
 		defer master.close()
 		defer slave.close()
+		n.Age(b, master)
 		return n.Measure(b, master, backlog.ReplayJob(slave, copied.Dir, copied.Readers("backlog")))
 	}
 	if !testing.Short() {
