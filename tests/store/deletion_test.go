@@ -185,6 +185,37 @@ func TestDeletionBeyondEndKeepsNewMessages(t *testing.T) {
 	}
 }
 
+// A master is killed after the first step of a deletion, whose tombstone has no position yet. In either role, the next
+// Open deletes the queue at the end of the log, and keeps what arrives later.
+func TestInterruptedDeletionEndsAtTheEndOfTheLog(t *testing.T) {
+	for _, role := range []getmessage.Role{getmessage.Master, getmessage.Slave} {
+		t.Run(fmt.Sprint("role ", role), func(t *testing.T) {
+			dir := t.TempDir()
+			s := storetest.Create(t, dir, replicaOptions(warmlog.Written, getmessage.Master))
+			produce := func(n int64) {
+				for off := range n {
+					_, err := s.Append(t.Context(), storetest.Message("orders", 0, off, 100))
+					must(t, err)
+				}
+				must(t, s.Dispatch(t.Context()))
+			}
+			produce(20)
+			_, end := s.Bounds()
+			must(t, s.Close())
+			file := layout.Sealed{Path: layout.Store(dir).Deleted(), Name: "deleted"}
+			must(t, file.Write([]warmlog.Deletion{{Topic: "orders", Position: math.MaxInt64}}))
+			s = storetest.Create(t, dir, replicaOptions(warmlog.Written, role))
+			if got := s.Deletions(); len(got) != 1 || got[0].Position != end {
+				t.Errorf("tombstones %+v, want one at %d", got, end)
+			}
+			must(t, s.SetRole(t.Context(), getmessage.Master))
+			produce(5)
+			must(t, s.Close())
+			storetest.Whole(t, storetest.Create(t, dir, replicaOptions(warmlog.Written, role)), "orders", 0, 5)
+		})
+	}
+}
+
 // A deletion waits until the high watermark has reached it. The leader can become a follower during that time.
 func TestDeletionAboveWatermarkDoesNotBlockStore(t *testing.T) {
 	ctx := context.Background()
