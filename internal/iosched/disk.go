@@ -149,6 +149,18 @@ func (d *Disk) Transfer(ctx context.Context, work Work, n int64, piece func(from
 	return d.transfer(ctx, work, n, false, piece)
 }
 
+// ReadAt fills b from an offset of a file by calls of read, one for each piece: see [Disk.Transfer].
+func (d *Disk) ReadAt(
+	ctx context.Context, b []byte, off int64, read func(b []byte, off int64) (int, error),
+) (n int, err error) {
+	err = d.Transfer(ctx, Reads, int64(len(b)), func(from, to int64) error {
+		got, err := read(b[from:to], off+from)
+		n += got
+		return err
+	})
+	return n, err
+}
+
 // transfer is Transfer. isSparse is set if a piece may need the disk for only a part of its bytes.
 func (d *Disk) transfer(
 	ctx context.Context, work Work, n int64, isSparse bool, piece func(from, to int64) error,

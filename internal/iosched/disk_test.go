@@ -235,7 +235,7 @@ func TestTurnsYieldToAHoldAndLongSyncsToTheRunningPiece(t *testing.T) {
 	})
 }
 
-// Each search for a higher rate delays some syncs. Once the limit is known, they are too few to set the 99th percentile.
+// Each search for a higher rate delays some syncs. Once the limit is known, they are less than 1 %.
 func TestRateRestsLongAtAKnownLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := &model{device: volume(125), pause: 5 * time.Millisecond, syncSteps: 1, readBytes: mib}

@@ -25,8 +25,8 @@ const (
 	fullShare    = 0.95
 	backOffShare = 0.9
 	maxFall      = 1.3
-	// After a rest, the rate grows in each round until it meets the limit again. That delays a few syncs. So the rest is
-	// long if the limit is within sameLimit of the one before.
+	// After a rest, the rate grows in each round until it meets the limit again. That delays a few syncs. So the rest
+	// is long if the limit is within sameLimit of the one before.
 	growth    = 1.15
 	shortRest = 200 * time.Millisecond
 	longRest  = 5 * time.Second

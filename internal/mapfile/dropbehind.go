@@ -6,7 +6,6 @@ import (
 	"os"
 
 	"github.com/warmlog/warmlog/internal/fsutil"
-	"github.com/warmlog/warmlog/internal/iosched"
 )
 
 // DropBehind makes all reads of a cache's files cold reads that skip holes, until the caller calls end. It is for tools
@@ -37,15 +36,10 @@ func (r *coldReader) ReadAt(b []byte, off int64) (int, error) {
 	return r.sparse.ReadAt(r.file, b, off, r.readData)
 }
 
-func (r *coldReader) readData(b []byte, off int64) (n int, err error) {
+func (r *coldReader) readData(b []byte, off int64) (int, error) {
 	size, disk := int64(len(b)), DiskOf(r.cache)
 	if !disk.IsLimited() && r.cache.Prober().Cached(r.file, nil, off, size).All() {
 		return r.data.ReadAt(b, off)
 	}
-	err = disk.Transfer(r.ctx, iosched.Reads, size, func(from, to int64) error {
-		got, err := r.data.ReadAt(b[from:to], off+from)
-		n += got
-		return err
-	})
-	return n, err
+	return disk.ReadAt(r.ctx, b, off, r.data.ReadAt)
 }

@@ -20,17 +20,13 @@ func ShareDisk(c *Cache, d *iosched.Disk) { c.watch.disk = d }
 
 // ReadPaced is [File.ReadCold] as background I/O of a cache's disk. Resident bytes need no turn, but they count for a
 // rate limit.
-func ReadPaced(c *Cache, m *File, p []byte, off int64, direct bool) (n int, err error) {
-	size := int64(len(p))
-	if !DiskOf(c).IsPacing() || !DiskOf(c).IsLimited() && m.isCached(off, size) {
+func ReadPaced(c *Cache, m *File, p []byte, off int64, direct bool) (int, error) {
+	if !DiskOf(c).IsPacing() || !DiskOf(c).IsLimited() && m.isCached(off, int64(len(p))) {
 		return m.ReadCold(p, off, direct)
 	}
-	err = DiskOf(c).Transfer(context.Background(), iosched.Reads, size, func(from, to int64) error {
-		got, err := m.ReadCold(p[from:to], off+from, direct)
-		n += got
-		return err
+	return DiskOf(c).ReadAt(context.Background(), p, off, func(b []byte, at int64) (int, error) {
+		return m.ReadCold(b, at, direct)
 	})
-	return n, err
 }
 
 // isCached is [File.cached], and false if residency is unknown.
