@@ -35,6 +35,7 @@ func BenchmarkNeighbours(b *testing.B) {
 
 func measurePair(b *testing.B, start func(c *comparison, slaveDir string) flushedPair) {
 	n := backlog.BasicNeighbours
+	n.InLastSegment = true // at first: a new slave of RocketMQ copies no other segment
 	masterDisk, slaveDisk := disktest.NewVolume(b), disktest.NewVolume(b)
 	log := backlog.WriteIn(b, filepath.Join(masterDisk.Dir, "store"), n.Shape, n.LogBytes())
 	copied := &backlog.Log{Dir: filepath.Join(slaveDisk.Dir, "store"), Bytes: log.Bytes, Ends: log.Ends}
