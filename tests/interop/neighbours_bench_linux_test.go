@@ -183,6 +183,9 @@ func (r remoteBroker) Consume(ctx context.Context, group string, queue int32, at
 		if err != nil {
 			return err
 		}
+		if answer.Code == remoting.TopicNotExist { // a slave of RocketMQ says so at times; its clients ask again
+			continue
+		}
 		if answer.Code != remoting.Success && field(answer, "nextBeginOffset") != fmt.Sprint(at) {
 			return refusal(answer)
 		}
