@@ -29,7 +29,8 @@ func scatteredKeys(t *testing.T) *log {
 // The kernel writes a folio as a whole, so a large one would keep the disk for many turns of its scheduler.
 func TestSlotTableCanBeWrittenInSmallPieces(t *testing.T) {
 	const mib = 1 << 20
-	l, dir := scatteredKeys(t), t.TempDir()
+	// On a shared file system, the syncs of other tests would write pages, too.
+	l, dir := scatteredKeys(t), disktest.Ext4.New(t, 512)
 	half := len(l.offsets) / 2
 	for i, name := range []string{"new", "reopened"} {
 		w := openWriter(t, dir, afterStop, defaultEntries)
