@@ -221,7 +221,8 @@ func (w *Writer) rollback(head Header) error {
 // storedEnd returns the number after the last stored entry, searching from number n on. It stops at two
 // entries of zeros: a single one can be valid, for a key with hash 0 in the first record of the log.
 func (f *file) storedEnd(n int32) (int32, error) {
-	r := bufio.NewReaderSize(io.NewSectionReader(f.data, f.Layout.EntryAt(n), f.Size), maxBlock/4)
+	const readSize = 64 << 10 // the kernel does not read ahead in index files
+	r := bufio.NewReaderSize(io.NewSectionReader(f.data, f.Layout.EntryAt(n), f.Size), readSize)
 	end := n
 	for ; n < f.Layout.Entries && n < end+2; n++ {
 		var e [entrySize]byte

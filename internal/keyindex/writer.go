@@ -29,7 +29,7 @@ type WriterOptions struct {
 	// an error they stay buffered.
 	MayGrow func(bytes int64) error
 
-	// Disk, if set, paces the repair of a slot table in [OpenWriter]. That of a snapshot runs beside an open store.
+	// Disk, if set, paces the repair of a slot table in [OpenWriter], which a snapshot runs beside an open store.
 	Disk *iosched.Disk
 }
 
@@ -74,7 +74,7 @@ func OpenWriter(dir string, end int64, o WriterOptions) (*Writer, error) {
 		w.closeFiles()
 		return nil, err
 	}
-	w.o.Disk = nil // appends wait for a later truncation
+	w.o.Disk = nil // later truncations are not paced: appends wait for them
 	return w, nil
 }
 
