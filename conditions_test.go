@@ -15,6 +15,8 @@ func TestConditionsHaveTheirDocumentedNames(t *testing.T) {
 		NoSpace:         health.NoSpace,
 		KeptUnread:      health.KeptUnread,
 		KeptJournal:     health.KeptJournal,
+		KeptShared:      health.KeptShared,
+		ProgressUnsaved: health.ProgressUnsaved,
 		ClockDoubtful:   health.ClockDoubtful,
 		RetentionFailed: health.RetentionFailed,
 		NoCheckpoint:    health.NoCheckpoint,

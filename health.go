@@ -25,6 +25,12 @@ const (
 	KeptUnread = "kept-unread"
 	// KeptJournal: a segment exceeds a limit but has waiting messages or the state of groups: see [JournalTopic].
 	KeptJournal = "kept-journal"
+	// KeptShared: no segment is deleted for Retention.DeleteAbove, because that frees no space. A backup, a snapshot or
+	// another process has the blocks.
+	KeptShared = "kept-shared"
+	// ProgressUnsaved: leases or acknowledgements of package group have found no disk space, and are in memory only. A
+	// crash or fail-over repeats their messages.
+	ProgressUnsaved = "progress-unsaved"
 	// ClockDoubtful: no segment expires by age, because the clock may be wrong: see Retention.MaxAge.
 	ClockDoubtful = "clock-doubtful"
 	// RetentionFailed: a file system could not be measured, or a file could not be deleted.

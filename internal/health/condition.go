@@ -13,6 +13,8 @@ const (
 	NoSpace         Name = "no-space"
 	KeptUnread      Name = "kept-unread"
 	KeptJournal     Name = "kept-journal"
+	KeptShared      Name = "kept-shared"
+	ProgressUnsaved Name = "progress-unsaved"
 	ClockDoubtful   Name = "clock-doubtful"
 	RetentionFailed Name = "retention-failed"
 	NoCheckpoint    Name = "no-checkpoint"

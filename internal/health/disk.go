@@ -16,9 +16,6 @@ const (
 	// hysteresis is the distance in percent between setting and clearing a condition. Without it, the condition would
 	// change with every message.
 	hysteresis = 2
-	// maxCommitted is the percentage of a disk that may be used or set aside before segments are deleted. Appends are
-	// refused a few percent above it.
-	maxCommitted = 92
 	// maxMeasureInterval is the longest time between measurements of the file systems.
 	maxMeasureInterval = time.Second
 	// maxFreedPause is the last pause of awaitFreed. It waits twice as long in all, also if a snapshot keeps the space.
@@ -30,9 +27,6 @@ type DiskLimits struct {
 	WarnAbove   int // DiskWarning
 	DeleteAbove int // DiskCleaning, on the log's file system only
 	RefuseAbove int // DiskFull
-	// SetAside is the space that accepted work needs on the log's file system, in bytes. If it does not fit above
-	// DeleteAbove, that limit falls.
-	SetAside int64
 	// Interval is the time between measurements. A longer one than a second counts as a second.
 	Interval time.Duration
 }
@@ -68,19 +62,11 @@ func (d disk) exceeds(limit int, wasSet bool) bool {
 
 // isNear reports whether the disk exceeds a limit that deletes or refuses, or the level at which its condition ends.
 func (d disk) isNear(l DiskLimits) bool {
-	return d.exceeds(d.cleaningLimit(l), true) || d.exceeds(l.RefuseAbove, true)
+	return d.exceeds(l.DeleteAbove, true) || d.exceeds(l.RefuseAbove, true)
 }
 
 // measurement is the use of the log's file system in bytes, with the beginning of the log at that time.
 type measurement struct{ used, logMin, logEnd int64 }
-
-// cleaningLimit returns the percentage above which segments are deleted, or 0.
-func (d disk) cleaningLimit(l DiskLimits) int {
-	if l.DeleteAbove == 0 || l.SetAside == 0 || d.All <= 0 {
-		return l.DeleteAbove
-	}
-	return min(l.DeleteAbove, max(1, maxCommitted-int(min(l.SetAside, d.All)*100/d.All)))
-}
 
 // excess returns the bytes to free so that the condition of a limit ends, at least 1.
 func (d disk) excess(limit int) int64 { return max(1, d.Used-d.All/100*int64(clearingLevel(limit))) }
@@ -109,10 +95,14 @@ func (m *Monitor) Measure(limits func() DiskLimits) (excess int64, err error) {
 		if d.dir != m.options.Paths.CommitLog() {
 			continue
 		}
-		if limit := d.cleaningLimit(l); m.applyLimit(d, DiskCleaning, limit) {
-			excess = d.excess(limit)
+		if l.DeleteAbove > m.lastDeleteAbove { // the disk may never have been above this limit
+			m.Update(DiskCleaning, d.dir, nil)
+		}
+		if m.applyLimit(d, DiskCleaning, l.DeleteAbove) {
+			excess = d.excess(l.DeleteAbove)
 		}
 	}
+	m.lastDeleteAbove = l.DeleteAbove
 	if lacked := m.lackedBytes.Load(); lacked > 0 && m.appender.Room(lacked) == nil {
 		m.clearNoSpace()
 	}
@@ -126,11 +116,10 @@ func (m *Monitor) Excess(l DiskLimits) (int64, error) {
 	if err != nil || len(disks) == 0 {
 		return 0, err
 	}
-	limit := disks[0].cleaningLimit(l)
-	if !disks[0].exceeds(limit, true) {
+	if !disks[0].exceeds(l.DeleteAbove, true) {
 		return 0, nil
 	}
-	return disks[0].excess(limit), nil
+	return disks[0].excess(l.DeleteAbove), nil
 }
 
 // measureSettled is measureDisks, but makes sure that no limit is exceeded only because a file system reports freed

@@ -51,6 +51,8 @@ type Monitor struct {
 	// measureMu is held during a measurement, so that an older one cannot overwrite the conditions of a newer one.
 	measureMu    sync.Mutex
 	lastMeasured measurement // guarded by measureMu
+	// lastDeleteAbove is the limit of the last measurement. Guarded by measureMu.
+	lastDeleteAbove int
 
 	mu         sync.Mutex
 	conditions []Condition // in order of appearance; guarded by mu

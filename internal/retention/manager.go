@@ -115,13 +115,9 @@ func (m *Manager) Limits() Limits { return *m.limits.Load() }
 // DiskLimits returns the limits that concern file systems.
 func (m *Manager) DiskLimits() health.DiskLimits {
 	l := m.limits.Load()
-	limits := health.DiskLimits{
+	return health.DiskLimits{
 		WarnAbove: l.WarnAbove, DeleteAbove: l.DeleteAbove, RefuseAbove: l.RefuseAbove, Interval: l.Interval,
 	}
-	if m.options.Work != nil {
-		limits.SetAside = m.options.Work.LastDebt()
-	}
-	return limits
 }
 
 // SetLimits replaces the limits, and wakes RetentionLoop. A nil Readers keeps the present one. The caller blocks
