@@ -63,6 +63,11 @@ func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 	if err := s.refuse(); err != nil {
 		return nil, err
 	}
+	if !o.ReadOnly && !o.AcceptLoss {
+		if err := recovery.RefuseAbsentLog(s.paths); err != nil {
+			return nil, err
+		}
+	}
 	defer func() {
 		if err != nil {
 			s.unlock()
@@ -106,7 +111,7 @@ func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 		Reserve: s.reserve(), Threshold: s.threshold, Flushed: s.options.Durability == Flushed,
 		ReplicasRefusal: s.replicasRefusal, ReplaceTombstones: s.replaceTombstones,
 		AroundTruncation: storehook.AroundTruncationOf(ctx), Reader: s.reader, QueueIDs: s.queues.IDs,
-		Disk: mapfile.DiskOf(s.cache), Files: s.cache, WriteRaw: s.appendRaw,
+		Disk: mapfile.DiskOf(s.cache), Files: s.cache, WriteRaw: s.appendRaw, Losses: s.findLosses,
 	})
 	s.startLoops()
 	return s, nil

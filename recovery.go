@@ -42,6 +42,11 @@ func (s *Store) Recovery() Recovery {
 	return r
 }
 
+// findLosses returns the parts of the log that are missing although retention has not deleted them.
+func (s *Store) findLosses(ctx context.Context) ([]*message.CorruptionError, error) {
+	return recovery.FindLosses(ctx, s.recoveryParts(), s.recovered)
+}
+
 // Notes returns irregularities of the store's files that Open found, one line each.
 func (s *Store) Notes() []string { return append(s.log.Notes(), s.notes.lines...) }
 

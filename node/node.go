@@ -55,6 +55,11 @@ func Open(ctx context.Context, dir string, o Options) (*Node, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open node: %w", err)
 	}
+	if o.keepsOwnLog() && !o.Store.AcceptLoss {
+		if err := offsets.RefuseAbsentLog(dir); err != nil {
+			return nil, fmt.Errorf("open node: %w", err)
+		}
+	}
 	n := &Node{
 		options:  o,
 		hooks:    nodehook.From(ctx),

@@ -78,3 +78,9 @@ func (o Options) withDefaults() (Options, error) {
 	r.Logger = cmp.Or(r.Logger, o.Logger)
 	return o, errors.Join(faults...)
 }
+
+// keepsOwnLog reports whether the node begins to lead without a copy of another node's log.
+func (o Options) keepsOwnLog() bool {
+	r := &o.Replication
+	return r.Master == nil && len(r.Replicas) == 0 && r.Lease == nil
+}

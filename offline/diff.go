@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/recovery"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -50,19 +51,19 @@ type LogSide struct {
 // Diff compares the logs of two stores byte by byte, in the range of physical offsets that both have. It does
 // not compare queues and index, which are derived from the log: see [Verify]. The stores may be in use. Diff
 // leaves no new pages in the page cache. progress may be nil.
+//
+// Diff fails if a directory is no store. Instead of [Identical] it returns a [warmlog.ErrLogMissing] if a log lacks a
+// part in its middle or at its end.
 func Diff(ctx context.Context, a, b string, progress func(warmlog.Progress)) (*LogDiff, error) {
 	d := &LogDiff{Offset: -1, To: math.MaxInt64}
 	var stores [2]warmlog.Replica
 	for i, dir := range []string{a, b} {
-		s, err := warmlog.OpenContext(ctx, dir, warmlog.Options{ReadOnly: true, DropBehind: true, Events: warmlog.Events{Progress: progress}})
+		s, err := openToRead(ctx, dir, warmlog.Options{Events: warmlog.Events{Progress: progress}})
 		if err != nil {
 			return nil, err
 		}
 		defer s.Close()
 		stores[i] = s.Replica()
-		if err := stores[i].IgnoreWatermark(ctx); err != nil {
-			return nil, err
-		}
 	}
 	// Usually the leader is the first store. It is examined last, so that it has all records of its follower.
 	for i, s := range slices.Backward(stores[:]) {
@@ -93,9 +94,23 @@ func Diff(ctx context.Context, a, b string, progress func(warmlog.Progress)) (*L
 	case one.Max != other.Max:
 		d.Relation = Prefix
 	default:
+		if err := errors.Join(checkCompared(ctx, stores[0].Store), checkCompared(ctx, stores[1].Store)); err != nil {
+			return nil, err
+		}
 		d.Relation = Identical
 	}
 	return d, nil
+}
+
+// checkCompared returns an error if a log lacks a part in its middle or at its end. Its beginning may be any.
+func checkCompared(ctx context.Context, s *warmlog.Store) error {
+	losses, err := findLosses(ctx, s)
+	for _, place := range losses {
+		if loss, _ := errors.AsType[*recovery.Loss](place); !loss.AtFront {
+			return place
+		}
+	}
+	return err
 }
 
 // firstDifference returns the first physical offset at which two logs differ, or to or more if they do not.

@@ -5,6 +5,9 @@
 // All of them except Repair change nothing, and can run while another process writes the store. They leave the page
 // cache as it was. To include the reads of Open in that, set DropBehind in the options of the store. MaxDiskRate there
 // limits the rate at which they read.
+//
+// Inspect, Verify, Repair and Diff fail for a directory that is no store, and create no file there. A [ResidencyWatch]
+// may begin before its store exists.
 package offline
 
 import (

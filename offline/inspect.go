@@ -78,14 +78,22 @@ type Checkpoint struct {
 	LogicsOffset  int64 `json:"logicsPhysicalOffset"` // physical offset of the last dispatched record
 }
 
-// Inspect lists the parts of a store.
+// Inspect lists the parts of a store. Info.Notes has the missing parts of its log. It fails if the directory is no
+// store.
 func Inspect(ctx context.Context, s *warmlog.Store) (*Info, error) {
 	defer dropBehind(s)()
+	losses, err := findLosses(ctx, s)
+	if err != nil {
+		return nil, err
+	}
 	paths := layout.Store(s.Dir())
 	s.Replica().Ends() // finds what another process has written since Open
 	names := s.Queues()
 	i := &Info{Dir: s.Dir(), SegmentSize: s.SegmentSize(), QueueFileSize: consumequeue.FindFileSize(paths.ConsumeQueue(), names),
 		Queues: []QueueInfo{}, Index: []IndexFile{}, Groups: []GroupInfo{}, Notes: append([]string{}, s.Notes()...)}
+	for _, loss := range losses {
+		i.Notes = append(i.Notes, loss.Error())
+	}
 	if i.QueueFileSize == 0 {
 		i.QueueFileSize = consumequeue.DefaultFileSize
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/fsutil"
 	"github.com/warmlog/warmlog/internal/layout"
+	"github.com/warmlog/warmlog/internal/recovery"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -37,6 +38,7 @@ type Repaired struct {
 // Descriptions of the steps.
 const (
 	acceptLoss      = "continue without the missing part of the log"
+	moveOlder       = "move the segment before a missing one to quarantine"
 	removeTail      = "move the bytes after the end of the log to quarantine"
 	permitWrites    = "give the owner of the directory write permission"
 	moveObstacle    = "move what has the name of a future segment to quarantine"
@@ -89,24 +91,17 @@ func Repair(ctx context.Context, dir string, o warmlog.Options, dryRun bool) (*R
 
 // planRepair verifies a store and returns the steps to take.
 func planRepair(ctx context.Context, dir string, o warmlog.Options) (*Repaired, error) {
-	o.ReadOnly, o.DropBehind = true, true
-	store, err := warmlog.OpenContext(ctx, dir, o)
+	store, err := openToRead(ctx, dir, o)
 	if err != nil {
 		return nil, err
 	}
 	defer store.Close()
-	if err := store.Replica().IgnoreWatermark(ctx); err != nil {
-		return nil, err
-	}
 	r, paths, recovery := &Repaired{}, layout.Store(dir), store.Recovery()
 	add := func(what, file string, c *message.CorruptionError) {
 		r.Steps = append(r.Steps, RepairStep{what, file, c})
 	}
-	if recovery.Missing != nil {
-		if !o.AcceptLoss {
-			return nil, recovery.Missing
-		}
-		add(acceptLoss, paths.CommitLog(), nil)
+	if r.Steps, err = planLoss(ctx, store, o.AcceptLoss); err != nil {
+		return nil, err
 	}
 	if !recovery.Clean || !errors.Is(recovery.End, message.ErrMagic) {
 		add(removeTail, recovery.End.File, nil)
@@ -128,7 +123,7 @@ func planRepair(ctx context.Context, dir string, o warmlog.Options) (*Repaired, 
 	rebuilt := map[string]bool{}
 	v, err := Verify(ctx, store, o.Events.Progress, func(c *message.CorruptionError) {
 		switch dir := filepath.Dir(c.File); {
-		case errors.Is(c, errObstacle), errors.Is(c, errNoDirectory):
+		case errors.Is(c, errObstacle), errors.Is(c, errNoDirectory), errors.Is(c, warmlog.ErrLogMissing):
 		case dir == paths.CommitLog():
 			add(keepRecord, c.File, c)
 		case rebuilt[c.File]:
@@ -151,6 +146,21 @@ func planRepair(ctx context.Context, dir string, o warmlog.Options) (*Repaired, 
 	return r, nil
 }
 
+// planLoss returns the steps that give up the missing parts of the log, if there are any.
+func planLoss(ctx context.Context, s *warmlog.Store, accepted bool) ([]RepairStep, error) {
+	if err := checkComplete(ctx, s); !accepted || !errors.Is(err, warmlog.ErrLogMissing) {
+		return nil, err
+	}
+	paths := layout.Store(s.Dir())
+	steps := []RepairStep{{What: acceptLoss, File: paths.CommitLog()}}
+	begin, _ := s.Bounds()
+	bases, err := recovery.SegmentsBelow(paths, begin)
+	for _, base := range bases {
+		steps = append(steps, RepairStep{What: moveOlder, File: filepath.Join(paths.CommitLog(), layout.FileName(base))})
+	}
+	return steps, err
+}
+
 // quarantine moves obstacles, and queue files that have to be rebuilt, to quarantine. If the index has to be rebuilt,
 // it moves all of its files. It removes the state file, so that the next Open reads the whole log.
 func quarantine(paths layout.Store, steps []RepairStep) error {
@@ -162,9 +172,12 @@ func quarantine(paths layout.Store, steps []RepairStep) error {
 				return err
 			}
 			continue
+		case acceptLoss:
+			layout.ForgetExpired(paths) // Open records the present beginning of the log
+			continue
 		case rebuildIndex:
 			files, _ = fsutil.List(paths.Index()) // Open returns the error
-		case rebuildQueue, moveObstacle:
+		case rebuildQueue, moveObstacle, moveOlder:
 		default:
 			continue
 		}

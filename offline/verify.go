@@ -31,6 +31,9 @@ type Verification struct {
 // mismatch, with the file, the offset in it, and the kind. A torn tail, which recovery removes, is no
 // corruption. Neither are queue and index entries that are not written yet. Verification.Notes lists both.
 // progress may be nil.
+//
+// A part of the log that is missing, although retention has not deleted it, is a corruption that is also a
+// [warmlog.ErrLogMissing]. Verify fails if the directory is no store.
 func Verify(ctx context.Context, s *warmlog.Store, progress func(warmlog.Progress), corrupt func(*message.CorruptionError)) (*Verification, error) {
 	defer dropBehind(s)()
 	v := verifier{store: s, recovery: s.Recovery(), result: &Verification{Notes: append([]string{}, s.Notes()...)}, reported: map[int64]bool{}}
@@ -42,8 +45,15 @@ func Verify(ctx context.Context, s *warmlog.Store, progress func(warmlog.Progres
 		v.result.Corruption++
 		corrupt(c)
 	}
+	losses, err := findLosses(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	for _, loss := range losses {
+		v.report(loss)
+	}
 	paths := layout.Store(s.Dir())
-	_, err := os.Stat(paths.ConsumeQueueExt())
+	_, err = os.Stat(paths.ConsumeQueueExt())
 	v.ext = err == nil
 	defer func() {
 		for _, c := range v.queues {

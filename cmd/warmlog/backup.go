@@ -1,7 +1,7 @@
 package main
 
 import (
-	"fmt"
+	"context"
 
 	"github.com/spf13/cobra"
 	"github.com/warmlog/warmlog"
@@ -21,7 +21,7 @@ changed are copied. The new backup is built in COPY.partial, or in COPY/.partial
 a mount point, and replaces the old one when it is complete.
 
 If the store has lost messages of the last backup other than by retention, that backup
-stays as it is, and the exit code is 1.
+stays as it is, and the exit code is 1. It is also 1 if the store lacks a part of its log.
 
 On the same file system, full segments are hard links. They do not protect against a disk
 failure, and retention does not free their space until the backup is replaced or removed.
@@ -32,32 +32,30 @@ Reads and writes count together, so the copy grows at half of that rate.`,
   warmlog backup /data/store /backup/store --rate 50MB/s`,
 		Args: cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			store, err := a.openToRead(cmd.Context(), args[0], o)
-			if err != nil {
-				return err
-			}
-			defer store.Close()
-			if _, _, err := store.Disk(); err != nil {
-				return fmt.Errorf("%s is not a store: %w", args[0], err)
-			}
-			if err := store.Snapshot(cmd.Context(), args[1]); err != nil {
-				return err
-			}
-			copied, err := a.openToRead(cmd.Context(), args[1], o)
-			if err != nil {
-				return err
-			}
-			defer copied.Close()
-			from, to := copied.Bounds()
-			if a.json {
-				return writeJSON(a.out, map[string]any{"dir": args[1], "minOffset": from, "maxOffset": to})
-			}
-			printf(a.out, "%s has physical offsets %d to %d\n", printable(args[1]), from, to)
-			return nil
+			return a.read(cmd.Context(), args[0], o, func(store *warmlog.Store) error {
+				return a.runBackup(cmd.Context(), store, args[1], o)
+			})
 		},
 	}
 	cmd.Flags().Var(typed.Durations(&o.DelayLevels), "delay-levels",
 		"`delays` of the levels of the store's broker (default RocketMQ's 18)")
 	registerRate(cmd, &o, "that is read and written")
 	return cmd
+}
+
+func (a *app) runBackup(ctx context.Context, store *warmlog.Store, dir string, o warmlog.Options) error {
+	if err := store.Snapshot(ctx, dir); err != nil {
+		return err
+	}
+	copied, err := a.openToRead(ctx, dir, o)
+	if err != nil {
+		return err
+	}
+	defer copied.Close()
+	from, to := copied.Bounds()
+	if a.json {
+		return writeJSON(a.out, map[string]any{"dir": dir, "minOffset": from, "maxOffset": to})
+	}
+	printf(a.out, "%s has physical offsets %d to %d\n", printable(dir), from, to)
+	return nil
 }

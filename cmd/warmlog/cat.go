@@ -47,7 +47,9 @@ With one of these flags, append --json accepts the lines and copies the messages
 			case changed("queue") && f.queue < 0 || changed("max") && f.max < 0 || f.offset < 0:
 				return misuse{errors.New("--queue, --max and --offset must not be negative")}
 			}
-			return a.runCat(cmd.Context(), args[0], &f)
+			return a.read(cmd.Context(), args[0], warmlog.Options{}, func(store *warmlog.Store) error {
+				return a.runCat(cmd.Context(), store, &f)
+			})
 		},
 	}
 	flags := cmd.Flags()
@@ -64,12 +66,7 @@ With one of these flags, append --json accepts the lines and copies the messages
 // errEnough ends the printing.
 var errEnough = errors.New("enough messages")
 
-func (a *app) runCat(ctx context.Context, dir string, f *catFlags) error {
-	store, err := a.openToRead(ctx, dir, warmlog.Options{})
-	if err != nil {
-		return err
-	}
-	defer store.Close()
+func (a *app) runCat(ctx context.Context, store *warmlog.Store, f *catFlags) (err error) {
 	p := printer{app: a, body: f.body, left: f.max}
 	if f.log {
 		err = p.log(ctx, store, f.offset)

@@ -44,7 +44,8 @@ If one log begins later, because old segments were deleted, only the common part
 compared. Queues and index are not compared; verify checks them against the log.
 
 The stores may be in use. The exit code is 0 if the logs are identical over the common
-part and end at the same offset, else 1.`,
+part and end at the same offset, else 1. It is also 1 if a log lacks a part in its middle
+or at its end.`,
 		Example: `  warmlog diff /data/store /data/slave
   warmlog diff /data/store /data/slave --json | jq .relation`,
 		Args: cobra.ExactArgs(2),

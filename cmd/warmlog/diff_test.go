@@ -77,6 +77,7 @@ func TestDiffPrefix(t *testing.T) {
 		}
 	}
 	empty := t.TempDir()
+	appendLines(t, "", empty, "--topic", "orders")
 	if d := diffed(t, a, empty); d.Relation != "prefix" || d.B.Max != 0 {
 		t.Errorf("with an empty store: %+v", d)
 	}

@@ -44,13 +44,17 @@ the time is local. --to with a date includes that day.
 			q.From, q.To = from.First, to.Last
 			switch {
 			case changed("time"):
-				return a.findTime(cmd.Context(), args[0], q.Topic, queue, at.First)
+				return a.read(cmd.Context(), args[0], warmlog.Options{}, func(store *warmlog.Store) error {
+					return a.findTime(cmd.Context(), store, q.Topic, queue, at.First)
+				})
 			case q.Key == "" || q.Max <= 0:
 				return misuse{errors.New("--key must not be empty, and --max must be positive")}
 			case changed("to") && q.To == 0:
 				q.To = -1 // 0 is no limit
 			}
-			return a.findKey(cmd.Context(), args[0], q, body)
+			return a.read(cmd.Context(), args[0], warmlog.Options{}, func(store *warmlog.Store) error {
+				return a.findKey(cmd.Context(), store, q, body)
+			})
 		},
 	}
 	flags := cmd.Flags()
@@ -79,12 +83,7 @@ func (a *app) noteReading(flag string, t typed.Time) {
 	}
 }
 
-func (a *app) findTime(ctx context.Context, dir, topic string, queue int32, time int64) error {
-	store, err := a.openToRead(ctx, dir, warmlog.Options{})
-	if err != nil {
-		return err
-	}
-	defer store.Close()
+func (a *app) findTime(ctx context.Context, store *warmlog.Store, topic string, queue int32, time int64) error {
 	offset, err := store.OffsetByTime(ctx, topic, queue, time, consumequeue.Lower)
 	if errors.Is(err, warmlog.ErrUnknownQueue) {
 		a.note(err.Error())
@@ -96,12 +95,7 @@ func (a *app) findTime(ctx context.Context, dir, topic string, queue int32, time
 	return writeJSON(a.out, map[string]int64{"offset": offset})
 }
 
-func (a *app) findKey(ctx context.Context, dir string, q warmlog.KeyQuery, body bodyFlags) error {
-	store, err := a.openToRead(ctx, dir, warmlog.Options{})
-	if err != nil {
-		return err
-	}
-	defer store.Close()
+func (a *app) findKey(ctx context.Context, store *warmlog.Store, q warmlog.KeyQuery, body bodyFlags) error {
 	r, err := store.FindByKey(ctx, q)
 	if err != nil {
 		return err

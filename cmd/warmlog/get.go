@@ -67,7 +67,9 @@ memory. hybrid equals residency here.`,
 			if slave {
 				o.Role = getmessage.Slave
 			}
-			return a.runGet(cmd.Context(), args[0], &req, o, records || body != bodyFlags{}, body)
+			return a.read(cmd.Context(), args[0], o, func(store *warmlog.Store) error {
+				return a.runGet(cmd.Context(), store, &req, records || body != bodyFlags{}, body)
+			})
 		},
 	}
 	flags := cmd.Flags()
@@ -85,14 +87,9 @@ memory. hybrid equals residency here.`,
 	return cmd
 }
 
-func (a *app) runGet(ctx context.Context, dir string, req *getmessage.Request, o warmlog.Options, records bool,
+func (a *app) runGet(ctx context.Context, store *warmlog.Store, req *getmessage.Request, records bool,
 	body bodyFlags,
 ) error {
-	store, err := a.openToRead(ctx, dir, o)
-	if err != nil {
-		return err
-	}
-	defer store.Close()
 	var b getmessage.Batch
 	defer b.Release()
 	if err := store.Get(ctx, req, &b); err != nil {

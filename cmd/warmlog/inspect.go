@@ -40,16 +40,15 @@ also shows the work that serve would import, and the state for which serve would
 		Example: `  warmlog inspect /data/store
   warmlog inspect /data/store --json`,
 		Args: cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error { return a.runInspect(cmd.Context(), args[0]) },
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return a.read(cmd.Context(), args[0], warmlog.Options{}, func(store *warmlog.Store) error {
+				return a.runInspect(cmd.Context(), store)
+			})
+		},
 	}
 }
 
-func (a *app) runInspect(ctx context.Context, dir string) error {
-	store, err := a.openToRead(ctx, dir, warmlog.Options{})
-	if err != nil {
-		return err
-	}
-	defer store.Close()
+func (a *app) runInspect(ctx context.Context, store *warmlog.Store) error {
 	if err := store.Replica().IgnoreWatermark(ctx); err != nil {
 		return err
 	}

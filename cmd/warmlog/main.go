@@ -114,6 +114,10 @@ and queries as a broker does, and checks all files.
 
 Only append, repair, master, replicate, serve and demo write to a store.
 
+The commands that read or repair a store fail for a directory that is no store. If the log
+lacks a part that retention has not deleted, cat, get, find, inspect, verify and backup
+report that, and their exit code is 1.
+
 ` + unitsHelp,
 		SilenceErrors: true,
 		SilenceUsage:  true,

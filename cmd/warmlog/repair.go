@@ -35,6 +35,9 @@ rebuilds corrupt queue files and a corrupt index from the log. It also clears th
 future segments. Corrupt records stay in the log, where readers skip them. Removed files
 are kept in quarantine. The store must not be in use.
 
+If a part of the log is missing, repair fails unless --accept-loss is set. Segments before a
+missing one then go to quarantine.
+
 repair prints each step. The exit code is 1 if corrupt records remain.`,
 		Example: `  warmlog repair /data/store --dry-run
   warmlog repair /data/store`,

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/offline"
 	"github.com/warmlog/warmlog/pagecache"
 	"golang.org/x/term"
@@ -113,6 +114,9 @@ The exit code is 1 if a file could not be examined.`,
 }
 
 func (a *app) runResidency(ctx context.Context, dir string, watch, runs bool) error {
+	if err := layout.CheckStore(layout.Store(dir)); err != nil {
+		return err
+	}
 	w, err := offline.NewResidencyWatch(dir)
 	if err != nil {
 		return err

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,11 +12,37 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/layout"
+	"github.com/warmlog/warmlog/internal/storehook"
 	"github.com/warmlog/warmlog/internal/typed"
 )
 
-// openToRead opens a store without changing it, or what the page cache has of it.
+// read calls use with a store that it has opened for reading. Afterwards it reports the missing parts of the log, and
+// fails if there are any: the result may lack their messages.
+func (a *app) read(ctx context.Context, dir string, o warmlog.Options, use func(*warmlog.Store) error) error {
+	store, err := a.openToRead(ctx, dir, o)
+	if err != nil {
+		return err
+	}
+	defer store.Close()
+	result := use(store)
+	if result != nil && !errors.Is(result, errReported) {
+		return result
+	}
+	losses, err := storehook.Of(store).Losses(ctx)
+	for _, loss := range losses {
+		a.corruption(loss)
+		result = errReported
+	}
+	return cmp.Or(err, result)
+}
+
+// openToRead opens a store without changing it, or what the page cache has of it. It refuses a directory that is no
+// store.
 func (a *app) openToRead(ctx context.Context, dir string, o warmlog.Options) (*warmlog.Store, error) {
+	if err := layout.CheckStore(layout.Store(dir)); err != nil {
+		return nil, err
+	}
 	b := a.newBar()
 	defer b.finish()
 	o.ReadOnly, o.DropBehind, o.Events.Progress = true, true, b.update

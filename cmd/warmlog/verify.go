@@ -17,7 +17,8 @@ func (a *app) verify() *cobra.Command {
 		Long: `verify reads the log, the queue files and the key index, compares them, and prints a line
 for each corruption: file, byte and kind. It changes nothing. A torn tail that recovery
 removes, and queues or index that lack the newest messages, are no corruption; they are
-noted. The exit code is 1 if there is corruption.
+noted. The exit code is 1 if there is corruption, or if the log lacks a part that
+retention has not deleted.
 
 ` + rateHelp,
 		Example: `  warmlog verify /data/store

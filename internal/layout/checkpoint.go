@@ -121,6 +121,9 @@ func (c Checkpoint) MinTimestamp() int64 {
 	return t - minMargin
 }
 
+// NewestTime returns the store time of the newest record that is known to have been in the log, or 0.
+func (c Checkpoint) NewestTime() int64 { return max(c.PhysicTime, c.LogicsTime) }
+
 // Abort describes the abort file, which exists while a broker runs and after a crash.
 type Abort struct {
 	Exists bool

@@ -9,11 +9,14 @@ import (
 	"github.com/warmlog/warmlog/progress"
 )
 
+func filePath(dir string) string {
+	return filepath.Join(layout.Store(dir).Config(), "consumerOffset.json")
+}
+
 // Load reads config/consumerOffset.json. It also returns the content of the file, or nil if there is none. The caller
 // holds the store's lock from now until [Table.Close] has returned.
 func Load(o Options) (*Table, *progress.Offsets, error) {
-	path := filepath.Join(layout.Store(o.Dir).Config(), "consumerOffset.json")
-	stored, file, err := configfile.Open(path, progress.LoadOffsets, o.Logger)
+	stored, file, err := configfile.Open(filePath(o.Dir), progress.LoadOffsets, o.Logger)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -150,7 +150,7 @@ func (f *Findings) isLogMissing() bool {
 	if !f.StateFound && recorded > 0 && recorded >= limit { // a record began there
 		return true
 	}
-	return limit == 0 && f.AnyQueueFile
+	return limit == 0 && (f.AnyQueueFile || f.checkpointHadRecords())
 }
 
 // stateFitsFiles reports whether the state can be trusted, judging by names and sizes of files.

@@ -22,6 +22,8 @@ type Result struct {
 
 	// End is the end of the log. In a slave, the high watermark can be lower.
 	End int64
+	// FormerEnd is the offset that the log is known to have reached earlier, or 0.
+	FormerEnd int64
 	// EndReason is the invalid record at End, or nil if the log ends with a segment.
 	EndReason *message.CorruptionError
 	// Durable is the offset up to which the log of a writable store is on disk.
@@ -77,6 +79,10 @@ func (r *run) checkLog() error {
 		place := r.Log.Corruption(end, ErrLogMissing)
 		r.result.Missing = fmt.Errorf("%w: the log ends at %d, at the last checkpoint it ended at %d; "+
 			"restore %s, or open the store with AcceptLoss", place, end, recorded, place.File)
+		r.result.FormerEnd = recorded
+		if end == 0 && recorded == 0 {
+			r.result.Missing = absentLog(r.Paths)
+		}
 		if r.plan.Refusal == RefuseMissingLog {
 			return r.result.Missing
 		}

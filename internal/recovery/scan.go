@@ -46,6 +46,7 @@ func (r *run) scanLog(ctx context.Context) error {
 	}
 	r.result.End = end
 	if former := max(plan.FormerEnd, r.findings.witnessedEnd()); end < former {
+		r.result.FormerEnd = max(r.result.FormerEnd, former)
 		place := r.Log.Corruption(end, errLostEnd)
 		r.Note(fmt.Sprintf("%v: physical offsets %d to %d are lost", place, end, former))
 	}
@@ -234,6 +235,7 @@ func (s *logScan) reportLostEnd(end int64) {
 	if !s.DurableRecorded || end >= s.Durable {
 		return
 	}
+	s.result.FormerEnd = s.Durable
 	s.reportCorruption(s.Log.Corruption(end, errLostEnd))
 	s.Note(fmt.Sprintf("the log ends at %d, but was on disk up to %d: %d bytes are lost",
 		end, s.Durable, s.Durable-end))

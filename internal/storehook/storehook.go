@@ -14,10 +14,11 @@ import (
 	"github.com/warmlog/warmlog/internal/reserve"
 	"github.com/warmlog/warmlog/internal/retention"
 	"github.com/warmlog/warmlog/internal/work"
+	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/pagecache"
 )
 
-// Parts are parts of a store. In a read-only store, all but Disk, Files, Health and Reader are nil.
+// Parts are parts of a store. In a read-only store, all but Disk, Files, Health, Losses and Reader are nil.
 type Parts struct {
 	Appender  *commitlog.Appender
 	Disk      *iosched.Disk
@@ -40,6 +41,8 @@ type Parts struct {
 	ReplaceTombstones func(context.Context, []consumequeue.Deletion) error
 	// AroundTruncation is the function of [WithAroundTruncation], or nil.
 	AroundTruncation AroundTruncation
+	// Losses returns the parts of the log that are missing although retention has not deleted them.
+	Losses func(context.Context) ([]*message.CorruptionError, error)
 	// Reader has the policy and the current threshold of pulls.
 	Reader *getmessage.Reader
 }
