@@ -7,7 +7,6 @@ import (
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
-	"github.com/warmlog/warmlog/internal/corrupt"
 	"github.com/warmlog/warmlog/internal/dispatch"
 	"github.com/warmlog/warmlog/internal/mapfile"
 	"github.com/warmlog/warmlog/internal/readahead"
@@ -42,18 +41,16 @@ type ColdStats struct {
 	DirectFallback error
 }
 
-// cachedLog passes the store's cache to its getmessage.Reader.
+// cachedLog passes the store's cache and its repairs to its getmessage.Reader.
 type cachedLog struct {
 	*commitlog.Log
-	cache *readahead.Cache
+	store *Store
 }
 
-func (l *cachedLog) ReadAhead() *readahead.Cache { return l.cache }
+func (l *cachedLog) ReadAhead() *readahead.Cache { return l.store.readAhead }
 
-// Corruption returns the error of a record that a pull cannot use, and notes it for a repair.
-func (l *cachedLog) Corruption(off int64, err error) *message.CorruptionError {
-	corrupt.Of(l.Log).Suspect(off)
-	return l.Log.Corruption(off, err)
+func (l *cachedLog) AwaitRepair(ctx context.Context, off int64) (again bool, err error) {
+	return l.store.awaitRepair(ctx, off)
 }
 
 // readAheadBudget returns Options.ReadAheadBytes or its default.
@@ -103,7 +100,7 @@ func (s *Store) resident(off int64) bool {
 	return presence == pagecache.InMemory
 }
 
-// readRecord is commitlog.Log.ReadRecord for a record of unknown size. Neighbouring records on disk share their reads.
+// readRecord is readRepaired for a record of unknown size. Neighbouring records on disk share their reads.
 func (s *Store) readRecord(off int64, buf []byte) (message.View, []byte, error) {
 	found := false
 	if !s.resident(off) {
@@ -114,13 +111,13 @@ func (s *Store) readRecord(off int64, buf []byte) (message.View, []byte, error) 
 			return v, buf, nil
 		}
 	}
-	return s.log.ReadRecord(off, 0, buf)
+	return s.readRepaired(context.Background(), off, 0, buf)
 }
 
-// decodeAt decodes bytes that should be exactly the record at a physical offset.
+// decodeAt decodes and verifies bytes that should be exactly the record at a physical offset.
 func decodeAt(record []byte, off int64) (message.View, bool) {
 	v, err := message.Decode(record)
-	return v, err == nil && int(v.Size()) == len(record) && v.At(off) == nil
+	return v, err == nil && int(v.Size()) == len(record) && v.CheckAt(off) == nil
 }
 
 // coldMessages reads the records of one queue ahead, for [Store.Messages].
@@ -132,7 +129,7 @@ type coldMessages struct {
 }
 
 // record returns the record of the first of some encoded entries, which has the queue offset off. It returns false if
-// the record is resident or cannot be read. The caller then reads it alone, and gets the error.
+// the record is resident, corrupt or unreadable. The caller then reads it alone, and gets the error.
 func (c *coldMessages) record(ctx context.Context, s *Store, entries []byte, off int64) (message.View, bool) {
 	e := consumequeue.Decode(entries)
 	if c.cursor.Find(e) == nil || c.seen.Outdated() || e.Offset < s.log.Min() {

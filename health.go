@@ -47,8 +47,8 @@ const (
 	// WorkLost: accepted work, such as a waiting message, was given up because its record is corrupt, gone or invalid.
 	// The cause has the count, and the places of the first loss and the last. It lasts until the store is closed.
 	WorkLost = "work-lost"
-	// CorruptRecords: a replicated log has corrupt records, which readers skip. It lasts until they are repaired from a
-	// replica, or deleted.
+	// CorruptRecords: the log has corrupt records, which readers skip. It lasts until they are repaired from a replica,
+	// or deleted.
 	CorruptRecords = "corrupt-records"
 	// AppendBlocked: appends fail because of the files in Condition.Path: the next segment cannot be created, or a
 	// queue cannot be read. Later appends are still tried.

@@ -112,6 +112,7 @@ func (s *Store) startLoops() {
 		s.done.Go(func() { s.dispatch.DispatchLoop(ctx) })
 		s.done.Go(func() { s.dispatch.IndexLoop(ctx) })
 		s.done.Go(func() { s.acks.run(ctx, s) })
+		s.done.Go(func() { s.repairer.Run(ctx) })
 		s.done.Go(func() { s.checkpoints.SyncLoop(ctx) })
 		s.done.Go(func() { s.reserve().AdjustLoop(ctx) })
 		s.done.Go(func() { s.health.MeasureLoop(ctx, s.retention.DiskLimits, s.retention.Wake) })

@@ -143,14 +143,14 @@ func (s *Store) openLog() error {
 		s.reserve().Loosen()
 	}
 	s.files = segments.Files{Log: s.log, Paths: s.paths, Clock: o.Clock, Note: s.notes.add}
-	s.records = segments.Reader{Log: s.log, DropBehind: o.DropBehind}
+	s.records = segments.Reader{Log: s.log, DropBehind: o.DropBehind, AwaitRepair: s.awaitRepair}
 	s.readAhead = readahead.New(s.log, readahead.Options{
 		Direct: true, Observe: s.observers.coldRead, ReadingQueues: mapfile.CopiesOf(s.cache).Loading,
 		Disk: mapfile.DiskOf(s.cache),
 	})
 	s.applyReadAheadBudget()
 	s.reader = &getmessage.Reader{
-		Log: &cachedLog{s.log, s.readAhead}, Limits: o.Limits, Threshold: s.threshold.Bytes, Policy: o.Policy,
+		Log: &cachedLog{s.log, s}, Limits: o.Limits, Threshold: s.threshold.Bytes, Policy: o.Policy,
 		Strict: o.Strict, IncludeLoaded: o.defaultDiskLimits,
 	}
 	s.reader.SetRole(o.Role)

@@ -83,7 +83,8 @@ type Options struct {
 	// Retention selects the segments to delete. By default none are. [Store.SetRetention] changes it.
 	Retention Retention
 
-	// Strict makes [Store.Get] fail at a corrupt record. By default Get skips it and lists it in the batch.
+	// Strict makes [Store.Get] verify all records, and fail at a corrupt one. By default Get skips that, and lists it
+	// in the batch.
 	Strict bool
 	// AcceptLoss opens a store whose commit log is missing, or lacks its newest segments. The log continues at
 	// its real end, and the queues are truncated to it. By default Open fails with [ErrLogMissing], so that the

@@ -376,7 +376,7 @@ func (c *cursor) emitBatch(req *getmessage.Request, b *getmessage.Batch) {
 		if c.ended || generation.MarkOf(req).Generation.Ended() {
 			return
 		}
-		var found bool
+		var found, fails bool
 		var last anchored
 		var err error
 		item := Item{Next: off + 1}
@@ -384,16 +384,15 @@ func (c *cursor) emitBatch(req *getmessage.Request, b *getmessage.Batch) {
 			if found = len(records) > 0 && records[0].Is(req.Topic, req.QueueID, off); !found {
 				return
 			}
-			if err = records[0].Check(); err != nil {
-				err = c.store.reader.Log.Corruption(records[0].PhysicalOffset(), err)
-			} else {
-				item.View = records[0]
-				last = anchorOf(&records[0])
-			}
+			fails = !b.Decision.Cold && records[0].Check() != nil
+			item.View, last = records[0], anchorOf(&records[0])
 		})
 		switch {
+		case fails: // the next pull finds that too, and has the record repaired or skips it
+			c.store.reader.Distrust()
+			return
 		case fault != nil:
-			records, err = records[1:], fault
+			records, item.View, err = records[1:], message.View{}, fault
 		case found:
 			records = records[1:]
 		case len(corrupt) > 0:

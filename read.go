@@ -9,14 +9,13 @@ import (
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
-	"github.com/warmlog/warmlog/internal/corrupt"
 	"github.com/warmlog/warmlog/internal/generation"
 	"github.com/warmlog/warmlog/internal/readahead"
 	"github.com/warmlog/warmlog/message"
 )
 
 // Messages iterates over the messages of a queue, from an offset (or the first message) to its current end.
-// Unlike [Store.Get] it reads with system calls, touches no mapped page of the log, and verifies checksums.
+// Unlike [Store.Get] it reads with system calls, touches no mapped page of the log, and verifies every record.
 //
 // A view is valid until the next iteration. For a corrupt message, the error is a *message.CorruptionError,
 // and the iteration continues. Any other error ends it. So does a message that was deleted or truncated since the
@@ -92,9 +91,10 @@ func (r *messageReader) entry(off int64) (consumequeue.Entry, error) {
 	return consumequeue.Decode(r.entries[i*consumequeue.EntrySize:]), nil
 }
 
-// read returns the message at an offset. If the queue entry is wrong, it is rebuilt first.
+// read returns the message at an offset. If that fails, it rebuilds the queue entry, then waits for a repair of the
+// record, and tries again after each step.
 func (r *messageReader) read(off int64) (*message.View, error) {
-	for rebuilt := false; ; rebuilt = true {
+	for rebuilt, awaited := false, false; ; rebuilt = true {
 		if err := r.ctx.Err(); err != nil {
 			return nil, err
 		}
@@ -109,14 +109,19 @@ func (r *messageReader) read(off int64) (*message.View, error) {
 		if errors.Is(err, ErrGone) && !rebuilt && !r.hasExpired(off) { // the entry is corrupt
 			err = r.q.Corruption(off, consumequeue.ErrEntry)
 		}
-		if rebuilt || e.IsLost() || !errors.Is(err, ErrCorrupt) || errors.Is(err, message.ErrBodyCRC) || errors.Is(err, message.ErrPropCRC) {
-			if e.Real() && errors.Is(err, ErrCorrupt) {
-				corrupt.Of(r.store.log).Suspect(e.Offset)
-			}
-			return nil, err // the entry is right, and the record is corrupt
-		}
-		if err := r.q.Rebuild(r.ctx, off, true); err != nil {
+		entryIsRight := rebuilt || e.IsLost() || errors.Is(err, message.ErrBodyCRC) || errors.Is(err, message.ErrPropCRC)
+		switch {
+		case !errors.Is(err, ErrCorrupt), awaited, entryIsRight && !e.Real():
 			return nil, err
+		case entryIsRight:
+			awaited = true
+			if again, failed := r.store.awaitRepair(r.ctx, e.Offset); !again {
+				return nil, cmp.Or(failed, err)
+			}
+		default:
+			if err := r.q.Rebuild(r.ctx, off, true); err != nil {
+				return nil, err
+			}
 		}
 		if low, high, err := r.q.Bounds(r.ctx); err != nil || off < low || off >= high {
 			return nil, cmp.Or(err, ErrGone)
@@ -138,19 +143,14 @@ func (r *messageReader) record(e consumequeue.Entry, off int64) error {
 	}
 	var found bool
 	r.view, found = r.cold.record(r.ctx, r.store, r.entries[(off-r.entriesOff)*consumequeue.EntrySize:], off)
+	var err error
 	if !found {
-		var err error
-		if r.view, r.buf, err = r.store.log.ReadRecord(e.Offset, e.Size, r.buf); err != nil {
-			return err
-		}
+		r.view, r.buf, err = r.store.readVerified(e.Offset, e.Size, r.buf)
 	}
-	if !r.view.Is(r.q.Topic(), r.q.ID(), off) {
+	if r.view.Size() > 0 && !r.view.Is(r.q.Topic(), r.q.ID(), off) {
 		return r.store.log.Corruption(e.Offset, message.ErrOtherEntry)
 	}
-	if err := r.view.Check(); err != nil {
-		return r.store.log.Corruption(e.Offset, err)
-	}
-	return nil
+	return err
 }
 
 // Records iterates over all records in physical order, from the beginning of a record (or of the log) to the
@@ -231,12 +231,8 @@ func (s *Store) Record(off int64, buf []byte) (message.View, []byte, error) {
 		return message.View{}, buf, ErrClosed
 	}
 	v, buf, err := s.readRecord(off, buf)
-	if err != nil {
-		return v, buf, fmt.Errorf("record at %d: %w", off, err)
-	}
-	if err = v.Check(); err != nil {
-		corrupt.Of(s.log).Suspect(off)
-		err = s.log.Corruption(off, err)
+	if err != nil && v.Size() == 0 {
+		err = fmt.Errorf("record at %d: %w", off, err)
 	}
 	return v, buf, err
 }

@@ -87,7 +87,7 @@ func (s *Store) recoverLog(ctx context.Context, markers recovery.Markers) error 
 	if err == nil && !o.ReadOnly {
 		layout.BeginExpired(s.paths, s.log.Min())
 	}
-	if len(s.recovered.Corrupt) > 0 {
+	if len(s.recovered.Corrupt)+len(corrupt.Of(s.log).All()) > 0 {
 		s.reader.Distrust()
 	}
 	return err

@@ -1,7 +1,9 @@
 package warmlog
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"math"
 	"path/filepath"
 	"slices"
@@ -13,20 +15,71 @@ import (
 	"github.com/warmlog/warmlog/message"
 )
 
-// Corruptions returns the corrupt parts that Open skipped. With package replication it also returns those that were
-// found or received since, and omits those that were repaired from a replica.
+// Corruptions returns the corrupt parts of the log: those that Open skipped and, unless the store is read-only, those
+// that reads, a verification or replication have found since. It omits those that were repaired or deleted. Of very
+// much corruption it returns some thousand parts.
 func (s *Store) Corruptions() []*message.CorruptionError {
-	list := corrupt.Of(s.log)
-	all := slices.Clone(s.recovered.Corrupt)
-	if s.repairer != nil && s.repairer.Patches() > 0 {
-		all = slices.DeleteFunc(all, func(c *message.CorruptionError) bool { return s.repairer.IsIntact(offsetOf(c)) })
+	var all []*message.CorruptionError
+	known := map[int64]bool{}
+	for _, c := range s.recovered.Corrupt {
+		off := offsetOf(c)
+		if s.repairer == nil || off >= s.log.Min() && (s.repairer.Patches() == 0 || !s.repairer.IsIntact(off)) {
+			all, known[off] = append(all, c), true
+		}
 	}
-	for _, listed := range list.All() {
-		if !slices.ContainsFunc(all, func(c *message.CorruptionError) bool { return offsetOf(c) == listed.From }) {
+	for _, listed := range corrupt.Of(s.log).All() {
+		if !known[listed.From] {
 			all = append(all, repair.Describe(s.log, listed))
 		}
 	}
 	return all
+}
+
+// awaitRepair is the step that every reader takes before it gives up the record at a physical offset: see
+// [repair.Repairer.Await]. It reports whether to read the record once more. After an error the record is not given up.
+func (s *Store) awaitRepair(ctx context.Context, off int64) (again bool, err error) {
+	if s.repairer == nil { // the store is read-only, or is being opened
+		corrupt.Of(s.log).Suspect(off)
+		return false, nil
+	}
+	again, err = s.repairer.Await(ctx, off)
+	if err == nil && s.closed.Load() {
+		err = ErrClosed
+	}
+	return again && err == nil, err
+}
+
+// readVerified is commitlog.Log.ReadRecord that also compares checksums. If only those fail, the view is valid.
+func (s *Store) readVerified(off int64, size int32, buf []byte) (message.View, []byte, error) {
+	v, buf, err := s.log.ReadRecord(off, size, buf)
+	if err != nil {
+		return v, buf, err
+	}
+	if err := v.Check(); err != nil {
+		return v, buf, s.log.Corruption(off, err)
+	}
+	return v, buf, nil
+}
+
+// readRepaired is readVerified that waits for the repair of a corrupt record.
+func (s *Store) readRepaired(ctx context.Context, off int64, size int32, buf []byte) (message.View, []byte, error) {
+	v, buf, err := s.readVerified(off, size, buf)
+	if !errors.Is(err, ErrCorrupt) || errors.Is(err, message.ErrMagic) && s.isBlank(off, buf) {
+		return v, buf, err
+	}
+	if again, failed := s.awaitRepair(ctx, off); !again {
+		return v, buf, cmp.Or(failed, err)
+	}
+	return s.readVerified(off, size, buf)
+}
+
+// isBlank reports whether bytes at a physical offset begin the blank at the end of their segment.
+func (s *Store) isBlank(off int64, b []byte) bool {
+	if len(b) < message.BlankSize {
+		return false
+	}
+	size, magic := message.Size(b)
+	return magic == message.MagicBlank && (off+int64(size))%s.log.SegmentSize() == 0
 }
 
 // offsetOf returns the physical offset of corruption in a segment.
@@ -51,7 +104,7 @@ func (s *Store) openRepairer() *repair.Repairer {
 		Files: s.files, Appender: s.appender, Dispatcher: s.dispatch, Checkpoints: s.checkpoints, State: s.state,
 		Health: s.health, Logger: s.options.Logger,
 		WhileOpen: s.whileOpen, Alone: s.whileAlone, AppendRaw: s.Replica().AppendRaw,
-		IsIndexed: s.isIndexed, Overwritten: s.readAhead.Reset,
+		IsIndexed: s.isIndexed, Overwritten: s.readAhead.Reset, Found: s.reader.Distrust,
 	})
 	return s.repairer
 }

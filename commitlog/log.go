@@ -307,11 +307,11 @@ func (l *Log) ReadRecord(off int64, size int32, buf []byte) (message.View, []byt
 	const guess = 4096                     // most records are smaller
 	mode := l.unlessFresh(off, dropBehind) // not paced: dispatch or an append may wait for the record
 	first := size
-	if size <= 0 {
+	if size <= 0 || size > maxBlock { // the size comes from a queue, which may be corrupt
 		first = guess
 	}
 	b, err := l.read(buf, off, int64(first), l.Max, mode)
-	if err == nil && size <= 0 && len(b) >= message.BlankSize {
+	if err == nil && first != size && len(b) >= message.BlankSize {
 		if n, _ := message.Size(b); n > guess {
 			// Check the header first: a corrupt size must not cost memory.
 			if len(b) < message.HeaderSize || !message.PlausibleHead(b, off) {

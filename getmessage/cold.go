@@ -70,7 +70,7 @@ func (s *scan) copiedRecords(entries []byte, off int64) (n int) {
 			break
 		}
 		v := message.ViewOf(record)
-		if !s.intact(&v, off+int64(n)) {
+		if !s.intact(&v, off+int64(n)) || v.Check() != nil {
 			break
 		}
 		b.records = append(b.records, v)
@@ -97,6 +97,7 @@ func (s *scan) readCold(ctx context.Context, e consumequeue.Entry, off int64) er
 	c.release()
 	r.Name, r.Queue, r.End, r.Filter = s.reader, s.q, s.b.MaxOffset, s.filter
 	r.Spans, r.Need = s.wanted(r.Spans[:0], e, off)
+	r.Alone = s.repairs.isFor(off)
 	buf, n, err := s.cache().Read(ctx, r)
 	if err != nil {
 		return err
@@ -104,7 +105,7 @@ func (s *scan) readCold(ctx context.Context, e consumequeue.Entry, off int64) er
 	s.b.refs = append(s.b.refs, buf)
 	s.buffer, s.beforeBuffer = buf, len(s.b.records)
 	c.Cursor = readahead.Cursor{Spans: r.Spans[:n], Bytes: buf.Bytes}
-	c.last = n < r.Need && r.Spans[n].To <= s.segmentEnd
+	c.last = !r.Alone && n < r.Need && r.Spans[n].To <= s.segmentEnd
 	return nil
 }
 

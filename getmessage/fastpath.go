@@ -55,6 +55,9 @@ func (s *scan) hotRecords(entries []byte, off int64) int {
 		return 0
 	}
 	n = s.intactViews(b.records[first:first+n], ahead, off)
+	if s.verifyBelow > 0 {
+		n = verifiedViews(b.records[first:first+n], s.verifyBelow)
+	}
 	b.records = b.records[:first+n]
 	if undecided {
 		s.dropRejected(first, entries)
@@ -122,6 +125,16 @@ func (s *scan) intactViews(views []message.View, entries []byte, off int64) (n i
 		n++
 	}
 	return n
+}
+
+// verifiedViews returns the number of leading records that match their checksums, or lie at or above a physical offset.
+func verifiedViews(views []message.View, below int64) int {
+	for i := range views {
+		if views[i].PhysicalOffset() < below && views[i].Check() != nil {
+			return i
+		}
+	}
+	return len(views)
 }
 
 // intact reports whether a record whose head matches its entry is complete, and has the topic of the pull.

@@ -57,7 +57,11 @@ func (s *scan) resident(e consumequeue.Entry) bool {
 	if a.Presence == pagecache.InMemory {
 		s.residentFrom, s.residentTo = e.Offset, to
 	}
-	return a.Presence == pagecache.InMemory || a.Presence == pagecache.Unknown && s.logMax-e.Offset <= s.threshold
+	if a.Presence == pagecache.Unknown { // the pages may come from disk
+		s.verifyBelow = max(s.verifyBelow, s.fresh)
+		return s.logMax-e.Offset <= s.threshold
+	}
+	return a.Presence == pagecache.InMemory
 }
 
 // maxGap is the largest gap between two records whose residency one query covers.

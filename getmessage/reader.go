@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"runtime/debug"
 	"sync"
 	"sync/atomic"
@@ -70,7 +71,7 @@ type Reader struct {
 	// pull calls it once.
 	Threshold func() int64
 	Policy    Policy
-	Strict    bool // a corrupt record is an error, instead of being skipped; implies Request.CheckAll
+	Strict    bool // a corrupt record is an error, instead of being skipped; all records are verified
 	// IncludeLoaded applies the disk limits only to the records that are read for one pull alone. Records that were
 	// read ahead, or that a shared scan reads anyway, then fill the batch up to the memory limits. It has no effect
 	// with the policy Distance.
@@ -84,8 +85,8 @@ type Reader struct {
 	shared    *readahead.Cache // see cache
 }
 
-// Distrust makes all pulls behave as with Request.CheckAll, because the log is known to have a corrupt record. A pull
-// that finds one calls it.
+// Distrust makes all pulls verify all records, because the log is known to have a corrupt one. A pull that finds one
+// calls it.
 func (r *Reader) Distrust() { r.distrusts.Store(true) }
 
 // SetRole changes the store's role. It may be called at any time.
@@ -142,7 +143,13 @@ func (r *Reader) get(ctx context.Context, q Queue, req *Request, b *Batch) error
 	s := scan{Reader: r, q: q, b: b, filter: req.Filter,
 		reader:    readahead.Name{Group: req.Group, Topic: req.Topic, QueueID: req.QueueID},
 		continues: continues, logMax: logMax, threshold: b.Decision.Threshold, fresh: r.Log.Fresh()}
-	s.checkAll = req.CheckAll || req.Filter != nil || r.Strict || r.distrusts.Load()
+	switch {
+	case r.Strict || r.distrusts.Load():
+		s.verifyBelow = math.MaxInt64
+	case req.Verify:
+		s.verifyBelow = s.fresh
+	}
+	s.checkAll = req.CheckAll || req.Filter != nil || req.Verify || s.verifyBelow > 0
 	s.maxMessages, s.maxBytes = req.limits()
 	err := s.run(ctx, req.Offset)
 	switch {

@@ -27,6 +27,9 @@ type Request struct {
 	// the first and the last one, which is faster, until a corrupt record is known. Set it if the records go to a
 	// decoder that trusts their lengths. A Filter implies it.
 	CheckAll bool
+	// Verify also compares the checksums of resident records, except for those that this process has written within
+	// the last 0.3 s. Records from disk are always verified. It implies CheckAll.
+	Verify bool
 
 	//lint:ignore U1000 package generation uses it
 	mark // of the last Store.Pull or Store.PullAny

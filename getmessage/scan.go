@@ -1,7 +1,6 @@
 package getmessage
 
 import (
-	"cmp"
 	"context"
 	"errors"
 
@@ -22,7 +21,8 @@ type scan struct {
 	reader      readahead.Name
 	filter      Filter
 	checkAll    bool
-	continues   bool // the pull begins where the last one of its batch ended
+	verifyBelow int64 // physical offset below which the checksums of resident records are compared
+	continues   bool  // the pull begins where the last one of its batch ended
 	maxMessages int
 	maxBytes    int64
 	maxEntries  int64 // that the pull reads, however many the filter rejects
@@ -54,6 +54,8 @@ type scan struct {
 	used      bool   // there is such an entry
 	// The record that the next pull reads first. nextTo is 0 if there is none, or it is not known.
 	nextFrom, nextTo int64
+
+	repairs repairWaits
 }
 
 // missing stands for an entry that a queue does not have.
@@ -131,7 +133,7 @@ func (s *scan) entries(ctx context.Context, entries []byte, off, end int64) (nex
 // next pull. The order of the checks is RocketMQ's. rebuilt is set if the entry was compared with the log.
 func (s *scan) entry(ctx context.Context, e consumequeue.Entry, off int64, rebuilt bool) (full bool, err error) {
 	b := s.b
-	if b.Bytes >= s.maxBytes {
+	if b.Bytes >= s.maxBytes || len(b.Corrupt) >= maxCorrupt {
 		return true, nil
 	}
 	if !e.Real() {
@@ -211,7 +213,7 @@ func (s *scan) skipped(status Status) {
 }
 
 // record returns the record of an entry after [scan.load]. It checks structure, position, size, topic, queue and
-// queue offset.
+// queue offset, and the checksums that the pull verifies.
 func (s *scan) record(e consumequeue.Entry, off int64) (message.View, error) {
 	v, err := message.Decode(s.data[e.Offset-s.base:])
 	switch {
@@ -224,6 +226,8 @@ func (s *scan) record(e consumequeue.Entry, off int64) (message.View, error) {
 		err = message.ErrTruncated
 	case !v.Is(s.reader.Topic, s.reader.QueueID, off):
 		err = message.ErrOtherEntry
+	case s.mode == cold || e.Offset < s.verifyBelow:
+		err = v.Check()
 	}
 	return v, err
 }
@@ -246,6 +250,8 @@ func (s *scan) failed(ctx context.Context, e consumequeue.Entry, off int64, rebu
 		return false, nil
 	case errors.Is(err, commitlog.ErrBeyond): // the log was truncated since, and the queue before it
 		return s.corrupt(ctx, e, off, rebuilt, consumequeue.ErrEntry)
+	case errors.Is(err, message.ErrBodyCRC), errors.Is(err, message.ErrPropCRC): // so the entry is right
+		return s.corrupt(ctx, e, off, true, err)
 	case errors.Is(err, message.ErrCorrupt) && !errors.As(err, &segment):
 		return s.corrupt(ctx, e, off, rebuilt, err)
 	}
@@ -254,48 +260,3 @@ func (s *scan) failed(ctx context.Context, e consumequeue.Entry, off int64, rebu
 
 // errMoved ends a pull if its queue was truncated or deleted during the pull, or if its next message has expired.
 var errMoved = errors.New("the queue has changed")
-
-// corrupt rebuilds an entry that is wrong or refers to a wrong record, and tries it again. If the entry was
-// rebuilt before, the log does not have the message, which is then skipped.
-func (s *scan) corrupt(ctx context.Context, e consumequeue.Entry, off int64, rebuilt bool, cause error) (bool, error) {
-	if !rebuilt {
-		if err := s.q.Rebuild(ctx, off, false); err != nil {
-			return false, err
-		}
-		e, err := s.reread(ctx, off)
-		if err != nil {
-			return false, err
-		}
-		return s.entry(ctx, e, off, true)
-	}
-	corruption, inLog := s.q.Corruption(off, cause), e.Real() && e.Offset < s.logMax
-	if inLog {
-		corruption = s.Log.Corruption(e.Offset, cause)
-	}
-	s.Distrust()
-	if s.Strict {
-		return false, corruption
-	}
-	if inLog {
-		s.use(e)
-	}
-	s.b.Corrupt = append(s.b.Corrupt, corruption)
-	s.b.fillDeprecated()
-	s.skipped(MessageWasRemoving)
-	return false, nil
-}
-
-// reread returns an entry after a rebuild. The error is errMoved if the queue does not have the offset any more.
-func (s *scan) reread(ctx context.Context, off int64) (e consumequeue.Entry, err error) {
-	if low, high, err := s.q.Bounds(ctx); err != nil || off < low || off >= high {
-		return e, cmp.Or(err, errMoved)
-	}
-	entries, ref, err := s.q.Slice(off)
-	if err == nil && len(entries) >= consumequeue.EntrySize {
-		e = consumequeue.Decode(entries)
-	}
-	if ref != nil {
-		ref.Release()
-	}
-	return e, err
-}

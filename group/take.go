@@ -21,8 +21,8 @@ import (
 // Batch has leased messages of one queue, without a copy. Leases[i] belongs to Records()[i]. The zero Batch is ready for use,
 // and can be reused. Release it when the records are no longer needed; the leases stay valid.
 //
-// Lost and Corrupt report the messages that the call has skipped for good. Like [warmlog.Store.Get], a group compares no
-// checksums: see [message.View.Check].
+// Lost and Corrupt report the messages that the call has skipped for good. Corrupt has up to 1,024 of them, and
+// Lost counts the others. A group verifies checksums: see [getmessage.Request].Verify.
 type Batch struct {
 	getmessage.Batch
 	Leases []Lease
@@ -225,6 +225,9 @@ func (g *Group) take(ctx context.Context, req Request, b *Batch) error {
 	err := req.validate()
 	for more := true; more && err == nil && len(b.Leases) == 0; {
 		more, err = t.step(ctx)
+		if excess := len(t.corrupt) - maxCorrupt; excess > 0 {
+			t.lost, t.corrupt = t.lost+int64(excess), t.corrupt[:maxCorrupt]
+		}
 	}
 	if err != nil || len(b.Leases) == 0 {
 		b.reset()
@@ -233,6 +236,9 @@ func (g *Group) take(ctx context.Context, req Request, b *Batch) error {
 	b.IsAtLimit = wasAtLimit || t.pending >= g.o.MaxPending
 	return err
 }
+
+// maxCorrupt limits Batch.Corrupt. One call can skip a backlog of any length.
+const maxCorrupt = 1024
 
 // taking is the state of a call of take.
 type taking struct {
@@ -265,7 +271,9 @@ func (t *taking) step(ctx context.Context) (more bool, err error) {
 	if err != nil || p.action <= idle {
 		return false, err
 	}
-	get := getmessage.Request{Group: g.name, Topic: t.req.Topic, QueueID: t.req.QueueID, Offset: p.offset, MaxMessages: p.count, CheckAll: true}
+	get := getmessage.Request{
+		Group: g.name, Topic: t.req.Topic, QueueID: t.req.QueueID, Offset: p.offset, MaxMessages: p.count, Verify: true,
+	}
 	scans := p.action == leaseNew || p.action == rewind
 	if scans {
 		get.Filter = t.req.Filter

@@ -34,7 +34,8 @@ type PullRequest struct {
 	// most 2 s, because the master may have messages that do not reach it.
 	Wait time.Duration
 
-	// MaxMessages, MaxBytes, Filter and CheckAll are those of [getmessage.Request].
+	// MaxMessages, MaxBytes and Filter are those of [getmessage.Request]. CheckAll has no effect: a node always pulls
+	// with Verify, which implies it.
 	MaxMessages int
 	MaxBytes    int64
 	Filter      getmessage.Filter
@@ -142,7 +143,7 @@ func (n *Node) preparePull(ctx context.Context, r *PullRequest, p *router.Pull) 
 	*p = router.Pull{
 		Request: getmessage.Request{
 			Group: r.Group, Topic: r.Topic, QueueID: r.QueueID, Offset: r.Offset,
-			MaxMessages: r.MaxMessages, MaxBytes: r.MaxBytes, Filter: r.Filter, CheckAll: r.CheckAll,
+			MaxMessages: r.MaxMessages, MaxBytes: r.MaxBytes, Filter: r.Filter, Verify: true,
 		},
 		ID:      router.PullID{Group: r.Group, Topic: r.Topic, Queue: r.QueueID, Offset: r.Offset},
 		Zone:    r.Zone,

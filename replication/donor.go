@@ -50,9 +50,12 @@ type donor struct {
 	corrected chan []corrupt.Range
 
 	ctx context.Context // ends with the connection; set before the donor is added to repairs
+	// disconnect tells the store that readers need not wait for this donor. It is set when the donor is added.
+	disconnect func()
 
-	mu    sync.Mutex             // held while this node asks
-	asked map[[2]int64]time.Time // when a range may be asked for again; guarded by mu
+	mu     sync.Mutex             // held while this node asks
+	asked  map[[2]int64]time.Time // when a range may be asked for again; guarded by mu
+	pruned time.Time              // when the due ranges were last removed from asked; guarded by mu
 }
 
 func newDonor(n *Node, l *link) *donor {
@@ -125,6 +128,7 @@ func (d *donor) receive(k kind, b []byte) error {
 	if f.Repaired {
 		replace(d.corrected, f.Corrected)
 		d.renewed.Store(true)
+		d.repairs.store.Renew()
 		d.repairs.wake()
 	}
 	if f.From < f.To {
@@ -215,7 +219,10 @@ func (d *donor) isDueLocked(listed corrupt.Range) bool {
 	if now.Before(d.asked[key]) {
 		return false
 	}
-	maps.DeleteFunc(d.asked, func(_ [2]int64, due time.Time) bool { return due.Before(now) })
+	if now.Sub(d.pruned) >= askAgain {
+		maps.DeleteFunc(d.asked, func(_ [2]int64, due time.Time) bool { return due.Before(now) })
+		d.pruned = now
+	}
 	d.asked[key] = now.Add(askAgain * time.Duration(1+listed.Size()/maxFetch))
 	return true
 }

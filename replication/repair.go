@@ -2,6 +2,7 @@ package replication
 
 import (
 	"context"
+	"log/slog"
 	"slices"
 	"sync"
 	"time"
@@ -35,16 +36,9 @@ func newRepairs(n *Node) *repairs {
 
 // run repairs the log until ctx ends.
 func (r *repairs) run(ctx context.Context) {
-	var logged causes
 	announced := r.store.Patches()
 	for ctx.Err() == nil {
-		if err := r.store.Review(ctx); err != nil && ctx.Err() == nil && logged.isNew(err) {
-			r.n.o.Logger.Warn("cannot examine the log or complete its repair, retrying", "error", err)
-		}
-		ranges := r.store.List().All()
-		for _, listed := range ranges {
-			r.ask(ctx, listed, nil)
-		}
+		r.store.AskAll(ctx, func(listed corrupt.Range) { r.ask(ctx, listed, nil) })
 		for _, d := range r.connected() {
 			for _, record := range d.takeCorrected() {
 				r.askOne(ctx, d, record)
@@ -57,7 +51,7 @@ func (r *repairs) run(ctx context.Context) {
 			}
 		}
 		var later <-chan time.Time
-		if len(ranges) > 0 {
+		if len(r.store.List().All()) > 0 {
 			later = time.After(reviewInterval)
 		}
 		select {
@@ -80,7 +74,7 @@ func (r *repairs) ask(ctx context.Context, listed corrupt.Range, except *link) {
 
 func (r *repairs) askOne(ctx context.Context, d *donor, listed corrupt.Range) {
 	if err := d.repair(ctx, listed); err != nil && ctx.Err() == nil && d.ctx.Err() == nil {
-		r.n.o.Logger.Warn("cannot repair the log from a replica",
+		r.store.List().Lines.Log(r.n.o.Logger, slog.LevelWarn, "cannot repair the log from a replica",
 			"offset", listed.From, "replica", d.link.peer.name, "error", err)
 	}
 }
@@ -95,6 +89,7 @@ func (r *repairs) add(d *donor) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.donors = append(r.donors, d)
+	d.disconnect = r.store.Connect()
 	r.wake()
 }
 
@@ -102,6 +97,7 @@ func (r *repairs) remove(d *donor) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.donors = slices.DeleteFunc(r.donors, func(other *donor) bool { return other == d })
+	d.disconnect()
 }
 
 func (r *repairs) wake() { signal(r.again) }

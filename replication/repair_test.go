@@ -188,18 +188,18 @@ func TestCorruptLogsRepairEachOther(t *testing.T) {
 	}
 }
 
-// A read finds corruption in a log that is not compared or copied.
+// A read finds corruption in a log that is not compared or copied, and gets the repaired record.
 func TestReadStartsRepair(t *testing.T) {
 	t.Parallel()
 	master, slave, l := filledMaster(t)
 	master.flip(l.inBody(3), 0)
-	if _, errs := storetest.Messages(t, master.store, "orders", 0); len(errs) != 1 {
+	if _, errs := storetest.Messages(t, master.store, "orders", 0); len(errs) > 0 {
 		t.Fatalf("errors: %v", errs)
 	}
 	l.wasRepaired(t, master)
 
 	slave.flip(l.at[300]+27, 5) // the queue offset
-	if got := storetest.Drain(t, slave.store, "orders", 0, 0); len(got.Corrupt) != 1 {
+	if got := storetest.Drain(t, slave.store, "orders", 0, 0); len(got.Corrupt) > 0 {
 		t.Fatalf("corrupt: %v", got.Corrupt)
 	}
 	l.wasRepaired(t, slave)

@@ -45,14 +45,18 @@ type Messages struct {
 func (r Range) Size() int64 { return r.To - r.From }
 
 const (
-	maxRanges   = 1 << 14
-	maxSuspects = 1 << 10
+	maxRanges = 1 << 14
+	// MaxSuspects limits the suspects that wait for their examination. Further ones are found again by their readers.
+	MaxSuspects = 1 << 14
 )
 
 var errFile = message.NewKind("bad-corruption-list", "the list of corrupt records cannot be read")
 
 // List is the list of one log. Its zero value is empty. Its methods may be called concurrently.
 type List struct {
+	// Lines limits the log lines about the corruption of this log.
+	Lines LogLimit
+
 	// ranges is immutable and in ascending order, without overlaps. It is stored with mu held.
 	ranges      atomic.Pointer[[]Range]
 	truncations atomic.Int64
@@ -124,15 +128,17 @@ func (l *List) At(off int64) (Range, bool) {
 
 // Add adds ranges, and joins those that overlap. If only the file cannot be written, they are added nevertheless.
 func (l *List) Add(ranges ...Range) error {
-	if len(l.All())+len(ranges) > maxRanges {
-		return fmt.Errorf("%s: more than %d corrupt ranges", l.file.Path, maxRanges)
-	}
-	return l.update(func(all []Range) ([]Range, bool) {
+	var full error
+	err := l.update(func(all []Range) ([]Range, bool) {
 		changed := false
 		for _, r := range ranges {
 			i := sort.Search(len(all), func(i int) bool { return all[i].To > r.From })
 			end := sort.Search(len(all), func(i int) bool { return all[i].From >= r.To })
 			if i < end && all[i].From <= r.From && all[i].To >= r.To {
+				continue
+			}
+			if i == end && len(all) >= maxRanges {
+				full = fmt.Errorf("%s: more than %d corrupt ranges", l.file.Path, maxRanges)
 				continue
 			}
 			for _, other := range all[i:end] {
@@ -142,6 +148,7 @@ func (l *List) Add(ranges ...Range) error {
 		}
 		return all, changed
 	})
+	return errors.Join(full, err)
 }
 
 func joined(a, b Range) Range {
@@ -212,7 +219,7 @@ func (l *List) Suspect(off int64) {
 		return
 	}
 	l.suspectMu.Lock()
-	isNew := !l.suspects[off] && len(l.suspects) < maxSuspects
+	isNew := !l.suspects[off] && len(l.suspects) < MaxSuspects
 	if isNew {
 		if l.suspects == nil {
 			l.suspects = map[int64]bool{}
@@ -225,13 +232,23 @@ func (l *List) Suspect(off int64) {
 	}
 }
 
-// TakeSuspects returns the offsets of Suspect in ascending order, and forgets them.
-func (l *List) TakeSuspects() []int64 {
+// HasSuspects reports whether TakeSuspects has an offset.
+func (l *List) HasSuspects() bool {
 	l.suspectMu.Lock()
 	defer l.suspectMu.Unlock()
-	suspects := slices.Sorted(maps.Keys(l.suspects))
-	l.suspects = nil
-	return suspects
+	return len(l.suspects) > 0
+}
+
+// TakeSuspects returns up to n offsets of Suspect, and forgets them.
+func (l *List) TakeSuspects(n int) (taken []int64) {
+	l.suspectMu.Lock()
+	defer l.suspectMu.Unlock()
+	taken = slices.Sorted(maps.Keys(l.suspects))
+	taken = taken[:min(max(n, 0), len(taken))]
+	for _, off := range taken {
+		delete(l.suspects, off)
+	}
+	return taken
 }
 
 // Slot is embedded in a commit log, through which the parts of a store find its list. It adds no exported name.

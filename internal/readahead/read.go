@@ -23,6 +23,9 @@ func (c *Cache) Read(ctx context.Context, r *Request) (buf *Buffer, n int, err e
 	if err != nil {
 		return nil, 0, err
 	}
+	if r.Alone {
+		return c.readUncached(ctx, r.Name.Group, seg, spans[:1])
+	}
 	need := min(r.Need, len(spans))
 	p, covered, ahead := c.enter(ctx, r, seg, spans, need)
 	defer func() { c.leave(p.s, r, n) }()

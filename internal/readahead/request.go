@@ -58,6 +58,8 @@ type Request struct {
 	Need int
 	// SamePull is set after the first Read of a pull. One pull alone starts no read in the background.
 	SamePull bool
+	// Alone reads only the first record, and from the log: the cache may hold a block that the disk has read wrongly.
+	Alone bool
 
 	ahead  []Span   // for readAhead
 	pinned []pinned // ascending: see Cache.pin

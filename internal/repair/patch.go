@@ -124,7 +124,7 @@ func (r *Repairer) apply(source string, theirs *excerpt, c comparison) error {
 		r.list.Suspect(off)
 	}
 	for _, off := range c.doubtful {
-		r.o.Logger.Warn("a record differs from that of a replica in a field without a checksum; neither is changed",
+		r.warn("a record differs from that of a replica in a field without a checksum; neither is changed",
 			"offset", off, "replica", source)
 	}
 	for _, p := range c.patches {
@@ -137,6 +137,7 @@ func (r *Repairer) apply(source string, theirs *excerpt, c comparison) error {
 		if err == nil {
 			err = r.o.Files.Overwrite(seg, p.from, theirs.bytes(p.span))
 			r.o.Overwritten()
+			r.markPatched(p.from)
 		}
 		if err != nil {
 			return fmt.Errorf("repair %d bytes at %d: %w", p.to-p.from, p.from, err)
@@ -145,11 +146,19 @@ func (r *Repairer) apply(source string, theirs *excerpt, c comparison) error {
 			r.corrected = append(r.corrected[max(0, len(r.corrected)+1-maxCorrected):], listed)
 		}
 		r.patches.Add(1)
-		r.o.Logger.Warn("corrupt records were repaired, and the old bytes are in quarantine",
+		r.warn("corrupt records were repaired, and the old bytes are in quarantine",
 			"file", seg.Path(), "offset", p.from-seg.Base, "bytes", p.to-p.from, "replica", source)
 		r.notify()
 	}
 	return nil
+}
+
+// markPatched makes the range with a physical offset due for a review.
+func (r *Repairer) markPatched(off int64) {
+	if listed, ok := r.list.At(off); ok {
+		r.progress.record(listed, func(s *steps) { s.patches, s.isReviewed = s.patches+1, false })
+	}
+	signal(r.toReview)
 }
 
 // unshare replaces a segment by a copy of it. Slices that readers hold keep the old file.

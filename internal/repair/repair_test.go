@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -17,7 +16,6 @@ import (
 	"github.com/warmlog/warmlog/internal/repair"
 	"github.com/warmlog/warmlog/internal/storehook"
 	"github.com/warmlog/warmlog/internal/storetest"
-	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -76,16 +74,7 @@ func (r replica) flip(off int64) { storetest.Flip(r.t, r.segment(off), off%segme
 // killed returns the store that a kill would leave now, opened again.
 func (r replica) killed() replica {
 	r.t.Helper()
-	var dir string
-	waitfor.Success(r.t, "a copy of the store", func() error {
-		dir = filepath.Join(r.t.TempDir(), "killed")
-		err := os.CopyFS(dir, os.DirFS(r.Dir()))
-		if !errors.Is(err, fs.ErrNotExist) { // else the store has renamed a temporary file
-			must(r.t, err)
-		}
-		return err
-	})
-	r.Store = open(r.t, dir, r.Role())
+	r.Store = open(r.t, storetest.CopyRunning(r.t, r.Dir()), r.Role())
 	return r
 }
 

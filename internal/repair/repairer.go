@@ -44,14 +44,18 @@ type Options struct {
 	IsIndexed func(ctx context.Context, v *message.View) bool
 	// Overwritten is called after bytes of the log have changed. The store drops its copies of them.
 	Overwritten func()
+	// Found is called when the log has or may have corrupt records, before readers can learn of them.
+	Found func()
 }
 
-// Repairer repairs the log of one store. Its methods may be called concurrently, except for Review.
+// Repairer repairs the log of one store. Its methods may be called concurrently.
 type Repairer struct {
-	o       Options
-	log     *commitlog.Log
-	list    *corrupt.List
-	changed chan struct{}
+	o        Options
+	log      *commitlog.Log
+	list     *corrupt.List
+	progress *progress
+
+	changed, toExamine, toReview chan struct{} // signals for the asker of replicas, and for the loops of Run
 
 	notifyMu sync.Mutex // keeps an older state of the list from overwriting the condition
 
@@ -60,21 +64,74 @@ type Repairer struct {
 	// corrected are the last records that were replaced although they passed their checks. Guarded by patchMu.
 	corrected []corrupt.Range
 
-	// Review alone uses the following fields. They save it from reading the same bytes again.
-	cleared  map[int64]time.Time // suspects that were not corrupt
-	reviewed map[span]int64      // listed ranges, with the value of patches at their last review
+	examineMu   sync.Mutex // held by examineAll
+	isExamining atomic.Bool
+	cleared     map[int64]time.Time // suspects that were not corrupt; guarded by examineMu
+
+	reviewMu sync.Mutex // held by reviewAll
 }
 
 // New returns the repairer of a store that has recovered its log.
 func New(o Options) *Repairer {
-	r := &Repairer{o: o, log: o.Files.Log, list: corrupt.Of(o.Files.Log), changed: make(chan struct{}, 1)}
-	r.cleared, r.reviewed = map[int64]time.Time{}, map[span]int64{}
+	list := corrupt.Of(o.Files.Log)
+	r := &Repairer{
+		o: o, log: o.Files.Log, list: list, progress: newProgress(list), cleared: map[int64]time.Time{},
+		changed: make(chan struct{}, 1), toExamine: make(chan struct{}, 1), toReview: make(chan struct{}, 1),
+	}
 	r.list.SetNotify(r.notify)
 	r.notify()
 	return r
 }
 
-// Changed signals that Review has work, or that the corrupt ranges have changed. It has one receiver.
+// retryInterval is the time after which Run repeats a review that has failed or came too early.
+const retryInterval = time.Second
+
+// Run examines suspects and completes repairs until ctx ends. A completion can take long, because it syncs queues and
+// index. So each has a goroutine of its own.
+func (r *Repairer) Run(ctx context.Context) {
+	context.AfterFunc(ctx, r.progress.stop)
+	var reviewing sync.WaitGroup
+	defer reviewing.Wait()
+	reviewing.Go(func() { r.reviewLoop(ctx) })
+	for {
+		select {
+		case <-r.toExamine:
+		case <-ctx.Done():
+			return
+		}
+		if err := r.examineAll(ctx); err != nil && ctx.Err() == nil {
+			r.warn("cannot examine the log for corrupt records", "error", err)
+		}
+	}
+}
+
+func (r *Repairer) reviewLoop(ctx context.Context) {
+	var later <-chan time.Time
+	hasFailed := false
+	for {
+		select {
+		case <-r.toReview:
+		case <-later:
+		case <-ctx.Done():
+			return
+		}
+		again, err := r.reviewAll(ctx)
+		if err != nil && ctx.Err() == nil && !hasFailed {
+			r.warn("cannot complete the repair of the log, retrying", "error", err)
+		}
+		hasFailed, later = err != nil, nil
+		if again {
+			later = time.After(retryInterval)
+		}
+	}
+}
+
+// warn logs a line of which there can be one for each corrupt record.
+func (r *Repairer) warn(msg string, args ...any) {
+	r.list.Lines.Log(r.o.Logger, slog.LevelWarn, msg, args...)
+}
+
+// Changed signals that [Repairer.AskAll] may have work. It has one receiver.
 func (r *Repairer) Changed() <-chan struct{} { return r.changed }
 
 // notify updates the condition, and signals a change.
@@ -83,13 +140,21 @@ func (r *Repairer) notify() {
 	defer r.notifyMu.Unlock()
 	var cause error
 	if all := r.list.All(); len(all) > 0 {
+		r.o.Found()
 		cause = fmt.Errorf("corrupt parts of the log wait for a replica that has their records: %d, the first is %w",
 			len(all), Describe(r.log, all[0]))
 	}
 	r.o.Health.Update(health.CorruptRecords, r.o.Files.Paths.CommitLog(), cause)
+	signal(r.changed)
+	signal(r.toExamine)
+	signal(r.toReview)
+}
+
+// signal fills a channel with a capacity of one, unless the last signal was not received yet.
+func signal(c chan<- struct{}) {
 	select {
-	case r.changed <- struct{}{}:
-	default: // the last signal was not received yet
+	case c <- struct{}{}:
+	default:
 	}
 }
 

@@ -6,20 +6,12 @@ import (
 	"errors"
 	"math"
 	"slices"
-	"time"
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/internal/corrupt"
 	"github.com/warmlog/warmlog/internal/dispatch"
 	"github.com/warmlog/warmlog/internal/mapfile"
 	"github.com/warmlog/warmlog/message"
-)
-
-const (
-	// clearedFor is the time for which a suspect that was not corrupt is not examined again.
-	clearedFor = time.Minute
-	// maxCleared limits those suspects.
-	maxCleared = 1 << 12
 )
 
 // Verify checks the records that begin between two physical offsets, and lists the corrupt ones. It returns the first
@@ -41,7 +33,7 @@ func (r *Repairer) Verify(ctx context.Context, from, to int64) (*corrupt.Range, 
 		return cmp.Compare(a.From, b.From)
 	})
 	if err := r.report(truncations, found); err != nil { // a full disk must not keep the log from being copied
-		r.o.Logger.Warn("cannot save the list of corrupt records", "error", err)
+		r.warn("cannot save the list of corrupt records", "error", err)
 	}
 	if listed, ok := r.list.At(first.From); ok && listed.From == first.From && listed.To == first.To {
 		first = listed
@@ -63,11 +55,15 @@ func (r *Repairer) report(truncations int64, found []corrupt.Range) error {
 			return nil
 		}
 		for _, one := range found {
-			r.o.Logger.Warn("corruption found", "error", Describe(r.log, one))
+			r.warn("corruption found", "error", Describe(r.log, one))
+			r.progress.forget(one)
 		}
 		return r.list.Add(found...)
 	})
 }
+
+// errEnough ends a scan without an error.
+var errEnough = errors.New("enough records")
 
 // scan reads the records that begin within a span, and returns the corrupt ranges, which end at or below limit. It
 // calls each for the valid records. previous is the beginning of the record before the span, if that is known.
@@ -81,7 +77,10 @@ func (r *Repairer) scan(
 	for ctx.Err() == nil {
 		if scan.Next() {
 			previous = scan.Pos()
-			if err := each(scan.View()); err != nil {
+			switch err := each(scan.View()); {
+			case err == errEnough:
+				return found, nil
+			case err != nil:
 				return nil, err
 			}
 			continue
@@ -117,81 +116,54 @@ func (r *Repairer) findEnd(scan *commitlog.Scanner) int64 {
 	return math.MaxInt64
 }
 
-// Review examines the suspects, and completes the repair of the ranges that were patched. It can read whole segments.
-// It has one caller at a time.
+// Review examines the suspects, and completes the repair of the ranges that were patched. [Repairer.Run] does both in
+// the background.
 func (r *Repairer) Review(ctx context.Context) error {
-	var errs []error
-	suspects := slices.DeleteFunc(r.list.TakeSuspects(), func(off int64) bool {
-		return off < r.log.Min() || off >= r.o.Appender.Written() || time.Since(r.cleared[off]) < clearedFor
-	})
-	for size := r.log.SegmentSize(); len(suspects) > 0; {
-		base := suspects[0] - suspects[0]%size
-		n, _ := slices.BinarySearch(suspects, base+size)
-		errs = append(errs, r.examine(ctx, span{base, base + size}, suspects[:n]))
-		suspects = suspects[n:]
+	err := r.examineAll(ctx)
+	_, failed := r.reviewAll(ctx)
+	return cmp.Or(err, failed)
+}
+
+// reviewAll reviews the ranges that are new or were patched. It reports whether one has to be tried again, and returns
+// the first error.
+func (r *Repairer) reviewAll(ctx context.Context) (again bool, err error) {
+	r.reviewMu.Lock()
+	defer r.reviewMu.Unlock()
+	r.progress.prune()
+	for listed := range r.progress.ranges() {
+		isDone, failed := r.review(ctx, listed)
+		again, err = again || !isDone, cmp.Or(err, failed)
+		if ctx.Err() != nil {
+			break
+		}
 	}
-	last := r.reviewed
-	r.reviewed = map[span]int64{}
+	return again, err
+}
+
+// review completes a range, unless that was done since its last patch.
+func (r *Repairer) review(ctx context.Context, listed corrupt.Range) (isDone bool, err error) {
 	r.patchMu.Lock() // Patch lists a range before it writes it
-	all, patches := r.list.All(), r.patches.Load()
+	before, _ := r.progress.stepsOf(listed)
 	r.patchMu.Unlock()
-	for _, listed := range all {
-		s := span{listed.From, listed.To}
-		if at, ok := last[s]; !ok || at != patches {
-			r.o.Dispatcher.CatchUp()
-			if r.o.Dispatcher.Offset() < listed.To {
-				continue
-			}
-			if err := r.complete(ctx, listed); err != nil {
-				errs = append(errs, err)
-				continue
-			}
-		}
-		if known, ok := r.list.At(s.from); ok && known.From == s.from && known.To == s.to {
-			r.reviewed[s] = patches
-		}
+	if before.isReviewed {
+		return true, nil
 	}
-	return errors.Join(errs...)
-}
-
-// examine lists the corrupt ranges of a segment with suspects. It reads from the beginning, where a record begins.
-func (r *Repairer) examine(ctx context.Context, segment span, suspects []int64) error {
-	truncations := r.list.Truncations()
-	var contradicted []corrupt.Range
-	found, err := r.scan(ctx, segment.from, segment, r.o.Appender.Written(), func(v *message.View) error {
-		from := v.PhysicalOffset()
-		to := from + int64(v.Size())
-		if i, _ := slices.BinarySearch(suspects, from); i == len(suspects) || suspects[i] >= to {
-			return nil
-		}
-		wrong, err := r.isContradicted(ctx, v)
-		if wrong {
-			contradicted = append(contradicted, corrupt.Range{Previous: from, From: from, To: to, Contradicted: true})
-		}
-		return err
-	})
-	if err == nil {
-		err = r.report(truncations, append(found, contradicted...))
-	}
-	if len(r.cleared) > maxCleared {
-		clear(r.cleared)
-	}
-	for _, off := range suspects {
-		if _, ok := r.list.At(off); !ok {
-			r.cleared[off] = time.Now()
-		}
-	}
-	return err
-}
-
-// isContradicted reports whether a valid record does not match its queue, although the entry is right.
-func (r *Repairer) isContradicted(ctx context.Context, v *message.View) (bool, error) {
-	d := r.o.Dispatcher
-	if d.SupportOf(ctx, v) != dispatch.Contradicted {
+	r.o.Dispatcher.CatchUp()
+	if r.o.Dispatcher.Offset() < listed.To {
 		return false, nil
 	}
-	_, err := d.Restore(ctx, v)
-	return err == nil && d.SupportOf(ctx, v) == dispatch.Contradicted, err
+	if err := r.complete(ctx, listed); err != nil {
+		return false, err
+	}
+	if !r.progress.isListed(spanOf(listed)) {
+		r.progress.forget(listed)
+		return true, nil
+	}
+	r.progress.record(listed, func(s *steps) { s.isReviewed = s.patches == before.patches })
+	if before.patches > 0 {
+		signal(r.changed) // AskAll has passed over it
+	}
+	return true, nil
 }
 
 // complete adds the valid records of a dispatched range to queues and index, and then removes them from the list.

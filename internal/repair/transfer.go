@@ -88,7 +88,7 @@ func (r *Repairer) Import(ctx context.Context, received corrupt.Range, b []byte)
 	if r.o.Appender.End() < received.To {
 		return errors.Join(err, r.o.WhileOpen(func() error { return r.list.Replace(received) }))
 	}
-	r.o.Logger.Warn("corrupt bytes of the master are stored as they are", "error", Describe(r.log, received))
+	r.warn("corrupt bytes of the master are stored as they are", "error", Describe(r.log, received))
 	return err
 }
 

@@ -15,6 +15,8 @@ type Reader struct {
 	Log *commitlog.Log
 	// DropBehind leaves no new pages in the page cache.
 	DropBehind bool
+	// AwaitRepair is called at corruption, unless it is nil. It reports whether to read the bytes once more.
+	AwaitRepair func(ctx context.Context, off int64) (again bool, err error)
 }
 
 // RecordFunc receives a valid record and its physical offset. An error ends the read.
@@ -37,7 +39,7 @@ func (r Reader) ReadWith(
 	if r.DropBehind {
 		scan.DropBehind(math.MaxInt64)
 	}
-	for {
+	for awaited := int64(-1); ; {
 		for scan.Next() {
 			if err := each(scan.View(), scan.Pos()); err != nil {
 				return err
@@ -57,6 +59,17 @@ func (r Reader) ReadWith(
 			return scan.Err()
 		}
 		from := scan.Offset()
+		if r.AwaitRepair != nil && from != awaited {
+			awaited = from
+			again, err := r.AwaitRepair(ctx, from)
+			if err != nil {
+				return err
+			}
+			if again {
+				scan.Close() // drops the bytes that it has read
+				continue
+			}
+		}
 		r.skipCorruption(scan, to)
 		if corrupt == nil {
 			continue

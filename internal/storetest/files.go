@@ -1,12 +1,15 @@
 package storetest
 
 import (
+	"errors"
 	"crypto/sha256"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/warmlog/warmlog/internal/waitfor"
 )
 
 // WriteAt writes bytes at an offset of a file.
@@ -37,6 +40,20 @@ func Flip(t testing.TB, path string, at int64, bit int) {
 	b := ReadAt(t, path, at, 1)
 	b[0] ^= 1 << bit
 	WriteAt(t, path, at, b)
+}
+
+// CopyRunning returns a copy of the directory of an open store, as a kill would leave it.
+func CopyRunning(t testing.TB, dir string) (copied string) {
+	t.Helper()
+	waitfor.Success(t, "a copy of the store", func() error {
+		copied = filepath.Join(t.TempDir(), "killed")
+		err := os.CopyFS(copied, os.DirFS(dir))
+		if !errors.Is(err, fs.ErrNotExist) { // else the store has renamed a temporary file
+			Must(t, err)
+		}
+		return err
+	})
+	return copied
 }
 
 // Tree returns a description of each file below a directory, by name: everything except the time of the last

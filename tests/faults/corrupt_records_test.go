@@ -99,10 +99,10 @@ func checkCorrupt(t *testing.T, s *storetest.Store, victim storetest.Record, pat
 		t.Helper()
 		t.Errorf("bit %d of byte %d: %s", b.bit, b.at, fmt.Sprintf(format, args...))
 	}
-	// Get does not verify the body's checksum: see its documentation.
-	unseenByGet := what == "body" || what == "body's checksum"
 	ctx := context.Background()
 	for _, o := range []warmlog.Options{{}, {Strict: true}, {CheckBytes: 1}} {
+		// Get verifies no resident record unless it is strict, or Open has found corruption.
+		unseenByGet := (what == "body" || what == "body's checksum") && o.CheckBytes == 1
 		store := storetest.Open(t, s.Dir(), o)
 		if _, max := store.Bounds(); max != s.Pos() {
 			fault("the log ends at %d, want %d", max, s.Pos())

@@ -61,9 +61,7 @@ func withKeys(t *testing.T, s *warmlog.Store, from, n int64) (ends []int64) {
 func again(t *testing.T, s *warmlog.Store, dir string, o warmlog.Options, kill bool) (*warmlog.Store, string) {
 	t.Helper()
 	if kill {
-		copied := t.TempDir()
-		must(t, os.CopyFS(copied, os.DirFS(dir)))
-		dir = copied
+		dir = storetest.CopyRunning(t, dir)
 	}
 	must(t, s.Close())
 	return storetest.Create(t, dir, o), dir
