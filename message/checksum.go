@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"hash/crc32"
+	"math/bits"
 )
 
 // PropCRCSize is the size of a record's checksum at the end of the properties: the name, 0x01, ten digits, 0x02.
@@ -18,14 +19,15 @@ func BodyCRC(body []byte) uint32 { return crc32.ChecksumIEEE(body) & 0x7FFFFFFF 
 // Check compares the body with its checksum and, if the properties end with a checksum of the whole record, the record
 // with that. The error is [ErrLengths], [ErrBodyCRC] or [ErrPropCRC].
 func (v *View) Check() error {
-	if _, ok := v.properties(); !ok {
+	_, topicEnd, ok := v.topic() // each pull from disk calls Check, so it parses the lengths once
+	if !ok || !endsWithProperties(v.raw, topicEnd) {
 		return ErrLengths
 	}
 	// RocketMQ writes 0 for no body, which is also the CRC-32 of nothing.
 	if BodyCRC(v.Body()) != v.BodyCRC() {
 		return ErrBodyCRC
 	}
-	if sum, ok := v.Properties().propCRC(); ok {
+	if sum, ok := Properties(v.raw[topicEnd+2:]).propCRC(); ok {
 		if crc32.ChecksumIEEE(v.raw[:len(v.raw)-PropCRCSize])&0x7FFFFFFF != sum {
 			return ErrPropCRC
 		}
@@ -79,14 +81,12 @@ func (p Properties) propCRC() (sum uint32, ok bool) {
 		return none, false
 	}
 	p = p[len(p)-PropCRCSize:]
-	if p[0] != PropCRC[0] && p[1] != PropCRC[1] && p[2] != PropCRC[2] { // the usual case
+	wrong := nonzeroBytes(be.Uint64(p) ^ be.Uint64([]byte(PropCRC)))
+	if wrong > 2 { // the usual case
 		return none, false
 	}
-	wrong := 0
-	for i, c := range []byte(PropCRC + "\x01") {
-		if p[i] != c {
-			wrong++
-		}
+	if p[len(PropCRC)] != nameEnd {
+		wrong++
 	}
 	if p[PropCRCSize-1] != valueEnd {
 		wrong++
@@ -106,6 +106,12 @@ func (p Properties) propCRC() (sum uint32, ok bool) {
 		return corrupt, true
 	}
 	return uint32(n), true
+}
+
+// nonzeroBytes counts the bytes of a word that are not 0, without a branch.
+func nonzeroBytes(word uint64) int {
+	const low = 0x7F7F7F7F7F7F7F7F
+	return bits.OnesCount64((word&low + low | word) &^ low)
 }
 
 // putPropCRC writes the checksum of a complete record into the last PropCRCSize bytes of its properties.
