@@ -4,9 +4,10 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"io/fs"
 	"math"
 	"os"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/warmlog/warmlog/commitlog"
@@ -20,7 +21,7 @@ import (
 // bytes each time.
 const FollowInterval = 50 * time.Millisecond
 
-// listInterval is the interval at which a read-only store lists the segments.
+// listInterval is the interval at which a read-only store lists the segments, unless it notices a change earlier.
 const listInterval = time.Second
 
 // follower is the state of a read-only store that follows the writing process.
@@ -32,8 +33,23 @@ type follower struct {
 	// registered signals that a consumer waits. It needs no lock.
 	registered chan struct{}
 	unlimited  bool // see IgnoreWatermark
-	// flushing is held while entries are added to queues. It is taken after Dispatcher.mu, or alone.
-	flushing sync.RWMutex
+	// begun and done count the scans for new records. They are stored with Dispatcher.mu held; done only after a
+	// success.
+	begun, done atomic.Int64
+	// heldBack is set if the last scan has ended at a batch that was not visible.
+	heldBack bool
+	stamps   [2]stamp // of the log's directory and the tombstones, at the last listing
+}
+
+// stamp changes with most changes of a file or directory. It is zero if there is none.
+type stamp struct{ modified, size int64 }
+
+func stampOf(path string) stamp {
+	info, err := os.Stat(path)
+	if err != nil {
+		return stamp{}
+	}
+	return stamp{info.ModTime().UnixNano(), info.Size()}
 }
 
 func (d *Dispatcher) initFollower() {
@@ -83,23 +99,40 @@ func (d *Dispatcher) Synchronize(ctx context.Context) {
 	}
 }
 
-// follow dispatches the records that another process has written. If another goroutine is doing that, it waits
-// only until the batches that are visible in some queues are so in all.
+// follow dispatches the records that another process has written before the call. Concurrent callers share a scan, but
+// not one that has begun before their call: it may have passed the end of the log already.
 func (d *Dispatcher) follow(ctx context.Context) error {
-	if !d.mu.TryLock() {
-		d.follower.flushing.RLock()
-		defer d.follower.flushing.RUnlock()
+	before := d.follower.begun.Load()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.follower.done.Load() > before {
 		return nil
 	}
-	defer d.mu.Unlock()
 	return d.followLocked(ctx)
 }
 
 // followLocked is follow with mu held.
 func (d *Dispatcher) followLocked(ctx context.Context) error {
+	f := &d.follower
+	number, listed := f.begun.Add(1), f.listed
+	err := d.followListed(ctx)
+	mayContinue := f.heldBack || d.log.Max() == d.log.Limit() // in a segment that is not listed yet
+	if err == nil && mayContinue && f.listed.Equal(listed) {
+		f.listed = time.Time{}
+		err = d.followListed(ctx)
+	}
+	if err == nil {
+		f.done.Store(number)
+	}
+	return err
+}
+
+// followListed dispatches the new records of the listed segments.
+func (d *Dispatcher) followListed(ctx context.Context) error {
 	if d.options.Closed.Load() {
 		return health.ErrClosed
 	}
+	d.follower.heldBack = false
 	complete, err := d.followFiles()
 	if err != nil {
 		return err
@@ -111,12 +144,12 @@ func (d *Dispatcher) followLocked(ctx context.Context) error {
 	scan := d.log.Scan(from, d.log.Limit(), true)
 	defer scan.Close()
 	skipped, err := d.followRecords(ctx, scan, complete)
-	if err != nil {
+	if err != nil && !errors.Is(err, errUnfinished) {
 		return err
 	}
 	// The scan ended at the tail, at an incomplete record or batch, or at the writer's high watermark.
 	d.log.SetMax(max(scan.Offset(), d.log.Max()))
-	d.flushFollowed()
+	d.flushBatch()
 	if skipped {
 		d.offset.Store(d.log.Max()) // a rebuild reads the log up to here
 		defer d.options.Waiters.WakeAll(getmessage.Changed)
@@ -126,24 +159,29 @@ func (d *Dispatcher) followLocked(ctx context.Context) error {
 	}
 	d.rebuildGaps(ctx)
 	d.offset.Store(d.log.Max())
+	if err != nil {
+		return ctx.Err()
+	}
 	return nil
 }
 
-// flushFollowed is flushBatch for a read-only store.
-func (d *Dispatcher) flushFollowed() {
-	d.follower.flushing.Lock()
-	defer d.follower.flushing.Unlock()
-	d.flushBatch()
-}
+// errUnfinished ends a scan between two batches, because its context has ended.
+var errUnfinished = errors.New("the scan is unfinished")
 
 // followFiles looks for new segments, truncations and deletions, if that is due. It returns the result of
 // findCompleteOffset, or 0 if it has not looked.
 func (d *Dispatcher) followFiles() (complete int64, err error) {
-	now := time.Now()
-	if now.Sub(d.follower.listed) < listInterval && d.log.Max() != d.log.Limit() {
+	f, now := &d.follower, time.Now()
+	stamps := [2]stamp{stampOf(d.options.Paths.CommitLog()), stampOf(d.tombstones.path)}
+	if now.Sub(f.listed) < listInterval && stamps == f.stamps && d.log.Max() != d.log.Limit() {
 		return 0, nil
 	}
-	d.follower.listed = now
+	f.listed, f.stamps = now, stamps
+	defer func() {
+		if err != nil { // the next call must not pass over the error
+			f.listed = time.Time{}
+		}
+	}()
 	if err := d.log.Refresh(); err != nil {
 		return 0, err
 	}
@@ -178,7 +216,8 @@ func (d *Dispatcher) followRecords(
 	}()
 	for first := true; ; first = false {
 		for !scan.Next() {
-			if d.open.isOpen && !errors.Is(scan.Err(), message.ErrCorrupt) && scan.Err() != nil {
+			failed := scan.Err() != nil && !errors.Is(scan.Err(), message.ErrCorrupt)
+			if failed && (d.open.isOpen || !isRemoved(scan.Err())) {
 				return skipped, scan.Err()
 			}
 			if !d.skipCorruption(scan, complete) {
@@ -190,8 +229,9 @@ func (d *Dispatcher) followRecords(
 			scan.Skip(scan.Pos())
 			return skipped, nil
 		}
-		pos := scan.Pos()
+		pos, continued := scan.Pos(), scan.View().BatchContinues()
 		if visible, err := horizon.Admits(scan); !visible {
+			d.follower.heldBack = continued
 			scan.Skip(pos)
 			return skipped, err
 		}
@@ -201,7 +241,7 @@ func (d *Dispatcher) followRecords(
 			}
 		}
 		for d.isDeletionDue(scan.Pos()) {
-			d.flushFollowed()
+			d.flushBatch()
 			d.executeDeletion()
 		}
 		continues := d.trackBatch(scan.View(), pos)
@@ -215,12 +255,17 @@ func (d *Dispatcher) followRecords(
 		// The log first: no entry may point beyond its end.
 		d.log.SetMax(scan.Offset())
 		if d.batch.isFull() {
-			d.flushFollowed()
+			d.flushBatch()
 			if ctx.Err() != nil {
-				return skipped, nil
+				return skipped, errUnfinished
 			}
 		}
 	}
+}
+
+// isRemoved reports whether a read has failed because the writer has deleted or truncated the segment.
+func isRemoved(err error) bool {
+	return errors.Is(err, commitlog.ErrGone) || errors.Is(err, commitlog.ErrBeyond) || errors.Is(err, fs.ErrNotExist)
 }
 
 // IgnoreWatermark makes a read-only store dispatch all whole batches of the log, now and later.
@@ -306,8 +351,11 @@ func (d *Dispatcher) followTruncation() error {
 // followDeletions deletes the queues that another process has deleted.
 func (d *Dispatcher) followDeletions() error {
 	content, err := os.ReadFile(d.tombstones.path) // inode, size and time can be the same after a change
-	if err != nil || bytes.Equal(content, d.follower.tombstoneFile) {
+	if errors.Is(err, fs.ErrNotExist) {
 		return nil
+	}
+	if err != nil || bytes.Equal(content, d.follower.tombstoneFile) {
+		return err
 	}
 	known := d.tombstones.get()
 	if err := d.tombstones.load(); err != nil {
