@@ -87,3 +87,15 @@ func (s *Store) explained(err error) error {
 	}
 	return mapfile.Explained(err)
 }
+
+// untilClosed wraps the yield function of an iteration. It explains errors, and ends the iteration with ErrClosed once
+// the store is closed.
+func (s *Store) untilClosed(yield func(*message.View, error) bool) func(*message.View, error) bool {
+	return func(v *message.View, err error) bool {
+		if s.closed.Load() {
+			yield(nil, ErrClosed)
+			return false
+		}
+		return yield(v, mapfile.Explained(err))
+	}
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/generation"
 	"github.com/warmlog/warmlog/internal/readahead"
+	"github.com/warmlog/warmlog/internal/segments"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -22,6 +23,7 @@ import (
 // iteration began.
 func (s *Store) Messages(ctx context.Context, topic string, id int32, from int64) iter.Seq2[*message.View, error] {
 	return func(yield func(*message.View, error) bool) {
+		yield = s.untilClosed(yield)
 		q, err := s.queue(ctx, topic, id)
 		if err != nil {
 			yield(nil, err)
@@ -157,11 +159,8 @@ func (r *messageReader) record(e consumequeue.Entry, off int64) error {
 // current end. It includes records that are in no queue. Views and errors are as in [Store.Messages].
 func (s *Store) Records(ctx context.Context, from int64) iter.Seq2[*message.View, error] {
 	return func(yield func(*message.View, error) bool) {
-		if s.closed.Load() {
-			yield(nil, ErrClosed)
-			return
-		}
-		if err := s.dispatch.Refresh(ctx); err != nil {
+		yield = s.untilClosed(yield)
+		if err := s.refresh(ctx); err != nil {
 			yield(nil, err)
 			return
 		}
@@ -191,15 +190,8 @@ func (s *Store) OffsetByTime(ctx context.Context, topic string, id int32, t int6
 	if err != nil {
 		return 0, err
 	}
-	var buf []byte
-	return q.OffsetByTime(ctx, t, bound, s.dispatch.Disorder(), func(e consumequeue.Entry) (int64, bool) {
-		v, b, err := s.log.ReadRecordCold(e.Offset, e.Size, buf)
-		buf = b
-		if err != nil {
-			return 0, false
-		}
-		return v.StoreTimestamp(), true
-	})
+	off, err := q.OffsetByTime(ctx, t, bound, s.dispatch.Disorder(), nil)
+	return off, s.explained(err)
 }
 
 // Locate returns the physical offset and the store time (ms since 1970) of the first message of a queue at or after a
@@ -209,30 +201,48 @@ func (s *Store) Locate(ctx context.Context, topic string, id int32, off int64) (
 	if err != nil {
 		return 0, 0, err
 	}
-	low, high, err := q.Bounds(ctx)
-	if off = max(off, low); err != nil || off >= high {
-		return s.log.Max(), 0, s.explained(err)
+	for rebuilt := int64(-1); ; rebuilt = off {
+		low, high, err := q.Bounds(ctx)
+		if off = max(off, low); err != nil || off >= high {
+			return s.log.Max(), 0, s.explained(err)
+		}
+		e, err := (&messageReader{q: q}).entry(off)
+		if err == nil {
+			stored, err = s.storeTime(q, off, e)
+		}
+		if err == nil {
+			return e.Offset, stored, nil
+		}
+		if off == rebuilt || e.IsLost() || !errors.Is(err, ErrCorrupt) && !segments.IsNoRecord(s.log, e.Offset, err) {
+			return 0, 0, s.explained(err)
+		}
+		if err := q.Rebuild(ctx, off, true); err != nil {
+			return 0, 0, s.explained(err)
+		}
 	}
-	e, err := (&messageReader{q: q}).entry(off)
-	if err != nil || !e.Real() {
-		return 0, 0, s.explained(cmp.Or[error](err, q.Corruption(off, consumequeue.ErrEntry)))
+}
+
+// storeTime returns the store time of the message at an offset, if an entry refers to it.
+func (s *Store) storeTime(q *consumequeue.Queue, off int64, e consumequeue.Entry) (int64, error) {
+	if !e.Real() {
+		return 0, q.Corruption(off, consumequeue.ErrEntry)
 	}
-	v, _, err := s.log.ReadRecordCold(e.Offset, e.Size, nil)
-	if err != nil || !v.Is(topic, id, off) {
-		return 0, 0, s.explained(cmp.Or[error](err, s.log.Corruption(e.Offset, message.ErrOtherEntry)))
+	v, _, err := s.log.ReadRecord(e.Offset, e.Size, nil)
+	if err != nil || !v.Is(q.Topic(), q.ID(), off) {
+		return 0, cmp.Or[error](err, s.log.Corruption(e.Offset, message.ErrOtherEntry))
 	}
-	return e.Offset, v.StoreTimestamp(), nil
+	return v.StoreTimestamp(), nil
 }
 
 // Record reads and checks the record at a physical offset, by system call into buf or a
 // larger buffer, which it returns for the next call.
 func (s *Store) Record(off int64, buf []byte) (message.View, []byte, error) {
-	if s.closed.Load() {
-		return message.View{}, buf, ErrClosed
+	if err := s.reach(off); err != nil {
+		return message.View{}, buf, err
 	}
 	v, buf, err := s.readRecord(off, buf)
 	if err != nil && v.Size() == 0 {
-		err = fmt.Errorf("record at %d: %w", off, err)
+		err = fmt.Errorf("record at %d: %w", off, s.explained(err))
 	}
 	return v, buf, err
 }
@@ -240,8 +250,8 @@ func (s *Store) Record(off int64, buf []byte) (message.View, []byte, error) {
 // RecordAt returns the physical offset of a record, from which [Store.Records] can read everything from off
 // on. It is off itself if a record begins there, else the beginning of the segment.
 func (s *Store) RecordAt(off int64) (int64, error) {
-	if s.closed.Load() {
-		return 0, ErrClosed
+	if err := s.reach(off); err != nil {
+		return 0, err
 	}
 	min, max := s.log.Min(), s.log.Max()
 	if off <= min {
@@ -250,8 +260,8 @@ func (s *Store) RecordAt(off int64) (int64, error) {
 	if off >= max {
 		return max, nil
 	}
-	if _, _, err := s.log.ReadRecord(off, 0, nil); err == nil {
-		return off, nil
+	if _, _, err := s.log.ReadRecord(off, 0, nil); !segments.IsNoRecord(s.log, off, err) {
+		return off, s.explained(err)
 	}
 	return off - off%s.log.SegmentSize(), nil
 }

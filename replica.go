@@ -141,8 +141,8 @@ func (s *Store) tryAppendRaw(off int64, b []byte) error {
 // Pages that it reads from disk do not stay in the page cache. Blocks of 256 KiB or more are fastest.
 func (r Replica) ReadRaw(off int64, b []byte) (n int, err error) {
 	s := r.Store
-	if s.closed.Load() {
-		return 0, ErrClosed
+	if err := s.reach(off); err != nil {
+		return 0, err
 	}
 	if !s.readOnly {
 		n, err = s.appender.ReadRaw(off, b)
@@ -307,21 +307,15 @@ func (r Replica) Ends() commitlog.Ends {
 // end. It fails with [ErrBeyond] if the log is not dispatched up to there, and with [ErrUnknownQueue] like
 // [Store.QueueBounds].
 func (r Replica) QueueOffset(ctx context.Context, topic string, id int32, physical int64) (int64, error) {
-	if to := r.dispatch.Offset(); physical > to {
+	q, err := r.queue(ctx, topic, id)
+	if to := r.dispatch.Offset(); physical > to && (err == nil || errors.Is(err, ErrUnknownQueue)) {
 		return 0, fmt.Errorf("%w: the log is dispatched up to %d", ErrBeyond, to)
 	}
-	q, err := r.queue(ctx, topic, id)
 	if err != nil {
 		return 0, err
 	}
-	_, end, err := q.Bounds(ctx)
-	if err != nil {
-		return 0, r.explained(err)
-	}
-	if last := q.LastEnd(); last > r.log.Min() && last <= physical { // no search
-		return end, nil
-	}
-	return q.FirstAt(physical), nil
+	off, err := q.Boundary(physical)
+	return off, r.explained(err)
 }
 
 // Await waits until ready returns true. It calls ready at once, and after each change of [Replica.Ends]. It
@@ -347,7 +341,7 @@ func (s *Store) awaitWriter(ctx context.Context, ready func() bool) error {
 	look := time.NewTicker(dispatch.FollowInterval)
 	defer look.Stop()
 	for {
-		if err := s.dispatch.Refresh(ctx); err != nil {
+		if err := s.refresh(ctx); err != nil {
 			return err
 		}
 		if ready() {

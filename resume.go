@@ -8,6 +8,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/dispatch"
 	"github.com/warmlog/warmlog/internal/generation"
+	"github.com/warmlog/warmlog/internal/segments"
 	"github.com/warmlog/warmlog/internal/wake"
 	"github.com/warmlog/warmlog/message"
 )
@@ -104,7 +105,7 @@ func (s *Store) locateInQueue(
 	}
 	offset, _, err := q.Bounds(ctx)
 	if err == nil && unread > 0 {
-		offset = q.FirstAt(unread)
+		offset, err = q.Boundary(unread)
 	}
 	return resumeAt(from, found, offset), read, err
 }
@@ -130,7 +131,7 @@ func (s *Store) findAnchor(p Position, belongs func(*message.View) bool) (found 
 		switch {
 		case errors.Is(err, ErrGone) && i == 0: // all records of the log are later ones
 			return p, 0, nil
-		case errors.Is(err, ErrGone) || errors.Is(err, ErrBeyond) || errors.Is(err, ErrCorrupt):
+		case segments.IsNoRecord(s.log, a.physical, err):
 		case err != nil:
 			return p, 0, err
 		case anchorOf(&v).anchor == a && belongs(&v):
@@ -145,7 +146,7 @@ func (s *Store) findAnchor(p Position, belongs func(*message.View) bool) (found 
 // high watermark. A visible record with a later store time shows that it will not.
 func (s *Store) awaitPosition(ctx context.Context, p Position) error {
 	if p.isBare() {
-		return nil
+		return s.refresh(ctx)
 	}
 	last := p.anchors[0].physical
 	for ; ctx.Err() == nil; wake.Pause(ctx, dispatch.FollowInterval) {

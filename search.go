@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog/internal/keyindex"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/mapfile"
+	"github.com/warmlog/warmlog/internal/segments"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -39,10 +40,12 @@ type KeyResult struct {
 // FindByKey searches for messages by key. Each result was compared with the record's own topic, keys and store time.
 // Where the index is missing, corrupt or behind the log, the search reads the log.
 func (s *Store) FindByKey(ctx context.Context, q KeyQuery) (*KeyResult, error) {
-	if s.closed.Load() {
-		return nil, ErrClosed
-	}
-	if err := s.dispatch.Refresh(ctx); err != nil {
+	result, err := s.findByKey(ctx, q)
+	return result, s.explained(err)
+}
+
+func (s *Store) findByKey(ctx context.Context, q KeyQuery) (*KeyResult, error) {
+	if err := s.refresh(ctx); err != nil {
 		return nil, err
 	}
 	trust, err := s.indexTrust()
@@ -116,6 +119,9 @@ func (r *indexRecords) Record(off int64) (message.View, error) {
 	r.buf = buf
 	if errors.Is(err, commitlog.ErrGone) || errors.Is(err, commitlog.ErrBeyond) {
 		err = fmt.Errorf("%w: %w", keyindex.ErrGone, err)
+	}
+	if errors.Is(err, ErrCorrupt) && !segments.IsNoRecord(r.store.log, off, err) {
+		err = fmt.Errorf("%w: %w", keyindex.ErrUnreadable, err)
 	}
 	if err == nil && r.store.dispatch.IsDeleted(v.Topic(), v.QueueID(), off) {
 		err = fmt.Errorf("%w: the queue was deleted", keyindex.ErrGone)
@@ -191,7 +197,7 @@ func (f *keySearch) scanPart(ctx context.Context, from, to int64) error {
 			f.found = append(f.found, pos)
 		}
 		return nil
-	}, nil)
+	}, f.store.records.FailUnreadable)
 	slices.Sort(f.found)
 	f.found = slices.Compact(f.found) // the index may have some of these records
 	return err

@@ -65,7 +65,7 @@ func (s *Store) Snapshot(ctx context.Context, dir string) error {
 		Compare: compareTables,
 	}, dir)
 	if err != nil {
-		return fmt.Errorf("snapshot in %s: %w", dir, err)
+		return fmt.Errorf("snapshot in %s: %w", dir, s.explained(err))
 	}
 	return nil
 }

@@ -265,15 +265,28 @@ func (s *Store) QueueEnd(ctx context.Context, topic string, id int32) (int64, er
 		return known.Max, nil
 	}
 	_, end, err := q.Bounds(ctx)
-	return end, err
+	return end, s.explained(err)
+}
+
+// refresh dispatches the rest of the log, so that a read finds every message whose append has returned.
+func (s *Store) refresh(ctx context.Context) error {
+	if s.closed.Load() {
+		return ErrClosed
+	}
+	return s.explained(s.dispatch.Refresh(ctx))
+}
+
+// reach is refresh for a read of the log at a physical offset. Only a read-only store can lag behind the log.
+func (s *Store) reach(off int64) error {
+	if s.closed.Load() || s.readOnly && off >= s.log.Max() {
+		return s.refresh(context.Background())
+	}
+	return nil
 }
 
 // queue returns a queue after dispatching the rest of the log.
 func (s *Store) queue(ctx context.Context, topic string, id int32) (*consumequeue.Queue, error) {
-	if s.closed.Load() {
-		return nil, ErrClosed
-	}
-	if err := s.dispatch.Refresh(ctx); err != nil {
+	if err := s.refresh(ctx); err != nil {
 		return nil, err
 	}
 	if q := s.dispatch.LookupQueue(topic, id); q != nil {

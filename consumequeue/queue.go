@@ -2,7 +2,6 @@ package consumequeue
 
 import (
 	"context"
-	"errors"
 	"math"
 	"os"
 	"slices"
@@ -87,6 +86,9 @@ type Queue struct {
 type state struct {
 	min, max int64 // offset of the first message in the log, and after the last one
 	logMin   int64 // minimum of the log for which min is valid
+	// firstAt is the physical offset of the first message, or 0 if it is not known. While the log has it, retention
+	// costs this queue no read.
+	firstAt int64
 	// tail has the encoded entries of the newest messages, which are not in the files yet.
 	tail []byte
 	// generation changes when messages are removed from the end.
@@ -179,9 +181,11 @@ func (q *Queue) current() (*state, error) {
 			return st, nil
 		}
 		// The search reads old entries, usually from disk. It runs without mu, which Append needs.
-		r := q.reader(st)
-		first := q.firstInLog(r, logMin)
-		if err = r.err; err == nil {
+		first := location{st.min, st.firstAt}
+		if st.firstAt < logMin {
+			first, err = q.reader(st).boundary(logMin)
+		}
+		if err == nil {
 			st = q.moveMin(st, first, logMin)
 		}
 	}
@@ -204,12 +208,12 @@ func (q *Queue) loaded() (*state, error) {
 
 // moveMin sets the first message that a search has found for a minimum of the log, unless the beginning of the queue
 // has changed since the state that it searched. It returns the present state.
-func (q *Queue) moveMin(searched *state, first, logMin int64) *state {
+func (q *Queue) moveMin(searched *state, first location, logMin int64) *state {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	next := *q.state.Load()
 	if next.generation == searched.generation && next.min == searched.min && next.logMin == searched.logMin {
-		next.min, next.logMin = first, logMin
+		next.min, next.firstAt, next.logMin = first.off, first.physical, logMin
 	}
 	q.state.Store(&next)
 	return &next
@@ -273,7 +277,8 @@ func (q *Queue) Boundary(pos int64) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	return q.boundary(st, pos)
+	first, err := q.reader(st).boundary(pos)
+	return first.off, err
 }
 
 // LastEnd returns the physical offset after the record of the last message; the beginning of the log if unknown.
@@ -403,7 +408,7 @@ func (q *Queue) Rewind(to int64) {
 		}
 		n := max(0, to-st.flushed()) * EntrySize
 		st.tail = st.tail[:n:n] // readers of the last state still use the rest
-		st.min, st.max = min(st.min, to), to
+		st.min, st.max, st.firstAt = min(st.min, to), to, 0
 		st.generation++
 		q.stale = true
 	})
@@ -416,40 +421,12 @@ func (q *Queue) Truncate(pos int64) (bool, error) {
 	if err != nil || st.min == st.max {
 		return false, err
 	}
-	to, err := q.boundary(st, pos)
-	if err != nil || to == st.max {
+	to, err := q.reader(st).boundary(pos)
+	if err != nil || to.off == st.max {
 		return false, err
 	}
-	q.Rewind(to)
+	q.Rewind(to.off)
 	return true, nil
-}
-
-// boundary returns the offset of the first message at or above a physical offset. If the entries around it are wrong,
-// it searches the log.
-func (q *Queue) boundary(st *state, pos int64) (int64, error) {
-	r := q.reader(st)
-	first := r.firstFrom(pos, st.min, st.max)
-	if r.err != nil || (first == st.min || r.valid(first-1)) && (first == st.max || r.valid(first) && r.at(first).Offset >= pos) {
-		return first, r.err
-	}
-	first, end := int64(math.MaxInt64), q.o.Log.Dispatched()
-	found := errors.New("found")
-	err := q.o.Log.Scan(context.Background(), q.topic, q.id, pos, end, func(off int64, e Entry) error {
-		first, end = off, e.Offset
-		return found
-	})
-	if errors.Is(err, found) {
-		err = nil
-	}
-	first = min(max(st.min, first), st.max)
-	for off := r.previous(first-1, st.min); off >= st.min; off = r.previous(off-1, st.min) {
-		e := r.at(off)
-		if e.Offset < pos || e.Offset > end {
-			break
-		}
-		first, end = off, e.Offset // its record is corrupt
-	}
-	return first, errors.Join(err, r.err)
 }
 
 // Trim makes the next [Queue.Flush] remove entries after the end of the queue from the files: another engine wrote them,

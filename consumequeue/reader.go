@@ -1,9 +1,12 @@
 package consumequeue
 
 import (
+	"errors"
 	"math"
 	"slices"
 	"sort"
+
+	"github.com/warmlog/warmlog/message"
 )
 
 // reader reads single entries of a state by system call. It is not safe for concurrent use. An entry that
@@ -72,10 +75,32 @@ func (r *reader) fail(err error) {
 	}
 }
 
-// valid reports whether the entry of an offset refers to its message.
+// examiner is a [Log] that tells a wrong entry from a failed read.
+type examiner interface {
+	// Examine is Holds with the store time of the record, in ms since 1970.
+	Examine(topic string, id int32, off int64, e Entry) (stored int64, holds bool, err error)
+}
+
+// examine compares the entry of an offset with the log. The store time is 0 unless the log is an examiner.
+func (r *reader) examine(off int64) (stored int64, valid bool, err error) {
+	q, e := r.q, r.at(off)
+	if !e.Real() {
+		return 0, false, nil
+	}
+	if log, ok := q.o.Log.(examiner); ok {
+		return log.Examine(q.topic, q.id, off, e)
+	}
+	return 0, q.o.Log.Holds(q.topic, q.id, off, e), nil
+}
+
+// valid reports whether the entry of an offset refers to its message. A failed read of the log fails the reader. A
+// corrupt segment does not: the queue must stay usable around it.
 func (r *reader) valid(off int64) bool {
-	e := r.at(off)
-	return e.Real() && r.q.o.Log.Holds(r.q.topic, r.q.id, off, e)
+	_, valid, err := r.examine(off)
+	if !errors.Is(err, message.ErrCorrupt) {
+		r.fail(err)
+	}
+	return valid
 }
 
 // next returns the first offset with a real entry, from off on and below end, or end if there is none.

@@ -234,7 +234,7 @@ func (b *builder) flush() error {
 			return
 		}
 		if next.min == b.stored { // otherwise it has changed since
-			next.min = b.begin
+			next.min, next.firstAt = b.begin, 0
 		}
 		if first := next.flushed(); off+int64(len(entries)/EntrySize) > first {
 			next.tail = slices.Clone(next.tail)

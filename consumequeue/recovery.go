@@ -40,7 +40,7 @@ func (q *Queue) load() (*state, error) {
 		if e := r.at(off); begin > 0 && r.at(begin) != Filler && e.Offset >= st.logMin {
 			// The log has the first message of the files. It may also have earlier ones, whose files are missing.
 			to := q.o.Recovered
-			if q.o.Log.Holds(q.topic, q.id, off, e) {
+			if r.valid(off) {
 				to = min(to, e.Offset)
 			}
 			if err = scan(st.logMin, to); err != nil {
@@ -50,7 +50,12 @@ func (q *Queue) load() (*state, error) {
 				st.min = min(st.min, n.min)
 			}
 		}
-		st.min = r.firstFrom(st.logMin, st.min, st.max)
+		whole := q.reader(&state{min: st.min, max: st.max})
+		first, failed := whole.boundary(st.logMin)
+		if failed != nil {
+			return nil, failed
+		}
+		st.min, st.firstAt = first.off, first.physical
 		if len(corrupt) > 0 { // the last file may have been longer
 			n = numbering{min: st.min, max: st.max}
 			err = scan(r.at(st.max-1).End(), q.o.Recovered)
@@ -65,44 +70,6 @@ func (q *Queue) load() (*state, error) {
 		}
 	}
 	return st, errors.Join(err, r.err)
-}
-
-// firstInLog returns the offset of the first message of a reader's state in a log that begins at a physical offset.
-//
-// The state can be older than the files: it comes from the table of a checkpoint, or another process expires the files.
-// So missing files at its beginning have either expired or are lost. The messages of lost files stay in the queue.
-func (q *Queue) firstInLog(r *reader, logMin int64) int64 {
-	st := r.st
-	first := r.firstFrom(logMin, st.min, st.max)
-	if first == st.max || r.at(first).Real() {
-		return first
-	}
-	files := r.files()
-	if len(files) == 0 || first >= files[0] {
-		return first
-	}
-	begin := min(files[0], st.flushed())
-	inFiles := r.firstFrom(logMin, begin, st.max)
-	const minWitnesses = 2 // entries of deleted records; a single one may be corrupt
-	if inFiles-begin >= minWitnesses || q.isFirstInLog(r, inFiles, logMin) {
-		return inFiles
-	}
-	return first
-}
-
-// isFirstInLog reports whether the log certainly has no message of the queue before an offset.
-func (q *Queue) isFirstInLog(r *reader, off, logMin int64) bool {
-	end := q.o.Log.Dispatched()
-	if off < r.st.max && r.valid(off) {
-		end = r.at(off).Offset
-	}
-	isFirst := false
-	stop := errors.New("found")
-	err := q.o.Log.Scan(context.Background(), q.topic, q.id, logMin, end, func(found int64, _ Entry) error {
-		isFirst = found >= off
-		return stop
-	})
-	return err == nil || isFirst
 }
 
 // maxZeros limits the search for entries after zeros. The file system knows the end of the data to one block, unless

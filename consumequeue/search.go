@@ -1,6 +1,7 @@
 package consumequeue
 
 import (
+	"cmp"
 	"context"
 	"math"
 )
@@ -35,39 +36,58 @@ func (d Disorder) After(t int64) int64 {
 
 // OffsetByTime searches the messages that are in the log by store time t, in ms since 1970. Lower returns the end of
 // the queue if all messages are older, and Upper returns its beginning if all are younger. time returns the store time
-// of an entry, or false to ignore the message.
+// of an entry, or false to ignore the message. The queues of a store need no such function.
 //
 // The result equals that of a linear search. The cost is that of a binary search, plus the messages within disorder of
-// t.
+// t. If the search meets a missing or wrong entry, it waits for [Queue.Rebuild]. It ignores lost messages.
 func (q *Queue) OffsetByTime(ctx context.Context, t int64, bound Bound, disorder Disorder, time func(Entry) (int64, bool)) (int64, error) {
-	st, err := q.current()
-	if err != nil {
-		return 0, err
+	rebuilt := map[int64]bool{}
+	for {
+		st, err := q.current()
+		if err != nil {
+			return 0, err
+		}
+		s := timeSearch{ctx: ctx, reader: q.reader(st), time: time, min: st.min, max: st.max}
+		s.reader.cold, s.rebuilt, s.wrong = true, rebuilt, noOffset
+		var off int64
+		if bound == Lower {
+			off = s.lower(t, disorder.Before(t))
+		} else {
+			off = s.upper(t, disorder.After(t))
+		}
+		if err := cmp.Or(ctx.Err(), s.reader.err); err != nil {
+			return 0, err
+		}
+		if s.wrong == noOffset {
+			return off, nil
+		}
+		if err := q.Rebuild(ctx, s.wrong, true); err != nil {
+			return 0, err
+		}
+		rebuilt[s.wrong] = true
 	}
-	s := timeSearch{ctx: ctx, reader: q.reader(st), time: time, min: st.min, max: st.max}
-	s.reader.cold = true
-	var off int64
-	if bound == Lower {
-		off = s.lower(t, disorder.Before(t))
-	} else {
-		off = s.upper(t, disorder.After(t))
-	}
-	if err := ctx.Err(); err != nil {
-		return 0, err
-	}
-	return off, s.reader.err
 }
+
+const noOffset = -1
 
 type timeSearch struct {
 	ctx      context.Context
 	reader   *reader
-	time     func(Entry) (int64, bool)
+	time     func(Entry) (int64, bool) // can be nil
 	min, max int64
+
+	rebuilt map[int64]bool // offsets that earlier attempts have rebuilt
+	wrong   int64          // offset of the entry that has ended this attempt, or noOffset
+}
+
+// active reports whether the attempt can still give a result.
+func (s *timeSearch) active() bool {
+	return s.wrong == noOffset && s.reader.err == nil && s.ctx.Err() == nil
 }
 
 // next returns the first message from off on and below end that has a store time, or end if there is none.
 func (s *timeSearch) next(off, end int64) (at, time int64) {
-	for at = s.reader.next(off, end); at < end && s.ctx.Err() == nil; at = s.reader.next(at+1, end) {
+	for at = off; at < end && s.active(); at++ {
 		if time, ok := s.timeAt(at); ok {
 			return at, time
 		}
@@ -77,16 +97,24 @@ func (s *timeSearch) next(off, end int64) (at, time int64) {
 
 func (s *timeSearch) timeAt(off int64) (time int64, ok bool) {
 	e := s.reader.at(off)
-	if e.IsLost() { // the entry may refer to another message
+	if e.Real() && e.IsLost() { // the entry may refer to another message
 		return 0, false
 	}
-	return s.time(e)
+	time, ok, err := s.reader.examine(off)
+	s.reader.fail(err)
+	switch {
+	case ok && s.time != nil:
+		return s.time(e)
+	case !ok && !s.rebuilt[off]:
+		s.wrong = off
+	}
+	return time, ok
 }
 
 // bisect returns an offset between a message for which before is true and the next one for which it is false.
 func (s *timeSearch) bisect(before func(time int64) bool) int64 {
 	low, high := s.min, s.max
-	for low < high && s.ctx.Err() == nil {
+	for low < high && s.active() {
 		mid := low + (high-low)/2
 		if at, time := s.next(mid, high); at < high && before(time) {
 			low = at + 1
@@ -111,7 +139,7 @@ func (s *timeSearch) lower(t, limit int64) int64 {
 // than t.
 func (s *timeSearch) upper(t, limit int64) int64 {
 	end := s.bisect(func(time int64) bool { return time <= limit })
-	for off := s.reader.previous(end-1, s.min); off >= s.min && s.ctx.Err() == nil; off = s.reader.previous(off-1, s.min) {
+	for off := end - 1; off >= s.min && s.active(); off-- {
 		if time, ok := s.timeAt(off); ok && time <= t {
 			return off
 		}

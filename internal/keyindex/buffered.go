@@ -118,7 +118,7 @@ func (s *search) buffered() error {
 		}
 		read = k.offset
 		switch v, err := s.records.Record(k.offset); {
-		case errors.Is(err, ErrGone), errors.Is(err, message.ErrCorrupt): // a scan would skip it, too
+		case errors.Is(err, ErrGone), isNoRecord(err): // a scan would skip it, too
 		case err != nil:
 			return fmt.Errorf("keyindex: record at %d: %w", k.offset, err)
 		case s.q.Matches(&v):

@@ -44,6 +44,14 @@ func (q *Query) Matches(v *message.View) bool {
 // ErrGone is wrapped by [Records] if the log does not contain an offset.
 var ErrGone = errors.New("keyindex: record is not in the log")
 
+// ErrUnreadable is wrapped by [Records] if a whole segment is corrupt. That shows nothing about the index.
+var ErrUnreadable = errors.New("the segment cannot be read")
+
+// isNoRecord reports whether an error of [Records] shows that no valid record begins at the offset.
+func isNoRecord(err error) bool {
+	return errors.Is(err, message.ErrCorrupt) && !errors.Is(err, ErrUnreadable)
+}
+
 // Records reads the records to which index entries refer.
 type Records interface {
 	// Record returns the record at a physical offset. It is valid until the next call. The error wraps [ErrGone] if the
@@ -242,7 +250,7 @@ func (s *search) compare(f *file, n int32, e Entry) (bool, error) {
 	switch {
 	case errors.Is(err, ErrGone):
 		return false, nil
-	case errors.Is(err, message.ErrCorrupt):
+	case isNoRecord(err):
 		return false, f.corruption(at+4, ErrNoRecord, "entry %d names %d: %w", n, e.Offset, err)
 	case err != nil:
 		return false, fmt.Errorf("keyindex: record at %d: %w", e.Offset, err)
