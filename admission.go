@@ -102,7 +102,8 @@ func (s *Store) admitRaw() error {
 		return err
 	}
 	log := s.paths.CommitLog()
-	isKept := s.health.IsSet(health.KeptJournal, log) || s.health.IsSet(health.KeptUnread, log)
+	isKept := s.health.IsSet(health.KeptJournal, log) || s.health.IsSet(health.KeptUnread, log) ||
+		s.health.IsSet(health.KeptShared, log)
 	if isKept || s.retention.Limits().DeleteAbove == 0 {
 		return nil
 	}
@@ -124,11 +125,14 @@ func (s *Store) openLedger() {
 	empty := message.Message{Topic: JournalTopic, Body: make([]byte, work.HeaderBytes), BornHost: o.StoreHost}
 	s.work = work.NewLedger(work.Options{
 		Paths: s.paths, Log: s.log, Appender: s.appender, Queues: s.queues, Health: s.health,
-		Costs:        work.Costs{Record: int64(len(message.AppendRecord(nil, &empty, o.StoreHost, o.RecordCRC)))},
-		Closed:       &s.closed,
-		Dispatched:   s.dispatch.Offset,
-		IsMaster:     func() bool { return s.Role() == getmessage.Master },
-		EvictsUnread: func() bool { return s.retention.Limits().EvictsUnread() },
+		Costs:      work.Costs{Record: int64(len(message.AppendRecord(nil, &empty, o.StoreHost, o.RecordCRC)))},
+		Closed:     &s.closed,
+		Dispatched: s.dispatch.Offset,
+		IsMaster:   func() bool { return s.Role() == getmessage.Master },
+		Limits: func() work.Limits {
+			l := s.retention.Limits()
+			return work.Limits{DeleteAbove: l.DeleteAbove, RefuseAbove: l.RefuseAbove}
+		},
 	})
 }
 

@@ -149,6 +149,9 @@ func (s *Store) Close() error { return s.CloseContext(context.Background()) }
 // way, and closing continues in the background. If the process ends before it is done, the next Open recovers
 // as after a crash.
 func (s *Store) CloseContext(ctx context.Context) error {
+	if s.work != nil {
+		s.work.SaveProgress(ctx)
+	}
 	s.backgroundMu.Lock()
 	closed := s.closed.Swap(true)
 	s.backgroundMu.Unlock()

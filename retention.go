@@ -49,7 +49,10 @@ type Retention struct {
 	WarnAbove int
 	// DeleteAbove deletes the oldest segments, whatever their age, while the log's file system is fuller than
 	// this percentage. 0: never. If queues or index are on another disk, that one does not count, because
-	// deleting segments may not free it. The limit falls if the space for accepted work does not fit above it.
+	// deleting segments may not free it.
+	//
+	// Once the limit is exceeded, segments are deleted until [DiskCleaning] ends, or until that frees no space: see
+	// [KeptShared].
 	DeleteAbove int
 	// RefuseAbove refuses appends with [ErrNoSpace] while a file system of the store is fuller than this
 	// percentage. 0: never.

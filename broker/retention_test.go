@@ -136,15 +136,13 @@ func TestDeletedGroupKeepsNoSegmentAndNoSpace(t *testing.T) {
 		wantTrimmed(t, slave, false)
 
 		debt := func() int64 {
-			ledger := storehook.Of(master.Store()).Work
-			must(t, ledger.Refresh(t.Context()))
-			return ledger.LastDebt()
+			debt, err := storehook.Of(master.Store()).Work.Recount(t.Context())
+			must(t, err)
+			return debt
 		}
-		before := debt()
 		wantCode(t, c.ask(remoting.DeleteGroup, "", "groupName", "G", "cleanOffset", clean), remoting.Success)
-		after := debt()
-		if after >= before {
-			t.Errorf("%d bytes are set aside, and %d before the deletion", after, before)
+		if after := debt(); after != 0 {
+			t.Errorf("%d bytes are set aside", after)
 		}
 		waitfor.True(t, "a deletion at the slave", func() bool { return isTrimmed(t, slave) })
 
@@ -153,7 +151,7 @@ func TestDeletedGroupKeepsNoSegmentAndNoSpace(t *testing.T) {
 		master = open(t, o)
 		g.lead(master)
 		waitfor.Call(t, "a ready master", master.Node().Ready)
-		waitfor.Equal(t, "the space that is set aside", after, debt)
+		waitfor.Equal(t, "the space that is set aside", 0, debt)
 		must(t, master.Store().SetRetention(keepUnread))
 		wantTrimmed(t, master, true)
 	}

@@ -15,8 +15,8 @@
 // appends do.
 //
 // Deleting a queue deletes its position and leases. Retention deletes unacknowledged messages like any others, unless
-// Retention.KeepUnread is set. Batch.Lost counts them. The store sets disk space aside for one lease and one
-// acknowledgement of each message, so that groups can drain a disk that refuses producers.
+// Retention.KeepUnread is set. Batch.Lost counts them. Groups can drain a full disk, because leases and
+// acknowledgements that find no space stay in memory: see [warmlog.ProgressUnsaved].
 package group
 
 import (
@@ -77,7 +77,7 @@ type Group struct {
 }
 
 // Open returns the group with a name. It reads and writes nothing, and the group needs no Close. Groups with the same
-// name share their state. From now on, retention and the limits of disk space count the group in Options.Topics.
+// name share their state. From now on, retention counts the group in Options.Topics.
 func Open(s *schedule.Scheduler, name string, o Options) (*Group, error) {
 	switch {
 	case s == nil:
@@ -103,6 +103,15 @@ func Open(s *schedule.Scheduler, name string, o Options) (*Group, error) {
 // origin, still needs replicas: its attempts would run out while it cannot append their results.
 func replicasOptional(ctx context.Context) context.Context {
 	return storehook.WithReplicasOptional(ctx, work.OriginOf(ctx) == work.New)
+}
+
+// repeatable is replicasOptional for writes that may also stay in memory on a full disk.
+func repeatable(ctx context.Context) context.Context {
+	ctx = replicasOptional(ctx)
+	if work.OriginOf(ctx) == work.New {
+		return work.WithOrigin(ctx, work.Repeatable)
+	}
+	return ctx
 }
 
 func validQueue(topic string, id int32) error {

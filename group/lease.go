@@ -56,9 +56,10 @@ func (g *Group) stale(topic string, queueID int32, offset int64) error {
 // Ack acknowledges messages, and returns when that has the store's durability, and the replicas that keep up.
 // Concurrent calls share syncs. If some leases are stale, it acknowledges the others and returns [ErrStale].
 //
-// An acknowledgement is as durable as a message: it survives a power cut only in a [warmlog.Flushed] store.
+// An acknowledgement is as durable as a message: it survives a power cut only in a [warmlog.Flushed] store. On a
+// full disk it stays in memory at first: see [warmlog.ProgressUnsaved].
 func (g *Group) Ack(ctx context.Context, leases ...Lease) error {
-	ctx = replicasOptional(ctx)
+	ctx = repeatable(ctx)
 	return g.journal.Commit(ctx, func(st *journal.State) (stale error) {
 		changes := make([]journal.Change, 0, len(leases))
 		for _, l := range leases {

@@ -176,6 +176,9 @@ func (g *Group) plan(ctx context.Context, st *journal.State, req *Request, now i
 	}
 	if p.offset > high || req.Start > First && st.Table(q.cursor).Len() == 0 {
 		p.offset = min(p.offset, high)
+		if req.Start > high && work.OriginOf(ctx) == work.Repeatable { // after a crash, the queue can end elsewhere
+			ctx = work.WithOrigin(ctx, work.New)
+		}
 		err = st.Write(ctx, nil, q.moveTo(p.offset))
 	}
 	if p.action = leaseNew; p.offset == high {
@@ -221,7 +224,7 @@ func (g *Group) take(ctx context.Context, req Request, b *Batch) error {
 	t := taking{g: g, q: g.queue(req.Topic, req.QueueID), req: req, b: b, lost: b.Lost, corrupt: b.Corrupt, dead: b.DeadLetters}
 	wasAtLimit := b.IsAtLimit
 	b.Corrupt = nil
-	ctx = replicasOptional(ctx)
+	ctx = repeatable(ctx)
 	err := req.validate()
 	for more := true; more && err == nil && len(b.Leases) == 0; {
 		more, err = t.step(ctx)
@@ -317,7 +320,7 @@ func (t *taking) step(ctx context.Context) (more bool, err error) {
 			t.req.Max = 1
 			return nil
 		}
-		return t.lease(work.WithOrigin(ctx, work.Repeated), st, offsets)
+		return t.lease(work.WithOrigin(ctx, work.Repeatable), st, offsets)
 	})
 }
 
@@ -329,7 +332,12 @@ const minPostponement = time.Second
 // call continues.
 func (t *taking) deadLetter(ctx context.Context, st *journal.State, v *message.View, offset int64) error {
 	g := t.g
-	err := g.deadLetter(work.WithOrigin(ctx, work.Accepted), st, t.q, v, offset)
+	origin := work.Accepted
+	cursor, _ := st.Table(t.q.cursor).First()
+	if _, high, err := g.bounds(ctx, st, t.q); err == nil && cursor.Value >= high {
+		origin = work.Last // it may be all that keeps a full disk from being freed
+	}
+	err := g.deadLetter(work.WithOrigin(ctx, origin), st, t.q, v, offset)
 	if err == nil {
 		t.dead++
 	}
@@ -343,7 +351,7 @@ func (t *taking) deadLetter(ctx context.Context, st *journal.State, v *message.V
 	default:
 		return err
 	}
-	return cmp.Or(st.Write(work.WithOrigin(ctx, work.Repeated), nil, journal.Change{Key: t.q.leases, Row: row}), err)
+	return cmp.Or(st.Write(work.WithOrigin(ctx, work.Repeatable), nil, journal.Change{Key: t.q.leases, Row: row}), err)
 }
 
 // leaseNew leases the messages of the batch, unless one of them is completed. Then the next step reads around that one.
@@ -380,7 +388,7 @@ func (t *taking) rewind(ctx context.Context, st *journal.State, from int64, offs
 	cursor, _ := st.Table(t.q.cursor).First()
 	t.lost, t.corrupt = t.lost+t.b.Lost, append(t.corrupt, t.b.Corrupt...)
 	if t.b.NextOffset <= cursor.Value {
-		return t.lease(work.WithOrigin(ctx, work.Repeated), st, offsets)
+		return t.lease(work.WithOrigin(ctx, work.Repeatable), st, offsets)
 	}
 	return t.lease(ctx, st, offsets, t.q.moveTo(t.b.NextOffset))
 }

@@ -74,6 +74,7 @@ func (s *Scheduler) run() (more bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.queued.Store(false)
+	s.lacksSpace.Store(false)
 	if s.disarm(); s.ctx.Err() != nil {
 		return false
 	}
@@ -101,6 +102,7 @@ func (s *Scheduler) run() (more bool) {
 		return nil
 	})
 	s.setFailure(cmp.Or(s.failureOf(timerErr), s.failureOf(levelErr), postponed))
+	s.lacksSpace.Store(errors.Is(errors.Join(timerErr, levelErr), warmlog.ErrNoSpace))
 	due := min(timerDue, levelDue)
 	if timerErr != nil || levelErr != nil {
 		due = min(due, now+retryPause.Milliseconds())

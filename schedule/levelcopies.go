@@ -126,7 +126,7 @@ type levelHolder struct{ s *Scheduler }
 
 func (levelHolder) Topic() string { return message.ScheduleTopic }
 
-// Claims omits a level whose progress is not known yet. Too high a claim could make retention delete segments.
+// Claims omits a level whose progress is not known yet.
 func (h levelHolder) Claims() []work.Claim {
 	if last := h.s.claims.Load(); last != nil && last.term == h.s.store.Replica().Term() {
 		return last.claims

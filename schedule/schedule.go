@@ -18,7 +18,8 @@
 // also a slave or a store without a scheduler: see [warmlog.KeptJournal]. Waiting messages take precedence over limits of
 // size: the log can exceed them by a few times the size of these messages.
 //
-// The master sets disk space aside for the copies and the deliveries, and refuses producers before they take it.
+// The master sets disk space aside for the copies and the deliveries. It refuses waiting messages first, and then other
+// producers, before they take it. With Retention.DeleteAbove, other producers go on, and deliveries wait for deletions.
 //
 // The same holds for messages with a delay level, if Options.Levels is set. They wait where RocketMQ expects them,
 // until their segment is deleted. A RocketMQ broker does not deliver their copies.
@@ -73,6 +74,8 @@ type Scheduler struct {
 	ctx     context.Context // ends with Close
 	stop    context.CancelFunc
 	queued  atomic.Bool // a run is about to begin
+	// lacksSpace is set if a delivery of the last run has found no disk space.
+	lacksSpace atomic.Bool
 
 	claims  atomic.Pointer[termClaims] // immutable
 	covered atomic.Int64               // the term in which the floor covers new messages of levels, or 0
@@ -141,9 +144,21 @@ func (s *Scheduler) Store() *warmlog.Store { return s.store }
 func (s *Scheduler) Journal() *journal.Journal { return s.journal }
 
 // Wake delivers the messages that are due before it returns, and lets waiting groups look for expired leases. Call it after
-// setting the store's clock forward. Otherwise the step is noticed within half a second.
+// setting the store's clock forward. Otherwise the step is noticed within half a second. On a full disk, Wake
+// applies the limits of retention between deliveries, so the callbacks of retention must not call it.
 func (s *Scheduler) Wake() {
-	for s.run() {
+	for {
+		_, before := s.store.Bounds()
+		for s.run() {
+		}
+		if !s.lacksSpace.Load() {
+			break
+		}
+		_, end := s.store.Bounds()
+		deleted, _ := s.store.Retain(s.ctx) // the condition DeliveryFailed remains after an error
+		if len(deleted) == 0 && end == before {
+			break
+		}
 	}
 	s.journal.Wake()
 }

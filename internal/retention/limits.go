@@ -46,9 +46,6 @@ func (l Limits) Validate() []error {
 // DeletesAnything reports whether a segment can exceed a limit.
 func (l Limits) DeletesAnything() bool { return l.MaxAge > 0 || l.MaxBytes > 0 || l.DeleteAbove > 0 }
 
-// EvictsUnread reports whether unread messages are deleted to free a full disk.
-func (l Limits) EvictsUnread() bool { return l.DeleteAbove > 0 && !l.KeepUnread }
-
 // Sizes of segments in bytes.
 const (
 	segmentUnit    = 64 << 10 // a chosen size is a multiple of it

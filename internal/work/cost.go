@@ -17,12 +17,10 @@ const (
 
 // Upper bounds for the parts of a journal record, in bytes.
 const (
-	// KeyBytes is the size of a table's key, without the names of group and topic.
-	KeyBytes = 14
-	// RowBytes is the size of a row.
-	RowBytes = 42
-	// idBytes is the size of a row that has a single number, as in a cursor or a deletion.
-	idBytes = 12
+	// keyBytes is the size of a table's key, without the names of group and topic.
+	keyBytes = 14
+	// rowBytes is the size of a row.
+	rowBytes = 42
 	// indexBytes is the size of two entries of the key index.
 	indexBytes = 40
 )
@@ -39,16 +37,7 @@ type Costs struct {
 
 // Change returns the cost of a journal record with one change. names is the length of its group and topic.
 func (c Costs) Change(names int) int64 {
-	return c.Record + consumequeue.EntrySize + KeyBytes + int64(names) + RowBytes
-}
-
-// Ack returns the cost of acknowledging a lease.
-func (c Costs) Ack(names int) int64 { return c.Change(names) - RowBytes + idBytes }
-
-// Job returns the cost of leasing and acknowledging a message by itself. In between, its row needs room in a snapshot.
-func (c Costs) Job(names int) int64 {
-	cursor := KeyBytes + int64(names) + idBytes
-	return c.Change(names) + cursor + RowBytes + c.Ack(names)
+	return c.Record + consumequeue.EntrySize + keyBytes + int64(names) + rowBytes
 }
 
 // Delivery returns the cost of appending a record of a size again, with its change of the journal. A record that

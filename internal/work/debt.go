@@ -6,85 +6,41 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 )
 
-// LastDebt returns the disk space that finishing all accepted work takes, in bytes, as last counted. It returns 0
-// while the saved count applies, which is no reason to delete segments.
-func (l *Ledger) LastDebt() int64 {
-	if l.inherited.Load() > 0 {
-		return 0
-	}
-	return l.debt.Load()
-}
-
-// debt is the disk space that finishing accepted work takes, in bytes.
-type debt struct {
-	all      int64
-	unfunded int64 // the part for first leases of unfunded readers
-	queues   int   // that were visited to count it
-}
-
-// debtLocked counts the debt, and updates LastDebt.
-func (l *Ledger) debtLocked(ctx context.Context) (d debt, err error) {
+// debtLocked counts the debt: the disk space that delivering all waiting messages takes, in bytes.
+func (l *Ledger) debtLocked(ctx context.Context) (debt int64, err error) {
 	if l.options.IsMaster() {
-		d, err = l.countLocked(ctx)
+		debt, err = l.countLocked(ctx)
 	}
 	if err == nil {
-		l.debt.Store(d.all)
+		l.debt = debt
 	}
-	return d, err
+	return debt, err
 }
 
 // countLocked counts the debt of a master.
-func (l *Ledger) countLocked(ctx context.Context) (d debt, err error) {
+func (l *Ledger) countLocked(ctx context.Context) (int64, error) {
 	if q := l.options.Queues.Get(JournalTopic, 0); !l.loaded && q != nil && q.Exists() {
-		return debt{all: l.inherited.Load()}, nil
+		return l.inherited.Load(), nil
 	}
-	// The rows are read between the other two, because work moves from claims to rows, and from rows to queues.
+	// The rows are read after the claims, because work moves from claims to rows.
 	heldMessages, held, err := l.countClaimsLocked(ctx)
 	if err != nil {
-		return d, err
+		return 0, err
 	}
-	rows := l.setHeld(held)
-	waiting := heldMessages + rows.Waiting
-	if !l.options.EvictsUnread() {
-		d, err = l.countJobsLocked(ctx)
-		d.all += waiting * l.jobCost.Load() // a waiting message becomes a job when it is delivered
+	l.rowsMu.Lock()
+	defer l.rowsMu.Unlock()
+	l.held, l.destinations = held, l.countDestinationsLocked(heldMessages+l.rows.Waiting)
+	if l.loaded {
+		l.keepHeadroomLocked()
 	}
-	d.all += held + rows.Deliveries + rows.Acks + l.countDestinationsLocked(waiting)
-	return d, err
+	return l.lastDebtLocked(), nil
 }
 
-// countJobsLocked returns the cost of the messages that groups have not leased yet. It also updates jobCost.
-func (l *Ledger) countJobsLocked(ctx context.Context) (d debt, err error) {
-	var jobCost int64
-	for topic := range l.topics {
-		if !l.IsHeld(topic) {
-			jobCost = max(jobCost, l.topicCostLocked(topic))
-		}
-	}
-	l.jobCost.Store(jobCost)
-	if jobCost == 0 {
-		return d, nil
-	}
-	for q := range l.options.Queues.Each {
-		d.queues++
-		groups := l.topics[q.Topic()]
-		if groups == nil || l.IsHeld(q.Topic()) {
-			continue
-		}
-		low, end, err := l.bounds(ctx, q)
-		if err != nil {
-			return d, err
-		}
-		for group, r := range groups {
-			backlog := max(0, end-max(low, r.cursors[q.ID()]))
-			bytes := backlog * l.options.Costs.Job(len(group)+len(q.Topic()))
-			d.all += bytes
-			if r.unfunded {
-				d.unfunded += bytes
-			}
-		}
-	}
-	return d, nil
+// Recount counts the debt again, and returns it.
+func (l *Ledger) Recount(ctx context.Context) (int64, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.debtLocked(ctx)
 }
 
 // countClaimsLocked returns the number of messages that holders claim, and their cost.

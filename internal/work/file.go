@@ -7,13 +7,14 @@ import (
 	"os"
 )
 
-// The file warmlog/debt has the last count of a master. It applies until the journal is loaded: producers could
-// otherwise take the space of accepted work after each restart (TestSpaceStaysSetAsideWithoutAScheduler).
+// The file warmlog/debt has the last count of a master. It applies until the journal is loaded: producers and the
+// index could otherwise take the space of deliveries after each restart (TestTimersKeepTheirSpaceWithoutAScheduler).
 //
 //	0  8  debt in bytes, big endian
-//	8  8  its complement
+//	8  8  the same number
 //
-// It is overwritten in place and never synced. A missing or corrupt file counts as no debt.
+// It is overwritten in place and never synced. A missing or corrupt file counts as no debt. So does that of the release
+// 353cd65, whose count includes the backlog of groups, and whose second number is the complement of the first.
 const debtFileSize = 16
 
 // readDebt returns the debt in a file.
@@ -26,7 +27,7 @@ func readDebt(path string) int64 {
 	var b [debtFileSize]byte
 	_, err = f.ReadAt(b[:], 0)
 	debt := int64(binary.BigEndian.Uint64(b[:]))
-	if err != nil || debt < 0 || debt != ^int64(binary.BigEndian.Uint64(b[8:])) {
+	if err != nil || debt < 0 || debt != int64(binary.BigEndian.Uint64(b[8:])) {
 		return 0
 	}
 	return debt
@@ -38,15 +39,14 @@ func writeDebt(path string, debt int64) error {
 		return err
 	}
 	b := binary.BigEndian.AppendUint64(nil, uint64(debt))
-	_, err = f.WriteAt(binary.BigEndian.AppendUint64(b, uint64(^debt)), 0)
+	_, err = f.WriteAt(binary.BigEndian.AppendUint64(b, uint64(debt)), 0)
 	return errors.Join(err, f.Close())
 }
 
 // saveLocked writes the last count if it has changed. The store is open. After an error the next count tries again.
 func (l *Ledger) saveLocked() {
-	debt := l.debt.Load()
-	if debt != l.saved && l.options.IsMaster() && writeDebt(l.options.Paths.Debt(), debt) == nil {
-		l.saved = debt
+	if l.debt != l.saved && l.options.IsMaster() && writeDebt(l.options.Paths.Debt(), l.debt) == nil {
+		l.saved = l.debt
 	}
 }
 

@@ -33,18 +33,15 @@ func admitKeys(paths layout.Store, bytes, promised int64) error {
 	if logErr != nil || indexErr != nil || log.Device != index.Device {
 		return nil // the write reports a missing directory
 	}
-	s := space{free: log.Free(), all: log.All, debt: debt{all: promised}}
-	if s.room(Consumer) >= bytes {
+	if log.Free()-promised >= bytes {
 		return nil
 	}
 	return fmt.Errorf("%s has %d free bytes, new keys take up to %d, and accepted work needs up to %d: %w",
-		paths.Index(), s.free, bytes, promised, syscall.ENOSPC)
+		paths.Index(), log.Free(), bytes, promised, syscall.ENOSPC)
 }
 
-// promise records that a debt and an allowance are set aside. Without any work or group, the allowance is no promise.
-func (l *Ledger) promise(debt, allowance int64) {
-	if debt > 0 || l.jobCost.Load() > 0 {
-		debt += allowance
-	}
-	l.promised.Store(debt)
+// promise records the space that the index must leave: that which consumers leave, and the debt that may be added
+// before the next measurement.
+func (l *Ledger) promise(s space, added int64) {
+	l.promised.Store(s.free - s.headroom - s.room(Consumer) + min(added, s.debt))
 }

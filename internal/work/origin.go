@@ -15,9 +15,11 @@ const (
 	Owed
 	// Freeing is like Accepted, and precedes the deletion of a segment. It may use the headroom of the log.
 	Freeing
-	// Repeated is a lease of a message that was leased before. Without disk space it is kept in memory only: the
-	// group could otherwise never acknowledge the message.
-	Repeated
+	// Repeatable is a write without a message whose loss only repeats work, such as a lease or an acknowledgement.
+	// Without disk space it is kept in memory, so that groups can drain a full disk.
+	Repeatable
+	// Last is like Accepted, for a dead letter in a queue that has no new messages for its group: see [Finisher].
+	Last
 )
 
 type originKey struct{}

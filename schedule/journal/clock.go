@@ -88,7 +88,7 @@ func (s *State) followClock(ctx context.Context, reading time.Time) error {
 		return nil
 	}
 	c.isFollowed = false
-	ctx = storehook.WithReplicasOptional(work.WithOrigin(ctx, work.Repeated), true)
+	ctx = storehook.WithReplicasOptional(work.WithOrigin(ctx, work.Repeatable), true)
 	if err := s.Write(ctx, nil, s.planSteps(now, forward)...); err != nil {
 		return err
 	}

@@ -36,27 +36,34 @@ type compaction struct {
 	compacting    bool // during a snapshot or a copy
 }
 
-// snapshot appends all rows, and then moves the start of replays to them.
+// snapshot appends all rows in the version that the log has, and then moves the start of replays to them.
 func (s *State) snapshot(ctx context.Context) error {
 	defer func(was bool) { s.compacting = was }(s.compacting)
 	s.compacting = true
-	_, first, err := s.append(ctx, s.head, nil, nil)
+	from := s.fundOf(work.OriginOf(ctx), false, nil)
+	_, first, err := s.append(ctx, from, s.head, nil, nil)
 	if err != nil {
 		return err
 	}
 	var changes []Change
-	left := s.rows
-	for k, t := range s.tables {
-		for r := range t.All() {
-			changes, left = append(changes, Change{Key: k, Row: r}), left-1
-			for len(changes) == s.MaxChanges() || left == 0 && len(changes) > 0 {
-				n, _, err := s.append(ctx, s.head, nil, changes)
-				if err != nil {
-					return err
-				}
-				changes = slices.Delete(changes, 0, n)
+	flush := func(keep int) error {
+		for len(changes) > keep {
+			n, _, err := s.append(ctx, from, s.head, nil, changes)
+			if err != nil {
+				return err
 			}
+			changes = slices.Delete(changes, 0, n)
 		}
+		return nil
+	}
+	for k, r := range s.loggedRows {
+		changes = append(changes, Change{Key: k, Row: r})
+		if err := flush(s.MaxChanges() - 1); err != nil {
+			return err
+		}
+	}
+	if err := flush(0); err != nil {
+		return err
 	}
 	if err := s.advance(ctx, first.QueueOffset, first.PhysicalOffset); err != nil {
 		return err
@@ -78,7 +85,7 @@ func (s *State) advance(ctx context.Context, start, physical int64) error {
 			}
 		}
 	}
-	_, _, err := s.append(ctx, h, nil, nil)
+	_, _, err := s.append(ctx, s.fundOf(work.OriginOf(ctx), false, nil), h, nil, nil)
 	s.keepHeadroom()
 	return err
 }
@@ -89,7 +96,7 @@ func (s *State) hold(ctx context.Context, physical int64) error {
 	var err error
 	if h := s.head; physical < h.Floor {
 		h.Floor = physical
-		_, _, err = s.append(work.WithOrigin(ctx, work.Freeing), h, nil, nil)
+		_, _, err = s.append(work.WithOrigin(ctx, work.Freeing), headroom, h, nil, nil)
 	}
 	s.keepHeadroom()
 	return err
@@ -121,7 +128,7 @@ func (s *State) minGain() int64 {
 	if s.held != noFloor { // the copies of a holder need not be attachments
 		copies = max(copies, s.copied)
 	}
-	if store.Writable() == nil && s.j.ledger.Refusal() == nil && !s.j.parts.Health.IsCleaning() {
+	if store.Writable() == nil && !s.j.ledger.IsShort() && !s.j.parts.Health.IsCleaning() {
 		return copies
 	}
 	return min(copies, max(store.SegmentSize(), copies/minGainShare))
@@ -139,6 +146,9 @@ func (j *Journal) compact(ctx context.Context, below int64, forced bool) error {
 	}
 	var floor int64
 	err := j.Do(ctx, func(s *State) error {
+		if below > 0 { // after a crash, groups would otherwise report the messages of the segment as lost
+			_ = s.saveAll(ctx, saves) // a full disk must be freed nevertheless
+		}
 		floor = s.head.Floor
 		below = s.target(below, forced, j.parts.Appender.End())
 		return nil

@@ -6,7 +6,6 @@ import (
 	"strconv"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/work"
 )
 
 // queueBits is the number of low bits of a [Destination] that depend on the queue.
@@ -47,6 +46,7 @@ func (s *State) dropDeleted() {
 	for _, d := range s.j.store.Deletions() {
 		s.generations[warmlog.Deletion{Topic: d.Topic, QueueID: d.QueueID}] = d.Position
 	}
+	s.forgetDeleted()
 	rows := s.rows
 	for k, t := range s.tables {
 		if t.stamp < s.Generation(k.Topic, k.QueueID) {
@@ -114,9 +114,7 @@ func (s *State) checkTimer(r Row) {
 	}
 }
 
-var _ work.Deleter = ledgerJournal{}
-
-// Delete implements [work.Deleter].
+// Delete implements [work.Journal].
 func (l ledgerJournal) Delete(writeTombstones func() error) error {
 	l.j.mu.Lock()
 	defer l.j.mu.Unlock()

@@ -45,6 +45,7 @@ type Journal struct {
 	store  warmlog.Replica
 	parts  *storehook.Parts
 	ledger *work.Ledger
+	costs  work.Costs
 	logger *slog.Logger
 	// An earlier Journal of openTerm may have records below openEnd that are not visible yet.
 	openTerm, openEnd int64
@@ -81,6 +82,7 @@ type State struct {
 	unreadable
 	postponements
 	unconfirmed
+	unsaved unsaved
 }
 
 // Open returns the journal of a writable store, which can have one at a time. The first use reads it.
@@ -95,6 +97,7 @@ func Open(store *warmlog.Store, logger *slog.Logger) (*Journal, error) {
 	if err := r.SetCompactor(j.compact); err != nil {
 		return nil, err
 	}
+	j.costs = j.ledger.Costs()
 	j.ledger.Open(ledgerJournal{j})
 	return j, nil
 }
@@ -107,12 +110,22 @@ func (j *Journal) Close() {
 	if j.closed {
 		return
 	}
+	j.state.saveAtClose()
 	if j.state != nil && j.state.wait != nil {
 		_ = j.store.Flush(context.Background(), math.MaxInt64) // for the next Journal; the store reports a failure
 	}
-	j.closed, j.state = true, nil
+	j.closed = true
+	j.unload()
 	j.ledger.Close()
 	_ = j.store.SetCompactor(nil) // cannot fail in a writable store
+}
+
+// unload drops the state, with the progress that is in memory only. The caller holds mu.
+func (j *Journal) unload() {
+	if j.state != nil {
+		j.state.setRefusal(nil)
+		j.state = nil
+	}
 }
 
 // Wake closes all channels of [State.Changed], and calls all functions of [State.Watch].
@@ -154,10 +167,11 @@ func (j *Journal) Do(ctx context.Context, f func(*State) error) error {
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case j.store.Role() != getmessage.Master:
-		j.state = nil
-		j.ledger.Unload()
+		j.unload()
+		j.ledger.SetLoaded(false)
 		return fmt.Errorf("%w: the store is a slave", warmlog.ErrRole)
 	case j.state == nil || j.state.term != term:
+		j.unload()
 		var err error
 		if j.state, err = j.restore(ctx, term); err != nil {
 			return fmt.Errorf("replay %s: %w", warmlog.JournalTopic, err)
@@ -175,7 +189,7 @@ func (j *Journal) Do(ctx context.Context, f func(*State) error) error {
 	if err := s.followClock(ctx, j.store.Now()); err != nil {
 		return fmt.Errorf("correct due times after a step of the clock: %w", err)
 	}
-	s.saveRenewals(ctx)
+	s.saveIfDue(ctx)
 	if s.changes > 2*s.rows+minReplay {
 		// Writes of f report the cause of a failure. Trying again at once would fill the log with incomplete snapshots.
 		_, s.changes = s.snapshot(work.WithOrigin(ctx, work.Accepted)), s.rows

@@ -14,17 +14,8 @@ import (
 func (s *State) makeCurrent() {
 	s.current = true
 	s.held = s.head.Floor // until the holders are asked
-	var cursors []work.Position
-	for k, t := range s.tables {
-		for r := range t.All() {
-			s.countDebt(k, r, 1)
-			if k.Kind == Cursors {
-				cursors = append(cursors, positionOf(k, r.Value))
-			}
-		}
-	}
 	s.keepHeadroom()
-	s.j.ledger.Load(cursors)
+	s.j.ledger.SetLoaded(true)
 }
 
 func positionOf(k Key, offset int64) work.Position {
@@ -39,6 +30,26 @@ func (l ledgerJournal) LowerFloor(ctx context.Context, physical int64) error {
 		s.lowered = min(s.lowered, physical)
 		return s.hold(ctx, min(s.held, physical))
 	})
+}
+
+func (l ledgerJournal) HasCursor(selects func(topic string, queueID int32) bool) bool {
+	l.j.mu.Lock()
+	defer l.j.mu.Unlock()
+	if l.j.state == nil {
+		return false
+	}
+	for k := range l.j.state.tables {
+		if k.Kind == Cursors && selects(k.Topic, k.QueueID) {
+			return true
+		}
+	}
+	return false
+}
+
+func (l ledgerJournal) SaveProgress() {
+	l.j.mu.Lock()
+	defer l.j.mu.Unlock()
+	l.j.state.saveAtClose()
 }
 
 // Positions returns the oldest unacknowledged offsets. A slave replays the journal for them.

@@ -49,8 +49,6 @@ type Table struct {
 	stamp int64 // of its first change
 	// ids has the IDs in ascending order, with some of deleted rows. It is nil until LowestID is called.
 	ids []int64
-	// unlogged has the IDs of rows that the log does not have in any version.
-	unlogged map[int64]bool
 }
 
 // Len returns the number of rows.
@@ -143,7 +141,6 @@ func (t *Table) update(change func(Row) Row) {
 func (t *Table) remove(id int64) {
 	if i, ok := t.rows.index[id]; ok {
 		heap.Remove(&t.rows, i)
-		delete(t.unlogged, id)
 	}
 }
 

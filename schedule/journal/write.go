@@ -15,8 +15,8 @@ import (
 // Without one, changes beyond [State.MaxChanges] can take several records, and a failure can leave only the first ones
 // in effect.
 //
-// Only new attachments are subject to Retention.RefuseAbove. Disk space is set aside for the writes that finish work:
-// deliveries, first leases and deletions. Others fail with [warmlog.ErrNoSpace] before they would take that space.
+// Only new attachments are subject to Retention.RefuseAbove. Disk space is set aside for deliveries, and for the
+// deletion of tables. Other writes fail with [warmlog.ErrNoSpace] before they would take that space.
 func (s *State) Write(ctx context.Context, m *message.Message, changes ...Change) error {
 	return s.WriteAll(ctx, m, nil, changes...)
 }
@@ -24,20 +24,24 @@ func (s *State) Write(ctx context.Context, m *message.Message, changes ...Change
 // WriteAll is like Write, and appends more messages directly after m, unless m is nil. A crash or fail-over can lose
 // them although the write takes effect.
 func (s *State) WriteAll(ctx context.Context, m *message.Message, more []*message.Message, changes ...Change) error {
-	if m == nil && s.endUnlogged(changes) {
-		return nil
+	if m == nil && s.needsNoRecord(ctx, changes) {
+		return s.applyInMemory(changes)
 	}
+	from := s.fundOf(work.OriginOf(ctx), m != nil, changes)
 	for len(changes) > 0 {
-		n, last, err := s.append(ctx, s.head, m, changes, more...)
+		var n int
+		var last warmlog.Appended
+		err := s.saveBefore(ctx, from, changes)
+		if err == nil {
+			n, last, err = s.append(ctx, from, s.head, m, changes, more...)
+		}
 		if err != nil && m == nil {
-			n, err = len(changes), s.keepInMemory(ctx, err, changes)
-			if err == nil {
-				s.noteUnlogged(changes)
-			}
+			return s.keepInMemory(ctx, err, changes)
 		}
 		if err != nil {
 			return err
 		}
+		s.noteLogged(changes[:n])
 		if m == nil {
 			last.Size = 0
 		} else {
@@ -57,14 +61,17 @@ func (s *State) Last() warmlog.Appended { return s.last }
 // fit.
 func (s *State) MaxChanges() int { return int(min(max(s.j.store.SegmentSize()/128, 3), 512)) }
 
+// maxRecordBytes returns the size of a body from which a record takes no further change.
+func (s *State) maxRecordBytes() int { return 2*maxKeyBytes + s.MaxChanges()*maxRowBytes }
+
 // append writes one record without applying it. It returns the number of its changes, and the place of m or else its
 // own.
 func (s *State) append(
-	ctx context.Context, h header, m *message.Message, changes []Change, more ...*message.Message,
+	ctx context.Context, from fund, h header, m *message.Message, changes []Change, more ...*message.Message,
 ) (int, warmlog.Appended, error) {
 	record := &message.Message{Topic: warmlog.JournalTopic, QueueID: changeQueue}
 	all := []*message.Message{record}
-	limit := 2*maxKeyBytes + s.MaxChanges()*maxRowBytes
+	limit := s.maxRecordBytes()
 	h.Message = 0
 	if m != nil {
 		all = append(append(all, withDue(m, changes)), more...)
@@ -81,12 +88,14 @@ func (s *State) append(
 	var n int
 	s.buf, n = encode(s.buf[:0], h, changes, limit)
 	record.Body = s.buf
-	at, wait, err := s.submit(ctx, all, changes[:n])
+	at, wait, err := s.submit(ctx, from, all, changes[:n])
 	if err != nil {
 		return 0, warmlog.Appended{}, err
 	}
 	s.head, s.wait = h, wait
-	s.noteLogged(changes[:n])
+	if from == margin {
+		s.unsaved.pause = 0
+	}
 	s.clock.written = at[0].StoreTimestamp
 	last := at[len(at)-1]
 	s.end = last.PhysicalOffset + int64(last.Size)
@@ -96,24 +105,29 @@ func (s *State) append(
 
 // submit appends a record with its messages, if the disk space that they may use suffices.
 func (s *State) submit(
-	ctx context.Context, all []*message.Message, changes []Change,
+	ctx context.Context, from fund, all []*message.Message, changes []Change,
 ) ([]warmlog.Appended, func(context.Context) error, error) {
 	store := s.j.store
-	origin := work.OriginOf(ctx)
-	from := s.fundOf(origin, len(all) > 1, s.effectOf(changes))
-	if err := s.admit(ctx, from, all); err != nil {
+	priority, err := s.admit(ctx, from, all)
+	if err != nil {
 		return nil, nil, err
 	}
 	if s.needsReplicas(len(all) > 1, changes) {
 		ctx = storehook.WithReplicasOptional(ctx, false)
 	}
-	at, wait, err := store.Submit(ctx, s.term, from.priority(), all...)
+	at, wait, err := store.Submit(ctx, s.term, priority, all...)
+	if from == setAside && priority == warmlog.Urgent && errors.Is(err, warmlog.ErrNoSpace) {
+		// Holders may have delivered messages since the last count.
+		if _, failed := s.j.ledger.Recount(ctx); failed == nil && s.j.ledger.MayDeliverFromHeadroom(s.sizeOf(all)) {
+			at, wait, err = store.Submit(ctx, s.term, warmlog.Compacting, all...)
+		}
+	}
 	// Copies can exceed Options.MaxUnsynced.
-	for (from == spare || origin == work.Freeing) && errors.Is(err, warmlog.ErrBusy) {
+	for (from == spare || from == saves || work.OriginOf(ctx) == work.Freeing) && errors.Is(err, warmlog.ErrBusy) {
 		if err := store.Flush(ctx, math.MaxInt64); err != nil {
 			return nil, nil, err
 		}
-		at, wait, err = store.Submit(ctx, s.term, from.priority(), all...)
+		at, wait, err = store.Submit(ctx, s.term, priority, all...)
 	}
 	return at, wait, err
 }
@@ -157,14 +171,11 @@ func (s *State) put(k Key, r Row, stamp int64) {
 		s.groups.Add(k.Group, k)
 	}
 	if old, ok := t.Get(r.ID); ok {
-		s.count(k, old, -1)
+		s.count(old, -1)
 	}
 	s.clock.date(k, &r)
 	t.put(r)
-	s.count(k, r, 1)
-	if k.Kind == Cursors && s.current {
-		s.j.ledger.SetCursor(positionOf(k, r.Value))
-	}
+	s.count(r, 1)
 }
 
 // remove deletes a row, if it exists.
@@ -174,7 +185,7 @@ func (s *State) remove(k Key, id int64) {
 	if !ok {
 		return
 	}
-	s.count(k, r, -1)
+	s.count(r, -1)
 	t.remove(id)
 	if t.Len() == 0 {
 		s.drop(k)
@@ -184,11 +195,8 @@ func (s *State) remove(k Key, id int64) {
 // drop deletes a table.
 func (s *State) drop(k Key) {
 	for r := range s.tables[k].All() {
-		s.count(k, r, -1)
+		s.count(r, -1)
 	}
 	delete(s.tables, k)
 	s.groups.Remove(k.Group, k)
-	if k.Kind == Cursors && s.current {
-		s.j.ledger.DeleteCursor(k.Group, k.Topic, k.QueueID)
-	}
 }

@@ -73,9 +73,6 @@ type limits struct {
 	KeepUnread  bool          `json:",omitempty"`
 }
 
-// evictsUnread reports whether a full disk is freed at the cost of groups, which then have no space set aside.
-func (l limits) evictsUnread() bool { return l.DeleteAbove > 0 && !l.KeepUnread }
-
 // dice is a source of random choices.
 type dice struct{ *rand.Rand }
 
@@ -146,8 +143,8 @@ func (c *config) diskBytes() int64 { return c.Megabytes << 20 }
 // hasPercentages reports whether the store can use the whole file system, so that limits in percent fit it.
 func (c *config) hasPercentages() bool { return c.Megabytes >= c.FileSystem.MinMegabytes() }
 
-// drawLimits returns new limits. Their evictsUnread stays the same: a backlog that was accepted without space for its
-// groups could not be drained after such a change.
+// drawLimits returns new limits. DeleteAbove stays the same: without it, deliveries need the space that it has let
+// producers take.
 func (c *config) drawLimits(d dice) limits {
 	l := c.Limits
 	l.MaxAge = pick(d, 0, 0, 6*time.Hour, 72*time.Hour)

@@ -1,11 +1,13 @@
 // Package model tests retention, timers, delay levels and groups together, on small disks. A seed selects the
 // configuration and the steps of a run. The steps use the public API, and include kills, wrong clocks and snapshots.
-// TestModelOfWork checks two rules:
+// TestModelOfWork checks three rules:
 //
 //   - No accepted message or work disappears without a reported reason that applies. Waiting messages are delivered
 //     exactly once. With Retention.KeepUnread, only MaxAge deletes unacknowledged messages.
+//     An acknowledged message is repeated only after a crash with the condition ProgressUnsaved.
+//   - Producers are refused only if the disk is full, apart from margins and the size of the waiting messages.
 //   - A full store drains: it delivers its waiting messages, its groups acknowledge their messages one by one,
-//     retention frees the disk, and appends succeed again.
+//     retention frees the disk, and appends succeed again. Leases and acknowledgements never fail for lack of space.
 //
 // A run takes place in a child process, which appends each event to a history. The model is a function of that history,
 // so that the next child continues after a kill. Background goroutines make the runs of one seed differ. The model
@@ -18,6 +20,7 @@
 //	history_test.go  the events
 //	model_test.go    the expected state, and the rules for messages and work
 //	expiry_test.go   the rules for deleted segments
+//	refusal_test.go  the rule for refused producers
 //	process_test.go  the test and its child processes
 //	planted_test.go  deliberate bugs, which the test must find
 //

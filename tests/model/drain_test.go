@@ -61,7 +61,7 @@ func (m *model) waitingBytes() (bytes int64) {
 }
 
 // deliverAll lets the longest delay pass. The space for all deliveries is set aside, so they need no retention, unless
-// the limits let groups take that space.
+// DeleteAbove lets producers take that space.
 func (r *run) deliverAll() {
 	r.setClock(0, 0)
 	r.wake() // the scheduler notices a clock that was set back
@@ -73,9 +73,10 @@ func (r *run) deliverAll() {
 			return nil
 		}
 		err = fmt.Errorf("%w; Health: %v", err, r.store.Health())
-		if !r.limits().evictsUnread() {
+		if r.limits().DeleteAbove == 0 {
 			r.must("deliver", err)
 		}
+		r.consumeAll(1)
 		r.retain()
 		return err
 	})
@@ -133,7 +134,7 @@ func (r *run) consumeAll(size int) {
 }
 
 // consumeRound waits until a group has acknowledged a message, or all groups are idle. It reports the former.
-// Retention runs only while the groups lack space.
+// Retention runs only while dead letters lack space.
 func (r *run) consumeRound(size int) (hasAcked bool) {
 	waitfor.State(r.t, "space for the groups", func() (string, bool) {
 		isIdle := true
@@ -158,9 +159,10 @@ func (r *run) consumeQueue(g int, name queueName, size int) (hasAcked, isIdle bo
 	const maxBatches = 100
 	for range maxBatches {
 		leases, isEmpty := r.take(g, name, size)
-		if len(leases) == 0 || !r.ack(g, leases...) {
+		if len(leases) == 0 {
 			return hasAcked, isEmpty && !hasAcked
 		}
+		r.ack(g, leases...)
 		hasAcked = true
 	}
 	return true, false

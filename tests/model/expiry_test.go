@@ -196,26 +196,11 @@ func (m *model) checkBytes(e *expiry, maxBytes int64) error {
 	return nil
 }
 
-// checkDisk compares the use of the disk with DeleteAbove. The space for accepted work may lower that limit.
+// checkDisk compares the use of the disk with DeleteAbove.
 func (m *model) checkDisk(e *expiry, deleteAbove int) error {
-	const (
-		slack        = 10   // percent: for the hysteresis, and for files that follow the log
-		maxCommitted = 92   // percent that may be used or set aside
-		costOfWork   = 1000 // bytes: an upper bound for the records that finish a message
-	)
-	var setAside int64
-	for _, w := range m.waitingWork() {
-		setAside += 2*int64(w.Body) + 2*costOfWork
-	}
-	for g := range m.config.Groups {
-		for _, name := range m.queuesOf(g) {
-			entries := m.queue(name).entries
-			setAside += (int64(len(entries)) - count(entries, g, finished)) * costOfWork
-		}
-	}
-	used, committed := 100*e.Used/e.All, 100*(e.Used+setAside)/e.All
-	if !m.window.wasFreed && used < int64(deleteAbove)-slack && committed < maxCommitted-slack {
-		return fmt.Errorf("%d %% of the disk are used, and at most %d %% with accepted work", used, committed)
+	const slack = 10 // percent: for the hysteresis, and for files that follow the log
+	if used := 100 * e.Used / e.All; !m.window.wasFreed && used < int64(deleteAbove)-slack {
+		return fmt.Errorf("%d %% of the disk are used", used)
 	}
 	return nil
 }

@@ -44,7 +44,8 @@ const (
 	leased eventKind = "lease"  // Group, Queue, Offsets; Lost, which may be repeated unless OK
 	begun  eventKind = "begun"  // Group, Queue: the position at Offsets[0] is durable
 	acking eventKind = "acking" // Group, Queue, Offsets
-	acked  eventKind = "ack"    // the same, and OK
+	acked  eventKind = "ack"    // the same, and OK; InMemory
+	saved  eventKind = "saved"  // the log has all acknowledgements
 )
 
 // event is a line of the history. Times are in ms since 1970.
@@ -65,6 +66,8 @@ type event struct {
 	Queue   queueName     `json:",omitzero"`
 	Offsets []int64       `json:",omitzero"`
 	Lost    int64         `json:",omitzero"`
+	// InMemory is set if the store has the condition ProgressUnsaved.
+	InMemory bool `json:",omitzero"`
 }
 
 // workID identifies a message of a producer, and is a part of its body. The first one is 1.

@@ -35,6 +35,7 @@ type progress uint8
 const (
 	open      progress = iota
 	finishing          // an acknowledgement may have taken effect
+	inMemory           // acknowledged, but the log may lack that
 	finished           // acknowledged, forwarded or a dead letter
 )
 
@@ -78,7 +79,8 @@ type model struct {
 	pending  []*work // the last offers, until they are answered
 	queues   map[queueName]*queue
 	places   map[workID]*entry
-	deleting string // a topic
+	deleting string      // a topic
+	unsaved  []*progress // that were set to inMemory
 
 	logState
 }
@@ -135,6 +137,10 @@ func (m *model) apply(e *event) error {
 		m.limits = e.Limits
 	case crowded, cleared:
 		m.isCrowded = e.Kind == crowded
+	case saved:
+		m.settleUnsaved(finished)
+	case opening:
+		m.settleUnsaved(finishing)
 	case recovered:
 		return m.recover()
 	case offered:
@@ -251,7 +257,7 @@ func (m *model) deliver(w *work, r *record) error {
 func (m *model) bury(group string, id workID) error {
 	g := slices.IndexFunc(m.config.Groups, func(g groupConfig) bool { return g.Name == group })
 	state := &m.places[id].groups[g]
-	if *state == finished {
+	if *state >= inMemory {
 		return fmt.Errorf("message %d is a dead letter, but group %s has finished it before", id, group)
 	}
 	*state = finished
@@ -299,7 +305,7 @@ func (m *model) lease(e *event) error {
 	q, name := m.queue(e.Queue), m.config.Groups[e.Group].Name
 	for _, offset := range e.Offsets {
 		state := &q.entries[offset].groups[e.Group]
-		if *state == finished {
+		if *state >= inMemory {
 			return fmt.Errorf("group %s leases offset %d of %v, which it has finished", name, offset, e.Queue)
 		}
 		*state = open
@@ -320,15 +326,26 @@ func (m *model) lease(e *event) error {
 func (m *model) ack(e *event) {
 	for _, offset := range e.Offsets {
 		switch state := &m.queue(e.Queue).entries[offset].groups[e.Group]; {
-		case *state == finished:
+		case *state >= inMemory:
 		case e.Kind == acking:
 			*state = finishing
+		case e.OK && e.InMemory:
+			*state = inMemory
+			m.unsaved = append(m.unsaved, state)
 		case e.OK:
 			*state = finished
 		default:
 			*state = open
 		}
 	}
+}
+
+// settleUnsaved gives the messages whose acknowledgement was in memory another state.
+func (m *model) settleUnsaved(to progress) {
+	for _, state := range m.unsaved {
+		*state = to
+	}
+	m.unsaved = nil
 }
 
 // waitingWork returns the accepted messages that have not reached their queues.

@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/group"
 	"github.com/warmlog/warmlog/internal/disktest"
+	"github.com/warmlog/warmlog/internal/storetest"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule"
 )
@@ -117,6 +118,7 @@ func (r *run) send(offers []offer) bool {
 		messages = append(messages, r.messageOf(o))
 	}
 	r.add(event{Kind: offered, Offers: offers})
+	before := r.measureDisk()
 	var timer schedule.ID
 	var err error
 	switch o := offers[0]; {
@@ -126,6 +128,9 @@ func (r *run) send(offers []offer) bool {
 		_, err = r.store.Append(ctx, messages[0])
 	default:
 		_, err = r.store.AppendAll(ctx, messages, warmlog.StoreDefault)
+	}
+	if errors.Is(err, warmlog.ErrNoSpace) {
+		r.checkRefusal(offers, before)
 	}
 	return r.answer("append", timer, err)
 }
@@ -189,7 +194,7 @@ func (r *run) take(g int, name queueName, size int) (leases []group.Lease, isIdl
 		r.may("Sync", r.group(g).Sync(ctx))
 		r.scan()
 	} else {
-		r.mustFit("TakeFrom", err)
+		r.must("TakeFrom", err)
 	}
 	if len(b.Corrupt) > 0 {
 		r.must("TakeFrom", b.Corrupt[0])
@@ -202,7 +207,7 @@ func (r *run) take(g int, name queueName, size int) (leases []group.Lease, isIdl
 		r.add(e)
 	}
 	isFirst := len(b.Leases) > 0 && !look(r, func(m *model) bool { return m.queue(name).readers[g].begun })
-	if isFirst && r.may("Sync", r.group(g).Sync(ctx)) {
+	if isFirst && r.may("Sync", r.group(g).Sync(ctx)) && !r.isUnsaved() {
 		r.add(event{Kind: begun, Group: g, Queue: name, Offsets: e.Offsets[:1]})
 	}
 	return b.Leases, err == nil && len(b.Leases) == 0
@@ -224,31 +229,32 @@ func (r *run) checkLease(l group.Lease, id workID) {
 	}))
 }
 
-// mustFit is may for a write of a group whose disk space is set aside.
-func (r *run) mustFit(what string, err error) bool {
-	r.t.Helper()
-	if look(r, func(m *model) bool { return m.isCrowded || m.limits.evictsUnread() }) {
-		return r.may(what, err)
-	}
-	r.must(what+", which needs no space that was not set aside", err)
-	return true
+// isUnsaved reports whether leases or acknowledgements are in memory only.
+func (r *run) isUnsaved() bool {
+	return storetest.Condition(r.store, warmlog.ProgressUnsaved, "") != nil
 }
 
-// ack acknowledges new leases of one queue, and reports whether it has succeeded.
-func (r *run) ack(g int, leases ...group.Lease) bool {
-	return r.finish(g, leases, func() bool { return r.mustFit("Ack", r.group(g).Ack(r.t.Context(), leases...)) })
+// ack acknowledges new leases of one queue, which needs no disk space.
+func (r *run) ack(g int, leases ...group.Lease) {
+	r.finish(g, leases, func() bool {
+		r.must("Ack", r.group(g).Ack(r.t.Context(), leases...))
+		return true
+	})
 }
 
 // finish records a call that acknowledges messages if it returns true.
-func (r *run) finish(g int, leases []group.Lease, call func() bool) bool {
+func (r *run) finish(g int, leases []group.Lease, call func() bool) {
 	e := event{Kind: acking, Group: g, Queue: queueName{leases[0].Topic, leases[0].QueueID}}
 	for _, l := range leases {
 		e.Offsets = append(e.Offsets, l.Offset)
 	}
 	r.add(e)
 	e.Kind, e.OK = acked, call()
+	e.InMemory = r.isUnsaved()
 	r.add(e)
-	return e.OK
+	if !e.InMemory && look(r, func(m *model) bool { return len(m.unsaved) > 0 }) {
+		r.add(event{Kind: saved})
+	}
 }
 
 // answerLeases acknowledges, forwards, extends or abandons the leases that workers hold. They may be stale by now.
@@ -264,7 +270,10 @@ func (r *run) answerLeases(d dice) {
 			case 0:
 				r.finish(g, []group.Lease{l}, func() bool {
 					err := r.group(g).Ack(ctx, l)
-					return !errors.Is(err, group.ErrStale) && r.mustFit("Ack", err)
+					if !errors.Is(err, group.ErrStale) {
+						r.must("Ack", err)
+					}
+					return err == nil
 				})
 			case 1:
 				r.finish(g, []group.Lease{l}, func() bool { return r.forward(g, l, r.drawOffer(d, 0)) })
@@ -332,6 +341,9 @@ func (r *run) deleteTopic(d dice) {
 
 func (r *run) restart(d dice) {
 	r.close()
+	if !look(r, func(m *model) bool { return m.isCrowded }) {
+		r.add(event{Kind: saved})
+	}
 	r.setClock(pick(d, 0, time.Minute, 120*time.Hour), r.skew())
 	if d.percent(30) {
 		r.setClockWrong(d)

@@ -4,13 +4,12 @@ import (
 	"context"
 
 	"github.com/warmlog/warmlog/broker/internal/protocol"
-	"github.com/warmlog/warmlog/internal/storehook"
 	"github.com/warmlog/warmlog/schedule/journal"
 )
 
-// RetireDeletedGroups ends the claims of deleted groups on the store. A group whose progress was kept also keeps its
-// leases for the case that it is created again, but no disk space is set aside for its backlog. The state of any other
-// is deleted: a power cut can have restored it. A master calls it after a deletion, and at the beginning of its term.
+// RetireDeletedGroups deletes the leases of deleted groups, which a power cut can have restored. A group whose progress
+// was kept also keeps its leases, for the case that it is created again. A master calls it after a deletion, and at the
+// beginning of its term.
 func (s *Service) RetireDeletedGroups(ctx context.Context) error {
 	deleted := map[string]bool{}
 	err := s.o.Scheduler.Journal().Do(ctx, func(st *journal.State) error {
@@ -19,7 +18,6 @@ func (s *Service) RetireDeletedGroups(ctx context.Context) error {
 			if k.Kind != journal.Cursors || !groups.Deleted(k.Group) || protocol.IsInternalTopic(k.Topic) {
 				continue
 			}
-			storehook.Of(s.o.Store).Work.DeleteCursor(k.Group, k.Topic, k.QueueID)
 			deleted[k.Group] = true
 		}
 		return nil

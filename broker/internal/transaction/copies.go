@@ -154,7 +154,7 @@ func (c *Coordinator) takeDueCopies(ctx context.Context) (due []journal.Row, err
 
 // putCopy changes a row of copies. Like a repeated lease, that needs no disk space.
 func putCopy(ctx context.Context, st *journal.State, row journal.Row) error {
-	return st.Write(work.WithOrigin(ctx, work.Repeated), nil, journal.Change{Key: copies, Row: row})
+	return st.Write(work.WithOrigin(ctx, work.Repeatable), nil, journal.Change{Key: copies, Row: row})
 }
 
 // round is the term and the time of a round of checks, in ms since 1970.

@@ -31,7 +31,7 @@ type termClaim struct {
 	claim work.Claim
 }
 
-// Claims is empty before the first round of checks of a term. Too high a claim could make retention delete segments.
+// Claims is empty before the first round of checks of a term.
 func (h holder) Claims() []work.Claim {
 	if last := h.c.claim.Load(); last != nil && last.term == h.c.o.Store.Replica().Term() {
 		return []work.Claim{last.claim}
