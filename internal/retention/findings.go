@@ -26,6 +26,7 @@ type findings struct {
 	limits     *Limits
 	expiry     *expiry // nil: no segment expires by age
 	diskExcess int64   // bytes above Limits.DeleteAbove
+	noGain     error   // why a deletion would not lower diskExcess, or nil
 
 	segments int
 	oldest   Expired
@@ -73,6 +74,12 @@ func (r *run) inspectLog(ctx context.Context) (*findings, error) {
 		return f, nil
 	}
 	f.oldest = Expired{File: all[0].Path(), From: all[0].Base, Bytes: all[0].Size}
+	if f.diskExcess > 0 {
+		var err error
+		if f.noGain, err = r.findNoGain(all); err != nil {
+			return f, err
+		}
+	}
 	if f.mayExpire() {
 		f.endTime = r.readEndTime(all)
 	}

@@ -88,6 +88,7 @@ type Manager struct {
 	sightings  sightings
 	savedClock savedClock // the content of its file
 	lastRoll   roll
+	gain       gain
 	copies     work.Tally // of work.CopyQueue
 }
 

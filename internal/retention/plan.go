@@ -16,6 +16,7 @@ const (
 
 	// These steps are final.
 	keepWithinLimits
+	keepShared
 	keepUnread
 	keepUndispatched
 	keepForJournal
@@ -44,6 +45,10 @@ func makePlan(f *findings) plan {
 		p = plan{why: fmt.Sprintf("log larger than %d bytes", f.limits.MaxBytes), forced: true}
 	case f.diskExcess > 0:
 		p = plan{why: fmt.Sprintf("disk use above %d %%", f.limits.DeleteAbove), forced: true}
+		if f.noGain != nil {
+			p.step = keepShared
+			return p
+		}
 	default:
 		return plan{step: keepWithinLimits}
 	}

@@ -24,6 +24,9 @@ type run struct {
 	expiry     *expiry // nil: no segment expires by age
 	diskExcess int64   // bytes above Limits.DeleteAbove that are left to delete
 	began      int64   // the end of the log before the first deletion
+	// isGaining is set between beginGain and endGain, with the results of measureFree.
+	isGaining            bool
+	freeBefore, diskSize int64
 	// replayed are the positions of a slave's groups, once they were read. Reading them replays the journal.
 	replayed *[]work.Position
 }
@@ -52,6 +55,11 @@ func (m *Manager) Run(ctx context.Context) ([]Expired, error) {
 		all = append(all, *deleted)
 		if err := m.notify(m.options.Expired, *deleted); err != nil {
 			return all, err
+		}
+		if r.isGaining && r.gain.isDue(r.diskSize) {
+			if _, err := r.measure(ctx); err != nil {
+				return all, err
+			}
 		}
 	}
 	if len(all) == 0 {
@@ -82,8 +90,10 @@ func (r *run) begin(ctx context.Context) error {
 	}
 	_ = r.compactJournal(ctx, 0, false) // a failure matters once it keeps a segment: see keepForJournal
 	r.began = o.Log.Max()
-	// The compactor has loaded the journal, so the accepted work is known.
 	r.diskExcess, err = r.measure(ctx)
+	if r.diskExcess == 0 {
+		r.gain = gain{}
+	}
 	return err
 }
 
@@ -95,7 +105,10 @@ func (r *run) measure(ctx context.Context) (excess int64, err error) {
 			return 0, err
 		}
 	}
-	return o.Health.Measure(r.DiskLimits)
+	if excess, err = o.Health.Measure(r.DiskLimits); err != nil {
+		return 0, err
+	}
+	return excess, r.endGain()
 }
 
 // finish measures the disks again, and deletes the queue files, index files and tombstones of the deleted segments.
@@ -161,13 +174,18 @@ func (r *run) handleOldest(ctx context.Context) (*Expired, error) {
 			err = r.writeCheckpoint(ctx, f)
 		case inspectJournal:
 			r.updateCondition(health.KeptUnread, nil)
+			end := r.options.Appender.End()
 			err = r.inspectJournal(ctx, f, p.forced)
+			if r.diskExcess > 0 { // copies take a part of the space that the segment frees
+				r.diskExcess += r.options.Appender.End() - end
+			}
 		case deleteSegment:
-			if p.forced && !f.exceedsBytes {
+			isForDisk := p.forced && !f.exceedsBytes
+			if isForDisk {
 				err = r.confirmExcess(f)
 			}
 			if err == nil && makePlan(f).step == deleteSegment {
-				return r.deleteSegment(ctx, f)
+				return r.deleteSegment(ctx, f, isForDisk)
 			}
 		default:
 			return nil, r.keepSegment(ctx, f, p.step)
@@ -198,7 +216,12 @@ func (r *run) writeCheckpoint(ctx context.Context, f *findings) error {
 // keepSegment updates the conditions for a segment that stays.
 func (r *run) keepSegment(ctx context.Context, f *findings, reason step) error {
 	e := &f.oldest
+	if reason != keepShared {
+		r.updateCondition(health.KeptShared, nil)
+	}
 	switch reason {
+	case keepShared:
+		r.updateCondition(health.KeptShared, fmt.Errorf("%s is kept (%s): %w", e.File, e.Why, f.noGain))
 	case keepWithinLimits:
 		r.updateCondition(health.KeptUnread, nil)
 		r.updateCondition(health.KeptJournal, nil)
@@ -219,7 +242,7 @@ func (r *run) keepSegment(ctx context.Context, f *findings, reason step) error {
 
 // deleteSegment reports the loss of unread messages, and deletes the oldest segment. It returns nil if the plan is
 // outdated by then.
-func (r *run) deleteSegment(ctx context.Context, f *findings) (*Expired, error) {
+func (r *run) deleteSegment(ctx context.Context, f *findings, isForDisk bool) (*Expired, error) {
 	o, e := &r.options, f.oldest
 	if f.journal.exists {
 		r.updateCondition(health.KeptJournal, nil)
@@ -238,6 +261,9 @@ func (r *run) deleteSegment(ctx context.Context, f *findings) (*Expired, error) 
 	err := o.Host.WhileOpen(func() (err error) {
 		// The log may have been truncated since, or the limits changed.
 		current = o.Log.Min() == e.From && e.end() <= o.Checkpoints.Offset() && r.applied == r.limits.Load()
+		if current && isForDisk {
+			r.beginGain(e.File)
+		}
 		if current {
 			layout.ForgetExpired(o.Paths)
 			e.Bytes, err = o.Log.RemoveFirst()
