@@ -43,7 +43,10 @@ func (p *preallocator) mayRunAhead() bool { return p.space.IsSecured() && !p.spa
 
 // reserve makes sure that the disk has space for the first n bytes of the segment. A store to a mapped page without
 // disk space would raise SIGBUS.
-func (w *segmentWriter) reserve(n int64) error {
+func (w *segmentWriter) reserve(n int64) error { return w.reserveUpTo(n, reserveStep) }
+
+// reserveUpTo is reserve, and allocates a step of at most maxStep bytes if that covers the n bytes.
+func (w *segmentWriter) reserveUpTo(n, maxStep int64) error {
 	n = min(wholePages(n), w.Size)
 	if n <= w.reserved.Load() {
 		return nil
@@ -59,7 +62,7 @@ func (w *segmentWriter) reserve(n int64) error {
 		return fmt.Errorf("%w: reserve %s to byte %d: only %d bytes of the disk are free: %w",
 			ErrNoSpace, w.Path(), n, room+spare, syscall.ENOSPC)
 	}
-	if to := w.stepEnd(from, room/2); to > n && w.allocateLocked(to) == nil {
+	if to := w.stepEnd(from, min(room/2, maxStep)); to > n && w.allocateLocked(to) == nil {
 		return nil
 	}
 	return w.allocateLocked(n)

@@ -74,12 +74,14 @@ func (a *Appender) tryCreate(base int64) (_ *segmentWriter, err error) {
 	if err := f.Truncate(size); err != nil {
 		return nil, err
 	}
-	if err := w.reserve(1); err != nil {
+	if err := w.reserveUpTo(1, 0); err != nil {
 		return nil, err
 	}
 	if err := fsutil.Link(f); err != nil {
 		return nil, err
 	}
+	// The first step follows the name: admission could not find its space, and would take it for used.
+	_ = w.reserve(wholePages(1) + 1) // the append that needs the space meets the error again
 	return w, a.open(w, base)
 }
 
