@@ -2,6 +2,7 @@ package group_test
 
 import (
 	"errors"
+	"fmt"
 	"path/filepath"
 	"strconv"
 	"testing"
@@ -240,7 +241,7 @@ func TestSpaceStaysSetAsideWithoutAScheduler(t *testing.T) {
 	})
 }
 
-// Retention that deletes unread messages frees the disk by itself, so a backlog does not lower the limit of producers.
+// A backlog does not lower DeleteAbove.
 func TestBacklogTakesNoSpaceIfRetentionEvictsIt(t *testing.T) {
 	n := startOnSmallDisk(t, disktest.Tmpfs, group.Options{})
 	must(t, n.store.SetRetention(warmlog.Retention{DeleteAbove: 85, Interval: time.Hour}))
@@ -252,4 +253,38 @@ func TestBacklogTakesNoSpaceIfRetentionEvictsIt(t *testing.T) {
 	if len(deleted) > 0 || err != nil {
 		t.Errorf("deleted: %v, error: %v", deleted, err)
 	}
+}
+
+func TestBacklogOfManyGroupsTakesNoSpace(t *testing.T) {
+	const megabytes = 1100 // the file system has about 1 GiB
+	type limited struct {
+		limits     warmlog.Retention
+		minPercent int64
+	}
+	rows := map[string]limited{
+		"no limits":    {minPercent: 95},
+		"RefuseAbove":  {warmlog.Retention{RefuseAbove: 99}, 99},
+		"MaxBytes":     {warmlog.Retention{MaxBytes: 1 << 30}, 95},
+		"the defaults": {warmlog.RocketMQRetention(), 90},
+	}
+	storetest.Each(t, rows, func(t *testing.T, row limited) {
+		disk := disktest.Ext4.New(t, megabytes)
+		n := startIn(t, filepath.Join(disk, "store"), warmlog.Options{SegmentSize: 4 << 20}, group.Options{})
+		used, all, err := n.store.Disk()
+		must(t, err)
+		ballast := all*(row.minPercent-2)/100 - used
+		disktest.Run(t, "fallocate", "-l", fmt.Sprint(ballast), filepath.Join(disk, "ballast"))
+		for i := range 20 {
+			n.another(fmt.Sprint("group ", i))
+		}
+		row.limits.KeepUnread, row.limits.Readers = true, n.Readers
+		must(t, n.store.SetRetention(row.limits))
+		untilRefused(t, func(int) error {
+			_, err := n.store.Append(ctx, &message.Message{Topic: "jobs", Body: make([]byte, 1000)})
+			return err
+		})
+		if used, all, _ = n.store.Disk(); (used*100+all-1)/all < row.minPercent {
+			t.Errorf("producers are refused at %d of %d bytes", used, all)
+		}
+	})
 }

@@ -1,8 +1,10 @@
 package schedule_test
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"testing"
 	"time"
@@ -98,7 +100,7 @@ func TestTimersForNewQueuesAreDelivered(t *testing.T) {
 	must(t, n.store.Checkpoint(ctx))
 }
 
-// The space for delivering the timers does not fit above DeleteAbove, so segments are deleted below that limit.
+// The space for delivering the timers does not fit above DeleteAbove, so deliveries wait for deletions.
 func TestProducersContinueBesideManyTimers(t *testing.T) {
 	n := startOnSmallDisk(t, disktest.Tmpfs, warmlog.Options{Retention: warmlog.RocketMQRetention()})
 	const timers = smallDisk / 3 / 1400
@@ -138,4 +140,86 @@ func TestSlaveWithASmallDiskFollowsBesideTimers(t *testing.T) {
 	must(t, slave.store.SetRole(ctx, getmessage.Master))
 	slave.retain()
 	slave.checkDelivered(timers)
+}
+
+// Orders and timers use 80 % of the disk, and the deliveries would not fit beside them.
+func TestTimersDoNotLowerDeleteAbove(t *testing.T) {
+	n := startOnSmallDisk(t, disktest.Tmpfs, warmlog.Options{Retention: warmlog.RocketMQRetention()})
+	for range smallDisk / 3 / 1400 {
+		must(t, n.timer(1000))
+	}
+	for used := int64(0); used < smallDisk*80/100; used, _, _ = n.store.Disk() {
+		must(t, n.order())
+	}
+	if deleted, err := n.store.Retain(ctx); len(deleted) > 0 || err != nil {
+		t.Errorf("deleted: %+v, error: %v", deleted, err)
+	}
+}
+
+// With a segment that is larger than the disk, the reserve holds the space for all deliveries. It counts only once.
+func TestTimersCountTwiceAndAreRefusedFirst(t *testing.T) {
+	const disk, size = 64 << 20, 10_000
+	segments := map[string]int64{"small segments": 1 << 20, "one segment": 1 << 30}
+	storetest.Each(t, segments, func(t *testing.T, segment int64) {
+		n := &node{t: t, o: warmlog.Options{SegmentSize: segment}}
+		n.o.Clock = func() time.Time { return second(n.seconds.Load()) }
+		n.store = storetest.Create(t, filepath.Join(disktest.Tmpfs.New(t, disk>>20), "store"), n.o)
+		n.open(schedule.Options{})
+		timers := untilRefused(t, func() error { return n.timer(size) })
+		if timers*size < disk*43/100 {
+			t.Errorf("only %d timers are accepted", timers)
+		}
+		must(t, n.store.Replica().Writable())
+		if orders := untilRefused(t, n.order); orders < 500 {
+			t.Errorf("only %d orders are accepted after the timers", orders)
+		}
+		n.checkDelivered(timers)
+	})
+}
+
+func TestSpaceOfCancelledTimersIsFreeAtOnce(t *testing.T) {
+	n := startOnSmallDisk(t, disktest.Tmpfs, warmlog.Options{})
+	var ids []schedule.ID
+	untilRefused(t, func() error {
+		id, err := n.At(ctx, &message.Message{Topic: "out", Body: make([]byte, 10_000)}, second(5))
+		if err == nil {
+			ids = append(ids, id)
+		}
+		return err
+	})
+	untilRefused(t, n.order)
+	for _, id := range ids {
+		must(t, n.Cancel(ctx, id))
+	}
+	if orders := untilRefused(t, n.order); orders*1100 < smallDisk/3 {
+		t.Errorf("only %d orders are accepted in place of %d timers", orders, len(ids))
+	}
+}
+
+// reopenBare opens the store again, without a scheduler. between runs while it is closed.
+func (n *node) reopenBare(between func()) {
+	must(n.t, errors.Join(n.store.Close(), n.Close()))
+	between()
+	n.store = storetest.Create(n.t, n.store.Dir(), n.o)
+}
+
+func TestTimersKeepTheirSpaceWithoutAScheduler(t *testing.T) {
+	n := startOnSmallDisk(t, disktest.Tmpfs, warmlog.Options{})
+	timers := untilRefused(t, func() error { return n.timer(1000) })
+	n.reopenBare(func() {})
+	untilRefused(t, n.order)
+	n.open(schedule.Options{})
+	n.checkDelivered(timers)
+}
+
+// The count of the release 353cd65 includes the backlog of groups.
+func TestDebtOfAnEarlierReleaseRefusesNoProducer(t *testing.T) {
+	n := startOnSmallDisk(t, disktest.Tmpfs, warmlog.Options{})
+	must(t, n.timer(1000))
+	n.reopenBare(func() {
+		debt := uint64(smallDisk)
+		file := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, debt), ^debt)
+		must(t, os.WriteFile(filepath.Join(n.store.Dir(), "warmlog", "debt"), file, 0o600))
+	})
+	must(t, n.order())
 }

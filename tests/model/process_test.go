@@ -65,7 +65,7 @@ func TestModelOfWork(t *testing.T) {
 }
 
 // totals count what runs have done.
-type totals struct{ runs, steps, accepted, fullDisks, drains, segments, snapshots, kills int }
+type totals struct{ runs, steps, accepted, fullDisks, drains, segments, snapshots, kills, inMemory int }
 
 func (s *totals) count(e *event) {
 	switch e.Kind {
@@ -85,13 +85,18 @@ func (s *totals) count(e *event) {
 		s.snapshots++
 	case killed:
 		s.kills++
+	case acked:
+		if e.InMemory {
+			s.inMemory++
+		}
 	}
 }
 
 func (s totals) String() string {
 	const format = "%d runs, %d steps, %d appends, %d full disks, %d drains, %d deleted segments, " +
-		"%d snapshots, %d kills"
-	return fmt.Sprintf(format, s.runs, s.steps, s.accepted, s.fullDisks, s.drains, s.segments, s.snapshots, s.kills)
+		"%d snapshots, %d kills, %d acknowledgements in memory"
+	return fmt.Sprintf(format,
+		s.runs, s.steps, s.accepted, s.fullDisks, s.drains, s.segments, s.snapshots, s.kills, s.inMemory)
 }
 
 // task is the work of a child process. It is passed as JSON in an environment variable.
