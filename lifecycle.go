@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 
@@ -135,7 +136,7 @@ func (s *Store) rebuildLater(q *consumequeue.Queue, rebuild func(context.Context
 		return false
 	}
 	s.done.Go(func() {
-		s.options.Logger.Info("rebuilding a queue", "topic", q.Topic(), "queue", q.ID())
+		s.logLimited(slog.LevelInfo, "rebuilding a queue", "topic", q.Topic(), "queue", q.ID())
 		rebuild(s.run)
 		s.waiters.Wake(q.Topic(), q.ID(), getmessage.Changed)
 	})

@@ -190,8 +190,9 @@ func (s *Store) OffsetByTime(ctx context.Context, topic string, id int32, t int6
 	if err != nil {
 		return 0, err
 	}
-	off, err := q.OffsetByTime(ctx, t, bound, s.dispatch.Disorder(), nil)
-	return off, s.explained(err)
+	return searchRepaired(ctx, s, func() (int64, error) {
+		return q.OffsetByTime(ctx, t, bound, s.dispatch.Disorder(), nil)
+	})
 }
 
 // Locate returns the physical offset and the store time (ms since 1970) of the first message of a queue at or after a
@@ -201,7 +202,7 @@ func (s *Store) Locate(ctx context.Context, topic string, id int32, off int64) (
 	if err != nil {
 		return 0, 0, err
 	}
-	for rebuilt := int64(-1); ; rebuilt = off {
+	for rebuilt, awaited := int64(-1), false; ; rebuilt = off {
 		low, high, err := q.Bounds(ctx)
 		if off = max(off, low); err != nil || off >= high {
 			return s.log.Max(), 0, s.explained(err)
@@ -213,7 +214,16 @@ func (s *Store) Locate(ctx context.Context, topic string, id int32, off int64) (
 		if err == nil {
 			return e.Offset, stored, nil
 		}
-		if off == rebuilt || e.IsLost() || !errors.Is(err, ErrCorrupt) && !segments.IsNoRecord(s.log, e.Offset, err) {
+		entryIsRight := off == rebuilt || e.IsLost() || errors.Is(err, message.ErrPropCRC)
+		if entryIsRight && !awaited && e.Real() && errors.Is(err, ErrCorrupt) {
+			awaited = true
+			again, failed := s.awaitRepair(ctx, e.Offset)
+			if again {
+				continue
+			}
+			err = cmp.Or(failed, err)
+		}
+		if entryIsRight || !errors.Is(err, ErrCorrupt) && !segments.IsNoRecord(s.log, e.Offset, err) {
 			return 0, 0, s.explained(err)
 		}
 		if err := q.Rebuild(ctx, off, true); err != nil {
@@ -230,6 +240,9 @@ func (s *Store) storeTime(q *consumequeue.Queue, off int64, e consumequeue.Entry
 	v, _, err := s.log.ReadRecord(e.Offset, e.Size, nil)
 	if err != nil || !v.Is(q.Topic(), q.ID(), off) {
 		return 0, cmp.Or[error](err, s.log.Corruption(e.Offset, message.ErrOtherEntry))
+	}
+	if err := segments.Verify(s.log, &v); errors.Is(err, message.ErrPropCRC) {
+		return 0, s.log.Corruption(e.Offset, err)
 	}
 	return v.StoreTimestamp(), nil
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"log/slog"
 	"math"
 	"path/filepath"
 	"slices"
@@ -47,6 +48,21 @@ func (s *Store) awaitRepair(ctx context.Context, off int64) (again bool, err err
 		err = ErrClosed
 	}
 	return again && err == nil, err
+}
+
+// searchRepaired returns the result of a search, which it repeats after a repair: see [repair.Repairer.Search].
+func searchRepaired[T any](ctx context.Context, s *Store, search func() (T, error)) (result T, err error) {
+	if s.repairer == nil {
+		result, err = search()
+	} else if failed := s.repairer.Search(ctx, func() { result, err = search() }); failed != nil {
+		return *new(T), failed
+	}
+	return result, s.explained(err)
+}
+
+// logLimited logs a line of which there can be one for each corrupt record.
+func (s *Store) logLimited(level slog.Level, msg string, args ...any) {
+	corrupt.Of(s.log).Lines.Log(s.options.Logger, level, msg, args...)
 }
 
 // readVerified is commitlog.Log.ReadRecord that also compares checksums. If only those fail, the view is valid.

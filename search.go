@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/internal/corrupt"
 	"github.com/warmlog/warmlog/internal/keyindex"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/mapfile"
@@ -40,8 +41,7 @@ type KeyResult struct {
 // FindByKey searches for messages by key. Each result was compared with the record's own topic, keys and store time.
 // Where the index is missing, corrupt or behind the log, the search reads the log.
 func (s *Store) FindByKey(ctx context.Context, q KeyQuery) (*KeyResult, error) {
-	result, err := s.findByKey(ctx, q)
-	return result, s.explained(err)
+	return searchRepaired(ctx, s, func() (*KeyResult, error) { return s.findByKey(ctx, q) })
 }
 
 func (s *Store) findByKey(ctx context.Context, q KeyQuery) (*KeyResult, error) {
@@ -125,6 +125,9 @@ func (r *indexRecords) Record(off int64) (message.View, error) {
 	}
 	if err == nil && r.store.dispatch.IsDeleted(v.Topic(), v.QueueID(), off) {
 		err = fmt.Errorf("%w: the queue was deleted", keyindex.ErrGone)
+	}
+	if errors.Is(err, ErrCorrupt) || err == nil && v.Check() != nil { // Store.Record reports a wrong checksum
+		corrupt.Of(r.store.log).Suspect(off)
 	}
 	return v, err
 }

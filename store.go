@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math"
 	"sync"
 	"sync/atomic"
@@ -195,7 +196,7 @@ func (s *Store) outOfService(err error, q *consumequeue.Queue) (again bool) {
 	if !errors.Is(err, mapfile.ErrFault) || !errors.As(err, &corruption) {
 		return false
 	}
-	s.options.Logger.Error("file out of service", "file", corruption.File, "offset", corruption.Offset)
+	s.logLimited(slog.LevelError, "file out of service", "file", corruption.File, "offset", corruption.Offset)
 	return s.log.Quarantine(corruption) || q.Quarantine(corruption)
 }
 

@@ -48,6 +48,8 @@ type Options struct {
 	// Background starts a function that can take long. It returns false if the store is closing. If it is nil, readers
 	// wait for such functions.
 	Background func(q *Queue, run func(context.Context)) bool
+
+	turns rebuildTurns
 }
 
 // Queue is one queue of a topic.
@@ -74,6 +76,7 @@ type Queue struct {
 
 	rebuildMu  sync.Mutex // held by a rebuild
 	rebuilding atomic.Pointer[section]
+	last       *lastRebuild // nil before the first one; guarded by rebuildMu
 
 	next     int64 // see Next
 	numbered atomic.Bool

@@ -3,8 +3,10 @@ package consumequeue
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
+	"github.com/warmlog/warmlog/internal/wake"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -31,12 +33,17 @@ type section struct {
 	low, high      int64 // offsets of the valid entries around it
 	previous, next Entry // the valid entries; previous is zero if there is none
 	from, to       int64 // physical offsets between which its records are
+	isLost         bool  // it is rebuilt to search again for a lost message
 }
+
+func (s *section) isShort() bool { return s.to-s.from <= inlineBytes }
 
 // Rebuild is called for an offset within the bounds whose entry does not refer to its message. It rebuilds
 // the entries between the nearest valid ones from the log. Afterwards the entry refers to the message, or is
 // marked as lost. If much of the log has to be read and wait is false, that runs in the background, and the
 // error is [ErrRebuilding]. With wait, it also searches again for a message that is marked as lost.
+//
+// Entries that are wrong again and again are rebuilt after growing pauses, during which the error is ErrRebuilding.
 func (q *Queue) Rebuild(ctx context.Context, off int64, wait bool) error {
 	if q.rebuilding.Load() != nil && !wait {
 		return ErrRebuilding
@@ -48,14 +55,26 @@ func (q *Queue) Rebuild(ctx context.Context, off int64, wait bool) error {
 	if err != nil || s == nil {
 		return err
 	}
-	if wait || s.to-s.from <= inlineBytes || q.o.Background == nil {
-		return q.rebuild(ctx, s)
+	pause, mustWait := q.last.pauseBefore(s), wait || q.o.Background == nil
+	switch {
+	case pause == 0 && (mustWait || s.isShort()):
+		if err = q.rebuild(ctx, s); err == nil {
+			q.last = q.last.followedBy(s)
+		}
+		return err
+	case mustWait:
+		return fmt.Errorf("%w: %s was wrong again after each of %d rebuilds; check its disk",
+			ErrRebuilding, q.files.path(off-off%q.files.per), q.last.repeats+1)
 	}
 	if q.rebuilding.CompareAndSwap(nil, s) && !q.o.Background(q, func(ctx context.Context) {
 		defer q.rebuilding.Store(nil)
+		if !wake.Pause(ctx, pause) {
+			return
+		}
 		q.rebuildMu.Lock()
 		defer q.rebuildMu.Unlock()
 		_ = q.rebuild(ctx, s) // the next reader tries again
+		q.last = q.last.followedBy(s)
 	}) {
 		q.rebuilding.Store(nil)
 	}
@@ -77,10 +96,12 @@ func (q *Queue) sectionAround(off int64, retryLost bool) (*section, error) {
 	}
 	r := q.reader(st)
 	e := r.at(off)
-	if isLost := e.Real() && e.IsLost(); isLost && !retryLost || !isLost && r.valid(off) {
+	isLost := e.Real() && e.IsLost()
+	if isLost && !retryLost || !isLost && r.valid(off) {
 		return nil, r.err
 	}
 	s := &section{generation: st.generation, low: st.min - 1, high: st.max, from: st.logMin, to: q.o.Log.Dispatched()}
+	s.isLost = isLost
 	for at, n := r.previous(off-1, st.min), 0; at >= st.min && n < maxTries; at, n = r.previous(at-1, st.min), n+1 {
 		if e := r.at(at); !e.IsLost() && r.valid(at) {
 			s.low, s.previous, s.from = at, e, e.End()
@@ -99,12 +120,17 @@ func (q *Queue) sectionAround(off int64, retryLost bool) (*section, error) {
 
 // rebuild rebuilds a section. The caller holds rebuildMu.
 func (q *Queue) rebuild(ctx context.Context, s *section) error {
+	leave, err := q.o.turns.enter(ctx, s)
+	if err != nil {
+		return err
+	}
+	defer leave()
 	st := q.state.Load()
 	if st.generation != s.generation {
 		return nil // the caller reads the queue again
 	}
 	b := builder{q: q, st: st, current: q.reader(st), files: q.fileReader(), first: s.low + 1, last: s.previous, begin: st.min, stored: st.min}
-	err := q.messages(ctx, s, func(off int64, e Entry) error {
+	err = q.messages(ctx, s, func(off int64, e Entry) error {
 		if off >= s.high {
 			return nil
 		}

@@ -2,7 +2,7 @@
 // files with one another, [Repair] rebuilds queues and index from the log, [Diff] compares the logs of two
 // stores, and [Residency] reports which parts are in the page cache.
 //
-// All of them except Repair change nothing, and can run while another process writes the store. They leave the page
+// All of them except Repair change no data, and can run while another process writes the store. They leave the page
 // cache as it was. To include the reads of Open in that, set DropBehind in the options of the store. MaxDiskRate there
 // limits the rate at which they read.
 //

@@ -78,9 +78,12 @@ func Repair(ctx context.Context, dir string, o warmlog.Options, dryRun bool) (*R
 	if err != nil {
 		return nil, err
 	}
+	found := findings{paths: paths}
+	defer found.save() // for the next writer; without the file its readers find the records
 	for _, step := range r.Steps {
 		if step.What == keepRecord {
 			r.Left = append(r.Left, step.Corruption)
+			found.add(step.Corruption)
 		}
 	}
 	if _, err := os.Stat(paths.Quarantine()); err == nil {
@@ -121,7 +124,7 @@ func planRepair(ctx context.Context, dir string, o warmlog.Options) (*Repaired, 
 		add(rebuildQueue, c.File, c)
 	}
 	rebuilt := map[string]bool{}
-	v, err := Verify(ctx, store, o.Events.Progress, func(c *message.CorruptionError) {
+	v, err := verify(ctx, store, o.Events.Progress, func(c *message.CorruptionError) {
 		switch dir := filepath.Dir(c.File); {
 		case errors.Is(c, errObstacle), errors.Is(c, errNoDirectory), errors.Is(c, warmlog.ErrLogMissing):
 		case dir == paths.CommitLog():

@@ -34,7 +34,26 @@ type Verification struct {
 //
 // A part of the log that is missing, although retention has not deleted it, is a corruption that is also a
 // [warmlog.ErrLogMissing]. Verify fails if the directory is no store.
+//
+// Verify leaves the places of corrupt records in the file warmlog/findings. The present or next writer of the store
+// then lists them, and has them repaired from a replica.
 func Verify(ctx context.Context, s *warmlog.Store, progress func(warmlog.Progress), corrupt func(*message.CorruptionError)) (*Verification, error) {
+	found := findings{paths: layout.Store(s.Dir())}
+	v, err := verify(ctx, s, progress, func(c *message.CorruptionError) {
+		found.add(c)
+		corrupt(c)
+	})
+	notes := found.save() // also if the verification has ended early
+	if err == nil {
+		v.Notes = append(v.Notes, notes...)
+	}
+	return v, err
+}
+
+// verify is Verify without a change of the store.
+func verify(
+	ctx context.Context, s *warmlog.Store, progress func(warmlog.Progress), corrupt func(*message.CorruptionError),
+) (*Verification, error) {
 	defer dropBehind(s)()
 	v := verifier{store: s, recovery: s.Recovery(), result: &Verification{Notes: append([]string{}, s.Notes()...)}, reported: map[int64]bool{}}
 	v.report = func(c *message.CorruptionError) {

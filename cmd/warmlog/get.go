@@ -92,6 +92,7 @@ func (a *app) runGet(ctx context.Context, store *warmlog.Store, req *getmessage.
 ) error {
 	var b getmessage.Batch
 	defer b.Release()
+	req.Verify = true
 	if err := store.Get(ctx, req, &b); err != nil {
 		return err
 	}
@@ -120,25 +121,5 @@ func (a *app) runGet(ctx context.Context, store *warmlog.Store, req *getmessage.
 	for _, c := range b.Corrupt {
 		_ = p.print(nil, c)
 	}
-	if err := checkRecords(store, &b, &p); err != nil {
-		return err
-	}
 	return p.result()
-}
-
-// checkRecords reports the records of a batch whose checksum is wrong. A pull does not compare checksums.
-func checkRecords(store *warmlog.Store, b *getmessage.Batch, p *printer) error {
-	var offsets []int64
-	err := getmessage.Guard(func() {
-		for _, v := range b.Records() {
-			offsets = append(offsets, v.PhysicalOffset())
-		}
-	})
-	var buf []byte
-	for i := 0; i < len(offsets) && err == nil; i++ {
-		if _, buf, err = store.Record(offsets[i], buf); err != nil {
-			err = p.print(nil, err)
-		}
-	}
-	return err
 }

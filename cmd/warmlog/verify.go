@@ -15,10 +15,13 @@ func (a *app) verify() *cobra.Command {
 		Use:   "verify DIR",
 		Short: "Check all files of a store",
 		Long: `verify reads the log, the queue files and the key index, compares them, and prints a line
-for each corruption: file, byte and kind. It changes nothing. A torn tail that recovery
+for each corruption: file, byte and kind. It changes no data. A torn tail that recovery
 removes, and queues or index that lack the newest messages, are no corruption; they are
 noted. The exit code is 1 if there is corruption, or if the log lacks a part that
 retention has not deleted.
+
+verify leaves the places of corrupt records in warmlog/findings. The running or next writer
+of the store then reports them, and has them repaired from a replica.
 
 ` + rateHelp,
 		Example: `  warmlog verify /data/store

@@ -1,8 +1,11 @@
 package dispatch
 
 import (
+	"errors"
+
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/segments"
+	"github.com/warmlog/warmlog/message"
 )
 
 // Examine is Holds with the store time of the record, and with the error of a failed read.
@@ -14,6 +17,9 @@ func (l queueLog) Examine(topic string, id int32, off int64, e consumequeue.Entr
 	}
 	if err != nil {
 		return 0, false, err
+	}
+	if errors.Is(segments.Verify(d.log, &v), message.ErrPropCRC) { // its store time may be wrong
+		return 0, false, nil
 	}
 	// A slave can get a tombstone long before its position. The queue keeps its messages until then.
 	isPending := d.appender != nil && d.DeletedBelow(topic, id) > d.offset.Load()

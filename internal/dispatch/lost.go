@@ -11,6 +11,18 @@ import (
 // maxSkippedRecords bounds the corrupt records whose places a replay keeps.
 const maxSkippedRecords = 1 << 16
 
+// maxSkippedParts bounds the lists of a replay that grow with each corrupt part of the log.
+const maxSkippedParts = 1 << 14
+
+// AppendSkipped appends a corrupt part to those before it. If they are too many, it joins the older half into one part,
+// which then has valid records, too.
+func AppendSkipped(parts []Range, next Range) []Range {
+	if half := maxSkippedParts / 2; len(parts) >= maxSkippedParts {
+		parts = slices.Replace(parts, 0, half, Range{From: parts[0].From, To: parts[half-1].To})
+	}
+	return append(parts, next)
+}
+
 // skippedParts are the corrupt parts that a replay of the whole log has passed. A queue would begin at its first valid
 // record, and its readers would never learn of corrupt ones before that.
 type skippedParts struct {
@@ -40,7 +52,7 @@ func (s *skippedParts) track(v *message.View) {
 	if part.From >= part.To || d.isBlank(part) {
 		return
 	}
-	s.ranges = append(s.ranges, part)
+	s.ranges = AppendSkipped(s.ranges, part)
 	s.bytes += part.To - part.From
 	if s.records == nil {
 		s.records = map[queueOffset]consumequeue.Entry{}

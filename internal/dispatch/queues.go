@@ -5,9 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"unsafe"
 
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/corrupt"
 	"github.com/warmlog/warmlog/internal/health"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/mapfile"
@@ -188,7 +190,8 @@ func (l queueLog) Scan(
 	if from >= to {
 		return nil
 	}
-	d.options.Logger.Info("reading the log for a queue", "topic", topic, "queue", id, "from", from, "to", to)
+	corrupt.Of(d.log).Lines.Log(d.options.Logger, slog.LevelInfo, "reading the log for a queue",
+		"topic", topic, "queue", id, "from", from, "to", to)
 	return d.records.Read(ctx, from, to, func(v *message.View, pos int64) error {
 		if d.options.Closed.Load() { // Close waits for appends and for dispatch
 			return health.ErrClosed

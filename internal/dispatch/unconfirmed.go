@@ -89,7 +89,7 @@ func (d *Dispatcher) jumpTo(b *queueBatch, off int64, e consumequeue.Entry) bool
 		return false
 	default:
 		q.Skip(off)
-		d.gaps = append(d.gaps, gap{q, off - 1})
+		d.addGap(gap{q, off - 1})
 	}
 	if off < end {
 		d.addRewind(noTruncation, []*consumequeue.Queue{q})
@@ -113,7 +113,7 @@ func (d *Dispatcher) resolveUnconfirmed(ctx context.Context, assignsOffsets bool
 		case last.off > end && last.off-end <= candidates:
 			q.Skip(last.off)
 			q.Append(last.entry.AppendTo(nil))
-			d.gaps = append(d.gaps, gap{q, last.off - 1})
+			d.addGap(gap{q, last.off - 1})
 		case assignsOffsets:
 			corrupt.Of(d.log).Suspect(last.entry.Offset)
 			q.Append(last.entry.Lost().AppendTo(nil))
@@ -156,6 +156,13 @@ func (d *Dispatcher) isOnlyMessage(p message.Place) bool {
 	}
 	known, _ := q.Known()
 	return p.Offset > 0 && known.Max-known.Min <= 1
+}
+
+// addGap notes a gap for rebuildGaps. If there are too many, it leaves the gap to its first reader.
+func (d *Dispatcher) addGap(g gap) {
+	if len(d.gaps) < maxSkippedParts {
+		d.gaps = append(d.gaps, g)
+	}
 }
 
 // rebuildGaps searches the log for skipped messages.

@@ -13,6 +13,7 @@
 //	DIR/warmlog/queues.0, queues.1                 the bounds of each queue at the last checkpoints
 //	DIR/warmlog/deleted                            tombstones of deleted queues
 //	DIR/warmlog/corrupt                            corrupt parts of the log that wait for a repair
+//	DIR/warmlog/findings                           corrupt records that a verification has found for the writer
 //	DIR/warmlog/debt                               the disk space that accepted work needs
 //	DIR/warmlog/expired                            how far retention has deleted the log: see RecordExpired
 //	DIR/warmlog/numbered                           the queues without a record have their numbering: see IsNumbered
@@ -64,6 +65,7 @@ func (s Store) Owner() string           { return s.in("warmlog/owner") }
 func (s Store) QueueTable(n int) string { return s.in("warmlog/queues." + strconv.Itoa(n)) }
 func (s Store) Deleted() string         { return s.in("warmlog/deleted") }
 func (s Store) Corrupt() string         { return s.in("warmlog/corrupt") }
+func (s Store) Findings() string        { return s.in("warmlog/findings") }
 func (s Store) Debt() string            { return s.in("warmlog/debt") }
 func (s Store) Replication() string     { return s.in("warmlog/replication") }
 func (s Store) Snapshot() string        { return s.in("warmlog/snapshot") }

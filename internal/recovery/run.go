@@ -33,7 +33,7 @@ type Result struct {
 
 	// Missing is the [ErrLogMissing] of a store that was opened nevertheless.
 	Missing error
-	// Corrupt are the skipped parts of the log, in order of offset.
+	// Corrupt are the first skipped parts of the log, in order of offset.
 	Corrupt []*message.CorruptionError
 }
 

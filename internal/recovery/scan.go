@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math"
 
 	"github.com/warmlog/warmlog/commitlog"
@@ -17,6 +18,9 @@ import (
 
 // errLostEnd is the corruption of a log that ends before the durable offset of the state file.
 var errLostEnd = message.NewKind("lost-end", "the log ends here, but it was longer before")
+
+// maxReported limits Result.Corrupt. Readers find the other corrupt records.
+const maxReported = 1 << 12
 
 // progressInterval is the number of records between two reports of progress.
 const progressInterval = 1024
@@ -96,7 +100,7 @@ func (s *logScan) findEnd(ctx context.Context) (int64, error) {
 			return at, nil
 		}
 		s.reportCorruption(corruption)
-		s.skipped = append(s.skipped, dispatch.Range{From: at, To: s.scanner.Offset()})
+		s.skipped = dispatch.AppendSkipped(s.skipped, dispatch.Range{From: at, To: s.scanner.Offset()})
 		if err := s.passListed(at); err != nil {
 			return 0, err
 		}
@@ -242,8 +246,11 @@ func (s *logScan) reportLostEnd(end int64) {
 }
 
 func (s *logScan) reportCorruption(c *message.CorruptionError) {
-	s.Logger.Warn("corruption skipped", "file", c.File, "offset", c.Offset, "error", c.Err)
-	s.result.Corrupt = append(s.result.Corrupt, c)
+	corrupt.Of(s.Log).Lines.Log(s.Logger, slog.LevelWarn, "corruption skipped",
+		"file", c.File, "offset", c.Offset, "error", c.Err)
+	if len(s.result.Corrupt) < maxReported || errors.Is(c, errLostEnd) {
+		s.result.Corrupt = append(s.result.Corrupt, c)
+	}
 }
 
 // isSaveDue reports whether to save the progress before the record at a physical offset is dispatched.

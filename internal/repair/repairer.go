@@ -12,6 +12,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -69,6 +70,8 @@ type Repairer struct {
 	cleared     map[int64]time.Time // suspects that were not corrupt; guarded by examineMu
 
 	reviewMu sync.Mutex // held by reviewAll
+
+	findings os.FileInfo // of the file that loadFindings has read, or nil; used by Run
 }
 
 // New returns the repairer of a store that has recovered its log.
@@ -79,6 +82,7 @@ func New(o Options) *Repairer {
 		changed: make(chan struct{}, 1), toExamine: make(chan struct{}, 1), toReview: make(chan struct{}, 1),
 	}
 	r.list.SetNotify(r.notify)
+	r.loadFindings()
 	r.notify()
 	return r
 }
@@ -93,14 +97,22 @@ func (r *Repairer) Run(ctx context.Context) {
 	var reviewing sync.WaitGroup
 	defer reviewing.Wait()
 	reviewing.Go(func() { r.reviewLoop(ctx) })
+	tick := time.NewTicker(findingsInterval)
+	defer tick.Stop()
 	for {
 		select {
 		case <-r.toExamine:
+		case <-tick.C:
+			r.loadFindings()
 		case <-ctx.Done():
 			return
 		}
-		if err := r.examineAll(ctx); err != nil && ctx.Err() == nil {
+		switch err := r.examineAll(ctx); {
+		case ctx.Err() != nil:
+		case err != nil:
 			r.warn("cannot examine the log for corrupt records", "error", err)
+		default:
+			r.removeFindings()
 		}
 	}
 }

@@ -27,6 +27,23 @@ func (r *Repairer) Await(ctx context.Context, off int64) (again bool, err error)
 	return true, err
 }
 
+// Search calls search, which passes over corrupt records and notes them as suspects. If some may have been repaired
+// since it began, or can be soon, Search waits like [Repairer.Await] and calls it once more.
+func (r *Repairer) Search(ctx context.Context, search func()) error {
+	const anywhere = -1
+	isSettled := func() bool { return r.progress.isOver(&waiter{off: anywhere, isExamined: true}, r.hasSuspects()) }
+	patches, wasSettled := r.Patches(), isSettled()
+	search()
+	if wasSettled && isSettled() && r.Patches() == patches {
+		return nil
+	}
+	again, err := r.Await(ctx, anywhere)
+	if again && err == nil {
+		search()
+	}
+	return err
+}
+
 // Connect declares that one more replica can be asked for records, until the caller calls disconnect.
 func (r *Repairer) Connect() (disconnect func()) {
 	r.progress.renew(1)

@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/internal/corrupt"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -23,4 +24,13 @@ func (r Reader) FailUnreadable(corruption *message.CorruptionError, from, _ int6
 		return nil
 	}
 	return corruption
+}
+
+// Verify compares the checksums of a record for a search, which needs no body. It has a corrupt record examined.
+func Verify(log *commitlog.Log, v *message.View) error {
+	err := v.Check()
+	if err != nil {
+		corrupt.Of(log).Suspect(v.PhysicalOffset())
+	}
+	return err
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/storehook"
 	"github.com/warmlog/warmlog/internal/waitfor"
 	"github.com/warmlog/warmlog/message"
 )
@@ -120,6 +121,13 @@ func Short(offsets []int64) string {
 		s = s[:90] + " … " + s[len(s)-90:]
 	}
 	return fmt.Sprintf("%d: %s", len(offsets), s)
+}
+
+// AwaitAged waits until no record of a store counts as just written, so that pulls with Verify check all of them.
+func AwaitAged(t testing.TB, s *warmlog.Store) {
+	t.Helper()
+	end := s.Replica().Ends().Written
+	waitfor.True(t, "the end of the fresh records", func() bool { return storehook.Of(s).Reader.Log.Fresh() >= end })
 }
 
 // AwaitEnds waits in [warmlog.Replica.Await] until the ends of a store's log are as wanted.
