@@ -11,6 +11,7 @@ import (
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/mapfile"
+	"github.com/warmlog/warmlog/internal/reserve"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -168,6 +169,15 @@ func (s *Store) submit(ctx context.Context, b *appendBatch, d Durability, then f
 
 // write writes messages to the log. The caller has entered the gate.
 func (s *Store) write(ctx context.Context, b *appendBatch, buffered bool, ms ...*message.Message) error {
+	err := s.tryWrite(ctx, b, buffered, ms)
+	if err != nil {
+		s.dispatch.ForgetUnused(b.queues...)
+	}
+	return err
+}
+
+// tryWrite is write, but leaves the new queues of refused messages in the table.
+func (s *Store) tryWrite(ctx context.Context, b *appendBatch, buffered bool, ms []*message.Message) error {
 	if err := s.admit(b); err != nil || len(ms) == 0 {
 		return err
 	}
@@ -197,7 +207,9 @@ func (s *Store) write(ctx context.Context, b *appendBatch, buffered bool, ms ...
 	if err != nil && mapfile.AtLimit(err) && s.appender.Commit(ctx, s.appender.End()) == nil {
 		err = s.putRecords(ctx, b, put, now)
 	}
-	s.health.RecordAppend(int64(len(b.buf)), err)
+	if err == nil || !errors.Is(err, reserve.ErrNoInodes) { // other queues still have space
+		s.health.RecordAppend(int64(len(b.buf)), err)
+	}
 	if err != nil {
 		if errors.Is(err, commitlog.ErrTooLarge) {
 			err = fmt.Errorf("%w: %w", ErrInvalid, err)
@@ -256,6 +268,7 @@ func (s *Store) writable(ctx context.Context, topic string, id int32) (*consumeq
 	// The end is stable: the queue gets no messages before its next offset is set.
 	end, err := s.appendOffset(ctx, q)
 	if err != nil {
+		s.dispatch.ForgetUnused(q)
 		return nil, fmt.Errorf("append to %s/%d: %w", topic, id, err)
 	}
 	s.appender.Lock()

@@ -98,6 +98,7 @@ func (s *Store) deleteQueues(ctx context.Context, what scope) error {
 		if err := s.dispatch.RemoveFiles(list); err != nil {
 			return fmt.Errorf("delete %s: %w", what, err)
 		}
+		s.recountInodes(ctx)
 		return nil
 	})
 }

@@ -59,7 +59,7 @@ var (
 	// The message of an append that returns it may be in the log.
 	ErrFailed = commitlog.ErrFailed
 
-	// ErrNoSpace: the disk has no space for the message. Nothing was written.
+	// ErrNoSpace: the disk has no space for the message, or no inodes for the files of its queue. Nothing was written.
 	ErrNoSpace = commitlog.ErrNoSpace
 
 	// ErrBusy: the log has more unsynced bytes than Options.MaxUnsynced. Nothing was written; a later append

@@ -179,7 +179,9 @@ func (s *Store) openParts(previous layout.Checkpoint) error {
 	if s.readOnly {
 		return nil
 	}
-	s.reserve().SetQueues(s.dispatch.DescribeQueues())
+	queues := s.dispatch.DescribeQueues()
+	queues.Journal = JournalTopic
+	s.reserve().SetQueues(queues)
 	mode := layout.Written
 	if o.Durability == Flushed {
 		mode = layout.Flushed
@@ -214,6 +216,7 @@ func (s *Store) startWriting(ctx context.Context) error {
 		_ = s.appender.Close() // nothing was appended
 		return err
 	}
+	s.recountInodes(ctx)
 	s.reserve().Adjust()
 	synced := int64(math.MaxInt64)
 	if s.options.Durability == Flushed {
@@ -250,9 +253,17 @@ func (s *Store) reserve() *reserve.Reserve { return reserve.Of(s.log) }
 func (s *Store) inheritReserve() {
 	if s.dispatch.AnyQueueDirty() || s.log.Max() < s.recovered.End {
 		s.reserve().ChargeReplayed(s.recovered.End)
+		s.reserve().ChargeReplayedQueues(s.dispatch.DirtyQueues())
 	}
 	if s.queues.Get(JournalTopic, 0) == nil {
 		s.appender.Headroom.Store(0)
+	}
+}
+
+// recountInodes writes a checkpoint if new queues would be refused for inodes that may not be needed any more.
+func (s *Store) recountInodes(ctx context.Context) {
+	if s.reserve().NeedsCheckpoint() {
+		_ = s.checkpoints.Save(ctx) // the condition NoCheckpoint reports a failure
 	}
 }
 

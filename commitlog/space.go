@@ -40,6 +40,11 @@ func (a *Appender) makeRoomLocked(records []Record, mapped bool) error {
 	cost := a.entryCostLocked(records)
 	if cost > 0 {
 		space.Charge(a.mu.pos+total, cost)
+		// An append that may use the headroom goes on, because it serves to free space.
+		if err := space.ChargeFiles(a.entryFilesLocked(records)); err != nil && !records[0].UsesHeadroom {
+			space.Cancel()
+			return err
+		}
 	}
 	d := demand{here: here, next: total - here, mapped: mapped}
 	var err error
@@ -62,12 +67,29 @@ func (a *Appender) entryCostLocked(records []Record) (cost int64) {
 			*next++ // for later records of the same queue
 		}
 	}
+	unnumber(records)
+	return cost
+}
+
+// entryFilesLocked returns the files that a checkpoint will create for the queue entries of records.
+func (a *Appender) entryFilesLocked(records []Record) (files reserve.Files) {
+	for i := range records {
+		if next := records[i].Queue; next != nil {
+			a.prepared.space.CountFiles(&files, *next, records[i].Data)
+			*next++
+		}
+	}
+	unnumber(records)
+	return files
+}
+
+// unnumber moves the next offset of each record's queue back by one.
+func unnumber(records []Record) {
 	for i := range records {
 		if next := records[i].Queue; next != nil {
 			*next--
 		}
 	}
-	return cost
 }
 
 // makeRawRoomLocked is makeRoomLocked for the valid bytes of another log that continue this one, as far as they belong
@@ -80,9 +102,13 @@ func (a *Appender) makeRawRoomLocked(b []byte) error {
 	b = b[:d.here+d.next]
 	space := a.prepared.space
 	space.SetFollowing(true)
-	cost := space.RawCost(b)
+	cost, files := space.RawCost(b)
 	if cost > 0 {
 		space.Charge(a.mu.pos+int64(len(b)), cost)
+		if err := space.ChargeFiles(files); err != nil {
+			space.Cancel()
+			return err
+		}
 	}
 	err := a.provideLocked(d)
 	if err != nil && cost > 0 {

@@ -550,7 +550,7 @@ func (q *Queue) closeIfVacant() bool {
 	st := q.state.Load()
 	hasFiles := !q.o.ReadOnly && (q.deleted || q.stale)
 	q.mu.Unlock()
-	if st == nil || st.max > 0 || hasFiles || q.Exists() {
+	if st != nil && st.max > 0 || hasFiles || q.Exists() {
 		return false
 	}
 	q.closeLocked()

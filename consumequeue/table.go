@@ -133,8 +133,9 @@ func (t *Table) resizeLocked() {
 	t.used = t.count
 }
 
-// Remove removes and closes a queue that has had no message since [Queue.Clear], and whose files [Queue.Flush] has
-// removed. It returns false for any other queue. Nothing may be appended to the queue during or after the call.
+// Remove removes and closes a queue that never existed, or that has had no message since [Queue.Clear] and whose files
+// [Queue.Flush] has removed. It returns false for any other queue. Nothing may be appended to the queue during or after
+// the call.
 func (t *Table) Remove(q *Queue) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

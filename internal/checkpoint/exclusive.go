@@ -48,7 +48,7 @@ func (x Exclusive) BeginTruncation(off int64) error {
 func (x Exclusive) EndTruncation(shortened []*consumequeue.Queue) error {
 	w := x.w
 	for _, q := range shortened {
-		err := w.reserve.Spend(func() (err error) {
+		err := w.reserve.SpendOnQueues(func() (err error) {
 			w.unsynced, _, err = q.Flush(0, w.unsynced)
 			return err
 		})

@@ -181,7 +181,7 @@ func (w *Writer) capture(ctx context.Context) (content, error) {
 // writeLocked syncs queues and index up to a position, and records it. The log is on disk already. The caller holds mu.
 func (w *Writer) writeLocked(ctx context.Context, c content) error {
 	d, paths := w.options.Dispatcher, w.options.Paths
-	err := w.reserve.Spend(func() (err error) {
+	err := w.reserve.SpendOnQueues(func() (err error) {
 		w.unsynced, err = d.FlushQueues(c.Offset, w.unsynced)
 		return err
 	})

@@ -256,5 +256,6 @@ func (d *Dispatcher) executeDeletion() {
 	d.listMu.Unlock()
 	if d.options.ReadOnly {
 		d.removeQueues(queues)
+		d.dropRemovedDirty()
 	}
 }

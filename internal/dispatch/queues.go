@@ -143,10 +143,13 @@ func (d *Dispatcher) takeDirty() []*consumequeue.Queue {
 }
 
 // AnyQueueDirty reports whether FlushQueues has anything to write.
-func (d *Dispatcher) AnyQueueDirty() bool {
+func (d *Dispatcher) AnyQueueDirty() bool { return d.DirtyQueues() > 0 }
+
+// DirtyQueues returns the number of queues that FlushQueues has to write.
+func (d *Dispatcher) DirtyQueues() int {
 	d.listMu.Lock()
 	defer d.listMu.Unlock()
-	return len(d.dirty) > 0
+	return len(d.dirty)
 }
 
 // FlushQueues writes the entries of records below a physical offset to the queue files. It appends the paths that need

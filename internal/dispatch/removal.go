@@ -33,10 +33,25 @@ func (d *Dispatcher) ForgetDeleted() {
 		}
 	}
 	if len(deleted) > 0 {
-		d.removeDirectories(d.removeUnnumbered(deleted))
+		removed := d.removeUnnumbered(deleted)
+		d.dropRemovedDirty()
+		d.removeDirectories(removed)
 	}
 	if err := d.expireTombstones(); err != nil {
 		d.options.Logger.Warn("cannot drop expired tombstones", "file", d.tombstones.path, "error", err)
+	}
+}
+
+// ForgetUnused removes those queues of a refused append from memory that have no message and no files. Some may be nil.
+func (d *Dispatcher) ForgetUnused(queues ...*consumequeue.Queue) {
+	var unused []*consumequeue.Queue
+	for _, q := range queues {
+		if q != nil && !q.Exists() {
+			unused = append(unused, q)
+		}
+	}
+	if len(unused) > 0 {
+		d.removeUnnumbered(unused)
 	}
 }
 
@@ -74,12 +89,16 @@ func (d *Dispatcher) removeQueues(queues []*consumequeue.Queue) (removed []*cons
 			removed = append(removed, q)
 		}
 	}
+	return removed
+}
+
+// dropRemovedDirty drops the queues that have left the table from those to flush.
+func (d *Dispatcher) dropRemovedDirty() {
 	d.listMu.Lock()
 	defer d.listMu.Unlock()
 	d.dirty = slices.DeleteFunc(d.dirty, func(q *consumequeue.Queue) bool {
 		return d.queues.Get(q.Topic(), q.ID()) != q
 	})
-	return removed
 }
 
 // removeDirectories removes the directories of the topics of some queues, if they are empty.

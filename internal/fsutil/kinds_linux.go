@@ -22,9 +22,20 @@ func magicOf(path string) uint32 {
 
 // NeedsWorkingSpace reports whether a file system refuses small changes although it has the blocks for their result.
 // XFS sets the worst case aside for each new file, some hundred KiB, and btrfs copies each block that it overwrites.
+// An overlay does not report the file system below it, which may be one of these.
 func NeedsWorkingSpace(path string) bool {
 	magic := magicOf(path)
-	return magic == unix.XFS_SUPER_MAGIC || magic == unix.BTRFS_SUPER_MAGIC
+	return mayBeXFS(magic) || magic == unix.BTRFS_SUPER_MAGIC
+}
+
+func mayBeXFS(magic uint32) bool {
+	return magic == unix.XFS_SUPER_MAGIC || magic == unix.OVERLAYFS_SUPER_MAGIC
+}
+
+// inodesAreBlocks reports whether a file system runs out of blocks before it runs out of inodes. XFS makes inodes of
+// free blocks, up to a limit, and reports as many as it could make.
+func inodesAreBlocks(fs *unix.Statfs_t) bool {
+	return mayBeXFS(uint32(fs.Type)) && fs.Ffree >= fs.Bavail
 }
 
 // FreesAtOnce reports whether a file system is known to count the space of a file as free when its removal returns.

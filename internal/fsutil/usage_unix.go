@@ -55,6 +55,16 @@ func (u Usage) Free() int64 {
 	return u.All - u.Used
 }
 
+// Inodes returns the numbers of free and of all inodes of the file system that has a path. Both are 0 if they are
+// unknown, or if only the free blocks limit the number of files.
+func Inodes(path string) (free, all int64) {
+	var fs unix.Statfs_t
+	if unix.Statfs(path, &fs) != nil || inodesAreBlocks(&fs) || fs.Files == 0 || fs.Files > Unlimited {
+		return 0, 0
+	}
+	return int64(fs.Ffree), int64(fs.Files)
+}
+
 // Allocated returns the disk space of a file in bytes, at most its size.
 func Allocated(info os.FileInfo) int64 {
 	return min(info.Size(), info.Sys().(*syscall.Stat_t).Blocks*512)

@@ -154,8 +154,8 @@ func ReadAbort(path string) (Abort, error) {
 // CreateAbort creates the abort file with the id of this process, as RocketMQ 5 does.
 func CreateAbort(path string) error {
 	err := os.WriteFile(path, []byte(strconv.Itoa(os.Getpid())), 0o644)
-	if fsutil.NoSpace(err) {
-		_, err = os.Stat(path) // an empty file is enough, as with RocketMQ 4
+	if fsutil.NoSpace(err) && exists(path) {
+		err = nil // an empty file is enough, as with RocketMQ 4
 	}
 	if err != nil {
 		return err

@@ -18,6 +18,8 @@ type Queues struct {
 	FileSize int64
 	// Exists reports whether a queue has a directory or a dispatched message.
 	Exists func(topic []byte, id int32) bool
+	// Journal is the topic of the store's own records. Its queues may use the last inodes.
+	Journal string
 }
 
 // entries counts the disk space that queue entries will take when a checkpoint writes them. The cost of an entry
@@ -26,17 +28,20 @@ type entries struct {
 	queues  Queues
 	perFile int64        // entries in a file; 0: the log has no queues
 	total   atomic.Int64 // of charges; stored with mu held
+	inodes  atomic.Int64 // likewise
 
 	mu      sync.Mutex
 	charges []charge // by position; guarded by mu
-	// begun are the queues whose first files were charged by rawCost since the last checkpoint. Guarded by mu.
+	// begun are the queues whose first files were charged by rawCost since the last checkpoint, and the topics whose
+	// directories were. Guarded by mu.
 	begun map[queueName]bool
 }
 
 // charge is the cost of the entries of some records.
 type charge struct {
-	end   int64 // physical offset after the records
-	bytes int64
+	end    int64 // physical offset after the records
+	bytes  int64
+	inodes int64
 }
 
 type queueName struct {
@@ -64,7 +69,7 @@ func (e *entries) cost(off int64) int64 {
 
 // rawCost returns the cost of the entries of valid records and blanks that another store has numbered. A queue can
 // begin at any offset there, and fillers precede its first entry.
-func (e *entries) rawCost(b []byte) (bytes int64) {
+func (e *entries) rawCost(b []byte) (bytes int64, files Files) {
 	for e.perFile > 0 && len(b) >= message.BlankSize {
 		size, magic := message.Size(b)
 		if size <= 0 || int(size) > len(b) {
@@ -81,11 +86,17 @@ func (e *entries) rawCost(b []byte) (bytes int64) {
 		}
 		off := v.QueueOffset()
 		bytes += e.cost(off)
-		if !e.queues.Exists(v.Topic(), v.QueueID()) && e.begin(v.Topic(), v.QueueID()) && off > 0 {
-			bytes += newQueueCost() + wholeBlocks(off%e.perFile*entrySize)
+		switch {
+		case !e.queues.Exists(v.Topic(), v.QueueID()) && e.begin(v.Topic(), v.QueueID()):
+			files.inodes += 1 + e.directories(v.Topic())
+			if off > 0 {
+				bytes += newQueueCost() + wholeBlocks(off%e.perFile*entrySize)
+			}
+		case off%e.perFile == 0:
+			files.inodes++
 		}
 	}
-	return bytes
+	return bytes, files
 }
 
 // begin adds a queue to begun, and reports whether it is new there.
@@ -109,8 +120,18 @@ func (e *entries) add(end, bytes int64) {
 	for i := len(e.charges) - 1; i >= 0 && e.charges[i].end > end; i-- { // the log was truncated
 		e.charges[i].end = end
 	}
-	e.charges = append(e.charges, charge{end, bytes})
+	e.charges = append(e.charges, charge{end: end, bytes: bytes})
 	e.total.Add(bytes)
+}
+
+// addInodes adds inodes to the last charge.
+func (e *entries) addInodes(n int64) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if last := len(e.charges) - 1; last >= 0 {
+		e.charges[last].inodes += n
+		e.inodes.Add(n)
+	}
 }
 
 // cancel removes the last charge, whose records were refused.
@@ -120,6 +141,7 @@ func (e *entries) cancel() {
 	e.begun = nil
 	if last := len(e.charges) - 1; last >= 0 {
 		e.total.Add(-e.charges[last].bytes)
+		e.inodes.Add(-e.charges[last].inodes)
 		e.charges = e.charges[:last]
 	}
 }
@@ -132,6 +154,7 @@ func (e *entries) settle(below int64) {
 	n := 0
 	for ; n < len(e.charges) && e.charges[n].end <= below; n++ {
 		e.total.Add(-e.charges[n].bytes)
+		e.inodes.Add(-e.charges[n].inodes)
 	}
 	e.charges = slices.Clone(e.charges[n:])
 }
@@ -146,8 +169,9 @@ func (r *Reserve) SetQueues(q Queues) {
 // entries before it.
 func (r *Reserve) EntryCost(queueOffset int64) int64 { return r.entries.cost(queueOffset) }
 
-// RawCost is the sum of [Reserve.EntryCost] for the valid records and blanks of another log.
-func (r *Reserve) RawCost(b []byte) int64 { return r.entries.rawCost(b) }
+// RawCost is the sum of [Reserve.EntryCost] for the valid records and blanks of another log. It also returns their
+// files.
+func (r *Reserve) RawCost(b []byte) (int64, Files) { return r.entries.rawCost(b) }
 
 // Charge adds the cost of entries to the need, until a checkpoint has reached end, the physical offset after their
 // records. Calls of Charge and Cancel must not overlap.

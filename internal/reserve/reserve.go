@@ -8,16 +8,19 @@
 //	queues  for the queue entries that are in memory only, with their directories
 //	log     for the appends that may use commitlog.Appender.Headroom
 //
+// Empty files beside them hold inodes for the same purposes, on file systems that can run out of those first.
+//
 // An operation that frees space runs in [Reserve.Spend]: if it meets a full disk, the files shrink and it is repeated.
 //
-// Invariant: an append that may not use the headroom is accepted only while each file holds its need.
+// Invariant: an append that may not use the headroom is accepted only while each file holds its need, and
+// the disk has inodes for its queue files.
 //
 // Crash: the files keep their space while the store is closed, and their sizes tell the next Open what was needed. If
 // the log or the queues have a file system of their own, their file has no name, because RocketMQ refuses unknown
 // names there. It is allocated again after Open.
 //
-// Locks are taken in this order: those of dispatcher and appender, Reserve.mu, those of an operation in Spend. Calls of
-// Spend must not be nested.
+// Locks are taken in this order: those of dispatcher and appender, Reserve.mu, spares.mu, those of an operation in
+// Spend. Calls of Spend must not be nested.
 package reserve
 
 import (
@@ -75,6 +78,8 @@ type Reserve struct {
 	// secured are the files that appends wait for. A separate disk of the queues must not delay appends, so its file
 	// follows the need in the background.
 	secured []*file
+	spares  spares
+	charged chan struct{} // wakes AdjustLoop when more inodes are needed
 
 	base      int64        // see baseBlocks
 	filesNeed atomic.Int64 // base, and what depends on the number of queues
@@ -111,12 +116,15 @@ func Open(paths layout.Store) *Reserve {
 	if r.queues.path == "" {
 		r.secured = []*file{&r.files, &r.log}
 	}
+	r.spares.dir, r.spares.need, r.charged = paths.Reserve(), r.sparesNeed, make(chan struct{}, 1)
+	r.spares.load()
 	r.base = baseBlocks * block
 	if fsutil.NeedsWorkingSpace(r.files.dir) {
 		r.base = workingSpace
 	}
 	// Until ChargeReplayed. A checkpoint of the recovery must not free the space of the entries that it leaves.
 	r.entries.add(math.MaxInt64, r.queues.held.Load())
+	r.entries.addInodes(max(0, r.spares.held.Load()-baseInodes))
 	r.MeasureFiles()
 	r.headroom.Load().Store(r.log.held.Load())
 	return r
@@ -209,7 +217,7 @@ func (r *Reserve) Secure() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, f := range r.secured {
-		if err := f.fill(); err != nil {
+		if err := r.spares.spend(f.fill, keptInodes); err != nil { // the file may be new
 			return Classified(fmt.Errorf("reserve %d bytes in %s to free space later: %w", f.need(), f.dir, err))
 		}
 	}
@@ -220,7 +228,7 @@ func (r *Reserve) Secure() error {
 // that is not enough, the append goes on, because it serves to free space.
 func (r *Reserve) SecureEntries() {
 	if r.queues.path != "" && r.queues.lacks() > 0 {
-		_ = r.spend(r.queues.fill, minPiece, source{file: &r.log})
+		_ = r.spend(r.queues.fill, keptInodes, minPiece, source{file: &r.log})
 	}
 }
 
@@ -242,6 +250,7 @@ func (r *Reserve) Adjust() {
 	if r == nil {
 		return
 	}
+	defer r.spares.adjust() // without the lock, because it unlinks files
 	r.mu.Lock()
 	shrunk := freeSurplus(r.secured)
 	r.mu.Unlock()
@@ -257,7 +266,11 @@ func (r *Reserve) Adjust() {
 
 // Refill gives the space of a deleted segment to the reserve, before other writers of the disk take it.
 func (r *Reserve) Refill() {
-	if r == nil || r.IsSecured() {
+	if r == nil {
+		return
+	}
+	r.spares.adjust()
+	if r.IsSecured() {
 		return
 	}
 	_ = fsutil.SettleUsage(r.log.dir) // without it, AdjustLoop finds the space later
@@ -296,6 +309,9 @@ func (r *Reserve) AdjustLoop(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
+		case <-r.charged:
+			r.spares.adjust()
+			continue
 		case <-tick.C:
 		}
 		r.Adjust()
@@ -308,6 +324,7 @@ func (r *Reserve) AdjustLoop(ctx context.Context) {
 // Loosen frees a part of the reserve if the disk is full, for the writes of a recovery, which cannot be repeated. The
 // next Adjust takes the rest of it back. Repeated restarts leave the other part to checkpoints.
 func (r *Reserve) Loosen() {
+	r.spares.loosen()
 	if part := r.base / 2; fsutil.Free(r.files.dir) < part {
 		r.files.shrinkTo(max(r.loanFloor(), r.files.held.Load()-part))
 	}
@@ -321,34 +338,42 @@ type source struct {
 
 // Spend runs an operation that is needed to free space. While that fails for lack of space, Spend frees more of the
 // reserve and repeats it. At the end it takes back what is left. A nil reserve runs the operation once.
-func (r *Reserve) Spend(operation func() error) error {
+func (r *Reserve) Spend(operation func() error) error { return r.spendAll(operation, 0) }
+
+// SpendOnQueues is like Spend, for an operation that creates queue files. It leaves the inodes that a deletion needs.
+func (r *Reserve) SpendOnQueues(operation func() error) error {
+	return r.spendAll(operation, keptInodes)
+}
+
+func (r *Reserve) spendAll(operation func() error, inodeFloor int64) error {
 	err := operation()
 	if r == nil || !fsutil.NoSpace(err) {
 		return Classified(err)
 	}
-	return r.spend(operation, minPiece, source{file: &r.queues}, source{file: &r.files}, source{file: &r.log})
+	return r.spend(operation, inodeFloor, minPiece,
+		source{file: &r.queues}, source{file: &r.files}, source{file: &r.log})
 }
 
 // SpendHeadroom is like Spend, for an append that has found no space and may use the headroom. It also lends the append
 // half of the base, as working space for a new segment. Checkpoints keep the rest.
 func (r *Reserve) SpendHeadroom(operation func() error) error {
 	piece := max(minPiece, wholeBlocks(r.log.held.Load()/headroomShare))
-	return r.spend(operation, piece, source{file: &r.log}, source{&r.files, r.loanFloor()})
+	return r.spend(operation, keptInodes, piece, source{file: &r.log}, source{&r.files, r.loanFloor()})
 }
 
 // loanFloor returns the space for small files that only Spend may use.
 func (r *Reserve) loanFloor() int64 { return wholeBlocks(r.filesNeed.Load() - r.base/2) }
 
-func (r *Reserve) spend(operation func() error, piece int64, sources ...source) error {
+func (r *Reserve) spend(operation func() error, inodeFloor, piece int64, sources ...source) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.spending.Store(true)
-	err := operation() // the previous holder of the lock may have freed space
+	err := r.spares.spend(operation, inodeFloor) // the previous holder of the lock may have freed space
 	for _, from := range sources {
 		for fsutil.NoSpace(err) && from.shrinkTo(max(from.floor, from.held.Load()-piece)) {
 			_ = fsutil.SettleUsage(from.dir) // a failure shows in the operation
 			piece = min(piece*pieceGrowth, fsutil.Unlimited)
-			err = operation()
+			err = r.spares.spend(operation, inodeFloor)
 		}
 	}
 	r.spending.Store(false)
@@ -375,4 +400,5 @@ func (r *Reserve) Close() {
 			f.fillPartly()
 		}
 	}
+	r.spares.adjust()
 }
