@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"errors"
 	"slices"
 	"strconv"
 
@@ -69,14 +70,27 @@ func (b *Broker) queryMessage(r *remoting.Request, answer *remoting.Command) err
 		return err
 	}
 	var records [][]byte
+	var corrupt error
 	size := 0
 	for _, offset := range slices.Backward(found.Offsets) { // the newest first, in case of too many bytes
-		if v, _, err := b.store.Record(offset, nil); err == nil { // it may have been deleted since the search
-			if size += len(v.Raw()); size > maxFoundBytes && len(records) > 0 {
-				break
-			}
-			records = append(records, v.Raw())
+		v, _, err := b.store.Record(offset, nil)
+		if errors.Is(err, warmlog.ErrGone) || errors.Is(err, warmlog.ErrBeyond) { // removed since the search
+			continue
 		}
+		if errors.Is(err, warmlog.ErrCorrupt) {
+			corrupt = err
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		if size += len(v.Raw()); size > maxFoundBytes && len(records) > 0 {
+			break
+		}
+		records = append(records, v.Raw())
+	}
+	if len(records) == 0 && corrupt != nil {
+		return corrupt
 	}
 	slices.Reverse(records)
 	answer.Body = slices.Concat(records...)

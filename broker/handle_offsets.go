@@ -162,11 +162,20 @@ func (b *Broker) earliestTime(r *remoting.Request, answer *remoting.Command) err
 		return h.Err
 	}
 	stored := int64(-1)
+	var corrupt error
 	for v, err := range b.store.Messages(b.ctx, topic, queue, 0) {
 		if err == nil {
 			stored = v.StoreTimestamp()
 			break
 		}
+		if errors.Is(err, warmlog.ErrCorrupt) {
+			corrupt = err
+		} else if !errors.Is(err, warmlog.ErrUnknownQueue) {
+			return err
+		}
+	}
+	if stored < 0 && corrupt != nil {
+		return corrupt
 	}
 	answer.Fields.Set("timestamp", strconv.FormatInt(stored, 10))
 	return nil

@@ -54,7 +54,7 @@ func (b *Broker) queryQueue(r *remoting.Request, answer *remoting.Command) (err 
 		return h.Err
 	}
 	if topic, _ := b.tables.Topic(name); queue < 0 || queue >= max(topic.ReadQueues, topic.WriteQueues) {
-		if end, _ := b.offsets.End(name, queue); end <= 0 { // a topic may have had more queues
+		if end, ok := b.offsets.End(name, queue); ok && end <= 0 { // a topic may have had more queues
 			return protocol.Refuse(remoting.SystemError, "queue %.255s/%d does not exist", name, queue)
 		}
 	}

@@ -39,7 +39,7 @@ func (d Disorder) After(t int64) int64 {
 // of an entry, or false to ignore the message. The queues of a store need no such function.
 //
 // The result equals that of a linear search. The cost is that of a binary search, plus the messages within disorder of
-// t. If the search meets a missing or wrong entry, it waits for [Queue.Rebuild]. It ignores lost messages.
+// t. If the search meets a missing or wrong entry, it waits for [Queue.Rebuild]. It ignores corrupt records.
 func (q *Queue) OffsetByTime(ctx context.Context, t int64, bound Bound, disorder Disorder, time func(Entry) (int64, bool)) (int64, error) {
 	rebuilt := map[int64]bool{}
 	for {
@@ -97,15 +97,12 @@ func (s *timeSearch) next(off, end int64) (at, time int64) {
 
 func (s *timeSearch) timeAt(off int64) (time int64, ok bool) {
 	e := s.reader.at(off)
-	if e.Real() && e.IsLost() { // the entry may refer to another message
-		return 0, false
-	}
 	time, ok, err := s.reader.examine(off)
 	s.reader.fail(err)
 	switch {
 	case ok && s.time != nil:
 		return s.time(e)
-	case !ok && !s.rebuilt[off]:
+	case !ok && !s.rebuilt[off] && (!e.Real() || !e.IsLost()):
 		s.wrong = off
 	}
 	return time, ok

@@ -90,7 +90,7 @@ func TestUnreadableSegmentFailsLookups(t *testing.T) {
 		at, position := appendKeyed(t, s, 250)
 		storetest.Append(t, s, "orders", 0, 251, 400)
 		must(t, s.Close())
-		s = storetest.Create(t, s.Dir(), o)
+		s = storetest.Open(t, s.Dir(), o) // it has not opened the segment yet
 		must(t, spoil(s.Segments()[at.PhysicalOffset/s.SegmentSize()].File))
 		for name, lookup := range lookups(s, at, position) {
 			if err := lookup(); err == nil || errors.Is(err, errWrongAnswer) {
