@@ -3,6 +3,7 @@ package consumequeue
 import (
 	"context"
 	"errors"
+	"math"
 )
 
 // location is a message of a queue.
@@ -70,19 +71,26 @@ func (r *reader) precedes(off, pos int64) bool {
 	return e.Offset < pos && (hasExpired || r.confirmed(off))
 }
 
-// boundaryInLog is boundary by a scan of the log, which ends at the first message that it finds.
+// boundaryInLog is boundary by a scan of the log. The first message that it finds may belong to an earlier numbering of
+// the queue, so the scan continues up to a message whose entry is right.
 func (r *reader) boundaryInLog(pos int64) (location, error) {
 	q, st := r.q, r.st
 	// Dispatch appends entries before it moves its offset, so the scan can miss the newest messages.
-	first := location{off: r.firstFrom(pos, max(st.min, st.flushed()), st.max)}
-	end := q.o.Log.Dispatched()
+	inMemory := r.firstFrom(pos, max(st.min, st.flushed()), st.max)
+	first, end, previous := location{off: inMemory}, q.o.Log.Dispatched(), int64(math.MaxInt64)
 	found := errors.New("found")
-	err := q.o.Log.Scan(context.Background(), q.topic, q.id, pos, end, func(off int64, e Entry) error {
-		first, end = location{off: min(max(st.min, off), st.max)}, e.Offset
-		if first.off == off && off < st.max {
-			first.physical = e.Offset
+	all := &section{low: -1, high: st.max, from: pos, to: end}
+	err := q.messages(context.Background(), all, func(off int64, e Entry) error {
+		if off <= previous {
+			first, end = location{off: min(max(st.min, off), inMemory)}, e.Offset
+			if first.off == off && off < st.max {
+				first.physical = e.Offset
+			}
 		}
-		return found
+		if previous = off; off < st.max && r.at(off).Real() && r.at(off).Offset == e.Offset {
+			return found
+		}
+		return nil
 	})
 	if err != nil && !errors.Is(err, found) {
 		return location{}, err

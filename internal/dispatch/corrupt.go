@@ -73,7 +73,7 @@ func (d *Dispatcher) collectLost(pos int64, all []corrupt.Messages) error {
 		if err != nil {
 			return err
 		}
-		_, end, _ := q.Bounds(context.Background())
+		end := endOf(q)
 		if q.Batch > 0 {
 			end = d.batch.queues[q.Batch-1].end
 		}
@@ -193,7 +193,7 @@ func (d *Dispatcher) Extend(ctx context.Context, v *message.View) error {
 		if err != nil {
 			return err
 		}
-		_, end, _ := q.Bounds(ctx)
+		end := endOf(q)
 		isAssigned := isMaster && q.Next() != nil && *q.Next() != end // to a message that is not dispatched yet
 		if p.Offset < end || isAssigned {
 			continue

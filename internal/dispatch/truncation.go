@@ -54,7 +54,7 @@ func (d *Dispatcher) truncateLocked(
 		}
 		shortened = append(shortened, q)
 		if q.Next() != nil {
-			_, end, _ := q.Bounds(ctx)
+			end := endOf(q)
 			d.setNextOffset(q, end)
 		}
 	}

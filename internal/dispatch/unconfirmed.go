@@ -55,7 +55,7 @@ func (d *Dispatcher) placeEntry(b *queueBatch, off int64, e consumequeue.Entry) 
 // contains more.
 func (d *Dispatcher) dropOnlyMessage(b *queueBatch) bool {
 	d.flushEntries(b)
-	low, end, _ := b.queue.Bounds(context.Background())
+	low, end := boundsOf(b.queue)
 	if low != end-1 {
 		return false
 	}
@@ -67,7 +67,7 @@ func (d *Dispatcher) dropOnlyMessage(b *queueBatch) bool {
 // mayLackOlder reports whether a queue may have older messages that were never dispatched here. The queues of a
 // leader's own log begin at 0.
 func (d *Dispatcher) mayLackOlder(b *queueBatch) bool {
-	low, end, _ := b.queue.Bounds(context.Background())
+	low, end := boundsOf(b.queue)
 	empty := low == b.end && low == end
 	ownLog := d.stateTrusted && d.options.Role() == getmessage.Master
 	return empty && !ownLog || b.queue.LastEnd() < d.follower.missedBelow
@@ -77,7 +77,7 @@ func (d *Dispatcher) mayLackOlder(b *queueBatch) bool {
 func (d *Dispatcher) jumpTo(b *queueBatch, off int64, e consumequeue.Entry) bool {
 	q := b.queue
 	d.flushEntries(b)
-	low, end, _ := q.Bounds(context.Background())
+	low, end := boundsOf(q)
 	switch {
 	case low == end && d.allQueuesKnown:
 		q.Begin(off)
@@ -104,7 +104,7 @@ func (d *Dispatcher) jumpTo(b *queueBatch, off int64, e consumequeue.Entry) bool
 // then numbers the next messages, and must not use an offset twice.
 func (d *Dispatcher) resolveUnconfirmed(ctx context.Context, assignsOffsets bool) error {
 	for q, last := range d.unconfirmed {
-		_, end, _ := q.Bounds(ctx)
+		end := endOf(q)
 		candidates, err := d.countCandidates(ctx, q, last.entry.Offset)
 		if err != nil {
 			return err
@@ -171,4 +171,18 @@ func (d *Dispatcher) rebuildGaps(ctx context.Context) {
 		_ = g.queue.Rebuild(ctx, g.off, false) // the first reader of the gap tries again
 	}
 	d.gaps = d.gaps[:0]
+}
+
+// endOf returns the offset after the last message of a queue that dispatch has prepared. It reads no file.
+func endOf(q *consumequeue.Queue) int64 {
+	known, _ := q.Known()
+	return known.Max
+}
+
+// boundsOf returns the bounds of a queue that dispatch has prepared. If the search for its beginning fails, that is the
+// last known one: a failed read must not make the queue look empty.
+func boundsOf(q *consumequeue.Queue) (low, end int64) {
+	_, _, _ = q.Bounds(context.Background())
+	known, _ := q.Known()
+	return known.Min, known.Max
 }
