@@ -291,12 +291,22 @@ func (d *Dispatcher) findCompleteOffset() int64 {
 	if state, err := layout.ReadState(d.options.Paths.State()); err == nil && !state.Truncating {
 		off = state.Durable
 	}
-	if d.log.Limit()-d.log.Max() > d.log.SegmentSize() {
+	if d.log.Limit()-d.log.Max() > d.log.SegmentSize() && !d.awaitsRecovery() {
 		if last := d.log.LastStarted(); last != nil {
 			off = max(off, last.Base)
 		}
 	}
 	return off
+}
+
+// awaitsRecovery reports whether this engine has written the store last, and no writer runs. After a power cut, any
+// segment above the durable offset can then be torn, and the next writer ends the log there.
+func (d *Dispatcher) awaitsRecovery() bool {
+	if !d.stateTrusted {
+		return false
+	}
+	held, _, err := layout.LockHolder(d.options.Paths.Lock())
+	return err == nil && !held
 }
 
 // skipCorruption moves a scan past corrupt bytes below the result of findCompleteOffset, and reports whether it did.
