@@ -286,7 +286,7 @@ func (s *Store) FollowLogFrom(ctx context.Context, from Position) iter.Seq2[Item
 			case beyond():
 				c.jump(s.log.Max())
 			case c.next < s.log.Min():
-				c.jump(s.log.Min())
+				c.skipExpired()
 			default:
 				c.emitLog()
 			}

@@ -8,6 +8,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/dispatch"
 	"github.com/warmlog/warmlog/internal/generation"
+	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/segments"
 	"github.com/warmlog/warmlog/internal/wake"
 	"github.com/warmlog/warmlog/message"
@@ -119,7 +120,26 @@ func (c *cursor) resumeLog() (resumption, error) {
 		return resumption{offset: from.next, position: from}, err
 	}
 	found, unread, err := s.findAnchor(from, func(*message.View) bool { return true })
-	return resumeAt(from, found, max(unread, s.log.Min())), err
+	offset := max(unread, s.log.Min())
+	if found == from && s.isBlankUpTo(from.next, offset) {
+		return resumption{offset: offset, position: from}, err
+	}
+	return resumeAt(from, found, offset), err
+}
+
+// isBlankUpTo reports whether a reader of the log misses no record between a physical offset and the beginning of the
+// log. The last record of a segment ends before the segment does.
+func (s *Store) isBlankUpTo(off, logMin int64) bool {
+	return off < logMin && off >= layout.ExpiredRecordsEnd(s.paths, logMin)
+}
+
+// skipExpired moves the cursor of the log to its beginning, and reports that unless no record was skipped.
+func (c *cursor) skipExpired() {
+	logMin := c.store.log.Min()
+	if c.store.isBlankUpTo(c.next, logMin) {
+		c.next = logMin
+	}
+	c.jump(logMin)
 }
 
 // findAnchor finds the newest record of a position that the log has, and that belongs to the reader. It returns the

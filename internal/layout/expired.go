@@ -14,6 +14,8 @@ import (
 //	0   8  "warmexp1"
 //	8   8  physical offset
 //	16  8  xxhash64 of the bytes before; all integers are big endian
+//	24  8  physical offset after the last record below it; optional
+//	32  8  xxhash64 of the bytes before
 //
 // A missing file means that the offset is unknown, as in a store that RocketMQ writes.
 const (
@@ -30,18 +32,40 @@ func ForgetExpired(s Store) { _ = os.Remove(s.Expired()) }
 
 // RecordExpired records that retention has deleted the log below a physical offset. If that fails, the offset is
 // unknown.
-func RecordExpired(s Store, below int64) {
-	if writeExpired(s.Expired(), below) != nil {
+func RecordExpired(s Store, below int64) { RecordExpiredRecords(s, below, below) }
+
+// RecordExpiredRecords is RecordExpired with the physical offset at which the deleted records end. Only a blank follows.
+func RecordExpiredRecords(s Store, below, recordsEnd int64) {
+	if writeExpired(s.Expired(), below, recordsEnd) != nil {
 		ForgetExpired(s)
 	}
 }
 
-func writeExpired(path string, below int64) error {
+// ExpiredRecordsEnd returns the physical offset from which on no record was deleted of a log that begins at logMin. It
+// returns logMin if that is not known.
+func ExpiredRecordsEnd(s Store, logMin int64) int64 {
+	f, err := os.Open(s.Expired())
+	if err != nil {
+		return logMin
+	}
+	defer f.Close()
+	const hashAt = expiredSize + 8
+	b := make([]byte, hashAt+8)
+	if _, err := io.ReadFull(f, b); err != nil || fields(b, expiredMagic, hashAt) == nil || writtenByOther(s) {
+		return logMin
+	}
+	if below, _ := decodeOffset(b, expiredMagic); below != logMin {
+		return logMin
+	}
+	return int64(binary.BigEndian.Uint64(b[expiredSize:]))
+}
+
+func writeExpired(path string, below, recordsEnd int64) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o644)
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(appendHash(binary.BigEndian.AppendUint64([]byte(expiredMagic), uint64(below))))
+	_, err = f.Write(appendHash(binary.BigEndian.AppendUint64(encodeOffset(expiredMagic, below), uint64(recordsEnd))))
 	if err == nil {
 		err = f.Sync()
 	}
