@@ -10,10 +10,10 @@ import (
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/internal/corrupt"
+	"github.com/warmlog/warmlog/internal/dispatch"
 	"github.com/warmlog/warmlog/internal/keyindex"
 	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/mapfile"
-	"github.com/warmlog/warmlog/internal/segments"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -62,6 +62,7 @@ func (s *Store) findByKey(ctx context.Context, q KeyQuery) (*KeyResult, error) {
 	if err != nil {
 		return nil, err
 	}
+	s.dispatch.SuspectIndex(known.CorruptFrom)
 	f := keySearch{store: s, q: &query, found: known.Offsets, complete: known.SearchedFrom}
 	more, err := f.scan(ctx, known.Uncovered)
 	if err != nil {
@@ -95,34 +96,32 @@ func (s *Store) dropBehind(f *os.File) io.ReaderAt {
 // indexTrust returns a function that reports whether an index file can be used, or nil if all can. A power cut may have
 // removed any page of a file that was not full yet. RocketMQ deletes such files at its next start.
 func (s *Store) indexTrust() (func(keyindex.Header) bool, error) {
-	if !s.recovered.Plan.Unclean {
+	if s.dispatch.IsIndexFailed() {
+		return func(keyindex.Header) bool { return false }, nil
+	}
+	found := &s.recovered
+	if !s.readOnly || !found.Plan.Unclean { // a writer has repaired the files
 		return nil, nil
 	}
 	if held, _, err := layout.LockHolder(s.paths.Lock()); err != nil || held {
 		return nil, err // the pages of a running writer are in the page cache
 	}
-	synced := s.recovered.Checkpoint.IndexTime
-	if !s.readOnly {
-		synced = s.checkpoints.Last().IndexTime
-	}
-	return func(h keyindex.Header) bool { return h.EndTimestamp <= synced }, nil
+	return func(h keyindex.Header) bool {
+		// The time alone would let an unsynced file pass after the clock was set back.
+		mayBeUnsynced := found.Plan.TrustState && h.EndOffset >= found.State.Indexed
+		return h.EndTimestamp <= found.Checkpoint.IndexTime && !mayBeUnsynced
+	}, nil
 }
 
-// indexRecords reads the records to which index entries refer.
+// indexRecords reads the records to which index entries refer, except those of deleted queues.
 type indexRecords struct {
 	store *Store
-	buf   []byte
+	all   dispatch.IndexRecords
 }
 
 func (r *indexRecords) Record(off int64) (message.View, error) {
-	v, buf, err := r.store.log.ReadRecordCold(off, 0, r.buf)
-	r.buf = buf
-	if errors.Is(err, commitlog.ErrGone) || errors.Is(err, commitlog.ErrBeyond) {
-		err = fmt.Errorf("%w: %w", keyindex.ErrGone, err)
-	}
-	if errors.Is(err, ErrCorrupt) && !segments.IsNoRecord(r.store.log, off, err) {
-		err = fmt.Errorf("%w: %w", keyindex.ErrUnreadable, err)
-	}
+	r.all.Log = r.store.log
+	v, err := r.all.Record(off)
 	if err == nil && r.store.dispatch.IsDeleted(v.Topic(), v.QueueID(), off) {
 		err = fmt.Errorf("%w: the queue was deleted", keyindex.ErrGone)
 	}

@@ -11,6 +11,7 @@ import (
 	"syscall"
 
 	"github.com/warmlog/warmlog/internal/layout"
+	"github.com/warmlog/warmlog/internal/mapfile"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -48,6 +49,9 @@ func List(dir string) ([]Named, error) {
 	var all []Named
 	for _, topic := range topics {
 		ids, err := os.ReadDir(filepath.Join(dir, topic.Name()))
+		if mapfile.AtLimit(err) {
+			return nil, fmt.Errorf("list queues: %w", err)
+		}
 		if err != nil {
 			continue // a file, or deleted by now
 		}
@@ -71,24 +75,41 @@ func AnyFile(dir string, queues []Named) bool {
 	return false
 }
 
-// FindFileSize returns the size of a store's queue files, or 0 if there are none. If the sizes differ, it returns the
-// most frequent one among the first queues.
+// FindFileSize returns the size of a store's queue files, or 0 if there are none. That is the size which the store has
+// recorded, because a file that was cut short or extended looks like one of another size. Without a record it is the
+// most frequent size among the first queues. A size counts twice if it is the distance to the name before.
 func FindFileSize(dir string, queues []Named) int64 {
+	store := layout.Store(filepath.Dir(dir))
+	if store.ConsumeQueue() == dir && AnyFile(dir, queues) {
+		if size := layout.RecordedQueueFileSize(store); size > 0 && size%EntrySize == 0 {
+			return size
+		}
+	}
 	const sample = 64
 	count := map[int64]int{}
 	best, files := int64(0), 0
+	vote := func(size int64) {
+		count[size]++
+		if count[size] > count[best] || count[size] == count[best] && size > best {
+			best = size
+		}
+	}
 	for _, q := range queues {
 		entries, _ := os.ReadDir(Dir(dir, q.Topic, q.ID))
+		previous := int64(-1)
 		for _, e := range entries {
 			base, ok := layout.ParseFileName(e.Name())
 			st, err := os.Stat(filepath.Join(Dir(dir, q.Topic, q.ID), e.Name()))
+			distance := base - previous
+			if ok {
+				previous = base
+			}
 			if !ok || err != nil || !st.Mode().IsRegular() || st.Size() <= 0 || st.Size()%EntrySize != 0 || base%st.Size() != 0 {
 				continue
 			}
-			size := st.Size()
-			count[size]++
-			if count[size] > count[best] || count[size] == count[best] && size > best {
-				best = size
+			vote(st.Size())
+			if distance == st.Size() && distance <= base {
+				vote(distance)
 			}
 			files++
 		}

@@ -42,6 +42,19 @@ func (f *StateFile) update(change func(*layout.State)) error {
 	return f.reserve.Spend(func() error { return f.file.Update(change) })
 }
 
+// record is update for a checkpoint, which also describes the derived files.
+func (f *StateFile) record(files layout.Derived, change func(*layout.State)) error {
+	return f.reserve.Spend(func() error {
+		return f.file.UpdateAll(func(st *layout.State, derived *layout.Derived) {
+			*derived = files
+			change(st)
+		})
+	})
+}
+
+// Derived returns the description of the derived files at the last checkpoint.
+func (f *StateFile) Derived() layout.Derived { return f.file.Derived() }
+
 // Close closes the file.
 func (f *StateFile) Close() error { return f.file.Close() }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/dispatch"
 	"github.com/warmlog/warmlog/internal/layout"
+	"github.com/warmlog/warmlog/internal/mapfile"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -143,15 +144,13 @@ func (t *Table) Apply(d *dispatch.Dispatcher) {
 func ReadTable(paths layout.Store, dispatched int64) (*Table, []*message.CorruptionError, error) {
 	var corrupt []*message.CorruptionError
 	for number := range 2 {
-		b, err := os.ReadFile(paths.QueueTable(number))
-		if errors.Is(err, fs.ErrNotExist) {
+		t, err := readTable(paths.QueueTable(number))
+		switch {
+		case errors.Is(err, fs.ErrNotExist):
 			continue
-		}
-		if err != nil {
+		case mapfile.AtLimit(err):
 			return nil, nil, err
-		}
-		t, err := decodeTable(b)
-		if err != nil {
+		case err != nil:
 			corrupt = append(corrupt, &message.CorruptionError{File: paths.QueueTable(number), Err: err})
 			continue
 		}
@@ -161,6 +160,24 @@ func ReadTable(paths layout.Store, dispatched int64) (*Table, []*message.Corrupt
 		}
 	}
 	return nil, corrupt, nil
+}
+
+// maxTableSize is the size of a table with 3 million queues of the longest names. A larger file is not read.
+const maxTableSize = 1 << 30
+
+func readTable(path string) (*Table, error) {
+	info, err := os.Stat(path)
+	if err != nil {
+		return nil, err
+	}
+	if !info.Mode().IsRegular() || info.Size() > maxTableSize {
+		return nil, errTable
+	}
+	b, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	return decodeTable(b)
 }
 
 // writeTable overwrites a table in place, which needs disk space for new queues only.

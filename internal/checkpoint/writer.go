@@ -211,7 +211,7 @@ func (w *Writer) writeLocked(ctx context.Context, c content) error {
 		return err
 	}
 	w.last.Store(&next)
-	err = w.options.State.update(func(st *layout.State) {
+	err = w.options.State.record(d.Derived(), func(st *layout.State) {
 		st.Durable = c.durable
 		st.Dispatched = c.Offset
 		st.Indexed = index.Indexed

@@ -3,10 +3,12 @@ package dispatch
 import (
 	"context"
 	"fmt"
+	"math"
 	"sync"
 
 	"github.com/warmlog/warmlog/internal/fsutil"
 	"github.com/warmlog/warmlog/internal/keyindex"
+	"github.com/warmlog/warmlog/internal/layout"
 	"github.com/warmlog/warmlog/internal/segments"
 	"github.com/warmlog/warmlog/message"
 )
@@ -20,6 +22,8 @@ type indexer struct {
 	disabled bool // Options.NoIndex
 	// progress is IndexStart.Progress until Start, and then nil.
 	progress func(done, total int64)
+	// failed is set if the files could not be opened for writing. They may have keys of records that the log has lost.
+	failed bool
 	// due wakes IndexLoop.
 	due chan struct{}
 
@@ -34,71 +38,14 @@ type indexer struct {
 	end int64
 	// synced is the physical offset below which all keys are on disk, or unknown after an error.
 	synced int64
+	// recorded describes the files for the next checkpoint.
+	recorded layout.Derived
 }
 
 const (
 	notBehind = -1
 	unknown   = -1
 )
-
-// IndexStart describes the index that recovery has found. Offsets are physical.
-type IndexStart struct {
-	// Indexed is the offset below which the files contain the keys of all records.
-	Indexed int64
-	// RemoveFrom is the offset starting at which entries are removed, or math.MaxInt64.
-	RemoveFrom int64
-	// Lost is called before a corrupt file is removed, with the offset starting at which keys are then missing. The
-	// caller records it, so that an Open after a kill does not take the index for complete. A truncation calls it, too.
-	Lost func(from int64) error
-	// Progress receives the bytes of the log whose missing keys were added.
-	Progress func(done, total int64)
-	// Note receives a line for the operator.
-	Note func(line string)
-}
-
-// OpenIndex opens the index for writing, and adds the keys that it lacks of the records before the replay.
-func (r Replay) OpenIndex(ctx context.Context, start IndexStart) error {
-	d := r.d
-	x := &indexer{
-		dir: d.options.Paths.Index(), records: d.records, disabled: d.options.NoIndex,
-		behind: notBehind, progress: start.Progress, due: make(chan struct{}, 1),
-	}
-	lost := func(from int64) error {
-		from = max(from, d.log.Min())
-		if x.behind == notBehind || x.behind > from {
-			x.behind = from
-		}
-		return start.Lost(from)
-	}
-	options := keyindex.WriterOptions{
-		Layout: keyindex.LayoutOf(d.options.IndexEntries), Lost: lost, MayGrow: d.options.IndexMayGrow,
-		Disk: d.disk(),
-	}
-	writer, err := keyindex.OpenWriter(x.dir, start.RemoveFrom, options)
-	if err != nil {
-		return err
-	}
-	x.writer = writer
-	d.index = x
-	defer func() { x.keys = writer.TakeBuffer() }()
-	indexed := start.Indexed
-	if x.behind != notBehind {
-		indexed = min(indexed, x.behind)
-	}
-	x.synced = indexed
-	if x.disabled {
-		x.behind = indexed
-		return nil
-	}
-	x.behind = notBehind
-	_, err = x.addRange(ctx, indexed, d.offset.Load())
-	if fsutil.NoSpace(err) {
-		start.Note(fmt.Sprintf("index: no space for the keys of records from %d on: %v", indexed, err))
-		x.behind = indexed
-		return nil
-	}
-	return err
-}
 
 // hold calls f with mu held. f may call addLocked.
 func (x *indexer) hold(f func() error) error {
@@ -237,7 +184,13 @@ func (d *Dispatcher) SyncIndex(ctx context.Context, below int64) (SyncedIndex, e
 		err = fsutil.SyncEach(unsynced) // nearly all data, without a lock: IndexLoop can still empty the buffer
 	}
 	if err == nil {
-		err = x.holdFiles(x.writer.Sync)
+		err = x.holdFiles(func() error {
+			err := x.writer.Sync()
+			if err == nil {
+				x.recordSpan()
+			}
+			return err
+		})
 	}
 	x.setSynced(indexed, err)
 	if err != nil {
@@ -285,6 +238,33 @@ func (d *Dispatcher) BufferedKeys() keyindex.Buffered {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return x.keys.Lend()
+}
+
+// IsIndexFailed reports whether Open could not bring the index files into line with the log.
+func (d *Dispatcher) IsIndexFailed() bool { return d.index != nil && d.index.failed }
+
+// SuspectIndex makes the next Open rebuild the index from a physical offset on. It does nothing in a read-only store.
+func (d *Dispatcher) SuspectIndex(from int64) {
+	if x := d.index; x != nil && from != math.MaxInt64 {
+		x.mu.Lock()
+		defer x.mu.Unlock()
+		x.recorded.CorruptFrom = min(x.recorded.CorruptFrom, from)
+	}
+}
+
+// Derived describes the queue and index files for a checkpoint.
+func (d *Dispatcher) Derived() layout.Derived {
+	x := d.index
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return x.recorded
+}
+
+// recordSpan records where the keys of the files begin and end. The caller holds fileMu.
+func (x *indexer) recordSpan() {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.recorded.FirstKey, x.recorded.LastKey = x.writer.Span()
 }
 
 // flush writes the collected keys, and those that were skipped below a physical offset. It returns that offset, or a

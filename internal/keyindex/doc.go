@@ -4,6 +4,7 @@
 //   - [Index.Find] searches for a key.
 //   - [Writer] adds keys, truncates the index and removes old files.
 //   - [Buffer] collects keys while the writer waits for the disk. Its process also searches these [Buffered] keys.
+//   - [Index.Survey] selects the files that a writer can continue.
 //   - [Checker] compares the index with the log.
 //
 // Readers work beside a running writer, RocketMQ's or this one: files may grow, appear, shrink or vanish at any time.
@@ -42,9 +43,11 @@
 //
 // The files have no checksums, so nothing in them is trusted. Each result of a search is compared with the record. A file
 // that contradicts itself or the log is reported, its results are dropped, and the caller scans its part of the log. A
-// slot or link that changed to another entry of the same chain hides keys without a trace. Only [Checker] detects that.
+// slot or link that changed to another entry of the same chain hides keys from a search. [Index.Survey] detects that in
+// the newest files, and [Checker] in all.
 //
 // A batch of keys is written in the order entries, slots, header. A truncation changes the header first, then the slots,
 // then the entries. So after a kill at any moment, slots may be ahead of the header, but never lead to missing entries.
-// Readers skip entries that the header does not count, and the next [Writer] removes them.
+// Readers skip entries that the header does not count, and the next [Writer] removes them. A power cut can
+// leave any subset of the unsynced pages: [Index.Survey] then computes the slots from the synced entries.
 package keyindex

@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
+	"syscall"
 
 	"github.com/warmlog/warmlog/internal/fsutil"
 	"github.com/warmlog/warmlog/message"
@@ -33,15 +35,24 @@ type Index struct {
 	dir    string
 	reader func(*os.File) io.ReaderAt
 
-	// full has the files that were examined and get no more keys. A search then skips [file.examine] and reads only the
-	// chain of its key from them. That takes 40 % less time if they are not in the page cache.
-	mu   sync.Mutex
-	full map[string]fullFile
+	// known has the files that were examined. A search skips [file.examine] for one that gets no more keys, and reads
+	// only the chain of its key. That takes 40 % less time if the file is not in the page cache.
+	mu    sync.Mutex
+	known map[string]knownFile
 }
 
-type fullFile struct {
+type knownFile struct {
 	File
-	info os.FileInfo
+	info   os.FileInfo
+	passed *passed
+}
+
+// passed are the checks that a search has made on a file. They count until the file changes.
+type passed struct{ origin, slotsUsed atomic.Bool }
+
+// isUnchanged reports whether a file has not been written or replaced since it was examined.
+func (k *knownFile) isUnchanged(info os.FileInfo) bool {
+	return os.SameFile(k.info, info) && k.Size == info.Size() && k.info.ModTime().Equal(info.ModTime())
 }
 
 // New returns the index in a directory, which may be missing. Searches read the files through reader; nil reads them
@@ -82,7 +93,7 @@ func (x *Index) Files() (files []File, notes []string, err error) {
 // names returns the names of the index files in order, and a note on everything else in the directory.
 func (x *Index) names() (names, notes []string, err error) {
 	dir, err := os.ReadDir(x.dir)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.ENOTDIR) {
 		return nil, nil, fmt.Errorf("keyindex: %w", err)
 	}
 	for _, e := range dir {
@@ -102,37 +113,48 @@ func (x *Index) open() (files []*file, notes []string, err error) {
 		return nil, nil, err
 	}
 	x.mu.Lock()
-	known := x.full
+	known := x.known
 	x.mu.Unlock()
-	full := map[string]fullFile{}
+	next := map[string]knownFile{}
 	for _, name := range names {
 		path := filepath.Join(x.dir, name)
-		f := &file{File: File{Path: path}}
+		f := &file{File: File{Path: path}, passed: new(passed)}
 		info, err := f.open(x.reader)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue // deleted since it was listed
 		}
-		if old, ok := known[path]; ok && err == nil && os.SameFile(old.info, info) && old.Size == info.Size() && old.info.ModTime().Equal(info.ModTime()) {
+		old, isKnown := known[path]
+		if isKnown = isKnown && err == nil && old.isUnchanged(info); isKnown {
+			f.passed = old.passed
+		}
+		if isKnown && old.full() {
 			f.File = old.File
 		} else if f.Err = err; err == nil {
 			f.Err = f.examine()
 		}
-		if f.full() {
-			full[path] = fullFile{f.File, info}
+		if f.usable() {
+			next[path] = knownFile{f.File, info, f.passed}
 		}
 		files = append(files, f)
 	}
 	x.mu.Lock()
-	x.full = full
+	x.known = next
 	x.mu.Unlock()
 	return files, notes, nil
+}
+
+func closeAll(files []*file) {
+	for _, f := range files {
+		f.close()
+	}
 }
 
 // file is an index file that is open, unless it has an error.
 type file struct {
 	File
-	fd   *os.File
-	data io.ReaderAt // reads fd
+	fd     *os.File
+	data   io.ReaderAt // reads fd
+	passed *passed     // nil in a writer
 }
 
 func (f *file) open(reader func(*os.File) io.ReaderAt) (info os.FileInfo, err error) {

@@ -72,6 +72,9 @@ type Result struct {
 	Uncovered []Range
 	// Corrupt has one error for each corrupt or unreadable file. The ranges of these files are uncovered.
 	Corrupt []*message.CorruptionError
+	// CorruptFrom is the physical offset at which the first file begins that has a valid header but failed the search,
+	// or math.MaxInt64. [Index.Survey] may not find its corruption.
+	CorruptFrom int64
 }
 
 // Range is a half-open range of physical offsets: the records that begin in [From, To).
@@ -108,26 +111,23 @@ func (x *Index) Find(ctx context.Context, q Query, records Records) (Result, err
 		q.To = math.MaxInt64
 	}
 	s := &search{ctx: ctx, q: &q, records: records, hash: Hash(q.Topic, q.Key), from: q.LogMin}
+	s.corruptFrom = math.MaxInt64
 	s.budget = minBudget + 2*recordCost*int64(q.Max)
 	if q.From > q.To || q.LogMin == q.LogEnd || len(q.Key) > message.MaxProperties {
-		return Result{SearchedFrom: q.LogMin}, ctx.Err()
+		return Result{SearchedFrom: q.LogMin, CorruptFrom: s.corruptFrom}, ctx.Err()
 	}
 	files, _, err := x.open()
 	if err != nil {
 		return Result{}, err
 	}
-	defer func() {
-		for _, f := range files {
-			f.close()
-		}
-	}()
+	defer closeAll(files)
 	if err := s.buffered(); err != nil {
 		return Result{}, err
 	}
 	if err := s.run(files); err != nil {
 		return Result{}, err
 	}
-	r := Result{Offsets: s.found, SearchedFrom: s.from}
+	r := Result{Offsets: s.found, SearchedFrom: s.from, CorruptFrom: s.corruptFrom}
 	r.Uncovered = uncovered(files, q.LogMin, q.LogEnd, q.Buffered.covered())
 	if len(r.Offsets) > q.Max {
 		r.Offsets = r.Offsets[:q.Max]
@@ -153,6 +153,9 @@ type search struct {
 	budget  int64
 	found   []int64 // physical offsets of results, the newest first, at most q.Max+1
 	from    int64   // found is complete from this physical offset on
+
+	corruptFrom int64 // see Result
+	isSlotEmpty bool  // in the last file
 }
 
 // run searches the files, the newest first.
@@ -171,10 +174,14 @@ func (s *search) run(files []*file) error {
 			break
 		}
 		found, err := s.chain(f)
-		// errors.As would also find the corruption of a log file, within the error of a failed read.
-		if _, corrupt := err.(*message.CorruptionError); corrupt {
+		if err == nil {
+			err = s.audit(f)
+		}
+		if isCorruption(err) {
 			if f.Err = err; f.truncated() {
 				f.Err = errTruncated
+			} else {
+				s.corruptFrom = min(s.corruptFrom, f.Header.BeginOffset)
 			}
 			continue
 		}
@@ -188,6 +195,25 @@ func (s *search) run(files []*file) error {
 	return s.ctx.Err()
 }
 
+// audit checks that a file whose chain was valid does not hide further keys.
+func (s *search) audit(f *file) error {
+	if !f.passed.origin.Load() {
+		if err := f.checkOrigin(s.records, s.q.LogEnd); err != nil {
+			return err
+		}
+		f.passed.origin.Store(true)
+	}
+	if !s.isSlotEmpty || f.passed.slotsUsed.Load() {
+		return nil
+	}
+	doubtful, err := f.mayBeZeroed(s.hash % f.Layout.Slots)
+	if err == nil && doubtful {
+		err = f.checkSlotsUsed()
+		f.passed.slotsUsed.Store(err == nil)
+	}
+	return err
+}
+
 func newestFirst(a, b int64) int { return cmp.Compare(b, a) }
 
 // chain returns the results in one file, the newest first. After errBudget they are valid.
@@ -196,6 +222,7 @@ func (s *search) chain(f *file) (found []int64, err error) {
 	if err != nil {
 		return nil, err
 	}
+	s.isSlotEmpty = c.number == 0
 	read := int64(-1) // physical offset of the record that was read last, which can have the key twice
 	for {
 		n, e, err := c.next()
@@ -245,25 +272,8 @@ func (h *Header) mayMatch(n int32, e Entry, q *Query) bool {
 
 // compare reads the record of an entry, and reports whether it matches the query.
 func (s *search) compare(f *file, n int32, e Entry) (bool, error) {
-	v, err := s.records.Record(e.Offset)
-	at := f.Layout.EntryAt(n)
-	switch {
-	case errors.Is(err, ErrGone):
-		return false, nil
-	case isNoRecord(err):
-		return false, f.corruption(at+4, ErrNoRecord, "entry %d names %d: %w", n, e.Offset, err)
-	case err != nil:
-		return false, fmt.Errorf("keyindex: record at %d: %w", e.Offset, err)
-	case v.Size() == 0 || v.PhysicalOffset() != e.Offset:
-		return false, f.corruption(at+4, ErrNoRecord, "entry %d names %d", n, e.Offset)
-	case n > 1 && e.Seconds != Seconds(f.Header.BeginTimestamp, v.StoreTimestamp()):
-		return false, f.corruption(at+12, ErrTime, "entry %d has %d s, the record at %d has %d ms", n, e.Seconds, e.Offset, v.StoreTimestamp())
-	case s.q.Matches(&v):
-		return true, nil
-	case !slices.Contains(KeyHashes(nil, &v, true), s.hash):
-		return false, f.corruption(at, ErrWrongKey, "entry %d, record at %d", n, e.Offset)
-	}
-	return false, nil
+	v, err := f.record(s.records, n, e)
+	return err == nil && v.Size() > 0 && s.q.Matches(&v), err
 }
 
 // uncovered returns the parts of [logMin, logEnd) that the index does not contain, in ascending order. files

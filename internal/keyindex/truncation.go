@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"sort"
 
 	"github.com/warmlog/warmlog/internal/fsutil"
@@ -67,6 +68,9 @@ func (w *Writer) truncate(end int64) error {
 		}
 	}
 	w.prev, w.buf.last = Header{}, -1
+	if i := slices.IndexFunc(files, func(f File) bool { return f.usable() }); i >= 0 {
+		w.firstKey = min(w.firstKey, files[i].Header.BeginOffset)
+	}
 	if w.cur != nil {
 		w.buf.last = w.cur.Header.EndOffset
 		if behind || w.cur.full() {
@@ -132,10 +136,7 @@ func (w *Writer) resume(f *File, end int64) error {
 	head.EndOffset = last.Offset // a killed RocketMQ leaves the offset of the previous entry
 	if keys < head.Keys() {
 		head.Count = keys + 1
-		head.EndTimestamp = head.BeginTimestamp
-		if keys > 1 { // the latest time that the entry allows, since it has only seconds
-			head.EndTimestamp += 1000*int64(last.Seconds) + 999
-		}
+		head.endWith(last)
 	}
 	err = w.rollback(head)
 	f.Header = w.cur.Header

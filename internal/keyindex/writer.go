@@ -3,6 +3,7 @@ package keyindex
 import (
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -47,6 +48,8 @@ type Writer struct {
 	torn  bool   // a flush of cur failed: slots may lead to entries that are not counted
 	dirty bool   // cur was written since the last sync
 
+	firstKey int64 // see Span
+
 	filled []*file // files that get no more keys and are not synced yet
 	names  bool    // the directory was changed since the last sync
 
@@ -70,12 +73,27 @@ var errClosed = errors.New("keyindex: the writer is closed")
 // they are added again. The directory is created with the first key.
 func OpenWriter(dir string, end int64, o WriterOptions) (*Writer, error) {
 	w := &Writer{index: New(dir, nil), o: o, block: make([]byte, maxBlock), maxBuffered: maxBuffered}
+	w.firstKey = math.MaxInt64
 	if err := w.Truncate(end); err != nil {
 		w.closeFiles()
 		return nil, err
 	}
 	w.o.Disk = nil // later truncations are not paced: appends wait for them
 	return w, nil
+}
+
+// FailedWriter returns a writer for a directory that [OpenWriter] cannot open. Its writes return that error.
+func FailedWriter(dir string, err error) *Writer {
+	return &Writer{index: New(dir, nil), err: err, firstKey: math.MaxInt64}
+}
+
+// Span returns the physical offsets of the first and the last record whose keys the writer has found in the files or
+// has written. Without keys, first is math.MaxInt64 and last is 0. Deleted files do not raise first.
+func (w *Writer) Span() (first, last int64) {
+	if w.cur != nil {
+		return w.firstKey, w.cur.Header.EndOffset
+	}
+	return w.firstKey, w.prev.EndOffset
 }
 
 // Add adds the keys of a record. Records are added in ascending order. It writes nothing before enough keys are
@@ -164,6 +182,7 @@ func (w *Writer) writeBatch(keys []pending) (int, error) {
 		// The first key is written alone. A header without keys in front of several entries is thus a lost one.
 		keys = keys[:1]
 		head.BeginOffset, head.BeginTimestamp = keys[0].offset, keys[0].store
+		w.firstKey = min(w.firstKey, head.BeginOffset)
 	}
 	last := keys[len(keys)-1]
 	head.EndOffset, head.EndTimestamp, head.Count = last.offset, last.store, first+int32(len(keys))

@@ -77,6 +77,8 @@ type TimeFall struct {
 //	72  8  largest decrease of store times
 //	80  8  physical offset from which on store times increase
 //	88  8  xxhash64 of the bytes before
+//	96  32 the fields of [Derived] in their order; earlier releases write zeros here
+//	128 8  xxhash64 of all bytes before
 //
 // The third sector holds what changes with each message: the limit that replication sets for the high watermark, and
 // for read-only stores the offset of [StateFile.SetSynced].
@@ -193,10 +195,11 @@ type StateFile struct {
 	format1 bool // the state that was read had that format
 	locked  bool // see SetSynced, which alone uses it
 
-	mu     sync.Mutex // guards the next three fields
-	seq    uint64
-	last   State
-	unsure bool // a write failed: the file may have another state than last
+	mu      sync.Mutex // guards the next four fields
+	seq     uint64
+	last    State
+	derived Derived
+	unsure  bool // a write failed: the file may have another state than last
 
 	// watermarkMu is taken after mu. A slave sets the watermark for each message, and must not wait for the sync of an
 	// Update.
@@ -269,7 +272,7 @@ func (f *StateFile) read() error {
 	}
 	for _, slot := range slots {
 		if s, seq, format1 := decodeSlot(slot); seq > f.seq {
-			f.last, f.seq, f.format1 = s, seq, format1
+			f.last, f.derived, f.seq, f.format1 = s, decodeDerived(slot), seq, format1
 		}
 	}
 	if f.seq == 0 {
@@ -288,15 +291,31 @@ func (f *StateFile) Last() State {
 	return f.last
 }
 
-// Update changes the state. It is on disk when Update returns.
-func (f *StateFile) Update(change func(*State)) error {
+// Derived returns the description of the derived files that was read or written last.
+func (f *StateFile) Derived() Derived {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	next := f.last
-	if change(&next); next == f.last && f.seq > 0 && !f.unsure {
+	return f.derived
+}
+
+// Update changes the state. It is on disk when Update returns.
+func (f *StateFile) Update(change func(*State)) error {
+	return f.UpdateAll(func(st *State, _ *Derived) { change(st) })
+}
+
+// UpdateAll is Update for the state and the description of the derived files.
+func (f *StateFile) UpdateAll(change func(*State, *Derived)) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	next, before := f.last, f.derived
+	if change(&next, &f.derived); next == f.last && f.derived == before && f.seq > 0 && !f.unsure {
 		return nil
 	}
-	return f.write(next)
+	err := f.write(next)
+	if err != nil {
+		f.derived = before
+	}
+	return err
 }
 
 // write writes a state to the older slot, and syncs it. The caller holds mu, or is OpenState.
@@ -315,6 +334,7 @@ func (f *StateFile) write(next State) error {
 // writeSlot is write without the sync.
 func (f *StateFile) writeSlot(next State) error {
 	b, at := next.encode(f.seq+1), int64(f.seq+1)%2*sector
+	f.derived.put(b)
 	if f.seq == 0 { // write the whole file: later writes need no more space, however small the blocks of the disk are
 		f.watermarkMu.Lock()
 		defer f.watermarkMu.Unlock()

@@ -17,6 +17,7 @@ func Commit(ctx context.Context, p Parts, result Result) error {
 			}
 		}
 	}
+	p.Dispatcher.MendQueues(ctx, p.Note)
 	x := p.Checkpoints.Exclusive()
 	defer x.Release()
 	if plan.Unclean && plan.Adopting {

@@ -10,6 +10,7 @@ import (
 	"github.com/warmlog/warmlog/internal/checkpoint"
 	"github.com/warmlog/warmlog/internal/fsutil"
 	"github.com/warmlog/warmlog/internal/layout"
+	"github.com/warmlog/warmlog/internal/mapfile"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -118,7 +119,7 @@ func Inspect(p Parts, settings Settings, markers Markers) (*Findings, error) {
 	}
 	if !f.ReadOnly {
 		files, err := fsutil.List(p.Paths.Index())
-		if err != nil {
+		if mapfile.AtLimit(err) { // the index reports other errors itself
 			return nil, err
 		}
 		f.AnyIndexFile = len(files) > 0

@@ -314,6 +314,11 @@ func (f *Findings) planIndex(from int64) IndexPlan {
 	return p
 }
 
+// trustsDerived reports whether the state's description of the derived files can still be right.
+func (f *Findings) trustsDerived() bool {
+	return f.ownsCheckpoint() && !f.State.Truncating && !f.isShortened()
+}
+
 // Rules: what to repair.
 
 // chooseTail drops the bytes after an interrupted truncation, which has copied them to quarantine itself. One of format

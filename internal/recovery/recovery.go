@@ -66,6 +66,9 @@ func Prepare(paths layout.Store, state *checkpoint.StateFile) error {
 	if err := os.MkdirAll(paths.CommitLog(), 0o755); err != nil {
 		return err
 	}
+	for number := range 2 {
+		_ = layout.MoveAside(paths.QueueTable(number), 0) // the next checkpoint reports a table that it cannot write
+	}
 	if err := layout.RemoveTemp(paths.CommitLog()); err != nil {
 		return err
 	}

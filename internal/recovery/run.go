@@ -161,9 +161,14 @@ func (r *run) openIndex(ctx context.Context) error {
 			return err
 		}
 	}
+	var recorded layout.Derived
+	if r.findings.trustsDerived() {
+		recorded = r.State.Derived()
+	}
 	return r.replay.OpenIndex(ctx, dispatch.IndexStart{
 		Indexed:    plan.Indexed,
 		RemoveFrom: plan.RemoveFrom,
+		Recorded:   recorded,
 		Lost:       r.State.LowerIndexed,
 		Progress:   progressOf(r.Progress, "indexing"),
 		Note:       r.Note,
