@@ -15,8 +15,8 @@ import (
 // seekCost is the number of bytes that one listing or random read counts for in the budget of [Queue.Mend].
 const seekCost = 128 << 10
 
-// Mend checks the files of a writable queue with known bounds, and repairs them as a reader would. A reader repairs only
-// the entries that it needs, while a RocketMQ broker would trust all. The changes are complete after the next
+// Mend checks the files of a writable queue with known bounds, and repairs them as a reader would. A reader repairs
+// only the entries that it needs, while a RocketMQ broker would trust all. The changes are complete after the next
 // [Queue.Flush], or with [ErrRebuilding] when the rebuild in the background has ended.
 //
 // Mend stops after reading about budget bytes, and returns the rest of them. Nothing may be appended during the call.

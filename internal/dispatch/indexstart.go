@@ -162,7 +162,7 @@ func (d *Dispatcher) findMissingKeys(ctx context.Context, files []keyindex.Heade
 	return limit
 }
 
-// hasKeys reports whether a record has keys that begins between the physical offsets after and to. It reads the log from
+// hasKeys reports whether a record with keys begins between the physical offsets after and to. It reads the log from
 // the record at from on. It returns false if that fails, because a rebuild would fail as well.
 func (d *Dispatcher) hasKeys(ctx context.Context, from, after, to int64) (found bool) {
 	if max(from, after+1) >= to {

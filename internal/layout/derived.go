@@ -9,8 +9,8 @@ import (
 	"github.com/warmlog/warmlog/internal/fsutil"
 )
 
-// Derived describes the queue and index files in the state file, so that Open notices a loss that the remaining files do
-// not show. It is zero if an earlier release has written the state.
+// Derived describes the queue and index files in the state file, so that Open notices a loss that the remaining files
+// do not show. It is zero if an earlier release has written the state.
 type Derived struct {
 	QueueFileSize int64 // bytes
 	// FirstKey and LastKey are the physical offsets of the first and the last record with keys in the index. Without
@@ -46,8 +46,8 @@ func decodeDerived(slot []byte) Derived {
 	return Derived{at(0), at(1), at(2), at(3)}
 }
 
-// RecordedQueueFileSize returns the size of the queue files that the last checkpoint of a store has recorded, or 0 if it
-// is not known.
+// RecordedQueueFileSize returns the size of the queue files that the last checkpoint of a store has recorded, or 0 if
+// it is not known.
 func RecordedQueueFileSize(s Store) int64 {
 	f, err := readStateFile(s.State())
 	if err != nil {

@@ -34,7 +34,7 @@ func ForgetExpired(s Store) { _ = os.Remove(s.Expired()) }
 // unknown.
 func RecordExpired(s Store, below int64) { RecordExpiredRecords(s, below, below) }
 
-// RecordExpiredRecords is RecordExpired with the physical offset at which the deleted records end. Only a blank follows.
+// RecordExpiredRecords is RecordExpired with the physical offset at which the deleted records end.
 func RecordExpiredRecords(s Store, below, recordsEnd int64) {
 	if writeExpired(s.Expired(), below, recordsEnd) != nil {
 		ForgetExpired(s)

@@ -102,7 +102,8 @@ func checkSearches(t *testing.T, rng *rand.Rand, s *warmlog.Store, mayScan bool)
 // The power fails again and again while log, queues and index have dirty pages, of which any subset is on disk.
 func TestPowerCutLeavesAnySubsetOfPages(t *testing.T) {
 	t.Parallel()
-	storetest.Each(t, map[string]bool{"before the sync of the log": false, "after it": true}, func(t *testing.T, isSynced bool) {
+	moments := map[string]bool{"before the sync of the log": false, "after it": true}
+	storetest.Each(t, moments, func(t *testing.T, isSynced bool) {
 		rng := storetest.Chance(t)
 		o := warmlog.Options{SegmentSize: 256 << 10, QueueFileSize: 20 * 500, IndexEntries: 3000}
 		var dir string
