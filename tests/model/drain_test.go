@@ -30,6 +30,25 @@ func (r *run) fill(d dice) {
 	if refusals > 0 && !look(r, func(m *model) bool { return m.isCrowded }) {
 		r.add(event{Kind: filled})
 	}
+	if refusals > 0 && len(r.config.Groups) > 0 && d.percent(50) {
+		r.consumeInMemory(d)
+	}
+}
+
+// consumeInMemory lets groups work until their progress stays in memory, and may then end the session.
+func (r *run) consumeInMemory(d dice) {
+	const maxRounds = 40
+	for i := 0; i < maxRounds && !r.isUnsaved(); i++ {
+		r.consume(d)
+	}
+	r.consume(d)
+	r.answerLeases(d)
+	switch d.IntN(3) {
+	case 0:
+		r.kill()
+	case 1:
+		r.restart(d)
+	}
 }
 
 // drain finishes all work, and waits until the store accepts messages again.

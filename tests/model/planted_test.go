@@ -59,6 +59,24 @@ var plantedBugs = []plantedBug{
 			}
 			`,
 	}},
+	{name: "save a cursor without its leases", seed: 222, needsDisk: true, edit: planted.Edit{
+		File: "schedule/journal/save.go",
+		Old:  "steps := s.planRows(cursors.as(Leases))\n",
+		New: `steps := s.planRows(cursors.as(Leases))
+			if planted("save a cursor without its leases") {
+				steps = nil
+			}
+			`,
+	}},
+	{name: "refuse producers early", seed: 114, needsDisk: true, edit: planted.Edit{
+		File: "internal/work/room.go",
+		Old:  "	return free - left\n",
+		New: `if planted("refuse producers early") {
+				left += s.all / 3
+			}
+			return free - left
+			`,
+	}},
 	{name: "never spend the reserve", seed: 374, needsDisk: true, edit: planted.Edit{
 		File: "internal/reserve/reserve.go",
 		Old:  "sources ...source) error {\n",

@@ -28,7 +28,7 @@ var (
 )
 
 // fixedSeeds are the runs without flags. They include those of plantedBugs, and have three digits each.
-var fixedSeeds = []uint64{111, 114, 121, 164, 170, 286, 336, 374}
+var fixedSeeds = []uint64{111, 114, 121, 164, 170, 222, 286, 336, 374}
 
 // maxFailures is the number of failed runs that ends a series.
 const maxFailures = 10
