@@ -24,9 +24,9 @@ func (m *member) saveOffset() {
 func TestAbsentLogAndQueuesKeepTheProgress(t *testing.T) {
 	t.Parallel()
 	stores := map[string]func(t *testing.T) string{
-		"RocketMQ 4":    func(t *testing.T) string { return filepath.Join(fixtures.Unpack(t, "4.9.7-clean"), "store") },
-		"RocketMQ 5":    func(t *testing.T) string { return filepath.Join(fixtures.Unpack(t, "5.3.3-killed"), "store") },
-		"only progress": func(t *testing.T) string { return t.TempDir() },
+		"RocketMQ 4": func(t *testing.T) string { return filepath.Join(fixtures.Unpack(t, "4.9.7-clean"), "store") },
+		"RocketMQ 5": func(t *testing.T) string { return filepath.Join(fixtures.Unpack(t, "5.3.3-killed"), "store") },
+		"progress":   func(t *testing.T) string { return t.TempDir() },
 		"closed": func(t *testing.T) string {
 			s := storetest.Create(t, t.TempDir(), warmlog.Options{})
 			storetest.Append(t, s, topic, 0, 0, 5)

@@ -159,7 +159,8 @@ func planLoss(ctx context.Context, s *warmlog.Store, accepted bool) ([]RepairSte
 	begin, _ := s.Bounds()
 	bases, err := recovery.SegmentsBelow(paths, begin)
 	for _, base := range bases {
-		steps = append(steps, RepairStep{What: moveOlder, File: filepath.Join(paths.CommitLog(), layout.FileName(base))})
+		file := filepath.Join(paths.CommitLog(), layout.FileName(base))
+		steps = append(steps, RepairStep{What: moveOlder, File: file})
 	}
 	return steps, err
 }

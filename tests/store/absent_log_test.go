@@ -21,7 +21,8 @@ func TestAbsentLogIsRefusedBeforeAnyChange(t *testing.T) {
 		must(t, errors.Join(os.RemoveAll(paths.CommitLog()), os.RemoveAll(paths.ConsumeQueue())))
 		before := storetest.Tree(t, string(paths))
 		for _, role := range []getmessage.Role{getmessage.Master, getmessage.Slave} {
-			if _, err := warmlog.Open(string(paths), warmlog.Options{Role: role}); !errors.Is(err, warmlog.ErrLogMissing) {
+			_, err := warmlog.Open(string(paths), warmlog.Options{Role: role})
+			if !errors.Is(err, warmlog.ErrLogMissing) {
 				t.Fatalf("%s: %v", name, err)
 			}
 		}
