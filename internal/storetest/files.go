@@ -1,8 +1,8 @@
 package storetest
 
 import (
-	"errors"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
