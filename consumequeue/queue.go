@@ -385,7 +385,7 @@ func (q *Queue) Skip(to int64) {
 		case gap > maxRebuildEntries:
 			st.tail = nil // a rebuild of the gap also finds these
 		case len(st.tail) > 0:
-			st.tail = slices.Concat(st.tail, repeat(unknown, gap))
+			st.tail = append(st.tail, repeat(unknown, gap)...) // as in Append: a copy for each gap is quadratic
 		}
 		st.max = to
 	})

@@ -160,7 +160,8 @@ func (d *Dispatcher) isOnlyMessage(p message.Place) bool {
 
 // addGap notes a gap for rebuildGaps. If there are too many, it leaves the gap to its first reader.
 func (d *Dispatcher) addGap(g gap) {
-	if len(d.gaps) < maxSkippedParts {
+	const maxGaps = 1 << 10 // each rebuild copies the entries that its queue has in memory
+	if len(d.gaps) < maxGaps {
 		d.gaps = append(d.gaps, g)
 	}
 }
