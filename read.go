@@ -111,7 +111,8 @@ func (r *messageReader) read(off int64) (*message.View, error) {
 		if errors.Is(err, ErrGone) && !rebuilt && !r.hasExpired(off) { // the entry is corrupt
 			err = r.q.Corruption(off, consumequeue.ErrEntry)
 		}
-		entryIsRight := rebuilt || e.IsLost() || errors.Is(err, message.ErrBodyCRC) || errors.Is(err, message.ErrPropCRC)
+		failsChecksum := errors.Is(err, message.ErrBodyCRC) || errors.Is(err, message.ErrPropCRC)
+		entryIsRight := rebuilt || e.IsLost() || failsChecksum
 		switch {
 		case !errors.Is(err, ErrCorrupt), awaited, entryIsRight && !e.Real():
 			return nil, err

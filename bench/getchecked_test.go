@@ -30,6 +30,7 @@ func BenchmarkGetChecked(b *testing.B) {
 				req  getmessage.Request
 			}{
 				{"check-all", getmessage.Request{CheckAll: true}},
+				{"verify", getmessage.Request{Verify: true}},
 				{"tag", getmessage.Request{Filter: tags}},
 			} {
 				b.Run(row.name, func(b *testing.B) {

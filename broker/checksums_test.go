@@ -71,7 +71,8 @@ func TestNoRequestGetsACorruptBody(t *testing.T) {
 func TestSendBackWaitsForARepair(t *testing.T) {
 	t.Parallel()
 	master, c, offset := pairWithCorruptBody(t)
-	wantCode(t, c.ask(remoting.ConsumerSendMsgBack, "", "group", "G", "offset", offset, "delayLevel", -1), remoting.Success)
+	answer := c.ask(remoting.ConsumerSendBack, "", "group", "G", "offset", offset, "delayLevel", -1)
+	wantCode(t, answer, remoting.Success)
 	wantStored(t, master, "%DLQ%G", "pay 100")
 }
 

@@ -49,8 +49,8 @@
 //     them for a removed message and skips all messages of the first segment.
 //   - A record is returned only if its position, size, queue and queue offset are those of its entry. For its topic see
 //     [Request.CheckAll]. RocketMQ returns the bytes that are there. Other records are skipped and listed in
-//     [Batch.Corrupt], or are an error with [Reader.Strict]. Checksums are not compared, because that would read every
-//     byte: see message.View.Check.
+//     [Batch.Corrupt], or are an error with [Reader.Strict]. So are records from disk that fail their checksums, and
+//     resident ones with [Request.Verify]. In a store, the pull first waits up to 5 s for a repair from a replica.
 //   - The minimum offset is that of the first message that the log still has. RocketMQ searches it in the first queue
 //     file only.
 //   - A slave does not correct offsets, as in RocketMQ, but returns the reason: see [Hint].

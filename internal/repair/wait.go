@@ -53,7 +53,7 @@ func (r *Repairer) Connect() (disconnect func()) {
 // Renew declares that a connected replica has repaired its log, so that readers wait until it was asked again.
 func (r *Repairer) Renew() { r.progress.renew(0) }
 
-// AskAll calls ask for the listed ranges, first for those for which readers wait. ask has to try all connected replicas.
+// AskAll calls ask for the listed ranges, first for those with waiting readers. ask tries all connected replicas.
 func (r *Repairer) AskAll(ctx context.Context, ask func(corrupt.Range)) {
 	for listed := range r.progress.ranges() {
 		if ctx.Err() != nil {

@@ -50,7 +50,8 @@ var exactTag = getmessage.NewTagFilter("tag", true)
 
 // PullWith returns a reader that pulls with the options of a request. It checks all records of the batch.
 func PullWith(
-	options getmessage.Request, pull func(*warmlog.Store, context.Context, *getmessage.Request, *getmessage.Batch) error,
+	options getmessage.Request,
+	pull func(*warmlog.Store, context.Context, *getmessage.Request, *getmessage.Batch) error,
 ) Read {
 	return func(ctx context.Context, s *warmlog.Store, w Wanted) error {
 		var b getmessage.Batch
@@ -70,7 +71,7 @@ func PullWith(
 				return b.Corrupt[0]
 			}
 			if int64(len(b.Records())) != b.NextOffset-req.Offset || b.Status != getmessage.Found {
-				return fmt.Errorf("%v with %d records from %d to %d", b.Status, len(b.Records()), req.Offset, b.NextOffset)
+				return fmt.Errorf("%v: %d records from %d to %d", b.Status, len(b.Records()), req.Offset, b.NextOffset)
 			}
 		}
 		return nil

@@ -117,13 +117,15 @@ func TestSearchesDoNotUseACorruptStoreTime(t *testing.T) {
 	const inStoreTime = 56 // its highest byte
 	searches := map[string]func(*testing.T, *warmlog.Store, storetest.Wanted){
 		"Locate": func(t *testing.T, s *warmlog.Store, victim storetest.Wanted) {
-			if _, stored, err := s.Locate(t.Context(), "orders", 0, victim.Offset); !errors.Is(err, message.ErrPropCRC) {
+			_, stored, err := s.Locate(t.Context(), "orders", 0, victim.Offset)
+			if !errors.Is(err, message.ErrPropCRC) {
 				t.Errorf("the store time is %d: %v", stored, err)
 			}
 		},
 		"OffsetByTime": func(t *testing.T, s *warmlog.Store, victim storetest.Wanted) {
 			const later = 1 << 50
-			if off, err := s.OffsetByTime(t.Context(), "orders", 0, later, consumequeue.Lower); off != 150 || err != nil {
+			off, err := s.OffsetByTime(t.Context(), "orders", 0, later, consumequeue.Lower)
+			if off != 150 || err != nil {
 				t.Errorf("offset %d: %v", off, err)
 			}
 		},
@@ -223,13 +225,13 @@ func TestMuchCorruptionHasABoundedCost(t *testing.T) {
 	}
 	storetest.WriteAt(t, segment, 0, raw)
 
-	o.Logger, o.CheckBytes = slog.New(slog.NewTextHandler(lines, nil)), -1
+	o.Logger = slog.New(slog.NewTextHandler(lines, nil))
 	o.Limits = getmessage.Limits{MemoryMessages: messages, MemoryBytes: 1 << 30}
 	s = storetest.Create(t, dir, o)
 	var b getmessage.Batch
 	defer b.Release()
 	records, skipped := 0, 0
-	for req := (getmessage.Request{Topic: "orders", MaxMessages: messages}); req.Offset < messages; {
+	for req := (getmessage.Request{Topic: "orders", MaxMessages: messages, Verify: true}); req.Offset < messages; {
 		must(t, s.Get(t.Context(), &req, &b))
 		if len(b.Corrupt) > 1024 {
 			t.Fatalf("a batch lists %d corrupt records", len(b.Corrupt))
