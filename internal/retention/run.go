@@ -8,6 +8,7 @@ import (
 
 	"github.com/warmlog/warmlog/internal/health"
 	"github.com/warmlog/warmlog/internal/layout"
+	"github.com/warmlog/warmlog/internal/segments"
 	"github.com/warmlog/warmlog/internal/work"
 )
 
@@ -265,9 +266,7 @@ func (r *run) deleteSegment(ctx context.Context, f *findings, isForDisk bool) (*
 			r.beginGain(e.File)
 		}
 		if current {
-			layout.ForgetExpired(o.Paths)
-			e.Bytes, err = o.Log.RemoveFirst()
-			layout.RecordExpired(o.Paths, o.Log.Min())
+			e.Bytes, err = segments.Expire(o.Log, o.Paths)
 			if e.From == 0 { // the queues have had all messages
 				layout.RecordNumbered(o.Paths)
 			}
