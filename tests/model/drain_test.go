@@ -166,6 +166,9 @@ func (r *run) consumeRound(size int) (hasAcked bool) {
 		if hasAcked || isIdle {
 			return "", true
 		}
+		if !r.isBounded() {
+			r.lowerMaxBytes()
+		}
 		r.retain()
 		r.setClock(longestLease, 0)
 		return r.describe(), false
@@ -251,6 +254,12 @@ func (r *run) shrinkCrowded() {
 	r.setLimits(l)
 }
 
+// isBounded reports whether the limits keep the log from filling the disk.
+func (r *run) isBounded() bool {
+	l := r.limits()
+	return l.DeleteAbove > 0 || l.MaxBytes > 0 && l.MaxBytes <= r.config.diskBytes()/4
+}
+
 func (r *run) lowerMaxBytes() {
 	l := r.limits()
 	l.MaxBytes = r.config.SegmentSize
@@ -260,8 +269,7 @@ func (r *run) lowerMaxBytes() {
 // resume waits until retention has made room for a series of appends. If the limits allow a log that fills the disk,
 // the operator lowers MaxBytes for that time.
 func (r *run) resume(d dice) {
-	c, l := r.config, r.limits()
-	isBounded := l.DeleteAbove > 0 || l.MaxBytes > 0 && l.MaxBytes <= c.diskBytes()/4
+	l, isBounded := r.limits(), r.isBounded()
 	if !isBounded {
 		r.lowerMaxBytes()
 	}
