@@ -46,9 +46,13 @@ var plantedBugs = []plantedBug{
 		New:  `f.limits.MaxBytes+copies) || planted("copies count for MaxBytes")`,
 	}},
 	{name: "take missing queue files for lost", seed: 336, edit: planted.Edit{
-		File: "consumequeue/recovery.go",
-		Old:  "first == st.max || r.at(first).Real()",
-		New:  `first == st.max || r.at(first).Real() || planted("take missing queue files for lost")`,
+		File: "consumequeue/boundary.go",
+		Old:  "	first := r.firstFrom(pos, r.firstStored(), st.max)\n",
+		New: `if planted("take missing queue files for lost") {
+				return location{off: r.firstFrom(pos, st.min, st.max)}, r.err
+			}
+			first := r.firstFrom(pos, r.firstStored(), st.max)
+			`,
 	}},
 	{name: "admit everything", seed: 164, needsDisk: true, edit: planted.Edit{
 		File: "internal/work/admission.go",
