@@ -40,5 +40,6 @@ func absentLog(paths layout.Store) error {
 // evidence in a store of RocketMQ 4 without queues. A start-over resets the state first, and that file afterwards.
 func (f *Findings) checkpointHadRecords() bool {
 	wasReset := f.StateFound && f.State.Checkpoint == 0
-	return !wasReset && f.Checkpoint.NewestTime() > 0
+	// Both times, because the file has no checksum.
+	return !wasReset && min(f.Checkpoint.PhysicTime, f.Checkpoint.LogicsTime) > 0
 }

@@ -22,7 +22,8 @@ type sharedStore struct {
 
 func newSharedStore(t *testing.T, kind disktest.Kind, megabytes int64) sharedStore {
 	disk := kind.New(t, max(megabytes, kind.MinMegabytes()))
-	return sharedStore{storetest.Create(t, filepath.Join(disk, "store"), warmlog.Options{SegmentSize: 1 << 20}), t, disk}
+	store := storetest.Create(t, filepath.Join(disk, "store"), warmlog.Options{SegmentSize: 1 << 20})
+	return sharedStore{store, t, disk}
 }
 
 func (s sharedStore) grow(segments int) {

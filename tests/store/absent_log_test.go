@@ -48,3 +48,10 @@ func TestOutdatedCheckpointAfterStartOverIsNoLoss(t *testing.T) {
 	}
 	storetest.Create(t, s.Dir(), warmlog.Options{Role: getmessage.Slave})
 }
+
+func TestFlippedBitInCheckpointOfEmptyStoreIsNoLoss(t *testing.T) {
+	s := storetest.Create(t, t.TempDir(), warmlog.Options{Role: getmessage.Slave})
+	must(t, s.Close())
+	storetest.Flip(t, layout.Store(s.Dir()).Checkpoint(), 0, 0)
+	storetest.Create(t, s.Dir(), warmlog.Options{Role: getmessage.Slave})
+}
