@@ -8,19 +8,24 @@ import (
 	"path/filepath"
 	"slices"
 	"syscall"
+	"time"
 
 	"github.com/warmlog/warmlog/internal/layout"
 )
 
-// seekCost is the number of bytes that one listing or random read counts for in the budget of [Queue.Mend].
-const seekCost = 128 << 10
+// The number of bytes that an operation counts for in the budget of [Queue.Mend].
+const (
+	seekCost = 128 << 10 // a listing or random read
+	statCost = 4 << 10
+)
 
 // Mend checks the files of a writable queue with known bounds, and repairs them as a reader would. A reader repairs
 // only the entries that it needs, while a RocketMQ broker would trust all. The changes are complete after the next
 // [Queue.Flush], or with [ErrRebuilding] when the rebuild in the background has ended.
 //
+// It reads all entries only of the files that were changed at or after a time, such as that of the last checkpoint.
 // Mend stops after reading about budget bytes, and returns the rest of them. Nothing may be appended during the call.
-func (q *Queue) Mend(ctx context.Context, budget int64) (left int64, err error) {
+func (q *Queue) Mend(ctx context.Context, since time.Time, budget int64) (left int64, err error) {
 	m := mender{q: q, ctx: ctx, budget: budget - seekCost}
 	if err := m.mendNames(); err != nil {
 		return m.budget, err
@@ -35,7 +40,12 @@ func (q *Queue) Mend(ctx context.Context, budget int64) (left int64, err error) 
 	}
 	for end := st.flushed(); err == nil && end > st.min && m.budget > 0; {
 		begin := max(st.min, (end-1)-(end-1)%q.files.per)
-		err, end = m.mendEntries(begin, end), begin
+		m.budget -= statCost
+		info, failed := os.Stat(q.files.path(begin - begin%q.files.per))
+		if failed != nil || !info.ModTime().Before(since) {
+			err = m.mendEntries(begin, end)
+		}
+		end = begin
 	}
 	return m.budget, err
 }

@@ -4,23 +4,29 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"time"
 
 	"github.com/warmlog/warmlog/consumequeue"
 )
 
-// mendBytes is the budget of MendQueues: the files of about 160 small queues, or 3 million entries.
+// mendBytes is the budget of MendQueues: the files of 160 to 500 small queues, or 3 million changed entries.
 const mendBytes = 64 << 20
 
 // MendQueues repairs queue files after the replay of a writable store, and passes its errors to note. Of a large store
 // it checks a part, which differs from start to start, so that Open stays quick. Readers repair the rest.
 func (d *Dispatcher) MendQueues(ctx context.Context, note func(line string)) {
 	budget := int64(mendBytes)
+	var checkpointed time.Time
+	if info, err := os.Stat(d.options.Paths.Checkpoint()); err == nil {
+		checkpointed = info.ModTime()
+	}
 	for q := range d.queues.Each {
 		if _, known := q.Known(); !known || !q.Exists() {
 			continue
 		}
 		var err error
-		budget, err = q.Mend(ctx, budget)
+		budget, err = q.Mend(ctx, checkpointed, budget)
 		if err != nil {
 			note(fmt.Sprintf("repair of the queue %s/%d: %v", q.Topic(), q.ID(), err))
 		}
