@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 	"sort"
+	"syscall"
 
 	"github.com/warmlog/warmlog/internal/fsutil"
 	"github.com/warmlog/warmlog/internal/iosched"
@@ -38,6 +39,9 @@ func (w *Writer) truncate(end int64) error {
 	}
 	w.closeFiles()
 	w.buf.keep(0, sort.Search(w.buf.Len(), func(i int) bool { return w.buf.keys[i].offset >= end }))
+	if info, err := os.Stat(w.index.dir); err == nil && !info.IsDir() { // a search takes that for an empty index
+		return fmt.Errorf("keyindex: %s: %w", w.index.dir, syscall.ENOTDIR)
+	}
 	files, _, err := w.index.Files()
 	if err != nil {
 		return err
