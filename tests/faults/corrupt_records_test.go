@@ -101,9 +101,9 @@ func checkCorrupt(t *testing.T, s *storetest.Store, victim storetest.Record, pat
 	}
 	ctx := context.Background()
 	for _, o := range []warmlog.Options{{}, {Strict: true}, {CheckBytes: 1}} {
-		// Get verifies no resident record unless it is strict, or Open has found corruption.
-		unseenByGet := (what == "body" || what == "body's checksum") && o.CheckBytes == 1
 		store := storetest.Open(t, s.Dir(), o)
+		// Get verifies no resident record unless it is strict, or Open has found corruption.
+		unseenByGet := (what == "body" || what == "body's checksum") && !o.Strict && len(store.Corruptions()) == 0
 		if _, max := store.Bounds(); max != s.Pos() {
 			fault("the log ends at %d, want %d", max, s.Pos())
 		}

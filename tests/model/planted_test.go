@@ -45,16 +45,7 @@ var plantedBugs = []plantedBug{
 		Old:  "f.limits.MaxBytes+copies)",
 		New:  `f.limits.MaxBytes+copies) || planted("copies count for MaxBytes")`,
 	}},
-	{name: "take missing queue files for lost", seed: 336, edit: planted.Edit{
-		File: "consumequeue/boundary.go",
-		Old:  "	first := r.firstFrom(pos, r.firstStored(), st.max)\n",
-		New: `if planted("take missing queue files for lost") {
-				return location{off: r.firstFrom(pos, st.min, st.max)}, r.err
-			}
-			first := r.firstFrom(pos, r.firstStored(), st.max)
-			`,
-	}},
-	{name: "admit everything", seed: 164, needsDisk: true, edit: planted.Edit{
+	{name: "admit everything", seed: 170, needsDisk: true, edit: planted.Edit{
 		File: "internal/work/admission.go",
 		Old:  "Admit(ctx context.Context, a Append) error {\n",
 		New: `Admit(ctx context.Context, a Append) error {

@@ -81,8 +81,12 @@ func TestGetVerifiesRecordsFromDisk(t *testing.T) {
 	for _, read := range []storetest.Read{bareGet, storetest.PullWith(filtered, (*warmlog.Store).Get)} {
 		for _, o := range []warmlog.Options{{}, {KeepCold: true}, {ReadOnly: true, CheckBytes: 1}} {
 			dir, victim := withCorruptBody(t)
-			storetest.EvictStore(t, dir)
-			if err := read(t.Context(), reopen(t, dir, o), victim); !errors.Is(err, message.ErrBodyCRC) {
+			s := reopen(t, dir, o)
+			segment, err := os.Open(s.Segments()[0].File)
+			must(t, err)
+			storetest.Evict(t, segment) // after Open, which leaves pages with KeepCold
+			must(t, segment.Close())
+			if err := read(t.Context(), s, victim); !errors.Is(err, message.ErrBodyCRC) {
 				t.Errorf("%+v: %v", o, err)
 			}
 		}
