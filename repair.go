@@ -60,7 +60,7 @@ func searchRepaired[T any](ctx context.Context, s *Store, search func() (T, erro
 	return result, s.explained(err)
 }
 
-// logLimited logs a line of which there can be one for each corrupt record.
+// logLimited logs a line that can repeat for each corrupt record.
 func (s *Store) logLimited(level slog.Level, msg string, args ...any) {
 	corrupt.Of(s.log).Lines.Log(s.options.Logger, level, msg, args...)
 }

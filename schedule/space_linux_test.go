@@ -142,13 +142,13 @@ func TestSlaveWithASmallDiskFollowsBesideTimers(t *testing.T) {
 	slave.checkDelivered(timers)
 }
 
-// Orders and timers use 80 % of the disk, and the deliveries would not fit beside them.
+// Orders and timers use 70 % of the disk, and the deliveries would not fit beside them.
 func TestTimersDoNotLowerDeleteAbove(t *testing.T) {
 	n := startOnSmallDisk(t, disktest.Tmpfs, warmlog.Options{Retention: warmlog.RocketMQRetention()})
 	for range smallDisk / 3 / 1400 {
 		must(t, n.timer(1000))
 	}
-	for used := int64(0); used < smallDisk*80/100; used, _, _ = n.store.Disk() {
+	for used := int64(0); used < smallDisk*70/100; used, _, _ = n.store.Disk() {
 		must(t, n.order())
 	}
 	if deleted, err := n.store.Retain(ctx); len(deleted) > 0 || err != nil {

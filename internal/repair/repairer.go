@@ -138,7 +138,7 @@ func (r *Repairer) reviewLoop(ctx context.Context) {
 	}
 }
 
-// warn logs a line of which there can be one for each corrupt record.
+// warn logs a line that can repeat for each corrupt record.
 func (r *Repairer) warn(msg string, args ...any) {
 	r.list.Lines.Log(r.o.Logger, slog.LevelWarn, msg, args...)
 }

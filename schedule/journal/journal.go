@@ -91,13 +91,15 @@ func Open(store *warmlog.Store, logger *slog.Logger) (*Journal, error) {
 	j := &Journal{store: r, logger: logger, openTerm: r.Term(), watched: map[string]chan struct{}{}}
 	j.parts = storehook.Of(store)
 	j.ledger = j.parts.Work
+	if j.ledger != nil { // else the store is read-only, and refuses the compactor
+		j.costs = j.ledger.Costs()
+	}
 	if _, err := store.QueueEnd(context.Background(), warmlog.JournalTopic, changeQueue); !errors.Is(err, warmlog.ErrUnknownQueue) {
 		j.openEnd = r.Ends().Written
 	}
 	if err := r.SetCompactor(j.compact); err != nil {
 		return nil, err
 	}
-	j.costs = j.ledger.Costs()
 	j.ledger.Open(ledgerJournal{j})
 	return j, nil
 }
