@@ -15,7 +15,7 @@ import (
 func Expire(log *commitlog.Log, paths layout.Store) (freed int64, err error) {
 	recordsEnd := log.Min()
 	if all := log.Segments(); len(all) > 0 {
-		recordsEnd = findBlank(log, all[0])
+		recordsEnd = findBlank(all[0])
 	}
 	layout.ForgetExpired(paths)
 	freed, err = log.RemoveFirst()
@@ -27,8 +27,9 @@ func Expire(log *commitlog.Log, paths layout.Store) (freed int64, err error) {
 const maxBlankSearch = 64 << 20
 
 // findBlank returns the physical offset of the blank that ends a segment, or else the end of the segment. The blank is
-// the last thing before the zeros.
-func findBlank(log *commitlog.Log, s *commitlog.Segment) int64 {
+// the last thing before the zeros. It reads through the page cache, whose pages the deletion drops: a read of the log
+// could wait for the disk scheduler, or write the test file of the prober.
+func findBlank(s *commitlog.Segment) int64 {
 	f, err := os.Open(s.Path())
 	if err != nil {
 		return s.End()
@@ -38,7 +39,7 @@ func findBlank(log *commitlog.Log, s *commitlog.Segment) int64 {
 	buf := make([]byte, 64<<10)
 	for limit := max(message.BlankSize, end-maxBlankSearch); end > limit; {
 		from := max(0, end-int64(len(buf)))
-		n, err := log.ReadCold(buf[:end-from], s.Base+from)
+		n, err := f.ReadAt(buf[:end-from], from)
 		if err != nil {
 			break
 		}
