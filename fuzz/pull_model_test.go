@@ -263,7 +263,7 @@ const (
 	recordElsewhere         // another physical offset
 	recordMisplaced         // another queue offset
 	recordPrepared          // a record without a queue entry
-	recordBadSum            // invalid body, which a pull does not detect
+	recordBadSum            // invalid body
 	newSegment       = 0x10 // the record starts a segment
 	othersBefore     = 0x20 // a record of another queue precedes it
 	largeRecord      = 0x40

@@ -205,6 +205,10 @@ func (s *twinScan) entry(e consumequeue.Entry, off int64, healed bool) outcome {
 	if rec == nil || rec.size != int64(e.Size) || !rec.names(s.pull.topic, s.pull.queue, off) {
 		return s.wrong(e, off, healed)
 	}
+	// Records from disk are verified, and all records by a pull that is strict or has met corruption.
+	if rec.badSum && (s.cold || s.strict || s.corrupt > 0) {
+		return s.wrong(e, off, true)
+	}
 	s.reach(e)
 	if e.IsLost() {
 		e.TagCode = int64(twinHash(rec.tags))
