@@ -10,8 +10,8 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 )
 
-// mendBytes is the budget of MendQueues: the files of 160 to 500 small queues, or 3 million changed entries.
-const mendBytes = 64 << 20
+// mendBytes is the budget of MendQueues: the files of 40 to 120 small queues, or 800,000 changed entries.
+const mendBytes = 16 << 20
 
 // MendQueues repairs queue files after the replay of a writable store, and passes its errors to note. Of a large store
 // it checks a part, which differs from start to start, so that Open stays quick. Readers repair the rest.
