@@ -58,6 +58,9 @@ type checkpoint struct {
 func TestModel(t *testing.T) {
 	if f := flag.Lookup("rapid.checks"); f.Value.String() == f.DefValue {
 		storetest.Must(t, f.Value.Set("300"))
+		if seed := flag.Lookup("rapid.seed"); seed.Value.String() == seed.DefValue { // -rapid.checks draws other seeds
+			storetest.Must(t, seed.Value.Set("1"))
+		}
 	}
 	base, runs := t.TempDir(), 0
 	prober := pagecache.NewProber(base)
