@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/warmlog/warmlog/consumequeue"
-	"github.com/warmlog/warmlog/internal/mapfile"
+	"github.com/warmlog/warmlog/internal/files/mapfile"
 )
 
 // appendOffset returns the end of a queue for its first append. It updates the queue's condition AppendBlocked.

@@ -3,7 +3,7 @@ package warmlog
 import (
 	"testing"
 
-	"github.com/warmlog/warmlog/internal/health"
+	"github.com/warmlog/warmlog/internal/store/health"
 )
 
 // The names are declared twice, so that the documentation of this package shows their values.

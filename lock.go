@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/checkpoint"
-	"github.com/warmlog/warmlog/internal/layout"
-	"github.com/warmlog/warmlog/internal/recovery"
-	"github.com/warmlog/warmlog/internal/snapshot"
+	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/checkpoint"
+	"github.com/warmlog/warmlog/internal/store/recovery"
+	"github.com/warmlog/warmlog/internal/store/snapshot"
 )
 
 // lockStore acquires the store's write lock, and opens the state file. After an error the caller calls unlock.

@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"github.com/warmlog/warmlog/consumequeue"
-	"github.com/warmlog/warmlog/internal/dispatch"
-	"github.com/warmlog/warmlog/internal/layout"
+	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/dispatch"
 )
 
 // QueueStart is the offset of a queue's first message at or above a physical offset. That message may not exist yet.

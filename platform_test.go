@@ -16,7 +16,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
 // listed is a package in the output of go list, which has dependencies first, and packages again with their
@@ -158,7 +158,7 @@ func TestUnsupportedPlatformsAreRefused(t *testing.T) {
 			}
 			// The compiler itself, for a package without imports.
 			goos, goarch, _ := strings.Cut(platform, "/")
-			c := exec.Command("go", "build", "./internal/only64")
+			c := exec.Command("go", "build", "./internal/base/only64")
 			c.Env = append(os.Environ(), "GOOS="+goos, "GOARCH="+goarch, "CGO_ENABLED=0", "GOFLAGS=")
 			if out, err := c.CombinedOutput(); err == nil || !strings.Contains(string(out), why) {
 				t.Errorf("%v, without %s:\n%s", err, why, out)

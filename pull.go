@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/dispatch"
-	"github.com/warmlog/warmlog/internal/generation"
+	"github.com/warmlog/warmlog/internal/files/generation"
+	"github.com/warmlog/warmlog/internal/store/dispatch"
 	"github.com/warmlog/warmlog/message"
 )
 

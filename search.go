@@ -9,11 +9,11 @@ import (
 	"slices"
 
 	"github.com/warmlog/warmlog/commitlog"
-	"github.com/warmlog/warmlog/internal/corrupt"
-	"github.com/warmlog/warmlog/internal/dispatch"
-	"github.com/warmlog/warmlog/internal/keyindex"
-	"github.com/warmlog/warmlog/internal/layout"
-	"github.com/warmlog/warmlog/internal/mapfile"
+	"github.com/warmlog/warmlog/internal/files/corrupt"
+	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/files/mapfile"
+	"github.com/warmlog/warmlog/internal/store/dispatch"
+	"github.com/warmlog/warmlog/internal/store/keyindex"
 	"github.com/warmlog/warmlog/message"
 )
 

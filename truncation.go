@@ -6,11 +6,11 @@ import (
 	"fmt"
 
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/checkpoint"
-	"github.com/warmlog/warmlog/internal/fsutil"
-	"github.com/warmlog/warmlog/internal/layout"
-	"github.com/warmlog/warmlog/internal/segments"
-	"github.com/warmlog/warmlog/internal/storehook"
+	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/checkpoint"
+	"github.com/warmlog/warmlog/internal/store/segments"
+	"github.com/warmlog/warmlog/internal/store/storehook"
 )
 
 // Truncate removes the records of a follower after a physical offset, which belong to an abandoned epoch.

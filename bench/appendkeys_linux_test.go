@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/backlog"
-	"github.com/warmlog/warmlog/internal/disktest"
+	"github.com/warmlog/warmlog/internal/testing/backlog"
+	"github.com/warmlog/warmlog/internal/testing/disktest"
 )
 
 // BenchmarkAppendKeys fills a new store with messages that have a tag, a key and a unique key. The floor is the same

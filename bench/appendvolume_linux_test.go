@@ -12,9 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/backlog"
-	"github.com/warmlog/warmlog/internal/disktest"
-	"github.com/warmlog/warmlog/internal/fsutil"
+	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/testing/backlog"
+	"github.com/warmlog/warmlog/internal/testing/disktest"
 )
 
 // BenchmarkAppendVolume appends with Flushed as fast as a cloud volume allows. The floor writes the bodies of all

@@ -8,7 +8,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/backlog"
+	"github.com/warmlog/warmlog/internal/testing/backlog"
 )
 
 // spread returns the readers of 32 groups, each with its own part of the log. With smallMemory the budget is 512 KiB

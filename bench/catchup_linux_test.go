@@ -9,7 +9,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/backlog"
+	"github.com/warmlog/warmlog/internal/testing/backlog"
 )
 
 // replayLimit ends a run that is far below its goal. Its rate is that of the part that it has read.

@@ -9,7 +9,7 @@ import (
 
 	mmap "github.com/edsrzf/mmap-go"
 	"github.com/warmlog/warmlog/consumequeue"
-	"github.com/warmlog/warmlog/internal/layout"
+	"github.com/warmlog/warmlog/internal/files/layout"
 )
 
 // floor is the minimal work of a read: look up a queue entry in mapped files, return a slice of a mapped

@@ -8,7 +8,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/backlog"
+	"github.com/warmlog/warmlog/internal/testing/backlog"
 )
 
 // BenchmarkGetChecked reads a resident log as brokers write it, with the requests that they make. All messages match

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/warmlog/warmlog/internal/memgroup"
-	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/testing/memgroup"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
 // limitedEnv is set in a child process of withMemory.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/backlog"
+	"github.com/warmlog/warmlog/internal/testing/backlog"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/node"
 )

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/backlog"
-	"github.com/warmlog/warmlog/internal/disktest"
+	"github.com/warmlog/warmlog/internal/testing/backlog"
+	"github.com/warmlog/warmlog/internal/testing/disktest"
 )
 
 // neighbours is a row of BenchmarkNeighbours.

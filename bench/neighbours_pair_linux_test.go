@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/backlog"
-	"github.com/warmlog/warmlog/internal/waitfor"
+	"github.com/warmlog/warmlog/internal/testing/backlog"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/node"
 	"github.com/warmlog/warmlog/replication"
 )

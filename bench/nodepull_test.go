@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/backlog"
+	"github.com/warmlog/warmlog/internal/testing/backlog"
 	"github.com/warmlog/warmlog/node"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/broker"
-	"github.com/warmlog/warmlog/internal/waitfor"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
 // brokerVariable has the options of a broker in a child process, as JSON.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/internal/storetest"
-	"github.com/warmlog/warmlog/internal/waitfor"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
 // A consumer has a pull for each of many queues, and the disk is faster than its connection. The answers that wait must

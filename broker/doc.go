@@ -4,7 +4,7 @@
 //	client ─▶ remoting ─▶ requests.go ─▶ handle_send.go      warmlog.Store.AppendAsync
 //	                                     handle_pull.go      warmlog.Store.Get, Register; the node's router
 //	                                     handle_pop.go       internal/pop: leases of package group
-//	                                     handle_offsets.go   internal/offsets
+//	                                     handle_offsets.go   internal/node/offsets
 //	                                     handle_clients.go   internal/clients
 //	                                     …
 //	other brokers ─▶ node: the log and the progress

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/wake"
+	"github.com/warmlog/warmlog/internal/base/wake"
 )
 
 // DefaultDrain is a period for [Broker.Drain]. It is a little longer than the 30 s after which RocketMQ's clients

@@ -3,7 +3,7 @@ package broker
 import (
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/internal/config"
+	"github.com/warmlog/warmlog/internal/broker/config"
 )
 
 // handle handles a request of a client, as its row in requestTypes says. It does not block.

@@ -11,7 +11,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/clients"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/internal/fastjson"
+	"github.com/warmlog/warmlog/internal/base/fastjson"
 )
 
 // Requests of administrators about connected clients. Source: AdminBrokerProcessor, Broker2Client.

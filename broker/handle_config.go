@@ -8,7 +8,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/internal/config"
+	"github.com/warmlog/warmlog/internal/broker/config"
 )
 
 // config handles GET_BROKER_CONFIG.

@@ -10,7 +10,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/consumequeue"
-	"github.com/warmlog/warmlog/internal/fastjson"
+	"github.com/warmlog/warmlog/internal/base/fastjson"
 )
 
 // queryOffset handles QUERY_CONSUMER_OFFSET. A group without progress begins at 0 if the queue is young. Otherwise it

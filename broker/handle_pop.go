@@ -12,7 +12,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/pop"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/internal/config"
+	"github.com/warmlog/warmlog/internal/broker/config"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/router"
+	"github.com/warmlog/warmlog/internal/node/router"
 )
 
 // maxHangingReads limits the reads that continue after their pull was answered. No connection is charged for them.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/broker"
-	"github.com/warmlog/warmlog/internal/etcdtest"
+	"github.com/warmlog/warmlog/internal/testing/etcdtest"
 	"github.com/warmlog/warmlog/replication/etcdlease"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker/nameservice"
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/internal/manualtest"
+	"github.com/warmlog/warmlog/internal/testing/manualtest"
 )
 
 // Reasons why a subcommand does not work, in Markdown.

@@ -12,7 +12,7 @@ import (
 	"github.com/warmlog/warmlog/broker/acl"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/broker/routing"
-	"github.com/warmlog/warmlog/internal/config"
+	"github.com/warmlog/warmlog/internal/broker/config"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication"
 	"github.com/warmlog/warmlog/schedule"

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/broker/routing"
-	"github.com/warmlog/warmlog/internal/waitfor"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/broker"
-	"github.com/warmlog/warmlog/internal/waitfor"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
 // One of two name servers accepts connections and never answers. The first message of each new topic is acknowledged as

@@ -13,7 +13,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/internal/manualtest"
+	"github.com/warmlog/warmlog/internal/testing/manualtest"
 )
 
 // Every request that a broker without access control handles has permissions in the table, and no other.

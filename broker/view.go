@@ -2,7 +2,7 @@ package broker
 
 import (
 	"github.com/warmlog/warmlog/broker/internal/protocol"
-	"github.com/warmlog/warmlog/internal/nodehook"
+	"github.com/warmlog/warmlog/internal/node/nodehook"
 	"github.com/warmlog/warmlog/progress"
 )
 

@@ -5,7 +5,7 @@ import (
 	"os"
 	"syscall"
 
-	"github.com/warmlog/warmlog/internal/fsutil"
+	"github.com/warmlog/warmlog/internal/base/fsutil"
 )
 
 const (

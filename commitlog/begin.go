@@ -3,7 +3,7 @@ package commitlog
 import (
 	"fmt"
 
-	"github.com/warmlog/warmlog/internal/fsutil"
+	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/message"
 )
 

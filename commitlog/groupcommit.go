@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/fsutil"
-	"github.com/warmlog/warmlog/internal/mapfile"
+	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/files/mapfile"
 )
 
 // groupCommit shares one sync between concurrent calls of Commit. The first caller leads a round: it writes

@@ -7,9 +7,9 @@ import (
 	"time"
 	"unsafe"
 
-	"github.com/warmlog/warmlog/internal/fsutil"
-	"github.com/warmlog/warmlog/internal/mapfile"
-	"github.com/warmlog/warmlog/internal/reserve"
+	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/files/mapfile"
+	"github.com/warmlog/warmlog/internal/files/reserve"
 )
 
 // preallocator prepares, in the background, the file space that the next appends need: disk space, pages

@@ -1,6 +1,6 @@
 package commitlog
 
-import "github.com/warmlog/warmlog/internal/mapfile"
+import "github.com/warmlog/warmlog/internal/files/mapfile"
 
 // Publish writes the buffered records in Written mode, which makes them visible. In Flushed mode it does nothing.
 func (a *Appender) Publish() error {

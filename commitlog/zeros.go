@@ -4,8 +4,8 @@ import (
 	"errors"
 	"os"
 
-	"github.com/warmlog/warmlog/internal/fsutil"
-	"github.com/warmlog/warmlog/internal/mapfile"
+	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/files/mapfile"
 )
 
 // Zeros spare each sync a commit of the file system's journal, but the disk writes the log twice. That commit takes

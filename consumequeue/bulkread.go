@@ -3,8 +3,8 @@ package consumequeue
 import (
 	"context"
 
-	"github.com/warmlog/warmlog/internal/iosched"
-	"github.com/warmlog/warmlog/internal/mapfile"
+	"github.com/warmlog/warmlog/internal/base/iosched"
+	"github.com/warmlog/warmlog/internal/files/mapfile"
 )
 
 // bulkBlock is the number of entries that an [Audit] reads at once. They fill whole pages, so none is read twice. An

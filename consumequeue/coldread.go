@@ -1,7 +1,7 @@
 package consumequeue
 
 import (
-	"github.com/warmlog/warmlog/internal/mapfile"
+	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/pagecache"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/consumequeue"
-	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
 const fileEntries, allEntries = 8, 24

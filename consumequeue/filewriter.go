@@ -9,7 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/warmlog/warmlog/internal/fsutil"
+	"github.com/warmlog/warmlog/internal/base/fsutil"
 )
 
 // write writes entries to the files from an offset on, and creates missing files. begin is the offset of the first

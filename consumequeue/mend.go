@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/layout"
+	"github.com/warmlog/warmlog/internal/files/layout"
 )
 
 // The number of bytes that an operation counts for in the budget of [Queue.Mend].

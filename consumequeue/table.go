@@ -7,7 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/warmlog/warmlog/internal/generation"
+	"github.com/warmlog/warmlog/internal/files/generation"
 )
 
 // Table finds queues by topic and id. A lookup takes no lock, allocates nothing, and hashes the topic once: each

@@ -25,5 +25,5 @@
 // finds them.
 //
 // Targets that open a store rewrite its files in one directory per process. The seeds are parts of stores that real
-// RocketMQ processes wrote (internal/fixtures), generated logs, and inputs that once failed (testdata/fuzz).
+// RocketMQ processes wrote (internal/testing/fixtures), generated logs, and inputs that once failed (testdata/fuzz).
 package fuzz

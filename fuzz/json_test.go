@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/warmlog/warmlog/internal/fastjson"
-	"github.com/warmlog/warmlog/internal/typed"
+	"github.com/warmlog/warmlog/internal/base/fastjson"
+	"github.com/warmlog/warmlog/internal/base/typed"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/progress"
 )

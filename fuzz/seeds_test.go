@@ -14,7 +14,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/warmlog/warmlog/internal/fixtures"
+	"github.com/warmlog/warmlog/internal/testing/fixtures"
 	"github.com/warmlog/warmlog/message"
 )
 

@@ -4,9 +4,9 @@ import (
 	"net"
 	"unsafe"
 
-	"github.com/warmlog/warmlog/internal/generation"
-	"github.com/warmlog/warmlog/internal/mapfile"
-	"github.com/warmlog/warmlog/internal/readahead"
+	"github.com/warmlog/warmlog/internal/files/generation"
+	"github.com/warmlog/warmlog/internal/files/mapfile"
+	"github.com/warmlog/warmlog/internal/files/readahead"
 	"github.com/warmlog/warmlog/message"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/consumequeue"
-	"github.com/warmlog/warmlog/internal/readahead"
+	"github.com/warmlog/warmlog/internal/files/readahead"
 )
 
 const (

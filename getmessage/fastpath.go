@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/warmlog/warmlog/consumequeue"
-	"github.com/warmlog/warmlog/internal/prefetch"
+	"github.com/warmlog/warmlog/internal/base/prefetch"
 	"github.com/warmlog/warmlog/message"
 )
 

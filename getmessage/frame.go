@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"unsafe"
 
-	"github.com/warmlog/warmlog/internal/mapfile"
+	"github.com/warmlog/warmlog/internal/files/mapfile"
 )
 
 // ErrReleased is the error of WriteFrame for a batch that was released, also by a Get that failed. Nothing was

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/storehook"
+	"github.com/warmlog/warmlog/internal/store/storehook"
 	"github.com/warmlog/warmlog/schedule/journal"
 )
 

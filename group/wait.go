@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/waitline"
+	"github.com/warmlog/warmlog/internal/node/waitline"
 	"github.com/warmlog/warmlog/schedule/journal"
 )
 

@@ -9,9 +9,9 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/group"
-	"github.com/warmlog/warmlog/internal/disktest"
-	"github.com/warmlog/warmlog/internal/storehook"
-	"github.com/warmlog/warmlog/internal/waitfor"
+	"github.com/warmlog/warmlog/internal/store/storehook"
+	"github.com/warmlog/warmlog/internal/testing/disktest"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
 // Replication hands the lease over if a store is not writable, and must not hand it back at once.

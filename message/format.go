@@ -1,6 +1,6 @@
 package message
 
-import _ "github.com/warmlog/warmlog/internal/only64" // offsets index slices
+import _ "github.com/warmlog/warmlog/internal/base/only64" // offsets index slices
 
 // Magic numbers, the second 4-byte field of a record and of a blank.
 const (

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/router"
+	"github.com/warmlog/warmlog/internal/node/router"
 	"github.com/warmlog/warmlog/progress"
 )
 

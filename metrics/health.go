@@ -8,7 +8,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/storehook"
+	"github.com/warmlog/warmlog/internal/store/storehook"
 )
 
 // replicationRefusal returns why replication lets a master accept no messages, or an empty string.

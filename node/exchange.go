@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/offsets"
-	"github.com/warmlog/warmlog/internal/router"
+	"github.com/warmlog/warmlog/internal/node/offsets"
+	"github.com/warmlog/warmlog/internal/node/router"
 	"github.com/warmlog/warmlog/replication"
 )
 

@@ -9,10 +9,10 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/nodehook"
-	"github.com/warmlog/warmlog/internal/offsets"
-	"github.com/warmlog/warmlog/internal/router"
-	"github.com/warmlog/warmlog/internal/wake"
+	"github.com/warmlog/warmlog/internal/base/wake"
+	"github.com/warmlog/warmlog/internal/node/nodehook"
+	"github.com/warmlog/warmlog/internal/node/offsets"
+	"github.com/warmlog/warmlog/internal/node/router"
 	"github.com/warmlog/warmlog/replication"
 )
 

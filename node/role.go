@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/router"
+	"github.com/warmlog/warmlog/internal/node/router"
 	"github.com/warmlog/warmlog/replication"
 )
 

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/router"
+	"github.com/warmlog/warmlog/internal/node/router"
 )
 
 const (

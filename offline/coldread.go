@@ -6,10 +6,10 @@ import (
 	"os"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/keyindex"
-	"github.com/warmlog/warmlog/internal/layout"
-	"github.com/warmlog/warmlog/internal/mapfile"
-	"github.com/warmlog/warmlog/internal/storehook"
+	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/files/mapfile"
+	"github.com/warmlog/warmlog/internal/store/keyindex"
+	"github.com/warmlog/warmlog/internal/store/storehook"
 )
 
 // dropBehind makes a store read its log and queues as with Options.DropBehind, until the caller calls end.

@@ -6,9 +6,9 @@ import (
 	"path/filepath"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/corrupt"
-	"github.com/warmlog/warmlog/internal/layout"
-	"github.com/warmlog/warmlog/internal/repair"
+	"github.com/warmlog/warmlog/internal/files/corrupt"
+	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/repair"
 	"github.com/warmlog/warmlog/message"
 )
 

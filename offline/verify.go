@@ -8,8 +8,8 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
-	"github.com/warmlog/warmlog/internal/keyindex"
-	"github.com/warmlog/warmlog/internal/layout"
+	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/keyindex"
 	"github.com/warmlog/warmlog/message"
 )
 

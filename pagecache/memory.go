@@ -3,7 +3,7 @@ package pagecache
 import (
 	"fmt"
 
-	_ "github.com/warmlog/warmlog/internal/only64" // memory sizes are int64 and index slices
+	_ "github.com/warmlog/warmlog/internal/base/only64" // memory sizes are int64 and index slices
 )
 
 // Memory is the memory that this process may use, read at one moment. Sizes are in bytes.

@@ -6,7 +6,7 @@ import (
 	"os"
 	"slices"
 
-	"github.com/warmlog/warmlog/internal/fsutil"
+	"github.com/warmlog/warmlog/internal/base/fsutil"
 )
 
 // sample is the part of a file with which a [Prober] tests its system calls. It begins at a page.

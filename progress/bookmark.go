@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/layout"
+	"github.com/warmlog/warmlog/internal/files/layout"
 )
 
 // Bookmark keeps the position of one reader in a file, so that the reader can resume after a crash or a power cut. T is

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/fastjson"
+	"github.com/warmlog/warmlog/internal/base/fastjson"
 )
 
 // Configs is a table of topics or groups by name. Its methods replace the maps and do not change them, so a copy of the

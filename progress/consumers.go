@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/index"
+	"github.com/warmlog/warmlog/internal/base/index"
 )
 
 // Consumers is the progress of consumer groups, in memory. All methods may be called concurrently.

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"unicode/utf8"
 
-	"github.com/warmlog/warmlog/internal/fastjson"
+	"github.com/warmlog/warmlog/internal/base/fastjson"
 	"github.com/warmlog/warmlog/message"
 )
 

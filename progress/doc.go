@@ -27,7 +27,7 @@
 //	  dataVersion        not in 4.9
 //	  offsetTable        delay level, from 1 → next offset in queue level − 1
 //
-// All are JSON in fastjson's dialect: see internal/fastjson. Source: ConsumerOffsetManager, TopicConfigManager,
+// All are JSON in fastjson's dialect: see internal/base/fastjson. Source: ConsumerOffsetManager, TopicConfigManager,
 // SubscriptionGroupManager and ScheduleMessageService. A file can begin with a byte order mark of UTF-8 or UTF-16.
 //
 // # Backups

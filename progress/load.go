@@ -8,7 +8,7 @@ import (
 	"io/fs"
 	"os"
 
-	"github.com/warmlog/warmlog/internal/typed"
+	"github.com/warmlog/warmlog/internal/base/typed"
 	"github.com/warmlog/warmlog/message"
 )
 

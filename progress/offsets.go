@@ -4,7 +4,7 @@ import (
 	"math"
 	"strings"
 
-	"github.com/warmlog/warmlog/internal/fastjson"
+	"github.com/warmlog/warmlog/internal/base/fastjson"
 )
 
 // DataVersion identifies a state of a table: two are equal if they are equal with ==. It is zero for a file without

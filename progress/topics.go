@@ -3,7 +3,7 @@ package progress
 import (
 	"math"
 
-	"github.com/warmlog/warmlog/internal/fastjson"
+	"github.com/warmlog/warmlog/internal/base/fastjson"
 )
 
 // Topics is the content of topics.json.

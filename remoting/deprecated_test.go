@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	current "github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/internal/waitfor"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/remoting"
 )
 

@@ -8,7 +8,7 @@ import (
 	"fmt"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/repair"
+	"github.com/warmlog/warmlog/internal/store/repair"
 )
 
 // logRange is a part of the log that must be equal in both logs.

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/warmlog/warmlog/internal/corrupt"
+	"github.com/warmlog/warmlog/internal/files/corrupt"
 )
 
 // corruptPart is the content of a frame of kind kindCorrupt: a part of a corrupt range that no connected node could

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/wake"
+	"github.com/warmlog/warmlog/internal/base/wake"
 )
 
 // ErrDocument is returned for a document that other nodes cannot receive: see [Node.ShareDocument].

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/storehook"
+	"github.com/warmlog/warmlog/internal/store/storehook"
 	"github.com/warmlog/warmlog/replication/internal/core"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/commitlog"
-	"github.com/warmlog/warmlog/internal/storehook"
+	"github.com/warmlog/warmlog/internal/store/storehook"
 	"github.com/warmlog/warmlog/replication/internal/core"
 )
 

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/memnet"
-	"github.com/warmlog/warmlog/internal/waitfor"
+	"github.com/warmlog/warmlog/internal/testing/memnet"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication"
 )
 

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/memlease"
-	"github.com/warmlog/warmlog/internal/memnet"
-	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/testing/memlease"
+	"github.com/warmlog/warmlog/internal/testing/memnet"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
 // Real nodes run through random faults while each of them has a producer. No acknowledged message is lost, and

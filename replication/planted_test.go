@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/planted"
+	"github.com/warmlog/warmlog/internal/testing/planted"
 	"github.com/warmlog/warmlog/replication"
 )
 

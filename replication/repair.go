@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/corrupt"
-	"github.com/warmlog/warmlog/internal/repair"
-	"github.com/warmlog/warmlog/internal/storehook"
+	"github.com/warmlog/warmlog/internal/files/corrupt"
+	"github.com/warmlog/warmlog/internal/store/repair"
+	"github.com/warmlog/warmlog/internal/store/storehook"
 )
 
 // repairVersion is the first version of the protocol with frames for corrupt records.

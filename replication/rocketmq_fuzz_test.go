@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/warmlog/warmlog/internal/fixtures"
+	"github.com/warmlog/warmlog/internal/testing/fixtures"
 )
 
 // recorded calls each with the recorded streams of connections between a RocketMQ master and a RocketMQ slave.

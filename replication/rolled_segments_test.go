@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/replication"
 )
 

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/warmlog/warmlog/internal/typed"
+	"github.com/warmlog/warmlog/internal/base/typed"
 )
 
 // secrets returns the forms of the secret that a node accepts, in the order in which it offers them. An editor can put

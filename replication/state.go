@@ -10,10 +10,10 @@ import (
 	"sync/atomic"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/fsutil"
-	"github.com/warmlog/warmlog/internal/layout"
-	"github.com/warmlog/warmlog/internal/reserve"
-	"github.com/warmlog/warmlog/internal/storehook"
+	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/files/reserve"
+	"github.com/warmlog/warmlog/internal/store/storehook"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication/internal/core"
 )

@@ -38,7 +38,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/memgroup"
+	"github.com/warmlog/warmlog/internal/testing/memgroup"
 )
 
 // plan is the task of a child process.

@@ -19,8 +19,8 @@ import (
 
 	"github.com/warmlog/warmlog/broker/internal/userhook"
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/internal/fsutil"
-	"github.com/warmlog/warmlog/internal/typed"
+	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/base/typed"
 	"github.com/warmlog/warmlog/progress"
 )
 

@@ -14,8 +14,8 @@ import (
 	"sync/atomic"
 	"unicode/utf8"
 
-	"github.com/warmlog/warmlog/internal/layout"
-	"github.com/warmlog/warmlog/internal/typed"
+	"github.com/warmlog/warmlog/internal/base/typed"
+	"github.com/warmlog/warmlog/internal/files/layout"
 )
 
 // orderNamespace has the ordered topics as keys. A value such as "broker-a:8;broker-b:8" fixes the queues that

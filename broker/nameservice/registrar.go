@@ -13,8 +13,8 @@ import (
 
 	"github.com/warmlog/warmlog/broker/internal/peer"
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/internal/fastjson"
-	"github.com/warmlog/warmlog/internal/wake"
+	"github.com/warmlog/warmlog/internal/base/fastjson"
+	"github.com/warmlog/warmlog/internal/base/wake"
 )
 
 // RegistrarOptions configure a [Registrar].

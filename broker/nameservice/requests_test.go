@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/warmlog/warmlog/internal/manualtest"
+	"github.com/warmlog/warmlog/internal/testing/manualtest"
 )
 
 var updateRequests = flag.Bool("update-requests", false, "write the list of requests in docs/rocketmq.md")

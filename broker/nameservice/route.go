@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/warmlog/warmlog/internal/fastjson"
+	"github.com/warmlog/warmlog/internal/base/fastjson"
 	"github.com/warmlog/warmlog/progress"
 )
 

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/warmlog/warmlog/internal/waitfor"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
 func TestDeprecatedHoldsEndsAConnectionWithTooMuchMemory(t *testing.T) {

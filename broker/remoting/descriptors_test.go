@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/warmlog/warmlog/internal/waitfor"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
 // However many connections clients open, the process can still open files.

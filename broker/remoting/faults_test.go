@@ -12,7 +12,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/warmlog/warmlog/internal/waitfor"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
 // Both ends send large requests and answers at the same time. Neither blocks because the other one writes first.

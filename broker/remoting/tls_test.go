@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/waitfor"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
 // watchedBody reports the writer that it is written to.

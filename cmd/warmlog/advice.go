@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/layout"
+	"github.com/warmlog/warmlog/internal/files/layout"
 )
 
 // optionFlags has the flags that set an option of a package. A command has at most one of them.

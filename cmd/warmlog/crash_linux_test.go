@@ -7,8 +7,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/warmlog/warmlog/internal/storetest"
-	"github.com/warmlog/warmlog/internal/waitfor"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
 // The Go runtime ends a panic, a fatal error and SIGABRT in the same way.

@@ -5,7 +5,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/warmlog/warmlog/internal/typed"
+	"github.com/warmlog/warmlog/internal/base/typed"
 )
 
 // readText returns the content of a text file without its byte order mark.

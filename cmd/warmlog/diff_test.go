@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/warmlog/warmlog/internal/fixtures"
+	"github.com/warmlog/warmlog/internal/testing/fixtures"
 )
 
 // equalStores returns two stores with the same log, of several segments.

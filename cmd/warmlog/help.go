@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
-	"github.com/warmlog/warmlog/internal/config"
+	"github.com/warmlog/warmlog/internal/broker/config"
 )
 
 // helpColumns is the width of a help with subjects.

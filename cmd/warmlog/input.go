@@ -9,7 +9,7 @@ import (
 	"io"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/typed"
+	"github.com/warmlog/warmlog/internal/base/typed"
 	"github.com/warmlog/warmlog/message"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/takeover"
+	"github.com/warmlog/warmlog/internal/broker/takeover"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/offline"
 )

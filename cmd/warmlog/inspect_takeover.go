@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/takeover"
+	"github.com/warmlog/warmlog/internal/broker/takeover"
 )
 
 // surveyTakeover returns what serve would do with the state of RocketMQ in a store, or nil if there is none.

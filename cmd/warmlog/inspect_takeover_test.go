@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/warmlog/warmlog/internal/storetest"
-	"github.com/warmlog/warmlog/internal/takeover"
+	"github.com/warmlog/warmlog/internal/broker/takeover"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
 func TestInspectReportsTheTakeover(t *testing.T) {

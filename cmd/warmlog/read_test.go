@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/warmlog/warmlog/internal/fixtures"
-	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/testing/fixtures"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
 // manifestLine formats a message as a line of the fixtures' manifests.

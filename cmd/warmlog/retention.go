@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/config"
-	"github.com/warmlog/warmlog/internal/layout"
+	"github.com/warmlog/warmlog/internal/broker/config"
+	"github.com/warmlog/warmlog/internal/files/layout"
 )
 
 // keepAdopted switches off the defaults that delete messages, if a store is adopted and no retention is given. Its

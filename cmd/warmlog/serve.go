@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/nameservice"
-	"github.com/warmlog/warmlog/internal/config"
+	"github.com/warmlog/warmlog/internal/broker/config"
 )
 
 // servingJSON is the output of serve with --json. It is printed once the broker accepts clients.

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/warmlog/warmlog/internal/waitfor"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"golang.org/x/sys/unix"
 )
 

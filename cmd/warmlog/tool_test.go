@@ -16,8 +16,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/warmlog/warmlog/internal/fixtures"
-	"github.com/warmlog/warmlog/internal/waitfor"
+	"github.com/warmlog/warmlog/internal/testing/fixtures"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication"
 )
 

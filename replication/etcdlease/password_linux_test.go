@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/etcdtest"
-	"github.com/warmlog/warmlog/internal/waitfor"
+	"github.com/warmlog/warmlog/internal/testing/etcdtest"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication"
 	"github.com/warmlog/warmlog/replication/etcdlease"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/etcdtest"
-	"github.com/warmlog/warmlog/internal/waitfor"
+	"github.com/warmlog/warmlog/internal/testing/etcdtest"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication"
 	"github.com/warmlog/warmlog/replication/etcdlease"
 )

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/warmlog/warmlog/internal/layout"
+	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/replication"
 	clientv3 "go.etcd.io/etcd/client/v3"
 )

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/commitlog"
-	"github.com/warmlog/warmlog/internal/storehook"
-	"github.com/warmlog/warmlog/internal/work"
+	"github.com/warmlog/warmlog/internal/store/storehook"
+	"github.com/warmlog/warmlog/internal/store/work"
 )
 
 // A timer or lease that was given at a time after the present one shows that the clock was set back, or that the clock

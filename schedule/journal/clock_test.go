@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
 // Only the system's clock has the monotonic time that shows a step forward, so the test passes its size.

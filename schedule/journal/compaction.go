@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/work"
+	"github.com/warmlog/warmlog/internal/store/work"
 )
 
 const (

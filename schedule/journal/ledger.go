@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/work"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 )
 

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/health"
-	"github.com/warmlog/warmlog/internal/layout"
+	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/message"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/storehook"
+	"github.com/warmlog/warmlog/internal/store/storehook"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/work"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
 func TestLowestIDFollowsAllChanges(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"math"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/storehook"
-	"github.com/warmlog/warmlog/internal/work"
+	"github.com/warmlog/warmlog/internal/store/storehook"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 )
 

@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/disktest"
-	"github.com/warmlog/warmlog/internal/storetest"
-	"github.com/warmlog/warmlog/internal/waitfor"
+	"github.com/warmlog/warmlog/internal/testing/disktest"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
 // disruption is a fault that can be removed.

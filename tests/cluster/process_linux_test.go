@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/waitfor"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
 // process is a program on a host. It is started again when it ends by itself, as a service manager does it.

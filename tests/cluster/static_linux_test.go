@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/internal/waitfor"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
 // static returns the flags of a master with id 0, and of slaves. Each node knows the others as its replicas.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
 // facts are what a user can rely on: for each subject, such as a flag or a JSON field, the forms that it can have.

@@ -3,8 +3,8 @@ package compat
 import (
 	"testing"
 
-	"github.com/warmlog/warmlog/internal/etcdtest"
-	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/testing/etcdtest"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
 func TestJSONOutputOfClusterIsKept(t *testing.T) {

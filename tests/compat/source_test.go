@@ -17,7 +17,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
 // module is type-checked source.

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/warmlog/warmlog/internal/disktest"
+	"github.com/warmlog/warmlog/internal/testing/disktest"
 )
 
 // disk is a mounted ext4 file system in an image file. The image is on a second file system, which can be

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/disktest"
+	"github.com/warmlog/warmlog/internal/testing/disktest"
 )
 
 // The device fails during appends, because the file system below its image is full. Every producer gets the

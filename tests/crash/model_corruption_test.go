@@ -8,8 +8,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/warmlog/warmlog/internal/layout"
-	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
 // modelCorruption contains the faults of files of a closed store. The number at selects the position.

@@ -3,7 +3,7 @@ package crash_test
 import (
 	"testing"
 
-	"github.com/warmlog/warmlog/internal/planted"
+	"github.com/warmlog/warmlog/internal/testing/planted"
 )
 
 // The tests of crashes find deliberate bugs in appends, recovery and waiting.
@@ -50,11 +50,11 @@ func TestPlantedBugs(t *testing.T) {
 					New: `if len(chunks) == 0 && !planted("sync after a failure") {`},
 				{File: "commitlog/groupcommit.go", Old: "syncing.Unlock()\n\tif err != nil {", New: "syncing.Unlock()\n\tif err != nil && !planted(\"sync after a failure\") {"}}},
 		{Name: "keep the tail", Test: "TestTruncatedTailDoesNotReturn", Program: "tests/crash", Env: rounds("1"),
-			Edits: []planted.Edit{{File: "internal/segments/tail.go",
+			Edits: []planted.Edit{{File: "internal/store/segments/tail.go",
 				Old: "if err := writeZeros(", New: `if planted("keep the tail") {
 				} else if err := writeZeros(`}}},
 		{Name: "do not rewrite the tail", Test: "TestRecoveryRewritesUnsyncedTail", Program: "tests/crash", Env: rounds("1"),
-			Edits: []planted.Edit{{File: "internal/segments/tail.go",
+			Edits: []planted.Edit{{File: "internal/store/segments/tail.go",
 				Old: "|| seg.Base >= end {", New: `|| seg.Base >= end || planted("do not rewrite the tail") {`}}},
 		{Name: "wait without a check", Test: "TestWaitMissesNothing", Program: "tests/store",
 			Edits: []planted.Edit{{File: "getmessage/waiters.go", Old: "\tstate, cause := ws.check(ctx, req)\n", New: `

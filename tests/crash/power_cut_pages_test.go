@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
 // A disk that is frozen has only what was synced, and so never shows a file with some of its dirty pages. These cuts

@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/disktest"
-	"github.com/warmlog/warmlog/internal/storetest"
-	"github.com/warmlog/warmlog/internal/waitfor"
+	"github.com/warmlog/warmlog/internal/testing/disktest"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
 // The power is cut at random moments during appends, also after a kill and a restart. All messages that were

@@ -9,7 +9,7 @@
 //	tests/memory   page residency, and processes with little memory
 //	tests/interop  RocketMQ's clients, brokers and tools
 //
-// The tests of a single source file are next to it. Shared helpers are in internal/storetest.
+// The tests of a single source file are next to it. Shared helpers are in internal/testing/storetest.
 //
 // WARMLOG_SCALE=1 runs some tests at full size. WARMLOG_CRASH_ROUNDS=10 runs randomized tests ten times as long.
 package faults

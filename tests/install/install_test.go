@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"golang.org/x/mod/module"
 	"golang.org/x/mod/zip"
 )

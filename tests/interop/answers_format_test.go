@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/internal/fastjson"
+	"github.com/warmlog/warmlog/internal/base/fastjson"
 	"github.com/warmlog/warmlog/message"
 )
 

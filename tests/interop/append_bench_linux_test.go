@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/backlog"
+	"github.com/warmlog/warmlog/internal/testing/backlog"
 )
 
 // BenchmarkAppendStore fills a new store of each engine in turn, from one goroutine or thread. Messages have a tag, a

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/internal/waitfor"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
 // BenchmarkBroker compares this broker with RocketMQ's. The Java client sends messages of 1 KiB with 256 in

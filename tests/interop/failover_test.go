@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/waitfor"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
 // A slow master sends consumers to its slave. They continue there when the master is killed, and return when it is back.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/warmlog/warmlog/internal/fields"
+	"github.com/warmlog/warmlog/internal/testing/fields"
 )
 
 // Each field of RocketMQ's classes is listed as honoured, ignored or refused.
@@ -22,7 +22,7 @@ func TestEveryFieldIsAccountedFor(t *testing.T) {
 		}
 		for name := range strings.FieldsSeq(java(t, append([]string{"fields"}, e.Classes...)...)) {
 			if !slices.Contains(listed, name) {
-				t.Errorf("internal/fields does not list the field %s of %v", name, e.Classes)
+				t.Errorf("internal/testing/fields does not list the field %s of %v", name, e.Classes)
 			}
 		}
 	}

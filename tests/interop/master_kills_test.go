@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/waitfor"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
 // killsOf is the variable with the number of kills in TestMastersKilled. A kill takes about 4 s, and longer with

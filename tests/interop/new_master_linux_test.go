@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/internal/etcdtest"
-	"github.com/warmlog/warmlog/internal/waitfor"
+	"github.com/warmlog/warmlog/internal/testing/etcdtest"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
 // The master is killed under load, and an operator promotes its slave with mqadmin. No acknowledged message is lost, and

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/internal/waitfor"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
 // RocketMQ's proxy runs in cluster mode in front of the broker and the name service. The clients are in grpc.

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/internal/etcdtest"
-	"github.com/warmlog/warmlog/internal/waitfor"
+	"github.com/warmlog/warmlog/internal/testing/etcdtest"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
 // recipe is the cluster of docs/replication.md: three brokers with --in-sync 1 and a name service each.

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/warmlog/warmlog/internal/waitfor"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
 // tool is the warmlog command. The first test that needs it builds it, and TestMain removes it.

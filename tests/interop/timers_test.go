@@ -7,7 +7,7 @@ import (
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/internal/waitfor"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
 func TestKillsBetweenStepsOfDelayedDelivery(t *testing.T) {

@@ -12,8 +12,8 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/memgroup"
-	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/testing/memgroup"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
 // These tests read old messages while a producer and a consumer work at the end of the log. The log is larger

@@ -7,7 +7,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/group"
-	"github.com/warmlog/warmlog/internal/disktest"
+	"github.com/warmlog/warmlog/internal/testing/disktest"
 )
 
 const (

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/disktest"
-	"github.com/warmlog/warmlog/internal/layout"
-	"github.com/warmlog/warmlog/internal/waitfor"
+	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/testing/disktest"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
 // fill appends until several producers are refused, or until they have sent more than the disk holds.

@@ -5,7 +5,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/warmlog/warmlog/internal/planted"
+	"github.com/warmlog/warmlog/internal/testing/planted"
 )
 
 // plantedBug reverts one measure against lost work or a stuck store. The run of a fixed seed must fail with it.
@@ -18,7 +18,7 @@ type plantedBug struct {
 
 var plantedBugs = []plantedBug{
 	{name: "ignore the groups of the journal", seed: 114, edit: planted.Edit{
-		File: "internal/retention/findings.go",
+		File: "internal/store/retention/findings.go",
 		Old:  "positions, err = j.Positions(ctx)\n",
 		New: `positions, err = j.Positions(ctx)
 			if planted("ignore the groups of the journal") {
@@ -27,12 +27,12 @@ var plantedBugs = []plantedBug{
 			`,
 	}},
 	{name: "delete before the groups are known", seed: 170, edit: planted.Edit{
-		File: "internal/retention/plan.go",
+		File: "internal/store/retention/plan.go",
 		Old:  "&& !f.groupsKnown",
 		New:  `&& !f.groupsKnown && !planted("delete before the groups are known")`,
 	}},
 	{name: "levels are no holder", seed: 111, edit: planted.Edit{
-		File: "internal/work/holder.go",
+		File: "internal/store/work/holder.go",
 		Old:  "AddHolder(h Holder) {\n",
 		New: `AddHolder(h Holder) {
 			if planted("levels are no holder") {
@@ -41,12 +41,12 @@ var plantedBugs = []plantedBug{
 			`,
 	}},
 	{name: "copies count for MaxBytes", seed: 111, edit: planted.Edit{
-		File: "internal/retention/findings.go",
+		File: "internal/store/retention/findings.go",
 		Old:  "f.limits.MaxBytes+copies)",
 		New:  `f.limits.MaxBytes+copies) || planted("copies count for MaxBytes")`,
 	}},
 	{name: "admit everything", seed: 170, needsDisk: true, edit: planted.Edit{
-		File: "internal/work/admission.go",
+		File: "internal/store/work/admission.go",
 		Old:  "Admit(ctx context.Context, a Append) error {\n",
 		New: `Admit(ctx context.Context, a Append) error {
 			if planted("admit everything") {
@@ -64,7 +64,7 @@ var plantedBugs = []plantedBug{
 			`,
 	}},
 	{name: "refuse producers early", seed: 114, needsDisk: true, edit: planted.Edit{
-		File: "internal/work/room.go",
+		File: "internal/store/work/room.go",
 		Old:  "	return free - left\n",
 		New: `if planted("refuse producers early") {
 				left += s.all / 3
@@ -73,7 +73,7 @@ var plantedBugs = []plantedBug{
 			`,
 	}},
 	{name: "never spend the reserve", seed: 374, needsDisk: true, edit: planted.Edit{
-		File: "internal/reserve/reserve.go",
+		File: "internal/files/reserve/reserve.go",
 		Old:  "sources ...source) error {\n",
 		New: `sources ...source) error {
 			if planted("never spend the reserve") {

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
 // A reader of the log that has read the last deleted record gets no report. One that is a record behind gets it.

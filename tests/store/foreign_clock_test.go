@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/layout"
-	"github.com/warmlog/warmlog/internal/storetest"
+	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
 // Another engine flushes at second 310, appends to a new queue at second 500, has its clock set back, and is killed.

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/warmlog/warmlog/internal/waitfor"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
 var byRocketMQ = []string{"--protocol", "rocketmq"}

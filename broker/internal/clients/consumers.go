@@ -9,7 +9,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker/internal/quota"
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/internal/index"
+	"github.com/warmlog/warmlog/internal/base/index"
 )
 
 // Pulls selects the waiting pulls of a group: those of one queue, or all if Topic is empty.

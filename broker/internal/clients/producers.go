@@ -10,7 +10,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/internal/quota"
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/internal/index"
+	"github.com/warmlog/warmlog/internal/base/index"
 )
 
 // maxProducerGroup limits the name of a producer group, in bytes.

@@ -30,9 +30,9 @@ import (
 	"github.com/warmlog/warmlog/broker/nameservice"
 	"github.com/warmlog/warmlog/broker/routing"
 	"github.com/warmlog/warmlog/consumequeue"
-	"github.com/warmlog/warmlog/internal/offsets"
-	"github.com/warmlog/warmlog/internal/router"
-	"github.com/warmlog/warmlog/internal/wake"
+	"github.com/warmlog/warmlog/internal/base/wake"
+	"github.com/warmlog/warmlog/internal/node/offsets"
+	"github.com/warmlog/warmlog/internal/node/router"
 	"github.com/warmlog/warmlog/node"
 	"github.com/warmlog/warmlog/replication"
 )

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/storetest"
-	"github.com/warmlog/warmlog/internal/waitfor"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
 func TestChangesOfLargeTablesAreRegisteredAloneAndSentLater(t *testing.T) {

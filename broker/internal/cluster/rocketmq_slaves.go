@@ -10,8 +10,8 @@ import (
 
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/broker/routing"
-	"github.com/warmlog/warmlog/internal/router"
-	"github.com/warmlog/warmlog/internal/wake"
+	"github.com/warmlog/warmlog/internal/base/wake"
+	"github.com/warmlog/warmlog/internal/node/router"
 )
 
 // This file is for a master whose slaves are RocketMQ brokers. They send no documents, so the master finds them

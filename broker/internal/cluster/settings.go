@@ -10,7 +10,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/settings"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/broker/routing"
-	"github.com/warmlog/warmlog/internal/offsets"
+	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/replication"
 )
 

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/internal/wake"
+	"github.com/warmlog/warmlog/internal/base/wake"
 )
 
 // Client is the state of one connection to this broker. The zero value is ready for use.

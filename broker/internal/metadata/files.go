@@ -5,7 +5,7 @@ import (
 	"errors"
 	"path/filepath"
 
-	"github.com/warmlog/warmlog/internal/configfile"
+	"github.com/warmlog/warmlog/internal/node/configfile"
 	"github.com/warmlog/warmlog/progress"
 )
 

@@ -7,8 +7,8 @@ import (
 
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/group"
-	"github.com/warmlog/warmlog/internal/health"
-	"github.com/warmlog/warmlog/internal/storehook"
+	"github.com/warmlog/warmlog/internal/store/health"
+	"github.com/warmlog/warmlog/internal/store/storehook"
 )
 
 // maxFillTime limits the search for further messages once a pop has some, because their invisible time is running. A

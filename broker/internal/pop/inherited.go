@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/warmlog/warmlog/broker/internal/protocol"
-	"github.com/warmlog/warmlog/internal/takeover"
+	"github.com/warmlog/warmlog/internal/broker/takeover"
 	"github.com/warmlog/warmlog/schedule/journal"
 )
 

@@ -4,7 +4,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/warmlog/warmlog/internal/waitfor"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/schedule/journal"
 )

@@ -26,7 +26,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/traffic"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/group"
-	"github.com/warmlog/warmlog/internal/waitline"
+	"github.com/warmlog/warmlog/internal/node/waitline"
 	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/schedule"
 )

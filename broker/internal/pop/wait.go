@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/group"
-	"github.com/warmlog/warmlog/internal/waitline"
+	"github.com/warmlog/warmlog/internal/node/waitline"
 )
 
 // recheckInterval is the time after which the first request of a line notices a reset, other settings, a step of the

@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/takeover"
+	"github.com/warmlog/warmlog/internal/broker/takeover"
 	"github.com/warmlog/warmlog/message"
 )
 

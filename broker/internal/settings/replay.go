@@ -11,7 +11,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/wake"
+	"github.com/warmlog/warmlog/internal/base/wake"
 )
 
 // checkInterval is the time between two looks for what no event announces: expired segments, and work to retry.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
-	"github.com/warmlog/warmlog/internal/storehook"
+	"github.com/warmlog/warmlog/internal/store/storehook"
 	"github.com/warmlog/warmlog/replication"
 )
 

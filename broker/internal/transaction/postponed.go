@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/wake"
+	"github.com/warmlog/warmlog/internal/base/wake"
 )
 
 const (

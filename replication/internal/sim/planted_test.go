@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/warmlog/warmlog/internal/planted"
+	"github.com/warmlog/warmlog/internal/testing/planted"
 	"github.com/warmlog/warmlog/replication/internal/sim"
 )
 

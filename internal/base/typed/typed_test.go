@@ -1,0 +1,140 @@
+package typed_test
+
+import (
+	"math"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/spf13/pflag"
+	"pgregory.net/rapid"
+
+	"github.com/warmlog/warmlog/internal/base/typed"
+)
+
+const day = 24 * time.Hour
+
+func accepts[T comparable](t *testing.T, parse func(string) (T, error), cases map[string]T) {
+	t.Helper()
+	for text, want := range cases {
+		if got, err := parse(text); err != nil || got != want {
+			t.Errorf("%q: got %v, %v; want %v", text, got, err, want)
+		}
+	}
+}
+
+func refuses[T any](t *testing.T, parse func(string) (T, error), reason string, texts ...string) {
+	t.Helper()
+	for _, text := range texts {
+		if got, err := parse(text); err == nil || !strings.Contains(err.Error(), reason) {
+			t.Errorf("%q: got %v, %v; want an error with %q", text, got, err, reason)
+		}
+	}
+}
+
+func TestSizesHaveUnits(t *testing.T) {
+	accepts(t, typed.ParseSize, map[string]int64{
+		"0": 0, "-1": -1, "65536": 65536, "0x1b": 27, "010": 8, "1_000": 1000, " 7 ": 7, "7B": 7, "7 bytes": 7,
+		"4g": 4 << 30, "1GiB": 1 << 30, "512 MB": 512 << 20, "1.5G": 3 << 29, "64Ki": 64 << 10, "2tb": 2 << 40,
+		"010k": 10 << 10, ".5k": 512, "1.1k": 1126, "7E": 7 << 60,
+	})
+	refuses(t, typed.ParseSize, "not a size", "", "g", "1.5", "1.5B", "1,5G", "1,024", "-1k", "1e3", "4x", "1g1m")
+	refuses(t, typed.ParseSize, "too large", "8E", "9223372036854775808", "99999999999999999999k")
+}
+
+func TestRatesAreSizes(t *testing.T) {
+	accepts(t, typed.ParseRate, map[string]int64{
+		"0": 0, "0MB/s": 0, "4096": 4096, "50MB": 50 << 20, "50MiB/s": 50 << 20, " 1.5 G/S ": 3 << 29,
+	})
+	refuses(t, typed.ParseRate, "not a rate", "", "/s", "-1", "fast", "50MB/h", "1/s/s", "50Mbit/s", "8E", "0.0001k")
+}
+
+func TestDurationsHaveDays(t *testing.T) {
+	accepts(t, typed.ParseDuration, map[string]time.Duration{
+		"0": 0, "-1s": -time.Second, "1h30m": 90 * time.Minute, "3d": 3 * day, "1d12h": 36 * time.Hour,
+		"1.5d": 36 * time.Hour, "-1d": -day, "72H": 3 * day, "2 weeks": 14 * day, "1d 5min": day + 5*time.Minute,
+	})
+	refuses(t, typed.ParseDuration, "not a duration", "", "-", "72", "d", "1M", "1y", "1d12", "1,5d", "1d-1h")
+	refuses(t, typed.ParseDuration, "too long", "106752d", "106751d24h", "99999999999h")
+}
+
+func TestFormatsAreShortAndExact(t *testing.T) {
+	got := []string{
+		typed.FormatSize(512 << 20), typed.FormatSize(6_000_000), typed.FormatDuration(3 * day),
+		typed.FormatDuration(day + 90*time.Second),
+	}
+	if want := []string{"512MiB", "6000000", "3d", "1d1m30s"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	rapid.Check(t, func(r *rapid.T) {
+		n := rapid.Int64Range(math.MinInt64, math.MaxInt64).Draw(r, "n") << rapid.IntRange(0, 62).Draw(r, "shift")
+		if size, err := typed.ParseSize(typed.FormatSize(n)); err != nil || size != n {
+			r.Errorf("size %d came back as %d, %v", n, size, err)
+		}
+		if d, err := typed.ParseDuration(typed.FormatDuration(time.Duration(n))); err != nil || int64(d) != n {
+			r.Errorf("duration %d came back as %d, %v", n, d, err)
+		}
+	})
+}
+
+func TestListsOfAddresses(t *testing.T) {
+	parse := func(text string) (string, error) {
+		list, err := typed.ParseAddresses(text)
+		return strings.Join(list, "|"), err
+	}
+	accepts(t, parse, map[string]string{
+		"": "", " ; ": "", "a:1; b:2;": "a:1|b:2", "a:1,b:2 a:1": "a:1|b:2", "[::1]:1；:2": "[::1]:1|:2",
+		`"a:1","b:2"`: "a:1|b:2",
+	})
+	refuses(t, parse, "HOST:PORT", "a", "a:", "a:0", "a:65536", "a:1;b", "::1:1", "http://a:1", "a/b:1", "\ufeffa:1")
+}
+
+func TestTextLosesItsMark(t *testing.T) {
+	decode := func(data string) (string, error) {
+		text, err := typed.DecodeText([]byte(data))
+		return string(text), err
+	}
+	accepts(t, decode, map[string]string{
+		"": "", "\xff": "\xff", "a\xe9\r\n": "a\xe9\r\n", "\ufeffa\xe9": "a\xe9",
+		"\xff\xfea\x00\xe9\x00": "aé", "\xfe\xff\x00a\x00\xe9": "aé", "\xff\xfe": "",
+	})
+	refuses(t, decode, "UTF-16", "\xff\xfea")
+}
+
+func TestFlagsReplaceThoseOfPflag(t *testing.T) {
+	var (
+		size            int64
+		small           int32
+		age             time.Duration
+		levels          = []time.Duration{time.Hour}
+		replicas, names []string
+	)
+	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
+	flags.Var(typed.Size(&size, 1<<20), "size", "")
+	flags.Var(typed.Size(&small, 0), "small", "")
+	flags.Var(typed.Duration(&age, day), "age", "")
+	flags.Var(typed.Durations(&levels), "levels", "")
+	flags.Var(typed.Addresses(&replicas), "replica", "")
+	flags.Var(typed.NameServers(&names), "namesrv", "")
+	if err := flags.Set("small", "2g"); err == nil {
+		t.Error("an int32 took 2g")
+	}
+	err := flags.Parse([]string{
+		"--size=4g", "--levels=1s 1m", "--levels=1d", "--replica=a:1;b:2", "--replica=a:1,c:3",
+		"--namesrv=a:1", "--namesrv=b:2;",
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, want := range map[string]string{
+		"size": "int64 4294967296 4GiB", "small": "int32 0 ", "age": "duration 24h0m0s 1d",
+		"levels": "durationSlice [1s,1m0s,24h0m0s] 1s,1m,1d", "replica": "stringSlice [a:1,b:2,c:3] a:1,b:2,c:3",
+		"namesrv": "string a:1;b:2 a:1;b:2",
+	} {
+		f := flags.Lookup(name).Value.(*typed.Flag)
+		if got := f.Type() + " " + f.String() + " " + f.Readable(); got != want {
+			t.Errorf("--%s is %q, want %q", name, got, want)
+		}
+	}
+}

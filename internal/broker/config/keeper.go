@@ -1,0 +1,207 @@
+package config
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/base/typed"
+	"github.com/warmlog/warmlog/internal/files/layout"
+)
+
+type givenKey struct{}
+
+// WithGiven returns a context with which broker.Open knows which of its options are not mere defaults.
+func WithGiven(ctx context.Context, g Given) context.Context {
+	return context.WithValue(ctx, givenKey{}, g)
+}
+
+// GivenOf returns the names of [WithGiven], or none.
+func GivenOf(ctx context.Context) Given {
+	g, _ := ctx.Value(givenKey{}).(Given)
+	return g
+}
+
+// origin is how a setting was configured when the broker started.
+type origin struct {
+	Configured string `json:"configured"`
+	Given      bool   `json:"given,omitempty"` // by a flag or the configuration file
+}
+
+// kept is a change of one setting. It holds for as long as the origin of the setting stays the same.
+type kept struct {
+	Value string `json:"value"`
+	origin
+}
+
+// Keeper has the settings of a running broker, and keeps their changes in a file of its store. All methods may be
+// called concurrently.
+type Keeper struct {
+	configured Settings
+	given      Given
+	now        atomic.Pointer[Settings]
+
+	mu    sync.Mutex
+	saved map[string]kept // the content of the file, by setting; guarded by mu
+	open  bool            // the file may be written; guarded by mu
+}
+
+// NewKeeper returns a keeper whose settings are the configured ones until Load.
+func NewKeeper(configured Settings, given Given) *Keeper {
+	k := &Keeper{configured: configured, given: given}
+	k.now.Store(&configured)
+	return k
+}
+
+// Now returns the settings that are in effect. The caller must not change them.
+func (k *Keeper) Now() *Settings { return k.now.Load() }
+
+func (k *Keeper) path() string {
+	return filepath.Join(layout.Store(k.configured.Dir).Config(), "warmlogSettings.json")
+}
+
+// Load reads the file, and applies the changes that still hold. It can be called again.
+func (k *Keeper) Load() error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	saved, err := readChanges(k.path())
+	if err != nil {
+		return fmt.Errorf("%s: %w; remove the file to drop the changes of settings", k.path(), err)
+	}
+	s := k.configured
+	for _, r := range s.Table() {
+		if change, ok := saved[r.Name]; ok && r.Live && change.origin == k.originOf(r) {
+			if _, err := r.apply(&Properties{{r.Name, change.Value}}); err != nil {
+				return fmt.Errorf("%s: %w", k.path(), err)
+			}
+		}
+	}
+	k.saved = saved
+	k.now.Store(&s)
+	return nil
+}
+
+func readChanges(path string) (changes map[string]kept, err error) {
+	data, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err == nil {
+		data, err = typed.DecodeText(data)
+	}
+	if err == nil {
+		err = json.Unmarshal(data, &changes)
+	}
+	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
+		err = fmt.Errorf("offset %d: %w", syntax.Offset, err)
+	}
+	return changes, err
+}
+
+// originOf returns the origin of a row that has its configured value.
+func (k *Keeper) originOf(r Setting) origin { return origin{r.Value.String(), k.given.Has(r.Name)} }
+
+// changes returns the settings that differ from the configured ones.
+func (k *Keeper) changes() map[string]kept {
+	configured, now := k.configured, *k.Now()
+	all, rows := map[string]kept{}, now.Table()
+	for i, r := range configured.Table() {
+		if value := rows[i].Value.String(); r.Live && value != r.Value.String() {
+			all[r.Name] = kept{value, k.originOf(r)}
+		}
+	}
+	return all
+}
+
+// Changed returns the settings that differ from the configuration: see [Settings.Changes].
+func (k *Keeper) Changed() []string {
+	now, configured := *k.Now(), k.configured
+	return now.Changes(&configured)
+}
+
+// Superseded returns the changes in the file that do not hold any more, as NAME=VALUE. The next save drops them.
+func (k *Keeper) Superseded() (list []string) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	changes := k.changes()
+	for _, name := range slices.Sorted(maps.Keys(k.saved)) {
+		if _, holds := changes[name]; !holds {
+			list = append(list, name+"="+k.saved[name].Value)
+		}
+	}
+	return list
+}
+
+// Open lets the keeper write its file. The caller holds the lock of the store from the last Load until Close.
+func (k *Keeper) Open() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.open = true
+}
+
+// Close waits for a running change, and refuses later ones.
+func (k *Keeper) Close() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.open = false
+}
+
+var errClosed = errors.New("the broker stops")
+
+// Change replaces the settings by the result of apply, which puts them into effect, and saves them. If only the saving
+// fails, as on a full disk, they stay in effect, and a later Save tries again.
+func (k *Keeper) Change(apply func() (Settings, error)) error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if !k.open {
+		return errClosed
+	}
+	next, err := apply()
+	if err != nil {
+		return err
+	}
+	k.now.Store(&next)
+	if err := k.saveLocked(); err != nil {
+		return fmt.Errorf("the change is in effect, but not saved yet: %w", err)
+	}
+	return nil
+}
+
+// Save writes the file if it is out of date, and the keeper is open.
+func (k *Keeper) Save() error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.saveLocked()
+}
+
+func (k *Keeper) saveLocked() error {
+	changes := k.changes()
+	if !k.open || maps.Equal(changes, k.saved) {
+		return nil
+	}
+	dir := filepath.Dir(k.path())
+	err := os.MkdirAll(dir, 0o755)
+	if err == nil {
+		err = layout.Replace(k.path(), func(f *os.File) error {
+			encoder := json.NewEncoder(f)
+			encoder.SetIndent("", "\t")
+			return encoder.Encode(changes)
+		})
+	}
+	if err == nil {
+		err = fsutil.SyncDir(filepath.Dir(dir))
+	}
+	if err == nil {
+		k.saved = changes
+	}
+	return err
+}

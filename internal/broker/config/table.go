@@ -1,0 +1,165 @@
+package config
+
+import (
+	"strconv"
+
+	"github.com/warmlog/warmlog/internal/base/typed"
+)
+
+// Subject is a heading of the help and of the manual.
+type Subject string
+
+// The subjects of settings.
+const (
+	General     Subject = "General"
+	Addresses   Subject = "Addresses"
+	Store       Subject = "Store"
+	Retention   Subject = "Retention"
+	SlaveReads  Subject = "Reading from slaves"
+	Replication Subject = "Replication"
+	Election    Subject = "Election"
+	Messages    Subject = "Topics and messages"
+	Security    Subject = "Security"
+	Limits      Subject = "Limits"
+)
+
+// Subjects returns all subjects in the order of the help.
+func Subjects() []Subject {
+	return []Subject{
+		General, Addresses, Store, Retention, SlaveReads, Replication, Election, Messages, Security, Limits,
+	}
+}
+
+// Table returns the rows of all settings. They read and write s. A configuration file is applied in their order.
+//
+// After a change, update the manual: see TestManualIsCurrent.
+func (s *Settings) Table() Table {
+	r := &s.Retention
+	return Table{
+		row(General, "dir", text(&s.Dir), "directory of the store").
+			key("storePathRootDir").inherits(s.useHomeStore),
+		row(General, "cluster", text(&s.Cluster), "name of the cluster").
+			key("brokerClusterName"),
+		row(General, "broker-name", text(&s.Name), "name that a master and its slaves share").
+			key("brokerName").inherits(s.useHostName),
+		row(General, "broker-id", count64(&s.ID), "0 for the master, another number for a slave").
+			key("brokerId"),
+
+		row(Addresses, "listen", text(&s.Listen), "address for clients").
+			keys(hostKey("bindAddress", &s.Listen), portKey("listenPort", &s.Listen)).inherits(s.listenEverywhere),
+		row(Addresses, "advertise", text(&s.Advertise),
+			"address that clients get from the name servers, as in a container (default from --listen)").
+			keys(publicKey("brokerIP1", &s.Advertise, &s.Listen)),
+		row(Addresses, "ha", text(&s.HA), "address for slaves").
+			keys(s.haPortKey()).inherits(s.useNextPort),
+		row(Addresses, "advertise-ha", text(&s.AdvertiseHA),
+			"address that slaves get from the name servers (default from --ha)").
+			keys(publicKey("brokerIP2", &s.AdvertiseHA, &s.HA)),
+		row(Addresses, "namesrv", typed.NameServers(&s.NameServers),
+			"addresses of other name servers, separated by semicolons; can be repeated").
+			key("namesrvAddr").shorthand("n"),
+
+		row(Store, "segment-size", size(&s.SegmentSize), "`size` of a log segment of a new store (default 1GiB)").
+			key("mappedFileSizeCommitLog"),
+		row(Store, "flushed", toggle(&s.Flushed), "sync messages to disk before they are acknowledged").
+			keys(choiceKey("flushDiskType", &s.Flushed, "SYNC_FLUSH", "ASYNC_FLUSH")),
+		row(Store, "record-crc", toggle(&s.RecordCRC), "add a checksum over the whole record to each message").
+			key("enabledAppendPropCRC"),
+		row(Store, "index", toggle(&s.Index), "add messages to the key index; otherwise searches by key read the log").
+			key("messageIndexEnable"),
+		row(Store, "wait", duration(&s.LockWait), "how long to wait for another process that has the store"),
+
+		row(Retention, "retention", duration(&r.MaxAge), "age from which messages are deleted; 0 for no limit").
+			keys(hoursKey("fileReservedTime", &r.MaxAge)).live(),
+		row(Retention, "retention-bytes", size(&r.MaxBytes),
+			"`size` of the log to keep; a new store gets segments of a quarter of it (default no limit)").live(),
+		row(Retention, "disk-limits", &diskLimits{r: r},
+			"disk use in percent above which to warn, delete at any age, and refuse messages; 0 for never").
+			keys(percentKey("diskMaxUsedSpaceRatio", &r.WarnAbove), percentKey(deleteAboveKey, &r.DeleteAbove),
+				percentKey("diskSpaceWarningLevelRatio", &r.RefuseAbove), s.forcedDeletionKey()).live(),
+		row(Retention, "keep-unread", toggle(&r.KeepUnread),
+			"delete messages that a consumer group has not read by age only").live(),
+
+		row(SlaveReads, "slave-read", toggle(&s.SlaveRead), "send consumers to slaves").
+			key("slaveReadEnable").live(),
+		row(SlaveReads, "policy", policy{&s.Policy},
+			"what sends a consumer to a slave: hybrid, residency, or distance, which is the default with --threshold"),
+		row(SlaveReads, "memory-ratio", count(&s.MemoryRatio), "the threshold in percent of the memory limit").
+			key("accessMessageInMemoryMaxRatio").atMost(95).live(),
+		row(SlaveReads, "threshold", size(&s.Threshold),
+			"`size` of the backlog from which consumers are sent to slaves, instead of --memory-ratio").live(),
+		row(SlaveReads, "zone", text(&s.Zone), "zone of the broker; consumers prefer a slave in theirs"),
+		row(SlaveReads, "read-ahead-bytes", size(&s.ReadAhead),
+			"`size` of the memory that consumers of old messages share "+
+				"(default a sixteenth of the memory limit, at most 1GiB)"),
+
+		row(Replication, "master-ha", text(&s.MasterHA),
+			"address of the master for slaves (default from the name servers)").key("haMasterAddress"),
+		row(Replication, "in-sync", count(&s.InSync),
+			"number of slaves that must have a message before it is acknowledged; RocketMQ's never count").
+			keys(s.copiesKey(), s.roleKey()).live(),
+
+		row(Messages, "permission", count32((*int32)(&s.Permission)),
+			"6 to serve all clients, 4 to turn producers away, 2 to turn consumers away").
+			key("brokerPermission").atMost(int64(maxPermission)).live(),
+		row(Messages, "auto-topics", toggle(&s.AutoTopics), "let the first message create its topic").
+			key("autoCreateTopicEnable").live(),
+		row(Messages, "auto-groups", toggle(&s.AutoGroups), "let the first consumer create its group").
+			key("autoCreateSubscriptionGroup").live(),
+		row(Messages, "default-queues", count32(&s.DefaultQueues),
+			"maximum queues of a topic that a message creates (default as before, and 8 in a new store)").
+			key("defaultTopicQueueNums"),
+		row(Messages, "no-sql-filters", toggle(&s.NoSQLFilters), "refuse consumers that filter by SQL92").
+			keys(choiceKey("enablePropertyFilter", &s.NoSQLFilters, "false", "true")),
+		row(Messages, "delay-levels", typed.Durations(&s.DelayLevels),
+			"delays of level 1, 2 and so on, as in 1s,5s,1d (default RocketMQ's 18)").keys(s.levelsKey()),
+		row(Messages, "transaction-timeout", duration(&s.CheckAfter),
+			"age of an open transaction at which its producers are asked for the result").
+			keys(millisecondsKey("transactionTimeOut", &s.CheckAfter)),
+		row(Messages, "transaction-check-interval", duration(&s.CheckEvery), "time after which they are asked again").
+			keys(millisecondsKey("transactionCheckInterval", &s.CheckEvery)),
+		row(Messages, "transaction-check-max", count(&s.MaxChecks),
+			"number of checks after which its message moves to TRANS_CHECK_MAX_TIME_TOPIC").key("transactionCheckMax"),
+
+		row(Security, "require-tls", toggle(&s.RequireTLS), "refuse clients without TLS, also at the name service").
+			keys(choiceKey("tls.server.mode", &s.RequireTLS, "enforcing", "permissive", "disabled")),
+
+		row(Limits, "max-message-size", size(&s.MaxBody), "maximum `size` of the body of a message").
+			key("maxMessageSize").positive(),
+		row(Limits, "max-frame", size(&s.MaxFrame),
+			"maximum `size` of a request; the default grows with --max-message-size").positive(),
+		row(Limits, "max-connections", count(&s.MaxConns),
+			"maximum connections of the broker, and of the name service").positive(),
+		row(Limits, "max-unanswered", count(&s.MaxUnanswered),
+			"unanswered requests of a connection at which it is no longer read").positive(),
+		row(Limits, "max-memory", size(&s.MaxMemory),
+			"maximum `size` of the buffers of all clients, beyond 64 KiB each").positive(),
+		row(Limits, "idle-timeout", duration(&s.Idle), "how long a connection may be silent").
+			keys(secondsKey("serverChannelMaxIdleTimeSeconds", &s.Idle)).positive(),
+		row(Limits, "max-table", size(&s.MaxTable),
+			"maximum `size` of each table: topics, groups, progress, clients and locks").positive(),
+		row(Limits, "max-timers", count(&s.MaxTimers), "maximum number of waiting timer messages").positive(),
+		row(Limits, "max-transactions", count(&s.MaxOpenHalves), "maximum number of open transactions").positive(),
+		row(Limits, "max-unacked", count(&s.MaxUnacked),
+			"popped messages without acknowledgement that one group may have in one queue").positive(),
+		row(Limits, "max-unsynced", size(&s.MaxUnsynced),
+			"`size` of the log that is not on disk yet from which messages are refused (default no limit)"),
+	}
+}
+
+// derivedKeys returns keys of RocketMQ that cannot be set in this broker, with their values. Its tools expect them.
+func (s *Settings) derivedKeys() Properties {
+	return Properties{
+		{"msgTraceTopicName", "RMQ_SYS_TRACE_TOPIC"},
+		{"traceTopicEnable", "true"},
+		{"traceOn", "true"},
+		{"filterServerNums", "0"},
+		{"useTLS", strconv.FormatBool(s.RequireTLS)},
+	}
+}
+
+// flagKeys are keys of RocketMQ for flags of the process, which are not in the table.
+var flagKeys = []struct{ key, flag string }{
+	{"tls.server.certPath", "listen-cert"},
+	{"tls.server.keyPath", "listen-key"},
+}

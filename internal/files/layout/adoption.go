@@ -1,0 +1,97 @@
+package layout
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/warmlog/warmlog/internal/base/fsutil"
+)
+
+// IsAdopted reports whether a RocketMQ broker or a release with format 1 has ever written a store. Their operators have
+// not chosen this release's default retention, so it must not delete their messages.
+func IsAdopted(s Store) bool { return exists(s.Adopted()) || writtenByOther(s) }
+
+// RecordAdoption keeps the results of [IsAdopted] and [ReadTakeover] in files. A writer calls it with the lock held,
+// before it changes the state file or the checkpoint: afterwards the store looks like any other.
+func RecordAdoption(s Store) error {
+	if !writtenByOther(s) {
+		return nil
+	}
+	_ = os.Remove(s.Expired()) // the other writer has deleted segments without a record
+	if writtenByRocketMQ(s) {
+		if err := WriteTakeover(s, foundTakeover(s)); err != nil {
+			return err
+		}
+	}
+	if exists(s.Adopted()) {
+		return nil
+	}
+	dir := filepath.Dir(s.Adopted())
+	err := os.MkdirAll(dir, 0o755)
+	if err == nil {
+		err = os.WriteFile(s.Adopted(), nil, 0o644)
+	}
+	if err == nil {
+		err = fsutil.SyncDir(dir)
+	}
+	if err != nil {
+		return fmt.Errorf("mark the store as adopted: %w", err)
+	}
+	return nil
+}
+
+// writtenByOther reports whether the last writer of a store was a RocketMQ broker, or a release with format 1.
+func writtenByOther(s Store) bool {
+	state, err := readStateFile(s.State())
+	checkpoint, _ := ReadCheckpoint(s.Checkpoint()) // zero if it is missing or corrupt
+	tables := tablePositions(s)
+	switch {
+	case state.format1:
+		return true
+	case err == nil && (checkpoint == Checkpoint{} || checkpoint.Digest() == state.last.Checkpoint):
+		return false
+	case err == nil:
+		// This engine writes the queue table, the checkpoint and the state, in this order. So a later table means that
+		// it has died in between.
+		return !slices.ContainsFunc(tables, func(pos int64) bool { return pos > state.last.Dispatched })
+	case len(tables) > 0:
+		return false // the state is lost
+	}
+	segments, _ := fsutil.List(s.CommitLog())
+	return exists(s.Checkpoint()) || len(segments) > 0 && errors.Is(err, fs.ErrNotExist)
+}
+
+// writtenByRocketMQ is writtenByOther without the release with format 1.
+func writtenByRocketMQ(s Store) bool {
+	if state, _ := readStateFile(s.State()); state.format1 {
+		checkpoint, _ := ReadCheckpoint(s.Checkpoint())
+		return checkpoint != Checkpoint{} && checkpoint.Digest() != state.last.Checkpoint
+	}
+	return writtenByOther(s)
+}
+
+// tablePositions returns the dispatched positions in the heads of the queue tables.
+func tablePositions(s Store) (positions []int64) {
+	for i := range 2 {
+		f, err := os.Open(s.QueueTable(i))
+		if err != nil {
+			continue
+		}
+		var head [16]byte
+		_, _ = io.ReadFull(f, head[:]) // a torn table counts with the position 0
+		_ = f.Close()
+		positions = append(positions, int64(binary.BigEndian.Uint64(head[8:])))
+	}
+	return positions
+}
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return err == nil
+}

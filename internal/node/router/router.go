@@ -1,0 +1,130 @@
+// Package router decides at one node where a consumer pulls next. It collects what the pure rules of package
+// broker/routing need: the roles, logs and settings of the other nodes.
+//
+// Invariant: a master sends a consumer only to a slave that can serve it, and a slave that cannot returns it within
+// seconds. Until then, no node sends a consumer to another one that would move it back. The state is in memory only.
+// After a crash the other nodes send it again.
+//
+// Router.announcing is taken before the lock of a refusals table and the locks of package replication. The other locks
+// are held without another one.
+package router
+
+import (
+	"crypto/rand"
+	"encoding/json"
+	"fmt"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/broker/routing"
+	"github.com/warmlog/warmlog/internal/node/offsets"
+	"github.com/warmlog/warmlog/replication"
+)
+
+// Options describe the node of a router.
+type Options struct {
+	Name          string // in replication
+	ClientAddress string
+	Zone          string
+	NoSlaveRead   bool
+	Rules         routing.Rules
+
+	Store       *warmlog.Store
+	Replication *replication.Node
+	Offsets     *offsets.Table
+}
+
+// Router routes the pulls of one node. All methods may be called concurrently.
+type Router struct {
+	options     Options
+	id          int64  // configured: see ID
+	token       string // see Info.Token
+	store       *warmlog.Store
+	replication *replication.Node
+
+	slaveRead  atomic.Bool // replaces Options.NoSlaveRead
+	others     directory
+	detours    detours
+	verdicts   *verdicts
+	announcing sync.Mutex // held by announce, so that an older Info cannot replace a newer one
+}
+
+// New returns a router, and describes its node to the others.
+func New(o Options) *Router {
+	r := &Router{options: o, id: ID(o.Name), token: rand.Text(), store: o.Store, replication: o.Replication}
+	r.verdicts = newVerdicts(time.Now())
+	r.SetSlaveRead(!o.NoSlaveRead)
+	return r
+}
+
+// SetSlaveRead decides whether consumers are sent to slaves, and may read from this node while it is one. It tells the
+// other nodes.
+func (r *Router) SetSlaveRead(on bool) {
+	r.slaveRead.Store(on)
+	r.announce()
+}
+
+// aboutPrefix begins the name of the document with the Info of a node. Its configured id follows. The prefix sorts
+// before all other documents, so that the Info arrives first.
+const aboutPrefix = "about/"
+
+// announce sends the Info of this node to the others, if it has changed.
+func (r *Router) announce() {
+	r.announcing.Lock()
+	defer r.announcing.Unlock()
+	info := r.Self()
+	info.Start = r.store.Replica().Ends().Min
+	info.Refused = r.detours.reported.consumers()
+	report := r.verdicts.report()
+	info.Verdicts = &report
+	text, _ := json.Marshal(info) // cannot fail
+	r.replication.SetDocument(replication.Document{Name: aboutPrefix + strconv.FormatInt(r.id, 10), Data: text})
+}
+
+// Self returns the settings of this node.
+func (r *Router) Self() Info {
+	o := &r.options
+	return Info{
+		Name: o.Name, ClientAddress: o.ClientAddress, Token: r.token,
+		Readable: r.slaveRead.Load(), Zone: o.Zone, Reports: true,
+	}
+}
+
+// Refresh lets consumers try their slaves again whose refusals have expired. The master also learns where this log
+// begins after retention, and all nodes get the new verdicts.
+func (r *Router) Refresh(now time.Time) {
+	r.detours.reported.expire(now)
+	r.detours.inferred.expire(now)
+	r.verdicts.tick(now)
+	if len(r.others.known()) > 0 {
+		r.verdicts.renewReport()
+	}
+	r.announce()
+}
+
+// Owns reports whether a document belongs to this package.
+func Owns(document string) bool {
+	return document == LeaderDocument || strings.HasPrefix(document, aboutPrefix)
+}
+
+// Receive stores a document of another node: see [Owns].
+func (r *Router) Receive(d replication.Document) error {
+	digits, ok := strings.CutPrefix(d.Name, aboutPrefix)
+	if !ok {
+		return nil // the leader is read from its document
+	}
+	id, err := strconv.ParseInt(digits, 10, 64)
+	if err != nil {
+		return fmt.Errorf("id of the node: %w", err)
+	}
+	info := Info{Name: BrokerName(id)} // earlier releases send no name
+	if err := json.Unmarshal(d.Data, &info); err != nil {
+		return err
+	}
+	r.others.update(func(all map[int64]Info) { all[id] = info })
+	return nil
+}

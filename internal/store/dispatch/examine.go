@@ -1,0 +1,28 @@
+package dispatch
+
+import (
+	"errors"
+
+	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/store/segments"
+	"github.com/warmlog/warmlog/message"
+)
+
+// Examine is Holds with the store time of the record, and with the error of a failed read.
+func (l queueLog) Examine(topic string, id int32, off int64, e consumequeue.Entry) (int64, bool, error) {
+	d := l.d
+	v, _, err := d.log.ReadRecord(e.Offset, e.Size, nil)
+	if segments.IsNoRecord(d.log, e.Offset, err) {
+		return 0, false, nil
+	}
+	if err != nil {
+		return 0, false, err
+	}
+	if errors.Is(segments.Verify(d.log, &v), message.ErrPropCRC) { // its store time may be wrong
+		return 0, false, nil
+	}
+	// A slave can get a tombstone long before its position. The queue keeps its messages until then.
+	isPending := d.appender != nil && d.DeletedBelow(topic, id) > d.offset.Load()
+	isDeleted := !isPending && d.IsDeleted([]byte(topic), id, e.Offset)
+	return v.StoreTimestamp(), v.Is(topic, id, off) && !isDeleted, nil
+}

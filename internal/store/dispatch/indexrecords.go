@@ -1,0 +1,30 @@
+package dispatch
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/internal/store/keyindex"
+	"github.com/warmlog/warmlog/internal/store/segments"
+	"github.com/warmlog/warmlog/message"
+)
+
+// IndexRecords reads the records to which index entries refer. It is not safe for concurrent use.
+type IndexRecords struct {
+	Log *commitlog.Log
+	buf []byte
+}
+
+// Record implements [keyindex.Records].
+func (r *IndexRecords) Record(off int64) (message.View, error) {
+	v, buf, err := r.Log.ReadRecord(off, 0, r.buf)
+	r.buf = buf
+	switch {
+	case errors.Is(err, commitlog.ErrGone), errors.Is(err, commitlog.ErrBeyond):
+		err = fmt.Errorf("%w: %w", keyindex.ErrGone, err)
+	case errors.Is(err, message.ErrCorrupt) && !segments.IsNoRecord(r.Log, off, err):
+		err = fmt.Errorf("%w: %w", keyindex.ErrUnreadable, err)
+	}
+	return v, err
+}

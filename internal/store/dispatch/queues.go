@@ -1,0 +1,220 @@
+package dispatch
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"unsafe"
+
+	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/corrupt"
+	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/files/mapfile"
+	"github.com/warmlog/warmlog/internal/files/reserve"
+	"github.com/warmlog/warmlog/internal/store/health"
+	"github.com/warmlog/warmlog/message"
+)
+
+// Queues returns the table of all queues, for lookups. EnsureQueue adds to it.
+func (d *Dispatcher) Queues() *consumequeue.Table { return &d.queues }
+
+// AnyQueueFile reports whether Open found a file of any queue.
+func (d *Dispatcher) AnyQueueFile() bool { return d.anyQueueFile }
+
+// AllQueuesKnown reports whether the table contains every queue that ever had a message.
+func (d *Dispatcher) AllQueuesKnown() bool { return d.allQueuesKnown }
+
+// EnsureQueue returns a queue. It adds one if necessary.
+func (d *Dispatcher) EnsureQueue(topic string, id int32) *consumequeue.Queue {
+	return d.queues.Ensure(topic, id, func() *consumequeue.Queue {
+		q := consumequeue.NewQueue(topic, id, &d.queueOptions)
+		// From the replay on, a deleted queue begins empty, although the writing process may still have its files.
+		if d.options.ReadOnly && d.foreign.Load() && d.DeletedBelow(topic, id) > 0 {
+			q.Begin(0)
+		}
+		return q
+	})
+}
+
+// LookupQueue returns a queue for a reader, or nil. A deleted queue is empty until its tombstone expires.
+func (d *Dispatcher) LookupQueue(topic string, id int32) *consumequeue.Queue {
+	q := d.queues.Get(topic, id)
+	if q == nil && d.DeletedBelow(topic, id) > 0 {
+		q = consumequeue.NewQueue(topic, id, &d.queueOptions)
+		q.Begin(0)
+	}
+	return q
+}
+
+// findQueue returns the queue of a record, or nil.
+func (d *Dispatcher) findQueue(topic []byte, id int32) *consumequeue.Queue {
+	// Get does not keep the string.
+	return d.queues.Get(unsafe.String(unsafe.SliceData(topic), len(topic)), id)
+}
+
+// openQueues loads the tombstones, and adds each queue that has a directory.
+func (d *Dispatcher) openQueues() error {
+	dir := d.options.Paths.ConsumeQueue()
+	named, err := consumequeue.List(dir)
+	if err != nil {
+		return err
+	}
+	size, err := chooseFileSize(dir, named, d.options.QueueFileSize)
+	if err != nil {
+		return err
+	}
+	d.queueOptions = consumequeue.Options{
+		Dir: dir, FileSize: size, Files: d.options.Files, Log: queueLog{d}, ReadOnly: d.options.ReadOnly,
+		Dirty: d.markDirty, Background: d.options.Background,
+	}
+	d.tombstones.reserve = reserve.Of(d.log)
+	if err := d.tombstones.load(); err != nil {
+		return err
+	}
+	if deleted := d.Tombstones(); !d.options.ReadOnly && len(deleted) > 0 {
+		for _, one := range deleted { // the process may have died before it removed the files
+			if err := consumequeue.Purge(dir, one, size); err != nil {
+				return err
+			}
+		}
+		named, err = consumequeue.List(dir)
+		if err != nil {
+			return err
+		}
+	}
+	d.anyQueueFile = consumequeue.AnyFile(dir, named)
+	for _, q := range named {
+		d.EnsureQueue(q.Topic, q.ID).SetExists()
+	}
+	if d.options.ReadOnly {
+		return d.hideDeletedFiles()
+	}
+	return nil
+}
+
+// chooseFileSize returns the size of queue files in bytes. It refuses a requested size that differs from the files.
+func chooseFileSize(dir string, named []consumequeue.Named, requested int64) (int64, error) {
+	found := consumequeue.FindFileSize(dir, named)
+	if requested != 0 && found != 0 && found != requested {
+		return 0, fmt.Errorf("%s: queue files have %d bytes, requested %d: %w",
+			dir, found, requested, layout.ErrFileSize)
+	}
+	return cmp.Or(requested, found, consumequeue.DefaultFileSize), nil
+}
+
+// hideDeletedFiles empties the queues whose files all belong to a deleted generation. The writing process removes the
+// files at its next checkpoint.
+func (d *Dispatcher) hideDeletedFiles() error {
+	for _, one := range d.Tombstones() {
+		_, all, err := consumequeue.Outdated(d.queueOptions.Dir, one, d.queueOptions.FileSize)
+		if err != nil {
+			return err
+		}
+		if q := d.queues.Get(one.Topic, one.QueueID); q != nil && all {
+			q.SetBounds(consumequeue.Bounds{})
+		}
+	}
+	return nil
+}
+
+// CloseQueues closes the files of all queues. Pulls under way then change none.
+func (d *Dispatcher) CloseQueues() {
+	for _, q := range d.queues.All() {
+		q.Close()
+	}
+}
+
+// markDirty adds a queue to those that FlushQueues writes.
+func (d *Dispatcher) markDirty(q *consumequeue.Queue) {
+	d.listMu.Lock()
+	defer d.listMu.Unlock()
+	d.dirty = append(d.dirty, q)
+}
+
+// takeDirty returns the queues to flush, and empties the list.
+func (d *Dispatcher) takeDirty() []*consumequeue.Queue {
+	d.listMu.Lock()
+	defer d.listMu.Unlock()
+	dirty := d.dirty
+	d.dirty = nil
+	return dirty
+}
+
+// AnyQueueDirty reports whether FlushQueues has anything to write.
+func (d *Dispatcher) AnyQueueDirty() bool { return d.DirtyQueues() > 0 }
+
+// DirtyQueues returns the number of queues that FlushQueues has to write.
+func (d *Dispatcher) DirtyQueues() int {
+	d.listMu.Lock()
+	defer d.listMu.Unlock()
+	return len(d.dirty)
+}
+
+// FlushQueues writes the entries of records below a physical offset to the queue files. It appends the paths that need
+// a sync to unsynced, and returns that list also after an error.
+func (d *Dispatcher) FlushQueues(below int64, unsynced []string) ([]string, error) {
+	d.tombstones.directoryMu.Lock()
+	defer d.tombstones.directoryMu.Unlock()
+	dirty := d.takeDirty()
+	for i, q := range dirty {
+		paths, left, err := q.Flush(below, unsynced)
+		unsynced = paths
+		if left {
+			d.markDirty(q)
+		}
+		if err != nil {
+			for _, q := range dirty[i+1:] {
+				d.markDirty(q)
+			}
+			return unsynced, err
+		}
+	}
+	return unsynced, nil
+}
+
+// queueLog implements [consumequeue.Log].
+type queueLog struct{ d *Dispatcher }
+
+func (l queueLog) Min() int64        { return l.d.log.Min() }
+func (l queueLog) Dispatched() int64 { return l.d.offset.Load() }
+
+func (l queueLog) Holds(topic string, id int32, off int64, e consumequeue.Entry) bool {
+	v, _, err := l.d.log.ReadRecord(e.Offset, e.Size, nil)
+	return err == nil && v.Is(topic, id, off) && !l.d.IsDeleted([]byte(topic), id, e.Offset)
+}
+
+func (l queueLog) Scan(
+	ctx context.Context, topic string, id int32, from, to int64, found func(int64, consumequeue.Entry) error,
+) error {
+	d := l.d
+	from = max(from, d.log.Min())
+	if from >= to {
+		return nil
+	}
+	corrupt.Of(d.log).Lines.Log(d.options.Logger, slog.LevelInfo, "reading the log for a queue",
+		"topic", topic, "queue", id, "from", from, "to", to)
+	return d.records.Read(ctx, from, to, func(v *message.View, pos int64) error {
+		if d.options.Closed.Load() { // Close waits for appends and for dispatch
+			return health.ErrClosed
+		}
+		for p := range v.Places() {
+			if p.QueueID != id || string(p.Topic) != topic || d.IsDeleted(p.Topic, id, pos) {
+				continue
+			}
+			if err := found(p.Offset, d.entryOf(v, pos)); err != nil {
+				return err
+			}
+		}
+		return nil
+	}, failAtFault)
+}
+
+// failAtFault ends a scan at an unreadable file, whose records are unknown. Other corruption is skipped.
+func failAtFault(corruption *message.CorruptionError, _, _ int64) error {
+	if errors.Is(corruption, mapfile.ErrFault) {
+		return corruption
+	}
+	return nil
+}

@@ -1,0 +1,104 @@
+package dispatch
+
+import (
+	"context"
+	"fmt"
+	"maps"
+
+	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/store/health"
+	"github.com/warmlog/warmlog/message"
+)
+
+// maxRestoredInMemory is the number of entries after which restored queues are written to their files.
+const maxRestoredInMemory = 1 << 20
+
+// ReplaceTombstones gives the queues of a slave other tombstones, and builds them again from the log. Position 0
+// removes a tombstone. It fails with commitlog.ErrBeyond until dispatch has passed the old and the new positions.
+//
+// checkpoint must sync all queue files. The file of tombstones changes after it, so that a crash leaves the old ones.
+// The caller blocks appends, deletions and checkpoints, and has synced the log.
+func (d *Dispatcher) ReplaceTombstones(
+	ctx context.Context, list []consumequeue.Deletion, checkpoint func() error,
+) error {
+	d.CatchUp()
+	t := &d.tombstones
+	old, next := t.get(), positions{}
+	maps.Copy(next, old)
+	for _, one := range list {
+		if at := max(one.Position, old[queueOf(one)]); at > d.offset.Load() {
+			return fmt.Errorf("%w: the tombstone of %s/%d is at %d", commitlog.ErrBeyond, one.Topic, one.QueueID, at)
+		}
+		if next[queueOf(one)] = one.Position; one.Position == 0 {
+			delete(next, queueOf(one))
+		}
+	}
+	err := d.whileStopped(func() error {
+		t.current.Store(&next)
+		return d.refillLocked(ctx, list)
+	})
+	if err == nil {
+		err = checkpoint()
+	}
+	t.mu.Lock() // not before: a checkpoint drops expired tombstones
+	defer t.mu.Unlock()
+	if err == nil {
+		err = t.save(t.get())
+	}
+	if err != nil {
+		t.current.Store(&old)
+	}
+	return err
+}
+
+// refillLocked empties the queues of tombstones, and appends the entries of their dispatched records again.
+func (d *Dispatcher) refillLocked(ctx context.Context, list []consumequeue.Deletion) error {
+	ends := map[consumequeue.Named]int64{} // the queue offset after the last entry
+	var emptied []*consumequeue.Queue
+	from, to := d.offset.Load(), d.offset.Load()
+	for _, one := range list {
+		ends[queueOf(one)] = 0
+		from = min(from, max(one.Position, d.log.Min()))
+		if q := d.queues.Get(one.Topic, one.QueueID); q != nil {
+			delete(d.unconfirmed, q)
+			q.Clear()
+			emptied = append(emptied, q)
+		}
+	}
+	d.addRewind(noTruncation, emptied)
+	if _, err := d.FlushQueues(to, nil); err != nil || from == to { // removes the files
+		return err
+	}
+	var entry []byte
+	count := 0
+	return d.records.Read(ctx, from, to, func(v *message.View, pos int64) (err error) {
+		if d.options.Closed.Load() { // Close waits for this scan
+			return health.ErrClosed
+		}
+		if !v.Queued() {
+			return nil
+		}
+		d.places = d.appendPlaces(d.places[:0], v, pos)
+		for _, p := range d.places {
+			name := consumequeue.Named{Topic: string(p.Topic), ID: p.QueueID}
+			end, wanted := ends[name]
+			if !wanted || p.Offset == noOffset {
+				continue
+			}
+			q := d.EnsureQueue(name.Topic, name.ID)
+			if end == 0 || p.Offset < end {
+				q.Begin(p.Offset)
+			} else if p.Offset > end { // corrupt records
+				q.Skip(p.Offset)
+			}
+			entry = d.entryOf(v, pos).AppendTo(entry[:0])
+			q.Append(entry)
+			ends[name] = p.Offset + 1
+			if count++; count%maxRestoredInMemory == 0 && err == nil {
+				_, err = d.FlushQueues(to, nil)
+			}
+		}
+		return err
+	}, failAtFault)
+}

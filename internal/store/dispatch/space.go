@@ -1,0 +1,14 @@
+package dispatch
+
+import "github.com/warmlog/warmlog/internal/files/reserve"
+
+// DescribeQueues returns what the reserve needs to count the disk space of queue entries.
+func (d *Dispatcher) DescribeQueues() reserve.Queues {
+	return reserve.Queues{
+		FileSize: d.queueOptions.FileSize,
+		Exists: func(topic []byte, id int32) bool {
+			q := d.findQueue(topic, id)
+			return q != nil && q.Exists()
+		},
+	}
+}

@@ -1,0 +1,102 @@
+package recovery
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+
+	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/store/checkpoint"
+)
+
+// The state file, the checkpoint, the abort file and the tombstones each guard against a fault. The rules here replace
+// one that is missing or corrupt by the evidence of the other files.
+
+// witnessedEnd returns the offset up to which the log was on disk, for a state that is lost or does not match the
+// checkpoint. Another engine may have shortened the log since.
+func (f *Findings) witnessedEnd() int64 {
+	c := f.Checkpoint
+	switch {
+	case f.ownsCheckpoint() || f.State.Truncating:
+	case f.StateFound: // missing segments are for isLogMissing
+		return min(f.State.Durable, f.logLimit())
+	case c.LogicsOffset > 0 && c.LogicsOffset == c.ConfirmOffset: // this engine writes its last record into both
+		return c.LogicsOffset + 1
+	}
+	return 0
+}
+
+// compareQueuesWithLog sets QueuesExceedLog. A RocketMQ broker that shortens the log also removes the queue entries
+// beyond its end. If they are there, the checkpoint differs from the state's digest because it is corrupt.
+func (f *Findings) compareQueuesWithLog(p Parts) error {
+	c, limit := f.Checkpoint, f.logLimit()
+	// Beside a running writer, the state can be newer than the list of segments. The checkpoint is not.
+	fitsLog := min(c.LogicsOffset, c.ConfirmOffset) >= 0 && max(c.LogicsOffset, c.ConfirmOffset) < limit
+	if !f.StateFound || f.ownsCheckpoint() || f.recordedEnd() <= limit || fitsLog {
+		return nil
+	}
+	f.QueuesExceedLog = limit == 0
+	table, _, err := checkpoint.ReadTable(p.Paths, f.State.Dispatched)
+	if table == nil {
+		return err
+	}
+	for name, end := range table.Ends() {
+		if q := p.Dispatcher.Queues().Get(name.Topic, name.ID); q != nil {
+			last := q.FileEntry(end - 1)
+			f.QueuesExceedLog = f.QueuesExceedLog || last.Real() && last.End() > limit
+		}
+	}
+	return nil
+}
+
+// mayLackAbort reports whether bytes after the durable offset would prove that the store was not closed.
+func (f *Findings) mayLackAbort() bool {
+	return !f.Aborted && f.trustsState() && f.State.Durable < f.logLimit()
+}
+
+// readLostEnds returns the ends that the queues had at the last checkpoint, if their files are lost. The log cannot
+// restore the numbering of a queue whose messages have expired.
+func (r *run) readLostEnds() ([]consumequeue.Start, error) {
+	f := r.findings
+	if !f.areQueuesLost() || f.isLogMissing() || f.State.Truncating {
+		return nil, nil
+	}
+	table, _, err := checkpoint.ReadTable(r.Paths, f.State.Dispatched)
+	if table == nil {
+		return nil, err
+	}
+	var ends []consumequeue.Start
+	for name, end := range table.Ends() {
+		if r.Dispatcher.DeletedBelow(name.Topic, name.ID) < table.Dispatched {
+			ends = append(ends, consumequeue.Start{Topic: name.Topic, QueueID: name.ID, Offset: end})
+		}
+	}
+	return ends, nil
+}
+
+// reportUndeleted reports the deleted queues that the replay has built again, because their tombstones are lost. It
+// keeps their messages: removing the file of tombstones is also the way to get them back.
+func (r *run) reportUndeleted() error {
+	f := r.findings
+	if r.plan.Resume || !f.ownsCheckpoint() || f.State.Truncating {
+		return nil
+	}
+	if _, err := os.Stat(r.Paths.Deleted()); !errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	table, _, err := checkpoint.ReadTable(r.Paths, f.State.Dispatched)
+	if table == nil || !table.Complete {
+		return err
+	}
+	ends := table.Ends()
+	for _, q := range r.Dispatcher.Queues().All() {
+		known, ok := q.Known()
+		name := consumequeue.Named{Topic: q.Topic(), ID: q.ID()}
+		if ok && ends[name] == 0 && q.FirstAt(table.Dispatched) > known.Min {
+			r.Note(fmt.Sprintf("%s is missing, and the deleted queue %s/%d has its messages again: delete it again",
+				r.Paths.Deleted(), q.Topic(), q.ID()))
+		}
+	}
+	return nil
+}

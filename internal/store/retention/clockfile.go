@@ -1,0 +1,84 @@
+package retention
+
+import (
+	"errors"
+	"io/fs"
+	"slices"
+	"time"
+
+	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/message"
+)
+
+// trialUnit is the precision with which a trial is saved. It limits the writes of the file.
+const trialUnit = 10 * time.Second
+
+var errClockFile = message.NewKind("bad-clock-file", "the state of the clock cannot be read")
+
+// savedClock is the content of warmlog/clock. Without the file, a restart would end the trial after a step of the
+// clock, and regular restarts would keep old segments for ever: each would begin the other waits again.
+// Times are in ms since 1970.
+type savedClock struct {
+	// TrialLeft is the rest of a trial in ms, as of the time TrialAt.
+	TrialLeft int64 `json:"trialLeft,omitempty"`
+	TrialAt   int64 `json:"trialAt,omitempty"`
+	// Confirmed is clockWatch.confirmed.
+	Confirmed int64     `json:"confirmed,omitempty"`
+	Sightings sightings `json:"sightings,omitempty"`
+}
+
+// equals ignores TrialAt, which changes with each run.
+func (c savedClock) equals(other savedClock) bool {
+	return c.TrialLeft == other.TrialLeft && c.Confirmed == other.Confirmed &&
+		slices.Equal(c.Sightings, other.Sightings)
+}
+
+func (m *Manager) clockFile() layout.Sealed {
+	return layout.Sealed{Path: m.options.Paths.Clock(), Name: "clock", Kind: errClockFile}
+}
+
+// loadClock continues with the state of the last process. If that is unreadable, a trial begins.
+func (m *Manager) loadClock() {
+	o := &m.options
+	err := m.clockFile().Read(&m.savedClock)
+	if errors.Is(err, fs.ErrNotExist) {
+		return
+	}
+	now := o.Clock().Round(0)
+	saved := m.savedClock
+	if err != nil {
+		o.Logger.Warn("cannot read the state of the clock; it is replaced", "error", err)
+		saved = savedClock{TrialLeft: clockTrial.Milliseconds(), TrialAt: now.UnixMilli()}
+		m.savedClock = savedClock{TrialLeft: -1} // differs from any state
+	}
+	m.sightings = slices.Clone(saved.Sightings)
+	m.clock.confirmed = saved.Confirmed
+	if o.Elapsed != nil && saved.TrialLeft > 0 {
+		left := time.Duration(min(saved.TrialLeft, clockTrial.Milliseconds())) * time.Millisecond
+		m.clock.resumeTrial(left, now.Sub(time.UnixMilli(saved.TrialAt)), o.Elapsed())
+	}
+}
+
+// saveClock writes the state if it has changed. After a failure the state still applies in this process, and the next
+// run tries again. It is called within Host.WhileOpen.
+func (m *Manager) saveClock() {
+	next := savedClock{Confirmed: m.clock.confirmed, Sightings: slices.Clone(m.sightings)}
+	if left := m.clock.trialLeft(); left > 0 {
+		next.TrialLeft = (left + trialUnit - 1).Truncate(trialUnit).Milliseconds()
+		next.TrialAt = m.clock.wall.UnixMilli()
+	}
+	if next.equals(m.savedClock) {
+		return
+	}
+	var err error
+	if next.equals(savedClock{}) {
+		err = layout.Remove(m.options.Paths.Clock())
+	} else {
+		err = m.clockFile().Write(next)
+	}
+	if err != nil {
+		m.options.Logger.Warn("cannot save the state of the clock", "error", err)
+		return
+	}
+	m.savedClock = next
+}

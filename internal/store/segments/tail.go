@@ -1,0 +1,153 @@
+package segments
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"slices"
+
+	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/files/layout"
+)
+
+// Tail selects what ClearTail does with the bytes that it removes.
+type Tail uint8
+
+const (
+	// QuarantineTail copies them to quarantine. If the disk is full, they are dropped: the store must open so that
+	// retention can free space, and none of these bytes was acknowledged as durable.
+	QuarantineTail Tail = iota
+	// DropTail drops them, because a truncation has copied them already.
+	DropTail
+)
+
+// ClearTail removes the bytes after the end of the log. It deletes later segments, and fills the last one with zeros up
+// to the segment size. It reports whether it has deleted a segment: the caller then syncs the directory.
+func (f Files) ClearTail(ctx context.Context, end int64, tail Tail) (deleted bool, err error) {
+	for _, seg := range slices.Backward(f.Log.Segments()) {
+		if err := ctx.Err(); err != nil {
+			return false, err
+		}
+		switch {
+		case seg.End() <= end:
+		case seg.Base >= end && seg.Base > f.Log.Min():
+			err = f.deleteSegment(seg, end, tail)
+			deleted = true
+		default:
+			err = f.clearSegmentEnd(seg, end, tail)
+		}
+		if err != nil {
+			return false, err
+		}
+	}
+	f.dropAbove(end)
+	return deleted, f.Log.Refresh() // a short last segment now has its full size
+}
+
+// deleteSegment deletes a segment after the end of the log.
+func (f Files) deleteSegment(seg *commitlog.Segment, end int64, tail Tail) error {
+	n, err := findDataEnd(seg, 0)
+	if err != nil {
+		return err
+	}
+	if n > 0 {
+		f.Note(fmt.Sprintf("%s: %d bytes after the end of the log at %d moved to quarantine", seg.Path(), n, end))
+		file, err := os.Open(seg.Path())
+		if err != nil {
+			return err
+		}
+		defer file.Close()
+		if err := f.keepTail(seg, file, 0, n, tail); err != nil {
+			return err
+		}
+	}
+	return layout.Remove(seg.Path())
+}
+
+// clearSegmentEnd overwrites the bytes of a segment after the end of the log with zeros.
+func (f Files) clearSegmentEnd(seg *commitlog.Segment, end int64, tail Tail) error {
+	at := max(0, end-seg.Base)
+	dataEnd, err := findDataEnd(seg, at)
+	if err != nil {
+		return err
+	}
+	if fsutil.Shared(seg.Path()) { // with a snapshot, which must not get the zeros or later appends
+		if err := f.replaceSegment(seg, dataEnd, ignoreProgress); err != nil {
+			return err
+		}
+	}
+	file, err := os.OpenFile(seg.Path(), os.O_RDWR, 0)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	if dataEnd > at {
+		f.Note(fmt.Sprintf("%s: bytes %d to %d after the end of the log moved to quarantine", seg.Path(), at, dataEnd))
+		if err := f.keepTail(seg, file, at, dataEnd-at, tail); err != nil {
+			return err
+		}
+		if err := writeZeros(file, at, dataEnd-at); err != nil {
+			return err
+		}
+	}
+	if seg.Size < f.Log.SegmentSize() {
+		if err := file.Truncate(f.Log.SegmentSize()); err != nil {
+			return err
+		}
+	} else if dataEnd <= at {
+		return nil // nothing has changed
+	}
+	return file.Sync()
+}
+
+// keepTail handles n bytes at a position of a segment's file as tail selects.
+func (f Files) keepTail(seg *commitlog.Segment, file *os.File, at, n int64, tail Tail) error {
+	if tail == DropTail {
+		return nil
+	}
+	err := f.quarantine(seg, file, at, n)
+	if fsutil.NoSpace(err) {
+		f.Note(fmt.Sprintf("%d bytes at %d dropped, no space for quarantine: %v", n, seg.Base+at, err))
+		return nil
+	}
+	return err
+}
+
+// RewriteEvents are the callbacks of Rewrite.
+type RewriteEvents struct {
+	// Progress is called after each chunk, with bytes of the log.
+	Progress func(done, total int64)
+	// Synced is called after each segment, with the physical offset up to which the log is on disk. The caller records
+	// it, so that progress survives a kill. An error ends Rewrite.
+	Synced func(durable int64) error
+}
+
+// Rewrite copies the segments between two physical offsets to new files, and syncs them. After a failed sync, the
+// kernel may hold pages as clean that are not on disk, and the file system may treat written extents as unwritten.
+// Neither another sync nor an overwrite in place is then reliable.
+func (f Files) Rewrite(ctx context.Context, from, end int64, events RewriteEvents) error {
+	begin := int64(-1)
+	for _, seg := range f.Log.Segments() {
+		if seg.End() <= from || seg.Base >= end {
+			continue
+		}
+		if begin < 0 {
+			begin = seg.Base
+		}
+		n := min(seg.Size, end-seg.Base)
+		err := f.replaceSegment(seg, n, func(done int64) error {
+			events.Progress(seg.Base+done-begin, end-begin)
+			return ctx.Err()
+		})
+		if fsutil.NoSpace(err) && fsutil.OnDisk(seg.Path(), n) {
+			f.Note(seg.Path() + ": not rewritten, because the disk is full and has all its bytes")
+		} else if err != nil {
+			return err
+		}
+		if err := events.Synced(seg.Base + n); err != nil {
+			return err
+		}
+	}
+	return fsutil.SyncDir(f.Paths.CommitLog())
+}

@@ -1,0 +1,73 @@
+// Package storehook gives the packages above the store access to parts that the store does not export.
+package storehook
+
+import (
+	"context"
+
+	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/base/iosched"
+	"github.com/warmlog/warmlog/internal/files/mapfile"
+	"github.com/warmlog/warmlog/internal/files/reserve"
+	"github.com/warmlog/warmlog/internal/store/health"
+	"github.com/warmlog/warmlog/internal/store/repair"
+	"github.com/warmlog/warmlog/internal/store/retention"
+	"github.com/warmlog/warmlog/internal/store/work"
+	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/pagecache"
+)
+
+// Parts are parts of a store. In a read-only store, all but Disk, Files, Health, Losses and Reader are nil.
+type Parts struct {
+	Appender  *commitlog.Appender
+	Disk      *iosched.Disk
+	Files     *mapfile.Cache
+	Health    *health.Monitor
+	Repair    *repair.Repairer
+	Retention *retention.Manager
+	Work      *work.Ledger
+	Reserve   *reserve.Reserve
+	Threshold *pagecache.Threshold
+	Flushed   bool // the store syncs each record before it is acknowledged
+	// QueueIDs is [consumequeue.Table.IDs] of the store. It dispatches nothing.
+	QueueIDs func(topic string) []int32
+	// WriteRaw is warmlog.Replica.AppendRaw without its wait for a sync.
+	WriteRaw func(off int64, b []byte) error
+	// ReplicasRefusal returns why replication admits no append now, or nil.
+	ReplicasRefusal func() error
+	// ReplaceTombstones gives queues of a slave other tombstones, or none with position 0, and builds them again from
+	// the log. Appends wait for that. It fails with warmlog.ErrBeyond until the old and new positions are visible.
+	ReplaceTombstones func(context.Context, []consumequeue.Deletion) error
+	// AroundTruncation is the function of [WithAroundTruncation], or nil.
+	AroundTruncation AroundTruncation
+	// Losses returns the parts of the log that are missing although retention has not deleted them.
+	Losses func(context.Context) ([]*message.CorruptionError, error)
+	// Reader has the policy and the current threshold of pulls.
+	Reader *getmessage.Reader
+}
+
+// Access is embedded in the store. It adds no exported name to it.
+type Access struct{ parts Parts }
+
+// NewAccess returns the access to parts.
+func NewAccess(p Parts) Access { return Access{p} }
+
+func (a *Access) storeParts() *Parts { return &a.parts }
+
+// Store is a *warmlog.Store.
+type Store interface{ storeParts() *Parts }
+
+// Of returns the parts of a store.
+func Of(s Store) *Parts { return s.storeParts() }
+
+type pausedKey struct{}
+
+// WithRetentionPaused returns a context with which warmlog.OpenContext deletes no segment before
+// [retention.Manager.Resume]. The caller registers its holders in between.
+func WithRetentionPaused(ctx context.Context) context.Context {
+	return context.WithValue(ctx, pausedKey{}, true)
+}
+
+// IsRetentionPaused reports whether a context comes from [WithRetentionPaused].
+func IsRetentionPaused(ctx context.Context) bool { return ctx.Value(pausedKey{}) != nil }

@@ -1,0 +1,219 @@
+// Package work records what a master owes to the work that it has accepted: the records that must stay in the log, and
+// the disk space to deliver waiting messages.
+//
+// The log frees space only at its beginning, and a delivery appends to its end. Without this package, a disk that is
+// full of waiting messages could never be drained. The backlog of groups takes no space here: on a full disk the
+// journal keeps their progress in memory.
+//
+// Invariant: a waiting message is admitted only if the disk has the space to deliver all of them. Other appends leave
+// that space, unless retention frees the disk: see room.go. It is counted, so another process can take it. Only the
+// space that deleting a segment needs is allocated: see commitlog.Appender.Headroom.
+//
+// Crash: the journal reports its state again when it is loaded. Until then the last saved count applies.
+//
+// Ledger.mu is locked after the journal and the store's gate, and before the appender.
+package work
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+
+	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/health"
+)
+
+// Options configure a ledger.
+type Options struct {
+	Paths    layout.Store
+	Log      *commitlog.Log
+	Appender *commitlog.Appender
+	Queues   *consumequeue.Table
+	Health   *health.Monitor
+	Costs    Costs
+	// Dispatched returns the physical offset up to which the queues are complete.
+	Dispatched func() int64
+	// Closed is set once the store closes.
+	Closed *atomic.Bool
+	// IsMaster reports whether the store is a master. A slave owes nothing.
+	IsMaster func() bool
+	// Limits returns the limits that apply.
+	Limits func() Limits
+}
+
+// Journal is the open journal of a store.
+type Journal interface {
+	// LowerFloor implements [Ledger.Hold].
+	LowerFloor(ctx context.Context, physical int64) error
+	// Positions returns the positions of all groups. It works on a slave, too.
+	Positions(ctx context.Context) ([]Position, error)
+	// HasCursor reports whether a group of a master has a cursor in a selected queue.
+	HasCursor(selects func(topic string, queueID int32) bool) bool
+	// Delete calls writeTombstones while the journal accepts and delivers nothing, and then drops the deleted work.
+	Delete(writeTombstones func() error) error
+	// SaveProgress writes the progress that is in memory only, if the headroom has the space.
+	SaveProgress()
+}
+
+// Position is an offset of a group in a queue.
+type Position struct {
+	Group   string
+	Topic   string
+	QueueID int32
+	Offset  int64
+}
+
+// Ledger counts the unfinished work of a store. Its methods may be called concurrently.
+type Ledger struct {
+	options Options
+	journal atomic.Pointer[Journal]  // nil: no scheduler is open, and nothing is owed
+	holders atomic.Pointer[[]Holder] // immutable; stored with mu held
+
+	// inherited is the debt of a journal that is not loaded, or 0.
+	inherited atomic.Int64
+	// promised is the free space that the index must leave.
+	promised atomic.Int64
+	// allowance is the number of bytes that are admitted without a measurement. Waiting messages must leave
+	// allowanceOfOthers of it.
+	allowance, allowanceOfOthers atomic.Int64
+	isShort                      atomic.Bool
+
+	rowsMu sync.Mutex // guards the next two lines; locked after mu
+	rows   Rows
+	// held is the cost of the holders' claims at the last count, and destinations that of new queues.
+	held, destinations int64
+
+	mu            sync.Mutex // guards the rest
+	loaded        bool       // the rows are those of the journal
+	subscriptions map[Position]struct{}
+	tallies       map[consumequeue.Named]*Tally
+	// newQueues are the queues that deliveries will create, for the messages that were accepted since Open.
+	newQueues   map[consumequeue.Named]struct{}
+	refusal     refusal
+	settled     logRange // at the last exact measurement
+	debt, saved int64    // the last count, and that in the file
+}
+
+// NewLedger returns a ledger with the saved debt.
+func NewLedger(o Options) *Ledger {
+	l := &Ledger{options: o, subscriptions: map[Position]struct{}{}, tallies: map[consumequeue.Named]*Tally{}}
+	l.newQueues = map[consumequeue.Named]struct{}{}
+	l.saved = readDebt(o.Paths.Debt())
+	l.inherited.Store(l.saved)
+	l.promised.Store(l.saved)
+	return l
+}
+
+// Costs returns Options.Costs.
+func (l *Ledger) Costs() Costs { return l.options.Costs }
+
+// Open begins to count the work of a journal.
+func (l *Ledger) Open(j Journal) {
+	l.journal.Store(&j)
+	l.Invalidate()
+}
+
+// Close forgets the journal with its groups and holders. Their debt stays until the next journal is loaded.
+func (l *Ledger) Close() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.options.Closed.Load() { // Save may still follow
+		return
+	}
+	_, _ = l.debtLocked(context.Background()) // after an error, the previous count applies
+	l.inherited.Store(l.debt)
+	l.promised.Store(min(l.promised.Load(), l.debt))
+	l.loaded = false
+	l.journal.Store(nil)
+	l.holders.Store(nil)
+	clear(l.subscriptions)
+	clear(l.tallies)
+	l.rowsMu.Lock()
+	defer l.rowsMu.Unlock()
+	l.rows = Rows{} // the headroom stays for the next journal
+}
+
+// SetLoaded records whether the rows are those of the master's journal.
+func (l *Ledger) SetLoaded(isLoaded bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.loaded = isLoaded
+	if isLoaded {
+		l.inherited.Store(0)
+		l.Invalidate()
+	}
+}
+
+// SaveProgress makes the journal write the progress that is in memory only. The store calls it before it closes. It
+// waits until ctx ends at most.
+func (l *Ledger) SaveProgress(ctx context.Context) {
+	j := l.Journal()
+	if j == nil || !l.options.Health.IsSet(health.ProgressUnsaved, "") {
+		return
+	}
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		j.SaveProgress()
+	}()
+	select {
+	case <-done:
+	case <-ctx.Done():
+	}
+}
+
+// Journal returns the open journal, or nil.
+func (l *Ledger) Journal() Journal {
+	if j := l.journal.Load(); j != nil {
+		return *j
+	}
+	return nil
+}
+
+// Rows is the work in the tables of the journal. Costs are in bytes.
+type Rows struct {
+	Waiting    int64 // messages
+	Deliveries int64 // the cost of delivering those
+	Snapshot   int64 // the cost of appending all rows again; 0: the journal needs no segment
+}
+
+// SetRows records the work in the journal.
+func (l *Ledger) SetRows(r Rows) {
+	l.rowsMu.Lock()
+	defer l.rowsMu.Unlock()
+	l.rows = r
+	l.keepHeadroomLocked()
+}
+
+// keepHeadroomLocked makes the log allocate the disk space for freeing its oldest segment: for the copies of the work
+// in it, a snapshot, and the progress that is in memory only. The caller holds rowsMu.
+func (l *Ledger) keepHeadroomLocked() {
+	l.options.Appender.Headroom.Store(min(l.lastDebtLocked(), l.maxCopies()) + l.rows.Snapshot + l.saveBytes())
+}
+
+// lastDebtLocked returns the cost of the present rows, and of the other work at the last count. The caller holds
+// rowsMu.
+func (l *Ledger) lastDebtLocked() int64 { return l.rows.Deliveries + l.held + l.destinations }
+
+// maxCopies returns the disk space for the copies of one segment. They also need entries in queues.
+func (l *Ledger) maxCopies() int64 { return l.options.Log.SegmentSize() * 5 / 4 }
+
+// saveBytes returns the part of the headroom for a [Saver]. 256 KiB hold the positions in about 5,000 queues.
+func (l *Ledger) saveBytes() int64 { return min(l.options.Log.SegmentSize()/4, 256<<10) }
+
+// MayDeliverFromHeadroom reports whether a delivery of some bytes may use the headroom. It may if the headroom covers
+// all further deliveries, because its need then falls with each one.
+func (l *Ledger) MayDeliverFromHeadroom(bytes int64) bool {
+	l.rowsMu.Lock()
+	defer l.rowsMu.Unlock()
+	return l.lastDebtLocked()-bytes <= l.maxCopies()
+}
+
+// HeldBytes returns the cost of the holders' claims, as last counted.
+func (l *Ledger) HeldBytes() int64 {
+	l.rowsMu.Lock()
+	defer l.rowsMu.Unlock()
+	return l.held
+}

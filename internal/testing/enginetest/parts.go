@@ -1,0 +1,118 @@
+package enginetest
+
+import (
+	"errors"
+	"io/fs"
+	"math"
+	"sync/atomic"
+	"testing"
+
+	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/files/mapfile"
+	"github.com/warmlog/warmlog/internal/store/checkpoint"
+	"github.com/warmlog/warmlog/internal/store/dispatch"
+	"github.com/warmlog/warmlog/internal/store/health"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
+)
+
+// Parts are the parts of a store below retention. None of their loops runs.
+type Parts struct {
+	*Log
+	Health     *health.Monitor
+	Dispatcher *dispatch.Dispatcher
+	Role       getmessage.Role
+
+	// These are nil in a read-only store.
+	State       *checkpoint.StateFile
+	Checkpoints *checkpoint.Writer
+}
+
+// NewParts returns the parts of an empty, writable store in a temporary directory.
+func NewParts(t testing.TB) *Parts {
+	t.Helper()
+	p := OpenParts(t, layout.Store(t.TempDir()), false)
+	replay := p.Dispatcher.BeginReplay(dispatch.ReplayStart{StateTrusted: true})
+	Must(t, replay.OpenIndex(t.Context(), dispatch.IndexStart{RemoveFrom: math.MaxInt64}))
+	Must(t, replay.Finish(t.Context(), 0, nil))
+	p.Start(t, 0)
+	return p
+}
+
+// OpenParts opens the parts of a master in a directory, as Open does before recovery. The test closes them.
+func OpenParts(t testing.TB, paths layout.Store, readOnly bool) *Parts {
+	t.Helper()
+	p := &Parts{Log: OpenLog(t, paths), Role: getmessage.Master}
+	role := func() getmessage.Role { return p.Role }
+	waiters := getmessage.NewWaiters(func(string, int32) getmessage.Queue { return nil }, role)
+	t.Cleanup(waiters.Close)
+	p.Health = health.New(health.Options{Paths: paths, Log: p.Log.Log, Clock: p.Clock, Logger: Logger})
+	var err error
+	p.Dispatcher, err = dispatch.Open(dispatch.Options{
+		Paths: paths, Log: p.Log.Log, Files: mapfile.NewCache(0), ReadOnly: readOnly,
+		QueueFileSize: 4 * consumequeue.EntrySize, IndexEntries: 8,
+		Waiters: waiters, Health: p.Health, Logger: Logger, Closed: new(atomic.Bool), Role: role, Truncated: func() {},
+	})
+	Must(t, err)
+	t.Cleanup(func() {
+		p.Dispatcher.CloseQueues()
+		_ = p.Dispatcher.CloseIndex() // the test may have removed its files
+	})
+	if !readOnly {
+		p.openCheckpoints(t)
+	}
+	return p
+}
+
+func (p *Parts) openCheckpoints(t testing.TB) {
+	t.Helper()
+	var err error
+	p.State, err = checkpoint.OpenStateFile(p.Paths, Logger)
+	Must(t, err)
+	t.Cleanup(func() { Must(t, p.State.Close()) })
+	previous, err := layout.ReadCheckpoint(p.Paths.Checkpoint())
+	if !errors.Is(err, fs.ErrNotExist) {
+		Must(t, err)
+	}
+	p.Checkpoints = checkpoint.NewWriter(checkpoint.Options{
+		Paths: p.Paths, State: p.State, Log: p.Log.Log, Dispatcher: p.Dispatcher, Health: p.Health, Logger: Logger,
+		Previous: previous,
+	})
+}
+
+// Start opens the log for appends at its end, after recovery.
+func (p *Parts) Start(t testing.TB, end int64) {
+	t.Helper()
+	p.StartAppender(t, end)
+	p.Health.Start(p.Appender)
+	p.Dispatcher.Start(p.Appender)
+	p.Checkpoints.Start(p.Appender)
+}
+
+// Dispatch is Append followed by the dispatch of the whole log.
+func (p *Parts) Dispatch(t testing.TB, queue int32, n int) []commitlog.Record {
+	t.Helper()
+	records := p.Append(t, queue, n)
+	waitfor.Call(t, "dispatch", p.Dispatcher.AwaitVisible)
+	return records
+}
+
+// Queue returns a queue of Topic.
+func (p *Parts) Queue(id int32) *consumequeue.Queue { return p.Dispatcher.EnsureQueue(Topic, id) }
+
+// Delete begins the deletion of a queue of Topic, and returns its tombstones with their position.
+func (p *Parts) Delete(id int32) ([]consumequeue.Deletion, int64, error) {
+	choose := func() ([]*consumequeue.Queue, error) { return []*consumequeue.Queue{p.Queue(id)}, nil }
+	return p.Dispatcher.DeleteQueues(choose, func(step func() error) error { return step() })
+}
+
+// CheckBounds checks the offset of the first message of a queue, and the offset after its last one.
+func (p *Parts) CheckBounds(t testing.TB, queue int32, wantMin, wantMax int64) {
+	t.Helper()
+	low, end, err := p.Queue(queue).Bounds(t.Context())
+	if err != nil || low != wantMin || end != wantMax {
+		t.Errorf("queue %d contains %d to %d, want %d to %d; error: %v", queue, low, end, wantMin, wantMax, err)
+	}
+}
