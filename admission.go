@@ -7,7 +7,7 @@ import (
 
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/store/health"
-	"github.com/warmlog/warmlog/internal/store/storehook"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 )
@@ -16,14 +16,14 @@ import (
 type admission struct {
 	priority  Priority
 	submitted bool // by Replica.Submit
-	optional  bool // see storehook.WithReplicasOptional
+	optional  bool // see parts.WithReplicasOptional
 }
 
 // admit returns an error if the store takes no append now. It sets the replicas of the batch.
 func (s *Store) admit(b *appendBatch) error {
 	b.replicas = s.replicas.Load()
 	if b.replicas != nil {
-		if err := b.replicas.admit(); err != nil && (!b.optional || !errors.Is(err, storehook.ErrTooFew)) {
+		if err := b.replicas.admit(); err != nil && (!b.optional || !errors.Is(err, parts.ErrTooFew)) {
 			return err
 		}
 	}

@@ -21,9 +21,9 @@ import (
 	"github.com/warmlog/warmlog/internal/store/dispatch"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/keyindex"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/recovery"
 	"github.com/warmlog/warmlog/internal/store/segments"
-	"github.com/warmlog/warmlog/internal/store/storehook"
 	"github.com/warmlog/warmlog/pagecache"
 	"github.com/warmlog/warmlog/progress"
 )
@@ -106,11 +106,11 @@ func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 			return nil, err
 		}
 	}
-	s.access = storehook.NewAccess(storehook.Parts{
+	s.access = parts.NewAccess(parts.Parts{
 		Appender: s.appender, Health: s.health, Retention: s.retention, Work: s.work, Repair: s.openRepairer(),
 		Reserve: s.reserve(), Threshold: s.threshold, Flushed: s.options.Durability == Flushed,
 		ReplicasRefusal: s.replicasRefusal, ReplaceTombstones: s.replaceTombstones,
-		AroundTruncation: storehook.AroundTruncationOf(ctx), Reader: s.reader, QueueIDs: s.queues.IDs,
+		AroundTruncation: parts.AroundTruncationOf(ctx), Reader: s.reader, QueueIDs: s.queues.IDs,
 		Disk: mapfile.DiskOf(s.cache), Files: s.cache, WriteRaw: s.appendRaw, Losses: s.findLosses,
 	})
 	s.startLoops()

@@ -16,7 +16,7 @@ import (
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/store/dispatch"
 	"github.com/warmlog/warmlog/internal/store/health"
-	"github.com/warmlog/warmlog/internal/store/storehook"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -397,7 +397,7 @@ func (r Replica) Submit(ctx context.Context, term int64, p Priority, ms ...*mess
 	}
 	b := batches.Get().(*appendBatch)
 	defer b.giveBack()
-	b.admission = admission{priority: p, submitted: true, optional: storehook.AreReplicasOptional(ctx)}
+	b.admission = admission{priority: p, submitted: true, optional: parts.AreReplicasOptional(ctx)}
 	err = r.whileEntered(func() error {
 		if err := fenced(); err != nil {
 			return err

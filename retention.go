@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/retention"
-	"github.com/warmlog/warmlog/internal/store/storehook"
 	"github.com/warmlog/warmlog/internal/store/work"
 )
 
@@ -162,7 +162,7 @@ func (s *Store) openRetention(ctx context.Context) error {
 	s.retention, err = retention.New(retention.Options{
 		Paths: s.paths, Log: s.log, Appender: s.appender, Dispatcher: s.dispatch, Checkpoints: s.checkpoints,
 		Health: s.health, Work: s.work, Host: retentionHost{s}, Logger: o.Logger,
-		Paused:           storehook.IsRetentionPaused(ctx),
+		Paused:           parts.IsRetentionPaused(ctx),
 		FixedSegmentSize: o.SegmentSize != 0, Clock: o.Clock, Elapsed: o.elapsed,
 		Expiring: retentionEvent(o.Events.Expiring), Expired: retentionEvent(o.Events.Expired), Closing: s.run.Done(),
 	}, retention.Limits(o.Retention))

@@ -21,11 +21,11 @@ import (
 	"github.com/warmlog/warmlog/internal/store/dispatch"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/keyindex"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/recovery"
 	"github.com/warmlog/warmlog/internal/store/repair"
 	"github.com/warmlog/warmlog/internal/store/retention"
 	"github.com/warmlog/warmlog/internal/store/segments"
-	"github.com/warmlog/warmlog/internal/store/storehook"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/pagecache"
@@ -100,8 +100,8 @@ type Store struct {
 	acks acks
 }
 
-// access implements storehook.Store.
-type access = storehook.Access
+// access implements parts.Store.
+type access = parts.Access
 
 // Get answers one pull. It reuses the caller's batch. Package getmessage describes statuses, errors and the
 // lifetime of the records.

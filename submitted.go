@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/store/storehook"
+	"github.com/warmlog/warmlog/internal/store/parts"
 )
 
 // maxOptionalWait limits the wait for optional replicas. RocketMQ's clients give up on an acknowledgement after 3 s.
@@ -15,7 +15,7 @@ const maxOptionalWait = time.Second
 type submitted struct {
 	end      int64 // physical offset after the last record
 	replicas *replicas
-	optional bool // see storehook.WithReplicasOptional
+	optional bool // see parts.WithReplicasOptional
 }
 
 // awaitSubmitted waits until an append is durable, and for its replicas as ctx demands.
@@ -24,7 +24,7 @@ func (s *Store) awaitSubmitted(ctx context.Context, a submitted) error {
 	if err := s.commit(ctx, a.end, StoreDefault); err != nil || !r.waits() {
 		return err
 	}
-	if storehook.AreReplicasOptional(ctx) {
+	if parts.AreReplicasOptional(ctx) {
 		return s.awaitOptional(ctx, r, a.end)
 	}
 	if a.optional && s.log.Max() < a.end {
@@ -52,11 +52,11 @@ func (s *Store) awaitOptional(ctx context.Context, r *replicas, end int64) error
 			return err
 		case errors.Is(err, context.DeadlineExceeded):
 			r.stall.Store(&stall{term, end})
-		case !errors.Is(r.admit(), storehook.ErrTooFew):
+		case !errors.Is(r.admit(), parts.ErrTooFew):
 			return err
 		}
 	}
-	if err := r.admit(); !errors.Is(err, storehook.ErrTooFew) {
+	if err := r.admit(); !errors.Is(err, parts.ErrTooFew) {
 		return err
 	}
 	return nil

@@ -9,8 +9,8 @@ import (
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/checkpoint"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/segments"
-	"github.com/warmlog/warmlog/internal/store/storehook"
 )
 
 // Truncate removes the records of a follower after a physical offset, which belong to an abandoned epoch.
@@ -22,7 +22,7 @@ import (
 // error stops appends until the store is reopened.
 func (r Replica) Truncate(ctx context.Context, off int64) error {
 	s := r.Store
-	around := storehook.Of(s).AroundTruncation
+	around := parts.Of(s).AroundTruncation
 	if around == nil || s.Role() != getmessage.Slave || off < s.log.Min() || off >= s.log.Max() {
 		return s.truncateAt(ctx, off)
 	}
@@ -141,7 +141,7 @@ func (s *Store) truncate(
 	return nil
 }
 
-// replaceTombstones is storehook.Parts.ReplaceTombstones.
+// replaceTombstones is parts.Parts.ReplaceTombstones.
 func (s *Store) replaceTombstones(ctx context.Context, list []Deletion) error {
 	x, err := s.holdFollower()
 	if err != nil {

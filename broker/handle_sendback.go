@@ -9,7 +9,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/broker/config"
-	"github.com/warmlog/warmlog/internal/store/storehook"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication"
@@ -102,7 +102,7 @@ func (b *Broker) sendBack(r *remoting.Request, _ *remoting.Command) error {
 func (b *Broker) appendReturned(m *message.Message, size int64) error {
 	ctx := work.WithOrigin(b.ctx, work.Accepted)
 	request := work.Append{Sender: work.Consumer, Messages: []*message.Message{m}, Bytes: size}
-	if err := storehook.Of(b.store).Work.Admit(ctx, request); err != nil {
+	if err := parts.Of(b.store).Work.Admit(ctx, request); err != nil {
 		return err
 	}
 	replica := b.store.Replica()

@@ -20,7 +20,7 @@ import (
 	"github.com/warmlog/warmlog/internal/broker/config"
 	"github.com/warmlog/warmlog/internal/node/nodehook"
 	"github.com/warmlog/warmlog/internal/node/router"
-	"github.com/warmlog/warmlog/internal/store/storehook"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/node"
 	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
@@ -176,7 +176,7 @@ func (b *Broker) openNode(ctx context.Context) (err error) {
 		}
 		return b.loadTables(stored)
 	}
-	ctx = storehook.WithAroundTruncation(storehook.WithRetentionPaused(ctx), b.cluster.AroundTruncation)
+	ctx = parts.WithAroundTruncation(parts.WithRetentionPaused(ctx), b.cluster.AroundTruncation)
 	options := b.nodeOptions()
 	b.node, err = node.Open(nodehook.With(ctx, hooks), b.o.Dir, options)
 	if err != nil {

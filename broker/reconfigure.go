@@ -8,8 +8,8 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/broker/config"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/retention"
-	"github.com/warmlog/warmlog/internal/store/storehook"
 )
 
 // settings returns the options as rows of the table of settings.
@@ -92,7 +92,7 @@ func (b *Broker) reconfigure(from, to *config.Settings) error {
 		}
 	}
 	b.router.SetSlaveRead(to.SlaveRead)
-	return storehook.Of(b.store).Threshold.SetOptions(to.Memory()) // the table has checked the range
+	return parts.Of(b.store).Threshold.SetOptions(to.Memory()) // the table has checked the range
 }
 
 // setAcks changes the number of slaves for an acknowledgement. Sends wait for it, so producers notice no error.

@@ -12,7 +12,7 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/store/storehook"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -62,7 +62,7 @@ func TestChangesOfSettingsAreKept(t *testing.T) {
 		c.wantAnswer("a new topic", remoting.TopicNotExist, c.send("New", 0, "x"))
 		c.wantAnswer("a new group", remoting.SubscriptionGroupNotExist, c.pull("new", "Orders", 0, 0, 0))
 		c.awaitMessage("known", 0)
-		r, threshold := b.Store().Retention(), storehook.Of(b.Store()).Threshold.Bytes()
+		r, threshold := b.Store().Retention(), parts.Of(b.Store()).Threshold.Bytes()
 		if r.MaxAge != 5*time.Hour || !r.KeepUnread || threshold != 1 {
 			t.Errorf("the store has %+v and the threshold %d", r, threshold)
 		}
@@ -77,7 +77,7 @@ func TestChangesOfSettingsAreKept(t *testing.T) {
 	waitfor.Call(t, "a ready master", b.Node().Ready)
 	c.succeeds(c.send("New", 0, "x"))
 	c.awaitMessage("new", 0)
-	if threshold := storehook.Of(b.Store()).Threshold; threshold.Bytes() != threshold.Memory().Limit/2 {
+	if threshold := parts.Of(b.Store()).Threshold; threshold.Bytes() != threshold.Memory().Limit/2 {
 		t.Errorf("the threshold is %d of %d", threshold.Bytes(), threshold.Memory().Limit)
 	}
 }

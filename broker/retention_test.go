@@ -12,7 +12,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/internal/store/storehook"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
@@ -136,7 +136,7 @@ func TestDeletedGroupKeepsNoSegmentAndNoSpace(t *testing.T) {
 		wantTrimmed(t, slave, false)
 
 		debt := func() int64 {
-			debt, err := storehook.Of(master.Store()).Work.Recount(t.Context())
+			debt, err := parts.Of(master.Store()).Work.Recount(t.Context())
 			must(t, err)
 			return debt
 		}

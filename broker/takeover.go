@@ -15,7 +15,7 @@ import (
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/broker/takeover"
 	"github.com/warmlog/warmlog/internal/files/layout"
-	"github.com/warmlog/warmlog/internal/store/storehook"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -196,7 +196,7 @@ func (b *Broker) warnOfIgnoredWork(ctx context.Context) {
 // resumeRetention lets retention run, which now knows the delay levels, the transactions and the import. A slave with
 // RocketMQ's work first waits for its master's import, because it may have to do that itself.
 func (b *Broker) resumeRetention() {
-	retention := storehook.Of(b.store).Retention
+	retention := parts.Of(b.store).Retention
 	if b.followsRocketMQ() || !b.importer.IsExposed(b.ctx) {
 		retention.Resume()
 		return

@@ -32,7 +32,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
-	"github.com/warmlog/warmlog/internal/store/storehook"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/progress"
@@ -95,14 +95,14 @@ func Open(s *schedule.Scheduler, name string, o Options) (*Group, error) {
 			return nil, fmt.Errorf("open group %s: Topics or DeadLetterTopic: %w", name, err)
 		}
 	}
-	storehook.Of(s.Store()).Work.Subscribe(name, o.Topics)
+	parts.Of(s.Store()).Work.Subscribe(name, o.Topics)
 	return &Group{name: name, o: o, store: s.Store(), journal: s.Journal()}, nil
 }
 
 // replicasOptional returns the context for leases and acknowledgements. The broker's own work, which has another
 // origin, still needs replicas: its attempts would run out while it cannot append their results.
 func replicasOptional(ctx context.Context) context.Context {
-	return storehook.WithReplicasOptional(ctx, work.OriginOf(ctx) == work.New)
+	return parts.WithReplicasOptional(ctx, work.OriginOf(ctx) == work.New)
 }
 
 // repeatable is replicasOptional for writes that may also stay in memory on a full disk.
@@ -222,7 +222,7 @@ func (g *Group) Delete(ctx context.Context, topics ...string) error {
 		if len(topics) == 0 {
 			topics = g.o.Topics
 		}
-		storehook.Of(g.store).Work.Unsubscribe(g.name, topics)
+		parts.Of(g.store).Work.Unsubscribe(g.name, topics)
 		return nil
 	})
 }
@@ -232,7 +232,7 @@ func (g *Group) Delete(ctx context.Context, topics ...string) error {
 func (g *Group) Lags(ctx context.Context) (lags []progress.Lag, err error) {
 	var queues []consumequeue.Named
 	for _, topic := range g.o.Topics {
-		for _, id := range storehook.Of(g.store).QueueIDs(topic) {
+		for _, id := range parts.Of(g.store).QueueIDs(topic) {
 			queues = append(queues, consumequeue.Named{Topic: topic, ID: id})
 		}
 	}

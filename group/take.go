@@ -12,7 +12,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/generation"
-	"github.com/warmlog/warmlog/internal/store/storehook"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule/journal"
@@ -343,7 +343,7 @@ func (t *taking) deadLetter(ctx context.Context, st *journal.State, v *message.V
 	}
 	row, _ := st.Table(t.q.leases).Get(offset)
 	switch {
-	case errors.Is(err, storehook.ErrTooFew) && storehook.AreReplicasOptional(ctx):
+	case errors.Is(err, parts.ErrTooFew) && parts.AreReplicasOptional(ctx):
 		pause := max(min(cmp.Or(t.req.AckWait, g.o.AckWait), g.o.AckWait), minPostponement)
 		row.Due, t.hasPostponed, err = t.now+pause.Milliseconds(), true, nil
 	case errors.Is(err, warmlog.ErrNoSpace):

@@ -9,7 +9,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/group"
-	"github.com/warmlog/warmlog/internal/store/storehook"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
@@ -23,7 +23,7 @@ func TestSpaceForAcceptedWorkMakesStoreUnwritable(t *testing.T) {
 	small := filepath.Join(disk, "small")
 	must(t, os.WriteFile(small, make([]byte, 32<<10), 0o600))
 	n := startIn(t, filepath.Join(disk, "store"), smallFiles, group.Options{})
-	replica, ledger := n.store.Replica(), storehook.Of(n.store).Work
+	replica, ledger := n.store.Replica(), parts.Of(n.store).Work
 	must(t, replica.Writable())
 	n.produce("jobs")
 	is(t, replica.Writable(), warmlog.ErrNoSpace)

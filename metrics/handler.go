@@ -17,7 +17,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/store/storehook"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -158,7 +158,7 @@ func (h *handler) status(ctx context.Context, wanted selection) *status {
 		s.Master = s.Master || node.Role == "master" // the store of a starting master is a slave
 	}
 	s.identity = h.identify(s.Master, node)
-	reader := storehook.Of(h.store).Reader
+	reader := parts.Of(h.store).Reader
 	s.Policy, s.Threshold = reader.Policy.String(), reader.Threshold()
 	if h.view != nil {
 		s.SlaveRead = new(h.view.Router.Self().Readable)

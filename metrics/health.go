@@ -8,7 +8,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/store/storehook"
+	"github.com/warmlog/warmlog/internal/store/parts"
 )
 
 // replicationRefusal returns why replication lets a master accept no messages, or an empty string.
@@ -19,7 +19,7 @@ func (c *collector) replicationRefusal() string {
 		}
 		return ""
 	}
-	if refusal := storehook.Of(c.store).ReplicasRefusal; refusal != nil { // nil in a read-only store
+	if refusal := parts.Of(c.store).ReplicasRefusal; refusal != nil { // nil in a read-only store
 		if err := refusal(); err != nil {
 			return "replication: " + err.Error()
 		}

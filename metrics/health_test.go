@@ -10,7 +10,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/store/health"
-	"github.com/warmlog/warmlog/internal/store/storehook"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/metrics"
@@ -84,7 +84,7 @@ func TestHealthShowsRefusalsWithoutTheNode(t *testing.T) {
 	expect(t, h, map[string]float64{"healthy": 0})
 
 	s.Replica().SetReplicas(nil, nil)
-	storehook.Of(s).Health.Update(health.NoSpace, s.Dir(), warmlog.ErrNoSpace) // as the ledger does
+	parts.Of(s).Health.Update(health.NoSpace, s.Dir(), warmlog.ErrNoSpace) // as the ledger does
 	awaitHealth(t, h, http.StatusServiceUnavailable, warmlog.NoSpace)
 	storetest.Must(t, s.SetRole(t.Context(), getmessage.Slave))
 	awaitHealth(t, h, http.StatusOK, warmlog.NoSpace)

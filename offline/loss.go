@@ -6,7 +6,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/layout"
-	"github.com/warmlog/warmlog/internal/store/storehook"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -33,7 +33,7 @@ func findLosses(ctx context.Context, s *warmlog.Store) ([]*message.CorruptionErr
 	if err := layout.CheckStore(layout.Store(s.Dir())); err != nil {
 		return nil, err
 	}
-	return storehook.Of(s).Losses(ctx)
+	return parts.Of(s).Losses(ctx)
 }
 
 // checkComplete returns a [warmlog.ErrLogMissing] if a part of the log is missing.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/layout"
-	"github.com/warmlog/warmlog/internal/store/storehook"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -40,7 +40,7 @@ func (v *verifier) openQueues(ctx context.Context, dir string) error {
 	for _, d := range v.store.Deletions() {
 		v.deleted[consumequeue.Named{Topic: d.Topic, ID: d.QueueID}] = d.Position
 	}
-	cache := storehook.Of(v.store).Files
+	cache := parts.Of(v.store).Files
 	o := &consumequeue.Options{Dir: dir, FileSize: size, Files: cache, Log: queueLog{v}, ReadOnly: true}
 	v.queues, v.begin = map[consumequeue.Named]*queueCheck{}, queueLog{v}.Min()
 	for _, name := range names {

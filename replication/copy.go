@@ -10,7 +10,7 @@ import (
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
-	"github.com/warmlog/warmlog/internal/store/storehook"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication/internal/core"
 )
@@ -60,7 +60,7 @@ func (n *Node) copyFrom(ctx context.Context, l *link, why purpose, what want) (c
 	c.donor = newDonor(n, l)
 	c.appended = make(chan struct{}, 1)
 	c.appended <- struct{}{} // an earlier connection can have left unsynced records
-	c.syncsLater = why == toFollow && storehook.Of(n.log.Store).Flushed
+	c.syncsLater = why == toFollow && parts.Of(n.log.Store).Flushed
 	defer cancel(nil)
 	l.work.Go(func() { l.sendHeartbeats(inner, c.heartbeat) })
 	err = c.run(inner)
@@ -272,7 +272,7 @@ func (c *copier) append(ctx context.Context, off int64, b []byte) error {
 // write appends whole records and blanks.
 func (c *copier) write(ctx context.Context, off int64, b []byte) error {
 	if c.syncsLater {
-		return storehook.Of(c.n.log.Store).WriteRaw(off, b)
+		return parts.Of(c.n.log.Store).WriteRaw(off, b)
 	}
 	return c.n.log.AppendRaw(ctx, off, b)
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/store/storehook"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
@@ -56,7 +56,7 @@ func (d *driver) init(n *Node) {
 	}
 	config := core.Config{
 		Name: o.Name, Address: n.advertised(), Run: randomID(),
-		Machine: n.state.machine(), Flushed: storehook.Of(n.log.Store).Flushed,
+		Machine: n.state.machine(), Flushed: parts.Of(n.log.Store).Flushed,
 		Elected: o.Lease != nil, Init: o.Init, Master: o.Master == nil, Force: o.AcceptLoss,
 		RocketMQ: o.Protocol == RocketMQ, Acks: o.Acks, DeadAfter: o.DeadAfter, MaxSlaves: o.MaxLinks,
 	}

@@ -6,7 +6,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/commitlog"
-	"github.com/warmlog/warmlog/internal/store/storehook"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
@@ -22,7 +22,7 @@ var (
 	ErrNotHeld = errors.New("not held by enough slaves in time")
 
 	// ErrTooFew: fewer slaves follow closely than Options.Acks. Nothing was written.
-	ErrTooFew = storehook.ErrTooFew
+	ErrTooFew = parts.ErrTooFew
 
 	// ErrStarting: the master does not accept messages yet, because a replica may have messages that it lacks. Nothing
 	// was written.

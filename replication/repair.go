@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/files/corrupt"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/repair"
-	"github.com/warmlog/warmlog/internal/store/storehook"
 )
 
 // repairVersion is the first version of the protocol with frames for corrupt records.
@@ -31,7 +31,7 @@ type repairs struct {
 }
 
 func newRepairs(n *Node) *repairs {
-	return &repairs{n: n, store: storehook.Of(n.log.Store).Repair, again: make(chan struct{}, 1)}
+	return &repairs{n: n, store: parts.Of(n.log.Store).Repair, again: make(chan struct{}, 1)}
 }
 
 // run repairs the log until ctx ends.

@@ -13,7 +13,7 @@ import (
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/reserve"
-	"github.com/warmlog/warmlog/internal/store/storehook"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication/internal/core"
 )
@@ -35,7 +35,7 @@ func (f *stateFile) file() layout.Sealed {
 
 // openState reads the state of a store. A store without one gets an identity, which the core saves when it starts.
 func openState(store *warmlog.Store) (*stateFile, error) {
-	f := &stateFile{paths: layout.Store(store.Dir()), reserve: storehook.Of(store).Reserve, writing: newLock()}
+	f := &stateFile{paths: layout.Store(store.Dir()), reserve: parts.Of(store).Reserve, writing: newLock()}
 	st := &core.State{}
 	if err := f.file().Read(st); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err

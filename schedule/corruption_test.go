@@ -13,7 +13,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/store/storehook"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
@@ -346,7 +346,7 @@ func TestPromotedSlaveRepairsItsJournal(t *testing.T) {
 	slave.copyFrom(master)
 	must(t, slave.store.Dispatch(ctx))
 	slave.flip(master.records(0)[0], fields["body"])
-	_, err := storehook.Of(slave.store).Work.Journal().Positions(ctx)
+	_, err := parts.Of(slave.store).Work.Journal().Positions(ctx)
 	must(t, err)
 	slave.wantCondition(warmlog.WorkLost, false)
 	must(t, slave.store.SetRole(ctx, getmessage.Master))

@@ -5,7 +5,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/store/storehook"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule"
@@ -85,7 +85,7 @@ func TestDeletedTimersFreeTheirPlacesAndDiskSpaceAtOnce(t *testing.T) {
 	for _, id := range []int32{0, 1, 17} { // the last two have the same hash
 		must(t, n.atQueue(5, "out", id))
 	}
-	headroom := &storehook.Of(n.store).Appender.Headroom
+	headroom := &parts.Of(n.store).Appender.Headroom
 	before := headroom.Load()
 	must(t, n.store.DeleteQueue(ctx, "out", 1))
 	if headroom.Load() >= before {

@@ -11,7 +11,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/store/health"
-	"github.com/warmlog/warmlog/internal/store/storehook"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule/journal"
@@ -56,7 +56,7 @@ func (s *Scheduler) setFailure(cause error) {
 		s.o.Logger.Warn("delivering scheduled messages fails; retrying", "error", cause)
 	}
 	if cause != nil || s.failing {
-		storehook.Of(s.store).Health.Update(health.DeliveryFailed, "", cause)
+		parts.Of(s.store).Health.Update(health.DeliveryFailed, "", cause)
 	}
 	s.failing = cause != nil
 }
@@ -214,6 +214,6 @@ func (s *Scheduler) giveUp(st *journal.State, at int64, m *message.Message, mark
 		return err
 	}
 	what := fmt.Sprintf("waiting message for %.255q/%d", m.Topic, m.QueueID)
-	storehook.Of(s.store).Health.ReportLoss(health.Loss{What: what, Offset: at, Cause: cause})
+	parts.Of(s.store).Health.ReportLoss(health.Loss{What: what, Offset: at, Cause: cause})
 	return nil
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/store/storehook"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule/journal"
@@ -96,7 +96,7 @@ func (s *Scheduler) holdNewMessages() {
 	s.covered.Store(term)
 	ctx, cancel := context.WithTimeout(s.ctx, maxHoldWait)
 	defer cancel()
-	if storehook.Of(s.store).Work.Hold(ctx, end) != nil { // the run that finds the message tries again
+	if parts.Of(s.store).Work.Hold(ctx, end) != nil { // the run that finds the message tries again
 		s.covered.Store(0)
 	}
 }

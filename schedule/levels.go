@@ -13,7 +13,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/store/health"
-	"github.com/warmlog/warmlog/internal/store/storehook"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule/journal"
@@ -177,7 +177,7 @@ func (s *Scheduler) deliverLevel(l *level, now int64, setBack bool) error {
 		l.due = s.dueOf(l, d)
 		if l.due > now {
 			// Retention repeats this in each run, and reports a failure.
-			_ = storehook.Of(s.store).Work.Hold(s.ctx, d.physical)
+			_ = parts.Of(s.store).Work.Hold(s.ctx, d.physical)
 			return false, nil
 		}
 		return true, s.changeLevel(l, func(st *journal.State) error {
@@ -234,7 +234,7 @@ func (s *Scheduler) skipLost(l *level, next int64, cause error) error {
 		return err
 	}
 	what := fmt.Sprintf("delayed message %d of level %d", l.next, l.queue+1)
-	storehook.Of(s.store).Health.ReportLoss(health.Loss{What: what, Count: next - l.next, Offset: -1, Cause: cause})
+	parts.Of(s.store).Health.ReportLoss(health.Loss{What: what, Count: next - l.next, Offset: -1, Cause: cause})
 	l.next = next
 	return nil
 }

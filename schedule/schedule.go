@@ -38,7 +38,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/store/storehook"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule/journal"
 )
@@ -114,7 +114,7 @@ func Open(store *warmlog.Store, o Options) (*Scheduler, error) {
 func (s *Scheduler) openJournal() (err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	ledger := storehook.Of(s.store).Work
+	ledger := parts.Of(s.store).Work
 	if len(s.o.Levels.Delays) > 0 && ledger != nil && ledger.Journal() == nil {
 		ledger.AddHolder(levelHolder{s})
 	}

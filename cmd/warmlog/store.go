@@ -14,7 +14,7 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/base/typed"
 	"github.com/warmlog/warmlog/internal/files/layout"
-	"github.com/warmlog/warmlog/internal/store/storehook"
+	"github.com/warmlog/warmlog/internal/store/parts"
 )
 
 // read calls use with a store that it has opened for reading. Afterwards it reports the missing parts of the log, and
@@ -29,7 +29,7 @@ func (a *app) read(ctx context.Context, dir string, o warmlog.Options, use func(
 	if result != nil && !errors.Is(result, errReported) {
 		return result
 	}
-	losses, err := storehook.Of(store).Losses(ctx)
+	losses, err := parts.Of(store).Losses(ctx)
 	for _, loss := range losses {
 		a.corruption(loss)
 		result = errReported

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/commitlog"
-	"github.com/warmlog/warmlog/internal/store/storehook"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
 )
 
@@ -88,7 +88,7 @@ func (s *State) followClock(ctx context.Context, reading time.Time) error {
 		return nil
 	}
 	c.isFollowed = false
-	ctx = storehook.WithReplicasOptional(work.WithOrigin(ctx, work.Repeatable), true)
+	ctx = parts.WithReplicasOptional(work.WithOrigin(ctx, work.Repeatable), true)
 	if err := s.Write(ctx, nil, s.planSteps(now, forward)...); err != nil {
 		return err
 	}

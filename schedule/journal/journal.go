@@ -25,7 +25,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/base/index"
-	"github.com/warmlog/warmlog/internal/store/storehook"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
 )
 
@@ -43,7 +43,7 @@ const noFloor = math.MaxInt64
 // Journal is the journal of a store. Its methods may be called concurrently.
 type Journal struct {
 	store  warmlog.Replica
-	parts  *storehook.Parts
+	parts  *parts.Parts
 	ledger *work.Ledger
 	costs  work.Costs
 	logger *slog.Logger
@@ -89,7 +89,7 @@ type State struct {
 func Open(store *warmlog.Store, logger *slog.Logger) (*Journal, error) {
 	r := store.Replica()
 	j := &Journal{store: r, logger: logger, openTerm: r.Term(), watched: map[string]chan struct{}{}}
-	j.parts = storehook.Of(store)
+	j.parts = parts.Of(store)
 	j.ledger = j.parts.Work
 	if j.ledger != nil { // else the store is read-only, and refuses the compactor
 		j.costs = j.ledger.Costs()
@@ -183,7 +183,7 @@ func (j *Journal) Do(ctx context.Context, f func(*State) error) error {
 	s := j.state
 	s.dropDeleted()
 	if s.resets != nil { // a new master finds them again
-		if err := s.Write(storehook.WithReplicasOptional(ctx, true), nil, s.resets...); err != nil {
+		if err := s.Write(parts.WithReplicasOptional(ctx, true), nil, s.resets...); err != nil {
 			return err
 		}
 		s.resets = nil
@@ -207,7 +207,7 @@ func (j *Journal) Commit(ctx context.Context, f func(*State) error) error {
 		defer func() { wait = s.wait }()
 		return f(s)
 	})
-	if wait == nil || errors.Is(err, storehook.ErrTooFew) { // the error of the wait would hide the refusal
+	if wait == nil || errors.Is(err, parts.ErrTooFew) { // the error of the wait would hide the refusal
 		return err
 	}
 	return cmp.Or(wait(ctx), err)

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/store/storehook"
+	"github.com/warmlog/warmlog/internal/store/parts"
 )
 
 const (
@@ -88,7 +88,7 @@ func (s *State) saveBefore(ctx context.Context, from fund, changes []Change) err
 // log that skips no message, so a save may stop anywhere.
 func (s *State) save(ctx context.Context, from fund, keys []Key) error {
 	defer s.keepHeadroom()
-	ctx = storehook.WithReplicasOptional(ctx, true)
+	ctx = parts.WithReplicasOptional(ctx, true)
 	var record []Change
 	bytes := headerSize
 	flush := func() error {

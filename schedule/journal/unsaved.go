@@ -9,7 +9,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/store/health"
-	"github.com/warmlog/warmlog/internal/store/storehook"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
 )
 
@@ -97,7 +97,7 @@ func (s *State) keepInMemory(ctx context.Context, refusal error, changes []Chang
 			s.setRefusal(refusal)
 		}
 		return err
-	case errors.Is(refusal, storehook.ErrTooFew) && storehook.AreReplicasOptional(ctx) && areRenewals(changes):
+	case errors.Is(refusal, parts.ErrTooFew) && parts.AreReplicasOptional(ctx) && areRenewals(changes):
 		return s.applyInMemory(changes)
 	}
 	return refusal
@@ -109,7 +109,7 @@ func (s *State) applyInMemory(changes []Change) error {
 	if err := s.j.store.Health(); errors.Is(err, warmlog.ErrClosed) || errors.Is(err, warmlog.ErrFailed) {
 		return err
 	}
-	if err := s.j.parts.ReplicasRefusal(); err != nil && !errors.Is(err, storehook.ErrTooFew) {
+	if err := s.j.parts.ReplicasRefusal(); err != nil && !errors.Is(err, parts.ErrTooFew) {
 		return err
 	}
 	u := &s.unsaved

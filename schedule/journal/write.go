@@ -6,7 +6,7 @@ import (
 	"math"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/store/storehook"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 )
@@ -113,7 +113,7 @@ func (s *State) submit(
 		return nil, nil, err
 	}
 	if s.needsReplicas(len(all) > 1, changes) {
-		ctx = storehook.WithReplicasOptional(ctx, false)
+		ctx = parts.WithReplicasOptional(ctx, false)
 	}
 	at, wait, err := store.Submit(ctx, s.term, priority, all...)
 	if from == setAside && priority == warmlog.Urgent && errors.Is(err, warmlog.ErrNoSpace) {

@@ -13,7 +13,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
-	"github.com/warmlog/warmlog/internal/store/storehook"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
@@ -38,7 +38,7 @@ func TestSnapshotIsPacedAndLeavesPageCacheAlone(t *testing.T) {
 	const size, rate = 16 << 20, 32 << 20
 	dir := t.TempDir()
 	s := runningStore(t, dir, size)
-	storehook.Of(s).Disk.SetRateLimit(rate)
+	parts.Of(s).Disk.SetRateLimit(rate)
 	storetest.Retry(t, func(t *testing.T) error {
 		to := filepath.Join(t.TempDir(), "copy")
 		before, began := storetest.ResidencyOf(t, dir), time.Now()
@@ -62,7 +62,7 @@ func sharesBlocks(dir string) bool { return fsutil.NeedsWorkingSpace(dir) }
 
 func TestSlowSnapshotEndsWithItsContext(t *testing.T) {
 	s := storetest.Open(t, coldStore(t, 100), warmlog.Options{})
-	storehook.Of(s).Disk.SetRateLimit(100 << 10)
+	parts.Of(s).Disk.SetRateLimit(100 << 10)
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
 	to := filepath.Join(t.TempDir(), "copy")

@@ -10,7 +10,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/base/iosched"
-	"github.com/warmlog/warmlog/internal/store/storehook"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/backlog"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
@@ -22,7 +22,7 @@ func holdTurn(t *testing.T, s *warmlog.Store) (release func()) {
 	held := make(chan struct{})
 	for range 2 { // the first piece can be the rest of a turn
 		go func() {
-			_ = storehook.Of(s).Disk.Transfer(t.Context(), iosched.Writes, math.MaxInt32, func(_, _ int64) error {
+			_ = parts.Of(s).Disk.Transfer(t.Context(), iosched.Writes, math.MaxInt32, func(_, _ int64) error {
 				<-held
 				return os.ErrClosed
 			})
@@ -92,7 +92,7 @@ func TestBackgroundWorkWaitsForItsTurnAndTheTailDoesNot(t *testing.T) {
 				}
 				release()
 				must(t, <-done)
-				if send(); !storehook.Of(s).Disk.IsPacing() {
+				if send(); !parts.Of(s).Disk.IsPacing() {
 					t.Error("the work has ended the turns")
 				}
 			})

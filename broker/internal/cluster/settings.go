@@ -38,7 +38,7 @@ func (c *Cluster) settingsChanged(share bool) {
 	}
 }
 
-// AroundTruncation is a storehook.AroundTruncation: see [settings.Log.AroundTruncation].
+// AroundTruncation is a parts.AroundTruncation: see [settings.Log.AroundTruncation].
 func (c *Cluster) AroundTruncation(ctx context.Context, off int64, truncate func() error) error {
 	if !c.awaitStart() {
 		return warmlog.ErrClosed

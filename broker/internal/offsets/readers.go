@@ -10,7 +10,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/store/storehook"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -55,7 +55,7 @@ func (o *Offsets) isHeldByJournal(topic string) bool {
 	if topic == protocol.MarkTopic {
 		topic = protocol.HalfTopic
 	}
-	if !storehook.Of(o.store).Work.IsHeld(topic) {
+	if !parts.Of(o.store).Work.IsHeld(topic) {
 		return false
 	}
 	_, err := o.store.QueueEnd(o.ctx, warmlog.JournalTopic, 0)

@@ -8,7 +8,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/group"
 	"github.com/warmlog/warmlog/internal/store/health"
-	"github.com/warmlog/warmlog/internal/store/storehook"
+	"github.com/warmlog/warmlog/internal/store/parts"
 )
 
 // maxFillTime limits the search for further messages once a pop has some, because their invisible time is running. A
@@ -62,7 +62,7 @@ func (f *filling) lease(t Target, req group.Request) error {
 	err := f.leases.TakeFrom(f.ctx, req, &f.batch)
 	for _, corrupt := range f.batch.Corrupt { // the protocol cannot tell the consumer
 		what := fmt.Sprintf("message of %s/%d for group %s", t.Topic, t.Queue, t.Group)
-		storehook.Of(f.s.o.Store).Health.ReportLoss(health.Loss{What: what, Offset: -1, Cause: corrupt})
+		parts.Of(f.s.o.Store).Health.ReportLoss(health.Loss{What: what, Offset: -1, Cause: corrupt})
 	}
 	if f.batch.DeadLetters > 0 {
 		f.noteDeadLetters(t)

@@ -7,7 +7,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
-	"github.com/warmlog/warmlog/internal/store/storehook"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -74,7 +74,7 @@ func (l *Log) AdoptTombstones(ctx context.Context) {
 		different = a.corrections(l.store.Deletions(), ends.Min, ends.Written)
 	}
 	if len(different) > 0 {
-		err := storehook.Of(l.o.Store).ReplaceTombstones(ctx, different)
+		err := parts.Of(l.o.Store).ReplaceTombstones(ctx, different)
 		if errors.Is(err, warmlog.ErrBeyond) || ctx.Err() != nil {
 			return
 		}

@@ -36,7 +36,7 @@ import (
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/group"
 	"github.com/warmlog/warmlog/internal/store/health"
-	"github.com/warmlog/warmlog/internal/store/storehook"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/progress"
@@ -136,7 +136,7 @@ func Open(o Options) (*Coordinator, error) {
 		Setting: "--max-transactions (Options.Transactions.MaxOpen)",
 	}
 	c.postponed = postponedChecks{added: make(chan struct{}, 1), queues: map[audience][]postponedCheck{}}
-	storehook.Of(o.Store).Work.AddHolder(holder{c})
+	parts.Of(o.Store).Work.AddHolder(holder{c})
 	return c, nil
 }
 
@@ -345,5 +345,5 @@ func (c *Coordinator) giveUp(ctx context.Context, offset int64, cause error) err
 // reportLoss reports transactions that have ended without a result and without their messages.
 func (c *Coordinator) reportLoss(count, physical int64, cause error) {
 	loss := health.Loss{What: "half message of a transaction", Count: count, Offset: physical, Cause: cause}
-	storehook.Of(c.o.Store).Health.ReportLoss(loss)
+	parts.Of(c.o.Store).Health.ReportLoss(loss)
 }

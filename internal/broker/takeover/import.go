@@ -9,7 +9,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/store/health"
-	"github.com/warmlog/warmlog/internal/store/storehook"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule/journal"
 )
@@ -70,7 +70,7 @@ func (r *importRun) begin(ctx context.Context) error {
 		return nil
 	}
 	oldest, _ := r.store.Bounds()
-	if err := storehook.Of(r.store).Work.Hold(ctx, oldest); err != nil {
+	if err := parts.Of(r.store).Work.Hold(ctx, oldest); err != nil {
 		return err
 	}
 	return r.write(ctx, advance(completeRow, r.progress.complete))
@@ -224,7 +224,7 @@ func (r *importRun) importTimer(ctx context.Context, st *journal.State, v *messa
 }
 
 func (r *importRun) reportLoss(what string, physical int64, cause error) {
-	storehook.Of(r.store).Health.ReportLoss(health.Loss{What: what, Offset: physical, Cause: cause})
+	parts.Of(r.store).Health.ReportLoss(health.Loss{What: what, Offset: physical, Cause: cause})
 }
 
 // finish records that the import is complete, and syncs the log.

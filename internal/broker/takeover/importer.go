@@ -13,7 +13,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/files/layout"
-	"github.com/warmlog/warmlog/internal/store/storehook"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/schedule"
 	"github.com/warmlog/warmlog/schedule/journal"
@@ -56,7 +56,7 @@ func NewImporter(o Options) *Importer {
 	mark := layout.ReadTakeover(im.paths())
 	im.mark.Store(&mark)
 	im.settled.Store(-1)
-	storehook.Of(im.store).Work.AddHolder(holder{im})
+	parts.Of(im.store).Work.AddHolder(holder{im})
 	return im
 }
 

@@ -13,8 +13,8 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/corrupt"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/repair"
-	"github.com/warmlog/warmlog/internal/store/storehook"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
 )
@@ -56,7 +56,7 @@ func newMaster(t *testing.T) replica {
 	return r
 }
 
-func (r replica) repairer() *repair.Repairer { return storehook.Of(r.Store).Repair }
+func (r replica) repairer() *repair.Repairer { return parts.Of(r.Store).Repair }
 
 func (r replica) bytes() []byte {
 	r.t.Helper()
@@ -319,7 +319,7 @@ func TestZerosDoNotResembleALog(t *testing.T) {
 	s := storetest.Create(t, t.TempDir(), warmlog.Options{})
 	storetest.Append(t, s, "orders", 0, 0, 500)
 	zeros := make([]byte, s.Replica().Ends().Written)
-	if err := storehook.Of(s).Repair.Resembles(t.Context(), 0, zeros); !errors.Is(err, repair.ErrDiverged) {
+	if err := parts.Of(s).Repair.Resembles(t.Context(), 0, zeros); !errors.Is(err, repair.ErrDiverged) {
 		t.Errorf("got %v", err)
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/corrupt"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/repair"
-	"github.com/warmlog/warmlog/internal/store/storehook"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
 )
@@ -32,7 +32,7 @@ func eachWaitingRead(t *testing.T, test func(*testing.T, waitingRead)) {
 			victim := storetest.AppendWanted(t, w.Store, "orders", 10, 100)[5]
 			storetest.AwaitAged(t, w.Store)
 			storetest.FlipInLog(t, w.Dir(), segmentSize, victim.Physical+storetest.InBody)
-			w.repairer = storehook.Of(w.Store).Repair
+			w.repairer = parts.Of(w.Store).Repair
 			w.disconnect = w.repairer.Connect()
 			w.read = func(ctx context.Context) error { return read(ctx, w.Store, victim) }
 			test(t, w)

@@ -10,7 +10,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/store/storehook"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 )
@@ -127,7 +127,7 @@ func Short(offsets []int64) string {
 func AwaitAged(t testing.TB, s *warmlog.Store) {
 	t.Helper()
 	end := s.Replica().Ends().Written
-	waitfor.True(t, "the end of the fresh records", func() bool { return storehook.Of(s).Reader.Log.Fresh() >= end })
+	waitfor.True(t, "the end of the fresh records", func() bool { return parts.Of(s).Reader.Log.Fresh() >= end })
 }
 
 // AwaitEnds waits in [warmlog.Replica.Await] until the ends of a store's log are as wanted.

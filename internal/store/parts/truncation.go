@@ -1,4 +1,4 @@
-package storehook
+package parts
 
 import "context"
 

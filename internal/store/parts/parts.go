@@ -1,5 +1,5 @@
-// Package storehook gives the packages above the store access to parts that the store does not export.
-package storehook
+// Package parts gives the packages above the store access to parts that the store does not export.
+package parts
 
 import (
 	"context"
