@@ -1,0 +1,66 @@
+// Package long lets a test mark itself as long, so that ./check needs no list of tests.
+//
+//	mark        go test -short   go test   WARMLOG_TESTS=long   WARMLOG_TESTS=full
+//	none        runs             runs      runs                 runs
+//	Test        -                -         runs                 runs
+//	Full        -                -         -                    runs
+//
+// ./check sets the variable to long, and ./check --full sets it to full. The cache of go test knows which variables a
+// test has read, so a result with skipped tests is not reused for a run that asks for them.
+package long
+
+import (
+	"os"
+	"runtime/debug"
+	"slices"
+	"testing"
+)
+
+const variable = "WARMLOG_TESTS"
+
+// level is a value of the variable.
+type level string
+
+const (
+	levelLong level = "long"
+	levelFull level = "full"
+)
+
+// Test skips a test that takes many seconds, unless long tests are asked for.
+func Test(t testing.TB) {
+	t.Helper()
+	if asked(t) == "" {
+		t.Skipf("needs %s=%s, which ./check sets", variable, levelLong)
+	}
+}
+
+// Full skips a test that only ./check --full runs: planted bugs, long simulations and measurements of accuracy.
+func Full(t testing.TB) {
+	t.Helper()
+	if asked(t) != levelFull {
+		t.Skipf("needs %s=%s, which ./check --full sets", variable, levelFull)
+	}
+}
+
+// WithoutRace skips a test that the race detector slows down too much, or whose measurements it changes. ./check runs
+// such a test afterwards without the detector.
+func WithoutRace(t testing.TB) {
+	t.Helper()
+	build, ok := debug.ReadBuildInfo()
+	if ok && slices.Contains(build.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
+		t.Skip("needs a build without the race detector")
+	}
+}
+
+// asked returns the level of the run, which is empty by default. With -short it skips the test.
+func asked(t testing.TB) level {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("skipped by -short")
+	}
+	l := level(os.Getenv(variable))
+	if l != "" && l != levelLong && l != levelFull {
+		t.Fatalf("%s is %q: set it to %s or %s", variable, l, levelLong, levelFull)
+	}
+	return l
+}
