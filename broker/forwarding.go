@@ -7,7 +7,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker/internal/forward"
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/broker/routing"
+	"github.com/warmlog/warmlog/routing"
 )
 
 // holdTime is how long a send waits for a master. The wait for its answer ends a second later, and so before the 3 s

@@ -10,11 +10,11 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/offsets"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/broker/routing"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/node/router"
+	"github.com/warmlog/warmlog/routing"
 )
 
 // Bits of a pull's sysFlag. Source: PullSysFlag.

@@ -16,7 +16,6 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/offsets"
 	"github.com/warmlog/warmlog/broker/internal/traffic"
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/broker/routing"
 	"github.com/warmlog/warmlog/internal/broker/config"
 	"github.com/warmlog/warmlog/internal/node/nodehook"
 	"github.com/warmlog/warmlog/internal/node/router"
@@ -24,6 +23,7 @@ import (
 	"github.com/warmlog/warmlog/node"
 	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
+	"github.com/warmlog/warmlog/routing"
 	"github.com/warmlog/warmlog/schedule"
 )
 

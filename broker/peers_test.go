@@ -4,9 +4,9 @@ import (
 	"context"
 	"testing"
 
-	"github.com/warmlog/warmlog/broker/routing"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication"
+	"github.com/warmlog/warmlog/routing"
 )
 
 // BenchmarkPeers measures the list of peers, which many pulls need: at a master with three slaves, and at a slave.

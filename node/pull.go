@@ -9,11 +9,10 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/broker/routing"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/node/router"
+	"github.com/warmlog/warmlog/routing"
 )
 
 // Committed, as the Offset of a [PullRequest], selects the offset of the group. A group without one begins at the first
@@ -120,7 +119,7 @@ func (n *Node) Pull(ctx context.Context, request PullRequest, batch *getmessage.
 			p.Moved = true
 		}
 		verdict := n.router.Decide(p, batch)
-		if verdict.Code != remoting.Success {
+		if verdict.Code != routing.Success {
 			batch.Release()
 		}
 		if !verdict.Waits {
@@ -207,12 +206,12 @@ func (n *Node) longPoll(ctx context.Context, p *router.Pull) error {
 
 // answerPull returns the result of a pull that has read a batch.
 func (n *Node) answerPull(ctx context.Context, p *router.Pull, b *getmessage.Batch, v router.Verdict) PullResult {
-	result := PullResult{NextOffset: b.NextOffset, Moved: p.Moved || v.Code == remoting.PullOffsetMoved}
+	result := PullResult{NextOffset: b.NextOffset, Moved: p.Moved || v.Code == routing.PullOffsetMoved}
 	if result.Moved && !p.Moved {
 		result.Lost = b.Lost
 	}
 	isFirst := p.ID.Offset == 0 || p.ID.Offset == b.MinOffset && n.router.Leads() // a slave may lack earlier messages
-	if v.Code == remoting.Success && p.Request.Group != "" && isFirst {
+	if v.Code == routing.Success && p.Request.Group != "" && isFirst {
 		n.offsets.Begin(p.Position(), p.ID.Offset)
 	}
 	if v.Delays {
@@ -229,7 +228,7 @@ func (n *Node) refusePull(ctx context.Context, p *router.Pull, failure error) (P
 		return PullResult{}, failure
 	}
 	p.ID.Offset = p.Request.Offset // the consumer may have been moved
-	verdict := n.router.Refuse(p.ID, remoting.SystemError)
+	verdict := n.router.Refuse(p.ID, routing.SystemError)
 	if verdict.Broker == routing.NoBroker && !p.Moved { // a move is reported only once, so its result comes first
 		return PullResult{}, failure
 	}

@@ -6,42 +6,51 @@ import (
 	"github.com/warmlog/warmlog/broker/routing"
 )
 
-func TestDeprecatedFieldsDecideWhereTheirSuccessorsAreZero(t *testing.T) {
-	pull := routing.Pull{Status: routing.Found, Suggest: true, Next: 100, End: 1000}
-	for name, row := range map[string]struct {
-		self routing.Broker
-		peer routing.Peer
-		want int64
-	}{
-		"Holds and Little":  {routing.Broker{Little: 10}, routing.Peer{Holds: 1000}, 2},
-		"without Little":    {routing.Broker{}, routing.Peer{Holds: 1000}, 0},
-		"From is too high":  {routing.Broker{Little: 10}, routing.Peer{From: 200, Holds: 1000}, 0},
-		"the peer's Little": {routing.Broker{Little: 10}, routing.Peer{Holds: 1000, Little: 500}, 0},
-		"End wins":          {routing.Broker{Little: 10}, routing.Peer{Holds: 1000, End: 50}, 0},
-		"Start wins":        {routing.Broker{Little: 10}, routing.Peer{From: 200, Start: 50, End: 1000}, 2},
-		"ReturnBelow wins":  {routing.Broker{Little: 10, ReturnBelow: 500}, routing.Peer{End: 1000}, 0},
-		"the peer's wins":   {routing.Broker{Little: 10}, routing.Peer{End: 1000, Little: 500, ReturnBelow: 1}, 2},
-	} {
-		row.self.SlaveRead = true
-		row.peer.ID, row.peer.Alive, row.peer.Readable = 2, true, true
-		peers := []routing.Peer{row.peer}
-		a := routing.Rules(0).Answer(row.self, routing.Group{WhenSlow: routing.AnySlave}, pull, routing.Reader{}, peers)
-		if a.Broker != row.want {
-			t.Errorf("%s: broker %d, want %d", name, a.Broker, row.want)
+// The codes of answers, as RocketMQ numbers them.
+const success, notFound, retry, moved = 0, 19, 20, 21
+
+func TestRulesChooseASlave(t *testing.T) {
+	master := routing.Broker{ID: routing.MasterID, SlaveRead: true}
+	group := routing.Group{BrokerID: routing.MasterID, WhenSlow: routing.AnySlave}
+	pull := routing.Pull{Status: routing.Found, Suggest: true, Next: 1 << 30, End: 9 << 30}
+	slaves := []routing.Peer{{ID: 7, Alive: true, Readable: true, Holds: 9 << 30}}
+	all, err := routing.ParseRules("able,share,near,hold,steady")
+	if err != nil || all != routing.Able|routing.Share|routing.Near|routing.Hold|routing.Steady {
+		t.Fatalf("rules %b: %v", all, err)
+	}
+	for rules, want := range map[routing.Rules]int64{all: 7, routing.RocketMQ: 1} {
+		if a := rules.Answer(master, group, pull, routing.Reader{}, slaves); a != (routing.Answer{Broker: want}) {
+			t.Errorf("rules %b: %+v, want broker %d", rules, a, want)
 		}
-		if peers[0] != row.peer {
-			t.Errorf("%s: the caller's peer was changed to %+v", name, peers[0])
+	}
+	closed := routing.Broker{ID: 1, Slave: true}
+	if a := routing.RocketMQ4(closed, group, pull); a.Code != success {
+		t.Errorf("a slave of RocketMQ 4 without SlaveRead: %+v", a)
+	}
+	if a := routing.RocketMQ5(closed, group, pull); a.Broker != routing.NoBroker {
+		t.Errorf("a slave of RocketMQ 5 without SlaveRead: %+v", a)
+	}
+}
+
+func TestStatusesHaveTheirCodes(t *testing.T) {
+	for status, want := range map[routing.Status]int32{
+		routing.Found: success, routing.NoMatchedMessage: retry, routing.MessageWasRemoving: retry,
+		routing.OffsetFoundNull: notFound, routing.OffsetOverflowOne: notFound, routing.NoMatchedLogicQueue: notFound,
+		routing.NoMessageInQueue: notFound, routing.OffsetOverflowBadly: moved, routing.OffsetTooSmall: moved,
+		routing.OffsetReset: moved,
+	} {
+		if code := routing.Code(routing.Pull{Status: status}); code != want {
+			t.Errorf("status %d: code %d, want %d", status, code, want)
 		}
 	}
 }
 
-func TestAnswerWithoutDeprecatedFieldsAllocatesNothing(t *testing.T) {
-	allocations := testing.AllocsPerRun(10, func() {
-		peers := [...]routing.Peer{{ID: routing.MasterID, Alive: true, End: 1000}}
-		self := routing.Broker{ID: 1, Slave: true, SlaveRead: true}
-		routing.Rules(0).Answer(self, routing.Group{}, routing.Pull{}, routing.Reader{}, peers[:])
-	})
-	if allocations != 0 {
-		t.Errorf("%v allocations", allocations)
+func TestClientFollowsAnAnswer(t *testing.T) {
+	var table routing.Table
+	queue := routing.Queue{Topic: "Orders", Broker: "broker-a"}
+	table.Answered(queue, routing.Answer{Code: success, Broker: 1})
+	got, ok := routing.Find(map[int64]string{0: "master", 1: "slave"}, table.Target(queue, -1), false)
+	if !ok || got != (routing.Choice{ID: 1, Address: "slave"}) {
+		t.Errorf("%+v, %v", got, ok)
 	}
 }

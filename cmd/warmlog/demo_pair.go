@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/broker/routing"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/replication"
+	"github.com/warmlog/warmlog/routing"
 )
 
 // The broker ids of the demo's nodes.

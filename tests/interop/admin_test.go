@@ -7,9 +7,9 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/broker"
-	"github.com/warmlog/warmlog/broker/routing"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
+	"github.com/warmlog/warmlog/routing"
 )
 
 // mqadmin works with this broker, and its changes apply at once.

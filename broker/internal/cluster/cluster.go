@@ -28,13 +28,13 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/settings"
 	"github.com/warmlog/warmlog/broker/internal/traffic"
 	"github.com/warmlog/warmlog/broker/nameservice"
-	"github.com/warmlog/warmlog/broker/routing"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/node/router"
 	"github.com/warmlog/warmlog/node"
 	"github.com/warmlog/warmlog/replication"
+	"github.com/warmlog/warmlog/routing"
 )
 
 // Options describe a broker. Most fields are those of broker.Options.

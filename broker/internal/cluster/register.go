@@ -8,9 +8,9 @@ import (
 
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/nameservice"
-	"github.com/warmlog/warmlog/broker/routing"
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/progress"
+	"github.com/warmlog/warmlog/routing"
 )
 
 // Names returns the broker's connection with the name servers.

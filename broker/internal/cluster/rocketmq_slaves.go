@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/broker/routing"
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/node/router"
+	"github.com/warmlog/warmlog/routing"
 )
 
 // This file is for a master whose slaves are RocketMQ brokers. They send no documents, so the master finds them

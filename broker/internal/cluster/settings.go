@@ -9,9 +9,9 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/internal/settings"
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/broker/routing"
 	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/replication"
+	"github.com/warmlog/warmlog/routing"
 )
 
 func (c *Cluster) openSettings() *settings.Log {

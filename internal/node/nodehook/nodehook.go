@@ -6,11 +6,11 @@ import (
 	"context"
 	"iter"
 
-	"github.com/warmlog/warmlog/broker/routing"
 	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/node/router"
 	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
+	"github.com/warmlog/warmlog/routing"
 )
 
 // Hooks extend one node. Each function may be nil, and may be called before Open returns.

@@ -4,9 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/broker/routing"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/routing"
 )
 
 // detours tracks consumers that were sent to a slave which could not serve them.
@@ -44,14 +43,14 @@ func (r *Router) reportResult(p *Pull, batch *getmessage.Batch, answer routing.A
 	if r.options.Rules == routing.RocketMQ || r.store.Role() != getmessage.Slave || p.Outdated {
 		return false
 	}
-	repeats := answer.Code == remoting.PullRetryImmediately && batch.NextOffset == p.Request.Offset
+	repeats := answer.Code == routing.PullRetryImmediately && batch.NextOffset == p.Request.Offset
 	switch {
-	case answer.Code == remoting.Success:
+	case answer.Code == routing.Success:
 		if r.detours.reported.remove(p.ID) {
 			r.announce()
 		}
 	case answer.Broker != routing.MasterID:
-	case (repeats || answer.Code == remoting.PullNotFound) && r.lacksEntries(p, batch):
+	case (repeats || answer.Code == routing.PullNotFound) && r.lacksEntries(p, batch):
 		r.reportRefusal(p.ID)
 		return r.detours.returned.add(p.ID)
 	case repeats: // outside of this log

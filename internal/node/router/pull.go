@@ -3,10 +3,9 @@ package router
 import (
 	"time"
 
-	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/broker/routing"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/node/offsets"
+	"github.com/warmlog/warmlog/routing"
 )
 
 // Pull is a pull without an answer. Its owner takes these steps, and repeats them after a long poll:
@@ -80,7 +79,7 @@ func (r *Router) limitWait(p *Pull) {
 
 // hasWaitedInVain reports whether a pull has got no message at a slave for maxSlaveWait.
 func (p *Pull) hasWaitedInVain(answer routing.Answer) bool {
-	return answer.Code != remoting.Success && !p.leavesAt.IsZero() && !time.Now().Before(p.leavesAt)
+	return answer.Code != routing.Success && !p.leavesAt.IsZero() && !time.Now().Before(p.leavesAt)
 }
 
 // SendsHome reports whether this node is a slave whose rules send the consumers that it cannot serve to the master.
@@ -91,7 +90,7 @@ func (r *Router) SendsHome() bool {
 
 // Verdict is what the owner of a pull does next.
 type Verdict struct {
-	// Answer contains the public id of the node for the next pull. Only with remoting.Success the consumer gets the
+	// Answer contains the public id of the node for the next pull. Only with routing.Success the consumer gets the
 	// records.
 	routing.Answer
 	Waits  bool // do not answer yet, but begin a long poll
@@ -128,7 +127,7 @@ func (r *Router) Decide(p *Pull, batch *getmessage.Batch) Verdict {
 
 	// A pull waits a second time only if its filter has rejected the records that woke it.
 	rejected := p.Waited && !p.Outdated && status == routing.NoMatchedMessage && batch.NextOffset == batch.MaxOffset
-	empty := !p.Waited && answer.Code == remoting.PullNotFound && !leaves
+	empty := !p.Waited && answer.Code == routing.PullNotFound && !leaves
 	if (rejected || empty) && time.Now().Before(p.Deadline) {
 		if rejected {
 			p.Request.Offset = batch.NextOffset
@@ -141,7 +140,7 @@ func (r *Router) Decide(p *Pull, batch *getmessage.Batch) Verdict {
 		return Verdict{Answer: answer, Waits: true}
 	}
 	r.verdicts.put(p.ID.key(), answer.Broker, reason, time.Time{})
-	repeats := answer.Code == remoting.PullRetryImmediately && batch.NextOffset == p.Request.Offset
+	repeats := answer.Code == routing.PullRetryImmediately && batch.NextOffset == p.Request.Offset
 	return Verdict{Answer: answer, Holds: holds, Delays: repeats && !leaves && r.options.Rules != routing.RocketMQ}
 }
 
@@ -164,12 +163,12 @@ func Served(p *Pull, batch *getmessage.Batch, answer routing.Answer) bool {
 	switch {
 	case p.Moved:
 		return false
-	case answer.Code == remoting.PullNotFound:
+	case answer.Code == routing.PullNotFound:
 		return p.Request.Offset == batch.MaxOffset
-	case answer.Code == remoting.PullRetryImmediately:
+	case answer.Code == routing.PullRetryImmediately:
 		return batch.NextOffset > p.Request.Offset
 	}
-	return answer.Code == remoting.Success
+	return answer.Code == routing.Success
 }
 
 // Refuse returns the verdict on a pull that has failed with a code. A slave sends the consumer to the master: see

@@ -3,8 +3,8 @@ package router
 import (
 	"slices"
 
-	"github.com/warmlog/warmlog/broker/routing"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/routing"
 )
 
 // Reason explains which node a consumer reads from. Nodes exchange the numbers, so add new reasons at the end.

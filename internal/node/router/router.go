@@ -1,5 +1,5 @@
 // Package router decides at one node where a consumer pulls next. It collects what the pure rules of package
-// broker/routing need: the roles, logs and settings of the other nodes.
+// routing need: the roles, logs and settings of the other nodes.
 //
 // Invariant: a master sends a consumer only to a slave that can serve it, and a slave that cannot returns it within
 // seconds. Until then, no node sends a consumer to another one that would move it back. The state is in memory only.
@@ -20,9 +20,9 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/broker/routing"
 	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/replication"
+	"github.com/warmlog/warmlog/routing"
 )
 
 // Options describe the node of a router.

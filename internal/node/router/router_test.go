@@ -3,9 +3,9 @@ package router
 import (
 	"testing"
 
-	"github.com/warmlog/warmlog/broker/routing"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/replication"
+	"github.com/warmlog/warmlog/routing"
 )
 
 // Package routing has its own constants for the statuses of pulls, with the same values as getmessage.

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/warmlog/warmlog/broker/routing"
+	"github.com/warmlog/warmlog/routing"
 )
 
 // Route is the node that a group reads a queue from.

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warmlog/warmlog/broker/routing"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/routing"
 )
 
 var start = time.Unix(1_000_000_000, 0)

@@ -1,9 +1,5 @@
 package routing
 
-import (
-	"github.com/warmlog/warmlog/broker/remoting"
-)
-
 // MasterID is the broker id of a master.
 const MasterID = 0
 
@@ -63,14 +59,14 @@ type Pull struct {
 
 // Answer is the answer to a pull.
 type Answer struct {
-	Code   int32 // see package remoting
+	Code   int32 // such as Success
 	Broker int64 // id of the broker for the next pull, or NoBroker
 }
 
 // NoBroker is the Broker of an answer that suggests none.
 const NoBroker = -1
 
-// Code returns the code for the status of a pull. A pull with the code remoting.PullNotFound is held first, if it may
+// Code returns the code for the status of a pull. A pull with the code PullNotFound is held first, if it may
 // be.
 //
 //	FOUND                                    success
@@ -85,17 +81,17 @@ const NoBroker = -1
 func Code(p Pull) int32 {
 	switch p.Status {
 	case Found:
-		return remoting.Success
+		return Success
 	case NoMatchedMessage, MessageWasRemoving:
-		return remoting.PullRetryImmediately
+		return PullRetryImmediately
 	case OffsetFoundNull, OffsetOverflowOne:
-		return remoting.PullNotFound
+		return PullNotFound
 	case NoMatchedLogicQueue, NoMessageInQueue:
 		if p.Offset == 0 {
-			return remoting.PullNotFound
+			return PullNotFound
 		}
 	}
-	return remoting.PullOffsetMoved
+	return PullOffsetMoved
 }
 
 // RocketMQ5 answers like RocketMQ 5.3.
@@ -120,7 +116,7 @@ func Code(p Pull) int32 {
 // Source: PullMessageProcessor.rejectRequest and composeResponseHeader, and DefaultPullMessageResultHandler.
 func RocketMQ5(b Broker, g Group, p Pull) Answer {
 	if b.Slave && !b.SlaveRead {
-		return Answer{remoting.SystemBusy, NoBroker}
+		return Answer{SystemBusy, NoBroker}
 	}
 	a := Answer{Code(p), MasterID}
 	if b.SlaveRead && !b.InContainer {
@@ -129,7 +125,7 @@ func RocketMQ5(b Broker, g Group, p Pull) Answer {
 	if b.ID != MasterID && !p.Suggest && b.MinID == MasterID {
 		a.Broker = MasterID
 		if p.Status != Found {
-			a.Code = remoting.PullRetryImmediately
+			a.Code = PullRetryImmediately
 		}
 	}
 	return b.unchecked(g, a)
@@ -165,8 +161,8 @@ func (g Group) choose(p Pull) int64 {
 // unchecked replaces "offset moved" by "retry immediately" at a slave without OffsetCheck: it may only lack messages
 // that the master has.
 func (b Broker) unchecked(g Group, a Answer) Answer {
-	if a.Code == remoting.PullOffsetMoved && b.Slave && !b.OffsetCheck {
-		return Answer{remoting.PullRetryImmediately, g.BrokerID}
+	if a.Code == PullOffsetMoved && b.Slave && !b.OffsetCheck {
+		return Answer{PullRetryImmediately, g.BrokerID}
 	}
 	return a
 }

@@ -3,8 +3,7 @@ package routing_test
 import (
 	"fmt"
 
-	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/broker/routing"
+	"github.com/warmlog/warmlog/routing"
 )
 
 // A master has three slaves. A consumer far behind has pulled messages from it, and gets the id of a slave for its next
@@ -35,7 +34,7 @@ func ExampleRules_Answer_slave() {
 	master := []routing.Peer{{ID: routing.MasterID, Alive: false}}
 
 	a := routing.Rules(0).Answer(slave, routing.Group{}, pull, routing.Reader{}, master)
-	fmt.Println(a.Code == remoting.PullNotFound, a.Broker)
+	fmt.Println(a.Code == routing.PullNotFound, a.Broker)
 	// Output: true 0
 }
 
@@ -49,7 +48,7 @@ func ExampleTable() {
 	target, _ := routing.Find(route, table.Target(queue, noChoice), false)
 	fmt.Println(target.Address, "commits progress:", !target.Slave())
 
-	table.Answered(queue, routing.Answer{Code: remoting.Success, Broker: 1}) // suggestWhichBrokerId
+	table.Answered(queue, routing.Answer{Code: routing.Success, Broker: 1}) // suggestWhichBrokerId
 	target, _ = routing.Find(route, table.Target(queue, noChoice), false)
 	fmt.Println(target.Address, "commits progress:", !target.Slave())
 

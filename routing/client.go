@@ -4,8 +4,6 @@ import (
 	"maps"
 	"slices"
 	"sync"
-
-	"github.com/warmlog/warmlog/broker/remoting"
 )
 
 // Queue identifies a queue of a topic. Broker is the name that a master and its slaves share.
@@ -25,7 +23,7 @@ type Table struct {
 // immediately and offset moved are ignored: see [Table.Failed].
 func (t *Table) Answered(q Queue, a Answer) {
 	switch a.Code {
-	case remoting.Success, remoting.PullNotFound, remoting.PullRetryImmediately, remoting.PullOffsetMoved:
+	case Success, PullNotFound, PullRetryImmediately, PullOffsetMoved:
 	default:
 		return
 	}

@@ -1,10 +1,6 @@
 package routing
 
-import (
-	"testing"
-
-	"github.com/warmlog/warmlog/broker/remoting"
-)
+import "testing"
 
 func TestFind(t *testing.T) {
 	both, far := map[int64]string{0: "m", 2: "s"}, map[int64]string{5: "x", 3: "y"}
@@ -50,7 +46,8 @@ func TestTable(t *testing.T) {
 		table.Answered(q, Answer{code, int64(i + 1)})
 		expect("an answer", int64(i+1))
 	}
-	for _, code := range []int32{busy, remoting.SystemError, remoting.NoPermission, remoting.TopicNotExist, remoting.SubscriptionNotExist} {
+	const noPermission, topicNotExist, subscriptionNotExist = 16, 17, 24
+	for _, code := range []int32{busy, SystemError, noPermission, topicNotExist, subscriptionNotExist} {
 		table.Answered(q, Answer{code, MasterID})
 		expect("an error", 4)
 	}

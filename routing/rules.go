@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/cespare/xxhash/v2"
-	"github.com/warmlog/warmlog/broker/remoting"
 )
 
 // Rules are this project's improvements of RocketMQ's routing. Combine them with |. The zero value means all of them.
@@ -154,17 +153,17 @@ func (r Rules) atSlave(b Broker, g Group, p Pull, peers []Peer) Answer {
 	case !r.has(Hold):
 		return a
 	case p.Status == OffsetReset && master != nil:
-		return Answer{remoting.PullOffsetMoved, MasterID}
+		return Answer{PullOffsetMoved, MasterID}
 	case p.Status == OffsetReset: // with another code, the consumer would commit its old offset again
-		return Answer{remoting.PullOffsetMoved, b.ID}
+		return Answer{PullOffsetMoved, b.ID}
 	case master != nil && (p.Status == OffsetTooSmall || r.has(Able) && master.End-p.End > b.ReturnBelow):
-		return Answer{remoting.PullRetryImmediately, MasterID}
+		return Answer{PullRetryImmediately, MasterID}
 	case p.Status != OffsetTooSmall: // the slave may lack messages that the master has
-		return Answer{remoting.PullNotFound, unserved}
+		return Answer{PullNotFound, unserved}
 	case b.OffsetCheck:
-		return Answer{remoting.PullOffsetMoved, b.ID}
+		return Answer{PullOffsetMoved, b.ID}
 	default:
-		return Answer{remoting.PullRetryImmediately, unserved}
+		return Answer{PullRetryImmediately, unserved}
 	}
 }
 
@@ -172,7 +171,7 @@ func (r Rules) atSlave(b Broker, g Group, p Pull, peers []Peer) Answer {
 // although the master may serve them. With the rule Able, the slave sends them to the master instead.
 func (r Rules) Refuse(b Broker, code int32, peers []Peer) Answer {
 	if r.has(Able) && b.Slave && masterOf(peers) != nil {
-		return Answer{remoting.PullRetryImmediately, MasterID}
+		return Answer{PullRetryImmediately, MasterID}
 	}
 	return Answer{code, NoBroker}
 }

@@ -4,16 +4,14 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-
-	"github.com/warmlog/warmlog/broker/remoting"
 )
 
 const (
-	ok    = remoting.Success
-	none  = remoting.PullNotFound
-	retry = remoting.PullRetryImmediately
-	moved = remoting.PullOffsetMoved
-	busy  = remoting.SystemBusy
+	ok    = Success
+	none  = PullNotFound
+	retry = PullRetryImmediately
+	moved = PullOffsetMoved
+	busy  = SystemBusy
 )
 
 // The expected codes are for pulls from offset 0 and from a later one.
