@@ -101,6 +101,13 @@ func (s *Store) SetRetention(r Retention) error {
 	return s.retention.SetLimits(retention.Limits(r))
 }
 
+// ResumeRetention ends Options.PauseRetention. It has no effect if retention is not paused.
+func (s *Store) ResumeRetention() {
+	if !s.readOnly {
+		s.retention.Resume()
+	}
+}
+
 // Unread is the number of messages of a queue that are deleted before a consumer group has read them.
 type Unread struct {
 	Group    string
@@ -162,7 +169,7 @@ func (s *Store) openRetention(ctx context.Context) error {
 	s.retention, err = retention.New(retention.Options{
 		Paths: s.paths, Log: s.log, Appender: s.appender, Dispatcher: s.dispatch, Checkpoints: s.checkpoints,
 		Health: s.health, Work: s.work, Host: retentionHost{s}, Logger: o.Logger,
-		Paused:           parts.IsRetentionPaused(ctx),
+		Paused:           o.PauseRetention || parts.IsRetentionPaused(ctx),
 		FixedSegmentSize: o.SegmentSize != 0, Clock: o.Clock, Elapsed: o.elapsed,
 		Expiring: retentionEvent(o.Events.Expiring), Expired: retentionEvent(o.Events.Expired), Closing: s.run.Done(),
 	}, retention.Limits(o.Retention))

@@ -6,6 +6,9 @@ import "context"
 // read them, and calls truncate to remove them.
 type AroundTruncation func(ctx context.Context, off int64, truncate func() error) error
 
+// SetAroundTruncation makes warmlog.Replica.Truncate call f. It must be called before replication starts.
+func (p *Parts) SetAroundTruncation(f AroundTruncation) { p.AroundTruncation = f }
+
 type aroundKey struct{}
 
 // WithAroundTruncation returns a context with which warmlog.OpenContext opens a store whose Replica.Truncate calls f.
