@@ -16,6 +16,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/testing/fixtures"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
@@ -32,6 +33,7 @@ func hotPulls(t testing.TB, store *warmlog.Store, batch *getmessage.Batch, n int
 }
 
 func TestHotGetAllocatesNothing(t *testing.T) {
+	long.WithoutRace(t)
 	store := storetest.Open(t, filepath.Join(fixtures.Unpack(t, "5.3.3-clean"), "store"), warmlog.Options{})
 	storetest.LockFiles(t, store.Dir())
 	var batch getmessage.Batch

@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/progress"
@@ -60,6 +61,7 @@ func numbers(from, to int) (all []string) {
 // The saved progress of delayed messages is too high or too low, or a crash has cost the end of the log. Each message is
 // delivered once.
 func TestDelayedMessagesWithWrongProgress(t *testing.T) {
+	long.WithoutRace(t)
 	const due, messages = 20, 30
 	soon, late := []time.Duration{time.Millisecond}, []time.Duration{time.Hour}
 	for _, row := range []struct {

@@ -10,6 +10,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/offline"
 	"github.com/warmlog/warmlog/progress"
@@ -114,6 +115,7 @@ var unusualValues = []string{
 // FuzzRequests checks that every request is answered, or ends its connection. Other clients are served, and the
 // broker's tables can be parsed.
 func FuzzRequests(f *testing.F) {
+	long.WithoutRace(f)
 	for _, r := range requests {
 		f.Add(r.code, byte(0), r.fields, []byte(r.body))
 		fields := strings.Split(r.fields, " ")

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/progress"
 )
@@ -383,6 +384,7 @@ func TestTooLarge(t *testing.T) {
 // TestCutAnywhere truncates each real file at each byte. No part is accepted as a file, and the backup is used for
 // small files.
 func TestCutAnywhere(t *testing.T) {
+	long.WithoutRace(t)
 	for kind, load := range kinds {
 		for _, path := range real(t, kind) {
 			whole, err := os.ReadFile(path)

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -144,6 +145,7 @@ func (s *Server) usedMemory() int64 {
 
 // The memory of a kept request counts until it is answered, also if the peer expects no answer.
 func TestMemoryOfKeptRequests(t *testing.T) {
+	long.WithoutRace(t)
 	const size = 1 << 20
 	kept := make(chan *Request)
 	address, s := startServer(t, Options{Handler: func(r *Request) { kept <- r.Keep() }})

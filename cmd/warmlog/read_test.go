@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/internal/testing/fixtures"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
@@ -32,6 +33,7 @@ func manifestLine(t *testing.T, m *messageJSON) string {
 
 // cat prints what RocketMQ knows of its messages, and append continues the stores of its brokers.
 func TestStoresOfBrokers(t *testing.T) {
+	long.WithoutRace(t)
 	for _, name := range fixtures.Stores {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

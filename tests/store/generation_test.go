@@ -10,6 +10,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
@@ -249,6 +250,7 @@ func TestMessagesEndsWithItsGeneration(t *testing.T) {
 }
 
 func TestHotPullAllocatesNothing(t *testing.T) {
+	long.WithoutRace(t)
 	s := storetest.Create(t, t.TempDir(), warmlog.Options{})
 	reqs := make([]getmessage.Request, 3)
 	for id := range reqs {

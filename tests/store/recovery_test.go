@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/offline"
@@ -102,6 +103,7 @@ func recoveryRewritesAfterFailedSync(t *testing.T) {
 // Recovery rebuilds queues and index entry by entry, over several segments, from records that are smaller and
 // larger than a block.
 func TestRecoveryRebuildsQueuesAndIndex(t *testing.T) {
+	long.WithoutRace(t)
 	t.Parallel()
 	rnd := rand.New(rand.NewPCG(1, 2))
 	s := storetest.New(t, t.TempDir(), storetest.Options{SegmentSize: 8 << 20, IndexEntries: 100_000})

@@ -15,6 +15,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
@@ -230,6 +231,7 @@ func searches(t *testing.T, s *warmlog.Store, when string) {
 // The clock is wrong for some messages. Searches by time still return what a linear scan finds, at the leader
 // and at a follower.
 func TestTimeSearchAfterClockWasSetBack(t *testing.T) {
+	long.WithoutRace(t)
 	t.Parallel()
 	for name, wrong := range map[string]time.Duration{"ahead": 10 * year, "behind": -10 * year, "an hour ahead": time.Hour} {
 		t.Run(name, func(t *testing.T) {

@@ -11,10 +11,12 @@ import (
 
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/base/iosched"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/message"
 )
 
 func TestQueuesAndGroupsShareOneScan(t *testing.T) {
+	long.WithoutRace(t)
 	for _, c := range []struct {
 		queues, groups int
 		size           int64
@@ -115,6 +117,7 @@ func TestOneGoroutineServesManyQueues(t *testing.T) {
 
 // The same reader scans on one disk, and makes exact reads on another.
 func TestSparseReaderFollowsTheCostsOfItsDisk(t *testing.T) {
+	long.WithoutRace(t)
 	for name, d := range map[string]device{
 		"SSD":          ssd,
 		"volume":       volume,
@@ -179,6 +182,7 @@ func TestConvoyLeavesAReaderThatStops(t *testing.T) {
 }
 
 func TestReadersFarApartMakeLargeReads(t *testing.T) {
+	long.WithoutRace(t)
 	simulate(t, ssd, 12*mib, func(t *testing.T, s *simulation) {
 		s.fill(1, 8<<10, 384*mib)
 		var readers []*reader
@@ -223,6 +227,7 @@ func TestHistoryDoesNotGrowBesideAProducer(t *testing.T) {
 }
 
 func TestMemoryIsReturned(t *testing.T) {
+	long.WithoutRace(t)
 	simulate(t, volume, 256*mib, func(t *testing.T, s *simulation) {
 		s.fill(1, 8<<10, 96*mib)
 		s.replay(t.Context(), s.readers("fast"))

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/internal/store/keyindex"
+	"github.com/warmlog/warmlog/internal/testing/long"
 )
 
 // writer writes index files as RocketMQ does: one number after the other, in the order of IndexFile.putKey. It calls
@@ -97,6 +98,7 @@ func liveLog(t *testing.T, n int) *log {
 
 // Between any two writes of RocketMQ, and so after a kill, searches return complete results and find no corruption.
 func TestReadBetweenWrites(t *testing.T) {
+	long.WithoutRace(t)
 	l := liveLog(t, 40)
 	dir := t.TempDir()
 	x := keyindex.New(dir, nil)

@@ -13,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/keyindex"
 	"github.com/warmlog/warmlog/internal/testing/fixtures"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
 )
@@ -106,6 +107,7 @@ var uniqueKey = regexp.MustCompile(`UNIQ_KEY=([^,}]*)`)
 // A search for each key of each message returns the messages that RocketMQ decoded, for three ranges of time. Prepared
 // messages are in no queue, and thus only in the log.
 func TestFindEqualsMessagesOfRocketMQ(t *testing.T) {
+	long.WithoutRace(t)
 	eachRocketMQStore(t, func(t *testing.T, s *rocketMQStore) {
 		byKey, queued := map[[2]string][]fixtures.Message{}, map[int64]bool{}
 		from, to := int64(math.MaxInt64), int64(0)
