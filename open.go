@@ -110,7 +110,7 @@ func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 		Appender: s.appender, Health: s.health, Retention: s.retention, Work: s.work, Repair: s.openRepairer(),
 		Reserve: s.reserve(), Threshold: s.threshold, Flushed: s.options.Durability == Flushed,
 		ReplicasRefusal: s.replicasRefusal, ReplaceTombstones: s.replaceTombstones,
-		AroundTruncation: parts.AroundTruncationOf(ctx), Reader: s.reader, QueueIDs: s.queues.IDs,
+		Reader: s.reader, QueueIDs: s.queues.IDs,
 		Disk: mapfile.DiskOf(s.cache), Files: s.cache, WriteRaw: s.appendRaw, Losses: s.findLosses,
 	})
 	s.startLoops()
@@ -204,7 +204,7 @@ func (s *Store) startWriting(ctx context.Context) error {
 		err = nil // the follower shows less after it is reopened
 	}
 	if err == nil {
-		err = s.openRetention(ctx)
+		err = s.openRetention()
 	}
 	if err == nil {
 		err = recovery.Commit(ctx, s.recoveryParts(), s.recovered)

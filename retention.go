@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/retention"
 	"github.com/warmlog/warmlog/internal/store/work"
 )
@@ -162,14 +161,14 @@ func retentionEvent(event func(Expired)) func(retention.Expired) {
 }
 
 // openRetention creates the manager of retention. It fails if the segments are too large for the limits.
-func (s *Store) openRetention(ctx context.Context) error {
+func (s *Store) openRetention() error {
 	s.openLedger()
 	o := &s.options
 	var err error
 	s.retention, err = retention.New(retention.Options{
 		Paths: s.paths, Log: s.log, Appender: s.appender, Dispatcher: s.dispatch, Checkpoints: s.checkpoints,
 		Health: s.health, Work: s.work, Host: retentionHost{s}, Logger: o.Logger,
-		Paused:           o.PauseRetention || parts.IsRetentionPaused(ctx),
+		Paused:           o.PauseRetention,
 		FixedSegmentSize: o.SegmentSize != 0, Clock: o.Clock, Elapsed: o.elapsed,
 		Expiring: retentionEvent(o.Events.Expiring), Expired: retentionEvent(o.Events.Expired), Closing: s.run.Done(),
 	}, retention.Limits(o.Retention))

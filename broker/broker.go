@@ -20,9 +20,8 @@ import (
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/broker/config"
 	"github.com/warmlog/warmlog/internal/broker/takeover"
-	"github.com/warmlog/warmlog/internal/node/nodehook"
+	"github.com/warmlog/warmlog/internal/node/lifecycle"
 	"github.com/warmlog/warmlog/internal/node/router"
-	"github.com/warmlog/warmlog/node"
 	"github.com/warmlog/warmlog/replication"
 	"github.com/warmlog/warmlog/schedule"
 )
@@ -37,7 +36,7 @@ type Broker struct {
 	began   time.Time      // when the broker was opened
 
 	// The node, and those of its parts that handlers use.
-	node        *node.Node
+	node        *lifecycle.Node
 	store       *warmlog.Store
 	replication *replication.Node
 	router      *router.Router
@@ -75,8 +74,8 @@ type Broker struct {
 	closeOnce func() error
 }
 
-// view implements nodehook.Viewer.
-type view = nodehook.Access
+// view implements router.Viewer.
+type view = router.Access
 
 // Address returns the address for clients.
 func (b *Broker) Address() string { return b.address }

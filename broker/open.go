@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"iter"
 	"net"
 	"runtime"
 	"sync"
@@ -17,10 +18,9 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/traffic"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/broker/config"
-	"github.com/warmlog/warmlog/internal/node/nodehook"
+	"github.com/warmlog/warmlog/internal/node/lifecycle"
+	nodeoffsets "github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/node/router"
-	"github.com/warmlog/warmlog/internal/store/parts"
-	"github.com/warmlog/warmlog/node"
 	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
 	"github.com/warmlog/warmlog/routing"
@@ -34,7 +34,7 @@ func Open(ctx context.Context, o Options) (*Broker, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open broker: %w", err)
 	}
-	b := newBroker(o, config.GivenOf(ctx))
+	b := newBroker(o)
 	if err := b.open(ctx); err != nil {
 		return b, errors.Join(fmt.Errorf("open broker: %w", err), b.Close())
 	}
@@ -42,11 +42,11 @@ func Open(ctx context.Context, o Options) (*Broker, error) {
 }
 
 // newBroker returns a broker with the parts that need neither a port nor a file.
-func newBroker(o Options, given config.Given) *Broker {
+func newBroker(o Options) *Broker {
 	b := &Broker{
 		o:         o,
 		began:     time.Now(),
-		settings:  config.NewKeeper(o.settings(), given),
+		settings:  config.NewKeeper(o.settings(), o.given),
 		consumers: clients.NewConsumers(o.MaxTable),
 		producers: clients.NewProducers(o.MaxTable),
 		locks:     clients.NewLocks(o.MaxTable),
@@ -161,44 +161,28 @@ func (b *Broker) peerTLS() *tls.Config {
 
 // openNode opens the store, the tables and replication. Retention is paused.
 func (b *Broker) openNode(ctx context.Context) (err error) {
-	hooks := &nodehook.Hooks{
-		Rules:    b.o.Rules,
-		Readers:  b.o.Store.Retention.Readers,
-		Collect:  b.cluster.CollectOffsets,
-		Moved:    func(group string) { b.consumers.Wake(clients.Pulls{Group: group}) },
-		Received: b.cluster.Receive,
-	}
-	hooks.Loaded = func(stored *progress.Offsets) error {
-		b.limits.limitProgress(hooks.Offsets)
-		b.offsets = offsets.New(b.ctx, hooks.Offsets, b.tables, b.consumers)
-		if hooks.Readers == nil {
-			hooks.Readers = b.offsets.Readers
-		}
-		return b.loadTables(stored)
-	}
-	ctx = parts.WithAroundTruncation(parts.WithRetentionPaused(ctx), b.cluster.AroundTruncation)
 	options := b.nodeOptions()
-	b.node, err = node.Open(nodehook.With(ctx, hooks), b.o.Dir, options)
+	b.node, err = lifecycle.Open(ctx, b.o.Dir, options)
 	if err != nil {
 		return err
 	}
 	b.store = b.node.Store()
 	b.replication = b.node.Replication()
-	b.router = hooks.Router
+	b.router = b.node.Router()
 	b.view = b.newView()
 	b.traffic.IsSlave = func() bool { return !b.replication.IsMaster() }
 	b.offsets.Attach(b.store)
 	if err := b.restoreSettings(options.Replication.Acks); err != nil {
 		return err
 	}
-	b.cluster.Start(b.node, hooks.Router, hooks.Offsets)
+	b.cluster.Start(b.node)
 	b.warnOfOpenReplicationPort()
 	return nil
 }
 
-func (b *Broker) nodeOptions() node.Options {
+func (b *Broker) nodeOptions() lifecycle.Options {
 	o := &b.o
-	options := node.Options{
+	options := lifecycle.Options{
 		ClientAddress:  b.address,
 		Zone:           o.Zone,
 		NoSlaveRead:    o.NoSlaveRead,
@@ -212,9 +196,22 @@ func (b *Broker) nodeOptions() node.Options {
 			Acks: b.settings.Now().InSync, Replicas: o.Replicas, AcceptLoss: o.AcceptLoss, Lease: o.Lease,
 			Init: o.Init, DeadAfter: o.DeadAfter,
 		},
+		Rules: o.Rules,
+
+		Loaded:           b.offsetsLoaded,
+		AroundTruncation: b.cluster.AroundTruncation,
+		Collect:          b.cluster.CollectOffsets,
+		Moved:            func(group string) { b.consumers.Wake(clients.Pulls{Group: group}) },
+		Received:         b.cluster.Receive,
 	}
 	options.Store.StoreHost = b.host
 	options.Store.Logger = o.Logger
+	options.Store.PauseRetention = true // see resumeRetention
+	if o.Store.Retention.Readers == nil {
+		options.Store.Retention.Readers = func(topic string, queue int32) iter.Seq2[string, int64] {
+			return b.offsets.Readers(topic, queue) // offsetsLoaded has set b.offsets by then
+		}
+	}
 	if o.ID != routing.MasterID {
 		options.Replication.Master = b.cluster.MasterAddress
 	}
@@ -237,6 +234,13 @@ func (b *Broker) replicationAddress() string {
 
 // checkStore returns an error if this broker must not open the store.
 func (b *Broker) checkStore() error { return errors.Join(b.refuseFiles(), b.checkProtection()) }
+
+// offsetsLoaded puts the broker's limits and rules around the offsets of the node, and loads the other tables.
+func (b *Broker) offsetsLoaded(table *nodeoffsets.Table, stored *progress.Offsets) error {
+	b.limits.limitProgress(table)
+	b.offsets = offsets.New(b.ctx, table, b.tables, b.consumers)
+	return b.loadTables(stored)
+}
 
 // loadTables reads the topics, the groups and the users. It runs under the store's lock, so that it sees the last
 // changes of the previous process, and before recovery.

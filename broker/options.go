@@ -108,14 +108,22 @@ type Options struct {
 	// Transactions configures the checks of open transactions.
 	Transactions TransactionOptions
 
-	// Store configures the store. The broker sets Role, StoreHost, DelayLevels and Logger, and Retention.Readers if it
-	// is nil. The default of Limits.MemoryMessages is 1024, so that a consumer gets as many messages as it requests.
+	// Store configures the store. The broker sets Role, StoreHost, DelayLevels, PauseRetention and Logger, and
+	// Retention.Readers if it is nil. It resumes retention itself. The default of Limits.MemoryMessages is 1024, so
+	// that a consumer gets as many messages as it requests.
 	Store  warmlog.Options
 	Logger *slog.Logger // nil: logs are discarded
 
+	given        config.Given  // see SetGiven
 	saveInterval time.Duration // set by tests
 	holdTime     time.Duration // set by tests
 }
+
+// SetGiven names the settings that the operator has set by a flag or in the configuration file. The store drops a
+// change by UPDATE_BROKER_CONFIG when its setting is newly given, even with the default value.
+//
+// SetGiven is for the command warmlog. Its argument has an internal type, and other programs do not need it.
+func (o *Options) SetGiven(given config.Given) { o.given = given }
 
 const (
 	saveInterval = 5 * time.Second

@@ -14,7 +14,6 @@ import (
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/broker/takeover"
 	"github.com/warmlog/warmlog/internal/files/layout"
-	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
 	"github.com/warmlog/warmlog/routing"
@@ -196,9 +195,8 @@ func (b *Broker) warnOfIgnoredWork(ctx context.Context) {
 // resumeRetention lets retention run, which now knows the delay levels, the transactions and the import. A slave with
 // RocketMQ's work first waits for its master's import, because it may have to do that itself.
 func (b *Broker) resumeRetention() {
-	retention := parts.Of(b.store).Retention
 	if b.followsRocketMQ() || !b.importer.IsExposed(b.ctx) {
-		retention.Resume()
+		b.store.ResumeRetention()
 		return
 	}
 	b.o.Logger.Info("no segment is deleted until a master has begun to import RocketMQ's timers and pops")
@@ -208,7 +206,7 @@ func (b *Broker) resumeRetention() {
 				return
 			}
 		}
-		retention.Resume()
+		b.store.ResumeRetention()
 	})
 }
 

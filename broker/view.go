@@ -2,13 +2,13 @@ package broker
 
 import (
 	"github.com/warmlog/warmlog/broker/internal/protocol"
-	"github.com/warmlog/warmlog/internal/node/nodehook"
+	"github.com/warmlog/warmlog/internal/node/router"
 	"github.com/warmlog/warmlog/progress"
 )
 
 // newView returns what the status page sees of the broker.
 func (b *Broker) newView() view {
-	return nodehook.NewAccess(nodehook.View{Router: b.router, Replication: b.replication, Broker: &nodehook.Broker{
+	return router.NewAccess(router.View{Router: b.router, Replication: b.replication, Broker: &router.BrokerView{
 		Cluster:     b.o.Cluster,
 		Name:        b.o.Name,
 		HasConsumer: func(group string) bool { return len(b.consumers.MemberIDs(group)) > 0 },
@@ -20,7 +20,7 @@ func (b *Broker) newView() view {
 // maxBroadcastQueues limits the work of an update of the page, because clients choose their subscriptions.
 const maxBroadcastQueues = 100_000
 
-// broadcasts is nodehook.Broker.Broadcasts.
+// broadcasts is router.BrokerView.Broadcasts.
 func (b *Broker) broadcasts() (queues []progress.Lag) {
 	for group, topics := range b.consumers.Broadcasts() {
 		for _, name := range topics {

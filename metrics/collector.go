@@ -10,7 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/node/nodehook"
+	"github.com/warmlog/warmlog/internal/node/router"
 	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -52,7 +52,7 @@ type collector struct {
 	store    *warmlog.Store
 	laggers  []Lagger
 	node     *replication.Node // nil: no replication
-	view     *nodehook.View    // of the first Lagger that is a node or a broker; nil: none
+	view     *router.View      // of the first Lagger that is a node or a broker; nil: none
 	activity *activity
 }
 
@@ -64,8 +64,8 @@ func newCollector(store *warmlog.Store, laggers []Lagger) *collector {
 		} else if l != nil {
 			c.laggers = append(c.laggers, l)
 		}
-		if v, ok := l.(nodehook.Viewer); ok && c.view == nil {
-			c.view = nodehook.ViewOf(v)
+		if v, ok := l.(router.Viewer); ok && c.view == nil {
+			c.view = router.ViewOf(v)
 		}
 	}
 	if c.node == nil && c.view != nil {
@@ -177,7 +177,7 @@ func (c *collector) queueLags(ctx context.Context) (ofNode, others []progress.La
 	for _, l := range c.laggers {
 		if lags, err := l.Lags(ctx); err != nil {
 			failed = errors.Join(failed, err)
-		} else if v, ok := l.(nodehook.Viewer); ok && nodehook.ViewOf(v) == c.view {
+		} else if v, ok := l.(router.Viewer); ok && router.ViewOf(v) == c.view {
 			ofNode = append(ofNode, lags...)
 		} else {
 			others = append(others, lags...)

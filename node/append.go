@@ -53,7 +53,7 @@ func (n *Node) explainRefusal(err error, written bool) error {
 	if err == nil || written || errors.Is(err, warmlog.ErrFailed) {
 		return err
 	}
-	if closed := n.checkOpen(); closed != nil {
+	if closed := n.lifecycle.CheckOpen(); closed != nil {
 		return closed
 	}
 	if errors.Is(err, warmlog.ErrRole) {

@@ -15,7 +15,7 @@ import (
 //
 //	http.Handle("/", metrics.Handler(n.Store(), n))
 func (n *Node) Lags(ctx context.Context) ([]progress.Lag, error) {
-	if err := n.checkOpen(); err != nil {
+	if err := n.lifecycle.CheckOpen(); err != nil {
 		return nil, err
 	}
 	lags := n.offsets.Current().Lags(func(topic string, queue int32) (int64, bool) {
@@ -25,5 +25,5 @@ func (n *Node) Lags(ctx context.Context) ([]progress.Lag, error) {
 		end, err := n.store.QueueEnd(ctx, topic, queue)
 		return end, err == nil || errors.Is(err, warmlog.ErrUnknownQueue)
 	})
-	return lags, cmp.Or(ctx.Err(), n.checkOpen())
+	return lags, cmp.Or(ctx.Err(), n.lifecycle.CheckOpen())
 }

@@ -2,17 +2,13 @@ package node
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"sync"
-	"sync/atomic"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/base/wake"
-	"github.com/warmlog/warmlog/internal/node/nodehook"
+	"github.com/warmlog/warmlog/internal/node/lifecycle"
 	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/node/router"
+	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -20,30 +16,18 @@ import (
 type Node struct {
 	view
 
-	options Options
-	hooks   *nodehook.Hooks
-
+	// The lifecycle, and those of its parts that requests use.
+	lifecycle   *lifecycle.Node
 	store       *warmlog.Store
 	replication *replication.Node
 	offsets     *offsets.Table
 	router      *router.Router
-	started     chan struct{} // closed when the fields above are set
 
-	sharing  wake.Job   // sends the offsets to the other nodes
-	watching wake.Job   // calls Options.RoleChanged
-	resets   wake.Point // wakes the long polls of groups that were reset
-
-	shareMu  sync.Mutex  // held by shareOffsets, so that an older table cannot replace a newer one
-	unshared atomic.Bool // replication has refused the last table
-
-	ctx       context.Context // ends with Close
-	stop      context.CancelFunc
-	done      sync.WaitGroup
-	closeOnce func() error
+	resets wake.Point // wakes the long polls of groups that were reset
 }
 
-// view implements nodehook.Viewer.
-type view = nodehook.Access
+// view implements router.Viewer.
+type view = router.Access
 
 // Open opens the store in a directory, creates it if necessary, loads the offsets and starts replication. ctx limits
 // only the opening.
@@ -51,69 +35,42 @@ type view = nodehook.Access
 // The node serves pulls when Open returns. A master accepts messages at once, unless it must first compare its log with
 // other nodes or win an election: see [Node.Ready].
 func Open(ctx context.Context, dir string, o Options) (*Node, error) {
-	o, err := o.withDefaults()
-	if err != nil {
-		return nil, fmt.Errorf("open node: %w", err)
-	}
-	if o.keepsOwnLog() && !o.Store.AcceptLoss {
-		if err := offsets.RefuseAbsentLog(dir); err != nil {
-			return nil, fmt.Errorf("open node: %w", err)
-		}
-	}
-	n := &Node{
-		options:  o,
-		hooks:    nodehook.From(ctx),
-		started:  make(chan struct{}),
-		sharing:  wake.NewJob(),
-		watching: wake.NewJob(),
-	}
-	o.Store.Events.Locked = func() error { return n.loadOffsets(dir) }
-	o.Store.Retention.Readers = n.readers
-	n.store, err = warmlog.OpenContext(ctx, dir, o.Store)
+	n := &Node{}
+	l, err := lifecycle.Open(ctx, dir, n.lifecycleOptions(o))
 	if err != nil {
 		return nil, err
 	}
-	o.Replication.Received = n.receive
-	n.replication, err = replication.Start(n.store, o.Replication)
-	if err != nil {
-		return nil, errors.Join(err, n.store.Close())
-	}
-	n.start()
+	n.lifecycle = l
+	n.store = l.Store()
+	n.replication = l.Replication()
+	n.router = l.Router()
+	n.view = router.NewAccess(router.View{Router: n.router, Replication: n.replication})
 	return n, nil
 }
 
-// replicatedLog is a store with its replication, as an offsets.Log.
-type replicatedLog struct {
-	*replication.Node
-	warmlog.Replica
-}
-
-// start connects the parts of the node, and starts its goroutines.
-func (n *Node) start() {
-	o := &n.options
-	n.ctx, n.stop = context.WithCancel(context.Background())
-	n.closeOnce = sync.OnceValue(n.close)
-	n.offsets.Attach(n.ctx, replicatedLog{n.replication, n.store.Replica()})
-	n.router = router.New(router.Options{
-		Name: o.Replication.Name, ClientAddress: o.ClientAddress,
-		Zone: o.Zone, NoSlaveRead: o.NoSlaveRead, Rules: n.hooks.Rules,
-		Store: n.store, Replication: n.replication, Offsets: n.offsets,
-	})
-	n.hooks.Router = n.router
-	n.view = nodehook.NewAccess(nodehook.View{Router: n.router, Replication: n.replication})
-	if n.store.Role() == getmessage.Master {
-		n.offsets.Limit() // otherwise once it accepts messages
+// lifecycleOptions returns the options with the callbacks of the node. These can run before Open has set the fields of
+// the node, so they use only offsets and resets.
+func (n *Node) lifecycleOptions(o Options) lifecycle.Options {
+	options := lifecycle.Options{
+		ClientAddress:  o.ClientAddress,
+		Zone:           o.Zone,
+		NoSlaveRead:    o.NoSlaveRead,
+		Store:          o.Store,
+		Replication:    o.Replication,
+		SaveInterval:   o.SaveInterval,
+		MaxOffsetBytes: o.MaxOffsetBytes,
+		Logger:         o.Logger,
+		Loaded: func(table *offsets.Table, _ *progress.Offsets) error {
+			n.offsets = table
+			return nil
+		},
+		Moved: func(string) { n.resets.Changed() },
 	}
-	n.router.AnnounceLeader()
-	n.shareOffsets()
-	close(n.started)
-
-	n.done.Go(n.leadLoop)
-	n.done.Go(n.maintenanceLoop)
-	n.done.Go(func() { n.sharing.Run(n.ctx, n.shareOffsets) })
+	options.Store.Retention.Readers = n.withGroups(o.Store.Retention.Readers)
 	if o.RoleChanged != nil {
-		n.done.Go(n.reportStates)
+		options.Watch = reportStates(o.RoleChanged)
 	}
+	return options
 }
 
 // Store returns the node's store, for searches, health, metrics and backups. Do not close it or change its role.
@@ -127,21 +84,4 @@ func (n *Node) Replication() *replication.Node { return n.replication }
 // second Close does nothing and returns the same error.
 //
 // Save files of your own in the store's directory before Close: afterwards another process can have its lock.
-func (n *Node) Close() error { return n.closeOnce() }
-
-func (n *Node) close() error {
-	n.stop() // first: no commit succeeds from here on
-	n.deliverOffsets(context.Background())
-	replicationErr := n.replication.Close()
-	n.done.Wait()
-	offsetsErr := n.offsets.Close() // while the store is locked
-	return errors.Join(replicationErr, offsetsErr, n.store.Close())
-}
-
-// checkOpen returns warmlog.ErrClosed once Close has begun.
-func (n *Node) checkOpen() error {
-	if n.ctx.Err() != nil {
-		return warmlog.ErrClosed
-	}
-	return nil
-}
+func (n *Node) Close() error { return n.lifecycle.Close() }

@@ -108,7 +108,7 @@ func (n *Node) DeleteGroup(group string) error {
 		return err
 	}
 	n.offsets.Current().DeleteGroup(group)
-	n.sharing.Request()
+	n.lifecycle.ShareSoon()
 	return n.offsets.Save()
 }
 
@@ -123,7 +123,7 @@ func (n *Node) DeleteTopic(ctx context.Context, topic string) error {
 	}
 	// The offsets go first: after a crash between the steps, the groups repeat messages instead of skipping some.
 	n.offsets.Current().DeleteTopic(topic)
-	n.sharing.Request()
+	n.lifecycle.ShareSoon()
 	if err := n.offsets.Save(); err != nil {
 		return err
 	}
@@ -133,58 +133,27 @@ func (n *Node) DeleteTopic(ctx context.Context, topic string) error {
 	return nil
 }
 
-// loadOffsets loads the offsets. The store calls it under its lock, before recovery and retention.
-func (n *Node) loadOffsets(dir string) error {
-	table, stored, err := offsets.Load(offsets.Options{
-		Dir:      dir,
-		MaxBytes: n.options.MaxOffsetBytes,
-		Moved:    n.wakeGroup,
-		Urgent:   n.sharing.Request,
-		Logger:   n.options.Logger,
-	})
-	if err != nil {
-		return err
-	}
-	n.offsets = table
-	n.hooks.Offsets = table
-	if n.hooks.Loaded != nil {
-		if err := n.hooks.Loaded(stored); err != nil {
-			return err
+// readers is the type of warmlog.Retention.Readers.
+type readers = func(topic string, queue int32) iter.Seq2[string, int64]
+
+// withGroups returns the readers for retention: the groups with offsets, and those of Options.Store, which may be nil.
+func (n *Node) withGroups(configured readers) readers {
+	return func(topic string, queue int32) iter.Seq2[string, int64] {
+		groups := n.offsets.Groups(topic, queue)
+		var others iter.Seq2[string, int64]
+		if configured != nil {
+			others = configured(topic, queue)
 		}
-	}
-	if locked := n.options.Store.Events.Locked; locked != nil {
-		return locked()
-	}
-	return nil
-}
-
-// wakeGroup ends the long polls of a group that another node has reset.
-func (n *Node) wakeGroup(group string) {
-	n.resets.Changed()
-	if n.hooks.Moved != nil {
-		n.hooks.Moved(group)
-	}
-}
-
-// readers returns the groups of a queue for retention: those with offsets, and those of Options.Store.
-func (n *Node) readers(topic string, queue int32) iter.Seq2[string, int64] {
-	if n.hooks.Readers != nil {
-		return n.hooks.Readers(topic, queue)
-	}
-	groups := n.offsets.Groups(topic, queue)
-	var others iter.Seq2[string, int64]
-	if readers := n.options.Store.Retention.Readers; readers != nil {
-		others = readers(topic, queue)
-	}
-	if others != nil {
-		for group, offset := range others {
-			if own, ok := groups[group]; !ok || offset < own {
-				groups[group] = offset
+		if others != nil {
+			for group, offset := range others {
+				if own, ok := groups[group]; !ok || offset < own {
+					groups[group] = offset
+				}
 			}
 		}
+		if len(groups) == 0 {
+			return nil
+		}
+		return maps.All(groups)
 	}
-	if len(groups) == 0 {
-		return nil
-	}
-	return maps.All(groups)
 }

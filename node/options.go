@@ -1,15 +1,10 @@
 package node
 
 import (
-	"cmp"
-	"errors"
-	"fmt"
 	"log/slog"
-	"os"
 	"time"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -43,44 +38,4 @@ type Options struct {
 	// Logger receives messages for the operator, and is the default of Store.Logger and Replication.Logger. By default
 	// nothing is logged.
 	Logger *slog.Logger
-}
-
-const (
-	defaultSaveInterval   = 5 * time.Second
-	defaultMaxOffsetBytes = 8 << 20
-)
-
-// withDefaults returns a copy with the defaults filled in, or an error that lists all invalid fields.
-func (o Options) withDefaults() (Options, error) {
-	var faults []error
-	r := &o.Replication
-	if o.ClientAddress == "" && (r.Listen != "" || r.Master != nil || r.Lease != nil) {
-		faults = append(faults, errors.New("Options.ClientAddress is empty, but the node is not alone"))
-	}
-	if o.Store.ReadOnly {
-		faults = append(faults, errors.New("Options.Store.ReadOnly is set, but a node writes its store"))
-	}
-	if o.SaveInterval < 0 {
-		faults = append(faults, fmt.Errorf("Options.SaveInterval is %v, must not be negative", o.SaveInterval))
-	}
-	if o.MaxOffsetBytes < 0 {
-		faults = append(faults, fmt.Errorf("Options.MaxOffsetBytes is %d, must not be negative", o.MaxOffsetBytes))
-	}
-	if r.Name == "" {
-		host, _ := os.Hostname() // a node alone needs no particular name
-		r.Name = cmp.Or(o.ClientAddress, host, "node")
-	}
-	o.SaveInterval = cmp.Or(o.SaveInterval, defaultSaveInterval)
-	o.MaxOffsetBytes = cmp.Or(o.MaxOffsetBytes, defaultMaxOffsetBytes)
-	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
-	o.Store.Logger = cmp.Or(o.Store.Logger, o.Logger)
-	o.Store.Role = getmessage.Slave // until replication makes it a master
-	r.Logger = cmp.Or(r.Logger, o.Logger)
-	return o, errors.Join(faults...)
-}
-
-// keepsOwnLog reports whether the node begins to lead without a copy of another node's log.
-func (o Options) keepsOwnLog() bool {
-	r := &o.Replication
-	return r.Master == nil && len(r.Replicas) == 0 && r.Lease == nil
 }

@@ -133,7 +133,7 @@ func (n *Node) Pull(ctx context.Context, request PullRequest, batch *getmessage.
 
 // preparePull validates a request, and overwrites p with it.
 func (n *Node) preparePull(ctx context.Context, r *PullRequest, p *router.Pull) (err error) {
-	if err := cmp.Or(n.checkOpen(), ctx.Err(), r.check()); err != nil {
+	if err := cmp.Or(n.lifecycle.CheckOpen(), ctx.Err(), r.check()); err != nil {
 		return err
 	}
 	if r.Offset == Committed {

@@ -3,10 +3,9 @@ package node
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 
-	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/node/lifecycle"
 	"github.com/warmlog/warmlog/internal/node/router"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -55,10 +54,10 @@ type Status struct {
 // Status returns the current status. Store().Health() reports the conditions of the store.
 func (n *Node) Status() Status {
 	status := Status{
-		State:           n.state(),
+		State:           stateOf(n.lifecycle),
 		Self:            memberOf(n.router.Self()),
 		OffsetsUnsaved:  n.offsets.Unsaved(),
-		OffsetsUnshared: n.unshared.Load(),
+		OffsetsUnshared: n.lifecycle.OffsetsUnshared(),
 		Replication:     n.replication.Status(),
 	}
 	for _, info := range n.router.Known() {
@@ -70,14 +69,14 @@ func (n *Node) Status() Status {
 	return status
 }
 
-func (n *Node) state() State {
+func stateOf(l *lifecycle.Node) State {
 	role := Slave
-	if n.router.Leads() {
+	if l.Router().Leads() {
 		role = Master
-	} else if n.replication.IsMaster() {
+	} else if l.Replication().IsMaster() {
 		role = Starting
 	}
-	return State{Role: role, Epoch: n.replication.Epoch(), Master: memberOf(n.router.Master())}
+	return State{Role: role, Epoch: l.Replication().Epoch(), Master: memberOf(l.Router().Master())}
 }
 
 // wrongRole returns the error for a change that the store has refused as a slave.
@@ -89,78 +88,25 @@ func (n *Node) wrongRole() error {
 }
 
 // Ready waits until this node is a master that accepts messages and commits.
-func (n *Node) Ready(ctx context.Context) error {
-	err := n.replication.Ready(ctx)
-	if errors.Is(err, replication.ErrClosed) {
-		return warmlog.ErrClosed
-	} else if err != nil {
-		return err
-	}
-	select {
-	case <-n.offsets.Prepared():
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-n.ctx.Done():
-		return warmlog.ErrClosed
-	}
-}
+func (n *Node) Ready(ctx context.Context) error { return n.lifecycle.Ready(ctx) }
 
 // Promote makes a slave the master, and returns when it accepts messages. Without force it does nothing at a master.
 // The former master becomes a slave, also after a restart with its old options. [replication.Node.Promote] describes
 // when a promotion fails, and the effect of force.
-func (n *Node) Promote(ctx context.Context, force bool) error {
-	if err := n.checkOpen(); err != nil {
-		return err
-	}
-	if err := n.replication.Promote(ctx, force); err != nil {
-		return err
-	}
-	n.router.AnnounceLeader()
-	n.sharing.Request()
-	return nil
-}
+func (n *Node) Promote(ctx context.Context, force bool) error { return n.lifecycle.Promote(ctx, force) }
 
 // HandOver lets another node with the same lease become the master, before a planned stop. It first sends the offsets,
 // and waits up to 200 ms for the connected nodes to confirm them. This node stays open as a slave.
 // [replication.Node.HandOver] describes when a hand-over fails or does nothing.
-func (n *Node) HandOver(ctx context.Context) error {
-	if err := n.checkOpen(); err != nil {
-		return err
-	}
-	n.deliverOffsets(ctx)
-	err := n.replication.HandOver(ctx)
-	if errors.Is(err, replication.ErrClosed) {
-		return warmlog.ErrClosed
-	}
-	return err
-}
+func (n *Node) HandOver(ctx context.Context) error { return n.lifecycle.HandOver(ctx) }
 
-// leadLoop begins and ends each time in which this node is the master, until the node closes.
-func (n *Node) leadLoop() {
-	for n.replication.Ready(n.ctx) == nil && n.ctx.Err() == nil {
-		n.router.AnnounceLeader()
-		n.offsets.Prepare(n.collectOffsets)
-		n.watching.Request()
-		_ = n.replication.WaitSuperseded(n.ctx) // fails if the node closes
-		n.watching.Request()
-	}
-}
-
-func (n *Node) collectOffsets() {
-	if n.hooks.Collect != nil {
-		n.hooks.Collect(n.ctx)
-	}
-}
-
-// reportStates calls Options.RoleChanged for each new state, until the node closes.
-func (n *Node) reportStates() {
+// reportStates returns a lifecycle.Options.Watch that calls report for each new state, until the node closes.
+func reportStates(report func(State)) func(*lifecycle.Node) {
 	var reported State
-	n.watching.Request()
-	n.watching.Run(n.ctx, func() {
-		if state := n.state(); state != reported && n.ctx.Err() == nil {
+	return func(l *lifecycle.Node) {
+		if state := stateOf(l); state != reported && l.CheckOpen() == nil {
 			reported = state
-			n.options.RoleChanged(state)
+			report(state)
 		}
-	})
+	}
 }

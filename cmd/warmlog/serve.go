@@ -12,7 +12,6 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/nameservice"
-	"github.com/warmlog/warmlog/internal/broker/config"
 )
 
 // servingJSON is the output of serve with --json. It is printed once the broker accepts clients.
@@ -128,7 +127,8 @@ func (a *app) runServe(ctx context.Context, f *serveFlags) error {
 		defer web.Close()
 		f.http = web.Addr().String()
 	}
-	b, err := broker.Open(config.WithGiven(ctx, f.given), o)
+	o.SetGiven(f.given)
+	b, err := broker.Open(ctx, o)
 	if err != nil {
 		return err
 	}

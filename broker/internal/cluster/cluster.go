@@ -30,9 +30,9 @@ import (
 	"github.com/warmlog/warmlog/broker/nameservice"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/base/wake"
+	"github.com/warmlog/warmlog/internal/node/lifecycle"
 	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/node/router"
-	"github.com/warmlog/warmlog/node"
 	"github.com/warmlog/warmlog/replication"
 	"github.com/warmlog/warmlog/routing"
 )
@@ -70,7 +70,7 @@ type Cluster struct {
 	names *nameservice.Registrar
 	peers peer.Dialer
 
-	node        *node.Node
+	node        *lifecycle.Node
 	replication *replication.Node
 	router      *router.Router
 	offsets     *offsets.Table
@@ -124,12 +124,12 @@ func New(o Options) *Cluster {
 	return c
 }
 
-// Start begins the registration and the exchange of tables, for an open node and its parts.
-func (c *Cluster) Start(n *node.Node, r *router.Router, table *offsets.Table) {
+// Start begins the registration and the exchange of tables, for an open node.
+func (c *Cluster) Start(n *lifecycle.Node) {
 	c.node = n
 	c.replication = n.Replication()
-	c.router = r
-	c.offsets = table
+	c.router = n.Router()
+	c.offsets = n.Offsets()
 	c.settings = c.openSettings()
 	c.offerTables()
 	c.shareUsers()
@@ -188,7 +188,7 @@ func (c *Cluster) RoleChanged() {
 	c.names.Update()
 }
 
-// Promote makes a slave the master: see [node.Node.Promote].
+// Promote makes a slave the master: see [lifecycle.Node.Promote].
 func (c *Cluster) Promote(ctx context.Context, force bool) error {
 	if c.replication.IsMaster() && !force {
 		return nil

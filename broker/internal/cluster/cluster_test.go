@@ -8,11 +8,10 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/clients"
 	"github.com/warmlog/warmlog/broker/internal/metadata"
 	"github.com/warmlog/warmlog/broker/internal/traffic"
-	"github.com/warmlog/warmlog/internal/node/nodehook"
+	"github.com/warmlog/warmlog/internal/node/lifecycle"
 	"github.com/warmlog/warmlog/internal/node/router"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
-	"github.com/warmlog/warmlog/node"
 	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -32,16 +31,15 @@ func start(t *testing.T, id int64, master *Cluster) *Cluster {
 		Tables: tables, Consumers: clients.NewConsumers(1 << 20), Locks: clients.NewLocks(1 << 20),
 		Traffic: traffic.New(),
 	})
-	hooks := nodehook.Hooks{Received: c.Receive, Collect: c.CollectOffsets}
-	options := node.Options{ClientAddress: c.o.Address}
+	options := lifecycle.Options{ClientAddress: c.o.Address, Received: c.Receive, Collect: c.CollectOffsets}
 	options.Store.SegmentSize = 1 << 20
 	options.Replication = replication.Options{Name: router.BrokerName(id), Listen: "127.0.0.1:0"}
 	if master != nil {
 		options.Replication.Master = replication.At(master.replication.Address().String())
 	}
-	n, err := node.Open(nodehook.With(t.Context(), &hooks), dir, options)
+	n, err := lifecycle.Open(t.Context(), dir, options)
 	storetest.Must(t, err)
-	c.Start(n, hooks.Router, hooks.Offsets)
+	c.Start(n)
 	t.Cleanup(func() {
 		c.Close()
 		storetest.Must(t, n.Close())

@@ -13,11 +13,10 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/metadata"
 	"github.com/warmlog/warmlog/broker/internal/settings"
 	"github.com/warmlog/warmlog/broker/internal/traffic"
-	"github.com/warmlog/warmlog/internal/node/nodehook"
+	"github.com/warmlog/warmlog/internal/node/lifecycle"
 	"github.com/warmlog/warmlog/internal/node/router"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
-	"github.com/warmlog/warmlog/node"
 	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -48,16 +47,15 @@ func startRecorder(
 		Traffic:         traffic.New(),
 		ExpectsReplicas: true, Purge: purge,
 	})
-	hooks := nodehook.Hooks{Received: r.Receive}
-	options := node.Options{ClientAddress: r.o.Address}
+	options := lifecycle.Options{ClientAddress: r.o.Address, Received: r.Receive}
 	options.Store.SegmentSize = 1 << 20
 	options.Replication = replication.Options{Name: router.BrokerName(id), Listen: "127.0.0.1:0"}
 	if master != nil {
 		options.Replication.Master = replication.At(master.replication.Address().String())
 	}
-	n, err := node.Open(nodehook.With(t.Context(), &hooks), dir, options)
+	n, err := lifecycle.Open(t.Context(), dir, options)
 	storetest.Must(t, err)
-	r.Start(n, hooks.Router, hooks.Offsets)
+	r.Start(n)
 	r.close = sync.OnceFunc(func() {
 		r.Close()
 		storetest.Must(t, n.Close())

@@ -10,27 +10,25 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/metadata"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/internal/node/nodehook"
+	"github.com/warmlog/warmlog/internal/node/lifecycle"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
-	"github.com/warmlog/warmlog/node"
 )
 
 // open returns the offsets of a node alone, with the group billing and the topic Orders of 1,000 queues.
-func open(t *testing.T) (*Offsets, *node.Node) {
+func open(t *testing.T) (*Offsets, *lifecycle.Node) {
 	dir := t.TempDir()
-	var hooks nodehook.Hooks
-	options := node.Options{MaxOffsetBytes: 4096}
+	options := lifecycle.Options{MaxOffsetBytes: 4096}
 	options.Store.SegmentSize = 1 << 20
 	options.Store.Memory.Bytes = 10_000
-	n, err := node.Open(nodehook.With(t.Context(), &hooks), dir, options)
+	n, err := lifecycle.Open(t.Context(), dir, options)
 	storetest.Must(t, err)
 	t.Cleanup(func() { storetest.Must(t, n.Close()) })
 	tables := metadata.New(metadata.Options{Dir: dir, MaxBytes: 1 << 20, Changed: func() {}})
 	_, topicErr := tables.EnsureTopic("Orders", 1000)
 	_, groupErr := tables.EnsureGroup("billing")
 	storetest.Must(t, errors.Join(topicErr, groupErr))
-	o := New(t.Context(), hooks.Offsets, tables, clients.NewConsumers(1<<20))
+	o := New(t.Context(), n.Offsets(), tables, clients.NewConsumers(1<<20))
 	o.Attach(n.Store())
 	return o, n
 }
@@ -89,7 +87,7 @@ func TestQueueIsYoungWhileItsFirstMessageIsNearTheEnd(t *testing.T) {
 	expect(true, true)
 	expect(false, false)
 	for _, bytes := range []int{100, 20_000} {
-		_, err := n.Append(t.Context(), &message.Message{Topic: "Orders", Body: make([]byte, bytes)})
+		_, err := n.Store().Append(t.Context(), &message.Message{Topic: "Orders", Body: make([]byte, bytes)})
 		storetest.Must(t, err)
 		expect(false, bytes == 100)
 	}

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -17,19 +16,6 @@ import (
 	"github.com/warmlog/warmlog/internal/base/typed"
 	"github.com/warmlog/warmlog/internal/files/layout"
 )
-
-type givenKey struct{}
-
-// WithGiven returns a context with which broker.Open knows which of its options are not mere defaults.
-func WithGiven(ctx context.Context, g Given) context.Context {
-	return context.WithValue(ctx, givenKey{}, g)
-}
-
-// GivenOf returns the names of [WithGiven], or none.
-func GivenOf(ctx context.Context) Given {
-	g, _ := ctx.Value(givenKey{}).(Given)
-	return g
-}
 
 // origin is how a setting was configured when the broker started.
 type origin struct {

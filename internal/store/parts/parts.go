@@ -39,7 +39,7 @@ type Parts struct {
 	// ReplaceTombstones gives queues of a slave other tombstones, or none with position 0, and builds them again from
 	// the log. Appends wait for that. It fails with warmlog.ErrBeyond until the old and new positions are visible.
 	ReplaceTombstones func(context.Context, []consumequeue.Deletion) error
-	// AroundTruncation is the function of [WithAroundTruncation], or nil.
+	// AroundTruncation is the function of [Parts.SetAroundTruncation], or nil.
 	AroundTruncation AroundTruncation
 	// Losses returns the parts of the log that are missing although retention has not deleted them.
 	Losses func(context.Context) ([]*message.CorruptionError, error)
@@ -60,14 +60,3 @@ type Store interface{ storeParts() *Parts }
 
 // Of returns the parts of a store.
 func Of(s Store) *Parts { return s.storeParts() }
-
-type pausedKey struct{}
-
-// WithRetentionPaused returns a context with which warmlog.OpenContext deletes no segment before
-// [retention.Manager.Resume]. The caller registers its holders in between.
-func WithRetentionPaused(ctx context.Context) context.Context {
-	return context.WithValue(ctx, pausedKey{}, true)
-}
-
-// IsRetentionPaused reports whether a context comes from [WithRetentionPaused].
-func IsRetentionPaused(ctx context.Context) bool { return ctx.Value(pausedKey{}) != nil }

@@ -8,16 +8,3 @@ type AroundTruncation func(ctx context.Context, off int64, truncate func() error
 
 // SetAroundTruncation makes warmlog.Replica.Truncate call f. It must be called before replication starts.
 func (p *Parts) SetAroundTruncation(f AroundTruncation) { p.AroundTruncation = f }
-
-type aroundKey struct{}
-
-// WithAroundTruncation returns a context with which warmlog.OpenContext opens a store whose Replica.Truncate calls f.
-func WithAroundTruncation(ctx context.Context, f AroundTruncation) context.Context {
-	return context.WithValue(ctx, aroundKey{}, f)
-}
-
-// AroundTruncationOf returns the function of [WithAroundTruncation], or nil.
-func AroundTruncationOf(ctx context.Context) AroundTruncation {
-	f, _ := ctx.Value(aroundKey{}).(AroundTruncation)
-	return f
-}

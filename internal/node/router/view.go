@@ -1,20 +1,19 @@
-package nodehook
+package router
 
 import (
-	"github.com/warmlog/warmlog/internal/node/router"
 	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
 )
 
 // View is what the status page needs of a node or a broker.
 type View struct {
-	Router      *router.Router
+	Router      *Router
 	Replication *replication.Node
-	Broker      *Broker // nil for a node without a broker
+	Broker      *BrokerView // nil for a node without a broker
 }
 
-// Broker is what a broker adds to a [View].
-type Broker struct {
+// BrokerView is what a broker adds to a [View].
+type BrokerView struct {
 	Cluster, Name string
 	// HasConsumer reports whether a member of a group sends heartbeats to this broker.
 	HasConsumer func(group string) bool

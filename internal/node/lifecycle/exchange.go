@@ -1,4 +1,4 @@
-package node
+package lifecycle
 
 import (
 	"context"
@@ -56,6 +56,12 @@ func (n *Node) minShareInterval() time.Duration {
 
 func (n *Node) offsetsDocument() string { return offsets.DocumentPrefix + n.options.Replication.Name }
 
+// ShareSoon sends the offsets to the other nodes in the background.
+func (n *Node) ShareSoon() { n.sharing.Request() }
+
+// OffsetsUnshared reports whether replication has refused the last table of offsets, which was too large.
+func (n *Node) OffsetsUnshared() bool { return n.unshared.Load() }
+
 // shareOffsets sends the offsets to the other nodes.
 func (n *Node) shareOffsets() {
 	n.shareMu.Lock()
@@ -94,7 +100,7 @@ func (n *Node) receive(d replication.Document) {
 	if err != nil {
 		n.options.Logger.Error("a document of another node is ignored", "name", d.Name, "error", err)
 	}
-	if n.hooks.Received != nil {
-		n.hooks.Received(d)
+	if n.options.Received != nil {
+		n.options.Received(d)
 	}
 }

@@ -1,0 +1,164 @@
+// Package lifecycle opens, runs and closes the parts that each node has: a store, its replication, the offsets of
+// consumer groups, and the router. It begins each time as the master, and exchanges the offsets with the other nodes.
+// node.Node and broker.Broker both wrap it, and add their own steps as callbacks in [Options].
+//
+// Invariant: the offsets are loaded and saved only while the store is locked. No document of another node is handled
+// before all parts are connected.
+//
+// Node.shareMu is taken before the locks of the offsets and of package replication.
+package lifecycle
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/base/wake"
+	"github.com/warmlog/warmlog/internal/node/offsets"
+	"github.com/warmlog/warmlog/internal/node/router"
+	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/replication"
+)
+
+// Node owns the parts of an open node, and their goroutines. All methods may be called concurrently.
+type Node struct {
+	options Options
+
+	store       *warmlog.Store
+	replication *replication.Node
+	offsets     *offsets.Table
+	router      *router.Router
+	started     chan struct{} // closed when the fields above are set
+
+	sharing  wake.Job // sends the offsets to the other nodes
+	watching wake.Job // calls Options.Watch
+
+	shareMu  sync.Mutex  // held by shareOffsets, so that an older table cannot replace a newer one
+	unshared atomic.Bool // replication has refused the last table
+
+	ctx       context.Context // ends with Close
+	stop      context.CancelFunc
+	done      sync.WaitGroup
+	closeOnce func() error
+}
+
+// Open opens the store in a directory, loads the offsets and starts replication. ctx limits only the opening.
+func Open(ctx context.Context, dir string, o Options) (*Node, error) {
+	o, err := o.withDefaults()
+	if err != nil {
+		return nil, fmt.Errorf("open node: %w", err)
+	}
+	if o.keepsOwnLog() && !o.Store.AcceptLoss {
+		if err := offsets.RefuseAbsentLog(dir); err != nil {
+			return nil, fmt.Errorf("open node: %w", err)
+		}
+	}
+	n := &Node{options: o, started: make(chan struct{}), sharing: wake.NewJob(), watching: wake.NewJob()}
+	o.Store.Events.Locked = func() error { return n.loadOffsets(dir) }
+	n.store, err = warmlog.OpenContext(ctx, dir, o.Store)
+	if err != nil {
+		return nil, err
+	}
+	parts.Of(n.store).SetAroundTruncation(o.AroundTruncation) // first: a slave may truncate as soon as it connects
+	o.Replication.Received = n.receive
+	n.replication, err = replication.Start(n.store, o.Replication)
+	if err != nil {
+		return nil, errors.Join(err, n.store.Close())
+	}
+	n.start()
+	return n, nil
+}
+
+// loadOffsets loads the offsets. The store calls it under its lock, before recovery and retention.
+func (n *Node) loadOffsets(dir string) error {
+	o := &n.options
+	table, stored, err := offsets.Load(offsets.Options{
+		Dir:      dir,
+		MaxBytes: o.MaxOffsetBytes,
+		Moved:    o.Moved,
+		Urgent:   n.sharing.Request,
+		Logger:   o.Logger,
+	})
+	if err != nil {
+		return err
+	}
+	n.offsets = table
+	if o.Loaded != nil {
+		if err := o.Loaded(table, stored); err != nil {
+			return err
+		}
+	}
+	if locked := o.Store.Events.Locked; locked != nil {
+		return locked()
+	}
+	return nil
+}
+
+// replicatedLog is a store with its replication, as an offsets.Log.
+type replicatedLog struct {
+	*replication.Node
+	warmlog.Replica
+}
+
+// start connects the parts of the node, and starts its goroutines.
+func (n *Node) start() {
+	o := &n.options
+	n.ctx, n.stop = context.WithCancel(context.Background())
+	n.closeOnce = sync.OnceValue(n.close)
+	n.offsets.Attach(n.ctx, replicatedLog{n.replication, n.store.Replica()})
+	n.router = router.New(router.Options{
+		Name: o.Replication.Name, ClientAddress: o.ClientAddress,
+		Zone: o.Zone, NoSlaveRead: o.NoSlaveRead, Rules: o.Rules,
+		Store: n.store, Replication: n.replication, Offsets: n.offsets,
+	})
+	if n.store.Role() == getmessage.Master {
+		n.offsets.Limit() // otherwise once it accepts messages
+	}
+	n.router.AnnounceLeader()
+	n.shareOffsets()
+	close(n.started)
+
+	n.done.Go(n.leadLoop)
+	n.done.Go(n.maintenanceLoop)
+	n.done.Go(func() { n.sharing.Run(n.ctx, n.shareOffsets) })
+	if o.Watch != nil {
+		n.done.Go(n.watchLoop)
+	}
+}
+
+// Store returns the store. The caller must not close it or change its role.
+func (n *Node) Store() *warmlog.Store { return n.store }
+
+// Replication returns the replication of the store. The caller must not close it.
+func (n *Node) Replication() *replication.Node { return n.replication }
+
+// Offsets returns the offsets of the consumer groups. The caller must not close them.
+func (n *Node) Offsets() *offsets.Table { return n.offsets }
+
+// Router returns the router of pulls.
+func (n *Node) Router() *router.Router { return n.router }
+
+// Close sends the last offsets to the connected nodes, ends replication, saves the offsets, and closes the store. A
+// second Close does nothing and returns the same error.
+func (n *Node) Close() error { return n.closeOnce() }
+
+func (n *Node) close() error {
+	n.stop() // first: no commit succeeds from here on
+	n.deliverOffsets(context.Background())
+	replicationErr := n.replication.Close()
+	n.done.Wait()
+	offsetsErr := n.offsets.Close() // while the store is locked
+	return errors.Join(replicationErr, offsetsErr, n.store.Close())
+}
+
+// CheckOpen returns warmlog.ErrClosed once Close has begun.
+func (n *Node) CheckOpen() error {
+	if n.ctx.Err() != nil {
+		return warmlog.ErrClosed
+	}
+	return nil
+}

@@ -1,0 +1,94 @@
+package lifecycle
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"time"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/node/offsets"
+	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/progress"
+	"github.com/warmlog/warmlog/replication"
+	"github.com/warmlog/warmlog/routing"
+)
+
+// Options configure a node. Each callback may be nil, and may be called before Open returns.
+type Options struct {
+	// These fields are those of node.Options, which has their defaults. Store.Retention.Readers is used as it is.
+	ClientAddress  string
+	Zone           string
+	NoSlaveRead    bool
+	Store          warmlog.Options
+	Replication    replication.Options
+	SaveInterval   time.Duration
+	MaxOffsetBytes int
+	Logger         *slog.Logger
+
+	// Rules decide whether consumers read from the master or a slave.
+	Rules routing.Rules
+
+	// Loaded is called under the store's lock, before Store.Events.Locked, recovery and retention. It gets the table of
+	// offsets, and the content of its file or nil. An error ends Open.
+	Loaded func(table *offsets.Table, stored *progress.Offsets) error
+	// AroundTruncation runs instead of each truncation that removes visible records.
+	AroundTruncation parts.AroundTruncation
+	// Collect merges the offsets of slaves that send no documents, when this node first is a master.
+	Collect func(context.Context)
+	// Moved is called for each group whose running consumers another node has reset. It must not block.
+	Moved func(group string)
+	// Received is called for each document of another node, also for those that the node has handled.
+	// Replication.Received gets only the others.
+	Received func(replication.Document)
+	// Watch is called at the start, and whenever the role, the epoch or the master may have changed. Calls come one by
+	// one, and Close waits for the last one before it closes the store.
+	Watch func(*Node)
+}
+
+const (
+	defaultSaveInterval   = 5 * time.Second
+	defaultMaxOffsetBytes = 8 << 20
+)
+
+// withDefaults returns a copy with the defaults filled in, or an error that lists all invalid fields.
+func (o Options) withDefaults() (Options, error) {
+	var faults []error
+	r := &o.Replication
+	if o.ClientAddress == "" && (r.Listen != "" || r.Master != nil || r.Lease != nil) {
+		faults = append(faults, errors.New("Options.ClientAddress is empty, but the node is not alone"))
+	}
+	if o.Store.ReadOnly {
+		faults = append(faults, errors.New("Options.Store.ReadOnly is set, but a node writes its store"))
+	}
+	if o.SaveInterval < 0 {
+		faults = append(faults, fmt.Errorf("Options.SaveInterval is %v, must not be negative", o.SaveInterval))
+	}
+	if o.MaxOffsetBytes < 0 {
+		faults = append(faults, fmt.Errorf("Options.MaxOffsetBytes is %d, must not be negative", o.MaxOffsetBytes))
+	}
+	if r.Name == "" {
+		host, _ := os.Hostname() // a node alone needs no particular name
+		r.Name = cmp.Or(o.ClientAddress, host, "node")
+	}
+	o.SaveInterval = cmp.Or(o.SaveInterval, defaultSaveInterval)
+	o.MaxOffsetBytes = cmp.Or(o.MaxOffsetBytes, defaultMaxOffsetBytes)
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	o.Store.Logger = cmp.Or(o.Store.Logger, o.Logger)
+	o.Store.Role = getmessage.Slave // until replication makes it a master
+	r.Logger = cmp.Or(r.Logger, o.Logger)
+	if o.Moved == nil {
+		o.Moved = func(string) {}
+	}
+	return o, errors.Join(faults...)
+}
+
+// keepsOwnLog reports whether the node begins to lead without a copy of another node's log.
+func (o Options) keepsOwnLog() bool {
+	r := &o.Replication
+	return r.Master == nil && len(r.Replicas) == 0 && r.Lease == nil
+}
