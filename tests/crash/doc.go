@@ -8,7 +8,7 @@
 //	disk_test.go           a disk in an image file, for power cuts and full disks; needs root
 //	trace_linux_test.go    kills a child after its n-th change of a file
 //	seccomp_linux_test.go  blocks the syncs and unlinks of a child
-//	planted_test.go        deliberate bugs, which the tests must find
+//	planted/               deliberate bugs, which the tests must find
 //	model_test.go          a leader and its follower under random faults, compared with a model
 //
 // The model runs a fixed number of random sequences, which takes half a minute. Run more of them after a change of

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"golang.org/x/mod/module"
 	"golang.org/x/mod/zip"
@@ -118,9 +119,7 @@ func publishZip(s *shell, tree string) {
 
 // The subtests run in turn and use the same version, so that the second one finds its packages in the build cache.
 func TestLibraryAndToolWorkOutsideTheCheckout(t *testing.T) {
-	if testing.Short() {
-		t.Skip("skipped by -short")
-	}
+	long.Test(t)
 	user := &shell{t: t, env: os.Environ()}
 	proxy := dependencyProxy(user)
 	buildCache := user.run(checkout, "go", "env", "GOCACHE")

@@ -28,7 +28,7 @@ func toolPath(t testing.TB) string {
 		if tool.dir, tool.err = os.MkdirTemp("", "interop"); tool.err != nil {
 			return
 		}
-		build := exec.Command("go", "build", "-o", path(), "./cmd/warmlog")
+		build := exec.Command("go", "build", "-ldflags=-s", "-o", path(), "./cmd/warmlog")
 		build.Dir = "../.." // the main module has the dependencies of the command
 		if text, err := build.CombinedOutput(); err != nil {
 			tool.err = fmt.Errorf("go build: %w\n%s", err, text)

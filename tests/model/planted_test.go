@@ -2,7 +2,6 @@ package model_test
 
 import (
 	"fmt"
-	"os"
 	"testing"
 
 	"github.com/warmlog/warmlog/internal/testing/planted"
@@ -87,13 +86,9 @@ var plantedBugs = []plantedBug{
 func TestPlantedBugs(t *testing.T) {
 	var bugs []planted.Bug
 	for _, b := range plantedBugs {
-		if b.needsDisk && os.Geteuid() != 0 {
-			t.Run(b.name, func(t *testing.T) { t.Skip("needs root") })
-			continue
-		}
 		bugs = append(bugs, planted.Bug{
 			Name: b.name, Test: fmt.Sprint("TestModelOfWork/seed_", b.seed), Program: "tests/model",
-			Edits: []planted.Edit{b.edit}, Env: []string{timeoutVariable + "=15s"},
+			Edits: []planted.Edit{b.edit}, Env: []string{timeoutVariable + "=15s"}, NeedsRoot: b.needsDisk,
 		})
 	}
 	planted.Check(t, bugs)

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
@@ -52,9 +53,7 @@ func TestMain(m *testing.M) {
 // tool returns the path of a release's tool, which it builds at the first call.
 func (r release) tool(t *testing.T) string {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("skipped by -short")
-	}
+	long.Test(t)
 	if r != today && exec.Command("git", "cat-file", "-e", string(r)+"^{commit}").Run() != nil {
 		t.Skip("needs git and the history of the repository")
 	}
@@ -76,7 +75,10 @@ func (r release) build() (path string, err error) {
 			{"tar", "-x", "-f", path + ".tar", "-C", toolsDir},
 		}
 	}
-	steps = append(steps, []string{"go", "-C", source, "build", "-buildvcs=false", "-o", path, "./cmd/warmlog"})
+	// With -trimpath the build cache serves a release, although its directory is new.
+	steps = append(steps, []string{
+		"go", "-C", source, "build", "-trimpath", "-buildvcs=false", "-ldflags=-s", "-o", path, "./cmd/warmlog",
+	})
 	for _, step := range steps {
 		if out, err := exec.Command(step[0], step[1:]...).CombinedOutput(); err != nil {
 			return "", fmt.Errorf("%q: %w: %s", step, err, out)

@@ -7,11 +7,11 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"strconv"
 	"strings"
 	"testing"
 
+	"github.com/warmlog/warmlog/internal/testing/fixtures"
 	"golang.org/x/sys/unix"
 )
 
@@ -34,9 +34,8 @@ func NewVolume(t testing.TB) *Volume {
 	if _, err := exec.LookPath("go"); err != nil {
 		t.Skip("needs go in PATH")
 	}
-	_, thisFile, _, _ := runtime.Caller(0)
 	program := exec.Command("go", "run", ".")
-	program.Dir = filepath.Join(filepath.Dir(thisFile), "..", "..", "..", "bench", "volume")
+	program.Dir = filepath.Join(fixtures.Checkout(), "bench", "volume")
 	if _, err := os.Stat(program.Dir); err != nil {
 		t.Skip("needs a checkout with bench/volume:", err)
 	}

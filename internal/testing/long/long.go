@@ -29,8 +29,9 @@ const (
 // Test skips a test that takes many seconds, unless long tests are asked for.
 func Test(t testing.TB) {
 	t.Helper()
+	skipIfShort(t)
 	if asked(t) == "" {
-		t.Skipf("needs %s=%s, which ./check sets", variable, levelLong)
+		t.Skipf("needs %s=%s in the environment", variable, levelLong)
 	}
 }
 
@@ -40,6 +41,7 @@ func Full(t testing.TB) {
 	if asked(t) != levelFull {
 		t.Skipf("needs %s=%s, which ./check --full sets", variable, levelFull)
 	}
+	skipIfShort(t)
 }
 
 // WithoutRace skips a test that the race detector slows down too much, or whose measurements it changes. ./check runs
@@ -52,12 +54,16 @@ func WithoutRace(t testing.TB) {
 	}
 }
 
-// asked returns the level of the run, which is empty by default. With -short it skips the test.
-func asked(t testing.TB) level {
+func skipIfShort(t testing.TB) {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("skipped by -short")
 	}
+}
+
+// asked returns the level of the run, which is empty by default.
+func asked(t testing.TB) level {
+	t.Helper()
 	l := level(os.Getenv(variable))
 	if l != "" && l != levelLong && l != levelFull {
 		t.Fatalf("%s is %q: set it to %s or %s", variable, l, levelLong, levelFull)

@@ -10,7 +10,11 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync"
 	"testing"
+
+	"github.com/warmlog/warmlog/internal/testing/fixtures"
+	"github.com/warmlog/warmlog/internal/testing/long"
 )
 
 // Bug is a deliberate bug.
@@ -21,6 +25,8 @@ type Bug struct {
 	Program string
 	Env     []string // of the test
 	Edits   []Edit   // may be empty if another bug of this name has them
+	// NeedsRoot says that the test can find the bug only as root.
+	NeedsRoot bool
 }
 
 // Edit is a change of a source file. New may call two functions:
@@ -47,62 +53,115 @@ func planted(name string) bool { return os.Getenv("` + variable + `") == name }
 func pause()                   { time.Sleep(20 * time.Millisecond) }
 `
 
-// Check builds programs that have all bugs, and runs the test of each bug with that bug switched on. The test must fail.
-// An edit that no longer fits the source is a failure, too.
+// Check fails if a bug no longer fits the source, which takes milliseconds. In ./check --full it also builds programs
+// that have all bugs, and runs the test of each bug with that bug switched on. The test must fail.
 func Check(t *testing.T, bugs []Bug) {
-	if testing.Short() {
-		t.Skip("skipped by -short")
-	}
-	mod, err := exec.Command("go", "env", "GOMOD").Output()
+	root, dir := fixtures.Checkout(), t.TempDir()
+	sources, err := plant(root, bugs)
 	if err != nil {
-		t.Skip("needs go in PATH:", err)
-	}
-	root, dir := filepath.Dir(strings.TrimSpace(string(mod))), t.TempDir()
-	programs := map[string]string{}
-	sources := map[string]string{} // changed files by path
-	for _, b := range bugs {
-		programs[b.Program] = filepath.Join(dir, strings.ReplaceAll(b.Program, "/", "-")+".test")
-		for _, e := range b.Edits {
-			path := filepath.Join(root, e.File)
-			if sources[path] == "" {
-				text, err := os.ReadFile(path)
-				if err != nil {
-					t.Fatalf("%s: %v", b.Name, err)
-				}
-				sources[path] = string(text)
-				sources[filepath.Join(filepath.Dir(path), "planted_bugs.go")] = fmt.Sprintf(helpers, packageName.FindSubmatch(text)[1])
-			}
-			if n := strings.Count(sources[path], e.Old); n != 1 {
-				t.Fatalf("bug %s no longer fits: %s has %d times %q", b.Name, e.File, n, e.Old)
-			}
-			sources[path] = strings.Replace(sources[path], e.Old, e.New, 1)
-		}
-	}
-	overlay := map[string]map[string]string{"Replace": {}}
-	for path, text := range sources {
-		copied := filepath.Join(dir, fmt.Sprintf("%d.go", len(overlay["Replace"])))
-		overlay["Replace"][path] = copied
-		if err := os.WriteFile(copied, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	text, _ := json.Marshal(overlay)
-	if err := os.WriteFile(filepath.Join(dir, "overlay.json"), text, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for folder, program := range programs {
-		c := exec.Command("go", "test", "-c", "-vet=off", "-ldflags=-w", "-overlay", filepath.Join(dir, "overlay.json"), "-o", program, "./"+folder)
-		c.Dir = root
-		if out, err := c.CombinedOutput(); err != nil {
-			t.Fatalf("%v: %s", err, out)
-		}
+	programs := map[string]func() (string, error){}
+	for _, b := range bugs {
+		programs[b.Program] = sync.OnceValues(func() (string, error) { return build(root, b.Program, sources, dir) })
 	}
 	for _, b := range bugs {
+		program := programs[b.Program]
 		t.Run(b.Name+" "+b.Test, func(t *testing.T) {
+			long.Full(t)
+			if b.NeedsRoot && os.Geteuid() != 0 {
+				t.Skip("needs root")
+			}
+			if _, err := exec.LookPath("go"); err != nil {
+				t.Skip("needs go in PATH")
+			}
 			t.Parallel()
-			b.check(t, programs[b.Program], filepath.Join(root, b.Program))
+			path, err := program()
+			if err != nil {
+				t.Fatal(err)
+			}
+			b.check(t, path, filepath.Join(root, b.Program))
 		})
 	}
+}
+
+// plant returns the source files that the bugs change or add, by path.
+func plant(root string, bugs []Bug) (map[string]string, error) {
+	sources := map[string]string{}
+	for _, b := range bugs {
+		if err := b.plant(root, sources); err != nil {
+			return nil, fmt.Errorf("bug %q no longer fits: %w", b.Name, err)
+		}
+	}
+	return sources, nil
+}
+
+func (b *Bug) plant(root string, sources map[string]string) error {
+	for _, e := range b.Edits {
+		path := filepath.Join(root, e.File)
+		if sources[path] == "" {
+			text, err := os.ReadFile(path)
+			if err != nil {
+				return err
+			}
+			sources[path] = string(text)
+			added := filepath.Join(filepath.Dir(path), "planted_bugs.go")
+			sources[added] = fmt.Sprintf(helpers, packageName.FindSubmatch(text)[1])
+		}
+		if n := strings.Count(sources[path], e.Old); n != 1 {
+			return fmt.Errorf("%s has %d times %q", e.File, n, e.Old)
+		}
+		sources[path] = strings.Replace(sources[path], e.Old, e.New, 1)
+	}
+	return b.findTest(root)
+}
+
+// findTest returns an error if the test of the bug was renamed or moved.
+func (b *Bug) findTest(root string) error {
+	test, _, _ := strings.Cut(b.Test, "/")
+	files, err := filepath.Glob(filepath.Join(root, b.Program, "*_test.go"))
+	if err != nil {
+		return err
+	}
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			return err
+		}
+		if strings.Contains(string(text), "\nfunc "+test+"(") {
+			return nil
+		}
+	}
+	return fmt.Errorf("%s has no %s", b.Program, test)
+}
+
+// build compiles the tests of a folder with changed sources, and returns the path of the program, which is below dir.
+func build(root, folder string, sources map[string]string, dir string) (program string, err error) {
+	if dir, err = os.MkdirTemp(dir, ""); err != nil {
+		return "", err
+	}
+	replace := map[string]string{}
+	for path, text := range sources {
+		replace[path] = filepath.Join(dir, fmt.Sprintf("%d.go", len(replace)))
+		if err := os.WriteFile(replace[path], []byte(text), 0o600); err != nil {
+			return "", err
+		}
+	}
+	text, err := json.Marshal(struct{ Replace map[string]string }{replace})
+	if err != nil {
+		return "", err
+	}
+	overlay := filepath.Join(dir, "overlay.json")
+	if err := os.WriteFile(overlay, text, 0o600); err != nil {
+		return "", err
+	}
+	program = filepath.Join(dir, filepath.Base(folder)+".test")
+	c := exec.Command("go", "test", "-c", "-vet=off", "-ldflags=-w", "-overlay", overlay, "-o", program, "./"+folder)
+	c.Dir = root
+	if out, err := c.CombinedOutput(); err != nil {
+		return "", fmt.Errorf("%w: %s", err, out)
+	}
+	return program, nil
 }
 
 func (b *Bug) check(t *testing.T, program, dir string) {

@@ -82,7 +82,7 @@ func TestRuleHolds(t *testing.T) {
 	if i < 0 {
 		t.Skip("skipped by design: runs only as the child process of TestPlantedBugs")
 	}
-	for seed := range *histories {
+	for seed := range max(*histories, manyHistories) {
 		if _, err := sim.Run(*first+seed, nil); errors.Is(err, guards[i].rule) {
 			t.Fatalf("seed %d: %v", *first+seed, err)
 		}

@@ -9,11 +9,12 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/replication/internal/sim"
 )
 
 var (
-	histories = flag.Uint64("sim.histories", 10_000, "the number of histories of TestHistories")
+	histories = flag.Uint64("sim.histories", 300, "the number of histories of TestHistories")
 	first     = flag.Uint64("sim.seed", 1, "the seed of the first history")
 	trace     = flag.Bool("sim.trace", false, "run only that history, and print its steps")
 	failures  = flag.Int64("sim.failures", 1, "stop after this number of failed histories")
@@ -27,9 +28,20 @@ func TestHistories(t *testing.T) {
 		}
 		return
 	}
-	if testing.Short() {
-		t.Skip("skipped by -short")
-	}
+	runHistories(t, *first, *histories)
+}
+
+// manyHistories is enough to break a rule without any one of the guards. See TestPlantedBugs.
+const manyHistories = 10_000
+
+// The histories after those of TestHistories keep the rules, too.
+func TestManyHistories(t *testing.T) {
+	long.Full(t)
+	runHistories(t, *first+*histories, manyHistories)
+}
+
+// runHistories runs the histories of count consecutive seeds.
+func runHistories(t *testing.T, seed, count uint64) {
 	var next atomic.Uint64
 	var failed atomic.Int64
 	var mu sync.Mutex
@@ -37,11 +49,11 @@ func TestHistories(t *testing.T) {
 	var workers sync.WaitGroup
 	for range runtime.GOMAXPROCS(0) {
 		workers.Go(func() {
-			for i := next.Add(1) - 1; i < *histories && failed.Load() < *failures; i = next.Add(1) - 1 {
-				totals, err := sim.Run(*first+i, nil)
+			for i := next.Add(1) - 1; i < count && failed.Load() < *failures; i = next.Add(1) - 1 {
+				totals, err := sim.Run(seed+i, nil)
 				if err != nil {
 					failed.Add(1)
-					t.Errorf("-sim.trace -sim.seed %d: %v", *first+i, err)
+					t.Errorf("-sim.trace -sim.seed %d: %v", seed+i, err)
 				}
 				mu.Lock()
 				all.Add(totals)
