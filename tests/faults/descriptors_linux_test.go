@@ -141,13 +141,14 @@ func TestDescriptorLimit(t *testing.T) {
 				}
 				taken.fill()
 				_, err := s.Append(ctx, storetest.Message("orders", 0, next[0], 1000))
-				switch {
-				case err == nil:
+				if errors.Is(err, warmlog.ErrLimit) && len(taken) > 2 {
+					taken.release(2) // for this append: the next fill takes them back
+					_, err = s.Append(ctx, storetest.Message("orders", 0, next[0], 1000))
+				}
+				if err == nil {
 					next[0]++
-				case !errors.Is(err, warmlog.ErrLimit):
+				} else if !errors.Is(err, warmlog.ErrLimit) {
 					t.Fatal(err)
-				case len(taken) > 2:
-					taken.release(2)
 				}
 			}
 			limitFiles(t, 4096) // the descriptors of the test stay open
