@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/tempdir"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -19,7 +20,7 @@ import (
 // not reach the memory limit, which would close the connection.
 func TestManyColdPullsKeepTheirConnection(t *testing.T) {
 	const pulls = 400
-	o := broker.Options{Dir: t.TempDir()}
+	o := broker.Options{Dir: tempdir.OnDisk(t)}
 	o.Remoting.MaxMemory, o.Store.Limits.DiskBytes = 128<<20, 256<<10
 	b := begin(t, o)
 	c := connect(t, b)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/tempdir"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/pagecache"
 )
@@ -16,7 +17,7 @@ import (
 // A consumer whose messages are not in the page cache of the master is sent to the slave, also near the end of the log.
 // When they are resident again, it reads them from the master.
 func TestColdReadsGoToSlave(t *testing.T) {
-	g, dir := &group{t: t}, t.TempDir()
+	g, dir := &group{t: t}, tempdir.OnDisk(t)
 	master, slave := g.begin(dir, 0), g.begin(t.TempDir(), 1)
 	defer func() { must(t, slave.Close()) }()
 	c := connect(t, master)

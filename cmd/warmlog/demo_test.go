@@ -12,12 +12,13 @@ import (
 
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/tempdir"
 	"github.com/warmlog/warmlog/pagecache"
 )
 
 // The consumer that is far behind is sent to the slave, the other one is not.
 func TestDemoShowsTheDecision(t *testing.T) {
-	dir := filepath.Join(t.TempDir(), "demo")
+	dir := filepath.Join(tempdir.OnDisk(t), "demo")
 	d := lines[demoJSON](t, good(t, "demo", "--json", "--dir", dir, "--messages", "3001", "--body", "300", "--memory", "20000"))[0]
 	if len(d.Append) != 2 || d.Append[0].Messages+d.Append[1].Messages != 3001 || len(d.Read) != 2 {
 		t.Fatalf("%+v", d)
@@ -55,14 +56,14 @@ func visited(r demoReadJSON) string {
 }
 
 func TestDemoConsumerCatchesUpAtTheSlaveAndReturns(t *testing.T) {
-	probe, err := os.Create(filepath.Join(t.TempDir(), "probe"))
+	probe, err := os.Create(filepath.Join(tempdir.OnDisk(t), "probe"))
 	storetest.Must(t, err)
 	defer probe.Close()
 	_, err = probe.WriteString("page")
 	storetest.Must(t, err)
 	storetest.Evict(t, probe) // skips where the kernel cannot decide
 	storetest.Retry(t, func(t *testing.T) error {
-		d, text := smallDemo(t, t.TempDir())
+		d, text := smallDemo(t, tempdir.OnDisk(t))
 		near, far := d.Read[0], d.Read[1]
 		if d.Policy != "hybrid" || far.Messages != 2301 || len(far.Stages) < 3 || len(d.Cache) != 2 {
 			t.Fatal(text)
@@ -82,7 +83,7 @@ func TestDemoConsumerCatchesUpAtTheSlaveAndReturns(t *testing.T) {
 }
 
 func TestDemoEndsWithTheBacklogAndItsEffectOnAppends(t *testing.T) {
-	dir := t.TempDir()
+	dir := tempdir.OnDisk(t)
 	d, text := smallDemo(t, dir)
 	b := d.Backlog
 	if b == nil || b.Before.Appends == 0 || b.During.Appends == 0 {

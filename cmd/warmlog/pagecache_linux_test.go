@@ -9,12 +9,13 @@ import (
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/keyindex"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/tempdir"
 	"github.com/warmlog/warmlog/message"
 )
 
 // killedSparseStore has been left by RocketMQ, so Open reads all of its log, and a backup builds its index again.
 func killedSparseStore(t *testing.T) string {
-	s := storetest.New(t, t.TempDir(), storetest.Options{SegmentSize: sparseSegment, Premake: true})
+	s := storetest.New(t, tempdir.OnDisk(t), storetest.Options{SegmentSize: sparseSegment, Premake: true})
 	index, err := keyindex.OpenWriter(s.Paths.Index(), 0, keyindex.WriterOptions{})
 	storetest.Must(t, err)
 	for i := range sparseMessages {
@@ -38,7 +39,7 @@ func TestToolsLeavePageCacheAlone(t *testing.T) {
 }
 
 func checkTools(t *testing.T, dir string) {
-	twin := filepath.Join(t.TempDir(), "twin")
+	twin := filepath.Join(tempdir.OnDisk(t), "twin")
 	good(t, "backup", dir, twin)
 	storetest.EvictStore(t, dir)
 	opening := storetest.Cost(t, func() { good(t, "get", dir, "--topic", "none", "--offset", "0") }).Bytes
@@ -71,7 +72,7 @@ func checkTools(t *testing.T, dir string) {
 // checkPageCache runs a command line on an evicted store, and again when some of its pages are resident. The second
 // backup compares its copy with the first.
 func checkPageCache(t *testing.T, line, dir string, maxRead int64) error {
-	to := filepath.Join(t.TempDir(), "copy")
+	to := filepath.Join(tempdir.OnDisk(t), "copy")
 	args := strings.Fields(strings.NewReplacer("DIR", dir, "COPY", to).Replace(line))
 	storetest.EvictStore(t, dir)
 	for range 2 {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/tempdir"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -28,7 +29,7 @@ func sparseMessage(i int) *message.Message {
 }
 
 func closedSparseStore(t *testing.T) string {
-	s, err := warmlog.Open(t.TempDir(), warmlog.Options{SegmentSize: sparseSegment, IndexEntries: sparseIndex})
+	s, err := warmlog.Open(tempdir.OnDisk(t), warmlog.Options{SegmentSize: sparseSegment, IndexEntries: sparseIndex})
 	storetest.Must(t, err)
 	for i := range sparseMessages {
 		_, err := s.Append(t.Context(), sparseMessage(i))
@@ -42,7 +43,7 @@ func closedSparseStore(t *testing.T) string {
 func TestRateLimitsVerifyAndBackup(t *testing.T) {
 	t.Parallel()
 	const rate = 10 << 20
-	dir, to := closedSparseStore(t), filepath.Join(t.TempDir(), "copy")
+	dir, to := closedSparseStore(t), filepath.Join(tempdir.OnDisk(t), "copy")
 	for _, row := range []struct {
 		args  []string
 		bytes time.Duration

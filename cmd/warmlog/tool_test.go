@@ -17,6 +17,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/internal/testing/fixtures"
+	"github.com/warmlog/warmlog/internal/testing/tempdir"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -28,6 +29,7 @@ func TestMain(m *testing.M) {
 	if os.Getenv(asTool) != "" {
 		main()
 	}
+	tempdir.InMemory()
 	os.Exit(m.Run())
 }
 

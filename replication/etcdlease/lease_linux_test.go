@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/testing/etcdtest"
+	"github.com/warmlog/warmlog/internal/testing/tempdir"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication"
 	"github.com/warmlog/warmlog/replication/etcdlease"
@@ -29,6 +30,7 @@ func TestMain(m *testing.M) {
 		leadUntilStopped(address)
 		return
 	}
+	tempdir.InMemory()
 	goleak.VerifyTestMain(m)
 }
 

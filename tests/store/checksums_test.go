@@ -16,6 +16,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/tempdir"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/offline"
@@ -80,7 +81,9 @@ func TestGetVerifiesRecordsFromDisk(t *testing.T) {
 	filtered := getmessage.Request{Filter: getmessage.NewTagFilter("tag", false)}
 	for _, read := range []storetest.Read{bareGet, storetest.PullWith(filtered, (*warmlog.Store).Get)} {
 		for _, o := range []warmlog.Options{{}, {KeepCold: true}, {ReadOnly: true, CheckBytes: 1}} {
-			dir, victim := withCorruptBody(t)
+			written, victim := withCorruptBody(t)
+			dir := tempdir.OnDisk(t)
+			must(t, os.CopyFS(dir, os.DirFS(written)))
 			s := reopen(t, dir, o)
 			segment, err := os.Open(s.Segments()[0].File)
 			must(t, err)
