@@ -11,6 +11,7 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 )
@@ -18,6 +19,8 @@ import (
 // Producers fill the disk with delayed messages, or with open transactions. All are delivered while an unread message
 // keeps the log, and then the broker resumes.
 func TestWaitingWorkDrainsAFullDisk(t *testing.T) {
+	long.Slow(t)
+	t.Parallel()
 	kinds := map[string][]string{"levels": {"DELAY", "1"}, "transactions": {"TRAN_MSG", "true", "PGROUP", "shop"}}
 	for name, props := range kinds {
 		t.Run(name, func(t *testing.T) {

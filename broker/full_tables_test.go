@@ -32,6 +32,7 @@ func wantFullTable(t *testing.T, what string, a *remoting.Command) {
 }
 
 func TestRequestsAreRefusedIfTheirGroupOrTopicDoesNotFit(t *testing.T) {
+	t.Parallel()
 	for table, fill := range map[string]func(c client, i int) *remoting.Command{
 		"groups": func(c client, i int) *remoting.Command {
 			return c.ask(remoting.GetGroupConfig, "", "group", fmt.Sprint("g", i))
@@ -86,6 +87,7 @@ func TestRequestsAreRefusedIfTheirProgressDoesNotFit(t *testing.T) {
 
 // The changes of large tables reach their files only with the periodic save.
 func TestChangesOfLargeTablesSurviveKill(t *testing.T) {
+	t.Parallel()
 	o := broker.Options{Dir: t.TempDir()}
 	writeScaleTables(t, o.Dir, 5)
 	address, _, kill := killable(t, o)

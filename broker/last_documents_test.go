@@ -9,6 +9,7 @@ import (
 
 // Without the last lock, the slave would grant the queue to a second consumer.
 func TestStoppingMasterDeliversItsLastLockAndCommit(t *testing.T) {
+	t.Parallel()
 	g := &group{t: t}
 	master := open(t, g.options("", 0))
 	g.lead(master)

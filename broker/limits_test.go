@@ -47,6 +47,7 @@ func TestShortSubscriptionsAreLimited(t *testing.T) {
 
 // A heartbeat can have thousands of new groups. Close omits the rest of them, and the others are saved.
 func TestCloseEndsHeartbeatWithManyGroups(t *testing.T) {
+	t.Parallel()
 	const groups = 15000
 	o := broker.Options{Dir: t.TempDir()}
 	b := begin(t, o)

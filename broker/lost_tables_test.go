@@ -70,6 +70,7 @@ func TestLostTablesAreRestoredFromTheStore(t *testing.T) {
 // The configuration of a master is lost, or restored from an old snapshot. Its slave keeps the topics and groups, and the
 // master gets them back as they were. Deleted ones stay deleted.
 func TestLostTablesReturnFromTheSlave(t *testing.T) {
+	t.Parallel()
 	for name, snapshot := range map[string]bool{"lost": false, "old snapshot": true} {
 		t.Run(name, func(t *testing.T) {
 			g, dir := &group{t: t}, t.TempDir()
@@ -134,6 +135,7 @@ func TestGroupOfSlaveReachesMaster(t *testing.T) {
 // A master starts with a new disk. It has the topics of its replica before it accepts messages: otherwise the first one
 // would create its topic with the default configuration.
 func TestMasterWithNewDiskHasTablesOfReplica(t *testing.T) {
+	t.Parallel()
 	g := &group{t: t}
 	master, slave := g.begin(t.TempDir(), 0), g.begin(t.TempDir(), 1)
 	defer func() { must(t, slave.Close()) }()

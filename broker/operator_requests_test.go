@@ -159,6 +159,7 @@ func TestHAStatusShowsConnectedSlaves(t *testing.T) {
 }
 
 func TestOperatorDeletesExpiredSegments(t *testing.T) {
+	t.Parallel()
 	var o broker.Options
 	o.Store.Retention = keepUnread
 	b := open(t, o)

@@ -17,6 +17,7 @@ import (
 // A truncated, empty or missing file of progress is replaced by its backup. Without a valid one the broker does not start:
 // consumers would begin again.
 func TestCorruptProgressFiles(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	b := begin(t, broker.Options{Dir: dir})
 	c := connect(t, b)
@@ -105,6 +106,7 @@ func TestSettingsSurviveKill(t *testing.T) {
 
 // A topic is deleted and created again. Master and slave have the same messages, also after a restart of both.
 func TestRecreatedTopicAtMasterAndSlave(t *testing.T) {
+	t.Parallel()
 	g, dirs := &group{t: t}, []string{t.TempDir(), t.TempDir()}
 	master, slave := g.begin(dirs[0], 0), g.begin(dirs[1], 1)
 	c := connect(t, master)

@@ -58,6 +58,7 @@ func TestPopFillsItsBatchWithRetriesInTheOrderOfOffsets(t *testing.T) {
 }
 
 func TestPopOfLargeMessagesEndsAtFourMiB(t *testing.T) {
+	t.Parallel()
 	c := connect(t, open(t, broker.Options{}))
 	for i, body := range numbers(0, 10) {
 		c.send("Orders", i%2, body+strings.Repeat(" ", 512<<10))

@@ -243,6 +243,7 @@ func TestPopSharesProgressWithPulls(t *testing.T) {
 }
 
 func TestRetentionKeepsPoppedMessages(t *testing.T) {
+	t.Parallel()
 	var o broker.Options
 	hours := hourClock(&o)
 	o.Store.Retention = warmlog.Retention{MaxBytes: 2 << 20, KeepUnread: true, Interval: time.Hour}
@@ -301,6 +302,7 @@ func TestPopContinuesAfterFailOver(t *testing.T) {
 
 // A producer creates a topic again while it is being deleted. Pops must not carry the old position over.
 func TestPopBeginsRecreatedTopicAtItsStart(t *testing.T) {
+	t.Parallel()
 	b := open(t, broker.Options{})
 	c, producer := connect(t, b), connect(t, b)
 	for range 10 {
@@ -364,6 +366,7 @@ func TestPopFollowsCommits(t *testing.T) {
 }
 
 func TestConcurrentPopsGetEachMessageOnce(t *testing.T) {
+	t.Parallel()
 	c := connect(t, open(t, broker.Options{}))
 	c.setUp("Orders", "")
 	var seen sync.Map

@@ -65,6 +65,7 @@ func sends(t testing.TB, b *broker.Broker, text string) {
 // Consumers have committed at the slave. A master that restarts with old files, or with a new disk, knows that when it answers
 // them.
 func TestMasterGetsProgressOfSlave(t *testing.T) {
+	t.Parallel()
 	g, old := &group{t: t}, t.TempDir()
 	master, slave := g.begin(old, 0), g.begin(t.TempDir(), 1)
 	defer func() { must(t, slave.Close()) }()
@@ -99,6 +100,7 @@ func TestMasterGetsProgressOfSlave(t *testing.T) {
 
 // A slave that joins after all messages of a queue have expired numbers the queue from 0 once it is the master.
 func TestProgressFollowsRestartedQueue(t *testing.T) {
+	t.Parallel()
 	g := &group{t: t}
 	o := g.options("", 0)
 	hours := hourClock(&o)
@@ -137,6 +139,7 @@ func TestProgressFollowsRestartedQueue(t *testing.T) {
 
 // A group that reads at a slave is reset at the master, and the other way round.
 func TestResetReachesRunningConsumer(t *testing.T) {
+	t.Parallel()
 	g := &group{t: t}
 	master, slave := g.begin(t.TempDir(), 0), g.begin(t.TempDir(), 1)
 	defer func() { must(t, slave.Close()) }()
@@ -179,6 +182,7 @@ func TestResetReachesRunningConsumer(t *testing.T) {
 
 // A power cut costs the end of the log, but not the progress of consumers, also not at the slave.
 func TestProgressAfterPowerCut(t *testing.T) {
+	t.Parallel()
 	g, dirs := &group{t: t}, []string{t.TempDir(), t.TempDir()}
 	master, slave := g.begin(dirs[0], 0), g.begin(dirs[1], 1)
 	c := connect(t, master)
@@ -219,6 +223,7 @@ func TestProgressAfterPowerCut(t *testing.T) {
 // A slave without the last messages of its master is promoted. New messages get their offsets. Consumers get all of
 // these, wherever the progress for the lost messages comes from, and whichever broker restarts.
 func TestProgressForLostMessages(t *testing.T) {
+	t.Parallel()
 	g, dirs := &group{t: t}, []string{t.TempDir(), t.TempDir(), t.TempDir()}
 	old, slave := g.begin(dirs[0], 0), g.begin(dirs[1], 1)
 	c := connect(t, old)
@@ -274,6 +279,7 @@ func TestProgressForLostMessages(t *testing.T) {
 
 // After a promotion a consumer reads new messages at another slave. It is not sent back when it returns to the master.
 func TestConsumerOfOtherSlaveAfterPromotion(t *testing.T) {
+	t.Parallel()
 	g := &group{t: t}
 	old, slave, other := g.begin(t.TempDir(), 0), g.begin(t.TempDir(), 1), g.begin(t.TempDir(), 2)
 	defer func() { must(t, slave.Close()) }()

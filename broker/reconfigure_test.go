@@ -149,6 +149,7 @@ func TestBrokerPermission(t *testing.T) {
 }
 
 func TestInSyncCountChangesWithoutFailedSends(t *testing.T) {
+	t.Parallel()
 	g := &group{t: t}
 	o := g.options(t.TempDir(), 0)
 	o.SetHoldTime(time.Minute) // for a slow machine

@@ -15,6 +15,7 @@ import (
 // One of two name servers accepts connections and never answers. The first message of each new topic is acknowledged as
 // soon as the other name server has its route.
 func TestSilentNameServerDelaysNoProducer(t *testing.T) {
+	t.Parallel()
 	silent, err := net.Listen("tcp", "127.0.0.1:0") // the kernel accepts
 	must(t, err)
 	defer silent.Close()

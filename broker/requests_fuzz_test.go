@@ -116,6 +116,7 @@ var unusualValues = []string{
 // broker's tables can be parsed.
 func FuzzRequests(f *testing.F) {
 	long.WithoutRace(f)
+	long.Slow(f)
 	for _, r := range requests {
 		f.Add(r.code, byte(0), r.fields, []byte(r.body))
 		fields := strings.Split(r.fields, " ")

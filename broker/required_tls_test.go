@@ -24,6 +24,7 @@ func loginWithTLS(t testing.TB, b *broker.Broker, name string) client {
 
 // The name service and the master require TLS. The slave does not, and finds out that they do.
 func TestBrokersUseTLSWhereItIsRequired(t *testing.T) {
+	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	service := nameservice.NewServer(remoting.Options{RequireTLS: true})

@@ -9,6 +9,7 @@ import (
 
 // The master moves the consumer, and then sends it to the slave, which has received the same reset.
 func TestResetMovesAConsumerOnceAtMasterAndSlave(t *testing.T) {
+	t.Parallel()
 	b := newBacklog(t)
 	atSlave := connect(t, b.addSlave(b.options(t.TempDir(), 1)))
 	b.atMaster.consumer("billing", "Orders")

@@ -52,6 +52,7 @@ func wantTrimmed(t testing.TB, b *broker.Broker, want bool) {
 }
 
 func TestWaitingWorkOutlastsRetentionAndFailOver(t *testing.T) {
+	t.Parallel()
 	g := &group{t: t}
 	var hours *atomic.Int64
 	var both [2]*broker.Broker
@@ -121,6 +122,7 @@ func TestWorkOfRocketMQOutlastsFirstRetention(t *testing.T) {
 
 // The group has a lease in its topic, and progress in its retry topic.
 func TestDeletedGroupKeepsNoSegmentAndNoSpace(t *testing.T) {
+	t.Parallel()
 	for _, clean := range []bool{false, true} {
 		g := &group{t: t}
 		master, o := g.begin(t.TempDir(), 0), g.options("", 1)

@@ -41,6 +41,7 @@ func TestSlaveRegistersRouteWithoutMaster(t *testing.T) {
 
 // The name server has never met the master, so the route begins when the slave loses it.
 func TestSlaveRegistersRouteWhenItLosesItsMaster(t *testing.T) {
+	t.Parallel()
 	g := &group{t: t}
 	service, _ := names(t)
 	master, o := g.begin(t.TempDir(), 0), g.options("", 1)

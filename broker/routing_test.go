@@ -24,6 +24,7 @@ import (
 
 // Consumers of messages on disk are sent to slaves, but only to those that can serve them.
 func TestColdReadsGoToUsableSlaves(t *testing.T) {
+	t.Parallel()
 	g := &group{t: t}
 	o := g.options(t.TempDir(), 0)
 	o.Store.Policy, o.Store.Memory = getmessage.Distance, pagecache.ThresholdOptions{Bytes: 1} // all messages count as on disk
@@ -219,6 +220,7 @@ func TestPullFromLaggingSlave(t *testing.T) {
 // A slave has deleted messages that its master may still have. A consumer that needs them waits for the master instead
 // of skipping them.
 func TestPullBelowMinimumOfSlave(t *testing.T) {
+	t.Parallel()
 	g, ctx := &group{t: t}, context.Background()
 	master := g.begin(t.TempDir(), 0)
 	o := g.options(t.TempDir(), 1)

@@ -179,6 +179,7 @@ func TestOpenTransactionsAreLimited(t *testing.T) {
 
 // A crash or fail-over can end the log before any record of a commit, while the saved progress is beyond it.
 func TestTransactionIsExactAtEachEndOfLog(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	b := begin(t, broker.Options{Dir: dir, Transactions: quickChecks})
 	c := connect(t, b)

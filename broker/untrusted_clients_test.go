@@ -78,6 +78,7 @@ func TestHarmfulRequestsAreRejected(t *testing.T) {
 // The tables of topics, groups, progress and clients stop growing at their limit. Known topics and groups continue to
 // work.
 func TestTablesAreLimited(t *testing.T) {
+	t.Parallel()
 	const limit = 16 << 10
 	dir := t.TempDir()
 	b := begin(t, broker.Options{Dir: dir, MaxTable: limit})
@@ -216,6 +217,7 @@ func TestRefusedClientsAreCounted(t *testing.T) {
 
 // The broker is closed while clients send random requests. Its files are valid afterwards.
 func TestCloseDuringRandomRequests(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	for seed := range uint64(2) {
 		b := begin(t, broker.Options{Dir: dir})

@@ -97,6 +97,7 @@ func (n *node) workAtRandom(random *rand.Rand, open map[string]bool, steps int) 
 }
 
 func TestNoCorruptRecordsLoseAJob(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(24) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		o := warmlog.Options{NoIndex: true, Retention: warmlog.Retention{MaxBytes: 384 << 10}}

@@ -54,6 +54,7 @@ func (n *node) expire() {
 
 // Producers and workers use up the disk while the journal needs the first segment.
 func TestRetentionFreesFullDisk(t *testing.T) {
+	t.Parallel()
 	for _, d := range []warmlog.Durability{warmlog.Written, warmlog.Flushed} {
 		disk := disktest.New(t, 32)
 		n := startIn(t, filepath.Join(disk, "store"), warmlog.Options{Durability: d, SegmentSize: 1 << 20}, group.Options{})

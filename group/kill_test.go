@@ -28,6 +28,7 @@ func bodies(t *testing.T, s *warmlog.Store, topic string) (all []string) {
 
 // A process schedules messages, forwards them when they arrive, and compacts its journal, until it is killed.
 func TestKillsLoseAndRepeatNothing(t *testing.T) {
+	t.Parallel()
 	open := func(dir string, ahead time.Duration) (*schedule.Scheduler, *group.Group) {
 		s, err := schedule.Open(storetest.Create(t, dir, warmlog.Options{QueueFileSize: 200_000, Clock: func() time.Time { return time.Now().Add(ahead) }}), schedule.Options{})
 		must(t, err)

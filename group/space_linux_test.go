@@ -11,6 +11,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/group"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
@@ -24,9 +25,7 @@ var smallFiles = warmlog.Options{SegmentSize: 256 << 10, QueueFileSize: 20_000}
 
 // startOnSmallDisk returns a node with the recommended limits, which keep the group's messages.
 func startOnSmallDisk(t *testing.T, kind disktest.Kind, o group.Options) *node {
-	if testing.Short() {
-		t.Skip("skipped by -short")
-	}
+	long.Slow(t)
 	dir := filepath.Join(kind.New(t, smallDisk(kind)), "store")
 	n := startIn(t, dir, smallFiles, o)
 	limits := warmlog.RocketMQRetention()
@@ -122,6 +121,8 @@ func TestGroupsDrainAFullDisk(t *testing.T) {
 
 // The slot table of the index is larger than this disk, and its keys are written at the next checkpoint.
 func TestKeysLeaveTheSpaceOfTheBacklog(t *testing.T) {
+	long.Slow(t)
+	t.Parallel()
 	o := smallFiles
 	o.IndexEntries = 20_000_000
 	n := startIn(t, filepath.Join(disktest.Tmpfs.New(t, 6), "store"), o, group.Options{})
@@ -256,6 +257,7 @@ func TestBacklogTakesNoSpaceIfRetentionEvictsIt(t *testing.T) {
 }
 
 func TestBacklogOfManyGroupsTakesNoSpace(t *testing.T) {
+	long.Slow(t)
 	const megabytes = 1100 // the file system has about 1 GiB
 	type limited struct {
 		limits     warmlog.Retention

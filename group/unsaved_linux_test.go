@@ -11,6 +11,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/group"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
@@ -218,6 +219,8 @@ func TestProgressIsSavedBeforeItsSegmentIsDeleted(t *testing.T) {
 
 // The reserve is too small for so many leases. The snapshot that releases the segment has the state of the log.
 func TestLeasesInMemoryDoNotStopRetention(t *testing.T) {
+	long.Slow(t)
+	t.Parallel()
 	const jobs = 40_000
 	n := startCrowded(t, jobs)
 	must(t, n.Ack(ctx, n.lease(1)...))
@@ -233,6 +236,8 @@ func TestLeasesInMemoryDoNotStopRetention(t *testing.T) {
 }
 
 func TestSnapshotOmitsProgressInMemory(t *testing.T) {
+	long.Slow(t)
+	t.Parallel()
 	const jobs = 20_000
 	n := startIn(t, filepath.Join(disktest.Tmpfs.New(t, 16), "store"), smallFiles, group.Options{})
 	n.send(0, "a")

@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -141,6 +142,7 @@ func TestIdleLinkStays(t *testing.T) {
 // An idle connection carries only heartbeats, and uses hardly any CPU time. The test is not parallel, because it
 // measures the whole process.
 func TestIdleLinkSendsLittle(t *testing.T) {
+	long.Slow(t)
 	const (
 		interval       = time.Second // between two heartbeats
 		heartbeatBytes = 64          // at most

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/memnet"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication"
@@ -104,7 +105,7 @@ func TestPromotionBesideRunningMasterInterruptsBriefly(t *testing.T) {
 }
 
 func TestFailedLeaderIsReplacedWithItsLease(t *testing.T) {
-	skipIfShort(t)
+	long.Slow(t)
 	t.Parallel()
 	failures := map[string]func(*machine){
 		"killed":        (*machine).kill,
@@ -185,7 +186,7 @@ func (m *machine) breakDisk() {
 }
 
 func TestMemberThatCannotStoreLeavesInSyncSet(t *testing.T) {
-	skipIfShort(t)
+	long.Slow(t)
 	t.Parallel()
 	for i, role := range []string{"leader", "follower"} {
 		t.Run(role, inBubble(func(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/memlease"
 	"github.com/warmlog/warmlog/internal/testing/memnet"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
@@ -30,7 +31,7 @@ func TestRandomFaultsLoseNoMessages(t *testing.T) {
 	for i := range storetest.Rounds(8) {
 		t.Run(fmt.Sprint(i), inBubble(func(t *testing.T) {
 			if i >= 2 {
-				skipIfShort(t)
+				long.Slow(t)
 			}
 			began := time.Now()
 			r := newRandomRun(t)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/memlease"
 	"github.com/warmlog/warmlog/internal/testing/memnet"
 	"github.com/warmlog/warmlog/replication"
@@ -47,7 +48,7 @@ func (g *group) sendFor(period time.Duration) {
 // Both members are down, and the one that has lost messages starts first. With Acks 1 they are confirmed by a replica,
 // and with a lease also without.
 func TestMemberWithoutItsTailLosesNoMessages(t *testing.T) {
-	skipIfShort(t)
+	long.Slow(t)
 	t.Parallel()
 	for name, o := range map[string]groupOptions{
 		"lease":              {size: 2, ttl: defaultTTL, acks: 1},
@@ -201,7 +202,7 @@ func TestPromotionThatFencesTooFewIsRefused(t *testing.T) {
 
 // A slave is promoted while it cannot reach its master. Either node may restart before they meet.
 func TestPromotedMasterWinsWhenTwoMeet(t *testing.T) {
-	skipIfShort(t)
+	long.Slow(t)
 	t.Parallel()
 	restarts := map[string]func(*machine){
 		"runs":    func(*machine) {},

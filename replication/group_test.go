@@ -35,13 +35,6 @@ const (
 // bothModes has the TTL of a group for each mode.
 var bothModes = map[string]time.Duration{"static": 0, "lease": defaultTTL}
 
-// skipIfShort keeps a test with many groups out of the run with the race detector, where each costs half a second.
-func skipIfShort(t *testing.T) {
-	if testing.Short() {
-		t.Skip("skipped by -short")
-	}
-}
-
 // groupOptions describe a group.
 type groupOptions struct {
 	size       int

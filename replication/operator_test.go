@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -94,7 +95,7 @@ func TestOnlyForceRemovesConfirmedMessages(t *testing.T) {
 
 // A promotion without the master needs each slave that may have confirmed a message, until the master has forgotten it.
 func TestMasterForgetsRemovedSlave(t *testing.T) {
-	skipIfShort(t)
+	long.Slow(t)
 	bubble(t, func(t *testing.T) {
 		g := newGroup(t, groupOptions{size: 3, acks: 1})
 		a, b, removed := g.members[0], g.members[1], g.members[2]

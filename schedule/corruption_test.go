@@ -15,6 +15,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule"
@@ -69,6 +70,7 @@ func (n *node) wantCondition(name string, want bool) {
 }
 
 func TestTimerOfCorruptJournalRecordIsDeliveredOnTime(t *testing.T) {
+	long.Slow(t)
 	storetest.Each(t, fields, func(t *testing.T, field int64) {
 		for record := range 3 {
 			n := start(t, warmlog.Options{})

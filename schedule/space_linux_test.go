@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule"
@@ -23,9 +24,7 @@ const (
 )
 
 func startOnSmallDisk(t *testing.T, kind disktest.Kind, o warmlog.Options) *node {
-	if testing.Short() {
-		t.Skip("skipped by -short")
-	}
+	long.Slow(t)
 	n := &node{t: t, o: o}
 	n.o.SegmentSize, n.o.QueueFileSize, n.o.Retention.Interval = smallSegment, 20_000, time.Hour
 	n.o.Clock = func() time.Time { return second(n.seconds.Load()) }
@@ -158,6 +157,7 @@ func TestTimersDoNotLowerDeleteAbove(t *testing.T) {
 
 // With a segment that is larger than the disk, the reserve holds the space for all deliveries. It counts only once.
 func TestTimersCountTwiceAndAreRefusedFirst(t *testing.T) {
+	long.Slow(t)
 	const disk, size = 64 << 20, 10_000
 	segments := map[string]int64{"small segments": 1 << 20, "one segment": 1 << 30}
 	storetest.Each(t, segments, func(t *testing.T, segment int64) {

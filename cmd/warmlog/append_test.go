@@ -38,6 +38,7 @@ func sameAsCat(t testing.TB, acks []ackJSON, bodies []string, cat []messageJSON)
 
 // Lines become bodies byte for byte, whatever their length.
 func TestAppendLines(t *testing.T) {
+	t.Parallel()
 	bodies := []string{"one", "", "with\x00bytes\xff\x01\r", strings.Repeat("long", 100_000), strings.Repeat("x", 64<<10), strings.Repeat("x", 64<<10-1), strings.Repeat("x", maxBody), "last"}
 	for _, mode := range []string{"--flushed=false", "--flushed"} {
 		dir := filepath.Join(t.TempDir(), "new", "store")
@@ -129,6 +130,7 @@ func TestAppendRefuses(t *testing.T) {
 
 // Each line is acknowledged before the next one is read, and acknowledgements of many keep the order of the input.
 func TestAppendAcknowledgesInOrder(t *testing.T) {
+	t.Parallel()
 	for _, mode := range []string{"--flushed=false", "--flushed"} {
 		dir := t.TempDir()
 		p := start(t, "append", dir, "--topic", "orders", "--segment-size", "1000000", mode)

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
@@ -112,6 +113,7 @@ func TestMemoryOfLongPolls(t *testing.T) {
 // Clients that send without end and read nothing cost a broker at most --max-memory, and as much again that is not yet
 // garbage collected. The broker still serves other clients.
 func TestMemoryUnderUntrustedClients(t *testing.T) {
+	long.Slow(t)
 	if storetest.RaceDetector {
 		t.Skip("needs a build without the race detector: it uses more memory than the broker")
 	}

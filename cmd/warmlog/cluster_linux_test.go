@@ -14,6 +14,7 @@ import (
 )
 
 func TestClusterShowsLeaderAndInSyncSet(t *testing.T) {
+	t.Parallel()
 	must := func(err error) {
 		t.Helper()
 		if err != nil {

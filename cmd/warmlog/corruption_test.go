@@ -10,11 +10,13 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
 // A corrupt record is reported wherever it lies, whichever part of it is hit, and whichever derived files are left.
 func TestCorruptRecordIsReportedWithoutDerivedFiles(t *testing.T) {
+	long.Slow(t)
 	t.Parallel()
 	const messages = 4
 	original := t.TempDir()

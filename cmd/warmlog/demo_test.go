@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/tempdir"
 	"github.com/warmlog/warmlog/pagecache"
@@ -18,6 +19,7 @@ import (
 
 // The consumer that is far behind is sent to the slave, the other one is not.
 func TestDemoShowsTheDecision(t *testing.T) {
+	t.Parallel()
 	dir := filepath.Join(tempdir.OnDisk(t), "demo")
 	d := lines[demoJSON](t, good(t, "demo", "--json", "--dir", dir, "--messages", "3001", "--body", "300", "--memory", "20000"))[0]
 	if len(d.Append) != 2 || d.Append[0].Messages+d.Append[1].Messages != 3001 || len(d.Read) != 2 {
@@ -83,6 +85,7 @@ func TestDemoConsumerCatchesUpAtTheSlaveAndReturns(t *testing.T) {
 }
 
 func TestDemoEndsWithTheBacklogAndItsEffectOnAppends(t *testing.T) {
+	t.Parallel()
 	dir := tempdir.OnDisk(t)
 	d, text := smallDemo(t, dir)
 	b := d.Backlog
@@ -182,6 +185,7 @@ func TestDemoRemovesItsStore(t *testing.T) {
 
 // No message is lost when a master is killed, and its consumer reads from both brokers.
 func TestDemoFailoverLosesNothing(t *testing.T) {
+	long.Slow(t)
 	t.Setenv(asTool, "1") // for the brokers
 	temp := t.TempDir()
 	t.Setenv("TMPDIR", temp)

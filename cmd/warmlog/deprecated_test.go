@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/warmlog/warmlog/internal/testing/long"
 )
 
 // warningJSON is a line of the log with --json.
@@ -69,6 +71,7 @@ func TestDeprecatedDemoFlagsWarnAndRunTheDemo(t *testing.T) {
 }
 
 func TestDeprecatedFailoverFlagsSetTheLoad(t *testing.T) {
+	long.Slow(t)
 	t.Setenv(asTool, "1") // for the brokers
 	t.Setenv("TMPDIR", t.TempDir())
 	const rate = 1000

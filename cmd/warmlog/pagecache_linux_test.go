@@ -8,6 +8,7 @@ import (
 
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/keyindex"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/tempdir"
 	"github.com/warmlog/warmlog/message"
@@ -32,6 +33,7 @@ func killedSparseStore(t *testing.T) string {
 
 // Each tool leaves the page cache as it was, holds little in it meanwhile, and reads no holes.
 func TestToolsLeavePageCacheAlone(t *testing.T) {
+	long.Slow(t)
 	stores := map[string]func(*testing.T) string{"closed": closedSparseStore, "killed": killedSparseStore}
 	for name, create := range stores { // not in parallel: the reads of the whole process are counted
 		t.Run(name, func(t *testing.T) { checkTools(t, create(t)) })

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/tempdir"
 	"github.com/warmlog/warmlog/message"
@@ -41,6 +42,7 @@ func closedSparseStore(t *testing.T) string {
 
 // A lower bound of the time holds on any machine.
 func TestRateLimitsVerifyAndBackup(t *testing.T) {
+	long.Slow(t)
 	t.Parallel()
 	const rate = 10 << 20
 	dir, to := closedSparseStore(t), filepath.Join(tempdir.OnDisk(t), "copy")

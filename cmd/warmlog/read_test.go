@@ -34,6 +34,7 @@ func manifestLine(t *testing.T, m *messageJSON) string {
 // cat prints what RocketMQ knows of its messages, and append continues the stores of its brokers.
 func TestStoresOfBrokers(t *testing.T) {
 	long.WithoutRace(t)
+	long.Slow(t)
 	for _, name := range fixtures.Stores {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -102,6 +103,7 @@ func TestCatSelectsMessages(t *testing.T) {
 
 // get answers as a RocketMQ broker has answered.
 func TestGetAnswersAsABroker(t *testing.T) {
+	t.Parallel()
 	dir := fixtures.Unpack(t, "5.3.3-headless")
 	store := filepath.Join(dir, "store")
 	storetest.LockFiles(t, store) // batches from disk are smaller
@@ -129,6 +131,7 @@ func TestGetAnswersAsABroker(t *testing.T) {
 }
 
 func TestFind(t *testing.T) {
+	t.Parallel()
 	dir := fixtures.Unpack(t, "5.3.3-rich")
 	store := filepath.Join(dir, "store")
 	all := fixtures.Lines[fixtures.Message](t, filepath.Join(dir, "messages.jsonl"))

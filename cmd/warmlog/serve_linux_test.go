@@ -52,6 +52,7 @@ func wantSettings(t *testing.T, at servingJSON, text string) {
 
 // Each setting has another value than its default, and arrives in the broker.
 func TestServeWithFile(t *testing.T) {
+	t.Parallel()
 	settings := "storePathRootDir=" + t.TempDir() + "\n" + strings.Join(strings.Fields(`
 		brokerClusterName=Shop brokerName=shop-a brokerIP1=127.0.0.1 brokerIP2=localhost
 		mappedFileSizeCommitLog=33554432 flushDiskType=SYNC_FLUSH enabledAppendPropCRC=true messageIndexEnable=false
@@ -96,6 +97,7 @@ func TestServeRefusesFileBeforeItCreatesStore(t *testing.T) {
 }
 
 func TestRetentionOfAdoptedStoreFromFileAndAtRunTime(t *testing.T) {
+	t.Parallel()
 	dir := fixture(t, "5.3.3-clean")
 	p, at := serveFile(t, writeConfig(t, onFreePorts+"diskMaxUsedSpaceRatio=88"), "--dir", dir)
 	wantSettings(t, at, "fileReservedTime=2147483647\ncleanFileForciblyEnable=false")

@@ -35,6 +35,7 @@ func startContained(t *testing.T, args ...string) *process {
 
 // After a signal all appended messages are acknowledged, an incomplete line is not appended, and the store is closed.
 func TestAppendShutsDownInOrder(t *testing.T) {
+	t.Parallel()
 	for _, mode := range []string{"--flushed=false", "--flushed"} {
 		dir := t.TempDir()
 		p := startContained(t, "append", dir, "--topic", "orders", "--segment-size", "1000000", mode)

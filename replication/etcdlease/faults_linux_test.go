@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/testing/etcdtest"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication"
@@ -75,6 +76,7 @@ func (h *history) change(epoch int64, set []replication.Member, confirmed bool) 
 
 // TestTermsDoNotOverlap runs three nodes that compete for the lease, while their connections and etcd fail.
 func TestTermsDoNotOverlap(t *testing.T) {
+	long.Slow(t)
 	t.Parallel()
 	random := storetest.Chance(t)
 	s := etcdtest.Start(t)

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/testing/etcdtest"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/tempdir"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication"
@@ -319,6 +320,7 @@ func TestLeaderKeepsItsTermInAShortPartition(t *testing.T) {
 }
 
 func TestLeaderLosesItsTermInALongPartition(t *testing.T) {
+	long.Slow(t)
 	t.Parallel()
 	for name, blocked := range map[string][2]bool{"no requests": {true, false}, "no answers": {false, true}} {
 		t.Run(name, func(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/testing/etcdtest"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication"
 	"github.com/warmlog/warmlog/replication/etcdlease"
@@ -63,6 +64,7 @@ func vacancy(ctx context.Context, l *etcdlease.Lease) <-chan replication.Cluster
 
 // All timeouts of a Lease are fractions of its TTL. With a day, a request that waits for one of them fails the test.
 func TestFaultyMemberDelaysNoRequest(t *testing.T) {
+	long.Slow(t)
 	t.Parallel()
 	for _, auth := range []bool{false, true} {
 		t.Run(fmt.Sprint("password=", auth), func(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
@@ -71,6 +72,7 @@ func (s *wide) checkQueue(t *testing.T, store *warmlog.Store, q queueID) {
 // One of 500 queues has a corrupt file. All answers are right, and the cost is bounded: other queues do not read
 // the log because of it.
 func TestOneCorruptQueueFile(t *testing.T) {
+	long.Slow(t)
 	s := newWide(t)
 	logBytes := s.Pos()
 	// Each function corrupts the first file of a queue. All queues have at least two files.
@@ -201,6 +203,7 @@ func TestMissingQueueDirectory(t *testing.T) {
 // One of several index files is corrupt. The answers are right, the file is reported, and the search reads only
 // its part of the log instead.
 func TestOneCorruptIndexFile(t *testing.T) {
+	long.Slow(t)
 	s := newWide(t)
 	files := s.IndexFiles()
 	if len(files) < 5 {

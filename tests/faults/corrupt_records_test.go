@@ -11,6 +11,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
 )
@@ -61,6 +62,7 @@ func corruptStore(t *testing.T) (s *storetest.Store, victim storetest.Record) {
 // One flipped bit in an old record costs that record only, and is reported. The store was closed before, or
 // killed.
 func TestFlippedBitCostsOneRecord(t *testing.T) {
+	long.Slow(t)
 	storetest.Each(t, modes, func(t *testing.T, leave func(*storetest.Store)) {
 		s, victim := corruptStore(t)
 		leave(s)

@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/keyindex"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
@@ -159,6 +160,7 @@ var fileFaults = map[string]fileFault{
 
 // No state of a derived file fails Open, gives a wrong answer, or outlasts a writable start.
 func TestEveryStateOfDerivedFiles(t *testing.T) {
+	long.Slow(t)
 	t.Parallel()
 	whole, foreign := newKeyedStore(t, 200), newKeyedStore(t, 150)
 	foreign.add(t, 560)

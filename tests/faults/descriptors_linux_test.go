@@ -15,6 +15,7 @@ import (
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"golang.org/x/sys/unix"
 )
@@ -230,6 +231,7 @@ func wholeFiles(t *testing.T, dir string) {
 // The cost of a new segment does not depend on the number of segments. The test counts allocated bytes, not
 // time. WARMLOG_SCALE=1 compares with 20,000 segments instead of 3,000.
 func TestSegmentRollCostIsConstant(t *testing.T) {
+	long.Slow(t)
 	many := 3_000
 	if os.Getenv("WARMLOG_SCALE") != "" {
 		many = 20_000

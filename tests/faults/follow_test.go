@@ -13,6 +13,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
@@ -125,6 +126,7 @@ func holdsQueues(t *testing.T, s *storetest.Store, queues int32) {
 // A record at the end of the log is visible only when all of its bytes are there, in whichever order they
 // arrive.
 func TestFollowAHalfWrittenRecord(t *testing.T) {
+	long.Slow(t)
 	// Each function returns a record of which a part is written, depending on k.
 	orders := map[string]func(rec []byte, k int) []byte{
 		"from its beginning": func(rec []byte, k int) []byte { return append(slices.Clone(rec[:k]), make([]byte, len(rec)-k)...) },

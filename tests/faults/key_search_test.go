@@ -12,6 +12,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
 )
@@ -117,6 +118,7 @@ var states = map[string]func(t *testing.T, k *keyed){
 // Keys with equal hashes, pairs of topic and key with equal joined text, unusual keys: only a record's own topic
 // and keys match.
 func TestKeySearchOfSimilarKeys(t *testing.T) {
+	long.Slow(t)
 	storetest.Each(t, states, func(t *testing.T, leave func(*testing.T, *keyed)) {
 		k := newKeyed(t, storetest.Options{SegmentSize: 1 << 15, IndexEntries: 60})
 		long := strings.Repeat("0123456789", 1024)
@@ -173,6 +175,7 @@ func TestKeySearchOfSimilarKeys(t *testing.T) {
 
 // A search returns exactly as many results as requested, across index files, and reports whether there are more.
 func TestKeySearchLimit(t *testing.T) {
+	long.Slow(t)
 	storetest.Each(t, states, func(t *testing.T, leave func(*testing.T, *keyed)) {
 		k := newKeyed(t, storetest.Options{SegmentSize: 1 << 13, IndexEntries: 20})
 		for n := range 90 {
@@ -260,6 +263,7 @@ func TestKeySearchWithUnorderedClock(t *testing.T) {
 // 100,000 messages have the same key. A search returns the newest ones in order, and reports whether there are
 // more. Its cost is bounded.
 func TestKeySearchOfFrequentKey(t *testing.T) {
+	long.Slow(t)
 	const messages = 100000
 	k := newKeyed(t, storetest.Options{SegmentSize: 1 << 22, IndexEntries: 30000})
 	for range messages {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"golang.org/x/sys/unix"
 )
@@ -47,6 +48,7 @@ func occupy(t *testing.T, leave int) {
 // the limit and its value, and reads work again when some are released. It runs in a child process,
 // because the Go runtime may crash as well.
 func TestMappingLimit(t *testing.T) {
+	long.Slow(t)
 	if storetest.RaceDetector {
 		t.Skip("needs a build without the race detector: it needs mappings itself")
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
 )
@@ -34,6 +35,7 @@ func resident(t testing.TB) int64 {
 // Many queues with a few messages each take little memory, and all messages are there. WARMLOG_SCALE=1 tests
 // 100,000 queues.
 func TestScaleQueues(t *testing.T) {
+	long.Slow(t)
 	queues, messages := 2_000, 8_000
 	if os.Getenv("WARMLOG_SCALE") != "" {
 		queues, messages = 100_000, 400_000

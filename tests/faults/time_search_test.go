@@ -11,6 +11,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
 )
@@ -150,6 +151,8 @@ func b2i(b bool) int64 {
 // In the part of the log that Open has checked, a search equals a linear scan whatever the clock did. In the
 // rest it assumes rising times: the result is then a valid offset, and exact if the times did rise.
 func TestTimeSearchWithUnorderedClock(t *testing.T) {
+	long.Slow(t)
+	t.Parallel()
 	for name, clock := range clocks {
 		for _, checked := range []int64{0, 1} {
 			t.Run(fmt.Sprintf("%s with %d checked", name, checked), func(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
@@ -94,6 +95,7 @@ func lengths(r storetest.Record) map[string]int64 {
 // A segment is truncated under 16 readers. The process survives, readers get complete messages or an error that
 // names the segment, and all other segments work.
 func TestTruncatedSegmentUnderReaders(t *testing.T) {
+	t.Parallel()
 	s := eightSegments(t)
 	victim := within(t, s, 3)
 	path, _ := s.Segment(victim.Offset)
@@ -242,6 +244,8 @@ func shortenUnderReaders(t *testing.T, s *storetest.Store, store *warmlog.Store,
 // The end of a truncated segment cuts a record. Its header is still there, and the rest of the page reads as
 // zeros. No pull returns this record.
 func TestTruncatedRecordIsNotReturned(t *testing.T) {
+	long.Slow(t)
+	t.Parallel()
 	s := eightSegments(t)
 	victim := within(t, s, 3)
 	path, at := s.Segment(victim.Offset)

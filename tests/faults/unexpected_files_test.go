@@ -15,6 +15,7 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/offline"
@@ -213,6 +214,7 @@ func TestOpenChecksFileSizes(t *testing.T) {
 
 // Queue and index files can be rebuilt: whatever is wrong with them, the answers are right.
 func TestUnexpectedQueueAndIndexFiles(t *testing.T) {
+	long.Slow(t)
 	queue := func(s *storetest.Store, n int64) string { path, _ := s.QueueFile("orders", 1, n*20); return path }
 	rows := map[string]func(t *testing.T, s *storetest.Store){
 		"an empty last queue file":          func(t *testing.T, s *storetest.Store) { must(t, os.Truncate(queue(s, lastFile(s)), 0)) },

@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
 )
@@ -132,6 +133,7 @@ func continuesWithoutBatch(t *testing.T, s *warmlog.Store) {
 }
 
 func TestReaderSeesNoPartOfBatchAtAnyByte(t *testing.T) {
+	long.Slow(t)
 	t.Parallel()
 	l := newBatchLog(t)
 	dir := l.crashed(t, l.cuts[0])

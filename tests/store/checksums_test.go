@@ -15,6 +15,7 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/tempdir"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -219,6 +220,7 @@ func (c *lineCounter) Write(b []byte) (int, error) {
 
 // Every other record is corrupt. Lists, batches and the log have limits, and readers still get all other records.
 func TestMuchCorruptionHasABoundedCost(t *testing.T) {
+	long.Slow(t)
 	const messages = 40_000
 	dir, lines := t.TempDir(), &lineCounter{}
 	o := warmlog.Options{SegmentSize: 16 << 20, QueueFileSize: 20 * messages, NoIndex: true}

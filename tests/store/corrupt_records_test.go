@@ -13,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/offline"
 )
@@ -207,6 +208,7 @@ func TestFirstQueueOffsetOfAFollower(t *testing.T) {
 // A changed bit in the topic or queue id of a record costs that message and no other, even if no directory
 // can have the name. The store opens before and after a repair, and uses no offset twice.
 func TestChangedQueueNameCostsOneMessage(t *testing.T) {
+	long.Slow(t)
 	const n, checkpoint = 12, 15
 	dir, places := killedLeader(t, n, checkpoint)
 	raw := storetest.ReadAt(t, filepath.Join(layout.Store(dir).CommitLog(), layout.FileName(0)), 0, replicaSegment)

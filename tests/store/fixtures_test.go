@@ -18,6 +18,7 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/testing/fixtures"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
 )
@@ -269,6 +270,7 @@ func TestAnswersOfRealStores(t *testing.T) {
 // Searches by time return what a linear scan finds, at the store time of every message, and before and after
 // it.
 func TestSearchByTimeOfRealStores(t *testing.T) {
+	long.Slow(t)
 	corpora(t, func(t *testing.T, dir string) {
 		store := storetest.Open(t, filepath.Join(dir, "store"), warmlog.Options{})
 		ctx := context.Background()

@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/work"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
 )
@@ -27,6 +28,7 @@ func liveHeap() int64 {
 }
 
 func TestDeletedQueuesLeaveMemoryAndDisk(t *testing.T) {
+	long.Slow(t)
 	master := storetest.Create(t, t.TempDir(), expiringOptions())
 	o := expiringOptions()
 	o.Role = getmessage.Slave

@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/offline"
 )
@@ -124,6 +125,7 @@ func TestLogThatEndsWithinARecord(t *testing.T) {
 // The commit log, or its newest segments, are missing. Open fails, names the missing file, and changes
 // nothing, so that the files can be restored. With AcceptLoss it continues without them.
 func TestMissingLogIsRefused(t *testing.T) {
+	long.Slow(t)
 	const n = 300
 	for name, keep := range map[string]int{"all segments": 0, "all but one": 1, "the newest": -1} {
 		for _, d := range []warmlog.Durability{warmlog.Written, warmlog.Flushed} {
@@ -190,6 +192,7 @@ func TestMissingLogIsRefused(t *testing.T) {
 // Files of a queue are missing. Verify reports that as corruption, and consumers get all messages in the log,
 // from a writable and from a read-only store.
 func TestMissingQueueFiles(t *testing.T) {
+	long.Slow(t)
 	const n = 350 // 100 in each file
 	for name, missing := range map[string][]int64{"first": {0}, "first two": {0, 1}, "middle": {1}, "last": {3}, "last two": {2, 3}, "ends": {0, 3}, "all": {0, 1, 2, 3}} {
 		for _, closed := range []bool{false, true} {

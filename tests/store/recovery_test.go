@@ -104,6 +104,7 @@ func recoveryRewritesAfterFailedSync(t *testing.T) {
 // larger than a block.
 func TestRecoveryRebuildsQueuesAndIndex(t *testing.T) {
 	long.WithoutRace(t)
+	long.Slow(t)
 	t.Parallel()
 	rnd := rand.New(rand.NewPCG(1, 2))
 	s := storetest.New(t, t.TempDir(), storetest.Options{SegmentSize: 8 << 20, IndexEntries: 100_000})

@@ -18,6 +18,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
@@ -257,6 +258,7 @@ func retained(t *testing.T, s *warmlog.Store) (begin int64, left int, doubtful b
 
 // Single records have an implausible store time, anywhere in their segments. Segments expire by the others.
 func TestRetentionIgnoresImplausibleTimes(t *testing.T) {
+	long.Slow(t)
 	t.Parallel()
 	const segment, record = 1 << 14, 1200
 	c := newTestClock()

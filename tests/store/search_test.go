@@ -232,6 +232,7 @@ func searches(t *testing.T, s *warmlog.Store, when string) {
 // and at a follower.
 func TestTimeSearchAfterClockWasSetBack(t *testing.T) {
 	long.WithoutRace(t)
+	long.Slow(t)
 	t.Parallel()
 	for name, wrong := range map[string]time.Duration{"ahead": 10 * year, "behind": -10 * year, "an hour ahead": time.Hour} {
 		t.Run(name, func(t *testing.T) {

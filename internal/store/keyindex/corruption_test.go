@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/store/keyindex"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -94,18 +95,10 @@ func part(at, keys int64) string {
 	return "prev"
 }
 
-// skipSlow skips a long test without goroutines under -short: ./check runs it without the race detector.
-func skipSlow(t *testing.T) {
-	t.Helper()
-	if testing.Short() {
-		t.Skip("skipped by -short")
-	}
-}
-
 // A flipped bit never leads to wrong results. If results are incomplete, the Checker reports the corruption.
 // Find cannot detect some changes of slots, links, hashes and times.
 func TestFlipEveryBit(t *testing.T) {
-	skipSlow(t)
+	long.Slow(t)
 	l := smallLog(t)
 	x := build(l, 28, true)
 	clean := x.files[0].Image
@@ -149,7 +142,7 @@ func TestFlipEveryBit(t *testing.T) {
 
 // The same holds for each number of the file at its limits.
 func TestEveryNumberAtItsLimits(t *testing.T) {
-	skipSlow(t)
+	long.Slow(t)
 	l := smallLog(t)
 	x := build(l, 28, true)
 	clean := x.files[0].Image

@@ -99,6 +99,7 @@ func liveLog(t *testing.T, n int) *log {
 // Between any two writes of RocketMQ, and so after a kill, searches return complete results and find no corruption.
 func TestReadBetweenWrites(t *testing.T) {
 	long.WithoutRace(t)
+	long.Slow(t)
 	l := liveLog(t, 40)
 	dir := t.TempDir()
 	x := keyindex.New(dir, nil)

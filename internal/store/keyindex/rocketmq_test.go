@@ -108,6 +108,7 @@ var uniqueKey = regexp.MustCompile(`UNIQ_KEY=([^,}]*)`)
 // messages are in no queue, and thus only in the log.
 func TestFindEqualsMessagesOfRocketMQ(t *testing.T) {
 	long.WithoutRace(t)
+	long.Slow(t)
 	eachRocketMQStore(t, func(t *testing.T, s *rocketMQStore) {
 		byKey, queued := map[[2]string][]fixtures.Message{}, map[int64]bool{}
 		from, to := int64(math.MaxInt64), int64(0)

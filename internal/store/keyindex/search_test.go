@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/internal/store/keyindex"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/message"
 	"pgregory.net/rapid"
 )
@@ -67,6 +68,7 @@ func (c *counted) Record(offset int64) (message.View, error) {
 }
 
 func TestFindReturnsTheNewest(t *testing.T) {
+	long.Slow(t)
 	l := newLog()
 	const n = 100_000
 	for i := range n {

@@ -16,6 +16,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/internal/store/keyindex"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -118,7 +119,7 @@ func sound(t tester, dir string, l *log) {
 
 // The files equal those of RocketMQ, whatever is flushed, synced, closed, killed and added again in between.
 func TestWriterEqualsReference(t *testing.T) {
-	skipSlow(t)
+	long.Slow(t)
 	for seed := range uint64(30) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		l := randomLog(t, r, 1+r.IntN(120))
@@ -251,6 +252,7 @@ func complete(t tester, dir string, l *log) int {
 
 // After a truncation, and further keys, the files are those of the shorter log, also if Truncate was killed at any write.
 func TestWriterTruncate(t *testing.T) {
+	long.Slow(t)
 	for seed := range uint64(10) {
 		r := rand.New(rand.NewPCG(seed, 3))
 		l := randomLog(t, r, 60)
@@ -421,7 +423,7 @@ func TestDeleteBelow(t *testing.T) {
 
 // A corrupt last file stays as it is. New keys get a new file.
 func TestWriterAfterCorruptFile(t *testing.T) {
-	skipSlow(t)
+	long.Slow(t)
 	l := randomLog(t, rand.New(rand.NewPCG(9, 9)), 60)
 	clean := build(l, 200, false).files[0].Image
 	for at := range int64(keyindex.HeaderSize) {

@@ -2,6 +2,7 @@
 //
 //	mark        go test -short   go test   WARMLOG_TESTS=long   WARMLOG_TESTS=full
 //	none        runs             runs      runs                 runs
+//	Slow        -                runs      runs                 runs
 //	Test        -                -         runs                 runs
 //	Full        -                -         -                    runs
 //
@@ -29,7 +30,7 @@ const (
 // Test skips a test that takes many seconds, unless long tests are asked for.
 func Test(t testing.TB) {
 	t.Helper()
-	skipIfShort(t)
+	Slow(t)
 	if asked(t) == "" {
 		t.Skipf("needs %s=%s in the environment", variable, levelLong)
 	}
@@ -41,7 +42,7 @@ func Full(t testing.TB) {
 	if asked(t) != levelFull {
 		t.Skipf("needs %s=%s, which ./check --full sets", variable, levelFull)
 	}
-	skipIfShort(t)
+	Slow(t)
 }
 
 // WithoutRace skips a test that the race detector slows down too much, or whose measurements it changes. ./check runs
@@ -54,7 +55,8 @@ func WithoutRace(t testing.TB) {
 	}
 }
 
-func skipIfShort(t testing.TB) {
+// Slow skips a test of more than about a second under -short. ./check runs it without the race detector.
+func Slow(t testing.TB) {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("skipped by -short")

@@ -43,7 +43,10 @@ func (s *Store) Leave(topic string, id int32, n int64) Record {
 	return s.Put(s.Message(topic, id, int(size)))
 }
 
-// Body returns n bytes, none of them 0, that depend on queue and offset.
+// Body returns n bytes, none of them 0, that depend on queue and offset. The race detector skips it: it
+// shares no memory, and a check of each byte would take most of the time of many tests.
+//
+//go:norace
 func Body(topic string, id int32, off int64, n int) []byte {
 	x := xxhash.Sum64String(topic) ^ uint64(id+1)*0x9E3779B97F4A7C15 ^ uint64(off+1)*0xD1B54A32D192ED03
 	b := make([]byte, 0, n+8)
