@@ -15,15 +15,15 @@ import (
 // admission selects the limits that apply to an append.
 type admission struct {
 	priority  Priority
+	class     work.Class
 	submitted bool // by Replica.Submit
-	optional  bool // see parts.WithReplicasOptional
 }
 
 // admit returns an error if the store takes no append now. It sets the replicas of the batch.
 func (s *Store) admit(b *appendBatch) error {
 	b.replicas = s.replicas.Load()
 	if b.replicas != nil {
-		if err := b.replicas.admit(); err != nil && (!b.optional || !errors.Is(err, parts.ErrTooFew)) {
+		if err := b.replicas.admit(); err != nil && (!b.class.ReplicasOptional || !errors.Is(err, parts.ErrTooFew)) {
 			return err
 		}
 	}
@@ -37,7 +37,7 @@ func (s *Store) admit(b *appendBatch) error {
 }
 
 // admitMessage returns an error if the store forbids a valid message.
-func (s *Store) admitMessage(ctx context.Context, b *appendBatch, m *message.Message) error {
+func (s *Store) admitMessage(b *appendBatch, m *message.Message) error {
 	// A record in the queue of attachments has no effect unless the journal names it.
 	if m.Topic == JournalTopic && m.QueueID != work.BodyQueue && !b.submitted {
 		return fmt.Errorf("%w: topic %s is reserved", ErrInvalid, JournalTopic)
@@ -47,7 +47,7 @@ func (s *Store) admitMessage(ctx context.Context, b *appendBatch, m *message.Mes
 		return nil
 	}
 	// The limit may have been higher when a waiting message was accepted.
-	if b.priority != Ordinary && (m.Topic == JournalTopic || work.OriginOf(ctx) != work.New) {
+	if b.priority != Ordinary && (m.Topic == JournalTopic || b.class.Origin != work.New) {
 		return nil
 	}
 	return fmt.Errorf("%w: body has %d bytes, limit %d: see --max-message-size (Options.MaxBody)",

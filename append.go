@@ -229,7 +229,7 @@ func (s *Store) encode(ctx context.Context, b *appendBatch, m *message.Message, 
 	if err := m.Validate(s.options.RecordCRC); err != nil {
 		return err
 	}
-	if err := s.admitMessage(ctx, b, m); err != nil {
+	if err := s.admitMessage(b, m); err != nil {
 		return err
 	}
 	given := *m

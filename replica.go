@@ -16,7 +16,7 @@ import (
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/store/dispatch"
 	"github.com/warmlog/warmlog/internal/store/health"
-	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -386,6 +386,18 @@ func (r Replica) SetHeadroom(bytes int64) {
 // than [ErrFailed] nothing was written. wait waits for durability and replicas. Both fail with [ErrRole] in another
 // term.
 func (r Replica) Submit(ctx context.Context, term int64, p Priority, ms ...*message.Message) (at []Appended, wait func(context.Context) error, err error) {
+	at, waitAs, err := r.SubmitAs(ctx, work.Class{}, term, p, ms...)
+	if err != nil {
+		return nil, nil, err
+	}
+	return at, func(ctx context.Context) error { return waitAs(ctx, work.Class{}) }, nil
+}
+
+// SubmitAs is [Replica.Submit] for the packages of this module, which can name a class of writes. wait takes the class
+// of its own caller, who may only depend on the write.
+func (r Replica) SubmitAs(
+	ctx context.Context, class work.Class, term int64, p Priority, ms ...*message.Message,
+) (at []Appended, wait func(context.Context, work.Class) error, err error) {
 	fenced := func() error {
 		if r.Term() != term {
 			return fmt.Errorf("%w: the role has changed", ErrRole)
@@ -397,7 +409,7 @@ func (r Replica) Submit(ctx context.Context, term int64, p Priority, ms ...*mess
 	}
 	b := batches.Get().(*appendBatch)
 	defer b.giveBack()
-	b.admission = admission{priority: p, submitted: true, optional: parts.AreReplicasOptional(ctx)}
+	b.admission = admission{priority: p, class: class, submitted: true}
 	err = r.whileEntered(func() error {
 		if err := fenced(); err != nil {
 			return err
@@ -414,8 +426,10 @@ func (r Replica) Submit(ctx context.Context, term int64, p Priority, ms ...*mess
 	for i := range ms {
 		at = append(at, b.result(i))
 	}
-	written := submitted{b.end(), b.replicas, b.optional}
-	return at, func(ctx context.Context) error { return cmp.Or(r.awaitSubmitted(ctx, written), fenced()) }, nil
+	written := submitted{b.end(), b.replicas, class.ReplicasOptional}
+	return at, func(ctx context.Context, waiter work.Class) error {
+		return cmp.Or(r.awaitSubmitted(ctx, waiter, written), fenced())
+	}, nil
 }
 
 // SetCompactor sets the function that raises the floor of [JournalTopic], or removes it with nil. A master's retention calls

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/work"
 )
 
 // maxOptionalWait limits the wait for optional replicas. RocketMQ's clients give up on an acknowledgement after 3 s.
@@ -15,16 +16,16 @@ const maxOptionalWait = time.Second
 type submitted struct {
 	end      int64 // physical offset after the last record
 	replicas *replicas
-	optional bool // see parts.WithReplicasOptional
+	optional bool // see work.Class.ReplicasOptional
 }
 
-// awaitSubmitted waits until an append is durable, and for its replicas as ctx demands.
-func (s *Store) awaitSubmitted(ctx context.Context, a submitted) error {
+// awaitSubmitted waits until an append is durable, and for its replicas as the class of the waiter demands.
+func (s *Store) awaitSubmitted(ctx context.Context, waiter work.Class, a submitted) error {
 	r := a.replicas
 	if err := s.commit(ctx, a.end, StoreDefault); err != nil || !r.waits() {
 		return err
 	}
-	if parts.AreReplicasOptional(ctx) {
+	if waiter.ReplicasOptional {
 		return s.awaitOptional(ctx, r, a.end)
 	}
 	if a.optional && s.log.Max() < a.end {

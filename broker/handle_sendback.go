@@ -100,15 +100,15 @@ func (b *Broker) sendBack(r *remoting.Request, _ *remoting.Command) error {
 // commit its progress before that, and a full disk may wait for that progress. So Retention.RefuseAbove does not apply,
 // and the message may use the disk space that producers leave to consumers.
 func (b *Broker) appendReturned(m *message.Message, size int64) error {
-	ctx := work.WithOrigin(b.ctx, work.Accepted)
+	ctx, class := b.ctx, work.Class{Origin: work.Accepted}
 	request := work.Append{Sender: work.Consumer, Messages: []*message.Message{m}, Bytes: size}
 	if err := parts.Of(b.store).Work.Admit(ctx, request); err != nil {
 		return err
 	}
 	replica := b.store.Replica()
-	_, wait, err := replica.Submit(ctx, replica.Term(), warmlog.Urgent, m)
+	_, wait, err := replica.SubmitAs(ctx, class, replica.Term(), warmlog.Urgent, m)
 	if err != nil {
 		return err
 	}
-	return wait(ctx)
+	return wait(ctx, class)
 }

@@ -9,7 +9,7 @@ import (
 // Backlog returns the number of unacknowledged messages of a queue, and an offset below which there are none. It waits
 // until the acknowledgements that it has counted have the store's durability and replicas.
 func (g *Group) Backlog(ctx context.Context, topic string, queueID int32) (count, oldest int64, err error) {
-	err = g.journal.Commit(ctx, func(st *journal.State) error {
+	err = g.journal.CommitAs(ctx, g.class, func(st *journal.State) error {
 		lag, first, err := g.lag(ctx, st, g.queue(topic, queueID))
 		count, oldest = lag.End-lag.Offset, first
 		return err
@@ -22,7 +22,7 @@ func (g *Group) Backlog(ctx context.Context, topic string, queueID int32) (count
 // effect.
 func (g *Group) Skip(ctx context.Context, topic string, queueID int32, below int64, offsets ...int64) error {
 	return g.commitQueue(ctx, topic, queueID, func(st *journal.State, q queue, low, high int64) error {
-		next, err := q.next(ctx, st, low)
+		next, err := q.next(ctx, g.class, st, low)
 		if err != nil {
 			return err
 		}
@@ -44,6 +44,6 @@ func (g *Group) Skip(ctx context.Context, topic string, queueID int32, below int
 				changes = append(changes, journal.Change{Key: q.completed, Row: journal.Row{ID: offset}})
 			}
 		}
-		return st.Write(ctx, nil, changes...)
+		return st.WriteAs(ctx, g.class, nil, changes...)
 	})
 }

@@ -32,6 +32,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/node/waitline"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
@@ -68,6 +69,13 @@ const (
 
 // Group is a consumer group. Its methods may be called concurrently.
 type Group struct {
+	*shared
+	class work.Class      // of the writes through this handle
+	place *waitline.Place // see InLine; may be nil
+}
+
+// shared is the part of a group that all its handles have in common.
+type shared struct {
 	name    string
 	o       Options
 	store   *warmlog.Store
@@ -96,22 +104,24 @@ func Open(s *schedule.Scheduler, name string, o Options) (*Group, error) {
 		}
 	}
 	parts.Of(s.Store()).Work.Subscribe(name, o.Topics)
-	return &Group{name: name, o: o, store: s.Store(), journal: s.Journal()}, nil
+	return &Group{shared: &shared{name: name, o: o, store: s.Store(), journal: s.Journal()}}, nil
 }
 
-// replicasOptional returns the context for leases and acknowledgements. The broker's own work, which has another
+// As returns a handle of the group whose writes have a class. It is for the packages of this module.
+func (g *Group) As(class work.Class) *Group { return &Group{g.shared, class, g.place} }
+
+// replicasOptional returns the handle for leases and acknowledgements. The broker's own work, which has another
 // origin, still needs replicas: its attempts would run out while it cannot append their results.
-func replicasOptional(ctx context.Context) context.Context {
-	return parts.WithReplicasOptional(ctx, work.OriginOf(ctx) == work.New)
+func (g *Group) replicasOptional() *Group {
+	return g.As(g.class.WithReplicasOptional(g.class.Origin == work.New))
 }
 
 // repeatable is replicasOptional for writes that may also stay in memory on a full disk.
-func repeatable(ctx context.Context) context.Context {
-	ctx = replicasOptional(ctx)
-	if work.OriginOf(ctx) == work.New {
-		return work.WithOrigin(ctx, work.Repeatable)
+func (g *Group) repeatable() *Group {
+	if g.class.Origin == work.New {
+		return g.As(work.Class{Origin: work.Repeatable, ReplicasOptional: true})
 	}
-	return ctx
+	return g.replicasOptional()
 }
 
 func validQueue(topic string, id int32) error {
@@ -180,7 +190,7 @@ func (g *Group) commitQueue(ctx context.Context, topic string, queueID int32, ch
 		return err
 	}
 	q := g.queue(topic, queueID)
-	return g.journal.Commit(ctx, func(st *journal.State) error {
+	return g.journal.CommitAs(ctx, g.class, func(st *journal.State) error {
 		low, high, err := g.bounds(ctx, st, q)
 		if err != nil {
 			return err
@@ -199,7 +209,8 @@ func (g *Group) Seek(ctx context.Context, topic string, queueID int32, offset in
 // the log can then detect that a power cut or fail-over has lost one.
 func (g *Group) SeekVersion(ctx context.Context, topic string, queueID int32, offset, version int64) error {
 	return g.commitQueue(ctx, topic, queueID, func(st *journal.State, q queue, low, high int64) error {
-		return st.Write(ctx, nil, journal.Change{Op: journal.Clear, Key: q.leases}, journal.Change{Op: journal.Clear, Key: q.completed},
+		return st.WriteAs(ctx, g.class, nil,
+			journal.Change{Op: journal.Clear, Key: q.leases}, journal.Change{Op: journal.Clear, Key: q.completed},
 			q.moveTo(min(max(offset, low), high)), journal.Change{Key: q.version(), Row: journal.Row{Value: version}})
 	})
 }
@@ -207,7 +218,7 @@ func (g *Group) SeekVersion(ctx context.Context, topic string, queueID int32, of
 // Delete deletes the positions and leases of the group in the given topics, or in all if none is given. If the group is
 // used again, it begins like a new one.
 func (g *Group) Delete(ctx context.Context, topics ...string) error {
-	return g.journal.Commit(ctx, func(st *journal.State) error {
+	return g.journal.CommitAs(ctx, g.class, func(st *journal.State) error {
 		var changes []journal.Change
 		for k := range st.KeysOf(g.name) {
 			if len(topics) == 0 || slices.Contains(topics, k.Topic) {
@@ -216,7 +227,7 @@ func (g *Group) Delete(ctx context.Context, topics ...string) error {
 		}
 		// Cursors come first, so that an interrupted deletion skips no message.
 		slices.SortFunc(changes, func(a, b journal.Change) int { return cmp.Compare(a.Key.Kind, b.Key.Kind) })
-		if err := st.Write(ctx, nil, changes...); err != nil {
+		if err := st.WriteAs(ctx, g.class, nil, changes...); err != nil {
 			return err
 		}
 		if len(topics) == 0 {
@@ -236,7 +247,7 @@ func (g *Group) Lags(ctx context.Context) (lags []progress.Lag, err error) {
 			queues = append(queues, consumequeue.Named{Topic: topic, ID: id})
 		}
 	}
-	err = g.journal.Do(ctx, func(st *journal.State) error {
+	err = g.journal.DoAs(ctx, g.class, func(st *journal.State) error {
 		for k := range st.KeysOf(g.name) {
 			if k.Kind == journal.Cursors {
 				queues = append(queues, consumequeue.Named{Topic: k.Topic, ID: k.QueueID})
@@ -291,7 +302,7 @@ type Position struct {
 // Position returns the progress in a queue.
 func (g *Group) Position(ctx context.Context, topic string, queueID int32) (p Position, err error) {
 	q := g.queue(topic, queueID)
-	err = g.journal.Do(ctx, func(st *journal.State) error {
+	err = g.journal.DoAs(ctx, g.class, func(st *journal.State) error {
 		cursor, ok := st.Table(q.cursor).First()
 		version, _ := st.Table(q.version()).First()
 		p = Position{ok, cursor.Value, cursor.Value, version.Value}
@@ -307,7 +318,7 @@ func (g *Group) Position(ctx context.Context, topic string, queueID int32) (p Po
 // which Retention.KeepUnread requires. A slave yields nothing: its retention reads the positions from the log.
 func (g *Group) Readers(topic string, queueID int32) iter.Seq2[string, int64] {
 	ctx, q, found := context.Background(), g.queue(topic, queueID), map[string]int64{}
-	err := g.journal.Do(ctx, func(st *journal.State) error {
+	err := g.journal.DoAs(ctx, g.class, func(st *journal.State) error {
 		if st.Table(q.cursor).Len() == 0 && !slices.Contains(g.o.Topics, topic) {
 			return nil
 		}

@@ -59,8 +59,8 @@ func (g *Group) stale(topic string, queueID int32, offset int64) error {
 // An acknowledgement is as durable as a message: it survives a power cut only in a [warmlog.Flushed] store. On a
 // full disk it stays in memory at first: see [warmlog.ProgressUnsaved].
 func (g *Group) Ack(ctx context.Context, leases ...Lease) error {
-	ctx = repeatable(ctx)
-	return g.journal.Commit(ctx, func(st *journal.State) (stale error) {
+	g = g.repeatable()
+	return g.journal.CommitAs(ctx, g.class, func(st *journal.State) (stale error) {
 		changes := make([]journal.Change, 0, len(leases))
 		for _, l := range leases {
 			if table, _, err := g.find(st, l); err != nil {
@@ -69,7 +69,7 @@ func (g *Group) Ack(ctx context.Context, leases ...Lease) error {
 				changes = append(changes, remove(table, l.Offset))
 			}
 		}
-		return cmp.Or(st.Write(ctx, nil, changes...), stale)
+		return cmp.Or(st.WriteAs(ctx, g.class, nil, changes...), stale)
 	})
 }
 
@@ -79,8 +79,8 @@ func (g *Group) Extend(ctx context.Context, l Lease, d time.Duration) (Lease, er
 	if d < 0 {
 		return l, fmt.Errorf("extend: the duration %v is negative", d)
 	}
-	ctx = replicasOptional(ctx)
-	err := g.journal.Commit(ctx, func(st *journal.State) error {
+	g = g.replicasOptional()
+	err := g.journal.CommitAs(ctx, g.class, func(st *journal.State) error {
 		table, row, err := g.find(st, l)
 		if err != nil {
 			return err
@@ -89,7 +89,7 @@ func (g *Group) Extend(ctx context.Context, l Lease, d time.Duration) (Lease, er
 		if row.Due = g.due(l); d == 0 {
 			row.Due = 0
 		}
-		return st.Write(ctx, nil, journal.Change{Key: table, Row: row})
+		return st.WriteAs(ctx, g.class, nil, journal.Change{Key: table, Row: row})
 	})
 	return l, err
 }
@@ -105,12 +105,12 @@ func (g *Group) due(l Lease) int64 {
 // Forward acknowledges a message and appends another one. Both take effect or neither, also in a crash or fail-over. It
 // waits for replicas as an append does.
 func (g *Group) Forward(ctx context.Context, l Lease, m *message.Message) error {
-	return g.journal.Commit(ctx, func(st *journal.State) error {
+	return g.journal.CommitAs(ctx, g.class, func(st *journal.State) error {
 		table, _, err := g.find(st, l)
 		if err != nil {
 			return err
 		}
-		return forward(ctx, st, m, nil, remove(table, l.Offset))
+		return g.forward(ctx, st, m, nil, remove(table, l.Offset))
 	})
 }
 
@@ -121,15 +121,15 @@ func (g *Group) Forward(ctx context.Context, l Lease, m *message.Message) error 
 // more is appended directly after m, unless m is nil. A crash or fail-over can lose it although the call takes effect.
 func (g *Group) Complete(ctx context.Context, topic string, queueID int32, offset int64, m *message.Message, more ...*message.Message) error {
 	q := g.queue(topic, queueID)
-	return g.journal.Commit(ctx, func(st *journal.State) error {
+	return g.journal.CommitAs(ctx, g.class, func(st *journal.State) error {
 		if _, leased := st.Table(q.leases).Get(offset); leased {
-			return forward(ctx, st, m, more, remove(q.leases, offset))
+			return g.forward(ctx, st, m, more, remove(q.leases, offset))
 		}
 		low, high, err := g.bounds(ctx, st, q)
 		if err != nil {
 			return err
 		}
-		next, err := q.next(ctx, st, low)
+		next, err := q.next(ctx, g.class, st, low)
 		if err != nil {
 			return err
 		}
@@ -137,14 +137,17 @@ func (g *Group) Complete(ctx context.Context, topic string, queueID int32, offse
 			return g.stale(topic, queueID, offset)
 		}
 		if offset == next {
-			return forward(ctx, st, m, more, q.moveTo(next+1))
+			return g.forward(ctx, st, m, more, q.moveTo(next+1))
 		}
-		return forward(ctx, st, m, more, q.moveTo(next), journal.Change{Key: q.completed, Row: journal.Row{ID: offset}})
+		completion := journal.Change{Key: q.completed, Row: journal.Row{ID: offset}}
+		return g.forward(ctx, st, m, more, q.moveTo(next), completion)
 	})
 }
 
 // forward writes changes with a message of the caller, which may be nil.
-func forward(ctx context.Context, st *journal.State, m *message.Message, more []*message.Message, changes ...journal.Change) error {
+func (g *Group) forward(
+	ctx context.Context, st *journal.State, m *message.Message, more []*message.Message, changes ...journal.Change,
+) error {
 	for _, m := range append([]*message.Message{m}, more...) {
 		if m == nil {
 			continue
@@ -153,7 +156,7 @@ func forward(ctx context.Context, st *journal.State, m *message.Message, more []
 			return err
 		}
 	}
-	return st.WriteAll(ctx, m, more, changes...)
+	return st.WriteAllAs(ctx, g.class, m, more, changes...)
 }
 
 // propOrigin has the topic of a dead letter. Source: MessageConst.
@@ -167,10 +170,11 @@ func (g *Group) deadLetter(ctx context.Context, st *journal.State, q queue, v *m
 	m.Topic, m.QueueID, m.ReconsumeTimes = g.o.DeadLetterTopic, 0, m.ReconsumeTimes+int32(row.Value)
 	m.Properties = append(m.Properties, origin)
 	if v.Check() == nil { // a copy would give corrupt bytes a valid checksum
-		if err := st.Write(ctx, m, remove(q.leases, offset)); !errors.Is(err, warmlog.ErrInvalid) {
+		if err := st.WriteAs(ctx, g.class, m, remove(q.leases, offset)); !errors.Is(err, warmlog.ErrInvalid) {
 			return err
 		}
 	}
 	place := message.Property{Name: "DEAD_LETTER_OF", Value: fmt.Sprintf("%q/%d/%d", q.leases.Topic, q.leases.QueueID, offset)}
-	return st.Write(ctx, &message.Message{Topic: m.Topic, Properties: []message.Property{place}}, remove(q.leases, offset))
+	notice := &message.Message{Topic: m.Topic, Properties: []message.Property{place}}
+	return st.WriteAs(ctx, g.class, notice, remove(q.leases, offset))
 }

@@ -101,5 +101,5 @@ func (g *Group) takeInLine(ctx context.Context, max int, b *Batch) error {
 
 // Sync returns when the leases of earlier calls have the store's durability, and the replicas that keep up.
 func (g *Group) Sync(ctx context.Context) error {
-	return g.journal.Commit(replicasOptional(ctx), func(*journal.State) error { return nil })
+	return g.journal.CommitAs(ctx, g.replicasOptional().class, func(*journal.State) error { return nil })
 }

@@ -11,7 +11,6 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/group"
-	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication"
@@ -30,7 +29,7 @@ func (n *node) loseSlaves(refusal error) *slaves {
 	s.refusal.Store(&refusal)
 	must(n.t, r.SetVisibleLimit(r.Ends().Written))
 	r.SetReplicas(func() error { return *s.refusal.Load() }, func(ctx context.Context, end int64) (int, error) {
-		if parts.AreReplicasOptional(ctx) { // not the scheduler
+		if _, isOptional := ctx.Deadline(); isOptional { // the scheduler waits without a limit
 			s.waits.Add(1)
 		}
 		if err := r.Await(ctx, func() bool { return r.Ends().Visible >= end }); err != nil {

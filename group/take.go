@@ -109,7 +109,7 @@ const (
 )
 
 // next returns the cursor, or start if there is none. It first moves the cursor past completed messages.
-func (q queue) next(ctx context.Context, st *journal.State, start int64) (int64, error) {
+func (q queue) next(ctx context.Context, class work.Class, st *journal.State, start int64) (int64, error) {
 	if cursor, ok := st.Table(q.cursor).First(); ok {
 		start = cursor.Value
 	}
@@ -119,7 +119,7 @@ func (q queue) next(ctx context.Context, st *journal.State, start int64) (int64,
 			return start, nil
 		}
 		start = max(start, done.ID+1)
-		if err := st.Write(ctx, nil, q.moveTo(start), remove(q.completed, done.ID)); err != nil {
+		if err := st.WriteAs(ctx, class, nil, q.moveTo(start), remove(q.completed, done.ID)); err != nil {
 			return 0, err
 		}
 	}
@@ -171,15 +171,16 @@ func (g *Group) plan(ctx context.Context, st *journal.State, req *Request, now i
 	if err != nil {
 		return p, err
 	}
-	if p.offset, err = q.next(ctx, st, min(max(req.Start, low), high)); err != nil {
+	if p.offset, err = q.next(ctx, g.class, st, min(max(req.Start, low), high)); err != nil {
 		return p, err
 	}
 	if p.offset > high || req.Start > First && st.Table(q.cursor).Len() == 0 {
 		p.offset = min(p.offset, high)
-		if req.Start > high && work.OriginOf(ctx) == work.Repeatable { // after a crash, the queue can end elsewhere
-			ctx = work.WithOrigin(ctx, work.New)
+		class := g.class
+		if req.Start > high && class.Origin == work.Repeatable { // after a crash, the queue can end elsewhere
+			class.Origin = work.New
 		}
-		err = st.Write(ctx, nil, q.moveTo(p.offset))
+		err = st.WriteAs(ctx, class, nil, q.moveTo(p.offset))
 	}
 	if p.action = leaseNew; p.offset == high {
 		p.action, p.due = idle, first.Due
@@ -221,10 +222,10 @@ func (g *Group) TakeFrom(ctx context.Context, req Request, b *Batch) error {
 
 // take is TakeFrom for a batch without leases. It adds to Lost, Corrupt, DeadLetters and IsAtLimit.
 func (g *Group) take(ctx context.Context, req Request, b *Batch) error {
+	g = g.repeatable()
 	t := taking{g: g, q: g.queue(req.Topic, req.QueueID), req: req, b: b, lost: b.Lost, corrupt: b.Corrupt, dead: b.DeadLetters}
 	wasAtLimit := b.IsAtLimit
 	b.Corrupt = nil
-	ctx = repeatable(ctx)
 	err := req.validate()
 	for more := true; more && err == nil && len(b.Leases) == 0; {
 		more, err = t.step(ctx)
@@ -266,7 +267,7 @@ func (t *taking) step(ctx context.Context) (more bool, err error) {
 	}
 	g, b, now := t.g, t.b, t.now
 	var p plan
-	err = g.journal.Do(ctx, func(st *journal.State) (err error) {
+	err = g.journal.DoAs(ctx, g.class, func(st *journal.State) (err error) {
 		p, err = g.plan(ctx, st, &t.req, now)
 		t.pending = st.Table(t.q.leases).Len()
 		return err
@@ -299,7 +300,7 @@ func (t *taking) step(ctx context.Context) (more bool, err error) {
 	if err != nil || deleted || scans && b.NextOffset <= p.offset {
 		return false, err
 	}
-	return true, g.journal.Do(ctx, func(st *journal.State) error {
+	return true, g.journal.DoAs(ctx, g.class, func(st *journal.State) error {
 		switch again, err := g.plan(ctx, st, &t.req, now); {
 		case err != nil || again != p:
 			return err
@@ -313,14 +314,14 @@ func (t *taking) step(ctx context.Context) (more bool, err error) {
 			} else {
 				t.lost++
 			}
-			return st.Write(ctx, nil, remove(t.q.leases, p.offset))
+			return st.WriteAs(ctx, g.class, nil, remove(t.q.leases, p.offset))
 		case p.action == deadLetter:
 			return t.deadLetter(ctx, st, &dead, p.offset)
 		case offsets[len(offsets)-1] != p.offset+int64(len(offsets)-1): // the read has skipped a corrupt message
 			t.req.Max = 1
 			return nil
 		}
-		return t.lease(work.WithOrigin(ctx, work.Repeatable), st, offsets)
+		return t.lease(ctx, t.g.class.WithOrigin(work.Repeatable), st, offsets)
 	})
 }
 
@@ -337,13 +338,13 @@ func (t *taking) deadLetter(ctx context.Context, st *journal.State, v *message.V
 	if _, high, err := g.bounds(ctx, st, t.q); err == nil && cursor.Value >= high {
 		origin = work.Last // it may be all that keeps a full disk from being freed
 	}
-	err := g.deadLetter(work.WithOrigin(ctx, origin), st, t.q, v, offset)
+	err := g.As(g.class.WithOrigin(origin)).deadLetter(ctx, st, t.q, v, offset)
 	if err == nil {
 		t.dead++
 	}
 	row, _ := st.Table(t.q.leases).Get(offset)
 	switch {
-	case errors.Is(err, parts.ErrTooFew) && parts.AreReplicasOptional(ctx):
+	case errors.Is(err, parts.ErrTooFew) && g.class.ReplicasOptional:
 		pause := max(min(cmp.Or(t.req.AckWait, g.o.AckWait), g.o.AckWait), minPostponement)
 		row.Due, t.hasPostponed, err = t.now+pause.Milliseconds(), true, nil
 	case errors.Is(err, warmlog.ErrNoSpace):
@@ -351,7 +352,8 @@ func (t *taking) deadLetter(ctx context.Context, st *journal.State, v *message.V
 	default:
 		return err
 	}
-	return cmp.Or(st.Write(work.WithOrigin(ctx, work.Repeatable), nil, journal.Change{Key: t.q.leases, Row: row}), err)
+	postponement := journal.Change{Key: t.q.leases, Row: row}
+	return cmp.Or(st.WriteAs(ctx, g.class.WithOrigin(work.Repeatable), nil, postponement), err)
 }
 
 // leaseNew leases the messages of the batch, unless one of them is completed. Then the next step reads around that one.
@@ -367,7 +369,7 @@ func (t *taking) leaseNew(ctx context.Context, st *journal.State, offsets []int6
 		}
 	}
 	t.lost, t.corrupt = t.lost+t.b.Lost, append(t.corrupt, t.b.Corrupt...)
-	return t.lease(ctx, st, offsets, t.q.moveTo(next))
+	return t.lease(ctx, t.g.class, st, offsets, t.q.moveTo(next))
 }
 
 // rewind leases the messages of a batch that was read from an offset, and ends the leases of those that the read has
@@ -379,7 +381,7 @@ func (t *taking) rewind(ctx context.Context, st *journal.State, from int64, offs
 			skipped = append(skipped, remove(t.q.leases, r.ID))
 		}
 	}
-	if err := st.Write(ctx, nil, skipped...); err != nil {
+	if err := st.WriteAs(ctx, t.g.class, nil, skipped...); err != nil {
 		return err
 	}
 	if t.req.Continue > 0 { // for the next step, if the filter has rejected all
@@ -388,13 +390,15 @@ func (t *taking) rewind(ctx context.Context, st *journal.State, from int64, offs
 	cursor, _ := st.Table(t.q.cursor).First()
 	t.lost, t.corrupt = t.lost+t.b.Lost, append(t.corrupt, t.b.Corrupt...)
 	if t.b.NextOffset <= cursor.Value {
-		return t.lease(work.WithOrigin(ctx, work.Repeatable), st, offsets)
+		return t.lease(ctx, t.g.class.WithOrigin(work.Repeatable), st, offsets)
 	}
-	return t.lease(ctx, st, offsets, t.q.moveTo(t.b.NextOffset))
+	return t.lease(ctx, t.g.class, st, offsets, t.q.moveTo(t.b.NextOffset))
 }
 
 // lease writes leases and other changes in one record.
-func (t *taking) lease(ctx context.Context, st *journal.State, offsets []int64, then ...journal.Change) error {
+func (t *taking) lease(
+	ctx context.Context, class work.Class, st *journal.State, offsets []int64, then ...journal.Change,
+) error {
 	b, table := t.b, st.Table(t.q.leases)
 	l := Lease{Topic: t.req.Topic, QueueID: t.req.QueueID, Token: cmp.Or(t.req.Token, st.Token()), Until: t.g.store.Now().Add(cmp.Or(t.req.AckWait, t.g.o.AckWait))}
 	b.Leases, b.changes = make([]Lease, len(offsets)), b.changes[:0]
@@ -411,7 +415,7 @@ func (t *taking) lease(ctx context.Context, st *journal.State, offsets []int64, 
 		b.changes = append(b.changes, journal.Change{Key: t.q.leases, Row: journal.Row{ID: offset, Due: t.g.due(l), Value: int64(l.Attempt), Token: l.Token}})
 	}
 	b.changes = append(b.changes, then...)
-	err := st.Write(ctx, nil, b.changes...)
+	err := st.WriteAs(ctx, class, nil, b.changes...)
 	t.pending = st.Table(t.q.leases).Len()
 	return err
 }

@@ -52,17 +52,22 @@ func describe(requests []Request) string {
 	return strings.Join(all, " ")
 }
 
+// InLine returns a handle of the group for a package of this module that has lines of its own. Its caller is the first
+// of one. On that handle, [Group.Wait] joins no line, applies the filters to arriving messages, and may return early.
+// [Group.Ready] makes an offer if it finds messages.
+func (g *Group) InLine(place *waitline.Place) *Group { return &Group{g.shared, g.class, place} }
+
 // Ready reports whether [Group.TakeFrom] may find messages now. Like [Group.Wait], it does not apply the filter.
 func (g *Group) Ready(ctx context.Context, req Request) (ready bool, err error) {
 	if err := req.validate(); err != nil {
 		return false, err
 	}
-	ctx = replicasOptional(ctx)
-	err = g.journal.Do(ctx, func(st *journal.State) error {
+	g = g.replicasOptional()
+	err = g.journal.DoAs(ctx, g.class, func(st *journal.State) error {
 		p, err := g.plan(ctx, st, &req, g.store.Now().UnixMilli())
 		ready = err == nil && p.action > idle
-		if place := waitline.PlaceOf(ctx); ready && place != nil {
-			g.offer(st, place, &req)
+		if ready && g.place != nil {
+			g.offer(st, g.place, &req)
 		}
 		return err
 	})
@@ -87,7 +92,7 @@ func (g *Group) Wait(ctx context.Context, requests ...Request) error {
 			return err
 		}
 	}
-	if waitline.PlaceOf(ctx) != nil {
+	if g.place != nil {
 		_, err := (sleeper{g: g, limit: time.Second, filters: true}).sleep(ctx, requests)
 		return err
 	}
@@ -130,8 +135,8 @@ func (s sleeper) sleep(ctx context.Context, requests []Request) (ready bool, err
 			stop()
 		}
 	}()
-	ctx = replicasOptional(ctx)
-	err = g.journal.Do(ctx, func(st *journal.State) error {
+	g = g.replicasOptional()
+	err = g.journal.DoAs(ctx, g.class, func(st *journal.State) error {
 		for _, req := range requests {
 			p, err := g.plan(ctx, st, &req, now)
 			if err != nil {

@@ -134,7 +134,7 @@ func (h levelHolder) Claims() []work.Claim {
 	return nil
 }
 
-func (h levelHolder) Oldest(ctx context.Context) (int64, error) {
+func (h levelHolder) Oldest(ctx context.Context, _ work.Class) (int64, error) {
 	s := h.s
 	s.covered.Store(0) // the floor may rise
 	oldest := int64(work.Nothing)
@@ -151,12 +151,12 @@ func (h levelHolder) Oldest(ctx context.Context) (int64, error) {
 }
 
 // Release copies up to maxRun messages of each level at a time, so that deliveries continue in between.
-func (h levelHolder) Release(ctx context.Context, below int64) error {
+func (h levelHolder) Release(ctx context.Context, class work.Class, below int64) error {
 	for more := true; more; {
 		more = false
 		err := h.eachWaiting(func(l *level) error {
 			before := l.next
-			err := h.s.copyLevel(ctx, l, below)
+			err := h.s.copyLevel(ctx, class, l, below)
 			more = more || l.next > before
 			return err
 		})
@@ -193,21 +193,21 @@ func (h levelHolder) eachWaiting(f func(*level) error) error {
 
 // copyLevel turns up to maxRun messages below a physical offset into copies. Each copy and the progress of the level
 // take effect together.
-func (s *Scheduler) copyLevel(ctx context.Context, l *level, below int64) error {
+func (s *Scheduler) copyLevel(ctx context.Context, class work.Class, l *level, below int64) error {
 	return s.takeOriginals(ctx, l, func(d delayed) (bool, error) {
 		if d.physical >= below {
 			return false, nil
 		}
 		return true, s.changeLevel(l, func(st *journal.State) error {
 			if to := restore(d.record); d.physical < st.Generation(to.Topic, to.QueueID) {
-				return st.Write(ctx, nil, l.moveTo(l.next+1))
+				return st.WriteAs(ctx, class, nil, l.moveTo(l.next+1))
 			}
 			if s.countCopies(st) >= s.o.MaxWaiting {
 				return fmt.Errorf("%w: Options.MaxWaiting is %d", ErrFull, s.o.MaxWaiting)
 			}
 			row := journal.Row{ID: d.physical, Value: d.physical, Token: d.stored}
 			attach := journal.Change{Op: journal.Attach, Key: copiesOf(l.queue), Row: row}
-			return st.Write(ctx, d.copy(l.capped(d)), attach, l.moveTo(l.next+1))
+			return st.WriteAs(ctx, class, d.copy(l.capped(d)), attach, l.moveTo(l.next+1))
 		})
 	})
 }

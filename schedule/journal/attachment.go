@@ -170,7 +170,7 @@ func withDue(m *message.Message, changes []Change) *message.Message {
 }
 
 // move appends the attachment of a row again. If the store refuses the copy, the message keeps its segment.
-func (s *State) move(ctx context.Context, k Key, id int64) error {
+func (s *State) move(ctx context.Context, class work.Class, k Key, id int64) error {
 	r, ok := s.tables[k].Get(id)
 	if !ok {
 		return nil
@@ -180,11 +180,11 @@ func (s *State) move(ctx context.Context, k Key, id int64) error {
 		return err
 	}
 	if v == nil {
-		return s.Write(ctx, nil, Change{Op: Delete, Key: k, Row: Row{ID: id}})
+		return s.WriteAs(ctx, class, nil, Change{Op: Delete, Key: k, Row: Row{ID: id}})
 	}
 	m := MessageOf(v)
 	m.Topic, m.QueueID, m.PreparedTransactionOffset = warmlog.JournalTopic, work.CopyQueue, dueOf(v)
-	if err := s.Write(ctx, m, Change{Op: Attach, Key: k, Row: r}); err != nil {
+	if err := s.WriteAs(ctx, class, m, Change{Op: Attach, Key: k, Row: r}); err != nil {
 		return fmt.Errorf("copy waiting message %d: %w", id, err)
 	}
 	if s.spares != nil {

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/commitlog"
-	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
 )
 
@@ -88,14 +87,14 @@ func (s *State) followClock(ctx context.Context, reading time.Time) error {
 		return nil
 	}
 	c.isFollowed = false
-	ctx = parts.WithReplicasOptional(work.WithOrigin(ctx, work.Repeatable), true)
-	if err := s.Write(ctx, nil, s.planSteps(now, forward)...); err != nil {
+	class := work.Class{Origin: work.Repeatable, ReplicasOptional: true}
+	if err := s.WriteAs(ctx, class, nil, s.planSteps(now, forward)...); err != nil {
 		return err
 	}
-	if err := s.correctTimers(ctx, now); err != nil {
+	if err := s.correctTimers(ctx, class, now); err != nil {
 		return err
 	}
-	if err := s.Write(ctx, nil, s.planLeases(now)...); err != nil {
+	if err := s.WriteAs(ctx, class, nil, s.planLeases(now)...); err != nil {
 		return err
 	}
 	c.isFollowed, c.nextEnd = true, math.MaxInt64
@@ -146,7 +145,7 @@ func (s *State) planSteps(now, forward int64) (changes []Change) {
 }
 
 // correctTimers adds a step if timers were accepted in the future, and removes the steps that move none.
-func (s *State) correctTimers(ctx context.Context, now int64) error {
+func (s *State) correctTimers(ctx context.Context, class work.Class, now int64) error {
 	newest, changes := s.moveTimers()
 	isSetBack := newest > now+commitlog.MaxTimeLead
 	if isSetBack {
@@ -154,7 +153,7 @@ func (s *State) correctTimers(ctx context.Context, now int64) error {
 			"behind", time.UnixMilli(newest).Sub(time.UnixMilli(now)))
 		changes = append(changes, step{id: s.Token(), at: now, size: newest - now}.change())
 	}
-	if err := s.Write(ctx, nil, changes...); err != nil {
+	if err := s.WriteAs(ctx, class, nil, changes...); err != nil {
 		return err
 	}
 	if isSetBack {

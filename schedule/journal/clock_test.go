@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
@@ -19,7 +20,7 @@ func TestStepForwardReducesAStepBack(t *testing.T) {
 		for _, want := range []int64{2 * hour, hour, 0} {
 			now += hour
 			storetest.Must(t, s.Write(ctx, nil, s.planSteps(now, hour)...))
-			storetest.Must(t, s.correctTimers(ctx, now))
+			storetest.Must(t, s.correctTimers(ctx, work.Class{}, now))
 			if got, _ := s.Table(timers).First(); timer.Due-got.Due != want || got.Token != timer.Token {
 				t.Errorf("the timer is %+v, want it %d ms before %+v", got, want, timer)
 			}

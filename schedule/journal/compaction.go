@@ -37,18 +37,18 @@ type compaction struct {
 }
 
 // snapshot appends all rows in the version that the log has, and then moves the start of replays to them.
-func (s *State) snapshot(ctx context.Context) error {
+func (s *State) snapshot(ctx context.Context, class work.Class) error {
 	defer func(was bool) { s.compacting = was }(s.compacting)
 	s.compacting = true
-	from := s.fundOf(work.OriginOf(ctx), false, nil)
-	_, first, err := s.append(ctx, from, s.head, nil, nil)
+	from := s.fundOf(class.Origin, false, nil)
+	_, first, err := s.append(ctx, class, from, s.head, nil, nil)
 	if err != nil {
 		return err
 	}
 	var changes []Change
 	flush := func(keep int) error {
 		for len(changes) > keep {
-			n, _, err := s.append(ctx, from, s.head, nil, changes)
+			n, _, err := s.append(ctx, class, from, s.head, nil, changes)
 			if err != nil {
 				return err
 			}
@@ -65,7 +65,7 @@ func (s *State) snapshot(ctx context.Context) error {
 	if err := flush(0); err != nil {
 		return err
 	}
-	if err := s.advance(ctx, first.QueueOffset, first.PhysicalOffset); err != nil {
+	if err := s.advance(ctx, class, first.QueueOffset, first.PhysicalOffset); err != nil {
 		return err
 	}
 	s.start, s.changes = first.PhysicalOffset, s.rows
@@ -73,7 +73,7 @@ func (s *State) snapshot(ctx context.Context) error {
 }
 
 // advance appends a record with the place of the last snapshot, and the floor that results from it.
-func (s *State) advance(ctx context.Context, start, physical int64) error {
+func (s *State) advance(ctx context.Context, class work.Class, start, physical int64) error {
 	h := header{Floor: s.held, Start: start, Token: s.head.Token}
 	for k, t := range s.tables {
 		if k.Kind != Levels {
@@ -85,7 +85,7 @@ func (s *State) advance(ctx context.Context, start, physical int64) error {
 			}
 		}
 	}
-	_, _, err := s.append(ctx, s.fundOf(work.OriginOf(ctx), false, nil), h, nil, nil)
+	_, _, err := s.append(ctx, class, s.fundOf(class.Origin, false, nil), h, nil, nil)
 	s.keepHeadroom()
 	return err
 }
@@ -96,7 +96,7 @@ func (s *State) hold(ctx context.Context, physical int64) error {
 	var err error
 	if h := s.head; physical < h.Floor {
 		h.Floor = physical
-		_, _, err = s.append(work.WithOrigin(ctx, work.Freeing), headroom, h, nil, nil)
+		_, _, err = s.append(ctx, work.Class{Origin: work.Freeing}, headroom, h, nil, nil)
 	}
 	s.keepHeadroom()
 	return err
@@ -136,18 +136,17 @@ func (s *State) minGain() int64 {
 
 // compact raises the floor by appending the work and the rows below it again. Deliveries continue between its steps.
 func (j *Journal) compact(ctx context.Context, below int64, forced bool) error {
-	origin := work.Accepted
+	class := work.Class{Origin: work.Accepted}
 	if below > 0 { // the deleted segment restores the headroom
-		origin = work.Freeing
+		class.Origin = work.Freeing
 	}
-	ctx = work.WithOrigin(ctx, origin)
-	if _, err := j.askHolders(ctx); err != nil {
+	if _, err := j.askHolders(ctx, class); err != nil {
 		return err
 	}
 	var floor int64
-	err := j.Do(ctx, func(s *State) error {
+	err := j.DoAs(ctx, class, func(s *State) error {
 		if below > 0 { // after a crash, groups would otherwise report the messages of the segment as lost
-			_ = s.saveAll(ctx, saves) // a full disk must be freed nevertheless
+			_ = s.saveAll(ctx, class, saves) // a full disk must be freed nevertheless
 		}
 		floor = s.head.Floor
 		below = s.target(below, forced, j.parts.Appender.End())
@@ -159,7 +158,7 @@ func (j *Journal) compact(ctx context.Context, below int64, forced bool) error {
 	stride := max(j.store.SegmentSize(), (below-floor)/maxSteps)
 	for floor < below && err == nil {
 		floor = min(floor+stride, below)
-		err = j.raiseFloor(ctx, floor)
+		err = j.raiseFloor(ctx, class, floor)
 	}
 	if err != nil {
 		return err
@@ -174,20 +173,20 @@ func (j *Journal) compact(ctx context.Context, below int64, forced bool) error {
 }
 
 // askHolders returns the lowest physical offset that holders need, and makes the floor cover it.
-func (j *Journal) askHolders(ctx context.Context) (held int64, err error) {
+func (j *Journal) askHolders(ctx context.Context, class work.Class) (held int64, err error) {
 	var asking *State
-	err = j.Do(ctx, func(s *State) error {
+	err = j.DoAs(ctx, class, func(s *State) error {
 		asking, s.lowered = s, noFloor
 		return nil
 	})
 	if err != nil {
 		return 0, err
 	}
-	held, err = j.ledger.OldestHeld(ctx)
+	held, err = j.ledger.OldestHeld(ctx, class)
 	if err != nil {
 		return 0, err
 	}
-	return held, j.Do(ctx, func(s *State) error {
+	return held, j.DoAs(ctx, class, func(s *State) error {
 		if s != asking {
 			return fmt.Errorf("%w: the role has changed", warmlog.ErrRole)
 		}
@@ -196,12 +195,12 @@ func (j *Journal) askHolders(ctx context.Context) (held int64, err error) {
 }
 
 // raiseFloor appends everything that is needed below a physical offset again, and then a record with the new floor.
-func (j *Journal) raiseFloor(ctx context.Context, below int64) error {
-	if err := j.releaseHolders(ctx, below); err != nil {
+func (j *Journal) raiseFloor(ctx context.Context, class work.Class, below int64) error {
+	if err := j.releaseHolders(ctx, class, below); err != nil {
 		return err
 	}
 	ids := map[Key][]int64{}
-	err := j.Do(ctx, func(s *State) error {
+	err := j.DoAs(ctx, class, func(s *State) error {
 		for k, t := range s.tables {
 			for r := range t.All() {
 				if r.size > 0 && r.body < below {
@@ -217,43 +216,43 @@ func (j *Journal) raiseFloor(ctx context.Context, below int64) error {
 	for k, list := range ids {
 		slices.Sort(list) // about the order of the log
 		for _, id := range list {
-			if err := j.copyStep(ctx, func(s *State) error { return s.move(ctx, k, id) }); err != nil {
+			if err := j.copyStep(ctx, class, func(s *State) error { return s.move(ctx, class, k, id) }); err != nil {
 				return err
 			}
 		}
 	}
-	return j.copyStep(ctx, func(s *State) error {
+	return j.copyStep(ctx, class, func(s *State) error {
 		if s.start < below {
-			return s.snapshot(ctx)
+			return s.snapshot(ctx, class)
 		}
-		return s.advance(ctx, s.head.Start, s.start)
+		return s.advance(ctx, class, s.head.Start, s.start)
 	})
 }
 
 // releaseHolders makes the holders append their work below a physical offset again. It fails if some is left there.
-func (j *Journal) releaseHolders(ctx context.Context, below int64) error {
+func (j *Journal) releaseHolders(ctx context.Context, class work.Class, below int64) error {
 	before := j.parts.Appender.End()
 	for _, h := range j.ledger.Holders() {
-		if err := h.Release(ctx, below); err != nil {
+		if err := h.Release(ctx, class, below); err != nil {
 			return fmt.Errorf("append the work in %s again: %w", h.Topic(), err)
 		}
 	}
-	held, err := j.askHolders(ctx)
+	held, err := j.askHolders(ctx, class)
 	if err != nil {
 		return err
 	}
 	if held < below {
 		return fmt.Errorf("the record at %d is still needed", held)
 	}
-	return j.Do(ctx, func(s *State) error {
+	return j.DoAs(ctx, class, func(s *State) error {
 		s.copied += max(0, s.end-before)
 		return nil
 	})
 }
 
 // copyStep is Do for the writes of a compaction. It counts their bytes.
-func (j *Journal) copyStep(ctx context.Context, f func(*State) error) error {
-	return j.Do(ctx, func(s *State) error {
+func (j *Journal) copyStep(ctx context.Context, class work.Class, f func(*State) error) error {
+	return j.DoAs(ctx, class, func(s *State) error {
 		before := j.parts.Appender.End()
 		s.compacting = true
 		err := f(s)

@@ -65,7 +65,7 @@ type State struct {
 	tables map[Key]*Table
 	groups index.Sets[string, Key] // the keys of tables, by their group
 	head   header
-	wait   func(context.Context) error // for the durability of the last write
+	wait   func(context.Context, work.Class) error // for the durability of the last write
 	buf    []byte
 	last   warmlog.Appended
 	resets []Change // of findRestarted; written before any other record
@@ -152,6 +152,12 @@ func (j *Journal) wakeGroup(group string) {
 // Do calls f with exclusive access to the state. An error does not undo earlier writes of f. On a slave, Do fails with
 // [warmlog.ErrRole].
 func (j *Journal) Do(ctx context.Context, f func(*State) error) error {
+	return j.DoAs(ctx, work.Class{}, f)
+}
+
+// DoAs is [Journal.Do] for the packages of this module. The class applies to the writes that the journal has to make
+// before it calls f.
+func (j *Journal) DoAs(ctx context.Context, class work.Class, f func(*State) error) error {
 	if j.openEnd > 0 {
 		err := j.store.Await(ctx, func() bool {
 			_, visible := j.store.Bounds()
@@ -183,7 +189,7 @@ func (j *Journal) Do(ctx context.Context, f func(*State) error) error {
 	s := j.state
 	s.dropDeleted()
 	if s.resets != nil { // a new master finds them again
-		if err := s.Write(parts.WithReplicasOptional(ctx, true), nil, s.resets...); err != nil {
+		if err := s.WriteAs(ctx, class.WithReplicasOptional(true), nil, s.resets...); err != nil {
 			return err
 		}
 		s.resets = nil
@@ -191,10 +197,10 @@ func (j *Journal) Do(ctx context.Context, f func(*State) error) error {
 	if err := s.followClock(ctx, j.store.Now()); err != nil {
 		return fmt.Errorf("correct due times after a step of the clock: %w", err)
 	}
-	s.saveIfDue(ctx)
+	s.saveIfDue(ctx, class)
 	if s.changes > 2*s.rows+minReplay {
 		// Writes of f report the cause of a failure. Trying again at once would fill the log with incomplete snapshots.
-		_, s.changes = s.snapshot(work.WithOrigin(ctx, work.Accepted)), s.rows
+		_, s.changes = s.snapshot(ctx, class.WithOrigin(work.Accepted)), s.rows
 	}
 	return f(s)
 }
@@ -202,15 +208,21 @@ func (j *Journal) Do(ctx context.Context, f func(*State) error) error {
 // Commit is like Do, and then waits until the state that f has seen has the store's durability and replicas. Concurrent
 // calls share syncs. If the wait fails, the writes stay in the log and in effect.
 func (j *Journal) Commit(ctx context.Context, f func(*State) error) error {
-	var wait func(context.Context) error
-	err := j.Do(ctx, func(s *State) error {
+	return j.CommitAs(ctx, work.Class{}, f)
+}
+
+// CommitAs is [Journal.Commit] for the packages of this module. The class applies as in [Journal.DoAs], and decides
+// whether the wait needs replicas.
+func (j *Journal) CommitAs(ctx context.Context, class work.Class, f func(*State) error) error {
+	var wait func(context.Context, work.Class) error
+	err := j.DoAs(ctx, class, func(s *State) error {
 		defer func() { wait = s.wait }()
 		return f(s)
 	})
 	if wait == nil || errors.Is(err, parts.ErrTooFew) { // the error of the wait would hide the refusal
 		return err
 	}
-	return cmp.Or(wait(ctx), err)
+	return cmp.Or(wait(ctx, class), err)
 }
 
 // Term returns the [warmlog.Replica.Term] of the state.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
 )
@@ -71,7 +72,7 @@ func TestSnapshotMayExceedMaxUnsynced(t *testing.T) {
 		for id := range int64(5000) {
 			s.apply([]Change{{Key: table, Row: Row{ID: id}}}, 0, 0)
 		}
-		return s.snapshot(ctx)
+		return s.snapshot(ctx, work.Class{})
 	}))
 }
 
@@ -97,6 +98,6 @@ func BenchmarkTimers(b *testing.B) {
 	storetest.Must(b, err)
 	b.ReportMetric(time.Since(began).Seconds(), "replay-s")
 	began = time.Now()
-	storetest.Must(b, s.snapshot(ctx))
+	storetest.Must(b, s.snapshot(ctx, work.Class{}))
 	b.ReportMetric(time.Since(began).Seconds(), "snapshot-s")
 }

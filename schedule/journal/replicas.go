@@ -2,7 +2,7 @@ package journal
 
 import "slices"
 
-// While too few slaves are in sync, groups go on: see parts.WithReplicasOptional. Their records stay above the high
+// While too few slaves are in sync, groups go on: see work.Class.ReplicasOptional. Their records stay above the high
 // watermark, and slaves copy them when they return. Producers are refused, so first leases and acknowledgements are
 // finite. Renewals are not: beyond maxUnconfirmed they stay in memory until the slaves are back: see unsaved.go.
 

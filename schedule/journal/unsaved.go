@@ -1,7 +1,6 @@
 package journal
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -78,8 +77,8 @@ func (s *State) loggedRows(yield func(Key, Row) bool) {
 
 // needsNoRecord reports whether changes stay in memory without an attempt to write them: the last attempt has found no
 // space, or they only delete rows that the log lacks.
-func (s *State) needsNoRecord(ctx context.Context, changes []Change) bool {
-	if len(changes) == 0 || len(s.unsaved.tables) == 0 || work.OriginOf(ctx) != work.Repeatable {
+func (s *State) needsNoRecord(class work.Class, changes []Change) bool {
+	if len(changes) == 0 || len(s.unsaved.tables) == 0 || class.Origin != work.Repeatable {
 		return false
 	}
 	return s.unsaved.refusal != nil || !slices.ContainsFunc(changes, func(c Change) bool {
@@ -89,15 +88,15 @@ func (s *State) needsNoRecord(ctx context.Context, changes []Change) bool {
 }
 
 // keepInMemory applies changes that the store has refused, or returns why they must not take effect.
-func (s *State) keepInMemory(ctx context.Context, refusal error, changes []Change) error {
+func (s *State) keepInMemory(class work.Class, refusal error, changes []Change) error {
 	switch {
-	case errors.Is(refusal, warmlog.ErrNoSpace) && work.OriginOf(ctx) == work.Repeatable:
+	case errors.Is(refusal, warmlog.ErrNoSpace) && class.Origin == work.Repeatable:
 		err := s.applyInMemory(changes)
 		if err == nil {
 			s.setRefusal(refusal)
 		}
 		return err
-	case errors.Is(refusal, parts.ErrTooFew) && parts.AreReplicasOptional(ctx) && areRenewals(changes):
+	case errors.Is(refusal, parts.ErrTooFew) && class.ReplicasOptional && areRenewals(changes):
 		return s.applyInMemory(changes)
 	}
 	return refusal

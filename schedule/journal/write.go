@@ -6,7 +6,6 @@ import (
 	"math"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 )
@@ -18,25 +17,37 @@ import (
 // Only new attachments are subject to Retention.RefuseAbove. Disk space is set aside for deliveries, and for the
 // deletion of tables. Other writes fail with [warmlog.ErrNoSpace] before they would take that space.
 func (s *State) Write(ctx context.Context, m *message.Message, changes ...Change) error {
-	return s.WriteAll(ctx, m, nil, changes...)
+	return s.WriteAs(ctx, work.Class{}, m, changes...)
+}
+
+// WriteAs is [State.Write] for the packages of this module, with the class of the write.
+func (s *State) WriteAs(ctx context.Context, class work.Class, m *message.Message, changes ...Change) error {
+	return s.WriteAllAs(ctx, class, m, nil, changes...)
 }
 
 // WriteAll is like Write, and appends more messages directly after m, unless m is nil. A crash or fail-over can lose
 // them although the write takes effect.
 func (s *State) WriteAll(ctx context.Context, m *message.Message, more []*message.Message, changes ...Change) error {
-	if m == nil && s.needsNoRecord(ctx, changes) {
+	return s.WriteAllAs(ctx, work.Class{}, m, more, changes...)
+}
+
+// WriteAllAs is [State.WriteAll] for the packages of this module, with the class of the write.
+func (s *State) WriteAllAs(
+	ctx context.Context, class work.Class, m *message.Message, more []*message.Message, changes ...Change,
+) error {
+	if m == nil && s.needsNoRecord(class, changes) {
 		return s.applyInMemory(changes)
 	}
-	from := s.fundOf(work.OriginOf(ctx), m != nil, changes)
+	from := s.fundOf(class.Origin, m != nil, changes)
 	for len(changes) > 0 {
 		var n int
 		var last warmlog.Appended
-		err := s.saveBefore(ctx, from, changes)
+		err := s.saveBefore(ctx, class, from, changes)
 		if err == nil {
-			n, last, err = s.append(ctx, from, s.head, m, changes, more...)
+			n, last, err = s.append(ctx, class, from, s.head, m, changes, more...)
 		}
 		if err != nil && m == nil {
-			return s.keepInMemory(ctx, err, changes)
+			return s.keepInMemory(class, err, changes)
 		}
 		if err != nil {
 			return err
@@ -67,7 +78,8 @@ func (s *State) maxRecordBytes() int { return 2*maxKeyBytes + s.MaxChanges()*max
 // append writes one record without applying it. It returns the number of its changes, and the place of m or else its
 // own.
 func (s *State) append(
-	ctx context.Context, from fund, h header, m *message.Message, changes []Change, more ...*message.Message,
+	ctx context.Context, class work.Class, from fund, h header,
+	m *message.Message, changes []Change, more ...*message.Message,
 ) (int, warmlog.Appended, error) {
 	record := &message.Message{Topic: warmlog.JournalTopic, QueueID: changeQueue}
 	all := []*message.Message{record}
@@ -88,7 +100,7 @@ func (s *State) append(
 	var n int
 	s.buf, n = encode(s.buf[:0], h, changes, limit)
 	record.Body = s.buf
-	at, wait, err := s.submit(ctx, from, all, changes[:n])
+	at, wait, err := s.submit(ctx, class, from, all, changes[:n])
 	if err != nil {
 		return 0, warmlog.Appended{}, err
 	}
@@ -105,29 +117,29 @@ func (s *State) append(
 
 // submit appends a record with its messages, if the disk space that they may use suffices.
 func (s *State) submit(
-	ctx context.Context, from fund, all []*message.Message, changes []Change,
-) ([]warmlog.Appended, func(context.Context) error, error) {
+	ctx context.Context, class work.Class, from fund, all []*message.Message, changes []Change,
+) ([]warmlog.Appended, func(context.Context, work.Class) error, error) {
 	store := s.j.store
 	priority, err := s.admit(ctx, from, all)
 	if err != nil {
 		return nil, nil, err
 	}
 	if s.needsReplicas(len(all) > 1, changes) {
-		ctx = parts.WithReplicasOptional(ctx, false)
+		class.ReplicasOptional = false
 	}
-	at, wait, err := store.Submit(ctx, s.term, priority, all...)
+	at, wait, err := store.SubmitAs(ctx, class, s.term, priority, all...)
 	if from == setAside && priority == warmlog.Urgent && errors.Is(err, warmlog.ErrNoSpace) {
 		// Holders may have delivered messages since the last count.
 		if _, failed := s.j.ledger.Recount(ctx); failed == nil && s.j.ledger.MayDeliverFromHeadroom(s.sizeOf(all)) {
-			at, wait, err = store.Submit(ctx, s.term, warmlog.Compacting, all...)
+			at, wait, err = store.SubmitAs(ctx, class, s.term, warmlog.Compacting, all...)
 		}
 	}
 	// Copies can exceed Options.MaxUnsynced.
-	for (from == spare || from == saves || work.OriginOf(ctx) == work.Freeing) && errors.Is(err, warmlog.ErrBusy) {
+	for (from == spare || from == saves || class.Origin == work.Freeing) && errors.Is(err, warmlog.ErrBusy) {
 		if err := store.Flush(ctx, math.MaxInt64); err != nil {
 			return nil, nil, err
 		}
-		at, wait, err = store.Submit(ctx, s.term, priority, all...)
+		at, wait, err = store.SubmitAs(ctx, class, s.term, priority, all...)
 	}
 	return at, wait, err
 }

@@ -7,12 +7,13 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
-	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
@@ -98,28 +99,35 @@ func TestDeletedQueueIsNotListedAfterAKill(t *testing.T) {
 	}
 }
 
-// pausingContext calls a function when the store asks it for a value, which happens for a body above Options.MaxBody.
-type pausingContext struct {
-	context.Context
-	pause func()
+// pausingHolder calls a function once, when the store asks for its topic. An append does so after it has encoded a
+// record that nearly fills a segment.
+type pausingHolder struct{ pause *atomic.Pointer[func()] }
+
+func (h pausingHolder) Topic() string {
+	if pause := h.pause.Swap(nil); pause != nil {
+		(*pause)()
+	}
+	return "held"
 }
 
-func (c pausingContext) Value(key any) any {
-	c.pause()
-	return c.Context.Value(key)
-}
+func (pausingHolder) Oldest(context.Context, work.Class) (int64, error) { return work.Nothing, nil }
+func (pausingHolder) Release(context.Context, work.Class, int64) error  { return nil }
+func (pausingHolder) Claims() []work.Claim                              { return nil }
 
 // The append has looked up the queue of its first message when the queue is deleted and used again.
 func TestAppendThatHoldsADeletedQueueContinuesTheNewOne(t *testing.T) {
-	s := storetest.Create(t, t.TempDir(), warmlog.Options{MaxBody: 1000})
+	const segment = 64 << 10
+	s := storetest.Create(t, t.TempDir(), warmlog.Options{SegmentSize: segment})
 	storetest.Append(t, s, "orders", 0, 0, 5)
-	ctx := pausingContext{work.WithOrigin(t.Context(), work.Owed), sync.OnceFunc(func() {
+	h := pausingHolder{new(atomic.Pointer[func()])}
+	parts.Of(s).Work.AddHolder(h)
+	h.pause.Store(new(func() {
 		deleteOrders(t, s)
 		storetest.Append(t, s, "orders", 0, 0, 2)
-	})}
+	}))
 	r := s.Replica()
-	large := &message.Message{Topic: "others", Body: make([]byte, 2000)}
-	at, wait, err := r.Submit(ctx, r.Term(), warmlog.Urgent, storetest.Message("orders", 0, 2, 200), large)
+	large := &message.Message{Topic: "others", Body: make([]byte, segment-1000)}
+	at, wait, err := r.Submit(t.Context(), r.Term(), warmlog.Ordinary, storetest.Message("orders", 0, 2, 200), large)
 	must(t, err)
 	must(t, wait(t.Context()))
 	if at[0].QueueOffset != 2 || len(s.Deletions()) != 1 {

@@ -5,7 +5,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/group"
-	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/schedule/journal"
 )
 
@@ -93,8 +93,8 @@ func (r *Reader) seekProgress(ctx context.Context, t Target, committed int64) (o
 	if err := r.s.o.Commit(t.Topic, t.Group, t.Queue, offset); err != nil {
 		return 0, err
 	}
-	ctx = parts.WithReplicasOptional(ctx, true) // the version shows if a fail-over has lost the seek
-	return offset, r.leases.SeekVersion(ctx, t.Topic, t.Queue, offset, table.Stamp(t.Topic, t.Group, t.Queue))
+	leases := r.leases.As(work.Class{ReplicasOptional: true}) // the version shows if a fail-over has lost the seek
+	return offset, leases.SeekVersion(ctx, t.Topic, t.Queue, offset, table.Stamp(t.Topic, t.Group, t.Queue))
 }
 
 // beginProgress commits the first progress of a group, and returns it.

@@ -12,7 +12,6 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/group"
 	"github.com/warmlog/warmlog/internal/files/generation"
-	"github.com/warmlog/warmlog/internal/node/waitline"
 	"github.com/warmlog/warmlog/progress"
 )
 
@@ -41,7 +40,8 @@ type Reader struct {
 	leases   *group.Group
 	template group.Request // for each queue
 	start    Start
-	queues   int // for which memory is counted
+	queues   int  // for which memory is counted
+	isFirst  bool // of a line of waiting requests
 }
 
 // NewReader checks a request. It creates an unknown group.
@@ -97,8 +97,7 @@ func (r *Reader) Pop(ctx context.Context, start Start, invisible time.Duration, 
 func (r *Reader) Await(ctx context.Context) (bool, error) {
 	return r.poll(ctx, true, func(ctx context.Context, requests []queueRequest) (found bool, err error) {
 		// The first of a line asks for all queues, because the consumer's pop of any one ends the offer.
-		isFirst := waitline.PlaceOf(ctx) != nil
-		for i := 0; i < len(requests) && (isFirst || !found) && err == nil; i++ {
+		for i := 0; i < len(requests) && (r.isFirst || !found) && err == nil; i++ {
 			if !r.isIdle(ctx, &requests[i]) {
 				var ready bool
 				ready, err = r.leases.Ready(ctx, requests[i].Request)

@@ -79,7 +79,7 @@ func (r *Reader) poll(ctx context.Context, isNotification bool, try search) (boo
 	if _, _, err := r.s.checkSettings(r.request.Target); err != nil {
 		return false, err
 	}
-	ctx = waitline.WithPlace(ctx, place)
+	r.leases, r.isFirst = r.leases.InLine(place), true
 	for {
 		if err := r.awaitChange(ctx, requests); err != nil {
 			return false, err

@@ -48,9 +48,9 @@ func originalOf(v *message.View) *halfMessage {
 }
 
 // readAbandoned returns the half message of a decision from its abandoned message, or nil if there is none.
-func (c *Coordinator) readAbandoned(ctx context.Context, d *Decision) (*halfMessage, error) {
+func (c *Coordinator) readAbandoned(ctx context.Context, class work.Class, d *Decision) (*halfMessage, error) {
 	// Only a message below the high watermark is found.
-	if err := c.o.Scheduler.Journal().Commit(ctx, func(*journal.State) error { return nil }); err != nil {
+	if err := c.o.Scheduler.Journal().CommitAs(ctx, class, func(*journal.State) error { return nil }); err != nil {
 		return nil, err
 	}
 	for _, key := range slices.Compact([]string{d.TransactionID, d.MessageID}) {
@@ -134,8 +134,8 @@ func (c *Coordinator) endAbandoned(ctx context.Context, half *halfMessage, commi
 		half.setAsSource(m)
 	}
 	reopened := false
-	late := work.WithOrigin(ctx, work.Accepted) // no disk space is set aside for it
-	err = c.o.Scheduler.Journal().Commit(late, func(st *journal.State) error {
+	late := work.Class{Origin: work.Accepted} // no disk space is set aside for it
+	err = c.o.Scheduler.Journal().CommitAs(ctx, late, func(st *journal.State) error {
 		if _, reopened = st.Table(copies).Get(half.PhysicalOffset()); reopened {
 			return nil
 		}
@@ -145,10 +145,10 @@ func (c *Coordinator) endAbandoned(ctx context.Context, half *halfMessage, commi
 		if half.PhysicalOffset() < st.Generation(realQueue(half)) { // its topic was deleted
 			m = nil
 		}
-		return st.Write(late, m, settlement(abandoned.PhysicalOffset()))
+		return st.WriteAs(ctx, late, m, settlement(abandoned.PhysicalOffset()))
 	})
 	if reopened && err == nil {
-		return c.completeHalf(ctx, half, m)
+		return c.completeHalf(ctx, owed, half, m)
 	}
 	return err
 }
@@ -174,7 +174,7 @@ func (c *Coordinator) pruneSettled(ctx context.Context) error {
 	if begin == c.prunedBelow {
 		return nil
 	}
-	err := c.o.Scheduler.Journal().Do(ctx, func(st *journal.State) error {
+	err := c.o.Scheduler.Journal().DoAs(ctx, owed, func(st *journal.State) error {
 		pruned, _ := st.Table(settled).Get(prunedRow)
 		changes := []journal.Change{{Key: settled, Row: journal.Row{ID: prunedRow, Value: max(begin, pruned.Value)}}}
 		for row := range st.Table(settled).All() {
@@ -185,7 +185,7 @@ func (c *Coordinator) pruneSettled(ctx context.Context) error {
 		if len(changes) == 1 {
 			return nil
 		}
-		return st.Write(ctx, nil, changes...)
+		return st.WriteAs(ctx, owed, nil, changes...)
 	})
 	if err == nil {
 		c.prunedBelow = begin

@@ -48,7 +48,7 @@ func (c *Coordinator) CheckLoop(ctx context.Context) {
 
 // checkDue runs one round of checks. It reports whether more may be due.
 func (c *Coordinator) checkDue(ctx context.Context) (more bool, err error) {
-	if err := c.resume(ctx); err != nil {
+	if err := c.resume(ctx, work.Class{}); err != nil {
 		return false, err
 	}
 	defer func() { err = errors.Join(err, c.publishClaim(ctx)) }()
@@ -62,7 +62,6 @@ func (c *Coordinator) checkDue(ctx context.Context) (more bool, err error) {
 	}
 	c.setCount(ctx, open+copied)
 	c.publishProgress(ctx, min(oldest, oldestCopied))
-	ctx = work.WithOrigin(ctx, work.Owed)
 	if err := errors.Join(c.capChecks(ctx), c.pruneSettled(ctx)); err != nil {
 		return false, err
 	}
@@ -78,7 +77,7 @@ func (c *Coordinator) checkDue(ctx context.Context) (more bool, err error) {
 // checkOriginals leases a batch of half messages and checks them. It reports whether there were any.
 func (c *Coordinator) checkOriginals(ctx context.Context) (found bool, err error) {
 	var batch group.Batch
-	err = c.group.TakeFrom(ctx, group.Request{Topic: protocol.HalfTopic}, &batch)
+	err = c.group.As(owed).TakeFrom(ctx, group.Request{Topic: protocol.HalfTopic}, &batch)
 	if batch.Lost > 0 {
 		c.reportLoss(batch.Lost, -1, warmlog.ErrGone)
 	}
@@ -112,7 +111,7 @@ func (c *Coordinator) checkAll(ctx context.Context, leases []group.Lease) error 
 func (c *Coordinator) checkHalf(ctx context.Context, lease group.Lease) error {
 	half, err := c.readHalf(ctx, lease.Offset)
 	if errors.Is(err, warmlog.ErrCorrupt) || errors.Is(err, errNoRecord) {
-		return c.giveUp(ctx, lease.Offset, err)
+		return c.giveUp(ctx, owed, lease.Offset, err)
 	}
 	if err != nil {
 		return err
@@ -122,7 +121,7 @@ func (c *Coordinator) checkHalf(ctx context.Context, lease group.Lease) error {
 	// A crash can prevent the first extension. After the clock was set back, the store time cannot show that.
 	isEarly := wait > checkRound && half.StoreTimestamp() <= c.o.Store.Now().UnixMilli()
 	if checks == 0 || checks == 1 && isEarly {
-		_, err := c.group.Extend(ctx, lease, max(wait, 0))
+		_, err := c.group.As(owed).Extend(ctx, lease, max(wait, 0))
 		return err
 	}
 	return c.check(ctx, half, checks)
@@ -139,7 +138,7 @@ func (c *Coordinator) untilFirstCheck(half *halfMessage) time.Duration {
 
 // check makes the check with a number from 1 on, or ends the transaction.
 func (c *Coordinator) check(ctx context.Context, half *halfMessage, checks int) error {
-	if obsolete, err := c.dropObsolete(ctx, half); obsolete || err != nil {
+	if obsolete, err := c.dropObsolete(ctx, owed, half); obsolete || err != nil {
 		return err
 	}
 	if checks > c.o.MaxChecks {
@@ -212,11 +211,11 @@ func (c *Coordinator) abandonHalf(ctx context.Context, half *halfMessage) error 
 		"no producer has reported the result of a transaction; its message moves to "+protocol.AbandonedTopic,
 		"group", string(half.Property(propProducerGroup)), "offset", half.PhysicalOffset())
 	_, _ = c.o.Tables.EnsureTopic(protocol.AbandonedTopic, 1) // a full table must not keep transactions open
-	cause := c.completeHalf(ctx, half, half.abandoned())
+	cause := c.completeHalf(ctx, owed, half, half.abandoned())
 	if !errors.Is(cause, warmlog.ErrInvalid) {
 		return cause
 	}
-	err := c.completeHalf(ctx, half, nil)
+	err := c.completeHalf(ctx, owed, half, nil)
 	if err == nil {
 		c.reportLoss(1, half.View.PhysicalOffset(), cause)
 	}

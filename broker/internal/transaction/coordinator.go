@@ -62,6 +62,9 @@ const leaseGroup = "broker.transactions"
 // maxEnding limits the requests that have a half message in memory. They share syncs.
 const maxEnding = 64
 
+// owed is the class of the writes that check and end transactions. Their disk space is set aside.
+var owed = work.Class{Origin: work.Owed}
+
 // Settings are the fields of broker.TransactionOptions, which documents them and their defaults.
 type Settings struct {
 	Timeout       time.Duration
@@ -183,11 +186,10 @@ func (d *Decision) names(half *halfMessage) bool {
 func (c *Coordinator) End(ctx context.Context, d Decision, authorize func(half *message.View) error) error {
 	c.ending <- struct{}{}
 	defer func() { <-c.ending }()
-	if err := c.resume(ctx); err != nil {
+	if err := c.resume(ctx, work.Class{}); err != nil {
 		return err
 	}
-	ctx = work.WithOrigin(ctx, work.Owed)
-	half, err := c.findHalf(ctx, &d)
+	half, err := c.findHalf(ctx, owed, &d)
 	if err != nil {
 		return err
 	}
@@ -207,12 +209,12 @@ func (c *Coordinator) End(ctx context.Context, d Decision, authorize func(half *
 // endOpen commits or rolls back an open transaction. It returns false if the decision has had no effect.
 func (c *Coordinator) endOpen(ctx context.Context, half *halfMessage, commit bool) (wasOpen bool, err error) {
 	if !commit {
-		return c.tryComplete(ctx, half, nil)
+		return c.tryComplete(ctx, owed, half, nil)
 	}
-	if obsolete, err := c.dropObsolete(ctx, half); obsolete || err != nil {
+	if obsolete, err := c.dropObsolete(ctx, owed, half); obsolete || err != nil {
 		return false, err
 	}
-	return c.tryComplete(ctx, half, committed(half))
+	return c.tryComplete(ctx, owed, half, committed(half))
 }
 
 // committed returns the message that the commit of a transaction appends.
@@ -224,15 +226,15 @@ func committed(half *halfMessage) *message.Message {
 }
 
 // findHalf returns the half message at the offsets of a decision, or else its copy or its abandoned message.
-func (c *Coordinator) findHalf(ctx context.Context, d *Decision) (*halfMessage, error) {
+func (c *Coordinator) findHalf(ctx context.Context, class work.Class, d *Decision) (*halfMessage, error) {
 	half, err := c.readHalf(ctx, d.QueueOffset)
 	if err == nil && half.PhysicalOffset() == d.PhysicalOffset {
 		return half, nil
 	}
-	if copied, err := c.readCopy(ctx, d.PhysicalOffset); copied != nil || err != nil {
+	if copied, err := c.readCopy(ctx, class, d.PhysicalOffset); copied != nil || err != nil {
 		return copied, err
 	}
-	if abandoned, err := c.readAbandoned(ctx, d); abandoned != nil || err != nil {
+	if abandoned, err := c.readAbandoned(ctx, class, d); abandoned != nil || err != nil {
 		return abandoned, err
 	}
 	return half, err
@@ -276,9 +278,11 @@ func restoreHalf(half *halfMessage, without ...string) *message.Message {
 
 // dropObsolete ends a transaction whose queue was deleted since it began, or that a RocketMQ broker has ended or
 // replaced.
-func (c *Coordinator) dropObsolete(ctx context.Context, half *halfMessage) (obsolete bool, err error) {
+func (c *Coordinator) dropObsolete(
+	ctx context.Context, class work.Class, half *halfMessage,
+) (obsolete bool, err error) {
 	topic, queue := realQueue(half)
-	err = c.o.Scheduler.Journal().Do(ctx, func(st *journal.State) error {
+	err = c.o.Scheduler.Journal().DoAs(ctx, class, func(st *journal.State) error {
 		obsolete = half.PhysicalOffset() < st.Generation(topic, queue)
 		return nil
 	})
@@ -286,20 +290,22 @@ func (c *Coordinator) dropObsolete(ctx context.Context, half *halfMessage) (obso
 		obsolete, err = c.copiedByRocketMQ(ctx, half)
 	}
 	if err == nil && obsolete {
-		err = c.completeHalf(ctx, half, nil)
+		err = c.completeHalf(ctx, class, half, nil)
 	}
 	return obsolete, err
 }
 
 // completeHalf ends a transaction and appends m, which may be nil, unless the transaction has ended before. Only
 // RocketMQ brokers need the mark that follows.
-func (c *Coordinator) completeHalf(ctx context.Context, half *halfMessage, m *message.Message) error {
-	_, err := c.tryComplete(ctx, half, m)
+func (c *Coordinator) completeHalf(ctx context.Context, class work.Class, half *halfMessage, m *message.Message) error {
+	_, err := c.tryComplete(ctx, class, half, m)
 	return err
 }
 
 // tryComplete is completeHalf, and also reports whether the transaction was open.
-func (c *Coordinator) tryComplete(ctx context.Context, half *halfMessage, m *message.Message) (open bool, err error) {
+func (c *Coordinator) tryComplete(
+	ctx context.Context, class work.Class, half *halfMessage, m *message.Message,
+) (open bool, err error) {
 	defer func() {
 		if err == nil {
 			c.owners.Remove(place{half.QueueOffset(), half.PhysicalOffset()})
@@ -316,23 +322,23 @@ func (c *Coordinator) tryComplete(ctx context.Context, half *halfMessage, m *mes
 		half.setAsSource(m)
 	}
 	if !half.isCopy {
-		err := c.group.Complete(ctx, protocol.HalfTopic, 0, half.QueueOffset(), all[0], all[1:]...)
+		err := c.group.As(class).Complete(ctx, protocol.HalfTopic, 0, half.QueueOffset(), all[0], all[1:]...)
 		if !errors.Is(err, group.ErrStale) {
 			return true, err
 		}
 	}
-	err = c.o.Scheduler.Journal().Commit(ctx, func(st *journal.State) error {
+	err = c.o.Scheduler.Journal().CommitAs(ctx, class, func(st *journal.State) error {
 		if _, open = st.Table(copies).Get(half.PhysicalOffset()); !open {
 			return nil
 		}
-		return st.WriteAll(ctx, all[0], all[1:], deletion(copies, half.PhysicalOffset()))
+		return st.WriteAllAs(ctx, class, all[0], all[1:], deletion(copies, half.PhysicalOffset()))
 	})
 	return open, err
 }
 
 // giveUp ends the transaction at a queue offset, whose half message cannot be read, and reports that.
-func (c *Coordinator) giveUp(ctx context.Context, offset int64, cause error) error {
-	err := c.group.Complete(ctx, protocol.HalfTopic, 0, offset, nil)
+func (c *Coordinator) giveUp(ctx context.Context, class work.Class, offset int64, cause error) error {
+	err := c.group.As(class).Complete(ctx, protocol.HalfTopic, 0, offset, nil)
 	if errors.Is(err, group.ErrStale) {
 		return nil
 	}

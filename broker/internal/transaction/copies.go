@@ -69,7 +69,7 @@ func deletion(table journal.Key, id int64) journal.Change {
 
 // readCopy returns the copy of the half message at a physical offset, or nil if no open transaction has one. It ends a
 // transaction whose queue was deleted, or whose copy is lost. The journal reports the latter.
-func (c *Coordinator) readCopy(ctx context.Context, physical int64) (half *halfMessage, err error) {
+func (c *Coordinator) readCopy(ctx context.Context, class work.Class, physical int64) (half *halfMessage, err error) {
 	read := func(st *journal.State) error {
 		row, open := st.Table(copies).Get(physical)
 		if !open {
@@ -80,7 +80,7 @@ func (c *Coordinator) readCopy(ctx context.Context, physical int64) (half *halfM
 			return err
 		}
 		if v == nil {
-			return st.Write(ctx, nil, deletion(copies, physical))
+			return st.WriteAs(ctx, class, nil, deletion(copies, physical))
 		}
 		half = &halfMessage{View: v, physical: physical, isCopy: true}
 		if _, err := fmt.Sscanf(string(v.Property(propCopyOf)), copyOfFormat, &half.offset, &half.stored); err != nil {
@@ -89,10 +89,10 @@ func (c *Coordinator) readCopy(ctx context.Context, physical int64) (half *halfM
 		return nil
 	}
 	j := c.o.Scheduler.Journal()
-	err = j.Do(ctx, read)
+	err = j.DoAs(ctx, class, read)
 	if errors.Is(err, warmlog.ErrBeyond) { // a new copy is visible once it has the store's durability and replicas
-		_ = j.Commit(ctx, func(*journal.State) error { return nil }) // the next read fails if the wait has
-		err = j.Do(ctx, read)
+		_ = j.CommitAs(ctx, class, func(*journal.State) error { return nil }) // the next read fails if the wait has
+		err = j.DoAs(ctx, class, read)
 	}
 	return half, err
 }
@@ -121,7 +121,7 @@ func (c *Coordinator) checkCopies(ctx context.Context) (found bool, err error) {
 	var checks sync.WaitGroup
 	for i, row := range due {
 		checks.Go(func() {
-			half, err := c.readCopy(ctx, row.ID)
+			half, err := c.readCopy(ctx, owed, row.ID)
 			if half != nil && err == nil {
 				err = c.check(ctx, half, int(row.Token))
 			}
@@ -135,7 +135,7 @@ func (c *Coordinator) checkCopies(ctx context.Context) (found bool, err error) {
 // takeDueCopies counts a check for up to copyBatch copies that are due, and returns their new rows.
 func (c *Coordinator) takeDueCopies(ctx context.Context) (due []journal.Row, err error) {
 	now := c.o.Store.Now().UnixMilli()
-	err = c.o.Scheduler.Journal().Do(ctx, func(st *journal.State) error {
+	err = c.o.Scheduler.Journal().DoAs(ctx, owed, func(st *journal.State) error {
 		for range copyBatch {
 			row, ok := st.Table(copies).First()
 			if !ok || row.Due > now {
@@ -154,7 +154,7 @@ func (c *Coordinator) takeDueCopies(ctx context.Context) (due []journal.Row, err
 
 // putCopy changes a row of copies. Like a repeated lease, that needs no disk space.
 func putCopy(ctx context.Context, st *journal.State, row journal.Row) error {
-	return st.Write(work.WithOrigin(ctx, work.Repeatable), nil, journal.Change{Key: copies, Row: row})
+	return st.WriteAs(ctx, work.Class{Origin: work.Repeatable}, nil, journal.Change{Key: copies, Row: row})
 }
 
 // round is the term and the time of a round of checks, in ms since 1970.
@@ -168,7 +168,7 @@ func (c *Coordinator) capChecks(ctx context.Context) error {
 		return nil
 	}
 	var rows []journal.Row
-	err := c.o.Scheduler.Journal().Do(ctx, func(st *journal.State) error {
+	err := c.o.Scheduler.Journal().DoAs(ctx, owed, func(st *journal.State) error {
 		rows = slices.Collect(st.Table(copies).All())
 		return nil
 	})
@@ -184,14 +184,14 @@ func (c *Coordinator) capChecks(ctx context.Context) error {
 func (c *Coordinator) capCheck(ctx context.Context, row journal.Row) error {
 	wait := c.o.CheckInterval
 	if row.Token == 0 {
-		half, err := c.readCopy(ctx, row.ID)
+		half, err := c.readCopy(ctx, owed, row.ID)
 		if half == nil || err != nil {
 			return err
 		}
 		wait = c.untilFirstCheck(half)
 	}
 	latest := c.o.Store.Now().Add(wait).UnixMilli()
-	return c.o.Scheduler.Journal().Do(ctx, func(st *journal.State) error {
+	return c.o.Scheduler.Journal().DoAs(ctx, owed, func(st *journal.State) error {
 		row, open := st.Table(copies).Get(row.ID)
 		if !open || row.Due <= latest {
 			return nil

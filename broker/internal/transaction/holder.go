@@ -39,12 +39,12 @@ func (h holder) Claims() []work.Claim {
 	return nil
 }
 
-func (h holder) Oldest(ctx context.Context) (int64, error) {
+func (h holder) Oldest(ctx context.Context, class work.Class) (int64, error) {
 	c := h.c
-	if err := c.resume(ctx); err != nil {
+	if err := c.resume(ctx, class); err != nil {
 		return 0, err
 	}
-	at, err := c.group.Position(ctx, protocol.HalfTopic, 0)
+	at, err := c.group.As(class).Position(ctx, protocol.HalfTopic, 0)
 	if err != nil {
 		return 0, err
 	}
@@ -60,12 +60,12 @@ func (h holder) Oldest(ctx context.Context) (int64, error) {
 	return physical, err
 }
 
-func (h holder) Release(ctx context.Context, below int64) error {
+func (h holder) Release(ctx context.Context, class work.Class, below int64) error {
 	c := h.c
-	if err := c.resume(ctx); err != nil {
+	if err := c.resume(ctx, class); err != nil {
 		return err
 	}
-	leased, next, err := c.openOffsets(ctx)
+	leased, next, err := c.openOffsets(ctx, class)
 	if err != nil {
 		return err
 	}
@@ -75,12 +75,12 @@ func (h holder) Release(ctx context.Context, below int64) error {
 	}
 	slices.Sort(leased)
 	for _, offset := range leased {
-		if more, err := c.releaseHalf(ctx, offset, below); !more || err != nil {
+		if more, err := c.releaseHalf(ctx, class, offset, below); !more || err != nil {
 			return err
 		}
 	}
 	for offset := max(next, low); offset < high; offset++ {
-		if more, err := c.releaseHalf(ctx, offset, below); !more || err != nil {
+		if more, err := c.releaseHalf(ctx, class, offset, below); !more || err != nil {
 			return err
 		}
 	}
@@ -88,8 +88,8 @@ func (h holder) Release(ctx context.Context, below int64) error {
 }
 
 // openOffsets returns the queue offsets of the leased half messages, and the first one that was never leased.
-func (c *Coordinator) openOffsets(ctx context.Context) (leased []int64, next int64, err error) {
-	err = c.o.Scheduler.Journal().Do(ctx, func(st *journal.State) error {
+func (c *Coordinator) openOffsets(ctx context.Context, class work.Class) (leased []int64, next int64, err error) {
+	err = c.o.Scheduler.Journal().DoAs(ctx, class, func(st *journal.State) error {
 		for row := range st.Table(leases).All() {
 			leased = append(leased, row.ID)
 		}
@@ -102,23 +102,25 @@ func (c *Coordinator) openOffsets(ctx context.Context) (leased []int64, next int
 
 // releaseHalf copies the half message at a queue offset, unless its transaction has ended. The caller has done that for
 // all lower offsets. more is false if the message is not below a physical offset.
-func (c *Coordinator) releaseHalf(ctx context.Context, offset, below int64) (more bool, err error) {
+func (c *Coordinator) releaseHalf(ctx context.Context, class work.Class, offset, below int64) (more bool, err error) {
 	half, err := c.readHalf(ctx, offset)
 	if errors.Is(err, warmlog.ErrCorrupt) || errors.Is(err, errNoRecord) {
-		return true, c.giveUp(ctx, offset, err)
+		return true, c.giveUp(ctx, class, offset, err)
 	}
 	if err != nil || half.PhysicalOffset() >= below {
 		return false, err
 	}
 	// The records that make it obsolete may be deleted before its next check.
-	if obsolete, err := c.dropObsolete(ctx, half); obsolete || err != nil {
+	if obsolete, err := c.dropObsolete(ctx, class, half); obsolete || err != nil {
 		return true, err
 	}
-	return true, c.o.Scheduler.Journal().Do(ctx, func(st *journal.State) error { return c.copyHalf(ctx, st, half) })
+	return true, c.o.Scheduler.Journal().DoAs(ctx, class, func(st *journal.State) error {
+		return c.copyHalf(ctx, class, st, half)
+	})
 }
 
 // copyHalf completes a half message for the group, and keeps its transaction open with a copy.
-func (c *Coordinator) copyHalf(ctx context.Context, st *journal.State, half *halfMessage) error {
+func (c *Coordinator) copyHalf(ctx context.Context, class work.Class, st *journal.State, half *halfMessage) error {
 	offset := half.QueueOffset()
 	row := journal.Row{ID: half.PhysicalOffset(), Value: half.PhysicalOffset()}
 	row.Due = c.o.Store.Now().Add(c.untilFirstCheck(half)).UnixMilli()
@@ -136,18 +138,18 @@ func (c *Coordinator) copyHalf(ctx context.Context, st *journal.State, half *hal
 	case offset < next.Value:
 		return nil
 	case isCompleted:
-		return st.Write(ctx, nil, end, deletion(completed, offset))
+		return st.WriteAs(ctx, class, nil, end, deletion(completed, offset))
 	}
 	if half.PhysicalOffset() < st.Generation(realQueue(half)) { // the tombstone can expire before a copy
-		return st.Write(ctx, nil, end)
+		return st.WriteAs(ctx, class, nil, end)
 	}
-	return st.Write(ctx, half.copy(), journal.Change{Op: journal.Attach, Key: copies, Row: row}, end)
+	return st.WriteAs(ctx, class, half.copy(), journal.Change{Op: journal.Attach, Key: copies, Row: row}, end)
 }
 
 // publishClaim stores the result of holder.Claims.
 func (c *Coordinator) publishClaim(ctx context.Context) error {
 	term := c.o.Store.Replica().Term()
-	leased, next, err := c.openOffsets(ctx)
+	leased, next, err := c.openOffsets(ctx, owed)
 	if err != nil {
 		return err
 	}
@@ -176,7 +178,7 @@ func (c *Coordinator) IsCovered() bool { return c.covered.Load() == c.o.Store.Re
 // reports a failure.
 func (c *Coordinator) Cover(ctx context.Context) {
 	term := c.o.Store.Replica().Term()
-	oldest, err := holder{c}.Oldest(ctx)
+	oldest, err := holder{c}.Oldest(ctx, work.Class{})
 	if err == nil && oldest != work.Nothing && parts.Of(c.o.Store).Work.Hold(ctx, oldest) == nil {
 		c.covered.Store(term)
 	}

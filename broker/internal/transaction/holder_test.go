@@ -115,7 +115,7 @@ func TestCheckOfCopyNamesOriginal(t *testing.T) {
 	want := f.checkRequest(original, 1)
 	f.seconds.Add(1)
 	f.evict()
-	copied, err := f.readCopy(t.Context(), commit.PhysicalOffset)
+	copied, err := f.readCopy(t.Context(), work.Class{}, commit.PhysicalOffset)
 	must(t, err)
 	got := f.checkRequest(copied, 1)
 	if string(got.Body) != string(want.Body) || !slices.Equal(got.Fields, want.Fields) {
@@ -143,7 +143,7 @@ func TestCopiedTransactionIsExactAfterEveryTruncation(t *testing.T) {
 		f.checkAfter(0)
 		fresh := f.begin("fresh")
 		from := f.store.Stats().Written
-		must(t, holder{f.Coordinator}.Release(ctx, from))
+		must(t, holder{f.Coordinator}.Release(ctx, work.Class{}, from))
 		must(t, errors.Join(f.end(leased), f.end(fresh)))
 		var records []int64
 		for v, err := range f.store.Records(ctx, from) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule/journal"
 )
@@ -18,7 +19,7 @@ import (
 
 // resume ends the transactions that a RocketMQ broker has marked. It has work only once per term, and must
 // succeed before this broker appends a mark.
-func (c *Coordinator) resume(ctx context.Context) error {
+func (c *Coordinator) resume(ctx context.Context, class work.Class) error {
 	c.importing.Lock()
 	defer c.importing.Unlock()
 	term := c.o.Store.Replica().Term()
@@ -26,7 +27,7 @@ func (c *Coordinator) resume(ctx context.Context) error {
 		return nil
 	}
 	c.inherited.Store(c.o.Store.Replica().Ends().Written)
-	err := c.importMarks(ctx)
+	err := c.importMarks(ctx, class)
 	if err == nil {
 		c.term = term
 	}
@@ -34,7 +35,7 @@ func (c *Coordinator) resume(ctx context.Context) error {
 }
 
 // importMarks ends the transactions that are marked, if a RocketMQ broker has written the last mark.
-func (c *Coordinator) importMarks(ctx context.Context) error {
+func (c *Coordinator) importMarks(ctx context.Context, class work.Class) error {
 	low, high, err := c.o.Bounds(protocol.MarkTopic, 0)
 	if err != nil || low == high {
 		return err
@@ -48,14 +49,14 @@ func (c *Coordinator) importMarks(ctx context.Context) error {
 	default:
 		below = c.trustedProgress(ctx, last)
 	}
-	if err := c.group.Skip(ctx, protocol.HalfTopic, 0, below); err != nil {
+	if err := c.group.As(class).Skip(ctx, protocol.HalfTopic, 0, below); err != nil {
 		return err
 	}
-	_, oldest, err := c.group.Backlog(ctx, protocol.HalfTopic, 0)
+	_, oldest, err := c.group.As(class).Backlog(ctx, protocol.HalfTopic, 0)
 	if err != nil {
 		return err
 	}
-	return c.skipMarked(ctx, c.firstMark(ctx, oldest))
+	return c.skipMarked(ctx, class, c.firstMark(ctx, oldest))
 }
 
 // trustedProgress returns an offset below which a RocketMQ broker has ended all transactions. It saves reading old
@@ -73,7 +74,7 @@ func (c *Coordinator) trustedProgress(ctx context.Context, lastMark *message.Vie
 }
 
 // skipMarked ends the transactions that the marks list, starting at a queue offset of the marks.
-func (c *Coordinator) skipMarked(ctx context.Context, first int64) error {
+func (c *Coordinator) skipMarked(ctx context.Context, class work.Class, first int64) error {
 	var ended []int64
 	for mark, err := range c.o.Store.Messages(ctx, protocol.MarkTopic, 0, first) {
 		if errors.Is(err, warmlog.ErrCorrupt) {
@@ -89,13 +90,13 @@ func (c *Coordinator) skipMarked(ctx context.Context, first int64) error {
 			}
 		}
 		if len(ended) >= importBatch {
-			if err := c.group.Skip(ctx, protocol.HalfTopic, 0, 0, ended...); err != nil {
+			if err := c.group.As(class).Skip(ctx, protocol.HalfTopic, 0, 0, ended...); err != nil {
 				return err
 			}
 			ended = ended[:0]
 		}
 	}
-	return c.group.Skip(ctx, protocol.HalfTopic, 0, 0, ended...)
+	return c.group.As(class).Skip(ctx, protocol.HalfTopic, 0, 0, ended...)
 }
 
 // importBatch is the number of imported transactions that share a sync.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/base/wake"
+	"github.com/warmlog/warmlog/internal/store/work"
 )
 
 const (
@@ -112,7 +113,7 @@ func (c *Coordinator) sendNextPostponed(ctx context.Context, to audience) bool {
 	if !ok {
 		return false
 	}
-	half, err := c.findHalf(ctx, &check.half)
+	half, err := c.findHalf(ctx, work.Class{}, &check.half)
 	if err == nil && half.PhysicalOffset() == check.half.PhysicalOffset && !c.sendCheck(conn, half, check.number) {
 		c.postponed.add(to, check)
 	}

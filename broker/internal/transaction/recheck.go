@@ -21,7 +21,7 @@ import (
 func (c *Coordinator) Recheck(ctx context.Context, named *message.View) error {
 	c.ending <- struct{}{}
 	defer func() { <-c.ending }()
-	if err := c.resume(ctx); err != nil {
+	if err := c.resume(ctx, work.Class{}); err != nil {
 		return err
 	}
 	abandoned, half, err := c.findForRecheck(ctx, named)
@@ -31,8 +31,8 @@ func (c *Coordinator) Recheck(ctx context.Context, named *message.View) error {
 	if err := c.owners.Take(quota.Charge{Amount: 1}, c.Count()); err != nil {
 		return unavailable(err)
 	}
-	ctx = work.WithOrigin(ctx, work.Accepted)
-	return c.o.Scheduler.Journal().Commit(ctx, func(st *journal.State) error {
+	class := work.Class{Origin: work.Accepted}
+	return c.o.Scheduler.Journal().CommitAs(ctx, class, func(st *journal.State) error {
 		if _, open := st.Table(copies).Get(half.PhysicalOffset()); open {
 			return nil
 		}
@@ -47,7 +47,7 @@ func (c *Coordinator) Recheck(ctx context.Context, named *message.View) error {
 		}
 		row := journal.Row{ID: half.PhysicalOffset(), Value: half.PhysicalOffset(), Due: c.o.Store.Now().UnixMilli()}
 		attach := journal.Change{Op: journal.Attach, Key: copies, Row: row}
-		return st.Write(ctx, half.copy(), attach, settlement(abandoned.PhysicalOffset()))
+		return st.WriteAs(ctx, class, half.copy(), attach, settlement(abandoned.PhysicalOffset()))
 	})
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule/journal"
 )
@@ -29,6 +30,7 @@ type importRun struct {
 	*scan
 	store    *warmlog.Store
 	journal  *journal.Journal
+	class    work.Class // of its writes
 	term     int64
 	progress importProgress // before the run
 	// end is the end of the log before the run, and sourceEnd the result of that function.
@@ -38,7 +40,7 @@ type importRun struct {
 
 // do is Journal.Do within the term of the run.
 func (r *importRun) do(ctx context.Context, f func(*journal.State) error) error {
-	return r.journal.Do(ctx, func(st *journal.State) error {
+	return r.journal.DoAs(ctx, r.class, func(st *journal.State) error {
 		if st.Term() != r.term {
 			return fmt.Errorf("%w: the role has changed", warmlog.ErrRole)
 		}
@@ -56,12 +58,12 @@ func (r *importRun) record(ctx context.Context, id progressRow) error {
 
 // write writes changes without a message.
 func (r *importRun) write(ctx context.Context, changes ...journal.Change) error {
-	return r.do(ctx, func(st *journal.State) error { return st.Write(ctx, nil, changes...) })
+	return r.do(ctx, func(st *journal.State) error { return st.WriteAs(ctx, r.class, nil, changes...) })
 }
 
 // commit waits until the writes so far have the store's durability and replicas.
 func (r *importRun) commit(ctx context.Context) error {
-	return r.journal.Commit(ctx, func(*journal.State) error { return nil })
+	return r.journal.CommitAs(ctx, r.class, func(*journal.State) error { return nil })
 }
 
 // begin makes slaves keep their segments, and continue the import if they become the master.
@@ -95,7 +97,7 @@ func (r *importRun) importPops(ctx context.Context) error {
 		return err
 	}
 	for at, p := range positions {
-		err := r.do(ctx, func(st *journal.State) error { return st.Write(ctx, nil, r.merge(st, at, p)...) })
+		err := r.do(ctx, func(st *journal.State) error { return st.WriteAs(ctx, r.class, nil, r.merge(st, at, p)...) })
 		if err != nil {
 			return fmt.Errorf("group %s in %s/%d: %w", at.group, at.topic, at.queue, err)
 		}
@@ -178,7 +180,7 @@ func (r *importRun) reviewTimer(ctx context.Context, st *journal.State, id int64
 	if r.timers.remove(waitingIdentity(v)) || id <= oldest || !r.isComplete() { // the scan may not have seen it
 		return nil
 	}
-	return st.Write(ctx, nil, journal.Change{Op: journal.Delete, Key: timersKey, Row: journal.Row{ID: id}})
+	return st.WriteAs(ctx, r.class, nil, journal.Change{Op: journal.Delete, Key: timersKey, Row: journal.Row{ID: id}})
 }
 
 // importTimers appends the waiting messages to the journal, as the scheduler does.
@@ -216,7 +218,8 @@ func (r *importRun) importTimer(ctx context.Context, st *journal.State, v *messa
 	m.Topic, m.QueueID = warmlog.JournalTopic, journal.BodyQueue
 	source := message.Property{Name: journal.PropSource, Value: strconv.FormatInt(row.ID, 10)}
 	m.Properties = append(m.Properties, source)
-	err := st.Write(ctx, m, journal.Change{Op: journal.Attach, Key: timersKey, Row: row}, advance(timersRow, row.ID))
+	attach := journal.Change{Op: journal.Attach, Key: timersKey, Row: row}
+	err := st.WriteAs(ctx, r.class, m, attach, advance(timersRow, row.ID))
 	if err == nil {
 		r.imported.Timers++
 	}

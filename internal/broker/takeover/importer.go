@@ -63,8 +63,8 @@ func NewImporter(o Options) *Importer {
 func (im *Importer) paths() layout.Store { return layout.Store(im.store.Dir()) }
 
 // pending returns the import that the master has to run, without its scan, or nil.
-func (im *Importer) pending(ctx context.Context) (*importRun, error) {
-	r := &importRun{store: im.store, journal: im.o.Scheduler.Journal(), term: im.store.Replica().Term()}
+func (im *Importer) pending(ctx context.Context, class work.Class) (*importRun, error) {
+	r := &importRun{store: im.store, journal: im.o.Scheduler.Journal(), class: class, term: im.store.Replica().Term()}
 	mark := im.mark.Load()
 	isNeeded := mark.Stage == layout.Accepted
 	var err error
@@ -88,7 +88,7 @@ func (im *Importer) Await(ctx context.Context, maxWait time.Duration) error {
 	if im.settled.Load() == term {
 		return nil
 	}
-	switch r, err := im.pending(ctx); {
+	switch r, err := im.pending(ctx, work.Class{}); {
 	case err != nil:
 		return err
 	case r == nil:
@@ -105,7 +105,7 @@ func (im *Importer) Await(ctx context.Context, maxWait time.Duration) error {
 // Lead imports the pending work. It repeats failed attempts until ctx ends, which it must with the master's term.
 func (im *Importer) Lead(ctx context.Context) {
 	for pause := minPause; ; pause = min(2*pause, maxPause) {
-		err := im.run(work.WithOrigin(ctx, work.Accepted))
+		err := im.run(ctx)
 		if err == nil || ctx.Err() != nil {
 			return
 		}
@@ -125,7 +125,7 @@ func (im *Importer) run(ctx context.Context) error {
 	if err := im.store.Dispatch(ctx); err != nil {
 		return err
 	}
-	r, err := im.pending(ctx)
+	r, err := im.pending(ctx, work.Class{Origin: work.Accepted})
 	if err != nil {
 		return err
 	}
@@ -188,8 +188,8 @@ type holder struct{ im *Importer }
 func (holder) Topic() string        { return WheelTopic }
 func (holder) Claims() []work.Claim { return nil }
 
-func (h holder) Oldest(ctx context.Context) (int64, error) {
-	r, err := h.im.pending(ctx)
+func (h holder) Oldest(ctx context.Context, class work.Class) (int64, error) {
+	r, err := h.im.pending(ctx, class)
 	if r == nil || err != nil {
 		return work.Nothing, err
 	}
@@ -197,8 +197,8 @@ func (h holder) Oldest(ctx context.Context) (int64, error) {
 	return oldest, nil
 }
 
-func (h holder) Release(ctx context.Context, _ int64) error {
-	r, err := h.im.pending(ctx)
+func (h holder) Release(ctx context.Context, class work.Class, _ int64) error {
+	r, err := h.im.pending(ctx, class)
 	if r != nil && err == nil {
 		return ErrImporting
 	}

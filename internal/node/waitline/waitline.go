@@ -116,18 +116,3 @@ func (p *Place) remove() {
 		close(l.places.Front().Value.(*Place).first)
 	}
 }
-
-type placeKey struct{}
-
-// WithPlace returns a context for a caller of package group that has lines of its own, and is the first of one. With
-// it, Group.Wait joins no line, applies the filters to arriving messages, and may return early. Group.Ready makes an
-// offer if it finds messages.
-func WithPlace(ctx context.Context, p *Place) context.Context {
-	return context.WithValue(ctx, placeKey{}, p)
-}
-
-// PlaceOf returns the place of [WithPlace], or nil.
-func PlaceOf(ctx context.Context) *Place {
-	p, _ := ctx.Value(placeKey{}).(*Place)
-	return p
-}

@@ -169,7 +169,7 @@ func (r *run) inspectJournal(ctx context.Context, f *findings, forced bool) erro
 // addHolders lowers the floor to the oldest record of a holder. The record with that floor may not be written yet, or
 // not visible.
 func (j *journal) addHolders(ctx context.Context, ledger *work.Ledger) {
-	oldest, err := ledger.OldestHeld(ctx)
+	oldest, err := ledger.OldestHeld(ctx, work.Class{})
 	if err != nil {
 		oldest, j.compactErr = 0, err
 	}

@@ -13,16 +13,16 @@ const Nothing = math.MaxInt64
 // Holder has accepted work in the messages of a topic outside of the journal, such as delay levels. The floor of the
 // journal covers those messages, so that slaves and reopened stores keep them, too.
 //
-// Oldest and Release are called by the master's retention, without the lock of the journal.
+// Oldest and Release are called by the master's retention, without the lock of the journal. They pass class on to
+// their writes, which may need the headroom of a full disk.
 type Holder interface {
 	// Topic returns the topic in which the work waits.
 	Topic() string
 	// Oldest returns the physical offset of the oldest record that the holder needs, or [Nothing]. After an error,
 	// no segment is deleted.
-	Oldest(ctx context.Context) (int64, error)
-	// Release appends the work below a physical offset again, with writes to the journal. It passes ctx on to them:
-	// see [Origin].
-	Release(ctx context.Context, below int64) error
+	Oldest(ctx context.Context, class Class) (int64, error)
+	// Release appends the work below a physical offset again, with writes to the journal.
+	Release(ctx context.Context, class Class, below int64) error
 	// Claims returns the work that is not done. It must not block.
 	Claims() []Claim
 }
@@ -54,10 +54,10 @@ func (l *Ledger) Holders() []Holder {
 }
 
 // OldestHeld returns the physical offset of the oldest record that a holder needs, or [Nothing].
-func (l *Ledger) OldestHeld(ctx context.Context) (int64, error) {
+func (l *Ledger) OldestHeld(ctx context.Context, class Class) (int64, error) {
 	held := int64(Nothing)
 	for _, h := range l.Holders() {
-		oldest, err := h.Oldest(ctx)
+		oldest, err := h.Oldest(ctx, class)
 		if err != nil {
 			return 0, fmt.Errorf("find the oldest work in %s: %w", h.Topic(), err)
 		}
