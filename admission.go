@@ -124,7 +124,7 @@ func (s *Store) openLedger() {
 	// The body of the shortest journal record is its header.
 	empty := message.Message{Topic: JournalTopic, Body: make([]byte, work.HeaderBytes), BornHost: o.StoreHost}
 	s.work = work.NewLedger(work.Options{
-		Paths: s.paths, Log: s.log, Appender: s.appender, Queues: s.queues, Health: s.health,
+		Paths: s.paths, Log: s.log, Appender: s.appender, Reserve: s.reserve, Queues: s.queues, Health: s.health,
 		Costs:      work.Costs{Record: int64(len(message.AppendRecord(nil, &empty, o.StoreHost, o.RecordCRC)))},
 		Closed:     &s.closed,
 		Dispatched: s.dispatch.Offset,

@@ -115,7 +115,7 @@ func (s *Store) startLoops() {
 		s.done.Go(func() { s.acks.run(ctx, s) })
 		s.done.Go(func() { s.repairer.Run(ctx) })
 		s.done.Go(func() { s.checkpoints.SyncLoop(ctx) })
-		s.done.Go(func() { s.reserve().AdjustLoop(ctx) })
+		s.done.Go(func() { s.reserve.AdjustLoop(ctx) })
 		s.done.Go(func() { s.health.MeasureLoop(ctx, s.retention.DiskLimits, s.retention.Wake) })
 		if s.recovered.End > 0 && s.retention.Limits().DeletesAnything() {
 			s.retention.Wake()
@@ -242,7 +242,7 @@ func (s *Store) stopWriting() error {
 	if err == nil && !indexIsFull {
 		err = layout.RemoveAbort(s.paths.Abort())
 	}
-	s.reserve().Close()
+	s.reserve.Close()
 	s.unlock()
 	if err != nil {
 		return fmt.Errorf("close: %w", err)

@@ -101,14 +101,14 @@ func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 	if !s.readOnly {
 		if err := s.startWriting(ctx); err != nil {
 			s.stop()
-			s.reserve().Close()
+			s.reserve.Close()
 			s.closeFiles()
 			return nil, err
 		}
 	}
 	s.access = parts.NewAccess(parts.Parts{
 		Appender: s.appender, Health: s.health, Retention: s.retention, Work: s.work, Repair: s.openRepairer(),
-		Reserve: s.reserve(), Threshold: s.threshold, Flushed: s.options.Durability == Flushed,
+		Reserve: s.reserve, Threshold: s.threshold, Flushed: s.options.Durability == Flushed,
 		ReplicasRefusal: s.replicasRefusal, ReplaceTombstones: s.replaceTombstones,
 		Reader: s.reader, QueueIDs: s.queues.IDs,
 		Disk: mapfile.DiskOf(s.cache), Files: s.cache, WriteRaw: s.appendRaw, Losses: s.findLosses,
@@ -139,11 +139,11 @@ func (s *Store) openLog() error {
 		return err
 	}
 	if !s.readOnly {
-		reserve.Attach(s.log, reserve.Open(s.paths))
-		s.reserve().Loosen()
+		s.reserve = reserve.Open(s.paths)
+		s.reserve.Loosen()
 	}
 	s.files = segments.Files{Log: s.log, Paths: s.paths, Clock: o.Clock, Note: s.notes.add}
-	s.records = segments.Reader{Log: s.log, DropBehind: o.DropBehind, AwaitRepair: s.awaitRepair}
+	s.records = segments.Reader{Log: s.log, Corrupt: &s.corrupt, DropBehind: o.DropBehind, AwaitRepair: s.awaitRepair}
 	s.readAhead = readahead.New(s.log, readahead.Options{
 		Direct: true, Observe: s.observers.coldRead, ReadingQueues: mapfile.CopiesOf(s.cache).Loading,
 		Disk: mapfile.DiskOf(s.cache),
@@ -166,7 +166,7 @@ func (s *Store) openParts(previous layout.Checkpoint) error {
 	})
 	var err error
 	s.dispatch, err = dispatch.Open(dispatch.Options{
-		Paths: s.paths, Log: s.log, Files: s.cache, ReadOnly: o.ReadOnly,
+		Paths: s.paths, Log: s.log, Files: s.cache, ReadOnly: o.ReadOnly, Reserve: s.reserve, Corrupt: &s.corrupt,
 		QueueFileSize: o.QueueFileSize, DelayLevels: o.DelayLevels,
 		IndexEntries: o.IndexEntries, NoIndex: o.NoIndex, DropBehind: o.DropBehind, IndexMayGrow: s.admitKeys,
 		Waiters: s.waiters, Health: s.health, Logger: o.Logger, Closed: &s.closed,
@@ -181,14 +181,14 @@ func (s *Store) openParts(previous layout.Checkpoint) error {
 	}
 	queues := s.dispatch.DescribeQueues()
 	queues.Journal = JournalTopic
-	s.reserve().SetQueues(queues)
+	s.reserve.SetQueues(queues)
 	mode := layout.Written
 	if o.Durability == Flushed {
 		mode = layout.Flushed
 	}
 	s.checkpoints = checkpoint.NewWriter(checkpoint.Options{
 		Paths: s.paths, State: s.state, Log: s.log, Dispatcher: s.dispatch, Health: s.health, Logger: o.Logger,
-		Mode: mode, Previous: previous,
+		Reserve: s.reserve, Mode: mode, Previous: previous,
 	})
 	return nil
 }
@@ -210,14 +210,14 @@ func (s *Store) startWriting(ctx context.Context) error {
 		err = recovery.Commit(ctx, s.recoveryParts(), s.recovered)
 	}
 	if err == nil {
-		err = s.reserve().Spend(func() error { return layout.CreateAbort(s.paths.Abort()) })
+		err = s.reserve.Spend(func() error { return layout.CreateAbort(s.paths.Abort()) })
 	}
 	if err != nil {
 		_ = s.appender.Close() // nothing was appended
 		return err
 	}
 	s.recountInodes(ctx)
-	s.reserve().Adjust()
+	s.reserve.Adjust()
 	synced := int64(math.MaxInt64)
 	if s.options.Durability == Flushed {
 		synced = s.appender.Whole()
@@ -230,11 +230,13 @@ func (s *Store) startWriting(ctx context.Context) error {
 // openAppender opens the log for appends at its end, and passes the appender to the parts.
 func (s *Store) openAppender() error {
 	newest := max(s.dispatch.LastTime(), s.recovered.HiddenTime, s.checkpoints.Last().PhysicTime)
-	var err error
-	s.appender, err = s.log.OpenAppender(s.recovered.End, s.recovered.Durable, newest, commitlog.AppendOptions{
+	o := commitlog.AppendOptions{
 		Flushed: s.options.Durability == Flushed, RecordCRC: s.options.RecordCRC,
 		Synced: s.observers.synced, Failed: s.logFailed, Durable: s.state.SetSynced,
-	})
+	}
+	o.SetStoreParts(s.reserve, &s.corrupt)
+	var err error
+	s.appender, err = s.log.OpenAppender(s.recovered.End, s.recovered.Durable, newest, o)
 	if err != nil {
 		return err
 	}
@@ -246,14 +248,11 @@ func (s *Store) openAppender() error {
 	return nil
 }
 
-// reserve returns the disk space that is kept for freeing space, or nil in a read-only store.
-func (s *Store) reserve() *reserve.Reserve { return reserve.Of(s.log) }
-
 // inheritReserve decides which parts of the last run's reserve are still needed.
 func (s *Store) inheritReserve() {
 	if s.dispatch.AnyQueueDirty() || s.log.Max() < s.recovered.End {
-		s.reserve().ChargeReplayed(s.recovered.End)
-		s.reserve().ChargeReplayedQueues(s.dispatch.DirtyQueues())
+		s.reserve.ChargeReplayed(s.recovered.End)
+		s.reserve.ChargeReplayedQueues(s.dispatch.DirtyQueues())
 	}
 	if s.queues.Get(JournalTopic, 0) == nil {
 		s.appender.Headroom.Store(0)
@@ -262,7 +261,7 @@ func (s *Store) inheritReserve() {
 
 // recountInodes writes a checkpoint if new queues would be refused for inodes that may not be needed any more.
 func (s *Store) recountInodes(ctx context.Context) {
-	if s.reserve().NeedsCheckpoint() {
+	if s.reserve.NeedsCheckpoint() {
 		_ = s.checkpoints.Save(ctx) // the condition NoCheckpoint reports a failure
 	}
 }

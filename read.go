@@ -242,7 +242,7 @@ func (s *Store) storeTime(q *consumequeue.Queue, off int64, e consumequeue.Entry
 	if err != nil || !v.Is(q.Topic(), q.ID(), off) {
 		return 0, cmp.Or[error](err, s.log.Corruption(e.Offset, message.ErrOtherEntry))
 	}
-	if err := segments.Verify(s.log, &v); errors.Is(err, message.ErrPropCRC) {
+	if err := s.records.Verify(&v); errors.Is(err, message.ErrPropCRC) {
 		return 0, s.log.Corruption(e.Offset, err)
 	}
 	return v.StoreTimestamp(), nil

@@ -5,7 +5,6 @@ import (
 	"log/slog"
 
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/files/corrupt"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/recovery"
 	"github.com/warmlog/warmlog/message"
@@ -66,6 +65,7 @@ func (s *Store) recoveryParts() recovery.Parts {
 	report := s.options.Events.Progress
 	return recovery.Parts{
 		Files: s.files, Dispatcher: s.dispatch, State: s.state, Checkpoints: s.checkpoints, Logger: s.options.Logger,
+		Corrupt:  &s.corrupt,
 		Progress: func(phase string, done, total int64) { report(Progress{phase, done, max(done, total)}) },
 	}
 }
@@ -73,7 +73,7 @@ func (s *Store) recoveryParts() recovery.Parts {
 // recoverLog finds the end of the log, and dispatches the records since the last checkpoint.
 func (s *Store) recoverLog(ctx context.Context, markers recovery.Markers) error {
 	o, parts := &s.options, s.recoveryParts()
-	if err := corrupt.Of(s.log).Load(s.paths); err != nil {
+	if err := s.corrupt.Load(s.paths); err != nil {
 		s.notes.add(err.Error())
 	}
 	findings, err := recovery.Inspect(parts, recovery.Settings{
@@ -87,7 +87,7 @@ func (s *Store) recoverLog(ctx context.Context, markers recovery.Markers) error 
 	if err == nil && !o.ReadOnly {
 		layout.BeginExpired(s.paths, s.log.Min())
 	}
-	if len(s.recovered.Corrupt)+len(corrupt.Of(s.log).All()) > 0 {
+	if len(s.recovered.Corrupt)+len(s.corrupt.All()) > 0 {
 		s.reader.Distrust()
 	}
 	return err

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/warmlog/warmlog/internal/files/corrupt"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/keyindex"
 	"github.com/warmlog/warmlog/internal/store/repair"
@@ -28,7 +27,7 @@ func (s *Store) Corruptions() []*message.CorruptionError {
 			all, known[off] = append(all, c), true
 		}
 	}
-	for _, listed := range corrupt.Of(s.log).All() {
+	for _, listed := range s.corrupt.All() {
 		if !known[listed.From] {
 			all = append(all, repair.Describe(s.log, listed))
 		}
@@ -40,7 +39,7 @@ func (s *Store) Corruptions() []*message.CorruptionError {
 // [repair.Repairer.Await]. It reports whether to read the record once more. After an error the record is not given up.
 func (s *Store) awaitRepair(ctx context.Context, off int64) (again bool, err error) {
 	if s.repairer == nil { // the store is read-only, or is being opened
-		corrupt.Of(s.log).Suspect(off)
+		s.corrupt.Suspect(off)
 		return false, nil
 	}
 	again, err = s.repairer.Await(ctx, off)
@@ -62,7 +61,7 @@ func searchRepaired[T any](ctx context.Context, s *Store, search func() (T, erro
 
 // logLimited logs a line that can repeat for each corrupt record.
 func (s *Store) logLimited(level slog.Level, msg string, args ...any) {
-	corrupt.Of(s.log).Lines.Log(s.options.Logger, level, msg, args...)
+	s.corrupt.Lines.Log(s.options.Logger, level, msg, args...)
 }
 
 // readVerified is commitlog.Log.ReadRecord that also compares checksums. If only those fail, the view is valid.
@@ -109,16 +108,15 @@ func (s *Store) openRepairer() *repair.Repairer {
 	if s.readOnly {
 		return nil
 	}
-	list := corrupt.Of(s.log)
-	if err := list.Keep(s.log.Min(), s.recovered.End); err != nil {
+	if err := s.corrupt.Keep(s.log.Min(), s.recovered.End); err != nil {
 		s.options.Logger.Warn("cannot save the list of corrupt records", "error", err)
 	}
 	for _, c := range s.recovered.Corrupt {
-		list.Suspect(offsetOf(c))
+		s.corrupt.Suspect(offsetOf(c))
 	}
 	s.repairer = repair.New(repair.Options{
 		Files: s.files, Appender: s.appender, Dispatcher: s.dispatch, Checkpoints: s.checkpoints, State: s.state,
-		Health: s.health, Logger: s.options.Logger,
+		Corrupt: &s.corrupt, Health: s.health, Logger: s.options.Logger,
 		WhileOpen: s.whileOpen, Alone: s.whileAlone, AppendRaw: s.Replica().AppendRaw,
 		IsIndexed: s.isIndexed, Overwritten: s.readAhead.Reset, Found: s.reader.Distrust,
 	})
@@ -136,8 +134,8 @@ func (s *Store) whileAlone(f func() error) error {
 
 // forgetExpiredCorruption removes the corrupt ranges that retention has deleted from their list.
 func (s *Store) forgetExpiredCorruption() {
-	if list := corrupt.Of(s.log); len(list.All()) > 0 {
-		_ = s.whileOpen(func() error { return list.Keep(s.log.Min(), math.MaxInt64) }) // the next call tries again
+	if len(s.corrupt.All()) > 0 {
+		_ = s.whileOpen(func() error { return s.corrupt.Keep(s.log.Min(), math.MaxInt64) }) // the next call tries again
 	}
 }
 

@@ -167,7 +167,7 @@ func (s *Store) openRetention() error {
 	var err error
 	s.retention, err = retention.New(retention.Options{
 		Paths: s.paths, Log: s.log, Appender: s.appender, Dispatcher: s.dispatch, Checkpoints: s.checkpoints,
-		Health: s.health, Work: s.work, Host: retentionHost{s}, Logger: o.Logger,
+		Health: s.health, Work: s.work, Reserve: s.reserve, Host: retentionHost{s}, Logger: o.Logger,
 		Paused:           o.PauseRetention,
 		FixedSegmentSize: o.SegmentSize != 0, Clock: o.Clock, Elapsed: o.elapsed,
 		Expiring: retentionEvent(o.Events.Expiring), Expired: retentionEvent(o.Events.Expired), Closing: s.run.Done(),

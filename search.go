@@ -9,7 +9,6 @@ import (
 	"slices"
 
 	"github.com/warmlog/warmlog/commitlog"
-	"github.com/warmlog/warmlog/internal/files/corrupt"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/store/dispatch"
@@ -126,7 +125,7 @@ func (r *indexRecords) Record(off int64) (message.View, error) {
 		err = fmt.Errorf("%w: the queue was deleted", keyindex.ErrGone)
 	}
 	if errors.Is(err, ErrCorrupt) || err == nil && v.Check() != nil { // Store.Record reports a wrong checksum
-		corrupt.Of(r.store.log).Suspect(off)
+		r.store.corrupt.Suspect(off)
 	}
 	return v, err
 }

@@ -13,10 +13,12 @@ import (
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/files/corrupt"
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/files/readahead"
+	"github.com/warmlog/warmlog/internal/files/reserve"
 	"github.com/warmlog/warmlog/internal/store/checkpoint"
 	"github.com/warmlog/warmlog/internal/store/dispatch"
 	"github.com/warmlog/warmlog/internal/store/health"
@@ -61,6 +63,7 @@ type Store struct {
 	paths     layout.Store
 	cache     *mapfile.Cache
 	log       *commitlog.Log
+	corrupt   corrupt.List
 	files     segments.Files
 	records   segments.Reader
 	queues    *consumequeue.Table // of the dispatcher, for lookups
@@ -76,6 +79,7 @@ type Store struct {
 
 	// These are nil in a read-only store.
 	lock        *layout.Lock
+	reserve     *reserve.Reserve
 	state       *checkpoint.StateFile
 	appender    *commitlog.Appender
 	checkpoints *checkpoint.Writer

@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,8 +13,10 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/base/wake"
+	"github.com/warmlog/warmlog/internal/files/corrupt"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
+	"github.com/warmlog/warmlog/internal/files/reserve"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -39,6 +42,15 @@ type AppendOptions struct {
 	Durable func(end int64)
 	// Synced, if set, is called after each successful sync of a segment by a group commit.
 	Synced func(took time.Duration)
+
+	reserve *reserve.Reserve // nil: the appender keeps one of its own
+	corrupt *corrupt.List
+}
+
+// SetStoreParts is for package warmlog. It makes the appender share the disk space that a store has reserved, and
+// accept the invalid bytes that are in its list of corrupt ranges.
+func (o *AppendOptions) SetStoreParts(r *reserve.Reserve, c *corrupt.List) {
+	o.reserve, o.corrupt = r, c
 }
 
 // Appender is the single writer of a log. All methods may be called concurrently.
@@ -109,6 +121,7 @@ func (l *Log) OpenAppender(end, durable, newest int64, o AppendOptions) (_ *Appe
 	if !validSize(l.SegmentSize()) {
 		return nil, fmt.Errorf("segments of %d bytes: %w", l.SegmentSize(), layout.ErrFileSize)
 	}
+	o.corrupt = cmp.Or(o.corrupt, new(corrupt.List))
 	a := &Appender{log: l, o: o}
 	a.mu.time = newest
 	whole, err := l.BatchStart(end)

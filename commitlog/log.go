@@ -13,10 +13,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/warmlog/warmlog/internal/files/corrupt"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
-	"github.com/warmlog/warmlog/internal/files/reserve"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/pagecache"
 )
@@ -47,9 +45,6 @@ func NewFileCache(limit int) *FileCache { return mapfile.NewCache(limit) }
 
 // Log is a commit log. All methods may be called concurrently.
 type Log struct {
-	//lint:ignore U1000 package reserve calls its method
-	reserveSlot //nolint:unused // likewise
-
 	dir   string
 	files *FileCache
 	notes []string     // see Notes
@@ -67,9 +62,6 @@ type Log struct {
 	durable atomic.Pointer[atomic.Int64]
 	fresh   fresh
 
-	//lint:ignore U1000 package corrupt calls its method
-	corruptSlot //nolint:unused // likewise
-
 	mu       sync.Mutex
 	unlinked []*mapfile.File // deleted segments that readers may still hold; guarded by mu
 	replaced int64           // see Replaced; guarded by mu
@@ -77,18 +69,6 @@ type Log struct {
 
 // cacheLine is the size of a cache line in bytes, on the processors with the largest ones.
 const cacheLine = 128
-
-// reserveSlot lets a store attach its reserve.
-//
-//lint:ignore U1000 see Log
-type reserveSlot = reserve.Slot //nolint:unused // likewise
-
-var _ reserve.Log = (*Log)(nil)
-
-// corruptSlot has the list of the log's corrupt ranges.
-//
-//lint:ignore U1000 see Log
-type corruptSlot = corrupt.Slot //nolint:unused // likewise
 
 // Segment is one file of the log.
 type Segment struct {

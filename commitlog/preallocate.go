@@ -48,7 +48,7 @@ var zeros [maxPiece]byte // never written to
 
 func (p *preallocator) start(a *Appender) {
 	p.a, p.last = a, -1
-	p.space = reserve.Of(a.log)
+	p.space = a.o.reserve
 	if p.space == nil {
 		p.space = reserve.ForLog(a.log.dir)
 	}
@@ -64,7 +64,7 @@ func (p *preallocator) start(a *Appender) {
 func (p *preallocator) stop() {
 	p.quit()
 	p.done.Wait()
-	if reserve.Of(p.a.log) == nil {
+	if p.a.o.reserve == nil {
 		p.space.Close()
 	}
 }

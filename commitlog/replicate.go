@@ -108,7 +108,7 @@ func (a *Appender) AppendRaw(off int64, b []byte) error {
 // listedAs returns the corrupt range for which n bytes at a physical offset stand, if the store has announced one. They
 // are all its bytes, or zeros follow them up to the end of the segment.
 func (a *Appender) listedAs(off, n int64) (corrupt.Range, bool) {
-	r, ok := corrupt.Of(a.log).At(off)
+	r, ok := a.o.corrupt.At(off)
 	return r, ok && r.From == off && (n == r.Size() || n < r.Size() && r.To%a.log.SegmentSize() == 0)
 }
 
@@ -257,7 +257,7 @@ func (a *Appender) boundary(to int64) int64 {
 	defer scan.Close()
 	for {
 		open.from, open.to = scan.skipBatches(open.from)
-		listed, ok := corrupt.Of(a.log).At(open.to)
+		listed, ok := a.o.corrupt.At(open.to)
 		if !ok || listed.To > to {
 			return open.from
 		}
@@ -307,8 +307,8 @@ func (a *Appender) Truncate(ctx context.Context, off int64, files func() error) 
 	if err := files(); err != nil {
 		return a.fail(err)
 	}
-	_ = corrupt.Of(a.log).Truncate(off) // its next change writes the file again, and readers check the bytes
-	_ = a.closeDirty()                  // Commit has synced them
+	_ = a.o.corrupt.Truncate(off) // its next change writes the file again, and readers check the bytes
+	_ = a.closeDirty()            // Commit has synced them
 	if s := a.log.Segment(off); s != nil {
 		if err := a.continueLocked(s, off); err != nil {
 			return a.fail(err)

@@ -10,7 +10,6 @@ import (
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
-	"github.com/warmlog/warmlog/internal/files/reserve"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -79,7 +78,6 @@ func (l *Log) Holds(newest []*Segment, n int64) bool {
 // RemoveFirst deletes the oldest segment, and returns the size of its file. It never deletes the last one, which is in
 // use: then it returns 0. Mapped bytes stay valid until they are released.
 func (l *Log) RemoveFirst() (freed int64, err error) {
-	defer reserve.Of(l).Refill()
 	first := l.hideFirst() // before the file is deleted, so that no reader looks for it
 	if first == nil {
 		return 0, nil

@@ -250,14 +250,3 @@ func (l *List) TakeSuspects(n int) (taken []int64) {
 	}
 	return taken
 }
-
-// Slot is embedded in a commit log, through which the parts of a store find its list. It adds no exported name.
-type Slot struct{ list List }
-
-func (s *Slot) corruptList() *List { return &s.list }
-
-// Log is a *commitlog.Log.
-type Log interface{ corruptList() *List }
-
-// Of returns the list of a log.
-func Of(log Log) *List { return log.corruptList() }

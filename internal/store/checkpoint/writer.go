@@ -34,6 +34,7 @@ type Options struct {
 	Paths      layout.Store
 	State      *StateFile
 	Log        *commitlog.Log
+	Reserve    *reserve.Reserve // may be nil
 	Dispatcher *dispatch.Dispatcher
 	Health     *health.Monitor
 	Logger     *slog.Logger
@@ -63,7 +64,7 @@ type Writer struct {
 
 // NewWriter returns a writer. Until Start, it writes only the checkpoints of SaveRecovered.
 func NewWriter(o Options) *Writer {
-	w := &Writer{options: o, reserve: reserve.Of(o.Log), syncNow: make(chan struct{}, 1)}
+	w := &Writer{options: o, reserve: o.Reserve, syncNow: make(chan struct{}, 1)}
 	o.State.reserve = w.reserve
 	w.last.Store(&w.options.Previous)
 	return w

@@ -12,7 +12,7 @@ import (
 
 // collectNext is collectBatches for a log that can have listed corruption. Corruption ends a batch.
 func (d *Dispatcher) collectNext(from, to int64) (int64, error) {
-	r, ok := corrupt.Of(d.log).Next(from)
+	r, ok := d.options.Corrupt.Next(from)
 	switch {
 	case !ok:
 		return d.collectBatches(from, to)

@@ -28,8 +28,10 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/files/corrupt"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
+	"github.com/warmlog/warmlog/internal/files/reserve"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/segments"
 	"github.com/warmlog/warmlog/message"
@@ -40,6 +42,10 @@ type Options struct {
 	Paths layout.Store
 	Log   *commitlog.Log
 	Files *mapfile.Cache // shared with the log
+	// Reserve has the disk space for tombstones. It may be nil.
+	Reserve *reserve.Reserve
+	// Corrupt lists the ranges that dispatch passes over, and receives the records that it suspects.
+	Corrupt *corrupt.List
 	// ReadOnly is set if another process may write the store. The dispatcher then follows it, and changes no file.
 	ReadOnly bool
 
@@ -124,7 +130,7 @@ func Open(o Options) (*Dispatcher, error) {
 	d := &Dispatcher{
 		log:         o.Log,
 		options:     o,
-		records:     segments.Reader{Log: o.Log, DropBehind: o.DropBehind},
+		records:     segments.Reader{Log: o.Log, Corrupt: o.Corrupt, DropBehind: o.DropBehind},
 		unconfirmed: map[*consumequeue.Queue]unconfirmedEntry{},
 	}
 	d.tombstones.path = o.Paths.Deleted()

@@ -18,7 +18,7 @@ func (l queueLog) Examine(topic string, id int32, off int64, e consumequeue.Entr
 	if err != nil {
 		return 0, false, err
 	}
-	if errors.Is(segments.Verify(d.log, &v), message.ErrPropCRC) { // its store time may be wrong
+	if errors.Is(d.records.Verify(&v), message.ErrPropCRC) { // its store time may be wrong
 		return 0, false, nil
 	}
 	// A slave can get a tombstone long before its position. The queue keeps its messages until then.

@@ -9,10 +9,8 @@ import (
 	"unsafe"
 
 	"github.com/warmlog/warmlog/consumequeue"
-	"github.com/warmlog/warmlog/internal/files/corrupt"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
-	"github.com/warmlog/warmlog/internal/files/reserve"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/message"
 )
@@ -69,7 +67,7 @@ func (d *Dispatcher) openQueues() error {
 		Dir: dir, FileSize: size, Files: d.options.Files, Log: queueLog{d}, ReadOnly: d.options.ReadOnly,
 		Dirty: d.markDirty, Background: d.options.Background,
 	}
-	d.tombstones.reserve = reserve.Of(d.log)
+	d.tombstones.reserve = d.options.Reserve
 	if err := d.tombstones.load(); err != nil {
 		return err
 	}
@@ -193,7 +191,7 @@ func (l queueLog) Scan(
 	if from >= to {
 		return nil
 	}
-	corrupt.Of(d.log).Lines.Log(d.options.Logger, slog.LevelInfo, "reading the log for a queue",
+	d.options.Corrupt.Lines.Log(d.options.Logger, slog.LevelInfo, "reading the log for a queue",
 		"topic", topic, "queue", id, "from", from, "to", to)
 	return d.records.Read(ctx, from, to, func(v *message.View, pos int64) error {
 		if d.options.Closed.Load() { // Close waits for appends and for dispatch

@@ -5,7 +5,6 @@ import (
 
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/files/corrupt"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -36,7 +35,7 @@ func (d *Dispatcher) placeEntry(b *queueBatch, off int64, e consumequeue.Entry) 
 	case confirms && d.jumpTo(b, previous.off, previous.entry):
 		b.add(previous.entry)
 	case waits && off == b.end+1: // the offset of the previous record is corrupt
-		corrupt.Of(d.log).Suspect(previous.entry.Offset)
+		d.options.Corrupt.Suspect(previous.entry.Offset)
 		b.add(previous.entry.Lost())
 	case waits:
 		b.add(previous.entry.Lost())
@@ -115,7 +114,7 @@ func (d *Dispatcher) resolveUnconfirmed(ctx context.Context, assignsOffsets bool
 			q.Append(last.entry.AppendTo(nil))
 			d.addGap(gap{q, last.off - 1})
 		case assignsOffsets:
-			corrupt.Of(d.log).Suspect(last.entry.Offset)
+			d.options.Corrupt.Suspect(last.entry.Offset)
 			q.Append(last.entry.Lost().AppendTo(nil))
 		default:
 			continue

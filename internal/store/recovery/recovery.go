@@ -23,6 +23,7 @@ import (
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/files/corrupt"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/checkpoint"
 	"github.com/warmlog/warmlog/internal/store/dispatch"
@@ -37,6 +38,7 @@ type Parts struct {
 	// Files contains the log. Its Note receives the irregularities that recovery finds.
 	segments.Files
 	Dispatcher *dispatch.Dispatcher
+	Corrupt    *corrupt.List
 	// State and Checkpoints are nil in a read-only store.
 	State       *checkpoint.StateFile
 	Checkpoints *checkpoint.Writer

@@ -24,6 +24,7 @@ func reopen(t *testing.T, paths layout.Store, settings recovery.Settings) (*engi
 	must(t, err)
 	p := enginetest.OpenParts(t, paths, settings.ReadOnly)
 	parts := recovery.Parts{
+		Corrupt:    p.Corrupt,
 		Files:      segments.Files{Log: p.Log.Log, Paths: paths, Clock: p.Clock, Note: note},
 		Dispatcher: p.Dispatcher, State: p.State, Checkpoints: p.Checkpoints,
 		Logger: enginetest.Logger, Progress: func(string, int64, int64) {},

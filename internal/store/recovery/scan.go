@@ -10,7 +10,6 @@ import (
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
-	"github.com/warmlog/warmlog/internal/files/corrupt"
 	"github.com/warmlog/warmlog/internal/store/dispatch"
 	"github.com/warmlog/warmlog/internal/store/pipeline"
 	"github.com/warmlog/warmlog/message"
@@ -109,7 +108,7 @@ func (s *logScan) findEnd(ctx context.Context) (int64, error) {
 
 // passListed treats the listed corruption at a physical offset, which the scanner has skipped, like a whole batch.
 func (s *logScan) passListed(at int64) error {
-	listed, ok := corrupt.Of(s.Log).At(at)
+	listed, ok := s.Parts.Corrupt.At(at)
 	if !ok || listed.To != s.scanner.Offset() {
 		return nil
 	}
@@ -124,7 +123,7 @@ func (s *logScan) passListed(at int64) error {
 // skipListed moves a scanner past corruption that the store has listed. Zeros can also be a range that was listed but
 // never written, so they need evidence.
 func (s *logScan) skipListed(scanner *commitlog.Scanner) bool {
-	listed, ok := corrupt.Of(s.Log).At(scanner.Offset())
+	listed, ok := s.Parts.Corrupt.At(scanner.Offset())
 	if !ok || listed.To > s.To {
 		return false
 	}
@@ -246,7 +245,7 @@ func (s *logScan) reportLostEnd(end int64) {
 }
 
 func (s *logScan) reportCorruption(c *message.CorruptionError) {
-	corrupt.Of(s.Log).Lines.Log(s.Logger, slog.LevelWarn, "corruption skipped",
+	s.Parts.Corrupt.Lines.Log(s.Logger, slog.LevelWarn, "corruption skipped",
 		"file", c.File, "offset", c.Offset, "error", c.Err)
 	if len(s.result.Corrupt) < maxReported || errors.Is(c, errLostEnd) {
 		s.result.Corrupt = append(s.result.Corrupt, c)

@@ -30,6 +30,7 @@ import (
 // Options are the parts of a writable store.
 type Options struct {
 	Files       segments.Files
+	Corrupt     *corrupt.List
 	Appender    *commitlog.Appender
 	Dispatcher  *dispatch.Dispatcher
 	Checkpoints *checkpoint.Writer
@@ -76,7 +77,7 @@ type Repairer struct {
 
 // New returns the repairer of a store that has recovered its log.
 func New(o Options) *Repairer {
-	list := corrupt.Of(o.Files.Log)
+	list := o.Corrupt
 	r := &Repairer{
 		o: o, log: o.Files.Log, list: list, progress: newProgress(list), cleared: map[int64]time.Time{},
 		changed: make(chan struct{}, 1), toExamine: make(chan struct{}, 1), toReview: make(chan struct{}, 1),

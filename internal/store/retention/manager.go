@@ -22,6 +22,7 @@ import (
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/files/reserve"
 	"github.com/warmlog/warmlog/internal/store/checkpoint"
 	"github.com/warmlog/warmlog/internal/store/dispatch"
 	"github.com/warmlog/warmlog/internal/store/health"
@@ -50,7 +51,8 @@ type Options struct {
 	Dispatcher  *dispatch.Dispatcher
 	Checkpoints *checkpoint.Writer
 	Health      *health.Monitor
-	Work        *work.Ledger // may be nil
+	Work        *work.Ledger     // may be nil
+	Reserve     *reserve.Reserve // may be nil
 	Host        Host
 	Logger      *slog.Logger
 

@@ -266,7 +266,7 @@ func (r *run) deleteSegment(ctx context.Context, f *findings, isForDisk bool) (*
 			r.beginGain(e.File)
 		}
 		if current {
-			e.Bytes, err = segments.Expire(o.Log, o.Paths)
+			e.Bytes, err = segments.Expire(o.Log, o.Paths, o.Reserve)
 			if e.From == 0 { // the queues have had all messages
 				layout.RecordNumbered(o.Paths)
 			}

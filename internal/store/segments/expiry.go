@@ -7,18 +7,21 @@ import (
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/files/reserve"
 	"github.com/warmlog/warmlog/message"
 )
 
 // Expire is [commitlog.Log.RemoveFirst] for retention. It records how far the log is deleted, and where the deleted
-// records end: a reader that has saved that offset has missed none of them.
-func Expire(log *commitlog.Log, paths layout.Store) (freed int64, err error) {
+// records end: a reader that has saved that offset has missed none of them. The reserve, which may be nil, is the
+// first to get the freed space.
+func Expire(log *commitlog.Log, paths layout.Store, r *reserve.Reserve) (freed int64, err error) {
 	recordsEnd := log.Min()
 	if all := log.Segments(); len(all) > 0 {
 		recordsEnd = findBlank(all[0])
 	}
 	layout.ForgetExpired(paths)
 	freed, err = log.RemoveFirst()
+	r.Refill()
 	layout.RecordExpiredRecords(paths, log.Min(), min(recordsEnd, log.Min()))
 	return freed, err
 }

@@ -13,6 +13,8 @@ import (
 // Reader reads the records of a log in physical order, and continues after corruption.
 type Reader struct {
 	Log *commitlog.Log
+	// Corrupt receives the places of corruption as suspects.
+	Corrupt *corrupt.List
 	// DropBehind leaves no new pages in the page cache.
 	DropBehind bool
 	// AwaitRepair is called at corruption, unless it is nil. It reports whether to read the bytes once more.
@@ -83,7 +85,7 @@ func (r Reader) ReadWith(
 // skipCorruption moves a scan to the next valid record of its segment, or else to the next segment. to is its end.
 func (r Reader) skipCorruption(scan *commitlog.Scanner, to int64) {
 	at := scan.Offset()
-	corrupt.Of(r.Log).Suspect(at)
+	r.Corrupt.Suspect(at)
 	if scan.Resync(nil) {
 		return
 	}

@@ -4,7 +4,6 @@ import (
 	"errors"
 
 	"github.com/warmlog/warmlog/commitlog"
-	"github.com/warmlog/warmlog/internal/files/corrupt"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -27,10 +26,10 @@ func (r Reader) FailUnreadable(corruption *message.CorruptionError, from, _ int6
 }
 
 // Verify compares the checksums of a record for a search, which needs no body. It has a corrupt record examined.
-func Verify(log *commitlog.Log, v *message.View) error {
+func (r Reader) Verify(v *message.View) error {
 	err := v.Check()
 	if err != nil {
-		corrupt.Of(log).Suspect(v.PhysicalOffset())
+		r.Corrupt.Suspect(v.PhysicalOffset())
 	}
 	return err
 }

@@ -167,7 +167,8 @@ func TestReaderContinuesAfterCorruption(t *testing.T) {
 	_, log, records := newFiles(t)
 	log.Overwrite(t, records[1].Offset+500, []byte("x"))
 	var offsets, corrupt []int64
-	err := segments.Reader{Log: log.Log}.Read(t.Context(), 0, log.Max(), func(v *message.View, _ int64) error {
+	reader := segments.Reader{Log: log.Log, Corrupt: log.Corrupt}
+	err := reader.Read(t.Context(), 0, log.Max(), func(v *message.View, _ int64) error {
 		offsets = append(offsets, v.QueueOffset())
 		return nil
 	}, func(_ *message.CorruptionError, from, to int64) error {

@@ -22,6 +22,7 @@ import (
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/files/reserve"
 	"github.com/warmlog/warmlog/internal/store/health"
 )
 
@@ -30,6 +31,7 @@ type Options struct {
 	Paths    layout.Store
 	Log      *commitlog.Log
 	Appender *commitlog.Appender
+	Reserve  *reserve.Reserve
 	Queues   *consumequeue.Table
 	Health   *health.Monitor
 	Costs    Costs

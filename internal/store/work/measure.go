@@ -33,11 +33,11 @@ func (l *Ledger) measureLocked(ctx context.Context) (space, error) {
 		debt: debt, uncovered: max(0, debt-l.maxCopies()),
 	}
 	now := logRange{o.Log.Min(), o.Appender.End()}
-	s.free, s.all, err = FreeSpace(o.Paths, o.Log, o.Appender)
+	s.free, s.all, err = FreeSpace(o.Paths, o.Log, o.Appender, o.Reserve)
 	if err == nil && s.mayBeOutdated(l.settled, now) {
 		l.settled = now
 		_ = fsutil.SettleUsage(o.Paths.CommitLog()) // the measurement is then no worse than the first
-		s.free, s.all, err = FreeSpace(o.Paths, o.Log, o.Appender)
+		s.free, s.all, err = FreeSpace(o.Paths, o.Log, o.Appender, o.Reserve)
 	}
 	return s, err
 }
@@ -53,11 +53,13 @@ func (s space) mayBeOutdated(settled, now logRange) bool {
 // FreeSpace returns the free and the total bytes of the log's file system. The space that is allocated for the log in
 // advance counts as free. Space that is allocated during a measurement is missing in both parts, so such a measurement
 // is repeated.
-func FreeSpace(paths layout.Store, log *commitlog.Log, appender *commitlog.Appender) (free, all int64, err error) {
-	before := preallocated(paths, log, appender)
+func FreeSpace(
+	paths layout.Store, log *commitlog.Log, appender *commitlog.Appender, r *reserve.Reserve,
+) (free, all int64, err error) {
+	before := preallocated(paths, log, appender, r)
 	for attempt := 1; ; attempt++ {
 		usage, err := fsutil.DiskUsage(paths.CommitLog())
-		after := preallocated(paths, log, appender)
+		after := preallocated(paths, log, appender, r)
 		if err != nil || after <= before || attempt == maxMeasurements {
 			return usage.Free() + before, usage.All, err
 		}
@@ -67,7 +69,7 @@ func FreeSpace(paths layout.Store, log *commitlog.Log, appender *commitlog.Appen
 
 // preallocated returns the disk space of the headroom, and that which the current segment and the next one have after
 // the end of the log.
-func preallocated(paths layout.Store, log *commitlog.Log, appender *commitlog.Appender) int64 {
+func preallocated(paths layout.Store, log *commitlog.Log, appender *commitlog.Appender, r *reserve.Reserve) int64 {
 	size := log.SegmentSize()
 	base := appender.End() / size * size
 	var bytes int64
@@ -77,5 +79,5 @@ func preallocated(paths layout.Store, log *commitlog.Log, appender *commitlog.Ap
 			bytes += fsutil.Allocated(info)
 		}
 	}
-	return max(0, bytes-(appender.End()-base)) + reserve.Of(log).HeldForLog()
+	return max(0, bytes-(appender.End()-base)) + r.HeldForLog()
 }

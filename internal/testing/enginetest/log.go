@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/internal/files/corrupt"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/message"
 )
@@ -35,6 +36,7 @@ func Must(t testing.TB, err error) {
 type Log struct {
 	*commitlog.Log
 	Paths    layout.Store
+	Corrupt  *corrupt.List
 	Appender *commitlog.Appender // nil before StartAppender
 	Now      time.Time           // the time of Clock
 	// Next is the queue offset of the next message, by queue id.
@@ -56,7 +58,7 @@ func OpenLog(t testing.TB, paths layout.Store) *Log {
 	log, err := commitlog.Open(paths.CommitLog(), commitlog.Options{SegmentSize: SegmentSize})
 	Must(t, err)
 	t.Cleanup(log.Close)
-	return &Log{Log: log, Paths: paths, Now: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)}
+	return &Log{Corrupt: new(corrupt.List), Log: log, Paths: paths, Now: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)}
 }
 
 // StartAppender opens the log for appends at its end.

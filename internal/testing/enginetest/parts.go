@@ -51,7 +51,7 @@ func OpenParts(t testing.TB, paths layout.Store, readOnly bool) *Parts {
 	p.Health = health.New(health.Options{Paths: paths, Log: p.Log.Log, Clock: p.Clock, Logger: Logger})
 	var err error
 	p.Dispatcher, err = dispatch.Open(dispatch.Options{
-		Paths: paths, Log: p.Log.Log, Files: mapfile.NewCache(0), ReadOnly: readOnly,
+		Paths: paths, Log: p.Log.Log, Files: mapfile.NewCache(0), ReadOnly: readOnly, Corrupt: p.Corrupt,
 		QueueFileSize: 4 * consumequeue.EntrySize, IndexEntries: 8,
 		Waiters: waiters, Health: p.Health, Logger: Logger, Closed: new(atomic.Bool), Role: role, Truncated: func() {},
 	})
