@@ -1,9 +1,12 @@
 # The linter checks the lines that are new since the release 34fa308, tests included. ./check --lint runs it.
+# vet and staticcheck, which also finds unused code, are not enabled here: ./check runs them on all lines.
 version: "2"
 
 linters:
-  default: standard
+  default: none
   enable:
+    - errcheck
+    - ineffassign
     - lll
   settings:
     lll:
@@ -30,7 +33,10 @@ issues:
   # A long line must not hide another finding in it.
   uniq-by-line: false
 
+# ./check reads the findings: one in each line, with paths from the root of the repository.
 output:
+  show-stats: false
+  sort-order: [file]
   formats:
     text:
       print-issued-lines: false

@@ -114,6 +114,8 @@ var unusualValues = []string{
 
 // FuzzRequests checks that every request is answered, or ends its connection. Other clients are served, and the
 // broker's tables can be parsed.
+//
+//fuzz:short 1000x
 func FuzzRequests(f *testing.F) {
 	long.WithoutRace(f)
 	long.Slow(f)

@@ -26,6 +26,8 @@ const (
 
 // FuzzCheckpoint uses any bytes as checkpoint and abort marker of a valid store. Neither changes the messages:
 // both only determine how much of the log is checked.
+//
+//fuzz:short 1000x
 func FuzzCheckpoint(f *testing.F) {
 	for _, b := range seedFiles(f, 4096, "store/checkpoint", "master/checkpoint", "slave/checkpoint") {
 		for shape := range uint8(16) {

@@ -20,6 +20,8 @@ import (
 // FuzzColdReads reads a slave from disk between truncations and deletions. After a truncation, records of the same
 // sizes take the places of the old ones, so that only their bodies differ. steps has two bytes for each step: its kind
 // and an argument.
+//
+//fuzz:short 100x
 func FuzzColdReads(f *testing.F) {
 	f.Add([]byte{0, 200, 4, 3, 1, 20, 4, 200, 6, 0, 1, 128, 6, 0, 7, 100, 1, 0, 7, 100, 2, 0, 7, 0}, uint8(1))
 	random := rand.NewChaCha8([32]byte{2})

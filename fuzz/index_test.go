@@ -70,6 +70,8 @@ func newIndexedStores(f *testing.F) (all []*indexedStore) {
 
 // FuzzIndexFile uses any bytes as index files. All results of a search have the key. The results are complete if
 // the comparison of index and log finds no corruption.
+//
+//fuzz:short 1000x
 func FuzzIndexFile(f *testing.F) {
 	stores := newIndexedStores(f)
 	for i, s := range stores {

@@ -40,6 +40,8 @@ const (
 
 // FuzzLog uses any bytes as the segments of a store. Reads return only complete records at their own offset. If
 // the log has no corruption, they return all of its records.
+//
+//fuzz:short 1000x
 func FuzzLog(f *testing.F) {
 	for i, l := range []*madeLog{smallLog(0, 0), smallLog(2048, 6)} {
 		for _, shape := range []uint16{0, logQueues, logAbort | logVerify, logPart | logQueues, logRepair | logRefuse, logSize | logVerify | logQueues} {

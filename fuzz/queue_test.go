@@ -92,6 +92,8 @@ const (
 
 // FuzzQueueFiles uses any bytes as the files of a queue. If Open has read the whole log, they can neither hide a
 // message nor add one.
+//
+//fuzz:short 1000x
 func FuzzQueueFiles(f *testing.F) {
 	stores := newQueueStores(f)
 	for i, s := range stores {

@@ -1,5 +1,7 @@
 #!/bin/sh
 # run.sh [TIME] [TARGET...]: fuzzes each target for a duration (30s) or a number of executions (1000000x).
+# The TIME "short" is 5000x, or what the line "//fuzz:short 100x" above a slow target says. It is no duration, because
+# go test can fail with "context deadline exceeded" when the time is over.
 # The default is all targets of the module for 30s. It stops at the first failure, whose input is then in
 # testdata/fuzz. PARALLEL is the number of workers (default 2).
 set -eu
@@ -16,7 +18,6 @@ if [ -z "${TMPDIR:-}" ] && [ -d /dev/shm ] && [ -w /dev/shm ]; then
 	fast=/dev/shm
 fi
 for target in "$@"; do
-	echo "== $target $time"
 	export TMPDIR="$fast"
 	[ "$target" != FuzzColdReads ] || TMPDIR=$disk # a tmpfs is always resident
 	file=$(echo "$targets" | sed -n "s/:func $target\$//p")
@@ -24,6 +25,12 @@ for target in "$@"; do
 		echo "$0: there is no fuzz target $target" >&2
 		exit 2
 	fi
-	go test -vet=off -run '^$' -fuzz "^$target\$" -fuzztime "$time" -fuzzminimizetime 200x -parallel "${PARALLEL:-2}" \
+	limit=$time
+	if [ "$time" = short ]; then
+		limit=$(grep -B 1 "^func $target(" "$file" | sed -n 's|^//fuzz:short ||p')
+		limit=${limit:-5000x}
+	fi
+	echo "== $target $limit"
+	go test -vet=off -run '^$' -fuzz "^$target\$" -fuzztime "$limit" -fuzzminimizetime 200x -parallel "${PARALLEL:-2}" \
 		"$(dirname "$file")"
 done

@@ -5,11 +5,11 @@
 // git repository, and as a module zip behind a file:// proxy. From each it builds all packages and runs
 // testdata/program.go in a new module, installs the tool, and checks --version and the demo.
 //
-//	go test ./tests/install
+//	WARMLOG_TESTS=long go test ./tests/install
 //
 // That version goes into a temporary module cache. The dependencies come from the user's module cache, which the
 // configured proxy completes first. No other host is contacted. The builds use -trimpath, so that the build cache
-// serves them although their directories are new; the first run compiles everything once. -short skips the test.
+// serves them although their directories are new; the first run compiles everything once.
 //
 // To test another way of publishing, add a function like publishZip.
 package install

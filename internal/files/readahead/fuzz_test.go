@@ -11,6 +11,8 @@ import (
 // FuzzReads appends records that end around the edges of sectors, blocks and segments. It truncates the log while reads
 // are in flight. Each record must have the bytes of the current file. steps has two bytes for each step: its kind and
 // an argument.
+//
+//fuzz:short 100x
 func FuzzReads(f *testing.F) {
 	random := rand.NewChaCha8([32]byte{1})
 	for i := range uint8(24) {

@@ -9,6 +9,10 @@
 //
 // lists the tests that were skipped and ran in no other run, grouped by need. It omits those that are
 // "skipped by design".
+//
+//	go test -run $(testreport postponed JOURNAL)
+//
+// runs the tests that -short or the race detector has omitted.
 package main
 
 import (
@@ -25,7 +29,7 @@ func main() {
 	}
 }
 
-var errUsage = errors.New("usage: testreport run|skipped JOURNAL")
+var errUsage = errors.New("usage: testreport run|skipped|postponed JOURNAL")
 
 func execute(args []string, in io.Reader, out io.Writer) error {
 	if len(args) != 2 {
@@ -42,6 +46,13 @@ func execute(args []string, in io.Reader, out io.Writer) error {
 			return err
 		}
 		listSkipped(out, results)
+		return nil
+	case "postponed":
+		results, err := readJournal(journal)
+		if err != nil {
+			return err
+		}
+		listPostponed(out, results)
 		return nil
 	default:
 		return errUsage

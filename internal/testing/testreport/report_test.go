@@ -140,6 +140,27 @@ skipped without a message
 	}
 }
 
+func TestOnlyOmittedTestsArePostponed(t *testing.T) {
+	const stay = "pass\tp\tTestPasses\t\n" +
+		"skip\tp\tTestRoot\tneeds root: also with -short\n" +
+		"skip\tp\tTestChild\tskipped by design: a child process\n" +
+		"skip\tp\tFuzzSeeds/seed#1\t\n"
+	const omitted = "skip\tr\tTestLong\tskipped by -short\n" +
+		"skip\tq\tTestSizes/large\tneeds a build without the race detector: it is slow\n" +
+		"skip\tq\tTestSizes/huge\tskipped by -short\n" +
+		"skip\tq\tTestUnusual\ttoo slow\n"
+	for lines, want := range map[string]string{
+		stay:           "",
+		stay + omitted: "^(TestLong|TestSizes|TestUnusual)$\nq\nr\n",
+	} {
+		journal := newJournal(t)
+		writeFile(t, journal, lines)
+		if got := report(t, "", "postponed", journal); got != want {
+			t.Errorf("got:\n%s\nwant:\n%s", got, want)
+		}
+	}
+}
+
 func TestListWrapsLongLines(t *testing.T) {
 	var lines strings.Builder
 	for i := range 30 {

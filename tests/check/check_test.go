@@ -1,0 +1,199 @@
+package check
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/warmlog/warmlog/internal/testing/long"
+)
+
+const checkout = "../.."
+
+// sampleTests has a test with each mark. One that runs appends its name to the file ran.
+const sampleTests = `package sample
+
+import (
+	"fmt"
+	"os"
+	"testing"
+
+	"github.com/warmlog/warmlog/internal/testing/long"
+)
+
+func TestPlain(t *testing.T)       { record(t) }
+func TestLong(t *testing.T)        { long.Test(t); record(t) }
+func TestFull(t *testing.T)        { long.Full(t); record(t) }
+func TestWithoutRace(t *testing.T) { long.WithoutRace(t); record(t) }
+
+func record(t *testing.T) {
+	if os.Getenv("SAMPLE_FAILS") == "PACKAGE" {
+		t.Fatal("a wrong result")
+	}
+	f, err := os.OpenFile(os.Getenv("SAMPLE_RAN"), os.O_WRONLY|os.O_APPEND, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	fmt.Fprintln(f, "PACKAGE", t.Name(), testing.Short())
+}
+`
+
+// sample is a module with the script.
+type sample struct {
+	t   *testing.T
+	dir string
+	env []string
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// newSample returns a module that has only the script and the packages that it uses.
+func newSample(t *testing.T) *sample {
+	for _, tool := range []string{"bash", "go"} {
+		if _, err := exec.LookPath(tool); err != nil {
+			t.Skipf("needs %s in PATH", tool)
+		}
+	}
+	s := &sample{t: t, dir: t.TempDir()}
+	s.write("go.mod", "module github.com/warmlog/warmlog\n\ngo 1.26\n")
+	for _, pattern := range []string{"check", "internal/testing/long/*.go", "internal/testing/testreport/*.go"} {
+		paths, err := filepath.Glob(filepath.Join(checkout, pattern))
+		must(t, err)
+		for _, path := range paths {
+			text, err := os.ReadFile(path)
+			must(t, err)
+			if !strings.HasSuffix(path, "_test.go") {
+				s.write(strings.TrimPrefix(path, checkout), string(text))
+			}
+		}
+	}
+	return s
+}
+
+// newSampleWithTests returns a module with tests in one package of each suite.
+func newSampleWithTests(t *testing.T) *sample {
+	long.Test(t)
+	s := newSample(t)
+	for _, name := range []string{"plain", "tests/crash", "tests/cluster", "tests/upgrade"} {
+		s.write(name+"/sample_test.go", strings.ReplaceAll(sampleTests, "PACKAGE", filepath.Base(name)))
+	}
+	for _, name := range []string{"offline", "tests/faults", "tests/compat", "tests/install"} {
+		s.write(name+"/doc.go", "package sample\n")
+	}
+	return s
+}
+
+func (s *sample) write(name, text string) {
+	path := filepath.Join(s.dir, name)
+	must(s.t, os.MkdirAll(filepath.Dir(path), 0o700))
+	must(s.t, os.WriteFile(path, []byte(text), 0o600))
+}
+
+// check runs the script, which must end with this status. It returns the output, and the tests that have run.
+func (s *sample) check(status int, arguments string) (out string, ran []string) {
+	s.t.Helper()
+	s.write("ran", "")
+	record := filepath.Join(s.dir, "ran")
+	cmd := exec.Command("bash", append([]string{filepath.Join(s.dir, "check")}, strings.Fields(arguments)...)...)
+	cmd.Env = slices.Concat(os.Environ(), s.env, []string{"GOWORK=off", "SAMPLE_RAN=" + record})
+	output, err := cmd.CombinedOutput()
+	if _, exited := errors.AsType[*exec.ExitError](err); !exited {
+		must(s.t, err)
+	}
+	out = string(output)
+	if strings.Contains(out, "FAILED: the race detector needs cgo") {
+		s.t.Skip("needs cgo and a C compiler")
+	}
+	if cmd.ProcessState.ExitCode() != status {
+		s.t.Fatalf("./check %s: %v, want the status %d:\n%s", arguments, cmd.ProcessState, status, out)
+	}
+	text, err := os.ReadFile(record)
+	must(s.t, err)
+	return out, slices.Sorted(strings.Lines(string(text)))
+}
+
+func TestArgumentsAreChecked(t *testing.T) {
+	t.Parallel()
+	s := newSample(t)
+	if out, _ := s.check(0, "--help"); !strings.HasPrefix(out, "usage: ") {
+		t.Errorf("--help has printed:\n%s", out)
+	}
+	for arguments, want := range map[string]string{
+		"--fast":                      "unknown arguments: --fast",
+		"tests":                       "unknown arguments: tests",
+		"--quick --strict":            "unknown arguments: --quick --strict",
+		"--lint a b":                  "unknown arguments: --lint a b",
+		"--strict --full":             "--strict and --full exclude each other",
+		"--with lint --only tests":    "--with and --only exclude each other",
+		"--only":                      "--only needs the name of a suite",
+		"--only ,":                    "--only needs the name of a suite",
+		"--strict --with tests,crash": "unknown suite: crash",
+		"--only *":                    "unknown suite: *",
+	} {
+		if out, _ := s.check(2, arguments); !strings.HasPrefix(out, "check: "+want+"\nusage: ") {
+			t.Errorf("%s: want the message %q and the usage, got:\n%s", arguments, want, out)
+		}
+	}
+}
+
+// runs returns the lines that tests of a package record.
+func runs(pkg string, short bool, tests ...string) (lines []string) {
+	for _, test := range tests {
+		lines = append(lines, fmt.Sprintln(pkg, "Test"+test, short))
+	}
+	return lines
+}
+
+func TestEachChosenTestRunsOnce(t *testing.T) {
+	t.Parallel()
+	unmarked, withLong := []string{"Plain", "WithoutRace"}, []string{"Plain", "WithoutRace", "Long"}
+	for arguments, want := range map[string][]string{
+		"--quick": slices.Concat(
+			runs("plain", true, unmarked...), runs("cluster", true, unmarked...), runs("upgrade", true, unmarked...)),
+		"": slices.Concat(
+			runs("plain", false, withLong...), runs("crash", false, withLong...), runs("cluster", false, withLong...),
+			runs("upgrade", false, unmarked...)),
+		"--only compat,releases": runs("upgrade", false, withLong...),
+		"--strict --only tests":  append(runs("plain", true, "Plain"), runs("plain", false, "WithoutRace", "Long")...),
+		"--full --only crashes":  runs("crash", false, "Plain", "WithoutRace", "Long", "Full"),
+	} {
+		t.Run(arguments, func(t *testing.T) {
+			t.Parallel()
+			out, ran := newSampleWithTests(t).check(0, arguments)
+			if slices.Sort(want); !slices.Equal(ran, want) {
+				t.Errorf("got %q\nwant %q\n%s", ran, want, out)
+			}
+			if !strings.Contains(out, "\nok  \t") || !strings.Contains(out, "\n== passed in ") {
+				t.Errorf("the output lacks results:\n%s", out)
+			}
+		})
+	}
+}
+
+// The two packages are in suites that run beside each other.
+func TestFailureIsPrintedLast(t *testing.T) {
+	t.Parallel()
+	for _, pkg := range []string{"plain", "crash"} {
+		t.Run(pkg, func(t *testing.T) {
+			t.Parallel()
+			s := newSampleWithTests(t)
+			s.env = []string{"SAMPLE_FAILS=" + pkg}
+			out, _ := s.check(1, "--only tests,crashes")
+			last := out[strings.LastIndex(out, "\n== "):]
+			if !strings.HasPrefix(last, "\n== FAILED: tests") || !strings.Contains(last, "a wrong result") {
+				t.Errorf("the output does not end with the failure:\n%s", out)
+			}
+		})
+	}
+}
