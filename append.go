@@ -1,15 +1,14 @@
 package warmlog
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"sync"
-	"time"
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/files/reserve"
 	"github.com/warmlog/warmlog/message"
@@ -90,30 +89,6 @@ func (s *Store) AppendAll(ctx context.Context, ms []*message.Message, d Durabili
 		all[i].Replicas = held
 	}
 	return all, err
-}
-
-// AppendAsync appends a message, and calls done once it is durable, or with an error. It does not wait for
-// the disk, so that a producer can have up to 64 MiB of messages in flight.
-//
-// If the message is refused, done is called before AppendAsync returns. Otherwise goroutines of the store call it, in
-// the order of the appends: messages that arrive in quick succession share one write. done must not block, and can be
-// nil. Its errors are those of [Store.Append]. The caller may reuse m at once.
-func (s *Store) AppendAsync(m *message.Message, d Durability, done func(Appended, error)) {
-	if done == nil {
-		done = func(Appended, error) {}
-	}
-	b := batches.Get().(*appendBatch)
-	defer b.giveBack()
-	many := false
-	err := s.submit(context.Background(), b, d, func() { // within submit, so that Close waits for it
-		many = s.acks.add(ack{b.end(), s.flushes(d), b.replicas, b.result(0), done})
-	}, m)
-	switch {
-	case err != nil:
-		done(Appended{}, err)
-	case many: // commitAll delays the producer; done reports its error
-		_, _ = s.commitAll(context.Background(), b.end(), b.replicas, d)
-	}
 }
 
 // appendBatch holds the messages of one append.
@@ -224,6 +199,32 @@ func (s *Store) tryWrite(ctx context.Context, b *appendBatch, buffered bool, ms 
 	return nil
 }
 
+// putRecords passes the records of a batch to the appender. Their queues may have been deleted, and removed from the
+// table, since they were looked up. An append to a queue that is being deleted waits until the tombstone is on disk.
+func (s *Store) putRecords(
+	ctx context.Context, b *appendBatch, put func(*commitlog.Appender, []commitlog.Record, int64) error, now int64,
+) error {
+	for {
+		err := put(s.appender, b.records, now)
+		if !errors.Is(err, generation.ErrRemoved) {
+			return err
+		}
+		if err := s.dispatch.AwaitTombstones(ctx); err != nil {
+			return err
+		}
+		for i, q := range b.queues {
+			if q == nil {
+				continue
+			}
+			b.queues[i], err = s.writable(ctx, q.Topic(), q.ID())
+			if err != nil {
+				return err
+			}
+			b.records[i].Queue = b.queues[i].Next()
+		}
+	}
+}
+
 // encode adds the record of a message to a batch.
 func (s *Store) encode(ctx context.Context, b *appendBatch, m *message.Message, now int64) error {
 	if err := m.Validate(s.options.RecordCRC); err != nil {
@@ -279,6 +280,24 @@ func (s *Store) writable(ctx context.Context, topic string, id int32) (*consumeq
 	return q, nil
 }
 
+// appendOffset returns the end of a queue for its first append. It updates the queue's condition AppendBlocked.
+func (s *Store) appendOffset(ctx context.Context, q *consumequeue.Queue) (int64, error) {
+	dir := consumequeue.Dir(s.paths.ConsumeQueue(), q.Topic(), q.ID())
+	_, end, err := q.Bounds(ctx)
+	switch {
+	case err == nil:
+		s.health.Unblock(dir)
+	case !s.closed.Load() && !mapfile.AtLimit(err):
+		s.health.Block(dir, err, func() error {
+			return s.whileOpen(func() error {
+				_, _, err := q.Bounds(context.Background())
+				return err
+			})
+		})
+	}
+	return end, err
+}
+
 // commit waits until the log has a durability up to a physical offset.
 func (s *Store) commit(ctx context.Context, end int64, d Durability) error {
 	if !s.flushes(d) {
@@ -296,158 +315,6 @@ func (s *Store) commitAll(ctx context.Context, end int64, r *replicas, d Durabil
 		return 0, err
 	}
 	return r.held(ctx, end)
-}
-
-// ack is an asynchronous append that is not complete.
-type ack struct {
-	end      int64
-	flush    bool // it waits for a sync
-	replicas *replicas
-	at       Appended
-	done     func(Appended, error)
-}
-
-// acks completes asynchronous appends once they are durable and enough replicas have them.
-//
-// It works in batches: one commit and one wait for replicas serve all appends that arrived during the
-// previous batch. A batch waits for the previous one for maxBatchDelay at most. Otherwise a silent follower
-// would delay appends by up to twice the timeout.
-type acks struct {
-	mu      sync.Mutex
-	waiting []ack // in order of arrival; guarded by mu
-	spare   []ack // the empty slice of a completed batch; guarded by mu
-	bytes   int64 // of all incomplete appends; guarded by mu
-	wake    chan struct{}
-
-	// last is closed when all batches so far are complete; nil before the first. Used by run, and by Close
-	// after run has returned.
-	last chan struct{}
-}
-
-const (
-	// maxWaiting bounds the bytes of incomplete appends.
-	maxWaiting = 64 << 20
-	// maxBatchDelay limits the wait for the previous batch. With a silent follower and the default timeout,
-	// up to 300 batches wait at the same time.
-	maxBatchDelay = 10 * time.Millisecond
-)
-
-// add adds an append. It returns true if the producer has to wait, because too many bytes are in flight.
-func (a *acks) add(one ack) (many bool) {
-	a.mu.Lock()
-	a.waiting = append(a.waiting, one)
-	a.bytes += int64(one.at.Size)
-	many = a.bytes > maxWaiting
-	first := len(a.waiting) == 1
-	a.mu.Unlock()
-	if first {
-		select {
-		case a.wake <- struct{}{}:
-		default:
-		}
-	}
-	return many
-}
-
-// run completes appends until ctx ends.
-func (a *acks) run(ctx context.Context, s *Store) {
-	delay := time.NewTimer(maxBatchDelay)
-	defer delay.Stop()
-	for {
-		select {
-		case <-a.wake:
-		case <-ctx.Done():
-			a.drain(s)
-			return
-		}
-		a.begin(s)
-		delay.Reset(maxBatchDelay)
-		select {
-		case <-a.last:
-		case <-delay.C:
-		}
-	}
-}
-
-// drain completes all appends that wait.
-func (a *acks) drain(s *Store) {
-	a.begin(s)
-	if a.last != nil {
-		<-a.last
-	}
-}
-
-// begin starts a batch with all appends that wait. Appends with different replicas get batches of their own.
-func (a *acks) begin(s *Store) {
-	a.mu.Lock()
-	waiting := a.waiting
-	a.waiting, a.spare = a.spare, nil
-	a.mu.Unlock()
-	for len(waiting) > 0 {
-		n := 1
-		for n < len(waiting) && waiting[n].replicas == waiting[0].replicas {
-			n++
-		}
-		batch, before, done := waiting[:n], a.last, make(chan struct{})
-		a.last, waiting = done, waiting[n:]
-		reuse := len(waiting) == 0 && cap(batch) <= maxPooled/64
-		go func() {
-			defer close(done)
-			if a.complete(s, batch, before); reuse {
-				clear(batch)
-				a.mu.Lock()
-				defer a.mu.Unlock()
-				a.spare = batch[:0]
-			}
-		}()
-	}
-}
-
-// complete waits until a batch is durable and its replicas have it. Once before is closed, it calls the
-// callbacks in order of arrival, which can differ from the order in the log.
-func (a *acks) complete(s *Store, batch []ack, before <-chan struct{}) {
-	end, flush, bytes := int64(0), int64(0), int64(0)
-	for _, one := range batch {
-		end, bytes = max(end, one.end), bytes+int64(one.at.Size)
-		if one.flush {
-			flush = max(flush, one.end)
-		}
-	}
-	r := batch[0].replicas
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
-	var held int
-	var late error
-	var waited sync.WaitGroup
-	if r.waits() { // in parallel with the sync, because the timeout began with the append
-		waited.Go(func() { held, late = r.held(ctx, end) })
-	}
-	failed := cmp.Or(s.appender.Publish(), s.appender.Commit(context.Background(), flush))
-	if failed != nil {
-		cancel()
-	}
-	waited.Wait()
-	if before != nil {
-		<-before
-	}
-	if late != nil { // the others would get the same error
-		ctx, cancel = context.WithTimeout(ctx, 0)
-		defer cancel()
-	}
-	a.mu.Lock()
-	a.bytes -= bytes
-	a.mu.Unlock()
-	for _, one := range batch {
-		err := failed
-		switch {
-		case err != nil || !r.waits():
-		case one.end == end && (late != nil || flush == 0): // a replica can become necessary during a sync
-			one.at.Replicas, err = held, late
-		default:
-			one.at.Replicas, err = r.held(ctx, one.end)
-		}
-		one.done(one.at, err)
-	}
 }
 
 // flushes reports whether an append has to be synced.

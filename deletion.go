@@ -3,15 +3,12 @@ package warmlog
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 
-	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/store/dispatch"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
@@ -201,30 +198,4 @@ func (s *Store) waitsFor(v *message.View, what scope) bool {
 	}
 	deleted := max(s.dispatch.DeletedBelow(what.topic, int32(id)), s.dispatch.DeletedBelow(what.topic, AllQueues))
 	return v.PhysicalOffset() >= deleted
-}
-
-// putRecords passes the records of a batch to the appender. Their queues may have been deleted, and removed from the
-// table, since they were looked up. An append to a queue that is being deleted waits until the tombstone is on disk.
-func (s *Store) putRecords(
-	ctx context.Context, b *appendBatch, put func(*commitlog.Appender, []commitlog.Record, int64) error, now int64,
-) error {
-	for {
-		err := put(s.appender, b.records, now)
-		if !errors.Is(err, generation.ErrRemoved) {
-			return err
-		}
-		if err := s.dispatch.AwaitTombstones(ctx); err != nil {
-			return err
-		}
-		for i, q := range b.queues {
-			if q == nil {
-				continue
-			}
-			b.queues[i], err = s.writable(ctx, q.Topic(), q.ID())
-			if err != nil {
-				return err
-			}
-			b.records[i].Queue = b.queues[i].Next()
-		}
-	}
 }

@@ -24,6 +24,8 @@ import (
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/recovery"
 	"github.com/warmlog/warmlog/internal/store/segments"
+	"github.com/warmlog/warmlog/internal/store/work"
+	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/pagecache"
 	"github.com/warmlog/warmlog/progress"
 )
@@ -332,9 +334,20 @@ func (s *Store) logDirectReads(cause error) {
 // Prober returns the prober that reports which pages of the store are resident.
 func (s *Store) Prober() *pagecache.Prober { return s.cache.Prober() }
 
-// advanceFresh updates which part of the log counts as just written: see [commitlog.Log.Step].
-func (s *Store) advanceFresh() {
-	if !s.readOnly {
-		s.log.Step(s.appender.End())
-	}
+// openLedger creates the ledger of accepted work.
+func (s *Store) openLedger() {
+	o := &s.options
+	// The body of the shortest journal record is its header.
+	empty := message.Message{Topic: JournalTopic, Body: make([]byte, work.HeaderBytes), BornHost: o.StoreHost}
+	s.work = work.NewLedger(work.Options{
+		Paths: s.paths, Log: s.log, Appender: s.appender, Reserve: s.reserve, Queues: s.queues, Health: s.health,
+		Costs:      work.Costs{Record: int64(len(message.AppendRecord(nil, &empty, o.StoreHost, o.RecordCRC)))},
+		Closed:     &s.closed,
+		Dispatched: s.dispatch.Offset,
+		IsMaster:   func() bool { return s.Role() == getmessage.Master },
+		Limits: func() work.Limits {
+			l := s.retention.Limits()
+			return work.Limits{DeleteAbove: l.DeleteAbove, RefuseAbove: l.RefuseAbove}
+		},
+	})
 }

@@ -123,15 +123,6 @@ func (s *Store) openRepairer() *repair.Repairer {
 	return s.repairer
 }
 
-// whileAlone calls f between enterAlone and leaveAlone.
-func (s *Store) whileAlone(f func() error) error {
-	if err := s.enterAlone(); err != nil {
-		return err
-	}
-	defer s.leaveAlone()
-	return f()
-}
-
 // forgetExpiredCorruption removes the corrupt ranges that retention has deleted from their list.
 func (s *Store) forgetExpiredCorruption() {
 	if len(s.corrupt.All()) > 0 {

@@ -16,8 +16,6 @@ import (
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/store/dispatch"
 	"github.com/warmlog/warmlog/internal/store/health"
-	"github.com/warmlog/warmlog/internal/store/work"
-	"github.com/warmlog/warmlog/message"
 )
 
 // Replica is a store with the methods that package replication uses: access to the raw log, its ends and
@@ -260,12 +258,6 @@ func (r Replica) SetReplicas(admit func() error, held func(ctx context.Context, 
 	r.replicas.Store(&replicas{admit: admit, held: held})
 }
 
-// Dir returns the directory of the store.
-func (s *Store) Dir() string { return string(s.paths) }
-
-// SegmentSize returns the size of a segment in bytes.
-func (s *Store) SegmentSize() int64 { return s.log.SegmentSize() }
-
 // Writable returns why the store cannot append messages now, or nil: it has failed, its disk is full, the
 // rest of the disk is set aside for accepted work, or the log cannot create its next segment.
 func (r Replica) Writable() error {
@@ -355,96 +347,5 @@ func (s *Store) awaitWriter(ctx context.Context, ready func() bool) error {
 	}
 }
 
-// JournalTopic has the state of packages schedule and group. Other code must not append to it: an append that
-// would disturb the state fails with [ErrInvalid].
-//
-// Each body in its queue 0 begins with the floor: the lowest physical offset that the state needs, in 8 big-endian bytes.
-// Retention keeps the log from the newest floor on. To discard the state, delete the topic while no scheduler is open.
-const JournalTopic = "rmq_sys_WARMLOG_JOURNAL"
-
 // Term returns a positive number that grows with each change of the role. A master's log is not truncated within a term.
 func (r Replica) Term() int64 { return r.roleChanges.Load() + 1 }
-
-// Priority selects the limits that [Replica.Submit] ignores.
-type Priority uint8
-
-const (
-	Ordinary   Priority = iota
-	Urgent              // ignores Retention.RefuseAbove, and in JournalTopic also Options.MaxBody
-	Compacting          // like Urgent, and may use the space of SetHeadroom
-)
-
-// SetHeadroom keeps disk space for [Compacting] appends, up to about a segment. Without it, the floor of [JournalTopic]
-// could not rise on a full disk, and retention could never free that disk.
-func (r Replica) SetHeadroom(bytes int64) {
-	if !r.readOnly {
-		r.appender.Headroom.Store(min(max(bytes, 0), r.SegmentSize()))
-	}
-}
-
-// Submit is [Store.AppendAll] in two steps, for a caller that orders its appends with a lock. After an error other
-// than [ErrFailed] nothing was written. wait waits for durability and replicas. Both fail with [ErrRole] in another
-// term.
-func (r Replica) Submit(ctx context.Context, term int64, p Priority, ms ...*message.Message) (at []Appended, wait func(context.Context) error, err error) {
-	at, waitAs, err := r.SubmitAs(ctx, work.Class{}, term, p, ms...)
-	if err != nil {
-		return nil, nil, err
-	}
-	return at, func(ctx context.Context) error { return waitAs(ctx, work.Class{}) }, nil
-}
-
-// SubmitAs is [Replica.Submit] for the packages of this module, which can name a class of writes. wait takes the class
-// of its own caller, who may only depend on the write.
-func (r Replica) SubmitAs(
-	ctx context.Context, class work.Class, term int64, p Priority, ms ...*message.Message,
-) (at []Appended, wait func(context.Context, work.Class) error, err error) {
-	fenced := func() error {
-		if r.Term() != term {
-			return fmt.Errorf("%w: the role has changed", ErrRole)
-		}
-		return nil
-	}
-	if len(ms) == 0 {
-		return nil, nil, fmt.Errorf("%w: no messages", ErrInvalid)
-	}
-	b := batches.Get().(*appendBatch)
-	defer b.giveBack()
-	b.admission = admission{priority: p, class: class, submitted: true}
-	err = r.whileEntered(func() error {
-		if err := fenced(); err != nil {
-			return err
-		}
-		err := r.write(ctx, b, false, ms...)
-		if err == nil && r.flushes(StoreDefault) { // the caller need not wait
-			r.acks.add(ack{end: b.end(), flush: true, done: func(Appended, error) {}})
-		}
-		return err
-	})
-	if err != nil {
-		return nil, nil, err
-	}
-	for i := range ms {
-		at = append(at, b.result(i))
-	}
-	written := submitted{b.end(), b.replicas, class.ReplicasOptional}
-	return at, func(ctx context.Context, waiter work.Class) error {
-		return cmp.Or(r.awaitSubmitted(ctx, waiter, written), fenced())
-	}, nil
-}
-
-// SetCompactor sets the function that raises the floor of [JournalTopic], or removes it with nil. A master's retention calls
-// it with the end of a segment that it would delete, and with 0 in each run. forced is set if the segment has not reached
-// its age.
-func (r Replica) SetCompactor(f func(ctx context.Context, below int64, forced bool) error) error {
-	switch {
-	case r.readOnly:
-		return ErrReadOnly
-	case f == nil:
-		r.retention.RemoveCompactor()
-	case r.closed.Load():
-		return ErrClosed
-	case !r.retention.SetCompactor(f):
-		return errors.New("the store already has a scheduler")
-	}
-	return nil
-}

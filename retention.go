@@ -222,3 +222,35 @@ func (h retentionHost) JournalFloor(ctx context.Context) (floor int64, exists bo
 	}
 	return floor, true, nil
 }
+
+// JournalTopic has the state of packages schedule and group. Other code must not append to it: an append that
+// would disturb the state fails with [ErrInvalid].
+//
+// Each body in its queue 0 begins with the floor: the lowest physical offset that the state needs, in 8 big-endian bytes.
+// Retention keeps the log from the newest floor on. To discard the state, delete the topic while no scheduler is open.
+const JournalTopic = "rmq_sys_WARMLOG_JOURNAL"
+
+// SetHeadroom keeps disk space for [Compacting] appends, up to about a segment. Without it, the floor of [JournalTopic]
+// could not rise on a full disk, and retention could never free that disk.
+func (r Replica) SetHeadroom(bytes int64) {
+	if !r.readOnly {
+		r.appender.Headroom.Store(min(max(bytes, 0), r.SegmentSize()))
+	}
+}
+
+// SetCompactor sets the function that raises the floor of [JournalTopic], or removes it with nil. A master's retention calls
+// it with the end of a segment that it would delete, and with 0 in each run. forced is set if the segment has not reached
+// its age.
+func (r Replica) SetCompactor(f func(ctx context.Context, below int64, forced bool) error) error {
+	switch {
+	case r.readOnly:
+		return ErrReadOnly
+	case f == nil:
+		r.retention.RemoveCompactor()
+	case r.closed.Load():
+		return ErrClosed
+	case !r.retention.SetCompactor(f):
+		return errors.New("the store already has a scheduler")
+	}
+	return nil
+}

@@ -2,10 +2,7 @@ package warmlog
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"log/slog"
-	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -14,7 +11,6 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/corrupt"
-	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/files/readahead"
@@ -29,7 +25,6 @@ import (
 	"github.com/warmlog/warmlog/internal/store/retention"
 	"github.com/warmlog/warmlog/internal/store/segments"
 	"github.com/warmlog/warmlog/internal/store/work"
-	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/pagecache"
 )
 
@@ -51,7 +46,8 @@ import (
 //   - Saved positions: [Store.FollowFrom], [Store.FollowLogFrom], [Store.Resume].
 //   - The log: [Store.FollowLog], [Store.Records], [Store.Record], [Store.RecordAt], [Store.Bounds].
 //   - Searching: [Store.FindByKey], [Store.OffsetByTime], [Store.Locate].
-//   - Deleting: [Store.DeleteQueue], [Store.Deletions], [Store.Retention], [Store.SetRetention], [Store.Retain].
+//   - Deleting: [Store.DeleteQueue], [Store.Deletions], [Store.Retention], [Store.SetRetention], [Store.Retain],
+//     [Store.ResumeRetention].
 //   - Replication: [Store.Role], [Store.SetRole], [Store.Replica].
 //   - Monitoring: [Store.Stats], [Store.Observe], [Store.Disk], [Store.Prober], [Store.Now].
 //   - Findings of Open: [Store.Recovery], [Store.Notes], [Store.Corruptions].
@@ -107,103 +103,6 @@ type Store struct {
 // access implements parts.Store.
 type access = parts.Access
 
-// Get answers one pull. It reuses the caller's batch. Package getmessage describes statuses, errors and the
-// lifetime of the records.
-//
-// At the end of a queue, Get first dispatches the rest of the log: it finds every message whose append has
-// returned.
-//
-// A reader that continues at the NextOffset of its batch notices if the queue was deleted or truncated below it since.
-// It gets no records, but getmessage.OffsetOverflowBadly with the offset of the first new message, also on a slave.
-func (s *Store) Get(ctx context.Context, req *getmessage.Request, b *getmessage.Batch) error {
-	if req == nil || b == nil {
-		return errors.New("get: the request or the batch is nil")
-	}
-	read, err := s.answer(ctx, req, b)
-	if err != nil {
-		return err
-	}
-	marks := generation.MarksOf(b)
-	if to := marks.Rewind(readerOf(req), req.Offset); to < req.Offset && to < b.NextOffset {
-		if err := s.moveBack(ctx, *req, b, to); err != nil {
-			return s.explained(err)
-		}
-	}
-	if b.NextOffset > b.MaxOffset { // the reader has its offset from another node
-		read = nil
-	}
-	marks.Remember(&generation.Mark{Generation: read, Group: req.Group, From: b.NextOffset, Next: b.NextOffset})
-	return nil
-}
-
-// moveBack replaces an answer by one without records, which sends the reader to a lower offset.
-func (s *Store) moveBack(ctx context.Context, req getmessage.Request, b *getmessage.Batch, to int64) error {
-	req.Offset = math.MaxInt64
-	_, err := s.get(ctx, &req, b)
-	b.Status, b.Hint, b.NextOffset = getmessage.OffsetOverflowBadly, getmessage.NoHint, to
-	return err
-}
-
-// answer answers a pull whose offset belongs to the present generation of the queue. It returns the generation of the
-// answer, or nil if the queue is unknown.
-func (s *Store) answer(
-	ctx context.Context, req *getmessage.Request, b *getmessage.Batch,
-) (*generation.Generation, error) {
-	if s.closed.Load() {
-		return nil, ErrClosed
-	}
-	read, err := s.get(ctx, req, b)
-	if err != nil {
-		return nil, s.explained(err)
-	}
-	switch b.Status {
-	case getmessage.OffsetOverflowOne, getmessage.OffsetOverflowBadly, getmessage.NoMessageInQueue:
-		if err := s.dispatch.Refresh(ctx); err != nil {
-			return nil, s.explained(err)
-		}
-		if q := s.queues.Get(req.Topic, req.QueueID); q != nil {
-			if known, _ := q.Known(); known.Max != b.MaxOffset {
-				if read, err = s.get(ctx, req, b); err != nil {
-					return nil, s.explained(err)
-				}
-			}
-		}
-	}
-	for o := s.observers.Load(); o != nil; o = o.next {
-		o.Pulled(b)
-	}
-	return read, nil
-}
-
-// get reads a batch from one generation of a queue, and returns that generation.
-func (s *Store) get(ctx context.Context, req *getmessage.Request, b *getmessage.Batch) (*generation.Generation, error) {
-	for {
-		found := s.queues.Get(req.Topic, req.QueueID)
-		if found == nil {
-			return nil, s.reader.Get(ctx, nil, req, b) // a nil *Queue in an interface would not be nil
-		}
-		read := generation.Of(found)
-		err := s.reader.Get(ctx, found, req, b)
-		if err != nil && s.outOfService(err, found) {
-			err = s.reader.Get(ctx, found, req, b)
-		}
-		if !read.Ended() {
-			return read, err
-		}
-	}
-}
-
-// outOfService stops the use of a file whose mapping faulted. It returns true if the pull should be repeated:
-// queue entries are rebuilt from the log, and records before a bad segment can be returned.
-func (s *Store) outOfService(err error, q *consumequeue.Queue) (again bool) {
-	var corruption *message.CorruptionError
-	if !errors.Is(err, mapfile.ErrFault) || !errors.As(err, &corruption) {
-		return false
-	}
-	s.logLimited(slog.LevelError, "file out of service", "file", corruption.File, "offset", corruption.Offset)
-	return s.log.Quarantine(corruption) || q.Quarantine(corruption)
-}
-
 // Bounds returns the physical offsets of the oldest byte of the log and of its end. A read-only store first looks for
 // new records of the writer.
 func (s *Store) Bounds() (min, max int64) {
@@ -215,6 +114,12 @@ func (s *Store) Bounds() (min, max int64) {
 
 // Now returns the time of Options.Clock.
 func (s *Store) Now() time.Time { return s.options.Clock() }
+
+// Dir returns the directory of the store.
+func (s *Store) Dir() string { return string(s.paths) }
+
+// SegmentSize returns the size of a segment in bytes.
+func (s *Store) SegmentSize() int64 { return s.log.SegmentSize() }
 
 // SegmentInfo is one segment of the log.
 type SegmentInfo struct {
@@ -313,31 +218,4 @@ func (s *Store) Dispatch(ctx context.Context) error {
 		return ErrReadOnly
 	}
 	return s.dispatch.AwaitVisible(ctx)
-}
-
-// idleInterval is the time after which an unused file is closed and unmapped. It can take up to twice as long.
-const idleInterval = time.Minute
-
-// keepThreshold refreshes the limits of memory and open files, and closes unused files, until ctx ends.
-func (s *Store) keepThreshold(ctx context.Context) {
-	tick := time.NewTicker(pagecache.RefreshInterval)
-	defer tick.Stop()
-	swept := time.Now()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-			if err := s.threshold.Refresh(); err != nil {
-				s.options.Logger.Warn("cannot refresh the memory limits", "error", err)
-			}
-			s.applyReadAheadBudget()
-			s.forgetExpiredCorruption()
-			s.cache.SetLimit(mapfile.DefaultLimit())
-			if time.Since(swept) >= idleInterval {
-				s.cache.Sweep()
-				swept = time.Now()
-			}
-		}
-	}
 }

@@ -1,4 +1,4 @@
-package warmlog_test
+package store_test
 
 import (
 	"bufio"

@@ -1,4 +1,4 @@
-package warmlog_test
+package repo_test
 
 import (
 	"os"

@@ -1,13 +1,75 @@
 package warmlog
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
+	"github.com/warmlog/warmlog/message"
 )
+
+// Priority selects the limits that [Replica.Submit] ignores.
+type Priority uint8
+
+const (
+	Ordinary   Priority = iota
+	Urgent              // ignores Retention.RefuseAbove, and in JournalTopic also Options.MaxBody
+	Compacting          // like Urgent, and may use the space of SetHeadroom
+)
+
+// Submit is [Store.AppendAll] in two steps, for a caller that orders its appends with a lock. After an error other
+// than [ErrFailed] nothing was written. wait waits for durability and replicas. Both fail with [ErrRole] in another
+// term.
+func (r Replica) Submit(ctx context.Context, term int64, p Priority, ms ...*message.Message) (at []Appended, wait func(context.Context) error, err error) {
+	at, waitAs, err := r.SubmitAs(ctx, work.Class{}, term, p, ms...)
+	if err != nil {
+		return nil, nil, err
+	}
+	return at, func(ctx context.Context) error { return waitAs(ctx, work.Class{}) }, nil
+}
+
+// SubmitAs is [Replica.Submit] for the packages of this module, which can name a class of writes. wait takes the class
+// of its own caller, who may only depend on the write.
+func (r Replica) SubmitAs(
+	ctx context.Context, class work.Class, term int64, p Priority, ms ...*message.Message,
+) (at []Appended, wait func(context.Context, work.Class) error, err error) {
+	fenced := func() error {
+		if r.Term() != term {
+			return fmt.Errorf("%w: the role has changed", ErrRole)
+		}
+		return nil
+	}
+	if len(ms) == 0 {
+		return nil, nil, fmt.Errorf("%w: no messages", ErrInvalid)
+	}
+	b := batches.Get().(*appendBatch)
+	defer b.giveBack()
+	b.admission = admission{priority: p, class: class, submitted: true}
+	err = r.whileEntered(func() error {
+		if err := fenced(); err != nil {
+			return err
+		}
+		err := r.write(ctx, b, false, ms...)
+		if err == nil && r.flushes(StoreDefault) { // the caller need not wait
+			r.acks.add(ack{end: b.end(), flush: true, done: func(Appended, error) {}})
+		}
+		return err
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+	for i := range ms {
+		at = append(at, b.result(i))
+	}
+	written := submitted{b.end(), b.replicas, class.ReplicasOptional}
+	return at, func(ctx context.Context, waiter work.Class) error {
+		return cmp.Or(r.awaitSubmitted(ctx, waiter, written), fenced())
+	}, nil
+}
 
 // maxOptionalWait limits the wait for optional replicas. RocketMQ's clients give up on an acknowledgement after 3 s.
 const maxOptionalWait = time.Second

@@ -118,24 +118,6 @@ func (s *Store) admitKeys(bytes int64) error {
 	return s.work.AdmitKeys(bytes)
 }
 
-// openLedger creates the ledger of accepted work.
-func (s *Store) openLedger() {
-	o := &s.options
-	// The body of the shortest journal record is its header.
-	empty := message.Message{Topic: JournalTopic, Body: make([]byte, work.HeaderBytes), BornHost: o.StoreHost}
-	s.work = work.NewLedger(work.Options{
-		Paths: s.paths, Log: s.log, Appender: s.appender, Reserve: s.reserve, Queues: s.queues, Health: s.health,
-		Costs:      work.Costs{Record: int64(len(message.AppendRecord(nil, &empty, o.StoreHost, o.RecordCRC)))},
-		Closed:     &s.closed,
-		Dispatched: s.dispatch.Offset,
-		IsMaster:   func() bool { return s.Role() == getmessage.Master },
-		Limits: func() work.Limits {
-			l := s.retention.Limits()
-			return work.Limits{DeleteAbove: l.DeleteAbove, RefuseAbove: l.RefuseAbove}
-		},
-	})
-}
-
 // busy returns ErrBusy if too many bytes are unsynced. From a quarter of that on, it requests a sync.
 func (s *Store) busy() error {
 	limit := s.options.MaxUnsynced

@@ -1,0 +1,104 @@
+package warmlog
+
+import (
+	"sync"
+	"sync/atomic"
+)
+
+// cacheLine is the size of a cache line in bytes, on the processors with the largest ones.
+const cacheLine = 128
+
+// gate admits changes of a store while it is open. Close waits for the changes under way. No change begins after Close,
+// because another process may have the store then.
+type gate struct {
+	readOnly bool
+	closed   atomic.Bool
+
+	// slow is held for reading by each change that waits for the disk, such as a checkpoint. A call that needs the
+	// store alone locks it before using: a writer that waits for a lock blocks its new readers, and appends would
+	// otherwise wait with it for the disk.
+	slow sync.RWMutex
+
+	// Each append writes to using, and each pull reads closed. They must not share a cache line.
+	_ [cacheLine]byte
+	// using is held for reading by each append. The package comment lists the calls that lock it for writing.
+	using sync.RWMutex
+}
+
+// enter begins an append, or another change that waits for no sync. Close waits until the caller calls leave.
+func (g *gate) enter() error { return g.share(&g.using) }
+
+// leave ends the change that enter began.
+func (g *gate) leave() { g.using.RUnlock() }
+
+// share locks one of the gate's locks for reading, unless the store takes no changes.
+func (g *gate) share(lock *sync.RWMutex) error {
+	if g.readOnly {
+		return ErrReadOnly
+	}
+	lock.RLock()
+	if g.closed.Load() {
+		lock.RUnlock()
+		return ErrClosed
+	}
+	return nil
+}
+
+// whileEntered calls f between enter and leave.
+func (g *gate) whileEntered(f func() error) error {
+	if err := g.enter(); err != nil {
+		return err
+	}
+	defer g.leave()
+	return f()
+}
+
+// whileOpen calls f, which may change files of the store and wait for the disk. Close waits for f. After Close, f is
+// not called.
+func (g *gate) whileOpen(f func() error) error {
+	if err := g.share(&g.slow); err != nil {
+		return err
+	}
+	defer g.slow.RUnlock()
+	return f()
+}
+
+// enterAlone is like enter, but waits for all other changes, and blocks new ones until the caller calls leaveAlone.
+func (g *gate) enterAlone() error {
+	if g.readOnly {
+		return ErrReadOnly
+	}
+	g.lockAll()
+	if g.closed.Load() {
+		g.leaveAlone()
+		return ErrClosed
+	}
+	return nil
+}
+
+func (g *gate) lockAll() {
+	g.slow.Lock()
+	g.using.Lock()
+}
+
+// leaveAlone ends the change that enterAlone began.
+func (g *gate) leaveAlone() {
+	g.using.Unlock()
+	g.slow.Unlock()
+}
+
+// awaitChanges waits for the changes that began before the store was marked closed. It keeps no lock: a callback may
+// try to append, and must be refused.
+func (g *gate) awaitChanges() {
+	g.lockAll()
+	g.leaveAlone()
+}
+
+// whileAlone calls f between enterAlone and leaveAlone.
+func (s *Store) whileAlone(f func() error) error {
+	if err := s.enterAlone(); err != nil {
+		return err
+	}
+	defer s.leaveAlone()
+	return f()
+}

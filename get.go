@@ -1,0 +1,111 @@
+package warmlog
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"math"
+
+	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/files/generation"
+	"github.com/warmlog/warmlog/internal/files/mapfile"
+	"github.com/warmlog/warmlog/message"
+)
+
+// Get answers one pull. It reuses the caller's batch. Package getmessage describes statuses, errors and the
+// lifetime of the records.
+//
+// At the end of a queue, Get first dispatches the rest of the log: it finds every message whose append has
+// returned.
+//
+// A reader that continues at the NextOffset of its batch notices if the queue was deleted or truncated below it since.
+// It gets no records, but getmessage.OffsetOverflowBadly with the offset of the first new message, also on a slave.
+func (s *Store) Get(ctx context.Context, req *getmessage.Request, b *getmessage.Batch) error {
+	if req == nil || b == nil {
+		return errors.New("get: the request or the batch is nil")
+	}
+	read, err := s.answer(ctx, req, b)
+	if err != nil {
+		return err
+	}
+	marks := generation.MarksOf(b)
+	if to := marks.Rewind(readerOf(req), req.Offset); to < req.Offset && to < b.NextOffset {
+		if err := s.moveBack(ctx, *req, b, to); err != nil {
+			return s.explained(err)
+		}
+	}
+	if b.NextOffset > b.MaxOffset { // the reader has its offset from another node
+		read = nil
+	}
+	marks.Remember(&generation.Mark{Generation: read, Group: req.Group, From: b.NextOffset, Next: b.NextOffset})
+	return nil
+}
+
+// moveBack replaces an answer by one without records, which sends the reader to a lower offset.
+func (s *Store) moveBack(ctx context.Context, req getmessage.Request, b *getmessage.Batch, to int64) error {
+	req.Offset = math.MaxInt64
+	_, err := s.get(ctx, &req, b)
+	b.Status, b.Hint, b.NextOffset = getmessage.OffsetOverflowBadly, getmessage.NoHint, to
+	return err
+}
+
+// answer answers a pull whose offset belongs to the present generation of the queue. It returns the generation of the
+// answer, or nil if the queue is unknown.
+func (s *Store) answer(
+	ctx context.Context, req *getmessage.Request, b *getmessage.Batch,
+) (*generation.Generation, error) {
+	if s.closed.Load() {
+		return nil, ErrClosed
+	}
+	read, err := s.get(ctx, req, b)
+	if err != nil {
+		return nil, s.explained(err)
+	}
+	switch b.Status {
+	case getmessage.OffsetOverflowOne, getmessage.OffsetOverflowBadly, getmessage.NoMessageInQueue:
+		if err := s.dispatch.Refresh(ctx); err != nil {
+			return nil, s.explained(err)
+		}
+		if q := s.queues.Get(req.Topic, req.QueueID); q != nil {
+			if known, _ := q.Known(); known.Max != b.MaxOffset {
+				if read, err = s.get(ctx, req, b); err != nil {
+					return nil, s.explained(err)
+				}
+			}
+		}
+	}
+	for o := s.observers.Load(); o != nil; o = o.next {
+		o.Pulled(b)
+	}
+	return read, nil
+}
+
+// get reads a batch from one generation of a queue, and returns that generation.
+func (s *Store) get(ctx context.Context, req *getmessage.Request, b *getmessage.Batch) (*generation.Generation, error) {
+	for {
+		found := s.queues.Get(req.Topic, req.QueueID)
+		if found == nil {
+			return nil, s.reader.Get(ctx, nil, req, b) // a nil *Queue in an interface would not be nil
+		}
+		read := generation.Of(found)
+		err := s.reader.Get(ctx, found, req, b)
+		if err != nil && s.outOfService(err, found) {
+			err = s.reader.Get(ctx, found, req, b)
+		}
+		if !read.Ended() {
+			return read, err
+		}
+	}
+}
+
+// outOfService stops the use of a file whose mapping faulted. It returns true if the pull should be repeated:
+// queue entries are rebuilt from the log, and records before a bad segment can be returned.
+func (s *Store) outOfService(err error, q *consumequeue.Queue) (again bool) {
+	var corruption *message.CorruptionError
+	if !errors.Is(err, mapfile.ErrFault) || !errors.As(err, &corruption) {
+		return false
+	}
+	s.logLimited(slog.LevelError, "file out of service", "file", corruption.File, "offset", corruption.Offset)
+	return s.log.Quarantine(corruption) || q.Quarantine(corruption)
+}
