@@ -40,7 +40,7 @@
 // # Parts
 //
 // A Store is a facade. It appends, pulls, reads and searches itself. Its other state belongs to packages in the
-// directory internal, each of which imports only those above it in this list:
+// directory internal/store, each of which imports only those above it in this list:
 //
 //   - health: the conditions, the failure of the store, and the measurement of disks
 //   - segments: file operations on the log outside of appends

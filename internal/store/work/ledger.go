@@ -1,9 +1,30 @@
 // Package work records what a master owes to the work that it has accepted: the records that must stay in the log, and
 // the disk space to deliver waiting messages.
 //
-// The log frees space only at its beginning, and a delivery appends to its end. Without this package, a disk that is
-// full of waiting messages could never be drained. The backlog of groups takes no space here: on a full disk the
-// journal keeps their progress in memory.
+// A plain message is done when it is in the log. A timer, a delayed message or a transaction is only accepted then: it
+// is done when the master has appended its message to the real queue, perhaps days later. Until then it needs its
+// record, so retention must not delete that segment. It also needs space for the later append.
+//
+// # A full disk
+//
+// Suppose that producers fill a disk with timers. The log frees space only at its beginning, and the oldest segment has
+// timers that are not delivered. Delivering or copying them appends to the end of the log, which is full. Without this
+// package, that disk would stay full for ever. With it:
+//
+//  1. The [Ledger] counts the debt: the space that delivering all waiting messages takes. The journal reports its
+//     timers, and each [Holder] the work that waits in a topic of its own.
+//  2. It refuses new timers, and then other producers, while the debt is still free. Consumers may take a little more:
+//     see [Sender].
+//  3. A timer becomes due. The [Class] of its write has the origin [Owed], so it may use the space of the debt.
+//  4. Retention wants to delete the oldest segment, in which a later timer still waits. The journal appends a copy with
+//     the origin [Freeing], which may use the headroom: space that the log keeps allocated for this. It then raises its
+//     floor above the segment.
+//  5. Retention deletes the segment. The headroom is allocated again, and producers get the rest.
+//
+// The backlog of groups is no debt. Their leases and acknowledgements are [Repeatable]: on a full disk the journal
+// keeps them in memory, and a crash only repeats messages.
+//
+// # Rules
 //
 // Invariant: a waiting message is admitted only if the disk has the space to deliver all of them. Other appends leave
 // that space, unless retention frees the disk: see room.go. It is counted, so another process can take it. Only the
