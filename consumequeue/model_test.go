@@ -262,7 +262,8 @@ func (m *queueModel) truncate(t *rapid.T) {
 		return // nothing knows where the message was
 	}
 	if off := m.log.records[i].off; i == 0 && off > 0 {
-		if m.harmed > 0 || !m.onDisk(off-1).Real() {
+		// The entry of a lost message can refer to the record after it, and is then truncated with that.
+		if before := m.onDisk(off - 1); m.harmed > 0 || !before.Real() || before.Offset >= pos {
 			return // nothing would know the numbering
 		}
 	}
