@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/tempdir"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 )
@@ -185,7 +186,7 @@ func TestPoppedMessageIsKeptWithoutSavedProgress(t *testing.T) {
 }
 
 func TestSendBackIsAcceptedAboveRefuseAbove(t *testing.T) {
-	o := broker.Options{DelayLevels: []time.Duration{time.Hour}}
+	o := broker.Options{Dir: tempdir.OnDisk(t), DelayLevels: []time.Duration{time.Hour}}
 	hours := hourClock(&o)
 	b := open(t, o)
 	if used, all, _ := b.Store().Disk(); used < all/25 {

@@ -201,7 +201,9 @@ func TestMemberThatCannotStoreLeavesInSyncSet(t *testing.T) {
 // Only a master lets consumers pop the backlog, and operators delete topics.
 func TestGroupWithFullDisksHasLeader(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		g := startGroup(t, leasedGroups["three members"])
+		o := leasedGroups["three members"]
+		o.fillsDisks = true
+		g := startGroup(t, o)
 		for _, m := range g.members {
 			m.fillDisk()
 			g.await("a full disk", func() bool { return m.store.Replica().Writable() != nil })

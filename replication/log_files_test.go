@@ -11,6 +11,7 @@ import (
 // logBytes reads a part of a store's log from its files.
 func logBytes(t testing.TB, dir string, from, to int64) (all []byte) {
 	t.Helper()
+	all = make([]byte, 0, to-from+2*segmentSize)
 	for at := from - from%segmentSize; at < to; at += segmentSize {
 		b, err := os.ReadFile(filepath.Join(dir, "commitlog", fmt.Sprintf("%020d", at)))
 		must(t, err)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"sort"
 	"testing"
 
 	"github.com/warmlog/warmlog"
@@ -87,10 +88,9 @@ func filledMaster(t *testing.T) (master, slave *end, l intactLog) {
 func (l intactLog) isIntact(t *testing.T, e *end) {
 	t.Helper()
 	waitfor.Success(t, "the repair of the log", func() error {
-		for off, b := range logBytes(t, e.dir, 0, l.end()) {
-			if b != l.bytes[off] {
-				return fmt.Errorf("the log is corrupt at %d: %v", off, status(e.node.Status()))
-			}
+		if got := logBytes(t, e.dir, 0, l.end()); !bytes.HasPrefix(l.bytes, got) {
+			off := sort.Search(len(got), func(i int) bool { return !bytes.HasPrefix(l.bytes, got[:i+1]) })
+			return fmt.Errorf("the log is corrupt at %d: %v", off, status(e.node.Status()))
 		}
 		return e.store.Health()
 	})

@@ -214,6 +214,7 @@ func (n *node) appendForeign(m *message.Message) {
 }
 
 func TestForeignRecordsCostNoTimer(t *testing.T) {
+	long.Slow(t)
 	header := func(floor, start byte) []byte {
 		b := make([]byte, 32)
 		b[7], b[15] = floor, start

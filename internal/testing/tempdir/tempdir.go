@@ -26,8 +26,8 @@ func InMemory() {
 	}
 }
 
-// OnDisk returns a directory like [testing.T.TempDir] that InMemory does not move. It is for a test of the page cache:
-// a tmpfs cannot evict pages.
+// OnDisk returns a directory like [testing.T.TempDir] that InMemory does not move. It is for a test that evicts pages,
+// which a tmpfs cannot, or that needs a file system of which some percent are used.
 func OnDisk(t testing.TB) string {
 	t.Helper()
 	if os.TempDir() == disk {
