@@ -155,7 +155,7 @@ func runs(pkg string, short bool, tests ...string) (lines []string) {
 	return lines
 }
 
-func TestEachChosenTestRunsOnce(t *testing.T) {
+func TestOptionsChooseTests(t *testing.T) {
 	t.Parallel()
 	unmarked, withLong := []string{"Plain", "WithoutRace"}, []string{"Plain", "WithoutRace", "Long"}
 	for arguments, want := range map[string][]string{
@@ -166,7 +166,8 @@ func TestEachChosenTestRunsOnce(t *testing.T) {
 			runs("upgrade", false, unmarked...)),
 		"--only compat,releases": runs("upgrade", false, withLong...),
 		"--strict --only tests":  append(runs("plain", true, "Plain"), runs("plain", false, "WithoutRace", "Long")...),
-		"--full --only crashes":  runs("crash", false, "Plain", "WithoutRace", "Long", "Full"),
+		"--full --only tests": slices.Concat(
+			runs("plain", true, "Plain"), runs("plain", false, withLong...), runs("plain", false, "Full")),
 	} {
 		t.Run(arguments, func(t *testing.T) {
 			t.Parallel()

@@ -69,18 +69,24 @@ func dependencyProxy(user *shell) string {
 }
 
 // newUser returns a shell that shares only the build cache with the user of the test, and reaches only local files.
-func newUser(t *testing.T, buildCache, proxy string) *shell {
+// Its GOPATH may have the dependencies already, which take long to unpack, but does not have the module itself.
+func newUser(t *testing.T, goPath, buildCache, proxy string) *shell {
+	modules := filepath.Join(goPath, "pkg", "mod")
+	storetest.Must(t, os.RemoveAll(filepath.Join(modules, modulePath+"@"+version)))
+	storetest.Must(t, os.RemoveAll(filepath.Join(modules, "cache", "download", modulePath)))
+	storetest.Must(t, os.RemoveAll(filepath.Join(modules, "cache", "vcs")))
 	isSetting := func(variable string) bool {
 		return strings.HasPrefix(variable, "GO") || strings.HasPrefix(variable, "GIT_")
 	}
 	s := &shell{t: t, env: slices.DeleteFunc(os.Environ(), isSetting)}
 	s.set(
 		"GOENV=off", "GOWORK=off", "GOTOOLCHAIN=local", "GOSUMDB=off", "GOVCS=*:off", "GOPROXY="+proxy,
-		"GOPATH="+t.TempDir(), "GOCACHE="+buildCache, "TMPDIR="+t.TempDir(),
+		"GOPATH="+goPath, "GOCACHE="+buildCache, "TMPDIR="+t.TempDir(),
 	)
-	// The test is about files and versions. Optimized code, debug information and cgo would only make it slower.
-	s.set("GOFLAGS=-trimpath -modcacherw -buildvcs=false '-gcflags=all=-N -l -dwarf=false' -ldflags=-s")
-	s.set("CGO_ENABLED=0")
+	// The test is about files and versions. Optimized code and debug information would only make it slower. The
+	// dependencies keep the flags of ./check, which has compiled them.
+	const unoptimized = "'-gcflags=" + modulePath + "/...=-N -l -dwarf=false'"
+	s.set("GOFLAGS=-trimpath -modcacherw -buildvcs=false -ldflags=-s " + unoptimized)
 	return s
 }
 
@@ -123,8 +129,9 @@ func TestLibraryAndToolWorkOutsideTheCheckout(t *testing.T) {
 	user := &shell{t: t, env: os.Environ()}
 	proxy := dependencyProxy(user)
 	buildCache := user.run(checkout, "go", "env", "GOCACHE")
+	goPath := t.TempDir()
 	install := func(t *testing.T, publish func(s *shell, tree string)) {
-		s := newUser(t, buildCache, proxy)
+		s := newUser(t, goPath, buildCache, proxy)
 		publish(s, copyTree(t, os.DirFS(checkout)))
 		useLibrary(s)
 		useTool(s)

@@ -16,5 +16,5 @@
 // The tools of releases are built from the git history. After a release, set lastRelease to its commit, keep the
 // former one in eachRelease, and add its store to testdata:
 //
-//	go test ./tests/upgrade -run TestWorkOfLastRelease -record
+//	WARMLOG_TESTS=long go test ./tests/upgrade -run TestWorkOfLastRelease -record
 package upgrade
