@@ -62,6 +62,7 @@ func numbers(from, to int) (all []string) {
 // delivered once.
 func TestDelayedMessagesWithWrongProgress(t *testing.T) {
 	long.WithoutRace(t)
+	long.Slow(t)
 	const due, messages = 20, 30
 	soon, late := []time.Duration{time.Millisecond}, []time.Duration{time.Hour}
 	for _, row := range []struct {

@@ -15,6 +15,7 @@ import (
 	"github.com/warmlog/warmlog/broker/nameservice"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/testing/etcdtest"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication/etcdlease"
 )
@@ -204,6 +205,7 @@ func TestDrainWaitsForASuccessor(t *testing.T) {
 }
 
 func TestLastBrokerCannotDrain(t *testing.T) {
+	long.Slow(t)
 	t.Parallel()
 	all, _ := electedBrokers(t, 2, 0)
 	waitfor.Call(t, "Drain of a slave", func(ctx context.Context) error { return all[1].Drain(ctx, time.Hour) })

@@ -11,6 +11,7 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -62,6 +63,7 @@ func (hangingPulls) ColdRead(int, time.Duration) {}
 func (hangingPulls) Synced(time.Duration)        {}
 
 func TestConsumerLeavesSlaveWhoseReadHangs(t *testing.T) {
+	long.Slow(t)
 	t.Parallel()
 	b := newBacklog(t)
 	slave := b.addSlave(b.options(t.TempDir(), 1))

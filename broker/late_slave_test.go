@@ -35,6 +35,7 @@ func leadState(t *testing.T, b *broker.Broker, c client) map[string]string {
 
 // The slave joins after retention has deleted all finished work, and the originals of waiting work.
 func TestPromotedLateSlaveContinuesLikeItsMaster(t *testing.T) {
+	t.Parallel()
 	for _, waiting := range []bool{false, true} {
 		t.Run(fmt.Sprint("waiting work ", waiting), func(t *testing.T) {
 			t.Parallel()

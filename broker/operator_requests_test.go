@@ -97,6 +97,7 @@ func TestEachElementOfListNeedsPermission(t *testing.T) {
 
 // mqadmin sends these requests to each broker of a cluster, in any order, and stops at the first error.
 func TestSlavePassesDeletionsOn(t *testing.T) {
+	t.Parallel()
 	for name, o := range map[string]broker.Options{
 		"connected":           {},
 		"not connected":       {Master: replication.At("")},

@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/progress"
@@ -179,6 +180,7 @@ func TestOpenTransactionsAreLimited(t *testing.T) {
 
 // A crash or fail-over can end the log before any record of a commit, while the saved progress is beyond it.
 func TestTransactionIsExactAtEachEndOfLog(t *testing.T) {
+	long.Slow(t)
 	t.Parallel()
 	dir := t.TempDir()
 	b := begin(t, broker.Options{Dir: dir, Transactions: quickChecks})

@@ -18,6 +18,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/progress"
@@ -78,6 +79,7 @@ func TestHarmfulRequestsAreRejected(t *testing.T) {
 // The tables of topics, groups, progress and clients stop growing at their limit. Known topics and groups continue to
 // work.
 func TestTablesAreLimited(t *testing.T) {
+	long.Slow(t)
 	t.Parallel()
 	const limit = 16 << 10
 	dir := t.TempDir()
