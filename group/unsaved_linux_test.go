@@ -140,6 +140,7 @@ func TestCrashOnAFullDiskRepeatsMessages(t *testing.T) {
 }
 
 func TestProgressIsSavedWithoutClose(t *testing.T) {
+	t.Parallel()
 	storetest.Each(t, map[string]bool{"space returns": true, "disk stays full": false}, func(t *testing.T, frees bool) {
 		n := startCrowded(t, 4)
 		leases := n.lease(3)

@@ -230,6 +230,7 @@ func TestFollowARecordThatIsWrittenOver(t *testing.T) {
 // The end of a segment and the start of the next one arrive in pieces: half a blank, a blank without a next
 // segment, an empty, short or blank segment.
 func TestFollowARoll(t *testing.T) {
+	t.Parallel()
 	for _, left := range []int64{8, 9, 100} {
 		t.Run(fmt.Sprint(left), func(t *testing.T) {
 			t.Parallel()
@@ -313,6 +314,7 @@ func TestFollowAWriterWhoseQueuesAreBehind(t *testing.T) {
 // Retention deletes segments that the store has not read yet. The store continues with the first remaining
 // message.
 func TestFollowBehindRetention(t *testing.T) {
+	t.Parallel()
 	for _, burst := range []int{1, 10, 3000} { // messages between two polls
 		t.Run(fmt.Sprint(burst), func(t *testing.T) {
 			t.Parallel()

@@ -13,6 +13,7 @@ import (
 
 // The first segments are deleted, so that some, most or all entries of a queue point below the log.
 func TestMinimumOffsetFollowsLog(t *testing.T) {
+	t.Parallel()
 	const size, each = 8 << 10, 60
 	for _, perFile := range []int64{7, 20, 60, 1000} {
 		for _, role := range []getmessage.Role{getmessage.Master, getmessage.Slave} {

@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/group"
 	"github.com/warmlog/warmlog/internal/testing/backlog"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/schedule"
@@ -114,6 +115,7 @@ func TestGroupsReadTheDiskOnce(t *testing.T) {
 }
 
 func TestHeldBatchesKeepNoSharedMemory(t *testing.T) {
+	long.Slow(t)
 	const messages, budget = 12_000, 4 << 20
 	dir := coldStore(t, messages)
 	s := open(t, dir, warmlog.Options{ReadOnly: true, ReadAheadBytes: budget})

@@ -9,6 +9,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/memgroup"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/pagecache"
@@ -17,6 +18,7 @@ import (
 // Distance suggests the slave for old records that are resident, and not for recent ones on disk, as RocketMQ does. The
 // other policies follow the residency of the next record.
 func TestPoliciesByDistanceAndResidency(t *testing.T) {
+	long.Slow(t)
 	const segment, threshold, perFile = 256 << 10, 512 << 10, 250
 	s := storetest.New(t, t.TempDir(), storetest.Options{SegmentSize: segment, QueueFileSize: perFile * 20})
 	for s.Pos() < 12*segment {

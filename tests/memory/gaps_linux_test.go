@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/pagecache"
 	"golang.org/x/sys/unix"
 )
@@ -44,6 +45,7 @@ func (l coldBacklog) scatteredGaps(size int64) (gaps [][2]int64) {
 func suggestsSlave(d getmessage.Decision) bool { return d.SuggestSlave }
 
 func TestScatteredEvictionsDoNotMoveAConsumer(t *testing.T) {
+	long.Slow(t)
 	for _, c := range []struct{ queues, body, gapPages int }{
 		{1, 1000, 1}, {8, 1000, 1}, {8, 1000, 16}, {64, 1000, 1}, {4, 64 << 10, 1},
 	} {

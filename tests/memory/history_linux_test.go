@@ -12,6 +12,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/memgroup"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
@@ -40,7 +41,10 @@ type historyResult struct {
 
 // Cold records are read by system call. A page fault would block a processor of the Go scheduler until the disk
 // answers, and garbage collections with it.
-func TestColdPullsCauseNoPageFaults(t *testing.T) { storetest.Retry(t, readHistoryAtRandom) }
+func TestColdPullsCauseNoPageFaults(t *testing.T) {
+	long.Slow(t)
+	storetest.Retry(t, readHistoryAtRandom)
+}
 
 func readHistoryAtRandom(t *testing.T) error {
 	if r := readHistory(t, 64); r.Cold < 500 || r.Faults > r.Cold/20 {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/pagecache"
@@ -90,6 +91,7 @@ func leaveMark(t *testing.T, path string, off, n int64) (end int64) {
 
 // A plain read leaves the kernel's read-ahead mark on a page. No reader of the store may follow it.
 func TestReadsOfOtherProgramsStartNoReadAhead(t *testing.T) {
+	long.Slow(t)
 	l := newBacklog(t, t.TempDir(), 16<<20, 1, 8000)
 	inOrder := func(t *testing.T, read func(b []byte, off int64) (int, error)) {
 		b := pagecache.Aligned(16 << 10)
@@ -146,6 +148,7 @@ func TestReadsOfOtherProgramsStartNoReadAhead(t *testing.T) {
 
 // Far from the first absent page, readers take no precautions against marks.
 func TestLongReadOfAnotherProgramStartsNoReadAhead(t *testing.T) {
+	long.Slow(t)
 	l := newBacklog(t, t.TempDir(), 64<<20, 1, 30_000)
 	s := l.openCold(t, getmessage.Hybrid)
 	leaveMark(t, l.segment.Name(), 0, 40<<20+3500<<10)
@@ -162,6 +165,7 @@ func TestLongReadOfAnotherProgramStartsNoReadAhead(t *testing.T) {
 }
 
 func TestReadOfAQueueFileStartsNoReadAhead(t *testing.T) {
+	long.Slow(t)
 	l := newBacklog(t, t.TempDir(), 8<<20, 1, 40)
 	queue := openFile(t, filepath.Join(l.Dir(), "consumequeue/t/0/00000000000000000000"))
 	for _, n := range []int64{1, 100 << 10} {

@@ -10,6 +10,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/pagecache"
 	"golang.org/x/sys/unix"
@@ -17,6 +18,7 @@ import (
 
 // btrfs reads through the page cache if a direct read is not aligned to its blocks.
 func TestBacklogStaysOnDiskOnOtherFileSystems(t *testing.T) {
+	long.Slow(t)
 	disktest.Need(t)
 	for _, mkfs := range []string{"mkfs.btrfs", "mkfs.xfs"} {
 		t.Run(mkfs, func(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"os"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -100,10 +101,11 @@ func TestDeletionUnderReaders(t *testing.T) {
 					if off = b.NextOffset; b.Status == getmessage.OffsetOverflowOne {
 						off = 0
 					}
+					runtime.Gosched() // or each system call of other goroutines waits for a time slice
 				}
 			})
 			readers.Go(func() {
-				for !done.Load() {
+				for ; !done.Load(); runtime.Gosched() {
 					if _, errs := storetest.Messages(t, s, "orders", id); len(errs) > 0 {
 						t.Errorf("messages: %v", errs)
 						return

@@ -136,6 +136,7 @@ func show(m fixtures.Message) string {
 
 // Get and Messages return every message of every store unchanged.
 func TestMessagesOfRealStores(t *testing.T) {
+	long.Slow(t)
 	corpora(t, func(t *testing.T, dir string) {
 		store := storetest.Open(t, filepath.Join(dir, "store"), warmlog.Options{})
 		logMin, _ := store.Bounds()

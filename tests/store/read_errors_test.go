@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"iter"
 	"os"
+	"runtime"
 	"sync"
 	"testing"
 
@@ -132,7 +133,7 @@ func TestCloseEndsLookupsWithErrClosed(t *testing.T) {
 			begun.Add(1)
 			ended.Go(func() {
 				err := lookup()
-				for begun.Done(); err == nil; {
+				for begun.Done(); err == nil; runtime.Gosched() {
 					err = lookup()
 				}
 				if !errors.Is(err, warmlog.ErrClosed) {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -325,6 +326,7 @@ func TestTruncateUnderReaders(t *testing.T) {
 							if off = b.NextOffset; len(b.Records()) == 0 {
 								off = 40
 							}
+							runtime.Gosched() // or each system call of other goroutines waits for a time slice
 						}
 					})
 				}
