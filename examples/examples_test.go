@@ -15,6 +15,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
@@ -57,6 +58,7 @@ func serve(t *testing.T, program string, args ...string) (first, second string, 
 }
 
 func TestResumeContinuesAfterARestart(t *testing.T) {
+	long.Slow(t)
 	program, dir := build(t, "resume"), t.TempDir()
 	for _, want := range []string{"0 a\n1 b\n", "2 a\n3 b\n"} {
 		if out, err := exec.Command(program, dir, "a", "b").CombinedOutput(); err != nil || string(out) != want {
@@ -66,6 +68,7 @@ func TestResumeContinuesAfterARestart(t *testing.T) {
 }
 
 func TestShipperWritesEachRecordOnceAcrossKills(t *testing.T) {
+	long.Slow(t)
 	program, file := build(t, "shipper"), filepath.Join(t.TempDir(), "out")
 	store := storetest.Create(t, t.TempDir(), warmlog.Options{})
 	read := func(path string) []byte {
@@ -106,6 +109,7 @@ func post(t *testing.T, url, body string) (answer []byte) {
 }
 
 func TestReplicatedKeepsAcknowledgedEntriesAcrossAFailOver(t *testing.T) {
+	long.Slow(t)
 	program := build(t, "replicated")
 	acknowledged := map[string]bool{}
 	write := func(node string) {
@@ -135,6 +139,7 @@ func TestReplicatedKeepsAcknowledgedEntriesAcrossAFailOver(t *testing.T) {
 }
 
 func TestCustomBrokerAppliesItsRules(t *testing.T) {
+	long.Slow(t)
 	_, address, _ := serve(t, build(t, "custombroker"), "-dir", "store", "-name-service", "127.0.0.1:0")
 	conn, err := remoting.Dial(t.Context(), address, remoting.Options{})
 	must(t, err)

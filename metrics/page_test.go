@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/metrics"
@@ -100,6 +101,7 @@ func (b *browser) shows(pattern string) (string, bool) {
 }
 
 func TestPageInChromium(t *testing.T) {
+	long.Slow(t)
 	s := storetest.Create(t, t.TempDir(), warmlog.Options{})
 	end := storetest.Append(t, s, "orders", 0, 0, 1234)
 	server := httptest.NewServer(http.StripPrefix("/admin", metrics.Handler(s, lagging(progress.Lag{Topic: "orders", Group: "<b>late", End: end}))))

@@ -8,12 +8,14 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/testing/backlog"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/metrics"
 )
 
 func TestSlowedBacklogIsShown(t *testing.T) {
+	long.Slow(t)
 	l := backlog.Write(t, backlog.Shape{Queues: 1, Body: 4096}, 12<<20)
 	l.Evict(t)
 	s, err := warmlog.Open(l.Dir, warmlog.Options{Durability: warmlog.Flushed})

@@ -13,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/store/keyindex"
 	"github.com/warmlog/warmlog/internal/testing/fixtures"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
 )
@@ -65,6 +66,7 @@ func unprotected(v *message.View, at int64) bool {
 }
 
 func TestVerifyFindsFlippedBitsInTheLog(t *testing.T) {
+	long.Slow(t)
 	for _, name := range []string{"5.3.3-propcrc", "5.3.3-rich", "4.9.7-rich", "5.3.3-killed", "5.5.0-clean"} {
 		var record message.View // with the flipped bit
 		var segmentSize int64
@@ -102,6 +104,7 @@ func TestVerifyFindsFlippedBitsInTheLog(t *testing.T) {
 }
 
 func TestVerifyFindsFlippedBitsInQueues(t *testing.T) {
+	long.Slow(t)
 	for _, name := range []string{"5.3.3-rich", "4.9.7-clean", "5.3.3-headless"} {
 		eachFlip(t, name, func(dir string) func(*rand.Rand) (string, int64) {
 			store := storetest.Open(t, dir, warmlog.Options{})
@@ -122,6 +125,7 @@ func TestVerifyFindsFlippedBitsInQueues(t *testing.T) {
 }
 
 func TestVerifyFindsFlippedBitsInTheIndex(t *testing.T) {
+	long.Slow(t)
 	for _, name := range []string{"5.3.3-rich", "4.9.7-rich", "5.5.0-clean"} {
 		eachFlip(t, name, func(dir string) func(*rand.Rand) (string, int64) {
 			return func(rng *rand.Rand) (string, int64) {

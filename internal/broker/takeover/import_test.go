@@ -10,6 +10,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
@@ -180,6 +181,7 @@ func leaveWork(r *rocketMQ) {
 // A kill, a power cut or a fail-over leaves any prefix of the import in the log. The next master can be the same
 // broker, with its takeover at either stage, or a slave that has only the log.
 func TestImportContinuesAfterEachRecord(t *testing.T) {
+	long.Slow(t)
 	t.Parallel()
 	first := newRocketMQ(t)
 	leaveWork(first)

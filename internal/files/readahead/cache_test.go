@@ -118,6 +118,7 @@ func TestOneGoroutineServesManyQueues(t *testing.T) {
 // The same reader scans on one disk, and makes exact reads on another.
 func TestSparseReaderFollowsTheCostsOfItsDisk(t *testing.T) {
 	long.WithoutRace(t)
+	long.Slow(t)
 	for name, d := range map[string]device{
 		"SSD":          ssd,
 		"volume":       volume,
