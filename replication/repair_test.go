@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication"
@@ -114,6 +115,7 @@ func (l intactLog) wasRepaired(t *testing.T, e *end) {
 // If no node has the records, a new slave stores the corrupt bytes and goes on, also after a restart. Both logs are
 // repaired when an intact slave returns.
 func TestCorruptionIsPassedOnAndRepairedLater(t *testing.T) {
+	long.Slow(t)
 	t.Parallel()
 	storetest.Each(t, corruptions, func(t *testing.T, corrupt func(*end, intactLog)) {
 		master, intact, l := filledMaster(t)
@@ -222,6 +224,7 @@ func TestCopiedFieldWithoutChecksumIsRepaired(t *testing.T) {
 
 // A record that is larger than an answer is repaired, and so is one below the range that is compared.
 func TestLargeRecordIsRepaired(t *testing.T) {
+	long.Slow(t)
 	t.Parallel()
 	o := storeOptions
 	o.SegmentSize = 16 << 20
