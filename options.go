@@ -82,8 +82,8 @@ type Options struct {
 
 	// Retention selects the segments to delete. By default none are. [Store.SetRetention] changes it.
 	Retention Retention
-	// PauseRetention keeps all segments, whatever Retention says, until [Store.ResumeRetention] is called. Meanwhile the
-	// caller can load what Retention.Readers returns, or open a scheduler. [Store.Retain] deletes nothing either.
+	// PauseRetention keeps all segments, whatever Retention says, until [Store.ResumeRetention] is called. Meanwhile
+	// the caller can load what Retention.Readers returns, or open a scheduler. [Store.Retain] deletes nothing either.
 	PauseRetention bool
 
 	// Strict makes [Store.Get] verify all records, and fail at a corrupt one. By default Get skips that, and lists it

@@ -1,3 +1,5 @@
+//lint:file-ignore SA1019 these tests protect the deprecated names
+
 package store_test
 
 import (

@@ -12,7 +12,8 @@ import (
 var update = flag.Bool("update-settings", false, "write the tables in docs/settings.md")
 
 func TestManualIsCurrent(t *testing.T) {
-	part := manualtest.Part{Page: "../../../docs/settings.md", Command: "go test ./internal/broker/config -update-settings"}
+	part := manualtest.Part{Page: "../../../docs/settings.md"}
+	part.Command = "go test ./internal/broker/config -update-settings"
 	part.Source = "internal/broker/config/table.go"
 	part.Check(t, listSettings(), *update)
 	part.Source = "internal/broker/config/omissions.go"
