@@ -17,7 +17,9 @@ var disk = os.TempDir()
 // InMemory makes [testing.T.TempDir] use a tmpfs in a run with -short. TestMain calls it. It changes nothing if TMPDIR
 // is set, or if the machine has no tmpfs with enough space.
 func InMemory() {
-	flag.Parse()
+	if !flag.Parsed() {
+		flag.Parse()
+	}
 	if !testing.Short() || os.Getenv("TMPDIR") != "" {
 		return
 	}
