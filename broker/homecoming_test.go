@@ -116,6 +116,7 @@ func TestMasterCountsPullsAtSlavesOnce(t *testing.T) {
 	pull(two, 2)
 	await(b.master)
 	must(t, one.Close())
+	waitfor.Equal(t, "usable slaves", 1, b.master.UsableSlaves)
 	one = b.addSlave(first)
 	pull(one, 5)
 	await(b.master)
