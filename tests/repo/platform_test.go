@@ -16,7 +16,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/long"
 )
 
 // listed is a package in the output of go list, which has dependencies first, and packages again with their
@@ -131,7 +131,7 @@ func (i importer) Import(path string) (*types.Package, error) { return i(path) }
 
 // The module and its tests compile on all supported platforms.
 func TestSupportedPlatformsCompile(t *testing.T) {
-	skipSlowTypes(t)
+	long.Full(t)
 	for _, platform := range []string{"linux/arm64", "darwin/arm64", "darwin/amd64"} {
 		t.Run(strings.ReplaceAll(platform, "/", " "), func(t *testing.T) {
 			t.Parallel()
@@ -144,7 +144,7 @@ func TestSupportedPlatformsCompile(t *testing.T) {
 
 // On other platforms, the compiler reports the reason in one error.
 func TestUnsupportedPlatformsAreRefused(t *testing.T) {
-	skipSlowTypes(t)
+	long.Full(t)
 	for platform, why := range map[string]string{
 		"linux/386":     "warmlog_needs_a_64_bit_platform",
 		"linux/arm":     "warmlog_needs_a_64_bit_platform",
@@ -164,11 +164,5 @@ func TestUnsupportedPlatformsAreRefused(t *testing.T) {
 				t.Errorf("%v, without %s:\n%s", err, why, out)
 			}
 		})
-	}
-}
-
-func skipSlowTypes(t *testing.T) {
-	if storetest.RaceDetector {
-		t.Skip("needs a build without the race detector: it makes the test six times slower")
 	}
 }
