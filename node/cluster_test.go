@@ -3,7 +3,6 @@ package node_test
 import (
 	"context"
 	"fmt"
-	"net"
 	"runtime"
 	"strings"
 	"testing"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/node"
@@ -38,7 +38,7 @@ type member struct {
 func newMember(t *testing.T, name string) *member {
 	m := &member{t: t, dir: t.TempDir()}
 	m.options.ClientAddress = name + "-clients"
-	m.options.Replication = replication.Options{Name: name, Listen: "127.0.0.1:0"}
+	m.options.Replication = replication.Options{Name: name, Listen: testport.Address(t)}
 	m.options.Store.SegmentSize = 1 << 20
 	m.options.Store.QueueFileSize = 20_000
 	m.options.Store.IndexEntries = 4096
@@ -54,9 +54,6 @@ func (m *member) open() *member {
 	storetest.Must(m.t, err)
 	m.t.Cleanup(func() { n.Close() })
 	m.Node = n
-	if address, ok := n.Replication().Address().(*net.TCPAddr); ok {
-		m.options.Replication.Listen = address.String()
-	}
 	return m
 }
 

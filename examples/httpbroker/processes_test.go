@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"net"
 	"net/url"
 	"os"
 	"os/exec"
@@ -12,11 +11,11 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"testing"
 
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/node"
 )
@@ -148,21 +147,6 @@ func (p *process) receives(want ...[]string) {
 	})
 }
 
-var usedPorts atomic.Int32
-
-// freeAddress returns a port below those that the kernel assigns, so that it stays free while its node is down.
-func freeAddress(t *testing.T) (address string) {
-	waitfor.Success(t, "a free port", func() error {
-		address = fmt.Sprint("127.0.0.1:", 20000+(os.Getpid()*1009+int(usedPorts.Add(1)))%12000)
-		connection, err := net.Listen("tcp", address)
-		if err != nil {
-			return err
-		}
-		return connection.Close()
-	})
-	return address
-}
-
 // server is a node that a test can stop and start again.
 type server struct {
 	*process
@@ -171,7 +155,7 @@ type server struct {
 }
 
 func startServer(t *testing.T, args ...string) *server {
-	s := &server{address: freeAddress(t)}
+	s := &server{address: testport.Address(t)}
 	s.args = append([]string{"serve", "-listen", s.address, "-dir", t.TempDir(), "-backlog", "131072"}, args...)
 	s.restart(t)
 	return s
@@ -235,9 +219,9 @@ type cluster struct {
 }
 
 func startPair(t *testing.T) (c cluster, master, slave *server) {
-	ha := freeAddress(t)
+	ha := testport.Address(t)
 	master = startServer(t, "-ha", ha)
-	slave = startServer(t, "-ha", freeAddress(t), "-master", ha)
+	slave = startServer(t, "-ha", testport.Address(t), "-master", ha)
 	slave.follows(master)
 	return cluster{t, master.address + "," + slave.address}, master, slave
 }
