@@ -17,7 +17,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// After a kill the next start reads only the log above the last checkpoint, and reads it once.
+// After a kill the next start reads only the log above the last checkpoint, and at most twice: a second scanner
+// looks for the ends of batches.
 func TestRecoveryReadsOnlyAboveCheckpoint(t *testing.T) {
 	const segments, size = 200, 32 << 10
 	p := plan{Dir: t.TempDir(), SegmentSize: size, Queues: 2, Messages: segments * size / 3 / 800}
@@ -48,8 +49,8 @@ func TestRecoveryReadsOnlyAboveCheckpoint(t *testing.T) {
 		}
 	})
 	// Allow for the rest of the last segment, which is searched for records after the end, for queues, small files,
-	// and the residency probe.
-	if most := end - covered + size + 256<<10; used.Bytes > most {
+	// and the residency probe. At each segment the scanners discard a block or two.
+	if most := (end-covered)*9/4 + size + 128<<10; used.Bytes > most {
 		t.Errorf("%d bytes read; the checkpoint does not cover %d", used.Bytes, end-covered)
 	}
 	t.Logf("%d bytes read in %d calls, %d not covered, of %d", used.Bytes, used.Calls, end-covered, end)
