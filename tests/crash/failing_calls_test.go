@@ -100,10 +100,11 @@ func TestFailedSystemCallsAreReported(t *testing.T) {
 }
 
 // storeCalls returns the injected failures in an strace log that concern files of the store. It omits zero-filling, which
-// the background repeats without a report.
+// the log and the reserve repeat without a report.
 func storeCalls(log, dir string) (calls []string) {
 	for line := range strings.Lines(log) {
-		zeroFill := strings.Contains(line, "/commitlog/") && strings.Contains(line, `"`+strings.Repeat(`\0`, 16))
+		isPrepared := strings.Contains(line, "/commitlog/") || strings.Contains(line, "/warmlog/reserve/")
+		zeroFill := isPrepared && strings.Contains(line, `"`+strings.Repeat(`\0`, 16))
 		if strings.Contains(line, "(INJECTED)") && strings.Contains(line, dir) && !zeroFill {
 			calls = append(calls, strings.TrimSpace(line))
 		}
