@@ -11,6 +11,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -125,20 +126,30 @@ func TestStoreWorksOnADiskThatStaysFull(t *testing.T) {
 
 		s = storetest.Create(t, dir, o)
 		storetest.Whole(t, s, "orders", queues-1, rounds)
-		disktest.Fill(t, disk)
+		fillBetweenSpends(t, s, disk)
 		must(t, s.DeleteTopic(t.Context(), "doomed"))
 		appendUntilFull(t, s, 1, 5000)
-		disktest.Fill(t, disk)
+		fillBetweenSpends(t, s, disk)
 		must(t, s.Close())
 		disktest.Fill(t, disk)
 
 		s = storetest.Create(t, dir, o)
-		disktest.Fill(t, disk)
+		fillBetweenSpends(t, s, disk)
 		deleteOldSegments(t, s)
 		disktest.Free(t, filler)
 		awaitAppend(t, s)
 		must(t, s.Close())
 	})
+}
+
+// fillBetweenSpends fills a disk while a store does not spend its reserve. A checkpoint in the background would
+// otherwise free space in the middle of the filling, and lose it: no reserve holds against a concurrent writer.
+func fillBetweenSpends(t *testing.T, s *warmlog.Store, disk string) {
+	t.Helper()
+	must(t, parts.Of(s).Reserve.SpendHeadroom(func() error { // for its lock: without an error it frees nothing
+		disktest.Fill(t, disk)
+		return nil
+	}))
 }
 
 // Each segment has waiting messages. Their copies find space although the disk was filled while the store was closed.
