@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
@@ -292,6 +294,11 @@ func TestPreallocatedSegmentSurvivesFullDisk(t *testing.T) {
 				made = []string{"in use already"}
 			}
 		}
+		waitfor.AtLeast(t, "the disk space of the second segment", fullSegment, func() int64 { // it follows the name
+			info, err := os.Stat(filepath.Join(layout.Store(f.dir).CommitLog(), layout.FileName(fullSegment)))
+			must(t, err)
+			return fsutil.Allocated(info)
+		})
 		disktest.Fill(t, f.disk)
 		f.untilFull()
 		if st := f.s.Stats(); st.Written < 2*fullSegment-200_000 || st.Written >= 2*fullSegment {
