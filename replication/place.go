@@ -14,13 +14,11 @@ func (n *Node) place(h *hello) (welcome, error) {
 		Name: n.o.Name, SegmentSize: n.log.SegmentSize(), Epochs: es, From: ends.Min, End: ends.Written,
 		Flush: n.o.AckFlushed, DeadAfter: n.o.DeadAfter, Term: st.Term, Policy: st.Policy,
 	}
-	if len(h.Epochs) == 0 && es.Shared(nil, h.End) < 0 && max(h.Min, ends.Min) < min(h.End, ends.Written) {
-		h.Epochs = es // a restored backup has no epochs: the comparison of the common part decides
-	}
+	ours := core.History{Epochs: es, Min: ends.Min, End: ends.Written}
+	h.Epochs = ours.EpochsOf(h.history())
 	if h.Purpose != toFollow && es.Shared(h.Epochs, h.End) < h.End { // the other node would truncate its log
 		w.Tail = n.tail(ends)
 	}
-	ours := core.History{Epochs: es, Min: ends.Min, End: ends.Written}
 	var last int64 // of the part that both logs have
 	var err error
 	lacksNothing := h.Purpose == toComplete && h.Wants == wantsMissing && !ours.IsNeededBy(h.history())

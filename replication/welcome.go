@@ -101,7 +101,10 @@ func (c *copier) accept(ctx context.Context, w *welcome) error {
 		Keep: w.From, From: w.From, End: w.End, Term: w.Term, Policy: w.Policy, Flush: w.Flush,
 	}
 	if w.StartOver {
-		e.Keep = w.Shared
+		var err error
+		if e.Keep, err = c.n.expiredUpTo(w); err != nil {
+			return err
+		}
 	}
 	if ends := c.n.log.Ends(); e.Keep < ends.Written && ends.Written > ends.Min {
 		removed := ends.Written - e.Keep

@@ -11,6 +11,7 @@ package snapshot
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -44,6 +45,8 @@ type marker struct {
 	Min    int64  `json:"min"`
 	// RecordsExpiry is set if the source had an offset for [layout.ReadExpired].
 	RecordsExpiry bool `json:"recordsExpiry"`
+	// Epochs are those in the source's state of replication: see [Origin]. Releases up to 353cd65 record none.
+	Epochs json.RawMessage `json:"epochs,omitempty"`
 }
 
 var (
@@ -276,5 +279,6 @@ func (c *copier) finish(begin, end int64) error {
 	}
 	return markerFile(c.to).Write(marker{
 		Source: string(c.Paths), Min: begin, End: end, Newest: checkpoint.PhysicTime, RecordsExpiry: c.recordsExpiry,
+		Epochs: readEpochs(c.Paths),
 	})
 }

@@ -54,12 +54,29 @@ func (h *History) isBehind(other *History) bool {
 	return other.newest().After(h.newest())
 }
 
+// EpochsOf returns the epochs of another log for Place and Supply. A restored backup has none. If a part of it lies
+// within this log, it gets the epochs of this log, and the caller compares the bytes of that part.
+func (h *History) EpochsOf(other *History) Epochs {
+	overlaps := max(h.Min, other.Min) < min(h.End, other.End)
+	if len(other.Epochs) == 0 && overlaps && h.Epochs.Shared(nil, other.End) < other.Min {
+		return h.Epochs
+	}
+	return other.Epochs
+}
+
+// CannotCompare reports whether another log has records, but neither an epoch nor a byte in the range of this log. It
+// may be an old backup of this log, or all that is left of another one.
+func (h *History) CannotCompare(other *History) bool {
+	return len(other.Epochs) == 0 && !other.isEmpty() && other.End <= h.Min
+}
+
 // Place returns up to where the log of a slave has the history of this one, and whether the slave has to start over; or
 // why it cannot follow.
 //
 //	the slave has nothing                              it starts over, with the oldest record
 //	its log is a part of this one                      it continues at its end
 //	… but ends below the oldest record                 it starts over
+//	… and has no epochs that show it                   it is truncated at its beginning, and starts over
 //	it has more, of an abandoned epoch                 it is truncated
 //	it has more, of an epoch that is newer             refused: this master was replaced
 //	it has more, of the same epoch                     refused: this master has lost messages
@@ -78,6 +95,9 @@ func (h *History) Supply(slave *History) (shared int64, startOver bool, err erro
 	// A log whose records have all expired continues if it can: its queues keep their numbering.
 	if slave.isEmpty() && (slave.End == 0 || shared != slave.End || shared < h.Min || shared > h.End) {
 		return 0, true, nil
+	}
+	if h.CannotCompare(slave) { // a truncation keeps its records in quarantine
+		return slave.Min, true, nil
 	}
 	const advice = "move its directory aside to copy this log"
 	switch {

@@ -84,9 +84,7 @@ func (p *process) offerTo(
 	theirs *core.History, place func(ours, theirs *core.History) (int64, bool, error),
 ) (offer, error) {
 	ours := core.History{Epochs: p.state.Epochs, End: p.end()}
-	if len(theirs.Epochs) == 0 && ours.Epochs.Shared(nil, theirs.End) < 0 && min(theirs.End, ours.End) > 0 {
-		theirs.Epochs = ours.Epochs // a restored backup: the records decide
-	}
+	theirs.Epochs = ours.EpochsOf(theirs)
 	from, _, err := place(&ours, theirs)
 	return offer{log: p.log, Welcomed: core.Welcomed{
 		Name: p.name, Address: p.name, Epochs: ours.Epochs, Keep: from, From: from, End: ours.End,
