@@ -113,6 +113,7 @@ func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 		Reserve: s.reserve, Threshold: s.threshold, Flushed: s.options.Durability == Flushed,
 		ReplicasRefusal: s.replicasRefusal, ReplaceTombstones: s.replaceTombstones,
 		Reader: s.reader, QueueIDs: s.queues.IDs,
+		FormerEnd: s.recovered.FormerEnd, SyncHadFailed: s.recovered.State.SyncFailed,
 		Disk: mapfile.DiskOf(s.cache), Files: s.cache, WriteRaw: s.appendRaw, Losses: s.findLosses,
 	})
 	s.startLoops()

@@ -56,7 +56,7 @@ func (d *driver) init(n *Node) {
 	}
 	config := core.Config{
 		Name: o.Name, Address: n.advertised(), Run: randomID(),
-		Machine: n.state.machine(), Flushed: parts.Of(n.log.Store).Flushed,
+		Machine: machineOf(n.state.paths), Flushed: parts.Of(n.log.Store).Flushed,
 		Elected: o.Lease != nil, Init: o.Init, Master: o.Master == nil, Force: o.AcceptLoss,
 		RocketMQ: o.Protocol == RocketMQ, Acks: o.Acks, DeadAfter: o.DeadAfter, MaxSlaves: o.MaxLinks,
 	}

@@ -1,16 +1,13 @@
 package replication
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
-	"strings"
-	"sync"
 	"sync/atomic"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/reserve"
 	"github.com/warmlog/warmlog/internal/store/parts"
@@ -42,6 +39,8 @@ func openState(store *warmlog.Store) (*stateFile, error) {
 	}
 	f.state.Store(st)
 	if st.ID != "" {
+		migrateMount(st, f.paths)
+		st.Doubt = cmp.Or(st.Doubt, storeDoubt(store, st))
 		return f, nil
 	}
 	var old format1State
@@ -83,23 +82,3 @@ func (f *stateFile) probe() {
 	defer f.writing.unlock()
 	_ = f.file().Write(f.get())
 }
-
-// machine identifies the place of the store. Its state file stands for all files: it is changed in place, and so often
-// that a program which restores only changed files replaces it, too.
-func (f *stateFile) machine() core.Machine {
-	m := core.Machine{Boot: bootID()}
-	if m.Files, m.Mount = fsutil.Identify(f.paths.State()); m.Mount != "" {
-		m.Mount = m.Boot + "/" + m.Mount
-	}
-	return m
-}
-
-// bootID identifies the current start of the machine, or of this process if that is not known. A process that was
-// killed loses nothing of its log, but a machine that was restarted can.
-var bootID = sync.OnceValue(func() string {
-	id, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
-	if err != nil { // only Linux has it
-		return process
-	}
-	return strings.TrimSpace(string(id))
-})

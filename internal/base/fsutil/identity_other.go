@@ -8,13 +8,17 @@ import (
 	"syscall"
 )
 
-func Identify(path string) (file, mount string) {
+// FileID returns the number of the inode, which APFS does not use again.
+func FileID(path string) string {
 	info, err := os.Stat(path)
 	if err != nil {
-		return "", ""
+		return ""
 	}
 	if s, ok := info.Sys().(*syscall.Stat_t); ok {
-		file = fmt.Sprint(s.Ino)
+		return fmt.Sprint(s.Ino)
 	}
-	return file, ""
+	return ""
 }
+
+func VolumeID(string) string { return "" }
+func MountID(string) string  { return "" }

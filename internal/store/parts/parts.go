@@ -30,6 +30,10 @@ type Parts struct {
 	Reserve   *reserve.Reserve
 	Threshold *pagecache.Threshold
 	Flushed   bool // the store syncs each record before it is acknowledged
+	// FormerEnd is the physical offset that a log had reached before Open found it shorter, or 0.
+	FormerEnd int64
+	// SyncHadFailed is set if the last writer has recorded a failed sync of the log.
+	SyncHadFailed bool
 	// QueueIDs is [consumequeue.Table.IDs] of the store. It dispatches nothing.
 	QueueIDs func(topic string) []int32
 	// WriteRaw is warmlog.Replica.AppendRaw without its wait for a sync.

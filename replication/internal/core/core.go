@@ -138,14 +138,8 @@ func (o *Observed) apply(c *Core) {
 
 // start records that the log is open, and gives the node its first role.
 func (c *Core) start() {
-	s, m := &c.state, c.config.Machine
-	if s.Boot == "" || c.evidence != Doubtful { // else the release 34fa308 finds its own reason for doubt
-		s.Boot = m.Boot
-	}
-	s.Files = m.Files
-	if c.evidence < Kept {
-		s.Mount = "" // a further restart does not improve the evidence
-	}
+	s := &c.state
+	s.open(c.config.Machine, c.evidence)
 	if len(s.Epochs) > 0 && !s.holdsTerm() { // it may have promised something before the restart
 		c.link.promise = promise{to: s.Term.Owner, term: s.Term, until: c.now + c.config.DeadAfter}
 	}

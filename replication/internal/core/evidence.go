@@ -1,9 +1,13 @@
 package core
 
+import "cmp"
+
 // Machine identifies the place where a node runs.
 type Machine struct {
-	Boot  string // changes when the machine is restarted
-	Mount string // also changes when the file system is mounted again; empty: unknown
+	Boot string // changes when the machine is restarted
+	// Mount changes whenever the unsynced pages of the log can be lost: when the machine is restarted, and when the file
+	// system was unmounted in between. Empty: unknown.
+	Mount string
 	Files string // changes when the files of the store are replaced by copies; empty: unknown
 }
 
@@ -13,7 +17,8 @@ type Evidence uint8
 const (
 	// Doubtful logs prove nothing: they may have lost their tail.
 	Doubtful Evidence = iota
-	// Likely logs were closed, flushed, or only their process was killed. A snapshot of a volume looks the same.
+	// Likely logs were closed or flushed, or their process was killed and their file system has stayed mounted. A
+	// snapshot of a volume looks like a closed or flushed log.
 	Likely
 	// Kept logs were closed, and have stayed in the same mounted file system since they were whole.
 	Kept
@@ -21,22 +26,44 @@ const (
 	Current
 )
 
-// judge returns the evidence for a log when its node starts, and the reason if it is doubtful.
+// judge returns the evidence for a log when its node starts, and the reason if it is doubtful. Missing evidence is
+// doubt: an unknown part of the machine equals no saved one.
 func (s *State) judge(m Machine) (Evidence, string) {
+	isOpen := s.Boot != ""
+	unsynced := isOpen && !s.Flushed // acknowledged records may have been in memory only
 	switch {
 	case s.Doubt != "":
 		return Doubtful, s.Doubt
 	case len(s.Epochs) == 0:
 		return Doubtful, "the log is new, or a restored backup"
-	case s.Files != m.Files && s.Files != "":
+	case s.Files != m.Files && s.Files != "" && m.Files != "":
 		return Doubtful, "the files of the store are copies, and may be a restored snapshot"
 	case s.Incomplete > 0:
 		return Doubtful, "the node was stopped while it copied another log"
-	case s.Boot != m.Boot && s.Boot != "" && !s.Flushed:
+	case !isOpen && s.Files == "" && s.Opened == "" && s.Term == Term{}:
+		return Kept, "" // the release 34fa308 has closed it, and its rules still apply
+	case unsynced && s.Boot != m.Boot:
 		return Doubtful, "the machine was restarted while the log was open"
-	case s.Boot == "" && s.Files == "": // the release 34fa308 has closed it, and its rules still apply
-	case s.Boot != "" || s.Mount != m.Mount || m.Mount == "":
+	case unsynced && cmp.Or(s.Opened, s.Mount, unknownMount) != m.Mount:
+		return Doubtful, "the node was not closed, and its file system may have been mounted again since"
+	case s.Files == "" || m.Files == "":
+		return Doubtful, "the system does not show whether the files of the store are copies"
+	case isOpen || s.Mount != m.Mount || m.Mount == "":
 		return Likely, ""
 	}
 	return Kept, ""
+}
+
+// unknownMount is saved in place of an empty [Machine.Mount]. No machine has it.
+const unknownMount = "unknown"
+
+// open records the machine on which a log with some evidence is open from now on.
+func (s *State) open(m Machine, e Evidence) {
+	if s.Boot == "" || e != Doubtful { // else the release 34fa308 finds its own reason for doubt
+		s.Boot = m.Boot
+	}
+	s.Files, s.Opened = m.Files, cmp.Or(m.Mount, unknownMount)
+	if e < Kept {
+		s.Mount = "" // a further restart does not improve the evidence
+	}
 }

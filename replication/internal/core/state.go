@@ -40,6 +40,8 @@ type State struct {
 	// Files and Mount are those of the [Machine] on which the log was last known to be whole.
 	Files string `json:"files,omitempty"`
 	Mount string `json:"mount,omitempty"`
+	// Opened is the Mount of the machine on which the node has started last. The release 353cd65 drops it.
+	Opened string `json:"opened,omitempty"`
 	// Flushed: each record was on disk when this node acknowledged it.
 	Flushed bool `json:"flushed,omitempty"`
 	// Doubt is why the log may lack records that this node has acknowledged, until it has caught up or led.
