@@ -1,5 +1,5 @@
 // Command warmlog reads, checks, repairs and writes message stores in RocketMQ's formats, replicates them, and
-// runs a broker.
+// runs a broker or a name service.
 //
 // Results go to standard output. Errors, notes and progress bars go to standard error. The exit code is 0 for
 // success, 1 if the command failed or found corruption or a difference, and 2 for misuse. After a first signal the
@@ -124,7 +124,7 @@ report that, and their exit code is 1.
 	}
 	root.PersistentFlags().BoolVar(&a.json, "json", false, "print JSON, one object per line")
 	root.AddCommand(a.cat(), a.get(), a.find(), a.inspect(), a.verify(), a.diff(), a.residency(), a.append(), a.repair(), a.backup(),
-		a.master(), a.replicate(), a.serve(), a.cluster(), a.demo())
+		a.master(), a.replicate(), a.serve(), a.nameService(), a.cluster(), a.demo())
 	a.registerVersion(root)
 	a.noteStart(root)
 	showReadableDefaults(root)

@@ -3,15 +3,12 @@ package main
 import (
 	"context"
 	"fmt"
-	"io"
 	"log/slog"
 	"net"
-	"path/filepath"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/warmlog/warmlog/broker"
-	"github.com/warmlog/warmlog/broker/nameservice"
 )
 
 // servingJSON is the output of serve with --json. It is printed once the broker accepts clients.
@@ -72,26 +69,6 @@ and --disk-limits delete nothing. Give --retention at each start to delete messa
 	return cmd
 }
 
-// startNameService starts the name service in the process of a broker, and adds it to the broker's name servers.
-func startNameService(address string, o *broker.Options) (*nameservice.Server, error) {
-	limits := o.Remoting
-	limits.Logger = o.Logger
-	names := nameservice.NewServer(limits)
-	names.Users = o.Users
-	if err := names.OpenConfig(filepath.Join(o.Dir, "config", "kvConfig.json")); err != nil {
-		names.Close()
-		return nil, err
-	}
-	l, err := net.Listen("tcp", address)
-	if err != nil {
-		names.Close()
-		return nil, err
-	}
-	go func() { _ = names.Serve(l) }() // until Close
-	o.NameServers = append(o.NameServers, l.Addr().String())
-	return names, nil
-}
-
 func (a *app) runServe(ctx context.Context, f *serveFlags) error {
 	isKept := keepAdopted(&f.Settings, f.given)
 	o, err := f.options()
@@ -105,11 +82,14 @@ func (a *app) runServe(ctx context.Context, f *serveFlags) error {
 			"keys", strings.Join(f.unused, " "))
 	}
 	if f.nameService != "" {
-		names, err := startNameService(f.nameService, &o)
+		limits := o.Remoting
+		limits.Logger = o.Logger
+		names, address, err := startNameService(f.nameService, o.Dir, limits, o.Users)
 		if err != nil {
 			return err
 		}
 		defer names.Close()
+		o.NameServers = append(o.NameServers, address)
 	}
 	if f.lease.url != "" {
 		lease, err := f.lease.open(o.Cluster + "/" + o.Name)
@@ -155,14 +135,8 @@ func (a *app) runServe(ctx context.Context, f *serveFlags) error {
 		}
 	}
 	a.flush()
-	ctx, stop := context.WithCancel(ctx)
+	ctx, stop := a.untilEOF(ctx, f.untilEOF)
 	defer stop()
-	if f.untilEOF {
-		go func() {
-			_, _ = io.Copy(io.Discard, a.in)
-			stop()
-		}()
-	}
 	<-ctx.Done()
 	f.drain.run(context.WithoutCancel(ctx), b, o.Logger)
 	return s.run(ctx, b.Close)

@@ -58,11 +58,10 @@ func (f *serveFlags) register(cmd *cobra.Command) {
 	flags.StringVarP(&f.file, config.FileFlag, "c", "", "`file` with settings, such as RocketMQ's broker.conf")
 	f.drain.register(cmd)
 	flags.Var(typed.Duration(&f.grace, defaultGrace), "grace", "maximum duration of the shutdown after a signal")
-	flags.BoolVar(&f.untilEOF, "until-eof", false, "shut down at the end of standard input")
-	_ = flags.MarkHidden("until-eof") // for parent processes
+	registerUntilEOF(cmd, &f.untilEOF)
 	config.Assign(flags, config.General)
 
-	flags.StringVar(&f.nameService, "name-service", "127.0.0.1:9876", "address of its own name service")
+	flags.StringVar(&f.nameService, "name-service", defaultNameService, "address of its own name service")
 	flags.StringVar(&f.http, "http", "",
 		"address of the status page, /metrics, /healthz and /debug/pprof/, without authentication (default none)")
 	config.Assign(flags, config.Addresses)
@@ -176,10 +175,7 @@ func (f *serveFlags) options() (o broker.Options, err error) {
 		Transactions: broker.TransactionOptions{
 			Timeout: f.CheckAfter, CheckInterval: f.CheckEvery, MaxChecks: f.MaxChecks, MaxOpen: f.MaxOpenHalves,
 		},
-		Remoting: remoting.Options{
-			RequireTLS: f.RequireTLS, MaxFrame: f.MaxFrame, MaxConns: f.MaxConns, MaxUnanswered: f.MaxUnanswered,
-			MaxMemory: f.MaxMemory, Idle: f.Idle,
-		},
+		Remoting: connectionOptions(&f.Settings),
 		Store: warmlog.Options{
 			SegmentSize: f.SegmentSize, LockWait: f.LockWait, MaxUnsynced: f.MaxUnsynced, MaxBody: f.MaxBody,
 			RecordCRC: f.RecordCRC, NoIndex: !f.Index, Policy: f.Policy, Memory: f.Memory(),
@@ -206,4 +202,12 @@ func (f *serveFlags) options() (o broker.Options, err error) {
 	}
 	o.Remoting.TLS, o.Users, err = f.access.load(f.Dir)
 	return o, err
+}
+
+// connectionOptions returns the limits for the clients of a broker or name service.
+func connectionOptions(s *config.Settings) remoting.Options {
+	return remoting.Options{
+		RequireTLS: s.RequireTLS, MaxFrame: s.MaxFrame, MaxConns: s.MaxConns, MaxUnanswered: s.MaxUnanswered,
+		MaxMemory: s.MaxMemory, Idle: s.Idle,
+	}
 }

@@ -4,8 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"sync/atomic"
 	"time"
+
+	"github.com/spf13/cobra"
 )
 
 const (
@@ -56,4 +59,21 @@ func (s *shutdown) run(ctx context.Context, do func() error) error {
 			return fmt.Errorf("%w after %v, waiting for %v; the next start recovers the store as after a crash", errAbandoned, s.grace, s.step.Load())
 		}
 	}
+}
+
+func registerUntilEOF(cmd *cobra.Command, isSet *bool) {
+	cmd.Flags().BoolVar(isSet, "until-eof", false, "shut down at the end of standard input")
+	_ = cmd.Flags().MarkHidden("until-eof") // for parent processes
+}
+
+// untilEOF returns a context that, if the flag --until-eof is set, also ends with the standard input.
+func (a *app) untilEOF(ctx context.Context, isSet bool) (context.Context, context.CancelFunc) {
+	ctx, stop := context.WithCancel(ctx)
+	if isSet {
+		go func() {
+			_, _ = io.Copy(io.Discard, a.in)
+			stop()
+		}()
+	}
+	return ctx, stop
 }

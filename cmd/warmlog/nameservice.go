@@ -1,0 +1,145 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"os"
+	"path/filepath"
+
+	"github.com/spf13/cobra"
+	"github.com/warmlog/warmlog/broker/acl"
+	"github.com/warmlog/warmlog/broker/nameservice"
+	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/broker/config"
+)
+
+// defaultNameService is reachable from this machine only.
+const defaultNameService = "127.0.0.1:9876"
+
+// nameServiceJSON is the output of nameservice with --json. It is printed once the service accepts clients.
+type nameServiceJSON struct {
+	Address string `json:"address"`
+}
+
+// nameServiceUsage has the settings of serve that apply to a name service. A text replaces the help of serve.
+var nameServiceUsage = map[string]string{
+	"dir":             "directory for ordered topics and other key-value pairs; each name service needs its own",
+	"listen":          "address for brokers and clients",
+	"require-tls":     "refuse brokers and clients without TLS",
+	"max-frame":       "maximum `size` of a request",
+	"max-connections": "maximum connections",
+	"max-unanswered":  "",
+	"max-memory":      "",
+	"idle-timeout":    "",
+}
+
+type nameServiceFlags struct {
+	config.Settings
+	table    config.Table
+	access   accessFlags
+	untilEOF bool
+}
+
+func (a *app) nameService() *cobra.Command {
+	var f nameServiceFlags
+	cmd := &cobra.Command{
+		Use:   "nameservice",
+		Short: "Run a name service without a broker",
+		Long: `nameservice runs the name service of serve alone. Brokers register there, and clients ask it
+which brokers have a topic. Without flags it is reachable from this machine only.
+
+Name services exchange nothing. Run two or more, and give all of them to each broker
+(--namesrv), each client and mqadmin. After a restart, the brokers register again.
+docs/scaling.md shows how to add and remove groups of brokers.
+
+With --admin-file only that user may register brokers and change routes: the name service
+does not get the other users from the brokers. All clients may read routes.`,
+		Example: `  warmlog nameservice
+  warmlog nameservice --listen :9876 --dir /data/names --admin-file /etc/warmlog/admin --require-tls`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := f.check(); err != nil {
+				return misuse{err}
+			}
+			return a.runNameService(cmd.Context(), &f)
+		},
+	}
+	f.register(cmd)
+	groupHelp(cmd)
+	return cmd
+}
+
+func (f *nameServiceFlags) register(cmd *cobra.Command) {
+	f.Settings = config.Defaults()
+	f.Dir, f.Listen = "warmlog-names", defaultNameService
+	for _, setting := range f.Table() {
+		if usage, applies := nameServiceUsage[setting.Name]; applies {
+			setting.Usage = cmp.Or(usage, setting.Usage)
+			f.table = append(f.table, setting)
+		}
+	}
+	f.table.Register(cmd.Flags())
+	registerUntilEOF(cmd, &f.untilEOF)
+	config.Assign(cmd.Flags(), config.General)
+	f.access.register(cmd)
+	config.Assign(cmd.Flags(), config.Security)
+}
+
+func (f *nameServiceFlags) check() error {
+	if f.Dir == "" {
+		return errors.New("--dir must not be empty")
+	}
+	if _, _, err := net.SplitHostPort(f.Listen); err != nil {
+		return fmt.Errorf("--listen: %w", err)
+	}
+	return f.table.Check()
+}
+
+func (a *app) runNameService(ctx context.Context, f *nameServiceFlags) error {
+	// Without this, a wrong directory would show only when the first pair is saved.
+	if err := os.MkdirAll(f.Dir, 0o755); err != nil {
+		return fmt.Errorf("--dir: %w", err)
+	}
+	certificate, users, err := f.access.load(f.Dir)
+	if err != nil {
+		return err
+	}
+	o := connectionOptions(&f.Settings)
+	o.TLS, o.Logger = certificate, a.logger(slog.LevelInfo)
+	names, address, err := startNameService(f.Listen, f.Dir, o, users)
+	if err != nil {
+		return err
+	}
+	defer names.Close()
+	if a.json {
+		_ = writeJSON(a.out, nameServiceJSON{address})
+	} else {
+		printf(a.out, "name service at %s\nnext: give this address to 'warmlog serve --namesrv'\n", address)
+	}
+	a.flush()
+	ctx, stop := a.untilEOF(ctx, f.untilEOF)
+	defer stop()
+	<-ctx.Done()
+	return nil
+}
+
+// startNameService starts a name service that keeps its key-value pairs in dir, and returns its address.
+func startNameService(listen, dir string, o remoting.Options, users *acl.Table) (*nameservice.Server, string, error) {
+	names := nameservice.NewServer(o)
+	names.Users = users
+	if err := names.OpenConfig(filepath.Join(dir, "config", "kvConfig.json")); err != nil {
+		names.Close()
+		return nil, "", err
+	}
+	l, err := net.Listen("tcp", listen)
+	if err != nil {
+		names.Close()
+		return nil, "", err
+	}
+	go func() { _ = names.Serve(l) }() // until Close
+	return names, l.Addr().String(), nil
+}
