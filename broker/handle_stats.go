@@ -75,6 +75,9 @@ func (b *Broker) runtimeInfo(_ *remoting.Request, answer *remoting.Command) erro
 			table["inSyncNodes"] = strings.Join(log.InSync, ",")
 		}
 	}
+	for i, f := range b.Faults() {
+		table[fmt.Sprint("fault", i+1)] = f.String()
+	}
 	if log.Loss != "" {
 		table["promotionLoss"] = log.Loss
 	}

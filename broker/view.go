@@ -14,6 +14,7 @@ func (b *Broker) newView() view {
 		HasConsumer: func(group string) bool { return len(b.consumers.MemberIDs(group)) > 0 },
 		Broadcasts:  b.broadcasts,
 		Draining:    b.Draining,
+		Faults:      b.Faults,
 	}})
 }
 

@@ -81,7 +81,9 @@ var descs = func() map[string]*prometheus.Desc {
 	add := func(name, help string, labels ...string) {
 		all[name] = prometheus.NewDesc("warmlog_"+name, help, labels, nil)
 	}
-	add("healthy", "1 if the store works without restrictions, and replication lets a master accept messages.")
+	add("healthy", "1 if the store works without restrictions, replication lets a master accept messages, "+
+		"and no fault lasts but an absent slave.")
+	add("fault", "1 for each kind of lasting fault of the group.", "name")
 	add("condition", "1 for each current restriction or warning.", "name")
 	add("master", "1 if the store is the master.")
 	add("log_offset_bytes", "Physical offsets of the log. The rate of the position written is the write throughput.", "position")
@@ -153,10 +155,13 @@ func oneIf(b bool) int64 {
 }
 
 func (c *collector) Collect(to chan<- prometheus.Metric) {
-	s, err := scrape(to), c.store.Health()
-	s.set("healthy", oneIf(err == nil && c.replicationRefusal() == ""))
+	s, err, faults := scrape(to), c.store.Health(), c.faults()
+	s.set("healthy", oneIf(err == nil && c.replicationRefusal() == "" && !slices.ContainsFunc(faults, isUnhealthy)))
 	if errors.Is(err, warmlog.ErrClosed) {
 		return
+	}
+	for _, f := range slices.CompactFunc(faults, func(a, b replication.Fault) bool { return a.Name == b.Name }) {
+		s.set("fault", 1, f.Name)
 	}
 	s.store(c.store)
 	s.activity(c.activity)

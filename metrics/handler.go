@@ -40,7 +40,7 @@ const (
 //   - /metrics has the metrics of a [Collector], of the process, and of each Lagger that is a [prometheus.Collector].
 //   - /healthz has status 503 if the store is closed, a condition refuses appends, or a master lacks disk space,
 //     slaves or its lease, or is starting. Otherwise it has 200. The body lists the reasons, the conditions,
-//     and the replicas that are disconnected or far behind.
+//     the lasting faults of the group, and the replicas that are disconnected or far behind.
 func Handler(store *warmlog.Store, laggers ...Lagger) http.Handler {
 	h := &handler{collector: newCollector(store, laggers), began: time.Now(), busy: make(chan struct{}, 1)}
 	h.histories = histories{}

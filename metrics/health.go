@@ -8,7 +8,9 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/base/fault"
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/replication"
 )
 
 // replicationRefusal returns why replication lets a master accept no messages, or an empty string.
@@ -27,10 +29,27 @@ func (c *collector) replicationRefusal() string {
 	return ""
 }
 
+// faults returns the lasting faults of the group.
+func (c *collector) faults() []replication.Fault {
+	switch {
+	case c.view != nil && c.view.Broker != nil:
+		return c.view.Broker.Faults()
+	case c.node != nil:
+		return c.node.Status().Faults
+	}
+	return nil
+}
+
+// isUnhealthy reports whether a fault restricts this node. An absent slave does not, and may have been removed.
+func isUnhealthy(f replication.Fault) bool { return f.Name != fault.SlaveAbsent.Name }
+
 // problems returns a line for each restriction or warning, and reports whether one of them refuses appends.
 func (c *collector) problems(conditions []warmlog.Condition) (lines []string, refuses bool) {
 	if refusal := c.replicationRefusal(); refusal != "" {
 		lines, refuses = append(lines, refusal), true
+	}
+	for _, f := range c.faults() {
+		lines = append(lines, f.String())
 	}
 	lines = append(lines, c.replicaProblems()...)
 	for _, one := range conditions {

@@ -104,7 +104,7 @@ func (n *Node) authenticate(l *link) (nonce []byte, err error) {
 	}
 	if old {
 		_, err := negotiate(spoken, versions{Oldest: 1})
-		return nil, n.refuseVersions(l, err)
+		return nil, n.refuse(l, err)
 	}
 	got, err := l.receiveProof(nonceSize + halfSize)
 	if err != nil {

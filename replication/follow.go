@@ -5,11 +5,10 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
-	"strings"
 	"sync"
 	"time"
-	"unicode"
 
+	"github.com/warmlog/warmlog/internal/base/fault"
 	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
@@ -47,6 +46,7 @@ const (
 func (n *Node) followMaster(ctx context.Context, named string) {
 	var logged causes
 	var redirect string
+	n.unfollowed.Store(nil)
 	for wait, turn := minRetry, 0; ctx.Err() == nil; {
 		addresses := n.masterAddresses(named)
 		address := cmp.Or(redirect, addresses[turn%len(addresses)])
@@ -80,6 +80,7 @@ func (n *Node) followMaster(ctx context.Context, named string) {
 		if n.log.Ends().Written > had || p != last && p.placed.Load() && time.Since(began) >= time.Second {
 			wait = minRetry
 		}
+		n.noteFailure(address, err, p != last && p.placed.Load())
 		if logged.isNew(err) {
 			n.o.Logger.Info("no connection to the master, retrying", "error", err)
 		}
@@ -118,12 +119,7 @@ type causes struct {
 // isNew reports whether an error differs from the last one, or is an old one again. Digits do not count: ports and
 // offsets change.
 func (c *causes) isNew(err error) bool {
-	text := strings.Map(func(r rune) rune {
-		if unicode.IsDigit(r) {
-			return -1
-		}
-		return r
-	}, err.Error())
+	text := fault.Pattern(err.Error())
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	last, at := c.last, c.at

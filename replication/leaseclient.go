@@ -2,8 +2,11 @@ package replication
 
 import (
 	"context"
+	"errors"
+	"sync/atomic"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/base/fault"
 	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
@@ -11,6 +14,8 @@ import (
 type leaseClient struct {
 	n         *Node
 	refreshes chan chan<- error // of callers that need the current state
+	// unreadable is the error of the last read, or nil. A read can take longer than a fault is remembered.
+	unreadable atomic.Pointer[error]
 }
 
 // rereadInterval is the time between two reads of a lease that is vacant or has failed.
@@ -24,14 +29,17 @@ func (c *leaseClient) watch() {
 	for n.ctx.Err() == nil {
 		next, waiter, err := c.next(last)
 		if err == nil {
+			c.unreadable.Store(nil)
+			n.faults.Observe(fault.LeaseFailing, "read", nil)
 			_ = n.driver.step(n.ctx, core.Watched{Cluster: next.toCore()})
 		}
 		if waiter != nil {
 			waiter <- err
 		}
 		if last = next; err != nil && n.ctx.Err() == nil {
+			c.unreadable.Store(&err)
 			if logged.isNew(err) {
-				n.o.Logger.Warn("the lease cannot be read: this node keeps its role", "error", err)
+				n.o.Logger.Info("the lease cannot be read: this node keeps its role", "error", err)
 			}
 			last = Cluster{}
 			sleep(n.ctx, rereadInterval)
@@ -91,6 +99,7 @@ func (c *leaseClient) call(a core.Action) core.Event {
 	case core.Acquire:
 		candidate := Candidate{Member: Member(a.Member), Epoch: a.Epoch, Revision: a.Revision, Replace: a.Replace}
 		term, err := lease.Acquire(n.ctx, candidate)
+		c.observe("acquire", err)
 		return core.Acquired{Lease: term.toCore(), Err: err}
 	case core.Renew:
 		if a.Probe {
@@ -99,6 +108,7 @@ func (c *leaseClient) call(a core.Action) core.Event {
 		ctx, cancel := context.WithTimeout(n.ctx, a.Within)
 		defer cancel()
 		term, err := lease.Renew(ctx, termOf(a.Lease))
+		c.observe("renew", err)
 		if err != nil {
 			return core.Renewed{Lease: a.Lease, Err: err}
 		}
@@ -110,7 +120,9 @@ func (c *leaseClient) call(a core.Action) core.Event {
 		for i, m := range a.Members {
 			members[i] = Member(m)
 		}
-		return core.Stored{Epoch: a.Lease.Epoch, Err: lease.SetInSync(ctx, termOf(a.Lease), members)}
+		err := lease.SetInSync(ctx, termOf(a.Lease), members)
+		c.observe("change the in-sync set", err)
+		return core.Stored{Epoch: a.Lease.Epoch, Err: err}
 	case core.Release:
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(n.ctx), n.o.DeadAfter)
 		defer cancel()
@@ -119,6 +131,14 @@ func (c *leaseClient) call(a core.Action) core.Event {
 		}
 	}
 	return core.Released{}
+}
+
+// observe records the result of a request. The errors of this package are answers of a lease that works.
+func (c *leaseClient) observe(request string, err error) {
+	if errors.Is(err, ErrLeaseTaken) || errors.Is(err, ErrNotInSync) || errors.Is(err, ErrLeaseLost) {
+		err = nil
+	}
+	c.n.faults.Observe(fault.LeaseFailing, request, err)
 }
 
 func (t Term) toCore() core.Lease {

@@ -24,6 +24,9 @@ type link struct {
 
 	secretForm int // index of the form of the secret that a connecting node offers
 
+	caller  string      // the name in the hello of an accepted connection
+	refused atomic.Bool // this node has sent a refusal
+
 	trusted bool // each read has its own deadline
 	writing lock // held while a frame is written
 

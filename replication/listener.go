@@ -62,8 +62,10 @@ func (n *Node) identifyLimit() time.Duration {
 }
 
 // serve determines the protocol of a connection, and serves it.
-func (n *Node) serve(ctx context.Context, conn net.Conn) error {
+func (n *Node) serve(ctx context.Context, conn net.Conn) (err error) {
 	defer n.connections.remove(conn)
+	var name string
+	defer func() { n.observeRefusal(conn, name, err) }()
 	if err := conn.SetDeadline(time.Now().Add(n.identifyLimit())); err != nil {
 		return err
 	}
@@ -86,7 +88,9 @@ func (n *Node) serve(ctx context.Context, conn net.Conn) error {
 	switch {
 	case string(first) == greeting:
 		_, _ = l.r.Discard(len(greeting)) // it is buffered
-		return n.serveWarmlog(l)
+		err := n.serveWarmlog(l)
+		name = l.caller
+		return err
 	case first[0] == tlsRecord:
 		return reject("the client requires TLS, and this node has no certificate")
 	case first[0] >= 0x80:
@@ -99,7 +103,7 @@ func (n *Node) serve(ctx context.Context, conn net.Conn) error {
 		return n.serveRocketMQ(ctx, l)
 	})
 	if refused := (*refusal)(nil); errors.As(err, &refused) {
-		return reject("%s", refused.Reason)
+		return reject("%w", refused)
 	}
 	return err
 }

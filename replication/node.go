@@ -10,6 +10,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/base/fault"
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/replication/internal/core"
 )
@@ -38,7 +39,9 @@ type Node struct {
 	documents documents
 	repairs   *repairs
 
-	incompatible causes // of refusals for the protocol version
+	faults *fault.List
+	// unfollowed is the end of the last connection with a master in this role; nil: there was none.
+	unfollowed atomic.Pointer[failure]
 
 	driver  driver
 	master  master
@@ -112,6 +115,7 @@ func start(store *warmlog.Store, o Options) (*Node, error) {
 		return nil, err
 	}
 	n.done.Go(func() { n.repairs.run(n.ctx) })
+	n.done.Go(n.watchFaults)
 	if n.listener != nil {
 		n.done.Go(n.accept)
 	}
@@ -121,7 +125,7 @@ func start(store *warmlog.Store, o Options) (*Node, error) {
 // newNode returns a node without a role.
 func newNode(store *warmlog.Store, o Options, state *stateFile) *Node {
 	n := &Node{log: store.Replica(), o: o, state: state, connections: connections{max: o.MaxLinks}}
-	n.repairs = newRepairs(n)
+	n.repairs, n.faults = newRepairs(n), fault.NewList(o.Logger)
 	n.closeOnce = sync.OnceValue(n.close)
 	n.ctx, n.stop = context.WithCancel(context.Background())
 	n.master.n, n.master.peers, n.master.showing = n, map[string]*peer{}, newLock()
@@ -187,6 +191,7 @@ func (n *Node) close() error {
 // shutDown ends the goroutines and connections of the node, and releases the store.
 func (n *Node) shutDown() error {
 	n.closing.Store(true)
+	n.faults.Close()
 	n.stop()
 	n.changed.Changed()
 	var err error

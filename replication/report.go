@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"syscall"
 
+	"github.com/warmlog/warmlog/internal/base/fault"
 	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
@@ -28,6 +29,11 @@ func (n *Node) ask(address string) core.Answered {
 	case err != nil && ctx.Err() != nil:
 		err = fmt.Errorf("no answer within %v", n.o.DeadAfter)
 	}
+	var refused error
+	if isLastingRefusal(err) {
+		refused = err
+	}
+	n.faults.Observe(fault.Refused, address, refused)
 	return core.Answered{Address: address, Report: report, Err: err}
 }
 

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+
+	"github.com/warmlog/warmlog/internal/base/fault"
 )
 
 // serveRocketMQ sends the log to a RocketMQ slave, up to the high watermark.
@@ -34,6 +36,7 @@ func (n *Node) serveRocketMQ(ctx context.Context, l *link) (err error) {
 	if err := n.master.join(p); err != nil {
 		return err
 	}
+	n.faults.Observe(fault.Refusing, caller(l.conn, ""), nil)
 	return l.duplex(ctx, func() error { return receiveReports(l) }, func(ctx context.Context) error { return n.feedRocketMQ(ctx, l, from) })
 }
 

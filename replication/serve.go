@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/base/fault"
 	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
@@ -47,14 +48,19 @@ func (n *Node) serveWarmlog(l *link) error {
 	}
 	version, err := negotiate(spoken, offered)
 	if err != nil {
-		return n.refuseVersions(l, err)
+		return n.refuse(l, err)
 	}
 	them, err := decode[hello](kindHello, b)
 	if err != nil {
 		return err
 	}
+	n.faults.Observe(fault.Refusing, caller(l.conn, ""), nil)
+	l.caller = them.Name
 	if err := n.check(&them); err != nil {
 		return n.refuse(l, err)
+	}
+	if them.Purpose != toFollow { // a slave has further checks before it
+		n.faults.Observe(fault.Refusing, caller(l.conn, them.Name), nil)
 	}
 	if err := l.trust(); err != nil {
 		return err
@@ -73,7 +79,7 @@ func (n *Node) serveWarmlog(l *link) error {
 	s.donor = newDonor(n, l)
 	l.beatWithin(them.DeadAfter)
 	err = s.serve()
-	if r := (*refusal)(nil); errors.As(err, &r) {
+	if r := (*refusal)(nil); errors.As(err, &r) && !l.refused.Load() {
 		return n.refuse(l, r)
 	}
 	return err
@@ -137,12 +143,13 @@ func (n *Node) check(h *hello) error {
 // refuse sends the reason of a refusal, and returns it.
 func (n *Node) refuse(l *link, reason error) error {
 	n.counters.refused.Add(1)
+	l.refused.Store(true)
 	r, ok := reason.(*refusal)
 	if !ok {
 		r = &refusal{Reason: reason.Error()}
 	}
 	_ = l.sendJSON(kindRefuse, r) // the connection may be closed
-	return fmt.Errorf("%w: %s", ErrRefused, r.Reason)
+	return fmt.Errorf("%v: %w", ErrRefused, r)
 }
 
 // serveSlave serves a slave until the connection or ctx ends.
@@ -171,6 +178,7 @@ func (s *server) serveSlave(ctx context.Context) (err error) {
 		if err := s.n.driver.step(ctx, nil); err != nil { // saves the address of the slave before it confirms a record
 			return err
 		}
+		s.n.faults.Observe(fault.Refusing, caller(s.link.conn, s.them.Name), nil)
 		s.n.o.Logger.Info("a slave has connected", "slave", s.them.Name, "address", s.peer.address, "from", w.From)
 		return s.stream(ctx, w.From)
 	})

@@ -36,6 +36,9 @@ type Status struct {
 	// it.
 	Behind *int64 `json:"behindBytes,omitempty"`
 
+	// Faults are the lasting faults that this node knows of, by name and subject. It may still serve.
+	Faults []Fault `json:"faults,omitempty"`
+
 	Counters Counters `json:"counters"`
 }
 
@@ -89,6 +92,9 @@ func (n *Node) Status() Status {
 			Refused: n.counters.refused.Load(), Broken: n.counters.broken.Load(), Late: n.counters.late.Load(),
 			Repaired: n.repairs.store.Patches(),
 		},
+	}
+	for _, f := range n.faults.Lasting() {
+		s.Faults = append(s.Faults, Fault(f))
 	}
 	if a := n.Address(); a != nil {
 		s.Address = a.String()

@@ -63,15 +63,6 @@ func decodeWelcome(b []byte) (welcome, error) {
 	return decode[welcome](kindWelcome, b)
 }
 
-// refuseVersions refuses a node without a common version. Unlike other refusals it is logged as a warning, because a
-// slave of version 1 cannot report it.
-func (n *Node) refuseVersions(l *link, reason error) error {
-	if n.incompatible.isNew(reason) {
-		n.o.Logger.Warn("a node is refused", "address", l.conn.RemoteAddr(), "error", reason)
-	}
-	return n.refuse(l, reason)
-}
-
 // speaksVersion1 reports whether the node that has greeted speaks version 1, which sends its hello without
 // authentication.
 func (l *link) speaksVersion1() (bool, error) {

@@ -20,6 +20,7 @@ type BrokerView struct {
 	// Broadcasts returns the queues that broadcasting groups read, without offsets: their clients keep those.
 	Broadcasts func() []progress.Lag
 	Draining   func() bool
+	Faults     func() []replication.Fault // including those of replication
 }
 
 // Access is embedded in the node and in the broker. It adds no exported name to them.

@@ -121,7 +121,7 @@ func (c *Core) record(k *contact, a *Answered) {
 		k.led = k.led || r.Role == Leader
 	}
 	if err != nil && c.attempt != nil && k.err == nil {
-		c.notice(slog.LevelWarn, "another node has not been compared with this log",
+		c.notice(slog.LevelInfo, "another node has not been compared with this log",
 			slog.String("address", k.address), slog.Any("error", err))
 	}
 	k.asked, k.tried, k.err, k.report = c.now, true, err, r

@@ -148,11 +148,11 @@ func (c *Core) start() {
 	case c.config.Master && s.Master != "" && c.config.Force:
 		s.Master = ""
 	case c.config.Master && s.Master != "":
-		c.notice(slog.LevelWarn,
+		c.notice(slog.LevelInfo,
 			"another node was promoted: this one is its slave, although it is configured as the master",
 			slog.String("master", s.Master))
 	case !c.config.Master && s.Promoted:
-		c.notice(slog.LevelWarn, "this node was promoted: it is the master, although it is configured as a slave")
+		c.notice(slog.LevelInfo, "this node was promoted: it is the master, although it is configured as a slave")
 	}
 	c.listContacts(nil)
 	if gap := c.knownGap(); c.isMaster() && gap != "" && len(c.contacts) == 0 && !c.config.Force {

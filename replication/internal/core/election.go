@@ -129,21 +129,21 @@ func (c *Core) standForElection() {
 	case slices.ContainsFunc(set, c.self().is):
 		c.startElection(false)
 	case len(set) > 0:
-		c.noteProblem(ErrNotInSync)
+		c.noteProblem(slog.LevelInfo, ErrNotInSync)
 	case c.config.Init && len(s.Epochs) == 0, len(s.Epochs) > 0 && s.ownsLastEpoch() && !s.Elected:
 		c.startElection(true) // the first node of a new cluster, or the master of a static group
 	default:
-		c.noteProblem(errNoSet)
+		c.noteProblem(slog.LevelInfo, errNoSet)
 	}
 }
 
 var errNoSet = errors.New("the cluster has no in-sync set: start a new store with Options.Init, " +
 	"or force the promotion of the node that led last")
 
-func (c *Core) noteProblem(err error) {
+func (c *Core) noteProblem(level slog.Level, err error) {
 	if e := &c.election; e.problem == nil || e.problem.Error() != err.Error() {
 		e.problem = err
-		c.notice(slog.LevelWarn, "this node does not follow an elected leader, and is not the leader",
+		c.notice(level, "this node does not follow an elected leader, and is not the leader",
 			slog.Any("error", err))
 	}
 }
@@ -205,7 +205,7 @@ func (r Acquired) apply(c *Core) {
 	e.acquiring = false
 	if r.Err != nil {
 		if !errors.Is(r.Err, ErrLeaseTaken) {
-			c.noteProblem(r.Err)
+			c.noteProblem(slog.LevelInfo, r.Err)
 		}
 		if c.promoting {
 			c.abandon(r.Err)
@@ -279,7 +279,7 @@ func (r Renewed) apply(c *Core) {
 // resign gives up the lease, and tells the followers, whose promises end with that.
 func (c *Core) resign(cause error) {
 	if cause != nil {
-		c.noteProblem(cause)
+		c.noteProblem(slog.LevelWarn, cause)
 	}
 	var followers []Member
 	for _, s := range c.seen.Slaves {

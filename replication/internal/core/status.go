@@ -14,6 +14,8 @@ type Status struct {
 	// InSync are the names of an elected leader and of the members that keep up, in ascending order.
 	InSync []string
 	Loss   string // what a forced promotion may have lost
+	// Unelected is why the node has not become the leader while the lease is vacant, or nil.
+	Unelected error
 }
 
 // Status returns the current status.
@@ -32,6 +34,9 @@ func (c *Core) Status() Status {
 		s.Waiting = "it hands over to another member"
 	case l != nil && !l.open:
 		s.Waiting = "the in-sync set does not have the whole log yet"
+	}
+	if c.isVacant() {
+		s.Unelected = c.election.problem
 	}
 	if c.lead != nil && c.config.Elected {
 		for _, m := range c.lead.stored {

@@ -1,0 +1,186 @@
+// Package fault tells lasting faults of a group of nodes from passing ones. Each restart of a node makes some attempts
+// of the others fail, so a single failure is no reason for a warning. One that repeats for the patience of its kind is.
+//
+// Invariant: a lasting fault is logged once for each cause and once at its end, and is listed in between. The package
+// stores nothing.
+package fault
+
+import (
+	"cmp"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+	"unicode"
+)
+
+const (
+	// Memory is the time without a failure after which a fault has ended: the other side has stopped trying. It spans
+	// the 30 s between two registrations of a broker.
+	Memory = 45 * time.Second
+
+	// Other nodes choose subjects and causes, so their number and size are limited.
+	maxSubjects = 32 // of each kind
+	maxCauses   = 8  // that are logged for one fault
+	maxCause    = 2 << 10
+)
+
+// Fault is a lasting fault.
+type Fault struct {
+	Name    string // of its kind
+	Subject string // the other node or the request concerned; empty: there is only one
+	Since   time.Time
+	Cause   string // of the last failure, in one line
+}
+
+// List has the faults of one node. All methods may be called concurrently.
+type List struct {
+	logger *slog.Logger
+
+	mu      sync.Mutex
+	entries map[Kind]map[string]*entry // by subject; nil after Close; guarded by mu
+}
+
+type entry struct {
+	first, last time.Time // failures
+	cause       string
+	logged      []string    // the patterns of the causes; empty while the fault is not lasting
+	expiry      *time.Timer // runs for Memory after the last failure
+}
+
+// NewList returns an empty list.
+func NewList(logger *slog.Logger) *List {
+	return &List{logger: logger, entries: map[Kind]map[string]*entry{}}
+}
+
+// Observe records the result of an attempt, or of a look at a state. nil ends the fault. A caller whose fault goes on
+// must repeat the call within [Memory].
+func (l *List) Observe(k Kind, subject string, cause error) {
+	if cause == nil {
+		l.end(k, subject, 0)
+		return
+	}
+	text := oneLine(cause.Error())
+	// The lock is not held here: the handler of the logger may ask for the faults.
+	if age, warn := l.fail(k, subject, text); warn {
+		l.logger.Warn(k.Message, attributes(k, subject, age, slog.String("error", text))...)
+	}
+}
+
+// fail records a failure. It returns the age of the fault, and whether a warning is due.
+func (l *List) fail(k Kind, subject, cause string) (age time.Duration, warn bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	now, e := time.Now(), l.entries[k][subject]
+	if e == nil {
+		if l.entries == nil || len(l.entries[k]) >= maxSubjects {
+			return 0, false
+		}
+		if l.entries[k] == nil {
+			l.entries[k] = map[string]*entry{}
+		}
+		e = &entry{first: now, expiry: time.AfterFunc(Memory, func() { l.end(k, subject, Memory) })}
+		l.entries[k][subject] = e
+	}
+	e.last, e.cause = now, cause
+	e.expiry.Reset(Memory)
+	age, pattern := now.Sub(e.first), Pattern(cause)
+	if age < k.Patience || len(e.logged) >= maxCauses || slices.Contains(e.logged, pattern) {
+		return age, false
+	}
+	e.logged = append(e.logged, pattern)
+	return age, true
+}
+
+// end removes a fault whose last failure has at least an age.
+func (l *List) end(k Kind, subject string, quiet time.Duration) {
+	l.mu.Lock()
+	e := l.entries[k][subject]
+	if e == nil || time.Since(e.last) < quiet {
+		l.mu.Unlock()
+		return
+	}
+	e.expiry.Stop()
+	delete(l.entries[k], subject)
+	l.mu.Unlock()
+	if len(e.logged) > 0 {
+		l.logger.Info("a fault has ended", attributes(k, subject, time.Since(e.first)-quiet)...)
+	}
+}
+
+// Replace is Observe for all subjects of a kind. It ends the faults of those that have no cause.
+func (l *List) Replace(k Kind, causes map[string]error) {
+	var ended []string
+	l.mu.Lock()
+	for subject := range l.entries[k] {
+		if causes[subject] == nil {
+			ended = append(ended, subject)
+		}
+	}
+	l.mu.Unlock()
+	for _, subject := range ended {
+		l.end(k, subject, 0)
+	}
+	for subject, cause := range causes {
+		l.Observe(k, subject, cause)
+	}
+}
+
+// Lasting returns the lasting faults, by name and subject.
+func (l *List) Lasting() (all []Fault) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for k, entries := range l.entries {
+		for subject, e := range entries {
+			if len(e.logged) > 0 {
+				all = append(all, Fault{Name: k.Name, Subject: subject, Since: e.first, Cause: e.cause})
+			}
+		}
+	}
+	slices.SortFunc(all, func(a, b Fault) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Subject, b.Subject))
+	})
+	return all
+}
+
+// Close drops all faults without a log line, and ignores later ones.
+func (l *List) Close() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, entries := range l.entries {
+		for _, e := range entries {
+			e.expiry.Stop()
+		}
+	}
+	l.entries = nil
+}
+
+// attributes returns the arguments of a log line.
+func attributes(k Kind, subject string, age time.Duration, more ...any) []any {
+	all := []any{slog.String("fault", k.Name)}
+	if subject != "" {
+		all = append(all, slog.String("subject", subject))
+	}
+	return append(append(all, slog.Duration("for", age.Round(time.Second))), more...)
+}
+
+// Pattern returns a text without its digits. Two errors with one pattern have the same cause: ports and offsets change.
+func Pattern(text string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.IsDigit(r) {
+			return -1
+		}
+		return r
+	}, text)
+}
+
+// oneLine shortens a text, and replaces its control characters and invalid bytes.
+func oneLine(text string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.IsControl(r) {
+			return ' '
+		}
+		return r
+	}, text[:min(len(text), maxCause)])
+}
