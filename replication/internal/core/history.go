@@ -43,7 +43,10 @@ func (h *History) isBehind(other *History) bool {
 	case other.End == 0 || h.End == 0: // a log whose records have all expired still has their numbering
 		return h.End < other.End
 	case shared < 0: // a restored backup has no epochs; the copy compares its bytes
-		return len(h.Epochs) == 0 && h.End < other.End || h.isEmpty() && !other.isEmpty()
+		if h.isEmpty() && !other.isEmpty() { // an expired log must not go back to the numbering of an older backup
+			return len(other.Epochs) > 0 || h.End < other.End
+		}
+		return len(h.Epochs) == 0 && h.End < other.End
 	case shared >= other.End || shared >= h.End:
 		return h.End < other.End
 	}
