@@ -41,6 +41,17 @@ var faults = []fault{
 	{"force", 2, func(n *node) { n.operate(true) }},
 	{"start with force", 1, (*node).forceStart},
 	{"erase the lease", 1, func(n *node) { n.w.eraseLease() }},
+	{"outlive the lease", 4, (*node).outliveLease},
+	{"restart with other settings", 3, func(n *node) { n.halt(n.configure) }},
+	{"mount again", 2, (*node).remount},
+	{"fail the volume", 5, func(n *node) { n.halt(n.failVolume) }},
+	{"restore a backup", 3, func(n *node) { n.halt(n.restoreBackup) }},
+	{"restore an old backup", 3, (*node).restoreOldBackup},
+	{"expire", 4, (*node).expireEverywhere},
+	{"set acks", 4, (*node).setAcks},
+	{"demote", 2, (*node).demoteToAny},
+	{"switch the master", 3, (*node).switchMaster},
+	{"begin anew", 1, (*node).beginAnew},
 }
 
 // strike is the first part of a history. Each history has its own mix of faults, so that rare combinations occur.
@@ -54,6 +65,7 @@ func (w *world) strike() {
 		}
 	}
 	w.oracle.striking = true
+	ambushes := w.chance(2)
 	for range 2 + w.rand.IntN(10) {
 		if len(mix) == 0 {
 			break
@@ -63,11 +75,7 @@ func (w *world) strike() {
 				n.snapshots = append(n.snapshots, n.snapshot())
 			}
 		}
-		w.runFor(w.between(0, deadAfter>>w.rand.IntN(4)))
-		f, n := mix[w.rand.IntN(len(mix))], w.anyNode()
-		if master := w.master(); master != nil && w.chance(4) {
-			n = master.node
-		}
+		f, n := mix[w.rand.IntN(len(mix))], w.awaitVictim(ambushes && !w.chance(4))
 		w.logf(n, "FAULT %s", f.name)
 		w.totals.Faults++
 		f.strike(n)
@@ -75,6 +83,22 @@ func (w *world) strike() {
 	}
 	w.runFor(w.between(0, 2*deadAfter))
 	w.oracle.striking = false
+}
+
+// awaitVictim lets some time pass, and returns the node that the next fault strikes.
+func (w *world) awaitVictim(ambushes bool) *node {
+	if !ambushes {
+		w.runFor(w.between(0, deadAfter>>w.rand.IntN(4)))
+	} else if n := w.awaitTransition(2 * deadAfter); n != nil {
+		w.runFor(w.between(0, 40*time.Millisecond) * time.Duration(w.rand.IntN(2)))
+		if w.chance(2) {
+			return n
+		}
+	}
+	if master := w.master(); master != nil && w.chance(4) {
+		return master.node
+	}
+	return w.anyNode()
 }
 
 // duration returns how long a fault lasts.
@@ -89,9 +113,11 @@ func (w *world) healAfter(d time.Duration, heal func()) {
 	})
 }
 
-func (n *node) suffer(fault *bool) {
+func (n *node) suffer(fault *bool) { n.sufferFor(fault, n.w.duration()) }
+
+func (n *node) sufferFor(fault *bool, d time.Duration) {
 	*fault, n.disturbed = true, n.w.now
-	n.w.healAfter(n.w.duration(), func() { *fault, n.disturbed = false, n.w.now })
+	n.w.healAfter(d, func() { *fault, n.disturbed = false, n.w.now })
 }
 
 func (w *world) setCut(a, b *node, cut bool) {
@@ -163,9 +189,28 @@ func (n *node) cutAllPower() {
 
 // cutPower restarts the machine, without the records that were not on disk.
 func (n *node) cutPower() {
+	n.boot = strconv.Itoa(n.w.unique())
+	n.loseTail()
+}
+
+// failVolume mounts the volume again after it has failed. The machine goes on.
+func (n *node) failVolume() {
+	lost := n.lost
+	n.loseTail()
+	n.w.reach(remounted, n.lost && !lost)
+}
+
+// remount stops the node, and mounts its volume again before the next start.
+func (n *node) remount() {
+	n.unmounted = true
+	n.stopAndRestart()
+}
+
+// loseTail ends the mount of the file system, and loses records that were not on disk.
+func (n *node) loseTail() {
 	w := n.w
-	n.boot = strconv.Itoa(w.unique())
-	n.suspect = n.suspect || n.state.Boot != "" && !w.flushed
+	n.mount = strconv.Itoa(w.unique())
+	n.suspect = n.suspect || n.state.Boot != "" && n.buffers
 	n.changeDisk(func() {
 		n.cut(n.durable + w.rand.Int64N(n.end()-n.durable+1))
 		n.durable = n.end()
@@ -182,6 +227,10 @@ func (n *node) changeDisk(change func()) {
 	}
 	// Without a lease, nothing but the nodes remembers a term.
 	if !w.elected && before.state.Term.After(n.state.Term) && w.hasMasterBefore(before.state.Term, n) {
+		w.noteUndetectable(n)
+	}
+	// Nor does anything else remember that the number of acks was raised above that of the options.
+	if !w.elected && before.state.Policy.Acks > 0 && n.state.Policy.Acks == 0 && n.options.acks == 0 {
 		w.noteUndetectable(n)
 	}
 }
@@ -213,15 +262,21 @@ func (n *node) restore(from *node, copied bool) {
 			n.files, n.suspect = strconv.Itoa(w.unique()), true
 		}
 	})
+	n.noteRevival()
+	if !copied {
+		n.suspect = true
+		w.noteUndetectable(n)
+	}
+}
+
+// noteRevival records whether the disk of a node has records that no other node has.
+func (n *node) noteRevival() {
+	w := n.w
 	// A snapshot can bring back records that all nodes had lost, and whose epoch has been continued since.
 	if last := n.end() - 1; last >= 0 && !slices.ContainsFunc(w.nodes, func(other *node) bool {
 		return other != n && other.has(last, n.log[last].id)
 	}) {
 		w.oracle.revived = true
-	}
-	if !copied {
-		n.suspect = true
-		w.noteUndetectable(n)
 	}
 }
 
@@ -231,8 +286,6 @@ func (n *node) loseState() {
 		n.state, n.told, n.suspect = core.State{ID: n.name + strconv.Itoa(n.w.unique())}, 0, true
 	})
 	n.w.oracle.rolled = true
-	// Without its epochs, the log cannot show that it has records which the others lack.
-	n.w.excuse(func(c confirmation) bool { return c.holders&(1<<n.index) != 0 || n.w.elected })
 }
 
 // operate is a promotion, or without force the hand-over of an elected leader.
@@ -252,50 +305,26 @@ func (n *node) operate(force bool) {
 	}
 }
 
-// promoteBehindCut promotes a slave that does not reach its master. Other nodes restart, or lose their links, before
-// they follow it.
-func (n *node) promoteBehindCut() {
-	w := n.w
-	if master := w.master(); master != nil {
-		w.cutFor(n, master.node, 4*deadAfter)
+// setAcks changes the number of acks, mostly at the master.
+func (n *node) setAcks() {
+	w, acks := n.w, n.w.drawAcks()
+	if master := w.master(); master != nil && !w.chance(4) {
+		n = master.node
 	}
-	n.operate(false)
-	for p := n.process; p != nil && p.isAlive() && p.promoting && p.promoted == nil && !p.paused && w.failure == nil; {
-		w.runFor(5 * time.Millisecond)
+	if !n.isRunning() {
+		return
 	}
-	for _, other := range w.nodes {
-		if w.chance(2) {
-			w.cutFor(n, other, w.duration())
-		}
-		if other != n && w.chance(3) {
-			other.halt(func() { other.start(false) })
-		}
-	}
+	p := n.process
+	w.reach(acksRaised, p.open && acks > p.quorum.Acks)
+	w.reach(acksLowered, p.open && acks < p.quorum.Acks)
+	w.noteAcks(acks)
+	_ = p.step(core.SetAcks{Acks: acks})
 }
 
-// loseHolders lets a node fall behind. Then it damages one of the others, and keeps the rest away for a while.
-func (n *node) loseHolders() {
-	w := n.w
-	for _, other := range w.nodes {
-		w.cutFor(n, other, deadAfter)
+func (n *node) demoteToAny() {
+	if n.isRunning() {
+		n.process.demote(n.w.anyNode())
 	}
-	w.runFor(deadAfter)
-	damaged := w.anyNode()
-	for _, other := range w.nodes {
-		if other != n && other != damaged && other.process != nil && !w.chance(4) {
-			other.process.kill(true)
-			w.healAfter(w.between(deadAfter, 4*deadAfter), func() { other.start(false) })
-		}
-	}
-	damaged.halt(func() {
-		if w.chance(2) {
-			damaged.cutPower()
-		} else {
-			damaged.restore(damaged, !w.chance(3))
-		}
-		damaged.start(false)
-	})
-	w.runFor(2 * deadAfter)
 }
 
 func (n *node) forceStart() {

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"errors"
 	"time"
 
 	"github.com/warmlog/warmlog/replication/internal/core"
@@ -8,18 +9,11 @@ import (
 
 // follower is the state of a process as a slave.
 type follower struct {
-	named    string // the address of the last Follow
-	turn     int    // chooses between that and the configured one
-	link     *connection
-	promised core.Time
-}
-
-// configuredMaster returns the address of the master in the options.
-func (p *process) configuredMaster() string {
-	if p.w.elected || p.index == 0 {
-		return ""
-	}
-	return p.w.nodes[0].name
+	configured string // the address of the master in the options
+	named      string // the address of the last Follow
+	turn       int    // chooses between that and the configured one
+	link       *connection
+	promised   core.Time
 }
 
 func (p *process) follow(address string) {
@@ -29,7 +23,7 @@ func (p *process) follow(address string) {
 
 // connect connects to the master, or to the node that a refusal has named.
 func (p *process) connect(address string) {
-	if configured := p.configuredMaster(); address == "" {
+	if configured := p.configured; address == "" {
 		if address = p.named; configured != "" && (address == "" || p.turn%2 == 1) {
 			address = configured
 		}
@@ -40,6 +34,7 @@ func (p *process) connect(address string) {
 		return
 	}
 	c := &connection{w: p.w, slave: p, to: to, hello: p.core.Report(), down: stream{heard: p.w.now}}
+	c.heartbeat = min(p.options.deadAfter, to.options.deadAfter) / 4
 	p.link = c
 	c.carry(&c.up, func() {
 		if c.master = to.process; c.master != nil && c.master != p {
@@ -84,13 +79,18 @@ func (p *process) refused(r *refusal) {
 }
 
 func (p *process) welcomed(c *connection, o *offer) {
+	isOlder := p.state.Term.After(o.Term)
 	if err := p.accept(o, o.From); err != nil {
+		p.w.reach(olderTerm, isOlder && !errors.Is(err, core.ErrDiverged))
 		if p.link == c && p.isAlive() {
 			p.reconnect("")
 		}
 		return
 	}
-	c.placed, c.shown = true, core.Never
+	if isOlder {
+		p.w.fail(Fenced, "%s follows %s, whose term is older", p.name, o.Name)
+	}
+	c.placed, c.shown, c.flush = true, core.Never, o.Flush
 	if o.Policy.Confirms {
 		c.shown = o.Policy.Shown
 	}
@@ -119,7 +119,7 @@ func (p *process) receive(c *connection, records []record, visible int64, clock 
 }
 
 func (p *process) acknowledge(c *connection, clock core.Time) {
-	if p.w.ackFlushed {
+	if c.flush {
 		p.durable = p.end()
 	}
 	held := p.end()

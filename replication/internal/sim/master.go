@@ -35,7 +35,7 @@ func (p *process) greet(c *connection) {
 		return
 	}
 	if !p.leads {
-		p.drop(c, &refusal{report: p.core.Report(), follows: cmp.Or(p.named, p.configuredMaster())})
+		p.drop(c, &refusal{report: p.core.Report(), follows: cmp.Or(p.named, p.configured)})
 		return
 	}
 	if i := slices.IndexFunc(p.slaves, func(old *connection) bool { return old.slave.node == c.slave.node }); i >= 0 {
@@ -81,7 +81,7 @@ func (p *process) admit(c *connection) {
 		p.drop(c, nil)
 		return
 	}
-	c.welcomed, c.sent, c.promise = true, o.From, p.quorum.Promise
+	c.welcomed, c.sent, c.promise = true, o.From, min(p.quorum.Promise, c.slave.options.deadAfter)
 	c.toSlave(func() { c.slave.welcomed(c, &o) })
 }
 
@@ -98,7 +98,7 @@ func (p *process) feed(c *connection) {
 	if c.slave.slow && (c.sent > c.Held || p.w.chance(2)) {
 		to = c.sent
 	}
-	if to > c.sent && p.takeCorruption() {
+	if c.sent < p.min || to > c.sent && p.takeCorruption() {
 		p.drop(c, nil)
 		return
 	}
@@ -146,7 +146,7 @@ func (p *process) appendSlaves(all []core.Slave) []core.Slave {
 	return all
 }
 
-func (p *process) waitsForSlaves() bool { return p.w.acks > 0 || p.w.elected }
+func (p *process) waitsForSlaves() bool { return p.quorum.Acks > 0 || p.w.elected }
 
 func (p *process) openLog() {
 	p.open, p.from, p.answered, p.durable = true, p.end(), p.end(), p.end()
@@ -181,7 +181,7 @@ func (p *process) admits() bool {
 		return false
 	}
 	if p.w.elected {
-		return p.w.now < p.until && p.quorum.Live >= p.w.acks
+		return p.w.now < p.until && p.quorum.Live >= p.quorum.Acks
 	}
 	following := 0
 	for _, c := range p.slaves {
@@ -189,7 +189,7 @@ func (p *process) admits() bool {
 			following++
 		}
 	}
-	return following >= p.w.acks
+	return following >= p.quorum.Acks
 }
 
 // produce offers a batch to each node.
@@ -199,6 +199,7 @@ func (w *world) produce() {
 		if p == nil || p.paused || !p.admits() {
 			continue
 		}
+		w.reach(byPromises, w.elected && w.now >= p.quorum.Until)
 		if w.chance(4) {
 			n.append([]record{{id: w.unique(), continues: true}})
 		}

@@ -44,7 +44,7 @@ func (p *process) call(to *node, failed func(error), serve func(server *process,
 			})
 		})
 	}
-	w.after(deadAfter, func() {
+	w.after(p.options.deadAfter, func() {
 		if !done {
 			done = true
 			p.run(func() { failed(errTimeout) })
@@ -73,30 +73,41 @@ func (p *process) ask(to *node) {
 	})
 }
 
-// offer is a welcome with the log of its sender.
+// offer is a welcome with the disk of its sender.
 type offer struct {
 	core.Welcomed
-	log []record
+	disk
+	startsOver bool
 }
 
 // offerTo returns where the log of another node continues.
 func (p *process) offerTo(
 	theirs *core.History, place func(ours, theirs *core.History) (int64, bool, error),
 ) (offer, error) {
-	ours := core.History{Epochs: p.state.Epochs, End: p.end()}
+	ours := core.History{Epochs: p.state.Epochs, Min: p.min, End: p.end()}
 	theirs.Epochs = ours.EpochsOf(theirs)
-	from, _, err := place(&ours, theirs)
-	return offer{log: p.log, Welcomed: core.Welcomed{
-		Name: p.name, Address: p.name, Epochs: ours.Epochs, Keep: from, From: from, End: ours.End,
-		Term: p.state.Term, Policy: p.state.Policy, Flush: p.w.ackFlushed,
+	shared, startsOver, err := place(&ours, theirs)
+	from := shared
+	if startsOver {
+		from = ours.Min
+	}
+	return offer{disk: p.disk, startsOver: startsOver, Welcomed: core.Welcomed{
+		Name: p.name, Address: p.name, Epochs: ours.Epochs, Keep: shared, From: from, End: ours.End,
+		Term: p.state.Term, Policy: p.state.Policy, Flush: p.options.ackFlushed,
 	}}, err
 }
 
 // accept compares the common part of both logs, and lets the core decide on an offer.
 func (p *process) accept(o *offer, compared int64) error {
+	if o.startsOver {
+		return p.startOver(o)
+	}
 	if !slices.Equal(p.log[:compared], o.log[:compared]) {
-		p.w.checkFork(p.node, o.Name)
-		return core.ErrDiverged
+		if p.w.checkFork(p.node, o.Name); p.differs(&o.disk, compared) {
+			return core.ErrDiverged
+		}
+		// The logs differ only where one of them has expired, which no node can see.
+		p.changeDisk(func() { p.log = slices.Concat(o.log[:compared], p.log[compared:]) })
 	}
 	return p.step(o.Welcomed)
 }
@@ -149,6 +160,7 @@ func (p *process) supply(theirs core.Report, wantsLog bool) (o offer, compared i
 	o, err = p.offerTo(log, (*core.History).Supply)
 	o.Copy, compared = true, o.From
 	if !wantsLog {
+		o.startsOver = false
 		o.Epochs, o.Keep, o.From, o.End = log.Epochs, log.End, log.End, log.End
 		return o, max(0, min(p.state.Epochs.Shared(log.Epochs, log.End), p.end())), nil
 	}
@@ -170,10 +182,12 @@ type connection struct {
 	master *process // nil: the hello has not arrived
 	hello  core.Report
 
-	up, down stream
+	up, down  stream
+	heartbeat time.Duration // the longest time between two messages
 
 	// At the slave.
 	placed bool
+	flush  bool  // see core.Welcomed
 	shown  int64 // see core.Policy; core.Never if the master confirms nothing
 	// At the master.
 	core.Slave
@@ -237,16 +251,16 @@ func (p *process) closeConnections() {
 // checkConnections sends heartbeats, and ends connections that have been silent for too long.
 func (p *process) checkConnections() {
 	now := p.w.now
-	if c := p.link; c != nil && now-c.down.heard > deadAfter {
+	if c := p.link; c != nil && now-c.down.heard > p.options.deadAfter {
 		p.reconnect("")
-	} else if c != nil && now-c.up.sent >= deadAfter/4 {
+	} else if c != nil && now-c.up.sent >= c.heartbeat {
 		c.toMaster(func() {})
 	}
 	for i := len(p.slaves) - 1; i >= 0; i-- {
 		switch c := p.slaves[i]; {
-		case now-c.up.heard > deadAfter:
+		case now-c.up.heard > p.options.deadAfter:
 			p.drop(c, nil)
-		case now-c.down.sent >= deadAfter/4:
+		case now-c.down.sent >= c.heartbeat:
 			p.feed(c)
 		}
 	}

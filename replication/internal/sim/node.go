@@ -15,12 +15,15 @@ type record struct {
 }
 
 // disk is the store of a node. Its log is appended to or replaced, so a copy of the struct is a snapshot.
+//
+// The records below min have expired. They stay in the slice, so that the oracle knows the history of the log.
 type disk struct {
 	state core.State
 	log   []record
-	files string // see core.Machine
+	files string       // see core.Machine
+	ranOn core.Machine // at the last start
 
-	durable, visible, limit int64
+	min, durable, visible, limit int64
 	// told is the end of the records that a master has shown to this node as confirmed.
 	told int64
 }
@@ -29,7 +32,7 @@ func (d *disk) end() int64 { return int64(len(d.log)) }
 
 // whole returns the end of the last whole batch at or below a physical offset.
 func (d *disk) whole(end int64) int64 {
-	for end = min(end, d.end()); end > 0 && d.log[end-1].continues; {
+	for end = min(end, d.end()); end > d.min && d.log[end-1].continues; {
 		end--
 	}
 	return end
@@ -41,7 +44,7 @@ func (d *disk) setLimit(limit int64) {
 }
 
 func (d *disk) cut(end int64) {
-	d.log = slices.Clip(d.log[:end])
+	d.log, d.min = slices.Clip(d.log[:end]), min(d.min, end)
 	d.durable, d.visible, d.told = min(d.durable, end), d.whole(d.visible), d.whole(d.told)
 }
 
@@ -53,9 +56,12 @@ type node struct {
 	index int
 	name  string
 	disk
-	boot      string
-	snapshots []disk
-	process   *process // nil: the node does not run
+	options     settings
+	buffers     bool // it has run without settings.flushed
+	boot, mount string
+	unmounted   bool // the volume is mounted again before the next start
+	snapshots   []disk
+	process     *process // nil: the node does not run
 
 	// The faults that last.
 	slow    bool // each message takes long, and the node copies one record with each
@@ -66,12 +72,15 @@ type node struct {
 
 	// suspect is set if the log may have lost records since the node has caught up or led.
 	suspect bool
+	// lost is set if a fault has taken a record that the node had confirmed, until its next start.
+	lost bool
 	// disturbed is when a fault has last struck the node or one of its links.
 	disturbed core.Time
 }
 
 func newNode(w *world, index int) *node {
-	n := &node{w: w, index: index, name: string(rune('a' + index)), boot: "first"}
+	n := &node{w: w, index: index, name: string(rune('a' + index)), boot: "first", mount: "first"}
+	n.configure()
 	n.wipe()
 	return n
 }
@@ -95,30 +104,45 @@ func (n *node) start(force bool) {
 		return
 	}
 	w := n.w
+	if n.unmounted {
+		n.unmounted = false
+		n.loseTail()
+	}
 	config := core.Config{
 		Name: n.name, Address: n.name, Run: n.name + strconv.Itoa(w.unique()) + "-",
-		Machine: core.Machine{Boot: n.boot, Mount: n.boot, Files: n.files}, Flushed: w.flushed,
+		Machine: n.machine(), Flushed: n.options.flushed,
 		Elected: w.elected, Init: n.index == 0 && !w.oracle.formed, Master: n.index == 0, Force: force,
-		Acks: w.acks, DeadAfter: deadAfter, MaxSlaves: maxNodes,
+		Acks: n.options.acks, DeadAfter: n.options.deadAfter, MaxSlaves: maxNodes,
 	}
 	for _, other := range w.nodes {
 		if other != n && !w.elected {
 			config.Replicas = append(config.Replicas, other.name)
 		}
 	}
-	w.logf(n, "starts with %d records, force %v: %+v", n.end(), force, n.state)
-	n.suspect = n.suspect || n.state.Incomplete > 0
+	w.logf(n, "starts with %d records, force %v, %+v: %+v", n.end(), force, n.options, n.state)
+	n.suspect = n.suspect || n.state.Incomplete > 0 || n.lacksEvidence(config.Machine)
+	n.ranOn = config.Machine
 	n.limit = max(n.limit, n.visible)
 	p := &process{node: n, core: core.New(config, n.state), forcedSince: w.now}
+	if !w.elected && n.index > 0 {
+		p.configured = w.nodes[0].name
+	}
 	n.process, n.disturbed = p, w.now
+	w.checkEvidence(p)
 	w.oracle.forced = w.oracle.forced || force
 	p.tick()
+}
+
+// lacksEvidence reports whether a start cannot be told from one after a restore, or after a failure of the volume.
+func (n *node) lacksEvidence(m core.Machine) bool {
+	wasBuffering := n.state.Boot != "" && n.buffers
+	return m.Files == "" || n.ranOn.Files == "" || wasBuffering && (m.Mount == "" || n.ranOn.Mount == "")
 }
 
 // append appends records to the log.
 func (n *node) append(records []record) {
 	n.log = append(n.log, records...)
-	if n.w.flushed {
+	if n.options.flushed {
 		n.durable = n.end()
 	}
 	n.setLimit(n.limit)

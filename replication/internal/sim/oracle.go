@@ -22,6 +22,8 @@ const (
 	// Known: even after a loss beyond the guarantee, only force removes a record from a node that knows it as
 	// confirmed.
 	Known Rule = "only force removes records that a node knows as confirmed"
+	// Evident: a node that has lost a record which it has confirmed doubts its log, unless it cannot see the fault.
+	Evident Rule = "a log that has lost confirmed records proves nothing"
 	// Matching: logs with the same epoch have the same records in it.
 	Matching Rule = "an epoch has one content"
 	// OneLeader: with a lease, at most one node accepts messages.
@@ -43,6 +45,10 @@ type confirmation struct {
 	holders, losers uint8
 }
 
+// offers reports whether a take-over can find a record in a log. Without epochs, a log cannot show that it has records
+// which the others lack.
+func (d *disk) offers(c *confirmation) bool { return d.has(c.at, c.id) && len(d.state.Epochs) > 0 }
+
 // oracle knows what the nodes have promised.
 //
 // A record is beyond the guarantee once each node that must have it has lost it, or an operator has forced a take-over
@@ -57,6 +63,7 @@ type oracle struct {
 	split    bool
 	forced   bool // an operator has asked for force
 	replaced bool // that has replaced the in-sync set, and no epoch has begun since
+	demoted  bool // an operator has told a node which master to follow
 	cloned   bool // two nodes have had one identity
 	revived  bool // a snapshot has records that no other node has
 	rolled   bool // a fault has changed a log or the lease in a way that no node can detect
@@ -130,16 +137,36 @@ func (w *world) checkComplete(n *node) {
 	}
 }
 
-func (w *world) checkTruncation(n *node, to int64) {
-	if to < n.told && !w.oracle.forced {
-		w.fail(Known, "%s removes the records from %d to %d", n.name, to, n.told)
+// checkTruncation fails if a node must not remove the records above a physical offset. It may remove those that have
+// expired in the log for which it starts over.
+func (w *world) checkTruncation(p *process, to int64) {
+	isExpired := func(at int64) bool {
+		return at < p.min || p.successor != nil && at < p.successor.min && p.successor.has(at, p.log[at].id)
+	}
+	if to < p.told && !isExpired(p.told-1) && !w.oracle.forced {
+		w.fail(Known, "%s removes the records from %d to %d", p.name, to, p.told)
 	}
 	for _, c := range w.oracle.confirmed {
-		if c.at >= to && n.has(c.at, c.id) {
-			w.fail(Kept, "%s removes the record at %d", n.name, c.at)
+		if c.at >= to && p.has(c.at, c.id) && !isExpired(c.at) {
+			w.fail(Kept, "%s removes the record at %d", p.name, c.at)
 			return
 		}
 	}
+}
+
+// checkTerm fails if a node saves an earlier term than it has.
+func (w *world) checkTerm(p *process, t core.Term) {
+	if p.state.Term.After(t) {
+		w.fail(Fenced, "%s goes back from the term %v to %v", p.name, p.state.Term, t)
+	}
+}
+
+// checkEvidence fails if a node starts without doubt although it has lost records.
+func (w *world) checkEvidence(p *process) {
+	if p.lost && !w.oracle.rolled && p.core.Report().Evidence != core.Doubtful {
+		w.fail(Evident, "%s trusts its log", p.name)
+	}
+	p.lost = false
 }
 
 // checkFork handles two logs that differ where their epochs are equal. A backup has no epochs.
@@ -179,8 +206,9 @@ func (w *world) excuse(isExcused func(c confirmation) bool) {
 // noteLoss records that a fault has changed the disk of a node, which had another content before.
 func (w *world) noteLoss(n *node, before *disk) {
 	for i := range w.oracle.confirmed {
-		if c := &w.oracle.confirmed[i]; before.has(c.at, c.id) && !n.has(c.at, c.id) {
+		if c := &w.oracle.confirmed[i]; before.has(c.at, c.id) && !n.offers(c) {
 			c.losers |= 1 << n.index
+			n.lost = n.lost || n.process == nil && c.holders&(1<<n.index) != 0
 		}
 	}
 	w.excuseLostByHolders()
@@ -189,7 +217,7 @@ func (w *world) noteLoss(n *node, before *disk) {
 // noteLateLoss records that a node has lost records before they were confirmed with its acknowledgement.
 func (w *world) noteLateLoss(n *node) {
 	for i := range w.oracle.confirmed {
-		if c := &w.oracle.confirmed[i]; c.holders&(1<<n.index) != 0 && !n.has(c.at, c.id) {
+		if c := &w.oracle.confirmed[i]; c.holders&(1<<n.index) != 0 && !n.offers(c) {
 			c.losers |= 1 << n.index
 		}
 	}
@@ -201,7 +229,7 @@ func (w *world) excuseLostByHolders() {
 	for i := range w.oracle.confirmed {
 		c := &w.oracle.confirmed[i]
 		for _, n := range w.nodes {
-			if n.has(c.at, c.id) {
+			if n.offers(c) {
 				c.losers &^= 1 << n.index
 			}
 		}
@@ -218,7 +246,7 @@ func (w *world) excuseLostByMembers() {
 	w.excuse(func(c confirmation) bool {
 		return !slices.ContainsFunc(w.lease.inSync, func(m core.Member) bool {
 			n := w.nodeAt(m.Address)
-			return c.losers&(1<<n.index) == 0 || n.has(c.at, c.id)
+			return c.losers&(1<<n.index) == 0 || n.offers(&c)
 		})
 	})
 }
@@ -242,6 +270,13 @@ func (w *world) noteEpoch(p *process) {
 		w.noteForce(p.node)
 	}
 	w.checkComplete(p.node)
+	w.reach(lateLog, p.min > 0)
+	w.reach(expiredLog, p.min > 0 && p.min == p.end())
+	w.reach(brokenPromise, w.elected && slices.ContainsFunc(w.nodes, func(n *node) bool {
+		other := n.process
+		return other != nil && other != p && other.promised > w.now && other.link != nil && other.link.to.process != nil &&
+			other.link.to.process.open
+	}))
 	if !o.latest.After(p.state.Term) {
 		o.latest, o.begun = p.state.Term, p.snapshot()
 	}
@@ -257,7 +292,7 @@ func (w *world) noteForce(n *node) {
 	o.forced, o.split = true, true
 	w.excuse(func(c confirmation) bool {
 		return !n.has(c.at, c.id) && (wasSplit || !slices.ContainsFunc(w.nodes, func(other *node) bool {
-			return other.has(c.at, c.id) && len(other.state.Epochs) > 0 && w.wasReachable(n, other)
+			return other.offers(&c) && w.wasReachable(n, other)
 		}))
 	})
 }

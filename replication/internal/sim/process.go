@@ -13,6 +13,8 @@ type process struct {
 	core *core.Core
 	seen core.Observed
 	asks []string
+	// successor is the log for which this one starts over, or nil.
+	successor *disk
 
 	paused  bool
 	backlog []func() // of a paused process
@@ -65,6 +67,9 @@ func (p *process) tick() {
 	look := func() {
 		if p.w.chance(4) {
 			p.durable = p.end()
+		}
+		if p.w.expires && p.w.chance(4<<p.index) {
+			p.expireSome()
 		}
 		p.checkConnections()
 		p.watchLease()
@@ -123,7 +128,7 @@ func (p *process) settle() {
 
 func (p *process) observe() {
 	p.seen = core.Observed{
-		End: p.end(), Whole: p.whole(p.end()), Visible: p.visible, Full: p.full || p.broken,
+		Min: p.min, End: p.end(), Whole: p.whole(p.end()), Visible: p.visible, Full: p.full || p.broken,
 		Linked: p.link != nil && p.link.placed, Promised: p.promised, Slaves: p.appendSlaves(p.seen.Slaves[:0]),
 	}
 	if p.broken {
@@ -136,11 +141,11 @@ func (p *process) execute(actions []core.Action) (err error) {
 	p.w.totals.Steps++
 	var failure error
 	for _, a := range actions {
-		if p.crashIn--; p.crashIn == 0 {
-			p.w.crash(p)
-		}
-		if !p.isAlive() {
+		if p.mayCrash(); !p.isAlive() {
 			return errReset
+		}
+		if p.w.ambush.awaited != 0 {
+			p.w.noteTransition(p.node, transitionOf(a))
 		}
 		if p.w.trace != nil {
 			p.w.logf(p.node, "   %T %+v", a, a)
@@ -161,6 +166,13 @@ func (p *process) execute(actions []core.Action) (err error) {
 		return failure
 	}
 	return err
+}
+
+// mayCrash is a place where the process can die.
+func (p *process) mayCrash() {
+	if p.crashIn--; p.crashIn == 0 {
+		p.w.crash(p)
+	}
 }
 
 func (p *process) change(c core.Change) error {
@@ -192,13 +204,12 @@ func (p *process) write(c core.Change) error {
 	}
 	switch c := c.(type) {
 	case core.Truncate:
-		p.w.checkTruncation(p.node, c.To)
-		p.cut(c.To)
-		p.durable = p.end()
+		p.truncate(c.To)
 	case core.Sync:
 		p.durable = p.end()
 	case core.Save:
 		old := p.state
+		p.w.checkTerm(p, c.State.Term)
 		p.state = c.State
 		p.suspect = p.suspect && c.State.Doubt != ""
 		if c.State.Own != old.Own {
@@ -206,6 +217,15 @@ func (p *process) write(c core.Change) error {
 		}
 	}
 	return nil
+}
+
+func (p *process) truncate(to int64) {
+	before := p.disk
+	p.w.checkTruncation(p, to)
+	p.cut(to)
+	if p.durable = to; p.successor != nil {
+		p.w.noteLoss(p.node, &before)
+	}
 }
 
 func (p *process) changeRole(leads bool) {
@@ -267,7 +287,16 @@ func (p *process) promote(force bool) {
 	}
 	p.w.oracle.forced = p.w.oracle.forced || force
 	p.promoting, p.promoted, p.forcedSince = true, nil, p.w.now
-	_ = p.step(core.Promote{Force: force, Master: p.configuredMaster()})
+	_ = p.step(core.Promote{Force: force, Master: p.configured})
+}
+
+// demote tells the node to follow another one, unless a lease chooses the master.
+func (p *process) demote(master *node) {
+	if !p.w.elected && master != p.node {
+		p.w.reach(demoted, p.open)
+		p.configured, p.w.oracle.demoted = master.name, true
+		_ = p.step(core.Demote{})
+	}
 }
 
 func (p *process) resume() {

@@ -99,7 +99,7 @@ func (w *world) resume() {
 	w.repairAll()
 	healthy := slices.Clone(w.nodes)
 	w.rand.Shuffle(len(healthy), func(i, j int) { healthy[i], healthy[j] = healthy[j], healthy[i] })
-	count := w.acks + 1 + w.rand.IntN(len(healthy)-w.acks)
+	count := w.mostAcks + 1 + w.rand.IntN(len(healthy)-w.mostAcks)
 	for _, n := range healthy[count:] {
 		n.afflict()
 	}
@@ -156,8 +156,8 @@ func (w *world) awaitPromotion(healthy []*node, resumed func() bool) (needsForce
 			proving++
 		}
 	}
-	return w.oracle.mayNeedForce() || len(w.nodes)-proving > max(w.acks, 1) || candidate.suspect ||
-		candidate.state.Incomplete > 0
+	return w.oracle.mayNeedForce() || len(w.nodes)-proving > max(w.leastAcks, 1) || candidate.suspect ||
+		candidate.state.Incomplete > 0 || candidate.min == candidate.end()
 }
 
 // forceUntil is an operator who forces promotions until a condition holds. The operator also empties the disks of nodes
@@ -191,13 +191,45 @@ func (w *world) forceUntil(healthy []*node, condition func() bool) bool {
 func isForeign(n, master *node) bool {
 	shared := master.state.Epochs.Shared(n.state.Epochs, n.end())
 	common := min(shared, master.end())
-	return n.end() > 0 && (shared < 0 || shared > master.end() || !slices.Equal(n.log[:common], master.log[:common]))
+	if len(n.state.Epochs) > 0 && master.state.Epochs.Shared(n.state.Epochs, core.Never) < 0 {
+		return true // even an empty log has the terms of its group
+	}
+	return n.end() > n.min && (shared < n.min || shared > master.end() || n.differs(&master.disk, common))
+}
+
+// directNodes is an operator who has told nodes to follow others. The operator makes sure that there is a master, and
+// that these nodes know it.
+func (w *world) directNodes() {
+	if !w.oracle.demoted {
+		return
+	}
+	serves := func(n *node) bool { return n.process.serves }
+	w.runFor(2 * deadAfter)
+	if !slices.ContainsFunc(w.nodes, serves) {
+		w.awaitPromotion(w.nodes, func() bool { return slices.ContainsFunc(w.nodes, serves) })
+	}
+	if i := slices.IndexFunc(w.nodes, serves); i >= 0 {
+		for _, n := range w.nodes {
+			if !serves(n) && len(w.nodes[i].process.slaves) < len(w.nodes)-1 {
+				n.process.demote(w.nodes[i])
+			}
+		}
+	}
+}
+
+// hasExpiredFork reports whether a node has only records that the master has abandoned.
+func (w *world) hasExpiredFork() bool {
+	i := slices.IndexFunc(w.nodes, func(n *node) bool { return n.process.serves })
+	return i >= 0 && slices.ContainsFunc(w.nodes, func(n *node) bool {
+		return n.min > 0 && !w.nodes[i].has(n.min-1, n.log[n.min-1].id)
+	})
 }
 
 // converge is the last part of a history.
 func (w *world) converge() {
 	w.logf(nil, "ALL faults end")
 	w.repairAll()
+	w.directNodes()
 	o := &w.oracle
 	limit := bound
 	if o.mayNeedForce() {
@@ -205,7 +237,7 @@ func (w *world) converge() {
 	}
 	switch {
 	case w.runUntil(limit, w.hasConverged):
-	case !o.mayNeedForce() && !w.hasConflict():
+	case !o.mayNeedForce() && !w.hasConflict() && !w.hasExpiredFork():
 		w.fail(Convergence, "not without force")
 	case !w.forceUntil(w.nodes, w.hasConverged):
 		w.fail(Convergence, "not even with force")
@@ -222,7 +254,7 @@ func (w *world) converge() {
 // hasConflict reports whether a node keeps records that a leader has acknowledged alone, and has lost.
 func (w *world) hasConflict() bool {
 	master := w.master()
-	return master != nil && w.elected && w.acks == 0 && slices.ContainsFunc(w.nodes, func(n *node) bool {
+	return master != nil && w.elected && w.leastAcks == 0 && slices.ContainsFunc(w.nodes, func(n *node) bool {
 		return n.told > 0 && !master.has(n.told-1, n.log[n.told-1].id)
 	})
 }

@@ -23,38 +23,12 @@ import (
 )
 
 const (
+	// deadAfter is the usual timeout of a node, and the longest one.
 	deadAfter = 2 * time.Second
 	// tickInterval is the time between two looks of a node at its timeouts, if no event comes earlier.
 	tickInterval  = 250 * time.Millisecond
 	writeInterval = 400 * time.Millisecond
 )
-
-// setup is the configuration of a group.
-type setup struct {
-	nodes, acks         int
-	elected             bool
-	flushed, ackFlushed bool
-	ttl                 time.Duration // of the lease
-}
-
-// Totals count what histories have done.
-type Totals struct {
-	Histories, Steps, Faults, Confirmed, Epochs int64
-	// Unaided is the number of histories in which writes resumed without force while nodes stayed faulty.
-	Unaided int64
-	Time    time.Duration
-}
-
-// Add adds other totals.
-func (t *Totals) Add(other Totals) {
-	t.Histories += other.Histories
-	t.Steps += other.Steps
-	t.Faults += other.Faults
-	t.Confirmed += other.Confirmed
-	t.Epochs += other.Epochs
-	t.Unaided += other.Unaided
-	t.Time += other.Time
-}
 
 // world is the state of one history.
 type world struct {
@@ -68,6 +42,9 @@ type world struct {
 	cut    [maxNodes][maxNodes]bool // nothing arrives between two nodes
 	lease  lease
 	oracle oracle
+	ambush ambush
+	// leastAcks and mostAcks are the extremes of the numbers of acks that nodes were given.
+	leastAcks, mostAcks int
 
 	totals  Totals
 	trace   io.Writer // nil: none
@@ -80,14 +57,8 @@ const maxNodes = 5
 // that is nil.
 func Run(seed uint64, trace io.Writer) (Totals, error) {
 	w := &world{rand: rand.New(rand.NewPCG(seed, 0)), now: time.Second, trace: trace}
-	w.setup = setup{
-		nodes: 2 + w.rand.IntN(maxNodes-1), elected: w.chance(2), flushed: w.chance(3), ackFlushed: w.chance(4),
-	}
-	w.acks = w.rand.IntN(min(w.setup.nodes, 3))
-	if w.chance(2) {
-		w.acks = 1
-	}
-	w.ttl = w.between(deadAfter, 2*deadAfter)
+	w.totals.Reached = map[Rare]int64{}
+	w.drawSetup()
 	w.logf(nil, "%+v", w.setup)
 	for i := range w.setup.nodes {
 		w.nodes = append(w.nodes, newNode(w, i))
@@ -166,6 +137,7 @@ func (w *world) runUntil(limit time.Duration, condition func() bool) bool {
 	return w.failure == nil && condition()
 }
 
+// runFor runs the world for a time, or until an ambush has caught a node.
 func (w *world) runFor(d time.Duration) {
 	end := w.now + d
 	for w.failure == nil && len(w.queue) > 0 && w.queue[0].at <= end {
@@ -173,6 +145,9 @@ func (w *world) runFor(d time.Duration) {
 		w.now = next.at
 		next.run()
 		w.checkOneLeader()
+		if w.ambush.caught != nil {
+			return
+		}
 	}
 	w.now = end
 }

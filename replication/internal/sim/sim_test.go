@@ -13,8 +13,11 @@ import (
 	"github.com/warmlog/warmlog/replication/internal/sim"
 )
 
+// defaultHistories take about three seconds of processor time.
+const defaultHistories = 2500
+
 var (
-	histories = flag.Uint64("sim.histories", 300, "the number of histories of TestHistories")
+	histories = flag.Uint64("sim.histories", defaultHistories, "the number of histories of TestHistories")
 	first     = flag.Uint64("sim.seed", 1, "the seed of the first history")
 	trace     = flag.Bool("sim.trace", false, "run only that history, and print its steps")
 	failures  = flag.Int64("sim.failures", 1, "stop after this number of failed histories")
@@ -26,6 +29,10 @@ func TestHistories(t *testing.T) {
 		if _, err := sim.Run(*first, os.Stdout); err != nil {
 			t.Fatal(err)
 		}
+		return
+	}
+	if testing.Short() {
+		runHistories(t, *first, *histories/10)
 		return
 	}
 	runHistories(t, *first, *histories)
@@ -63,8 +70,16 @@ func runHistories(t *testing.T, seed, count uint64) {
 	}
 	workers.Wait()
 	t.Logf("%+v", all)
-	if !t.Failed() && (all.Confirmed < all.Histories || all.Unaided < all.Histories/2) {
+	if t.Failed() {
+		return
+	}
+	if all.Confirmed < all.Histories || all.Unaided < all.Histories/2 {
 		t.Error("the histories are too poor to show anything")
+	}
+	for _, state := range sim.RareStates {
+		if all.Reached[state] < all.Histories/500 {
+			t.Errorf("only %d histories reach the state %q", all.Reached[state], state)
+		}
 	}
 }
 
