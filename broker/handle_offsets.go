@@ -13,8 +13,9 @@ import (
 	"github.com/warmlog/warmlog/internal/base/fastjson"
 )
 
-// queryOffset handles QUERY_CONSUMER_OFFSET. A group without progress begins at 0 if the queue is young. Otherwise it
-// begins where the settings of its client say. Source: ConsumerManageProcessor.
+// queryOffset handles QUERY_CONSUMER_OFFSET. A group without progress begins at 0 if the queue is young, or was added
+// to a topic that the group reads. Otherwise it begins where the settings of its client say. Source:
+// ConsumerManageProcessor.
 func (b *Broker) queryOffset(r *remoting.Request, answer *remoting.Command) error {
 	h := protocol.Header{Fields: r.Fields}
 	topic, group, queue := h.String("topic"), h.String("consumerGroup"), h.Int32("queueId")
@@ -36,11 +37,11 @@ func (b *Broker) queryOffset(r *remoting.Request, answer *remoting.Command) erro
 			}
 			consumes = err == nil
 		}
-		young, err := b.offsets.Young(topic, queue, consumes)
+		readsAll, err := b.offsets.ReadsAll(topic, group, queue, consumes)
 		if err != nil {
 			return err
 		}
-		if !young || !zero {
+		if !readsAll || !zero {
 			return protocol.Refuse(remoting.QueryNotFound, "group %s has no progress on queue %s/%d",
 				group, topic, queue)
 		}
@@ -103,7 +104,11 @@ func (b *Broker) resetOffset(r *remoting.Request, answer *remoting.Command) erro
 			case stored >= 0 && offset > 0:
 				offset, err = b.store.OffsetByTime(b.ctx, name, id, stored, consumequeue.Lower)
 			}
-			if now, ok := b.offsets.Progress().Offset(name, group, id); ok && offset > now && !maySkip {
+			now, ok := b.offsets.Progress().Offset(name, group, id)
+			if !ok && !maySkip && err == nil {
+				ok, err = b.offsets.IsAdded(name, group, id)
+			}
+			if ok && offset > now && !maySkip {
 				offset = now
 			} else if err == nil {
 				err = b.ResetOffset(name, group, id, offset)

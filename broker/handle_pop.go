@@ -46,8 +46,8 @@ func (b *Broker) newPops() *pop.Service {
 			_ = b.saveTables() // the periodic saves retry, and log the error
 			b.shareTables()
 		},
-		Bounds: b.offsets.Bounds,
-		Young:  b.offsets.Young,
+		Bounds:   b.offsets.Bounds,
+		ReadsAll: b.offsets.ReadsAll,
 	})
 }
 

@@ -133,6 +133,13 @@ func (c *Consumers) Groups(topic string, queue int32) map[string]int64 {
 	return groups
 }
 
+// HasProgress reports whether a group has progress on any queue of a topic.
+func (c *Consumers) HasProgress(topic, group string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.groups[consumer{topic, group}]) > 0
+}
+
 // GroupNames returns the groups with progress on any queue of a topic, in any order.
 func (c *Consumers) GroupNames(topic string) (groups []string) {
 	c.mu.Lock()

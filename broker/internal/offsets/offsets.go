@@ -2,7 +2,7 @@
 // begins, and which groups retention must consider. The node owns the table and its file.
 //
 // Invariant: a group gets progress only on a queue of a configured topic, and only if the group is configured. So a
-// client cannot fill the table with names that no deletion reaches. The package has no lock and no file.
+// client cannot fill the table with names that no deletion reaches. The package has no file.
 package offsets
 
 import (
@@ -27,11 +27,12 @@ type Offsets struct {
 	tables    *metadata.Tables
 	consumers *clients.Consumers
 	store     *warmlog.Store
+	origins   origins
 }
 
 // New returns the offsets of a node that is being opened. No method may be called before Attach.
 func New(ctx context.Context, table *nodeoffsets.Table, tables *metadata.Tables, c *clients.Consumers) *Offsets {
-	return &Offsets{ctx: ctx, table: table, tables: tables, consumers: c}
+	return &Offsets{ctx: ctx, table: table, tables: tables, consumers: c, origins: origins{all: map[reader]origin{}}}
 }
 
 // Attach sets the store, before the first client connects.
@@ -43,13 +44,14 @@ func (o *Offsets) Progress() *progress.Consumers { return o.table.Current() }
 // Check returns an error if a group cannot have progress on a queue: the queue or the group does not exist, or the
 // table is full.
 func (o *Offsets) Check(topic, group string, queue int32) error {
-	if err := o.checkConfigured(topic, group, queue); err != nil {
+	if err := o.admit(topic, group, queue); err != nil {
 		return err
 	}
 	return refusalOf(o.table.Reserve(nodeoffsets.Position{Topic: topic, Group: group, Queue: queue}))
 }
 
-func (o *Offsets) checkConfigured(topic, group string, queue int32) error {
+// admit precedes each change of a position. It returns an error unless the queue and the group are configured.
+func (o *Offsets) admit(topic, group string, queue int32) error {
 	config, ok := o.tables.Topic(topic)
 	if !ok {
 		return protocol.Refuse(remoting.TopicNotExist, "topic %s does not exist", topic)
@@ -61,6 +63,7 @@ func (o *Offsets) checkConfigured(topic, group string, queue int32) error {
 	if _, exists := o.tables.Group(group); !exists {
 		return protocol.Refuse(remoting.SubscriptionGroupNotExist, "group %s does not exist", group)
 	}
+	o.noteOrigin(reader{topic, group}, config.ReadQueues)
 	return nil
 }
 
@@ -69,7 +72,7 @@ func (o *Offsets) Commit(topic, group string, queue int32, offset int64) error {
 	if err := o.table.CheckStarted(); err != nil { // first: a starting master may still receive the topic
 		return refusalOf(err)
 	}
-	if err := o.checkConfigured(topic, group, queue); err != nil {
+	if err := o.admit(topic, group, queue); err != nil {
 		return err
 	}
 	return refusalOf(o.table.Commit(nodeoffsets.Position{Topic: topic, Group: group, Queue: queue}, offset))
@@ -77,7 +80,7 @@ func (o *Offsets) Commit(topic, group string, queue int32, offset int64) error {
 
 // Reset makes a group continue at an offset. The caller wakes its long polls, and saves the table.
 func (o *Offsets) Reset(topic, group string, queue int32, offset int64) error {
-	if err := o.checkConfigured(topic, group, queue); err != nil {
+	if err := o.admit(topic, group, queue); err != nil {
 		return err
 	}
 	return refusalOf(o.table.Reset(nodeoffsets.Position{Topic: topic, Group: group, Queue: queue}, offset))

@@ -22,6 +22,15 @@ func (o *Offsets) End(topic string, queue int32) (end int64, ok bool) {
 	return end, err == nil || errors.Is(err, warmlog.ErrUnknownQueue)
 }
 
+// ReadsAll reports whether a group that has no progress in a queue begins with its first message, whatever the settings
+// of its consumers. empty is that of Young.
+func (o *Offsets) ReadsAll(topic, group string, queue int32, empty bool) (bool, error) {
+	if added, err := o.IsAdded(topic, group, queue); added || err != nil {
+		return added, err
+	}
+	return o.Young(topic, queue, empty)
+}
+
 // Young reports whether a queue still contains its first message, and that is near the end of the log. A new group
 // reads all of such a queue, but not the backlog of an old one. Young returns empty for a queue without messages: a
 // consumer that began at its end could miss the first message.

@@ -15,7 +15,7 @@ type Start byte
 const (
 	startLater Start = iota // the request leaves that to the first pop
 	StartFirst              // at the oldest message
-	StartLast               // at the newest message, unless the queue is young
+	StartLast               // at the newest message, unless the queue is young or was added
 )
 
 // resetPending reports whether the progress of a group was reset, and its position does not include that yet.
@@ -117,8 +117,8 @@ func (r *Reader) startOffset(t Target) (int64, error) {
 	if _, retry := protocol.RetryGroup(t.Topic); retry || r.start != StartLast {
 		return low, nil
 	}
-	young, err := r.s.o.Young(t.Topic, t.Queue, true)
-	if err != nil || young {
+	readsAll, err := r.s.o.ReadsAll(t.Topic, t.Group, t.Queue, true)
+	if err != nil || readsAll {
 		return low, err
 	}
 	return max(low, high-1), nil

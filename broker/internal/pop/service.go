@@ -60,8 +60,9 @@ type Options struct {
 
 	// Bounds returns the bounds of a queue, or 0 and 0 if it does not exist.
 	Bounds func(topic string, queue int32) (low, high int64, err error)
-	// Young reports whether a new group reads all of a queue. The result for a queue without messages is ifEmpty.
-	Young func(topic string, queue int32, ifEmpty bool) (bool, error)
+	// ReadsAll reports whether a group without progress in a queue reads all of it. ifEmpty is the result for a queue
+	// without messages.
+	ReadsAll func(topic, group string, queue int32, ifEmpty bool) (bool, error)
 }
 
 // stripes is the number of locks for topics, and for groups. Names share them by their hash.

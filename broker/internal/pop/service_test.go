@@ -59,7 +59,7 @@ func start(t *testing.T, messages int) *fixture {
 			low, high, _ := store.QueueBounds(t.Context(), topic, queue) // 0 for an unknown queue
 			return low, high, nil
 		},
-		Young: func(string, int32, bool) (bool, error) { return false, nil },
+		ReadsAll: func(string, string, int32, bool) (bool, error) { return false, nil },
 	})
 	for range messages {
 		f.send()
