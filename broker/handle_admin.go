@@ -193,7 +193,7 @@ func parseGroupChange(text []byte) (c groupChange, err error) {
 // update is the argument of [metadata.Tables.UpdateGroup].
 func (c *groupChange) update(stored *progress.Group, _ bool) bool {
 	group := c.group
-	group.PopTopics = stored.PopTopics // setMode changes them
+	group.PopTopics, group.PullTopics = stored.PopTopics, stored.PullTopics // setMode changes them
 	*stored = group
 	return true
 }

@@ -42,12 +42,7 @@ func (b *Broker) setMode(r *remoting.Request, _ *remoting.Command) error {
 		return err
 	}
 	err := b.changeGroup(m.Group, func(g *progress.Group, _ bool) bool {
-		topics := map[string]int32{}
-		maps.Copy(topics, g.PopTopics)
-		if topics[m.Topic] = m.Share; m.Mode == modePull {
-			delete(topics, m.Topic)
-		}
-		g.PopTopics = topics
+		setGroupMode(g, m.Topic, m.Mode == modePop, m.Share)
 		return true
 	})
 	if err == nil {
@@ -56,16 +51,55 @@ func (b *Broker) setMode(r *remoting.Request, _ *remoting.Command) error {
 	return err
 }
 
-// allModes handles GET_ALL_MESSAGE_REQUEST_MODE. The answer has the groups that pop, by topic.
+// setGroupMode gives a group its own mode for a topic, and reports whether that is a change. It replaces the maps,
+// because snapshots of the table share them.
+func setGroupMode(g *progress.Group, topic string, pops bool, share int32) bool {
+	popped, pulled := map[string]int32{}, map[string]bool{}
+	maps.Copy(popped, g.PopTopics)
+	maps.Copy(pulled, g.PullTopics)
+	if pops {
+		popped[topic] = share
+		delete(pulled, topic)
+	} else {
+		pulled[topic] = true
+		delete(popped, topic)
+	}
+	if maps.Equal(popped, g.PopTopics) && maps.Equal(pulled, g.PullTopics) {
+		return false
+	}
+	if len(pulled) == 0 {
+		pulled = nil // omit the member
+	}
+	g.PopTopics, g.PullTopics = popped, pulled
+	return true
+}
+
+// modeOf reports whether a group pops a topic, by its own mode or by the default. Retry topics are always pulled.
+func (b *Broker) modeOf(name, topic string) (share int32, pops bool) {
+	group, _ := b.tables.Group(name)
+	if share, pops := group.PopTopics[topic]; pops {
+		return share, true
+	}
+	_, isRetry := protocol.RetryGroup(topic)
+	return b.o.PopShare, b.o.PopByDefault && !isRetry && !group.PullTopics[topic]
+}
+
+// allModes handles GET_ALL_MESSAGE_REQUEST_MODE. The answer has the groups with their own mode, by topic.
 func (b *Broker) allModes(_ *remoting.Request, answer *remoting.Command) (err error) {
 	groups := b.tables.Snapshot().Groups
 	modes := map[string]map[string]requestMode{}
+	add := func(m requestMode) {
+		if modes[m.Topic] == nil {
+			modes[m.Topic] = map[string]requestMode{}
+		}
+		modes[m.Topic][m.Group] = m
+	}
 	for name, g := range groups.Table {
+		for topic := range g.PullTopics {
+			add(requestMode{name, topic, modePull, 0})
+		}
 		for topic, share := range g.PopTopics {
-			if modes[topic] == nil {
-				modes[topic] = map[string]requestMode{}
-			}
-			modes[topic][name] = requestMode{name, topic, modePop, share}
+			add(requestMode{name, topic, modePop, share})
 		}
 	}
 	answer.Body, err = json.Marshal(map[string]any{"messageRequestModeMap": modes})
@@ -80,8 +114,7 @@ func (b *Broker) queryAssignment(r *remoting.Request, answer *remoting.Command) 
 		return err
 	}
 	members, circle := b.memberIDs(q.ConsumerGroup), q.StrategyName == "AVG_BY_CIRCLE"
-	group, _ := b.tables.Group(q.ConsumerGroup)
-	share, pops := group.PopTopics[q.Topic]
+	share, pops := b.modeOf(q.ConsumerGroup, q.Topic)
 	switch {
 	case !protocol.ValidTopic(q.Topic):
 		return protocol.Refuse(remoting.InvalidParameter, "invalid topic name %q", q.Topic)

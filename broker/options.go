@@ -99,6 +99,10 @@ type Options struct {
 	NoProducers, NoConsumers bool
 	// NoSQLFilters refuses subscriptions in SQL92, which make the broker read every record: see package sql92.
 	NoSQLFilters bool
+	// PopByDefault tells push consumers to pop, if they ask for their queues and their group has no mode for the topic.
+	// Each also pops the queues of PopShare other members; 0 or less: of all.
+	PopByDefault bool
+	PopShare     int32
 
 	// DelayLevels are the delays of the levels 1, 2 and so on. Higher levels have the last one. A change also affects
 	// waiting messages. Default: RocketMQ's 18 levels, from 1 s to 2 h.

@@ -25,7 +25,7 @@ func (o *Options) settings() config.Settings {
 		SlaveRead: !o.NoSlaveRead, Policy: store.Policy, ReadAhead: store.ReadAheadBytes, Zone: o.Zone,
 
 		AutoTopics: !o.NoAutoTopics, AutoGroups: !o.NoAutoGroups, DefaultQueues: o.DefaultQueues,
-		NoSQLFilters: o.NoSQLFilters, DelayLevels: o.DelayLevels,
+		NoSQLFilters: o.NoSQLFilters, DelayLevels: o.DelayLevels, PopByDefault: o.PopByDefault, PopShare: o.PopShare,
 		CheckAfter: cmp.Or(o.Transactions.Timeout, d.CheckAfter),
 		CheckEvery: cmp.Or(o.Transactions.CheckInterval, d.CheckEvery),
 		MaxChecks:  cmp.Or(o.Transactions.MaxChecks, d.MaxChecks),

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"strings"
 	"time"
 
@@ -133,17 +132,8 @@ func (b *Broker) continueModes() error {
 		if !protocol.ValidGroup(m.Group) {
 			continue
 		}
-		err := b.tables.AmendGroup(m.Group, func(g *progress.Group, _ bool) bool {
-			if share, pops := g.PopTopics[m.Topic]; pops == m.Pops && (!pops || share == m.Share) {
-				return false
-			}
-			topics := map[string]int32{}
-			maps.Copy(topics, g.PopTopics)
-			if topics[m.Topic] = m.Share; !m.Pops {
-				delete(topics, m.Topic)
-			}
-			g.PopTopics = topics
-			return true
+		err := b.tables.AmendGroup(m.Group, func(g *progress.Group, exists bool) bool {
+			return (exists || m.Pops) && setGroupMode(g, m.Topic, m.Pops, m.Share)
 		})
 		if err != nil {
 			return fmt.Errorf("continue the mode of group %s: %w", m.Group, err)

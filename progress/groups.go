@@ -40,6 +40,9 @@ type Group struct {
 	// PopTopics has the topics for which brokers tell the group's consumers to pop, each with its popShareQueueNum. RocketMQ
 	// ignores this member, warmlogPopTopics.
 	PopTopics map[string]int32
+	// PullTopics has the topics for which brokers tell the group's consumers to pull, even if their default is to pop.
+	// RocketMQ ignores this member, warmlogPullTopics.
+	PullTopics map[string]bool
 
 	Rest Members
 }
@@ -118,6 +121,11 @@ func (c *cursor) group(name string, _ int) (Group, error) {
 		case "warmlogPopTopics":
 			g.PopTopics, err = c.byTopic(member, at)
 			return err
+		case "warmlogPullTopics":
+			return table(c, &g.PullTopics, func(string, int) (pulls bool, err error) {
+				err = c.bool(&pulls)
+				return pulls, err
+			})
 		case "attributes":
 			return c.strings(&g.Attributes)
 		}
@@ -175,6 +183,9 @@ func (t *text) group(name string, g *Group) {
 			t.object("warmlogPopTopics", func() {
 				fastjson.Sorted(g.PopTopics, func(topic string, n int32) { t.integer(topic, int64(n)) })
 			})
+		}
+		if g.PullTopics != nil {
+			t.object("warmlogPullTopics", func() { fastjson.Sorted(g.PullTopics, t.bool) })
 		}
 		t.integer("whichBrokerWhenConsumeSlowly", g.WhichBrokerWhenSlow)
 		t.Members(g.Rest)

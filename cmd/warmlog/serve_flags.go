@@ -171,6 +171,7 @@ func (f *serveFlags) options() (o broker.Options, err error) {
 		NoProducers: f.Permission&config.Write == 0, NoConsumers: f.Permission&config.Read == 0,
 		NoAutoTopics: !f.AutoTopics, NoAutoGroups: !f.AutoGroups, DefaultQueues: f.DefaultQueues,
 		NoSQLFilters: f.NoSQLFilters, DelayLevels: f.DelayLevels, MaxTable: f.MaxTable, MaxUnacked: f.MaxUnacked,
+		PopByDefault: f.PopByDefault, PopShare: f.PopShare,
 		Schedule: schedule.Options{MaxWaiting: f.MaxTimers},
 		Transactions: broker.TransactionOptions{
 			Timeout: f.CheckAfter, CheckInterval: f.CheckEvery, MaxChecks: f.MaxChecks, MaxOpen: f.MaxOpenHalves,

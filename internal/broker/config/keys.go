@@ -275,6 +275,19 @@ func (s *Settings) checkRole(role string) error {
 	return nil
 }
 
+// popShareKey is defaultPopShareQueueNum, which stands for all consumers if it is not positive.
+func (s *Settings) popShareKey() Key {
+	return Key{
+		Name: "defaultPopShareQueueNum",
+		get:  func() string { return strconv.Itoa(int(cmp.Or(s.PopShare, -1))) },
+		set: func(value string) error {
+			n, err := strconv.ParseInt(value, 10, 32)
+			s.PopShare = int32(max(n, 0))
+			return err
+		},
+	}
+}
+
 // levelsKey is messageDelayLevel, whose delays have one unit each.
 func (s *Settings) levelsKey() Key {
 	return Key{

@@ -41,6 +41,8 @@ type Settings struct {
 	AutoTopics, AutoGroups   bool
 	DefaultQueues            int32
 	NoSQLFilters             bool
+	PopByDefault             bool
+	PopShare                 int32
 	DelayLevels              []time.Duration
 	CheckAfter, CheckEvery   time.Duration // of open transactions
 	MaxChecks                int
