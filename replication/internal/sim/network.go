@@ -103,7 +103,7 @@ func (p *process) accept(o *offer, compared int64) error {
 		return p.startOver(o)
 	}
 	if !slices.Equal(p.log[:compared], o.log[:compared]) {
-		if p.w.checkFork(p.node, o.Name); p.differs(&o.disk, compared) {
+		if p.w.checkFork(p.node, o); p.differs(&o.disk, compared) {
 			return core.ErrDiverged
 		}
 		// The logs differ only where one of them has expired, which no node can see.

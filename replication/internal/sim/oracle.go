@@ -169,10 +169,12 @@ func (w *world) checkEvidence(p *process) {
 	p.lost = false
 }
 
-// checkFork handles two logs that differ where their epochs are equal. A backup has no epochs.
-func (w *world) checkFork(n *node, other string) {
+// checkFork handles two logs that differ where their epochs are equal. A backup has no epochs: it may have records that
+// the others have lost and replaced.
+func (w *world) checkFork(n *node, other *offer) {
+	w.oracle.revived = w.oracle.revived || len(n.state.Epochs) == 0 || len(other.state.Epochs) == 0
 	if !w.oracle.rolled && !w.oracle.revived {
-		w.fail(Matching, "the logs of %s and %s differ", n.name, other)
+		w.fail(Matching, "the logs of %s and %s differ", n.name, other.Name)
 	}
 	w.oracle.split = true
 }
@@ -274,8 +276,7 @@ func (w *world) noteEpoch(p *process) {
 	w.reach(expiredLog, p.min > 0 && p.min == p.end())
 	w.reach(brokenPromise, w.elected && slices.ContainsFunc(w.nodes, func(n *node) bool {
 		other := n.process
-		return other != nil && other != p && other.promised > w.now && other.link != nil && other.link.to.process != nil &&
-			other.link.to.process.open
+		return other != nil && other.promised > w.now && other.link != nil && other.link.placed
 	}))
 	if !o.latest.After(p.state.Term) {
 		o.latest, o.begun = p.state.Term, p.snapshot()

@@ -53,8 +53,8 @@ func (n *node) loseHolders() {
 	w.runFor(2 * deadAfter)
 }
 
-// outliveLease lets a leader go on by the promises of its members. Then one of them is cut off from all other nodes, and
-// can be elected when its own promise has ended.
+// outliveLease lets a leader go on by the promises of its members. Then one of them is cut off from all other nodes,
+// and can be elected when its own promise has ended.
 func (n *node) outliveLease() {
 	w, leader := n.w, n.w.master()
 	if !w.elected || leader == nil {
