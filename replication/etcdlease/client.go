@@ -60,6 +60,9 @@ func (c *client) connect(o *Options) error {
 		}
 		c.pool.members = append(c.pool.members, m)
 	}
+	keys := clientv3.OpGet(o.prefix(), clientv3.WithPrefix())
+	c.pool.identity = newIdentity(c.pool.members,
+		&pb.RangeRequest{Key: keys.KeyBytes(), RangeEnd: keys.RangeBytes(), Serializable: true, CountOnly: true})
 	c.KV = clientv3.NewKVFromKVClient(pb.NewKVClient(c.pool), nil)
 	c.Lease = lessor{clientv3.NewLeaseFromLeaseClient(pb.NewLeaseClient(c.pool), nil, o.TTL), c.pool}
 	c.Watcher = watcher{c.pool.members[0].etcd.Watcher, c.pool}

@@ -29,6 +29,9 @@
 // it was etcd's leader, requests wait for etcd's election, by default for 1 to 2 s. A term outlasts that if it takes
 // less than seven tenths of the TTL. All this needs the address of each member, and not that of a load balancer.
 //
+// A member that comes back as a cluster of its own is ignored, and [Lease.Fault] names it. The right cluster is the one
+// that most endpoints belong to, or did when they last answered.
+//
 // # Lost data of etcd
 //
 // An etcd with an empty disk looks like a new cluster: no node leads until an operator names the first leader (with

@@ -29,6 +29,8 @@ type Options struct {
 	Username, Password string
 }
 
+func (o *Options) prefix() string { return "/warmlog/" + o.Cluster + "/" }
+
 const (
 	defaultTTL = 10 * time.Second
 	minTTL     = 2 * time.Second
@@ -67,7 +69,7 @@ func Open(o Options) (*Lease, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := &Lease{client: c, prefix: "/warmlog/" + o.Cluster + "/", ttl: o.TTL}
+	l := &Lease{client: c, prefix: o.prefix(), ttl: o.TTL}
 	closing, cancel := context.WithCancel(context.Background())
 	l.closing, l.cancel = closing, &cancel
 	return l, nil
@@ -84,6 +86,10 @@ func (l *Lease) Close() error {
 	(*l.cancel)()
 	return l.client.Close()
 }
+
+// Fault returns an error that names each endpoint which answers for another cluster of etcd, or nil. The Lease ignores
+// these answers. Fault does not wait: it returns what the last requests and watches have found.
+func (l *Lease) Fault() error { return l.client.pool.identity.strays() }
 
 func (l *Lease) leaderKey() string { return l.prefix + "leader" }
 func (l *Lease) stateKey() string  { return l.prefix + "state" }

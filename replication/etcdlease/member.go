@@ -25,6 +25,9 @@ const dialTimeout = 2 * time.Second
 // The member logs in itself. etcd's client would do so before each stream, and would send its old token with that
 // request. etcd 3.4 refuses the request then, if the token has expired, and the client repeats it without end.
 type member struct {
+	endpoint    string
+	unreachable atomic.Bool // the last attempt to connect has failed
+
 	etcd    *clientv3.Client
 	user    *pb.AuthenticateRequest // nil: no authentication
 	logging chan struct{}           // has an element during a login
@@ -35,7 +38,7 @@ type member struct {
 }
 
 func newMember(endpoint string, o *Options) (m *member, err error) {
-	m = &member{logging: make(chan struct{}, 1)}
+	m = &member{endpoint: endpoint, logging: make(chan struct{}, 1)}
 	if o.Username != "" && o.Password != "" {
 		m.user = &pb.AuthenticateRequest{Name: o.Username, Password: o.Password}
 	}
@@ -55,6 +58,7 @@ func newMember(endpoint string, o *Options) (m *member, err error) {
 
 func (m *member) dial(ctx context.Context, address string) (net.Conn, error) {
 	conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+	m.unreachable.Store(err != nil)
 	if err != nil {
 		return nil, err
 	}

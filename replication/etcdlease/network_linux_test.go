@@ -11,7 +11,7 @@ import (
 // when the direction is open again.
 type network struct {
 	address string
-	to      string
+	to      string         // guarded by mu
 	open    sync.WaitGroup // goroutines
 
 	mu       sync.Mutex
@@ -39,6 +39,9 @@ func newNetwork(t *testing.T, to string, config *tls.Config) *network {
 			if err != nil {
 				return
 			}
+			n.mu.Lock()
+			to := n.to
+			n.mu.Unlock()
 			server, err := net.Dial("tcp", to)
 			if err != nil {
 				client.Close()
@@ -79,6 +82,12 @@ func (n *network) killConnections() {
 			n.dead[c] = true
 		}
 	})
+}
+
+// redirect puts another etcd behind the proxy.
+func (n *network) redirect(to string) {
+	n.set(func() { n.to = to })
+	n.closeConnections()
 }
 
 func (n *network) closeConnections() {

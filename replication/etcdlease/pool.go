@@ -1,6 +1,7 @@
 package etcdlease
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,7 +19,38 @@ import (
 // connections, also those that hang or are cut off from the majority. TestFaultyMemberDelaysNoRequest fails with it.
 type pool struct {
 	members   []*member
+	identity  *identity    // nil until all members exist
 	preferred atomic.Int64 // index of the member that answered last
+}
+
+// response is an answer of etcd.
+type response interface{ GetHeader() *pb.ResponseHeader }
+
+// sender sends a request over a connection.
+type sender[T response] func(context.Context, *grpc.ClientConn) (T, error)
+
+// ask sends a request to one member. It replaces the answer of another cluster by an error. decided reports whether
+// the result is one that all members would return.
+func ask[T response](ctx context.Context, p *pool, member int, request sender[T]) (answer T, decided bool, err error) {
+	answered := false
+	err = p.members[member].call(ctx, func(ctx context.Context, conn *grpc.ClientConn) (err error) {
+		answer, err = request(ctx, conn)
+		var refusal error
+		switch {
+		case err == nil:
+			refusal = p.identity.check(ctx, member, answer.GetHeader())
+		case isAnswer(rpctypes.Error(err)):
+			refusal = p.identity.confirm(ctx, member, conn)
+		default:
+			return err
+		}
+		answered, decided = true, refusal == nil
+		return cmp.Or(refusal, err)
+	})
+	if !answered && ctx.Err() == nil {
+		p.identity.fail(member)
+	}
+	return answer, decided, err
 }
 
 const (
@@ -30,21 +62,19 @@ const (
 // Earlier copies stay open, so a slow etcd can still answer them. A member gets further copies, because it drops those
 // that it has forwarded to a failed leader. hedge gives up when all members have the request and all copies have
 // failed.
-func hedge[T any](ctx context.Context, p *pool, request func(context.Context, *grpc.ClientConn) (T, error)) (T, error) {
+func hedge[T response](ctx context.Context, p *pool, request sender[T]) (T, error) {
 	type result struct {
-		member int
-		answer T
-		err    error
+		member  int
+		answer  T
+		decided bool
+		err     error
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	results := make(chan result)
 	send := func(member int) {
 		r := result{member: member}
-		r.err = p.members[member].call(ctx, func(ctx context.Context, conn *grpc.ClientConn) (err error) {
-			r.answer, err = request(ctx, conn)
-			return err
-		})
+		r.answer, r.decided, r.err = ask(ctx, p, member, request)
 		select {
 		case results <- r:
 		case <-ctx.Done():
@@ -73,7 +103,7 @@ func hedge[T any](ctx context.Context, p *pool, request func(context.Context, *g
 		case r := <-results:
 			failed, reason = failed+1, r.err
 			switch {
-			case r.err == nil, isAnswer(r.err):
+			case r.decided:
 				p.preferred.Store(int64(r.member))
 				return r.answer, r.err
 			case sent < len(p.members):
@@ -85,21 +115,22 @@ func hedge[T any](ctx context.Context, p *pool, request func(context.Context, *g
 	}
 }
 
-// isAnswer reports whether an error is a decision of the majority, which all members would return.
+// isAnswer reports whether an error is a decision of the majority, which all members would return. A refused login is
+// none: it does not show the cluster of the member.
 func isAnswer(err error) bool {
-	return errors.Is(err, rpctypes.ErrLeaseNotFound) || errors.Is(err, rpctypes.ErrAuthFailed) ||
+	return errors.Is(err, rpctypes.ErrLeaseNotFound) ||
 		errors.Is(err, rpctypes.ErrPermissionDenied) || errors.Is(err, rpctypes.ErrNoSpace)
 }
 
 // Invoke implements [grpc.ClientConnInterface] with hedge.
 func (p *pool) Invoke(ctx context.Context, method string, request, reply any, options ...grpc.CallOption) error {
 	kind := reply.(proto.Message).ProtoReflect().Type()
-	answer, err := hedge(ctx, p, func(ctx context.Context, conn *grpc.ClientConn) (proto.Message, error) {
-		answer := kind.New().Interface()
+	answer, err := hedge(ctx, p, func(ctx context.Context, conn *grpc.ClientConn) (response, error) {
+		answer := kind.New().Interface().(response)
 		return answer, conn.Invoke(ctx, method, request, answer, options...)
 	})
 	if err == nil {
-		proto.Merge(reply.(proto.Message), answer)
+		proto.Merge(reply.(proto.Message), answer.(proto.Message))
 	}
 	return err
 }
@@ -112,7 +143,9 @@ func (p *pool) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.Call
 // login returns when one member has accepted the password.
 func (p *pool) login(ctx context.Context) error {
 	for {
-		_, err := hedge(ctx, p, func(context.Context, *grpc.ClientConn) (struct{}, error) { return struct{}{}, nil })
+		_, err := hedge(ctx, p, func(context.Context, *grpc.ClientConn) (*pb.AuthenticateResponse, error) {
+			return nil, nil
+		})
 		if !errors.Is(err, rpctypes.ErrLeaderChanged) {
 			return err
 		}
@@ -120,6 +153,9 @@ func (p *pool) login(ctx context.Context) error {
 }
 
 func (p *pool) close() (err error) {
+	if p.identity != nil {
+		p.identity.close()
+	}
 	for _, m := range p.members {
 		err = errors.Join(err, m.etcd.Close())
 	}

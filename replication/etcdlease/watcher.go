@@ -25,14 +25,10 @@ func (w watcher) Watch(ctx context.Context, key string, options ...clientv3.OpOp
 	op := clientv3.OpGet(key, options...)
 	create := &pb.WatchCreateRequest{Key: op.KeyBytes(), RangeEnd: op.RangeBytes(), StartRevision: op.Rev()}
 	responses := make(chan clientv3.WatchResponse, len(w.pool.members))
-	for i, m := range w.pool.members {
+	for i := range w.pool.members {
 		go func() {
 			for ; ctx.Err() == nil; pause(ctx) {
-				var events []*clientv3.Event
-				err := m.call(ctx, func(ctx context.Context, conn *grpc.ClientConn) (err error) {
-					events, err = firstEvents(ctx, conn, create)
-					return err
-				})
+				events, err := w.firstEvents(ctx, i, create)
 				if err != nil {
 					continue
 				}
@@ -47,23 +43,27 @@ func (w watcher) Watch(ctx context.Context, key string, options ...clientv3.OpOp
 	return responses
 }
 
-// firstEvents creates a watch, and returns its first events, or none if it breaks. An error means that the watch was
-// not created.
-func firstEvents(ctx context.Context, conn *grpc.ClientConn, create *pb.WatchCreateRequest) ([]*clientv3.Event, error) {
+// firstEvents creates a watch at a member, and returns its first events, or none if it breaks. An error means that the
+// watch was not created, or that the member belongs to another cluster.
+func (w watcher) firstEvents(ctx context.Context, member int, create *pb.WatchCreateRequest) ([]*clientv3.Event, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stream, err := pb.NewWatchClient(conn).Watch(ctx)
+	var stream pb.Watch_WatchClient
+	_, _, err := ask(ctx, w.pool, member, func(ctx context.Context, conn *grpc.ClientConn) (*pb.WatchResponse, error) {
+		var err error
+		if stream, err = pb.NewWatchClient(conn).Watch(ctx); err != nil {
+			return nil, err
+		}
+		// Recv returns the reason of a failure.
+		_ = stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: create}})
+		created, err := stream.Recv()
+		if created.GetCanceled() {
+			return nil, errWatchRefused
+		}
+		return created, err
+	})
 	if err != nil {
 		return nil, err
-	}
-	// Recv returns the reason of a failure.
-	_ = stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: create}})
-	created, err := stream.Recv()
-	if err != nil {
-		return nil, err
-	}
-	if created.Canceled {
-		return nil, errWatchRefused
 	}
 	r, _ := stream.Recv()
 	return r.GetEvents(), nil
