@@ -20,8 +20,17 @@ type stateFile struct {
 	paths   layout.Store
 	reserve *reserve.Reserve // lets a node with a full disk take over
 
+	witness string // of this run; see [layout.NewWitness]
+
 	writing lock
+	named   bool                       // the file names witness; guarded by writing
 	state   atomic.Pointer[core.State] // never nil; the state is replaced and not changed
+}
+
+// savedState is the content of the file. Earlier releases drop Witness.
+type savedState struct {
+	core.State
+	Witness string `json:"witness,omitempty"`
 }
 
 var errState = message.NewKind("bad-replication", "the state of replication cannot be read")
@@ -33,10 +42,15 @@ func (f *stateFile) file() layout.Sealed {
 // openState reads the state of a store. A store without one gets an identity, which the core saves when it starts.
 func openState(store *warmlog.Store) (*stateFile, error) {
 	f := &stateFile{paths: layout.Store(store.Dir()), reserve: parts.Of(store).Reserve, writing: newLock()}
-	st := &core.State{}
-	if err := f.file().Read(st); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	var saved savedState
+	if err := f.file().Read(&saved); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
+	st := &saved.State
+	if saved.Witness != "" && !layout.HasWitness(f.paths, saved.Witness) {
+		st.Doubt, saved.Witness = cmp.Or(st.Doubt, core.CopiedFiles), ""
+	}
+	f.witness = layout.NewWitness(f.paths, saved.Witness)
 	f.state.Store(st)
 	if st.ID != "" {
 		migrateMount(st, f.paths)
@@ -68,7 +82,7 @@ func (f *stateFile) get() *core.State { return f.state.Load() }
 func (f *stateFile) save(next core.State) error {
 	f.writing.lock()
 	defer f.writing.unlock()
-	if err := f.reserve.Spend(func() error { return f.file().Write(next) }); err != nil {
+	if err := f.reserve.Spend(func() error { return f.write(next) }); err != nil {
 		return fmt.Errorf("save the state of replication: %w", err)
 	}
 	f.state.Store(&next)
@@ -80,5 +94,15 @@ func (f *stateFile) save(next core.State) error {
 func (f *stateFile) probe() {
 	f.writing.lock()
 	defer f.writing.unlock()
-	_ = f.file().Write(f.get())
+	_ = f.write(*f.get())
+}
+
+// write replaces the content of the file. The caller holds writing.
+func (f *stateFile) write(st core.State) error {
+	err := f.file().Swap(savedState{st, f.witness})
+	if err == nil && !f.named {
+		f.named = true
+		layout.KeepWitness(f.paths, f.witness)
+	}
+	return err
 }

@@ -146,9 +146,6 @@ func TestSlaveResumesAfterPowerCutAndFullDisk(t *testing.T) {
 	slave = join(t, filepath.Join(disk, "store"), o)
 	acks = append(acks, master.appendHeld(t, 0, 1000, func(held int) bool { return held == 100 })...)
 	slave.catchUp(t, master)
-	// The slave soon saves that it has caught up, and Fill could take the space that its reserve frees for that. Any
-	// request to the node makes it save now.
-	must(t, slave.node.SetAcks(t.Context(), 0))
 
 	filler := disktest.Fill(t, disk)
 	full := func() bool {

@@ -62,12 +62,20 @@ var kernelRelease = sync.OnceValue(func() string {
 
 // syncfsReportsErrors reports whether syncfs fails if a file could not be written back. According to syncfs(2), it does
 // from Linux 5.8 on.
-func syncfsReportsErrors(release string) bool {
+func syncfsReportsErrors(release string) bool { return isAtLeast(release, 5, 8) }
+
+// isAtLeast reports whether a release of the kernel is known to be a version or a later one.
+func isAtLeast(release string, wantedMajor, wantedMinor int) bool {
 	var major, minor int
 	if _, err := fmt.Sscanf(release, "%d.%d", &major, &minor); err != nil {
 		return false
 	}
-	return major > 5 || major == 5 && minor >= 8
+	return major > wantedMajor || major == wantedMajor && minor >= wantedMinor
+}
+
+// Exchange gives each of two existing files the name of the other, atomically.
+func Exchange(a, b string) error {
+	return unix.Renameat2(unix.AT_FDCWD, a, unix.AT_FDCWD, b, unix.RENAME_EXCHANGE)
 }
 
 // SyncData syncs the content of a file, including stores through a mapping, without times and other metadata that

@@ -2,9 +2,13 @@
 
 package fsutil
 
-import "os"
+import (
+	"errors"
+	"os"
+)
 
 func Sync(paths, _ []string) error            { return SyncEach(paths) }
+func Exchange(string, string) error           { return errors.ErrUnsupported }
 func SyncData(f *os.File) error               { return f.Sync() }
 func WriteBack(*os.File, int64, int64)        {}
 func WriteOut(*os.File, int64, int64) error   { return nil }

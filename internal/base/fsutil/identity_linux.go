@@ -17,6 +17,11 @@ func FileID(path string) string {
 	if err == nil && x.Mask&unix.STATX_BTIME != 0 {
 		return fmt.Sprintf("%d-%d.%09d", x.Ino, x.Btime.Sec, x.Btime.Nsec)
 	}
+	return fileIDWithoutBirth(path)
+}
+
+// fileIDWithoutBirth is FileID without statx, and for file systems that record no time of birth.
+func fileIDWithoutBirth(path string) string {
 	if id := generationID(path); id != "" {
 		return id
 	}
@@ -96,15 +101,7 @@ func superblockID(path string, magic uint32) string {
 
 // reusesSysfsInodes reports whether a new directory of sysfs can get the inode number of a removed one. From Linux 4.14
 // on, __kernfs_new_node counts upwards.
-func reusesSysfsInodes() bool {
-	var system unix.Utsname
-	if unix.Uname(&system) != nil {
-		return true
-	}
-	var major, minor int
-	_, err := fmt.Sscanf(unix.ByteSliceToString(system.Release[:]), "%d.%d", &major, &minor)
-	return err != nil || major < 4 || major == 4 && minor < 14
-}
+func reusesSysfsInodes() bool { return !isAtLeast(kernelRelease(), 4, 14) }
 
 // deviceName returns the kernel's name for the block device of a path, or nothing.
 func deviceName(path string) string {

@@ -143,14 +143,22 @@ func (f Sealed) Read(v any) error {
 
 // Write replaces the value. It is on disk when Write returns.
 func (f Sealed) Write(v any) error {
-	raw, err := json.Marshal(v)
+	content, err := f.encode(v)
 	if err != nil {
 		return err
 	}
 	return Replace(f.Path, func(to *os.File) error {
-		_, err := fmt.Fprintf(to, `{"version":%d,%q:%s,"xxhash64":%s}`, sealedVersion, f.Name, raw, jsonHash(raw))
+		_, err := to.Write(content)
 		return err
 	})
+}
+
+func (f Sealed) encode(v any) ([]byte, error) {
+	raw, err := json.Marshal(v)
+	if err != nil {
+		return nil, err
+	}
+	return fmt.Appendf(nil, `{"version":%d,%q:%s,"xxhash64":%s}`, sealedVersion, f.Name, raw, jsonHash(raw)), nil
 }
 
 func jsonHash(raw []byte) string { return strconv.Quote(strconv.FormatUint(xxhash.Sum64(raw), 16)) }

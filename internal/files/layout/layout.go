@@ -19,6 +19,8 @@
 //	DIR/warmlog/numbered                           the queues without a record have their numbering: see IsNumbered
 //	DIR/warmlog/clock                              doubts about the clock
 //	DIR/warmlog/replication                        epochs of the log
+//	DIR/warmlog/replication.spare                  the blocks for its next content: see Sealed.Swap
+//	DIR/warmlog/witness.0, witness.1               identifies the last run of replication: see NewWitness
 //	DIR/warmlog/snapshot                           in a snapshot: the store that it is a copy of
 //	DIR/warmlog/adopted                            RocketMQ or format 1 has written the store: see IsAdopted
 //	DIR/warmlog/takeover                           how far a broker has continued RocketMQ's work: see Takeover

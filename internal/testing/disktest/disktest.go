@@ -49,6 +49,12 @@ func Mount(t testing.TB, image string) string {
 	return mount(t, "loop devices", "-o", "loop", image)
 }
 
+// Bind mounts a directory once more until the end of the test, as a container does, and returns the mount point.
+func Bind(t testing.TB, dir string) string {
+	t.Helper()
+	return mount(t, "directories", "--bind", dir)
+}
+
 // mount runs mount(8) with a new mount point as its last argument. what names the need of a skipped test.
 func mount(t testing.TB, what string, args ...string) string {
 	t.Helper()

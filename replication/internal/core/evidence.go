@@ -26,6 +26,9 @@ const (
 	Current
 )
 
+// CopiedFiles is the [State.Doubt] of a store whose files were replaced or overwritten.
+const CopiedFiles = "the files of the store are copies, and may be a restored snapshot"
+
 // judge returns the evidence for a log when its node starts, and the reason if it is doubtful. Missing evidence is
 // doubt: an unknown part of the machine equals no saved one.
 func (s *State) judge(m Machine) (Evidence, string) {
@@ -37,7 +40,7 @@ func (s *State) judge(m Machine) (Evidence, string) {
 	case len(s.Epochs) == 0:
 		return Doubtful, "the log is new, or a restored backup"
 	case s.Files != m.Files && s.Files != "" && m.Files != "":
-		return Doubtful, "the files of the store are copies, and may be a restored snapshot"
+		return Doubtful, CopiedFiles
 	case s.Incomplete > 0:
 		return Doubtful, "the node was stopped while it copied another log"
 	case !isOpen && s.Files == "" && s.Opened == "" && s.Term == Term{}:

@@ -1,0 +1,4 @@
+package fsutil
+
+// FileIDWithoutBirth is what FileID returns without statx.
+var FileIDWithoutBirth = fileIDWithoutBirth

@@ -1,0 +1,46 @@
+package layout
+
+import (
+	"os"
+	"path/filepath"
+
+	"github.com/warmlog/warmlog/internal/base/fsutil"
+)
+
+// A witness is an empty file that is created anew for each run. Its identity shows whether a saved state is that of the
+// last run. The other files cannot show it if a copy was written over them, as cp does, because they keep their inodes.
+// Two names take turns, so that the old witness stays until the state names the new one.
+
+// Witnesses returns the paths that a witness can have.
+func (s Store) Witnesses() []string {
+	return []string{s.in("warmlog/witness.0"), s.in("warmlog/witness.1")}
+}
+
+// HasWitness reports whether the witness with an identity exists.
+func HasWitness(s Store, id string) bool {
+	paths := s.Witnesses()
+	return fsutil.FileID(paths[0]) == id || fsutil.FileID(paths[1]) == id
+}
+
+// NewWitness creates a witness beside the one with an identity, and returns its own. If it cannot, as on a full disk,
+// the old one goes on.
+func NewWitness(s Store, old string) string {
+	path := s.Witnesses()[0]
+	if old != "" && fsutil.FileID(path) == old {
+		path = s.Witnesses()[1]
+	}
+	if Remove(path) != nil || os.WriteFile(path, nil, 0o644) != nil ||
+		fsutil.SyncEach([]string{path, filepath.Dir(path)}) != nil {
+		return old
+	}
+	return fsutil.FileID(path)
+}
+
+// KeepWitness removes the witness that does not have an identity. If that fails, the next run removes it.
+func KeepWitness(s Store, id string) {
+	for _, path := range s.Witnesses() {
+		if other := fsutil.FileID(path); other != "" && other != id {
+			_ = os.Remove(path)
+		}
+	}
+}
