@@ -90,19 +90,24 @@ func (b *Broker) resetOffset(r *remoting.Request, answer *remoting.Command) erro
 	if queue >= 0 {
 		from, to = int32(queue), int32(queue)+1 // ResetOffset refuses unknown queues
 	}
+	slave := b.cluster.Earlier()
+	defer slave.Close(answer)
 	return offsetTable(answer, "", 0, func(w *fastjson.Writer) error {
 		return b.writeQueues(w, name, from, to, func(id int32) error {
 			low, offset, err := b.offsets.Bounds(name, id)
 			switch {
 			case err != nil:
 			case wanted != none:
+				if wanted < low {
+					low = firstOffset(slave, name, id, low)
+				}
 				if wanted < low || wanted > offset {
 					return protocol.Refuse(remoting.SystemError, "offset %d is not in queue %s/%d, which has %d to %d",
 						wanted, name, id, low, offset)
 				}
 				offset = wanted
 			case stored >= 0 && offset > 0:
-				offset, err = b.store.OffsetByTime(b.ctx, name, id, stored, consumequeue.Lower)
+				offset, err = b.offsetByTime(slave, name, id, stored, consumequeue.Lower)
 			}
 			now, ok := b.offsets.Progress().Offset(name, group, id)
 			if !ok && !maySkip && err == nil {
@@ -121,22 +126,28 @@ func (b *Broker) resetOffset(r *remoting.Request, answer *remoting.Command) erro
 
 // maxOffset handles GET_MAX_OFFSET.
 func (b *Broker) maxOffset(r *remoting.Request, answer *remoting.Command) error {
-	return b.bound(r, answer, func(_, max int64) int64 { return max })
+	return b.bound(r, answer, func(_ string, _ int32, _, max int64) int64 { return max })
 }
 
 // minOffset handles GET_MIN_OFFSET.
 func (b *Broker) minOffset(r *remoting.Request, answer *remoting.Command) error {
-	return b.bound(r, answer, func(min, _ int64) int64 { return min })
+	slave := b.cluster.Earlier()
+	defer slave.Close(answer)
+	return b.bound(r, answer, func(topic string, queue int32, min, _ int64) int64 {
+		return firstOffset(slave, topic, queue, min)
+	})
 }
 
-func (b *Broker) bound(r *remoting.Request, answer *remoting.Command, which func(min, max int64) int64) error {
+func (b *Broker) bound(
+	r *remoting.Request, answer *remoting.Command, which func(topic string, queue int32, min, max int64) int64,
+) error {
 	h := protocol.Header{Fields: r.Fields}
 	topic, queue := h.String("topic"), h.Int32("queueId")
 	if h.Err != nil {
 		return h.Err
 	}
 	min, max, err := b.offsets.Bounds(topic, queue)
-	answer.Fields.Set("offset", strconv.FormatInt(which(min, max), 10))
+	answer.Fields.Set("offset", strconv.FormatInt(which(topic, queue, min, max), 10))
 	return err
 }
 
@@ -151,7 +162,9 @@ func (b *Broker) searchOffset(r *remoting.Request, answer *remoting.Command) err
 	if strings.EqualFold(h.OptionalString("boundaryType"), "UPPER") {
 		bound = consumequeue.Upper
 	}
-	offset, err := b.store.OffsetByTime(b.ctx, topic, queue, stored, bound)
+	slave := b.cluster.Earlier()
+	defer slave.Close(answer)
+	offset, err := b.offsetByTime(slave, topic, queue, stored, bound)
 	if errors.Is(err, warmlog.ErrUnknownQueue) {
 		offset, err = 0, nil
 	}
@@ -181,6 +194,11 @@ func (b *Broker) earliestTime(r *remoting.Request, answer *remoting.Command) err
 	}
 	if stored < 0 && corrupt != nil {
 		return corrupt
+	}
+	if low, _, err := b.offsets.Bounds(topic, queue); err == nil && low > 0 {
+		slave := b.cluster.Earlier()
+		defer slave.Close(answer)
+		stored = slave.Lower(stored, "timestamp", remoting.GetEarliestStoreTime, queueFields(topic, queue))
 	}
 	answer.Fields.Set("timestamp", strconv.FormatInt(stored, 10))
 	return nil

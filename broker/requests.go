@@ -98,7 +98,7 @@ var requestTypes = []requestType{
 		[]rule{onTopic("topic", acl.Sub|acl.Update), onGroup("consumerGroup", acl.Sub|acl.Update)}},
 	{remoting.GetMaxOffset, "GET_MAX_OFFSET", (*Broker).maxOffset, immediate,
 		[]rule{onTopic("topic", acl.Sub|acl.Get)}},
-	{remoting.GetMinOffset, "GET_MIN_OFFSET", (*Broker).minOffset, immediate,
+	{remoting.GetMinOffset, "GET_MIN_OFFSET", (*Broker).minOffset, blocks,
 		[]rule{onTopic("topic", acl.Sub|acl.Get)}},
 	{remoting.SearchOffsetByTimestamp, "SEARCH_OFFSET_BY_TIMESTAMP", (*Broker).searchOffset, searches,
 		[]rule{onTopic("topic", acl.Sub|acl.Get)}},

@@ -16,7 +16,7 @@ import (
 )
 
 // Committed, as the Offset of a [PullRequest], selects the offset of the group. A group without one begins at the first
-// message that the master still has.
+// message that the master or one of its slaves still has.
 const Committed = -1
 
 // PullRequest asks for the messages of a queue.
@@ -70,7 +70,8 @@ type Reason string
 const (
 	// AtMaster keeps a consumer at the master: the next messages are in its memory, or no slave can serve them.
 	AtMaster Reason = "at-master"
-	// Backlog sends a consumer to a slave, or keeps it there: the master would have to read from its disk.
+	// Backlog sends a consumer to a slave, or keeps it there: the master would have to read from its disk, or no longer
+	// has the messages.
 	Backlog Reason = "backlog"
 	// CaughtUp returns a consumer to the master: little is left to read at the slave.
 	CaughtUp Reason = "caught-up"
@@ -157,7 +158,7 @@ func (n *Node) preparePull(ctx context.Context, r *PullRequest, p *router.Pull) 
 // startOffset returns the offset at which a new consumer begins.
 func (n *Node) startOffset(ctx context.Context, r *PullRequest) (int64, error) {
 	offset, found, err := n.Offset(ctx, r.Topic, r.Group, r.QueueID)
-	if err != nil || found || !n.router.Leads() { // the master may have older messages than a slave
+	if err != nil || found || !n.router.BeginsFirst() { // another node may have older messages
 		return offset, err
 	}
 	first, _, err := n.store.QueueBounds(ctx, r.Topic, r.QueueID)
@@ -210,7 +211,7 @@ func (n *Node) answerPull(ctx context.Context, p *router.Pull, b *getmessage.Bat
 	if result.Moved && !p.Moved {
 		result.Lost = b.Lost
 	}
-	isFirst := p.ID.Offset == 0 || p.ID.Offset == b.MinOffset && n.router.Leads() // a slave may lack earlier messages
+	isFirst := p.ID.Offset == 0 || p.ID.Offset == b.MinOffset && n.router.BeginsFirst()
 	if v.Code == routing.Success && p.Request.Group != "" && isFirst {
 		n.offsets.Begin(p.Position(), p.ID.Offset)
 	}

@@ -80,6 +80,8 @@ type Cluster struct {
 	master    atomic.Pointer[nameservice.Registered] // of a slave, from the name servers; nil: unknown
 	promoting atomic.Bool                            // the progress of delayed messages is no longer the old master's
 
+	unanswered atomic.Int64 // counts the failures of Earlier
+
 	ordered chan []string // topics that a name server knows as ordered, and that lack the flag
 
 	changingUsers sync.Mutex // held by ChangeUser, so that Close can wait for its write

@@ -13,7 +13,10 @@ const (
 )
 
 // warning is the subject of a log line.
-type warning struct{ group, topic string }
+type warning struct {
+	group, topic string
+	isOfSkip     bool
+}
 
 // warnings has the subjects that were logged in the current interval.
 type warnings struct {
@@ -40,7 +43,7 @@ func (s *Service) mayWarn(subject warning) bool {
 // reportLimit logs that Options.MaxUnacked holds back messages of a queue. It returns the remark for the consumer.
 func (s *Service) reportLimit(t Target, held int64) string {
 	const advice = "acknowledge them, or raise --max-unacked (broker.Options.MaxUnacked)"
-	if s.mayWarn(warning{t.Group, t.Topic}) {
+	if s.mayWarn(warning{group: t.Group, topic: t.Topic}) {
 		s.o.Logger.Warn("a group has too many popped messages without acknowledgement, and gets no later ones: "+advice,
 			"group", t.Group, "topic", t.Topic, "queue", t.Queue, "limit", s.o.MaxUnacked, "waiting", held)
 	}

@@ -113,7 +113,7 @@ func (n *Node) start() {
 	n.router = router.New(router.Options{
 		Name: o.Replication.Name, ClientAddress: o.ClientAddress,
 		Zone: o.Zone, NoSlaveRead: o.NoSlaveRead, Rules: o.Rules,
-		Store: n.store, Replication: n.replication, Offsets: n.offsets,
+		Store: n.store, Replication: n.replication, Offsets: n.offsets, Logger: o.Logger,
 	})
 	if n.store.Role() == getmessage.Master {
 		n.offsets.Limit() // otherwise once it accepts messages

@@ -14,8 +14,9 @@ import (
 // immediately" and "not found", they ask the suggested broker at once. So a slave returns such consumers with these
 // codes, and reports them in its Info. Source: DefaultMQPushConsumerImpl.pullMessage, pushConsumer.pullMessage.
 type detours struct {
+	returned recentPulls // sent back to the master, or to a keeper; a client that repeats one cannot reach that node
+
 	// At a slave.
-	returned recentPulls // sent back to the master; a client that repeats one cannot reach the master
 	reported refusals
 
 	// At a master, for slaves that report no refusals.

@@ -21,6 +21,10 @@ type Info struct {
 	Refused []consumerKey `json:"refused,omitempty"`
 	// Reports is set if it sends Start and Refused. Older releases do not.
 	Reports bool `json:"reports,omitempty"`
+	// Keeps is set if it can be a keeper: see expired.go. Older releases cannot.
+	Keeps bool `json:"keeps,omitempty"`
+	// KeeperStart is the Start of the keeper of a master; nil: it has none.
+	KeeperStart *int64 `json:"keeperStart,omitempty"`
 	// Token is a random text of its process. By it the other nodes prove at its address for clients that they take
 	// part in replication. Older releases have none.
 	Token string `json:"token,omitempty"`

@@ -83,10 +83,9 @@ func (p *Pull) hasWaitedInVain(answer routing.Answer) bool {
 }
 
 // SendsHome reports whether this node is a slave whose rules send the consumers that it cannot serve to the master.
-func (r *Router) SendsHome() bool {
-	rules := r.options.Rules
-	return (rules == 0 || rules&routing.Able != 0) && !r.replication.IsMaster()
-}
+func (r *Router) SendsHome() bool { return r.isAble() && !r.replication.IsMaster() }
+
+func (r *Router) isAble() bool { return r.options.Rules == 0 || r.options.Rules&routing.Able != 0 }
 
 // Verdict is what the owner of a pull does next.
 type Verdict struct {
@@ -114,6 +113,7 @@ func (r *Router) Decide(p *Pull, batch *getmessage.Batch) Verdict {
 		batch.NextOffset = p.ID.Offset
 	}
 	answer, reason := r.route(p, batch, status)
+	answer, reason = r.routeExpired(p, batch, answer, reason)
 	holds := r.mustHold(p, batch, answer)
 	if holds {
 		answer.Broker, reason = r.PublicID(), SlaveHandover
@@ -124,6 +124,10 @@ func (r *Router) Decide(p *Pull, batch *getmessage.Batch) Verdict {
 		r.expectAt(answer.Broker, p.ID, batch.NextOffset)
 	}
 	leaves := r.reportResult(p, batch, answer)
+	if reason == Expired && r.detours.returned.add(p.ID) { // else the consumer has come back, and is delayed
+		r.announce()
+		leaves = true
+	}
 
 	// A pull waits a second time only if its filter has rejected the records that woke it.
 	rejected := p.Waited && !p.Outdated && status == routing.NoMatchedMessage && batch.NextOffset == batch.MaxOffset

@@ -43,6 +43,9 @@ const (
 
 	SlaveGone
 	Unreported
+
+	Expired
+	AwaitsKeeper
 )
 
 // effect is what a verdict does with a consumer.
@@ -91,6 +94,9 @@ var reasons = [...]struct {
 
 	SlaveGone:  {noEffect, "slave-gone", "it was sent to a slave that is now disconnected, and has not returned"},
 	Unreported: {noEffect, "unreported", "no pull here; the master's page shows whether it reads there"},
+
+	Expired:      {masterSends, "expired", "its next messages have expired at the master, but this slave's log is older"},
+	AwaitsKeeper: {masterKeeps, "awaits-slave", "a slave that has just disconnected may have its next messages"},
 }
 
 // String returns the reason in a word.

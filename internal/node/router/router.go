@@ -5,14 +5,15 @@
 // seconds. Until then, no node sends a consumer to another one that would move it back. The state is in memory only.
 // After a crash the other nodes send it again.
 //
-// Router.announcing is taken before the lock of a refusals table and the locks of package replication. The other locks
-// are held without another one.
+// Router.announcing is taken before the locks of refusals, of expiries and of package replication. The other locks are
+// held without another one.
 package router
 
 import (
 	"crypto/rand"
 	"encoding/json"
 	"fmt"
+	"log/slog"
 	"strconv"
 	"strings"
 	"sync"
@@ -36,6 +37,7 @@ type Options struct {
 	Store       *warmlog.Store
 	Replication *replication.Node
 	Offsets     *offsets.Table
+	Logger      *slog.Logger
 }
 
 // Router routes the pulls of one node. All methods may be called concurrently.
@@ -49,6 +51,7 @@ type Router struct {
 	slaveRead  atomic.Bool // replaces Options.NoSlaveRead
 	others     directory
 	detours    detours
+	expiries   expiries
 	verdicts   *verdicts
 	announcing sync.Mutex // held by announce, so that an older Info cannot replace a newer one
 }
@@ -57,6 +60,7 @@ type Router struct {
 func New(o Options) *Router {
 	r := &Router{options: o, id: ID(o.Name), token: rand.Text(), store: o.Store, replication: o.Replication}
 	r.verdicts = newVerdicts(time.Now())
+	r.expiries = expiries{followed: time.Now(), connected: map[string]time.Time{}, sent: map[PullID]repeats{}}
 	r.SetSlaveRead(!o.NoSlaveRead)
 	return r
 }
@@ -78,6 +82,9 @@ func (r *Router) announce() {
 	defer r.announcing.Unlock()
 	info := r.Self()
 	info.Start = r.store.Replica().Ends().Min
+	if slave, _ := r.Earlier(); slave.IsKeeper {
+		info.KeeperStart = &slave.Start
+	}
 	info.Refused = r.detours.reported.consumers()
 	report := r.verdicts.report()
 	info.Verdicts = &report
@@ -90,7 +97,7 @@ func (r *Router) Self() Info {
 	o := &r.options
 	return Info{
 		Name: o.Name, ClientAddress: o.ClientAddress, Token: r.token,
-		Readable: r.slaveRead.Load(), Zone: o.Zone, Reports: true,
+		Readable: r.slaveRead.Load(), Zone: o.Zone, Reports: true, Keeps: r.isAble(),
 	}
 }
 
@@ -99,6 +106,7 @@ func (r *Router) Self() Info {
 func (r *Router) Refresh(now time.Time) {
 	r.detours.reported.expire(now)
 	r.detours.inferred.expire(now)
+	r.expiries.refresh(now, r.Leads(), r.replication.Others(nil))
 	r.verdicts.tick(now)
 	if len(r.others.known()) > 0 {
 		r.verdicts.renewReport()

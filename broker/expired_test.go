@@ -1,0 +1,99 @@
+package broker_test
+
+import (
+	"log/slog"
+	"testing"
+	"time"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/broker"
+	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/node/router"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
+)
+
+// unevenPair is a master whose first 5 messages of Orders/0 have expired, and a slave that has them.
+type unevenPair struct {
+	atMaster, atSlave client
+	log               popLog // of the master
+	third             int64  // the store time of the message 2, which no earlier one has
+}
+
+func newUnevenPair(t *testing.T, noSlaveRead bool) *unevenPair {
+	g, p := &group{t: t}, &unevenPair{}
+	o := g.options(t.TempDir(), 0)
+	o.Store.Retention = warmlog.Retention{MaxBytes: 2 << 20, Interval: time.Hour}
+	o.Logger = slog.New(slog.NewTextHandler(&p.log, nil))
+	master := open(t, o)
+	g.lead(master)
+	o = g.options(t.TempDir(), 1)
+	o.NoSlaveRead = noSlaveRead
+	slave := open(t, o)
+	follows(t, slave, master)
+	p.atMaster, p.atSlave = connect(t, master), connect(t, slave)
+	p.atMaster.send("Orders", 0, "popped")
+	p.atMaster.ack(p.atMaster.pop("popped")...)
+	p.atMaster.send("Orders", 0, "old")
+	sent := time.Now().UnixMilli()
+	waitfor.True(t, "a later time", func() bool { return time.Now().UnixMilli() > sent })
+	p.third = sent + 1
+	for range 3 {
+		p.atMaster.send("Orders", 0, "old")
+	}
+	p.atMaster.overfill()
+	p.atMaster.send("Orders", 0, "new")
+	awaitVisible(t, slave, master)
+	p.atSlave.awaitTopic("Orders")
+	wantTrimmed(t, master, true)
+	waitfor.True(t, "the description of the slave", func() bool { return knowsSlave(master) })
+	return p
+}
+
+func knowsSlave(master *broker.Broker) bool { return len(router.ViewOf(master).Router.Known()) > 0 }
+
+func TestMasterAnswersForTheOlderMessagesOfItsSlave(t *testing.T) {
+	t.Parallel()
+	p := newUnevenPair(t, false)
+	a := p.atMaster.pull("billing", "Orders", 0, 1, 0)
+	wantCode(t, a, remoting.PullRetryImmediately)
+	if field(t, a, "suggestWhichBrokerId") != 1 || field(t, a, "nextBeginOffset") != 1 {
+		t.Errorf("the master answers %v", a.Fields)
+	}
+	p.atSlave.awaitMessage("billing", 1)
+
+	ask := func(code int32, name string, fields ...any) int64 {
+		return field(t, p.atMaster.ask(code, "", append(fields, "topic", "Orders", "queueId", 0)...), name)
+	}
+	if got := ask(remoting.GetMinOffset, "offset"); got != 0 {
+		t.Errorf("the queue begins at %d", got)
+	}
+	if got := ask(remoting.GetEarliestStoreTime, "timestamp"); got < 0 || got >= p.third {
+		t.Errorf("the first message has the time %d, and the third one at least %d", got, p.third)
+	}
+	for stored, want := range map[int64]int64{0: 0, p.third: 2, time.Now().Add(time.Hour).UnixMilli(): 6} {
+		if got := ask(remoting.SearchOffsetByTimestamp, "offset", "timestamp", stored); got != want {
+			t.Errorf("the offset at %d is %d, want %d", stored, got, want)
+		}
+	}
+	for want, fields := range map[int64][]any{2: {"timestamp", p.third}, 3: {"timestamp", -1, "offset", 3}} {
+		fields = append(fields, "topic", "Orders", "group", "billing", "queueId", 0)
+		wantCode(t, p.atMaster.ask(remoting.ResetOffset, "", fields...), remoting.Success)
+		p.atMaster.awaitCommitted("billing", want)
+	}
+}
+
+func TestSkippedMessagesOfASlaveAreReported(t *testing.T) {
+	t.Parallel()
+	p := newUnevenPair(t, true)
+	a := p.atMaster.pull("billing", "Orders", 0, 1, 0)
+	wantCode(t, a, remoting.PullOffsetMoved)
+	if field(t, a, "lostMessages") != 4 {
+		t.Errorf("the master answers %v", a.Fields)
+	}
+	p.atMaster.pop("new")
+	for _, want := range []string{"skips messages that a slave may still have", "pops skip messages"} {
+		if got := p.log.count(want); got != 1 {
+			t.Errorf("the log has %q %d times", want, got)
+		}
+	}
+}

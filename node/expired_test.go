@@ -1,0 +1,113 @@
+package node_test
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/node/router"
+	"github.com/warmlog/warmlog/internal/testing/long"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
+	"github.com/warmlog/warmlog/node"
+)
+
+const (
+	smallSegment = 64 << 10
+	// filled messages take about six small segments.
+	filled = 340
+)
+
+func (m *member) withSmallSegments() *member {
+	m.options.Store.SegmentSize = smallSegment
+	return m
+}
+
+// keepSegments deletes all but about so many segments, and returns the offset of the first message that stays.
+func (m *member) keepSegments(n int64) int64 {
+	m.t.Helper()
+	store, ctx := m.Store(), m.t.Context()
+	storetest.Must(m.t, store.Dispatch(ctx))
+	storetest.Must(m.t, store.SetRetention(warmlog.Retention{MaxBytes: n * smallSegment, Interval: time.Hour}))
+	_, err := store.Retain(ctx)
+	storetest.Must(m.t, err)
+	first, _, err := store.QueueBounds(ctx, topic, 0)
+	if err != nil || first == 0 {
+		m.t.Fatalf("the queue begins at %d: %v", first, err)
+	}
+	return first
+}
+
+// knowsStartOf waits until m has learned where the log of another node begins.
+func (m *member) knowsStartOf(other *member) {
+	m.t.Helper()
+	known, id := router.ViewOf(m.Node).Router.Known, router.ID(other.self().Name)
+	waitfor.Equal(m.t, "the start of a log", other.Store().Stats().Min, func() int64 { return known()[id].Start })
+}
+
+func TestConsumerReadsFromTheNodeWhoseLogBeginsFirst(t *testing.T) {
+	t.Parallel()
+	master := newMember(t, "a").withSmallSegments().open()
+	shorter, longer := master.newSlave("b").withSmallSegments().open(), master.newSlave("c").withSmallSegments().open()
+	master.fill("old", filled)
+	shorter.follows(master)
+	longer.follows(master)
+	master.keepSegments(1)
+	shorter.keepSegments(2)
+	first := longer.keepSegments(4)
+	master.knowsStartOf(shorter)
+	master.knowsStartOf(longer)
+
+	for _, nodes := range [][]*member{{master, shorter, longer}, {shorter, master, longer}, {longer, shorter, master}} {
+		for _, offset := range []int64{0, first} {
+			c := newConsumer(offset, nodes...)
+			c.readTo(filled)
+			c.hasReceived(first, filled)
+		}
+	}
+	c := newConsumer(first, master, longer)
+	c.readTo(filled)
+	if want := []string{"a", "c", "a"}; !slices.Equal(c.visited, want) {
+		t.Errorf("the consumer has visited %v, want %v", c.visited, want)
+	}
+	if p := longer.pull(1); !p.Moved || p.NextOffset != first || p.Lost != first-1 {
+		t.Errorf("the slave answers %+v, and its queue begins at %d", p, first)
+	}
+}
+
+func TestNewGroupOfAPromotedLateSlaveBeginsAtTheFirstMessage(t *testing.T) {
+	t.Parallel()
+	first := newMember(t, "a").withSmallSegments().open()
+	early := first.newSlave("b").withSmallSegments().open()
+	first.fill("old", filled)
+	early.follows(first)
+	first.keepSegments(1)
+	late := first.newSlave("c").withSmallSegments().open()
+	late.follows(first)
+	late.knowsStartOf(first)
+	storetest.Must(t, late.Promote(t.Context(), false))
+
+	c := newConsumer(node.Committed, late, early, first) // the other nodes may not have connected yet
+	c.readTo(filled)
+	c.hasReceived(0, filled)
+}
+
+func TestMasterMovesAConsumerOnceItsSlaveIsGone(t *testing.T) {
+	long.Slow(t)
+	t.Parallel()
+	master := newMember(t, "a").withSmallSegments().open()
+	slave := master.newSlave("b").withSmallSegments().open()
+	master.fill("old", filled)
+	slave.follows(master)
+	first := master.keepSegments(1)
+	slave.close()
+	waitfor.Equal(t, "connected slaves", 0, func() int { return len(master.Replication().Others(nil)) })
+	waitfor.True(t, "the move", func() bool {
+		p := master.pull(1)
+		if p.Next != master.asNext(node.AtMaster) || p.Moved != (p.NextOffset == first) || p.Moved != (p.Lost > 0) {
+			t.Fatalf("the master answers %+v", p)
+		}
+		return p.Moved
+	})
+}
