@@ -11,6 +11,7 @@ import (
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/files/reserve"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -227,6 +228,9 @@ func (s *Store) putRecords(
 
 // encode adds the record of a message to a batch.
 func (s *Store) encode(ctx context.Context, b *appendBatch, m *message.Message, now int64) error {
+	if b.class.Origin != work.New && m != nil {
+		m = work.Fit(m, s.options.RecordCRC)
+	}
 	if err := m.Validate(s.options.RecordCRC); err != nil {
 		return err
 	}

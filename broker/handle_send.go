@@ -15,6 +15,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/traffic"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/broker/config"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
@@ -167,12 +168,25 @@ func (b *Broker) parseMessages(r *remoting.Request) (all []*message.Message, s s
 		if all, err = b.unpack(r.Ticket(), &m); err == nil {
 			err = b.accept(all...)
 		}
+		if err == nil {
+			err = b.checkRoom(all...)
+		}
 		return all, s, err
 	}
 	if err := b.accept(&m); err != nil {
 		return nil, s, err
 	}
+	// A consumer returns a message to its retry topic. That has used its room, and a refusal would block its queue.
+	_, isReturned := protocol.RetryGroup(s.topic)
+	if !isReturned {
+		if err := b.checkRoom(&m); err != nil {
+			return nil, s, err
+		}
+	}
 	err = b.prepare(&m, &s)
+	if isReturned {
+		m = *work.Fit(&m, b.o.Store.RecordCRC)
+	}
 	s.uniqueKey = protocol.Property(m.Properties, message.PropUniqueKey)
 	return []*message.Message{&m}, s, err
 }
@@ -202,7 +216,7 @@ func (b *Broker) prepare(m *message.Message, s *sendRequest) (err error) {
 			limit = s.maxReconsumed
 		}
 		// Consumers that consume in order retry locally. They send back only messages that they give up.
-		if int64(m.ReconsumeTimes) > limit || b.locks.ConsumesInOrder(name) {
+		if int64(m.ReconsumeTimes) > limit || b.locks.ConsumesInOrder(name) || !b.hasSegmentRoom(m, 0) {
 			if m.Topic, err = b.tables.EnsureDeadTopic(name); err != nil {
 				return err
 			}

@@ -68,7 +68,7 @@ func (b *Broker) sendBack(r *remoting.Request, _ *remoting.Command) error {
 	}
 	times := v.ReconsumeTimes()
 	m.Properties = protocol.WithoutProperties(m.Properties, message.PropDelay)
-	if int64(times) >= limit || level < 0 {
+	if int64(times) >= limit || level < 0 || !b.hasSegmentRoom(m, 0) {
 		m.Topic, err = b.tables.EnsureDeadTopic(group)
 		m.QueueID = 0
 	} else {
@@ -85,8 +85,12 @@ func (b *Broker) sendBack(r *remoting.Request, _ *remoting.Command) error {
 	}
 	m.ReconsumeTimes = times + 1
 	b.scheduler.Delay(m)
+	err = b.appendReturned(m, int64(v.Size()))
+	if errors.Is(err, warmlog.ErrInvalid) {
+		err = b.appendNotice(m, group, &v)
+	}
 	// If too few slaves have the message, it is stored nevertheless. With an error, the consumer would send it again.
-	if err := b.appendReturned(m, int64(v.Size())); err != nil && !errors.Is(err, replication.ErrNotHeld) {
+	if err != nil && !errors.Is(err, replication.ErrNotHeld) {
 		return protocol.Refuse(remoting.SystemError, "%v", err)
 	}
 	b.traffic.AddSentBack(topic, group)
@@ -94,6 +98,21 @@ func (b *Broker) sendBack(r *remoting.Request, _ *remoting.Command) error {
 		b.traffic.AddDead(topic, group)
 	}
 	return nil
+}
+
+// appendNotice replaces a returned message of which no valid copy exists, for example because it fills a segment. As in
+// package group, the dead letter then has the place of the original. It keeps the body if only properties are invalid.
+func (b *Broker) appendNotice(m *message.Message, group string, original *message.View) error {
+	topic, err := b.tables.EnsureDeadTopic(group)
+	if err != nil {
+		return err
+	}
+	notice := work.Notice(topic, string(original.Topic()), original.QueueID(), original.QueueOffset())
+	m.Topic, m.QueueID, m.Properties = notice.Topic, notice.QueueID, notice.Properties
+	if !b.hasSegmentRoom(m, 0) {
+		*m = *notice
+	}
+	return b.appendReturned(m, int64(len(m.Body)+work.PropertyBytes(m)))
 }
 
 // appendReturned appends a message that a consumer has sent back, whose record has about a size. The consumer cannot

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule/journal"
 )
@@ -174,7 +175,6 @@ func (g *Group) deadLetter(ctx context.Context, st *journal.State, q queue, v *m
 			return err
 		}
 	}
-	place := message.Property{Name: "DEAD_LETTER_OF", Value: fmt.Sprintf("%q/%d/%d", q.leases.Topic, q.leases.QueueID, offset)}
-	notice := &message.Message{Topic: m.Topic, Properties: []message.Property{place}}
+	notice := work.Notice(m.Topic, q.leases.Topic, q.leases.QueueID, offset)
 	return st.WriteAs(ctx, g.class, notice, remove(q.leases, offset))
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/broker/internal/protocol"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule/journal"
 )
@@ -149,6 +150,27 @@ func TestAbandonedMessageStaysWithinLimitOfProperties(t *testing.T) {
 	}}
 	must(t, f.Prepare(m))
 	stored := f.append(m)
+	f.abandonAll()
+	f.expect(protocol.AbandonedTopic, "a")
+	must(t, f.end(Decision{true, stored.QueueOffset, stored.PhysicalOffset, "", "a", ""}))
+	f.expect("T", "a")
+}
+
+// RocketMQ and earlier releases have accepted such a half message.
+func TestHalfMessageWithoutRoomIsCheckedCopiedAndCommittedLate(t *testing.T) {
+	f := start(t, oneCheck)
+	m := &message.Message{Topic: "T", Body: []byte("a"), Properties: []message.Property{
+		{Name: message.PropUniqueKey, Value: "a"}, {Name: "large"},
+	}}
+	must(t, f.Prepare(m))
+	m.Properties[1].Value = strings.Repeat("x", message.MaxProperties-work.PropertyBytes(m))
+	stored := f.append(m)
+	half, err := f.readHalf(t.Context(), stored.QueueOffset)
+	must(t, err)
+	if f.checkRequest(half, 1) == nil {
+		t.Error("the producer gets no check")
+	}
+	must(t, holder{f.Coordinator}.Release(t.Context(), work.Class{Origin: work.Freeing}, stored.PhysicalOffset+1))
 	f.abandonAll()
 	f.expect(protocol.AbandonedTopic, "a")
 	must(t, f.end(Decision{true, stored.QueueOffset, stored.PhysicalOffset, "", "a", ""}))

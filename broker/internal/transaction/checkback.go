@@ -179,9 +179,9 @@ func (c *Coordinator) producerFor(to audience) (conn *remoting.Conn, connected b
 // checkRequest returns CHECK_TRANSACTION_STATE, or nil if the half message has no valid queue. The producer responds
 // with END_TRANSACTION.
 func (c *Coordinator) checkRequest(half *halfMessage, checks int) *remoting.Command {
-	// The properties stay within their limit, because more is removed than added.
 	m := restoreHalf(half, journal.PropTopic, journal.PropQueue, protocol.PropTraced)
 	m.Properties = protocol.WithProperty(m.Properties, propChecks, strconv.Itoa(checks))
+	m = work.Fit(m, false)
 	if m.Validate(false) != nil {
 		return nil
 	}

@@ -190,7 +190,7 @@ func (r *importRun) importTimers(ctx context.Context) error {
 		if err == nil {
 			err = r.do(ctx, func(st *journal.State) error { return r.importTimer(ctx, st, &v) })
 		}
-		if errors.Is(err, warmlog.ErrInvalid) { // it has no room for the properties of the copy
+		if errors.Is(err, warmlog.ErrInvalid) { // the store takes no copy of it
 			r.reportLoss("timer message of RocketMQ", t.last, err)
 			err = r.write(ctx, advance(timersRow, t.last+1))
 		}
