@@ -42,25 +42,26 @@ type Broker struct {
 	router      *router.Router
 
 	// The owners of all other state.
-	settings     *config.Keeper
-	tables       *metadata.Tables
-	consumers    *clients.Consumers
-	producers    *clients.Producers
-	locks        *clients.Locks
-	traffic      *traffic.Counters
-	offsets      *offsets.Offsets
-	cluster      *cluster.Cluster
-	scheduler    *schedule.Scheduler
-	transactions *transaction.Coordinator
-	importer     *takeover.Importer
-	pops         *pop.Service
-	forwarder    *forward.Forwarder
-	limits       limits
-	oldest       oldestCache
-	denied       atomic.Int64              // requests, by access control
-	lastLed      atomic.Pointer[time.Time] // when this broker has last begun or ceased to be the master; nil: never
-	draining     atomic.Bool
-	hangingReads atomic.Int32 // see pullRequest.readWatched
+	settings       *config.Keeper
+	tables         *metadata.Tables
+	consumers      *clients.Consumers
+	producers      *clients.Producers
+	locks          *clients.Locks
+	traffic        *traffic.Counters
+	offsets        *offsets.Offsets
+	cluster        *cluster.Cluster
+	scheduler      *schedule.Scheduler
+	transactions   *transaction.Coordinator
+	importer       *takeover.Importer
+	pops           *pop.Service
+	forwarder      *forward.Forwarder
+	leaseForwarder *forward.Forwarder // of the requests with the mode leases
+	limits         limits
+	oldest         oldestCache
+	denied         atomic.Int64              // requests, by access control
+	lastLed        atomic.Pointer[time.Time] // when this broker has last begun or ceased to be the master; nil: never
+	draining       atomic.Bool
+	hangingReads   atomic.Int32 // see pullRequest.readWatched
 
 	server    *remoting.Server
 	listeners []net.Listener

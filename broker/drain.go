@@ -22,9 +22,9 @@ const (
 	handOverRetry = 200 * time.Millisecond
 )
 
-// Drain prepares a planned stop that producers do not notice. A master with a lease hands over, and registers as a
+// Drain prepares a planned stop that clients do not notice. A master with a lease hands over, and registers as a
 // slave. Drain returns a period after this broker has ceased to be the master, which may have been before the call.
-// Until Close the broker forwards the sends of producers that still have an old route.
+// Until Close the broker forwards the sends and pops of clients that still have an old route.
 //
 // Drain returns nil at once if the broker has never been the master, and at a master without a lease, which cannot
 // hand over. It fails if no other broker takes over within 3 s, with the error of ctx, or with warmlog.ErrClosed.
@@ -85,6 +85,8 @@ func (b *Broker) handOver(ctx context.Context) error {
 	defer cancel()
 	resume := b.forwarder.Pause(answered)
 	defer resume()
+	resumeLeases := b.leaseForwarder.Pause(answered)
+	defer resumeLeases()
 	if err := b.node.HandOver(ctx); err != nil {
 		return err
 	}
@@ -103,6 +105,9 @@ func (b *Broker) finishWrites() {
 	within(b.o.holdTime, func(ctx context.Context) {
 		_ = b.handOver(ctx) // without a successor, replication gives up the lease when it closes
 	})
-	within(b.o.holdTime/3, b.forwarder.Finish)
+	within(b.o.holdTime/3, func(ctx context.Context) {
+		b.forwarder.Finish(ctx)
+		b.leaseForwarder.Finish(ctx)
+	})
 	within(b.o.holdTime/10, b.server.Flush)
 }

@@ -141,6 +141,28 @@ func TestNoSendFailsDuringHandOvers(t *testing.T) {
 	}
 }
 
+func TestPoppingConsumerDoesNotNoticeADrain(t *testing.T) {
+	t.Parallel()
+	all, _ := electedBrokers(t, 2, 1)
+	c := connect(t, all[0])
+	c.sendNumbers(0, 2)
+	handles := c.pop("0 1")
+	waiting := c.startPop()
+	c.awaitPolls(1)
+	interrupt := startDrain(t, all[0])
+	wantCode(t, waiting(), remoting.PollingTimeout)
+	waiting = c.startPop()
+	c.ack(handles...)
+	connect(t, all[1]).awaitCommitted("G", 2)
+	c.sendNumbers(2, 3)
+	if got, _ := receipts(t, waiting()); fmt.Sprint(got) != "[2]" {
+		t.Errorf("the forwarded pop gets %v", got)
+	}
+	if err := interrupt(); !errors.Is(err, context.Canceled) {
+		t.Errorf("Drain: %v", err)
+	}
+}
+
 func TestDrainLastsFromTheEndOfLeading(t *testing.T) {
 	t.Parallel()
 	all, _ := electedBrokers(t, 2, 0)

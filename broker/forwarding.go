@@ -14,7 +14,8 @@ import (
 // after which RocketMQ's producers give up.
 const holdTime = 1500 * time.Millisecond
 
-func (b *Broker) newForwarder() *forward.Forwarder {
+// newForwarders returns the forwarders of the requests with the modes writes and leases.
+func (b *Broker) newForwarders() (ofWrites, ofLeases *forward.Forwarder) {
 	now, cancel := context.WithCancel(context.Background())
 	cancel() // turns a wait into a check
 	o := forward.Options{
@@ -31,7 +32,18 @@ func (b *Broker) newForwarder() *forward.Forwarder {
 	if b.o.Remoting.TLS != nil {
 		o.Certificates = b.o.Remoting.TLS.Certificates
 	}
-	return forward.New(o)
+	ofWrites = forward.New(o)
+	o.Accepts = func() bool { return b.router.Leads() && b.replication.Ready(now) == nil }
+	o.IsPoll = func(r *remoting.Request) bool { return requestsByCode[r.Code].mode&polls != 0 }
+	o.MaxPoll = maxPopWait
+	o.Run = func(r *remoting.Request) {
+		finished := b.leaseForwarder.Done
+		if o.IsPoll(r) {
+			finished = func() {}
+		}
+		b.dispatch(r, requestsByCode[r.Code], finished)
+	}
+	return ofWrites, forward.New(o)
 }
 
 // forwards reports whether this broker passes writes to the master. A configured slave that has never been the master
@@ -67,14 +79,13 @@ func (b *Broker) withTunnels(direct func(*remoting.Request)) func(*remoting.Requ
 		forwarded = direct
 	}
 	return func(r *remoting.Request) {
-		client := forwardingOf(r.Conn())
-		_, isTunnel := client.Origin()
+		_, isTunnel := forwardingOf(r.Conn()).Origin()
 		switch {
 		case r.Code == forward.GreetingCode:
-			b.welcome(client, r)
+			b.welcome(r)
 		case !isTunnel:
 			direct(r)
-		case requestsByCode[r.Code] != nil && requestsByCode[r.Code].mode&writes != 0:
+		case requestsByCode[r.Code] != nil && requestsByCode[r.Code].mode&(writes|leases) != 0:
 			forwarded(r)
 		default:
 			answerRequest(r, &remoting.Command{}, unsupportedCode(r.Code))
@@ -83,12 +94,14 @@ func (b *Broker) withTunnels(direct func(*remoting.Request)) func(*remoting.Requ
 }
 
 // welcome handles the greeting of a broker that forwards the writes of a client.
-func (b *Broker) welcome(client *forward.Client, r *remoting.Request) {
+func (b *Broker) welcome(r *remoting.Request) {
+	client := longPollsOf(r.Conn())
 	answer := &remoting.Command{}
-	if err := b.forwarder.Welcome(client, r, answer); err != nil {
+	if err := b.forwarder.Welcome(&client.forwarding, r, answer); err != nil {
 		b.deny(r, err)
 		return
 	}
+	client.leasing.ShareOrigin(&client.forwarding)
 	answerRequest(r, answer, nil)
 }
 

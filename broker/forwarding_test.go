@@ -1,6 +1,7 @@
 package broker_test
 
 import (
+	"context"
 	"encoding/binary"
 	"fmt"
 	"net/netip"
@@ -162,4 +163,62 @@ func TestCloseAnswersTheWritesInFlight(t *testing.T) {
 	answer, err := reply.Wait(t.Context())
 	must(t, err)
 	wantCode(t, answer, remoting.Success)
+}
+
+// startPop starts a pop that waits for messages, and returns a function that waits for its answer.
+func (c client) startPop() func() *remoting.Command {
+	call, err := c.conn.Start(popCommand(remoting.PopMessage, "pollTime", time.Minute.Milliseconds()))
+	must(c.t, err)
+	return func() (answer *remoting.Command) {
+		waitfor.Call(c.t, "the answer to the pop", func(ctx context.Context) (err error) {
+			answer, err = call.Wait(ctx)
+			return err
+		})
+		return answer
+	}
+}
+
+func TestFormerMasterForwardsTheRequestsOfPoppingConsumers(t *testing.T) {
+	t.Parallel()
+	former, master := promotedPair(t, func(o broker.Options) broker.Options { return o })
+	c, direct := connect(t, former), connect(t, master)
+	c.sendNumbers(0, 3)
+	if got := bodies(t, c.popAsk(remoting.PeekMessage).Body); fmt.Sprint(got) != "[0 1 2]" {
+		t.Errorf("peeked %v", got)
+	}
+	c.popWant(remoting.Success, remoting.Notification)
+	popped := c.popAsk(remoting.PopMessage)
+	got, handles := receipts(t, popped)
+	if fmt.Sprint(got) != "[0 1 2]" {
+		t.Fatalf("popped %v: %+v", got, popped)
+	}
+
+	waiting := c.startPop() // the following requests pass it
+	direct.awaitPolls(1)
+	c.ack(handles[0])
+	c.succeeds(c.ask(remoting.BatchAckMessage,
+		fmt.Sprintf(`{"acks":[{"c":"G","t":"Orders","q":0,"so":1,"rq":%d,"b":"AQ=="}]}`, field(t, popped, "reviveQid"))))
+	direct.awaitCommitted("G", 2)
+	c.popWant(remoting.Success, remoting.ChangeInvisibleTime, append(handles[2], "invisibleTime", 0)...)
+	if got, _ := receipts(t, waiting()); fmt.Sprint(got) != "[2+]" {
+		t.Errorf("the waiting pop gets %v", got)
+	}
+}
+
+func TestForwardedPopsNeedPermissions(t *testing.T) {
+	t.Parallel()
+	former, master := promotedPair(t, func(o broker.Options) broker.Options { return secured(t, o) })
+	wantCode(t, login(t, former, "root", "secret").send("Orders", 0, "x"), remoting.Success)
+	addUser(t, master, "other", "Allow Sub Group:G")
+	addUser(t, master, "worker", "Allow Sub Group:G", "Allow Sub Topic:Orders")
+	worker, other := login(t, former, "worker", "secret"), login(t, former, "other", "secret")
+	worker.awaitCode("the permissions at the slave", remoting.Success, func() *remoting.Command {
+		return worker.popAsk(remoting.PeekMessage)
+	})
+	other.popWant(remoting.NoPermission, remoting.PopMessage)
+	handle := worker.pop("x")[0]
+	other.popWant(remoting.NoPermission, remoting.AckMessage, handle...)
+	login(t, former, "worker", "wrong").popWant(remoting.NoPermission, remoting.AckMessage, handle...)
+	worker.ack(handle)
+	login(t, master, "root", "secret").awaitCommitted("G", 1)
 }

@@ -21,6 +21,8 @@ func (b *Broker) handle(r *remoting.Request) {
 		answerRequest(r, &remoting.Command{}, b.notPermitted())
 	case t.mode&writes != 0:
 		b.forwarder.Handle(forwardingOf(r.Conn()), r)
+	case t.mode&leases != 0:
+		b.leaseForwarder.Handle(&longPollsOf(r.Conn()).leasing, r)
 	default:
 		b.dispatch(r, t, func() {})
 	}

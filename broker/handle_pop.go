@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"math"
@@ -9,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/internal/pop"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
@@ -118,6 +120,15 @@ func (b *Broker) pop(r *remoting.Request, answer *remoting.Command) error {
 	} else if !result.Forwarded { // without these fields, clients replace the handle that a message has
 		setLeasedOffsets(answer, result.Leased)
 	}
+	return b.pollError(err)
+}
+
+// pollError returns the error of a pop or notification for its client. One that has waited while this broker ceased to
+// be the master ends without messages. The client then repeats it at once, and that request is forwarded.
+func (b *Broker) pollError(err error) error {
+	if errors.Is(err, warmlog.ErrRole) && (b.o.Lease != nil || b.lastLed.Load() != nil) {
+		return nil
+	}
 	return err
 }
 
@@ -175,7 +186,7 @@ func (b *Broker) notification(r *remoting.Request, answer *remoting.Command) err
 	found, err := reader.Await(b.ctx)
 	answer.Fields.Set("hasMsg", strconv.FormatBool(found))
 	answer.Fields.Set("pollingFull", "false")
-	return err
+	return b.pollError(err)
 }
 
 // pollingInfo handles POLLING_INFO. The answer has the number of waiting pops and notifications.

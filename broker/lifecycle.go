@@ -90,6 +90,7 @@ func (b *Broker) forgetConn(c *remoting.Conn) {
 	if l, ok := c.Value.(*longPolls); ok {
 		l.close()
 		l.forwarding.Close()
+		l.leasing.Close()
 	}
 	b.consumers.RemoveConn(c)
 	b.producers.RemoveConn(c)
@@ -114,6 +115,7 @@ func (b *Broker) close() error {
 	if b.server != nil {
 		b.server.Close()
 		b.forwarder.Close()
+		b.leaseForwarder.Close()
 	}
 	b.done.Wait()
 	var errs []error

@@ -20,8 +20,8 @@ type longPolls struct {
 	copying atomic.Int32
 	// owner stands for the connection in the limits, from its first use on.
 	owner atomic.Pointer[quota.Owner]
-	// forwarding has the connection's writes that wait for a master.
-	forwarding forward.Client
+	// forwarding has the connection's writes that wait for a master, and leasing its requests about pops.
+	forwarding, leasing forward.Client
 
 	mu     sync.Mutex
 	pulls  map[*pullRequest]func() bool // each with the function that cancels its wait; guarded by mu

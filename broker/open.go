@@ -102,7 +102,7 @@ func (b *Broker) open(ctx context.Context) error {
 		return err
 	}
 	b.resumeRetention()
-	b.forwarder = b.newForwarder()
+	b.forwarder, b.leaseForwarder = b.newForwarders()
 	b.done.Go(b.sweepLoop)
 	b.done.Go(b.leadLoop)
 	b.done.Go(b.maintenanceLoop)

@@ -28,7 +28,7 @@ func selfAnswering(start func(*Broker, *remoting.Request)) handler {
 }
 
 // mode says how a handler is run.
-type mode byte
+type mode uint16
 
 // immediate handlers run on the goroutine of the connection, and must not block.
 const immediate mode = 0
@@ -47,6 +47,11 @@ const (
 	// writes is added for a request that other brokers forward to their master: see package forward. A handler that
 	// answers itself calls Forwarder.Done.
 	writes
+	// leases is like writes, for the requests of popping consumers. They need no slaves, and so do not wait behind
+	// writes.
+	leases
+	// polls is added to leases for a request that may wait for messages, or for its turn to read them.
+	polls
 	// reads is added for a request of a consumer that a broker without the permission to be read refuses.
 	reads
 )
@@ -122,19 +127,19 @@ var requestTypes = []requestType{
 		[]rule{onTopic("topic", acl.Sub|acl.Get)}},
 
 	// Consumers that pop.
-	{remoting.PopMessage, "POP_MESSAGE", (*Broker).pop, blocks | reads,
+	{remoting.PopMessage, "POP_MESSAGE", (*Broker).pop, blocks | reads | leases | polls,
 		[]rule{onTopic("topic", acl.Sub), onGroup("consumerGroup", acl.Sub)}},
-	{remoting.PeekMessage, "PEEK_MESSAGE", (*Broker).peek, searches | reads,
+	{remoting.PeekMessage, "PEEK_MESSAGE", (*Broker).peek, searches | reads | leases | polls,
 		[]rule{onTopic("topic", acl.Sub), onGroup("consumerGroup", acl.Sub)}},
-	{remoting.Notification, "NOTIFICATION", (*Broker).notification, blocks | reads,
+	{remoting.Notification, "NOTIFICATION", (*Broker).notification, blocks | reads | leases | polls,
 		[]rule{onTopic("topic", acl.Sub), onGroup("consumerGroup", acl.Sub)}},
 	{remoting.PollingInfo, "POLLING_INFO", (*Broker).pollingInfo, immediate | reads,
 		[]rule{onTopic("topic", acl.Sub), onGroup("consumerGroup", acl.Sub)}},
-	{remoting.AckMessage, "ACK_MESSAGE", (*Broker).ack, blocks,
+	{remoting.AckMessage, "ACK_MESSAGE", (*Broker).ack, blocks | leases,
 		[]rule{onTopic("topic", acl.Sub), onGroup("consumerGroup", acl.Sub)}},
-	{remoting.ChangeInvisibleTime, "CHANGE_MESSAGE_INVISIBLETIME", (*Broker).changeInvisibleTime, blocks,
+	{remoting.ChangeInvisibleTime, "CHANGE_MESSAGE_INVISIBLETIME", (*Broker).changeInvisibleTime, blocks | leases,
 		[]rule{onTopic("topic", acl.Sub), onGroup("consumerGroup", acl.Sub)}},
-	{remoting.BatchAckMessage, "BATCH_ACK_MESSAGE", (*Broker).batchAck, blocks,
+	{remoting.BatchAckMessage, "BATCH_ACK_MESSAGE", (*Broker).batchAck, blocks | leases,
 		[]rule{onBatchAcks}},
 	{remoting.QueryAssignment, "QUERY_ASSIGNMENT", (*Broker).queryAssignment, searches,
 		[]rule{onTopicAndGroupInBody(acl.Sub)}},

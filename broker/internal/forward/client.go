@@ -48,6 +48,9 @@ func (c *Client) Origin() (address netip.AddrPort, isTunnel bool) {
 	return address, false
 }
 
+// ShareOrigin makes c a tunnel, if the state of its connection at another forwarder is one.
+func (c *Client) ShareOrigin(other *Client) { c.origin.Store(other.origin.Load()) }
+
 // NoteHeartbeat records a heartbeat of the client. The master learns its producer groups with the next write.
 func (c *Client) NoteHeartbeat(id string) { c.heartbeat.Store(&id) }
 
@@ -66,13 +69,16 @@ func (c *Client) Close() {
 
 // enqueue appends a copy of a request to the queue, and starts the goroutine that serves it.
 func (c *Client) enqueue(f *Forwarder, r *remoting.Request) {
-	kept := r.Keep()
-	if kept == nil {
-		return
+	if kept := r.Keep(); kept != nil {
+		c.add(f, write{kept, time.Now()})
 	}
+}
+
+// add is enqueue for a request that is a copy.
+func (c *Client) add(f *Forwarder, w write) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.incoming = append(c.incoming, write{kept, time.Now()})
+	c.incoming = append(c.incoming, w)
 	if !c.queued.Swap(true) {
 		f.queues.Add(1)
 		f.done.Go(func() { c.serve(f) })
@@ -149,7 +155,9 @@ func (c *Client) forward(f *Forwarder, queue []write) ([]write, error) {
 	}
 	var notRun []write
 	for i, call := range calls {
-		if c.tunnel.accepts && isReply(queue[i]) {
+		if f.isPoll(queue[i].Request) {
+			c.relayPoll(f, master, queue[i], call)
+		} else if c.tunnel.accepts && isReply(queue[i]) {
 			f.relayLater(master, queue[i], call)
 		} else if !c.relay(ctx, f, queue[i], call) {
 			notRun = append(notRun, queue[i])
@@ -181,7 +189,7 @@ func (c *Client) relay(ctx context.Context, f *Forwarder, w write, call *remotin
 	default:
 		f.outage.end()
 	}
-	_ = w.Ticket().Answer(answer) // fails if the client has left
+	_ = w.Ticket().Answer(forClient(answer)) // fails if the client has left
 	return true
 }
 
@@ -206,6 +214,15 @@ func (f *Forwarder) relayLater(master Master, w write, call *remoting.Call) {
 			_ = w.Ticket().Answer(answer) // likewise
 		}
 	})
+}
+
+// forClient returns the answer of the master for the client. Earlier releases take no requests of popping consumers from
+// a tunnel.
+func forClient(answer *remoting.Command) *remoting.Command {
+	if answer.Code == remoting.NotSupported {
+		return refusal(errOldMaster)
+	}
+	return answer
 }
 
 func noAnswer(master Master, err error) *remoting.Command {

@@ -9,6 +9,7 @@
 //   - The writes of a client connection start in the order of their arrival. The exception is a master that refuses
 //     one, and accepts the next one within the same round trip.
 //   - A forwarded write is never forwarded again.
+//   - A poll, which waits for messages, has no place in that order, and delays no other request.
 //
 // Each client connection has its own queue, and its own tunnel to the master. A tunnel is a TLS connection to the
 // master's port for clients. The master treats it as the connection of the client, so its limits and its requests to

@@ -28,8 +28,12 @@ type Options struct {
 	Accepts func() bool
 	// Master returns the master that this broker follows, or the zero value.
 	Master func() Master
-	// Run runs a write at this broker. It calls [Forwarder.Done] once the write is answered.
+	// Run runs a write at this broker. It calls [Forwarder.Done] once the write is answered, unless that is a poll.
 	Run func(*remoting.Request)
+	// IsPoll reports whether the master may hold a request until it has messages, for up to MaxPoll. Neither later
+	// requests, nor Pause and Finish wait for the answer to a poll. nil: there are no polls.
+	IsPoll  func(*remoting.Request) bool
+	MaxPoll time.Duration
 
 	// Token is a random text that the other brokers get through replication. To open a tunnel to this broker, they
 	// must know it and the Password.
@@ -69,6 +73,7 @@ var (
 	errStopping     = errors.New("this broker stops")
 	errNoMaster     = errors.New("this broker has no master that accepts messages")
 	errNotAccepting = errors.New("the master accepts no messages now: it starts, hands over or has too few slaves")
+	errOldMaster    = errors.New("this broker is a slave, and its master is too old to take this request from it")
 	errLate         = errors.New("the master has not answered the earlier requests of this connection in time")
 )
 
@@ -107,7 +112,7 @@ func (f *Forwarder) runIf(r *remoting.Request, condition func() bool) bool {
 		return false
 	}
 	f.outage.end()
-	f.o.Run(r)
+	f.run(r)
 	return true
 }
 
@@ -118,8 +123,18 @@ func (f *Forwarder) giveUp(r *remoting.Request, reason error) {
 		return
 	}
 	f.running.Add(1)
+	f.run(r)
+}
+
+// run calls Options.Run for a request that is counted as running.
+func (f *Forwarder) run(r *remoting.Request) {
+	if f.isPoll(r) {
+		defer f.Done()
+	}
 	f.o.Run(r)
 }
+
+func (f *Forwarder) isPoll(r *remoting.Request) bool { return f.o.IsPoll != nil && f.o.IsPoll(r) }
 
 // Done reports that a write of Options.Run is answered.
 func (f *Forwarder) Done() { f.running.Add(-1) }
