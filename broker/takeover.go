@@ -48,7 +48,7 @@ func (b *Broker) refuseTakeover(ctx context.Context) error {
 	if err := store.Replica().IgnoreWatermark(ctx); err != nil {
 		return err
 	}
-	if survey, err = takeover.Inspect(ctx, store, b.o.Schedule.MaxWaiting); err != nil {
+	if survey, err = takeover.InspectFor(ctx, store, b.o.Name, b.o.Schedule.MaxWaiting); err != nil {
 		return err
 	}
 	if err := b.refusalOf(survey); err != nil {
@@ -111,7 +111,9 @@ func (b *Broker) openTakeover(ctx context.Context) error {
 		Scheduler: b.scheduler, MaxTimers: b.o.Schedule.MaxWaiting, Logger: b.o.Logger,
 		Tables: func() takeover.Tables {
 			now := b.tables.Snapshot()
-			return takeover.Tables{Topics: now.Topics.Table, Groups: now.Groups.Table, Progress: b.offsets.Progress()}
+			return takeover.Tables{
+				Broker: b.o.Name, Topics: now.Topics.Table, Groups: now.Groups.Table, Progress: b.offsets.Progress(),
+			}
 		},
 	})
 	b.warnOfRocketMQUsers(takeover.AccessFiles(b.paths()))
@@ -160,7 +162,7 @@ func (b *Broker) warnOfIgnoredWork(ctx context.Context) {
 	done := make(chan struct{})
 	b.done.Go(func() {
 		defer close(done)
-		s, err := takeover.Inspect(b.ctx, b.store, b.o.Schedule.MaxWaiting)
+		s, err := takeover.InspectFor(b.ctx, b.store, b.o.Name, b.o.Schedule.MaxWaiting)
 		switch {
 		case err != nil && b.ctx.Err() == nil:
 			b.o.Logger.Warn("the store may have work of RocketMQ that is not delivered", "error", err)

@@ -163,12 +163,19 @@ func (r *rocketMQ) survey() *Survey {
 	return s
 }
 
+// tables returns the saved tables, for the broker name broker-a.
+func (r *rocketMQ) tables() Tables {
+	t := loadTables(r.paths)
+	t.Broker = "broker-a"
+	return t
+}
+
 // start opens the scheduler and the importer of a master.
 func (r *rocketMQ) start() (*schedule.Scheduler, *Importer) {
 	scheduler, err := schedule.Open(r.store, schedule.Options{})
 	storetest.Must(r.t, err)
 	return scheduler, NewImporter(Options{
-		Scheduler: scheduler, Tables: func() Tables { return loadTables(r.paths) },
+		Scheduler: scheduler, Tables: r.tables,
 		Logger: slog.New(slog.DiscardHandler),
 	})
 }

@@ -239,6 +239,9 @@ func (r *importRun) finish(ctx context.Context) error {
 		what := fmt.Sprintf("%d timer messages or pops of RocketMQ", n)
 		r.reportLoss(what, -1, errors.New("their records are unreadable, or exceed the limit of an import"))
 	}
+	if n := r.pops.foreignPops(); n > 0 {
+		r.reportLoss(fmt.Sprintf("%d open pops of RocketMQ", n), -1, errors.New("they belong to another broker name"))
+	}
 	if err := r.commit(ctx); err != nil {
 		return err
 	}

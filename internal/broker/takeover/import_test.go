@@ -350,3 +350,36 @@ func TestRetryTopicsBelongToTheirGroups(t *testing.T) {
 		want(t, topic, fmt.Sprint(tables.retryGroups(topic)), groups)
 	}
 }
+
+func TestPopsOfAnotherBrokerNameDoNotConcernTheQueuesOfThisOne(t *testing.T) {
+	t.Parallel()
+	r := newRocketMQ(t)
+	r.progress(0, -1)
+	saved := r.now()
+	r.clock.Add(1)
+	pop := func(broker string, start int64) message.Message {
+		return r.revive(tagPop, reviveRecord{Broker: broker, Start: start, Count: 2, PopTime: r.now(), Invisible: hour})
+	}
+	obstacles := func() (pops int64) {
+		r.accept(saved)
+		s, err := InspectFor(t.Context(), r.store, "broker-a", 0)
+		storetest.Must(t, err)
+		for _, o := range s.Obstacles {
+			pops += o.Count
+		}
+		return pops
+	}
+	r.ack(pop("broker-a", 0), 0)
+	r.ack(pop("broker-b", 0), 0, 1)
+	open := pop("broker-b", 2)
+	if n := obstacles(); n != 1 {
+		t.Errorf("the survey reports %d pops that this broker cannot continue, want 1", n)
+	}
+	r.ack(open, 2, 3)
+	if n := obstacles(); n != 0 {
+		t.Errorf("the survey reports %d acknowledged pops", n)
+	}
+	scheduler := r.lead()
+	r.clock.Add(2 * hour)
+	want(t, "popped", r.take(scheduler), "1+ 2 3 4 5 6 7")
+}

@@ -19,6 +19,7 @@ const (
 
 // reviveRecord is the body of a pop or an acknowledgement. Source: PopCheckPoint, AckMsg and BatchAckMsg.
 type reviveRecord struct {
+	Broker  string `json:"bn"` // whose queue was popped; empty in some acknowledgements, and in RocketMQ 4
 	Group   string `json:"c"`
 	Topic   string `json:"t"`
 	Queue   int32  `json:"q"`
@@ -74,10 +75,21 @@ type popSet struct {
 	unsaved map[target][]span
 	saved   int64 // see layout.Takeover.ProgressSaved
 	spans   int
+
+	// foreign has the pops of other broker names, and has no such set itself. With enableRemoteEscape, a slave that acts
+	// as the master stores its pops and acknowledgements at another broker. They say nothing about the queues there.
+	foreign *popSet
 }
 
 func newPopSet(limit int, t Tables, saved int64) *popSet {
-	return &popSet{tables: t, open: map[popKey]openPop{}, limit: limit, unsaved: map[target][]span{}, saved: saved}
+	s := &popSet{tables: t, open: map[popKey]openPop{}, limit: limit, unsaved: map[target][]span{}, saved: saved}
+	s.foreign = &popSet{open: map[popKey]openPop{}, limit: limit}
+	return s
+}
+
+// foreignPops returns the number of open pops of other broker names.
+func (s *popSet) foreignPops() int64 {
+	return int64(len(s.foreign.open)) + s.foreign.dropped
 }
 
 // apply handles a record for a queue of the revive topic, and reports whether it is well-formed. isRevived is set if
@@ -90,6 +102,9 @@ func (s *popSet) apply(v *message.View, queue int32, isRevived bool) bool {
 	at := target{r.Group, r.Topic, r.Queue}
 	if !s.tables.has(at) { // RocketMQ drops it, too
 		return true
+	}
+	if own := s.tables.Broker; own != "" && r.Broker != "" && r.Broker != own {
+		s = s.foreign
 	}
 	key := popKey{unique.Make(at), r.Start, r.PopTime}
 	switch string(v.Property(message.PropTags)) {
@@ -171,6 +186,9 @@ func (s *popSet) firstUnpopped(at target, offset int64) int64 {
 
 // oldestTime returns the time of the oldest open pop of a queue of the revive topic.
 func (s *popSet) oldestTime(queue int32) (ms int64, ok bool) {
+	if s.foreign != nil {
+		ms, ok = s.foreign.oldestTime(queue)
+	}
 	for key, pop := range s.open {
 		if pop.queue == queue && (!ok || key.time < ms) {
 			ms, ok = key.time, true

@@ -33,6 +33,7 @@ const (
 
 // Tables are the topics, the groups and the progress of a broker.
 type Tables struct {
+	Broker   string // its name; empty: unknown, and all pops count as its own
 	Topics   map[string]progress.Topic
 	Groups   map[string]progress.Group
 	Progress *progress.Consumers

@@ -87,16 +87,23 @@ func statusOf(stage layout.Stage) Status {
 
 // Inspect surveys a store, which may be read-only. maxTimers is schedule.Options.MaxWaiting.
 func Inspect(ctx context.Context, store *warmlog.Store, maxTimers int) (*Survey, error) {
+	return InspectFor(ctx, store, "", maxTimers)
+}
+
+// InspectFor is [Inspect] for a broker with a name, which tells its own pops from those of other brokers.
+func InspectFor(ctx context.Context, store *warmlog.Store, broker string, maxTimers int) (*Survey, error) {
 	paths := layout.Store(store.Dir())
 	s := InspectFiles(paths)
-	if err := s.addLog(ctx, store, layout.ReadTakeover(paths), cmp.Or(maxTimers, defaultMaxTimers)); err != nil {
+	if err := s.addLog(ctx, store, broker, cmp.Or(maxTimers, defaultMaxTimers)); err != nil {
 		return nil, fmt.Errorf("look for RocketMQ's timers and pops: %w", err)
 	}
 	return s, nil
 }
 
 // addLog adds the work in the log, and corrects the status by the progress of imports there.
-func (s *Survey) addLog(ctx context.Context, store *warmlog.Store, mark layout.Takeover, maxTimers int) error {
+func (s *Survey) addLog(ctx context.Context, store *warmlog.Store, broker string, maxTimers int) error {
+	paths := layout.Store(store.Dir())
+	mark := layout.ReadTakeover(paths)
 	end, err := sourceEnd(ctx, store)
 	if err != nil || end == 0 && s.Status != Pending {
 		return err
@@ -114,8 +121,9 @@ func (s *Survey) addLog(ctx context.Context, store *warmlog.Store, mark layout.T
 	default:
 		s.Status = Accepted
 	}
-	paths := layout.Store(store.Dir())
-	found, err := runScan(ctx, store, loadTables(paths), mark, maxTimers)
+	tables := loadTables(paths)
+	tables.Broker = broker
+	found, err := runScan(ctx, store, tables, mark, maxTimers)
 	if err != nil {
 		return err
 	}
@@ -154,6 +162,8 @@ func (s *scan) obstacles(timers int64, maxTimers int) []Obstacle {
 		Obstacle{fmt.Sprintf("more than %d timer messages", maxTimers), log, timers, "messages", raise, false},
 		Obstacle{fmt.Sprintf("open pops beyond the first %d", s.pops.limit), log, s.pops.dropped, "pops",
 			"let consumers acknowledge them", true},
+		Obstacle{"open pops of another broker name than " + s.tables.Broker, log, s.pops.foreignPops(), "pops",
+			"give this broker the name that RocketMQ had, or let RocketMQ run until their invisible times end", true},
 		Obstacle{"unreadable timer messages or pops", log, s.unreadable, "records",
 			"find them with warmlog verify, and restore their segments from a replica", true},
 	)
