@@ -131,6 +131,9 @@ func (b *Broker) queryAssignment(r *remoting.Request, answer *remoting.Command) 
 		answer.Body = []byte("{}") // the client keeps its queues
 		return nil
 	}
+	if len(queues) == protocol.MaxQueues {
+		protocol.MarkIncomplete(answer, "only the first %d queues of a topic are assigned", protocol.MaxQueues)
+	}
 	type assignment struct {
 		Queue clients.Queue `json:"messageQueue"`
 		Mode  string        `json:"mode"`

@@ -144,6 +144,9 @@ func (b *Broker) consumerStatus(r *remoting.Request, answer *remoting.Command) e
 		return protocol.Refuse(remoting.SystemError, "No Any Consumer online in the consumer group: [%s]", group)
 	}
 	tables := b.offsetsOfClients(r, conns)
+	if len(tables) < len(conns) {
+		protocol.MarkIncomplete(answer, "%d of %d consumers have reported their offsets", len(tables), len(conns))
+	}
 	w := &fastjson.Writer{}
 	w.Object(func() {
 		w.Name("consumerTable")

@@ -48,6 +48,8 @@ func (b *Broker) readRecord(r *remoting.Request, offset int64) (message.View, er
 // maxFoundBytes limits the messages in an answer to half of a frame.
 const maxFoundBytes = 8 << 20
 
+const narrowSearch = "search again with an earlier endTimestamp"
+
 // queryMessage handles QUERY_MESSAGE. The answer has the newest messages of a topic with a key.
 func (b *Broker) queryMessage(r *remoting.Request, answer *remoting.Command) error {
 	h := protocol.Header{Fields: r.Fields}
@@ -85,12 +87,21 @@ func (b *Broker) queryMessage(r *remoting.Request, answer *remoting.Command) err
 			return err
 		}
 		if size += len(v.Raw()); size > maxFoundBytes && len(records) > 0 {
+			found.More = true
 			break
 		}
 		records = append(records, v.Raw())
 	}
 	if len(records) == 0 && corrupt != nil {
 		return corrupt
+	}
+	switch {
+	case corrupt != nil:
+		protocol.MarkIncomplete(answer, "%v", corrupt)
+	case found.More && len(records) == 0:
+		return protocol.Refuse(remoting.SystemError, "the search has ended early without a result: %s", narrowSearch)
+	case found.More:
+		protocol.MarkIncomplete(answer, "older messages may have the key, too: %s", narrowSearch)
 	}
 	slices.Reverse(records)
 	answer.Body = slices.Concat(records...)

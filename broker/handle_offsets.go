@@ -195,6 +195,9 @@ func (b *Broker) earliestTime(r *remoting.Request, answer *remoting.Command) err
 	if stored < 0 && corrupt != nil {
 		return corrupt
 	}
+	if corrupt != nil {
+		protocol.MarkIncomplete(answer, "an earlier message cannot be read: %v", corrupt)
+	}
 	if low, _, err := b.offsets.Bounds(topic, queue); err == nil && low > 0 {
 		slave := b.cluster.Earlier()
 		defer slave.Close(answer)

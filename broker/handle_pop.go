@@ -168,7 +168,7 @@ func (b *Broker) peek(r *remoting.Request, answer *remoting.Command) error {
 	if err != nil {
 		return err
 	}
-	answer.Body = result.Body
+	answer.Body, answer.Remark = result.Body, result.Remark
 	setHandle(answer, result.At, 0, 0)
 	answer.Fields.Set("restNum", strconv.FormatInt(result.Rest, 10))
 	if result.Messages == 0 {

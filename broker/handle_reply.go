@@ -35,6 +35,8 @@ func (b *Broker) sendReply(r *remoting.Request, answer *remoting.Command) error 
 	if err == nil {
 		id = message.ID(b.host, stored.PhysicalOffset)
 		b.traffic.AddSend(s.topic, s.kind, []warmlog.Appended{stored})
+	} else {
+		protocol.MarkIncomplete(answer, "the producer has the reply, but storing it has failed: %v", err)
 	}
 	answer.Fields.Set("msgId", id)
 	answer.Fields.Set("queueId", strconv.Itoa(int(s.queue)))

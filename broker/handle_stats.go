@@ -1,8 +1,10 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"math"
@@ -40,7 +42,10 @@ func (b *Broker) runtimeInfo(_ *remoting.Request, answer *remoting.Command) erro
 		durable = st.OnDisk.Durable
 	}
 	clients, log := b.server.Counters(), b.replication.Status()
-	used, disk, _ := b.store.Disk() // both are 0 after an error
+	used, disk, err := b.store.Disk()
+	if err != nil {
+		protocol.MarkIncomplete(answer, "the figures of the disk are unknown: %v", err)
+	}
 	table := map[string]string{
 		"brokerActive":             "true",
 		"brokerVersion":            fmt.Sprint(remoting.Version),
@@ -85,11 +90,12 @@ func (b *Broker) runtimeInfo(_ *remoting.Request, answer *remoting.Command) erro
 		table[name] = "0"
 	}
 	for i := range b.o.DelayLevels { // delivered offset, maximal offset
-		if end, ok := b.offsets.End(message.ScheduleTopic, int32(i)); ok && end > 0 {
+		if end, err := b.offsets.End(message.ScheduleTopic, int32(i)); err != nil {
+			protocol.MarkIncomplete(answer, "delay level %d: %v", i+1, err)
+		} else if end > 0 {
 			table[fmt.Sprint("scheduleMessageOffset_", i+1)] = fmt.Sprintf("%d,%d", b.tables.Delayed(int32(i+1)), end)
 		}
 	}
-	var err error
 	answer.Body, err = json.Marshal(map[string]any{"table": table})
 	return err
 }
@@ -183,19 +189,23 @@ func (b *Broker) topicStats(r *remoting.Request, answer *remoting.Command) error
 		return b.writeQueues(w, name, 0, max(topic.ReadQueues, topic.WriteQueues), func(queue int32) error {
 			min, max, err := b.offsets.Bounds(name, queue)
 			if err == nil {
-				writeIntegers(w, []string{"lastUpdateTimestamp", "maxOffset", "minOffset"}, b.lastStoreTime(name, queue, max), max, min)
+				stored := b.lastStoreTime(answer, name, queue, max)
+				writeIntegers(w, []string{"lastUpdateTimestamp", "maxOffset", "minOffset"}, stored, max, min)
 			}
 			return err
 		})
 	})
 }
 
-// lastStoreTime returns the store time of the message before a queue offset, or 0 if there is none.
-func (b *Broker) lastStoreTime(topic string, queue int32, end int64) (stored int64) {
+// lastStoreTime returns the store time of the message before a queue offset, or 0 if there is none. If the
+// message cannot be read, it marks the answer, whose offsets are still of use.
+func (b *Broker) lastStoreTime(answer *remoting.Command, topic string, queue int32, end int64) (stored int64) {
 	if end > 0 {
 		for v, err := range b.store.Messages(b.ctx, topic, queue, end-1) {
 			if err == nil {
 				stored = v.StoreTimestamp()
+			} else if !errors.Is(err, warmlog.ErrUnknownQueue) {
+				protocol.MarkIncomplete(answer, "a store time in queue %s/%d is unknown: %v", topic, queue, err)
 			}
 			break
 		}
@@ -223,7 +233,9 @@ func (b *Broker) consumeStats(r *remoting.Request, answer *remoting.Command) err
 	topics = slices.Compact(topics)
 	return offsetTable(answer, "consumeTps", b.traffic.PullRate(group, topics...), func(w *fastjson.Writer) error {
 		for _, name := range topics {
-			b.writeProgress(w, group, name)
+			if _, _, err := b.writeProgress(w, answer, group, name); err != nil {
+				return err
+			}
 		}
 		return nil
 	})
@@ -231,21 +243,27 @@ func (b *Broker) consumeStats(r *remoting.Request, answer *remoting.Command) err
 
 // writeProgress writes the progress of a group in a topic. It returns the number of uncommitted messages, and how many of
 // them the group has pulled.
-func (b *Broker) writeProgress(w *fastjson.Writer, group, name string) (unread, inflight int64) {
+func (b *Broker) writeProgress(
+	w *fastjson.Writer, answer *remoting.Command, group, name string,
+) (unread, inflight int64, err error) {
 	topic, _ := b.tables.Topic(name)
-	_ = b.writeQueues(w, name, 0, topic.ReadQueues, func(queue int32) error {
-		if len(w.B) > b.o.Remoting.MaxFrame { // the connection replaces such an answer by an error
-			return remoting.ErrFrame
+	err = b.writeQueues(w, name, 0, topic.ReadQueues, func(queue int32) error {
+		if len(w.B) > b.o.Remoting.MaxFrame {
+			return fmt.Errorf("%w: the answer exceeds --max-frame", remoting.ErrFrame)
 		}
-		end, _ := b.offsets.End(name, queue) // 0 if unknown
+		end, err := b.offsets.End(name, queue)
+		if err != nil {
+			return fmt.Errorf("queue %s/%d: %w", name, queue, err)
+		}
 		offset, _ := b.offsets.Progress().Offset(name, group, queue)
 		lag := progress.Lag{Topic: name, Group: group, QueueID: queue, Offset: offset, End: end}
 		pulled := b.traffic.Unpulled(lag).Offset
-		writeIntegers(w, []string{"brokerOffset", "consumerOffset", "lastTimestamp", "pullOffset"}, end, offset, b.lastStoreTime(name, queue, offset), pulled)
+		writeIntegers(w, []string{"brokerOffset", "consumerOffset", "lastTimestamp", "pullOffset"},
+			end, offset, b.lastStoreTime(answer, name, queue, offset), pulled)
 		unread, inflight = unread+end-offset, inflight+pulled-offset
 		return nil
 	})
-	return unread, inflight
+	return unread, inflight, err
 }
 
 // allConsumeStats handles GET_BROKER_CONSUME_STATS. The answer has the progress of all groups, in all topics or only in
@@ -253,14 +271,15 @@ func (b *Broker) writeProgress(w *fastjson.Writer, group, name string) (unread, 
 func (b *Broker) allConsumeStats(r *remoting.Request, answer *remoting.Command) error {
 	ordered, _ := r.Fields.Get("isOrder")
 	w, unread, inflight := &fastjson.Writer{}, int64(0), int64(0)
+	var failure error
 	stats := func(group, name string) {
 		w.Item()
 		w.Object(func() {
 			writeRate(w, "consumeTps", b.traffic.PullRate(group, name))
 			w.Name("offsetTable")
 			w.Object(func() {
-				all, pulled := b.writeProgress(w, group, name)
-				unread, inflight = unread+all, inflight+pulled
+				all, pulled, err := b.writeProgress(w, answer, group, name)
+				unread, inflight, failure = unread+all, inflight+pulled, cmp.Or(failure, err)
 			})
 		})
 	}
@@ -291,7 +310,7 @@ func (b *Broker) allConsumeStats(r *remoting.Request, answer *remoting.Command) 
 		w.Integer(inflight)
 	})
 	answer.Body = w.B
-	return nil
+	return failure
 }
 
 // topicGroups handles QUERY_TOPIC_CONSUME_BY_WHO. The answer has the groups with progress in a topic, or a subscription

@@ -54,7 +54,7 @@ func (b *Broker) queryQueue(r *remoting.Request, answer *remoting.Command) (err 
 		return h.Err
 	}
 	if topic, _ := b.tables.Topic(name); queue < 0 || queue >= max(topic.ReadQueues, topic.WriteQueues) {
-		if end, ok := b.offsets.End(name, queue); ok && end <= 0 { // a topic may have had more queues
+		if end, err := b.offsets.End(name, queue); err == nil && end <= 0 { // a topic may have had more queues
 			return protocol.Refuse(remoting.SystemError, "queue %.255s/%d does not exist", name, queue)
 		}
 	}
@@ -65,6 +65,9 @@ func (b *Broker) queryQueue(r *remoting.Request, answer *remoting.Command) (err 
 	if from >= info.Min && from < info.Max { // mqadmin numbers the entries from the requested offset
 		if info.Entries, err = b.queueEntries(name, queue, from, min(int(count), maxQueueEntries)); err != nil {
 			return err
+		}
+		if n := int64(len(info.Entries)); n < min(int64(count), info.Max-from) {
+			protocol.MarkIncomplete(answer, "the entries from offset %d on need another request", from+n)
 		}
 	}
 	if group := h.OptionalString("consumerGroup"); group != "" {

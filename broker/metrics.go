@@ -35,15 +35,10 @@ var (
 	}
 )
 
-// Lags returns the lag of each group in each queue for which it has committed an offset.
+// Lags returns the lag of each group in each queue for which it has committed an offset. If a queue cannot be
+// read, it returns that error beside the other lags.
 func (b *Broker) Lags(ctx context.Context) ([]progress.Lag, error) {
-	lags := b.offsets.Progress().Lags(func(topic string, queue int32) (int64, bool) {
-		if ctx.Err() != nil {
-			return 0, false
-		}
-		return b.offsets.End(topic, queue)
-	})
-	return lags, ctx.Err()
+	return b.offsets.Lags(ctx)
 }
 
 // Describe sends nothing: a broker is an unchecked [prometheus.Collector].
@@ -90,7 +85,7 @@ func (b *Broker) age(stored int64) int64 {
 }
 
 func (b *Broker) collectLags(s *scrape) {
-	lags, _ := b.Lags(b.ctx) // fails if the broker is closed
+	lags, _ := b.Lags(b.ctx) // warmlog_consumer_lag_complete reports an error
 	further := maxFurtherQueues
 	for i, sum := range progress.ByTopic(lags, traffic.MaxFlows) {
 		labels := b.consumerLabels(sum.Topic, sum.Group)

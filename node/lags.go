@@ -3,13 +3,12 @@ package node
 import (
 	"cmp"
 	"context"
-	"errors"
 
-	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/progress"
 )
 
-// Lags returns the lag of each group in each queue in which it has an offset, in any order.
+// Lags returns the lag of each group in each queue in which it has an offset, in any order. If a queue cannot be read,
+// it returns that error beside the other lags.
 //
 // A node is a Lagger of package metrics, whose status page then shows which node each group reads from:
 //
@@ -18,12 +17,6 @@ func (n *Node) Lags(ctx context.Context) ([]progress.Lag, error) {
 	if err := n.lifecycle.CheckOpen(); err != nil {
 		return nil, err
 	}
-	lags := n.offsets.Current().Lags(func(topic string, queue int32) (int64, bool) {
-		if ctx.Err() != nil {
-			return 0, false
-		}
-		end, err := n.store.QueueEnd(ctx, topic, queue)
-		return end, err == nil || errors.Is(err, warmlog.ErrUnknownQueue)
-	})
-	return lags, cmp.Or(ctx.Err(), n.lifecycle.CheckOpen())
+	lags, err := n.offsets.Lags(ctx, n.store)
+	return lags, cmp.Or(ctx.Err(), n.lifecycle.CheckOpen(), err)
 }

@@ -1,10 +1,12 @@
 package offsets
 
 import (
+	"context"
 	"errors"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/progress"
 )
 
 // Bounds returns the bounds of a queue, or 0 and 0 if the store does not contain it.
@@ -16,10 +18,18 @@ func (o *Offsets) Bounds(topic string, queue int32) (low, high int64, err error)
 	return low, high, err
 }
 
-// End returns the end of a queue, or 0 if the store does not contain it. ok is false if the end is not known.
-func (o *Offsets) End(topic string, queue int32) (end int64, ok bool) {
+// End returns the end of a queue, or 0 if the store does not contain it.
+func (o *Offsets) End(topic string, queue int32) (int64, error) {
 	end, err := o.store.QueueEnd(o.ctx, topic, queue)
-	return end, err == nil || errors.Is(err, warmlog.ErrUnknownQueue)
+	if errors.Is(err, warmlog.ErrUnknownQueue) {
+		return 0, nil
+	}
+	return end, err
+}
+
+// Lags returns the lags of all groups, and an error if it has omitted a queue.
+func (o *Offsets) Lags(ctx context.Context) ([]progress.Lag, error) {
+	return o.table.Lags(ctx, o.store)
 }
 
 // ReadsAll reports whether a group that has no progress in a queue begins with its first message, whatever the settings

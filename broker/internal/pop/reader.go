@@ -145,6 +145,9 @@ func (r *Reader) Peek(ctx context.Context) (Result, error) {
 			if err := r.addTo(&result, &batch); err != nil {
 				return Result{}, err
 			}
+			if len(batch.Corrupt) > 0 {
+				result.Remark = protocol.Incomplete + batch.Corrupt[0].Error()
+			}
 			if batch.NextOffset <= get.Offset { // the queue is being rebuilt
 				break
 			}

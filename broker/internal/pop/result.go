@@ -24,7 +24,8 @@ type Result struct {
 	Rest      int64    // messages that were never popped
 	Leased    []Leased // of each queue with messages; nil after a peek
 	Forwarded bool     // a message was sent with the handle of an earlier pop
-	// Remark says why a queue with further messages gave none of them. It is empty unless a limit is reached.
+	// Remark says why a queue with further messages gave none of them. It is empty unless a limit is reached, or
+	// a peek has skipped a corrupt message.
 	Remark string
 
 	maxBytes int // see Options.MaxResultBytes

@@ -37,3 +37,14 @@ func SetError(answer *remoting.Command, err error) {
 		answer.Code = remoting.SystemBusy
 	}
 }
+
+// Incomplete begins the remark of a successful answer that lacks a part.
+const Incomplete = "incomplete: "
+
+// MarkIncomplete notes in the remark of a successful answer why it lacks a part. RocketMQ's answers have no field for
+// that. The first reason stays.
+func MarkIncomplete(answer *remoting.Command, format string, args ...any) {
+	if answer.Remark == "" {
+		answer.Remark = Incomplete + fmt.Sprintf(format, args...)
+	}
+}

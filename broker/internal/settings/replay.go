@@ -20,7 +20,8 @@ const checkInterval = 500 * time.Millisecond
 // Follow applies records as they become visible, until ctx ends.
 func (l *Log) Follow(ctx context.Context) {
 	for ctx.Err() == nil {
-		end := l.queueEnd(ctx) // first, so that a record that arrives while others are applied ends the wait
+		// First, so that a record that arrives while others are applied ends the wait. CatchUp reports an error.
+		end, _ := l.queueEnd(ctx)
 		l.CatchUp(ctx)
 		l.AdoptTombstones(ctx)
 		woken := make(chan getmessage.Cause, 1)
@@ -63,9 +64,13 @@ func (l *Log) CatchUp(ctx context.Context) {
 	l.isFailing = err != nil
 }
 
-func (l *Log) queueEnd(ctx context.Context) int64 {
-	_, end, _ := l.store.QueueBounds(ctx, warmlog.JournalTopic, queue) // 0 without the queue
-	return end
+// queueEnd returns the end of the queue of the records, which is 0 without the queue.
+func (l *Log) queueEnd(ctx context.Context) (int64, error) {
+	_, end, err := l.store.QueueBounds(ctx, warmlog.JournalTopic, queue)
+	if errors.Is(err, warmlog.ErrUnknownQueue) {
+		return 0, nil
+	}
+	return end, err
 }
 
 // applyVisible is CatchUp with reading held.

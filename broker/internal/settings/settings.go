@@ -143,5 +143,9 @@ func (l *Log) NoteReplica() {
 
 // writesRecords reports whether changes go through the log.
 func (l *Log) writesRecords(ctx context.Context) bool {
-	return l.o.ExpectsReplicas || l.o.WaitsForSlaves() || l.hadReplica.Load() || l.queueEnd(ctx) > 0
+	if l.o.ExpectsReplicas || l.o.WaitsForSlaves() || l.hadReplica.Load() {
+		return true
+	}
+	end, err := l.queueEnd(ctx)
+	return end > 0 || err != nil // an unreadable queue may have records, which a change must not bypass
 }

@@ -144,10 +144,19 @@ func (c *Coordinator) copiedByRocketMQ(ctx context.Context, half *halfMessage) (
 			return false, err
 		}
 		for _, offset := range found.Offsets {
-			v, _, err := c.o.Store.Record(offset, nil)
-			if err == nil && supersedes(&v, half) {
+			switch v, _, err := c.o.Store.Record(offset, nil); {
+			case errors.Is(err, warmlog.ErrGone): // deleted since the search
+			case errors.Is(err, warmlog.ErrCorrupt): // an error would keep the transaction open for ever
+				found.More = true
+			case err != nil:
+				return false, err
+			case supersedes(&v, half):
 				return true, nil
 			}
+		}
+		if found.More {
+			c.o.Logger.Warn("not all messages with the key of a transaction can be read: it may be delivered again",
+				"topic", topic, "offset", half.PhysicalOffset())
 		}
 	}
 	return false, nil
