@@ -196,8 +196,8 @@ func TestFormerMasterForwardsTheRequestsOfPoppingConsumers(t *testing.T) {
 	waiting := c.startPop() // the following requests pass it
 	direct.awaitPolls(1)
 	c.ack(handles[0])
-	c.succeeds(c.ask(remoting.BatchAckMessage,
-		fmt.Sprintf(`{"acks":[{"c":"G","t":"Orders","q":0,"so":1,"rq":%d,"b":"AQ=="}]}`, field(t, popped, "reviveQid"))))
+	const second = `{"acks":[{"c":"G","t":"Orders","q":0,"so":1,"rq":%d,"b":"AQ=="}]}`
+	c.succeeds(c.ask(remoting.BatchAckMessage, fmt.Sprintf(second, field(t, popped, "reviveQid"))))
 	direct.awaitCommitted("G", 2)
 	c.popWant(remoting.Success, remoting.ChangeInvisibleTime, append(handles[2], "invisibleTime", 0)...)
 	if got, _ := receipts(t, waiting()); fmt.Sprint(got) != "[2+]" {

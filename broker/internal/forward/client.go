@@ -216,8 +216,8 @@ func (f *Forwarder) relayLater(master Master, w write, call *remoting.Call) {
 	})
 }
 
-// forClient returns the answer of the master for the client. Earlier releases take no requests of popping consumers from
-// a tunnel.
+// forClient returns the answer of the master for the client. Earlier releases take no requests of popping consumers
+// from a tunnel.
 func forClient(answer *remoting.Command) *remoting.Command {
 	if answer.Code == remoting.NotSupported {
 		return refusal(errOldMaster)

@@ -76,8 +76,8 @@ type popSet struct {
 	saved   int64 // see layout.Takeover.ProgressSaved
 	spans   int
 
-	// foreign has the pops of other broker names, and has no such set itself. With enableRemoteEscape, a slave that acts
-	// as the master stores its pops and acknowledgements at another broker. They say nothing about the queues there.
+	// foreign has the pops of other broker names, and has no such set itself. With enableRemoteEscape, a slave that
+	// acts as the master stores its pops and acknowledgements at another broker. They do not concern its queues.
 	foreign *popSet
 }
 

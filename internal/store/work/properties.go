@@ -13,7 +13,7 @@ import (
 // properties of retries, delays, transactions and dead letters take up to 930 together, with topics of 255 bytes.
 const PropertyRoom = 1024
 
-// PropTruncated is the property that [Fit] gives a message whose other properties it has shortened. Its value is "true".
+// PropTruncated is "true" in a message whose other properties [Fit] has shortened.
 const PropTruncated = "PROPERTIES_TRUNCATED"
 
 const (
