@@ -249,7 +249,7 @@ func (b *Broker) writeProgress(
 	topic, _ := b.tables.Topic(name)
 	err = b.writeQueues(w, name, 0, topic.ReadQueues, func(queue int32) error {
 		if len(w.B) > b.o.Remoting.MaxFrame {
-			return fmt.Errorf("%w: the answer exceeds --max-frame", remoting.ErrFrame)
+			return remoting.ErrFrame
 		}
 		end, err := b.offsets.End(name, queue)
 		if err != nil {
@@ -263,6 +263,9 @@ func (b *Broker) writeProgress(
 		unread, inflight = unread+end-offset, inflight+pulled-offset
 		return nil
 	})
+	if errors.Is(err, remoting.ErrFrame) { // the connection replaces such an answer by an error
+		err = nil
+	}
 	return unread, inflight, err
 }
 
