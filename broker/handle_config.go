@@ -65,6 +65,10 @@ func (b *Broker) updateConfig(r *remoting.Request, answer *remoting.Command) err
 			return next, protocol.Refuse(remoting.InvalidParameter, "nothing was changed: %v", err)
 		}
 		b.o.Logger.Info("settings were changed", "by", clientAddress(r.Conn()), "to", next.Changes(&present))
+		if differences := next.Differences(change, &present); len(differences) > 0 {
+			answer.Remark = strings.Join(differences, ". ")
+			b.o.Logger.Warn(answer.Remark)
+		}
 		return next, nil
 	})
 }

@@ -54,6 +54,7 @@ func newBroker(o Options) *Broker {
 		searching: make(slots, 2*runtime.GOMAXPROCS(0)),
 		reading:   make(slots, maxReading),
 	}
+	b.settings.SetAsWritten(o.asWritten)
 	b.tables = metadata.New(metadata.Options{
 		Dir:           o.Dir,
 		MaxBytes:      o.MaxTable,

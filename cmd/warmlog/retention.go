@@ -5,25 +5,10 @@ import (
 	"strings"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/broker/config"
-	"github.com/warmlog/warmlog/internal/files/layout"
 )
 
-// keepAdopted switches off the defaults that delete messages, if a store is adopted and no retention is given. Its
-// operator may keep messages for longer than the default. keepAdopted reports whether it has done so.
-func keepAdopted(s *config.Settings, given config.Given) bool {
-	if given.Has("retention") || !layout.IsAdopted(layout.Store(s.Dir)) {
-		return false
-	}
-	s.Retention.MaxAge = 0
-	if !given.SetsDeletionLimit() {
-		s.Retention.DeleteAbove = 0
-	}
-	return true
-}
-
-// retentionNotice returns the notice of a store for which keepAdopted has the given result. It lasts while nothing is
-// deleted.
+// retentionNotice returns the notice of a store for which Settings.KeepAdopted has the given result. It lasts while
+// nothing is deleted.
 func retentionNotice(store *warmlog.Store, isKept bool) notice {
 	return func() string {
 		if r := store.Retention(); !isKept || r.MaxAge > 0 || r.MaxBytes > 0 || r.DeleteAbove > 0 {

@@ -58,6 +58,7 @@ and --disk-limits delete nothing. Give --retention at each start to delete messa
 		// Before cobra checks which flags are required together.
 		PreRunE: func(cmd *cobra.Command, _ []string) error { return f.applyFile(cmd.Flags()) },
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			f.reportFile(cmd.Context(), a.logger(slog.LevelInfo)) // first, because it can explain an error
 			if err := f.check(); err != nil {
 				return misuse{err}
 			}
@@ -70,17 +71,13 @@ and --disk-limits delete nothing. Give --retention at each start to delete messa
 }
 
 func (a *app) runServe(ctx context.Context, f *serveFlags) error {
-	isKept := keepAdopted(&f.Settings, f.given)
+	isKept := f.KeepAdopted(f.given)
 	o, err := f.options()
 	if err != nil {
 		return err
 	}
 	s := a.newShutdown(f.grace, "clients")
 	o.Logger, o.Store.Events.Closing = a.logger(slog.LevelInfo), s.waiting
-	if len(f.unused) > 0 {
-		o.Logger.Warn("keys of the configuration file have no effect", "file", f.file,
-			"keys", strings.Join(f.unused, " "))
-	}
 	if f.nameService != "" {
 		limits := o.Remoting
 		limits.Logger = o.Logger
@@ -108,6 +105,7 @@ func (a *app) runServe(ctx context.Context, f *serveFlags) error {
 		f.http = web.Addr().String()
 	}
 	o.SetGiven(f.given)
+	o.SetAsWritten(f.applied.AsWritten)
 	b, err := broker.Open(ctx, o)
 	if err != nil {
 		return err

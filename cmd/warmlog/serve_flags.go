@@ -1,9 +1,12 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -29,10 +32,10 @@ const (
 // serveFlags are the table of settings, and the flags of the process, which a client can neither see nor change.
 type serveFlags struct {
 	config.Settings
-	table  config.Table
-	file   string
-	given  config.Given
-	unused []string // keys of the file
+	table   config.Table
+	file    string
+	given   config.Given
+	applied config.File
 
 	nameService string // address of the name service in this process; empty: none
 	http        string
@@ -102,8 +105,18 @@ func (f *serveFlags) applyFile(flags *pflag.FlagSet) error {
 		return nil
 	}
 	file, err := f.ApplyFile(f.file, f.table, flags)
-	f.given, f.unused = file.Given, file.Unused
+	f.given, f.applied = file.Given, file
 	return err
+}
+
+// reportFile logs where the configuration file has another effect than in RocketMQ.
+func (f *serveFlags) reportFile(ctx context.Context, logger *slog.Logger) {
+	if unused := f.applied.Unused; len(unused) > 0 {
+		logger.Warn("keys of the configuration file have no effect", "file", f.file, "keys", strings.Join(unused, " "))
+	}
+	for _, notice := range f.applied.Notices {
+		logger.Log(ctx, notice.Level, notice.Text, "file", f.file)
+	}
 }
 
 // check validates the flags, and sets the defaults that depend on others.

@@ -16,13 +16,13 @@ func (s Settings) With(change Properties) (Settings, error) {
 	if err := s.checkRole(change.Get(roleKey)); err != nil {
 		return s, fmt.Errorf("the role %w, except by brokerId=0: %w", ErrFixed, err)
 	}
-	present := s.Properties()
+	earlier := s
 	// A key can be less exact than its setting, which must not change if the key is sent back.
-	p := slices.DeleteFunc(slices.Clone(change), func(one Property) bool { return slices.Contains(present, one) })
+	change = slices.DeleteFunc(slices.Clone(change), s.Properties().contains)
+	p := slices.Clone(change)
 	if i := slices.IndexFunc(p, func(one Property) bool { return one.Value == "" }); i >= 0 {
 		return s, fmt.Errorf("%.100q has no value", p[i].Key)
 	}
-	ratio, threshold := s.MemoryRatio, s.Threshold
 	for _, r := range s.Table() {
 		if !r.Live {
 			continue
@@ -34,10 +34,11 @@ func (s Settings) With(change Properties) (Settings, error) {
 	if len(p) > 0 {
 		return s, fmt.Errorf("%.100q %w; these can: %s", p[0].Key, ErrFixed, strings.Join(s.liveKeys(), ", "))
 	}
-	if s.MemoryRatio != ratio && s.Threshold == threshold {
+	if s.MemoryRatio != earlier.MemoryRatio && s.Threshold == earlier.Threshold {
 		s.Threshold = 0 // it would hide the ratio
 	}
-	return s, nil
+	err := s.boundChange(change, &earlier)
+	return s, err
 }
 
 // Changes returns each setting that differs from earlier ones and can be changed at run time, as NAME=VALUE.

@@ -41,8 +41,23 @@ func (g Given) SetsDeletionLimit() bool {
 
 // File is a configuration file that has been applied.
 type File struct {
-	Given  Given    // by the file and the command line
-	Unused []string // the keys without effect, in the order of the file
+	Given   Given    // by the file and the command line
+	Unused  []string // the keys without effect, in the order of the file
+	Notices []Notice
+	// AsWritten has the settings that were raised to RocketMQ's reading of the file, with their values before that.
+	AsWritten Properties
+}
+
+// source is a file and the command line that overrides it.
+type source struct {
+	all         Properties
+	commandLine Given
+	hasLease    bool
+}
+
+// decides reports whether RocketMQ's keys decide a setting: its flag is neither on the command line nor in the file.
+func (in source) decides(flag string) bool {
+	return !slices.Contains(in.commandLine, flag) && in.all.Get(flag) == ""
 }
 
 // ApplyFile sets all that a file names and the command line does not. flags has the command line and the rows of t,
@@ -55,6 +70,7 @@ func (s *Settings) ApplyFile(path string, t Table, flags *pflag.FlagSet) (File, 
 	if err != nil {
 		return File{}, err
 	}
+	in := source{all: p, commandLine: GivenFlags(flags)}
 	f, err := s.applyProperties(p, t, flags)
 	if err != nil {
 		return File{}, fmt.Errorf("%s: %w", path, err)
@@ -67,7 +83,34 @@ func (s *Settings) ApplyFile(path string, t Table, flags *pflag.FlagSet) (File, 
 	if err := s.checkOmissions(p, flags); err != nil {
 		return File{}, fmt.Errorf("%s: %w", path, err)
 	}
+	in.hasLease = hasValue(flags.Lookup("lease"))
+	if err := s.raiseToRocketMQ(in, &f); err != nil {
+		return File{}, fmt.Errorf("%s: %w", path, err)
+	}
+	f.Notices = s.noticesOf(in, f)
 	return f, nil
+}
+
+// raiseToRocketMQ changes the settings for which RocketMQ's reading of a file keeps more messages, or more copies.
+func (s *Settings) raiseToRocketMQ(in source, f *File) error {
+	s.KeepAdopted(f.Given)
+	written := *s
+	if err := s.keepAsRocketMQ(in); err != nil {
+		return err
+	}
+	isElected := in.hasLease && in.decides("in-sync") && strings.EqualFold(in.all.Get("enableControllerMode"), "true")
+	if isElected {
+		s.InSync = max(s.InSync, controllerCopies(in.all)-1)
+	}
+	f.Unused = slices.DeleteFunc(f.Unused, func(key string) bool {
+		return key == minCopiesKey && isElected ||
+			key == hourKey && in.decides("retention") && deletionHoursOf(in.all) != someHours
+	})
+	for _, change := range written.Changes(s) {
+		name, value, _ := strings.Cut(change, "=")
+		f.AsWritten = append(f.AsWritten, Property{Key: name, Value: value})
+	}
+	return nil
 }
 
 func readFile(path string) (Properties, error) {
@@ -109,7 +152,7 @@ func (s *Settings) applyProperties(all Properties, t Table, flags *pflag.FlagSet
 		}
 	}
 	for _, rest := range p {
-		if !slices.Contains(s.derivedKeys(), rest) && !s.isOwnLog(rest) {
+		if !s.derivedKeys().contains(rest) && !s.isOwnLog(rest) {
 			f.Unused = append(f.Unused, rest.Key)
 		}
 	}

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -34,6 +35,7 @@ type kept struct {
 type Keeper struct {
 	configured Settings
 	given      Given
+	asWritten  Properties
 	now        atomic.Pointer[Settings]
 
 	mu    sync.Mutex
@@ -47,6 +49,10 @@ func NewKeeper(configured Settings, given Given) *Keeper {
 	k.now.Store(&configured)
 	return k
 }
+
+// SetAsWritten passes [File.AsWritten], before Load. Earlier releases have saved these values as the origins of
+// changes. Without them an upgrade would drop those changes, such as a longer retention.
+func (k *Keeper) SetAsWritten(values Properties) { k.asWritten = values }
 
 // Now returns the settings that are in effect. The caller must not change them.
 func (k *Keeper) Now() *Settings { return k.now.Load() }
@@ -66,7 +72,7 @@ func (k *Keeper) Load() error {
 	s := k.configured
 	for _, r := range s.Table() {
 		if change, ok := saved[r.Name]; ok && r.Live && change.origin == k.originOf(r) {
-			if _, err := r.apply(&Properties{{r.Name, change.Value}}); err != nil {
+			if _, err := r.apply(&Properties{{Key: r.Name, Value: change.Value}}); err != nil {
 				return fmt.Errorf("%s: %w", k.path(), err)
 			}
 		}
@@ -94,7 +100,9 @@ func readChanges(path string) (changes map[string]kept, err error) {
 }
 
 // originOf returns the origin of a row that has its configured value.
-func (k *Keeper) originOf(r Setting) origin { return origin{r.Value.String(), k.given.Has(r.Name)} }
+func (k *Keeper) originOf(r Setting) origin {
+	return origin{cmp.Or(k.asWritten.Get(r.Name), r.Value.String()), k.given.Has(r.Name)}
+}
 
 // changes returns the settings that differ from the configured ones.
 func (k *Keeper) changes() map[string]kept {

@@ -20,9 +20,6 @@ import (
 // This file has the keys and defaults of RocketMQ that differ from the flags. Source: BrokerStartup, BrokerConfig,
 // MessageStoreConfig and NettyServerConfig.
 
-// deleteAboveKey is the key for the disk use above which messages of any age are deleted.
-const deleteAboveKey = "diskSpaceCleanForciblyRatio"
-
 func (s *Settings) useHomeStore() error {
 	home, err := os.UserHomeDir()
 	s.Dir = filepath.Join(home, "store")
@@ -101,12 +98,12 @@ func portKey(name string, address *string) Key {
 	}
 }
 
-// haPortKey is haListenPort, for which 0 is the default.
+// haPortKey is haListenPort, for which 0 or less is the default.
 func (s *Settings) haPortKey() Key {
 	k := portKey("haListenPort", &s.HA)
 	set := k.set
 	k.set = func(value string) error {
-		if value == "0" {
+		if port, err := strconv.Atoi(value); err == nil && port <= 0 {
 			return nil
 		}
 		return set(value)
@@ -151,7 +148,7 @@ func percentKey(name string, p *int) Key {
 func (s *Settings) forcedDeletionKey() Key {
 	limit := &s.Retention.DeleteAbove
 	return Key{
-		Name: "cleanFileForciblyEnable", Form: "`false` makes the second limit 0",
+		Name: forciblyKey, Form: "`false` makes the second limit 0",
 		get: func() string { return strconv.FormatBool(*limit > 0) },
 		set: func(value string) error {
 			on, err := strconv.ParseBool(value)
@@ -228,6 +225,18 @@ func (s *Settings) copiesKey() Key {
 			return err
 		},
 	}
+}
+
+const minCopiesKey = "minInSyncReplicas"
+
+// controllerCopies returns the fewest copies of a message that RocketMQ acknowledges with a controller, which makes
+// each master synchronous. Source: CommitLog.asyncPutMessage.
+func controllerCopies(all Properties) int {
+	copies, _ := strconv.Atoi(all.Get(minCopiesKey)) // RocketMQ ignores other values, too
+	if allAck, _ := all.find("allAckInSyncStateSet"); isTrueInJava(allAck) {
+		return copies
+	}
+	return max(copies, javaNumber(all, "inSyncReplicas"))
 }
 
 // The key and the values of RocketMQ's role.

@@ -18,6 +18,8 @@ func TestManualIsCurrent(t *testing.T) {
 	part.Check(t, listSettings(), *update)
 	part.Source = "internal/broker/config/omissions.go"
 	part.Check(t, listOmissions(), *update)
+	part.Source = "internal/broker/config/deviations.go"
+	part.Check(t, listDeviations(), *update)
 }
 
 func listSettings() string {
@@ -51,6 +53,15 @@ func listOmissions() string {
 			unless = "`--" + strings.Join(o.unless, "` or `--") + "`"
 		}
 		fmt.Fprintf(&table, "| `%s` | %s | %s | %s |\n", strings.Join(o.keys, "`, `"), o.when, o.why, unless)
+	}
+	return table.String() + "\n"
+}
+
+func listDeviations() string {
+	var table strings.Builder
+	table.WriteString("\n| key | if it is | in this broker |\n| --- | --- | --- |\n")
+	for _, d := range deviations() {
+		fmt.Fprintf(&table, "| `%s` | %s | %s |\n", strings.Join(d.keys, "`, `"), d.when, d.instead)
 	}
 	return table.String() + "\n"
 }

@@ -119,7 +119,7 @@ func (s *Settings) checkOmissions(all Properties, flags *pflag.FlagSet) error {
 			continue
 		}
 		for _, key := range o.keys {
-			if p := (Property{key, all.Get(key)}); p.Value != "" && o.is(s, p) {
+			if p := (Property{Key: key, Value: all.Get(key)}); p.Value != "" && o.is(s, p) {
 				faults = append(faults, fmt.Errorf("%s is %.100q: %s; %s", key, p.Value, o.why, o.remedy()))
 			}
 		}

@@ -14,7 +14,12 @@ import (
 )
 
 // Property is a line of a file with Java properties.
-type Property struct{ Key, Value string }
+type Property struct {
+	Key, Value string
+
+	inJava   string // the value as Java reads it, if that differs
+	isHidden bool   // Java does not find the key
+}
 
 // Properties have different keys.
 type Properties []Property
@@ -23,12 +28,17 @@ type Properties []Property
 const maxText = 256 << 10
 
 // Parse parses Java properties in UTF-8, Latin-1 or UTF-16. The last value of a key counts. Values lose the white space
-// around them, as in RocketMQ.
+// around them. Each property also records how Java reads it, which knows only Latin-1 and keeps white space at the end.
 func Parse(data []byte) (Properties, error) {
 	if len(data) > maxText {
 		return nil, errors.New("the settings have more than " + typed.FormatSize(maxText))
 	}
-	data, err := typed.DecodeText(data)
+	latin := properties.Loader{Encoding: properties.ISO_8859_1, DisableExpansion: true}
+	java, err := latin.LoadBytes(asJavaReadsIt(data))
+	if err != nil { // the file is in UTF-16, or fails below
+		java = properties.NewProperties()
+	}
+	data, err = typed.DecodeText(data)
 	if err != nil {
 		return nil, err
 	}
@@ -39,21 +49,27 @@ func Parse(data []byte) (Properties, error) {
 	if !utf8.Valid(data) {
 		loader.Encoding = properties.ISO_8859_1
 	}
-	loaded, err := loader.LoadBytes(asJavaReadsIt(data))
+	loaded, err := loader.LoadBytes(asJavaReadsIt(joinedMark.ReplaceAll(data, []byte("$1"))))
 	if err != nil {
 		return nil, err
 	}
 	var all Properties
 	for _, key := range loaded.Keys() {
 		value, _ := loaded.Get(key)
-		all = append(all, Property{strings.TrimSpace(key), strings.TrimSpace(value)})
+		p := Property{Key: strings.TrimSpace(key), Value: strings.TrimSpace(value)}
+		inJava, isFound := java.Get(p.Key)
+		if p.isHidden = !isFound; inJava != p.Value {
+			p.inJava = inJava
+		}
+		all = append(all, p)
 	}
 	return all, nil
 }
 
 var (
 	// A byte order mark begins a line where files were joined.
-	lineEnd    = regexp.MustCompile(`(?:\r\n?|\n)\x{feff}?|\z`)
+	joinedMark = regexp.MustCompile(`([\r\n])\x{feff}`)
+	lineEnd    = regexp.MustCompile(`\r\n?|\n|\z`)
 	withoutKey = regexp.MustCompile(`(?m)^([ \t\f]*)([=:])`)
 )
 
@@ -77,10 +93,21 @@ func (p Properties) Encode() []byte {
 
 // Get returns the value of a key, or an empty string.
 func (p Properties) Get(key string) string {
+	one, _ := p.find(key)
+	return one.Value
+}
+
+func (p Properties) find(key string) (Property, bool) {
 	if i := p.index(key); i >= 0 {
-		return p[i].Value
+		return p[i], true
 	}
-	return ""
+	return Property{}, false
+}
+
+// contains reports whether p has the key of a property with the same value.
+func (p Properties) contains(one Property) bool {
+	found, ok := p.find(one.Key)
+	return ok && found.Value == one.Value
 }
 
 func (p Properties) index(key string) int {
@@ -103,10 +130,10 @@ func (s *Settings) Properties() Properties {
 	var all Properties
 	for _, r := range s.Table() {
 		for _, k := range r.Keys {
-			all = append(all, Property{k.Name, k.get()})
+			all = append(all, Property{Key: k.Name, Value: k.get()})
 		}
 		if len(r.Keys) == 0 {
-			all = append(all, Property{r.Name, r.Value.String()})
+			all = append(all, Property{Key: r.Name, Value: r.Value.String()})
 		}
 	}
 	return append(all, s.derivedKeys()...)

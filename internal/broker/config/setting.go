@@ -39,9 +39,15 @@ func row(subject Subject, name string, value pflag.Value, usage string) Setting 
 	return Setting{Subject: subject, Name: name, Value: value, Usage: usage}
 }
 
-// key adds a key whose values are those of the flag.
+// key adds a key whose values are those of the flag. As in Java, a number with a leading zero is not octal.
 func (r Setting) key(name string) Setting {
-	return r.keys(Key{Name: name, get: r.Value.String, set: r.Value.Set})
+	set := func(value string) error {
+		if n, err := strconv.ParseInt(value, 10, 64); err == nil && r.Value.Type() != "string" {
+			value = strconv.FormatInt(n, 10)
+		}
+		return r.Value.Set(value)
+	}
+	return r.keys(Key{Name: name, get: r.Value.String, set: set})
 }
 
 func (r Setting) keys(keys ...Key) Setting {

@@ -70,13 +70,13 @@ func (s *Settings) Table() Table {
 		row(Store, "wait", duration(&s.LockWait), "how long to wait for another process that has the store"),
 
 		row(Retention, "retention", duration(&r.MaxAge), "age from which messages are deleted; 0 for no limit").
-			keys(hoursKey("fileReservedTime", &r.MaxAge)).live(),
+			keys(hoursKey(ageKey, &r.MaxAge)).live(),
 		row(Retention, "retention-bytes", size(&r.MaxBytes),
 			"`size` of the log to keep; a new store gets segments of a quarter of it (default no limit)").live(),
 		row(Retention, "disk-limits", &diskLimits{r: r},
 			"disk use in percent above which to warn, delete at any age, and refuse messages; 0 for never").
 			keys(percentKey("diskMaxUsedSpaceRatio", &r.WarnAbove), percentKey(deleteAboveKey, &r.DeleteAbove),
-				percentKey("diskSpaceWarningLevelRatio", &r.RefuseAbove), s.forcedDeletionKey()).live(),
+				percentKey(refuseAboveKey, &r.RefuseAbove), s.forcedDeletionKey()).live(),
 		row(Retention, "keep-unread", toggle(&r.KeepUnread),
 			"delete messages that a consumer group has not read by age only").live(),
 
@@ -156,11 +156,11 @@ func (s *Settings) Table() Table {
 // derivedKeys returns keys of RocketMQ that cannot be set in this broker, with their values. Its tools expect them.
 func (s *Settings) derivedKeys() Properties {
 	return Properties{
-		{"msgTraceTopicName", "RMQ_SYS_TRACE_TOPIC"},
-		{"traceTopicEnable", "true"},
-		{"traceOn", "true"},
-		{"filterServerNums", "0"},
-		{"useTLS", strconv.FormatBool(s.RequireTLS)},
+		{Key: "msgTraceTopicName", Value: "RMQ_SYS_TRACE_TOPIC"},
+		{Key: "traceTopicEnable", Value: "true"},
+		{Key: "traceOn", Value: "true"},
+		{Key: "filterServerNums", Value: "0"},
+		{Key: "useTLS", Value: strconv.FormatBool(s.RequireTLS)},
 	}
 }
 
@@ -168,4 +168,14 @@ func (s *Settings) derivedKeys() Properties {
 var flagKeys = []struct{ key, flag string }{
 	{"tls.server.certPath", "listen-cert"},
 	{"tls.server.keyPath", "listen-key"},
+}
+
+// flagOf returns the flag for one of flagKeys. It returns other keys unchanged.
+func flagOf(key string) string {
+	for _, k := range flagKeys {
+		if k.key == key {
+			return k.flag
+		}
+	}
+	return key
 }
