@@ -210,7 +210,8 @@ func (b *Broker) nodeOptions() lifecycle.Options {
 	options.Store.PauseRetention = true // see resumeRetention
 	if o.Store.Retention.Readers == nil {
 		options.Store.Retention.Readers = func(topic string, queue int32) iter.Seq2[string, int64] {
-			return b.offsets.Readers(topic, queue) // offsetsLoaded has set b.offsets by then
+			// Retention is paused until the offsets and the settings are open.
+			return b.cluster.Settings().Readers(topic, b.offsets.Readers(topic, queue))
 		}
 	}
 	if o.ID != routing.MasterID {

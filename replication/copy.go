@@ -251,7 +251,7 @@ func (c *copier) append(ctx context.Context, off int64, b []byte) error {
 	}
 	if n := commitlog.LongBlank(off, b, c.n.log.SegmentSize()); n > 0 && len(b) == message.BlankSize && len(c.partial) == 0 {
 		c.next += n
-		return c.write(ctx, off, b)
+		return c.writeOrFree(ctx, off, b)
 	}
 	c.next += int64(len(b))
 	if len(c.partial) > 0 {
@@ -261,7 +261,7 @@ func (c *copier) append(ctx context.Context, off int64, b []byte) error {
 	begin := c.next - int64(len(b))
 	whole := commitlog.CompleteRaw(begin, b, c.n.log.SegmentSize())
 	if whole > 0 {
-		if err := c.write(ctx, begin, b[:whole]); err != nil {
+		if err := c.writeOrFree(ctx, begin, b[:whole]); err != nil {
 			return err
 		}
 	}

@@ -77,6 +77,9 @@ func (n *Node) followMaster(ctx context.Context, named string) {
 		if p != last && time.Since(began) < time.Second && refused.Report == nil && refused.Epoch == nil {
 			limit = refusedRetry
 		}
+		if n.isFull() {
+			limit = min(limit, fullRetry)
+		}
 		if n.log.Ends().Written > had || p != last && p.placed.Load() && time.Since(began) >= time.Second {
 			wait = minRetry
 		}

@@ -46,6 +46,8 @@ type hello struct {
 	Wants     want          `json:"wants,omitempty"`
 	DeadAfter time.Duration `json:"deadAfter,omitempty"`
 	Report    *core.Report  `json:"report,omitempty"` // without its epochs, which are above
+
+	Full bool `json:"full,omitempty"` // its store lacks space: see full.go
 }
 
 // history describes the log of the node.
@@ -100,6 +102,8 @@ type welcome struct {
 	Term      core.Term     `json:"term,omitzero"`
 	Policy    core.Policy   `json:"policy,omitzero"`
 	Report    *core.Report  `json:"report,omitempty"` // for a node that is not a slave
+
+	Floor int64 `json:"floor,omitempty"` // of the journal, for a full slave: see full.go
 }
 
 // process identifies this run of the program.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/store/parts"
 )
 
 // heartbeat returns a frame for an idle connection.
@@ -42,8 +43,12 @@ func (s *server) stream(ctx context.Context, from int64) error {
 			if ends.Written-f.next > blockSize {
 				s.peer.setState("catches up")
 			}
+			segment := f.next / log.SegmentSize()
 			if err := f.block(ctx, ends.Written, ends); err != nil {
 				return err
+			}
+			if f.next/log.SegmentSize() > segment { // before the slave can be full
+				parts.Of(log.Store).Retention.FollowEnd()
 			}
 			sent = ends
 			continue

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
@@ -27,7 +28,7 @@ func (n *Node) introduceWanting(l *link, why purpose, what want) (nonce []byte, 
 	h := hello{
 		Version: spoken.Oldest, Newest: spoken.Newest, Purpose: why, Cluster: n.o.Cluster, Name: n.o.Name, ID: st.ID,
 		Process: process, Address: n.advertised(), SegmentSize: size, Min: ends.Min, End: ends.Written,
-		Epochs: st.Epochs, Wants: what, DeadAfter: n.o.DeadAfter, Report: &report,
+		Epochs: st.Epochs, Wants: what, DeadAfter: n.o.DeadAfter, Report: &report, Full: n.isFull(),
 	}
 	if why == toFollow {
 		h.Tail = n.tail(ends)
@@ -53,6 +54,7 @@ func (c *copier) start(ctx context.Context, w *welcome) error {
 	if err := c.accept(ctx, w); err != nil {
 		return err
 	}
+	parts.Of(log.Store).Retention.SetMastersFloor(w.Floor)
 	if w.StartOver && ends.Written > ends.Min {
 		n.o.Logger.Warn("the other node no longer has any part of this log, which starts over",
 			"from", w.From, "had", ends.Written)

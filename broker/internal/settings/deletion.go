@@ -33,7 +33,10 @@ func (l *Log) Delete(ctx context.Context, key Key, purge bool) error {
 		r.Step = begins
 	}
 	if l.isRecorded(ctx, key) {
-		return l.commit(ctx, r, func() (entry, error) { return entry{}, nil })
+		l.announceRequest(key, true)
+		err := l.commit(ctx, r, func() (entry, error) { return entry{}, nil })
+		l.announceRequest(key, err != nil)
+		return err
 	}
 	deleteEntry(l.o.Tables, key)
 	if purge {
@@ -151,6 +154,7 @@ func (l *Log) Lead(ctx context.Context) {
 	var announced comparison
 	for pause := time.Duration(0); wake.Pause(ctx, pause); pause = checkInterval {
 		l.Prepare(ctx)
+		l.expireRequests()
 		l.mu.Lock()
 		keys := slices.Collect(maps.Keys(l.deletions))
 		l.mu.Unlock()

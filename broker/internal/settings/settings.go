@@ -22,6 +22,7 @@ import (
 	"path/filepath"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/acl"
@@ -89,6 +90,9 @@ type Log struct {
 	adopting sync.Mutex // held while tombstones are compared
 	adopted  comparison // the last one; guarded by adopting
 
+	announcing sync.Mutex        // held while the requested deletions are sent, without another lock
+	requested  map[Key]time.Time // see release.go; guarded by announcing
+
 	changing sync.Mutex // held during an explicit change
 	purging  sync.Mutex // held while deletions are completed
 
@@ -114,6 +118,7 @@ func Open(ctx context.Context, o Options) *Log {
 		o: o, store: o.Store.Replica(),
 		tables:  map[Table]table{Topics: topicTable(o.Tables), Groups: groupTable(o.Tables)},
 		origins: map[Key]origin{}, deferred: map[Key]offer{}, deletions: map[Key]*deletion{},
+		requested: map[Key]time.Time{},
 	}
 	if o.Users != nil {
 		l.users = userhook.Of(o.Users)

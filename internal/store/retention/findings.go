@@ -158,12 +158,7 @@ func (r *run) inspectJournal(ctx context.Context, f *findings, forced bool) erro
 	if f.oldest.From < r.began { // else the run would copy its own copies
 		f.journal.compactErr = r.compactJournal(ctx, f.oldest.end(), forced)
 	}
-	var err error
-	f.journal.floor, f.journal.exists, err = r.options.Host.JournalFloor(ctx)
-	if err == nil && r.options.Work != nil && r.options.Host.IsMaster() {
-		f.journal.addHolders(ctx, r.options.Work)
-	}
-	return err
+	return r.readFloor(ctx, f.journal)
 }
 
 // addHolders lowers the floor to the oldest record of a holder. The record with that floor may not be written yet, or

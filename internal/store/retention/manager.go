@@ -83,6 +83,9 @@ type Manager struct {
 	wake      chan struct{}
 	paused    atomic.Bool
 
+	grown        chan struct{} // see FollowEnd
+	mastersFloor atomic.Int64
+
 	// mu is held for a whole run, and is locked before Host.WhileOpen. It guards the following fields.
 	mu         sync.Mutex
 	clock      clockWatch
@@ -96,7 +99,7 @@ type Manager struct {
 
 // New returns a manager with valid limits. Like SetLimits, it fits the segment size to them.
 func New(o Options, limits Limits) (*Manager, error) {
-	m := &Manager{options: o, wake: make(chan struct{}, 1)}
+	m := &Manager{options: o, wake: make(chan struct{}, 1), grown: make(chan struct{}, 1)}
 	if err := m.fitSegments(limits); err != nil {
 		return nil, err
 	}
@@ -173,18 +176,29 @@ func (m *Manager) RetentionLoop(ctx context.Context) {
 	if m.options.Work != nil {
 		defer m.options.Work.Save(context.WithoutCancel(ctx))
 	}
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(m.Limits().Interval):
-		case <-m.wake:
-		}
+	for m.awaitRun(ctx) {
 		_, err := m.Run(ctx)
 		if ctx.Err() != nil || errors.Is(err, health.ErrClosed) { // the store is marked closed before ctx ends
 			err = nil
 		}
 		m.updateCondition(health.RetentionFailed, err)
+	}
+}
+
+// awaitRun waits until the next run is due. It returns false if ctx ends.
+func (m *Manager) awaitRun(ctx context.Context) bool {
+	due := time.After(m.Limits().Interval)
+	for {
+		select {
+		case <-ctx.Done():
+			return false
+		case <-due:
+			return true
+		case <-m.wake:
+			return true
+		case <-m.grown:
+			m.followEnd(ctx)
+		}
 	}
 }
 

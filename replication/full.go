@@ -1,0 +1,59 @@
+package replication
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/store/parts"
+)
+
+// A full slave cannot store the records that would let its retention free the disk: they follow others that it has no
+// space for. So it gets what retention needs beside the log. It says in its hello that it is full. The welcome then has
+// the floor of the master's journal, and the documents precede the first record. When that record finds no space, the
+// slave applies its limits, and tries again.
+
+const (
+	// fullRetry limits the time between the attempts of a full slave to connect. An operator's deletion waits for one.
+	fullRetry = time.Second
+	// maxDocumentsFirst limits the time for which the log waits for the documents.
+	maxDocumentsFirst = 2 * time.Second
+)
+
+func (n *Node) isFull() bool { return errors.Is(n.log.Writable(), warmlog.ErrNoSpace) }
+
+// floorFor returns the floor for the welcome of another node, or 0.
+func (n *Node) floorFor(h *hello) int64 {
+	if !h.Full || h.Purpose != toFollow {
+		return 0
+	}
+	return parts.Of(n.log.Store).Retention.Floor(n.ctx)
+}
+
+// awaitDocuments waits until a full slave has handled the documents. The first record may end its connection.
+func (s *server) awaitDocuments(ctx context.Context) {
+	if !s.them.Full {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, maxDocumentsFirst)
+	defer cancel()
+	_ = s.n.documents.changed.Wait(ctx, func() bool { return !s.docs.isPending() }) // the log may fit nevertheless
+}
+
+// writeOrFree is write. On a full disk it applies the limits of retention, and continues if they have deleted a
+// segment.
+func (c *copier) writeOrFree(ctx context.Context, off int64, b []byte) error {
+	err := c.write(ctx, off, b)
+	if !errors.Is(err, warmlog.ErrNoSpace) {
+		return err
+	}
+	if deleted, _ := c.n.log.Retain(ctx); len(deleted) == 0 { // the store's own runs report a failure
+		return err
+	}
+	stored := c.n.log.Ends().Written - off
+	if stored < 0 || stored >= int64(len(b)) {
+		return err
+	}
+	return c.write(ctx, off+stored, b[stored:])
+}
