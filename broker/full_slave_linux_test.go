@@ -71,6 +71,7 @@ func TestFullSlaveDoesNotBlockWhatFreesIt(t *testing.T) {
 	long.Slow(t)
 	t.Parallel()
 	deleteGroup, deleteTopic := []any{"groupName", "G"}, []any{"topic", "Orders"}
+	purgeGroup := []any{"groupName", "G", "cleanOffset", true}
 	for name, row := range map[string]struct {
 		acks           int
 		hasLease, pops bool
@@ -78,7 +79,7 @@ func TestFullSlaveDoesNotBlockWhatFreesIt(t *testing.T) {
 		fields         []any
 	}{
 		"deletion of a group":             {1, false, false, remoting.DeleteGroup, deleteGroup},
-		"deletion of a group that pops":   {1, false, true, remoting.DeleteGroup, append(deleteGroup, "cleanOffset", true)},
+		"deletion of a group that pops":   {1, false, true, remoting.DeleteGroup, purgeGroup},
 		"deletion of a topic, with lease": {1, true, true, remoting.DeleteTopicInBroker, deleteTopic},
 		"deletion without a wait":         {0, false, true, remoting.DeleteGroup, deleteGroup},
 		"reset": {
@@ -96,7 +97,8 @@ func TestFullSlaveDoesNotBlockWhatFreesIt(t *testing.T) {
 			p.c.commit("G", "Orders", 0, 1)
 			connect(t, p.slave).awaitCommitted("G", 1)
 			p.fill(t)
-			p.c.awaitCode(name, remoting.Success, func() *remoting.Command { return p.c.ask(row.code, "", row.fields...) })
+			request := func() *remoting.Command { return p.c.ask(row.code, "", row.fields...) }
+			p.c.awaitCode(name, remoting.Success, request)
 			p.recovers(t)
 		})
 	}

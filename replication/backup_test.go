@@ -137,7 +137,8 @@ func TestStoreOfAnotherGroupBelowTheOldestSegmentIsKept(t *testing.T) {
 			master.fill(0, 20)
 			master.expire()
 			master.fill(20, 1)
-			if s := until(t, start(t, dir, slaveOf(master.end, "slave")), state("no epoch in common")); s.Written != end {
+			slave := start(t, dir, slaveOf(master.end, "slave"))
+			if s := until(t, slave, state("no epoch in common")); s.Written != end {
 				t.Errorf("the log ends at %d instead of %d", s.Written, end)
 			}
 		}))

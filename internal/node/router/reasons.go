@@ -95,7 +95,7 @@ var reasons = [...]struct {
 	SlaveGone:  {noEffect, "slave-gone", "it was sent to a slave that is now disconnected, and has not returned"},
 	Unreported: {noEffect, "unreported", "no pull here; the master's page shows whether it reads there"},
 
-	Expired:      {masterSends, "expired", "its next messages have expired at the master, but this slave's log is older"},
+	Expired:      {masterSends, "expired", "its next messages have expired at the master"},
 	AwaitsKeeper: {masterKeeps, "awaits-slave", "a slave that has just disconnected may have its next messages"},
 }
 
