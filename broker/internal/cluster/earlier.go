@@ -32,7 +32,7 @@ func (e *Earlier) Lower(own int64, field string, code int32, request remoting.Fi
 	}
 	theirs, err := e.ask(slave.ClientAddress, field, code, request)
 	if err != nil {
-		e.err = fmt.Errorf("the slave at %s may have older messages, but has not answered: %w", slave.ClientAddress, err)
+		e.err = fmt.Errorf("the slave at %s may have older messages, but does not answer: %w", slave.ClientAddress, err)
 		return own
 	}
 	if own < 0 || theirs >= 0 && theirs < own {
