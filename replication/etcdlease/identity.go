@@ -86,7 +86,7 @@ func (id *identity) check(ctx context.Context, member int, header *pb.ResponseHe
 	return id.strayError(member)
 }
 
-// confirm is check for an error, which has no header. It asks the member once more.
+// confirm is check for an error, which has no header. It sends the member the probe.
 func (id *identity) confirm(ctx context.Context, member int, conn *grpc.ClientConn) error {
 	if len(id.members) == 1 {
 		return nil

@@ -45,7 +45,8 @@ func (w watcher) Watch(ctx context.Context, key string, options ...clientv3.OpOp
 
 // firstEvents creates a watch at a member, and returns its first events, or none if it breaks. An error means that the
 // watch was not created, or that the member belongs to another cluster.
-func (w watcher) firstEvents(ctx context.Context, member int, create *pb.WatchCreateRequest) ([]*clientv3.Event, error) {
+func (w watcher) firstEvents(ctx context.Context, member int,
+	create *pb.WatchCreateRequest) ([]*clientv3.Event, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var stream pb.Watch_WatchClient

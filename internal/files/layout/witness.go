@@ -7,7 +7,7 @@ import (
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 )
 
-// A witness is an empty file that is created anew for each run. Its identity shows whether a saved state is that of the
+// A witness is an empty file that each run replaces. Its identity shows whether a saved state is that of the
 // last run. The other files cannot show it if a copy was written over them, as cp does, because they keep their inodes.
 // Two names take turns, so that the old witness stays until the state names the new one.
 

@@ -5,8 +5,8 @@ import "cmp"
 // Machine identifies the place where a node runs.
 type Machine struct {
 	Boot string // changes when the machine is restarted
-	// Mount changes whenever the unsynced pages of the log can be lost: when the machine is restarted, and when the file
-	// system was unmounted in between. Empty: unknown.
+	// Mount changes whenever the unsynced pages of the log can be lost: when the machine is restarted, and when the
+	// file system was unmounted in between. Empty: unknown.
 	Mount string
 	Files string // changes when the files of the store are replaced by copies; empty: unknown
 }
