@@ -1,6 +1,17 @@
 package broker
 
-import "github.com/warmlog/warmlog/replication"
+import (
+	"slices"
 
-// Faults returns the lasting faults of the broker's group. The broker may still serve.
-func (b *Broker) Faults() []replication.Fault { return b.replication.Status().Faults }
+	"github.com/warmlog/warmlog/replication"
+)
+
+// Faults returns the lasting faults of the broker: those of replication, of its registration with the name servers, and
+// of forwarding. The broker may still serve.
+func (b *Broker) Faults() []replication.Fault {
+	all := b.replication.Status().Faults
+	for _, f := range slices.Concat(b.cluster.Names().Faults(), b.forwarder.Faults()) {
+		all = append(all, replication.Fault(f))
+	}
+	return all
+}

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"errors"
 	"net/netip"
 	"time"
 
@@ -26,6 +27,7 @@ func (b *Broker) newForwarders() (ofWrites, ofLeases *forward.Forwarder) {
 		Token:     b.router.Self().Token,
 		Password:  b.o.Users.Admin().SecretKey,
 		Producers: b.producers,
+		Logger:    b.o.Logger,
 		Hold:      b.o.holdTime,
 		Timeout:   b.o.holdTime * 5 / 3,
 	}
@@ -97,12 +99,15 @@ func (b *Broker) withTunnels(direct func(*remoting.Request)) func(*remoting.Requ
 func (b *Broker) welcome(r *remoting.Request) {
 	client := longPollsOf(r.Conn())
 	answer := &remoting.Command{}
-	if err := b.forwarder.Welcome(&client.forwarding, r, answer); err != nil {
+	switch err := b.forwarder.Welcome(&client.forwarding, r, answer); {
+	case errors.Is(err, forward.ErrOtherRun):
+		answerRequest(r, answer, err)
+	case err != nil:
 		b.deny(r, err)
-		return
+	default:
+		client.leasing.ShareOrigin(&client.forwarding)
+		answerRequest(r, answer, nil)
 	}
-	client.leasing.ShareOrigin(&client.forwarding)
-	answerRequest(r, answer, nil)
 }
 
 // forwardingOf returns the forwarder's state of a connection. The first call must come from the connection's handler.

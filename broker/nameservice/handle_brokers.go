@@ -22,6 +22,7 @@ func (s *Server) register(r *remoting.Request, answer *remoting.Command) {
 		s.mu.Lock()
 		if result, err = s.Table.register(registration, time.Now(), s.brokersOfLocked(r.Conn())); err == nil {
 			r.Conn().Value, s.conns[brokerKey{registration.Name, registration.Address}] = true, r.Conn()
+			s.claimLocked(registration, r.Conn(), time.Now())
 		}
 		if errors.Is(err, ErrFull) && time.Since(s.fullLogged) >= time.Minute {
 			s.fullLogged = time.Now()
@@ -59,6 +60,9 @@ func (s *Server) brokerOf(r *remoting.Request) (name, address string, ok bool) {
 // unregister handles UNREGISTER_BROKER.
 func (s *Server) unregister(r *remoting.Request, _ *remoting.Command) {
 	if name, address, ok := s.brokerOf(r); ok {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.dropClaimsLocked(func(of string, c *claim) bool { return of == name && c.address == address })
 		s.Table.Unregister(name, address)
 	}
 }
@@ -89,6 +93,7 @@ func (s *Server) version(r *remoting.Request, answer *remoting.Command) {
 
 // members handles GET_BROKER_MEMBER_GROUP.
 func (s *Server) members(r *remoting.Request, answer *remoting.Command) {
-	list, _ := s.Table.Brokers("")
+	s.confirmClaim(r, answer)
+	list := s.Table.named(field(r, "brokerName"))
 	answer.Body = membersBody(list, field(r, "clusterName"), field(r, "brokerName"), acceptsStandardJSON(r))
 }

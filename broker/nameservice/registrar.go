@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/peer"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/base/fastjson"
+	"github.com/warmlog/warmlog/internal/base/fault"
 	"github.com/warmlog/warmlog/internal/base/wake"
 )
 
@@ -28,7 +29,10 @@ type RegistrarOptions struct {
 	// Registered is called with the answer of a name server, by several goroutines.
 	Registered func(Registered)
 	// Ordered is called likewise with the topics that a name server knows as ordered, if there are any.
-	Ordered     func(topics []string)
+	Ordered func(topics []string)
+	// Peers returns the addresses for clients of the other brokers that have the same log. One of them can have the id
+	// of this broker during a fail-over; any other broker that does is reported. It may be nil.
+	Peers       func() []string
 	Credentials remoting.Credentials // sign the registrations, if they are set
 	// TLS is used for all connections. nil: only the name servers that require TLS get it, and are not verified.
 	TLS    *tls.Config
@@ -40,6 +44,7 @@ type RegistrarOptions struct {
 type Registrar struct {
 	o        RegistrarOptions
 	dialer   peer.Dialer
+	faults   *fault.List
 	servers  []*server
 	changes  atomic.Int64 // counts the calls of Update and UpdateTopics
 	updates  atomic.Int64 // counts those of Update
@@ -50,7 +55,8 @@ type Registrar struct {
 
 // server is the state of one name server.
 type server struct {
-	conn atomic.Pointer[remoting.Conn] // of the last registration; it may have ended
+	conn       atomic.Pointer[remoting.Conn] // of the last registration; it may have ended
+	registered atomic.Pointer[identity]      // of the last registration; nil: there was none
 
 	address string
 	update  chan struct{} // has an element if the registration has changed
@@ -80,6 +86,7 @@ func NewRegistrar(o RegistrarOptions) *Registrar {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	r := &Registrar{o: o, dialer: peer.Dialer{Credentials: o.Credentials, TLS: o.TLS}}
+	r.faults = fault.NewList(o.Logger)
 	r.changes.Store(1)
 	ctx, stop := context.WithCancel(context.Background())
 	r.stop = stop
@@ -87,6 +94,7 @@ func NewRegistrar(o RegistrarOptions) *Registrar {
 		s := &server{address: address, update: make(chan struct{}, 1)}
 		r.servers = append(r.servers, s)
 		r.done.Go(func() { r.keep(ctx, s) })
+		r.done.Go(func() { r.watchRivals(ctx, s) })
 	}
 	return r
 }
@@ -140,6 +148,7 @@ func (r *Registrar) Wait(ctx context.Context) {
 
 // Close ends the connections. The name servers then remove the broker from the routes.
 func (r *Registrar) Close() {
+	r.faults.Close()
 	r.stop()
 	r.done.Wait()
 }
@@ -173,13 +182,15 @@ func (r *Registrar) keep(ctx context.Context, s *server) {
 			s.silent.Store(true)
 			r.answered.Changed()
 			if !failed && ctx.Err() == nil {
-				r.o.Logger.Warn("not registered with a name server, trying again", "address", s.address, "error", err)
+				r.o.Logger.Info("not registered with a name server, trying again", "address", s.address, "error", err)
 			}
+			r.faults.Observe(fault.NotRegistered, s.address, err)
 			interval, failed = firstInterval, true
 			sleep(ctx, retryPause)
 			continue
 		} else if failed {
 			r.o.Logger.Info("registered with the name server again", "address", s.address)
+			r.faults.Observe(fault.NotRegistered, s.address, nil)
 			failed = false
 		}
 		s.conn.Store(conn)
@@ -223,6 +234,7 @@ func (r *Registrar) register(ctx context.Context, s *server, conn **remoting.Con
 	if err := errorOf(answer, err); err != nil {
 		return err
 	}
+	s.registered.Store(&identity{registration.Cluster, registration.Name, registration.Address, registration.ID})
 	var got Registered
 	got.MasterAddress, _ = answer.Fields.Get("masterAddr")
 	got.MasterHA, _ = answer.Fields.Get("haServerAddr")

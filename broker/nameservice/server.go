@@ -11,6 +11,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker/acl"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/base/fault"
 )
 
 // Server is a name server for brokers and clients.
@@ -23,10 +24,12 @@ type Server struct {
 	config kvConfig
 	server *remoting.Server
 	log    *slog.Logger
+	faults *fault.List
 	stop   context.CancelFunc
 
-	mu    sync.Mutex                   // orders registrations and the ends of connections; taken before Table.mu
-	conns map[brokerKey]*remoting.Conn // the connection of each broker's last registration; guarded by mu
+	mu     sync.Mutex                   // orders registrations and the ends of connections; taken before Table.mu
+	conns  map[brokerKey]*remoting.Conn // the connection of each broker's last registration; guarded by mu
+	claims map[string]claims            // by name; guarded by mu
 
 	fullLogged time.Time // of the last log line about ErrFull; guarded by mu
 
@@ -53,6 +56,7 @@ func NewServer(o remoting.Options) *Server {
 	if s.log == nil {
 		s.log = slog.New(slog.DiscardHandler)
 	}
+	s.claims, s.faults = map[string]claims{}, fault.NewList(s.log)
 	o.Handler, o.Closed = s.handle, s.closed
 	s.server = remoting.NewServer(o)
 	ctx, stop := context.WithCancel(context.Background())
@@ -71,6 +75,7 @@ func (s *Server) Serve(l net.Listener) error { return s.server.Serve(l) }
 
 // Close closes all listeners and connections.
 func (s *Server) Close() {
+	s.faults.Close()
 	s.stop()
 	s.server.Close()
 	s.done.Wait()
@@ -79,12 +84,16 @@ func (s *Server) Close() {
 func (s *Server) expire(ctx context.Context) {
 	tick := time.NewTicker(expiryInterval)
 	defer tick.Stop()
+	conflicts := time.NewTicker(rivalInterval)
+	defer conflicts.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case now := <-tick.C:
 			s.removeExpired(now)
+		case now := <-conflicts.C:
+			s.reportConflicts(now)
 		}
 	}
 }
@@ -116,6 +125,7 @@ func (s *Server) closed(c *remoting.Conn) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.dropClaimsLocked(func(_ string, one *claim) bool { return one.conn == c })
 	for key, conn := range s.conns {
 		if conn == c {
 			delete(s.conns, key)

@@ -315,6 +315,23 @@ func (t *Table) clusterOf(name string) string {
 	return ""
 }
 
+// has reports whether a broker with a name is registered.
+func (t *Table) has(name string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.groups[name] != nil
+}
+
+// named is Brokers for one name. Each broker asks for it once a second.
+func (t *Table) named(name string) []Brokers {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if g := t.groups[name]; g != nil {
+		return []Brokers{g.list(name, g.actingMaster(""))}
+	}
+	return nil
+}
+
 // Topics returns the names of all topics, sorted.
 func (t *Table) Topics() []string { return t.clusterTopics("") }
 
@@ -367,14 +384,19 @@ func (t *Table) Brokers(topic string) (list []Brokers, topics []progress.Topic) 
 		if g.drained {
 			config.Perm &^= permWrite
 		}
-		one := Brokers{Name: name, Cluster: g.cluster, Addresses: map[int64]string{}}
-		for id, b := range g.brokers {
-			one.Addresses[id] = b.address
-		}
-		if acting != nil {
-			one.ActingMaster = acting.address
-		}
-		list, topics = append(list, one), append(topics, config)
+		list, topics = append(list, g.list(name, acting)), append(topics, config)
 	}
 	return list, topics
+}
+
+// list describes a group with its acting master, which may be nil.
+func (g *group) list(name string, acting *broker) Brokers {
+	one := Brokers{Name: name, Cluster: g.cluster, Addresses: map[int64]string{}}
+	for id, b := range g.brokers {
+		one.Addresses[id] = b.address
+	}
+	if acting != nil {
+		one.ActingMaster = acting.address
+	}
+	return one
 }

@@ -13,6 +13,7 @@ import (
 	"io"
 	"net"
 	"sync"
+	"syscall"
 	"time"
 )
 
@@ -49,10 +50,18 @@ func (c *Conn) detectTLS() error {
 	secure := tls.Server(prefixedConn{c.conn, io.MultiReader(bytes.NewReader(c.in.buf[:c.in.to]), c.conn)}, config)
 	c.in.free()
 	c.in.r, c.writer = secure, secure
-	if err := secure.Handshake(); err != nil {
+	err := secure.Handshake()
+	if err != nil && !isClosedByAnEnd(err) {
 		return fmt.Errorf("%w: TLS handshake: %w", ErrFrame, err)
 	}
-	return nil
+	return err
+}
+
+// isClosedByAnEnd reports whether an error only shows that this server or its client has closed the connection, as both
+// do when they stop.
+func isClosedByAnEnd(err error) bool {
+	return errors.Is(err, net.ErrClosed) || errors.Is(err, io.EOF) ||
+		errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 }
 
 // ErrPlain means that a connection was closed because of [Options].RequireTLS. Its text is the remark of the refusal.

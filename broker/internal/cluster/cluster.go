@@ -119,6 +119,7 @@ func New(o Options) *Cluster {
 		Changes:     c.registrationSince,
 		Registered:  c.noteMaster,
 		Ordered:     c.noteOrdered,
+		Peers:       c.peerAddresses,
 		Credentials: o.Users.Admin(),
 		TLS:         o.TLS,
 		Logger:      o.Logger,

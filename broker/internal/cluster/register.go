@@ -62,6 +62,14 @@ func (c *Cluster) registrationWith(getTopics func() progress.Configs[progress.To
 	return r
 }
 
+// peerAddresses returns the addresses for clients of the other brokers of the group. It is called after a registration.
+func (c *Cluster) peerAddresses() (all []string) {
+	for _, info := range c.router.Known() {
+		all = append(all, info.ClientAddress)
+	}
+	return all
+}
+
 // restrict removes from the topics of a registration the permissions that the broker lacks.
 func restrict(r *nameservice.Registration, permission int32) {
 	lacks := (protocol.PermRead | protocol.PermWrite) &^ permission

@@ -2,6 +2,7 @@ package forward
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -122,6 +123,9 @@ func (c *Client) advance(f *Forwarder, queue []write) []write {
 	if reason == nil {
 		return queue
 	}
+	if !errors.Is(reason, errNoMaster) && !errors.Is(reason, errNotAccepting) {
+		f.outage.report(reason)
+	}
 	isLong := f.outage.fail(time.Now()) >= f.o.Hold
 	for len(queue) > 0 && (isLong || time.Since(queue[0].arrived) >= f.o.Hold) {
 		f.giveUp(queue[0].Request, reason)
@@ -184,6 +188,7 @@ func (c *Client) relay(ctx context.Context, f *Forwarder, w write, call *remotin
 	case err != nil:
 		c.tunnel.close() // so that unread writes do not pile up in it
 		answer = noAnswer(c.tunnel.master, err)
+		f.outage.report(errors.New(answer.Remark))
 	case isNotRun(answer):
 		return false
 	default:

@@ -354,3 +354,13 @@ func TestPauseWaitsForRunningWritesAndHoldsOthers(t *testing.T) {
 	resume()
 	wantAnswer(t, held, remoting.Success, next.self.Address)
 }
+
+// A slave follows a restarted master before it has the new token. Only a wrong proof is a matter of access control.
+func TestGreetingForAnEarlierRunIsNotDenied(t *testing.T) {
+	master, slave := startMaster(t), start(t)
+	former := Master{Address: master.self.Address, Token: "before the restart"}
+	err := new(Client).connect(t.Context(), slave.Forwarder, former, slave.connect())
+	if err == nil || !strings.Contains(err.Error(), ErrOtherRun.Error()) {
+		t.Errorf("connect: %v", err)
+	}
+}

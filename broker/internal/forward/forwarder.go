@@ -1,9 +1,11 @@
 package forward
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -11,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/clients"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/base/fault"
 	"github.com/warmlog/warmlog/internal/base/wake"
 )
 
@@ -42,6 +45,7 @@ type Options struct {
 	// Certificates are offered to a master that asks its clients for one.
 	Certificates []tls.Certificate
 	Producers    *clients.Producers
+	Logger       *slog.Logger // nil: none
 
 	// Hold is how long a write may wait for a master. Timeout is how long it may wait for the answer, too.
 	Hold, Timeout time.Duration
@@ -65,6 +69,7 @@ type Forwarder struct {
 // New returns a forwarder.
 func New(o Options) *Forwarder {
 	f := &Forwarder{o: o}
+	f.outage.faults = fault.NewList(cmp.Or(o.Logger, slog.New(slog.DiscardHandler)))
 	f.ctx, f.stop = context.WithCancel(context.Background())
 	return f
 }
@@ -136,6 +141,9 @@ func (f *Forwarder) run(r *remoting.Request) {
 
 func (f *Forwarder) isPoll(r *remoting.Request) bool { return f.o.IsPoll != nil && f.o.IsPoll(r) }
 
+// Faults returns the lasting fault of forwarding, if there is one.
+func (f *Forwarder) Faults() []fault.Fault { return f.outage.faults.Lasting() }
+
 // Done reports that a write of Options.Run is answered.
 func (f *Forwarder) Done() { f.running.Add(-1) }
 
@@ -161,6 +169,7 @@ func await(ctx context.Context, condition func() bool) {
 
 // Close drops the writes that wait. The caller has closed the connections of all clients.
 func (f *Forwarder) Close() {
+	f.outage.faults.Close()
 	f.stop()
 	f.done.Wait()
 }

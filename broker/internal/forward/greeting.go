@@ -25,6 +25,7 @@ const GreetingCode = 22348
 const (
 	fieldClient = "client" // of a greeting: the address of the client
 	fieldProof  = "proof"  // of a greeting and its answer
+	fieldRun    = "run"    // of a greeting: see runOf; the release 353cd65 sends none
 	fieldNotRun = "notRun" // of the answer to a write: the master has refused it before it ran
 )
 
@@ -70,6 +71,7 @@ func (f *Forwarder) greet(ctx context.Context, t *tunnel, client *remoting.Conn,
 	greeting := &remoting.Command{Code: GreetingCode}
 	greeting.Fields.Set(fieldClient, client.RemoteAddr().String())
 	greeting.Fields.Set(fieldProof, proof)
+	greeting.Fields.Set(fieldRun, runOf(t.master.Token))
 	if id != nil {
 		addHeartbeat(greeting, f.o.Producers.Memberships(*id, client))
 	}
@@ -104,8 +106,22 @@ func addHeartbeat(greeting *remoting.Command, memberships []*clients.Producer) {
 	greeting.Body, _ = json.Marshal(beat) // cannot fail
 }
 
+// runOf identifies the process that has a token, without revealing the token.
+func runOf(token string) string {
+	sum := sha256.Sum256([]byte("run\n" + token))
+	return hex.EncodeToString(sum[:8])
+}
+
+// ErrOtherRun refuses a greeting that is meant for another process. That is no breach of access control: a slave follows
+// a master that has restarted a moment before it receives the new token, and repeats the greeting.
+var ErrOtherRun = protocol.Refuse(remoting.ServiceNotAvailable,
+	"the slave is no broker of this group, or has not learned yet that the master has restarted")
+
 // Welcome handles a greeting. If it returns no error, the connection is a tunnel.
 func (f *Forwarder) Welcome(c *Client, r *remoting.Request, answer *remoting.Command) error {
+	if run, ok := r.Fields.Get(fieldRun); ok && run != runOf(f.o.Token) {
+		return ErrOtherRun
+	}
 	if err := f.verify(r.Conn(), &r.Command, slaveSide, f.o.Token); err != nil {
 		return protocol.Refuse(remoting.NoPermission, "%v", err)
 	}

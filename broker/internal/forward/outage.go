@@ -4,12 +4,16 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/warmlog/warmlog/internal/base/fault"
 )
 
 // outage is a time in which writes find no master. Writes wait only at its beginning, which covers a hand-over. In a
 // longer outage they are refused at once, so that producers lose no time before they try another broker name.
 type outage struct {
 	active atomic.Bool
+	faults *fault.List
+	faulty atomic.Bool // faults has a failure
 
 	mu          sync.Mutex
 	first, last time.Time // failures; guarded by mu
@@ -29,9 +33,19 @@ func (o *outage) fail(now time.Time) time.Duration {
 	return now.Sub(o.first)
 }
 
+// report records that a write has not reached a master that this broker follows, or has got no answer. Replication
+// reports a master that is missing or accepts no messages.
+func (o *outage) report(cause error) {
+	o.faults.Observe(fault.NotForwarding, "", cause)
+	o.faulty.Store(true)
+}
+
 // end records that a write has found a master.
 func (o *outage) end() {
 	if o.active.Load() { // a store for each write would make the processors contend
 		o.active.Store(false)
+	}
+	if o.faulty.Load() && o.faulty.Swap(false) {
+		o.faults.Observe(fault.NotForwarding, "", nil)
 	}
 }

@@ -19,10 +19,22 @@ var tried atomic.Int64
 // in another process: the UDP port with the same number serves as a lock.
 func Address(t testing.TB) string {
 	t.Helper()
+	return find(t, func(port int64) bool { return claim(t, at(port)) })
+}
+
+// BrokerAddress is [Address] for the clients of a broker, which also listens two ports below.
+func BrokerAddress(t testing.TB) string {
+	t.Helper()
+	return find(t, func(port int64) bool { return claim(t, at(port-2)) && claim(t, at(port)) })
+}
+
+func at(port int64) string { return fmt.Sprint("127.0.0.1:", port) }
+
+func find(t testing.TB, claims func(port int64) bool) string {
+	t.Helper()
 	for range count {
-		address := fmt.Sprint("127.0.0.1:", first+(int64(os.Getpid())*1009+tried.Add(1))%count)
-		if claim(t, address) {
-			return address
+		if port := first + (int64(os.Getpid())*1009+tried.Add(1))%count; claims(port) {
+			return at(port)
 		}
 	}
 	t.Fatal("no port is free")

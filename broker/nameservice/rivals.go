@@ -1,0 +1,125 @@
+package nameservice
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/base/fastjson"
+	"github.com/warmlog/warmlog/internal/base/fault"
+	"github.com/warmlog/warmlog/internal/base/wake"
+)
+
+const (
+	// rivalInterval is the time between two looks for a broker with the same name and id.
+	rivalInterval = time.Second
+	// clusterInterval replaces it for name servers before RocketMQ 5, which can only list all brokers.
+	clusterInterval = 10 * time.Second
+)
+
+// Faults returns the lasting faults with the name servers. It is for the packages of this module alone.
+func (r *Registrar) Faults() []fault.Fault { return r.faults.Lasting() }
+
+// watchRivals reports a broker of another group that has the name and id of this one at a name server, until ctx ends.
+// The answer to a registration does not show that: a name server replaces the other broker, or ignores this one.
+func (r *Registrar) watchRivals(ctx context.Context, s *server) {
+	var last identity
+	var hasRival, isOld bool
+	for pause := rivalInterval; wake.Pause(ctx, pause); {
+		conn, self := s.conn.Load(), s.registered.Load()
+		if conn == nil || self == nil {
+			continue
+		}
+		if *self != last { // a former master has seen its successor
+			r.faults.Observe(fault.NameConflict, s.address, nil)
+			last, hasRival = *self, false
+		}
+		var peers []string
+		if r.o.Peers != nil {
+			peers = r.o.Peers()
+		}
+		found, err := lookUp(ctx, conn, self, peers, isOld)
+		if err != nil { // the registration reports a name server that fails
+			continue
+		}
+		if isOld, pause = found.isOld, rivalInterval; isOld {
+			pause = clusterInterval
+		}
+		switch cause := found.conflict(self, peers); {
+		case cause != nil:
+			hasRival = true
+			r.faults.Observe(fault.NameConflict, s.address, cause)
+		case !hasRival:
+		case found.holder == self.address && !found.knowsRivals:
+			// The rival may replace this broker again, so only time ends the fault.
+		default:
+			hasRival = false
+			r.faults.Observe(fault.NameConflict, s.address, nil)
+			r.Update() // the rival may have taken the id out of the routes
+		}
+	}
+}
+
+// identity is the place of a broker in the routes.
+type identity struct {
+	cluster, name, address string
+	id                     int64
+}
+
+// listing is what a name server has for the name and id of a broker.
+type listing struct {
+	holder      string // the address in the routes; empty: none
+	rival       string // see claims.rival
+	knowsRivals bool   // the name server is that of this package
+	isOld       bool   // it lacks GET_BROKER_MEMBER_GROUP
+}
+
+// conflict returns an error if a broker of another group has the name and id of this one.
+func (l *listing) conflict(self *identity, peers []string) error {
+	switch {
+	case l.rival != "":
+		return conflictError(self.name, self.id, self.address, l.rival)
+	case l.knowsRivals, l.holder == "", l.holder == self.address, slices.Contains(peers, l.holder):
+		return nil
+	}
+	return conflictError(self.name, self.id, self.address, l.holder)
+}
+
+// lookUp asks a name server for the brokers with a name.
+func lookUp(ctx context.Context, conn *remoting.Conn, self *identity, peers []string, isOld bool) (listing, error) {
+	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	defer cancel()
+	request := &remoting.Command{Code: remoting.GetBrokerClusterInfo, Version: remoting.Version}
+	if !isOld {
+		request.Code = remoting.GetBrokerMemberGroup
+		request.Fields.Set("clusterName", self.cluster)
+		request.Fields.Set("brokerName", self.name)
+		request.Fields.Set(fieldAddress, self.address)
+		request.Fields.Set(fieldPeers, strings.Join(peers, ";"))
+	}
+	answer, err := conn.Call(ctx, request)
+	if err == nil && answer.Code == remoting.NotSupported && !isOld {
+		return lookUp(ctx, conn, self, peers, true)
+	}
+	if err := errorOf(answer, err); err != nil {
+		return listing{}, err
+	}
+	type members struct{ BrokerAddrs map[int64]string }
+	var body struct {
+		BrokerMemberGroup members
+		BrokerAddrTable   map[string]members
+	}
+	text, err := fastjson.Standard(nil, answer.Body)
+	if err == nil {
+		err = json.Unmarshal(text, &body)
+	}
+	if isOld {
+		body.BrokerMemberGroup = body.BrokerAddrTable[self.name]
+	}
+	found := listing{holder: body.BrokerMemberGroup.BrokerAddrs[self.id], isOld: isOld}
+	found.rival, found.knowsRivals = answer.Fields.Get(fieldRival)
+	return found, err
+}
