@@ -36,8 +36,8 @@ func (n *Node) expiredUpTo(w *welcome) (int64, error) {
 	case shared == own.End && len(origin) > 0 && origin[0].Start < own.End:
 		return own.End, nil
 	case shared < 0 && w.Epochs.Shared(nil, own.End) < 0 && (!isBackup || len(origin) > 0):
-		return 0, fmt.Errorf("the log in %s has no epoch in common with that of %q, and is no backup of it: "+
-			"check the addresses of the other nodes, or move the directory aside to copy that log", paths, w.Name)
+		return 0, fmt.Errorf("the log in %s has no epoch in common with that of %q, and is no backup of it: %s",
+			paths, w.Name, core.KeepBoth)
 	}
 	n.o.Logger.Warn("this log ends below the other one, and may be that of another group: it is moved to quarantine",
 		"node", w.Name, "from", own.Min, "to", own.End, "quarantine", paths.Quarantine())

@@ -8,6 +8,7 @@ import (
 	"io"
 
 	"github.com/warmlog/warmlog/internal/base/fault"
+	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
 // serveRocketMQ sends the log to a RocketMQ slave, up to the high watermark.
@@ -53,13 +54,13 @@ func (n *Node) placeRocketMQ(p *peer, at int64) (int64, error) {
 	case at > ends.Visible:
 		known.CompareAndSwap(never, ends.Visible)
 		return 0, fmt.Errorf("the slave's log ends at %d, the master's at %d: %s",
-			at, ends.Visible, recopyAdvice)
+			at, ends.Visible, core.KeepBoth)
 	case at > 0 && at < ends.Min:
 		return 0, fmt.Errorf("the slave's log ends at %d, the master's starts at %d: %s",
-			at, ends.Min, recopyAdvice)
+			at, ends.Min, core.KeepBoth)
 	case at > known.Load():
 		return 0, fmt.Errorf("the slave's log ends at %d, and may differ from the master's above %d: %s",
-			at, known.Load(), recopyAdvice)
+			at, known.Load(), core.KeepBoth)
 	case at == 0:
 		if at = max(ends.Min, ends.Visible-ends.Visible%n.log.SegmentSize()); at > 0 {
 			state = fmt.Sprintf("follows from %d on, because RocketMQ's protocol copies no earlier segments", at)
@@ -130,6 +131,3 @@ func (m *master) addEqual(to int64) {
 func appendHead(b []byte, off int64, n int) []byte {
 	return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(b, uint64(off)), uint32(n))
 }
-
-// recopyAdvice ends the errors of a slave whose log cannot be continued. It may have the only copy of some messages.
-const recopyAdvice = "move the slave's directory aside to copy the log again"

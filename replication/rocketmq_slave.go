@@ -159,12 +159,10 @@ func (n *Node) compareEnd(ctx context.Context, p *peer, end int64) error {
 	}
 	switch to := from + int64(len(theirs)); {
 	case !bytes.Equal(ours, theirs) && !n.repairs.store.Explains(ctx, from, theirs):
-		return fmt.Errorf("%w before %d, the end of this node's: "+
-			"move the directory of this store aside to copy the master's", ErrDiverged, end)
+		return fmt.Errorf("%w before %d, the end of this node's: %s", ErrDiverged, end, core.KeepBoth)
 	case to < end:
 		return fmt.Errorf("%w: this node's ends at %d, and the master sends nothing from %d on, "+
-			"because its log is shorter or it has deleted this part: "+
-			"move the directory of this store aside to copy the master's", ErrDiverged, end, to)
+			"because its log is shorter or it has deleted this part: %s", ErrDiverged, end, to, core.KeepBoth)
 	}
 	return nil
 }

@@ -90,7 +90,7 @@ func (t *Table) Reload() error {
 		err = typed.DecodeJSON(text, stored)
 	}
 	if err != nil {
-		return fmt.Errorf("load %s (correct it, or remove it to get the users of the other brokers): %w", t.path, err)
+		return fmt.Errorf("load %s (correct it, or move it aside if another broker has the users): %w", t.path, err)
 	}
 	current := stored
 	if old := t.users.Load(); old != t.saved && len(old.Stamps) > 0 {

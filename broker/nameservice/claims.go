@@ -46,8 +46,8 @@ func (all claims) of(address string) *claim {
 }
 
 // rival returns the address of a broker of another group that has the id of a claim at the same time, or an empty
-// string. A predecessor that has crashed sends no request after its successor has registered. A master that was replaced
-// while it was cut off does, but it is a peer of the new one.
+// string. A predecessor that has crashed sends no request after its successor has registered. A master that was
+// replaced while it was cut off does, but it is a peer of the new one.
 func (all claims) rival(c *claim) string {
 	for _, other := range all {
 		overlaps := other != c && other.id == c.id && other.seen.After(c.since)

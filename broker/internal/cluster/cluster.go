@@ -182,7 +182,11 @@ func (c *Cluster) RoleChanged() {
 		return end == 0 && err == nil || c.settings.IsDeleting(q.Topic) // a truncation leaves empty queues
 	})
 	if restored := c.o.Tables.RestoreTopics(queues); len(restored) > 0 {
-		c.o.Logger.Warn("restored topics that have messages, but no configuration", "topics", restored)
+		level := slog.LevelWarn
+		if !c.replication.IsMaster() { // the configuration of a new topic may follow its first message
+			level = slog.LevelInfo
+		}
+		c.o.Logger.Log(c.ctx, level, "restored topics that have messages, but no configuration", "topics", restored)
 	}
 	if c.router.Leads() {
 		c.o.Tables.MarkUnsent()

@@ -112,8 +112,8 @@ func runOf(token string) string {
 	return hex.EncodeToString(sum[:8])
 }
 
-// ErrOtherRun refuses a greeting that is meant for another process. That is no breach of access control: a slave follows
-// a master that has restarted a moment before it receives the new token, and repeats the greeting.
+// ErrOtherRun refuses a greeting that is meant for another process. That is no breach of access control: a slave
+// follows a master that has restarted a moment before it receives the new token, and repeats the greeting.
 var ErrOtherRun = protocol.Refuse(remoting.ServiceNotAvailable,
 	"the slave is no broker of this group, or has not learned yet that the master has restarted")
 

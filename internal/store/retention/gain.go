@@ -27,7 +27,7 @@ const (
 	maxPause    = 24 * time.Hour
 )
 
-var errLinked = errors.New("it is a hard link, as in a backup on the same file system; move or remove the backup")
+var errLinked = errors.New("it is a hard link, as in a backup on the same file system; move the backup to another one")
 
 // isMostlyLinked reports whether at least the older half of a log has other hard links. Fewer linked segments are
 // deleted, to reach those that free space.

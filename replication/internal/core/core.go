@@ -156,7 +156,8 @@ func (c *Core) start() {
 	}
 	c.listContacts(nil)
 	if gap := c.knownGap(); c.isMaster() && gap != "" && len(c.contacts) == 0 && !c.config.Force {
-		c.do(Refuse{Err: fmt.Errorf("%w: %s; set Options.Replicas, or AcceptLoss", ErrIncomplete, gap)})
+		c.do(Refuse{Err: fmt.Errorf("%w: %s; set Options.Replicas to copy the rest, "+
+			"or AcceptLoss to give up the messages that only other nodes have", ErrIncomplete, gap)})
 		return
 	}
 	c.save()

@@ -137,8 +137,8 @@ func (c *Core) standForElection() {
 	}
 }
 
-var errNoSet = errors.New("the cluster has no in-sync set: start a new store with Options.Init, " +
-	"or force the promotion of the node that led last")
+var errNoSet = errors.New("the cluster has no in-sync set: if any node has messages, start all nodes and force " +
+	"the promotion of one, which copies them first; only a group without messages begins with Options.Init")
 
 func (c *Core) noteProblem(level slog.Level, err error) {
 	if e := &c.election; e.problem == nil || e.problem.Error() != err.Error() {

@@ -13,6 +13,11 @@ var (
 	ErrLeaseLost  = errors.New("the lease is lost")
 )
 
+// KeepBoth ends the error for two logs that cannot be joined. No node can tell which one the operator needs: a master
+// in the wrong directory refuses its slave just as a master refuses the slave of another group.
+const KeepBoth = "either log may be the only copy of its messages: " +
+	"keep both, and check the directories and addresses of both nodes"
+
 // ErrDown is wrapped by the error of an [Ask] if the machine of the other node has refused the connection. That node
 // does not run, whereas a silent one may only be cut off.
 var ErrDown = errors.New("the node does not run")

@@ -138,7 +138,8 @@ func (c *Core) isAsReported(w *Welcomed) bool {
 // conflictError describes confirmed records of a slave that its master lacks.
 func conflictError(from, to int64) error {
 	return fmt.Errorf("%w: the slave has confirmed messages up to %d, and the master lacks those above %d: "+
-		"force a promotion of the master to move them to quarantine", ErrDiverged, to, from)
+		"the slave may have their only copy: save them first, because a forced promotion of the master gives them up",
+		ErrDiverged, to, from)
 }
 
 // join records the leader that has welcomed this node, whose consumers see the log up to a physical offset.

@@ -102,15 +102,19 @@ func (h *History) Supply(slave *History) (shared int64, startOver bool, err erro
 	if h.CannotCompare(slave) { // a truncation keeps its records in quarantine
 		return slave.Min, true, nil
 	}
-	const advice = "move its directory aside to copy this log"
 	switch {
+	case shared < 0 && h.End == 0:
+		return 0, false, errors.New("its log has no epoch in common with this one, which is empty: " +
+			"the slave may have the only copy of the messages: keep it, and restart the master in its own directory, " +
+			"or with the slave in Options.Replicas")
 	case shared < 0:
-		return 0, false, errors.New("its log has no epoch in common with this one: " + advice)
+		return 0, false, fmt.Errorf("its log has no epoch in common with this one, and ends at %d, this one at %d: %s",
+			slave.End, h.End, KeepBoth)
 	case shared > h.End:
 		return 0, false, lostError(shared, h.End)
 	case shared < slave.Min:
 		return 0, false, fmt.Errorf("its log begins at %d, but differs from this one above %d: %s",
-			slave.Min, shared, advice)
+			slave.Min, shared, KeepBoth)
 	}
 	return shared, shared < h.Min, nil
 }
