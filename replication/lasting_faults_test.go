@@ -28,7 +28,7 @@ func (m *machine) wantFault(name, cause string) {
 		return f.Name == name && strings.Contains(f.Cause, cause)
 	})
 	if !isListed || len(warnings) != 1 {
-		m.g.t.Errorf("%s lacks %s with %q: it has the faults %v, and the warnings %q", m.name, name, cause, faults, warnings)
+		m.g.t.Errorf("%s lacks %s with %q: faults %v, warnings %q", m.name, name, cause, faults, warnings)
 	}
 }
 
