@@ -75,6 +75,7 @@ public class Console {
             case "resetPause": return Writer::resetPause;
             case "written": return Writer::written;
             case "finish": return Writer::finish;
+            case "load": return Load::run;
             case "benchSend": return Bench::send;
             case "benchPull": return Bench::pull;
             case "memoryRatio": return CatchUp::memoryRatio;
@@ -94,6 +95,15 @@ public class Console {
 
     static void check(boolean holds, String what) {
         if (!holds) throw new AssertionError(what);
+    }
+
+    /** Runs code that closes a client. That often waits for 3 s until an idle thread ends; this method ends the wait. */
+    static void promptly(Runnable closing) throws InterruptedException {
+        Thread t = new Thread(closing);
+        t.start();
+        for (t.join(30); t.isAlive(); t.join(30))
+            for (StackTraceElement frame : t.getStackTrace())
+                if (frame.getClassName().endsWith(".ServiceThread") && frame.getMethodName().equals("shutdown")) t.interrupt();
     }
 
     interface Condition { boolean holds() throws Exception; }

@@ -12,7 +12,7 @@ class Secured {
     static AclClientRPCHook hook(String[] w) { return new AclClientRPCHook(new SessionCredentials(w[0], w[1], "token")); }
 
     /** COMMAND ARGUMENTS... */
-    static String admin(String[] w) { return Admin.runWith(hook(w), Arrays.copyOfRange(w, 2, w.length)); }
+    static String admin(String[] w) throws Exception { return Admin.runWith(hook(w), Arrays.copyOfRange(w, 2, w.length)); }
 
     static void configure(ClientConfig c, String[] w) {
         c.setNamesrvAddr(w[2]);
