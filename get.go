@@ -73,6 +73,10 @@ func (s *Store) answer(
 					return nil, s.explained(err)
 				}
 			}
+			if req.Offset > b.MaxOffset && s.log.Max() < s.inherited.Load() && req.Offset <= s.nextOffset(q) {
+				// The last master has shown the reader messages that this one still hides.
+				b.Status, b.NextOffset = getmessage.OffsetOverflowOne, req.Offset
+			}
 		}
 	}
 	for o := s.observers.Load(); o != nil; o = o.next {

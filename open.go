@@ -112,7 +112,7 @@ func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 		Appender: s.appender, Health: s.health, Retention: s.retention, Work: s.work, Repair: s.openRepairer(),
 		Reserve: s.reserve, Threshold: s.threshold, Flushed: s.options.Durability == Flushed,
 		ReplicasRefusal: s.replicasRefusal, ReplaceTombstones: s.replaceTombstones,
-		Reader: s.reader, QueueIDs: s.queues.IDs,
+		Reader: s.reader, QueueIDs: s.queues.IDs, Lead: s.lead, Hidden: s.dispatch.Hidden,
 		FormerEnd: s.recovered.FormerEnd, SyncHadFailed: s.recovered.State.SyncFailed,
 		Disk: mapfile.DiskOf(s.cache), Files: s.cache, WriteRaw: s.appendRaw, Losses: s.findLosses,
 	})

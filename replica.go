@@ -35,6 +35,16 @@ func (s *Store) SetRole(ctx context.Context, role getmessage.Role) error {
 	if role != getmessage.Master && role != getmessage.Slave {
 		return fmt.Errorf("invalid role %d", role)
 	}
+	return s.setRole(ctx, role, math.MaxInt64)
+}
+
+// lead is [parts.Parts.Lead].
+func (s *Store) lead(ctx context.Context, limit int64) error {
+	return s.setRole(ctx, getmessage.Master, limit)
+}
+
+// setRole changes the role. A new master shows its log up to a physical offset.
+func (s *Store) setRole(ctx context.Context, role getmessage.Role, limit int64) error {
 	if err := s.enterAlone(); err != nil {
 		return err
 	}
@@ -46,7 +56,7 @@ func (s *Store) SetRole(ctx context.Context, role getmessage.Role) error {
 		return err
 	}
 	if role == getmessage.Master {
-		if err := s.promote(ctx); err != nil {
+		if err := s.promote(ctx, limit); err != nil {
 			return err
 		}
 	}
@@ -58,7 +68,7 @@ func (s *Store) SetRole(ctx context.Context, role getmessage.Role) error {
 }
 
 // promote prepares the log and the queues of a slave for appends. The caller has shut the gate.
-func (s *Store) promote(ctx context.Context) error {
+func (s *Store) promote(ctx context.Context, limit int64) error {
 	if s.appender.Whole() < s.appender.End() {
 		x := s.checkpoints.Exclusive()
 		err := s.dropOpenBatch(ctx, x)
@@ -67,9 +77,10 @@ func (s *Store) promote(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := s.setVisibleLimit(math.MaxInt64); err != nil {
+	if err := s.setVisibleLimit(limit); err != nil {
 		return err
 	}
+	s.inherited.Store(s.appender.End())
 	return s.dispatch.Promote(ctx)
 }
 

@@ -86,6 +86,7 @@ type Store struct {
 	access
 
 	replicas    atomic.Pointer[replicas] // nil: appends do not wait for other stores
+	inherited   atomic.Int64             // the end of the log when the store last became a master
 	roleChanges atomic.Int64             // changed within enterAlone
 	observers   observers
 

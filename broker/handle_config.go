@@ -25,6 +25,7 @@ func (b *Broker) presentSettings() config.Settings {
 	host, _, _ := net.SplitHostPort(s.Listen) // it has been opened
 	template, _ := b.tables.Topic(protocol.TemplateTopic)
 	s.ID = b.router.PublicID()
+	s.InSync = b.replication.Acks()
 	s.Listen = net.JoinHostPort(host, strconv.Itoa(int(b.host.Port())))
 	s.Advertise = b.host.String()
 	s.HA = b.replication.Address().String()
@@ -68,6 +69,9 @@ func (b *Broker) updateConfig(r *remoting.Request, answer *remoting.Command) err
 		if differences := next.Differences(change, &present); len(differences) > 0 {
 			answer.Remark = strings.Join(differences, ". ")
 			b.o.Logger.Warn(answer.Remark)
+		}
+		if next.InSync == present.InSync {
+			next.InSync = b.settings.Now().InSync // the number of the group does not become a setting of this broker
 		}
 		return next, nil
 	})

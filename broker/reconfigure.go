@@ -71,7 +71,7 @@ func (b *Broker) restoreSettings(acks int) error {
 }
 
 // waitsForSlaves reports whether a message is acknowledged only when slaves have it.
-func (b *Broker) waitsForSlaves() bool { return b.o.Lease != nil || b.settings.Now().InSync > 0 }
+func (b *Broker) waitsForSlaves() bool { return b.o.Lease != nil || b.replication.Acks() > 0 }
 
 // reconfigure changes the settings that the store and the node own. The others are read from Broker.settings at each
 // use. After an error nothing has changed.

@@ -10,7 +10,9 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication"
@@ -184,4 +186,66 @@ func TestDeadLettersWaitForSlaves(t *testing.T) {
 	if dead := n.end("%DLQ%g"); dead != 1 {
 		t.Errorf("%d dead letters", dead)
 	}
+}
+
+// leadAgain begins another term of the store, which keeps its high watermark.
+func (n *node) leadAgain() {
+	must(n.t, n.store.SetRole(ctx, getmessage.Slave))
+	must(n.t, parts.Of(n.store).Lead(ctx, n.store.Replica().Ends().Visible))
+}
+
+func TestGroupContinuesAfterHiddenRecords(t *testing.T) {
+	for name, restart := range map[string]func(*node){"next term": (*node).leadAgain, "next journal": (*node).replay} {
+		t.Run(name, func(t *testing.T) {
+			n := start(t, warmlog.Options{}, group.Options{})
+			n.send(0, "a", "b", "c", "d")
+			lost := n.loseSlaves(nil)
+			leases := n.expect(group.Request{Max: 3}, "a1b1c1")
+			for written := n.store.Stats().Written; n.store.Stats().Written == written; {
+				timedOut, cancel := context.WithTimeout(ctx, 10*time.Millisecond)
+				is(t, n.Forward(timedOut, leases[0], &message.Message{Topic: "out"}), context.DeadlineExceeded)
+				cancel()
+			}
+			lost.refusal.Store(&replication.ErrTooFew)
+			must(t, n.Ack(ctx, leases[1]))
+
+			restart(n)
+			n.passMinute()
+			n.expect(one, "c2")
+			n.expect(one, "d1")
+			n.expect(one, "")
+
+			lost.comeBack()
+			n.replay()
+			n.passMinute()
+			n.expect(group.Request{}, "c3d2")
+			if forwarded := n.end("out"); forwarded != 1 {
+				t.Errorf("%d messages were forwarded", forwarded)
+			}
+		})
+	}
+}
+
+// After a power cut the high watermark can be below messages that a group has received.
+func TestGroupWaitsForHiddenMessages(t *testing.T) {
+	first := start(t, warmlog.Options{}, group.Options{})
+	first.send(0, "a")
+	shown := first.store.Replica().Ends().Written
+	first.send(0, "b", "c")
+	leases := first.expect(group.Request{}, "a1b1c1")
+	must(t, first.Ack(ctx, leases[1]))
+	log := make([]byte, first.store.Replica().Ends().Written)
+	_, err := first.store.Replica().ReadRaw(0, log)
+	must(t, err)
+
+	n := start(t, warmlog.Options{Role: getmessage.Slave}, group.Options{})
+	must(t, n.store.Replica().SetVisibleLimit(shown))
+	must(t, n.store.Replica().AppendRaw(ctx, 0, log))
+	n.leadAgain()
+	n.passMinute()
+	is(t, n.Take(1, &group.Batch{}), replication.ErrTooFew)
+
+	must(t, n.store.Replica().SetVisibleLimit(math.MaxInt64))
+	n.expect(one, "a2")
+	n.expect(one, "c2")
 }

@@ -95,6 +95,15 @@ func (n *Node) Ready(ctx context.Context) error { return n.lifecycle.Ready(ctx) 
 // when a promotion fails, and the effect of force.
 func (n *Node) Promote(ctx context.Context, force bool) error { return n.lifecycle.Promote(ctx, force) }
 
+// SetAcks changes the number of slaves that must have a message. The number belongs to the group, so a promoted slave
+// keeps it: call SetAcks with 0 to let a master go on whose only slave is lost. See [replication.Node.SetAcks].
+func (n *Node) SetAcks(ctx context.Context, acks int) error {
+	if err := n.lifecycle.CheckOpen(); err != nil {
+		return err
+	}
+	return n.replication.SetAcks(ctx, acks)
+}
+
 // HandOver lets another node with the same lease become the master, before a planned stop. It first sends the offsets,
 // and waits up to 200 ms for the connected nodes to confirm them. This node stays open as a slave.
 // [replication.Node.HandOver] describes when a hand-over fails or does nothing.

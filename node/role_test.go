@@ -125,3 +125,23 @@ func TestStartingMasterAcceptsNeitherMessagesNorCommits(t *testing.T) {
 	master.fill("first", 1)
 	master.commit(1)
 }
+
+func TestPromotedNodeWaitsForSlavesUntilSetAcks(t *testing.T) {
+	t.Parallel()
+	a := newMember(t, "a")
+	a.options.Replication.Acks = 1
+	b := a.open().newSlave("b").open()
+	b.follows(a)
+	storetest.Must(t, b.Promote(t.Context(), false))
+	a.close()
+	send := func() error {
+		_, err := b.Append(t.Context(), &message.Message{Topic: topic})
+		return err
+	}
+	if err := send(); !errors.Is(err, replication.ErrTooFew) && !errors.Is(err, replication.ErrNotHeld) {
+		t.Fatalf("a message without a slave: %v", err)
+	}
+	storetest.Must(t, b.SetAcks(t.Context(), 0))
+	waitfor.Call(t, "the master", b.Ready)
+	storetest.Must(t, send())
+}

@@ -12,10 +12,15 @@ import (
 // reconnectWait is how long SetAcks waits for the slaves that it has disconnected.
 const reconnectWait = time.Second
 
-// SetAcks replaces Options.Acks until the node is closed. A slave uses the number once it is the master.
+// Acks returns the number of slaves that this node waits for as the master, or would: see Options.Acks.
+func (n *Node) Acks() int { return n.driver.view().Acks }
+
+// SetAcks changes the number of slaves that must have a message. The log warns of a lower one than the group
+// had. It replaces Options.Acks until the node is closed. At a slave it takes effect when that becomes the
+// master, unless the group has got another number before.
 //
-// A master without a lease begins a new epoch, so that its slaves connect again and learn the number. Appends that wait
-// for slaves end with [ErrNotHeld], and new ones fail for a moment. SetAcks waits up to a second for these slaves.
+// A master begins a new epoch, so that its slaves connect again and learn the number. Appends that wait for slaves end
+// with [ErrNotHeld], and new ones fail for a moment. SetAcks waits up to a second for these slaves.
 //
 // A slave that is down keeps the former number. If that is higher, and the slave is promoted before it has followed
 // again, [Node.Promote] underestimates what the promotion can lose.
@@ -28,13 +33,14 @@ func (n *Node) SetAcks(ctx context.Context, acks int) error {
 	case n.closing.Load():
 		return ErrClosed
 	}
-	before := n.master.following()
+	before, wasOpen := n.master.following(), n.master.open.Load()
 	if err := n.driver.step(ctx, core.SetAcks{Acks: acks}); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, reconnectWait)
 	defer cancel()
-	_ = n.wait(ctx, func() bool { return n.master.following() >= before }) // the change is in effect without them
+	isBack := func() bool { return n.master.following() >= before && (!wasOpen || n.master.open.Load()) }
+	_ = n.wait(ctx, isBack) // the change is in effect without them
 	return nil
 }
 

@@ -2,9 +2,11 @@ package replication_test
 
 import (
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -70,5 +72,147 @@ func TestRaisedAcksSurviveMaster(t *testing.T) {
 		stop()
 		must(t, slave.promote(false))
 		slave.wantConfirmed()
+	})
+}
+
+// startMixedGroup returns a group in which only the first master is configured to wait for a slave.
+func startMixedGroup(t *testing.T, size int, ttl time.Duration) *group {
+	g := newGroup(t, groupOptions{size: size, ttl: ttl, acks: 1})
+	for _, m := range g.members[1:] {
+		m.options.Acks = 0
+	}
+	g.startAll()
+	g.confirm(3)
+	g.converge(g.members...)
+	return g
+}
+
+// succeed kills the master, and waits until a slave leads instead.
+func (m *machine) succeed(master *machine) {
+	m.g.t.Helper()
+	master.kill()
+	if m.g.ttl == 0 {
+		must(m.g.t, m.promote(false))
+	}
+	waitfor.Call(m.g.t, "the next master", m.node.Ready)
+}
+
+// wantTooFew fails the test unless the member is a master that waits for an absent slave, and says how to end that.
+func (m *machine) wantTooFew() {
+	t := m.g.t
+	t.Helper()
+	waitfor.Call(t, "the master", m.node.Ready)
+	time.Sleep(time.Minute) // an absent member stops counting
+	waitfor.Call(t, "the master", m.node.Ready)
+	err := m.send(10)
+	if !errors.Is(err, replication.ErrTooFew) || !strings.Contains(err.Error(), "SetAcks") {
+		t.Fatalf("a message without a slave: %v", err)
+	}
+	if acks := m.node.Status().Acks; acks != 1 {
+		t.Errorf("the status has %d slaves", acks)
+	}
+}
+
+const loweredWarning = "the number of slaves that must have a message is lowered"
+
+func TestNextMasterKeepsAcksOfGroup(t *testing.T) {
+	for mode, ttl := range bothModes {
+		t.Run(mode, inBubble(func(t *testing.T) {
+			g := startMixedGroup(t, 2, ttl)
+			first, next := g.members[0], g.members[1]
+			next.succeed(first)
+			next.wantTooFew()
+
+			next.stop()
+			next.start()
+			next.wantTooFew()
+			if strings.Contains(g.log.String(), loweredWarning) {
+				t.Error("a warning without a change")
+			}
+
+			next.setAcks(0)
+			g.confirm(1)
+			if !strings.Contains(g.log.String(), loweredWarning) {
+				t.Error("the lower number is not logged")
+			}
+			next.stop()
+			next.start()
+			g.confirm(1)
+		}))
+	}
+}
+
+// A slave that has followed no master yet learns the number in its promotion, and so does a master with a new disk.
+func TestTakeOverLearnsAcksFromOthers(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		g := startMixedGroup(t, 2, 0)
+		master, slave := g.members[0], g.members[1]
+		master.kill()
+		master.dir, master.options.Acks = g.tempDir(), 0
+		master.start()
+		g.converge(g.members...)
+		slave.kill()
+		master.wantTooFew()
+	})
+}
+
+// The number of the latest epoch counts, not the highest one.
+func TestLoweredAcksStayLow(t *testing.T) {
+	for mode, ttl := range bothModes {
+		t.Run(mode, inBubble(func(t *testing.T) {
+			g := startMixedGroup(t, 3, ttl)
+			master, told, absent := g.members[0], g.members[1], g.members[2]
+			absent.stop()
+			master.setAcks(0)
+			g.converge(master, told)
+			absent.cut(master)
+			absent.start()
+			told.succeed(master)
+			if acks := told.node.Acks(); acks != 0 {
+				t.Errorf("the next master waits for %d slaves", acks)
+			}
+		}))
+	}
+}
+
+func TestSetAcksAtSlave(t *testing.T) {
+	for name, raised := range map[string]int{"applies to its promotion": 0, "ends with a change by the master": 2} {
+		t.Run(name, inBubble(func(t *testing.T) {
+			g := startMixedGroup(t, 3, 0)
+			master, slave := g.members[0], g.members[1]
+			slave.setAcks(0)
+			if raised > 0 {
+				master.setAcks(raised)
+			}
+			g.converge(g.members...)
+			slave.succeed(master)
+			if acks := slave.node.Acks(); acks != raised {
+				t.Errorf("the next master waits for %d slaves, want %d", acks, raised)
+			}
+		}))
+	}
+}
+
+// Only a number that differs from that of the last start is an act of the operator.
+func TestRestartOfMasterLowersAcksOnlyByNewOptions(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		g := startGroup(t, groupOptions{size: 2})
+		master, slave := g.members[0], g.members[1]
+		master.setAcks(1)
+		slave.stop()
+		restart := func(acks int) {
+			master.stop()
+			master.options.Acks = acks
+			master.start()
+		}
+		restart(0)
+		master.wantTooFew()
+		restart(1)
+		master.wantTooFew()
+		restart(0)
+		g.confirm(1)
+		if !strings.Contains(g.log.String(), loweredWarning) {
+			t.Error("the lower number is not logged")
+		}
 	})
 }

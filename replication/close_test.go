@@ -172,8 +172,12 @@ func TestCloseEndsAppendsThatWaitForSlaves(t *testing.T) {
 	master.stop()
 	again := start(t, master.dir, masterOptions(o))
 	awaitReady(t, again)
+	if got := again.store.Replica().Ends().Visible; got != acknowledged {
+		t.Errorf("the log is visible up to %d after a restart, and was acknowledged up to %d", got, acknowledged)
+	}
+	must(t, again.node.SetAcks(t.Context(), 0))
 	if got := again.store.Replica().Ends().Visible; got != ends.Written {
-		t.Errorf("the log is visible up to %d after a restart, and was written up to %d", got, ends.Written)
+		t.Errorf("without Acks the log is visible up to %d, and was written up to %d", got, ends.Written)
 	}
 }
 

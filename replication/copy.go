@@ -204,6 +204,8 @@ func (c *copier) records(ctx context.Context, b []byte) error {
 			c.clock.Store(h.clock)
 		}
 		c.link.peer.written.Store(h.visible)
+	}
+	if c.purpose == toFollow || len(b) > 0 { // a log that sends no records may be another one
 		if err := c.n.log.SetVisibleLimit(h.visible); err != nil {
 			return err
 		}

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
@@ -23,6 +23,7 @@ type master struct {
 	serves    atomic.Bool  // slaves can follow
 	paused    atomic.Bool  // the leader hands over
 	from      atomic.Int64 // physical offset of the first message after open was set last
+	floor     atomic.Int64 // physical offset up to which the log is shown without slaves
 	confirmed atomic.Int64
 	eligible  atomic.Int64
 	until     atomic.Int64 // with a lease, no other node begins an epoch before this clock time
@@ -45,7 +46,7 @@ type counters struct{ refused, broken, late atomic.Int64 }
 // acks returns the number of slaves that this node waits for as the master, or did when it led last.
 func (m *master) acks() int { return m.quorum.Load().Acks }
 
-// waitsForSlaves reports whether appends wait for slaves. Without a lease it changes only while the master is not open.
+// waitsForSlaves reports whether appends wait for slaves. It changes only while the master is not open.
 func (m *master) waitsForSlaves() bool { return m.n.o.Lease != nil || m.acks() > 0 }
 
 // attach makes the appends of the store depend on this master.
@@ -79,16 +80,15 @@ func (m *master) openLog(ctx context.Context) error {
 	end := n.log.Ends().Written
 	m.from.Store(end) // before the role: a caller that sees the role may use AcceptedFrom
 	m.attach()
-	if err := n.log.SetRole(ctx, getmessage.Master); err != nil {
+	m.floor.Store(never)
+	if m.waitsForSlaves() {
+		m.floor.Store(n.state.get().Policy.Shown)
+	}
+	if err := parts.Of(n.log.Store).Lead(ctx, m.floor.Load()); err != nil {
 		return err
 	}
 	m.confirmed.Store(-1)
 	m.shown.Store(-1)
-	if m.waitsForSlaves() {
-		if err := n.log.SetVisibleLimit(end); err != nil { // SetRole has removed the limit
-			return err
-		}
-	}
 	m.paused.Store(false)
 	m.open.Store(true)
 	m.count() // the slaves may have the whole log already
@@ -122,7 +122,8 @@ func (m *master) admit() error {
 	case m.n.o.Lease != nil && clock() >= m.until.Load():
 		return ErrLeaseLost
 	case m.eligible.Load() < int64(acks):
-		return fmt.Errorf("%w: %d of %d; slaves that use RocketMQ's protocol never count",
+		return fmt.Errorf("%w: %d of %d; slaves that use RocketMQ's protocol never count; "+
+			"updateBrokerConfig with the key in-sync (Node.SetAcks) lowers the number of the group",
 			ErrTooFew, m.eligible.Load(), acks)
 	}
 	return nil
@@ -234,7 +235,7 @@ func (m *master) count() {
 		m.showing.lock()
 		defer m.showing.unlock()
 		confirmed := m.confirmed.Load()
-		_ = n.log.SetVisibleLimit(max(m.from.Load(), confirmed)) // a disk that fails here fails appends, too
+		_ = n.log.SetVisibleLimit(max(m.floor.Load(), confirmed)) // a disk that fails here fails appends, too
 		m.shown.Store(confirmed)
 	}
 }

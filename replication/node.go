@@ -90,14 +90,12 @@ func Start(store *warmlog.Store, o Options) (*Node, error) {
 var started sync.Map
 
 func start(store *warmlog.Store, o Options) (*Node, error) {
+	state, err := openState(store)
 	// First, so that a failed start leaves no master without its slaves, and so that no append without slaves ends
 	// above the high watermark with which the master begins.
-	if o.waitsForSlaves() {
-		if err := store.SetRole(context.Background(), getmessage.Slave); err != nil {
-			return nil, err
-		}
+	if o.waitsForSlaves() || err == nil && state.get().Policy.Acks > 0 {
+		err = errors.Join(err, store.SetRole(context.Background(), getmessage.Slave))
 	}
-	state, err := openState(store)
 	if err != nil {
 		return nil, err
 	}
@@ -130,7 +128,7 @@ func newNode(store *warmlog.Store, o Options, state *stateFile) *Node {
 	n.ctx, n.stop = context.WithCancel(context.Background())
 	n.master.n, n.master.peers, n.master.showing = n, map[string]*peer{}, newLock()
 	n.master.confirmed.Store(-1)
-	n.master.quorum.Store(&core.Quorum{Acks: o.Acks})
+	n.master.quorum.Store(&core.Quorum{Acks: max(o.Acks, state.get().Policy.Acks)})
 	none := newPeer("", "", o.Protocol)
 	none.gone.Store(true)
 	none.setState("") // until the first attempt to connect has ended

@@ -61,9 +61,12 @@ type Options struct {
 	// Init lets this node be the first leader of a new cluster with a lease. It has no effect once the store has led or followed.
 	Init bool
 
-	// Acks is the number of slaves that must have a message before its append returns. Slaves that use RocketMQ's protocol do
-	// not count, because they cannot prove what they have. Consumers see the message when its append returns. A master that restarts
-	// or was promoted shows its whole log.
+	// Acks is the number of slaves that must have a message before its append returns, and before consumers see it.
+	// Slaves that use RocketMQ's protocol do not count, because they cannot prove what they have.
+	//
+	// The number belongs to the group: a master that restarts or takes over waits for as many slaves as the last one
+	// did, if that is more. [Node.SetAcks] lowers it. So does a master without a lease that restarts with a lower Acks
+	// than the last time.
 	Acks       int
 	AckFlushed bool          // the slaves must have it on disk
 	AckTimeout time.Duration // limit of an append's wait for slaves, after which it returns [ErrNotHeld]; 0: 3 s

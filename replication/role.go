@@ -27,6 +27,11 @@ func (n *Node) changeRole(next *role) error {
 	if err := n.log.SetRole(n.ctx, getmessage.Slave); err != nil {
 		return err
 	}
+	if next.leads { // the records that it copies may not be confirmed
+		if err := n.log.SetVisibleLimit(n.log.Ends().Visible); err != nil {
+			return err
+		}
+	}
 	n.beginRole(next)
 	return nil
 }

@@ -17,6 +17,8 @@ type Status struct {
 	Epoch int64  `json:"epoch"`
 	// Accepts is set if the node is a master and replication lets it accept messages. Otherwise State has the reason.
 	Accepts bool `json:"accepts"`
+	// Acks is the result of [Node.Acks].
+	Acks int `json:"acks,omitempty"`
 	// InSync are the names of the nodes that keep up with a master, including its own, in ascending order. With a lease
 	// an append waits for all of them, otherwise for Options.Acks slaves among them.
 	InSync []string `json:"inSync,omitempty"`
@@ -87,7 +89,7 @@ func (n *Node) Status() Status {
 	ends, st := n.log.Ends(), n.state.get()
 	s := Status{
 		Cluster: n.o.Cluster, Name: n.o.Name, Role: "slave", Epoch: st.Epochs.Last().Number,
-		Written: ends.Written, Visible: ends.Visible, Incomplete: st.Incomplete,
+		Written: ends.Written, Visible: ends.Visible, Incomplete: st.Incomplete, Acks: n.Acks(),
 		Counters: Counters{
 			Refused: n.counters.refused.Load(), Broken: n.counters.broken.Load(), Late: n.counters.late.Load(),
 			Repaired: n.repairs.store.Patches(),

@@ -47,8 +47,6 @@ type Journal struct {
 	ledger *work.Ledger
 	costs  work.Costs
 	logger *slog.Logger
-	// An earlier Journal of openTerm may have records below openEnd that are not visible yet.
-	openTerm, openEnd int64
 
 	watches watches
 
@@ -56,6 +54,7 @@ type Journal struct {
 	state   *State     // nil: not loaded
 	watched map[string]chan struct{}
 	closed  bool
+	awaited awaited
 }
 
 // State has the tables of one term as the master. It may be used only within [Journal.Do] and [Journal.Commit].
@@ -88,14 +87,11 @@ type State struct {
 // Open returns the journal of a writable store, which can have one at a time. The first use reads it.
 func Open(store *warmlog.Store, logger *slog.Logger) (*Journal, error) {
 	r := store.Replica()
-	j := &Journal{store: r, logger: logger, openTerm: r.Term(), watched: map[string]chan struct{}{}}
+	j := &Journal{store: r, logger: logger, watched: map[string]chan struct{}{}}
 	j.parts = parts.Of(store)
 	j.ledger = j.parts.Work
 	if j.ledger != nil { // else the store is read-only, and refuses the compactor
 		j.costs = j.ledger.Costs()
-	}
-	if _, err := store.QueueEnd(context.Background(), warmlog.JournalTopic, changeQueue); !errors.Is(err, warmlog.ErrUnknownQueue) {
-		j.openEnd = r.Ends().Written
 	}
 	if err := r.SetCompactor(j.compact); err != nil {
 		return nil, err
@@ -158,15 +154,6 @@ func (j *Journal) Do(ctx context.Context, f func(*State) error) error {
 // DoAs is [Journal.Do] for the packages of this module. The class applies to the writes that the journal has to make
 // before it calls f.
 func (j *Journal) DoAs(ctx context.Context, class work.Class, f func(*State) error) error {
-	if j.openEnd > 0 {
-		err := j.store.Await(ctx, func() bool {
-			_, visible := j.store.Bounds()
-			return visible >= j.openEnd || j.store.Term() != j.openTerm || j.store.Role() != getmessage.Master
-		})
-		if err != nil {
-			return err
-		}
-	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	switch term := j.store.Term(); {
@@ -178,6 +165,8 @@ func (j *Journal) DoAs(ctx context.Context, class work.Class, f func(*State) err
 		j.unload()
 		j.ledger.SetLoaded(false)
 		return fmt.Errorf("%w: the store is a slave", warmlog.ErrRole)
+	case j.awaited.lasts(j.store):
+		return errAhead
 	case j.state == nil || j.state.term != term:
 		j.unload()
 		var err error

@@ -17,7 +17,7 @@ import (
 // The repaired state is due for a snapshot, so that the next replay begins after the corruption. If that write fails,
 // the next replay repairs the state again.
 func (j *Journal) restore(ctx context.Context, term int64) (*State, error) {
-	r, err := j.replayNewest(ctx, term)
+	r, err := j.replayNewest(ctx, term, true)
 	if err != nil {
 		return nil, err
 	}

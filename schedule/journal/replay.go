@@ -28,6 +28,8 @@ type replay struct {
 	isBased bool
 	// hasForeignEnd is set if the last record of the queue is of another program.
 	hasForeignEnd bool
+	// readsHidden is set once the replay has passed the high watermark.
+	readsHidden bool
 
 	damage
 }
@@ -35,15 +37,32 @@ type replay struct {
 // load replays the journal from the newest intact snapshot, or else from the oldest record. If records are missing, the
 // positions of groups fall back to the messages that are certainly acknowledged.
 func (j *Journal) load(ctx context.Context, term int64) (*State, error) {
-	r, err := j.replayNewest(ctx, term)
+	r, err := j.replayNewest(ctx, term, false)
 	if err != nil {
 		return nil, err
 	}
 	return r.s, nil
 }
 
-// replayNewest is load with the findings of the replay.
-func (j *Journal) replayNewest(ctx context.Context, term int64) (*replay, error) {
+// replayNewest is load with the findings of the replay. The master, which appends to the journal, also needs the
+// records above the high watermark.
+func (j *Journal) replayNewest(ctx context.Context, term int64, isMaster bool) (*replay, error) {
+	_, visible := j.store.Bounds()
+	r, err := j.replayVisible(ctx, term)
+	if err == nil && isMaster {
+		err = r.runHidden(ctx, visible)
+	}
+	if err == nil {
+		err = r.fallBack(ctx)
+	}
+	if err == nil {
+		err = r.s.findRestarted(ctx)
+	}
+	return r, err
+}
+
+// replayVisible replays the records of the journal's queue.
+func (j *Journal) replayVisible(ctx context.Context, term int64) (*replay, error) {
 	low, end, err := j.store.QueueBounds(ctx, warmlog.JournalTopic, changeQueue)
 	if errors.Is(err, warmlog.ErrUnknownQueue) {
 		return j.newReplay(term, 0), nil
@@ -69,12 +88,6 @@ func (j *Journal) replayNewest(ctx context.Context, term int64) (*replay, error)
 		r = j.newReplay(term, r.from)
 		r.lackBeginning()
 		err = r.run(ctx, end)
-	}
-	if err == nil {
-		err = r.fallBack(ctx)
-	}
-	if err == nil {
-		err = r.s.findRestarted(ctx)
 	}
 	return r, err
 }
@@ -174,7 +187,7 @@ func (r *replay) run(ctx context.Context, end int64) error {
 		r.skipTo(v.QueueOffset(), v.PhysicalOffset(), cause)
 		cause = nil
 		r.next++
-		if err := r.applyRecord(v); err != nil {
+		if err := r.applyRecord(ctx, v); err != nil {
 			return err
 		}
 	}
@@ -191,7 +204,7 @@ func (r *replay) skipTo(offset, physical int64, cause error) {
 	}
 }
 
-func (r *replay) applyRecord(v *message.View) error {
+func (r *replay) applyRecord(ctx context.Context, v *message.View) error {
 	s := r.s
 	h, changes, ok := decodeOwn(v)
 	r.hasForeignEnd = !ok
@@ -215,7 +228,7 @@ func (r *replay) applyRecord(v *message.View) error {
 		r.apply(changes, 0, 0)
 		return nil
 	}
-	return r.applyWithMessage(v, changes)
+	return r.applyWithMessage(ctx, v, changes)
 }
 
 // followSnapshot recognizes a snapshot: a record without changes, records that only put rows, and a record without
@@ -240,10 +253,13 @@ func (r *replay) followSnapshot(v *message.View, h header, changes []Change, isO
 func (r *replay) endSnapshot() { r.begun.own, r.begun.foreign = noSnapshot, noSnapshot }
 
 // applyWithMessage applies the changes of a record if its message follows it.
-func (r *replay) applyWithMessage(v *message.View, changes []Change) error {
+func (r *replay) applyWithMessage(ctx context.Context, v *message.View, changes []Change) error {
 	s := r.s
 	attach := slices.IndexFunc(changes, func(c Change) bool { return c.Op == Attach })
 	next, at, err := s.recordAfter(v)
+	if r.readsHidden && errors.Is(err, warmlog.ErrBeyond) {
+		next, at, err = s.hiddenAfter(ctx, v)
+	}
 	switch {
 	case errors.Is(err, warmlog.ErrBeyond):
 	case isUnreadable(err) && attach >= 0:

@@ -13,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
@@ -297,5 +298,52 @@ func TestAwaitReturnsOnAppend(t *testing.T) {
 	must(t, s.Close())
 	if err := waitfor.Receive(t, "the end of the reader", ended); !errors.Is(err, warmlog.ErrClosed) {
 		t.Error(err)
+	}
+}
+
+// A store that becomes the master with hidden records numbers its next messages after them.
+func TestMasterContinuesAfterHiddenRecords(t *testing.T) {
+	ctx := t.Context()
+	master := storetest.Create(t, t.TempDir(), warmlog.Options{})
+	storetest.Append(t, master, "orders", 0, 0, 3)
+	storetest.Append(t, master, "deleted", 0, 0, 3)
+	storetest.Append(t, master, "renewed", 0, 0, 3)
+	shown := master.Replica().Ends().Written
+	storetest.Append(t, master, "orders", 0, 3, 2)
+	storetest.Append(t, master, "deleted", 0, 3, 1)
+	storetest.Append(t, master, "new", 0, 0, 2)
+	must(t, master.DeleteTopic(ctx, "deleted"))
+	must(t, master.DeleteTopic(ctx, "renewed"))
+	storetest.Append(t, master, "renewed", 0, 0, 1)
+	log := make([]byte, master.Replica().Ends().Written)
+	_, err := master.Replica().ReadRaw(0, log)
+	must(t, err)
+
+	for _, reopens := range []bool{false, true} {
+		dir, o := t.TempDir(), warmlog.Options{Role: getmessage.Slave}
+		s := storetest.Create(t, dir, o)
+		must(t, s.Replica().SetVisibleLimit(shown))
+		must(t, s.Replica().AppendRaw(ctx, 0, log[:shown]))
+		must(t, s.Dispatch(ctx))
+		must(t, s.Replica().ApplyDeletions(master.Deletions()))
+		must(t, s.Replica().AppendRaw(ctx, shown, log[shown:]))
+		if reopens {
+			must(t, s.Close())
+			s = storetest.Create(t, dir, o)
+		}
+		must(t, parts.Of(s).Lead(ctx, shown))
+		ends := map[string]int64{"orders": 5, "deleted": 0, "new": 2, "renewed": 1}
+		for topic, end := range ends {
+			at, err := s.Append(ctx, storetest.Message(topic, 0, end, 100))
+			if err != nil || at.QueueOffset != end {
+				t.Fatalf("reopened %v: %s continues at %d, want %d: %v", reopens, topic, at.QueueOffset, end, err)
+			}
+		}
+		storetest.Whole(t, s, "orders", 0, 3)
+		must(t, s.Replica().SetVisibleLimit(math.MaxInt64))
+		must(t, s.Dispatch(ctx))
+		for topic, end := range ends {
+			storetest.Whole(t, s, topic, 0, end+1)
+		}
 	}
 }

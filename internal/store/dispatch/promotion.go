@@ -2,10 +2,15 @@ package dispatch
 
 import (
 	"context"
+	"errors"
+	"iter"
+
+	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/message"
 )
 
-// Promote prepares the queues of a slave for appends: each continues its numbering at its end. The caller has made the
-// whole log visible, and blocks appends and deletions.
+// Promote prepares the queues of a slave for appends: each continues its numbering at its end. The caller blocks appends and
+// deletions.
 func (d *Dispatcher) Promote(ctx context.Context) error {
 	visible := d.log.Max()
 	if err := d.dispatchUntil(ctx, func() bool { return d.offset.Load() >= visible }); err != nil {
@@ -24,10 +29,52 @@ func (d *Dispatcher) Promote(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := d.AwaitDeletions(ctx, end); err != nil {
+	if err := d.AwaitDeletions(ctx, visible); err != nil {
 		return err
 	}
-	return d.renumberQueues(ctx)
+	if err := d.renumberQueues(ctx); err != nil {
+		return err
+	}
+	return d.numberHidden(ctx, visible)
+}
+
+// numberHidden lets each queue continue after its deletion and its messages above a physical offset, up to which the
+// log is dispatched.
+func (d *Dispatcher) numberHidden(ctx context.Context, from int64) error {
+	for _, one := range d.Tombstones() {
+		if q := d.queues.Get(one.Topic, one.QueueID); q != nil && one.Position > from {
+			d.setNextOffset(q, 0)
+		}
+	}
+	for v, err := range d.Hidden(ctx, from) {
+		if err != nil {
+			return err
+		}
+		for p := range v.Places() {
+			if consumequeue.Valid(p.Topic, p.QueueID) && !d.IsDeleted(p.Topic, p.QueueID, v.PhysicalOffset()) {
+				d.setNextOffset(d.EnsureQueue(string(p.Topic), p.QueueID), p.Offset+1)
+			}
+		}
+	}
+	return nil
+}
+
+var errStopped = errors.New("the reader needs no further record")
+
+// Hidden is parts.Parts.Hidden.
+func (d *Dispatcher) Hidden(ctx context.Context, from int64) iter.Seq2[*message.View, error] {
+	return func(yield func(*message.View, error) bool) {
+		each := func(v *message.View, _ int64) error {
+			if !yield(v, nil) {
+				return errStopped
+			}
+			return nil
+		}
+		err := d.records.Read(ctx, max(from, d.log.Min()), d.appender.Written(), each, nil)
+		if err != nil && !errors.Is(err, errStopped) {
+			yield(nil, err)
+		}
+	}
 }
 
 // renumberQueues sets the next offset of each queue to its end.

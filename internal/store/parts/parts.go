@@ -3,6 +3,7 @@ package parts
 
 import (
 	"context"
+	"iter"
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
@@ -38,6 +39,12 @@ type Parts struct {
 	QueueIDs func(topic string) []int32
 	// WriteRaw is warmlog.Replica.AppendRaw without its wait for a sync.
 	WriteRaw func(off int64, b []byte) error
+	// Lead is warmlog.Store.SetRole for a master that shows its log only up to a physical offset, or as far as it did.
+	// Its queues continue after the hidden records.
+	Lead func(ctx context.Context, limit int64) error
+	// Hidden yields the intact records from a physical offset to the end of the log, whatever the high watermark is,
+	// and the error that ends them. A view is valid until the next one.
+	Hidden func(ctx context.Context, from int64) iter.Seq2[*message.View, error]
 	// ReplicasRefusal returns why replication admits no append now, or nil.
 	ReplicasRefusal func() error
 	// ReplaceTombstones gives queues of a slave other tombstones, or none with position 0, and builds them again from

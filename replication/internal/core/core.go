@@ -46,6 +46,9 @@ type Core struct {
 	prior    Term  // see Report.Prior
 	highest  int64 // the highest number of an epoch that the node has seen
 	ids      int   // made so far
+	// acksChosen is set from a SetAcks until an epoch has that number, or the group has another one.
+	acksChosen bool
+	leastAcks  int // the lowest Config.Acks since the start
 
 	now     Time
 	seen    Observed
@@ -69,7 +72,7 @@ type Core struct {
 
 // New returns the core of a node that starts with a saved state.
 func New(config Config, state State) *Core {
-	c := &Core{config: config, state: state, crashed: state.Boot != "", prior: state.Term}
+	c := &Core{config: config, state: state, crashed: state.Boot != "", prior: state.Term, leastAcks: config.Acks}
 	c.evidence, c.state.Doubt = state.judge(config.Machine)
 	return c
 }

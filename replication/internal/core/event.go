@@ -108,7 +108,7 @@ type (
 	}
 	// Cancel abandons a promotion that has not begun its epoch.
 	Cancel struct{ Err error }
-	// SetAcks replaces Config.Acks.
+	// SetAcks replaces Config.Acks, and the number of the group in the next epoch of this node.
 	SetAcks struct{ Acks int }
 	// Demote makes the node a slave of the master that its options name.
 	Demote struct{}

@@ -97,6 +97,8 @@ func (w Welcomed) apply(c *Core) {
 	c.do(Truncate{To: keep})
 	s := &c.state
 	c.highest = max(c.highest, s.Epochs.Last().Number)
+	s.Reached = log.reached()
+	s.Reached.Start = min(s.Reached.Start, keep)
 	s.Epochs, s.Confirmed, s.Policy.Confirms = w.Epochs, min(log.Confirmed, keep), false
 	if !w.Copy {
 		c.join(&w, min(c.seen.Visible, keep))
@@ -148,6 +150,7 @@ func (c *Core) join(w *Welcomed, visible int64) {
 	if w.Term != s.Term {
 		c.prior, s.Term = s.Term, w.Term
 	}
+	c.acksChosen = c.acksChosen && w.Policy.Acks == s.Policy.Acks
 	s.Policy = w.Policy
 	s.Policy.Shown = max(w.Policy.Shown, visible)
 	s.Incomplete = 0 // the end of another log does not count any more

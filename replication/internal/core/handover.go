@@ -57,10 +57,10 @@ func (c *Core) advanceHandOver() {
 		}
 		return
 	}
-	if l.live >= c.config.Acks {
+	if l.live >= c.state.Policy.Acks {
 		l.supported = c.now
 	}
-	if l.open && l.live >= c.config.Acks && len(c.seen.Slaves) >= c.config.Acks { // a new leader only assumes that
+	if l.open && l.live >= c.state.Policy.Acks && len(c.seen.Slaves) >= c.state.Policy.Acks { // a new leader only assumes that
 		e.isolations = 0
 	}
 	switch {
@@ -91,7 +91,7 @@ func (c *Core) checkIsolation() {
 			silentMember = silentMember || slices.ContainsFunc(l.stored, k.is)
 		}
 	}
-	if silentMember && others > c.config.Acks {
+	if silentMember && others > c.state.Policy.Acks {
 		e.yieldAgain = c.now + min(maxYieldInterval, c.config.DeadAfter<<min(e.isolations, 8))
 		e.isolations++
 		c.resign(errors.New("too few members answer: they get a chance to elect another leader"))

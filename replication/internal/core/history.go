@@ -12,12 +12,24 @@ type History struct {
 	End    int64  `json:"end"`
 	// Confirmed is the end of the records of which the node knows that they are confirmed. Others may be, too.
 	Confirmed int64 `json:"confirmed,omitempty"`
+	// Reached is an epoch at whose start the log has been, and which Epochs may lack since. The log has all that was
+	// confirmed before that epoch, and all that its leader has shown at its start, unless it ends below Reached.Start.
+	Reached Epoch `json:"reached,omitzero"`
 }
 
 func (h *History) isEmpty() bool { return h.End <= h.Min }
 
 // newest returns the epoch of the last record.
 func (h *History) newest() Epoch { return h.Epochs.below(h.End).Last() }
+
+// reached returns the latest epoch at whose start the log has been, also without a record of it.
+func (h *History) reached() Epoch {
+	last := h.Epochs.below(h.End + 1).Last()
+	if h.Reached.Start <= h.End && h.Reached.After(last) {
+		return h.Reached
+	}
+	return last
+}
 
 // shared returns the physical offset up to which both logs have the same records, or -1.
 func (h *History) shared(other *History) int64 {
@@ -53,6 +65,9 @@ func (h *History) isBehind(other *History) bool {
 	ours, theirs := h.mustKeep(shared, other.Epochs), other.mustKeep(shared, h.Epochs)
 	if ours != theirs {
 		return theirs
+	}
+	if one, another := h.reached(), other.reached(); one.ID != another.ID {
+		return another.After(one)
 	}
 	return other.newest().After(h.newest())
 }

@@ -135,7 +135,7 @@ func (c *Core) electedQuorum() Quorum {
 		needed = union(needed, l.change.members)
 	}
 	return Quorum{
-		Acks: c.config.Acks, Elected: true, Needed: slices.DeleteFunc(slices.Clone(needed), c.self().is),
+		Acks: c.state.Policy.Acks, Elected: true, Needed: slices.DeleteFunc(slices.Clone(needed), c.self().is),
 		Members: len(l.stored) - 1, Live: l.live, Until: c.election.lease.Until, Promise: c.election.promise,
 	}
 }
@@ -201,7 +201,7 @@ func (c *Core) wantedSet() []Member {
 	}
 	for _, m := range l.stored {
 		replaced := slices.ContainsFunc(want, func(w Member) bool { return w.ID == m.ID || w.Name == m.Name })
-		if !replaced && (c.keepsUp(m) || responsive < c.config.Acks) {
+		if !replaced && (c.keepsUp(m) || responsive < c.state.Policy.Acks) {
 			want = append(want, m)
 		}
 	}
@@ -275,8 +275,8 @@ func (c *Core) holds(m Member, end int64) bool {
 	return m.is(c.self()) || s != nil && s.Held >= end
 }
 
-// isSettled reports whether a new leader may show its whole log: the set is up to date, and the members that keep up
-// have it.
+// isSettled reports whether a new leader may accept messages: the set is up to date, and the members that keep up have
+// the whole log.
 func (c *Core) isSettled() bool {
 	l := c.lead
 	return l.change == nil && l.possible == nil && !slices.ContainsFunc(l.stored, func(m Member) bool {

@@ -2,6 +2,7 @@ package core
 
 import (
 	"log/slog"
+	"slices"
 )
 
 // leadership is the state of a leader within one epoch.
@@ -33,7 +34,8 @@ func (c *Core) begin() {
 	a, s, n := c.attempt, &c.state, c.count()
 	alone := len(c.contacts) == 0
 	compared := n.silent == 0 && !alone
-	continues := a.resumes && s.ownsLastEpoch() && c.seen.Whole == c.seen.End &&
+	acks := c.takeAcks()
+	continues := a.resumes && s.ownsLastEpoch() && c.seen.Whole == c.seen.End && acks == s.Policy.Acks &&
 		(compared || alone && c.evidence != Doubtful && !a.forced)
 	c.loss = ""
 	mayLose := a.obstacle != none || a.grant == byLease || n.silent > 0 && !n.hasMaster
@@ -57,13 +59,32 @@ func (c *Core) begin() {
 	}
 	lostNothing := a.grant == byConfiguration && !a.forced && !c.crashed && s.ownsLastEpoch() &&
 		(c.evidence != Doubtful || len(s.Epochs) == 0) && c.seen.Whole == c.seen.End
+	safe := c.safeEnd()
 	c.attempt = nil
-	c.beginEpoch(continues, a.forced)
+	c.beginEpoch(acks, safe, continues, a.forced)
 	c.do(Serve{Continues: lostNothing})
 }
 
-// beginEpoch saves the epoch of a new leadership.
-func (c *Core) beginEpoch(continues, forced bool) {
+// safeEnd returns the physical offset up to which no other take-over replaces the log of this one.
+//
+// That is its high watermark, or the whole log if it has come from a master that needed only this node to confirm it.
+func (c *Core) safeEnd() int64 {
+	a, s := c.attempt, &c.state
+	last := s.Epochs.Last()
+	suffices := s.Policy.Acks == 1
+	if a.grant == byLease { // the set of an earlier term may have been larger
+		suffices = len(a.members) == 2 && !a.replaces && s.Term.Number == last.Term+1 &&
+			slices.ContainsFunc(a.members, func(m Member) bool { return m.Name == s.Leader.Name })
+	}
+	if suffices && s.Leader.Name != "" && s.Policy.Confirms && s.Policy.Cached && c.seen.End >= last.Start {
+		return c.seen.End
+	}
+	return c.seen.Visible
+}
+
+// beginEpoch saves the epoch of a new leadership, which waits for a number of slaves. If it confirms records, it shows
+// the log up to the physical offset safe until the slaves have the rest.
+func (c *Core) beginEpoch(acks int, safe int64, continues, forced bool) {
 	s, end := &c.state, c.seen.Whole
 	if !continues {
 		number := max(s.Term.Number, c.highest+1)
@@ -72,7 +93,10 @@ func (c *Core) beginEpoch(continues, forced bool) {
 	}
 	s.Leader = Member{}
 	s.Led, s.Confirmed = s.Term, min(c.history().Confirmed, end)
-	s.Policy = Policy{Acks: c.config.Acks, Confirms: c.config.Acks > 0 || c.config.Elected, Shown: end}
+	s.Policy = Policy{Acks: acks, Confirms: acks > 0 || c.config.Elected, Shown: end, Cached: !c.config.Flushed}
+	if s.Policy.Confirms {
+		s.Policy.Shown = min(safe, end)
+	}
 	c.trust(c.config.Flushed)
 	c.save()
 	if end < c.seen.End {
@@ -89,36 +113,19 @@ func (c *Core) beginEpoch(continues, forced bool) {
 
 // require tells the append path which slaves confirm records.
 func (c *Core) require() {
-	q := Quorum{Acks: c.config.Acks}
+	q := Quorum{Acks: c.state.Policy.Acks}
 	if c.config.Elected {
 		q = c.electedQuorum()
 	}
+	q.From = c.state.Epochs.Last().Start
 	c.do(Require{Quorum: q})
-}
-
-// Without a lease, the proof of a later take-over depends on the policy that the slaves know, and they learn it when
-// they are welcomed. So the master begins another epoch. With a lease the proof depends on the in-sync set only.
-func (e SetAcks) apply(c *Core) {
-	if e.Acks == c.config.Acks {
-		return
-	}
-	c.config.Acks = e.Acks
-	switch l := c.lead; {
-	case l == nil || l.next != nil: // its next epoch has the new policy
-	case c.config.Elected:
-		c.state.Policy.Acks = e.Acks
-		c.save()
-		c.require()
-	default:
-		c.renumber(false)
-	}
 }
 
 func (c *Core) advanceLeader() {
 	l := c.lead
 	if next := l.next; next != nil {
 		l.next = nil
-		c.beginEpoch(false, next.Forced)
+		c.beginEpoch(c.takeAcks(), c.seen.Visible, false, next.Forced)
 		c.do(Serve{})
 		return
 	}

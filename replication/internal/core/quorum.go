@@ -6,6 +6,8 @@ import "slices"
 // acknowledgement, outside of Step.
 type Quorum struct {
 	Acks int // the minimum number of slaves
+	// From is where the epoch begins. Slaves confirm the records before it only together: see History.Reached.
+	From int64
 
 	// With a lease, all of Needed must have the record: the other members of each in-sync set that may be in force.
 	// Members is their number in the set that was stored last, and Live the number of those that keep up.
@@ -18,6 +20,14 @@ type Quorum struct {
 
 // Confirmed returns the physical offset up to which the connected slaves confirm the log, or -1.
 func (q *Quorum) Confirmed(slaves []Slave) int64 {
+	if held := q.held(slaves); held >= q.From {
+		return held
+	}
+	return -1
+}
+
+// held returns the physical offset up to which enough of the connected slaves have the log, or -1.
+func (q *Quorum) held(slaves []Slave) int64 {
 	if !q.Elected {
 		held := make([]int64, 0, 8)
 		for i := range slaves {

@@ -85,5 +85,8 @@ func (c *Core) history() History {
 	if p := c.state.Policy; p.Confirms && c.seen.Visible > p.Shown {
 		confirmed = max(confirmed, c.seen.Visible)
 	}
-	return History{Epochs: c.state.Epochs, Min: c.seen.Min, End: c.seen.End, Confirmed: min(confirmed, c.seen.Whole)}
+	return History{
+		Epochs: c.state.Epochs, Min: c.seen.Min, End: c.seen.End,
+		Confirmed: min(confirmed, c.seen.Whole), Reached: c.state.Reached,
+	}
 }

@@ -36,6 +36,10 @@ type State struct {
 	// Policy is that of the last master. Confirmed is the end of the records that were confirmed before it.
 	Policy    Policy `json:"policy,omitzero"`
 	Confirmed int64  `json:"confirmed,omitempty"`
+	// Configured is the number of slaves in the options with which this node has led last, unless SetAcks was lower.
+	Configured int `json:"configured,omitempty"`
+	// Reached is History.Reached from before the node got the epochs of another log.
+	Reached Epoch `json:"reached,omitzero"`
 
 	// Files and Mount are those of the [Machine] on which the log was last known to be whole.
 	Files string `json:"files,omitempty"`
@@ -62,4 +66,7 @@ type Policy struct {
 	// Shown.
 	Confirms bool  `json:"confirms,omitempty"`
 	Shown    int64 `json:"shown,omitempty"`
+	// Cached is set if its log proves nothing once it has lost a record that it has sent. A master that syncs each
+	// record sends it before that.
+	Cached bool `json:"cached,omitempty"`
 }

@@ -268,7 +268,7 @@ func (c *Core) copyNext() bool {
 		if other == nil || other.report.Log.isBehind(&r.Log) { // a backup gets the epochs of the first one
 			other = k
 		}
-		if best.isBehind(&r.Log) {
+		if log.isBehind(&r.Log) && best.isBehind(&r.Log) {
 			best, source = &r.Log, k
 		}
 	}
@@ -312,5 +312,8 @@ func (e Copied) apply(c *Core) {
 	log := c.history()
 	k.report = e.Report
 	k.copied = !log.isBehind(&e.Report.Log) || e.Contained
+	if theirs := e.Report.Log.reached(); log.shared(&e.Report.Log) >= theirs.Start && theirs.After(log.reached()) {
+		c.state.Reached = theirs
+	}
 	c.hear(e.Report)
 }

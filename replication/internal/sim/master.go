@@ -150,9 +150,10 @@ func (p *process) waitsForSlaves() bool { return p.quorum.Acks > 0 || p.w.electe
 
 func (p *process) openLog() {
 	p.open, p.from, p.answered, p.durable = true, p.end(), p.end(), p.end()
-	p.setLimit(core.Never)
 	if p.waitsForSlaves() {
-		p.limit = p.end()
+		p.setLimit(p.state.Policy.Shown)
+	} else {
+		p.setLimit(core.Never)
 	}
 }
 
@@ -164,7 +165,7 @@ func (p *process) count() {
 	if !p.waitsForSlaves() {
 		confirmed = p.end()
 	}
-	if !p.open || confirmed <= p.answered {
+	if !p.open || confirmed < p.answered || confirmed == p.answered && p.visible >= confirmed {
 		return
 	}
 	p.w.acknowledge(p, p.answered, confirmed)
