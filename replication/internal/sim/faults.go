@@ -305,22 +305,6 @@ func (n *node) operate(force bool) {
 	}
 }
 
-// setAcks changes the number of acks, mostly at the master.
-func (n *node) setAcks() {
-	w, acks := n.w, n.w.drawAcks()
-	if master := w.master(); master != nil && !w.chance(4) {
-		n = master.node
-	}
-	if !n.isRunning() {
-		return
-	}
-	p := n.process
-	w.reach(acksRaised, p.open && acks > p.quorum.Acks)
-	w.reach(acksLowered, p.open && acks < p.quorum.Acks)
-	w.noteAcks(acks)
-	_ = p.step(core.SetAcks{Acks: acks})
-}
-
 func (n *node) demoteToAny() {
 	if n.isRunning() {
 		n.process.demote(n.w.anyNode())

@@ -107,6 +107,7 @@ func (p *process) receive(c *connection, records []record, visible int64, clock 
 	before := p.visible
 	p.limit = visible
 	p.append(records)
+	p.read()
 	if p.visible > max(before, c.shown) {
 		p.told = p.visible
 	}

@@ -168,12 +168,18 @@ func (p *process) count() {
 	if !p.open || confirmed < p.answered || confirmed == p.answered && p.visible >= confirmed {
 		return
 	}
-	p.w.acknowledge(p, p.answered, confirmed)
+	if p.options.flushed {
+		p.durable = max(p.durable, confirmed)
+	}
+	if confirmed > p.answered {
+		p.w.acknowledge(p, p.answered, confirmed)
+	}
 	p.answered = confirmed
 	if p.waitsForSlaves() {
 		p.setLimit(confirmed)
 		p.told = confirmed
 	}
+	p.read()
 }
 
 // admits reports whether the node accepts a message now.
@@ -201,10 +207,12 @@ func (w *world) produce() {
 			continue
 		}
 		w.reach(byPromises, w.elected && w.now >= p.quorum.Until)
+		durable := n.durable
 		if w.chance(4) {
 			n.append([]record{{id: w.unique(), continues: true}})
 		}
 		n.append([]record{{id: w.unique(), at: w.now}})
+		n.durable = durable // a flushed master sends its records while it syncs them
 		p.count()
 		for i := len(p.slaves) - 1; i >= 0; i-- {
 			p.feed(p.slaves[i])

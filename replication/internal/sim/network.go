@@ -135,6 +135,7 @@ func (p *process) copyFrom(source *node, wantsLog bool) {
 				finish(core.Copied{Report: &theirs, Err: err})
 				return
 			}
+			p.limit = o.visible
 			p.append(o.log[o.From : (o.From+o.End)/2])
 			p.call(source, failed, func(same *process, answer func(func())) {
 				interrupted := same != server || source.takeCorruption()

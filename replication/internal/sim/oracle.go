@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"math/bits"
 	"slices"
 
 	"github.com/warmlog/warmlog/replication/internal/core"
@@ -15,6 +16,10 @@ func (r Rule) Error() string { return string(r) }
 const (
 	// Kept: no node removes a confirmed record, and a node that begins an epoch has all of them.
 	Kept Rule = "confirmed records are kept"
+	// Shown: with Acks, the same holds for each record that a reader has seen.
+	Shown Rule = "records that readers have seen are kept"
+	// Acks: a record is confirmed by the number of slaves of the group, which only the operator lowers.
+	Acks Rule = "the number of acks belongs to the group"
 	// Fenced: once a term has begun, masters of earlier ones confirm no record that its log lacks.
 	Fenced Rule = "earlier masters are fenced"
 	// InSync: each member of the in-sync set has each confirmed record, unless a fault has taken it.
@@ -43,6 +48,15 @@ type confirmation struct {
 	term core.Term
 	// holders have confirmed it, and losers have lost it by a fault and not got it back; a bit for each node.
 	holders, losers uint8
+	isOnlyRead      bool // a reader has seen it, but it was not acknowledged
+}
+
+// rule returns the rule that the loss of the record breaks.
+func (c *confirmation) rule() Rule {
+	if c.isOnlyRead {
+		return Shown
+	}
+	return Kept
 }
 
 // offers reports whether a take-over can find a record in a log. Without epochs, a log cannot show that it has records
@@ -56,6 +70,8 @@ func (d *disk) offers(c *confirmation) bool { return d.has(c.at, c.id) && len(d.
 // nothing new until it has converged.
 type oracle struct {
 	confirmed []confirmation
+	isRead    map[int]bool // by the ID of the record
+	acks      int          // of the group: that of the last confirmed record, unless it was lowered since
 	// latest is the latest term that has begun, and begun its log at that time.
 	latest core.Term
 	begun  disk
@@ -88,6 +104,12 @@ func (w *world) acknowledge(p *process, from, to int64) {
 			holders |= 1 << c.slave.index
 		}
 	}
+	for _, r := range p.log[from:to] {
+		o.isRead[r.id] = true
+	}
+	if slaves := bits.OnesCount8(holders) - 1; slaves < p.state.Policy.Acks {
+		w.fail(Acks, "%s confirms the record at %d with %d slaves", p.name, to-1, slaves)
+	}
 	if !p.waitsForSlaves() || o.split {
 		return
 	}
@@ -97,6 +119,9 @@ func (w *world) acknowledge(p *process, from, to int64) {
 	if last := to - 1; o.latest.After(p.state.Term) && !o.begun.has(last, p.log[last].id) {
 		w.fail(Fenced, "%s confirms the record at %d after %s has taken over", p.name, last, o.latest.Owner)
 	}
+	if !o.latest.After(p.state.Term) {
+		o.acks = p.state.Policy.Acks
+	}
 	for at := from; at < to; at++ {
 		if r := p.log[at]; !r.continues { // the last record stands for its batch
 			o.confirmed = append(o.confirmed, confirmation{at: at, id: r.id, term: p.state.Term, holders: holders})
@@ -105,7 +130,7 @@ func (w *world) acknowledge(p *process, from, to int64) {
 	}
 	// An acknowledgement can arrive after its sender has lost the records.
 	for _, n := range w.nodes {
-		if holders&(1<<n.index) != 0 && !n.has(to-1, p.log[to-1].id) {
+		if holders&(1<<n.index) != 0 && !n.offers(&confirmation{at: to - 1, id: p.log[to-1].id}) {
 			w.noteLateLoss(n)
 		}
 	}
@@ -120,7 +145,7 @@ func (w *world) checkMembers() {
 			continue
 		}
 		for _, c := range o.confirmed {
-			if !n.has(c.at, c.id) && c.losers&(1<<n.index) == 0 {
+			if !n.has(c.at, c.id) && !c.isOnlyRead && c.losers&(1<<n.index) == 0 {
 				w.fail(InSync, "%s lacks the record at %d", n.name, c.at)
 			}
 		}
@@ -131,7 +156,7 @@ func (w *world) checkMembers() {
 func (w *world) checkComplete(n *node) {
 	for _, c := range w.oracle.confirmed {
 		if !c.term.After(n.state.Term) && !n.has(c.at, c.id) {
-			w.fail(Kept, "the master %s lacks the record at %d", n.name, c.at)
+			w.fail(c.rule(), "the master %s lacks the record at %d", n.name, c.at)
 			return
 		}
 	}
@@ -148,7 +173,7 @@ func (w *world) checkTruncation(p *process, to int64) {
 	}
 	for _, c := range w.oracle.confirmed {
 		if c.at >= to && p.has(c.at, c.id) && !isExpired(c.at) {
-			w.fail(Kept, "%s removes the record at %d", p.name, c.at)
+			w.fail(c.rule(), "%s removes the record at %d", p.name, c.at)
 			return
 		}
 	}
@@ -210,7 +235,7 @@ func (w *world) noteLoss(n *node, before *disk) {
 	for i := range w.oracle.confirmed {
 		if c := &w.oracle.confirmed[i]; before.has(c.at, c.id) && !n.offers(c) {
 			c.losers |= 1 << n.index
-			n.lost = n.lost || n.process == nil && c.holders&(1<<n.index) != 0
+			n.lost = n.lost || n.process == nil && !c.isOnlyRead && c.holders&(1<<n.index) != 0
 		}
 	}
 	w.excuseLostByHolders()
@@ -272,6 +297,7 @@ func (w *world) noteEpoch(p *process) {
 		w.noteForce(p.node)
 	}
 	w.checkComplete(p.node)
+	w.checkAcks(p)
 	w.reach(lateLog, p.min > 0)
 	w.reach(expiredLog, p.min > 0 && p.min == p.end())
 	w.reach(brokenPromise, w.elected && slices.ContainsFunc(w.nodes, func(n *node) bool {

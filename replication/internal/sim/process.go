@@ -10,9 +10,12 @@ import (
 // process is one run of a node. It drives a core as package replication does.
 type process struct {
 	*node
-	core *core.Core
-	seen core.Observed
-	asks []string
+	core     *core.Core
+	seen     core.Observed
+	asks     []string
+	position int64 // of its reader
+	// mayLowerTo is the lowest number of acks that the operator has asked this process for.
+	mayLowerTo int
 	// successor is the log for which this one starts over, or nil.
 	successor *disk
 
@@ -127,6 +130,7 @@ func (p *process) settle() {
 }
 
 func (p *process) observe() {
+	p.read()
 	p.seen = core.Observed{
 		Min: p.min, End: p.end(), Whole: p.whole(p.end()), Visible: p.visible, Full: p.full || p.broken,
 		Linked: p.link != nil && p.link.placed, Promised: p.promised, Slaves: p.appendSlaves(p.seen.Slaves[:0]),
@@ -232,6 +236,9 @@ func (p *process) changeRole(leads bool) {
 	p.closeConnections()
 	if p.open {
 		p.durable = p.end()
+	}
+	if leads {
+		p.limit = p.visible
 	}
 	p.role++
 	p.leads, p.master = leads, master{}

@@ -217,10 +217,11 @@ func (w *world) directNodes() {
 	}
 }
 
-// hasExpiredFork reports whether a node has only records that the master has abandoned.
+// hasExpiredFork reports whether a node has only records that the master has abandoned. Retention deletes only what
+// readers see, so this takes a master that does not wait for slaves.
 func (w *world) hasExpiredFork() bool {
 	i := slices.IndexFunc(w.nodes, func(n *node) bool { return n.process.serves })
-	return i >= 0 && slices.ContainsFunc(w.nodes, func(n *node) bool {
+	return i >= 0 && w.leastAcks == 0 && slices.ContainsFunc(w.nodes, func(n *node) bool {
 		return n.min > 0 && !w.nodes[i].has(n.min-1, n.log[n.min-1].id)
 	})
 }
@@ -245,7 +246,7 @@ func (w *world) converge() {
 	if w.failure == nil {
 		for _, c := range o.confirmed {
 			if master := w.master(); !master.has(c.at, c.id) {
-				w.fail(Kept, "the last master, %s, lacks the record at %d", master.name, c.at)
+				w.fail(c.rule(), "the last master, %s, lacks the record at %d", master.name, c.at)
 			}
 		}
 	}

@@ -41,11 +41,6 @@ func (w *world) drawSetup() {
 
 func (w *world) drawAcks() int { return w.rand.IntN(min(w.setup.nodes, 3)) }
 
-// noteAcks records that a node was given a number of acks.
-func (w *world) noteAcks(acks int) {
-	w.leastAcks, w.mostAcks = min(w.leastAcks, acks), max(w.mostAcks, acks)
-}
-
 // configure gives the node the settings of its next start.
 func (n *node) configure() {
 	w, s := n.w, n.w.usual
@@ -53,6 +48,9 @@ func (n *node) configure() {
 		s.deadAfter = w.between(deadAfter/2, deadAfter)
 		s.flushed, s.ackFlushed = s.flushed != w.chance(3), s.ackFlushed != w.chance(3)
 		s.hidesMount, s.hidesFiles = w.chance(6), w.chance(12)
+		if w.chance(3) {
+			s.acks = w.drawAcks()
+		}
 	}
 	w.noteAcks(s.acks)
 	n.options, n.buffers = s, n.buffers || !s.flushed

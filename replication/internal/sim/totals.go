@@ -13,6 +13,8 @@ const (
 	copyRestarts  Rare = "a candidate starts over"
 	oldBackup     Rare = "a backup ends below the oldest record of another node"
 	remounted     Rare = "a volume has lost confirmed records without a reboot"
+	otherAcks     Rare = "a leader waits for more slaves than its options ask for"
+	inheritedRead Rare = "a new leader shows a record for which no producer has got a success"
 	acksRaised    Rare = "a master raises the number of acks"
 	acksLowered   Rare = "a master lowers the number of acks"
 	demoted       Rare = "a master is told to follow"
@@ -23,7 +25,8 @@ const (
 
 // RareStates lists them.
 var RareStates = []Rare{
-	lateLog, expiredLog, slaveRestarts, copyRestarts, oldBackup, remounted, acksRaised, acksLowered, demoted,
+	lateLog, expiredLog, slaveRestarts, copyRestarts, oldBackup, remounted, otherAcks, inheritedRead,
+	acksRaised, acksLowered, demoted,
 	olderTerm, byPromises, brokenPromise,
 }
 

@@ -1,0 +1,36 @@
+package sim
+
+import "github.com/warmlog/warmlog/replication/internal/core"
+
+// setAcks changes the number of acks, mostly at the master.
+func (n *node) setAcks() {
+	w, acks := n.w, n.w.drawAcks()
+	if master := w.master(); master != nil && !w.chance(4) {
+		n = master.node
+	}
+	if !n.isRunning() {
+		return
+	}
+	p := n.process
+	w.reach(acksRaised, p.open && acks > p.quorum.Acks)
+	w.reach(acksLowered, p.open && acks < p.quorum.Acks)
+	w.noteAcks(acks)
+	p.mayLowerTo = min(p.mayLowerTo, acks)
+	_ = p.step(core.SetAcks{Acks: acks})
+}
+
+// noteAcks records that a node was given a number of acks.
+func (w *world) noteAcks(acks int) {
+	w.leastAcks, w.mostAcks = min(w.leastAcks, acks), max(w.mostAcks, acks)
+}
+
+// checkAcks fails if a new epoch waits for fewer slaves than the last confirmed record did, unless the operator has
+// asked for that at its leader.
+func (w *world) checkAcks(p *process) {
+	o, acks := &w.oracle, p.state.Policy.Acks
+	w.reach(otherAcks, acks > p.options.acks && p.options.acks < o.acks)
+	if acks < min(o.acks, p.mayLowerTo) && !o.mayNeedForce() && !o.latest.After(p.state.Term) {
+		w.fail(Acks, "%s waits for %d slaves instead of %d", p.name, acks, o.acks)
+	}
+	o.acks = min(o.acks, acks)
+}
