@@ -12,7 +12,8 @@ type follower struct {
 	configured string // the address of the master in the options
 	named      string // the address of the last Follow
 	turn       int    // chooses between that and the configured one
-	link       *connection
+	redirected bool // a refusal has named the last address
+	link *connection
 	promised   core.Time
 }
 
@@ -23,9 +24,9 @@ func (p *process) follow(address string) {
 
 // connect connects to the master, or to the node that a refusal has named.
 func (p *process) connect(address string) {
-	if configured := p.configured; address == "" {
-		if address = p.named; configured != "" && (address == "" || p.turn%2 == 1) {
-			address = configured
+	if p.redirected = address != ""; !p.redirected {
+		if address = p.named; p.configured != "" && (address == "" || p.turn%2 == 1) {
+			address = p.configured
 		}
 	}
 	to := p.w.nodeAt(address)
@@ -54,7 +55,7 @@ func (p *process) disconnect() {
 
 // reconnect ends the connection, and tries again.
 func (p *process) reconnect(redirect string) {
-	if p.link == nil || !p.link.placed {
+	if !p.redirected && (p.link == nil || !p.link.placed) {
 		p.turn++
 	}
 	p.disconnect()
