@@ -20,7 +20,7 @@ func TestFirstRole(t *testing.T) {
 		"… with force":         {Config{Master: true, Force: true}, func(s *State) { s.Master = "b" }, "save, save, require, serve, open"},
 		"… with a lease":       {Config{Master: true, Elected: true}, func(*State) {}, "save, follow"},
 		"a slave":              {Config{}, func(*State) {}, "save, follow"},
-		"a slave with force":         {Config{Force: true}, func(s *State) { s.Master = "b" }, "save, follow b"},
+		"a slave with force":   {Config{Force: true}, func(s *State) { s.Master = "b" }, "save, follow b"},
 		"… that was promoted":  {Config{}, func(s *State) { s.Promoted = true }, "save, save, require, serve, open"},
 		"… in a copy":          {Config{}, func(s *State) { s.Incomplete = 200 }, "save, follow"},
 		"a master in a copy":   {Config{Master: true}, func(s *State) { s.Incomplete = 200 }, "refuse"},

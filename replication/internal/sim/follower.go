@@ -12,8 +12,8 @@ type follower struct {
 	configured string // the address of the master in the options
 	named      string // the address of the last Follow
 	turn       int    // chooses between that and the configured one
-	redirected bool // a refusal has named the last address
-	link *connection
+	redirected bool   // a refusal has named the last address
+	link       *connection
 	promised   core.Time
 }
 
