@@ -185,3 +185,43 @@ func TestInSyncCountChangesWithoutFailedSends(t *testing.T) {
 	c.succeeds(c.send("Orders", 0, "x"))
 	c.awaitMessage("readers", sent.Load()+1)
 }
+
+// RocketMQ's usual files have SYNC_MASTER for the master, and no number of copies for the slave.
+func TestPromotedSlaveKeepsTheInSyncCountOfItsGroup(t *testing.T) {
+	t.Parallel()
+	g := &group{t: t}
+	synchronous, plain := g.options(t.TempDir(), 0), g.options(t.TempDir(), 1)
+	synchronous.Acks = 1
+	master := begin(t, synchronous)
+	g.lead(master)
+	slave := begin(t, plain)
+	waitfor.Call(t, "a ready master", master.Node().Ready)
+	c := connect(t, master)
+	waitfor.Equal(t, "a send", remoting.Success, func() int32 { return c.send("Orders", 0, "x").Code })
+	awaitVisible(t, slave, master)
+	must(t, master.Close())
+	must(t, slave.Promote(t.Context(), false))
+
+	refuses := func(c client) {
+		t.Helper()
+		c.wantConfig("brokerRole=SYNC_MASTER", "inSyncReplicas=2")
+		waitfor.Text(t, "the refusal", "updateBrokerConfig with the key in-sync", func() string {
+			return c.send("Orders", 0, "x").Remark
+		})
+	}
+	c = connect(t, slave)
+	refuses(c)
+	c.configure("slaveReadEnable=false") // another change neither lowers the number, nor makes it a setting
+	must(t, slave.Close())
+
+	slave = open(t, plain)
+	c = connect(t, slave)
+	refuses(c)
+	c.configure("in-sync=0")
+	c.succeeds(c.send("Orders", 0, "x"))
+	must(t, slave.Close())
+
+	c = connect(t, open(t, plain))
+	c.wantConfig("brokerRole=ASYNC_MASTER")
+	c.succeeds(c.send("Orders", 0, "x"))
+}
