@@ -87,7 +87,8 @@ func TestCopyHidesUnconfirmedRecords(t *testing.T) {
 // The message was acknowledged, but the slave has not learned that.
 func TestNextMasterShowsWhatItAloneHadToConfirm(t *testing.T) {
 	for mode, ttl := range bothModes {
-		for name, durability := range map[string]warmlog.Durability{"written": warmlog.Written, "flushed": warmlog.Flushed} {
+		durabilities := map[string]warmlog.Durability{"written": warmlog.Written, "flushed": warmlog.Flushed}
+		for name, durability := range durabilities {
 			t.Run(mode+"/"+name, inBubble(func(t *testing.T) {
 				g := startGroup(t, groupOptions{size: 2, ttl: ttl, acks: 1, durability: durability})
 				master, slave := g.members[0], g.members[1]

@@ -9,8 +9,8 @@ import (
 	"github.com/warmlog/warmlog/message"
 )
 
-// Promote prepares the queues of a slave for appends: each continues its numbering at its end. The caller blocks appends and
-// deletions.
+// Promote prepares the queues of a slave for appends: each continues its numbering at its end. The caller blocks
+// appends and deletions.
 func (d *Dispatcher) Promote(ctx context.Context) error {
 	visible := d.log.Max()
 	if err := d.dispatchUntil(ctx, func() bool { return d.offset.Load() >= visible }); err != nil {

@@ -215,6 +215,7 @@ func TestSetKeepsItsMinimum(t *testing.T) {
 	check(t, "the old and the new store of a node are needed", namesOf(r.quorum.Needed), "bcc")
 
 	r = newLeader(t)
-	r.log.Slaves = append(r.log.Slaves, Slave{Member: Member{ID: "idb", Name: "x", Address: "x"}, Held: 100, Heard: r.clock})
+	clone := Member{ID: "idb", Name: "x", Address: "x"}
+	r.log.Slaves = append(r.log.Slaves, Slave{Member: clone, Held: 100, Heard: r.clock})
 	check(t, "a change for a copy of a member", r.step().last["store"], nil)
 }

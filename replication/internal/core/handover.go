@@ -60,7 +60,8 @@ func (c *Core) advanceHandOver() {
 	if l.live >= c.state.Policy.Acks {
 		l.supported = c.now
 	}
-	if l.open && l.live >= c.state.Policy.Acks && len(c.seen.Slaves) >= c.state.Policy.Acks { // a new leader only assumes that
+	// A new leader only assumes that its members are live.
+	if l.open && l.live >= c.state.Policy.Acks && len(c.seen.Slaves) >= c.state.Policy.Acks {
 		e.isolations = 0
 	}
 	switch {

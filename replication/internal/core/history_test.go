@@ -38,7 +38,8 @@ func TestFollowerRemembersTheEpochThatItHasReached(t *testing.T) {
 	for keep, want := range map[int64]int64{200: 200, 150: 150} {
 		c := New(Config{Name: "b", DeadAfter: time.Second}, State{ID: "b", Epochs: line("1a@0 3a@200")})
 		c.Step(time.Second, &Observed{End: 200, Whole: 200})
-		c.Step(time.Second, Welcomed{Epochs: line("1a@0 4c@400"), Keep: keep, From: keep, End: 400, Term: Term{Number: 4}})
+		offer := Welcomed{Epochs: line("1a@0 4c@400"), Keep: keep, From: keep, End: 400, Term: Term{Number: 4}}
+		c.Step(time.Second, offer)
 		c.Step(time.Second, &Observed{End: keep, Whole: keep})
 		log := c.Report().Log
 		if got := log.reached(); got.ID != "3a" || got.Start != want {

@@ -15,22 +15,37 @@ func TestFirstRole(t *testing.T) {
 		change func(s *State)
 		want   string
 	}{
-		"a master":             {Config{Master: true}, func(*State) {}, "save, save, require, serve, open"},
-		"… that was replaced":  {Config{Master: true}, func(s *State) { s.Master = "b" }, "save, follow b"},
-		"… with force":         {Config{Master: true, Force: true}, func(s *State) { s.Master = "b" }, "save, save, require, serve, open"},
-		"… with a lease":       {Config{Master: true, Elected: true}, func(*State) {}, "save, follow"},
-		"a slave":              {Config{}, func(*State) {}, "save, follow"},
-		"a slave with force":   {Config{Force: true}, func(s *State) { s.Master = "b" }, "save, follow b"},
-		"… that was promoted":  {Config{}, func(s *State) { s.Promoted = true }, "save, save, require, serve, open"},
-		"… in a copy":          {Config{}, func(s *State) { s.Incomplete = 200 }, "save, follow"},
-		"a master in a copy":   {Config{Master: true}, func(s *State) { s.Incomplete = 200 }, "refuse"},
-		"… with a replica":     {Config{Master: true, Replicas: []string{"b"}}, func(s *State) { s.Incomplete = 200 }, "save, stand, ask b"},
-		"… and force":          {Config{Master: true, Force: true}, func(s *State) { s.Incomplete = 200 }, "save, save, require, serve, open"},
-		"a former slave":       {Config{Master: true}, func(s *State) { *s = slaveState() }, "refuse"},
-		"a master of 34fa308":  {Config{Master: true}, func(s *State) { s.Term, s.Led = Term{}, Term{} }, "save, save, require, serve, open"},
-		"… with a former one":  {Config{Master: true}, func(s *State) { s.Former = "m" }, "save, stand, ask m"},
-		"a renamed master":     {Config{Master: true}, func(s *State) { s.Term.Owner, s.Led.Owner = "x", "x" }, "save, save, require, serve, open"},
-		"… that may be a copy": {Config{Master: true}, func(s *State) { s.Term.Owner, s.Led.Owner, s.Mount = "x", "x", "" }, "save, save, save, require, serve, open"},
+		"a master":            {Config{Master: true}, func(*State) {}, "save, save, require, serve, open"},
+		"… that was replaced": {Config{Master: true}, func(s *State) { s.Master = "b" }, "save, follow b"},
+		"… with force": {
+			Config{Master: true, Force: true}, func(s *State) { s.Master = "b" }, "save, save, require, serve, open",
+		},
+		"… with a lease":      {Config{Master: true, Elected: true}, func(*State) {}, "save, follow"},
+		"a slave":             {Config{}, func(*State) {}, "save, follow"},
+		"a slave with force":  {Config{Force: true}, func(s *State) { s.Master = "b" }, "save, follow b"},
+		"… that was promoted": {Config{}, func(s *State) { s.Promoted = true }, "save, save, require, serve, open"},
+		"… in a copy":         {Config{}, func(s *State) { s.Incomplete = 200 }, "save, follow"},
+		"a master in a copy":  {Config{Master: true}, func(s *State) { s.Incomplete = 200 }, "refuse"},
+		"… with a replica": {
+			Config{Master: true, Replicas: []string{"b"}}, func(s *State) { s.Incomplete = 200 }, "save, stand, ask b",
+		},
+		"… and force": {
+			Config{Master: true, Force: true}, func(s *State) { s.Incomplete = 200 },
+			"save, save, require, serve, open",
+		},
+		"a former slave": {Config{Master: true}, func(s *State) { *s = slaveState() }, "refuse"},
+		"a master of 34fa308": {
+			Config{Master: true}, func(s *State) { s.Term, s.Led = Term{}, Term{} }, "save, save, require, serve, open",
+		},
+		"… with a former one": {Config{Master: true}, func(s *State) { s.Former = "m" }, "save, stand, ask m"},
+		"a renamed master": {
+			Config{Master: true}, func(s *State) { s.Term.Owner, s.Led.Owner = "x", "x" },
+			"save, save, require, serve, open",
+		},
+		"… that may be a copy": {
+			Config{Master: true}, func(s *State) { s.Term.Owner, s.Led.Owner, s.Mount = "x", "x", "" },
+			"save, save, save, require, serve, open",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := masterState()
@@ -53,17 +68,21 @@ func TestMasterContinuesItsEpoch(t *testing.T) {
 		answers                bool
 		continues, lostNothing bool
 	}{
-		"alone":            {func(*Config, *State, *Observed) {}, false, true, true},
-		"killed":           {func(_ *Config, s *State, _ *Observed) { s.Boot = "boot" }, false, true, false},
-		"in doubt":         {func(_ *Config, s *State, _ *Observed) { s.Doubt = "some" }, false, false, false},
-		"… but compared":   {func(_ *Config, s *State, _ *Observed) { s.Doubt = "some" }, true, true, false},
-		"forced":           {func(c *Config, _ *State, _ *Observed) { c.Force = true }, false, false, false},
-		"an open batch":    {func(_ *Config, _ *State, log *Observed) { log.Whole, log.Visible = 150, 150 }, false, false, false},
-		"a copied epoch":   {func(_ *Config, s *State, _ *Observed) { s.Own = "older" }, false, false, false},
-		"another term":     {func(_ *Config, s *State, _ *Observed) { s.Term = term("3b") }, false, false, true},
-		"a silent slave":   {func(c *Config, _ *State, _ *Observed) { c.Replicas = []string{"b"} }, false, false, true},
-		"a log of 34fa308": {func(_ *Config, s *State, _ *Observed) { s.Term, s.Led = Term{}, Term{} }, false, true, true},
-		"a new log":        {func(_ *Config, s *State, _ *Observed) { *s = State{} }, false, false, true},
+		"alone":          {func(*Config, *State, *Observed) {}, false, true, true},
+		"killed":         {func(_ *Config, s *State, _ *Observed) { s.Boot = "boot" }, false, true, false},
+		"in doubt":       {func(_ *Config, s *State, _ *Observed) { s.Doubt = "some" }, false, false, false},
+		"… but compared": {func(_ *Config, s *State, _ *Observed) { s.Doubt = "some" }, true, true, false},
+		"forced":         {func(c *Config, _ *State, _ *Observed) { c.Force = true }, false, false, false},
+		"an open batch": {
+			func(_ *Config, _ *State, log *Observed) { log.Whole, log.Visible = 150, 150 }, false, false, false,
+		},
+		"a copied epoch": {func(_ *Config, s *State, _ *Observed) { s.Own = "older" }, false, false, false},
+		"another term":   {func(_ *Config, s *State, _ *Observed) { s.Term = term("3b") }, false, false, true},
+		"a silent slave": {func(c *Config, _ *State, _ *Observed) { c.Replicas = []string{"b"} }, false, false, true},
+		"a log of 34fa308": {
+			func(_ *Config, s *State, _ *Observed) { s.Term, s.Led = Term{}, Term{} }, false, true, true,
+		},
+		"a new log": {func(_ *Config, s *State, _ *Observed) { *s = State{} }, false, false, true},
 	} {
 		config, s, log := Config{Master: true, Acks: 1}, masterState(), Observed{End: 200, Whole: 200, Visible: 200}
 		if row.change(&config, &s, &log); row.answers {
@@ -93,27 +112,49 @@ func TestMasterAdmitsSlave(t *testing.T) {
 		want     string
 		conflict bool
 	}{
-		"a part of the log":         {func(r *rig, b *Report) { doubt(r); b.Log.End = 200 }, "", false},
-		"unconfirmed records":       {func(*rig, *Report) {}, "", false},
-		"… after a kill":            {func(r *rig, _ *Report) { r.lead.evidence = Likely }, retakes, false},
-		"… and force":               {func(r *rig, b *Report) { doubt(r); r.state.Epochs[2].Forced = true }, "", false},
-		"… and appends":             {func(r *rig, _ *Report) { doubt(r); r.grow(250) }, "", false},
-		"… and one attempt":         {func(r *rig, _ *Report) { doubt(r); r.yielded = map[string]Time{"b": 1} }, "", false},
-		"… and no address":          {func(r *rig, b *Report) { doubt(r); b.Member.Address = "" }, "refuse", true},
-		"… of a killed master":      {func(r *rig, b *Report) { r.lead.evidence, b.Member.Address = Likely, "" }, "", false},
-		"… and appends, no address": {func(r *rig, b *Report) { doubt(r); r.grow(250); b.Member.Address = "" }, "", false},
-		"more of the same epoch":    {func(r *rig, b *Report) { b.Log.Epochs = r.state.Epochs }, retakes, false},
-		"confirmed records":         {func(_ *rig, b *Report) { b.Log.Confirmed = 201 }, retakes, false},
-		"… that have expired":       {func(r *rig, b *Report) { doubt(r); b.Log.Confirmed, b.Log.Min = 300, 300 }, "", false},
-		"… after appends":           {func(r *rig, b *Report) { b.Log.Confirmed = 201; r.grow(250) }, "refuse", true},
-		"… after an attempt":        {func(r *rig, b *Report) { b.Log.Confirmed, r.yielded = 201, map[string]Time{"b": r.clock} }, "refuse", true},
-		"… long ago":                {func(r *rig, b *Report) { b.Log.Confirmed, r.yielded = 201, map[string]Time{"b": r.clock - r.grace()} }, retakes, false},
-		"another log":               {func(_ *rig, b *Report) { b.Log = span("1x@0", 0, 300, 300) }, "", false},
-		"a higher number":           {func(_ *rig, b *Report) { b.Log.Epochs = append(b.Log.Epochs, Epoch{Number: 9, Start: 200, Term: 2}) }, renumbers, false},
-		"… without a term":          {func(_ *rig, b *Report) { b.Log.Epochs = append(b.Log.Epochs, Epoch{Number: 9, Start: 200}) }, "", false},
-		"… in a later term":         {func(_ *rig, b *Report) { b.Log.Epochs = append(b.Log.Epochs, Epoch{Number: 9, Start: 200, Term: 9}) }, "", false},
-		"the same number":           {func(_ *rig, b *Report) { b.Log.Epochs = append(b.Log.Epochs, Epoch{Number: 3, Start: 200, Term: 2}) }, "", false},
-		"a later term":              {func(_ *rig, b *Report) { b.Term = term("3b") }, "follow b, save, refuse", false},
+		"a part of the log":   {func(r *rig, b *Report) { doubt(r); b.Log.End = 200 }, "", false},
+		"unconfirmed records": {func(*rig, *Report) {}, "", false},
+		"… after a kill":      {func(r *rig, _ *Report) { r.lead.evidence = Likely }, retakes, false},
+		"… and force":         {func(r *rig, b *Report) { doubt(r); r.state.Epochs[2].Forced = true }, "", false},
+		"… and appends":       {func(r *rig, _ *Report) { doubt(r); r.grow(250) }, "", false},
+		"… and one attempt":   {func(r *rig, _ *Report) { doubt(r); r.yielded = map[string]Time{"b": 1} }, "", false},
+		"… and no address":    {func(r *rig, b *Report) { doubt(r); b.Member.Address = "" }, "refuse", true},
+		"… of a killed master": {
+			func(r *rig, b *Report) { r.lead.evidence, b.Member.Address = Likely, "" }, "", false,
+		},
+		"… and appends, no address": {
+			func(r *rig, b *Report) { doubt(r); r.grow(250); b.Member.Address = "" }, "", false,
+		},
+		"more of the same epoch": {func(r *rig, b *Report) { b.Log.Epochs = r.state.Epochs }, retakes, false},
+		"confirmed records":      {func(_ *rig, b *Report) { b.Log.Confirmed = 201 }, retakes, false},
+		"… that have expired": {
+			func(r *rig, b *Report) { doubt(r); b.Log.Confirmed, b.Log.Min = 300, 300 }, "", false,
+		},
+		"… after appends": {func(r *rig, b *Report) { b.Log.Confirmed = 201; r.grow(250) }, "refuse", true},
+		"… after an attempt": {
+			func(r *rig, b *Report) { b.Log.Confirmed, r.yielded = 201, map[string]Time{"b": r.clock} }, "refuse", true,
+		},
+		"… long ago": {
+			func(r *rig, b *Report) { b.Log.Confirmed, r.yielded = 201, map[string]Time{"b": r.clock - r.grace()} },
+			retakes, false,
+		},
+		"another log": {func(_ *rig, b *Report) { b.Log = span("1x@0", 0, 300, 300) }, "", false},
+		"a higher number": {
+			func(_ *rig, b *Report) { b.Log.Epochs = append(b.Log.Epochs, Epoch{Number: 9, Start: 200, Term: 2}) },
+			renumbers, false,
+		},
+		"… without a term": {
+			func(_ *rig, b *Report) { b.Log.Epochs = append(b.Log.Epochs, Epoch{Number: 9, Start: 200}) }, "", false,
+		},
+		"… in a later term": {
+			func(_ *rig, b *Report) { b.Log.Epochs = append(b.Log.Epochs, Epoch{Number: 9, Start: 200, Term: 9}) }, "",
+			false,
+		},
+		"the same number": {
+			func(_ *rig, b *Report) { b.Log.Epochs = append(b.Log.Epochs, Epoch{Number: 3, Start: 200, Term: 2}) }, "",
+			false,
+		},
+		"a later term": {func(_ *rig, b *Report) { b.Term = term("3b") }, "follow b, save, refuse", false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r, b := newMaster(t), reportOf("b", Follower, "2a")

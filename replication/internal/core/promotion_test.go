@@ -96,7 +96,9 @@ func TestCandidateChecksTheOfferOfACopy(t *testing.T) {
 		"only more records": {func(_ *rig, w *Welcomed) { *w = copyUpTo("c", 150) }, "truncate 100, save"},
 		"an older term":     {func(_ *rig, w *Welcomed) { w.Term = term("1m") }, "truncate 50, save"},
 		"confirmed records": {func(r *rig, w *Welcomed) { r.state.Confirmed, w.Term = 51, Term{} }, "refuse"},
-		"… with force":      {func(r *rig, _ *Welcomed) { r.state.Confirmed, r.attempt.forced = 51, true }, "truncate 50, save"},
+		"… with force": {
+			func(r *rig, _ *Welcomed) { r.state.Confirmed, r.attempt.forced = 51, true }, "truncate 50, save",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r, c := promote(t, false), fencedAt("c", 0)
@@ -148,7 +150,9 @@ func TestPromotionCountsEachPossibleMaster(t *testing.T) {
 		"[{  p}]":            func(c *Core) { c.state.Master, c.state.Leader = "p", Member{} },
 		"[{  conf}]":         func(c *Core) { c.state.Leader = Member{} },
 		"[{  }]":             func(c *Core) { c.config.RocketMQ = true },
-		"[{ m p}]":           func(c *Core) { c.state.Master, c.state.Leader.Address, c.state.Term = "p", "p", term("2m!") },
+		"[{ m p}]": func(c *Core) {
+			c.state.Master, c.state.Leader.Address, c.state.Term = "p", "p", term("2m!")
+		},
 	} {
 		c := New(Config{}, slaveState())
 		change(c)

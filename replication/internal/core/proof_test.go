@@ -101,7 +101,10 @@ func TestProofOfPromotion(t *testing.T) {
 		{"… before the fence", withMaster, both(laterTerm, fenced), unproven},
 		{"… but it is in doubt", "a:current m:doubtful b:current c:silent", nil, unproven},
 		{"… but still leads", withMaster, both(fenced, func(c *Core) { c.answerAt("m").Role = Leader }), unproven},
-		{"… but is not fenced", withMaster, both(fenced, func(c *Core) { c.answerAt("m").Term = term("1m") }), unproven},
+		{
+			"… but is not fenced", withMaster, both(fenced, func(c *Core) { c.answerAt("m").Term = term("1m") }),
+			unproven,
+		},
 		{"… but cannot save the term", withMaster, func(c *Core) { c.answerAt("m").Stuck = true }, unproven},
 		{"a master of 34fa308 proves", withMaster, legacy(true), none},
 		{"a slave of 34fa308 does not", withMaster, legacy(false), unproven},
@@ -119,7 +122,10 @@ func TestProofOfPromotion(t *testing.T) {
 		{"an address of this node", pair + " c:silent", rename("c", "a"), none},
 		{"two nodes without names", pair + " c:silent", both(rename("c", ""), rename("m", "")), unproven},
 		{"an interrupted copy", pair, func(c *Core) { c.state.Incomplete = 101 }, incomplete},
-		{"… that a node completes", pair, func(c *Core) { c.state.Incomplete, c.answerAt("b").Log.End = 101, 101 }, none},
+		{
+			"… that a node completes", pair, func(c *Core) { c.state.Incomplete, c.answerAt("b").Log.End = 101, 101 },
+			none,
+		},
 		{"no acks, and the master", "a:doubtful m:doubtful b:silent c:silent", withAcks(0), none},
 		{"no acks, and all others", "a:doubtful m:silent b:doubtful", withAcks(0), none},
 		{"no acks, and two are silent", "a:current m:silent b:silent", withAcks(0), unproven},
@@ -127,7 +133,10 @@ func TestProofOfPromotion(t *testing.T) {
 		{"… beside a log", "a:doubtful m:silent b:current", both(withAcks(0), blank), none},
 		{"… in a group without a master yet", "a:doubtful m:silent",
 			both(blank, func(c *Core) { c.state = State{} }), none},
-		{"no acks, and no records yet", "a:current m:silent", both(withAcks(0), func(c *Core) { c.seen.End = 0 }), none},
+		{
+			"no acks, and no records yet", "a:current m:silent", both(withAcks(0), func(c *Core) { c.seen.End = 0 }),
+			none,
+		},
 	})
 }
 

@@ -3,8 +3,8 @@
 //	go run ./replication/internal/mutation
 //
 // The tool gremlins lists the mutants of operators. This program adds those that drop a condition or a statement, or
-// swap min and max. It builds the tests once, with all mutants behind a switch. A mutant is killed if a test of the core
-// or a history fails. A history that does not reach the mutant is skipped.
+// swap min and max. It builds the tests once, with all mutants behind a switch. A mutant is killed if a test of the
+// core or a history fails. A history that does not reach the mutant is skipped.
 //
 // The file survivors.txt tells why the known survivors are harmless. The program prints the others, and then fails.
 package main

@@ -52,7 +52,8 @@ func mutate(listed *listing) ([]*mutant, map[string]string, error) {
 	}
 	var files []*ast.File
 	sources := map[string]string{}
-	for _, path := range slices.DeleteFunc(paths, func(path string) bool { return strings.HasSuffix(path, "_test.go") }) {
+	isTest := func(path string) bool { return strings.HasSuffix(path, "_test.go") }
+	for _, path := range slices.DeleteFunc(paths, isTest) {
 		text, err := os.ReadFile(path)
 		if err != nil {
 			return nil, nil, err
