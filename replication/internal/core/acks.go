@@ -9,7 +9,7 @@ import "log/slog"
 // nextAcks returns the number for an epoch that this node begins now.
 func (c *Core) nextAcks() int {
 	a := c.attempt
-	if c.acksChosen || a != nil && a.resumes && !c.config.Elected && c.config.Acks < c.state.Configured {
+	if c.acksChosen || a != nil && a.resumes && c.config.Acks < c.state.Configured {
 		return c.config.Acks
 	}
 	return max(c.config.Acks, c.groupAcks())
