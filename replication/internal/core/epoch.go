@@ -46,7 +46,7 @@ const Never = int64(math.MaxInt64)
 // removed, except the first one: it identifies an empty log.
 func (es Epochs) begin(e Epoch) Epochs {
 	older := es.below(e.Start)
-	if len(older) == 0 && len(es) > 0 && es[0].Start == e.Start {
+	if len(es) > 0 && es[0].Start == e.Start {
 		older = es[:1]
 	}
 	for _, removed := range es[len(older):] {
