@@ -23,7 +23,8 @@ func claimant(t *testing.T, server, address string, id, epoch int64) *Registrar 
 	registration := &Registration{
 		Cluster: "c", Name: "b", ID: id, Address: address, Version: progress.DataVersion{StateVersion: epoch},
 	}
-	r := NewRegistrar(RegistrarOptions{Servers: []string{server}, Current: func() *Registration { return registration }})
+	current := func() *Registration { return registration }
+	r := NewRegistrar(RegistrarOptions{Servers: []string{server}, Current: current})
 	t.Cleanup(r.Close)
 	awaitRegistrar(t, r)
 	return r

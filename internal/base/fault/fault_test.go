@@ -79,7 +79,8 @@ func TestOtherNodesCannotFloodTheList(t *testing.T) {
 			}
 		}
 		all := l.Lasting()
-		if len(all) != 32 || count("WARN") != 32*8 || len(all[0].Cause) > 2<<10 || strings.Contains(all[0].Cause, "\n") {
+		if len(all) != 32 || count("WARN") != 32*8 ||
+			len(all[0].Cause) > 2<<10 || strings.Contains(all[0].Cause, "\n") {
 			t.Errorf("%d faults and %d warnings; the first is %q", len(all), count("WARN"), all[0])
 		}
 	})

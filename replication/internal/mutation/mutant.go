@@ -255,7 +255,8 @@ func (r *rewriter) choose(e ast.Expr, number int, original, mutated string) stri
 func (r *rewriter) mutateStatement(s ast.Stmt, text string) string {
 	replace := func(operator token.Token, at token.Pos) {
 		for _, other := range r.replacementsOf(operator, at) {
-			mutated := r.between(s.Pos(), at) + other.String() + r.between(at+token.Pos(len(operator.String())), s.End())
+			after := at + token.Pos(len(operator.String()))
+			mutated := r.between(s.Pos(), at) + other.String() + r.between(after, s.End())
 			text = fmt.Sprintf("if active.On(%d) { %s } else { %s }", r.add(s, other.String(), true), mutated, text)
 		}
 	}
