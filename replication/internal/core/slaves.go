@@ -58,6 +58,7 @@ func (c *Core) updateSlaves() {
 		})
 		set(oldest, "")
 	}
+	changed = changed && !maps.Equal(known, c.state.Slaves) // a full list may have dropped the member that was added
 	if changed {
 		l.forgetOthers(known)
 		c.state.Slaves = known
