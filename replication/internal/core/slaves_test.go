@@ -52,7 +52,7 @@ func TestLeaderKnowsTheMembersOfItsSetForAnHour(t *testing.T) {
 
 func TestNewLeaderForgetsNoSlaveInItsFirstHour(t *testing.T) {
 	r := newMember(t, "a m").step(Listed{Slaves: slaveList("c m")})
-	r.wait(2*forgetAfter).step(watched(2, 1, "", "a m")).grant(2).wait(patience)
+	r.wait(2 * forgetAfter).step(watched(2, 1, "", "a m")).grant(2).wait(patience)
 	r.pass(0, "m").pass(forgetAfter-1, "m").expectSlaves("c m")
 	r.pass(1, "m").expectSlaves("m")
 }
@@ -104,6 +104,7 @@ func TestListReplacesOnlyThatOfAFollower(t *testing.T) {
 	r := newSlave(t, Config{}).step(Listed{Slaves: slaveList("a b")}).expect("save").expectSlaves("b")
 	r.step(Listed{Slaves: slaveList("a b")}).expect("")
 	r.step(Listed{Slaves: slaveList("c")}).expect("save").expectSlaves("c")
+	check(t, "it has the contacts of the list", r.contactAt("b") == nil && r.contactAt("c") != nil, true)
 
 	s := masterState()
 	s.Slaves = slaveList("b")

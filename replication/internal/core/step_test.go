@@ -62,6 +62,11 @@ func TestFailedChangeResetsThePriorTermAsARestartDoes(t *testing.T) {
 	check(t, "after", r.step(Failed{State: r.disk, Err: errTest}).Report().Prior, term("3b"))
 }
 
+func TestFailedChangeRaisesNoDoubtByItself(t *testing.T) {
+	r := newSlave(t, Config{})
+	check(t, "the evidence", r.step(Failed{State: r.disk, Err: errTest}).Report().Evidence, Current)
+}
+
 func TestReportTellsThatTheNodeLeaves(t *testing.T) {
 	r := newMember(t, "a m")
 	check(t, "before", r.Report().Leaving, false)
