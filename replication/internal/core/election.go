@@ -178,6 +178,8 @@ func (c *Core) forceElection(force bool) {
 		c.finishPromotion(fmt.Errorf("%w: a forced promotion loses the messages above the physical offset %d "+
 			"that no running node has: the in-sync set %v of epoch %d is replaced",
 			ErrIncomplete, c.seen.End, e.cluster.InSync, e.cluster.Epoch))
+	case e.acquiring: // for an abandoned take-over, so the answer may be a lease that has kept its set
+		c.finishPromotion(fmt.Errorf("%w: an earlier request for it is still running: try again", ErrLeaseTaken))
 	default:
 		c.attempt = &attempt{grant: byLease, forced: true, since: c.now, members: e.cluster.InSync, replaces: true}
 		c.listContacts(e.cluster.InSync)

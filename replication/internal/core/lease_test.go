@@ -236,3 +236,11 @@ func TestResignationIsToldInANewRequest(t *testing.T) {
 	r.step().forget().step(lost)
 	check(t, "the role with a slave that has the name of its leader", r.role, Follower)
 }
+
+// A leader that takes itself for the only member confirms records alone, while the lease can elect the others.
+func TestForcedElectionDoesNotUseALeaseThatHasKeptItsSet(t *testing.T) {
+	r := newMember(t, "a b").step(watched(2, 1, "", "a b"), Promote{}).expect("ask b, acquire")
+	r.step(Cancel{Err: errTest}).expect("fail")
+	r.step(Promote{Force: true}).expect("fail")
+	r.grant(2).expect("release")
+}
