@@ -217,7 +217,7 @@ func (r Acquired) apply(c *Core) {
 	}
 	e.lease, e.problem = r.Lease, nil
 	t := Term{Number: r.Lease.Epoch, Owner: c.config.Name}
-	if c.attempt == nil || c.attempt.fenced || !t.After(c.state.Term) {
+	if c.attempt == nil || !t.After(c.state.Term) {
 		c.stepDown(ErrLeaseTaken)
 		return
 	}
