@@ -63,7 +63,8 @@ func TestWhoAsksForTheLease(t *testing.T) {
 		"its slave":               {slaveState(), true, "", false, false},
 		"the leader of lost data": {elected, true, "", false, false},
 	} {
-		r := newRig(t, Config{Elected: true, Init: row.init}, row.state).step(watched(7, 2, "", row.set)).wait(deadAfter)
+		r := newRig(t, Config{Elected: true, Init: row.init}, row.state)
+		r.step(watched(7, 2, "", row.set)).wait(deadAfter)
 		acquire, asks := r.last["acquire"].(Acquire)
 		check(t, name+" asks", asks, row.asks)
 		check(t, name+" replaces the set", acquire.Replace, row.replaces)

@@ -23,7 +23,9 @@ func fencedAt(name string, end int64) Report {
 
 // copyUpTo is the offer of the source of a copy.
 func copyUpTo(name string, end int64) Welcomed {
-	return Welcomed{Address: name, Copy: true, Epochs: epochs("1m@0"), Keep: 100, From: 100, End: end, Term: term("2a!")}
+	return Welcomed{
+		Address: name, Copy: true, Epochs: epochs("1m@0"), Keep: 100, From: 100, End: end, Term: term("2a!"),
+	}
 }
 
 func TestPromotionFencesAndCopiesBeforeItBegins(t *testing.T) {
