@@ -141,7 +141,7 @@ func (s *State) findRestarted(ctx context.Context) error {
 	if store.Ends().Min == 0 {
 		return nil
 	}
-	if err := store.Dispatch(ctx); err != nil {
+	if err := store.Dispatch(ctx); err != nil && !errors.Is(err, warmlog.ErrReadOnly) { // see ReadTable
 		return err
 	}
 	s.dropDeleted()
