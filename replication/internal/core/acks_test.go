@@ -44,7 +44,7 @@ func TestMasterLowersAcksOnlyIfItsOptionsWereLowered(t *testing.T) {
 			r := masterWithAcks(t, row.options, row.configured, row.group)
 			r.expectAcks(row.want, row.want < row.group)
 			check(t, "the saved options", r.disk.Configured, row.options)
-			check(t, "the epoch continues", r.disk.Own == "2a", row.want == row.group)
+			check(t, "the epoch continues", r.disk.Own == "2a", row.want >= row.group)
 		})
 	}
 }

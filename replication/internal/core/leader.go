@@ -35,7 +35,8 @@ func (c *Core) begin() {
 	alone := len(c.contacts) == 0
 	compared := n.silent == 0 && !alone
 	acks := c.takeAcks()
-	continues := a.resumes && s.ownsLastEpoch() && c.seen.Whole == c.seen.End && acks == s.Policy.Acks &&
+	// Within one epoch the highest number counts, so only a lower one needs another epoch.
+	continues := a.resumes && s.ownsLastEpoch() && c.seen.Whole == c.seen.End && acks >= s.Policy.Acks &&
 		(compared || alone && c.evidence != Doubtful && !a.forced)
 	c.loss = ""
 	mayLose := a.obstacle != none || a.grant == byLease || n.silent > 0 && !n.hasMaster
