@@ -75,7 +75,11 @@ func TestWaitingWorkOutlastsRetentionAndFailOver(t *testing.T) {
 	half := c.half("transaction")
 	c.overfill()
 	follows(t, slave, master)
-	wantTrimmed(t, slave, false)
+	isTrimmed(t, slave) // only if the master has already copied the half message forward
+	floor := parts.Of(master.Store()).Retention.Floor(t.Context())
+	if first := slave.Store().Stats().Min; first > floor {
+		t.Fatalf("the slave's log begins at %d, but the waiting work at %d", first, floor)
+	}
 
 	c.send("Orders", 0, "level", "DELAY", "1")
 	wantCode(t, c.sendBack(c.send("Failing", 0, "retry")), remoting.Success)

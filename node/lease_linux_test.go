@@ -39,6 +39,7 @@ func TestLeaseElectsAnotherMaster(t *testing.T) {
 	epoch := a.Status().Epoch
 	a.close()
 	bReaches(node.State{Role: node.Master, Epoch: epoch + 1, Master: b.self()})
+	storetest.Must(t, b.SetAcks(t.Context(), 0)) // the number of the group has outlasted a
 	b.fill("second", 10)
 	c.readTo(50)
 	c.hasReceived(0, 50)
