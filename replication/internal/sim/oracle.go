@@ -219,6 +219,19 @@ func (w *world) checkOneLeader() {
 	}
 }
 
+// checkSuccession fails if a node begins an epoch while an earlier leader still counts on its lease or on promises.
+// Both accept messages only if further faults follow, so checkOneLeader would rarely see that.
+func (w *world) checkSuccession(next *process) {
+	if !w.elected || w.oracle.forced || w.oracle.rolled {
+		return
+	}
+	for _, n := range w.nodes {
+		if p := n.process; p != nil && p != next && p.open && w.now < p.until && next.state.Term.After(p.state.Term) {
+			w.fail(OneLeader, "%s begins an epoch while %s is valid", next.name, p.name)
+		}
+	}
+}
+
 // excuse gives up the records for which a condition holds.
 func (w *world) excuse(isExcused func(c confirmation) bool) {
 	o := &w.oracle
@@ -298,6 +311,7 @@ func (w *world) noteEpoch(p *process) {
 	}
 	w.checkComplete(p.node)
 	w.checkAcks(p)
+	w.checkSuccession(p)
 	w.reach(lateLog, p.min > 0)
 	w.reach(expiredLog, p.min > 0 && p.min == p.end())
 	w.reach(brokenPromise, w.elected && slices.ContainsFunc(w.nodes, func(n *node) bool {
@@ -309,6 +323,14 @@ func (w *world) noteEpoch(p *process) {
 	}
 }
 
+// keepsInItsEpoch reports whether a node has a record in the epoch in which the others have it. A backup can have it
+// under the epochs of a log that lacks it. The others then replace their copies.
+func (w *world) keepsInItsEpoch(n *node, c *confirmation) bool {
+	return n.has(c.at, c.id) && !slices.ContainsFunc(w.nodes, func(other *node) bool {
+		return other.offers(c) && n.state.Epochs.Shared(other.state.Epochs, core.Never) <= c.at
+	})
+}
+
 // noteForce records a forced take-over. It may lose the records that no node has which it could reach all the time.
 func (w *world) noteForce(n *node) {
 	o := &w.oracle
@@ -318,7 +340,7 @@ func (w *world) noteForce(n *node) {
 	wasSplit := o.mayNeedForce() // then a reachable log may have other confirmed records instead
 	o.forced, o.split = true, true
 	w.excuse(func(c confirmation) bool {
-		return !n.has(c.at, c.id) && (wasSplit || !slices.ContainsFunc(w.nodes, func(other *node) bool {
+		return !w.keepsInItsEpoch(n, &c) && (wasSplit || !slices.ContainsFunc(w.nodes, func(other *node) bool {
 			return other.offers(&c) && w.wasReachable(n, other)
 		}))
 	})

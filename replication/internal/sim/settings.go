@@ -29,7 +29,7 @@ type setup struct {
 
 func (w *world) drawSetup() {
 	w.setup = setup{
-		nodes: 2 + w.rand.IntN(maxNodes-1), elected: w.chance(2), ttl: w.between(deadAfter, 2*deadAfter),
+		nodes: 2 + w.rand.IntN(maxNodes-1), elected: w.chance(2), ttl: w.between(deadAfter/2, 2*deadAfter),
 		mixed: w.chance(3), expires: w.chance(3),
 	}
 	w.usual = settings{acks: 1, deadAfter: deadAfter, flushed: w.chance(3), ackFlushed: w.chance(4)}
