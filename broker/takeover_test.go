@@ -257,6 +257,7 @@ func (h *inherited) overfill(retention warmlog.Retention) {
 		_, err := s.Append(h.t.Context(), &message.Message{Topic: "Filler", Body: make([]byte, 700<<10)})
 		must(h.t, err)
 	}
+	must(h.t, s.Dispatch(h.t.Context())) // retention keeps records that are in no queue yet
 	_, err = s.Retain(h.t.Context())
 	must(h.t, errors.Join(err, s.Close()))
 }
