@@ -107,7 +107,7 @@ func (s *Server) dropClaimsLocked(match func(name string, c *claim) bool) {
 	}
 }
 
-// reportConflicts logs the names and ids that two brokers have for some time, also if these are RocketMQ's.
+// reportConflicts logs the names and ids that two brokers have for some time, even if these are RocketMQ's.
 func (s *Server) reportConflicts(now time.Time) {
 	conflicts := map[string]error{}
 	s.mu.Lock()

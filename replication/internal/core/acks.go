@@ -44,13 +44,13 @@ func (c *Core) takeAcks() int {
 		c.notice(slog.LevelInfo, "the group waits for more slaves than the options of this master ask for",
 			slog.Int("in-sync", acks), slog.Int("configured", c.config.Acks))
 	}
-	c.acksChosen, c.state.Configured = false, c.leastAcks
+	c.acksChosen, c.state.Configured = false, c.minAcks
 	return acks
 }
 
 // Slaves learn the number when they are welcomed, so a leader begins another epoch.
 func (e SetAcks) apply(c *Core) {
-	c.config.Acks, c.leastAcks = e.Acks, min(c.leastAcks, e.Acks)
+	c.config.Acks, c.minAcks = e.Acks, min(c.minAcks, e.Acks)
 	switch l := c.lead; {
 	case l == nil || l.next != nil:
 		c.acksChosen = true

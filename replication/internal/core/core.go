@@ -48,7 +48,7 @@ type Core struct {
 	ids      int   // made so far
 	// acksChosen is set from a SetAcks until an epoch has that number, or the group has another one.
 	acksChosen bool
-	leastAcks  int // the lowest Config.Acks since the start
+	minAcks    int // the lowest Config.Acks since the start
 
 	now     Time
 	seen    Observed
@@ -72,7 +72,7 @@ type Core struct {
 
 // New returns the core of a node that starts with a saved state.
 func New(config Config, state State) *Core {
-	c := &Core{config: config, state: state, crashed: state.Boot != "", prior: state.Term, leastAcks: config.Acks}
+	c := &Core{config: config, state: state, crashed: state.Boot != "", prior: state.Term, minAcks: config.Acks}
 	c.evidence, c.state.Doubt = state.judge(config.Machine)
 	return c
 }

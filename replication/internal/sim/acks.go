@@ -21,7 +21,7 @@ func (n *node) setAcks() {
 
 // noteAcks records that a node was given a number of acks.
 func (w *world) noteAcks(acks int) {
-	w.leastAcks, w.mostAcks = min(w.leastAcks, acks), max(w.mostAcks, acks)
+	w.minAcks, w.maxAcks = min(w.minAcks, acks), max(w.maxAcks, acks)
 }
 
 // checkAcks fails if a new epoch waits for fewer slaves than the last confirmed record did, unless the operator has

@@ -104,7 +104,7 @@ func (w *world) serveLease(a core.Action) (core.Lease, error) {
 		if a.Lease.Key != l.key {
 			return core.Lease{}, core.ErrLeaseLost
 		}
-		if len(a.Members) <= w.leastAcks && len(a.Members) < len(l.inSync) && !w.oracle.cloned && !l.unanswered {
+		if len(a.Members) <= w.minAcks && len(a.Members) < len(l.inSync) && !w.oracle.cloned && !l.unanswered {
 			w.fail(Eligible, "the set shrinks from %v to %v", l.inSync, a.Members)
 		}
 		l.inSync, l.unanswered = a.Members, false

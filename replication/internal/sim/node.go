@@ -18,11 +18,11 @@ type record struct {
 //
 // The records below min have expired. They stay in the slice, so that the oracle knows the history of the log.
 type disk struct {
-	state    core.State
-	log      []record
-	files    string       // see core.Machine
-	mostAcks int          // in the options of its starts
-	ranOn    core.Machine // at the last start
+	state   core.State
+	log     []record
+	files   string       // see core.Machine
+	maxAcks int          // in the options of its starts
+	ranOn   core.Machine // at the last start
 
 	min, durable, visible, limit int64
 	// told is the end of the records that a master has shown to this node as confirmed.
@@ -125,10 +125,10 @@ func (n *node) start(force bool) {
 	n.ranOn = config.Machine
 	n.limit = max(n.limit, n.visible)
 	p := &process{node: n, core: core.New(config, n.state), forcedSince: w.now, mayLowerTo: maxNodes}
-	if !w.elected && n.options.acks < n.mostAcks { // a master that restarts with a lower number
+	if !w.elected && n.options.acks < n.maxAcks { // a master that restarts with a lower number
 		p.mayLowerTo = n.options.acks
 	}
-	n.mostAcks = max(n.mostAcks, n.options.acks)
+	n.maxAcks = max(n.maxAcks, n.options.acks)
 	if !w.elected && n.index > 0 {
 		p.configured = w.nodes[0].name
 	}

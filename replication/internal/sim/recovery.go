@@ -99,7 +99,7 @@ func (w *world) resume() {
 	w.repairAll()
 	healthy := slices.Clone(w.nodes)
 	w.rand.Shuffle(len(healthy), func(i, j int) { healthy[i], healthy[j] = healthy[j], healthy[i] })
-	count := w.mostAcks + 1 + w.rand.IntN(len(healthy)-w.mostAcks)
+	count := w.maxAcks + 1 + w.rand.IntN(len(healthy)-w.maxAcks)
 	for _, n := range healthy[count:] {
 		n.afflict()
 	}
@@ -156,7 +156,7 @@ func (w *world) awaitPromotion(healthy []*node, resumed func() bool) (needsForce
 			proving++
 		}
 	}
-	return w.oracle.mayNeedForce() || len(w.nodes)-proving > max(w.leastAcks, 1) || candidate.suspect ||
+	return w.oracle.mayNeedForce() || len(w.nodes)-proving > max(w.minAcks, 1) || candidate.suspect ||
 		candidate.state.Incomplete > 0 || candidate.min == candidate.end()
 }
 
@@ -221,7 +221,7 @@ func (w *world) directNodes() {
 // readers see, so this takes a master that does not wait for slaves.
 func (w *world) hasExpiredFork() bool {
 	i := slices.IndexFunc(w.nodes, func(n *node) bool { return n.process.serves })
-	return i >= 0 && w.leastAcks == 0 && slices.ContainsFunc(w.nodes, func(n *node) bool {
+	return i >= 0 && w.minAcks == 0 && slices.ContainsFunc(w.nodes, func(n *node) bool {
 		return n.min > 0 && !w.nodes[i].has(n.min-1, n.log[n.min-1].id)
 	})
 }
@@ -255,7 +255,7 @@ func (w *world) converge() {
 // hasConflict reports whether a node keeps records that a leader has acknowledged alone, and has lost.
 func (w *world) hasConflict() bool {
 	master := w.master()
-	return master != nil && w.elected && w.leastAcks == 0 && slices.ContainsFunc(w.nodes, func(n *node) bool {
+	return master != nil && w.elected && w.minAcks == 0 && slices.ContainsFunc(w.nodes, func(n *node) bool {
 		return n.told > 0 && !master.has(n.told-1, n.log[n.told-1].id)
 	})
 }

@@ -36,7 +36,7 @@ func (w *world) drawSetup() {
 	if w.chance(2) {
 		w.usual.acks = w.drawAcks()
 	}
-	w.leastAcks, w.mostAcks = maxNodes, 0
+	w.minAcks, w.maxAcks = maxNodes, 0
 }
 
 func (w *world) drawAcks() int { return w.rand.IntN(min(w.setup.nodes, 3)) }

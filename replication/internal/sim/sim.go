@@ -43,8 +43,8 @@ type world struct {
 	lease  lease
 	oracle oracle
 	ambush ambush
-	// leastAcks and mostAcks are the extremes of the numbers of acks that nodes were given.
-	leastAcks, mostAcks int
+	// minAcks and maxAcks are the extremes of the numbers of acks that nodes were given.
+	minAcks, maxAcks int
 
 	totals  Totals
 	trace   io.Writer // nil: none
