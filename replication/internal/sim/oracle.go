@@ -70,8 +70,9 @@ func (d *disk) offers(c *confirmation) bool { return d.has(c.at, c.id) && len(d.
 // nothing new until it has converged.
 type oracle struct {
 	confirmed []confirmation
-	isRead    map[int]bool // by the ID of the record
-	acks      int          // of the group: that of the last confirmed record, unless it was lowered since
+	isRead    map[int]bool  // by the ID of the record
+	losers    map[int]uint8 // the nodes that have lost a record which no reader had seen, by its ID
+	acks      int           // of the group: that of the last confirmed record, unless it was lowered since
 	// latest is the latest term that has begun, and begun its log at that time.
 	latest core.Term
 	begun  disk
@@ -245,6 +246,11 @@ func (w *world) excuse(isExcused func(c confirmation) bool) {
 
 // noteLoss records that a fault has changed the disk of a node, which had another content before.
 func (w *world) noteLoss(n *node, before *disk) {
+	for at, r := range before.log {
+		if !w.oracle.isRead[r.id] && !n.offers(&confirmation{at: int64(at), id: r.id}) {
+			w.oracle.losers[r.id] |= 1 << n.index
+		}
+	}
 	for i := range w.oracle.confirmed {
 		if c := &w.oracle.confirmed[i]; before.has(c.at, c.id) && !n.offers(c) {
 			c.losers |= 1 << n.index

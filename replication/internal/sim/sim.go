@@ -57,7 +57,7 @@ const maxNodes = 5
 // that is nil.
 func Run(seed uint64, trace io.Writer) (Totals, error) {
 	w := &world{rand: rand.New(rand.NewPCG(seed, 0)), now: time.Second, trace: trace}
-	w.totals.Reached, w.oracle.isRead = map[Rare]int64{}, map[int]bool{}
+	w.totals.Reached, w.oracle.isRead, w.oracle.losers = map[Rare]int64{}, map[int]bool{}, map[int]uint8{}
 	w.drawSetup()
 	w.logf(nil, "%+v", w.setup)
 	for i := range w.setup.nodes {
