@@ -43,6 +43,7 @@ func (p *process) greet(c *connection) {
 	}
 	c.Slave, c.up.heard = core.Slave{Member: c.hello.Member, Held: -1, Since: p.w.now}, p.w.now
 	p.slaves = append(p.slaves, c)
+	p.until = p.quorum.ValidUntil(p.appendSlaves(nil)) // the promise of a replaced connection no longer counts
 	p.admit(c)
 }
 
