@@ -9,9 +9,10 @@ import (
 	"github.com/warmlog/warmlog/message"
 )
 
-// PropertyRoom is the part of [message.MaxProperties] that a broker keeps free in a new message, in bytes. The
-// properties of retries, delays, transactions and dead letters take up to 930 together, with topics of 255 bytes.
-const PropertyRoom = 1024
+// PropertyRoom is the part of [message.MaxProperties] that a broker keeps free in a new message, in bytes. It holds the
+// properties that steer retries, delays, transactions and dead letters, with the longest names that a broker allows.
+// RocketMQ keeps no room, so more would refuse messages without need.
+const PropertyRoom = 640
 
 // PropTruncated is "true" in a message whose other properties [Fit] has shortened.
 const PropTruncated = "PROPERTIES_TRUNCATED"
