@@ -15,8 +15,8 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
-// The master is killed under load, and an operator promotes its slave with mqadmin. No acknowledged message is lost, and
-// the former master returns as a slave.
+// The master is killed under load. With mqadmin an operator promotes its slave, and lets it acknowledge alone. No
+// acknowledged message is lost, and the former master returns as a slave.
 func TestSlaveIsPromoted(t *testing.T) {
 	consoleOf(t)
 	t.Parallel()
@@ -30,6 +30,9 @@ func TestSlaveIsPromoted(t *testing.T) {
 		master.kill()
 		waitfor.Text(t, "the slave is promoted", "success", func() string {
 			return java(t, "admin", names, "updateBrokerConfig", "-b", slave.address, "-k", "brokerId", "-v", "0")
+		})
+		waitfor.Text(t, "the new master needs no slave", "success", func() string {
+			return java(t, "admin", names, "updateBrokerConfig", "-b", slave.address, "-k", "in-sync", "-v", "0")
 		})
 		return master, slave
 	})
