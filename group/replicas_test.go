@@ -31,9 +31,11 @@ func (n *node) loseSlaves(refusal error) *slaves {
 	s.refusal.Store(&refusal)
 	must(n.t, r.SetVisibleLimit(r.Ends().Written))
 	r.SetReplicas(func() error { return *s.refusal.Load() }, func(ctx context.Context, end int64) (int, error) {
-		if _, isOptional := ctx.Deadline(); isOptional { // the scheduler waits without a limit
+		if _, isOptional := ctx.Deadline(); isOptional { // the scheduler sets no limit
 			s.waits.Add(1)
 		}
+		ctx, cancel := context.WithTimeout(ctx, 3*time.Second) // as replication.Options.AckTimeout does
+		defer cancel()
 		if err := r.Await(ctx, func() bool { return r.Ends().Visible >= end }); err != nil {
 			return 0, fmt.Errorf("%w: %w", replication.ErrNotHeld, err)
 		}
