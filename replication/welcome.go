@@ -101,6 +101,7 @@ func (c *copier) accept(ctx context.Context, w *welcome) error {
 	e := core.Welcomed{
 		Name: w.Name, Address: c.link.peer.name, Copy: c.purpose != toFollow, Epochs: w.Epochs,
 		Keep: w.From, From: w.From, End: w.End, Term: w.Term, Policy: w.Policy, Flush: w.Flush,
+		StartOver: w.StartOver,
 	}
 	if w.StartOver {
 		var err error

@@ -2,7 +2,7 @@ package core
 
 import (
 	"cmp"
-	"errors"
+	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
@@ -105,6 +105,9 @@ func (a Answered) apply(c *Core) {
 	}
 }
 
+// errForeign is a refusal, so that a promotion needs force: either log may be that of the group.
+var errForeign = fmt.Errorf("%w by this node: its log has no epoch in common with this one", ErrRefused)
+
 // record stores the answer of a contact.
 func (c *Core) record(k *contact, a *Answered) {
 	r, log := &a.Report, c.history()
@@ -112,7 +115,7 @@ func (c *Core) record(k *contact, a *Answered) {
 	switch {
 	case err != nil:
 	case log.isForeignTo(&r.Log) && !log.isEmpty() && !r.Log.isEmpty():
-		err = errors.New("its log has no epoch in common with this one")
+		err = errForeign
 	case c.attempt != nil && c.attempt.fenced && c.state.Term.After(r.Term) && !k.tried && k.asked == 0:
 		return // the request is from before the fence, and is repeated
 	}

@@ -45,6 +45,7 @@ type (
 		Epochs        Epochs
 		// The records above Keep are of an abandoned epoch. The other log is sent from From on, and ends at End.
 		Keep, From, End int64
+		StartOver       bool // this log is replaced
 		Term            Term // zero for the release 34fa308
 		Policy          Policy
 		Flush           bool // acknowledgements count once the records are on disk

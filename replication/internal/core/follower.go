@@ -117,6 +117,8 @@ func (c *Core) checkWelcome(w *Welcomed, log *History) error {
 		return errors.New("this node has changed its role")
 	case w.Copy && w.Keep < log.End && !c.isAsReported(w):
 		return errors.New("the other log has changed since its report")
+	case !w.StartOver && w.Keep < log.Min: // the numbering of its queues may be that of abandoned records
+		return errors.New("retention has deleted the place where this log continues")
 	case legacy, w.Copy && c.attempt.forced:
 		return nil
 	case !w.Copy && c.state.Term.After(w.Term):

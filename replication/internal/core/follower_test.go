@@ -23,7 +23,13 @@ func TestFollowerChecksWelcome(t *testing.T) {
 		"… and force": {
 			func(_ *rig, w *Welcomed) { shorter(w); w.Epochs[1].Forced = true }, "truncate 60, save",
 		},
-		"… that have expired":    {func(r *rig, w *Welcomed) { shorter(w); r.log.Min = 100 }, "truncate 100, save"},
+		"… that have expired": {
+			func(r *rig, w *Welcomed) { shorter(w); r.log.Min, w.StartOver = 100, true }, "truncate 100, save",
+		},
+		"… since the hello": {func(r *rig, w *Welcomed) { shorter(w); r.log.Min = 100 }, "refuse"},
+		"… only below the fork": {
+			func(r *rig, w *Welcomed) { shorter(w); r.log.Min, r.log.Visible = 60, 60 }, "truncate 60, save",
+		},
 		"flushed from now on":    {func(_ *rig, w *Welcomed) { w.Flush = true }, "truncate 100, sync, save"},
 		"flushed by its options": {func(r *rig, _ *Welcomed) { r.config.Flushed = true }, "truncate 100, sync, save"},
 	} {

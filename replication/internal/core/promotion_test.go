@@ -50,6 +50,13 @@ func TestPromotionFencesAndCopiesBeforeItBegins(t *testing.T) {
 	check(t, "and no longer", r.disk.Former, "")
 }
 
+func TestPromotionBesideAMasterOfAnotherLogNeedsForce(t *testing.T) {
+	m := reportOf("m", Leader, "1m")
+	m.Log = logOf("1x@0", 100)
+	r := newSlave(t, Config{Acks: 1}).step(Promote{}).forget().answer(m).expect("fail")
+	check(t, "the role after force", r.step(Promote{Force: true}).answer(m).role, Leader)
+}
+
 func TestPromotionCountsOnlyAnswersThatStillHold(t *testing.T) {
 	changed := func(change func(*Report)) Copied {
 		c := fencedAt("c", 100)

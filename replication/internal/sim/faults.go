@@ -229,8 +229,8 @@ func (n *node) changeDisk(change func()) {
 	if !w.elected && before.state.Term.After(n.state.Term) && w.hasMasterBefore(before.state.Term, n) {
 		w.noteUndetectable(n)
 	}
-	// Nor does anything else remember that the number of acks was raised above that of the options.
-	if !w.elected && before.state.Policy.Acks > 0 && n.state.Policy.Acks == 0 && n.options.acks == 0 {
+	// Nor does anything else remember that the number of acks was raised above 0.
+	if !w.elected && before.state.Policy.Acks > 0 && n.state.Policy.Acks == 0 && w.minAcks == 0 {
 		w.noteUndetectable(n)
 	}
 }
@@ -277,6 +277,8 @@ func (n *node) noteRevival() {
 		return other != n && other.has(last, n.log[last].id)
 	}) {
 		w.oracle.revived = true
+		// No node can see that it differs where it has expired.
+		w.excuse(func(c confirmation) bool { return c.at < n.min && !n.has(c.at, c.id) })
 	}
 }
 

@@ -77,7 +77,6 @@ func (p *process) ask(to *node) {
 type offer struct {
 	core.Welcomed
 	disk
-	startsOver bool
 }
 
 // offerTo returns where the log of another node continues.
@@ -91,15 +90,15 @@ func (p *process) offerTo(
 	if startsOver {
 		from = ours.Min
 	}
-	return offer{disk: p.disk, startsOver: startsOver, Welcomed: core.Welcomed{
+	return offer{disk: p.disk, Welcomed: core.Welcomed{
 		Name: p.name, Address: p.name, Epochs: ours.Epochs, Keep: shared, From: from, End: ours.End,
-		Term: p.state.Term, Policy: p.state.Policy, Flush: p.options.ackFlushed,
+		Term: p.state.Term, Policy: p.state.Policy, Flush: p.options.ackFlushed, StartOver: startsOver,
 	}}, err
 }
 
 // accept compares the common part of both logs, and lets the core decide on an offer.
 func (p *process) accept(o *offer, compared int64) error {
-	if o.startsOver {
+	if o.StartOver {
 		return p.startOver(o)
 	}
 	if !slices.Equal(p.log[:compared], o.log[:compared]) {
@@ -161,7 +160,7 @@ func (p *process) supply(theirs core.Report, wantsLog bool) (o offer, compared i
 	o, err = p.offerTo(log, (*core.History).Supply)
 	o.Copy, compared = true, o.From
 	if !wantsLog {
-		o.startsOver = false
+		o.StartOver = false
 		o.Epochs, o.Keep, o.From, o.End = log.Epochs, log.End, log.End, log.End
 		return o, max(0, min(p.state.Epochs.Shared(log.Epochs, log.End), p.end())), nil
 	}

@@ -46,6 +46,7 @@ type confirmation struct {
 	at   int64
 	id   int
 	term core.Term
+	acks int // of its epoch
 	// holders have confirmed it, and losers have lost it by a fault and not got it back; a bit for each node.
 	holders, losers uint8
 	isOnlyRead      bool // a reader has seen it, but it was not acknowledged
@@ -125,7 +126,8 @@ func (w *world) acknowledge(p *process, from, to int64) {
 	}
 	for at := from; at < to; at++ {
 		if r := p.log[at]; !r.continues { // the last record stands for its batch
-			o.confirmed = append(o.confirmed, confirmation{at: at, id: r.id, term: p.state.Term, holders: holders})
+			c := confirmation{at: at, id: r.id, term: p.state.Term, acks: p.state.Policy.Acks, holders: holders}
+			o.confirmed = append(o.confirmed, c)
 			w.totals.Confirmed++
 		}
 	}
@@ -167,13 +169,14 @@ func (w *world) checkComplete(n *node) {
 // expired in the log for which it starts over.
 func (w *world) checkTruncation(p *process, to int64) {
 	isExpired := func(at int64) bool {
-		return at < p.min || p.successor != nil && at < p.successor.min && p.successor.has(at, p.log[at].id)
+		next := p.successor
+		return at < p.min || next != nil && at < next.min && (w.oracle.revived || next.has(at, p.log[at].id))
 	}
 	if to < p.told && !isExpired(p.told-1) && !w.oracle.forced {
 		w.fail(Known, "%s removes the records from %d to %d", p.name, to, p.told)
 	}
 	for _, c := range w.oracle.confirmed {
-		if c.at >= to && p.has(c.at, c.id) && !isExpired(c.at) {
+		if c.at >= to && p.offers(&c) && !isExpired(c.at) {
 			w.fail(c.rule(), "%s removes the record at %d", p.name, c.at)
 			return
 		}
@@ -309,11 +312,14 @@ func (w *world) noteEpoch(p *process) {
 	w.totals.Epochs++
 	o := &w.oracle
 	if len(p.state.Epochs) == 1 && o.formed { // a new log
-		o.rolled = true
+		o.rolled, o.split = true, true
 	}
 	if o.replaced || p.state.Epochs.Last().Forced {
 		o.replaced = false
 		w.noteForce(p.node)
+	}
+	if o.rolled { // a log without records gives way to another one
+		w.excuse(func(c confirmation) bool { return !p.has(c.at, c.id) && w.hasExpired(&c) })
 	}
 	w.checkComplete(p.node)
 	w.checkAcks(p)
@@ -327,6 +333,11 @@ func (w *world) noteEpoch(p *process) {
 	if !o.latest.After(p.state.Term) {
 		o.latest, o.begun = p.state.Term, p.snapshot()
 	}
+}
+
+// hasExpired reports whether retention has deleted a record at each node that has not lost it.
+func (w *world) hasExpired(c *confirmation) bool {
+	return !slices.ContainsFunc(w.nodes, func(n *node) bool { return n.has(c.at, c.id) && c.at >= n.min })
 }
 
 // keepsInItsEpoch reports whether a node has a record in the epoch in which the others have it. A backup can have it

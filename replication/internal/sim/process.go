@@ -217,6 +217,7 @@ func (p *process) write(c core.Change) error {
 		p.state = c.State
 		p.suspect = p.suspect && c.State.Doubt != ""
 		if c.State.Own != old.Own {
+			p.w.excuseUnknownAcks(p, old.Policy.Acks)
 			p.w.noteEpoch(p)
 		}
 	}

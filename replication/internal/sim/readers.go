@@ -20,7 +20,7 @@ func (p *process) read() {
 func (w *world) noteRead(p *process, at int64) {
 	w.logf(p.node, "shows the record at %d", at)
 	w.reach(inheritedRead, true)
-	c := confirmation{at: at, id: p.log[at].id, term: p.state.Term, isOnlyRead: true}
+	c := confirmation{at: at, id: p.log[at].id, term: p.state.Term, acks: p.state.Policy.Acks, isOnlyRead: true}
 	c.losers = w.oracle.losers[c.id]
 	for _, n := range w.nodes {
 		if n.offers(&c) {

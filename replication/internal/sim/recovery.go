@@ -182,6 +182,9 @@ func (w *world) forceUntil(healthy []*node, condition func() bool) bool {
 				n.halt(func() { n.changeDisk(n.wipe) })
 				n.start(false)
 			}
+			if w.oracle.demoted && round > 0 && candidate.process.serves { // it may have been told to follow a sick node
+				n.process.demote(candidate)
+			}
 		}
 	}
 	return false

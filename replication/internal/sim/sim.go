@@ -17,6 +17,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"regexp"
+	"runtime/debug"
 	"time"
 
 	"github.com/warmlog/warmlog/replication/internal/core"
@@ -55,7 +56,12 @@ const maxNodes = 5
 
 // Run runs the history of a seed, and returns the first rule that it breaks. It describes each step to trace, unless
 // that is nil.
-func Run(seed uint64, trace io.Writer) (Totals, error) {
+func Run(seed uint64, trace io.Writer) (_ Totals, err error) {
+	defer func() {
+		if cause := recover(); cause != nil { // the caller knows the seed
+			err = fmt.Errorf("panic: %v\n%s", cause, debug.Stack())
+		}
+	}()
 	w := &world{rand: rand.New(rand.NewPCG(seed, 0)), now: time.Second, trace: trace}
 	w.totals.Reached, w.oracle.isRead, w.oracle.losers = map[Rare]int64{}, map[int]bool{}, map[int]uint8{}
 	w.drawSetup()
