@@ -36,12 +36,16 @@ func (w *world) checkAcks(p *process) {
 }
 
 // excuseUnknownAcks gives up the records that a new static master lacks because the operator has lowered the number of
-// acks, and no node of its take-over has learnt that. known is the number that the master had.
+// acks: no node of its take-over has learnt that, or the rules for 0 let it lead after a loss. known is the number that
+// the master had.
 func (w *world) excuseUnknownAcks(p *process, known int) {
 	for _, n := range w.nodes {
 		if n != p.node && n.state.Term == p.state.Term {
 			known = min(known, n.state.Policy.Acks)
 		}
 	}
-	w.excuse(func(c confirmation) bool { return !w.elected && c.acks < known && !p.has(c.at, c.id) })
+	w.excuse(func(c confirmation) bool {
+		isUnguarded := known == 0 && w.oracle.acks == 0 && c.losers&(1<<p.index) != 0
+		return !w.elected && (c.acks < known || isUnguarded) && !p.has(c.at, c.id)
+	})
 }

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/warmlog/warmlog/replication/internal/core"
@@ -133,7 +134,24 @@ func (w *world) awaitElection(healthy []*node, resumed func() bool) (needsForce 
 		isHopeless := w.now > w.lease.expiry+3*deadAfter && !slices.ContainsFunc(healthy, isEligible)
 		return resumed() || isHopeless
 	})
-	return w.oracle.mayNeedForce() || !slices.ContainsFunc(healthy, isEligible)
+	return w.oracle.mayNeedForce() || !slices.ContainsFunc(healthy, isEligible) || w.leaderKnowsTooFew(healthy)
+}
+
+// leaderKnowsTooFew reports whether a faulty leader has never heard of a healthy node that the others need to go on.
+func (w *world) leaderKnowsTooFew(healthy []*node) bool {
+	if w.lease.leader == nil {
+		return false
+	}
+	leader, known := w.nodeAt(w.lease.leader.Address), 0
+	for _, n := range healthy {
+		if n == leader {
+			return false
+		}
+		if leader.state.Slaves[n.name] != "" {
+			known++
+		}
+	}
+	return known < len(healthy) && known <= leader.state.Policy.Acks
 }
 
 // awaitPromotion promotes a healthy node, unless the master goes on. It reports whether the group may need force.
@@ -157,17 +175,15 @@ func (w *world) awaitPromotion(healthy []*node, resumed func() bool) (needsForce
 		}
 	}
 	return w.oracle.mayNeedForce() || len(w.nodes)-proving > max(w.minAcks, 1) || candidate.suspect ||
-		candidate.state.Incomplete > 0 || candidate.min == candidate.end()
+		candidate.state.Incomplete > 0 || candidate.min == candidate.end() ||
+		slices.ContainsFunc(healthy, func(n *node) bool { return w.hasExpiredFork(candidate, n) })
 }
 
 // forceUntil is an operator who forces promotions until a condition holds. The operator also empties the disks of nodes
 // whose logs have nothing in common with the master's.
 func (w *world) forceUntil(healthy []*node, condition func() bool) bool {
 	for round := range 8 {
-		candidate := healthy[0]
-		if i := slices.IndexFunc(healthy, func(n *node) bool { return n.process.serves }); i >= 0 {
-			candidate = healthy[i]
-		}
+		candidate := cmp.Or(serving(healthy), healthy[0])
 		for _, n := range w.nodes {
 			if round > 1 && !slices.Contains(healthy, n) {
 				n.noLease = true // the operator stops the sick nodes, which may take the lease first
@@ -177,13 +193,17 @@ func (w *world) forceUntil(healthy []*node, condition func() bool) bool {
 		if candidate.process.promote(true); w.runUntil(3*deadAfter, condition) {
 			return true
 		}
+		master := serving(append([]*node{candidate}, healthy...))
 		for _, n := range healthy {
-			if n != candidate && candidate.process.serves && isForeign(n, candidate) {
+			if master == nil || n == master {
+				continue
+			}
+			if isForeign(n, master) {
 				n.halt(func() { n.changeDisk(n.wipe) })
 				n.start(false)
 			}
-			if w.oracle.demoted && round > 0 && candidate.process.serves { // it may have been told to follow a sick node
-				n.process.demote(candidate)
+			if w.oracle.demoted && round > 0 { // it may have been told to follow a faulty node
+				n.process.demote(master)
 			}
 		}
 	}
@@ -220,13 +240,18 @@ func (w *world) directNodes() {
 	}
 }
 
-// hasExpiredFork reports whether a node has only records that the master has abandoned. Retention deletes only what
+// hasExpiredFork reports whether a node has only records that another one has abandoned. Retention deletes only what
 // readers see, so this takes a master that does not wait for slaves.
-func (w *world) hasExpiredFork() bool {
-	i := slices.IndexFunc(w.nodes, func(n *node) bool { return n.process.serves })
-	return i >= 0 && w.minAcks == 0 && slices.ContainsFunc(w.nodes, func(n *node) bool {
-		return n.min > 0 && !w.nodes[i].has(n.min-1, n.log[n.min-1].id)
-	})
+func (w *world) hasExpiredFork(n, other *node) bool {
+	return w.minAcks == 0 && n.min > 0 && !other.has(n.min-1, n.log[n.min-1].id)
+}
+
+// serving returns the first of some nodes that serves slaves, or nil.
+func serving(nodes []*node) *node {
+	if i := slices.IndexFunc(nodes, func(n *node) bool { return n.process.serves }); i >= 0 {
+		return nodes[i]
+	}
+	return nil
 }
 
 // converge is the last part of a history.
@@ -239,9 +264,10 @@ func (w *world) converge() {
 	if o.mayNeedForce() {
 		limit = 2 * deadAfter
 	}
+	isForked := func(n *node) bool { return serving(w.nodes) != nil && w.hasExpiredFork(n, serving(w.nodes)) }
 	switch {
 	case w.runUntil(limit, w.hasConverged):
-	case !o.mayNeedForce() && !w.hasConflict() && !w.hasExpiredFork():
+	case !o.mayNeedForce() && !w.hasConflict() && !slices.ContainsFunc(w.nodes, isForked):
 		w.fail(Convergence, "not without force")
 	case !w.forceUntil(w.nodes, w.hasConverged):
 		w.fail(Convergence, "not even with force")
