@@ -221,7 +221,9 @@ func TestPromotedSlaveKeepsTheInSyncCountOfItsGroup(t *testing.T) {
 	c.succeeds(c.send("Orders", 0, "x"))
 	must(t, slave.Close())
 
-	c = connect(t, open(t, plain))
+	slave = open(t, plain)
+	waitfor.Call(t, "the restarted master is ready", slave.Node().Ready)
+	c = connect(t, slave)
 	c.wantConfig("brokerRole=ASYNC_MASTER")
 	c.succeeds(c.send("Orders", 0, "x"))
 }
