@@ -226,15 +226,14 @@ func (w *world) directNodes() {
 	if !w.oracle.demoted {
 		return
 	}
-	serves := func(n *node) bool { return n.process.serves }
 	w.runFor(2 * deadAfter)
-	if !slices.ContainsFunc(w.nodes, serves) {
-		w.awaitPromotion(w.nodes, func() bool { return slices.ContainsFunc(w.nodes, serves) })
+	if serving(w.nodes) == nil {
+		w.awaitPromotion(w.nodes, func() bool { return serving(w.nodes) != nil })
 	}
-	if i := slices.IndexFunc(w.nodes, serves); i >= 0 {
+	if master := serving(w.nodes); master != nil {
 		for _, n := range w.nodes {
-			if !serves(n) && len(w.nodes[i].process.slaves) < len(w.nodes)-1 {
-				n.process.demote(w.nodes[i])
+			if !n.process.serves && len(master.process.slaves) < len(w.nodes)-1 {
+				n.process.demote(master)
 			}
 		}
 	}
