@@ -38,7 +38,7 @@ func decodeBinary(b []byte, c *Command) error {
 			err = fmt.Errorf("%w: field %d of the header has a name of %d bytes", ErrFrame, len(c.Fields), len(name))
 		}
 		if err == nil {
-			c.Fields.put(string(name), string(value))
+			c.Fields.receive(name, value)
 		}
 	}
 	return err

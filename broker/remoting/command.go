@@ -1,5 +1,7 @@
 package remoting
 
+import "slices"
+
 // Encoding is the encoding of a header.
 type Encoding byte
 
@@ -95,7 +97,7 @@ func (f Fields) Get(name string) (value string, ok bool) {
 // Set appends a field. The caller must not set a name twice.
 func (f *Fields) Set(name, value string) { *f = append(*f, Field{name, value}) }
 
-// put sets a field that was received. If a name occurs twice, the last value counts, as in RocketMQ.
+// put sets a field, or replaces its value.
 func (f *Fields) put(name, value string) {
 	for i := range *f {
 		if (*f)[i].Name == name {
@@ -105,3 +107,27 @@ func (f *Fields) put(name, value string) {
 	}
 	f.Set(name, value)
 }
+
+// receive sets a field that was received. If a name occurs twice, the last value counts, as in RocketMQ.
+//
+// The spare capacity of f has the fields of the previous header. A client repeats most names and values at the same
+// places, so receive uses those strings again instead of allocating new ones.
+func (f *Fields) receive(name, value []byte) {
+	for i := range *f {
+		if old := &(*f)[i]; len(old.Name) == len(name) && sameStart(old.Name, name) && old.Name == string(name) {
+			old.Value = string(value)
+			return
+		}
+	}
+	*f = slices.Grow(*f, 1)[:len(*f)+1]
+	field := &(*f)[len(*f)-1]
+	if field.Name != string(name) {
+		field.Name = string(name)
+	}
+	if field.Value != string(value) {
+		field.Value = string(value)
+	}
+}
+
+// sameStart compares the first bytes of two texts of equal length. It spares most comparisons a function call.
+func sameStart(a string, b []byte) bool { return len(b) == 0 || a[0] == b[0] }
