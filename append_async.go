@@ -3,9 +3,11 @@ package warmlog
 import (
 	"cmp"
 	"context"
+	"slices"
 	"sync"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/base/tasks"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -42,6 +44,8 @@ type ack struct {
 	done     func(Appended, error)
 }
 
+func (a ack) flushes() bool { return a.flush }
+
 // acks completes asynchronous appends once they are durable and enough replicas have them.
 //
 // It works in batches: one commit and one wait for replicas serve all appends that arrived during the
@@ -53,8 +57,9 @@ type acks struct {
 	spare   []ack // the empty slice of a completed batch; guarded by mu
 	bytes   int64 // of all incomplete appends; guarded by mu
 	wake    chan struct{}
+	tasks   tasks.Queue // complete the batches that wait
 
-	// last is closed when all batches so far are complete; nil before the first. Used by run, and by Close
+	// last is closed when all batches so far are complete; nil if that is known. Used by run, and by Close
 	// after run has returned.
 	last chan struct{}
 }
@@ -95,12 +100,16 @@ func (a *acks) run(ctx context.Context, s *Store) {
 			a.drain(s)
 			return
 		}
-		a.begin(s)
+		if a.begin(s); a.last == nil {
+			continue
+		}
 		delay.Reset(maxBatchDelay)
 		select {
 		case <-a.last:
+			a.last = nil
 		case <-delay.C:
 		}
+		delay.Stop()
 	}
 }
 
@@ -112,7 +121,8 @@ func (a *acks) drain(s *Store) {
 	}
 }
 
-// begin starts a batch with all appends that wait. Appends with different replicas get batches of their own.
+// begin starts a batch with all appends that wait. Appends with different replicas get batches of their own. A batch
+// that needs nothing but a write is complete when begin returns.
 func (a *acks) begin(s *Store) {
 	a.mu.Lock()
 	waiting := a.waiting
@@ -123,19 +133,33 @@ func (a *acks) begin(s *Store) {
 		for n < len(waiting) && waiting[n].replicas == waiting[0].replicas {
 			n++
 		}
-		batch, before, done := waiting[:n], a.last, make(chan struct{})
-		a.last, waiting = done, waiting[n:]
+		batch, before := waiting[:n], a.last
+		waiting = waiting[n:]
 		reuse := len(waiting) == 0 && cap(batch) <= maxPooled/64
-		go func() {
+		if before == nil && !batch[0].replicas.waits() && !slices.ContainsFunc(batch, ack.flushes) {
+			a.complete(s, batch, nil)
+			a.recycle(batch, reuse)
+			continue
+		}
+		done := make(chan struct{})
+		a.last = done
+		a.tasks.Go(func() {
 			defer close(done)
-			if a.complete(s, batch, before); reuse {
-				clear(batch)
-				a.mu.Lock()
-				defer a.mu.Unlock()
-				a.spare = batch[:0]
-			}
-		}()
+			a.complete(s, batch, before)
+			a.recycle(batch, reuse)
+		})
 	}
+}
+
+// recycle keeps the slice of a completed batch for the next one, if reuse is set.
+func (a *acks) recycle(batch []ack, reuse bool) {
+	if !reuse {
+		return
+	}
+	clear(batch)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.spare = batch[:0]
 }
 
 // complete waits until a batch is durable and its replicas have it. Once before is closed, it calls the

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/base/tasks"
 	"github.com/warmlog/warmlog/internal/files/topicwatch"
 )
 
@@ -59,7 +60,8 @@ type Waiters struct {
 	// count is the number of waiters. No wake-up is lost: Visible loads count after it has changed the
 	// queue's bounds, and Register increments it before it reads the bounds.
 	count atomic.Int64
-	calls sync.WaitGroup // goroutines that run callbacks
+	calls sync.WaitGroup // tasks that run callbacks
+	tasks tasks.Queue
 
 	mu        sync.Mutex // guards the fields below and all waiters
 	queues    map[queueName]*waitList
@@ -238,13 +240,13 @@ func (ws *Waiters) detach(w, next *waiter) *waiter {
 	return w
 }
 
-// call starts a goroutine that calls a waiter, if it is not nil, and the next ones. The caller holds mu.
+// call starts a task that calls a waiter, if it is not nil, and the next ones. The caller holds mu.
 func (ws *Waiters) call(first *waiter, cause Cause) {
 	if first == nil {
 		return
 	}
 	ws.calls.Add(1)
-	go func() {
+	ws.tasks.Go(func() {
 		defer ws.calls.Done()
 		for w := first; w != nil; w = w.next {
 			woken := Woken{cause, w.requested}
@@ -255,7 +257,7 @@ func (ws *Waiters) call(first *waiter, cause Cause) {
 			w.fn = nil // releases the memory of fn, because w can stay in deadlines
 			fn(woken)
 		}
-	}()
+	})
 }
 
 func (ws *Waiters) cancel(w *waiter) bool {
