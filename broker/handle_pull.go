@@ -65,8 +65,9 @@ func (b *Broker) pull(r *remoting.Request) {
 	}
 	p.longPolls = polls
 	p.ID = pullIDOf(r)
-	if chargeFilter(p.ticket, p.Request.Filter) == nil {
-		b.runAsync(p.ticket, p.begin) // it may wait for the disk
+	if chargeFilter(p.ticket, p.Request.Filter) == nil && p.ticket.AddMemory(goroutineBytes) == nil {
+		b.work.Add(1)
+		polls.tasks.Go(p.begin) // it may wait for the disk
 	}
 }
 
@@ -144,6 +145,7 @@ func pullIDOf(r *remoting.Request) router.PullID {
 
 // begin serves a new pull.
 func (p *pullRequest) begin() {
+	defer p.b.work.Done()
 	p.b.router.Resume(&p.Pull)
 	p.serve()
 }
@@ -272,3 +274,14 @@ type body struct{ *getmessage.Batch }
 
 func (b body) Bytes() int64  { return b.Batch.Bytes }
 func (b body) Copied() int64 { return b.Memory() }
+
+// AppendPulled appends the records. It returns false if a mapping has faulted.
+func (b body) AppendPulled(dst []byte) ([]byte, bool) {
+	err := getmessage.Guard(func() {
+		records := b.Records()
+		for i := range records {
+			dst = append(dst, records[i].Raw()...)
+		}
+	})
+	return dst, err == nil
+}

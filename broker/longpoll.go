@@ -9,11 +9,14 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/quota"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/base/tasks"
 )
 
 // longPolls are the pulls of one connection that wait for messages.
 type longPolls struct {
 	client string // id of the client in its last heartbeat; only the connection's handler uses it
+	// tasks of the connection serve its pulls.
+	tasks *tasks.Queue
 	// handling keeps the calls of Broker.handle and close apart if Options.Wrap postpones requests.
 	handling sync.Mutex
 	// copying counts the connection's pulls that read, or whose unwritten answers have records from disk.
@@ -32,7 +35,7 @@ type longPolls struct {
 func longPollsOf(c *remoting.Conn) *longPolls {
 	l, ok := c.Value.(*longPolls)
 	if !ok {
-		l = new(longPolls)
+		l = &longPolls{tasks: tasks.Of(c)}
 		c.Value = l
 	}
 	return l
@@ -65,7 +68,7 @@ func (l *longPolls) start(p *pullRequest) {
 	if !p.Waited {
 		_ = p.ticket.AddMemory(-goroutineBytes) // the goroutine ends
 	}
-	l.pulls[p] = p.b.store.Register(&p.Request, p.Deadline, func(w getmessage.Woken) { go p.wake(w) })
+	l.pulls[p] = p.b.store.Register(&p.Request, p.Deadline, p.wakeSoon)
 	p.b.traffic.AddLongPolls(1)
 }
 
@@ -75,6 +78,9 @@ func (l *longPolls) remove(p *pullRequest) {
 	defer l.mu.Unlock()
 	delete(l.pulls, p)
 }
+
+// wakeSoon starts to serve a waiting pull. It does not block.
+func (p *pullRequest) wakeSoon(w getmessage.Woken) { p.longPolls.tasks.Go(func() { p.wake(w) }) }
 
 // wake serves a waiting pull.
 func (p *pullRequest) wake(w getmessage.Woken) {
@@ -100,7 +106,7 @@ func (l *longPolls) Wake(selected clients.Pulls) {
 	defer l.mu.Unlock()
 	for p, cancel := range l.pulls {
 		if selected.Includes(p.Request.Group, p.Request.Topic, p.Request.QueueID) && cancel() {
-			go p.wake(getmessage.Woken{Cause: getmessage.Changed})
+			p.wakeSoon(getmessage.Woken{Cause: getmessage.Changed})
 		}
 	}
 }

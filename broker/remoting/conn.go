@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/warmlog/warmlog/internal/base/tasks"
 )
 
 // ErrClosed means that the connection has ended.
@@ -48,7 +50,16 @@ type Conn struct {
 
 	callMu sync.Mutex
 	calls  map[int32]chan *Command // channels of waiting calls, by opaque; nil: closed. Guarded by callMu
+
+	// The broker's pulls share this queue with the writes. So a write starts after the pulls that were ready before.
+	//lint:ignore U1000 package tasks uses it
+	taskQueue
 }
+
+// taskQueue implements tasks.Owner.
+//
+//lint:ignore U1000 package tasks uses it
+type taskQueue = tasks.Access
 
 func newConn(conn net.Conn, o *Options) *Conn {
 	c := &Conn{conn: conn, writer: conn, o: o, done: make(chan struct{}), calls: map[int32]chan *Command{}}

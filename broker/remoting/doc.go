@@ -16,8 +16,8 @@
 //
 // Each [Conn] has one goroutine that reads. It calls the handler with one request after the other, so a handler must
 // not block: it answers later, from any goroutine, with a [Ticket]. Answers are collected while more complete requests
-// are buffered, and then written by one system call. If a peer does not read its answers, its requests are not read
-// either; other connections are not affected.
+// are buffered, and then written by one system call. So are answers that become ready together. If a peer does not read
+// its answers, its requests are not read either; other connections are not affected.
 //
 // # Untrusted clients
 //
@@ -25,7 +25,8 @@
 // [Server.Counters] counts the connections that exceeded a limit. The length in a frame's prefix reserves no memory:
 // buffers grow as bytes arrive.
 //
-// Lock order: Conn.writeMu, Conn.mu, memoryLimit.mu. Conn.callMu is taken without any of them.
+// Lock order: Conn.writeMu, Conn.mu, memoryLimit.mu. Conn.callMu is taken without any of them. The lock of
+// the connection's tasks is taken last.
 //
 // Source: RemotingCommand, NettyDecoder and RocketMQSerializable of RocketMQ 4.9 and 5.3.
 package remoting

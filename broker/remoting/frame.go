@@ -72,7 +72,8 @@ type reader struct {
 	max       int                   // bytes of a frame
 	addMemory func(bytes int) error // called before buf grows, and after it was freed
 	buf       []byte
-	from, to  int // buf[from:to] is unread
+	from, to  int  // buf[from:to] is unread
+	filled    bool // the last read has filled buf, so the socket probably had more
 }
 
 const (
@@ -106,7 +107,8 @@ func (r *reader) next() ([]byte, error) {
 	return b, nil
 }
 
-// fill reads until n bytes are buffered. The buffer grows with the received bytes, not with n.
+// fill reads until n bytes are buffered. The buffer grows with the received bytes, not with n. For a peer that sends
+// many small frames it grows up to maxIdleBuffer, so that one system call reads more of them.
 func (r *reader) fill(n int) error {
 	if r.from == r.to {
 		r.from, r.to = 0, 0
@@ -115,18 +117,15 @@ func (r *reader) fill(n int) error {
 		}
 	}
 	for r.to-r.from < n {
-		if r.from+n > len(r.buf) && r.from > 0 {
+		if r.from > 0 { // only a part of one frame moves
 			copy(r.buf, r.buf[r.from:r.to])
 			r.from, r.to = 0, r.to-r.from
 		}
-		if r.to == len(r.buf) {
-			grow := max(minBuffer, min(3*len(r.buf), n))
-			if err := r.addMemory(grow); err != nil {
-				return err
-			}
-			r.buf = append(r.buf, make([]byte, grow)...)
+		if err := r.grow(n); err != nil {
+			return err
 		}
 		m, err := r.r.Read(r.buf[r.to:])
+		r.filled = r.to+m == len(r.buf)
 		if r.to += m; err != nil && r.to-r.from < n {
 			if r.to > r.from && errors.Is(err, io.EOF) {
 				err = io.ErrUnexpectedEOF
@@ -134,6 +133,24 @@ func (r *reader) fill(n int) error {
 			return err
 		}
 	}
+	return nil
+}
+
+// grow extends the buffer if it is full, or was too small for the last read. The next frame needs n bytes.
+func (r *reader) grow(n int) error {
+	var more int
+	switch {
+	case r.to == len(r.buf):
+		more = max(minBuffer, min(3*len(r.buf), n))
+	case r.filled && len(r.buf) < maxIdleBuffer:
+		more = min(len(r.buf), maxIdleBuffer-len(r.buf))
+	default:
+		return nil
+	}
+	if err := r.addMemory(more); err != nil {
+		return err
+	}
+	r.buf = append(r.buf, make([]byte, more)...)
 	return nil
 }
 

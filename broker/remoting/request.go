@@ -98,7 +98,7 @@ func (t Ticket) Answer(c *Command) error {
 }
 
 // AnswerWith sends an answer whose body is written without a copy. It waits until the peer has read the answer, so a
-// handler must not call it.
+// handler must not call it. Answers that are queued go into the same write.
 func (t Ticket) AnswerWith(c *Command, body Body) error {
 	if send, err := t.use(c); !send {
 		return err

@@ -3,8 +3,9 @@ package remoting
 import (
 	"errors"
 	"fmt"
-	"io"
 	"time"
+
+	"github.com/warmlog/warmlog/internal/base/tasks"
 )
 
 var (
@@ -152,11 +153,11 @@ func (c *Conn) IsSlow() bool {
 
 func (c *Conn) isSlowLocked() bool { return c.chunked+len(c.out) > maxUnsent }
 
-// startFlushLocked starts a goroutine that writes out, unless one is about to, or more answers may follow soon.
+// startFlushLocked starts a task that writes out, unless one is about to, or more answers may follow soon.
 func (c *Conn) startFlushLocked() {
 	if !c.flushing && !c.batching && len(c.out) > 0 {
 		c.flushing = true
-		go c.flush()
+		tasks.Of(c).Go(c.flush)
 	}
 }
 
@@ -165,29 +166,55 @@ func (c *Conn) flush() {
 	c.writeMu.Lock()
 	defer c.writeMu.Unlock()
 	c.mu.Lock()
-	b, chunks, bytes := c.out, c.chunks, c.chunked+len(c.out)
-	c.chunks, c.chunked = nil, 0
-	c.out, c.spare, c.unsentAnswers, c.flushing = c.spare[:0], nil, 0, false
-	c.changed.Signal()
+	queued := c.takeQueuedLocked()
+	c.flushing = false
 	c.mu.Unlock()
-	if bytes == 0 {
+	if queued.memory == 0 {
 		return
 	}
-	err := c.write(time.Now(), func() error {
-		for _, chunk := range chunks {
+	_ = c.writeQueued(time.Now(), queued, func(last []byte) error { // an error ends the connection
+		_, err := c.writer.Write(last)
+		return err
+	})
+}
+
+// queuedFrames are the frames that a write has taken from its connection.
+type queuedFrames struct {
+	chunks [][]byte
+	last   []byte
+	memory int // bytes that count for the connection
+}
+
+// takeQueuedLocked removes all queued frames. The caller holds writeMu, too.
+func (c *Conn) takeQueuedLocked() queuedFrames {
+	if len(c.out) == 0 && len(c.chunks) == 0 {
+		return queuedFrames{}
+	}
+	queued := queuedFrames{c.chunks, c.out, c.chunked + len(c.out)}
+	c.chunks, c.chunked = nil, 0
+	c.out, c.spare, c.unsentAnswers = c.spare[:0], nil, 0
+	c.changed.Signal()
+	return queued
+}
+
+// writeQueued writes frames that have waited since a time, and frees their memory. writeLast writes their last bytes.
+// The caller holds writeMu.
+func (c *Conn) writeQueued(since time.Time, queued queuedFrames, writeLast func([]byte) error) error {
+	err := c.write(since, func() error {
+		for _, chunk := range queued.chunks {
 			if _, err := c.writer.Write(chunk); err != nil {
 				return err
 			}
 		}
-		_, err := c.writer.Write(b)
-		return err
+		return writeLast(queued.last)
 	})
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.addMemoryLocked(-bytes)
-	if err == nil && cap(b) <= maxUnsent/16 {
-		c.spare = b
+	c.addMemoryLocked(-queued.memory)
+	if err == nil && queued.last != nil && cap(queued.last) <= chunkBytes {
+		c.spare = queued.last
 	}
+	return err
 }
 
 // write calls do, which writes frames to conn that have waited since a time. The caller holds writeMu. An error ends
@@ -203,43 +230,6 @@ func (c *Conn) write(since time.Time, do func() error) error {
 		return c.closeWith(fmt.Errorf("%w: %w", ErrClosed, err))
 	}
 	return nil
-}
-
-// Body is a body that is written without a copy, like a *getmessage.Batch.
-type Body interface {
-	// WriteFrame writes the header of a frame, then the body.
-	WriteFrame(w io.Writer, header []byte) (int64, error)
-	// Bytes returns the size of the body.
-	Bytes() int64
-	// Copied returns the bytes of memory that are in use only for this answer, until it is written.
-	Copied() int64
-}
-
-// answerWith writes an answer. It returns when all of it was written.
-func (c *Conn) answerWith(p *pendingRequest, cmd *Command, body Body) error {
-	head := AppendHead(make([]byte, 0, 512), cmd, int(body.Bytes()))
-	if !c.fits(len(head), body.Bytes()) {
-		return c.answer(p, tooLarge(cmd, len(head)+int(body.Bytes())))
-	}
-	// The time counts from here: by reading slowly, a peer must not keep the memory and the files of many bodies.
-	since, copied := time.Now(), int(body.Copied())+cap(head)
-	if err := c.addMemory(copied); err != nil {
-		c.finish(p)
-		return err
-	}
-	c.writeMu.Lock()
-	defer c.writeMu.Unlock()
-	c.mu.Lock()
-	err := c.err
-	c.mu.Unlock()
-	if err == nil {
-		err = c.write(since, func() error { _, err := body.WriteFrame(c.writer, head); return err })
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.addMemoryLocked(-copied)
-	c.finishLocked(p)
-	return err
 }
 
 // closeWith ends the connection. It returns the error of the first call.
