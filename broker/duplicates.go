@@ -64,19 +64,22 @@ func withoutDuplicates(stored []warmlog.Appended) []warmlog.Appended {
 	return slices.DeleteFunc(slices.Clone(stored), isDuplicate)
 }
 
-// retryAnswer is sendAnswer for a send with duplicates. It blocks.
-func (b *Broker) retryAnswer(c *remoting.Conn, s sendRequest, stored []warmlog.Appended, err error) *remoting.Command {
+// answerRetry is answer for a send with duplicates. It blocks.
+func (p *pendingSend) answerRetry(stored []warmlog.Appended, err error) {
+	b := p.b
 	if err != nil && !errors.Is(err, replication.ErrNotHeld) {
-		return b.sendAnswer(s, stored, err)
+		p.answer(stored, err)
+		return
 	}
-	refusal := b.adoptOriginals(c, &s, stored)
-	if refusal == nil && s.kind == traffic.KindTransaction {
-		refusal = b.transactions.CheckRetry(b.ctx, stored[0], s.topic, s.uniqueKey)
+	refusal := b.adoptOriginals(p.conn, &p.sendRequest, stored)
+	if refusal == nil && p.kind == traffic.KindTransaction {
+		refusal = b.transactions.CheckRetry(b.ctx, stored[0], p.topic, p.uniqueKey)
 	}
 	if refusal != nil {
-		return b.refuseSend(&s, refusal)
+		p.refuse(refusal)
+		return
 	}
-	return b.sendAnswer(s, stored, err)
+	p.answer(stored, err)
 }
 
 // adoptOriginals changes a send with duplicates, so that it gets the answer of the first send. That may have gone to

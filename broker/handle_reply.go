@@ -15,7 +15,8 @@ import (
 // producer. The reply is passed to that producer, and then stored. Source: ReplyMessageProcessor.
 func (b *Broker) sendReply(r *remoting.Request, answer *remoting.Command) error {
 	answer.Fields = traceFields()
-	messages, s, err := b.parseMessages(r)
+	var s sendRequest
+	messages, err := b.parseMessages(r, &s)
 	if err != nil {
 		return err
 	}

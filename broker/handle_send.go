@@ -1,11 +1,9 @@
 package broker
 
 import (
-	"errors"
 	"math/rand/v2"
 	"net"
 	"net/netip"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -19,7 +17,6 @@ import (
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/progress"
-	"github.com/warmlog/warmlog/replication"
 )
 
 // sysFlagMultiTags marks the messages of topics with the filter type MULTI_TAG. Source: MessageSysFlag.
@@ -69,84 +66,53 @@ func parseSend(c *remoting.Command) (s sendRequest, err error) {
 
 // send stores a message or a batch, and reports its answer to the forwarder. Source: SendMessageProcessor.
 func (b *Broker) send(r *remoting.Request) {
-	ticket, conn := r.Ticket(), r.Conn()
-	finish := func(answer *remoting.Command) {
-		_ = ticket.Answer(answer) // fails if the client has left
-		b.forwarder.Done()
+	p := &pendingSend{b: b, ticket: r.Ticket(), conn: r.Conn()}
+	messages, err := b.parseMessages(r, &p.sendRequest)
+	if err == nil && p.kind == traffic.KindTransaction {
+		p.appended, err = b.reserveTransaction(b.ownerOf(r), messages[0])
 	}
-	messages, s, err := b.parseMessages(r)
-	appended := func([]warmlog.Appended) {}
-	if err == nil && s.kind == traffic.KindTransaction {
-		appended, err = b.reserveTransaction(b.ownerOf(r), messages[0])
-	}
-	if err != nil {
-		finish(b.refuseSend(&s, err))
-		return
-	}
-	answer := func(stored []warmlog.Appended, err error) {
-		appended(withoutDuplicates(stored))
-		repeats := slices.ContainsFunc(stored, isDuplicate)
-		uncovered := s.kind == traffic.KindTransaction && !b.transactions.IsCovered()
-		if !s.newTopic && !uncovered && !repeats {
-			finish(b.sendAnswer(s, stored, err))
-			return
-		}
-		b.work.Go(func() { // waits for the journal, or for the disk and name servers
-			if uncovered {
-				b.transactions.Cover(b.ctx)
-			}
-			if s.newTopic {
-				b.cluster.AwaitTopics(b.ctx)
-			}
-			if repeats {
-				finish(b.retryAnswer(conn, s, stored, err))
-				return
-			}
-			finish(b.sendAnswer(s, stored, err))
-		})
-	}
-	if s.due != 0 {
-		b.sendTimer(r, messages[0], s.due, answer)
-		return
-	}
-	if len(messages) > 1 {
+	switch {
+	case err != nil:
+		p.refuse(err)
+	case p.due != 0:
+		b.sendTimer(r, messages[0], p.due, p.complete)
+	case len(messages) > 1:
 		b.work.Go(func() { // AppendAll waits for the disk and for slaves
-			answer(b.store.AppendAll(b.ctx, messages, warmlog.StoreDefault))
+			p.complete(b.store.AppendAll(b.ctx, messages, warmlog.StoreDefault))
 		})
-		return
+	default:
+		b.store.AppendAsync(messages[0], warmlog.StoreDefault, p.completeOne)
 	}
-	b.store.AppendAsync(messages[0], warmlog.StoreDefault, func(stored warmlog.Appended, err error) {
-		answer([]warmlog.Appended{stored}, err)
-	})
 }
 
-// parseMessages returns the messages of a request, ready to be stored. The body of a single message is the request's.
-func (b *Broker) parseMessages(r *remoting.Request) (all []*message.Message, s sendRequest, err error) {
-	if s, err = parseSend(&r.Command); err != nil {
-		return nil, s, err
+// parseMessages returns the messages of a request, ready to be stored, and puts its header into s. The body of a single
+// message is the request's.
+func (b *Broker) parseMessages(r *remoting.Request, s *sendRequest) (all []*message.Message, err error) {
+	if *s, err = parseSend(&r.Command); err != nil {
+		return nil, err
 	}
 	if err := b.requireMaster(); err != nil {
-		return nil, s, err
+		return nil, err
 	}
 	if !protocol.ValidTopic(s.topic) {
-		return nil, s, protocol.Refuse(remoting.InvalidParameter, "invalid topic name %q", s.topic)
+		return nil, protocol.Refuse(remoting.InvalidParameter, "invalid topic name %q", s.topic)
 	}
 	if protocol.IsInternalTopic(s.topic) {
-		return nil, s, protocol.Refuse(remoting.NoPermission, "clients must not send to topic %s", s.topic)
+		return nil, protocol.Refuse(remoting.NoPermission, "clients must not send to topic %s", s.topic)
 	}
-	topic, err := b.topicFor(&s)
+	topic, err := b.topicFor(s)
 	if err != nil {
-		return nil, s, err
+		return nil, err
 	}
 	if topic.Order && !b.permits(config.Write) {
-		return nil, s, b.notPermitted()
+		return nil, b.notPermitted()
 	}
 	if queues := max(topic.ReadQueues, topic.WriteQueues); s.queue >= queues {
-		return nil, s, protocol.Refuse(remoting.InvalidParameter, "topic %s has no queue %d, but %d queues",
+		return nil, protocol.Refuse(remoting.InvalidParameter, "topic %s has no queue %d, but %d queues",
 			s.topic, s.queue, queues)
 	}
 	if s.sysFlag&message.SysFlagInnerBatch != 0 { // consumers would decode the body as a batch
-		return nil, s, protocol.Refuse(remoting.MessageIllegal, "the message has the flag of an inner batch")
+		return nil, protocol.Refuse(remoting.MessageIllegal, "the message has the flag of an inner batch")
 	}
 	if topic.FilterType == "MULTI_TAG" {
 		s.sysFlag |= sysFlagMultiTags
@@ -165,7 +131,7 @@ func (b *Broker) parseMessages(r *remoting.Request) (all []*message.Message, s s
 	s.kind = traffic.MessageKind(m.Properties)
 	if s.batch {
 		if _, ok := protocol.RetryGroup(s.topic); ok {
-			return nil, s, protocol.Refuse(remoting.MessageIllegal, "batches cannot be sent to the retry topic %s",
+			return nil, protocol.Refuse(remoting.MessageIllegal, "batches cannot be sent to the retry topic %s",
 				s.topic)
 		}
 		s.uniqueKey = protocol.Property(m.Properties, message.PropUniqueKey)
@@ -175,25 +141,25 @@ func (b *Broker) parseMessages(r *remoting.Request) (all []*message.Message, s s
 		if err == nil {
 			err = b.checkRoom(all...)
 		}
-		return all, s, err
+		return all, err
 	}
 	b.exemptResent(&m, s.properties)
 	if err := b.accept(&m); err != nil {
-		return nil, s, err
+		return nil, err
 	}
 	// A consumer returns a message to its retry topic. That has used its room, and a refusal would block its queue.
 	_, isReturned := protocol.RetryGroup(s.topic)
 	if !isReturned {
 		if err := b.checkRoom(&m); err != nil {
-			return nil, s, err
+			return nil, err
 		}
 	}
-	err = b.prepare(&m, &s)
+	err = b.prepare(&m, s)
 	if isReturned {
 		m = *work.Fit(&m, b.o.Store.RecordCRC)
 	}
 	s.uniqueKey = protocol.Property(m.Properties, message.PropUniqueKey)
-	return []*message.Message{&m}, s, err
+	return []*message.Message{&m}, err
 }
 
 // prepare sets the unique key of a message, and redirects it if it has a delay level, begins a transaction, or was
@@ -268,75 +234,6 @@ func (b *Broker) topicFor(s *sendRequest) (progress.Topic, error) {
 	}
 	s.newTopic = true
 	return changes.EnsureTopic(b.ctx, s.topic, metadata.InheritTopic(&template, s.queues))
-}
-
-// refuseSend returns the answer to a send that the broker does not accept.
-func (b *Broker) refuseSend(s *sendRequest, err error) *remoting.Command {
-	answer := &remoting.Command{Fields: traceFields()}
-	protocol.SetError(answer, err)
-	b.countAnswer(s, answer.Code)
-	return answer
-}
-
-// sendAnswer returns the answer to a send. It has the queue of the request, even if the message was redirected.
-func (b *Broker) sendAnswer(s sendRequest, stored []warmlog.Appended, err error) *remoting.Command {
-	answer := &remoting.Command{Fields: traceFields()}
-	switch {
-	case errors.Is(err, replication.ErrNotHeld) && (len(stored) == 0 || stored[0].Size == 0):
-		answer.Code, answer.Remark = remoting.ServiceNotAvailable, err.Error() // a timer has waited for earlier ones
-	case errors.Is(err, replication.ErrNotHeld): // the message is stored
-		answer.Code, answer.Remark = remoting.FlushSlaveTimeout, err.Error()
-	case errors.Is(err, warmlog.ErrInvalid):
-		answer.Code, answer.Remark = remoting.MessageIllegal, err.Error()
-	case errors.Is(err, warmlog.ErrNoSpace), errors.Is(err, warmlog.ErrFailed), errors.Is(err, warmlog.ErrClosed), errors.Is(err, replication.ErrStarting):
-		answer.Code, answer.Remark = remoting.ServiceNotAvailable, err.Error() // producers try another broker
-	case errors.Is(err, warmlog.ErrBusy), errors.Is(err, warmlog.ErrRole):
-		answer.Code, answer.Remark = remoting.ServiceNotAvailable, err.Error() // 4.9 producers give up after SystemBusy
-	case err != nil:
-		answer.Code, answer.Remark = remoting.SystemError, err.Error()
-	}
-	b.countAnswer(&s, answer.Code)
-	if len(stored) == 0 || err != nil && answer.Code != remoting.FlushSlaveTimeout {
-		return answer
-	}
-	if written := withoutDuplicates(stored); len(written) > 0 {
-		b.traffic.AddSend(s.topic, s.kind, written)
-	}
-	b.traffic.AddDead(s.dead.Topic, s.dead.Group)
-	if s.ids == nil {
-		s.ids = b.idsOf(stored)
-	}
-	answer.Fields = append(answer.Fields, remoting.Fields{
-		{Name: "msgId", Value: strings.Join(s.ids, ",")},
-		{Name: "queueId", Value: strconv.Itoa(int(s.queue))},
-		{Name: "queueOffset", Value: strconv.FormatInt(stored[0].QueueOffset, 10)},
-	}...)
-	if s.uniqueKey != "" {
-		answer.Fields.Set("transactionId", s.uniqueKey)
-	}
-	if s.due != 0 {
-		answer.Fields.Set("recallHandle", recallHandle{s.topic, b.o.Name, s.due, s.uniqueKey}.String())
-	}
-	return answer
-}
-
-// idsOf returns the ids of messages that this broker has stored.
-func (b *Broker) idsOf(stored []warmlog.Appended) []string {
-	ids := make([]string, len(stored))
-	for i := range stored {
-		ids[i] = message.ID(b.host, stored[i].PhysicalOffset)
-	}
-	return ids
-}
-
-// region is the region of all messages. Clients without it do not trace messages.
-const region = "DefaultRegion"
-
-// traceFields returns the fields that clients need to trace messages.
-func traceFields() remoting.Fields {
-	return append(make(remoting.Fields, 0, 6),
-		remoting.Field{Name: protocol.PropRegion, Value: region},
-		remoting.Field{Name: protocol.PropTraced, Value: "true"})
 }
 
 // addrPortOf converts the address of a TCP connection.

@@ -2,7 +2,6 @@ package message
 
 import (
 	"encoding/binary"
-	"encoding/hex"
 	"net/netip"
 	"strconv"
 	"strings"
@@ -154,12 +153,22 @@ func (v *View) ID() string {
 	var b [hostV6 + 8]byte
 	n := copy(b[:], v.storeHost())
 	n += copy(b[n:], v.raw[atPhysical:atPhysical+8])
-	return strings.ToUpper(hex.EncodeToString(b[:n]))
+	return upperHex(b[:n])
 }
 
 // ID returns the message id of the record at a physical offset of a broker's log.
 func ID(host netip.AddrPort, offset int64) string {
 	var b [hostV6 + 8]byte
 	id := be.AppendUint64(appendHost(b[:0], host), uint64(offset))
-	return strings.ToUpper(hex.EncodeToString(id))
+	return upperHex(id)
+}
+
+// upperHex returns the text of an id.
+func upperHex(id []byte) string {
+	const digits = "0123456789ABCDEF"
+	text := make([]byte, 0, 2*(hostV6+8))
+	for _, c := range id {
+		text = append(text, digits[c>>4], digits[c&0xf])
+	}
+	return string(text)
 }
