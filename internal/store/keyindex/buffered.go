@@ -25,7 +25,7 @@ type pending struct {
 type Buffer struct {
 	keys   []pending
 	last   int64   // physical offset of the newest record that was added or is in the index
-	lent   bool    // searches may read keys: see Lend
+	lookup *lookup // not nil if searches may read keys: see Lend
 	hashes []int32 // reused for each record
 }
 
@@ -60,16 +60,19 @@ func (b *Buffer) IsDue() bool { return len(b.keys) >= maxBuffered }
 // Buffered are the keys that a [Buffer] had at one moment. They may be read while it gets more. The zero value has
 // none.
 type Buffered struct {
-	keys []pending
-	last int64 // physical offset of the newest record that was added
+	keys   []pending
+	last   int64   // physical offset of the newest record that was added
+	lookup *lookup // shared by all searches until the buffer loses keys
 }
 
-// Peek returns the keys. They are valid until the next Drop.
-func (b *Buffer) Peek() Buffered { return Buffered{b.keys, b.last} }
+// Peek returns the keys for a write. They are valid until the next Drop.
+func (b *Buffer) Peek() Buffered { return Buffered{b.keys, b.last, b.lookup} }
 
-// Lend returns the keys. They never change.
+// Lend returns the keys for a search. They never change.
 func (b *Buffer) Lend() Buffered {
-	b.lent = true
+	if b.lookup == nil {
+		b.lookup = new(lookup)
+	}
 	return b.Peek()
 }
 
@@ -82,8 +85,8 @@ func (b *Buffer) Drop(n int) {
 
 // keep keeps only a part of the keys.
 func (b *Buffer) keep(from, to int) {
-	if b.lent {
-		b.keys, b.lent = slices.Clone(b.keys[from:to]), false
+	if b.lookup != nil {
+		b.keys, b.lookup = slices.Clone(b.keys[from:to]), nil
 		return
 	}
 	b.keys = b.keys[:copy(b.keys, b.keys[from:to])]
@@ -101,8 +104,8 @@ func (b Buffered) covered() Range {
 func (s *search) buffered() error {
 	keys := s.q.Buffered.keys
 	read := int64(-1) // physical offset of the record that was read last, which can have the key twice
-	for i := len(keys) - 1; i >= 0 && len(s.found) <= s.q.Max; i-- {
-		k := &keys[i]
+	for n, prev := s.q.Buffered.lookup.chain(keys, s.hash); n > 0 && len(s.found) <= s.q.Max; n = prev[n-1] {
+		k := &keys[n-1]
 		if k.hash != s.hash || k.offset == read || k.offset >= s.q.LogEnd || k.store < s.q.From || k.store > s.q.To {
 			continue
 		}

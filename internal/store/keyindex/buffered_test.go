@@ -4,11 +4,13 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"sync"
 	"testing"
 
 	"pgregory.net/rapid"
 
 	"github.com/warmlog/warmlog/internal/store/keyindex"
+	"github.com/warmlog/warmlog/message"
 )
 
 // A search with the buffered keys finds what a scan finds, whatever the writer does after it has lent them. It leaves
@@ -86,3 +88,60 @@ func TestSyncCostGrowsUpToTheSlotTable(t *testing.T) {
 		t.Errorf("after a sync the cost is %d: %v", w.SyncCost(0), err)
 	}
 }
+
+// Searches share one hash table, which they extend. Each gets the results among the keys that were lent to it, in any
+// order of the searches, and after the buffer has lost keys by a write or a truncation.
+func TestSearchesShareTheLookupOfBufferedKeys(t *testing.T) {
+	dir, l := t.TempDir(), newLog()
+	w, err := keyindex.OpenWriter(dir, math.MaxInt64, keyindex.WriterOptions{Layout: keyindex.LayoutOf(4000)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer w.Close()
+	type loan struct {
+		keys keyindex.Buffered
+		want []int64
+	}
+	var loans []loan
+	var buffered []int64 // the records with the key
+	for i := range 300 {
+		v := l.views[l.put(t, now, "T", fmt.Sprint(i), fmt.Sprint("k", i%3), "")]
+		if err := w.Add(&v); err != nil {
+			t.Fatal(err)
+		}
+		if i%3 == 0 {
+			buffered = append(buffered, v.PhysicalOffset())
+		}
+		switch i {
+		case 100:
+			err, buffered = w.Flush(), nil
+		case 200:
+			err, buffered = w.Truncate(buffered[10]), buffered[:10]
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		loans = append(loans, loan{w.Buffered(), slices.Clone(buffered)})
+	}
+	noFiles := keyindex.New(t.TempDir(), nil)
+	var searches sync.WaitGroup
+	for _, step := range []int{1, 7, len(loans) - 1} {
+		searches.Go(func() {
+			for i := range loans {
+				loan := loans[i*step%len(loans)]
+				q := keyindex.Query{Topic: "T", Key: "k0", Max: 1000, LogEnd: l.end, Buffered: loan.keys}
+				got, err := noFiles.Find(t.Context(), q, recordsOf(l.views))
+				if err != nil || !slices.Equal(got.Offsets, loan.want) {
+					t.Errorf("found %v, want %v: %v", got.Offsets, loan.want, err)
+					return
+				}
+			}
+		})
+	}
+	searches.Wait()
+}
+
+// recordsOf are the records of a log for concurrent searches.
+type recordsOf map[int64]message.View
+
+func (r recordsOf) Record(off int64) (message.View, error) { return r[off], nil }
