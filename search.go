@@ -41,7 +41,8 @@ type KeyResult struct {
 }
 
 // FindByKey searches for messages by key. Each result was compared with the record's own topic, keys and store time.
-// Where the index is missing, corrupt or behind the log, the search reads the log.
+// Where the index is missing, corrupt or behind the log, the search reads the log, except for the parts that are known
+// to have no keys.
 func (s *Store) FindByKey(ctx context.Context, q KeyQuery) (*KeyResult, error) {
 	return searchRepaired(ctx, s, func() (*KeyResult, error) { return s.findByKey(ctx, q) })
 }
@@ -58,14 +59,19 @@ func (s *Store) findByKey(ctx context.Context, q KeyQuery) (*KeyResult, error) {
 		q.Max = keyindex.DefaultMax
 	}
 	query := keyindex.Query{Topic: q.Topic, Key: q.Key, From: q.From, To: q.To, Max: min(q.Max, maxResults), Trust: trust}
+	since := s.dispatch.LastRewind()
 	query.LogMin, query.LogEnd = s.log.Min(), s.log.Max()
+	if s.dispatch.Offset() < query.LogEnd && !s.readOnly {
+		s.dispatch.CatchUp() // the search would have to scan the records that have arrived since the refresh
+	}
 	query.Buffered = s.dispatch.BufferedKeys()
+	query.Keyless = s.keylessSet().Ranges()
 	known, err := s.index.Find(ctx, query, &indexRecords{store: s, ctx: ctx})
 	if err != nil {
 		return nil, err
 	}
 	s.dispatch.SuspectIndex(known.CorruptFrom)
-	f := keySearch{store: s, q: &query, found: known.Offsets, complete: known.SearchedFrom}
+	f := keySearch{store: s, q: &query, since: since, found: known.Offsets, complete: known.SearchedFrom}
 	more, err := f.scan(ctx, known.Uncovered)
 	if err != nil {
 		return nil, err
@@ -79,6 +85,14 @@ func (s *Store) findByKey(ctx context.Context, q KeyQuery) (*KeyResult, error) {
 	result := &KeyResult{Offsets: found, More: more || known.SearchedFrom > query.LogMin, Corrupt: known.Corrupt}
 	result.fillDeprecated()
 	return result, nil
+}
+
+// keylessSet returns the parts of the log that are known to have no keys.
+func (s *Store) keylessSet() *dispatch.KeylessSet {
+	if s.readOnly {
+		return &s.keyless
+	}
+	return s.dispatch.Keyless()
 }
 
 // maxResults is the largest limit of a search.
@@ -142,8 +156,9 @@ func (r *indexRecords) Record(off int64) (message.View, error) {
 type keySearch struct {
 	store    *Store
 	q        *keyindex.Query
-	found    []int64 // physical offsets in ascending order
-	complete int64   // from this physical offset on, found has all results of the index
+	since    *dispatch.Rewind // the last one before the search
+	found    []int64          // physical offsets in ascending order
+	complete int64            // from this physical offset on, found has all results of the index
 }
 
 // scan reads the ranges that the index does not cover, the newest first. It returns true if it ended early, because there
@@ -197,12 +212,17 @@ func (f *keySearch) mayMatch(seg *commitlog.Segment) bool {
 	return true
 }
 
-// scanPart reads a part of a segment.
+// scanPart reads a part of a segment. Later searches skip its records before the first key and after the last one.
 func (f *keySearch) scanPart(ctx context.Context, from, to int64) error {
 	scan := f.store.log.Scan(f.boundary(from), to, true)
 	scan.BypassCache()
+	margins := keyindex.NewMargins(keyindex.Range{From: from, To: to})
 	err := f.store.records.ReadWith(ctx, scan, to, func(v *message.View, pos int64) error {
-		if pos < from || pos >= to || !f.q.Matches(v) {
+		if pos < from || pos >= to {
+			return nil
+		}
+		margins.Record(v)
+		if !f.q.Matches(v) {
 			return nil
 		}
 		isRemoved, err := f.store.isRemoved(ctx, v)
@@ -210,16 +230,25 @@ func (f *keySearch) scanPart(ctx context.Context, from, to int64) error {
 			f.found = append(f.found, pos)
 		}
 		return err
-	}, f.store.records.FailUnreadable)
+	}, func(corruption *message.CorruptionError, begin, end int64) error {
+		margins.Corrupt(keyindex.Range{From: begin, To: end})
+		return f.store.records.FailUnreadable(corruption, begin, end)
+	})
+	if err == nil {
+		for _, r := range margins.Keyless() {
+			f.store.keylessSet().Add(r, f.since)
+		}
+	}
 	slices.Sort(f.found)
 	f.found = slices.Compact(f.found) // the index may have some of these records
 	return err
 }
 
 // boundary returns the beginning of the first record of a range, from which the range can be scanned. A range begins
-// with a segment, with a record, or one byte after the beginning of one.
+// with a segment, with a record or blank, or one byte after the beginning of a record.
 func (f *keySearch) boundary(from int64) int64 {
-	if _, _, err := f.store.log.ReadRecordCold(from, 0, nil); err == nil {
+	_, head, err := f.store.log.ReadRecordCold(from, 0, nil)
+	if err == nil || f.store.isBlank(from, head) {
 		return from
 	}
 	if v, _, err := f.store.log.ReadRecordCold(from-1, 0, nil); err == nil {

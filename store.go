@@ -76,6 +76,8 @@ type Store struct {
 	recovered recovery.Result
 	notes     notes
 
+	keyless dispatch.KeylessSet // of a read-only store: see keylessSet
+
 	// These are nil in a read-only store.
 	lock        *layout.Lock
 	reserve     *reserve.Reserve

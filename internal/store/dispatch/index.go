@@ -26,6 +26,9 @@ type indexer struct {
 	failed bool
 	// due wakes IndexLoop.
 	due chan struct{}
+	// keyless has the ranges without keys, except for the one before the collected keys.
+	keyless    KeylessSet
+	lastRewind func() *Rewind
 
 	fileMu sync.Mutex // guards writer; held during waits for the disk, so dispatch never takes it
 	writer *keyindex.Writer
@@ -75,6 +78,7 @@ func (x *indexer) addRange(ctx context.Context, from, to int64) (reached int64, 
 			x.progress(pos-from, to-from)
 		}
 		reached = pos
+		x.bridge(x.writer.Buffer(), v)
 		return x.writer.Add(v)
 	}, nil)
 	return reached, err
@@ -83,7 +87,11 @@ func (x *indexer) addRange(ctx context.Context, from, to int64) (reached int64, 
 // addLocked collects the keys of a record. The caller holds mu.
 func (x *indexer) addLocked(v *message.View) {
 	x.end = v.PhysicalOffset() + int64(v.Size())
-	if x.behind == notBehind && !x.keys.Add(v) {
+	if x.behind != notBehind {
+		return
+	}
+	x.bridge(&x.keys, v)
+	if !x.keys.Add(v) {
 		x.behind = v.PhysicalOffset()
 	}
 }
@@ -155,6 +163,8 @@ func (x *indexer) truncateLocked(off int64) error {
 
 // truncateWriterLocked is truncateLocked for the files and the collected keys alone.
 func (x *indexer) truncateWriterLocked(off int64) error {
+	x.addKeyless(x.keys.Keyless())
+	x.keyless.limit(0, off)
 	x.writer.PutBuffer(x.keys)
 	err := x.writer.Truncate(off)
 	x.keys = x.writer.TakeBuffer()
@@ -299,6 +309,7 @@ func (x *indexer) catchUp(ctx context.Context, below int64) error {
 		err = x.writer.Flush()
 	}
 	rest := x.writer.TakeBuffer()
+	x.addKeyless(rest.Keyless())
 	if err != nil { // the later keys must not be written before the missing ones
 		x.mu.Lock()
 		defer x.mu.Unlock()
@@ -312,6 +323,7 @@ func (d *Dispatcher) IndexFilledTime() int64 { return d.index.writer.FilledTime(
 
 // ExpireIndex deletes the index files whose records are no longer in the log.
 func (d *Dispatcher) ExpireIndex() error {
+	d.index.keyless.limit(d.log.Min(), math.MaxInt64)
 	return d.index.holdFiles(func() error { return d.index.writer.DeleteBelow(d.log.Min()) })
 }
 

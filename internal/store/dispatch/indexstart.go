@@ -40,7 +40,7 @@ func (r Replay) OpenIndex(ctx context.Context, start IndexStart) error {
 	d := r.d
 	x := &indexer{
 		dir: d.options.Paths.Index(), records: d.records, disabled: d.options.NoIndex,
-		behind: notBehind, progress: start.Progress, due: make(chan struct{}, 1),
+		behind: notBehind, progress: start.Progress, due: make(chan struct{}, 1), lastRewind: d.LastRewind,
 	}
 	d.index = x
 	err := d.openIndexWriter(ctx, start)
@@ -106,7 +106,7 @@ func (d *Dispatcher) openIndexWriter(ctx context.Context, start IndexStart) erro
 	}
 	x.writer, err = keyindex.OpenWriter(x.dir, end, keyindex.WriterOptions{
 		Layout: keyindex.LayoutOf(d.options.IndexEntries), Lost: lost, MayGrow: d.options.IndexMayGrow,
-		Disk: d.disk(),
+		Keyless: x.addKeyless, Disk: d.disk(),
 	})
 	return err
 }
@@ -163,20 +163,28 @@ func (d *Dispatcher) findMissingKeys(ctx context.Context, files []keyindex.Heade
 }
 
 // hasKeys reports whether a record with keys begins between the physical offsets after and to. It reads the log from
-// the record at from on. It returns false if that fails, because a rebuild would fail as well.
+// the record at from on. It returns false if that fails, because a rebuild would fail as well. If it has read
+// the whole range and found no key, searches skip the range.
 func (d *Dispatcher) hasKeys(ctx context.Context, from, after, to int64) (found bool) {
 	if max(from, after+1) >= to {
 		return false
 	}
-	done := errors.New("done")
-	_ = d.records.Read(ctx, from, to, func(v *message.View, pos int64) error {
+	done, isWhole, end := errors.New("done"), true, from
+	err := d.records.Read(ctx, from, to, func(v *message.View, pos int64) error {
 		for range v.IndexKeys() {
 			found = pos > after
 		}
 		if found {
 			return done
 		}
+		end = pos + int64(v.Size())
 		return nil
-	}, nil)
+	}, func(*message.CorruptionError, int64, int64) error {
+		isWhole = false
+		return nil
+	})
+	if err == nil && isWhole {
+		d.index.addKeyless(keyindex.Range{From: max(from, after+1), To: end})
+	}
 	return found
 }

@@ -43,25 +43,35 @@ func isCorruption(err error) bool {
 	return ok
 }
 
+// edge is the first or the last record of a file. Some of its keys may be in an adjacent file, which may be lost. So a
+// search has to read it, unless the hashes exclude its key.
+type edge struct {
+	offset int64   // physical
+	hashes []int32 // of all its keys; empty if it was not read
+}
+
 // checkOrigin compares the first and the last entry with their records, if those lie below a physical offset. A file of
 // another log is consistent in itself, and would hide the keys of its whole range.
-func (f *file) checkOrigin(records Records, end int64) error {
-	for _, n := range []int32{1, f.Header.Keys()} {
+func (f *file) checkOrigin(records Records, end int64) (edges [2]edge, _ error) {
+	for i, n := range []int32{1, f.Header.Keys()} {
 		e, err := f.entry(n)
 		if err != nil || e.Offset >= end {
-			return err
+			return edges, err
 		}
 		v, err := f.record(records, n, e)
 		switch {
 		case errors.Is(err, ErrUnreadable):
 		case err != nil:
-			return err
-		case n == 1 && v.Size() > 0 && v.StoreTimestamp() != f.Header.BeginTimestamp:
+			return edges, err
+		case v.Size() == 0:
+		case n == 1 && v.StoreTimestamp() != f.Header.BeginTimestamp:
 			const text = "begin timestamp %d, the first record has %d"
-			return f.corruption(0, ErrHeader, text, f.Header.BeginTimestamp, v.StoreTimestamp())
+			return edges, f.corruption(0, ErrHeader, text, f.Header.BeginTimestamp, v.StoreTimestamp())
+		case v.Check() == nil:
+			edges[i] = edge{e.Offset, KeyHashes(nil, &v, false)}
 		}
 	}
-	return nil
+	return edges, nil
 }
 
 // eachSlot calls visit for the slots that are not 0. It does not read the holes of the file.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sort"
 
 	"github.com/warmlog/warmlog/message"
 )
@@ -27,6 +28,8 @@ type Buffer struct {
 	last   int64   // physical offset of the newest record that was added or is in the index
 	lookup *lookup // not nil if searches may read keys: see Lend
 	hashes []int32 // reused for each record
+	// seen are the newest records that were added without a gap, and whose keys are all in the buffer.
+	seen Range
 }
 
 // NewBuffer returns a buffer for the records from a physical offset on.
@@ -47,9 +50,21 @@ func (b *Buffer) Add(v *message.View) bool {
 	for _, h := range b.hashes {
 		b.keys = append(b.keys, pending{offset: at, store: stored, hash: h})
 	}
-	b.last = at
+	if at != b.seen.To {
+		b.seen.From = at
+	}
+	b.last, b.seen.To = at, at+int64(v.Size())
 	return true
 }
+
+// End returns the physical offset at which the next record follows the last one without a gap.
+func (b *Buffer) End() int64 { return b.seen.To }
+
+// Pass declares that no record begins between End and a higher physical offset.
+func (b *Buffer) Pass(to int64) { b.seen.To = to }
+
+// Keyless returns the range without keys that precedes the buffered ones. It may be empty.
+func (b *Buffer) Keyless() Range { return b.Peek().keylessBefore(0) }
 
 // Len returns the number of keys.
 func (b *Buffer) Len() int { return len(b.keys) }
@@ -61,12 +76,12 @@ func (b *Buffer) IsDue() bool { return len(b.keys) >= maxBuffered }
 // none.
 type Buffered struct {
 	keys   []pending
-	last   int64   // physical offset of the newest record that was added
+	seen   Range   // see Buffer
 	lookup *lookup // shared by all searches until the buffer loses keys
 }
 
 // Peek returns the keys for a write. They are valid until the next Drop.
-func (b *Buffer) Peek() Buffered { return Buffered{b.keys, b.last, b.lookup} }
+func (b *Buffer) Peek() Buffered { return Buffered{b.keys, b.seen, b.lookup} }
 
 // Lend returns the keys for a search. They never change.
 func (b *Buffer) Lend() Buffered {
@@ -79,8 +94,15 @@ func (b *Buffer) Lend() Buffered {
 // Drop removes the oldest n keys, after they were written.
 func (b *Buffer) Drop(n int) {
 	if n > 0 {
+		b.seen.From = max(b.seen.From, b.keys[n-1].offset+1)
 		b.keep(n, len(b.keys))
 	}
+}
+
+// truncate forgets the records at or above a physical offset.
+func (b *Buffer) truncate(end int64) {
+	b.keep(0, sort.Search(len(b.keys), func(i int) bool { return b.keys[i].offset >= end }))
+	b.seen = Range{min(b.seen.From, end), min(b.seen.To, end)}
 }
 
 // keep keeps only a part of the keys.
@@ -92,12 +114,26 @@ func (b *Buffer) keep(from, to int) {
 	b.keys = b.keys[:copy(b.keys, b.keys[from:to])]
 }
 
-// covered returns the part of the log whose keys are all buffered. Some keys of the first record may be in a file.
+// keylessBefore returns the range without keys that ends at the record of key i, or else after the last record. It may
+// be empty.
+func (b Buffered) keylessBefore(i int) Range {
+	r := b.seen
+	if i > 0 {
+		r.From = max(r.From, b.keys[i-1].offset+1)
+	}
+	if i < len(b.keys) {
+		r.To = b.keys[i].offset
+	}
+	return r
+}
+
+// covered returns the part of the log whose keys are all buffered. It includes corrupt bytes between two keys, as the
+// range of a file does.
 func (b Buffered) covered() Range {
 	if len(b.keys) == 0 {
-		return Range{}
+		return b.seen
 	}
-	return Range{b.keys[0].offset + 1, b.last + 1}
+	return Range{min(b.seen.From, b.keys[0].offset+1), b.seen.To}
 }
 
 // buffered adds the results among the buffered keys, the newest first.

@@ -4,6 +4,7 @@
 //   - [Index.Find] searches for a key.
 //   - [Writer] adds keys, truncates the index and removes old files.
 //   - [Buffer] collects keys while the writer waits for the disk. Its process also searches these [Buffered] keys.
+//   - [Keyless] are the parts of the log that a search can skip although no file covers them.
 //   - [Index.Survey] selects the files that a writer can continue.
 //   - [Checker] compares the index with the log.
 //

@@ -35,7 +35,7 @@ type Index struct {
 	dir    string
 	reader func(*os.File) io.ReaderAt
 
-	// known has the files that were examined. A search skips [file.examine] for one that gets no more keys, and reads
+	// known has the files that were examined. A search skips [file.examine] for one that has not changed, and reads
 	// only the chain of its key. That takes 40 % less time if the file is not in the page cache.
 	mu    sync.Mutex
 	known map[string]knownFile
@@ -48,11 +48,19 @@ type knownFile struct {
 }
 
 // passed are the checks that a search has made on a file. They count until the file changes.
-type passed struct{ origin, slotsUsed atomic.Bool }
+type passed struct {
+	origin    atomic.Pointer[[2]edge]
+	slotsUsed atomic.Bool
+}
 
-// isUnchanged reports whether a file has not been written or replaced since it was examined.
-func (k *knownFile) isUnchanged(info os.FileInfo) bool {
-	return os.SameFile(k.info, info) && k.Size == info.Size() && k.info.ModTime().Equal(info.ModTime())
+// isUnchanged reports whether a file has not been written or replaced since it was examined. For one that can get more
+// keys the header decides, too: the time of a file is coarse, and misses most writes to a mapping.
+func (k *knownFile) isUnchanged(f *file, info os.FileInfo) bool {
+	if !os.SameFile(k.info, info) || k.Size != info.Size() || !k.info.ModTime().Equal(info.ModTime()) {
+		return false
+	}
+	var b [HeaderSize]byte
+	return k.full() || f.read(b[:], 0) == nil && ParseHeader(b[:]) == k.Header
 }
 
 // New returns the index in a directory, which may be missing. Searches read the files through reader; nil reads them
@@ -124,11 +132,8 @@ func (x *Index) open() (files []*file, notes []string, err error) {
 			continue // deleted since it was listed
 		}
 		old, isKnown := known[path]
-		if isKnown = isKnown && err == nil && old.isUnchanged(info); isKnown {
-			f.passed = old.passed
-		}
-		if isKnown && old.full() {
-			f.File = old.File
+		if isKnown && err == nil && old.isUnchanged(f, info) {
+			f.File, f.passed = old.File, old.passed
 		} else if f.Err = err; err == nil {
 			f.Err = f.examine()
 		}

@@ -26,6 +26,8 @@ type Query struct {
 	Trust func(Header) bool
 	// Buffered are the keys that the files may lack.
 	Buffered Buffered
+	// Keyless are parts of the log that need no search.
+	Keyless Keyless
 }
 
 // Matches reports whether a record is a result: it compares topic, key and store time.
@@ -128,7 +130,7 @@ func (x *Index) Find(ctx context.Context, q Query, records Records) (Result, err
 		return Result{}, err
 	}
 	r := Result{Offsets: s.found, SearchedFrom: s.from, CorruptFrom: s.corruptFrom}
-	r.Uncovered = uncovered(files, q.LogMin, q.LogEnd, q.Buffered.covered())
+	r.Uncovered = uncovered(files, q.LogMin, q.LogEnd, append(append(s.excluded, q.Buffered.covered()), q.Keyless...)...)
 	if len(r.Offsets) > q.Max {
 		r.Offsets = r.Offsets[:q.Max]
 		r.SearchedFrom = max(r.SearchedFrom, r.Offsets[q.Max-1])
@@ -153,6 +155,8 @@ type search struct {
 	budget  int64
 	found   []int64 // physical offsets of results, the newest first, at most q.Max+1
 	from    int64   // found is complete from this physical offset on
+	// excluded are first and last records of files, which are known not to have the key.
+	excluded []Range
 
 	corruptFrom int64 // see Result
 	isSlotEmpty bool  // in the last file
@@ -197,11 +201,19 @@ func (s *search) run(files []*file) error {
 
 // audit checks that a file whose chain was valid does not hide further keys.
 func (s *search) audit(f *file) error {
-	if !f.passed.origin.Load() {
-		if err := f.checkOrigin(s.records, s.q.LogEnd); err != nil {
+	edges := f.passed.origin.Load()
+	if edges == nil {
+		read, err := f.checkOrigin(s.records, s.q.LogEnd)
+		if err != nil {
 			return err
 		}
-		f.passed.origin.Store(true)
+		edges = &read
+		f.passed.origin.Store(edges)
+	}
+	for _, e := range edges {
+		if len(e.hashes) > 0 && !slices.Contains(e.hashes, s.hash) {
+			s.excluded = append(s.excluded, Range{e.offset, e.offset + 1})
+		}
 	}
 	if !s.isSlotEmpty || f.passed.slotsUsed.Load() {
 		return nil
@@ -295,7 +307,7 @@ func uncovered(files []*file, logMin, logEnd int64, covered ...Range) (gaps []Ra
 			covered = append(covered, r)
 		}
 	}
-	slices.SortFunc(covered, func(a, b Range) int { return cmp.Compare(a.From, b.From) })
+	slices.SortFunc(covered, inLogOrder)
 	at := logMin
 	for _, r := range append(covered, Range{logEnd, logEnd}) {
 		if from := min(r.From, logEnd); from > at {

@@ -48,7 +48,7 @@ func (x *Index) Survey(records Records, unsynced int64) (Survey, error) {
 		}
 		if f.Err == nil {
 			// An error of the log shows nothing about the file.
-			if err := f.checkOrigin(records, unsynced); isCorruption(err) {
+			if _, err := f.checkOrigin(records, unsynced); isCorruption(err) {
 				f.Err = err
 			}
 		}

@@ -38,7 +38,7 @@ func (w *Writer) truncate(end int64) error {
 		return err
 	}
 	w.closeFiles()
-	w.buf.keep(0, sort.Search(w.buf.Len(), func(i int) bool { return w.buf.keys[i].offset >= end }))
+	w.buf.truncate(end)
 	if info, err := os.Stat(w.index.dir); err == nil && !info.IsDir() { // a search takes that for an empty index
 		return fmt.Errorf("keyindex: %s: %w", w.index.dir, syscall.ENOTDIR)
 	}

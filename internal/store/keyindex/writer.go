@@ -26,6 +26,9 @@ type WriterOptions struct {
 	// all records from that physical offset on again.
 	Lost func(from int64) error
 
+	// Keyless, if set, receives the range without keys before the first key of each new file. It may be empty.
+	Keyless func(Range)
+
 	// MayGrow, if set, is called before keys are written, with the most disk space that they can take, in bytes. After
 	// an error they stay buffered.
 	MayGrow func(bytes int64) error
@@ -119,6 +122,9 @@ func (w *Writer) TakeBuffer() Buffer {
 	return taken
 }
 
+// Buffer returns the buffer of Add.
+func (w *Writer) Buffer() *Buffer { return &w.buf }
+
 // PutBuffer undoes TakeBuffer. Add, Truncate and Close need the buffer.
 func (w *Writer) PutBuffer(b Buffer) { w.buf = b }
 
@@ -133,6 +139,9 @@ func (w *Writer) Flush() error {
 // Write is Flush for the keys of a buffer that was taken. It returns how many it has written, also after an error.
 func (w *Writer) Write(b Buffered) (written int, err error) {
 	for written < len(b.keys) && w.err == nil {
+		if w.cur == nil && w.o.Keyless != nil {
+			w.o.Keyless(b.keylessBefore(written))
+		}
 		n, err := w.writeBatch(b.keys[written:])
 		if err != nil {
 			if errors.Is(err, message.ErrCorrupt) {

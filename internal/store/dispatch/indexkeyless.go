@@ -1,0 +1,89 @@
+package dispatch
+
+import (
+	"errors"
+	"sync"
+
+	"github.com/warmlog/warmlog/internal/store/keyindex"
+	"github.com/warmlog/warmlog/message"
+)
+
+// maxKeyless limits a KeylessSet. A store needs one range for each index file, and one more.
+const maxKeyless = 256
+
+// KeylessSet has the ranges of a log that are known to have no keys. Without it, each search would read the log before
+// the first key, between two index files, and after the last key. The set follows the truncations of the log. Its zero
+// value is empty, and its methods may be called concurrently.
+type KeylessSet struct {
+	mu      sync.Mutex // no other lock is taken while it is held
+	ranges  keyindex.Keyless
+	applied *Rewind // nil before the first range
+}
+
+// Add adds a range, which may be empty. since was the last rewind before the records of the range were read.
+func (k *KeylessSet) Add(r keyindex.Range, since *Rewind) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.applied == nil {
+		k.applied = since
+	}
+	k.applyRewindsLocked()
+	for rewind := since.Next(); rewind != nil; rewind = rewind.Next() {
+		r.To = min(r.To, rewind.LogEnd())
+	}
+	k.ranges = k.ranges.With(r).Largest(maxKeyless)
+}
+
+// Ranges returns the ranges. They never change.
+func (k *KeylessSet) Ranges() keyindex.Keyless {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.applyRewindsLocked()
+	return k.ranges
+}
+
+func (k *KeylessSet) applyRewindsLocked() {
+	for k.applied != nil && k.applied.Outdated() {
+		k.applied = k.applied.Next()
+		k.ranges = k.ranges.Within(0, k.applied.LogEnd())
+	}
+}
+
+// limit removes what lies outside of two physical offsets.
+func (k *KeylessSet) limit(from, to int64) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.ranges = k.ranges.Within(from, to)
+}
+
+// Keyless returns the keyless ranges of a writable store. Dispatch adds them, and so may searches.
+func (d *Dispatcher) Keyless() *KeylessSet { return &d.index.keyless }
+
+// addKeyless adds a range that the indexer has read. The caller holds one of its locks, which excludes a truncation.
+func (x *indexer) addKeyless(r keyindex.Range) { x.keyless.Add(r, x.lastRewind()) }
+
+// bridge prepares a buffer for a record that may not follow the last one directly. Usually the blank at the end of a
+// segment lies between them. Other bytes are corrupt or unread, and may turn out to be records with keys.
+func (x *indexer) bridge(b *keyindex.Buffer, v *message.View) {
+	end, at := b.End(), v.PhysicalOffset()
+	switch {
+	case end >= at:
+	case x.isBlank(end, at):
+		b.Pass(at)
+	default:
+		x.addKeyless(b.Keyless()) // the buffer forgets it
+	}
+}
+
+// isBlank reports whether a blank fills the log between two physical offsets.
+func (x *indexer) isBlank(from, to int64) bool {
+	if to%x.records.Log.SegmentSize() != 0 {
+		return false
+	}
+	_, head, err := x.records.Log.ReadRecord(from, message.BlankSize, nil)
+	if !errors.Is(err, message.ErrCorrupt) || len(head) < message.BlankSize {
+		return false
+	}
+	size, magic := message.Size(head)
+	return magic == message.MagicBlank && int64(size) == to-from
+}
