@@ -105,12 +105,11 @@ func (c *comparison) ownBroker(names string, consume func() backlog.Result) back
 
 // createTopic creates the topic of the log at a broker, and waits for its route.
 func (c *comparison) createTopic(names, broker string) {
-	queues := len(c.log.Ends)
+	remote := backlog.Dial(c, broker, 0)
+	defer remote.Close()
 	waitfor.True(c, "the topic has a route", func() bool {
-		ask(c, broker, remoting.UpdateAndCreateTopic, "", "topic", backlog.Topic, "defaultTopic", "TBW102",
-			"readQueueNums", queues, "writeQueueNums", queues, "perm", 6,
-			"topicFilterType", "SINGLE_TAG", "order", false)
-		return ask(c, names, remoting.GetRouteByTopic, "", "topic", backlog.Topic).Code == remoting.Success
+		return remote.CreateTopic(c.Context(), len(c.log.Ends)) == nil &&
+			ask(c, names, remoting.GetRouteByTopic, "", "topic", backlog.Topic).Code == remoting.Success
 	})
 }
 
@@ -152,7 +151,7 @@ func (c *comparison) against(ours backlog.Result, name string, replay func() bac
 type benchJVM struct{ *console }
 
 func newBenchJVM(b *testing.B) benchJVM {
-	consoleOf(b) // skips without Java
+	needJava(b)
 	c, err := newConsole("-Xms1g", "-Xmx1g")
 	must(b, err)
 	b.Cleanup(c.stop)

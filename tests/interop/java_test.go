@@ -48,10 +48,14 @@ func java(t testing.TB, words ...string) string {
 	return text
 }
 
-func consoleOf(t testing.TB) *console {
+func needJava(t testing.TB) {
 	if os.Getenv(classPath) == "" {
 		t.Skip("needs Java and Maven: tests/interop/run sets", classPath)
 	}
+}
+
+func consoleOf(t testing.TB) *console {
+	needJava(t)
 	shared.Do(func() {
 		shared.console, shared.err = newConsole("-Xms256m", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1")
 	})

@@ -1,18 +1,14 @@
 package interop
 
 import (
-	"context"
 	"fmt"
 	"path/filepath"
-	"strconv"
 	"testing"
-	"time"
 
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/testing/backlog"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
-	"github.com/warmlog/warmlog/message"
 )
 
 // flushedPair is a running master that waits for its slave. Both have SYNC_FLUSH.
@@ -48,9 +44,9 @@ func measurePair(b *testing.B, start func(c *comparison, slaveDir string) flushe
 		p.awaitSlave(b, n.Queues)
 		log.Evict(b)
 		copied.Evict(b)
-		master, slave := dialBroker(b, p.master), dialBroker(b, p.slave)
-		defer master.close()
-		defer slave.close()
+		master, slave := backlog.Dial(b, p.master, 1), backlog.Dial(b, p.slave, 1)
+		defer master.Close()
+		defer slave.Close()
 		n.Age(b, master)
 		return n.Measure(b, master, backlog.ReplayJob(slave, copied.Dir, copied.Readers("backlog")))
 	}
@@ -64,8 +60,8 @@ func measurePair(b *testing.B, start func(c *comparison, slaveDir string) flushe
 
 // awaitSlave waits until the master accepts a message, and the slave serves all messages.
 func (p flushedPair) awaitSlave(b *testing.B, queues int) {
-	master := dialBroker(b, p.master)
-	defer master.close()
+	master := backlog.Dial(b, p.master, 1)
+	defer master.Close()
 	producer := backlog.NewProducer(backlog.Shape{Queues: queues, Body: 16}, true, queues, 0)
 	waitfor.Success(b, "a send that the slave acknowledges", func() error {
 		return master.Send(b.Context(), producer.Next())
@@ -112,93 +108,4 @@ func realFlushedPair(c *comparison, slaveDir string) flushedPair {
 		master.call(c, "releasePages", fmt.Sprint(masterPort))
 		slave.call(c, "releasePages", fmt.Sprint(slavePort))
 	}}
-}
-
-// remoteBroker is a [backlog.Broker] that speaks RocketMQ's protocol. Its consumers ignore suggestions of another
-// broker.
-type remoteBroker struct {
-	sends, pulls *remoting.Conn
-	// suffix makes the groups new ones. After a restart, the broker would move an old one back to its saved offsets.
-	suffix string
-}
-
-func dialBroker(t testing.TB, address string) remoteBroker {
-	t.Helper()
-	dial := func() *remoting.Conn {
-		conn, err := remoting.Dial(t.Context(), address, remoting.Options{})
-		must(t, err)
-		return conn
-	}
-	return remoteBroker{dial(), dial(), strconv.FormatInt(time.Now().UnixNano(), 36)}
-}
-
-func (r remoteBroker) close() {
-	_ = r.sends.Close()
-	_ = r.pulls.Close()
-}
-
-func refusal(answer *remoting.Command) error {
-	if answer.Code == remoting.Success {
-		return nil
-	}
-	return fmt.Errorf("code %d: %s", answer.Code, answer.Remark)
-}
-
-func (r remoteBroker) Send(ctx context.Context, m *message.Message) error {
-	properties := message.AppendProperty(nil, message.PropTags, m.Tags)
-	properties = message.AppendProperty(properties, message.PropKeys, m.Keys)
-	for _, p := range m.Properties {
-		properties = message.AppendProperty(properties, p.Name, p.Value)
-	}
-	// Source of the short names: SendMessageRequestHeaderV2.
-	request := command(remoting.SendMessageV2, "", "a", "producers", "b", m.Topic, "c", "TBW102", "d", 4,
-		"e", m.QueueID, "f", 0, "g", m.BornTimestamp, "h", 0, "i", string(properties))
-	request.Body = m.Body
-	answer, err := r.sends.Call(ctx, request)
-	if err != nil {
-		return err
-	}
-	return refusal(answer)
-}
-
-func (r remoteBroker) End(ctx context.Context, queue int32) (int64, error) {
-	answer, err := r.pulls.Call(ctx, command(remoting.GetMaxOffset, "", "topic", backlog.Topic, "queueId", queue))
-	if err != nil {
-		return 0, err
-	}
-	if err := refusal(answer); err != nil {
-		return 0, err
-	}
-	return strconv.ParseInt(field(answer, "offset"), 10, 64)
-}
-
-func (r remoteBroker) Consume(ctx context.Context, group string, queue int32, at int64, use func(*message.View)) error {
-	group += r.suffix
-	const commit, suspend, subscription = 1, 2, 4 // source: PullSysFlag
-	for {
-		answer, err := r.pulls.Call(ctx, command(remoting.PullMessage, "", "consumerGroup", group,
-			"topic", backlog.Topic, "queueId", queue, "queueOffset", at, "commitOffset", at, "maxMsgNums", 32,
-			"sysFlag", commit|suspend|subscription, "suspendTimeoutMillis", 15000,
-			"subscription", "*", "subVersion", 0, "expressionType", "TAG"))
-		if err != nil {
-			return err
-		}
-		if answer.Code == remoting.TopicNotExist { // a slave of RocketMQ says so at times; its clients ask again
-			continue
-		}
-		if answer.Code != remoting.Success && field(answer, "nextBeginOffset") != fmt.Sprint(at) {
-			return refusal(answer)
-		}
-		for records := answer.Body; len(records) > 0; at++ {
-			record, err := message.Decode(records)
-			if err != nil {
-				return err
-			}
-			if record.QueueOffset() != at {
-				return fmt.Errorf("queue %d: received message %d instead of %d", queue, record.QueueOffset(), at)
-			}
-			use(&record)
-			records = records[len(record.Raw()):]
-		}
-	}
 }

@@ -124,7 +124,7 @@ func (n Neighbours) Measure(t testing.TB, broker Broker, job Job) Figures {
 	beside := phase{from: marks[0], to: marks[1]}
 
 	for name, events := range map[string]timeline{"send": tr.acked, "deliver": tr.delivered} {
-		with, without := p99(n.latencies(events, beside)), p99(n.latencies(events, alone))
+		with, without := P99(n.latencies(events, beside)), P99(n.latencies(events, alone))
 		f[name+"-p99-ms"], f[name+"-p99-alone-ms"], f[name+"-x-alone"] = with, without, with/without
 	}
 	f["of-rate"] = n.achieved(tr.acked, beside)
@@ -188,8 +188,8 @@ func (n Neighbours) shares(job Job, alone, beside flow) Figures {
 	}
 }
 
-// p99 returns the 99th percentile of sorted times in ms, or 0 if there are none.
-func p99(sorted []time.Duration) float64 {
+// P99 returns the 99th percentile of sorted times in ms, or 0 if there are none.
+func P99(sorted []time.Duration) float64 {
 	if len(sorted) == 0 {
 		return 0
 	}

@@ -77,8 +77,6 @@ public class Console {
             case "written": return Writer::written;
             case "finish": return Writer::finish;
             case "load": return Load::run;
-            case "benchSend": return Bench::send;
-            case "benchPull": return Bench::pull;
             case "memoryRatio": return CatchUp::memoryRatio;
             case "releasePages": return CatchUp::releasePages;
             case "replay": return CatchUp::replay;

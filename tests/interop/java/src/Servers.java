@@ -45,6 +45,8 @@ class Servers {
             Console.check(b.initialize(), "the broker does not start");
         }
         b.start();
+        if (store.getHaMasterAddress() != null) // 5.3.3 applies this key before the slave's client exists
+            b.getMessageStore().updateHaMasterAddress(store.getHaMasterAddress());
         running.put(w[0], b::shutdown);
         brokers.put(w[0], b);
         stores.put(w[0], b.getMessageStore());
