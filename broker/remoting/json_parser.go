@@ -25,7 +25,8 @@ func parseHeader(b []byte, c *Command) error {
 }
 
 // headerParser parses the JSON that clients write: known members, integers, and fields with valid strings, integers or
-// booleans. It takes a tenth of the time of encoding/json (BenchmarkDecode), which would be 40 % of a whole send.
+// booleans. It takes a tenth of the time of encoding/json (BenchmarkDecode), which would be 40 % of a whole send. The
+// scanners of jsontext, fastjson and gjson take two to three times as long, which would add a tenth to a send.
 type headerParser struct {
 	b   []byte
 	pos int
