@@ -18,6 +18,9 @@ type location struct {
 // on both sides of it. Otherwise the log is searched.
 func (r *reader) boundary(pos int64) (location, error) {
 	st := r.st
+	if st.min < st.max && st.firstAt > 0 && pos <= st.firstAt {
+		return location{st.min, st.firstAt}, nil
+	}
 	if st.min == st.max || pos <= st.logMin && r.at(st.min) != Filler {
 		return location{off: st.min}, r.err
 	}

@@ -54,12 +54,12 @@ func (all topicOffsets) set(p work.Position) {
 }
 
 // listReaders returns the results of Limits.Readers, and the groups of the journal that it does not name in their
-// topic, in the order of the queues. A group of one queue counts for all queues of the topic.
+// topic, queue by queue. A group of one queue counts for all queues of the topic.
 func listReaders(table *consumequeue.Table, limits Limits, journal []work.Position) []reader {
 	if limits.Readers == nil && len(journal) == 0 {
 		return nil
 	}
-	queues := table.All()
+	queues := slices.Collect(table.Each)
 	named, unnamed := topicOffsets{}, topicOffsets{}
 	for _, q := range queues {
 		for group, next := range limits.readers(q) {
@@ -101,6 +101,9 @@ func countUnread(ctx context.Context, floors *trim.Table, readers []reader, belo
 	var end int64         // after its messages below the offset
 	const unknown = -1
 	for _, r := range readers {
+		if known, ok := r.queue.Known(); ok && r.next >= known.Max { // saves the search for the queue's beginning
+			continue
+		}
 		if r.queue != q {
 			q = r.queue
 			var err error

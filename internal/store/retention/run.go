@@ -135,7 +135,11 @@ func (r *run) finish(ctx context.Context) error {
 	if _, err := r.measure(ctx); err != nil {
 		return err
 	}
-	for _, q := range o.Dispatcher.Queues().All() {
+	for q := range o.Dispatcher.Queues().Each {
+		// The last file of a queue always stays. Its next reader finds the new beginning, so an idle queue costs no read.
+		if known, ok := q.Known(); ok && known.Max <= q.FileEntries() {
+			continue
+		}
 		err := o.Host.WhileOpen(func() error {
 			_, err := q.Expire()
 			return err
