@@ -93,7 +93,10 @@ func (s *Store) stopWriting() error {
 	}
 	err = errors.Join(err, s.health.DispatchFailure(), s.dispatch.Stalled())
 	if err == nil {
-		err = s.checkpoints.Save(context.Background())
+		err = s.checkpoints.SaveLast(context.Background())
+	}
+	if err == nil {
+		s.dispatch.SealTombstones()
 	}
 	// From here on, pulls under way change no files.
 	s.dispatch.Stop()

@@ -1,7 +1,6 @@
 package warmlog
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -130,14 +129,13 @@ func (s *Store) queuesToDelete(what scope, hasWork bool) ([]*consumequeue.Queue,
 
 // usedQueues returns the queues that have a directory or a message, sorted by id.
 func (s *Store) usedQueues(what scope) []*consumequeue.Queue {
-	var queues []*consumequeue.Queue
-	for q := range s.queues.Each {
-		if what.includes(q.Topic(), q.ID()) && (q.Exists() || s.nextOffset(q) > 0) {
-			queues = append(queues, q)
-		}
+	queues := []*consumequeue.Queue{s.queues.Get(what.topic, what.id)}
+	if what.isTopic {
+		queues = s.queues.OfTopic(what.topic)
 	}
-	slices.SortFunc(queues, func(a, b *consumequeue.Queue) int { return cmp.Compare(a.ID(), b.ID()) })
-	return queues
+	return slices.DeleteFunc(queues, func(q *consumequeue.Queue) bool {
+		return q == nil || !what.includes(q.Topic(), q.ID()) || !q.Exists() && s.nextOffset(q) <= 0
+	})
 }
 
 // nextOffset returns the offset of a master's next message in a queue, or 0 if it has not numbered one.
@@ -155,14 +153,10 @@ const halfTopic = trim.HalfTopic
 
 // waitingQueues returns the queues in which messages wait for other queues, and those of the journal.
 func (s *Store) waitingQueues() []*consumequeue.Queue {
-	var queues []*consumequeue.Queue
-	for q := range s.queues.Each {
-		isJournal := q.Topic() == JournalTopic && q.ID() != work.SettingsQueue && q.ID() != work.TrimQueue
-		if isJournal || q.Topic() == message.ScheduleTopic || q.Topic() == halfTopic {
-			queues = append(queues, q)
-		}
-	}
-	return queues
+	journal := slices.DeleteFunc(s.queues.OfTopic(JournalTopic), func(q *consumequeue.Queue) bool {
+		return q.ID() == work.SettingsQueue || q.ID() == work.TrimQueue
+	})
+	return slices.Concat(journal, s.queues.OfTopic(message.ScheduleTopic), s.queues.OfTopic(halfTopic))
 }
 
 // maxAwaitedSearch limits the messages that mayBeAwaited reads.

@@ -121,8 +121,9 @@ func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 		Disk: mapfile.DiskOf(s.cache), Files: s.cache, WriteRaw: s.appendRaw, Losses: s.findLosses,
 		FindDuplicate: s.findDuplicate,
 		Queue:         s.queues.Get, NextOffset: s.nextOffset, DeletedBelow: s.dispatch.DeletedBelow,
-		IsRemoved: s.isRemoved,
-		Watchers:  topicwatch.Of(s.waiters),
+		Tombstones: s.dispatch.TombstoneSet,
+		IsRemoved:  s.isRemoved,
+		Watchers:   topicwatch.Of(s.waiters),
 	})
 	s.startLoops()
 	return s, nil

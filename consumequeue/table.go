@@ -110,13 +110,28 @@ func (t *Table) Ensure(topic string, id int32, create func() *Queue) *Queue {
 
 // IDs returns the ids of the queues of a topic that exist, in ascending order. Other topics do not add to its cost.
 func (t *Table) IDs(topic string) []int32 {
-	t.mu.Lock()
-	ids := append([]int32{0}, t.higher.of(topic)...)
-	t.mu.Unlock()
-	return slices.DeleteFunc(ids, func(id int32) bool {
+	return slices.DeleteFunc(t.possibleIDs(topic), func(id int32) bool {
 		q := t.Get(topic, id)
 		return q == nil || !q.Exists()
 	})
+}
+
+// OfTopic returns the queues of a topic, sorted by id. Unlike [Table.IDs], it includes those that do not exist.
+func (t *Table) OfTopic(topic string) []*Queue {
+	var queues []*Queue
+	for _, id := range t.possibleIDs(topic) {
+		if q := t.Get(topic, id); q != nil {
+			queues = append(queues, q)
+		}
+	}
+	return queues
+}
+
+// possibleIDs returns 0 and the other ids of a topic's queues, in ascending order.
+func (t *Table) possibleIDs(topic string) []int32 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return append([]int32{0}, t.higher.of(topic)...)
 }
 
 // resizeLocked replaces the slots by about four for each queue.

@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/store/dispatch"
 )
 
 // queueBits is the number of low bits of a [Destination] that depend on the queue.
@@ -20,8 +21,7 @@ func Destination(topic string, queue int32) int64 {
 
 // Generation returns the physical offset at which a queue or its topic was last deleted, or 0.
 func (s *State) Generation(topic string, queue int32) int64 {
-	ofQueue := s.generations[warmlog.Deletion{Topic: topic, QueueID: queue}]
-	return max(ofQueue, s.generations[warmlog.Deletion{Topic: topic, QueueID: warmlog.AllQueues}])
+	return max(s.generations.Below(topic, queue), s.generations.Below(topic, warmlog.AllQueues))
 }
 
 // Stamp returns a physical offset to store with the state of a queue. The state is deleted once [State.Generation] is
@@ -42,10 +42,7 @@ func (s *State) dropDeleted() {
 	if s.deletions == timersUnchecked {
 		applied = nil
 	}
-	s.generations, s.deletions = map[warmlog.Deletion]int64{}, count
-	for _, d := range s.j.store.Deletions() {
-		s.generations[warmlog.Deletion{Topic: d.Topic, QueueID: d.QueueID}] = d.Position
-	}
+	s.generations, s.deletions = s.j.parts.Tombstones(), count
 	s.forgetDeleted()
 	rows := s.rows
 	for k, t := range s.tables {
@@ -70,13 +67,11 @@ func (s *State) dropDeleted() {
 const timersUnchecked = math.MaxUint64
 
 // suspectTimers returns the timers that may wait for a deleted queue. It ignores the deletions in applied.
-func (s *State) suspectTimers(applied map[warmlog.Deletion]int64) (suspects []Row) {
+func (s *State) suspectTimers(applied *dispatch.TombstoneSet) (suspects []Row) {
 	deleted := map[int64]int64{} // by Destination; 0 is that of timers which have none
 	add := func(destination, position int64) { deleted[destination] = max(deleted[destination], position) }
-	for d, position := range s.generations {
-		if applied[d] == position {
-			continue
-		}
+	for _, d := range s.generations.Since(applied) {
+		position := d.Position
 		add(0, position)
 		add(Destination(d.Topic, d.QueueID), position)
 		if d.QueueID == warmlog.AllQueues {

@@ -25,6 +25,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/base/index"
+	"github.com/warmlog/warmlog/internal/store/dispatch"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
 )
@@ -71,8 +72,8 @@ type State struct {
 	// current is set in Journal.state. Any other state is private to its reader, and changes nothing outside itself.
 	current bool
 
-	generations map[warmlog.Deletion]int64 // the keys have Position 0
-	deletions   uint64                     // the store's count when generations was read
+	generations *dispatch.TombstoneSet // nil before the first dropDeleted
+	deletions   uint64                 // the store's count when generations was read
 
 	clock clock
 

@@ -210,7 +210,7 @@ func (j *journal) finish(c *child) (err error) {
 const doomedTopic = "doomed"
 
 // otherTopics are checked by the tests that write them.
-var otherTopics = []string{doomedTopic, timerTopic, warmlog.JournalTopic}
+var otherTopics = []string{doomedTopic, timerTopic, warmlog.JournalTopic, idleTopic, goneTopic}
 
 // checkStore checks that a store has all acknowledged messages that retention has not deleted, no gap in a queue,
 // and no foreign record.

@@ -246,6 +246,34 @@ var killedSteps = map[string]killedStep{
 	"backup":      {plan: plan{Job: "step backup", SegmentSize: 4 << 10}, prepare: withBackup, check: checkBackup, calls: 150},
 	"compaction":  {plan: plan{Job: "step compact", SegmentSize: 4 << 10}, prepare: withTimers, check: checkTimers, calls: 60},
 	"cut":         {plan: plan{Job: "open", SegmentSize: 4 << 10, Keys: true}, prepare: withTornTail, calls: 90},
+
+	"amended tombstones": {
+		plan: plan{Job: "step delete", Queues: doomedQueues}, prepare: withLargeTables, check: checkAmended, calls: 70,
+	},
+	"extended table": {plan: plan{Job: "step append", Messages: 30}, prepare: withLargeTables, calls: 140},
+}
+
+// withLargeTables is withDoomedTopic with so many queues and tombstones that the store writes only their changes.
+func withLargeTables(t *testing.T, p *plan) []acknowledged {
+	acks := withDoomedTopic(t, p)
+	s := storetest.Create(t, p.Dir, p.options())
+	storetest.AddQueues(t, s, idleTopic, largeTable)
+	storetest.AddTombstones(t, s, goneTopic, largeTable)
+	must(t, s.Close())
+	return acks
+}
+
+// largeTable is the number of queues of idleTopic, and of tombstones of goneTopic.
+const largeTable = 120
+
+var idleTopic, goneTopic = storetest.LongTopic("i"), storetest.LongTopic("g")
+
+// checkAmended is checkDeletion for the store of withLargeTables.
+func checkAmended(t *testing.T, p *plan, s *warmlog.Store) {
+	if n := len(s.Deletions()); n < largeTable {
+		t.Errorf("%d tombstones are left", n)
+	}
+	checkDeletion(t, p, s)
 }
 
 // fillStep opens a store and appends n messages.

@@ -142,6 +142,40 @@ func TestStoreWorksOnADiskThatStaysFull(t *testing.T) {
 	})
 }
 
+// The queue table and the file of tombstones are so large that the store writes only their changes.
+func TestLargeTablesChangeOnAFullDisk(t *testing.T) {
+	t.Parallel()
+	disktest.Each(t, func(t *testing.T, kind disktest.Kind) {
+		disk, o := kind.New(t, 16), warmlog.Options{SegmentSize: smallSegment, QueueFileSize: 20_000}
+		dir := filepath.Join(disk, "store")
+		s := storetest.Create(t, dir, o)
+		for n := range 5 { // more than the fixed part of the reserve
+			storetest.AddTombstones(t, s, fmt.Sprint(goneTopic, n), 200)
+			must(t, s.Checkpoint(t.Context()))
+		}
+		storetest.AddQueues(t, s, idleTopic, largeTable)
+		storetest.Append(t, s, "orders", 0, 0, 3000)
+		must(t, s.Checkpoint(t.Context()))
+		const deleted = 4
+		for id := range int32(deleted) {
+			fillBetweenSpends(t, s, disk)
+			must(t, errors.Join(s.DeleteQueue(t.Context(), idleTopic, id), s.Checkpoint(t.Context())))
+			if id == 1 { // the next deletion replaces the file
+				must(t, s.Close())
+				s = storetest.Create(t, dir, o)
+			}
+		}
+		fillBetweenSpends(t, s, disk)
+		deleteOldSegments(t, s)
+		must(t, s.Close())
+		s = storetest.Create(t, dir, o)
+		queues, tombstones := len(s.Queues()), len(s.Deletions())
+		if queues != largeTable-deleted+1 || tombstones != deleted {
+			t.Errorf("%d queues and %d tombstones are left", queues, tombstones)
+		}
+	})
+}
+
 // fillBetweenSpends fills a disk while a store does not spend its reserve. A checkpoint in the background would
 // otherwise free space in the middle of the filling, and lose it: no reserve holds against a concurrent writer.
 func fillBetweenSpends(t *testing.T, s *warmlog.Store, disk string) {

@@ -113,21 +113,30 @@ type Sealed struct {
 	Kind error // is wrapped by the error of a corrupt file
 }
 
-const sealedVersion = 1
+const (
+	sealedVersion = 1
+	// maxFileSize is the size of 10 million tombstones. A larger file is not read.
+	maxFileSize = 1 << 30
+)
 
 // Read decodes the value into v. The error is fs.ErrNotExist for a missing file, a *message.CorruptionError for a
 // corrupt one, and a [NewerError] for a later version.
 func (f Sealed) Read(v any) error {
-	b, err := os.ReadFile(f.Path)
+	b, err := f.readFile()
 	if err != nil {
 		return err
 	}
 	if err := CheckJSONVersion(f.Path, b, sealedVersion); err != nil {
 		return err
 	}
+	return f.decode(b, sealedVersion, v)
+}
+
+func (f Sealed) decode(b []byte, wantVersion int, v any) error {
 	var all map[string]json.RawMessage
-	if err = json.Unmarshal(b, &all); err == nil {
-		if version := string(all["version"]); version != strconv.Itoa(sealedVersion) {
+	err := json.Unmarshal(b, &all)
+	if err == nil {
+		if version := string(all["version"]); version != strconv.Itoa(wantVersion) {
 			err = fmt.Errorf("invalid version %.20q", version)
 		} else if string(all["xxhash64"]) != jsonHash(all[f.Name]) {
 			err = errors.New("checksum mismatch")
@@ -136,7 +145,7 @@ func (f Sealed) Read(v any) error {
 		}
 	}
 	if err != nil {
-		return &message.CorruptionError{File: f.Path, Err: fmt.Errorf("%w: %w", f.Kind, err)}
+		return f.corruption(0, err)
 	}
 	return nil
 }
@@ -147,6 +156,10 @@ func (f Sealed) Write(v any) error {
 	if err != nil {
 		return err
 	}
+	return f.replace(content)
+}
+
+func (f Sealed) replace(content []byte) error {
 	return Replace(f.Path, func(to *os.File) error {
 		_, err := to.Write(content)
 		return err
@@ -158,7 +171,23 @@ func (f Sealed) encode(v any) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return fmt.Appendf(nil, `{"version":%d,%q:%s,"xxhash64":%s}`, sealedVersion, f.Name, raw, jsonHash(raw)), nil
+	return f.seal(raw, sealedVersion), nil
+}
+
+func (f Sealed) seal(raw []byte, version int) []byte {
+	return fmt.Appendf(nil, `{"version":%d,%q:%s,"xxhash64":%s}`, version, f.Name, raw, jsonHash(raw))
 }
 
 func jsonHash(raw []byte) string { return strconv.Quote(strconv.FormatUint(xxhash.Sum64(raw), 16)) }
+
+// readFile is os.ReadFile with a limit.
+func (f Sealed) readFile() ([]byte, error) {
+	if info, err := os.Stat(f.Path); err == nil && info.Size() > maxFileSize {
+		return nil, f.corruption(maxFileSize, fmt.Errorf("the file has %d bytes", info.Size()))
+	}
+	return os.ReadFile(f.Path)
+}
+
+func (f Sealed) corruption(off int64, cause error) error {
+	return &message.CorruptionError{File: f.Path, Offset: off, Err: fmt.Errorf("%w: %w", f.Kind, cause)}
+}

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 )
 
@@ -42,9 +41,12 @@ func CheckVersions(s Store) error {
 	if _, err := ReadState(s.State()); errors.Is(err, ErrUnsupported) {
 		return err
 	}
-	for _, path := range []string{s.Deleted(), s.Replication(), s.Clock()} {
-		text, _ := os.ReadFile(path)
-		if err := CheckJSONVersion(path, text, sealedVersion); err != nil {
+	for _, file := range []struct {
+		path  string
+		known int
+	}{{s.Deleted(), amendableVersion}, {s.Replication(), sealedVersion}, {s.Clock(), sealedVersion}} {
+		text, _ := Sealed{Path: file.path}.readFile()
+		if err := CheckJSONVersion(file.path, text, file.known); err != nil {
 			return err
 		}
 	}

@@ -16,11 +16,17 @@ func (w *Writer) Exclusive() Exclusive {
 	return Exclusive{w}
 }
 
-// Release admits checkpoints again.
-func (x Exclusive) Release() { x.w.mu.Unlock() }
+// Release admits checkpoints again. The next one writes a whole queue table, because any queue may have changed.
+func (x Exclusive) Release() {
+	x.w.tables.forget()
+	x.w.mu.Unlock()
+}
 
 // Save is [Writer.Save], but sets no condition.
-func (x Exclusive) Save(ctx context.Context) error { return x.w.saveLocked(ctx, withIndex) }
+func (x Exclusive) Save(ctx context.Context) error {
+	x.w.tables.forget()
+	return x.w.saveLocked(ctx, withIndex)
+}
 
 // RequestFullSync makes the next sync of queues include all queue and index files, because another engine may have left
 // them unsynced.

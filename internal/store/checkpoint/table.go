@@ -24,9 +24,16 @@ import (
 //	16  …  queues: topic's length (2), topic, queue (4), first message (8), offset after the last (8),
 //	       physical offset of the log's oldest byte at that time (8)
 //	end 8  xxhash64 of all bytes before; all integers are big endian
+//
+// An extended table begins with "warmqal2" or "warmqso2". A later row there replaces an earlier one of its queue, or
+// removes it with the end -1. Its checksum covers the rows first and the head last, so that adding rows does not need
+// the earlier ones. Releases up to 0.3 take it for corrupt, and use the queue files and the log instead.
 const (
-	tableOfAll  = "warmqall"
-	tableOfSome = "warmqsom"
+	tableOfAll     = "warmqall"
+	tableOfSome    = "warmqsom"
+	extendedOfAll  = "warmqal2"
+	extendedOfSome = "warmqso2"
+	removedEnd     = -1
 
 	tableHeadSize = 16
 	tableHashSize = 8
@@ -54,53 +61,119 @@ type tableRow struct {
 	bounds consumequeue.Bounds
 }
 
+func encodeHead(magic string, dispatched int64) []byte {
+	return binary.BigEndian.AppendUint64([]byte(magic), uint64(dispatched))
+}
+
 // encodeTable encodes the bounds of queues at a dispatched position. complete is set if no queue is missing.
 func encodeTable(dispatched int64, queues *consumequeue.Table, complete bool) []byte {
-	be := binary.BigEndian
-	b := be.AppendUint64([]byte(tableOfAll), uint64(dispatched))
+	b := encodeHead(tableOfAll, dispatched)
 	for q := range queues.Each { // unsorted, because dispatch waits
-		known, ok := q.Known()
-		if !ok {
-			complete = complete && !q.Exists()
-			continue
+		bounds, hasRow, isMissing := rowOf(q)
+		complete = complete && !isMissing
+		if hasRow {
+			b = appendRow(b, q, bounds)
 		}
-		if known.Max == 0 && !q.Exists() { // deleted, or never used
-			continue
-		}
-		b = be.AppendUint16(b, uint16(len(q.Topic())))
-		b = append(b, q.Topic()...)
-		b = be.AppendUint32(b, uint32(q.ID()))
-		b = be.AppendUint64(b, uint64(known.Min))
-		b = be.AppendUint64(b, uint64(known.Max))
-		b = be.AppendUint64(b, uint64(known.LogMin))
 	}
 	if !complete {
 		copy(b, tableOfSome)
 	}
-	return be.AppendUint64(b, xxhash.Sum64(b))
+	return binary.BigEndian.AppendUint64(b, xxhash.Sum64(b))
 }
 
-// decodeTable checks an encoded table. The result refers to b.
+// encodeChanges encodes the rows that replace those of some queues. complete is set if none of them is missing.
+func encodeChanges(changed []*consumequeue.Queue, queues *consumequeue.Table) (rows []byte, complete bool) {
+	complete = true
+	for _, q := range changed {
+		bounds, hasRow, isMissing := rowOf(queues.Get(q.Topic(), q.ID())) // a new queue may have taken its name
+		complete = complete && !isMissing
+		if !hasRow {
+			bounds = consumequeue.Bounds{Max: removedEnd}
+		}
+		rows = appendRow(rows, q, bounds)
+	}
+	return rows, complete
+}
+
+// rowOf returns the bounds of a queue, which may be nil. A deleted or unused queue has no row. Neither has one whose
+// files were not read yet, which is missing in the table.
+func rowOf(q *consumequeue.Queue) (bounds consumequeue.Bounds, hasRow, isMissing bool) {
+	if q == nil {
+		return bounds, false, false
+	}
+	bounds, isKnown := q.Known()
+	return bounds, isKnown && (bounds.Max > 0 || q.Exists()), !isKnown && q.Exists()
+}
+
+func appendRow(b []byte, q *consumequeue.Queue, bounds consumequeue.Bounds) []byte {
+	be := binary.BigEndian
+	b = be.AppendUint16(b, uint16(len(q.Topic())))
+	b = append(b, q.Topic()...)
+	b = be.AppendUint32(b, uint32(q.ID()))
+	b = be.AppendUint64(b, uint64(bounds.Min))
+	b = be.AppendUint64(b, uint64(bounds.Max))
+	return be.AppendUint64(b, uint64(bounds.LogMin))
+}
+
+// extendedHash returns the checksum of an extended table, from that of its rows.
+func extendedHash(rows xxhash.Digest, head []byte) uint64 {
+	_, _ = rows.Write(head) // cannot fail
+	return rows.Sum64()
+}
+
+// decodeTable checks an encoded table. The result may refer to b.
 func decodeTable(b []byte) (*Table, error) {
 	hashAt := len(b) - tableHashSize
-	if hashAt < tableHeadSize || binary.BigEndian.Uint64(b[hashAt:]) != xxhash.Sum64(b[:hashAt]) {
+	if hashAt < tableHeadSize {
 		return nil, errTable
 	}
 	magic := string(b[:8])
-	if magic != tableOfAll && magic != tableOfSome {
-		return nil, errTable
-	}
 	t := &Table{
 		Dispatched: int64(binary.BigEndian.Uint64(b[8:])),
-		Complete:   magic == tableOfAll,
+		Complete:   magic == tableOfAll || magic == extendedOfAll,
 		rows:       b[tableHeadSize:hashAt],
+	}
+	isExtended := magic == extendedOfAll || magic == extendedOfSome
+	var hash uint64
+	switch {
+	case isExtended:
+		rows := xxhash.New()
+		_, _ = rows.Write(t.rows) // cannot fail
+		hash = extendedHash(*rows, b[:tableHeadSize])
+	case magic == tableOfAll || magic == tableOfSome:
+		hash = xxhash.Sum64(b[:hashAt])
+	default:
+		return nil, errTable
+	}
+	if binary.BigEndian.Uint64(b[hashAt:]) != hash {
+		return nil, errTable
 	}
 	for rest := t.rows; len(rest) > 0; rest = rest[rowSize(rest):] {
 		if len(rest) < rowFixedSize || len(rest) < rowSize(rest) {
 			return nil, io.ErrUnexpectedEOF
 		}
 	}
+	if isExtended {
+		t.rows = lastRows(t.rows)
+	}
 	return t, nil
+}
+
+// lastRows returns the rows of an extended table that no later one replaces or removes.
+func lastRows(rows []byte) []byte {
+	const boundsSize = 3 * 8
+	last := map[string]int{} // the bytes from a queue's last row on, by the encoded name
+	for rest := rows; len(rest) > 0; rest = rest[rowSize(rest):] {
+		last[string(rest[:rowSize(rest)-boundsSize])] = len(rest)
+	}
+	kept := make([]byte, 0, len(rows))
+	for rest := rows; len(rest) > 0; rest = rest[rowSize(rest):] {
+		row := rest[:rowSize(rest)]
+		if last[string(row[:len(row)-boundsSize])] == len(rest) && decodeRow(row).bounds.Max != removedEnd {
+			kept = append(kept, row...)
+		}
+	}
+	return kept
 }
 
 // rowSize returns the size of the row at the beginning of b.
@@ -178,20 +251,4 @@ func readTable(path string) (*Table, error) {
 		return nil, err
 	}
 	return decodeTable(b)
-}
-
-// writeTable overwrites a table in place, which needs disk space for new queues only.
-func writeTable(path string, b []byte) error {
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o644)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	if _, err := f.WriteAt(b, 0); err != nil {
-		return err
-	}
-	if err := f.Truncate(int64(len(b))); err != nil {
-		return err
-	}
-	return f.Sync()
 }

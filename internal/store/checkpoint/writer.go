@@ -55,16 +55,17 @@ type Writer struct {
 	last   atomic.Pointer[layout.Checkpoint] // RocketMQ's checkpoint file; stored with mu held
 
 	// mu is held during a checkpoint, and by an Exclusive. It guards the following fields.
-	mu        sync.Mutex
-	nextTable int      // number of the file for the next queue table
-	unsynced  []string // queue files and directories to sync
-	syncAll   bool     // another engine may have left any queue or index file unsynced
-	syncErr   error    // the failed sync after which there are no more checkpoints
+	mu       sync.Mutex
+	tables   tableFiles
+	unsynced []string // queue files and directories to sync
+	syncAll  bool     // another engine may have left any queue or index file unsynced
+	syncErr  error    // the failed sync after which there are no more checkpoints
 }
 
 // NewWriter returns a writer. Until Start, it writes only the checkpoints of SaveRecovered.
 func NewWriter(o Options) *Writer {
 	w := &Writer{options: o, reserve: o.Reserve, syncNow: make(chan struct{}, 1)}
+	w.tables.paths = o.Paths
 	o.State.reserve = w.reserve
 	w.last.Store(&w.options.Previous)
 	return w
@@ -86,7 +87,7 @@ func (w *Writer) Mode() layout.Mode { return w.options.Mode }
 func (w *Writer) KeepTable(t *Table) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.nextTable = 1 - t.number
+	w.tables.next = 1 - t.number
 }
 
 // RestoreOffset sets Offset to the position of the last run's checkpoint, which recovery has found valid.
@@ -98,6 +99,14 @@ func (w *Writer) RestoreOffset(off int64) {
 
 // Save syncs all appended and dispatched data, and records the position. It updates the condition NoCheckpoint.
 func (w *Writer) Save(ctx context.Context) error { return w.save(ctx, withIndex) }
+
+// SaveLast is Save for a store that is closing. It leaves queue tables that earlier releases read.
+func (w *Writer) SaveLast(ctx context.Context) error {
+	w.mu.Lock()
+	w.tables.forget()
+	w.mu.Unlock()
+	return w.Save(ctx)
+}
 
 // indexRule selects whether a checkpoint syncs the key index.
 type indexRule uint8
@@ -129,13 +138,16 @@ func (w *Writer) saveLocked(ctx context.Context, index indexRule) error {
 	if err != nil {
 		return err
 	}
-	if err := w.appender.Commit(ctx, c.Offset); err != nil {
-		return err
+	if err = w.appender.Commit(ctx, c.Offset); err == nil {
+		c.durable = w.appender.Durable()
+		c.mode = w.options.Mode
+		c.index = index
+		err = w.writeLocked(ctx, c)
 	}
-	c.durable = w.appender.Durable()
-	c.mode = w.options.Mode
-	c.index = index
-	return w.writeLocked(ctx, c)
+	if err != nil {
+		w.tables.forget()
+	}
+	return err
 }
 
 // SaveRecovered writes a checkpoint during recovery. The caller has synced the log up to durable, and has dispatched
@@ -143,6 +155,7 @@ func (w *Writer) saveLocked(ctx context.Context, index indexRule) error {
 func (w *Writer) SaveRecovered(ctx context.Context, durable int64, adopting bool) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	defer w.tables.forget() // recovery also changes queues that have nothing to flush
 	c, err := w.capture(ctx)
 	if err != nil {
 		return err
@@ -161,7 +174,7 @@ func (w *Writer) SaveRecovered(ctx context.Context, durable int64, adopting bool
 // content is the content of a checkpoint.
 type content struct {
 	dispatch.Position
-	table    []byte // the encoded bounds of the queues at the position
+	table    tableUpdate // the bounds of the queues at the position
 	durable  int64
 	mode     layout.Mode
 	adopting bool
@@ -172,9 +185,10 @@ type content struct {
 func (w *Writer) capture(ctx context.Context) (content, error) {
 	var c content
 	d := w.options.Dispatcher
+	w.tables.check()
 	err := d.Pause(ctx, func(at dispatch.Position) {
 		c.Position = at
-		c.table = encodeTable(at.Offset, d.Queues(), d.AllQueuesKnown())
+		c.table = w.tables.capture(d, at.Offset)
 	})
 	return c, err
 }
@@ -203,11 +217,10 @@ func (w *Writer) writeLocked(ctx context.Context, c content) error {
 		return err
 	}
 	next := advanceCheckpoint(w.Last(), c.Position, d.IndexFilledTime())
-	if err := w.reserve.Spend(func() error { return writeTable(paths.QueueTable(w.nextTable), c.table) }); err != nil {
+	if err := w.reserve.Spend(func() error { return w.tables.write(c.table) }); err != nil {
 		return err
 	}
 	w.reserve.MeasureFiles()
-	w.nextTable = 1 - w.nextTable
 	if err := w.reserve.Spend(func() error { return layout.WriteCheckpoint(paths.Checkpoint(), next) }); err != nil {
 		return err
 	}
@@ -226,6 +239,9 @@ func (w *Writer) writeLocked(ctx context.Context, c content) error {
 		return err
 	}
 	w.offset.Store(c.Offset)
+	if err := w.reserve.Spend(func() error { return w.tables.duplicate(c.table) }); err != nil {
+		w.options.Logger.Warn("cannot copy the queue table; the next checkpoint writes all of it", "error", err)
+	}
 	return nil
 }
 

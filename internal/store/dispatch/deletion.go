@@ -38,6 +38,7 @@ func (d *Dispatcher) DeleteQueues(
 ) (list []consumequeue.Deletion, pos int64, err error) {
 	d.tombstones.mu.Lock()
 	defer d.tombstones.mu.Unlock()
+	d.tombstones.current.Store(d.tombstones.get().settled()) // not in the second step, which stops appends
 	x := deletion{d: d}
 	err = x.announce(choose)
 	if err == nil {
@@ -59,17 +60,29 @@ func (d *Dispatcher) DeleteQueues(
 type deletion struct {
 	d         *Dispatcher
 	queues    []*consumequeue.Queue
-	announced positions     // the content of the file after announce, or nil
+	announced positions     // the changes of the last announce, or nil
 	written   bool          // the file may have undecided tombstones
 	saved     chan struct{} // nil before apply; closed by complete
 }
 
-// withTombstones returns the present tombstones, with one for each queue at a position, and the list of those.
-func (x *deletion) withTombstones(pos int64) (all positions, list []consumequeue.Deletion) {
+// tombstonesAt returns a tombstone for each queue.
+func (x *deletion) tombstonesAt(pos int64) (list []consumequeue.Deletion) {
 	for _, q := range x.queues {
 		list = append(list, consumequeue.Deletion{Topic: q.Topic(), QueueID: q.ID(), Position: pos})
 	}
-	return x.d.tombstones.with(list), list
+	return list
+}
+
+// inEffect returns the changes that give the announced queues the tombstones that are in effect.
+func (x *deletion) inEffect() positions {
+	changes := positions{}
+	for name := range x.announced {
+		changes[name] = absent
+		if pos, ok := x.d.tombstones.get().lookup(name); ok {
+			changes[name] = pos
+		}
+	}
+	return changes
 }
 
 // announce chooses the queues, and writes their undecided tombstones unless the file has them.
@@ -77,16 +90,17 @@ func (x *deletion) announce(choose func() ([]*consumequeue.Queue, error)) (err e
 	if x.queues, err = choose(); err != nil {
 		return err
 	}
-	all, _ := x.withTombstones(undecided)
-	if maps.Equal(all, x.announced) {
+	changes := x.inEffect()
+	maps.Copy(changes, positionsOf(x.tombstonesAt(undecided)))
+	if maps.Equal(changes, x.announced) {
 		return nil
 	}
-	replaced, err := x.d.tombstones.write(all)
-	x.written = x.written || replaced
+	x.announced = changes
+	changed, err := x.d.tombstones.write(changes)
+	x.written = x.written || changed
 	if err != nil {
 		return fmt.Errorf("delete queues: %w", err)
 	}
-	x.announced = all
 	return nil
 }
 
@@ -96,8 +110,8 @@ func (x *deletion) apply() (list []consumequeue.Deletion, pos int64) {
 	d.appender.Lock()
 	defer d.appender.Unlock()
 	pos = d.appender.End()
-	all, list := x.withTombstones(pos)
-	d.tombstones.publish(all)
+	list = x.tombstonesAt(pos)
+	d.tombstones.publish(d.tombstones.get().with(positionsOf(list)))
 	x.saved = make(chan struct{})
 	d.tombstones.saving.Store(&x.saved)
 	for i, q := range x.queues {
@@ -121,10 +135,10 @@ func (x *deletion) complete() error {
 	if !x.written {
 		return nil
 	}
-	_, err := d.tombstones.write(d.tombstones.get())
+	_, err := d.tombstones.write(x.inEffect())
 	for n := 1; mapfile.AtLimit(err) && n < maxCompletions; n++ {
 		time.Sleep(stallRetry)
-		_, err = d.tombstones.write(d.tombstones.get())
+		_, err = d.tombstones.write(x.inEffect())
 	}
 	if err != nil {
 		d.options.Health.Fail(fmt.Errorf("delete queues: %w", err))
@@ -245,6 +259,7 @@ func (d *Dispatcher) executeDeletion() {
 	for _, q := range queues {
 		delete(d.unconfirmed, q)
 		q.Clear()
+		d.noteDeleted(q)
 	}
 	d.addRewind(noTruncation, queues)
 	for _, q := range queues {

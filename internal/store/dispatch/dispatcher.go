@@ -124,7 +124,9 @@ type Dispatcher struct {
 
 	listMu  sync.Mutex            // guards the following fields
 	dirty   []*consumequeue.Queue // the next checkpoint flushes them
+	changes queueChanges
 	pending []pendingDeletion     // in order of position
+	deleted []*consumequeue.Queue // they have a tombstone, and ForgetDeleted may be able to remove them
 }
 
 // Open returns a dispatcher with the tombstones and with each queue that has a directory. The files of a queue are read
@@ -136,7 +138,7 @@ func Open(o Options) (*Dispatcher, error) {
 		records:     segments.Reader{Log: o.Log, Corrupt: o.Corrupt, DropBehind: o.DropBehind},
 		unconfirmed: map[*consumequeue.Queue]unconfirmedEntry{},
 	}
-	d.tombstones.path = o.Paths.Deleted()
+	d.tombstones.setPath(o.Paths.Deleted())
 	d.rewind.Store(&Rewind{})
 	if o.ReadOnly {
 		d.initFollower()

@@ -1,7 +1,6 @@
 package dispatch
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"io/fs"
@@ -26,8 +25,7 @@ const listInterval = time.Second
 
 // follower is the state of a read-only store that follows the writing process.
 type follower struct {
-	listed        time.Time // when the segments were last listed
-	tombstoneFile []byte    // its content at that time
+	listed time.Time // when the segments were last listed
 	// missedBelow is the physical offset below which the writer deleted records before they were dispatched here.
 	missedBelow int64
 	// registered signals that a consumer waits. It needs no lock.
@@ -172,7 +170,7 @@ var errUnfinished = errors.New("the scan is unfinished")
 // findCompleteOffset, or 0 if it has not looked.
 func (d *Dispatcher) followFiles() (complete int64, err error) {
 	f, now := &d.follower, time.Now()
-	stamps := [2]stamp{stampOf(d.options.Paths.CommitLog()), stampOf(d.tombstones.path)}
+	stamps := [2]stamp{stampOf(d.options.Paths.CommitLog()), stampOf(d.tombstones.file.Path)}
 	if now.Sub(f.listed) < listInterval && stamps == f.stamps && d.log.Max() != d.log.Limit() {
 		return 0, nil
 	}
@@ -360,22 +358,13 @@ func (d *Dispatcher) followTruncation() error {
 
 // followDeletions deletes the queues that another process has deleted.
 func (d *Dispatcher) followDeletions() error {
-	content, err := os.ReadFile(d.tombstones.path) // inode, size and time can be the same after a change
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err != nil || bytes.Equal(content, d.follower.tombstoneFile) {
-		return err
-	}
 	known := d.tombstones.get()
-	if err := d.tombstones.load(); err != nil {
+	err := d.tombstones.reload() // reads the file: inode, size and time can be the same after a change
+	if err != nil || d.tombstones.get() == known {
 		return err
 	}
-	d.follower.tombstoneFile = content
-	for _, one := range d.Tombstones() {
-		if pos, ok := known[queueOf(one)]; !ok || pos != one.Position {
-			d.scheduleTombstone(one)
-		}
+	for _, one := range d.tombstones.get().Since(known) {
+		d.scheduleTombstone(one)
 	}
 	for d.isDeletionDue(d.log.Max()) {
 		d.executeDeletion()

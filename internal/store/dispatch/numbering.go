@@ -70,6 +70,7 @@ func (d *Dispatcher) ContinueQueues(ctx context.Context, list []consumequeue.Sta
 		}
 		q.Begin(s.Offset)
 		q.SetExists()
+		d.markChanged(q)
 		moved = append(moved, q)
 	}
 	return moved, nil

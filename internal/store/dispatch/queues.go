@@ -9,6 +9,7 @@ import (
 	"unsafe"
 
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/store/health"
@@ -26,7 +27,9 @@ func (d *Dispatcher) AllQueuesKnown() bool { return d.allQueuesKnown }
 
 // EnsureQueue returns a queue. It adds one if necessary.
 func (d *Dispatcher) EnsureQueue(topic string, id int32) *consumequeue.Queue {
-	return d.queues.Ensure(topic, id, func() *consumequeue.Queue {
+	hasTombstone := false
+	q := d.queues.Ensure(topic, id, func() *consumequeue.Queue {
+		_, hasTombstone = d.tombstones.get().lookup(consumequeue.Named{Topic: topic, ID: id})
 		q := consumequeue.NewQueue(topic, id, &d.queueOptions)
 		// From the replay on, a deleted queue begins empty, although the writing process may still have its files.
 		if d.options.ReadOnly && d.foreign.Load() && d.DeletedBelow(topic, id) > 0 {
@@ -37,6 +40,10 @@ func (d *Dispatcher) EnsureQueue(topic string, id int32) *consumequeue.Queue {
 		}
 		return q
 	})
+	if hasTombstone {
+		d.noteDeleted(q)
+	}
+	return q
 }
 
 // TrimQueue returns the queue with the trim records, or nil. Each pull calls it, so it needs no lookup.
@@ -76,6 +83,11 @@ func (d *Dispatcher) openQueues() error {
 	d.tombstones.reserve = d.options.Reserve
 	if err := d.tombstones.load(); err != nil {
 		return err
+	}
+	if !d.options.ReadOnly && d.tombstones.file.HasRoom() { // the process may have died before it synced an amendment
+		if err := fsutil.Sync([]string{d.tombstones.file.Path}, d.options.Paths.Parts()); err != nil {
+			return err
+		}
 	}
 	if deleted := d.Tombstones(); !d.options.ReadOnly && len(deleted) > 0 {
 		for _, one := range deleted { // the process may have died before it removed the files
@@ -135,6 +147,14 @@ func (d *Dispatcher) markDirty(q *consumequeue.Queue) {
 	d.listMu.Lock()
 	defer d.listMu.Unlock()
 	d.dirty = append(d.dirty, q)
+	d.changes.entered = append(d.changes.entered, q)
+}
+
+// keepDirty returns queues of takeDirty to the list.
+func (d *Dispatcher) keepDirty(queues ...*consumequeue.Queue) {
+	d.listMu.Lock()
+	defer d.listMu.Unlock()
+	d.dirty = append(d.dirty, queues...)
 }
 
 // takeDirty returns the queues to flush, and empties the list.
@@ -166,12 +186,10 @@ func (d *Dispatcher) FlushQueues(below int64, unsynced []string) ([]string, erro
 		paths, left, err := q.Flush(below, unsynced)
 		unsynced = paths
 		if left {
-			d.markDirty(q)
+			d.keepDirty(q)
 		}
 		if err != nil {
-			for _, q := range dirty[i+1:] {
-				d.markDirty(q)
-			}
+			d.keepDirty(dirty[i+1:]...)
 			return unsynced, err
 		}
 	}

@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"maps"
 	"path/filepath"
 	"slices"
 	"syscall"
@@ -26,20 +27,39 @@ func (d *Dispatcher) RemoveFiles(list []consumequeue.Deletion) error {
 // ForgetDeleted removes the deleted queues without files or new messages from memory, with the directories of their
 // topics, and drops the tombstones whose records have expired. The next call repeats what this one cannot do.
 func (d *Dispatcher) ForgetDeleted() {
-	var deleted []*consumequeue.Queue
-	for name := range d.tombstones.get() {
-		if q := d.queues.Get(name.Topic, name.ID); q != nil && !q.Exists() {
-			deleted = append(deleted, q)
-		}
-	}
-	if len(deleted) > 0 {
+	if deleted := d.listDeleted(); len(deleted) > 0 {
 		removed := d.removeUnnumbered(deleted)
 		d.dropRemovedDirty()
 		d.removeDirectories(removed)
+		d.listDeleted() // drops the removed ones
 	}
 	if err := d.expireTombstones(); err != nil {
-		d.options.Logger.Warn("cannot drop expired tombstones", "file", d.tombstones.path, "error", err)
+		d.options.Logger.Warn("cannot drop expired tombstones", "file", d.tombstones.file.Path, "error", err)
 	}
+}
+
+// noteDeleted passes a queue with a tombstone to ForgetDeleted, after it was cleared or has entered the table.
+func (d *Dispatcher) noteDeleted(q *consumequeue.Queue) {
+	if d.options.ReadOnly {
+		return
+	}
+	d.listMu.Lock()
+	defer d.listMu.Unlock()
+	d.deleted = append(d.deleted, q)
+}
+
+// listDeleted returns the queues of noteDeleted that are in the table and have no new message. It drops the others.
+func (d *Dispatcher) listDeleted() []*consumequeue.Queue {
+	d.listMu.Lock()
+	defer d.listMu.Unlock()
+	kept := map[*consumequeue.Queue]bool{}
+	for _, q := range d.deleted {
+		if !q.Exists() && d.queues.Get(q.Topic(), q.ID()) == q {
+			kept[q] = true
+		}
+	}
+	d.deleted = slices.Collect(maps.Keys(kept))
+	return slices.Clone(d.deleted)
 }
 
 // ForgetUnused removes those queues of a refused append from memory that have no message and no files. Some may be nil.

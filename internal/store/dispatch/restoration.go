@@ -3,7 +3,6 @@ package dispatch
 import (
 	"context"
 	"fmt"
-	"maps"
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
@@ -24,18 +23,19 @@ func (d *Dispatcher) ReplaceTombstones(
 ) error {
 	d.CatchUp()
 	t := &d.tombstones
-	old, next := t.get(), positions{}
-	maps.Copy(next, old)
+	old, changes := t.get(), positions{}
 	for _, one := range list {
-		if at := max(one.Position, old[queueOf(one)]); at > d.offset.Load() {
+		if at := max(one.Position, old.Below(one.Topic, one.QueueID)); at > d.offset.Load() {
 			return fmt.Errorf("%w: the tombstone of %s/%d is at %d", commitlog.ErrBeyond, one.Topic, one.QueueID, at)
 		}
-		if next[queueOf(one)] = one.Position; one.Position == 0 {
-			delete(next, queueOf(one))
+		if changes[queueOf(one)] = one.Position; one.Position == 0 {
+			changes[queueOf(one)] = absent
 		}
 	}
 	err := d.whileStopped(func() error {
-		t.current.Store(&next)
+		t.mu.Lock()
+		t.current.Store(t.get().with(changes))
+		t.mu.Unlock()
 		return d.refillLocked(ctx, list)
 	})
 	if err == nil {
@@ -44,10 +44,10 @@ func (d *Dispatcher) ReplaceTombstones(
 	t.mu.Lock() // not before: a checkpoint drops expired tombstones
 	defer t.mu.Unlock()
 	if err == nil {
-		err = t.save(t.get())
+		err = t.saveAll(t.get())
 	}
 	if err != nil {
-		t.current.Store(&old)
+		t.current.Store(old)
 	}
 	return err
 }
@@ -63,6 +63,7 @@ func (d *Dispatcher) refillLocked(ctx context.Context, list []consumequeue.Delet
 		if q := d.queues.Get(one.Topic, one.QueueID); q != nil {
 			delete(d.unconfirmed, q)
 			q.Clear()
+			d.noteDeleted(q)
 			emptied = append(emptied, q)
 		}
 	}

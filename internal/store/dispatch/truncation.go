@@ -85,7 +85,9 @@ func (d *Dispatcher) clearLocked(ctx context.Context, deleteLog func() error) er
 	if err := d.index.truncateLocked(0); err != nil {
 		return err
 	}
-	return d.tombstones.save(positions{})
+	d.tombstones.mu.Lock()
+	defer d.tombstones.mu.Unlock()
+	return d.tombstones.saveAll(emptySet())
 }
 
 func (d *Dispatcher) setNextOffset(q *consumequeue.Queue, off int64) {

@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/files/reserve"
 	"github.com/warmlog/warmlog/internal/files/topicwatch"
+	"github.com/warmlog/warmlog/internal/store/dispatch"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/repair"
 	"github.com/warmlog/warmlog/internal/store/retention"
@@ -46,6 +47,8 @@ type Parts struct {
 	IsRemoved func(context.Context, *message.View) (bool, error)
 	// DeletedBelow returns the physical offset of the last deletion of a queue, or 0.
 	DeletedBelow func(topic string, id int32) int64
+	// Tombstones returns the present tombstones, at a cost that does not depend on their number.
+	Tombstones func() *dispatch.TombstoneSet
 	// Watchers are the readers of whole topics.
 	Watchers *topicwatch.Topics
 	// WriteRaw is warmlog.Replica.AppendRaw without its wait for a sync.

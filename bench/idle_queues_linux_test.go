@@ -1,0 +1,80 @@
+package bench
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/schedule"
+)
+
+const idleSegment = 1 << 20
+
+// BenchmarkBesideIdle times three operations on one queue, in a store with a scheduler, N idle queues and N tombstones.
+// Each has a fixed number of rounds, and reports the means, so that rare rewrites count.
+func BenchmarkBesideIdle(b *testing.B) {
+	for _, n := range []int{1000, 100_000} {
+		b.Run(fmt.Sprint("queues=", n), func(b *testing.B) {
+			ctx, s := b.Context(), openIdle(b, scaled(n))
+			add := func(topic string, size int) {
+				_, err := s.Append(ctx, &message.Message{Topic: topic, Body: make([]byte, size)})
+				check(b, err)
+				check(b, s.Dispatch(ctx))
+			}
+			measureIdle(b, "queue", 500, func() { add("reply", 0) }, func() error { return s.DeleteTopic(ctx, "reply") })
+			measureIdle(b, "checkpoint", 100, func() { add("orders", 0) }, func() error { return s.Checkpoint(ctx) })
+			fill := func() {
+				add("orders", idleSegment*2/3)
+				add("orders", idleSegment*2/3)
+				check(b, s.Checkpoint(ctx))
+			}
+			measureIdle(b, "segment", 4, fill, func() error { return deleteOldest(b, s) })
+			b.ReportMetric(0, "ns/op")
+		})
+	}
+}
+
+// openIdle returns a store with n idle queues, whose messages begin in the first segment, and n later tombstones.
+func openIdle(b *testing.B, n int) *warmlog.Store {
+	o := warmlog.Options{SegmentSize: idleSegment, NoIndex: true, Retention: warmlog.Retention{Interval: time.Hour}}
+	s := storetest.Create(b, b.TempDir(), o)
+	storetest.AddQueues(b, s, "devices", n)
+	storetest.AddTombstones(b, s, "sessions", n)
+	check(b, s.Checkpoint(b.Context()))
+	scheduler, err := schedule.Open(s, schedule.Options{})
+	check(b, err)
+	b.Cleanup(func() { check(b, scheduler.Close()) })
+	return s
+}
+
+// deleteOldest makes retention delete one segment.
+func deleteOldest(b *testing.B, s *warmlog.Store) error {
+	begin, end := s.Bounds()
+	check(b, s.SetRetention(warmlog.Retention{MaxBytes: end - begin - idleSegment - 1, Interval: time.Hour}))
+	if _, err := s.Retain(b.Context()); err != nil {
+		return err
+	}
+	if now, _ := s.Bounds(); now != begin+idleSegment {
+		return fmt.Errorf("the log begins at %d, before it began at %d", now, begin)
+	}
+	return s.SetRetention(warmlog.Retention{Interval: time.Hour})
+}
+
+// measureIdle reports the mean time, written bytes and reads of an operation, without its preparation.
+func measureIdle(b *testing.B, name string, rounds int, prepare func(), operation func() error) {
+	rounds = repeats(rounds)
+	var took time.Duration
+	var written, reads int64
+	for range rounds {
+		prepare()
+		written += storetest.Written(b, func() {
+			reads += storetest.Cost(b, func() { took += timed(func() { check(b, operation()) }) }).Calls
+		})
+	}
+	b.ReportMetric(float64(took.Microseconds())/float64(rounds), name+"-µs")
+	b.ReportMetric(float64(written)/float64(rounds), name+"-B")
+	b.ReportMetric(float64(reads)/float64(rounds), name+"-reads")
+}

@@ -1,0 +1,36 @@
+package dispatch
+
+import (
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"github.com/warmlog/warmlog/consumequeue"
+)
+
+func TestTombstoneSetMatchesAMap(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	set, model := emptySet(), positions{}
+	for step := range 2000 {
+		earlier, before := set, maps.Clone(model)
+		name, pos := consumequeue.Named{Topic: "orders", ID: random.Int32N(200)}, random.Int64N(5)+absent
+		set = set.with(positions{name: pos}).settled()
+		if model[name] = pos; pos == absent {
+			delete(model, name)
+		}
+		added := positions{}
+		if was, ok := before[name]; pos != absent && (!ok || was != pos) {
+			added[name] = pos
+		}
+		_, has := set.lookup(name)
+		switch {
+		case !maps.Equal(maps.Collect(set.all), model), has != (pos != absent), pos != absent && set.lowest > pos:
+			t.Fatalf("step %d: %+v, want %v", step, set, model)
+		case !maps.Equal(maps.Collect(earlier.all), before):
+			t.Fatalf("step %d has changed the earlier set", step)
+		case !slices.Equal(set.Since(earlier), sortedDeletions(maps.All(added))):
+			t.Fatalf("step %d: %v are new, want %v", step, set.Since(earlier), added)
+		}
+	}
+}
