@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"sync"
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/internal/files/layout"
@@ -66,7 +67,9 @@ func (s *Store) findByKey(ctx context.Context, q KeyQuery) (*KeyResult, error) {
 	}
 	query.Buffered = s.dispatch.BufferedKeys()
 	query.Keyless = s.keylessSet().Ranges()
-	known, err := s.index.Find(ctx, query, &indexRecords{store: s, ctx: ctx})
+	buf := recordBuffers.Get().(*[recordBufferSize]byte)
+	defer recordBuffers.Put(buf)
+	known, err := s.index.Find(ctx, query, &indexRecords{store: s, ctx: ctx, all: dispatch.IndexRecords{Buf: buf[:]}})
 	if err != nil {
 		return nil, err
 	}
@@ -94,6 +97,11 @@ func (s *Store) keylessSet() *dispatch.KeylessSet {
 	}
 	return s.dispatch.Keyless()
 }
+
+// recordBuffers hold the first read of a record. A new buffer would be a fifth of the time of a search in memory.
+var recordBuffers = sync.Pool{New: func() any { return new([recordBufferSize]byte) }}
+
+const recordBufferSize = 4096
 
 // maxResults is the largest limit of a search.
 const maxResults = 1 << 30

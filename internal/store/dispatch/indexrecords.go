@@ -13,13 +13,13 @@ import (
 // IndexRecords reads the records to which index entries refer. It is not safe for concurrent use.
 type IndexRecords struct {
 	Log *commitlog.Log
-	buf []byte
+	Buf []byte // for the next read; it grows as needed
 }
 
 // Record implements [keyindex.Records].
 func (r *IndexRecords) Record(off int64) (message.View, error) {
-	v, buf, err := r.Log.ReadRecord(off, 0, r.buf)
-	r.buf = buf
+	v, buf, err := r.Log.ReadRecord(off, 0, r.Buf)
+	r.Buf = buf
 	switch {
 	case errors.Is(err, commitlog.ErrGone), errors.Is(err, commitlog.ErrBeyond):
 		err = fmt.Errorf("%w: %w", keyindex.ErrGone, err)
