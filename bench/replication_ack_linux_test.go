@@ -33,26 +33,30 @@ func percentiles(b *testing.B, name string, times, floor []time.Duration) {
 	}
 }
 
-// BenchmarkReplicationAck appends messages of 1 KiB, each acknowledged by a slave. The floor is a round trip of
-// 1 KiB over TCP.
-func BenchmarkReplicationAck(b *testing.B) {
-	ctx := context.Background()
-	store, err := warmlog.Open(filepath.Join(b.TempDir(), "master"), warmlog.Options{SegmentSize: copiedSegment(), Role: getmessage.Slave})
-	check(b, err)
-	defer store.Close()
-	node, err := replication.Start(store, replication.Options{Name: "master", Listen: "127.0.0.1:0", Acks: 1, AckTimeout: time.Minute})
-	check(b, err)
-	defer node.Close()
-	slave, err := warmlog.Open(filepath.Join(b.TempDir(), "slave"), warmlog.Options{SegmentSize: copiedSegment(), Role: getmessage.Slave})
-	check(b, err)
-	defer slave.Close()
-	second, err := replication.Start(slave, replication.Options{Name: "slave", Master: replication.At(node.Address().String())})
-	check(b, err)
-	defer second.Close()
+// confirmed returns a master whose appends wait for its slave.
+func confirmed(b *testing.B) *warmlog.Store {
+	start := func(o replication.Options) (*warmlog.Store, *replication.Node) {
+		store, err := warmlog.Open(b.TempDir(), warmlog.Options{SegmentSize: copiedSegment(), Role: getmessage.Slave})
+		check(b, err)
+		b.Cleanup(func() { check(b, store.Close()) })
+		node, err := replication.Start(store, o)
+		check(b, err)
+		b.Cleanup(func() { check(b, node.Close()) })
+		return store, node
+	}
+	store, node := start(replication.Options{Name: "master", Listen: "127.0.0.1:0", Acks: 1, AckTimeout: time.Minute})
+	start(replication.Options{Name: "slave", Master: replication.At(node.Address().String())})
 	waitfor.State(b, "an eligible slave", func() ([]replication.Slave, bool) {
 		all := node.Status().Slaves
 		return all, len(all) > 0 && all[0].Eligible
 	})
+	return store
+}
+
+// BenchmarkReplicationAck appends messages of 1 KiB, each acknowledged by a slave. The floor is a round trip of
+// 1 KiB over TCP.
+func BenchmarkReplicationAck(b *testing.B) {
+	ctx, store := context.Background(), confirmed(b)
 	ping, end := pinged(b)
 	defer end()
 	m := &message.Message{Topic: topic, Body: make([]byte, bodySize)}
