@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -36,6 +37,11 @@ type Ends struct {
 func (a *Appender) ReadRaw(off int64, b []byte) (int, error) {
 	if off == a.Written() {
 		return 0, nil
+	}
+	if a.Written() > a.watermark.limit.Load() { // the follower will acknowledge this end
+		a.watermark.mu.Lock()
+		a.noteEnd()
+		a.watermark.mu.Unlock()
 	}
 	b, err := a.log.read(b, off, int64(len(b)), a.Written, a.log.unlessFresh(off, paced))
 	return len(b), err
@@ -198,6 +204,33 @@ type watermark struct {
 	// open is the part of a batch that boundary has read, or it would read a large batch again for each new limit.
 	// Guarded by mu.
 	open struct{ from, to int64 }
+	// ends are some ends of whole batches above the high watermark, in ascending order. A limit is usually one of them,
+	// because followers acknowledge what they were sent. boundary then reads nothing. Guarded by mu.
+	ends []int64
+}
+
+// maxEnds limits watermark.ends, which grows while the limit stands still.
+const maxEnds = 64
+
+// noteEnd adds the end of the last whole batch to watermark.ends, if the limit hides it. The caller holds watermark.mu.
+func (a *Appender) noteEnd() {
+	if len(a.log.Segments()) == 0 { // the log can still begin anywhere
+		return
+	}
+	w, end := &a.watermark, a.Whole()
+	if n := len(w.ends); end > w.limit.Load() && (n == 0 || n < maxEnds && w.ends[n-1] < end) {
+		w.ends = append(w.ends, end)
+	}
+}
+
+// takeEnds removes the ends up to a physical offset, and returns the highest of them, or 0. The caller holds mu.
+func (w *watermark) takeEnds(to int64) (highest int64) {
+	n := 0
+	for ; n < len(w.ends) && w.ends[n] <= to; n++ {
+		highest = w.ends[n]
+	}
+	w.ends = slices.Delete(w.ends, 0, n)
+	return highest
 }
 
 // setSynced records the end of the whole batches on disk.
@@ -239,16 +272,19 @@ func (a *Appender) raiseWatermark() {
 	if len(a.log.Segments()) == 0 { // AppendRaw has moved to its first offset, and is creating the segment
 		return
 	}
-	if limit := a.watermark.limit.Load(); limit < to {
-		to = a.boundary(limit)
+	limit := a.watermark.limit.Load()
+	known := a.watermark.takeEnds(min(limit, to))
+	a.noteEnd()
+	if limit < to {
+		to = a.boundary(known, limit)
 	}
 	raise(&a.log.max, to)
 }
 
-// boundary returns the highest end of a batch or blank between the high watermark and a physical offset. The caller
-// holds watermark.mu.
-func (a *Appender) boundary(to int64) int64 {
-	from := max(a.log.Max(), a.log.Min()) // the log of a follower can begin anywhere
+// boundary returns the highest end of a batch or blank between the high watermark and a physical offset. known is
+// one such end, or 0. The caller holds watermark.mu.
+func (a *Appender) boundary(known, to int64) int64 {
+	from := max(known, a.log.Max(), a.log.Min()) // the log of a follower can begin anywhere
 	open := &a.watermark.open
 	if open.from != from {
 		open.from, open.to = from, from
@@ -303,7 +339,7 @@ func (a *Appender) Truncate(ctx context.Context, off int64, files func() error) 
 		return a.fail(err)
 	}
 	a.log.SetMax(min(whole, a.log.Max()))
-	a.watermark.open.from, a.watermark.open.to = 0, 0
+	a.watermark.open.from, a.watermark.open.to, a.watermark.ends = 0, 0, nil
 	if err := files(); err != nil {
 		return a.fail(err)
 	}
