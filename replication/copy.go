@@ -43,6 +43,7 @@ type copier struct {
 	result   core.Copied   // of a node that is not a slave
 	complete bool          // a node that is not a slave has everything
 	clock    atomic.Int64  // of the last frame; see ack
+	reported int64         // end of the log in the last frame that acknowledge has sent
 
 	compared  *welcome // whose range is compared byte by byte, or nil
 	collected []byte   // of a corrupt range that is not complete yet; it begins at next
@@ -98,38 +99,21 @@ func (c *copier) held() ack {
 	return held
 }
 
-// run processes the frames of the other node. The next one is received while one is checked and written.
+// run processes the frames of the other node.
 func (c *copier) run(ctx context.Context) error {
-	type received struct {
-		kind kind
-		b    []byte
-		err  error
-	}
-	frames := make(chan received)
-	c.link.work.Go(func() {
-		for spare := []byte(nil); ; c.link.in.buf, spare = spare, c.link.in.buf { // spare has a frame that was processed
-			k, b, err := c.link.in.next()
-			select {
-			case frames <- received{k, b, err}:
-			case <-ctx.Done():
-				return
-			}
-			if err != nil {
-				return
-			}
-		}
-	})
+	defer context.AfterFunc(ctx, c.link.interrupt)()
+	in := newInbox(c.link)
+	defer in.close()
 	for !c.complete {
-		select {
-		case r := <-frames:
-			if r.err != nil {
-				return r.err
-			}
-			if err := c.frame(ctx, r.kind, r.b); err != nil {
-				return err
-			}
-		case <-ctx.Done():
+		k, b, err := in.next()
+		if ctx.Err() != nil {
 			return context.Cause(ctx)
+		}
+		if err != nil {
+			return err
+		}
+		if err := c.frame(ctx, k, b); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -221,11 +205,16 @@ func (c *copier) records(ctx context.Context, b []byte) error {
 		return err
 	}
 	c.link.peer.bytes.Add(int64(len(b)))
-	return c.acknowledge(ctx)
+	return c.acknowledge(ctx, h.visible)
 }
 
-// acknowledge reports the end of the log after an append, or leaves that to flush.
-func (c *copier) acknowledge(ctx context.Context) error {
+// ackStride is the number of bytes that share an acknowledgement while a copy is below the high watermark of its
+// master. No append waits for those. One for each frame takes 6 % of the processor time of a copy.
+const ackStride = 4 * blockSize
+
+// acknowledge reports the end of the log after an append, or leaves that to flush. visible is the high watermark of the
+// other node.
+func (c *copier) acknowledge(ctx context.Context, visible int64) error {
 	written := c.n.log.Ends().Written
 	if c.syncsLater && c.end != 0 && written >= c.end { // the copy is complete once it is synced
 		if err := c.n.log.Flush(ctx, written); err != nil {
@@ -240,9 +229,10 @@ func (c *copier) acknowledge(ctx context.Context) error {
 	case c.appended <- struct{}{}:
 	default:
 	}
-	if c.syncsLater {
+	if c.syncsLater || written < min(visible, c.reported+ackStride) {
 		return nil
 	}
+	c.reported = written
 	return c.link.send(c.held().frame())
 }
 
