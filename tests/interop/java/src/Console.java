@@ -77,6 +77,7 @@ public class Console {
             case "written": return Writer::written;
             case "finish": return Writer::finish;
             case "load": return Load::run;
+            case "benchSend": return Bench::send;
             case "memoryRatio": return CatchUp::memoryRatio;
             case "releasePages": return CatchUp::releasePages;
             case "replay": return CatchUp::replay;
