@@ -99,21 +99,38 @@ func (c *copier) held() ack {
 	return held
 }
 
-// run processes the frames of the other node.
+// run processes the frames of the other node. The next one is received while one is checked and written.
 func (c *copier) run(ctx context.Context) error {
-	defer context.AfterFunc(ctx, c.link.interrupt)()
-	in := newInbox(c.link)
-	defer in.close()
+	type received struct {
+		kind kind
+		b    []byte
+		err  error
+	}
+	frames := make(chan received)
+	c.link.work.Go(func() {
+		for spare := []byte(nil); ; c.link.in.buf, spare = spare, c.link.in.buf { // spare has a frame that was processed
+			k, b, err := c.link.in.next()
+			select {
+			case frames <- received{k, b, err}:
+			case <-ctx.Done():
+				return
+			}
+			if err != nil {
+				return
+			}
+		}
+	})
 	for !c.complete {
-		k, b, err := in.next()
-		if ctx.Err() != nil {
+		select {
+		case r := <-frames:
+			if r.err != nil {
+				return r.err
+			}
+			if err := c.frame(ctx, r.kind, r.b); err != nil {
+				return err
+			}
+		case <-ctx.Done():
 			return context.Cause(ctx)
-		}
-		if err != nil {
-			return err
-		}
-		if err := c.frame(ctx, k, b); err != nil {
-			return err
 		}
 	}
 	return nil

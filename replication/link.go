@@ -27,9 +27,8 @@ type link struct {
 	caller  string      // the name in the hello of an accepted connection
 	refused atomic.Bool // this node has sent a refusal
 
-	trusted     bool        // each read has its own deadline
-	interrupted atomic.Bool // reads fail
-	writing     lock        // held while a frame is written
+	trusted bool // each read has its own deadline
+	writing lock // held while a frame is written
 
 	// period is the time in which four heartbeats are sent, in ns. hurry wakes their sender when it is shortened.
 	period atomic.Int64
@@ -52,9 +51,6 @@ func (l *link) Read(b []byte) (int, error) {
 			return 0, err
 		}
 	}
-	if l.interrupted.Load() { // after the deadline, which may have replaced that of interrupt
-		return 0, net.ErrClosed
-	}
 	n, err := l.conn.Read(b)
 	if n > 0 && l.peer != nil {
 		l.peer.touch()
@@ -63,14 +59,6 @@ func (l *link) Read(b []byte) (int, error) {
 		_ = l.conn.SetWriteDeadline(time.Now().Add(l.dead))
 	}
 	return n, err
-}
-
-// interrupt makes a read in progress and all later ones fail. A last frame can still be sent.
-func (l *link) interrupt() {
-	l.interrupted.Store(true)
-	// These fail only if the connection is closed.
-	_ = l.conn.SetReadDeadline(time.Now())
-	_ = l.conn.SetWriteDeadline(time.Now().Add(l.dead))
 }
 
 // trust accepts large frames from an authenticated node, and disconnects it only if nothing arrives for a while.
