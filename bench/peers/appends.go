@@ -31,15 +31,15 @@ func (b *bench) appending(a appends) work {
 		defer os.RemoveAll(dir)
 		u := usage{size: a.size, capacity: a.batch + b.records(a.size), batched: a.batch > 1, durable: a.durable}
 		var elapsed time.Duration
-		err = s.with(dir, u, func(st store) (err error) {
+		fill := func(st store) (err error) {
 			add := st.append
 			if a.writers > 1 && !s.groupCommit {
 				add = (&groupCommit{store: st}).append
 			}
 			u.stored, elapsed, err = a.run(add, u.capacity, b.appendTime)
 			return err
-		})
-		if err != nil {
+		}
+		if err := b.memory.during(u.capacity*a.size, func() error { return s.with(dir, u, fill) }); err != nil {
 			return nil, err
 		}
 		u.durable = false

@@ -20,19 +20,21 @@ type bench struct {
 	logMiB, rounds     int
 	appendTime         time.Duration
 	dir, plots, format string
+	memory             memory
 	rows, stores       *regexp.Regexp // nil: all
 
 	fixtures map[fixtureKey]*fixture
 }
 
 func main() {
-	var b bench
+	b := bench{memory: warm}
 	flag.IntVar(&b.logMiB, "log", 64, "size of each log in `MiB`")
 	flag.IntVar(&b.rounds, "rounds", 5, "number of rounds")
 	flag.DurationVar(&b.appendTime, "append-time", 150*time.Millisecond, "time limit for the appends of a subject in a round")
 	flag.StringVar(&b.dir, "dir", os.TempDir(), "`directory` for the stores, on a disk")
 	flag.StringVar(&b.plots, "plots", ".", "`directory` for the plots; empty: the table only")
 	flag.StringVar(&b.format, "format", "svg", "format of the plots: svg or png")
+	flag.Var(&b.memory, "memory", "`state` of the free memory before appends: warm, idle or cold")
 	flag.Func("rows", "measure only the rows that match a `regexp`, and draw no plots", compile(&b.rows))
 	flag.Func("stores", "measure only the subjects that match a `regexp`, and draw no plots", compile(&b.stores))
 	flag.Parse()
@@ -77,10 +79,12 @@ type work func(subject) ([]float64, error)
 
 func per(d time.Duration, n int) []float64 { return []float64{float64(d) / float64(n)} }
 
-// A result has the sorted times of all rounds, for each of the subjects.
+// A result has the times of all rounds in their order, for each of the subjects.
 type result [][]float64
 
-func quantile(sorted []float64, q float64) float64 { return sorted[int(q*float64(len(sorted)))] }
+func quantile(values []float64, q float64) float64 {
+	return slices.Sorted(slices.Values(values))[int(q*float64(len(values)))]
+}
 
 // measure alternates the subjects, so that a change of the machine's speed affects all of them.
 func (b *bench) measure(w work) (result, error) {
@@ -98,9 +102,6 @@ func (b *bench) measure(w work) (result, error) {
 			}
 			r[i] = append(r[i], times...)
 		}
-	}
-	for _, times := range r {
-		slices.Sort(times)
 	}
 	return r, nil
 }

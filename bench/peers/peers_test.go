@@ -10,12 +10,13 @@ import (
 
 func TestTinyRunWritesTableAndPlots(t *testing.T) {
 	b := bench{logMiB: 1, rounds: 2, appendTime: 5 * time.Millisecond, dir: t.TempDir(), plots: t.TempDir(), format: "svg"}
+	b.memory = warm
 	var out strings.Builder
 	if err := b.run(&out); err != nil {
 		t.Fatal(err)
 	}
 	// raft-wal has a dash in two rows of appends, and wlog in four rows of random reads.
-	if table := out.String(); strings.Count(table, "| **") != 11 || strings.Count(table, "–") != 6 {
+	if table := out.String(); strings.Count(table, "| **") != 11 || strings.Count(table, " – ") != 6 {
 		t.Errorf("want 11 winners and 6 dashes:\n%s", table)
 	}
 	for _, name := range []string{"append.svg", "read.svg", "replay.svg"} {
@@ -29,6 +30,30 @@ func TestFastestPeerWinsByMedian(t *testing.T) {
 	got := strings.Join(result{{1, 30, 40}, {10, 20, 90}, {2500}, nil, nil, nil, nil, {5}}.cells(), ",")
 	if want := "30 ns,**20 ns**,2.5 µs,–,–,–,–,5 ns,tidwall/wal"; got != want {
 		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestRatioComparesEachRoundWithTheBestPeer(t *testing.T) {
+	for want, r := range map[string]result{
+		"1.50 (0.50–4.00)": {{40, 30, 45}, {5, 50, 60}, {10, 20, 90}, nil, nil, nil, nil, {1, 1, 1}},
+		"–":                {{40}, nil, nil, nil, nil, nil, nil, {1}},
+	} {
+		if got := r.ratio(); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
+func TestColdMemoryTakesTheSmallBlocks(t *testing.T) {
+	const zones = "Node 0, zone DMA32 3 1 0 0 0 0 0 0 0 7 9\nNode 0, zone Normal 0 0 1 0 0 0 0 0 2 7 9\n"
+	if pages, err := smallFreePages(zones); pages != 3+2+4+512 || err != nil {
+		t.Errorf("%d pages, error %v", pages, err)
+	}
+	if _, err := smallFreePages("Node 0, zone Normal x"); err == nil {
+		t.Error("a count that is no number is accepted")
+	}
+	if new(memory).Set("hot") == nil {
+		t.Error("an unknown state is accepted")
 	}
 }
 

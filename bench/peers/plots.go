@@ -92,7 +92,7 @@ func (b *bench) save(c chart) error {
 		}
 		line.Color, points.Color, points.Shape = palette[i], palette[i], plotutil.Shape(i)
 		switch s.name {
-		case "warmlog":
+		case ownName:
 			line.Width = 2.5
 		case floorName:
 			line.Dashes = plotutil.Dashes(1)

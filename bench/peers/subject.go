@@ -35,10 +35,13 @@ type subject struct {
 	inOrderOnly bool
 }
 
-const floorName = "floor"
+const (
+	ownName   = "warmlog"
+	floorName = "floor"
+)
 
 var subjects = []subject{
-	{name: "warmlog", open: openWarmlog, groupCommit: true},
+	{name: ownName, open: openWarmlog, groupCommit: true},
 	{name: "tidwall/wal", open: openTidwall},
 	{name: "bbolt", open: openBolt},
 	{name: "pebble", open: openPebble, groupCommit: true},

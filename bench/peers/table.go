@@ -42,12 +42,15 @@ func (b *bench) table(out io.Writer) (map[string]result, error) {
 		{"open a closed store", b.filled(tableSize, opening)},
 		{"read 32 in order from disk", b.filled(tableSize, fromDisk)},
 	}
-	fmt.Fprintf(out, "Time per appended record, read or open. Records of 1 KiB, logs of %d MiB, medians of %d rounds, %d cores, %s.\n\n| work |",
-		b.logMiB, b.rounds, runtime.GOMAXPROCS(0), runtime.Version())
+	fmt.Fprintf(out, "Time per appended record, read or open. Records of 1 KiB, logs of %d MiB, %s memory, ",
+		b.logMiB, b.memory)
+	fmt.Fprintf(out, "medians of %d rounds, %d cores, %s.\n\n", b.rounds, runtime.GOMAXPROCS(0), runtime.Version())
+	fmt.Fprint(out, "| work |")
 	for _, s := range subjects {
 		fmt.Fprintf(out, " %s |", s.name)
 	}
-	fmt.Fprintf(out, " winner |\n| --- |%s --- |\n", strings.Repeat(" ---: |", len(subjects)))
+	fmt.Fprintf(out, " winner | warmlog / best peer |\n| --- |%s --- | ---: |\n",
+		strings.Repeat(" ---: |", len(subjects)))
 	results := map[string]result{}
 	for _, row := range rows {
 		if !selects(b.rows, row.name) {
@@ -58,7 +61,7 @@ func (b *bench) table(out io.Writer) (map[string]result, error) {
 			return nil, fmt.Errorf("%s: %w", row.name, err)
 		}
 		results[row.name] = r
-		fmt.Fprintf(out, "| %s | %s |\n", row.name, strings.Join(r.cells(), " | "))
+		fmt.Fprintf(out, "| %s | %s | %s |\n", row.name, strings.Join(r.cells(), " | "), r.ratio())
 	}
 	return results, nil
 }
@@ -82,6 +85,29 @@ func (r result) cells() []string {
 	winner := slices.MinFunc(competitors, func(i, j int) int { return cmp.Compare(quantile(r[i], 0.5), quantile(r[j], 0.5)) })
 	cells[winner] = "**" + cells[winner] + "**"
 	return append(cells, subjects[winner].name)
+}
+
+// ratio divides the time of warmlog by that of the peer with the lowest median, in each round. It returns the median
+// and the range of these ratios.
+func (r result) ratio() string {
+	var own, peer []float64
+	for i, times := range r {
+		switch {
+		case len(times) == 0 || subjects[i].name == floorName:
+		case subjects[i].name == ownName:
+			own = times
+		case peer == nil || quantile(times, 0.5) < quantile(peer, 0.5):
+			peer = times
+		}
+	}
+	if own == nil || peer == nil {
+		return "–"
+	}
+	ratios := make([]float64, len(own))
+	for round := range ratios {
+		ratios[round] = own[round] / peer[round]
+	}
+	return fmt.Sprintf("%.2f (%.2f–%.2f)", quantile(ratios, 0.5), slices.Min(ratios), slices.Max(ratios))
 }
 
 func formatTime(t float64) string {
