@@ -9,26 +9,30 @@ import (
 )
 
 func TestPiecesFollowTheRate(t *testing.T) {
-	after := func(rate float64, d time.Duration, perSecond int64) float64 {
+	after := func(d time.Duration, perSecond int64) (p pace) {
 		for range d / pollInterval {
-			rate = nextRate(rate, perSecond/int64(time.Second/pollInterval), pollInterval)
+			p = p.after(perSecond/int64(time.Second/pollInterval), pollInterval)
 		}
-		return rate
+		return p
 	}
-	busy := after(0, time.Second, 1e9)
+	busy := after(time.Second, 1e9)
+	paused := busy.after(1<<10, 10*time.Second)
 	for name, row := range map[string]struct {
-		rate float64
+		pace pace
 		want int64
 	}{
-		"500 messages a second":   {after(0, time.Second, 600e3), minPiece},
-		"5,000 messages a second": {after(0, time.Second, 6e6), 32 << 10},
-		"12 ms of a burst":        {after(0, 12*time.Millisecond, 1e9), maxPiece},
-		"one message of 64 KiB":   {nextRate(0, 64<<10, pollInterval), minPiece},
-		"a pause after a burst":   {nextRate(busy, 1<<10, 10*time.Second), minPiece},
-		"a truncation":            {nextRate(0, -1<<30, pollInterval), minPiece},
+		"500 messages a second":   {after(time.Second, 600e3), minPiece},
+		"5,000 messages a second": {after(time.Second, 6e6), 32 << 10},
+		"12 ms of a burst":        {after(12*time.Millisecond, 1e9), burstPiece},
+		"a burst of 60 MB":        {after(60*time.Millisecond, 1e9), burstPiece},
+		"a lasting load":          {busy, maxPiece},
+		"one message of 64 KiB":   {pace{}.after(64<<10, pollInterval), minPiece},
+		"a pause after a load":    {paused, minPiece},
+		"a burst after a pause":   {paused.after(2<<20, pollInterval), burstPiece},
+		"a truncation":            {pace{}.after(-1<<30, pollInterval), minPiece},
 	} {
-		if got := pieceFor(int64(row.rate)); got != row.want || row.rate < 0 {
-			t.Errorf("%s: pieces of %d bytes at a rate of %.0f, want %d", name, got, row.rate, row.want)
+		if got := row.pace.piece(); got != row.want || row.pace.rate < 0 {
+			t.Errorf("%s: pieces of %d bytes at %+v, want %d", name, got, row.pace, row.want)
 		}
 	}
 }
@@ -45,7 +49,7 @@ func TestLargeAppendsBypassSmallPiecesAndSmallPages(t *testing.T) {
 		"very large append": {size: 1 << 20, piece: maxPiece, want: true},
 	} {
 		var p preallocator
-		p.piece.Store(row.piece)
+		p.maxMapped.Store(row.piece / pieceAppends)
 		p.hasSmallPages.Store(row.smallPages)
 		if got := p.prefersWrite(row.size); got != row.want {
 			t.Errorf("%s: bypasses the mapping: %v", name, got)
@@ -62,7 +66,7 @@ func TestLargeBatchesOfABusyLogAreMapped(t *testing.T) {
 		a.prepared.done.Wait()
 		var all []Record
 		for len(l.Segments()) < 2 {
-			a.prepared.prepare(a.End(), 1e9)
+			a.prepared.prepare(a.End(), pace{rate: 1e9})
 			a.prepared.hasSmallPages.Store(false) // on any file system
 			records := make([]Record, batch)
 			for i := range records {

@@ -40,6 +40,8 @@ type preallocator struct {
 	piece    atomic.Int64 // how many zeros are written at once
 	since    atomic.Int64 // end of the log when it was opened, truncated or rolled early
 	synced   atomic.Bool  // a sync has made the pages read-only again
+	// maxMapped is the size, in bytes, from which an append is large for the rate: see prefersWrite.
+	maxMapped atomic.Int64
 	// hasSmallPages is set if the last large piece took a fault for each page.
 	hasSmallPages atomic.Bool
 }
@@ -75,13 +77,13 @@ func (p *preallocator) run(ctx context.Context) {
 	pause := time.NewTimer(pollInterval)
 	defer pause.Stop()
 	last, measured := p.a.End(), time.Now()
-	rate := 0.0 // bytes per second
+	var pace pace
 	for {
 		end, durable, now := p.a.End(), p.a.Durable(), time.Now()
-		rate = nextRate(rate, end-max(last, p.since.Load()), now.Sub(measured))
+		pace = pace.after(end-max(last, p.since.Load()), now.Sub(measured))
 		last, measured = end, now
 		pause.Reset(pollInterval)
-		p.prepare(end, int64(rate))
+		p.prepare(end, pace)
 		select {
 		case <-ctx.Done():
 			return
@@ -93,9 +95,8 @@ func (p *preallocator) run(ctx context.Context) {
 	}
 }
 
-// prepare prepares the space after end, at a rate of bytes per second. It ignores errors: the append that needs the
-// space meets them again.
-func (p *preallocator) prepare(end, rate int64) {
+// prepare prepares the space after end. It ignores errors: the append that needs the space meets them again.
+func (p *preallocator) prepare(end int64, pace pace) {
 	p.a.mu.Lock()
 	cur := p.a.mu.cur
 	if cur != nil {
@@ -110,9 +111,9 @@ func (p *preallocator) prepare(end, rate int64) {
 	if cur == nil {
 		return
 	}
-	limit := cur.End()
+	limit, rate := cur.End(), int64(pace.rate)
 	if mapped != nil {
-		p.prepareMapping(cur, mapped, end, rate)
+		p.prepareMapping(cur, mapped, end, pace)
 		mapped.Release()
 	} else {
 		p.syncZeros(cur, end, rate)
@@ -123,12 +124,13 @@ func (p *preallocator) prepare(end, rate int64) {
 }
 
 // prepareMapping prepares the pages after end, so that records can be copied into them without faults.
-func (p *preallocator) prepareMapping(cur *segmentWriter, mapped *mapfile.File, end, rate int64) {
+func (p *preallocator) prepareMapping(cur *segmentWriter, mapped *mapfile.File, end int64, pace pace) {
+	rate, piece := int64(pace.rate), pace.piece()
 	// Allocation can take long on a disk that is nearly full: begin a second before.
 	cur.reserveAhead(end, p.ahead(max(rate, minReserved)))
 	cur.dropWritten(mapped, end)
-	piece := pieceFor(rate)
 	p.piece.Store(piece)
+	p.maxMapped.Store(pieceFor(rate) / pieceAppends)
 	if p.bySystemCall || p.bypassed.Load() {
 		return
 	}
