@@ -266,13 +266,23 @@ func (s *Store) encode(ctx context.Context, b *appendBatch, m *message.Message, 
 	var q *consumequeue.Queue
 	if isQueued(m) {
 		var err error
-		if q, err = s.writable(ctx, m.Topic, m.QueueID); err != nil {
+		if q, err = s.queueOf(ctx, b, m); err != nil {
 			return err
 		}
 	}
 	b.ends = append(b.ends, len(b.buf))
 	b.queues = append(b.queues, q)
 	return nil
+}
+
+// queueOf returns the writable queue of the next message of a batch. Most often that is the queue of the last one.
+func (s *Store) queueOf(ctx context.Context, b *appendBatch, m *message.Message) (*consumequeue.Queue, error) {
+	if n := len(b.queues); n > 0 {
+		if q := b.queues[n-1]; q != nil && q.ID() == m.QueueID && q.Topic() == m.Topic {
+			return q, nil
+		}
+	}
+	return s.writable(ctx, m.Topic, m.QueueID)
 }
 
 // writable returns a queue whose next offset is known.

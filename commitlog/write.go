@@ -1,6 +1,9 @@
 package commitlog
 
-import "github.com/warmlog/warmlog/internal/files/mapfile"
+import (
+	"github.com/warmlog/warmlog/internal/base/prefetch"
+	"github.com/warmlog/warmlog/internal/files/mapfile"
+)
 
 // Publish writes the buffered records in Written mode, which makes them visible. In Flushed mode it does nothing.
 func (a *Appender) Publish() error {
@@ -51,6 +54,14 @@ func (a *Appender) storeLocked(seg *segmentWriter, b []byte) {
 			_ = mapfile.FaultError(recover()) // it panics again unless this was a fault
 		}
 	}()
-	copy(seg.mapped.Bytes()[a.mu.pos-seg.Base:], b)
+	rest := seg.mapped.Bytes()[a.mu.pos-seg.Base:]
+	copy(rest, b)
 	stored = true
+	// Another processor has written the zeros. Without a prefetch, a later copy waits for them half of its time.
+	if ahead := 2 * len(b); ahead+maxPrefetch <= len(rest) {
+		prefetch.Bytes(rest[ahead:][:min(len(b), maxPrefetch)])
+	}
 }
+
+// maxPrefetch is the part of a record, in bytes, after which the processor prefetches by itself.
+const maxPrefetch = 2 << 10

@@ -81,6 +81,11 @@ func (d *Dispatcher) collectForeign(v *message.View, pos int64) error {
 
 // prepareQueue returns the queue of a record, with a known end.
 func (d *Dispatcher) prepareQueue(topic []byte, id int32, off int64) (*consumequeue.Queue, error) {
+	if n := len(d.batch.queues); n > 0 { // the records of an append often have one queue
+		if q := d.batch.queues[n-1].queue; q.ID() == id && q.Topic() == string(topic) {
+			return q, nil
+		}
+	}
 	q := d.findQueue(topic, id)
 	if q == nil {
 		q = d.EnsureQueue(string(topic), id)
