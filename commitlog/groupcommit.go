@@ -19,6 +19,7 @@ type groupCommit struct {
 	written atomic.Int64 // the files have the log up to this physical offset
 	// syncBytes is the average number of bytes that a round syncs.
 	syncBytes atomic.Int64
+	syncTime  time.Duration // of the last round that synced; used by the leader
 
 	mu      sync.Mutex
 	leading bool // guarded by mu
@@ -44,6 +45,16 @@ func newRound() *round {
 func (r *round) leave() {
 	if r.present.Add(-1) == 0 {
 		close(r.left)
+	}
+}
+
+// awaitLeft waits until all callers have left the round, or for a time.
+func (r *round) awaitLeft(d time.Duration) {
+	limit := time.NewTimer(d)
+	defer limit.Stop()
+	select {
+	case <-r.left:
+	case <-limit.C:
 	}
 }
 
@@ -125,32 +136,37 @@ const (
 // round. Without it, most of them would wait for one more sync.
 func (a *Appender) gather() {
 	g := &a.group
-	last, complete := g.gathered()
-	if complete {
+	last, missing := g.gathered()
+	if missing <= 0 {
 		return
 	}
 	began := time.Now()
-	if last.present.Load() > 0 { // a yield is not enough: it does not take goroutines from another processor's queue
-		limit := time.NewTimer(maxGather)
-		select {
-		case <-last.left:
-		case <-limit.C:
+	// A yield is not enough: it does not take goroutines from another processor's queue. Many producers need more than
+	// maxGather. While they keep returning, it pays to wait for them as long as a sync takes.
+	for last.present.Load() > 0 {
+		last.awaitLeft(maxGather)
+		before := missing
+		_, missing = g.gathered()
+		if missing <= 0 || missing == before || time.Since(began)+maxGather > g.syncTime {
+			break
 		}
-		limit.Stop()
 	}
 	for range maxYields {
-		if _, complete := g.gathered(); complete || time.Since(began) > maxGather {
+		if _, missing := g.gathered(); missing <= 0 || time.Since(began) > maxGather {
 			return
 		}
 		runtime.Gosched()
 	}
 }
 
-// gathered returns the last round, and reports whether the one in progress has as many followers.
-func (g *groupCommit) gathered() (last *round, complete bool) {
+// gathered returns the last round, and how many more followers it had than the one in progress.
+func (g *groupCommit) gathered() (last *round, missing int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.last, g.last == nil || g.round.followers >= g.last.followers
+	if g.last == nil {
+		return nil, 0
+	}
+	return g.last, g.last.followers - g.round.followers
 }
 
 // lead writes and syncs everything that was appended.
@@ -166,7 +182,10 @@ func (a *Appender) lead() error {
 	a.group.recordSync(size)
 	disk.BeginSync(size)
 	start := time.Now()
-	defer func() { disk.EndSync(time.Since(start)) }()
+	defer func() {
+		a.group.syncTime = time.Since(start)
+		disk.EndSync(a.group.syncTime)
+	}()
 	renamed := false
 	for _, w := range dirty {
 		began := time.Now()
