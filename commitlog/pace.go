@@ -36,8 +36,8 @@ func (p pace) after(bytes int64, within time.Duration) pace {
 	return pace{average(p.rate, ratePeriod), average(p.lasting, lastingPeriod)}
 }
 
-// burstPiece is the largest piece of a burst, in bytes. A huge page needs a free block of its size. Those are the blocks
-// that a virtual machine returns to its host, and their first use takes seven times as long as that of smaller ones.
+// burstPiece is the largest piece of a burst, in bytes. A huge page needs a free block of its size. A virtual machine
+// returns such blocks to its host, and their first use then takes seven times as long as that of smaller ones.
 // A lasting load uses up the smaller blocks anyway, and huge pages then save a tenth of the kernel's time.
 const burstPiece = 256 << 10
 
