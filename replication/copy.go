@@ -43,7 +43,6 @@ type copier struct {
 	result   core.Copied   // of a node that is not a slave
 	complete bool          // a node that is not a slave has everything
 	clock    atomic.Int64  // of the last frame; see ack
-	reported int64         // end of the log in the last frame that acknowledge has sent
 
 	compared  *welcome // whose range is compared byte by byte, or nil
 	collected []byte   // of a corrupt range that is not complete yet; it begins at next
@@ -222,16 +221,11 @@ func (c *copier) records(ctx context.Context, b []byte) error {
 		return err
 	}
 	c.link.peer.bytes.Add(int64(len(b)))
-	return c.acknowledge(ctx, h.visible)
+	return c.acknowledge(ctx)
 }
 
-// ackStride is the number of bytes that share an acknowledgement while a copy is below the high watermark of its
-// master. No append waits for those. One for each frame takes 6 % of the processor time of a copy.
-const ackStride = 4 * blockSize
-
-// acknowledge reports the end of the log after an append, or leaves that to flush. visible is the high watermark of the
-// other node.
-func (c *copier) acknowledge(ctx context.Context, visible int64) error {
+// acknowledge reports the end of the log after an append, or leaves that to flush.
+func (c *copier) acknowledge(ctx context.Context) error {
 	written := c.n.log.Ends().Written
 	if c.syncsLater && c.end != 0 && written >= c.end { // the copy is complete once it is synced
 		if err := c.n.log.Flush(ctx, written); err != nil {
@@ -246,10 +240,9 @@ func (c *copier) acknowledge(ctx context.Context, visible int64) error {
 	case c.appended <- struct{}{}:
 	default:
 	}
-	if c.syncsLater || written < min(visible, c.reported+ackStride) {
+	if c.syncsLater {
 		return nil
 	}
-	c.reported = written
 	return c.link.send(c.held().frame())
 }
 

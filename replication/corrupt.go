@@ -85,5 +85,5 @@ func (c *copier) corrupt(ctx context.Context, b []byte) error {
 		return err
 	}
 	c.next, c.collected = part.Range.To, nil
-	return c.acknowledge(ctx, part.Visible)
+	return c.acknowledge(ctx)
 }
