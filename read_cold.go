@@ -138,7 +138,11 @@ func (c *coldMessages) record(ctx context.Context, s *Store, entries []byte, off
 			c.read(ctx, s, entries, off)
 		}
 	}
-	return decodeAt(c.cursor.Find(e), e.Offset)
+	record := c.cursor.Find(e)
+	if record != nil && c.cursor.IsIntact(off) {
+		return message.ViewOf(record), true
+	}
+	return decodeAt(record, e.Offset)
 }
 
 // read reads the records of leading entries. It waits for one only, because the caller may want no more.
@@ -156,7 +160,7 @@ func (c *coldMessages) read(ctx context.Context, s *Store, entries []byte, off i
 	c.seen = s.dispatch.LastRewind()
 	if buffer, n, err := s.readAhead.Read(ctx, &c.request); err == nil {
 		c.buffer = buffer
-		c.cursor = readahead.Cursor{Spans: spans[:n], Bytes: buffer.Bytes}
+		c.cursor = buffer.Cursor(spans[:n])
 	}
 }
 

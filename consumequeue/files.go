@@ -177,7 +177,7 @@ func (f *files) slice(off, end int64) ([]byte, interface{ Release() }, error) {
 		to = from + EntrySize
 	}
 	r, _ := file.Lookup(from, to-from)
-	if r == pagecache.Unknown {
+	if r == pagecache.Unknown && len(f.copied(off)) == 0 { // with a copy, the answer is not worth a system call
 		r = file.Query(from, to-from).Presence
 	}
 	if r == pagecache.InMemory {

@@ -6,7 +6,6 @@ import (
 
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/readahead"
-	"github.com/warmlog/warmlog/message"
 )
 
 // coldRecords are the records that a pull has read by system call, and not yet examined.
@@ -59,24 +58,15 @@ func (s *scan) loadCold(ctx context.Context, e consumequeue.Entry, off int64) (f
 }
 
 // copiedRecords is the fast path of a cold pull without a filter. It adds the records of the last read to the batch, as
-// long as they are intact and match their entries, and returns their number. [scan.wanted] has applied the limits.
+// long as they are intact, and returns their number. [scan.wanted] has applied the limits.
 func (s *scan) copiedRecords(entries []byte, off int64) (n int) {
 	b := s.b
-	for ; len(entries) >= consumequeue.EntrySize; entries = entries[consumequeue.EntrySize:] {
-		e := consumequeue.Decode(entries)
-		record := b.cold.Find(e)
-		if len(record) < message.MinSize ||
-			!(*message.Head)(record).Names((*[12]byte)(entries), s.reader.QueueID, off+int64(n)) {
-			break
-		}
-		v := message.ViewOf(record)
-		if !s.intact(&v, off+int64(n)) || v.Check() != nil {
-			break
-		}
-		b.records = append(b.records, v)
-		b.Bytes += int64(e.Size)
-		s.use(e)
-		n++
+	before := len(b.records)
+	var size int64
+	b.records, size = b.cold.AppendIntact(b.records, off, len(entries)/consumequeue.EntrySize)
+	b.Bytes += size
+	if n = len(b.records) - before; n > 0 {
+		s.use(consumequeue.Decode(entries[(n-1)*consumequeue.EntrySize:]))
 	}
 	return n
 }
@@ -104,7 +94,7 @@ func (s *scan) readCold(ctx context.Context, e consumequeue.Entry, off int64) er
 	}
 	s.b.refs = append(s.b.refs, buf)
 	s.buffer, s.beforeBuffer = buf, len(s.b.records)
-	c.Cursor = readahead.Cursor{Spans: r.Spans[:n], Bytes: buf.Bytes}
+	c.Cursor = buf.Cursor(r.Spans[:n])
 	c.last = !r.Alone && n < r.Need && r.Spans[n].To <= s.segmentEnd
 	return nil
 }

@@ -120,6 +120,7 @@ func (r *Reader) Get(ctx context.Context, q Queue, req *Request, b *Batch) (err 
 func (r *Reader) get(ctx context.Context, q Queue, req *Request, b *Batch) error {
 	// The end of the log is read before the end of the queue, as in RocketMQ: an entry above it is newer.
 	_, logMax := r.Log.Bounds()
+	wasCold := b.Decision.Cold
 	b.Decision = Decision{Policy: r.Policy, Threshold: r.Threshold()}
 	if req.Topic == "" || req.QueueID < 0 {
 		b.Status, b.NextOffset, b.Hint = NoMatchedLogicQueue, req.Offset, NoHint
@@ -142,7 +143,7 @@ func (r *Reader) get(ctx context.Context, q Queue, req *Request, b *Batch) error
 	}
 	s := scan{Reader: r, q: q, b: b, filter: req.Filter,
 		reader:    readahead.Name{Group: req.Group, Topic: req.Topic, QueueID: req.QueueID},
-		continues: continues, logMax: logMax, threshold: b.Decision.Threshold, fresh: r.Log.Fresh()}
+		continues: continues, wasCold: wasCold, logMax: logMax, threshold: b.Decision.Threshold, fresh: r.Log.Fresh()}
 	switch {
 	case r.Strict || r.distrusts.Load():
 		s.verifyBelow = math.MaxInt64

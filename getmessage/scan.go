@@ -23,6 +23,7 @@ type scan struct {
 	checkAll    bool
 	verifyBelow int64 // physical offset below which the checksums of resident records are compared
 	continues   bool  // the pull begins where the last one of its batch ended
+	wasCold     bool  // the last pull of its batch has read from disk
 	maxMessages int
 	maxBytes    int64
 	maxEntries  int64 // that the pull reads, however many the filter rejects
@@ -107,6 +108,7 @@ func (s *scan) entries(ctx context.Context, entries []byte, off, end int64) (nex
 		rest := entries[:min(int64(len(entries)), (end-off)*consumequeue.EntrySize)]
 		switch {
 		case skipping:
+		case s.wasCold && s.mode == 0: // the prefetches of hotRecords would probably be in vain
 		case s.mode != cold:
 			n = s.hotRecords(rest, off)
 		case s.filter == nil:
@@ -215,6 +217,9 @@ func (s *scan) skipped(status Status) {
 // record returns the record of an entry after [scan.load]. It checks structure, position, size, topic, queue and
 // queue offset, and the checksums that the pull verifies.
 func (s *scan) record(e consumequeue.Entry, off int64) (message.View, error) {
+	if s.mode == cold && s.b.cold.IsIntact(off) {
+		return message.ViewOf(s.data), nil
+	}
 	v, err := message.Decode(s.data[e.Offset-s.base:])
 	switch {
 	case err != nil:

@@ -3,8 +3,9 @@ package message
 import (
 	"bytes"
 	"fmt"
-	"hash/crc32"
 	"math/bits"
+
+	"github.com/warmlog/warmlog/internal/base/crc"
 )
 
 // PropCRCSize is the size of a record's checksum at the end of the properties: the name, 0x01, ten digits, 0x02.
@@ -14,25 +15,56 @@ const propCRCDigits = 10
 
 // BodyCRC returns the checksum of a body as records store it: CRC-32 (IEEE) with the top bit cleared. Source:
 // UtilAll.crc32.
-func BodyCRC(body []byte) uint32 { return crc32.ChecksumIEEE(body) & 0x7FFFFFFF }
+func BodyCRC(body []byte) uint32 { return crc.IEEE(body) & 0x7FFFFFFF }
 
 // Check compares the body with its checksum and, if the properties end with a checksum of the whole record, the record
 // with that. The error is [ErrLengths], [ErrBodyCRC] or [ErrPropCRC].
 func (v *View) Check() error {
-	_, topicEnd, ok := v.topic() // each pull from disk calls Check, so it parses the lengths once
+	_, topicEnd, ok := v.topic()
 	if !ok || !endsWithProperties(v.raw, topicEnd) {
 		return ErrLengths
 	}
+	return v.checksums(v.Body(), v.raw[topicEnd+2:])
+}
+
+// checksums compares the checksums of a record with the given parts.
+func (v *View) checksums(body []byte, properties Properties) error {
 	// RocketMQ writes 0 for no body, which is also the CRC-32 of nothing.
-	if BodyCRC(v.Body()) != v.BodyCRC() {
+	if BodyCRC(body) != v.BodyCRC() {
 		return ErrBodyCRC
 	}
-	if sum, ok := Properties(v.raw[topicEnd+2:]).propCRC(); ok {
-		if crc32.ChecksumIEEE(v.raw[:len(v.raw)-PropCRCSize])&0x7FFFFFFF != sum {
+	if sum, ok := properties.propCRC(); ok {
+		if crc.IEEE(v.raw[:len(v.raw)-PropCRCSize])&0x7FFFFFFF != sum {
 			return ErrPropCRC
 		}
 	}
 	return nil
+}
+
+// Intact reports whether rec is exactly the record at a physical offset, is message off of its own queue, and passes
+// [Decode], [View.Whole] and [View.Check]. It parses the record once, and so takes half as long for a small one.
+func Intact(rec []byte, pos int64, topic string, queueID int32, off int64) bool {
+	if len(rec) < MinSize {
+		return false
+	}
+	v := View{rec}
+	size, magic := Size(rec)
+	if int(size) != len(rec) || v.PhysicalOffset() != pos || v.QueueID() != queueID || v.QueueOffset() != off {
+		return false
+	}
+	body, bodyEnd := bodyOf(rec)
+	topicEnd := bodyEnd + 1 + len(topic)
+	switch {
+	case topicEnd+2 > len(rec), !v.Queued():
+		return false
+	case magic == MagicV1 && int(rec[bodyEnd]) == len(topic) && len(topic) <= MaxTopicV1:
+	case magic == MagicV2 && int(int16(be.Uint16(rec[bodyEnd:]))) == len(topic):
+		topicEnd++
+	default:
+		return false
+	}
+	return endsWithProperties(rec, topicEnd) && (rec[len(rec)-1] != 0 || topicEnd+2 == len(rec)) &&
+		string(rec[topicEnd-len(topic):topicEnd]) == topic && v.checksums(rec[body:bodyEnd], rec[topicEnd+2:]) == nil
 }
 
 // CheckAt is [View.Check] for the record at a physical offset of the commit log. A record that was left there by an
@@ -118,7 +150,7 @@ func nonzeroBytes(word uint64) int {
 func putPropCRC(rec []byte) {
 	body := rec[:len(rec)-PropCRCSize]
 	tail := rec[len(body):]
-	sum := crc32.ChecksumIEEE(body) & 0x7FFFFFFF
+	sum := crc.IEEE(body) & 0x7FFFFFFF
 	n := copy(tail, PropCRC)
 	tail[n] = nameEnd
 	for i := range propCRCDigits {

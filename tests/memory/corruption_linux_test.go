@@ -11,11 +11,15 @@ import (
 
 // The record lies in the middle of the first read.
 func TestColdPullSkipsACorruptRecord(t *testing.T) {
-	const messages, corrupt, body = 100, 4, 1000
+	storetest.Each(t, map[string]int64{"first pull": 4, "read ahead": 70}, skipCorruptRecord)
+}
+
+func skipCorruptRecord(t *testing.T, corrupt int64) {
+	const messages, body = 100, 1000
 	const bodyAt = 88 // with IPv4 hosts
 	fields := map[string]int64{
 		"size": 3, "magic": 4, "queue": 15, "queue offset": 27, "physical offset": 35,
-		"length of the body": bodyAt - 1, "topic": bodyAt + body + 1,
+		"length of the body": bodyAt - 1, "body": bodyAt + 5, "topic": bodyAt + body + 1,
 	}
 	storetest.Each(t, fields, func(t *testing.T, field int64) {
 		files := storetest.New(t, t.TempDir(), storetest.Options{SegmentSize: 1 << 20})

@@ -2,6 +2,7 @@ package readahead
 
 import (
 	"math"
+	"math/bits"
 	"slices"
 	"unsafe"
 
@@ -14,6 +15,8 @@ const (
 	// blockSize is the size of a frame, and of the largest read. A larger read is hardly faster.
 	blockSize = 1 << 20
 	hugePage  = 2 << 20
+	// bucketBytes is the memory for which the arena has one bucket.
+	bucketBytes = 128 << 10
 )
 
 // extent is the result of one read: a range of the log within one block of a segment.
@@ -23,15 +26,25 @@ type extent struct {
 	file     pagecache.Mapping // see segment
 	bytes    []byte
 	frame    *frame
+	next     *extent // in its bucket
 	owner    *stream // that caused the read; nil for a lookup
+	fresh    bool    // its memory was never used
 	scanned  bool    // it includes the records of all queues
 
 	done   chan struct{} // closed when the read has ended
-	loaded bool          // the read has succeeded, and the extent was not removed since
+	loaded bool          // the read has succeeded
 }
 
 func (e *extent) contains(seg segment, off int64) bool {
 	return e.from <= off && off < e.to && e.file == seg.file
+}
+
+// touch makes the kernel supply new memory before it is read into. That can take five times as long as the read, if the
+// host of a virtual machine has to supply it first. The disk would seem slow, and get more memory for its history.
+func (e *extent) touch() {
+	for at := 0; e.fresh && at < len(e.bytes); at += pagecache.DirectAlign {
+		e.bytes[at] = 0
+	}
 }
 
 // frame is the unit in which memory is reused. It contains one large extent, or many small ones.
@@ -40,6 +53,7 @@ type frame struct {
 	memory  []byte
 	used    int64
 	extents []*extent
+	reused  bool
 	pins    int // reads into it and copies out of it
 }
 
@@ -54,12 +68,11 @@ type arena struct {
 	unused  []byte   // the part of mapping that was never touched
 	frames  []*frame // with extents, oldest first
 	free    []*frame
-	open    *frame              // takes the next small extent; can be nil
-	blocks  map[int64][]*extent // by extent.block, oldest first
-	// recent has results of find. With many queues each record lies in another block, and the map would take
-	// 5 % of the time.
-	recent [256]*extent
-	pins   int // of all frames
+	open    *frame // takes the next small extent; can be nil
+	// buckets has the first one of a list of extents, the newest. The index depends on extent.block. With many queues
+	// each record lies in another block, and a map would take a tenth of the time of a pull.
+	buckets []*extent
+	pins    int // of all frames
 }
 
 // newArena reserves addresses for size bytes. The kernel supplies the memory when it is touched.
@@ -72,9 +85,8 @@ func newArena(size int64) (*arena, error) {
 	skip := -uintptr(unsafe.Pointer(unsafe.SliceData(mapping))) % hugePage
 	memory := mapping[skip:][:size]
 	adviseHugePages(memory)
-	return &arena{
-		evicted: interval{from: math.MaxInt64}, mapping: mapping, unused: memory, blocks: map[int64][]*extent{},
-	}, nil
+	buckets := make([]*extent, 1<<bits.Len64(uint64(size/bucketBytes)))
+	return &arena{evicted: interval{from: math.MaxInt64}, mapping: mapping, unused: memory, buckets: buckets}, nil
 }
 
 // unmap returns the memory to the kernel. No frame may be pinned.
@@ -93,21 +105,21 @@ func (f *frame) unpin() {
 	f.arena.pins--
 }
 
+// bucket returns the list with the extents of a block, and of some others.
+func (a *arena) bucket(block int64) **extent {
+	return &a.buckets[int(block/blockSize)&(len(a.buckets)-1)]
+}
+
 // find returns an extent that contains a byte, a loaded one if possible, or nil. The arena may be nil.
 func (a *arena) find(seg segment, off int64) (found *extent) {
 	if a == nil {
 		return nil
 	}
-	recent := &a.recent[uint64(off-seg.base)/blockSize%uint64(len(a.recent))]
-	if e := *recent; e != nil && e.loaded && e.contains(seg, off) {
-		return e
-	}
-	for _, e := range slices.Backward(a.blocks[seg.floor(off, blockSize)]) {
+	for e := *a.bucket(seg.floor(off, blockSize)); e != nil; e = e.next {
 		if !e.contains(seg, off) {
 			continue
 		}
 		if e.loaded {
-			*recent = e
 			return e
 		}
 		found = e
@@ -117,9 +129,10 @@ func (a *arena) find(seg segment, off int64) (found *extent) {
 
 // hole narrows a range around a missing byte, so that it overlaps no extent of at least minSize bytes.
 func (a *arena) hole(seg segment, from, missing, to, minSize int64) (int64, int64) {
-	for _, e := range a.blocks[seg.floor(missing, blockSize)] {
+	block := seg.floor(missing, blockSize)
+	for e := *a.bucket(block); e != nil; e = e.next {
 		switch {
-		case e.file != seg.file || e.to-e.from < minSize:
+		case e.block != block || e.file != seg.file || e.to-e.from < minSize:
 		case e.to <= missing:
 			from = max(from, seg.floor(e.to, seg.align))
 		default:
@@ -153,29 +166,28 @@ func (a *arena) add(seg segment, from, to int64) *extent {
 	}
 	e := &extent{
 		from: from, to: to, block: seg.floor(from, blockSize), file: seg.file,
-		bytes: f.memory[f.used:][:n:n], frame: f, done: make(chan struct{}),
+		bytes: f.memory[f.used:][:n:n], frame: f, fresh: !f.reused, done: make(chan struct{}),
 	}
 	f.used += (n + pagecache.DirectAlign - 1) &^ (pagecache.DirectAlign - 1)
 	f.extents = append(f.extents, e)
 	if a.open == nil || f.used < a.open.used {
 		a.open = f
 	}
-	a.blocks[e.block] = append(a.blocks[e.block], e)
+	first := a.bucket(e.block)
+	e.next, *first = *first, e
 	return e
 }
 
 // remove makes an extent unreachable. Its memory is reused with its frame.
 func (a *arena) remove(e *extent) {
-	e.loaded = false
 	if e.scanned {
 		a.evicted = interval{min(a.evicted.from, e.from), max(a.evicted.to, e.to)}
 	}
-	rest := slices.DeleteFunc(a.blocks[e.block], func(other *extent) bool { return other == e })
-	if len(rest) == 0 {
-		delete(a.blocks, e.block)
-	} else {
-		a.blocks[e.block] = rest
+	link := a.bucket(e.block)
+	for *link != e {
+		link = &(*link).next
 	}
+	*link = e.next
 }
 
 // evict frees up to n of the oldest frames that are not pinned and contain no extent to keep.
@@ -190,7 +202,7 @@ func (a *arena) evict(n int, keep func(*extent) bool) {
 		if a.open == f {
 			a.open = nil
 		}
-		f.used, f.extents = 0, nil
+		f.used, f.extents, f.reused = 0, nil, true
 		a.free = append(a.free, f)
 		n--
 		return true

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/pagecache"
 )
 
@@ -12,6 +13,7 @@ import (
 type Buffer struct {
 	Bytes []byte
 
+	intact int // leading records that were verified
 	memory []byte
 	pool   *sync.Pool
 }
@@ -31,7 +33,7 @@ func newBuffer(n int64) *Buffer {
 		size := minBuffer << class
 		b = &Buffer{memory: pagecache.Aligned(size + 1)[:size], pool: &buffers[class]}
 	}
-	b.Bytes = b.memory[:n:n]
+	b.Bytes, b.intact = b.memory[:n:n], 0
 	return b
 }
 
@@ -41,20 +43,51 @@ func (b *Buffer) Memory() int { return len(b.memory) + minBuffer } // with its a
 // Release returns the buffer for reuse. Its bytes must not be used afterwards.
 func (b *Buffer) Release() { b.pool.Put(b) }
 
+// Cursor returns a cursor at the first of the records in the buffer, whose places are spans.
+func (b *Buffer) Cursor(spans []Span) Cursor {
+	return Cursor{spans: spans, bytes: b.Bytes, intact: b.intact}
+}
+
 // Cursor finds records in the result of a Read. The zero Cursor has none.
 type Cursor struct {
-	Spans []Span
-	Bytes []byte // of Spans, without gaps
+	spans  []Span
+	bytes  []byte // of spans, without gaps
+	intact int    // leading spans that were verified; can be negative
 }
 
 // Find skips the records before that of an entry. It returns the bytes of that one, or nil if it is not next.
 func (c *Cursor) Find(e consumequeue.Entry) []byte {
-	for len(c.Spans) > 0 && c.Spans[0].From < e.Offset {
-		c.Bytes = c.Bytes[c.Spans[0].Size():]
-		c.Spans = c.Spans[1:]
+	for len(c.spans) > 0 && c.spans[0].From < e.Offset {
+		c.skip()
 	}
-	if len(c.Spans) == 0 || c.Spans[0].From != e.Offset || c.Spans[0].To != e.End() {
+	if len(c.spans) == 0 || c.spans[0].From != e.Offset || c.spans[0].To != e.End() {
 		return nil
 	}
-	return c.Bytes[:e.Size:e.Size]
+	return c.bytes[:e.Size:e.Size]
+}
+
+func (c *Cursor) skip() {
+	c.bytes = c.bytes[c.spans[0].Size():]
+	c.spans = c.spans[1:]
+	c.intact--
+}
+
+// IsIntact reports whether the record that Find has returned is the message at a queue offset of the request's queue,
+// and has passed all checks. If not, the caller has to examine it.
+func (c *Cursor) IsIntact(off int64) bool { return c.intact > 0 && c.spans[0].Index == off }
+
+// AppendIntact appends the views of up to limit consecutive messages from a queue offset on, as long as they are
+// intact. It returns their total size.
+func (c *Cursor) AppendIntact(views []message.View, off int64, limit int) (_ []message.View, size int64) {
+	for len(c.spans) > 0 && c.spans[0].Index < off {
+		c.skip()
+	}
+	n := 0
+	for ; n < min(limit, c.intact) && c.spans[n].Index == off+int64(n); n++ {
+		end := size + c.spans[n].Size()
+		views = append(views, message.ViewOf(c.bytes[size:end:end]))
+		size = end
+	}
+	c.spans, c.bytes, c.intact = c.spans[n:], c.bytes[size:], c.intact-n
+	return views, size
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog/internal/base/iosched"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/pagecache"
 )
 
 func TestQueuesAndGroupsShareOneScan(t *testing.T) {
@@ -77,6 +78,43 @@ func TestQueuesThatAreReadOneAfterTheOtherShareLaterPasses(t *testing.T) {
 		}
 		if st := s.Stats(); st.ReadBytes > s.end*5/2 {
 			t.Errorf("a log of %d bytes: %+v", s.end, st)
+		}
+	})
+}
+
+func TestShortReplayTakesLittleMemory(t *testing.T) {
+	simulate(t, ssd, 256*mib, func(t *testing.T, s *simulation) {
+		s.fill(1, recordSize, 64*mib)
+		took := s.replay(t.Context(), s.readers("g"))
+		if s.peak > 8*mib || took > ssd.time(0, s.end)*11/10 {
+			t.Errorf("%d bytes of memory, %v", s.peak, took)
+		}
+	})
+}
+
+func TestTimeOfAScanExcludesPageFaults(t *testing.T) {
+	simulate(t, ssd, 256*mib, func(t *testing.T, s *simulation) {
+		s.beforeRead = func(b []byte) {
+			if len(b) >= largeRead && len(pagecache.MappedAbsent(b)) > 0 {
+				t.Error("a read into memory that the kernel has yet to supply")
+			}
+		}
+		s.fill(8, recordSize, 16*mib)
+		s.replay(t.Context(), s.readers("g"))
+	})
+}
+
+// Half of the readers get less processor time than a scan needs.
+func TestConvoyOfFewQueuesTakesLittleMemory(t *testing.T) {
+	simulate(t, ssd, 256*mib, func(t *testing.T, s *simulation) {
+		s.fill(8, recordSize, 128*mib)
+		readers := s.readers("g")
+		for _, r := range readers[:4] {
+			r.pause = 160 * time.Microsecond
+		}
+		s.replay(t.Context(), readers)
+		if s.wantReadOnce(); s.peak > 2*minSpread {
+			t.Errorf("%d bytes of memory", s.peak)
 		}
 	})
 }

@@ -10,6 +10,9 @@ const (
 	// maxSpread is the largest part of the log that a convoy reads at one time. A pull from one of 1,000 queues spans
 	// 38 MB, and the members are up to one pull apart.
 	maxSpread = 96 << 20
+	// minSpread is that part if the pulls span little. Every further byte is new memory, which the kernel has to clear,
+	// and misses the processor's caches.
+	minSpread = 2 * maxWindow
 	// maxLink is the largest distance between two neighbours in a convoy.
 	maxLink = 64 << 20
 	// maxStartPause is the longest wait for further streams of a start.
@@ -138,7 +141,12 @@ func (t *streams) formConvoy(members []*stream, now time.Duration) {
 	if t.starting(now) && members[0].start == t.start.number {
 		rear = min(rear, t.start.pos)
 	}
-	c := &convoy{rear: rear, limit: rear + t.spread, dense: t.needScan(members, rear+t.spread)}
+	stride := int64(0)
+	for _, s := range members {
+		stride = max(stride, s.stride)
+	}
+	limit := rear + min(t.spread, minSpread+3*stride)
+	c := &convoy{rear: rear, limit: limit, dense: t.needScan(members, limit)}
 	for _, s := range members {
 		s.convoy = c
 		if s.pos < c.mark() {

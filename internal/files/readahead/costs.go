@@ -100,7 +100,14 @@ func (c *costs) estimate() {
 func (c *costs) runsAhead() float64 { return min(max(c.scanRate()/4e6, maxRunsAhead/3), maxRunsAhead) }
 
 // batchBytes returns the largest size of reads that are submitted together. Other readers wait for that long.
-func (c *costs) batchBytes() int64 { return min(max(c.rate.Load()/500, blockSize), 4*blockSize) }
+//
+// Between two batches, their goroutine waits for a processor, behind the pulls of all busy streams. A batch has to keep
+// the disk busy for that time.
+func (c *costs) batchBytes(busy int) int64 {
+	const pullTime = 10e-6 // seconds
+	forCrowd := int64(c.scanRate() * pullTime * float64(busy))
+	return max(min(c.rate.Load()/500, 4*blockSize), min(forCrowd, 16*blockSize), blockSize)
+}
 
 // trustedBytes limits the read-ahead of a scan until its rate has been measured: exact reads may turn out to be
 // cheaper.

@@ -1,7 +1,7 @@
 // Package readahead reads records that are not in the page cache, once for all readers that need them.
 //
-// A pull passes the places of its records to [Cache.Read], and gets a copy of them. Readers never hold shared memory
-// between calls, so a slow or stopped one keeps nothing from the others.
+// A pull passes the places of its records to [Cache.Read], and gets a verified copy of them. Readers never hold
+// shared memory between calls, so a slow or stopped one keeps nothing from the others.
 //
 // The records of all queues alternate in the log, so one cache reads for all readers of a store. A stream is a reader
 // that moves through a queue, whose entries list the bytes that it needs next. The cache adds up the cost of exact
@@ -23,7 +23,7 @@
 // # Files
 //
 //	read.go, lookup.go     the steps of a read by queue, and by physical offset
-//	pins.go                pins the extents that a reader copies from
+//	pins.go, copy.go       pin the extents of a reader; copy and verify its records
 //	stream.go, streams.go  where the readers are, how fast they move, and which part of the log each one claims
 //	convoy.go              keeps fast readers of one scan together
 //	plan.go, costs.go      scan or exact reads, and how far ahead

@@ -34,7 +34,8 @@ func (c *Cache) load(seg segment, e *extent, group string) {
 	e.frame.pin()
 	size := e.to - e.from
 	key := batchKey{group, seg.base, size >= largeRead}
-	if b := c.batches[key]; b != nil && len(b.extents) < aio.MaxReads && b.bytes+size <= c.disk.costs.batchBytes() {
+	maxBytes := c.disk.costs.batchBytes(c.streams.busy)
+	if b := c.batches[key]; b != nil && len(b.extents) < aio.MaxReads && b.bytes+size <= maxBytes {
 		b.extents = append(b.extents, e)
 		b.bytes += size
 		return
@@ -82,6 +83,9 @@ func (c *Cache) run(b *batch) {
 // readBatch fills the extents of a batch, and sets Done in the read of each one that is complete. Only these reads are
 // measured: the others do not keep the disk busy.
 func (d *disk) readBatch(b *batch, reads []aio.Read) {
+	for _, e := range b.extents {
+		e.touch()
+	}
 	d.costs.begin(d.now())
 	if len(reads) > 1 {
 		d.readTogether(b, reads)

@@ -6,12 +6,22 @@ import (
 )
 
 // Bytes that no stream claims are kept for readers that come later. With a disk below slowDisk bytes per second, they
-// may fill the budget. A faster one is about as fast as new memory, which the kernel has to clear. It gets minHistory,
-// plus what had to be read again. So does any disk beside producers, whose appends wait while memory is cleared.
+// may fill the budget. A faster one is about as fast as new memory, which the kernel has to clear. It gets up to
+// minHistory, plus what had to be read again. So does any disk beside producers, whose appends wait while memory is
+// cleared.
 const (
 	minHistory = 16 << 20
 	slowDisk   = 400e6
 )
+
+// history returns the bytes that a fast disk gets. A scan that one stream consumes leaves nothing for other queues, and
+// gets no more than that stream's read-ahead. The caller holds mu.
+func (c *Cache) history() int64 {
+	if s := c.scanner; s != nil && 2*s.received > s.pos-s.origin {
+		return min(minHistory, s.earned())
+	}
+	return minHistory
+}
 
 // makeRoom finds memory for an extent, and reports whether there is some. urgent is set if a reader waits for it. The
 // caller holds mu.
@@ -20,7 +30,7 @@ func (c *Cache) makeRoom(in interval, now time.Duration, urgent bool) bool {
 	if in.from >= a.evicted.from && in.to <= a.evicted.to {
 		a.reread += n
 	}
-	if !a.fits(n) && (a.size() < minHistory+a.reread || c.keepsHistory() || c.streams.starting(now)) {
+	if !a.fits(n) && (a.size() < c.history()+a.reread || c.keepsHistory() || c.streams.starting(now)) {
 		a.grow()
 	}
 	if !a.fits(n) {

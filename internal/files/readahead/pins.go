@@ -2,49 +2,13 @@ package readahead
 
 import (
 	"context"
-	"iter"
-	"math"
 	"slices"
-
-	"github.com/warmlog/warmlog/internal/base/prefetch"
 )
 
 // pinned is an extent that a reader copies from.
 type pinned struct {
 	*extent
 	loading bool // its read had not ended when it was pinned
-}
-
-// parts yields the bytes of records, from the extents that [Cache.pin] has found for them.
-func parts(spans []Span, extents []pinned) iter.Seq[[]byte] {
-	return func(yield func([]byte) bool) {
-		e, rest := extents[0], extents[1:]
-		for len(spans) > 0 {
-			run := leadingRun(spans, 0, math.MaxInt64) // one long copy is faster than many short ones
-			s := Span{From: run[0].From, To: run[len(run)-1].To}
-			spans = spans[len(run):]
-			for at := s.From; at < s.To; at = e.to {
-				if at >= e.to {
-					e, rest = rest[0], rest[1:]
-				}
-				if !yield(e.bytes[at-e.from : min(s.To, e.to)-e.from]) {
-					return
-				}
-			}
-		}
-	}
-}
-
-// copySpans copies records without their gaps. The disk has written them past the processor's caches. Asking for all of
-// them first saves a tenth of the time of a replay with small records or many queues.
-func copySpans(dst []byte, spans []Span, extents []pinned) {
-	const maxPrefetch = 2 << 10 // the processor continues by itself
-	for part := range parts(spans, extents) {
-		prefetch.Bytes(part[:min(len(part), maxPrefetch)])
-	}
-	for part := range parts(spans, extents) {
-		dst = dst[copy(dst, part):]
-	}
 }
 
 // await waits for the reads of extents, and reports whether there were any. It begins with the last one, which saves
@@ -55,6 +19,11 @@ func await(ctx context.Context, extents []pinned) (waited bool, err error) {
 			continue
 		}
 		waited = true
+		select {
+		case <-e.done: // without the locks of the select below
+			continue
+		default:
+		}
 		select {
 		case <-e.done:
 		case <-ctx.Done():
@@ -121,6 +90,6 @@ func (c *Cache) copyRange(ctx context.Context, buf []byte, seg segment, s Span) 
 		return buf, false
 	}
 	buf = slices.Grow(buf[:0], int(s.Size()))[:s.Size()]
-	copySpans(buf, spans, r.pinned)
+	source(r.pinned).read(buf, s.From)
 	return buf, true
 }

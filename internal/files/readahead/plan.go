@@ -19,6 +19,7 @@ type plan struct {
 	s         *stream
 	now       time.Duration
 	from      int64 // physical offset after the records that the reader waits for
+	covered   int64 // end of the last extent that cover has found or started
 	alone     bool  // the stream does not wait for its convoy
 	rationed  bool  // see Cache.rationed
 	hasRation bool  // the Read has to release its turn
@@ -34,7 +35,7 @@ func (p *plan) window() int64 {
 	if c := p.s.convoy; c != nil && !p.alone {
 		claim = c.limit - c.rear
 	}
-	return min(maxWindow, 2*p.s.shape.length, claim/2)
+	return min(maxWindow, 2*p.s.shape.length, p.s.earned(), claim/2)
 }
 
 // scanSize returns the size of one read of a scan, a power of two.
@@ -61,9 +62,8 @@ func (p *plan) reach() int64 {
 // cover starts the reads that records of one segment lack. It returns the number of leading records that are covered.
 // With ahead, it ends at the reach of the stream.
 func (p *plan) cover(seg segment, spans []Span, ahead bool) int {
-	covered := int64(0) // end of the last extent
 	for i, span := range spans {
-		for at := max(span.From, covered); at < span.To; at = covered {
+		for at := max(span.From, p.covered); at < span.To; at = p.covered {
 			e := p.c.arena.find(seg, at)
 			if e == nil {
 				p.decide()
@@ -79,7 +79,7 @@ func (p *plan) cover(seg segment, spans []Span, ahead bool) int {
 			if e == nil {
 				return i
 			}
-			covered = e.to
+			p.covered = e.to
 		}
 	}
 	return len(spans)

@@ -10,7 +10,8 @@ import (
 // segment, before a record that cannot be read, and if the budget cannot hold the part of the log with all of them.
 //
 // An error concerns the first record. It is that of ctx or the log, message.ErrTruncated if the record exceeds its
-// segment, or message.ErrOtherEntry if a large record has another size. The caller verifies the records.
+// segment, or message.ErrOtherEntry if a large record has another size. A corrupt record is no error: see
+// [Cursor.IsIntact].
 func (c *Cache) Read(ctx context.Context, r *Request) (buf *Buffer, n int, err error) {
 	if err := ctx.Err(); err != nil {
 		return nil, 0, err
@@ -24,7 +25,7 @@ func (c *Cache) Read(ctx context.Context, r *Request) (buf *Buffer, n int, err e
 		return nil, 0, err
 	}
 	if r.Alone {
-		return c.readUncached(ctx, r.Name.Group, seg, spans[:1])
+		return c.readUncached(ctx, r.Name, seg, spans[:1])
 	}
 	need := min(r.Need, len(spans))
 	p, covered, ahead := c.enter(ctx, r, seg, spans, need)
@@ -46,11 +47,9 @@ func (c *Cache) Read(ctx context.Context, r *Request) (buf *Buffer, n int, err e
 		covered = c.repin(r, seg, spans, 0)
 	}
 	if covered == 0 {
-		return c.readUncached(ctx, r.Name.Group, seg, spans[:need])
+		return c.readUncached(ctx, r.Name, seg, spans[:need])
 	}
-	buf = newBuffer(totalSize(spans[:covered]))
-	copySpans(buf.Bytes, spans[:covered], r.pinned)
-	return buf, covered, nil
+	return copyRecords(r.Name, spans[:covered], r.pinned), covered, nil
 }
 
 // locate returns the segment of the first record, and the records that lie in it.
@@ -150,8 +149,8 @@ func (c *Cache) readAhead(p *plan, r *Request, seg segment) {
 	const minSpans, maxSpans = 16, 256
 	index := p.s.planned
 	end := min(r.End, index+maxSkipped)
-	for limit, more := minSpans, true; more && index < end; limit = min(4*limit, maxSpans) {
-		spans, next := r.upcoming(index, limit)
+	for limit, more := minSpans, true; more && index < end; {
+		spans, next := r.upcoming(index, p.covered, limit)
 		if next == index {
 			return
 		}
@@ -171,6 +170,9 @@ func (c *Cache) readAhead(p *plan, r *Request, seg segment) {
 		}
 		p.s.planned = next
 		c.mu.Unlock()
+		if !p.s.scans { // each record needs a read
+			limit = min(4*limit, maxSpans)
+		}
 		index = next
 		more = n == len(inside)
 	}
@@ -182,7 +184,9 @@ func (c *Cache) leave(s *stream, r *Request, n int) {
 	defer c.mu.Unlock()
 	now := c.disk.now()
 	c.unpin(r)
-	c.delivered.Add(totalSize(r.Spans[:n]))
+	size := totalSize(r.Spans[:n])
+	c.delivered.Add(size)
+	s.received += size
 	c.streams.leave(s, r, r.Spans[max(n-1, 0)], now)
 	if s.ended && s.passedMark() {
 		c.survey(now)
@@ -190,13 +194,14 @@ func (c *Cache) leave(s *stream, r *Request, n int) {
 }
 
 // readUncached reads leading records for one reader alone.
-func (c *Cache) readUncached(ctx context.Context, group string, seg segment, spans []Span) (*Buffer, int, error) {
-	buf, err := c.disk.readSpans(ctx, group, seg, spans)
+func (c *Cache) readUncached(ctx context.Context, name Name, seg segment, spans []Span) (*Buffer, int, error) {
+	buf, err := c.disk.readSpans(ctx, name.Group, seg, spans)
 	switch {
 	case err == nil:
+		buf.verify(name, spans)
 		return buf, len(spans), nil
 	case len(spans) > 1: // the error can be that of a later record
-		return c.readUncached(ctx, group, seg, spans[:1])
+		return c.readUncached(ctx, name, seg, spans[:1])
 	}
 	return nil, 0, err
 }

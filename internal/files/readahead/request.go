@@ -1,6 +1,8 @@
 package readahead
 
 import (
+	"sort"
+
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/pagecache"
@@ -83,8 +85,9 @@ func AppendSpans(spans []Span, limit int, entries []byte, index int64, filter Fi
 }
 
 // upcoming returns up to limit records of the queue, starting at an offset, and the offset at which to continue. That
-// is index itself if the queue cannot be read. The pull that gets there reports the error.
-func (r *Request) upcoming(index int64, limit int) (spans []Span, next int64) {
+// is index itself if the queue cannot be read. The pull that gets there reports the error. It may omit the records that
+// end at or below the physical offset covered.
+func (r *Request) upcoming(index, covered int64, limit int) (spans []Span, next int64) {
 	entries, ref, err := r.Queue.Slice(index)
 	if err != nil {
 		return nil, index
@@ -93,11 +96,28 @@ func (r *Request) upcoming(index int64, limit int) (spans []Span, next int64) {
 		defer ref.Release()
 	}
 	entries = entries[:min(int64(len(entries)/consumequeue.EntrySize), r.End-index)*consumequeue.EntrySize]
-	err = mapfile.Guard(func() { r.ahead, next = AppendSpans(r.ahead[:0], limit, entries, index, r.Filter) })
+	err = mapfile.Guard(func() {
+		n := countBelow(entries, covered)
+		r.ahead, next = AppendSpans(r.ahead[:0], limit, entries[n*consumequeue.EntrySize:], index+int64(n), r.Filter)
+	})
 	if err != nil {
 		return nil, index
 	}
 	return r.ahead, next
+}
+
+// countBelow returns the number of leading entries whose records end at or below a physical offset. One read of a scan
+// covers hundreds of small records, so it does not examine each one.
+func countBelow(entries []byte, end int64) int {
+	above := func(i int) bool {
+		e := consumequeue.Decode(entries[i*consumequeue.EntrySize:])
+		return !e.Real() || e.End() > end
+	}
+	n := len(entries) / consumequeue.EntrySize
+	if n == 0 || above(0) {
+		return 0
+	}
+	return sort.Search(n, above)
 }
 
 // list makes the queue load the entries of the next pull, unless they are below the queue offset listed. It returns the

@@ -68,6 +68,7 @@ type simulation struct {
 	device      device
 	segmentSize int64
 	queues      []entries
+	beforeRead  func(b []byte) // can be nil
 
 	mu      sync.Mutex
 	end     int64
@@ -105,6 +106,9 @@ func (s *simulation) Map(off int64) (int64, []byte, pagecache.Mapping, error) {
 }
 
 func (s *simulation) ReadCold(b []byte, off int64) (int, error) {
+	if s.beforeRead != nil {
+		s.beforeRead(b)
+	}
 	s.mu.Lock()
 	n := max(min(int64(len(b)), s.end-off, s.segmentSize-off%s.segmentSize), 0)
 	wait := max(time.Until(s.freeAt), 0) + s.device.time(1, n)
@@ -190,7 +194,7 @@ func (s *simulation) pull(ctx context.Context, r *reader) error {
 	}
 	defer buf.Release()
 	r.next = req.Spans[n-1].Index + 1
-	cursor := Cursor{req.Spans[:n], buf.Bytes}
+	cursor := buf.Cursor(req.Spans[:n])
 	for _, span := range req.Spans[:n] {
 		if !bytes.Equal(cursor.Find(q.at(span.Index)), s.file.content(span.From, span.Size())) {
 			s.t.Errorf("%v: record %+v has other bytes", req.Name, span)

@@ -27,7 +27,9 @@ type stream struct {
 	first, next int64 // queue offsets at which the last Read began and ended
 	pos         int64 // physical offset below which it needs nothing more
 	origin      int64 // its first value of pos
+	received    int64 // bytes of records since then
 	gap         int64 // bytes between the records of its last two pulls
+	stride      int64 // bytes of the log that its last pull could use, with that gap
 	// Reads were started for the records below the queue offset planned. plannedTo is the physical offset that they
 	// reach.
 	planned, plannedTo int64
@@ -118,6 +120,7 @@ func (s *stream) enter(spans []Span, now time.Duration) {
 	s.first = spans[0].Index
 	s.gap = max(spans[0].From-s.pos, 0)
 	s.pos = spans[0].From
+	s.stride = s.gap + spans[len(spans)-1].To - s.pos
 	if s.first > s.offered { // a corrupt entry can have led far ahead
 		s.shape.end = min(s.shape.end, spans[0].To)
 	}
@@ -134,6 +137,11 @@ func (s *stream) leave(last Span, now time.Duration) {
 	s.next = last.Index + 1
 	s.pos = last.To
 }
+
+// earned returns the bytes of memory that are worth taking for the stream, by how far it has come. If the host of a
+// virtual machine has to supply a page first, that takes five times as long as to read it. So a short replay reuses a
+// few frames.
+func (s *stream) earned() int64 { return 4*blockSize + max(s.pos-s.origin, 0)/64 }
 
 // idle returns the time since the last Read.
 func (s *stream) idle(now time.Duration) time.Duration {
