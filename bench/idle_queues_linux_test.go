@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule"
@@ -13,7 +14,7 @@ import (
 
 const idleSegment = 1 << 20
 
-// BenchmarkBesideIdle times three operations on one queue, in a store with a scheduler, N idle queues and N tombstones.
+// BenchmarkBesideIdle times three operations beside N idle queues. A queue is deleted beside N tombstones, too.
 // Each has a fixed number of rounds, and reports the means, so that rare rewrites count.
 func BenchmarkBesideIdle(b *testing.B) {
 	for _, n := range []int{1000, 100_000} {
@@ -24,36 +25,51 @@ func BenchmarkBesideIdle(b *testing.B) {
 				check(b, err)
 				check(b, s.Dispatch(ctx))
 			}
-			measureIdle(b, "queue", 500, func() { add("reply", 0) }, func() error { return s.DeleteTopic(ctx, "reply") })
 			measureIdle(b, "checkpoint", 100, func() { add("orders", 0) }, func() error { return s.Checkpoint(ctx) })
 			fill := func() {
-				add("orders", idleSegment*2/3)
-				add("orders", idleSegment*2/3)
+				for range 2 * idleSegment / (4 << 10) {
+					add("orders", 4<<10)
+				}
 				check(b, s.Checkpoint(ctx))
 			}
 			measureIdle(b, "segment", 4, fill, func() error { return deleteOldest(b, s) })
+			addTombstones(b, s, scaled(n))
+			remove := func() error { return s.DeleteTopic(ctx, "reply") }
+			measureIdle(b, "queue", 500, func() { add("reply", 0) }, remove)
 			b.ReportMetric(0, "ns/op")
 		})
 	}
 }
 
-// openIdle returns a store with n idle queues, whose messages begin in the first segment, and n later tombstones.
+// openIdle returns a store with n idle queues, whose messages begin in the first segment.
 func openIdle(b *testing.B, n int) *warmlog.Store {
 	o := warmlog.Options{SegmentSize: idleSegment, NoIndex: true, Retention: warmlog.Retention{Interval: time.Hour}}
 	s := storetest.Create(b, b.TempDir(), o)
 	storetest.AddQueues(b, s, "devices", n)
-	storetest.AddTombstones(b, s, "sessions", n)
 	check(b, s.Checkpoint(b.Context()))
+	return s
+}
+
+// addTombstones adds n tombstones, without the time that their queues would take. It also opens a scheduler, which
+// takes part in each deletion at a broker.
+func addTombstones(b *testing.B, s *warmlog.Store, n int) {
+	_, end := s.Bounds()
+	list := make([]warmlog.Deletion, n)
+	for i := range list {
+		list[i] = warmlog.Deletion{Topic: fmt.Sprint("session-", i), Position: end}
+	}
+	check(b, s.SetRole(b.Context(), getmessage.Slave))
+	check(b, s.Replica().ApplyDeletions(list))
+	check(b, s.SetRole(b.Context(), getmessage.Master))
 	scheduler, err := schedule.Open(s, schedule.Options{})
 	check(b, err)
 	b.Cleanup(func() { check(b, scheduler.Close()) })
-	return s
 }
 
 // deleteOldest makes retention delete one segment.
 func deleteOldest(b *testing.B, s *warmlog.Store) error {
 	begin, end := s.Bounds()
-	check(b, s.SetRetention(warmlog.Retention{MaxBytes: end - begin - idleSegment - 1, Interval: time.Hour}))
+	check(b, s.SetRetention(warmlog.Retention{MaxBytes: end - begin - idleSegment*3/2, Interval: time.Hour}))
 	if _, err := s.Retain(b.Context()); err != nil {
 		return err
 	}
