@@ -28,9 +28,9 @@ func idleOptions() warmlog.Options {
 	return warmlog.Options{SegmentSize: 64 << 10, NoIndex: true, Retention: warmlog.Retention{Interval: time.Hour}}
 }
 
-// leastWritten returns the fewest bytes that one of three calls writes, each after a preparation. The store also writes
+// minWritten returns the fewest bytes that one of three calls writes, each after a preparation. The store also writes
 // in the background.
-func leastWritten(t *testing.T, prepare func(), f func() error) int64 {
+func minWritten(t *testing.T, prepare func(), f func() error) int64 {
 	var all []int64
 	for range 3 {
 		prepare()
@@ -49,7 +49,7 @@ func TestDeletionCostsNothingForEarlierTombstones(t *testing.T) {
 		storetest.Whole(t, reader, "reply", 0, 1)
 	}
 	remove := func() error { return s.DeleteTopic(t.Context(), "reply") }
-	if n := leastWritten(t, add, remove); n > 2<<10 {
+	if n := minWritten(t, add, remove); n > 2<<10 {
 		t.Errorf("the deletion of one queue writes %d bytes", n)
 	}
 	storetest.Append(t, s, "other", 0, 0, 1)
@@ -68,7 +68,7 @@ func TestCheckpointCostsNothingForIdleQueues(t *testing.T) {
 		next = storetest.Append(t, s, "orders", 0, next, 1)
 		must(t, s.Dispatch(t.Context()))
 	}
-	if n := leastWritten(t, add, func() error { return s.Checkpoint(t.Context()) }); n > 8<<10 {
+	if n := minWritten(t, add, func() error { return s.Checkpoint(t.Context()) }); n > 8<<10 {
 		t.Errorf("the checkpoint of one message writes %d bytes", n)
 	}
 }

@@ -136,7 +136,7 @@ func (r *run) finish(ctx context.Context) error {
 		return err
 	}
 	for q := range o.Dispatcher.Queues().Each {
-		// The last file of a queue always stays. Its next reader finds the new beginning, so an idle queue costs no read.
+		// The only file of a queue stays, and need not be read: its next reader finds the new beginning.
 		if known, ok := q.Known(); ok && known.Max <= q.FileEntries() {
 			continue
 		}
