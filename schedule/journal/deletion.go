@@ -7,6 +7,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/store/dispatch"
+	"github.com/warmlog/warmlog/internal/store/parts"
 )
 
 // queueBits is the number of low bits of a [Destination] that depend on the queue.
@@ -42,7 +43,7 @@ func (s *State) dropDeleted() {
 	if s.deletions == timersUnchecked {
 		applied = nil
 	}
-	s.generations, s.deletions = s.j.parts.Tombstones(), count
+	s.generations, s.deletions = parts.Of(s.j.store).Tombstones(), count
 	s.forgetDeleted()
 	rows := s.rows
 	for k, t := range s.tables {
