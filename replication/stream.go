@@ -8,6 +8,7 @@ import (
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/store/dispatch"
 	"github.com/warmlog/warmlog/internal/store/parts"
 )
 
@@ -28,15 +29,18 @@ func (s *server) stream(ctx context.Context, from int64) error {
 	f := s.newFeed(from)
 	log := s.n.log
 	var sent commitlog.Ends
-	deletions := ^uint64(0) // sent so far; at first all are sent
+	deletions := ^uint64(0)          // sent so far; at first all are sent
+	var known *dispatch.TombstoneSet // to the other node
 	for {
 		// A deletion is recorded before anything is appended after it. So it is sent before those records.
 		ends := log.Ends()
 		if ends.Deletions != deletions {
 			deletions = ends.Deletions
-			if err := s.link.sendDeletions(log.Deletions(), from); err != nil {
+			now := parts.Of(log.Store).Tombstones()
+			if err := s.link.sendDeletions(now.Since(known), from); err != nil {
 				return err
 			}
+			known = now
 		}
 		switch {
 		case f.next < ends.Written:
