@@ -66,7 +66,7 @@ func (s *Store) findByKey(ctx context.Context, q KeyQuery) (*KeyResult, error) {
 		s.dispatch.CatchUp() // the search would have to scan the records that have arrived since the refresh
 	}
 	query.Buffered = s.dispatch.BufferedKeys()
-	query.Keyless = s.keylessSet().Ranges()
+	query.Keyless = s.keylessRanges(query.LogEnd, since)
 	buf := recordBuffers.Get().(*[recordBufferSize]byte)
 	defer recordBuffers.Put(buf)
 	known, err := s.index.Find(ctx, query, &indexRecords{store: s, ctx: ctx, all: dispatch.IndexRecords{Buf: buf[:]}})
@@ -96,6 +96,21 @@ func (s *Store) keylessSet() *dispatch.KeylessSet {
 		return &s.keyless
 	}
 	return s.dispatch.Keyless()
+}
+
+// keylessRanges returns the ranges that a search can skip in a log with a given end. A read-only store also takes those
+// of the writer's last checkpoint. It keeps them, because the state cannot be verified during the next checkpoint.
+func (s *Store) keylessRanges(end int64, since *dispatch.Rewind) keyindex.Keyless {
+	set := s.keylessSet()
+	ranges := set.Ranges()
+	if s.readOnly {
+		for _, r := range layout.ReadKeyless(s.paths) {
+			r.To = min(r.To, end) // the set follows only the truncations of records that this store has seen
+			set.Add(r, since)
+			ranges = ranges.With(r)
+		}
+	}
+	return ranges
 }
 
 // recordBuffers hold the first read of a record. A new buffer would be a fifth of the time of a search in memory.

@@ -102,13 +102,25 @@ func TestSearchSkipsLogWithoutKeys(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) { // not in parallel: the reads of the whole process count
 			l := newSparseLog(t)
+			beside := storetest.Open(t, l.Dir(), warmlog.Options{})
 			l.add(t, pattern)
 			l.skipsRuns(t, l.Store, "keys in memory")
 			must(t, l.Checkpoint(t.Context()))
 			l.skipsRuns(t, l.Store, "keys in files")
+			beside.Bounds() // dispatches the new records
+			l.skipsRuns(t, beside, "read-only beside the writer")
+
+			l.add(t, "-")
+			killed := t.TempDir()
+			must(t, os.CopyFS(killed, os.DirFS(l.Dir())))
+			l.skipsRuns(t, storetest.Create(t, killed, l.options), "after a kill")
+			l.reopen(t, nil)
+			l.skipsRuns(t, l.Store, "reopened")
+			l.add(t, "-")
+			must(t, l.Close())
+			l.skipsRuns(t, storetest.Open(t, l.Dir(), warmlog.Options{}), "read-only")
 
 			// Without the state, as in a store of RocketMQ, only a search can find out where the log has no keys.
-			must(t, l.Close())
 			must(t, os.Remove(layout.Store(l.Dir()).State()))
 			reader := storetest.Open(t, l.Dir(), warmlog.Options{})
 			l.search(t, reader)

@@ -18,12 +18,14 @@ type Derived struct {
 	FirstKey, LastKey int64
 	// CorruptFrom is the physical offset from which on the next Open must rebuild the index, or math.MaxInt64.
 	CorruptFrom int64
+	Keyless     Keyless
 }
 
 // The positions of Derived and its hash in a slot of the state file.
 const (
 	derivedAt     = 96
-	derivedHashAt = 128
+	keylessAt     = 128
+	derivedHashAt = keylessAt + keylessSize
 )
 
 // put adds the description to an encoded slot.
@@ -35,7 +37,7 @@ func (d Derived) put(slot []byte) {
 	for _, v := range []int64{d.QueueFileSize, d.FirstKey, d.LastKey, d.CorruptFrom} {
 		b = binary.BigEndian.AppendUint64(b, uint64(v))
 	}
-	appendHash(b)
+	appendHash(d.Keyless.appendTo(b))
 }
 
 func decodeDerived(slot []byte) Derived {
@@ -43,7 +45,8 @@ func decodeDerived(slot []byte) Derived {
 		return Derived{}
 	}
 	at := func(i int) int64 { return int64(binary.BigEndian.Uint64(slot[derivedAt+8*i:])) }
-	return Derived{at(0), at(1), at(2), at(3)}
+	state, _ := decodeState(slot)
+	return Derived{at(0), at(1), at(2), at(3), decodeKeyless(slot[keylessAt:], state.Indexed)}
 }
 
 // RecordedQueueFileSize returns the size of the queue files that the last checkpoint of a store has recorded, or 0 if

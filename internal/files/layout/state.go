@@ -77,8 +77,8 @@ type TimeFall struct {
 //	72  8  largest decrease of store times
 //	80  8  physical offset from which on store times increase
 //	88  8  xxhash64 of the bytes before
-//	96  32 the fields of [Derived] in their order; earlier releases write zeros here
-//	128 8  xxhash64 of all bytes before
+//	96  288 the fields of [Derived] in their order; earlier releases write zeros here
+//	384 8  xxhash64 of all bytes before
 //
 // The third sector holds what changes with each message: the limit that replication sets for the high watermark, and
 // for read-only stores the offset of [StateFile.SetSynced].

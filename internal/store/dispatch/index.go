@@ -267,7 +267,11 @@ func (d *Dispatcher) Derived() layout.Derived {
 	x := d.index
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	return x.recorded
+	recorded := x.recorded
+	if recorded != (layout.Derived{}) { // zero means that the files are unknown
+		recorded.Keyless = x.largestKeylessLocked()
+	}
+	return recorded
 }
 
 // recordSpan records where the keys of the files begin and end. The caller holds fileMu.

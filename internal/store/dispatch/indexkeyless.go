@@ -2,8 +2,10 @@ package dispatch
 
 import (
 	"errors"
+	"slices"
 	"sync"
 
+	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/keyindex"
 	"github.com/warmlog/warmlog/message"
 )
@@ -61,6 +63,24 @@ func (d *Dispatcher) Keyless() *KeylessSet { return &d.index.keyless }
 
 // addKeyless adds a range that the indexer has read. The caller holds one of its locks, which excludes a truncation.
 func (x *indexer) addKeyless(r keyindex.Range) { x.keyless.Add(r, x.lastRewind()) }
+
+// largestKeylessLocked returns the ranges for a checkpoint. The caller holds mu.
+func (x *indexer) largestKeylessLocked() (recorded layout.Keyless) {
+	for i, r := range x.keyless.Ranges().With(x.keys.Keyless()).Largest(len(recorded)) {
+		recorded[i] = r
+	}
+	return recorded
+}
+
+// restoreKeyless adds the ranges of the last checkpoint, except those that index files have come to cover.
+func (x *indexer) restoreKeyless(start IndexStart, files []keyindex.Header) {
+	for _, r := range start.Recorded.Keyless {
+		covers := func(f keyindex.Header) bool { return f.BeginOffset <= r.From && r.To <= f.EndOffset }
+		if !slices.ContainsFunc(files, covers) {
+			x.addKeyless(keyindex.Range{From: r.From, To: min(r.To, start.Indexed)})
+		}
+	}
+}
 
 // bridge prepares a buffer for a record that may not follow the last one directly. Usually the blank at the end of a
 // segment lies between them. Other bytes are corrupt or unread, and may turn out to be records with keys.

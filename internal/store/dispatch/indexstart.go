@@ -86,6 +86,7 @@ func (d *Dispatcher) openIndexWriter(ctx context.Context, start IndexStart) erro
 	if err != nil {
 		return err
 	}
+	x.restoreKeyless(start, survey.Kept)
 	if from := d.findMissingKeys(ctx, survey.Kept, start); from < start.Indexed {
 		start.Note(fmt.Sprintf("index: rebuilding the keys of records from %d on", max(from, d.log.Min())))
 		if err := lost(from); err != nil {
