@@ -16,6 +16,7 @@ import (
 type Conf struct {
 	Path     string
 	Settings []string // the lines of the file
+	IsSlave  bool
 
 	address, ha netip.AddrPort
 }
@@ -27,7 +28,9 @@ func (r row) confs(t testing.TB) []Conf {
 		return []Conf{r.conf(t, "brokerId=0", "brokerRole=ASYNC_MASTER")}
 	}
 	master := r.conf(t, "brokerId=0", "brokerRole=SYNC_MASTER", "totalReplicas=2", "inSyncReplicas=2")
-	return []Conf{master, r.conf(t, "brokerId=1", "brokerRole=SLAVE", "haMasterAddress="+master.ha.String())}
+	slave := r.conf(t, "brokerId=1", "brokerRole=SLAVE", "haMasterAddress="+master.ha.String())
+	slave.IsSlave = true
+	return []Conf{master, slave}
 }
 
 func (r row) conf(t testing.TB, role ...string) Conf {

@@ -16,10 +16,12 @@ import (
 type Contender struct {
 	// Name begins the units of its figures.
 	Name string
-	// Start starts one broker in a process of its own, which runs until the end of the benchmark.
+	// Start starts one broker in a process of its own. The broker runs until the end of the benchmark.
 	Start func(*testing.B, Conf) *os.Process
 	// WarmUp is the time for which new brokers get as many messages as they accept. -short omits it.
 	WarmUp time.Duration
+	// IsWarm, if set, is called after the warm-up, which is repeated until it returns true.
+	IsWarm func(testing.TB) bool
 
 	storesNothing bool // so it has neither consumers nor a slave
 }

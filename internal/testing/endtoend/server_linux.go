@@ -40,12 +40,27 @@ func startServer(b *testing.B, c Contender, r row) *server {
 	defer remote.Close()
 	waitfor.Success(b, c.Name+" creates the topic", func() error { return remote.CreateTopic(b.Context(), r.queues) })
 	if c.WarmUp > 0 && !testing.Short() {
-		unpaced := s.load
-		unpaced.rate = 0
-		s.turn(b, unpaced, c.WarmUp, 0)
+		s.warmUp(b, c)
 	}
 	s.processes.suspend(b)
 	return s
+}
+
+// maxWarmUp is three times what a new JVM needs on two cores.
+const maxWarmUp = 6 * time.Minute
+
+// warmUp sends as many messages as the brokers accept, until they are warm.
+func (s *server) warmUp(t testing.TB, c Contender) {
+	unpaced := s.load
+	unpaced.rate = 0
+	for began := time.Now(); time.Since(began) < maxWarmUp; {
+		s.turn(t, unpaced, c.WarmUp, 0)
+		s.processes.resume(t)
+		if c.IsWarm == nil || c.IsWarm(t) {
+			return
+		}
+	}
+	t.Fatalf("%s is not warm after %v", s.name, maxWarmUp)
 }
 
 // turn resumes the brokers, measures them after a lead-in, and suspends them again.

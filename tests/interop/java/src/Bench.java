@@ -26,4 +26,9 @@ class Bench {
         Console.check(failed.get() == null, "" + failed.get());
         return "" + took / n;
     }
+
+    /** Returns the milliseconds that the JVM has spent compiling. */
+    static String compileTime(String[] none) {
+        return "" + java.lang.management.ManagementFactory.getCompilationMXBean().getTotalCompilationTime();
+    }
 }

@@ -78,6 +78,7 @@ public class Console {
             case "finish": return Writer::finish;
             case "load": return Load::run;
             case "benchSend": return Bench::send;
+            case "compileTime": return Bench::compileTime;
             case "memoryRatio": return CatchUp::memoryRatio;
             case "releasePages": return CatchUp::releasePages;
             case "replay": return CatchUp::replay;
