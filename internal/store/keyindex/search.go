@@ -130,7 +130,8 @@ func (x *Index) Find(ctx context.Context, q Query, records Records) (Result, err
 		return Result{}, err
 	}
 	r := Result{Offsets: s.found, SearchedFrom: s.from, CorruptFrom: s.corruptFrom}
-	r.Uncovered = uncovered(files, q.LogMin, q.LogEnd, append(append(s.excluded, q.Buffered.covered()), q.Keyless...)...)
+	covered := append(append(s.excluded, q.Buffered.covered()), q.Keyless...)
+	r.Uncovered = uncovered(files, q.LogMin, q.LogEnd, covered...)
 	if len(r.Offsets) > q.Max {
 		r.Offsets = r.Offsets[:q.Max]
 		r.SearchedFrom = max(r.SearchedFrom, r.Offsets[q.Max-1])
