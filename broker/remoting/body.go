@@ -85,4 +85,3 @@ func (c *Conn) writeAnswer(p *pendingRequest, cmd *Command, body Body) error {
 	c.finishLocked(p)
 	return err
 }
-
