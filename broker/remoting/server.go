@@ -71,7 +71,9 @@ func (s *Server) Serve(l net.Listener) error {
 		}
 		c := newConn(conn, &s.o)
 		if usesReservedDescriptor(conn) || !s.register(c) {
-			s.countRejected(&s.counters.refused, "too many connections: new ones are refused", conn, nil)
+			if !s.isClosed() { // Accept may return a connection during Close
+				s.countRejected(&s.counters.refused, "too many connections: new ones are refused", conn, nil)
+			}
 			conn.Close()
 			continue
 		}
@@ -99,6 +101,12 @@ func (s *Server) countRejected(counter *atomic.Int64, event string, conn net.Con
 	if n := counter.Add(1); n&(n-1) == 0 {
 		s.o.Logger.Warn(event, "address", conn.RemoteAddr(), "count", n, "error", err)
 	}
+}
+
+func (s *Server) isClosed() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.closed
 }
 
 func (s *Server) register(c *Conn) bool {
