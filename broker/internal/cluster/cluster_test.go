@@ -17,7 +17,7 @@ import (
 )
 
 // start returns a cluster on a real node, without a broker. master is nil for the master.
-func start(t *testing.T, id int64, master *Cluster) *Cluster {
+func start(t *testing.T, id int64, master *Cluster, changes ...func(*Options)) *Cluster {
 	dir := t.TempDir()
 	var c *Cluster
 	tables := metadata.New(metadata.Options{
@@ -26,11 +26,15 @@ func start(t *testing.T, id int64, master *Cluster) *Cluster {
 		OwnsDelays: func() bool { return c.OwnsDelays() },
 	})
 	storetest.Must(t, tables.Load())
-	c = New(Options{
+	o := Options{
 		Name: "a", ID: id, Address: "192.0.2.1:10911", Logger: slog.New(slog.DiscardHandler),
 		Tables: tables, Consumers: clients.NewConsumers(1 << 20), Locks: clients.NewLocks(1 << 20),
 		Traffic: traffic.New(),
-	})
+	}
+	for _, change := range changes {
+		change(&o)
+	}
+	c = New(o)
 	options := lifecycle.Options{ClientAddress: c.o.Address, Received: c.Receive, Collect: c.CollectOffsets}
 	options.Store.SegmentSize = 1 << 20
 	options.Replication = replication.Options{Name: router.BrokerName(id), Listen: "127.0.0.1:0"}

@@ -33,14 +33,18 @@ func (c *Cluster) CollectOffsets(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, collectTimeout)
 	defer cancel()
 	slaves, err := c.names.Brokers(ctx, c.o.Name)
-	known := c.router.Known()
 	maps.DeleteFunc(slaves, func(id int64, address string) bool {
-		_, described := known[id]
-		return described || id == routing.MasterID || address == c.o.Address
+		return c.router.Described(id) || id == routing.MasterID || address == c.o.Address
 	})
 	results := make(chan error, len(slaves))
 	for id, address := range slaves {
-		go func() { results <- slaveError(id, address, c.collectFrom(ctx, address)) }()
+		go func() {
+			err := c.collectFrom(ctx, address)
+			if c.router.Described(id) { // it has connected meanwhile, and is no RocketMQ broker
+				err = nil
+			}
+			results <- slaveError(id, address, err)
+		}()
 	}
 	for range len(slaves) {
 		err = errors.Join(err, <-results)

@@ -93,6 +93,16 @@ func (r *Router) Slave(public int64) Info {
 	return r.others.known()[public]
 }
 
+// Described reports whether the slave of this master that has a public id has sent its Info. A name server may still
+// list the slave whose configured id is 0 under the id that it had before it knew the master.
+func (r *Router) Described(public int64) bool {
+	if public == r.id || public == spareID {
+		public = routing.MasterID
+	}
+	_, described := r.others.known()[public]
+	return described
+}
+
 // Master returns the Info of the master: this node, the node that it follows, or the last one that it knows. Otherwise
 // it returns the zero Info.
 func (r *Router) Master() Info {
