@@ -8,6 +8,7 @@ import (
 
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/files/queueids"
 	"github.com/warmlog/warmlog/internal/store/dispatch"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/trim"
@@ -131,11 +132,22 @@ func (s *Store) queuesToDelete(what scope, hasWork bool) ([]*consumequeue.Queue,
 func (s *Store) usedQueues(what scope) []*consumequeue.Queue {
 	queues := []*consumequeue.Queue{s.queues.Get(what.topic, what.id)}
 	if what.isTopic {
-		queues = s.queues.OfTopic(what.topic)
+		queues = s.queuesOf(what.topic)
 	}
 	return slices.DeleteFunc(queues, func(q *consumequeue.Queue) bool {
 		return q == nil || !what.includes(q.Topic(), q.ID()) || !q.Exists() && s.nextOffset(q) <= 0
 	})
+}
+
+// queuesOf returns the queues of a topic, sorted by id. It includes those that do not exist.
+func (s *Store) queuesOf(topic string) []*consumequeue.Queue {
+	var queues []*consumequeue.Queue
+	for _, id := range queueids.Possible(s.queues, topic) {
+		if q := s.queues.Get(topic, id); q != nil {
+			queues = append(queues, q)
+		}
+	}
+	return queues
 }
 
 // nextOffset returns the offset of a master's next message in a queue, or 0 if it has not numbered one.
@@ -153,10 +165,10 @@ const halfTopic = trim.HalfTopic
 
 // waitingQueues returns the queues in which messages wait for other queues, and those of the journal.
 func (s *Store) waitingQueues() []*consumequeue.Queue {
-	journal := slices.DeleteFunc(s.queues.OfTopic(JournalTopic), func(q *consumequeue.Queue) bool {
+	journal := slices.DeleteFunc(s.queuesOf(JournalTopic), func(q *consumequeue.Queue) bool {
 		return q.ID() == work.SettingsQueue || q.ID() == work.TrimQueue
 	})
-	return slices.Concat(journal, s.queues.OfTopic(message.ScheduleTopic), s.queues.OfTopic(halfTopic))
+	return slices.Concat(journal, s.queuesOf(message.ScheduleTopic), s.queuesOf(halfTopic))
 }
 
 // maxAwaitedSearch limits the messages that mayBeAwaited reads.

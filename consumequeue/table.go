@@ -8,42 +8,24 @@ import (
 	"sync/atomic"
 
 	"github.com/warmlog/warmlog/internal/files/generation"
+	"github.com/warmlog/warmlog/internal/files/queueids"
 )
 
 // Table finds queues by topic and id. A lookup takes no lock, allocates nothing, and hashes the topic once: each
 // pull does one.
 type Table struct {
-	slots  atomic.Pointer[[]slot] // its length is a power of two; at most half of it is used
-	mu     sync.Mutex             // held to add or remove a queue
-	count  int                    // of queues; guarded by mu
-	used   int                    // slots with a queue or with vacated; guarded by mu
-	higher *higherIDs             // guarded by mu; a pointer keeps Table comparable
+	slots atomic.Pointer[[]slot] // its length is a power of two; at most half of it is used
+	mu    sync.Mutex             // held to add or remove a queue
+	count int                    // of queues; guarded by mu
+	used  int                    // slots with a queue or with vacated; guarded by mu
+	//lint:ignore U1000 package queueids uses it
+	ids
 }
 
-// higherIDs has the sorted ids other than 0 of each topic. Topics with one queue take no memory here. It may be nil.
-type higherIDs map[string][]int32
-
-func (h *higherIDs) of(topic string) []int32 {
-	if h == nil {
-		return nil
-	}
-	return (*h)[topic]
-}
-
-func (h *higherIDs) add(q *Queue) {
-	i, _ := slices.BinarySearch(h.of(q.topic), q.id)
-	(*h)[q.topic] = slices.Insert(h.of(q.topic), i, q.id)
-}
-
-func (h *higherIDs) remove(q *Queue) {
-	ids := h.of(q.topic)
-	switch i, found := slices.BinarySearch(ids, q.id); {
-	case found && len(ids) == 1:
-		delete(*h, q.topic)
-	case found:
-		(*h)[q.topic] = slices.Delete(ids, i, i+1)
-	}
-}
+// ids is an alias, so that the embedded field is not exported.
+//
+//lint:ignore U1000 package queueids uses it
+type ids = queueids.Index
 
 // slot holds a queue. The hash is stored before the queue.
 type slot struct {
@@ -96,42 +78,19 @@ func (t *Table) Ensure(topic string, id int32, create func() *Queue) *Queue {
 	}
 	q := create()
 	generation.Begin(q, topic, id)
+	queueids.Add(t, topic, id) // first: whoever finds the queue also finds its id
 	place(*t.slots.Load(), q)
 	t.count++
 	t.used++
-	if id != 0 {
-		if t.higher == nil {
-			t.higher = &higherIDs{}
-		}
-		t.higher.add(q)
-	}
 	return q
 }
 
 // IDs returns the ids of the queues of a topic that exist, in ascending order. Other topics do not add to its cost.
 func (t *Table) IDs(topic string) []int32 {
-	return slices.DeleteFunc(t.possibleIDs(topic), func(id int32) bool {
+	return slices.DeleteFunc(queueids.Possible(t, topic), func(id int32) bool {
 		q := t.Get(topic, id)
 		return q == nil || !q.Exists()
 	})
-}
-
-// OfTopic returns the queues of a topic, sorted by id. Unlike [Table.IDs], it includes those that do not exist.
-func (t *Table) OfTopic(topic string) []*Queue {
-	var queues []*Queue
-	for _, id := range t.possibleIDs(topic) {
-		if q := t.Get(topic, id); q != nil {
-			queues = append(queues, q)
-		}
-	}
-	return queues
-}
-
-// possibleIDs returns 0 and the other ids of a topic's queues, in ascending order.
-func (t *Table) possibleIDs(topic string) []int32 {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return append([]int32{0}, t.higher.of(topic)...)
 }
 
 // resizeLocked replaces the slots by about four for each queue.
@@ -165,7 +124,7 @@ func (t *Table) Remove(q *Queue) bool {
 	}
 	slots[i&mask].queue.Store(vacated)
 	t.count--
-	t.higher.remove(q)
+	queueids.Remove(t, q.topic, q.id)
 	if len(slots) > max(minSlots, 16*t.count) {
 		t.resizeLocked()
 	}

@@ -6,6 +6,7 @@ import (
 	"math/bits"
 
 	"github.com/warmlog/warmlog/internal/base/crc"
+	"github.com/warmlog/warmlog/internal/base/intact"
 )
 
 // PropCRCSize is the size of a record's checksum at the end of the properties: the name, 0x01, ten digits, 0x02.
@@ -41,9 +42,10 @@ func (v *View) checksums(body []byte, properties Properties) error {
 	return nil
 }
 
-// Intact reports whether rec is exactly the record at a physical offset, is message off of its own queue, and passes
-// [Decode], [View.Whole] and [View.Check]. It parses the record once, and so takes half as long for a small one.
-func Intact(rec []byte, pos int64, topic string, queueID int32, off int64) bool {
+func init() { intact.Record = isIntact }
+
+// isIntact is [intact.Record].
+func isIntact(rec []byte, pos int64, topic string, queueID int32, off int64) bool {
 	if len(rec) < MinSize {
 		return false
 	}

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/warmlog/warmlog/internal/base/intact"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -47,7 +48,7 @@ func TestIntactAgreesWithTheSingleChecks(t *testing.T) {
 			v, err := message.Decode(record)
 			want := err == nil && int(v.Size()) == len(record) && v.CheckAt(pos) == nil && v.Whole() &&
 				v.Is(m.Topic, queue, off)
-			if got := message.Intact(record, pos, m.Topic, queue, off); got != want {
+			if got := intact.Record(record, pos, m.Topic, queue, off); got != want {
 				t.Fatalf("%v for the record %x", got, record)
 			}
 			return want

@@ -1,8 +1,8 @@
 package readahead
 
 import (
+	"github.com/warmlog/warmlog/internal/base/intact"
 	"github.com/warmlog/warmlog/internal/base/prefetch"
-	"github.com/warmlog/warmlog/message"
 )
 
 // source walks through the extents that [Cache.pin] has found for some records.
@@ -50,7 +50,7 @@ func copyRecords(queue Name, spans []Span, extents []pinned) *Buffer {
 		if n := copy(record, heads[uint(i)%(lead+1)]); n < len(record) {
 			source(extents).read(record[n:], s.From+int64(n))
 		}
-		if buf.intact == i && message.Intact(record, s.From, queue.Topic, queue.QueueID, s.Index) {
+		if buf.intact == i && intact.Record(record, s.From, queue.Topic, queue.QueueID, s.Index) {
 			buf.intact++
 		}
 	}
@@ -61,7 +61,7 @@ func copyRecords(queue Name, spans []Span, extents []pinned) *Buffer {
 func (b *Buffer) verify(queue Name, spans []Span) {
 	rest := b.Bytes
 	for _, s := range spans {
-		if !message.Intact(rest[:s.Size()], s.From, queue.Topic, queue.QueueID, s.Index) {
+		if !intact.Record(rest[:s.Size()], s.From, queue.Topic, queue.QueueID, s.Index) {
 			return
 		}
 		rest = rest[s.Size():]
