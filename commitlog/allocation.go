@@ -32,7 +32,7 @@ func (p *preallocator) room() (room, spare int64) {
 	if err != nil { // the allocation reports it
 		return fsutil.Unlimited, 0
 	}
-	if !p.space.HasHeadroom() && !p.space.IsSpending() {
+	if !p.space.HasHeadroom() && !p.takesSpare.Load() {
 		spare = min(log.SegmentSize()/spareOfSegment, disk.All/spareOfDisk, maxSpare)
 	}
 	return disk.Free() - spare, spare

@@ -26,6 +26,8 @@ type preallocator struct {
 	space *reserve.Reserve // that of the store, or one of its own if the log has none
 	// bySystemCall is set if no record may be copied into a mapping: see [fsutil.StoresCanHang].
 	bySystemCall bool
+	// takesSpare is set while the appender itself spends the reserve: see [Appender.reserveFreedLocked].
+	takesSpare atomic.Bool
 
 	mu   sync.Mutex     // held while a segment is created: an append that needs it waits
 	next *segmentWriter // the next segment, or nil if there is none yet; guarded by mu

@@ -30,7 +30,7 @@ func (a *Appender) Roll(base int64) error {
 	err := a.reserveLocked(d)
 	if errors.Is(err, ErrNoSpace) { // the segment cannot be deleted before it has ended
 		a.reclaimLocked(d)
-		err = a.prepared.space.Spend(func() error { return a.reserveLocked(d) })
+		err = a.prepared.space.Spend(func() error { return a.reserveFreedLocked(d) })
 	}
 	if err != nil {
 		return a.failDisk(err)

@@ -140,7 +140,7 @@ func (a *Appender) provideFromHeadroomLocked(d demand) error {
 	err := a.reserveLocked(d)
 	if errors.Is(err, ErrNoSpace) {
 		a.reclaimLocked(d)
-		err = a.prepared.space.SpendHeadroom(func() error { return a.reserveLocked(d) })
+		err = a.prepared.space.SpendHeadroom(func() error { return a.reserveFreedLocked(d) })
 	}
 	if err == nil {
 		a.prepared.space.SecureEntries()
@@ -225,6 +225,14 @@ func (a *Appender) reserveLocked(d demand) error {
 		return err
 	}
 	return a.readyLocked(w, d.next+message.BlankSize, d.mapped)
+}
+
+// reserveFreedLocked is reserveLocked with space that the reserve has freed for it. It may take the last bytes of the
+// disk.
+func (a *Appender) reserveFreedLocked(d demand) error {
+	a.prepared.takesSpare.Store(true)
+	defer a.prepared.takesSpare.Store(false)
+	return a.reserveLocked(d)
 }
 
 // readyLocked prepares the first n bytes of a segment for writes, or for stores into the mapping.

@@ -301,7 +301,10 @@ func TestPreallocatedSegmentSurvivesFullDisk(t *testing.T) {
 		})
 		disktest.Fill(t, f.disk)
 		f.untilFull()
-		if st := f.s.Stats(); st.Written < 2*fullSegment-200_000 || st.Written >= 2*fullSegment {
+		// If a checkpoint comes between, the segment gives space to the reserve, and the log leaves the last MiB of the
+		// disk instead of taking it back.
+		const spare = 1 << 20
+		if st := f.s.Stats(); st.Written < 2*fullSegment-spare-200_000 || st.Written >= 2*fullSegment {
 			t.Errorf("the log ends at %d, want a full second segment", st.Written)
 		}
 		f.check(f.s)
