@@ -261,7 +261,7 @@ func errorOf(answer *remoting.Command, err error) error {
 }
 
 // Brokers returns the addresses for clients of all brokers with a name, by id. It asks all name servers, and returns the
-// first answer that has such brokers. The error has the reasons of those that did not answer if none has any.
+// first answer that has such brokers. It fails only if none of them answers.
 func (r *Registrar) Brokers(ctx context.Context, name string) (addresses map[int64]string, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	var asked sync.WaitGroup
@@ -281,12 +281,17 @@ func (r *Registrar) Brokers(ctx context.Context, name string) (addresses map[int
 			answers <- answer{found, err}
 		})
 	}
+	isAnswered := false
 	for range r.servers {
 		one := <-answers
 		if len(one.addresses) > 0 {
 			return one.addresses, nil
 		}
+		isAnswered = isAnswered || one.err == nil
 		err = errors.Join(err, one.err)
+	}
+	if isAnswered {
+		return nil, nil
 	}
 	return nil, err
 }

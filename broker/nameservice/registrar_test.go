@@ -120,3 +120,19 @@ func TestRegistrationEnds(t *testing.T) {
 	r.Update()
 	awaitAddresses(t, s, "", 0)
 }
+
+// A name server that knows no such broker has answered the question. Brokers that start together see that.
+func TestBrokersFailsOnlyIfNoNameServerAnswers(t *testing.T) {
+	s, address := serve(t, "127.0.0.1:0")
+	defer s.Close()
+	stopped, away := serve(t, "127.0.0.1:0")
+	stopped.Close()
+	r, _ := registrar(t, away, address)
+	if found, err := r.Brokers(t.Context(), "other"); err != nil || len(found) > 0 {
+		t.Error("one of two answers:", found, err)
+	}
+	r, _ = registrar(t, away)
+	if found, err := r.Brokers(t.Context(), "other"); err == nil {
+		t.Error("none answers:", found, err)
+	}
+}
