@@ -266,7 +266,12 @@ func (w *Writer) syncIndex(ctx context.Context, below int64, rule indexRule) (di
 	if backlog := w.options.Dispatcher.IndexBacklog(); rule == indexIfDue && !isIndexDue(below, backlog) {
 		return dispatch.SyncedIndex{Indexed: min(before.Indexed, backlog.Synced), Keyless: before.Keyless}, nil
 	}
-	index, err := w.options.Dispatcher.SyncIndex(ctx, below)
+	var isLate func() bool
+	if rule == indexIfDue { // new queue entries stay in memory until the next checkpoint, so that must not wait
+		due := w.options.Dispatcher.Offset() + maxCheckpointBytes
+		isLate = func() bool { return w.options.Dispatcher.Offset() >= due }
+	}
+	index, err := w.options.Dispatcher.SyncIndex(ctx, below, isLate)
 	if ctx.Err() != nil {
 		return index, ctx.Err()
 	}

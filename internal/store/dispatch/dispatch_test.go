@@ -13,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/store/dispatch"
+	"github.com/warmlog/warmlog/internal/store/keyindex"
 	"github.com/warmlog/warmlog/internal/store/segments"
 	"github.com/warmlog/warmlog/internal/testing/enginetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -196,14 +197,53 @@ func TestReadOnlyDispatcherFollowsAppendsAndDeletions(t *testing.T) {
 
 func TestSyncIndexReportsWhetherAnyKeyExists(t *testing.T) {
 	p := enginetest.NewParts(t)
-	if got, err := p.Dispatcher.SyncIndex(t.Context(), 0); err != nil || !got.Keyless {
+	if got, err := p.Dispatcher.SyncIndex(t.Context(), 0, nil); err != nil || !got.Keyless {
 		t.Errorf("empty log: %+v, %v", got, err)
 	}
 	p.Dispatch(t, 0, 2)
 	want := dispatch.SyncedIndex{Indexed: p.Max()}
-	if got, err := p.Dispatcher.SyncIndex(t.Context(), p.Max()); err != nil || got != want {
+	if got, err := p.Dispatcher.SyncIndex(t.Context(), p.Max(), nil); err != nil || got != want {
 		t.Errorf("with keys: %+v, %v, want %+v", got, err, want)
 	}
+}
+
+// A sync that is late leaves skipped keys to the next one, with those that dispatch has collected meanwhile.
+func TestLateSyncOfTheIndexContinuesInTheNext(t *testing.T) {
+	p := enginetest.NewParts(t)
+	const step = 3
+	records := p.Dispatch(t, 0, 4*step)
+	must(t, p.Dispatcher.Reindex(0))
+	check := func(indexed int, isLate func() bool) {
+		t.Helper()
+		got, err := p.Dispatcher.SyncIndex(t.Context(), p.Max(), isLate)
+		want := p.Max()
+		if indexed < len(records) {
+			want = records[indexed].Offset
+		}
+		if err != nil || got.Indexed != want {
+			t.Fatalf("%+v, %v, want the offset %d", got, err, want)
+		}
+		checker, err := keyindex.New(p.Paths.Index(), nil).NewChecker(func(e *message.CorruptionError) { t.Error(e) })
+		must(t, err)
+		defer checker.Close()
+		must(t, segments.Reader{Log: p.Log.Log}.Read(t.Context(), 0, p.Max(), func(v *message.View, _ int64) error {
+			checker.Record(v)
+			return nil
+		}, nil))
+		if s := checker.Finish(false); s.Entries != int64(indexed) || s.Behind != int64(len(records)-indexed) {
+			t.Fatalf("the files have %+v, want the first %d of %d keys", s, indexed, len(records))
+		}
+	}
+	for round := 1; round <= 3; round++ {
+		read := 0
+		check(round*step, func() bool {
+			if read++; read == 1 {
+				records = append(records, p.Dispatch(t, 0, 1)...)
+			}
+			return read > step
+		})
+	}
+	check(len(records), nil)
 }
 
 func TestFallOfStoreTimesIsRecorded(t *testing.T) {

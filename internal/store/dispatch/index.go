@@ -2,6 +2,7 @@ package dispatch
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"sync"
@@ -50,6 +51,9 @@ const (
 	unknown   = -1
 )
 
+// errLate ends the reading of skipped keys early.
+var errLate = errors.New("the rest of the keys must wait")
+
 // hold calls f with mu held. f may call addLocked.
 func (x *indexer) hold(f func() error) error {
 	x.mu.Lock()
@@ -70,14 +74,17 @@ func (x *indexer) holdAll(f func() error) error {
 }
 
 // addRange adds the records between two physical offsets to the writer, which has the buffer. It returns the offset up
-// to which it has added them. The caller holds fileMu.
-func (x *indexer) addRange(ctx context.Context, from, to int64) (reached int64, err error) {
+// to which it has added them. It fails with errLate once isLate returns true; that may be nil. The caller holds fileMu.
+func (x *indexer) addRange(ctx context.Context, from, to int64, isLate func() bool) (reached int64, err error) {
 	reached = from
 	err = x.records.Read(ctx, from, to, func(v *message.View, pos int64) error {
 		if x.progress != nil {
 			x.progress(pos-from, to-from)
 		}
 		reached = pos
+		if isLate != nil && isLate() {
+			return errLate
+		}
 		x.bridge(x.writer.Buffer(), v)
 		return x.writer.Add(v)
 	}, nil)
@@ -179,10 +186,11 @@ type SyncedIndex struct {
 	Keyless bool
 }
 
-// SyncIndex adds the keys of all records below a physical offset, and syncs the index.
-func (d *Dispatcher) SyncIndex(ctx context.Context, below int64) (SyncedIndex, error) {
+// SyncIndex adds the keys of all records below a physical offset, and syncs the index. If dispatch has skipped keys, it
+// reads them from the log until isLate returns true, and leaves the rest to the next call. isLate may be nil.
+func (d *Dispatcher) SyncIndex(ctx context.Context, below int64, isLate func() bool) (SyncedIndex, error) {
 	x := d.index
-	indexed, unsynced, err := x.flush(ctx, below)
+	indexed, unsynced, err := x.flush(ctx, below, isLate)
 	var names []string
 	if err == nil {
 		names, err = fsutil.List(x.dir)
@@ -282,8 +290,10 @@ func (x *indexer) recordSpan() {
 }
 
 // flush writes the collected keys, and those that were skipped below a physical offset. It returns that offset, or a
-// lower one if the index is switched off, and the paths of the files that need a sync.
-func (x *indexer) flush(ctx context.Context, below int64) (indexed int64, unsynced []string, err error) {
+// lower one if it was late or the index is switched off, and the paths of the files that need a sync.
+func (x *indexer) flush(
+	ctx context.Context, below int64, isLate func() bool,
+) (indexed int64, unsynced []string, err error) {
 	x.fileMu.Lock()
 	defer x.fileMu.Unlock()
 	err = x.writeKeys()
@@ -294,32 +304,37 @@ func (x *indexer) flush(ctx context.Context, below int64) (indexed int64, unsync
 	case x.disabled:
 		below = min(below, behind)
 	case err == nil && behind != notBehind:
-		err = x.catchUp(ctx, below)
+		below, err = x.catchUp(ctx, below, isLate)
 	}
 	return below, x.writer.Unsynced(), err
 }
 
 // catchUp writes the keys of the skipped records, which it reads from the log. They reach at least to a physical
-// offset. Dispatch meanwhile collects the keys of later records in a new buffer. The caller holds fileMu.
-func (x *indexer) catchUp(ctx context.Context, below int64) error {
+// offset, which it returns, or to the lower one at which it was late. Dispatch meanwhile collects the keys of later
+// records in a new buffer. The caller holds fileMu.
+func (x *indexer) catchUp(ctx context.Context, below int64, isLate func() bool) (indexed int64, err error) {
 	x.mu.Lock()
 	from, to := max(x.behind, x.records.Log.Min()), max(below, x.end, x.behind)
 	x.writer.PutBuffer(x.keys)
 	x.keys, x.behind = keyindex.NewBuffer(to), notBehind
 	x.mu.Unlock()
 
-	reached, err := x.addRange(ctx, from, to)
-	if err == nil {
+	reached, err := x.addRange(ctx, from, to, isLate)
+	late := errors.Is(err, errLate)
+	if late {
+		below = min(below, reached)
+	}
+	if err == nil || late {
 		err = x.writer.Flush()
 	}
 	rest := x.writer.TakeBuffer()
 	x.addKeyless(rest.Keyless())
-	if err != nil { // the later keys must not be written before the missing ones
+	if err != nil || late { // the later keys must not be written before the missing ones
 		x.mu.Lock()
 		defer x.mu.Unlock()
 		x.keys, x.behind = rest, reached
 	}
-	return err
+	return below, err
 }
 
 // IndexFilledTime returns [keyindex.Writer.FilledTime], which needs no lock.

@@ -57,7 +57,7 @@ func (r Replay) OpenIndex(ctx context.Context, start IndexStart) error {
 	}
 	x.synced, x.behind = indexed, indexed
 	if err == nil && !x.disabled {
-		if _, err = x.addRange(ctx, indexed, d.offset.Load()); err == nil {
+		if _, err = x.addRange(ctx, indexed, d.offset.Load(), nil); err == nil {
 			x.behind = notBehind
 		}
 	}
