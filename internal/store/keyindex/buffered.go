@@ -105,9 +105,9 @@ func (b *Buffer) truncate(end int64) {
 	b.seen = Range{min(b.seen.From, end), min(b.seen.To, end)}
 }
 
-// keep keeps only a part of the keys.
+// keep keeps only a part of the keys. A buffer that has grown while writes were slow gives that memory back.
 func (b *Buffer) keep(from, to int) {
-	if b.lookup != nil {
+	if b.lookup != nil || len(b.keys) >= maxHeld {
 		b.keys, b.lookup = slices.Clone(b.keys[from:to]), nil
 		return
 	}
