@@ -121,7 +121,7 @@ func TestRegistrationEnds(t *testing.T) {
 	awaitAddresses(t, s, "", 0)
 }
 
-// A name server that knows no such broker has answered the question. Brokers that start together see that.
+// An empty answer counts as an answer. Brokers that start together get one while other name servers are still down.
 func TestBrokersFailsOnlyIfNoNameServerAnswers(t *testing.T) {
 	s, address := serve(t, "127.0.0.1:0")
 	defer s.Close()

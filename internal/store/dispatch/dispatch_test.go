@@ -207,7 +207,7 @@ func TestSyncIndexReportsWhetherAnyKeyExists(t *testing.T) {
 	}
 }
 
-// A sync that is late leaves skipped keys to the next one, with those that dispatch has collected meanwhile.
+// A sync that stops early leaves the remaining keys to the next one, including those of records that arrive during it.
 func TestLateSyncOfTheIndexContinuesInTheNext(t *testing.T) {
 	p := enginetest.NewParts(t)
 	const step = 3

@@ -74,7 +74,8 @@ func (x *indexer) holdAll(f func() error) error {
 }
 
 // addRange adds the records between two physical offsets to the writer, which has the buffer. It returns the offset up
-// to which it has added them. It fails with errLate once isLate returns true; that may be nil. The caller holds fileMu.
+// to which it has added them. It fails with errLate once isLate returns true. isLate may be nil.
+// The caller holds fileMu.
 func (x *indexer) addRange(ctx context.Context, from, to int64, isLate func() bool) (reached int64, err error) {
 	reached = from
 	err = x.records.Read(ctx, from, to, func(v *message.View, pos int64) error {
@@ -290,7 +291,7 @@ func (x *indexer) recordSpan() {
 }
 
 // flush writes the collected keys, and those that were skipped below a physical offset. It returns that offset, or a
-// lower one if it was late or the index is switched off, and the paths of the files that need a sync.
+// lower one if isLate has stopped it or the index is switched off, and the paths of the files that need a sync.
 func (x *indexer) flush(
 	ctx context.Context, below int64, isLate func() bool,
 ) (indexed int64, unsynced []string, err error) {
@@ -309,9 +310,9 @@ func (x *indexer) flush(
 	return below, x.writer.Unsynced(), err
 }
 
-// catchUp writes the keys of the skipped records, which it reads from the log. They reach at least to a physical
-// offset, which it returns, or to the lower one at which it was late. Dispatch meanwhile collects the keys of later
-// records in a new buffer. The caller holds fileMu.
+// catchUp reads the skipped records from the log, at least up to a physical offset, and writes their keys. It returns
+// that offset, or a lower one if isLate has stopped it. During the read, dispatch collects the keys of later records in
+// a new buffer. The caller holds fileMu.
 func (x *indexer) catchUp(ctx context.Context, below int64, isLate func() bool) (indexed int64, err error) {
 	x.mu.Lock()
 	from, to := max(x.behind, x.records.Log.Min()), max(below, x.end, x.behind)
