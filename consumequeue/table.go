@@ -78,7 +78,7 @@ func (t *Table) Ensure(topic string, id int32, create func() *Queue) *Queue {
 	}
 	q := create()
 	generation.Begin(q, topic, id)
-	queueids.Add(t, topic, id) // first: whoever finds the queue also finds its id
+	queueids.Add(t, topic, id) // first, so that a reader that finds the queue also finds its id
 	place(*t.slots.Load(), q)
 	t.count++
 	t.used++

@@ -40,7 +40,7 @@ func (c *Cluster) CollectOffsets(ctx context.Context) {
 	for id, address := range slaves {
 		go func() {
 			err := c.collectFrom(ctx, address)
-			if c.router.Described(id) { // it has connected meanwhile, and is no RocketMQ broker
+			if c.router.Described(id) { // it has connected during the call, so it is not a RocketMQ broker
 				err = nil
 			}
 			results <- slaveError(id, address, err)
