@@ -221,7 +221,7 @@ func (s *Store) putRecords(ctx context.Context, b *appendBatch, put putFunc, now
 		if !errors.Is(err, generation.ErrRemoved) {
 			return err
 		}
-		if err := s.dispatch.AwaitTombstones(ctx); err != nil {
+		if err := s.awaitDeletion(ctx); err != nil {
 			return err
 		}
 		for i, q := range b.queues {

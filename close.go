@@ -96,7 +96,10 @@ func (s *Store) stopWriting() error {
 		err = s.checkpoints.SaveLast(context.Background())
 	}
 	if err == nil {
-		s.dispatch.SealTombstones()
+		if err := s.tombstones.Seal(); err != nil {
+			const text = "cannot rewrite the tombstones; releases up to 0.3 refuse the store until the next close"
+			s.options.Logger.Warn(text, "file", s.paths.Deleted(), "error", err)
+		}
 	}
 	// From here on, pulls under way change no files.
 	s.dispatch.Stop()

@@ -74,7 +74,7 @@ func (s *Store) openWindow(ctx context.Context) error {
 			return string(topic) == JournalTopic || string(topic) == message.ScheduleTopic || string(topic) == halfTopic
 		},
 		IsDeleted: func(topic []byte, queue int32, physical int64) bool {
-			return s.dispatch.IsDeleted(topic, queue, physical) || s.dispatch.IsDeleted(topic, AllQueues, physical)
+			return s.tombstones.IsDeleted(topic, queue, physical) || s.tombstones.IsDeleted(topic, AllQueues, physical)
 		},
 	})
 	now := s.Now().UnixMilli()

@@ -9,8 +9,8 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/queueids"
-	"github.com/warmlog/warmlog/internal/store/dispatch"
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/tombstone"
 	"github.com/warmlog/warmlog/internal/store/trim"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
@@ -22,11 +22,11 @@ type Deletion = consumequeue.Deletion
 // AllQueues is the QueueID of the tombstone by which [Store.DeleteTopic] deletes the messages that wait for a topic,
 // also for queues that never had a message. Only a store with timers, delay levels, transactions or groups has such
 // tombstones. Events.Deleted does not report them.
-const AllQueues int32 = dispatch.AllQueues
+const AllQueues int32 = tombstone.AllQueues
 
 // Deletions returns the tombstones of deleted queues whose records may still be in the log, sorted by position. See
 // also [AllQueues].
-func (s *Store) Deletions() []Deletion { return s.dispatch.Tombstones() }
+func (s *Store) Deletions() []Deletion { return s.tombstones.List() }
 
 // DeleteTopic deletes all queues of a topic, the messages that wait for it, and the state of groups in it. New messages
 // get offsets from 0 on. The deleted records stay in the log, hidden, until retention deletes their segments.
@@ -101,6 +101,15 @@ func (s *Store) deleteQueues(ctx context.Context, what scope) error {
 		s.recountInodes(ctx)
 		return nil
 	})
+}
+
+// awaitDeletion waits until the tombstones that are in effect are on disk. An append to a queue that is being deleted
+// calls it before it tries again.
+func (s *Store) awaitDeletion(ctx context.Context) error {
+	if err := s.tombstones.AwaitDeletion(ctx); err != nil {
+		return err
+	}
+	return s.health.DispatchFailure() // a deletion that cannot be saved fails the store
 }
 
 // queuesToDelete returns the queues of a topic or queue that get tombstones, or the reason why it cannot be deleted.
@@ -205,6 +214,6 @@ func (s *Store) waitsFor(v *message.View, what scope) bool {
 	if !what.includes(string(v.Property(work.PropTopic)), int32(id)) {
 		return false
 	}
-	deleted := max(s.dispatch.DeletedBelow(what.topic, int32(id)), s.dispatch.DeletedBelow(what.topic, AllQueues))
+	deleted := max(s.tombstones.Below(what.topic, int32(id)), s.tombstones.Below(what.topic, AllQueues))
 	return v.PhysicalOffset() >= deleted
 }

@@ -45,7 +45,7 @@ func (s *Store) isForConsumers(ctx context.Context, v *message.View) (bool, erro
 	}
 	// A tombstone beyond the log can be that of a deletion under way. The writer saves its position before it appends
 	// to the queue again.
-	if s.readOnly && s.dispatch.IsDeleted(v.Topic(), v.QueueID(), s.log.Max()) {
+	if s.readOnly && s.tombstones.IsDeleted(v.Topic(), v.QueueID(), s.log.Max()) {
 		s.dispatch.Synchronize(ctx)
 	}
 	isRemoved, err := s.isRemoved(ctx, v)

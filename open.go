@@ -26,6 +26,7 @@ import (
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/recovery"
 	"github.com/warmlog/warmlog/internal/store/segments"
+	"github.com/warmlog/warmlog/internal/store/tombstone"
 	"github.com/warmlog/warmlog/internal/store/trim"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
@@ -120,8 +121,8 @@ func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 		FormerEnd: s.recovered.FormerEnd, SyncHadFailed: s.recovered.State.SyncFailed,
 		Disk: mapfile.DiskOf(s.cache), Files: s.cache, WriteRaw: s.appendRaw, Losses: s.findLosses,
 		FindDuplicate: s.findDuplicate,
-		Queue:         s.queues.Get, NextOffset: s.nextOffset, DeletedBelow: s.dispatch.DeletedBelow,
-		Tombstones: s.dispatch.TombstoneSet,
+		Queue:         s.queues.Get, NextOffset: s.nextOffset, DeletedBelow: s.tombstones.Below,
+		Tombstones: s.tombstones.Set,
 		IsRemoved:  s.isRemoved,
 		Watchers:   topicwatch.Of(s.waiters),
 	})
@@ -177,8 +178,12 @@ func (s *Store) openParts(previous layout.Checkpoint) error {
 		Paths: s.paths, Log: s.log, Clock: o.Clock, Logger: o.Logger, Failed: o.Events.Failed,
 	})
 	var err error
+	s.tombstones, err = tombstone.Open(tombstone.Options{Paths: s.paths, Reserve: s.reserve, ReadOnly: o.ReadOnly})
+	if err != nil {
+		return err
+	}
 	s.dispatch, err = dispatch.Open(dispatch.Options{
-		Paths: s.paths, Log: s.log, Files: s.cache, ReadOnly: o.ReadOnly, Reserve: s.reserve, Corrupt: &s.corrupt,
+		Paths: s.paths, Log: s.log, Files: s.cache, ReadOnly: o.ReadOnly, Tombstones: s.tombstones, Corrupt: &s.corrupt,
 		QueueFileSize: o.QueueFileSize, DelayLevels: o.DelayLevels,
 		IndexEntries: o.IndexEntries, NoIndex: o.NoIndex, DropBehind: o.DropBehind, IndexMayGrow: s.admitKeys,
 		Waiters: s.waiters, Health: s.health, Logger: o.Logger, Closed: &s.closed,

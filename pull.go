@@ -150,7 +150,7 @@ func rewind(req *getmessage.Request) bool {
 // mayPrecedeDeletion reports whether a deleted generation of a queue can have reached the offset of a request. A higher
 // offset is a caller's way to ask for the end of the queue.
 func (s *Store) mayPrecedeDeletion(req *getmessage.Request) bool {
-	return req.Offset <= s.dispatch.DeletedBelow(req.Topic, req.QueueID)/message.MinSize
+	return req.Offset <= s.tombstones.Below(req.Topic, req.QueueID)/message.MinSize
 }
 
 // waitAny returns when one of the pulls should be repeated, or ctx has ended.

@@ -132,7 +132,7 @@ func (s *Store) forgetExpiredCorruption() {
 
 // isIndexed reports whether the index has all keys of a record, or need not have them.
 func (s *Store) isIndexed(ctx context.Context, v *message.View) bool {
-	if s.options.NoIndex || s.dispatch.IsDeleted(v.Topic(), v.QueueID(), v.PhysicalOffset()) {
+	if s.options.NoIndex || s.tombstones.IsDeleted(v.Topic(), v.QueueID(), v.PhysicalOffset()) {
 		return true
 	}
 	for key := range v.IndexKeys() {

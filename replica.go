@@ -202,7 +202,9 @@ func (s *Store) applyDeletions(list []Deletion) ([]Deletion, error) {
 		if !consumequeue.Valid([]byte(one.Topic), one.QueueID) {
 			return nil, fmt.Errorf("%w: deletion of %q/%d", ErrInvalid, one.Topic, one.QueueID)
 		}
-		if s.dispatch.ContainsTombstone(one) {
+		known, ok := s.tombstones.Lookup(one.Topic, one.QueueID)
+		isKnown := ok && known >= one.Position
+		if isKnown || one.Position < s.log.Min() { // a tombstone below the log has expired here
 			continue
 		}
 		if end := s.appender.End(); one.Position < end {
@@ -296,14 +298,14 @@ func (r Replica) Ends() commitlog.Ends {
 	if s.readOnly {
 		followed = s.dispatch.Refresh(context.Background())
 	}
-	e := commitlog.Ends{Min: s.log.Min(), Deletions: s.dispatch.TombstoneChanges()}
+	e := commitlog.Ends{Min: s.log.Min(), Deletions: s.tombstones.Changes()}
 	if !s.readOnly {
 		e.Failed = s.health.Failure()
 		e.Time, e.Durable, e.Visible = s.dispatch.LastTime(), s.appender.Durable(), s.log.Max()
 		e.Whole = s.appender.Whole()
 		// Last, because it is the highest, and so that earlier deletions are counted.
 		e.Written = s.appender.Written()
-		e.Deletions = s.dispatch.TombstoneChanges()
+		e.Deletions = s.tombstones.Changes()
 	} else {
 		e.Written, e.Failed = s.log.Max(), followed
 		e.Visible, e.Durable, e.Whole = e.Written, e.Written, e.Written

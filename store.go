@@ -25,6 +25,7 @@ import (
 	"github.com/warmlog/warmlog/internal/store/repair"
 	"github.com/warmlog/warmlog/internal/store/retention"
 	"github.com/warmlog/warmlog/internal/store/segments"
+	"github.com/warmlog/warmlog/internal/store/tombstone"
 	"github.com/warmlog/warmlog/internal/store/trim"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/pagecache"
@@ -57,24 +58,25 @@ import (
 //   - Flushing: [Store.Checkpoint], [Store.Dispatch], [Store.CloseContext].
 type Store struct {
 	// Open sets these fields. Each part has its own locks.
-	options   Options
-	paths     layout.Store
-	cache     *mapfile.Cache
-	log       *commitlog.Log
-	corrupt   corrupt.List
-	files     segments.Files
-	records   segments.Reader
-	queues    *consumequeue.Table // of the dispatcher, for lookups
-	floors    *trim.Table
-	threshold *pagecache.Threshold
-	index     *keyindex.Index
-	reader    *getmessage.Reader
-	readAhead *readahead.Cache
-	waiters   *getmessage.Waiters
-	health    *health.Monitor
-	dispatch  *dispatch.Dispatcher
-	recovered recovery.Result
-	notes     notes
+	options    Options
+	paths      layout.Store
+	cache      *mapfile.Cache
+	log        *commitlog.Log
+	corrupt    corrupt.List
+	files      segments.Files
+	records    segments.Reader
+	queues     *consumequeue.Table // of the dispatcher, for lookups
+	tombstones *tombstone.Table
+	floors     *trim.Table
+	threshold  *pagecache.Threshold
+	index      *keyindex.Index
+	reader     *getmessage.Reader
+	readAhead  *readahead.Cache
+	waiters    *getmessage.Waiters
+	health     *health.Monitor
+	dispatch   *dispatch.Dispatcher
+	recovered  recovery.Result
+	notes      notes
 
 	keyless dispatch.KeylessSet // of a read-only store: see keylessSet
 

@@ -107,7 +107,7 @@ func (s *Store) awaitTrim(ctx context.Context, term, end int64) error {
 
 // isRemoved reports whether a record was deleted, trimmed or has expired, although the log still has it.
 func (s *Store) isRemoved(ctx context.Context, v *message.View) (bool, error) {
-	if s.dispatch.IsDeleted(v.Topic(), v.QueueID(), v.PhysicalOffset()) {
+	if s.tombstones.IsDeleted(v.Topic(), v.QueueID(), v.PhysicalOffset()) {
 		return true, nil
 	}
 	return s.floors.IsTrimmed(ctx, string(v.Topic()), v.QueueID(), v.PhysicalOffset())

@@ -8,8 +8,8 @@ import (
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
-	"github.com/warmlog/warmlog/internal/store/dispatch"
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/tombstone"
 )
 
 // heartbeat returns a frame for an idle connection.
@@ -30,8 +30,8 @@ func (s *server) stream(ctx context.Context, from int64) error {
 	f := s.newFeed(from)
 	log := s.n.log
 	var sent commitlog.Ends
-	deletions := ^uint64(0)          // sent so far; at first all are sent
-	var known *dispatch.TombstoneSet // to the other node
+	deletions := ^uint64(0)  // sent so far; at first all are sent
+	var known *tombstone.Set // to the other node
 	hasNews := func() bool {
 		now := log.Ends()
 		return now.Written != f.next || now.Visible != sent.Visible || now.Deletions != deletions

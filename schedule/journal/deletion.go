@@ -6,8 +6,8 @@ import (
 	"strconv"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/store/dispatch"
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/tombstone"
 )
 
 // queueBits is the number of low bits of a [Destination] that depend on the queue.
@@ -68,7 +68,7 @@ func (s *State) dropDeleted() {
 const timersUnchecked = math.MaxUint64
 
 // suspectTimers returns the timers that may wait for a deleted queue. It ignores the deletions in applied.
-func (s *State) suspectTimers(applied *dispatch.TombstoneSet) (suspects []Row) {
+func (s *State) suspectTimers(applied *tombstone.Set) (suspects []Row) {
 	deleted := map[int64]int64{} // by Destination; 0 is that of timers which have none
 	add := func(destination, position int64) { deleted[destination] = max(deleted[destination], position) }
 	for _, d := range s.generations.Since(applied) {

@@ -25,8 +25,8 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/base/index"
-	"github.com/warmlog/warmlog/internal/store/dispatch"
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/tombstone"
 	"github.com/warmlog/warmlog/internal/store/work"
 )
 
@@ -72,8 +72,8 @@ type State struct {
 	// current is set in Journal.state. Any other state is private to its reader, and changes nothing outside itself.
 	current bool
 
-	generations *dispatch.TombstoneSet // nil before the first dropDeleted
-	deletions   uint64                 // the store's count when generations was read
+	generations *tombstone.Set // nil before the first dropDeleted
+	deletions   uint64         // the store's count when generations was read
 
 	clock clock
 

@@ -308,7 +308,7 @@ func TestAppendToDeletedQueueWaitsForItsTombstone(t *testing.T) {
 					must(t, err)
 					appended <- at
 				}()
-				waitfor.True(t, "the wait of the append", func() bool { return isWaitingIn("AwaitTombstones") })
+				waitfor.True(t, "the wait of the append", func() bool { return isWaitingIn("AwaitDeletion") })
 			}
 			return nil
 		}, func() error { return r.store.DeleteQueue(r.ctx, "doomed", 0) })

@@ -38,7 +38,7 @@ func (x Exclusive) BeginTruncation(off int64) error {
 	o := &x.w.options
 	err := o.State.markTruncation(off)
 	if err == nil {
-		err = o.Dispatcher.TruncateTombstones(off)
+		err = o.Dispatcher.Tombstones().Truncate(off)
 	}
 	if err == nil {
 		return nil

@@ -201,7 +201,8 @@ func (t *Table) Apply(d *dispatch.Dispatcher) {
 		row := decodeRow(rest)
 		hasDirectory := d.Queues().Get(string(row.topic), row.id) != nil
 		// Earlier releases kept a row for each deleted queue.
-		if row.bounds.Max == 0 && !hasDirectory || d.IsDeleted(row.topic, row.id, t.Dispatched-1) {
+		isLeftover := row.bounds.Max == 0 && !hasDirectory
+		if isLeftover || d.Tombstones().IsDeleted(row.topic, row.id, t.Dispatched-1) {
 			continue
 		}
 		q := d.EnsureQueue(string(row.topic), row.id)

@@ -182,7 +182,7 @@ func (d *Dispatcher) appendPlaces(to []message.Place, v *message.View, pos int64
 	additional := false
 	for p := range v.Places() {
 		counts := !additional || d.findQueue(p.Topic, p.QueueID) != nil || mayCreate && message.IsLight(string(p.Topic))
-		if counts && consumequeue.Valid(p.Topic, p.QueueID) && !d.IsDeleted(p.Topic, p.QueueID, pos) {
+		if counts && consumequeue.Valid(p.Topic, p.QueueID) && !d.tombstones.IsDeleted(p.Topic, p.QueueID, pos) {
 			if p.Offset < 0 || p.Offset > maxQueueOffset {
 				p.Offset = noOffset // the record counts as a message
 			}

@@ -63,7 +63,7 @@ func (d *Dispatcher) messagesOf(v *message.View, pos int64) (all []corrupt.Messa
 func (d *Dispatcher) collectLost(pos int64, all []corrupt.Messages) error {
 	lost := consumequeue.Entry{Offset: pos, Size: message.MinSize}.Lost()
 	for _, m := range all {
-		if !consumequeue.Valid(m.Topic, m.ID) || d.IsDeleted(m.Topic, m.ID, pos) {
+		if !consumequeue.Valid(m.Topic, m.ID) || d.tombstones.IsDeleted(m.Topic, m.ID, pos) {
 			continue
 		}
 		if m.First < 0 || m.First > maxQueueOffset {
@@ -121,7 +121,7 @@ const (
 // SupportOf returns the support of a record that is, or could be, in the log at its physical offset.
 func (d *Dispatcher) SupportOf(ctx context.Context, v *message.View) Support {
 	pos, off := v.PhysicalOffset(), v.QueueOffset()
-	if !v.Queued() || pos >= d.offset.Load() || d.IsDeleted(v.Topic(), v.QueueID(), pos) {
+	if !v.Queued() || pos >= d.offset.Load() || d.tombstones.IsDeleted(v.Topic(), v.QueueID(), pos) {
 		return NoEvidence
 	}
 	q := d.findQueue(v.Topic(), v.QueueID())

@@ -4,14 +4,12 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
-	"time"
 
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/generation"
-	"github.com/warmlog/warmlog/internal/files/mapfile"
+	"github.com/warmlog/warmlog/internal/store/tombstone"
 )
 
 // pendingDeletion is the deletion of queues once all records below a position are dispatched.
@@ -23,12 +21,8 @@ type pendingDeletion struct {
 // DeleteQueues ends the generations of a master's queues at the end of the log: their next messages get offset 0. It
 // returns the tombstones, which are on disk, and their position. The queues are cleared when dispatch arrives there.
 //
-// A tombstone must be on disk before its queue is cleared or a slave gets it, and a slave must get it before the log
-// passes its position. To stop neither the log nor dispatch for a sync, the deletion takes three steps:
-//
-//  1. Write tombstones with the position undecided. From here on, the next Open deletes the queues.
-//  2. Choose the position, and put the tombstones into effect. Appends to these queues now wait: see AwaitTombstones.
-//  3. Write the tombstones with their position. If that fails, so does the store.
+// It takes the three steps of a [tombstone.Deletion]. Appends to the queues wait from the second one until the end: see
+// [tombstone.Table.AwaitDeletion]. If the third one fails, so does the store.
 //
 // choose returns the queues. It is called before each of the first two steps, because a topic can get another queue.
 // exclude runs the second step while the journal delivers nothing. The caller blocks truncations and changes of the
@@ -36,10 +30,8 @@ type pendingDeletion struct {
 func (d *Dispatcher) DeleteQueues(
 	choose func() ([]*consumequeue.Queue, error), exclude func(step func() error) error,
 ) (list []consumequeue.Deletion, pos int64, err error) {
-	d.tombstones.mu.Lock()
-	defer d.tombstones.mu.Unlock()
-	d.tombstones.current.Store(d.tombstones.get().settled()) // not in the second step, which stops appends
-	x := deletion{d: d}
+	x := deletion{d: d, tombstones: d.tombstones.BeginDeletion()}
+	defer x.tombstones.End()
 	err = x.announce(choose)
 	if err == nil {
 		err = exclude(func() error {
@@ -56,49 +48,24 @@ func (d *Dispatcher) DeleteQueues(
 	return list, pos, err
 }
 
-// deletion is a call of DeleteQueues. tombstones.mu is held while it exists.
+// deletion is a call of DeleteQueues.
 type deletion struct {
-	d         *Dispatcher
-	queues    []*consumequeue.Queue
-	announced positions     // the changes of the last announce, or nil
-	written   bool          // the file may have undecided tombstones
-	saved     chan struct{} // nil before apply; closed by complete
+	d          *Dispatcher
+	tombstones *tombstone.Deletion
+	stopped    []*consumequeue.Queue // they refuse appends from apply to complete
 }
 
-// tombstonesAt returns a tombstone for each queue.
-func (x *deletion) tombstonesAt(pos int64) (list []consumequeue.Deletion) {
-	for _, q := range x.queues {
-		list = append(list, consumequeue.Deletion{Topic: q.Topic(), QueueID: q.ID(), Position: pos})
-	}
-	return list
-}
-
-// inEffect returns the changes that give the announced queues the tombstones that are in effect.
-func (x *deletion) inEffect() positions {
-	changes := positions{}
-	for name := range x.announced {
-		changes[name] = absent
-		if pos, ok := x.d.tombstones.get().lookup(name); ok {
-			changes[name] = pos
-		}
-	}
-	return changes
-}
-
-// announce chooses the queues, and writes their undecided tombstones unless the file has them.
-func (x *deletion) announce(choose func() ([]*consumequeue.Queue, error)) (err error) {
-	if x.queues, err = choose(); err != nil {
+// announce chooses the queues, and writes their undecided tombstones.
+func (x *deletion) announce(choose func() ([]*consumequeue.Queue, error)) error {
+	queues, err := choose()
+	if err != nil {
 		return err
 	}
-	changes := x.inEffect()
-	maps.Copy(changes, positionsOf(x.tombstonesAt(undecided)))
-	if maps.Equal(changes, x.announced) {
-		return nil
+	names := make([]consumequeue.Named, len(queues))
+	for i, q := range queues {
+		names[i] = consumequeue.Named{Topic: q.Topic(), ID: q.ID()}
 	}
-	x.announced = changes
-	changed, err := x.d.tombstones.write(changes)
-	x.written = x.written || changed
-	if err != nil {
+	if err := x.tombstones.Announce(names); err != nil {
 		return fmt.Errorf("delete queues: %w", err)
 	}
 	return nil
@@ -110,69 +77,37 @@ func (x *deletion) apply() (list []consumequeue.Deletion, pos int64) {
 	d.appender.Lock()
 	defer d.appender.Unlock()
 	pos = d.appender.End()
-	list = x.tombstonesAt(pos)
-	d.tombstones.publish(d.tombstones.get().with(positionsOf(list)))
-	x.saved = make(chan struct{})
-	d.tombstones.saving.Store(&x.saved)
-	for i, q := range x.queues {
-		x.queues[i] = d.EnsureQueue(q.Topic(), q.ID()) // another deletion may have removed it from the table
-		x.queues[i].SetNext(generation.Removed)
+	list = x.tombstones.Apply(pos)
+	for _, one := range list {
+		q := d.EnsureQueue(one.Topic, one.QueueID) // another deletion may have removed it from the table
+		q.SetNext(generation.Removed)
+		x.stopped = append(x.stopped, q)
 	}
-	d.scheduleDeletion(pos, x.queues)
+	d.scheduleDeletion(pos, x.stopped)
 	return list, pos
 }
 
-// maxCompletions limits the attempts of complete at the limit of open files.
-const maxCompletions = 100
-
-// complete replaces the undecided tombstones in the file by those that are in effect, and admits appends to the queues
-// again. After an error the store has failed: the next Open would delete new messages of the queues.
+// complete saves the position of the tombstones, and admits appends to the queues again. After an error the store has
+// failed.
 func (x *deletion) complete() error {
 	d := x.d
-	if x.saved != nil {
-		defer close(x.saved)
-	}
-	if !x.written {
-		return nil
-	}
-	_, err := d.tombstones.write(x.inEffect())
-	for n := 1; mapfile.AtLimit(err) && n < maxCompletions; n++ {
-		time.Sleep(stallRetry)
-		_, err = d.tombstones.write(x.inEffect())
-	}
-	if err != nil {
+	if err := x.tombstones.Complete(); err != nil {
 		d.options.Health.Fail(fmt.Errorf("delete queues: %w", err))
 		d.wakeWaitersOfLog()
 		return d.options.Health.DispatchFailure()
 	}
-	if x.saved != nil {
-		d.appender.Lock()
-		defer d.appender.Unlock()
-		for _, q := range x.queues {
-			q.SetNext(0)
-		}
-		d.tombstones.saving.Store(nil)
+	d.appender.Lock()
+	defer d.appender.Unlock()
+	for _, q := range x.stopped {
+		q.SetNext(0)
 	}
 	return nil
-}
-
-// AwaitTombstones waits until the tombstones that are in effect are on disk. An append calls it after
-// [generation.ErrRemoved], before it tries again.
-func (d *Dispatcher) AwaitTombstones(ctx context.Context) error {
-	if saved := d.tombstones.saving.Load(); saved != nil {
-		select {
-		case <-*saved:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-	return d.options.Health.DispatchFailure()
 }
 
 // AddTombstones saves the tombstones of a master in a slave. None may lie below the end of the log, and nothing may be
 // appended during the call. Each queue is cleared when dispatch arrives at its tombstone.
 func (d *Dispatcher) AddTombstones(list []consumequeue.Deletion) error {
-	if err := d.tombstones.add(list); err != nil {
+	if err := d.tombstones.Add(list); err != nil {
 		return fmt.Errorf("delete queues: %w", err)
 	}
 	d.appender.Lock()
@@ -191,17 +126,16 @@ func (d *Dispatcher) AwaitDeletions(ctx context.Context, pos int64) error {
 // LimitDeletions moves the tombstones and pending deletions beyond the end of the log back to it. A follower receives a
 // deletion before the records that precede it, and those may never arrive. The caller blocks appends and deletions.
 func (d *Dispatcher) LimitDeletions(end int64) error {
-	if err := d.TruncateTombstones(end); err != nil {
+	if err := d.tombstones.Truncate(end); err != nil {
 		return err
 	}
 	d.limitPending(end)
 	return nil
 }
 
-// scheduleTombstone schedules the deletion of the queue of a tombstone, if the store has that queue. A read-only store
-// can find an undecided tombstone, which the writer is about to replace.
+// scheduleTombstone schedules the deletion of the queue of a tombstone, if the store has that queue.
 func (d *Dispatcher) scheduleTombstone(one consumequeue.Deletion) {
-	if q := d.queues.Get(one.Topic, one.QueueID); q != nil && one.Position != undecided {
+	if q := d.queues.Get(one.Topic, one.QueueID); q != nil {
 		d.scheduleDeletion(one.Position, []*consumequeue.Queue{q})
 	}
 }

@@ -126,9 +126,9 @@ func TestDeletionTakesEffectAtItsPosition(t *testing.T) {
 	if deleted.Rewind(3) != 0 || other.Rewind(3) != 3 {
 		t.Errorf("readers continue at %d and %d, want 0 and 3", deleted.Rewind(3), other.Rewind(3))
 	}
-	reopened := enginetest.OpenParts(t, p.Paths, true).Dispatcher
-	if !slices.Equal(reopened.Tombstones(), list) {
-		t.Errorf("tombstones on disk: %v, want %v", reopened.Tombstones(), list)
+	reopened := enginetest.OpenParts(t, p.Paths, true).Tombstones
+	if !slices.Equal(reopened.List(), list) {
+		t.Errorf("tombstones on disk: %v, want %v", reopened.List(), list)
 	}
 	if !reopened.IsDeleted([]byte(topic), 0, pos-1) || reopened.IsDeleted([]byte(topic), 0, pos) {
 		t.Error("the tombstone does not cover exactly the records below it")
@@ -145,7 +145,7 @@ func TestPromotionMovesDeletionsBackToTheEndOfTheLog(t *testing.T) {
 
 	waitfor.Call(t, "the promotion", p.Dispatcher.Promote)
 	p.CheckBounds(t, 0, 0, 0)
-	if at, next := p.Dispatcher.Tombstones()[0].Position, *p.Queue(0).Next(); at != p.Max() || next != 0 {
+	if at, next := p.Tombstones.List()[0].Position, *p.Queue(0).Next(); at != p.Max() || next != 0 {
 		t.Errorf("tombstone at %d, want %d; next offset %d, want 0", at, p.Max(), next)
 	}
 }
@@ -174,7 +174,7 @@ func TestClearRemovesMessagesAndTombstones(t *testing.T) {
 	must(t, p.Dispatcher.AddTombstones([]consumequeue.Deletion{{Topic: "other", Position: p.Max()}}))
 	must(t, p.Dispatcher.Clear(t.Context(), segments.Files{Log: p.Log.Log, Paths: p.Paths}.DeleteAll))
 	p.CheckBounds(t, 0, 0, 0)
-	if left := p.Dispatcher.Tombstones(); len(left) > 0 || p.Dispatcher.Offset() != 0 {
+	if left := p.Tombstones.List(); len(left) > 0 || p.Dispatcher.Offset() != 0 {
 		t.Errorf("tombstones %v, dispatched up to %d", left, p.Dispatcher.Offset())
 	}
 }

@@ -1,6 +1,6 @@
 // Package dispatch builds consume queues and key index from the records of the commit log, in physical order. The
-// records come from appends, from a leader, from recovery, or from another process. The package also owns the
-// tombstones, which hide the records of deleted queues.
+// records come from appends, from a leader, from recovery, or from another process. It clears a deleted queue
+// when it arrives at the queue's tombstone.
 //
 // Invariant: every record below [Dispatcher.Offset] has its entry in its queue, unless a tombstone covers it, and no
 // entry points beyond the high watermark. That offset never lies within a batch. A queue offset that does not continue
@@ -9,9 +9,9 @@
 // Crash: queue entries stay in memory until a checkpoint, and keys until one that includes the index. A crash loses
 // them, and recovery dispatches their records again: see [Replay]. A tombstone is on disk before its queue is cleared.
 //
-// Locks are taken in this order: Dispatcher.mu, indexer.fileMu, indexer.mu, tombstones.mu, those of the appender, those
-// of a queue, Dispatcher.listMu. indexer.fileMu and tombstones.mu are held during syncs, so only truncations take them
-// with Dispatcher.mu held.
+// Locks are taken in this order: Dispatcher.mu, indexer.fileMu, indexer.mu, that of the tombstones, those of the
+// appender, those of a queue, Dispatcher.listMu. indexer.fileMu and the lock of the tombstones are held during syncs,
+// so only truncations take them with Dispatcher.mu held.
 package dispatch
 
 import (
@@ -32,9 +32,9 @@ import (
 	"github.com/warmlog/warmlog/internal/files/corrupt"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
-	"github.com/warmlog/warmlog/internal/files/reserve"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/segments"
+	"github.com/warmlog/warmlog/internal/store/tombstone"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -43,8 +43,8 @@ type Options struct {
 	Paths layout.Store
 	Log   *commitlog.Log
 	Files *mapfile.Cache // shared with the log
-	// Reserve has the disk space for tombstones. It may be nil.
-	Reserve *reserve.Reserve
+	// Tombstones hide the records of deleted queues.
+	Tombstones *tombstone.Table
 	// Corrupt lists the ranges that dispatch passes over, and receives the records that it suspects.
 	Corrupt *corrupt.List
 	// ReadOnly is set if another process may write the store. The dispatcher then follows it, and changes no file.
@@ -73,14 +73,14 @@ type Options struct {
 	Background func(q *consumequeue.Queue, rebuild func(context.Context)) bool
 }
 
-// Dispatcher owns the queues, the tombstones and the index writer of a store.
+// Dispatcher owns the queues and the index writer of a store.
 //
 // Open creates it, a [Replay] brings it to the end of the log, and in a writable store Start connects it to the
 // appender. From then on its methods may be called concurrently.
 type Dispatcher struct {
 	// Pulls and appends read the first fields. The options keep them out of the cache lines that dispatch writes.
 	queues     consumequeue.Table
-	tombstones tombstones
+	tombstones *tombstone.Table
 	rewind     atomic.Pointer[Rewind]             // the last one; stored with mu held
 	trimQueue  atomic.Pointer[consumequeue.Queue] // nil until the store has that queue
 	log        *commitlog.Log
@@ -123,6 +123,9 @@ type Dispatcher struct {
 	targets     []*consumequeue.Queue // of places
 	follower    follower
 
+	// directoryMu is held to create or remove the directories of topics.
+	directoryMu sync.Mutex
+
 	listMu  sync.Mutex            // guards the following fields
 	dirty   []*consumequeue.Queue // the next checkpoint flushes them
 	changes queueChanges
@@ -130,16 +133,15 @@ type Dispatcher struct {
 	deleted []*consumequeue.Queue // they have a tombstone, and ForgetDeleted may be able to remove them
 }
 
-// Open returns a dispatcher with the tombstones and with each queue that has a directory. The files of a queue are read
-// at its first use.
+// Open returns a dispatcher with each queue that has a directory. The files of a queue are read at its first use.
 func Open(o Options) (*Dispatcher, error) {
 	d := &Dispatcher{
+		tombstones:  o.Tombstones,
 		log:         o.Log,
 		options:     o,
 		records:     segments.Reader{Log: o.Log, Corrupt: o.Corrupt, DropBehind: o.DropBehind},
 		unconfirmed: map[*consumequeue.Queue]unconfirmedEntry{},
 	}
-	d.tombstones.setPath(o.Paths.Deleted())
 	d.rewind.Store(&Rewind{})
 	if o.ReadOnly {
 		d.initFollower()
@@ -155,6 +157,9 @@ func (d *Dispatcher) Start(appender *commitlog.Appender) {
 	d.appender = appender
 	d.index.progress = nil
 }
+
+// Tombstones returns Options.Tombstones.
+func (d *Dispatcher) Tombstones() *tombstone.Table { return d.tombstones }
 
 // SetForeign sets whether another store may have numbered the next records. The names and offsets of their queues are
 // then checked, and tombstones are applied to them. It is set from the replay on.

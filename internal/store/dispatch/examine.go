@@ -22,7 +22,7 @@ func (l queueLog) Examine(topic string, id int32, off int64, e consumequeue.Entr
 		return 0, false, nil
 	}
 	// A slave can get a tombstone long before its position. The queue keeps its messages until then.
-	isPending := d.appender != nil && d.DeletedBelow(topic, id) > d.offset.Load()
-	isDeleted := !isPending && d.IsDeleted([]byte(topic), id, e.Offset)
+	isPending := d.appender != nil && d.tombstones.Below(topic, id) > d.offset.Load()
+	isDeleted := !isPending && d.tombstones.IsDeleted([]byte(topic), id, e.Offset)
 	return v.StoreTimestamp(), v.Is(topic, id, off) && !isDeleted, nil
 }

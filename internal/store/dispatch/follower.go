@@ -170,7 +170,7 @@ var errUnfinished = errors.New("the scan is unfinished")
 // findCompleteOffset, or 0 if it has not looked.
 func (d *Dispatcher) followFiles() (complete int64, err error) {
 	f, now := &d.follower, time.Now()
-	stamps := [2]stamp{stampOf(d.options.Paths.CommitLog()), stampOf(d.tombstones.file.Path)}
+	stamps := [2]stamp{stampOf(d.options.Paths.CommitLog()), stampOf(d.options.Paths.Deleted())}
 	if now.Sub(f.listed) < listInterval && stamps == f.stamps && d.log.Max() != d.log.Limit() {
 		return 0, nil
 	}
@@ -358,12 +358,11 @@ func (d *Dispatcher) followTruncation() error {
 
 // followDeletions deletes the queues that another process has deleted.
 func (d *Dispatcher) followDeletions() error {
-	known := d.tombstones.get()
-	err := d.tombstones.reload() // reads the file: inode, size and time can be the same after a change
-	if err != nil || d.tombstones.get() == known {
+	news, err := d.tombstones.Reload()
+	if err != nil {
 		return err
 	}
-	for _, one := range d.tombstones.get().Since(known) {
+	for _, one := range news {
 		d.scheduleTombstone(one)
 	}
 	for d.isDeletionDue(d.log.Max()) {

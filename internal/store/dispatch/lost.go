@@ -128,7 +128,7 @@ func (s *skippedParts) beginQueue(q *consumequeue.Queue, first int64) {
 func (s *skippedParts) find(q *consumequeue.Queue, off, later int64) (consumequeue.Entry, bool) {
 	d := s.d
 	if e := q.FileEntry(off); s.contains(e) {
-		return e, !d.IsDeleted([]byte(q.Topic()), q.ID(), e.Offset)
+		return e, !d.tombstones.IsDeleted([]byte(q.Topic()), q.ID(), e.Offset)
 	}
 	if e, ok := s.records[queueOffset{consumequeue.Named{Topic: q.Topic(), ID: q.ID()}, off}]; ok {
 		return e, true

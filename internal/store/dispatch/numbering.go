@@ -27,7 +27,7 @@ func (d *Dispatcher) Numbering(ctx context.Context, at int64) ([]consumequeue.St
 			return nil, fmt.Errorf("%s/%d: %w", q.Topic(), q.ID(), err)
 		}
 		start := consumequeue.Start{Topic: q.Topic(), QueueID: q.ID(), Offset: first}
-		isDeleted := d.DeletedBelow(q.Topic(), q.ID()) >= at // after the bounds: a tombstone precedes their change
+		isDeleted := d.tombstones.Below(q.Topic(), q.ID()) >= at // after the bounds: a tombstone precedes their change
 		// Another name comes from a corrupt record, and no message can be appended under it.
 		if first > 0 && !isDeleted && ValidStart(start) && utf8.ValidString(q.Topic()) {
 			list = append(list, start)
@@ -55,7 +55,7 @@ func (d *Dispatcher) ContinueQueues(ctx context.Context, list []consumequeue.Sta
 	d.offset.Store(max(d.offset.Load(), logMin)) // the log may have begun just now
 	var moved []*consumequeue.Queue
 	for _, s := range list {
-		if d.DeletedBelow(s.Topic, s.QueueID) >= logMin { // also if nothing has expired
+		if d.tombstones.Below(s.Topic, s.QueueID) >= logMin { // also if nothing has expired
 			continue
 		}
 		q := d.EnsureQueue(s.Topic, s.QueueID)

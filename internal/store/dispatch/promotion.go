@@ -19,7 +19,7 @@ func (d *Dispatcher) Promote(ctx context.Context) error {
 	// Deletions beyond the end of the log move back to it, because the messages that are appended there are not
 	// deleted. The tombstones come first, because a full disk can prevent their change.
 	end := d.appender.End()
-	if err := d.TruncateTombstones(end); err != nil {
+	if err := d.tombstones.Truncate(end); err != nil {
 		return err
 	}
 	d.mu.Lock()
@@ -41,7 +41,7 @@ func (d *Dispatcher) Promote(ctx context.Context) error {
 // numberHidden lets each queue continue after its deletion and its messages above a physical offset, up to which the
 // log is dispatched.
 func (d *Dispatcher) numberHidden(ctx context.Context, from int64) error {
-	for _, one := range d.Tombstones() {
+	for _, one := range d.tombstones.List() {
 		if q := d.queues.Get(one.Topic, one.QueueID); q != nil && one.Position > from {
 			d.setNextOffset(q, 0)
 		}
@@ -51,7 +51,8 @@ func (d *Dispatcher) numberHidden(ctx context.Context, from int64) error {
 			return err
 		}
 		for p := range v.Places() {
-			if consumequeue.Valid(p.Topic, p.QueueID) && !d.IsDeleted(p.Topic, p.QueueID, v.PhysicalOffset()) {
+			isDeleted := d.tombstones.IsDeleted(p.Topic, p.QueueID, v.PhysicalOffset())
+			if consumequeue.Valid(p.Topic, p.QueueID) && !isDeleted {
 				d.setNextOffset(d.EnsureQueue(string(p.Topic), p.QueueID), p.Offset+1)
 			}
 		}

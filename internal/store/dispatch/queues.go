@@ -9,7 +9,6 @@ import (
 	"unsafe"
 
 	"github.com/warmlog/warmlog/consumequeue"
-	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/store/health"
@@ -29,10 +28,10 @@ func (d *Dispatcher) AllQueuesKnown() bool { return d.allQueuesKnown }
 func (d *Dispatcher) EnsureQueue(topic string, id int32) *consumequeue.Queue {
 	hasTombstone := false
 	q := d.queues.Ensure(topic, id, func() *consumequeue.Queue {
-		_, hasTombstone = d.tombstones.get().lookup(consumequeue.Named{Topic: topic, ID: id})
+		_, hasTombstone = d.tombstones.Lookup(topic, id)
 		q := consumequeue.NewQueue(topic, id, &d.queueOptions)
 		// From the replay on, a deleted queue begins empty, although the writing process may still have its files.
-		if d.options.ReadOnly && d.foreign.Load() && d.DeletedBelow(topic, id) > 0 {
+		if d.options.ReadOnly && d.foreign.Load() && d.tombstones.Below(topic, id) > 0 {
 			q.Begin(0)
 		}
 		if d.options.TrimQueue == (consumequeue.Named{Topic: topic, ID: id}) {
@@ -52,7 +51,7 @@ func (d *Dispatcher) TrimQueue() *consumequeue.Queue { return d.trimQueue.Load()
 // LookupQueue returns a queue for a reader, or nil. A deleted queue is empty until its tombstone expires.
 func (d *Dispatcher) LookupQueue(topic string, id int32) *consumequeue.Queue {
 	q := d.queues.Get(topic, id)
-	if q == nil && d.DeletedBelow(topic, id) > 0 {
+	if q == nil && d.tombstones.Below(topic, id) > 0 {
 		q = consumequeue.NewQueue(topic, id, &d.queueOptions)
 		q.Begin(0)
 	}
@@ -65,7 +64,7 @@ func (d *Dispatcher) findQueue(topic []byte, id int32) *consumequeue.Queue {
 	return d.queues.Get(unsafe.String(unsafe.SliceData(topic), len(topic)), id)
 }
 
-// openQueues loads the tombstones, and adds each queue that has a directory.
+// openQueues adds each queue that has a directory, except for deleted ones.
 func (d *Dispatcher) openQueues() error {
 	dir := d.options.Paths.ConsumeQueue()
 	named, err := consumequeue.List(dir)
@@ -80,16 +79,7 @@ func (d *Dispatcher) openQueues() error {
 		Dir: dir, FileSize: size, Files: d.options.Files, Log: queueLog{d}, ReadOnly: d.options.ReadOnly,
 		Dirty: d.markDirty, Background: d.options.Background,
 	}
-	d.tombstones.reserve = d.options.Reserve
-	if err := d.tombstones.load(); err != nil {
-		return err
-	}
-	if !d.options.ReadOnly && d.tombstones.file.HasRoom() { // the process may have died before it synced an amendment
-		if err := fsutil.Sync([]string{d.tombstones.file.Path}, d.options.Paths.Parts()); err != nil {
-			return err
-		}
-	}
-	if deleted := d.Tombstones(); !d.options.ReadOnly && len(deleted) > 0 {
+	if deleted := d.tombstones.List(); !d.options.ReadOnly && len(deleted) > 0 {
 		for _, one := range deleted { // the process may have died before it removed the files
 			if err := consumequeue.Purge(dir, one, size); err != nil {
 				return err
@@ -123,7 +113,7 @@ func chooseFileSize(dir string, named []consumequeue.Named, requested int64) (in
 // hideDeletedFiles empties the queues whose files all belong to a deleted generation. The writing process removes the
 // files at its next checkpoint.
 func (d *Dispatcher) hideDeletedFiles() error {
-	for _, one := range d.Tombstones() {
+	for _, one := range d.tombstones.List() {
 		_, all, err := consumequeue.Outdated(d.queueOptions.Dir, one, d.queueOptions.FileSize)
 		if err != nil {
 			return err
@@ -179,8 +169,8 @@ func (d *Dispatcher) DirtyQueues() int {
 // FlushQueues writes the entries of records below a physical offset to the queue files. It appends the paths that need
 // a sync to unsynced, and returns that list also after an error.
 func (d *Dispatcher) FlushQueues(below int64, unsynced []string) ([]string, error) {
-	d.tombstones.directoryMu.Lock()
-	defer d.tombstones.directoryMu.Unlock()
+	d.directoryMu.Lock()
+	defer d.directoryMu.Unlock()
 	dirty := d.takeDirty()
 	for i, q := range dirty {
 		paths, left, err := q.Flush(below, unsynced)
@@ -204,7 +194,7 @@ func (l queueLog) Dispatched() int64 { return l.d.offset.Load() }
 
 func (l queueLog) Holds(topic string, id int32, off int64, e consumequeue.Entry) bool {
 	v, _, err := l.d.log.ReadRecord(e.Offset, e.Size, nil)
-	return err == nil && v.Is(topic, id, off) && !l.d.IsDeleted([]byte(topic), id, e.Offset)
+	return err == nil && v.Is(topic, id, off) && !l.d.tombstones.IsDeleted([]byte(topic), id, e.Offset)
 }
 
 func (l queueLog) Scan(
@@ -222,7 +212,7 @@ func (l queueLog) Scan(
 			return health.ErrClosed
 		}
 		for p := range v.Places() {
-			if p.QueueID != id || string(p.Topic) != topic || d.IsDeleted(p.Topic, id, pos) {
+			if p.QueueID != id || string(p.Topic) != topic || d.tombstones.IsDeleted(p.Topic, id, pos) {
 				continue
 			}
 			if err := found(p.Offset, d.entryOf(v, pos)); err != nil {

@@ -33,8 +33,8 @@ func (d *Dispatcher) ForgetDeleted() {
 		d.removeDirectories(removed)
 		d.listDeleted() // drops the removed ones
 	}
-	if err := d.expireTombstones(); err != nil {
-		d.options.Logger.Warn("cannot drop expired tombstones", "file", d.tombstones.file.Path, "error", err)
+	if err := d.tombstones.Expire(d.log); err != nil {
+		d.options.Logger.Warn("cannot drop expired tombstones", "file", d.options.Paths.Deleted(), "error", err)
 	}
 }
 
@@ -127,8 +127,8 @@ func (d *Dispatcher) removeDirectories(queues []*consumequeue.Queue) {
 	for _, q := range queues {
 		topics[q.Topic()] = true
 	}
-	d.tombstones.directoryMu.Lock()
-	defer d.tombstones.directoryMu.Unlock()
+	d.directoryMu.Lock()
+	defer d.directoryMu.Unlock()
 	for topic := range topics {
 		_ = syscall.Rmdir(filepath.Join(d.queueOptions.Dir, topic)) // fails if the topic has other queues
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/store/health"
+	"github.com/warmlog/warmlog/internal/store/tombstone"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -22,32 +23,24 @@ func (d *Dispatcher) ReplaceTombstones(
 	ctx context.Context, list []consumequeue.Deletion, checkpoint func() error,
 ) error {
 	d.CatchUp()
-	t := &d.tombstones
-	old, changes := t.get(), positions{}
 	for _, one := range list {
-		if at := max(one.Position, old.Below(one.Topic, one.QueueID)); at > d.offset.Load() {
+		if at := max(one.Position, d.tombstones.Below(one.Topic, one.QueueID)); at > d.offset.Load() {
 			return fmt.Errorf("%w: the tombstone of %s/%d is at %d", commitlog.ErrBeyond, one.Topic, one.QueueID, at)
 		}
-		if changes[queueOf(one)] = one.Position; one.Position == 0 {
-			changes[queueOf(one)] = absent
-		}
 	}
+	var trial tombstone.Trial
 	err := d.whileStopped(func() error {
-		t.mu.Lock()
-		t.current.Store(t.get().with(changes))
-		t.mu.Unlock()
+		trial = d.tombstones.Try(list)
 		return d.refillLocked(ctx, list)
 	})
 	if err == nil {
 		err = checkpoint()
 	}
-	t.mu.Lock() // not before: a checkpoint drops expired tombstones
-	defer t.mu.Unlock()
 	if err == nil {
-		err = t.saveAll(t.get())
+		err = trial.Save()
 	}
 	if err != nil {
-		t.current.Store(old)
+		trial.Undo()
 	}
 	return err
 }
@@ -58,7 +51,7 @@ func (d *Dispatcher) refillLocked(ctx context.Context, list []consumequeue.Delet
 	var emptied []*consumequeue.Queue
 	from, to := d.offset.Load(), d.offset.Load()
 	for _, one := range list {
-		ends[queueOf(one)] = 0
+		ends[consumequeue.Named{Topic: one.Topic, ID: one.QueueID}] = 0
 		from = min(from, max(one.Position, d.log.Min()))
 		if q := d.queues.Get(one.Topic, one.QueueID); q != nil {
 			delete(d.unconfirmed, q)

@@ -85,9 +85,7 @@ func (d *Dispatcher) clearLocked(ctx context.Context, deleteLog func() error) er
 	if err := d.index.truncateLocked(0); err != nil {
 		return err
 	}
-	d.tombstones.mu.Lock()
-	defer d.tombstones.mu.Unlock()
-	return d.tombstones.saveAll(emptySet())
+	return d.tombstones.Clear()
 }
 
 func (d *Dispatcher) setNextOffset(q *consumequeue.Queue, off int64) {

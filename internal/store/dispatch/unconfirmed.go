@@ -131,7 +131,7 @@ func (d *Dispatcher) countCandidates(ctx context.Context, q *consumequeue.Queue,
 	countRecord := func(v *message.View, pos int64) error {
 		for p := range v.Places() {
 			named := string(p.Topic) == q.Topic() && p.QueueID == q.ID()
-			if !d.IsDeleted(p.Topic, p.QueueID, pos) && (named || d.isOnlyMessage(p)) {
+			if !d.tombstones.IsDeleted(p.Topic, p.QueueID, pos) && (named || d.isOnlyMessage(p)) {
 				n++
 				break
 			}

@@ -12,10 +12,10 @@ import (
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/files/reserve"
 	"github.com/warmlog/warmlog/internal/files/topicwatch"
-	"github.com/warmlog/warmlog/internal/store/dispatch"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/repair"
 	"github.com/warmlog/warmlog/internal/store/retention"
+	"github.com/warmlog/warmlog/internal/store/tombstone"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/pagecache"
@@ -48,7 +48,7 @@ type Parts struct {
 	// DeletedBelow returns the physical offset of the last deletion of a queue, or 0.
 	DeletedBelow func(topic string, id int32) int64
 	// Tombstones returns the present tombstones, at a cost that does not depend on their number.
-	Tombstones func() *dispatch.TombstoneSet
+	Tombstones func() *tombstone.Set
 	// Watchers are the readers of whole topics.
 	Watchers *topicwatch.Topics
 	// WriteRaw is warmlog.Replica.AppendRaw without its wait for a sync.

@@ -104,7 +104,7 @@ func (r *run) prepareQueues() error {
 		}
 	}
 	if r.plan.LimitTombstones {
-		return r.Dispatcher.TruncateTombstones(r.findings.State.TruncateTo)
+		return r.Dispatcher.Tombstones().Truncate(r.findings.State.TruncateTo)
 	}
 	return nil
 }
@@ -191,9 +191,10 @@ func (r *run) prepareAppends(ctx context.Context) error {
 	if err := r.repairTail(ctx, end); err != nil {
 		return err
 	}
-	limitTombstones := r.Dispatcher.TruncateTombstones // a power cut can lose the end of the log but not the tombstones
+	// A power cut can lose the end of the log but not the tombstones.
+	limitTombstones := r.Dispatcher.Tombstones().Truncate
 	if r.findings.Slave {
-		limitTombstones = r.Dispatcher.DecideTombstones
+		limitTombstones = r.Dispatcher.Tombstones().Decide
 	}
 	if err := limitTombstones(end); err != nil {
 		return err

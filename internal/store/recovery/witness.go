@@ -68,7 +68,7 @@ func (r *run) readLostEnds() ([]consumequeue.Start, error) {
 	}
 	var ends []consumequeue.Start
 	for name, end := range table.Ends() {
-		if r.Dispatcher.DeletedBelow(name.Topic, name.ID) < table.Dispatched {
+		if r.Dispatcher.Tombstones().Below(name.Topic, name.ID) < table.Dispatched {
 			ends = append(ends, consumequeue.Start{Topic: name.Topic, QueueID: name.ID, Offset: end})
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/warmlog/warmlog/internal/store/checkpoint"
 	"github.com/warmlog/warmlog/internal/store/dispatch"
 	"github.com/warmlog/warmlog/internal/store/health"
+	"github.com/warmlog/warmlog/internal/store/tombstone"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -22,6 +23,7 @@ import (
 type Parts struct {
 	*Log
 	Health     *health.Monitor
+	Tombstones *tombstone.Table
 	Dispatcher *dispatch.Dispatcher
 	Role       getmessage.Role
 
@@ -50,9 +52,11 @@ func OpenParts(t testing.TB, paths layout.Store, readOnly bool) *Parts {
 	t.Cleanup(waiters.Close)
 	p.Health = health.New(health.Options{Paths: paths, Log: p.Log.Log, Clock: p.Clock, Logger: Logger})
 	var err error
+	p.Tombstones, err = tombstone.Open(tombstone.Options{Paths: paths, ReadOnly: readOnly})
+	Must(t, err)
 	p.Dispatcher, err = dispatch.Open(dispatch.Options{
 		Paths: paths, Log: p.Log.Log, Files: mapfile.NewCache(0), ReadOnly: readOnly, Corrupt: p.Corrupt,
-		QueueFileSize: 4 * consumequeue.EntrySize, IndexEntries: 8,
+		QueueFileSize: 4 * consumequeue.EntrySize, IndexEntries: 8, Tombstones: p.Tombstones,
 		Waiters: waiters, Health: p.Health, Logger: Logger, Closed: new(atomic.Bool), Role: role, Truncated: func() {},
 	})
 	Must(t, err)

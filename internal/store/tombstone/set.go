@@ -1,4 +1,4 @@
-package dispatch
+package tombstone
 
 import (
 	"cmp"
@@ -46,21 +46,21 @@ func sortedDeletions(all iter.Seq2[consumequeue.Named, int64]) []consumequeue.De
 	return list
 }
 
-// TombstoneSet is the tombstones of a store at one time. It is immutable, and nil is empty.
+// Set is the tombstones of a store at one time. It is immutable, and nil is empty.
 //
 // A change copies only the recent changes, and shares the rest with the previous set. The two parts are merged after
 // about √n changes, so that a change among n tombstones copies about √n of them.
-type TombstoneSet struct {
+type Set struct {
 	base   *positions
 	recent positions // replace those of base; may be absent
 	lowest int64     // no position is lower
 }
 
-func emptySet() *TombstoneSet {
-	return &TombstoneSet{base: &positions{}, recent: positions{}, lowest: math.MaxInt64}
+func emptySet() *Set {
+	return &Set{base: &positions{}, recent: positions{}, lowest: math.MaxInt64}
 }
 
-func (s *TombstoneSet) lookup(name consumequeue.Named) (pos int64, ok bool) {
+func (s *Set) lookup(name consumequeue.Named) (pos int64, ok bool) {
 	if s == nil {
 		return 0, false
 	}
@@ -71,15 +71,15 @@ func (s *TombstoneSet) lookup(name consumequeue.Named) (pos int64, ok bool) {
 }
 
 // Below returns the position of a queue's tombstone, or 0.
-func (s *TombstoneSet) Below(topic string, id int32) int64 {
+func (s *Set) Below(topic string, id int32) int64 {
 	pos, _ := s.lookup(consumequeue.Named{Topic: topic, ID: id})
 	return pos
 }
 
-func (s *TombstoneSet) isEmpty() bool { return s == nil || len(*s.base)+len(s.recent) == 0 }
+func (s *Set) isEmpty() bool { return s == nil || len(*s.base)+len(s.recent) == 0 }
 
 // all yields the tombstones in any order.
-func (s *TombstoneSet) all(yield func(consumequeue.Named, int64) bool) {
+func (s *Set) all(yield func(consumequeue.Named, int64) bool) {
 	if s == nil {
 		return
 	}
@@ -96,7 +96,7 @@ func (s *TombstoneSet) all(yield func(consumequeue.Named, int64) bool) {
 }
 
 // Since returns the tombstones that an earlier set lacks, or has at another position. They are sorted by position.
-func (s *TombstoneSet) Since(earlier *TombstoneSet) []consumequeue.Deletion {
+func (s *Set) Since(earlier *Set) []consumequeue.Deletion {
 	candidates := s.all
 	if s != nil && earlier != nil && s.base == earlier.base {
 		candidates = maps.All(s.recent)
@@ -111,7 +111,7 @@ func (s *TombstoneSet) Since(earlier *TombstoneSet) []consumequeue.Deletion {
 }
 
 // with returns the set after some changes.
-func (s *TombstoneSet) with(changes positions) *TombstoneSet {
+func (s *Set) with(changes positions) *Set {
 	next := emptySet()
 	if s != nil {
 		next.base, next.recent, next.lowest = s.base, maps.Clone(s.recent), s.lowest
@@ -125,7 +125,7 @@ func (s *TombstoneSet) with(changes positions) *TombstoneSet {
 }
 
 // settled returns an equal set, with its parts merged if that is due.
-func (s *TombstoneSet) settled() *TombstoneSet {
+func (s *Set) settled() *Set {
 	if s == nil || len(s.recent)*len(s.recent) <= len(*s.base) {
 		return s
 	}
@@ -133,7 +133,7 @@ func (s *TombstoneSet) settled() *TombstoneSet {
 }
 
 // merged returns an equal set without recent changes, and with the exact lowest position.
-func (s *TombstoneSet) merged() *TombstoneSet {
+func (s *Set) merged() *Set {
 	base := maps.Clone(*s.base)
 	for name, pos := range s.recent {
 		if base[name] = pos; pos == absent {
@@ -143,7 +143,7 @@ func (s *TombstoneSet) merged() *TombstoneSet {
 	if len(base) < len(*s.base) { // a map keeps the memory of deleted entries, and so does its clone
 		base = maps.Collect(maps.All(base))
 	}
-	next := &TombstoneSet{base: &base, recent: positions{}, lowest: math.MaxInt64}
+	next := &Set{base: &base, recent: positions{}, lowest: math.MaxInt64}
 	for _, pos := range base {
 		next.lowest = min(next.lowest, pos)
 	}
@@ -151,7 +151,7 @@ func (s *TombstoneSet) merged() *TombstoneSet {
 }
 
 // moved returns the changes that give another position, or absent, to the tombstones that match.
-func (s *TombstoneSet) moved(matches func(pos int64) bool, to int64) positions {
+func (s *Set) moved(matches func(pos int64) bool, to int64) positions {
 	changes := positions{}
 	for name, pos := range s.all {
 		if matches(pos) {

@@ -1,4 +1,4 @@
-package dispatch
+package tombstone
 
 import (
 	"maps"
@@ -9,7 +9,7 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 )
 
-func TestTombstoneSetMatchesAMap(t *testing.T) {
+func TestSetMatchesAMap(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	set, model := emptySet(), positions{}
 	for step := range 2000 {
