@@ -67,8 +67,8 @@ func (r *reader) precedes(off, pos int64) bool {
 		return true
 	}
 	e := r.at(off)
-	if e == Filler { // the queue begins after it, unless the state has its beginning already
-		return r.st.logMin == 0 && r.at(r.st.min) == Filler
+	if e == Filler { // among the known messages of a queue, it is corruption
+		return r.beforeFirst && r.at(r.st.min) == Filler
 	}
 	hasExpired := e.Real() && e.Offset >= r.st.logMin && e.End() <= r.q.o.Log.Min()
 	return e.Offset < pos && (hasExpired || r.confirmed(off))

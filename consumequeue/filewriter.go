@@ -69,7 +69,7 @@ func (f *files) openFile(path string, create int) (file *os.File, resized bool, 
 	}
 	st, err := file.Stat()
 	if resized = err == nil && st.Size() != f.per*EntrySize; resized {
-		err = file.Truncate(f.per * EntrySize)
+		err = f.resize(path)
 	}
 	if err != nil {
 		file.Close()
@@ -79,6 +79,21 @@ func (f *files) openFile(path string, create int) (file *os.File, resized bool, 
 		return nil, false, err
 	}
 	return file, resized, nil
+}
+
+// resize gives a file its size. It first removes an entry that was cut: completed with zeros, that could pass for a
+// filler, or for a message without a tag.
+func (f *files) resize(path string) error {
+	info, err := os.Stat(path)
+	if err != nil {
+		return err
+	}
+	if cut := info.Size() % EntrySize; cut > 0 {
+		if err := os.Truncate(path, info.Size()-cut); err != nil {
+			return err
+		}
+	}
+	return os.Truncate(path, f.per*EntrySize)
 }
 
 // fillBefore replaces the zeros before a position of a file: before the first message of the queue by fillers, after it

@@ -84,7 +84,7 @@ func (m *mender) mendNames() error {
 			err = errors.Join(err, os.Remove(wrong.File))
 			continue
 		}
-		err = errors.Join(err, os.Truncate(wrong.File, f.per*EntrySize))
+		err = errors.Join(err, f.resize(wrong.File))
 		f.set(base/EntrySize, nil)
 	}
 	return err

@@ -17,6 +17,8 @@ type reader struct {
 	cold bool  // leave no page in the page cache
 	bulk bool  // read large blocks as background I/O
 	err  error // the first one
+	// beforeFirst is set if the state begins with the first file, so that fillers may precede its first message.
+	beforeFirst bool
 
 	buf      []byte
 	from, to int64 // offsets that were read into buf

@@ -51,6 +51,7 @@ func (q *Queue) load() (*state, error) {
 			}
 		}
 		whole := q.reader(&state{min: st.min, max: st.max})
+		whole.beforeFirst = true
 		first, failed := whole.boundary(st.logMin)
 		if failed != nil {
 			return nil, failed
