@@ -18,7 +18,7 @@ func (s *Store) startLoops() {
 		s.done.Go(func() { s.dispatch.FollowLoop(ctx) })
 	} else {
 		s.done.Go(func() { s.dispatch.DispatchLoop(ctx) })
-		s.done.Go(func() { s.dispatch.IndexLoop(ctx) })
+		s.done.Go(func() { s.indexer.WriteLoop(ctx) })
 		s.done.Go(func() { s.acks.run(ctx, s) })
 		s.done.Go(func() { s.repairer.Run(ctx) })
 		s.done.Go(func() { s.checkpoints.SyncLoop(ctx) })

@@ -104,7 +104,7 @@ func (s *Store) stopWriting() error {
 	// From here on, pulls under way change no files.
 	s.dispatch.Stop()
 	s.dispatch.CloseQueues()
-	indexErr := s.dispatch.CloseIndex()
+	indexErr := s.indexer.Close()
 	// The index is not worth the reserve: the checkpoint has recorded the keys that it lacks, and recovery adds them.
 	indexIsFull := fsutil.NoSpace(indexErr)
 	if indexIsFull {

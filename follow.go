@@ -8,7 +8,7 @@ import (
 
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/generation"
-	"github.com/warmlog/warmlog/internal/store/dispatch"
+	"github.com/warmlog/warmlog/internal/store/rewinds"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -111,7 +111,7 @@ type cursor struct {
 	ctx    context.Context
 	name   string // for errors
 	yield  func(Item, error) bool
-	seen   *dispatch.Rewind // in the log
+	seen   *rewinds.Rewind // in the log
 	next   int64
 	saved  Position // of the last item
 	oldest bool     // the caller asked for the oldest record, and has had no item yet

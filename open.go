@@ -22,9 +22,11 @@ import (
 	"github.com/warmlog/warmlog/internal/store/checkpoint"
 	"github.com/warmlog/warmlog/internal/store/dispatch"
 	"github.com/warmlog/warmlog/internal/store/health"
+	"github.com/warmlog/warmlog/internal/store/indexer"
 	"github.com/warmlog/warmlog/internal/store/keyindex"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/recovery"
+	"github.com/warmlog/warmlog/internal/store/rewinds"
 	"github.com/warmlog/warmlog/internal/store/segments"
 	"github.com/warmlog/warmlog/internal/store/tombstone"
 	"github.com/warmlog/warmlog/internal/store/trim"
@@ -182,10 +184,15 @@ func (s *Store) openParts(previous layout.Checkpoint) error {
 	if err != nil {
 		return err
 	}
+	rewindList := rewinds.NewList()
+	s.indexer = indexer.New(indexer.Options{
+		Dir: s.paths.Index(), Records: segments.Reader{Log: s.log, Corrupt: &s.corrupt, DropBehind: o.DropBehind},
+		Rewinds: rewindList, Files: s.cache, Entries: o.IndexEntries, Disabled: o.NoIndex, MayGrow: s.admitKeys,
+	})
 	s.dispatch, err = dispatch.Open(dispatch.Options{
 		Paths: s.paths, Log: s.log, Files: s.cache, ReadOnly: o.ReadOnly, Tombstones: s.tombstones, Corrupt: &s.corrupt,
 		QueueFileSize: o.QueueFileSize, DelayLevels: o.DelayLevels,
-		IndexEntries: o.IndexEntries, NoIndex: o.NoIndex, DropBehind: o.DropBehind, IndexMayGrow: s.admitKeys,
+		Indexer: s.indexer, Rewinds: rewindList, DropBehind: o.DropBehind,
 		Waiters: s.waiters, Health: s.health, Logger: o.Logger, Closed: &s.closed,
 		Role: s.reader.Role, Truncated: s.readAhead.Reset, Background: s.rebuildLater,
 		TrimQueue: consumequeue.Named{Topic: JournalTopic, ID: work.TrimQueue},
@@ -207,7 +214,7 @@ func (s *Store) openParts(previous layout.Checkpoint) error {
 	}
 	s.checkpoints = checkpoint.NewWriter(checkpoint.Options{
 		Paths: s.paths, State: s.state, Log: s.log, Dispatcher: s.dispatch, Health: s.health, Logger: o.Logger,
-		Reserve: s.reserve, Mode: mode, Previous: previous,
+		Reserve: s.reserve, Disk: mapfile.DiskOf(s.cache), Mode: mode, Previous: previous,
 	})
 	return nil
 }

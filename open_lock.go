@@ -59,8 +59,8 @@ func takeLock(ctx context.Context, paths layout.Store, o Options) (*layout.Lock,
 
 // unlock closes the index and the state file, and releases the lock, as far as the store has opened them.
 func (s *Store) unlock() {
-	if s.dispatch != nil {
-		_ = s.dispatch.CloseIndex() // the next Open indexes what is missing
+	if s.indexer != nil {
+		_ = s.indexer.Close() // the next Open indexes what is missing
 	}
 	if s.state != nil {
 		_ = s.state.Close() // each write was synced

@@ -9,7 +9,7 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/files/readahead"
-	"github.com/warmlog/warmlog/internal/store/dispatch"
+	"github.com/warmlog/warmlog/internal/store/rewinds"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/pagecache"
 )
@@ -125,7 +125,7 @@ type coldMessages struct {
 	request readahead.Request
 	buffer  *readahead.Buffer // can be nil
 	cursor  readahead.Cursor
-	seen    *dispatch.Rewind // the last one before buffer was read
+	seen    *rewinds.Rewind // the last one before buffer was read
 }
 
 // record returns the record of the first of some encoded entries, which has the queue offset off. It returns false if

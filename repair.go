@@ -138,7 +138,7 @@ func (s *Store) isIndexed(ctx context.Context, v *message.View) bool {
 	for key := range v.IndexKeys() {
 		found, err := s.index.Find(ctx, keyindex.Query{
 			Topic: string(v.Topic()), Key: string(key), From: v.StoreTimestamp(), To: v.StoreTimestamp(),
-			Max: maxEqualKeys, LogMin: s.log.Min(), LogEnd: s.log.Max(), Buffered: s.dispatch.BufferedKeys(),
+			Max: maxEqualKeys, LogMin: s.log.Min(), LogEnd: s.log.Max(), Buffered: s.indexer.Buffered(),
 		}, &indexRecords{store: s})
 		if err != nil || !slices.Contains(found.Offsets, v.PhysicalOffset()) {
 			return false

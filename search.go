@@ -12,8 +12,9 @@ import (
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
-	"github.com/warmlog/warmlog/internal/store/dispatch"
+	"github.com/warmlog/warmlog/internal/store/indexer"
 	"github.com/warmlog/warmlog/internal/store/keyindex"
+	"github.com/warmlog/warmlog/internal/store/rewinds"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -65,15 +66,15 @@ func (s *Store) findByKey(ctx context.Context, q KeyQuery) (*KeyResult, error) {
 	if s.dispatch.Offset() < query.LogEnd && !s.readOnly {
 		s.dispatch.CatchUp() // the search would have to scan the records that have arrived since the refresh
 	}
-	query.Buffered = s.dispatch.BufferedKeys()
+	query.Buffered = s.indexer.Buffered()
 	query.Keyless = s.keylessRanges(query.LogEnd, since)
 	buf := recordBuffers.Get().(*[recordBufferSize]byte)
 	defer recordBuffers.Put(buf)
-	known, err := s.index.Find(ctx, query, &indexRecords{store: s, ctx: ctx, all: dispatch.IndexRecords{Buf: buf[:]}})
+	known, err := s.index.Find(ctx, query, &indexRecords{store: s, ctx: ctx, all: indexer.Records{Buf: buf[:]}})
 	if err != nil {
 		return nil, err
 	}
-	s.dispatch.SuspectIndex(known.CorruptFrom)
+	s.indexer.Suspect(known.CorruptFrom)
 	f := keySearch{store: s, q: &query, since: since, found: known.Offsets, complete: known.SearchedFrom}
 	more, err := f.scan(ctx, known.Uncovered)
 	if err != nil {
@@ -90,18 +91,10 @@ func (s *Store) findByKey(ctx context.Context, q KeyQuery) (*KeyResult, error) {
 	return result, nil
 }
 
-// keylessSet returns the parts of the log that are known to have no keys.
-func (s *Store) keylessSet() *dispatch.KeylessSet {
-	if s.readOnly {
-		return &s.keyless
-	}
-	return s.dispatch.Keyless()
-}
-
 // keylessRanges returns the ranges that a search can skip in a log with a given end. A read-only store also takes those
 // of the writer's last checkpoint. It keeps them, because the state cannot be verified during the next checkpoint.
-func (s *Store) keylessRanges(end int64, since *dispatch.Rewind) keyindex.Keyless {
-	set := s.keylessSet()
+func (s *Store) keylessRanges(end int64, since *rewinds.Rewind) keyindex.Keyless {
+	set := s.indexer.Keyless()
 	ranges := set.Ranges()
 	if s.readOnly {
 		for _, r := range layout.ReadKeyless(s.paths) {
@@ -135,7 +128,7 @@ func (s *Store) dropBehind(f *os.File) io.ReaderAt {
 // indexTrust returns a function that reports whether an index file can be used, or nil if all can. A power cut may have
 // removed any page of a file that was not full yet. RocketMQ deletes such files at its next start.
 func (s *Store) indexTrust() (func(keyindex.Header) bool, error) {
-	if s.dispatch.IsIndexFailed() {
+	if s.indexer.IsFailed() {
 		return func(keyindex.Header) bool { return false }, nil
 	}
 	found := &s.recovered
@@ -156,7 +149,7 @@ func (s *Store) indexTrust() (func(keyindex.Header) bool, error) {
 type indexRecords struct {
 	store *Store
 	ctx   context.Context
-	all   dispatch.IndexRecords
+	all   indexer.Records
 }
 
 func (r *indexRecords) Record(off int64) (message.View, error) {
@@ -179,9 +172,9 @@ func (r *indexRecords) Record(off int64) (message.View, error) {
 type keySearch struct {
 	store    *Store
 	q        *keyindex.Query
-	since    *dispatch.Rewind // the last one before the search
-	found    []int64          // physical offsets in ascending order
-	complete int64            // from this physical offset on, found has all results of the index
+	since    *rewinds.Rewind // the last one before the search
+	found    []int64        // physical offsets in ascending order
+	complete int64          // from this physical offset on, found has all results of the index
 }
 
 // scan reads the ranges that the index does not cover, the newest first. It returns true if it ended early, because there
@@ -259,7 +252,7 @@ func (f *keySearch) scanPart(ctx context.Context, from, to int64) error {
 	})
 	if err == nil {
 		for _, r := range margins.Keyless() {
-			f.store.keylessSet().Add(r, f.since)
+			f.store.indexer.Keyless().Add(r, f.since)
 		}
 	}
 	slices.Sort(f.found)

@@ -19,6 +19,7 @@ import (
 	"github.com/warmlog/warmlog/internal/store/dedup"
 	"github.com/warmlog/warmlog/internal/store/dispatch"
 	"github.com/warmlog/warmlog/internal/store/health"
+	"github.com/warmlog/warmlog/internal/store/indexer"
 	"github.com/warmlog/warmlog/internal/store/keyindex"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/recovery"
@@ -70,6 +71,7 @@ type Store struct {
 	floors     *trim.Table
 	threshold  *pagecache.Threshold
 	index      *keyindex.Index
+	indexer    *indexer.Indexer
 	reader     *getmessage.Reader
 	readAhead  *readahead.Cache
 	waiters    *getmessage.Waiters
@@ -77,8 +79,6 @@ type Store struct {
 	dispatch   *dispatch.Dispatcher
 	recovered  recovery.Result
 	notes      notes
-
-	keyless dispatch.KeylessSet // of a read-only store: see keylessSet
 
 	// These are nil in a read-only store.
 	lock        *layout.Lock

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/store/dispatch"
+	"github.com/warmlog/warmlog/internal/store/indexer"
 )
 
 const (
@@ -36,20 +36,19 @@ func isDue(behind int64, since, took time.Duration) bool {
 }
 
 // isIndexDue reports whether a checkpoint at a physical offset should include the index.
-func isIndexDue(at int64, backlog dispatch.IndexBacklog) bool {
+func isIndexDue(at int64, backlog indexer.Backlog) bool {
 	return backlog.Cost == 0 || at-backlog.Synced >= min(indexShare*backlog.Cost, maxCheckpointBytes)
 }
 
 // isIndexOverdue reports whether the index alone calls for a checkpoint at a physical offset.
-func isIndexOverdue(at int64, backlog dispatch.IndexBacklog) bool {
+func isIndexOverdue(at int64, backlog indexer.Backlog) bool {
 	return backlog.Cost > 0 && at-backlog.Synced >= maxCheckpointBytes
 }
 
 // hasOverdueKeys asks the state first, so that it does not usually compete with dispatch for the lock of the keys.
 func (w *Writer) hasOverdueKeys() bool {
-	d := w.options.Dispatcher
-	at := d.Offset()
-	return at-w.options.State.Last().Indexed >= maxCheckpointBytes && isIndexOverdue(at, d.IndexBacklog())
+	at := w.options.Dispatcher.Offset()
+	return at-w.options.State.Last().Indexed >= maxCheckpointBytes && isIndexOverdue(at, w.indexer.Backlog())
 }
 
 // RequestSync makes SyncLoop sync the log before its interval has passed. It does not block.

@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/dispatch"
+	"github.com/warmlog/warmlog/internal/store/indexer"
 	"github.com/warmlog/warmlog/internal/store/segments"
 	"github.com/warmlog/warmlog/message"
 )
@@ -49,7 +50,7 @@ func TestIndexIsDueByItsShareOrByBytes(t *testing.T) {
 		"large table":               {behind: 256<<20 - 1, cost: 5 * table},
 		"large table, at the limit": {behind: 256 << 20, cost: 5 * table, due: true, overdue: true},
 	} {
-		at, backlog := synced+row.behind, dispatch.IndexBacklog{Synced: synced, Cost: row.cost}
+		at, backlog := synced+row.behind, indexer.Backlog{Synced: synced, Cost: row.cost}
 		due, overdue := isIndexDue(at, backlog), isIndexOverdue(at, backlog)
 		if due != row.due || overdue != row.overdue {
 			t.Errorf("%s: due is %v, overdue is %v", name, due, overdue)

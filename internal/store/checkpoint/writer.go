@@ -22,11 +22,13 @@ import (
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/base/iosched"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/files/reserve"
 	"github.com/warmlog/warmlog/internal/store/dispatch"
 	"github.com/warmlog/warmlog/internal/store/health"
+	"github.com/warmlog/warmlog/internal/store/indexer"
 )
 
 // Options configure a writer.
@@ -35,6 +37,7 @@ type Options struct {
 	State      *StateFile
 	Log        *commitlog.Log
 	Reserve    *reserve.Reserve // may be nil
+	Disk       *iosched.Disk    // may be nil
 	Dispatcher *dispatch.Dispatcher
 	Health     *health.Monitor
 	Logger     *slog.Logger
@@ -47,6 +50,7 @@ type Options struct {
 // Writer writes the checkpoints of a store. Its methods may be called concurrently, except for Start.
 type Writer struct {
 	options  Options
+	indexer  *indexer.Indexer
 	appender *commitlog.Appender // nil before Start
 	reserve  *reserve.Reserve    // nil: the log has none
 	syncNow  chan struct{}
@@ -64,7 +68,7 @@ type Writer struct {
 
 // NewWriter returns a writer. Until Start, it writes only the checkpoints of SaveRecovered.
 func NewWriter(o Options) *Writer {
-	w := &Writer{options: o, reserve: o.Reserve, syncNow: make(chan struct{}, 1)}
+	w := &Writer{options: o, indexer: o.Dispatcher.Indexer(), reserve: o.Reserve, syncNow: make(chan struct{}, 1)}
 	w.tables.paths = o.Paths
 	o.State.reserve = w.reserve
 	w.last.Store(&w.options.Previous)
@@ -205,11 +209,12 @@ func (w *Writer) writeLocked(ctx context.Context, c content) error {
 	}
 	w.reserve.Flushed(c.Offset)
 	w.reserve.Adjust() // until then the entries take their space twice, and can exceed a limit of disk use
-	if err := d.WriteBack(ctx, c.Offset, w.unsynced); err != nil {
+	if err := w.writeBack(ctx, c.Offset, w.unsynced); err != nil {
 		w.syncErr = err
 		return err
 	}
-	d.WriteBackKeys(ctx, c.Offset, fsutil.SyncsAll(w.unsynced))
+	// The indexer has these files open, so its next sync reports an error, too.
+	_ = w.writeBack(ctx, c.Offset, w.indexer.TakeDirty(fsutil.SyncsAll(w.unsynced)))
 	if err := w.syncQueuesLocked(); err != nil {
 		return err
 	}
@@ -217,7 +222,7 @@ func (w *Writer) writeLocked(ctx context.Context, c content) error {
 	if err != nil {
 		return err
 	}
-	next := advanceCheckpoint(w.Last(), c.Position, d.IndexFilledTime())
+	next := advanceCheckpoint(w.Last(), c.Position, w.indexer.FilledTime())
 	if err := w.reserve.Spend(func() error { return w.tables.write(c.table) }); err != nil {
 		return err
 	}
@@ -226,7 +231,7 @@ func (w *Writer) writeLocked(ctx context.Context, c content) error {
 		return err
 	}
 	w.last.Store(&next)
-	err = w.options.State.record(d.Derived(), func(st *layout.State) {
+	err = w.options.State.record(w.indexer.Derived(), func(st *layout.State) {
 		st.Durable = c.durable
 		st.Dispatched = c.Offset
 		st.Indexed = index.Indexed
@@ -262,23 +267,23 @@ func advanceCheckpoint(c layout.Checkpoint, at dispatch.Position, indexTime int6
 
 // syncIndex syncs the index, and updates the condition IndexBehind. It fails only if ctx ends. Checkpoints and
 // retention continue without the index, because searches can read the log instead.
-func (w *Writer) syncIndex(ctx context.Context, below int64, rule indexRule) (dispatch.SyncedIndex, error) {
+func (w *Writer) syncIndex(ctx context.Context, below int64, rule indexRule) (indexer.Synced, error) {
 	before := w.options.State.Last()
-	if backlog := w.options.Dispatcher.IndexBacklog(); rule == indexIfDue && !isIndexDue(below, backlog) {
-		return dispatch.SyncedIndex{Indexed: min(before.Indexed, backlog.Synced), Keyless: before.Keyless}, nil
+	if backlog := w.indexer.Backlog(); rule == indexIfDue && !isIndexDue(below, backlog) {
+		return indexer.Synced{Indexed: min(before.Indexed, backlog.Synced), Keyless: before.Keyless}, nil
 	}
-	var isLate func() bool
+	pace := indexer.Pace{WriteBack: func(paths []string) error { return w.writeBack(ctx, below, paths) }}
 	if rule == indexIfDue { // new queue entries stay in memory until the next checkpoint, so that must not wait
 		due := w.options.Dispatcher.Offset() + maxCheckpointBytes
-		isLate = func() bool { return w.options.Dispatcher.Offset() >= due }
+		pace.IsLate = func() bool { return w.options.Dispatcher.Offset() >= due }
 	}
-	index, err := w.options.Dispatcher.SyncIndex(ctx, below, isLate)
+	index, err := w.indexer.Sync(ctx, below, pace)
 	if ctx.Err() != nil {
 		return index, ctx.Err()
 	}
 	w.options.Health.Update(health.IndexBehind, w.options.Paths.Index(), err)
 	if err != nil {
-		index = dispatch.SyncedIndex{Indexed: min(before.Indexed, index.Indexed), Keyless: before.Keyless}
+		index = indexer.Synced{Indexed: min(before.Indexed, index.Indexed), Keyless: before.Keyless}
 	}
 	return index, nil
 }

@@ -7,24 +7,25 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/corrupt"
+	"github.com/warmlog/warmlog/internal/store/indexer"
 	"github.com/warmlog/warmlog/message"
 )
 
 // collectNext is collectBatches for a log that can have listed corruption. Corruption ends a batch.
-func (d *Dispatcher) collectNext(from, to int64) (int64, error) {
+func (d *Dispatcher) collectNext(keys indexer.Collector, from, to int64) (int64, error) {
 	r, ok := d.options.Corrupt.Next(from)
 	switch {
 	case !ok:
-		return d.collectBatches(from, to)
+		return d.collectBatches(keys, from, to)
 	case from < r.From:
-		return d.collectBatches(from, min(to, r.From))
+		return d.collectBatches(keys, from, min(to, r.From))
 	}
-	return d.collectCorrupt(r, from, min(to, r.To))
+	return d.collectCorrupt(keys, r, from, min(to, r.To))
 }
 
 // collectCorrupt collects the entries of a corrupt range between two physical offsets, and returns the offset after
 // them. Its messages are marked as lost, unless they were repaired already.
-func (d *Dispatcher) collectCorrupt(r corrupt.Range, pos, to int64) (int64, error) {
+func (d *Dispatcher) collectCorrupt(keys indexer.Collector, r corrupt.Range, pos, to int64) (int64, error) {
 	for pos < to && !r.Contradicted {
 		v, _, err := d.log.ReadRecord(pos, 0, nil)
 		if err != nil {
@@ -32,7 +33,7 @@ func (d *Dispatcher) collectCorrupt(r corrupt.Range, pos, to int64) (int64, erro
 		}
 		if v.Check() == nil {
 			if err = d.collectRecord(&v, pos); err == nil {
-				d.index.addLocked(&v)
+				keys.Add(&v)
 			}
 		} else if len(r.Messages) == 0 { // usually only its body is corrupt
 			err = d.collectLost(pos, d.messagesOf(&v, pos))
@@ -210,19 +211,4 @@ func (d *Dispatcher) Extend(ctx context.Context, v *message.View) error {
 		}
 	}
 	return nil
-}
-
-// Reindex removes the keys of the records starting at a physical offset. The next checkpoint adds them again, and
-// searches read the log until then. The caller blocks checkpoints, and has lowered the indexed offset of the state.
-func (d *Dispatcher) Reindex(from int64) error {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	x := d.index
-	return x.holdAll(func() error {
-		if x.behind == notBehind || x.behind > from {
-			x.behind = from
-		}
-		x.end = max(x.end, d.offset.Load())
-		return x.truncateWriterLocked(from)
-	})
 }

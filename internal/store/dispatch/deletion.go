@@ -9,6 +9,7 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/generation"
+	"github.com/warmlog/warmlog/internal/store/rewinds"
 	"github.com/warmlog/warmlog/internal/store/tombstone"
 )
 
@@ -195,7 +196,7 @@ func (d *Dispatcher) executeDeletion() {
 		q.Clear()
 		d.noteDeleted(q)
 	}
-	d.addRewind(noTruncation, queues)
+	d.addRewind(rewinds.NoTruncation, queues)
 	for _, q := range queues {
 		d.options.Waiters.Wake(q.Topic(), q.ID(), getmessage.Deleted)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/store/dispatch"
+	"github.com/warmlog/warmlog/internal/store/indexer"
 	"github.com/warmlog/warmlog/internal/store/keyindex"
 	"github.com/warmlog/warmlog/internal/store/segments"
 	"github.com/warmlog/warmlog/internal/testing/enginetest"
@@ -197,12 +198,12 @@ func TestReadOnlyDispatcherFollowsAppendsAndDeletions(t *testing.T) {
 
 func TestSyncIndexReportsWhetherAnyKeyExists(t *testing.T) {
 	p := enginetest.NewParts(t)
-	if got, err := p.Dispatcher.SyncIndex(t.Context(), 0, nil); err != nil || !got.Keyless {
+	if got, err := p.Indexer.Sync(t.Context(), 0, indexer.Pace{}); err != nil || !got.Keyless {
 		t.Errorf("empty log: %+v, %v", got, err)
 	}
 	p.Dispatch(t, 0, 2)
-	want := dispatch.SyncedIndex{Indexed: p.Max()}
-	if got, err := p.Dispatcher.SyncIndex(t.Context(), p.Max(), nil); err != nil || got != want {
+	want := indexer.Synced{Indexed: p.Max()}
+	if got, err := p.Indexer.Sync(t.Context(), p.Max(), indexer.Pace{}); err != nil || got != want {
 		t.Errorf("with keys: %+v, %v, want %+v", got, err, want)
 	}
 }
@@ -212,10 +213,10 @@ func TestLateSyncOfTheIndexContinuesInTheNext(t *testing.T) {
 	p := enginetest.NewParts(t)
 	const step = 3
 	records := p.Dispatch(t, 0, 4*step)
-	must(t, p.Dispatcher.Reindex(0))
+	must(t, p.Indexer.Reindex(0, p.Max()))
 	check := func(indexed int, isLate func() bool) {
 		t.Helper()
-		got, err := p.Dispatcher.SyncIndex(t.Context(), p.Max(), isLate)
+		got, err := p.Indexer.Sync(t.Context(), p.Max(), indexer.Pace{IsLate: isLate})
 		want := p.Max()
 		if indexed < len(records) {
 			want = records[indexed].Offset

@@ -1,17 +1,17 @@
-// Package dispatch builds consume queues and key index from the records of the commit log, in physical order. The
-// records come from appends, from a leader, from recovery, or from another process. It clears a deleted queue
-// when it arrives at the queue's tombstone.
+// Package dispatch builds consume queues from the records of the commit log, in physical order, and passes the records
+// to the indexer. They come from appends, from a leader, from recovery, or from another process. Dispatch clears a
+// deleted queue when it arrives at the queue's tombstone.
 //
 // Invariant: every record below [Dispatcher.Offset] has its entry in its queue, unless a tombstone covers it, and no
 // entry points beyond the high watermark. That offset never lies within a batch. A queue offset that does not continue
 // its queue must be confirmed by other records.
 //
-// Crash: queue entries stay in memory until a checkpoint, and keys until one that includes the index. A crash loses
-// them, and recovery dispatches their records again: see [Replay]. A tombstone is on disk before its queue is cleared.
+// Crash: queue entries stay in memory until a checkpoint. A crash loses them, and recovery dispatches their records
+// again: see [Replay]. A tombstone is on disk before its queue is cleared.
 //
-// Locks are taken in this order: Dispatcher.mu, indexer.fileMu, indexer.mu, that of the tombstones, those of the
-// appender, those of a queue, Dispatcher.listMu. indexer.fileMu and the lock of the tombstones are held during syncs,
-// so only truncations take them with Dispatcher.mu held.
+// Locks are taken in this order: Dispatcher.mu, those of the indexer, that of the tombstones, those of the appender,
+// those of a queue, Dispatcher.listMu. Only truncations wait for a sync of the index or of the tombstones with
+// Dispatcher.mu held.
 package dispatch
 
 import (
@@ -33,6 +33,8 @@ import (
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/store/health"
+	"github.com/warmlog/warmlog/internal/store/indexer"
+	"github.com/warmlog/warmlog/internal/store/rewinds"
 	"github.com/warmlog/warmlog/internal/store/segments"
 	"github.com/warmlog/warmlog/internal/store/tombstone"
 	"github.com/warmlog/warmlog/message"
@@ -45,6 +47,9 @@ type Options struct {
 	Files *mapfile.Cache // shared with the log
 	// Tombstones hide the records of deleted queues.
 	Tombstones *tombstone.Table
+	Indexer    *indexer.Indexer
+	// Rewinds receives the truncations and deletions.
+	Rewinds *rewinds.List
 	// Corrupt lists the ranges that dispatch passes over, and receives the records that it suspects.
 	Corrupt *corrupt.List
 	// ReadOnly is set if another process may write the store. The dispatcher then follows it, and changes no file.
@@ -52,13 +57,9 @@ type Options struct {
 
 	QueueFileSize int64           // bytes; 0: as the existing files, or the default
 	DelayLevels   []time.Duration // the entries of delayed messages contain their delivery time
-	IndexEntries  int             // of a new index file; 0: as in the newest one, or the default
-	NoIndex       bool            // no keys are added to the index
 	DropBehind    bool            // scans of the log leave no new pages in the page cache
 	// TrimQueue names the queue that [Dispatcher.TrimQueue] returns.
 	TrimQueue consumequeue.Named
-	// IndexMayGrow is keyindex.WriterOptions.MayGrow.
-	IndexMayGrow func(bytes int64) error
 
 	Waiters *getmessage.Waiters
 	Health  *health.Monitor
@@ -73,7 +74,7 @@ type Options struct {
 	Background func(q *consumequeue.Queue, rebuild func(context.Context)) bool
 }
 
-// Dispatcher owns the queues and the index writer of a store.
+// Dispatcher owns the queues and the dispatched offset of a store.
 //
 // Open creates it, a [Replay] brings it to the end of the log, and in a writable store Start connects it to the
 // appender. From then on its methods may be called concurrently.
@@ -81,11 +82,11 @@ type Dispatcher struct {
 	// Pulls and appends read the first fields. The options keep them out of the cache lines that dispatch writes.
 	queues     consumequeue.Table
 	tombstones *tombstone.Table
-	rewind     atomic.Pointer[Rewind]             // the last one; stored with mu held
+	rewinds    *rewinds.List                       // grows with mu held
 	trimQueue  atomic.Pointer[consumequeue.Queue] // nil until the store has that queue
 	log        *commitlog.Log
 	appender   *commitlog.Appender // nil before Start
-	index      *indexer            // nil before Replay.OpenIndex
+	indexer    *indexer.Indexer
 	observer   atomic.Pointer[func(messages int)]
 
 	options      Options
@@ -137,12 +138,13 @@ type Dispatcher struct {
 func Open(o Options) (*Dispatcher, error) {
 	d := &Dispatcher{
 		tombstones:  o.Tombstones,
+		rewinds:     o.Rewinds,
+		indexer:     o.Indexer,
 		log:         o.Log,
 		options:     o,
 		records:     segments.Reader{Log: o.Log, Corrupt: o.Corrupt, DropBehind: o.DropBehind},
 		unconfirmed: map[*consumequeue.Queue]unconfirmedEntry{},
 	}
-	d.rewind.Store(&Rewind{})
 	if o.ReadOnly {
 		d.initFollower()
 	}
@@ -153,13 +155,13 @@ func Open(o Options) (*Dispatcher, error) {
 }
 
 // Start passes the appender, which exists only after the replay.
-func (d *Dispatcher) Start(appender *commitlog.Appender) {
-	d.appender = appender
-	d.index.progress = nil
-}
+func (d *Dispatcher) Start(appender *commitlog.Appender) { d.appender = appender }
 
 // Tombstones returns Options.Tombstones.
 func (d *Dispatcher) Tombstones() *tombstone.Table { return d.tombstones }
+
+// Indexer returns Options.Indexer.
+func (d *Dispatcher) Indexer() *indexer.Indexer { return d.indexer }
 
 // SetForeign sets whether another store may have numbered the next records. The names and offsets of their queues are
 // then checked, and tombstones are applied to them. It is set from the replay on.
@@ -315,9 +317,8 @@ func (d *Dispatcher) step() bool {
 		return false
 	}
 	var end int64
-	err := d.index.hold(func() (err error) {
-		end, err = d.collectNext(from, to)
-		d.index.wakeLocked()
+	err := d.indexer.Collect(func(keys indexer.Collector) (err error) {
+		end, err = d.collectNext(keys, from, to)
 		return err
 	})
 	d.flushBatch()
@@ -341,11 +342,11 @@ func (d *Dispatcher) step() bool {
 
 // collectBatches collects entries from some records between two physical offsets, and returns the offset after the last
 // one. It never stops within a batch of the log, so that readers and checkpoints get all of its entries or none.
-func (d *Dispatcher) collectBatches(from, to int64) (int64, error) {
+func (d *Dispatcher) collectBatches(keys indexer.Collector, from, to int64) (int64, error) {
 	d.open.isOpen = false
-	end, err := d.collectSegment(from, to)
+	end, err := d.collectSegment(keys, from, to)
 	for err == nil && d.open.isOpen && end < to {
-		end, err = d.collectSegment(end, to)
+		end, err = d.collectSegment(keys, end, to)
 	}
 	if err != nil && d.open.isOpen {
 		end = d.forgetOpenBatch()
@@ -355,7 +356,7 @@ func (d *Dispatcher) collectBatches(from, to int64) (int64, error) {
 
 // collectSegment collects entries from the records of one segment, between two physical offsets. It returns the offset
 // after the last record.
-func (d *Dispatcher) collectSegment(from, to int64) (int64, error) {
+func (d *Dispatcher) collectSegment(keys indexer.Collector, from, to int64) (int64, error) {
 	base, data, held, err := d.log.Map(from)
 	if err != nil {
 		return from, err
@@ -363,14 +364,14 @@ func (d *Dispatcher) collectSegment(from, to int64) (int64, error) {
 	defer held.Release()
 	pos := from
 	fault := mapfile.Guard(func() {
-		pos, err = d.collectBytes(data[:min(int64(len(data)), to-base)], base, pos)
+		pos, err = d.collectBytes(keys, data[:min(int64(len(data)), to-base)], base, pos)
 	})
 	return pos, errors.Join(fault, err)
 }
 
 // collectBytes collects entries from the bytes of a segment. base is the physical offset of data, pos that of the first
 // record. It returns the offset after the last record.
-func (d *Dispatcher) collectBytes(data []byte, base, pos int64) (int64, error) {
+func (d *Dispatcher) collectBytes(keys indexer.Collector, data []byte, base, pos int64) (int64, error) {
 	for pos < base+int64(len(data)) && (d.open.isOpen || !d.batch.isFull()) {
 		rest := data[pos-base:]
 		if _, magic := message.Size(rest); magic == message.MagicBlank {
@@ -386,7 +387,7 @@ func (d *Dispatcher) collectBytes(data []byte, base, pos int64) (int64, error) {
 			return pos, err
 		}
 		d.open.isOpen = continues
-		d.index.addLocked(&d.view)
+		keys.Add(&d.view)
 		pos += int64(d.view.Size())
 	}
 	return pos, nil

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/store/indexer"
 	"github.com/warmlog/warmlog/internal/store/segments"
 	"github.com/warmlog/warmlog/message"
 )
@@ -52,15 +53,12 @@ func (d *Dispatcher) forgetOpenBatch() int64 {
 
 // TruncateHidden is Truncate for records that were never visible, and so are in no queue.
 func (d *Dispatcher) TruncateHidden(ctx context.Context, off int64, cutLog func() error) error {
-	return d.whileStopped(func() error {
+	return d.whileStopped(func(index indexer.Exclusive) error {
 		if err := d.appender.Truncate(ctx, off, cutLog); err != nil {
 			return err
 		}
 		d.options.Truncated()
 		d.limitPending(off)
-		return d.index.truncateLocked(off) // another engine may have indexed them
+		return index.Truncate(off) // another engine may have indexed them
 	})
 }
-
-// TruncateIndex removes the keys of the records starting at a physical offset, which another engine may have added.
-func (r Replay) TruncateIndex(off int64) error { return r.d.index.truncateLocked(off) }

@@ -18,6 +18,9 @@ import (
 // Queues returns the table of all queues, for lookups. EnsureQueue adds to it.
 func (d *Dispatcher) Queues() *consumequeue.Table { return &d.queues }
 
+// QueueFileSize returns the size of a queue file in bytes.
+func (d *Dispatcher) QueueFileSize() int64 { return d.queueOptions.FileSize }
+
 // AnyQueueFile reports whether Open found a file of any queue.
 func (d *Dispatcher) AnyQueueFile() bool { return d.anyQueueFile }
 

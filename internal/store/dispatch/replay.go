@@ -12,8 +12,8 @@ import (
 	"github.com/warmlog/warmlog/message"
 )
 
-// Replay dispatches the records that recovery reads. It takes no lock, because the store is not open yet. Dispatch and
-// Index may each run in a goroutine of their own. The other methods are called while both are idle.
+// Replay dispatches the records that recovery reads. It takes no lock, because the store is not open yet. Dispatch may
+// run in a goroutine of its own. The other methods are called while it is idle.
 type Replay struct {
 	d       *Dispatcher
 	skipped *skippedParts
@@ -60,16 +60,6 @@ func (r Replay) Dispatch(v *message.View) error {
 	}
 	if r.d.batch.isFull() {
 		r.d.flushBatch()
-	}
-	return nil
-}
-
-// Index adds a record to the index, after OpenIndex. It never fails: the next checkpoint adds missing keys.
-func (r Replay) Index(v *message.View) error {
-	x := r.d.index
-	x.addLocked(v)
-	if x.isDueLocked() {
-		x.writeDue()
 	}
 	return nil
 }

@@ -7,6 +7,8 @@ import (
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/store/health"
+	"github.com/warmlog/warmlog/internal/store/indexer"
+	"github.com/warmlog/warmlog/internal/store/rewinds"
 	"github.com/warmlog/warmlog/internal/store/tombstone"
 	"github.com/warmlog/warmlog/message"
 )
@@ -29,7 +31,7 @@ func (d *Dispatcher) ReplaceTombstones(
 		}
 	}
 	var trial tombstone.Trial
-	err := d.whileStopped(func() error {
+	err := d.whileStopped(func(indexer.Exclusive) error {
 		trial = d.tombstones.Try(list)
 		return d.refillLocked(ctx, list)
 	})
@@ -60,7 +62,7 @@ func (d *Dispatcher) refillLocked(ctx context.Context, list []consumequeue.Delet
 			emptied = append(emptied, q)
 		}
 	}
-	d.addRewind(noTruncation, emptied)
+	d.addRewind(rewinds.NoTruncation, emptied)
 	if _, err := d.FlushQueues(to, nil); err != nil || from == to { // removes the files
 		return err
 	}

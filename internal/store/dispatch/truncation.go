@@ -6,6 +6,7 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/indexer"
 	"github.com/warmlog/warmlog/internal/store/segments"
 )
 
@@ -15,26 +16,26 @@ import (
 func (d *Dispatcher) Truncate(
 	ctx context.Context, off int64, last segments.LastRecord, cutLog func() error,
 ) (shortened []*consumequeue.Queue, err error) {
-	err = d.whileStopped(func() (err error) {
-		shortened, err = d.truncateLocked(ctx, off, last, cutLog)
+	err = d.whileStopped(func(index indexer.Exclusive) (err error) {
+		shortened, err = d.truncateLocked(ctx, index, off, last, cutLog)
 		return err
 	})
 	return shortened, err
 }
 
 // whileStopped calls change while no record is dispatched or indexed, and then wakes all waiters.
-func (d *Dispatcher) whileStopped(change func() error) error {
+func (d *Dispatcher) whileStopped(change func(indexer.Exclusive) error) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.index.holdAll(func() error {
+	return d.indexer.Exclusive(func(index indexer.Exclusive) error {
 		// Before dispatch continues: waiters may have rejected messages at offsets that get new ones.
 		defer d.options.Waiters.WakeAll(getmessage.Changed)
-		return change()
+		return change(index)
 	})
 }
 
 func (d *Dispatcher) truncateLocked(
-	ctx context.Context, off int64, last segments.LastRecord, cutLog func() error,
+	ctx context.Context, index indexer.Exclusive, off int64, last segments.LastRecord, cutLog func() error,
 ) (shortened []*consumequeue.Queue, err error) {
 	keep, err := d.log.BatchStart(off) // the first records of a batch stay in the log, but are hidden
 	if err == nil && keep < off {
@@ -63,15 +64,15 @@ func (d *Dispatcher) truncateLocked(
 	}
 	d.rewindTo(keep)
 	d.setLastRecord(last)
-	return shortened, d.index.truncateLocked(keep)
+	return shortened, index.Truncate(keep)
 }
 
 // Clear is Truncate for the whole log, whose files deleteLog deletes. It also removes the tombstones.
 func (d *Dispatcher) Clear(ctx context.Context, deleteLog func() error) error {
-	return d.whileStopped(func() error { return d.clearLocked(ctx, deleteLog) })
+	return d.whileStopped(func(index indexer.Exclusive) error { return d.clearLocked(ctx, index, deleteLog) })
 }
 
-func (d *Dispatcher) clearLocked(ctx context.Context, deleteLog func() error) error {
+func (d *Dispatcher) clearLocked(ctx context.Context, index indexer.Exclusive, deleteLog func() error) error {
 	for _, q := range d.queues.All() {
 		q.Clear()
 		d.setNextOffset(q, 0)
@@ -82,7 +83,7 @@ func (d *Dispatcher) clearLocked(ctx context.Context, deleteLog func() error) er
 	d.rewindTo(0)
 	d.setLastRecord(segments.LastRecord{})
 	d.fall.Store(&layout.TimeFall{})
-	if err := d.index.truncateLocked(0); err != nil {
+	if err := index.Truncate(0); err != nil {
 		return err
 	}
 	return d.tombstones.Clear()

@@ -5,6 +5,7 @@ import (
 
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/rewinds"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -91,7 +92,7 @@ func (d *Dispatcher) jumpTo(b *queueBatch, off int64, e consumequeue.Entry) bool
 		d.addGap(gap{q, off - 1})
 	}
 	if off < end {
-		d.addRewind(noTruncation, []*consumequeue.Queue{q})
+		d.addRewind(rewinds.NoTruncation, []*consumequeue.Queue{q})
 		d.options.Waiters.Wake(q.Topic(), q.ID(), getmessage.Deleted)
 	}
 	b.end = off

@@ -67,7 +67,7 @@ func (r *run) dropTornBatch(end int64) error {
 	if !r.plan.Resume { // another engine may have dispatched them
 		r.plan.Trim = true
 	}
-	if err := r.replay.TruncateIndex(end); err != nil {
+	if err := r.Dispatcher.Indexer().Truncate(end); err != nil {
 		return err
 	}
 	if r.State.Last().Durable <= end {

@@ -9,6 +9,7 @@ import (
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/dispatch"
+	"github.com/warmlog/warmlog/internal/store/indexer"
 	"github.com/warmlog/warmlog/internal/store/segments"
 	"github.com/warmlog/warmlog/message"
 )
@@ -165,13 +166,15 @@ func (r *run) openIndex(ctx context.Context) error {
 	if r.findings.trustsDerived() {
 		recorded = r.State.Derived()
 	}
-	return r.replay.OpenIndex(ctx, dispatch.IndexStart{
-		Indexed:    plan.Indexed,
-		RemoveFrom: plan.RemoveFrom,
-		Recorded:   recorded,
-		Lost:       r.State.LowerIndexed,
-		Progress:   progressOf(r.Progress, "indexing"),
-		Note:       r.Note,
+	return r.Dispatcher.Indexer().Open(ctx, indexer.Start{
+		Indexed:       plan.Indexed,
+		RemoveFrom:    plan.RemoveFrom,
+		End:           r.Dispatcher.Offset(),
+		QueueFileSize: r.Dispatcher.QueueFileSize(),
+		Recorded:      recorded,
+		Lost:          r.State.LowerIndexed,
+		Progress:      progressOf(r.Progress, "indexing"),
+		Note:          r.Note,
 	})
 }
 

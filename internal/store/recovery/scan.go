@@ -66,7 +66,7 @@ func (s *logScan) findEnd(ctx context.Context) (int64, error) {
 	s.scanner.DropBehind(s.dropBelow())
 	stages := []func(*message.View) error{s.replay.Dispatch}
 	if !s.findings.ReadOnly {
-		stages = append(stages, s.replay.Index)
+		stages = append(stages, s.Dispatcher.Indexer().Replay)
 	}
 	s.pipe = pipeline.New(stages...)
 	defer s.pipe.Close()

@@ -218,5 +218,5 @@ func (r *Repairer) reindex(from int64) error {
 	if err := r.o.State.LowerIndexed(from); err != nil {
 		return err
 	}
-	return r.o.Dispatcher.Reindex(from)
+	return r.o.Dispatcher.Indexer().Reindex(from, r.o.Dispatcher.Offset())
 }

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/warmlog/warmlog/internal/store/dispatch"
 	"github.com/warmlog/warmlog/internal/store/health"
+	"github.com/warmlog/warmlog/internal/store/rewinds"
 	"github.com/warmlog/warmlog/internal/store/work"
 )
 
@@ -59,7 +59,7 @@ type topics struct {
 	// checkpointed is the offset of the last checkpoint before the inspection. The queues were complete up to there.
 	checkpointed int64
 	// rewind is the last truncation or deletion before the inspection. A truncation can take back a trim.
-	rewind *dispatch.Rewind
+	rewind *rewinds.Rewind
 }
 
 // isTakenBack reports whether the log was truncated since the inspection.

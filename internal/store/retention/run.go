@@ -150,7 +150,7 @@ func (r *run) finish(ctx context.Context) error {
 	}
 	return o.Host.WhileOpen(func() error {
 		o.Dispatcher.ForgetDeleted()
-		return o.Dispatcher.ExpireIndex()
+		return o.Dispatcher.Indexer().Expire()
 	})
 }
 

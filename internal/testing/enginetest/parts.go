@@ -15,6 +15,9 @@ import (
 	"github.com/warmlog/warmlog/internal/store/checkpoint"
 	"github.com/warmlog/warmlog/internal/store/dispatch"
 	"github.com/warmlog/warmlog/internal/store/health"
+	"github.com/warmlog/warmlog/internal/store/indexer"
+	"github.com/warmlog/warmlog/internal/store/rewinds"
+	"github.com/warmlog/warmlog/internal/store/segments"
 	"github.com/warmlog/warmlog/internal/store/tombstone"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
@@ -24,6 +27,7 @@ type Parts struct {
 	*Log
 	Health     *health.Monitor
 	Tombstones *tombstone.Table
+	Indexer    *indexer.Indexer
 	Dispatcher *dispatch.Dispatcher
 	Role       getmessage.Role
 
@@ -37,7 +41,8 @@ func NewParts(t testing.TB) *Parts {
 	t.Helper()
 	p := OpenParts(t, layout.Store(t.TempDir()), false)
 	replay := p.Dispatcher.BeginReplay(dispatch.ReplayStart{StateTrusted: true})
-	Must(t, replay.OpenIndex(t.Context(), dispatch.IndexStart{RemoveFrom: math.MaxInt64}))
+	start := indexer.Start{RemoveFrom: math.MaxInt64, QueueFileSize: p.Dispatcher.QueueFileSize()}
+	Must(t, p.Indexer.Open(t.Context(), start))
 	Must(t, replay.Finish(t.Context(), 0, nil))
 	p.Start(t, 0)
 	return p
@@ -54,15 +59,20 @@ func OpenParts(t testing.TB, paths layout.Store, readOnly bool) *Parts {
 	var err error
 	p.Tombstones, err = tombstone.Open(tombstone.Options{Paths: paths, ReadOnly: readOnly})
 	Must(t, err)
+	files, rewindList := mapfile.NewCache(0), rewinds.NewList()
+	p.Indexer = indexer.New(indexer.Options{
+		Dir: paths.Index(), Records: segments.Reader{Log: p.Log.Log, Corrupt: p.Corrupt},
+		Rewinds: rewindList, Files: files, Entries: 8,
+	})
 	p.Dispatcher, err = dispatch.Open(dispatch.Options{
-		Paths: paths, Log: p.Log.Log, Files: mapfile.NewCache(0), ReadOnly: readOnly, Corrupt: p.Corrupt,
-		QueueFileSize: 4 * consumequeue.EntrySize, IndexEntries: 8, Tombstones: p.Tombstones,
+		Paths: paths, Log: p.Log.Log, Files: files, ReadOnly: readOnly, Corrupt: p.Corrupt,
+		QueueFileSize: 4 * consumequeue.EntrySize, Indexer: p.Indexer, Rewinds: rewindList, Tombstones: p.Tombstones,
 		Waiters: waiters, Health: p.Health, Logger: Logger, Closed: new(atomic.Bool), Role: role, Truncated: func() {},
 	})
 	Must(t, err)
 	t.Cleanup(func() {
 		p.Dispatcher.CloseQueues()
-		_ = p.Dispatcher.CloseIndex() // the test may have removed its files
+		_ = p.Indexer.Close() // the test may have removed its files
 	})
 	if !readOnly {
 		p.openCheckpoints(t)

@@ -1,4 +1,4 @@
-package dispatch
+package indexer
 
 import (
 	"errors"
@@ -10,14 +10,14 @@ import (
 	"github.com/warmlog/warmlog/message"
 )
 
-// IndexRecords reads the records to which index entries refer. It is not safe for concurrent use.
-type IndexRecords struct {
+// Records reads the records to which index entries refer. It is not safe for concurrent use.
+type Records struct {
 	Log *commitlog.Log
 	Buf []byte // for the next read; it grows as needed
 }
 
 // Record implements [keyindex.Records].
-func (r *IndexRecords) Record(off int64) (message.View, error) {
+func (r *Records) Record(off int64) (message.View, error) {
 	v, buf, err := r.Log.ReadRecord(off, 0, r.Buf)
 	r.Buf = buf
 	switch {

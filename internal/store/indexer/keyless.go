@@ -1,4 +1,4 @@
-package dispatch
+package indexer
 
 import (
 	"errors"
@@ -7,6 +7,7 @@ import (
 
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/keyindex"
+	"github.com/warmlog/warmlog/internal/store/rewinds"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -19,19 +20,19 @@ const maxKeyless = 256
 type KeylessSet struct {
 	mu      sync.Mutex // no other lock is taken while it is held
 	ranges  keyindex.Keyless
-	applied *Rewind // nil before the first range
+	applied *rewinds.Rewind // nil before the first range
 }
 
 // Add adds a range, which may be empty. since was the last rewind before the records of the range were read.
-func (k *KeylessSet) Add(r keyindex.Range, since *Rewind) {
+func (k *KeylessSet) Add(r keyindex.Range, since *rewinds.Rewind) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.applied == nil {
 		k.applied = since
 	}
 	k.applyRewindsLocked()
-	for rewind := since.Next(); rewind != nil; rewind = rewind.Next() {
-		r.To = min(r.To, rewind.LogEnd())
+	for later := since.Next(); later != nil; later = later.Next() {
+		r.To = min(r.To, later.LogEnd())
 	}
 	k.ranges = k.ranges.With(r).Largest(maxKeyless)
 }
@@ -58,14 +59,14 @@ func (k *KeylessSet) limit(from, to int64) {
 	k.ranges = k.ranges.Within(from, to)
 }
 
-// Keyless returns the keyless ranges of a writable store. Dispatch adds them, and so may searches.
-func (d *Dispatcher) Keyless() *KeylessSet { return &d.index.keyless }
+// Keyless returns the keyless ranges. The indexer adds those that it has read, and so may searches.
+func (x *Indexer) Keyless() *KeylessSet { return &x.keyless }
 
 // addKeyless adds a range that the indexer has read. The caller holds one of its locks, which excludes a truncation.
-func (x *indexer) addKeyless(r keyindex.Range) { x.keyless.Add(r, x.lastRewind()) }
+func (x *Indexer) addKeyless(r keyindex.Range) { x.keyless.Add(r, x.options.Rewinds.Last()) }
 
 // largestKeylessLocked returns the ranges for a checkpoint. The caller holds mu.
-func (x *indexer) largestKeylessLocked() (recorded layout.Keyless) {
+func (x *Indexer) largestKeylessLocked() (recorded layout.Keyless) {
 	for i, r := range x.keyless.Ranges().With(x.keys.Keyless()).Largest(len(recorded)) {
 		recorded[i] = r
 	}
@@ -73,7 +74,7 @@ func (x *indexer) largestKeylessLocked() (recorded layout.Keyless) {
 }
 
 // restoreKeyless adds the ranges of the last checkpoint, except those that index files have come to cover.
-func (x *indexer) restoreKeyless(start IndexStart, files []keyindex.Header) {
+func (x *Indexer) restoreKeyless(start Start, files []keyindex.Header) {
 	for _, r := range start.Recorded.Keyless {
 		covers := func(f keyindex.Header) bool { return f.BeginOffset <= r.From && r.To <= f.EndOffset }
 		if !slices.ContainsFunc(files, covers) {
@@ -84,7 +85,7 @@ func (x *indexer) restoreKeyless(start IndexStart, files []keyindex.Header) {
 
 // bridge prepares a buffer for a record that may not follow the last one directly. Usually the blank at the end of a
 // segment lies between them. Other bytes are corrupt or unread, and may turn out to be records with keys.
-func (x *indexer) bridge(b *keyindex.Buffer, v *message.View) {
+func (x *Indexer) bridge(b *keyindex.Buffer, v *message.View) {
 	end, at := b.End(), v.PhysicalOffset()
 	switch {
 	case end >= at:
@@ -96,7 +97,7 @@ func (x *indexer) bridge(b *keyindex.Buffer, v *message.View) {
 }
 
 // isBlank reports whether a blank fills the log between two physical offsets.
-func (x *indexer) isBlank(from, to int64) bool {
+func (x *Indexer) isBlank(from, to int64) bool {
 	if to%x.records.Log.SegmentSize() != 0 {
 		return false
 	}

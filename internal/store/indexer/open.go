@@ -1,4 +1,4 @@
-package dispatch
+package indexer
 
 import (
 	"context"
@@ -17,12 +17,16 @@ import (
 // One rule covers every state of the index files: Open keeps them up to the first record whose keys they may lack, and
 // adds the keys of all later records from the log.
 
-// IndexStart describes the index that recovery has found. Offsets are physical.
-type IndexStart struct {
+// Start describes the index that recovery has found. Offsets are physical.
+type Start struct {
 	// Indexed is the offset below which the files contain the keys of all records, unless one is lost or corrupt.
 	Indexed int64
 	// RemoveFrom is the offset starting at which entries are removed, or math.MaxInt64.
 	RemoveFrom int64
+	// End is the offset at which the replay begins.
+	End int64
+	// QueueFileSize is the size that [Indexer.Derived] reports.
+	QueueFileSize int64
 	// Recorded describes the files at the last checkpoint. It is zero if that is not known.
 	Recorded layout.Derived
 	// Lost is called before a corrupt file is removed, with the offset starting at which keys are then missing. The
@@ -34,20 +38,14 @@ type IndexStart struct {
 	Note func(line string)
 }
 
-// OpenIndex opens the index for writing, and adds the keys that it lacks of the records before the replay. If the files
+// Open opens the index for writing, and adds the keys that it lacks of the records before the replay. If the files
 // cannot be written, the store opens without them: searches read the log, and checkpoints report the error.
-func (r Replay) OpenIndex(ctx context.Context, start IndexStart) error {
-	d := r.d
-	x := &indexer{
-		dir: d.options.Paths.Index(), records: d.records, disabled: d.options.NoIndex,
-		behind: notBehind, progress: start.Progress, due: make(chan struct{}, 1), lastRewind: d.LastRewind,
-	}
-	d.index = x
-	err := d.openIndexWriter(ctx, start)
+func (x *Indexer) Open(ctx context.Context, start Start) error {
+	err := x.openWriter(ctx, start)
 	if err != nil {
-		x.writer, x.failed, x.recorded = keyindex.FailedWriter(x.dir, err), true, start.Recorded
+		x.writer, x.failed, x.recorded = keyindex.FailedWriter(x.options.Dir, err), true, start.Recorded
 	} else {
-		x.recorded = layout.Derived{QueueFileSize: d.queueOptions.FileSize, CorruptFrom: math.MaxInt64}
+		x.recorded = layout.Derived{QueueFileSize: start.QueueFileSize, CorruptFrom: math.MaxInt64}
 		defer x.recordSpan()
 	}
 	defer func() { x.keys = x.writer.TakeBuffer() }()
@@ -56,8 +54,12 @@ func (r Replay) OpenIndex(ctx context.Context, start IndexStart) error {
 		indexed = min(indexed, x.behind)
 	}
 	x.synced, x.behind = indexed, indexed
-	if err == nil && !x.disabled {
-		if _, err = x.addRange(ctx, indexed, d.offset.Load(), nil); err == nil {
+	if err == nil && !x.options.Disabled {
+		_, err = x.addRange(ctx, indexed, start.End, func(pos int64) error {
+			start.Progress(pos-indexed, start.End-indexed)
+			return nil
+		})
+		if err == nil {
 			x.behind = notBehind
 		}
 	}
@@ -68,27 +70,25 @@ func (r Replay) OpenIndex(ctx context.Context, start IndexStart) error {
 	return nil
 }
 
-// openIndexWriter removes the part of the index that cannot be trusted, and opens the rest. It sets indexer.behind if
+// openWriter removes the part of the index that cannot be trusted, and opens the rest. It sets behind if
 // that removes keys below start.Indexed.
-func (d *Dispatcher) openIndexWriter(ctx context.Context, start IndexStart) error {
-	x, end := d.index, start.RemoveFrom
+func (x *Indexer) openWriter(ctx context.Context, start Start) error {
+	end := start.RemoveFrom
 	lost := func(from int64) error {
-		from = max(from, d.log.Min())
-		if x.behind == notBehind || x.behind > from {
-			x.behind = from
-		}
+		from = max(from, x.records.Log.Min())
+		x.skipFrom(from)
 		return start.Lost(from)
 	}
-	if start.Indexed < d.offset.Load() && !x.disabled { // a power cut may have ended a rebuild
+	if start.Indexed < start.End && !x.options.Disabled { // a power cut may have ended a rebuild
 		end = min(end, start.Indexed)
 	}
-	survey, err := keyindex.New(x.dir, d.indexReader(ctx)).Survey(&IndexRecords{Log: d.log}, end)
+	survey, err := keyindex.New(x.options.Dir, x.fileReader(ctx)).Survey(&Records{Log: x.records.Log}, end)
 	if err != nil {
 		return err
 	}
 	x.restoreKeyless(start, survey.Kept)
-	if from := d.findMissingKeys(ctx, survey.Kept, start); from < start.Indexed {
-		start.Note(fmt.Sprintf("index: rebuilding the keys of records from %d on", max(from, d.log.Min())))
+	if from := x.findMissingKeys(ctx, survey.Kept, start); from < start.Indexed {
+		start.Note(fmt.Sprintf("index: rebuilding the keys of records from %d on", max(from, x.records.Log.Min())))
 		if err := lost(from); err != nil {
 			return err
 		}
@@ -105,19 +105,19 @@ func (d *Dispatcher) openIndexWriter(ctx context.Context, start IndexStart) erro
 			return err
 		}
 	}
-	x.writer, err = keyindex.OpenWriter(x.dir, end, keyindex.WriterOptions{
-		Layout: keyindex.LayoutOf(d.options.IndexEntries), Lost: lost, MayGrow: d.options.IndexMayGrow,
-		Keyless: x.addKeyless, Disk: d.disk(),
+	x.writer, err = keyindex.OpenWriter(x.options.Dir, end, keyindex.WriterOptions{
+		Layout: keyindex.LayoutOf(x.options.Entries), Lost: lost, MayGrow: x.options.MayGrow,
+		Keyless: x.addKeyless, Disk: mapfile.DiskOf(x.options.Files),
 	})
 	return err
 }
 
-// indexReader returns the reader of index files for [keyindex.New].
-func (d *Dispatcher) indexReader(ctx context.Context) func(*os.File) io.ReaderAt {
-	if !d.options.DropBehind {
+// fileReader returns the reader of index files for [keyindex.New].
+func (x *Indexer) fileReader(ctx context.Context) func(*os.File) io.ReaderAt {
+	if !x.records.DropBehind {
 		return nil
 	}
-	return func(f *os.File) io.ReaderAt { return mapfile.ColdReader(ctx, d.options.Files, f) }
+	return func(f *os.File) io.ReaderAt { return mapfile.ColdReader(ctx, x.options.Files, f) }
 }
 
 // maxKeySearch limits the search for keys before the first index file and after the last one, in bytes of the log. It
@@ -126,14 +126,14 @@ const maxKeySearch = 64 << 20
 
 // findMissingKeys returns the physical offset from which on some index files lack keys, or start.Indexed. The files
 // have the keys within their ranges, so it reads the log between them.
-func (d *Dispatcher) findMissingKeys(ctx context.Context, files []keyindex.Header, start IndexStart) int64 {
-	recorded, logMin, limit := start.Recorded, d.log.Min(), start.Indexed
+func (x *Indexer) findMissingKeys(ctx context.Context, files []keyindex.Header, start Start) int64 {
+	recorded, logMin, limit := start.Recorded, x.records.Log.Min(), start.Indexed
 	isRecorded := recorded != layout.Derived{}
 	if isRecorded {
 		limit = min(limit, recorded.CorruptFrom)
 	}
 	hasKeys := func(from, after, to int64) bool {
-		return !d.index.disabled && d.hasKeys(ctx, max(from, logMin), after, min(to, limit))
+		return !x.options.Disabled && x.hasKeys(ctx, max(from, logMin), after, min(to, limit))
 	}
 	from, to := logMin, limit
 	if len(files) > 0 {
@@ -166,12 +166,12 @@ func (d *Dispatcher) findMissingKeys(ctx context.Context, files []keyindex.Heade
 // hasKeys reports whether a record with keys begins between the physical offsets after and to. It reads the log from
 // the record at from on. It returns false if that fails, because a rebuild would fail as well. If it has read
 // the whole range and found no key, searches skip the range.
-func (d *Dispatcher) hasKeys(ctx context.Context, from, after, to int64) (found bool) {
+func (x *Indexer) hasKeys(ctx context.Context, from, after, to int64) (found bool) {
 	if max(from, after+1) >= to {
 		return false
 	}
 	done, isWhole, end := errors.New("done"), true, from
-	err := d.records.Read(ctx, from, to, func(v *message.View, pos int64) error {
+	err := x.records.Read(ctx, from, to, func(v *message.View, pos int64) error {
 		for range v.IndexKeys() {
 			found = pos > after
 		}
@@ -185,7 +185,7 @@ func (d *Dispatcher) hasKeys(ctx context.Context, from, after, to int64) (found 
 		return nil
 	})
 	if err == nil && isWhole {
-		d.index.addKeyless(keyindex.Range{From: max(from, after+1), To: end})
+		x.addKeyless(keyindex.Range{From: max(from, after+1), To: end})
 	}
 	return found
 }
