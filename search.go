@@ -173,8 +173,8 @@ type keySearch struct {
 	store    *Store
 	q        *keyindex.Query
 	since    *rewinds.Rewind // the last one before the search
-	found    []int64        // physical offsets in ascending order
-	complete int64          // from this physical offset on, found has all results of the index
+	found    []int64         // physical offsets in ascending order
+	complete int64           // from this physical offset on, found has all results of the index
 }
 
 // scan reads the ranges that the index does not cover, the newest first. It returns true if it ended early, because there

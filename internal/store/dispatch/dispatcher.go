@@ -82,7 +82,7 @@ type Dispatcher struct {
 	// Pulls and appends read the first fields. The options keep them out of the cache lines that dispatch writes.
 	queues     consumequeue.Table
 	tombstones *tombstone.Table
-	rewinds    *rewinds.List                       // grows with mu held
+	rewinds    *rewinds.List                      // grows with mu held
 	trimQueue  atomic.Pointer[consumequeue.Queue] // nil until the store has that queue
 	log        *commitlog.Log
 	appender   *commitlog.Appender // nil before Start
