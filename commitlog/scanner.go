@@ -230,7 +230,11 @@ func (s *Scanner) fill(n int) ([]byte, error) {
 	if s.swap != nil {
 		s.buf = s.swap(s.buf)
 	}
-	want := int(min(int64(max(n, s.block)), s.seg.End()-s.pos))
+	block := int64(s.block)
+	if s.pos < s.to { // a search for the next valid record continues after the range
+		block = min(block, max(s.to-s.pos, minBlock))
+	}
+	want := int(min(max(int64(n), block), s.seg.End()-s.pos))
 	s.block = min(2*s.block, maxBlock)
 	if cap(s.buf) < want {
 		s.buf = make([]byte, want)
