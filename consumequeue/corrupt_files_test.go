@@ -81,3 +81,20 @@ func TestMendRestoresTheTagOfACutEntry(t *testing.T) {
 		}
 	}
 }
+
+// Noise after the end of a queue can look like an entry in order. It is no message if the log was not that long.
+func TestNoiseAfterTheEndIsNoMessage(t *testing.T) {
+	log, dir := &commitLog{}, t.TempDir()
+	q, _ := newQueue(dir, log, 8)
+	defer q.Close()
+	put(t, q, log, 2, 0)
+	flush(t, q, log)
+	noise := consumequeue.Entry{Offset: 1 << 50, Size: 100}.AppendTo(nil)
+	storetest.WriteAt(t, firstFile(dir), 2*consumequeue.EntrySize, consumequeue.Entry{Offset: -1}.AppendTo(noise))
+	reopened, o := newQueue(dir, log, 8)
+	defer reopened.Close()
+	o.Recovered = log.end
+	if _, end, err := reopened.Bounds(t.Context()); err != nil || end != 2 {
+		t.Errorf("the queue ends at %d, %v; want 2", end, err)
+	}
+}

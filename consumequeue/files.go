@@ -41,6 +41,12 @@ type file struct {
 	reading [7]sync.Mutex
 }
 
+// imagePart returns the bytes of the image between two positions. The image can be shorter than a file.
+func (f *file) imagePart(from, to int64) []byte {
+	to = min(to, int64(len(f.image)))
+	return f.image[min(from, to):to:to]
+}
+
 // path returns the path of the file that begins with an offset.
 func (f *files) path(first int64) string {
 	return filepath.Join(f.dir, layout.FileName(first*EntrySize))
@@ -126,7 +132,7 @@ func (f *files) read(off, n int64, buf []byte, cold bool) ([]byte, error) {
 	at := (off - one.first) * EntrySize
 	n = min(n*EntrySize, f.per*EntrySize-at)
 	if one.image != nil {
-		return append(buf[:0], one.image[at:at+n]...), nil
+		return append(buf[:0], one.imagePart(at, at+n)...), nil
 	}
 	if int64(cap(buf)) < n {
 		buf = make([]byte, n)
@@ -158,7 +164,7 @@ func (f *files) slice(off, end int64) ([]byte, interface{ Release() }, error) {
 	from := (off - one.first) * EntrySize
 	limit := min(f.per, end-one.first) * EntrySize
 	if one.image != nil {
-		return one.image[from:limit:limit], nil, nil
+		return one.imagePart(from, limit), nil, nil
 	}
 	file, err := one.slot.Acquire()
 	switch {

@@ -177,7 +177,7 @@ func (q *Queue) current() (*state, error) {
 	if st := q.state.Load(); st != nil && st.logMin == q.o.Log.Min() {
 		return st, nil
 	}
-	st, err := q.loaded()
+	st, err := q.loaded(mayBeOld)
 	for err == nil {
 		logMin := q.o.Log.Min()
 		if logMin == st.logMin {
@@ -196,13 +196,13 @@ func (q *Queue) current() (*state, error) {
 }
 
 // loaded returns the state. At the first use it reads that from the files.
-func (q *Queue) loaded() (*state, error) {
+func (q *Queue) loaded(known age) (*state, error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if st := q.state.Load(); st != nil {
 		return st, nil
 	}
-	st, err := q.load()
+	st, err := q.load(known)
 	if err == nil {
 		q.state.Store(st)
 	}
@@ -250,9 +250,13 @@ func (q *Queue) Slice(off int64) (entries []byte, held interface{ Release() }, e
 }
 
 // Read returns at most n encoded entries from an offset within the bounds on. It reads files by system call, into buf
-// or a larger buffer. Like [Queue.Slice], it can return no entries.
+// or a larger buffer. Like [Queue.Slice], it can return no entries. Until the bounds are known, it returns what the
+// files have.
 func (q *Queue) Read(off, n int64, buf []byte) ([]byte, error) {
 	st := q.state.Load()
+	if st == nil {
+		return q.files.read(off, n, buf, false)
+	}
 	if tail, ok := st.tailFrom(off); ok {
 		return append(buf[:0], tail[:min(int64(len(tail)), n*EntrySize)]...), nil
 	}

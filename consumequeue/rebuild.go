@@ -287,11 +287,13 @@ func (b *builder) flush() error {
 	}
 	for len(entries) > 0 {
 		at := off % q.files.per
-		image, err := q.files.read(off-at, q.files.per, nil, false)
+		// The image ends with the queue: whole files would take 6 GB for 1,000 small queues.
+		size := min(q.files.per, st.flushed()-(off-at))
+		image, err := q.files.read(off-at, size, nil, false)
 		if err != nil {
 			return err
 		}
-		image = append(image, make([]byte, q.files.per*EntrySize-int64(len(image)))...)
+		image = append(image, make([]byte, size*EntrySize-int64(len(image)))...)
 		n := copy(image[at*EntrySize:], entries)
 		q.files.set(off-at, image)
 		off, entries = off+int64(n/EntrySize), entries[n:]

@@ -7,8 +7,23 @@ import (
 	"sort"
 )
 
+// LoadNew finds the bounds of a queue that had no message in the log at Options.Recovered. Files without an earlier
+// message then need no search in the log. LoadNew does nothing if the bounds are known.
+func (q *Queue) LoadNew() error {
+	_, err := q.loaded(isNew)
+	return err
+}
+
+// age is what is known about the messages of a queue below Options.Recovered.
+type age uint8
+
+const (
+	mayBeOld age = iota
+	isNew        // there are none
+)
+
 // load finds the bounds of the queue from its files. It reads the log if these are not complete.
-func (q *Queue) load() (*state, error) {
+func (q *Queue) load(known age) (*state, error) {
 	firsts, corrupt, err := q.files.list()
 	if err != nil {
 		return nil, err
@@ -62,7 +77,7 @@ func (q *Queue) load() (*state, error) {
 			err = scan(r.at(st.max-1).End(), q.o.Recovered)
 			st.max = n.end()
 		}
-	case exists(q.files.dir): // no entry refers to its message
+	case known == mayBeOld && exists(q.files.dir): // no entry refers to its message
 		err = scan(st.logMin, q.o.Recovered)
 		if n.end() > 0 {
 			st.min, st.max = n.min, n.end()
@@ -108,7 +123,7 @@ func (q *Queue) endIn(r *reader, first int64) (end int64, found bool) {
 		}
 		// The entries after it count as long as they are in order: their records may be corrupt.
 		for pos := e.End(); off+1 < end; pos = e.End() {
-			if e = r.at(off + 1); !e.Real() || e.Offset < pos {
+			if e = r.at(off + 1); !e.Real() || e.Offset < pos || e.Offset >= q.o.Recovered {
 				break
 			}
 			off++
