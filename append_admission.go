@@ -104,7 +104,7 @@ func (s *Store) admitRaw(records []byte) error {
 		return err
 	}
 	hasJournal := s.queues.Get(JournalTopic, 0) != nil || s.queues.Get(JournalTopic, work.SettingsQueue) != nil
-	if !hasJournal && !s.floors.IsUsed() && !trim.IsAmong(records) {
+	if !hasJournal && !s.trims.IsUsed() && !trim.IsAmong(records) {
 		return err
 	}
 	log := s.paths.CommitLog()

@@ -68,7 +68,7 @@ func (s *Store) openWindow(ctx context.Context) error {
 		return nil
 	}
 	s.window = dedup.New(dedup.Options{
-		Log: s.log, Span: o.Window, MaxBytes: cmp.Or(o.MaxBytes, defaultWindowBytes),
+		Log: s.log, Timeline: s.timeline, Span: o.Window, MaxBytes: cmp.Or(o.MaxBytes, defaultWindowBytes),
 		ClientMark: parts.SetupOf(&s.options).ClientMark,
 		IsWaiting: func(topic []byte) bool {
 			return string(topic) == JournalTopic || string(topic) == message.ScheduleTopic || string(topic) == halfTopic
@@ -77,15 +77,8 @@ func (s *Store) openWindow(ctx context.Context) error {
 			return s.tombstones.IsDeleted(topic, queue, physical) || s.tombstones.IsDeleted(topic, AllQueues, physical)
 		},
 	})
-	now := s.Now().UnixMilli()
-	newest := max(s.dispatch.LastTime(), s.recovered.HiddenTime)
-	if newest > 0 && newest < now-o.Window.Milliseconds() {
-		return nil
-	}
-	records := s.records
-	records.DropBehind, records.AwaitRepair = true, nil
 	end := s.appender.Written()
-	return s.window.Load(ctx, records, end, now, func(bytes int64) {
+	return s.window.Load(ctx, s.bulkRecords(), end, func(bytes int64) {
 		s.options.Events.Progress(Progress{"reading unique keys", bytes, end - s.log.Min()})
 	})
 }

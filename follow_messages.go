@@ -43,12 +43,7 @@ func (s *Store) isForConsumers(ctx context.Context, v *message.View) (bool, erro
 	if !v.Queued() || isInternalTopic(v.Topic()) {
 		return false, nil
 	}
-	// A tombstone beyond the log can be that of a deletion under way. The writer saves its position before it appends
-	// to the queue again.
-	if s.readOnly && s.tombstones.IsDeleted(v.Topic(), v.QueueID(), s.log.Max()) {
-		s.dispatch.Synchronize(ctx)
-	}
-	isRemoved, err := s.isRemoved(ctx, v)
+	isRemoved, err := s.view.IsRemoved(ctx, v)
 	return !isRemoved, err
 }
 

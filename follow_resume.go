@@ -90,8 +90,8 @@ func (s *Store) locateInQueue(
 		return resumption{}, nil, err
 	}
 	var read *generation.Generation
-	if q != nil {
-		read = generation.Of(q)
+	if err == nil {
+		read = q.Generation()
 	}
 	found, unread, err := s.findAnchor(from, func(v *message.View) bool {
 		for place := range v.Places() {
@@ -101,15 +101,10 @@ func (s *Store) locateInQueue(
 		}
 		return false
 	})
-	if err != nil || q == nil {
+	if err != nil || read == nil {
 		return resumeAt(from, found, 0), nil, err
 	}
-	offset, _, err := s.floors.Bounds(ctx, q)
-	if err == nil && unread > 0 {
-		var next int64
-		next, err = q.Boundary(unread)
-		offset = max(offset, next)
-	}
+	offset, err := q.OffsetAt(ctx, unread)
 	return resumeAt(from, found, offset), read, err
 }
 

@@ -7,10 +7,10 @@ import (
 	"log/slog"
 	"math"
 
-	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
+	"github.com/warmlog/warmlog/internal/store/view"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -18,7 +18,7 @@ import (
 // lifetime of the records.
 //
 // At the end of a queue, Get first dispatches the rest of the log: it finds every message whose append has
-// returned.
+// returned. So does a batch that reaches the end: its MaxOffset counts those messages.
 //
 // A reader that continues at the NextOffset of its batch notices if the queue was deleted or truncated below it since.
 // It gets no records, but getmessage.OffsetOverflowBadly with the offset of the first new message, also on a slave.
@@ -68,16 +68,20 @@ func (s *Store) answer(
 		if err := s.dispatch.Refresh(ctx); err != nil {
 			return nil, s.explained(err)
 		}
-		if q := s.queues.Get(req.Topic, req.QueueID); q != nil {
-			if known, _ := q.Known(); known.Max != b.MaxOffset {
+		if q, ok := s.view.Find(req.Topic, req.QueueID); ok {
+			if end, _ := q.KnownEnd(); end != b.MaxOffset {
 				if read, err = s.get(ctx, req, b); err != nil {
 					return nil, s.explained(err)
 				}
 			}
-			if req.Offset > b.MaxOffset && s.log.Max() < s.inherited.Load() && req.Offset <= s.nextOffset(q) {
+			if req.Offset > b.MaxOffset && s.log.Max() < s.inherited.Load() && req.Offset <= q.NextOffset() {
 				// The last master has shown the reader messages that this one still hides.
 				b.Status, b.NextOffset = getmessage.OffsetOverflowOne, req.Offset
 			}
+		}
+	default:
+		if b.NextOffset >= b.MaxOffset {
+			s.updateEnd(ctx, req, b, read)
 		}
 	}
 	for o := s.observers.Load(); o != nil; o = o.next {
@@ -86,15 +90,28 @@ func (s *Store) answer(
 	return read, nil
 }
 
+// updateEnd raises the MaxOffset of a batch that has reached it, if the queue has more messages after dispatch. The
+// reader would otherwise stop before messages whose appends have returned.
+func (s *Store) updateEnd(
+	ctx context.Context, req *getmessage.Request, b *getmessage.Batch, read *generation.Generation,
+) {
+	_ = s.dispatch.Refresh(ctx) // the batch is valid, and the next pull returns the error
+	if q, ok := s.view.Find(req.Topic, req.QueueID); ok {
+		if end, _ := q.KnownEnd(); q.Generation() == read && !read.Ended() {
+			b.MaxOffset = max(b.MaxOffset, end)
+		}
+	}
+}
+
 // get reads a batch from one generation of a queue, and returns that generation.
 func (s *Store) get(ctx context.Context, req *getmessage.Request, b *getmessage.Batch) (*generation.Generation, error) {
 	for {
-		found := s.queues.Get(req.Topic, req.QueueID)
-		if found == nil {
-			return nil, s.reader.Get(ctx, nil, req, b) // a nil *Queue in an interface would not be nil
+		found, ok := s.view.Find(req.Topic, req.QueueID)
+		if !ok {
+			return nil, s.reader.Get(ctx, nil, req, b)
 		}
-		read := generation.Of(found)
-		shown, err := s.floors.View(ctx, found)
+		read := found.Generation()
+		shown, err := found.ForPulls(ctx)
 		if err != nil {
 			b.Release()
 			return read, fmt.Errorf("get %s/%d at %d: %w", req.Topic, req.QueueID, req.Offset, err)
@@ -111,7 +128,7 @@ func (s *Store) get(ctx context.Context, req *getmessage.Request, b *getmessage.
 
 // outOfService stops the use of a file whose mapping faulted. It returns true if the pull should be repeated:
 // queue entries are rebuilt from the log, and records before a bad segment can be returned.
-func (s *Store) outOfService(err error, q *consumequeue.Queue) (again bool) {
+func (s *Store) outOfService(err error, q view.Queue) (again bool) {
 	var corruption *message.CorruptionError
 	if !errors.Is(err, mapfile.ErrFault) || !errors.As(err, &corruption) {
 		return false

@@ -33,6 +33,8 @@ const (
 	ProgressUnsaved = "progress-unsaved"
 	// ClockDoubtful: no segment expires by age, because the clock may be wrong: see Retention.MaxAge.
 	ClockDoubtful = "clock-doubtful"
+	// AgesUnknown: nothing expires by age, because the ages of topics may be outdated. Only package broker sets it.
+	AgesUnknown = "ages-unknown"
 	// RetentionFailed: a file system could not be measured, or a file could not be deleted.
 	RetentionFailed = "retention-failed"
 	// NoCheckpoint: the last checkpoint failed and will be repeated. The next Open has more to read.
@@ -51,7 +53,7 @@ const (
 	// or deleted.
 	CorruptRecords = "corrupt-records"
 	// DeduplicationShortened: unique keys are forgotten before the end of Deduplication.Window, because their memory is
-	// full or retention has deleted their messages. It is a warning.
+	// full, the log lacks their messages, or the clock was set back. It is a warning.
 	DeduplicationShortened = "deduplication-shortened"
 	// AppendBlocked: appends fail because of the files in Condition.Path: the next segment cannot be created, or a
 	// queue cannot be read. Later appends are still tried.
@@ -147,10 +149,8 @@ func (s *Store) Stats() Stats {
 	window := s.reviewWindow() // first, because it updates a condition
 	st := Stats{Conditions: s.conditions(), Segments: len(s.log.Segments()), OpenFiles: s.cache.Open(), UnlinkedBytes: s.log.Unlinked()}
 	st.Cold, st.Deduplication = s.coldStats(), window
-	for q := range s.queues.Each {
-		if q.Exists() {
-			st.Queues++
-		}
+	for range s.view.Each {
+		st.Queues++
 	}
 	if !s.readOnly {
 		// The higher offsets are read later, so that the order holds.

@@ -25,11 +25,13 @@ import (
 	"github.com/warmlog/warmlog/internal/store/indexer"
 	"github.com/warmlog/warmlog/internal/store/keyindex"
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/record"
 	"github.com/warmlog/warmlog/internal/store/recovery"
 	"github.com/warmlog/warmlog/internal/store/rewinds"
 	"github.com/warmlog/warmlog/internal/store/segments"
 	"github.com/warmlog/warmlog/internal/store/tombstone"
 	"github.com/warmlog/warmlog/internal/store/trim"
+	"github.com/warmlog/warmlog/internal/store/view"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/pagecache"
@@ -119,14 +121,10 @@ func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 		Appender: s.appender, Health: s.health, Retention: s.retention, Work: s.work, Repair: s.openRepairer(),
 		Reserve: s.reserve, Threshold: s.threshold, Flushed: s.options.Durability == Flushed,
 		ReplicasRefusal: s.replicasRefusal, ReplaceTombstones: s.replaceTombstones,
-		Reader: s.reader, QueueIDs: s.queues.IDs, Lead: s.lead, Hidden: s.dispatch.Hidden,
+		Reader: s.reader, Queues: s.view, Lead: s.lead,
 		FormerEnd: s.recovered.FormerEnd, SyncHadFailed: s.recovered.State.SyncFailed,
 		Disk: mapfile.DiskOf(s.cache), Files: s.cache, WriteRaw: s.appendRaw, Losses: s.findLosses,
 		FindDuplicate: s.findDuplicate,
-		Queue:         s.queues.Get, NextOffset: s.nextOffset, DeletedBelow: s.tombstones.Below,
-		Tombstones: s.tombstones.Set,
-		IsRemoved:  s.isRemoved,
-		Watchers:   topicwatch.Of(s.waiters),
 	})
 	s.startLoops()
 	return s, nil
@@ -169,7 +167,7 @@ func (s *Store) openLog() error {
 		Strict: o.Strict, IncludeLoaded: o.defaultDiskLimits,
 	}
 	s.reader.SetRole(o.Role)
-	s.waiters = getmessage.NewWaiters(s.findTrimmedQueue, s.reader.Role)
+	s.waiters = getmessage.NewWaiters(s.findQueue, s.reader.Role)
 	return nil
 }
 
@@ -201,7 +199,7 @@ func (s *Store) openParts(previous layout.Checkpoint) error {
 		return err
 	}
 	s.queues = s.dispatch.Queues()
-	s.floors = trim.NewTable(trim.Options{Paths: s.paths, Log: s.log, Dispatcher: s.dispatch, Logger: o.Logger})
+	s.openView()
 	if s.readOnly {
 		return nil
 	}
@@ -217,6 +215,20 @@ func (s *Store) openParts(previous layout.Checkpoint) error {
 		Reserve: s.reserve, Disk: mapfile.DiskOf(s.cache), Mode: mode, Previous: previous,
 	})
 	return nil
+}
+
+// openView creates the view of readers, and the parts that only it needs.
+func (s *Store) openView() {
+	s.single = record.Source{
+		Log: s.log, ReadAhead: s.readAhead, LastRewind: s.dispatch.LastRewind, AwaitRepair: s.awaitRepair,
+	}
+	s.trims = trim.NewTable(trim.Options{
+		Paths: s.paths, Records: &s.single, Dispatcher: s.dispatch, Logger: s.options.Logger,
+	})
+	s.view = view.New(view.Options{
+		Dispatcher: s.dispatch, Tombstones: s.tombstones, Trims: s.trims, Records: &s.single,
+		Watchers: topicwatch.Of(s.waiters), ReadOnly: s.readOnly, NextOffset: s.nextOffset,
+	})
 }
 
 // startWriting prepares a recovered store for appends.

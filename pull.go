@@ -150,7 +150,7 @@ func rewind(req *getmessage.Request) bool {
 // mayPrecedeDeletion reports whether a deleted generation of a queue can have reached the offset of a request. A higher
 // offset is a caller's way to ask for the end of the queue.
 func (s *Store) mayPrecedeDeletion(req *getmessage.Request) bool {
-	return req.Offset <= s.tombstones.Below(req.Topic, req.QueueID)/message.MinSize
+	return req.Offset <= s.view.DeletedBelow(req.Topic, req.QueueID)/message.MinSize
 }
 
 // waitAny returns when one of the pulls should be repeated, or ctx has ended.
@@ -178,7 +178,7 @@ func (s *Store) waitAny(ctx context.Context, reqs []getmessage.Request) {
 // skipRejected moves a request past the messages that its waiter has rejected, unless they are of another generation.
 func (s *Store) skipRejected(req *getmessage.Request, to int64) {
 	mark := generation.MarkOf(req)
-	if q := s.queues.Get(req.Topic, req.QueueID); q != nil && generation.Of(q) == mark.Generation {
+	if q, ok := s.view.Find(req.Topic, req.QueueID); ok && q.Generation() == mark.Generation {
 		req.Offset = to
 		mark.Move(to)
 	}
@@ -207,8 +207,10 @@ func (s *Store) Register(req *getmessage.Request, deadline time.Time, fn func(ge
 
 // findQueue returns a queue for waiters, nil for an unknown one.
 func (s *Store) findQueue(topic string, id int32) getmessage.Queue {
-	if q := s.queues.Get(topic, id); q != nil {
-		return q
+	q, ok := s.view.Find(topic, id)
+	if !ok {
+		return nil
 	}
-	return nil // a nil *Queue would not be a nil Queue
+	shown, _ := q.ForPulls(s.run) // the next pull returns the error
+	return shown
 }

@@ -6,12 +6,8 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/commitlog"
-	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/files/readahead"
-	"github.com/warmlog/warmlog/internal/store/rewinds"
-	"github.com/warmlog/warmlog/message"
-	"github.com/warmlog/warmlog/pagecache"
 )
 
 const (
@@ -81,92 +77,4 @@ func (s *Store) coldStats() ColdStats {
 		SlowedTime:     disk.Slowed,
 		DirectFallback: mapfile.DirectFallback(s.cache),
 	}
-}
-
-// resident reports whether a byte of the log is known to be in the page cache.
-func (s *Store) resident(off int64) bool {
-	if off >= s.log.Fresh() {
-		return true
-	}
-	base, _, mapping, err := s.log.Map(off)
-	if err != nil {
-		return false
-	}
-	defer mapping.Release()
-	presence, _ := mapping.Lookup(off-base, 1)
-	if presence == pagecache.Unknown {
-		presence = mapping.Query(off-base, 1).Presence
-	}
-	return presence == pagecache.InMemory
-}
-
-// readRecord is readRepaired for a record of unknown size. Neighbouring records on disk share their reads.
-func (s *Store) readRecord(off int64, buf []byte) (message.View, []byte, error) {
-	found := false
-	if !s.resident(off) {
-		buf, found = s.readAhead.Lookup(off, buf)
-	}
-	if found {
-		if v, ok := decodeAt(buf, off); ok {
-			return v, buf, nil
-		}
-	}
-	return s.readRepaired(context.Background(), off, 0, buf)
-}
-
-// decodeAt decodes and verifies bytes that should be exactly the record at a physical offset.
-func decodeAt(record []byte, off int64) (message.View, bool) {
-	v, err := message.Decode(record)
-	return v, err == nil && int(v.Size()) == len(record) && v.CheckAt(off) == nil
-}
-
-// coldMessages reads the records of one queue ahead, for [Store.Messages].
-type coldMessages struct {
-	request readahead.Request
-	buffer  *readahead.Buffer // can be nil
-	cursor  readahead.Cursor
-	seen    *rewinds.Rewind // the last one before buffer was read
-}
-
-// record returns the record of the first of some encoded entries, which has the queue offset off. It returns false if
-// the record is resident, corrupt or unreadable. The caller then reads it alone, and gets the error.
-func (c *coldMessages) record(ctx context.Context, s *Store, entries []byte, off int64) (message.View, bool) {
-	e := consumequeue.Decode(entries)
-	if c.cursor.Find(e) == nil || c.seen.Outdated() || e.Offset < s.log.Min() {
-		c.release()
-		if !s.resident(e.Offset) {
-			c.read(ctx, s, entries, off)
-		}
-	}
-	record := c.cursor.Find(e)
-	if record != nil && c.cursor.IsIntact(off) {
-		return message.ViewOf(record), true
-	}
-	return decodeAt(record, e.Offset)
-}
-
-// read reads the records of leading entries. It waits for one only, because the caller may want no more.
-func (c *coldMessages) read(ctx context.Context, s *Store, entries []byte, off int64) {
-	const maxRecords, maxBytes = 32, 256 << 10
-	spans, _ := readahead.AppendSpans(c.request.Spans[:0], maxRecords, entries, off, nil)
-	n := 0
-	for size := int64(0); n < len(spans) && size < maxBytes; n++ {
-		size += spans[n].Size()
-	}
-	if n == 0 {
-		return
-	}
-	c.request.Spans, c.request.Need = spans[:n], 1
-	c.seen = s.dispatch.LastRewind()
-	if buffer, n, err := s.readAhead.Read(ctx, &c.request); err == nil {
-		c.buffer = buffer
-		c.cursor = buffer.Cursor(spans[:n])
-	}
-}
-
-func (c *coldMessages) release() {
-	if c.buffer != nil {
-		c.buffer.Release()
-	}
-	c.buffer, c.cursor = nil, readahead.Cursor{}
 }

@@ -1,15 +1,14 @@
 package warmlog
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"log/slog"
 	"math"
 	"path/filepath"
 	"slices"
 
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/indexer"
 	"github.com/warmlog/warmlog/internal/store/keyindex"
 	"github.com/warmlog/warmlog/internal/store/repair"
 	"github.com/warmlog/warmlog/message"
@@ -49,52 +48,9 @@ func (s *Store) awaitRepair(ctx context.Context, off int64) (again bool, err err
 	return again && err == nil, err
 }
 
-// searchRepaired returns the result of a search, which it repeats after a repair: see [repair.Repairer.Search].
-func searchRepaired[T any](ctx context.Context, s *Store, search func() (T, error)) (result T, err error) {
-	if s.repairer == nil {
-		result, err = search()
-	} else if failed := s.repairer.Search(ctx, func() { result, err = search() }); failed != nil {
-		return *new(T), failed
-	}
-	return result, s.explained(err)
-}
-
 // logLimited logs a line that can repeat for each corrupt record.
 func (s *Store) logLimited(level slog.Level, msg string, args ...any) {
 	s.corrupt.Lines.Log(s.options.Logger, level, msg, args...)
-}
-
-// readVerified is commitlog.Log.ReadRecord that also compares checksums. If only those fail, the view is valid.
-func (s *Store) readVerified(off int64, size int32, buf []byte) (message.View, []byte, error) {
-	v, buf, err := s.log.ReadRecord(off, size, buf)
-	if err != nil {
-		return v, buf, err
-	}
-	if err := v.Check(); err != nil {
-		return v, buf, s.log.Corruption(off, err)
-	}
-	return v, buf, nil
-}
-
-// readRepaired is readVerified that waits for the repair of a corrupt record.
-func (s *Store) readRepaired(ctx context.Context, off int64, size int32, buf []byte) (message.View, []byte, error) {
-	v, buf, err := s.readVerified(off, size, buf)
-	if !errors.Is(err, ErrCorrupt) || errors.Is(err, message.ErrMagic) && s.isBlank(off, buf) {
-		return v, buf, err
-	}
-	if again, failed := s.awaitRepair(ctx, off); !again {
-		return v, buf, cmp.Or(failed, err)
-	}
-	return s.readVerified(off, size, buf)
-}
-
-// isBlank reports whether bytes at a physical offset begin the blank at the end of their segment.
-func (s *Store) isBlank(off int64, b []byte) bool {
-	if len(b) < message.BlankSize {
-		return false
-	}
-	size, magic := message.Size(b)
-	return magic == message.MagicBlank && (off+int64(size))%s.log.SegmentSize() == 0
 }
 
 // offsetOf returns the physical offset of corruption in a segment.
@@ -118,9 +74,20 @@ func (s *Store) openRepairer() *repair.Repairer {
 		Files: s.files, Appender: s.appender, Dispatcher: s.dispatch, Checkpoints: s.checkpoints, State: s.state,
 		Corrupt: &s.corrupt, Health: s.health, Logger: s.options.Logger,
 		WhileOpen: s.whileOpen, Alone: s.whileAlone, AppendRaw: s.Replica().AppendRaw,
-		IsIndexed: s.isIndexed, Overwritten: s.readAhead.Reset, Found: s.reader.Distrust,
+		IsIndexed: s.isIndexed, Overwritten: s.readAhead.Reset, Found: s.reader.Distrust, Repaired: s.renewDerived,
 	})
 	return s.repairer
+}
+
+// renewDerived derives the state again that has come from the bytes between two physical offsets, which were corrupt.
+// The repairer has renewed queues and index. All other such state of the store must be named here.
+func (s *Store) renewDerived(ctx context.Context, from, to int64) error {
+	s.trims.Renew()
+	s.retention.Renew()
+	if s.window == nil {
+		return nil
+	}
+	return s.window.Restore(ctx, s.bulkRecords(), from, to, s.Now().UnixMilli())
 }
 
 // forgetExpiredCorruption removes the corrupt ranges that retention has deleted from their list.
@@ -139,7 +106,7 @@ func (s *Store) isIndexed(ctx context.Context, v *message.View) bool {
 		found, err := s.index.Find(ctx, keyindex.Query{
 			Topic: string(v.Topic()), Key: string(key), From: v.StoreTimestamp(), To: v.StoreTimestamp(),
 			Max: maxEqualKeys, LogMin: s.log.Min(), LogEnd: s.log.Max(), Buffered: s.indexer.Buffered(),
-		}, &indexRecords{store: s})
+		}, &indexer.Records{Log: s.log})
 		if err != nil || !slices.Contains(found.Offsets, v.PhysicalOffset()) {
 			return false
 		}

@@ -141,10 +141,14 @@ func (s *Store) tryAppendRaw(off int64, b []byte) error {
 	if err := s.admitRaw(b); err != nil {
 		return err
 	}
-	before := s.appender.End()
+	before, wasEmpty := s.appender.End(), len(s.log.Segments()) == 0
 	err := s.appender.AppendRaw(off, b)
 	if end := s.appender.End(); s.window != nil && end != before && end > off { // also a part, before an error
-		s.window.Copied(off, b[:min(end-off, int64(len(b)))], s.Now().UnixMilli())
+		now := s.Now().UnixMilli()
+		if wasEmpty && off > 0 {
+			s.window.BeginLate(b, now)
+		}
+		s.window.Copied(off, b[:min(end-off, int64(len(b)))], now)
 	}
 	s.health.RecordAppend(int64(len(b)), err)
 	return mapfile.Explained(err)
@@ -326,7 +330,7 @@ func (r Replica) QueueOffset(ctx context.Context, topic string, id int32, physic
 	if err != nil {
 		return 0, err
 	}
-	off, err := q.Boundary(physical)
+	off, err := q.NumberAt(physical)
 	return off, r.explained(err)
 }
 

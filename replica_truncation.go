@@ -132,6 +132,7 @@ func (s *Store) truncate(
 	if err != nil {
 		return err
 	}
+	s.timeline.Truncate(off)
 	if err := x.EndTruncation(shortened); err != nil {
 		return err
 	}
@@ -180,6 +181,7 @@ func (r Replica) StartOver(ctx context.Context) error {
 	if err := s.appender.Commit(ctx, s.appender.End()); err != nil {
 		return err
 	}
+	s.timeline.Truncate(0)
 	if err := s.startOver(context.WithoutCancel(ctx), x); err != nil {
 		err = fmt.Errorf("start over: %w", err)
 		s.health.Fail(err)

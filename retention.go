@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/files/timefall"
+	"github.com/warmlog/warmlog/internal/store/age"
 	"github.com/warmlog/warmlog/internal/store/retention"
 	"github.com/warmlog/warmlog/internal/store/work"
 )
@@ -36,8 +38,8 @@ type Retention struct {
 	// store may have been closed for so long. An Options.Clock has no trial: no segment expires by age while it and
 	// the newest record are more than a year apart.
 	//
-	// The age of a record with a store time in the future counts from the check that first sees it, until the clock
-	// reaches that time.
+	// The age of a record with a store time in the future counts from the check that first sees it at the latest, until
+	// the clock reaches that time. A record from a clock that was behind is not older than the records before it.
 	MaxAge time.Duration
 	// MaxBytes deletes the oldest segments of a larger log. 0: no limit. The log keeps MaxBytes and up to one segment
 	// more. Without Options.SegmentSize, a new store gets segments of a quarter of MaxBytes (64 KiB to 1 GiB), which
@@ -68,7 +70,7 @@ type Retention struct {
 	// not open, only MaxAge deletes segments.
 	KeepUnread bool
 	// Readers returns the consumer groups of a queue, with the offset of the next message that each reads, or
-	// nil. It is called before a segment is deleted. With package progress, return maps.All(consumers.Groups(topic,
+	// nil. It is called before messages are removed. With package progress, return maps.All(consumers.Groups(topic,
 	// queueID)).
 	//
 	// A group of one queue counts for all queues of the topic: where it is not returned, it has read nothing. Return
@@ -81,7 +83,8 @@ type Retention struct {
 	// topic for ever. The store copies the map.
 	//
 	// At each check, the master trims the messages that have exceeded the age of their topic: see [Store.Trim]. A
-	// longer age later does not bring them back. Nothing expires while the clock is on trial: see MaxAge.
+	// longer age later does not bring them back. Wrong clocks and store times count as for MaxAge. On a
+	// full disk, a segment whose messages have all expired is deleted without a trim.
 	//
 	// One message of a long-lived topic keeps its segment, and so all later ones, on disk. The other topics still
 	// expire, but free no space. Stats.KeptBy names that topic. MaxBytes and DeleteAbove delete it nevertheless. Each
@@ -132,6 +135,9 @@ type Unread struct {
 }
 
 // Expired describes the deletion of a segment.
+//
+// Events.Expiring and Events.Expired also get one with Bytes 0 when messages that a group has not read exceed the age
+// of their topic before their segment can go. File is then the segment of the newest one, which stays.
 type Expired struct {
 	File   string
 	From   int64 // physical offset of its first byte
@@ -176,16 +182,27 @@ func retentionEvent(event func(Expired)) func(retention.Expired) {
 	return func(e retention.Expired) { event(publicExpired(e)) }
 }
 
+// openTimeline creates the timeline of the log, and has the appender tell it of a clock that is set back.
+func (s *Store) openTimeline() {
+	o := &s.options
+	s.timeline = age.Open(age.Options{
+		Paths: s.paths, Log: s.log, Logger: o.Logger, End: s.appender.End, LastFall: s.dispatch.TimeFall,
+		Clock: o.Clock, Elapsed: o.elapsed, KeyWindow: o.Deduplication.Window,
+	})
+	timefall.Observe(s.appender, func(f timefall.Fall) { s.timeline.NoteFall(f, f.To) })
+}
+
 // openRetention creates the manager of retention. It fails if the segments are too large for the limits.
 func (s *Store) openRetention() error {
 	s.openLedger()
+	s.openTimeline()
 	o := &s.options
 	var err error
 	s.retention, err = retention.New(retention.Options{
 		Paths: s.paths, Log: s.log, Appender: s.appender, Dispatcher: s.dispatch, Checkpoints: s.checkpoints,
 		Health: s.health, Work: s.work, Reserve: s.reserve, Host: retentionHost{s}, Logger: o.Logger,
-		Floors: s.floors, Trimmer: retentionHost{s}, Paused: o.PauseRetention, MinAge: o.Deduplication.Window,
-		FixedSegmentSize: o.SegmentSize != 0, Clock: o.Clock, Elapsed: o.elapsed,
+		Queues: s.view, Trims: s.trims, Timeline: s.timeline, Records: s.bulkRecords(), Trimmer: retentionHost{s},
+		Paused: o.PauseRetention, FixedSegmentSize: o.SegmentSize != 0,
 		Expiring: retentionEvent(o.Events.Expiring), Expired: retentionEvent(o.Events.Expired), Closing: s.run.Done(),
 	}, retention.Limits(o.Retention))
 	return err
@@ -210,12 +227,12 @@ func (h retentionHost) MayRoll() bool {
 	return os.IsNotExist(err)
 }
 
-// maxFloorSearch is the number of records at the end of the journal in which its floor is searched.
-const maxFloorSearch = 64
+// maxKeepPointSearch is the number of records at the end of the journal in which its keep point is searched.
+const maxKeepPointSearch = 64
 
-// JournalFloor returns the floor in the newest valid record of [JournalTopic], or math.MaxInt64 if there is none. A
-// corrupt record after it may have lowered the floor to its own place, so that place counts as well.
-func (h retentionHost) JournalFloor(ctx context.Context) (floor int64, exists bool, err error) {
+// JournalKeepPoint returns the keep point in the newest valid record of [JournalTopic], or math.MaxInt64 if there is
+// none. A corrupt record after it may have lowered the keep point to its own place, so that place counts as well.
+func (h retentionHost) JournalKeepPoint(ctx context.Context) (keepPoint int64, exists bool, err error) {
 	low, end, err := h.s.QueueBounds(ctx, JournalTopic, 0)
 	if errors.Is(err, ErrUnknownQueue) {
 		return 0, false, nil
@@ -223,40 +240,41 @@ func (h retentionHost) JournalFloor(ctx context.Context) (floor int64, exists bo
 	if err != nil {
 		return 0, false, err
 	}
-	floor = math.MaxInt64
+	keepPoint = math.MaxInt64
 	lastValid := h.s.log.Min()
-	for v, err := range h.s.Messages(ctx, JournalTopic, 0, max(low, end-maxFloorSearch)) {
+	for v, err := range h.s.Messages(ctx, JournalTopic, 0, max(low, end-maxKeepPointSearch)) {
 		switch {
 		case err == nil && work.IsJournalRecord(v):
-			floor = int64(binary.BigEndian.Uint64(v.Body()))
+			keepPoint = int64(binary.BigEndian.Uint64(v.Body()))
 			lastValid = v.PhysicalOffset()
 		case err == nil || errors.Is(err, ErrCorrupt):
-			floor = min(floor, lastValid)
+			keepPoint = min(keepPoint, lastValid)
 		default:
 			return 0, false, err
 		}
 	}
-	return floor, true, nil
+	return keepPoint, true, nil
 }
 
 // JournalTopic has the state of packages schedule and group. Other code must not append to it: an append that
 // would disturb the state fails with [ErrInvalid].
 //
-// Each body in its queue 0 begins with the floor: the lowest physical offset that the state needs, in 8 big-endian bytes.
-// Retention keeps the log from the newest floor on. To discard the state, delete the topic while no scheduler is open.
+// Each body in its queue 0 begins with the keep point: the lowest physical offset that the state needs, in 8 big-endian
+// bytes. Retention keeps the log from the newest keep point on. To discard the state, delete the topic while no
+// scheduler is open.
 const JournalTopic = "rmq_sys_WARMLOG_JOURNAL"
 
-// SetHeadroom keeps disk space for [Compacting] appends, up to about a segment. Without it, the floor of [JournalTopic]
-// could not rise on a full disk, and retention could never free that disk.
+// SetHeadroom keeps disk space for [Compacting] appends, up to about a segment. Without it, the keep point of
+// [JournalTopic] could not rise on a full disk, and retention could never free that disk.
 func (r Replica) SetHeadroom(bytes int64) {
 	if !r.readOnly {
 		r.appender.Headroom.Store(min(max(bytes, 0), r.SegmentSize()))
 	}
 }
 
-// SetCompactor sets the function that raises the floor of [JournalTopic], or removes it with nil. A master's retention calls
-// it with the end of a segment that it would delete, and with 0 in each run. forced is set if the segment has not reached
-// its age.
+// SetCompactor sets the function that raises the keep point of [JournalTopic], or removes it with nil. A master's
+// retention calls it with the end of a segment that it would delete, and with 0 in each run. forced is set if the
+// segment has not reached its age.
 func (r Replica) SetCompactor(f func(ctx context.Context, below int64, forced bool) error) error {
 	switch {
 	case r.readOnly:

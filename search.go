@@ -46,7 +46,15 @@ type KeyResult struct {
 // Where the index is missing, corrupt or behind the log, the search reads the log, except for the parts that are known
 // to have no keys.
 func (s *Store) FindByKey(ctx context.Context, q KeyQuery) (*KeyResult, error) {
-	return searchRepaired(ctx, s, func() (*KeyResult, error) { return s.findByKey(ctx, q) })
+	var result *KeyResult
+	var err error
+	search := func() { result, err = s.findByKey(ctx, q) }
+	if s.repairer == nil {
+		search()
+	} else if failed := s.repairer.Search(ctx, search); failed != nil {
+		return nil, failed
+	}
+	return result, s.explained(err)
 }
 
 func (s *Store) findByKey(ctx context.Context, q KeyQuery) (*KeyResult, error) {
@@ -157,7 +165,7 @@ func (r *indexRecords) Record(off int64) (message.View, error) {
 	v, err := r.all.Record(off)
 	isRemoved := false
 	if err == nil {
-		isRemoved, err = r.store.isRemoved(r.ctx, &v)
+		isRemoved, err = r.store.view.IsRemoved(r.ctx, &v)
 	}
 	if isRemoved {
 		err = fmt.Errorf("%w: the message was deleted or trimmed", keyindex.ErrGone)
@@ -241,7 +249,7 @@ func (f *keySearch) scanPart(ctx context.Context, from, to int64) error {
 		if !f.q.Matches(v) {
 			return nil
 		}
-		isRemoved, err := f.store.isRemoved(ctx, v)
+		isRemoved, err := f.store.view.IsRemoved(ctx, v)
 		if err == nil && !isRemoved {
 			f.found = append(f.found, pos)
 		}
@@ -264,7 +272,7 @@ func (f *keySearch) scanPart(ctx context.Context, from, to int64) error {
 // with a segment, with a record or blank, or one byte after the beginning of a record.
 func (f *keySearch) boundary(from int64) int64 {
 	_, head, err := f.store.log.ReadRecordCold(from, 0, nil)
-	if err == nil || f.store.isBlank(from, head) {
+	if err == nil || f.store.single.IsBlank(from, head) {
 		return from
 	}
 	if v, _, err := f.store.log.ReadRecordCold(from-1, 0, nil); err == nil {

@@ -1,8 +1,10 @@
 package warmlog
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -15,6 +17,7 @@ import (
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/files/readahead"
 	"github.com/warmlog/warmlog/internal/files/reserve"
+	"github.com/warmlog/warmlog/internal/store/age"
 	"github.com/warmlog/warmlog/internal/store/checkpoint"
 	"github.com/warmlog/warmlog/internal/store/dedup"
 	"github.com/warmlog/warmlog/internal/store/dispatch"
@@ -22,12 +25,14 @@ import (
 	"github.com/warmlog/warmlog/internal/store/indexer"
 	"github.com/warmlog/warmlog/internal/store/keyindex"
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/record"
 	"github.com/warmlog/warmlog/internal/store/recovery"
 	"github.com/warmlog/warmlog/internal/store/repair"
 	"github.com/warmlog/warmlog/internal/store/retention"
 	"github.com/warmlog/warmlog/internal/store/segments"
 	"github.com/warmlog/warmlog/internal/store/tombstone"
 	"github.com/warmlog/warmlog/internal/store/trim"
+	"github.com/warmlog/warmlog/internal/store/view"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/pagecache"
 )
@@ -66,9 +71,11 @@ type Store struct {
 	corrupt    corrupt.List
 	files      segments.Files
 	records    segments.Reader
-	queues     *consumequeue.Table // of the dispatcher, for lookups
+	queues     *consumequeue.Table // for appends and deletions; readers ask view
 	tombstones *tombstone.Table
-	floors     *trim.Table
+	trims      *trim.Table
+	view       *view.Queues
+	single     record.Source
 	threshold  *pagecache.Threshold
 	index      *keyindex.Index
 	indexer    *indexer.Indexer
@@ -86,6 +93,7 @@ type Store struct {
 	state       *checkpoint.StateFile
 	appender    *commitlog.Appender
 	checkpoints *checkpoint.Writer
+	timeline    *age.Timeline
 	retention   *retention.Manager
 	work        *work.Ledger
 	repairer    *repair.Repairer
@@ -154,11 +162,12 @@ func (s *Store) Queues() []consumequeue.Named {
 		_ = s.dispatch.Refresh(context.Background()) // the next pull returns the error
 	}
 	var all []consumequeue.Named
-	for _, q := range s.queues.All() {
-		if q.Exists() {
-			all = append(all, consumequeue.Named{Topic: q.Topic(), ID: q.ID()})
-		}
+	for q := range s.view.Each {
+		all = append(all, consumequeue.Named{Topic: q.Topic(), ID: q.ID()})
 	}
+	slices.SortFunc(all, func(a, b consumequeue.Named) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.ID, b.ID))
+	})
 	return all
 }
 
@@ -169,7 +178,7 @@ func (s *Store) QueueBounds(ctx context.Context, topic string, id int32) (min, m
 	if err != nil {
 		return 0, 0, err
 	}
-	min, max, err = s.floors.Bounds(ctx, q)
+	min, max, err = q.Bounds(ctx)
 	return min, max, s.explained(err)
 }
 
@@ -180,10 +189,7 @@ func (s *Store) QueueEnd(ctx context.Context, topic string, id int32) (int64, er
 	if err != nil {
 		return 0, err
 	}
-	if known, ok := q.Known(); ok {
-		return known.Max, nil
-	}
-	_, end, err := q.Bounds(ctx)
+	end, err := q.End(ctx)
 	return end, s.explained(err)
 }
 
@@ -204,14 +210,15 @@ func (s *Store) reach(off int64) error {
 }
 
 // queue returns a queue after dispatching the rest of the log.
-func (s *Store) queue(ctx context.Context, topic string, id int32) (*consumequeue.Queue, error) {
+func (s *Store) queue(ctx context.Context, topic string, id int32) (view.Queue, error) {
 	if err := s.refresh(ctx); err != nil {
-		return nil, err
+		return view.Queue{}, err
 	}
-	if q := s.dispatch.LookupQueue(topic, id); q != nil {
-		return q, nil
+	q, ok := s.view.Lookup(topic, id)
+	if !ok {
+		return q, fmt.Errorf("%w: %s/%d", ErrUnknownQueue, topic, id)
 	}
-	return nil, fmt.Errorf("%w: %s/%d", ErrUnknownQueue, topic, id)
+	return q, nil
 }
 
 // Checkpoint syncs all appended and dispatched data, and records the position: the next Open reads the log

@@ -4,12 +4,10 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/trim"
 	"github.com/warmlog/warmlog/internal/store/work"
-	"github.com/warmlog/warmlog/message"
 )
 
 // Trim removes the messages of a queue below an offset. The others keep their offsets, and new messages continue the
@@ -47,7 +45,7 @@ func (s *Store) trim(ctx context.Context, topic string, id int32, below int64) e
 	if err != nil {
 		return err
 	}
-	first, end, err := s.floors.Bounds(ctx, q)
+	first, end, err := q.Bounds(ctx)
 	if err != nil {
 		return err
 	}
@@ -55,29 +53,29 @@ func (s *Store) trim(ctx context.Context, topic string, id int32, below int64) e
 		return fmt.Errorf("%w: the queue ends at %d", ErrInvalid, end)
 	}
 	if below <= first {
-		if stored, _, err := q.Bounds(ctx); err != nil || below <= stored {
+		if wasTrimmed, err := q.HasTrimmedBelow(ctx, below); err != nil || !wasTrimmed {
 			return err
 		}
 		// Readers can see an earlier trim before it is on disk.
 		return s.awaitTrim(ctx, term, s.dispatch.TrimQueue().LastEnd())
 	}
-	floor, ok, err := s.floors.FloorAt(ctx, q, below)
+	point, ok, err := q.PointAt(ctx, below)
 	if !ok {
 		return err
 	}
-	written, _, err := s.appendFloors(ctx, work.Class{}, term, []trim.Floor{floor})
+	written, _, err := s.appendPoints(ctx, work.Class{}, term, []trim.Point{point})
 	if err != nil {
 		return err
 	}
 	return s.awaitTrim(ctx, term, written)
 }
 
-// appendFloors appends trim records, and returns the end of the last one with its wait. Like the copies of waiting
+// appendPoints appends trim records, and returns the end of the last one with its wait. Like the copies of waiting
 // work, they may use the space that the store sets aside for freeing a full disk.
-func (s *Store) appendFloors(
-	ctx context.Context, class work.Class, term int64, floors []trim.Floor,
+func (s *Store) appendPoints(
+	ctx context.Context, class work.Class, term int64, points []trim.Point,
 ) (end int64, wait func(context.Context, work.Class) error, err error) {
-	for _, m := range trim.Messages(floors, s.SegmentSize()) {
+	for _, m := range trim.Messages(points, s.SegmentSize()) {
 		var at []Appended
 		if at, wait, err = s.Replica().SubmitAs(ctx, class, term, Compacting, m); err != nil {
 			return 0, nil, err
@@ -105,33 +103,16 @@ func (s *Store) awaitTrim(ctx context.Context, term, end int64) error {
 	return nil
 }
 
-// isRemoved reports whether a record was deleted, trimmed or has expired, although the log still has it.
-func (s *Store) isRemoved(ctx context.Context, v *message.View) (bool, error) {
-	if s.tombstones.IsDeleted(v.Topic(), v.QueueID(), v.PhysicalOffset()) {
-		return true, nil
-	}
-	return s.floors.IsTrimmed(ctx, string(v.Topic()), v.QueueID(), v.PhysicalOffset())
-}
-
-// findTrimmedQueue is findQueue with the bounds that readers see.
-func (s *Store) findTrimmedQueue(topic string, id int32) getmessage.Queue {
-	found := s.findQueue(topic, id)
-	if q, ok := found.(*consumequeue.Queue); ok {
-		found, _ = s.floors.View(s.run, q) // after an error it is q, and the next pull returns the error
-	}
-	return found
-}
-
 // Term implements [retention.Trimmer].
 func (h retentionHost) Term() int64 { return h.s.Replica().Term() }
 
-// AppendFloors implements [retention.Trimmer]. A fail-over that loses the records only delays the expiry, so they
+// AppendPoints implements [retention.Trimmer]. A fail-over that loses the records only delays the expiry, so they
 // need no replica.
-func (h retentionHost) AppendFloors(
-	ctx context.Context, term int64, floors []trim.Floor,
+func (h retentionHost) AppendPoints(
+	ctx context.Context, term int64, points []trim.Point,
 ) (func(context.Context) error, error) {
 	class := work.Class{ReplicasOptional: true}
-	_, wait, err := h.s.appendFloors(ctx, class, term, floors)
+	_, wait, err := h.s.appendPoints(ctx, class, term, points)
 	if err != nil {
 		return nil, err
 	}

@@ -130,7 +130,7 @@ func (b *Broker) adoptOriginals(conn *remoting.Conn, s *sendRequest, stored []wa
 
 // readHidden reads a record that too few slaves have confirmed.
 func (b *Broker) readHidden(physical int64) (message.View, error) {
-	for v, err := range parts.Of(b.store).Hidden(b.ctx, physical) {
+	for v, err := range parts.Of(b.store).Queues.Hidden(b.ctx, physical) {
 		if err != nil {
 			return message.View{}, err
 		}

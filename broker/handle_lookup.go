@@ -23,7 +23,7 @@ func (b *Broker) viewMessage(r *remoting.Request, answer *remoting.Command) erro
 	if err != nil {
 		return err
 	}
-	removed, err := parts.Of(b.store).IsRemoved(b.ctx, &v)
+	removed, err := parts.Of(b.store).Queues.IsRemoved(b.ctx, &v)
 	if err != nil {
 		return err
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/files/reserve"
+	"github.com/warmlog/warmlog/internal/files/timefall"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -82,6 +83,8 @@ type Appender struct {
 	moved wake.Point
 	//lint:ignore U1000 package wake uses it
 	shown
+	//lint:ignore U1000 package timefall uses it
+	falls
 
 	watermark watermark
 	group     groupCommit
@@ -94,6 +97,11 @@ type Appender struct {
 //
 //lint:ignore U1000 package wake uses it
 type shown = wake.Access
+
+// falls has the observer of store times that fall.
+//
+//lint:ignore U1000 package timefall uses it
+type falls = timefall.Access
 
 // chunk is a part of the log that is buffered until it is written to its segment.
 type chunk struct {
@@ -293,7 +301,11 @@ const MaxTimeLead = 60_000
 
 // setTimeLocked sets the store time of the next records.
 func (a *Appender) setTimeLocked(now int64) {
-	if now >= a.mu.time || now < a.mu.time-MaxTimeLead {
+	hasFallen := now < a.mu.time-MaxTimeLead
+	if hasFallen {
+		timefall.Report(a, timefall.Fall{Physical: a.mu.pos, From: a.mu.time, To: now})
+	}
+	if hasFallen || now > a.mu.time {
 		a.mu.time = now
 	}
 }

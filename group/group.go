@@ -236,7 +236,7 @@ func (g *Group) Delete(ctx context.Context, topics ...string) error {
 func (g *Group) Lags(ctx context.Context) (lags []progress.Lag, err error) {
 	var queues []consumequeue.Named
 	for _, topic := range g.o.Topics {
-		for _, id := range parts.Of(g.store).QueueIDs(topic) {
+		for _, id := range parts.Of(g.store).Queues.IDs(topic) {
 			queues = append(queues, consumequeue.Named{Topic: topic, ID: id})
 		}
 	}

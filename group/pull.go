@@ -24,7 +24,7 @@ func (g *Group) queues(after time.Time) []Request {
 	l := &queueList{at: time.Now()}
 	for _, topic := range g.o.Topics {
 		l.requests = append(l.requests, Request{Topic: topic}) // also if it does not exist yet
-		for _, id := range parts.Of(g.store).QueueIDs(topic) {
+		for _, id := range parts.Of(g.store).Queues.IDs(topic) {
 			if id != 0 {
 				l.requests = append(l.requests, Request{Topic: topic, QueueID: id})
 			}

@@ -121,7 +121,7 @@ func (n *Node) Consume(ctx context.Context, o ConsumeOptions, handle func(record
 			o.Group, o.Topic))
 	}
 	defer release()
-	remove := parts.Of(n.store).Watchers.Add(o.Topic, watcher)
+	remove := parts.Of(n.store).Queues.Watch(o.Topic, watcher)
 	defer remove()
 
 	l := &consumeLoop{node: n, options: o, handle: handle, watcher: watcher, cursors: map[int32]cursor{}}

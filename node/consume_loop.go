@@ -77,7 +77,7 @@ func (l *consumeLoop) awaitMaster(ctx context.Context) error {
 
 // markQueues gives each queue of the topic a turn.
 func (l *consumeLoop) markQueues() {
-	ids := parts.Of(l.node.store).QueueIDs(l.options.Topic)
+	ids := parts.Of(l.node.store).Queues.IDs(l.options.Topic)
 	slices.Sort(ids)
 	for _, id := range ids {
 		l.watcher.Mark(id)
@@ -125,10 +125,10 @@ func (l *consumeLoop) turn(ctx context.Context, queue int32) error {
 // before its first batch is processed. ok is false if the queue has had no message since it was created or deleted.
 func (l *consumeLoop) locate(ctx context.Context, p offsets.Position) (at cursor, ok bool, err error) {
 	n := l.node
-	var visible int64
-	if q := parts.Of(n.store).Queue(p.Topic, p.Queue); q != nil {
-		at.generation = generation.Of(q) // first: it must not be later than that of the offset
-		if _, visible, err = q.Bounds(ctx); err != nil {
+	var first, visible int64
+	if q, exists := parts.Of(n.store).Queues.Find(p.Topic, p.Queue); exists {
+		at.generation = q.Generation() // first: it must not be later than that of the offset
+		if first, visible, err = q.Bounds(ctx); err != nil {
 			return at, false, cmp.Or(n.lifecycle.CheckOpen(), err)
 		}
 	}
@@ -145,10 +145,7 @@ func (l *consumeLoop) locate(ctx context.Context, p offsets.Position) (at cursor
 	case found:
 		at.offset = stored
 	default:
-		at.offset, _, err = n.store.QueueBounds(ctx, p.Topic, p.Queue) // unlike the queue, it knows of trims
-		if err != nil {
-			return at, false, err
-		}
+		at.offset = first
 	}
 	if end, beyond := n.endBelow(p, at.offset); beyond { // a slave has accepted the offset, or the queue was deleted
 		at.offset = end

@@ -11,29 +11,28 @@ import (
 // slave may lack messages that the group has read elsewhere. For the same reason, the end includes messages that the
 // master does not show yet.
 func (n *Node) endBelow(p offsets.Position, offset int64) (end int64, beyond bool) {
-	store := parts.Of(n.store)
-	q := store.Queue(p.Topic, p.Queue)
-	if q != nil {
-		if known, _ := q.Known(); offset <= known.Max { // the offset of each pull; this takes no lock
+	q, exists := parts.Of(n.store).Queues.Find(p.Topic, p.Queue)
+	if exists {
+		if known, _ := q.KnownEnd(); offset <= known { // the offset of each pull; this takes no lock
 			return 0, false
 		}
 	}
 	if offset == 0 || !n.router.Leads() {
 		return 0, false
 	}
-	if q != nil {
-		_, visible, err := q.Bounds(context.Background())
+	if exists {
+		visible, err := q.End(context.Background())
 		if err != nil {
 			return 0, false // pulls report that the queue cannot be read
 		}
-		end = max(visible, store.NextOffset(q))
+		end = max(visible, q.NextOffset())
 	}
 	return end, offset > end
 }
 
 // wasDeleted reports whether a queue has begun again at offset 0 after a deletion.
 func (n *Node) wasDeleted(p offsets.Position) bool {
-	return parts.Of(n.store).DeletedBelow(p.Topic, p.Queue) > 0
+	return parts.Of(n.store).Queues.DeletedBelow(p.Topic, p.Queue) > 0
 }
 
 // isOutdated reports whether a consumer can have got an offset beyond the end of its queue from a pull. That is so from

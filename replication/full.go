@@ -11,8 +11,8 @@ import (
 
 // A full slave cannot store the records that would let its retention free the disk: they follow others that it has no
 // space for. So it gets what retention needs beside the log. It says in its hello that it is full. The welcome then has
-// the floor of the master's journal, and the documents precede the first record. When that record finds no space, the
-// slave applies its limits, and tries again.
+// the keep point of the master's journal, and the documents precede the first record. When that record finds no space,
+// the slave applies its limits, and tries again.
 
 const (
 	// fullRetry limits the time between the attempts of a full slave to connect. An operator's deletion waits for one.
@@ -23,12 +23,12 @@ const (
 
 func (n *Node) isFull() bool { return errors.Is(n.log.Writable(), warmlog.ErrNoSpace) }
 
-// floorFor returns the floor for the welcome of another node, or 0.
-func (n *Node) floorFor(h *hello) int64 {
+// keepPointFor returns the keep point for the welcome of another node, or 0.
+func (n *Node) keepPointFor(h *hello) int64 {
 	if !h.Full || h.Purpose != toFollow {
 		return 0
 	}
-	return parts.Of(n.log.Store).Retention.Floor(n.ctx)
+	return parts.Of(n.log.Store).Retention.KeepPoint(n.ctx)
 }
 
 // awaitDocuments waits until a full slave has handled the documents. The first record may end its connection.

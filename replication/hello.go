@@ -103,7 +103,7 @@ type welcome struct {
 	Policy    core.Policy   `json:"policy,omitzero"`
 	Report    *core.Report  `json:"report,omitempty"` // for a node that is not a slave
 
-	Floor int64 `json:"floor,omitempty"` // of the journal, for a full slave: see full.go
+	KeepPoint int64 `json:"floor,omitempty"` // of the journal, for a full slave: see full.go
 }
 
 // process identifies this run of the program.

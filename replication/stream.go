@@ -42,7 +42,7 @@ func (s *server) stream(ctx context.Context, from int64) error {
 		ends := log.Ends()
 		if ends.Deletions != deletions {
 			deletions = ends.Deletions
-			now := parts.Of(log.Store).Tombstones()
+			now := parts.Of(log.Store).Queues.Tombstones()
 			if err := s.link.sendDeletions(now.Since(known), from); err != nil {
 				return err
 			}

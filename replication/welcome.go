@@ -54,7 +54,7 @@ func (c *copier) start(ctx context.Context, w *welcome) error {
 	if err := c.accept(ctx, w); err != nil {
 		return err
 	}
-	parts.Of(log.Store).Retention.SetMastersFloor(w.Floor)
+	parts.Of(log.Store).Retention.SetMastersKeepPoint(w.KeepPoint)
 	if w.StartOver && ends.Written > ends.Min {
 		n.o.Logger.Warn("the other node no longer has any part of this log, which starts over",
 			"from", w.From, "had", ends.Written)

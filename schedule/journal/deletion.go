@@ -43,7 +43,7 @@ func (s *State) dropDeleted() {
 	if s.deletions == timersUnchecked {
 		applied = nil
 	}
-	s.generations, s.deletions = parts.Of(s.j.store).Tombstones(), count
+	s.generations, s.deletions = parts.Of(s.j.store).Queues.Tombstones(), count
 	s.forgetDeleted()
 	rows := s.rows
 	for k, t := range s.tables {

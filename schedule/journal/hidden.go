@@ -17,7 +17,7 @@ import (
 func (r *replay) runHidden(ctx context.Context, from int64) error {
 	s, first := r.s, r.next
 	r.readsHidden = true
-	for v, err := range s.j.parts.Hidden(ctx, max(from, s.Generation(warmlog.JournalTopic, changeQueue))) {
+	for v, err := range s.j.parts.Queues.Hidden(ctx, max(from, s.Generation(warmlog.JournalTopic, changeQueue))) {
 		if err != nil {
 			return err
 		}
@@ -38,7 +38,7 @@ func (r *replay) runHidden(ctx context.Context, from int64) error {
 
 // hiddenAfter is recordAfter above the high watermark.
 func (s *State) hiddenAfter(ctx context.Context, v *message.View) (next message.View, at int64, err error) {
-	for found, err := range s.j.parts.Hidden(ctx, v.PhysicalOffset()+int64(v.Size())) {
+	for found, err := range s.j.parts.Queues.Hidden(ctx, v.PhysicalOffset()+int64(v.Size())) {
 		if err != nil {
 			return next, 0, err
 		}

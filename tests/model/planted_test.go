@@ -17,7 +17,7 @@ type plantedBug struct {
 
 var plantedBugs = []plantedBug{
 	{name: "ignore the groups of the journal", seed: 114, edit: planted.Edit{
-		File: "internal/store/retention/findings.go",
+		File: "internal/store/retention/readers.go",
 		Old:  "positions, err = j.Positions(ctx)\n",
 		New: `positions, err = j.Positions(ctx)
 			if planted("ignore the groups of the journal") {

@@ -94,7 +94,7 @@ func subscribedCursors(store *warmlog.Store) map[journal.Key]bool {
 		return cursors
 	}
 	for _, s := range p.Work.Subscriptions() {
-		for _, id := range p.QueueIDs(s.Topic) {
+		for _, id := range p.Queues.IDs(s.Topic) {
 			cursors[journal.Key{Kind: journal.Cursors, Group: s.Group, Topic: s.Topic, QueueID: id}] = true
 		}
 	}

@@ -4,12 +4,34 @@ import (
 	"context"
 	"slices"
 
+	"github.com/warmlog/warmlog/internal/files/timefall"
 	"github.com/warmlog/warmlog/internal/store/segments"
 	"github.com/warmlog/warmlog/message"
 )
 
 func placeOf(v *message.View, physical int64, k *key) Place {
 	return Place{physical, v.QueueOffset(), v.StoreTimestamp(), v.Size(), k.queue}
+}
+
+// follow tells the timeline if a record at a physical offset has a lower store time than the previous one, which may be
+// 0. It returns the store time. Dispatch would find the fall too late for the key of that record.
+func (w *Window) follow(previous int64, v *message.View, physical, now int64) int64 {
+	stored := v.StoreTimestamp()
+	if stored < previous {
+		w.o.Timeline.NoteFall(timefall.Fall{Physical: physical, From: previous, To: stored}, now)
+	}
+	return stored
+}
+
+// BeginLate records that an empty slave begins within its master's log, with some bytes. It lacks the earlier keys.
+func (w *Window) BeginLate(b []byte, now int64) {
+	first := now
+	if v, err := message.Decode(b); err == nil {
+		first = min(now, v.StoreTimestamp())
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	raise(&w.cutByRetention, first)
 }
 
 // Copied adds the records that a slave has appended at a physical offset, in place of those that it has had there. It
@@ -19,6 +41,9 @@ func (w *Window) Copied(off int64, b []byte, now int64) {
 	defer w.mu.Unlock()
 	w.truncateLocked(off)
 	w.forgetLocked(now)
+	if off != w.copiedEnd {
+		w.copiedTime = 0
+	}
 	for len(b) >= message.BlankSize {
 		size, magic := message.Size(b)
 		if size < message.BlankSize || int(size) > len(b) {
@@ -29,12 +54,14 @@ func (w *Window) Copied(off int64, b []byte, now int64) {
 			if err != nil {
 				return
 			}
+			w.copiedTime = w.follow(w.copiedTime, &v, off, now)
 			if k := w.keyOf(&v); k.exists() {
 				w.addLocked(k.digest, placeOf(&v, off, &k))
 				w.forgetLocked(now)
 			}
 		}
 		off, b = off+int64(size), b[size:]
+		w.copiedEnd = off
 	}
 }
 
@@ -42,37 +69,29 @@ func (w *Window) Copied(off int64, b []byte, now int64) {
 //
 // Records can only be read forwards, from the beginning of a segment. Load takes the segments from the newest one back,
 // so that it can stop at the first that is older than the window, or has more keys than memory holds.
-func (w *Window) Load(ctx context.Context, r segments.Reader, end, now int64, progress func(bytes int64)) error {
+func (w *Window) Load(ctx context.Context, r segments.Reader, end int64, progress func(bytes int64)) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	// part has the keys of the current segment. later has those of the newer segments, in reverse order.
-	part, later := newRing(), newRing()
-	for _, segment := range slices.Backward(w.o.Log.Segments()) {
-		if segment.Base >= end {
+	clock, log := w.o.Timeline.Read(), w.o.Log
+	raise(&w.cutByRetention, clock.TimeOfDeleted())
+	later := newRing() // the keys of the segments that were read, in reverse order
+	for _, segment := range slices.Backward(log.Segments()) {
+		to := min(segment.End(), end)
+		if to <= segment.Base {
 			continue
 		}
-		isLast := false
-		err := r.Read(ctx, segment.Base, min(segment.End(), end), func(v *message.View, physical int64) error {
-			if v.StoreTimestamp() < w.begin(now) {
-				isLast = true
-			} else if k := w.keyOf(v); k.exists() {
-				part.push(entry{digest: k.digest, Place: placeOf(v, physical, &k)})
+		if to <= log.Max() { // the timeline reads no hidden records
+			if time := clock.TimeAt(to); time < w.begin(clock.Now) {
+				raise(&w.cutByAge, time)
+				break
 			}
-			if part.len()+later.len() > len(w.buckets) {
-				isLast = true
-				w.cutByMemory.Store(part.at(part.first).Time)
-				part.dropOldest()
-			}
-			return nil
-		}, nil)
+		}
+		isFull, err := w.loadLocked(ctx, r, &later, segment.Base, to, clock.Now)
 		if err != nil {
 			return err
 		}
 		progress(end - segment.Base)
-		for part.len() > 0 {
-			later.push(part.takeNewest())
-		}
-		if isLast {
+		if isFull {
 			break
 		}
 	}
@@ -81,4 +100,81 @@ func (w *Window) Load(ctx context.Context, r segments.Reader, end, now int64, pr
 		w.addLocked(e.digest, e.Place)
 	}
 	return nil
+}
+
+// loadLocked adds the keys between two physical offsets to later ones, which are in reverse order. It reports whether
+// memory has not held all of them.
+func (w *Window) loadLocked(
+	ctx context.Context, r segments.Reader, later *ring, from, to, now int64,
+) (isFull bool, err error) {
+	part := newRing()
+	var previous int64
+	err = r.Read(ctx, from, to, func(v *message.View, physical int64) error {
+		previous = w.follow(previous, v, physical, now)
+		if p := placeOf(v, physical, &key{}); w.isOld(&p, now) {
+			raise(&w.cutByAge, min(p.Time, w.begin(now)))
+		} else if k := w.keyOf(v); k.exists() {
+			part.push(entry{digest: k.digest, Place: placeOf(v, physical, &k)})
+		}
+		if part.len()+later.len() > len(w.buckets) {
+			isFull = true
+			raise(&w.cutByMemory, w.timeOf(&part.at(part.first).Place, now))
+			part.dropOldest()
+		}
+		return nil
+	}, nil)
+	for part.len() > 0 {
+		later.push(part.takeNewest())
+	}
+	return isFull, err
+}
+
+// Restore takes the keys between two physical offsets from the log again, because their records were repaired. A record
+// must begin at from.
+func (w *Window) Restore(ctx context.Context, r segments.Reader, from, to, now int64) error {
+	var restored []entry
+	err := r.Read(ctx, from, to, func(v *message.View, physical int64) error {
+		k := w.keyOf(v)
+		if p := placeOf(v, physical, &k); k.exists() && !w.isOld(&p, now) {
+			restored = append(restored, entry{digest: k.digest, Place: p})
+		}
+		return nil
+	}, nil)
+	if err != nil || len(restored) == 0 {
+		return err
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !slices.ContainsFunc(restored, w.lacksLocked) { // the usual case: the records were intact when they were added
+		return nil
+	}
+	// Entries are in the order of the log, so the later ones make way.
+	later := newRing() // in reverse order
+	for _, e := range slices.Backward(restored) {
+		for w.entries.len() > 0 && w.entries.at(w.entries.end-1).Physical >= e.Physical {
+			if newest := *w.entries.at(w.entries.end - 1); newest.Physical > e.Physical {
+				later.push(newest)
+			}
+			w.undoLocked()
+		}
+		later.push(e)
+	}
+	for later.len() > 0 {
+		e := later.takeNewest()
+		w.addLocked(e.digest, e.Place)
+	}
+	w.forgetLocked(now)
+	return nil
+}
+
+// lacksLocked reports whether the window has no entry with the key and the place of another one.
+func (w *Window) lacksLocked(wanted entry) bool {
+	for l := *w.bucket(wanted.digest); l.mayLeadTo(wanted.digest) && l.entry() >= w.entries.first; {
+		e := w.entries.at(l.entry())
+		if e.digest == wanted.digest && e.Place == wanted.Place {
+			return false
+		}
+		l = e.previous
+	}
+	return true
 }

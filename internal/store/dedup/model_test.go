@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/age"
 	"github.com/warmlog/warmlog/internal/store/dedup"
 	"github.com/warmlog/warmlog/internal/store/segments"
 	"github.com/warmlog/warmlog/internal/testing/enginetest"
@@ -68,6 +70,11 @@ func newTwin(t *testing.T, random *rand.Rand, room int) *twin {
 
 func (w *twin) newWindow() *dedup.Window {
 	return dedup.New(dedup.Options{
+		Timeline: age.Open(age.Options{
+			Paths: w.log.Paths, Log: w.log.Log, Logger: enginetest.Logger, End: w.log.Appender.End,
+			LastFall: func() layout.TimeFall { return layout.TimeFall{} },
+			Clock:    func() time.Time { return time.UnixMilli(w.now) },
+		}),
 		Log: w.log.Log, Span: span * time.Millisecond, MaxBytes: int64(w.room) * dedup.KeyBytes,
 		IsWaiting: func([]byte) bool { return false },
 		IsDeleted: func(topic []byte, _ int32, physical int64) bool { return physical < w.deleted[string(topic)] },
@@ -264,7 +271,7 @@ func (w *twin) write(n name, data []byte) {
 func (w *twin) load(progress func(int64)) {
 	w.window = w.newWindow()
 	r := segments.Reader{Log: w.log.Log, Corrupt: w.log.Corrupt}
-	must(w.t, w.window.Load(w.t.Context(), r, w.log.Appender.Written(), w.now, progress))
+	must(w.t, w.window.Load(w.t.Context(), r, w.log.Appender.Written(), progress))
 }
 
 func TestLoadFindsTheNewestKeysOfAllSegments(t *testing.T) {
@@ -276,14 +283,14 @@ func TestLoadFindsTheNewestKeysOfAllSegments(t *testing.T) {
 	}
 	all, last := w.model, w.now
 	for _, room := range []int{1, 50, chunkEntries, len(all) - 1, len(all), len(all) + 1} {
-		for _, age := range []int64{0, span/2 + w.random.Int64N(span/2), span, span + 1} {
-			w.room, w.now = room, last+age
+		for _, later := range []int64{0, span/2 + w.random.Int64N(span/2), span, span + 1} {
+			w.room, w.now = room, last+later
 			w.model = slices.DeleteFunc(slices.Clone(all), func(h held) bool { return h.Time < w.now-span })
 			isShortened := len(w.model) > room
 			w.forget()
 			w.load(func(int64) {})
 			if s := w.window.Status(w.now); s.Keys != len(w.model) || (s.Shortened != nil) != isShortened {
-				t.Fatalf("room for %d keys, %d ms later: %+v, want %d keys", room, age, s, len(w.model))
+				t.Fatalf("room for %d keys, %d ms later: %+v, want %d keys", room, later, s, len(w.model))
 			}
 			for n := range w.names {
 				w.compare(nameOf(n))

@@ -3,6 +3,7 @@
 // The window has no file. It is derived from the written log, visible or not: a master adds what it appends, a slave
 // what it copies, and Open what it finds. So it knows a key exactly if the log has its record, whatever crash,
 // truncation or promotion has happened. Only the limits of time and memory make it forget a record of the log.
+// Package age tells how old a record is.
 //
 // Entries are in a ring, in the order of the log. A hash table has the newest entry of each bucket, and each entry the
 // next older one, as in the key index. A chain ends at the first entry that has left the ring, so forgetting the oldest
@@ -19,6 +20,7 @@ import (
 	"unsafe"
 
 	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/internal/store/age"
 )
 
 // KeyBytes is the memory for one key: its entry and a bucket.
@@ -27,6 +29,7 @@ const KeyBytes = int64(unsafe.Sizeof(entry{})) + 8
 // Options configure a window.
 type Options struct {
 	Log      *commitlog.Log
+	Timeline *age.Timeline
 	Span     time.Duration // for which a record holds its key
 	MaxBytes int64         // at least KeyBytes
 	// ClientMark is the name of a property, or empty. The key of a record that has it includes the body.
@@ -58,11 +61,13 @@ type Window struct {
 	mu      sync.Mutex // held from the search for a key until its record is appended; guards entries and buckets
 	entries ring
 	buckets []link // to the newest entry in each; as many as the window can have entries
+	// copiedTime is the store time of the record before copiedEnd, if a slave has copied it, or 0. mu guards both.
+	copiedEnd, copiedTime int64
 
 	// Status reads these without mu.
 	keys, duplicates atomic.Int64
-	// The store times of the newest records that the window has forgotten early, in ms since 1970, or 0.
-	cutByMemory, cutByRetention atomic.Int64
+	// The times of the newest records whose keys the window lacks, by the reason, in ms since 1970, or 0.
+	cutByMemory, cutByRetention, cutByAge atomic.Int64
 }
 
 // New returns an empty window.
@@ -100,7 +105,22 @@ func (w *Window) findLocked(k *key, now int64) (oldest uint64) {
 
 // holds reports whether an entry with a key still holds it.
 func (w *Window) holds(e *entry, k *key, now int64) bool {
-	return e.Time >= w.begin(now) && e.Physical >= w.o.Log.Min() && !w.o.IsDeleted(k.topic, e.Queue, e.Physical)
+	return !w.isOld(&e.Place, now) && e.Physical >= w.o.Log.Min() && !w.o.IsDeleted(k.topic, e.Queue, e.Physical)
+}
+
+// isOld reports whether a record has left the window.
+func (w *Window) isOld(p *Place, now int64) bool {
+	return w.o.Timeline.IsOlder(p.End(), p.Time, w.begin(now), now)
+}
+
+// timeOf returns the time from which the age of a record counts.
+func (w *Window) timeOf(p *Place, now int64) int64 { return w.o.Timeline.TimeOf(p.End(), p.Time, now) }
+
+// raise raises the time of a cut. The caller holds mu.
+func raise(cut *atomic.Int64, time int64) {
+	if time > cut.Load() {
+		cut.Store(time)
+	}
 }
 
 // addLocked adds the newest entry, and returns its number.
@@ -122,21 +142,22 @@ func (w *Window) undoLocked() {
 
 // forgetLocked removes the oldest entries while they exceed a limit, or the log has lost their records.
 func (w *Window) forgetLocked(now int64) {
-	begin, logMin := w.begin(now), w.o.Log.Min()
+	logMin := w.o.Log.Min()
 	for ; w.entries.len() > 0; w.entries.dropOldest() {
-		e := w.entries.at(w.entries.first)
-		if e.Time < begin {
-			continue
-		}
-		if w.entries.len() > len(w.buckets) {
-			w.cutByMemory.Store(e.Time)
-		} else if e.Physical < logMin {
-			w.cutByRetention.Store(e.Time)
-		} else {
-			break
+		p := &w.entries.at(w.entries.first).Place
+		switch {
+		case w.isOld(p, now):
+			raise(&w.cutByAge, min(p.Time, w.begin(now)))
+		case w.entries.len() > len(w.buckets):
+			raise(&w.cutByMemory, w.timeOf(p, now))
+		case p.Physical < logMin:
+			raise(&w.cutByRetention, w.timeOf(p, now))
+		default:
+			w.keys.Store(int64(w.entries.len()))
+			return
 		}
 	}
-	w.keys.Store(int64(w.entries.len()))
+	w.keys.Store(0)
 }
 
 // Truncate forgets the records at and above a physical offset.
@@ -165,19 +186,33 @@ type Status struct {
 func (w *Window) Status(now int64) Status {
 	if w.mu.TryLock() {
 		w.forgetLocked(now)
+		for _, cut := range [...]*atomic.Int64{&w.cutByMemory, &w.cutByRetention, &w.cutByAge} {
+			if cut.Load() > now+commitlog.MaxTimeLead { // the clock was set back, and those records are not newer
+				cut.Store(now)
+			}
+		}
 		w.mu.Unlock()
 	}
 	s := Status{Keys: int(w.keys.Load()), Duplicates: w.duplicates.Load(), Span: w.o.Span}
-	byMemory := w.cutByMemory.Load()
-	cut := max(byMemory, w.cutByRetention.Load())
-	if cut == 0 || cut < w.begin(now) {
-		return s
+	cut, why := w.newestCut(now)
+	if cut != 0 && cut >= w.begin(now) {
+		s.Span = time.Duration(max(now-cut, 0)) * time.Millisecond
+		s.Shortened = fmt.Errorf("duplicates are found for %v instead of %v: %s", s.Span, w.o.Span, why)
 	}
-	s.Span = time.Duration(max(now-cut, 0)) * time.Millisecond
-	why := "retention has deleted older messages"
-	if cut == byMemory {
-		why = fmt.Sprintf("memory holds %d keys; raise --deduplicate-memory (Deduplication.MaxBytes)", len(w.buckets))
-	}
-	s.Shortened = fmt.Errorf("duplicates are found for %v instead of %v: %s", s.Span, w.o.Span, why)
 	return s
+}
+
+// newestCut returns the time of the newest record whose key the window lacks, or 0, and the reason.
+func (w *Window) newestCut(now int64) (cut int64, why string) {
+	cut, why = w.cutByRetention.Load(), "retention has deleted older messages"
+	if byMemory := w.cutByMemory.Load(); byMemory >= cut {
+		const format = "memory holds %d keys; raise --deduplicate-memory (Deduplication.MaxBytes)"
+		cut, why = byMemory, fmt.Sprintf(format, len(w.buckets))
+	}
+	// Small corrections of the clock bring a few expired keys back into the window, which is not worth a warning.
+	tolerance := min(commitlog.MaxTimeLead, w.o.Span.Milliseconds()/2)
+	if byAge := w.cutByAge.Load(); byAge > cut && byAge > w.begin(now)+tolerance {
+		cut, why = byAge, "older keys had expired before the clock was set back"
+	}
+	return cut, why
 }

@@ -16,6 +16,7 @@ const (
 	KeptShared      Name = "kept-shared"
 	ProgressUnsaved Name = "progress-unsaved"
 	ClockDoubtful   Name = "clock-doubtful"
+	AgesUnknown     Name = "ages-unknown"
 	RetentionFailed Name = "retention-failed"
 	NoCheckpoint    Name = "no-checkpoint"
 	IndexBehind     Name = "index-behind"

@@ -205,6 +205,12 @@ func (m *Monitor) RecordAppend(bytes int64, err error) {
 // LacksSpace reports whether the condition NoSpace is set. It takes no lock.
 func (m *Monitor) LacksSpace() bool { return m.lackedBytes.Load() > 0 }
 
+// RefusesForSpace reports whether a disk is full, or the last append has found no space.
+func (m *Monitor) RefusesForSpace() bool {
+	isForSpace := func(c Condition) bool { return c.Name == NoSpace || c.Name == DiskFull }
+	return slices.ContainsFunc(m.Conditions(), isForSpace)
+}
+
 func (m *Monitor) clearNoSpace() {
 	m.lackedBytes.Store(0)
 	m.Update(NoSpace, m.options.Paths.CommitLog(), nil)

@@ -3,7 +3,6 @@ package parts
 
 import (
 	"context"
-	"iter"
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
@@ -11,18 +10,20 @@ import (
 	"github.com/warmlog/warmlog/internal/base/iosched"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/files/reserve"
-	"github.com/warmlog/warmlog/internal/files/topicwatch"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/repair"
 	"github.com/warmlog/warmlog/internal/store/retention"
-	"github.com/warmlog/warmlog/internal/store/tombstone"
+	"github.com/warmlog/warmlog/internal/store/view"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/pagecache"
 )
 
-// Parts are parts of a store. In a read-only store, all but Disk, Files, Health, Losses and Reader are nil.
+// Parts are parts of a store. A read-only store has only Queues, Disk, Files, Health, Losses and Reader.
 type Parts struct {
+	// Queues is what readers see of the queues. Nothing else here tells of their state.
+	Queues *view.Queues
+
 	Appender  *commitlog.Appender
 	Disk      *iosched.Disk
 	Files     *mapfile.Cache
@@ -37,28 +38,11 @@ type Parts struct {
 	FormerEnd int64
 	// SyncHadFailed is set if the last writer has recorded a failed sync of the log.
 	SyncHadFailed bool
-	// QueueIDs is [consumequeue.Table.IDs] of the store. It dispatches nothing.
-	QueueIDs func(topic string) []int32
-	// Queue is [consumequeue.Table.Get] of the store. It dispatches nothing.
-	Queue func(topic string, id int32) *consumequeue.Queue
-	// NextOffset returns the offset that a master gives the next message of a queue, or at most 0 if it is not known.
-	NextOffset func(*consumequeue.Queue) int64
-	// IsRemoved reports whether a record of the log was deleted, trimmed or has expired.
-	IsRemoved func(context.Context, *message.View) (bool, error)
-	// DeletedBelow returns the physical offset of the last deletion of a queue, or 0.
-	DeletedBelow func(topic string, id int32) int64
-	// Tombstones returns the present tombstones, at a cost that does not depend on their number.
-	Tombstones func() *tombstone.Set
-	// Watchers are the readers of whole topics.
-	Watchers *topicwatch.Topics
 	// WriteRaw is warmlog.Replica.AppendRaw without its wait for a sync.
 	WriteRaw func(off int64, b []byte) error
 	// Lead is warmlog.Store.SetRole for a master that shows its log only up to a physical offset, or as far as it did.
 	// Its queues continue after the hidden records.
 	Lead func(ctx context.Context, limit int64) error
-	// Hidden yields the intact records from a physical offset to the end of the log, whatever the high watermark is,
-	// and the error that ends them. A view is valid until the next one.
-	Hidden func(ctx context.Context, from int64) iter.Seq2[*message.View, error]
 	// FindDuplicate returns nil unless deduplication is on, and the unique key of a valid message is taken. It is for
 	// callers of warmlog.Replica.Submit, which looks for no duplicates itself.
 	FindDuplicate func(*message.Message) *Duplicate

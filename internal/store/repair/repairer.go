@@ -46,6 +46,9 @@ type Options struct {
 	IsIndexed func(ctx context.Context, v *message.View) bool
 	// Overwritten is called after bytes of the log have changed. The store drops its copies of them.
 	Overwritten func()
+	// Repaired is called when the queues have the repaired records between two physical offsets, before waiting
+	// readers continue. The store renews the other state that it has derived from the log.
+	Repaired func(ctx context.Context, from, to int64) error
 	// Found is called when the log has or may have corrupt records, before readers can learn of them.
 	Found func()
 }

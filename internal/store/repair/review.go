@@ -204,6 +204,9 @@ func (r *Repairer) complete(ctx context.Context, listed corrupt.Range) error {
 		}
 	}
 	return r.o.WhileOpen(unlessTruncated(func() error {
+		if err := r.o.Repaired(ctx, listed.From, listed.To); err != nil {
+			return err
+		}
 		if err := r.o.Checkpoints.Save(ctx); err != nil {
 			return err
 		}

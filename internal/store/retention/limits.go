@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/store/age"
 	"github.com/warmlog/warmlog/internal/store/trim"
 )
 
@@ -67,23 +68,18 @@ func checkTopicAge(topic string, age time.Duration) string {
 	return ""
 }
 
-// clockAge returns the age by which the clock is judged: MaxAge, or else the shortest one of a topic. It is 0 if
-// nothing expires.
-func (l Limits) clockAge() time.Duration {
-	age := l.MaxAge
-	if age == 0 {
-		for _, own := range l.TopicMaxAge {
-			if own > 0 && (age == 0 || own < age) {
-				age = own
-			}
-		}
+// ages returns the range of MaxAge and the ages of topics. It is zero if nothing expires.
+func (l Limits) ages() age.Ages {
+	all := age.Ages{}.With(l.MaxAge)
+	for _, own := range l.TopicMaxAge {
+		all = all.With(own)
 	}
-	return age
+	return all
 }
 
 // DeletesAnything reports whether a segment or a message can exceed a limit.
 func (l Limits) DeletesAnything() bool {
-	return l.clockAge() > 0 || l.MaxBytes > 0 || l.DeleteAbove > 0
+	return l.ages().Shortest > 0 || l.MaxBytes > 0 || l.DeleteAbove > 0
 }
 
 // Sizes of segments in bytes.

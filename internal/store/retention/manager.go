@@ -1,11 +1,15 @@
-// Package retention deletes the oldest segments of a log that exceeds its limits. Queue and index files follow the log.
+// Package retention removes what exceeds the limits of a store: the oldest segments, and the messages of topics with an
+// age of their own. Queue and index files follow the log.
 //
-// For each segment it inspects the store (findings.go), decides in a pure function (plan.go), and acts (run.go). The
-// rules that decide whether the clock can be trusted are in clock.go, and their input in clockfindings.go.
-// topics.go has what trimmed queues and the ages of single topics add.
+// For each segment it inspects the store (findings.go, keeper.go), decides in a pure function (plan.go), and acts
+// (run.go). expiry.go removes messages before their segment. Package age tells how old a place in the log is.
 //
-// Invariant: only the oldest segment is deleted, and only if it lies below the last checkpoint and below the floor of
-// the journal. No file changes after Close has returned.
+// Invariants:
+//
+//   - Only the oldest segment is deleted, and only if it lies below the last checkpoint and below the keep point of the
+//     journal. No file changes after Close has returned.
+//   - Each removal reports the messages that groups lose unread.
+//   - While clock, ages or queues are in doubt, no removal depends on them. MaxBytes and DeleteAbove still apply.
 //
 // Crash: the next Open reads the log from the last checkpoint, so it never needs a deleted segment. The journal's
 // copies are on disk before their originals are deleted. Queue and index files that a crash leaves behind are deleted
@@ -26,10 +30,13 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/reserve"
+	"github.com/warmlog/warmlog/internal/store/age"
 	"github.com/warmlog/warmlog/internal/store/checkpoint"
 	"github.com/warmlog/warmlog/internal/store/dispatch"
 	"github.com/warmlog/warmlog/internal/store/health"
+	"github.com/warmlog/warmlog/internal/store/segments"
 	"github.com/warmlog/warmlog/internal/store/trim"
+	"github.com/warmlog/warmlog/internal/store/view"
 	"github.com/warmlog/warmlog/internal/store/work"
 )
 
@@ -43,16 +50,16 @@ type Host interface {
 	HasReplicas() bool
 	// MayRoll reports whether the store may append a blank.
 	MayRoll() bool
-	// JournalFloor returns the lowest physical offset that the journal needs, and whether there is a journal.
-	JournalFloor(ctx context.Context) (floor int64, exists bool, err error)
+	// JournalKeepPoint returns the lowest physical offset that the journal needs, and whether there is a journal.
+	JournalKeepPoint(ctx context.Context) (keepPoint int64, exists bool, err error)
 }
 
 // Trimmer is the store, as far as it writes trim records.
 type Trimmer interface {
 	// Term returns a number that grows with each change of the role.
 	Term() int64
-	// AppendFloors appends trim records in a term. wait returns once they are visible, or the slaves lag.
-	AppendFloors(ctx context.Context, term int64, floors []trim.Floor) (wait func(context.Context) error, err error)
+	// AppendPoints appends trim records in a term. wait returns once they are visible, or the slaves lag.
+	AppendPoints(ctx context.Context, term int64, points []trim.Point) (wait func(context.Context) error, err error)
 }
 
 // Options configure a manager.
@@ -65,8 +72,11 @@ type Options struct {
 	Health      *health.Monitor
 	Work        *work.Ledger     // may be nil
 	Reserve     *reserve.Reserve // may be nil
-	Floors      *trim.Table      // may be nil
-	Trimmer     Trimmer          // needed with Floors
+	Queues      *view.Queues
+	Trims       *trim.Table
+	Timeline    *age.Timeline
+	Records     segments.Reader
+	Trimmer     Trimmer
 	Host        Host
 	Logger      *slog.Logger
 
@@ -74,21 +84,14 @@ type Options struct {
 	Paused bool
 	// FixedSegmentSize is set if the user has chosen the size of segments.
 	FixedSegmentSize bool
-	// MinAge keeps a segment without live records until its last record is so old. It does not hold against a limit.
-	MinAge time.Duration
-	// Clock returns the time of day.
-	Clock func() time.Time
-	// Elapsed returns a monotonic time, which reveals steps of Clock and measures its trials. If it is nil, Clock is
-	// trusted as soon as the newest records agree with it.
-	Elapsed func() time.Duration
-	// Expiring is called before a segment is deleted, and Expired after it. Each may be nil.
+	// Expiring is called before a removal, and Expired after it. Each may be nil.
 	Expiring, Expired func(Expired)
 	// Closing is closed when Close begins. A run then no longer waits for callbacks.
 	Closing <-chan struct{}
 }
 
-// Compactor raises the floor of the journal. It is called with the end of a segment that would be deleted, and with 0
-// in each run. forced is set if the segment has not reached its age.
+// Compactor raises the keep point of the journal. It is called with the end of a segment that would be deleted, and
+// with 0 in each run. forced is set if the segment has not reached its age.
 type Compactor func(ctx context.Context, below int64, forced bool) error
 
 // Manager applies the limits of a writable store. Its methods may be called concurrently.
@@ -99,38 +102,38 @@ type Manager struct {
 	wake      chan struct{}
 	paused    atomic.Bool
 
-	grown        chan struct{} // see FollowEnd
-	mastersFloor atomic.Int64
-	slowestSlave atomic.Pointer[func() int64]
-	keptBy       atomic.Pointer[string]
+	grown            chan struct{} // see FollowEnd
+	mastersKeepPoint atomic.Int64
+	slowestSlave     atomic.Pointer[func() int64]
+	keptBy           atomic.Pointer[string]
+
+	repairs atomic.Bool // set if records were repaired since the last run
+
+	// doubtMu is held during a removal by age, within Host.WhileOpen. It guards doubt: see DoubtAges.
+	doubtMu sync.Mutex
+	doubt   error
 
 	// mu is held for a whole run, and is locked before Host.WhileOpen. It guards the following fields.
 	mu         sync.Mutex
-	clock      clockWatch
-	reach      reach
-	sightings  sightings
-	savedClock savedClock // the content of its file
 	lastRoll   roll
 	gain       gain
-	copies     work.Tally  // of work.CopyQueue
-	heads      *trim.Heads // nil without Options.Floors
+	copies     work.Tally // of work.CopyQueue
+	heads      heads
 	lastKeeper consumequeue.Named
-	floorsEnd  int64 // physical offset after the last trim record of a run
+	lastLive   int64 // physical offset of the record that scanForKeeper has found last
+	pointsEnd  int64 // physical offset after the last trim record of a run
+	unwritten  unwritten
 }
 
 // New returns a manager with valid limits. Like SetLimits, it fits the segment size to them.
 func New(o Options, limits Limits) (*Manager, error) {
-	m := &Manager{options: o, wake: make(chan struct{}, 1), grown: make(chan struct{}, 1)}
+	m := &Manager{options: o, heads: heads{}, wake: make(chan struct{}, 1), grown: make(chan struct{}, 1)}
 	if err := m.fitSegments(limits); err != nil {
 		return nil, err
-	}
-	if o.Floors != nil {
-		m.heads = trim.NewHeads(o.Floors)
 	}
 	limits.TopicMaxAge = maps.Clone(limits.TopicMaxAge)
 	m.limits.Store(&limits)
 	m.paused.Store(o.Paused)
-	m.loadClock()
 	return m, nil
 }
 
@@ -139,6 +142,29 @@ func (m *Manager) Resume() {
 	m.paused.Store(false)
 	m.Wake()
 }
+
+// DoubtAges tells retention that the ages of its limits may be outdated, or with nil that they are not. Until then
+// nothing expires by any age, also in a run that is under way. The condition AgesUnknown has the cause.
+func (m *Manager) DoubtAges(cause error) {
+	m.doubtMu.Lock()
+	hasEnded := m.doubt != nil && cause == nil
+	m.doubt = cause
+	m.updateCondition(health.AgesUnknown, cause)
+	m.doubtMu.Unlock()
+	if hasEnded {
+		m.Wake()
+	}
+}
+
+// areAgesKnown reports whether DoubtAges has no cause.
+func (m *Manager) areAgesKnown() bool {
+	m.doubtMu.Lock()
+	defer m.doubtMu.Unlock()
+	return m.doubt == nil
+}
+
+// Renew makes the next run read again what it remembers of records, because some were repaired.
+func (m *Manager) Renew() { m.repairs.Store(true) }
 
 // Limits returns the limits that apply. The caller must not change their map.
 func (m *Manager) Limits() Limits { return *m.limits.Load() }

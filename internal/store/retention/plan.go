@@ -34,21 +34,29 @@ type plan struct {
 	forced bool
 }
 
+// isForDisk reports whether only the use of the disk makes the segment go.
+func (p plan) isForDisk(f *findings) bool { return p.forced && !f.exceedsBytes }
+
 // whyUnused is the reason for deleting a segment that exceeds no limit.
 const whyUnused = "all its messages were trimmed or have expired"
+
+// whyOlder returns the reason for removing what exceeds an age.
+func whyOlder(age time.Duration) string { return fmt.Sprintf("older than %v", age) }
 
 // makePlan decides about the oldest segment. A segment is deleted if no holder needs it, and if it exceeds a
 // limit or has no live record.
 func makePlan(f *findings) plan {
 	var p plan
+	// If the segment also exceeds a limit of size or disk, that one is the reason, and its failure is reported.
+	isForced := f.exceedsBytes || f.diskExcess > 0 && f.noGain == nil
 	switch {
 	case f.segments < 2: // the last one is in use
 		return plan{step: keepWithinLimits}
-	case f.usesFloors && f.topics == nil:
+	case f.usesTrims && f.topics == nil:
 		return plan{step: inspectTopics}
 	case f.isExpired() && !f.isOutlived():
-		p.why = fmt.Sprintf("older than %v", f.limits.MaxAge)
-	case f.topics != nil && f.topics.isUnused && !f.exceedsBytes && (f.diskExcess <= 0 || f.noGain != nil):
+		p.why = whyOlder(f.limits.MaxAge)
+	case f.topics != nil && f.topics.isUnused && !isForced:
 		p.why = whyUnused
 	case f.exceedsBytes:
 		p = plan{why: fmt.Sprintf("log larger than %d bytes", f.limits.MaxBytes), forced: true}
@@ -82,10 +90,10 @@ func (f *findings) checkHolders(forced bool) step {
 	case end > f.checkpointed:
 		return keepUndispatched
 
-	// The floor of the journal covers timers, delay levels, open transactions and the state of groups.
+	// The keep point of the journal covers timers, delay levels, open transactions and the state of groups.
 	case f.journal == nil:
 		return inspectJournal
-	case f.journal.exists && f.journal.floor < end:
+	case f.journal.keeps(end):
 		return keepForJournal
 	case forced && f.limits.KeepUnread && f.journal.mayHaveGroups() && !f.groupsKnown:
 		return keepForUnknownGroups
@@ -93,26 +101,40 @@ func (f *findings) checkHolders(forced bool) step {
 	return deleteSegment
 }
 
-// mayExpire reports whether the oldest segment can expire by age.
-func (f *findings) mayExpire() bool {
-	return f.expiry != nil && f.limits.MaxAge > 0 && !f.isJustRolled()
+// exceeds reports whether the last record of the oldest segment exceeds an age. 0 is no limit.
+func (f *findings) exceeds(age time.Duration) bool {
+	return f.agesApply && age > 0 && f.endTime < f.now-age.Milliseconds() && !f.isJustRolled()
 }
 
-// isExpired reports whether the last record of the oldest segment exceeds MaxAge.
-func (f *findings) isExpired() bool {
-	return f.mayExpire() && f.endTime > 0 && f.endTime < f.expiry.now-f.expiry.age
-}
+// isExpired reports whether the oldest segment exceeds MaxAge.
+func (f *findings) isExpired() bool { return f.exceeds(f.limits.MaxAge) }
 
 // isOutlived reports whether the oldest segment exceeds MaxAge, but has live records of a topic that lives longer.
 func (f *findings) isOutlived() bool {
 	return f.isExpired() && f.topics != nil && f.topics.keeper != ""
 }
 
-// outlives reports whether a topic has an age of its own that the oldest segment has not reached. The segment
-// exceeds MaxAge.
-func (f *findings) outlives(topic string) bool {
+// hasExpired reports whether the messages of a topic in the oldest segment can go with it, although readers get them.
+//
+// Within MaxAge a topic waits for the trim record of its master, so that all nodes show the same messages. A disk that
+// is short of space may never get that record.
+func (f *findings) hasExpired(topic string) bool {
 	age, hasOwn := f.limits.TopicMaxAge[topic]
-	return hasOwn && (age == 0 || f.endTime >= f.expiry.now-age.Milliseconds())
+	if !hasOwn {
+		return f.isExpired()
+	}
+	needsNoRecord := f.isExpired() || f.isShortOfSpace
+	return needsNoRecord && f.exceeds(age)
+}
+
+// haveAllExpired reports whether hasExpired is true for each topic.
+func (f *findings) haveAllExpired() bool {
+	for topic := range f.limits.TopicMaxAge {
+		if !f.hasExpired(topic) {
+			return false
+		}
+	}
+	return f.isExpired()
 }
 
 // maxRollGrace limits the time for which a rolled segment is kept for slaves.
@@ -121,7 +143,7 @@ const maxRollGrace = time.Minute
 // isJustRolled reports whether slaves may still need the blank of the oldest segment. Without it they could not
 // continue their logs.
 func (f *findings) isJustRolled() bool {
-	since := f.expiry.now - f.lastRoll.at
-	recent := since >= 0 && since < min(f.expiry.age/2, maxRollGrace.Milliseconds())
+	since := f.now - f.lastRoll.at
+	recent := since >= 0 && since < min(f.limits.MaxAge.Milliseconds()/2, maxRollGrace.Milliseconds())
 	return recent && f.hasReplicas && f.oldest.end() == f.lastRoll.end
 }

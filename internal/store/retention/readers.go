@@ -3,21 +3,30 @@ package retention
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"slices"
 
-	"github.com/warmlog/warmlog/consumequeue"
-	"github.com/warmlog/warmlog/internal/store/trim"
+	"github.com/warmlog/warmlog/internal/store/health"
+	"github.com/warmlog/warmlog/internal/store/view"
 	"github.com/warmlog/warmlog/internal/store/work"
 )
 
-// Unread is the number of messages of a queue that a consumer group has not read in a segment.
+// Unread is the number of messages of a queue that a consumer group loses unread.
 type Unread struct {
 	Group    string
 	Topic    string
 	QueueID  int32
 	Messages int64
+}
+
+// warnUnread logs the messages that groups lose by a removal.
+func (m *Manager) warnUnread(e *Expired) {
+	for _, u := range e.Unread {
+		m.options.Logger.Warn("unread messages deleted", "group", u.Group, "topic", u.Topic, "queue", u.QueueID,
+			"messages", u.Messages, "file", e.File, "why", e.Why)
+	}
 }
 
 // describeUnread describes the first group of a list that is not empty.
@@ -32,7 +41,7 @@ func describeUnread(all []Unread) string {
 
 // reader is a consumer group in a queue.
 type reader struct {
-	queue *consumequeue.Queue
+	queue view.Queue
 	group string
 	next  int64 // queue offset
 }
@@ -53,13 +62,57 @@ func (all topicOffsets) set(p work.Position) {
 	all[p.Topic][p.Group][p.QueueID] = p.Offset
 }
 
-// listReaders returns the results of Limits.Readers, and the groups of the journal that it does not name in their
-// topic, queue by queue. A group of one queue counts for all queues of the topic.
-func listReaders(table *consumequeue.Table, limits Limits, journal []work.Position) []reader {
-	if limits.Readers == nil && len(journal) == 0 {
-		return nil
+// listReaders returns the groups in the queues of some topics, and whether those of the journal are among them.
+func (r *run) listReaders(ctx context.Context, selects func(topic string) bool) ([]reader, bool, error) {
+	positions, groupsKnown, err := r.inspectGroups(ctx)
+	if err != nil {
+		return nil, false, fmt.Errorf("read the positions of groups: %w", err)
 	}
-	queues := slices.Collect(table.Each)
+	limits := r.Limits()
+	if limits.Readers == nil && len(positions) == 0 {
+		return nil, groupsKnown, nil
+	}
+	var queues []view.Queue
+	for q := range r.options.Queues.Each {
+		if selects(q.Topic()) {
+			queues = append(queues, q)
+		}
+	}
+	var readers []reader
+	if err := r.callUser(func() { readers = mergeReaders(queues, limits, positions) }); err != nil {
+		return nil, false, err
+	}
+	return readers, groupsKnown, nil
+}
+
+// inspectGroups returns the positions of the groups in the journal, and whether they are known.
+func (r *run) inspectGroups(ctx context.Context) (positions []work.Position, known bool, err error) {
+	o := &r.options
+	if r.replayed != nil {
+		return *r.replayed, true, nil
+	}
+	isMaster := o.Host.IsMaster()
+	isNeeded := isMaster || r.applied.KeepUnread // a slave has to replay the journal for them
+	if o.Work == nil || !isNeeded {
+		return nil, false, nil
+	}
+	j := o.Work.Journal()
+	if j == nil {
+		return nil, false, nil
+	}
+	positions, err = j.Positions(ctx)
+	if errors.Is(err, health.ErrClosed) { // the scheduler or the store; the next step notices the latter
+		return nil, false, nil
+	}
+	if err == nil && !isMaster {
+		r.replayed = &positions
+	}
+	return positions, true, err
+}
+
+// mergeReaders returns the results of Limits.Readers, and the groups of the journal that it does not name in their
+// topic, queue by queue. A group of one queue counts for all queues of the topic.
+func mergeReaders(queues []view.Queue, limits Limits, journal []work.Position) []reader {
 	named, unnamed := topicOffsets{}, topicOffsets{}
 	for _, q := range queues {
 		for group, next := range limits.readers(q) {
@@ -83,7 +136,7 @@ func listReaders(table *consumequeue.Table, limits Limits, journal []work.Positi
 }
 
 // readers calls Readers. Both the function and its result may be nil.
-func (l Limits) readers(q *consumequeue.Queue) iter.Seq2[string, int64] {
+func (l Limits) readers(q view.Queue) iter.Seq2[string, int64] {
 	if l.Readers != nil {
 		if groups := l.Readers(q.Topic(), q.ID()); groups != nil {
 			return groups
@@ -92,39 +145,31 @@ func (l Limits) readers(q *consumequeue.Queue) iter.Seq2[string, int64] {
 	return func(func(string, int64) bool) {}
 }
 
-// countUnread returns the unread messages below a physical offset, sorted by topic, queue and group. Missing or
-// corrupt queue entries hide none. Trimmed messages do not count. floors may be nil.
-func countUnread(ctx context.Context, floors *trim.Table, readers []reader, below int64) ([]Unread, error) {
+// countUnread returns the unread messages of each queue below a physical offset, sorted by topic, queue and group.
+// Missing or corrupt queue entries hide none. Trimmed messages do not count.
+func countUnread(ctx context.Context, readers []reader, below func(view.Queue) int64) ([]Unread, error) {
 	var all []Unread
-	var q *consumequeue.Queue
+	var q view.Queue
 	var first, high int64 // the bounds of q
 	var end int64         // after its messages below the offset
 	const unknown = -1
 	for _, r := range readers {
-		if known, ok := r.queue.Known(); ok && r.next >= known.Max { // saves the search for the queue's beginning
+		if known, ok := r.queue.KnownEnd(); ok && r.next >= known { // saves the search for the queue's beginning
 			continue
 		}
+		var err error
 		if r.queue != q {
-			q = r.queue
-			var err error
-			if floors != nil {
-				first, high, err = floors.Bounds(ctx, q)
-			} else {
-				first, high, err = q.Bounds(ctx)
-			}
-			if err != nil {
+			q, end = r.queue, unknown
+			if first, high, err = q.Bounds(ctx); err != nil {
 				return nil, err
 			}
-			end = unknown
 		}
 		if max(r.next, first) >= high { // saves the reads of the log
 			continue
 		}
 		if end == unknown {
-			var err error
-			end, err = q.Boundary(below)
-			if err != nil {
-				return nil, fmt.Errorf("count the unread messages of %s/%d: %w", q.Topic(), q.ID(), err)
+			if end, err = q.OffsetAt(ctx, below(q)); err != nil {
+				return nil, fmt.Errorf("count the unread messages of %s: %w", q, err)
 			}
 		}
 		if n := end - max(r.next, first); n > 0 {

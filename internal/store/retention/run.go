@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/age"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/segments"
 	"github.com/warmlog/warmlog/internal/store/work"
@@ -21,10 +23,12 @@ var errNoScheduler = errors.New("groups may not have read it, and no scheduler i
 // run is one application of the limits. Manager.mu is held while it exists.
 type run struct {
 	*Manager
-	applied    *Limits // the limits at its beginning
-	expiry     *expiry // nil: no segment expires by age
-	diskExcess int64   // bytes above Limits.DeleteAbove that are left to delete
-	began      int64   // the end of the log before the first deletion
+	applied        *Limits      // the limits at its beginning
+	clock          *age.Reading // nil if nothing needs the time of a place
+	agesApply      bool         // the limits have ages, and both they and the clock can be trusted
+	isShortOfSpace bool         // see findings
+	diskExcess     int64        // bytes above Limits.DeleteAbove that are left to delete
+	began          int64        // the end of the log before the first deletion
 	// isGaining is set between beginGain and endGain, with the results of measureFree.
 	isGaining            bool
 	freeBefore, diskSize int64
@@ -32,8 +36,8 @@ type run struct {
 	replayed *[]work.Position
 	// kept are the findings on the segment that has stayed, or nil.
 	kept *findings
-	// floorsErr is the last failure to apply the ages of topics. It does not keep the other limits from applying.
-	floorsErr error
+	// queuesErr is the last failure to read or trim a queue. It does not keep the other limits from applying.
+	queuesErr error
 }
 
 // Run applies the limits now, and returns the deleted segments.
@@ -47,22 +51,29 @@ func (m *Manager) Run(ctx context.Context) ([]Expired, error) {
 	if err := r.begin(ctx); err != nil {
 		return nil, err
 	}
-	if len(r.applied.TopicMaxAge) > 0 && r.usesFloors() {
-		r.floorsErr = r.expireQueues(ctx, r.ownAge)
+	defer r.saveTimeline()
+	if len(r.applied.TopicMaxAge) > 0 {
+		r.queuesErr = r.expireQueues(ctx, r.ownAge)
 	}
-	all, err := r.deleteSegments(ctx)
+	r.isShortOfSpace = errors.Is(r.queuesErr, commitlog.ErrNoSpace) || r.options.Health.RefusesForSpace()
+	all, err := r.deleteSegments(ctx, nil)
+	if err == nil && r.isShortOfSpace && r.usesTrims() {
+		var isRolled bool
+		if isRolled, err = r.rollUnused(ctx); isRolled && err == nil {
+			all, err = r.deleteSegments(ctx, all)
+		}
+	}
 	if err != nil {
 		return all, err
 	}
 	if len(all) > 0 {
 		err = r.finish(ctx)
 	}
-	return all, cmp.Or(err, r.finishTopics(ctx), ctx.Err())
+	return all, cmp.Or(err, r.finishTrims(ctx, len(all) > 0), ctx.Err())
 }
 
-// deleteSegments deletes the oldest segments until one stays, and returns them.
-func (r *run) deleteSegments(ctx context.Context) ([]Expired, error) {
-	var all []Expired
+// deleteSegments deletes the oldest segments until one stays, and appends them to a list.
+func (r *run) deleteSegments(ctx context.Context, all []Expired) ([]Expired, error) {
 	for ctx.Err() == nil {
 		deleted, err := r.handleOldest(ctx)
 		if err != nil {
@@ -88,18 +99,14 @@ func (r *run) deleteSegments(ctx context.Context) ([]Expired, error) {
 // begin checks the clock, rolls the current segment if that is due, and measures the disks.
 func (r *run) begin(ctx context.Context) error {
 	o := &r.options
+	if r.repairs.Swap(false) {
+		clear(r.heads)
+	}
+	areAgesKnown := r.areAgesKnown()
 	err := o.Host.WhileOpen(func() error {
-		var doubt error
-		age := r.applied.clockAge()
-		if age > 0 {
-			r.expiry, doubt = planExpiry(age, r.inspectClock())
-		}
-		r.updateCondition(health.ClockDoubtful, doubt)
-		if r.expiry != nil && r.applied.MaxAge > 0 {
-			r.rollSegment(ctx)
-		}
-		if age > 0 {
-			r.saveClock()
+		r.checkClock(areAgesKnown)
+		if r.agesApply && r.applied.MaxAge > 0 {
+			r.rollOld(ctx)
 		}
 		return nil
 	})
@@ -113,6 +120,58 @@ func (r *run) begin(ctx context.Context) error {
 		r.gain = gain{}
 	}
 	return err
+}
+
+// checkClock reads the clock if anything depends on it, and decides whether ages apply. It is called within
+// Host.WhileOpen.
+func (r *run) checkClock(areAgesKnown bool) {
+	timeline, ages := r.options.Timeline, r.applied.ages()
+	var doubt error
+	if all := ages.With(timeline.KeyWindow()); all.Shortest > 0 {
+		r.clock, doubt = timeline.Check(all)
+		timeline.Save() // a restart must not end a trial that has begun
+	}
+	if ages.Shortest == 0 {
+		doubt = nil
+	}
+	r.updateCondition(health.ClockDoubtful, doubt)
+	r.agesApply = ages.Shortest > 0 && areAgesKnown && doubt == nil && r.clock.HasRecords()
+}
+
+// saveTimeline ends the use of the clock's reading.
+func (r *run) saveTimeline() {
+	if r.clock == nil {
+		return
+	}
+	_ = r.options.Host.WhileOpen(func() error { // after Close, the next Open takes its own sightings
+		r.options.Timeline.Finish(r.clock)
+		r.options.Timeline.Save()
+		return nil
+	})
+}
+
+// finishTrims expires the messages that the deletion of segments has left, notes which topic keeps the oldest segment,
+// and saves the trim points. hasFreed is set if the run has deleted a segment.
+func (r *run) finishTrims(ctx context.Context, hasFreed bool) error {
+	o := &r.options
+	r.keptBy.Store(new(r.kept.keptBy()))
+	if !r.usesTrims() {
+		return nil
+	}
+	if hasFreed && errors.Is(r.queuesErr, commitlog.ErrNoSpace) {
+		r.queuesErr = r.expireQueues(ctx, r.ownAge)
+	}
+	if r.kept != nil && r.kept.isOutlived() { // the other topics cannot wait for their segment
+		r.queuesErr = cmp.Or(r.expireQueues(ctx, r.storeAge), r.queuesErr)
+	}
+	r.heads.forgetEnded()
+	o.Trims.Forget()
+	return o.Host.WhileOpen(func() error {
+		if err := o.Trims.Save(ctx); err != nil && ctx.Err() == nil {
+			o.Logger.Warn("cannot save the trim points; the next start reads more trim records", "error", err)
+		}
+		return r.queuesErr
+	})
 }
 
 // measure counts the accepted work and measures the disks. It returns the bytes above Limits.DeleteAbove.
@@ -154,31 +213,6 @@ func (r *run) finish(ctx context.Context) error {
 	})
 }
 
-// rollSegment ends the current segment if its first record is old. It is called within Host.WhileOpen.
-func (r *run) rollSegment(ctx context.Context) {
-	o := &r.options
-	all := o.Log.Segments()
-	last := all[len(all)-1]
-	if !r.expiry.isRollDue(r.readBeginTimes(last)) {
-		return
-	}
-	// A slave receives the blank, and then only begins the next segment.
-	if o.Appender.End() < last.End() && !o.Host.MayRoll() {
-		return
-	}
-	recordsEnd := o.Appender.End()
-	err := o.Appender.Roll(last.Base)
-	if err == nil {
-		r.sightings.addBlank(recordsEnd, last.End())
-		r.lastRoll = roll{end: last.End(), at: r.expiry.now}
-		err = o.Appender.Commit(ctx, last.End())
-	}
-	if err != nil { // older segments still expire, which may free the space that is missing
-		o.Logger.Warn("cannot roll the segment", "file", last.Path(), "error", err)
-	}
-	o.Dispatcher.CatchUp()
-}
-
 // handleOldest carries out the plan for the oldest segment. It returns the segment if it was deleted.
 func (r *run) handleOldest(ctx context.Context) (*Expired, error) {
 	var f *findings
@@ -205,12 +239,11 @@ func (r *run) handleOldest(ctx context.Context) (*Expired, error) {
 				r.diskExcess += r.options.Appender.End() - end
 			}
 		case deleteSegment:
-			isForDisk := p.forced && !f.exceedsBytes
-			if isForDisk {
+			if p.isForDisk(f) {
 				err = r.confirmExcess(f)
 			}
 			if err == nil && makePlan(f).step == deleteSegment {
-				return r.deleteSegment(ctx, f, isForDisk)
+				return r.deleteSegment(ctx, f, p)
 			}
 		default:
 			r.kept = f
@@ -272,42 +305,67 @@ func (r *run) keepSegment(ctx context.Context, f *findings, reason step) error {
 
 // deleteSegment reports the loss of unread messages, and deletes the oldest segment. It returns nil if the plan is
 // outdated by then.
-func (r *run) deleteSegment(ctx context.Context, f *findings, isForDisk bool) (*Expired, error) {
+func (r *run) deleteSegment(ctx context.Context, f *findings, p plan) (*Expired, error) {
 	o, e := &r.options, f.oldest
-	if f.journal.exists || f.topics != nil && f.topics.isUnused {
+	reliesOnTrims := f.topics != nil && f.topics.isUnused
+	if f.journal.exists || reliesOnTrims {
 		r.updateCondition(health.KeptJournal, nil)
 		if err := r.syncLog(ctx); err != nil { // copies and trim records must be on disk before the segment is deleted
 			return nil, err
 		}
 	}
-	for _, u := range e.Unread {
-		o.Logger.Warn("unread messages deleted", "group", u.Group, "topic", u.Topic, "queue", u.QueueID,
-			"messages", u.Messages, "file", e.File, "why", e.Why)
-	}
+	r.warnUnread(&e)
 	if err := r.notify(o.Expiring, e); err != nil {
 		return nil, err
 	}
-	current := false
+	isCurrent := false
 	err := o.Host.WhileOpen(func() (err error) {
-		// The log may have been truncated since, or the limits changed.
-		current = o.Log.Min() == e.From && e.end() <= o.Checkpoints.Offset() && r.applied == r.limits.Load()
-		current = current && (f.topics == nil || !f.topics.isTakenBack())
-		if current && isForDisk {
-			r.beginGain(e.File)
-		}
-		if current {
-			e.Bytes, err = segments.Expire(o.Log, o.Paths, o.Reserve)
-			if e.From == 0 { // the queues have had all messages
-				layout.RecordNumbered(o.Paths)
+		if mayRelyOnAges := r.agesApply && !p.forced; mayRelyOnAges {
+			r.doubtMu.Lock()
+			defer r.doubtMu.Unlock()
+			if r.doubt != nil {
+				return nil
 			}
 		}
+		if isCurrent = r.isCurrent(f); !isCurrent {
+			return nil
+		}
+		if p.isForDisk(f) {
+			r.beginGain(e.File)
+		}
+		e.Bytes, err = r.expire(&e)
 		return err
 	})
-	if err != nil || !current {
+	if err != nil || !isCurrent {
 		return nil, err
 	}
 	o.Logger.Info("segment deleted", "file", e.File, "why", e.Why)
 	return &e, nil
+}
+
+// isCurrent reports whether findings still hold. The log may have been truncated since, or the limits changed.
+func (r *run) isCurrent(f *findings) bool {
+	o := &r.options
+	isTakenBack := f.topics != nil && f.topics.isTakenBack()
+	return o.Log.Min() == f.oldest.From && f.oldest.end() <= o.Checkpoints.Offset() && r.applied == r.limits.Load() &&
+		!isTakenBack
+}
+
+// expire deletes the oldest segment, and returns the size of its file. It is called within Host.WhileOpen.
+func (r *run) expire(e *Expired) (int64, error) {
+	o := &r.options
+	var endTime int64
+	if o.Timeline.KeyWindow() > 0 {
+		endTime = r.clock.TimeAt(e.end())
+	}
+	bytes, err := segments.Expire(o.Log, o.Paths, o.Reserve)
+	if e.From == 0 { // the queues have had all messages
+		layout.RecordNumbered(o.Paths)
+	}
+	if err == nil {
+		o.Timeline.NoteDeleted(e.end(), endTime)
+	}
+	return bytes, err
 }
 
 // syncLog waits until the visible log is on disk.

@@ -25,16 +25,18 @@ var must = enginetest.Must
 
 // host is a master without slaves.
 type host struct {
-	closed  bool
-	journal bool
-	floor   int64
+	closed    bool
+	journal   bool
+	keepPoint int64
 }
 
 func (h *host) IsMaster() bool    { return true }
 func (h *host) HasReplicas() bool { return false }
 func (h *host) MayRoll() bool     { return true }
 
-func (h *host) JournalFloor(context.Context) (int64, bool, error) { return h.floor, h.journal, nil }
+func (h *host) JournalKeepPoint(context.Context) (int64, bool, error) {
+	return h.keepPoint, h.journal, nil
+}
 
 func (h *host) WhileOpen(f func() error) error {
 	if h.closed {
@@ -55,10 +57,12 @@ func newFixture(t *testing.T, limits retention.Limits) *fixture {
 	f := &fixture{Parts: enginetest.NewParts(t), expiring: func() {}}
 	f.Dispatch(t, 0, 10)
 	limits.Interval = time.Hour
+	queues, trims := f.View()
 	var err error
 	f.manager, err = retention.New(retention.Options{
 		Paths: f.Paths, Log: f.Log.Log, Appender: f.Appender, Dispatcher: f.Dispatcher, Checkpoints: f.Checkpoints,
-		Health: f.Health, Host: &f.host, Logger: enginetest.Logger, Clock: f.Clock,
+		Health: f.Health, Host: &f.host, Logger: enginetest.Logger,
+		Queues: queues, Trims: trims, Timeline: f.Timeline(),
 		Expiring: func(retention.Expired) { f.expiring() },
 	}, limits)
 	must(t, err)
@@ -123,13 +127,13 @@ func TestUnreadMessagesAreKeptOrReported(t *testing.T) {
 
 func TestJournalKeepsTheLogUntilItIsCompacted(t *testing.T) {
 	f := newFixture(t, retention.Limits{MaxBytes: size})
-	f.host = host{journal: true, floor: size}
+	f.host = host{journal: true, keepPoint: size}
 	f.checkRun(t, 1)
 	if !f.isSet(health.KeptJournal) {
 		t.Errorf("without a compactor: conditions %v", f.Health.Conditions())
 	}
 	f.manager.SetCompactor(func(_ context.Context, below int64, _ bool) error {
-		f.host.floor = max(f.host.floor, below)
+		f.host.keepPoint = max(f.host.keepPoint, below)
 		return nil
 	})
 	f.checkRun(t, 2)

@@ -13,7 +13,7 @@ import (
 )
 
 // A user who trims after each batch leaves millions of trim records, and the first reader after Open would wait for all
-// of them (TestReopenedStoreReadsOnlyTheNewestTrims). So the file warmlog/floors has the floors up to one record. It
+// of them (TestReopenedStoreReadsOnlyTheNewestTrims). So the file warmlog/floors has the points up to one record. It
 // counts only while the log has exactly that record, and may be removed at any time.
 
 // errFile is the corruption of the file.
@@ -22,7 +22,7 @@ var errFile = message.NewKind("bad-floors", "the list of trimmed queues cannot b
 // saved is the value in the file: see [layout.Sealed].
 type saved struct {
 	Last recordID `json:"last"`
-	// Body has all floors in the format of a trim record. Names of topics need not be UTF-8.
+	// Body has all points in the format of a trim record. Names of topics need not be UTF-8.
 	Body []byte `json:"body"`
 }
 
@@ -42,18 +42,18 @@ func (t *Table) file() layout.Sealed {
 	return layout.Sealed{Path: t.options.Paths.Floors(), Name: "floors", Kind: errFile}
 }
 
-// restartLocked replaces all floors by those of the file, or by none. It returns the offset of the first record to
+// restartLocked replaces all points by those of the file, or by none. It returns the offset of the first record to
 // apply. low and end are the bounds of the queue of trims.
 func (t *Table) restartLocked(ctx context.Context, q *consumequeue.Queue, low, end int64) int64 {
 	t.mu.Lock()
-	t.floors = map[consumequeue.Named]*floor{}
+	t.points = map[consumequeue.Named]*point{}
 	t.mu.Unlock()
 	t.last, t.unsaved, t.skipped = recordID{}, 0, 0
 	var s saved
-	var floors []Floor
+	var points []Point
 	err := t.file().Read(&s)
 	if err == nil {
-		floors, err = decode(s.Body, s.Last.Physical)
+		points, err = decode(s.Body, s.Last.Physical)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		t.options.Logger.Warn("reading all trim records instead of a file", "file", t.file().Path, "error", err)
@@ -61,16 +61,15 @@ func (t *Table) restartLocked(ctx context.Context, q *consumequeue.Queue, low, e
 	if err != nil || s.Last.Offset < low || s.Last.Offset >= end {
 		return low
 	}
-	r := recordReader{log: t.options.Log}
-	if v, err := r.read(ctx, q, s.Last.Offset); err != nil || idOf(v) != s.Last {
+	if v, err := t.options.Records.Reader(q).Read(ctx, s.Last.Offset); err != nil || idOf(v) != s.Last {
 		return low
 	}
-	t.raise(floors)
+	t.raise(points)
 	t.last = s.Last
 	return s.Last.Offset + 1
 }
 
-// minUnsaved is the number of applied floors from which on the file is written again.
+// minUnsaved is the number of applied points from which on the file is written again.
 const minUnsaved = 1024
 
 // Save writes the file, if the records since its last version take longer to read than the file takes to write. One
@@ -93,13 +92,13 @@ func (t *Table) capture() (s saved, isDue bool) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	// A record that was skipped may be repaired. The next Open has to read it again.
-	if t.unsaved < max(minUnsaved, len(t.floors)/8) || t.skipped > t.options.Log.Min() {
+	if t.unsaved < max(minUnsaved, len(t.points)/8) || t.skipped > t.log.Min() {
 		return s, false
 	}
 	t.unsaved = 0
 	s = saved{Last: t.last, Body: []byte{version}}
-	for name, f := range t.floors {
-		s.Body = Floor{name.Topic, name.ID, f.physical}.appendTo(s.Body)
+	for name, p := range t.points {
+		s.Body = Point{name.Topic, name.ID, p.physical}.appendTo(s.Body)
 	}
 	return s, true
 }

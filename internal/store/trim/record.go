@@ -10,14 +10,14 @@ import (
 	"github.com/warmlog/warmlog/message"
 )
 
-// Floor removes the messages of a queue whose records begin below a physical offset.
-type Floor struct {
+// Point is a trim point: it removes the messages of a queue whose records begin below a physical offset.
+type Point struct {
 	Topic    string
 	QueueID  int32
 	Physical int64
 }
 
-// The body of a trim record is a version byte and one or more floors. Numbers are big-endian.
+// The body of a trim record is a version byte and one or more points. Numbers are big-endian.
 //
 //	0   8   physical offset
 //	8   4   queue id
@@ -25,33 +25,33 @@ type Floor struct {
 //	14  …   topic
 const (
 	version   = 1
-	floorHead = 14
+	pointHead = 14
 )
 
 // errMalformed is the error of a body that no store has written.
 var errMalformed = errors.New("malformed trim record")
 
-func (f Floor) appendTo(b []byte) []byte {
-	b = binary.BigEndian.AppendUint64(b, uint64(f.Physical))
-	b = binary.BigEndian.AppendUint32(b, uint32(f.QueueID))
-	b = binary.BigEndian.AppendUint16(b, uint16(len(f.Topic)))
-	return append(b, f.Topic...)
+func (p Point) appendTo(b []byte) []byte {
+	b = binary.BigEndian.AppendUint64(b, uint64(p.Physical))
+	b = binary.BigEndian.AppendUint32(b, uint32(p.QueueID))
+	b = binary.BigEndian.AppendUint16(b, uint16(len(p.Topic)))
+	return append(b, p.Topic...)
 }
 
-// maxBody limits the body of a record with many floors, in bytes.
+// maxBody limits the body of a record with many points, in bytes.
 const maxBody = 32 << 10
 
-// Messages returns the trim records with some floors. Each fits into a segment.
-func Messages(floors []Floor, segmentSize int64) []*message.Message {
+// Messages returns the trim records with some points. Each fits into a segment.
+func Messages(points []Point, segmentSize int64) []*message.Message {
 	limit := int(min(maxBody, segmentSize/4))
 	var all []*message.Message
 	var last *message.Message
-	for _, f := range floors {
-		if last == nil || len(last.Body)+floorHead+len(f.Topic) > limit {
+	for _, p := range points {
+		if last == nil || len(last.Body)+pointHead+len(p.Topic) > limit {
 			last = &message.Message{Topic: work.JournalTopic, QueueID: work.TrimQueue, Body: []byte{version}}
 			all = append(all, last)
 		}
-		last.Body = f.appendTo(last.Body)
+		last.Body = p.appendTo(last.Body)
 	}
 	return all
 }
@@ -70,24 +70,24 @@ func IsAmong(records []byte) bool {
 	}
 }
 
-// decode returns the floors in the body of the record at a physical offset. It returns none if one is invalid.
-func decode(body []byte, pos int64) ([]Floor, error) {
+// decode returns the points in the body of the record at a physical offset. It returns none if one is invalid.
+func decode(body []byte, pos int64) ([]Point, error) {
 	if len(body) == 0 || body[0] != version {
 		return nil, fmt.Errorf("%w: unknown version", errMalformed)
 	}
-	var floors []Floor
+	var points []Point
 	for at := 1; at < len(body); {
 		rest := body[at:]
-		if len(rest) < floorHead || len(rest) < floorHead+int(binary.BigEndian.Uint16(rest[12:])) {
-			return nil, fmt.Errorf("%w: the floor at byte %d is cut off", errMalformed, at)
+		if len(rest) < pointHead || len(rest) < pointHead+int(binary.BigEndian.Uint16(rest[12:])) {
+			return nil, fmt.Errorf("%w: the point at byte %d is cut off", errMalformed, at)
 		}
-		topic := rest[floorHead : floorHead+int(binary.BigEndian.Uint16(rest[12:]))]
-		f := Floor{string(topic), int32(binary.BigEndian.Uint32(rest[8:])), int64(binary.BigEndian.Uint64(rest))}
-		if f.Physical < 0 || f.Physical > pos || !consumequeue.Valid(topic, f.QueueID) || IsSystemTopic(f.Topic) {
-			return nil, fmt.Errorf("%w: the floor at byte %d is invalid", errMalformed, at)
+		topic := rest[pointHead : pointHead+int(binary.BigEndian.Uint16(rest[12:]))]
+		p := Point{string(topic), int32(binary.BigEndian.Uint32(rest[8:])), int64(binary.BigEndian.Uint64(rest))}
+		if p.Physical < 0 || p.Physical > pos || !consumequeue.Valid(topic, p.QueueID) || IsSystemTopic(p.Topic) {
+			return nil, fmt.Errorf("%w: the point at byte %d is invalid", errMalformed, at)
 		}
-		floors = append(floors, f)
-		at += floorHead + len(topic)
+		points = append(points, p)
+		at += pointHead + len(topic)
 	}
-	return floors, nil
+	return points, nil
 }

@@ -1,15 +1,15 @@
 // Package trim hides the oldest messages of single queues: those that were trimmed, or that exceed the age of their
 // topic.
 //
-// Both are one rule. A queue has a [Floor], a physical offset below which readers get none of its messages. A master
-// raises a floor by appending a trim record to work.TrimQueue. So a floor is synced, replicated, truncated and copied
-// with the log. It lies below its record, which can therefore be deleted with its segment. Physical offsets are not
-// used again after a deletion, so a floor never hides the next generation of its queue.
+// Both are one rule. A queue has a trim point, a physical offset below which readers get none of its messages. A master
+// raises it by appending a trim record to work.TrimQueue. So a [Point] is synced, replicated, truncated and copied with
+// the log. It lies below its record, which can therefore be deleted with its segment. Physical offsets are not used
+// again after a deletion, so a point never hides the next generation of its queue.
 //
-// Queues, index and checkpoints know nothing of floors, and describe all records of the log. Only readers apply them,
-// through a [Table].
+// Queues, index and checkpoints know nothing of trim points, and describe all records of the log. Package view applies
+// them for all readers.
 //
-// Invariant: a reader gets the floors of all dispatched trim records, and of no others.
+// Invariant: a [Table] has the points of all dispatched trim records that are intact or repaired, and of no others.
 //
 // Crash: the table is derived from the log at its first use. The file warmlog/floors only shortens that.
 package trim
@@ -28,30 +28,34 @@ import (
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/dispatch"
+	"github.com/warmlog/warmlog/internal/store/record"
+	"github.com/warmlog/warmlog/message"
 )
 
 // Options configure a table.
 type Options struct {
 	Paths      layout.Store
-	Log        *commitlog.Log
+	Records    *record.Source
 	Dispatcher *dispatch.Dispatcher
 	Logger     *slog.Logger
 }
 
-// Table has the floors of a store. Each read first applies the trim records that were dispatched since the last one. In
+// Table has the points of a store. Each read first applies the trim records that were dispatched since the last one. In
 // a store without any, that costs one atomic load. Its methods may be called concurrently.
 type Table struct {
-	options Options
-	applied atomic.Pointer[applied] // nil before the first use; stored with readMu held
+	options  Options
+	log      *commitlog.Log
+	applied  atomic.Pointer[applied] // nil before the first use; stored with readMu held
+	renewals atomic.Int64            // calls of Renew
 
 	// readMu is held while trim records are read. It guards the following fields, and is locked before mu.
 	readMu  sync.Mutex
 	last    recordID // the last record that was applied
-	unsaved int      // records and floors that were applied since the file was read or written
+	unsaved int      // records and points that were applied since the file was read or written
 	skipped int64    // physical offset after the last record that could not be applied
 
 	mu     sync.RWMutex
-	floors map[consumequeue.Named]*floor // guarded by mu
+	points map[consumequeue.Named]*point // guarded by mu
 }
 
 // applied is how far the trim records are applied. It is immutable.
@@ -59,16 +63,21 @@ type applied struct {
 	queue      *consumequeue.Queue
 	generation *generation.Generation
 	next       int64 // queue offset
+	renewals   int64
 }
 
-// floor is the floor of one queue.
-type floor struct {
+// point is the trim point of one queue.
+type point struct {
 	physical int64
-	view     atomic.Pointer[view] // the last one that was found for it, or nil
+	queue    atomic.Pointer[trimmedQueue] // the last one that was found for it, or nil
 }
 
 // NewTable returns a table. It reads nothing before its first use.
-func NewTable(o Options) *Table { return &Table{options: o} }
+func NewTable(o Options) *Table { return &Table{options: o, log: o.Records.Log} }
+
+// Renew makes the next read derive the table again, because records were repaired. It takes no lock: a reader that
+// holds one may be waiting for that repair.
+func (t *Table) Renew() { t.renewals.Add(1) }
 
 // IsUsed reports whether the store has ever had a trim record.
 func (t *Table) IsUsed() bool {
@@ -76,23 +85,26 @@ func (t *Table) IsUsed() bool {
 	return q != nil && q.Exists()
 }
 
-// IsTrimmed reports whether the record at a physical offset lies below the floor of a queue.
-func (t *Table) IsTrimmed(ctx context.Context, topic string, id int32, physical int64) (bool, error) {
-	if t.options.Dispatcher.TrimQueue() == nil {
-		return false, nil
+// Below returns the trim point of a queue as a physical offset, or 0.
+func (t *Table) Below(ctx context.Context, topic string, id int32) (int64, error) {
+	p, err := t.pointOf(ctx, topic, id)
+	if p == nil {
+		return 0, err
 	}
-	f, err := t.floorOf(ctx, topic, id)
-	return f != nil && physical < f.physical, err
+	return p.physical, nil
 }
 
-// floorOf returns the floor of a queue, or nil.
-func (t *Table) floorOf(ctx context.Context, topic string, id int32) (*floor, error) {
+// pointOf returns the point of a queue, or nil.
+func (t *Table) pointOf(ctx context.Context, topic string, id int32) (*point, error) {
+	if t.options.Dispatcher.TrimQueue() == nil {
+		return nil, nil
+	}
 	if err := t.catchUp(ctx); err != nil {
 		return nil, fmt.Errorf("read the trim records: %w", err)
 	}
 	t.mu.RLock()
 	defer t.mu.RUnlock()
-	return t.floors[consumequeue.Named{Topic: topic, ID: id}], nil
+	return t.points[consumequeue.Named{Topic: topic, ID: id}], nil
 }
 
 // catchUp applies the dispatched trim records.
@@ -102,82 +114,84 @@ func (t *Table) catchUp(ctx context.Context) error {
 		return nil
 	}
 	if known, ok := q.Known(); ok {
-		if at := t.applied.Load(); at != nil && *at == (applied{q, generation.Of(q), known.Max}) {
+		if at := t.applied.Load(); at != nil && *at == (applied{q, generation.Of(q), known.Max, t.renewals.Load()}) {
 			return nil
 		}
 	}
 	t.readMu.Lock()
 	defer t.readMu.Unlock()
 	for {
-		began := generation.Of(q)
-		if err := t.readLocked(ctx, q, began); err != nil || !began.Ended() {
+		began := applied{queue: q, generation: generation.Of(q), renewals: t.renewals.Load()}
+		if err := t.readLocked(ctx, began); err != nil || !began.generation.Ended() {
 			return err
 		}
 	}
 }
 
-// readLocked applies the new records of the queue of trims. It begins again if an applied one was truncated or deleted.
-func (t *Table) readLocked(ctx context.Context, q *consumequeue.Queue, present *generation.Generation) error {
+// readLocked applies the new records of the queue of trims. It begins again if an applied one was truncated or deleted,
+// and after a repair. at has no offset yet.
+func (t *Table) readLocked(ctx context.Context, at applied) error {
+	q := at.queue
 	low, end, err := q.Bounds(ctx)
 	if err != nil {
 		return err
 	}
-	var next int64
-	if at := t.applied.Load(); at != nil && at.queue == q && at.generation.Rewind(min(at.next, end)) == at.next {
-		next = at.next
+	last := t.applied.Load()
+	isSameQueue := last != nil && last.queue == q && last.renewals == at.renewals
+	if isSameQueue && last.generation.Rewind(min(last.next, end)) == last.next {
+		at.next = last.next
 	} else {
 		t.applied.Store(nil) // readers wait for readMu
-		next = t.restartLocked(ctx, q, low, end)
+		at.next = t.restartLocked(ctx, q, low, end)
 	}
-	next = max(next, low)
-	defer func() { t.applied.Store(&applied{q, present, next}) }()
-	r := recordReader{log: t.options.Log}
-	for ; next < end; next++ {
-		if err := t.applyLocked(ctx, &r, q, next); err != nil {
+	defer t.applied.Store(&at)
+	r := t.options.Records.Reader(q)
+	for at.next = max(at.next, low); at.next < end; at.next++ {
+		if err := t.applyLocked(ctx, r, at.next); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// applyLocked raises the floors in the trim record at a queue offset. It skips a corrupt record, whose messages are
-// then shown again.
-func (t *Table) applyLocked(ctx context.Context, r *recordReader, q *consumequeue.Queue, off int64) error {
-	v, err := r.read(ctx, q, off)
-	var floors []Floor
+// applyLocked raises the points in the trim record at a queue offset. It skips a corrupt record, whose messages are
+// shown again until it is repaired.
+func (t *Table) applyLocked(ctx context.Context, r *record.Reader, off int64) error {
+	v, err := r.Read(ctx, off)
+	var points []Point
 	if err == nil {
-		floors, err = decode(v.Body(), v.PhysicalOffset())
+		points, err = decode(v.Body(), v.PhysicalOffset())
 	}
 	switch {
-	case errors.Is(err, errLeft):
-	case errors.Is(err, errUnreadable), errors.Is(err, errMalformed):
-		t.skipped = t.options.Log.Max()
+	case record.HasLeft(err):
+	case errors.Is(err, message.ErrCorrupt), errors.Is(err, errMalformed):
+		t.skipped = t.log.Max()
 		t.options.Logger.Warn("trim record skipped; its messages are shown again", "offset", off, "error", err)
 	case err != nil:
 		return err
 	default:
-		t.raise(floors)
+		t.raise(points)
 		t.last = idOf(v)
-		t.unsaved += len(floors)
+		t.unsaved += len(points)
 	}
 	return nil
 }
 
-func (t *Table) raise(floors []Floor) {
+func (t *Table) raise(points []Point) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, f := range floors {
-		name := consumequeue.Named{Topic: f.Topic, ID: f.QueueID}
-		if old := t.floors[name]; old == nil || old.physical < f.Physical {
-			t.floors[name] = &floor{physical: f.Physical}
+	for _, p := range points {
+		name := consumequeue.Named{Topic: p.Topic, ID: p.QueueID}
+		if old := t.points[name]; old == nil || old.physical < p.Physical {
+			t.points[name] = &point{physical: p.Physical}
 		}
 	}
 }
 
-// Forget drops the floors that the log has passed. Retention calls it after it has deleted segments.
+// Forget drops the points that the log has passed. Retention calls it after it has deleted segments.
 func (t *Table) Forget() {
-	logMin := t.options.Log.Min()
+	logMin := t.log.Min()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	maps.DeleteFunc(t.floors, func(_ consumequeue.Named, f *floor) bool { return f.physical <= logMin })
+	maps.DeleteFunc(t.points, func(_ consumequeue.Named, p *point) bool { return p.physical <= logMin })
 }

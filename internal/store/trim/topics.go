@@ -12,7 +12,7 @@ const (
 	wheelTopic = "rmq_sys_wheel_timer"
 )
 
-// IsSystemTopic reports whether a topic contains waiting work or its state. Such a topic has no floor and no age of its
+// IsSystemTopic reports whether a topic contains waiting work or its state. Such a topic has no point and no age of its
 // own: a missing record would lose or repeat that work.
 func IsSystemTopic(topic string) bool {
 	switch topic {

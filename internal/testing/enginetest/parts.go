@@ -1,6 +1,7 @@
 package enginetest
 
 import (
+	"context"
 	"errors"
 	"io/fs"
 	"math"
@@ -12,13 +13,18 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
+	"github.com/warmlog/warmlog/internal/files/timefall"
+	"github.com/warmlog/warmlog/internal/store/age"
 	"github.com/warmlog/warmlog/internal/store/checkpoint"
 	"github.com/warmlog/warmlog/internal/store/dispatch"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/indexer"
+	"github.com/warmlog/warmlog/internal/store/record"
 	"github.com/warmlog/warmlog/internal/store/rewinds"
 	"github.com/warmlog/warmlog/internal/store/segments"
 	"github.com/warmlog/warmlog/internal/store/tombstone"
+	"github.com/warmlog/warmlog/internal/store/trim"
+	"github.com/warmlog/warmlog/internal/store/view"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -103,6 +109,27 @@ func (p *Parts) Start(t testing.TB, end int64) {
 	p.Health.Start(p.Appender)
 	p.Dispatcher.Start(p.Appender)
 	p.Checkpoints.Start(p.Appender)
+}
+
+// View returns the view of readers, and its table of trims. No record is repaired.
+func (p *Parts) View() (*view.Queues, *trim.Table) {
+	records := &record.Source{
+		Log: p.Log.Log, LastRewind: p.Dispatcher.LastRewind,
+		AwaitRepair: func(context.Context, int64) (bool, error) { return false, nil },
+	}
+	trims := trim.NewTable(trim.Options{Paths: p.Paths, Records: records, Dispatcher: p.Dispatcher, Logger: Logger})
+	o := view.Options{Dispatcher: p.Dispatcher, Tombstones: p.Tombstones, Trims: trims, Records: records}
+	return view.New(o), trims
+}
+
+// Timeline returns the timeline of a log with an appender.
+func (p *Parts) Timeline() *age.Timeline {
+	t := age.Open(age.Options{
+		Paths: p.Paths, Log: p.Log.Log, Logger: Logger, End: p.Appender.End, LastFall: p.Dispatcher.TimeFall,
+		Clock: p.Clock,
+	})
+	timefall.Observe(p.Appender, func(f timefall.Fall) { t.NoteFall(f, f.To) })
+	return t
 }
 
 // Dispatch is Append followed by the dispatch of the whole log.

@@ -29,8 +29,9 @@ func TestPlantedBugsOfExactlyOnce(t *testing.T) {
 		expectation = "p.SetExpectation(b.expected)"
 	)
 	planted.Check(t, []planted.Bug{
-		bug("do not load the window", kills, "deduplication.go", "records := s.records", "if BUG { return nil }; OLD"),
-		bug("load only one segment", kills, log, "if isLast {", "if isLast || BUG {"),
+		bug("do not load the window", kills, "deduplication.go", "end := s.appender.Written()",
+			"if BUG { return nil }; OLD"),
+		bug("load only one segment", kills, log, "if isFull {", "if isFull || BUG {"),
 		bug("keep the keys of a conflict", kills, batch, "for w.entries.end > end {", "if BUG { return err }; OLD"),
 		bug("copy without keys", failOvers, log, "for len(b) >= message.BlankSize {", "if BUG { return }; OLD"),
 		bug("copy without truncation", failOvers, log, "w.truncateLocked(off)", "if !BUG { OLD }"),

@@ -1,4 +1,4 @@
-package retention
+package age
 
 import (
 	"errors"
@@ -25,60 +25,62 @@ type savedClock struct {
 	// Confirmed is clockWatch.confirmed.
 	Confirmed int64     `json:"confirmed,omitempty"`
 	Sightings sightings `json:"sightings,omitempty"`
+	Keys      keyTerms  `json:"keys,omitzero"`
 }
 
 // equals ignores TrialAt, which changes with each run.
 func (c savedClock) equals(other savedClock) bool {
-	return c.TrialLeft == other.TrialLeft && c.Confirmed == other.Confirmed &&
+	return c.TrialLeft == other.TrialLeft && c.Confirmed == other.Confirmed && c.Keys == other.Keys &&
 		slices.Equal(c.Sightings, other.Sightings)
 }
 
-func (m *Manager) clockFile() layout.Sealed {
-	return layout.Sealed{Path: m.options.Paths.Clock(), Name: "clock", Kind: errClockFile}
+func (t *Timeline) clockFile() layout.Sealed {
+	return layout.Sealed{Path: t.options.Paths.Clock(), Name: "clock", Kind: errClockFile}
 }
 
-// loadClock continues with the state of the last process. If that is unreadable, a trial begins.
-func (m *Manager) loadClock() {
-	o := &m.options
-	err := m.clockFile().Read(&m.savedClock)
+// load continues with the state of the last process. If that is unreadable, a trial begins.
+func (t *Timeline) load() {
+	o := &t.options
+	err := t.clockFile().Read(&t.saved)
 	if errors.Is(err, fs.ErrNotExist) {
 		return
 	}
 	now := o.Clock().Round(0)
-	saved := m.savedClock
+	saved := t.saved
 	if err != nil {
 		o.Logger.Warn("cannot read the state of the clock; it is replaced", "error", err)
 		saved = savedClock{TrialLeft: clockTrial.Milliseconds(), TrialAt: now.UnixMilli()}
-		m.savedClock = savedClock{TrialLeft: -1} // differs from any state
+		t.saved = savedClock{TrialLeft: -1} // differs from any state
 	}
-	m.sightings = slices.Clone(saved.Sightings)
-	m.clock.confirmed = saved.Confirmed
+	t.sightings.Store(&saved.Sightings)
+	t.keys = saved.Keys
+	t.clock.confirmed = saved.Confirmed
 	if o.Elapsed != nil && saved.TrialLeft > 0 {
 		left := time.Duration(min(saved.TrialLeft, clockTrial.Milliseconds())) * time.Millisecond
-		m.clock.resumeTrial(left, now.Sub(time.UnixMilli(saved.TrialAt)), o.Elapsed())
+		t.clock.resumeTrial(left, now.Sub(time.UnixMilli(saved.TrialAt)), o.Elapsed())
 	}
 }
 
-// saveClock writes the state if it has changed. After a failure the state still applies in this process, and the next
-// run tries again. It is called within Host.WhileOpen.
-func (m *Manager) saveClock() {
-	next := savedClock{Confirmed: m.clock.confirmed, Sightings: slices.Clone(m.sightings)}
-	if left := m.clock.trialLeft(); left > 0 {
+// Save writes the state if it has changed. After a failure the state still applies in this process, and the next
+// call tries again. The store must not be closed during the call.
+func (t *Timeline) Save() {
+	next := savedClock{Confirmed: t.clock.confirmed, Sightings: *t.sightings.Load(), Keys: t.keys}
+	if left := t.clock.trialLeft(); left > 0 {
 		next.TrialLeft = (left + trialUnit - 1).Truncate(trialUnit).Milliseconds()
-		next.TrialAt = m.clock.wall.UnixMilli()
+		next.TrialAt = t.clock.wall.UnixMilli()
 	}
-	if next.equals(m.savedClock) {
+	if next.equals(t.saved) {
 		return
 	}
 	var err error
 	if next.equals(savedClock{}) {
-		err = layout.Remove(m.options.Paths.Clock())
+		err = layout.Remove(t.options.Paths.Clock())
 	} else {
-		err = m.clockFile().Write(next)
+		err = t.clockFile().Write(next)
 	}
 	if err != nil {
-		m.options.Logger.Warn("cannot save the state of the clock", "error", err)
+		t.options.Logger.Warn("cannot save the state of the clock", "error", err)
 		return
 	}
-	m.savedClock = next
+	t.saved = next
 }

@@ -1,4 +1,4 @@
-package retention
+package age
 
 import (
 	"fmt"
@@ -63,7 +63,7 @@ func (w *clockWatch) resumeTrial(left, moved, elapsed time.Duration) {
 	}
 }
 
-// clockFindings are the input of planExpiry.
+// clockFindings are the input of doubtOf.
 type clockFindings struct {
 	now    time.Time
 	trial  time.Duration // result of clockWatch.observe
@@ -74,39 +74,26 @@ type clockFindings struct {
 	behindFor time.Duration
 }
 
-// expiry decides by store times which segments have reached their age. Times are in ms since 1970.
-type expiry struct {
-	now    int64
-	age    int64 // Limits.MaxAge in ms
-	latest int64 // later store times are implausible
-}
-
-// planExpiry returns the expiry of a run. It returns nil if the log is empty, and nil with the reason if the clock is
-// doubtful.
-func planExpiry(maxAge time.Duration, f clockFindings) (e *expiry, doubt error) {
+// doubtOf returns why nothing may expire by a clock, or nil. shortest is the shortest age.
+func doubtOf(f clockFindings, shortest time.Duration) error {
 	if len(f.newest) == 0 {
-		return nil, nil
+		return nil
 	}
 	if f.trial > 0 {
-		return nil, fmt.Errorf("clock at %s was set forward by more than %v, or follows more than a year without "+
+		return fmt.Errorf("clock at %s was set forward by more than %v, or follows more than a year without "+
 			"records: no segment expires by age for %v; correct the clock if it is wrong",
 			f.now.UTC().Format(time.DateTime), maxClockStep, f.trial.Round(time.Second))
 	}
-	now := f.now.UnixMilli()
+	now, last := f.now.UnixMilli(), f.newest[len(f.newest)-1]
 	// The last record decides, or the majority if the last one is wrong.
-	last := f.newest[len(f.newest)-1]
-	median := median(f.newest)
-	hasWaited := f.isConfirmed || f.behindFor > min(maxAge/2, clockTrial)
-	if !areNear(last, now) && !areNear(median, now) && !hasWaited {
-		return nil, fmt.Errorf("clock at %s, newest record at %s: no segment expires by age while they are more than "+
-			"a year apart; if the clock is right, append a message",
-			f.now.UTC().Format(time.DateTime), time.UnixMilli(last).UTC().Format(time.DateTime))
+	agrees := areNear(last, now) || areNear(median(f.newest), now)
+	hasWaited := f.isConfirmed || f.behindFor > min(shortest/2, clockTrial)
+	if agrees || hasWaited {
+		return nil
 	}
-	latest := now
-	if areNear(median, now) {
-		latest = max(now, median) // if most records are ahead of the clock, the clock is behind
-	}
-	return &expiry{now: now, age: maxAge.Milliseconds(), latest: latest + commitlog.MaxTimeLead}, nil
+	return fmt.Errorf("clock at %s, newest record at %s: no segment expires by age while they are more than "+
+		"a year apart; if the clock is right, append a message",
+		f.now.UTC().Format(time.DateTime), time.UnixMilli(last).UTC().Format(time.DateTime))
 }
 
 // areNear reports whether two times are at most maxClockGap apart.
@@ -131,51 +118,3 @@ func median(times []int64) int64 {
 
 // lastFew returns the last store times of a list, as many as outvote a wrong one.
 func lastFew(times []int64) []int64 { return times[max(0, len(times)-commitlog.MinStoreTimes):] }
-
-// areFuture reports whether there are store times, and all are in the future.
-func (e *expiry) areFuture(times []int64) bool {
-	return len(times) > 0 && isFuture(slices.Min(times), e.now)
-}
-
-// newestPlausible returns the highest plausible store time of a list, or 0.
-func (e *expiry) newestPlausible(times []int64) int64 {
-	var newest int64
-	for _, t := range times {
-		if t <= e.latest {
-			newest = max(newest, t)
-		}
-	}
-	return newest
-}
-
-// endTime returns the store time at the end of a segment, or 0 if it is implausible. first are the store times at the
-// beginning of the log, and last those at the end of the segment.
-func (e *expiry) endTime(first, last []int64) int64 {
-	end := e.newestPlausible(last)
-	if end < e.newestPlausible(first)-commitlog.MaxTimeLead {
-		return 0 // store times that fall come from a clock that was behind
-	}
-	return end
-}
-
-// pastEndTime is like endTime, but returns no time in the future. If the log has such times, only a last record of the
-// present clock dates the segment.
-func (e *expiry) pastEndTime(first, last []int64) int64 {
-	if len(last) == 0 || e.areFuture(lastFew(last)) {
-		return 0
-	}
-	t := e.endTime(first, last)
-	if !isFuture(t, e.now) && (t > 0 || !e.areFuture(first)) {
-		return t
-	}
-	present := expiry{latest: e.now + commitlog.MaxTimeLead}
-	if newest := last[len(last)-1]; newest <= present.latest && areNear(newest, e.now) {
-		return present.newestPlausible(last)
-	}
-	return 0
-}
-
-// isRollDue reports whether to end the current segment, so that it can expire. first are its first store times.
-func (e *expiry) isRollDue(first []int64) bool {
-	return slices.ContainsFunc(first, func(t int64) bool { return t > 0 && t < e.now-e.age/2 })
-}

@@ -1,0 +1,99 @@
+// Package record reads single records of a store and verifies them. It serves every reader but the pulls of package
+// getmessage, which map resident records, and the scans of the log.
+//
+// It reads with system calls, and touches no mapped page of the log. It applies no trims: see package view.
+//
+// Invariant: a record is given up only after its queue entry was rebuilt, and after a wait for its repair.
+package record
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/internal/files/readahead"
+	"github.com/warmlog/warmlog/internal/store/rewinds"
+	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/pagecache"
+)
+
+// Source is the log of a store for its readers. Its methods may be called concurrently.
+type Source struct {
+	Log *commitlog.Log
+	// ReadAhead serves [Source.At] and [Source.Stream].
+	ReadAhead *readahead.Cache
+	// LastRewind returns the last truncation or deletion.
+	LastRewind func() *rewinds.Rewind
+	// AwaitRepair waits for the repair of the record at a physical offset, and reports whether to read it once more.
+	AwaitRepair func(ctx context.Context, off int64) (again bool, err error)
+}
+
+// At reads the record at a physical offset into buf or a larger buffer, which it returns for the next call.
+// Neighbouring records on disk share their reads. If only a checksum is wrong, the view is valid beside the error.
+func (s *Source) At(ctx context.Context, off int64, buf []byte) (message.View, []byte, error) {
+	found := false
+	if !s.isResident(off) {
+		buf, found = s.ReadAhead.Lookup(off, buf)
+	}
+	if found {
+		if v, ok := decodeAt(buf, off); ok {
+			return v, buf, nil
+		}
+	}
+	v, buf, err := s.readVerified(off, 0, buf)
+	if !errors.Is(err, message.ErrCorrupt) || s.IsBlank(off, buf) {
+		return v, buf, err
+	}
+	if again, failed := s.AwaitRepair(ctx, off); !again {
+		return v, buf, cmp.Or(failed, err)
+	}
+	return s.readVerified(off, 0, buf)
+}
+
+// IsBlank reports whether bytes at a physical offset begin the blank at the end of their segment.
+func (s *Source) IsBlank(off int64, b []byte) bool {
+	if len(b) < message.BlankSize {
+		return false
+	}
+	size, magic := message.Size(b)
+	return magic == message.MagicBlank && (off+int64(size))%s.Log.SegmentSize() == 0
+}
+
+// readVerified is [commitlog.Log.ReadRecord] that also compares checksums. If only those fail, the view is valid.
+func (s *Source) readVerified(off int64, size int32, buf []byte) (message.View, []byte, error) {
+	v, buf, err := s.Log.ReadRecord(off, size, buf)
+	if err != nil {
+		return v, buf, err
+	}
+	if err := v.Check(); err != nil {
+		return v, buf, s.Log.Corruption(off, err)
+	}
+	return v, buf, nil
+}
+
+// isResident reports whether a byte of the log is known to be in the page cache.
+func (s *Source) isResident(off int64) bool {
+	if off >= s.Log.Fresh() {
+		return true
+	}
+	base, _, mapping, err := s.Log.Map(off)
+	if err != nil {
+		return false
+	}
+	defer mapping.Release()
+	presence, _ := mapping.Lookup(off-base, 1)
+	if presence == pagecache.Unknown {
+		presence = mapping.Query(off-base, 1).Presence
+	}
+	return presence == pagecache.InMemory
+}
+
+// decodeAt decodes and verifies bytes that should be exactly the record at a physical offset.
+func decodeAt(record []byte, off int64) (message.View, bool) {
+	v, err := message.Decode(record)
+	return v, err == nil && int(v.Size()) == len(record) && v.CheckAt(off) == nil
+}
+
+// End returns the physical offset after a record.
+func End(v *message.View) int64 { return v.PhysicalOffset() + int64(v.Size()) }

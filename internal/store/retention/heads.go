@@ -1,0 +1,160 @@
+package retention
+
+import (
+	"context"
+	"maps"
+
+	"github.com/warmlog/warmlog/internal/files/generation"
+	"github.com/warmlog/warmlog/internal/files/timesearch"
+	"github.com/warmlog/warmlog/internal/store/age"
+	"github.com/warmlog/warmlog/internal/store/record"
+	"github.com/warmlog/warmlog/internal/store/view"
+)
+
+// heads are the oldest messages that the queues show. With them, a check of 100,000 queues reads only those that have
+// changed (TestRepeatedChecksOfManyQueuesReadNothing).
+type heads map[view.Queue]head
+
+// head is the first message of a queue.
+type head struct {
+	generation    *generation.Generation
+	off           int64
+	physical, end int64 // of its record
+	time          int64 // its store time, or the time of its place once the store time has not been enough
+}
+
+// forgetEnded drops the heads of deleted and truncated queues.
+func (all heads) forgetEnded() {
+	maps.DeleteFunc(all, func(_ view.Queue, h head) bool { return h.generation.Ended() })
+}
+
+// read returns the head of a queue, which has the offset low. present is the generation of that offset.
+func (all heads) read(ctx context.Context, q view.Queue, present *generation.Generation, low int64) (head, error) {
+	if known := all[q]; known.generation == present && known.off == low {
+		return known, nil
+	}
+	v, err := q.Reader().Read(ctx, low)
+	if err != nil {
+		return head{}, err
+	}
+	all[q] = head{present, low, v.PhysicalOffset(), record.End(v), v.StoreTimestamp()}
+	return all[q], nil
+}
+
+// showsBelow reports whether readers get a message of a queue that lies below a physical offset.
+func (all heads) showsBelow(ctx context.Context, q view.Queue, physical int64) (bool, error) {
+	present := q.Generation()
+	if point, err := q.TrimPoint(ctx); err != nil || point >= physical {
+		return false, err
+	}
+	low, end, err := q.Bounds(ctx)
+	if err != nil || low == end {
+		return false, err
+	}
+	first, err := all.read(ctx, q, present, low)
+	if record.IsAbsent(err) {
+		boundary, err := q.OffsetAt(ctx, physical)
+		return boundary > low, err
+	}
+	return first.physical < physical, err
+}
+
+// expirySearch finds the leading messages of a queue that are older than a time.
+type expirySearch struct {
+	heads  heads
+	clock  *age.Reading
+	queue  view.Queue
+	before int64 // ms since 1970
+	// isOrdered is set if the store times of the log do not fall.
+	isOrdered bool
+}
+
+// find returns the physical offset after the last of those messages, or 0 if readers get none of them any more. A
+// corrupt message expires with the next intact one.
+func (s expirySearch) find(ctx context.Context) (int64, error) {
+	present := s.queue.Generation()
+	low, end, err := s.queue.Bounds(ctx)
+	if err != nil || low == end {
+		return 0, err
+	}
+	if stays, err := s.headStays(ctx, present, low); stays || err != nil {
+		return 0, err
+	}
+	r := s.queue.Reader()
+	young, point, err := s.findYoung(ctx, r, low, end)
+	if err == nil && point > 0 && !s.clock.IsOlder(point, s.before) { // a store time was wrong
+		point, err = s.findOld(ctx, r, low, young)
+	}
+	if err != nil || present.Ended() {
+		return 0, err
+	}
+	return point, nil
+}
+
+// headStays reports whether the first message is too young. It reads nothing if that was so at the last check.
+func (s expirySearch) headStays(ctx context.Context, present *generation.Generation, low int64) (bool, error) {
+	h, err := s.heads.read(ctx, s.queue, present, low)
+	switch {
+	case record.IsAbsent(err):
+		return false, nil
+	case err != nil:
+		return false, err
+	case age.IsPlainlyYoung(h.time, s.before, s.clock.Now):
+		return true, nil
+	case s.clock.IsOlder(h.end, s.before):
+		return false, nil
+	}
+	h.time = s.clock.TimeAt(h.end)
+	s.heads[s.queue] = h
+	return true, nil
+}
+
+// findYoung returns the first message between two offsets whose own store time keeps it, and the physical offset after
+// the last intact message before that one, or 0.
+//
+// The steps double until one finds such a message, and then halve. So the reads depend on the number of expired
+// messages, not on the length of the queue. If the clock was set back, an old time proves nothing about the messages
+// before it, and each one is read.
+func (s expirySearch) findYoung(ctx context.Context, r *record.Reader, low, end int64) (young, point int64, err error) {
+	grows := s.isOrdered
+	for step := int64(1); low < end && step > 0; {
+		off := min(low+step, end) - 1
+		v, err := r.Read(ctx, off)
+		isAbsent := record.IsAbsent(err)
+		isYoung := err == nil && age.IsPlainlyYoung(v.StoreTimestamp(), s.before, s.clock.Now)
+		switch {
+		case isAbsent && off == low:
+			low++
+		case isAbsent, isYoung:
+			step, grows = (off-low+1)/2, false
+		case err != nil:
+			return 0, 0, err
+		default:
+			low, point = off+1, record.End(v)
+			if grows {
+				step *= 2
+			}
+		}
+	}
+	return low, point, nil
+}
+
+// findOld returns the physical offset after the last message between two offsets whose place is old, or 0.
+func (s expirySearch) findOld(ctx context.Context, r *record.Reader, low, end int64) (point int64, err error) {
+	search := timesearch.Search{Min: low, Max: end, TimeAt: func(off int64) (int64, bool, error) {
+		v, err := r.Read(ctx, off)
+		if record.IsAbsent(err) {
+			return 0, false, nil
+		}
+		if err != nil {
+			return 0, false, err
+		}
+		time := s.clock.TimeAt(record.End(v))
+		if time < s.before {
+			point = max(point, record.End(v))
+		}
+		return time, true, nil
+	}}
+	_, err = search.Lower(s.before, s.before)
+	return point, err
+}

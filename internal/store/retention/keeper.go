@@ -1,0 +1,164 @@
+package retention
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/store/trim"
+	"github.com/warmlog/warmlog/internal/store/view"
+	"github.com/warmlog/warmlog/internal/store/work"
+	"github.com/warmlog/warmlog/message"
+)
+
+// Trims and the ages of topics loosen the tie between a message and its segment. A segment can go before its age,
+// because it has no live record, and stay beyond it, because a topic lives longer. A topic with a live record in the
+// oldest segment is its keeper. A store that uses neither trims nor such ages runs nothing in this file.
+
+// usesTrims reports whether the store has trimmed a queue, or has a topic with an age of its own.
+func (r *run) usesTrims() bool { return len(r.applied.TopicMaxAge) > 0 || r.options.Trims.IsUsed() }
+
+// KeptBy returns a topic with live records in the oldest segment at the last run, or "".
+func (m *Manager) KeptBy() string {
+	if topic := m.keptBy.Load(); topic != nil {
+		return *topic
+	}
+	return ""
+}
+
+// SetSlowestSlave sets the function that returns the lowest end of a connected slave's log, or math.MaxInt64.
+func (m *Manager) SetSlowestSlave(end func() int64) { m.slowestSlave.Store(&end) }
+
+// inspectTopics finds out whether the oldest segment has live records.
+func (r *run) inspectTopics(ctx context.Context, f *findings) (err error) {
+	o := &r.options
+	o.Dispatcher.CatchUp()
+	f.topics = &topics{rewind: o.Dispatcher.LastRewind(), checkpointed: o.Checkpoints.Offset()}
+	if !f.haveAllExpired() {
+		counts := func(topic string) bool { return r.isLiveTopic(topic) && !f.hasExpired(topic) }
+		f.topics.keeper, err = r.findKeeper(ctx, f.oldest.end(), counts)
+		if err == nil && f.topics.keeper == "" && !o.Dispatcher.AllQueuesKnown() {
+			f.topics.keeper, err = r.scanForKeeper(ctx, &f.oldest, counts)
+		}
+	}
+	if err != nil || f.topics.keeper != "" || r.isBeingCopied(f.oldest.end()) {
+		return err
+	}
+	return o.Host.WhileOpen(func() error {
+		f.topics.isUnused = !r.mayHoldKeys(f.oldest.end())
+		return nil
+	})
+}
+
+// isLiveTopic reports whether the messages that a topic shows keep their segment. The keep point of the journal decides
+// instead for its own records, and for those of its holders.
+func (r *run) isLiveTopic(topic string) bool {
+	if !trim.IsSystemTopic(topic) {
+		return true
+	}
+	if topic == trim.MarkTopic {
+		topic = trim.HalfTopic
+	}
+	isHeld := r.options.Work != nil && r.options.Work.IsHeld(topic)
+	return topic != work.JournalTopic && !isHeld
+}
+
+// findKeeper returns a topic that counts, and shows a message below a physical offset, or "". It begins with the queue
+// that it has found last, which usually is the answer again.
+func (r *run) findKeeper(ctx context.Context, below int64, counts func(topic string) bool) (string, error) {
+	queues := r.options.Queues
+	candidates := func(yield func(view.Queue) bool) {
+		if q, ok := queues.Find(r.lastKeeper.Topic, r.lastKeeper.ID); !ok || yield(q) {
+			queues.Each(yield)
+		}
+	}
+	for q := range candidates {
+		if !counts(q.Topic()) {
+			continue
+		}
+		keeps := false
+		err := r.options.Host.WhileOpen(func() error {
+			shows, err := r.heads.showsBelow(ctx, q, below)
+			if err != nil { // the queue may have live records, and the limits of size and disk must still apply
+				r.queuesErr = fmt.Errorf("find the oldest message of %s: %w", q, err)
+			}
+			keeps = shows || err != nil
+			return ctx.Err()
+		})
+		if err != nil {
+			return "", err
+		}
+		if keeps {
+			r.lastKeeper = consumequeue.Named{Topic: q.Topic(), ID: q.ID()}
+			return q.Topic(), nil
+		}
+	}
+	return "", nil
+}
+
+// errFound ends a scan.
+var errFound = errors.New("a live record was found")
+
+// scanForKeeper is findKeeper by the records of a segment. A store that has lost queues may not know of their messages,
+// which a repair can still bring back. It begins with the record that it has found last.
+func (r *run) scanForKeeper(ctx context.Context, e *Expired, counts func(topic string) bool) (string, error) {
+	o := &r.options
+	var keeper string
+	each := func(v *message.View, pos int64) error {
+		if !v.Queued() || !counts(string(v.Topic())) {
+			return nil
+		}
+		if isRemoved, err := o.Queues.IsRemoved(ctx, v); isRemoved || err != nil {
+			return err
+		}
+		keeper, r.lastLive = string(v.Topic()), pos
+		return errFound
+	}
+	starts := []int64{e.From}
+	if r.lastLive > e.From && r.lastLive < e.end() {
+		starts = []int64{r.lastLive, e.From}
+	}
+	for _, from := range starts {
+		err := o.Host.WhileOpen(func() error {
+			return o.Records.Read(ctx, from, e.end(), each, o.Records.FailUnreadable)
+		})
+		switch {
+		case errors.Is(err, errFound):
+			return keeper, nil
+		case errors.Is(err, message.ErrCorrupt): // the limits of size and disk must still apply
+			r.queuesErr = fmt.Errorf("find the messages of lost queues: %w", err)
+			return unknownKeeper, nil
+		case err != nil:
+			return "", err
+		}
+	}
+	return "", nil
+}
+
+// unknownKeeper stands for the topics of a segment that cannot be read. No topic has such a name.
+const unknownKeeper = "(unknown)"
+
+// mayHoldKeys reports whether the records before a physical offset may be within the window of deduplication.
+func (r *run) mayHoldKeys(end int64) bool {
+	window := r.options.Timeline.KeyWindow()
+	return window > 0 && r.clock.TimeAt(end) > r.clock.Now-window.Milliseconds()
+}
+
+// isBeingCopied reports whether a connected slave lacks records below a physical offset. Without them it would have to
+// start over.
+func (r *run) isBeingCopied(end int64) bool {
+	slowest := r.slowestSlave.Load()
+	return slowest != nil && r.options.Host.IsMaster() && (*slowest)() < end
+}
+
+// keptBy returns the topic that keeps the oldest segment, or "". f may be nil.
+func (f *findings) keptBy() string {
+	switch {
+	case f == nil || f.topics == nil:
+		return ""
+	case f.topics.keeper == "" && f.journal != nil && f.journal.keeps(f.oldest.end()):
+		return work.JournalTopic
+	}
+	return f.topics.keeper
+}

@@ -1,0 +1,110 @@
+// Package view decides what the readers of a store see. Pulls, iterators, searches, lags, work queues, retention and
+// tools ask it where a queue begins and ends, in which generation, and whether a record is removed.
+//
+// A record of the log is a visible message unless it is one of these:
+//
+//   - hidden: above the high watermark, and so in no queue (package dispatch)
+//   - deleted: below a tombstone of its queue (package tombstone)
+//   - trimmed: below the trim point of its queue, which the age of a topic raises, too (package trim)
+//   - expired with its segment: below the beginning of the log
+//   - corrupt, and not repaired (package record)
+//
+// Invariant: no caller gets the bounds of a queue without its trim point. The package has no state and no lock.
+package view
+
+import (
+	"context"
+	"iter"
+
+	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/topicwatch"
+	"github.com/warmlog/warmlog/internal/store/dispatch"
+	"github.com/warmlog/warmlog/internal/store/record"
+	"github.com/warmlog/warmlog/internal/store/tombstone"
+	"github.com/warmlog/warmlog/internal/store/trim"
+	"github.com/warmlog/warmlog/message"
+)
+
+// Options are the owners of the facts that a view combines.
+type Options struct {
+	Dispatcher *dispatch.Dispatcher
+	Tombstones *tombstone.Table
+	Trims      *trim.Table
+	Records    *record.Source
+	Watchers   *topicwatch.Topics
+	ReadOnly   bool // another process may write the store
+	// NextOffset implements [Queue.NextOffset].
+	NextOffset func(*consumequeue.Queue) int64
+}
+
+// Queues are the queues of a store as its readers see them. The methods may be called concurrently. None of them
+// dispatches: a caller that must see the last append does that first.
+type Queues struct {
+	table   *consumequeue.Table
+	log     *commitlog.Log
+	options Options
+}
+
+// New returns the view of a store.
+func New(o Options) *Queues {
+	return &Queues{table: o.Dispatcher.Queues(), log: o.Records.Log, options: o}
+}
+
+// Find returns a queue, if the store has it. It takes no lock.
+func (all *Queues) Find(topic string, id int32) (q Queue, ok bool) {
+	raw := all.table.Get(topic, id)
+	return Queue{raw, all}, raw != nil
+}
+
+// Lookup is Find for which a deleted queue is empty until its tombstone expires.
+func (all *Queues) Lookup(topic string, id int32) (q Queue, ok bool) {
+	raw := all.options.Dispatcher.LookupQueue(topic, id)
+	return Queue{raw, all}, raw != nil
+}
+
+// Each yields the queues that have a directory or a message, in any order.
+func (all *Queues) Each(yield func(Queue) bool) {
+	for raw := range all.table.Each {
+		if raw.Exists() && !yield(Queue{raw, all}) {
+			return
+		}
+	}
+}
+
+// IDs returns the sorted ids of those queues of a topic that Each yields.
+func (all *Queues) IDs(topic string) []int32 { return all.table.IDs(topic) }
+
+// IsRemoved reports whether a record was deleted, trimmed or has expired, although the caller could read it.
+func (all *Queues) IsRemoved(ctx context.Context, v *message.View) (bool, error) {
+	o := &all.options
+	// A tombstone beyond the log can be that of a deletion under way. The writer saves its position before it appends
+	// to the queue again.
+	if o.ReadOnly && o.Tombstones.IsDeleted(v.Topic(), v.QueueID(), all.log.Max()) {
+		o.Dispatcher.Synchronize(ctx)
+	}
+	if o.Tombstones.IsDeleted(v.Topic(), v.QueueID(), v.PhysicalOffset()) {
+		return true, nil
+	}
+	below, err := o.Trims.Below(ctx, string(v.Topic()), v.QueueID())
+	return v.PhysicalOffset() < below, err
+}
+
+// DeletedBelow returns the physical offset of the last deletion of a queue, or 0.
+func (all *Queues) DeletedBelow(topic string, id int32) int64 {
+	return all.options.Tombstones.Below(topic, id)
+}
+
+// Tombstones returns the present tombstones, at a cost that does not depend on their number.
+func (all *Queues) Tombstones() *tombstone.Set { return all.options.Tombstones.Set() }
+
+// Hidden yields the intact records from a physical offset to the end of a writable log, whatever the high watermark is,
+// and the error that ends them. A record is valid until the next one.
+func (all *Queues) Hidden(ctx context.Context, from int64) iter.Seq2[*message.View, error] {
+	return all.options.Dispatcher.Hidden(ctx, from)
+}
+
+// Watch tells a watcher of the changes in the queues of a topic, until the caller calls remove.
+func (all *Queues) Watch(topic string, w *topicwatch.Watcher) (remove func()) {
+	return all.options.Watchers.Add(topic, w)
+}

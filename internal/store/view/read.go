@@ -1,0 +1,99 @@
+package view
+
+import (
+	"context"
+	"errors"
+	"iter"
+
+	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/timesearch"
+	"github.com/warmlog/warmlog/internal/store/record"
+	"github.com/warmlog/warmlog/message"
+)
+
+// Messages is warmlog.Store.Messages.
+func (q Queue) Messages(ctx context.Context, from int64) iter.Seq2[*message.View, error] {
+	return func(yield func(*message.View, error) bool) {
+		began := q.Generation()
+		low, end, err := q.Bounds(ctx)
+		if err != nil {
+			yield(nil, err)
+			return
+		}
+		r := q.all.options.Records.Stream(q.raw, end)
+		for off := max(from, low); off < end; off++ {
+			v, err := q.readUntrimmed(ctx, r, off)
+			if off >= began.Rewind(end) {
+				return
+			}
+			if record.HasLeft(err) {
+				var present int64
+				if low, present, err = q.Bounds(ctx); err == nil {
+					off, end = max(off, low-1), min(end, present)
+					continue
+				}
+			}
+			var corruption *message.CorruptionError
+			isFatal := err != nil && !errors.As(err, &corruption)
+			if !yield(v, err) || isFatal {
+				return
+			}
+		}
+	}
+}
+
+// readUntrimmed is [record.Reader.Read] that notices a trim since the caller has asked for the bounds.
+func (q Queue) readUntrimmed(ctx context.Context, r *record.Reader, off int64) (*message.View, error) {
+	v, err := r.Read(ctx, off)
+	if err != nil {
+		return nil, err
+	}
+	switch below, err := q.TrimPoint(ctx); {
+	case err != nil:
+		return nil, err
+	case v.PhysicalOffset() < below:
+		return nil, commitlog.ErrGone
+	}
+	return v, nil
+}
+
+// Locate is warmlog.Store.Locate.
+func (q Queue) Locate(ctx context.Context, off int64) (physical, stored int64, err error) {
+	for r := q.Reader(); ; off++ {
+		low, end, err := q.Bounds(ctx)
+		if off = max(off, low); err != nil || off >= end {
+			return q.all.log.Max(), 0, err
+		}
+		switch v, err := r.Header(ctx, off); {
+		case err == nil:
+			return v.PhysicalOffset(), v.StoreTimestamp(), nil
+		case !record.HasLeft(err):
+			return 0, 0, err
+		}
+	}
+}
+
+// OffsetByTime is warmlog.Store.OffsetByTime. It ignores a record whose store time may be corrupt.
+func (q Queue) OffsetByTime(ctx context.Context, t int64, bound consumequeue.Bound) (int64, error) {
+	low, end, err := q.Bounds(ctx)
+	if err != nil {
+		return 0, err
+	}
+	r := q.Reader()
+	search := timesearch.Search{Min: low, Max: end, TimeAt: func(off int64) (int64, bool, error) {
+		switch v, err := r.Header(ctx, off); {
+		case err == nil:
+			return v.StoreTimestamp(), true, nil
+		case record.IsAbsent(err) && !r.IsInUnreadableFile(err):
+			return 0, false, nil
+		default:
+			return 0, false, err
+		}
+	}}
+	disorder := q.all.options.Dispatcher.Disorder()
+	if bound == consumequeue.Lower {
+		return search.Lower(t, disorder.Before(t))
+	}
+	return search.Upper(t, disorder.After(t))
+}
