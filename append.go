@@ -158,9 +158,9 @@ func (s *Store) tryWrite(ctx context.Context, b *appendBatch, buffered bool, ms 
 	if err := s.admitBytes(ctx, b, ms); err != nil {
 		return err
 	}
-	from := 0
+	from, usesHeadroom := 0, s.work.MayUseHeadroom(b.class.Origin, int64(len(b.buf)))
 	for i, q := range b.queues { // the buffer does not move any more
-		p := commitlog.Record{Data: b.buf[from:b.ends[i]], UsesHeadroom: b.priority == Compacting, Continues: true}
+		p := commitlog.Record{Data: b.buf[from:b.ends[i]], UsesHeadroom: usesHeadroom, Continues: true}
 		if q != nil {
 			p.Queue = q.Next()
 		}
@@ -239,7 +239,7 @@ func (s *Store) putRecords(ctx context.Context, b *appendBatch, put putFunc, now
 
 // encode adds the record of a message to a batch.
 func (s *Store) encode(ctx context.Context, b *appendBatch, m *message.Message, now int64) error {
-	if b.class.Origin != work.New && m != nil {
+	if b.rule().IgnoresMaxBody && m != nil {
 		m = work.Fit(m, s.options.RecordCRC)
 	}
 	if err := m.Validate(s.options.RecordCRC); err != nil {

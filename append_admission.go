@@ -15,10 +15,11 @@ import (
 
 // admission selects the limits that apply to an append.
 type admission struct {
-	priority  Priority
 	class     work.Class
 	submitted bool // by Replica.Submit
 }
+
+func (a *admission) rule() *work.Rule { return a.class.Origin.Rule() }
 
 // admit returns an error if the store takes no append now. It sets the replicas of the batch.
 func (s *Store) admit(b *appendBatch) error {
@@ -31,7 +32,10 @@ func (s *Store) admit(b *appendBatch) error {
 	if s.Role() != getmessage.Master {
 		return parts.Of(s).RefuseAsSlave(fmt.Errorf("%w: the store is a slave", ErrRole))
 	}
-	if err := s.health.CheckWritable(); err != nil && (b.priority == Ordinary || s.health.Failure() != nil) {
+	if err := s.health.Failure(); err != nil {
+		return err
+	}
+	if err := s.health.CheckWritable(); err != nil && !b.rule().IgnoresRefuseAbove {
 		return err
 	}
 	return s.busy()
@@ -50,8 +54,8 @@ func (s *Store) admitMessage(b *appendBatch, m *message.Message) error {
 	if n <= s.options.MaxBody {
 		return nil
 	}
-	// The limit may have been higher when a waiting message was accepted.
-	if b.priority != Ordinary && (m.Topic == JournalTopic || b.class.Origin != work.New) {
+	isOwnRecord := m.Topic == JournalTopic && b.rule().IgnoresRefuseAbove
+	if isOwnRecord || b.rule().IgnoresMaxBody {
 		return nil
 	}
 	return fmt.Errorf("%w: body has %d bytes, limit %d: see --max-message-size (Options.MaxBody)",
@@ -60,13 +64,10 @@ func (s *Store) admitMessage(b *appendBatch, m *message.Message) error {
 
 // admitBytes returns an error if the encoded messages need disk space that is set aside for accepted work.
 func (s *Store) admitBytes(ctx context.Context, b *appendBatch, ms []*message.Message) error {
-	if b.priority != Ordinary {
-		return nil
-	}
 	if err := s.admitHeld(b, ms); err != nil {
 		return err
 	}
-	a := work.Append{Sender: work.Producer, Messages: ms, Bytes: int64(len(b.buf))}
+	a := work.Append{Origin: b.class.Origin, Messages: ms, Bytes: int64(len(b.buf))}
 	if err := s.work.Admit(ctx, a); err != nil {
 		return fmt.Errorf("append to %s/%d: %w", ms[0].Topic, ms[0].QueueID, err)
 	}
@@ -77,10 +78,10 @@ func (s *Store) admitBytes(ctx context.Context, b *appendBatch, ms []*message.Me
 // its delivery, in bytes.
 const heldReserve = 1024
 
-// admitHeld returns an error if an encoded message waits for a delivery that would not fit into a segment.
+// admitHeld returns an error if a new, encoded message waits for a delivery that would not fit into a segment.
 func (s *Store) admitHeld(b *appendBatch, ms []*message.Message) error {
 	limit := int(s.log.SegmentSize()) - heldReserve
-	if len(b.buf) <= limit {
+	if len(b.buf) <= limit || b.class.Origin != work.New {
 		return nil
 	}
 	from := 0

@@ -16,10 +16,21 @@ import (
 type Priority uint8
 
 const (
-	Ordinary   Priority = iota
-	Urgent              // ignores Retention.RefuseAbove, and in JournalTopic also Options.MaxBody
-	Compacting          // like Urgent, and may use the space of SetHeadroom
+	// Ordinary appends are subject to all limits.
+	Ordinary = Priority(work.New)
+	// Urgent appends ignore Retention.RefuseAbove, and in JournalTopic also Options.MaxBody.
+	Urgent = Priority(work.Urgent)
+	// Compacting appends are like Urgent ones, and may use the space of [Replica.SetHeadroom].
+	Compacting = Priority(work.Releasing)
 )
+
+// origin returns the row of package work that a priority names. An unknown priority counts as Urgent.
+func (p Priority) origin() work.Origin {
+	if p > Compacting {
+		return work.Urgent
+	}
+	return work.Origin(p)
+}
 
 // Submit is [Store.AppendAll] in two steps, for a caller that orders its appends with a lock. After an error other
 // than [ErrFailed] nothing was written. wait waits for durability and replicas. Both fail with [ErrRole] in another
@@ -32,8 +43,8 @@ func (r Replica) Submit(ctx context.Context, term int64, p Priority, ms ...*mess
 	return at, func(ctx context.Context) error { return waitAs(ctx, work.Class{}) }, nil
 }
 
-// SubmitAs is [Replica.Submit] for the packages of this module, which can name a class of writes. wait takes the class
-// of its own caller, who may only depend on the write.
+// SubmitAs is [Replica.Submit] for the packages of this module, which can name a class of writes. p applies only if
+// the class has the origin work.New. wait takes the class of its own caller, who may only depend on the write.
 func (r Replica) SubmitAs(
 	ctx context.Context, class work.Class, term int64, p Priority, ms ...*message.Message,
 ) (at []Appended, wait func(context.Context, work.Class) error, err error) {
@@ -46,9 +57,12 @@ func (r Replica) SubmitAs(
 	if len(ms) == 0 {
 		return nil, nil, fmt.Errorf("%w: no messages", ErrInvalid)
 	}
+	if class.Origin == work.New {
+		class.Origin = p.origin()
+	}
 	b := batches.Get().(*appendBatch)
 	defer b.giveBack()
-	b.admission = admission{priority: p, class: class, submitted: true}
+	b.admission = admission{class: class, submitted: true}
 	err = r.whileEntered(func() error {
 		if err := fenced(); err != nil {
 			return err

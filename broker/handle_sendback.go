@@ -9,7 +9,6 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/broker/config"
-	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication"
@@ -85,7 +84,7 @@ func (b *Broker) sendBack(r *remoting.Request, _ *remoting.Command) error {
 	}
 	m.ReconsumeTimes = times + 1
 	b.scheduler.Delay(m)
-	err = b.appendReturned(m, int64(v.Size()))
+	err = b.appendReturned(m)
 	if errors.Is(err, warmlog.ErrInvalid) {
 		err = b.appendNotice(m, group, &v)
 	}
@@ -112,20 +111,16 @@ func (b *Broker) appendNotice(m *message.Message, group string, original *messag
 	if !b.hasSegmentRoom(m, 0) {
 		*m = *notice
 	}
-	return b.appendReturned(m, int64(len(m.Body)+work.PropertyBytes(m)))
+	return b.appendReturned(m)
 }
 
-// appendReturned appends a message that a consumer has sent back, whose record has about a size. The consumer cannot
-// commit its progress before that, and a full disk may wait for that progress. So Retention.RefuseAbove does not apply,
-// and the message may use the disk space that producers leave to consumers.
-func (b *Broker) appendReturned(m *message.Message, size int64) error {
+// appendReturned appends a message that a consumer has sent back. The consumer cannot commit its progress before
+// that, and a full disk may wait for that progress. So Retention.RefuseAbove does not apply, and the message may use
+// the disk space that producers leave to consumers.
+func (b *Broker) appendReturned(m *message.Message) error {
 	ctx, class := b.ctx, work.Class{Origin: work.Accepted}
-	request := work.Append{Sender: work.Consumer, Messages: []*message.Message{m}, Bytes: size}
-	if err := parts.Of(b.store).Work.Admit(ctx, request); err != nil {
-		return err
-	}
 	replica := b.store.Replica()
-	_, wait, err := replica.SubmitAs(ctx, class, replica.Term(), warmlog.Urgent, m)
+	_, wait, err := replica.SubmitAs(ctx, class, replica.Term(), warmlog.Ordinary, m)
 	if err != nil {
 		return err
 	}

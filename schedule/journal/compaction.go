@@ -40,15 +40,15 @@ type compaction struct {
 func (s *State) snapshot(ctx context.Context, class work.Class) error {
 	defer func(was bool) { s.compacting = was }(s.compacting)
 	s.compacting = true
-	from := s.fundOf(class.Origin, false, nil)
-	_, first, err := s.append(ctx, class, from, s.head, nil, nil)
+	class.Origin = s.originOf(class.Origin, false, nil)
+	_, first, err := s.append(ctx, class, s.head, nil, nil)
 	if err != nil {
 		return err
 	}
 	var changes []Change
 	flush := func(keep int) error {
 		for len(changes) > keep {
-			n, _, err := s.append(ctx, class, from, s.head, nil, changes)
+			n, _, err := s.append(ctx, class, s.head, nil, changes)
 			if err != nil {
 				return err
 			}
@@ -85,7 +85,7 @@ func (s *State) advance(ctx context.Context, class work.Class, start, physical i
 			}
 		}
 	}
-	_, _, err := s.append(ctx, class, s.fundOf(class.Origin, false, nil), h, nil, nil)
+	_, _, err := s.append(ctx, class.WithOrigin(s.originOf(class.Origin, false, nil)), h, nil, nil)
 	s.keepHeadroom()
 	return err
 }
@@ -96,7 +96,7 @@ func (s *State) hold(ctx context.Context, physical int64) error {
 	var err error
 	if h := s.head; physical < h.Floor {
 		h.Floor = physical
-		_, _, err = s.append(ctx, work.Class{Origin: work.Freeing}, headroom, h, nil, nil)
+		_, _, err = s.append(ctx, work.Class{Origin: work.Freeing}, h, nil, nil)
 	}
 	s.keepHeadroom()
 	return err
@@ -146,7 +146,7 @@ func (j *Journal) compact(ctx context.Context, below int64, forced bool) error {
 	var floor int64
 	err := j.DoAs(ctx, class, func(s *State) error {
 		if below > 0 { // after a crash, groups would otherwise report the messages of the segment as lost
-			_ = s.saveAll(ctx, class, saves) // a full disk must be freed nevertheless
+			_ = s.saveAll(ctx, work.Saving) // a full disk must be freed nevertheless
 		}
 		floor = s.head.Floor
 		below = s.target(below, forced, j.parts.Appender.End())

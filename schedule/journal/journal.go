@@ -187,7 +187,7 @@ func (j *Journal) DoAs(ctx context.Context, class work.Class, f func(*State) err
 	if err := s.followClock(ctx, j.store.Now()); err != nil {
 		return fmt.Errorf("correct due times after a step of the clock: %w", err)
 	}
-	s.saveIfDue(ctx, class)
+	s.saveIfDue(ctx)
 	if s.changes > 2*s.rows+minReplay {
 		// Writes of f report the cause of a failure. Trying again at once would fill the log with incomplete snapshots.
 		_, s.changes = s.snapshot(ctx, class.WithOrigin(work.Accepted)), s.rows

@@ -22,11 +22,11 @@ const (
 )
 
 // saveIfDue saves the changes that are in memory only, if their cause may have ended.
-func (s *State) saveIfDue(ctx context.Context, class work.Class) {
+func (s *State) saveIfDue(ctx context.Context) {
 	u := &s.unsaved
 	if u.refusal == nil {
 		if len(u.tables) > 0 && s.j.parts.ReplicasRefusal() == nil {
-			_ = s.saveAll(ctx, class, margin) // the next call tries again
+			_ = s.saveAll(ctx, work.Progress) // the next call tries again
 		}
 		return
 	}
@@ -35,8 +35,8 @@ func (s *State) saveIfDue(ctx context.Context, class work.Class) {
 		return
 	}
 	u.retryAt = now.Add(retryPause)
-	if s.saveAll(ctx, class, margin) != nil && now.After(u.headroomAt) {
-		if s.saveAll(ctx, class, saves) != nil {
+	if s.saveAll(ctx, work.Progress) != nil && now.After(u.headroomAt) {
+		if s.saveAll(ctx, work.Saving) != nil {
 			u.postponeHeadroom()
 		}
 	}
@@ -53,14 +53,14 @@ func (s *State) saveAtClose() {
 		return
 	}
 	s.dropDeleted()
-	if err := s.saveAll(context.Background(), work.Class{}, saves); err != nil {
+	if err := s.saveAll(context.Background(), work.Saving); err != nil {
 		s.j.logger.Warn("cannot save leases and acknowledgements; their messages will be repeated", "error", err)
 	}
 }
 
 // saveAll saves all changes that are in memory only.
-func (s *State) saveAll(ctx context.Context, class work.Class, from fund) error {
-	err := s.save(ctx, class, from, slices.Collect(maps.Keys(s.unsaved.tables)))
+func (s *State) saveAll(ctx context.Context, origin work.Origin) error {
+	err := s.save(ctx, origin, slices.Collect(maps.Keys(s.unsaved.tables)))
 	if err == nil {
 		s.setRefusal(nil)
 	}
@@ -70,7 +70,7 @@ func (s *State) saveAll(ctx context.Context, class work.Class, from fund) error 
 // saveBefore saves the queues of changes, unless the record of the changes is right without that. A cursor that is in
 // memory only stands for leases that the log lacks: a later one would skip their messages, and a forwarded message
 // would be repeated.
-func (s *State) saveBefore(ctx context.Context, class work.Class, from fund, changes []Change) error {
+func (s *State) saveBefore(ctx context.Context, origin work.Origin, changes []Change) error {
 	if len(s.unsaved.tables) == 0 {
 		return nil
 	}
@@ -81,21 +81,24 @@ func (s *State) saveBefore(ctx context.Context, class work.Class, from fund, cha
 			keys = append(keys, c.Key, c.Key.as(Cursors), c.Key.as(Leases), c.Key.as(Completed))
 		}
 	}
-	return s.save(ctx, class, min(from, saves), keys)
+	if origin == work.Releasing || origin == work.Freeing { // the save itself frees nothing
+		origin = work.Saving
+	}
+	return s.save(ctx, origin, keys)
 }
 
 // save writes the unsaved rows of tables, which include all tables of their queues. Each record leaves a state in the
 // log that skips no message, so a save may stop anywhere.
-func (s *State) save(ctx context.Context, class work.Class, from fund, keys []Key) error {
+func (s *State) save(ctx context.Context, origin work.Origin, keys []Key) error {
 	defer s.keepHeadroom()
-	class.ReplicasOptional = true
+	class := work.Class{Origin: origin, ReplicasOptional: true}
 	var record []Change
 	bytes := headerSize
 	flush := func() error {
 		if len(record) == 0 {
 			return nil
 		}
-		if _, _, err := s.append(ctx, class, from, s.head, nil, record); err != nil {
+		if _, _, err := s.append(ctx, class, s.head, nil, record); err != nil {
 			return err
 		}
 		for _, c := range record {

@@ -1,12 +1,6 @@
 package journal
 
-import (
-	"context"
-
-	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/store/work"
-	"github.com/warmlog/warmlog/message"
-)
+import "github.com/warmlog/warmlog/internal/store/work"
 
 const (
 	// rowBytes and recordBytes estimate the size of a row in a snapshot, and of a journal record with one change.
@@ -43,22 +37,9 @@ func (s *State) keepHeadroom() {
 	s.j.ledger.SetRows(rows)
 }
 
-// fund is the disk space that a write may use.
-type fund uint8
-
-const (
-	newWork    fund = iota // the space of producers, up to Retention.RefuseAbove
-	spare                  // the same without that limit
-	margin                 // the margin that producers leave to consumers
-	lastMargin             // the margin that consumers leave
-	setAside               // the space that the ledger counts for deliveries
-	saves                  // the part of the headroom for the progress that is in memory only
-	headroom               // the space that the log keeps allocated
-)
-
-// fundOf decides which disk space a write may use. Only writes that finish work may use space that is set aside, so
-// that no sequence of calls can exhaust it.
-func (s *State) fundOf(origin work.Origin, hasMessage bool, changes []Change) fund {
+// originOf returns the origin of a write, from that which its caller has named and from its changes. Only writes that
+// finish work may use space that is set aside, so that no sequence of calls can exhaust it.
+func (s *State) originOf(named work.Origin, hasMessage bool, changes []Change) work.Origin {
 	var attaches, delivers, frees, seeks, advances bool
 	for _, c := range changes {
 		switch k := c.Key; {
@@ -75,59 +56,24 @@ func (s *State) fundOf(origin work.Origin, hasMessage bool, changes []Change) fu
 			advances = !exists || c.Row.Value > old.Value
 		}
 	}
+	releases := frees || seeks && advances
 	switch {
-	case origin == work.Freeing:
-		return headroom
+	case named == work.Freeing:
+		return named
 	case s.compacting: // it only shortens replays, or the log of slaves
-		return spare
-	case attaches && origin == work.New:
-		return newWork
+		return work.Copy
+	case attaches && named == work.New:
+		return named
 	case attaches:
-		return spare
-	case delivers || origin == work.Owed:
-		return setAside
-	case origin == work.Last:
-		return lastMargin
-	case !hasMessage && (frees || seeks && advances):
-		return headroom
+		return work.Copy
+	case delivers:
+		return work.Owed
+	case named == work.Owed, named == work.Last:
+		return named
+	case releases && !hasMessage:
+		return work.Releasing
+	case named == work.New:
+		return work.Progress
 	}
-	return margin
-}
-
-// admit asks the ledger for the disk space of a record and its messages, and returns the priority of their append. The
-// store itself asks for new work.
-func (s *State) admit(ctx context.Context, from fund, all []*message.Message) (warmlog.Priority, error) {
-	a := work.Append{Bytes: s.sizeOf(all)}
-	switch from {
-	case newWork:
-		return warmlog.Ordinary, nil
-	case headroom:
-		return warmlog.Compacting, nil
-	case setAside:
-		if s.j.ledger.MayDeliverFromHeadroom(a.Bytes) {
-			return warmlog.Compacting, nil
-		}
-		return warmlog.Urgent, nil
-	case saves:
-		a.Sender = work.Saver
-		return warmlog.Compacting, s.j.ledger.Admit(ctx, a)
-	case spare:
-		a.Sender = work.Copier
-	case margin:
-		a.Sender, a.Messages = work.Consumer, all[1:]
-	case lastMargin:
-		a.Sender = work.Finisher
-	}
-	return warmlog.Urgent, s.j.ledger.Admit(ctx, a)
-}
-
-// sizeOf estimates the size of the records of messages, in bytes.
-func (s *State) sizeOf(all []*message.Message) (bytes int64) {
-	for _, m := range all {
-		bytes += s.j.costs.Record + int64(len(m.Body)+len(m.Topic)+len(m.Tags)+len(m.Keys)+len(m.UniqueKey))
-		for _, p := range m.Properties {
-			bytes += int64(len(p.Name) + len(p.Value) + 2)
-		}
-	}
-	return bytes
+	return named
 }

@@ -78,7 +78,7 @@ func (s *State) loggedRows(yield func(Key, Row) bool) {
 // needsNoRecord reports whether changes stay in memory without an attempt to write them: the last attempt has found no
 // space, or they only delete rows that the log lacks.
 func (s *State) needsNoRecord(class work.Class, changes []Change) bool {
-	if len(changes) == 0 || len(s.unsaved.tables) == 0 || class.Origin != work.Repeatable {
+	if len(changes) == 0 || len(s.unsaved.tables) == 0 || !class.Origin.Rule().StaysInMemory {
 		return false
 	}
 	return s.unsaved.refusal != nil || !slices.ContainsFunc(changes, func(c Change) bool {
@@ -90,7 +90,7 @@ func (s *State) needsNoRecord(class work.Class, changes []Change) bool {
 // keepInMemory applies changes that the store has refused, or returns why they must not take effect.
 func (s *State) keepInMemory(class work.Class, refusal error, changes []Change) error {
 	switch {
-	case errors.Is(refusal, warmlog.ErrNoSpace) && class.Origin == work.Repeatable:
+	case errors.Is(refusal, warmlog.ErrNoSpace) && class.Origin.Rule().StaysInMemory:
 		err := s.applyInMemory(changes)
 		if err == nil {
 			s.setRefusal(refusal)

@@ -38,13 +38,13 @@ func (s *State) WriteAllAs(
 	if m == nil && s.needsNoRecord(class, changes) {
 		return s.applyInMemory(changes)
 	}
-	from := s.fundOf(class.Origin, m != nil, changes)
+	classified := class.WithOrigin(s.originOf(class.Origin, m != nil, changes))
 	for len(changes) > 0 {
 		var n int
 		var last warmlog.Appended
-		err := s.saveBefore(ctx, class, from, changes)
+		err := s.saveBefore(ctx, classified.Origin, changes)
 		if err == nil {
-			n, last, err = s.append(ctx, class, from, s.head, m, changes, more...)
+			n, last, err = s.append(ctx, classified, s.head, m, changes, more...)
 		}
 		if err != nil && m == nil {
 			return s.keepInMemory(class, err, changes)
@@ -78,8 +78,7 @@ func (s *State) maxRecordBytes() int { return 2*maxKeyBytes + s.MaxChanges()*max
 // append writes one record without applying it. It returns the number of its changes, and the place of m or else its
 // own.
 func (s *State) append(
-	ctx context.Context, class work.Class, from fund, h header,
-	m *message.Message, changes []Change, more ...*message.Message,
+	ctx context.Context, class work.Class, h header, m *message.Message, changes []Change, more ...*message.Message,
 ) (int, warmlog.Appended, error) {
 	record := &message.Message{Topic: warmlog.JournalTopic, QueueID: changeQueue}
 	all := []*message.Message{record}
@@ -100,12 +99,13 @@ func (s *State) append(
 	var n int
 	s.buf, n = encode(s.buf[:0], h, changes, limit)
 	record.Body = s.buf
-	at, wait, err := s.submit(ctx, class, from, all, changes[:n])
+	at, wait, err := s.submit(ctx, class, all, changes[:n])
 	if err != nil {
 		return 0, warmlog.Appended{}, err
 	}
 	s.head, s.wait = h, wait
-	if from == margin {
+	switch class.Origin {
+	case work.Progress, work.Accepted, work.Repeatable: // groups have space again
 		s.unsaved.pause = 0
 	}
 	s.clock.written = at[0].StoreTimestamp
@@ -117,29 +117,24 @@ func (s *State) append(
 
 // submit appends a record with its messages, if the disk space that they may use suffices.
 func (s *State) submit(
-	ctx context.Context, class work.Class, from fund, all []*message.Message, changes []Change,
+	ctx context.Context, class work.Class, all []*message.Message, changes []Change,
 ) ([]warmlog.Appended, func(context.Context, work.Class) error, error) {
 	store := s.j.store
-	priority, err := s.admit(ctx, from, all)
-	if err != nil {
-		return nil, nil, err
-	}
 	if s.needsReplicas(len(all) > 1, changes) {
 		class.ReplicasOptional = false
 	}
-	at, wait, err := store.SubmitAs(ctx, class, s.term, priority, all...)
-	if from == setAside && priority == warmlog.Urgent && errors.Is(err, warmlog.ErrNoSpace) {
-		// Holders may have delivered messages since the last count.
-		if _, failed := s.j.ledger.Recount(ctx); failed == nil && s.j.ledger.MayDeliverFromHeadroom(s.sizeOf(all)) {
-			at, wait, err = store.SubmitAs(ctx, class, s.term, warmlog.Compacting, all...)
+	at, wait, err := store.SubmitAs(ctx, class, s.term, warmlog.Ordinary, all...)
+	if class.Origin == work.Owed && errors.Is(err, warmlog.ErrNoSpace) {
+		// Holders may have delivered messages since the last count, so that the headroom covers the rest.
+		if _, failed := s.j.ledger.Recount(ctx); failed == nil {
+			at, wait, err = store.SubmitAs(ctx, class, s.term, warmlog.Ordinary, all...)
 		}
 	}
-	// Copies can exceed Options.MaxUnsynced.
-	for (from == spare || from == saves || class.Origin == work.Freeing) && errors.Is(err, warmlog.ErrBusy) {
+	for class.Origin.Rule().AwaitsSync && errors.Is(err, warmlog.ErrBusy) {
 		if err := store.Flush(ctx, math.MaxInt64); err != nil {
 			return nil, nil, err
 		}
-		at, wait, err = store.SubmitAs(ctx, class, s.term, priority, all...)
+		at, wait, err = store.SubmitAs(ctx, class, s.term, warmlog.Ordinary, all...)
 	}
 	return at, wait, err
 }

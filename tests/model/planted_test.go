@@ -64,12 +64,15 @@ var plantedBugs = []plantedBug{
 	}},
 	{name: "refuse producers early", seed: 114, needsDisk: true, edit: planted.Edit{
 		File: "internal/store/work/room.go",
-		Old:  "	return free - left\n",
-		New: `if planted("refuse producers early") {
-				left += s.all / 3
-			}
-			return free - left
-			`,
+		Old:  "s.headroom - s.leftByProducers() }",
+		New: `s.headroom - s.leftByProducers() - early(s) }
+
+			func early(s space) int64 {
+				if planted("refuse producers early") {
+					return s.all / 3
+				}
+				return 0
+			}`,
 	}},
 	{name: "never spend the reserve", seed: 374, needsDisk: true, edit: planted.Edit{
 		File: "internal/files/reserve/reserve.go",

@@ -20,11 +20,11 @@ const (
 	formerMasterPause = 5 * time.Minute
 )
 
-// Append describes an append whose disk space is not set aside.
+// Append describes an append.
 type Append struct {
-	Sender   Sender
-	Messages []*message.Message // may lack the records of the journal
-	Bytes    int64              // of all records
+	Origin   Origin
+	Messages []*message.Message
+	Bytes    int64 // of all records
 }
 
 // refusal is the last refusal of a producer.
@@ -38,9 +38,11 @@ type refusal struct {
 // Invalidate makes the next append measure the disk, which other processes may have filled.
 func (l *Ledger) Invalidate() { l.allowance.Store(0) }
 
-// Admit returns commitlog.ErrNoSpace if an append, with the work that it adds, needs space that is set aside.
+// Admit returns commitlog.ErrNoSpace if an append, with the work that it adds, needs more than the room of its
+// origin. The caller has entered the store's gate.
 func (l *Ledger) Admit(ctx context.Context, a Append) error {
-	if l.journal.Load() == nil && l.inherited.Load() == 0 {
+	owesNothing := l.journal.Load() == nil && l.inherited.Load() == 0
+	if owesNothing || a.Origin.Rule().room == nil {
 		return nil
 	}
 	bytes, waiting := l.charge(a)
@@ -48,8 +50,8 @@ func (l *Ledger) Admit(ctx context.Context, a Append) error {
 	if left >= 0 && (waiting == 0 || left >= l.allowanceOfOthers.Load()) {
 		return nil
 	}
-	err := l.admitMeasured(ctx, a.Sender, bytes+waiting, waiting)
-	if a.Sender == Producer {
+	err := l.admitMeasured(ctx, a.Origin, bytes+waiting, waiting)
+	if a.Origin == New {
 		l.report()
 	}
 	return err
@@ -60,7 +62,7 @@ func (l *Ledger) charge(a Append) (bytes, waiting int64) {
 	costs, segment := l.options.Costs, l.options.Log.SegmentSize()
 	var timers, held int64
 	for _, m := range a.Messages {
-		if m.Topic == JournalTopic {
+		if m.Topic == JournalTopic && a.Origin == New { // other origins only append work that is counted already
 			timers = 1 // an append has at most one
 		} else if l.IsHeld(m.Topic) {
 			held++
@@ -77,7 +79,7 @@ func (l *Ledger) charge(a Append) (bytes, waiting int64) {
 
 // admitMeasured is Admit without an allowance, for a number of bytes that includes the added debt. It grants the next
 // allowance.
-func (l *Ledger) admitMeasured(ctx context.Context, sender Sender, bytes, added int64) error {
+func (l *Ledger) admitMeasured(ctx context.Context, origin Origin, bytes, added int64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.Invalidate()
@@ -85,24 +87,26 @@ func (l *Ledger) admitMeasured(ctx context.Context, sender Sender, bytes, added 
 	if err != nil {
 		return fmt.Errorf("measure the space for accepted work: %w", err)
 	}
-	if sender == Producer {
-		l.saveLocked() // only the append of a producer runs within the store's gate
-		if added > 0 {
-			sender = waiter
-		}
+	room, addsWaiting := origin.Rule().room(s), origin == New && added > 0
+	if addsWaiting {
+		room = s.ofWaiting()
 	}
-	if s.room(sender) < bytes {
+	if room < bytes {
 		const format = "%w: %s has %d free bytes, which are kept for consumers and for %d bytes of waiting messages: %w"
 		err = fmt.Errorf(format, commitlog.ErrNoSpace, l.options.Paths.CommitLog(), s.free, s.debt, syscall.ENOSPC)
 	}
-	allowance := max(0, s.room(Producer)-bytes) / allowanceShare
-	forWaiting := max(0, s.room(waiter)-bytes) / allowanceShare
+	allowance := max(0, s.ofProducers()-bytes) / allowanceShare
+	forWaiting := max(0, s.ofWaiting()-bytes) / allowanceShare
 	l.promise(s, added+forWaiting)
 	l.allowanceOfOthers.Store(allowance - forWaiting)
 	l.allowance.Store(allowance)
-	l.isShort.Store(s.room(waiter) < bytes)
-	if sender == Producer || sender == waiter && err == nil {
-		l.refusal = refusal{err: err, bytes: bytes, free: s.free - s.room(Producer) + bytes, at: time.Now()}
+	l.isShort.Store(s.ofWaiting() < bytes)
+	if origin != New {
+		return err
+	}
+	l.saveLocked()
+	if !addsWaiting || err == nil { // a refused waiting message sets no condition, because plain ones may still fit
+		l.refusal = refusal{err: err, bytes: bytes, free: s.free - s.ofProducers() + bytes, at: time.Now()}
 	}
 	return err
 }
@@ -126,7 +130,7 @@ func (l *Ledger) Refresh(ctx context.Context) error {
 		return err
 	}
 	l.promise(s, 0)
-	l.isShort.Store(s.room(waiter) < s.margin()/2)
+	l.isShort.Store(s.ofWaiting() < s.margin()/2)
 	if l.refusal.isOver(s, l.options.IsMaster(), time.Now()) {
 		l.refusal = refusal{}
 	}
@@ -139,7 +143,7 @@ func (r refusal) isOver(s space, isMaster bool, now time.Time) bool {
 		// The append has lacked only a few bytes, and each checkpoint changes the free space by more than that.
 		return s.free >= r.free+s.margin() || now.Sub(r.at) >= formerMasterPause
 	}
-	return s.room(Producer) >= r.bytes
+	return s.ofProducers() >= r.bytes
 }
 
 // report updates the condition NoSpace. The lock is not held then, because the user's logger runs.

@@ -43,5 +43,5 @@ func admitKeys(paths layout.Store, bytes, promised int64) error {
 // promise records the space that the index must leave: that which consumers leave, and the debt that may be added
 // before the next measurement.
 func (l *Ledger) promise(s space, added int64) {
-	l.promised.Store(s.free - s.headroom - s.room(Consumer) + min(added, s.debt))
+	l.promised.Store(s.free - s.headroom - s.ofConsumers() + min(added, s.debt))
 }

@@ -14,7 +14,7 @@
 //  1. The [Ledger] counts the debt: the space that delivering all waiting messages takes. The journal reports its
 //     timers, and each [Holder] the work that waits in a topic of its own.
 //  2. It refuses new timers, and then other producers, while the debt is still free. Consumers may take a little more:
-//     see [Sender].
+//     see [Origin].
 //  3. A timer becomes due. The [Class] of its write has the origin [Owed], so it may use the space of the debt.
 //  4. Retention wants to delete the oldest segment, in which a later timer still waits. The journal appends a copy with
 //     the origin [Freeing], which may use the headroom: space that the log keeps allocated for this. It then raises its
@@ -223,12 +223,15 @@ func (l *Ledger) lastDebtLocked() int64 { return l.rows.Deliveries + l.held + l.
 // maxCopies returns the disk space for the copies of one segment. They also need entries in queues.
 func (l *Ledger) maxCopies() int64 { return l.options.Log.SegmentSize() * 5 / 4 }
 
-// saveBytes returns the part of the headroom for a [Saver]. 256 KiB hold the positions in about 5,000 queues.
+// saveBytes returns the part of the headroom for [Saving]. 256 KiB hold the positions in about 5,000 queues.
 func (l *Ledger) saveBytes() int64 { return min(l.options.Log.SegmentSize()/4, 256<<10) }
 
-// MayDeliverFromHeadroom reports whether a delivery of some bytes may use the headroom. It may if the headroom covers
-// all further deliveries, because its need then falls with each one.
-func (l *Ledger) MayDeliverFromHeadroom(bytes int64) bool {
+// MayUseHeadroom reports whether an append may use the headroom. A delivery may only if the headroom covers all further
+// ones, because its need then falls with each one.
+func (l *Ledger) MayUseHeadroom(origin Origin, bytes int64) bool {
+	if origin != Owed {
+		return origin.Rule().headroom
+	}
 	l.rowsMu.Lock()
 	defer l.rowsMu.Unlock()
 	return l.lastDebtLocked()-bytes <= l.maxCopies()

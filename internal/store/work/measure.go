@@ -46,7 +46,7 @@ func (l *Ledger) measureLocked(ctx context.Context) (space, error) {
 // reports both used and freed space late.
 func (s space) mayBeOutdated(settled, now logRange) bool {
 	grown := min(now.to-settled.to, maxUnsettled)
-	room := s.room(waiter)
+	room := s.ofWaiting()
 	return grown > s.margin()/4 && room < 2*grown || now.from != settled.from && room < s.margin()
 }
 

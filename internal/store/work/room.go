@@ -1,17 +1,5 @@
 package work
 
-// Sender is the source of an append. Each one may take more of the disk than those before it.
-type Sender uint8
-
-const (
-	waiter   Sender = iota // a Producer of waiting messages
-	Producer               // adds messages
-	Copier                 // appends work again although no segment has to be deleted; has the room of a Producer
-	Consumer               // leases, acknowledges, extends, forwards and sends back
-	Finisher               // moves a dead letter without which a group cannot finish a queue
-	Saver                  // saves the progress that was kept in memory; may take the headroom for that
-)
-
 // A margin is this part of the disk, within the following bounds in bytes. A tiny disk has smaller ones.
 const (
 	marginShare     = 64
@@ -27,7 +15,7 @@ type Limits struct{ DeleteAbove, RefuseAbove int }
 type space struct {
 	free, all int64 // free includes the headroom
 	headroom  int64 // that must stay allocated
-	saves     int64 // the part of the headroom for a Saver
+	saves     int64 // the part of the headroom for Saving
 	debt      int64
 	uncovered int64 // the part of the debt that the headroom does not cover
 	limits    Limits
@@ -40,16 +28,24 @@ func (s space) margin() int64 {
 // above returns the part of the disk above a percentage.
 func (s space) above(percent int) int64 { return s.all / 100 * int64(100-percent) }
 
-// room returns the space that a sender may take.
+// The following methods return the space that a kind of write may take: see rules.
 //
 // Producers leave the debt and two margins. The first margin is for consumers. The second covers whole blocks, new
 // files and concurrent appends. Waiting messages leave a third one to other producers.
-func (s space) room(sender Sender) int64 {
-	free, margin := s.free-s.headroom, s.margin()
-	if sender == waiter {
-		return free - s.uncovered - 3*margin
-	}
-	left := s.uncovered + 2*margin
+
+// ofWaiting is for producers of waiting messages.
+func (s space) ofWaiting() int64 { return s.free - s.headroom - s.uncovered - 3*s.margin() }
+
+func (s space) ofProducers() int64 { return s.free - s.headroom - s.leftByProducers() }
+
+func (s space) ofConsumers() int64 { return s.free - s.headroom - s.leftByConsumers() }
+
+func (s space) ofLastLetters() int64 { return s.free - s.headroom - min(s.leftByConsumers(), 2*s.debt) }
+
+func (s space) ofSaves() int64 { return s.free - s.headroom + s.saves }
+
+func (s space) leftByProducers() int64 {
+	left := s.uncovered + 2*s.margin()
 	if s.debt == 0 {
 		left = min(left, s.above(s.limits.RefuseAbove))
 	}
@@ -58,14 +54,10 @@ func (s space) room(sender Sender) int64 {
 		// space of the debt, and deliveries rely on retention instead.
 		left = min(left, s.above(s.limits.DeleteAbove)/2)
 	}
-	leftByConsumers := left - min(margin, left/2)
-	switch sender {
-	case Consumer:
-		return free - leftByConsumers
-	case Finisher:
-		return free - min(leftByConsumers, 2*s.debt)
-	case Saver:
-		return free + s.saves
-	}
-	return free - left
+	return left
+}
+
+func (s space) leftByConsumers() int64 {
+	left := s.leftByProducers()
+	return left - min(s.margin(), left/2)
 }

@@ -1,0 +1,71 @@
+package work
+
+// Origin is the kind of a write: the reason why it is made. Its [Rule] has the limits that apply to it.
+type Origin uint8
+
+// The first three are the values of warmlog.Priority.
+const (
+	// New adds messages of the user, or work that waits.
+	New Origin = iota
+	// Urgent is a small record that an operator asks for, such as a change of a topic.
+	Urgent
+	// Releasing ends the use of messages, so that retention can delete their segment.
+	Releasing
+	// Copy appends accepted work again although no segment has to be deleted.
+	Copy
+	// Progress is a change that the user makes to a group, such as an extension or a forwarded message.
+	Progress
+	// Accepted is like Progress, with a message that the store has accepted before, such as a dead letter.
+	Accepted
+	// Repeatable is like Progress, without a message. Its loss only repeats work, as that of a lease or an
+	// acknowledgement does.
+	Repeatable
+	// Last is a dead letter without which a group cannot finish a queue.
+	Last
+	// Owed completes work whose disk space is set aside, such as the delivery of a timer.
+	Owed
+	// Saving writes the progress that was kept in memory.
+	Saving
+	// Freeing appends accepted work again, because retention is about to delete its segment.
+	Freeing
+)
+
+// Rule says what the writes of an origin may do.
+type Rule struct {
+	// room returns the disk space that the ledger admits. nil: the ledger refuses nothing.
+	room func(space) int64
+	// headroom is set if the write may take the space that the log keeps allocated: see [Ledger.MayUseHeadroom].
+	headroom bool
+
+	// IgnoresRefuseAbove is set if Retention.RefuseAbove does not apply. Neither does Options.MaxBody in JournalTopic.
+	IgnoresRefuseAbove bool
+	// IgnoresMaxBody is set if the store has accepted the message before, perhaps with other options. Options.MaxBody
+	// does not apply in any topic, and the properties are made to [Fit].
+	IgnoresMaxBody bool
+	// StaysInMemory is set if the journal applies the write without a record on a full disk.
+	StaysInMemory bool
+	// AwaitsSync is set if the journal syncs the log instead of failing at Options.MaxUnsynced. Such writes come in
+	// bursts of any size.
+	AwaitsSync bool
+}
+
+const yes, no = true, false
+
+// rules is the one place that decides which write may do what. As a disk fills, it stops the origins in this order.
+var rules = [...]Rule{
+	//          room, headroom, IgnoresRefuseAbove, IgnoresMaxBody, StaysInMemory, AwaitsSync
+	New:        {space.ofProducers, no, no, no, no, no},
+	Copy:       {space.ofProducers, no, yes, yes, no, yes},
+	Progress:   {space.ofConsumers, no, yes, no, no, no},
+	Accepted:   {space.ofConsumers, no, yes, yes, no, no},
+	Repeatable: {space.ofConsumers, no, yes, yes, yes, no},
+	Last:       {space.ofLastLetters, no, yes, yes, no, no},
+	Urgent:     {nil, no, yes, no, no, no},
+	Saving:     {space.ofSaves, yes, yes, yes, no, yes},
+	Owed:       {nil, yes, yes, yes, no, no},
+	Releasing:  {nil, yes, yes, no, no, no},
+	Freeing:    {nil, yes, yes, yes, no, yes},
+}
+
+// Rule returns the origin's row of the table. The caller must not change it.
+func (o Origin) Rule() *Rule { return &rules[o] }
