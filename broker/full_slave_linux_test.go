@@ -105,14 +105,14 @@ func TestFullSlaveDoesNotBlockWhatFreesIt(t *testing.T) {
 }
 
 // The waiting messages are deleted by records that follow those for which the slave has no space.
-func TestFullSlaveGetsTheFloorOfItsMaster(t *testing.T) {
+func TestFullSlaveGetsTheKeepPointOfItsMaster(t *testing.T) {
 	long.Slow(t)
 	t.Parallel()
 	p := newSmallSlave(t, 0, false)
 	p.fill(t, "TIMER_DELAY_SEC", "3600")
 	p.c.send("Orders", 0, strings.Repeat(" ", 500<<10))
 	wantCode(t, p.c.ask(remoting.DeleteTopicInBroker, "", "topic", "Filler"), remoting.Success)
-	_, err := p.master.Store().Retain(t.Context()) // raises the floor
+	_, err := p.master.Store().Retain(t.Context()) // raises the keep point
 	must(t, err)
 	p.recovers(t)
 }

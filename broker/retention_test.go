@@ -76,9 +76,9 @@ func TestWaitingWorkOutlastsRetentionAndFailOver(t *testing.T) {
 	c.overfill()
 	follows(t, slave, master)
 	isTrimmed(t, slave) // only if the master has already copied the half message forward
-	floor := parts.Of(master.Store()).Retention.Floor(t.Context())
-	if first := slave.Store().Stats().Min; first > floor {
-		t.Fatalf("the slave's log begins at %d, but the waiting work at %d", first, floor)
+	keepPoint := parts.Of(master.Store()).Retention.Floor(t.Context())
+	if first := slave.Store().Stats().Min; first > keepPoint {
+		t.Fatalf("the slave's log begins at %d, but the waiting work at %d", first, keepPoint)
 	}
 
 	c.send("Orders", 0, "level", "DELAY", "1")
@@ -138,7 +138,7 @@ func TestDeletedGroupKeepsNoSegmentAndNoSpace(t *testing.T) {
 		c.send("%RETRY%G", 0, "retry")
 		c.commit("G", "%RETRY%G", 0, 0)
 		c.overfill()
-		wantTrimmed(t, master, false) // raises the floor
+		wantTrimmed(t, master, false) // raises the keep point
 		follows(t, slave, master)
 		wantTrimmed(t, slave, false)
 
@@ -173,7 +173,7 @@ func TestPoppedMessageIsKeptWithoutSavedProgress(t *testing.T) {
 	c.sendNumbers(0, 1)
 	c.pop("0")
 	c.overfill()
-	wantTrimmed(t, b, false) // raises the floor
+	wantTrimmed(t, b, false) // raises the keep point
 	must(t, b.Close())
 	files, err := filepath.Glob(filepath.Join(o.Dir, "config", "consumerOffset.json*"))
 	must(t, err)

@@ -59,20 +59,20 @@ func wholeAfter(whole, off int64, b []byte) int64 {
 // BatchStart returns the beginning of the batch that a physical offset lies within, or the offset itself if it lies
 // between two batches. A record or blank must end there. BatchStart reads up to two segments.
 func (l *Log) BatchStart(off int64) (int64, error) {
-	floor := l.Min()
+	lowest := l.Min()
 	if visible := l.Max(); visible <= off {
-		floor = max(floor, visible)
+		lowest = max(lowest, visible)
 	}
 	// Read from the beginning of a segment: bytes within a body can look like a record.
-	for end := off; end > floor; {
-		from := max(floor, (end-1)/l.SegmentSize()*l.SegmentSize())
+	for end := off; end > lowest; {
+		from := max(lowest, (end-1)/l.SegmentSize()*l.SegmentSize())
 		whole, err := l.lastWholeEnd(from, end)
 		if err != nil || whole > from {
 			return whole, err
 		}
 		end = from
 	}
-	return min(floor, off), nil
+	return min(lowest, off), nil
 }
 
 // lastWholeEnd returns the end of the last whole batch between two physical offsets of one segment, or the first of

@@ -20,7 +20,7 @@ var keepUnnamed = warmlog.Retention{
 	Readers: func(string, int32) iter.Seq2[string, int64] { return nil },
 }
 
-// leaseInFirstSegment leaves a lease in the first segment, and the floor of the journal above it.
+// leaseInFirstSegment leaves a lease in the first segment, and the keep point of the journal above it.
 func (n *node) leaseInFirstSegment() group.Lease {
 	n.send(0, "a")
 	lease := n.expect(one, "a1")[0]
@@ -111,7 +111,7 @@ func TestDeletionOfUnacknowledgedMessagesIsReported(t *testing.T) {
 	}
 }
 
-// The floor is in the last record of the journal, and an earlier record may have none.
+// The keep point is in the last record of the journal, and an earlier record may have none.
 func TestCorruptLastRecordKeepsTheLog(t *testing.T) {
 	n := start(t, warmlog.Options{}, group.Options{})
 	n.send(0, "a")

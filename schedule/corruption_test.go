@@ -215,14 +215,14 @@ func (n *node) appendForeign(m *message.Message) {
 
 func TestForeignRecordsCostNoTimer(t *testing.T) {
 	long.Slow(t)
-	header := func(floor, start byte) []byte {
+	header := func(keepPoint, start byte) []byte {
 		b := make([]byte, 32)
-		b[7], b[15] = floor, start
+		b[7], b[15] = keepPoint, start
 		return b
 	}
 	bodies := map[string][]byte{
 		"empty": nil, "zeros": make([]byte, 32), "more zeros": make([]byte, 39), "text": bytes.Repeat([]byte("x"), 32),
-		"later floor": header(255, 0), "later start": header(0, 1),
+		"later keep point": header(255, 0), "later start": header(0, 1),
 	}
 	storetest.Each(t, bodies, func(t *testing.T, body []byte) {
 		n := start(t, warmlog.Options{Retention: warmlog.Retention{MaxBytes: 128 << 10}})

@@ -84,7 +84,7 @@ func (s *Scheduler) isDeliveredByRocketMQ(l *level, d delayed) bool {
 	return delivered
 }
 
-// holdNewMessages makes the floor of the journal cover the messages that are appended from now on. So slaves and
+// holdNewMessages makes the keep point of the journal cover the messages that are appended from now on. So slaves and
 // reopened stores keep a delayed message, even if the master is killed directly after its append.
 func (s *Scheduler) holdNewMessages() {
 	replica := s.store.Replica()
@@ -136,7 +136,7 @@ func (h levelHolder) Claims() []work.Claim {
 
 func (h levelHolder) Oldest(ctx context.Context, _ work.Class) (int64, error) {
 	s := h.s
-	s.covered.Store(0) // the floor may rise
+	s.covered.Store(0) // the keep point may rise
 	oldest := int64(work.Nothing)
 	err := h.eachWaiting(func(l *level) error {
 		physical, _, err := s.store.Locate(ctx, message.ScheduleTopic, l.queue, l.next)

@@ -122,7 +122,7 @@ func TestSlaveKeepsLevelAndDeliversItsCopyAfterPromotion(t *testing.T) {
 	if slave.store.Stats().Min > 0 {
 		t.Fatal("the slave has deleted the message")
 	}
-	master.retain() // deletes nothing, but raises the floor
+	master.retain() // deletes nothing, but raises the keep point
 	slave.copyFrom(master)
 	slave.retain()
 	if slave.store.Stats().Min == 0 {
@@ -133,7 +133,7 @@ func TestSlaveKeepsLevelAndDeliversItsCopyAfterPromotion(t *testing.T) {
 	slave.expect(1, 0, "late")
 }
 
-// The master has a journal, but its floor does not cover levels, as in release 0.2.
+// The master has a journal, but its keep point does not cover levels, as in release 0.2.
 func TestSlaveOfEarlierMasterKeepsLevelAsUnread(t *testing.T) {
 	limits := smallLog.Retention
 	limits.KeepUnread, limits.Readers = true, func(string, int32) iter.Seq2[string, int64] { return nil }

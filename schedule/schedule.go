@@ -85,7 +85,7 @@ type Scheduler struct {
 	lacksSpace atomic.Bool
 
 	claims  atomic.Pointer[termClaims] // immutable
-	covered atomic.Int64               // the term in which the floor covers new messages of levels, or 0
+	covered atomic.Int64               // the term in which the keep point covers new messages of levels, or 0
 
 	mu      sync.Mutex // held by a run, before the journal's lock; guards the rest
 	timer   *time.Timer
@@ -117,7 +117,7 @@ func Open(store *warmlog.Store, o Options) (*Scheduler, error) {
 	return s, nil
 }
 
-// openJournal registers the levels first, because retention can raise the floor as soon as the journal is open.
+// openJournal registers the levels first, because retention can raise the keep point as soon as the journal is open.
 func (s *Scheduler) openJournal() (err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -206,7 +206,7 @@ func TestSlaveKeepsWaitingMessagesAndDeliversAfterPromotion(t *testing.T) {
 	if slave.store.Stats().Min > 0 || storetest.Condition(slave.store, warmlog.KeptJournal, filepath.Join(slave.store.Dir(), "commitlog")) == nil {
 		t.Fatalf("the segment of the waiting message is not kept: %+v", slave.store.Stats())
 	}
-	master.retain() // deletes nothing, but raises the floor
+	master.retain() // deletes nothing, but raises the keep point
 	slave.copyFrom(master)
 	if slave.retain(); slave.store.Stats().Min == 0 {
 		t.Error("the slave deletes nothing")

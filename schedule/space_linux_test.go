@@ -115,7 +115,7 @@ func TestProducersContinueBesideManyTimers(t *testing.T) {
 	n.checkDelivered(timers)
 }
 
-// Only the master can raise the floor, and its own disk gives it no reason to.
+// Only the master can raise the keep point, and its own disk gives it no reason to.
 func TestSlaveWithASmallDiskFollowsBesideTimers(t *testing.T) {
 	master := start(t, warmlog.Options{SegmentSize: smallSegment})
 	slave := startOnSmallDisk(t, disktest.Tmpfs, warmlog.Options{

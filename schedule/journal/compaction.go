@@ -18,7 +18,8 @@ const (
 	messageCost = 8
 	// maxCompactionWait limits the time for which retention waits for replicas.
 	maxCompactionWait = 3 * time.Second
-	// maxSteps is the number of steps in which the floor follows the end of the log. A slave can delete after each.
+	// maxSteps is the number of steps in which the keep point follows the end of the log. A slave can delete after
+	// each.
 	maxSteps = 8
 	// minGainShare is the part of its copies that a round must free on a disk that is short of space.
 	minGainShare = 8
@@ -72,16 +73,16 @@ func (s *State) snapshot(ctx context.Context, class work.Class) error {
 	return nil
 }
 
-// advance appends a record with the place of the last snapshot, and the floor that results from it.
+// advance appends a record with the place of the last snapshot, and the keep point that results from it.
 func (s *State) advance(ctx context.Context, class work.Class, start, physical int64) error {
-	h := header{Floor: s.held, Start: start, Token: s.head.Token}
+	h := header{KeepPoint: s.held, Start: start, Token: s.head.Token}
 	for k, t := range s.tables {
 		if k.Kind != Levels {
-			h.Floor = min(h.Floor, physical)
+			h.KeepPoint = min(h.KeepPoint, physical)
 		}
 		for r := range t.All() {
 			if r.size > 0 {
-				h.Floor = min(h.Floor, r.body)
+				h.KeepPoint = min(h.KeepPoint, r.body)
 			}
 		}
 	}
@@ -90,12 +91,12 @@ func (s *State) advance(ctx context.Context, class work.Class, start, physical i
 	return err
 }
 
-// hold sets the physical offset that holders need, and lowers the floor to it.
+// hold sets the physical offset that holders need, and lowers the keep point to it.
 func (s *State) hold(ctx context.Context, physical int64) error {
 	s.held = physical
 	var err error
-	if h := s.head; physical < h.Floor {
-		h.Floor = physical
+	if h := s.head; physical < h.KeepPoint {
+		h.KeepPoint = physical
 		_, _, err = s.append(ctx, work.Class{Origin: work.Freeing}, h, nil, nil)
 	}
 	s.keepHeadroom()
@@ -106,14 +107,14 @@ func (s *State) hold(ctx context.Context, physical int64) error {
 func (s *State) target(below int64, forced bool, end int64) int64 {
 	segment := s.j.store.SegmentSize()
 	switch {
-	case below == 0 && end-s.head.Floor > 2*segment+2*(s.live+s.j.ledger.HeldBytes()):
-		// The floor follows the end of the log, because slaves cannot raise it.
+	case below == 0 && end-s.head.KeepPoint > 2*segment+2*(s.live+s.j.ledger.HeldBytes()):
+		// The keep point follows the end of the log, because slaves cannot raise it.
 		return end - segment
-	case below <= s.head.Floor:
+	case below <= s.head.KeepPoint:
 		return 0
 	case forced && below > s.round:
 		// Copies do not shrink a log of waiting messages. A round must free enough bytes of other records.
-		if end-max(s.round+s.copied, s.head.Floor+s.live) < s.minGain() {
+		if end-max(s.round+s.copied, s.head.KeepPoint+s.live) < s.minGain() {
 			return 0
 		}
 		s.round, s.copied = end, 0
@@ -125,7 +126,7 @@ func (s *State) target(below int64, forced bool, end int64) int64 {
 func (s *State) minGain() int64 {
 	store := s.j.store
 	copies := s.live
-	if s.held != noFloor { // the copies of a holder need not be attachments
+	if s.held != noKeepPoint { // the copies of a holder need not be attachments
 		copies = max(copies, s.copied)
 	}
 	if store.Writable() == nil && !s.j.ledger.IsShort() && !s.j.parts.Health.IsCleaning() {
@@ -134,7 +135,8 @@ func (s *State) minGain() int64 {
 	return min(copies, max(store.SegmentSize(), copies/minGainShare))
 }
 
-// compact raises the floor by appending the work and the rows below it again. Deliveries continue between its steps.
+// compact raises the keep point by appending the work and the rows below it again. Deliveries continue between its
+// steps.
 func (j *Journal) compact(ctx context.Context, below int64, forced bool) error {
 	class := work.Class{Origin: work.Accepted}
 	if below > 0 { // the deleted segment restores the headroom
@@ -143,22 +145,22 @@ func (j *Journal) compact(ctx context.Context, below int64, forced bool) error {
 	if _, err := j.askHolders(ctx, class); err != nil {
 		return err
 	}
-	var floor int64
+	var keepPoint int64
 	err := j.DoAs(ctx, class, func(s *State) error {
 		if below > 0 { // after a crash, groups would otherwise report the messages of the segment as lost
 			_ = s.saveAll(ctx, work.Saving) // a full disk must be freed nevertheless
 		}
-		floor = s.head.Floor
+		keepPoint = s.head.KeepPoint
 		below = s.target(below, forced, j.parts.Appender.End())
 		return nil
 	})
 	if err != nil || below == 0 {
 		return err
 	}
-	stride := max(j.store.SegmentSize(), (below-floor)/maxSteps)
-	for floor < below && err == nil {
-		floor = min(floor+stride, below)
-		err = j.raiseFloor(ctx, class, floor)
+	stride := max(j.store.SegmentSize(), (below-keepPoint)/maxSteps)
+	for keepPoint < below && err == nil {
+		keepPoint = min(keepPoint+stride, below)
+		err = j.raiseKeepPoint(ctx, class, keepPoint)
 	}
 	if err != nil {
 		return err
@@ -172,11 +174,11 @@ func (j *Journal) compact(ctx context.Context, below int64, forced bool) error {
 	return j.store.Await(ctx, func() bool { return j.store.Ends().Visible >= end })
 }
 
-// askHolders returns the lowest physical offset that holders need, and makes the floor cover it.
+// askHolders returns the lowest physical offset that holders need, and makes the keep point cover it.
 func (j *Journal) askHolders(ctx context.Context, class work.Class) (held int64, err error) {
 	var asking *State
 	err = j.DoAs(ctx, class, func(s *State) error {
-		asking, s.lowered = s, noFloor
+		asking, s.lowered = s, noKeepPoint
 		return nil
 	})
 	if err != nil {
@@ -194,8 +196,9 @@ func (j *Journal) askHolders(ctx context.Context, class work.Class) (held int64,
 	})
 }
 
-// raiseFloor appends everything that is needed below a physical offset again, and then a record with the new floor.
-func (j *Journal) raiseFloor(ctx context.Context, class work.Class, below int64) error {
+// raiseKeepPoint appends everything that is needed below a physical offset again, and then a record with the new keep
+// point.
+func (j *Journal) raiseKeepPoint(ctx context.Context, class work.Class, below int64) error {
 	if err := j.releaseHolders(ctx, class, below); err != nil {
 		return err
 	}

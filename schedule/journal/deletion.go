@@ -59,7 +59,7 @@ func (s *State) dropDeleted() {
 		s.checkTimer(r)
 	}
 	if s.rows < rows {
-		s.start = 0 // a replay adds the rows again, so only a snapshot may raise the floor past their records
+		s.start = 0 // a replay adds the rows again, so only a snapshot may raise the keep point past their records
 		s.keepHeadroom()
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"slices"
 
 	"github.com/warmlog/warmlog"
@@ -43,7 +44,7 @@ type groupProgress struct {
 	acked map[int64]bool
 }
 
-const noDoubt = noFloor
+const noDoubt = math.MaxInt64
 
 func (r *replay) addGap(g gap) {
 	g.cause = cmp.Or(g.cause, errMissing)

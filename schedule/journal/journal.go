@@ -38,8 +38,9 @@ const (
 	// The copies of attached messages are in work.CopyQueue.
 )
 
-// noFloor is the floor of a journal that needs no segment.
-const noFloor = math.MaxInt64
+// The keep point of a journal is the lowest physical offset that it and its holders need. Retention keeps the log from
+// there on. noKeepPoint is that of a journal that needs no segment.
+const noKeepPoint = math.MaxInt64
 
 // Journal is the journal of a store. Its methods may be called concurrently.
 type Journal struct {

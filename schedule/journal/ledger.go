@@ -13,7 +13,7 @@ import (
 // makeCurrent turns a replayed state into that of the master, and reports it to the ledger.
 func (s *State) makeCurrent() {
 	s.current = true
-	s.held = s.head.Floor // until the holders are asked
+	s.held = s.head.KeepPoint // until the holders are asked
 	s.keepHeadroom()
 	s.j.ledger.SetLoaded(true)
 }
@@ -30,7 +30,7 @@ func (l ledgerJournal) Commit(ctx context.Context, f func(*State) error) error {
 	return l.j.Commit(ctx, f)
 }
 
-func (l ledgerJournal) LowerFloor(ctx context.Context, physical int64) error {
+func (l ledgerJournal) LowerKeepPoint(ctx context.Context, physical int64) error {
 	return l.j.Do(ctx, func(s *State) error {
 		s.lowered = min(s.lowered, physical)
 		return s.hold(ctx, min(s.held, physical))
@@ -77,7 +77,7 @@ func (l ledgerJournal) Positions(ctx context.Context) (all []work.Position, err 
 const levelGroup = "SCHEDULE_CONSUMER"
 
 // heldPositions returns the oldest offsets in the topics of holders. A slave needs them if its master has the release
-// 0.2, whose floor does not cover that work. A later master advances them when it copies the work.
+// 0.2, whose keep point does not cover that work. A later master advances them when it copies the work.
 func (s *State) heldPositions() (all []work.Position) {
 	if s.j.ledger.IsHeld(message.ScheduleTopic) { // also for levels without progress
 		all = append(all, work.Position{Group: levelGroup, Topic: message.ScheduleTopic})

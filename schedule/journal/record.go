@@ -31,10 +31,10 @@ type Change struct {
 // header begins the body of a record, in big-endian order. Changes follow. Each has a byte with its Op, the key if that
 // byte has the bit newKey, and the fields of the row. Numbers in changes are varints, and strings follow their lengths.
 type header struct {
-	Floor   int64 // see warmlog.JournalTopic
-	Start   int64 // queue offset at which a replay begins
-	Token   int64 // the highest so far
-	Message int64 // fingerprint of the next record of the log, without which the changes do not count; 0: none
+	KeepPoint int64 // see warmlog.JournalTopic
+	Start     int64 // queue offset at which a replay begins
+	Token     int64 // the highest so far
+	Message   int64 // fingerprint of the next record of the log, without which the changes do not count; 0: none
 }
 
 const (
@@ -48,7 +48,7 @@ var errRecord = message.NewKind("bad-journal", "the journal record cannot be dec
 
 // encode appends a header and changes until b has limit bytes. It returns the number of changes.
 func encode(b []byte, h header, changes []Change, limit int) ([]byte, int) {
-	for _, n := range [...]int64{h.Floor, h.Start, h.Token, h.Message} {
+	for _, n := range [...]int64{h.KeepPoint, h.Start, h.Token, h.Message} {
 		b = binary.BigEndian.AppendUint64(b, uint64(n))
 	}
 	numbers := func(all ...int64) {

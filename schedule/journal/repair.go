@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/warmlog/warmlog"
@@ -35,30 +36,30 @@ func (j *Journal) restore(ctx context.Context, term int64) (*State, error) {
 	}
 	r.reportGaps()
 	s := r.s
-	floor := r.neededFloor()
-	if r.needsSnapshot || r.hasForeignEnd || floor < s.head.Floor {
-		s.head.Floor = floor
+	keepPoint := r.neededKeepPoint()
+	if r.needsSnapshot || r.hasForeignEnd || keepPoint < s.head.KeepPoint {
+		s.head.KeepPoint = keepPoint
 		s.changes = max(s.changes, 2*s.rows+minReplay+1)
 	}
 	return s, nil
 }
 
-// neededFloor returns the floor of the last record, or a lower one if that does not cover the state.
-func (r *replay) neededFloor() int64 {
+// neededKeepPoint returns the keep point of the last record, or a lower one if that does not cover the state.
+func (r *replay) neededKeepPoint() int64 {
 	s := r.s
-	floor := s.head.Floor
+	keepPoint := s.head.KeepPoint
 	oldest, _ := s.j.store.Bounds()
 	for k, t := range s.tables {
-		if k.Kind != Levels && s.head.Floor == noFloor || r.needsSnapshot {
-			floor = min(floor, max(s.start, oldest))
+		if k.Kind != Levels && s.head.KeepPoint == noKeepPoint || r.needsSnapshot {
+			keepPoint = min(keepPoint, max(s.start, oldest))
 		}
 		for row := range t.All() {
 			if row.size > 0 {
-				floor = min(floor, row.body)
+				keepPoint = min(keepPoint, row.body)
 			}
 		}
 	}
-	return floor
+	return keepPoint
 }
 
 func (r *replay) reportGaps() {
@@ -81,7 +82,7 @@ func (r *replay) findLostJournal() error {
 	store := r.s.j.store
 	expired, known, err := layout.ReadExpired(layout.Store(store.Dir()))
 	if oldest, _ := store.Bounds(); known && expired < oldest {
-		r.addGap(gap{records: 1, to: noFloor})
+		r.addGap(gap{records: 1, to: math.MaxInt64})
 	}
 	return err
 }
@@ -89,7 +90,7 @@ func (r *replay) findLostJournal() error {
 // findUnlistedEnd adds a gap if a waiting message follows the last record. The queue lacks a last record whose topic is
 // corrupt, if its entry was not on disk.
 func (r *replay) findUnlistedEnd(ctx context.Context) error {
-	if n := len(r.gaps); n > 0 && r.gaps[n-1].to == noFloor {
+	if n := len(r.gaps); n > 0 && r.gaps[n-1].to == math.MaxInt64 {
 		return nil
 	}
 	store := r.s.j.store
@@ -106,7 +107,7 @@ func (r *replay) findUnlistedEnd(ctx context.Context) error {
 				return err
 			}
 			if err == nil && r.follows(v) {
-				r.addGap(gap{records: 1, from: r.s.end, to: noFloor})
+				r.addGap(gap{records: 1, from: r.s.end, to: math.MaxInt64})
 				return nil
 			}
 		}

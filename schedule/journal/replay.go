@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"slices"
 
 	"github.com/warmlog/warmlog"
@@ -93,7 +94,7 @@ func (j *Journal) replayVisible(ctx context.Context, term int64) (*replay, error
 }
 
 func (j *Journal) newReplay(term, from int64) *replay {
-	s := &State{j: j, term: term, tables: map[Key]*Table{}, head: header{Floor: noFloor}}
+	s := &State{j: j, term: term, tables: map[Key]*Table{}, head: header{KeepPoint: noKeepPoint}}
 	s.dropDeleted()
 	r := &replay{s: s, from: from, next: from, snapshot: noSnapshot, isBased: from == 0}
 	r.endSnapshot()
@@ -191,7 +192,7 @@ func (r *replay) run(ctx context.Context, end int64) error {
 			return err
 		}
 	}
-	r.skipTo(end, noFloor, cause)
+	r.skipTo(end, math.MaxInt64, cause)
 	return nil
 }
 
@@ -216,10 +217,10 @@ func (r *replay) applyRecord(ctx context.Context, v *message.View) error {
 		s.start = v.PhysicalOffset()
 	}
 	s.end = v.PhysicalOffset() + int64(v.Size())
-	// Retention deletes records that the floor does not cover, and with them the snapshot of a state without rows.
+	// Retention deletes records that the keep point does not cover, and with them the snapshot of a state without rows.
 	if h.Start < r.from && r.snapshot == noSnapshot {
 		oldest, _ := s.j.store.Bounds()
-		r.isBased = r.isBased || oldest > 0 && h.Floor >= oldest
+		r.isBased = r.isBased || oldest > 0 && h.KeepPoint >= oldest
 	}
 	h.Token = max(h.Token, s.head.Token)
 	s.clock.written = v.StoreTimestamp()

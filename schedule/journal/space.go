@@ -30,7 +30,7 @@ func (s *State) count(r Row, sign int64) {
 // keepHeadroom reports the usage to the ledger, which makes the log allocate a part of it.
 func (s *State) keepHeadroom() {
 	rows := work.Rows{Waiting: s.waiting, Deliveries: s.deliveries}
-	if s.head.Floor != noFloor {
+	if s.head.KeepPoint != noKeepPoint {
 		rows.Snapshot = (s.rows-s.unsaved.extraRows)*rowBytes + int64(len(s.tables))*maxKeyBytes +
 			min(s.j.store.SegmentSize()/16, maxSlack)
 	}

@@ -92,8 +92,8 @@ func (s *State) append(
 	for i := range changes {
 		c := &changes[i]
 		c.stamp = s.Stamp(c.Key.Topic, c.Key.QueueID)
-		if h.Floor == noFloor && c.Key.Kind != Levels {
-			h.Floor = s.j.store.Ends().Written
+		if h.KeepPoint == noKeepPoint && c.Key.Kind != Levels {
+			h.KeepPoint = s.j.store.Ends().Written
 		}
 	}
 	var n int

@@ -48,9 +48,9 @@ func (o *Offsets) Readers(topic string, queue int32) iter.Seq2[string, int64] {
 	return maps.All(groups)
 }
 
-// isHeldByJournal reports whether the floor of the journal covers the work in a topic of delay levels or transactions.
-// The master copies that work forward, so its progress must not keep segments. The slave of a master without a journal,
-// such as a RocketMQ broker, has only the progress.
+// isHeldByJournal reports whether the keep point of the journal covers the work in a topic of delay levels or
+// transactions. The master copies that work forward, so its progress must not keep segments. The slave of a master
+// without a journal, such as a RocketMQ broker, has only the progress.
 func (o *Offsets) isHeldByJournal(topic string) bool {
 	if topic == protocol.MarkTopic {
 		topic = protocol.HalfTopic

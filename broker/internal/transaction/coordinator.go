@@ -107,7 +107,7 @@ type Coordinator struct {
 	term      int64        // of the store when they were read; guarded by importing
 	inherited atomic.Int64 // the end of the log at that time
 
-	covered atomic.Int64              // the term in which the floor of the journal covers new half messages
+	covered atomic.Int64              // the term in which the keep point of the journal covers new half messages
 	claim   atomic.Pointer[termClaim] // as of the last round of checks
 
 	// Only the rounds of checks use the following fields.

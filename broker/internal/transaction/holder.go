@@ -173,8 +173,8 @@ func (c *Coordinator) publishClaim(ctx context.Context) error {
 // IsCovered reports whether Cover has succeeded in this term.
 func (c *Coordinator) IsCovered() bool { return c.covered.Load() == c.o.Store.Replica().Term() }
 
-// Cover makes the floor of the journal cover the present half messages and all later ones, so that slaves keep them.
-// The broker calls it before it confirms the first half message of a term. Retention repeats it in each run, and
+// Cover makes the keep point of the journal cover the present half messages and all later ones, so that slaves keep
+// them. The broker calls it before it confirms the first half message of a term. Retention repeats it in each run, and
 // reports a failure.
 func (c *Coordinator) Cover(ctx context.Context) {
 	term := c.o.Store.Replica().Term()

@@ -169,7 +169,7 @@ func (im *Importer) importAll(ctx context.Context, r *importRun, mark layout.Tak
 }
 
 // IsExposed reports whether the retention of a slave could delete work that was not imported. That ends with the
-// first record of a master's journal after the work, whose floor covers it.
+// first record of a master's journal after the work, whose keep point covers it.
 func (im *Importer) IsExposed(ctx context.Context) bool {
 	if im.mark.Load().Stage != layout.Accepted || im.store.Role() == getmessage.Master {
 		return false

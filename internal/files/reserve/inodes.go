@@ -92,11 +92,11 @@ func (s *spares) shrinkLocked(to int64) (shrunk bool) {
 	return shrunk
 }
 
-// freeLocked removes files until the disk has n free inodes, or floor files are left. It reports whether it has
+// freeLocked removes files until the disk has n free inodes, or only keep files are left. It reports whether it has
 // removed any.
-func (s *spares) freeLocked(n, floor int64) bool {
+func (s *spares) freeLocked(n, keep int64) bool {
 	free, all := fsutil.Inodes(s.dir)
-	return all > 0 && s.shrinkLocked(max(floor, s.held.Load()-(n-free)))
+	return all > 0 && s.shrinkLocked(max(keep, s.held.Load()-(n-free)))
 }
 
 // loosen frees inodes for a recovery if the disk has too few. The next adjust takes the rest back.
@@ -106,16 +106,16 @@ func (s *spares) loosen() {
 	s.freeLocked(baseInodes-keptInodes, keptInodes)
 }
 
-// spend runs an operation. While that fails for lack of inodes, spend removes files, down to floor, and repeats it.
-func (s *spares) spend(operation func() error, floor int64) error {
+// spend runs an operation. While that fails for lack of inodes, spend removes files, down to keep, and repeats it.
+func (s *spares) spend(operation func() error, keep int64) error {
 	err := operation()
-	if !fsutil.NoSpace(err) || s.held.Load() <= floor {
+	if !fsutil.NoSpace(err) || s.held.Load() <= keep {
 		return err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	spent := false
-	for fsutil.NoSpace(err) && s.freeLocked(fewInodes, floor) {
+	for fsutil.NoSpace(err) && s.freeLocked(fewInodes, keep) {
 		spent = true
 		err = operation()
 	}

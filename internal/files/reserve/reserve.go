@@ -326,14 +326,14 @@ func (r *Reserve) AdjustLoop(ctx context.Context) {
 func (r *Reserve) Loosen() {
 	r.spares.loosen()
 	if part := r.base / 2; fsutil.Free(r.files.dir) < part {
-		r.files.shrinkTo(max(r.loanFloor(), r.files.held.Load()-part))
+		r.files.shrinkTo(max(r.keptForSpend(), r.files.held.Load()-part))
 	}
 }
 
 // source is a file from which an operation may take space.
 type source struct {
 	*file
-	floor int64 // bytes that stay
+	keep int64 // bytes that stay
 }
 
 // Spend runs an operation that is needed to free space. While that fails for lack of space, Spend frees more of the
@@ -345,12 +345,12 @@ func (r *Reserve) SpendOnQueues(operation func() error) error {
 	return r.spendAll(operation, keptInodes)
 }
 
-func (r *Reserve) spendAll(operation func() error, inodeFloor int64) error {
+func (r *Reserve) spendAll(operation func() error, inodesToKeep int64) error {
 	err := operation()
 	if r == nil || !fsutil.NoSpace(err) {
 		return Classified(err)
 	}
-	return r.spend(operation, inodeFloor, minPiece,
+	return r.spend(operation, inodesToKeep, minPiece,
 		source{file: &r.queues}, source{file: &r.files}, source{file: &r.log})
 }
 
@@ -358,22 +358,22 @@ func (r *Reserve) spendAll(operation func() error, inodeFloor int64) error {
 // half of the base, as working space for a new segment. Checkpoints keep the rest.
 func (r *Reserve) SpendHeadroom(operation func() error) error {
 	piece := max(minPiece, wholeBlocks(r.log.held.Load()/headroomShare))
-	return r.spend(operation, keptInodes, piece, source{file: &r.log}, source{&r.files, r.loanFloor()})
+	return r.spend(operation, keptInodes, piece, source{file: &r.log}, source{&r.files, r.keptForSpend()})
 }
 
-// loanFloor returns the space for small files that only Spend may use.
-func (r *Reserve) loanFloor() int64 { return wholeBlocks(r.filesNeed.Load() - r.base/2) }
+// keptForSpend returns the space for small files that only Spend may use.
+func (r *Reserve) keptForSpend() int64 { return wholeBlocks(r.filesNeed.Load() - r.base/2) }
 
-func (r *Reserve) spend(operation func() error, inodeFloor, piece int64, sources ...source) error {
+func (r *Reserve) spend(operation func() error, inodesToKeep, piece int64, sources ...source) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.spending.Store(true)
-	err := r.spares.spend(operation, inodeFloor) // the previous holder of the lock may have freed space
+	err := r.spares.spend(operation, inodesToKeep) // the previous holder of the lock may have freed space
 	for _, from := range sources {
-		for fsutil.NoSpace(err) && from.shrinkTo(max(from.floor, from.held.Load()-piece)) {
+		for fsutil.NoSpace(err) && from.shrinkTo(max(from.keep, from.held.Load()-piece)) {
 			_ = fsutil.SettleUsage(from.dir) // a failure shows in the operation
 			piece = min(piece*pieceGrowth, fsutil.Unlimited)
-			err = r.spares.spend(operation, inodeFloor)
+			err = r.spares.spend(operation, inodesToKeep)
 		}
 	}
 	r.spending.Store(false)

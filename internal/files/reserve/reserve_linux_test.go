@@ -80,7 +80,7 @@ func TestSpendTakesBackWhatIsLeft(t *testing.T) {
 	if err := r.SpendHeadroom(write(2 << 20)); !errors.Is(err, ErrNoSpace) {
 		t.Errorf("a write of more than the reserve returned %v", err)
 	}
-	if held := r.files.held.Load(); held < r.loanFloor() {
+	if held := r.files.held.Load(); held < r.keptForSpend() {
 		t.Errorf("an append has left only %d bytes for checkpoints", held)
 	}
 }

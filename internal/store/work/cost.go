@@ -10,8 +10,8 @@ const (
 	// CopyQueue is the queue of JournalTopic with the copies of waiting messages. They do not count for
 	// Retention.MaxBytes.
 	CopyQueue = 3
-	// SettingsQueue is the queue of JournalTopic with a broker's changes of topics, groups and users. The floor does
-	// not cover it.
+	// SettingsQueue is the queue of JournalTopic with a broker's changes of topics, groups and users. The keep point
+	// does not cover it.
 	SettingsQueue = 4
 	// TrimQueue is the queue of JournalTopic with the records of package trim. They are no part of the journal's state.
 	TrimQueue = 5

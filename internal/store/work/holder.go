@@ -10,8 +10,8 @@ import (
 // Nothing is the physical offset of a holder that needs no record.
 const Nothing = math.MaxInt64
 
-// Holder has accepted work in the messages of a topic outside of the journal, such as delay levels. The floor of the
-// journal covers those messages, so that slaves and reopened stores keep them, too.
+// Holder has accepted work in the messages of a topic outside of the journal, such as delay levels. The keep point of
+// the journal covers those messages, so that slaves and reopened stores keep them, too.
 //
 // Oldest and Release are called by the master's retention, without the lock of the journal. They pass class on to
 // their writes, which may need the headroom of a full disk.
@@ -71,11 +71,11 @@ func (l *Ledger) IsHeld(topic string) bool {
 	return slices.ContainsFunc(l.Holders(), func(h Holder) bool { return h.Topic() == topic })
 }
 
-// Hold lowers the floor of the journal to a physical offset, unless it is lower. A holder calls it with its oldest
-// record when work begins to wait, without the lock of the journal. It writes nothing if the floor stays.
+// Hold lowers the keep point of the journal to a physical offset, unless it is lower. A holder calls it with its oldest
+// record when work begins to wait, without the lock of the journal. It writes nothing if the keep point stays.
 func (l *Ledger) Hold(ctx context.Context, physical int64) error {
 	if j := l.Journal(); j != nil {
-		return j.LowerFloor(ctx, physical)
+		return j.LowerKeepPoint(ctx, physical)
 	}
 	return nil
 }

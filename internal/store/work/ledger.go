@@ -18,7 +18,7 @@
 //  3. A timer becomes due. The [Class] of its write has the origin [Owed], so it may use the space of the debt.
 //  4. Retention wants to delete the oldest segment, in which a later timer still waits. The journal appends a copy with
 //     the origin [Freeing], which may use the headroom: space that the log keeps allocated for this. It then raises its
-//     floor above the segment.
+//     keep point above the segment.
 //  5. Retention deletes the segment. The headroom is allocated again, and producers get the rest.
 //
 // The backlog of groups is no debt. Their leases and acknowledgements are [Repeatable]: on a full disk the journal
@@ -68,8 +68,8 @@ type Options struct {
 
 // Journal is the open journal of a store.
 type Journal interface {
-	// LowerFloor implements [Ledger.Hold].
-	LowerFloor(ctx context.Context, physical int64) error
+	// LowerKeepPoint implements [Ledger.Hold].
+	LowerKeepPoint(ctx context.Context, physical int64) error
 	// Positions returns the positions of all groups. It works on a slave, too.
 	Positions(ctx context.Context) ([]Position, error)
 	// HasCursor reports whether a group of a master has a cursor in a selected queue.

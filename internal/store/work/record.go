@@ -7,7 +7,7 @@ import (
 )
 
 // HeaderBytes is the size of the header with which each body in queue 0 of JournalTopic begins. Its first two numbers
-// are the floor, and the queue offset at which a replay begins.
+// are the keep point, and the queue offset at which a replay begins.
 const HeaderBytes = 32
 
 // IsJournalRecord reports whether a journal can have written a record in queue 0 of JournalTopic. RocketMQ and the
@@ -22,8 +22,8 @@ func IsJournalRecord(v *message.View) bool {
 			return false
 		}
 	}
-	floor := int64(binary.BigEndian.Uint64(body))
+	keepPoint := int64(binary.BigEndian.Uint64(body))
 	start := int64(binary.BigEndian.Uint64(body[8:]))
-	validFloor := floor == Nothing || floor >= 0 && floor <= v.PhysicalOffset()
-	return validFloor && start >= 0 && start <= v.QueueOffset()
+	validKeepPoint := keepPoint == Nothing || keepPoint >= 0 && keepPoint <= v.PhysicalOffset()
+	return validKeepPoint && start >= 0 && start <= v.QueueOffset()
 }
