@@ -3,12 +3,13 @@ package broker
 import (
 	"github.com/warmlog/warmlog/broker/acl"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/broker/purge"
 )
 
 // requestType describes the requests with one code.
 type requestType struct {
 	code   int32
-	name   string // in RocketMQ's RequestCode
+	name   string // in RocketMQ's RequestCode, unless it begins with WARMLOG
 	handle handler
 	mode   mode
 	// needs contains the rules of access control, all of which must hold. A rule must read the same fields as the
@@ -163,6 +164,8 @@ var requestTypes = []requestType{
 		[]rule{onTopic("topic", acl.Get)}},
 	{remoting.DeleteTopicInBroker, "DELETE_TOPIC_IN_BROKER", (*Broker).deleteTopic, blocks | saves,
 		[]rule{onTopic("topic", acl.Delete)}},
+	{purge.RequestCode, "WARMLOG_TRIM", (*Broker).trim, searches,
+		[]rule{superUser}},
 	{remoting.GetAllTopicConfig, "GET_ALL_TOPIC_CONFIG", (*Broker).allTopics, immediate,
 		[]rule{onAll(acl.Topic, acl.List)}},
 	{remoting.UpdateAndCreateGroup, "UPDATE_AND_CREATE_SUBSCRIPTIONGROUP", (*Broker).updateGroup, blocks | configures,

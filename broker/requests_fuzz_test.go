@@ -10,6 +10,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/broker/purge"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/offline"
@@ -98,6 +99,8 @@ var requests = []struct {
 	{remoting.UpdateAndCreateTopicList, "", `{"topicConfigList":[{"topicName":"T2","attributes":{"+a":"1"}}]}`},
 	{remoting.UpdateAndCreateGroupList, "", `{"groupConfigList":[{"groupName":"G2","retryMaxTimes":3}]}`},
 	{remoting.QueryConsumeQueue, "topic T queueId 0 index 0 count 10 consumerGroup G", ""},
+	{purge.RequestCode, "", `{"topic":"T","queue":0,"below":0}`},
+	{purge.RequestCode, "", `{"topic":"T","allQueues":true,"before":0,"dryRun":true}`},
 	{remoting.GetBrokerHAStatus, "", ""},
 	{remoting.DeleteExpiredCommitLog, "", ""},
 	{remoting.CleanExpiredQueues, "", ""},

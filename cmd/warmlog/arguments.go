@@ -153,7 +153,7 @@ func (f *givenFlag) takesNumber(word string) bool {
 // attachValues gives a flag with an optional value the word after it, as in "--drain 10s" or "--flushed false". It
 // takes only words that the command does not need as arguments, so a directory can have any name.
 func (l *commandLine) attachValues() {
-	for i := 0; i < len(l.arguments) && len(l.arguments) > len(argumentNames(l.cmd)); {
+	for i := 0; i < len(l.arguments) && len(l.arguments) > len(l.required()); {
 		word := l.arguments[i]
 		if word.after != noFlag {
 			f := &l.flags[word.after]
@@ -172,9 +172,17 @@ func (l *commandLine) has(name string) bool {
 	return slices.ContainsFunc(l.flags, func(f givenFlag) bool { return f.Name == name })
 }
 
+// required returns the names of the arguments that the line needs. A running broker takes the place of a directory.
+func (l *commandLine) required() []string {
+	if l.has(brokerFlag) {
+		return nil
+	}
+	return argumentNames(l.cmd)
+}
+
 // checkArguments turns a directory into --dir where the command expects that, and reports missing and surplus words.
 func (l *commandLine) checkArguments() error {
-	names := argumentNames(l.cmd)
+	names := l.required()
 	dir := l.cmd.Flags().Lookup(dirFlag)
 	if dir != nil && !l.has(dirFlag) && !l.cmd.HasSubCommands() && len(names) == 0 &&
 		len(l.arguments) == 1 && isDirectory(l.arguments[0].text) {
@@ -221,6 +229,8 @@ func (l *commandLine) surplus(word argument) error {
 		text += "; did you mean true or false?"
 	case isNumber(before.value) && slices.Contains(units, strings.ToLower(word.text)):
 		text += "; did you mean --" + before.Name + " " + before.value + shown + "?"
+	case l.has(brokerFlag) && isDirectory(word.text):
+		text += "; give either a directory or --broker"
 	case lacks("config") && isConfiguration(word.text):
 		text += "; for a file with settings, write --config " + shown
 	case strings.Contains(word.text, ":") && l.addressFlag() != "":

@@ -1,21 +1,69 @@
 package main
 
 import (
-	"context"
+	"cmp"
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
-	"path/filepath"
+	"strings"
 
 	"github.com/spf13/cobra"
-	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/base/typed"
-	"github.com/warmlog/warmlog/internal/files/layout"
-	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/internal/broker/purge"
 )
 
-// trimJSON is the result of trim.
+func (a *app) trim() *cobra.Command {
+	var f trimFlags
+	cmd := &cobra.Command{
+		Use:   "trim DIR | --broker HOST:PORT",
+		Short: "Remove the first messages of a queue or a topic, or all of them",
+		Long: `trim removes messages of a stopped store or a running broker, also unread ones: those below
+an offset, those before a time, or all. The others keep their offsets, and new messages
+continue the numbering. Messages that arrive during the command stay. It then deletes the
+oldest segments in which no queue has a message any more, and names the topic that keeps
+the next one.
+
+--before and --all need --queue or --all-queues. --below alone means queue 0. A time is
+written as for find. --dry-run changes nothing: it shows what would go, and how many unread
+messages each group would lose.
+
+With --broker the master trims, and confirms that like a message. Its slaves follow. With
+access control that needs a super user. The connection always uses TLS.
+
+A store has one writer: trim DIR fails while a broker uses the directory, or waits for it with
+--wait. It refuses the store of a slave, and of a master that has had slaves, because a
+write to one store alone can make their logs differ.
+
+After a failure the output has the queues that were trimmed, and the error names the others.
+The command is safe to repeat.`,
+		Example: `  warmlog trim /data/store --topic orders --queue 3 --below 5000
+  warmlog trim --broker 127.0.0.1:10911 --topic orders --all-queues --before '2h ago' --dry-run
+  warmlog trim --broker 127.0.0.1:10911 --admin-file /etc/warmlog/admin --topic %DLQ%billing --queue 0 --all`,
+		Args: cobra.MaximumNArgs(1), // normalize demands either DIR or --broker
+		RunE: func(cmd *cobra.Command, args []string) error {
+			request, err := f.request(cmd.Flags().Changed)
+			if err != nil {
+				return misuse{err}
+			}
+			a.noteReading("before", f.before)
+			var result *purge.Result
+			switch {
+			case len(args) == 0:
+				result, err = trimAtBroker(cmd.Context(), &f.broker, request)
+			case request.DryRun:
+				result, err = a.previewTrim(cmd.Context(), args[0], request)
+			default:
+				result, err = a.trimStore(cmd.Context(), args[0], f.wait, request)
+			}
+			if result == nil {
+				return err
+			}
+			return cmp.Or(a.printTrim(&request, result), failureOf(result), err)
+		},
+	}
+	f.register(cmd)
+	return cmd
+}
+
+// trimJSON is the result of trim for one queue. Only the last queue has DeletedSegments and KeptBy.
 type trimJSON struct {
 	Topic           string `json:"topic"`
 	Queue           int32  `json:"queue"`
@@ -26,117 +74,92 @@ type trimJSON struct {
 	KeptBy          string `json:"keptBy,omitempty"`
 }
 
-func (a *app) trim() *cobra.Command {
-	var o warmlog.Options
-	var result trimJSON
-	var below int64
-	cmd := &cobra.Command{
-		Use:   "trim DIR",
-		Short: "Remove the messages of a queue below an offset",
-		Long: `trim removes the messages of a queue below an offset, also unread ones. The others keep
-their offsets, and new messages continue the numbering. It then deletes the oldest segments
-in which no queue has a message any more, and names the topic that keeps the next one.
-
-A store has one writer: trim fails while a broker uses the directory, or waits for it with
---wait. It refuses the store of a slave, and of a master that has had slaves, because a
-write to one store alone can make their logs differ.`,
-		Example: `  warmlog trim /data/store --topic orders --queue 3 --below 5000`,
-		Args:    cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			switch {
-			case result.Topic == "" || !cmd.Flags().Changed("below"):
-				return misuse{errors.New("--topic and --below are required")}
-			case result.Queue < 0 || below < 0 || o.LockWait < 0:
-				return misuse{errors.New("--queue, --below and --wait must not be negative")}
-			}
-			if err := a.runTrim(cmd.Context(), args[0], o, below, &result); err != nil {
-				return err
-			}
-			return a.printTrim(&result)
-		},
-	}
-	flags := cmd.Flags()
-	flags.StringVar(&result.Topic, "topic", "", "topic of the queue")
-	flags.Int32Var(&result.Queue, "queue", 0, "queue of the topic")
-	flags.Int64Var(&below, "below", 0, "`offset` of the first message to keep")
-	flags.Var(typed.Duration(&o.LockWait, 0), "wait", "how long to wait for another writer of the store")
-	return cmd
+// trimLineJSON is a line of trim with --json. Only a dry run has more than a trimJSON.
+type trimLineJSON struct {
+	trimJSON
+	DryRun bool           `json:"dryRun,omitempty"`
+	Unread []purge.Unread `json:"unread,omitempty"`
 }
 
-// runTrim trims the queue of a result, and sets its other fields.
-func (a *app) runTrim(ctx context.Context, dir string, o warmlog.Options, below int64, r *trimJSON) (err error) {
-	if err := layout.CheckStore(layout.Store(dir)); err != nil {
-		return err
+func (a *app) printTrim(request *purge.Request, r *purge.Result) (err error) {
+	switch {
+	case len(r.Queues) == 0: // each has failed
+	case a.json:
+		err = a.printTrimJSON(request, r)
+	default:
+		a.printTrimText(request, r)
 	}
-	if err := refuseReplicated(layout.Store(dir)); err != nil {
-		return err
+	for _, note := range r.Notes {
+		a.note(note)
 	}
-	o.StoreHost, o.PauseRetention = storeHost, true // until the segments are counted
-	store, err := a.openToWrite(ctx, dir, o)
-	if err != nil {
-		return err
+	return err
+}
+
+func (a *app) printTrimJSON(request *purge.Request, r *purge.Result) error {
+	for i, q := range r.Queues {
+		line := trimLineJSON{DryRun: request.DryRun, Unread: q.Unread, trimJSON: trimJSON{
+			Topic: request.Topic, Queue: q.ID, Trimmed: q.Trimmed, MinOffset: q.MinOffset, MaxOffset: q.MaxOffset,
+		}}
+		if i == len(r.Queues)-1 {
+			line.DeletedSegments, line.KeptBy = r.DeletedSegments, r.KeptBy
+		}
+		if err := writeJSON(a.out, line); err != nil {
+			return err
+		}
 	}
-	defer func() { err = errors.Join(err, store.Close()) }()
-	before, _, err := store.QueueBounds(ctx, r.Topic, r.Queue)
-	if err != nil {
-		return err
-	}
-	if err := store.Trim(ctx, r.Topic, r.Queue, below); err != nil {
-		return err
-	}
-	if r.MinOffset, r.MaxOffset, err = store.QueueBounds(ctx, r.Topic, r.Queue); err != nil {
-		return err
-	}
-	segments := store.Stats().Segments
-	store.ResumeRetention()
-	if _, err := store.Retain(ctx); err != nil {
-		return fmt.Errorf("the queue is trimmed, but its segments cannot be deleted: %w", err)
-	}
-	stats := store.Stats()
-	r.Trimmed, r.DeletedSegments, r.KeptBy = r.MinOffset-before, segments-stats.Segments, stats.KeptBy
 	return nil
 }
 
-func (a *app) printTrim(r *trimJSON) error {
-	if a.json {
-		return writeJSON(a.out, r)
+func (a *app) printTrimText(request *purge.Request, r *purge.Result) {
+	trimmed, has := "trimmed", "has"
+	if request.DryRun {
+		trimmed, has = "would trim", "would have"
 	}
-	printf(a.out, "trimmed %s: %s/%d has the offsets %d to %d\n",
-		plural(int(r.Trimmed), "message", "messages"), printable(r.Topic), r.Queue, r.MinOffset, r.MaxOffset)
+	for _, q := range r.Queues {
+		printf(a.out, "%s %s: %s/%d %s the offsets %d to %d\n", trimmed, plural(int(q.Trimmed), "message", "messages"),
+			printable(request.Topic), q.ID, has, q.MinOffset, q.MaxOffset)
+		for _, u := range q.Unread {
+			printf(a.out, "  group %s would lose %s\n",
+				printable(u.Group), plural(int(u.Messages), "unread message", "unread messages"))
+		}
+	}
+	if len(r.Queues) > 1 {
+		printf(a.out, "%s %s in %d queues\n", trimmed, plural(int(r.Trimmed()), "message", "messages"), len(r.Queues))
+	}
+	if request.DryRun {
+		return
+	}
 	printf(a.out, "deleted %s\n", plural(r.DeletedSegments, "segment", "segments"))
 	if r.KeptBy != "" {
 		printf(a.out, "topic %s keeps the oldest segment\n", printable(r.KeptBy))
 	}
-	return nil
 }
 
-var errReplicationState = message.NewKind("bad-replication", "the state of replication cannot be read")
+// failureOf returns the error for a result that is incomplete, or nil.
+func failureOf(r *purge.Result) error {
+	switch {
+	case r.Failure == "":
+		return nil
+	case len(r.Failed) == 0:
+		return errors.New(r.Failure)
+	}
+	return fmt.Errorf("%s; %d of %s not trimmed, or not confirmed: %s; the command is safe to repeat", r.Failure,
+		len(r.Failed), plural(len(r.Failed)+len(r.Queues), "queue", "queues"), formatRanges(r.Failed))
+}
 
-// refuseReplicated returns an error if the files of a store show that another one has the same log. A broker without
-// slaves has a state of replication, too.
-func refuseReplicated(paths layout.Store) error {
-	var state struct { // see State in replication/internal/core
-		Epochs []struct {
-			ID string `json:"id"`
-		} `json:"epochs"`
-		Own     string            `json:"own"`
-		Elected bool              `json:"elected"`
-		Slaves  map[string]string `json:"slaves"`
-		Leader  *struct{}         `json:"leader"`
-		Policy  struct {
-			Acks int `json:"acks"`
-		} `json:"policy"`
+// formatRanges formats sorted ids as in "0-3, 7".
+func formatRanges(ids []int32) string {
+	var ranges []string
+	for len(ids) > 0 {
+		n := 1
+		for n < len(ids) && ids[n] == ids[n-1]+1 {
+			n++
+		}
+		text := fmt.Sprint(ids[0])
+		if n > 1 {
+			text += fmt.Sprint("-", ids[n-1])
+		}
+		ranges, ids = append(ranges, text), ids[n:]
 	}
-	file := layout.Sealed{Path: paths.Replication(), Name: "state", Kind: errReplicationState}
-	if err := file.Read(&state); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	n := len(state.Epochs)
-	isSlave := state.Leader != nil || n > 0 && state.Own != "" && state.Own != state.Epochs[n-1].ID
-	_, err := os.Stat(filepath.Join(string(paths), "warmlog", "replicated")) // a broker has met another one
-	if isSlave || state.Elected || len(state.Slaves) > 0 || state.Policy.Acks > 0 || err == nil {
-		return fmt.Errorf("%s is replicated, and a trim of one store can make the logs differ: "+
-			"set the attribute reserve.time of the topic, or call Trim in the master's program", string(paths))
-	}
-	return nil
+	return strings.Join(ranges, ", ")
 }

@@ -1,8 +1,17 @@
 package main
 
 import (
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
 func TestTrimNeedsTheLoneBrokerStopped(t *testing.T) {
@@ -11,6 +20,10 @@ func TestTrimNeedsTheLoneBrokerStopped(t *testing.T) {
 	fillTopic(t, dir, "orders", 3)
 	broker, _ := startBroker(t, "--dir", dir)
 	wantTrimRefused(t, exitFailed, "set --wait", dir, "--topic", "orders", "--below", "2")
+	wantTrimRefused(t, exitFailed, `run "warmlog trim --broker HOST:PORT --topic 'a|b' --all-queues --all"`,
+		dir, "--topic", "a|b", "--all-queues", "--all")
+	wantText(t, good(t, "trim", dir, "--topic", "orders", "--below", "2", "--dry-run"),
+		"would trim 2 messages: orders/0 would have the offsets 2 to 3\n")
 	broker.stop()
 	good(t, "trim", dir, "--topic", "orders", "--below", "2")
 	broker, _ = startBroker(t, "--dir", dir)
@@ -18,4 +31,99 @@ func TestTrimNeedsTheLoneBrokerStopped(t *testing.T) {
 	if n := strings.Count(good(t, "cat", dir, "--topic", "orders"), "\n"); n != 1 {
 		t.Errorf("cat prints %d messages", n)
 	}
+}
+
+func TestTrimSelectsAtARunningBroker(t *testing.T) {
+	t.Parallel()
+	for flags, want := range selections {
+		t.Run(flags, func(t *testing.T) {
+			dir := datedStore(t)
+			_, address := startBroker(t, "--dir", dir, "--retention", "0")
+			testSelection(t, dir, flags, want, "--broker", address)
+		})
+	}
+}
+
+func TestTrimAtABrokerNeedsItsAdministrator(t *testing.T) {
+	t.Parallel()
+	dir, files, others := t.TempDir(), certificates(t), certificates(t)
+	fillTopic(t, dir, "orders", 150)
+	admin, wrong := filepath.Join(t.TempDir(), "admin"), filepath.Join(t.TempDir(), "wrong")
+	storetest.Must(t, os.WriteFile(admin, []byte("root:open sesame\n"), 0o600))
+	storetest.Must(t, os.WriteFile(wrong, []byte("root:mistyped\n"), 0o600))
+	broker, address := startBroker(t, "--dir", dir, "--admin-file", admin,
+		"--require-tls", "--listen-cert", files[1], "--listen-key", files[3])
+	with := func(more ...string) []string {
+		return append([]string{"--broker", address, "--topic", "orders", "--queue", "0", "--all"}, more...)
+	}
+	wantTrimRefused(t, exitFailed, "set --admin-file", with()...)
+	wantTrimRefused(t, exitFailed, "signature", with("--admin-file", wrong)...)
+	wantTrimRefused(t, exitFailed, "certificate", with("--admin-file", admin, "--tls-ca", others[5])...)
+	wantText(t, good(t, append([]string{"trim"}, with("--admin-file", admin, "--tls-ca", files[5])...)...),
+		"trimmed 150 messages: orders/0 has the offsets 150 to 150\ndeleted 2 segments\n")
+	broker.reports(`"user":"root","topic":"orders","selection":"all messages of queue 0","queues":1,"messages":150`)
+}
+
+func TestTrimWithASlave(t *testing.T) {
+	t.Parallel()
+	dirs := []string{t.TempDir(), t.TempDir()}
+	serve := func(dir string, flags ...string) (*process, servingJSON) {
+		p := start(t, slices.Concat(strings.Fields("serve --disk-limits=0 --json --name-service= --in-sync 1 "+
+			"--listen 127.0.0.1:0 --ha 127.0.0.1:0 --dir"), []string{dir}, flags)...)
+		return p, lines[servingJSON](t, p.line())[0]
+	}
+	master, atMaster := serve(dirs[0])
+	slave, atSlave := serve(dirs[1], "--broker-id", "1", "--master-ha", atMaster.HA)
+	conn := dial(t, atMaster.Address)
+	awaitSend := func(topic string, queue int, code int32) {
+		waitfor.Equal(t, "the code of a send", code, func() int32 {
+			a, err := conn.Call(t.Context(), command(remoting.SendMessageV2, []byte("x"),
+				"b "+topic, "c TBW102", "d 2", fmt.Sprint("e ", queue), "f 0", "g 1", "h 0"))
+			storetest.Must(t, err)
+			return a.Code
+		})
+	}
+	for i := range 6 {
+		awaitSend("orders", i%2, remoting.Success)
+	}
+	below := func(at servingJSON, offset string) []string {
+		return []string{"trim", "--broker", at.Address, "--topic", "orders", "--all-queues", "--below", offset}
+	}
+	waitfor.Text(t, "the refusal of the slave", "trim at its master, "+atMaster.Address, func() string {
+		_, errOut, _ := tool(t, below(atSlave, "1")...)
+		return errOut
+	})
+
+	slave.stop()
+	awaitSend("probe", 0, remoting.ServiceNotAvailable)
+	wantTrimRefused(t, exitFailed, "too few slaves", below(atMaster, "1")[1:]...)
+	wantTrimRefused(t, exitFailed, "2 of 2 queues not trimmed", below(atMaster, "1")[1:]...)
+	master.reports("a trim is incomplete")
+
+	_, atSlave = serve(dirs[1], "--broker-id", "1", "--master-ha", atMaster.HA)
+	waitfor.Text(t, "a trim", "orders/1 has the offsets 2 to 3", func() string {
+		out, errOut, _ := tool(t, below(atMaster, "2")...)
+		return out + errOut
+	})
+	master.kill()
+	if a := ask(t, atSlave, command(remoting.UpdateBrokerConfig, []byte("brokerId=0,force"))); a.Code != 0 {
+		t.Fatalf("%+v", a)
+	}
+	serve(t.TempDir(), "--broker-id", "2", "--master-ha", atSlave.HA)
+	waitfor.Text(t, "the queues after the fail-over", "trimmed 0 messages in 2 queues", func() string {
+		out, errOut, _ := tool(t, below(atSlave, "2")...)
+		if strings.Contains(out, "trimmed 2 messages") {
+			t.Fatalf("the fail-over has lost the trim: %s", out)
+		}
+		return out + errOut
+	})
+}
+
+func TestTrimTellsToUpgradeAServerWithoutTheRequest(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	storetest.Must(t, err)
+	server := remoting.NewServer(remoting.Options{}) // answers each request with NotSupported
+	t.Cleanup(server.Close)
+	go func() { _ = server.Serve(l) }() // until Close
+	wantTrimRefused(t, exitFailed, "upgrade it", "--broker", l.Addr().String(), "--topic", "orders", "--below", "1")
 }

@@ -1,0 +1,135 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/broker/acl"
+	"github.com/warmlog/warmlog/internal/broker/purge"
+	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/progress"
+)
+
+// trimStore carries out a request in a store that has no other writer. It can return a result and an error.
+func (a *app) trimStore(
+	ctx context.Context, dir string, wait time.Duration, request purge.Request,
+) (_ *purge.Result, err error) {
+	if err := layout.CheckStore(layout.Store(dir)); err != nil {
+		return nil, err
+	}
+	if err := refuseReplicated(dir, &request); err != nil {
+		return nil, err
+	}
+	o := warmlog.Options{StoreHost: storeHost, LockWait: wait, PauseRetention: true} // until the segments are listed
+	store, err := a.openToWrite(ctx, dir, o)
+	if errors.Is(err, warmlog.ErrInUse) {
+		return nil, fmt.Errorf("%w; if that is a broker, %s", err, adviseBroker(dir, &request))
+	}
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, store.Close()) }()
+	p, err := purge.Select(ctx, store, request)
+	if err != nil {
+		return nil, err
+	}
+	result := p.Run(ctx)
+	store.ResumeRetention()
+	p.DeleteSegments(ctx, result)
+	return result, nil
+}
+
+// previewTrim is trimStore for a dry run. It only reads, and so works beside a broker.
+func (a *app) previewTrim(ctx context.Context, dir string, request purge.Request) (result *purge.Result, err error) {
+	err = a.read(ctx, dir, warmlog.Options{}, func(store *warmlog.Store) error {
+		p, err := purge.Select(ctx, store, request)
+		if err != nil {
+			return err
+		}
+		result = p.Run(ctx)
+		positions, err := savedPositions(ctx, store, request.Topic)
+		if err != nil {
+			a.note("not all groups are known: " + err.Error())
+		}
+		result.AddUnread(positions)
+		if err := refuseReplicated(dir, &request); err != nil {
+			a.note("without --dry-run the command would fail: " + err.Error())
+		}
+		return nil
+	})
+	return result, err
+}
+
+// savedPositions returns the positions of the groups of a topic that it can read: the saved offsets, and the work groups
+// of the journal that have none. After an error the result lacks some.
+func savedPositions(ctx context.Context, store *warmlog.Store, topic string) (purge.Positions, error) {
+	positions := purge.Positions{}
+	workGroups, journalErr := readWorkGroups(ctx, store)
+	for _, g := range workGroups {
+		if g.Topic == topic {
+			positions.Set(g.Group, g.QueueID, g.Oldest)
+		}
+	}
+	offsets, _, err := progress.LoadOffsets(filepath.Join(layout.Store(store.Dir()).Config(), "consumerOffset.json"))
+	switch {
+	case errors.Is(err, fs.ErrNotExist) && !errors.Is(err, progress.ErrNoGoodCopy):
+		return positions, journalErr
+	case err != nil:
+		return positions, errors.Join(journalErr, err)
+	}
+	for key, queues := range offsets.Table {
+		if itsTopic, group := key.Names(); itsTopic == topic {
+			positions[group] = queues
+		}
+	}
+	return positions, journalErr
+}
+
+// adviseBroker returns the advice to send a request to the broker of a store. It does not guess the address from the
+// records: in a copy of a store, that would name the broker of the original.
+func adviseBroker(dir string, request *purge.Request) string {
+	command := "warmlog trim --broker HOST:PORT "
+	if _, err := os.Stat(acl.File(dir)); err == nil {
+		command += "--admin-file FILE "
+	}
+	return `run "` + command + selectionFlags(request) + `" with the --listen address of the master`
+}
+
+var errReplicationState = message.NewKind("bad-replication", "the state of replication cannot be read")
+
+// refuseReplicated returns an error if the files of a store show that another one has the same log. A broker without
+// slaves has a state of replication, too.
+func refuseReplicated(dir string, request *purge.Request) error {
+	paths := layout.Store(dir)
+	var state struct { // see State in replication/internal/core
+		Epochs []struct {
+			ID string `json:"id"`
+		} `json:"epochs"`
+		Own     string            `json:"own"`
+		Elected bool              `json:"elected"`
+		Slaves  map[string]string `json:"slaves"`
+		Leader  *struct{}         `json:"leader"`
+		Policy  struct {
+			Acks int `json:"acks"`
+		} `json:"policy"`
+	}
+	file := layout.Sealed{Path: paths.Replication(), Name: "state", Kind: errReplicationState}
+	if err := file.Read(&state); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	n := len(state.Epochs)
+	isSlave := state.Leader != nil || n > 0 && state.Own != "" && state.Own != state.Epochs[n-1].ID
+	_, err := os.Stat(filepath.Join(dir, "warmlog", "replicated")) // a broker has met another one
+	if isSlave || state.Elected || len(state.Slaves) > 0 || state.Policy.Acks > 0 || err == nil {
+		return fmt.Errorf("%s is replicated, and a trim of one store can make the logs differ: "+
+			"%s, or call Trim in the master's program", dir, adviseBroker(dir, request))
+	}
+	return nil
+}

@@ -1,0 +1,180 @@
+// Package purge selects messages of one topic, and trims its queues. The command trim runs it on a stopped store, and a
+// broker runs it for that command, so both select alike.
+//
+// Invariant: the ends of all selected queues are read before the first trim, and no queue is trimmed beyond that end.
+// So a message that arrives during the trims stays.
+package purge
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/store/trim"
+)
+
+// concurrency limits the queues that are trimmed at the same time. They share one sync, and one wait for slaves.
+const concurrency = 64
+
+// Purge is a request whose queues are selected.
+type Purge struct {
+	store    *warmlog.Store
+	request  Request
+	queues   []selected // sorted by id
+	segments []warmlog.SegmentInfo
+}
+
+// selected is a queue with its end at the time of the selection.
+type selected struct {
+	id  int32
+	end int64
+}
+
+// Select checks a request and finds its queues. It changes nothing. The error is warmlog.ErrInvalid for a request that
+// cannot be met, and warmlog.ErrUnknownQueue if the store has none of the queues.
+func Select(ctx context.Context, store *warmlog.Store, r Request) (*Purge, error) {
+	if err := r.check(); err != nil {
+		return nil, fmt.Errorf("%w: %w", warmlog.ErrInvalid, err)
+	}
+	if trim.IsSystemTopic(r.Topic) { // a dry run does not reach the same check of Store.Trim
+		return nil, fmt.Errorf("trim %s: %w: the topic is reserved for waiting work", r.Topic, warmlog.ErrInvalid)
+	}
+	ids, err := queueIDs(ctx, store, &r)
+	if err != nil {
+		return nil, err
+	}
+	p := &Purge{store: store, request: r, segments: store.Segments()}
+	var longest selected
+	for _, id := range ids {
+		q := selected{id: id}
+		if q.end, err = store.QueueEnd(ctx, r.Topic, id); err != nil {
+			return nil, err
+		}
+		if p.queues == nil || q.end > longest.end {
+			longest = q
+		}
+		p.queues = append(p.queues, q)
+	}
+	if r.Below != nil && *r.Below > longest.end {
+		which := "the queue"
+		if r.AllQueues {
+			which = "this is the longest queue, and it"
+		}
+		return nil, fmt.Errorf("trim %s/%d below %d: %w: %s ends at %d",
+			r.Topic, longest.id, *r.Below, warmlog.ErrInvalid, which, longest.end)
+	}
+	return p, nil
+}
+
+// queueIDs returns the sorted ids of the queues that a request names.
+func queueIDs(ctx context.Context, store *warmlog.Store, r *Request) (ids []int32, err error) {
+	if r.Queue != nil {
+		return []int32{*r.Queue}, nil
+	}
+	// A new queue is listed once its first message is dispatched. A read-only store does that in Queues.
+	if err := store.Dispatch(ctx); err != nil && !errors.Is(err, warmlog.ErrReadOnly) {
+		return nil, err
+	}
+	for _, q := range store.Queues() {
+		if q.Topic == r.Topic {
+			ids = append(ids, q.ID)
+		}
+	}
+	if ids == nil {
+		return nil, fmt.Errorf("%w: topic %s has no queue", warmlog.ErrUnknownQueue, r.Topic)
+	}
+	return ids, nil
+}
+
+// errNotBegun is the error of a queue that Run has left alone after the failure of another one.
+var errNotBegun = errors.New("not begun")
+
+// Run trims the queues, unless the request is a dry run. A corrupt queue does not keep the others from being trimmed.
+// After any other error Run begins no further queue, because each would wait for the same disk or slaves.
+func (p *Purge) Run(ctx context.Context) *Result {
+	queues, errs := make([]Queue, len(p.queues)), slices.Repeat([]error{errNotBegun}, len(p.queues))
+	var next atomic.Int64
+	var isStopped atomic.Bool
+	var workers sync.WaitGroup
+	for range min(concurrency, len(p.queues)) {
+		workers.Go(func() {
+			for !isStopped.Load() {
+				i := int(next.Add(1) - 1)
+				if i >= len(p.queues) {
+					return
+				}
+				queues[i], errs[i] = p.trimQueue(ctx, p.queues[i])
+				if errs[i] != nil && !errors.Is(errs[i], warmlog.ErrCorrupt) {
+					isStopped.Store(true)
+				}
+			}
+		})
+	}
+	workers.Wait()
+
+	r := &Result{}
+	for i, err := range errs {
+		if err == nil {
+			r.Queues = append(r.Queues, queues[i])
+			continue
+		}
+		if r.Failed == nil { // queues begin in order, so this one has an error of its own
+			r.Failure = err.Error()
+		}
+		r.Failed = append(r.Failed, p.queues[i].id)
+	}
+	return r
+}
+
+func (p *Purge) trimQueue(ctx context.Context, s selected) (q Queue, err error) {
+	topic := p.request.Topic
+	first, end, err := p.store.QueueBounds(ctx, topic, s.id)
+	if err != nil {
+		return q, err
+	}
+	below, err := p.firstToKeep(ctx, s)
+	if err != nil {
+		return q, err
+	}
+	q = Queue{ID: s.id, Trimmed: max(0, below-first), MinOffset: max(first, below), MaxOffset: end}
+	if p.request.DryRun {
+		return q, nil
+	}
+	// Also without a message to trim: a repetition waits until the earlier trim is confirmed.
+	return q, p.store.Trim(ctx, topic, s.id, below)
+}
+
+// firstToKeep returns the offset below which the request selects the messages of a queue.
+func (p *Purge) firstToKeep(ctx context.Context, s selected) (int64, error) {
+	switch r := &p.request; {
+	case r.Below != nil:
+		return min(*r.Below, s.end), nil
+	case r.Before != nil:
+		offset, err := p.store.OffsetByTime(ctx, r.Topic, s.id, *r.Before, consumequeue.Lower)
+		return min(offset, s.end), err
+	}
+	return s.end, nil
+}
+
+// DeleteSegments applies retention after Run, and adds to its result the segments that have gone since Select. It does
+// nothing after a dry run or a failure.
+func (p *Purge) DeleteSegments(ctx context.Context, r *Result) {
+	if p.request.DryRun || r.Failure != "" {
+		return
+	}
+	if _, err := p.store.Retain(ctx); err != nil {
+		r.Failure = "the messages are trimmed, but their segments cannot be deleted: " + err.Error()
+	}
+	start, _ := p.store.Bounds() // Retain does not return the segments that the background has deleted meanwhile
+	for _, s := range p.segments {
+		if s.From < start {
+			r.DeletedSegments++
+		}
+	}
+	r.KeptBy = p.store.Stats().KeptBy
+}
