@@ -45,10 +45,13 @@ func (t *Timeline) Check(ages Ages) (r *Reading, doubt error) {
 	return r, doubtOf(f, ages.Shortest)
 }
 
-// newestStamp returns the highest store time on which several of the newest records agree, or of the first ones in
-// their segment.
+// newestStamp returns the store time of the last record, or a higher one on which the newest records agree, or the
+// first ones in their segment.
 func (r *Reading) newestStamp() int64 {
-	stamp := max(median(r.newest), median(lastFew(r.newest)))
+	if !r.HasRecords() {
+		return 0
+	}
+	stamp := max(r.newest[len(r.newest)-1], median(r.newest), median(lastFew(r.newest)))
 	if seg := r.log.Segment(r.end - 1); seg != nil {
 		stamp = max(stamp, median(r.log.FirstTimes(seg.Base)))
 	}

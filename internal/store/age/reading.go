@@ -115,7 +115,11 @@ func (r *Reading) vote(last []int64) int64 {
 // and first those at the beginning of the log. The highest plausible time counts, so a single one that is too low does
 // not.
 func voteFor(last, first []int64, now, latest int64) int64 {
-	if len(last) == 0 || areFuture(lastFew(last), now) {
+	if len(last) == 0 {
+		return 0
+	}
+	own := last[len(last)-1]
+	if isFuture(own, now) && isFuture(median(lastFew(last)), now) { // more than a single wrong time
 		return 0
 	}
 	stored := highestUpTo(last, latest)
@@ -127,7 +131,7 @@ func voteFor(last, first []int64, now, latest int64) int64 {
 		return 0
 	}
 	// The log has times from the future, so only a last record of the present clock dates the place.
-	if own := last[len(last)-1]; isFuture(own, now) || !areNear(own, now) {
+	if isFuture(own, now) || !areNear(own, now) {
 		return 0
 	}
 	return highestUpTo(last, now+commitlog.MaxTimeLead)

@@ -9,6 +9,6 @@
 // Deletion leaves tombstones without a position, which recovery passes to [Table.Truncate] or [Table.Decide]. An
 // interrupted Trial leaves the former tombstones.
 //
-// Locks: readers take none. Table.mu orders the changes, and is held during syncs. The caller of a Deletion may take the
-// locks of the journal, the appender and the queues while it is held.
+// Locks: readers take none. Table.mu orders the changes, and is held during syncs. The caller of a Deletion may take
+// the locks of the journal, the appender and the queues while it is held.
 package tombstone

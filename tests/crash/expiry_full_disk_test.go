@@ -1,0 +1,128 @@
+package crash_test
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/testing/disktest"
+	"github.com/warmlog/warmlog/internal/testing/long"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/message"
+)
+
+// expiringTopic returns options in which crashTopic has an age of an hour, and a function that moves their clock.
+func expiringTopic(segmentSize int64) (warmlog.Options, func(time.Duration)) {
+	var passed atomic.Int64
+	begin := time.Now()
+	return warmlog.Options{
+		SegmentSize: segmentSize, Clock: func() time.Time { return begin.Add(time.Duration(passed.Load())) },
+		Retention: warmlog.Retention{TopicMaxAge: map[string]time.Duration{crashTopic: time.Hour}, Interval: time.Hour},
+	}, func(d time.Duration) { passed.Add(int64(d)) }
+}
+
+// fillTopic appends to crashTopic until the disk is full, and returns the count.
+func fillTopic(t *testing.T, s *warmlog.Store) (n int64) {
+	t.Helper()
+	for ; ; n++ {
+		m := &message.Message{Topic: crashTopic, Body: make([]byte, 2000)}
+		if _, err := s.Append(t.Context(), m); errors.Is(err, warmlog.ErrNoSpace) {
+			return n
+		} else if err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestFullDiskGetsFreeOnceItsMessagesAreGone(t *testing.T) {
+	long.Slow(t)
+	t.Parallel()
+	sizes := map[string]int64{"several segments": 2 << 20, "a part of one segment": 64 << 20}
+	storetest.Each(t, sizes, func(t *testing.T, segmentSize int64) {
+		storetest.Each(t, map[string]bool{"expired": false, "trimmed": true}, func(t *testing.T, trims bool) {
+			o, pass := expiringTopic(segmentSize)
+			o.Retention.Readers = storetest.StuckAt(crashTopic, 0, map[string]int64{"billing": 0})
+			var reported atomic.Int64
+			o.Events.Expired = func(e warmlog.Expired) {
+				for _, u := range e.Unread {
+					reported.Add(u.Messages)
+				}
+			}
+			disk := disktest.New(t, 32)
+			s := storetest.Create(t, filepath.Join(disk, "store"), o)
+			stored := fillTopic(t, s)
+			disktest.Fill(t, disk)
+			lost := stored
+			if trims {
+				must(t, s.Trim(t.Context(), crashTopic, 0, stored))
+				lost = 0
+			} else {
+				pass(2 * time.Hour)
+			}
+			_, err := s.Retain(t.Context())
+			must(t, err)
+			if again := fillTopic(t, s); again < stored/2 || reported.Load() != lost {
+				t.Errorf("%d messages fit after %d have gone; %d were reported", again, stored, reported.Load())
+			}
+		})
+	})
+}
+
+// copyLog copies the log of a master to a slave, and returns the first error of the slave.
+func copyLog(t *testing.T, slave, master *warmlog.Store) error {
+	t.Helper()
+	b := make([]byte, master.SegmentSize())
+	for off := slave.Stats().Written; off < master.Stats().Written; off = slave.Stats().Written {
+		n, err := master.Replica().ReadRaw(off, b)
+		must(t, err)
+		whole := commitlog.CompleteRaw(off, b[:n], master.SegmentSize())
+		if err := slave.Replica().AppendRaw(t.Context(), off, b[:whole]); err != nil {
+			return fmt.Errorf("copy at %d: %w", off, err)
+		}
+	}
+	return nil
+}
+
+// The trim record of the master lies beyond the place at which the slave has become full.
+func TestFullSlaveDeletesExpiredSegmentsWithoutTheirTrimRecord(t *testing.T) {
+	long.Slow(t)
+	t.Parallel()
+	o, pass := expiringTopic(1 << 20)
+	master := storetest.Create(t, t.TempDir(), o)
+	o.Role = getmessage.Slave
+	slave := storetest.Create(t, filepath.Join(disktest.New(t, 32), "store"), o)
+	add := func(n int) {
+		for range n {
+			_, err := master.Append(t.Context(), &message.Message{Topic: crashTopic, Body: make([]byte, 100<<10)})
+			must(t, err)
+		}
+	}
+	add(50)
+	must(t, copyLog(t, slave, master))
+	pass(2 * time.Hour)
+	if deleted, err := slave.Retain(t.Context()); len(deleted) > 0 || err != nil {
+		t.Fatalf("a slave with space has not waited for its master: %v, %v", deleted, err)
+	}
+	add(300)
+	if err := copyLog(t, slave, master); !errors.Is(err, warmlog.ErrNoSpace) {
+		t.Fatalf("the slave is not full: %v", err)
+	}
+	_, err := slave.Retain(t.Context())
+	must(t, err)
+	if low, _, err := slave.QueueBounds(t.Context(), crashTopic, 0); low != 50 || err != nil {
+		t.Errorf("the slave begins with message %d, want the first young one: %v", low, err)
+	}
+	if err := copyLog(t, slave, master); !errors.Is(err, warmlog.ErrNoSpace) {
+		t.Fatalf("the slave is not full again: %v", err)
+	}
+	pass(2 * time.Hour)
+	_, err = slave.Retain(t.Context())
+	must(t, err)
+	must(t, copyLog(t, slave, master))
+}

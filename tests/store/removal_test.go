@@ -1,0 +1,181 @@
+package store_test
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
+)
+
+// losses counts the unread messages in the reports of a store, by group.
+type losses struct {
+	mu                  sync.Mutex
+	announced, reported map[string]int64
+	log                 bytes.Buffer
+}
+
+func (l *losses) Write(b []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.log.Write(b)
+}
+
+func observeLosses(t *testing.T, o *warmlog.Options) *losses {
+	l := &losses{announced: map[string]int64{}, reported: map[string]int64{}}
+	count := func(into map[string]int64) func(warmlog.Expired) {
+		return func(e warmlog.Expired) {
+			if _, err := os.Stat(e.File); e.Bytes == 0 && (err != nil || len(e.Unread) == 0) {
+				t.Errorf("a report without a deleted segment: %+v: %v", e, err)
+			}
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			for _, u := range e.Unread {
+				into[u.Group] += u.Messages
+			}
+		}
+	}
+	o.Events.Expiring, o.Events.Expired = count(l.announced), count(l.reported)
+	o.Logger = slog.New(slog.NewTextHandler(l, nil))
+	return l
+}
+
+func TestEachRemovalReportsUnreadMessagesOnce(t *testing.T) {
+	t.Parallel()
+	storetest.Each(t, map[string]map[string]time.Duration{
+		"MaxAge": nil, "own age": {"orders": time.Minute}, "another topic lives longer": {"audit": 0},
+		"a longer own age": {"orders": 2 * time.Hour, "audit": time.Minute},
+	}, func(t *testing.T, ages map[string]time.Duration) {
+		o, pass := agingOptions(time.Hour, ages)
+		o.Retention.Readers = storetest.StuckAt("orders", 0, map[string]int64{"billing": 0, "mail": 130, "done": 200})
+		l := observeLosses(t, &o)
+		s := storetest.Create(t, t.TempDir(), o)
+		addKeyed(t, s, "audit", 0, 1)
+		for i := range int64(30) {
+			if i < 4 {
+				addKeyed(t, s, "orders", 50*i, 50)
+			}
+			if i == 0 { // the user's own trim is no loss
+				must(t, s.Trim(t.Context(), "orders", 0, 10))
+			}
+			pass(10 * time.Minute)
+			retain(t, s)
+		}
+		hasBounds(t, s, "orders", 0, 200, 200)
+		must(t, s.Close())
+		const want = "map[billing:190 mail:70]"
+		if fmt.Sprint(l.announced) != want || fmt.Sprint(l.reported) != want {
+			t.Errorf("announced %v, reported %v, want %s", l.announced, l.reported, want)
+		}
+		if !strings.Contains(l.log.String(), `msg="unread messages deleted" group=mail topic=orders`) {
+			t.Errorf("the log has no warning:\n%s", l.log.String())
+		}
+	})
+}
+
+func TestNothingExpiresWhileAgesAreInDoubt(t *testing.T) {
+	t.Parallel()
+	storetest.Each(t, map[string]map[string]time.Duration{"MaxAge": nil, "own age": {"orders": time.Minute}},
+		func(t *testing.T, ages map[string]time.Duration) {
+			o, pass := agingOptions(time.Hour, ages)
+			o.Retention.Readers = storetest.StuckAt("orders", 0, map[string]int64{"billing": 0})
+			var s *warmlog.Store
+			var once sync.Once
+			o.Events.Expiring = func(warmlog.Expired) { // the run has made its plan
+				once.Do(func() { parts.Of(s).Retention.DoubtAges(errors.New("the table is torn")) })
+			}
+			s = storetest.Create(t, t.TempDir(), o)
+			addKeyed(t, s, "orders", 0, 200)
+			pass(2 * time.Hour)
+			retain(t, s)
+			retain(t, s)
+			hasBounds(t, s, "orders", 0, 0, 200)
+			if err := s.Health(); err == nil || !strings.Contains(err.Error(), "the table is torn") {
+				t.Errorf("health: %v", err)
+			}
+			limits := s.Retention()
+			limits.MaxBytes = 2 * trimSegment
+			must(t, s.SetRetention(limits))
+			if begin := retain(t, s); begin == 0 || s.Stats().Written-begin < limits.MaxBytes {
+				t.Errorf("with MaxBytes the log begins at %d", begin)
+			}
+			parts.Of(s).Retention.DoubtAges(nil)
+			retain(t, s)
+			hasBounds(t, s, "orders", 0, 200, 200)
+			must(t, s.Health())
+		})
+}
+
+// The store has lost a queue and the state that lists it, and Open reads only the end of the log.
+func TestMessagesOfALostQueueKeepTheirSegment(t *testing.T) {
+	t.Parallel()
+	storetest.Each(t, map[string]warmlog.Retention{
+		"no limit":     {},
+		"a longer age": {MaxAge: time.Hour, TopicMaxAge: map[string]time.Duration{"audit": 0}},
+	}, func(t *testing.T, limits warmlog.Retention) {
+		dir := t.TempDir()
+		o, pass := agingOptions(limits.MaxAge, limits.TopicMaxAge)
+		o.CheckBytes, o.PauseRetention = trimSegment, true
+		s := storetest.Create(t, dir, o)
+		addKeyed(t, s, "jobs", 0, 50)
+		addKeyed(t, s, "audit", 0, 3)
+		addKeyed(t, s, "jobs", 50, 250)
+		must(t, s.Trim(t.Context(), "jobs", 0, 300))
+		must(t, s.Close())
+		removeAll(t, filepath.Join(dir, "consumequeue", "audit"))
+		removeAll(t, filepath.Join(dir, "warmlog", "state"))
+		pass(2 * time.Hour)
+		o.PauseRetention = false
+		for range 2 { // the second Open finds a valid state without that queue
+			s = storetest.Create(t, dir, o)
+			if begin := retain(t, s); begin != trimSegment || s.Stats().KeptBy != "audit" {
+				t.Fatalf("the log begins at %d, kept by %q", begin, s.Stats().KeptBy)
+			}
+			must(t, s.Close())
+		}
+		removeAll(t, filepath.Join(dir, "consumequeue"))
+		o.CheckBytes = -1
+		hasBounds(t, storetest.Create(t, dir, o), "audit", 0, 0, 3)
+	})
+}
+
+// A tool opens the store without the options of its owner.
+func TestTrimmedMessagesKeepTheirKeysInAStoreThatIsOpenedWithoutAWindow(t *testing.T) {
+	t.Parallel()
+	tool, pass := agingOptions(0, nil)
+	owner, dir := tool, t.TempDir()
+	owner.Deduplication.Window = time.Hour
+	s := storetest.Create(t, dir, owner)
+	isTaken(t, s, "charge")
+	addKeyed(t, s, "payments", 1, 100)
+	must(t, s.Close())
+
+	s = storetest.Create(t, dir, tool)
+	must(t, s.Trim(t.Context(), "payments", 0, 101))
+	retain(t, s)
+	must(t, s.Close())
+	s = storetest.Create(t, dir, owner)
+	if !isTaken(t, s, "charge") {
+		t.Error("the retry is stored again")
+	}
+	must(t, s.Close())
+
+	// A store that goes on without a window keeps only the records of the last one.
+	s = storetest.Create(t, dir, tool)
+	addKeyed(t, s, "payments", 101, 50)
+	pass(time.Hour + time.Second)
+	addKeyed(t, s, "payments", 151, 100)
+	must(t, s.Trim(t.Context(), "payments", 0, 251))
+	if retain(t, s); len(s.Segments()) != 1 {
+		t.Errorf("%d segments are left", len(s.Segments()))
+	}
+}
