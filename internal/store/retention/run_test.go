@@ -11,10 +11,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/retention"
+	"github.com/warmlog/warmlog/internal/store/trim"
 	"github.com/warmlog/warmlog/internal/testing/enginetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
@@ -23,19 +25,32 @@ const size = enginetest.SegmentSize
 
 var must = enginetest.Must
 
-// host is a master without slaves.
+// host is a master. It appends no trim record, but lists the points.
 type host struct {
+	hasSlaves bool
+	isFull    func() bool // for trim records
+	points    []trim.Point
 	closed    bool
 	journal   bool
 	keepPoint int64
 }
 
 func (h *host) IsMaster() bool    { return true }
-func (h *host) HasReplicas() bool { return false }
+func (h *host) HasReplicas() bool { return h.hasSlaves }
 func (h *host) MayRoll() bool     { return true }
 
 func (h *host) JournalKeepPoint(context.Context) (int64, bool, error) {
 	return h.keepPoint, h.journal, nil
+}
+
+func (h *host) Term() int64 { return 1 }
+
+func (h *host) AppendPoints(_ context.Context, _ int64, points []trim.Point) (func(context.Context) error, error) {
+	if h.isFull() {
+		return nil, commitlog.ErrNoSpace
+	}
+	h.points = append(h.points, points...)
+	return func(context.Context) error { return nil }, nil
 }
 
 func (h *host) WhileOpen(f func() error) error {
@@ -62,7 +77,7 @@ func newFixture(t *testing.T, limits retention.Limits) *fixture {
 	f.manager, err = retention.New(retention.Options{
 		Paths: f.Paths, Log: f.Log.Log, Appender: f.Appender, Dispatcher: f.Dispatcher, Checkpoints: f.Checkpoints,
 		Health: f.Health, Host: &f.host, Logger: enginetest.Logger,
-		Queues: queues, Trims: trims, Timeline: f.Timeline(),
+		Queues: queues, Trims: trims, Timeline: f.Timeline(), Trimmer: &f.host,
 		Expiring: func(retention.Expired) { f.expiring() },
 	}, limits)
 	must(t, err)
@@ -183,5 +198,18 @@ func TestUnreadMessagesAreKeptWithoutTheirEntries(t *testing.T) {
 		must(t, err)
 		must(t, os.Truncate(files[lost], 0))
 		f.checkRun(t, 1)
+	}
+}
+
+// Without the record, the slaves would show the messages that their master has deleted.
+func TestSegmentsThatGoWithoutATrimRecordGetItAfterwards(t *testing.T) {
+	f := newFixture(t, retention.Limits{TopicMaxAge: map[string]time.Duration{enginetest.Topic: time.Hour}})
+	f.host = host{hasSlaves: true, isFull: func() bool { return f.Min() == 0 }}
+	f.Now = f.Now.Add(2 * time.Hour)
+	f.Dispatch(t, 1, 1)
+	f.checkRun(t, 3)
+	f.host.points = slices.DeleteFunc(f.host.points, func(p trim.Point) bool { return p.Physical != f.Min() })
+	if want := []trim.Point{{Topic: enginetest.Topic, Physical: f.Min()}}; !slices.Equal(f.host.points, want) {
+		t.Errorf("trim points at the beginning of the log: %v, want %v", f.host.points, want)
 	}
 }
