@@ -76,7 +76,7 @@ func TestWaitingWorkOutlastsRetentionAndFailOver(t *testing.T) {
 	c.overfill()
 	follows(t, slave, master)
 	isTrimmed(t, slave) // only if the master has already copied the half message forward
-	keepPoint := parts.Of(master.Store()).Retention.Floor(t.Context())
+	keepPoint := parts.Of(master.Store()).Retention.KeepPoint(t.Context())
 	if first := slave.Store().Stats().Min; first > keepPoint {
 		t.Fatalf("the slave's log begins at %d, but the waiting work at %d", first, keepPoint)
 	}

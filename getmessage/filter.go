@@ -9,6 +9,9 @@ import (
 )
 
 // Filter selects messages. A rejected message counts as consumed.
+//
+// No checksum covers the tag code in a queue entry. A corrupt one makes a filter reject the message without a report,
+// until a verification of the store finds the entry.
 type Filter interface {
 	// MatchEntry decides by the tag code in the queue, before the record is read. It returns true if it cannot
 	// decide.

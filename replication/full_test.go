@@ -8,14 +8,14 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
-// With the floor of its master, a slave may delete accepted work whose copies it has not received.
-func TestOnlyAFullSlaveGetsTheFloorOfItsMaster(t *testing.T) {
+// With the keep point of its master, a slave may delete accepted work whose copies it has not received.
+func TestOnlyAFullSlaveGetsTheKeepPointOfItsMaster(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := masterWithRecords(t)
 		for isFull, want := range map[bool]int64{false: 0, true: n.log.Ends().Visible} {
-			if w, err := n.place(&hello{Purpose: toFollow, Full: isFull}); err != nil || w.Floor != want {
-				t.Errorf("the slave is full: %v; it gets the floor %d, want %d: %v", isFull, w.Floor, want, err)
+			if w, err := n.place(&hello{Purpose: toFollow, Full: isFull}); err != nil || w.KeepPoint != want {
+				t.Errorf("the slave is full: %v; it gets the keep point %d, want %d: %v", isFull, w.KeepPoint, want, err)
 			}
 		}
 	})

@@ -411,7 +411,7 @@ func TestTrimsMatchAModel(t *testing.T) {
 		_, m.logEnd = s.Bounds()
 		history = append(history, m)
 		for i, q := range m.bounds {
-			if q.end > 0 && chance.IntN(2) == 0 { // unread floors must be right later, too
+			if q.end > 0 && chance.IntN(2) == 0 { // unread trim points must be right later, too
 				shows(t, s, fmt.Sprint("topic", i), q.low, q.end)
 			}
 		}
@@ -487,7 +487,7 @@ func TestUnusedSegmentsStayForASlaveThatCopiesThem(t *testing.T) {
 	}
 }
 
-// Without a scheduler, no floor of the journal protects a delayed message.
+// Without a scheduler, no keep point of the journal protects a delayed message.
 func TestUndeliveredDelayedMessageKeepsItsSegment(t *testing.T) {
 	t.Parallel()
 	s := storetest.Create(t, t.TempDir(), trimOptions())
