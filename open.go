@@ -84,10 +84,10 @@ func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 			s.unlock()
 		}
 	}()
-	if !s.readOnly {
-		if err := s.lockStore(ctx); err != nil {
-			return nil, err
-		}
+	if s.readOnly {
+		s.writers.begin(s.paths)
+	} else if err := s.lockStore(ctx); err != nil {
+		return nil, err
 	}
 	s.threshold, err = pagecache.NewThreshold(o.Memory)
 	if err != nil {

@@ -133,26 +133,6 @@ func (s *Store) dropBehind(f *os.File) io.ReaderAt {
 	return s.cache.Prober().DropBehind(f)
 }
 
-// indexTrust returns a function that reports whether an index file can be used, or nil if all can. A power cut may have
-// removed any page of a file that was not full yet. RocketMQ deletes such files at its next start.
-func (s *Store) indexTrust() (func(keyindex.Header) bool, error) {
-	if s.indexer.IsFailed() {
-		return func(keyindex.Header) bool { return false }, nil
-	}
-	found := &s.recovered
-	if !s.readOnly || !found.Plan.Unclean { // a writer has repaired the files
-		return nil, nil
-	}
-	if held, _, err := layout.LockHolder(s.paths.Lock()); err != nil || held {
-		return nil, err // the pages of a running writer are in the page cache
-	}
-	return func(h keyindex.Header) bool {
-		// The time alone would let an unsynced file pass after the clock was set back.
-		mayBeUnsynced := found.Plan.TrustState && h.EndOffset >= found.State.Indexed
-		return h.EndTimestamp <= found.Checkpoint.IndexTime && !mayBeUnsynced
-	}, nil
-}
-
 // indexRecords reads the records to which index entries refer, except those of deleted and trimmed messages.
 type indexRecords struct {
 	store *Store

@@ -86,6 +86,7 @@ type Store struct {
 	dispatch   *dispatch.Dispatcher
 	recovered  recovery.Result
 	notes      notes
+	writers    writerWatch // of a read-only store
 
 	// These are nil in a read-only store.
 	lock        *layout.Lock
