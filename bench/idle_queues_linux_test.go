@@ -2,6 +2,7 @@ package bench
 
 import (
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -39,6 +40,30 @@ func BenchmarkBesideIdle(b *testing.B) {
 			b.ReportMetric(0, "ns/op")
 		})
 	}
+}
+
+// BenchmarkTopicAges times a check of retention with 100,000 queues of a topic with an age: when nothing expires, and
+// when the one message of each queue does, which a group has not read.
+func BenchmarkTopicAges(b *testing.B) {
+	var passed atomic.Int64
+	begin := time.Now()
+	s := storetest.Create(b, b.TempDir(), warmlog.Options{
+		NoIndex: true, Clock: func() time.Time { return begin.Add(time.Duration(passed.Load())) },
+		Retention: warmlog.Retention{
+			TopicMaxAge: map[string]time.Duration{"devices": time.Hour}, Interval: time.Hour,
+			Readers: storetest.StuckAt("devices", 0, map[string]int64{"billing": 0}),
+		},
+	})
+	storetest.AddQueues(b, s, "devices", scaled(100_000))
+	check(b, s.Checkpoint(b.Context()))
+	retain := func() error {
+		_, err := s.Retain(b.Context())
+		return err
+	}
+	check(b, retain())
+	measureIdle(b, "idle", 20, func() {}, retain)
+	measureIdle(b, "expiry", 1, func() { passed.Add(int64(2 * time.Hour)) }, retain)
+	b.ReportMetric(0, "ns/op")
 }
 
 // openIdle returns a store with n idle queues, whose messages begin in the first segment.

@@ -15,7 +15,7 @@ func TestOnlyAFullSlaveGetsTheKeepPointOfItsMaster(t *testing.T) {
 		n := masterWithRecords(t)
 		for isFull, want := range map[bool]int64{false: 0, true: n.log.Ends().Visible} {
 			if w, err := n.place(&hello{Purpose: toFollow, Full: isFull}); err != nil || w.KeepPoint != want {
-				t.Errorf("the slave is full: %v; it gets the keep point %d, want %d: %v", isFull, w.KeepPoint, want, err)
+				t.Errorf("full: %v; the slave gets the keep point %d, want %d: %v", isFull, w.KeepPoint, want, err)
 			}
 		}
 	})

@@ -110,9 +110,11 @@ func (r *run) removeExpired(ctx context.Context, term int64, byAge map[time.Dura
 	if wait == nil {
 		return err
 	}
+	for _, e := range reports {
+		r.warnUnread(&e)
+	}
 	err = r.awaitPoints(ctx, term, wait)
 	for _, e := range reports { // also if the wait has failed: the records are written, and no later run finds them
-		r.warnUnread(&e)
 		err = cmp.Or(r.notify(r.options.Expired, e), err)
 	}
 	return err
