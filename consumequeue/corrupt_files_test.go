@@ -98,3 +98,23 @@ func TestNoiseAfterTheEndIsNoMessage(t *testing.T) {
 		t.Errorf("the queue ends at %d, %v; want 2", end, err)
 	}
 }
+
+// Noise on both sides of the only message in the log must not set the numbering back.
+func TestNoiseDoesNotHideTheLastMessage(t *testing.T) {
+	log, dir := &commitLog{}, t.TempDir()
+	q, _ := newQueue(dir, log, 8)
+	defer q.Close()
+	put(t, q, log, 4, 0)
+	flush(t, q, log)
+	log.expire(log.records[3].entry.Offset)
+	for _, off := range []int64{1, 2, 4, 5, 6, 7} {
+		noise := consumequeue.Entry{Offset: 1<<50 - off, Size: 100}
+		storetest.WriteAt(t, firstFile(dir), off*consumequeue.EntrySize, noise.AppendTo(nil))
+	}
+	reopened, o := newQueue(dir, log, 8)
+	defer reopened.Close()
+	o.Recovered = log.end
+	if _, end, err := reopened.Bounds(t.Context()); err != nil || end != 4 {
+		t.Errorf("the queue ends at %d, %v; want 4", end, err)
+	}
+}

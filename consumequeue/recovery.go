@@ -104,7 +104,7 @@ func (q *Queue) endIn(r *reader, first int64) (end int64, found bool) {
 		}
 	}
 	if end > first && r.at(end-1).Offset >= q.o.Recovered {
-		end = r.firstFrom(q.o.Recovered, first, end)
+		end = q.endBelowRecovered(r, first, end)
 	}
 	// Find the last entry that refers to its message, according to the log.
 	valid := func(off int64) bool {
@@ -131,6 +131,24 @@ func (q *Queue) endIn(r *reader, first int64) (end int64, found bool) {
 		return off + 1, true
 	}
 	return 0, false
+}
+
+// endBelowRecovered returns the offset after the last entry below Options.Recovered, between two offsets of a file.
+func (q *Queue) endBelowRecovered(r *reader, first, end int64) int64 {
+	found := r.firstFrom(q.o.Recovered, first, end)
+	if found == first {
+		return found
+	}
+	if _, isValid, _ := r.examine(found); isValid {
+		return found
+	}
+	// Noise may have led the binary search below the last messages.
+	for ; end > found; end-- {
+		if e := r.at(end - 1); e.Real() && e.Offset < q.o.Recovered {
+			break
+		}
+	}
+	return end
 }
 
 // numbering finds the bounds of a queue from the queue offsets in its records, in physical order. No checksum covers
