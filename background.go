@@ -72,6 +72,7 @@ func (s *Store) keepThreshold(ctx context.Context) {
 			s.cache.SetLimit(mapfile.DefaultLimit())
 			if time.Since(swept) >= idleInterval {
 				s.cache.Sweep()
+				s.dispatch.SweepScans()
 				swept = time.Now()
 			}
 		}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/recovery"
 	"github.com/warmlog/warmlog/message"
 )
@@ -72,18 +73,18 @@ func (s *Store) recoveryParts() recovery.Parts {
 
 // recoverLog finds the end of the log, and dispatches the records since the last checkpoint.
 func (s *Store) recoverLog(ctx context.Context, markers recovery.Markers) error {
-	o, parts := &s.options, s.recoveryParts()
+	o, p := &s.options, s.recoveryParts()
 	if err := s.corrupt.Load(s.paths); err != nil {
 		s.notes.add(err.Error())
 	}
-	findings, err := recovery.Inspect(parts, recovery.Settings{
+	findings, err := recovery.Inspect(p, recovery.Settings{
 		ReadOnly: o.ReadOnly, Slave: o.Role == getmessage.Slave, AcceptLoss: o.AcceptLoss, DropBehind: o.DropBehind,
-		CheckBytes: o.CheckBytes, SegmentSize: o.SegmentSize,
+		CheckBytes: o.CheckBytes, SegmentSize: o.SegmentSize, Repairing: parts.SetupOf(o).Repairing,
 	}, markers)
 	if err != nil {
 		return err
 	}
-	s.recovered, err = recovery.Run(ctx, parts, findings, recovery.MakePlan(findings))
+	s.recovered, err = recovery.Run(ctx, p, findings, recovery.MakePlan(findings))
 	if err == nil && !o.ReadOnly {
 		layout.BeginExpired(s.paths, s.log.Min())
 	}

@@ -1,6 +1,9 @@
 package checkpoint
 
-import "github.com/warmlog/warmlog/consumequeue"
+import (
+	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/store/dispatch"
+)
 
 // Ends returns the offset after the last message of each queue that has had one since its last deletion.
 func (t *Table) Ends() map[consumequeue.Named]int64 {
@@ -11,4 +14,16 @@ func (t *Table) Ends() map[consumequeue.Named]int64 {
 		}
 	}
 	return ends
+}
+
+// Saved returns the table for a replay that begins before its position.
+func (t *Table) Saved() *dispatch.SavedQueues {
+	bounds := func(yield func(consumequeue.Named, consumequeue.Bounds) bool) {
+		for rest := t.rows; len(rest) > 0; rest = rest[rowSize(rest):] {
+			if row := decodeRow(rest); !yield(consumequeue.Named{Topic: string(row.topic), ID: row.id}, row.bounds) {
+				return
+			}
+		}
+	}
+	return &dispatch.SavedQueues{Dispatched: t.Dispatched, Complete: t.Complete, Bounds: bounds}
 }

@@ -47,7 +47,7 @@ var errTable = message.NewKind("bad-queue-table", "the table of queues cannot be
 type Table struct {
 	// Dispatched is the physical offset to which the bounds belong.
 	Dispatched int64
-	// Complete is set if the table contains every queue that ever had a message.
+	// Complete is set if the table contains every queue with a record in the log, except for deleted ones.
 	Complete bool
 
 	number int    // of its file

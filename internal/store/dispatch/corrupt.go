@@ -87,6 +87,7 @@ func (d *Dispatcher) collectLost(pos int64, all []corrupt.Messages) error {
 
 // PassCorrupt adds the messages of a listed range to their queues, marked as lost.
 func (r Replay) PassCorrupt(listed corrupt.Range) error {
+	r.saved.pass(listed.From)
 	return r.d.collectLost(listed.From, listed.Messages)
 }
 
@@ -161,6 +162,7 @@ func (d *Dispatcher) SupportOf(ctx context.Context, v *message.View) Support {
 // Restore gives a dispatched record its queue entries, if they are wrong or marked as lost. That can read much of the
 // log. It reports whether a queue ends before the record: see Extend.
 func (d *Dispatcher) Restore(ctx context.Context, v *message.View) (beyond bool, err error) {
+	d.scans.Forget() // they may have read the record before its repair
 	for _, p := range d.appendPlaces(nil, v, v.PhysicalOffset()) {
 		q := d.findQueue(p.Topic, p.QueueID)
 		if q == nil {

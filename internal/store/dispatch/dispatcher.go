@@ -34,6 +34,7 @@ import (
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/indexer"
+	"github.com/warmlog/warmlog/internal/store/queuescan"
 	"github.com/warmlog/warmlog/internal/store/rewinds"
 	"github.com/warmlog/warmlog/internal/store/segments"
 	"github.com/warmlog/warmlog/internal/store/tombstone"
@@ -92,13 +93,16 @@ type Dispatcher struct {
 	options      Options
 	queueOptions consumequeue.Options
 	records      segments.Reader
+	scans        *queuescan.Scans
 
 	// These are set while the store opens.
 	anyQueueFile bool // without one, the queues are rebuilt from the whole log
 	stateTrusted bool // the state file described the files that Open found
 	logMissing   bool // the newest part of the log is missing
-	// allQueuesKnown is set if queues contains every queue that ever had a message.
-	allQueuesKnown bool
+
+	// knownFrom is the physical offset from which on the queue of each record is in queues. It never rises after
+	// BeginReplay.
+	knownFrom atomic.Int64
 
 	// offset is the physical offset below which all records are dispatched. It is stored with mu held, as are the next
 	// two fields.
@@ -145,6 +149,9 @@ func Open(o Options) (*Dispatcher, error) {
 		records:     segments.Reader{Log: o.Log, Corrupt: o.Corrupt, DropBehind: o.DropBehind},
 		unconfirmed: map[*consumequeue.Queue]unconfirmedEntry{},
 	}
+	d.scans = queuescan.New(queuescan.Options{
+		Records: d.records, Queues: &d.queues, EntryOf: d.entryOf, Closed: o.Closed,
+	})
 	if o.ReadOnly {
 		d.initFollower()
 	}

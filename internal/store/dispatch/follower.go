@@ -338,6 +338,7 @@ func (d *Dispatcher) followTruncation() error {
 	if from >= d.log.Max() {
 		return nil
 	}
+	d.scans.Forget()
 	v, _, err := d.log.ReadRecord(d.lastOffset, 0, nil)
 	if err == nil && v.StoreTimestamp() == d.lastTime.Load() {
 		return nil

@@ -2,17 +2,11 @@ package dispatch
 
 import (
 	"cmp"
-	"context"
-	"errors"
 	"fmt"
-	"log/slog"
 	"unsafe"
 
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/layout"
-	"github.com/warmlog/warmlog/internal/files/mapfile"
-	"github.com/warmlog/warmlog/internal/store/health"
-	"github.com/warmlog/warmlog/message"
 )
 
 // Queues returns the table of all queues, for lookups. EnsureQueue adds to it.
@@ -24,8 +18,11 @@ func (d *Dispatcher) QueueFileSize() int64 { return d.queueOptions.FileSize }
 // AnyQueueFile reports whether Open found a file of any queue.
 func (d *Dispatcher) AnyQueueFile() bool { return d.anyQueueFile }
 
-// AllQueuesKnown reports whether the table contains every queue that ever had a message.
-func (d *Dispatcher) AllQueuesKnown() bool { return d.allQueuesKnown }
+// AllQueuesKnown reports whether the table certainly contains every queue that has a record in the log, except for
+// deleted ones. That is uncertain if Open has read only the end of the log and has found no complete queue table,
+// because a queue may have lost its directory. It stays so, also after a restart, until the unread part has expired or
+// an Open reads the whole log.
+func (d *Dispatcher) AllQueuesKnown() bool { return d.knownFrom.Load() <= d.log.Min() }
 
 // EnsureQueue returns a queue. It adds one if necessary.
 func (d *Dispatcher) EnsureQueue(topic string, id int32) *consumequeue.Queue {
@@ -187,49 +184,4 @@ func (d *Dispatcher) FlushQueues(below int64, unsynced []string) ([]string, erro
 		}
 	}
 	return unsynced, nil
-}
-
-// queueLog implements [consumequeue.Log].
-type queueLog struct{ d *Dispatcher }
-
-func (l queueLog) Min() int64        { return l.d.log.Min() }
-func (l queueLog) Dispatched() int64 { return l.d.offset.Load() }
-
-func (l queueLog) Holds(topic string, id int32, off int64, e consumequeue.Entry) bool {
-	v, _, err := l.d.log.ReadRecord(e.Offset, e.Size, nil)
-	return err == nil && v.Is(topic, id, off) && !l.d.tombstones.IsDeleted([]byte(topic), id, e.Offset)
-}
-
-func (l queueLog) Scan(
-	ctx context.Context, topic string, id int32, from, to int64, found func(int64, consumequeue.Entry) error,
-) error {
-	d := l.d
-	from = max(from, d.log.Min())
-	if from >= to {
-		return nil
-	}
-	d.options.Corrupt.Lines.Log(d.options.Logger, slog.LevelInfo, "reading the log for a queue",
-		"topic", topic, "queue", id, "from", from, "to", to)
-	return d.records.Read(ctx, from, to, func(v *message.View, pos int64) error {
-		if d.options.Closed.Load() { // Close waits for appends and for dispatch
-			return health.ErrClosed
-		}
-		for p := range v.Places() {
-			if p.QueueID != id || string(p.Topic) != topic || d.tombstones.IsDeleted(p.Topic, id, pos) {
-				continue
-			}
-			if err := found(p.Offset, d.entryOf(v, pos)); err != nil {
-				return err
-			}
-		}
-		return nil
-	}, failAtFault)
-}
-
-// failAtFault ends a scan at an unreadable file, whose records are unknown. Other corruption is skipped.
-func failAtFault(corruption *message.CorruptionError, _, _ int64) error {
-	if errors.Is(corruption, mapfile.ErrFault) {
-		return corruption
-	}
-	return nil
 }

@@ -17,6 +17,7 @@ import (
 type Replay struct {
 	d       *Dispatcher
 	skipped *skippedParts
+	saved   *savedQueues
 }
 
 // ReplayStart is the state of the store where a replay begins.
@@ -24,8 +25,12 @@ type ReplayStart struct {
 	From int64               // physical offset of the first record
 	Last segments.LastRecord // before From; zero if unknown
 	Fall layout.TimeFall
-	// AllQueuesKnown is set if the table of the dispatcher contains every queue that ever had a message.
+	// AllQueuesKnown is set if the table of the dispatcher contains every queue with a record below From.
 	AllQueuesKnown bool
+	// Saved are the queues of a checkpoint at or above From, or nil.
+	Saved *SavedQueues
+	// Repairing makes each rebuild of a queue complete before the call that needs it returns.
+	Repairing bool
 	// StateTrusted is set if the state file describes the present files.
 	StateTrusted bool
 	// LogMissing is set if the newest part of the log is missing.
@@ -38,7 +43,6 @@ type Range struct{ From, To int64 }
 // BeginReplay begins the replay. It is called once, also for an empty log.
 func (d *Dispatcher) BeginReplay(start ReplayStart) Replay {
 	d.wholeLog = start.From == d.log.Min()
-	d.allQueuesKnown = start.AllQueuesKnown || d.wholeLog
 	d.stateTrusted = start.StateTrusted
 	d.logMissing = start.LogMissing
 	d.queueOptions.Recovered = start.From
@@ -46,15 +50,40 @@ func (d *Dispatcher) BeginReplay(start ReplayStart) Replay {
 	d.offset.Store(start.From)
 	d.setLastRecord(start.Last)
 	d.fall.Store(new(start.Fall))
-	return Replay{d, &skippedParts{d: d}}
+	if start.Repairing {
+		d.queueOptions.Background = nil
+	}
+	switch {
+	case start.AllQueuesKnown:
+		d.loadNewQueues()
+	case !d.wholeLog:
+		d.knownFrom.Store(start.From)
+	}
+	skipped := &skippedParts{d: d}
+	r := Replay{d, skipped, &savedQueues{d: d, skipped: skipped}}
+	if start.Saved != nil {
+		r.saved.SavedQueues, r.saved.isPending = *start.Saved, true
+	}
+	return r
+}
+
+// loadNewQueues finds the bounds of the queues that have only a directory, such as those that a checkpoint was writing
+// when the process died. The caller knows that the log has no record of them so far.
+func (d *Dispatcher) loadNewQueues() {
+	for q := range d.queues.Each {
+		if _, known := q.Known(); !known {
+			_ = q.LoadNew() // the next use of the queue returns the error
+		}
+	}
 }
 
 // Dispatch adds a record to its queues. The scan has verified its physical offset.
 func (r Replay) Dispatch(v *message.View) error {
 	if r.d.wholeLog {
 		r.skipped.track(v)
-		r.skipped.beginQueues(v)
 	}
+	r.saved.pass(v.PhysicalOffset())
+	r.skipped.beginQueues(v)
 	if err := r.d.collectRecord(v, v.PhysicalOffset()); err != nil {
 		return err
 	}
@@ -66,6 +95,7 @@ func (r Replay) Dispatch(v *message.View) error {
 
 // Advance completes the dispatch of the records below a physical offset, for a checkpoint.
 func (r Replay) Advance(off int64) {
+	r.saved.pass(off)
 	r.d.flushBatch()
 	r.d.offset.Store(off)
 }
@@ -105,9 +135,12 @@ func (r Replay) FindClaimedEnd(within Range) int64 {
 // log.
 func (r Replay) Finish(ctx context.Context, end int64, corrupt []Range) error {
 	d := r.d
-	d.wholeLog = false
 	d.log.SetMax(end)
 	r.Advance(end)
+	if d.wholeLog && !d.options.ReadOnly { // a queue table is complete only with the bounds of each queue
+		d.loadNewQueues()
+	}
+	d.wholeLog = false
 	assignsOffsets := !d.options.ReadOnly && d.options.Role() == getmessage.Master
 	if err := d.resolveUnconfirmed(ctx, assignsOffsets); err != nil {
 		return err
@@ -119,6 +152,7 @@ func (r Replay) Finish(ctx context.Context, end int64, corrupt []Range) error {
 	for _, part := range corrupt {
 		r.markLostByRecords(ctx, part)
 	}
+	r.saved.finish()
 	d.rebuildGaps(ctx)
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/indexer"
+	"github.com/warmlog/warmlog/internal/store/queuescan"
 	"github.com/warmlog/warmlog/internal/store/rewinds"
 	"github.com/warmlog/warmlog/internal/store/tombstone"
 	"github.com/warmlog/warmlog/message"
@@ -96,5 +97,5 @@ func (d *Dispatcher) refillLocked(ctx context.Context, list []consumequeue.Delet
 			}
 		}
 		return err
-	}, failAtFault)
+	}, queuescan.FailAtFault)
 }

@@ -79,7 +79,7 @@ func (d *Dispatcher) jumpTo(b *queueBatch, off int64, e consumequeue.Entry) bool
 	d.flushEntries(b)
 	low, end := boundsOf(q)
 	switch {
-	case low == end && d.allQueuesKnown:
+	case low == end && d.AllQueuesKnown():
 		q.Begin(off)
 	case off < end:
 		q.Rewind(off)
@@ -103,14 +103,16 @@ func (d *Dispatcher) jumpTo(b *queueBatch, off int64, e consumequeue.Entry) bool
 // may contain the skipped messages. The others stay unconfirmed, or count as lost if assignsOffsets is set: this store
 // then numbers the next messages, and must not use an offset twice.
 func (d *Dispatcher) resolveUnconfirmed(ctx context.Context, assignsOffsets bool) error {
+	if len(d.unconfirmed) == 0 {
+		return nil
+	}
+	candidates, err := d.countCandidates(ctx)
+	if err != nil {
+		return err
+	}
 	for q, last := range d.unconfirmed {
-		end := endOf(q)
-		candidates, err := d.countCandidates(ctx, q, last.entry.Offset)
-		if err != nil {
-			return err
-		}
-		switch {
-		case last.off > end && last.off-end <= candidates:
+		switch end := endOf(q); {
+		case last.off > end && last.off-end <= candidates[q].count:
 			q.Skip(last.off)
 			q.Append(last.entry.AppendTo(nil))
 			d.addGap(gap{q, last.off - 1})
@@ -123,39 +125,6 @@ func (d *Dispatcher) resolveUnconfirmed(ctx context.Context, assignsOffsets bool
 		delete(d.unconfirmed, q)
 	}
 	return nil
-}
-
-// countCandidates counts the records between the last message of a queue and a physical offset that may belong to the
-// queue: they have its name, or a corrupt one, or are unreadable.
-func (d *Dispatcher) countCandidates(ctx context.Context, q *consumequeue.Queue, to int64) (int64, error) {
-	var n int64
-	countRecord := func(v *message.View, pos int64) error {
-		for p := range v.Places() {
-			named := string(p.Topic) == q.Topic() && p.QueueID == q.ID()
-			if !d.tombstones.IsDeleted(p.Topic, p.QueueID, pos) && (named || d.isOnlyMessage(p)) {
-				n++
-				break
-			}
-		}
-		return nil
-	}
-	countCorrupt := func(_ *message.CorruptionError, from, to int64) error {
-		n += (to - from) / message.MinSize
-		return nil
-	}
-	err := d.records.Read(ctx, max(q.LastEnd(), d.log.Min()), to, countRecord, countCorrupt)
-	return n, err
-}
-
-// isOnlyMessage reports whether a queue contains at most this message, at an offset above 0. Its topic may then be
-// corrupt.
-func (d *Dispatcher) isOnlyMessage(p message.Place) bool {
-	q := d.findQueue(p.Topic, p.QueueID)
-	if q == nil {
-		return true
-	}
-	known, _ := q.Known()
-	return p.Offset > 0 && known.Max-known.Min <= 1
 }
 
 // addGap notes a gap for rebuildGaps. If there are too many, it leaves the gap to its first reader.

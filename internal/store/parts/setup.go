@@ -4,6 +4,8 @@ package parts
 type Setup struct {
 	// ClientMark is dedup.Options.ClientMark.
 	ClientMark string
+	// Repairing is recovery.Settings.Repairing.
+	Repairing bool
 }
 
 // SetupAccess is embedded in the options of a store. It adds no exported name to them.

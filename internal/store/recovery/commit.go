@@ -9,15 +9,30 @@ import (
 
 // Commit saves the results of a recovery that the next Open depends on. The appender is open, but nothing was appended.
 func Commit(ctx context.Context, p Parts, result Result) error {
-	plan := result.Plan
-	if plan.Trim {
+	if result.Plan.Trim {
 		for _, q := range p.Dispatcher.Queues().All() {
 			if err := q.Trim(); err != nil {
 				return err
 			}
 		}
 	}
-	p.Dispatcher.MendQueues(ctx, p.Note)
+	if !result.Plan.MendAll {
+		p.Dispatcher.MendQueues(ctx, p.Note)
+		return save(ctx, p, result)
+	}
+	// Before the checkpoint, this clears the names of the files that it writes. Afterwards it also checks the entries
+	// of the replay, which may have left gaps.
+	p.Dispatcher.MendAllQueues(ctx, p.Note)
+	if err := save(ctx, p, result); err != nil {
+		return err
+	}
+	p.Dispatcher.MendAllQueues(ctx, p.Note)
+	return ctx.Err()
+}
+
+// save completes a truncation, and writes a checkpoint if the next Open depends on it.
+func save(ctx context.Context, p Parts, result Result) error {
+	plan := result.Plan
 	x := p.Checkpoints.Exclusive()
 	defer x.Release()
 	if plan.Unclean && plan.Adopting {
@@ -34,7 +49,7 @@ func Commit(ctx context.Context, p Parts, result Result) error {
 		return err
 	}
 	switch {
-	case plan.Adopting, plan.Trim:
+	case plan.Adopting, plan.Trim, plan.MendAll:
 	case plan.Unclean: // the state is still valid, and a checkpoint would have much to sync
 		return p.State.SetMode(p.Checkpoints.Mode())
 	case isStateCurrent(p, result.End):

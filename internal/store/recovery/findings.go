@@ -64,7 +64,7 @@ type Findings struct {
 	QueuesExceedLog bool
 	// EndsBeforeFlush is set if all records of the last started segment are older than the last flush.
 	EndsBeforeFlush bool
-	// Table is the queue table of State.Dispatched, or nil.
+	// Table is the queue table of the last checkpoint, or nil.
 	Table         *checkpoint.Table
 	CorruptTables []*message.CorruptionError
 }
@@ -164,8 +164,10 @@ func (f *Findings) readLog(p Parts) error {
 		f.WrittenAfterState = !isUnwritten(log, f.State.Durable)
 	}
 	var err error
-	if f.mayResume() {
-		f.Table, f.CorruptTables, err = checkpoint.ReadTable(p.Paths, f.State.Dispatched)
+	for _, position := range f.findTablePositions(log) {
+		if f.Table == nil && err == nil {
+			f.Table, f.CorruptTables, err = checkpoint.ReadTable(p.Paths, position)
+		}
 	}
 	if !f.resumes() && f.searchesFlushedSegment() && f.firstCheckedSegment() > 0 {
 		f.readTimes(log)

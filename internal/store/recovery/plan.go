@@ -35,7 +35,9 @@ type Plan struct {
 	Tail    segments.Tail
 	Rewrite Rewrite
 	// Trim is set if queue files may contain entries beyond the end of the log.
-	Trim       bool
+	Trim bool
+	// MendAll checks all queue files, instead of as many as a quick start allows.
+	MendAll    bool
 	Truncation Truncation
 }
 
@@ -109,6 +111,7 @@ func MakePlan(f *Findings) Plan {
 		Tail:            f.chooseTail(),
 		Rewrite:         f.chooseRewrite(),
 		Truncation:      f.chooseTruncation(),
+		MendAll:         f.Repairing,
 	}
 	if len(f.Segments) > 0 {
 		p.Scan = f.planScan()
@@ -153,12 +156,12 @@ func (f *Findings) isLogMissing() bool {
 	return limit == 0 && (f.AnyQueueFile || f.checkpointHadRecords())
 }
 
+// ignoresState reports whether the caller of a read-only store selects how much of the log to read.
+func (f *Findings) ignoresState() bool { return f.ReadOnly && f.CheckBytes != 0 }
+
 // stateFitsFiles reports whether the state can be trusted, judging by names and sizes of files.
 func (f *Findings) stateFitsFiles() bool {
-	if f.ReadOnly && f.CheckBytes != 0 {
-		return false // the caller selects how much of the log to read
-	}
-	return f.ownsCheckpoint() && !f.areQueuesLost() && !f.isLogMissing()
+	return !f.ignoresState() && f.ownsCheckpoint() && !f.areQueuesLost() && !f.isLogMissing()
 }
 
 // expectsRecordAtCheckpoint reports whether the log must contain the last record that the state counts as dispatched.
@@ -216,12 +219,17 @@ func (f *Findings) planScan() ScanPlan {
 	if s.DurableRecorded {
 		s.Durable = f.State.Durable
 	}
-	// Corruption above the watermark ends the log: the leader sends those records again.
-	s.Durable = min(s.Durable, s.Watermark, s.To)
+	s.Durable = min(s.Durable, s.To)
+	// Corruption above the watermark ends the log: the leader sends those records again. A repair leaves that to the
+	// next Open, which may be that of a master.
+	if !f.Repairing {
+		s.Durable = min(s.Durable, s.Watermark)
+	}
 	if f.isShortened() {
 		s.FormerEnd = max(f.State.Durable, f.State.Dispatched)
 	}
-	if !f.ReadOnly && f.isUnclean() && !f.State.Truncating {
+	// A checkpoint during a repair would replace a later one.
+	if !f.ReadOnly && f.isUnclean() && !f.State.Truncating && !f.Repairing {
 		s.SaveEvery = min(maxSaveBytes, saveSegments*f.FullSize)
 	}
 	return s
@@ -235,10 +243,14 @@ func (f *Findings) scanEnd() int64 {
 	return f.logLimit()
 }
 
-// mayResume reports whether the replay can begin at the last checkpoint, provided that its queue table is found.
-func (f *Findings) mayResume() bool { return f.trustsState() && f.State.Dispatched <= f.scanEnd() }
-
-func (f *Findings) resumes() bool { return f.mayResume() && f.Table != nil }
+// resumes reports whether the replay begins at the last checkpoint.
+func (f *Findings) resumes() bool {
+	if f.Table == nil || f.Repairing {
+		return false
+	}
+	seeksQueues := f.CheckBytes < 0 && !f.Table.Complete // only the whole log shows which ones the table lacks
+	return f.trustsState() && f.State.Dispatched <= f.scanEnd() && !seeksQueues
+}
 
 // firstUndispatched returns the offset starting at which records may lack their queue entries.
 func (f *Findings) firstUndispatched() int64 {
@@ -257,7 +269,7 @@ func (f *Findings) firstUndispatched() int64 {
 
 // firstCheckedSegment returns the index of the oldest segment within CheckBytes of the end of the log.
 func (f *Findings) firstCheckedSegment() int {
-	if f.Started == 0 || f.CheckBytes < 0 || !f.AnyQueueFile {
+	if f.Started == 0 || f.CheckBytes < 0 || f.Repairing || !f.AnyQueueFile {
 		return 0
 	}
 	i := f.Started - 1

@@ -25,7 +25,7 @@ func closedStore() *recovery.Findings {
 			{Base: 2000, Size: 1000, FirstTime: 30_000},
 		},
 		FullSize: 1000, Started: 3, AnyQueueFile: true, AnyIndexFile: true,
-		Table: &checkpoint.Table{Dispatched: 2500},
+		Table: &checkpoint.Table{Dispatched: 2500, Complete: true},
 	}
 }
 

@@ -55,6 +55,8 @@ type Settings struct {
 	DropBehind  bool
 	CheckBytes  int64
 	SegmentSize int64
+	// Repairing is set by a repair: the whole log is read, and all queue files are checked.
+	Repairing bool
 }
 
 // Prepare completes the start-over of a process that died, and removes its temporary files. It runs before the log is

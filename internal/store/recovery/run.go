@@ -121,19 +121,11 @@ func (r *run) replayLog(ctx context.Context) error {
 	if len(r.findings.Segments) == 0 {
 		return r.replay.Finish(ctx, 0, nil)
 	}
-	ends, err := r.readLostEnds() // first: a long scan writes new tables
-	if err != nil {
-		return err
-	}
 	if err := r.scanLog(ctx); err != nil {
 		return err
 	}
-	moved, err := r.Dispatcher.ContinueQueues(ctx, ends)
-	if err != nil {
-		return err
-	}
-	r.Dispatcher.KeepNumbering(moved)
-	return r.reportUndeleted()
+	r.reportUndeleted()
+	return nil
 }
 
 func (r *run) beginReplay() {
@@ -143,14 +135,18 @@ func (r *run) beginReplay() {
 	}
 	start := dispatch.ReplayStart{
 		From: r.plan.Scan.From, Fall: f.State.Fall, StateTrusted: r.plan.TrustState, LogMissing: r.plan.LogMissing,
+		Repairing: f.Repairing,
 	}
-	if r.plan.Resume {
+	if f.Table != nil && !f.ReadOnly {
+		r.Checkpoints.KeepTable(f.Table)
+	}
+	switch {
+	case r.plan.Resume:
 		f.Table.Apply(r.Dispatcher)
-		if !f.ReadOnly {
-			r.Checkpoints.KeepTable(f.Table)
-		}
 		start.AllQueuesKnown = f.Table.Complete
 		start.Last = segments.LastRecord{Offset: f.Checkpoint.LogicsOffset, StoreTime: f.Checkpoint.PhysicTime}
+	case f.Table != nil && f.Table.Dispatched >= start.From:
+		start.Saved = f.Table.Saved()
 	}
 	r.replay = r.Dispatcher.BeginReplay(start)
 }

@@ -99,6 +99,10 @@ func (s *logScan) findEnd(ctx context.Context) (int64, error) {
 			return at, nil
 		}
 		s.reportCorruption(corruption)
+		if s.findings.Repairing && s.scanner.Offset() > s.Watermark {
+			s.hidden = true
+			continue
+		}
 		s.skipped = dispatch.AppendSkipped(s.skipped, dispatch.Range{From: at, To: s.scanner.Offset()})
 		if err := s.passListed(at); err != nil {
 			return 0, err

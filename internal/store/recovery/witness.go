@@ -6,7 +6,9 @@ import (
 	"io/fs"
 	"os"
 
+	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/checkpoint"
 )
 
@@ -55,39 +57,37 @@ func (f *Findings) mayLackAbort() bool {
 	return !f.Aborted && f.trustsState() && f.State.Durable < f.logLimit()
 }
 
-// readLostEnds returns the ends that the queues had at the last checkpoint, if their files are lost. The log cannot
-// restore the numbering of a queue whose messages have expired.
-func (r *run) readLostEnds() ([]consumequeue.Start, error) {
-	f := r.findings
-	if !f.areQueuesLost() || f.isLogMissing() || f.State.Truncating {
-		return nil, nil
+// findTablePositions returns the offsets that the queue table of the last checkpoint can have, or none if another engine
+// has written that checkpoint. If the state is lost, or the process died just before it wrote the state, RocketMQ's
+// checkpoint file names the last record.
+func (f *Findings) findTablePositions(log *commitlog.Log) []int64 {
+	c := f.Checkpoint
+	isCheckpointLost := f.StateFound && c == layout.Checkpoint{}
+	switch {
+	case f.ignoresState():
+		return nil
+	case f.ownsCheckpoint(), isCheckpointLost:
+		return []int64{f.State.Dispatched}
+	case c.PhysicTime == 0, c.LogicsOffset != c.ConfirmOffset: // this engine writes its last record into both
+		return nil
 	}
-	table, _, err := checkpoint.ReadTable(r.Paths, f.State.Dispatched)
-	if table == nil {
-		return nil, err
+	v, _, err := log.ReadRecord(c.LogicsOffset, 0, nil)
+	if err != nil || v.StoreTimestamp() != c.PhysicTime {
+		return nil
 	}
-	var ends []consumequeue.Start
-	for name, end := range table.Ends() {
-		if r.Dispatcher.Tombstones().Below(name.Topic, name.ID) < table.Dispatched {
-			ends = append(ends, consumequeue.Start{Topic: name.Topic, QueueID: name.ID, Offset: end})
-		}
-	}
-	return ends, nil
+	end := c.LogicsOffset + int64(v.Size())
+	return []int64{end, end - end%f.FullSize + f.FullSize} // dispatch may have passed the blank after the record
 }
 
 // reportUndeleted reports the deleted queues that the replay has built again, because their tombstones are lost. It
 // keeps their messages: removing the file of tombstones is also the way to get them back.
-func (r *run) reportUndeleted() error {
-	f := r.findings
-	if r.plan.Resume || !f.ownsCheckpoint() || f.State.Truncating {
-		return nil
+func (r *run) reportUndeleted() {
+	f, table := r.findings, r.findings.Table
+	if r.plan.Resume || !f.ownsCheckpoint() || f.State.Truncating || table == nil || !table.Complete {
+		return
 	}
 	if _, err := os.Stat(r.Paths.Deleted()); !errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	table, _, err := checkpoint.ReadTable(r.Paths, f.State.Dispatched)
-	if table == nil || !table.Complete {
-		return err
+		return
 	}
 	ends := table.Ends()
 	for _, q := range r.Dispatcher.Queues().All() {
@@ -98,5 +98,4 @@ func (r *run) reportUndeleted() error {
 				r.Paths.Deleted(), q.Topic(), q.ID()))
 		}
 	}
-	return nil
 }
