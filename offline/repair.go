@@ -1,19 +1,19 @@
 package offline
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
-	"strings"
 	"syscall"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/consumequeue"
-	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/recovery"
 	"github.com/warmlog/warmlog/message"
 )
@@ -52,6 +52,9 @@ const (
 // log from its next segment. Removed bytes go to the quarantine directory of the store. Queues that were deleted stay
 // deleted. With dryRun it changes nothing and returns the steps that it would take.
 //
+// Repair keeps all that Open keeps, such as the numbering of empty queues and the high watermark of replication. It
+// applies no retention.
+//
 // o are the options with which the store will be opened afterwards. If a part of the log is missing, Repair returns an
 // [warmlog.ErrLogMissing] unless they have AcceptLoss. If the store is in use, it returns an [warmlog.ErrInUse].
 func Repair(ctx context.Context, dir string, o warmlog.Options, dryRun bool) (*Repaired, error) {
@@ -63,9 +66,6 @@ func Repair(ctx context.Context, dir string, o warmlog.Options, dryRun bool) (*R
 	if len(r.Steps) == 0 {
 		return r, checkWritable(paths.CommitLog())
 	}
-	if named, _ := consumequeue.List(paths.ConsumeQueue()); o.QueueFileSize == 0 { // all files may go to quarantine
-		o.QueueFileSize = consumequeue.FindFileSize(paths.ConsumeQueue(), named)
-	}
 	lock, err := layout.AcquireLock(paths)
 	if err != nil {
 		return nil, err
@@ -73,8 +73,7 @@ func Repair(ctx context.Context, dir string, o warmlog.Options, dryRun bool) (*R
 	if err := errors.Join(quarantine(paths, r.Steps), lock.Release()); err != nil {
 		return nil, fmt.Errorf("repair %s: %w", dir, err)
 	}
-	o.ReadOnly, o.MaxDiskRate, o.CheckBytes = false, 0, -1
-	store, err := warmlog.OpenContext(ctx, dir, o) // removes the torn tail, and rebuilds missing files
+	store, err := openToRepair(ctx, dir, o)
 	if err != nil {
 		return nil, err
 	}
@@ -90,6 +89,23 @@ func Repair(ctx context.Context, dir string, o warmlog.Options, dryRun bool) (*R
 		r.Quarantine = paths.Quarantine()
 	}
 	return r, store.Close()
+}
+
+// openToRepair opens a store so that it removes the torn tail, and builds all queues and missing index files from the
+// whole log. It has the evidence of any other Open: the state, the queue table, and the corrupt queue files.
+func openToRepair(ctx context.Context, dir string, o warmlog.Options) (*warmlog.Store, error) {
+	o.ReadOnly, o.MaxDiskRate, o.PauseRetention = false, 0, true
+	parts.SetupOf(&o).Repairing = true
+	paths := layout.Store(dir)
+	o.QueueFileSize = cmp.Or(o.QueueFileSize, layout.RecordedQueueFileSize(paths)) // also if all files are lost
+	watermark, err := layout.ReadVisible(paths)
+	if err != nil {
+		return nil, err
+	}
+	if watermark != math.MaxInt64 { // a master would show the records that replication has not confirmed
+		o.Role = getmessage.Slave
+	}
+	return warmlog.OpenContext(ctx, dir, o)
 }
 
 // planRepair verifies a store and returns the steps to take.
@@ -123,10 +139,15 @@ func planRepair(ctx context.Context, dir string, o warmlog.Options) (*Repaired, 
 	for _, c := range blocked {
 		add(rebuildQueue, c.File, c)
 	}
+	unknown, err := newUnknownQueues(store)
+	if err != nil {
+		return nil, err
+	}
 	rebuilt := map[string]bool{}
 	v, err := verify(ctx, store, o.Events.Progress, func(c *message.CorruptionError) {
 		switch dir := filepath.Dir(c.File); {
 		case errors.Is(c, errObstacle), errors.Is(c, errNoDirectory), errors.Is(c, warmlog.ErrLogMissing):
+		case unknown.explain(c):
 		case dir == paths.CommitLog():
 			add(keepRecord, c.File, c)
 		case rebuilt[c.File]:
@@ -146,6 +167,9 @@ func planRepair(ctx context.Context, dir string, o warmlog.Options) (*Repaired, 
 	for _, note := range v.Behind {
 		add(completeDerived, note, nil)
 	}
+	if unknown.needSearch {
+		add(completeDerived, paths.ConsumeQueue(), nil)
+	}
 	return r, nil
 }
 
@@ -163,44 +187,4 @@ func planLoss(ctx context.Context, s *warmlog.Store, accepted bool) ([]RepairSte
 		steps = append(steps, RepairStep{What: moveOlder, File: file})
 	}
 	return steps, err
-}
-
-// quarantine moves obstacles, and queue files that have to be rebuilt, to quarantine. If the index has to be rebuilt,
-// it moves all of its files. It removes the state file, so that the next Open reads the whole log.
-func quarantine(paths layout.Store, steps []RepairStep) error {
-	for _, step := range steps {
-		files := []string{step.File}
-		switch step.What {
-		case permitWrites:
-			if err := allowWrites(step.File); err != nil {
-				return err
-			}
-			continue
-		case acceptLoss:
-			layout.ForgetExpired(paths) // Open records the present beginning of the log
-			continue
-		case rebuildIndex:
-			files, _ = fsutil.List(paths.Index()) // Open returns the error
-		case rebuildQueue, moveObstacle, moveOlder:
-		default:
-			continue
-		}
-		for _, file := range files {
-			name := strings.TrimPrefix(file, string(paths)+string(filepath.Separator))
-			to, err := fsutil.FreeName(paths.Quarantine(), strings.ReplaceAll(name, string(filepath.Separator), "_"))
-			if err == nil {
-				err = moveAny(file, to)
-			}
-			if err != nil && !errors.Is(err, fs.ErrNotExist) { // missing files are rebuilt as well
-				return err
-			}
-		}
-	}
-	if err := layout.RecordAdoption(paths); err != nil {
-		return err
-	}
-	if err := checkWritable(paths.CommitLog()); err != nil {
-		return err
-	}
-	return layout.Remove(paths.State())
 }

@@ -1,0 +1,76 @@
+package offline
+
+import (
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/files/layout"
+)
+
+// quarantine takes the steps that precede the Open of a repair. If the index has to be rebuilt, it moves all of its
+// files. The caller holds the store's lock.
+func quarantine(paths layout.Store, steps []RepairStep) error {
+	for _, step := range steps {
+		var err error
+		switch step.What {
+		case permitWrites:
+			err = allowWrites(step.File)
+		case acceptLoss:
+			layout.ForgetExpired(paths) // Open records the present beginning of the log
+		case rebuildIndex:
+			files, _ := fsutil.List(paths.Index()) // Open returns the error
+			err = toQuarantine(paths, moveAny, files...)
+		case rebuildQueue:
+			err = toQuarantine(paths, saveQueueFile, step.File)
+		case moveObstacle, moveOlder:
+			err = toQuarantine(paths, moveAny, step.File)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return checkWritable(paths.CommitLog())
+}
+
+// toQuarantine calls transfer for each file and its path in the quarantine directory. It ignores missing files.
+func toQuarantine(paths layout.Store, transfer func(from, to string) error, files ...string) error {
+	const separator = string(filepath.Separator)
+	for _, file := range files {
+		name := strings.TrimPrefix(file, string(paths)+separator)
+		to, err := fsutil.FreeName(paths.Quarantine(), strings.ReplaceAll(name, separator, "_"))
+		if err == nil {
+			err = transfer(file, to)
+		}
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
+}
+
+// saveQueueFile copies a corrupt queue file, which Open then rebuilds in place. Its intact entries may be the only
+// evidence of the queue's numbering, or of the records after a corrupt one. Anything but a queue file is moved.
+func saveQueueFile(from, to string) error {
+	info, err := os.Lstat(from)
+	if err != nil {
+		return err
+	}
+	if _, hasName := layout.ParseFileName(filepath.Base(from)); !hasName || !info.Mode().IsRegular() {
+		return moveAny(from, to)
+	}
+	file, err := os.Open(from)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	written := io.NewSectionReader(file, 0, fsutil.DataEnd(file, info.Size())) // most of a file is a hole
+	if err := fsutil.CopyTo(to, written); err != nil {
+		return err
+	}
+	return os.Truncate(to, info.Size())
+}
