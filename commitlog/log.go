@@ -75,10 +75,10 @@ type Segment struct {
 	Base int64 // physical offset of its first byte
 	Size int64 // of the file: the segment size, or less for a last segment that was cut short
 
-	unused atomic.Pointer[int64] // see Log.unused
-	slot   *mapfile.Slot
-	info   os.FileInfo                             // when the file was listed, or nil if this process writes it
-	fault  atomic.Pointer[message.CorruptionError] // why it is out of service
+	recordsEnd atomic.Pointer[recordsEnd] // see findRecordsEnd
+	slot       *mapfile.Slot
+	info       os.FileInfo                             // when the file was listed, or nil if this process writes it
+	fault      atomic.Pointer[message.CorruptionError] // why it is out of service
 }
 
 // Path returns the name of the file.
