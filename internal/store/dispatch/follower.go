@@ -277,10 +277,16 @@ func (d *Dispatcher) IgnoreWatermark(ctx context.Context) error {
 
 // writerLimit returns the physical offset above which a read-only store hides records.
 func (d *Dispatcher) writerLimit() (int64, error) {
-	if d.follower.unlimited {
-		return math.MaxInt64, nil
+	limit := int64(math.MaxInt64)
+	// Queues and tombstones may no longer describe the records that a truncation is removing.
+	if state, err := layout.ReadState(d.options.Paths.State()); err == nil && state.Truncating && d.stateTrusted {
+		limit = state.TruncateTo
 	}
-	return layout.ReadVisible(d.options.Paths)
+	if d.follower.unlimited {
+		return limit, nil
+	}
+	visible, err := layout.ReadVisible(d.options.Paths)
+	return min(limit, visible), err
 }
 
 // findCompleteOffset returns a physical offset below which the writing process has no write under way.

@@ -144,6 +144,9 @@ func (f *Findings) recordedEnd() int64 {
 
 // isLogMissing reports whether segments are missing at the end of the log.
 func (f *Findings) isLogMissing() bool {
+	if f.State.StartingOver { // a read-only store, beside a follower that deletes its log
+		return false
+	}
 	recorded, limit := f.recordedEnd(), f.logLimit()
 	// A RocketMQ broker that has written to the store since would have left a checkpoint.
 	if f.ownsCheckpoint() || f.StateFound && (f.Checkpoint == layout.Checkpoint{} || f.QueuesExceedLog) {
