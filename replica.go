@@ -142,7 +142,12 @@ func (s *Store) tryAppendRaw(off int64, b []byte) error {
 		return err
 	}
 	before, wasEmpty := s.appender.End(), len(s.log.Segments()) == 0
-	err := s.appender.AppendRaw(off, b)
+	var err error
+	if wasEmpty {
+		err = s.beginLog(off, func() error { return s.appender.AppendRaw(off, b) })
+	} else {
+		err = s.appender.AppendRaw(off, b)
+	}
 	if end := s.appender.End(); s.window != nil && end != before && end > off { // also a part, before an error
 		now := s.Now().UnixMilli()
 		if wasEmpty && off > 0 {

@@ -7,6 +7,7 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/dispatch"
+	"github.com/warmlog/warmlog/internal/store/segments"
 )
 
 // QueueStart is the offset of a queue's first message at or above a physical offset. That message may not exist yet.
@@ -54,7 +55,7 @@ func (s *Store) adoptNumbering(ctx context.Context, at int64, list []QueueStart)
 	}
 	defer s.releaseFollower(x)
 	if len(s.log.Segments()) == 0 && at != 0 {
-		if err := s.appender.Begin(at); err != nil {
+		if err := s.beginLog(at, func() error { return s.appender.Begin(at) }); err != nil {
 			return s.explained(err)
 		}
 	}
@@ -81,6 +82,15 @@ func (s *Store) adoptNumbering(ctx context.Context, at int64, list []QueueStart)
 	}
 	layout.RecordNumbered(s.paths)
 	return nil
+}
+
+// beginLog runs an operation that creates the first segment of a follower at a physical offset. It records first that
+// the leader has deleted the log below, or the journal and backups would take that part for a loss.
+func (s *Store) beginLog(at int64, create func() error) error {
+	if below, known, _ := layout.ReadExpired(s.paths); known && below == at { // as in a new store
+		return create()
+	}
+	return segments.WithEvidence(s.log, s.paths, s.reserve, layout.Expiry{Below: at, RecordsEnd: at}, create)
 }
 
 // IsNumbered reports whether the store certainly needs no [Replica.AdoptNumbering]: since the last [Replica.StartOver]

@@ -194,6 +194,8 @@ func (s *Store) startOver(ctx context.Context, x checkpoint.Exclusive) error {
 	if err := x.BeginStartOver(); err != nil {
 		return err
 	}
+	all := layout.Expiry{Below: s.log.Limit(), RecordsEnd: s.log.Limit()}
+	segments.RecordDeletion(s.paths, s.reserve, all)
 	if err := s.dispatch.Clear(ctx, s.files.DeleteAll); err != nil {
 		return err
 	}

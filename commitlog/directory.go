@@ -46,7 +46,9 @@ func list(dir string) (files []listed, notes []string, err error) {
 			notes = append(notes, path+": has the name of a segment but is not a file, ignored")
 			continue
 		case os.IsNotExist(err):
-			continue // deleted since it was listed
+			// It was deleted since it was listed, perhaps with files that are in the result already. Going on could
+			// show a hole that never existed.
+			return list(dir)
 		case err != nil:
 			return nil, nil, fmt.Errorf("list commit log: %w", err)
 		}

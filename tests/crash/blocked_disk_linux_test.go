@@ -331,7 +331,7 @@ func TestTrafficDuringBlockedRetention(t *testing.T) {
 		b.step(r.progress, func() error {
 			_, err := r.store.Retain(r.ctx)
 			return err
-		}, "unlink commitlog/N", "unlink warmlog/expired", "fsync warmlog/expired", "unlink index/N",
+		}, "unlink commitlog/N", "fsync warmlog/expired", "unlink index/N",
 			"unlink consumequeue/orders/N/N", "fsync warmlog/deleted.tmp")
 	})
 }

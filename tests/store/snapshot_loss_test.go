@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
@@ -217,4 +218,38 @@ func TestSnapshotWhileTopicsAreDeleted(t *testing.T) {
 		storetest.Sound(t, copied)
 		must(t, copied.Close())
 	}
+}
+
+// A process was killed between the record of a deletion and the deletion. The segment stays, and is lost later.
+func TestSnapshotReportsTheLossOfASegmentThatWasAboutToExpire(t *testing.T) {
+	t.Parallel()
+	b := newSavedStore(t)
+	second, _ := layout.ParseFileName(filepath.Base(b.segments[1]))
+	must(t, layout.WriteExpiry(layout.Store(b.dir), layout.Expiry{Below: second, RecordsEnd: second}))
+	b.write(t, "later", 0)
+	must(t, os.Remove(b.segments[0]))
+	if err := b.snapshot(t.Context(), warmlog.Options{}); !strings.Contains(fmt.Sprint(err), b.segments[0]) {
+		t.Errorf("error %v", err)
+	}
+}
+
+func TestSnapshotFollowsASlaveThatStartsOver(t *testing.T) {
+	t.Parallel()
+	b, ctx := newSavedStore(t), t.Context()
+	master := storetest.Create(t, t.TempDir(), warmlog.Options{})
+	storetest.Append(t, master, "orders", 0, 0, 3*savedMessages)
+	expireAllBut(t, master, 2)
+	slave := storetest.Create(t, b.dir, warmlog.Options{Role: getmessage.Slave})
+	must(t, slave.Replica().StartOver(ctx))
+	if err := slave.Snapshot(ctx, b.to); err == nil || strings.Contains(err.Error(), "restore") {
+		t.Errorf("without a log: error %v", err)
+	}
+
+	begin, _ := master.Bounds()
+	segment := make([]byte, master.SegmentSize())
+	_, err := master.Replica().ReadRaw(begin, segment)
+	must(t, err)
+	must(t, slave.Replica().SetVisibleLimit(begin+master.SegmentSize()))
+	must(t, slave.Replica().AppendRaw(ctx, begin, segment))
+	must(t, slave.Snapshot(ctx, b.to))
 }

@@ -23,7 +23,7 @@ func RecordAdoption(s Store) error {
 	if !writtenByOther(s) {
 		return nil
 	}
-	_ = os.Remove(s.Expired()) // the other writer has deleted segments without a record
+	ForgetExpired(s) // the other writer has deleted segments without a record
 	if writtenByRocketMQ(s) {
 		if err := WriteTakeover(s, foundTakeover(s)); err != nil {
 			return err

@@ -1,6 +1,7 @@
 package layout
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"io"
@@ -16,84 +17,147 @@ import (
 //	16  8  xxhash64 of the bytes before; all integers are big endian
 //	24  8  physical offset after the last record below it; optional
 //	32  8  xxhash64 of the bytes before
+//	40  16 the two offsets that the file had before; optional
+//	56  8  xxhash64 of the bytes before
 //
-// A missing file means that the offset is unknown, as in a store that RocketMQ writes.
+// The file is synced before a segment is deleted, so a reader that looks at the log first and at the file second never
+// finds a deletion without its evidence. Until the segment is gone, the former offsets describe the log. The file is
+// overwritten in place, within one sector: that needs no new space on most file systems, and a power cut does not tear
+// it.
+//
+// A missing or empty file means that the offset is unknown, as in a store that RocketMQ writes. A writer empties the
+// file instead of removing it, because a snapshot takes a file that has disappeared for a loss.
 const (
 	expiredMagic = "warmexp1"
-	expiredSize  = 24
+
+	recordsEndAt    = 24
+	formerExpiryAt  = 40
+	expiredFileSize = 64
 )
 
-// Expired returns the path of the file that [RecordExpired] writes.
+// Expiry describes the deleted part of a log.
+type Expiry struct {
+	Below      int64 // the physical offset below which the log is deleted
+	RecordsEnd int64 // the physical offset after the last deleted record; only a blank lies between the two
+}
+
+// Expired returns the path of the file that [WriteExpiry] writes.
 func (s Store) Expired() string { return s.in("warmlog/expired") }
 
-// ForgetExpired is called before retention deletes a segment, because an outdated offset would report a loss. Unlike a
-// write, it needs no disk space. RecordExpired or the next Open creates the file again.
-func ForgetExpired(s Store) { _ = os.Remove(s.Expired()) }
+// WriteExpiry records that the log is about to be deleted below a physical offset. That is on disk when it returns.
+func WriteExpiry(s Store, e Expiry) error {
+	former, _, _ := readExpiries(s) // an unreadable file has none
+	if len(former) > 0 && former[0].Below == e.Below {
+		former = former[1:] // the write is repeated
+	}
+	if len(former) == 0 {
+		return writeExpiries(s, e, e)
+	}
+	return writeExpiries(s, e, former[0])
+}
 
-// RecordExpired records that retention has deleted the log below a physical offset. If that fails, the offset is
-// unknown.
-func RecordExpired(s Store, below int64) { RecordExpiredRecords(s, below, below) }
+// RecordExpired records that the log has been deleted below a physical offset. If that fails, the offset is unknown.
+func RecordExpired(s Store, below int64) { settleExpiry(s, Expiry{below, below}) }
 
-// RecordExpiredRecords is RecordExpired with the physical offset at which the deleted records end.
-func RecordExpiredRecords(s Store, below, recordsEnd int64) {
-	if writeExpired(s.Expired(), below, recordsEnd) != nil {
+// BeginExpired records the beginning of the log if the store has no offset. It takes back an expiry whose deletion has
+// not happened, so that a later loss of those segments is noticed.
+func BeginExpired(s Store, logMin int64) {
+	all, known, err := readExpiries(s)
+	isPending := len(all) > 0 && all[0].Below > logMin
+	switch {
+	case isPending && len(all) > 1 && all[1].Below <= logMin:
+		settleExpiry(s, all[1])
+	case isPending, !known && err == nil:
+		RecordExpired(s, logMin)
+	}
+}
+
+// ForgetExpired makes the offset unknown. Unlike a write, that needs no disk space.
+func ForgetExpired(s Store) {
+	f, err := os.OpenFile(s.Expired(), os.O_WRONLY|os.O_TRUNC, 0)
+	if err != nil {
+		_ = os.Remove(s.Expired()) // an outdated offset would report a loss, too, and for good
+		return
+	}
+	_ = errors.Join(f.Sync(), f.Close()) // nothing else is left to try
+}
+
+func settleExpiry(s Store, e Expiry) {
+	if writeExpiries(s, e, e) != nil {
 		ForgetExpired(s)
 	}
 }
 
-// ExpiredRecordsEnd returns the physical offset from which on no record was deleted of a log that begins at logMin. It
-// returns logMin if that is not known.
-func ExpiredRecordsEnd(s Store, logMin int64) int64 {
-	f, err := os.Open(s.Expired())
-	if err != nil {
-		return logMin
-	}
-	defer f.Close()
-	const hashAt = expiredSize + 8
-	b := make([]byte, hashAt+8)
-	if _, err := io.ReadFull(f, b); err != nil || fields(b, expiredMagic, hashAt) == nil || writtenByOther(s) {
-		return logMin
-	}
-	if below, _ := decodeOffset(b, expiredMagic); below != logMin {
-		return logMin
-	}
-	return int64(binary.BigEndian.Uint64(b[expiredSize:]))
-}
-
-func writeExpired(path string, below, recordsEnd int64) error {
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o644)
+func writeExpiries(s Store, e, former Expiry) error {
+	be := binary.BigEndian
+	b := appendHash(be.AppendUint64(encodeOffset(expiredMagic, e.Below), uint64(e.RecordsEnd)))
+	b = appendHash(be.AppendUint64(be.AppendUint64(b, uint64(former.Below)), uint64(former.RecordsEnd)))
+	f, err := os.OpenFile(s.Expired(), os.O_WRONLY|os.O_CREATE, 0o644)
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(appendHash(binary.BigEndian.AppendUint64(encodeOffset(expiredMagic, below), uint64(recordsEnd))))
-	if err == nil {
+	if _, err = f.Write(b); err == nil {
 		err = f.Sync()
 	}
 	return errors.Join(err, f.Close())
 }
 
-// BeginExpired records the beginning of the log, unless the store has an offset already.
-func BeginExpired(s Store, logMin int64) {
-	if info, err := os.Stat(s.Expired()); err != nil || info.Size() == 0 {
-		RecordExpired(s, logMin)
+// ReadExpired returns the physical offset below which the log may be deleted. known is false if the last writer has not
+// recorded it. A corrupt file counts as the offset 0, so that no missing segment passes for expired.
+func ReadExpired(s Store) (below int64, known bool, err error) {
+	all, known, err := readExpiries(s)
+	if !known || writtenByOther(s) {
+		return 0, false, err
+	}
+	return all[0].Below, true, nil
+}
+
+// ExpiredRecordsEnd returns the physical offset from which on no record was deleted of a log that begins at logMin. It
+// returns logMin if that is not known.
+func ExpiredRecordsEnd(s Store, logMin int64) int64 {
+	all, _, _ := readExpiries(s) // an unreadable file has none
+	for _, e := range all {
+		if e.Below == logMin && !writtenByOther(s) {
+			return e.RecordsEnd
+		}
+	}
+	return logMin
+}
+
+// readExpiries returns the newest expiry, and the former one if the file has it.
+func readExpiries(s Store) (all []Expiry, known bool, err error) {
+	f, err := os.Open(s.Expired())
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, false, nil
+	}
+	if err != nil {
+		return nil, false, err
+	}
+	defer f.Close()
+	// A read beside a write can return a part of both versions. Only bytes that stay the same are corrupt.
+	for last := []byte(nil); ; {
+		b, err := io.ReadAll(io.NewSectionReader(f, 0, expiredFileSize))
+		if err != nil || len(b) == 0 {
+			return nil, false, err
+		}
+		if all := decodeExpiries(b); len(all) > 1 || bytes.Equal(b, last) {
+			return all, true, nil
+		}
+		last = b
 	}
 }
 
-// ReadExpired returns the offset of [RecordExpired]. known is false if the last writer has not recorded it. A corrupt
-// file counts as the offset 0, so that no missing segment passes for expired.
-func ReadExpired(s Store) (below int64, known bool, err error) {
-	f, err := os.Open(s.Expired())
-	if errors.Is(err, fs.ErrNotExist) {
-		return 0, false, nil
+// decodeExpiries returns one or two expiries. The first one is zero if it is corrupt.
+func decodeExpiries(b []byte) []Expiry {
+	offsetAt := func(at int) int64 { return int64(binary.BigEndian.Uint64(b[at:])) }
+	hasHashAt := func(at int) bool { return len(b) >= at+8 && fields(b, expiredMagic, at) != nil }
+	below, _ := decodeOffset(b, expiredMagic)
+	all := []Expiry{{below, below}}
+	if hasHashAt(recordsEndAt + 8) {
+		all[0].RecordsEnd = offsetAt(recordsEndAt)
 	}
-	if err != nil {
-		return 0, false, err
+	if hasHashAt(formerExpiryAt + 16) {
+		all = append(all, Expiry{offsetAt(formerExpiryAt), offsetAt(formerExpiryAt + 8)})
 	}
-	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(f, expiredSize))
-	if err != nil || len(b) == 0 || writtenByOther(s) {
-		return 0, false, err
-	}
-	below, _ = decodeOffset(b, expiredMagic)
-	return below, true, nil
+	return all
 }

@@ -16,7 +16,7 @@
 //	DIR/warmlog/corrupt                            corrupt parts of the log that wait for a repair
 //	DIR/warmlog/findings                           corrupt records that a verification has found for the writer
 //	DIR/warmlog/debt                               the disk space that accepted work needs
-//	DIR/warmlog/expired                            how far retention has deleted the log: see RecordExpired
+//	DIR/warmlog/expired                            how far retention has deleted the log: see WriteExpiry
 //	DIR/warmlog/numbered                           the queues without a record have their numbering: see IsNumbered
 //	DIR/warmlog/clock                              doubts about the clock
 //	DIR/warmlog/replication                        epochs of the log

@@ -78,7 +78,7 @@ func SegmentsBelow(paths layout.Store, begin int64) ([]int64, error) {
 // findLostFront returns the loss before the oldest segment, or nil. A queue must confirm it with an entry, because the
 // log of a slave can begin late without any deletion.
 func findLostFront(ctx context.Context, p Parts, oldest int64) (*Loss, error) {
-	expired, known, err := layout.ReadExpired(p.Paths) // after the bounds, because retention removes it first
+	expired, known, err := layout.ReadExpired(p.Paths) // after the bounds, because retention writes it first
 	if !known || expired >= oldest {
 		return nil, err
 	}

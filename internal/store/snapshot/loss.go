@@ -41,12 +41,14 @@ func listSegments(s layout.Store) ([]segmentFile, error) {
 
 // checkBounds returns an error if the log of the source lacks segments that retention has not deleted.
 func (c *copier) checkBounds(log pinned) error {
-	if log.end < c.last.End {
-		return refusal(fmt.Errorf("the log ends at %d, but that of the last snapshot at %d", log.end, c.last.End))
-	}
-	expired, known, err := layout.ReadExpired(c.Paths) // after the bounds, because retention removes it first
-	if err != nil {
+	expired, known, err := layout.ReadExpired(c.Paths) // after the bounds, because retention writes it first
+	switch {
+	case err != nil:
 		return err
+	case log.end < c.last.End && expired >= c.last.End: // a slave starts over, and has no new segment yet
+		return errChanged
+	case log.end < c.last.End:
+		return refusal(fmt.Errorf("the log ends at %d, but that of the last snapshot at %d", log.end, c.last.End))
 	}
 	c.recordsExpiry = known
 	if log.min <= expired {
