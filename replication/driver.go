@@ -266,6 +266,8 @@ func (d *driver) change(c core.Change) error {
 		n.master.require(c.Quorum)
 	case core.Truncate:
 		return n.log.Truncate(n.ctx, c.To)
+	case core.Clear:
+		return n.log.StartOver(n.ctx)
 	case core.Sync:
 		return n.log.Flush(n.ctx, n.log.Ends().Written)
 	case core.Save:

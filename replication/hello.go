@@ -48,6 +48,9 @@ type hello struct {
 	Report    *core.Report  `json:"report,omitempty"` // without its epochs, which are above
 
 	Full bool `json:"full,omitempty"` // its store lacks space: see full.go
+	// Clears is set by nodes that can start over although they have deleted the place where the logs part. Releases up
+	// to 0.4 cannot.
+	Clears bool `json:"clears,omitempty"`
 }
 
 // history describes the log of the node.
@@ -87,8 +90,8 @@ type welcome struct {
 	// Shared is the physical offset up to which both logs have the same history. Records above it are of an abandoned
 	// epoch, and are moved to quarantine.
 	Shared int64 `json:"shared"`
-	// StartOver: the other log has none of the records that this one still has, and starts over at From, above Shared.
-	// Otherwise From is Shared.
+	// StartOver: the other log has none of the records that this one still has, and starts over at From. Otherwise From
+	// is Shared.
 	StartOver bool     `json:"startOver"`
 	Same      logRange `json:"same"`  // must be equal in both logs
 	Flush     bool     `json:"flush"` // the master waits until records are on the slave's disk

@@ -2,6 +2,7 @@ package replication
 
 import (
 	"errors"
+	"fmt"
 
 	"github.com/warmlog/warmlog/replication/internal/core"
 )
@@ -30,8 +31,15 @@ func (n *Node) place(h *hello) (welcome, error) {
 		if h.Wants == wantsLog {
 			place = ours.Supply
 		}
-		if w.Shared, w.StartOver, err = place(h.history()); err != nil || w.StartOver {
+		if w.Shared, w.StartOver, err = place(h.history()); err != nil {
 			return w, err
+		}
+		if isAllAbandoned := w.Shared < h.Min && h.Min < h.End; isAllAbandoned && !h.Clears {
+			return w, fmt.Errorf("its log begins at %d, but differs from this one above %d: "+
+				"upgrade it, and it starts over", h.Min, w.Shared)
+		}
+		if w.StartOver {
+			return w, nil
 		}
 		w.From, last = w.Shared, w.Shared
 	}

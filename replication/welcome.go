@@ -28,7 +28,7 @@ func (n *Node) introduceWanting(l *link, why purpose, what want) (nonce []byte, 
 	h := hello{
 		Version: spoken.Oldest, Newest: spoken.Newest, Purpose: why, Cluster: n.o.Cluster, Name: n.o.Name, ID: st.ID,
 		Process: process, Address: n.advertised(), SegmentSize: size, Min: ends.Min, End: ends.Written,
-		Epochs: st.Epochs, Wants: what, DeadAfter: n.o.DeadAfter, Report: &report, Full: n.isFull(),
+		Epochs: st.Epochs, Wants: what, DeadAfter: n.o.DeadAfter, Report: &report, Full: n.isFull(), Clears: true,
 	}
 	if why == toFollow {
 		h.Tail = n.tail(ends)
@@ -111,7 +111,7 @@ func (c *copier) accept(ctx context.Context, w *welcome) error {
 		}
 	}
 	if ends := c.n.log.Ends(); e.Keep < ends.Written && ends.Written > ends.Min {
-		removed := ends.Written - e.Keep
+		removed := ends.Written - max(e.Keep, ends.Min)
 		c.link.peer.setState(fmt.Sprintf("removes %d bytes of an abandoned epoch, above %d", removed, e.Keep))
 	}
 	if w.From < w.End {

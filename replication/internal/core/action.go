@@ -48,6 +48,8 @@ type (
 		change
 		To int64
 	}
+	// Clear deletes a log that has no records any more, with the numbering of its queues.
+	Clear struct{ change }
 	// Sync writes the log to disk.
 	Sync struct{ change }
 	// Save writes the state to disk.

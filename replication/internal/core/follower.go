@@ -94,8 +94,15 @@ func (w Welcomed) apply(c *Core) {
 			slog.Int64("from", keep), slog.Int64("to", log.End))
 	}
 	// The epochs of the other log hold for this one once the rest was removed.
-	c.do(Truncate{To: keep})
+	c.do(Truncate{To: max(keep, log.Min)})
 	s := &c.state
+	if w.Keep < log.Min {
+		// Retention has deleted records that the other log may lack, and the queues still count them. Under the epochs of
+		// the other log, this one would pass for a part of it after a crash. So it goes before they are saved.
+		s.Incomplete = max(s.Incomplete, w.End)
+		c.save()
+		c.do(Clear{})
+	}
 	c.highest = max(c.highest, s.Epochs.Last().Number)
 	s.Reached = log.reached()
 	s.Reached.Start = min(s.Reached.Start, keep)

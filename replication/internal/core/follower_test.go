@@ -24,7 +24,13 @@ func TestFollowerChecksWelcome(t *testing.T) {
 			func(_ *rig, w *Welcomed) { shorter(w); w.Epochs[1].Forced = true }, "truncate 60, save",
 		},
 		"… that have expired": {
-			func(r *rig, w *Welcomed) { shorter(w); r.log.Min, w.StartOver = 100, true }, "truncate 100, save",
+			func(r *rig, w *Welcomed) { shorter(w); r.log.Min, w.StartOver = 100, true },
+			"truncate 100, save, clear, save",
+		},
+		"… in part": {func(r *rig, w *Welcomed) { shorter(w); r.log.Min, w.StartOver = 80, true }, "refuse"},
+		"… in part, and force": {
+			func(r *rig, w *Welcomed) { shorter(w); r.log.Min, w.StartOver, w.Epochs[1].Forced = 80, true, true },
+			"truncate 80, save, clear, save",
 		},
 		"… since the hello": {func(r *rig, w *Welcomed) { shorter(w); r.log.Min = 100 }, "refuse"},
 		"… only below the fork": {
@@ -40,6 +46,26 @@ func TestFollowerChecksWelcome(t *testing.T) {
 			check(t, "the saved confirmed end is in the log", r.disk.Confirmed <= r.log.End, true)
 		})
 	}
+}
+
+// After a crash, the rest of the log must pass neither for a part of the master's, nor for a whole one.
+func TestLogWithoutItsForkIsClearedBeforeItGetsOtherEpochs(t *testing.T) {
+	r, w := newRig(t, Config{}, slaveState()).step().forget(), welcome("2b")
+	w.Epochs, w.Keep, w.From, w.End, w.StartOver = epochs("1m@0 2b@60"), 60, 0, 90, true
+	before := r.state.Epochs.Last()
+	r.Step(r.now, &Observed{Min: 80, End: 100, Whole: 100, Visible: 60})
+	var saved State
+	for _, a := range r.Step(r.now, w) {
+		switch a := a.(type) {
+		case Save:
+			saved = a.State
+		case Clear:
+			check(t, "the last epoch", saved.Epochs.Last(), before)
+			check(t, "the end of the copy", saved.Incomplete, 90)
+			return
+		}
+	}
+	t.Error("the log is not cleared")
 }
 
 func TestFollowerIsTrustedOnceItHasCaughtUp(t *testing.T) {

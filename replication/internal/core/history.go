@@ -3,6 +3,7 @@ package core
 import (
 	"errors"
 	"fmt"
+	"slices"
 )
 
 // History describes a log without its bytes. All numbers are physical offsets.
@@ -100,6 +101,7 @@ func (h *History) CannotCompare(other *History) bool {
 //	… but ends below the oldest record                 it starts over
 //	… and has no epochs that show it                   it is truncated at its beginning, and starts over
 //	it has more, of an abandoned epoch                 it is truncated
+//	… and has deleted the place where the logs part    it is truncated at its beginning, and starts over
 //	it has more, of an epoch that is newer             refused: this master was replaced
 //	it has more, of the same epoch                     refused: this master has lost messages
 //	the logs have nothing in common                    refused: it may be all that is left of another log
@@ -131,11 +133,12 @@ func (h *History) Supply(slave *History) (shared int64, startOver bool, err erro
 			slave.End, h.End, KeepBoth)
 	case shared > h.End:
 		return 0, false, lostError(shared, h.End)
-	case shared < slave.Min:
+	case shared < slave.Min && !slices.ContainsFunc(slave.Epochs, h.Epochs.contains):
+		// Below their first epochs all logs seem to share their history, and no byte is left to compare.
 		return 0, false, fmt.Errorf("its log begins at %d, but differs from this one above %d: %s",
 			slave.Min, shared, KeepBoth)
 	}
-	return shared, shared < h.Min, nil
+	return shared, shared < max(h.Min, slave.Min), nil
 }
 
 // lostError is the refusal of a slave that has the continuation of its master's log.

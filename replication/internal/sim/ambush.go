@@ -34,6 +34,8 @@ func transitionOf(a core.Action) transition {
 		return copies
 	case core.Truncate:
 		return truncates
+	case core.Clear:
+		return startsOver
 	case core.Serve:
 		return serves
 	case core.Open:

@@ -209,6 +209,8 @@ func (p *process) write(c core.Change) error {
 	switch c := c.(type) {
 	case core.Truncate:
 		p.truncate(c.To)
+	case core.Clear:
+		p.truncate(0)
 	case core.Sync:
 		p.durable = p.end()
 	case core.Save:

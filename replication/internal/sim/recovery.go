@@ -217,7 +217,10 @@ func isForeign(n, master *node) bool {
 	if len(n.state.Epochs) > 0 && master.state.Epochs.Shared(n.state.Epochs, core.Never) < 0 {
 		return true // even an empty log has the terms of its group
 	}
-	return n.end() > n.min && (shared < n.min || shared > master.end() || n.differs(&master.disk, common))
+	isUnproven := shared < n.min && !slices.ContainsFunc(n.state.Epochs, func(e core.Epoch) bool {
+		return slices.ContainsFunc(master.state.Epochs, e.Is)
+	})
+	return n.end() > n.min && (isUnproven || shared > master.end() || n.differs(&master.disk, common))
 }
 
 // directNodes is an operator who has told nodes to follow others. The operator makes sure that there is a master, and
