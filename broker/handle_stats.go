@@ -19,6 +19,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/base/fastjson"
+	nodeoffsets "github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/progress"
 )
@@ -247,17 +248,16 @@ func (b *Broker) writeProgress(
 	w *fastjson.Writer, answer *remoting.Command, group, name string,
 ) (unread, inflight int64, err error) {
 	topic, _ := b.tables.Topic(name)
+	hasOldest := b.router.HasOldest()
 	err = b.writeQueues(w, name, 0, topic.ReadQueues, func(queue int32) error {
 		if len(w.B) > b.o.Remoting.MaxFrame {
 			return remoting.ErrFrame
 		}
-		end, err := b.offsets.End(name, queue)
+		lag, err := b.lagIn(name, group, queue, hasOldest)
 		if err != nil {
 			return fmt.Errorf("queue %s/%d: %w", name, queue, err)
 		}
-		offset, _ := b.offsets.Progress().Offset(name, group, queue)
-		lag := progress.Lag{Topic: name, Group: group, QueueID: queue, Offset: offset, End: end}
-		pulled := b.traffic.Unpulled(lag).Offset
+		end, offset, pulled := lag.End, lag.Offset, b.traffic.Unpulled(lag).Offset
 		writeIntegers(w, []string{"brokerOffset", "consumerOffset", "lastTimestamp", "pullOffset"},
 			end, offset, b.lastStoreTime(answer, name, queue, offset), pulled)
 		unread, inflight = unread+end-offset, inflight+pulled-offset
@@ -267,6 +267,17 @@ func (b *Broker) writeProgress(
 		err = nil
 	}
 	return unread, inflight, err
+}
+
+// lagIn returns the lag of a group in a queue, also if it has no progress there.
+func (b *Broker) lagIn(topic, group string, queue int32, hasOldest bool) (lag progress.Lag, err error) {
+	lag = progress.Lag{Topic: topic, Group: group, QueueID: queue}
+	if lag.End, err = b.offsets.End(topic, queue); err != nil {
+		return lag, err
+	}
+	lag.Offset, _ = b.offsets.Progress().Offset(topic, group, queue)
+	err = nodeoffsets.SkipRemoved(b.ctx, b.store, &lag, hasOldest)
+	return lag, err
 }
 
 // allConsumeStats handles GET_BROKER_CONSUME_STATS. The answer has the progress of all groups, in all topics or only in

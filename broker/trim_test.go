@@ -3,6 +3,7 @@ package broker_test
 import (
 	"encoding/json"
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -93,6 +94,74 @@ func TestConsumersContinueAfterATrim(t *testing.T) {
 	c.ack(popped[2]) // the consumer was still busy with it
 	c.ack(c.pop("5")...)
 	c.awaitCommitted("G", 6)
+}
+
+// lagsOf returns the lag of billing in Orders, as the metrics and as mqadmin show it.
+func lagsOf(t *testing.T, b *broker.Broker, c client) string {
+	t.Helper()
+	lags, err := b.Lags(t.Context())
+	must(t, err)
+	var inMetrics, inTool int64
+	for _, lag := range lags {
+		if lag.Group == "billing" {
+			inMetrics += lag.Messages()
+		}
+	}
+	stats := c.ask(remoting.GetConsumeStats, "", "consumerGroup", "billing", "topic", "Orders").Body
+	for _, m := range regexp.MustCompile(`"brokerOffset":(\d+),"consumerOffset":(\d+)`).FindAllSubmatch(stats, -1) {
+		var end, offset int64
+		_, err := fmt.Sscan(string(m[1])+" "+string(m[2]), &end, &offset)
+		must(t, err)
+		inTool += end - offset
+	}
+	return fmt.Sprint(inMetrics, inTool)
+}
+
+func TestLagsOmitTrimmedMessages(t *testing.T) {
+	t.Parallel()
+	m := newMembers(t, func(o *broker.Options) { o.Store.Retention.Interval = 10 * time.Millisecond })
+	clients := []client{m.start(0, 0), m.start(1, 1)}
+	follows(t, m.running[1], m.running[0])
+	at := clients[0]
+	for range 10 {
+		at.succeeds(at.send("Orders", 0, strings.Repeat("x", 300<<10)))
+	}
+	at.consumer("billing", "Orders")
+	at.commit("billing", "Orders", 0, 1)
+	await := func(want string) {
+		t.Helper()
+		for i, c := range clients {
+			waitfor.Equal(t, "the lags", want, func() string { return lagsOf(t, m.running[i], c) })
+		}
+	}
+	await("9 9")
+	at.trim("Orders", `"queue":0,"below":2`)
+	await("8 8")
+	at.trim("Orders", `"queue":0,"below":9`) // the end of a segment, whose deletion also ends the trim point
+	for _, b := range m.running[:2] {
+		waitfor.Equal(t, "the segments", 1, func() int { return len(b.Store().Segments()) })
+	}
+	await("1 1")
+	if got := at.committed("billing", "Orders", 0); got != 1 {
+		t.Errorf("the offset of the group is %d", got)
+	}
+}
+
+func TestLagsCountTheOlderMessagesOfASlave(t *testing.T) {
+	t.Parallel()
+	p := newUnevenPair(t, false)
+	p.atMaster.consumer("billing", "Orders")
+	p.atMaster.commit("billing", "Orders", 0, 1)
+	wantProgress := func(want string) {
+		t.Helper()
+		stats := p.atMaster.ask(remoting.GetConsumeStats, "", "consumerGroup", "billing", "topic", "Orders").Body
+		if !strings.Contains(string(stats), want) {
+			t.Errorf("%s lacks %s", stats, want)
+		}
+	}
+	wantProgress(`"brokerOffset":6,"consumerOffset":1`)
+	p.atMaster.trim("Orders", everything)
+	wantProgress(`"brokerOffset":6,"consumerOffset":6`)
 }
 
 func TestTrimFreesTheDisksOfMasterAndSlave(t *testing.T) {

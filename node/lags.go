@@ -8,7 +8,8 @@ import (
 )
 
 // Lags returns the lag of each group in each queue in which it has an offset, in any order. If a queue cannot be read,
-// it returns that error beside the other lags.
+// it returns that error beside the other lags. A lag does not count messages that were trimmed, or have expired at all
+// nodes: its Offset is then the first message of the queue.
 //
 // The groups of package group are included, with WorkQueue set. A slave, or a master without a scheduler, reads them
 // from the log, with all timers. If that takes more than 100 ms, it repeats the result for 50 times as long.
@@ -20,7 +21,7 @@ func (n *Node) Lags(ctx context.Context) ([]progress.Lag, error) {
 	if err := n.lifecycle.CheckOpen(); err != nil {
 		return nil, err
 	}
-	lags, err := n.offsets.Lags(ctx, n.store)
+	lags, err := n.offsets.Lags(ctx, n.store, n.router.HasOldest())
 	workers, workersErr := n.workers.List(ctx, n.store)
 	for _, p := range workers {
 		p.Lag.WorkQueue = true

@@ -27,9 +27,9 @@ func (o *Offsets) End(topic string, queue int32) (int64, error) {
 	return end, err
 }
 
-// Lags returns the lags of all groups, and an error if it has omitted a queue.
-func (o *Offsets) Lags(ctx context.Context) ([]progress.Lag, error) {
-	return o.table.Lags(ctx, o.store)
+// Lags returns the lags of all groups, and an error if it has omitted a queue: see offsets.Table.Lags.
+func (o *Offsets) Lags(ctx context.Context, hasOldest bool) ([]progress.Lag, error) {
+	return o.table.Lags(ctx, o.store, hasOldest)
 }
 
 // ReadsAll reports whether a group that has no progress in a queue begins with its first message, whatever the settings

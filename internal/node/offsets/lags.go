@@ -7,13 +7,19 @@ import (
 	"fmt"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/progress"
 )
 
 // Lags returns the lag of each position. It omits the queues whose ends cannot be read, and returns the first such
-// error beside the other lags.
-func (t *Table) Lags(ctx context.Context, store *warmlog.Store) ([]progress.Lag, error) {
+// error beside the other lags. hasOldest is that of [SkipRemoved].
+func (t *Table) Lags(ctx context.Context, store *warmlog.Store, hasOldest bool) ([]progress.Lag, error) {
 	var failure error
+	fail := func(topic string, queue int32, err error) {
+		if failure == nil {
+			failure = fmt.Errorf("lags in queue %s/%d: %w", topic, queue, err)
+		}
+	}
 	lags := t.Current().Lags(func(topic string, queue int32) (int64, bool) {
 		if ctx.Err() != nil {
 			return 0, false
@@ -22,10 +28,38 @@ func (t *Table) Lags(ctx context.Context, store *warmlog.Store) ([]progress.Lag,
 		if err == nil || errors.Is(err, warmlog.ErrUnknownQueue) {
 			return end, true
 		}
-		if failure == nil {
-			failure = fmt.Errorf("lags in queue %s/%d: %w", topic, queue, err)
-		}
+		fail(topic, queue, err)
 		return 0, false
 	})
+	for i := 0; i < len(lags) && ctx.Err() == nil; i++ {
+		if err := SkipRemoved(ctx, store, &lags[i], hasOldest); err != nil {
+			fail(lags[i].Topic, lags[i].QueueID, err)
+		}
+	}
 	return lags, cmp.Or(ctx.Err(), failure)
+}
+
+// SkipRemoved takes the messages out of a lag that no consumer can get any more. The offset of a group passes them only
+// with its next pull, and a group that is stopped would keep its lag after its queue was purged.
+//
+// A trim holds at all nodes. Messages that have left with their segments can still be at another node, and then go on
+// counting: hasOldest is set if no node has such messages.
+func SkipRemoved(ctx context.Context, store *warmlog.Store, lag *progress.Lag, hasOldest bool) error {
+	if lag.Messages() == 0 { // saves idle queues the search for their beginning
+		return nil
+	}
+	q, ok := parts.Of(store).Queues.Find(lag.Topic, lag.QueueID)
+	if !ok {
+		return nil
+	}
+	if !hasOldest {
+		if point, err := q.TrimPoint(ctx); point == 0 || err != nil {
+			return err
+		}
+	}
+	first, _, err := q.Bounds(ctx)
+	if err == nil {
+		lag.Offset = max(lag.Offset, min(first, lag.End))
+	}
+	return err
 }

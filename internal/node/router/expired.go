@@ -135,6 +135,20 @@ func (r *Router) BeginsFirst() bool {
 	return keeperStart != nil && r.Follows() && r.store.Replica().Ends().Min <= *keeperStart
 }
 
+// HasOldest reports whether the messages that have expired at this node are gone for consumers. Unlike BeginsFirst it
+// also holds for a slave whose log begins with that of its master.
+func (r *Router) HasOldest() bool {
+	if r.replication.IsMaster() {
+		return r.BeginsFirst()
+	}
+	master := r.Master()
+	oldest := master.Start
+	if master.KeeperStart != nil {
+		oldest = *master.KeeperStart
+	}
+	return r.store.Replica().Ends().Min <= oldest
+}
+
 // routeExpired applies the rule of this file to the answer of the other rules. It corrects the batch's NextOffset.
 func (r *Router) routeExpired(
 	p *Pull, batch *getmessage.Batch, answer routing.Answer, reason Reason,
