@@ -52,6 +52,9 @@ func (a *Audit) written(first int64) (n int64) {
 	return n
 }
 
+// First returns the offset of the first entry whose record the log can have.
+func (a *Audit) First() int64 { return a.first }
+
 // End returns the offset after the last entry.
 func (a *Audit) End() int64 { return a.end }
 

@@ -107,6 +107,9 @@ func (v *verifier) record(rec *message.View, pos int64) error {
 // entries before it show which one is wrong.
 func (v *verifier) entry(c *queueCheck, rec *message.View, pos, off int64) {
 	e, exists := c.files.At(off)
+	if first := c.files.First(); c.next < 0 && e.Offset != pos && c.names(first, pos) {
+		c.next = first // no record precedes this one, whose queue offset is corrupt
+	}
 	continues := c.next < 0 || off == c.next
 	switch {
 	case exists && v.matches(e, rec, pos):
