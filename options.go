@@ -101,6 +101,8 @@ type Options struct {
 	RefuseHoles bool
 	// CheckBytes is the size of the part at the end of the log that Open compares with the queues, in whole segments.
 	// 0: the part since the last checkpoint, or 1 GiB in a store of another engine. Negative: the whole log.
+	// A writable store with a valid checkpoint ignores it, unless it is negative and no earlier Open has seen all
+	// queues of the log.
 	CheckBytes int64
 
 	// Events are called when something happens in the store.

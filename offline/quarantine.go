@@ -70,6 +70,7 @@ func saveQueueFile(from, to string) error {
 	defer file.Close()
 	written := io.NewSectionReader(file, 0, fsutil.DataEnd(file, info.Size())) // most of a file is a hole
 	if err := fsutil.CopyTo(to, written); err != nil {
+		_ = os.Remove(to) // it may not exist
 		return err
 	}
 	return os.Truncate(to, info.Size())

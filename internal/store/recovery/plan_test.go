@@ -58,6 +58,8 @@ func syncFailed(f *recovery.Findings)        { f.State.SyncFailed = true }
 func stillAdopting(f *recovery.Findings)     { f.State.Adopting = true }
 func corruptState(f *recovery.Findings)      { f.StateCorrupt = true }
 func zerosAtCheckpoint(f *recovery.Findings) { f.ZerosAtCheckpoint = true }
+func incompleteTable(f *recovery.Findings)   { f.Table.Complete = false }
+func repairing(f *recovery.Findings)         { f.Repairing = true }
 func writtenByRocketMQ(f *recovery.Findings) { f.Checkpoint.IndexTime++ }
 func noCheckpoint(f *recovery.Findings)      { f.Checkpoint = layout.Checkpoint{} }
 func flushedEarlier(f *recovery.Findings)    { f.Checkpoint.LogicsTime = 25_000 }
@@ -89,6 +91,7 @@ func adopts(p *recovery.Plan)      { p.Adopting = true }
 func cutsIndex(p *recovery.Plan)   { p.Index.RemoveFrom = p.Index.Indexed }
 func lowersState(p *recovery.Plan) { p.Index.LowerState = true }
 func cancels(p *recovery.Plan)     { p.Truncation = recovery.CancelTruncation }
+func mendsAll(p *recovery.Plan)    { p.MendAll = true }
 func neverSaves(p *recovery.Plan)  { p.Scan.SaveEvery = 0 }
 
 func unclean(p *recovery.Plan) {
@@ -163,6 +166,13 @@ func TestPlan(t *testing.T) {
 		"corrupt state, killed": {
 			given{noState, corruptState, killed},
 			want{distrusts, scansFrom(0), unclean, trims, rewrites(recovery.RewriteScanned)},
+		},
+
+		"incomplete table":            {given{incompleteTable}, nil},
+		"incomplete table, whole log": {given{incompleteTable, checkBytes(-1)}, want{scansFrom(0), lowersState}},
+		"repair":                      {given{repairing, checkBytes(1)}, want{scansFrom(0), lowersState, mendsAll}},
+		"repair, killed": {
+			given{repairing, killed}, want{scansFrom(0), lowersState, mendsAll, unclean, neverSaves, trims},
 		},
 
 		"RocketMQ wrote since":  {given{writtenByRocketMQ}, want{distrusts, scansFrom(0)}},

@@ -57,9 +57,9 @@ func (f *Findings) mayLackAbort() bool {
 	return !f.Aborted && f.trustsState() && f.State.Durable < f.logLimit()
 }
 
-// findTablePositions returns the offsets that the queue table of the last checkpoint can have, or none if another engine
-// has written that checkpoint. If the state is lost, or the process died just before it wrote the state, RocketMQ's
-// checkpoint file names the last record.
+// findTablePositions returns the offsets that the queue table of the last checkpoint can have, or none if another
+// engine has written that checkpoint. If the state is lost, or the process died just before it wrote the state,
+// RocketMQ's checkpoint file names the last record.
 func (f *Findings) findTablePositions(log *commitlog.Log) []int64 {
 	c := f.Checkpoint
 	isCheckpointLost := f.StateFound && c == layout.Checkpoint{}
