@@ -223,7 +223,7 @@ func (s *Store) openView() {
 		Log: s.log, ReadAhead: s.readAhead, LastRewind: s.dispatch.LastRewind, AwaitRepair: s.awaitRepair,
 	}
 	s.trims = trim.NewTable(trim.Options{
-		Paths: s.paths, Records: &s.single, Dispatcher: s.dispatch, Logger: s.options.Logger,
+		Paths: s.paths, Records: &s.single, Dispatcher: s.dispatch, Logger: s.options.Logger, ReadOnly: s.readOnly,
 	})
 	s.view = view.New(view.Options{
 		Dispatcher: s.dispatch, Tombstones: s.tombstones, Trims: s.trims, Records: &s.single,

@@ -48,7 +48,7 @@ func (t *Table) restartLocked(ctx context.Context, q *consumequeue.Queue, low, e
 	t.mu.Lock()
 	t.points = map[consumequeue.Named]*point{}
 	t.mu.Unlock()
-	t.last, t.unsaved, t.skipped = recordID{}, 0, 0
+	t.last, t.unsaved, t.skipped = recordID{}, 0, skipped{}
 	var s saved
 	var points []Point
 	err := t.file().Read(&s)
@@ -75,7 +75,7 @@ const minUnsaved = 1024
 // Save writes the file, if the records since its last version take longer to read than the file takes to write. One
 // goroutine at a time may call it.
 func (t *Table) Save(ctx context.Context) error {
-	if err := t.catchUp(ctx); err != nil {
+	if err := t.CatchUp(ctx); err != nil {
 		return err
 	}
 	s, isDue := t.capture()
@@ -92,7 +92,7 @@ func (t *Table) capture() (s saved, isDue bool) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	// A record that was skipped may be repaired. The next Open has to read it again.
-	if t.unsaved < max(minUnsaved, len(t.points)/8) || t.skipped > t.log.Min() {
+	if t.unsaved < max(minUnsaved, len(t.points)/8) || t.skipped.end > t.log.Min() {
 		return s, false
 	}
 	t.unsaved = 0

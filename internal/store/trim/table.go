@@ -22,6 +22,7 @@ import (
 	"maps"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
@@ -38,6 +39,7 @@ type Options struct {
 	Records    *record.Source
 	Dispatcher *dispatch.Dispatcher
 	Logger     *slog.Logger
+	ReadOnly   bool // another process may repair the log
 }
 
 // Table has the points of a store. Each read first applies the trim records that were dispatched since the last one. In
@@ -52,7 +54,7 @@ type Table struct {
 	readMu  sync.Mutex
 	last    recordID // the last record that was applied
 	unsaved int      // records and points that were applied since the file was read or written
-	skipped int64    // physical offset after the last record that could not be applied
+	skipped skipped
 
 	mu     sync.RWMutex
 	points map[consumequeue.Named]*point // guarded by mu
@@ -66,6 +68,12 @@ type applied struct {
 	renewals   int64
 }
 
+// skipped are the records that could not be applied. Their messages are shown again until they are repaired.
+type skipped struct {
+	offsets []int64 // in the queue of trims
+	end     int64   // a physical offset after all of them, or 0
+}
+
 // point is the trim point of one queue.
 type point struct {
 	physical int64
@@ -75,8 +83,8 @@ type point struct {
 // NewTable returns a table. It reads nothing before its first use.
 func NewTable(o Options) *Table { return &Table{options: o, log: o.Records.Log} }
 
-// Renew makes the next read derive the table again, because records were repaired. It takes no lock: a reader that
-// holds one may be waiting for that repair.
+// Renew makes the next read try the skipped records again, because they may be repaired. It takes no lock: a reader
+// that holds one may be waiting for that repair.
 func (t *Table) Renew() { t.renewals.Add(1) }
 
 // IsUsed reports whether the store has ever had a trim record.
@@ -99,7 +107,7 @@ func (t *Table) pointOf(ctx context.Context, topic string, id int32) (*point, er
 	if t.options.Dispatcher.TrimQueue() == nil {
 		return nil, nil
 	}
-	if err := t.catchUp(ctx); err != nil {
+	if err := t.CatchUp(ctx); err != nil {
 		return nil, fmt.Errorf("read the trim records: %w", err)
 	}
 	t.mu.RLock()
@@ -107,8 +115,8 @@ func (t *Table) pointOf(ctx context.Context, topic string, id int32) (*point, er
 	return t.points[consumequeue.Named{Topic: topic, ID: id}], nil
 }
 
-// catchUp applies the dispatched trim records.
-func (t *Table) catchUp(ctx context.Context) error {
+// CatchUp applies the dispatched trim records, as each read does first. It can wait for the repair of one.
+func (t *Table) CatchUp(ctx context.Context) error {
 	q := t.options.Dispatcher.TrimQueue()
 	if q == nil || generation.Of(q) == nil { // the second: it is being added, and has no record yet
 		return nil
@@ -128,24 +136,28 @@ func (t *Table) catchUp(ctx context.Context) error {
 	}
 }
 
-// readLocked applies the new records of the queue of trims. It begins again if an applied one was truncated or deleted,
-// and after a repair. at has no offset yet.
+// readLocked applies the new records of the queue of trims. It begins again if an applied one was truncated or deleted.
+// at has no offset yet.
 func (t *Table) readLocked(ctx context.Context, at applied) error {
 	q := at.queue
 	low, end, err := q.Bounds(ctx)
 	if err != nil {
 		return err
 	}
-	last := t.applied.Load()
-	isSameQueue := last != nil && last.queue == q && last.renewals == at.renewals
-	if isSameQueue && last.generation.Rewind(min(last.next, end)) == last.next {
+	last, r := t.applied.Load(), t.options.Records.Reader(q)
+	continues := last != nil && last.queue == q && last.generation.Rewind(min(last.next, end)) == last.next
+	if continues && last.renewals != at.renewals {
+		if err := t.retryLocked(ctx, r); err != nil {
+			return err
+		}
+	}
+	if continues {
 		at.next = last.next
 	} else {
 		t.applied.Store(nil) // readers wait for readMu
 		at.next = t.restartLocked(ctx, q, low, end)
 	}
 	defer t.applied.Store(&at)
-	r := t.options.Records.Reader(q)
 	for at.next = max(at.next, low); at.next < end; at.next++ {
 		if err := t.applyLocked(ctx, r, at.next); err != nil {
 			return err
@@ -154,27 +166,68 @@ func (t *Table) readLocked(ctx context.Context, at applied) error {
 	return nil
 }
 
-// applyLocked raises the points in the trim record at a queue offset. It skips a corrupt record, whose messages are
-// shown again until it is repaired.
+// applyLocked raises the points in the next trim record, which has a queue offset, or skips it.
 func (t *Table) applyLocked(ctx context.Context, r *record.Reader, off int64) error {
-	v, err := r.Read(ctx, off)
-	var points []Point
-	if err == nil {
-		points, err = decode(v.Body(), v.PhysicalOffset())
-	}
+	id, err := t.raiseLocked(ctx, r, off)
 	switch {
+	case err == nil:
+		t.last = id
 	case record.HasLeft(err):
-	case errors.Is(err, message.ErrCorrupt), errors.Is(err, errMalformed):
-		t.skipped = t.log.Max()
+	case isUnusable(err):
+		if len(t.skipped.offsets) == 0 {
+			t.retryLater()
+		}
+		t.skipped = skipped{append(t.skipped.offsets, off), t.log.Max()}
 		t.options.Logger.Warn("trim record skipped; its messages are shown again", "offset", off, "error", err)
-	case err != nil:
-		return err
 	default:
-		t.raise(points)
-		t.last = idOf(v)
-		t.unsaved += len(points)
+		return err
 	}
 	return nil
+}
+
+// retryLocked applies the skipped records that were repaired. Points only rise, so the order does not matter.
+func (t *Table) retryLocked(ctx context.Context, r *record.Reader) error {
+	var rest skipped
+	for _, off := range t.skipped.offsets {
+		switch _, err := t.raiseLocked(ctx, r, off); {
+		case err == nil, record.HasLeft(err):
+		case isUnusable(err):
+			rest = skipped{append(rest.offsets, off), t.skipped.end}
+		default:
+			return err
+		}
+	}
+	if t.skipped = rest; len(rest.offsets) > 0 {
+		t.retryLater()
+	}
+	return nil
+}
+
+// retryInterval is the time after which a read-only store tries the skipped records again.
+const retryInterval = time.Second
+
+// retryLater stands in for the repairer in a read-only store, which does not learn of the repairs of its writer.
+func (t *Table) retryLater() {
+	if t.options.ReadOnly {
+		time.AfterFunc(retryInterval, t.Renew)
+	}
+}
+
+// isUnusable reports whether an error of raiseLocked is due to the bytes of the record.
+func isUnusable(err error) bool {
+	return errors.Is(err, message.ErrCorrupt) || errors.Is(err, errMalformed)
+}
+
+// raiseLocked raises the points in the trim record at a queue offset.
+func (t *Table) raiseLocked(ctx context.Context, r *record.Reader, off int64) (recordID, error) {
+	v, err := r.Read(ctx, off)
+	if err != nil {
+		return recordID{}, err
+	}
+	points, err := decode(v.Body(), v.PhysicalOffset())
+	t.raise(points)
+	t.unsaved += len(points)
+	return idOf(v), err
 }
 
 func (t *Table) raise(points []Point) {
