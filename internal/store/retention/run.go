@@ -102,6 +102,8 @@ func (r *run) begin(ctx context.Context) error {
 	if r.repairs.Swap(false) {
 		clear(r.heads)
 	}
+	// Within Host.WhileOpen, a wait for the repair of a trim record could block that repair.
+	_ = o.Trims.CatchUp(ctx) // the next read returns the error
 	areAgesKnown := r.areAgesKnown()
 	err := o.Host.WhileOpen(func() error {
 		r.checkClock(areAgesKnown)
