@@ -34,7 +34,8 @@ type KeyResult struct {
 	// More is set if there are older messages, or if the search ended early because it was too expensive. So a
 	// result without offsets proves that the key is absent only if More is not set.
 	More bool
-	// Corrupt lists corrupt index files. The search read the log instead.
+	// Corrupt lists corrupt index files, in whose place the search has read the log. It also lists records that may
+	// have the key, but are too corrupt to tell.
 	Corrupt []*message.CorruptionError
 	// Damaged is the same list as Corrupt.
 	//
@@ -78,7 +79,8 @@ func (s *Store) findByKey(ctx context.Context, q KeyQuery) (*KeyResult, error) {
 	query.Keyless = s.keylessRanges(query.LogEnd, since)
 	buf := recordBuffers.Get().(*[recordBufferSize]byte)
 	defer recordBuffers.Put(buf)
-	known, err := s.index.Find(ctx, query, &indexRecords{store: s, ctx: ctx, all: indexer.Records{Buf: buf[:]}})
+	records := &indexRecords{store: s, ctx: ctx, all: indexer.Records{Log: s.log, Buf: buf[:]}}
+	known, err := s.index.Find(ctx, query, records)
 	if err != nil {
 		return nil, err
 	}
@@ -94,7 +96,8 @@ func (s *Store) findByKey(ctx context.Context, q KeyQuery) (*KeyResult, error) {
 	if n := len(found) - query.Max; n > 0 {
 		found, more = found[n:], true
 	}
-	result := &KeyResult{Offsets: found, More: more || known.SearchedFrom > query.LogMin, Corrupt: known.Corrupt}
+	result := &KeyResult{Offsets: found, More: more || known.SearchedFrom > query.LogMin}
+	result.Corrupt = append(known.Corrupt, records.corrupt...)
 	result.fillDeprecated()
 	return result, nil
 }
@@ -135,13 +138,13 @@ func (s *Store) dropBehind(f *os.File) io.ReaderAt {
 
 // indexRecords reads the records to which index entries refer, except those of deleted and trimmed messages.
 type indexRecords struct {
-	store *Store
-	ctx   context.Context
-	all   indexer.Records
+	store   *Store
+	ctx     context.Context
+	all     indexer.Records
+	corrupt []*message.CorruptionError // the records that could not be decoded
 }
 
 func (r *indexRecords) Record(off int64) (message.View, error) {
-	r.all.Log = r.store.log
 	v, err := r.all.Record(off)
 	isRemoved := false
 	if err == nil {
@@ -153,7 +156,30 @@ func (r *indexRecords) Record(off int64) (message.View, error) {
 	if errors.Is(err, ErrCorrupt) || err == nil && v.Check() != nil { // Store.Record reports a wrong checksum
 		r.store.corrupt.Suspect(off)
 	}
+	// The index would otherwise count as corrupt: each search would scan its range, and the next Open rebuild it.
+	if corruption := r.corruptionOfRecord(off, err); corruption != nil {
+		isSame := func(c *message.CorruptionError) bool { return offsetOf(c) == off }
+		if !slices.ContainsFunc(r.corrupt, isSame) {
+			r.corrupt = append(r.corrupt, corruption)
+		}
+		err = fmt.Errorf("%w: the record is corrupt", keyindex.ErrGone)
+	}
 	return v, err
+}
+
+// corruptionOfRecord returns the corruption in the error of the last read, if the log is known to be at fault and not
+// the index entry: the place is listed as corrupt, or its bytes still name their own physical offset.
+func (r *indexRecords) corruptionOfRecord(off int64, err error) *message.CorruptionError {
+	if err == nil || errors.Is(err, keyindex.ErrUnreadable) {
+		return nil
+	}
+	corruption, isCorrupt := errors.AsType[*message.CorruptionError](err)
+	_, isListed := r.store.corrupt.At(off)
+	hasHead := len(r.all.Buf) >= message.HeaderSize && message.PlausibleHead(r.all.Buf, off)
+	if isCorrupt && (isListed || hasHead) {
+		return corruption
+	}
+	return nil
 }
 
 // keySearch searches the parts of the log that the index does not contain, from the newest to the oldest.

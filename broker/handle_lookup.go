@@ -2,12 +2,14 @@ package broker
 
 import (
 	"errors"
+	"path/filepath"
 	"slices"
 	"strconv"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/message"
 )
@@ -81,6 +83,11 @@ func (b *Broker) queryMessage(r *remoting.Request, answer *remoting.Command) err
 	}
 	var records [][]byte
 	var corrupt error
+	for _, c := range found.Corrupt {
+		if filepath.Dir(c.File) == layout.Store(b.store.Dir()).CommitLog() { // a corrupt index file costs only time
+			corrupt = c
+		}
+	}
 	size := 0
 	for _, offset := range slices.Backward(found.Offsets) { // the newest first, in case of too many bytes
 		v, _, err := b.store.Record(offset, nil)
