@@ -18,7 +18,9 @@ import (
 // lifetime of the records.
 //
 // At the end of a queue, Get first dispatches the rest of the log: it finds every message whose append has
-// returned. So does a batch that reaches the end: its MaxOffset counts those messages.
+// returned. So does a batch that reaches the end: its MaxOffset counts those messages. Before the end, a
+// read-only store does not look at its writer: it learns of trims and deletions there, or by a call such as
+// [Store.QueueBounds].
 //
 // A reader that continues at the NextOffset of its batch notices if the queue was deleted or truncated below it since.
 // It gets no records, but getmessage.OffsetOverflowBadly with the offset of the first new message, also on a slave.

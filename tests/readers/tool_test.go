@@ -1,0 +1,102 @@
+package readers_test
+
+import (
+	"bytes"
+	"encoding/json"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/warmlog/warmlog/internal/testing/fixtures"
+	"github.com/warmlog/warmlog/offline"
+)
+
+// The readers of the tool.
+
+func buildTool(t *testing.T) (path string) {
+	if _, err := exec.LookPath("go"); err != nil {
+		t.Skip("needs go in PATH")
+	}
+	path = filepath.Join(t.TempDir(), "warmlog")
+	build := exec.Command("go", "build", "-buildvcs=false", "-ldflags=-s -w", "-o", path, "./cmd/warmlog")
+	build.Dir = fixtures.Checkout()
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("go build: %v\n%s", err, out)
+	}
+	return path
+}
+
+// printed has the fields of all lines that the tool prints.
+type printed struct {
+	Topic, Body     string
+	Offset          int64
+	File            string
+	Status          string
+	Next, MaxOffset int64
+	Records         []printed
+	Queues          []offline.QueueInfo
+}
+
+// run runs a command, notes its messages and its corruptions, and returns its last line.
+func (r *reading) run(command string, flags ...string) (last printed) {
+	cmd := exec.CommandContext(r.t.Context(), r.tool, append([]string{command, r.dir, "--json"}, flags...)...)
+	var stderr bytes.Buffer
+	cmd.Stderr = &stderr
+	out, failure := cmd.Output()
+	for lines := json.NewDecoder(bytes.NewReader(out)); lines.More(); {
+		last = printed{}
+		must(r.t, lines.Decode(&last))
+		for _, m := range append(last.Records, last) {
+			if m.Topic == topic {
+				r.got = append(r.got, m.Body)
+			}
+		}
+	}
+	hasCorruption := false
+	for line := range strings.Lines(stderr.String()) {
+		var c printed
+		if json.Unmarshal([]byte(line), &c) != nil || c.File == "" {
+			r.report(line)
+			continue
+		}
+		hasCorruption = true
+		r.corruption(c.File, c.Offset)
+	}
+	if (failure != nil) != hasCorruption {
+		r.t.Errorf("%s ends with %v, and prints %q", command, failure, &stderr)
+	}
+	return last
+}
+
+func toolGet(r *reading) {
+	offset := int64(1)
+	for range r.names {
+		answer := r.run("get", "--topic", topic, "--offset", decimal(offset), "--text")
+		if answer.Status == "OFFSET_TOO_SMALL" {
+			r.lost(answer.Next - offset)
+		}
+		if offset = answer.Next; offset >= answer.MaxOffset {
+			return
+		}
+	}
+	r.report("no progress")
+}
+
+func cat(r *reading)     { r.run("cat", "--topic", topic, "--offset", "1", "--text") }
+func catLog(r *reading)  { r.run("cat", "--log", "--text") }
+func findKey(r *reading) { r.run("find", "--topic", topic, "--key", key, "--text") }
+
+func findTime(r *reading) {
+	for _, time := range r.times {
+		r.number(r.run("find", "--topic", topic, "--time", decimal(time)).Offset)
+	}
+}
+
+func inspect(r *reading) {
+	for _, q := range r.run("inspect").Queues {
+		if q.Topic == topic {
+			r.bounds(q.Min, q.Max)
+		}
+	}
+}
