@@ -317,6 +317,10 @@ func (q *Queue) Quarantine(corruption *message.CorruptionError) bool {
 	return false
 }
 
+// maxDoubled is the size in bytes up to which a full tail doubles. Above it, the unused capacity matters more than the
+// copies: a blocked checkpoint leaves millions of entries in memory.
+const maxDoubled = 8 << 20
+
 // Append appends the encoded entries of new messages. Readers see them when it returns, and [Queue.Flush] writes them.
 // The bounds must be known.
 func (q *Queue) Append(entries []byte) {
@@ -325,7 +329,7 @@ func (q *Queue) Append(entries []byte) {
 	next := *st
 	if len(next.tail)+len(entries) > cap(next.tail) {
 		// append alone grows a large slice by a quarter, and copies each entry several times
-		next.tail = slices.Grow(next.tail, max(len(next.tail), len(entries)))
+		next.tail = slices.Grow(next.tail, max(min(len(next.tail), maxDoubled), len(entries)))
 	}
 	next.tail = append(next.tail, entries...)
 	next.max += int64(len(entries) / EntrySize)
