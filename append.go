@@ -146,7 +146,7 @@ func (s *Store) write(ctx context.Context, b *appendBatch, buffered bool, ms ...
 
 // tryWrite is write, but leaves the new queues of refused messages and duplicates in the table.
 func (s *Store) tryWrite(ctx context.Context, b *appendBatch, buffered bool, ms []*message.Message) error {
-	if err := s.admit(b); err != nil || len(ms) == 0 {
+	if err := s.admit(ctx, b); err != nil || len(ms) == 0 {
 		return err
 	}
 	now := s.options.Clock().UnixMilli()

@@ -22,7 +22,14 @@ type admission struct {
 func (a *admission) rule() *work.Rule { return a.class.Origin.Rule() }
 
 // admit returns an error if the store takes no append now. It sets the replicas of the batch.
-func (s *Store) admit(b *appendBatch) error {
+func (s *Store) admit(ctx context.Context, b *appendBatch) error {
+	// The wait comes first, because its end can outdate the other checks. Writes that may exceed a limit of the disk
+	// finish work or free space, so they do not wait here either.
+	if !b.rule().IgnoresRefuseAbove && s.Role() == getmessage.Master {
+		if err := s.health.Backlog().AwaitRoom(ctx); err != nil {
+			return err
+		}
+	}
 	b.replicas = s.replicas.Load()
 	if b.replicas != nil {
 		if err := b.replicas.admit(); err != nil && (!b.class.ReplicasOptional || !errors.Is(err, parts.ErrTooFew)) {
@@ -100,6 +107,9 @@ func (s *Store) admitHeld(b *appendBatch, ms []*message.Message) error {
 // accepted work, trims, and deletes topics and groups above that limit, and only those records can release the oldest
 // segment.
 func (s *Store) admitRaw(records []byte) error {
+	if err := s.health.Backlog().AwaitRoom(context.Background()); err != nil { // Close ends the wait
+		return err
+	}
 	err := s.health.CheckWritable()
 	if err == nil || s.health.Failure() != nil {
 		return err

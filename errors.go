@@ -67,9 +67,9 @@ var (
 	// ErrNoSpace: the disk has no space for the message, or no inodes for the files of its queue. Nothing was written.
 	ErrNoSpace = commitlog.ErrNoSpace
 
-	// ErrBusy: the log has more unsynced bytes than Options.MaxUnsynced. Nothing was written; a later append
-	// may succeed.
-	ErrBusy = errors.New("too many unsynced bytes")
+	// ErrBusy: the log has more unsynced bytes than Options.MaxUnsynced, or too many queue entries wait for a
+	// checkpoint: see [CheckpointBlocked]. Nothing was written; a later append may succeed.
+	ErrBusy = health.ErrBusy
 )
 
 // Errors of replication.

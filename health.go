@@ -39,6 +39,13 @@ const (
 	RetentionFailed = "retention-failed"
 	// NoCheckpoint: the last checkpoint failed and will be repeated. The next Open has more to read.
 	NoCheckpoint = "no-checkpoint"
+	// CheckpointBlocked: a checkpoint or a sync of the log has not ended after 30 s, or appends have waited for 10 s
+	// because 4 million queue entries are in memory. In the second case Condition.Refuses is set, and appends fail with
+	// [ErrBusy] until a checkpoint has written the entries.
+	CheckpointBlocked = "checkpoint-blocked"
+	// IndexLagging: keys have arrived faster than the index could take them. Searches read the end of the log until
+	// checkpoints have added its keys. It is a warning.
+	IndexLagging = "index-lagging"
 	// IndexBehind: the key index cannot be written. Searches read the log instead.
 	IndexBehind = "index-behind"
 	// DispatchWaits: new messages do not reach their queues, because the process has no files or mappings

@@ -185,6 +185,7 @@ func (s *Store) openParts(previous layout.Checkpoint) error {
 	rewindList := rewinds.NewList()
 	s.indexer = indexer.New(indexer.Options{
 		Dir: s.paths.Index(), Records: segments.Reader{Log: s.log, Corrupt: &s.corrupt, DropBehind: o.DropBehind},
+		Health:  s.health,
 		Rewinds: rewindList, Files: s.cache, Entries: o.IndexEntries, Disabled: o.NoIndex, MayGrow: s.admitKeys,
 	})
 	s.dispatch, err = dispatch.Open(dispatch.Options{

@@ -288,7 +288,7 @@ func (r Replica) SetReplicas(admit func() error, held func(ctx context.Context, 
 }
 
 // Writable returns why the store cannot append messages now, or nil: it has failed, its disk is full, the
-// rest of the disk is set aside for accepted work, or the log cannot create its next segment.
+// rest of the disk is set aside for accepted work, the log cannot create its next segment, or checkpoints are blocked.
 func (r Replica) Writable() error {
 	if r.readOnly {
 		return ErrReadOnly

@@ -108,7 +108,7 @@ func (s *Store) holdFollower() (checkpoint.Exclusive, error) {
 	switch {
 	case s.Role() != getmessage.Slave:
 		err = fmt.Errorf("%w: the store is the master", ErrRole)
-	case errors.Is(err, ErrNoSpace):
+	case errors.Is(err, ErrNoSpace), errors.Is(err, ErrBusy): // these refuse only new records
 		err = nil
 	}
 	if err != nil {

@@ -1,6 +1,8 @@
 package metrics_test
 
 import (
+	"errors"
+	"fmt"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -88,4 +90,27 @@ func TestHealthShowsRefusalsWithoutTheNode(t *testing.T) {
 	awaitHealth(t, h, http.StatusServiceUnavailable, warmlog.NoSpace)
 	storetest.Must(t, s.SetRole(t.Context(), getmessage.Slave))
 	awaitHealth(t, h, http.StatusOK, warmlog.NoSpace)
+}
+
+func TestBlockedCheckpointAndLaggingIndexAreShown(t *testing.T) {
+	s := storetest.Create(t, t.TempDir(), warmlog.Options{})
+	h, monitor := metrics.Handler(s), parts.Of(s).Health
+	for _, step := range []struct {
+		name    health.Name
+		cause   error
+		status  int
+		healthy float64
+	}{
+		{health.IndexLagging, errors.New("keys are skipped"), http.StatusOK, 1},
+		{health.CheckpointBlocked, errors.New("overdue"), http.StatusOK, 0},
+		{health.CheckpointBlocked, warmlog.ErrBusy, http.StatusServiceUnavailable, 0},
+	} {
+		monitor.Update(step.name, s.Dir(), step.cause)
+		line := fmt.Sprintf("%s: %v", step.name, step.cause)
+		awaitHealth(t, h, step.status, line)
+		expect(t, h, map[string]float64{"healthy": step.healthy, fmt.Sprintf("condition{name=%q}", step.name): 1})
+		if _, text := get(h, "/status.json"); !strings.Contains(text, line) {
+			t.Errorf("the page gets %s", text)
+		}
+	}
 }

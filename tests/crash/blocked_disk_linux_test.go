@@ -432,13 +432,20 @@ func TestIndexIsCompleteAfterALongBlockedSync(t *testing.T) {
 			if err := produce(1, messages); err != nil {
 				return err
 			}
+			if storetest.Condition(s, warmlog.IndexLagging, layout.Store(b.dir).Index()) == nil {
+				return fmt.Errorf("the conditions are %v", s.Stats().Conditions)
+			}
 			found, err := s.FindByKey(ctx, warmlog.KeyQuery{Topic: "orders", Key: fmt.Sprint(messages - 1)})
 			if err == nil && len(found.Offsets) != 1 {
 				err = fmt.Errorf("the search for the newest key has found %v", found.Offsets)
 			}
 			return err
 		}, func() error { return s.Checkpoint(ctx) }, "fsync index")
-		must(t, errors.Join(s.Checkpoint(ctx), produce(messages, messages+1), s.Close()))
+		must(t, s.Checkpoint(ctx))
+		if left := s.Stats().Conditions; len(left) > 0 {
+			t.Errorf("after a checkpoint: %v", left)
+		}
+		must(t, errors.Join(produce(messages, messages+1), s.Close()))
 		files, _, err := keyindex.New(layout.Store(b.dir).Index(), nil).Files()
 		if err != nil || len(files) != 1 || files[0].Header.Keys() != (messages+1)*keysEach {
 			t.Errorf("index files %+v: %v", files, err)

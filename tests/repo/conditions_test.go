@@ -29,6 +29,9 @@ func TestConditionsHaveTheirDocumentedNames(t *testing.T) {
 		warmlog.AppendBlocked:   health.AppendBlocked,
 		warmlog.AppendFailed:    health.AppendFailed,
 		warmlog.DispatchFailed:  health.DispatchFailed,
+
+		warmlog.CheckpointBlocked: health.CheckpointBlocked,
+		warmlog.IndexLagging:      health.IndexLagging,
 	} {
 		if documented != string(reported) {
 			t.Errorf("the condition %s is reported as %s", documented, reported)

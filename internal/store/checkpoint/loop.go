@@ -62,6 +62,8 @@ func (w *Writer) RequestSync() {
 // SyncLoop syncs the log, and writes checkpoints, until ctx ends or a sync of the log fails. Checkpoints have a
 // goroutine of their own: one can take seconds, and neither the durable offset nor appends may wait for it.
 func (w *Writer) SyncLoop(ctx context.Context) {
+	backlog := w.options.Health.Backlog()
+	context.AfterFunc(ctx, backlog.Close)
 	synced := make(chan struct{}, 1)
 	var checkpoints sync.WaitGroup
 	checkpoints.Go(func() { w.checkpointLoop(ctx, synced) })
@@ -76,7 +78,8 @@ func (w *Writer) SyncLoop(ctx context.Context) {
 		case <-tick.C:
 		case <-w.syncNow:
 		}
-		if err := w.appender.Commit(ctx, w.appender.End()); err != nil && ctx.Err() == nil {
+		err := backlog.Watch("a sync of the log", func() error { return w.appender.Commit(ctx, w.appender.End()) })
+		if err != nil && ctx.Err() == nil {
 			const text = "sync of the log failed; appends are refused until the store is reopened"
 			w.options.Logger.Error(text, "error", err)
 			return // no later sync can be trusted
@@ -88,12 +91,19 @@ func (w *Writer) SyncLoop(ctx context.Context) {
 	}
 }
 
-// checkpointLoop writes a checkpoint after a sync of the log if one is due, until ctx ends or synced is closed.
+// checkpointLoop writes a checkpoint if one is due, after a sync of the log or when many entries are in memory. It runs
+// until ctx ends or synced is closed.
 func (w *Writer) checkpointLoop(ctx context.Context, synced <-chan struct{}) {
+	backlog := w.options.Health.Backlog()
 	began := time.Now() // the last checkpoint
 	var took time.Duration
-	for range synced {
-		if ctx.Err() != nil {
+	for {
+		isSyncing := true
+		select {
+		case _, isSyncing = <-synced:
+		case <-backlog.Due():
+		}
+		if !isSyncing || ctx.Err() != nil {
 			return
 		}
 		behind, since := w.options.Dispatcher.Offset()-w.Offset(), time.Since(began)
@@ -101,7 +111,7 @@ func (w *Writer) checkpointLoop(ctx context.Context, synced <-chan struct{}) {
 		freesSpace := behind > 0 && w.options.Health.LacksSpace() && since >= checkpointShare*took
 		// Queues change without the log if a follower adopts their numbering.
 		hasQueues := since >= checkpointInterval && w.options.Dispatcher.AnyQueueDirty()
-		if freesSpace || hasQueues || isDue(behind, since, took) || w.hasOverdueKeys() {
+		if freesSpace || hasQueues || backlog.IsDue() || isDue(behind, since, took) || w.hasOverdueKeys() {
 			began = time.Now()
 			_ = w.save(ctx, indexIfDue) // a condition reports the error
 			took = time.Since(began)

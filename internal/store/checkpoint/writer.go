@@ -17,6 +17,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -120,7 +121,12 @@ const (
 	indexIfDue           // see isIndexDue
 )
 
+// save is Save with a rule for the index. The wait for another holder of mu counts as a part of the checkpoint.
 func (w *Writer) save(ctx context.Context, index indexRule) error {
+	return w.options.Health.Backlog().Watch("a checkpoint", func() error { return w.saveAndReport(ctx, index) })
+}
+
+func (w *Writer) saveAndReport(ctx context.Context, index indexRule) error {
 	defer w.options.Dispatcher.ForgetDeleted() // the checkpoint has removed their files
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -179,6 +185,7 @@ func (w *Writer) SaveRecovered(ctx context.Context, durable int64, adopting bool
 type content struct {
 	dispatch.Position
 	table    tableUpdate // the bounds of the queues at the position
+	entries  int64       // in memory, of the records below the position
 	durable  int64
 	mode     layout.Mode
 	adopting bool
@@ -192,6 +199,7 @@ func (w *Writer) capture(ctx context.Context) (content, error) {
 	w.tables.check()
 	err := d.Pause(ctx, func(at dispatch.Position) {
 		c.Position = at
+		c.entries = w.options.Health.Backlog().Entries()
 		c.table = w.tables.capture(d, at.Offset)
 	})
 	return c, err
@@ -200,6 +208,9 @@ func (w *Writer) capture(ctx context.Context) (content, error) {
 // writeLocked syncs queues and index up to a position, and records it. The log is on disk already. The caller holds mu.
 func (w *Writer) writeLocked(ctx context.Context, c content) error {
 	d, paths := w.options.Dispatcher, w.options.Paths
+	// Each failed checkpoint leaves its paths in the list, and the next one adds the same again.
+	slices.Sort(w.unsynced)
+	w.unsynced = slices.Compact(w.unsynced)
 	err := w.reserve.SpendOnQueues(func() (err error) {
 		w.unsynced, err = d.FlushQueues(c.Offset, w.unsynced)
 		return err
@@ -207,6 +218,7 @@ func (w *Writer) writeLocked(ctx context.Context, c content) error {
 	if err != nil {
 		return err
 	}
+	w.options.Health.Backlog().Remove(c.entries)
 	w.reserve.Flushed(c.Offset)
 	w.reserve.Adjust() // until then the entries take their space twice, and can exceed a limit of disk use
 	if err := w.writeBack(ctx, c.Offset, w.unsynced); err != nil {

@@ -138,6 +138,7 @@ func (d *Dispatcher) flushBatch() {
 			b.entries = nil
 		}
 	}
+	d.options.Health.Backlog().Add(int64(d.batch.count))
 	if dispatched := d.observer.Load(); dispatched != nil {
 		(*dispatched)(d.batch.count)
 	}

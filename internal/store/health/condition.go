@@ -1,6 +1,9 @@
 package health
 
-import "time"
+import (
+	"errors"
+	"time"
+)
 
 // Name is the kind of a condition.
 type Name string
@@ -28,6 +31,8 @@ const (
 	AppendFailed    Name = "append-failed"
 	DispatchFailed  Name = "dispatch-failed"
 
+	CheckpointBlocked      Name = "checkpoint-blocked"
+	IndexLagging           Name = "index-lagging"
 	DeduplicationShortened Name = "deduplication-shortened"
 )
 
@@ -41,10 +46,13 @@ type Condition struct {
 
 // Refuses reports whether appends fail while the condition lasts.
 func (c Condition) Refuses() bool {
+	if c.Name == CheckpointBlocked { // only once the backlog is full
+		return errors.Is(c.Err, ErrBusy)
+	}
 	return c.Name == DiskFull || c.Name == AppendBlocked || c.Name == AppendFailed || c.Name == DispatchFailed
 }
 
 // isWarning reports whether the store still works without restrictions.
 func (c Condition) isWarning() bool {
-	return c.Name == DiskWarning || c.Name == DiskCleaning || c.Name == DeduplicationShortened
+	return c.Name == DiskWarning || c.Name == DiskCleaning || c.Name == IndexLagging || c.Name == DeduplicationShortened
 }

@@ -56,10 +56,16 @@ type Monitor struct {
 
 	mu         sync.Mutex
 	conditions []Condition // in order of appearance; guarded by mu
+
+	backlog Backlog
 }
 
 // New returns a monitor without conditions.
-func New(o Options) *Monitor { return &Monitor{options: o} }
+func New(o Options) *Monitor {
+	m := &Monitor{options: o}
+	m.backlog.monitor, m.backlog.due = m, make(chan struct{}, 1)
+	return m
+}
 
 // Start passes the appender, which exists only after recovery. Measuring and all checks for appends need it.
 func (m *Monitor) Start(appender *commitlog.Appender) { m.appender = appender }

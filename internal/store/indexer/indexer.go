@@ -2,11 +2,13 @@ package indexer
 
 import (
 	"context"
+	"fmt"
 	"math"
 	"sync"
 
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
+	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/keyindex"
 	"github.com/warmlog/warmlog/internal/store/rewinds"
 	"github.com/warmlog/warmlog/internal/store/segments"
@@ -22,6 +24,8 @@ type Options struct {
 	Files    *mapfile.Cache
 	Entries  int  // of a new index file; 0: as in the newest one, or the default
 	Disabled bool // no keys are added
+	// Health receives the condition IndexLagging.
+	Health *health.Monitor
 	// MayGrow is keyindex.WriterOptions.MayGrow.
 	MayGrow func(bytes int64) error
 }
@@ -131,7 +135,18 @@ func (x *Indexer) addLocked(v *message.View) {
 	x.bridge(&x.keys, v)
 	if !x.keys.Add(v) {
 		x.behind = v.PhysicalOffset()
+		x.reportLagLocked()
 	}
+}
+
+// reportLagLocked sets the condition IndexLagging if keys are skipped, and clears it otherwise. The caller holds mu.
+func (x *Indexer) reportLagLocked() {
+	var cause error
+	if x.behind != notBehind {
+		cause = fmt.Errorf("%s: the index lacks the keys from physical offset %d on; searches read the log",
+			x.options.Dir, x.behind)
+	}
+	x.options.Health.Update(health.IndexLagging, x.options.Dir, cause)
 }
 
 // isDueLocked reports whether writeDue has work. The caller holds mu.

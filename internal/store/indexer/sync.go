@@ -151,10 +151,13 @@ func (x *Indexer) catchUp(ctx context.Context, below int64, isLate func() bool) 
 	}
 	rest := x.writer.TakeBuffer()
 	x.addKeyless(rest.Keyless())
+	x.mu.Lock()
+	defer x.mu.Unlock()
 	if err != nil || late { // the later keys must not be written before the missing ones
-		x.mu.Lock()
-		defer x.mu.Unlock()
 		x.keys, x.behind = rest, reached
+	}
+	if err == nil { // the checkpoint reports an error as IndexBehind
+		x.reportLagLocked()
 	}
 	return below, err
 }

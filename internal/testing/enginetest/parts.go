@@ -68,7 +68,7 @@ func OpenParts(t testing.TB, paths layout.Store, readOnly bool) *Parts {
 	files, rewindList := mapfile.NewCache(0), rewinds.NewList()
 	p.Indexer = indexer.New(indexer.Options{
 		Dir: paths.Index(), Records: segments.Reader{Log: p.Log.Log, Corrupt: p.Corrupt},
-		Rewinds: rewindList, Files: files, Entries: 8,
+		Rewinds: rewindList, Files: files, Entries: 8, Health: p.Health,
 	})
 	p.Dispatcher, err = dispatch.Open(dispatch.Options{
 		Paths: paths, Log: p.Log.Log, Files: files, ReadOnly: readOnly, Corrupt: p.Corrupt,
