@@ -108,8 +108,8 @@ func (b *Broker) positionsIn(name string, result *purge.Result) purge.Positions 
 	return positions
 }
 
-// noteOlderMessages adds a note to a result if a slave goes on serving messages that have expired at this master. A trim
-// record names a place in the master's log, so a queue in which the master has nothing to trim gets none.
+// noteOlderMessages adds a note to a result if a slave goes on serving messages that have expired at this master. A
+// trim record names a place in the master's log, so a queue in which the master has nothing to trim gets none.
 func (b *Broker) noteOlderMessages(answer *remoting.Command, topic string, result *purge.Result) {
 	slave := b.cluster.Earlier()
 	defer slave.Close(answer)

@@ -89,8 +89,8 @@ func trimAtBroker(ctx context.Context, f *brokerFlags, request purge.Request) (*
 		return nil, fmt.Errorf("no answer from the broker at %s: %w; the trim can still take effect, "+
 			"and --dry-run shows what is left", f.address, err)
 	case answer.Code == remoting.NotSupported:
-		return nil, fmt.Errorf("the server at %s cannot trim: if it is a broker of warmlog 0.4 or earlier, upgrade it; "+
-			"a name service or RocketMQ has no such request", f.address)
+		return nil, fmt.Errorf("the server at %s cannot trim: if it is a broker of warmlog 0.4 or earlier, "+
+			"upgrade it; a name service or RocketMQ has no such request", f.address)
 	case answer.Code == remoting.NoPermission && f.admin == "":
 		return nil, fmt.Errorf("broker at %s: %s; set --admin-file", f.address, answer.Remark)
 	case answer.Code != remoting.Success:

@@ -67,8 +67,8 @@ func (a *app) previewTrim(ctx context.Context, dir string, request purge.Request
 	return result, err
 }
 
-// savedPositions returns the positions of the groups of a topic that it can read: the saved offsets, and the work groups
-// of the journal that have none. After an error the result lacks some.
+// savedPositions returns the positions of the groups of a topic from the saved offsets, and for groups without any
+// from the journal. After an error the result lacks some.
 func savedPositions(ctx context.Context, store *warmlog.Store, topic string) (purge.Positions, error) {
 	positions := purge.Positions{}
 	workGroups, journalErr := readWorkGroups(ctx, store)

@@ -136,7 +136,7 @@ func firstOffsets(t *testing.T, dir string) string {
 	return fmt.Sprint(first)
 }
 
-// testSelection runs trim on a datedStore: as a dry run, for real, and once more. target are the words that name it.
+// testSelection runs trim on a datedStore: first as a dry run, and then twice. target has the words that name it.
 func testSelection(t *testing.T, dir, flags, want string, target ...string) {
 	args := append(strings.Fields("trim --json --topic orders "+flags), target...)
 	planned := lines[trimJSON](t, good(t, append(args, "--dry-run")...))
