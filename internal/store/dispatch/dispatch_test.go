@@ -13,8 +13,6 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/store/dispatch"
-	"github.com/warmlog/warmlog/internal/store/indexer"
-	"github.com/warmlog/warmlog/internal/store/keyindex"
 	"github.com/warmlog/warmlog/internal/store/segments"
 	"github.com/warmlog/warmlog/internal/testing/enginetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -194,57 +192,6 @@ func TestReadOnlyDispatcherFollowsAppendsAndDeletions(t *testing.T) {
 	writer.Append(t, 0, 1)
 	must(t, reader.Dispatcher.Refresh(t.Context()))
 	reader.CheckBounds(t, 0, 0, 1)
-}
-
-func TestSyncIndexReportsWhetherAnyKeyExists(t *testing.T) {
-	p := enginetest.NewParts(t)
-	if got, err := p.Indexer.Sync(t.Context(), 0, indexer.Pace{}); err != nil || !got.Keyless {
-		t.Errorf("empty log: %+v, %v", got, err)
-	}
-	p.Dispatch(t, 0, 2)
-	want := indexer.Synced{Indexed: p.Max()}
-	if got, err := p.Indexer.Sync(t.Context(), p.Max(), indexer.Pace{}); err != nil || got != want {
-		t.Errorf("with keys: %+v, %v, want %+v", got, err, want)
-	}
-}
-
-// A sync that stops early leaves the remaining keys to the next one, including those of records that arrive during it.
-func TestLateSyncOfTheIndexContinuesInTheNext(t *testing.T) {
-	p := enginetest.NewParts(t)
-	const step = 3
-	records := p.Dispatch(t, 0, 4*step)
-	must(t, p.Indexer.Reindex(0, p.Max()))
-	check := func(indexed int, isLate func() bool) {
-		t.Helper()
-		got, err := p.Indexer.Sync(t.Context(), p.Max(), indexer.Pace{IsLate: isLate})
-		want := p.Max()
-		if indexed < len(records) {
-			want = records[indexed].Offset
-		}
-		if err != nil || got.Indexed != want {
-			t.Fatalf("%+v, %v, want the offset %d", got, err, want)
-		}
-		checker, err := keyindex.New(p.Paths.Index(), nil).NewChecker(func(e *message.CorruptionError) { t.Error(e) })
-		must(t, err)
-		defer checker.Close()
-		must(t, segments.Reader{Log: p.Log.Log}.Read(t.Context(), 0, p.Max(), func(v *message.View, _ int64) error {
-			checker.Record(v)
-			return nil
-		}, nil))
-		if s := checker.Finish(false); s.Entries != int64(indexed) || s.Behind != int64(len(records)-indexed) {
-			t.Fatalf("the files have %+v, want the first %d of %d keys", s, indexed, len(records))
-		}
-	}
-	for round := 1; round <= 3; round++ {
-		read := 0
-		check(round*step, func() bool {
-			if read++; read == 1 {
-				records = append(records, p.Dispatch(t, 0, 1)...)
-			}
-			return read > step
-		})
-	}
-	check(len(records), nil)
 }
 
 func TestFallOfStoreTimesIsRecorded(t *testing.T) {

@@ -4,6 +4,8 @@
 // condition lasts only until the next measurement or attempt succeeds.
 //
 // Crash: the package stores nothing. After a restart the disks are measured again, and the failure is forgotten.
+//
+// Locks: dispatch and checkpoints take Backlog.mu with their own locks held. Only Monitor.mu is taken after it.
 package health
 
 import (
