@@ -54,5 +54,9 @@ func (c Condition) Refuses() bool {
 
 // isWarning reports whether the store still works without restrictions.
 func (c Condition) isWarning() bool {
-	return c.Name == DiskWarning || c.Name == DiskCleaning || c.Name == IndexLagging || c.Name == DeduplicationShortened
+	switch c.Name {
+	case DiskWarning, DiskCleaning, IndexLagging, DeduplicationShortened, AgesUnknown:
+		return true
+	}
+	return false
 }

@@ -110,8 +110,9 @@ type Manager struct {
 	repairs atomic.Bool // set if records were repaired since the last run
 
 	// doubtMu is held during a removal by age, within Host.WhileOpen. It guards doubt: see DoubtAges.
-	doubtMu sync.Mutex
-	doubt   error
+	doubtMu     sync.Mutex
+	doubt       error
+	agesUpdater atomic.Pointer[func()]
 
 	// mu is held for a whole run, and is locked before Host.WhileOpen. It guards the following fields.
 	mu         sync.Mutex
@@ -154,6 +155,18 @@ func (m *Manager) DoubtAges(cause error) {
 	if hasEnded {
 		m.Wake()
 	}
+}
+
+// SetAgesUpdater sets a function that retention calls before each run and each removal. It may set the limits and call
+// DoubtAges. So the owner of the ages need not stop retention before it changes them.
+func (m *Manager) SetAgesUpdater(update func()) { m.agesUpdater.Store(&update) }
+
+// updateAges calls the function of SetAgesUpdater, outside of Host.WhileOpen.
+func (m *Manager) updateAges() error {
+	if update := m.agesUpdater.Load(); update != nil {
+		return m.callUser(*update)
+	}
+	return nil
 }
 
 // areAgesKnown reports whether DoubtAges has no cause.

@@ -47,6 +47,9 @@ func (m *Manager) Run(ctx context.Context) ([]Expired, error) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if err := m.updateAges(); err != nil {
+		return nil, err
+	}
 	r := &run{Manager: m, applied: m.limits.Load()}
 	if err := r.begin(ctx); err != nil {
 		return nil, err
@@ -318,6 +321,9 @@ func (r *run) deleteSegment(ctx context.Context, f *findings, p plan) (*Expired,
 	}
 	r.warnUnread(&e)
 	if err := r.notify(o.Expiring, e); err != nil {
+		return nil, err
+	}
+	if err := r.updateAges(); err != nil {
 		return nil, err
 	}
 	isCurrent := false
