@@ -64,6 +64,8 @@ type Broker struct {
 	hangingReads   atomic.Int32 // see pullRequest.readWatched
 
 	retaining sync.Mutex // held while the store's retention is read and replaced
+	// agesVersion is the version of the table's ages that the store has, or 0 if it has others. Guarded by retaining.
+	agesVersion int64
 
 	server    *remoting.Server
 	listeners []net.Listener

@@ -67,6 +67,7 @@ func newBroker(o Options) *Broker {
 		Admit:         b.limits.admitGrowth,
 		OwnsDelays:    func() bool { return b.cluster.OwnsDelays() },
 		NoAutoGroups:  func() bool { return !b.settings.Now().AutoGroups },
+		JoinsGroup:    o.Protocol != replication.RocketMQ && (o.expectsReplicas() || o.Lease != nil),
 		Logger:        o.Logger,
 	})
 	b.consumers.IsQuiet = func(name string) bool {
@@ -138,6 +139,9 @@ func (b *Broker) listen() error {
 	return nil
 }
 
+// expectsReplicas reports whether the options name other brokers with the same log.
+func (o *Options) expectsReplicas() bool { return o.ID != routing.MasterID || len(o.Replicas) > 0 }
+
 func (b *Broker) newCluster() *cluster.Cluster {
 	o := &b.o
 	return cluster.New(cluster.Options{
@@ -145,7 +149,7 @@ func (b *Broker) newCluster() *cluster.Cluster {
 		NameServers: o.NameServers, Master: o.Master, Protocol: o.Protocol,
 		Permission: func() int32 { return int32(b.settings.Now().Permission) },
 		Tables:     b.tables, Users: o.Users, Consumers: b.consumers, Locks: b.locks, Traffic: b.traffic,
-		ExpectsReplicas: o.ID != routing.MasterID || len(o.Replicas) > 0, WaitsForSlaves: b.waitsForSlaves,
+		ExpectsReplicas: o.expectsReplicas(), WaitsForSlaves: b.waitsForSlaves,
 		TLS:    b.peerTLS(),
 		Purge:  b.purge,
 		Logger: o.Logger,

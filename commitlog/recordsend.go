@@ -179,7 +179,7 @@ func (e *endSearch) beginsRecord(b []byte, at int64) bool {
 	return message.PlausibleHead(head[:], e.segment.Base+at)
 }
 
-// read returns at least n bytes from a position on, or fewer at the end of the file. They are valid until the next call.
+// read returns at least n bytes from a position on, or fewer at the end of the file. The next call reuses them.
 func (e *endSearch) read(at int64, n int) ([]byte, error) {
 	if from := at - e.blockAt; from >= 0 && from+int64(n) <= int64(len(e.block)) {
 		return e.block[from:], nil

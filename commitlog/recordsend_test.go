@@ -78,7 +78,7 @@ func TestBlankIsFoundWithAndWithoutItsHole(t *testing.T) {
 		for _, kind := range []string{"hole", "zeros"} {
 			l := r.open(t)
 			if got := l.Blank(l.Segments()[0]); got != r.recordsEnd {
-				t.Fatalf("%d records in %d bytes, %s: blank at %d, want %d", len(r.starts), size, kind, got, r.recordsEnd)
+				t.Fatalf("%d records, %s: blank at %d of %d, want %d", len(r.starts), kind, got, size, r.recordsEnd)
 			}
 			if r.recordsEnd <= size/2 && !holdsExactly(l, r.recordsEnd) {
 				t.Fatalf("%s: a segment of %d bytes does not count as %d", kind, size, r.recordsEnd)

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"slices"
+	"sync"
 	"sync/atomic"
 )
 
@@ -38,6 +39,10 @@ type exchange struct {
 	// Counts of frames of documents: those that this node has sent, those of them that the other node has acknowledged,
 	// and the received ones that this node has handled.
 	sent, acked, handled atomic.Int64
+
+	// See isCurrent.
+	received                sync.Map // has the names of which this node has handled the other node's newest version
+	isAssembling, isSettled atomic.Bool
 
 	// The sending goroutine owns these.
 	paced    bool  // both ends acknowledge frames
@@ -219,6 +224,7 @@ func (x *exchange) receiveHead(b []byte) error {
 		return fmt.Errorf("%w: document %.50q has %d bytes", ErrWire, h.Name, h.Size)
 	}
 	x.large = &assembly{documentHead: h, missing: h.Size, refusal: x.n.documents.checkHead(h)}
+	x.isAssembling.Store(true)
 	x.handle(nil)
 	return nil
 }
@@ -241,6 +247,7 @@ func (x *exchange) receivePart(b []byte) error {
 	}
 	x.large = nil
 	x.complete(&Document{Name: a.Name, Version: a.Version, Data: a.data}, a.refusal)
+	x.isAssembling.Store(false)
 	return nil
 }
 
@@ -281,13 +288,18 @@ func (x *exchange) deliver(d Document) {
 	n := x.n
 	n.documents.receiving.Lock()
 	defer n.documents.receiving.Unlock()
+	known, _ := n.Document(d.Name)
+	isNew := n.documents.put(d)
 	switch {
-	case !n.documents.put(d):
+	case !isNew:
 	case d.Name != slavesDocument:
 		n.o.Received(d)
 	default:
 		if err := n.saveSlaves(d); err != nil {
 			n.o.Logger.Error("the addresses of the slaves are not saved", "error", err)
 		}
+	}
+	if isNew || known.Version == d.Version { // an earlier version was not passed on, and may have had news
+		x.received.Store(d.Name, true)
 	}
 }

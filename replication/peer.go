@@ -30,6 +30,8 @@ type peer struct {
 	placed            atomic.Bool // a master has said where the log continues
 	gone              atomic.Bool // the connection has ended
 
+	joined atomic.Pointer[joining] // of a master; nil until this node follows it by this package's protocol
+
 	masterName, state atomic.Value // strings
 }
 

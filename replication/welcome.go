@@ -31,7 +31,7 @@ func (n *Node) introduceWanting(l *link, why purpose, what want) (nonce []byte, 
 		Epochs: st.Epochs, Wants: what, DeadAfter: n.o.DeadAfter, Report: &report, Full: n.isFull(), Clears: true,
 	}
 	if why == toFollow {
-		h.Tail = n.tail(ends)
+		h.Tail, l.isFull = n.tail(ends), h.Full
 	}
 	return nonce, l.sendJSON(kindHello, h)
 }
@@ -80,6 +80,7 @@ func (c *copier) start(ctx context.Context, w *welcome) error {
 	if c.purpose == toFollow {
 		n.o.Logger.Info("connected to the master",
 			"name", w.Name, "address", c.link.peer.address, "from", w.From, "to", w.End)
+		c.link.peer.joined.Store(&joining{at: clock(), docs: c.docs, wasFull: c.link.isFull})
 		c.link.work.Go(func() { c.docs.run(ctx) })
 		if w.Flush || c.syncsLater {
 			c.link.work.Go(func() { c.flush(ctx) })

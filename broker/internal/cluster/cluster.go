@@ -34,7 +34,6 @@ import (
 	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/node/router"
 	"github.com/warmlog/warmlog/replication"
-	"github.com/warmlog/warmlog/routing"
 )
 
 // Options describe a broker. Most fields are those of broker.Options.
@@ -81,6 +80,9 @@ type Cluster struct {
 	promoting atomic.Bool                            // the progress of delayed messages is no longer the old master's
 
 	unanswered atomic.Int64 // counts the failures of Earlier
+
+	// topicsUncopied has the reason why a slave lacks the topics of its RocketMQ master; nil: it has them.
+	topicsUncopied atomic.Pointer[error]
 
 	ordered chan []string // topics that a name server knows as ordered, and that lack the flag
 
@@ -147,7 +149,8 @@ func (c *Cluster) Start(n *lifecycle.Node) {
 	c.done.Go(func() { c.saving.Run(c.ctx, c.saveReceived) })
 	c.done.Go(c.findMasterLoop)
 	c.done.Go(c.markOrderedLoop)
-	if c.o.ID != routing.MasterID && c.o.Protocol == replication.RocketMQ {
+	if c.copiesTables() {
+		c.topicsUncopied.Store(&errNotCopiedYet)
 		c.done.Go(c.copyTablesLoop)
 	}
 }

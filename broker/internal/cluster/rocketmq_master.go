@@ -45,6 +45,8 @@ func (c *Cluster) copyTablesLoop() {
 		next = copyInterval
 		master := c.master.Load()
 		if master == nil || c.replication.IsMaster() {
+			// Without a registered master no topics ever arrive, and the ages of the options are all there is.
+			c.topicsUncopied.Store(nil)
 			continue
 		}
 		err := c.copyTables(master.MasterAddress)
@@ -60,7 +62,9 @@ func (c *Cluster) copyTablesLoop() {
 }
 
 // copyTables copies all tables that it can.
-func (c *Cluster) copyTables(master string) error {
+func (c *Cluster) copyTables(master string) (err error) {
+	hasTopics := false
+	defer func() { c.noteCopy(hasTopics, err) }()
 	ctx, cancel := context.WithTimeout(c.ctx, copyInterval)
 	defer cancel()
 	address, err := slavePort(master)
@@ -81,11 +85,26 @@ func (c *Cluster) copyTables(master string) error {
 		if err == nil {
 			err = c.mergeTable(table.name, answer.Body, true)
 		}
+		hasTopics = hasTopics || err == nil && table.name == metadata.TopicsTable
 		if err != nil {
 			failures = append(failures, fmt.Errorf("%s: %w", table.name, err))
 		}
 	}
 	return errors.Join(failures...)
+}
+
+var errNotCopiedYet = errors.New("this slave has not copied the topics of its master yet")
+
+// noteCopy records whether an attempt to copy the tables has got the topics.
+func (c *Cluster) noteCopy(hasTopics bool, cause error) {
+	if !hasTopics {
+		c.topicsUncopied.Store(new(fmt.Errorf("this slave cannot copy the topics of its master: %w", cause)))
+		return
+	}
+	if c.o.Tables.AcceptAges() {
+		c.saving.Request()
+	}
+	c.topicsUncopied.Store(nil)
 }
 
 // slavePort returns the address at which a broker serves its slaves. Source: MixAll.brokerVIPChannel.

@@ -20,10 +20,23 @@ func (c *Cluster) openSettings() *settings.Log {
 		Progress: c.offsets.Current, Logger: c.o.Logger,
 
 		ExpectsReplicas: c.o.ExpectsReplicas, WaitsForSlaves: c.o.WaitsForSlaves,
-		CopiesTables: c.o.ID != routing.MasterID && c.o.Protocol == replication.RocketMQ,
+		CopiesTables: c.copiesTables(),
 
 		Purge: c.o.Purge, Changed: c.settingsChanged, TakenBack: c.settingsTakenBack, Rebuilt: c.mergeOffsetsAgain,
 	})
+}
+
+// copiesTables reports whether the broker, as a slave, gets its tables by RocketMQ's requests.
+func (c *Cluster) copiesTables() bool {
+	return c.o.ID != routing.MasterID && c.o.Protocol == replication.RocketMQ
+}
+
+// AgesDoubt returns why the ages of topics may be outdated, or nil.
+func (c *Cluster) AgesDoubt() error {
+	if uncopied := c.topicsUncopied.Load(); uncopied != nil && !c.replication.IsMaster() {
+		return *uncopied
+	}
+	return c.settings.AgesDoubt(c.ctx)
 }
 
 // Settings returns the history of topics, groups and users in the log.

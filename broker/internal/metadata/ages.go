@@ -54,18 +54,47 @@ func ActivateAge(topic *progress.Topic, changes string) error {
 func (t *Tables) TopicAges() (ages map[string]time.Duration, ignored []string) {
 	ages = map[string]time.Duration{}
 	for name, topic := range t.topics.snapshot(t).Table {
-		switch hours, err := strconv.ParseInt(topic.Attributes[ageAttribute], 10, 64); {
-		case err != nil || hours <= 0:
-		case !hasAgeMember(&topic) || !protocol.ValidTopic(name) || protocol.IsSystemTopic(name):
+		if age := AgeOf(name, &topic); age.IsOwn {
+			ages[name] = age.Limit
+		} else if reservedHours(&topic) > 0 {
 			ignored = append(ignored, name)
-		case hours > int64(math.MaxInt64/time.Hour):
-			ages[name] = 0 // for ever
-		default:
-			ages[name] = time.Duration(hours) * time.Hour
 		}
 	}
 	slices.Sort(ignored)
 	return ages, ignored
+}
+
+// Age is the age that the attribute reserve.time gives a topic.
+type Age struct {
+	IsOwn bool          // false: the attribute is missing, or does not count
+	Limit time.Duration // 0: for ever
+}
+
+// AgeOf returns the age of a topic.
+func AgeOf(name string, topic *progress.Topic) Age {
+	switch hours := reservedHours(topic); {
+	case hours <= 0 || !hasAgeMember(topic) || !protocol.ValidTopic(name) || protocol.IsSystemTopic(name):
+		return Age{}
+	case hours > int64(math.MaxInt64/time.Hour):
+		return Age{IsOwn: true}
+	default:
+		return Age{IsOwn: true, Limit: time.Duration(hours) * time.Hour}
+	}
+}
+
+func reservedHours(topic *progress.Topic) int64 {
+	hours, err := strconv.ParseInt(topic.Attributes[ageAttribute], 10, 64)
+	if err != nil {
+		return 0
+	}
+	return hours
+}
+
+// AgesVersion returns a number that grows when the result of [Tables.TopicAges] may have changed.
+func (t *Tables) AgesVersion() int64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.topics.notices
 }
 
 // AgesChanged returns a channel that has an element when the result of [Tables.TopicAges] may have changed, in any way.

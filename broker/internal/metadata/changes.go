@@ -23,7 +23,7 @@ const maxRewritten = 64 << 10 // bytes
 // Commit makes all changes of topics and groups durable, at a cost that does not grow with the tables: it appends the
 // changes of large tables to a file of their own. Concurrent callers share one write.
 func (t *Tables) Commit() error {
-	if topics, groups, _ := t.Sizes(); topics+groups > maxRewritten && t.changes.append(t) {
+	if topics, groups, _ := t.Sizes(); topics+groups > maxRewritten && t.areAgesSaved() && t.changes.append(t) {
 		return nil
 	}
 	return t.SaveConfigs()

@@ -24,7 +24,12 @@ func (t *Tables) Load() error {
 	t.saving.Lock()
 	defer t.saving.Unlock()
 	in := func(name string) string { return filepath.Join(t.o.Dir, "config", name) }
-	topics, topicsFile, err := configfile.Open(in("topics.json"), progress.LoadTopics, t.o.Logger)
+	var origin progress.Origin // of the topics
+	topics, topicsFile, err := configfile.Open(in("topics.json"),
+		func(path string) (table *progress.Topics, _ progress.Origin, err error) {
+			table, origin, err = progress.LoadTopics(path)
+			return table, origin, err
+		}, t.o.Logger)
 	if err != nil {
 		return err
 	}
@@ -37,6 +42,10 @@ func (t *Tables) Load() error {
 		return err
 	}
 	batches, err := t.changes.load()
+	if err != nil {
+		return err
+	}
+	copied, err := t.loadAges()
 	if err != nil {
 		return err
 	}
@@ -54,6 +63,7 @@ func (t *Tables) Load() error {
 		if *c = replay(topicKind, topics.Configs, batches); c.Table != nil {
 			stampEdits(c, saved.Topics, (*progress.Topic).Encode)
 		}
+		t.completeAges(c, copied, origin, saved.Topics)
 		return true
 	})
 	t.EditGroups(func(c *progress.Configs[progress.Group]) bool {
@@ -108,6 +118,10 @@ func (t *Tables) SaveConfigs() error {
 // saveConfigsLocked writes the topics and the groups, unless their files are current. The caller holds saving.
 func (t *Tables) saveConfigsLocked() error {
 	included := t.requested.Load() // before the snapshot
+	// First, so that the copy is never older than the table.
+	if err := t.saveAgesLocked(); err != nil {
+		return err
+	}
 	if topics, groups := t.Revisions(); t.files.written != nil &&
 		*t.files.written == [2]progress.DataVersion{topics.Version, groups.Version} {
 		return nil

@@ -53,6 +53,7 @@ type table[V any] struct {
 
 	// watcher gets an element when an entry that kind.isWatched may have changed. nil: there is none, as in a draft.
 	watcher chan struct{}
+	notices int64 // counts the calls of notifyWatcher
 }
 
 func (tb *table[V]) isWatched(e Entry[V]) bool {
@@ -60,6 +61,7 @@ func (tb *table[V]) isWatched(e Entry[V]) bool {
 }
 
 func (tb *table[V]) notifyWatcher() {
+	tb.notices++
 	select {
 	case tb.watcher <- struct{}{}:
 	default:

@@ -6,7 +6,8 @@
 // [Tables.Load] and [Tables.Close].
 //
 // A crash during a save leaves each file or its backup complete: see [progress.File]. The files can be older than the
-// log, or lost. [Tables.RestoreTopics] and [Tables.RestoreGroups] then add the entries that are evidently missing.
+// log, or lost. [Tables.RestoreTopics] and [Tables.RestoreGroups] then add the entries that are evidently missing. The
+// topics that have an age are saved twice, because their messages would expire without it: see agesfile.go.
 //
 // An entry that an operator has edited in a file gets a new stamp, so that it replaces those of other brokers.
 //
@@ -48,6 +49,8 @@ type Options struct {
 	Changed func()
 	// OwnsDelays reports whether this broker delivers the delayed messages. Merge then ignores the progress of others.
 	OwnsDelays func() bool
+	// JoinsGroup is set if a broker without messages gets its topics from other brokers.
+	JoinsGroup bool
 	// Logger receives the warnings of Load. It may be nil.
 	Logger *slog.Logger
 }
@@ -78,6 +81,7 @@ type Tables struct {
 	forbidden              map[string]map[string]int32
 
 	changes changeLog
+	ages    agesFiles
 
 	requested atomic.Int64 // number of calls of SaveConfigs
 

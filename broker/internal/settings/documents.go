@@ -10,6 +10,30 @@ import (
 type offer struct {
 	entry
 	from origin
+	age  metadata.Age // of a topic
+}
+
+func newOffer(key Key, e entry, from origin) offer {
+	o := offer{entry: e, from: from}
+	if key.Table == Topics && e.Value != nil {
+		if topic, err := decodeTopic(key.Name, e.Value); err == nil { // else it never reaches the table
+			o.age = metadata.AgeOf(key.Name, &topic)
+		}
+	}
+	return o
+}
+
+// OfferedAges returns the ages that topics will have when the log has reached the records of their changes.
+func (l *Log) OfferedAges() map[string]metadata.Age {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	ages := map[string]metadata.Age{}
+	for key, o := range l.deferred {
+		if key.Table == Topics {
+			ages[key.Name] = o.age
+		}
+	}
+	return ages
 }
 
 // verdict is the decision on an entry of another broker.
@@ -41,6 +65,7 @@ func (l *Log) judgeLocked(key Key, from origin) verdict {
 // Document returns a table for [Log.Merge] at other brokers. Earlier releases can merge it, too.
 func (l *Log) Document(name Table) []byte {
 	origins := map[string]origin{}
+	lacksAges := name == Topics && l.o.Tables.AgesLack() != nil // before the table, which is complete first
 	l.mu.Lock()
 	encode := l.tables[name].document()
 	for key, from := range l.origins {
@@ -49,7 +74,7 @@ func (l *Log) Document(name Table) []byte {
 		}
 	}
 	l.mu.Unlock()
-	return encode(origins)
+	return encode(extraMembers{origins, lacksAges})
 }
 
 // Merge takes over what is newer in the document of another broker, as far as the invariant allows.
@@ -60,7 +85,7 @@ func (l *Log) Merge(name Table, data []byte) (metadata.Merged, error) {
 	} else if t == nil { // a document of a later release
 		return metadata.Merged{}, nil
 	}
-	merge, err := t.parse(data)
+	merge, sender, err := t.parse(data)
 	if err != nil {
 		return metadata.Merged{}, err
 	}
@@ -74,13 +99,16 @@ func (l *Log) Merge(name Table, data []byte) (metadata.Merged, error) {
 		}
 		v := l.judgeLocked(key, from)
 		if v == undecided {
-			l.deferred[key] = offer{theirs(), from}
+			l.deferred[key] = newOffer(key, theirs(), from)
 		}
 		isStale = isStale || v == rejected
 		return v == accepted
 	})
 	// Slaves that join later get the newest document of a name, which must not be this one.
 	m.Newer = m.Newer || isStale && l.isMaster()
+	if name == Topics && l.compareAgesLocked(sender) {
+		m.Changed, m.Newer = true, true
+	}
 	return m, nil
 }
 

@@ -62,6 +62,9 @@ func (l *Log) CatchUp(ctx context.Context) {
 		l.o.Logger.Warn("reading the changes of settings fails; retrying", "error", err)
 	}
 	l.isFailing = err != nil
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.readErr = err
 }
 
 // queueEnd returns the end of the queue of the records, which is 0 without the queue.

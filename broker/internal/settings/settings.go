@@ -110,6 +110,9 @@ type Log struct {
 	deferred    map[Key]offer
 	deletions   map[Key]*deletion
 	unconfirmed *submission // the last explicit change of this master, until it is applied
+
+	readErr        error // of the last attempt to read the records
+	othersLackAges bool  // the last table of topics from another broker may lack ages
 }
 
 // Open returns the log of a broker whose tables are loaded, and applies the records that they lack.

@@ -19,9 +19,15 @@ type table interface {
 	// is the time of the change in ms since 1970. update skips invalid values, and returns the last of their errors.
 	update(names []string, at int64, choose func(name string, now entry) (entry, bool)) (changed bool, err error)
 	// document returns a function that encodes the table as it is now.
-	document() func(map[string]origin) []byte
+	document() func(extraMembers) []byte
 	// parse decodes a document. merge takes over its newer entries, except those with an origin that admit rejects.
-	parse(data []byte) (merge func(admit admitter) metadata.Merged, err error)
+	parse(data []byte) (merge func(admit admitter) metadata.Merged, from sender, err error)
+}
+
+// sender describes the table of which a document was made.
+type sender struct {
+	lacksAges  bool
+	hasHistory bool // it has ever changed
 }
 
 // admitter decides whether an entry of another broker may replace the present one.
@@ -35,8 +41,8 @@ type typedTable[V any] struct {
 	edit        func(func(*progress.Configs[V]) bool)
 	encodeValue func(value *V, name string) []byte
 	decodeValue func(name string, text []byte) (V, error)
-	snapshot    func() func(map[string]origin) []byte
-	decodeTable func(data []byte) (progress.Configs[V], map[string]origin, error)
+	snapshot    func() func(extraMembers) []byte
+	decodeTable func(data []byte) (progress.Configs[V], extraMembers, error)
 }
 
 func (t *typedTable[V]) entry(name string) entry { return t.encodeEntry(name, t.get(name)) }
@@ -74,10 +80,11 @@ func (t *typedTable[V]) update(
 	return changed, err
 }
 
-func (t *typedTable[V]) document() func(map[string]origin) []byte { return t.snapshot() }
+func (t *typedTable[V]) document() func(extraMembers) []byte { return t.snapshot() }
 
-func (t *typedTable[V]) parse(data []byte) (func(admitter) metadata.Merged, error) {
-	theirs, origins, err := t.decodeTable(data)
+func (t *typedTable[V]) parse(data []byte) (func(admitter) metadata.Merged, sender, error) {
+	theirs, extra, err := t.decodeTable(data)
+	origins := extra.Origins
 	if theirs.Stamps == nil || theirs.Table == nil { // only a table with records has origins
 		origins = nil
 	}
@@ -93,39 +100,48 @@ func (t *typedTable[V]) parse(data []byte) (func(admitter) metadata.Merged, erro
 			return m.Changed
 		})
 		return m
-	}, err
+	}, sender{lacksAges: extra.LacksAges, hasHistory: theirs.Version.Timestamp > 0}, err
 }
 
-// originsMember is the member that documents have in addition to the files. Earlier releases ignore it.
-type originsMember struct {
+// extraMembers are the members that documents have in addition to the files. Earlier releases ignore them.
+type extraMembers struct {
 	Origins map[string]origin `json:"warmlogOrigins,omitempty"`
+	// LacksAges is set in the topics of a broker that may lack some of their ages.
+	LacksAges bool `json:"warmlogLacksAges,omitempty"`
 }
 
-// withOrigins returns the unknown members of a table with the origins among them.
-func withOrigins(rest progress.Members, origins map[string]origin) progress.Members {
-	if len(origins) == 0 {
+// addTo returns the unknown members of a table with these among them.
+func (m extraMembers) addTo(rest progress.Members) progress.Members {
+	if len(m.Origins) == 0 && !m.LacksAges {
 		return rest
 	}
 	all := map[string]json.RawMessage{}
-	_ = json.Unmarshal(rest, &all)                   // fails only if there are none
-	all["warmlogOrigins"], _ = json.Marshal(origins) // cannot fail: integers
+	own, _ := json.Marshal(m)      // cannot fail
+	_ = json.Unmarshal(rest, &all) // fails only if there are none
+	_ = json.Unmarshal(own, &all)
 	text, _ := json.Marshal(all)
 	return text
 }
 
-func originsIn(rest progress.Members) (map[string]origin, error) {
-	var member originsMember
-	if rest == nil {
-		return nil, nil
+func extraMembersIn(rest progress.Members) (m extraMembers, err error) {
+	if rest != nil {
+		err = json.Unmarshal(rest, &m)
 	}
-	err := json.Unmarshal(rest, &member)
-	return member.Origins, err
+	return m, err
 }
 
 // tableOfOne returns the text of a file with one entry.
 func tableOfOne(member, name string, value []byte) []byte {
 	quoted, _ := json.Marshal(name) // cannot fail
 	return fmt.Appendf(nil, `{"%s":{%s:%s}}`, member, quoted, value)
+}
+
+func decodeTopic(name string, text []byte) (progress.Topic, error) {
+	one, err := progress.ParseTopics("record", tableOfOne("topicConfigTable", name, text))
+	if err != nil {
+		return progress.Topic{}, err
+	}
+	return one.Table[name], nil
 }
 
 func topicTable(tables *metadata.Tables) *typedTable[progress.Topic] {
@@ -138,27 +154,21 @@ func topicTable(tables *metadata.Tables) *typedTable[progress.Topic] {
 		put:         tables.PutTopics,
 		edit:        tables.EditTopics,
 		encodeValue: (*progress.Topic).Encode,
-		decodeValue: func(name string, text []byte) (progress.Topic, error) {
-			one, err := progress.ParseTopics("record", tableOfOne("topicConfigTable", name, text))
-			if err != nil {
-				return progress.Topic{}, err
-			}
-			return one.Table[name], nil
-		},
-		snapshot: func() func(map[string]origin) []byte {
+		decodeValue: decodeTopic,
+		snapshot: func() func(extraMembers) []byte {
 			all := tables.Snapshot().Topics
-			return func(origins map[string]origin) []byte {
-				all.Rest = withOrigins(all.Rest, origins)
+			return func(extra extraMembers) []byte {
+				all.Rest = extra.addTo(all.Rest)
 				return all.Encode()
 			}
 		},
-		decodeTable: func(data []byte) (progress.Configs[progress.Topic], map[string]origin, error) {
+		decodeTable: func(data []byte) (progress.Configs[progress.Topic], extraMembers, error) {
 			all, err := progress.ParseTopics(metadata.TopicsTable, data)
 			if err != nil {
-				return progress.Configs[progress.Topic]{}, nil, err
+				return progress.Configs[progress.Topic]{}, extraMembers{}, err
 			}
-			origins, err := originsIn(all.Rest)
-			return all.Configs, origins, err
+			extra, err := extraMembersIn(all.Rest)
+			return all.Configs, extra, err
 		},
 	}
 }
@@ -180,20 +190,20 @@ func groupTable(tables *metadata.Tables) *typedTable[progress.Group] {
 			}
 			return one.Table[name], nil
 		},
-		snapshot: func() func(map[string]origin) []byte {
+		snapshot: func() func(extraMembers) []byte {
 			all := tables.Snapshot().Groups
-			return func(origins map[string]origin) []byte {
-				all.Rest = withOrigins(all.Rest, origins)
+			return func(extra extraMembers) []byte {
+				all.Rest = extra.addTo(all.Rest)
 				return all.Encode()
 			}
 		},
-		decodeTable: func(data []byte) (progress.Configs[progress.Group], map[string]origin, error) {
+		decodeTable: func(data []byte) (progress.Configs[progress.Group], extraMembers, error) {
 			all, err := progress.ParseGroups(metadata.GroupsTable, data)
 			if err != nil {
-				return progress.Configs[progress.Group]{}, nil, err
+				return progress.Configs[progress.Group]{}, extraMembers{}, err
 			}
-			origins, err := originsIn(all.Rest)
-			return all.Configs, origins, err
+			extra, err := extraMembersIn(all.Rest)
+			return all.Configs, extra, err
 		},
 	}
 }
@@ -201,7 +211,7 @@ func groupTable(tables *metadata.Tables) *typedTable[progress.Group] {
 // usersDocument is the result of [acl.Table.Export] with the origins, before the encryption.
 type usersDocument struct {
 	progress.Configs[acl.User]
-	originsMember
+	extraMembers
 }
 
 // putUsers is like [metadata.Tables.PutTopics].
@@ -246,14 +256,14 @@ func userTable(users *userhook.Parts[acl.User]) *typedTable[acl.User] {
 			err = json.Unmarshal(text, &u)
 			return u, err
 		},
-		snapshot: func() func(map[string]origin) []byte {
+		snapshot: func() func(extraMembers) []byte {
 			all := users.Users()
-			return func(origins map[string]origin) []byte {
-				text, _ := json.Marshal(usersDocument{all, originsMember{origins}}) // cannot fail
+			return func(extra extraMembers) []byte {
+				text, _ := json.Marshal(usersDocument{all, extra}) // cannot fail
 				return users.Cipher.Seal(nil, nil, text, nil)
 			}
 		},
-		decodeTable: func(data []byte) (progress.Configs[acl.User], map[string]origin, error) {
+		decodeTable: func(data []byte) (progress.Configs[acl.User], extraMembers, error) {
 			var d usersDocument
 			text, err := users.Cipher.Open(nil, nil, data, nil)
 			if err != nil {
@@ -261,7 +271,7 @@ func userTable(users *userhook.Parts[acl.User]) *typedTable[acl.User] {
 			} else {
 				err = json.Unmarshal(text, &d)
 			}
-			return d.Configs, d.Origins, err
+			return d.Configs, d.extraMembers, err
 		},
 	}
 }

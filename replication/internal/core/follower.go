@@ -97,8 +97,8 @@ func (w Welcomed) apply(c *Core) {
 	c.do(Truncate{To: max(keep, log.Min)})
 	s := &c.state
 	if w.Keep < log.Min {
-		// Retention has deleted records that the other log may lack, and the queues still count them. Under the epochs of
-		// the other log, this one would pass for a part of it after a crash. So it goes before they are saved.
+		// Retention has deleted records that the other log may lack, and the queues still count them. Under the epochs
+		// of the other log, this one would pass for a part of it after a crash. So it goes before they are saved.
 		s.Incomplete = max(s.Incomplete, w.End)
 		c.save()
 		c.do(Clear{})

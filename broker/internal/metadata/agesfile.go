@@ -1,0 +1,199 @@
+package metadata
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync/atomic"
+
+	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/progress"
+)
+
+// A topics.json that is torn, missing or replaced by an older one can lack the age of a topic. Retention would then
+// delete its messages at the age of the store. Two files prevent that (TestLostTableKeepsTheAgesOfTopics):
+//
+//	warmlog/ages          a copy of the topics that have or had an age, with their stamps. It is saved before the table,
+//	                      and Load takes the entries that are newer than those of the table.
+//	warmlog/ages-unknown  empty; the table may lack ages. It exists if the table was lost together with the copy, or if
+//	                      a new broker has not received the table of its group yet. An operator may remove it.
+
+// agesFiles is the state of these two files.
+type agesFiles struct {
+	mayLack  atomic.Bool
+	isMarked atomic.Bool  // the file ages-unknown was found or written
+	version  atomic.Int64 // the result of AgesVersion that the copy has
+
+	// Tables.saving guards these.
+	names map[string]int64 // of the entries in the copy
+	text  string           // of the copy; empty: unknown
+}
+
+var errAgesFile = message.NewKind("bad-ages", "the copy of the ages of topics cannot be read")
+
+func (t *Tables) agesCopy() layout.Sealed {
+	return layout.Sealed{Path: filepath.Join(t.o.Dir, "warmlog", "ages"), Name: "topics", Kind: errAgesFile}
+}
+
+func (t *Tables) lackMarkPath() string { return filepath.Join(t.o.Dir, "warmlog", "ages-unknown") }
+
+// AgesLack returns an error if the table may lack the ages of some topics, because it is new or was lost.
+func (t *Tables) AgesLack() error {
+	if !t.ages.mayLack.Load() {
+		return nil
+	}
+	return fmt.Errorf("topics.json is new, or was lost or outdated, and may lack the ages of topics: connect a broker "+
+		"that has them, or set reserve.time of each such topic again and then remove %s", t.lackMarkPath())
+}
+
+// IsLackAccepted reports whether an operator has removed the file that AgesLack names.
+func (t *Tables) IsLackAccepted() bool {
+	if !t.ages.isMarked.Load() {
+		return false
+	}
+	_, err := os.Stat(t.lackMarkPath())
+	return errors.Is(err, fs.ErrNotExist)
+}
+
+// AcceptAges ends AgesLack, and reports whether it had an error. The caller saves the tables and sends them.
+func (t *Tables) AcceptAges() bool { return t.ages.mayLack.Swap(false) }
+
+// loadAges returns the copy, or nil if it is missing or corrupt. The caller holds saving.
+func (t *Tables) loadAges() (*progress.Configs[progress.Topic], error) {
+	_ = os.MkdirAll(filepath.Dir(t.agesCopy().Path), 0o755) // a save meets the error again
+	var text string
+	err := t.agesCopy().Read(&text)
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, message.ErrCorrupt) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	copied, err := topicKind.decode([]byte(text))
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", t.agesCopy().Path, err)
+	}
+	t.ages.names, t.ages.text = maps.Clone(copied.Stamps), text
+	return &copied, nil
+}
+
+// completeAges adds the newer entries of the copy to a loaded table. Without a copy, it decides whether the table may
+// lack ages. last describes the table that the broker has written last. The caller holds saving.
+func (t *Tables) completeAges(
+	c, copied *progress.Configs[progress.Topic], origin progress.Origin, last tableDigest,
+) {
+	if _, err := os.Stat(t.lackMarkPath()); err == nil {
+		t.ages.mayLack.Store(true)
+		t.ages.isMarked.Store(true)
+	}
+	if copied != nil {
+		if names := takeNewer(c, copied); len(names) > 0 && t.o.Logger != nil {
+			t.o.Logger.Warn("topics.json is outdated; topics with an age are restored from their copy",
+				"count", len(names), "first", names[0], "copy", t.agesCopy().Path)
+		}
+		return
+	}
+	isMissing := origin.Path == ""
+	// RocketMQ writes neither digests nor stamps, and its topics have no ages.
+	mayHaveHadAges := last.Entries != nil || c.Stamps != nil
+	isOlder := c.Version.Counter < last.Version.Counter && c.Version.Timestamp < last.Version.Timestamp
+	switch {
+	case mayHaveHadAges && (isMissing || origin.Why != nil || isOlder):
+		t.ages.mayLack.Store(true)
+		_ = t.markLack() // for the operator; a save repeats it before it replaces the evidence
+	case isMissing && t.o.JoinsGroup && !t.hasSegments():
+		t.ages.mayLack.Store(true)
+	}
+}
+
+func (t *Tables) hasSegments() bool {
+	files, _ := fsutil.List(layout.Store(t.o.Dir).CommitLog()) // opening the store reports an error
+	return len(files) > 0
+}
+
+// takeNewer replaces the entries of a table by the newer ones of the copy, and returns their sorted names. The time of
+// the table's version stays, so that the table of another broker still counts as newer.
+func takeNewer(c, copied *progress.Configs[progress.Topic]) (names []string) {
+	entries := map[string]*Entry[progress.Topic]{}
+	for name, stamp := range copied.Stamps {
+		own := c.Stamps[name]
+		if c.Stamps == nil { // RocketMQ's table has all changes up to its version, also the deletions
+			own = c.Version.Timestamp
+		}
+		if stamp > own {
+			entries[name] = new(EntryOf(*copied, name))
+		}
+	}
+	version := c.Version
+	version.Counter += int64(len(entries))
+	*c = withEntries(*c, entries, version)
+	return slices.Sorted(maps.Keys(entries))
+}
+
+// areAgesSaved reports whether the two files are current.
+func (t *Tables) areAgesSaved() bool {
+	return t.ages.version.Load() == t.AgesVersion() && t.ages.isMarked.Load() == t.ages.mayLack.Load()
+}
+
+// saveAgesLocked writes the two files. The caller holds saving, and must not save the table after an error.
+func (t *Tables) saveAgesLocked() error {
+	mayLack := t.ages.mayLack.Load() // before the snapshot, which has the ages once that is false
+	if mayLack {
+		if err := t.markLack(); err != nil {
+			return fmt.Errorf("record that topics may lack their ages: %w", err)
+		}
+	}
+	if err := t.saveCopyLocked(); err != nil {
+		// The table matters more than its copy, which must not stay as it is. The next save writes it again.
+		t.ages.text = ""
+		return layout.Remove(t.agesCopy().Path)
+	}
+	if !mayLack && t.ages.isMarked.Load() && layout.Remove(t.lackMarkPath()) == nil { // else the next save removes it
+		t.ages.isMarked.Store(false)
+	}
+	return nil
+}
+
+func (t *Tables) markLack() error {
+	if t.ages.isMarked.Load() {
+		return nil
+	}
+	path := t.lackMarkPath()
+	err := os.WriteFile(path, nil, 0o644)
+	if err == nil {
+		err = fsutil.SyncDir(filepath.Dir(path))
+	}
+	t.ages.isMarked.Store(err == nil)
+	return err
+}
+
+func (t *Tables) saveCopyLocked() error {
+	version := t.AgesVersion() // before the snapshot
+	if t.ages.version.Load() == version && t.ages.text != "" {
+		return nil
+	}
+	all := t.topics.snapshot(t)
+	copied := progress.Configs[progress.Topic]{Table: map[string]progress.Topic{}, Stamps: map[string]int64{}}
+	for name, topic := range all.Table {
+		if hasAgeMember(&topic) {
+			EntryOf(all, name).StoreIn(&copied, name)
+		}
+	}
+	for name := range t.ages.names { // an older table must not bring back an age that has ended
+		EntryOf(all, name).StoreIn(&copied, name)
+	}
+	if text := string(topicKind.encode(copied)); text != t.ages.text {
+		if err := t.agesCopy().Write(text); err != nil {
+			return err
+		}
+		t.ages.names, t.ages.text = copied.Stamps, text
+	}
+	t.ages.version.Store(version)
+	return nil
+}
