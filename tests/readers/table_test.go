@@ -1,6 +1,7 @@
 package readers_test
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/warmlog/warmlog/getmessage"
@@ -82,8 +83,9 @@ var table = []struct {
 	{[]reader{{"Node.Lags of workers", atSlaveNode, workLagAtNode}}, cells{ // it knows a group by its position alone
 		deleted: "", cut | expired: "3..6", hidden | intact | corrupt: "1..6",
 	}},
-	// A committed offset stays until its consumer has been told of the loss. A deletion removes it.
-	{[]reader{{"Node.Lags", atMasterNode, nodeLag}}, cells{deleted: "", ^deleted: "1..6"}},
+	{[]reader{{"Node.Lags", atMasterNode, nodeLag}}, cells{ // a deletion removes the offsets
+		deleted: "", cut | expired: "3..6", hidden | intact | corrupt: "1..6",
+	}},
 
 	// Searches. Those that need no body find a message whose body is corrupt.
 	{[]reader{{"Locate", atStore, locate}}, cells{
@@ -147,13 +149,21 @@ func TestEveryReaderInEveryState(t *testing.T) {
 	storetest.Each(t, states, func(t *testing.T, s state) {
 		storetest.Each(t, map[string]bool{"nodes": false, "brokers": true}, func(t *testing.T, isBroker bool) {
 			w := newWorld(t, s, isBroker)
-			w.eachPlace(tool, w.checkReaders)
+			var differences []string
+			defer func() { // at the end, because a test that has failed waits for nothing
+				for _, d := range differences {
+					t.Error(d)
+				}
+			}()
+			w.eachPlace(tool, func(where string, at *place) {
+				differences = append(differences, w.compare(where, at)...)
+			})
 		})
 	})
 }
 
-// checkReaders compares the readers of a place with the table.
-func (w *world) checkReaders(where string, at *place) {
+// compare runs the readers of a place, and returns their differences from the table.
+func (w *world) compare(where string, at *place) (differences []string) {
 	for _, row := range table {
 		want := row.want.of(w.t, w.state)
 		for _, r := range row.readers {
@@ -161,8 +171,9 @@ func (w *world) checkReaders(where string, at *place) {
 				continue
 			}
 			if got := w.read(at, r.read); got != want {
-				w.t.Errorf("%s at the %s: %q, want %q", r.name, where, got, want)
+				differences = append(differences, fmt.Sprintf("%s at the %s: %q, want %q", r.name, where, got, want))
 			}
 		}
 	}
+	return differences
 }
