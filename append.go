@@ -158,13 +158,14 @@ func (s *Store) tryWrite(ctx context.Context, b *appendBatch, buffered bool, ms 
 	if err := s.admitBytes(ctx, b, ms); err != nil {
 		return err
 	}
-	from, usesHeadroom := 0, s.work.MayUseHeadroom(b.class.Origin, int64(len(b.buf)))
+	from, access := 0, s.work.Access(b.class.Origin, int64(len(b.buf)))
 	for i, q := range b.queues { // the buffer does not move any more
-		p := commitlog.Record{Data: b.buf[from:b.ends[i]], UsesHeadroom: usesHeadroom, Continues: true}
+		p := commitlog.Record{Data: b.buf[from:b.ends[i]], Continues: true}
 		if q != nil {
 			p.Queue = q.Next()
 		}
 		p.SetExpectation(b.expected)
+		p.SetAccess(access)
 		b.records, from = append(b.records, p), b.ends[i]
 	}
 	put := (*commitlog.Appender).Append

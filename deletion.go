@@ -3,12 +3,14 @@ package warmlog
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/queueids"
+	"github.com/warmlog/warmlog/internal/files/reserve"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/tombstone"
 	"github.com/warmlog/warmlog/internal/store/trim"
@@ -184,12 +186,15 @@ func (s *Store) waitingQueues() []*consumequeue.Queue {
 const maxAwaitedSearch = 4096
 
 // mayBeAwaited reports whether messages may wait for a topic or queue. It reads them, so that it needs no scheduler. In
-// doubt it returns true: a needless tombstone does no harm.
+// doubt it returns true: a needless tombstone does no harm while the disk has space.
 func (s *Store) mayBeAwaited(ctx context.Context, what scope) bool {
 	if !consumequeue.Valid([]byte(what.topic), what.id) {
 		return false
 	}
 	left := int64(maxAwaitedSearch)
+	if !s.reserve.Admits(reserve.Allowance, 0) { // tombstones that free nothing must not take the rest of the reserve
+		left = math.MaxInt64
+	}
 	for _, q := range s.waitingQueues() {
 		if q.Topic() == JournalTopic && q.ID() == 0 { // the changes of the journal
 			continue

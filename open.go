@@ -292,6 +292,7 @@ func (s *Store) openAppender() error {
 
 // inheritReserve decides which parts of the last run's reserve are still needed.
 func (s *Store) inheritReserve() {
+	s.reserve.TrackTrims(s.dispatch.TrimCost())
 	if s.dispatch.AnyQueueDirty() || s.log.Max() < s.recovered.End {
 		s.reserve.ChargeReplayed(s.recovered.End)
 		s.reserve.ChargeReplayedQueues(s.dispatch.DirtyQueues())

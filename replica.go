@@ -146,7 +146,7 @@ func (s *Store) tryAppendRaw(off int64, b []byte) error {
 	if wasEmpty {
 		err = s.beginLog(off, func() error { return s.appender.AppendRaw(off, b) })
 	} else {
-		err = s.appender.AppendRaw(off, b)
+		err = s.putRaw(off, b)
 	}
 	if end := s.appender.End(); s.window != nil && end != before && end > off { // also a part, before an error
 		now := s.Now().UnixMilli()

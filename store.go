@@ -100,6 +100,8 @@ type Store struct {
 	repairer    *repair.Repairer
 	window      *dedup.Window // also nil without Options.Deduplication
 
+	writtenTrims writtenTrims
+
 	access
 
 	replicas    atomic.Pointer[replicas] // nil: appends do not wait for other stores

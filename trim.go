@@ -2,6 +2,7 @@ package warmlog
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/warmlog/warmlog/getmessage"
@@ -17,6 +18,10 @@ import (
 // Trim returns once the change is on disk, and as many replicas have it as an append needs. It works above
 // Retention.RefuseAbove. The disk space comes back by whole segments: the next check of [Retention], or [Store.Retain],
 // deletes the oldest segment when no queue has a message in it any more. That needs no limit.
+//
+// On a full disk, the store has space for the trims that free it: one that takes a queue out of the oldest segment, and
+// one that empties a queue. After a few hundred others it returns [ErrNoSpace], with the offset that would succeed. A
+// consumer that trims after each batch goes on reading then, and a later trim covers the refused ones.
 //
 // An offset at or below the first message changes nothing. The error is [ErrInvalid] for a negative offset, for one
 // beyond [Store.QueueEnd], and for a topic of waiting work such as [JournalTopic]. It is [ErrUnknownQueue] if the store
@@ -63,26 +68,14 @@ func (s *Store) trim(ctx context.Context, topic string, id int32, below int64) e
 	if !ok {
 		return err
 	}
-	written, _, err := s.appendPoints(ctx, work.Class{}, term, []trim.Point{point})
+	written, err := s.appendPoints(ctx, work.Class{}, term, []trim.Point{point})
+	if errors.Is(err, ErrNoSpace) {
+		return s.adviseTrim(ctx, point, first, below, err)
+	}
 	if err != nil {
 		return err
 	}
-	return s.awaitTrim(ctx, term, written)
-}
-
-// appendPoints appends trim records, and returns the end of the last one with its wait. Like the copies of waiting
-// work, they may use the space that the store sets aside for freeing a full disk.
-func (s *Store) appendPoints(
-	ctx context.Context, class work.Class, term int64, points []trim.Point,
-) (end int64, wait func(context.Context, work.Class) error, err error) {
-	for _, m := range trim.Messages(points, s.SegmentSize()) {
-		var at []Appended
-		if at, wait, err = s.Replica().SubmitAs(ctx, class, term, Compacting, m); err != nil {
-			return 0, nil, err
-		}
-		end = at[0].PhysicalOffset + int64(at[0].Size)
-	}
-	return end, wait, nil
+	return s.awaitTrim(ctx, term, written.end)
 }
 
 // awaitTrim waits until the log of a term is on disk, replicated and dispatched up to a physical offset.
@@ -112,9 +105,9 @@ func (h retentionHost) AppendPoints(
 	ctx context.Context, term int64, points []trim.Point,
 ) (func(context.Context) error, error) {
 	class := work.Class{ReplicasOptional: true}
-	_, wait, err := h.s.appendPoints(ctx, class, term, points)
+	written, err := h.s.appendPoints(ctx, class, term, points)
 	if err != nil {
 		return nil, err
 	}
-	return func(ctx context.Context) error { return wait(ctx, class) }, nil
+	return func(ctx context.Context) error { return h.s.awaitSubmitted(ctx, class, written) }, nil
 }

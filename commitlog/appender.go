@@ -128,7 +128,11 @@ type Record struct {
 	StoreTime   int64 // ms since 1970
 
 	expected *generation.Expectation
+	access   reserve.Access
 }
+
+// SetAccess is for package warmlog. In the first record, it lets the append use a part of the store's reserve.
+func (r *Record) SetAccess(a reserve.Access) { r.access = a }
 
 // SetExpectation is for package warmlog. It makes Append refuse all records of the call, unless the queue of this one
 // ends where e expects before the call. e may be nil.

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/warmlog/warmlog/internal/files/corrupt"
+	"github.com/warmlog/warmlog/internal/files/reserve"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -54,7 +55,10 @@ func (a *Appender) ReadRaw(off int64, b []byte) (int, error) {
 // In Written mode they are visible when it returns, in Flushed mode after [Appender.Commit]. The records of a batch
 // wait for its last one. If the disk becomes full, a part may have been appended: see [Appender.End]. AppendRaw must
 // not be called concurrently, nor with Append.
-func (a *Appender) AppendRaw(off int64, b []byte) error {
+func (a *Appender) AppendRaw(off int64, b []byte) error { return a.AppendRawWith(reserve.None, off, b) }
+
+// AppendRawWith is [Appender.AppendRaw] for package warmlog. The bytes may use a part of the store's reserve.
+func (a *Appender) AppendRawWith(access reserve.Access, off int64, b []byte) error {
 	last, err := CheckRaw(off, b, a.log.SegmentSize())
 	headOnly := len(b) == message.BlankSize && LongBlank(off, b, a.log.SegmentSize()) > 0
 	listed, isCorrupt := a.listedAs(off, int64(len(b)))
@@ -85,7 +89,7 @@ func (a *Appender) AppendRaw(off int64, b []byte) error {
 	}
 	a.prepared.bypassed.Store(true)
 	for len(b) > 0 { // records do not cross segments: each part ends with a record or blank
-		if err := a.makeRawRoomLocked(b); err != nil {
+		if err := a.makeRawRoomLocked(access, b); err != nil {
 			if len(a.log.Segments()) == 0 { // the log has not begun at off after all
 				a.restartLocked(before, before)
 			}

@@ -37,22 +37,19 @@ func (a *Appender) makeRoomLocked(records []Record, mapped bool) error {
 	}
 	space := a.prepared.space
 	space.SetFollowing(false)
-	cost := a.entryCostLocked(records)
+	cost, access := a.entryCostLocked(records), records[0].access
+	if records[0].UsesHeadroom {
+		access = reserve.All
+	}
 	if cost > 0 {
 		space.Charge(a.mu.pos+total, cost)
-		// An append that may use the headroom goes on, because it serves to free space.
-		if err := space.ChargeFiles(a.entryFilesLocked(records)); err != nil && !records[0].UsesHeadroom {
+		// An append that may use the reserve goes on, because it serves to free space.
+		if err := space.ChargeFiles(a.entryFilesLocked(records)); err != nil && access == reserve.None {
 			space.Cancel()
 			return err
 		}
 	}
-	d := demand{here: here, next: total - here, mapped: mapped}
-	var err error
-	if records[0].UsesHeadroom {
-		err = a.provideFromHeadroomLocked(d)
-	} else {
-		err = a.provideLocked(d)
-	}
+	err := a.provideWithLocked(access, demand{here: here, next: total - here, mapped: mapped})
 	if err != nil && cost > 0 {
 		space.Cancel()
 	}
@@ -94,7 +91,7 @@ func unnumber(records []Record) {
 
 // makeRawRoomLocked is makeRoomLocked for the valid bytes of another log that continue this one, as far as they belong
 // into one segment. If that is the next one, it enters it.
-func (a *Appender) makeRawRoomLocked(b []byte) error {
+func (a *Appender) makeRawRoomLocked(access reserve.Access, b []byte) error {
 	d := demand{here: min(int64(len(b)), a.leftLocked())}
 	if d.here == 0 {
 		d.next = min(int64(len(b)), a.log.SegmentSize())
@@ -105,12 +102,12 @@ func (a *Appender) makeRawRoomLocked(b []byte) error {
 	cost, files := space.RawCost(b)
 	if cost > 0 {
 		space.Charge(a.mu.pos+int64(len(b)), cost)
-		if err := space.ChargeFiles(files); err != nil {
+		if err := space.ChargeFiles(files); err != nil && access == reserve.None {
 			space.Cancel()
 			return err
 		}
 	}
-	err := a.provideLocked(d)
+	err := a.provideWithLocked(access, d)
 	if err != nil && cost > 0 {
 		space.Cancel()
 	}
@@ -135,17 +132,36 @@ func (a *Appender) provideLocked(d demand) error {
 	return err
 }
 
-// provideFromHeadroomLocked reserves the space of an append that may use the headroom.
-func (a *Appender) provideFromHeadroomLocked(d demand) error {
+// provideWithLocked reserves the space of an append that may have access to the reserve.
+func (a *Appender) provideWithLocked(access reserve.Access, d demand) error {
+	space := a.prepared.space
+	if !a.mayTakeLocked(access, d) {
+		// This also refills the reserve, if the disk has space again. The append may then take from it after all.
+		if err := a.provideLocked(d); !errors.Is(err, ErrNoSpace) || !a.mayTakeLocked(access, d) {
+			return err
+		}
+	}
 	err := a.reserveLocked(d)
 	if errors.Is(err, ErrNoSpace) {
 		a.reclaimLocked(d)
-		err = a.prepared.space.SpendHeadroom(func() error { return a.reserveFreedLocked(d) })
+		err = space.SpendOnAppend(access, func() error { return a.reserveFreedLocked(d) })
 	}
 	if err == nil {
-		a.prepared.space.SecureEntries()
+		space.SecureEntries(access)
 	}
 	return err
+}
+
+// mayTakeLocked reports whether the part of the reserve that an append has access to suffices for it.
+func (a *Appender) mayTakeLocked(access reserve.Access, d demand) bool {
+	if access == reserve.None {
+		return false
+	}
+	bytes := d.here + d.next
+	if cur := a.mu.cur; cur != nil {
+		bytes -= max(0, cur.Base+cur.reserved.Load()-a.mu.pos)
+	}
+	return a.prepared.space.Admits(access, bytes)
 }
 
 // secureLocked makes the reserve hold its need. On a full disk, the segments give up space that an append leaves.

@@ -135,9 +135,19 @@ func (m *master) admit() error {
 	case m.eligible.Load() < int64(acks):
 		return fmt.Errorf("%w: %d of %d; slaves that use RocketMQ's protocol never count; "+
 			"updateBrokerConfig with the key in-sync (Node.SetAcks) lowers the number of the group",
-			ErrTooFew, m.eligible.Load(), acks)
+			m.tooFew(), m.eligible.Load(), acks)
 	}
 	return nil
+}
+
+// tooFew returns ErrTooFew. It adds whether the last connection of some slave was that of a full one.
+func (m *master) tooFew() error {
+	for _, p := range *m.joined.Load() {
+		if p.isFull {
+			return fmt.Errorf("%w (%w)", ErrTooFew, parts.ErrFullSlave)
+		}
+	}
+	return ErrTooFew
 }
 
 // admitWhileNotOpen is admit for a master that starts or is being closed. During Close, appends get the same result as

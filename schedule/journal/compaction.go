@@ -41,7 +41,7 @@ type compaction struct {
 func (s *State) snapshot(ctx context.Context, class work.Class) error {
 	defer func(was bool) { s.compacting = was }(s.compacting)
 	s.compacting = true
-	class.Origin = s.originOf(class.Origin, false, nil)
+	class.Origin = s.originOf(ctx, class.Origin, false, nil)
 	_, first, err := s.append(ctx, class, s.head, nil, nil)
 	if err != nil {
 		return err
@@ -86,7 +86,7 @@ func (s *State) advance(ctx context.Context, class work.Class, start, physical i
 			}
 		}
 	}
-	_, _, err := s.append(ctx, class.WithOrigin(s.originOf(class.Origin, false, nil)), h, nil, nil)
+	_, _, err := s.append(ctx, class.WithOrigin(s.originOf(ctx, class.Origin, false, nil)), h, nil, nil)
 	s.keepHeadroom()
 	return err
 }

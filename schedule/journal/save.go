@@ -81,7 +81,8 @@ func (s *State) saveBefore(ctx context.Context, origin work.Origin, changes []Ch
 			keys = append(keys, c.Key, c.Key.as(Cursors), c.Key.as(Leases), c.Key.as(Completed))
 		}
 	}
-	if origin == work.Releasing || origin == work.Freeing { // the save itself frees nothing
+	switch origin {
+	case work.Partial, work.Passing, work.Releasing, work.Freeing: // the save itself frees nothing
 		origin = work.Saving
 	}
 	return s.save(ctx, origin, keys)

@@ -1,6 +1,11 @@
 package journal
 
-import "github.com/warmlog/warmlog/internal/store/work"
+import (
+	"context"
+	"slices"
+
+	"github.com/warmlog/warmlog/internal/store/work"
+)
 
 const (
 	// rowBytes and recordBytes estimate the size of a row in a snapshot, and of a journal record with one change.
@@ -39,7 +44,7 @@ func (s *State) keepHeadroom() {
 
 // originOf returns the origin of a write, from that which its caller has named and from its changes. Only writes that
 // finish work may use space that is set aside, so that no sequence of calls can exhaust it.
-func (s *State) originOf(named work.Origin, hasMessage bool, changes []Change) work.Origin {
+func (s *State) originOf(ctx context.Context, named work.Origin, hasMessage bool, changes []Change) work.Origin {
 	var attaches, delivers, frees, seeks, advances bool
 	for _, c := range changes {
 		switch k := c.Key; {
@@ -71,9 +76,23 @@ func (s *State) originOf(named work.Origin, hasMessage bool, changes []Change) w
 	case named == work.Owed, named == work.Last:
 		return named
 	case releases && !hasMessage:
-		return work.Releasing
+		return s.originOfRelease(ctx, changes)
 	case named == work.New:
 		return work.Progress
 	}
 	return named
+}
+
+// originOfRelease returns the origin of a seek, or of the deletion of tables. Only a group that the log has a cursor of
+// can count as freeing: the headroom is sized for those, whereas new groups can be made without end.
+func (s *State) originOfRelease(ctx context.Context, changes []Change) work.Origin {
+	i := slices.IndexFunc(changes, func(c Change) bool { return c.Key.Kind == Cursors && s.isLogged(c.Key) })
+	if i < 0 {
+		return work.Partial
+	}
+	c := changes[i]
+	if c.Op == Clear { // the need for headroom falls with the deleted tables
+		return work.Releasing
+	}
+	return s.j.ledger.ExitOf(ctx, c.Key.Topic, c.Key.QueueID).OriginOfSeek(s.oldestOf(c.Key).Offset, c.Row.Value)
 }

@@ -38,7 +38,7 @@ func (s *State) WriteAllAs(
 	if m == nil && s.needsNoRecord(class, changes) {
 		return s.applyInMemory(changes)
 	}
-	classified := class.WithOrigin(s.originOf(class.Origin, m != nil, changes))
+	classified := class.WithOrigin(s.originOf(ctx, class.Origin, m != nil, changes))
 	for len(changes) > 0 {
 		var n int
 		var last warmlog.Appended

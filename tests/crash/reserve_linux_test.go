@@ -11,6 +11,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/files/reserve"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
@@ -180,7 +181,7 @@ func TestLargeTablesChangeOnAFullDisk(t *testing.T) {
 // otherwise free space in the middle of the filling, and lose it: no reserve holds against a concurrent writer.
 func fillBetweenSpends(t *testing.T, s *warmlog.Store, disk string) {
 	t.Helper()
-	must(t, parts.Of(s).Reserve.SpendHeadroom(func() error { // for its lock: without an error it frees nothing
+	must(t, parts.Of(s).Reserve.SpendOnAppend(reserve.All, func() error { // for its lock: it frees nothing
 		disktest.Fill(t, disk)
 		return nil
 	}))

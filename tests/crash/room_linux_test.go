@@ -41,8 +41,10 @@ func TestFillingDiskStopsWritesInTheOrderOfTheirOrigins(t *testing.T) {
 	for _, sameRoom := range [][]work.Origin{
 		{work.New, work.Copy},
 		{work.Progress, work.Accepted, work.Repeatable},
+		{work.Partial},
 		{work.Last},
 		{work.Urgent},
+		{work.Passing},
 		{work.Saving},
 		{work.Owed, work.Releasing, work.Freeing},
 	} {

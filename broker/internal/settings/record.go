@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 )
@@ -66,16 +67,27 @@ func (l *Log) submit(ctx context.Context, term int64, records ...record) (*submi
 		}
 		batch = append(batch, &message.Message{Topic: warmlog.JournalTopic, QueueID: queue, Body: body})
 	}
-	priority := warmlog.Urgent
-	if last.After.Value == nil { // a deletion may be what frees the disk
-		priority = warmlog.Compacting
-	}
-	all, wait, err := l.store.Submit(ctx, term, priority, batch...)
+	class := work.Class{Origin: l.originOf(&last)}
+	all, waitAs, err := l.store.SubmitAs(ctx, class, term, warmlog.Ordinary, batch...)
 	if err != nil {
 		return nil, err
 	}
 	at := all[len(all)-1]
+	wait := func(ctx context.Context) error { return waitAs(ctx, class) }
 	return &submission{record: last, term: term, end: at.PhysicalOffset + int64(at.Size), wait: wait}, nil
+}
+
+// originOf returns which disk space a record may take. A deletion never needs the last of the reserve, because it can
+// do without a record: see deleteWithoutRecord.
+func (l *Log) originOf(r *record) work.Origin {
+	if r.After.Value != nil {
+		return work.Urgent
+	}
+	deletesQueues := r.Table == Topics && r.Step == begins && len(parts.Of(l.store.Store).Queues.IDs(r.Name)) > 0
+	if deletesQueues {
+		return work.Passing
+	}
+	return work.Partial
 }
 
 // encode returns the body of a record.

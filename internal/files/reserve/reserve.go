@@ -2,18 +2,19 @@
 // segment is deleted before a checkpoint has written its queue entries, and before the journal has copied the work that
 // waits in it.
 //
-// Three files without content hold the space, in warmlog/reserve:
+// Four files without content hold the space, in warmlog/reserve:
 //
 //	files   for the state file, the queue tables, the tombstones, and RocketMQ's checkpoint and abort files
 //	queues  for the queue entries that are in memory only, with their directories
+//	trims   for the records by which queues give up segments: see [Access]
 //	log     for the appends that may use commitlog.Appender.Headroom
 //
 // Empty files beside them hold inodes for the same purposes, on file systems that can run out of those first.
 //
 // An operation that frees space runs in [Reserve.Spend]: if it meets a full disk, the files shrink and it is repeated.
 //
-// Invariant: an append that may not use the headroom is accepted only while each file holds its need, and
-// the disk has inodes for its queue files.
+// Invariant: an append without an [Access] is accepted only while each file holds its need, and the disk has inodes
+// for its queue files. A record that frees nothing takes no more than the allowance.
 //
 // Crash: the files keep their space while the store is closed, and their sizes tell the next Open what was needed. If
 // the log or the queues have a file system of their own, their file has no name, because RocketMQ refuses unknown
@@ -74,7 +75,7 @@ const (
 type Reserve struct {
 	paths layout.Store // empty: a log without a store
 
-	files, queues, log file
+	files, queues, trims, log file
 	// secured are the files that appends wait for. A separate disk of the queues must not delay appends, so its file
 	// follows the need in the background.
 	secured []*file
@@ -85,6 +86,7 @@ type Reserve struct {
 	filesNeed atomic.Int64 // base, and what depends on the number of queues
 	entries   entries
 	headroom  atomic.Pointer[atomic.Int64]
+	trimCost  atomic.Pointer[atomic.Int64] // nil before TrackTrims
 	following atomic.Bool
 	spending  atomic.Bool // stored with mu held
 
@@ -99,6 +101,7 @@ func ForLog(dir string) *Reserve {
 	r.headroom.Store(new(atomic.Int64))
 	r.files.need = r.filesNeed.Load
 	r.queues.need = r.entries.total.Load
+	r.trims.need = r.trimsNeed
 	r.log.need = r.logNeed
 	r.log.dir = dir
 	r.secured = []*file{&r.log}
@@ -111,10 +114,11 @@ func Open(paths layout.Store) *Reserve {
 	r.paths = paths
 	r.place(&r.files, "files", filepath.Dir(paths.Reserve()))
 	r.place(&r.queues, "queues", paths.ConsumeQueue())
+	r.place(&r.trims, "trims", paths.CommitLog())
 	r.place(&r.log, "log", paths.CommitLog())
-	r.secured = []*file{&r.files, &r.queues, &r.log}
+	r.secured = []*file{&r.files, &r.queues, &r.log, &r.trims}
 	if r.queues.path == "" {
-		r.secured = []*file{&r.files, &r.log}
+		r.secured = []*file{&r.files, &r.log, &r.trims}
 	}
 	r.spares.dir, r.spares.need, r.charged = paths.Reserve(), r.sparesNeed, make(chan struct{}, 1)
 	r.spares.load()
@@ -201,7 +205,8 @@ func (r *Reserve) IsSpending() bool { return r.spending.Load() }
 // IsSecured reports whether the files hold their need. It takes no lock.
 func (r *Reserve) IsSecured() bool {
 	queuesHeld := r.queues.path == "" || r.entries.total.Load() <= r.queues.held.Load()
-	return queuesHeld && r.filesNeed.Load() <= r.files.held.Load() && r.logNeed() <= r.log.held.Load()
+	logHeld := r.logNeed() <= r.log.held.Load() && r.trimsNeed() <= r.trims.held.Load()
+	return queuesHeld && logHeld && r.filesNeed.Load() <= r.files.held.Load()
 }
 
 // Lacks returns the bytes that the files lack.
@@ -224,21 +229,14 @@ func (r *Reserve) Secure() error {
 	return nil
 }
 
-// SecureEntries is Secure for an append that may use the headroom: the queue entries get their space from there. If
-// that is not enough, the append goes on, because it serves to free space.
-func (r *Reserve) SecureEntries() {
-	if r.queues.path != "" && r.queues.lacks() > 0 {
-		_ = r.spend(r.queues.fill, keptInodes, minPiece, source{file: &r.log})
-	}
-}
-
 // DropSlack frees the space that entries and headroom hold beyond their need, and reports whether there was any. The
-// small files keep theirs: it covers what Open and Close use up on a full disk.
+// small files and the trims keep theirs: it covers what Open and Close use up on a full disk, and whole blocks.
 func (r *Reserve) DropSlack() (freed bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, f := range r.secured {
-		if f != &r.files && f.shrinkTo(wholeBlocks(f.need())) {
+		keepsSlack := f == &r.files || f == &r.trims
+		if !keepsSlack && f.shrinkTo(wholeBlocks(f.need())) {
 			freed = true
 		}
 	}
@@ -351,14 +349,7 @@ func (r *Reserve) spendAll(operation func() error, inodesToKeep int64) error {
 		return Classified(err)
 	}
 	return r.spend(operation, inodesToKeep, minPiece,
-		source{file: &r.queues}, source{file: &r.files}, source{file: &r.log})
-}
-
-// SpendHeadroom is like Spend, for an append that has found no space and may use the headroom. It also lends the append
-// half of the base, as working space for a new segment. Checkpoints keep the rest.
-func (r *Reserve) SpendHeadroom(operation func() error) error {
-	piece := max(minPiece, wholeBlocks(r.log.held.Load()/headroomShare))
-	return r.spend(operation, keptInodes, piece, source{file: &r.log}, source{&r.files, r.keptForSpend()})
+		source{file: &r.queues}, source{file: &r.files}, source{file: &r.log}, source{file: &r.trims})
 }
 
 // keptForSpend returns the space for small files that only Spend may use.
@@ -380,6 +371,9 @@ func (r *Reserve) spend(operation func() error, inodesToKeep, piece int64, sourc
 	for _, from := range sources {
 		_ = fsutil.SettleUsage(from.dir)
 	}
+	if sources[0].file == &r.trims { // else a headroom that is not whole would get the rest of each piece
+		r.trims.fillPartly()
+	}
 	adjust(r.secured...)
 	return Classified(err)
 }
@@ -391,7 +385,7 @@ func (r *Reserve) Close() {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, f := range []*file{&r.files, &r.queues, &r.log} {
+	for _, f := range []*file{&r.files, &r.queues, &r.log, &r.trims} {
 		f.close()
 		f.shrinkTo(withSlack(f.need()))
 	}

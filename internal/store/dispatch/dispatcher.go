@@ -85,6 +85,7 @@ type Dispatcher struct {
 	tombstones *tombstone.Table
 	rewinds    *rewinds.List                      // grows with mu held
 	trimQueue  atomic.Pointer[consumequeue.Queue] // nil until the store has that queue
+	trimCost   atomic.Int64                       // see TrimCost
 	log        *commitlog.Log
 	appender   *commitlog.Appender // nil before Start
 	indexer    *indexer.Indexer

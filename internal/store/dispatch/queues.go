@@ -7,6 +7,7 @@ import (
 
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/files/reserve"
 )
 
 // Queues returns the table of all queues, for lookups. EnsureQueue adds to it.
@@ -37,6 +38,7 @@ func (d *Dispatcher) EnsureQueue(topic string, id int32) *consumequeue.Queue {
 		if d.options.TrimQueue == (consumequeue.Named{Topic: topic, ID: id}) {
 			d.trimQueue.Store(q)
 		}
+		d.trimCost.Add(reserve.TrimCost(topic))
 		return q
 	})
 	if hasTombstone {

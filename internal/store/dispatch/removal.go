@@ -9,6 +9,7 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/generation"
+	"github.com/warmlog/warmlog/internal/files/reserve"
 )
 
 // RemoveFiles removes the files of queues whose deletion is complete, and calls [Dispatcher.ForgetDeleted].
@@ -107,6 +108,7 @@ func (d *Dispatcher) removeQueues(queues []*consumequeue.Queue) (removed []*cons
 	for _, q := range queues {
 		if _, waits := d.unconfirmed[q]; !waits && !isPending[q] && d.queues.Remove(q) {
 			removed = append(removed, q)
+			d.trimCost.Add(-reserve.TrimCost(q.Topic()))
 		}
 	}
 	return removed

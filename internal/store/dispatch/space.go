@@ -1,6 +1,13 @@
 package dispatch
 
-import "github.com/warmlog/warmlog/internal/files/reserve"
+import (
+	"sync/atomic"
+
+	"github.com/warmlog/warmlog/internal/files/reserve"
+)
+
+// TrimCost returns the disk space for one trim of each queue in the table, which it follows.
+func (d *Dispatcher) TrimCost() *atomic.Int64 { return &d.trimCost }
 
 // DescribeQueues returns what the reserve needs to count the disk space of queue entries.
 func (d *Dispatcher) DescribeQueues() reserve.Queues {

@@ -17,6 +17,13 @@ type Point struct {
 	Physical int64
 }
 
+// Queue returns the name of the trimmed queue.
+func (p Point) Queue() consumequeue.Named { return consumequeue.Named{Topic: p.Topic, ID: p.QueueID} }
+
+// FlagFrees is the message flag of a trim record that has let its master give up a segment. A full slave spends its
+// reserve on it. Readers of trim records ignore the flag.
+const FlagFrees = 1
+
 // The body of a trim record is a version byte and one or more points. Numbers are big-endian.
 //
 //	0   8   physical offset
@@ -58,16 +65,24 @@ func Messages(points []Point, segmentSize int64) []*message.Message {
 
 // IsAmong reports whether bytes of a log have a trim record before their first blank or invalid record.
 func IsAmong(records []byte) bool {
-	for {
-		v, err := message.Decode(records)
+	n, _ := Leading(records)
+	return n > 0
+}
+
+// Leading returns how many bytes of a log lead up to the end of the first trim record with [FlagFrees], or else of the
+// last trim record. It stops at a blank or an invalid record.
+func Leading(records []byte) (n int, frees bool) {
+	for at := 0; !frees; {
+		v, err := message.Decode(records[at:])
 		if err != nil {
-			return false
+			break
 		}
+		at += int(v.Size())
 		if v.QueueID() == work.TrimQueue && string(v.Topic()) == work.JournalTopic {
-			return true
+			n, frees = at, v.Flag() == FlagFrees
 		}
-		records = records[v.Size():]
 	}
+	return n, frees
 }
 
 // decode returns the points in the body of the record at a physical offset. It returns none if one is invalid.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/reserve"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/message"
 )
@@ -91,7 +92,7 @@ func (l *Ledger) admitMeasured(ctx context.Context, origin Origin, bytes, added 
 	if addsWaiting {
 		room = s.ofWaiting()
 	}
-	if room < bytes {
+	if room < bytes && !l.overdrawLocked(origin, bytes) {
 		const format = "%w: %s has %d free bytes, which are kept for consumers and for %d bytes of waiting messages: %w"
 		err = fmt.Errorf(format, commitlog.ErrNoSpace, l.options.Paths.CommitLog(), s.free, s.debt, syscall.ENOSPC)
 	}
@@ -109,6 +110,16 @@ func (l *Ledger) admitMeasured(ctx context.Context, origin Origin, bytes, added 
 		l.refusal = refusal{err: err, bytes: bytes, free: s.free - s.ofProducers() + bytes, at: time.Now()}
 	}
 	return err
+}
+
+// overdrawLocked reports whether a write may exceed its room by the allowance of the reserve, and counts it. Without
+// that, it could not use the allowance on a disk that another process has filled.
+func (l *Ledger) overdrawLocked(origin Origin, bytes int64) bool {
+	if origin.Rule().access != reserve.Allowance || l.overdrawn+bytes > reserve.AllowanceBytes {
+		return false
+	}
+	l.overdrawn += bytes
+	return true
 }
 
 // IsShort reports whether the last measurement has found no room for waiting messages.

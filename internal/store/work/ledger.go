@@ -21,6 +21,9 @@
 //     keep point above the segment.
 //  5. Retention deletes the segment. The headroom is allocated again, and producers get the rest.
 //
+// Trims, seeks and deletions are records, too. How much of a full disk each may take depends on what it frees: see
+// [Exit].
+//
 // The backlog of groups is no debt. Their leases and acknowledgements are [Repeatable]: on a full disk the journal
 // keeps them in memory, and a crash only repeats messages.
 //
@@ -115,6 +118,7 @@ type Ledger struct {
 	// newQueues are the queues that deliveries will create, for the messages that were accepted since Open.
 	newQueues   map[consumequeue.Named]struct{}
 	refusal     refusal
+	overdrawn   int64    // bytes that writes with the allowance have taken beyond their room since producers had any
 	settled     logRange // at the last exact measurement
 	debt, saved int64    // the last count, and that in the file
 }
@@ -226,15 +230,18 @@ func (l *Ledger) maxCopies() int64 { return l.options.Log.SegmentSize() * 5 / 4 
 // saveBytes returns the part of the headroom for [Saving]. 256 KiB hold the positions in about 5,000 queues.
 func (l *Ledger) saveBytes() int64 { return min(l.options.Log.SegmentSize()/4, 256<<10) }
 
-// MayUseHeadroom reports whether an append may use the headroom. A delivery may only if the headroom covers all further
-// ones, because its need then falls with each one.
-func (l *Ledger) MayUseHeadroom(origin Origin, bytes int64) bool {
+// Access returns how much of the reserve an append may take. A delivery may use the headroom only if that covers all
+// further ones, because its need then falls with each one.
+func (l *Ledger) Access(origin Origin, bytes int64) reserve.Access {
 	if origin != Owed {
-		return origin.Rule().headroom
+		return origin.Rule().access
 	}
 	l.rowsMu.Lock()
 	defer l.rowsMu.Unlock()
-	return l.lastDebtLocked()-bytes <= l.maxCopies()
+	if l.lastDebtLocked()-bytes > l.maxCopies() {
+		return reserve.None
+	}
+	return origin.Rule().access
 }
 
 // HeldBytes returns the cost of the holders' claims, as last counted.

@@ -39,6 +39,9 @@ func (l *Ledger) measureLocked(ctx context.Context) (space, error) {
 		_ = fsutil.SettleUsage(o.Paths.CommitLog()) // the measurement is then no worse than the first
 		s.free, s.all, err = FreeSpace(o.Paths, o.Log, o.Appender, o.Reserve)
 	}
+	if s.ofProducers() > 0 {
+		l.overdrawn = 0
+	}
 	return s, err
 }
 

@@ -1,5 +1,7 @@
 package work
 
+import "github.com/warmlog/warmlog/internal/files/reserve"
+
 // Origin is the kind of a write: the reason why it is made. Its [Rule] has the limits that apply to it.
 type Origin uint8
 
@@ -9,7 +11,7 @@ const (
 	New Origin = iota
 	// Urgent is a small record that an operator asks for, such as a change of a topic.
 	Urgent
-	// Releasing ends the use of messages, so that retention can delete their segment.
+	// Releasing empties a queue, deletes a group, or takes a group out of the oldest segment: see [Exit].
 	Releasing
 	// Copy appends accepted work again although no segment has to be deleted.
 	Copy
@@ -22,6 +24,10 @@ const (
 	Repeatable
 	// Last is a dead letter without which a group cannot finish a queue.
 	Last
+	// Partial is a trim, a seek or a deletion that lets no segment go yet. There can be any number of them.
+	Partial
+	// Passing is one that brings the deletion of a segment closer, such as a trim out of the oldest one.
+	Passing
 	// Owed completes work whose disk space is set aside, such as the delivery of a timer.
 	Owed
 	// Saving writes the progress that was kept in memory.
@@ -34,8 +40,8 @@ const (
 type Rule struct {
 	// room returns the disk space that the ledger admits. nil: the ledger refuses nothing.
 	room func(space) int64
-	// headroom is set if the write may take the space that the log keeps allocated: see [Ledger.MayUseHeadroom].
-	headroom bool
+	// access is how much the write may take of the space that the store keeps allocated. All includes the headroom.
+	access reserve.Access
 
 	// IgnoresRefuseAbove is set if Retention.RefuseAbove does not apply. Neither does Options.MaxBody in JournalTopic.
 	IgnoresRefuseAbove bool
@@ -51,20 +57,26 @@ type Rule struct {
 
 const yes, no = true, false
 
-// rules is the one place that decides which write may do what. As a disk fills, it stops the origins in this order.
+// rules is the one place that decides which write may do what. As a disk fills, it stops the origins in this order, but
+// Partial still has the allowance after the others have taken the last free byte.
+//
+// A write has access to the reserve only if that is sized for all writes of its origin, or if its room bounds them. So
+// records that free nothing never take the space of those that do.
 var rules = [...]Rule{
-	//          room, headroom, IgnoresRefuseAbove, IgnoresMaxBody, StaysInMemory, AwaitsSync
-	New:        {space.ofProducers, no, no, no, no, no},
-	Copy:       {space.ofProducers, no, yes, yes, no, yes},
-	Progress:   {space.ofConsumers, no, yes, no, no, no},
-	Accepted:   {space.ofConsumers, no, yes, yes, no, no},
-	Repeatable: {space.ofConsumers, no, yes, yes, yes, no},
-	Last:       {space.ofLastLetters, no, yes, yes, no, no},
-	Urgent:     {nil, no, yes, no, no, no},
-	Saving:     {space.ofSaves, yes, yes, yes, no, yes},
-	Owed:       {nil, yes, yes, yes, no, no},
-	Releasing:  {nil, yes, yes, no, no, no},
-	Freeing:    {nil, yes, yes, yes, no, yes},
+	//          room, access, IgnoresRefuseAbove, IgnoresMaxBody, StaysInMemory, AwaitsSync
+	New:        {space.ofProducers, reserve.None, no, no, no, no},
+	Copy:       {space.ofProducers, reserve.None, yes, yes, no, yes},
+	Progress:   {space.ofConsumers, reserve.None, yes, no, no, no},
+	Accepted:   {space.ofConsumers, reserve.None, yes, yes, no, no},
+	Repeatable: {space.ofConsumers, reserve.None, yes, yes, yes, no},
+	Partial:    {space.ofConsumers, reserve.Allowance, yes, no, no, no},
+	Last:       {space.ofLastLetters, reserve.None, yes, yes, no, no},
+	Urgent:     {nil, reserve.None, yes, no, no, no},
+	Passing:    {nil, reserve.Trims, yes, no, no, no},
+	Saving:     {space.ofSaves, reserve.All, yes, yes, no, yes},
+	Owed:       {nil, reserve.All, yes, yes, no, no},
+	Releasing:  {nil, reserve.All, yes, no, no, no},
+	Freeing:    {nil, reserve.All, yes, yes, no, yes},
 }
 
 // Rule returns the origin's row of the table. The caller must not change it.

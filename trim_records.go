@@ -1,0 +1,109 @@
+package warmlog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/trim"
+	"github.com/warmlog/warmlog/internal/store/work"
+)
+
+// writtenTrims has the trim points that are in the log, and may not be dispatched yet. Without it, concurrent or
+// repeated trims of one queue would each count as the one that frees it, and use up the reserve of a full disk
+// (TestConcurrentTrimsLeaveTheReserveToOtherQueues).
+type writtenTrims struct {
+	mu     sync.Mutex // held while trim records are classified and appended; locked after gate.slow, before gate.using
+	points map[consumequeue.Named]int64
+	term   int64
+	last   submitted // the last record
+}
+
+// appendPoints appends the records of some trim points, unless earlier ones cover them. It returns the last record.
+// After an error, a part may be written.
+//
+// The points share one origin, that of the one that frees least. So several fail together on a full disk, and retention
+// deletes their segment without them.
+func (s *Store) appendPoints(ctx context.Context, class work.Class, term int64, all []trim.Point) (submitted, error) {
+	w := &s.writtenTrims
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.term != term {
+		w.term, w.last = term, submitted{}
+	}
+	if w.last.end <= s.dispatch.Offset() { // the table of trims has them all
+		w.points = map[consumequeue.Named]int64{}
+	}
+	var points []trim.Point
+	class.Origin = work.Releasing
+	for _, p := range all {
+		applied, err := s.trims.Below(ctx, p.Topic, p.QueueID)
+		if err != nil {
+			return submitted{}, err
+		}
+		earlier := max(applied, w.points[p.Queue()])
+		if p.Physical <= earlier {
+			continue
+		}
+		points = append(points, p)
+		if class.Origin == work.Partial { // no point frees less
+			continue
+		}
+		if origin := s.originOfTrim(ctx, p, earlier); origin != work.Releasing {
+			class.Origin = origin
+		}
+	}
+	frees := class.Origin != work.Partial
+	if frees && errors.Is(s.replicasRefusal(), parts.ErrFullSlave) {
+		class.ReplicasOptional = true // the slave cannot return before it has this record
+	}
+	for _, m := range trim.Messages(points, s.SegmentSize()) {
+		if frees {
+			m.Flag = trim.FlagFrees
+		}
+		at, _, err := s.Replica().SubmitAs(ctx, class, term, Ordinary, m)
+		if err != nil {
+			return submitted{}, err
+		}
+		w.last = submitted{at[0].PhysicalOffset + int64(at[0].Size), s.replicas.Load(), class.ReplicasOptional}
+	}
+	for _, p := range points {
+		w.points[p.Queue()] = p.Physical
+	}
+	return w.last, nil
+}
+
+// originOfTrim returns the origin of a trim point. earlier is the last point of its queue, which readers may not see
+// yet, or 0.
+func (s *Store) originOfTrim(ctx context.Context, p trim.Point, earlier int64) work.Origin {
+	if p.Physical <= s.log.Min() { // the master has freed this segment already, and its slaves are to follow
+		return work.Passing
+	}
+	q, ok := s.view.Find(p.Topic, p.QueueID)
+	if !ok {
+		return work.Partial
+	}
+	from, fromErr := q.OffsetAt(ctx, earlier)
+	to, toErr := q.OffsetAt(ctx, p.Physical)
+	if fromErr != nil || toErr != nil { // the trim is valid nevertheless
+		return work.Partial
+	}
+	return s.work.ExitOf(ctx, p.Topic, p.QueueID).OriginOfTrim(from, to)
+}
+
+// adviseTrim adds to the refusal of a trim which one the reserve has space for. first is where the queue begins.
+func (s *Store) adviseTrim(ctx context.Context, p trim.Point, first, below int64, refusal error) error {
+	exit := s.work.ExitOf(ctx, p.Topic, p.QueueID)
+	next := exit.Next(first)
+	if below >= next {
+		next = exit.End()
+	}
+	if below >= next {
+		return refusal
+	}
+	const format = "the rest of the disk is kept for trims that free a segment, such as one below %d or more: %w"
+	return fmt.Errorf(format, next, refusal)
+}
