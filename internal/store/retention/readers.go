@@ -164,11 +164,12 @@ func countUnread(ctx context.Context, readers []reader, below func(view.Queue) i
 				return nil, err
 			}
 		}
-		if max(r.next, first) >= high { // saves the reads of the log
+		if max(r.next, first) >= high || below(r.queue) == 0 { // saves the reads of the log
 			continue
 		}
 		if end == unknown {
-			if end, err = q.OffsetAt(ctx, below(q)); err != nil {
+			// OffsetAt would follow a trim since the call of Bounds, and the trimmed messages would count.
+			if end, err = q.NumberAt(below(q)); err != nil {
 				return nil, fmt.Errorf("count the unread messages of %s: %w", q, err)
 			}
 		}
