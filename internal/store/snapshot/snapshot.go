@@ -136,7 +136,7 @@ func (c *copier) build() error {
 	if err := c.tree(p.Deleted(), false, nil); err != nil {
 		return err
 	}
-	if before.replaced() {
+	if before.replaced() || c.isOvertaken(before, log) {
 		return errChanged
 	}
 	if err := c.checkBounds(log); err != nil {
@@ -158,6 +158,13 @@ func (c *copier) build() error {
 		return err
 	}
 	return c.evictCopy()
+}
+
+// isOvertaken reports whether retention has deleted records above the copied checkpoint. The copied queues may lack
+// them, and would give their offsets to new messages.
+func (c *copier) isOvertaken(before, log pinned) bool {
+	state, _ := layout.ReadState(c.to.State()) // without one, no record is known to be in the queues
+	return log.min > max(before.min, state.Dispatched)
 }
 
 // checkpointFiles returns the files that a checkpoint writes together.
