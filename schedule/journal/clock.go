@@ -147,6 +147,7 @@ func (s *State) planSteps(now, forward int64) (changes []Change) {
 // correctTimers adds a step if timers were accepted in the future, and removes the steps that move none.
 func (s *State) correctTimers(ctx context.Context, class work.Class, now int64) error {
 	newest, changes := s.moveTimers()
+	s.clock.newest = max(s.clock.newest, newest) // a timer has its original time again if its step was undone
 	isSetBack := newest > now+commitlog.MaxTimeLead
 	if isSetBack {
 		s.j.logger.Warn("the clock is behind the newest waiting message; the remaining delays count from now",
