@@ -96,7 +96,9 @@ func (r *Reading) laterTime(end int64) int64 {
 		if later <= max(end, seg.Base) {
 			continue
 		}
-		if stored := r.vote(r.log.LastTimes(later)); stored > 0 {
+		// An outvoted message from the future may be much younger than the vote, and may be the one in question.
+		last := r.log.LastTimes(later)
+		if stored := r.vote(last); stored > 0 && !endsInFuture(last, r.Now) {
 			return r.timeline.TimeOf(later, stored, r.Now)
 		}
 	}
@@ -140,6 +142,11 @@ func voteFor(last, first []int64, now, latest int64) int64 {
 // areFuture reports whether there are store times, and all are in the future.
 func areFuture(times []int64, now int64) bool {
 	return len(times) > 0 && isFuture(slices.Min(times), now)
+}
+
+// endsInFuture reports whether the last of some store times is in the future.
+func endsInFuture(times []int64, now int64) bool {
+	return len(times) > 0 && isFuture(times[len(times)-1], now)
 }
 
 // highestUpTo returns the highest of some store times that does not exceed a limit, or 0.

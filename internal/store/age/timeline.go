@@ -59,6 +59,7 @@ type Timeline struct {
 
 	clock    clockWatch
 	reach    reach
+	survey   survey
 	lastFall layout.TimeFall // the last result of Options.LastFall
 	keys     keyTerms
 	saved    savedClock // the content of the file
@@ -103,8 +104,10 @@ func IsPlainlyYoung(stored, before, now int64) bool {
 
 // sightingOf returns the time of the first sighting of a place. Without one it returns now, and asks for one.
 func (t *Timeline) sightingOf(end, stored, now int64) int64 {
-	if seen := t.sightings.Load().timeOf(end, now); seen != 0 {
-		return seen
+	all := *t.sightings.Load()
+	if seen := all.timeOf(end, now); seen != 0 {
+		earliest, _ := all.correct(end, seen, now) // the clock of the sighting may have been behind
+		return earliest
 	}
 	if stamp := max(stored, 1); stamp > t.unsighted.Load() {
 		t.unsighted.Store(stamp)

@@ -31,7 +31,7 @@ func (w *Window) BeginLate(b []byte, now int64) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	raise(&w.cutByRetention, first)
+	w.cutByRetention.raise(first)
 }
 
 // Copied adds the records that a slave has appended at a physical offset, in place of those that it has had there. It
@@ -68,12 +68,13 @@ func (w *Window) Copied(off int64, b []byte, now int64) {
 // Load fills an empty window from the log below a physical offset. It calls progress with the bytes that it has read.
 //
 // Records can only be read forwards, from the beginning of a segment. Load takes the segments from the newest one back,
-// so that it can stop at the first that is older than the window, or has more keys than memory holds.
+// so that it can stop at the first that is older than the window, or has more keys than memory holds. After a
+// wrong clock, an old segment proves nothing about earlier ones, and Load dates each of them.
 func (w *Window) Load(ctx context.Context, r segments.Reader, end int64, progress func(bytes int64)) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	clock, log := w.o.Timeline.Read(), w.o.Log
-	raise(&w.cutByRetention, clock.TimeOfDeleted())
+	w.cutByRetention.raise(clock.TimeOfDeleted())
 	later := newRing() // the keys of the segments that were read, in reverse order
 	for _, segment := range slices.Backward(log.Segments()) {
 		to := min(segment.End(), end)
@@ -81,9 +82,12 @@ func (w *Window) Load(ctx context.Context, r segments.Reader, end int64, progres
 			continue
 		}
 		if to <= log.Max() { // the timeline reads no hidden records
-			if time := clock.TimeAt(to); time < w.begin(clock.Now) {
-				raise(&w.cutByAge, time)
-				break
+			if time := clock.TimeAt(to); time < w.begin(clock.Now) && !clock.HasStep(segment.Base, to) {
+				w.cutByAge.raise(time)
+				if clock.IsOrdered(log.Min(), to) {
+					break
+				}
+				continue
 			}
 		}
 		isFull, err := w.loadLocked(ctx, r, &later, segment.Base, to, clock.Now)
@@ -112,13 +116,13 @@ func (w *Window) loadLocked(
 	err = r.Read(ctx, from, to, func(v *message.View, physical int64) error {
 		previous = w.follow(previous, v, physical, now)
 		if p := placeOf(v, physical, &key{}); w.isOld(&p, now) {
-			raise(&w.cutByAge, min(p.Time, w.begin(now)))
+			w.cutOldLocked(&p, now)
 		} else if k := w.keyOf(v); k.exists() {
 			part.push(entry{digest: k.digest, Place: placeOf(v, physical, &k)})
 		}
 		if part.len()+later.len() > len(w.buckets) {
 			isFull = true
-			raise(&w.cutByMemory, w.timeOf(&part.at(part.first).Place, now))
+			w.cutByMemory.raise(w.timeOf(&part.at(part.first).Place, now))
 			part.dropOldest()
 		}
 		return nil

@@ -65,9 +65,8 @@ type Window struct {
 	copiedEnd, copiedTime int64
 
 	// Status reads these without mu.
-	keys, duplicates atomic.Int64
-	// The times of the newest records whose keys the window lacks, by the reason, in ms since 1970, or 0.
-	cutByMemory, cutByRetention, cutByAge atomic.Int64
+	keys, duplicates                      atomic.Int64
+	cutByMemory, cutByRetention, cutByAge cut
 }
 
 // New returns an empty window.
@@ -116,10 +115,12 @@ func (w *Window) isOld(p *Place, now int64) bool {
 // timeOf returns the time from which the age of a record counts.
 func (w *Window) timeOf(p *Place, now int64) int64 { return w.o.Timeline.TimeOf(p.End(), p.Time, now) }
 
-// raise raises the time of a cut. The caller holds mu.
-func raise(cut *atomic.Int64, time int64) {
-	if time > cut.Load() {
-		cut.Store(time)
+// cutOldLocked notes that the key of an old record is forgotten. A record from the future is old by its sighting.
+// It is within the window again if the clock was behind, and is set forward.
+func (w *Window) cutOldLocked(p *Place, now int64) {
+	w.cutByAge.raise(min(p.Time, w.begin(now)))
+	if p.Time > now+commitlog.MaxTimeLead {
+		w.cutByAge.raiseLater(p.Time)
 	}
 }
 
@@ -147,11 +148,11 @@ func (w *Window) forgetLocked(now int64) {
 		p := &w.entries.at(w.entries.first).Place
 		switch {
 		case w.isOld(p, now):
-			raise(&w.cutByAge, min(p.Time, w.begin(now)))
+			w.cutOldLocked(p, now)
 		case w.entries.len() > len(w.buckets):
-			raise(&w.cutByMemory, w.timeOf(p, now))
+			w.cutByMemory.raise(w.timeOf(p, now))
 		case p.Physical < logMin:
-			raise(&w.cutByRetention, w.timeOf(p, now))
+			w.cutByRetention.raise(w.timeOf(p, now))
 		default:
 			w.keys.Store(int64(w.entries.len()))
 			return
@@ -186,10 +187,8 @@ type Status struct {
 func (w *Window) Status(now int64) Status {
 	if w.mu.TryLock() {
 		w.forgetLocked(now)
-		for _, cut := range [...]*atomic.Int64{&w.cutByMemory, &w.cutByRetention, &w.cutByAge} {
-			if cut.Load() > now+commitlog.MaxTimeLead { // the clock was set back, and those records are not newer
-				cut.Store(now)
-			}
+		for _, c := range [...]*cut{&w.cutByMemory, &w.cutByRetention, &w.cutByAge} {
+			c.follow(now)
 		}
 		w.mu.Unlock()
 	}
@@ -204,14 +203,14 @@ func (w *Window) Status(now int64) Status {
 
 // newestCut returns the time of the newest record whose key the window lacks, or 0, and the reason.
 func (w *Window) newestCut(now int64) (cut int64, why string) {
-	cut, why = w.cutByRetention.Load(), "retention has deleted older messages"
-	if byMemory := w.cutByMemory.Load(); byMemory >= cut {
+	cut, why = w.cutByRetention.time.Load(), "retention has deleted older messages"
+	if byMemory := w.cutByMemory.time.Load(); byMemory >= cut {
 		const format = "memory holds %d keys; raise --deduplicate-memory (Deduplication.MaxBytes)"
 		cut, why = byMemory, fmt.Sprintf(format, len(w.buckets))
 	}
 	// Small corrections of the clock bring a few expired keys back into the window, which is not worth a warning.
 	tolerance := min(commitlog.MaxTimeLead, w.o.Span.Milliseconds()/2)
-	if byAge := w.cutByAge.Load(); byAge > cut && byAge > w.begin(now)+tolerance {
+	if byAge := w.cutByAge.time.Load(); byAge > cut && byAge > w.begin(now)+tolerance {
 		cut, why = byAge, "older keys had expired before the clock was set back"
 	}
 	return cut, why

@@ -2,7 +2,9 @@ package retention
 
 import (
 	"context"
+	"fmt"
 	"math"
+	"time"
 
 	"github.com/warmlog/warmlog/internal/store/rewinds"
 	"github.com/warmlog/warmlog/internal/store/view"
@@ -88,7 +90,7 @@ func (j *journal) keeps(below int64) bool { return j.exists && j.keepPoint < bel
 func (j *journal) mayHaveGroups() bool { return j.exists && j.keepPoint != work.Nothing }
 
 // describe returns the findings on the oldest segment that need no measurement. It is called within Host.WhileOpen.
-func (r *run) describe(oldest Expired) *findings {
+func (r *run) describe(ctx context.Context, oldest Expired) *findings {
 	o := &r.options
 	f := &findings{
 		limits: r.applied, agesApply: r.agesApply, diskExcess: r.diskExcess, isShortOfSpace: r.isShortOfSpace,
@@ -98,10 +100,20 @@ func (r *run) describe(oldest Expired) *findings {
 	if r.agesApply {
 		f.now, f.endTime = r.clock.Now, r.clock.Now
 		if r.applied.MaxAge > 0 || r.isShortOfSpace {
-			f.endTime = r.clock.TimeAt(oldest.end())
+			f.endTime = r.timeOf(ctx, &oldest, r.applied.ages().Shortest)
 		}
 	}
 	return f
+}
+
+// timeOf returns the time from which the age of a segment counts, for a comparison with at least an age. A segment that
+// cannot be read is young. It is called within Host.WhileOpen.
+func (r *run) timeOf(ctx context.Context, e *Expired, age time.Duration) int64 {
+	at, err := r.clock.TimeOfSegment(ctx, r.options.Records, e.From, e.end(), r.clock.Now-age.Milliseconds())
+	if err != nil { // the limits of size and disk must still apply
+		r.queuesErr = fmt.Errorf("read the store times of %s: %w", e.File, err)
+	}
+	return at
 }
 
 // inspectLog compares the oldest segment with the limits. It skips the reads whose results the plan would not use.
@@ -111,7 +123,7 @@ func (r *run) inspectLog(ctx context.Context) (*findings, error) {
 	if len(all) < 2 {
 		return &findings{limits: r.applied, segments: len(all)}, nil
 	}
-	f := r.describe(Expired{File: all[0].Path(), From: all[0].Base, Bytes: all[0].Size})
+	f := r.describe(ctx, Expired{File: all[0].Path(), From: all[0].Base, Bytes: all[0].Size})
 	if f.diskExcess > 0 {
 		var err error
 		if f.noGain, err = r.findNoGain(all); err != nil {

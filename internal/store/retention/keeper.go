@@ -46,7 +46,7 @@ func (r *run) inspectTopics(ctx context.Context, f *findings) (err error) {
 		return err
 	}
 	return o.Host.WhileOpen(func() error {
-		f.topics.isUnused = !r.mayHoldKeys(f.oldest.end())
+		f.topics.isUnused = !r.mayHoldKeys(ctx, &f.oldest)
 		return nil
 	})
 }
@@ -139,10 +139,10 @@ func (r *run) scanForKeeper(ctx context.Context, e *Expired, counts func(topic s
 // unknownKeeper stands for the topics of a segment that cannot be read. No topic has such a name.
 const unknownKeeper = "(unknown)"
 
-// mayHoldKeys reports whether the records before a physical offset may be within the window of deduplication.
-func (r *run) mayHoldKeys(end int64) bool {
+// mayHoldKeys reports whether the records of a segment may be within the window of deduplication.
+func (r *run) mayHoldKeys(ctx context.Context, e *Expired) bool {
 	window := r.options.Timeline.KeyWindow()
-	return window > 0 && r.clock.TimeAt(end) > r.clock.Now-window.Milliseconds()
+	return window > 0 && r.timeOf(ctx, e, window) > r.clock.Now-window.Milliseconds()
 }
 
 // isBeingCopied reports whether a connected slave lacks records below a physical offset. Without them it would have to

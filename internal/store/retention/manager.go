@@ -241,6 +241,7 @@ func (m *Manager) RetentionLoop(ctx context.Context) {
 	if m.options.Work != nil {
 		defer m.options.Work.Save(context.WithoutCancel(ctx))
 	}
+	defer m.saveFalls()
 	for m.awaitRun(ctx) {
 		_, err := m.Run(ctx)
 		if ctx.Err() != nil || errors.Is(err, health.ErrClosed) { // the store is marked closed before ctx ends
@@ -248,6 +249,13 @@ func (m *Manager) RetentionLoop(ctx context.Context) {
 		}
 		m.updateCondition(health.RetentionFailed, err)
 	}
+}
+
+// saveFalls saves the falls of store times since the last run. Close waits for it.
+func (m *Manager) saveFalls() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.options.Timeline.Save()
 }
 
 // awaitRun waits until the next run is due. It returns false if ctx ends.

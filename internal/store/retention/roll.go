@@ -45,7 +45,7 @@ func (r *run) rollUnused(ctx context.Context) (bool, error) {
 	}
 	var f *findings
 	err := o.Host.WhileOpen(func() error {
-		f = r.describe(Expired{File: only.Path(), From: only.Base, Bytes: end - only.Base})
+		f = r.describe(ctx, Expired{File: only.Path(), From: only.Base, Bytes: end - only.Base})
 		return nil
 	})
 	if err == nil {

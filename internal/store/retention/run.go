@@ -104,6 +104,7 @@ func (r *run) begin(ctx context.Context) error {
 	o := &r.options
 	if r.repairs.Swap(false) {
 		clear(r.heads)
+		o.Timeline.Renew()
 	}
 	// Within Host.WhileOpen, a wait for the repair of a trim record could block that repair.
 	_ = o.Trims.CatchUp(ctx) // the next read returns the error
@@ -143,13 +144,13 @@ func (r *run) checkClock(areAgesKnown bool) {
 	r.agesApply = ages.Shortest > 0 && areAgesKnown && doubt == nil && r.clock.HasRecords()
 }
 
-// saveTimeline ends the use of the clock's reading.
+// saveTimeline ends the use of the clock's reading. Falls of store times are saved also without any age, because ages
+// may be set later, and the next Open finds only the last fall.
 func (r *run) saveTimeline() {
-	if r.clock == nil {
-		return
-	}
 	_ = r.options.Host.WhileOpen(func() error { // after Close, the next Open takes its own sightings
-		r.options.Timeline.Finish(r.clock)
+		if r.clock != nil {
+			r.options.Timeline.Finish(r.clock)
+		}
 		r.options.Timeline.Save()
 		return nil
 	})
@@ -161,7 +162,7 @@ func (r *run) finishTrims(ctx context.Context, hasFreed bool) error {
 	o := &r.options
 	r.keptBy.Store(new(r.kept.keptBy()))
 	if !r.usesTrims() {
-		return nil
+		return r.queuesErr
 	}
 	if hasFreed && errors.Is(r.queuesErr, commitlog.ErrNoSpace) {
 		r.queuesErr = r.expireQueues(ctx, r.ownAge)
@@ -341,7 +342,7 @@ func (r *run) deleteSegment(ctx context.Context, f *findings, p plan) (*Expired,
 		if p.isForDisk(f) {
 			r.beginGain(e.File)
 		}
-		e.Bytes, err = r.expire(&e)
+		e.Bytes, err = r.expire(ctx, &e)
 		return err
 	})
 	if err != nil || !isCurrent {
@@ -360,11 +361,11 @@ func (r *run) isCurrent(f *findings) bool {
 }
 
 // expire deletes the oldest segment, and returns the size of its file. It is called within Host.WhileOpen.
-func (r *run) expire(e *Expired) (int64, error) {
+func (r *run) expire(ctx context.Context, e *Expired) (int64, error) {
 	o := &r.options
 	var endTime int64
-	if o.Timeline.KeyWindow() > 0 {
-		endTime = r.clock.TimeAt(e.end())
+	if window := o.Timeline.KeyWindow(); window > 0 {
+		endTime = r.timeOf(ctx, e, window)
 	}
 	bytes, err := segments.Expire(o.Log, o.Paths, o.Reserve)
 	if e.From == 0 { // the queues have had all messages
