@@ -78,14 +78,15 @@ func (l *Log) queueEnd(ctx context.Context) (int64, error) {
 
 // applyVisible is CatchUp with reading held.
 func (l *Log) applyVisible(ctx context.Context, term int64) error {
-	_, visible := l.store.Bounds()
+	oldest, visible := l.store.Bounds()
 	if err := l.store.Dispatch(ctx); err != nil {
 		return err
 	}
 	l.mu.Lock()
 	from := l.applied
 	l.mu.Unlock()
-	if from > visible || !l.replayed { // the log has started over, or was not followed
+	// The new log of a former master can begin below the old one, and may have passed the applied offset again.
+	if hasStartedOver := from > visible || oldest < l.oldest; hasStartedOver || !l.replayed {
 		from = 0
 	}
 	h, err := l.read(ctx, from, visible)
@@ -102,7 +103,7 @@ func (l *Log) applyVisible(ctx context.Context, term int64) error {
 		l.resetLocked()
 	}
 	changed, isAhead := l.applyLocked(h, !l.replayed)
-	l.applied, l.replayed = visible, true
+	l.applied, l.replayed, l.oldest = visible, true, oldest
 	if s := l.unconfirmed; s != nil && (s.end <= visible && s.end > 0 || s.term < term) {
 		l.unconfirmed = nil
 	}
@@ -257,6 +258,9 @@ func updateTables[T any](l *Log, keys map[Key]T, at int64, choose func(Key, T, e
 func (l *Log) AroundTruncation(ctx context.Context, off int64, truncate func() error) error {
 	l.reading.Lock()
 	defer l.reading.Unlock()
+	if oldest, _ := l.store.Bounds(); oldest > l.oldest { // the log may start over next
+		l.oldest = oldest
+	}
 	if !l.o.CopiesTables {
 		if err := l.takeBack(ctx, off); err != nil {
 			return fmt.Errorf("take back the changes of settings from %d on: %w", off, err)

@@ -100,6 +100,7 @@ type Log struct {
 	reading   sync.Mutex
 	replayed  bool // the tables have followed the log since it was read from its beginning
 	isFailing bool
+	oldest    int64 // the physical offset at which the log began when it was last read
 
 	// mu guards the following fields. The tables change together with them.
 	mu          sync.Mutex
