@@ -10,12 +10,33 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
 // Unread messages fill the disk of the master. The deletion of their topic is confirmed, and frees it.
 func TestDeletionIsReplicatedFromAFullDisk(t *testing.T) {
-	o := broker.Options{Dir: filepath.Join(disktest.Tmpfs.New(t, 12), "store"), Acks: 1}
+	deleteFromFullDisk(t, func(client, string) {})
+}
+
+func TestDeletionsThatFreeNothingLeaveTheReserve(t *testing.T) {
+	long.Slow(t)
+	deleteFromFullDisk(t, func(c client, disk string) {
+		disktest.Fill(t, disk)
+		// These are twice the reserve. Each answers that the tables cannot be saved, or that it has no record.
+		for range 2000 {
+			c.ask(remoting.DeleteGroup, "", "groupName", strings.Repeat("g", 250))
+		}
+		for range 4 { // for the last bytes
+			c.ask(remoting.DeleteGroup, "", "groupName", "g")
+		}
+	})
+}
+
+// deleteFromFullDisk fills the disk of a master, calls before, and deletes the topic.
+func deleteFromFullDisk(t *testing.T, before func(c client, disk string)) {
+	disk := disktest.Tmpfs.New(t, 12)
+	o := broker.Options{Dir: filepath.Join(disk, "store"), Acks: 1}
 	o.Store.NoIndex = true
 	o.Store.Retention = warmlog.Retention{MaxBytes: 2 << 20, KeepUnread: true, Interval: time.Hour}
 	master := open(t, o)
@@ -30,6 +51,7 @@ func TestDeletionIsReplicatedFromAFullDisk(t *testing.T) {
 		}
 	}
 	wantTrimmed(t, master, false)
+	before(c, disk)
 
 	c.succeeds(c.ask(remoting.DeleteTopicInBroker, "", "topic", "Orders"))
 	waitfor.Equal(t, "the queues at the slave", -1, func() int { return connect(t, slave).topicQueues("Orders") })

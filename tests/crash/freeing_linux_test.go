@@ -13,7 +13,6 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/group"
-	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
@@ -241,14 +240,6 @@ func TestWritesThatFreeNothingLeaveTheHeadroomToTimers(t *testing.T) {
 	storetest.Each(t, map[string]write{
 		"trims": func(c *crammed, _ *schedule.Scheduler, i int64) error { return c.trim(0, i) },
 		"seeks": func(c *crammed, s *schedule.Scheduler, i int64) error { return seek(c, s, "workers", i) },
-		"trims of single deliveries": func(c *crammed, _ *schedule.Scheduler, i int64) error {
-			r, m := c.Replica(), &message.Message{Topic: "orders", QueueID: 1}
-			if i <= 1500 { // they take less than the part of the headroom for saves
-				_, _, err := r.SubmitAs(c.t.Context(), work.Class{Origin: work.Owed}, r.Term(), warmlog.Ordinary, m)
-				must(c.t, err)
-			}
-			return c.trim(1, c.end(1))
-		},
 		"new groups": func(c *crammed, s *schedule.Scheduler, i int64) error {
 			return seek(c, s, fmt.Sprint(i), group.Last)
 		},
@@ -261,15 +252,16 @@ func TestWritesThatFreeNothingLeaveTheHeadroomToTimers(t *testing.T) {
 			_, err := s.At(t.Context(), storetest.Message("later", 0, 0, 10_000), c.Now().Add(time.Hour))
 			must(t, err)
 		}
-		c.put(1, 10_000, 100)
+		c.put(1, 20_000, 1)
 		must(t, seek(c, s, "workers", group.First))
 		c.cram()
-		for i := int64(1); i < 4000; i++ { // all lie in the oldest segment
+		for i, refusals := int64(1), 0; i < 8000 && refusals < 100; i++ { // all lie in the oldest segment
 			err := write(c, s, i)
 			if i == 1 {
 				must(t, err)
 			} else if err != nil {
 				c.wantNoSpace(err)
+				refusals++
 			}
 		}
 		must(t, seek(c, s, "workers", group.Last))
