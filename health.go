@@ -34,6 +34,7 @@ const (
 	// ClockDoubtful: no segment expires by age, because the clock may be wrong: see Retention.MaxAge.
 	ClockDoubtful = "clock-doubtful"
 	// AgesUnknown: nothing expires by age, because the ages of topics may be outdated. Only package broker sets it.
+	// It is a warning.
 	AgesUnknown = "ages-unknown"
 	// RetentionFailed: a file system could not be measured, or a file could not be deleted.
 	RetentionFailed = "retention-failed"

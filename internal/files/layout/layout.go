@@ -18,7 +18,7 @@
 //	DIR/warmlog/debt                               the disk space that accepted work needs
 //	DIR/warmlog/expired                            how far retention has deleted the log: see WriteExpiry
 //	DIR/warmlog/numbered                           the queues without a record have their numbering: see IsNumbered
-//	DIR/warmlog/clock                              doubts about the clock
+//	DIR/warmlog/clock                              doubts about the clock and about store times
 //	DIR/warmlog/replication                        epochs of the log
 //	DIR/warmlog/replication.spare                  the blocks for its next content: see Sealed.Swap
 //	DIR/warmlog/witness.0, witness.1               identifies the last run of replication: see NewWitness
