@@ -3,7 +3,9 @@ package readers_test
 import (
 	"bytes"
 	"context"
+	"errors"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -120,19 +122,36 @@ func (p *pair) openSlave() {
 
 func (p *pair) openNode(at *place, name string, r replication.Options) {
 	p.t.Helper()
-	n, err := node.Open(p.t.Context(), at.dir, node.Options{ClientAddress: name, Store: p.options, Replication: r})
+	o := node.Options{ClientAddress: name, Store: p.options, Replication: r}
+	p.onceFree(func() (err error) {
+		at.node, err = node.Open(p.t.Context(), at.dir, o)
+		return err
+	})
+	at.store = at.node.Store()
+}
+
+// onceFree repeats open while its port or its lock is in use. The child process of a parallel test inherits both until
+// its exec.
+func (p *pair) onceFree(open func() error) {
+	p.t.Helper()
+	var err error
+	waitfor.True(p.t, "the port and the lock", func() bool {
+		err = open()
+		return !errors.Is(err, syscall.EADDRINUSE) && !errors.Is(err, warmlog.ErrInUse)
+	})
 	must(p.t, err)
-	at.node, at.store = n, n.Store()
 }
 
 func (p *pair) openBroker(at *place, o broker.Options) {
 	p.t.Helper()
 	o.Dir, o.Name, o.Listen, o.Store = at.dir, "broker-a", "127.0.0.1:0", p.options
-	b, err := broker.Open(p.t.Context(), o)
+	p.onceFree(func() (err error) {
+		at.broker, err = broker.Open(p.t.Context(), o)
+		return err
+	})
+	conn, err := remoting.Dial(context.Background(), at.broker.Address(), remoting.Options{})
 	must(p.t, err)
-	conn, err := remoting.Dial(context.Background(), b.Address(), remoting.Options{})
-	must(p.t, err)
-	at.broker, at.store, at.conn = b, b.Store(), conn
+	at.store, at.conn = at.broker.Store(), conn
 }
 
 // awaitCopy waits until the slave has and shows what the master shows.

@@ -224,6 +224,7 @@ func (w *world) during(at *place, read func()) {
 	t := w.t
 	switch canRepair := at.node != nil || at.broker != nil; {
 	case w.state == repaired && canRepair:
+		w.reopen(at) // a store does not examine a record again that was intact a moment ago
 		off := w.places["2"].PhysicalOffset + inBody
 		at.flip(t, off)
 		read()
@@ -266,7 +267,7 @@ func (w *world) eachPlace(tool string, read func(name string, at *place)) {
 	}
 	read("tool", &place{dir: w.master.dir, tool: tool})
 	read("new read-only store", w.openReadOnly())
-	if w.state == badEntry { // each reader has had a reopened store
+	if w.state&(badEntry|repaired) != 0 { // each reader has had a reopened store
 		return
 	}
 	w.readOnly.store.Bounds() // pulls look at the writer only at the end of a queue
