@@ -237,6 +237,7 @@ func TestWindowAdmitsKeysThatTheLogLacks(t *testing.T) {
 		for i := 0; s.Stats().Written < trimSegment*5/2; i++ {
 			isTaken(t, s, fmt.Sprint("later ", i))
 		}
+		must(t, s.Dispatch(t.Context())) // retention deletes no segment that the queues lack
 		if begin := retain(t, s); begin != trimSegment {
 			t.Fatalf("the log begins at %d", begin)
 		}
