@@ -223,7 +223,10 @@ func (p *pair) awaitRepair(off int64) {
 
 // scan reads all records of a store, which notices the corrupt ones.
 func scan(t *testing.T, s *warmlog.Store) {
-	for range s.Records(t.Context(), 0) {
+	for _, err := range s.Records(t.Context(), 0) {
+		if err != nil && !errors.Is(err, warmlog.ErrCorrupt) {
+			t.Errorf("scan: %v", err)
+		}
 	}
 }
 

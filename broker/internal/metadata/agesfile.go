@@ -19,10 +19,10 @@ import (
 // A topics.json that is torn, missing or replaced by an older one can lack the age of a topic. Retention would then
 // delete its messages at the age of the store. Two files prevent that (TestLostTableKeepsTheAgesOfTopics):
 //
-//	warmlog/ages          a copy of the topics that have or had an age, with their stamps. It is saved before the table,
-//	                      and Load takes the entries that are newer than those of the table.
-//	warmlog/ages-unknown  empty; the table may lack ages. It exists if the table was lost together with the copy, or if
-//	                      a new broker has not received the table of its group yet. An operator may remove it.
+//   - warmlog/ages is a copy of the topics that have or had an age, with their stamps. It is saved before the table,
+//     and Load takes the entries that are newer than those of the table.
+//   - warmlog/ages-unknown is empty, and means that the table may lack ages. It exists if the table was lost together
+//     with the copy, or if a new broker has not received the table of its group yet. An operator may remove it.
 
 // agesFiles is the state of these two files.
 type agesFiles struct {

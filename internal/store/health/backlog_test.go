@@ -98,7 +98,9 @@ func TestOverdueStepIsReportedUntilItEnds(t *testing.T) {
 			enginetest.Must(t, b.Watch("a sync", func() error { time.Sleep(time.Minute); return nil }))
 			check("after another step", false)
 			b.Add(health.MaxBacklog)
-			<-awaitRoom(t.Context(), b)
+			if err := <-awaitRoom(t.Context(), b); !errors.Is(err, health.ErrBusy) {
+				t.Errorf("an append at the limit: %v", err)
+			}
 			check("at the limit", true)
 			b.Remove(health.MaxBacklog)
 			check("with room", false)
