@@ -68,7 +68,7 @@ func (s *Store) trim(ctx context.Context, topic string, id int32, below int64) e
 	if !ok {
 		return err
 	}
-	written, err := s.appendPoints(ctx, work.Class{}, term, []trim.Point{point})
+	written, err := s.appendPoints(ctx, work.Class{}, term, wantedTrim{point, below})
 	if errors.Is(err, ErrNoSpace) {
 		return s.adviseTrim(ctx, point, first, below, err)
 	}
@@ -105,7 +105,11 @@ func (h retentionHost) AppendPoints(
 	ctx context.Context, term int64, points []trim.Point,
 ) (func(context.Context) error, error) {
 	class := work.Class{ReplicasOptional: true}
-	written, err := h.s.appendPoints(ctx, class, term, points)
+	wanted := make([]wantedTrim, len(points))
+	for i, p := range points {
+		wanted[i].Point = p
+	}
+	written, err := h.s.appendPoints(ctx, class, term, wanted...)
 	if err != nil {
 		return nil, err
 	}

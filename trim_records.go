@@ -9,6 +9,7 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/trim"
+	"github.com/warmlog/warmlog/internal/store/view"
 	"github.com/warmlog/warmlog/internal/store/work"
 )
 
@@ -22,12 +23,18 @@ type writtenTrims struct {
 	last   submitted // the last record
 }
 
+// wantedTrim is a trim point with the offset at which its queue then begins, or 0 if the caller does not know that.
+type wantedTrim struct {
+	trim.Point
+	below int64
+}
+
 // appendPoints appends the records of some trim points, unless earlier ones cover them. It returns the last record.
 // After an error, a part may be written.
 //
 // The points share one origin, that of the one that frees least. So several fail together on a full disk, and retention
 // deletes their segment without them.
-func (s *Store) appendPoints(ctx context.Context, class work.Class, term int64, all []trim.Point) (submitted, error) {
+func (s *Store) appendPoints(ctx context.Context, class work.Class, term int64, all ...wantedTrim) (submitted, error) {
 	w := &s.writtenTrims
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -48,7 +55,7 @@ func (s *Store) appendPoints(ctx context.Context, class work.Class, term int64, 
 		if p.Physical <= earlier {
 			continue
 		}
-		points = append(points, p)
+		points = append(points, p.Point)
 		if class.Origin == work.Partial { // no point frees less
 			continue
 		}
@@ -78,20 +85,36 @@ func (s *Store) appendPoints(ctx context.Context, class work.Class, term int64, 
 
 // originOfTrim returns the origin of a trim point. earlier is the last point of its queue, which readers may not see
 // yet, or 0.
-func (s *Store) originOfTrim(ctx context.Context, p trim.Point, earlier int64) work.Origin {
+//
+// A trim that cannot be judged, because its queue cannot be read, is valid nevertheless. It counts as freeing nothing.
+func (s *Store) originOfTrim(ctx context.Context, p wantedTrim, earlier int64) work.Origin {
 	if p.Physical <= s.log.Min() { // the master has freed this segment already, and its slaves are to follow
 		return work.Passing
 	}
 	q, ok := s.view.Find(p.Topic, p.QueueID)
-	if !ok {
+	if !ok || s.isFarFromExit(q, p.below, earlier) {
 		return work.Partial
 	}
 	from, fromErr := q.OffsetAt(ctx, earlier)
 	to, toErr := q.OffsetAt(ctx, p.Physical)
-	if fromErr != nil || toErr != nil { // the trim is valid nevertheless
+	if fromErr != nil || toErr != nil {
 		return work.Partial
 	}
 	return s.work.ExitOf(ctx, p.Topic, p.QueueID).OriginOfTrim(from, to)
+}
+
+// isFarFromExit reports whether one entry shows that a trim below an offset frees nothing. That holds for most trims of
+// a backlog, which the searches in the files of their queue would make four times slower.
+func (s *Store) isFarFromExit(q view.Queue, below, earlier int64) bool {
+	if end, _ := q.KnownEnd(); below == 0 || below >= end {
+		return false
+	}
+	oldestEnd := s.log.Min() + s.log.SegmentSize()
+	if earlier >= oldestEnd { // the queue has left the oldest segment before
+		return true
+	}
+	next, err := q.Reader().Entry(below)
+	return err == nil && next.Real() && next.Offset < oldestEnd
 }
 
 // adviseTrim adds to the refusal of a trim which one the reserve has space for. first is where the queue begins.

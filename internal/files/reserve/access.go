@@ -66,7 +66,11 @@ func (r *Reserve) Admits(access Access, bytes int64) bool {
 	case access == None || cost == nil:
 		return false
 	case access == Allowance:
-		return r.Lacks()+bytes <= AllowanceBytes
+		lacks := r.Lacks()
+		if ofFiles := r.files.lacks(); ofFiles > 0 { // XFS keeps working space free that the file cannot take back
+			lacks -= min(ofFiles, fsutil.Free(r.files.dir))
+		}
+		return lacks+bytes <= AllowanceBytes
 	}
 	// Half of the loan counts, for a store that has found its disk full before it could allocate the file.
 	loan := max(0, r.files.held.Load()-r.keptForSpend()) / 2
