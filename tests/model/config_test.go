@@ -15,12 +15,18 @@ const (
 	ackWait          = 30 * time.Second
 	backoff          = 10 * time.Second
 	longestLease     = ackWait + backoff + time.Minute // a lease can be from a clock that was a minute ahead
-	yearsWrong       = 2 * 365 * 24 * time.Hour        // the largest error of the clock
+	day              = 24 * time.Hour
+	year             = 365 * day
+	yearsWrong       = 2 * year // the largest error of the clock
 )
 
 var (
 	topics      = []string{"jobs", "mails", "audit"} // no group reads the last one
 	delayLevels = []time.Duration{time.Minute, time.Hour, 100 * time.Hour}
+	skews       = []time.Duration{ // errors of the clock
+		time.Minute, 5 * time.Minute, 4 * time.Hour, 5 * day, 90 * day, yearsWrong,
+		-5 * time.Minute, -30 * time.Minute, -4 * time.Hour, -5 * day, -90 * day, -yearsWrong,
+	}
 )
 
 // config is the configuration of a run.
@@ -48,6 +54,13 @@ type config struct {
 	TimerShare, LevelShare int
 	WrongClocks            bool
 	Steps                  int
+
+	Trims     bool
+	TopicAges bool // the limits may have some
+	// IsAboutTime makes most steps concern the clock, and leaves it to ages to remove messages.
+	IsAboutTime bool
+	// Deduplication is zero if messages have no unique keys.
+	Deduplication warmlog.Deduplication
 }
 
 type groupConfig struct {
@@ -64,13 +77,37 @@ func (g groupConfig) options() group.Options {
 	return o
 }
 
-// limits are the fields of warmlog.Retention that select segments.
+// limits are the fields of warmlog.Retention that select what is removed.
 type limits struct {
 	MaxAge      time.Duration `json:",omitempty"`
 	MaxBytes    int64         `json:",omitempty"`
 	DeleteAbove int           `json:",omitempty"`
 	RefuseAbove int           `json:",omitempty"`
 	KeepUnread  bool          `json:",omitempty"`
+
+	TopicMaxAge map[string]time.Duration `json:",omitempty"`
+}
+
+// ageOf returns the age at which the messages of a topic expire, or 0.
+func (l limits) ageOf(topic string) time.Duration {
+	if age, hasOwn := l.TopicMaxAge[topic]; hasOwn {
+		return age
+	}
+	return l.MaxAge
+}
+
+// longestAge returns the longest age at which any message expires, or 0.
+func (l limits) longestAge() time.Duration {
+	longest := l.MaxAge
+	for _, age := range l.TopicMaxAge {
+		longest = max(longest, age)
+	}
+	return longest
+}
+
+// removesNothing reports whether the limits leave each message in its queue.
+func (l limits) removesNothing() bool {
+	return l.longestAge() == 0 && l.MaxBytes == 0 && l.DeleteAbove == 0
 }
 
 // dice is a source of random choices.
@@ -121,8 +158,20 @@ func drawConfig(seed uint64) *config {
 			DeadLetters: d.percent(30),
 		})
 	}
+	c.Trims, c.TopicAges = d.percent(50), d.percent(60)
+	c.Limits.TopicMaxAge = c.drawTopicAges(d)
+	if c.IsAboutTime = c.TopicAges && d.percent(50); c.IsAboutTime {
+		c.WrongClocks, c.Limits.DeleteAbove, c.Steps = true, 0, 2*c.Steps
+		c.Limits = c.drawLimits(d)
+	}
+	if d.percent(50) {
+		c.Deduplication.Window = pick(d, 3*time.Minute, 3*time.Hour, 50*time.Hour)
+		c.Deduplication.MaxBytes = pick[int64](d, 64<<10, 4<<20)
+	}
 	return c
 }
+
+func (c *config) hasUniqueKeys() bool { return c.Deduplication.Window > 0 }
 
 func (c *config) drawDisk(d dice) {
 	c.FileSystem, c.Megabytes, c.Scale = disktest.Tmpfs, pick[int64](d, 1, 2, 2, 4), 1
@@ -149,11 +198,29 @@ func (c *config) drawLimits(d dice) limits {
 	l := c.Limits
 	l.MaxAge = pick(d, 0, 0, 6*time.Hour, 72*time.Hour)
 	l.MaxBytes = pick(d, 0, c.SegmentSize, 3*c.SegmentSize, c.diskBytes()/4, 2*c.diskBytes())
+	if c.IsAboutTime {
+		l.MaxAge, l.MaxBytes = pick(d, 0, 6*time.Hour, 72*time.Hour, 72*time.Hour), 0
+	}
 	if c.hasPercentages() {
 		l.RefuseAbove = pick(d, 0, 90)
 	}
 	if l.DeleteAbove == 0 && d.percent(20) {
 		l.KeepUnread = !l.KeepUnread
 	}
+	l.TopicMaxAge = c.drawTopicAges(d)
 	return l
+}
+
+// drawTopicAges returns ages that are shorter and longer than those of the store. 0 keeps a topic for ever.
+func (c *config) drawTopicAges(d dice) map[string]time.Duration {
+	if !c.TopicAges {
+		return nil
+	}
+	ages := map[string]time.Duration{}
+	for _, topic := range topics {
+		if d.percent(60) {
+			ages[topic] = pick(d, 0, 10*time.Minute, 3*time.Hour, 30*time.Hour, 150*time.Hour)
+		}
+	}
+	return ages
 }

@@ -55,6 +55,10 @@ func (r *run) consumeInMemory(d dice) {
 func (r *run) drain(d dice) {
 	r.clear()
 	r.setClock(0, 0)
+	if removesAll := r.config.Trims || r.config.TopicAges; removesAll && d.percent(60) {
+		r.deliverAll()
+		r.removeAll(d)
+	}
 	if d.percent(50) {
 		r.consumeAll(1)
 		if look(r, (*model).waitingBytes) < r.config.diskBytes()/16 { // waiting messages must not keep the log
@@ -85,8 +89,13 @@ func (r *run) deliverAll() {
 	r.setClock(0, 0)
 	r.wake() // the scheduler notices a clock that was set back
 	r.setClock(look(r, (*model).longestWait), 0)
+	extraWaits := maxExtraWaits
 	waitfor.Success(r.t, "the deliveries", func() error {
 		r.wake()
+		for ; extraWaits > 0 && look(r, (*model).hasWorkFromAhead); extraWaits-- {
+			r.setClock(look(r, (*model).longestWait), 0)
+			r.wake()
+		}
 		err := look(r, (*model).checkDelivered)
 		if err == nil {
 			return nil
@@ -114,6 +123,18 @@ func (m *model) longestWait() (longest time.Duration) {
 	return longest
 }
 
+// maxExtraWaits is the number of further delays for which the message of a clock that was ahead may wait. The scheduler
+// can miss a step back until the message is the first of its level. It takes a jump past that step for a correction.
+const maxExtraWaits = 4
+
+// hasWorkFromAhead reports whether such a message still waits, or may keep later ones of its level waiting.
+func (m *model) hasWorkFromAhead() bool {
+	return m.checkDelivered() != nil && slices.ContainsFunc(m.works, func(w *work) bool {
+		isInLevel := w.fate == withdrawn && w.Level > 0
+		return w.isAhead && (w.fate == waiting || isInLevel)
+	})
+}
+
 func (m *model) checkDelivered() error {
 	late := slices.DeleteFunc(m.waitingWork(), func(w *work) bool { return w.fate == doubtful })
 	if len(late) > 0 {
@@ -134,13 +155,13 @@ func (r *run) consumeAll(size int) {
 	const maxIdleRounds = 4 // after which each lease has expired, also if the clock was wrong
 	clear(r.leases[:])
 	for idleRounds := 0; ; {
-		r.must("Dispatch", r.store.Dispatch(r.t.Context()))
+		r.dispatch()
 		logMin, end := r.store.Bounds()
 		if r.consumeRound(size) {
 			idleRounds = 0
 			continue
 		}
-		err := look(r, func(m *model) error { return m.checkFinished(logMin, end) })
+		err := look(r, func(m *model) error { return m.checkFinished(logMin, end, r.dispatched) })
 		if err == nil && idleRounds > 0 { // a lease of a killed worker is not in the model
 			return
 		}
@@ -199,12 +220,12 @@ func (r *run) describe() string {
 }
 
 // checkFinished returns an error if a group has not finished a message between two physical offsets, or if Batch.Lost
-// has not reported one before them.
-func (m *model) checkFinished(logMin, end int64) error {
+// has not reported one before them. The trim records below dispatched count.
+func (m *model) checkFinished(logMin, end, dispatched int64) error {
 	for g, c := range m.config.Groups {
 		for _, name := range m.queuesOf(g) {
 			q := m.queue(name)
-			first := q.firstAt(logMin)
+			first := q.firstShown(logMin, dispatched)
 			if n := count(q.entries[first:q.firstAt(end)], g, open); n > 0 {
 				return fmt.Errorf("group %s has not finished %d messages of %v", c.Name, n, name)
 			}
@@ -229,14 +250,25 @@ func (r *run) reservedBytes() (bytes int64) {
 	return bytes
 }
 
-// shrinkCrowded waits until retention has shortened a log without work, although another file has all free space.
-func (r *run) shrinkCrowded() {
-	const maxSegments = 4
-	l := r.limits()
+// crowdBesideReserve lets another file take all free space, and reports whether it has. It removes a file that was
+// still growing when a checkpoint released a part of the reserve.
+func (r *run) crowdBesideReserve() bool {
 	reserved := r.reservedBytes()
 	r.crowd()
-	if r.reservedBytes() < reserved { // the other file was still growing, and may have taken what a checkpoint released
+	if r.reservedBytes() < reserved {
 		r.clear()
+		return false
+	}
+	return true
+}
+
+// maxSegments is the length of a log without messages and work, after retention.
+const maxSegments = 4
+
+// shrinkCrowded waits until retention has shortened a log without work, although another file has all free space.
+func (r *run) shrinkCrowded() {
+	l := r.limits()
+	if !r.crowdBesideReserve() {
 		return
 	}
 	before, _ := r.store.Bounds()

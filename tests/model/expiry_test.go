@@ -6,16 +6,20 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/commitlog"
 )
 
 // logState is the part of the model that judges retention.
 type logState struct {
-	log       []logged // all records that the log has had
-	end       int64    // physical offset after them
-	announced int64    // physical offset after the last segment of Events.Expiring
+	log          []logged // all records that the log has had
+	end          int64    // physical offset after them
+	announced    int64    // physical offset after the last segment of Events.Expiring
+	announcement *expiry  // of that segment, until Events.Expired follows
+	// reported is the physical offset below which no segment awaits Events.Expired. It must reach markedLow before the
+	// call of Retain returns.
+	reported, markedLow int64
 	// positions are those that the journal has.
 	positions  map[position]bool
 	isAttached bool   // scheduler and groups are open
@@ -26,7 +30,8 @@ type logState struct {
 // logged is a record of the log.
 type logged struct {
 	*record
-	isCopy bool // of a waiting message
+	isCopy  bool // of a waiting message
+	reading int  // see model.date
 }
 
 // position is that of a group in any queue of a topic.
@@ -38,9 +43,11 @@ type position struct {
 // window has what a run of retention may have found. A run in the background can be older than the last steps. It is
 // never older than the last call of Retain or Open.
 type window struct {
-	limits      []limits
-	latestClock int64
-	wasFreed    bool // files other than segments were removed
+	limits   []limits
+	clocks   []int64  // the readings by which messages may expire
+	doubted  []int64  // the others
+	deleted  []string // topics
+	wasFreed bool     // files other than segments were removed
 	// The following were true all the time.
 	positions  map[position]bool
 	isAttached bool
@@ -51,24 +58,26 @@ func (m *model) applyToWindow(e *event) {
 	w := &m.window
 	switch e.Kind {
 	case opening:
-		m.applied, m.isAttached = e.Limits, false
-		m.resetWindow()
-	case retained:
+		m.applied, m.isAttached, w.isAttached = e.Limits, false, false
+		w.limits = append(w.limits, e.Limits)
+		m.watchClock()
+	case recovered, retained:
 		m.resetWindow()
 	case attached:
 		m.isAttached = true
-		w.isAttached = m.applied == limits{} // earlier runs delete nothing
+		w.isAttached = m.applied.removesNothing() // earlier runs delete nothing
 	case limited:
 		m.applied = e.Limits
 		w.limits = append(w.limits, e.Limits)
-	case clockSet, stored:
-		w.latestClock = max(w.latestClock, m.trustedClock())
+	case clockSet:
+		m.watchClock()
 	case crowded:
 		w.wasFreed = true
 	case begun:
 		m.positions[position{e.Group, e.Queue.Topic}] = true
 	case deleting:
 		w.wasFreed = true
+		w.deleted = append(w.deleted, e.Queue.Topic)
 		for g := range m.config.Groups {
 			delete(m.positions, position{g, e.Queue.Topic})
 			delete(w.positions, position{g, e.Queue.Topic})
@@ -78,15 +87,28 @@ func (m *model) applyToWindow(e *event) {
 
 func (m *model) resetWindow() {
 	m.window = window{
-		limits: []limits{m.applied}, latestClock: m.trustedClock(), wasFreed: m.isCrowded,
+		limits: []limits{m.applied}, wasFreed: m.isCrowded,
 		positions: maps.Clone(m.positions), isAttached: m.isAttached,
+	}
+	m.watchClock()
+}
+
+// watchClock adds the present reading of the clock to the window.
+func (m *model) watchClock() {
+	all := &m.window.clocks
+	if m.isDoubtful {
+		all = &m.window.doubted
+	}
+	if !slices.Contains(*all, m.clock()) {
+		*all = append(*all, m.clock())
 	}
 }
 
-func (m *model) addToLog(r *record, isCopy bool) {
-	m.log = append(m.log, logged{r, isCopy})
+func (m *model) addToLog(r *record, isCopy bool) logged {
+	l := logged{r, isCopy, m.date(r.Time)}
+	m.log = append(m.log, l)
 	m.end = r.Physical + r.Size
-	m.isDoubtful = m.isDoubtful && !m.isAhead(r.Time) // records confirm a clock from Options.Clock
+	return l
 }
 
 // logFrom returns the records from a physical offset on.
@@ -97,9 +119,14 @@ func (m *model) logFrom(physical int64) []logged {
 
 // expire checks that a limit applies to a segment, and that the groups that lose messages are reported.
 func (m *model) expire(e *expiry) error {
+	if e.Bytes == 0 {
+		m.announceUnread(e.Unread)
+		return nil
+	}
+	m.announcement = e
 	// After a kill within its deletion a segment is back, although groups have skipped it and reported the loss.
 	isRepeated := e.From < m.announced
-	m.announced = max(m.announced, e.From+e.Bytes)
+	defer func() { m.announced = max(m.announced, e.From+e.Bytes) }()
 	unread := m.unreadIn(e)
 	var faults []error
 	for _, l := range m.window.limits {
@@ -121,7 +148,7 @@ func (m *model) unreadIn(e *expiry) (all []warmlog.Unread) {
 		for _, name := range m.queuesOf(g) {
 			isKnown := m.window.positions[position{g, name.Topic}] || m.window.isAttached
 			q := m.queue(name)
-			n := count(q.entries[q.firstAt(e.From):q.firstAt(e.From+e.Bytes)], g, open)
+			n := count(q.untrimmedIn(e), g, open)
 			if n > 0 && isKnown && name.Topic != m.deleting {
 				all = append(all, warmlog.Unread{Group: c.Name, Topic: name.Topic, QueueID: name.ID, Messages: n})
 			}
@@ -133,6 +160,13 @@ func (m *model) unreadIn(e *expiry) (all []warmlog.Unread) {
 // checkReport compares Expired.Unread with the model. The report also counts acknowledged messages after the oldest
 // unacknowledged one. Without a scheduler, only Batch.Lost reports the loss.
 func (m *model) checkReport(e *expiry, unread []warmlog.Unread) error {
+	for _, u := range e.Unread {
+		q, r := m.readerOf(u)
+		left := q.firstAt(e.From+e.Bytes) - max(q.firstAt(e.From), r.settled, q.expired)
+		if u.Messages > int64(left) && !m.mayBeOfDeleted(u) {
+			return fmt.Errorf("segment %d reports %+v, but only %d were not removed before", e.From, u, max(left, 0))
+		}
+	}
 	for _, want := range unread {
 		covers := func(u warmlog.Unread) bool {
 			u.Messages = min(u.Messages, want.Messages)
@@ -149,36 +183,51 @@ func (m *model) checkReport(e *expiry, unread []warmlog.Unread) error {
 func (m *model) checkLimit(e *expiry, l limits, unread []warmlog.Unread) error {
 	switch {
 	case strings.HasPrefix(e.Why, "older than") && l.MaxAge > 0:
-		return m.checkAge(e, l.MaxAge)
+		return m.checkAges(e, l)
+	case strings.HasPrefix(e.Why, "all its messages"):
+		return m.checkUnused(e, l)
 	case l.KeepUnread && len(unread) > 0:
 		return fmt.Errorf("it has unacknowledged messages: %+v", unread)
 	case strings.HasPrefix(e.Why, "log larger") && l.MaxBytes > 0:
 		return m.checkBytes(e, l.MaxBytes)
 	case strings.HasPrefix(e.Why, "disk use") && l.DeleteAbove > 0:
+		if hasTrims := m.config.Trims || m.config.TopicAges; hasTrims && m.checkUnused(e, l) == nil {
+			return nil // it needs no limit
+		}
 		return m.checkDisk(e, l.DeleteAbove)
 	}
 	return errors.New("there is no such limit")
 }
 
-// checkAge compares the clock with the last record of the segment. A later record with an earlier time counts, too.
-// A record from a clock that was years ahead counts only like that, with the right time.
-func (m *model) checkAge(e *expiry, maxAge time.Duration) error {
-	end := e.From + e.Bytes
-	newest := m.window.latestClock
-	for _, r := range m.logFrom(e.From) {
-		switch {
-		case m.isAhead(r.Time):
-			newest = min(newest, r.Time-yearsWrong.Milliseconds())
-		case r.Physical < end:
-			newest = r.Time
-		default:
-			newest = min(newest, r.Time)
+// checkUnused returns an error if a segment has a message or a unique key that must stay.
+func (m *model) checkUnused(e *expiry, l limits) error {
+	return errors.Join(m.checkAges(e, l), m.checkKeysFree(e))
+}
+
+// checkAges returns an error unless each message that a segment still shows has exceeded the age of its topic.
+func (m *model) checkAges(e *expiry, l limits) error {
+	for name, q := range m.queues {
+		if name.Topic == m.deleting {
+			continue
+		}
+		for _, shown := range q.untrimmedIn(e) {
+			if err := m.checkAge(shown.logged, l.ageOf(name.Topic)); err != nil && !m.isOutvoted(shown.logged, e) {
+				return err
+			}
 		}
 	}
-	if age := time.Duration(m.window.latestClock-newest) * time.Millisecond; age < maxAge {
-		return fmt.Errorf("its age is %v", age)
-	}
 	return nil
+}
+
+// isOutvoted reports whether a message from the future is one of the last records of a segment, among which it is the
+// only such record. The store takes its time for a damaged one, and dates the segment by the others.
+func (m *model) isOutvoted(r logged, e *expiry) bool {
+	after := len(m.log) - len(m.logFrom(e.From+e.Bytes))
+	last := m.log[max(len(m.log)-len(m.logFrom(e.From)), after-commitlog.MinStoreTimes):after]
+	return slices.ContainsFunc(m.window.clocks, func(clock int64) bool {
+		future := slices.DeleteFunc(slices.Clone(last), func(l logged) bool { return !isFuture(l.Time, clock) })
+		return len(future) == 1 && future[0].Physical == r.Physical
+	})
 }
 
 // checkBytes measures the log after the segment, without copies of waiting messages.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/store/trim"
 	"github.com/warmlog/warmlog/schedule"
 )
 
@@ -20,11 +21,13 @@ const (
 	killed     eventKind = "kill"     // the process ends
 	ended      eventKind = "end"      // the run is complete
 	opening    eventKind = "opening"  // Limits are those of Open
-	recovered  eventKind = "opened"   // the model has all records of the opened log
+	recovered  eventKind = "opened"   // the model has all records of the opened log, which begins at Physical
 	attached   eventKind = "attached" // scheduler and groups are open
 	limited    eventKind = "limiting" // Limits will be set
-	retained   eventKind = "retained" // Retain has returned: no run of retention has earlier findings
+	retaining  eventKind = "retain"   // Retain will be called; the log begins at Physical
+	retained   eventKind = "retained" // Retain has returned: no run has earlier findings; OK: the disk has space
 	clockSet   eventKind = "clock"    // Time is the right time, and Skew the error of the clock
+	outlived   eventKind = "outlived" // the records below Physical must count as older than Age by now
 	crowded    eventKind = "crowding" // another file will take the free space
 	cleared    eventKind = "cleared"  // that file is removed
 	filled     eventKind = "full"     // producers have filled the disk, and were refused
@@ -32,7 +35,7 @@ const (
 	copied     eventKind = "snapshot" // a snapshot was checked
 
 	offered    eventKind = "offer"      // Offers will be appended together
-	accepted   eventKind = "accept"     // the last offers; with the Timer of a timer
+	accepted   eventKind = "accept"     // the last offers; with the Timer of a timer; Originals and Window of retries
 	refused    eventKind = "refuse"     // the last offers
 	stored     eventKind = "record"     // the log has a Record
 	cancelling eventKind = "cancelling" // ID
@@ -40,6 +43,9 @@ const (
 	deleting   eventKind = "deleting"   // Queue.Topic
 	deleted    eventKind = "delete"     // Queue.Topic, OK
 	expiring   eventKind = "expiring"   // Expiry
+	expired    eventKind = "expired"    // Expiry, without the state of the store
+	trimming   eventKind = "trimming"   // Queue, below Offsets[0]
+	trimmed    eventKind = "trim"       // the same: Trim has succeeded
 
 	leased eventKind = "lease"  // Group, Queue, Offsets; Lost, which may be repeated unless OK
 	begun  eventKind = "begun"  // Group, Queue: the position at Offsets[0] is durable
@@ -67,7 +73,13 @@ type event struct {
 	Offsets []int64       `json:",omitzero"`
 	Lost    int64         `json:",omitzero"`
 	// InMemory is set if the store has the condition ProgressUnsaved.
-	InMemory bool `json:",omitzero"`
+	InMemory bool          `json:",omitzero"`
+	Physical int64         `json:",omitzero"`
+	Age      time.Duration `json:",omitzero"`
+	// Originals has the physical offsets that the store has returned for duplicates.
+	Originals map[workID]int64 `json:",omitzero"`
+	// Window is the one of Stats().Deduplication.
+	Window time.Duration `json:",omitzero"`
 }
 
 // workID identifies a message of a producer, and is a part of its body. The first one is 1.
@@ -88,7 +100,10 @@ type offer struct {
 	Due   int64         `json:",omitzero"` // 0: the message does not wait
 	Delay time.Duration `json:",omitzero"`
 	Level int           `json:",omitzero"` // 0: it has no delay level
+	Key   workID        `json:",omitzero"` // its unique key is the ID of the first offer with it; 0: none
 }
+
+func (o offer) isRetry() bool { return o.Key != 0 && o.Key != o.ID }
 
 // record is a record of the log.
 type record struct {
@@ -98,6 +113,7 @@ type record struct {
 	Physical int64
 	Size     int64
 	Time     int64
+	Points   []trim.Point `json:",omitzero"` // of a trim record
 }
 
 // expiry is a call of Events.Expiring, with the state of the store at that time.

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/warmlog/warmlog/schedule"
 )
@@ -14,19 +13,21 @@ type fate string
 
 const (
 	unanswered fate = "unanswered" // its append has not returned
-	rejected   fate = "refused"
-	waiting    fate = "waiting"   // accepted, but not in its queue yet
-	doubtful   fate = "doubtful"  // it waits, unless a cancellation has taken effect
-	withdrawn  fate = "withdrawn" // cancelled, or its topic was deleted
+	rejected   fate = "refused"    // or left out as a duplicate
+	waiting    fate = "waiting"    // accepted, but not in its queue yet
+	doubtful   fate = "doubtful"   // it waits, unless a cancellation has taken effect
+	withdrawn  fate = "withdrawn"  // cancelled, or its topic was deleted
 	delivered  fate = "delivered"
 )
 
 // work is an offered message.
 type work struct {
 	offer
-	fate  fate
-	timer schedule.ID
-	held  bool // the log has had a record in which it waits
+	fate      fate
+	timer     schedule.ID
+	held      bool // the log has had a record in which it waits
+	isAhead   bool // it was offered while the clock was ahead
+	isDeleted bool // with its topic
 }
 
 // progress is the state of a message for a group.
@@ -41,8 +42,9 @@ const (
 
 // entry is a message in its queue.
 type entry struct {
-	record
-	groups [maxGroups]progress
+	logged
+	groups    [maxGroups]progress
+	trimmedBy int64 // physical offset of the trim record that has removed it, or 0
 }
 
 const maxGroups = 3
@@ -51,6 +53,7 @@ const maxGroups = 3
 type queue struct {
 	entries []*entry // by offset
 	readers [maxGroups]reader
+	trimState
 }
 
 // reader is a group in a queue.
@@ -60,6 +63,7 @@ type reader struct {
 	from int64
 	// lost is the sum of Batch.Lost, and lostOnce its part since Open from calls without an error.
 	lost, lostOnce int64
+	reports
 }
 
 // model is the expected state of a store.
@@ -68,12 +72,8 @@ type model struct {
 	totals totals
 	step   int
 
-	now        int64 // the right time
-	skew       time.Duration
-	wentBack   bool // the clock was set back in this run
-	isDoubtful bool // the clock is years ahead of all records
-	isCrowded  bool
-	limits     limits // of the run; Open may get none
+	isCrowded bool
+	limits    limits // of the run; Open may get none
 
 	works    []*work // by ID − 1
 	pending  []*work // the last offers, until they are answered
@@ -82,39 +82,21 @@ type model struct {
 	deleting string      // a topic
 	unsaved  []*progress // that were set to inMemory
 
+	clockState
 	logState
+	keyState
 }
 
 const beginning = 1_700_000_000_000
 
 func newModel(c *config) *model {
-	m := &model{config: c, now: beginning, limits: c.Limits}
+	m := &model{config: c, limits: c.Limits}
+	m.setClock(beginning, 0)
+	m.holders = map[workID][]logged{}
 	m.queues = map[queueName]*queue{}
 	m.places = map[workID]*entry{}
 	m.positions = map[position]bool{}
 	return m
-}
-
-// clock returns the time of the store's clock.
-func (m *model) clock() int64 { return m.now + m.skew.Milliseconds() }
-
-func (m *model) setClock(now int64, skew time.Duration) {
-	if skew != m.skew {
-		m.isDoubtful = skew == yearsWrong && !m.wentBack && len(m.log) > 0
-	}
-	m.wentBack = m.wentBack || skew < m.skew
-	m.now, m.skew = now, skew
-}
-
-// isAhead reports whether a store time comes from a clock that was years ahead.
-func (m *model) isAhead(storeTime int64) bool { return storeTime > m.now+time.Hour.Milliseconds() }
-
-// trustedClock returns the latest time by which segments may expire.
-func (m *model) trustedClock() int64 {
-	if m.isDoubtful {
-		return m.now + time.Minute.Milliseconds() // the error that the clock may have had before
-	}
-	return max(m.clock(), m.now) // records from the future of a clock that is behind grow old, too
 }
 
 func (m *model) queue(name queueName) *queue {
@@ -133,6 +115,17 @@ func (m *model) apply(e *event) error {
 		m.step = e.Step
 	case clockSet:
 		m.setClock(e.Time, e.Skew)
+		m.freeBelow = 0
+	case outlived:
+		return m.outlive(e.Physical, e.Age)
+	case retaining:
+		m.markRemovals(e.Physical)
+		m.markedFalls = len(m.falls)
+	case retained:
+		if e.OK {
+			m.savedFalls = m.markedFalls
+		}
+		return m.settleRemovals()
 	case limited:
 		m.limits = e.Limits
 	case crowded, cleared:
@@ -142,10 +135,15 @@ func (m *model) apply(e *event) error {
 	case opening:
 		m.settleUnsaved(finishing)
 	case recovered:
+		m.excuseReports(e.Physical)
+		m.forgetFalls()
 		return m.recover()
 	case offered:
 		m.offer(e.Offers)
 	case accepted, refused:
+		if err := m.answerRetries(e); err != nil {
+			return err
+		}
 		return m.answer(e.Kind == accepted, e.Timer)
 	case stored:
 		return m.store(e.Record)
@@ -157,6 +155,13 @@ func (m *model) apply(e *event) error {
 		m.deleteTopic(e.OK)
 	case expiring:
 		return m.expire(e.Expiry)
+	case expired:
+		return m.report(e.Expiry)
+	case trimming:
+		q := m.queue(e.Queue)
+		q.requested = max(q.requested, int(e.Offsets[0]))
+	case trimmed:
+		return m.checkTrimmed(e.Queue, e.Offsets[0])
 	case leased:
 		return m.lease(e)
 	case begun:
@@ -170,7 +175,7 @@ func (m *model) apply(e *event) error {
 
 func (m *model) offer(offers []offer) {
 	for _, o := range offers {
-		w := &work{offer: o, fate: unanswered}
+		w := &work{offer: o, fate: unanswered, isAhead: isFuture(m.clock(), m.now)}
 		m.works = append(m.works, w)
 		m.pending = append(m.pending, w)
 	}
@@ -181,7 +186,7 @@ func (m *model) answer(isAccepted bool, timer schedule.ID) error {
 	for _, w := range m.pending {
 		w.timer = timer
 		switch {
-		case !isAccepted && (w.held || w.fate == delivered):
+		case !isAccepted && w.isStored():
 			return fmt.Errorf("the log has message %d, but its append was refused or is incomplete", w.ID)
 		case !isAccepted:
 			w.fate = rejected
@@ -196,16 +201,20 @@ func (m *model) answer(isAccepted bool, timer schedule.ID) error {
 // recover decides by the log what has become of an append that a kill has interrupted.
 func (m *model) recover() error {
 	for _, q := range m.queues {
-		gone := int64(q.firstAt(m.announced))
+		gone := int64(m.firstKept(q))
 		for i := range q.readers {
 			r := &q.readers[i]
 			r.from = max(r.from, gone) // the process may have died before it recorded Batch.Lost
 			r.lost, r.lostOnce = 0, 0
 		}
 	}
-	isComplete := !slices.ContainsFunc(m.pending, func(w *work) bool { return !w.held && w.fate != delivered })
-	return m.answer(isComplete, 0)
+	isMissing := func(w *work) bool { return !w.isStored() }
+	m.leaveOut(func(w *work) bool { return w.isRetry() && isMissing(w) })
+	return m.answer(!slices.ContainsFunc(m.pending, isMissing), 0)
 }
+
+// isStored reports whether the log has had a record of a message.
+func (w *work) isStored() bool { return w.held || w.fate == delivered }
 
 // store adds a record of the log.
 func (m *model) store(r *record) error {
@@ -215,10 +224,13 @@ func (m *model) store(r *record) error {
 	}
 	name, isDead := strings.CutPrefix(r.Queue.Topic, deadLetterPrefix)
 	isWaiting := !isDead && !slices.Contains(topics, r.Queue.Topic)
-	m.addToLog(r, isWaiting && w != nil && w.held)
+	l := m.addToLog(r, isWaiting && w != nil && w.held)
+	if w != nil && w.Key != 0 && !isDead {
+		m.holders[w.Key] = append(m.holders[w.Key], l)
+	}
 	switch {
 	case isWaiting && w == nil:
-		return nil
+		return m.raisePoints(r)
 	case w == nil:
 		return fmt.Errorf("no producer has sent the record %+v", *r)
 	case w.fate == rejected:
@@ -227,7 +239,7 @@ func (m *model) store(r *record) error {
 		w.held = true
 		return nil
 	}
-	q, added := m.queue(r.Queue), &entry{record: *r}
+	q, added := m.queue(r.Queue), &entry{logged: l}
 	if r.Offset != int64(len(q.entries)) {
 		return fmt.Errorf("the record %+v does not continue its queue at %d", *r, len(q.entries))
 	}
@@ -293,7 +305,11 @@ func (m *model) deleteTopic(isDone bool) {
 		}
 	}
 	for _, w := range m.works {
-		if w.Queue.Topic == topic && (w.fate == waiting || w.fate == doubtful) {
+		if w.Queue.Topic != topic {
+			continue
+		}
+		w.isDeleted = true
+		if w.fate == waiting || w.fate == doubtful {
 			w.fate = withdrawn
 		}
 	}
@@ -316,7 +332,7 @@ func (m *model) lease(e *event) error {
 		return nil
 	}
 	r.lostOnce += e.Lost
-	gone := q.entries[:q.firstAt(m.announced)]
+	gone := q.entries[:m.firstKept(q)]
 	if n := int64(len(gone)) - count(gone, e.Group, finished); r.lostOnce > n {
 		return fmt.Errorf(lostFormat, name, n, e.Queue, r.lostOnce)
 	}

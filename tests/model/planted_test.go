@@ -25,7 +25,7 @@ var plantedBugs = []plantedBug{
 			}
 			`,
 	}},
-	{name: "delete before the groups are known", seed: 170, edit: planted.Edit{
+	{name: "delete before the groups are known", seed: 164, edit: planted.Edit{
 		File: "internal/store/retention/plan.go",
 		Old:  "&& !f.groupsKnown",
 		New:  `&& !f.groupsKnown && !planted("delete before the groups are known")`,
@@ -39,12 +39,12 @@ var plantedBugs = []plantedBug{
 			}
 			`,
 	}},
-	{name: "copies count for MaxBytes", seed: 111, edit: planted.Edit{
+	{name: "copies count for MaxBytes", seed: 222, edit: planted.Edit{
 		File: "internal/store/retention/findings.go",
 		Old:  "f.limits.MaxBytes+copies)",
 		New:  `f.limits.MaxBytes+copies) || planted("copies count for MaxBytes")`,
 	}},
-	{name: "admit everything", seed: 170, needsDisk: true, edit: planted.Edit{
+	{name: "admit everything", seed: 121, needsDisk: true, edit: planted.Edit{
 		File: "internal/store/work/admission.go",
 		Old:  "Admit(ctx context.Context, a Append) error {\n",
 		New: `Admit(ctx context.Context, a Append) error {
@@ -74,7 +74,7 @@ var plantedBugs = []plantedBug{
 				return 0
 			}`,
 	}},
-	{name: "never spend the reserve", seed: 374, needsDisk: true, edit: planted.Edit{
+	{name: "never spend the reserve", seed: 156, needsDisk: true, edit: planted.Edit{
 		File: "internal/files/reserve/reserve.go",
 		Old:  "sources ...source) error {\n",
 		New: `sources ...source) error {
@@ -83,9 +83,102 @@ var plantedBugs = []plantedBug{
 			}
 			`,
 	}},
+	{name: "ages of topics do not keep a segment", seed: 114, edit: planted.Edit{
+		File: "internal/store/retention/plan.go",
+		Old:  "return needsNoRecord && f.exceeds(age)",
+		New:  `return needsNoRecord && (f.exceeds(age) || planted("ages of topics do not keep a segment"))`,
+	}},
+	{name: "expire at half the age", seed: 114, edit: planted.Edit{
+		File: "internal/store/retention/expiry.go",
+		Old:  "if age == 0 || trim.IsSystemTopic(q.Topic()) {\n",
+		New: `if planted("expire at half the age") {
+				age /= 2
+			}
+			if age == 0 || trim.IsSystemTopic(q.Topic()) {
+			`,
+	}},
+	{name: "readers ignore trim points", seed: 114, edit: planted.Edit{
+		File: "internal/store/trim/queue.go",
+		Old:  "if p == nil || p.physical",
+		New:  `if p == nil || planted("readers ignore trim points") || p.physical`,
+	}},
+	{name: "open forgets the trim records", seed: 121, edit: planted.Edit{
+		File: "internal/store/trim/table.go",
+		Old:  "at.next = t.restartLocked(ctx, q, low, end)\n",
+		New: `at.next = t.restartLocked(ctx, q, low, end)
+			if planted("open forgets the trim records") && end > 1 {
+				at.next = end
+			}
+			`,
+	}},
+	{name: "trust times of a clock that was behind", seed: 106, edit: planted.Edit{
+		File: "internal/store/age/timeline.go",
+		Old:  "; earliest > stored {",
+		New:  `; earliest > stored && !planted("trust times of a clock that was behind") {`,
+	}},
+	{name: "times from the future stay young", seed: 156, edit: planted.Edit{
+		File: "internal/store/age/reading.go",
+		Old:  "func (r *Reading) TimeAt(end int64) int64 {\n",
+		New: `func (r *Reading) TimeAt(end int64) int64 {
+			if planted("times from the future stay young") && areFuture(lastFew(r.log.LastTimes(end)), r.Now) {
+				return r.Now
+			}
+			`,
+	}},
+	{name: "expiry is not reported", seed: 114, edit: planted.Edit{
+		File: "internal/store/retention/expiry.go",
+		Old:  "err = r.awaitPoints(ctx, term, wait)\n",
+		New: `err = r.awaitPoints(ctx, term, wait)
+			if planted("expiry is not reported") {
+				reports = nil
+			}
+			`,
+	}},
+	{name: "trimmed messages are reported again", seed: 114, edit: planted.Edit{
+		File: "internal/store/retention/readers.go",
+		Old:  "if max(r.next, first) >= high",
+		New: `if planted("trimmed messages are reported again") {
+				first = 0
+			}
+			if max(r.next, first) >= high`,
+	}},
+	{name: "open reads no unique keys", seed: 156, edit: planted.Edit{
+		File: "internal/store/dedup/log.go",
+		Old:  "if to <= segment.Base {",
+		New:  `if to <= segment.Base || planted("open reads no unique keys") {`,
+	}},
+	{name: "hide a shortened window", seed: 336, edit: planted.Edit{
+		File: "internal/store/dedup/window.go",
+		Old:  "if cut != 0 && cut >= w.begin(now) {",
+		New:  `if cut != 0 && cut >= w.begin(now) && !planted("hide a shortened window") {`,
+	}},
+	{name: "keys never expire", seed: 496, edit: planted.Edit{
+		File: "internal/store/dedup/window.go",
+		Old:  "p.Time, w.begin(now), now)",
+		New:  `p.Time, w.begin(now), now) && !planted("keys never expire")`,
+	}},
+	{name: "trims free unique keys", seed: 336, edit: planted.Edit{
+		File: "internal/store/retention/keeper.go",
+		Old:  "return window > 0 &&",
+		New:  `return window > 0 && !planted("trims free unique keys") &&`,
+	}},
+	{name: "no trim frees a segment", seed: 496, needsDisk: true, edit: planted.Edit{
+		File: "trim_records.go",
+		Old:  "	class.Origin = work.Releasing\n",
+		New: `class.Origin = work.Releasing
+			if planted("no trim frees a segment") {
+				class.Origin = work.Partial
+			}
+			`,
+	}},
+	{name: "keep segments without messages", seed: 114, needsDisk: true, edit: planted.Edit{
+		File: "internal/store/retention/plan.go",
+		Old:  "f.topics.isUnused && !isForced:",
+		New:  `f.topics.isUnused && !isForced && !planted("keep segments without messages"):`,
+	}},
 }
 
-// The model finds deliberate bugs in retention, and in the space for accepted work.
+// The model finds deliberate bugs in retention, trims, ages and deduplication, and in the space for accepted work.
 func TestPlantedBugs(t *testing.T) {
 	var bugs []planted.Bug
 	for _, b := range plantedBugs {

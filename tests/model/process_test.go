@@ -28,7 +28,7 @@ var (
 )
 
 // fixedSeeds are the runs without flags. They include those of plantedBugs, and have three digits each.
-var fixedSeeds = []uint64{111, 114, 121, 164, 170, 222, 286, 336, 374}
+var fixedSeeds = []uint64{106, 111, 114, 121, 156, 164, 222, 336, 496}
 
 // maxFailures is the number of failed runs that ends a series.
 const maxFailures = 10
@@ -65,7 +65,10 @@ func TestModelOfWork(t *testing.T) {
 }
 
 // totals count what runs have done.
-type totals struct{ runs, steps, accepted, fullDisks, drains, segments, snapshots, kills, inMemory int }
+type totals struct {
+	runs, steps, accepted, fullDisks, drains, segments, snapshots, kills, inMemory int
+	trims, reports, duplicates, wrongClocks                                        int
+}
 
 func (s *totals) count(e *event) {
 	switch e.Kind {
@@ -75,12 +78,23 @@ func (s *totals) count(e *event) {
 		s.steps++
 	case accepted:
 		s.accepted++
+		s.duplicates += len(e.Originals)
+	case trimmed:
+		s.trims++
+	case clockSet:
+		if e.Skew != 0 {
+			s.wrongClocks++
+		}
 	case filled:
 		s.fullDisks++
 	case drained:
 		s.drains++
-	case expiring:
-		s.segments++
+	case expired:
+		if e.Expiry.Bytes > 0 {
+			s.segments++
+		} else {
+			s.reports++
+		}
 	case copied:
 		s.snapshots++
 	case killed:
@@ -94,9 +108,11 @@ func (s *totals) count(e *event) {
 
 func (s totals) String() string {
 	const format = "%d runs, %d steps, %d appends, %d full disks, %d drains, %d deleted segments, " +
-		"%d snapshots, %d kills, %d acknowledgements in memory"
+		"%d snapshots, %d kills, %d acknowledgements in memory, %d trims, %d reports of expired messages, " +
+		"%d duplicates, %d wrong times"
 	return fmt.Sprintf(format,
-		s.runs, s.steps, s.accepted, s.fullDisks, s.drains, s.segments, s.snapshots, s.kills, s.inMemory)
+		s.runs, s.steps, s.accepted, s.fullDisks, s.drains, s.segments, s.snapshots, s.kills, s.inMemory,
+		s.trims, s.reports, s.duplicates, s.wrongClocks)
 }
 
 // task is the work of a child process. It is passed as JSON in an environment variable.
@@ -188,9 +204,13 @@ func (r *run) planKill(d dice) {
 	if d.percent(30) {
 		r.kill()
 	}
+	kinds := []eventKind{"", "", expiring, opening, clockSet}
+	if r.config.Trims {
+		kinds = append(kinds, trimming)
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.killer.kind = pick(d, "", "", expiring, opening, clockSet)
+	r.killer.kind = pick(d, kinds...)
 	r.killer.events = 1
 	if r.killer.kind == "" {
 		r.killer.events += d.IntN(200)

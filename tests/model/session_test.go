@@ -47,11 +47,12 @@ type run struct {
 
 // session is the time from an Open to its Close.
 type session struct {
-	store     *warmlog.Store
-	opened    chan struct{} // closed when Open has returned
-	scheduler *schedule.Scheduler
-	groups    atomic.Pointer[[]*group.Group]
-	leases    [maxGroups][]group.Lease // that workers hold
+	store      *warmlog.Store
+	opened     chan struct{} // closed when Open has returned
+	scheduler  *schedule.Scheduler
+	groups     atomic.Pointer[[]*group.Group]
+	leases     [maxGroups][]group.Lease // that workers hold
+	dispatched int64                    // readers know the trim records below this physical offset
 }
 
 // newRun returns a run that continues a history.
@@ -121,7 +122,8 @@ func (r *run) scanLocked(store *warmlog.Store) error {
 			return err
 		}
 		err = r.addLocked(event{Kind: stored, Record: &record{
-			ID: idOf(v), Queue: queueName{string(v.Topic()), v.QueueID()}, Offset: v.QueueOffset(),
+			Points: pointsOf(v),
+			ID:     idOf(v), Queue: queueName{string(v.Topic()), v.QueueID()}, Offset: v.QueueOffset(),
 			Physical: v.PhysicalOffset(), Size: int64(v.Size()), Time: v.StoreTimestamp(),
 		}})
 		if err != nil {
@@ -156,6 +158,9 @@ func (r *run) messageOf(o offer) *message.Message {
 	if r.config.IndexEntries > 0 {
 		m.Keys = fmt.Sprint("k", o.ID)
 	}
+	if o.Key != 0 {
+		m.UniqueKey = fmt.Sprint("u", o.Key)
+	}
 	if o.Level > 0 {
 		m.Properties = []message.Property{{Name: message.PropDelay, Value: strconv.Itoa(o.Level)}}
 		r.scheduler.Delay(m)
@@ -176,15 +181,19 @@ func (r *run) open(l limits, retainsFirst bool) {
 	s.store, err = warmlog.Open(r.dir, warmlog.Options{
 		SegmentSize: c.SegmentSize, QueueFileSize: c.QueueEntries * consumequeue.EntrySize,
 		IndexEntries: c.IndexEntries, Durability: c.Durability, RecordCRC: c.RecordCRC, DelayLevels: delayLevels,
-		Retention: r.retentionOf(s, first), Logger: logger,
-		Clock:  func() time.Time { return time.UnixMilli(r.clock.Load()) },
-		Events: warmlog.Events{Expiring: func(e warmlog.Expired) { r.onExpiring(s, e) }},
+		Retention: r.retentionOf(s, first), Deduplication: c.Deduplication, Logger: logger,
+		Clock: func() time.Time { return time.UnixMilli(r.clock.Load()) },
+		Events: warmlog.Events{
+			Expiring: func(e warmlog.Expired) { r.onRemoval(s, expiring, e) },
+			Expired:  func(e warmlog.Expired) { r.onRemoval(s, expired, e) },
+		},
 	})
 	close(s.opened)
 	r.must("Open", err)
 	r.session = s
 	r.scan()
-	r.add(event{Kind: recovered})
+	low, _ := r.store.Bounds()
+	r.add(event{Kind: recovered, Physical: low})
 	if retainsFirst {
 		r.retain()
 	}
@@ -221,7 +230,7 @@ func (r *run) close() {
 func (r *run) retentionOf(s *session, l limits) warmlog.Retention {
 	return warmlog.Retention{
 		MaxAge: l.MaxAge, MaxBytes: l.MaxBytes, DeleteAbove: l.DeleteAbove, RefuseAbove: l.RefuseAbove,
-		KeepUnread: l.KeepUnread, Interval: r.config.Interval,
+		KeepUnread: l.KeepUnread, TopicMaxAge: l.TopicMaxAge, Interval: r.config.Interval,
 		Readers: func(topic string, id int32) iter.Seq2[string, int64] {
 			all := map[string]int64{}
 			if groups := s.groups.Load(); groups != nil && r.config.NamesReaders {
@@ -239,14 +248,21 @@ func (r *run) setLimits(l limits) {
 	r.must("SetRetention", r.store.SetRetention(r.retentionOf(r.session, l)))
 }
 
-func (r *run) retain() {
+// retain calls Retain, and reports whether the disk had space for all that it writes.
+func (r *run) retain() bool {
+	r.scan()
+	low, _ := r.store.Bounds()
+	r.add(event{Kind: retaining, Physical: low})
+	hasSpace := r.measureDisk().free > r.config.diskBytes()/4
 	_, err := r.store.Retain(r.t.Context())
-	r.may("Retain", err)
-	r.add(event{Kind: retained})
+	hasSpace = r.may("Retain", err) && hasSpace
+	r.scan()
+	r.add(event{Kind: retained, OK: hasSpace})
+	return hasSpace
 }
 
-// onExpiring reads the log while it still has the segment, and lets the model judge the deletion.
-func (r *run) onExpiring(s *session, e warmlog.Expired) {
+// onRemoval reads the log, which still has an expiring segment, and lets the model judge the removal.
+func (r *run) onRemoval(s *session, kind eventKind, e warmlog.Expired) {
 	<-s.opened
 	if s.store == nil {
 		return
@@ -262,7 +278,7 @@ func (r *run) onExpiring(s *session, e warmlog.Expired) {
 		return
 	}
 	if err == nil {
-		err = r.addLocked(event{Kind: expiring, Expiry: &expiry{Expired: e, End: end, Used: used, All: all}})
+		err = r.addLocked(event{Kind: kind, Expiry: &expiry{Expired: e, End: end, Used: used, All: all}})
 	}
 	if err != nil {
 		r.violation.CompareAndSwap(nil, &err)
@@ -286,11 +302,18 @@ func (r *run) checkConditions() {
 	}
 }
 
+// dispatch makes the queues and the model know the records that the log has now.
+func (r *run) dispatch() {
+	r.scan()
+	end := look(r, func(m *model) int64 { return m.end })
+	r.must("Dispatch", r.store.Dispatch(r.t.Context()))
+	r.dispatched = end
+}
+
 // compare checks the bounds of log and queues. With reads, it also checks each message.
 func (r *run) compare(reads bool) {
 	r.checkConditions()
-	r.scan()
-	r.must("Dispatch", r.store.Dispatch(r.t.Context()))
+	r.dispatch()
 	low, end := r.store.Bounds()
 	known := map[queueName][]*entry{}
 	r.must("the log", look(r, func(m *model) error {
@@ -320,7 +343,7 @@ func (r *run) compareQueue(name queueName, entries []*entry, reads bool) error {
 	ctx := r.t.Context()
 	expected := &queue{entries: entries}
 	logMin, _ := r.store.Bounds()
-	gone := expected.firstAt(logMin)
+	gone := look(r, func(*model) int { return expected.firstShown(logMin, r.dispatched) })
 	low, end, err := r.store.QueueBounds(ctx, name.Topic, name.ID)
 	if err != nil && !errors.Is(err, warmlog.ErrUnknownQueue) {
 		return err
@@ -334,12 +357,15 @@ func (r *run) compareQueue(name queueName, entries []*entry, reads bool) error {
 			if err != nil {
 				return err
 			}
+			if v.QueueOffset() < int64(gone) {
+				return fmt.Errorf("it shows the removed message at offset %d", v.QueueOffset())
+			}
 			read[v.QueueOffset()] = idOf(v)
 		}
 	}
 	logMin, _ = r.store.Bounds()
-	first := expected.firstAt(logMin)
 	r.scan()
+	first := look(r, func(m *model) int { return expected.firstShown(logMin, m.end) })
 	latest := look(r, func(m *model) int { return len(m.queue(name).entries) })
 	isLowWrong := low < int64(gone) || first < len(entries) && low > int64(first)
 	if isLowWrong || end < int64(len(entries)) || end > int64(latest) {
@@ -347,7 +373,7 @@ func (r *run) compareQueue(name queueName, entries []*entry, reads bool) error {
 	}
 	for _, e := range entries[first:] {
 		if reads && read[e.Offset] != e.ID {
-			return fmt.Errorf("it has message %d instead of %+v", read[e.Offset], e.record)
+			return fmt.Errorf("it has message %d instead of %+v", read[e.Offset], *e.record)
 		}
 	}
 	return nil

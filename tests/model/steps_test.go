@@ -23,7 +23,7 @@ type step struct {
 	take   func(*run, dice)
 }
 
-var steps = []step{
+var commonSteps = []step{
 	{"produce", 20, (*run).produce},
 	{"fill", 4, (*run).fill},
 	{"consume", 18, (*run).consume},
@@ -43,9 +43,37 @@ var steps = []step{
 	{"drain", 1, (*run).drain},
 }
 
-func drawStep(d dice) step {
+// steps returns the steps that a configuration allows.
+func (c *config) steps() []step {
+	all := slices.Clone(commonSteps)
+	if c.Trims {
+		all = append(all, step{"trim", 12, (*run).trimSome})
+	}
+	if c.TopicAges {
+		all = append(all, step{"change ages", 3, (*run).changeAges}, step{"outlive", 2, (*run).outliveSome})
+	}
+	if c.hasUniqueKeys() {
+		all = append(all, step{"retry", 12, (*run).retry}, step{"outlive keys", 1, (*run).outliveKeys})
+	}
+	if c.WrongClocks {
+		all = append(all, step{"a wrong moment", 8, (*run).produceAtWrongTime})
+	}
+	if c.IsAboutTime {
+		all = slices.DeleteFunc(all, func(s step) bool { return slices.Contains(diskSteps, s.name) })
+		all = append(all,
+			step{"a wrong moment", 10, (*run).produceAtWrongTime}, step{"set the clock", 8, (*run).setClockWrong},
+			step{"correct the clock", 8, func(r *run, _ dice) { r.setClock(0, 0) }},
+			step{"retain", 10, func(r *run, _ dice) { r.retain() }})
+	}
+	return all
+}
+
+// diskSteps are the steps that fill or free the disk.
+var diskSteps = []string{"fill", "crowd the disk", "clear the disk", "drain"}
+
+func (c *config) drawStep(d dice) step {
 	var all []step
-	for _, s := range steps {
+	for _, s := range c.steps() {
 		all = append(all, slices.Repeat([]step{s}, s.weight)...)
 	}
 	return pick(d, all...)
@@ -57,7 +85,7 @@ func (r *run) takeSteps(seed uint64, skipped func(step int) bool) {
 	r.open(r.model.limits, newDice(seed, -last).percent(50))
 	for n := min(last+1, c.Steps+2); n <= c.Steps+2; n++ {
 		d := newDice(seed, n)
-		s := drawStep(d)
+		s := c.drawStep(d)
 		switch {
 		case n == c.Steps+2:
 			s = step{name: "drain", take: (*run).drain}
@@ -85,6 +113,16 @@ func (r *run) produce(d dice) {
 
 // drawOffers returns a timer, a message with a delay level, or a batch of other messages.
 func (r *run) drawOffers(d dice) []offer {
+	offers := r.drawKeyless(d)
+	for i := range offers {
+		if r.config.hasUniqueKeys() && d.percent(80) {
+			offers[i].Key = offers[i].ID
+		}
+	}
+	return offers
+}
+
+func (r *run) drawKeyless(d dice) []offer {
 	c, now := r.config, r.clock.Load()
 	o := r.drawOffer(d, 0)
 	switch n := d.IntN(100); {
@@ -119,24 +157,28 @@ func (r *run) send(offers []offer) bool {
 	}
 	r.add(event{Kind: offered, Offers: offers})
 	before := r.measureDisk()
-	var timer schedule.ID
+	result := event{Kind: accepted}
+	placed := make([]warmlog.Appended, 1)
 	var err error
 	switch o := offers[0]; {
 	case o.Due > 0 && o.Level == 0:
-		timer, err = r.scheduler.At(ctx, messages[0], time.UnixMilli(o.Due))
+		result.Timer, placed[0], err = r.scheduler.Append(ctx, messages[0], time.UnixMilli(o.Due))
 	case len(offers) == 1:
-		_, err = r.store.Append(ctx, messages[0])
+		placed[0], err = r.store.Append(ctx, messages[0])
 	default:
-		_, err = r.store.AppendAll(ctx, messages, warmlog.StoreDefault)
+		placed, err = r.store.AppendAll(ctx, messages, warmlog.StoreDefault)
 	}
 	if errors.Is(err, warmlog.ErrNoSpace) {
 		r.checkRefusal(offers, before)
 	}
-	return r.answer("append", timer, err)
+	if err == nil {
+		r.describeRetries(&result, offers, placed)
+	}
+	return r.answer("append", result, err)
 }
 
-// answer records the result of the last offers.
-func (r *run) answer(what string, timer schedule.ID, err error) bool {
+// answer records the result of the last offers. success is their event if there is no error.
+func (r *run) answer(what string, success event, err error) bool {
 	if err != nil && !errors.Is(err, warmlog.ErrNoSpace) {
 		r.must(what, err)
 	}
@@ -144,7 +186,7 @@ func (r *run) answer(what string, timer schedule.ID, err error) bool {
 		r.add(event{Kind: refused})
 		return false
 	}
-	r.add(event{Kind: accepted, Timer: timer})
+	r.add(success)
 	return true
 }
 
@@ -203,6 +245,9 @@ func (r *run) take(g int, name queueName, size int) (leases []group.Lease, isIdl
 		r.checkLease(l, idOf(&b.Records()[i]))
 		e.Offsets = append(e.Offsets, l.Offset)
 	}
+	if b.Lost > 0 {
+		r.scan() // for the trim record
+	}
 	if len(b.Leases) > 0 || b.Lost > 0 {
 		r.add(e)
 	}
@@ -224,6 +269,9 @@ func (r *run) checkLease(l group.Lease, id workID) {
 		}
 		if l.Offset >= int64(len(q.entries)) || q.entries[l.Offset].ID != id {
 			return fmt.Errorf("the lease %+v has message %d, which is not at its offset", l, id)
+		}
+		if q.entries[l.Offset].isTrimmed(r.dispatched) {
+			return fmt.Errorf("the lease %+v has a trimmed message", l)
 		}
 		return nil
 	}))
@@ -300,7 +348,7 @@ func (r *run) forward(g int, l group.Lease, o offer) bool {
 		r.add(event{Kind: refused})
 		return false
 	}
-	return r.answer("Forward", 0, err)
+	return r.answer("Forward", event{Kind: accepted}, err)
 }
 
 // setClock lets time pass, and sets the error of the clock.
@@ -321,7 +369,27 @@ func (r *run) passTime(d dice) {
 
 func (r *run) setClockWrong(d dice) {
 	if r.config.WrongClocks {
-		r.setClock(0, pick(d, 0, 0, 0, time.Minute, -30*time.Minute, yearsWrong, -yearsWrong))
+		r.setClock(0, pick(d, 0, pick(d, skews...)))
+	}
+}
+
+// produceAtWrongTime lets the clock be wrong for a few messages. A check of retention may read that clock, and then
+// has to trust it. So half of the steps suspend the ages.
+func (r *run) produceAtWrongTime(d dice) {
+	l, before, suspendsAges := r.limits(), r.skew(), d.percent(50)
+	if suspendsAges {
+		ageless := l
+		ageless.MaxAge, ageless.TopicMaxAge = 0, nil
+		r.setLimits(ageless)
+	}
+	r.setClock(0, pick(d, skews...))
+	for range pick(d, 0, 1, 1, 5, 60) {
+		r.send(r.drawOffers(d))
+	}
+	r.setClock(0, before)
+	if suspendsAges {
+		r.retain()
+		r.setLimits(l)
 	}
 }
 
@@ -386,7 +454,6 @@ func (r *run) snapshot(dice) {
 	defer os.RemoveAll(dir)
 	r.scan()
 	before, _ := r.store.Bounds()
-	known := look(r, func(*model) int { return len(r.events) })
 	err := r.store.Snapshot(ctx, dir)
 	if after, _ := r.store.Bounds(); err != nil && after > before { // retention has overtaken each attempt
 		return
@@ -399,12 +466,13 @@ func (r *run) snapshot(dice) {
 	r.must("close the snapshot", reader.Close())
 
 	events := look(r, func(*model) []event { return slices.Clone(r.events) })
-	later := slices.DeleteFunc(events[known:], func(e event) bool {
-		return e.Kind == stored && e.Record.Physical >= end || e.Kind == expiring
-	})
-	restored := newRun(r.t, r.config, dir, append(events[:known], later...), io.Discard)
+	isLater := func(e event) bool { return e.Kind == stored && e.Record.Physical >= end }
+	if i := slices.IndexFunc(events, isLater); i >= 0 {
+		events = events[:i]
+	}
+	restored := newRun(r.t, r.config, dir, events, io.Discard)
 	restored.model.announced = look(r, func(m *model) int64 { return m.announced })
-	restored.model.isCrowded = false
+	restored.model.isCrowded, restored.model.savedFalls = false, 0
 	restored.t.Log("checking the snapshot up to", end)
 	restored.open(limits{}, false)
 	restored.deliverAll()
