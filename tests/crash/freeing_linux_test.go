@@ -48,6 +48,13 @@ func (c *crammed) put(queues int32, rounds, bytes int) {
 			must(c.t, err)
 		}
 	}
+	c.settle()
+}
+
+// settle writes all queue entries. A checkpoint in the background would spend the reserve while the disk is being
+// filled, and the other program would take that space.
+func (c *crammed) settle() {
+	must(c.t, c.Dispatch(c.t.Context()))
 	must(c.t, c.Checkpoint(c.t.Context()))
 }
 
@@ -65,7 +72,7 @@ func (c *crammed) cram() {
 	for range 2 { // a refusal and a checkpoint can free some
 		disktest.Fill(c.t, c.disk)
 		c.wantNoSpace(c.produce())
-		must(c.t, c.Checkpoint(c.t.Context()))
+		c.settle()
 	}
 }
 
