@@ -66,7 +66,6 @@ func (t *Tables) AcceptAges() bool { return t.ages.mayLack.Swap(false) }
 
 // loadAges returns the copy, or nil if it is missing or corrupt. The caller holds saving.
 func (t *Tables) loadAges() (*progress.Configs[progress.Topic], error) {
-	_ = os.MkdirAll(filepath.Dir(t.agesCopy().Path), 0o755) // a save meets the error again
 	var text string
 	err := t.agesCopy().Read(&text)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, message.ErrCorrupt) {
@@ -143,6 +142,9 @@ func (t *Tables) areAgesSaved() bool {
 
 // saveAgesLocked writes the two files. The caller holds saving, and must not save the table after an error.
 func (t *Tables) saveAgesLocked() error {
+	if err := os.MkdirAll(filepath.Dir(t.lackMarkPath()), 0o755); err != nil {
+		return err
+	}
 	mayLack := t.ages.mayLack.Load() // before the snapshot, which has the ages once that is false
 	if mayLack {
 		if err := t.markLack(); err != nil {
