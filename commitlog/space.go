@@ -147,7 +147,7 @@ func (a *Appender) provideWithLocked(access reserve.Access, d demand) error {
 		err = space.SpendOnAppend(access, func() error { return a.reserveFreedLocked(d) })
 	}
 	if err == nil {
-		space.SecureEntries(access)
+		space.SecureEntriesWith(access)
 	}
 	return err
 }

@@ -93,9 +93,9 @@ func (r *Reserve) SpendOnAppend(access Access, operation func() error) error {
 	return r.spend(operation, keptInodes, piece, sources...)
 }
 
-// SecureEntries is [Reserve.Secure] for an append that [Reserve.Admits]: its queue entries get their space from the
+// SecureEntriesWith is [Reserve.Secure] for an append that [Reserve.Admits]: its queue entries get their space from the
 // same files as its records. If that is not enough, the append goes on, because it serves to free space.
-func (r *Reserve) SecureEntries(access Access) {
+func (r *Reserve) SecureEntriesWith(access Access) {
 	if r.queues.path != "" && r.queues.lacks() > 0 {
 		_ = r.spend(r.queues.fill, keptInodes, minPiece, r.sourcesOf(access)...)
 	}
