@@ -177,7 +177,12 @@ func contents(t *testing.T, v varied, role getmessage.Role) map[string]string {
 		}
 		found, err := s.FindByKey(ctx, warmlog.KeyQuery{Topic: topic, Key: "key", Max: 1000})
 		must(t, err)
-		all[topic] = fmt.Sprintf("next %d, %d keys, messages %v", next, len(found.Offsets), offsets)
+		// An index that was not rebuilt still has the key of a corrupt record.
+		keys := slices.DeleteFunc(found.Offsets, func(pos int64) bool {
+			record, _, err := s.Record(pos, nil)
+			return err != nil || record.Check() != nil
+		})
+		all[topic] = fmt.Sprintf("next %d, %d keys, messages %v", next, len(keys), offsets)
 	}
 	must(t, s.Close())
 	return all
