@@ -74,7 +74,7 @@ var plantedBugs = []plantedBug{
 				return 0
 			}`,
 	}},
-	{name: "never spend the reserve", seed: 222, needsDisk: true, edit: planted.Edit{
+	{name: "never spend the reserve", seed: 915, needsDisk: true, edit: planted.Edit{
 		File: "internal/files/reserve/reserve.go",
 		Old:  "sources ...source) error {\n",
 		New: `sources ...source) error {

@@ -28,7 +28,7 @@ var (
 )
 
 // fixedSeeds are the runs without flags. They include those of plantedBugs, and have three digits each.
-var fixedSeeds = []uint64{106, 111, 114, 121, 156, 164, 222, 336, 496}
+var fixedSeeds = []uint64{106, 111, 114, 121, 156, 164, 222, 336, 496, 915}
 
 // maxFailures is the number of failed runs that ends a series.
 const maxFailures = 10
