@@ -271,7 +271,10 @@ func (s *Store) startWriting(ctx context.Context) error {
 
 // openAppender opens the log for appends at its end, and passes the appender to the parts.
 func (s *Store) openAppender() error {
-	newest := max(s.dispatch.LastTime(), s.recovered.HiddenTime, s.checkpoints.Last().PhysicTime)
+	newest, checkpointed := max(s.dispatch.LastTime(), s.recovered.HiddenTime), s.checkpoints.Last().PhysicTime
+	if hasFallenSince := newest > 0 && checkpointed > newest+commitlog.MaxTimeLead; !hasFallenSince {
+		newest = max(newest, checkpointed)
+	}
 	o := commitlog.AppendOptions{
 		Flushed: s.options.Durability == Flushed, RecordCRC: s.options.RecordCRC,
 		Synced: s.observers.synced, Failed: s.logFailed, Durable: s.state.SetSynced,

@@ -156,3 +156,23 @@ func TestWindowAdmitsKeysThatEndedWhileTheClockWasBehind(t *testing.T) {
 	pass(time.Hour + time.Minute)
 	hasWindow(t, s, time.Minute, true)
 }
+
+// The checkpoint has a time from the future. The next fall must count from the last record instead.
+func TestFallAfterAKillBeginsAtTheLastRecord(t *testing.T) {
+	t.Parallel()
+	o, pass := agingOptions(0, map[string]time.Duration{"filler": time.Hour})
+	o.PauseRetention = true
+	s := storetest.Create(t, t.TempDir(), o)
+	pass(day)
+	addKeyed(t, s, "orders", 0, 5)
+	must(t, s.Dispatch(t.Context()))
+	must(t, s.Checkpoint(t.Context()))
+	pass(-day)
+	addKeyed(t, s, "orders", 5, 5)
+	s = storetest.Create(t, storetest.CopyRunning(t, s.Dir()), o)
+	addAtWrongTime(t, s, pass, -day, 100)
+	must(t, s.Trim(t.Context(), "filler", 0, 90)) // no right time precedes the rest in its segment
+	s.ResumeRetention()
+	retain(t, s)
+	hasBounds(t, s, "filler", 0, 90, 100)
+}
