@@ -230,7 +230,23 @@ func TestConditionsEndWithFreeSpace(t *testing.T) {
 // refused above the limit and accepted again below it.
 func TestDiskLevelsDuringSlowDeletion(t *testing.T) {
 	// Flushed has no writable mapping. A page fault on the frozen disk would block the garbage collector, and so the test.
-	d := newSplitDisks(t, warmlog.Flushed, warmlog.Retention{MaxBytes: 2 << 20, RefuseAbove: 90})
+	newDisks := func(t *testing.T) *splitDisks {
+		return newSplitDisks(t, warmlog.Flushed, warmlog.Retention{MaxBytes: 2 << 20, RefuseAbove: 90})
+	}
+	t.Run("at the evidence", func(t *testing.T) {
+		checkLevelsDuringDeletion(t, newDisks(t), func() bool { return isWaitingIn("WriteExpiry") })
+	})
+	t.Run("at the segment", func(t *testing.T) {
+		d := newDisks(t)
+		evidence := layout.Store(d.s.Dir()).Expired()
+		must(t, os.Remove(evidence))
+		must(t, os.Symlink(filepath.Join(t.TempDir(), "expired"), evidence)) // on a disk that is not frozen
+		checkLevelsDuringDeletion(t, d, func() bool { return inCall(t, unix.SYS_UNLINKAT) })
+	})
+}
+
+func checkLevelsDuringDeletion(t *testing.T, d *splitDisks, isBlocked func() bool) {
+	t.Helper()
 	ctx := context.Background()
 	for ; d.next < 9; d.next++ {
 		_, err := d.s.Append(ctx, storetest.Message("orders", 0, d.next, 500_000))
@@ -255,7 +271,7 @@ func TestDiskLevelsDuringSlowDeletion(t *testing.T) {
 		}
 		gone <- all
 	}()
-	storetest.Await(t, "a blocked deletion", func() bool { return inCall(t, unix.SYS_UNLINKAT) })
+	storetest.Await(t, "a blocked deletion", isBlocked)
 	fillTo(t, d.queues, 95)
 	condition := func() string { return d.names(d.queues) }
 	waitfor.Equal(t, "the condition of the queue disk", warmlog.DiskFull, condition)

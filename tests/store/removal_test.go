@@ -99,9 +99,11 @@ func TestNothingExpiresWhileAgesAreInDoubt(t *testing.T) {
 			retain(t, s)
 			retain(t, s)
 			hasBounds(t, s, "orders", 0, 0, 200)
-			if err := s.Health(); err == nil || !strings.Contains(err.Error(), "the table is torn") {
-				t.Errorf("health: %v", err)
+			if all := s.Stats().Conditions; len(all) != 1 || all[0].Name != warmlog.AgesUnknown ||
+				!strings.Contains(fmt.Sprint(all[0]), "the table is torn") {
+				t.Errorf("conditions: %v", all)
 			}
+			must(t, s.Health()) // it is a warning
 			limits := s.Retention()
 			limits.MaxBytes = 2 * trimSegment
 			must(t, s.SetRetention(limits))
@@ -111,7 +113,9 @@ func TestNothingExpiresWhileAgesAreInDoubt(t *testing.T) {
 			parts.Of(s).Retention.DoubtAges(nil)
 			retain(t, s)
 			hasBounds(t, s, "orders", 0, 200, 200)
-			must(t, s.Health())
+			if all := s.Stats().Conditions; len(all) > 0 {
+				t.Errorf("conditions after the doubt: %v", all)
+			}
 		})
 }
 
