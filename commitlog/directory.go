@@ -285,7 +285,7 @@ func (l *Log) Refresh() error {
 			next = append(next[:i], l.newSegment(f)) // later segments are added again, unless they were truncated
 		case ok && f.size > next[i].Size:
 			next[i] = l.newSegment(f)
-		case len(next) == 0, i == len(next) && f.base == next[i-1].Base+size && next[i-1].Size == size:
+		case len(next) == 0, i == len(next) && f.base == next[i-1].Base+size:
 			next = append(next, l.newSegment(f))
 		}
 	}

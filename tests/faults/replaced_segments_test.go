@@ -118,6 +118,11 @@ func TestReplacedSegment(t *testing.T) {
 						t.Fatalf("the message at %d: %v", r.Offset, o.err)
 					}
 				}
+				// The store looks at its files for this call. A short segment is not the end of the log.
+				last := s.All[len(s.All)-1]
+				if _, end, err := store.QueueBounds(t.Context(), last.Topic, last.QueueID); end != last.QueueOffset+1 {
+					t.Errorf("the queue ends at %d, want %d: %v", end, last.QueueOffset+1, err)
+				}
 			})
 		}
 	}
