@@ -3,6 +3,7 @@ package faults_test
 import (
 	"context"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -153,7 +154,15 @@ func TestOneCorruptQueueFile(t *testing.T) {
 					}
 					corrupt(t, path(victim), path(other))
 					var store *warmlog.Store
-					opening := storetest.Cost(t, func() { store = storetest.Open(t, s.Dir(), warmlog.Options{CheckBytes: checked}) })
+					openLimit := storetest.Usage{Bytes: math.MaxInt64, Calls: math.MaxInt64}
+					// Open completes a queue if the checked part of the log has messages that do not continue its
+					// files.
+					if checked > 0 && victim.topic == "old" {
+						openLimit.Bytes = logBytes / 8
+					}
+					opening := costWithin(t, openLimit, func() {
+						store = storetest.Open(t, s.Dir(), warmlog.Options{CheckBytes: checked})
+					})
 					defer store.Close()
 					others := storetest.Cost(t, func() {
 						for id := int32(10); id < 15; id++ {
@@ -169,9 +178,7 @@ func TestOneCorruptQueueFile(t *testing.T) {
 					s.checkQueue(t, store, other)
 					again := storetest.Cost(t, func() { s.checkQueue(t, store, victim) })
 					t.Logf("log %d: opening read %d, ten other queues %d, the corrupt one %d, then %d", logBytes, opening.Bytes, others.Bytes, repair.Bytes, again.Bytes)
-					// Open completes a queue if the checked part of the log has messages that do not continue its
-					// files.
-					if checked > 0 && opening.Bytes > logBytes/8 && victim.topic == "old" {
+					if opening.Bytes > openLimit.Bytes {
 						t.Errorf("Open read %d bytes of a log of %d to check %d", opening.Bytes, logBytes, checked)
 					}
 					if others.Bytes > logBytes/4 {
