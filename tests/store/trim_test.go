@@ -558,6 +558,7 @@ func TestConcurrentTrimsLoseNoMessageSilently(t *testing.T) {
 		})
 	}
 	all.Wait()
+	retain(t, s) // a follower of the log would report a segment that is deleted under it
 	shows(t, s, "orders", total-9, total+1)
 	must(t, s.Health())
 }
