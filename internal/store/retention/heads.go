@@ -11,13 +11,12 @@ import (
 	"github.com/warmlog/warmlog/internal/store/view"
 )
 
-// heads are the oldest messages that the queues show. With them, a check of 100,000 queues reads only those that have
-// changed (TestRepeatedChecksOfManyQueuesReadNothing).
-type heads map[view.Queue]head
+// heads are the oldest messages that the queues show, by the generation of each queue. With them, a check of 100,000
+// queues reads only those that have changed (TestRepeatedChecksOfManyQueuesReadNothing).
+type heads map[*generation.Generation]head
 
 // head is the first message of a queue.
 type head struct {
-	generation    *generation.Generation
 	off           int64
 	physical, end int64 // of its record
 	time          int64 // its store time, or the time of its place once the store time has not been enough
@@ -25,20 +24,28 @@ type head struct {
 
 // forgetEnded drops the heads of deleted and truncated queues.
 func (all heads) forgetEnded() {
-	maps.DeleteFunc(all, func(_ view.Queue, h head) bool { return h.generation.Ended() })
+	maps.DeleteFunc(all, func(g *generation.Generation, _ head) bool { return g.Ended() })
+}
+
+// keep remembers a head. The generation is nil for a queue that was just being added.
+func (all heads) keep(g *generation.Generation, h head) {
+	if g != nil {
+		all[g] = h
+	}
 }
 
 // read returns the head of a queue, which has the offset low. present is the generation of that offset.
 func (all heads) read(ctx context.Context, q view.Queue, present *generation.Generation, low int64) (head, error) {
-	if known := all[q]; known.generation == present && known.off == low {
+	if known, ok := all[present]; ok && known.off == low {
 		return known, nil
 	}
 	v, err := q.Reader().Read(ctx, low)
 	if err != nil {
 		return head{}, err
 	}
-	all[q] = head{present, low, v.PhysicalOffset(), record.End(v), v.StoreTimestamp()}
-	return all[q], nil
+	h := head{low, v.PhysicalOffset(), record.End(v), v.StoreTimestamp()}
+	all.keep(present, h)
+	return h, nil
 }
 
 // showsBelow reports whether readers get a message of a queue that lies below a physical offset.
@@ -105,7 +112,7 @@ func (s expirySearch) headStays(ctx context.Context, present *generation.Generat
 		return false, nil
 	}
 	h.time = s.clock.TimeAt(h.end)
-	s.heads[s.queue] = h
+	s.heads.keep(present, h)
 	return true, nil
 }
 
