@@ -162,12 +162,12 @@ func withState(change func(*layout.StateFile, varied) error) harm {
 
 func killed(t *testing.T, v varied) { must(t, layout.CreateAbort(v.Abort())) }
 
-// contents opens a store, and returns what its readers see and where its queues continue.
-func contents(t *testing.T, v varied, role getmessage.Role) map[string]string {
+// contents opens a store, and returns what its readers see, where its queues continue, and where its log is written to.
+func contents(t *testing.T, v varied, role getmessage.Role) (all map[string]string, written int64) {
 	ctx := t.Context()
 	s := storetest.Create(t, string(v.Store), variedOptions(role))
 	begin, end := s.Bounds()
-	all := map[string]string{"log": fmt.Sprint(begin, end, s.Replica().Ends().Written)}
+	all, written = map[string]string{"log": fmt.Sprint(begin, end)}, s.Replica().Ends().Written
 	all["tombstones"] = fmt.Sprint(s.Deletions())
 	for _, topic := range append(slices.Collect(maps.Keys(v.places)), "deleted") {
 		offsets, _ := storetest.Messages(t, s, topic, 0)
@@ -185,7 +185,7 @@ func contents(t *testing.T, v varied, role getmessage.Role) map[string]string {
 		all[topic] = fmt.Sprintf("next %d, %d keys, messages %v", next, len(keys), offsets)
 	}
 	must(t, s.Close())
-	return all
+	return all, written
 }
 
 // compareRepairWithOpen harms two copies of a store, and repairs one of them as the tool does. Both must show the same.
@@ -207,7 +207,15 @@ func compareRepairWithOpen(t *testing.T, original varied, h harm, role getmessag
 			t.Errorf("left by the repair: %v", c)
 		}
 	}
-	want, got := contents(t, opened, role), contents(t, repaired, role)
+	// The repair may have listed the corruption before it closed the store. A slave then keeps the hidden records after
+	// it, as one does that has found it while running.
+	list, _ := os.ReadFile(repaired.Corrupt())
+	mayKeepMore := role == getmessage.Slave && len(list) > 0
+	want, wantWritten := contents(t, opened, role)
+	got, written := contents(t, repaired, role)
+	if written < wantWritten || written > wantWritten && !mayKeepMore {
+		t.Errorf("the repaired log is written up to %d, the opened one up to %d", written, wantWritten)
+	}
 	for name := range want {
 		if got[name] != want[name] {
 			t.Errorf("%s:\nrepaired: %s\n  opened: %s", name, got[name], want[name])

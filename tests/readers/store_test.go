@@ -63,11 +63,13 @@ func register(r *reading) {
 	names := map[getmessage.Cause]string{
 		getmessage.Arrived: "arrived", getmessage.Changed: "changed", getmessage.TimedOut: "waits",
 	}
-	for _, offset := range []int64{1, r.places[r.last].QueueOffset + 1} {
+	wait := func(offset int64, atMost time.Duration) {
 		req, woken := request(offset), make(chan getmessage.Cause, 1)
-		r.store.Register(&req, time.Now().Add(10*time.Millisecond), func(w getmessage.Woken) { woken <- w.Cause })
+		r.store.Register(&req, time.Now().Add(atMost), func(w getmessage.Woken) { woken <- w.Cause })
 		r.got = append(r.got, names[waitfor.Receive(r.t, "the waiter", woken)])
 	}
+	wait(1, time.Hour) // each state has an answer, which a read-only store may first have to poll for
+	wait(r.places[r.last].QueueOffset+1, 10*time.Millisecond)
 }
 
 func messages(r *reading)       { r.views(r.store.Messages(r.ctx, topic, 0, 1)) }
