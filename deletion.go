@@ -77,6 +77,9 @@ func (s *Store) deleteQueues(ctx context.Context, what scope) error {
 	var list []Deletion
 	var pos int64
 	err := s.whileOpen(func() (err error) {
+		if s.Role() != getmessage.Master {
+			s.dispatch.CatchUp() // a slave knows only the queues that it has dispatched
+		}
 		choose := func() ([]*consumequeue.Queue, error) { return s.queuesToDelete(what, hasWork) }
 		list, pos, err = s.dispatch.DeleteQueues(choose, s.work.Delete)
 		return err

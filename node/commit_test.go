@@ -116,6 +116,7 @@ func TestResetBeyondTheEndSkipsNoLaterMessage(t *testing.T) {
 	m.fill("old", 10)
 	storetest.Must(t, m.Reset(topic, group, 0, math.MaxInt64))
 	m.fill("new", 2)
+	storetest.Must(t, m.Store().Dispatch(t.Context())) // otherwise the batch may be short
 	if p := m.pull(node.Committed); !slices.Equal(p.offsets, []int64{10, 11}) {
 		t.Errorf("the group gets %+v", p)
 	}
