@@ -8,6 +8,9 @@ func (b *Broker) LockHolder(group, topic string) string { return b.locks.Holder(
 // DisablePeriodicSaves leaves only the saves that follow changes.
 func (o *Options) DisablePeriodicSaves() { o.saveInterval = 24 * time.Hour }
 
+// SaveTables saves the topics and groups, which replaces their estimated sizes by the measured ones.
+func (b *Broker) SaveTables() error { return b.tables.SaveConfigs() }
+
 // HasTablesOf reports whether the broker has all changes of topics and groups that another one has.
 func (b *Broker) HasTablesOf(other *Broker) bool {
 	own := b.tables.Snapshot()

@@ -56,11 +56,14 @@ func (c client) limitFigures(name string) (used, limit, refused int) {
 }
 
 // fillTable adds entries until a limit refuses one, and returns that answer.
-func (c client) fillTable(name string) *remoting.Command {
+func (c client) fillTable(name string, afterEach ...func() error) *remoting.Command {
 	c.t.Helper()
 	for n := range 900 {
 		if a := tableFillers[name](c, n); strings.Contains(a.Remark, "limit reached") {
 			return a
+		}
+		for _, step := range afterEach {
+			must(c.t, step())
 		}
 	}
 	c.t.Fatalf("the table of %s has no limit", name)
@@ -88,7 +91,11 @@ func TestOneConnectionLeavesRoomInEachTable(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b := smallTables(t, broker.Options{})
 			greedy, other := connect(t, b), connect(t, b)
-			remark := greedy.fillTable(name).Remark
+			var afterEach []func() error
+			if name == "groups" { // a late save in the background would otherwise correct all estimates at once
+				afterEach = append(afterEach, b.SaveTables)
+			}
+			remark := greedy.fillTable(name, afterEach...).Remark
 			if !strings.Contains(remark, "table of "+name) || !strings.Contains(remark, "--max-") {
 				t.Errorf("the remark does not name the limit: %s", remark)
 			}
