@@ -346,5 +346,11 @@ func (s *Store) commitAll(ctx context.Context, end int64, r *replicas, d Durabil
 	return r.held(ctx, end)
 }
 
+// awaitHeld is parts.Parts.AwaitHeld.
+func (s *Store) awaitHeld(ctx context.Context, end int64) error {
+	_, err := s.commitAll(ctx, end, s.replicas.Load(), Flushed)
+	return err
+}
+
 // flushes reports whether an append has to be synced.
 func (s *Store) flushes(d Durability) bool { return d == Flushed || s.options.Durability == Flushed }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/store/health"
@@ -16,7 +17,8 @@ import (
 // admission selects the limits that apply to an append.
 type admission struct {
 	class     work.Class
-	submitted bool // by Replica.Submit
+	submitted bool             // by Replica.Submit
+	commit    *message.Message // the record of PutOptions.Commit, or nil
 }
 
 func (a *admission) rule() *work.Rule { return a.class.Origin.Rule() }
@@ -51,7 +53,7 @@ func (s *Store) admit(ctx context.Context, b *appendBatch) error {
 // admitMessage returns an error if the store forbids a valid message.
 func (s *Store) admitMessage(b *appendBatch, m *message.Message) error {
 	// A record in the queue of attachments has no effect unless the journal names it.
-	if m.Topic == JournalTopic && m.QueueID != work.BodyQueue && !b.submitted {
+	if m.Topic == JournalTopic && m.QueueID != work.BodyQueue && !b.submitted && m != b.commit {
 		return fmt.Errorf("%w: topic %s is reserved", ErrInvalid, JournalTopic)
 	}
 	if m.UniqueKey != "" && s.window == nil {
@@ -104,8 +106,8 @@ func (s *Store) admitHeld(b *appendBatch, ms []*message.Message) error {
 // admitRaw returns an error if a slave does not take some records of its master now.
 //
 // With a journal or trims, Retention.RefuseAbove applies only while retention can free the disk. The master finishes
-// accepted work, trims, and deletes topics and groups above that limit, and only those records can release the oldest
-// segment.
+// accepted work, commits, trims, and deletes topics and groups above that limit, and only those records can release
+// the oldest segment.
 func (s *Store) admitRaw(records []byte) error {
 	if err := s.health.Backlog().AwaitRoom(context.Background()); err != nil { // Close ends the wait
 		return err
@@ -114,7 +116,9 @@ func (s *Store) admitRaw(records []byte) error {
 	if err == nil || s.health.Failure() != nil {
 		return err
 	}
-	hasJournal := s.queues.Get(JournalTopic, 0) != nil || s.queues.Get(JournalTopic, work.SettingsQueue) != nil
+	hasJournal := slices.ContainsFunc([]int32{0, work.SettingsQueue, work.OffsetQueue}, func(id int32) bool {
+		return s.queues.Get(JournalTopic, id) != nil
+	})
 	if !hasJournal && !s.trims.IsUsed() && !trim.IsAmong(records) {
 		return err
 	}

@@ -52,9 +52,11 @@ type scope struct {
 	isTopic bool
 }
 
-// includes never includes the trim records, whose deletion would bring back the messages of other topics.
+// includes never includes the records of trims and commits, whose deletion would bring back the messages of other
+// topics.
 func (w scope) includes(topic string, id int32) bool {
-	return topic == w.topic && (w.isTopic || id == w.id) && (topic != JournalTopic || id != work.TrimQueue)
+	isKept := topic == JournalTopic && (id == work.TrimQueue || id == work.OffsetQueue)
+	return topic == w.topic && (w.isTopic || id == w.id) && !isKept
 }
 
 // String describes the scope in errors.
@@ -180,7 +182,7 @@ const halfTopic = trim.HalfTopic
 // waitingQueues returns the queues in which messages wait for other queues, and those of the journal.
 func (s *Store) waitingQueues() []*consumequeue.Queue {
 	journal := slices.DeleteFunc(s.queuesOf(JournalTopic), func(q *consumequeue.Queue) bool {
-		return q.ID() == work.SettingsQueue || q.ID() == work.TrimQueue
+		return q.ID() == work.SettingsQueue || q.ID() == work.TrimQueue || q.ID() == work.OffsetQueue
 	})
 	return slices.Concat(journal, s.queuesOf(message.ScheduleTopic), s.queuesOf(halfTopic))
 }

@@ -60,6 +60,10 @@ var (
 	// [*ConflictError].
 	ErrConflict = generation.ErrUnexpected
 
+	// ErrMoved: a consumer group is not at the offset that a commit expects. Nothing was written. The error is a
+	// [*MovedError].
+	ErrMoved = errors.New("the group was moved")
+
 	// ErrFailed: a write or sync failed. The store accepts no messages until it is reopened; reads continue.
 	// The message of an append that returns it may be in the log.
 	ErrFailed = commitlog.ErrFailed

@@ -61,6 +61,9 @@ func (s *Store) answer(
 	if s.closed.Load() {
 		return nil, ErrClosed
 	}
+	if s.groups != nil && req.Group != "" && !generation.IsOwnRead(req) {
+		s.groups.Reading(req.Topic, req.Group, req.QueueID, req.Offset)
+	}
 	read, err := s.get(ctx, req, b)
 	if err != nil {
 		return nil, s.explained(err)

@@ -68,6 +68,7 @@ func OpenContext(ctx context.Context, dir string, o Options) (*Store, error) {
 func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 	s := &Store{options: o, paths: layout.Store(dir), cache: mapfile.NewCache(mapfile.DefaultLimit())}
 	s.readOnly = o.ReadOnly
+	s.groups = parts.SetupOf(&o).Groups
 	s.options.Retention.TopicMaxAge = maps.Clone(o.Retention.TopicMaxAge)
 	s.notes.logger = o.Logger
 	s.index = keyindex.New(s.paths.Index(), s.dropBehind)
@@ -124,7 +125,7 @@ func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 		Reader: s.reader, Queues: s.view, Lead: s.lead,
 		FormerEnd: s.recovered.FormerEnd, SyncHadFailed: s.recovered.State.SyncFailed,
 		Disk: mapfile.DiskOf(s.cache), Files: s.cache, WriteRaw: s.appendRaw, Losses: s.findLosses,
-		FindDuplicate: s.findDuplicate,
+		FindDuplicate: s.findDuplicate, AwaitHeld: s.awaitHeld,
 	})
 	s.startLoops()
 	return s, nil

@@ -20,6 +20,14 @@ type PutOptions struct {
 	// The end counts every message in the log, also one that readers do not see yet. So of several appends that expect
 	// the same end, at most one is stored, even if it fails while it waits for the disk or the slaves.
 	ExpectedEnd *int64
+	// Commit, unless it is nil, makes the messages the results of a consumer. The batch also moves its group, so a crash
+	// or a fail-over keeps both or neither. If the group is not at Commit.From any more, nothing is written, and the
+	// error is a [*MovedError]. So of several consumers that have read the same messages, only one stores its results.
+	// There may be no results. Only the store of a node has groups: any other returns [ErrInvalid].
+	//
+	// After an error the commit may have taken effect, but never without its results. Call Put again, or go on reading at
+	// the offset of the group. Results may exceed Retention.RefuseAbove, because they let their input go.
+	Commit *Commit
 }
 
 // ConflictError is the error of an append whose queue does not end at PutOptions.ExpectedEnd. Nothing was written. It
@@ -54,8 +62,8 @@ func (e *ConflictError) Unwrap() error { return ErrConflict }
 //     the wait has failed: ctx has ended, or too few replicas have confirmed them. No read or search finds them yet.
 //
 // To retry safely, give each message a UniqueKey, or set ExpectedEnd: see docs/exactly-once.md. After all other errors,
-// such as [ErrInvalid], [ErrConflict], [ErrNoSpace], [ErrBusy], [ErrRole] and [ErrClosed], this call has written
-// nothing, and no offset is used up.
+// such as [ErrInvalid], [ErrConflict], [ErrMoved], [ErrNoSpace], [ErrBusy], [ErrRole] and [ErrClosed], this call has
+// written nothing, and no offset is used up.
 func (s *Store) Put(ctx context.Context, o PutOptions, ms ...*message.Message) ([]Appended, error) {
 	b := batches.Get().(*appendBatch)
 	defer b.giveBack()
@@ -65,11 +73,19 @@ func (s *Store) Put(ctx context.Context, o PutOptions, ms ...*message.Message) (
 		}
 		b.expected = &generation.Expectation{End: *o.ExpectedEnd}
 	}
+	if o.Commit != nil {
+		return s.putWithCommit(ctx, b, o, ms)
+	}
 	if err := s.submit(ctx, b, o.Durability, nil, ms...); err != nil || len(ms) == 0 {
 		return nil, err
 	}
-	all := make([]Appended, len(ms))
-	held, err := s.commitAll(ctx, b.end, b.replicas, o.Durability)
+	return s.awaitPlaces(ctx, b, o.Durability, len(ms))
+}
+
+// awaitPlaces waits for a written batch, and returns the places of its first messages.
+func (s *Store) awaitPlaces(ctx context.Context, b *appendBatch, d Durability, messages int) ([]Appended, error) {
+	all := make([]Appended, messages)
+	held, err := s.commitAll(ctx, b.end, b.replicas, d)
 	for i := range all {
 		all[i] = b.result(i)
 		all[i].Replicas = held

@@ -202,7 +202,7 @@ func (s *Store) openRetention() error {
 		Paths: s.paths, Log: s.log, Appender: s.appender, Dispatcher: s.dispatch, Checkpoints: s.checkpoints,
 		Health: s.health, Work: s.work, Reserve: s.reserve, Host: retentionHost{s}, Logger: o.Logger,
 		Queues: s.view, Trims: s.trims, Timeline: s.timeline, Records: s.bulkRecords(), Trimmer: retentionHost{s},
-		Paused: o.PauseRetention, FixedSegmentSize: o.SegmentSize != 0,
+		Progress: s.groups, Paused: o.PauseRetention, FixedSegmentSize: o.SegmentSize != 0,
 		Expiring: retentionEvent(o.Events.Expiring), Expired: retentionEvent(o.Events.Expired), Closing: s.run.Done(),
 	}, retention.Limits(o.Retention))
 	return err

@@ -86,7 +86,8 @@ type Store struct {
 	dispatch   *dispatch.Dispatcher
 	recovered  recovery.Result
 	notes      notes
-	writers    writerWatch // of a read-only store
+	writers    writerWatch  // of a read-only store
+	groups     parts.Groups // nil unless the store belongs to a node
 
 	// These are nil in a read-only store.
 	lock        *layout.Lock

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/trim"
@@ -18,6 +19,8 @@ import (
 // Trim returns once the change is on disk, and as many replicas have it as an append needs. It works above
 // Retention.RefuseAbove. The disk space comes back by whole segments: the next check of [Retention], or [Store.Retain],
 // deletes the oldest segment when no queue has a message in it any more. That needs no limit.
+//
+// In the store of a node, the earlier commits in the queue become as durable as the trim.
 //
 // On a full disk, the store has space for the trims that free it: one that takes a queue out of the oldest segment, and
 // one that empties a queue. After a few hundred others it returns [ErrNoSpace], with the offset that would succeed. A
@@ -68,6 +71,11 @@ func (s *Store) trim(ctx context.Context, topic string, id int32, below int64) e
 	if !ok {
 		return err
 	}
+	if s.groups != nil {
+		if err := s.groups.BeforeTrim(ctx, []consumequeue.Named{point.Queue()}); err != nil {
+			return err
+		}
+	}
 	written, err := s.appendPoints(ctx, work.Class{}, term, wantedTrim{point, below})
 	if errors.Is(err, ErrNoSpace) {
 		return s.adviseTrim(ctx, point, first, below, err)
@@ -81,7 +89,7 @@ func (s *Store) trim(ctx context.Context, topic string, id int32, below int64) e
 // awaitTrim waits until the log of a term is on disk, replicated and dispatched up to a physical offset.
 func (s *Store) awaitTrim(ctx context.Context, term, end int64) error {
 	r := s.Replica()
-	if _, err := s.commitAll(ctx, end, s.replicas.Load(), Flushed); err != nil {
+	if err := s.awaitHeld(ctx, end); err != nil {
 		return err
 	}
 	if err := r.Await(ctx, func() bool { return s.log.Max() >= end || r.Term() != term }); err != nil {

@@ -31,6 +31,14 @@ type ConsumeOptions struct {
 	// thousands of queues, leave Durable off, and call FlushOffsets as often as you need.
 	Durable bool
 
+	// Results, unless it is nil, makes the loop exactly once. handle adds its results there. The loop appends them and
+	// commits their input in one atomic batch, so no crash or fail-over stores a result twice, or commits without it.
+	// handle can still get a batch again, but the results of only one call are stored. See warmlog.PutOptions.Commit.
+	//
+	// The results of a batch must fit into a segment. The loop waits while slaves are missing or the disk is full. With
+	// Durable it waits for the disk, too, which only matters to effects outside of the log.
+	Results *Results
+
 	// Skip is called before the loop passes messages that it cannot deliver. If it returns nil, the loop goes on after
 	// them. Otherwise Consume returns its error. If Skip is nil, Consume returns the [*GapError].
 	Skip func(*GapError) error

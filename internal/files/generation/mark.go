@@ -47,15 +47,25 @@ func (m *Mark) Answer(next int64) {
 }
 
 // RequestMark is the mark of a request. It has no exported name that the request would inherit.
-type RequestMark struct{ last Mark }
+type RequestMark struct {
+	last      Mark
+	isOwnRead bool
+}
 
-func (m *RequestMark) ownMark() *Mark { return &m.last }
+func (m *RequestMark) ownMark() *RequestMark { return m }
 
 // Request is a *getmessage.Request.
-type Request interface{ ownMark() *Mark }
+type Request interface{ ownMark() *RequestMark }
 
 // MarkOf returns the mark of a request.
-func MarkOf(r Request) *Mark { return r.ownMark() }
+func MarkOf(r Request) *Mark { return &r.ownMark().last }
+
+// SetOwnRead marks a request that a node or a work queue makes for a group. They move their consumers themselves, so the
+// store does not report the read to the table of offsets.
+func SetOwnRead(r Request) { r.ownMark().isOwnRead = true }
+
+// IsOwnRead reports whether [SetOwnRead] was called for a request.
+func IsOwnRead(r Request) bool { return r.ownMark().isOwnRead }
 
 // Marks are the marks of the pulls with one batch. They serve a caller that makes a new request for each pull.
 type Marks struct {

@@ -46,6 +46,8 @@ type Parts struct {
 	// FindDuplicate returns nil unless deduplication is on, and the unique key of a valid message is taken. It is for
 	// callers of warmlog.Replica.Submit, which looks for no duplicates itself.
 	FindDuplicate func(*message.Message) *Duplicate
+	// AwaitHeld waits until the log is on disk up to a physical offset, and enough replicas have it.
+	AwaitHeld func(ctx context.Context, end int64) error
 	// ReplicasRefusal returns why replication admits no append now, or nil.
 	ReplicasRefusal func() error
 	// ReplaceTombstones gives queues of a slave other tombstones, or none with position 0, and builds them again from

@@ -6,6 +6,8 @@ type Setup struct {
 	ClientMark string
 	// Repairing is recovery.Settings.Repairing.
 	Repairing bool
+	// Groups is nil unless the store belongs to a node.
+	Groups Groups
 }
 
 // SetupAccess is embedded in the options of a store. It adds no exported name to them.

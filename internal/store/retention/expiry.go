@@ -161,6 +161,9 @@ func (r *run) appendPoints(
 	ctx context.Context, term int64, points []trim.Point,
 ) (wait func(context.Context) error, err error) {
 	o := &r.options
+	if err := r.saveBeforeTrim(ctx, points); err != nil {
+		return nil, err
+	}
 	if err := r.updateAges(); err != nil {
 		return nil, err
 	}

@@ -77,6 +77,7 @@ type Options struct {
 	Timeline    *age.Timeline
 	Records     segments.Reader
 	Trimmer     Trimmer
+	Progress    Progress // may be nil
 	Host        Host
 	Logger      *slog.Logger
 

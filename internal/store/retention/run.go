@@ -320,6 +320,9 @@ func (r *run) deleteSegment(ctx context.Context, f *findings, p plan) (*Expired,
 			return nil, err
 		}
 	}
+	if err := r.saveBeforeExpiry(ctx, p); err != nil {
+		return nil, err
+	}
 	r.warnUnread(&e)
 	if err := r.notify(o.Expiring, e); err != nil {
 		return nil, err

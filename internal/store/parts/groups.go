@@ -1,0 +1,42 @@
+package parts
+
+import (
+	"context"
+
+	"github.com/warmlog/warmlog/internal/store/retention"
+	"github.com/warmlog/warmlog/message"
+)
+
+// Groups is the owner of the offsets of consumer groups, which only the store of a node has. The store calls it without
+// a lock of its own, except for that of a run of retention.
+type Groups interface {
+	retention.Progress
+
+	// Reading is called before a group reads a queue from an offset on, unless the node itself reads for it.
+	Reading(topic, group string, queue int32, offset int64)
+	// Commit carries out a commit of warmlog.Store.Put.
+	Commit(ctx context.Context, c Commit, batch Batch) error
+}
+
+// MaxGroupBytes limits the name of a consumer group.
+const MaxGroupBytes = 255
+
+// Commit is a valid warmlog.Commit.
+type Commit struct {
+	Topic, Group string
+	Queue        int32
+	From, To     int64
+	// Verify reports whether the consumer is known to have the message that the queue has before To. It fails with
+	// warmlog.ErrMoved if the consumer has another one.
+	Verify func() (isProven bool, err error)
+}
+
+// Batch is the append that carries a commit.
+type Batch struct {
+	HasMessages bool // besides the record of the commit
+	IsFlushed   bool
+	// Write appends the messages and a record, all or none. It returns the physical offset after the record.
+	Write func(record *message.Message) (end int64, err error)
+	// Wait waits until they have their durability, and enough replicas have them.
+	Wait func() error
+}

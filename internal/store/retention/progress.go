@@ -1,0 +1,47 @@
+package retention
+
+import (
+	"context"
+
+	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/store/trim"
+)
+
+// A commit is in memory at first, and a removal is durable at once. If a crash lost the commit and kept the removal,
+// the group would report the loss of messages that it has consumed. So each removal first makes the progress as durable
+// as itself.
+
+// Progress is the owner of the offsets of consumer groups.
+type Progress interface {
+	// BeforeTrim makes the present offsets in some queues as durable as a trim record that is appended next.
+	BeforeTrim(ctx context.Context, queues []consumequeue.Named) error
+	// BeforeExpiry makes all present offsets durable at this node, without the records of the oldest segment.
+	BeforeExpiry(ctx context.Context) error
+	// AreGroupsKnown reports whether this is a master that has the groups of all nodes.
+	AreGroupsKnown() bool
+}
+
+// saveBeforeTrim calls Progress.BeforeTrim, outside of Host.WhileOpen.
+func (m *Manager) saveBeforeTrim(ctx context.Context, points []trim.Point) error {
+	if m.options.Progress == nil {
+		return nil
+	}
+	queues := make([]consumequeue.Named, len(points))
+	for i, p := range points {
+		queues[i] = p.Queue()
+	}
+	return m.options.Progress.BeforeTrim(ctx, queues)
+}
+
+// saveBeforeExpiry calls Progress.BeforeExpiry, outside of Host.WhileOpen. A failure keeps the segment, unless a limit
+// of size or disk forces it out, or its space is what the offsets lack.
+func (m *Manager) saveBeforeExpiry(ctx context.Context, p plan) error {
+	if m.options.Progress == nil {
+		return nil
+	}
+	if err := m.options.Progress.BeforeExpiry(ctx); !p.forced && !fsutil.NoSpace(err) {
+		return err
+	}
+	return ctx.Err()
+}

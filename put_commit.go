@@ -1,0 +1,120 @@
+package warmlog
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/record"
+	"github.com/warmlog/warmlog/internal/store/work"
+	"github.com/warmlog/warmlog/message"
+)
+
+// Commit moves a consumer group past the messages that it has processed, in one atomic batch with the results: see
+// PutOptions.Commit.
+type Commit struct {
+	// Topic and QueueID name the queue that the group has read.
+	Topic   string
+	QueueID int32
+	Group   string
+	// From is the offset that the consumer has read from. The group must still be there, or have no offset in the queue.
+	From int64
+	// To is the offset after the last processed message, which is usually the NextOffset of the pull.
+	To int64
+	// Last identifies the message before To: Position{}.After(&record). It is optional, but set it if a consumer can
+	// outlive the node that it has read from. Other messages may have the same offsets after a fail-over, and without
+	// Last the node only notices that until a consumer of the group has pulled again.
+	Last Position
+}
+
+// MovedError is the error of a commit that has had no effect, because its group is not where the consumer has left it.
+// Another consumer has committed, or a reset, a fail-over or a deletion has moved the group. Read again from Offset on.
+// It is an [ErrMoved].
+type MovedError struct {
+	Topic   string `json:"topic"`
+	QueueID int32  `json:"queueId"`
+	Group   string `json:"group"`
+	Offset  int64  `json:"offset"` // at which the group continues
+}
+
+func (e *MovedError) Error() string {
+	const format = "commit of group %q in %q/%d: the group was moved, and must read again from offset %d"
+	return fmt.Sprintf(format, e.Group, e.Topic, e.QueueID, e.Offset)
+}
+
+// Unwrap returns [ErrMoved].
+func (e *MovedError) Unwrap() error { return ErrMoved }
+
+func (c *Commit) check() error {
+	var fault string
+	switch {
+	case !consumequeue.Valid([]byte(c.Topic), c.QueueID):
+		fault = fmt.Sprintf("Topic and Commit.QueueID name no queue: %.300q/%d", c.Topic, c.QueueID)
+	case c.Group == "" || len(c.Group) > parts.MaxGroupBytes:
+		fault = fmt.Sprintf("Group %.300q must have 1 to %d bytes", c.Group, parts.MaxGroupBytes)
+	case c.From < 0:
+		fault = fmt.Sprintf("From is %d, must not be negative", c.From)
+	case c.To <= c.From:
+		fault = fmt.Sprintf("To is %d, must be above From, which is %d", c.To, c.From)
+	case c.Last != (Position{}) && c.Last.next != c.To:
+		fault = fmt.Sprintf("Last is before offset %d, but To is %d", c.Last.next, c.To)
+	default:
+		return nil
+	}
+	return fmt.Errorf("%w: Commit.%s", ErrInvalid, fault)
+}
+
+// putWithCommit is the rest of Put for a batch with a commit. The record of the commit is the last one of the batch.
+func (s *Store) putWithCommit(
+	ctx context.Context, b *appendBatch, o PutOptions, ms []*message.Message,
+) (placed []Appended, err error) {
+	c := o.Commit
+	if err := c.check(); err != nil {
+		return nil, err
+	}
+	if s.groups == nil {
+		return nil, fmt.Errorf("%w: Commit needs consumer groups, which only the store of a node has", ErrInvalid)
+	}
+	b.class.Origin = work.Progress // like a forwarded message: the input may have to go before the disk has space
+	if len(ms) == 0 {
+		b.class.Origin = work.Repeatable
+	}
+	commit := parts.Commit{
+		Topic: c.Topic, Group: c.Group, Queue: c.QueueID, From: c.From, To: c.To,
+		Verify: func() (bool, error) { return s.verifyLast(ctx, c) },
+	}
+	err = s.groups.Commit(ctx, commit, parts.Batch{
+		HasMessages: len(ms) > 0,
+		IsFlushed:   s.flushes(o.Durability),
+		Write: func(record *message.Message) (int64, error) {
+			b.commit = record
+			err := s.submit(ctx, b, o.Durability, nil, append(slices.Clip(ms), record)...)
+			return b.end, err
+		},
+		Wait: func() (err error) {
+			placed, err = s.awaitPlaces(ctx, b, o.Durability, len(ms))
+			return err
+		},
+	})
+	return placed, err
+}
+
+// verifyLast implements parts.Commit.Verify. A message that has expired or is corrupt proves nothing.
+func (s *Store) verifyLast(ctx context.Context, c *Commit) (isProven bool, err error) {
+	q, exists := s.view.Find(c.Topic, c.QueueID)
+	if c.Last.isBare() || !exists {
+		return false, nil
+	}
+	v, err := q.Reader().Read(ctx, c.To-1)
+	switch {
+	case record.IsAbsent(err):
+		return false, nil
+	case err != nil:
+		return false, s.explained(err)
+	case anchorOf(v).anchor != c.Last.anchors[0]:
+		return false, ErrMoved
+	}
+	return true, nil
+}
