@@ -127,8 +127,8 @@ type Stats struct {
 
 	Segments int
 	// KeptBy is a topic that keeps the oldest segment, and so the whole log, as of the last check of retention. It is
-	// [JournalTopic] for waiting work. It is empty unless the store uses [Store.Trim] or Retention.TopicMaxAge, and has
-	// a full segment. A read-only store does not know it.
+	// [JournalTopic] for waiting work. It is empty unless the store uses [Store.Trim], Retention.TopicMaxAge or
+	// Retention.TrimConsumed, and has a full segment. A read-only store does not know it.
 	KeptBy string
 	Queues int // with a directory or a message
 	// OpenFiles is the number of segments and queue files that are mapped.

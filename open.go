@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"math"
 	"os"
 	"path/filepath"
@@ -69,7 +68,7 @@ func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 	s := &Store{options: o, paths: layout.Store(dir), cache: mapfile.NewCache(mapfile.DefaultLimit())}
 	s.readOnly = o.ReadOnly
 	s.groups = parts.SetupOf(&o).Groups
-	s.options.Retention.TopicMaxAge = maps.Clone(o.Retention.TopicMaxAge)
+	s.options.Retention = o.Retention.clone()
 	s.notes.logger = o.Logger
 	s.index = keyindex.New(s.paths.Index(), s.dropBehind)
 	if err := s.refuse(); err != nil {

@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"iter"
-	"maps"
 	"math"
 	"os"
 	"time"
@@ -20,8 +19,8 @@ import (
 // Retention selects the messages to delete. All topics share one log, which is deleted by whole segments, the oldest
 // first. Queue and index files follow the log. The zero value sets no limit and refuses no message.
 //
-// Once a store has used [Store.Trim] or TopicMaxAge, it also deletes the oldest segment when no queue has a message in
-// it any more.
+// Once a store has used [Store.Trim], TopicMaxAge or TrimConsumed, it also deletes the oldest segment when no queue has
+// a message in it any more.
 type Retention struct {
 	// MaxAge deletes a segment once its last record is older, by Options.Clock. 0: no limit. Single records
 	// with an implausible store time are ignored.
@@ -76,8 +75,8 @@ type Retention struct {
 	// A group of one queue counts for all queues of the topic: where it is not returned, it has read nothing. Return
 	// math.MaxInt64 for a queue that the group will never read.
 	Readers func(topic string, queueID int32) iter.Seq2[string, int64]
-	// Interval is the time between checks of MaxAge and MaxBytes. 0: 10 s. File systems are measured every
-	// second or more often.
+	// Interval is the time between checks of the ages, MaxBytes and TrimConsumed. 0: 10 s. File systems are measured
+	// every second or more often.
 	Interval time.Duration
 	// TopicMaxAge replaces MaxAge for the topics that it names, by a shorter or a longer one. An entry of 0 keeps its
 	// topic for ever. The store copies the map.
@@ -90,6 +89,21 @@ type Retention struct {
 	// expire, but free no space. Stats.KeptBy names that topic. MaxBytes and DeleteAbove delete it nevertheless. Each
 	// node deletes segments by its own limits, so give slaves the same map.
 	TopicMaxAge map[string]time.Duration
+	// TrimConsumed names the topics whose messages go once all groups have consumed them. At each check, the master
+	// trims each of their queues up to its slowest group: see [Store.Trim]. The other limits still apply. The store
+	// copies the slice.
+	//
+	// The groups are those of Readers, those with offsets at a node, and those of package group, which keep their oldest
+	// unacknowledged message. All of them count, also if they have the same name. A group of one queue counts for all
+	// queues of the topic. A queue that no group reads keeps its messages. A later group begins at the first message
+	// that is left, so let all groups begin before the first check: see Options.PauseRetention.
+	//
+	// In doubt nothing is trimmed. That holds for a queue in which a group is beyond the end, and for all queues while
+	// the store may have work queues and no scheduler is open.
+	//
+	// A crash never moves a group of a node or of package group back below such a trim. For the same guarantee, let
+	// Readers return only offsets that you have saved.
+	TrimConsumed []string
 }
 
 // RocketMQRetention returns the defaults of a RocketMQ broker: 72 hours, deletion at any age above 85 % of
@@ -105,9 +119,10 @@ func (s *Store) Retention() Retention {
 	if !s.readOnly {
 		r = Retention(s.retention.Limits())
 	}
-	r.TopicMaxAge = maps.Clone(r.TopicMaxAge)
-	return r
+	return r.clone()
 }
+
+func (r Retention) clone() Retention { return Retention(retention.Limits(r).Clone()) }
 
 // SetRetention replaces Options.Retention until the store is closed. A nil Readers keeps the present one. Once it has
 // returned, the former limits delete nothing. The new ones are applied in the background, or by [Store.Retain].

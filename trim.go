@@ -20,7 +20,8 @@ import (
 // Retention.RefuseAbove. The disk space comes back by whole segments: the next check of [Retention], or [Store.Retain],
 // deletes the oldest segment when no queue has a message in it any more. That needs no limit.
 //
-// In the store of a node, the earlier commits in the queue become as durable as the trim.
+// In the store of a node, the earlier commits in the queue become as durable as the trim. To remove what all groups
+// have consumed, use Retention.TrimConsumed instead.
 //
 // On a full disk, the store has space for the trims that free it: one that takes a queue out of the oldest segment, and
 // one that empties a queue. After a few hundred others it returns [ErrNoSpace], with the offset that would succeed. A
@@ -107,7 +108,23 @@ func (s *Store) awaitTrim(ctx context.Context, term, end int64) error {
 // Term implements [retention.Trimmer].
 func (h retentionHost) Term() int64 { return h.s.Replica().Term() }
 
-// AppendPoints implements [retention.Trimmer]. A fail-over that loses the records only delays the expiry, so they
+// HasFullSlave implements [retention.Trimmer].
+func (h retentionHost) HasFullSlave() bool { return h.IsMaster() && h.s.hasFullSlave() }
+
+// OriginOf implements [retention.Trimmer].
+func (h retentionHost) OriginOf(ctx context.Context, term int64, p trim.Point, below int64) (work.Origin, bool) {
+	w := &h.s.writtenTrims
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.forgetLocked(term, h.s.dispatch.Offset())
+	earlier, _ := h.s.lastPointLocked(ctx, p.Queue()) // AppendPoints returns the error
+	if p.Physical <= earlier {
+		return work.Partial, false
+	}
+	return h.s.originOfTrim(ctx, wantedTrim{p, below}, earlier), true
+}
+
+// AppendPoints implements [retention.Trimmer]. A fail-over that loses the records only delays the removal, so they
 // need no replica.
 func (h retentionHost) AppendPoints(
 	ctx context.Context, term int64, points []trim.Point,

@@ -23,6 +23,22 @@ type writtenTrims struct {
 	last   submitted // the last record
 }
 
+// forgetLocked drops the points of an earlier term, and those that the table of trims has at a dispatched offset.
+func (w *writtenTrims) forgetLocked(term, dispatched int64) {
+	if w.term != term {
+		w.term, w.last = term, submitted{}
+	}
+	if w.last.end <= dispatched {
+		w.points = map[consumequeue.Named]int64{}
+	}
+}
+
+// lastPointLocked returns the highest trim point of a queue in the log, or 0. The caller holds writtenTrims.mu.
+func (s *Store) lastPointLocked(ctx context.Context, q consumequeue.Named) (int64, error) {
+	applied, err := s.trims.Below(ctx, q.Topic, q.ID)
+	return max(applied, s.writtenTrims.points[q]), err
+}
+
 // wantedTrim is a trim point with the offset at which its queue then begins, or 0 if the caller does not know that.
 type wantedTrim struct {
 	trim.Point
@@ -38,20 +54,14 @@ func (s *Store) appendPoints(ctx context.Context, class work.Class, term int64, 
 	w := &s.writtenTrims
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.term != term {
-		w.term, w.last = term, submitted{}
-	}
-	if w.last.end <= s.dispatch.Offset() { // the table of trims has them all
-		w.points = map[consumequeue.Named]int64{}
-	}
+	w.forgetLocked(term, s.dispatch.Offset())
 	var points []trim.Point
 	class.Origin = work.Releasing
 	for _, p := range all {
-		applied, err := s.trims.Below(ctx, p.Topic, p.QueueID)
+		earlier, err := s.lastPointLocked(ctx, p.Queue())
 		if err != nil {
 			return submitted{}, err
 		}
-		earlier := max(applied, w.points[p.Queue()])
 		if p.Physical <= earlier {
 			continue
 		}
@@ -64,7 +74,7 @@ func (s *Store) appendPoints(ctx context.Context, class work.Class, term int64, 
 		}
 	}
 	frees := class.Origin != work.Partial
-	if frees && errors.Is(s.replicasRefusal(), parts.ErrFullSlave) {
+	if frees && s.hasFullSlave() {
 		class.ReplicasOptional = true // the slave cannot return before it has this record
 	}
 	for _, m := range trim.Messages(points, s.SegmentSize()) {
@@ -82,6 +92,9 @@ func (s *Store) appendPoints(ctx context.Context, class work.Class, term int64, 
 	}
 	return w.last, nil
 }
+
+// hasFullSlave reports whether the replicas refuse appends because the disk of a slave is full.
+func (s *Store) hasFullSlave() bool { return errors.Is(s.replicasRefusal(), parts.ErrFullSlave) }
 
 // originOfTrim returns the origin of a trim point. earlier is the last point of its queue, which readers may not see
 // yet, or 0.

@@ -2,6 +2,8 @@ package bench
 
 import (
 	"fmt"
+	"iter"
+	"maps"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -63,6 +65,29 @@ func BenchmarkTopicAges(b *testing.B) {
 	check(b, retain())
 	measureIdle(b, "idle", 20, func() {}, retain)
 	measureIdle(b, "expiry", 1, func() { passed.Add(int64(2 * time.Hour)) }, retain)
+	b.ReportMetric(0, "ns/op")
+}
+
+// BenchmarkTrimConsumed measures a check of 100,000 queues whose group has not moved, and one that trims them all.
+func BenchmarkTrimConsumed(b *testing.B) {
+	var offset atomic.Int64
+	s := storetest.Create(b, b.TempDir(), warmlog.Options{NoIndex: true, Retention: warmlog.Retention{
+		TrimConsumed: []string{"devices"}, Interval: time.Hour,
+		Readers: func(string, int32) iter.Seq2[string, int64] {
+			return maps.All(map[string]int64{"billing": offset.Load()})
+		},
+	}})
+	for range 2 {
+		storetest.AddQueues(b, s, "devices", scaled(100_000))
+	}
+	check(b, s.Checkpoint(b.Context()))
+	retain := func() error {
+		_, err := s.Retain(b.Context())
+		return err
+	}
+	measureIdle(b, "trim", 1, func() { offset.Store(1) }, retain)
+	check(b, retain())
+	measureIdle(b, "idle", 20, func() {}, retain)
 	b.ReportMetric(0, "ns/op")
 }
 

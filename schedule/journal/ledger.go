@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 )
@@ -57,6 +58,10 @@ func (l ledgerJournal) SaveProgress() {
 	l.j.state.saveAtClose()
 }
 
+func (l ledgerJournal) SaveQueues(ctx context.Context, queues map[consumequeue.Named]bool) {
+	_ = l.j.Do(ctx, func(s *State) error { return s.saveQueues(ctx, queues) }) // Positions shows what is left
+}
+
 // Positions returns the oldest unacknowledged offsets. A slave replays the journal for them.
 func (l ledgerJournal) Positions(ctx context.Context) (all []work.Position, err error) {
 	err = l.j.Do(ctx, func(s *State) error {
@@ -104,6 +109,7 @@ func (s *State) oldestOf(k Key) work.Position {
 	if oldest, ok := s.tables[k].LowestID(); ok {
 		p.Offset = min(p.Offset, oldest)
 	}
+	p.Unsaved = p.Offset - s.unsaved.oldestLogged(k, p.Offset)
 	return p
 }
 

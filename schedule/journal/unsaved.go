@@ -51,6 +51,22 @@ func (u *unsaved) logged(k Key, id int64) (r loggedRow, isChanged bool) {
 	return r, isChanged
 }
 
+// oldestLogged returns an offset below which the log has all acknowledgements of a group in a queue. k is the key of
+// one of its tables, and oldest the same offset in memory.
+func (u *unsaved) oldestLogged(k Key, oldest int64) int64 {
+	if cursor, hasMoved := u.logged(k.as(Cursors), 0); hasMoved {
+		oldest = min(oldest, cursor.Value) // 0 if the log has no cursor
+	}
+	if leases := u.tables[k.as(Leases)]; leases != nil {
+		for id, lease := range leases.rows {
+			if lease.exists {
+				oldest = min(oldest, id)
+			}
+		}
+	}
+	return oldest
+}
+
 // isLogged reports whether a table exists, and the log has the cursor of its queue.
 func (s *State) isLogged(k Key) bool {
 	cursor, isChanged := s.unsaved.logged(k.as(Cursors), 0)

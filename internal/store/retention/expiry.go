@@ -170,7 +170,7 @@ func (r *run) appendPoints(
 	err = o.Host.WhileOpen(func() (err error) {
 		r.doubtMu.Lock()
 		defer r.doubtMu.Unlock()
-		if r.doubt != nil || r.applied != r.limits.Load() || term != o.Trimmer.Term() {
+		if r.doubt != nil || r.isOutdated(term) {
 			return nil
 		}
 		wait, err = o.Trimmer.AppendPoints(ctx, term, points)
@@ -181,6 +181,12 @@ func (r *run) appendPoints(
 		return err
 	})
 	return wait, err
+}
+
+// isOutdated reports whether the limits or the role have changed since points were found. It is called within
+// Host.WhileOpen.
+func (r *run) isOutdated(term int64) bool {
+	return r.applied != r.limits.Load() || term != r.options.Trimmer.Term()
 }
 
 // awaitPoints dispatches appended trim records, if the slaves keep up.

@@ -41,7 +41,7 @@ type findings struct {
 	exceedsBytes bool
 	lastRoll     roll
 	hasReplicas  bool
-	// usesTrims is set if the store has trimmed a queue, or has a topic with an age of its own.
+	// usesTrims is set if the store has trimmed a queue, or has a limit that trims.
 	usesTrims bool
 
 	// The holders are inspected when the plan asks for them.

@@ -16,8 +16,10 @@ import (
 // because it has no live record, and stay beyond it, because a topic lives longer. A topic with a live record in the
 // oldest segment is its keeper. A store that uses neither trims nor such ages runs nothing in this file.
 
-// usesTrims reports whether the store has trimmed a queue, or has a topic with an age of its own.
-func (r *run) usesTrims() bool { return len(r.applied.TopicMaxAge) > 0 || r.options.Trims.IsUsed() }
+// usesTrims reports whether the store has trimmed a queue, or has a limit that trims.
+func (r *run) usesTrims() bool {
+	return len(r.applied.TopicMaxAge) > 0 || len(r.applied.TrimConsumed) > 0 || r.options.Trims.IsUsed()
+}
 
 // KeptBy returns a topic with live records in the oldest segment at the last run, or "".
 func (m *Manager) KeptBy() string {

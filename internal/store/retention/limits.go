@@ -18,15 +18,22 @@ const DefaultInterval = 10 * time.Second
 
 // Limits select the segments to delete. warmlog.Retention has the same fields, and documents them.
 type Limits struct {
-	MaxAge      time.Duration
-	MaxBytes    int64
-	WarnAbove   int
-	DeleteAbove int
-	RefuseAbove int
-	KeepUnread  bool
-	Readers     func(topic string, queueID int32) iter.Seq2[string, int64]
-	Interval    time.Duration
-	TopicMaxAge map[string]time.Duration
+	MaxAge       time.Duration
+	MaxBytes     int64
+	WarnAbove    int
+	DeleteAbove  int
+	RefuseAbove  int
+	KeepUnread   bool
+	Readers      func(topic string, queueID int32) iter.Seq2[string, int64]
+	Interval     time.Duration
+	TopicMaxAge  map[string]time.Duration
+	TrimConsumed []string
+}
+
+// Clone returns limits that share no map or slice with these.
+func (l Limits) Clone() Limits {
+	l.TopicMaxAge, l.TrimConsumed = maps.Clone(l.TopicMaxAge), slices.Clone(l.TrimConsumed)
+	return l
 }
 
 // Validate returns an error for each invalid field.
@@ -52,7 +59,23 @@ func (l Limits) Validate() []error {
 			faults = append(faults, fmt.Errorf("Options.Retention.TopicMaxAge[%.300q] %s", topic, fault))
 		}
 	}
+	for i, topic := range l.TrimConsumed {
+		if fault := checkConsumedTopic(topic); fault != "" {
+			faults = append(faults, fmt.Errorf("Options.Retention.TrimConsumed[%d] %.300q %s", i, topic, fault))
+		}
+	}
 	return faults
+}
+
+// checkConsumedTopic returns what is wrong with an entry of TrimConsumed, or "".
+func checkConsumedTopic(topic string) string {
+	switch {
+	case !consumequeue.Valid([]byte(topic), 0):
+		return "is not the name of a topic"
+	case trim.IsSystemTopic(topic):
+		return "is a topic of waiting work, which cannot be trimmed"
+	}
+	return ""
 }
 
 // checkTopicAge returns what is wrong with an entry of TopicMaxAge, or "".
@@ -79,7 +102,7 @@ func (l Limits) ages() age.Ages {
 
 // DeletesAnything reports whether a segment or a message can exceed a limit.
 func (l Limits) DeletesAnything() bool {
-	return l.ages().Shortest > 0 || l.MaxBytes > 0 || l.DeleteAbove > 0
+	return l.ages().Shortest > 0 || l.MaxBytes > 0 || l.DeleteAbove > 0 || len(l.TrimConsumed) > 0
 }
 
 // Sizes of segments in bytes.

@@ -1,15 +1,17 @@
-// Package retention removes what exceeds the limits of a store: the oldest segments, and the messages of topics with an
-// age of their own. Queue and index files follow the log.
+// Package retention removes what exceeds the limits of a store: the oldest segments, the messages of topics with an age
+// of their own, and those that all groups have consumed. Queue and index files follow the log.
 //
 // For each segment it inspects the store (findings.go, keeper.go), decides in a pure function (plan.go), and acts
-// (run.go). expiry.go removes messages before their segment. Package age tells how old a place in the log is.
+// (run.go). expiry.go and consumed.go remove messages before their segment. Package age tells how old a place in the
+// log is.
 //
 // Invariants:
 //
 //   - Only the oldest segment is deleted, and only if it lies below the last checkpoint and below the keep point of the
 //     journal. No file changes after Close has returned.
 //   - Each removal reports the messages that groups lose unread.
-//   - While clock, ages or queues are in doubt, no removal depends on them. MaxBytes and DeleteAbove still apply.
+//   - While clock, ages, queues or groups are in doubt, no removal depends on them. MaxBytes and DeleteAbove still
+//     apply.
 //
 // Crash: the next Open reads the log from the last checkpoint, so it never needs a deleted segment. The journal's
 // copies are on disk before their originals are deleted. Queue and index files that a crash leaves behind are deleted
@@ -21,7 +23,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"maps"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -60,6 +61,11 @@ type Trimmer interface {
 	Term() int64
 	// AppendPoints appends trim records in a term. wait returns once they are visible, or the slaves lag.
 	AppendPoints(ctx context.Context, term int64, points []trim.Point) (wait func(context.Context) error, err error)
+	// OriginOf returns the origin of a point that makes its queue begin at an offset. isNew is false if a record of the
+	// term covers it, which readers may not see yet.
+	OriginOf(ctx context.Context, term int64, p trim.Point, below int64) (origin work.Origin, isNew bool)
+	// HasFullSlave reports whether a master refuses appends until a trim frees the disk of a slave.
+	HasFullSlave() bool
 }
 
 // Options configure a manager.
@@ -108,6 +114,11 @@ type Manager struct {
 	slowestSlave     atomic.Pointer[func() int64]
 	keptBy           atomic.Pointer[string]
 
+	// firstReaders is Limits.Readers of New, to which a node has added its groups. They still count for
+	// Limits.TrimConsumed once SetLimits has replaced the function.
+	firstReaders    readersFunc
+	hasOtherReaders atomic.Bool
+
 	repairs atomic.Bool // set if records were repaired since the last run
 
 	// doubtMu is held during a removal by age, within Host.WhileOpen. It guards doubt: see DoubtAges.
@@ -125,6 +136,8 @@ type Manager struct {
 	lastLive   int64 // physical offset of the record that scanForKeeper has found last
 	pointsEnd  int64 // physical offset after the last trim record of a run
 	unwritten  unwritten
+	// awaitsScheduler is set while Limits.TrimConsumed has no effect for lack of a scheduler.
+	awaitsScheduler bool
 }
 
 // New returns a manager with valid limits. Like SetLimits, it fits the segment size to them.
@@ -133,8 +146,8 @@ func New(o Options, limits Limits) (*Manager, error) {
 	if err := m.fitSegments(limits); err != nil {
 		return nil, err
 	}
-	limits.TopicMaxAge = maps.Clone(limits.TopicMaxAge)
-	m.limits.Store(&limits)
+	m.firstReaders = limits.Readers
+	m.limits.Store(new(limits.Clone()))
 	m.paused.Store(o.Paused)
 	return m, nil
 }
@@ -180,7 +193,7 @@ func (m *Manager) areAgesKnown() bool {
 // Renew makes the next run read again what it remembers of records, because some were repaired.
 func (m *Manager) Renew() { m.repairs.Store(true) }
 
-// Limits returns the limits that apply. The caller must not change their map.
+// Limits returns the limits that apply. The caller must not change their map and slice.
 func (m *Manager) Limits() Limits { return *m.limits.Load() }
 
 // DiskLimits returns the limits that concern file systems.
@@ -194,16 +207,20 @@ func (m *Manager) DiskLimits() health.DiskLimits {
 // SetLimits replaces the limits, and wakes RetentionLoop. A nil Readers keeps the present one. The caller blocks
 // appends and Host.WhileOpen, so that the former limits delete nothing afterwards.
 func (m *Manager) SetLimits(limits Limits) error {
-	if limits.Readers == nil {
+	hasReaders := limits.Readers != nil
+	if !hasReaders {
 		limits.Readers = m.Limits().Readers
 	}
-	limits.TopicMaxAge = maps.Clone(limits.TopicMaxAge)
+	limits = limits.Clone()
 	limits.Interval = cmp.Or(limits.Interval, DefaultInterval)
 	if err := errors.Join(limits.Validate()...); err != nil {
 		return err
 	}
 	if err := m.fitSegments(limits); err != nil {
 		return err
+	}
+	if hasReaders {
+		m.hasOtherReaders.Store(true)
 	}
 	m.limits.Store(&limits)
 	if m.options.Work != nil {

@@ -115,7 +115,7 @@ func (r *run) inspectGroups(ctx context.Context) (positions []work.Position, kno
 func mergeReaders(queues []view.Queue, limits Limits, journal []work.Position) []reader {
 	named, unnamed := topicOffsets{}, topicOffsets{}
 	for _, q := range queues {
-		for group, next := range limits.readers(q) {
+		for group, next := range groupsOf(limits.Readers, q.Topic(), q.ID()) {
 			named.set(work.Position{Group: group, Topic: q.Topic(), QueueID: q.ID(), Offset: next})
 		}
 	}
@@ -135,10 +135,13 @@ func mergeReaders(queues []view.Queue, limits Limits, journal []work.Position) [
 	return all
 }
 
-// readers calls Readers. Both the function and its result may be nil.
-func (l Limits) readers(q view.Queue) iter.Seq2[string, int64] {
-	if l.Readers != nil {
-		if groups := l.Readers(q.Topic(), q.ID()); groups != nil {
+// readersFunc is the type of Limits.Readers.
+type readersFunc = func(topic string, queueID int32) iter.Seq2[string, int64]
+
+// groupsOf calls a function of readers. Both the function and its result may be nil.
+func groupsOf(readers readersFunc, topic string, id int32) iter.Seq2[string, int64] {
+	if readers != nil {
+		if groups := readers(topic, id); groups != nil {
 			return groups
 		}
 	}

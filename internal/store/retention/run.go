@@ -55,9 +55,7 @@ func (m *Manager) Run(ctx context.Context) ([]Expired, error) {
 		return nil, err
 	}
 	defer r.saveTimeline()
-	if len(r.applied.TopicMaxAge) > 0 {
-		r.queuesErr = r.expireQueues(ctx, r.ownAge)
-	}
+	r.queuesErr = r.trimQueues(ctx)
 	r.isShortOfSpace = errors.Is(r.queuesErr, commitlog.ErrNoSpace) || r.options.Health.RefusesForSpace()
 	all, err := r.deleteSegments(ctx, nil)
 	if err == nil && r.isShortOfSpace && r.usesTrims() {
@@ -73,6 +71,15 @@ func (m *Manager) Run(ctx context.Context) ([]Expired, error) {
 		err = r.finish(ctx)
 	}
 	return all, cmp.Or(err, r.finishTrims(ctx, len(all) > 0), ctx.Err())
+}
+
+// trimQueues applies the limits of single topics.
+func (r *run) trimQueues(ctx context.Context) error {
+	err := r.trimConsumed(ctx)
+	if len(r.applied.TopicMaxAge) > 0 {
+		err = errors.Join(err, r.expireQueues(ctx, r.ownAge))
+	}
+	return err
 }
 
 // deleteSegments deletes the oldest segments until one stays, and appends them to a list.
@@ -165,7 +172,7 @@ func (r *run) finishTrims(ctx context.Context, hasFreed bool) error {
 		return r.queuesErr
 	}
 	if hasFreed && errors.Is(r.queuesErr, commitlog.ErrNoSpace) {
-		r.queuesErr = r.expireQueues(ctx, r.ownAge)
+		r.queuesErr = r.trimQueues(ctx)
 	}
 	if r.kept != nil && r.kept.isOutlived() { // the other topics cannot wait for their segment
 		r.queuesErr = cmp.Or(r.expireQueues(ctx, r.storeAge), r.queuesErr)

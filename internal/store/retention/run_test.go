@@ -17,6 +17,7 @@ import (
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/retention"
 	"github.com/warmlog/warmlog/internal/store/trim"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/internal/testing/enginetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
@@ -44,6 +45,12 @@ func (h *host) JournalKeepPoint(context.Context) (int64, bool, error) {
 }
 
 func (h *host) Term() int64 { return 1 }
+
+func (h *host) HasFullSlave() bool { return false }
+
+func (h *host) OriginOf(context.Context, int64, trim.Point, int64) (work.Origin, bool) {
+	return work.Partial, true
+}
 
 func (h *host) AppendPoints(_ context.Context, _ int64, points []trim.Point) (func(context.Context) error, error) {
 	if h.isFull() {

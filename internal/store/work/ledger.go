@@ -81,6 +81,8 @@ type Journal interface {
 	Delete(writeTombstones func() error) error
 	// SaveProgress writes the progress that is in memory only, if the headroom has the space.
 	SaveProgress()
+	// SaveQueues is SaveProgress for some queues, whose trims will then free space.
+	SaveQueues(ctx context.Context, queues map[consumequeue.Named]bool)
 }
 
 // Position is an offset of a group in a queue.
@@ -89,6 +91,8 @@ type Position struct {
 	Topic   string
 	QueueID int32
 	Offset  int64
+	// Unsaved is the number of messages by which a crash would move Offset back, because the log lacks progress.
+	Unsaved int64
 }
 
 // Ledger counts the unfinished work of a store. Its methods may be called concurrently.
