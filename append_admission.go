@@ -19,6 +19,7 @@ type admission struct {
 	class     work.Class
 	submitted bool             // by Replica.Submit
 	commit    *message.Message // the record of PutOptions.Commit, or nil
+	term      int64            // in which that commit was checked
 }
 
 func (a *admission) rule() *work.Rule { return a.class.Origin.Rule() }
@@ -40,6 +41,9 @@ func (s *Store) admit(ctx context.Context, b *appendBatch) error {
 	}
 	if s.Role() != getmessage.Master {
 		return parts.Of(s).RefuseAsSlave(fmt.Errorf("%w: the store is a slave", ErrRole))
+	}
+	if b.commit != nil && b.term != s.Replica().Term() {
+		return fmt.Errorf("%w: the role has changed", ErrRole)
 	}
 	if err := s.health.Failure(); err != nil {
 		return err

@@ -77,6 +77,7 @@ func (s *Store) putWithCommit(
 	if s.groups == nil {
 		return nil, fmt.Errorf("%w: Commit needs consumer groups, which only the store of a node has", ErrInvalid)
 	}
+	b.term = s.Replica().Term()    // first: the commit is checked against the log of this term
 	b.class.Origin = work.Progress // like a forwarded message: the input may have to go before the disk has space
 	if len(ms) == 0 {
 		b.class.Origin = work.Repeatable

@@ -53,15 +53,21 @@ func (b *Broker) queryOffset(r *remoting.Request, answer *remoting.Command) erro
 	return nil
 }
 
-// updateOffset handles UPDATE_CONSUMER_OFFSET.
-func (b *Broker) updateOffset(r *remoting.Request, _ *remoting.Command) error {
+// updateOffset handles UPDATE_CONSUMER_OFFSET. A commit that is ignored succeeds with a remark, as in RocketMQ after a
+// reset. Source: ConsumerManageProcessor.
+func (b *Broker) updateOffset(r *remoting.Request, answer *remoting.Command) error {
 	h := protocol.Header{Fields: r.Fields}
 	topic, group := h.String("topic"), h.String("consumerGroup")
 	queue, offset := h.Int32("queueId"), h.Int64("commitOffset")
 	if h.Err != nil {
 		return h.Err
 	}
-	return b.offsets.Commit(topic, group, queue, offset)
+	err := b.offsets.Commit(topic, group, queue, offset)
+	if offsets.IsIgnored(err) {
+		answer.Remark = "ignored: " + err.Error()
+		return nil
+	}
+	return err
 }
 
 // resetOffset handles INVOKE_BROKER_TO_RESET_OFFSET: a group continues at the first message that was stored at a time

@@ -142,15 +142,15 @@ func TestPullThatReplaysItsGroupIsLogged(t *testing.T) {
 	}
 }
 
-func TestFlushOffsetsSyncsTheLogAndSavesTheOffsets(t *testing.T) {
+func TestFlushOffsetsSyncsTheLogWithTheOffsets(t *testing.T) {
 	t.Parallel()
 	m := newMember(t, "a")
 	m.options.SaveInterval = forever
 	m.open().fill("old", 10)
 	m.commit(10)
 	storetest.Must(t, m.FlushOffsets(t.Context()))
-	if saved, ends := m.savedOffset(), m.Store().Replica().Ends(); saved != 10 || ends.Durable != ends.Written {
-		t.Errorf("the file has the offset %d, and the log the ends %+v", saved, ends)
+	if saved, ends := m.durableOffset(), m.Store().Replica().Ends(); saved != 10 || ends.Durable != ends.Written {
+		t.Errorf("a kill leaves the offset %d, and the log the ends %+v", saved, ends)
 	}
 }
 
@@ -168,7 +168,7 @@ func openSynchronousPair(t *testing.T, ackTimeout time.Duration) (master, slave 
 	return master, slave
 }
 
-func TestFlushOffsetsWaitsForTheDiskOfTheOtherNode(t *testing.T) {
+func TestFlushOffsetsWaitsForTheOtherNode(t *testing.T) {
 	t.Parallel()
 	master, slave := openSynchronousPair(t, forever)
 	master.fill("old", 10)
@@ -179,7 +179,7 @@ func TestFlushOffsetsWaitsForTheDiskOfTheOtherNode(t *testing.T) {
 		}
 		at.commit(offset)
 		waitfor.Call(t, "the flush", at.FlushOffsets)
-		if saved := other.savedOffset(); saved != offset {
+		if saved := other.durableOffset(); saved != offset {
 			t.Fatalf("%s has saved the offset %d, want %d", other.self().Name, saved, offset)
 		}
 	}
@@ -192,8 +192,8 @@ func TestFlushOffsetsFailsWithoutTheSlave(t *testing.T) {
 	waitfor.Success(t, "a flush with the slave", flush)
 	slave.close()
 	master.commit(0)
-	if err := flush(); !errors.Is(err, replication.ErrNotHeld) || master.savedOffset() != 0 {
-		t.Errorf("without the slave: %v, and the file has the offset %d", err, master.savedOffset())
+	if err := flush(); !errors.Is(err, replication.ErrNotHeld) || master.durableOffset() != 0 {
+		t.Errorf("without the slave: %v, and a kill leaves the offset %d", err, master.durableOffset())
 	}
 	storetest.Must(t, master.SetAcks(t.Context(), 0))
 	storetest.Must(t, flush())
@@ -217,7 +217,7 @@ func TestFlushOffsetsWaitsForTheInSyncSet(t *testing.T) {
 	master.commit(10)
 	waitfor.Call(t, "the flush", master.FlushOffsets)
 	for _, m := range members {
-		if saved := m.savedOffset(); saved != 10 {
+		if saved := m.durableOffset(); saved != 10 {
 			t.Errorf("%s has saved the offset %d", m.self().Name, saved)
 		}
 	}
@@ -228,6 +228,7 @@ func TestCommitDuringADeletionDoesNotOutlastIt(t *testing.T) {
 	m := newMember(t, "a").open()
 	for range 3 {
 		m.put(0, "old", 10)
+		m.pull(node.Committed)
 		m.commit(5)
 		deleted := make(chan error, 1)
 		go func() { deleted <- m.DeleteTopic(t.Context(), topic) }()

@@ -23,12 +23,11 @@ type ConsumeOptions struct {
 	// including later ones.
 	Queues []int32
 
-	// Durable makes the loop call [Node.FlushOffsets] after each batch, so that a crash repeats at most the last batch.
-	// If appends wait for slaves, that also holds for a fail-over, and the loop waits while slaves are missing.
+	// Durable makes the loop wait after each batch until its commit is durable, so that a crash repeats at most the last
+	// batch. If appends wait for slaves, that also holds for a fail-over, and the loop waits while slaves are missing.
 	// Without Durable, a crash repeats the messages since the last save: see [Options].SaveInterval.
 	//
-	// A flush takes several syncs, and writes the offsets of all groups in all queues. So use large batches. With
-	// thousands of queues, leave Durable off, and call FlushOffsets as often as you need.
+	// Each batch then takes as long as a Flushed append. Loops share their syncs.
 	Durable bool
 
 	// Results, unless it is nil, makes the loop exactly once. handle adds its results there. The loop appends them and
@@ -132,7 +131,7 @@ func (n *Node) Consume(ctx context.Context, o ConsumeOptions, handle func(record
 	remove := parts.Of(n.store).Queues.Watch(o.Topic, watcher)
 	defer remove()
 
-	l := &consumeLoop{node: n, options: o, handle: handle, watcher: watcher, cursors: map[int32]cursor{}}
+	l := &consumeLoop{node: n, options: o, handle: handle, watcher: watcher}
 	defer l.batch.Release()
 	return l.run(ctx)
 }

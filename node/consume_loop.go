@@ -5,8 +5,11 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
+	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/topicwatch"
 	"github.com/warmlog/warmlog/internal/node/offsets"
@@ -23,12 +26,10 @@ type consumeLoop struct {
 	handle  func([]message.View) error
 
 	watcher *topicwatch.Watcher
-	cursors map[int32]cursor
 	batch   getmessage.Batch
 }
 
-// cursor is the last offset that the loop has read from or committed in a queue. The table of offsets does not know the
-// generation to which an offset belongs, so only the cursor shows that the queue was deleted below it.
+// cursor is the offset from which the loop reads a batch, with the generation of the queue that it belongs to.
 type cursor struct {
 	offset     int64
 	generation *generation.Generation
@@ -60,9 +61,6 @@ func (l *consumeLoop) run(ctx context.Context) error {
 // awaitMaster waits until the node is a master that has the offsets of the other nodes, and marks all queues.
 func (l *consumeLoop) awaitMaster(ctx context.Context) error {
 	n := l.node
-	if !n.router.Leads() {
-		clear(l.cursors) // another master moves the group in the meantime
-	}
 	for {
 		err := n.replication.Ready(ctx)
 		if err == nil {
@@ -88,7 +86,7 @@ func (l *consumeLoop) markQueues() {
 func (l *consumeLoop) turn(ctx context.Context, queue int32) error {
 	n, b := l.node, &l.batch
 	p := offsets.Position{Topic: l.options.Topic, Group: l.options.Group, Queue: queue}
-	epoch := n.offsets.Epoch()
+	epochs := n.offsets.Epochs()
 	from, ok, err := l.locate(ctx, p)
 	if err != nil || !ok {
 		return err
@@ -97,28 +95,28 @@ func (l *consumeLoop) turn(ctx context.Context, queue int32) error {
 	if err := l.read(ctx, p, from.offset); err != nil {
 		return err
 	}
-	if from.generation.Ended() || epoch != n.offsets.Epoch() || n.offsets.IsReset(p) {
+	if from.generation.Ended() || epochs != n.offsets.Epochs() || n.offsets.IsReset(p) {
 		l.watcher.Mark(queue) // the group may have been moved during the read
 		return nil
 	}
 	if b.NextOffset <= from.offset { // the store marks the queue when there is more
 		return nil
 	}
+	defer l.options.Results.reset()
 	delivered, err := l.deliver(p, from.offset)
-	if err != nil {
+	if err = cmp.Or(err, n.lifecycle.CheckOpen()); err != nil {
 		return err
 	}
-	b.Release() // a flush can take long
-	if err := l.commit(p, from, b.NextOffset); err != nil {
-		return err
+	if delivered && l.options.Results != nil {
+		err = l.commitResults(ctx, p, from, b.NextOffset)
+	} else if err = l.commit(p, from, b.NextOffset); delivered && err == nil {
+		b.Release() // a flush can take long
+		err = l.flush(ctx, p)
 	}
-	if b.NextOffset < b.MaxOffset {
+	if stored, _ := n.offsets.Offset(p); stored != b.NextOffset || b.NextOffset < b.MaxOffset {
 		l.watcher.Mark(queue)
 	}
-	if delivered && l.options.Durable {
-		return l.flush(ctx)
-	}
-	return nil
+	return err
 }
 
 // locate returns where the group continues in a queue, and makes that its offset. So retention knows of a new group
@@ -132,44 +130,30 @@ func (l *consumeLoop) locate(ctx context.Context, p offsets.Position) (at cursor
 			return at, false, cmp.Or(n.lifecycle.CheckOpen(), err)
 		}
 	}
-	stored, found := n.offsets.Follow(p)
+	stored, found := n.offsets.Offset(p)
 	if !found && visible == 0 {
-		delete(l.cursors, p.Queue)
 		return at, false, nil
 	}
-	last, hasCursor := l.cursors[p.Queue]
-	rewound := last.generation.Rewind(last.offset)
-	switch {
-	case hasCursor && (!found || stored == last.offset):
-		at.offset = rewound
-	case found:
-		at.offset = stored
-	default:
-		at.offset = first
-	}
-	if end, beyond := n.endBelow(p, at.offset); beyond { // a slave has accepted the offset, or the queue was deleted
-		at.offset = end
-		if hasCursor || n.wasDeleted(p) {
-			at.offset = min(rewound, end)
-		}
-	}
-	if !found || at.offset != stored {
-		if err := n.offsets.Commit(p, at.offset); err != nil {
+	if !found {
+		if err := n.offsets.Begin(p, first); err != nil {
 			return at, false, err
 		}
+		stored, _ = n.offsets.Offset(p) // another node may have been first
 	}
-	l.cursors[p.Queue] = at
+	at.offset = n.offsets.Resume(p, stored)
 	return at, visible > 0, nil
 }
 
 // read reads the batch at an offset.
 func (l *consumeLoop) read(ctx context.Context, p offsets.Position, offset int64) error {
 	o := &l.options
-	generation.Forget(&l.batch) // the cursors have the generations
-	return l.node.store.Get(ctx, &getmessage.Request{
+	request := getmessage.Request{
 		Group: p.Group, Topic: p.Topic, QueueID: p.Queue, Offset: offset,
 		MaxMessages: o.MaxMessages, MaxBytes: o.MaxBytes, Filter: o.Filter, Verify: true,
-	}, &l.batch)
+	}
+	generation.SetOwnRead(&request)
+	generation.Forget(&l.batch) // the cursor has the generation
+	return l.node.store.Get(ctx, &request, &l.batch)
 }
 
 // deliver passes the gap and the records of the batch to the caller, and reports whether there was either.
@@ -200,35 +184,52 @@ func (l *consumeLoop) deliver(p offsets.Position, from int64) (delivered bool, e
 	return true, cmp.Or(fault, err)
 }
 
-// commit moves the group past a batch that was processed. If the group was moved out of the batch in the meantime, or
-// its messages were replaced, the queue gets another turn instead.
+// commit moves the group past a batch that was processed, unless the group was moved out of it in the meantime.
 func (l *consumeLoop) commit(p offsets.Position, from cursor, next int64) error {
-	n := l.node
-	if err := n.lifecycle.CheckOpen(); err != nil {
-		return err
-	}
+	table := l.node.offsets
 	next = from.generation.Rewind(next)
-	if stored, found := n.offsets.Offset(p); next > from.offset && (!found || from.offset <= stored && stored < next) {
-		if err := n.offsets.Commit(p, next); err != nil {
-			return err
-		}
-		l.cursors[p.Queue] = cursor{next, from.generation}
+	stored, found := table.Offset(p)
+	if isOutside := found && (stored < from.offset || stored >= next); isOutside || next <= from.offset {
+		return nil
 	}
-	if stored, _ := n.offsets.Offset(p); stored != l.batch.NextOffset {
-		l.watcher.Mark(p.Queue)
+	if err := table.Commit(p, next); !errors.Is(err, warmlog.ErrMoved) {
+		return err
 	}
 	return nil
 }
 
-// flush waits until the commits are durable, or this node is no longer the master.
-func (l *consumeLoop) flush(ctx context.Context) error {
+// flush waits until the commits in a queue are durable, if the options demand that.
+func (l *consumeLoop) flush(ctx context.Context, p offsets.Position) error {
+	if !l.options.Durable {
+		return nil
+	}
+	return l.persist(ctx, func() error { return l.node.offsets.FlushOne(ctx, p) })
+}
+
+// retryInterval is the time between two attempts of a write that waits for slaves or disk space.
+const retryInterval = 50 * time.Millisecond
+
+// transient are the errors of a write that end without a change of the program.
+var transient = []error{
+	replication.ErrNotHeld, replication.ErrTooFew, replication.ErrStarting, replication.ErrLeaseLost,
+	warmlog.ErrRole, warmlog.ErrNoSpace, warmlog.ErrBusy,
+}
+
+// persist repeats a write while its error is transient. It gives up without an error once this node is no longer the
+// master: the next one has the write, or delivers the batch again.
+func (l *consumeLoop) persist(ctx context.Context, write func() error) error {
 	for {
-		err := l.node.FlushOffsets(ctx)
-		if !errors.Is(err, replication.ErrNotHeld) {
-			return err
-		}
-		if !l.node.router.Leads() {
+		err := write()
+		if err == nil {
 			return nil
 		}
+		if ended := cmp.Or(l.node.lifecycle.CheckOpen(), ctx.Err()); ended != nil || !l.node.router.Leads() {
+			return ended
+		}
+		isTransient := slices.ContainsFunc(transient, func(kind error) bool { return errors.Is(err, kind) })
+		if !isTransient || errors.Is(err, warmlog.ErrFailed) {
+			return err
+		}
+		wake.Pause(ctx, retryInterval)
 	}
 }

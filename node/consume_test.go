@@ -264,7 +264,7 @@ func TestConsumeSkipsNothingAfterASlaveHasAcceptedAWrongCommit(t *testing.T) {
 	l.finishes("0: old 0-4")
 	slave.hasOffset(5)
 	slave.commit(100)
-	master.hasOffset(100)
+	slave.hasOffset(5) // the master has answered with its own
 	master.put(0, "new", 2)
 	l.finishes("0: new 5-6")
 }
@@ -346,7 +346,7 @@ func TestConsumeMovesWithTheMaster(t *testing.T) {
 		waitfor.Call(t, "the slave", master.Replication().WaitForSlaves)
 		master.put(0, "new", 2)
 		l.finishes(fmt.Sprintf("0: new %d-%d", 2*round, 2*round+1))
-		waitfor.Equal(t, "the offset that the slave has saved", int64(2*round+2), slave.savedOffset)
+		waitfor.Equal(t, "the offset that the slave has saved", int64(2*round+2), slave.durableOffset)
 	}
 	if len(atA.batches)+len(atB.batches) > 0 {
 		t.Error("a batch was delivered twice")
@@ -389,10 +389,10 @@ func TestDurableConsumeWaitsForItsSlave(t *testing.T) {
 	l.handles("0: old 0-0")
 	slave.close()
 	l.results <- nil
-	waitfor.Equal(t, "the saved offset", 1, master.savedOffset)
+	waitfor.Equal(t, "the saved offset", 1, master.durableOffset)
 	slave.open()
 	l.handles("0: old 1-1")
-	if saved := slave.savedOffset(); saved != 1 {
+	if saved := slave.durableOffset(); saved != 1 {
 		t.Errorf("the slave has saved the offset %d", saved)
 	}
 }

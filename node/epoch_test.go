@@ -55,9 +55,6 @@ func (m *member) loseTo(slave *member, count int) {
 	t := m.t
 	t.Helper()
 	storetest.Must(t, slave.open().Promote(t.Context(), true))
-	for _, acks := range []int{1, 0} { // each begins an epoch: offsets know only its number, which m must not have used
-		storetest.Must(t, slave.Replication().SetAcks(t.Context(), acks))
-	}
 	slave.put(0, "new", count)
 	storetest.Must(t, m.Replication().Follow(t.Context(), replication.At(slave.options.Replication.Listen)))
 	m.follows(slave)

@@ -18,7 +18,7 @@ func (n *Node) DeleteGroup(group string) error {
 	}
 	n.offsets.Current().DeleteGroup(group)
 	n.lifecycle.ShareSoon()
-	if err := n.offsets.Save(); err != nil {
+	if err := n.saveDeletion(); err != nil {
 		return err
 	}
 	if err := workgroups.Delete(context.Background(), n.store, group); err != nil {

@@ -33,6 +33,28 @@ func (m *member) savedOffset() int64 {
 	return -1
 }
 
+// killed returns a node alone with the files that a kill of this one would leave. The node must be idle.
+func (m *member) killed() *member {
+	m.t.Helper()
+	copied := &member{t: m.t, dir: storetest.CopyRunning(m.t, m.dir)}
+	copied.options.Store = m.options.Store
+	storetest.Must(m.t, os.Remove(filepath.Join(copied.dir, "warmlog", "replication")))
+	waitfor.Call(m.t, "the copy", copied.open().Ready)
+	return copied
+}
+
+// durableOffset returns the offset that the group would have after a kill of this node, or -1.
+func (m *member) durableOffset() int64 {
+	m.t.Helper()
+	copied := m.killed()
+	defer copied.close()
+	offset, found, err := copied.Offset(m.t.Context(), topic, group, 0)
+	if storetest.Must(m.t, err); !found {
+		return -1
+	}
+	return offset
+}
+
 func TestNodeAloneNeedsNoOptions(t *testing.T) {
 	t.Parallel()
 	m := &member{t: t, dir: t.TempDir()}

@@ -10,6 +10,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/node/offsets"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -29,9 +30,6 @@ type invalidError string
 func (e invalidError) Error() string { return "invalid request: " + string(e) }
 func (e invalidError) Unwrap() error { return ErrInvalid }
 
-// maxGroupBytes limits the name of a group.
-const maxGroupBytes = 255
-
 // checkQueue returns an error if no store can have a queue.
 func checkQueue(topic string, queue int32) error {
 	if queue < 0 {
@@ -44,8 +42,8 @@ func checkQueue(topic string, queue int32) error {
 }
 
 func checkGroup(group string) error {
-	if group == "" || len(group) > maxGroupBytes {
-		return invalidError(fmt.Sprintf("group %.300q must have 1 to %d bytes", group, maxGroupBytes))
+	if group == "" || len(group) > parts.MaxGroupBytes {
+		return invalidError(fmt.Sprintf("group %.300q must have 1 to %d bytes", group, parts.MaxGroupBytes))
 	}
 	return nil
 }
@@ -67,31 +65,31 @@ func checkPosition(p offsets.Position, offset int64) error {
 // A master refuses an offset beyond the end of the queue with [ErrInvalid], because the group would skip later
 // messages. A slave accepts it: the master may have these messages.
 //
-// A commit is ignored if a reset, a fail-over or a deletion has moved the group, and its consumer has not pulled since.
-// A master that is not ready returns replication.ErrStarting.
+// A commit has no effect if a reset, a fail-over or a deletion has moved the group, and its consumer has not followed:
+// it has not read from the new offset since, with [Node.Pull] or with the Group in a request to the store. A consumer
+// that uses Pull learns that from its next result, and Commit returns nil. Any other gets a *warmlog.MovedError. After
+// a fail-over, the first such commit counts as that of a pull at the former master.
+//
+// A master that is not ready returns replication.ErrStarting. To commit together with the results of a batch, or only
+// if no other consumer has, use [Node.Put] with the option Commit.
 func (n *Node) Commit(topic, group string, queue int32, offset int64) error {
 	position := offsets.Position{Topic: topic, Group: group, Queue: queue}
 	if err := checkPosition(position, offset); err != nil {
 		return err
 	}
-	end, beyond := n.endBelow(position, offset)
-	if !beyond {
-		return n.offsets.Commit(position, offset)
-	}
-	if err := n.lifecycle.CheckOpen(); err != nil || n.isOutdated(position, end) {
-		return err
-	}
-	return invalidError(fmt.Sprintf("offset %d of group %q is beyond the end %d of queue %q/%d",
-		offset, group, end, topic, queue))
+	return n.offsets.Commit(position, offset)
 }
 
 // FlushOffsets waits until the earlier commits at this node are durable, so that a crash or a fail-over does not repeat
-// their messages. It syncs the log first, so that a power cut loses none of these messages either. Concurrent calls
-// share their syncs. Each call writes the offsets of all groups, so call it after many commits, not after each message.
+// their messages. A power cut loses none of these messages either. At a master it appends the changed offsets to the
+// log, and takes as long as a Flushed append. Concurrent calls share their syncs.
 //
-// If appends wait for slaves, FlushOffsets waits until as many other nodes have the commits on disk; with a lease,
-// until the in-sync set has. After Replication.AckTimeout it returns replication.ErrNotHeld, and can be called again.
-// Nodes of releases up to 0.3 do not count. If appends wait for no slave, a fail-over can still repeat messages.
+// It writes the offsets of all groups instead at a slave, on a full disk, while slaves are missing, and with a slave of
+// release 0.4.
+//
+// If appends wait for slaves, FlushOffsets waits until as many other nodes have the commits; with a lease, until the
+// in-sync set has. After Replication.AckTimeout it returns replication.ErrNotHeld, and can be called again. Nodes of
+// releases up to 0.3 do not count. If appends wait for no slave, a fail-over can still repeat messages.
 func (n *Node) FlushOffsets(ctx context.Context) error { return n.lifecycle.FlushOffsets(ctx) }
 
 // Offset returns the offset at which a group continues in a queue. If the group has none, it returns 0 and false.
@@ -118,10 +116,7 @@ func (n *Node) Reset(topic, group string, queue int32, offset int64) error {
 	if err := checkPosition(position, offset); err != nil {
 		return err
 	}
-	if end, beyond := n.endBelow(position, offset); beyond {
-		offset = end
-	}
-	if err := n.offsets.Reset(position, offset); err != nil {
+	if err := n.offsets.Reset(position, n.offsets.WithinQueue(position, offset)); err != nil {
 		return err
 	}
 	n.resets.Changed()
@@ -129,8 +124,7 @@ func (n *Node) Reset(topic, group string, queue int32, offset int64) error {
 }
 
 // DeleteTopic deletes the messages of a topic, and the offsets of its groups, at all nodes. New messages get offsets
-// starting at 0. A loop of [Node.Consume] follows that; stop other consumers of the topic first. A slave returns a
-// [*NotMasterError].
+// starting at 0, and running consumers of those groups are moved there. A slave returns a [*NotMasterError].
 func (n *Node) DeleteTopic(ctx context.Context, topic string) error {
 	if err := checkQueue(topic, 0); err != nil {
 		return err
@@ -138,24 +132,23 @@ func (n *Node) DeleteTopic(ctx context.Context, topic string) error {
 	if !n.router.Leads() {
 		return n.explainRefusal(warmlog.ErrRole, false)
 	}
-	// The offsets go first: after a crash between the steps, the groups repeat messages instead of skipping some.
-	if err := n.deleteOffsets(topic); err != nil {
-		return err
-	}
+	// The tombstones move the groups to 0, so a crash or a failed save after this step skips no message.
 	if err := n.store.DeleteTopic(ctx, topic); err != nil && !errors.Is(err, warmlog.ErrUnknownQueue) {
 		return n.explainRefusal(err, false)
 	}
-	if len(n.offsets.Current().GroupNames(topic)) > 0 { // a running consumer may have committed old messages since
-		return n.deleteOffsets(topic)
+	if err := n.offsets.DeleteTopic(ctx, topic); err != nil {
+		return err
 	}
-	return nil
+	return n.saveDeletion()
 }
 
-// deleteOffsets deletes the offsets of all groups in a topic.
-func (n *Node) deleteOffsets(topic string) error {
-	n.offsets.Current().DeleteTopic(topic)
-	n.lifecycle.ShareSoon()
-	return n.offsets.Save()
+// saveDeletion saves the offsets after some were deleted. A full disk does not fail the deletion, which may free it:
+// [Status] reports the offsets as unsaved until a later save has succeeded.
+func (n *Node) saveDeletion() error {
+	if err := n.offsets.Save(); !errors.Is(err, warmlog.ErrNoSpace) {
+		return err
+	}
+	return nil
 }
 
 // readers is the type of warmlog.Retention.Readers.

@@ -11,6 +11,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/base/wake"
+	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/node/router"
 	"github.com/warmlog/warmlog/routing"
 )
@@ -175,6 +176,9 @@ func (n *Node) startOffset(ctx context.Context, r *PullRequest) (int64, error) {
 	if errors.Is(err, warmlog.ErrUnknownQueue) {
 		return 0, nil
 	}
+	if p := (offsets.Position{Topic: r.Topic, Group: r.Group, Queue: r.QueueID}); first > 0 && n.offsets.IsFormer(p) {
+		err = cmp.Or(err, n.offsets.Begin(p, first)) // or the pull would be moved to 0
+	}
 	return first, err
 }
 
@@ -222,7 +226,7 @@ func (n *Node) answerPull(ctx context.Context, p *router.Pull, b *getmessage.Bat
 	}
 	isFirst := p.ID.Offset == 0 || p.ID.Offset == b.MinOffset && n.router.BeginsFirst()
 	if v.Code == routing.Success && p.Request.Group != "" && isFirst {
-		n.offsets.Begin(p.Position(), p.ID.Offset)
+		_ = n.offsets.Begin(p.Position(), p.ID.Offset) // the first commit reports a full table
 	}
 	if v.Delays {
 		delayRetry(ctx, p)

@@ -238,8 +238,8 @@ func (t *Table) Append(send func(address string) error) error {
 			return nil
 		}
 		tried = append(tried, address)
-		if errors.Is(err, ErrInvalid) || errors.Is(err, warmlog.ErrConflict) { // the node is not at fault
-			break
+		if errors.Is(err, ErrInvalid) || errors.Is(err, warmlog.ErrConflict) || errors.Is(err, warmlog.ErrMoved) {
+			break // the node is not at fault
 		}
 		named, unsent := classifyAppend(err)
 		address = t.chooseMaster(named, tried)

@@ -200,7 +200,7 @@ func (i *Info) tables(paths layout.Store) error {
 }
 
 func (i *Info) groups(paths layout.Store) error {
-	offsets, origin, err := progress.LoadOffsets(filepath.Join(paths.Config(), "consumerOffset.json"))
+	offsets, origin, err := progress.LoadOffsets(paths.Offsets())
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil

@@ -1,13 +1,12 @@
 package progress
 
 import (
-	"maps"
-	"math"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/warmlog/warmlog/internal/base/index"
+	"github.com/warmlog/warmlog/internal/files/positions"
 )
 
 // Consumers is the progress of consumer groups, in memory. All methods may be called concurrently.
@@ -19,77 +18,110 @@ import (
 //
 // A position also has the epoch in which its consumer was seen last. If that epoch was abandoned at some offset of the
 // queue, the position is reduced to that offset, because other messages follow there: see [Consumers.SetEpoch]. A
-// consumer that runs does not know this. [Consumers.Resume] tells it where to continue.
+// consumer that runs does not know this. [Consumers.Resume] tells it where to continue. Until then its commits beyond
+// that offset are ignored, however late they come.
 //
 // Topics and groups can have any names: see [Key.Names].
 type Consumers struct {
 	now func() time.Time
 
-	mu       sync.Mutex
-	groups   map[consumer]map[int32]position // by queue id; guarded by mu
-	byTopic  index.Sets[string, string]      // the groups of each topic in groups; guarded by mu
-	byGroup  index.Sets[string, string]      // the topics of each group in groups; guarded by mu
-	deleted  map[consumer]int64              // stamps of deletions, by topic or by group; guarded by mu
-	changes  int64                           // guarded by mu
-	changed  int64                           // ms since 1970 of the last change; guarded by mu
-	rest     Members                         // guarded by mu
-	version  DataVersion                     // guarded by mu
-	rocketmq reported                        // guarded by mu
+	access
 
-	epoch int64        // guarded by mu
-	since time.Time    // when the epoch was set; guarded by mu
-	ends  EpochEndFunc // guarded by mu
+	mu       sync.Mutex
+	groups   map[consumer]map[int32]*slot // by queue id; guarded by mu
+	byTopic  index.Sets[string, string]   // the groups of each topic in groups; guarded by mu
+	byGroup  index.Sets[string, string]   // the topics of each group in groups; guarded by mu
+	deleted  map[consumer]int64           // stamps of deletions, by topic or by group; guarded by mu
+	former   map[consumer]former          // guarded by mu
+	changes  int64                        // guarded by mu
+	changed  int64                        // ms since 1970 of the last change; guarded by mu
+	rest     Members                      // guarded by mu
+	version  DataVersion                  // guarded by mu
+	rocketmq reported                     // guarded by mu
+
+	epoch  int64            // guarded by mu
+	epochs int64            // calls of SetEpoch; guarded by mu
+	ends   EpochEndFunc     // guarded by mu
+	queues positions.Queues // nil unless the table belongs to a node; guarded by mu
+
+	// The changes since the table was loaded that the log of a node lacks. Both are guarded by mu.
+	unrecorded          map[positions.Key]struct{}
+	unrecordedDeletions map[consumer]struct{}
 }
 
 // EpochEndFunc returns the offset of a queue at which an epoch ends; ok is false if the end is not known.
 type EpochEndFunc func(topic string, queue int32, epoch int64) (offset int64, ok bool)
 
-type position struct {
-	offset int64 // next to consume
-	epoch  int64 // in which the consumer was seen last
-	stamp  int64 // ms since 1970; 0: the group never went back
-	// limit is the highest offset at which a running consumer can be without having to return to the position.
-	limit int64
-}
-
-const (
-	unlimited = math.MaxInt64
-	reset     = -1 // limit after a reset: the consumer must return, wherever it is
-)
-
-// unknownEpoch is the epoch of positions from a file of RocketMQ. They count in the current epoch.
-const unknownEpoch = -1
-
 // NewConsumers returns a table with the content of a file, which may be nil.
 func NewConsumers(from *Offsets) *Consumers {
-	c := &Consumers{now: time.Now, groups: map[consumer]map[int32]position{}, deleted: map[consumer]int64{}}
+	c := &Consumers{
+		now: time.Now, groups: map[consumer]map[int32]*slot{}, deleted: map[consumer]int64{},
+		former: map[consumer]former{}, unrecordedDeletions: map[consumer]struct{}{},
+	}
+	c.access = positions.NewAccess[*Offsets](nodeTable{c})
 	if from != nil {
 		x, rest := splitExtension(from.Rest)
 		c.version, c.rest, c.rocketmq = from.Version, rest, x.RocketMQ
 		c.merge(from, &x, nil)
 		c.changes, c.changed = 0, 0
+		clear(c.unrecordedDeletions)
 	}
+	c.unrecorded = map[positions.Key]struct{}{}
 	return c
 }
 
-// getLocked returns a position that is not beyond the end of its epoch. It finds this end when the position is used first,
-// because a broker can have very many positions, and few of them are in use when a new epoch begins.
-func (c *Consumers) getLocked(k consumer, queue int32) (position, bool) {
-	p, ok := c.groups[k][queue]
-	if next := c.limited(k, queue, p); ok && next != p {
-		c.setLocked(k, queue, next)
-		return next, true
+// getLocked returns a position that counts in the present log, or nil. It applies new epochs and deletions of queues
+// when the position is used first, because a broker can have very many positions, and few of them are in use.
+func (c *Consumers) getLocked(k consumer, queue int32) *slot {
+	s := c.groups[k][queue]
+	if s != nil {
+		c.setLocked(k, queue, s, c.limited(k, queue, s.position))
 	}
-	return p, ok
+	return s
 }
 
-func (c *Consumers) setLocked(k consumer, queue int32, p position) {
+// findLocked is getLocked, but returns the state of a group without an offset, too. That is not in the table.
+func (c *Consumers) findLocked(k consumer, queue int32) (s *slot, exists bool) {
+	if s := c.getLocked(k, queue); s != nil {
+		return s, true
+	}
+	s = &slot{position: position{epoch: c.epoch, stamp: c.deletedLocked(k), limit: unlimited}}
+	s.generation = c.generationLocked(k, queue, 0)
+	if f, isFormer := c.formerLocked(k); isFormer {
+		s.limit, s.pulls = replaced, f.pulls
+	}
+	return s, false
+}
+
+// addLocked adds a slot of findLocked to the table.
+func (c *Consumers) addLocked(k consumer, queue int32, s *slot) {
 	if c.groups[k] == nil {
-		c.groups[k] = map[int32]position{}
+		c.groups[k] = map[int32]*slot{}
 		c.byTopic.Add(k.topic, k.group)
 		c.byGroup.Add(k.group, k.topic)
 	}
-	c.groups[k][queue] = p
+	c.groups[k][queue] = s
+	c.listUnrecordedLocked(k, queue, s)
+	c.changedLocked()
+}
+
+// setLocked changes the position in a slot of the table.
+func (c *Consumers) setLocked(k consumer, queue int32, s *slot, next position) {
+	if next != s.position {
+		s.position = next
+		c.listUnrecordedLocked(k, queue, s)
+		c.changedLocked()
+	}
+}
+
+func (c *Consumers) removeLocked(k consumer, queue int32) {
+	delete(c.groups[k], queue)
+	delete(c.unrecorded, k.in(queue))
+	if len(c.groups[k]) == 0 {
+		delete(c.groups, k)
+		c.byTopic.Remove(k.topic, k.group)
+		c.byGroup.Remove(k.group, k.topic)
+	}
 	c.changedLocked()
 }
 
@@ -102,8 +134,10 @@ func (c *Consumers) changedLocked() {
 func (c *Consumers) Offset(topic, group string, queue int32) (offset int64, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	p, ok := c.getLocked(consumer{topic, group}, queue)
-	return p.offset, ok
+	if s := c.getLocked(consumer{topic, group}, queue); s != nil {
+		return s.offset, true
+	}
+	return 0, false
 }
 
 // OffsetOrBegin is like [Consumers.Offset], but sets a missing offset to 0.
@@ -111,11 +145,11 @@ func (c *Consumers) OffsetOrBegin(topic, group string, queue int32) int64 {
 	k := consumer{topic, group}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	p, ok := c.getLocked(k, queue)
-	if !ok {
-		c.setLocked(k, queue, position{epoch: c.epoch, stamp: c.deletedLocked(k), limit: unlimited})
+	s, exists := c.findLocked(k, queue)
+	if !exists {
+		c.addLocked(k, queue, s)
 	}
-	return p.offset
+	return s.offset
 }
 
 // Groups returns the groups with progress on a queue, and the next offset that each consumes.
@@ -124,10 +158,8 @@ func (c *Consumers) Groups(topic string, queue int32) map[string]int64 {
 	defer c.mu.Unlock()
 	groups := map[string]int64{}
 	for group := range c.byTopic[topic] {
-		k := consumer{topic, group}
-		if _, ok := c.groups[k][queue]; ok {
-			p, _ := c.getLocked(k, queue)
-			groups[group] = p.offset
+		if s := c.getLocked(consumer{topic, group}, queue); s != nil {
+			groups[group] = s.offset
 		}
 	}
 	return groups
@@ -164,91 +196,23 @@ func (c *Consumers) Topics(group string) (topics []string) {
 	return topics
 }
 
-// returnPeriod limits how long commits are ignored after the beginning of an epoch. A running consumer that has had
-// records of the last one reads from a broker within that time. Later ones read from a broker that reports nothing.
-const returnPeriod = 2 * time.Minute
-
-// Commit sets the offset that a consumer has committed. It can be lower than before, as in RocketMQ. It is ignored if
-// the consumer does not know yet that it must return: see [Consumers.Resume]. Commit returns false for a negative queue
-// or offset.
-func (c *Consumers) Commit(topic, group string, queue int32, offset int64) bool {
-	if queue < 0 || offset < 0 {
-		return false
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	k := consumer{topic, group}
-	p, ok := c.getLocked(k, queue)
-	switch {
-	case ok && offset > p.limit && (p.limit == reset || c.now().Sub(c.since) < returnPeriod):
-	case ok && offset <= p.limit && p.limit != unlimited: // the consumer may still read the last epoch elsewhere
-		c.commitLocked(k, queue, position{offset: offset, epoch: p.epoch, limit: p.limit})
-	default:
-		c.commitLocked(k, queue, position{offset: offset, epoch: c.epoch, limit: unlimited})
-	}
-	return true
-}
-
-// commitLocked replaces a position. The new one has no stamp yet.
-func (c *Consumers) commitLocked(k consumer, queue int32, next position) {
-	p, exists := c.groups[k][queue]
-	next.stamp = max(p.stamp, c.deletedLocked(k))
-	if next.offset < p.offset {
-		next.stamp = c.stampAfter(next.stamp)
-	}
-	if !exists || next != p {
-		c.setLocked(k, queue, next)
-	}
-}
-
-// Resume is called when a consumer reads a queue from an offset on. It returns the offset at which the consumer must
-// continue. That is another one, once, if the group was reset, as in RocketMQ. It is also another one if the consumer has
-// had records of an abandoned epoch, until it has returned: clients commit their old offsets for some more seconds.
-func (c *Consumers) Resume(topic, group string, queue int32, offset int64) int64 {
-	k := consumer{topic, group}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	p, ok := c.getLocked(k, queue)
-	if !ok || p.limit == unlimited && p.epoch >= c.epoch {
-		return offset
-	}
-	if offset > p.limit {
-		if p.limit != reset {
-			return p.offset
-		}
-		offset = p.offset
-	}
-	c.commitLocked(k, queue, position{offset: p.offset, epoch: c.epoch, limit: unlimited})
-	return offset
-}
-
-// Reset sets an offset on behalf of an operator. All brokers accept it even if it is lower, and [Consumers.Resume] sends
-// a running consumer there. Reset returns false for a negative queue or offset.
-func (c *Consumers) Reset(topic, group string, queue int32, offset int64) bool {
-	if queue < 0 || offset < 0 {
-		return false
-	}
-	k := consumer{topic, group}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	stamp := c.stampAfter(max(c.groups[k][queue].stamp, c.deletedLocked(k)))
-	c.setLocked(k, queue, position{offset, c.epoch, stamp, reset})
-	return true
-}
-
-// IsReset reports whether an offset was reset, and [Consumers.Resume] has not returned it yet.
+// IsReset reports whether a reset or a deletion of the queue has moved a group, and its consumer has not returned yet:
+// see [Consumers.Resume].
 func (c *Consumers) IsReset(topic, group string, queue int32) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	p, ok := c.getLocked(consumer{topic, group}, queue)
-	return ok && p.limit == reset
+	s := c.getLocked(consumer{topic, group}, queue)
+	return s != nil && s.isMoved()
 }
 
 // Stamp returns a number that grows when an offset is reset, deleted, or replaced by a lower one. It is 0 without an offset.
 func (c *Consumers) Stamp(topic, group string, queue int32) int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.groups[consumer{topic, group}][queue].stamp
+	if s := c.groups[consumer{topic, group}][queue]; s != nil {
+		return s.stamp
+	}
+	return 0
 }
 
 // Epoch returns the epoch in which a group's consumer of a queue was seen last. ok is false if the group has no offset,
@@ -256,100 +220,10 @@ func (c *Consumers) Stamp(topic, group string, queue int32) int64 {
 func (c *Consumers) Epoch(topic, group string, queue int32) (epoch int64, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	p, ok := c.groups[consumer{topic, group}][queue]
-	return p.epoch, ok && p.epoch != unknownEpoch
-}
-
-// stampAfter returns the present time as a stamp that is later than another one.
-func (c *Consumers) stampAfter(last int64) int64 { return max(c.now().UnixMilli(), last+1) }
-
-// DeleteGroup deletes the progress of a group.
-func (c *Consumers) DeleteGroup(group string) { c.delete(consumer{group: group}) }
-
-// DeleteTopic deletes the progress of all groups on a topic.
-func (c *Consumers) DeleteTopic(topic string) { c.delete(consumer{topic: topic}) }
-
-// Deletion returns the stamp of the last [Consumers.DeleteTopic] if group is empty, or of the last
-// [Consumers.DeleteGroup] if topic is empty. It is 0 if there was none.
-func (c *Consumers) Deletion(topic, group string) int64 {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.deleted[consumer{topic, group}]
-}
-
-// SetDeletion takes over a [Consumers.Deletion] of another broker, unless it knows a later one. The stamp 0 withdraws
-// the deletion instead, with the progress since then, so that [Consumers.Merge] brings the earlier progress back.
-func (c *Consumers) SetDeletion(topic, group string, stamp int64) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	which := consumer{topic, group}
-	if stamp == 0 && c.deleted[which] > 0 {
-		c.deleteLocked(which, math.MaxInt64)
-		delete(c.deleted, which)
-	} else if stamp > c.deleted[which] {
-		c.deleteLocked(which, stamp)
-		c.limitDeletedLocked()
+	if s := c.groups[consumer{topic, group}][queue]; s != nil {
+		return s.epoch, s.epoch != unknownEpoch
 	}
-}
-
-// delete deletes the positions of a topic or group. It covers those that only other brokers have.
-func (c *Consumers) delete(which consumer) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	last := c.deleted[which]
-	for _, k := range c.coveredLocked(which) {
-		for _, p := range c.groups[k] {
-			last = max(last, p.stamp)
-		}
-	}
-	c.deleteLocked(which, c.stampAfter(last))
-	c.limitDeletedLocked()
-}
-
-// deleteLocked deletes the positions of a topic or group with stamps below that of the deletion.
-func (c *Consumers) deleteLocked(which consumer, stamp int64) {
-	c.deleted[which] = stamp
-	for _, k := range c.coveredLocked(which) {
-		maps.DeleteFunc(c.groups[k], func(_ int32, p position) bool { return p.stamp < stamp })
-		if len(c.groups[k]) == 0 {
-			delete(c.groups, k)
-			c.byTopic.Remove(k.topic, k.group)
-			c.byGroup.Remove(k.group, k.topic)
-		}
-	}
-	c.changedLocked()
-}
-
-// coveredLocked returns the consumers to which the deletion of a topic applies, or of a group if which has no topic.
-func (c *Consumers) coveredLocked(which consumer) (all []consumer) {
-	if which.topic != "" {
-		for group := range c.byTopic[which.topic] {
-			all = append(all, consumer{which.topic, group})
-		}
-		return all
-	}
-	for topic := range c.byGroup[which.group] {
-		all = append(all, consumer{topic, which.group})
-	}
-	return all
-}
-
-// deletedLocked returns the stamp of the last deletion of a group's progress on a topic, or 0.
-func (c *Consumers) deletedLocked(k consumer) int64 {
-	return max(c.deleted[consumer{topic: k.topic}], c.deleted[consumer{group: k.group}])
-}
-
-// maxDeleted limits the number of remembered deletions: clients may create and delete groups without end.
-const maxDeleted = 10_000
-
-// limitDeletedLocked removes the oldest deletions. Brokers that share their tables remove the same ones.
-func (c *Consumers) limitDeletedLocked() {
-	if len(c.deleted) < maxDeleted*5/4 {
-		return
-	}
-	stamps := slices.Sorted(maps.Values(c.deleted))
-	oldest := stamps[len(stamps)-maxDeleted]
-	maps.DeleteFunc(c.deleted, func(_ consumer, stamp int64) bool { return stamp < oldest })
+	return 0, false
 }
 
 // SetEpoch sets the current epoch of the log. Positions of earlier epochs are reduced to the ends of these. Call it before a
@@ -357,20 +231,24 @@ func (c *Consumers) limitDeletedLocked() {
 func (c *Consumers) SetEpoch(epoch int64, ends EpochEndFunc) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.epoch, c.since, c.ends = epoch, c.now(), ends
+	c.epoch, c.ends = epoch, ends
+	c.epochs++
 	for _, queues := range c.groups {
-		for queue, p := range queues {
-			if p.limit != reset {
-				p.limit = unlimited // the log can have been truncated below the earlier limit
-				queues[queue] = p
+		for _, s := range queues {
+			if !s.isMoved() {
+				s.limit = unlimited // the log can have been truncated below the earlier limit
 			}
 		}
 	}
 }
 
-// limited returns a position that is not beyond the end of its epoch.
+// limited returns a position that is in the present generation of its queue, and not beyond the end of its epoch.
 func (c *Consumers) limited(k consumer, queue int32, p position) position {
-	if p.epoch >= c.epoch || p.limit < unlimited && p.limit != reset || c.ends == nil {
+	if generation := c.generationLocked(k, queue, p.generation); generation != p.generation {
+		p = position{epoch: p.epoch, stamp: p.stamp, limit: replaced, generation: generation}
+	}
+	isLimited := p.limit < unlimited && !p.isMoved()
+	if p.epoch >= c.epoch || isLimited || c.ends == nil {
 		return p
 	}
 	if p.epoch == unknownEpoch {
@@ -379,6 +257,21 @@ func (c *Consumers) limited(k consumer, queue int32, p position) position {
 		p.offset, p.limit = min(p.offset, end), min(p.limit, end)
 	}
 	return p
+}
+
+func (c *Consumers) generationLocked(k consumer, queue int32, known int64) int64 {
+	if c.queues == nil {
+		return known
+	}
+	return c.queues.Generation(k.topic, queue, known)
+}
+
+// endBelowLocked reports whether an offset lies beyond the end of a master's queue, and returns that end.
+func (c *Consumers) endBelowLocked(k consumer, queue int32, offset int64) (end int64, isBeyond bool) {
+	if c.queues == nil {
+		return 0, false
+	}
+	return c.queues.EndBelow(k.topic, queue, offset)
 }
 
 // Changes returns the number of changes since the table was created.
@@ -443,8 +336,8 @@ type placed struct {
 func (c *Consumers) listLocked() []placed {
 	all := make([]placed, 0, len(c.groups))
 	for k, queues := range c.groups {
-		for queue, p := range queues {
-			all = append(all, placed{k, queue, p})
+		for queue, s := range queues {
+			all = append(all, placed{k, queue, s.position})
 		}
 	}
 	return all

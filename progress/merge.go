@@ -3,17 +3,44 @@ package progress
 import (
 	"encoding/json"
 	"maps"
+	"slices"
+
+	"github.com/warmlog/warmlog/internal/files/positions"
 )
 
-// extension is the member that this package adds to consumerOffset.json. RocketMQ ignores it.
+// extension is the member that this package adds to consumerOffset.json. RocketMQ ignores it. Releases up to 0.4 ignore
+// Former, Source and the further details, and write the member without them.
 type extension struct {
 	Positions map[Key]map[int32]details `json:"positions"`
 	Deleted   map[Key]int64             `json:"deleted,omitempty"`
 	RocketMQ  reported                  `json:"rocketmq,omitzero"`
+	Former    map[Key]int64             `json:"former,omitempty"`
+	Source    *positions.Source         `json:"log,omitempty"`
 }
 
-// details are the epoch and the stamp of a position, and 1 if a running consumer must return to it.
-type details [3]int64
+// details are the epoch, the stamp and the move of a positions.Entry, and then its generation and results unless both
+// are 0.
+type details []int64
+
+func detailsOf(p position) details {
+	if p.generation == 0 && p.results == 0 {
+		return details{p.epoch, p.stamp, int64(p.move())}
+	}
+	return details{p.epoch, p.stamp, int64(p.move()), p.generation, p.results}
+}
+
+// entry returns the entry with an offset. d is nil for an offset of RocketMQ.
+func (d details) entry(k positions.Key, offset int64) positions.Entry {
+	all := [5]int64{unknownEpoch}
+	copy(all[:], d)
+	e := positions.Entry{Key: k, Offset: offset, Epoch: all[0], Stamp: all[1], Generation: all[3], Results: all[4]}
+	if all[2] == int64(positions.Replaced) {
+		e.Move = positions.Replaced
+	} else if all[2] != 0 {
+		e.Move = positions.Reset
+	}
+	return e
+}
 
 const (
 	extensionName = "warmlogPositions"
@@ -39,30 +66,35 @@ func splitExtension(rest Members) (x extension, others Members) {
 }
 
 // Offsets returns the table as the content of a file, for [File.Save] and [Consumers.Merge].
-func (c *Consumers) Offsets() *Offsets {
+func (c *Consumers) Offsets() *Offsets { return c.offsets(nil) }
+
+// offsets is Offsets for a table that belongs to a log. source may be nil.
+func (c *Consumers) offsets(source *positions.Source) *Offsets {
 	o := &Offsets{Table: map[Key]map[int32]int64{}}
 	c.mu.Lock()
+	c.followDeletionsLocked()
 	o.Version = c.version
 	o.Version.Counter += c.changes
 	o.Version.Timestamp = max(c.changed, o.Version.Timestamp) // constant until the next change
-	positions, deleted, rest := c.listLocked(), maps.Clone(c.deleted), c.rest
-	x := extension{map[Key]map[int32]details{}, map[Key]int64{}, c.rocketmq.clone()}
+	list, deleted, rest := c.listLocked(), maps.Clone(c.deleted), c.rest
+	x := extension{map[Key]map[int32]details{}, map[Key]int64{}, c.rocketmq.clone(), map[Key]int64{}, source}
+	for k := range c.former {
+		if f, ok := c.formerLocked(k); ok {
+			x.Former[k.key()] = f.stamp
+		}
+	}
 	c.mu.Unlock() // pulls and commits do not wait for the encoding
 
 	for k, stamp := range deleted {
 		x.Deleted[k.key()] = stamp
 	}
 	var key Key
-	for i, p := range positions {
-		if i == 0 || p.consumer != positions[i-1].consumer {
+	for i, p := range list {
+		if i == 0 || p.consumer != list[i-1].consumer {
 			key = p.key()
 			o.Table[key], x.Positions[key] = map[int32]int64{}, map[int32]details{}
 		}
-		d := details{p.epoch, p.stamp}
-		if p.limit == reset {
-			d[2] = 1
-		}
-		o.Table[key][p.queue], x.Positions[key][p.queue] = p.offset, d
+		o.Table[key][p.queue], x.Positions[key][p.queue] = p.offset, detailsOf(p.position)
 	}
 	all := map[string]json.RawMessage{}
 	if rest != nil {
@@ -76,89 +108,98 @@ func (c *Consumers) Offsets() *Offsets {
 // Merge merges the table of another broker. If that is a RocketMQ slave, its higher positions count. moved has the
 // groups whose running consumers must return to another position: see [Consumers.Resume].
 func (c *Consumers) Merge(from *Offsets) (moved []string) {
-	x, _ := splitExtension(from.Rest)
-	if x.Positions == nil {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.mergeRocketMQLocked(from, nil)
-		return nil
-	}
-	groups := map[string]bool{}
-	c.merge(from, &x, groups)
-	for group := range groups {
-		moved = append(moved, group)
-	}
-	return moved
+	return nodeTable{c}.Merge(from, func(*positions.Source) positions.Filter { return nil })
 }
 
-// merge takes the lock for each consumer, so that pulls and commits do not wait for a large table.
-func (c *Consumers) merge(from *Offsets, x *extension, moved map[string]bool) {
+// merge takes the lock for each consumer, so that pulls and commits do not wait for a large table. filter may be nil.
+func (c *Consumers) merge(from *Offsets, x *extension, filter positions.Filter) (moved movedGroups) {
 	c.mu.Lock()
 	for key, stamp := range x.Deleted {
 		if k := consumerOf(key); stamp > c.deleted[k] {
 			c.deleteLocked(k, stamp)
 		}
 	}
+	for key, stamp := range x.Former {
+		if k := consumerOf(key); stamp > c.former[k].stamp {
+			c.former[k] = former{stamp, c.former[k].pulls}
+		}
+	}
 	c.limitDeletedLocked()
 	c.mu.Unlock()
 	for key, queues := range from.Table {
-		c.mergeConsumer(key, queues, x.Positions[key], moved)
+		k, all := consumerOf(key), x.Positions[key]
+		c.mu.Lock()
+		for queue, offset := range queues {
+			c.mergeLocked(all[queue].entry(k.in(queue), offset), filter, &moved)
+		}
+		c.mu.Unlock()
+	}
+	return moved
+}
+
+// movedGroups are the groups whose running consumers must return to another position.
+type movedGroups map[string]struct{}
+
+func (m *movedGroups) add(group string) {
+	if *m == nil {
+		*m = movedGroups{}
+	}
+	(*m)[group] = struct{}{}
+}
+
+func (m movedGroups) list() []string { return slices.Collect(maps.Keys(m)) }
+
+// mergeLocked merges an entry from a file, another broker or the log. It is the only way in which these enter the table.
+func (c *Consumers) mergeLocked(e positions.Entry, filter positions.Filter, moved *movedGroups) {
+	k, queue := consumerIn(e.Key), e.Queue
+	if queue < 0 || e.Offset < 0 || e.Stamp < c.deletedLocked(k) {
+		return
+	}
+	if s := c.groups[k][queue]; s != nil && s.entry(k, queue) == e {
+		return // most are: do not look for the ends of their epochs
+	}
+	s := c.getLocked(k, queue)
+	if filter != nil {
+		var own *positions.Entry
+		if s != nil {
+			own = new(s.entry(k, queue))
+		}
+		var ok bool
+		if e, ok = filter(e, own); !ok {
+			return
+		}
+	}
+	next := c.withinQueueLocked(k, queue, s, c.limited(k, queue, positionOf(e)))
+	if s == nil {
+		c.addLocked(k, queue, &slot{position: next})
+	} else if next = s.merge(next, c.epoch); next != s.position {
+		c.setLocked(k, queue, s, next)
+	} else {
+		return
+	}
+	if next.isMoved() {
+		moved.add(k.group)
 	}
 }
 
-func (c *Consumers) mergeConsumer(key Key, queues map[int32]int64, all map[int32]details, moved map[string]bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	k := consumerOf(key)
-	deleted := c.deletedLocked(k)
-	for queue, offset := range queues {
-		d, ok := all[queue]
-		if !ok {
-			d[0] = unknownEpoch
-		}
-		p := position{offset, d[0], d[1], unlimited}
-		if d[2] != 0 {
-			p.limit = reset
-		}
-		if queue < 0 || offset < 0 || p.stamp < deleted {
-			continue
-		}
-		if old, exists := c.groups[k][queue]; exists && old.equal(p) {
-			continue // most are: do not look for the ends of their epochs
-		}
-		old, exists := c.getLocked(k, queue)
-		next := c.limited(k, queue, p)
-		if exists {
-			next = old.merge(next, c.epoch)
-		}
-		if exists && next == old {
-			continue
-		}
-		c.setLocked(k, queue, next)
-		if next.limit == reset && moved != nil {
-			moved[k.group] = true
-		}
-	}
-}
-
-// equal reports whether two positions are the same in a file.
-func (p position) equal(other position) bool {
-	return p.offset == other.offset && p.epoch == other.epoch && p.stamp == other.stamp && (p.limit == reset) == (other.limit == reset)
-}
-
-// merge returns the state that follows from two positions of a group. Those of epochs up to the current one are within
-// the ends of their epochs. Of a later epoch this broker does not know yet where it began.
-func (p position) merge(other position, current int64) position {
-	switch {
-	case p.stamp > other.stamp:
+// withinQueueLocked replaces a position of another broker that lies beyond the end of a master's queue. own may be nil.
+//
+// A slave accepts any offset, because it may lack the messages. If the master only ignored a wrong one, that would count
+// once the queue has grown. So it answers with a later stamp.
+func (c *Consumers) withinQueueLocked(k consumer, queue int32, own *slot, p position) position {
+	if p.epoch > c.epoch || own != nil && own.stamp > p.stamp {
 		return p
-	case p.stamp < other.stamp:
-		return other
-	case p.epoch != other.epoch && max(p.epoch, other.epoch) > current:
-		if p.offset > other.offset || p.offset == other.offset && p.epoch > other.epoch {
-			return p
-		}
-		return other
 	}
-	return position{max(p.offset, other.offset), max(p.epoch, other.epoch), p.stamp, max(p.limit, other.limit)}
+	end, isBeyond := c.endBelowLocked(k, queue, p.offset)
+	if !isBeyond {
+		return p
+	}
+	stamp := p.stamp + 1
+	if own != nil && p.limit != reset {
+		p = own.position
+	} else {
+		p.offset = end
+	}
+	p.stamp = stamp
+	return p
 }

@@ -4,10 +4,18 @@ import (
 	"net/url"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/warmlog/warmlog/internal/files/positions"
 )
 
 // consumer is a group on a topic.
 type consumer struct{ topic, group string }
+
+func (k consumer) in(queue int32) positions.Key {
+	return positions.Key{Topic: k.topic, Group: k.group, Queue: queue}
+}
+
+func consumerIn(k positions.Key) consumer { return consumer{k.Topic, k.Group} }
 
 // escapeMark begins a key whose names are escaped. The topics of a store cannot contain it.
 const escapeMark = "/"

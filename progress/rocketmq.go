@@ -37,8 +37,7 @@ func (c *Consumers) MergeRocketMQMaster(from *Offsets, start int64) (lacking map
 			before, existed := last[key][queue]
 			switch {
 			case !exists && existed && before == p.offset:
-				delete(queues, queue) // the master has deleted it
-				c.changedLocked()
+				c.removeLocked(k, queue) // the master has deleted it
 			case !exists || offset != p.offset:
 				set(lacking, key, queue, p.offset)
 			}
@@ -54,7 +53,7 @@ func (c *Consumers) mergeRocketMQLocked(from *Offsets, last map[Key]map[int32]in
 	for key, queues := range from.Table {
 		k := consumerOf(key)
 		for queue, offset := range queues {
-			old, exists := c.getLocked(k, queue)
+			old, exists := c.findLocked(k, queue)
 			before, known := last[key][queue]
 			switch changed := from.Version.Timestamp; {
 			case known && offset == before, queue < 0, offset < 0:
@@ -63,7 +62,7 @@ func (c *Consumers) mergeRocketMQLocked(from *Offsets, last map[Key]map[int32]in
 			case !exists && c.deletedLocked(k) > 0, exists && offset <= old.offset, changed > 0 && old.stamp > changed: // 4.9 has no time
 				continue
 			}
-			c.commitLocked(k, queue, position{offset: offset, epoch: c.epoch, limit: unlimited})
+			c.commitLocked(k, queue, old, exists, old.at(offset, c.epoch))
 		}
 	}
 }
@@ -74,8 +73,8 @@ func (c *Consumers) Sent(key Key, queue int32, sent, accepted int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	k := consumerOf(key)
-	if p, exists := c.groups[k][queue]; exists && p.offset == sent {
-		c.commitLocked(k, queue, position{offset: accepted, epoch: c.epoch, limit: unlimited})
+	if s := c.groups[k][queue]; s != nil && s.offset == sent {
+		c.commitLocked(k, queue, s, true, s.at(accepted, c.epoch))
 	}
 	if c.rocketmq.Table != nil { // nil before the master's first report
 		set(c.rocketmq.Table, key, queue, accepted)

@@ -3,6 +3,7 @@ package replication
 import (
 	"crypto/rand"
 
+	"github.com/warmlog/warmlog/internal/files/positions"
 	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
@@ -25,6 +26,23 @@ func randomID() string { return rand.Text() }
 
 // Epoch returns the number of the current epoch.
 func (n *Node) Epoch() int64 { return n.state.get().Epochs.Last().Number }
+
+// maxHistory is the number of epochs that History returns.
+const maxHistory = 32
+
+// History returns the newest epochs. The caller must not change them. It is for the packages of this module alone.
+func (n *Node) History() positions.History {
+	all := n.state.get().Epochs
+	if known := n.history.Load(); known != nil && known.Last().ID == all.Last().ID {
+		return *known
+	}
+	var h positions.History
+	for _, e := range all[max(0, len(all)-maxHistory):] {
+		h = append(h, positions.Epoch{Number: e.Number, Start: e.Start, ID: e.ID})
+	}
+	n.history.Store(&h)
+	return h
+}
 
 // EpochEnd returns the physical offset where an epoch ends: at the beginning of the next one of this log. It returns
 // false if the epoch is the current one.

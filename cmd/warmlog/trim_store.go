@@ -77,7 +77,7 @@ func savedPositions(ctx context.Context, store *warmlog.Store, topic string) (pu
 			positions.Set(g.Group, g.QueueID, g.Oldest)
 		}
 	}
-	offsets, _, err := progress.LoadOffsets(filepath.Join(layout.Store(store.Dir()).Config(), "consumerOffset.json"))
+	offsets, _, err := progress.LoadOffsets(layout.Store(store.Dir()).Offsets())
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && !errors.Is(err, progress.ErrNoGoodCopy):
 		return positions, journalErr

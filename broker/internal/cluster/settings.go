@@ -22,7 +22,8 @@ func (c *Cluster) openSettings() *settings.Log {
 		ExpectsReplicas: c.o.ExpectsReplicas, WaitsForSlaves: c.o.WaitsForSlaves,
 		CopiesTables: c.copiesTables(),
 
-		Purge: c.o.Purge, Changed: c.settingsChanged, TakenBack: c.settingsTakenBack, Rebuilt: c.mergeOffsetsAgain,
+		Purge: c.o.Purge, Changed: c.settingsChanged, TakenBack: c.settingsTakenBack,
+		Rebuilt: c.offsets.MergeAgain, // the progress of the master was limited to the ends of queues that were empty
 	})
 }
 
@@ -73,15 +74,6 @@ func (c *Cluster) settingsTakenBack() error {
 		err = errors.Join(err, c.o.Users.Save())
 	}
 	return err
-}
-
-// mergeOffsetsAgain merges the progress of the master, which was limited to the ends of queues that were empty.
-func (c *Cluster) mergeOffsetsAgain() {
-	for _, master := range c.replication.Others(nil) {
-		if d, ok := c.replication.Document(offsets.DocumentPrefix + master.Name); ok {
-			_ = c.offsets.Merge(master.Name, d.Data) // the node has logged an invalid one
-		}
-	}
 }
 
 // ChangeUser performs a request that changes a user as [acl.Table.Change] does. A slave passes it on to its master.

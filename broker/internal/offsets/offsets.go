@@ -6,6 +6,7 @@
 package offsets
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -67,7 +68,8 @@ func (o *Offsets) admit(topic, group string, queue int32) error {
 	return nil
 }
 
-// Commit stores the progress of a group.
+// Commit stores the progress of a group. A group without progress that commits beyond the end of a queue begins at that
+// end. [IsIgnored] recognizes the error of a commit that has had no effect.
 func (o *Offsets) Commit(topic, group string, queue int32, offset int64) error {
 	if err := o.table.CheckStarted(); err != nil { // first: a starting master may still receive the topic
 		return refusalOf(err)
@@ -75,7 +77,17 @@ func (o *Offsets) Commit(topic, group string, queue int32, offset int64) error {
 	if err := o.admit(topic, group, queue); err != nil {
 		return err
 	}
-	return refusalOf(o.table.Commit(nodeoffsets.Position{Topic: topic, Group: group, Queue: queue}, offset))
+	err := o.table.Commit(nodeoffsets.Position{Topic: topic, Group: group, Queue: queue}, offset)
+	if beyond, ok := errors.AsType[*nodeoffsets.BeyondError](err); ok {
+		err = cmp.Or(o.table.Begin(beyond.Position, beyond.End), err)
+	}
+	return refusalOf(err)
+}
+
+// IsIgnored reports whether a commit names an offset that does not count in the present log.
+func IsIgnored(err error) bool {
+	_, isBeyond := errors.AsType[*nodeoffsets.BeyondError](err)
+	return isBeyond || errors.Is(err, warmlog.ErrMoved)
 }
 
 // Reset makes a group continue at an offset. The caller wakes its long polls, and saves the table.

@@ -105,6 +105,7 @@ func (r *Reader) beginProgress(t Target, at group.Position) (offset int64, err e
 			return 0, err
 		}
 	}
+	r.s.o.Progress().Resume(t.Topic, t.Group, t.Queue, 0) // the offset belongs to the present queue, also after a deletion
 	return offset, r.s.o.Commit(t.Topic, t.Group, t.Queue, offset)
 }
 

@@ -4,7 +4,7 @@
 //
 // Four files without content hold the space, in warmlog/reserve:
 //
-//	files   for the state file, the queue tables, the tombstones, and RocketMQ's checkpoint and abort files
+//	files   for the state file, the queue tables, the tombstones, and RocketMQ's checkpoint, abort and offsets
 //	queues  for the queue entries that are in memory only, with their directories
 //	trims   for the records by which queues give up segments: see [Access]
 //	log     for the appends that may use commitlog.Appender.Headroom
@@ -58,6 +58,8 @@ const (
 	// tableCopies is the need for tables and tombstones, in queue tables: one that grows or is copied on write, and the
 	// tombstones of all its queues, which are up to twice as long.
 	tableCopies = 3
+	// offsetCopies is the need for the offsets of consumer groups, in files: the next one, and a backup or growth.
+	offsetCopies = 2
 
 	// Spend first frees minPiece bytes, or a part of the headroom if that is more. Each further piece is pieceGrowth
 	// times as large. Freed space is open to all writers of the disk, so it frees little more than it must.
@@ -157,13 +159,13 @@ func shareSpace(a, b string) bool {
 	return err != nil || first.Device == second.Device
 }
 
-// MeasureFiles updates the need for the small files, after the queue table or the tombstones have changed.
+// MeasureFiles updates the need for the small files, after one of them has changed.
 func (r *Reserve) MeasureFiles() {
 	if r == nil {
 		return
 	}
 	table := max(sizeOf(r.paths.QueueTable(0)), sizeOf(r.paths.QueueTable(1)))
-	r.filesNeed.Store(r.base + tableCopies*table + sizeOf(r.paths.Deleted()))
+	r.filesNeed.Store(r.base + tableCopies*table + sizeOf(r.paths.Deleted()) + offsetCopies*sizeOf(r.paths.Offsets()))
 }
 
 func sizeOf(path string) int64 {

@@ -37,6 +37,7 @@ func (n *Node) maintenanceLoop() {
 		case now := <-share.C:
 			n.router.Refresh(now)
 			n.watching.Request() // no event announces the epoch of a slave
+			n.offsets.CatchUp()
 			changes := n.offsets.Current().Changes()
 			if (changes != sharedChanges || n.unshared.Load()) && now.Sub(sharedAt) >= n.minShareInterval() {
 				sharedChanges, sharedAt = changes, now

@@ -18,8 +18,21 @@ const (
 	recountInterval = 100 * time.Millisecond
 )
 
-// FlushOffsets waits until the earlier commits are on the disk of this node, and of the nodes that an append waits for.
+// FlushOffsets waits until the earlier commits are as safe as a Flushed append.
 func (n *Node) FlushOffsets(ctx context.Context) error {
+	if err := cmp.Or(n.CheckOpen(), ctx.Err()); err != nil {
+		return err
+	}
+	return n.offsets.FlushAll(ctx)
+}
+
+// waitsForSlaves reports whether appends can wait for other nodes.
+func (n *Node) waitsForSlaves() bool {
+	return n.replication.Acks() > 0 || n.options.Replication.Lease != nil
+}
+
+// flushTable waits until the table of offsets is on the disk of this node, and of the nodes that an append waits for.
+func (n *Node) flushTable(ctx context.Context) error {
 	if err := cmp.Or(n.CheckOpen(), ctx.Err()); err != nil {
 		return err
 	}
@@ -27,7 +40,7 @@ func (n *Node) FlushOffsets(ctx context.Context) error {
 	if !n.areEnough(nil) {
 		request = n.offsets.RequestFlush() // first: the nodes write at the same time
 	}
-	if err := n.offsets.Flush(ctx); err != nil {
+	if err := n.offsets.SyncTable(ctx); err != nil {
 		return cmp.Or(n.CheckOpen(), err)
 	}
 	if request == 0 {

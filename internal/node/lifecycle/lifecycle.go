@@ -31,6 +31,7 @@ type Node struct {
 	store       *warmlog.Store
 	replication *replication.Node
 	offsets     *offsets.Table
+	groups      offsets.Groups // offsets, for the store
 	router      *router.Router
 	started     chan struct{} // closed when the fields above are set
 
@@ -59,6 +60,8 @@ func Open(ctx context.Context, dir string, o Options) (*Node, error) {
 	}
 	n := &Node{options: o, started: make(chan struct{}), sharing: wake.NewJob(), watching: wake.NewJob()}
 	o.Store.Events.Locked = func() error { return n.loadOffsets(dir) }
+	o.Store.PauseRetention = true // until the offsets have the commits in the log
+	parts.SetupOf(&o.Store).Groups = &n.groups
 	n.store, err = warmlog.OpenContext(ctx, dir, o.Store)
 	if err != nil {
 		return nil, err
@@ -82,11 +85,14 @@ func (n *Node) loadOffsets(dir string) error {
 		Moved:    o.Moved,
 		Urgent:   n.sharing.Request,
 		Logger:   o.Logger,
+
+		WaitsForSlaves: n.waitsForSlaves,
+		FlushTable:     n.flushTable,
 	})
 	if err != nil {
 		return err
 	}
-	n.offsets = table
+	n.offsets, n.groups.Table = table, table
 	if o.Loaded != nil {
 		if err := o.Loaded(table, stored); err != nil {
 			return err
@@ -98,18 +104,12 @@ func (n *Node) loadOffsets(dir string) error {
 	return nil
 }
 
-// replicatedLog is a store with its replication, as an offsets.Log.
-type replicatedLog struct {
-	*replication.Node
-	warmlog.Replica
-}
-
 // start connects the parts of the node, and starts its goroutines.
 func (n *Node) start() {
 	o := &n.options
 	n.ctx, n.stop = context.WithCancel(context.Background())
 	n.closeOnce = sync.OnceValue(n.close)
-	n.offsets.Attach(n.ctx, replicatedLog{n.replication, n.store.Replica()})
+	n.offsets.Attach(n.ctx, offsets.NewLog(n.store, n.replication))
 	n.router = router.New(router.Options{
 		Name: o.Replication.Name, ClientAddress: o.ClientAddress,
 		Zone: o.Zone, NoSlaveRead: o.NoSlaveRead, Rules: o.Rules,
@@ -121,6 +121,9 @@ func (n *Node) start() {
 	n.router.AnnounceLeader()
 	n.shareOffsets()
 	close(n.started)
+	if !o.Store.PauseRetention {
+		n.store.ResumeRetention()
+	}
 
 	n.done.Go(n.leadLoop)
 	n.done.Go(n.maintenanceLoop)

@@ -10,11 +10,11 @@ import (
 // claims are the queues that the loops of node.Node.Consume read.
 type claims struct {
 	mu      sync.Mutex
-	byGroup map[string][]claim // guarded by mu
+	byTopic map[string][]claim // guarded by mu
 }
 
 type claim struct {
-	topic   string
+	group   string
 	watcher *topicwatch.Watcher
 }
 
@@ -24,23 +24,23 @@ func (t *Table) Claim(topic, group string, w *topicwatch.Watcher) (release func(
 	c := &t.claims
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	overlaps := func(other claim) bool { return other.topic == topic && other.watcher.Overlaps(w) }
-	if slices.ContainsFunc(c.byGroup[group], overlaps) {
+	overlaps := func(other claim) bool { return other.group == group && other.watcher.Overlaps(w) }
+	if slices.ContainsFunc(c.byTopic[topic], overlaps) {
 		return nil, false
 	}
-	if c.byGroup == nil {
-		c.byGroup = map[string][]claim{}
+	if c.byTopic == nil {
+		c.byTopic = map[string][]claim{}
 	}
-	c.byGroup[group] = append(c.byGroup[group], claim{topic, w})
-	return func() { c.remove(group, w) }, true
+	c.byTopic[topic] = append(c.byTopic[topic], claim{group, w})
+	return func() { c.remove(topic, w) }, true
 }
 
-func (c *claims) remove(group string, w *topicwatch.Watcher) {
+func (c *claims) remove(topic string, w *topicwatch.Watcher) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.byGroup[group] = slices.DeleteFunc(c.byGroup[group], func(one claim) bool { return one.watcher == w })
-	if len(c.byGroup[group]) == 0 {
-		delete(c.byGroup, group)
+	c.byTopic[topic] = slices.DeleteFunc(c.byTopic[topic], func(one claim) bool { return one.watcher == w })
+	if len(c.byTopic[topic]) == 0 {
+		delete(c.byTopic, topic)
 	}
 }
 
@@ -48,18 +48,33 @@ func (c *claims) remove(group string, w *topicwatch.Watcher) {
 func (c *claims) mark(p Position) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, one := range c.byGroup[p.Group] {
-		if one.topic == p.Topic {
+	for _, one := range c.byTopic[p.Topic] {
+		if one.group == p.Group {
 			one.watcher.Mark(p.Queue)
 		}
 	}
 }
 
-// markGroup wakes the readers of a group that another node has reset in some queue.
+// markGroup wakes the readers of a group that another node has moved in some queue.
 func (c *claims) markGroup(group string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, one := range c.byGroup[group] {
-		one.watcher.MarkAll()
+	for _, all := range c.byTopic {
+		for _, one := range all {
+			if one.group == group {
+				one.watcher.MarkAll()
+			}
+		}
+	}
+}
+
+// addGroups adds the groups that read a topic to those with offsets in one of its queues.
+func (c *claims) addGroups(offsets map[string]int64, topic string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, one := range c.byTopic[topic] {
+		if _, hasOffset := offsets[one.group]; !hasOffset {
+			offsets[one.group] = 0
+		}
 	}
 }

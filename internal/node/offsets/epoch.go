@@ -6,60 +6,159 @@ import (
 	"math"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/files/positions"
 	"github.com/warmlog/warmlog/progress"
 )
 
-// Log is what a table needs of a replicated store. The methods are those of replication.Node and warmlog.Replica.
-type Log interface {
-	IsMaster() bool
-	Epoch() int64
-	EpochEnd(epoch int64) (physical int64, ended bool)
-	AcceptedFrom() (physical int64)
+// An entry names its epoch by a number, which two masters can have used. So each table carries the history of its log,
+// and the numbers in it refer to that history. When entries pass from one history to another, they are first fitted to
+// the fork of the two. That holds for the tables of other nodes, for the file, and for this table when its log changes.
 
-	Bounds() (min, visible int64)
-	Dispatch(context.Context) error
-	Flush(ctx context.Context, to int64) error
-	QueueOffset(ctx context.Context, topic string, queue int32, physical int64) (int64, error)
+// followed is the state of the log that the table has last followed. It is immutable.
+type followed struct {
+	history positions.History
+	term    int64
+	// isEntered is set once consumers see the last epoch. Until then a slave still copies earlier ones.
+	isEntered bool
 }
 
-// Attach connects the table with its log. ctx ends the table's calls of the log.
+// Attach connects the table with its log, which must not have got a message since it was opened. ctx ends the table's
+// calls of the log.
 func (t *Table) Attach(ctx context.Context, log Log) {
-	t.ctx = ctx
-	t.log = log
+	t.ctx, t.log = ctx, log
 	t.limited.Store(!log.IsMaster()) // only a master that starts can continue an epoch without its last messages
+	t.fork.Physical = log.End()      // the file may be newer than the log
+	if t.isFromRocketMQ {            // which has moved the groups since the last records
+		t.source.Applied = log.End()
+	}
+	if !t.hasGenerations {
+		for _, e := range t.positions.Find(func(e positions.Entry) bool { return t.generationOf(e) > 0 }) {
+			next := e
+			next.Generation = t.generationOf(e)
+			t.positions.Replace(e, &next)
+		}
+	}
+	t.positions.SetQueues(log)
+	t.Current()
 }
 
-// Current returns the offsets of all groups. If consumers see a new epoch of the log, offsets of lost messages are
-// reduced first. Do not keep the result: call Current before each use.
+// generationOf returns the present generation of a queue, for an entry of an earlier release, which names none.
+func (t *Table) generationOf(e positions.Entry) int64 { return t.log.Generation(e.Topic, e.Queue, 0) }
+
+// Current returns the offsets of all groups. If the log has a new epoch or role, the table follows that first. Do not
+// keep the result: call Current before each use.
 func (t *Table) Current() *progress.Consumers {
-	t.Epoch()
+	_ = t.follow(t.ctx) // a later call tries again; Await and durable commits report the error
 	return t.consumers
 }
 
-// Epoch returns the epoch of the log that consumers see.
-func (t *Table) Epoch() int64 {
-	if epoch := t.log.Epoch(); epoch != t.epoch.Load() {
-		t.enterEpoch(epoch)
-	}
-	return t.epoch.Load()
+// Epochs returns the number of epochs that consumers have seen since the node was opened.
+func (t *Table) Epochs() int64 {
+	t.Current()
+	return t.epochs.Load()
 }
 
-func (t *Table) enterEpoch(epoch int64) {
-	start, _ := t.log.EpochEnd(epoch - 1)
-	if _, visible := t.log.Bounds(); visible < start {
-		return // this slave still copies earlier epochs
+// follow makes the table follow the epochs and the role of the log.
+func (t *Table) follow(ctx context.Context) error {
+	history, term := t.log.History(), t.log.Term()
+	if f := t.followed.Load(); f != nil && f.term == term && f.history.Last() == history.Last() {
+		if f.isEntered || !t.shows(history) {
+			return nil
+		}
 	}
-	t.epochMu.Lock()
-	defer t.epochMu.Unlock()
-	if t.epoch.Load() == epoch {
-		return
+	t.followMu.Lock()
+	defer t.followMu.Unlock()
+	return t.followLocked(ctx)
+}
+
+// shows reports whether the visible log has reached the last epoch of a history.
+func (t *Table) shows(h positions.History) bool {
+	_, visible := t.log.Bounds()
+	return visible >= h.Last().Start
+}
+
+func (t *Table) followLocked(ctx context.Context) error {
+	next := followed{history: t.log.History(), term: t.log.Term()}
+	next.isEntered = t.shows(next.history)
+	last := t.followed.Load()
+	isSameEpoch := last != nil && last.history.Last() == next.history.Last()
+	if isSameEpoch && last.term == next.term && last.isEntered == next.isEntered {
+		return nil
 	}
-	if t.log.Dispatch(t.ctx) != nil {
-		return // the ends of the queues are not known
+	if err := t.adoptLocked(ctx, next.history); err != nil {
+		return err
 	}
-	t.consumers.SetEpoch(epoch, t.epochEnd)
-	t.epoch.Store(epoch)
-	t.Share() // a document names its epoch
+	if next.isEntered && (!isSameEpoch || !last.isEntered) {
+		if err := t.log.Dispatch(ctx); err != nil {
+			return err // the ends of the queues are not known
+		}
+		t.consumers.SetEpoch(next.history.Last().Number, t.epochEnd)
+		t.epoch.Store(next.history.Last().Number)
+		t.epochs.Add(1)
+		// Until now, an offset from before the fork could win over a lower one after it.
+		t.source.Applied, t.fork = min(t.source.Applied, t.fork.Physical), positions.NoFork
+		t.isMergeDue.Store(true)
+		defer t.Share() // a document names its epoch
+	}
+	if err := t.applyAllLocked(ctx); err != nil {
+		return err
+	}
+	t.followed.Store(&next)
+	return nil
+}
+
+// adoptLocked fits the table to a history of its log.
+func (t *Table) adoptLocked(ctx context.Context, history positions.History) error {
+	fork := history.ForkFrom(t.source.Epochs)
+	if t.followed.Load() == nil {
+		fork.Physical = min(fork.Physical, t.fork.Physical)
+	}
+	if fork != positions.NoFork {
+		if err := t.returnTo(ctx, fork); err != nil {
+			return err
+		}
+		t.source.Applied = min(t.source.Applied, fork.Physical)
+		t.fork.Physical = min(t.fork.Physical, fork.Physical)
+	}
+	if len(history) > 0 {
+		t.source.Epochs = history
+	}
+	return nil
+}
+
+// returnTo takes back what the table has from beyond a fork. A group whose results are lost returns to its last commit
+// in the log. If that has expired, it gets its offset from the other nodes.
+func (t *Table) returnTo(ctx context.Context, fork positions.Fork) error {
+	t.positions.ForgetRecords()
+	isLost := func(e positions.Entry) bool { return reach(e) > fork.Physical }
+	for _, e := range t.positions.Find(func(e positions.Entry) bool { return e.Epoch > fork.Epoch && !isLost(e) }) {
+		next := t.cutAt(fork, e)
+		t.positions.Replace(e, &next)
+	}
+	lost := t.positions.Find(isLost)
+	keys := make([]Position, len(lost))
+	for i, e := range lost {
+		keys[i] = e.Key
+	}
+	newest, err := t.findNewest(ctx, keys)
+	if err != nil {
+		return err
+	}
+	for _, e := range lost {
+		t.positions.Replace(e, newest[e.Key])
+	}
+	return nil
+}
+
+// reach returns the physical offset up to which a log must have the records of an entry's log, for the entry to count.
+func reach(e positions.Entry) int64 { return max(e.Results, e.Generation) }
+
+// cutAt moves an entry of an epoch that this log does not have back to the fork.
+func (t *Table) cutAt(fork positions.Fork, e positions.Entry) positions.Entry {
+	_, visible := t.log.Bounds()
+	end, _ := t.queueOffset(e.Topic, e.Queue, min(fork.Physical, visible)) // 0 if the queue cannot be read
+	e.Offset, e.Epoch = min(e.Offset, end), fork.Epoch
+	return e
 }
 
 // epochEnd returns the offset of a queue at which an epoch of the log ends.

@@ -3,7 +3,9 @@ package offsets
 import (
 	"encoding/json"
 	"maps"
+	"slices"
 
+	"github.com/warmlog/warmlog/internal/files/positions"
 	"github.com/warmlog/warmlog/progress"
 )
 
@@ -12,8 +14,9 @@ const DocumentPrefix = "offsets/"
 
 // Encode returns the table for the other nodes.
 func (t *Table) Encode() []byte {
-	epoch, notes := t.Epoch(), t.confirmations.encode() // first: the table must not be older
-	all := t.consumers.Offsets()
+	source, _ := t.catchUp(t.ctx)
+	epoch, notes := t.epoch.Load(), t.confirmations.encode() // first: the table must not be older
+	all := t.positions.File(positions.Source{Epochs: source.Epochs})
 	var members map[string]json.RawMessage
 	_ = json.Unmarshal(all.Rest, &members) // cannot fail: it was just encoded
 	members[epochMember], _ = json.Marshal(epoch)
@@ -35,14 +38,14 @@ const (
 // that were committed after them. The deletion of the topic or group may have been abandoned with the rest of that
 // epoch. Otherwise the sender repeats it in the present one.
 func (t *Table) dropEarlierDeletions(table *progress.Offsets, members map[string]json.RawMessage) {
-	var positions map[string]json.RawMessage
+	var extension map[string]json.RawMessage
 	var sent int64
 	if json.Unmarshal(members[epochMember], &sent) != nil {
 		return // of an earlier release
 	}
 	var deleted map[progress.Key]int64
-	if sent >= t.log.Epoch() || json.Unmarshal(members[positionsMember], &positions) != nil ||
-		json.Unmarshal(positions["deleted"], &deleted) != nil {
+	if !t.isEarlier(sent, table) || json.Unmarshal(members[positionsMember], &extension) != nil ||
+		json.Unmarshal(extension["deleted"], &deleted) != nil {
 		return
 	}
 	unknown := map[[2]string]bool{}
@@ -54,13 +57,39 @@ func (t *Table) dropEarlierDeletions(table *progress.Offsets, members map[string
 		topic, group := key.Names()
 		return unknown[[2]string{topic, ""}] || unknown[[2]string{"", group}]
 	})
-	delete(positions, "deleted")
-	members[positionsMember], _ = json.Marshal(positions) // cannot fail: it was decoded from JSON
+	delete(extension, "deleted")
+	members[positionsMember], _ = json.Marshal(extension) // cannot fail: it was decoded from JSON
 	table.Rest, _ = json.Marshal(members)
+}
+
+// isEarlier reports whether a table was sent before the present epoch of this log, or in one that it has replaced. sent is
+// the number of the sender's epoch.
+func (t *Table) isEarlier(sent int64, table *progress.Offsets) bool {
+	present := t.log.History().Last()
+	if sent < present.Number {
+		return true
+	}
+	source, _ := t.positions.SourceOf(table)
+	return source != nil && len(source.Epochs) > 0 && present.ID != "" && !slices.Contains(source.Epochs, present)
+}
+
+// peer is what remains of the last table of another node.
+type peer struct {
+	marks        map[Position]mark // see Table.Agrees
+	readsRecords bool
+	// early are the entries whose results or deletions this log has not reached yet, in an epoch.
+	early []positions.Entry
+	epoch positions.Epoch
 }
 
 // Merge merges the table that another node has sent.
 func (t *Table) Merge(node string, text []byte) error {
+	t.mergeMu.Lock()
+	defer t.mergeMu.Unlock()
+	return t.mergeLocked(node, text)
+}
+
+func (t *Table) mergeLocked(node string, text []byte) error {
 	theirs, err := progress.ParseOffsets(DocumentPrefix+node, text)
 	if err != nil {
 		return err
@@ -68,19 +97,67 @@ func (t *Table) Merge(node string, text []byte) error {
 	var members map[string]json.RawMessage
 	_ = json.Unmarshal(theirs.Rest, &members) // a table of RocketMQ has none
 	t.dropEarlierDeletions(theirs, members)
-	for _, group := range t.Current().Merge(theirs) {
-		t.options.Moved(group)
-		t.claims.markGroup(group)
+	sender := &peer{marks: marksOf(theirs)}
+	if err := t.mergeTable(theirs, sender); err != nil {
+		return err
 	}
 	var notes flushNotes
 	if json.Unmarshal(members[flushMember], &notes) == nil && t.confirmations.receive(node, notes) {
 		t.flushSoon() // after a failure there is no confirmation
 	}
-	marks := marksOf(theirs)
-	t.marksMu.Lock()
-	defer t.marksMu.Unlock()
-	t.marks[node] = marks
+	t.peersMu.Lock()
+	defer t.peersMu.Unlock()
+	t.peers[node] = sender
 	return nil
+}
+
+// mergeTable fits the entries of another node to the history of this table, and merges them.
+func (t *Table) mergeTable(theirs *progress.Offsets, sender *peer) error {
+	t.followMu.Lock() // the history must not change in between
+	defer t.followMu.Unlock()
+	if err := t.followLocked(t.ctx); err != nil && t.ctx.Err() == nil {
+		return err
+	}
+	history, end := t.source.Epochs, t.log.End()
+	sender.epoch = history.Last()
+	t.wake(t.positions.Merge(theirs, func(source *positions.Source) positions.Filter {
+		if sender.readsRecords = source != nil; source == nil {
+			return t.filterEarlierRelease
+		}
+		fork := history.ForkFrom(source.Epochs)
+		return func(e positions.Entry, _ *positions.Entry) (positions.Entry, bool) {
+			if reach(e) > fork.Physical {
+				return e, false
+			}
+			if e.Epoch > fork.Epoch {
+				e = t.cutAt(fork, e)
+			}
+			if reach(e) > end {
+				sender.early = append(sender.early, e)
+			}
+			return e, reach(e) <= end
+		}
+	}))
+	return nil
+}
+
+// filterEarlierRelease is the filter for a node of a release up to 0.4. Its entries name no generation, so it can only
+// have followed a deletion by a later stamp.
+func (t *Table) filterEarlierRelease(e positions.Entry, own *positions.Entry) (positions.Entry, bool) {
+	e.Generation, e.Results = t.generationOf(e), 0
+	return e, own == nil || own.Move != positions.Replaced || e.Stamp > own.Stamp
+}
+
+// MergeAgain merges the last tables of the connected nodes again. It is for a table that has left some of their entries
+// out, or has reduced them, before its log changed.
+func (t *Table) MergeAgain() {
+	t.mergeMu.Lock()
+	defer t.mergeMu.Unlock()
+	for _, other := range t.log.Others(nil) {
+		if d, ok := t.log.Document(DocumentPrefix + other.Name); ok {
+			_ = t.mergeLocked(other.Name, d.Data) // the node has logged an invalid one
+		}
+	}
 }
 
 // mark is the part of a position that decides whether a node moves a running consumer.
@@ -103,7 +180,7 @@ func marksOf(table *progress.Offsets) map[Position]mark {
 	for key, queues := range table.Table {
 		topic, group := key.Names()
 		for queue := range queues {
-			p := Position{topic, group, queue}
+			p := Position{Topic: topic, Group: group, Queue: queue}
 			m := markOf(consumers, p)
 			m.reset = consumers.IsReset(topic, group, queue)
 			marks[p] = m
@@ -116,9 +193,13 @@ func marksOf(table *progress.Offsets) map[Position]mark {
 // it has here. Until then that node would move the consumer back, so the consumer must not be sent there.
 func (t *Table) Agrees(node string, p Position) bool {
 	own := markOf(t.consumers, p)
-	t.marksMu.Lock()
-	theirs, reported := t.marks[node][p]
-	t.marksMu.Unlock()
+	var theirs mark
+	reported := false
+	t.peersMu.Lock()
+	if other := t.peers[node]; other != nil {
+		theirs, reported = other.marks[p]
+	}
+	t.peersMu.Unlock()
 	if !reported { // the node may have received the position since its last table, in the first epoch or later
 		theirs = mark{epoch: 1, hasEpoch: true}
 	}

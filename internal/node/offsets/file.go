@@ -1,18 +1,17 @@
 package offsets
 
 import (
+	"context"
 	"crypto/rand"
-	"path/filepath"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/files/positions"
 	"github.com/warmlog/warmlog/internal/node/configfile"
 	"github.com/warmlog/warmlog/progress"
 )
 
-func filePath(dir string) string {
-	return filepath.Join(layout.Store(dir).Config(), "consumerOffset.json")
-}
+func filePath(dir string) string { return layout.Store(dir).Offsets() }
 
 // Load reads config/consumerOffset.json. It also returns the content of the file, or nil if there is none. The caller
 // holds the store's lock from now until [Table.Close] has returned.
@@ -25,11 +24,21 @@ func Load(o Options) (*Table, *progress.Offsets, error) {
 		options:   o,
 		consumers: progress.NewConsumers(stored),
 		prepared:  make(chan struct{}),
-		marks:     map[string]map[Position]mark{},
+		peers:     map[string]*peer{},
+		fork:      positions.NoFork,
+		turns:     newTurns(),
 		file:      file,
 		confirmations: confirmations{
 			own: request{Run: rand.Text()}, confirmed: map[string]int64{}, theirs: map[string]request{},
 		},
+	}
+	t.positions = positions.Of(t.consumers)
+	if stored != nil {
+		source, isOwn := t.positions.SourceOf(stored)
+		if t.isFromRocketMQ, t.hasGenerations = !isOwn, source != nil; source != nil {
+			t.source = *source
+			t.saved.applied = source.Applied
+		}
 	}
 	t.size = len(t.consumers.Offsets().Encode())
 	return t, stored, nil
@@ -39,19 +48,31 @@ func Load(o Options) (*Table, *progress.Offsets, error) {
 func (t *Table) Save() error {
 	t.saving.Lock()
 	defer t.saving.Unlock()
-	return t.saveLocked()
+	return t.saveLocked(context.WithoutCancel(t.ctx))
 }
 
-func (t *Table) saveLocked() error {
+// savedState is what the file has: the changes of the table since it was loaded, and the records below a physical offset.
+type savedState struct{ changes, applied int64 }
+
+func (t *Table) saveLocked(ctx context.Context) error {
 	if t.file == nil {
 		return warmlog.ErrClosed
 	}
-	text := t.consumers.Offsets().Encode()
+	source, _ := t.catchUp(ctx) // after an error the file claims fewer records
+	state := savedState{t.consumers.Changes(), source.Applied}
+	text := t.positions.File(source).Encode()
 	t.sizeMu.Lock()
 	t.size = len(text)
 	t.sizeMu.Unlock()
 
-	err := t.file.Save(text)
+	if state != t.saved && t.log.HasRecords() {
+		// If the sync fails and results are lost, the next Open takes their offsets back.
+		_ = t.log.Flush(ctx, t.log.End())
+	}
+	err := t.log.Spend(func() error { return t.file.Save(text) })
+	if err == nil {
+		t.saved = state
+	}
 	failedBefore := t.unsaved.Swap(err != nil)
 	if err != nil && !failedBefore {
 		t.options.Logger.Error("saving the offsets of consumer groups fails; retrying", "error", err)
@@ -70,7 +91,7 @@ func (t *Table) Close() error {
 	t.flusher.close()
 	t.saving.Lock()
 	defer t.saving.Unlock()
-	err := t.saveLocked()
+	err := t.saveLocked(context.WithoutCancel(t.ctx))
 	t.file = nil
 	return err
 }

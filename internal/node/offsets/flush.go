@@ -22,8 +22,8 @@ type flush struct {
 	err  error // set before done is closed
 }
 
-// Flush waits until the earlier commits are on disk, with the messages below them.
-func (t *Table) Flush(ctx context.Context) error {
+// SyncTable waits until the file has the earlier commits, and the messages below them are on disk.
+func (t *Table) SyncTable(ctx context.Context) error {
 	next := t.flushSoon()
 	if next == nil {
 		return warmlog.ErrClosed

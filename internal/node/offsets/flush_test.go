@@ -21,14 +21,14 @@ func TestCallersShareAFlushAndCanLeaveIt(t *testing.T) {
 		}})
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		if err := table.Flush(ctx); !errors.Is(err, context.Canceled) {
+		if err := table.SyncTable(ctx); !errors.Is(err, context.Canceled) {
 			t.Errorf("while the disk stalls: %v", err)
 		}
 		synctest.Wait()
 		var callers sync.WaitGroup
 		for range 10 {
 			callers.Go(func() {
-				if err := errors.Join(table.Commit(billing, 20), table.Flush(t.Context())); err != nil {
+				if err := errors.Join(table.Commit(billing, 20), table.SyncTable(t.Context())); err != nil {
 					t.Error(err)
 				}
 			})

@@ -2,6 +2,7 @@ package offsets
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -51,20 +52,36 @@ func (t *Table) Prepared() <-chan struct{} { return t.prepared }
 // maxStartWait limits how long a consumer waits for the offsets of a starting master.
 const maxStartWait = 3 * time.Second
 
-// Await waits until a starting master has the offsets of its slaves. If that takes too long, it returns
+func (t *Table) isPrepared() bool {
+	select {
+	case <-t.prepared:
+		return true
+	default:
+		return false
+	}
+}
+
+// Await waits until a starting master has the offsets of its slaves and of its log. If that takes too long, it returns
 // replication.ErrStarting.
 func (t *Table) Await(ctx context.Context) error {
 	if err := t.checkOpen(); err != nil || !t.log.IsMaster() {
 		return err
 	}
-	select {
-	case <-t.prepared:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-t.ctx.Done():
-		return warmlog.ErrClosed
-	case <-time.After(maxStartWait):
-		return replication.ErrStarting
+	if !t.isPrepared() {
+		select {
+		case <-t.prepared:
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-t.ctx.Done():
+			return warmlog.ErrClosed
+		case <-time.After(maxStartWait):
+			return replication.ErrStarting
+		}
 	}
+	if err := t.follow(t.ctx); err != nil && t.ctx.Err() == nil {
+		return fmt.Errorf("read the commits in the log: %w", err)
+	} else if err != nil {
+		return warmlog.ErrClosed
+	}
+	return nil
 }

@@ -1,15 +1,26 @@
-// Package offsets owns the offsets of consumer groups at one node: their table, its file, and its exchange with other
-// nodes.
+// Package offsets owns the offsets of consumer groups at one node: their table, its file, its records in the log, and its
+// exchange with other nodes.
 //
-// Invariant: an offset never points past a message that its group has not received. So the table follows the epochs of
-// the log, and a starting master moves offsets back whose messages it has lost. A crash loses the commits since the
-// last save, and their messages are delivered again.
+// The table is the merge of the file, the records after it, and the tables of the other nodes. A plain commit changes
+// only the table. One that must be durable, or has results, is also a record in work.OffsetQueue.
 //
-// Locks are taken in this order: Table.epochMu or Table.saving, the lock of progress.Consumers, the locks of the store.
-// claims.mu is taken before the lock of a watcher. The other locks are held without another one.
+// Invariants:
+//
+//   - An offset counts only in a log that has the message before it, and the results that were committed with it. So the
+//     table follows the epochs of the log (epoch.go) and the deletions of queues, and a master checks each offset
+//     against the end of its queue.
+//   - No removal is more durable than the commits before it (durable.go).
+//
+// Crash: plain commits since the last save are lost, and their messages are delivered again. The file is never on disk
+// before the records that it includes, and no segment is deleted before the file has its records.
+//
+// Locks are taken in this order: Table.saving, Table.mergeMu or a turn; Table.recordMu or Table.followMu; the lock of
+// progress.Consumers, the locks of the store. claims.mu is taken before the lock of a watcher. The other locks are held
+// without taking another one.
 package offsets
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,6 +29,7 @@ import (
 	"sync/atomic"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/files/positions"
 	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -33,30 +45,47 @@ var (
 type Options struct {
 	Dir      string // of the store
 	MaxBytes int    // of the table as JSON
-	// Moved is called for each group whose running consumers another node has reset. Urgent is called after a change
+	// Moved is called for each group whose running consumers another node has moved. Urgent is called after a change
 	// that the other nodes need soon. Neither may block.
 	Moved  func(group string)
 	Urgent func()
-	Logger *slog.Logger
+	// WaitsForSlaves reports whether appends do. FlushTable waits until the table is on the disk of this node, and of the
+	// nodes that appends wait for. Both are called after Table.Attach.
+	WaitsForSlaves func() bool
+	FlushTable     func(context.Context) error
+	Logger         *slog.Logger
 }
 
 // Position identifies the offset of a group in a queue.
-type Position struct {
-	Topic, Group string
-	Queue        int32
-}
+type Position = positions.Key
 
 // Table contains the offsets of all groups. [Load] returns it, and [Table.Attach] completes it. All other methods may
 // be called concurrently.
 type Table struct {
 	options   Options
 	consumers *progress.Consumers
+	positions positions.Table[*progress.Offsets] // of consumers
+
+	// These describe the file that was loaded.
+	isFromRocketMQ, hasGenerations bool
 
 	ctx context.Context // ends when the node closes
 	log Log
 
-	epoch   atomic.Int64 // of the log, as far as consumers knows it
-	epochMu sync.Mutex   // held while epoch changes
+	followed   atomic.Pointer[followed] // nil before the first success; stored with followMu held
+	epoch      atomic.Int64             // of the log, as far as consumers knows it
+	epochs     atomic.Int64             // see Table.Epochs
+	isMergeDue atomic.Bool              // the tables of the other nodes were merged in another epoch
+
+	// followMu is held while the table follows its log, or reads records. It guards the following fields.
+	followMu    sync.Mutex
+	source      positions.Source
+	fork        positions.Fork // the lowest one since an epoch was last entered
+	readUpTo    int64          // the high watermark at the last read of the records
+	lastSkipped string         // the error of the last record that could not be read
+
+	recordMu sync.Mutex // held from taking changes until their records are written
+	turns    turns
 
 	// limited is not set while a starting master may have offsets beyond the ends of its queues.
 	limited     atomic.Bool
@@ -70,11 +99,13 @@ type Table struct {
 	sizeMu sync.Mutex
 	size   int // bytes at the last save, and an estimate for later positions; guarded by sizeMu
 
-	marksMu sync.Mutex
-	marks   map[string]map[Position]mark // of the last table of each other node: see Table.Agrees; guarded by marksMu
+	mergeMu sync.Mutex // held by a merge, so that an older table of a node cannot follow its newer one
+	peersMu sync.Mutex
+	peers   map[string]*peer // by name; guarded by peersMu
 
 	saving  sync.Mutex
 	file    *progress.File // nil after Close; guarded by saving
+	saved   savedState     // guarded by saving
 	closing atomic.Bool
 	unsaved atomic.Bool // the last save has failed
 
@@ -83,9 +114,12 @@ type Table struct {
 	claims        claims
 }
 
-// Groups returns the offsets of the groups that read a queue. It may be called before [Table.Attach].
+// Groups returns the offsets of the groups that read a queue. A loop that reads the topic and has no offset there is
+// at 0. It may be called before [Table.Attach].
 func (t *Table) Groups(topic string, queue int32) map[string]int64 {
-	return t.consumers.Groups(topic, queue)
+	groups := t.consumers.Groups(topic, queue)
+	t.claims.addGroups(groups, topic)
+	return groups
 }
 
 // Offset returns the offset of a position: see [progress.Consumers.Offset].
@@ -96,22 +130,51 @@ func (t *Table) Offset(p Position) (offset int64, found bool) {
 // IsReset reports whether a position was reset, and its consumer has not pulled since.
 func (t *Table) IsReset(p Position) bool { return t.Current().IsReset(p.Topic, p.Group, p.Queue) }
 
-// MustResume reports whether a position was reset or a new epoch has begun, and its consumer has not pulled since.
-func (t *Table) MustResume(p Position) bool {
-	seenIn, known := t.consumers.Epoch(p.Topic, p.Group, p.Queue)
-	return known && seenIn < t.Epoch() || t.IsReset(p)
-}
-
-// Commit stores the offset that a consumer has committed: see [progress.Consumers.Commit].
+// Commit stores the offset that a consumer has committed. If that has no effect, the error is a *warmlog.MovedError or a
+// [*BeyondError], unless the next pull of the consumer tells it.
 func (t *Table) Commit(p Position, offset int64) error {
 	if err := t.CheckStarted(); err != nil {
 		return err
 	}
+	t.Current()
 	if err := t.checkChange(p, offset); err != nil {
 		return err
 	}
-	t.Current().Commit(p.Topic, p.Group, p.Queue, offset)
-	return t.checkOpen() // last: a commit that returns nil precedes the save of Close
+	outcome, at := t.positions.Commit(p, offset)
+	return cmp.Or(t.checkOpen(), refusalOf(outcome, p, offset, at)) // a commit that returns nil precedes Close's save
+}
+
+// BeyondError is the error of an offset beyond the end of its queue at a master. It is a warmlog.ErrInvalid.
+type BeyondError struct {
+	Position
+	Offset, End int64
+}
+
+func (e *BeyondError) Error() string {
+	const format = "invalid request: offset %d of group %q is beyond the end %d of queue %q/%d"
+	return fmt.Sprintf(format, e.Offset, e.Group, e.End, e.Topic, e.Queue)
+}
+
+// Unwrap returns warmlog.ErrInvalid.
+func (e *BeyondError) Unwrap() error { return warmlog.ErrInvalid }
+
+// refusalOf returns the error for the results of [positions.Table.Commit], or nil.
+func refusalOf(outcome positions.Outcome, p Position, offset, at int64) error {
+	switch outcome {
+	case positions.Moved:
+		return &warmlog.MovedError{Topic: p.Topic, QueueID: p.Queue, Group: p.Group, Offset: at}
+	case positions.Beyond:
+		return &BeyondError{p, offset, at}
+	}
+	return nil
+}
+
+// WithinQueue returns an offset, or at a master the end of its queue if that is lower.
+func (t *Table) WithinQueue(p Position, offset int64) int64 {
+	if end, isBeyond := t.log.EndBelow(p.Topic, p.Queue, offset); isBeyond {
+		return end
+	}
+	return offset
 }
 
 // Reset sets an offset on behalf of an operator: see [progress.Consumers.Reset].
@@ -125,30 +188,40 @@ func (t *Table) Reset(p Position, offset int64) error {
 	return t.checkOpen()
 }
 
-// Begin gives a group the offset of a queue's first message if it has none, and if the table has room. Retention and a
-// later master then know of the group before its first commit.
-func (t *Table) Begin(p Position, first int64) {
-	if t.contains(p) || t.Reserve(p) != nil {
-		return
+// Begin gives a group the offset of a queue's first message if it has none. Retention and a later master then know of
+// the group before its first commit.
+func (t *Table) Begin(p Position, first int64) error {
+	if t.Current(); t.contains(p) {
+		return nil
 	}
-	t.Current().Commit(p.Topic, p.Group, p.Queue, first)
+	if err := t.Reserve(p); err != nil {
+		return err
+	}
+	t.positions.Begin(p, first)
 	t.options.Urgent()
+	return nil
+}
+
+// IsFormer reports whether a group has had offsets in a topic when that was deleted. Without an offset, it is then moved
+// to the beginning of each queue.
+func (t *Table) IsFormer(p Position) bool { return t.positions.IsFormer(p.Topic, p.Group) }
+
+// mayReturn reports whether the table has room for the offset that a former group gets by reading at an offset.
+func (t *Table) mayReturn(p Position, offset int64) bool {
+	return offset > 0 || !t.IsFormer(p) || t.Reserve(p) == nil
 }
 
 // Resume returns the offset at which a consumer continues that pulls at an offset: see [progress.Consumers.Resume].
 func (t *Table) Resume(p Position, offset int64) int64 {
-	next := t.Current().Resume(p.Topic, p.Group, p.Queue, offset)
+	consumers := t.Current()
+	if !t.mayReturn(p, offset) {
+		return offset
+	}
+	next := consumers.Resume(p.Topic, p.Group, p.Queue, offset)
 	if next != offset {
 		t.options.Urgent() // the other nodes must not move the consumer again
 	}
 	return next
-}
-
-// Follow is [Table.Resume] for a consumer that always continues at the offset of its group. It returns that offset.
-func (t *Table) Follow(p Position) (offset int64, found bool) {
-	offset, _ = t.Offset(p)
-	t.Resume(p, offset)
-	return t.Offset(p)
 }
 
 // CheckStarted returns replication.ErrStarting while a starting master does not accept commits.

@@ -3,20 +3,23 @@ package offsets
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"strings"
 	"testing"
 	"testing/synctest"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/files/positions"
 	"github.com/warmlog/warmlog/replication"
 )
 
 // recordBytes is the size of each record of a fakeLog.
 const recordBytes = 100
 
-// fakeLog is a log with one queue. Its fields count messages.
+// fakeLog is a log with one queue, and without deletions and records of commits. Its fields count messages.
 type fakeLog struct {
+	Log          // nil: the tests call no other method
 	master       bool
 	epochStarts  []int64 // of the epochs 1, 2 and so on
 	acceptedFrom int64
@@ -24,11 +27,25 @@ type fakeLog struct {
 	flush        func(ctx context.Context, to int64) error // nil: it succeeds
 }
 
-func (l *fakeLog) IsMaster() bool                 { return l.master }
-func (l *fakeLog) Epoch() int64                   { return int64(len(l.epochStarts)) }
-func (l *fakeLog) AcceptedFrom() int64            { return l.acceptedFrom * recordBytes }
-func (l *fakeLog) Bounds() (int64, int64)         { return 0, l.visible * recordBytes }
-func (l *fakeLog) Dispatch(context.Context) error { return nil }
+func (l *fakeLog) IsMaster() bool               { return l.master }
+func (l *fakeLog) AcceptedFrom() int64          { return l.acceptedFrom * recordBytes }
+func (l *fakeLog) Bounds() (int64, int64)       { return 0, l.visible * recordBytes }
+func (l *fakeLog) End() int64                   { return l.visible * recordBytes }
+func (*fakeLog) Dispatch(context.Context) error { return nil }
+func (*fakeLog) Term() int64                    { return 1 }
+func (*fakeLog) CheckRole() error               { return warmlog.ErrRole }
+func (*fakeLog) HasRecords() bool               { return false }
+func (*fakeLog) Spend(write func() error) error { return write() }
+
+func (*fakeLog) Generation(_ string, _ int32, known int64) int64 { return known }
+func (*fakeLog) EndBelow(string, int32, int64) (int64, bool)     { return 0, false }
+
+func (l *fakeLog) History() (h positions.History) {
+	for i, start := range l.epochStarts {
+		h = append(h, positions.Epoch{Number: int64(i + 1), Start: start * recordBytes, ID: fmt.Sprint(i, "@", start)})
+	}
+	return h
+}
 
 func (l *fakeLog) Flush(ctx context.Context, to int64) error {
 	if l.flush == nil {
@@ -38,7 +55,7 @@ func (l *fakeLog) Flush(ctx context.Context, to int64) error {
 }
 
 func (l *fakeLog) EpochEnd(epoch int64) (int64, bool) {
-	if epoch >= l.Epoch() {
+	if epoch >= l.History().Last().Number {
 		return 0, false
 	}
 	return l.epochStarts[epoch] * recordBytes, true

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/routing"
 )
@@ -26,7 +27,7 @@ type Pull struct {
 	// Outdated is set by the owner if the consumer's filter has changed during the long poll. It must pull again.
 	Outdated bool
 
-	epoch    int64     // in which the offset was checked
+	epochs   int64     // of the table of offsets when the offset was checked
 	leavesAt time.Time // when it has waited for maxSlaveWait at a slave; zero: it has not begun to
 }
 
@@ -35,9 +36,10 @@ func (p *Pull) Position() offsets.Position {
 	return offsets.Position{Topic: p.Request.Topic, Group: p.Request.Group, Queue: p.Request.QueueID}
 }
 
-// Resume notes where the consumer is. If a reset or a new epoch requires another offset, it moves the pull there.
+// Resume notes where the consumer is. If its group was moved, it moves the pull there.
 func (r *Router) Resume(p *Pull) {
-	p.epoch = r.options.Offsets.Epoch()
+	generation.SetOwnRead(&p.Request)
+	p.epochs = r.options.Offsets.Epochs()
 	if next := r.options.Offsets.Resume(p.Position(), p.Request.Offset); next != p.Request.Offset {
 		p.Request.Offset = next
 		p.Moved = true
@@ -100,7 +102,7 @@ type Verdict struct {
 
 // Decide returns the verdict on a pull that has read a batch, and corrects the batch's NextOffset.
 func (r *Router) Decide(p *Pull, batch *getmessage.Batch) Verdict {
-	if !p.Moved && p.epoch != r.options.Offsets.Epoch() { // the batch may contain messages of the new epoch
+	if !p.Moved && p.epochs != r.options.Offsets.Epochs() { // the batch may contain messages of the new epoch
 		r.Resume(p)
 	}
 	status := routing.Status(batch.Status) // both enumerations have the same order

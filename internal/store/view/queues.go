@@ -95,6 +95,24 @@ func (all *Queues) DeletedBelow(topic string, id int32) int64 {
 	return all.options.Tombstones.Below(topic, id)
 }
 
+// IsCleared reports whether readers see the last deletion of a queue. Until dispatch has reached the tombstone, they get
+// the deleted messages.
+func (all *Queues) IsCleared(topic string, id int32) bool {
+	deleted := all.DeletedBelow(topic, id)
+	if deleted < all.log.Min() {
+		return true
+	}
+	if deleted > all.options.Dispatcher.Offset() {
+		return false
+	}
+	q, exists := all.Find(topic, id)
+	if !exists {
+		return true
+	}
+	earlier, err := q.NumberAt(deleted)
+	return earlier == 0 && err == nil
+}
+
 // Tombstones returns the present tombstones, at a cost that does not depend on their number.
 func (all *Queues) Tombstones() *tombstone.Set { return all.options.Tombstones.Set() }
 

@@ -1,0 +1,57 @@
+package positions
+
+import (
+	"math"
+	"slices"
+)
+
+// Epoch is a replication.Epoch. Two masters can use the same number, so only the ID identifies it.
+type Epoch struct {
+	Number int64  `json:"number"`
+	Start  int64  `json:"start"` // physical offset
+	ID     string `json:"id"`
+}
+
+// History is the newest epochs of a log, in ascending order.
+type History []Epoch
+
+// Last returns the newest epoch, or the zero value.
+func (h History) Last() Epoch {
+	if len(h) == 0 {
+		return Epoch{}
+	}
+	return h[len(h)-1]
+}
+
+// Fork is the place from which on two logs can have different records.
+type Fork struct {
+	Epoch    int64 // the number of the last epoch that both have, or 0
+	Physical int64
+}
+
+// NoFork is the fork of two logs in the same epoch.
+var NoFork = Fork{math.MaxInt64, math.MaxInt64}
+
+// ForkFrom returns where this log leaves another one. A log without epochs is compared with none.
+//
+// Without a common epoch, the logs can only share what this one had before its first epoch. That is all of a restored
+// backup, and nothing of a new log.
+func (h History) ForkFrom(other History) Fork {
+	if len(h) == 0 || len(other) == 0 || h.Last() == other.Last() {
+		return NoFork
+	}
+	for i, e := range slices.Backward(other) {
+		if j := slices.Index(h, e); j >= 0 {
+			return Fork{e.Number, min(other.end(i), h.end(j))}
+		}
+	}
+	return Fork{0, h[0].Start}
+}
+
+// end returns the physical offset at which the epoch at an index ends.
+func (h History) end(i int) int64 {
+	if i+1 < len(h) {
+		return h[i+1].Start
+	}
+	return math.MaxInt64
+}

@@ -1,0 +1,146 @@
+// Package positions gives a node access to those parts of progress.Consumers that tie offsets to its log. It has the
+// types that both share, and no state.
+package positions
+
+// Key identifies the offset of a group in a queue.
+type Key struct {
+	Topic, Group string
+	Queue        int32
+}
+
+// Move is the reason why a running consumer must return to the offset of its group. Files and records have the values.
+type Move uint8
+
+const (
+	// NotMoved is the usual state.
+	NotMoved Move = iota
+	// Reset moves the next pull, wherever it is.
+	Reset
+	// Replaced moves each pull beyond the offset, until the consumer has returned: the queue has other messages now.
+	Replaced
+)
+
+// Entry is the state of a group in a queue, as nodes exchange it.
+type Entry struct {
+	Key
+	Offset int64
+	Epoch  int64 // in which the consumer was seen last
+	Stamp  int64 // see progress.Consumers
+	Move   Move
+	// Generation is the physical offset of the last deletion of the queue before Offset, or 0.
+	Generation int64
+	// Results is the physical offset after the last batch that has committed the group together with its results, or 0.
+	// The entry counts only in a log with that batch.
+	Results int64
+}
+
+// Deletion deletes the entries of a topic, or of a group if Topic is empty, whose stamps are lower.
+type Deletion struct {
+	Topic, Group string
+	Stamp        int64
+}
+
+// Changes are some entries and deletions.
+type Changes struct {
+	Entries   []Entry
+	Deletions []Deletion
+}
+
+// IsEmpty reports whether there is no change.
+func (c Changes) IsEmpty() bool { return len(c.Entries)+len(c.Deletions) == 0 }
+
+// Source describes the log to which a saved or sent table belongs. Tables of RocketMQ and of releases up to 0.4 have
+// none.
+type Source struct {
+	Epochs History `json:"epochs"`
+	// Applied is the physical offset below which the table has all records of commits.
+	Applied int64 `json:"applied"`
+}
+
+// Queues answers the questions of a table about its log. The table calls it with its lock held.
+type Queues interface {
+	// Generation returns the physical offset of the last deletion of a queue, if that is above known and complete.
+	// Otherwise it returns known.
+	Generation(topic string, queue int32, known int64) int64
+	// EndBelow reports whether an offset lies beyond the end of a master's queue, and returns that end.
+	EndBelow(topic string, queue int32, offset int64) (end int64, isBeyond bool)
+}
+
+// Outcome is the result of a commit.
+type Outcome uint8
+
+const (
+	// Taken has changed the offset.
+	Taken Outcome = iota
+	// Overtaken is ignored, because the group was moved. The next pull of the consumer reports that.
+	Overtaken
+	// Moved is ignored for the same reason. The consumer is not known to pull, so nothing else tells it.
+	Moved
+	// Beyond is ignored, because the queue has not had the message before the offset.
+	Beyond
+)
+
+// Filter changes an entry before it enters a table, or rejects it. own is the present entry, or nil. It is called with
+// the lock of the table held.
+type Filter func(e Entry, own *Entry) (_ Entry, ok bool)
+
+// Table is a progress.Consumers, whose file has the type File. Its methods may be called concurrently.
+type Table[File any] interface {
+	// SetQueues connects the table with a log.
+	SetQueues(Queues)
+	// File returns the table as the content of a file.
+	File(Source) File
+	// SourceOf returns the source in a file, or nil. isOwn is false if RocketMQ has written the file.
+	SourceOf(File) (_ *Source, isOwn bool)
+	// Merge is progress.Consumers.Merge with a filter, which depends on the source of the file.
+	Merge(from File, filterFor func(*Source) Filter) (moved []string)
+
+	// Commit is progress.Consumers.Commit. It also returns the offset of the group, or for Beyond the end of the queue.
+	Commit(k Key, offset int64) (_ Outcome, at int64)
+	// Begin gives a group whose consumer pulls an offset, if it has none.
+	Begin(k Key, offset int64)
+	// IsFormer reports whether a group has had offsets in a topic when that was deleted.
+	IsFormer(topic, group string) bool
+	// Reading is progress.Consumers.Resume for a consumer that cannot be moved. It only notes that one has returned.
+	Reading(k Key, offset int64)
+	// Propose returns the entry after a commit from one offset to another, and changes nothing. Unless the outcome is
+	// Taken, the offset of the entry is that which Commit returns. isProven is set if the consumer has the message that
+	// the queue has before to, so that it needs no pull.
+	Propose(k Key, from, to int64, isProven bool) (Entry, Outcome)
+	// DeleteOld deletes the offsets of a topic whose queues were deleted, except for the progress in new messages.
+	DeleteOld(topic string)
+
+	// Apply merges changes that are in the log. It returns the groups as Merge does.
+	Apply(Changes, Filter) (moved []string)
+	// Find returns the entries for which match returns true.
+	Find(match func(Entry) bool) []Entry
+	// Replace replaces an entry, or removes it if next is nil. It does nothing if the entry has changed since Find.
+	Replace(found Entry, next *Entry) bool
+	// FollowDeletions moves the groups in deleted queues back to 0. Otherwise that happens at the next use of each.
+	FollowDeletions()
+
+	// The following methods return what the log lacks, and count it as recorded. If no record is written, the caller
+	// passes it to Untake. Each includes the deletions that the log lacks.
+
+	// TakeAll takes the entries that have changed since the table was loaded.
+	TakeAll() Changes
+	// Take takes one entry.
+	Take(Key) Changes
+	// TakeQueue takes the entries of all groups in a queue.
+	TakeQueue(topic string, queue int32) Changes
+	// Untake undoes a call of the above.
+	Untake(Changes)
+	// ForgetRecords is called after the log may have lost records.
+	ForgetRecords()
+}
+
+// Access is embedded in progress.Consumers. It adds no exported name to it.
+type Access[File any] struct{ table Table[File] }
+
+// NewAccess returns the access to a table.
+func NewAccess[File any](t Table[File]) Access[File] { return Access[File]{t} }
+
+func (a *Access[File]) positions() Table[File] { return a.table }
+
+// Of returns the table behind a *progress.Consumers.
+func Of[File any](c interface{ positions() Table[File] }) Table[File] { return c.positions() }

@@ -1,0 +1,130 @@
+package offsets
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/files/positions"
+	"github.com/warmlog/warmlog/internal/store/work"
+	"github.com/warmlog/warmlog/replication"
+)
+
+// A commit becomes durable by a record, which shares the syncs and the slaves of the log. Where no record can be written
+// or read, the whole table is saved and sent instead: at a slave, on a full disk, while slaves are missing, and with a
+// slave of a release up to 0.4.
+
+// FlushAll waits until the earlier commits are as safe as a Flushed append, with the messages below them.
+func (t *Table) FlushAll(ctx context.Context) error { return t.makeDurable(ctx, t.positions.TakeAll) }
+
+// FlushOne is FlushAll for the commits of one position.
+func (t *Table) FlushOne(ctx context.Context, p Position) error {
+	return t.makeDurable(ctx, func() positions.Changes { return t.positions.Take(p) })
+}
+
+func (t *Table) makeDurable(ctx context.Context, take func() positions.Changes) error {
+	term := t.log.Term()
+	if t.log.CheckRole() != nil || t.log.CheckReplicas() != nil || t.awaitsEarlierRelease() {
+		return t.options.FlushTable(ctx)
+	}
+	end, err := t.record(ctx, work.Class{Origin: work.Repeatable}, term, take)
+	if err == nil {
+		err = t.log.AwaitHeld(ctx, end)
+	}
+	if isOver := err == nil || errors.Is(err, replication.ErrNotHeld); isOver && term == t.log.Term() {
+		return err
+	}
+	return t.options.FlushTable(ctx)
+}
+
+// record appends the changes that take returns. It returns a physical offset below which the log has these changes, and
+// those that concurrent callers have taken before.
+func (t *Table) record(
+	ctx context.Context, class work.Class, term int64, take func() positions.Changes,
+) (end int64, err error) {
+	if err := t.follow(ctx); err != nil {
+		return 0, err
+	}
+	t.recordMu.Lock()
+	defer t.recordMu.Unlock()
+	changes, end := take(), t.log.End()
+	for _, m := range recordsOf(changes) {
+		if end, err = t.log.Write(ctx, class, term, m); err != nil {
+			t.positions.Untake(changes)
+			return 0, err
+		}
+	}
+	return end, nil
+}
+
+// awaitsEarlierRelease reports whether appends wait for a slave that may not read records of commits.
+func (t *Table) awaitsEarlierRelease() bool {
+	if !t.options.WaitsForSlaves() {
+		return false
+	}
+	var room [4]replication.Other
+	slaves := t.log.Others(room[:0])
+	t.peersMu.Lock()
+	defer t.peersMu.Unlock()
+	return slices.ContainsFunc(slaves, func(slave replication.Other) bool {
+		p := t.peers[slave.Name]
+		return p == nil || !p.readsRecords
+	})
+}
+
+// beforeTrim is retention.Progress.BeforeTrim. The record precedes that of the trim in the log, so it needs no wait.
+func (t *Table) beforeTrim(ctx context.Context, queues []consumequeue.Named) error {
+	hasChanges := false
+	take := func() (all positions.Changes) {
+		for _, q := range queues {
+			changes := t.positions.TakeQueue(q.Topic, q.ID)
+			all.Entries, all.Deletions = append(all.Entries, changes.Entries...), append(all.Deletions, changes.Deletions...)
+		}
+		hasChanges = !all.IsEmpty()
+		return all
+	}
+	_, err := t.record(ctx, work.Class{Origin: work.Repeatable, ReplicasOptional: true}, t.log.Term(), take)
+	if err == nil && (!hasChanges || !t.hasEarlierRelease()) || t.log.CheckRole() != nil { // a slave refuses the trim
+		return nil
+	}
+	if t.log.CheckReplicas() == nil {
+		err = t.options.FlushTable(ctx)
+	} else {
+		err = t.SyncTable(ctx)
+	}
+	t.Share()
+	if errors.Is(err, replication.ErrNotHeld) || fsutil.NoSpace(err) {
+		return nil // the trim may be what brings the slave back, or frees the disk
+	}
+	return err
+}
+
+// hasEarlierRelease is awaitsEarlierRelease for slaves that are known to be of such a release. The slaves of a broker
+// that are RocketMQ's send no table, and would never confirm one.
+func (t *Table) hasEarlierRelease() bool {
+	slaves := t.log.Others(nil)
+	t.peersMu.Lock()
+	defer t.peersMu.Unlock()
+	return slices.ContainsFunc(slaves, func(slave replication.Other) bool {
+		p := t.peers[slave.Name]
+		return p != nil && !p.readsRecords
+	})
+}
+
+// beforeExpiry is retention.Progress.BeforeExpiry. No record is appended again, so an idle group keeps no segment.
+func (t *Table) beforeExpiry(ctx context.Context) error {
+	t.saving.Lock()
+	defer t.saving.Unlock()
+	source, err := t.catchUp(ctx)
+	if err != nil {
+		return err
+	}
+	t.positions.FollowDeletions() // their tombstones expire with the segment
+	if t.saved == (savedState{t.consumers.Changes(), source.Applied}) {
+		return nil
+	}
+	t.Share() // the other nodes are about to delete the segment, too
+	return t.saveLocked(ctx)
+}

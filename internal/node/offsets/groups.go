@@ -1,0 +1,39 @@
+package offsets
+
+import (
+	"context"
+
+	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/store/parts"
+)
+
+// Groups is a table as its store sees it. It implements [parts.Groups]. The store is opened first, so Table is set
+// later: before the first read, append or run of retention.
+type Groups struct{ Table *Table }
+
+// Reading implements [parts.Groups].
+func (g *Groups) Reading(topic, group string, queue int32, offset int64) {
+	t, p := g.Table, Position{Topic: topic, Group: group, Queue: queue}
+	if t.Current(); t.mayReturn(p, offset) {
+		t.positions.Reading(p, offset)
+	}
+}
+
+// Commit implements [parts.Groups].
+func (g *Groups) Commit(ctx context.Context, c parts.Commit, batch parts.Batch) error {
+	return g.Table.commitResults(ctx, c, batch)
+}
+
+// BeforeTrim implements [parts.Groups].
+func (g *Groups) BeforeTrim(ctx context.Context, queues []consumequeue.Named) error {
+	return g.Table.beforeTrim(ctx, queues)
+}
+
+// BeforeExpiry implements [parts.Groups].
+func (g *Groups) BeforeExpiry(ctx context.Context) error { return g.Table.beforeExpiry(ctx) }
+
+// AreGroupsKnown implements [parts.Groups].
+func (g *Groups) AreGroupsKnown() bool {
+	t := g.Table
+	return t.isPrepared() && t.log.CheckRole() == nil && t.follow(t.ctx) == nil
+}

@@ -1,0 +1,144 @@
+package offsets
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/files/positions"
+	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/work"
+	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/replication"
+)
+
+// Log is what a table needs of a replicated store. The methods without a comment are those of replication.Node and
+// warmlog.Replica.
+type Log interface {
+	positions.Queues
+
+	IsMaster() bool
+	History() positions.History
+	EpochEnd(epoch int64) (physical int64, ended bool)
+	AcceptedFrom() (physical int64)
+	Others([]replication.Other) []replication.Other
+	Document(name string) (replication.Document, bool)
+
+	Term() int64
+	Bounds() (min, visible int64)
+	Dispatch(context.Context) error
+	Flush(ctx context.Context, to int64) error
+	QueueOffset(ctx context.Context, topic string, queue int32, physical int64) (int64, error)
+
+	// End returns the physical offset after the last record, visible or not.
+	End() int64
+	// CheckRole returns warmlog.ErrRole unless the store is a master.
+	CheckRole() error
+	// CheckReplicas returns why replication admits no append now, or nil.
+	CheckReplicas() error
+	// HasRecords reports whether the log has ever had a record of commits.
+	HasRecords() bool
+	// Records yields the visible records of commits from a physical offset on, as warmlog.Store.Messages does.
+	Records(ctx context.Context, from int64) iter.Seq2[*message.View, error]
+	// HiddenRecords is like Records for those above the high watermark, which is at least from.
+	HiddenRecords(ctx context.Context, from int64) iter.Seq2[*message.View, error]
+	// Write appends a record in a term, and returns the physical offset after it.
+	Write(ctx context.Context, class work.Class, term int64, record *message.Message) (end int64, err error)
+	// AwaitHeld waits until the log is on disk up to a physical offset, and enough slaves have it.
+	AwaitHeld(ctx context.Context, end int64) error
+	// Spend runs a write of the file, which may use the reserve of a full disk.
+	Spend(write func() error) error
+}
+
+// NewLog returns the log of a store with its replication.
+func NewLog(store *warmlog.Store, r *replication.Node) Log {
+	return storeLog{r, store.Replica(), parts.Of(store)}
+}
+
+type storeLog struct {
+	*replication.Node
+	warmlog.Replica
+	parts *parts.Parts
+}
+
+func (l storeLog) Generation(topic string, queue int32, known int64) int64 {
+	if deleted := l.parts.Queues.DeletedBelow(topic, queue); deleted > known && l.parts.Queues.IsCleared(topic, queue) {
+		return deleted
+	}
+	return known
+}
+
+// EndBelow has an answer only at a master: a slave may lack messages that the group has read elsewhere. For the same
+// reason, the end includes messages that the master does not show yet.
+func (l storeLog) EndBelow(topic string, queue int32, offset int64) (end int64, isBeyond bool) {
+	if offset == 0 || l.Role() != getmessage.Master {
+		return 0, false
+	}
+	q, exists := l.parts.Queues.Find(topic, queue)
+	if !exists {
+		return 0, true
+	}
+	visible, err := q.End(context.Background())
+	if err != nil || offset <= visible { // pulls report that the queue cannot be read
+		return 0, false
+	}
+	end = max(visible, q.NextOffset())
+	return end, offset > end
+}
+
+func (l storeLog) End() int64 { return l.parts.Appender.End() }
+
+func (l storeLog) CheckRole() error {
+	if l.Role() != getmessage.Master {
+		return l.parts.RefuseAsSlave(fmt.Errorf("%w: the store is a slave", warmlog.ErrRole))
+	}
+	return nil
+}
+
+func (l storeLog) CheckReplicas() error { return l.parts.ReplicasRefusal() }
+
+func (l storeLog) HasRecords() bool {
+	_, exists := l.parts.Queues.Find(work.JournalTopic, work.OffsetQueue)
+	return exists
+}
+
+func (l storeLog) Records(ctx context.Context, from int64) iter.Seq2[*message.View, error] {
+	return func(yield func(*message.View, error) bool) {
+		first, err := l.QueueOffset(ctx, work.JournalTopic, work.OffsetQueue, from)
+		switch {
+		case err == nil:
+			l.Messages(ctx, work.JournalTopic, work.OffsetQueue, first)(yield)
+		case !errors.Is(err, warmlog.ErrUnknownQueue) && !errors.Is(err, warmlog.ErrBeyond):
+			yield(nil, err)
+		}
+	}
+}
+
+func (l storeLog) HiddenRecords(ctx context.Context, from int64) iter.Seq2[*message.View, error] {
+	return func(yield func(*message.View, error) bool) {
+		for v, err := range l.parts.Queues.Hidden(ctx, from) {
+			isOther := err == nil && (v.QueueID() != work.OffsetQueue || string(v.Topic()) != work.JournalTopic)
+			if !isOther && !yield(v, err) {
+				return
+			}
+		}
+	}
+}
+
+func (l storeLog) Write(ctx context.Context, class work.Class, term int64, record *message.Message) (int64, error) {
+	at, _, err := l.SubmitAs(ctx, class, term, warmlog.Ordinary, record)
+	if err != nil {
+		return 0, err
+	}
+	return at[0].PhysicalOffset + int64(at[0].Size), nil
+}
+
+func (l storeLog) AwaitHeld(ctx context.Context, end int64) error { return l.parts.AwaitHeld(ctx, end) }
+
+func (l storeLog) Spend(write func() error) error {
+	defer l.parts.Reserve.MeasureFiles()
+	return l.parts.Reserve.Spend(write)
+}

@@ -1,0 +1,118 @@
+package offsets
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"hash/crc32"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/files/positions"
+	"github.com/warmlog/warmlog/internal/store/parts"
+)
+
+// turns order the commits with results by their topic. Each is checked, written and applied before the next one. The
+// wait for the disk and the slaves comes afterwards, and is shared.
+type turns [64]chan struct{}
+
+func newTurns() (all turns) {
+	for i := range all {
+		all[i] = make(chan struct{}, 1)
+	}
+	return all
+}
+
+// take waits for the turn of a topic. The caller receives from the channel to end it.
+func (all *turns) take(ctx context.Context, topic string) (<-chan struct{}, error) {
+	turn := all[crc32.ChecksumIEEE([]byte(topic))%uint32(len(all))]
+	select {
+	case turn <- struct{}{}: // also if ctx has ended: a consumer may stop its loop in its last batch
+		return turn, nil
+	default:
+	}
+	select {
+	case turn <- struct{}{}:
+		return turn, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+// commitResults is parts.Groups.Commit.
+func (t *Table) commitResults(ctx context.Context, c parts.Commit, batch parts.Batch) error {
+	isRecorded, err := t.writeResults(ctx, c, batch)
+	if err != nil {
+		return err
+	}
+	if isRecorded {
+		if err := batch.Wait(); err != nil || !batch.IsFlushed || !t.awaitsEarlierRelease() {
+			return err
+		}
+	}
+	return t.options.FlushTable(ctx)
+}
+
+// writeResults checks a commit, appends its batch, and moves the group. On a full disk, a commit without results needs
+// no record.
+func (t *Table) writeResults(ctx context.Context, c parts.Commit, batch parts.Batch) (isRecorded bool, err error) {
+	p, term := Position{Topic: c.Topic, Group: c.Group, Queue: c.Queue}, t.log.Term()
+	if err := t.log.CheckRole(); err != nil {
+		return false, err
+	}
+	if err := t.Await(ctx); err != nil {
+		return false, err
+	}
+	turn, err := t.turns.take(ctx, c.Topic)
+	if err != nil {
+		return false, err
+	}
+	defer func() { <-turn }()
+	next, err := t.propose(p, c)
+	if err != nil {
+		return false, err
+	}
+	end, err := batch.Write(recordOfResults(&next))
+	if err != nil && (batch.HasMessages || !errors.Is(err, warmlog.ErrNoSpace)) {
+		return false, err
+	}
+	if isRecorded = err == nil; isRecorded {
+		next.Results = end
+	}
+	changes := positions.Changes{Entries: []positions.Entry{next}}
+	t.positions.Apply(changes, func(e positions.Entry, _ *positions.Entry) (positions.Entry, bool) {
+		return e, term == t.log.Term() // otherwise the log may have lost the batch, or the table reads it from there
+	})
+	if !isRecorded {
+		t.positions.Untake(changes)
+	}
+	return isRecorded, nil
+}
+
+// propose returns the entry after a commit with results, or why the commit is refused.
+func (t *Table) propose(p Position, c parts.Commit) (positions.Entry, error) {
+	verifiedIn := t.log.Generation(p.Topic, p.Queue, 0)
+	isProven, err := c.Verify()
+	next, outcome := t.positions.Propose(p, c.From, c.To, isProven)
+	if errors.Is(err, warmlog.ErrMoved) || verifiedIn != t.log.Generation(p.Topic, p.Queue, 0) {
+		next.Offset, _ = t.Offset(p)
+		outcome, err = positions.Moved, nil
+	}
+	if err := cmp.Or(err, refusalOf(outcome, p, c.To, next.Offset)); err != nil {
+		return next, err
+	}
+	return next, t.Reserve(p)
+}
+
+// DeleteTopic deletes the offsets in a topic whose queues the store has deleted. A group that has already consumed new
+// messages keeps its offset.
+func (t *Table) DeleteTopic(ctx context.Context, topic string) error {
+	turn, err := t.turns.take(ctx, topic)
+	if err != nil {
+		return err
+	}
+	defer func() { <-turn }()
+	t.Current()
+	t.positions.DeleteOld(topic)
+	t.Share()
+	return nil
+}

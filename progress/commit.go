@@ -1,0 +1,191 @@
+package progress
+
+import "github.com/warmlog/warmlog/internal/files/positions"
+
+// Commit sets the offset that a consumer has committed. It can be lower than before, as in RocketMQ. It is ignored if
+// the consumer does not know yet that it must return: see [Consumers.Resume].
+//
+// Commit returns false for a negative queue or offset. It also does if it ignores the commit of a consumer that has not
+// called Resume, and so would never learn of that.
+func (c *Consumers) Commit(topic, group string, queue int32, offset int64) bool {
+	if queue < 0 || offset < 0 {
+		return false
+	}
+	outcome, _ := nodeTable{c}.Commit(consumer{topic, group}.in(queue), offset)
+	return outcome == positions.Taken || outcome == positions.Overtaken
+}
+
+// Commit implements [positions.Table].
+func (c nodeTable) Commit(key positions.Key, offset int64) (_ positions.Outcome, at int64) {
+	k, queue := consumerIn(key), key.Queue
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s, exists := c.findLocked(k, queue)
+	if s.ignores(offset) {
+		return c.tellLocked(s), s.offset
+	}
+	if end, isBeyond := c.endBelowLocked(k, queue, offset); isBeyond {
+		return positions.Beyond, end
+	}
+	c.commitLocked(k, queue, s, exists, s.committed(offset, c.epoch))
+	return positions.Taken, offset
+}
+
+// ignores reports whether a commit may be that of a consumer which has not followed a move of its group.
+func (p position) ignores(offset int64) bool {
+	if p.limit == replaced {
+		return offset > p.offset
+	}
+	return offset > p.limit
+}
+
+// committed returns the position after a commit that it does not ignore.
+func (p position) committed(offset, epoch int64) position {
+	if p.limit == unlimited {
+		return p.at(offset, epoch)
+	}
+	p.offset = offset // the consumer may still read the earlier messages elsewhere
+	return p
+}
+
+// tellLocked returns the outcome of a commit that is ignored. The first one in a new epoch can follow a pull at the
+// former master.
+func (c *Consumers) tellLocked(s *slot) positions.Outcome {
+	isFirst := !s.isMoved() && s.toldIn != c.epochs
+	s.toldIn = c.epochs
+	if s.pulls || isFirst {
+		return positions.Overtaken
+	}
+	return positions.Moved
+}
+
+// Propose implements [positions.Table].
+func (c nodeTable) Propose(key positions.Key, from, to int64, isProven bool) (positions.Entry, positions.Outcome) {
+	k, queue := consumerIn(key), key.Queue
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s, exists := c.findLocked(k, queue)
+	if exists && s.offset != from || !isProven && s.ignores(to) {
+		return s.entry(k, queue), positions.Moved
+	}
+	if end, isBeyond := c.endBelowLocked(k, queue, to); isBeyond {
+		return positions.Entry{Offset: end}, positions.Beyond
+	}
+	next := s.committed(to, c.epoch)
+	if isProven {
+		next = s.at(to, c.epoch)
+	}
+	return c.stampedLocked(k, s, exists, next).entry(k, queue), positions.Taken
+}
+
+// commitLocked gives a slot of findLocked its next position.
+func (c *Consumers) commitLocked(k consumer, queue int32, s *slot, exists bool, next position) {
+	next = c.stampedLocked(k, s, exists, next)
+	if exists {
+		c.setLocked(k, queue, s, next)
+		return
+	}
+	s.position = next
+	c.addLocked(k, queue, s)
+}
+
+// stampedLocked returns the next position of a slot with its stamp. That rises if the group goes back, which includes the
+// return to the beginning of a deleted queue: brokers of earlier releases still have the old offset then.
+func (c *Consumers) stampedLocked(k consumer, s *slot, exists bool, next position) position {
+	next.stamp = max(s.stamp, c.deletedLocked(k))
+	hasReturned := exists && s.limit == replaced && next.limit != replaced
+	if next.offset < s.offset || hasReturned {
+		next.stamp = c.stampAfter(next.stamp)
+	}
+	return next
+}
+
+// stampAfter returns the present time as a stamp that is later than another one.
+func (c *Consumers) stampAfter(last int64) int64 { return max(c.now().UnixMilli(), last+1) }
+
+// Resume is called when a consumer reads a queue from an offset on. It returns the offset at which the consumer must
+// continue. That is another one, once, if the group was reset, as in RocketMQ. It is also another one if the consumer has
+// had records of an abandoned epoch or a deleted topic, until it has returned: clients commit their old offsets for some
+// more seconds.
+func (c *Consumers) Resume(topic, group string, queue int32, offset int64) int64 {
+	k := consumer{topic, group}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s, exists := c.readerLocked(k, queue)
+	if s == nil {
+		return offset
+	}
+	if s.pulls = true; !exists {
+		c.former[k] = former{c.former[k].stamp, true}
+	}
+	if s.limit == reset {
+		offset = s.offset
+	} else if s.ignores(offset) {
+		return s.offset
+	}
+	c.returnLocked(k, queue, s, exists)
+	return offset
+}
+
+// Reading implements [positions.Table].
+func (c nodeTable) Reading(key positions.Key, offset int64) {
+	k, queue := consumerIn(key), key.Queue
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s, exists := c.readerLocked(k, queue)
+	if s == nil {
+		return
+	}
+	s.pulls = false
+	if offset == s.offset || !s.ignores(offset) {
+		c.returnLocked(k, queue, s, exists)
+	}
+}
+
+// readerLocked is findLocked, but returns nil for a group without an offset that can read anywhere.
+func (c *Consumers) readerLocked(k consumer, queue int32) (s *slot, exists bool) {
+	if s := c.getLocked(k, queue); s != nil {
+		return s, true
+	}
+	if _, isFormer := c.formerLocked(k); !isFormer || queue < 0 {
+		return nil, false
+	}
+	return c.findLocked(k, queue)
+}
+
+// returnLocked notes that the consumer of a slot reads the present log.
+func (c *Consumers) returnLocked(k consumer, queue int32, s *slot, exists bool) {
+	if s.limit != unlimited || s.epoch < c.epoch {
+		c.commitLocked(k, queue, s, exists, s.at(s.offset, c.epoch))
+	}
+}
+
+// Begin implements [positions.Table].
+func (c nodeTable) Begin(key positions.Key, offset int64) {
+	k, queue := consumerIn(key), key.Queue
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if s, exists := c.findLocked(k, queue); !exists {
+		s.pulls = true
+		c.commitLocked(k, queue, s, false, s.at(offset, c.epoch))
+	}
+}
+
+// Reset sets an offset on behalf of an operator. All brokers accept it even if it is lower, and [Consumers.Resume] sends
+// a running consumer there. Reset returns false for a negative queue or offset.
+func (c *Consumers) Reset(topic, group string, queue int32, offset int64) bool {
+	if queue < 0 || offset < 0 {
+		return false
+	}
+	k := consumer{topic, group}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s, exists := c.findLocked(k, queue)
+	next := s.at(offset, c.epoch)
+	next.stamp, next.limit = c.stampAfter(max(s.stamp, c.deletedLocked(k))), reset
+	if !exists {
+		c.addLocked(k, queue, s)
+	}
+	c.setLocked(k, queue, s, next)
+	return true
+}

@@ -1,0 +1,128 @@
+package progress
+
+import "github.com/warmlog/warmlog/internal/files/positions"
+
+// nodeTable has the methods of a table that only a node calls. [positions.Table] describes them.
+type nodeTable struct{ *Consumers }
+
+// access makes the nodeTable of a table available to this module.
+type access = positions.Access[*Offsets]
+
+func (c nodeTable) SetQueues(q positions.Queues) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.queues = q
+}
+
+func (c nodeTable) File(source positions.Source) *Offsets { return c.offsets(&source) }
+
+func (nodeTable) SourceOf(file *Offsets) (_ *positions.Source, isOwn bool) {
+	x, _ := splitExtension(file.Rest)
+	return x.Source, x.Positions != nil
+}
+
+func (c nodeTable) Merge(from *Offsets, filterFor func(*positions.Source) positions.Filter) (moved []string) {
+	x, _ := splitExtension(from.Rest)
+	filter := filterFor(x.Source)
+	if x.Positions != nil {
+		return c.merge(from, &x, filter).list()
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.mergeRocketMQLocked(from, nil)
+	return nil
+}
+
+func (c nodeTable) IsFormer(topic, group string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	_, isFormer := c.formerLocked(consumer{topic, group})
+	return isFormer
+}
+
+func (c nodeTable) DeleteOld(topic string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	which := consumer{topic: topic}
+	begun := map[positions.Key]*slot{}
+	for _, k := range c.coveredLocked(which) {
+		for queue := range c.groups[k] {
+			if s := c.getLocked(k, queue); s.generation > 0 && s.offset > 0 {
+				begun[k.in(queue)] = s
+			}
+		}
+	}
+	c.deleteAllLocked(which)
+	for key, s := range begun {
+		s.stamp, s.isListed = c.deletedLocked(consumerIn(key)), false
+		c.addLocked(consumerIn(key), key.Queue, s)
+	}
+}
+
+func (c nodeTable) Apply(changes positions.Changes, filter positions.Filter) []string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, d := range changes.Deletions {
+		if which := (consumer{d.Topic, d.Group}); d.Stamp > c.deleted[which] {
+			c.deleteLocked(which, d.Stamp)
+			delete(c.unrecordedDeletions, which)
+		}
+	}
+	c.limitDeletedLocked()
+	var moved movedGroups
+	for _, e := range changes.Entries {
+		k := consumerIn(e.Key)
+		c.mergeLocked(e, filter, &moved)
+		if s := c.groups[k][e.Queue]; s != nil && s.entry(k, e.Queue) == e {
+			c.setRecordedLocked(e.Key, s)
+		}
+	}
+	return moved.list()
+}
+
+func (c nodeTable) Find(match func(positions.Entry) bool) (found []positions.Entry) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for k, queues := range c.groups {
+		for queue, s := range queues {
+			if e := s.entry(k, queue); match(e) {
+				found = append(found, e)
+			}
+		}
+	}
+	return found
+}
+
+func (c nodeTable) Replace(found positions.Entry, next *positions.Entry) bool {
+	k, queue := consumerIn(found.Key), found.Queue
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch s := c.groups[k][queue]; {
+	case s == nil || s.entry(k, queue) != found:
+		return false
+	case next == nil || next.Stamp < c.deletedLocked(k):
+		c.removeLocked(k, queue)
+	default:
+		c.setLocked(k, queue, s, positionOf(*next))
+	}
+	return true
+}
+
+func (c nodeTable) FollowDeletions() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.followDeletionsLocked()
+}
+
+func (c *Consumers) followDeletionsLocked() {
+	if c.queues == nil {
+		return
+	}
+	for k, queues := range c.groups {
+		for queue, s := range queues {
+			if c.generationLocked(k, queue, s.generation) != s.generation {
+				c.getLocked(k, queue)
+			}
+		}
+	}
+}
