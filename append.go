@@ -82,6 +82,7 @@ type appendBatch struct {
 	// replicas have admitted the messages. nil: appends wait for no other store.
 	replicas *replicas
 	expected *generation.Expectation // nil: none
+	key      *batchKey               // nil: none
 	keys     dedup.Batch             // empty without deduplication
 	end      int64                   // physical offset that the append waits for, once it is written
 	admission
@@ -96,7 +97,7 @@ func (b *appendBatch) giveBack() {
 	if cap(b.buf) > maxPooled || cap(b.records) > maxPooled/64 {
 		return
 	}
-	b.admission, b.expected = admission{}, nil
+	b.admission, b.expected, b.key = admission{}, nil, nil
 	b.keys.Reset()
 	clear(b.records)
 	clear(b.queues)
@@ -155,6 +156,9 @@ func (s *Store) tryWrite(ctx context.Context, b *appendBatch, buffered bool, ms 
 			return mapfile.Explained(err)
 		}
 	}
+	if b.key != nil && !b.keys.HasKey(0) {
+		return errKeylessFirst
+	}
 	if err := s.admitBytes(ctx, b, ms); err != nil {
 		return err
 	}
@@ -164,7 +168,9 @@ func (s *Store) tryWrite(ctx context.Context, b *appendBatch, buffered bool, ms 
 		if q != nil {
 			p.Queue = q.Next()
 		}
-		p.SetExpectation(b.expected)
+		if i == 0 {
+			p.SetExpectation(b.expected)
+		}
 		p.SetAccess(access)
 		b.records, from = append(b.records, p), b.ends[i]
 	}
@@ -172,13 +178,16 @@ func (s *Store) tryWrite(ctx context.Context, b *appendBatch, buffered bool, ms 
 	if buffered && !b.replicas.waits() { // else replicas could get the records only after the write of their batch
 		put = (*commitlog.Appender).Buffer
 	}
-	err := s.putRecords(ctx, b, put, now)
+	err := s.putRecords(ctx, b, ms, put, now)
 	// Full segments stay open until they are synced. At the limit of open files, sync them and try again.
 	if err != nil && mapfile.AtLimit(err) && s.appender.Commit(ctx, s.appender.End()) == nil {
-		err = s.putRecords(ctx, b, put, now)
+		err = s.putRecords(ctx, b, ms, put, now)
 	}
 	if errors.Is(err, ErrConflict) {
-		return &ConflictError{ms[0].Topic, ms[0].QueueID, b.expected.End, b.expected.Actual}
+		return b.conflict(ms[0])
+	}
+	if errors.Is(err, errOriginalUnread) {
+		return err
 	}
 	// Without inodes, other queues still have space. Duplicates prove nothing about space.
 	if err == nil && b.keys.Duplicates == 0 || err != nil && !errors.Is(err, reserve.ErrNoInodes) {
@@ -212,10 +221,12 @@ type putFunc func(*commitlog.Appender, []commitlog.Record, int64) error
 
 // putRecords passes the records of a batch to the appender. Their queues may have been deleted, and removed from the
 // table, since they were looked up. An append to a queue that is being deleted waits until the tombstone is on disk.
-func (s *Store) putRecords(ctx context.Context, b *appendBatch, put putFunc, now int64) (err error) {
+func (s *Store) putRecords(
+	ctx context.Context, b *appendBatch, ms []*message.Message, put putFunc, now int64,
+) (err error) {
 	for {
 		if b.keys.HasKeys() {
-			err = s.putUnique(b, put, now)
+			err = s.putUnique(b, ms, put, now)
 		} else {
 			err = put(s.appender, b.records, now)
 		}

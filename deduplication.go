@@ -19,7 +19,7 @@ import (
 //
 // The unique key is message.Message.UniqueKey, or the property UNIQ_KEY. It is taken while the log has its message:
 // after a crash or fail-over that has lost the message, or a deletion of its queue, the key is free again. Give all
-// nodes of a group the same settings.
+// nodes of a group the same settings. [PutOptions].UniqueKey gives one key to a whole batch.
 //
 // Some messages repeat a key on purpose, and are never duplicates: deliveries of timers and delay levels, commits and
 // rollbacks of transactions, dead letters of groups, messages with ReconsumeTimes above 0, messages for topics that
@@ -84,10 +84,28 @@ func (s *Store) openWindow(ctx context.Context) error {
 }
 
 // putUnique passes the records of a batch to the appender, without its duplicates.
-func (s *Store) putUnique(b *appendBatch, put putFunc, now int64) error {
-	return s.window.Append(&b.keys, b.records, b.submitted, now, func(records []commitlog.Record) error {
+func (s *Store) putUnique(b *appendBatch, ms []*message.Message, put putFunc, now int64) error {
+	review := func() error { return s.reviewDuplicates(b, ms) }
+	return s.window.Append(&b.keys, b.records, b.submitted, now, review, func(records []commitlog.Record) error {
 		return put(s.appender, records, now)
 	})
+}
+
+// reviewDuplicates applies the options of Put to a batch with duplicates, before anything is written. It is the one
+// place where keys and the expected end meet. The caller holds the lock of the window.
+func (s *Store) reviewDuplicates(b *appendBatch, ms []*message.Message) error {
+	if b.commit != nil {
+		ms = ms[:len(ms)-1] // the record of the commit is written beside duplicates, too
+	}
+	if b.key != nil {
+		if err := b.key.leaveOut(&b.keys, len(ms)); err != nil {
+			return err
+		}
+	}
+	if b.expected == nil || b.isRetryAt(b.expected.End, ms) {
+		return nil
+	}
+	return s.refuseTakenKey(b)
 }
 
 // endOfOriginal returns the physical offset for which the append of a duplicate waits. The end of the original is not

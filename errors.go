@@ -56,8 +56,8 @@ var (
 	// ErrInvalid: the message violates a limit of the format or of the store. Nothing was written.
 	ErrInvalid = message.ErrInvalid
 
-	// ErrConflict: the queue does not end at PutOptions.ExpectedEnd. Nothing was written. The error is a
-	// [*ConflictError].
+	// ErrConflict: the queue does not end at PutOptions.ExpectedEnd, or a unique key is taken elsewhere. Nothing was
+	// written. The error is a [*ConflictError].
 	ErrConflict = generation.ErrUnexpected
 
 	// ErrMoved: a consumer group is not at the offset that a commit expects. Nothing was written. The error is a

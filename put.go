@@ -2,7 +2,6 @@ package warmlog
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/message"
@@ -13,9 +12,19 @@ import (
 type PutOptions struct {
 	// Durability of these messages. In a Flushed store all messages are flushed.
 	Durability Durability
+	// UniqueKey, unless it is empty, is one key for the whole batch: see [Deduplication]. It is stored as the UniqueKey
+	// of the first message, so it belongs to the topic of that one. No message may have a key of its own.
+	//
+	// If the key is taken, no message is written. Put returns the places of the earlier batch with [Appended].Duplicate,
+	// once all of it is as safe as this call asks. Only the keys are compared, so there can be more or fewer places than
+	// messages. If corruption hides a place, the error is [ErrCorrupt].
+	UniqueKey string
 	// ExpectedEnd, unless it is nil, is the offset that the first message must get. If its queue ends elsewhere,
-	// nothing is written, and the error is a [*ConflictError]. All messages must be for that queue. A new queue ends at
-	// 0.
+	// nothing is written, and the error is a [*ConflictError]. A new queue ends at 0. The batch may also have messages
+	// for other queues, such as an outbox.
+	//
+	// After a success, the messages for that queue are at ExpectedEnd and the following offsets. Either all messages of
+	// the batch are new, or all are duplicates of an earlier attempt. Any other taken key is a conflict.
 	//
 	// The end counts every message in the log, also one that readers do not see yet. So of several appends that expect
 	// the same end, at most one is stored, even if it fails while it waits for the disk or the slaves.
@@ -30,24 +39,6 @@ type PutOptions struct {
 	Commit *Commit
 }
 
-// ConflictError is the error of an append whose queue does not end at PutOptions.ExpectedEnd. Nothing was written. It
-// is an [ErrConflict].
-type ConflictError struct {
-	Topic    string `json:"topic"`
-	QueueID  int32  `json:"queueId"`
-	Expected int64  `json:"expected"`
-	// End is the offset after the last message of the queue. The last messages may still wait for the disk or the
-	// slaves, and a crash can lose them: they are safe once a reader gets them.
-	End int64 `json:"end"`
-}
-
-func (e *ConflictError) Error() string {
-	return fmt.Sprintf("append to %q/%d: the queue ends at %d, expected %d", e.Topic, e.QueueID, e.End, e.Expected)
-}
-
-// Unwrap returns [ErrConflict].
-func (e *ConflictError) Unwrap() error { return ErrConflict }
-
 // Put appends messages one after the other, and returns their places once all are durable and enough replicas have
 // them. It is the general append: [Store.Append], [Store.AppendWith] and [Store.AppendAll] are its short forms.
 //
@@ -61,12 +52,21 @@ func (e *ConflictError) Unwrap() error { return ErrConflict }
 //   - If another error comes with places, the messages are in the log, and can still become durable and visible. Only
 //     the wait has failed: ctx has ended, or too few replicas have confirmed them. No read or search finds them yet.
 //
-// To retry safely, give each message a UniqueKey, or set ExpectedEnd: see docs/exactly-once.md. After all other errors,
-// such as [ErrInvalid], [ErrConflict], [ErrMoved], [ErrNoSpace], [ErrBusy], [ErrRole] and [ErrClosed], this call has
-// written nothing, and no offset is used up.
+// To retry safely, give the batch or each message a UniqueKey, or set ExpectedEnd: see docs/exactly-once.md. After all
+// other errors, such as [ErrInvalid], [ErrConflict], [ErrMoved], [ErrNoSpace], [ErrBusy], [ErrRole] and [ErrClosed],
+// this call has written nothing, and no offset is used up.
 func (s *Store) Put(ctx context.Context, o PutOptions, ms ...*message.Message) ([]Appended, error) {
+	if o.UniqueKey != "" {
+		return s.putWithKey(ctx, o, ms)
+	}
+	return s.put(ctx, o, nil, ms)
+}
+
+// put makes one attempt to append a batch. key is nil unless the options have a UniqueKey.
+func (s *Store) put(ctx context.Context, o PutOptions, key *batchKey, ms []*message.Message) ([]Appended, error) {
 	b := batches.Get().(*appendBatch)
 	defer b.giveBack()
+	b.key = key
 	if o.ExpectedEnd != nil {
 		if err := checkExpected(*o.ExpectedEnd, ms); err != nil {
 			return nil, err
@@ -91,26 +91,6 @@ func (s *Store) awaitPlaces(ctx context.Context, b *appendBatch, d Durability, m
 		all[i].Replicas = held
 	}
 	return all, err
-}
-
-// checkExpected returns an error unless an expected end can apply to messages.
-func checkExpected(end int64, ms []*message.Message) error {
-	if end < 0 {
-		return fmt.Errorf("%w: ExpectedEnd is %d, must not be negative", ErrInvalid, end)
-	}
-	if len(ms) == 0 {
-		return fmt.Errorf("%w: ExpectedEnd needs a message", ErrInvalid)
-	}
-	for i, m := range ms {
-		if m == nil {
-			return m.Validate(false)
-		}
-		if m.Topic != ms[0].Topic || m.QueueID != ms[0].QueueID || !isQueued(m) {
-			return fmt.Errorf("%w: ExpectedEnd applies to %.300q/%d, but message %d does not enter that queue",
-				ErrInvalid, ms[0].Topic, ms[0].QueueID, i)
-		}
-	}
-	return nil
 }
 
 // isQueued reports whether a message gets an entry in its queue.

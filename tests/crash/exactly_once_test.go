@@ -2,6 +2,8 @@ package crash_test
 
 import (
 	"encoding/json"
+	"errors"
+	"fmt"
 	"math/rand/v2"
 	"os"
 	"os/exec"
@@ -15,6 +17,7 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/oncetest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
+	"github.com/warmlog/warmlog/message"
 )
 
 // oncePlan is the work of a child whose writers compete for unique keys and expected ends.
@@ -28,7 +31,8 @@ type oncePlan struct {
 func onceJob(t *testing.T, p *plan, s *warmlog.Store, report func(string, ...any)) {
 	w := oncetest.NewWorkload(p.Once.Seed, p.Once.From, func(e oncetest.Event) {
 		line, err := json.Marshal(e)
-		if err != nil || e.Answer != nil && e.Answer.Outcome == oncetest.Refused {
+		isRefused := e.Answer != nil && e.Answer.Outcome == oncetest.Refused && !e.Answer.IsCanceled
+		if err != nil || isRefused {
 			report("X %s: %v", line, err)
 		}
 		report("N %s", line)
@@ -135,6 +139,44 @@ func TestAppendsHappenOnceThroughPowerCuts(t *testing.T) {
 				r.plan.Dir = filepath.Join(d.dir, "store")
 			})
 			must(t, os.RemoveAll(r.plan.Dir))
+		}
+	})
+}
+
+// A batch that a full disk refuses takes neither its key nor its end, and a stored one keeps both.
+func TestBatchKeyOnAFullDisk(t *testing.T) {
+	t.Parallel()
+	storetest.Each(t, durabilities, func(t *testing.T, d warmlog.Durability) {
+		disk := disktest.New(t, 64)
+		s := storetest.Create(t, filepath.Join(disk, "store"), warmlog.Options{
+			SegmentSize: 1 << 20, IndexEntries: 1000, Durability: d, Deduplication: oncetest.Deduplication,
+		})
+		put := func(end int64) ([]warmlog.Appended, error) {
+			o := warmlog.PutOptions{UniqueKey: fmt.Sprint("batch-", end), ExpectedEnd: &end}
+			return s.Put(t.Context(), o, &message.Message{Topic: "orders"}, &message.Message{Topic: "outbox", Body: fullBody})
+		}
+		_, err := put(0)
+		must(t, err)
+		filler, refused := disktest.Fill(t, disk), int64(0)
+		for err == nil {
+			refused++
+			_, err = put(refused)
+		}
+		if !errors.Is(err, warmlog.ErrNoSpace) {
+			t.Fatal(err)
+		}
+		if placed, err := put(0); !errors.Is(err, warmlog.ErrNoSpace) && (err != nil || !placed[1].Duplicate) {
+			t.Fatal(placed, err)
+		}
+		disktest.Free(t, filler)
+		for end := range refused + 1 {
+			placed := waitfor.State(t, "space", func() ([]warmlog.Appended, bool) {
+				placed, err := put(end)
+				return placed, !errors.Is(err, warmlog.ErrNoSpace)
+			})
+			if len(placed) != 2 || placed[1].QueueOffset != end || placed[1].Duplicate != (end < refused) {
+				t.Fatalf("batch %d of %d: %+v", end, refused, placed)
+			}
 		}
 	})
 }

@@ -104,7 +104,8 @@ func TestBatchLeavesOutItsDuplicates(t *testing.T) {
 	o, _ := deduplicating(getmessage.Master)
 	s := storetest.Create(t, t.TempDir(), o)
 	wantNew(t, s, unique("a"))
-	placed, err := s.Put(t.Context(), endingAt(1), unique("a"), unique("b"), unique(""), unique("b"), unique("a"))
+	batch := []*message.Message{unique("a"), unique("b"), unique(""), unique("b"), unique("a")}
+	placed, err := s.Put(t.Context(), warmlog.PutOptions{}, batch...)
 	must(t, err)
 	var got []string
 	for _, at := range placed {

@@ -22,6 +22,7 @@ type item struct {
 	key
 	entry       uint64 // number of its own entry, or of the original's
 	isDuplicate bool
+	isQueued    bool // the original has an entry in the queue of its place
 	original    Place
 }
 
@@ -34,6 +35,24 @@ func (b *Batch) Reset() {
 
 // HasKeys reports whether the append needs the window.
 func (b *Batch) HasKeys() bool { return b.hasKeys }
+
+// HasKey reports whether record i has a key.
+func (b *Batch) HasKey(i int) bool { return b.items[i].exists() }
+
+// IsDuplicateAt reports whether record i is a duplicate of the message at an offset of a queue of its topic.
+func (b *Batch) IsDuplicateAt(i int, queue int32, offset int64) bool {
+	it := &b.items[i]
+	return it.isDuplicate && it.isQueued && it.original.Queue == queue && it.original.QueueOffset == offset
+}
+
+// ShareFirstKey makes the records below n duplicates like the first one. They must have no keys of their own. Only the
+// function review of [Window.Append] may call it.
+func (b *Batch) ShareFirstKey(n int) {
+	for i := 1; i < n; i++ {
+		b.items[i].entry, b.items[i].isDuplicate = b.items[0].entry, true
+		b.Duplicates++
+	}
+}
 
 // Original returns the place of the earlier record, if record i is a duplicate.
 func (b *Batch) Original(i int) (p Place, isDuplicate bool) {
@@ -57,14 +76,18 @@ func (w *Window) Prepare(b *Batch, record []byte) {
 
 // Append calls put with the prepared records that are no duplicates, unless there are none, and remembers their keys.
 // put appends all records or none. If repeats is set, no record is a duplicate. now is in ms since 1970.
+//
+// If there are duplicates, Append calls review first, whose error refuses the whole batch. No key is taken in between.
+// An original within the same batch has no place yet.
 func (w *Window) Append(
-	b *Batch, records []commitlog.Record, repeats bool, now int64, put func([]commitlog.Record) error,
+	b *Batch, records []commitlog.Record, repeats bool, now int64,
+	review func() error, put func([]commitlog.Record) error,
 ) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	end := w.entries.end
 	w.reserveLocked(b, repeats, now)
-	if err := b.putFresh(records, put); err != nil {
+	if err := b.putFresh(records, review, put); err != nil {
 		for w.entries.end > end {
 			w.undoLocked()
 		}
@@ -91,6 +114,7 @@ func (w *Window) reserveLocked(b *Batch, repeats bool, now int64) {
 	b.Duplicates = 0
 	for i := range b.items {
 		it := &b.items[i]
+		it.isDuplicate = false
 		if !it.exists() {
 			continue
 		}
@@ -99,6 +123,8 @@ func (w *Window) reserveLocked(b *Batch, repeats bool, now int64) {
 			it.isDuplicate = it.entry != 0
 		}
 		if it.isDuplicate {
+			e := w.entries.at(it.entry)
+			it.original, it.isQueued = e.Place, e.Size > 0 && e.digest.isQueued()
 			b.Duplicates++
 		} else {
 			it.entry = w.addLocked(it.digest, Place{})
@@ -106,13 +132,13 @@ func (w *Window) reserveLocked(b *Batch, repeats bool, now int64) {
 	}
 }
 
-// putFresh calls put with the records that are no duplicates, and copies their places back.
-func (b *Batch) putFresh(records []commitlog.Record, put func([]commitlog.Record) error) error {
-	switch b.Duplicates {
-	case 0:
+// putFresh calls put with the records that are no duplicates, unless review fails, and copies their places back.
+func (b *Batch) putFresh(records []commitlog.Record, review func() error, put func([]commitlog.Record) error) error {
+	if b.Duplicates == 0 {
 		return put(records)
-	case len(records):
-		return nil
+	}
+	if err := review(); err != nil || b.Duplicates == len(records) {
+		return err
 	}
 	b.fresh = b.fresh[:0]
 	for i, r := range records {

@@ -12,9 +12,20 @@ import (
 // Prefixes of the topics with a group's retries and dead letters. Source: MixAll.
 var retryPrefix, deadPrefix = []byte("%RETRY%"), []byte("%DLQ%")
 
-// digest stands for a topic and a unique key. It has 128 bits from random seeds, so that two keys never collide in
+// digest stands for a topic and a unique key. It has 127 bits from random seeds, so that two keys never collide in
 // practice, and no client can make them. The body of a client's message changes 64 of them. The zero value is no key.
 type digest [2]uint64
+
+// unqueued is the other bit, in the second half of a digest. It marks a record that waits for its time or its
+// transaction, so that its queue offset is none of its destination. An entry has no other room for that.
+const unqueued = 1 << 63
+
+// isSameKey reports whether two digests stand for the same topic and unique key.
+func (d digest) isSameKey(other digest) bool {
+	return d[0] == other[0] && (d[1]^other[1])&^unqueued == 0
+}
+
+func (d digest) isQueued() bool { return d[1]&unqueued == 0 }
 
 // key is the unique key of a record.
 type key struct {
@@ -43,7 +54,8 @@ func (w *Window) keyWithBody(v *message.View, body []byte) key {
 		return key{}
 	}
 	k := key{topic: v.Topic(), queue: v.QueueID()}
-	if w.o.IsWaiting(k.topic) {
+	isWaiting := w.o.IsWaiting(k.topic)
+	if isWaiting {
 		queue, _ := strconv.ParseInt(string(v.Property(work.PropQueue)), 10, 32) // 0 if it is invalid
 		k.topic, k.queue = v.Property(work.PropTopic), int32(queue)
 	}
@@ -52,6 +64,10 @@ func (w *Window) keyWithBody(v *message.View, body []byte) key {
 	}
 	for i, seeds := range &w.seeds {
 		k.digest[i] = maphash.Bytes(seeds.topic, k.topic) ^ maphash.Bytes(seeds.key, unique)
+	}
+	k.digest[1] &^= unqueued
+	if isWaiting || !v.Queued() {
+		k.digest[1] |= unqueued
 	}
 	if w.o.ClientMark != "" && v.Property(w.o.ClientMark) != nil {
 		k.digest[0] ^= maphash.Bytes(w.bodySeed, body) // this half selects the bucket, so chains stay short

@@ -145,7 +145,8 @@ func (w *twin) append(size int, repeats bool, refusal error) {
 	if !slices.Contains(isDuplicate, false) {
 		refusal = nil
 	}
-	err := w.window.Append(&b, records, repeats, w.now, func(fresh []commitlog.Record) error {
+	accept := func() error { return nil }
+	err := w.window.Append(&b, records, repeats, w.now, accept, func(fresh []commitlog.Record) error {
 		for i, at := 0, end; i < len(fresh); i, at = i+1, fresh[i].End() {
 			fresh[i].Offset, fresh[i].QueueOffset, fresh[i].StoreTime = at, at+1, w.now
 		}

@@ -94,7 +94,7 @@ func (w *Window) findLocked(k *key, now int64) (oldest uint64) {
 	for l := *w.bucket(k.digest); l.mayLeadTo(k.digest) && l.entry() >= w.entries.first; {
 		n := l.entry()
 		e := w.entries.at(n)
-		if e.digest == k.digest && (e.Size == 0 || w.holds(e, k, now)) {
+		if e.digest.isSameKey(k.digest) && (e.Size == 0 || w.holds(e, k, now)) {
 			oldest = n
 		}
 		l = e.previous

@@ -52,6 +52,25 @@ func (s *script) conflict(expected, end int64, key string) {
 	s.Add(Event{Answer: &Answer{ID: s.call(&expected, key).ID, Outcome: Conflict, End: end}})
 }
 
+// keyed begins an append of n messages with a batch key.
+func (s *script) keyed(expected *int64, key string, n int) Call {
+	s.lastID++
+	c := Call{ID: s.lastID, Term: s.term, Topic: "t", Messages: make([]Message, n), IsBatchKey: true, Expected: expected}
+	c.Messages[0].Key = key
+	s.Add(Event{Call: &c})
+	return c
+}
+
+// acknowledge answers a call with the places at some offsets, and returns its records.
+func (s *script) acknowledge(c Call, isDuplicate bool, offsets ...int64) []Record {
+	a := Answer{ID: c.ID, Outcome: Acknowledged}
+	for _, offset := range offsets {
+		a.Places = append(a.Places, Placed{place(offset), isDuplicate})
+	}
+	s.Add(Event{Answer: &a})
+	return s.byID[c.ID].stored()
+}
+
 // verdict is a script that returns its final log, and a part of the error that it must get.
 type verdict struct {
 	name, want string
@@ -77,6 +96,14 @@ func TestHistoriesThatFaultsExplainAreAccepted(t *testing.T) {
 			a := s.stored(s.call(new(int64(0)), "a"), Unconfirmed, 0)
 			s.duplicate(s.call(new(int64(0)), "a"), Acknowledged, a.Place)
 			return []Record{a}
+		}},
+		{"a batch key returns the earlier batch", "", func(s *script) []Record {
+			log := s.acknowledge(s.keyed(nil, "a", 2), false, 0, 1)
+			s.acknowledge(s.keyed(nil, "a", 1), true, 0, 1)
+			s.begin(log...)
+			s.acknowledge(s.keyed(new(int64(0)), "a", 2), true, 0, 1)
+			s.Add(Event{Answer: &Answer{ID: s.keyed(new(int64(0)), "a", 3).ID, Outcome: Conflict, End: 2, Key: "a"}})
+			return log
 		}},
 		{"concurrent appends take any order", "", func(s *script) []Record {
 			first, second := s.call(nil, "a"), s.call(nil, "b")
@@ -156,6 +183,21 @@ func TestWrongAnswersAreRejected(t *testing.T) {
 		{"false duplicate of a later append", illegal, func(s *script) []Record {
 			s.duplicate(s.call(nil, "a"), Acknowledged, place(0))
 			return []Record{s.put("a", 0)}
+		}},
+		{"a part of the earlier batch", illegal, func(s *script) []Record {
+			log := s.acknowledge(s.keyed(nil, "a", 2), false, 0, 1)
+			s.acknowledge(s.keyed(nil, "a", 2), true, 0)
+			return log
+		}},
+		{"duplicate beside its expected end", illegal, func(s *script) []Record {
+			a := s.put("a", 0)
+			s.duplicate(s.call(new(int64(1)), "a"), Acknowledged, a.Place)
+			return []Record{a}
+		}},
+		{"conflict that hides a taken key", illegal, func(s *script) []Record {
+			a := s.put("a", 0)
+			s.conflict(1, 1, "a")
+			return []Record{a}
 		}},
 		{"false conflict", illegal, func(s *script) []Record {
 			s.conflict(0, 1, "")

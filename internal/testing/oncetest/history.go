@@ -30,8 +30,10 @@ type Call struct {
 	Term     int
 	Topic    string
 	Messages []Message
-	Expected *int64
-	Flushed  bool
+	// IsBatchKey makes the key of the first message that of the batch. The others have none.
+	IsBatchKey bool
+	Expected   *int64
+	Flushed    bool
 }
 
 // Place is the place of a record. Without a Size, only Queue and Offset are known.
@@ -64,7 +66,10 @@ type Answer struct {
 	ID      int
 	Outcome Outcome
 	Places  []Placed
-	End     int64 // of a conflict
+	End     int64  // of a conflict
+	Key     string // that has caused a conflict
+	// IsCanceled is set if the end of its context has refused an append.
+	IsCanceled bool
 }
 
 // Record is a record of a log. It has message Index of the call with an ID.
@@ -100,8 +105,8 @@ func (o *operation) String() string {
 	if o.Expected != nil {
 		expected = fmt.Sprint("end ", *o.Expected)
 	}
-	return fmt.Sprintf("append %d in term %d at time %d to %d, of %v to %s at %s, flushed %v: %+v",
-		o.ID, o.Term, o.called, o.returned, o.Messages, o.Topic, expected, o.Flushed, o.answer)
+	return fmt.Sprintf("append %d in term %d at time %d to %d, of %v to %s at %s, batch key %v, flushed %v: %+v",
+		o.ID, o.Term, o.called, o.returned, o.Messages, o.Topic, expected, o.IsBatchKey, o.Flushed, o.answer)
 }
 
 // History collects events. The zero value is empty. Its methods may be called concurrently.
@@ -162,7 +167,11 @@ type Counts struct {
 	Terms, Appends, Reads int
 	Duplicates            int // acknowledged messages that were left out
 	Winners               int // acknowledged appends that were stored at an expected end
+	Outboxes              int // winners with a message for another queue
+	Retries               int // acknowledged appends that had been stored at their expected end before
+	Batches               int // acknowledged appends that have found several messages by their batch key
 	Conflicts             int
+	TakenKeys             int // conflicts that a key has caused
 	Unconfirmed           int // appends whose wait has failed
 	Unanswered            int // appends that a kill has ended
 	Lost                  int // records with a reported place that the newest term has not found
@@ -170,7 +179,8 @@ type Counts struct {
 
 // Covers reports whether a history had each kind of answer, and reads. The other counts depend on the kind of fault.
 func (c Counts) Covers() bool {
-	return min(c.Reads, c.Duplicates, c.Winners, c.Conflicts, c.Unconfirmed) > 0
+	return min(c.Reads, c.Duplicates, c.Winners, c.Outboxes, c.Retries, c.Batches) > 0 &&
+		min(c.Conflicts, c.TakenKeys, c.Unconfirmed) > 0
 }
 
 // Counts counts the events so far. Terms must be numbered in the order of their beginning.
@@ -197,19 +207,42 @@ func (h *History) Counts() Counts {
 			c.Unconfirmed++
 		case Conflict:
 			c.Conflicts++
-		case Acknowledged:
-			c.Duplicates += len(o.Messages) - stored
-			if o.Expected != nil && stored > 0 {
-				c.Winners++
+			if o.answer.Key != "" {
+				c.TakenKeys++
 			}
+		case Acknowledged:
+			c.addAcknowledged(o, stored)
 		}
 	}
 	return c
 }
 
-// record returns the record of message i.
+// addAcknowledged counts an append that has stored a number of messages.
+func (c *Counts) addAcknowledged(o *operation, stored int) {
+	duplicates := len(o.answer.Places) - stored
+	c.Duplicates += duplicates
+	if o.IsBatchKey && duplicates > 1 {
+		c.Batches++
+	}
+	switch {
+	case o.Expected == nil:
+	case stored == 0:
+		c.Retries++
+	default:
+		c.Winners++
+		if slices.ContainsFunc(o.Messages, func(m Message) bool { return m.Queue != o.Messages[0].Queue }) {
+			c.Outboxes++
+		}
+	}
+}
+
+// record returns the record for place i of an answer. With a batch key there can be more places than messages.
 func (o *operation) record(i int, p Place) Record {
-	return Record{ID: o.ID, Index: i, Topic: o.Topic, Key: o.Messages[i].Key, Place: p}
+	r := Record{ID: o.ID, Index: i, Topic: o.Topic, Place: p}
+	if i < len(o.Messages) {
+		r.Key = o.Messages[i].Key
+	}
+	return r
 }
 
 // stored returns the records that an append has written according to its answer.

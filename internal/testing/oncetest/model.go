@@ -26,14 +26,14 @@ type state struct {
 // taken is an element of a list of keys.
 type taken struct {
 	key      string
-	place    Place
+	batch    []Place // see batchFrom
 	previous *taken
 }
 
 func (s state) equal(other state) bool {
 	for q, a := range s.keys {
 		for b := other.keys[q]; a != b; a, b = a.previous, b.previous {
-			if a == nil || b == nil || a.key != b.key || a.place != b.place {
+			if a == nil || b == nil || a.key != b.key || !slices.Equal(a.batch, b.batch) {
 				return false
 			}
 		}
@@ -44,7 +44,7 @@ func (s state) equal(other state) bool {
 // model specifies the appends to one topic in one term.
 type model struct {
 	first state
-	keys  map[string]Place // in the log that the term has found
+	keys  map[string][]Place // in the log that the term has found
 	// written has the records of each append, if its answer or a later log shows them.
 	written map[int][]Record
 	// claimed are the slots of those records. No other append can have had them, which keeps the search short.
@@ -53,49 +53,105 @@ type model struct {
 
 // newModel returns the model of a topic, in a term that begins with a log.
 func newModel(topic string, log []Record, written map[int][]Record) *model {
-	m := &model{keys: map[string]Place{}, written: written, claimed: map[slot]bool{}}
-	for _, r := range log {
+	m := &model{keys: map[string][]Place{}, written: written, claimed: map[slot]bool{}}
+	for i, r := range log {
 		if r.Topic == topic {
-			m.first.ends[r.Queue], m.keys[r.Key] = r.Offset+1, r.Place
+			m.first.ends[r.Queue], m.keys[r.Key] = r.Offset+1, batchFrom(log[i:])
 		}
 	}
 	return m
 }
 
-func (m *model) find(s state, key string) (Place, bool) {
+// batchFrom returns the places that the key of the first record stands for as a batch key: its own, and those of the
+// records without a key that follow it in its append.
+func batchFrom(records []Record) []Place {
+	batch := []Place{records[0].Place}
+	for _, r := range records[1:] {
+		if r.ID != records[0].ID || r.Key != "" {
+			break
+		}
+		batch = append(batch, r.Place)
+	}
+	return batch
+}
+
+// find returns the batch of a key, or nil if the key is free.
+func (m *model) find(s state, key string) []Place {
 	if key == "" {
-		return Place{}, false
+		return nil
 	}
 	for _, list := range s.keys {
 		for ; list != nil; list = list.previous {
 			if list.key == key {
-				return list.place, true
+				return list.batch
 			}
 		}
 	}
-	p, found := m.keys[key]
-	return p, found
+	return m.keys[key]
 }
 
 // put returns the places that an append gets, and the records that it writes. It ignores the expected end. The model
 // has no bytes and no clock, so it takes the rest of a place from the written record, if that is known.
 func (m *model) put(s state, o *operation) (next state, places []Placed, records []Record) {
+	if batch := m.find(s, o.Messages[0].Key); o.IsBatchKey && batch != nil {
+		for _, p := range batch {
+			places = append(places, Placed{p, true})
+		}
+		return s, places, nil
+	}
 	for i, message := range o.Messages {
-		p, isDuplicate := m.find(s, message.Key)
-		if q := message.Queue; !isDuplicate {
-			p = Place{Queue: q, Offset: s.ends[q]}
+		twin := slices.IndexFunc(records, func(r Record) bool { return r.Key != "" && r.Key == message.Key })
+		if batch := m.find(s, message.Key); batch != nil {
+			places = append(places, Placed{batch[0], true})
+		} else if twin >= 0 {
+			places = append(places, Placed{records[twin].Place, true})
+		} else {
+			p := Place{Queue: message.Queue, Offset: s.ends[message.Queue]}
 			if known := m.written[o.ID]; len(records) < len(known) && known[len(records)].slot() == p.slot() {
 				p = known[len(records)].Place
 			}
-			s.ends[q]++
-			if message.Key != "" {
-				s.keys[q] = &taken{message.Key, p, s.keys[q]}
-			}
-			records = append(records, o.record(i, p))
+			s.ends[p.Queue]++
+			places, records = append(places, Placed{p, false}), append(records, o.record(i, p))
 		}
-		places = append(places, Placed{p, isDuplicate})
+	}
+	for i, r := range records {
+		if r.Key != "" {
+			s.keys[r.Queue] = &taken{r.Key, batchFrom(records[i:]), s.keys[r.Queue]}
+		}
 	}
 	return s, places, records
+}
+
+// meetsExpectation reports whether an append may succeed with some places. With an expected end, they must be all new or
+// all duplicates, and those for the first queue must count up from that end.
+func (o *operation) meetsExpectation(places []Placed) bool {
+	if o.Expected == nil {
+		return true
+	}
+	if len(places) != len(o.Messages) {
+		return false
+	}
+	next := slot{o.Messages[0].Queue, *o.Expected}
+	for i, p := range places {
+		if p.Duplicate != places[0].Duplicate {
+			return false
+		}
+		if o.Messages[i].Queue == next.queue {
+			if p.slot() != next {
+				return false
+			}
+			next.offset++
+		}
+	}
+	return true
+}
+
+// takenKey returns the key of the first duplicate among the places of an append, or "".
+func (o *operation) takenKey(places []Placed) string {
+	if i := slices.IndexFunc(places, func(p Placed) bool { return p.Duplicate }); i >= 0 {
+		return o.Messages[i].Key
+	}
+	return ""
 }
 
 // step reports whether an append can be the next one, and returns the state after it.
@@ -105,8 +161,9 @@ func (m *model) put(s state, o *operation) (next state, places []Placed, records
 func (m *model) step(s state, o *operation) (bool, state) {
 	next, places, records := m.put(s, o)
 	known, a := m.written[o.ID], o.answer
-	if end := s.ends[o.Messages[0].Queue]; o.Expected != nil && *o.Expected != end && len(records) > 0 {
-		return known == nil && (a.Outcome == "" || a.Outcome == Conflict && a.End == end), s
+	if !o.meetsExpectation(places) {
+		isRight := a.Outcome == Conflict && a.End == s.ends[o.Messages[0].Queue] && a.Key == o.takenKey(places)
+		return known == nil && (a.Outcome == "" || isRight), s
 	}
 	if a.Outcome == "" && known == nil {
 		return !slices.ContainsFunc(records, func(r Record) bool { return m.claimed[r.slot()] }), next

@@ -33,6 +33,7 @@ type Workload struct {
 	random *rand.Rand
 	state  Resumption
 	ends   map[queue]int64 // as last reported
+	winner *Call           // the last append that was acknowledged at an expected end
 }
 
 // NewWorkload returns a workload that reports its events to a function, which it calls concurrently.
@@ -103,7 +104,11 @@ func (w *Workload) Step(t *Term) {
 func (w *Workload) put(ctx context.Context, t *Term) {
 	c := w.next(t, false)
 	o := warmlog.PutOptions{Durability: c.durability(), ExpectedEnd: c.Expected}
-	places, err := t.store.Put(ctx, o, c.messages()...)
+	ms := c.messages()
+	if c.IsBatchKey {
+		o.UniqueKey, ms[0].UniqueKey = ms[0].UniqueKey, ""
+	}
+	places, err := t.store.Put(ctx, o, ms...)
 	w.answer(c, places, err)
 }
 
@@ -111,27 +116,46 @@ func (w *Workload) put(ctx context.Context, t *Term) {
 func (w *Workload) next(t *Term, isAsync bool) Call {
 	w.mu.Lock()
 	w.state.LastID++
-	c := w.inventLocked()
-	if n := len(w.state.Doubtful); n > 0 && w.random.IntN(4) == 0 {
-		first := w.state.Doubtful[w.random.IntN(n)]
-		c.Topic, c.Messages = first.Topic, slices.Clone(first.Messages)
+	c, expected := w.inventLocked(), (*int64)(nil)
+	if first := w.chooseRetryLocked(); first != nil {
+		c.Topic, c.Messages, c.IsBatchKey = first.Topic, slices.Clone(first.Messages), first.IsBatchKey
+		expected = first.Expected
 	}
 	c.Term = t.number
-	if isAsync {
-		c.Messages = c.Messages[:1]
-	}
-	expects, id := !isAsync && w.random.IntN(2) == 0, w.random.Int32N(queues)
-	if expects || w.random.IntN(2) == 0 { // so some retries go to another queue
-		for i := range c.Messages {
-			c.Messages[i].Queue = id
-		}
-	}
-	if expects {
-		c.Expected = new(w.ends[queue{c.Topic, id}] + int64(w.random.IntN(8)/7))
+	switch {
+	case isAsync:
+		c.Messages, c.IsBatchKey = c.Messages[:1], false
+	case expected != nil && w.random.IntN(4) > 0:
+		c.Expected = expected
+	default:
+		w.varyLocked(&c)
 	}
 	w.mu.Unlock()
 	w.report(Event{Call: &c})
 	return c
+}
+
+// chooseRetryLocked returns the call that the next one repeats, or nil.
+func (w *Workload) chooseRetryLocked() *Call {
+	switch n, kind := len(w.state.Doubtful), w.random.IntN(8); {
+	case kind < 2 && n > 0:
+		return &w.state.Doubtful[w.random.IntN(n)]
+	case kind == 2: // as if its answer was lost
+		return w.winner
+	}
+	return nil
+}
+
+// varyLocked may give a call an expected end, and other queues. So some retries go to another queue.
+func (w *Workload) varyLocked(c *Call) {
+	if id := w.random.Int32N(queues); w.random.IntN(2) == 0 {
+		for i := range c.Messages {
+			c.Messages[i].Queue = id
+		}
+	}
+	if w.random.IntN(2) == 0 {
+		c.Expected = new(w.ends[queue{c.Topic, c.Messages[0].Queue}] + int64(w.random.IntN(8)/7))
+	}
 }
 
 // inventLocked returns a new call. Most of its keys are close to its ID, so that concurrent calls share some.
@@ -149,6 +173,11 @@ func (w *Workload) inventLocked() Call {
 			m.Key = fmt.Sprint("key-", id+r.IntN(8))
 		}
 		c.Messages = append(c.Messages, m)
+	}
+	if c.IsBatchKey = c.Messages[0].Key != "" && r.IntN(2) == 0; c.IsBatchKey {
+		for i := range c.Messages[1:] {
+			c.Messages[1+i].Key = ""
+		}
 	}
 	return c
 }
@@ -180,11 +209,11 @@ func (w *Workload) answer(c Call, places []warmlog.Appended, err error) {
 	case len(places) > 0:
 		a.Outcome = Unconfirmed
 	case isConflict:
-		a.Outcome, a.End = Conflict, conflict.End
+		a.Outcome, a.End, a.Key = Conflict, conflict.End, conflict.UniqueKey
 	case errors.Is(err, warmlog.ErrFailed):
 		return
 	default:
-		a.Outcome = Refused
+		a.Outcome, a.IsCanceled = Refused, errors.Is(err, context.Canceled)
 	}
 	w.report(Event{Answer: &a})
 	w.learn(c, a)
@@ -202,6 +231,8 @@ func (w *Workload) learn(c Call, a Answer) {
 	switch doubtful := &w.state.Doubtful; {
 	case a.Outcome == Conflict:
 		w.ends[queue{c.Topic, c.Messages[0].Queue}] = a.End
+	case a.Outcome == Acknowledged && c.Expected != nil:
+		w.winner = &c
 	case a.Outcome != Unconfirmed:
 	case len(*doubtful) < maxDoubtful:
 		*doubtful = append(*doubtful, c)

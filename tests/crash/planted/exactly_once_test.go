@@ -40,6 +40,12 @@ func TestPlantedBugsOfExactlyOnce(t *testing.T) {
 		bug("do not wait for the original", failOvers, "append.go", wait, "if !BUG { OLD }"),
 		bug("do not sync a visible original", cuts, "deduplication.go", "return visible\n",
 			"if BUG { return 0 }; OLD"),
+		bug("take any duplicate for a retry", kills, "deduplication.go", "if b.expected == nil ||",
+			"if BUG { return nil }; OLD"),
+		bug("leave out only the first message of a batch", kills, "put_batch_key.go", "keys.ShareFirstKey(messages)",
+			"if !BUG { OLD }"),
+		bug("return only the first place of a batch", failOvers, "put_batch_key.go", "if !v.BatchContinues() {",
+			"if BUG { return errEndOfBatch }; OLD"),
 		bug("check the end before the lock", kills, "append.go", expectation, `OLD
 			if BUG && b.expected != nil {
 				s.appender.Lock()
@@ -52,7 +58,7 @@ func TestPlantedBugsOfExactlyOnce(t *testing.T) {
 		bug("check the visible end", kills, "append.go", expectation, `OLD
 			if BUG && b.expected != nil && !b.keys.HasKeys() {
 				if _, end, _ := s.QueueBounds(ctx, ms[0].Topic, ms[0].QueueID); end != b.expected.End {
-					return &ConflictError{ms[0].Topic, ms[0].QueueID, b.expected.End, end}
+					return &ConflictError{Expected: b.expected.End, End: end}
 				}
 			}`),
 	})
