@@ -4,14 +4,18 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"net/url"
+	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/testing/long"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -21,11 +25,19 @@ type event struct {
 	id              string
 }
 
+// streamURL names a stream with characters that a key cannot have, or that the event store uses in its keys.
+func streamURL(address string, stream int) string {
+	return fmt.Sprint(address, "/streams/", url.PathEscape("user \x01/"), stream)
+}
+
+func (e event) sendTo(ctx context.Context, address string) (status int, answer string) {
+	return call(ctx, "POST", fmt.Sprintf("%s?version=%d&id=%s", streamURL(address, e.stream), e.version, e.id), e.id)
+}
+
 // send repeats the append of an event at both nodes until one accepts or rejects it, or ctx ends.
 func (e event) send(ctx context.Context, p *pair) (status int, answer string) {
 	for at := 0; ctx.Err() == nil; at = 1 - at {
-		url := fmt.Sprintf("%s/streams/%d?version=%d&id=%s", p.http[at], e.stream, e.version, e.id)
-		status, answer = call(ctx, "POST", url, e.id)
+		status, answer = e.sendTo(ctx, p.http[at])
 		if status != 0 && status != http.StatusServiceUnavailable {
 			break
 		}
@@ -96,7 +108,7 @@ func TestEventStoreKeepsEachEventOnceAcrossKillsAndAPromotion(t *testing.T) {
 		}
 		for _, address := range p.http {
 			waitfor.Equal(t, "the events at "+address, list.String(), func() string {
-				_, answer := call(t.Context(), "GET", fmt.Sprint(address, "/streams/", stream), "")
+				_, answer := call(t.Context(), "GET", streamURL(address, stream), "")
 				return answer
 			})
 		}
@@ -106,9 +118,98 @@ func TestEventStoreKeepsEachEventOnceAcrossKillsAndAPromotion(t *testing.T) {
 // reread returns the version of an event's stream, as far as a node shows it. That can be out of date.
 func (e event) reread(ctx context.Context, p *pair) (version int) {
 	for _, address := range p.http {
-		if status, list := call(ctx, "GET", fmt.Sprint(address, "/streams/", e.stream), ""); status == http.StatusOK {
+		if status, list := call(ctx, "GET", streamURL(address, e.stream), ""); status == http.StatusOK {
 			version = max(version, strings.Count(list, "\n"))
 		}
 	}
 	return version
+}
+
+// fillStreams lets 64 writers add some events to each of a number of new streams. The master must accept every request.
+func fillStreams(t testing.TB, p *pair, streams, events int) {
+	post(t, p.http[0]+"/streams/first?version=0&id=first", "") // waits for the slave
+	var next atomic.Int64
+	var writers sync.WaitGroup
+	for range 64 {
+		writers.Go(func() {
+			for stream := int(next.Add(1) - 1); stream < streams && !t.Failed(); stream = int(next.Add(1) - 1) {
+				for version := range events {
+					e := event{stream, version, fmt.Sprint(stream, "-", version)}
+					if status, answer := e.sendTo(t.Context(), p.http[0]); status != http.StatusOK {
+						t.Errorf("%+v: status %d, %s", e, status, answer)
+					}
+				}
+			}
+		})
+	}
+	writers.Wait()
+}
+
+// awaitStream waits until a node lists the events that fillStreams has added to a stream.
+func awaitStream(t testing.TB, address string, stream, events int) {
+	var want strings.Builder
+	for version := range events {
+		fmt.Fprintf(&want, "%d \"%d-%d\"\n", version+1, stream, version)
+	}
+	waitfor.Equal(t, "the events at "+address, want.String(), func() string {
+		_, answer := call(t.Context(), "GET", streamURL(address, stream), "")
+		return answer
+	})
+}
+
+func TestEventStoreKeepsAVersionForEachStreamOfAQueue(t *testing.T) {
+	long.Slow(t)
+	t.Parallel()
+	const streams, events = 200, 3
+	p := startPair(t, "eventstore")
+	fillStreams(t, p, streams, events)
+	for stream := range streams {
+		awaitStream(t, p.http[stream%2], stream, events)
+	}
+	for _, c := range []struct {
+		event
+		node, status int
+	}{
+		{event{7, 0, "7-0"}, 0, http.StatusOK}, // a retry after later events
+		{event{7, 0, "late"}, 0, http.StatusConflict},
+		{event{7, events + 1, "early"}, 0, http.StatusConflict},
+		{event{streams, 1, "unknown"}, 0, http.StatusConflict},
+		{event{7, -1, "negative"}, 0, http.StatusBadRequest},
+		{event{7, events, "slave"}, 1, http.StatusServiceUnavailable},
+		{event{7, events + 1, "early"}, 1, http.StatusServiceUnavailable}, // the slave may only be behind
+		{event{7, events, "7-3"}, 0, http.StatusOK},
+	} {
+		if status, answer := c.sendTo(t.Context(), p.http[c.node]); status != c.status {
+			t.Errorf("%+v: status %d, %s", c, status, answer)
+		}
+	}
+	awaitStream(t, p.http[1], 7, events+1)
+	if queues := storetest.Open(t, p.dirs[0], warmlog.Options{ReadOnly: true}).Queues(); len(queues) > 20 {
+		t.Errorf("%d streams have %d queues", streams, len(queues))
+	}
+}
+
+// BenchmarkEventStore creates streams with one event each. It also reports the master's memory, and the time from its
+// kill until it accepts an event again.
+func BenchmarkEventStore(b *testing.B) {
+	transport := http.DefaultTransport.(*http.Transport)
+	defer func(before int) { transport.MaxIdleConnsPerHost = before }(transport.MaxIdleConnsPerHost)
+	transport.MaxIdleConnsPerHost = 64
+	p := startPair(b, "eventstore")
+	b.ResetTimer()
+	fillStreams(b, p, b.N, 1)
+	b.StopTimer()
+	if status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.pids[0])); err == nil { // only Linux has it
+		_, line, _ := strings.Cut(string(status), "RssAnon:")
+		var kib float64
+		_, err := fmt.Sscan(line, &kib)
+		must(b, err)
+		b.ReportMetric(kib/1024, "anonymous-MiB")
+	}
+	p.kill[0]()
+	killed := time.Now()
+	p.start(0)
+	post(b, streamURL(p.http[0], 0)+"?version=1&id=0-1", "0-1")
+	b.ReportMetric(time.Since(killed).Seconds(), "restart-s")
+	awaitStream(b, p.http[1], 0, 2)
 }

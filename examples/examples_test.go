@@ -21,7 +21,7 @@ import (
 
 var must = storetest.Must
 
-func build(t *testing.T, name string) string {
+func build(t testing.TB, name string) string {
 	if _, err := exec.LookPath("go"); err != nil {
 		t.Skip("needs go in PATH")
 	}
@@ -41,7 +41,7 @@ func start(t *testing.T, program string, args ...string) (stdout io.Reader, kill
 }
 
 // run is start for a command.
-func run(t *testing.T, cmd *exec.Cmd) (kill func()) {
+func run(t testing.TB, cmd *exec.Cmd) (kill func()) {
 	cmd.Dir, cmd.Stderr = filepath.Dir(cmd.Path), t.Output()
 	must(t, cmd.Start())
 	kill = func() {
@@ -101,7 +101,7 @@ func TestShipperWritesEachRecordOnceAcrossKills(t *testing.T) {
 }
 
 // post repeats a request until it succeeds, and returns the answer.
-func post(t *testing.T, url, body string) string {
+func post(t testing.TB, url, body string) string {
 	return waitfor.State(t, url, func() (string, bool) {
 		status, answer := call(t.Context(), "POST", url, body)
 		return answer, status == http.StatusOK

@@ -36,16 +36,17 @@ func (o *output) lines() []string {
 
 // pair is a master and its slave, of a program with the flags -dir, -http, -ha and -master, and the route /promote.
 type pair struct {
-	t       *testing.T
+	t       testing.TB
 	program string
 	dirs    [2]string
 	http    [2]string
 	ha      [2]string
 	kill    [2]func()
+	pids    [2]int
 	outputs []*output // of each run of a node
 }
 
-func startPair(t *testing.T, name string) *pair {
+func startPair(t testing.TB, name string) *pair {
 	p := &pair{t: t, program: build(t, name)}
 	for i := range 2 {
 		p.dirs[i], p.http[i], p.ha[i] = t.TempDir(), testport.Address(t), testport.Address(t)
@@ -64,6 +65,7 @@ func (p *pair) start(i int) {
 	printed := &output{}
 	cmd.Stdout, p.outputs = printed, append(p.outputs, printed)
 	p.kill[i] = run(p.t, cmd)
+	p.pids[i] = cmd.Process.Pid
 }
 
 // crash kills the master, then the slave, then the master for a promotion, and then both. Before each step and after
