@@ -170,10 +170,10 @@ func TestRecreatedTopicStartsEmpty(t *testing.T) {
 		}
 	}
 	must(t, b.Store().Dispatch(context.Background()))
-	if got := bodies(t, c.pull("billing", "Orders", 0, 0, 0).Body); fmt.Sprint(got) != "[new new new]" {
-		t.Error(got)
-	}
 	if at := c.committed("billing", "Orders", 0); at != -1 {
 		t.Errorf("the group has progress %d in the new topic", at)
+	}
+	if got := bodies(t, c.pull("billing", "Orders", 0, 0, 0).Body); fmt.Sprint(got) != "[new new new]" {
+		t.Error(got)
 	}
 }

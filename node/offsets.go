@@ -116,7 +116,7 @@ func (n *Node) Reset(topic, group string, queue int32, offset int64) error {
 	if err := checkPosition(position, offset); err != nil {
 		return err
 	}
-	if err := n.offsets.Reset(position, n.offsets.WithinQueue(position, offset)); err != nil {
+	if err := n.offsets.Reset(position, offset); err != nil {
 		return err
 	}
 	n.resets.Changed()

@@ -47,7 +47,7 @@ func TestOnlyConfiguredQueuesAndGroupsGetProgress(t *testing.T) {
 		offset       int64
 		code         int32
 	}{
-		{"Orders", "billing", 999, 7, remoting.Success},
+		{"Orders", "billing", 999, 0, remoting.Success},
 		{"Other", "billing", 0, 7, remoting.TopicNotExist},
 		{"Orders", "audit", 0, 7, remoting.SubscriptionGroupNotExist},
 		{"Orders", "billing", 1000, 7, remoting.InvalidParameter},
@@ -63,11 +63,20 @@ func TestOnlyConfiguredQueuesAndGroupsGetProgress(t *testing.T) {
 	}
 }
 
+// fill appends some messages to a queue of Orders.
+func fill(t *testing.T, n *lifecycle.Node, queue int32, count int) {
+	for range count {
+		_, err := n.Store().Append(t.Context(), &message.Message{Topic: "Orders", QueueID: queue, Body: []byte("x")})
+		storetest.Must(t, err)
+	}
+}
+
 func TestFullTableIsBusy(t *testing.T) {
-	o, _ := open(t)
+	o, n := open(t)
+	fill(t, n, 0, 2)
 	var err error
 	for queue := int32(0); err == nil; queue++ {
-		err = o.Commit("Orders", "billing", queue, 1)
+		err = o.Commit("Orders", "billing", queue, 0)
 	}
 	if codeOf(err) != remoting.SystemBusy || codeOf(o.Check("Orders", "billing", 999)) != remoting.SystemBusy {
 		t.Errorf("the last commit: %v", err)
@@ -94,7 +103,8 @@ func TestQueueIsYoungWhileItsFirstMessageIsNearTheEnd(t *testing.T) {
 }
 
 func TestReadersAreGroupsWithProgressAndTheDelayLevels(t *testing.T) {
-	o, _ := open(t)
+	o, n := open(t)
+	fill(t, n, 3, 7)
 	storetest.Must(t, o.Commit("Orders", "billing", 3, 7))
 	o.tables.SetDelayed(2, 9)
 	got := fmt.Sprint(maps.Collect(o.Readers("Orders", 3)), maps.Collect(o.Readers(message.ScheduleTopic, 1)))

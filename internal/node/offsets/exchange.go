@@ -44,8 +44,13 @@ func (t *Table) dropEarlierDeletions(table *progress.Offsets, members map[string
 		return // of an earlier release
 	}
 	var deleted map[progress.Key]int64
-	if !t.isEarlier(sent, table) || json.Unmarshal(members[positionsMember], &extension) != nil ||
+	if json.Unmarshal(members[positionsMember], &extension) != nil ||
 		json.Unmarshal(extension["deleted"], &deleted) != nil {
+		return
+	}
+	var source positions.Source
+	_ = json.Unmarshal(extension["log"], &source) // releases up to 0.4 send none
+	if !isEarlier(sent, source.Epochs, t.log.History().Last()) {
 		return
 	}
 	unknown := map[[2]string]bool{}
@@ -63,14 +68,10 @@ func (t *Table) dropEarlierDeletions(table *progress.Offsets, members map[string
 }
 
 // isEarlier reports whether a table was sent before the present epoch of this log, or in one that it has replaced. sent is
-// the number of the sender's epoch.
-func (t *Table) isEarlier(sent int64, table *progress.Offsets) bool {
-	present := t.log.History().Last()
-	if sent < present.Number {
-		return true
-	}
-	source, _ := t.positions.SourceOf(table)
-	return source != nil && len(source.Epochs) > 0 && present.ID != "" && !slices.Contains(source.Epochs, present)
+// the number of the sender's epoch. Its history may be empty.
+func isEarlier(sent int64, history positions.History, present positions.Epoch) bool {
+	hasIDs := len(history) > 0 && present.ID != ""
+	return sent < present.Number || hasIDs && !slices.Contains(history, present)
 }
 
 // peer is what remains of the last table of another node.

@@ -169,18 +169,14 @@ func refusalOf(outcome positions.Outcome, p Position, offset, at int64) error {
 	return nil
 }
 
-// WithinQueue returns an offset, or at a master the end of its queue if that is lower.
-func (t *Table) WithinQueue(p Position, offset int64) int64 {
-	if end, isBeyond := t.log.EndBelow(p.Topic, p.Queue, offset); isBeyond {
-		return end
-	}
-	return offset
-}
-
-// Reset sets an offset on behalf of an operator: see [progress.Consumers.Reset].
+// Reset sets an offset on behalf of an operator: see [progress.Consumers.Reset]. At a master, an offset beyond the end
+// of the queue selects that end.
 func (t *Table) Reset(p Position, offset int64) error {
 	if err := t.checkChange(p, offset); err != nil {
 		return err
+	}
+	if end, isBeyond := t.log.EndBelow(p.Topic, p.Queue, offset); isBeyond {
+		offset = end
 	}
 	t.Current().Reset(p.Topic, p.Group, p.Queue, offset)
 	t.claims.mark(p)

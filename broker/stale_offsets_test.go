@@ -1,0 +1,59 @@
+package broker_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/warmlog/warmlog/broker"
+	"github.com/warmlog/warmlog/broker/remoting"
+)
+
+func (c *client) sendMany(body string, count int) {
+	for range count {
+		c.send("Orders", 0, body)
+	}
+}
+
+func TestBusyConsumerBeginsARecreatedTopicAtItsStart(t *testing.T) {
+	b := open(t, broker.Options{})
+	c := connect(t, b)
+	c.consumer("billing", "Orders")
+	c.sendMany("old", 2)
+	c.pull("billing", "Orders", 0, 0, 0)
+	c.commit("billing", "Orders", 0, 2)
+	if a := c.ask(remoting.DeleteTopicInBroker, "", "topic", "Orders"); a.Code != remoting.Success {
+		t.Fatalf("%+v", a)
+	}
+	c.sendMany("new", 3)
+	for range 2 { // a client repeats its old offset for some seconds
+		c.commit("billing", "Orders", 0, 2)
+		if a := c.pull("billing", "Orders", 0, 2, 0); a.Code != remoting.PullOffsetMoved ||
+			field(t, a, "nextBeginOffset") != 0 {
+			t.Fatalf("the pull at the old offset gets %+v", a)
+		}
+	}
+	if got := bodies(t, c.pull("billing", "Orders", 0, 0, 0).Body); fmt.Sprint(got) != "[new new new]" {
+		t.Error(got)
+	}
+	c.commit("billing", "Orders", 0, 3)
+	if at := c.committed("billing", "Orders", 0); at != 3 {
+		t.Errorf("after its return the group is at %d", at)
+	}
+}
+
+func TestCommitBeyondTheEndSkipsNoLaterMessage(t *testing.T) {
+	c := connect(t, open(t, broker.Options{}))
+	c.consumer("billing", "Orders")
+	for _, want := range []int64{2, 2} { // a new group begins at the end, and then keeps its offset
+		c.sendMany("old", 2)
+		a := c.ask(remoting.UpdateConsumerOffset, "", "consumerGroup", "billing", "topic", "Orders", "queueId", 0,
+			"commitOffset", 100)
+		if a.Code != remoting.Success || !strings.Contains(a.Remark, "beyond the end") {
+			t.Errorf("the answer is %+v", a)
+		}
+		if at := c.committed("billing", "Orders", 0); at != want {
+			t.Errorf("the group is at %d, want %d", at, want)
+		}
+	}
+}
