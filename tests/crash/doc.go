@@ -10,6 +10,7 @@
 //	seccomp_linux_test.go  blocks the syncs and unlinks of a child
 //	planted/               deliberate bugs, which the tests must find
 //	exactly_once_test.go   writers that compete for unique keys and expected ends, checked by porcupine
+//	pipeline_*_test.go     consumers that store results with their commits, at nodes of package nodeproc
 //	model_test.go          a leader and its follower under random faults, compared with a model
 //
 // The model runs a fixed number of random sequences, which takes half a minute. Run more of them after a change of
