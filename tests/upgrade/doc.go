@@ -9,8 +9,10 @@
 //	retention_linux_test.go       the retention of serve in adopted stores
 //	rolling_linux_test.go         each release and this code in one cluster, under load
 //	writers_linux_test.go         each release as master and as slave of this code, with many writers
+//	offsets_test.go               the offsets of groups at embedded nodes of the last release and of this code
 //	wire1_linux_test.go           release 0.1 and this code in one pair, by RocketMQ's protocol
 //	tool_test.go                  builds the tools
+//	embedded_test.go              builds programs that embed a node
 //	process_linux_test.go         brokers as processes
 //	client_linux_test.go          requests of RocketMQ's clients
 //	load_linux_test.go            a producer that checks its acknowledgements

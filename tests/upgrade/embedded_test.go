@@ -1,0 +1,58 @@
+package upgrade_test
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"sync"
+	"testing"
+
+	"github.com/warmlog/warmlog/internal/testing/nodeproc"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
+)
+
+var embedderBuilds = map[release]func() (string, error){
+	today:       sync.OnceValues(today.buildEmbedder),
+	lastRelease: sync.OnceValues(lastRelease.buildEmbedder),
+}
+
+// embed starts a program that embeds the package node of a release.
+func (r release) embed(t *testing.T, c nodeproc.Config) *nodeproc.Process {
+	t.Helper()
+	lastRelease.tool(t) // unpacks the source, or skips the test
+	path, err := embedderBuilds[r]()
+	storetest.Must(t, err)
+	return nodeproc.Start(t, exec.Command(path), c)
+}
+
+func (r release) buildEmbedder() (path string, err error) {
+	const program = "tests/upgrade/testdata/nodeproc"
+	source := moduleRoot
+	if r != today {
+		source = filepath.Join(toolsDir, "warmlog-"+string(r)+".source")
+		for _, file := range []string{program + "/main.go", "internal/testing/nodeproc/service.go"} {
+			if err := copyFile(filepath.Join(source, file), filepath.Join(moduleRoot, file)); err != nil {
+				return "", err
+			}
+		}
+	}
+	path = filepath.Join(toolsDir, "nodeproc-"+string(r))
+	build := exec.Command("go", "-C", source, "build", "-trimpath", "-buildvcs=false", "-ldflags=-s", "-o", path,
+		"./"+program)
+	if out, err := build.CombinedOutput(); err != nil {
+		return "", fmt.Errorf("%q: %w: %s", build.Args, err, out)
+	}
+	return path, nil
+}
+
+func copyFile(to, from string) error {
+	content, err := os.ReadFile(from)
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(filepath.Dir(to), 0o700); err != nil {
+		return err
+	}
+	return os.WriteFile(to, content, 0o600)
+}
