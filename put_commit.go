@@ -102,11 +102,22 @@ func (s *Store) putWithCommit(
 	return placed, err
 }
 
-// verifyLast implements parts.Commit.Verify. A message that has expired or is corrupt proves nothing.
+// verifyLast implements parts.Commit.Verify. A message that has expired or is corrupt proves nothing. One that the
+// queue does not show is not the consumer's: the queue may have another one by the time that its end is checked.
 func (s *Store) verifyLast(ctx context.Context, c *Commit) (isProven bool, err error) {
-	q, exists := s.view.Find(c.Topic, c.QueueID)
-	if c.Last.isBare() || !exists {
+	if c.Last.isBare() {
 		return false, nil
+	}
+	q, exists := s.view.Find(c.Topic, c.QueueID)
+	if !exists {
+		return false, ErrMoved
+	}
+	end, err := q.End(ctx)
+	if err != nil {
+		return false, s.explained(err)
+	}
+	if c.To > end {
+		return false, ErrMoved
 	}
 	v, err := q.Reader().Read(ctx, c.To-1)
 	switch {

@@ -191,6 +191,19 @@ func TestTwinWithLostMessagesIsRefused(t *testing.T) {
 	isRefusedAt(t, a.putResults(stale, "of lost messages"), 2)
 }
 
+// The queue could get other messages between the check of Last and that of its end, so Last alone must refuse the twin.
+func TestTwinWhoseLastMessageIsMissingIsRefused(t *testing.T) {
+	t.Parallel()
+	a, b := openAhead(t)
+	stale := step(2, 8)
+	stale.Last = a.last(8)
+	a.loseTo(b, 1)
+	a.pull(node.Committed)
+	isRefusedAt(t, a.putResults(stale, "of lost messages"), 2)
+	stale.QueueID, stale.From = 1, 0
+	isRefusedAt(t, a.putResults(stale, "of a lost queue"), 0)
+}
+
 // Both logs have the input, and only that of the former master has its results.
 func TestOffsetOfLostResultsDoesNotCount(t *testing.T) {
 	t.Parallel()
