@@ -44,8 +44,8 @@ func TestPlantedBugsOfExactlyOnce(t *testing.T) {
 			"if BUG { return nil }; OLD"),
 		bug("leave out only the first message of a batch", kills, "put_batch_key.go", "keys.ShareFirstKey(messages)",
 			"if !BUG { OLD }"),
-		bug("return only the first place of a batch", failOvers, "put_batch_key.go", "if !v.BatchContinues() {",
-			"if BUG { return errEndOfBatch }; OLD"),
+		bug("return only two places of a batch", failOvers, "put_batch_key.go", "if !v.BatchContinues() {",
+			"if BUG && len(all) == 2 { return errEndOfBatch }; OLD"),
 		bug("check the end before the lock", kills, "append.go", expectation, `OLD
 			if BUG && b.expected != nil {
 				s.appender.Lock()
