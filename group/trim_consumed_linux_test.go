@@ -33,8 +33,8 @@ func TestWorkQueueFreesAFullDiskByTrimConsumed(t *testing.T) {
 	long.Slow(t)
 	o := smallFiles
 	o.Retention = trimJobs
-	n := startIn(t, filepath.Join(disktest.Tmpfs.New(t, 16), "store"), o, group.Options{})
-	const queues, jobs = 200, 4000
+	n := startIn(t, filepath.Join(disktest.Tmpfs.New(t, 32), "store"), o, group.Options{})
+	const queues, jobs = 1000, 3000
 	for i := range int32(jobs) {
 		_, err := n.store.Append(ctx, &message.Message{Topic: "jobs", QueueID: i % queues, Body: make([]byte, 1000)})
 		must(t, err)

@@ -2,13 +2,11 @@ package journal
 
 import (
 	"context"
-	"errors"
 	"iter"
 	"maps"
 	"slices"
 	"time"
 
-	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/store/work"
 )
@@ -70,16 +68,12 @@ func (s *State) saveAll(ctx context.Context, origin work.Origin) error {
 	return err
 }
 
-// saveQueues saves the changes in some queues before a trim that frees space. Once the headroom for saves is used up,
-// they may take the space of such trims: the disk would stay full without them.
+// saveQueues saves the changes in some queues from the headroom, before a trim that frees space.
 func (s *State) saveQueues(ctx context.Context, queues map[consumequeue.Named]bool) error {
 	keys := slices.DeleteFunc(slices.Collect(maps.Keys(s.unsaved.tables)), func(k Key) bool {
 		return !queues[consumequeue.Named{Topic: k.Topic, ID: k.QueueID}]
 	})
-	if err := s.save(ctx, work.Saving, keys); !errors.Is(err, warmlog.ErrNoSpace) {
-		return err
-	}
-	return s.save(ctx, work.Passing, keys)
+	return s.save(ctx, work.Saving, keys)
 }
 
 // saveBefore saves the queues of changes, unless the record of the changes is right without that. A cursor that is in

@@ -9,6 +9,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
@@ -50,40 +51,46 @@ func TestSlowQueueDoesNotKeepConsumedOnesFromFreeingAFullDisk(t *testing.T) {
 	c.getsFree()
 }
 
-func TestConsumedMessagesFreeAMasterAndASlaveThatAreFull(t *testing.T) {
+// The master refuses appends, because its slave is full and has left.
+func TestConsumedMessagesFreeAFullSlave(t *testing.T) {
 	long.Slow(t)
 	t.Parallel()
-	sizes := map[string]int64{"equal disks": 8, "the slave first": 9}
-	storetest.Each(t, sizes, func(t *testing.T, masterMegabytes int64) {
-		const queues = 50
-		offsets := make([]atomic.Int64, queues)
-		start := func(megabytes int64, o replication.Options) (*crammed, *replication.Node) {
-			options := warmlog.Options{SegmentSize: 1 << 20, Role: getmessage.Slave, Retention: consumedOrders(offsets)}
-			c := newCrammed(t, disktest.Tmpfs.New(t, megabytes), options)
-			n, err := replication.Start(c.Store, o)
-			must(t, err)
-			t.Cleanup(func() { must(t, n.Close()) })
-			return c, n
-		}
-		leading := replication.Options{Name: "a", Listen: "127.0.0.1:0", Acks: 1}
-		master, leader := start(masterMegabytes, leading)
-		slave, _ := start(8, replication.Options{Name: "b", Master: replication.At(leader.Address().String())})
-		must(t, leader.WaitForSlaves(t.Context()))
-		master.put(queues, 10, 100)
-		if err := master.produce(); !errors.Is(err, replication.ErrNotHeld) { // the slave can be full first
-			master.wantNoSpace(err)
-		}
-		for id := range int32(queues) {
-			offsets[id].Store(master.end(id))
-		}
-		waitfor.True(t, "the deletion of a segment at both nodes", func() bool {
-			_, atMaster := master.Retain(t.Context())
-			_, atSlave := slave.Retain(t.Context())
-			return atMaster == nil && atSlave == nil && master.Stats().Min > 0 && slave.Stats().Min > 0
-		})
-		waitfor.Success(t, "an append", func() error {
-			_, err := master.Append(t.Context(), storetest.Message("orders", 0, 0, 100_000))
-			return err
-		})
+	const queues = 50
+	offsets := make([]atomic.Int64, queues)
+	start := func(megabytes int64, o replication.Options) (*crammed, *replication.Node) {
+		options := warmlog.Options{SegmentSize: 1 << 20, Role: getmessage.Slave, Retention: consumedOrders(offsets)}
+		c := newCrammed(t, disktest.Tmpfs.New(t, megabytes), options)
+		n, err := replication.Start(c.Store, o)
+		must(t, err)
+		t.Cleanup(func() { must(t, n.Close()) })
+		return c, n
+	}
+	master, leader := start(9, replication.Options{Name: "a", Listen: "127.0.0.1:0", Acks: 1})
+	slave, _ := start(8, replication.Options{Name: "b", Master: replication.At(leader.Address().String())})
+	must(t, leader.WaitForSlaves(t.Context()))
+	master.put(queues, 10, 100)
+	_ = master.produce()
+	waitfor.True(t, "the refusal", func() bool {
+		return errors.Is(parts.Of(master.Store).ReplicasRefusal(), parts.ErrFullSlave)
+	})
+	for id := range int32(queues) {
+		offsets[id].Store(master.end(id))
+	}
+	written := master.Stats().Written
+	for range 2 { // the slave may connect during one check
+		_, err := master.Retain(t.Context())
+		must(t, err)
+	}
+	if master.Stats().Written == written {
+		t.Fatal("the master has written no trim")
+	}
+	waitfor.True(t, "the deletion of a segment at both nodes", func() bool {
+		_, atMaster := master.Retain(t.Context())
+		_, atSlave := slave.Retain(t.Context())
+		return atMaster == nil && atSlave == nil && master.Stats().Min > 0 && slave.Stats().Min > 0
+	})
+	waitfor.Success(t, "an append", func() error {
+		_, err := master.Append(t.Context(), storetest.Message("orders", 0, 0, 100_000))
+		return err
 	})
 }

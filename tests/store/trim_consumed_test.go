@@ -137,17 +137,20 @@ func TestGroupOfAnUnusedFirstQueueKeepsTheOthers(t *testing.T) {
 
 func TestOffsetOfADeletedQueueTrimsNoNewMessage(t *testing.T) {
 	t.Parallel()
-	c := newConsuming(t, trimOptions())
+	var c *consuming
+	o := trimOptions()
+	o.Events.Deleted = func(warmlog.Deletion) { // a producer is faster than the removal of the queue's files
+		more := slices.Repeat([]*message.Message{{Topic: "orders"}}, 10)
+		if _, err := c.AppendAll(t.Context(), more, warmlog.StoreDefault); err != nil {
+			t.Error(err)
+		}
+	}
+	c = newConsuming(t, o)
 	storetest.Append(t, c.Store, "orders", 0, 0, 10)
 	c.set(0, groupsAt{"billing": 8})
 	c.asked = func() {
 		c.set(0, nil)
-		err := c.DeleteTopic(t.Context(), "orders")
-		for range 10 {
-			_, failure := c.Append(t.Context(), &message.Message{Topic: "orders"})
-			err = errors.Join(err, failure)
-		}
-		if err := errors.Join(err, c.Dispatch(t.Context())); err != nil {
+		if err := errors.Join(c.DeleteTopic(t.Context(), "orders"), c.Dispatch(t.Context())); err != nil {
 			t.Error(err)
 		}
 	}
