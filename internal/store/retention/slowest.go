@@ -53,13 +53,14 @@ func (s *slowest) point(ctx context.Context) (p trim.Point, ok bool, err error) 
 // while a group may be unknown.
 func (r *run) findSlowest(ctx context.Context) ([]slowest, error) {
 	o := &r.options
-	if o.Progress != nil && !o.Progress.AreGroupsKnown() {
-		return nil, nil
-	}
 	o.Dispatcher.CatchUp()
 	byTopic := map[string][]slowest{}
 	for _, topic := range r.applied.TrimConsumed {
 		byTopic[topic] = r.listQueues(topic)
+	}
+	// This follows the list, so that the offsets of a node include each deletion before the generations in it.
+	if o.Progress != nil && !o.Progress.AreGroupsKnown() {
+		return nil, nil
 	}
 	positions, known, err := r.findWorkQueues(ctx)
 	if err != nil || !known {
