@@ -61,6 +61,17 @@ func (p *pair) printedEvents() map[int32]map[int64]int {
 	return partitions
 }
 
+// awaitTrims waits until the promoted node has printed and trimmed all events.
+func (p *pair) awaitTrims() {
+	store := storetest.Open(p.t, p.dirs[1], warmlog.Options{ReadOnly: true})
+	for partition := range p.printedEvents() {
+		waitfor.State(p.t, "the trim of all events", func() ([2]int64, bool) {
+			first, end, err := store.QueueBounds(p.t.Context(), "events", partition)
+			return [2]int64{first, end}, err == nil && first > 0 && first == end
+		})
+	}
+}
+
 func TestStreamKeepsEachEventOnceAcrossKillsAndAPromotion(t *testing.T) {
 	long.Slow(t)
 	t.Parallel()
@@ -68,7 +79,8 @@ func TestStreamKeepsEachEventOnceAcrossKillsAndAPromotion(t *testing.T) {
 	acknowledged, kill := p.produce()
 	p.crash(acknowledged)
 	kill()
-	again, kill := p.produce() // it begins with the first event, and most of these are trimmed
+	p.awaitTrims()
+	again, kill := p.produce() // it begins with the first event, and these are trimmed
 	waitfor.AtLeast(t, "events of the restarted producer", acknowledged()+10, again)
 	kill()
 

@@ -24,6 +24,7 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
+	"time"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/message"
@@ -34,7 +35,6 @@ import (
 const (
 	topic      = "events"
 	partitions = 4
-	trimEvery  = 20 // events of a partition; each trim takes a sync
 )
 
 func main() {
@@ -53,6 +53,7 @@ func main() {
 
 	options := node.Options{ClientAddress: *address, Replication: replication.Options{Listen: *ha, Acks: 1}}
 	options.Store.Deduplication.Window = 2 * retryFor
+	options.Store.Retention = warmlog.Retention{TrimConsumed: []string{topic}, Interval: time.Second}
 	if *master != "" {
 		options.Replication.Master = replication.At(*master)
 	}
@@ -89,13 +90,6 @@ func consume(ctx context.Context, n *node.Node) error {
 		for _, event := range events {
 			if _, err := fmt.Printf("%d %d %q\n", event.QueueID(), event.QueueOffset(), event.Body()); err != nil {
 				return err
-			}
-		}
-		// This batch is not committed yet, so only the events before it may go.
-		partition, first := events[0].QueueID(), events[0].QueueOffset()
-		if first%trimEvery+int64(len(events)) >= trimEvery && n.FlushOffsets(ctx) == nil {
-			if err := n.Trim(ctx, topic, partition, first); err != nil {
-				log.Print(err) // the next trim includes these events
 			}
 		}
 		return nil
