@@ -93,10 +93,10 @@ type Retention struct {
 	// trims each of their queues up to its slowest group: see [Store.Trim]. The other limits still apply. The store
 	// copies the slice.
 	//
-	// The groups are those of Readers, those with offsets at a node, and those of package group, which keep their oldest
-	// unacknowledged message. All of them count, also if they have the same name. A group of one queue counts for all
-	// queues of the topic. A queue that no group reads keeps its messages. A later group begins at the first message
-	// that is left, so let all groups begin before the first check: see Options.PauseRetention.
+	// The groups are those of Readers, those with offsets at a node, and those of package group, which keep their
+	// oldest unacknowledged message. All of them count, also if they have the same name. A group of one queue counts
+	// for all queues of the topic. A queue that no group reads keeps its messages. A later group begins at the first
+	// message that is left, so let all groups begin before the first check: see Options.PauseRetention.
 	//
 	// In doubt nothing is trimmed. That holds for a queue in which a group is beyond the end, and for all queues while
 	// the store may have work queues and no scheduler is open.

@@ -32,9 +32,10 @@ func (m *member) firstOffset() int64 {
 	return first
 }
 
-// retainedFrom applies retention, and returns the offset at which queue 0 begins.
+// retainedFrom applies the retention of a master, and returns the offset at which queue 0 begins.
 func (m *member) retainedFrom() int64 {
 	m.t.Helper()
+	waitfor.Call(m.t, "the master", m.Ready)
 	_, err := m.Store().Retain(m.t.Context())
 	storetest.Must(m.t, err)
 	return m.firstOffset()
