@@ -41,8 +41,9 @@ func BenchmarkCommit(b *testing.B) {
 
 // BenchmarkConsume consumes a resident queue in batches of 32 messages.
 func BenchmarkConsume(b *testing.B) {
-	b.Run("plain", func(b *testing.B) { consumeInput(b, node.ConsumeOptions{}, func([]message.View) {}) })
-	b.Run("durable", func(b *testing.B) { consumeInput(b, node.ConsumeOptions{Durable: true}, func([]message.View) {}) })
+	ignore := func([]message.View) {}
+	b.Run("plain", func(b *testing.B) { consumeInput(b, node.ConsumeOptions{}, ignore) })
+	b.Run("durable", func(b *testing.B) { consumeInput(b, node.ConsumeOptions{Durable: true}, ignore) })
 }
 
 // consumeInput consumes b.N messages. It goes through an input of limited size again and again, with a new group.
