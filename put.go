@@ -15,9 +15,9 @@ type PutOptions struct {
 	// UniqueKey, unless it is empty, is one key for the whole batch: see [Deduplication]. It is stored as the UniqueKey
 	// of the first message, so it belongs to the topic of that one. No message may have a key of its own.
 	//
-	// If the key is taken, no message is written. Put returns the places of the earlier batch with [Appended].Duplicate,
-	// once all of it is as safe as this call asks. Only the keys are compared, so there can be more or fewer places than
-	// messages. If corruption hides a place, the error is [ErrCorrupt].
+	// If the key is taken, no message is written. Put returns the places of the earlier batch with
+	// [Appended].Duplicate, once all of it is as safe as this call asks. Only the keys are compared, so there can be
+	// more or fewer places than messages. If corruption hides a place, the error is [ErrCorrupt].
 	UniqueKey string
 	// ExpectedEnd, unless it is nil, is the offset that the first message must get. If its queue ends elsewhere,
 	// nothing is written, and the error is a [*ConflictError]. A new queue ends at 0. The batch may also have messages
@@ -29,13 +29,13 @@ type PutOptions struct {
 	// The end counts every message in the log, also one that readers do not see yet. So of several appends that expect
 	// the same end, at most one is stored, even if it fails while it waits for the disk or the slaves.
 	ExpectedEnd *int64
-	// Commit, unless it is nil, makes the messages the results of a consumer. The batch also moves its group, so a crash
-	// or a fail-over keeps both or neither. If the group is not at Commit.From any more, nothing is written, and the
-	// error is a [*MovedError]. So of several consumers that have read the same messages, only one stores its results.
-	// There may be no results. Only the store of a node has groups: any other returns [ErrInvalid].
+	// Commit, unless it is nil, makes the messages the results of a consumer. The batch also moves its group, so a
+	// crash or a fail-over keeps both or neither. If the group is not at Commit.From any more, nothing is written, and
+	// the error is a [*MovedError]. So of several consumers that have read the same messages, only one stores its
+	// results. There may be no results. Only the store of a node has groups: any other returns [ErrInvalid].
 	//
-	// After an error the commit may have taken effect, but never without its results. Call Put again, or go on reading at
-	// the offset of the group. Results may exceed Retention.RefuseAbove, because they let their input go.
+	// After an error the commit may have taken effect, but never without its results. Call Put again, or go on reading
+	// at the offset of the group. Results may exceed Retention.RefuseAbove, because they let their input go.
 	Commit *Commit
 }
 

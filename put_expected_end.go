@@ -26,7 +26,8 @@ func (e *ConflictError) Error() string {
 	if e.UniqueKey == "" {
 		return text
 	}
-	return fmt.Sprintf("%s: the unique key %.300q is taken, and not by the same batch at that offset", text, e.UniqueKey)
+	const format = "%s: the unique key %.300q is taken, and not by the same batch at that offset"
+	return fmt.Sprintf(format, text, e.UniqueKey)
 }
 
 // Unwrap returns [ErrConflict].

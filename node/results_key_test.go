@@ -14,7 +14,8 @@ import (
 // putPair appends two results with the key "pair" and a commit, at an expected end.
 func (m *member) putPair(c *warmlog.Commit, end int64) ([]warmlog.Appended, error) {
 	return m.Put(m.t.Context(), warmlog.PutOptions{UniqueKey: "pair", ExpectedEnd: &end, Commit: c},
-		&message.Message{Topic: resultTopic, Body: []byte("a")}, &message.Message{Topic: resultTopic, Body: []byte("b")})
+		&message.Message{Topic: resultTopic, Body: []byte("a")},
+		&message.Message{Topic: resultTopic, Body: []byte("b")})
 }
 
 func openDeduplicating(t *testing.T, d warmlog.Durability) *member {

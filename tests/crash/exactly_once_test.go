@@ -153,7 +153,8 @@ func TestBatchKeyOnAFullDisk(t *testing.T) {
 		})
 		put := func(end int64) ([]warmlog.Appended, error) {
 			o := warmlog.PutOptions{UniqueKey: fmt.Sprint("batch-", end), ExpectedEnd: &end}
-			return s.Put(t.Context(), o, &message.Message{Topic: "orders"}, &message.Message{Topic: "outbox", Body: fullBody})
+			outbox := &message.Message{Topic: "outbox", Body: fullBody}
+			return s.Put(t.Context(), o, &message.Message{Topic: "orders"}, outbox)
 		}
 		_, err := put(0)
 		must(t, err)

@@ -55,8 +55,8 @@ func (s *script) conflict(expected, end int64, key string) {
 // keyed begins an append of n messages with a batch key.
 func (s *script) keyed(expected *int64, key string, n int) Call {
 	s.lastID++
-	c := Call{ID: s.lastID, Term: s.term, Topic: "t", Messages: make([]Message, n), IsBatchKey: true, Expected: expected}
-	c.Messages[0].Key = key
+	c := Call{ID: s.lastID, Term: s.term, Topic: "t", Messages: make([]Message, n), Expected: expected}
+	c.IsBatchKey, c.Messages[0].Key = true, key
 	s.Add(Event{Call: &c})
 	return c
 }

@@ -122,8 +122,8 @@ func (m *model) put(s state, o *operation) (next state, places []Placed, records
 	return s, places, records
 }
 
-// meetsExpectation reports whether an append may succeed with some places. With an expected end, they must be all new or
-// all duplicates, and those for the first queue must count up from that end.
+// meetsExpectation reports whether an append may succeed with some places. With an expected end, they must be all new
+// or all duplicates, and those for the first queue must count up from that end.
 func (o *operation) meetsExpectation(places []Placed) bool {
 	if o.Expected == nil {
 		return true
