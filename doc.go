@@ -38,7 +38,8 @@
 //
 // Some errors leave the message in the log, so a plain retry would store it twice. Set [Options.Deduplication] and give
 // each message a UniqueKey, or pass [Store.Put] the offset at which you expect the queue to end. Put appends one
-// message or an atomic batch, and [Store.Append] is its short form.
+// message or an atomic batch, and [Store.Append] is its short form. At a node, the batch can also [Commit] the input of
+// a consumer together with its results.
 //
 // # Reading
 //

@@ -2,6 +2,7 @@ package warmlog
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -19,7 +20,8 @@ type Commit struct {
 	Topic   string
 	QueueID int32
 	Group   string
-	// From is the offset that the consumer has read from. The group must still be there, or have no offset in the queue.
+	// From is the offset that the consumer has read from. The group must still be there, or have no offset in the
+	// queue.
 	From int64
 	// To is the offset after the last processed message, which is usually the NextOffset of the pull.
 	To int64
@@ -108,9 +110,11 @@ func (s *Store) verifyLast(ctx context.Context, c *Commit) (isProven bool, err e
 	if c.Last.isBare() {
 		return false, nil
 	}
-	q, exists := s.view.Find(c.Topic, c.QueueID)
-	if !exists {
+	q, err := s.queue(ctx, c.Topic, c.QueueID)
+	if errors.Is(err, ErrUnknownQueue) {
 		return false, ErrMoved
+	} else if err != nil {
+		return false, err
 	}
 	end, err := q.End(ctx)
 	if err != nil {

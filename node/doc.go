@@ -24,7 +24,8 @@
 //
 // Delivery is at least once. Offsets are saved every 5 s and sent to the other nodes twice a second, so a crash or a
 // fail-over repeats the last messages. [ConsumeOptions].Durable limits that to one batch. If a fail-over loses messages
-// that a group has received, the group returns to the first message that replaces them. [Node.Trim] removes the
+// that a group has received, the group returns to the first message that replaces them. With [ConsumeOptions].Results,
+// the messages that you make of a batch are stored exactly once. Options.Store.Retention.TrimConsumed removes the
 // messages that no group needs any more.
 //
 // # Consumers in other processes

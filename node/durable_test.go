@@ -83,8 +83,8 @@ func TestEachOf64ConcurrentFlushesIsDurable(t *testing.T) {
 	for i := range callers {
 		all.Go(func() {
 			for offset := range int64(rounds) {
-				err := errors.Join(master.Commit(topic, fmt.Sprint("group", i), 0, offset+1), master.FlushOffsets(t.Context()))
-				if err != nil {
+				err := master.Commit(topic, fmt.Sprint("group", i), 0, offset+1)
+				if err := errors.Join(err, master.FlushOffsets(t.Context())); err != nil {
 					t.Error(err)
 				}
 			}

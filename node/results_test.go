@@ -152,7 +152,8 @@ func TestInvalidCommitNamesItsField(t *testing.T) {
 			t.Errorf("%+v: %v, want an error with %q", c, err, want)
 		}
 	}
-	_, err := master.Put(t.Context(), warmlog.PutOptions{Commit: step(0, 1)}, &message.Message{Topic: warmlog.JournalTopic})
+	reserved := &message.Message{Topic: warmlog.JournalTopic}
+	_, err := master.Put(t.Context(), warmlog.PutOptions{Commit: step(0, 1)}, reserved)
 	if _, found, _ := master.Offset(t.Context(), topic, group, 0); found || !errors.Is(err, node.ErrInvalid) {
 		t.Errorf("with an invalid result: %v, and the group has an offset: %t", err, found)
 	}

@@ -147,7 +147,9 @@ func TestCommitAfterAMoveTakesEffectOrTheCallerCanTell(t *testing.T) {
 		var batch getmessage.Batch
 		defer batch.Release()
 		for _, stale := range []getmessage.Request{
-			{Topic: topic, Offset: to}, {Topic: topic, Group: "other", Offset: to}, {Topic: topic, Group: group, Offset: 8},
+			{Topic: topic, Offset: to},
+			{Topic: topic, Group: "other", Offset: to},
+			{Topic: topic, Group: group, Offset: 8},
 		} {
 			storetest.Must(t, m.Store().Get(t.Context(), &stale, &batch))
 			isRefusedAt(t, m.Commit(topic, group, 0, 9), to)

@@ -89,8 +89,8 @@ func (c *Consumers) commitLocked(k consumer, queue int32, s *slot, exists bool, 
 	c.addLocked(k, queue, s)
 }
 
-// stampedLocked returns the next position of a slot with its stamp. That rises if the group goes back, which includes the
-// return to the beginning of a deleted queue: brokers of earlier releases still have the old offset then.
+// stampedLocked returns the next position of a slot with its stamp. That rises if the group goes back, which includes
+// the return to the beginning of a deleted queue: brokers of earlier releases still have the old offset then.
 func (c *Consumers) stampedLocked(k consumer, s *slot, exists bool, next position) position {
 	next.stamp = max(s.stamp, c.deletedLocked(k))
 	hasReturned := exists && s.limit == replaced && next.limit != replaced
@@ -104,9 +104,9 @@ func (c *Consumers) stampedLocked(k consumer, s *slot, exists bool, next positio
 func (c *Consumers) stampAfter(last int64) int64 { return max(c.now().UnixMilli(), last+1) }
 
 // Resume is called when a consumer reads a queue from an offset on. It returns the offset at which the consumer must
-// continue. That is another one, once, if the group was reset, as in RocketMQ. It is also another one if the consumer has
-// had records of an abandoned epoch or a deleted topic, until it has returned: clients commit their old offsets for some
-// more seconds.
+// continue. That is another one, once, if the group was reset, as in RocketMQ. It is also another one if the consumer
+// has had records of an abandoned epoch or a deleted topic, until it has returned: clients commit their old offsets for
+// some more seconds.
 func (c *Consumers) Resume(topic, group string, queue int32, offset int64) int64 {
 	k := consumer{topic, group}
 	c.mu.Lock()
@@ -171,8 +171,8 @@ func (c nodeTable) Begin(key positions.Key, offset int64) {
 	}
 }
 
-// Reset sets an offset on behalf of an operator. All brokers accept it even if it is lower, and [Consumers.Resume] sends
-// a running consumer there. Reset returns false for a negative queue or offset.
+// Reset sets an offset on behalf of an operator. All brokers accept it even if it is lower, and [Consumers.Resume]
+// sends a running consumer there. Reset returns false for a negative queue or offset.
 func (c *Consumers) Reset(topic, group string, queue int32, offset int64) bool {
 	if queue < 0 || offset < 0 {
 		return false

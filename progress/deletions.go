@@ -74,8 +74,8 @@ func (c *Consumers) deleteLocked(which consumer, stamp int64) {
 	c.changedLocked()
 }
 
-// former is a group that has had offsets in a topic when that was deleted. Its consumers may not have noticed, and would
-// continue at their old offsets in a new topic of that name. So the group begins each queue at 0.
+// former is a group that has had offsets in a topic when that was deleted. Its consumers may not have noticed, and
+// would continue at their old offsets in a new topic of that name. So the group begins each queue at 0.
 type former struct {
 	stamp int64 // of the deletion
 	pulls bool  // see slot

@@ -9,7 +9,7 @@
 //	  groupTopicMap      group → topics; derived, ignored; not in 4.9
 //	  offsetTable        "topic@group" → queue id → next offset to consume; for other names see [Key.Names]
 //	  pullOffsetTable    like offsetTable; 5.5, kept as it is
-//	  warmlogPositions   epoch and stamp of each offset, and deletions: see [Consumers]
+//	  warmlogPositions   epoch and stamp of each offset, deletions, and their log: see [Consumers]
 //
 //	config/topics.json                               [LoadTopics]
 //	  dataVersion

@@ -149,7 +149,8 @@ func (m *movedGroups) add(group string) {
 
 func (m movedGroups) list() []string { return slices.Collect(maps.Keys(m)) }
 
-// mergeLocked merges an entry from a file, another broker or the log. It is the only way in which these enter the table.
+// mergeLocked merges an entry from a file, another broker or the log. It is the only way in which these enter the
+// table.
 func (c *Consumers) mergeLocked(e positions.Entry, filter positions.Filter, moved *movedGroups) {
 	k, queue := consumerIn(e.Key), e.Queue
 	if queue < 0 || e.Offset < 0 || e.Stamp < c.deletedLocked(k) {
@@ -184,8 +185,8 @@ func (c *Consumers) mergeLocked(e positions.Entry, filter positions.Filter, move
 
 // withinQueueLocked replaces a position of another broker that lies beyond the end of a master's queue. own may be nil.
 //
-// A slave accepts any offset, because it may lack the messages. If the master only ignored a wrong one, that would count
-// once the queue has grown. So it answers with a later stamp.
+// A slave accepts any offset, because it may lack the messages. If the master only ignored a wrong one, that would
+// count once the queue has grown. So it answers with a later stamp.
 func (c *Consumers) withinQueueLocked(k consumer, queue int32, own *slot, p position) position {
 	if p.epoch > c.epoch || own != nil && own.stamp > p.stamp {
 		return p

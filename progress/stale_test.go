@@ -41,7 +41,7 @@ func TestFormerGroupsAreSavedSentAndLimited(t *testing.T) {
 		master.DeleteTopic(topic)
 		master.now = func() time.Time { return time.Now().Add(time.Duration(i) * time.Millisecond) }
 	}
-	if len(master.former) > maxDeleted*5/4 || len(master.unrecordedDeletions) > maxDeleted*5/4 || len(master.unrecorded) > 0 {
+	if max(len(master.former), len(master.unrecordedDeletions)) > maxDeleted*5/4 || len(master.unrecorded) > 0 {
 		t.Errorf("%d former groups, %d deletions and %d positions are left", len(master.former),
 			len(master.unrecordedDeletions), len(master.unrecorded))
 	}

@@ -1,6 +1,9 @@
 package progress
 
-import "github.com/warmlog/warmlog/internal/files/positions"
+import (
+	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/positions"
+)
 
 // A node makes commits durable by a record with the positions that have changed. This file tracks which those are, so
 // that the cost of a record does not depend on the size of the table. [positions.Table] describes the methods.
@@ -46,12 +49,14 @@ func (c nodeTable) Take(key positions.Key) positions.Changes {
 	return changes
 }
 
-func (c nodeTable) TakeQueue(topic string, queue int32) positions.Changes {
+func (c nodeTable) TakeQueues(queues []consumequeue.Named) positions.Changes {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	changes := c.takeDeletionsLocked()
-	for group := range c.byTopic[topic] {
-		c.takeLocked(&changes, consumer{topic, group}.in(queue))
+	for _, q := range queues {
+		for group := range c.byTopic[q.Topic] {
+			c.takeLocked(&changes, consumer{q.Topic, group}.in(q.ID))
+		}
 	}
 	return changes
 }

@@ -9,11 +9,15 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/node"
+	"github.com/warmlog/warmlog/progress"
+	"github.com/warmlog/warmlog/replication"
 )
 
 // fullNode is a node with messages and groups in the topic "orders", on a disk that another program has filled.
@@ -139,4 +143,41 @@ func TestFullDiskStopsNoConsumerDeletionOrClose(t *testing.T) {
 			f.survivesKillWith(2)
 		},
 	}, func(t *testing.T, use func(*fullNode)) { use(openFullNode(t)) })
+}
+
+// The slave cannot store the records of the commits, so it confirms the table instead.
+func TestDurableConsumerGoesOnBesideAFullSlave(t *testing.T) {
+	disk, address := disktest.New(t, 16), testport.Address(t)
+	master := &fullNode{t: t, dir: t.TempDir()}
+	master.options = node.Options{
+		ClientAddress: "a", Store: warmlog.Options{SegmentSize: 128 << 10, NoIndex: true, QueueFileSize: 20_000},
+		Replication: replication.Options{Listen: address, Acks: 1, AckTimeout: time.Second},
+	}
+	master.options.Store.Limits.HotMessages = fullNodeMessages
+	options := master.options
+	options.ClientAddress, options.Replication = "b", replication.Options{Master: replication.At(address)}
+	slave, err := node.Open(t.Context(), filepath.Join(disk, "store"), options)
+	must(t, err)
+	defer slave.Close()
+	master.Node = master.open(master.dir)
+	for range fullNodeMessages {
+		waitfor.Success(t, "an append", func() error {
+			placed, err := master.Append(t.Context(), &message.Message{Topic: "orders"})
+			if placed.Size > 0 {
+				return nil
+			}
+			return err
+		})
+	}
+	waitfor.True(t, "the full slave", func() bool {
+		disktest.Fill(t, disk)
+		_, err := master.Append(t.Context(), &message.Message{Topic: "other", Body: make([]byte, 100<<10)})
+		return err != nil && slave.Store().Replica().Writable() != nil
+	})
+	master.drain(node.ConsumeOptions{Durable: true, MaxMessages: fullNodeMessages / 2}, func() {})
+	waitfor.Success(t, "the flush", func() error { return master.FlushOffsets(t.Context()) })
+	saved, _, err := progress.LoadOffsets(layout.Store(slave.Store().Dir()).Offsets())
+	if must(t, err); saved.Table["orders@billing"][0] != fullNodeMessages {
+		t.Errorf("the slave has saved %v", saved.Table)
+	}
 }

@@ -105,7 +105,8 @@ func (r *Reader) beginProgress(t Target, at group.Position) (offset int64, err e
 			return 0, err
 		}
 	}
-	r.s.o.Progress().Resume(t.Topic, t.Group, t.Queue, 0) // the offset belongs to the present queue, also after a deletion
+	// The offset belongs to the present queue, also if the topic was deleted before.
+	r.s.o.Progress().Resume(t.Topic, t.Group, t.Queue, 0)
 	return offset, r.s.o.Commit(t.Topic, t.Group, t.Queue, offset)
 }
 

@@ -60,8 +60,8 @@ type Request interface{ ownMark() *RequestMark }
 // MarkOf returns the mark of a request.
 func MarkOf(r Request) *Mark { return &r.ownMark().last }
 
-// SetOwnRead marks a request that a node or a work queue makes for a group. They move their consumers themselves, so the
-// store does not report the read to the table of offsets.
+// SetOwnRead marks a request that a node or a work queue makes for a group. They move their consumers themselves, so
+// the store does not report the read to the table of offsets.
 func SetOwnRead(r Request) { r.ownMark().isOwnRead = true }
 
 // IsOwnRead reports whether [SetOwnRead] was called for a request.

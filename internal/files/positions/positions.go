@@ -2,6 +2,8 @@
 // types that both share, and no state.
 package positions
 
+import "github.com/warmlog/warmlog/consumequeue"
+
 // Key identifies the offset of a group in a queue.
 type Key struct {
 	Topic, Group string
@@ -126,8 +128,8 @@ type Table[File any] interface {
 	TakeAll() Changes
 	// Take takes one entry.
 	Take(Key) Changes
-	// TakeQueue takes the entries of all groups in a queue.
-	TakeQueue(topic string, queue int32) Changes
+	// TakeQueues takes the entries of all groups in some queues.
+	TakeQueues([]consumequeue.Named) Changes
 	// Untake undoes a call of the above.
 	Untake(Changes)
 	// ForgetRecords is called after the log may have lost records.

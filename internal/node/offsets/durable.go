@@ -12,9 +12,9 @@ import (
 	"github.com/warmlog/warmlog/replication"
 )
 
-// A commit becomes durable by a record, which shares the syncs and the slaves of the log. Where no record can be written
-// or read, the whole table is saved and sent instead: at a slave, on a full disk, while slaves are missing, and with a
-// slave of a release up to 0.4.
+// A commit becomes durable by a record, which shares the syncs and the slaves of the log. Where no record can be
+// written or read, the whole table is saved and sent instead: at a slave, on a full disk, while slaves are missing, and
+// with a slave of a release up to 0.4.
 
 // FlushAll waits until the earlier commits are as safe as a Flushed append, with the messages below them.
 func (t *Table) FlushAll(ctx context.Context) error { return t.makeDurable(ctx, t.positions.TakeAll) }
@@ -59,58 +59,42 @@ func (t *Table) record(
 	return end, nil
 }
 
-// awaitsEarlierRelease reports whether appends wait for a slave that may not read records of commits.
+// awaitsEarlierRelease reports whether appends wait for slaves, of which one may not read records of commits: it is of
+// a release up to 0.4, or has sent no table yet.
 func (t *Table) awaitsEarlierRelease() bool {
-	if !t.options.WaitsForSlaves() {
-		return false
-	}
-	var room [4]replication.Other
-	slaves := t.log.Others(room[:0])
+	return t.options.WaitsForSlaves() && t.hasSlave(func(p *peer) bool { return p == nil || !p.readsRecords })
+}
+
+// hasSlave reports whether a connected slave matches. The argument of match is nil if the slave has sent no table.
+func (t *Table) hasSlave(match func(*peer) bool) bool {
+	slaves := t.log.Others(nil)
 	t.peersMu.Lock()
 	defer t.peersMu.Unlock()
-	return slices.ContainsFunc(slaves, func(slave replication.Other) bool {
-		p := t.peers[slave.Name]
-		return p == nil || !p.readsRecords
-	})
+	return slices.ContainsFunc(slaves, func(slave replication.Other) bool { return match(t.peers[slave.Name]) })
 }
 
 // beforeTrim is retention.Progress.BeforeTrim. The record precedes that of the trim in the log, so it needs no wait.
 func (t *Table) beforeTrim(ctx context.Context, queues []consumequeue.Named) error {
-	hasChanges := false
-	take := func() (all positions.Changes) {
-		for _, q := range queues {
-			changes := t.positions.TakeQueue(q.Topic, q.ID)
-			all.Entries, all.Deletions = append(all.Entries, changes.Entries...), append(all.Deletions, changes.Deletions...)
-		}
-		hasChanges = !all.IsEmpty()
-		return all
+	var changes positions.Changes
+	take := func() positions.Changes {
+		changes = t.positions.TakeQueues(queues)
+		return changes
 	}
 	_, err := t.record(ctx, work.Class{Origin: work.Repeatable, ReplicasOptional: true}, t.log.Term(), take)
-	if err == nil && (!hasChanges || !t.hasEarlierRelease()) || t.log.CheckRole() != nil { // a slave refuses the trim
+	isEarlierRelease := func(p *peer) bool { return p != nil && !p.readsRecords }
+	needsTable := err != nil || !changes.IsEmpty() && t.hasSlave(isEarlierRelease)
+	if !needsTable || t.log.CheckRole() != nil { // a slave refuses the trim
 		return nil
 	}
-	if t.log.CheckReplicas() == nil {
-		err = t.options.FlushTable(ctx)
-	} else {
-		err = t.SyncTable(ctx)
-	}
 	t.Share()
-	if errors.Is(err, replication.ErrNotHeld) || fsutil.NoSpace(err) {
-		return nil // the trim may be what brings the slave back, or frees the disk
+	flush := t.options.FlushTable
+	if t.log.CheckReplicas() != nil {
+		flush = t.SyncTable
 	}
-	return err
-}
-
-// hasEarlierRelease is awaitsEarlierRelease for slaves that are known to be of such a release. The slaves of a broker
-// that are RocketMQ's send no table, and would never confirm one.
-func (t *Table) hasEarlierRelease() bool {
-	slaves := t.log.Others(nil)
-	t.peersMu.Lock()
-	defer t.peersMu.Unlock()
-	return slices.ContainsFunc(slaves, func(slave replication.Other) bool {
-		p := t.peers[slave.Name]
-		return p != nil && !p.readsRecords
-	})
+	if err := flush(ctx); !errors.Is(err, replication.ErrNotHeld) && !fsutil.NoSpace(err) {
+		return err
+	}
+	return nil // the trim may be what brings the slave back, or frees the disk
 }
 
 // beforeExpiry is retention.Progress.BeforeExpiry. No record is appended again, so an idle group keeps no segment.

@@ -67,8 +67,8 @@ func (t *Table) dropEarlierDeletions(table *progress.Offsets, members map[string
 	table.Rest, _ = json.Marshal(members)
 }
 
-// isEarlier reports whether a table was sent before the present epoch of this log, or in one that it has replaced. sent is
-// the number of the sender's epoch. Its history may be empty.
+// isEarlier reports whether a table was sent before the present epoch of this log, or in one that it has replaced. sent
+// is the number of the sender's epoch. Its history may be empty.
 func isEarlier(sent int64, history positions.History, present positions.Epoch) bool {
 	hasIDs := len(history) > 0 && present.ID != ""
 	return sent < present.Number || hasIDs && !slices.Contains(history, present)

@@ -51,7 +51,8 @@ func (t *Table) Save() error {
 	return t.saveLocked(context.WithoutCancel(t.ctx))
 }
 
-// savedState is what the file has: the changes of the table since it was loaded, and the records below a physical offset.
+// savedState is what the file has: the changes of the table since it was loaded, and the records below a physical
+// offset.
 type savedState struct{ changes, applied int64 }
 
 func (t *Table) saveLocked(ctx context.Context) error {

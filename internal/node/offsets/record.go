@@ -7,13 +7,12 @@ import (
 	"math"
 
 	"github.com/warmlog/warmlog/internal/files/positions"
-	"github.com/warmlog/warmlog/internal/store/record"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 )
 
-// The body of a record in work.OffsetQueue is a version byte and one or more items. An item is its kind, topic, group and
-// stamp. All but a deletion go on with queue id, offset, epoch, move, generation and results. Numbers are signed
+// The body of a record in work.OffsetQueue is a version byte and one or more items. An item is its kind, topic, group
+// and stamp. All but a deletion go on with queue id, offset, epoch, move, generation and results. Numbers are signed
 // varints, and a name follows its length.
 const recordVersion = 1
 
@@ -116,13 +115,14 @@ func decodeRecord(v *message.View) (changes positions.Changes, err error) {
 		d.rest, d.isMalformed = d.rest[1:], kind > resultsItem
 		e := positions.Entry{Key: positions.Key{Topic: d.name(), Group: d.name()}, Stamp: d.number(0, math.MaxInt64-1)}
 		if kind == deletionItem {
-			changes.Deletions = append(changes.Deletions, positions.Deletion{Topic: e.Topic, Group: e.Group, Stamp: e.Stamp})
+			deletion := positions.Deletion{Topic: e.Topic, Group: e.Group, Stamp: e.Stamp}
+			changes.Deletions = append(changes.Deletions, deletion)
 		} else {
 			e.Queue, e.Offset = int32(d.number(0, math.MaxInt32)), d.number(0, math.MaxInt64)
 			e.Epoch, e.Move = d.number(-1, math.MaxInt64), positions.Move(d.number(0, int64(positions.Replaced)))
 			e.Generation, e.Results = d.number(0, math.MaxInt64), d.number(0, v.PhysicalOffset())
 			if kind == resultsItem {
-				e.Results = record.End(v)
+				e.Results = endOf(v)
 			}
 			changes.Entries = append(changes.Entries, e)
 		}
@@ -133,3 +133,6 @@ func decodeRecord(v *message.View) (changes positions.Changes, err error) {
 	}
 	return changes, nil
 }
+
+// endOf returns the physical offset after a record.
+func endOf(v *message.View) int64 { return v.PhysicalOffset() + int64(v.Size()) }

@@ -8,13 +8,12 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/positions"
-	"github.com/warmlog/warmlog/internal/store/record"
 	"github.com/warmlog/warmlog/message"
 )
 
-// A record of commits is merged like the table of another node, so applying one twice does no harm. A master has its own
-// commits in the table at once. So records only have to be read when the role or the epoch changes, and before the table
-// is saved. The node also reads them twice a second, so that little is left then.
+// A record of commits is merged like the table of another node, so applying one twice does no harm. A master has its
+// own commits in the table at once. So records only have to be read when the role or the epoch changes, and before the
+// table is saved. The node also reads them twice a second, so that little is left then.
 
 // CatchUp applies the new records of commits, and the entries of other nodes that have waited for them.
 func (t *Table) CatchUp() {
@@ -90,7 +89,7 @@ func (t *Table) read(records iter.Seq2[*message.View, error], each func(_ positi
 		}
 		switch {
 		case err == nil:
-			each(changes, record.End(v))
+			each(changes, endOf(v))
 		case !errors.Is(err, warmlog.ErrCorrupt) && !errors.Is(err, errMalformed):
 			return err
 		case err.Error() != t.lastSkipped: // the last record is read again until another one follows
@@ -124,7 +123,8 @@ func (t *Table) applyEarlyLocked() {
 // firstSearch is the number of bytes at the end of the log in which findNewest begins.
 const firstSearch = 1 << 20
 
-// findNewest returns the newest entries of some keys in the log. It reads ever longer ends of it, until it has them all.
+// findNewest returns the newest entries of some keys in the log. It reads ever longer ends of it, until it has them
+// all.
 func (t *Table) findNewest(ctx context.Context, keys []Position) (map[Position]*positions.Entry, error) {
 	newest := make(map[Position]*positions.Entry, len(keys))
 	if len(keys) == 0 || !t.log.HasRecords() {

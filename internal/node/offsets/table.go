@@ -1,13 +1,13 @@
-// Package offsets owns the offsets of consumer groups at one node: their table, its file, its records in the log, and its
-// exchange with other nodes.
+// Package offsets owns the offsets of consumer groups at one node: their table, its file, its records in the log, and
+// its exchange with other nodes.
 //
 // The table is the merge of the file, the records after it, and the tables of the other nodes. A plain commit changes
 // only the table. One that must be durable, or has results, is also a record in work.OffsetQueue.
 //
 // Invariants:
 //
-//   - An offset counts only in a log that has the message before it, and the results that were committed with it. So the
-//     table follows the epochs of the log (epoch.go) and the deletions of queues, and a master checks each offset
+//   - An offset counts only in a log that has the message before it, and the results that were committed with it. So
+//     the table follows the epochs of the log (epoch.go) and the deletions of queues, and a master checks each offset
 //     against the end of its queue.
 //   - No removal is more durable than the commits before it (durable.go).
 //
@@ -49,8 +49,8 @@ type Options struct {
 	// that the other nodes need soon. Neither may block.
 	Moved  func(group string)
 	Urgent func()
-	// WaitsForSlaves reports whether appends do. FlushTable waits until the table is on the disk of this node, and of the
-	// nodes that appends wait for. Both are called after Table.Attach.
+	// WaitsForSlaves reports whether appends do. FlushTable waits until the table is on the disk of this node, and of
+	// the nodes that appends wait for. Both are called after Table.Attach.
 	WaitsForSlaves func() bool
 	FlushTable     func(context.Context) error
 	Logger         *slog.Logger
@@ -130,8 +130,8 @@ func (t *Table) Offset(p Position) (offset int64, found bool) {
 // IsReset reports whether a position was reset, and its consumer has not pulled since.
 func (t *Table) IsReset(p Position) bool { return t.Current().IsReset(p.Topic, p.Group, p.Queue) }
 
-// Commit stores the offset that a consumer has committed. If that has no effect, the error is a *warmlog.MovedError or a
-// [*BeyondError], unless the next pull of the consumer tells it.
+// Commit stores the offset that a consumer has committed. If that has no effect, the error is a *warmlog.MovedError or
+// a [*BeyondError], unless the next pull of the consumer tells it.
 func (t *Table) Commit(p Position, offset int64) error {
 	if err := t.CheckStarted(); err != nil {
 		return err
@@ -198,8 +198,8 @@ func (t *Table) Begin(p Position, first int64) error {
 	return nil
 }
 
-// IsFormer reports whether a group has had offsets in a topic when that was deleted. Without an offset, it is then moved
-// to the beginning of each queue.
+// IsFormer reports whether a group has had offsets in a topic when that was deleted. Without an offset, it is then
+// moved to the beginning of each queue.
 func (t *Table) IsFormer(p Position) bool { return t.positions.IsFormer(p.Topic, p.Group) }
 
 // mayReturn reports whether the table has room for the offset that a former group gets by reading at an offset.

@@ -95,8 +95,8 @@ func (all *Queues) DeletedBelow(topic string, id int32) int64 {
 	return all.options.Tombstones.Below(topic, id)
 }
 
-// IsCleared reports whether readers see the last deletion of a queue. Until dispatch has reached the tombstone, they get
-// the deleted messages.
+// IsCleared reports whether readers see the last deletion of a queue. Until dispatch has reached the tombstone, they
+// get the deleted messages.
 func (all *Queues) IsCleared(topic string, id int32) bool {
 	deleted := all.DeletedBelow(topic, id)
 	if deleted < all.log.Min() {

@@ -15,8 +15,8 @@ const (
 	SettingsQueue = 4
 	// TrimQueue is the queue of JournalTopic with the records of package trim. They are no part of the journal's state.
 	TrimQueue = 5
-	// OffsetQueue is the queue of JournalTopic with the durable commits of a node's consumer groups. They are no part of
-	// the journal's state either.
+	// OffsetQueue is the queue of JournalTopic with the durable commits of a node's consumer groups. They are no part
+	// of the journal's state either.
 	OffsetQueue = 6
 )
 
