@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"testing"
 	"time"
@@ -16,7 +17,6 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/node"
-	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -68,7 +68,9 @@ func (f *fullNode) open(dir string) *node.Node {
 // survivesKillWith checks the offset that the group has after a kill, or -1 for none.
 func (f *fullNode) survivesKillWith(want int64) {
 	f.t.Helper()
-	offset, found, err := f.open(storetest.CopyRunning(f.t, f.dir)).Offset(f.t.Context(), "orders", "billing", 0)
+	killed := storetest.CopyRunning(f.t, f.dir)
+	must(f.t, os.Remove(layout.Store(killed).Replication())) // the copy is a node alone
+	offset, found, err := f.open(killed).Offset(f.t.Context(), "orders", "billing", 0)
 	if must(f.t, err); found != (want >= 0) || found && offset != want {
 		f.t.Errorf("a kill leaves the offset %d (%t), want %d", offset, found, want)
 	}
@@ -153,7 +155,7 @@ func TestDurableConsumerGoesOnBesideAFullSlave(t *testing.T) {
 		ClientAddress: "a", Store: warmlog.Options{SegmentSize: 128 << 10, NoIndex: true, QueueFileSize: 20_000},
 		Replication: replication.Options{Listen: address, Acks: 1, AckTimeout: time.Second},
 	}
-	master.options.Store.Limits.HotMessages = fullNodeMessages
+	master.options.Store.Limits.MemoryMessages = fullNodeMessages
 	options := master.options
 	options.ClientAddress, options.Replication = "b", replication.Options{Master: replication.At(address)}
 	slave, err := node.Open(t.Context(), filepath.Join(disk, "store"), options)
@@ -176,8 +178,7 @@ func TestDurableConsumerGoesOnBesideAFullSlave(t *testing.T) {
 	})
 	master.drain(node.ConsumeOptions{Durable: true, MaxMessages: fullNodeMessages / 2}, func() {})
 	waitfor.Success(t, "the flush", func() error { return master.FlushOffsets(t.Context()) })
-	saved, _, err := progress.LoadOffsets(layout.Store(slave.Store().Dir()).Offsets())
-	if must(t, err); saved.Table["orders@billing"][0] != fullNodeMessages {
-		t.Errorf("the slave has saved %v", saved.Table)
-	}
+	master.dir = slave.Store().Dir()
+	master.options = node.Options{Store: options.Store}
+	master.survivesKillWith(fullNodeMessages)
 }

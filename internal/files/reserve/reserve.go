@@ -58,8 +58,6 @@ const (
 	// tableCopies is the need for tables and tombstones, in queue tables: one that grows or is copied on write, and the
 	// tombstones of all its queues, which are up to twice as long.
 	tableCopies = 3
-	// offsetCopies is the need for the offsets of consumer groups, in files: the next one, and a backup or growth.
-	offsetCopies = 2
 
 	// Spend first frees minPiece bytes, or a part of the headroom if that is more. Each further piece is pieceGrowth
 	// times as large. Freed space is open to all writers of the disk, so it frees little more than it must.
@@ -165,7 +163,10 @@ func (r *Reserve) MeasureFiles() {
 		return
 	}
 	table := max(sizeOf(r.paths.QueueTable(0)), sizeOf(r.paths.QueueTable(1)))
-	r.filesNeed.Store(r.base + tableCopies*table + sizeOf(r.paths.Deleted()) + offsetCopies*sizeOf(r.paths.Offsets()))
+	// A save of the offsets writes a new file, and then gives back only the space of the backup.
+	offsets := sizeOf(r.paths.Offsets())
+	offsets += max(0, offsets-sizeOf(r.paths.Offsets()+".bak"))
+	r.filesNeed.Store(r.base + tableCopies*table + sizeOf(r.paths.Deleted()) + offsets)
 }
 
 func sizeOf(path string) int64 {
