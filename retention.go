@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/timefall"
 	"github.com/warmlog/warmlog/internal/store/age"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/retention"
 	"github.com/warmlog/warmlog/internal/store/work"
 )
@@ -217,7 +218,8 @@ func (s *Store) openRetention() error {
 		Paths: s.paths, Log: s.log, Appender: s.appender, Dispatcher: s.dispatch, Checkpoints: s.checkpoints,
 		Health: s.health, Work: s.work, Reserve: s.reserve, Host: retentionHost{s}, Logger: o.Logger,
 		Queues: s.view, Trims: s.trims, Timeline: s.timeline, Records: s.bulkRecords(), Trimmer: retentionHost{s},
-		Progress: s.groups, Paused: o.PauseRetention, FixedSegmentSize: o.SegmentSize != 0,
+		Progress: s.groups, NodeGroups: parts.SetupOf(o).NodeGroups,
+		Paused: o.PauseRetention, FixedSegmentSize: o.SegmentSize != 0,
 		Expiring: retentionEvent(o.Events.Expiring), Expired: retentionEvent(o.Events.Expired), Closing: s.run.Done(),
 	}, retention.Limits(o.Retention))
 	return err

@@ -71,6 +71,7 @@ func (n *Node) lifecycleOptions(o Options) lifecycle.Options {
 		Moved: func(string) { n.resets.Changed() },
 	}
 	options.Store.Retention.Readers = n.withGroups(o.Store.Retention.Readers)
+	parts.SetupOf(&options.Store).NodeGroups = n.withGroups(nil)
 	if o.RoleChanged != nil {
 		options.Watch = reportStates(o.RoleChanged)
 	}

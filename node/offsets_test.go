@@ -238,6 +238,25 @@ func TestRetentionAlsoAsksTheReadersOfTheOptions(t *testing.T) {
 	}
 }
 
+func TestRetentionKeepsTheGroupsOfANodeBesideAllOthers(t *testing.T) {
+	t.Parallel()
+	m := newMember(t, "a").withSmallSegments().open()
+	m.fill("old", filled)
+	ofNode := m.Store().Retention().Readers
+	limits := warmlog.Retention{MaxBytes: smallSegment, KeepUnread: true, Readers: storetest.StuckAt(topic, 0, nil)}
+	m.commit(0)
+	if first := m.retain(limits); first > 0 {
+		t.Errorf("with other Readers the queue begins at %d", first)
+	}
+	_, workers := m.openWorkers()
+	acknowledge(t, workers, 1)
+	m.commit(filled)
+	limits.Readers = ofNode
+	if first := m.retain(limits); first > 0 {
+		t.Errorf("beside a group of the same name, the work queue has lost %d messages", first-1)
+	}
+}
+
 func TestOffsetsAreLimited(t *testing.T) {
 	t.Parallel()
 	m := newMember(t, "a")

@@ -214,8 +214,8 @@ type offsetOwner struct {
 	beforeTrim func([]consumequeue.Named) error
 }
 
-func (o *offsetOwner) AreGroupsKnown() bool               { return o.isKnown.Load() }
-func (o *offsetOwner) BeforeExpiry(context.Context) error { return nil }
+func (o *offsetOwner) AreGroupsKnown(context.Context) bool { return o.isKnown.Load() }
+func (o *offsetOwner) BeforeExpiry(context.Context) error  { return nil }
 
 func (o *offsetOwner) BeforeTrim(_ context.Context, queues []consumequeue.Named) error {
 	return o.beforeTrim(queues)

@@ -33,7 +33,6 @@ func (g *Groups) BeforeTrim(ctx context.Context, queues []consumequeue.Named) er
 func (g *Groups) BeforeExpiry(ctx context.Context) error { return g.Table.beforeExpiry(ctx) }
 
 // AreGroupsKnown implements [parts.Groups].
-func (g *Groups) AreGroupsKnown() bool {
-	t := g.Table
-	return t.isPrepared() && t.log.CheckRole() == nil && t.follow(t.ctx) == nil
+func (g *Groups) AreGroupsKnown(ctx context.Context) bool {
+	return g.Table.log.CheckRole() == nil && g.Table.Await(ctx) == nil
 }

@@ -1,5 +1,7 @@
 package parts
 
+import "github.com/warmlog/warmlog/internal/store/retention"
+
 // Setup has the options of a store that only the packages of this module set.
 type Setup struct {
 	// ClientMark is dedup.Options.ClientMark.
@@ -8,6 +10,8 @@ type Setup struct {
 	Repairing bool
 	// Groups is nil unless the store belongs to a node.
 	Groups Groups
+	// NodeGroups is retention.Options.NodeGroups.
+	NodeGroups retention.ReadersFunc
 }
 
 // SetupAccess is embedded in the options of a store. It adds no exported name to them.

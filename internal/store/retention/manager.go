@@ -87,6 +87,9 @@ type Options struct {
 	Host        Host
 	Logger      *slog.Logger
 
+	// NodeGroups returns the groups with offsets at a node of package node, and is nil in other stores. They count
+	// whatever Limits.Readers is, and beside work queues with the same names.
+	NodeGroups ReadersFunc
 	// Paused keeps runs from doing anything before Resume.
 	Paused bool
 	// FixedSegmentSize is set if the user has chosen the size of segments.
@@ -113,11 +116,6 @@ type Manager struct {
 	mastersKeepPoint atomic.Int64
 	slowestSlave     atomic.Pointer[func() int64]
 	keptBy           atomic.Pointer[string]
-
-	// firstReaders is Limits.Readers of New, to which a node has added its groups. They still count for
-	// Limits.TrimConsumed once SetLimits has replaced the function.
-	firstReaders    readersFunc
-	hasOtherReaders atomic.Bool
 
 	repairs atomic.Bool // set if records were repaired since the last run
 
@@ -146,7 +144,6 @@ func New(o Options, limits Limits) (*Manager, error) {
 	if err := m.fitSegments(limits); err != nil {
 		return nil, err
 	}
-	m.firstReaders = limits.Readers
 	m.limits.Store(new(limits.Clone()))
 	m.paused.Store(o.Paused)
 	return m, nil
@@ -207,8 +204,7 @@ func (m *Manager) DiskLimits() health.DiskLimits {
 // SetLimits replaces the limits, and wakes RetentionLoop. A nil Readers keeps the present one. The caller blocks
 // appends and Host.WhileOpen, so that the former limits delete nothing afterwards.
 func (m *Manager) SetLimits(limits Limits) error {
-	hasReaders := limits.Readers != nil
-	if !hasReaders {
+	if limits.Readers == nil {
 		limits.Readers = m.Limits().Readers
 	}
 	limits = limits.Clone()
@@ -218,9 +214,6 @@ func (m *Manager) SetLimits(limits Limits) error {
 	}
 	if err := m.fitSegments(limits); err != nil {
 		return err
-	}
-	if hasReaders {
-		m.hasOtherReaders.Store(true)
 	}
 	m.limits.Store(&limits)
 	if m.options.Work != nil {

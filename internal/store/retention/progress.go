@@ -18,8 +18,9 @@ type Progress interface {
 	BeforeTrim(ctx context.Context, queues []consumequeue.Named) error
 	// BeforeExpiry makes all present offsets durable at this node, without the records of the oldest segment.
 	BeforeExpiry(ctx context.Context) error
-	// AreGroupsKnown reports whether this is a master that has the groups of all nodes.
-	AreGroupsKnown() bool
+	// AreGroupsKnown reports whether this is a master that has the groups of all nodes. It waits briefly for one
+	// that starts.
+	AreGroupsKnown(ctx context.Context) bool
 }
 
 // saveBeforeTrim calls Progress.BeforeTrim, outside of Host.WhileOpen.

@@ -68,8 +68,8 @@ func (r *run) listReaders(ctx context.Context, selects func(topic string) bool) 
 	if err != nil {
 		return nil, false, fmt.Errorf("read the positions of groups: %w", err)
 	}
-	limits := r.Limits()
-	if limits.Readers == nil && len(positions) == 0 {
+	named, atNode := r.Limits().Readers, r.options.NodeGroups
+	if named == nil && atNode == nil && len(positions) == 0 {
 		return nil, groupsKnown, nil
 	}
 	var queues []view.Queue
@@ -79,7 +79,7 @@ func (r *run) listReaders(ctx context.Context, selects func(topic string) bool) 
 		}
 	}
 	var readers []reader
-	if err := r.callUser(func() { readers = mergeReaders(queues, limits, positions) }); err != nil {
+	if err := r.callUser(func() { readers = mergeReaders(queues, named, atNode, positions) }); err != nil {
 		return nil, false, err
 	}
 	return readers, groupsKnown, nil
@@ -110,17 +110,25 @@ func (r *run) inspectGroups(ctx context.Context) (positions []work.Position, kno
 	return positions, true, err
 }
 
-// mergeReaders returns the results of Limits.Readers, and the groups of the journal that it does not name in their
-// topic, queue by queue. A group of one queue counts for all queues of the topic.
-func mergeReaders(queues []view.Queue, limits Limits, journal []work.Position) []reader {
-	named, unnamed := topicOffsets{}, topicOffsets{}
+// mergeReaders returns the groups of Limits.Readers, of a node and of the journal, queue by queue. A group of one queue
+// counts for all queues of the topic. One of Limits.Readers replaces that of the journal with its name, unless it is a
+// node's.
+func mergeReaders(queues []view.Queue, readers, atNode ReadersFunc, journal []work.Position) []reader {
+	named, ofNode, unnamed := topicOffsets{}, topicOffsets{}, topicOffsets{}
 	for _, q := range queues {
-		for group, next := range groupsOf(limits.Readers, q.Topic(), q.ID()) {
+		for group, next := range groupsOf(readers, q.Topic(), q.ID()) {
 			named.set(work.Position{Group: group, Topic: q.Topic(), QueueID: q.ID(), Offset: next})
+		}
+		for group, next := range groupsOf(atNode, q.Topic(), q.ID()) {
+			p := work.Position{Group: group, Topic: q.Topic(), QueueID: q.ID(), Offset: next}
+			ofNode.set(p)
+			if other, isNamed := named[p.Topic][group][p.QueueID]; !isNamed || next < other {
+				named.set(p)
+			}
 		}
 	}
 	for _, p := range journal {
-		if named[p.Topic][p.Group] == nil {
+		if named[p.Topic][p.Group] == nil || ofNode[p.Topic][p.Group] != nil {
 			unnamed.set(p)
 		}
 	}
@@ -135,11 +143,11 @@ func mergeReaders(queues []view.Queue, limits Limits, journal []work.Position) [
 	return all
 }
 
-// readersFunc is the type of Limits.Readers.
-type readersFunc = func(topic string, queueID int32) iter.Seq2[string, int64]
+// ReadersFunc is the type of Limits.Readers.
+type ReadersFunc = func(topic string, queueID int32) iter.Seq2[string, int64]
 
 // groupsOf calls a function of readers. Both the function and its result may be nil.
-func groupsOf(readers readersFunc, topic string, id int32) iter.Seq2[string, int64] {
+func groupsOf(readers ReadersFunc, topic string, id int32) iter.Seq2[string, int64] {
 	if readers != nil {
 		if groups := readers(topic, id); groups != nil {
 			return groups

@@ -59,7 +59,7 @@ func (r *run) findSlowest(ctx context.Context) ([]slowest, error) {
 		byTopic[topic] = r.listQueues(topic)
 	}
 	// This follows the list, so that the offsets of a node include each deletion before the generations in it.
-	if o.Progress != nil && !o.Progress.AreGroupsKnown() {
+	if o.Progress != nil && !o.Progress.AreGroupsKnown(ctx) {
 		return nil, nil
 	}
 	positions, known, err := r.findWorkQueues(ctx)
@@ -126,14 +126,12 @@ func (r *run) countGroups(queues []slowest, workQueues []work.Position) {
 	}
 	addGroups(queues, workQueues)
 	addGroups(queues, askReaders(r.applied.Readers, queues))
-	if r.options.Progress != nil && r.hasOtherReaders.Load() {
-		addGroups(queues, askReaders(r.firstReaders, queues))
-	}
+	addGroups(queues, askReaders(r.options.NodeGroups, queues))
 }
 
 // askReaders returns the groups that a function names in the queues of a topic, which are sorted by id. It always asks
 // for queue 0: a group may have announced itself there before the topic had a message.
-func askReaders(readers readersFunc, queues []slowest) (all []work.Position) {
+func askReaders(readers ReadersFunc, queues []slowest) (all []work.Position) {
 	ask := func(id int32) {
 		for group, next := range groupsOf(readers, queues[0].queue.Topic(), id) {
 			all = append(all, work.Position{Group: group, QueueID: id, Offset: next})
