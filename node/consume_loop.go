@@ -113,10 +113,16 @@ func (l *consumeLoop) turn(ctx context.Context, queue int32) error {
 		b.Release() // a flush can take long
 		err = l.flush(ctx, p)
 	}
-	if stored, _ := n.offsets.Offset(p); stored != b.NextOffset || b.NextOffset < b.MaxOffset {
+	if b.NextOffset < b.MaxOffset || !l.isAt(p, b.NextOffset) {
 		l.watcher.Mark(queue)
 	}
 	return err
+}
+
+// isAt reports whether the group has an offset.
+func (l *consumeLoop) isAt(p offsets.Position, offset int64) bool {
+	stored, _ := l.node.offsets.Offset(p)
+	return stored == offset
 }
 
 // locate returns where the group continues in a queue, and makes that its offset. So retention knows of a new group
@@ -140,7 +146,7 @@ func (l *consumeLoop) locate(ctx context.Context, p offsets.Position) (at cursor
 		}
 		stored, _ = n.offsets.Offset(p) // another node may have been first
 	}
-	at.offset = n.offsets.Resume(p, stored)
+	at.offset, _ = n.offsets.Resume(p, stored)
 	return at, visible > 0, nil
 }
 

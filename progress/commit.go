@@ -11,16 +11,19 @@ func (c *Consumers) Commit(topic, group string, queue int32, offset int64) bool 
 	if queue < 0 || offset < 0 {
 		return false
 	}
-	outcome, _ := nodeTable{c}.Commit(consumer{topic, group}.in(queue), offset)
+	outcome, _ := nodeTable{c}.Commit(consumer{topic, group}.in(queue), offset, true)
 	return outcome == positions.Taken || outcome == positions.Overtaken
 }
 
 // Commit implements [positions.Table].
-func (c nodeTable) Commit(key positions.Key, offset int64) (_ positions.Outcome, at int64) {
+func (c nodeTable) Commit(key positions.Key, offset int64, mayAdd bool) (_ positions.Outcome, at int64) {
 	k, queue := consumerIn(key), key.Queue
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s, exists := c.findLocked(k, queue)
+	if !exists && !mayAdd {
+		return positions.Absent, 0
+	}
 	if s.ignores(offset) {
 		return c.tellLocked(s), s.offset
 	}

@@ -83,6 +83,9 @@ type former struct {
 
 // formerLocked reports whether a group is a former one of a topic, and was not deleted since.
 func (c *Consumers) formerLocked(k consumer) (f former, ok bool) {
+	if len(c.former) == 0 { // saves each pull of a group without offsets the lookups
+		return f, false
+	}
 	f, ok = c.former[k]
 	return f, ok && f.stamp > c.deleted[consumer{group: k.group}]
 }

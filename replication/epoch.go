@@ -32,16 +32,22 @@ const maxHistory = 32
 
 // History returns the newest epochs. The caller must not change them. It is for the packages of this module alone.
 func (n *Node) History() positions.History {
-	all := n.state.get().Epochs
-	if known := n.history.Load(); known != nil && known.Last().ID == all.Last().ID {
-		return *known
+	state := n.state.get()
+	if known := n.history.Load(); known != nil && known.state == state {
+		return known.epochs
 	}
-	var h positions.History
-	for _, e := range all[max(0, len(all)-maxHistory):] {
-		h = append(h, positions.Epoch{Number: e.Number, Start: e.Start, ID: e.ID})
+	h := &knownHistory{state: state}
+	for _, e := range state.Epochs[max(0, len(state.Epochs)-maxHistory):] {
+		h.epochs = append(h.epochs, positions.Epoch{Number: e.Number, Start: e.Start, ID: e.ID})
 	}
-	n.history.Store(&h)
-	return h
+	n.history.Store(h)
+	return h.epochs
+}
+
+// knownHistory is the result of History for a state. Each pull asks for it.
+type knownHistory struct {
+	state  *core.State
+	epochs positions.History
 }
 
 // EpochEnd returns the physical offset where an epoch ends: at the beginning of the next one of this log. It returns

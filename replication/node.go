@@ -12,7 +12,6 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/base/fault"
 	"github.com/warmlog/warmlog/internal/base/wake"
-	"github.com/warmlog/warmlog/internal/files/positions"
 	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
@@ -27,8 +26,8 @@ type Node struct {
 	log      warmlog.Replica
 	o        Options
 	state    *stateFile
-	history  atomic.Pointer[positions.History] // the last result of History
-	listener net.Listener                      // nil: other nodes cannot connect
+	history  atomic.Pointer[knownHistory]
+	listener net.Listener // nil: other nodes cannot connect
 
 	ctx         context.Context // ends with the node
 	stop        context.CancelFunc

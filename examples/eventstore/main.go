@@ -7,7 +7,7 @@
 //
 //	POST /streams/{name}?version=V&id=ID   append the body if the stream has V events, and return its new version
 //	GET  /streams/{name}                   list the events; any node answers
-//	POST /promote                            make this node the master
+//	POST /promote                          make this node the master
 //
 // After status 409 another writer was first: read the stream, and decide again. After status 503, or without an answer,
 // send the same request again, to either node and at any later time. Its id ensures that it succeeds if the first one

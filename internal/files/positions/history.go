@@ -23,6 +23,12 @@ func (h History) Last() Epoch {
 	return h[len(h)-1]
 }
 
+// EndsLike reports whether two histories have the same last epoch. That is fastest for the same slice.
+func (h History) EndsLike(other History) bool {
+	isSameSlice := len(h) > 0 && len(h) == len(other) && &h[0] == &other[0]
+	return isSameSlice || h.Last() == other.Last()
+}
+
 // Fork is the place from which on two logs can have different records.
 type Fork struct {
 	Epoch    int64 // the number of the last epoch that both have, or 0
@@ -37,7 +43,7 @@ var NoFork = Fork{math.MaxInt64, math.MaxInt64}
 // Without a common epoch, the logs can only share what this one had before its first epoch. That is all of a restored
 // backup, and nothing of a new log.
 func (h History) ForkFrom(other History) Fork {
-	if len(h) == 0 || len(other) == 0 || h.Last() == other.Last() {
+	if len(h) == 0 || len(other) == 0 || h.EndsLike(other) {
 		return NoFork
 	}
 	for i, e := range slices.Backward(other) {

@@ -80,6 +80,8 @@ const (
 	Moved
 	// Beyond is ignored, because the queue has not had the message before the offset.
 	Beyond
+	// Absent has had no effect, because the group has no offset, and the caller has not allowed to add one.
+	Absent
 )
 
 // Filter changes an entry before it enters a table, or rejects it. own is the present entry, or nil. It is called with
@@ -98,7 +100,7 @@ type Table[File any] interface {
 	Merge(from File, filterFor func(*Source) Filter) (moved []string)
 
 	// Commit is progress.Consumers.Commit. It also returns the offset of the group, or for Beyond the end of the queue.
-	Commit(k Key, offset int64) (_ Outcome, at int64)
+	Commit(k Key, offset int64, mayAdd bool) (_ Outcome, at int64)
 	// Begin gives a group whose consumer pulls an offset, if it has none.
 	Begin(k Key, offset int64)
 	// IsFormer reports whether a group has had offsets in a topic when that was deleted.

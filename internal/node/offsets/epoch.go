@@ -61,7 +61,7 @@ func (t *Table) Epochs() int64 {
 // follow makes the table follow the epochs and the role of the log.
 func (t *Table) follow(ctx context.Context) error {
 	history, term := t.log.History(), t.log.Term()
-	if f := t.followed.Load(); f != nil && f.term == term && f.history.Last() == history.Last() {
+	if f := t.followed.Load(); f != nil && f.term == term && f.history.EndsLike(history) {
 		if f.isEntered || !t.shows(history) {
 			return nil
 		}
@@ -81,7 +81,7 @@ func (t *Table) followLocked(ctx context.Context) error {
 	next := followed{history: t.log.History(), term: t.log.Term()}
 	next.isEntered = t.shows(next.history)
 	last := t.followed.Load()
-	isSameEpoch := last != nil && last.history.Last() == next.history.Last()
+	isSameEpoch := last != nil && last.history.EndsLike(next.history)
 	if isSameEpoch && last.term == next.term && last.isEntered == next.isEntered {
 		return nil
 	}

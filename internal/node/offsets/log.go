@@ -55,7 +55,7 @@ type Log interface {
 
 // NewLog returns the log of a store with its replication.
 func NewLog(store *warmlog.Store, r *replication.Node) Log {
-	return storeLog{r, store.Replica(), parts.Of(store)}
+	return &storeLog{r, store.Replica(), parts.Of(store)}
 }
 
 type storeLog struct {
@@ -64,7 +64,7 @@ type storeLog struct {
 	parts *parts.Parts
 }
 
-func (l storeLog) Generation(topic string, queue int32, known int64) int64 {
+func (l *storeLog) Generation(topic string, queue int32, known int64) int64 {
 	if deleted := l.parts.Queues.DeletedBelow(topic, queue); deleted > known && l.parts.Queues.IsCleared(topic, queue) {
 		return deleted
 	}
@@ -73,7 +73,7 @@ func (l storeLog) Generation(topic string, queue int32, known int64) int64 {
 
 // EndBelow has an answer only at a master: a slave may lack messages that the group has read elsewhere. For the same
 // reason, the end includes messages that the master does not show yet.
-func (l storeLog) EndBelow(topic string, queue int32, offset int64) (end int64, isBeyond bool) {
+func (l *storeLog) EndBelow(topic string, queue int32, offset int64) (end int64, isBeyond bool) {
 	if offset == 0 || l.Role() != getmessage.Master {
 		return 0, false
 	}
@@ -89,23 +89,23 @@ func (l storeLog) EndBelow(topic string, queue int32, offset int64) (end int64, 
 	return end, offset > end
 }
 
-func (l storeLog) End() int64 { return l.parts.Appender.End() }
+func (l *storeLog) End() int64 { return l.parts.Appender.End() }
 
-func (l storeLog) CheckRole() error {
+func (l *storeLog) CheckRole() error {
 	if l.Role() != getmessage.Master {
 		return l.parts.RefuseAsSlave(fmt.Errorf("%w: the store is a slave", warmlog.ErrRole))
 	}
 	return nil
 }
 
-func (l storeLog) CheckReplicas() error { return l.parts.ReplicasRefusal() }
+func (l *storeLog) CheckReplicas() error { return l.parts.ReplicasRefusal() }
 
-func (l storeLog) HasRecords() bool {
+func (l *storeLog) HasRecords() bool {
 	_, exists := l.parts.Queues.Find(work.JournalTopic, work.OffsetQueue)
 	return exists
 }
 
-func (l storeLog) Records(ctx context.Context, from int64) iter.Seq2[*message.View, error] {
+func (l *storeLog) Records(ctx context.Context, from int64) iter.Seq2[*message.View, error] {
 	return func(yield func(*message.View, error) bool) {
 		first, err := l.QueueOffset(ctx, work.JournalTopic, work.OffsetQueue, from)
 		switch {
@@ -117,7 +117,7 @@ func (l storeLog) Records(ctx context.Context, from int64) iter.Seq2[*message.Vi
 	}
 }
 
-func (l storeLog) HiddenRecords(ctx context.Context, from int64) iter.Seq2[*message.View, error] {
+func (l *storeLog) HiddenRecords(ctx context.Context, from int64) iter.Seq2[*message.View, error] {
 	return func(yield func(*message.View, error) bool) {
 		for v, err := range l.parts.Queues.Hidden(ctx, from) {
 			isOther := err == nil && (v.QueueID() != work.OffsetQueue || string(v.Topic()) != work.JournalTopic)
@@ -128,7 +128,7 @@ func (l storeLog) HiddenRecords(ctx context.Context, from int64) iter.Seq2[*mess
 	}
 }
 
-func (l storeLog) Write(ctx context.Context, class work.Class, term int64, record *message.Message) (int64, error) {
+func (l *storeLog) Write(ctx context.Context, class work.Class, term int64, record *message.Message) (int64, error) {
 	at, _, err := l.SubmitAs(ctx, class, term, warmlog.Ordinary, record)
 	if err != nil {
 		return 0, err
@@ -136,9 +136,11 @@ func (l storeLog) Write(ctx context.Context, class work.Class, term int64, recor
 	return at[0].PhysicalOffset + int64(at[0].Size), nil
 }
 
-func (l storeLog) AwaitHeld(ctx context.Context, end int64) error { return l.parts.AwaitHeld(ctx, end) }
+func (l *storeLog) AwaitHeld(ctx context.Context, end int64) error {
+	return l.parts.AwaitHeld(ctx, end)
+}
 
-func (l storeLog) Spend(write func() error) error {
+func (l *storeLog) Spend(write func() error) error {
 	defer l.parts.Reserve.MeasureFiles()
 	return l.parts.Reserve.Spend(write)
 }

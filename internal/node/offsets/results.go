@@ -4,39 +4,48 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"hash/crc32"
+	"hash/maphash"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/positions"
 	"github.com/warmlog/warmlog/internal/store/parts"
 )
 
-// turns order the commits with results by their topic. Each is checked, written and applied before the next one. The
+// turns order the commits with results by their position. Each is checked, written and applied before the next one. The
 // wait for the disk and the slaves comes afterwards, and is shared.
-type turns [64]chan struct{}
-
-func newTurns() (all turns) {
-	for i := range all {
-		all[i] = make(chan struct{}, 1)
-	}
-	return all
+type turns struct {
+	seed maphash.Seed
+	all  [256]turn
 }
 
-// take waits for the turn of a topic. The caller receives from the channel to end it.
-func (all *turns) take(ctx context.Context, topic string) (<-chan struct{}, error) {
-	turn := all[crc32.ChecksumIEEE([]byte(topic))%uint32(len(all))]
+// turn is a lock whose wait can be cancelled.
+type turn chan struct{}
+
+func newTurns() turns {
+	t := turns{seed: maphash.MakeSeed()}
+	for i := range t.all {
+		t.all[i] = make(turn, 1)
+	}
+	return t
+}
+
+func (t *turns) of(p Position) turn { return t.all[maphash.Comparable(t.seed, p)%uint64(len(t.all))] }
+
+func (t turn) take(ctx context.Context) error {
 	select {
-	case turn <- struct{}{}: // also if ctx has ended: a consumer may stop its loop in its last batch
-		return turn, nil
+	case t <- struct{}{}: // also if ctx has ended: a consumer may stop its loop in its last batch
+		return nil
 	default:
 	}
 	select {
-	case turn <- struct{}{}:
-		return turn, nil
+	case t <- struct{}{}:
+		return nil
 	case <-ctx.Done():
-		return nil, ctx.Err()
+		return ctx.Err()
 	}
 }
+
+func (t turn) end() { <-t }
 
 // commitResults is parts.Groups.Commit.
 func (t *Table) commitResults(ctx context.Context, c parts.Commit, batch parts.Batch) error {
@@ -62,11 +71,11 @@ func (t *Table) writeResults(ctx context.Context, c parts.Commit, batch parts.Ba
 	if err := t.Await(ctx); err != nil {
 		return false, err
 	}
-	turn, err := t.turns.take(ctx, c.Topic)
-	if err != nil {
+	turn := t.turns.of(p)
+	if err := turn.take(ctx); err != nil {
 		return false, err
 	}
-	defer func() { <-turn }()
+	defer turn.end()
 	next, err := t.propose(p, c)
 	if err != nil {
 		return false, err
@@ -106,11 +115,12 @@ func (t *Table) propose(p Position, c parts.Commit) (positions.Entry, error) {
 // DeleteTopic deletes the offsets in a topic whose queues the store has deleted. A group that has already consumed new
 // messages keeps its offset.
 func (t *Table) DeleteTopic(ctx context.Context, topic string) error {
-	turn, err := t.turns.take(ctx, topic)
-	if err != nil {
-		return err
+	for _, turn := range &t.turns.all { // a commit under way would have a stamp from before the deletion
+		if err := turn.take(ctx); err != nil {
+			return err
+		}
+		defer turn.end()
 	}
-	defer func() { <-turn }()
 	t.Current()
 	t.positions.DeleteOld(topic)
 	t.Share()

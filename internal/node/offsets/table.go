@@ -14,9 +14,9 @@
 // Crash: plain commits since the last save are lost, and their messages are delivered again. The file is never on disk
 // before the records that it includes, and no segment is deleted before the file has its records.
 //
-// Locks are taken in this order: Table.saving, Table.mergeMu or a turn; Table.recordMu or Table.followMu; the lock of
-// progress.Consumers, the locks of the store. claims.mu is taken before the lock of a watcher. The other locks are held
-// without taking another one.
+// Locks are taken in this order: Table.saving, Table.mergeMu or the turns; Table.recordMu or Table.followMu; the lock
+// of progress.Consumers, the locks of the store. claims.mu is taken before the lock of a watcher. The other locks are
+// held without taking another one.
 package offsets
 
 import (
@@ -136,11 +136,17 @@ func (t *Table) Commit(p Position, offset int64) error {
 	if err := t.CheckStarted(); err != nil {
 		return err
 	}
-	t.Current()
-	if err := t.checkChange(p, offset); err != nil {
+	if err := checkChange(p, offset); err != nil {
 		return err
 	}
-	outcome, at := t.positions.Commit(p, offset)
+	t.Current()
+	outcome, at := t.positions.Commit(p, offset, false)
+	if outcome == positions.Absent {
+		if err := t.Reserve(p); err != nil {
+			return err
+		}
+		outcome, at = t.positions.Commit(p, offset, true)
+	}
 	return cmp.Or(t.checkOpen(), refusalOf(outcome, p, offset, at)) // a commit that returns nil precedes Close's save
 }
 
@@ -172,7 +178,10 @@ func refusalOf(outcome positions.Outcome, p Position, offset, at int64) error {
 // Reset sets an offset on behalf of an operator: see [progress.Consumers.Reset]. At a master, an offset beyond the end
 // of the queue selects that end.
 func (t *Table) Reset(p Position, offset int64) error {
-	if err := t.checkChange(p, offset); err != nil {
+	if err := checkChange(p, offset); err != nil {
+		return err
+	}
+	if err := t.Reserve(p); err != nil {
 		return err
 	}
 	if end, isBeyond := t.log.EndBelow(p.Topic, p.Queue, offset); isBeyond {
@@ -208,16 +217,16 @@ func (t *Table) mayReturn(p Position, offset int64) bool {
 }
 
 // Resume returns the offset at which a consumer continues that pulls at an offset: see [progress.Consumers.Resume].
-func (t *Table) Resume(p Position, offset int64) int64 {
-	consumers := t.Current()
-	if !t.mayReturn(p, offset) {
-		return offset
+// epochs is [Table.Epochs] before that check.
+func (t *Table) Resume(p Position, offset int64) (next, epochs int64) {
+	if epochs = t.Epochs(); !t.mayReturn(p, offset) {
+		return offset, epochs
 	}
-	next := consumers.Resume(p.Topic, p.Group, p.Queue, offset)
+	next = t.consumers.Resume(p.Topic, p.Group, p.Queue, offset)
 	if next != offset {
 		t.options.Urgent() // the other nodes must not move the consumer again
 	}
-	return next
+	return next, epochs
 }
 
 // CheckStarted returns replication.ErrStarting while a starting master does not accept commits.
@@ -235,11 +244,11 @@ func (t *Table) checkOpen() error {
 	return nil
 }
 
-func (t *Table) checkChange(p Position, offset int64) error {
+func checkChange(p Position, offset int64) error {
 	if p.Queue < 0 || offset < 0 {
 		return fmt.Errorf("offset %d of queue %s/%d is %w", offset, p.Topic, p.Queue, ErrNegative)
 	}
-	return t.Reserve(p)
+	return nil
 }
 
 func (t *Table) contains(p Position) bool {

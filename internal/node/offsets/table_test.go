@@ -99,7 +99,7 @@ func TestNewEpochReducesAnOffsetOnceConsumersSeeIt(t *testing.T) {
 	offsetIs(t, table, 100) // the end of the queue in the first epoch is not known yet
 	log.visible = 150
 	offsetIs(t, table, 32)
-	if next := table.Resume(billing, 100); next != 32 {
+	if next, _ := table.Resume(billing, 100); next != 32 {
 		t.Errorf("a running consumer continues at %d", next)
 	}
 }
@@ -117,7 +117,7 @@ func TestStartingMasterMovesOffsetsOfLostMessagesBack(t *testing.T) {
 	}
 	table.Limit()
 	offsetIs(t, load(t, dir, log), 60) // saved at once
-	if next := table.Resume(billing, 110); next != 60 {
+	if next, _ := table.Resume(billing, 110); next != 60 {
 		t.Errorf("a running consumer continues at %d", next)
 	}
 }
@@ -155,7 +155,7 @@ func TestSlaveAgreesOnceItKnowsThatAResetWasApplied(t *testing.T) {
 		exchangeAndExpect("while the reset is pending", false)
 		master.Resume(billing, 100)
 		exchangeAndExpect("after the move", true)
-		if next := slave.Resume(billing, 32); next != 32 {
+		if next, _ := slave.Resume(billing, 32); next != 32 {
 			t.Errorf("the slave moves the consumer to %d", next)
 		}
 	}

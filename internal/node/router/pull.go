@@ -39,8 +39,8 @@ func (p *Pull) Position() offsets.Position {
 // Resume notes where the consumer is. If its group was moved, it moves the pull there.
 func (r *Router) Resume(p *Pull) {
 	generation.SetOwnRead(&p.Request)
-	p.epochs = r.options.Offsets.Epochs()
-	if next := r.options.Offsets.Resume(p.Position(), p.Request.Offset); next != p.Request.Offset {
+	next, epochs := r.options.Offsets.Resume(p.Position(), p.Request.Offset)
+	if p.epochs = epochs; next != p.Request.Offset {
 		p.Request.Offset = next
 		p.Moved = true
 	}
