@@ -254,3 +254,40 @@ func TestBackupKeepsItsOffsets(t *testing.T) {
 		t.Errorf("the idle group is at %d: %v", at, err)
 	}
 }
+
+// The nodes forget a deletion at different times, each with its own oldest segment.
+func TestOffsetCountsAtASlaveThatStillKnowsAnEarlierDeletion(t *testing.T) {
+	t.Parallel()
+	master := newMember(t, "a").withSmallSegments().open()
+	slave := master.newSlave("b").withSmallSegments().open()
+	master.put(0, "old", 1)
+	storetest.Must(t, master.DeleteTopic(t.Context(), topic))
+	master.fillOther(6)
+	master.put(0, "new", 9)
+	slave.follows(master)
+	master.retain(warmlog.Retention{MaxBytes: smallSegment})
+	if here, there := master.Store().Deletions(), slave.Store().Deletions(); len(here) > 0 || len(there) == 0 {
+		t.Fatalf("the tombstones are %v and %v", here, there)
+	}
+	master.commit(7)
+	slave.hasOffset(7)
+}
+
+func TestOffsetOfADeletedQueueDoesNotCountOnceItsTombstoneHasExpired(t *testing.T) {
+	t.Parallel()
+	master := newMember(t, "a").withSmallSegments().open()
+	slave := master.newSlave("b").withSmallSegments().open()
+	master.put(0, "old", 9)
+	master.commit(7)
+	slave.hasOffset(7)
+	slave.close()
+	storetest.Must(t, master.Store().DeleteQueue(t.Context(), topic, 0))
+	master.fillOther(6)
+	master.put(0, "new", 9)
+	master.retain(warmlog.Retention{MaxBytes: smallSegment})
+	slave.rejoin(master)
+	if at := master.offset(); at != 0 {
+		t.Errorf("the group skips %d new messages", at)
+	}
+	slave.hasOffset(0)
+}

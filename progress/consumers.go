@@ -86,7 +86,9 @@ func (c *Consumers) findLocked(k consumer, queue int32) (s *slot, exists bool) {
 		return s, true
 	}
 	s = &slot{position: position{epoch: c.epoch, stamp: c.deletedLocked(k), limit: unlimited}}
-	s.generation = c.generationLocked(k, queue, 0)
+	if c.queues != nil {
+		s.generation = c.queues.NewGeneration(k.topic, queue)
+	}
 	if f, isFormer := c.formerLocked(k); isFormer {
 		s.limit, s.pulls = replaced, f.pulls
 	}

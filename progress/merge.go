@@ -156,7 +156,7 @@ func (c *Consumers) mergeLocked(e positions.Entry, filter positions.Filter, move
 	if queue < 0 || e.Offset < 0 || e.Stamp < c.deletedLocked(k) {
 		return
 	}
-	if s := c.groups[k][queue]; s != nil && s.entry(k, queue) == e {
+	if s := c.groups[k][queue]; s != nil && s.includes(positionOf(e)) {
 		return // most are: do not look for the ends of their epochs
 	}
 	s := c.getLocked(k, queue)

@@ -64,6 +64,12 @@ func (p position) at(offset, epoch int64) position {
 	return p
 }
 
+// includes reports whether another position is the same in a file, or differs only by what it leaves out.
+func (p position) includes(other position) bool {
+	isSame := p.offset == other.offset && p.epoch == other.epoch && p.stamp == other.stamp && p.move() == other.move()
+	return isSame && p.generation >= other.generation && p.results >= other.results
+}
+
 // merge returns the state that follows from two positions of a group. Those of epochs up to the current one are within
 // the ends of their epochs. Of a later epoch this broker does not know yet where it began.
 func (p position) merge(other position, current int64) position {
@@ -78,12 +84,12 @@ func (p position) merge(other position, current int64) position {
 		}
 		return other
 	}
-	// The generations differ only at a slave that has not reached a deletion yet. The older one is replaced there.
+	// This node does not know the deletion between the two: it has not reached it yet, or has forgotten it.
 	if p.generation > other.generation && p.limit == replaced {
-		return other
+		return p
 	}
 	if other.generation > p.generation && other.limit == replaced {
-		return p
+		return other
 	}
 	return position{
 		max(p.offset, other.offset), max(p.epoch, other.epoch), p.stamp, max(p.limit, other.limit),

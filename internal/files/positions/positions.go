@@ -29,7 +29,7 @@ type Entry struct {
 	Epoch  int64 // in which the consumer was seen last
 	Stamp  int64 // see progress.Consumers
 	Move   Move
-	// Generation is the physical offset of the last deletion of the queue before Offset, or 0.
+	// Generation is a physical offset. Offset belongs to the queue as it was after all deletions up to there.
 	Generation int64
 	// Results is the physical offset after the last batch that has committed the group together with its results, or 0.
 	// The entry counts only in a log with that batch.
@@ -64,6 +64,9 @@ type Queues interface {
 	// Generation returns the physical offset of the last deletion of a queue, if that is above known and complete.
 	// Otherwise it returns known.
 	Generation(topic string, queue int32, known int64) int64
+	// NewGeneration returns the generation of a new entry. It includes the deletions that the log has forgotten,
+	// because another node may still know them.
+	NewGeneration(topic string, queue int32) int64
 	// EndBelow reports whether an offset lies beyond the end of a master's queue, and returns that end.
 	EndBelow(topic string, queue int32, offset int64) (end int64, isBeyond bool)
 }

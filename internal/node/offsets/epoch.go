@@ -28,8 +28,8 @@ func (t *Table) Attach(ctx context.Context, log Log) {
 	t.ctx, t.log = ctx, log
 	t.limited.Store(!log.IsMaster()) // only a master that starts can continue an epoch without its last messages
 	t.fork.Physical = log.End()      // the file may be newer than the log
-	if t.isFromRocketMQ {            // which has moved the groups since the last records
-		t.source.Applied = log.End()
+	if t.isFromRocketMQ {
+		t.source.Applied = log.End() // RocketMQ has moved the groups since the last records
 	}
 	if !t.hasGenerations {
 		for _, e := range t.positions.Find(func(e positions.Entry) bool { return t.generationOf(e) > 0 }) {
@@ -43,7 +43,7 @@ func (t *Table) Attach(ctx context.Context, log Log) {
 }
 
 // generationOf returns the present generation of a queue, for an entry of an earlier release, which names none.
-func (t *Table) generationOf(e positions.Entry) int64 { return t.log.Generation(e.Topic, e.Queue, 0) }
+func (t *Table) generationOf(e positions.Entry) int64 { return t.log.NewGeneration(e.Topic, e.Queue) }
 
 // Current returns the offsets of all groups. If the log has a new epoch or role, the table follows that first. Do not
 // keep the result: call Current before each use.

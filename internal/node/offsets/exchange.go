@@ -142,11 +142,15 @@ func (t *Table) mergeTable(theirs *progress.Offsets, sender *peer) error {
 	return nil
 }
 
-// filterEarlierRelease is the filter for a node of a release up to 0.4. Its entries name no generation, so it can only
-// have followed a deletion by a later stamp.
+// filterEarlierRelease is the filter for a node of a release up to 0.4. Its entries name no generation, so a master
+// takes only a later stamp as a sign that they have followed a deletion.
 func (t *Table) filterEarlierRelease(e positions.Entry, own *positions.Entry) (positions.Entry, bool) {
-	e.Generation, e.Results = t.generationOf(e), 0
-	return e, own == nil || own.Move != positions.Replaced || e.Stamp > own.Stamp
+	if own == nil {
+		e.Generation = t.generationOf(e)
+		return e, true
+	}
+	e.Generation = own.Generation
+	return e, own.Move != positions.Replaced || e.Stamp > own.Stamp || t.log.CheckRole() != nil
 }
 
 // MergeAgain merges the last tables of the connected nodes again. It is for a table that has left some of their entries

@@ -66,7 +66,8 @@ func (t *Table) saveLocked(ctx context.Context) error {
 	t.size = len(text)
 	t.sizeMu.Unlock()
 
-	if state != t.saved && t.log.HasRecords() {
+	hasChanged := t.saved != savedState{t.consumers.Changes(), source.Applied} // also during the encoding
+	if hasChanged && t.log.HasRecords() {
 		// If the sync fails and results are lost, the next Open takes their offsets back.
 		_ = t.log.Flush(ctx, t.log.End())
 	}

@@ -71,6 +71,11 @@ func (l *storeLog) Generation(topic string, queue int32, known int64) int64 {
 	return known
 }
 
+func (l *storeLog) NewGeneration(topic string, queue int32) int64 {
+	first, _ := l.Bounds()
+	return l.Generation(topic, queue, max(0, first-1)) // tombstones expire once they lie below the log
+}
+
 // EndBelow has an answer only at a master: a slave may lack messages that the group has read elsewhere. For the same
 // reason, the end includes messages that the master does not show yet.
 func (l *storeLog) EndBelow(topic string, queue int32, offset int64) (end int64, isBeyond bool) {

@@ -127,7 +127,7 @@ func (t *Table) Offset(p Position) (offset int64, found bool) {
 	return t.Current().Offset(p.Topic, p.Group, p.Queue)
 }
 
-// IsReset reports whether a position was reset, and its consumer has not pulled since.
+// IsReset reports whether a reset or a deletion has moved a position, and its consumer has not followed yet.
 func (t *Table) IsReset(p Position) bool { return t.Current().IsReset(p.Topic, p.Group, p.Queue) }
 
 // Commit stores the offset that a consumer has committed. If that has no effect, the error is a *warmlog.MovedError or

@@ -38,6 +38,7 @@ func (*fakeLog) HasRecords() bool               { return false }
 func (*fakeLog) Spend(write func() error) error { return write() }
 
 func (*fakeLog) Generation(_ string, _ int32, known int64) int64 { return known }
+func (*fakeLog) NewGeneration(string, int32) int64               { return 0 }
 func (*fakeLog) EndBelow(string, int32, int64) (int64, bool)     { return 0, false }
 
 func (l *fakeLog) History() (h positions.History) {
