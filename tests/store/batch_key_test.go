@@ -271,6 +271,7 @@ func TestCorruptOriginalIsNotStoredAgain(t *testing.T) {
 	o, _ := deduplicating(getmessage.Master)
 	s := storetest.Create(t, t.TempDir(), o)
 	ms, first := putAcrossSegments(t, s)
+	must(t, s.Dispatch(t.Context()))
 	must(t, s.Checkpoint(t.Context()))
 	storetest.FlipInLog(t, s.Dir(), replicaSegment, first[2].PhysicalOffset+1000) // in the body
 	wantOriginals(t, s, keyedAt("k", 10), ms, first)

@@ -26,7 +26,7 @@ func (t *Table) FlushOne(ctx context.Context, p Position) error {
 
 func (t *Table) makeDurable(ctx context.Context, take func() positions.Changes) error {
 	term := t.log.Term()
-	if t.log.CheckRole() != nil || t.log.CheckReplicas() != nil || t.awaitsEarlierRelease() {
+	if !t.log.MayWrite() || t.log.CheckReplicas() != nil || t.awaitsEarlierRelease() {
 		return t.options.FlushTable(ctx)
 	}
 	end, err := t.record(ctx, work.Class{Origin: work.Repeatable}, term, take)
@@ -83,7 +83,7 @@ func (t *Table) beforeTrim(ctx context.Context, queues []consumequeue.Named) err
 	_, err := t.record(ctx, work.Class{Origin: work.Repeatable, ReplicasOptional: true}, t.log.Term(), take)
 	isEarlierRelease := func(p *peer) bool { return p != nil && !p.readsRecords }
 	needsTable := err != nil || !changes.IsEmpty() && t.hasSlave(isEarlierRelease)
-	if !needsTable || t.log.CheckRole() != nil { // a slave refuses the trim
+	if !needsTable || !t.log.MayWrite() { // a slave refuses the trim
 		return nil
 	}
 	t.Share()

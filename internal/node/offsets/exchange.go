@@ -150,7 +150,7 @@ func (t *Table) filterEarlierRelease(e positions.Entry, own *positions.Entry) (p
 		return e, true
 	}
 	e.Generation = own.Generation
-	return e, own.Move != positions.Replaced || e.Stamp > own.Stamp || t.log.CheckRole() != nil
+	return e, own.Move != positions.Replaced || e.Stamp > own.Stamp || !t.log.MayWrite()
 }
 
 // MergeAgain merges the last tables of the connected nodes again. It is for a table that has left some of their entries

@@ -34,5 +34,5 @@ func (g *Groups) BeforeExpiry(ctx context.Context) error { return g.Table.before
 
 // AreGroupsKnown implements [parts.Groups].
 func (g *Groups) AreGroupsKnown(ctx context.Context) bool {
-	return g.Table.log.CheckRole() == nil && g.Table.Await(ctx) == nil
+	return g.Table.log.MayWrite() && g.Table.Await(ctx) == nil
 }

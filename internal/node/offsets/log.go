@@ -35,8 +35,10 @@ type Log interface {
 
 	// End returns the physical offset after the last record, visible or not.
 	End() int64
-	// CheckRole returns warmlog.ErrRole unless the store is a master.
-	CheckRole() error
+	// MayWrite reports whether the store has the role of a master. That of a starting master is still a slave.
+	MayWrite() bool
+	// RefuseAsSlave returns the error for a write at a slave.
+	RefuseAsSlave() error
 	// CheckReplicas returns why replication admits no append now, or nil.
 	CheckReplicas() error
 	// HasRecords reports whether the log has ever had a record of commits.
@@ -79,7 +81,7 @@ func (l *storeLog) NewGeneration(topic string, queue int32) int64 {
 // EndBelow has an answer only at a master: a slave may lack messages that the group has read elsewhere. For the same
 // reason, the end includes messages that the master does not show yet.
 func (l *storeLog) EndBelow(topic string, queue int32, offset int64) (end int64, isBeyond bool) {
-	if offset == 0 || l.Role() != getmessage.Master {
+	if offset == 0 || !l.MayWrite() {
 		return 0, false
 	}
 	q, exists := l.parts.Queues.Find(topic, queue)
@@ -96,11 +98,10 @@ func (l *storeLog) EndBelow(topic string, queue int32, offset int64) (end int64,
 
 func (l *storeLog) End() int64 { return l.parts.Appender.End() }
 
-func (l *storeLog) CheckRole() error {
-	if l.Role() != getmessage.Master {
-		return l.parts.RefuseAsSlave(fmt.Errorf("%w: the store is a slave", warmlog.ErrRole))
-	}
-	return nil
+func (l *storeLog) MayWrite() bool { return l.Role() == getmessage.Master }
+
+func (l *storeLog) RefuseAsSlave() error {
+	return l.parts.RefuseAsSlave(fmt.Errorf("%w: the store is a slave", warmlog.ErrRole))
 }
 
 func (l *storeLog) CheckReplicas() error { return l.parts.ReplicasRefusal() }

@@ -57,7 +57,7 @@ func (t *Table) applyVisibleLocked(ctx context.Context) error {
 func (t *Table) applyAllLocked(ctx context.Context) error {
 	_, visible := t.log.Bounds()
 	t.readUpTo = -1
-	if t.log.CheckRole() != nil {
+	if !t.log.MayWrite() {
 		return t.applyVisibleLocked(ctx)
 	}
 	if err := t.log.Dispatch(ctx); err != nil || !t.log.HasRecords() {

@@ -65,8 +65,8 @@ func (t *Table) commitResults(ctx context.Context, c parts.Commit, batch parts.B
 // no record.
 func (t *Table) writeResults(ctx context.Context, c parts.Commit, batch parts.Batch) (isRecorded bool, err error) {
 	p, term := Position{Topic: c.Topic, Group: c.Group, Queue: c.Queue}, t.log.Term()
-	if err := t.log.CheckRole(); err != nil {
-		return false, err
+	if !t.log.MayWrite() {
+		return false, t.log.RefuseAsSlave()
 	}
 	if err := t.Await(ctx); err != nil {
 		return false, err

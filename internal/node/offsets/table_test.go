@@ -33,7 +33,7 @@ func (l *fakeLog) Bounds() (int64, int64)       { return 0, l.visible * recordBy
 func (l *fakeLog) End() int64                   { return l.visible * recordBytes }
 func (*fakeLog) Dispatch(context.Context) error { return nil }
 func (*fakeLog) Term() int64                    { return 1 }
-func (*fakeLog) CheckRole() error               { return warmlog.ErrRole }
+func (*fakeLog) MayWrite() bool                 { return false }
 func (*fakeLog) HasRecords() bool               { return false }
 func (*fakeLog) Spend(write func() error) error { return write() }
 
