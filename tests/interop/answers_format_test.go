@@ -59,6 +59,7 @@ var onPurpose = map[string][]string{
 	"the start offset of a group counts as progress":                 {"figures with a subscription", "figures of all groups"},
 	"RocketMQ returns the topic's name instead of the groups":        {"consumers of a topic"},
 	"a missing topic has no consumers":                               {"consumers of a topic without topic"},
+	"a commit beyond the end would skip later messages":              {"more progress than there is"},
 	"the settings differ":                                            {"all settings"},
 }
 
