@@ -48,6 +48,7 @@ func offsetQuestions() (s script) {
 	s.ask("progress one way", remoting.QueryConsumerOffset, progress...).when(offsetIs(3))
 	s.ask("commit more than there is", remoting.UpdateConsumerOffset, change(commit, "commitOffset", 99)...)
 	s.ask("more progress than there is", remoting.QueryConsumerOffset, progress...)
+	s.ask("commit what there is", remoting.UpdateConsumerOffset, change(commit, "commitOffset", 3)...)
 	s.ask("commit of no queue", remoting.UpdateConsumerOffset, change(commit, "queueId", 99)...)
 	s.ask("commit of no topic", remoting.UpdateConsumerOffset, change(commit, "topic", "None")...)
 	s.ask("commit of an unknown group", remoting.UpdateConsumerOffset, change(commit, "consumerGroup", "an unknown group")...)
