@@ -291,3 +291,21 @@ func TestOffsetOfADeletedQueueDoesNotCountOnceItsTombstoneHasExpired(t *testing.
 	}
 	slave.hasOffset(0)
 }
+
+// A deletion has no record, so it can lie exactly where two logs part.
+func TestDeletionThatOnlyAFormerMasterHasMovesNoGroup(t *testing.T) {
+	t.Parallel()
+	a, b := openPair(t)
+	a.put(0, "kept", 9)
+	a.commit(7)
+	b.follows(a)
+	b.hasOffset(7)
+	b.close()
+	storetest.Must(t, a.Store().DeleteQueue(t.Context(), topic, 0))
+	a.close()
+	storetest.Must(t, b.open().Promote(t.Context(), true))
+	a.rejoin(b)
+	if at := b.offset(); at != 7 {
+		t.Errorf("the group is at %d", at)
+	}
+}

@@ -86,9 +86,7 @@ func (c *Consumers) findLocked(k consumer, queue int32) (s *slot, exists bool) {
 		return s, true
 	}
 	s = &slot{position: position{epoch: c.epoch, stamp: c.deletedLocked(k), limit: unlimited}}
-	if c.queues != nil {
-		s.generation = c.queues.NewGeneration(k.topic, queue)
-	}
+	s.generation = c.newGenerationLocked(k, queue)
 	if f, isFormer := c.formerLocked(k); isFormer {
 		s.limit, s.pulls = replaced, f.pulls
 	}
@@ -266,6 +264,13 @@ func (c *Consumers) generationLocked(k consumer, queue int32, known int64) int64
 		return known
 	}
 	return c.queues.Generation(k.topic, queue, known)
+}
+
+func (c *Consumers) newGenerationLocked(k consumer, queue int32) int64 {
+	if c.queues == nil {
+		return 0
+	}
+	return c.queues.NewGeneration(k.topic, queue)
 }
 
 // endBelowLocked reports whether an offset lies beyond the end of a master's queue, and returns that end.

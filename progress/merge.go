@@ -173,7 +173,7 @@ func (c *Consumers) mergeLocked(e positions.Entry, filter positions.Filter, move
 	next := c.withinQueueLocked(k, queue, s, c.limited(k, queue, positionOf(e)))
 	if s == nil {
 		c.addLocked(k, queue, &slot{position: next})
-	} else if next = s.merge(next, c.epoch); next != s.position {
+	} else if next = s.merge(next, c.epoch, c.newGenerationLocked(k, queue)); next != s.position {
 		c.setLocked(k, queue, s, next)
 	} else {
 		return

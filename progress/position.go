@@ -71,8 +71,9 @@ func (p position) includes(other position) bool {
 }
 
 // merge returns the state that follows from two positions of a group. Those of epochs up to the current one are within
-// the ends of their epochs. Of a later epoch this broker does not know yet where it began.
-func (p position) merge(other position, current int64) position {
+// the ends of their epochs. Of a later epoch this broker does not know yet where it began. generation is that
+// of a new position.
+func (p position) merge(other position, current, generation int64) position {
 	switch {
 	case p.stamp > other.stamp:
 		return p
@@ -84,12 +85,15 @@ func (p position) merge(other position, current int64) position {
 		}
 		return other
 	}
-	// This node does not know the deletion between the two: it has not reached it yet, or has forgotten it.
-	if p.generation > other.generation && p.limit == replaced {
-		return p
+	older, newer := p, other
+	if older.generation > newer.generation {
+		older, newer = newer, older
 	}
-	if other.generation > p.generation && other.limit == replaced {
-		return other
+	if older.generation < newer.generation && newer.limit == replaced { // by a deletion without a tombstone here
+		if newer.generation <= generation {
+			return newer // the tombstone has expired
+		}
+		return older // the log has not reached the deletion yet, or a fail-over has abandoned it
 	}
 	return position{
 		max(p.offset, other.offset), max(p.epoch, other.epoch), p.stamp, max(p.limit, other.limit),
