@@ -390,3 +390,13 @@ func TestDeletionsWithoutEnd(t *testing.T) {
 		t.Error("the last one is forgotten")
 	}
 }
+
+func TestWithdrawnDeletionMovesNoConsumer(t *testing.T) {
+	c := NewConsumers(nil)
+	c.Commit("orders", "g", 0, 3)
+	c.DeleteTopic("orders")
+	c.SetDeletion("orders", "", 0)
+	if at := c.Resume("orders", "g", 1, 5); at != 5 {
+		t.Error("the consumer is moved to", at)
+	}
+}

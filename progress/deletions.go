@@ -31,7 +31,7 @@ func (c *Consumers) SetDeletion(topic, group string, stamp int64) {
 		c.deleteLocked(which, math.MaxInt64)
 		delete(c.deleted, which)
 		delete(c.unrecordedDeletions, which)
-		maps.DeleteFunc(c.former, func(_ consumer, f former) bool { return f.stamp == math.MaxInt64 })
+		maps.DeleteFunc(c.former, func(k consumer, _ former) bool { return k.topic == topic })
 	} else if stamp > c.deleted[which] {
 		c.deleteLocked(which, stamp)
 		c.limitDeletedLocked()

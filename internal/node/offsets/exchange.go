@@ -63,6 +63,7 @@ func (t *Table) dropEarlierDeletions(table *progress.Offsets, members map[string
 		return unknown[[2]string{topic, ""}] || unknown[[2]string{"", group}]
 	})
 	delete(extension, "deleted")
+	delete(extension, "former")
 	members[positionsMember], _ = json.Marshal(extension) // cannot fail: it was decoded from JSON
 	table.Rest, _ = json.Marshal(members)
 }
