@@ -13,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -198,8 +199,12 @@ func (p *pair) fillSegment() {
 // trim trims the topic, and returns the physical offset of the trim record.
 func (p *pair) trim(below int64) int64 {
 	p.t.Helper()
-	at := p.master.store.Replica().Ends().Written
 	must(p.t, p.master.store.Trim(p.t.Context(), topic, 0, below))
+	at := int64(-1)
+	for v, err := range p.master.store.Messages(p.t.Context(), warmlog.JournalTopic, work.TrimQueue, 0) {
+		must(p.t, err)
+		at = v.PhysicalOffset()
+	}
 	return at
 }
 
