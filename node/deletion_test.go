@@ -21,14 +21,18 @@ func TestRunningConsumerIsMovedAfterADeletion(t *testing.T) {
 	}
 	fill := func(count int) {
 		master.fill("message", count)
-		waitfor.Equal(t, "the end of the slave's queue", int64(count), func() int64 {
-			end, _ := slave.Store().QueueEnd(t.Context(), topic, 0) // 0 while it is unknown
-			return end
-		})
+		for m := range batches {
+			waitfor.Equal(t, "the end of the queue", int64(count), func() int64 {
+				end, _ := m.Store().QueueEnd(t.Context(), topic, 0) // 0 while it is unknown
+				return end
+			})
+		}
 	}
 	fill(5)
 	for m := range batches {
-		pull(m, 0)
+		if result := pull(m, 0); result.NextOffset != 5 {
+			t.Fatalf("before the deletion: %+v", result)
+		}
 	}
 	storetest.Must(t, master.DeleteTopic(t.Context(), topic))
 	fill(7)
