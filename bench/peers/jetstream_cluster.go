@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
+	"net/netip"
 	"path/filepath"
 	"slices"
 	"time"
@@ -12,6 +12,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/warmlog/warmlog/internal/testing/testport"
 )
 
 const (
@@ -30,8 +32,14 @@ type jetCluster struct {
 }
 
 func openJetCluster(ctx context.Context, dir string) (cluster, error) {
+	// Each server needs a route when it starts, even the first. So the address of the first is chosen in advance.
+	seed, release, err := testport.Reserve()
+	if err != nil {
+		return nil, err
+	}
+	defer release()
 	c := &jetCluster{ctx: ctx}
-	err := c.startServers(dir)
+	err = c.startServers(dir, netip.MustParseAddrPort(seed))
 	if err == nil {
 		err = c.createStream()
 	}
@@ -41,17 +49,8 @@ func openJetCluster(ctx context.Context, dir string) (cluster, error) {
 	return c, nil
 }
 
-func (c *jetCluster) startServers(dir string) error {
-	// Each server needs a route when it starts, even the first. So the port of the first is chosen in advance.
-	free, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.ParseIP(loopback)})
-	if err != nil {
-		return err
-	}
-	seed := free.Addr().(*net.TCPAddr)
-	if err := free.Close(); err != nil {
-		return err
-	}
-	for i, port := range [replicas]int{seed.Port, server.RANDOM_PORT, server.RANDOM_PORT} {
+func (c *jetCluster) startServers(dir string, seed netip.AddrPort) error {
+	for i, port := range [replicas]int{int(seed.Port()), server.RANDOM_PORT, server.RANDOM_PORT} {
 		name := fmt.Sprint("server", i)
 		s, err := server.NewServer(&server.Options{
 			ServerName: name, Host: loopback, Port: server.RANDOM_PORT, NoLog: true, NoSigs: true,
@@ -63,13 +62,36 @@ func (c *jetCluster) startServers(dir string) error {
 			return err
 		}
 		c.servers = append(c.servers, s)
-		s.Start()
-		if !s.ReadyForConnections(time.Minute) {
-			return fmt.Errorf("%s does not accept connections", name)
+		if err := startJetServer(c.ctx, s); err != nil {
+			return fmt.Errorf("%s does not accept connections: %w", name, err)
 		}
 	}
 	return nil
 }
+
+// startJetServer starts a server, and waits until it listens.
+func startJetServer(ctx context.Context, s *server.Server) error {
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	s.SetLogger(jetFailures(fail), false, false)
+	s.Start()
+	for !s.ReadyForConnections(50 * time.Millisecond) {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+	}
+	return nil
+}
+
+// jetFailures is a logger that passes on fatal errors. A server reports only in its log why it cannot start.
+type jetFailures func(error)
+
+func (f jetFailures) Fatalf(format string, v ...any) { f(fmt.Errorf(format, v...)) }
+func (jetFailures) Errorf(string, ...any)            {}
+func (jetFailures) Warnf(string, ...any)             {}
+func (jetFailures) Noticef(string, ...any)           {}
+func (jetFailures) Debugf(string, ...any)            {}
+func (jetFailures) Tracef(string, ...any)            {}
 
 func (c *jetCluster) createStream() error {
 	admin, err := c.connect(func(s *server.Server) bool { return len(s.JetStreamClusterPeers()) == replicas })

@@ -22,3 +22,16 @@ func TestAddressesInUseAreNotGivenAgain(t *testing.T) {
 		}
 	}
 }
+
+func TestReservedAddressIsNotGivenAgain(t *testing.T) {
+	reserved, release, err := Reserve()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer release()
+
+	tried.Add(-1) // the next search begins at the same port
+	if got := Address(t); got == reserved {
+		t.Errorf("%s was given twice", got)
+	}
+}
