@@ -3,7 +3,6 @@ package core
 import (
 	"fmt"
 	"log/slog"
-	"slices"
 )
 
 func (h Heard) apply(c *Core) { c.hear(&h.Report) }
@@ -20,7 +19,7 @@ func (c *Core) hear(r *Report) {
 	if c.attempt != nil {
 		c.addContact(r.Member)
 	}
-	if c.lead != nil && r.Leaving && slices.ContainsFunc(c.lead.stored, r.Member.is) {
+	if c.lead != nil && r.Leaving && c.isMemberOrSlave(r.Member) {
 		c.lead.progressOf(r.Member).leave(c.now)
 	}
 	switch {

@@ -49,6 +49,9 @@ func (c *Core) checkPromise(r *Report) {
 
 // follow makes the node a follower of the leader at an address. An attempt that has only surveyed goes on.
 func (c *Core) follow(address string) {
+	if c.leaving != nil {
+		address = "" // it would join the in-sync set, and appends would wait for it until DeadAfter has passed
+	}
 	c.role, c.link.address, c.link.behind = Follower, address, false
 	c.seen.Linked = false
 	c.do(Follow{Address: address})

@@ -171,6 +171,16 @@ func TestLeaderLeavesWhenTheLeaseIsReleasedAndItsSlavesAreTold(t *testing.T) {
 	leaving().step(Released{}).expectAfter(idleInterval-patience, "done")
 }
 
+func TestLeaderThatLeavesDoesNotFollowItsSuccessor(t *testing.T) {
+	for name, news := range map[string]Event{
+		"from the lease":     watched(3, 3, "b", "a b c"),
+		"from the successor": Heard{reportOf("b", Candidate, "3b")},
+	} {
+		r := newLeader(t).step(Leave{}).expect("pause, " + leaderResigns).step(news)
+		check(t, "the last Follow after news "+name, r.last["follow"], Action(Follow{}))
+	}
+}
+
 func TestCandidateLeavesWithoutTheLease(t *testing.T) {
 	newAcquirer(t).step(Leave{}).expect("").grant(2).expect("release").step(Released{}).expect("done")
 	newAcquirer(t).grant(2).forget().step(Leave{}).expect("release, follow").step(Released{}).expect("done")

@@ -108,7 +108,8 @@ func union(one, other []Member) []Member {
 	return all
 }
 
-// beginInSyncSet gives the members time to connect to a new leader, unless the take-over has found them dead.
+// beginInSyncSet gives the members time to connect to a new leader, unless the take-over has found them dead or
+// leaving.
 func (c *Core) beginInSyncSet() {
 	l, a := c.lead, c.attempt
 	l.stored = a.members
@@ -121,6 +122,9 @@ func (c *Core) beginInSyncSet() {
 	for _, m := range l.stored {
 		_, answered := c.evidenceOf(m)
 		k := c.contactAt(m.Address)
+		if k != nil && k.report != nil && k.report.Leaving {
+			continue
+		}
 		if answered || !m.is(c.election.former) && (k == nil || !k.tried) {
 			l.progressOf(m).caughtUp = c.now
 		}
@@ -138,6 +142,11 @@ func (c *Core) electedQuorum() Quorum {
 		Acks: c.state.Policy.Acks, Elected: true, Needed: slices.DeleteFunc(slices.Clone(needed), c.self().is),
 		Members: len(l.stored) - 1, Live: l.live, Until: c.election.lease.Until, Promise: c.election.promise,
 	}
+}
+
+// isMemberOrSlave reports whether a node is in the set of this leader, or is connected and so may be about to join it.
+func (c *Core) isMemberOrSlave(m Member) bool {
+	return slices.ContainsFunc(c.lead.stored, m.is) || findSlave(c.seen.Slaves, m) != nil
 }
 
 // keepsUp reports whether another node has had the whole log within DeadAfter.

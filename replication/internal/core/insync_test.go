@@ -40,6 +40,21 @@ func TestNewLeaderWaitsOnlyForMembersThatMayRun(t *testing.T) {
 	check(t, "one that was never asked", r.wait(retryInterval).grant(2).wait(patience).quorum.Live, 1)
 }
 
+func TestNewLeaderDoesNotWaitForAMemberThatLeaves(t *testing.T) {
+	m := reportOf("m", Follower, "2a")
+	m.Leaving = true
+	r := electedOver(t, "a b m").answer(m, reportOf("b", Follower, "2a")).forget()
+	r.connect("b", 100).expect("require, store ab")
+	r.step(Stored{Epoch: 2}).expect("require, open")
+}
+
+func TestSlaveThatLeavesWhileItJoinsIsNotAwaited(t *testing.T) {
+	r, d := newLeader(t), reportOf("d", Follower, "2a")
+	d.Leaving = true
+	r.connect("b c d", 100, 100, 100).expect("require, save, store abcd")
+	r.step(Heard{d}, Stored{Epoch: 2}).expect("require, require, store abc")
+}
+
 func TestNewLeaderOpensWhenTheLeaseHasItsSet(t *testing.T) {
 	r := electedOver(t, "a b m").answer(reportOf("b", Follower, "2a")).forget()
 	r.connect("b", 100).expect("require, store ab")
