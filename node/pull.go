@@ -45,6 +45,9 @@ type PullRequest struct {
 	CheckAll    bool
 	// Zone is the location of the consumer: see [Options].Zone.
 	Zone string
+	// Stay is for a consumer that cannot follow the Next of a result, such as the client of a protocol without
+	// redirects. The master then names itself, and fetches a backlog from a slave instead of reading its own disk.
+	Stay bool
 }
 
 // PullResult tells a consumer how to continue.
@@ -158,6 +161,7 @@ func (n *Node) preparePull(ctx context.Context, r *PullRequest, p *router.Pull) 
 		},
 		ID:      router.PullID{Group: r.Group, Topic: r.Topic, Queue: r.QueueID, Offset: r.Offset},
 		Zone:    r.Zone,
+		Stays:   r.Stay,
 		Brokers: routing.Group{WhenSlow: routing.AnySlave},
 	}
 	if r.Wait > 0 {

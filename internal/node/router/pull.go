@@ -20,6 +20,7 @@ type Pull struct {
 	ID       PullID        // contains the offset that the consumer has requested
 	Zone     string        // of the consumer; empty: unknown
 	Brokers  routing.Group // that the group reads from
+	Stays    bool          // the consumer does not follow suggestions
 	Deadline time.Time     // of the long poll; zero: none. At a slave the router shortens it.
 
 	Waited bool // a long poll has ended
@@ -238,7 +239,7 @@ func returnBelow(batch *getmessage.Batch) int64 {
 func (r *Router) route(p *Pull, batch *getmessage.Batch, status routing.Status) (routing.Answer, Reason) {
 	self := r.describe()
 	self.ReturnBelow = returnBelow(batch)
-	pull := routing.Pull{Status: status, Offset: p.Request.Offset, Suggest: batch.Decision.SuggestSlave}
+	pull := routing.Pull{Status: status, Offset: p.Request.Offset, Suggest: batch.Decision.SuggestSlave && !p.Stays}
 	var room [8]routing.Peer
 	peers := room[:0]
 	if self.Slave || pull.Suggest { // otherwise the rules do not use the peers
