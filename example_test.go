@@ -97,7 +97,7 @@ func ExampleStore_Pull() {
 			log.Fatal(err)
 		}
 		for _, record := range batch.Records() {
-			fmt.Println(record.QueueOffset(), string(record.Property(message.PropTags)))
+			fmt.Println(record.QueueOffset(), string(record.Tags()))
 		}
 	}
 	// Output:

@@ -120,7 +120,7 @@ func (s *Store) readOriginals(ctx context.Context, holder dedup.Place) (all []or
 	}
 	add := func(v *message.View, physical int64) error {
 		isOwnRecord := string(v.Topic()) == JournalTopic && v.QueueID() != work.BodyQueue
-		if len(all) > 0 && (isOwnRecord || v.Property(message.PropUniqueKey) != nil) {
+		if len(all) > 0 && (isOwnRecord || v.UniqueKey() != nil) {
 			return errEndOfBatch
 		}
 		place := Appended{

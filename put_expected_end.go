@@ -98,7 +98,7 @@ func (b *appendBatch) conflict(first *message.Message) *ConflictError {
 	for i := range b.records {
 		if _, isDuplicate := b.keys.Original(i); isDuplicate {
 			v := message.ViewOf(b.records[i].Data)
-			e.UniqueKey = string(v.Property(message.PropUniqueKey))
+			e.UniqueKey = string(v.UniqueKey())
 			break
 		}
 	}

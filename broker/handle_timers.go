@@ -148,7 +148,7 @@ func (b *Broker) cancelTimers(h recallHandle) (cancelled bool, err error) {
 		due := protocol.IntProperty(&v, protocol.PropTimerDue)
 		if string(v.Property(journal.PropTopic)) != h.topic ||
 			h.due != due && h.due != due+1 || // RocketMQ's handles of imported messages have the latter
-			string(v.Property(message.PropUniqueKey)) != h.uniqueKey {
+			string(v.UniqueKey()) != h.uniqueKey {
 			continue
 		}
 		if err := b.scheduler.Cancel(b.ctx, schedule.ID(protocol.IntProperty(&v, journal.PropSource))); err == nil {

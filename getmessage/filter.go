@@ -55,9 +55,9 @@ func (f *tagFilter) MatchEntry(tagCode int64) bool {
 func (f *tagFilter) MatchRecord(tagCode int64, v *message.View) bool {
 	switch {
 	case f.exact:
-		return slices.Contains(f.tags, string(v.Property(message.PropTags)))
+		return slices.Contains(f.tags, string(v.Tags()))
 	case tagCode <= maxExtAddress:
-		return slices.Contains(f.codes, message.JavaHash(v.Property(message.PropTags)))
+		return slices.Contains(f.codes, message.JavaHash(v.Tags()))
 	}
 	return true
 }

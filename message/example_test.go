@@ -21,6 +21,6 @@ func Example() {
 	if err == nil {
 		err = v.CheckAt(physicalOffset)
 	}
-	fmt.Printf("%s/%d at %d: %s, tag %s, %v\n", v.Topic(), v.QueueID(), v.QueueOffset(), v.Body(), v.Property(message.PropTags), err)
+	fmt.Printf("%s/%d at %d: %s, tag %s, %v\n", v.Topic(), v.QueueID(), v.QueueOffset(), v.Body(), v.Tags(), err)
 	// Output: orders/2 at 42: order 4711, tag paid, <nil>
 }

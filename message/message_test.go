@@ -10,6 +10,7 @@ import (
 	"math"
 	"net/netip"
 	"os"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -209,6 +210,7 @@ func use(v *message.View) {
 	_ = fmt.Sprint(v.Raw(), v.Size(), v.Version(), v.BodyCRC(), v.QueueID(), v.Flag(), v.QueueOffset(), v.PhysicalOffset(), v.SysFlag(),
 		v.BornTimestamp(), v.StoreTimestamp(), v.BornHost(), v.StoreHost(), v.ReconsumeTimes(), v.PreparedTransactionOffset(),
 		v.Body(), v.Topic(), v.Properties().Map(), v.Property("KEYS"), v.Transaction(), v.Queued(), v.ID(), v.TagCode(),
+		v.Tags(), v.Keys(), v.UniqueKey(),
 		v.Delayed(), v.Check(), slices.Collect(v.IndexKeys()))
 	_, _ = v.DecodedBody(nil, 1<<16)
 }
@@ -236,6 +238,31 @@ func TestProperties(t *testing.T) {
 	}
 	if p.Get("KEY") != nil || p.Get("") != nil {
 		t.Error("found a property that is not there")
+	}
+}
+
+func TestViewReturnsTagsKeysAndUniqueKeyInPlace(t *testing.T) {
+	asProperties := []message.Property{
+		{Name: "UNIQ_KEY", Value: "u 1"}, {Name: "TAGS", Value: "paid"}, {Name: "KEYS", Value: "a b"},
+	}
+	allThree := [3][]byte{[]byte("paid"), []byte("a b"), []byte("u 1")}
+	for name, c := range map[string]struct {
+		m    message.Message
+		want [3][]byte
+	}{
+		"fields":     {message.Message{Tags: "paid", Keys: "a b", UniqueKey: "u 1"}, allThree},
+		"properties": {message.Message{Properties: asProperties}, allThree},
+		"none":       {},
+	} {
+		v, err := message.Decode(message.AppendRecord(nil, &c.m, netip.AddrPort{}, true))
+		if err != nil {
+			t.Fatal(err)
+		}
+		var got [3][]byte
+		allocations := testing.AllocsPerRun(10, func() { got = [3][]byte{v.Tags(), v.Keys(), v.UniqueKey()} })
+		if !reflect.DeepEqual(got, c.want) || allocations > 0 {
+			t.Errorf("%s: got %q with %v allocations, want %q with none", name, got, allocations, c.want)
+		}
 	}
 }
 

@@ -33,7 +33,7 @@ func (v *View) TagCode() int64 {
 	if due, ok := v.Due(delayLevels[:]); ok {
 		return due
 	}
-	return TagCode(v.Property(PropTags))
+	return TagCode(v.Tags())
 }
 
 // Due returns the time of delivery of a delayed message in [ScheduleTopic], ms since 1970; false for other records.

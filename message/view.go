@@ -17,9 +17,10 @@ var be = binary.BigEndian
 //
 // To keep or change a message, copy it with [View.Clone], bytes.Clone or a conversion to string.
 //
-// Consumers need [View.Body], [View.Topic], [View.QueueID], [View.QueueOffset], [View.StoreTimestamp] and
-// [View.Property]. [View.DecodedBody] decompresses the body, [View.Check] verifies checksums, and [View.Clone] copies
-// the record. The other methods are for code that stores or forwards records.
+// Consumers need [View.Body], [View.Topic], [View.QueueID], [View.QueueOffset], [View.StoreTimestamp],
+// [View.Tags], [View.Keys], [View.UniqueKey] and [View.Property]. [View.DecodedBody] decompresses the body,
+// [View.Check] verifies checksums, and [View.Clone] copies the record. The other methods are for code that stores or
+// forwards records.
 //
 // The zero View is invalid. [Decode] checks the structure of the record once. The bytes of a mapped file can change
 // later, so accessors check the lengths that they use again. If these exceed the record, they return nil, 0 or an
@@ -160,6 +161,18 @@ func (v *View) Properties() Properties {
 // Property returns the value of a property, or nil if it is absent or empty. The bytes are read-only, and valid only
 // as long as the [View].
 func (v *View) Property(name string) []byte { return v.Properties().Get(name) }
+
+// Tags returns the tag that was stored from [Message.Tags], or nil if the message has none. The bytes are read-only,
+// and valid only as long as the [View].
+func (v *View) Tags() []byte { return v.Property(PropTags) }
+
+// Keys returns the keys that were stored from [Message.Keys], separated by spaces, or nil if the message has none. The
+// bytes are read-only, and valid only as long as the [View].
+func (v *View) Keys() []byte { return v.Property(PropKeys) }
+
+// UniqueKey returns the key that was stored from [Message.UniqueKey], or the id that a client of RocketMQ has given the
+// message. It returns nil if there is neither. The bytes are read-only, and valid only as long as the [View].
+func (v *View) UniqueKey() []byte { return v.Property(PropUniqueKey) }
 
 // Transaction returns the transaction bits of SysFlag: 0, [SysFlagPrepared],
 // [SysFlagCommit] or [SysFlagRollback].

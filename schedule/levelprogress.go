@@ -103,7 +103,7 @@ func (s *Scheduler) progressOf(l *level, next int64) int64 {
 // its topic was deleted, or the search fails.
 func (s *Scheduler) findDelivery(d delayed) (delivered, known bool) {
 	v := d.record
-	topic, key := string(v.Property(journal.PropTopic)), string(v.Property(message.PropUniqueKey))
+	topic, key := string(v.Property(journal.PropTopic)), string(v.UniqueKey())
 	for _, deleted := range s.store.Deletions() {
 		if deleted.Topic == topic && d.physical < deleted.Position {
 			return false, false

@@ -52,10 +52,10 @@ func messageLine(v *message.View, body bodyFlags) *messageJSON {
 		BodyCRC: v.BodyCRC(), BodyLen: len(v.Body()), BodySHA256: hex.EncodeToString(sum[:]), MsgID: v.ID(), Properties: v.Properties().Map(),
 		ReconsumeTimes: v.ReconsumeTimes(),
 	}
-	if tags := v.Property(message.PropTags); tags != nil {
+	if tags := v.Tags(); tags != nil {
 		m.Tags = new(message.JavaString(tags))
 	}
-	if keys := v.Property(message.PropKeys); keys != nil {
+	if keys := v.Keys(); keys != nil {
 		m.Keys = new(message.JavaString(keys))
 	}
 	body.show(m, v)

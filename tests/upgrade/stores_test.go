@@ -104,7 +104,7 @@ func wantMessages(t *testing.T, s *warmlog.Store, messages []stored) map[queue]i
 			storetest.Must(t, err)
 			got = append(got, stored{
 				q.topic, q.id, v.QueueOffset(), v.PhysicalOffset(), int64(v.Size()), v.StoreTimestamp(),
-				fmt.Sprintf("%x", sha256.Sum256(v.Body())), string(v.Property(message.PropKeys)),
+				fmt.Sprintf("%x", sha256.Sum256(v.Body())), string(v.Keys()),
 			})
 		}
 		if !slices.Equal(got, want) {

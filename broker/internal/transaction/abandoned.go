@@ -101,7 +101,7 @@ func (c *Coordinator) findNewest(
 // findAbandoned returns the abandoned message of a transaction, or nil if there is none or a RocketMQ broker has
 // delivered it.
 func (c *Coordinator) findAbandoned(ctx context.Context, half *halfMessage) (*message.View, error) {
-	key := string(half.Property(message.PropUniqueKey))
+	key := string(half.UniqueKey())
 	isOwn := func(v *message.View) bool {
 		return protocol.IntProperty(v, journal.PropSource) == half.PhysicalOffset()
 	}

@@ -187,7 +187,7 @@ func (c *Coordinator) checkRequest(half *halfMessage, checks int) *remoting.Comm
 	}
 	record := message.AppendRecord(nil, m, c.o.Host, false)
 	message.Stamp(record, half.QueueOffset(), half.PhysicalOffset(), half.StoreTimestamp(), false)
-	key := string(half.Property(message.PropUniqueKey))
+	key := string(half.UniqueKey())
 	fields := remoting.Fields{
 		{Name: "topic", Value: m.Topic},
 		{Name: "bname", Value: c.o.BrokerName},

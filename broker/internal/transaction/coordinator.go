@@ -173,7 +173,7 @@ func (d *Decision) names(half *halfMessage) bool {
 	if string(half.Property(propProducerGroup)) != d.ProducerGroup {
 		return false
 	}
-	key := string(half.Property(message.PropUniqueKey))
+	key := string(half.UniqueKey())
 	return key == "" || key == d.TransactionID || key == d.MessageID
 }
 

@@ -133,7 +133,7 @@ func (c *Coordinator) publishProgress(ctx context.Context, oldest int64) {
 // copiedByRocketMQ reports whether a RocketMQ broker has committed a half message, abandoned it, or appended it again
 // for a check. It writes the mark of a commit seconds later, and none in the other cases.
 func (c *Coordinator) copiedByRocketMQ(ctx context.Context, half *halfMessage) (bool, error) {
-	key := string(half.Property(message.PropUniqueKey))
+	key := string(half.UniqueKey())
 	if half.PhysicalOffset() >= c.inherited.Load() || key == "" {
 		return false, nil
 	}

@@ -107,7 +107,7 @@ func (s *popSet) apply(v *message.View, queue int32, isRevived bool) bool {
 		s = s.foreign
 	}
 	key := popKey{unique.Make(at), r.Start, r.PopTime}
-	switch string(v.Property(message.PropTags)) {
+	switch string(v.Tags()) {
 	case tagPop:
 		s.addUnsaved(at, &r)
 		s.addPop(key, &r, v, queue, isRevived)

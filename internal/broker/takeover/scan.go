@@ -249,7 +249,7 @@ func (s *scan) readRevive(ctx context.Context, q consumequeue.Named) error {
 // isCopy reports whether a record is a roll or the delivery of a pop that the scan has read in WheelTopic. It would
 // open the pop again, and the copies of its acknowledgements need not follow.
 func (s *scan) isCopy(v *message.View) bool {
-	return string(v.Property(message.PropTags)) == tagPop && v.Property(propDequeued) != nil &&
+	return string(v.Tags()) == tagPop && v.Property(propDequeued) != nil &&
 		v.BornTimestamp() > s.beginTime && intProperty(v, propDue) >= s.settledTime
 }
 

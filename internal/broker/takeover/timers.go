@@ -35,7 +35,7 @@ func identityOf(v *message.View, topic []byte, queue int32) identity {
 		due, born  int64
 		body       uint32
 	}
-	key := string(v.Property(message.PropUniqueKey))
+	key := string(v.UniqueKey())
 	f := fields{string(topic), key, queue, intProperty(v, propDue), v.BornTimestamp(), v.BodyCRC()}
 	return identity(maphash.Comparable(seed, f))
 }
@@ -100,7 +100,7 @@ func (s *timerSet) add(v *message.View) {
 		s.recalls[recallKeyOf(topic, key, due)] = struct{}{}
 		return
 	}
-	t.recall = recallKeyOf(topic, v.Property(message.PropUniqueKey), due)
+	t.recall = recallKeyOf(topic, v.UniqueKey(), due)
 	s.waiting[id] = append(twins, t)
 }
 

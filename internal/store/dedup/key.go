@@ -48,7 +48,7 @@ func (w *Window) keyOf(v *message.View) key { return w.keyWithBody(v, v.Body()) 
 
 // keyWithBody is keyOf for a record whose body is given apart.
 func (w *Window) keyWithBody(v *message.View, body []byte) key {
-	unique := v.Property(message.PropUniqueKey)
+	unique := v.UniqueKey()
 	ends := v.Transaction() == message.SysFlagCommit || v.Transaction() == message.SysFlagRollback
 	if unique == nil || ends || v.ReconsumeTimes() > 0 {
 		return key{}

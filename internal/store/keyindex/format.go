@@ -155,7 +155,7 @@ func KeyHashes(dst []int32, v *message.View, withTag bool) []int32 {
 		dst = append(dst, Hash(topic, key))
 	}
 	if withTag && v.Transaction() != message.SysFlagRollback {
-		if tag := v.Property(message.PropTags); len(tag) > 0 {
+		if tag := v.Tags(); len(tag) > 0 {
 			dst = append(dst, Hash(topic, append([]byte("T#"), tag...)))
 		}
 	}

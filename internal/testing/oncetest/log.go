@@ -28,7 +28,7 @@ func body(id, i int) []byte { return fmt.Appendf(nil, "%d %d %*s", id, i, id*37%
 
 func recordOf(v *message.View) (Record, error) {
 	r := Record{
-		Topic: string(v.Topic()), Key: string(v.Property(message.PropUniqueKey)),
+		Topic: string(v.Topic()), Key: string(v.UniqueKey()),
 		Place: Place{v.QueueID(), v.QueueOffset(), v.PhysicalOffset(), v.StoreTimestamp(), v.Size()},
 	}
 	if fields := bytes.Fields(v.Body()); len(fields) == 2 { // the comparison below finds invalid numbers

@@ -66,7 +66,7 @@ func Check(v *message.View, topic string, id int32, off int64) error {
 		return fmt.Errorf("%s/%d at %d instead of %s/%d at %d", v.Topic(), v.QueueID(), v.QueueOffset(), topic, id, off)
 	case !bytes.Equal(v.Body(), Body(topic, id, off, len(v.Body()))):
 		return fmt.Errorf("%s/%d at %d: another body of %d bytes", topic, id, off, len(v.Body()))
-	case string(v.Property("number")) != fmt.Sprintf("%d/%d-end", id, off) || string(v.Property(message.PropTags)) != "tag":
+	case string(v.Property("number")) != fmt.Sprintf("%d/%d-end", id, off) || string(v.Tags()) != "tag":
 		return fmt.Errorf("%s/%d at %d: properties %q", topic, id, off, v.Properties())
 	}
 	return nil
