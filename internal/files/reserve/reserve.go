@@ -11,6 +11,15 @@
 //
 // Empty files beside them hold inodes for the same purposes, on file systems that can run out of those first.
 //
+// These are the needs. A file can be a quarter, or 64 KiB, larger, so that few appends wait for an allocation.
+//
+//	files   16 pages, or 1 MiB on XFS, btrfs, overlayfs and macOS; three times the queue table; the file of the
+//	        offsets, and what its backup lacks of that size; the tombstones
+//	queues  20 bytes for each message since the last checkpoint, and three pages for each new queue
+//	trims   48 KiB, and for each queue three times 200 bytes and the name of its topic
+//	log     the waiting messages, up to 1.25 segments; 48 bytes for each entry of the journal's state; up to 256 KiB
+//	inodes  16, and up to 256 for queue files that are not written yet; none on XFS, btrfs and CephFS
+//
 // An operation that frees space runs in [Reserve.Spend]: if it meets a full disk, the files shrink and it is repeated.
 //
 // Invariant: an append without an [Access] is accepted only while each file holds its need, and the disk has inodes

@@ -4,6 +4,13 @@
 // keys in memory, and [Indexer.WriteLoop] and checkpoints write them. If a write fails, or is so slow that the buffer
 // fills up, the indexer skips the keys of all further records. The next [Indexer.Sync] reads them from the log.
 //
+// A checkpoint in the background stops reading skipped keys when the next one is due, so the index can stay behind for
+// long. Store.Checkpoint and Close wait until it is complete.
+//
+// Searches also read the parts of the log whose index files are lost or corrupt, except those in the [KeylessSet].
+// Checkpoints record the largest keyless ranges, for the next Open and for read-only stores. In a store of RocketMQ or
+// of an earlier release, the first search has to find them.
+//
 // Invariant: the files, followed by the buffer, have the keys of the log in physical order and without a gap, up to the
 // first skipped record. Searches read the log from there on. The buffer has a fixed limit.
 //

@@ -5,7 +5,10 @@
 // of times (TestRecoveryReadsTheLogAtMostTwice). So a scan remembers the messages of all queues that it passes, and
 // later scans read only the parts of the log that none has read before.
 //
-// The memory is bounded: see [memo]. It is released when no queue has needed it for a while.
+// The memory is bounded, to 4 million messages in 128 MiB: see [memo]. It is released when no queue has needed it for a
+// while. If more entries are lost, the remaining queues need further passes. The index needs at most one pass of its
+// own. The part of the log that Open checks is read once more if it consists of batches, or if it is copied after a
+// crash of a Flushed store.
 //
 // Invariant: a scan finds the same messages as a scan of its own would. The store calls [Scans.Forget] when bytes of
 // the log change.
