@@ -127,4 +127,11 @@ func (r *Router) NotePop(group, topic string, waitsUntil time.Time) {
 // Abandon notes that the consumer of a long poll has left.
 func (r *Router) Abandon(p *Pull) { r.verdicts.abandon(p.ID.key()) }
 
+// Withdraw ends the long poll of a consumer that has got an answer for another queue. It still counts as reading.
+func (r *Router) Withdraw(p *Pull) {
+	if n := r.verdicts.get(p.ID.key()); n != 0 {
+		r.verdicts.put(p.ID.key(), int64(uint16(n>>8)), n.reason(), time.Time{})
+	}
+}
+
 func (id PullID) key() queueKey { return keyOf(id.Group, id.Topic, id.Queue) }
