@@ -162,16 +162,22 @@ func (m *member) startLongPoll(ctx context.Context, r node.PullRequest) <-chan p
 	answer := make(chan pulled, 1)
 	r.Group, r.Topic, r.Wait = group, topic, forever
 	go func() { answer <- m.tryPull(ctx, r) }()
+	m.awaitLongPoll()
+	return answer
+}
+
+// awaitLongPoll returns once a pull waits, at any node.
+func (m *member) awaitLongPoll() {
+	m.t.Helper()
 	stacks := make([]byte, 1<<20)
 	waitfor.True(m.t, "a waiting pull", func() bool {
 		for stack := range strings.SplitSeq(string(stacks[:runtime.Stack(stacks, true)]), "\n\n") {
-			if strings.Contains(stack, "(*Node).longPoll") && strings.Contains(stack, "[select") {
+			if strings.Contains(stack, "(*poll).wait") && strings.Contains(stack, "[select") {
 				return true
 			}
 		}
 		return false
 	})
-	return answer
 }
 
 // consumer follows the results of its pulls through a table.

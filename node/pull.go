@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/warmlog/warmlog"
@@ -92,9 +91,6 @@ const (
 	NoMaster Reason = "no-master"
 )
 
-// pulls avoids an allocation for each pull.
-var pulls = sync.Pool{New: func() any { return new(router.Pull) }}
-
 // Pull reads messages of one queue into a batch. It is for a server whose consumers are other processes. A consumer in
 // this process uses [Node.Consume].
 //
@@ -108,66 +104,53 @@ var pulls = sync.Pool{New: func() any { return new(router.Pull) }}
 // sends the consumer to its master instead of failing. If it has no master and Options.NoSlaveRead is set, it returns
 // a [*NotMasterError].
 func (n *Node) Pull(ctx context.Context, request PullRequest, batch *getmessage.Batch) (PullResult, error) {
-	if batch == nil {
-		return PullResult{}, invalidError("the batch is nil")
-	}
-	batch.Release()
-	p := pulls.Get().(*router.Pull)
-	defer pulls.Put(p)
-	if err := n.preparePull(ctx, &request, p); err != nil {
-		return PullResult{}, err
-	}
-	if !n.router.ServesPulls() {
-		return n.refusePull(ctx, p, n.wrongRole())
-	}
-	n.router.Resume(p)
-	if p.Request.Offset == 0 && p.Request.Group != "" {
-		n.router.WarnReplay(p.Position())
-	}
-	for {
-		if err := n.store.Get(ctx, &p.Request, batch); err != nil {
-			batch.Release()
-			return n.refusePull(ctx, p, err)
-		}
-		if batch.NextOffset < p.Request.Offset && !p.Moved && n.store.Role() == getmessage.Slave {
-			p.Request.Offset = batch.NextOffset // only after a deletion or truncation
-			p.Moved = true
-		}
-		verdict := n.router.Decide(p, batch)
-		if verdict.Code != routing.Success {
-			batch.Release()
-		}
-		if !verdict.Waits {
-			return n.answerPull(ctx, p, batch, verdict), nil
-		}
-		if err := n.longPoll(ctx, p); err != nil {
-			return PullResult{}, err
-		}
-	}
+	_, result, err := n.PullAny(ctx, []PullRequest{request}, batch)
+	return result, err
 }
 
-// preparePull validates a request, and overwrites p with it.
-func (n *Node) preparePull(ctx context.Context, r *PullRequest, p *router.Pull) (err error) {
-	if err := cmp.Or(n.lifecycle.CheckOpen(), ctx.Err(), r.check()); err != nil {
-		return err
+// PullAny is [Node.Pull] for several queues, of any topics and groups. It answers one request, and returns its index.
+// The consumer continues that request at the offset and the node of the result, and repeats the others unchanged. With
+// an error, the index is that of the request that has failed, or -1.
+//
+// PullAny prefers a request that has messages, was moved, or must go to another node. If there is none, it waits for
+// all queues until the shortest Wait is over, and then answers a request without records. If that result has the reason
+// [CaughtUp], this slave has nothing more in any of the queues: continue all of them at the master.
+//
+// Use the same batch for the next call, so that queues with messages take turns. A call takes time for each request.
+func (n *Node) PullAny(
+	ctx context.Context, requests []PullRequest, batch *getmessage.Batch,
+) (index int, result PullResult, err error) {
+	if batch == nil {
+		return -1, result, invalidError("the batch is nil")
 	}
-	if r.Offset == Committed {
-		r.Offset, err = n.startOffset(ctx, r)
+	batch.Release()
+	if err := cmp.Or(n.lifecycle.CheckOpen(), ctx.Err()); err != nil {
+		return -1, result, err
 	}
-	*p = router.Pull{
-		Request: getmessage.Request{
-			Group: r.Group, Topic: r.Topic, QueueID: r.QueueID, Offset: r.Offset,
-			MaxMessages: r.MaxMessages, MaxBytes: r.MaxBytes, Filter: r.Filter, Verify: true,
-		},
-		ID:      router.PullID{Group: r.Group, Topic: r.Topic, Queue: r.QueueID, Offset: r.Offset},
-		Zone:    r.Zone,
-		Stays:   r.Stay,
-		Brokers: routing.Group{WhenSlow: routing.AnySlave},
+	if len(requests) == 0 {
+		return -1, result, invalidError("the list of requests is empty")
 	}
-	if r.Wait > 0 {
-		p.Deadline = time.Now().Add(r.Wait)
+	for i := range requests {
+		if err := requests[i].check(); err != nil {
+			return i, result, err
+		}
 	}
-	return err
+	c := newPoll(n, batch, len(requests))
+	defer c.release()
+	p, err := c.run(ctx, requests)
+	if p == nil {
+		return -1, result, err
+	}
+	if len(requests) > 1 {
+		batch.Turn = p.index + 1
+	}
+	if err != nil {
+		return p.index, result, err
+	}
+	if p.delays { // or the consumer would repeat its pull in a busy loop
+		wake.Pause(ctx, min(router.RetryDelay, time.Until(p.Deadline)))
+	}
+	return p.index, p.result, nil
 }
 
 // startOffset returns the offset at which a new consumer begins.
@@ -196,70 +179,6 @@ func (r *PullRequest) check() error {
 		}
 	}
 	return checkQueue(r.Topic, r.QueueID)
-}
-
-// longPoll waits until the answer to a pull may have changed, or until its deadline.
-func (n *Node) longPoll(ctx context.Context, p *router.Pull) error {
-	waiting, stop := context.WithCancel(ctx)
-	defer stop()
-	arrivals := make(chan getmessage.Woken, 1)
-	cancel := n.store.Register(&p.Request, p.Deadline, func(w getmessage.Woken) {
-		arrivals <- w
-		stop()
-	})
-	isReset := func() bool { return n.offsets.IsReset(p.Position()) }
-	_ = n.resets.Wait(waiting, isReset) // fails unless the group is reset
-
-	woken := getmessage.Woken{Cause: getmessage.Changed}
-	if !cancel() {
-		woken = <-arrivals
-	}
-	if err := ctx.Err(); err != nil {
-		n.router.Abandon(p)
-		return err
-	}
-	n.router.Wake(p, woken)
-	return nil
-}
-
-// answerPull returns the result of a pull that has read a batch.
-func (n *Node) answerPull(ctx context.Context, p *router.Pull, b *getmessage.Batch, v router.Verdict) PullResult {
-	result := PullResult{NextOffset: b.NextOffset, Moved: p.Moved || v.Code == routing.PullOffsetMoved}
-	if result.Moved && !p.Moved {
-		result.Lost = b.Lost
-	}
-	isFirst := p.ID.Offset == 0 || p.ID.Offset == b.MinOffset && n.router.BeginsFirst()
-	if v.Code == routing.Success && p.Request.Group != "" && isFirst {
-		_ = n.offsets.Begin(p.Position(), p.ID.Offset) // the first commit reports a full table
-	}
-	if v.Delays {
-		delayRetry(ctx, p)
-	}
-	result.From = memberOf(n.router.Self())
-	result.Next = n.nextNode(v, router.Served(p, b, v.Answer))
-	return result
-}
-
-// refusePull sends the consumer of a failed pull to the master, or else returns the failure.
-func (n *Node) refusePull(ctx context.Context, p *router.Pull, failure error) (PullResult, error) {
-	if ctx.Err() != nil || errors.Is(failure, warmlog.ErrClosed) {
-		return PullResult{}, failure
-	}
-	p.ID.Offset = p.Request.Offset // the consumer may have been moved
-	verdict := n.router.Refuse(p.ID, routing.SystemError)
-	if verdict.Broker == routing.NoBroker && !p.Moved { // a move is reported only once, so its result comes first
-		return PullResult{}, failure
-	}
-	if verdict.Delays {
-		delayRetry(ctx, p)
-	}
-	self := memberOf(n.router.Self())
-	return PullResult{NextOffset: p.Request.Offset, Moved: p.Moved, From: self, Next: n.nextNode(verdict, false)}, nil
-}
-
-// delayRetry keeps a consumer that may wait from repeating its pull in a busy loop.
-func delayRetry(ctx context.Context, p *router.Pull) {
-	wake.Pause(ctx, min(router.RetryDelay, time.Until(p.Deadline)))
 }
 
 // nextNode returns the node that a verdict names. served reports whether this node could continue the consumer's queue.

@@ -124,6 +124,17 @@ func (m *Marks) Rewind(r *Reader, offset int64) int64 {
 	return offset
 }
 
+// Recall makes the mark of a reader the last one, for a Get with a batch that several queues share.
+func (m *Marks) Recall(r *Reader) {
+	if m.last.names(r) {
+		return
+	}
+	mark := m.others[*r]
+	delete(m.others, *r)
+	m.last.borrowed = true
+	m.Remember(&mark)
+}
+
 // Remember makes a mark the last one.
 func (m *Marks) Remember(mark *Mark) {
 	if m.last.borrowed && m.last.Generation != nil {
