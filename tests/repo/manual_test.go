@@ -13,8 +13,7 @@ import (
 )
 
 var (
-	markdownCode  = regexp.MustCompile("(?ms)^```.*?^```$")
-	goProgram     = regexp.MustCompile("(?ms)^```go\n(package main\n.*?)^```$")
+	markdownCode  = regexp.MustCompile("(?ms)^```(\\w*)\n(.*?)^```$")
 	conditionName = regexp.MustCompile(`(?m)^\t[A-Z]\w+ = "([a-z-]+)"$`)
 )
 
@@ -43,31 +42,35 @@ func TestOperationsPageHasEachCondition(t *testing.T) {
 }
 
 func TestFirstProgramOfTheReadmeRuns(t *testing.T) {
-	testProgramOfPage(t, "README.md", "0 hello\n", "1 hello\n")
+	testProgram(t, goBlock(t, "README.md", "package main"), "0 hello\n", "1 hello\n")
 }
 
 func TestProgramOfTheStorePageRuns(t *testing.T) {
-	testProgramOfPage(t, "docs/store.md", "0 hello\n", "0 hello\n1 hello\n")
+	testProgram(t, goBlock(t, "docs/store.md", "package main"), "0 hello\n", "0 hello\n1 hello\n")
 }
 
-// testProgramOfPage builds the first complete program of a page, and runs it once for each output.
-func testProgramOfPage(t *testing.T, page string, outputs ...string) {
-	if _, err := exec.LookPath("go"); err != nil {
-		t.Skip("needs go in PATH")
+func TestSearchOfTheStorePageFindsItsMessage(t *testing.T) {
+	const closing = "check(store.Close())"
+	program, search := goBlock(t, "docs/store.md", "package main"), goBlock(t, "docs/store.md", "FindByKey")
+	testProgram(t, strings.Replace(program, closing, search+closing, 1), "0 hello\npaid\n")
+}
+
+// goBlock returns the first block of Go code on a page that contains a text.
+func goBlock(t *testing.T, page, part string) string {
+	for _, block := range markdownBlocks(t, page) {
+		if block.language == "go" && strings.Contains(block.text, part) {
+			return block.text
+		}
 	}
-	text, err := os.ReadFile(page)
-	storetest.Must(t, err)
-	source := goProgram.FindSubmatch(text)
-	if source == nil {
-		t.Fatalf("%s has no complete program", page)
-	}
+	t.Fatalf("%s has no code with %q", page, part)
+	return ""
+}
+
+// testProgram builds a program, and runs it once for each output.
+func testProgram(t *testing.T, source string, outputs ...string) {
 	dir := t.TempDir()
-	file, program := filepath.Join(dir, "main.go"), filepath.Join(dir, "first")
-	storetest.Must(t, os.WriteFile(file, source[1], 0o644))
-	build := exec.CommandContext(t.Context(), "go", "build", "-buildvcs=false", "-ldflags=-s -w", "-o", program, file)
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	program := filepath.Join(dir, "first")
+	buildProgram(t, source, program)
 	for _, want := range outputs {
 		run := exec.CommandContext(t.Context(), program)
 		run.Dir = dir
@@ -75,6 +78,32 @@ func testProgramOfPage(t *testing.T, page string, outputs ...string) {
 			t.Fatalf("the program prints %q with the error %v, want %q", out, err, want)
 		}
 	}
+}
+
+// buildProgram builds the source of one file with the packages of the checkout.
+func buildProgram(t *testing.T, source, program string) {
+	if _, err := exec.LookPath("go"); err != nil {
+		t.Skip("needs go in PATH")
+	}
+	file := filepath.Join(t.TempDir(), "main.go")
+	storetest.Must(t, os.WriteFile(file, []byte(source), 0o644))
+	build := exec.CommandContext(t.Context(), "go", "build", "-buildvcs=false", "-ldflags=-s -w", "-o", program, file)
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+}
+
+// codeBlock is a piece of fenced code.
+type codeBlock struct{ language, text string }
+
+// markdownBlocks returns the fenced code of a page.
+func markdownBlocks(t *testing.T, page string) (blocks []codeBlock) {
+	text, err := os.ReadFile(page)
+	storetest.Must(t, err)
+	for _, match := range markdownCode.FindAllStringSubmatch(string(text), -1) {
+		blocks = append(blocks, codeBlock{language: match[1], text: match[2]})
+	}
+	return blocks
 }
 
 // markdownPages returns the Markdown files of the repository, without those of downloaded dependencies.
