@@ -71,8 +71,7 @@ func (s *Store) admitMessage(b *appendBatch, m *message.Message) error {
 	if isOwnRecord || b.rule().IgnoresMaxBody {
 		return nil
 	}
-	return fmt.Errorf("%w: body has %d bytes, limit %d: see --max-message-size (Options.MaxBody)",
-		ErrInvalid, n, s.options.MaxBody)
+	return fmt.Errorf("%w: body has %d bytes, limit %d: see Options.MaxBody", ErrInvalid, n, s.options.MaxBody)
 }
 
 // admitBytes returns an error if the encoded messages need disk space that is set aside for accepted work.

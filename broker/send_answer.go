@@ -10,6 +10,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/internal/traffic"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/broker/advice"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -74,7 +75,10 @@ func (p *pendingSend) refuse(err error) {
 // answer answers a send after its append. It names the queue of the request, even if the message was redirected.
 func (p *pendingSend) answer(stored []warmlog.Appended, err error) {
 	b, fields := p.b, traceFields()
-	code, remark := sendResult(stored, err)
+	code, remark := sendCode(stored, err), ""
+	if err != nil {
+		remark = advice.ForBroker(err.Error())
+	}
 	if len(stored) == 0 || err != nil && code != remoting.FlushSlaveTimeout {
 		p.finish(&remoting.Command{Code: code, Remark: remark, Fields: fields})
 		return
@@ -100,24 +104,24 @@ func (p *pendingSend) answer(stored []warmlog.Appended, err error) {
 	p.finish(&remoting.Command{Code: code, Remark: remark, Fields: fields})
 }
 
-// sendResult returns the code and the remark of the answer to a send.
-func sendResult(stored []warmlog.Appended, err error) (code int32, remark string) {
+// sendCode returns the code of the answer to a send.
+func sendCode(stored []warmlog.Appended, err error) int32 {
 	switch {
 	case err == nil:
-		return remoting.Success, ""
+		return remoting.Success
 	case errors.Is(err, replication.ErrNotHeld) && (len(stored) == 0 || stored[0].Size == 0):
-		return remoting.ServiceNotAvailable, err.Error() // a timer has waited for earlier ones
+		return remoting.ServiceNotAvailable // a timer has waited for earlier ones
 	case errors.Is(err, replication.ErrNotHeld): // the message is stored
-		return remoting.FlushSlaveTimeout, err.Error()
+		return remoting.FlushSlaveTimeout
 	case errors.Is(err, warmlog.ErrInvalid):
-		return remoting.MessageIllegal, err.Error()
+		return remoting.MessageIllegal
 	case errors.Is(err, warmlog.ErrNoSpace), errors.Is(err, warmlog.ErrFailed), errors.Is(err, warmlog.ErrClosed),
 		errors.Is(err, replication.ErrStarting):
-		return remoting.ServiceNotAvailable, err.Error() // producers try another broker
+		return remoting.ServiceNotAvailable // producers try another broker
 	case errors.Is(err, warmlog.ErrBusy), errors.Is(err, warmlog.ErrRole):
-		return remoting.ServiceNotAvailable, err.Error() // 4.9 producers give up after SystemBusy
+		return remoting.ServiceNotAvailable // 4.9 producers give up after SystemBusy
 	}
-	return remoting.SystemError, err.Error()
+	return remoting.SystemError
 }
 
 // idsOf returns the ids of messages that this broker has stored.

@@ -37,6 +37,8 @@ func TestSetAcks(t *testing.T) {
 			master.setAcks(2)
 			if err := master.send(100); !errors.Is(err, replication.ErrTooFew) {
 				t.Errorf("with one of two slaves: %v", err)
+			} else if !strings.Contains(err.Error(), " of 2; Node.SetAcks lowers") {
+				t.Errorf("the advice does not fit this group: %v", err)
 			}
 			if err := master.node.SetAcks(t.Context(), -1); err == nil {
 				t.Error("a negative number is accepted")

@@ -133,9 +133,8 @@ func (m *master) admit() error {
 	case m.n.o.Lease != nil && clock() >= m.until.Load():
 		return ErrLeaseLost
 	case m.eligible.Load() < int64(acks):
-		return fmt.Errorf("%w: %d of %d; slaves that use RocketMQ's protocol never count; "+
-			"updateBrokerConfig with the key in-sync (Node.SetAcks) lowers the number of the group",
-			m.tooFew(), m.eligible.Load(), acks)
+		return fmt.Errorf("%w: %d of %d%s; Node.SetAcks lowers the number of the group",
+			m.tooFew(), m.eligible.Load(), acks, m.uncounted())
 	}
 	return nil
 }
@@ -148,6 +147,16 @@ func (m *master) tooFew() error {
 		}
 	}
 	return ErrTooFew
+}
+
+// uncounted explains why a connected slave does not count, if that is because of its protocol.
+func (m *master) uncounted() string {
+	for _, p := range *m.joined.Load() {
+		if p.protocol == RocketMQ && !p.gone.Load() {
+			return "; slaves that use RocketMQ's protocol never count"
+		}
+	}
+	return ""
 }
 
 // admitWhileNotOpen is admit for a master that starts or is being closed. During Close, appends get the same result as

@@ -43,7 +43,7 @@ func negotiate(listening, connecting versions) (int, error) {
 	}
 	advice := fmt.Sprintf("upgrade the older node to version %d or later", max(listening.Oldest, connecting.Oldest))
 	if connecting.newest() == 1 {
-		advice += ", or let the slave use RocketMQ's protocol (--protocol rocketmq) until then"
+		advice += ", or let the slave use RocketMQ's protocol (Options.Protocol = RocketMQ) until then"
 	}
 	return 0, fmt.Errorf("no common protocol version: the connecting node speaks %v, the listening node %v: %s",
 		connecting, listening, advice)
@@ -74,6 +74,6 @@ func (l *link) speaksVersion1() (bool, error) {
 // sent one to find out: a RocketMQ master would read those bytes as an acknowledgement.
 func noAnswer(err error) error {
 	return fmt.Errorf("no answer to the greeting; the other node may require TLS, or speak another protocol: "+
-		"this node needs version %d or later, and follows one of version 1 or RocketMQ with --protocol rocketmq: %w",
-		spoken.Oldest, err)
+		"this node needs version %d or later, and follows one of version 1 or RocketMQ "+
+		"with Options.Protocol = RocketMQ: %w", spoken.Oldest, err)
 }

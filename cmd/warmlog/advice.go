@@ -3,54 +3,16 @@ package main
 import (
 	"errors"
 	"io"
-	"regexp"
+	"net/http"
 	"strings"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/broker/advice"
 	"github.com/warmlog/warmlog/internal/files/layout"
 )
 
-// optionFlags has the flags that set an option of a package. A command has at most one of them.
-var optionFlags = map[string][]string{
-	"AcceptLoss":         {"accept-loss"},
-	"Acks":               {"acks", "in-sync"},
-	"Cluster":            {"cluster"},
-	"DelayLevels":        {"delay-levels"},
-	"Init":               {"init"},
-	"Listen":             {"ha"},
-	"LockWait":           {"wait"},
-	"MaxBody":            {"max-message-size"},
-	"Name":               {"name"},
-	"QueueFileSize":      {"queue-file-size"},
-	"ReadAheadBytes":     {"read-ahead-bytes"},
-	"Replicas":           {"replica"},
-	"Retention.MaxBytes": {"retention-bytes"},
-	"SegmentSize":        {"segment-size"},
-	"TTL":                {"lease-ttl"},
-}
-
-// optionName matches how errors name an option: "Options.Init", "Options.Users (--admin-file)", or "AcceptLoss".
-var optionName = regexp.MustCompile(`\b(?:[a-z]+\.)?Options\.(\w+(?:\.\w+)*)(?: \(--([a-z-]+)\))?|\bAcceptLoss\b`)
-
-// advise replaces the Go options in a text of a package with the flags of the running command.
-func (a *app) advise(text string) string {
-	return optionName.ReplaceAllStringFunc(text, func(match string) string {
-		parts := optionName.FindStringSubmatch(match)
-		option := parts[1]
-		if option == "" {
-			option = match
-		}
-		for _, flag := range append([]string{parts[2]}, optionFlags[option]...) {
-			if a.hasFlag(flag) {
-				return "--" + flag
-			}
-		}
-		if option == "AcceptLoss" { // for the commands that only read
-			return "'warmlog repair --accept-loss'"
-		}
-		return match
-	})
-}
+// advise replaces the Go names in a text of a package with the flags of the running command.
+func (a *app) advise(text string) string { return advice.ForCommand(text, a.hasFlag) }
 
 func (a *app) hasFlag(name string) bool {
 	return a.running != nil && a.running.Flags().Lookup(name) != nil
@@ -77,13 +39,24 @@ func (a *app) explain(err error) string {
 
 // advisingWriter applies advise to lines of a log or a status. Each Write must have whole lines.
 type advisingWriter struct {
-	app *app
-	out io.Writer
+	advise func(string) string
+	out    io.Writer
 }
 
 func (w advisingWriter) Write(lines []byte) (int, error) {
-	if _, err := w.out.Write([]byte(w.app.advise(string(lines)))); err != nil {
+	if _, err := w.out.Write([]byte(w.advise(string(lines)))); err != nil {
 		return 0, err
 	}
 	return len(lines), nil
+}
+
+// advisingHandler applies [advice.ForBroker] to the texts of a handler. Each Write must have whole lines.
+func advisingHandler(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { next.ServeHTTP(advisingResponse{w}, r) })
+}
+
+type advisingResponse struct{ http.ResponseWriter }
+
+func (w advisingResponse) Write(lines []byte) (int, error) {
+	return advisingWriter{advice.ForBroker, w.ResponseWriter}.Write(lines)
 }

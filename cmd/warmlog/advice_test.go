@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/warmlog/warmlog/internal/broker/advice"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
@@ -92,7 +93,7 @@ func TestLogsNameTheFlagsOfTheirCommand(t *testing.T) {
 func TestEachAdvisedFlagExists(t *testing.T) {
 	a := new(app)
 	commands := withSubcommands(a.command())
-	for option, flags := range optionFlags {
+	for option, flags := range advice.OptionFlags {
 		for _, flag := range flags {
 			found := false
 			for _, a.running = range commands {
@@ -101,6 +102,16 @@ func TestEachAdvisedFlagExists(t *testing.T) {
 			if !found {
 				t.Errorf("no command has --%s for %s", flag, option)
 			}
+		}
+	}
+}
+
+func TestAnswersOfTheBrokerNameTheFlagsOfServe(t *testing.T) {
+	a := new(app)
+	a.running, _, _ = a.command().Find([]string{"serve"})
+	for option := range advice.OptionFlags {
+		if got, want := advice.ForBroker("Options."+option), a.advise("Options."+option); got != want {
+			t.Errorf("the broker names %s, and serve %s", got, want)
 		}
 	}
 }

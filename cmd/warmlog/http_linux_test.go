@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -89,6 +90,31 @@ func TestServeHTTP(t *testing.T) {
 			t.Errorf("%v: %s", err, out)
 		}
 	})
+}
+
+func TestAnswersAndStatusPageNameFlags(t *testing.T) {
+	t.Parallel()
+	_, at := startWithHTTP(t, "serve", "--deduplicate=1h", "--deduplicate-memory=64KiB", "--max-message-size=10")
+	conn := dial(t, at.Address)
+	send := func(body string) string {
+		a, err := conn.Call(t.Context(), command(remoting.SendMessageV2, []byte(body),
+			"b Orders", "c TBW102", "e 0", "f 0", "g 1", "h 0", "i UNIQ_KEY\x01"+body))
+		storetest.Must(t, err)
+		return a.Remark
+	}
+	if remark := send("more than ten bytes"); !strings.HasSuffix(remark, "see --max-message-size") {
+		t.Errorf("the refusal is %q", remark)
+	}
+	key := 0
+	waitfor.Text(t, "the advice for too many keys", "raise --deduplicate-memory", func() string {
+		for end := key + 500; key < end; key++ {
+			send(strconv.Itoa(key))
+		}
+		return fetch(t, at, "/healthz")
+	})
+	if status := fetch(t, at, "/status.json"); !strings.Contains(status, "raise --deduplicate-memory") {
+		t.Errorf("the status lacks the advice: %s", status)
+	}
 }
 
 func TestDeployedCommandsServe(t *testing.T) {

@@ -84,9 +84,9 @@ func (f *nodeFlags) complete() (err error) {
 func (a *app) logger(level slog.Level) *slog.Logger {
 	o := &slog.HandlerOptions{Level: level}
 	if a.json {
-		return slog.New(slog.NewJSONHandler(advisingWriter{a, escapingWriter{a.err}}, o))
+		return slog.New(slog.NewJSONHandler(advisingWriter{a.advise, escapingWriter{a.err}}, o))
 	}
-	return slog.New(slog.NewTextHandler(advisingWriter{a, a.err}, o))
+	return slog.New(slog.NewTextHandler(advisingWriter{a.advise, a.err}, o))
 }
 
 // runningNode is a store that takes part in replication.
@@ -163,7 +163,7 @@ func (a *app) printStatus(n *runningNode, out io.Writer, every time.Duration, de
 		}
 		lastState, lastProgress, printed = state, progress, time.Now()
 		if a.json {
-			if err := writeJSON(advisingWriter{a, out}, s); err != nil {
+			if err := writeJSON(advisingWriter{a.advise, out}, s); err != nil {
 				return err
 			}
 		} else {

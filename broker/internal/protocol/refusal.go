@@ -6,6 +6,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker/internal/quota"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/broker/advice"
 )
 
 // Refusal is an error with the code and the remark of its answer.
@@ -28,7 +29,7 @@ func SetError(answer *remoting.Command, err error) {
 		return
 	}
 	answer.Code = remoting.SystemError
-	answer.Remark = err.Error()
+	answer.Remark = advice.ForBroker(err.Error())
 	answer.Body = nil
 	var refusal Refusal
 	if errors.As(err, &refusal) {

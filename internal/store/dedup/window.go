@@ -205,7 +205,7 @@ func (w *Window) Status(now int64) Status {
 func (w *Window) newestCut(now int64) (cut int64, why string) {
 	cut, why = w.cutByRetention.time.Load(), "retention has deleted older messages"
 	if byMemory := w.cutByMemory.time.Load(); byMemory >= cut {
-		const format = "memory holds %d keys; raise --deduplicate-memory (Deduplication.MaxBytes)"
+		const format = "memory holds %d keys; raise Options.Deduplication.MaxBytes"
 		cut, why = byMemory, fmt.Sprintf(format, len(w.buckets))
 	}
 	// Small corrections of the clock bring a few expired keys back into the window, which is not worth a warning.

@@ -1,0 +1,24 @@
+package advice_test
+
+import (
+	"testing"
+
+	"github.com/warmlog/warmlog/internal/broker/advice"
+)
+
+func TestGoNamesBecomeTheTermsOfAnOperator(t *testing.T) {
+	for _, c := range []struct{ text, flag, want string }{
+		{"Node.SetAcks lowers it", "in-sync", "updateBrokerConfig with the key in-sync lowers it"},
+		{"Node.SetAcks lowers it", "acks", "a restart with a lower --acks lowers it"},
+		{"Node.SetAcks lowers it", "dir", "Node.SetAcks lowers it"},
+		{"with Options.Protocol = RocketMQ: EOF", "dir", "with --protocol rocketmq: EOF"},
+		{"raise Options.Deduplication.MaxBytes", "deduplicate-memory", "raise --deduplicate-memory"},
+		{"raise Options.Deduplication.MaxBytes", "deduplicate", "raise Options.Deduplication.MaxBytes"},
+		{"see warmlog.Options.MaxBody.", "max-message-size", "see --max-message-size."},
+		{"set Options.AcceptLoss, or AcceptLoss", "accept-loss", "set --accept-loss, or --accept-loss"},
+	} {
+		if got := advice.ForCommand(c.text, func(name string) bool { return name == c.flag }); got != c.want {
+			t.Errorf("with --%s: got %q, want %q", c.flag, got, c.want)
+		}
+	}
+}
