@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/warmlog/warmlog"
@@ -12,6 +13,9 @@ import (
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule/journal"
 )
+
+// ErrNoPosition: a request with MustExist names a queue in which the group has no position.
+var ErrNoPosition = errors.New("the group has no position")
 
 // ErrStale: a receipt is no longer valid. Its message was acknowledged, taken again or deleted, or Seek was called.
 var ErrStale = errors.New("stale lease")
@@ -23,9 +27,10 @@ type Lease struct {
 	Topic   string
 	QueueID int32
 	Offset  int64
-	Token   int64 // the same for all receipts of a batch; not secret
+	Token   int64 // the same for all receipts of a batch, or of a holder; not secret
 	Attempt int   // from 1
 	Until   time.Time
+	Holder  string // see Request.Holder
 }
 
 // String returns the receipt as text for [ParseLease], which can be a part of a URL.
@@ -33,7 +38,7 @@ func (l Lease) String() string {
 	return fmt.Sprintf("%d.%d.%d.%x", l.QueueID, l.Offset, l.Token, l.Topic)
 }
 
-// ParseLease returns the receipt for the text of [Lease.String], without Attempt and Until.
+// ParseLease returns the receipt for the text of [Lease.String], without Attempt, Until and Holder.
 func ParseLease(handle string) (l Lease, err error) {
 	if _, err := fmt.Sscanf(handle, "%d.%d.%d.%x", &l.QueueID, &l.Offset, &l.Token, &l.Topic); err != nil || l.String() != handle {
 		return Lease{}, fmt.Errorf("invalid lease %.80q", handle)
@@ -75,6 +80,29 @@ func (g *Group) Ack(ctx context.Context, leases ...Lease) error {
 	})
 }
 
+// AckOffsets is [Group.Ack] without receipts: it acknowledges the pending messages at offsets of a queue, whichever
+// worker has taken them, and returns their number. It ignores all other offsets, unlike [Group.Skip].
+func (g *Group) AckOffsets(ctx context.Context, topic string, queueID int32, offsets ...int64) (int, error) {
+	if err := validQueue(topic, queueID); err != nil {
+		return 0, err
+	}
+	g = g.repeatable()
+	table, distinct := g.queue(topic, queueID).leases, slices.Compact(slices.Sorted(slices.Values(offsets)))
+	var changes []journal.Change
+	err := g.journal.CommitAs(ctx, g.class, func(st *journal.State) error {
+		for _, offset := range distinct {
+			if _, isPending := st.Table(table).Get(offset); isPending {
+				changes = append(changes, remove(table, offset))
+			}
+		}
+		return st.WriteAs(ctx, g.class, nil, changes...)
+	})
+	if err != nil {
+		return 0, err
+	}
+	return len(changes), nil
+}
+
 // Extend keeps a message invisible for d from now, and waits like Ack. The token stays the same. With 0 the message is
 // visible at once, without its backoff.
 func (g *Group) Extend(ctx context.Context, l Lease, d time.Duration) (Lease, error) {
@@ -97,11 +125,14 @@ func (g *Group) Extend(ctx context.Context, l Lease, d time.Duration) (Lease, er
 }
 
 // due returns the time of the attempt that follows a receipt, in ms since 1970.
-func (g *Group) due(l Lease) int64 {
-	if l.Attempt >= 1 && l.Attempt <= len(g.o.Backoff) {
-		return l.Until.Add(g.o.Backoff[l.Attempt-1]).UnixMilli()
+func (g *Group) due(l Lease) int64 { return l.Until.Add(g.backoff(l.Attempt)).UnixMilli() }
+
+// backoff returns the pause after the invisible time of an attempt.
+func (g *Group) backoff(attempt int) time.Duration {
+	if attempt >= 1 && attempt <= len(g.o.Backoff) {
+		return g.o.Backoff[attempt-1]
 	}
-	return l.Until.UnixMilli()
+	return 0
 }
 
 // Forward acknowledges a message and appends another one. Both take effect or neither, also in a crash or fail-over. It

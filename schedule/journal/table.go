@@ -25,6 +25,9 @@ const (
 // clockSteps is the kind of the table with the steps of the clock. The journal itself owns it.
 const clockSteps Kind = 6
 
+// Holders is the kind of the tables with the names of a group's workers. Release 0.4 keeps them without reading them.
+const Holders Kind = 7
+
 // Key names a table. A table with a topic is deleted with that queue.
 type Key struct {
 	Kind    Kind
@@ -91,6 +94,29 @@ func (t *Table) LowestID() (int64, bool) {
 	return t.ids[0], true
 }
 
+// From yields the rows from an ID on, in the order of their IDs. The table must not change during the iteration.
+func (t *Table) From(id int64) iter.Seq[Row] {
+	return func(yield func(Row) bool) {
+		if _, hasRows := t.LowestID(); !hasRows {
+			return
+		}
+		t.shrinkIDs()
+		start, _ := slices.BinarySearch(t.ids, id)
+		for _, id := range t.ids[start:] {
+			if r, exists := t.Get(id); exists && !yield(r) {
+				return
+			}
+		}
+	}
+}
+
+// shrinkIDs drops the IDs of deleted rows once they are the majority.
+func (t *Table) shrinkIDs() {
+	if len(t.ids) > 2*t.Len() {
+		t.ids = slices.DeleteFunc(t.ids, t.lacks)
+	}
+}
+
 func (t *Table) lacks(id int64) bool {
 	_, exists := t.rows.index[id]
 	return !exists
@@ -98,9 +124,7 @@ func (t *Table) lacks(id int64) bool {
 
 // addID keeps ids complete before a row is added. That row usually has the highest ID.
 func (t *Table) addID(id int64) {
-	if len(t.ids) > 2*t.Len() {
-		t.ids = slices.DeleteFunc(t.ids, t.lacks)
-	}
+	t.shrinkIDs()
 	if i, found := slices.BinarySearch(t.ids, id); !found {
 		t.ids = slices.Insert(t.ids, i, id)
 	}

@@ -1,0 +1,104 @@
+package group
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"time"
+
+	"github.com/warmlog/warmlog/schedule/journal"
+)
+
+// pendingPage is the number of receipts that Pending copies while it holds the journal's lock.
+const pendingPage = 128
+
+// Pending iterates over the messages of a queue that are taken but not acknowledged, in the order of their offsets and
+// from an offset on. It yields their valid receipts, and reads no message. Unless it was extended, a receipt was given
+// at Until minus its invisible time. A message that was trimmed or has expired stays pending until it is acknowledged,
+// or visible again.
+//
+// The list is no snapshot: Pending reads it in small pages, and the loop may call the group. An error ends it.
+func (g *Group) Pending(ctx context.Context, topic string, queueID int32, from int64) iter.Seq2[Lease, error] {
+	return func(yield func(Lease, error) bool) {
+		for next := from; ; {
+			page, err := g.pendingFrom(ctx, topic, queueID, next)
+			if err != nil {
+				yield(Lease{}, err)
+				return
+			}
+			for _, l := range page {
+				if !yield(l, nil) {
+					return
+				}
+				next = l.Offset + 1
+			}
+			if len(page) < pendingPage {
+				return
+			}
+		}
+	}
+}
+
+// pendingFrom returns one page of Pending.
+func (g *Group) pendingFrom(ctx context.Context, topic string, queueID int32, from int64) (page []Lease, err error) {
+	if err := validQueue(topic, queueID); err != nil {
+		return nil, err
+	}
+	q := g.queue(topic, queueID)
+	err = g.journal.DoAs(ctx, g.replicasOptional().class, func(st *journal.State) error {
+		names := st.Table(q.names())
+		for row := range st.Table(q.leases).From(from) {
+			l := Lease{Topic: topic, QueueID: queueID, Offset: row.ID, Token: row.Token, Attempt: int(row.Value)}
+			l.Until, l.Holder = time.UnixMilli(row.Due).Add(-g.backoff(l.Attempt)), holderOf(names, row.Token)
+			if page = append(page, l); len(page) == pendingPage {
+				break
+			}
+		}
+		return nil
+	})
+	return page, err
+}
+
+// ClaimOptions are the options of one [Group.Claim].
+type ClaimOptions struct {
+	Holder      string // see Request.Holder
+	SameAttempt bool   // the claim does not count as a further attempt
+}
+
+// Claim takes messages of [Group.Pending] from their workers, even if they are invisible, and returns new receipts that
+// last for Options.AckWait. It leaves out each message that was acknowledged, taken or extended since it was listed, so
+// only one of several callers gets it. Claim reads no message, makes no dead letter, and waits like [Group.Ack]. After
+// an error, a part can be in effect.
+func (g *Group) Claim(ctx context.Context, o ClaimOptions, listed ...Lease) (claimed []Lease, err error) {
+	if err := validHolder(o.Holder); err != nil {
+		return nil, fmt.Errorf("claim: %w", err)
+	}
+	g = g.repeatable()
+	err = g.journal.CommitAs(ctx, g.class, func(st *journal.State) error {
+		var changes []journal.Change
+		until, isClaimed := g.store.Now().Add(g.o.AckWait), map[Lease]bool{}
+		for _, l := range listed {
+			table, row, stale := g.find(st, l)
+			place := Lease{Topic: l.Topic, QueueID: l.QueueID, Offset: l.Offset}
+			if stale != nil || row.Value != int64(l.Attempt) || row.Due != g.due(l) || isClaimed[place] {
+				continue
+			}
+			token, err := g.tokenFor(ctx, st, g.queue(l.Topic, l.QueueID), o.Holder)
+			if err != nil {
+				return err
+			}
+			if !o.SameAttempt {
+				l.Attempt++
+			}
+			l.Token, l.Until, l.Holder = token, until, o.Holder
+			row.Token, row.Due, row.Value = token, g.due(l), int64(l.Attempt)
+			changes, claimed = append(changes, journal.Change{Key: table, Row: row}), append(claimed, l)
+			isClaimed[place] = true
+		}
+		return st.WriteAs(ctx, g.class, nil, changes...)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return claimed, nil
+}
