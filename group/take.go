@@ -55,6 +55,12 @@ type Request struct {
 	Filter getmessage.Filter
 	// Start is the offset at which the group begins if it has no position in the queue: [First], [Last] or another one.
 	Start int64
+	// MustExist makes the call fail with [ErrNoPosition] instead of beginning at Start, also while it waits. A server
+	// whose clients create groups with [Group.Seek] sets it, so that no worker brings a deleted group back.
+	MustExist bool
+	// Holder names the worker in up to 255 bytes, for [Group.Pending]. All receipts of a holder have the same token,
+	// so Token must be 0. They become stale only when another holder takes their messages.
+	Holder string
 	// Ordered allows one batch per queue: no message is taken while another one is invisible.
 	Ordered bool
 	// Rewind changes the batch that follows the invisible time in an ordered queue, as in RocketMQ. It has the oldest
@@ -75,7 +81,10 @@ func (r *Request) validate() error {
 	if r.Max < 0 || r.AckWait < 0 || r.MaxAttempts < 0 {
 		return fmt.Errorf("request: Max %d, AckWait %v and MaxAttempts %d must not be negative", r.Max, r.AckWait, r.MaxAttempts)
 	}
-	return validQueue(r.Topic, r.QueueID)
+	if r.Holder != "" && r.Token != 0 {
+		return errors.New("request: set Holder or Token, not both")
+	}
+	return cmp.Or(validHolder(r.Holder), validQueue(r.Topic, r.QueueID))
 }
 
 // repeats reports whether the request repeats the one that has made a lease.
@@ -129,6 +138,9 @@ func (q queue) next(ctx context.Context, class work.Class, st *journal.State, st
 func (g *Group) plan(ctx context.Context, st *journal.State, req *Request, now int64) (plan, error) {
 	q := g.queue(req.Topic, req.QueueID)
 	p := plan{term: st.Term(), generation: st.Generation(req.Topic, req.QueueID), count: min(cmp.Or(req.Max, 32), st.MaxChanges()-1)}
+	if req.MustExist && st.Table(q.cursor).Len() == 0 {
+		return p, fmt.Errorf("%w: group %s in %s/%d", ErrNoPosition, g.name, req.Topic, req.QueueID)
+	}
 	if g.o.Ordered {
 		p.count = 1
 	}
@@ -401,8 +413,13 @@ func (t *taking) rewind(ctx context.Context, st *journal.State, from int64, offs
 func (t *taking) lease(
 	ctx context.Context, class work.Class, st *journal.State, offsets []int64, then ...journal.Change,
 ) error {
+	token, err := t.g.tokenFor(ctx, st, t.q, t.req.Holder)
+	if err != nil {
+		return err
+	}
 	b, table := t.b, st.Table(t.q.leases)
-	l := Lease{Topic: t.req.Topic, QueueID: t.req.QueueID, Token: cmp.Or(t.req.Token, st.Token()), Until: t.g.store.Now().Add(cmp.Or(t.req.AckWait, t.g.o.AckWait))}
+	l := Lease{Topic: t.req.Topic, QueueID: t.req.QueueID, Token: cmp.Or(t.req.Token, token), Holder: t.req.Holder}
+	l.Until = t.g.store.Now().Add(cmp.Or(t.req.AckWait, t.g.o.AckWait))
 	b.Leases, b.changes = make([]Lease, len(offsets)), b.changes[:0]
 	cursor, _ := st.Table(t.q.cursor).First()
 	for i, offset := range offsets {
@@ -417,7 +434,7 @@ func (t *taking) lease(
 		b.changes = append(b.changes, journal.Change{Key: t.q.leases, Row: journal.Row{ID: offset, Due: t.g.due(l), Value: int64(l.Attempt), Token: l.Token}})
 	}
 	b.changes = append(b.changes, then...)
-	err := st.WriteAs(ctx, class, nil, b.changes...)
+	err = st.WriteAs(ctx, class, nil, b.changes...)
 	t.pending = st.Table(t.q.leases).Len()
 	return err
 }

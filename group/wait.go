@@ -46,7 +46,7 @@ func describe(requests []Request) string {
 		if !req.Rewind {
 			req.Token = 0
 		}
-		all[i] = fmt.Sprintf("%q %d %t %d", req.Topic, req.QueueID, req.Ordered, req.Token)
+		all[i] = fmt.Sprintf("%q %d %t %t %d", req.Topic, req.QueueID, req.Ordered, req.MustExist, req.Token)
 	}
 	slices.Sort(all)
 	return strings.Join(all, " ")
