@@ -1,0 +1,25 @@
+package group_test
+
+import (
+	"os"
+	"testing"
+
+	"github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
+)
+
+func TestHoldersClaimAndAcknowledgeOnAFullDisk(t *testing.T) {
+	n := startCrowded(t, 2)
+	n.expect(group.Request{Holder: "ann"}, "a1a1")
+	n.ackOffsets(1, 0)
+	claimed := n.claim(group.ClaimOptions{Holder: "bob"}, n.pending(0)...)
+	if !n.isUnsaved() {
+		t.Fatal("the disk is not full")
+	}
+	must(t, os.Remove(n.filler))
+	waitfor.Equal(t, "unsaved progress", false, func() bool {
+		n.wantPending(claimed[0]) // each call tries to save
+		return n.isUnsaved()
+	})
+	n.crash().wantPending(claimed[0])
+}

@@ -1,0 +1,258 @@
+package group_test
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
+	"github.com/warmlog/warmlog/replication"
+	"github.com/warmlog/warmlog/schedule/journal"
+)
+
+func (n *node) pending(from int64) (all []group.Lease) {
+	n.t.Helper()
+	for l, err := range n.Pending(ctx, "jobs", 0, from) {
+		must(n.t, err)
+		all = append(all, l)
+	}
+	return all
+}
+
+func (n *node) wantPending(want ...group.Lease) {
+	n.t.Helper()
+	if got := n.pending(0); !slices.Equal(got, want) {
+		n.t.Fatalf("pending: %+v, want %+v", got, want)
+	}
+}
+
+func (n *node) ackOffsets(want int, offsets ...int64) {
+	n.t.Helper()
+	if got, err := n.AckOffsets(ctx, "jobs", 0, offsets...); got != want || err != nil {
+		n.t.Fatalf("%d of the offsets %v were pending, want %d: %v", got, offsets, want, err)
+	}
+}
+
+func (n *node) claim(o group.ClaimOptions, listed ...group.Lease) []group.Lease {
+	n.t.Helper()
+	claimed, err := n.Claim(ctx, o, listed...)
+	must(n.t, err)
+	return claimed
+}
+
+func TestPendingListsTheValidReceipts(t *testing.T) {
+	n := start(t, warmlog.Options{}, group.Options{Backoff: []time.Duration{5 * time.Second}})
+	n.wantPending()
+	n.send(0, "a", "b", "c", "d")
+	a := n.expect(group.Request{Max: 1, Holder: "ann"}, "a1")[0]
+	b := n.expect(group.Request{Max: 1, AckWait: time.Hour}, "b1")[0]
+	n.seconds.Store(15)
+	again := n.expect(group.Request{Max: 1, Holder: "bob"}, "a2")[0]
+	c := n.expect(group.Request{Max: 1, Holder: "ann"}, "c1")[0]
+	if c.Holder != "ann" || c.Token != a.Token {
+		t.Errorf("the receipts of one holder are %+v and %+v", a, c)
+	}
+	n.wantPending(again, b, c)
+	n.replay()
+	n.wantPending(again, b, c)
+	is(t, n.Ack(ctx, a), group.ErrStale)
+	must(t, n.Ack(ctx, n.pending(1)...))
+	n.wantPending(again)
+}
+
+// The pages follow each other while the loop acknowledges, and while rows come and go in any order.
+func TestPendingFollowsRandomChanges(t *testing.T) {
+	n := start(t, warmlog.Options{}, group.Options{})
+	random, want := rand.New(rand.NewPCG(1, 2)), map[int64]bool{}
+	var b group.Batch
+	defer b.Release()
+	for range 30 {
+		n.send(0, slices.Repeat([]string{"a"}, random.IntN(400))...)
+		for must(t, n.Take(32, &b)); len(b.Leases) > 0; must(t, n.Take(32, &b)) {
+			for _, l := range b.Leases {
+				want[l.Offset] = true
+			}
+		}
+		from, share := random.Int64N(n.end("jobs")), random.Float64()
+		expected := slices.DeleteFunc(slices.Sorted(maps.Keys(want)), func(offset int64) bool { return offset < from })
+		var got []int64
+		for l, err := range n.Pending(ctx, "jobs", 0, from) {
+			must(t, err)
+			got = append(got, l.Offset)
+			if random.Float64() < share {
+				n.ackOffsets(1, l.Offset)
+				delete(want, l.Offset)
+			}
+		}
+		if !slices.Equal(got, expected) {
+			t.Fatalf("pending from %d: %v, want %v", from, got, expected)
+		}
+	}
+}
+
+func TestAckOffsetsCountsOnlyPendingMessages(t *testing.T) {
+	n := start(t, warmlog.Options{}, group.Options{})
+	n.ackOffsets(0, 0)
+	n.send(0, "a", "b", "c", "d")
+	n.expect(group.Request{Max: 3}, "a1b1c1")
+	n.ackOffsets(1, 1, 1, 3, -1, 99)
+	n.ackOffsets(0, 1)
+	must(t, n.store.Trim(ctx, "jobs", 0, 1))
+	n.ackOffsets(1, 0)
+	n.replay()
+	n.seconds.Store(60)
+	n.expect(group.Request{}, "c2")
+	n.expect(group.Request{}, "d1")
+}
+
+func TestClaimLeavesOutMessagesThatHaveChanged(t *testing.T) {
+	n := start(t, warmlog.Options{}, group.Options{})
+	n.send(0, "a", "b", "c", "d")
+	taken := n.expect(group.Request{Holder: "ann"}, "a1b1c1d1")
+	n.seconds.Store(1)
+	listed := n.pending(0)
+	must(t, n.Ack(ctx, taken[0]))
+	extended, err := n.Extend(ctx, taken[1], time.Hour)
+	must(t, err)
+	moved := n.claim(group.ClaimOptions{Holder: "bob", SameAttempt: true}, listed[2])
+	claimed := n.claim(group.ClaimOptions{Holder: "eve"}, append(listed, listed...)...)
+	n.replay()
+	n.wantPending(slices.Concat([]group.Lease{extended}, moved, claimed)...)
+	if moved[0].Attempt != 1 || claimed[0].Attempt != 2 || claimed[0].Holder != "eve" {
+		t.Errorf("the claims have returned %+v and %+v", moved, claimed)
+	}
+	is(t, n.Ack(ctx, taken[3]), group.ErrStale)
+	n.seconds.Store(10)
+	n.expect(group.Request{}, "")
+	n.seconds.Store(11)
+	n.expect(group.Request{}, "c2d3")
+}
+
+func TestOnlyOneOfManyCallersClaimsOrAcknowledgesAMessage(t *testing.T) {
+	const jobs = 300
+	n := start(t, warmlog.Options{}, group.Options{})
+	n.send(0, slices.Repeat([]string{"a"}, jobs)...)
+	var b group.Batch
+	defer b.Release()
+	for range jobs {
+		must(t, n.Take(1, &b))
+	}
+	listed := n.pending(0)
+	var claims, acks atomic.Int64
+	var callers sync.WaitGroup
+	for caller := range 64 {
+		callers.Go(func() {
+			for _, l := range listed {
+				claimed, claimErr := n.Claim(ctx, group.ClaimOptions{Holder: fmt.Sprint(caller % 8)}, l)
+				acked, ackErr := n.AckOffsets(ctx, "jobs", 0, l.Offset)
+				if claimErr != nil || ackErr != nil {
+					t.Error(claimErr, ackErr)
+				}
+				claims.Add(int64(len(claimed)))
+				acks.Add(int64(acked))
+			}
+		})
+	}
+	callers.Wait()
+	if claims.Load() != jobs || acks.Load() != jobs {
+		t.Errorf("%d claims and %d acknowledgements for %d messages", claims.Load(), acks.Load(), jobs)
+	}
+}
+
+func TestHoldersHaveAnyBytesAndUnusedNamesAreForgotten(t *testing.T) {
+	n := start(t, warmlog.Options{}, group.Options{})
+	var kept []group.Lease
+	for size := range 256 {
+		n.send(0, "a")
+		holder := strings.Repeat(string([]byte{byte(size), 0, 0xff}), size)[:size]
+		l := n.expect(group.Request{Holder: holder}, "a1")[0]
+		if size%24 == 0 || size%24 == 23 || size == 255 {
+			kept = append(kept, l)
+		} else {
+			must(t, n.Ack(ctx, l))
+		}
+	}
+	n.replay()
+	n.wantPending(kept...)
+	rows := func() int {
+		names, err := journal.ReadTable(ctx, n.store, journal.Key{Kind: journal.Holders, Group: "g", Topic: "jobs"})
+		must(t, err)
+		return names.Len()
+	}
+	if got := rows(); got > 16*(len(kept)+17) {
+		t.Errorf("the names take %d rows for %d receipts", got, len(kept))
+	}
+	must(t, n.Delete(ctx))
+	if got := rows(); got > 0 {
+		t.Errorf("a deleted group has %d rows of names", got)
+	}
+}
+
+func TestInvalidHoldersAndQueuesAreRefused(t *testing.T) {
+	n := start(t, warmlog.Options{}, group.Options{})
+	long := strings.Repeat("x", 256)
+	var b group.Batch
+	_, claimErr := n.Claim(ctx, group.ClaimOptions{Holder: long})
+	takeErr := n.TakeFrom(ctx, group.Request{Topic: "jobs", Holder: long}, &b)
+	tokenErr := n.TakeFrom(ctx, group.Request{Topic: "jobs", Holder: "ann", Token: 1}, &b)
+	for i, err := range []error{claimErr, takeErr, tokenErr} {
+		if !strings.Contains(strings.ToLower(fmt.Sprint(err)), "holder") {
+			t.Errorf("call %d: %v", i, err)
+		}
+	}
+	_, err := n.AckOffsets(ctx, warmlog.JournalTopic, 0, 0)
+	is(t, err, warmlog.ErrInvalid)
+	var errs []error
+	for _, err := range n.Pending(ctx, "a/b", 0, 0) {
+		errs = append(errs, err)
+	}
+	is(t, errs[0], warmlog.ErrInvalid)
+}
+
+func TestClaimAndAckOffsetsGoOnWithoutSlaves(t *testing.T) {
+	n := start(t, warmlog.Options{}, group.Options{})
+	n.send(0, "a", "b")
+	lost := n.loseSlaves(replication.ErrTooFew)
+	n.expect(group.Request{Holder: "ann"}, "a1b1")
+	n.ackOffsets(1, 0)
+	claimed := n.claim(group.ClaimOptions{Holder: "bob"}, n.pending(0)...)
+	lost.comeBack()
+	n.replay()
+	n.wantPending(claimed[0])
+}
+
+func TestMustExistBringsNoDeletedGroupBack(t *testing.T) {
+	deletions := map[string]func(*node) error{
+		"group": func(n *node) error { return n.Delete(ctx) },
+		"topic": func(n *node) error { return n.store.DeleteTopic(ctx, "jobs") },
+	}
+	storetest.Each(t, deletions, func(t *testing.T, remove func(*node) error) {
+		n := start(t, warmlog.Options{}, group.Options{})
+		req := group.Request{Topic: "jobs", MustExist: true, Holder: "ann"}
+		var b group.Batch
+		is(t, n.TakeFrom(ctx, req, &b), group.ErrNoPosition)
+		must(t, n.Seek(ctx, "jobs", 0, group.First))
+		n.send(0, "a")
+		n.expect(req, "a1")
+		waited := make(chan error, 2)
+		for range cap(waited) {
+			go func() { waited <- n.Wait(ctx, req) }()
+		}
+		must(t, remove(n))
+		for range cap(waited) {
+			is(t, waitfor.Receive(t, "the end of a wait", waited), group.ErrNoPosition)
+		}
+		n.send(0, "b")
+		is(t, n.TakeFrom(ctx, req, &b), group.ErrNoPosition)
+		n.wantPending()
+	})
+}
