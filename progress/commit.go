@@ -174,6 +174,20 @@ func (c nodeTable) Begin(key positions.Key, offset int64) {
 	}
 }
 
+// BeginAll implements [positions.Table].
+func (c nodeTable) BeginAll(entries []positions.Entry) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(entries) == 0 || len(c.groups[consumerIn(entries[0].Key)]) > 0 {
+		return
+	}
+	for _, e := range entries {
+		k := consumerIn(e.Key)
+		e.Stamp = c.deletedLocked(k)
+		c.addLocked(k, e.Queue, &slot{position: positionOf(e), pulls: true})
+	}
+}
+
 // Reset sets an offset on behalf of an operator. All brokers accept it even if it is lower, and [Consumers.Resume]
 // sends a running consumer there. Reset returns false for a negative queue or offset.
 func (c *Consumers) Reset(topic, group string, queue int32, offset int64) bool {

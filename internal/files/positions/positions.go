@@ -106,6 +106,9 @@ type Table[File any] interface {
 	Commit(k Key, offset int64, mayAdd bool) (_ Outcome, at int64)
 	// Begin gives a group whose consumer pulls an offset, if it has none.
 	Begin(k Key, offset int64)
+	// BeginAll is Begin for several queues of one group and topic. It adds all entries if the group has no offset in the
+	// topic, and else none. It ignores their stamps.
+	BeginAll([]Entry)
 	// IsFormer reports whether a group has had offsets in a topic when that was deleted.
 	IsFormer(topic, group string) bool
 	// Reading is progress.Consumers.Resume for a consumer that cannot be moved. It only notes that one has returned.
