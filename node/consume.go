@@ -16,9 +16,10 @@ import (
 type ConsumeOptions struct {
 	// Topic does not have to exist yet.
 	Topic string
-	// Group is the name under which the offsets are committed, of 1 to 255 bytes. In a queue in which the group has no
-	// offset, it begins at the first message that the node has.
+	// Group is the name under which the offsets are committed, of 1 to 255 bytes.
 	Group string
+	// Start is where a new group begins. By default that is the first message of each queue.
+	Start Start
 	// Queues limits the loop to some queues, so that several loops of a group can share a topic. Empty: all queues,
 	// including later ones.
 	Queues []int32
@@ -55,7 +56,7 @@ func (o *ConsumeOptions) check() error {
 			return err
 		}
 	}
-	return cmp.Or(checkQueue(o.Topic, 0), checkGroup(o.Group))
+	return cmp.Or(checkQueue(o.Topic, 0), checkGroup(o.Group), o.Start.check())
 }
 
 // GapError describes messages that [Node.Consume] cannot deliver. With corrupt ones, it is a warmlog.ErrCorrupt.

@@ -48,6 +48,7 @@ func (l *consumeLoop) run(ctx context.Context) error {
 		case !l.node.router.Leads():
 			err = l.awaitMaster(ctx)
 		case queue == topicwatch.All:
+			err = l.start(ctx)
 			l.markQueues()
 		default:
 			err = l.turn(ctx, queue)
@@ -71,6 +72,12 @@ func (l *consumeLoop) awaitMaster(ctx context.Context) error {
 			return cmp.Or(n.lifecycle.CheckOpen(), err)
 		}
 	}
+}
+
+// start applies the Start of the options, if the group is new.
+func (l *consumeLoop) start(ctx context.Context) error {
+	o := &l.options
+	return l.persist(ctx, func() error { return l.node.startGroup(ctx, o.Topic, o.Group, o.Start) })
 }
 
 // markQueues gives each queue of the topic a turn.
@@ -129,10 +136,10 @@ func (l *consumeLoop) isAt(p offsets.Position, offset int64) bool {
 // before its first batch is processed. ok is false if the queue has had no message since it was created or deleted.
 func (l *consumeLoop) locate(ctx context.Context, p offsets.Position) (at cursor, ok bool, err error) {
 	n := l.node
-	var first, visible int64
+	var visible int64
 	if q, exists := parts.Of(n.store).Queues.Find(p.Topic, p.Queue); exists {
 		at.generation = q.Generation() // first: it must not be later than that of the offset
-		if first, visible, err = q.Bounds(ctx); err != nil {
+		if _, visible, err = q.Bounds(ctx); err != nil {
 			return at, false, cmp.Or(n.lifecycle.CheckOpen(), err)
 		}
 	}
@@ -141,13 +148,22 @@ func (l *consumeLoop) locate(ctx context.Context, p offsets.Position) (at cursor
 		return at, false, nil
 	}
 	if !found {
-		if err := n.offsets.Begin(p, first); err != nil {
-			return at, false, err
+		if err := l.begin(ctx, p); err != nil {
+			return at, false, cmp.Or(n.lifecycle.CheckOpen(), err)
 		}
 		stored, _ = n.offsets.Offset(p) // another node may have been first
 	}
 	at.offset, _ = n.offsets.Resume(p, stored)
 	return at, visible > 0, nil
+}
+
+// begin gives the group its first offset in a queue.
+func (l *consumeLoop) begin(ctx context.Context, p offsets.Position) error {
+	first, err := l.node.firstOffset(ctx, p.Topic, p.Queue, true)
+	if err != nil {
+		return err
+	}
+	return l.node.offsets.Begin(p, first)
 }
 
 // read reads the batch at an offset.

@@ -147,7 +147,7 @@ func (c *poll) fallBack() *pull {
 func (c *poll) begin(ctx context.Context, p *pull, r *PullRequest) (err error) {
 	n, offset := c.node, r.Offset
 	if offset == Committed {
-		if offset, err = n.startOffset(ctx, r); err != nil {
+		if offset, err = n.committedOffset(ctx, r); err != nil {
 			return err
 		}
 	}

@@ -3,11 +3,9 @@ package node
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
-	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/node/offsets"
@@ -15,8 +13,8 @@ import (
 	"github.com/warmlog/warmlog/routing"
 )
 
-// Committed, as the Offset of a [PullRequest], selects the offset of the group. A group without one begins at the first
-// message that the master or one of its slaves still has.
+// Committed, as the Offset of a [PullRequest], selects the offset of the group. A group without one begins at the Start
+// of the request, by default at the first message that the master or one of its slaves still has.
 const Committed = -1
 
 // PullRequest asks for the messages of a queue.
@@ -32,6 +30,9 @@ type PullRequest struct {
 	// Always set it: 0 is the first message of the queue, also with a Group. A consumer that omits Offset gets all
 	// messages again, and its commit moves the group back. The node logs a warning then.
 	Offset int64
+	// Start is where a new group begins if Offset is [Committed]. Only the master can set it: a slave that does not know
+	// the group yet returns a [*NotMasterError].
+	Start Start
 	// Wait is the longest time to wait for a message (long polling). 0: the pull returns at once. A slave waits for at
 	// most 2 s, because the master may have messages that do not reach it.
 	Wait time.Duration
@@ -100,9 +101,9 @@ const (
 // The consumer continues at the offset and the node of the result. Do not follow batch.Decision.SuggestSlave: it does
 // not know whether a slave can serve the consumer, or when the consumer should return.
 //
-// The errors are [ErrInvalid], and those of [warmlog.Store.Get], [Node.Offset] and ctx. A slave that cannot read
-// sends the consumer to its master instead of failing. If it has no master and Options.NoSlaveRead is set, it returns
-// a [*NotMasterError].
+// The errors are [ErrInvalid], and those of [warmlog.Store.Get], [Node.Offset], [Start] and ctx. A slave that cannot
+// read sends the consumer to its master instead of failing. If it has no master and Options.NoSlaveRead is set, it
+// returns a [*NotMasterError].
 func (n *Node) Pull(ctx context.Context, request PullRequest, batch *getmessage.Batch) (PullResult, error) {
 	_, result, err := n.PullAny(ctx, []PullRequest{request}, batch)
 	return result, err
@@ -153,18 +154,21 @@ func (n *Node) PullAny(
 	return p.index, p.result, nil
 }
 
-// startOffset returns the offset at which a new consumer begins.
-func (n *Node) startOffset(ctx context.Context, r *PullRequest) (int64, error) {
-	offset, found, err := n.Offset(ctx, r.Topic, r.Group, r.QueueID)
-	if err != nil || found || !n.router.BeginsFirst() { // another node may have older messages
-		return offset, err
+// committedOffset returns the offset that [Committed] selects.
+func (n *Node) committedOffset(ctx context.Context, r *PullRequest) (int64, error) {
+	p := offsets.Position{Topic: r.Topic, Group: r.Group, Queue: r.QueueID}
+	if err := n.offsets.Await(ctx); err != nil {
+		return 0, err
 	}
-	first, _, err := n.store.QueueBounds(ctx, r.Topic, r.QueueID)
-	if errors.Is(err, warmlog.ErrUnknownQueue) {
-		return 0, nil
+	if err := n.startGroup(ctx, r.Topic, r.Group, r.Start); err != nil {
+		return 0, err
 	}
-	if p := (offsets.Position{Topic: r.Topic, Group: r.Group, Queue: r.QueueID}); first > 0 && n.offsets.IsFormer(p) {
-		err = cmp.Or(err, n.offsets.Begin(p, first)) // or the pull would be moved to 0
+	if offset, found := n.offsets.Offset(p); found {
+		return offset, nil
+	}
+	first, err := n.firstOffset(ctx, r.Topic, r.QueueID, r.Stay && n.router.Leads())
+	if err == nil && first > 0 && n.offsets.IsFormer(p) {
+		err = n.offsets.Begin(p, first) // or the pull would be moved to 0
 	}
 	return first, err
 }
@@ -173,12 +177,12 @@ func (r *PullRequest) check() error {
 	if r.Offset < Committed {
 		return invalidError(fmt.Sprintf("offset %d is negative", r.Offset))
 	}
-	if r.Group != "" {
+	if r.Group != "" || r.Offset == Committed {
 		if err := checkGroup(r.Group); err != nil {
 			return err
 		}
 	}
-	return checkQueue(r.Topic, r.QueueID)
+	return cmp.Or(checkQueue(r.Topic, r.QueueID), r.Start.check())
 }
 
 // nextNode returns the node that a verdict names. served reports whether this node could continue the consumer's queue.

@@ -112,6 +112,7 @@ type Table struct {
 	flusher       flusher
 	confirmations confirmations
 	claims        claims
+	newcomers     newcomers
 }
 
 // Groups returns the offsets of the groups that read a queue. A loop that reads the topic and has no offset there is
@@ -261,7 +262,12 @@ func (t *Table) Reserve(p Position) error {
 	if t.contains(p) {
 		return nil
 	}
-	bytes := positionBytes + 2*(nameBytes(p.Topic)+nameBytes(p.Group))
+	return t.reserve(p, 1)
+}
+
+// reserve is Reserve for a number of new positions with the topic and group of p.
+func (t *Table) reserve(p Position, count int) error {
+	bytes := count * (positionBytes + 2*(nameBytes(p.Topic)+nameBytes(p.Group)))
 	if t.Admit != nil {
 		if err := t.Admit(p, bytes, t.Size()); err != nil {
 			return err

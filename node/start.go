@@ -1,0 +1,91 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/store/parts"
+)
+
+// Start selects where a new group begins: at the first messages (the zero value), at the end ([StartAtEnd]), or at a
+// time ([StartAt]). A group is new if it has never had an offset in the topic, or was deleted since. [Node.Reset] moves
+// any other group.
+//
+// The master turns the end or the time into offsets once, for all queues of the topic, and makes them durable before
+// the group reads. So a restart or a fail-over skips none of the messages that have arrived since. The group reads
+// later queues, and a topic that was deleted, from the first message on.
+//
+// Setting the offsets can fail with [ErrOffsetsFull], and with the errors of [Node.FlushOffsets].
+type Start int64
+
+// StartAtEnd makes a new group get only the messages that arrive after its first call of Consume or Pull at the master.
+const StartAtEnd Start = math.MaxInt64
+
+// StartAt makes a new group begin each queue at the first message that was stored at t or later, by the clock of the
+// master and in whole milliseconds. A time in the future selects the present end. If the master has no message from
+// before t, the group begins at the first message that it can still get.
+func StartAt(t time.Time) Start {
+	if t.After(time.UnixMilli(int64(StartAtEnd))) {
+		return StartAtEnd
+	}
+	if t.Before(time.UnixMilli(0)) {
+		return 0
+	}
+	return Start(t.UnixMilli())
+}
+
+func (s Start) check() error {
+	if s < 0 {
+		return invalidError(fmt.Sprintf("start %d is negative", s))
+	}
+	return nil
+}
+
+// startGroup gives a new group the offsets of its start. With the zero value it gets each offset when it first reads.
+func (n *Node) startGroup(ctx context.Context, topic, group string, start Start) error {
+	if start == 0 {
+		return nil
+	}
+	list := func() ([]int32, error) {
+		err := n.store.Dispatch(ctx)
+		return parts.Of(n.store).Queues.IDs(topic), err
+	}
+	return n.offsets.Start(ctx, topic, group, list, func(queue int32) (int64, error) {
+		offset, err := n.startOffset(ctx, topic, queue, start)
+		if errors.Is(err, warmlog.ErrUnknownQueue) { // it was just deleted
+			return 0, nil
+		}
+		return offset, err
+	})
+}
+
+// startOffset returns the offset that the end or a time selects in a queue of this master.
+func (n *Node) startOffset(ctx context.Context, topic string, queue int32, start Start) (int64, error) {
+	first, end, err := n.store.QueueBounds(ctx, topic, queue)
+	if err != nil || start == StartAtEnd {
+		return end, err
+	}
+	offset, err := n.store.OffsetByTime(ctx, topic, queue, int64(start), consumequeue.Lower)
+	if err != nil || offset > first {
+		return offset, err
+	}
+	return n.firstOffset(ctx, topic, queue, true)
+}
+
+// firstOffset returns the first message of a queue that a group can still get. stays is set for a consumer that reads
+// only at the master. Any other begins at 0 if another node may have older messages, and is moved from there.
+func (n *Node) firstOffset(ctx context.Context, topic string, queue int32, stays bool) (int64, error) {
+	if !stays && !n.router.BeginsFirst() {
+		return 0, nil
+	}
+	first, _, err := n.store.QueueBounds(ctx, topic, queue)
+	if errors.Is(err, warmlog.ErrUnknownQueue) {
+		return 0, nil
+	}
+	return first, err
+}
