@@ -5,11 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"time"
 
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/generation"
+	"github.com/warmlog/warmlog/internal/files/turns"
+	"github.com/warmlog/warmlog/internal/files/turns/nextrecord"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -44,26 +45,21 @@ func (s *Store) Pull(ctx context.Context, req *getmessage.Request, b *getmessage
 
 // PullAny is [Store.Pull] for several queues. It returns the index of the request that it has answered or that has
 // failed, else -1. Set Advance in the requests, or else set the Offset of the answered one to the batch's NextOffset.
-// Call it again with the same batch: queues with messages then take turns. A call that waits takes time for each
-// request; for thousands of queues use [Store.Register].
+// Call it again with the same batch: queues with messages then take turns, and those on disk are read in the order of
+// the log. A call that waits takes time for each request; for thousands of queues use [Store.Register].
 func (s *Store) PullAny(ctx context.Context, reqs []getmessage.Request, b *getmessage.Batch) (index int, err error) {
 	if len(reqs) == 0 || b == nil {
 		return -1, errors.New("pull: there is no request, or the batch is nil")
 	}
-	first := b.Turn
-	if first <= 0 || first > len(reqs) {
-		first = rand.IntN(len(reqs))
-	}
-	marks := generation.MarksOf(b)
+	marks, order := generation.MarksOf(b), turns.Of(b, len(reqs))
 	for isFirstRound := true; ; isFirstRound = false {
 		b.Release()
 		if err := ctx.Err(); err != nil {
 			return -1, err
 		}
 		idle := true
-		for n := range reqs {
-			i := (first + n) % len(reqs)
-			req := &reqs[i]
+		for round := order.Round(b.Turn, len(reqs)); round.Next(); {
+			req := &reqs[round.Queue]
 			mark := generation.MarkOf(req)
 			if isFirstRound {
 				req.Offset = marks.Adopt(mark, readerOf(req), req.Offset)
@@ -76,9 +72,9 @@ func (s *Store) PullAny(ctx context.Context, reqs []getmessage.Request, b *getme
 			}
 			if done || err != nil {
 				if len(reqs) > 1 {
-					b.Turn = i + 1
+					b.Turn = round.End(nextrecord.Place(b))
 				}
-				return i, err
+				return round.Queue, err
 			}
 			idle = idle && req.Offset == from
 		}

@@ -43,6 +43,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/turns"
 	"github.com/warmlog/warmlog/internal/node/waitline"
 	"github.com/warmlog/warmlog/internal/node/workgroups"
 	"github.com/warmlog/warmlog/internal/store/parts"
@@ -93,7 +94,8 @@ type shared struct {
 	store   *warmlog.Store
 	journal *journal.Journal
 	listed  atomic.Pointer[queueList]
-	turn    atomic.Uint64 // selects the queue that Take tries first
+	turn    atomic.Int64 // selects the queue that Take tries first
+	order   turns.Order  // by the index in listed
 }
 
 // Open returns the group with a name. It reads and writes nothing, and the group needs no Close. Groups with the same

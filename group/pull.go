@@ -1,11 +1,13 @@
 package group
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/files/turns/nextrecord"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/schedule/journal"
 )
@@ -34,7 +36,8 @@ func (g *Group) queues(after time.Time) []Request {
 	return l.requests
 }
 
-// Take is [Group.TakeFrom] for up to max messages of Options.Topics, whose queues take turns.
+// Take is [Group.TakeFrom] for up to max messages of Options.Topics, whose queues take turns. Those on disk are read
+// in the order of the log.
 func (g *Group) Take(max int, b *Batch) error {
 	if b == nil {
 		return errNilBatch
@@ -55,12 +58,11 @@ func (g *Group) takeAny(ctx context.Context, queues []Request, max int, b *Batch
 	if len(queues) == 0 {
 		return fmt.Errorf("group %s: Options.Topics is empty", g.name)
 	}
-	first := g.turn.Load()
-	for i := range uint64(len(queues)) {
-		req := queues[(first+i)%uint64(len(queues))]
+	for round := g.order.Round(cmp.Or(int(g.turn.Load()), len(queues)), len(queues)); round.Next(); {
+		req := queues[round.Queue]
 		req.Max = max
 		if err := g.take(ctx, req, b); err != nil || len(b.Leases) > 0 {
-			g.turn.Store(first + i + 1)
+			g.turn.Store(int64(round.End(nextrecord.Place(&b.Batch))))
 			return err
 		}
 	}
