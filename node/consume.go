@@ -96,8 +96,8 @@ func (e *GapError) Unwrap() []error {
 // group gets that batch again.
 //
 // handle runs on the caller's goroutine. A batch has at least one message, of one queue and in its order. Queues with
-// messages take turns. The records and their bytes are read-only views of the log, valid until handle returns: copy
-// what you keep.
+// messages take turns, and those on disk are read in the order of the log. The records and their bytes are read-only
+// views of the log, valid until handle returns: copy what you keep.
 //
 // The loop reads only while this node is the master. At a slave it waits, and after a promotion it begins at the
 // offsets that the last master has sent. So run the same loop at each node. If the node stops being the master, the

@@ -12,6 +12,8 @@ import (
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/topicwatch"
+	"github.com/warmlog/warmlog/internal/files/turns"
+	"github.com/warmlog/warmlog/internal/files/turns/nextrecord"
 	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/message"
@@ -26,6 +28,7 @@ type consumeLoop struct {
 	handle  func([]message.View) error
 
 	watcher *topicwatch.Watcher
+	order   turns.Order // by queue id
 	batch   getmessage.Batch
 }
 
@@ -51,7 +54,7 @@ func (l *consumeLoop) run(ctx context.Context) error {
 			err = l.start(ctx)
 			l.markQueues()
 		default:
-			err = l.turn(ctx, queue)
+			err = l.turn(ctx, l.pick(queue))
 		}
 		if err != nil {
 			return err
@@ -89,19 +92,34 @@ func (l *consumeLoop) markQueues() {
 	}
 }
 
+// pick returns the queue that is read in the turn of a queue. One that yields its turn stays in the line.
+func (l *consumeLoop) pick(turn int32) int32 {
+	queue := int32(l.order.Pick(int(turn)))
+	if queue == turn || l.node.offsets.IsReset(l.position(turn)) {
+		return turn
+	}
+	l.watcher.Mark(turn)
+	return queue
+}
+
+func (l *consumeLoop) position(queue int32) offsets.Position {
+	return offsets.Position{Topic: l.options.Topic, Group: l.options.Group, Queue: queue}
+}
+
 // turn reads, delivers and commits one batch of a queue. If there may be more, it marks the queue again.
 func (l *consumeLoop) turn(ctx context.Context, queue int32) error {
-	n, b := l.node, &l.batch
-	p := offsets.Position{Topic: l.options.Topic, Group: l.options.Group, Queue: queue}
+	n, b, p := l.node, &l.batch, l.position(queue)
 	epochs := n.offsets.Epochs()
 	from, ok, err := l.locate(ctx, p)
 	if err != nil || !ok {
+		l.order.Set(int(queue), turns.Resident)
 		return err
 	}
 	defer b.Release()
 	if err := l.read(ctx, p, from.offset); err != nil {
 		return err
 	}
+	l.order.Set(int(queue), nextrecord.Place(b))
 	if from.generation.Ended() || epochs != n.offsets.Epochs() || n.offsets.IsReset(p) {
 		l.watcher.Mark(queue) // the group may have been moved during the read
 		return nil

@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -11,6 +10,8 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/generation"
+	"github.com/warmlog/warmlog/internal/files/turns"
+	"github.com/warmlog/warmlog/internal/files/turns/nextrecord"
 	"github.com/warmlog/warmlog/internal/node/router"
 	"github.com/warmlog/warmlog/routing"
 )
@@ -81,7 +82,9 @@ func (c *poll) run(ctx context.Context, requests []PullRequest) (p *pull, err er
 		if first, err = c.wait(ctx); err != nil {
 			return nil, err
 		}
-		p, err = c.nextRound(ctx, first)
+		if p, err = c.nextRound(ctx, first); p != nil && c.isShared {
+			c.batch.Turn = p.index + 1
+		}
 	}
 	for i := range c.pulls {
 		if other := &c.pulls[i]; other != p && other.state <= woken {
@@ -93,15 +96,15 @@ func (c *poll) run(ctx context.Context, requests []PullRequest) (p *pull, err er
 
 // firstRound tries the requests, from the one whose turn it is. It returns nil if all of them wait.
 func (c *poll) firstRound(ctx context.Context, requests []PullRequest) (*pull, error) {
-	first := c.batch.Turn
-	if c.isShared && (first <= 0 || first > len(requests)) {
-		first = rand.IntN(len(requests))
-	}
-	for i := range requests {
-		c.pulls = c.pulls[:i+1]
-		p := &c.pulls[i]
-		p.index = (max(first, 0) + i) % len(requests)
+	b := c.batch
+	for round := turns.Of(b, len(requests)).Round(b.Turn, len(requests)); round.Next(); {
+		c.pulls = c.pulls[:len(c.pulls)+1]
+		p := &c.pulls[len(c.pulls)-1]
+		p.index = round.Queue
 		if err := c.begin(ctx, p, &requests[p.index]); err != nil || c.ends(p) {
+			if c.isShared {
+				b.Turn = round.End(nextrecord.Place(b))
+			}
 			return p, err
 		}
 	}

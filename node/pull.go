@@ -117,7 +117,8 @@ func (n *Node) Pull(ctx context.Context, request PullRequest, batch *getmessage.
 // all queues until the shortest Wait is over, and then answers a request without records. If that result has the reason
 // [CaughtUp], this slave has nothing more in any of the queues: continue all of them at the master.
 //
-// Use the same batch for the next call, so that queues with messages take turns. A call takes time for each request.
+// Use the same batch for the next call, so that queues with messages take turns, and those on disk are read in the
+// order of the log. A call takes time for each request.
 func (n *Node) PullAny(
 	ctx context.Context, requests []PullRequest, batch *getmessage.Batch,
 ) (index int, result PullResult, err error) {
@@ -141,9 +142,6 @@ func (n *Node) PullAny(
 	p, err := c.run(ctx, requests)
 	if p == nil {
 		return -1, result, err
-	}
-	if len(requests) > 1 {
-		batch.Turn = p.index + 1
 	}
 	if err != nil {
 		return p.index, result, err
