@@ -101,11 +101,7 @@ func (b *Broker) deny(r *remoting.Request, err error) {
 	if n := b.denied.Add(1); n&(n-1) == 0 {
 		b.o.Logger.Warn("request denied", "code", r.Code, "address", clientAddress(r.Conn()), "count", n, "error", err)
 	}
-	if r.Code == remoting.PullMessage || r.Code == remoting.LitePullMessage { // the master may admit it
-		b.refusePull(r.Ticket(), pullIDOf(r), err)
-		return
-	}
-	answerRequest(r, &remoting.Command{}, err)
+	b.refuse(r, err)
 }
 
 // access checks the permissions of a request. err is the answer to the client if one is missing.

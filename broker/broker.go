@@ -59,6 +59,7 @@ type Broker struct {
 	limits         limits
 	oldest         oldestCache
 	denied         atomic.Int64              // requests, by access control
+	oversized      atomic.Int64              // pulls that this slave has refused for their size
 	lastLed        atomic.Pointer[time.Time] // when this broker has last begun or ceased to be the master; nil: never
 	draining       atomic.Bool
 	hangingReads   atomic.Int32 // see pullRequest.readWatched

@@ -51,3 +51,30 @@ func TestManyColdPullsKeepTheirConnection(t *testing.T) {
 		must(t, err)
 	}
 }
+
+// The copy of the message would end the connection each time.
+func TestSlaveReturnsAConsumerWhoseMessageExceedsItsMemory(t *testing.T) {
+	g := &group{t: t}
+	master := open(t, g.options(t.TempDir(), 0))
+	g.lead(master)
+	c := connect(t, master)
+	for range 3 {
+		c.succeeds(c.send("Orders", 0, strings.Repeat("x", 900<<10)))
+	}
+	o := g.options(tempdir.OnDisk(t), 1)
+	o.Remoting.MaxMemory = 1 << 20
+	slave := begin(t, o)
+	follows(t, slave, master)
+	must(t, slave.Close())
+	f, err := os.Open(filepath.Join(o.Dir, "commitlog", "00000000000000000000"))
+	must(t, err)
+	defer f.Close()
+	slave = open(t, o)
+	follows(t, slave, master)
+	storetest.Evict(t, f)
+
+	a := connect(t, slave).pull("billing", "Orders", 0, 0, 0)
+	if wantSentHome(t, a, 0); !strings.Contains(a.Remark, "--max-memory") {
+		t.Errorf("the remark is %q", a.Remark)
+	}
+}

@@ -108,6 +108,16 @@ func TestRefusedConsumerStaysAtMaster(t *testing.T) {
 			options: func(_ *testing.T, o *broker.Options) { o.NoSQLFilters = true },
 			fields:  []any{"expressionType", "SQL92", "subscription", "a > 1"},
 		},
+		"a message above the frame": {
+			options: func(_ *testing.T, o *broker.Options) { o.Remoting.MaxFrame = 64 << 10 },
+		},
+		"the broker may not be read": {
+			connect: func(t *testing.T, slave *broker.Broker) client {
+				c := connect(t, slave)
+				c.configure("brokerPermission=2")
+				return c
+			},
+		},
 		"no signature": {options: func(t *testing.T, o *broker.Options) { *o = secured(t, *o) }},
 		"no permission": {
 			options: func(t *testing.T, o *broker.Options) { *o = secured(t, *o) },
@@ -134,6 +144,18 @@ func TestRefusedConsumerStaysAtMaster(t *testing.T) {
 			slave.ExpireRefusals()
 			b.awaitSuggestion(1)
 		})
+	}
+}
+
+func TestBatchFitsIntoTheFrameOfItsBroker(t *testing.T) {
+	t.Parallel()
+	b := newBacklog(t)
+	o := b.options(t.TempDir(), 1)
+	o.Remoting.MaxFrame = 100 << 10
+	o.Store.Limits.DiskBytes = 1 << 20
+	a := connect(t, b.addSlave(o)).pull("billing", "Orders", 0, 0, 0)
+	if a.Code != remoting.Success || field(t, a, "nextBeginOffset") != 1 {
+		t.Errorf("code %d, %q, fields %v", a.Code, a.Remark, a.Fields)
 	}
 }
 

@@ -16,9 +16,9 @@ func (b *Broker) handle(r *remoting.Request) {
 	}
 	switch {
 	case t == nil:
-		answerRequest(r, &remoting.Command{}, unsupportedCode(r.Code))
+		b.refuse(r, unsupportedCode(r.Code))
 	case t.mode&reads != 0 && !b.permits(config.Read):
-		answerRequest(r, &remoting.Command{}, b.notPermitted())
+		b.refuse(r, b.notPermitted())
 	case t.mode&writes != 0:
 		b.forwarder.Handle(forwardingOf(r.Conn()), r)
 	case t.mode&leases != 0:
@@ -77,6 +77,15 @@ func (b *Broker) runHandler(r *remoting.Request, t *requestType) {
 		err = b.tables.Commit()
 	}
 	answerRequest(r, answer, err)
+}
+
+// refuse answers a request that does not reach its handler. The master may serve a pull that a slave refuses.
+func (b *Broker) refuse(r *remoting.Request, err error) {
+	if r.Code == remoting.PullMessage || r.Code == remoting.LitePullMessage {
+		b.refusePull(r.Ticket(), pullIDOf(r), err)
+		return
+	}
+	answerRequest(r, &remoting.Command{}, err)
 }
 
 // answerRequest sends an answer, as an error unless err is nil.

@@ -3,6 +3,7 @@ package broker
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"strconv"
 	"sync"
 	"time"
@@ -36,6 +37,8 @@ const (
 	smallCopyBytes = 64 << 10
 	// listBytes is the memory of a message in the list of records to read.
 	listBytes = 24
+	// pullHeadBytes is more than the frame of an answer with messages needs besides their records.
+	pullHeadBytes = 512
 )
 
 // zoneField has the zone of a Java client. Source: DynamicalExtFieldRPCHook.
@@ -82,7 +85,7 @@ func (b *Broker) parsePull(r *remoting.Request) (*pullRequest, error) {
 		QueueID:     h.Int32("queueId"),
 		Offset:      h.Int64("queueOffset"),
 		MaxMessages: min(max(int(h.Int32("maxMsgNums")), 1), maxPullMessages),
-		MaxBytes:    h.OptionalInt("maxMsgBytes", 0),
+		MaxBytes:    min(cmp.Or(h.OptionalInt("maxMsgBytes", 0), b.maxPullBytes()), b.maxPullBytes()),
 	}
 	flag := h.Int32("sysFlag")
 	commit := h.OptionalInt("commitOffset", 0)
@@ -131,6 +134,9 @@ func (b *Broker) parsePull(r *remoting.Request) (*pullRequest, error) {
 	return p, nil
 }
 
+// maxPullBytes returns the size of the records that fit into the frame of an answer.
+func (b *Broker) maxPullBytes() int64 { return max(int64(b.o.Remoting.MaxFrame)-pullHeadBytes, 1) }
+
 // pullIDOf identifies a request that may be invalid.
 func pullIDOf(r *remoting.Request) router.PullID {
 	h := protocol.Header{Fields: r.Fields}
@@ -155,7 +161,7 @@ func (p *pullRequest) read(batch *getmessage.Batch) error {
 	copying := p.longPolls.copying.Add(1)
 	defer p.longPolls.copying.Add(-1)
 	if copying > maxLargeCopies {
-		p.Request.MaxBytes = min(cmp.Or(p.Request.MaxBytes, smallCopyBytes), smallCopyBytes)
+		p.Request.MaxBytes = min(p.Request.MaxBytes, smallCopyBytes)
 		lists := int(batch.Memory()) + p.Request.MaxMessages*listBytes // while it waits for the disk
 		if err := p.ticket.AddMemory(lists); err != nil {
 			return err
@@ -171,6 +177,27 @@ func (p *pullRequest) read(batch *getmessage.Batch) error {
 	return nil
 }
 
+// checkSize returns an error if this slave can never send a batch, whose first message may have any size that the
+// master accepts. The connection would answer with an error or end, and the consumer would repeat its pull here.
+func (p *pullRequest) checkSize(batch *getmessage.Batch) (err error) {
+	b := p.b
+	switch {
+	case p.Moved || p.Outdated || !b.router.SendsHome(): // the first two get no records
+		return nil
+	case batch.Bytes > b.maxPullBytes():
+		err = fmt.Errorf("the answer has %d bytes, which exceeds the limit of a frame: raise --max-frame", batch.Bytes)
+	case batch.Memory() > b.o.Remoting.MaxMemory/2:
+		err = fmt.Errorf("the answer needs %d bytes of memory: raise --max-memory to twice that", batch.Memory())
+	default:
+		return nil
+	}
+	if n := b.oversized.Add(1); n&(n-1) == 0 { // the first, second, fourth, eighth …
+		b.o.Logger.Warn("a message is too large for this slave, so its consumer reads at the master",
+			"topic", p.Request.Topic, "queue", p.Request.QueueID, "offset", p.Request.Offset, "count", n, "error", err)
+	}
+	return err
+}
+
 // serve reads messages, and answers the pull or starts a long poll.
 func (p *pullRequest) serve() {
 	b := p.b
@@ -180,6 +207,9 @@ func (p *pullRequest) serve() {
 	inTime, err := p.readWatched(batch)
 	if !inTime {
 		return
+	}
+	if err == nil {
+		err = p.checkSize(batch)
 	}
 	if err != nil {
 		p.ID.Offset = p.Request.Offset // the consumer may have been moved

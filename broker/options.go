@@ -178,6 +178,7 @@ func (o Options) withDefaults() (Options, error) {
 	o.MaxUnacked = cmp.Or(o.MaxUnacked, config.Defaults().MaxUnacked)
 	o.Store.Limits.MemoryMessages = cmp.Or(o.Store.Limits.MemoryMessages, maxPullMessages)
 	o.Remoting.MaxFrame = cmp.Or(o.Remoting.MaxFrame, 16<<20)
+	o.Remoting.MaxMemory = cmp.Or(o.Remoting.MaxMemory, config.Defaults().MaxMemory)
 	o.MaxTable = cmp.Or(o.MaxTable, 8<<20)
 	o.holdTime = cmp.Or(o.holdTime, holdTime)
 	o.saveInterval = cmp.Or(o.saveInterval, saveInterval)

@@ -35,7 +35,7 @@ func (o *Options) settings() config.Settings {
 		MaxBody:       cmp.Or(store.MaxBody, d.MaxBody),
 		MaxConns:      cmp.Or(clients.MaxConns, d.MaxConns),
 		MaxUnanswered: cmp.Or(clients.MaxUnanswered, d.MaxUnanswered),
-		MaxMemory:     cmp.Or(clients.MaxMemory, d.MaxMemory),
+		MaxMemory:     clients.MaxMemory,
 		Idle:          cmp.Or(clients.Idle, d.Idle),
 		MaxTimers:     cmp.Or(o.Schedule.MaxWaiting, d.MaxTimers),
 		MaxOpenHalves: cmp.Or(o.Transactions.MaxOpen, d.MaxOpenHalves),
