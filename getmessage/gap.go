@@ -7,8 +7,7 @@ import (
 )
 
 const (
-	// gapSamples is the number of a consumer's later records that have to be absent, too, if the log around them is
-	// resident.
+	// gapSamples limits the consumer's later records that are examined if the log around its next one is resident.
 	gapSamples = 6
 	// gapSampleDistance is the least distance between these records. The kernel evicts adjacent pages together, in
 	// powers of two.
@@ -37,7 +36,8 @@ func (s *scan) inSmallGap() bool {
 }
 
 // laterRecordsAbsent reports whether all samples of the consumer's later records are absent. The resident pages of the
-// log can all belong to other queues.
+// log can all belong to other queues. A queue of large records, or a filter, can leave fewer samples than gapSamples
+// for a backlog of many megabytes, so one suffices.
 func (s *scan) laterRecordsAbsent() bool {
 	defer s.b.unpin()
 	var entries []byte
@@ -64,7 +64,7 @@ func (s *scan) laterRecordsAbsent() bool {
 		last = e.Offset
 		absent++
 	}
-	return absent == gapSamples
+	return absent > 0
 }
 
 // pageAbsent reports whether the page of a physical offset is known to be absent.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/testing/long"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/pagecache"
 	"golang.org/x/sys/unix"
 )
@@ -47,7 +48,7 @@ func suggestsSlave(d getmessage.Decision) bool { return d.SuggestSlave }
 func TestScatteredEvictionsDoNotMoveAConsumer(t *testing.T) {
 	long.Slow(t)
 	for _, c := range []struct{ queues, body, gapPages int }{
-		{1, 1000, 1}, {8, 1000, 1}, {8, 1000, 16}, {64, 1000, 1}, {4, 64 << 10, 1},
+		{1, 1000, 1}, {8, 1000, 1}, {8, 1000, 16}, {64, 1000, 1}, {4, 64 << 10, 1}, {2, 256 << 10, 1},
 	} {
 		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
 			l := newBacklog(t, t.TempDir(), 8<<20, c.queues, c.body)
@@ -64,19 +65,26 @@ func TestScatteredEvictionsDoNotMoveAConsumer(t *testing.T) {
 	}
 }
 
-// Most of the log is resident, but only with records of other queues.
+// Most of the log is resident, but only with records of other queues. A queue of large records has fewer of them
+// than the policy would sample.
 func TestEvictedQueueInAResidentLogSuggestsTheSlave(t *testing.T) {
-	l := newBacklog(t, t.TempDir(), 16<<20, 8, 4*os.Getpagesize())
-	s := l.openCold(t, getmessage.Hybrid)
-	var gaps [][2]int64
-	for i, next := range l.Of("t", 1) {
-		gaps = append(gaps, [2]int64{l.Of("t", 0)[i].Offset, next.Offset})
-	}
-	l.lockExcept(t, gaps)
-	for _, d := range replayQueue(t, s, l.size-2<<20) {
-		if !d.SuggestSlave {
-			t.Fatalf("%+v", d)
-		}
+	for _, body := range []int{4 * os.Getpagesize(), 64 << 10, 256 << 10} {
+		t.Run(fmt.Sprint(body), func(t *testing.T) {
+			l := newBacklog(t, t.TempDir(), 16<<20, 8, body)
+			s := l.openCold(t, getmessage.Hybrid)
+			var gaps [][2]int64
+			for i, next := range l.Of("t", 1) {
+				gaps = append(gaps, [2]int64{l.Of("t", 0)[i].Offset, next.Offset})
+			}
+			l.lockExcept(t, gaps)
+			last, _ := l.Segment(l.size)
+			storetest.Evict(t, openFile(t, last)) // or the queue would end with resident records
+			for _, d := range replayQueue(t, s, l.size-2<<20) {
+				if !d.SuggestSlave {
+					t.Fatalf("%+v", d)
+				}
+			}
+		})
 	}
 }
 
