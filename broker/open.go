@@ -146,7 +146,7 @@ func (b *Broker) newCluster() *cluster.Cluster {
 	o := &b.o
 	return cluster.New(cluster.Options{
 		Cluster: o.Cluster, Name: o.Name, ID: o.ID, Address: b.address, HAAddress: o.HAAddress,
-		NameServers: o.NameServers, Master: o.Master, Protocol: o.Protocol,
+		NameServers: o.NameServers, Master: o.Master, Protocol: o.Protocol, DeadAfter: o.DeadAfter,
 		Permission: func() int32 { return int32(b.settings.Now().Permission) },
 		Tables:     b.tables, Users: o.Users, Consumers: b.consumers, Locks: b.locks, Traffic: b.traffic,
 		ExpectsReplicas: o.expectsReplicas(), WaitsForSlaves: b.waitsForSlaves,

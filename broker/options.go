@@ -46,7 +46,8 @@ type Options struct {
 	Lease replication.Lease
 	Init  bool
 	// DeadAfter is how long another broker may be silent, or a slave of the in-sync set behind, before this broker
-	// continues without it; 0: 5 s. See [replication.Options].
+	// continues without it; 0: 5 s. See [replication.Options]. A slave that is frozen leaves the routes after three
+	// times as long.
 	DeadAfter time.Duration
 
 	Security replication.Security // of the connections between brokers
@@ -179,6 +180,7 @@ func (o Options) withDefaults() (Options, error) {
 	o.Store.Limits.MemoryMessages = cmp.Or(o.Store.Limits.MemoryMessages, maxPullMessages)
 	o.Remoting.MaxFrame = cmp.Or(o.Remoting.MaxFrame, 16<<20)
 	o.Remoting.MaxMemory = cmp.Or(o.Remoting.MaxMemory, config.Defaults().MaxMemory)
+	o.DeadAfter = cmp.Or(o.DeadAfter, 5*time.Second)
 	o.MaxTable = cmp.Or(o.MaxTable, 8<<20)
 	o.holdTime = cmp.Or(o.holdTime, holdTime)
 	o.saveInterval = cmp.Or(o.saveInterval, saveInterval)

@@ -5,6 +5,7 @@
 //
 // Brokers with the same name hold the same messages. The one with id 0 is their master, and registers their topics. A
 // broker leaves the routes when its connection ends, when it unregisters, or when it has not registered for too long.
+// A registration can name a shorter time for that, and is then repeated more often.
 //
 // While brokers have no master, their routes are read-only, and name a slave as the acting master: clients ask only the
 // id 0 for queue locks and for the bounds of queues. Slaves without a master register their topics, so that the routes

@@ -62,6 +62,7 @@ type server struct {
 	update  chan struct{} // has an element if the registration has changed
 	known   atomic.Int64  // value of Registrar.changes that its registration includes
 	silent  atomic.Bool   // it has not answered the last request, or not soon enough
+	isOld   atomic.Bool   // see isOldServer
 }
 
 const (
@@ -171,7 +172,7 @@ func (r *Registrar) keep(ctx context.Context, s *server) {
 		changes := r.changes.Load()
 		registration, isWhole := sent.next(ctx, r, conn)
 		if isWhole {
-			repetition = time.After(interval)
+			repetition = time.After(registration.renewal(interval))
 		}
 		if registration == nil {
 			if isWhole {
@@ -214,6 +215,14 @@ func (r *Registrar) keep(ctx context.Context, s *server) {
 	}
 }
 
+// renewal shortens the interval after a registration, which may be nil, so that three repetitions fit into its expiry.
+func (r *Registration) renewal(interval time.Duration) time.Duration {
+	if r == nil || r.Expiry <= 0 {
+		return interval
+	}
+	return min(interval, r.Expiry/4)
+}
+
 func sleep(ctx context.Context, d time.Duration) {
 	select {
 	case <-ctx.Done():
@@ -234,6 +243,7 @@ func (r *Registrar) register(ctx context.Context, s *server, conn **remoting.Con
 	if err := errorOf(answer, err); err != nil {
 		return err
 	}
+	s.isOld.Store(isOldServer(answer))
 	s.registered.Store(&identity{registration.Cluster, registration.Name, registration.Address, registration.ID})
 	var got Registered
 	got.MasterAddress, _ = answer.Fields.Get("masterAddr")

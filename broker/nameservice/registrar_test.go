@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/progress"
 )
 
@@ -135,4 +136,19 @@ func TestBrokersFailsOnlyIfNoNameServerAnswers(t *testing.T) {
 	if found, err := r.Brokers(t.Context(), "other"); err == nil {
 		t.Error("none answers:", found, err)
 	}
+}
+
+func TestRegistrationIsRepeatedWithinItsExpiry(t *testing.T) {
+	s, address := serve(t, "127.0.0.1:0")
+	defer s.Close()
+	registration := &Registration{Cluster: "c", Name: "b", ID: 1, Address: firstBroker, Expiry: 4 * time.Millisecond}
+	var answers atomic.Int64
+	r := NewRegistrar(RegistrarOptions{
+		Servers:    []string{address},
+		Current:    func() *Registration { return registration },
+		Registered: func(Registered) { answers.Add(1) },
+	})
+	defer r.Close()
+	// Without the repetitions, the broker registers only when it has expired, which is checked once a second.
+	waitfor.AtLeast(t, "registrations", 400, answers.Load)
 }

@@ -41,7 +41,7 @@ func (r *Registrar) watchRivals(ctx context.Context, s *server) {
 		if r.o.Peers != nil {
 			peers = r.o.Peers()
 		}
-		found, err := lookUp(ctx, conn, self, peers, isOld)
+		found, err := lookUp(ctx, conn, self, peers, isOld || s.isOld.Load())
 		if err != nil { // the registration reports a name server that fails
 			continue
 		}

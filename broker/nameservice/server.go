@@ -41,7 +41,7 @@ type Server struct {
 type brokerKey struct{ name, address string }
 
 const (
-	expiryInterval = 5 * time.Second // between two searches for expired brokers
+	expiryInterval = time.Second // between two searches for expired brokers, and for conflicts
 
 	// maxParallelBody is the size in bytes up to which registrations are decoded in parallel.
 	maxParallelBody = 64 << 10
@@ -84,15 +84,12 @@ func (s *Server) Close() {
 func (s *Server) expire(ctx context.Context) {
 	tick := time.NewTicker(expiryInterval)
 	defer tick.Stop()
-	conflicts := time.NewTicker(rivalInterval)
-	defer conflicts.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case now := <-tick.C:
 			s.removeExpired(now)
-		case now := <-conflicts.C:
 			s.reportConflicts(now)
 		}
 	}

@@ -97,8 +97,5 @@ func nameQuestions() (s script) {
 func TestNameAnswers(t *testing.T) {
 	consoleOf(t)
 	t.Parallel()
-	port := ports(t)
-	java(t, "nameserver", fmt.Sprint(port), t.TempDir())
-	t.Cleanup(func() { java(t, "stop", fmt.Sprint(port)) })
-	alike(t, local(port), named(t), nameQuestions)
+	alike(t, realNameServer(t), named(t), nameQuestions)
 }

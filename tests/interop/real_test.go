@@ -74,6 +74,14 @@ func listed(t testing.TB, names, address string) bool {
 	return bytes.Contains(ask(t, names, remoting.GetBrokerClusterInfo, "").Body, []byte(`"`+address+`"`))
 }
 
+// realNameServer starts a name server of RocketMQ, and returns its address.
+func realNameServer(t testing.TB) string {
+	port := ports(t)
+	java(t, "nameserver", fmt.Sprint(port), t.TempDir())
+	t.Cleanup(func() { java(t, "stop", fmt.Sprint(port)) })
+	return local(port)
+}
+
 // fill sends messages, delayed ones included, and lets a group read a part of them.
 func fill(t testing.TB, names string) {
 	t.Helper()
@@ -234,10 +242,7 @@ func TestDelayedByRealMaster(t *testing.T) {
 func TestRealSlave(t *testing.T) {
 	consoleOf(t)
 	t.Parallel()
-	names := local(ports(t))
-	_, port, _ := strings.Cut(names, ":")
-	java(t, "nameserver", port, t.TempDir())
-	t.Cleanup(func() { java(t, "stop", port) })
+	names := realNameServer(t)
 	master := openWith(t, names, func(o *broker.Options) {
 		at := ports(t)
 		o.Listen, o.HA, o.Store.SegmentSize = local(at), local(at+1), segment

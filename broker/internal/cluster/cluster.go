@@ -45,6 +45,7 @@ type Options struct {
 	NameServers   []string
 	Master        func() string
 	Protocol      replication.Protocol
+	DeadAfter     time.Duration
 	Permission    func() int32 // RocketMQ's brokerPermission; nil: all
 	TLS           *tls.Config  // see [peer.Dialer]
 	Logger        *slog.Logger

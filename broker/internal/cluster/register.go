@@ -46,6 +46,9 @@ func (c *Cluster) registrationWith(getTopics func() progress.Configs[progress.To
 		Address:      c.o.Address,
 		ActingMaster: c.router.Self().Readable,
 	}
+	if r.ID != routing.MasterID {
+		r.Expiry = slaveExpiry(c.o.DeadAfter)
+	}
 	if at, ok := c.replication.Address().(*net.TCPAddr); ok {
 		r.HA = Advertised(c.o.HAAddress, at)
 	}
