@@ -24,6 +24,28 @@ func (c nodeTable) Commit(key positions.Key, offset int64, mayAdd bool) (_ posit
 	if !exists && !mayAdd {
 		return positions.Absent, 0
 	}
+	return c.tryCommitLocked(k, queue, s, exists, offset)
+}
+
+// Advance implements [positions.Table].
+func (c nodeTable) Advance(key positions.Key, from, to int64) (_ positions.Outcome, at int64) {
+	k, queue := consumerIn(key), key.Queue
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s := c.getLocked(k, queue)
+	switch {
+	case s == nil:
+		return positions.Absent, 0
+	case s.offset < from || s.offset >= to:
+		return positions.Overtaken, s.offset
+	}
+	return c.tryCommitLocked(k, queue, s, true, to)
+}
+
+// tryCommitLocked commits an offset in a slot of findLocked, unless the slot ignores it or the queue ends before it.
+func (c *Consumers) tryCommitLocked(
+	k consumer, queue int32, s *slot, exists bool, offset int64,
+) (_ positions.Outcome, at int64) {
 	if s.ignores(offset) {
 		return c.tellLocked(s), s.offset
 	}
@@ -128,6 +150,20 @@ func (c *Consumers) Resume(topic, group string, queue int32, offset int64) int64
 	}
 	c.returnLocked(k, queue, s, exists)
 	return offset
+}
+
+// Continue implements [positions.Table].
+func (c nodeTable) Continue(key positions.Key) (offset int64, found bool) {
+	k, queue := consumerIn(key), key.Queue
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s := c.getLocked(k, queue)
+	if s == nil {
+		return 0, false
+	}
+	s.pulls = true
+	c.returnLocked(k, queue, s, true)
+	return s.offset, true
 }
 
 // Reading implements [positions.Table].

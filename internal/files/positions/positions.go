@@ -104,6 +104,10 @@ type Table[File any] interface {
 
 	// Commit is progress.Consumers.Commit. It also returns the offset of the group, or for Beyond the end of the queue.
 	Commit(k Key, offset int64, mayAdd bool) (_ Outcome, at int64)
+	// Advance is Commit for a batch that was read at from. It is Overtaken unless the group is still within that batch.
+	Advance(k Key, from, to int64) (_ Outcome, at int64)
+	// Continue is progress.Consumers.Resume for a consumer that reads at the offset of its group, which it returns.
+	Continue(k Key) (offset int64, found bool)
 	// Begin gives a group whose consumer pulls an offset, if it has none.
 	Begin(k Key, offset int64)
 	// BeginAll is Begin for several queues of one group and topic. It adds all entries if the group has no offset in the
