@@ -42,9 +42,11 @@ func (l *consumeLoop) run(ctx context.Context) error {
 	if err := l.awaitMaster(ctx); err != nil {
 		return err
 	}
+	defer context.AfterFunc(ctx, l.watcher.MarkAll)() // so do a change of the role and Close
 	for {
-		queue, err := l.watcher.Next(ctx) // a change of the role and Close mark all queues
-		if err = cmp.Or(err, l.node.lifecycle.CheckOpen()); err != nil {
+		queue := l.watcher.Next()
+		err := cmp.Or(ctx.Err(), l.node.lifecycle.CheckOpen())
+		if err != nil {
 			return err
 		}
 		switch {
@@ -109,7 +111,7 @@ func (l *consumeLoop) position(queue int32) offsets.Position {
 // turn reads, delivers and commits one batch of a queue. If there may be more, it marks the queue again.
 func (l *consumeLoop) turn(ctx context.Context, queue int32) error {
 	n, b, p := l.node, &l.batch, l.position(queue)
-	epochs := n.offsets.Epochs()
+	epochs, resets := n.offsets.Epochs(), n.offsets.Resets()
 	from, ok, err := l.locate(ctx, p)
 	if err != nil || !ok {
 		l.order.Set(int(queue), turns.Resident)
@@ -120,7 +122,8 @@ func (l *consumeLoop) turn(ctx context.Context, queue int32) error {
 		return err
 	}
 	l.order.Set(int(queue), nextrecord.Place(b))
-	if from.generation.Ended() || epochs != n.offsets.Epochs() || n.offsets.IsReset(p) {
+	isReset := resets != n.offsets.Resets() && n.offsets.IsReset(p)
+	if from.generation.Ended() || epochs != n.offsets.Epochs() || isReset {
 		l.watcher.Mark(queue) // the group may have been moved during the read
 		return nil
 	}
@@ -132,22 +135,19 @@ func (l *consumeLoop) turn(ctx context.Context, queue int32) error {
 	if err = cmp.Or(err, n.lifecycle.CheckOpen()); err != nil {
 		return err
 	}
+	isAtEnd := false
 	if delivered && l.options.Results != nil {
 		err = l.commitResults(ctx, p, from, b.NextOffset)
-	} else if err = l.commit(p, from, b.NextOffset); delivered && err == nil {
+		stored, _ := n.offsets.Offset(p)
+		isAtEnd = stored == b.NextOffset
+	} else if isAtEnd, err = l.commit(p, from, b.NextOffset); delivered && err == nil {
 		b.Release() // a flush can take long
 		err = l.flush(ctx, p)
 	}
-	if b.NextOffset < b.MaxOffset || !l.isAt(p, b.NextOffset) {
+	if b.NextOffset < b.MaxOffset || !isAtEnd {
 		l.watcher.Mark(queue)
 	}
 	return err
-}
-
-// isAt reports whether the group has an offset.
-func (l *consumeLoop) isAt(p offsets.Position, offset int64) bool {
-	stored, _ := l.node.offsets.Offset(p)
-	return stored == offset
 }
 
 // locate returns where the group continues in a queue, and makes that its offset. So retention knows of a new group
@@ -161,17 +161,12 @@ func (l *consumeLoop) locate(ctx context.Context, p offsets.Position) (at cursor
 			return at, false, cmp.Or(n.lifecycle.CheckOpen(), err)
 		}
 	}
-	stored, found := n.offsets.Offset(p)
-	if !found && visible == 0 {
-		return at, false, nil
-	}
-	if !found {
+	if at.offset, ok = n.offsets.Continue(p); !ok && visible > 0 {
 		if err := l.begin(ctx, p); err != nil {
 			return at, false, cmp.Or(n.lifecycle.CheckOpen(), err)
 		}
-		stored, _ = n.offsets.Offset(p) // another node may have been first
+		at.offset, _ = n.offsets.Continue(p) // another node may have been first
 	}
-	at.offset, _ = n.offsets.Resume(p, stored)
 	return at, visible > 0, nil
 }
 
@@ -224,18 +219,15 @@ func (l *consumeLoop) deliver(p offsets.Position, from int64) (delivered bool, e
 	return true, cmp.Or(fault, err)
 }
 
-// commit moves the group past a batch that was processed, unless the group was moved out of it in the meantime.
-func (l *consumeLoop) commit(p offsets.Position, from cursor, next int64) error {
-	table := l.node.offsets
-	next = from.generation.Rewind(next)
-	stored, found := table.Offset(p)
-	if isOutside := found && (stored < from.offset || stored >= next); isOutside || next <= from.offset {
-		return nil
+// commit moves the group past a batch that was processed, unless the group was moved out of it in the meantime. It
+// reports whether the group is at the end of the batch.
+func (l *consumeLoop) commit(p offsets.Position, from cursor, next int64) (isAtEnd bool, err error) {
+	kept := from.generation.Rewind(next)
+	if kept <= from.offset {
+		return false, nil
 	}
-	if err := table.Commit(p, next); !errors.Is(err, warmlog.ErrMoved) {
-		return err
-	}
-	return nil
+	isThere, err := l.node.offsets.Advance(p, from.offset, kept)
+	return isThere && kept == next, err
 }
 
 // flush waits until the commits in a queue are durable, if the options demand that.

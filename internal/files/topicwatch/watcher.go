@@ -1,9 +1,6 @@
 package topicwatch
 
-import (
-	"context"
-	"sync"
-)
+import "sync"
 
 // Watcher is the line of the queues that a reader has to look at. A queue is in it at most once, so queues with
 // messages take turns. One goroutine calls Next. The other methods may be called concurrently, and do not block.
@@ -12,7 +9,8 @@ type Watcher struct {
 	signal chan struct{}  // has a value after a mark
 
 	mu     sync.Mutex
-	line   []int32        // guarded by mu
+	line   []int32        // from head on; guarded by mu
+	head   int            // guarded by mu
 	marked map[int32]bool // the queues in line; guarded by mu
 	all    bool           // MarkAll was called; guarded by mu
 }
@@ -71,18 +69,15 @@ func (w *Watcher) wake() {
 // All is the result of [Watcher.Next] if any queue may have changed. The reader then marks each queue that exists.
 const All = -1
 
-// Next waits for a marked queue, and takes it from the line. The error is that of ctx.
-func (w *Watcher) Next(ctx context.Context) (queue int32, err error) {
-	for ctx.Err() == nil {
+// Next waits for a marked queue, and takes it from the line. To interrupt it, call MarkAll: readers that waited for a
+// shared context would contend for the lock of its channel.
+func (w *Watcher) Next() (queue int32) {
+	for {
 		if queue, ok := w.take(); ok {
-			return queue, nil
+			return queue
 		}
-		select {
-		case <-w.signal:
-		case <-ctx.Done():
-		}
+		<-w.signal
 	}
-	return 0, ctx.Err()
 }
 
 func (w *Watcher) take() (queue int32, ok bool) {
@@ -95,7 +90,10 @@ func (w *Watcher) take() (queue int32, ok bool) {
 	if len(w.line) == 0 {
 		return 0, false
 	}
-	queue, w.line = w.line[0], w.line[1:]
+	queue = w.line[w.head]
+	if w.head++; 2*w.head >= len(w.line) { // reuses the memory
+		w.line, w.head = append(w.line[:0], w.line[w.head:]...), 0
+	}
 	delete(w.marked, queue)
 	return queue, true
 }

@@ -1,14 +1,20 @@
 package offsets
 
 import (
+	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/files/positions"
 	"github.com/warmlog/warmlog/internal/files/topicwatch"
 )
 
 // claims are the queues that the loops of node.Node.Consume read.
 type claims struct {
+	resets atomic.Int64 // see Table.Resets
+
 	mu      sync.Mutex
 	byTopic map[string][]claim // guarded by mu
 }
@@ -35,6 +41,38 @@ func (t *Table) Claim(topic, group string, w *topicwatch.Watcher) (release func(
 	return func() { c.remove(topic, w) }, true
 }
 
+// A loop takes the lock of the table twice for a batch, in Continue and Advance. All loops share that lock, and wake at
+// the same time: BenchmarkConsumeTail measures what further steps cost.
+
+// Continue returns the offset of a position, and notes that its loop reads there.
+func (t *Table) Continue(p Position) (offset int64, found bool) {
+	t.Current()
+	return t.positions.Continue(p)
+}
+
+// Resets returns a number that grows with each reset of any group. It takes no lock, unlike [Table.IsReset].
+func (t *Table) Resets() int64 { return t.claims.resets.Load() }
+
+// Advance commits the end of a batch that a loop has read at from, unless the group was moved out of that batch. It
+// reports whether the group is at the end now.
+func (t *Table) Advance(p Position, from, to int64) (isThere bool, err error) {
+	if err := t.CheckStarted(); err != nil {
+		return false, err
+	}
+	t.Current()
+	switch outcome, at := t.positions.Advance(p, from, to); outcome {
+	case positions.Absent: // the group or the topic was deleted
+		if err := t.Commit(p, to); !errors.Is(err, warmlog.ErrMoved) {
+			return false, err
+		}
+		return false, nil
+	case positions.Beyond:
+		return false, refusalOf(outcome, p, to, at)
+	default:
+		return at == to, t.checkOpen()
+	}
+}
+
 func (c *claims) remove(topic string, w *topicwatch.Watcher) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -46,6 +84,7 @@ func (c *claims) remove(topic string, w *topicwatch.Watcher) {
 
 // mark wakes the reader of a position that was reset.
 func (c *claims) mark(p Position) {
+	c.resets.Add(1)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, one := range c.byTopic[p.Topic] {
@@ -57,6 +96,7 @@ func (c *claims) mark(p Position) {
 
 // markGroup wakes the readers of a group that another node has moved in some queue.
 func (c *claims) markGroup(group string) {
+	c.resets.Add(1)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, all := range c.byTopic {
