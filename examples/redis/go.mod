@@ -4,6 +4,7 @@ module example.com/warmlog-redis
 go 1.26.0
 
 require (
+	github.com/redis/go-redis/v9 v9.24.1
 	github.com/tidwall/redcon v1.6.4
 	github.com/warmlog/warmlog v0.0.0
 )
@@ -15,6 +16,7 @@ require (
 	github.com/pierrec/lz4/v4 v4.1.33 // indirect
 	github.com/tidwall/btree v1.1.0 // indirect
 	github.com/tidwall/match v1.1.1 // indirect
+	go.uber.org/atomic v1.12.0 // indirect
 	golang.org/x/sys v0.50.0 // indirect
 	golang.org/x/text v0.43.0 // indirect
 )

@@ -1,0 +1,154 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+// Run these with -benchtime 1x: each iteration is a whole measurement. README.md has the method.
+
+// field returns the number that follows a name in a file, or the first one for "".
+func field(t testing.TB, file, name string) float64 {
+	text, err := os.ReadFile(file)
+	ok(t, err)
+	_, rest, _ := strings.Cut(string(text), name)
+	number, err := strconv.ParseFloat(strings.Fields(rest)[0], 64)
+	ok(t, err)
+	return number
+}
+
+func (p *process) proc(file string) string {
+	return fmt.Sprintf("/proc/%d/%s", p.running.Process.Pid, file)
+}
+
+// cpu returns the processor time of all threads in µs.
+func (p *process) cpu() (total float64) {
+	threads, err := filepath.Glob(p.proc("task/*/schedstat"))
+	ok(p.t, err)
+	for _, thread := range threads {
+		total += field(p.t, thread, "") / 1e3
+	}
+	return total
+}
+
+func median(all []float64) float64 { return slices.Sorted(slices.Values(all))[len(all)/2] }
+
+func BenchmarkXADD(b *testing.B) {
+	for _, row := range []struct {
+		fsync              string
+		pipeline, commands int
+	}{{"everysec", 1, 100_000}, {"everysec", 16, 640_000}, {"always", 1, 40_000}, {"always", 16, 320_000}} {
+		b.Run(fmt.Sprintf("%s/pipeline=%d", row.fsync, row.pipeline), func(b *testing.B) {
+			names := []string{"redis", "warmlog"}
+			servers := []*process{
+				newRedis(b, "--appendonly", "yes", "--appendfsync", row.fsync, "--auto-aof-rewrite-percentage", "0").start(),
+				newProcess(b, fmt.Sprint("-flushed=", row.fsync == "always")).start(),
+			}
+			var rates, times [2][]float64
+			for round := range 2 * 5 {
+				side := (round + round/2) % 2 // each goes first in turn
+				p, before := servers[side], servers[side].cpu()
+				table := run(b, "", tool(b, "redis-benchmark", p.address, "--csv", "-c", "50", "-P", fmt.Sprint(row.pipeline),
+					"-n", fmt.Sprint(row.commands), "XADD", "s", "*", "f", strings.Repeat("x", 100))...)
+				times[side] = append(times[side], (p.cpu()-before)/float64(row.commands))
+				rate, err := strconv.ParseFloat(strings.Split(strings.Split(table, "\n")[1], `"`)[3], 64)
+				ok(b, err)
+				rates[side] = append(rates[side], rate)
+			}
+			b.ReportMetric(0, "ns/op")
+			for side, name := range names {
+				dial(b, servers[side].address).want(fmt.Sprint(":", 5*row.commands), "XLEN s")
+				b.ReportMetric(median(rates[side]), name+"-XADD/s")
+				b.ReportMetric(median(times[side]), name+"-cpu-µs/XADD")
+			}
+		})
+	}
+}
+
+// limitMemory makes a server start in a cgroup of its own, whose limit includes the page cache.
+func (p *process) limitMemory(bytes int) *process {
+	own, err := os.ReadFile("/proc/self/cgroup")
+	ok(p.t, err)
+	parent, limit := "/sys/fs/cgroup", "memory.max"
+	if _, path, isV1 := strings.Cut(string(own), ":memory:"); isV1 {
+		parent, limit = filepath.Join(parent, "memory", strings.Fields(path)[0]), "memory.limit_in_bytes"
+	}
+	dir, err := os.MkdirTemp(parent, "warmlog-")
+	if err != nil {
+		p.t.Skipf("needs root and cgroups: %v", err)
+	}
+	p.t.Cleanup(func() { await(p.t, "the removal of "+dir, func() bool { return os.Remove(dir) == nil }) })
+	ok(p.t, os.WriteFile(filepath.Join(dir, limit), fmt.Append(nil, bytes), 0))
+	p.command = append([]string{"sh", "-c", `echo 0 >"$0/cgroup.procs" && exec "$@"`, dir}, p.command...)
+	return p
+}
+
+func BenchmarkDrain(b *testing.B) {
+	const memory, size, consumers = 100 << 20, 1 << 10, 4
+	const entries = 10 * memory / size
+	for _, mode := range []string{"alone", "slave"} {
+		b.Run(mode, func(b *testing.B) {
+			master := newProcess(b)
+			if mode == "slave" {
+				var slave *process
+				master, slave = newPair(b)
+				slave.limitMemory(memory).start()
+			}
+			c := dial(b, master.limitMemory(memory).start().address)
+			c.eventually("XGROUP CREATE s g 0 MKSTREAM")
+			run(b, "", tool(b, "redis-benchmark", master.address, "-q", "-c", "8", "-P", "16", "-n", fmt.Sprint(entries),
+				"XADD", "s", "*", "f", strings.Repeat("x", size))...)
+
+			began, cpu, disk := time.Now(), master.cpu(), field(b, master.proc("io"), "read_bytes:")
+			var acked atomic.Int64
+			var all sync.WaitGroup
+			for i := range consumers {
+				consumer := dial(b, master.address)
+				all.Go(func() { acked.Add(drain(consumer, fmt.Sprint(i))) })
+			}
+			peak := 0.0
+			await(b, "the end of the stream", func() bool {
+				peak = max(peak, field(b, master.proc("status"), "RssAnon:")/1024)
+				time.Sleep(10 * time.Millisecond)
+				return acked.Load() == entries || b.Failed()
+			})
+			seconds := time.Since(began).Seconds()
+			all.Wait()
+			b.ReportMetric(0, "ns/op")
+			b.ReportMetric(entries/seconds, "entries/s")
+			b.ReportMetric((master.cpu()-cpu)/entries, "cpu-µs/entry")
+			b.ReportMetric(peak, "peak-anonymous-MiB")
+			b.ReportMetric(field(b, master.proc("status"), "VmHWM:")/1024, "peak-resident-MiB")
+			b.ReportMetric((field(b, master.proc("io"), "read_bytes:")-disk)/(1<<20), "master-disk-MiB")
+		})
+	}
+}
+
+// drain reads and acknowledges until the group has no new entries, and returns their number.
+func drain(c *connection, consumer string) (acked int64) {
+	for {
+		read, readErr := c.call("XREADGROUP", "GROUP", "g", consumer, "COUNT", "100", "STREAMS", "s", ">")
+		if read.kind == 'N' {
+			return acked
+		}
+		ack := []string{"XACK", "s", "g"}
+		for _, entry := range read.entries() {
+			ack = append(ack, entry.items[0].text)
+		}
+		answer, err := c.call(ack...)
+		if err := cmp.Or(readErr, err); err != nil || answer.text != fmt.Sprint(len(read.entries())) {
+			c.t.Errorf("%.200s, then %s: %v", read, answer, err)
+			return acked
+		}
+		acked += int64(len(read.entries()))
+	}
+}
