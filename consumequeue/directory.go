@@ -1,13 +1,13 @@
 package consumequeue
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"syscall"
 
 	"github.com/warmlog/warmlog/internal/files/layout"
@@ -32,7 +32,7 @@ type Deletion struct {
 // corrupt record can be any bytes.
 func Valid(topic []byte, id int32) bool {
 	return id >= 0 && len(topic) > 0 && len(topic) <= message.MaxTopic && string(topic) != "." && string(topic) != ".." &&
-		!strings.ContainsAny(string(topic), "/\x00")
+		bytes.IndexByte(topic, '/') < 0 && bytes.IndexByte(topic, 0) < 0
 }
 
 // Dir returns the directory of a queue.
