@@ -25,6 +25,7 @@ type Node struct {
 	offsets     *offsets.Table
 	router      *router.Router
 
+	self    Member
 	resets  wake.Point // wakes the long polls of groups that were reset
 	workers workgroups.Lister
 }
@@ -47,6 +48,7 @@ func Open(ctx context.Context, dir string, o Options) (*Node, error) {
 	n.store = l.Store()
 	n.replication = l.Replication()
 	n.router = l.Router()
+	n.self = memberOf(n.router.Self())
 	n.view = router.NewAccess(router.View{Router: n.router, Replication: n.replication})
 	parts.Of(n.store).SetSlaveRefusal(n.refuseAsSlave)
 	return n, nil

@@ -213,7 +213,7 @@ func (c *poll) answer(p *pull, v router.Verdict) {
 	p.result = PullResult{
 		NextOffset: b.NextOffset,
 		Moved:      p.Moved || v.Code == routing.PullOffsetMoved,
-		From:       memberOf(n.router.Self()),
+		From:       n.self,
 		Next:       n.nextNode(v, served),
 	}
 	if p.result.Moved && !p.Moved {
@@ -237,8 +237,7 @@ func (c *poll) refuse(ctx context.Context, p *pull, failure error) error {
 	if v.Broker == routing.NoBroker && !p.Moved { // a move is reported only once, so its result comes first
 		return failure
 	}
-	self := memberOf(n.router.Self())
-	p.result = PullResult{NextOffset: p.Request.Offset, Moved: p.Moved, From: self, Next: n.nextNode(v, false)}
+	p.result = PullResult{NextOffset: p.Request.Offset, Moved: p.Moved, From: n.self, Next: n.nextNode(v, false)}
 	p.setState(v, false)
 	return nil
 }

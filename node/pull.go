@@ -185,21 +185,22 @@ func (r *PullRequest) check() error {
 
 // nextNode returns the node that a verdict names. served reports whether this node could continue the consumer's queue.
 func (n *Node) nextNode(v router.Verdict, served bool) Next {
-	self := memberOf(n.router.Self())
 	if n.replication.IsMaster() {
-		if slave := n.router.Slave(v.Broker); v.Broker != routing.MasterID && slave.ClientAddress != "" {
-			return Next{memberOf(slave), Backlog}
+		if v.Broker != routing.MasterID {
+			if slave := n.router.Slave(v.Broker); slave.ClientAddress != "" {
+				return Next{memberOf(slave), Backlog}
+			}
 		}
-		return Next{self, AtMaster}
+		return Next{n.self, AtMaster}
 	}
 	master := n.router.Master()
 	switch {
 	case !n.router.Follows():
-		return Next{self, NoMaster}
+		return Next{n.self, NoMaster}
 	case v.Holds:
-		return Next{self, Handover}
+		return Next{n.self, Handover}
 	case v.Broker != routing.MasterID || master.ClientAddress == "":
-		return Next{self, Backlog}
+		return Next{n.self, Backlog}
 	case served:
 		return Next{memberOf(master), CaughtUp}
 	}

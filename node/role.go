@@ -58,7 +58,7 @@ type Status struct {
 func (n *Node) Status() Status {
 	status := Status{
 		State:           stateOf(n.lifecycle),
-		Self:            memberOf(n.router.Self()),
+		Self:            n.self,
 		OffsetsUnsaved:  n.offsets.Unsaved(),
 		OffsetsUnshared: n.lifecycle.OffsetsUnshared(),
 		Replication:     n.replication.Status(),

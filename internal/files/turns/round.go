@@ -35,6 +35,11 @@ func (o *Order) Round(turn, n int) Round {
 
 // Next sets Queue, or returns false at the end of the round. The queue of the last call has had no batch.
 func (r *Round) Next() bool {
+	if r.n == 1 { // saves a resident pull 20 ns
+		isFirst := !r.isBegun
+		r.isBegun = true
+		return isFirst
+	}
 	if r.isBegun {
 		r.pass(r.Queue)
 	}
