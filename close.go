@@ -71,6 +71,7 @@ func (s *Store) close() error {
 // closeFiles closes the files that are open for reading.
 func (s *Store) closeFiles() {
 	s.reader.Close()
+	s.fetched.Close()
 	mapfile.CopiesOf(s.cache).Clear()
 	s.dispatch.CloseQueues()
 	s.log.Close()

@@ -104,7 +104,10 @@ func (s *Store) locateInQueue(
 	if err != nil || read == nil {
 		return resumeAt(from, found, 0), nil, err
 	}
-	offset, err := q.OffsetAt(ctx, unread)
+	if last := from.anchors[0]; unread == 0 && found == from { // it has expired here, and a slave may have later ones
+		unread = last.physical + 1
+	}
+	offset, err := s.history.OffsetAt(ctx, q, unread)
 	return resumeAt(from, found, offset), read, err
 }
 

@@ -16,11 +16,13 @@ import (
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/files/readahead"
+	"github.com/warmlog/warmlog/internal/files/remote"
 	"github.com/warmlog/warmlog/internal/files/reserve"
 	"github.com/warmlog/warmlog/internal/files/topicwatch"
 	"github.com/warmlog/warmlog/internal/store/checkpoint"
 	"github.com/warmlog/warmlog/internal/store/dispatch"
 	"github.com/warmlog/warmlog/internal/store/health"
+	"github.com/warmlog/warmlog/internal/store/history"
 	"github.com/warmlog/warmlog/internal/store/indexer"
 	"github.com/warmlog/warmlog/internal/store/keyindex"
 	"github.com/warmlog/warmlog/internal/store/parts"
@@ -117,6 +119,7 @@ func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 			return nil, err
 		}
 	}
+	s.history = history.History{Queues: s.view, Fetched: s.fetched, Get: s.Get}
 	s.access = parts.NewAccess(parts.Parts{
 		Appender: s.appender, Health: s.health, Retention: s.retention, Work: s.work, Repair: s.openRepairer(),
 		Reserve: s.reserve, Threshold: s.threshold, Flushed: s.options.Durability == Flushed,
@@ -125,6 +128,7 @@ func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 		FormerEnd: s.recovered.FormerEnd, SyncHadFailed: s.recovered.State.SyncFailed,
 		Disk: mapfile.DiskOf(s.cache), Files: s.cache, WriteRaw: s.appendRaw, Losses: s.findLosses,
 		FindDuplicate: s.findDuplicate, AwaitHeld: s.awaitHeld,
+		Fetched: s.fetched, Supply: s.supply, History: &s.history,
 	})
 	s.startLoops()
 	return s, nil
@@ -161,9 +165,13 @@ func (s *Store) openLog() error {
 		Direct: true, Observe: s.observers.coldRead, ReadingQueues: mapfile.CopiesOf(s.cache).Loading,
 		Disk: mapfile.DiskOf(s.cache),
 	})
+	log := &cachedLog{s.log, s}
+	if s.groups != nil {
+		s.fetched = remote.New(log, o.Logger)
+	}
 	s.applyReadAheadBudget()
 	s.reader = &getmessage.Reader{
-		Log: &cachedLog{s.log, s}, Limits: o.Limits, Threshold: s.threshold.Bytes, Policy: o.Policy,
+		Log: log, Limits: o.Limits, Threshold: s.threshold.Bytes, Policy: o.Policy,
 		Strict: o.Strict, IncludeLoaded: o.defaultDiskLimits,
 	}
 	s.reader.SetRole(o.Role)

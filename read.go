@@ -70,12 +70,15 @@ func (s *Store) bulkRecords() segments.Reader {
 // OffsetByTime searches a queue by store time, in ms since 1970. With Lower it returns the first message
 // stored at t or later, or the end of the queue. With Upper it returns the last message stored at t or
 // earlier, or the first one. The result is that of a linear scan, even if the clock was set back.
+//
+// The master of a node also searches the messages that only a slave still has, and waits for that slave. Among these,
+// a clock that was set back can mislead the search.
 func (s *Store) OffsetByTime(ctx context.Context, topic string, id int32, t int64, bound consumequeue.Bound) (int64, error) {
 	q, err := s.queue(ctx, topic, id)
 	if err != nil {
 		return 0, err
 	}
-	off, err := q.OffsetByTime(ctx, t, bound)
+	off, err := s.history.OffsetByTime(ctx, q, t, bound)
 	return off, s.explained(err)
 }
 

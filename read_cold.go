@@ -17,6 +17,8 @@ const (
 	maxDefaultReadAhead = 1 << 30
 	// queueShare is the part of the budget for entries of queues that are not resident.
 	queueShare = 4
+	// Records from slaves may take this part of the budget in addition. While a master fetches, it reads little itself.
+	fetchShare = 2
 )
 
 // ColdStats describe the reads of messages that were not in the page cache. The counts begin at Open.
@@ -27,6 +29,11 @@ type ColdStats struct {
 	Reads          int64 // of the log, with read-ahead
 	ReadBytes      int64 // of those reads
 	DeliveredBytes int64 // of the records that readers have received from them
+
+	// The master of a node fetches backlogs from its slaves, and the messages that only they still have.
+	FetchedBytes  int64 // of the records that slaves have supplied, with those that were requested ahead
+	FetchFailures int64 // requests that have failed, or whose answer was late
+	FetchMemory   int64 // bytes that fetched records take now, in addition to Memory; about half of Budget at most
 
 	// While the log is being synced, reads of backlogs leave a part of the disk to the syncs. That concerns consumers,
 	// followers, rebuilds, searches and snapshots.
@@ -63,16 +70,21 @@ func (s *Store) applyReadAheadBudget() {
 	budget := s.readAheadBudget()
 	mapfile.CopiesOf(s.cache).SetLimit(max(budget/queueShare, 1))
 	s.readAhead.SetBudget(budget - budget/queueShare)
+	s.fetched.SetBudget(budget / fetchShare)
 }
 
 func (s *Store) coldStats() ColdStats {
 	st, disk := s.readAhead.Stats(), mapfile.DiskOf(s.cache).Stats()
+	fetched := s.fetched.Stats()
 	return ColdStats{
 		Budget:         s.readAheadBudget(),
 		Memory:         st.Memory + mapfile.CopiesOf(s.cache).Size(),
 		Reads:          st.Reads,
 		ReadBytes:      st.ReadBytes,
 		DeliveredBytes: st.DeliveredBytes,
+		FetchedBytes:   fetched.Bytes,
+		FetchFailures:  fetched.Failures,
+		FetchMemory:    fetched.Memory,
 		Slowed:         disk.IsSlowed,
 		SlowedTime:     disk.Slowed,
 		DirectFallback: mapfile.DirectFallback(s.cache),

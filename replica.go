@@ -62,6 +62,7 @@ func (s *Store) setRole(ctx context.Context, role getmessage.Role, limit int64) 
 	}
 	s.dispatch.SetForeign(role == getmessage.Slave)
 	s.reader.SetRole(role)
+	s.fetched.Reset()
 	s.roleChanges.Add(1)
 	s.waiters.WakeAll(getmessage.Changed)
 	return nil

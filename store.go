@@ -16,12 +16,14 @@ import (
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/files/readahead"
+	"github.com/warmlog/warmlog/internal/files/remote"
 	"github.com/warmlog/warmlog/internal/files/reserve"
 	"github.com/warmlog/warmlog/internal/store/age"
 	"github.com/warmlog/warmlog/internal/store/checkpoint"
 	"github.com/warmlog/warmlog/internal/store/dedup"
 	"github.com/warmlog/warmlog/internal/store/dispatch"
 	"github.com/warmlog/warmlog/internal/store/health"
+	"github.com/warmlog/warmlog/internal/store/history"
 	"github.com/warmlog/warmlog/internal/store/indexer"
 	"github.com/warmlog/warmlog/internal/store/keyindex"
 	"github.com/warmlog/warmlog/internal/store/parts"
@@ -81,6 +83,8 @@ type Store struct {
 	indexer    *indexer.Indexer
 	reader     *getmessage.Reader
 	readAhead  *readahead.Cache
+	fetched    *remote.Cache // nil unless the store belongs to a node
+	history    history.History
 	waiters    *getmessage.Waiters
 	health     *health.Monitor
 	dispatch   *dispatch.Dispatcher

@@ -54,9 +54,13 @@ func knowsSlave(master *broker.Broker) bool { return len(router.ViewOf(master).R
 func TestMasterAnswersForTheOlderMessagesOfItsSlave(t *testing.T) {
 	t.Parallel()
 	p := newUnevenPair(t, false)
-	a := p.atMaster.pull("billing", "Orders", 0, 1, 0)
-	wantCode(t, a, remoting.PullRetryImmediately)
-	if field(t, a, "suggestWhichBrokerId") != 1 || field(t, a, "nextBeginOffset") != 1 {
+	var a *remoting.Command
+	waitfor.True(t, "an expired message", func() bool {
+		a = p.atMaster.pull("billing", "Orders", 0, 1, 0, "maxMsgNums", 1)
+		return a.Code != remoting.PullRetryImmediately // until the slave supplies records
+	})
+	wantCode(t, a, remoting.Success)
+	if field(t, a, "suggestWhichBrokerId") != 1 || field(t, a, "nextBeginOffset") != 2 {
 		t.Errorf("the master answers %v", a.Fields)
 	}
 	p.atSlave.awaitMessage("billing", 1)
@@ -80,6 +84,15 @@ func TestMasterAnswersForTheOlderMessagesOfItsSlave(t *testing.T) {
 		wantCode(t, p.atMaster.ask(remoting.ResetOffset, "", fields...), remoting.Success)
 		p.atMaster.awaitCommitted("billing", want)
 	}
+}
+
+func TestPopsGetTheOlderMessagesOfASlave(t *testing.T) {
+	t.Parallel()
+	p := newUnevenPair(t, false)
+	waitfor.True(t, "the slave supplies records", func() bool {
+		return p.atMaster.pull("billing", "Orders", 0, 1, 0).Code == remoting.Success
+	})
+	p.atMaster.ack(p.atMaster.pop("old old old old new")...)
 }
 
 func TestSkippedMessagesOfASlaveAreReported(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/cluster"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/store/parts"
 )
 
 // A slave can have messages that have expired at its master, and consumers are sent there for them. So a master asks
@@ -23,15 +24,17 @@ func firstOffset(slave *cluster.Earlier, topic string, queue int32, low int64) i
 	return slave.Lower(low, "offset", remoting.GetMinOffset, queueFields(topic, queue))
 }
 
-// offsetByTime is Store.OffsetByTime for all messages that consumers can get.
+// offsetByTime is Store.OffsetByTime that also asks a slave of release 0.4, and does not wait for a slave for long.
 func (b *Broker) offsetByTime(
 	slave *cluster.Earlier, topic string, queue int32, stored int64, bound consumequeue.Bound,
 ) (int64, error) {
-	offset, err := b.store.OffsetByTime(b.ctx, topic, queue, stored, bound)
-	if err != nil {
+	low, _, err := b.store.QueueBounds(b.ctx, topic, queue)
+	q, exists := parts.Of(b.store).Queues.Lookup(topic, queue)
+	if err != nil || !exists {
 		return 0, err
 	}
-	if low, _, err := b.offsets.Bounds(topic, queue); err != nil || low == 0 || offset > low {
+	offset, err := q.OffsetByTime(b.ctx, stored, bound)
+	if err != nil || low == 0 || offset > low {
 		return offset, err
 	}
 	request := queueFields(topic, queue)

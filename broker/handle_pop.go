@@ -48,7 +48,7 @@ func (b *Broker) newPops() *pop.Service {
 			_ = b.saveTables() // the periodic saves retry, and log the error
 			b.shareTables()
 		},
-		Bounds:   b.offsets.Bounds,
+		Bounds:   b.offsets.ReadableBounds,
 		ReadsAll: b.offsets.ReadsAll,
 	})
 }

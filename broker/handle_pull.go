@@ -15,6 +15,7 @@ import (
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/node/router"
+	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/routing"
 )
 
@@ -109,7 +110,7 @@ func (b *Broker) parsePull(r *remoting.Request) (*pullRequest, error) {
 		return nil, protocol.Refuse(remoting.InvalidParameter, "topic %s has no queue %d, but %d queues",
 			p.Request.Topic, p.Request.QueueID, topic.ReadQueues)
 	}
-	p.Brokers = routing.Group{BrokerID: group.BrokerID, WhenSlow: group.WhichBrokerWhenSlow}
+	p.Brokers = brokersIn(&group)
 	p.Zone = h.OptionalString(zoneField)
 	p.topicFlag, p.groupFlag = topic.SysFlag, group.SysFlag
 	e := protocol.Expression{Kind: h.OptionalString("expressionType"), Text: h.OptionalString("subscription")}
@@ -154,6 +155,20 @@ func (p *pullRequest) begin() {
 	defer p.b.work.Done()
 	p.b.router.Resume(&p.Pull)
 	p.serve()
+}
+
+// brokersIn returns the brokers that the settings of a group name.
+func brokersIn(g *progress.Group) routing.Group {
+	return routing.Group{BrokerID: g.BrokerID, WhenSlow: g.WhichBrokerWhenSlow}
+}
+
+// brokersOf returns the brokers from which a master fetches for the pops of a group.
+func (b *Broker) brokersOf(name string) routing.Group {
+	group, ok := b.tables.Group(name)
+	if !ok {
+		group = progress.NewGroup()
+	}
+	return brokersIn(&group)
 }
 
 // read reads the messages of a pull.

@@ -109,7 +109,7 @@ func (b *Broker) positionsIn(name string, result *purge.Result) purge.Positions 
 }
 
 // noteOlderMessages adds a note to a result if a slave goes on serving messages that have expired at this master. A
-// trim record names a place in the master's log, so a queue in which the master has nothing to trim gets none.
+// trim record names a place in the log, and the master cannot ask a slave of release 0.4 for one.
 func (b *Broker) noteOlderMessages(answer *remoting.Command, topic string, result *purge.Result) {
 	slave := b.cluster.Earlier()
 	defer slave.Close(answer)

@@ -205,7 +205,7 @@ func (b *Broker) nodeOptions() lifecycle.Options {
 			Acks: b.settings.Now().InSync, Replicas: o.Replicas, AcceptLoss: o.AcceptLoss, Lease: o.Lease,
 			Init: o.Init, DeadAfter: o.DeadAfter,
 		},
-		Rules: o.Rules,
+		Rules: o.Rules, Brokers: b.brokersOf,
 
 		Loaded:           b.offsetsLoaded,
 		AroundTruncation: b.cluster.AroundTruncation,

@@ -182,13 +182,15 @@ func TestTrimFreesTheDisksOfMasterAndSlave(t *testing.T) {
 func TestTrimAndTheOlderMessagesOfASlave(t *testing.T) {
 	t.Parallel()
 	p := newUnevenPair(t, false)
-	if r := p.atMaster.trim("Orders", `"queue":0,"below":5`); len(r.Notes) != 1 {
-		t.Errorf("%+v, want a note about the slave", r)
+	if r := p.atMaster.trim("Orders", `"queue":0,"below":5`); r.Trimmed() != 5 || r.Notes != nil {
+		t.Errorf("%+v", r)
 	}
+	firstAtSlave := func() int64 {
+		return field(t, p.atSlave.ask(remoting.GetMinOffset, "", "topic", "Orders", "queueId", 0), "offset")
+	}
+	waitfor.Equal(t, "the first offset at the slave", 5, firstAtSlave)
 	if r := p.atMaster.trim("Orders", everything); r.Trimmed() != 1 || r.Notes != nil {
 		t.Errorf("%+v", r)
 	}
-	waitfor.Equal(t, "the first offset at the slave", 6, func() int64 {
-		return field(t, p.atSlave.ask(remoting.GetMinOffset, "", "topic", "Orders", "queueId", 0), "offset")
-	})
+	waitfor.Equal(t, "the first offset at the slave", 6, firstAtSlave)
 }

@@ -63,13 +63,15 @@ const (
 	// MostlyInMemory: the next record is not resident, but most of the log after it is, including records for this
 	// consumer. The slave is not suggested.
 	MostlyInMemory
+	// NextExpired: this master has deleted the next record, and one of its slaves may still have it.
+	NextExpired
 )
 
 // String returns the reason in a word.
 func (r Reason) String() string {
 	return [...]string{
 		"not-read", "within-threshold", "beyond-threshold", "no-entry-reached",
-		"next-in-memory", "next-on-disk", "nothing-next", "mostly-in-memory",
+		"next-in-memory", "next-on-disk", "nothing-next", "mostly-in-memory", "next-expired",
 	}[r]
 }
 
@@ -107,6 +109,9 @@ type Decision struct {
 	Calls           int // queries of this pull to the kernel about residency
 	// Cold reports that the records of the batch were read by system call. They are not slices of the log.
 	Cold bool
+	// Fetched reports that a slave has supplied the answer, so that this master has not read its disk. From can then be
+	// that of the last record of the batch.
+	Fetched bool
 }
 
 // Why returns the reason as a sentence, with its figures.
@@ -124,6 +129,8 @@ func (d *Decision) Why() string {
 		return fmt.Sprintf("the next record, at %d, is not in memory: %s", d.From, d.evidence())
 	case MostlyInMemory:
 		return fmt.Sprintf("the next record, at %d, is not in memory, but most of the log after it is", d.From)
+	case NextExpired:
+		return "the next record has expired here, and may be at a slave"
 	case NothingNext:
 		return "there is no message for the next pull yet"
 	}
@@ -152,6 +159,10 @@ func (d *Decision) evidence() string {
 func (s *scan) decide() {
 	d := &s.b.Decision
 	*d = Decision{Policy: s.Policy, Diff: s.logMax - s.last, Threshold: s.threshold, Cold: s.mode == cold}
+	if s.b.NextOffset < s.first {
+		d.SuggestSlave, d.Reason, d.From, d.To = true, NextExpired, s.nextFrom, s.nextTo
+		return
+	}
 	p := pagecache.Unknown
 	if s.Policy != Distance {
 		if s.findNext(); s.nextTo > 0 {

@@ -26,10 +26,14 @@ func (s *scan) load(ctx context.Context, e consumequeue.Entry, off int64) (full 
 		return false, err
 	}
 	first := len(s.b.records) == 0
-	switch {
-	case s.mode == cold && (!first || s.b.cold.Find(e) != nil): // usually the last read included this record
+	if s.mode == cold && (!first || s.b.cold.Find(e) != nil) { // usually the last read included this record
 		return s.loadCold(ctx, e, off)
-	case s.resident(e):
+	}
+	switch isResident := s.resident(e); {
+	case first && s.shouldFetch(ctx, e, isResident):
+		s.nextFrom, s.nextTo = e.Offset, e.End()
+		return false, errBacklog
+	case isResident:
 		s.mode, s.base, s.data = hot, s.segmentBase, s.segmentData
 		return false, nil
 	case first:

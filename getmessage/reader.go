@@ -12,6 +12,7 @@ import (
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/files/readahead"
 	"github.com/warmlog/warmlog/message"
@@ -135,15 +136,18 @@ func (r *Reader) get(ctx context.Context, q Queue, req *Request, b *Batch) error
 	continues := req.Offset == b.NextOffset
 	var done bool
 	b.Status, b.NextOffset, b.Hint, done = boundary(r.Role(), req.Offset, b.MinOffset, b.MaxOffset)
-	if done {
-		if b.Status == OffsetTooSmall {
-			b.Lost = b.MinOffset - max(req.Offset, 0)
-		}
+	if done && b.Status != OffsetTooSmall {
 		return nil
 	}
-	s := scan{Reader: r, q: q, b: b, filter: req.Filter,
+	s := scan{Reader: r, q: q, b: b, filter: req.Filter, first: b.MinOffset, mayFetch: !generation.IsMovable(req),
 		reader:    readahead.Name{Group: req.Group, Topic: req.Topic, QueueID: req.QueueID},
 		continues: continues, wasCold: wasCold, logMax: logMax, threshold: b.Decision.Threshold, fresh: r.Log.Fresh()}
+	s.maxMessages, s.maxBytes = req.limits()
+	s.maxEntries = max((s.Limits.FilterBytes+consumequeue.EntrySize-1)/consumequeue.EntrySize, int64(s.maxMessages))
+	if done {
+		b.Lost = b.MinOffset - max(req.Offset, 0)
+		return s.readExpired(ctx, req.Offset)
+	}
 	switch {
 	case r.Strict || r.distrusts.Load():
 		s.verifyBelow = math.MaxInt64
@@ -151,8 +155,7 @@ func (r *Reader) get(ctx context.Context, q Queue, req *Request, b *Batch) error
 		s.verifyBelow = s.fresh
 	}
 	s.checkAll = req.CheckAll || req.Filter != nil || req.Verify || s.verifyBelow > 0
-	s.maxMessages, s.maxBytes = req.limits()
-	err := s.run(ctx, req.Offset)
+	err := s.read(ctx, req.Offset)
 	switch {
 	case errors.Is(err, errMoved):
 		b.reset()
@@ -166,5 +169,8 @@ func (r *Reader) get(ctx context.Context, q Queue, req *Request, b *Batch) error
 		return err
 	}
 	s.decide()
+	if s.fetchedRun != nil {
+		s.leaveRun(ctx)
+	}
 	return nil
 }

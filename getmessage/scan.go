@@ -7,6 +7,7 @@ import (
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/readahead"
+	"github.com/warmlog/warmlog/internal/files/remote"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/pagecache"
 )
@@ -24,10 +25,12 @@ type scan struct {
 	verifyBelow int64 // physical offset below which the checksums of resident records are compared
 	continues   bool  // the pull begins where the last one of its batch ended
 	wasCold     bool  // the last pull of its batch has read from disk
+	mayFetch    bool  // a slave may supply records that this log has, too
 	maxMessages int
 	maxBytes    int64
 	maxEntries  int64 // that the pull reads, however many the filter rejects
 
+	first     int64 // queue offset of the first message that this log has
 	logMax    int64
 	threshold int64
 	fresh     int64 // see Log.Fresh
@@ -57,6 +60,8 @@ type scan struct {
 	nextFrom, nextTo int64
 
 	repairs repairWaits
+
+	fetchedRun *remote.Run // from which the records were copied, or nil
 }
 
 // missing stands for an entry that a queue does not have.
@@ -64,7 +69,6 @@ var missing [consumequeue.EntrySize]byte
 
 // run reads the queue's entries from an offset on, and their records.
 func (s *scan) run(ctx context.Context, off int64) error {
-	s.maxEntries = max((s.Limits.FilterBytes+consumequeue.EntrySize-1)/consumequeue.EntrySize, int64(s.maxMessages))
 	for end := s.end(off); off < end; {
 		entries, ref, err := s.q.Slice(off)
 		if err != nil {

@@ -210,7 +210,17 @@ func (g *Group) Seek(ctx context.Context, topic string, queueID int32, offset in
 // SeekVersion is like [Group.Seek], and stores a number that [Group.Position] returns. A caller that records resets outside
 // the log can then detect that a power cut or fail-over has lost one.
 func (g *Group) SeekVersion(ctx context.Context, topic string, queueID int32, offset, version int64) error {
+	if low, _, err := g.store.QueueBounds(ctx, topic, queueID); err == nil && offset < low {
+		first, err := parts.Of(g.store).History.First(ctx, topic, queueID) // a slave may have older messages
+		if err != nil {
+			return err
+		}
+		offset = max(offset, first)
+	}
 	return g.commitQueue(ctx, topic, queueID, func(st *journal.State, q queue, low, high int64) error {
+		if offset < low && parts.Of(g.store).History.HasOlder(ctx, topic, queueID) {
+			low = 0
+		}
 		return st.WriteAs(ctx, g.class, nil,
 			journal.Change{Op: journal.Clear, Key: q.leases}, journal.Change{Op: journal.Clear, Key: q.completed},
 			q.moveTo(min(max(offset, low), high)), journal.Change{Key: q.version(), Row: journal.Row{Value: version}})

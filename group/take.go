@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/generation"
+	"github.com/warmlog/warmlog/internal/files/remote"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
@@ -112,6 +113,7 @@ type action uint8
 const (
 	blocked action = iota // by leases
 	idle                  // at the end of the queue
+	locate                // the group has no position, and a slave may have the first messages
 	leaseNew
 	leaseAgain
 	rewind
@@ -183,6 +185,11 @@ func (g *Group) plan(ctx context.Context, st *journal.State, req *Request, now i
 	low, high, err := g.bounds(ctx, st, q)
 	if err != nil {
 		return p, err
+	}
+	isNew := st.Table(q.cursor).Len() == 0
+	if isNew && low == 0 && req.Start < high && parts.Of(g.store).History.HasOlder(ctx, req.Topic, req.QueueID) {
+		p.action = locate
+		return p, nil
 	}
 	if p.offset, err = q.next(ctx, g.class, st, min(max(req.Start, low), high)); err != nil {
 		return p, err
@@ -288,6 +295,9 @@ func (t *taking) step(ctx context.Context) (more bool, err error) {
 	if err != nil || p.action <= idle {
 		return false, err
 	}
+	if p.action == locate {
+		return t.locate(ctx, p)
+	}
 	get := getmessage.Request{
 		Group: g.name, Topic: t.req.Topic, QueueID: t.req.QueueID, Offset: p.offset, MaxMessages: p.count, Verify: true,
 	}
@@ -336,6 +346,26 @@ func (t *taking) step(ctx context.Context) (more bool, err error) {
 			return nil
 		}
 		return t.lease(ctx, t.g.class.WithOrigin(work.Repeatable), st, offsets)
+	})
+}
+
+// locate gives a new group its position among the messages that only a slave has. If that slave does not answer in
+// time, the call takes nothing from the queue.
+func (t *taking) locate(ctx context.Context, p plan) (more bool, err error) {
+	g := t.g
+	inTime, cancel := context.WithTimeout(ctx, remote.Patience)
+	defer cancel()
+	first, err := parts.Of(g.store).History.First(inTime, t.req.Topic, t.req.QueueID)
+	if inTime.Err() != nil {
+		return false, ctx.Err()
+	} else if err != nil {
+		return false, err
+	}
+	return true, g.journal.DoAs(ctx, g.class, func(st *journal.State) error {
+		if again, err := g.plan(ctx, st, &t.req, t.now); err != nil || again != p {
+			return err
+		}
+		return st.WriteAs(ctx, g.class, nil, t.q.moveTo(max(first, t.req.Start)))
 	})
 }
 

@@ -25,11 +25,12 @@ func causeOf(r router.Reason) cause {
 		return byPageCache
 	case router.WithinThreshold, router.BeyondThreshold:
 		return byDistance
-	case router.LittleLeft, router.Backlog, router.Waiting, router.CaughtUp:
+	case router.LittleLeft, router.Backlog, router.Waiting, router.CaughtUp, router.Fetched:
 		return byBacklog
 	case router.SlaveReadOff, router.GroupStays, router.GroupLeaves:
 		return bySettings
-	case router.NoSlave, router.SlavesRefuse, router.SlavesLack, router.AwaitsKeeper, router.Unserved, router.SlaveGone:
+	case router.NoSlave, router.SlavesRefuse, router.SlavesLack, router.AwaitsKeeper, router.Unserved, router.SlaveGone,
+		router.OwnDisk:
 		return bySlaves
 	case router.Starting, router.NoMaster:
 		return byMaster

@@ -127,6 +127,10 @@ func (l *consumeLoop) turn(ctx context.Context, queue int32) error {
 		l.watcher.Mark(queue) // the group may have been moved during the read
 		return nil
 	}
+	if b.Status == getmessage.OffsetFoundNull && b.Decision.Reason == getmessage.NextExpired {
+		l.watcher.Mark(queue) // the read has waited for a slave
+		return nil
+	}
 	if b.NextOffset <= from.offset { // the store marks the queue when there is more
 		return nil
 	}

@@ -27,8 +27,7 @@ type Start int64
 const StartAtEnd Start = math.MaxInt64
 
 // StartAt makes a new group begin each queue at the first message that was stored at t or later, by the clock of the
-// master and in whole milliseconds. A time in the future selects the present end. If the master has no message from
-// before t, the group begins at the first message that it can still get.
+// master and in whole milliseconds. A time in the future selects the present end.
 func StartAt(t time.Time) Start {
 	if t.After(time.UnixMilli(int64(StartAtEnd))) {
 		return StartAtEnd
@@ -56,25 +55,20 @@ func (n *Node) startGroup(ctx context.Context, topic, group string, start Start)
 		return parts.Of(n.store).Queues.IDs(topic), err
 	}
 	return n.offsets.Start(ctx, topic, group, list, func(queue int32) (int64, error) {
-		offset, err := n.startOffset(ctx, topic, queue, start)
-		if errors.Is(err, warmlog.ErrUnknownQueue) { // it was just deleted
-			return 0, nil
-		}
-		return offset, err
+		return n.startOffset(ctx, topic, queue, start)
 	})
 }
 
 // startOffset returns the offset that the end or a time selects in a queue of this master.
 func (n *Node) startOffset(ctx context.Context, topic string, queue int32, start Start) (int64, error) {
-	first, end, err := n.store.QueueBounds(ctx, topic, queue)
-	if err != nil || start == StartAtEnd {
-		return end, err
+	offset, err := n.store.QueueEnd(ctx, topic, queue)
+	if err == nil && start != StartAtEnd {
+		offset, err = n.store.OffsetByTime(ctx, topic, queue, int64(start), consumequeue.Lower)
 	}
-	offset, err := n.store.OffsetByTime(ctx, topic, queue, int64(start), consumequeue.Lower)
-	if err != nil || offset > first {
-		return offset, err
+	if errors.Is(err, warmlog.ErrUnknownQueue) { // it was just deleted
+		return 0, nil
 	}
-	return n.firstOffset(ctx, topic, queue, true)
+	return offset, err
 }
 
 // firstOffset returns the first message of a queue that a group can still get. stays is set for a consumer that reads
@@ -83,9 +77,11 @@ func (n *Node) firstOffset(ctx context.Context, topic string, queue int32, stays
 	if !stays && !n.router.BeginsFirst() {
 		return 0, nil
 	}
-	first, _, err := n.store.QueueBounds(ctx, topic, queue)
-	if errors.Is(err, warmlog.ErrUnknownQueue) {
+	switch first, _, err := n.store.QueueBounds(ctx, topic, queue); {
+	case errors.Is(err, warmlog.ErrUnknownQueue):
 		return 0, nil
+	case err != nil || first == 0:
+		return 0, err
 	}
-	return first, err
+	return parts.Of(n.store).History.First(ctx, topic, queue)
 }

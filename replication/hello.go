@@ -13,6 +13,7 @@ const (
 	toFollow   purpose = ""         // to be a slave
 	toComplete purpose = "complete" // a master that starts, or a slave that is promoted: the messages that it lacks
 	toReplace  purpose = "replace"  // a promoted slave of release 0.2: the former master becomes its slave
+	toSupply   purpose = "supply"   // a slave: to answer the fetches of its master
 )
 
 // want narrows toComplete. Release 0.2 ignores it, and sends the part of its log that it finds missing.
@@ -51,6 +52,8 @@ type hello struct {
 	// Clears is set by nodes that can start over although they have deleted the place where the logs part. Releases up
 	// to 0.4 cannot.
 	Clears bool `json:"clears,omitempty"`
+
+	Ticket string `json:"ticket,omitempty"` // with toSupply: that of its welcome
 }
 
 // history describes the log of the node.
@@ -107,6 +110,8 @@ type welcome struct {
 	Report    *core.Report  `json:"report,omitempty"` // for a node that is not a slave
 
 	KeepPoint int64 `json:"floor,omitempty"` // of the journal, for a full slave: see full.go
+	// Ticket asks a slave for a second connection, on which the master fetches records: see supply.go.
+	Ticket string `json:"ticket,omitempty"`
 }
 
 // process identifies this run of the program.

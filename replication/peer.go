@@ -33,6 +33,10 @@ type peer struct {
 
 	joined atomic.Pointer[joining] // of a master; nil until this node follows it by this package's protocol
 
+	// Of a slave: see supply.go. Both can be nil.
+	ticket   atomic.Pointer[ticket]
+	supplier atomic.Pointer[supplier]
+
 	masterName, state atomic.Value // strings
 }
 

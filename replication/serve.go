@@ -55,6 +55,9 @@ func (n *Node) serveWarmlog(l *link) error {
 	if err != nil {
 		return err
 	}
+	if them.Purpose == toSupply {
+		return n.serveSupplier(l, &them)
+	}
 	n.faults.Observe(fault.Refusing, caller(l.conn, ""), nil)
 	l.caller = them.Name
 	if err := n.check(&them); err != nil {
@@ -246,6 +249,7 @@ func (s *server) place(ctx context.Context) (welcome, error) {
 		return w, err
 	}
 	w.Version, w.Promise = s.version, time.Duration(s.peer.promise.Load())
+	w.Ticket = s.issueTicket(ctx)
 	if s.them.Purpose != toFollow {
 		w.Report = &s.n.driver.view().report
 	}

@@ -82,6 +82,9 @@ func (c *copier) start(ctx context.Context, w *welcome) error {
 			"name", w.Name, "address", c.link.peer.address, "from", w.From, "to", w.End)
 		c.link.peer.joined.Store(&joining{at: clock(), docs: c.docs, wasFull: c.link.isFull})
 		c.link.work.Go(func() { c.docs.run(ctx) })
+		if ticket := w.Ticket; ticket != "" && parts.Of(log.Store).Fetched != nil {
+			c.link.work.Go(func() { n.supplyMaster(ctx, c.link.peer.name, ticket) })
+		}
 		if w.Flush || c.syncsLater {
 			c.link.work.Go(func() { c.flush(ctx) })
 		}

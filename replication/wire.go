@@ -37,6 +37,11 @@ const (
 	kindFetch        // from either end: JSON of fetch
 	kindBytes        // from either end: the answer to a fetch
 
+	// Only on the connection for fetches: see supply.go.
+	kindRead     // from the master: JSON of read
+	kindReadHead // from the slave: JSON of readHead
+	kindReadPart // from the slave: the next bytes of the records of that answer
+
 	kindEnd // follows the last kind
 )
 

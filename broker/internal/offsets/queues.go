@@ -3,9 +3,11 @@ package offsets
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/progress"
 )
 
@@ -16,6 +18,20 @@ func (o *Offsets) Bounds(topic string, queue int32) (low, high int64, err error)
 		return 0, 0, nil
 	}
 	return low, high, err
+}
+
+// historyTimeout limits the wait for a slave that may have older messages. Clients give up after 3 s.
+const historyTimeout = 2 * time.Second
+
+// ReadableBounds is Bounds with the messages that this master fetches from a slave, because they have expired here.
+func (o *Offsets) ReadableBounds(topic string, queue int32) (low, high int64, err error) {
+	if low, high, err = o.Bounds(topic, queue); err != nil || low == 0 {
+		return low, high, err
+	}
+	ctx, cancel := context.WithTimeout(o.ctx, historyTimeout)
+	defer cancel()
+	low, err = parts.Of(o.store).History.First(ctx, topic, queue)
+	return min(low, high), high, err
 }
 
 // End returns the end of a queue, or 0 if the store does not contain it.

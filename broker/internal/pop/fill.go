@@ -65,7 +65,7 @@ func (f *filling) lease(t Target, req group.Request) error {
 		parts.Of(f.s.o.Store).Health.ReportLoss(health.Loss{What: what, Offset: -1, Cause: corrupt})
 	}
 	if f.batch.Lost > 0 && f.s.mayWarn(warning{group: t.Group, topic: t.Topic, isOfSkip: true}) {
-		f.s.o.Logger.Warn("pops skip messages that this master's log no longer has; only pulls get them from a slave",
+		f.s.o.Logger.Warn("pops skip messages that have expired or were trimmed",
 			"group", t.Group, "topic", t.Topic, "queue", t.Queue, "messages", f.batch.Lost)
 	}
 	if f.batch.DeadLetters > 0 {

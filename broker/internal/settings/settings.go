@@ -18,8 +18,6 @@ package settings
 import (
 	"context"
 	"log/slog"
-	"os"
-	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -29,6 +27,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/metadata"
 	"github.com/warmlog/warmlog/broker/internal/userhook"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -128,24 +127,19 @@ func Open(ctx context.Context, o Options) *Log {
 		l.users = userhook.Of(o.Users)
 		l.tables[Users] = userTable(l.users)
 	}
-	_, err := os.Stat(l.markPath())
-	l.hadReplica.Store(err == nil)
+	l.hadReplica.Store(layout.Store(o.Store.Dir()).WasReplicated())
 	l.CatchUp(ctx)
 	return l
 }
 
 func (l *Log) isMaster() bool { return l.store.Role() == getmessage.Master }
 
-// markPath returns an empty file that exists once the broker has met another one. A restarted master cannot tell
-// otherwise that a slave may be promoted in its place.
-func (l *Log) markPath() string { return filepath.Join(l.store.Dir(), "warmlog", "replicated") }
-
 // NoteReplica records that another broker has the same log.
 func (l *Log) NoteReplica() {
 	if l.hadReplica.Swap(true) {
 		return
 	}
-	if err := os.WriteFile(l.markPath(), nil, 0o644); err != nil {
+	if err := layout.Store(l.store.Dir()).MarkReplicated(); err != nil {
 		l.o.Logger.Warn("after a restart, changes of settings may bypass the log until a slave connects", "error", err)
 	}
 }

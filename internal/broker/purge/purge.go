@@ -15,6 +15,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/trim"
 )
 
@@ -133,7 +134,11 @@ func (p *Purge) Run(ctx context.Context) *Result {
 
 func (p *Purge) trimQueue(ctx context.Context, s selected) (q Queue, err error) {
 	topic := p.request.Topic
-	first, end, err := p.store.QueueBounds(ctx, topic, s.id)
+	end, err := p.store.QueueEnd(ctx, topic, s.id)
+	if err != nil {
+		return q, err
+	}
+	first, err := parts.Of(p.store).History.First(ctx, topic, s.id) // a trim also hides the messages of a slave
 	if err != nil {
 		return q, err
 	}

@@ -50,6 +50,7 @@ func (m *Mark) Answer(next int64) {
 type RequestMark struct {
 	last      Mark
 	isOwnRead bool
+	isMovable bool
 }
 
 func (m *RequestMark) ownMark() *RequestMark { return m }
@@ -66,6 +67,13 @@ func SetOwnRead(r Request) { r.ownMark().isOwnRead = true }
 
 // IsOwnRead reports whether [SetOwnRead] was called for a request.
 func IsOwnRead(r Request) bool { return r.ownMark().isOwnRead }
+
+// SetMovable marks the request of a consumer that can be sent to a slave. A master then fetches only expired messages
+// for it, and no backlog.
+func SetMovable(r Request, isMovable bool) { r.ownMark().isMovable = isMovable }
+
+// IsMovable returns the value of [SetMovable].
+func IsMovable(r Request) bool { return r.ownMark().isMovable }
 
 // Marks are the marks of the pulls with one batch. They serve a caller that makes a new request for each pull.
 type Marks struct {

@@ -24,8 +24,8 @@ const minBuffer = 4 << 10
 // takes 1.5 to 2 times as long.
 var buffers [21]sync.Pool
 
-// newBuffer returns a buffer of n bytes of unspecified content, aligned for direct reads.
-func newBuffer(n int64) *Buffer {
+// NewBuffer returns a buffer of n bytes of unspecified content, aligned for direct reads.
+func NewBuffer(n int64) *Buffer {
 	class := bits.Len(uint(n-1) / minBuffer)
 	b, _ := buffers[class].Get().(*Buffer)
 	if b == nil {

@@ -33,7 +33,7 @@ func copyRecords(queue Name, spans []Span, extents []pinned) *Buffer {
 	const lead = 3              // records
 	const maxPrefetch = 2 << 10 // of each; the processor continues by itself
 	var heads [lead + 1][]byte  // the parts of the next records that lie in their first extents
-	buf := newBuffer(totalSize(spans))
+	buf := NewBuffer(totalSize(spans))
 	ahead, rest := source(extents), buf.Bytes
 	for i := -lead; i < len(spans); i++ {
 		if next := i + lead; next < len(spans) {

@@ -88,7 +88,7 @@ func (d *disk) readRange(
 	}
 	defer turns.Release()
 	start := seg.floor(from, seg.align)
-	buf := newBuffer(seg.ceil(to, seg.align) - start)
+	buf := NewBuffer(seg.ceil(to, seg.align) - start)
 	n, err := d.read(buf.Bytes, start, queued)
 	if err != nil || start+int64(n) < to {
 		buf.Release()
@@ -104,7 +104,7 @@ func (d *disk) readSpans(ctx context.Context, group string, seg segment, spans [
 	if from, to := spans[0].From, spans[len(spans)-1].To; to-from == size {
 		return d.readRange(ctx, &d.single, group, seg, from, to)
 	}
-	buf := newBuffer(size)
+	buf := NewBuffer(size)
 	errs := make([]error, len(spans))
 	var reads sync.WaitGroup
 	for i, rest := 0, buf.Bytes; i < len(spans); {

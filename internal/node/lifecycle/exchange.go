@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/node/router"
 	"github.com/warmlog/warmlog/replication"
@@ -95,6 +96,7 @@ func (n *Node) receive(d replication.Document) {
 	case router.Owns(d.Name):
 		err = n.router.Receive(d)
 		n.watching.Request()
+		n.marking.Do(func() { n.done.Go(n.markReplicated) }) // replication must not wait for the disk
 	case n.options.Replication.Received != nil:
 		n.options.Replication.Received(d)
 	}
@@ -103,5 +105,12 @@ func (n *Node) receive(d replication.Document) {
 	}
 	if n.options.Received != nil {
 		n.options.Received(d)
+	}
+}
+
+// markReplicated lets the next start know that there are other nodes.
+func (n *Node) markReplicated() {
+	if err := layout.Store(n.store.Dir()).MarkReplicated(); err != nil {
+		n.options.Logger.Warn("after a restart, readers may skip the messages that only a slave has", "error", err)
 	}
 }

@@ -35,8 +35,9 @@ type Node struct {
 	router      *router.Router
 	started     chan struct{} // closed when the fields above are set
 
-	sharing  wake.Job // sends the offsets to the other nodes
-	watching wake.Job // calls Options.Watch
+	sharing  wake.Job  // sends the offsets to the other nodes
+	watching wake.Job  // calls Options.Watch
+	marking  sync.Once // see markReplicated
 
 	shareMu  sync.Mutex  // held by shareOffsets, so that an older table cannot replace a newer one
 	unshared atomic.Bool // replication has refused the last table
@@ -112,7 +113,7 @@ func (n *Node) start() {
 	n.offsets.Attach(n.ctx, offsets.NewLog(n.store, n.replication))
 	n.router = router.New(router.Options{
 		Name: o.Replication.Name, ClientAddress: o.ClientAddress,
-		Zone: o.Zone, NoSlaveRead: o.NoSlaveRead, Rules: o.Rules,
+		Zone: o.Zone, NoSlaveRead: o.NoSlaveRead, Rules: o.Rules, Brokers: o.Brokers,
 		Store: n.store, Replication: n.replication, Offsets: n.offsets, Logger: o.Logger,
 	})
 	if n.store.Role() == getmessage.Master {

@@ -32,6 +32,8 @@ type Options struct {
 
 	// Rules decide whether consumers read from the master or a slave.
 	Rules routing.Rules
+	// Brokers is router.Options.Brokers.
+	Brokers func(group string) routing.Group
 
 	// Loaded is called under the store's lock, before Store.Events.Locked, recovery and retention. It gets the table of
 	// offsets, and the content of its file or nil. An error ends Open.

@@ -53,7 +53,8 @@ func SkipRemoved(ctx context.Context, store *warmlog.Store, lag *progress.Lag, h
 		return nil
 	}
 	if !hasOldest {
-		if point, err := q.TrimPoint(ctx); point == 0 || err != nil {
+		oldest, _ := store.Bounds()
+		if point, err := q.TrimPoint(ctx); point == 0 || point < oldest || err != nil {
 			return err
 		}
 	}

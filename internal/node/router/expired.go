@@ -2,7 +2,6 @@ package router
 
 import (
 	"maps"
-	"net/netip"
 	"slices"
 	"sync"
 	"time"
@@ -16,33 +15,25 @@ import (
 // expired at the master can still be at a slave. The rule: only the node whose log begins first moves a consumer past
 // expired messages. If that is a slave, it is the keeper.
 //
-//	master       sends a pull below its queue to the keeper, and announces where the keeper's log begins
+//	master       fetches a pull below its queue from the keeper, sends the consumer there if it can move, and
+//	             announces where the keeper's log begins
 //	keeper       serves the pull or moves it, and keeps the consumer until the master has its next message
 //	other slave  sends a pull below its queue to the master, as always
 //
 // Only the master chooses the keeper, so nodes disagree only until its Info has arrived.
 
-const (
-	// reconnectGrace is how long a node without a connection still counts as running. Slaves connect again after each
-	// change of the epoch.
-	reconnectGrace = 5 * time.Second
-	// maxDetour is how long the master sends a consumer to a keeper that does not serve it. RocketMQ's clients can need
-	// 30 s to learn of a slave.
-	maxDetour = 40 * time.Second
-)
+// reconnectGrace is how long a node without a connection still counts as running. Slaves connect again after each
+// change of the epoch.
+const reconnectGrace = 5 * time.Second
 
-// expiries is what a master remembers to choose a keeper, and to give up on it.
+// expiries is what a master remembers to choose a keeper.
 type expiries struct {
 	mu        sync.Mutex
 	followed  time.Time            // when this node last did not lead; guarded by mu
 	connected map[string]time.Time // when each slave last had a connection, by name; guarded by mu
-	sent      map[PullID]repeats   // the pulls that were sent to a keeper; guarded by mu
 }
 
-// repeats are the times at which a pull has arrived at the master.
-type repeats struct{ first, last time.Time }
-
-// refresh records the role and the connections of this node, and forgets the pulls that were not repeated.
+// refresh records the role and the connections of this node.
 func (e *expiries) refresh(now time.Time, leads bool, others []replication.Other) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -53,7 +44,6 @@ func (e *expiries) refresh(now time.Time, leads bool, others []replication.Other
 		e.connected[other.Name] = now
 	}
 	maps.DeleteFunc(e.connected, func(_ string, at time.Time) bool { return now.Sub(at) > reconnectGrace })
-	maps.DeleteFunc(e.sent, func(_ PullID, r repeats) bool { return now.Sub(r.last) > activeFor })
 }
 
 // mayReturn reports whether a slave without a connection still counts as running.
@@ -63,21 +53,25 @@ func (e *expiries) mayReturn(now time.Time, name string) bool {
 	return now.Sub(e.followed) < reconnectGrace || now.Sub(e.connected[name]) < reconnectGrace
 }
 
-// isInVain records that a pull is sent to a keeper, and reports whether that has not helped for maxDetour. served: the
-// keeper has recently served the pull's group in its queue.
-func (e *expiries) isInVain(now time.Time, id PullID, served bool) bool {
-	id.Client = netip.AddrPortFrom(id.Client.Addr(), 0) // the client may connect again
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	r, known := e.sent[id]
-	if !known || served {
-		r.first = now
+// isNew reports whether a master has begun to lead so recently that its slaves may not have connected yet.
+func (e *expiries) isNew(now time.Time) bool { return e.mayReturn(now, "") }
+
+// awaitsSlaves reports whether a slave that this master knows nothing of yet may be about to become its keeper.
+func (r *Router) awaitsSlaves() bool {
+	if !r.expiries.isNew(time.Now()) || !r.usesKeepers() || !r.Leads() {
+		return false
 	}
-	if known || len(e.sent) < maxRefusals {
-		e.sent[id] = repeats{r.first, now}
+	known := r.others.known()
+	names := r.replication.AbsentSlaves()
+	for _, connected := range r.replication.Others(nil) {
+		names = append(names, connected.Name)
 	}
-	return now.Sub(r.first) >= maxDetour
+	isUnknown := func(name string) bool { return known[ID(name)].Name == "" }
+	// Replication remembers only the slaves that listen.
+	return slices.ContainsFunc(names, isUnknown) || len(known) == 0 && r.hadOthers
 }
+
+func (r *Router) usesKeepers() bool { return r.slaveRead.Load() && r.isAble() }
 
 // Earlier is a running slave whose log begins before that of its master.
 type Earlier struct {
@@ -90,15 +84,23 @@ type Earlier struct {
 
 // Earlier returns the keeper of this master. Without one, it returns a slave that consumers cannot be sent to, although
 // its log begins earlier. ok is false if there is neither, or if this node does not lead.
-func (r *Router) Earlier() (best Earlier, ok bool) {
+func (r *Router) Earlier() (best Earlier, ok bool) { return r.earliest(false) }
+
+// supplyingKeeper returns the keeper among the slaves from which this master can fetch.
+func (r *Router) supplyingKeeper() (best Earlier, ok bool) {
+	best, ok = r.earliest(true)
+	return best, ok && best.IsKeeper
+}
+
+func (r *Router) earliest(mustSupply bool) (best Earlier, ok bool) {
 	known := r.others.known()
 	if len(known) == 0 || !r.Leads() {
 		return best, false
 	}
 	start, nodes := r.store.Replica().Ends().Min, r.replication.Others(nil)
-	sends := r.slaveRead.Load() && r.isAble()
+	sends := r.usesKeepers()
 	for id, info := range known {
-		if info.Start >= start || info.Name == r.options.Name {
+		if info.Start >= start || info.Name == r.options.Name || mustSupply && !info.Supplies {
 			continue
 		}
 		one := Earlier{Info: info, id: r.SlaveID(id), IsKeeper: sends && info.Readable && info.Keeps}
@@ -157,7 +159,7 @@ func (r *Router) routeExpired(
 	switch {
 	case p.Moved || p.Outdated:
 	case r.store.Role() == getmessage.Master:
-		if isBelow {
+		if isBelow || batch.Decision.Reason == getmessage.NextExpired {
 			return r.sendToKeeper(p, batch, answer, reason)
 		}
 	case !r.SendsHome():
@@ -172,34 +174,23 @@ func (r *Router) routeExpired(
 	return answer, reason
 }
 
-// sendToKeeper is routeExpired for a pull below the queue of a master.
+// sendToKeeper is routeExpired for a consumer whose next message is below the queue of a master.
 func (r *Router) sendToKeeper(
-	p *Pull, batch *getmessage.Batch, moved routing.Answer, reason Reason,
+	p *Pull, batch *getmessage.Batch, answer routing.Answer, reason Reason,
 ) (routing.Answer, Reason) {
 	slave, ok := r.Earlier()
-	if !ok {
-		return moved, reason
-	}
-	now := time.Now()
-	served := slave.Verdicts != nil && findNote(slave.Verdicts.Notes, p.ID.key()).isServed()
-	var why string
-	switch {
-	case !slave.IsKeeper:
-		why = "reading from slaves is off, the routing lacks the rule able, or the slave runs an earlier release"
-	case r.expiries.isInVain(now, p.ID, served):
-		why = "the consumer does not reach the slave, or is refused there"
-	case !slave.Connected:
+	isAwaited := batch.Status == getmessage.OffsetFoundNull
+	skips := batch.Status == getmessage.OffsetTooSmall
+	canMove := ok && slave.IsKeeper && !p.Stays
+	if isAwaited || skips && canMove && !slave.Supplies { // only the consumer itself can ask a keeper of release 0.4
 		batch.NextOffset = p.Request.Offset
-		return routing.Answer{Code: routing.PullRetryImmediately, Broker: routing.MasterID}, AwaitsKeeper
-	default:
-		batch.NextOffset = p.Request.Offset
-		return routing.Answer{Code: routing.PullRetryImmediately, Broker: slave.id}, Expired
+		answer, reason = routing.Answer{Code: routing.PullRetryImmediately, Broker: routing.MasterID}, AwaitsKeeper
+	} else if skips {
+		r.WarnSkipped(p.Position(), p.Request.Offset, batch.MinOffset)
+		return answer, reason
 	}
-	r.warnSkipped(p.Position(), p.Request.Offset, batch.MinOffset, slave, why)
-	return moved, reason
-}
-
-// isServed reports whether a slave has recently served a consumer.
-func (n note) isServed() bool {
-	return n&noteIdle == 0 && (n.reason() == Backlog || n.reason() == CaughtUp)
+	if canMove && slave.Connected {
+		return routing.Answer{Code: answer.Code, Broker: slave.id}, Expired
+	}
+	return answer, reason
 }

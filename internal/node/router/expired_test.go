@@ -23,24 +23,3 @@ func TestSlaveCountsAsRunningWhileItMayReconnect(t *testing.T) {
 		t.Error("the master waits for ever")
 	}
 }
-
-func TestMasterGivesUpOnAKeeperThatAConsumerDoesNotReach(t *testing.T) {
-	for name, row := range map[string]struct {
-		pause          time.Duration
-		served, inVain bool
-	}{
-		"it returns at once":      {time.Second, false, true},
-		"it reads the same again": {time.Second, true, false},
-		"it pulls rarely":         {2 * activeFor, false, false},
-	} {
-		began := time.Unix(1e9, 0)
-		e := expiries{sent: map[PullID]repeats{}}
-		for waited := time.Duration(0); waited < 2*maxDetour; waited += row.pause {
-			e.refresh(began.Add(waited), true, nil)
-			got := e.isInVain(began.Add(waited), PullID{Group: "billing"}, row.served)
-			if got != (row.inVain && waited >= maxDetour) {
-				t.Fatalf("%s: in vain after %v: %v", name, waited, got)
-			}
-		}
-	}
-}

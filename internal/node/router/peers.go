@@ -23,6 +23,8 @@ type Info struct {
 	Reports bool `json:"reports,omitempty"`
 	// Keeps is set if it can be a keeper: see expired.go. Older releases cannot.
 	Keeps bool `json:"keeps,omitempty"`
+	// Supplies is set if its master can fetch records from it. Releases up to 0.4 send none.
+	Supplies bool `json:"supplies,omitempty"`
 	// KeeperStart is the Start of the keeper of a master; nil: it has none.
 	KeeperStart *int64 `json:"keeperStart,omitempty"`
 	// Token is a random text of its process. By it the other nodes prove at its address for clients that they take

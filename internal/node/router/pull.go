@@ -40,6 +40,7 @@ func (p *Pull) Position() offsets.Position {
 // Resume notes where the consumer is. If its group was moved, it moves the pull there.
 func (r *Router) Resume(p *Pull) {
 	generation.SetOwnRead(&p.Request)
+	generation.SetMovable(&p.Request, !p.Stays)
 	next, epochs := r.options.Offsets.Resume(p.Position(), p.Request.Offset)
 	if p.epochs = epochs; next != p.Request.Offset {
 		p.Request.Offset = next
@@ -253,6 +254,12 @@ func (r *Router) route(p *Pull, batch *getmessage.Batch, status routing.Status) 
 	reader := routing.Reader{Group: p.Request.Group, Topic: p.Request.Topic, Zone: p.Zone} // one slave for all queues
 	answer := r.options.Rules.Answer(self, p.Brokers, pull, reader, peers)
 	c := routed{self: self, group: p.Brokers, pull: pull, peers: peers, answer: answer}
+	if self.ID == routing.MasterID && answer.Broker == routing.MasterID && batch.Decision.Fetched {
+		return answer, Fetched
+	}
+	if !self.Slave && p.Stays && batch.Decision.SuggestSlave {
+		return answer, OwnDisk
+	}
 	if self.ID == routing.MasterID {
 		return answer, c.masterReason(&batch.Decision)
 	}

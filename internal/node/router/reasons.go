@@ -46,6 +46,9 @@ const (
 
 	Expired
 	AwaitsKeeper
+
+	Fetched
+	OwnDisk
 )
 
 // effect is what a verdict does with a consumer.
@@ -96,7 +99,10 @@ var reasons = [...]struct {
 	Unreported: {noEffect, "unreported", "no pull here; the master's page shows whether it reads there"},
 
 	Expired:      {masterSends, "expired", "its next messages have expired at the master"},
-	AwaitsKeeper: {masterKeeps, "awaits-slave", "a slave that has just disconnected may have its next messages"},
+	AwaitsKeeper: {masterKeeps, "awaits-slave", "a slave that does not answer yet may have its next messages"},
+
+	Fetched: {masterKeeps, "fetched", "the master fetches its backlog from a slave"},
+	OwnDisk: {masterKeeps, "own-disk", "far behind, but it cannot move, and no slave supplies its backlog"},
 }
 
 // String returns the reason in a word.

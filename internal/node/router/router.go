@@ -21,7 +21,9 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/node/offsets"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/replication"
 	"github.com/warmlog/warmlog/routing"
 )
@@ -33,6 +35,8 @@ type Options struct {
 	Zone          string
 	NoSlaveRead   bool
 	Rules         routing.Rules
+	// Brokers returns the nodes that a group reads from, for the fetches of a master. nil: any slave.
+	Brokers func(group string) routing.Group
 
 	Store       *warmlog.Store
 	Replication *replication.Node
@@ -47,6 +51,7 @@ type Router struct {
 	token       string // see Info.Token
 	store       *warmlog.Store
 	replication *replication.Node
+	hadOthers   bool // the store had met another node before it was opened
 
 	slaveRead  atomic.Bool // replaces Options.NoSlaveRead
 	others     directory
@@ -62,8 +67,10 @@ type Router struct {
 func New(o Options) *Router {
 	r := &Router{options: o, id: ID(o.Name), token: rand.Text(), store: o.Store, replication: o.Replication}
 	r.verdicts = newVerdicts(time.Now())
-	r.expiries = expiries{followed: time.Now(), connected: map[string]time.Time{}, sent: map[PullID]repeats{}}
+	r.expiries = expiries{followed: time.Now(), connected: map[string]time.Time{}}
+	r.hadOthers = layout.Store(o.Store.Dir()).WasReplicated()
 	r.SetSlaveRead(!o.NoSlaveRead)
+	parts.Of(o.Store).Fetched.SetSource(&source{r: r, slaves: map[string]*supplyState{}})
 	return r
 }
 
@@ -99,7 +106,7 @@ func (r *Router) Self() Info {
 	o := &r.options
 	return Info{
 		Name: o.Name, ClientAddress: o.ClientAddress, Token: r.token,
-		Readable: r.slaveRead.Load(), Zone: o.Zone, Reports: true, Keeps: r.isAble(),
+		Readable: r.slaveRead.Load(), Zone: o.Zone, Reports: true, Keeps: r.isAble(), Supplies: true,
 	}
 }
 

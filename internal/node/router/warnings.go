@@ -27,19 +27,16 @@ func (w *warning) isDue(now time.Time) bool {
 	return true
 }
 
-// WarnSkipped is called when a consumer that can read only from this master passes expired messages. It warns if a
-// slave may still have them.
+// WarnSkipped is called when this master moves a consumer past expired messages. It warns if a slave may still have
+// them.
 func (r *Router) WarnSkipped(p offsets.Position, from, to int64) {
-	if slave, ok := r.Earlier(); ok {
-		r.warnSkipped(p, from, to, slave, "Consume reads only from the master")
+	slave, ok := r.Earlier()
+	if !ok || slave.IsKeeper && slave.Supplies || !r.skipped.isDue(time.Now()) {
+		return
 	}
-}
-
-func (r *Router) warnSkipped(p offsets.Position, from, to int64, slave Earlier, why string) {
-	if r.skipped.isDue(time.Now()) {
-		r.options.Logger.Warn("a consumer skips messages that a slave may still have: "+why,
-			"group", p.Group, "topic", p.Topic, "queue", p.Queue, "from", from, "to", to, "slave", slave.ClientAddress)
-	}
+	r.options.Logger.Warn("a consumer skips messages that a slave may still have: "+
+		"reading from slaves is off, the routing lacks the rule able, or the slave runs an earlier release",
+		"group", p.Group, "topic", p.Topic, "queue", p.Queue, "from", from, "to", to, "slave", slave.ClientAddress)
 }
 
 // WarnReplay is called for a pull at offset 0. It warns if the group is further, because the caller may have omitted

@@ -15,7 +15,8 @@ import (
 	"github.com/warmlog/warmlog/schedule/journal"
 )
 
-// Bounds returns the bounds of the newest generation of a cursor's queue, which are 0 if the queue is unknown.
+// Bounds returns the bounds of the newest generation of a cursor's queue, which are 0 if the queue is unknown. low is
+// also 0 if the group may need messages that only a slave has: the caller holds the journal's lock, so it cannot ask.
 func Bounds(
 	ctx context.Context, store *warmlog.Store, st *journal.State, cursor journal.Key,
 ) (low, high int64, err error) {
@@ -31,7 +32,20 @@ func Bounds(
 	if low, high, err = store.QueueBounds(ctx, topic, id); errors.Is(err, warmlog.ErrUnknownQueue) {
 		err = nil
 	}
+	if low > 0 && oldestOf(st, cursor) < low && parts.Of(store).History.HasOlder(ctx, topic, id) {
+		low = 0
+	}
 	return low, high, err
+}
+
+// oldestOf returns an offset below which a group is done with all messages.
+func oldestOf(st *journal.State, cursor journal.Key) int64 {
+	position, _ := st.Table(cursor).First()
+	cursor.Kind = journal.Leases
+	if oldest, ok := st.Table(cursor).LowestID(); ok {
+		return min(position.Value, oldest)
+	}
+	return position.Value
 }
 
 // Lag returns the lag for the key of a cursor, and the oldest offset that is not acknowledged. Lag.Offset is Lag.End

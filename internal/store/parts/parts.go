@@ -9,8 +9,10 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/base/iosched"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
+	"github.com/warmlog/warmlog/internal/files/remote"
 	"github.com/warmlog/warmlog/internal/files/reserve"
 	"github.com/warmlog/warmlog/internal/store/health"
+	"github.com/warmlog/warmlog/internal/store/history"
 	"github.com/warmlog/warmlog/internal/store/repair"
 	"github.com/warmlog/warmlog/internal/store/retention"
 	"github.com/warmlog/warmlog/internal/store/view"
@@ -19,7 +21,8 @@ import (
 	"github.com/warmlog/warmlog/pagecache"
 )
 
-// Parts are parts of a store. A read-only store has only Queues, Disk, Files, Health, Losses and Reader.
+// Parts are parts of a store. A read-only store has only Queues, Disk, Files, Health, Losses, Reader and
+// History.
 type Parts struct {
 	// Queues is what readers see of the queues. Nothing else here tells of their state.
 	Queues *view.Queues
@@ -59,6 +62,13 @@ type Parts struct {
 	Losses func(context.Context) ([]*message.CorruptionError, error)
 	// Reader has the policy and the current threshold of pulls.
 	Reader *getmessage.Reader
+
+	// Fetched has the records that a master gets from its slaves. It is nil unless the store belongs to a node.
+	Fetched *remote.Cache
+	// Supply answers such a request at a slave.
+	Supply func(context.Context, *remote.Request) (remote.Answer, error)
+	// History searches queues together with the messages that only a slave still has.
+	History *history.History
 
 	slaveRefusal func() error // see SetSlaveRefusal
 }

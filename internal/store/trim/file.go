@@ -64,7 +64,7 @@ func (t *Table) restartLocked(ctx context.Context, q *consumequeue.Queue, low, e
 	if v, err := t.options.Records.Reader(q).Read(ctx, s.Last.Offset); err != nil || idOf(v) != s.Last {
 		return low
 	}
-	t.raise(points)
+	t.raise(points, s.Last.Physical)
 	t.last = s.Last
 	return s.Last.Offset + 1
 }

@@ -77,6 +77,7 @@ type skipped struct {
 // point is the trim point of one queue.
 type point struct {
 	physical int64
+	record   int64                        // physical offset of its trim record, or of a later one
 	queue    atomic.Pointer[trimmedQueue] // the last one that was found for it, or nil
 }
 
@@ -225,26 +226,28 @@ func (t *Table) raiseLocked(ctx context.Context, r *record.Reader, off int64) (r
 		return recordID{}, err
 	}
 	points, err := decode(v.Body(), v.PhysicalOffset())
-	t.raise(points)
+	t.raise(points, v.PhysicalOffset())
 	t.unsaved += len(points)
 	return idOf(v), err
 }
 
-func (t *Table) raise(points []Point) {
+// raise applies the points of the record at a physical offset.
+func (t *Table) raise(points []Point, record int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, p := range points {
 		name := consumequeue.Named{Topic: p.Topic, ID: p.QueueID}
 		if old := t.points[name]; old == nil || old.physical < p.Physical {
-			t.points[name] = &point{physical: p.Physical}
+			t.points[name] = &point{physical: p.Physical, record: record}
 		}
 	}
 }
 
-// Forget drops the points that the log has passed. Retention calls it after it has deleted segments.
+// Forget drops the points whose records have expired. Retention calls it after it has deleted segments. Until then a
+// point below the log still hides the messages of a slave that has not copied its record yet.
 func (t *Table) Forget() {
 	logMin := t.log.Min()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	maps.DeleteFunc(t.points, func(_ consumequeue.Named, p *point) bool { return p.physical <= logMin })
+	maps.DeleteFunc(t.points, func(_ consumequeue.Named, p *point) bool { return p.record < logMin })
 }

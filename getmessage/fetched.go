@@ -1,0 +1,172 @@
+package getmessage
+
+import (
+	"context"
+	"errors"
+
+	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/readahead"
+	"github.com/warmlog/warmlog/internal/files/remote"
+	"github.com/warmlog/warmlog/message"
+)
+
+// fetchingLog is the log of a store, whose slaves can supply its records.
+type fetchingLog interface {
+	// Fetched returns nil unless the store belongs to a node.
+	Fetched() *remote.Cache
+}
+
+// fetched returns the cache of the records from slaves, or nil.
+func (r *Reader) fetched() *remote.Cache {
+	if log, ok := r.Log.(fetchingLog); ok {
+		return log.Fetched()
+	}
+	return nil
+}
+
+// errBacklog ends the scan of entries at a first record that a slave should supply. Its place is in scan.nextFrom.
+var errBacklog = errors.New("the record is to be fetched")
+
+// shouldFetch reports whether a slave should supply the first record of the batch: it is one for which the policy
+// suggests the slave.
+func (s *scan) shouldFetch(ctx context.Context, e consumequeue.Entry, isResident bool) bool {
+	isBacklog := !isResident
+	if s.Policy == Distance {
+		isBacklog = s.logMax-e.Offset > s.threshold
+	}
+	return isBacklog && s.mayFetch && s.fetched().Offers(ctx, s.reader, e.Offset)
+}
+
+// read answers a pull from an offset within the queue, with the records of the log or those of a slave.
+func (s *scan) read(ctx context.Context, off int64) error {
+	if s.wasCold && s.mayFetch && s.fetched().Holds(s.reader, off) && s.fetch(ctx, off, remote.Unknown) {
+		return nil // without an entry of the queue, whose file may be on disk, too
+	}
+	err := s.run(ctx, off)
+	if !errors.Is(err, errBacklog) {
+		return err
+	}
+	off, physical := s.b.NextOffset, s.nextFrom
+	isGap := s.Policy == Hybrid && s.inSmallGap()
+	s.nextFrom, s.nextTo, s.mayFetch = 0, 0, false
+	if !isGap && s.fetch(ctx, off, physical) {
+		return nil
+	}
+	return s.run(ctx, off)
+}
+
+// fetch fills the batch with the records of a slave, and reports whether there was an answer in time.
+func (s *scan) fetch(ctx context.Context, off, physical int64) bool {
+	run, err := s.fetched().Read(ctx, s.want(off, physical))
+	if err != nil {
+		return false
+	}
+	s.fetchedRun = run
+	s.addFetched(run, off)
+	return true
+}
+
+func (s *scan) want(off, physical int64) *remote.Want {
+	return &remote.Want{Name: s.reader, Offset: off, End: s.b.MaxOffset, Physical: physical, Filter: s.filter}
+}
+
+// addFetched adds copies of the records of a run to the batch, from a queue offset on.
+func (s *scan) addFetched(run *remote.Run, off int64) {
+	b := s.b
+	s.mode, b.NextOffset = cold, min(run.Next, b.MaxOffset)
+	for _, record := range run.From(off) {
+		e := consumequeue.Entry{Offset: record.PhysicalOffset(), Size: record.Size()}
+		if record.Offset >= b.MaxOffset { // another pull has seen a later end
+			break
+		}
+		if s.full(len(b.records), b.Bytes, e) {
+			b.NextOffset, s.nextFrom, s.nextTo = record.Offset, e.Offset, e.End()
+			break
+		}
+		s.use(e)
+		b.records = append(b.records, record.View)
+		if s.accepts(&b.records[len(b.records)-1]) {
+			b.Bytes += int64(e.Size)
+		} else {
+			b.records = b.records[:len(b.records)-1]
+		}
+	}
+	if s.nextTo == 0 && s.used && b.NextOffset < b.MaxOffset {
+		// Only an entry has the place of the next record. The last one is near it, and the queue file may be on disk.
+		s.nextFrom, s.nextTo = s.last, s.last+1
+	}
+	b.copyRecords()
+}
+
+// accepts applies the filter to a record without an entry.
+func (s *scan) accepts(v *message.View) bool {
+	if s.filter == nil {
+		return true
+	}
+	code := v.TagCode()
+	return s.filter.MatchEntry(code) && s.filter.MatchRecord(code, v)
+}
+
+// copyRecords moves the records into a buffer of the batch, so that a slow reader does not keep a whole run.
+func (b *Batch) copyRecords() {
+	if len(b.records) == 0 {
+		return
+	}
+	buffer := readahead.NewBuffer(b.Bytes)
+	b.refs = append(b.refs, buffer)
+	rest := buffer.Bytes
+	for i := range b.records {
+		n := copy(rest, b.records[i].Raw())
+		b.records[i], rest = message.ViewOf(rest[:n:n]), rest[n:]
+	}
+}
+
+// leaveRun completes the decision of a pull with fetched records. If the next pull would fetch, too, it lets the cache
+// request the following run.
+func (s *scan) leaveRun(ctx context.Context) {
+	d, run := &s.b.Decision, s.fetchedRun
+	d.Fetched = true
+	next := s.want(s.b.NextOffset, d.From)
+	if n := len(run.Records); n > 0 {
+		next.Physical = run.Records[n-1].PhysicalOffset()
+	}
+	if run.Next < s.first {
+		next.Physical = remote.Expired
+	}
+	s.fetched().Leave(ctx, run, *next, d.SuggestSlave)
+}
+
+// readExpired answers a pull below the queue with the records of a slave, if one may still have them. Otherwise it
+// leaves the answer OffsetTooSmall.
+func (s *scan) readExpired(ctx context.Context, off int64) error {
+	b, cache := s.b, s.fetched()
+	if !cache.Offers(ctx, s.reader, remote.Expired) {
+		return nil
+	}
+	run, err := cache.Read(ctx, s.want(max(off, 0), remote.Expired))
+	b.Decision.SuggestSlave, b.Decision.Reason = true, NextExpired
+	if err != nil {
+		b.Status, b.NextOffset, b.Lost = OffsetFoundNull, off, 0
+		return ctx.Err()
+	}
+	s.fetchedRun = run
+	defer s.leaveRun(ctx)
+	b.MinOffset = min(run.First, b.MinOffset)
+	b.Lost = max(b.MinOffset-max(off, 0), 0)
+	switch {
+	case off < b.MinOffset:
+		b.NextOffset = b.MinOffset
+	case run.Corrupt != nil && s.Strict:
+		return run.Corrupt
+	case run.Corrupt != nil:
+		b.Status, b.NextOffset, b.Corrupt = MessageWasRemoving, run.Next, append(b.Corrupt, run.Corrupt)
+		b.fillDeprecated()
+	default:
+		b.Status = NoMatchedMessage
+		if s.addFetched(run, off); len(b.records) > 0 {
+			b.Status = Found
+		}
+		s.decide()
+	}
+	return nil
+}

@@ -1,0 +1,407 @@
+package remote
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/warmlog/warmlog/internal/base/wake"
+	"github.com/warmlog/warmlog/internal/files/generation"
+	"github.com/warmlog/warmlog/internal/files/readahead"
+)
+
+const (
+	// Patience is how long a reader waits for the source. With the read of its own disk, it takes less than a second.
+	Patience = 700 * time.Millisecond
+	// Rest is how long a reader uses its own disk after the source has failed it.
+	Rest = 5 * time.Second
+	// retryDelay keeps a reader of expired messages, which can only ask again, from a busy loop.
+	retryDelay = 50 * time.Millisecond
+	// idleTime is how long a run stays without a reader.
+	idleTime = 5 * time.Second
+	// logInterval is the least time between two failures in the log.
+	logInterval = time.Minute
+	// The first run of a reader has firstBytes, and each further one twice as many, up to its share of the budget.
+	minBytes, firstBytes = 16 << 10, 64 << 10
+)
+
+// Store is what a cache needs to know of its store.
+type Store interface {
+	// Bounds returns the physical offsets of the oldest byte of the log, and of the high watermark.
+	Bounds() (min, max int64)
+	// Floor returns the physical offset below which a queue is trimmed or deleted, and the queue's generation. ok is
+	// false if the store is no master, or reads the queue only from its own log.
+	Floor(ctx context.Context, topic string, id int32) (floor int64, g *generation.Generation, ok bool)
+}
+
+// Cache has the runs that readers are about to need. Its methods may be called concurrently. A nil Cache, which is
+// that of a store without a node, offers nothing.
+//
+// The runs take no more than the budget. Beyond it, each waiting reader has one run of its own. Only the size of its
+// last record is not known before a run arrives.
+type Cache struct {
+	store  Store
+	logger *slog.Logger
+	source atomic.Pointer[Source]
+	loads  sync.WaitGroup
+
+	fetched, failures atomic.Int64
+	logged            atomic.Pointer[time.Time] // the last failure in the log
+
+	mu      sync.Mutex
+	budget  int64
+	memory  int64
+	readers map[Name]*reader
+	timer   *time.Timer // calls expire while there are readers
+	closed  bool
+}
+
+// reader is the state of a group in a queue. Several callers can share it, at different offsets.
+type reader struct {
+	runs       []*Run
+	restsUntil time.Time
+}
+
+// New returns a cache without a source. logger gets the failures.
+func New(store Store, logger *slog.Logger) *Cache {
+	return &Cache{store: store, logger: logger, readers: map[Name]*reader{}}
+}
+
+// SetSource sets the source.
+func (c *Cache) SetSource(s Source) { c.source.Store(&s) }
+
+// SetBudget sets the bytes of memory that runs may take.
+func (c *Cache) SetBudget(budget int64) {
+	if c == nil {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.budget = budget
+}
+
+// Stats are the figures of a cache.
+type Stats struct {
+	Memory   int64 // bytes in use
+	Bytes    int64 // of the verified records
+	Failures int64 // requests that have failed, or were late
+}
+
+// Stats returns the current figures.
+func (c *Cache) Stats() Stats {
+	if c == nil {
+		return Stats{}
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return Stats{Memory: c.memory, Bytes: c.fetched.Load(), Failures: c.failures.Load()}
+}
+
+// Want is what a reader needs next.
+type Want struct {
+	Name
+	Offset, End int64 // see Request
+	Physical    int64 // of the record at Offset, or Expired
+	Filter      readahead.Filter
+}
+
+// Offers reports whether the source should supply a reader's record at a physical offset, which can be [Expired].
+func (c *Cache) Offers(ctx context.Context, name Name, physical int64) bool {
+	if c == nil {
+		return false
+	}
+	if source := c.source.Load(); source == nil || !(*source).Has(name, physical) {
+		return false
+	}
+	floor, _, ok := c.store.Floor(ctx, name.Topic, name.QueueID)
+	if physical == Expired {
+		logMin, _ := c.store.Bounds()
+		return ok && floor < logMin
+	}
+	return ok && !c.rests(name)
+}
+
+func (c *Cache) rests(name Name) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	r := c.readers[name]
+	return r != nil && time.Now().Before(r.restsUntil)
+}
+
+// Holds reports whether a reader's message at a queue offset has arrived or is requested.
+func (c *Cache) Holds(name Name, offset int64) bool {
+	if c == nil {
+		return false
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	r := c.readers[name]
+	return r != nil && slices.ContainsFunc(r.runs, func(run *Run) bool { return run.covers(offset) })
+}
+
+// errNoRun is the error of a reader whose run is gone, and that does not know the place of its record.
+var errNoRun = errors.New("the message is not requested")
+
+// Unknown stands for the physical offset of a record that the cache holds: see [Cache.Holds].
+const Unknown = -2
+
+// Read returns the run with a reader's next message. It waits for at most [Patience]. After an error the caller reads
+// its own disk, or repeats the call if the message has expired there. Call [Cache.Leave] after a success.
+func (c *Cache) Read(ctx context.Context, w *Want) (*Run, error) {
+	floor, g, ok := c.store.Floor(ctx, w.Topic, w.QueueID)
+	if !ok {
+		return nil, errNoRun
+	}
+	run := c.enter(w, floor, g)
+	if run == nil {
+		return nil, errNoRun
+	}
+	err := await(ctx, run)
+	switch {
+	case err == nil && w.Physical != Expired && (run.First > w.Offset || run.Corrupt != nil):
+		err = errLacks // the run was requested for an expired message
+	case err == nil:
+		return run, nil
+	}
+	c.giveUp(w, run, err, ctx.Err() != nil)
+	if w.Physical == Expired {
+		wake.Pause(ctx, retryDelay)
+	}
+	return nil, err
+}
+
+func await(ctx context.Context, run *Run) error {
+	if run.isDone() {
+		return run.err
+	}
+	timer := time.NewTimer(Patience)
+	defer timer.Stop()
+	select {
+	case <-run.done:
+		return run.err
+	case <-timer.C:
+		return ErrLate
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// enter returns the run for a reader, and requests it if necessary.
+func (c *Cache) enter(w *Want, floor int64, g *generation.Generation) *Run {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if r := c.readers[w.Name]; r != nil {
+		for _, run := range r.runs {
+			// Within the log, the bounds of the queue keep a reader from trimmed messages. Below it only the floor does.
+			isCurrent := run.generation == g && (run.request.Floor == floor || w.Physical != Expired)
+			if isCurrent && run.covers(w.Offset) && run.suits(w.Filter) {
+				run.used = time.Now()
+				return run
+			}
+		}
+	}
+	if w.Physical == Unknown || c.closed {
+		return nil
+	}
+	run := c.newRun(w, floor, g, firstBytes)
+	c.start(run)
+	return run
+}
+
+// newRun returns a run of up to size bytes. The caller holds mu.
+func (c *Cache) newRun(w *Want, floor int64, g *generation.Generation, size int) *Run {
+	share := c.budget / 3 / int64(max(len(c.readers), 1)) // one run is finished, one is read, and one arrives
+	request := Request{
+		Name: w.Name, Offset: w.Offset, End: w.End, Physical: w.Physical, Floor: floor, Dispatched: w.Physical + 1,
+		MaxBytes: max(min(size, MaxBytes, int(share)), minBytes),
+	}
+	if w.Physical == Expired { // the store has forgotten the trims and deletions below its log
+		request.Dispatched, _ = c.store.Bounds()
+	}
+	return &Run{request: request, generation: g, done: make(chan struct{}), used: time.Now()}
+}
+
+// start adds a run, and requests it. The caller holds mu.
+func (c *Cache) start(run *Run) {
+	r := c.readers[run.request.Name]
+	if r == nil {
+		r = &reader{}
+		c.readers[run.request.Name] = r
+	}
+	r.runs = append(r.runs, run)
+	run.cost = int64(run.request.MaxBytes)
+	c.memory += run.cost
+	if c.timer == nil {
+		c.timer = time.AfterFunc(idleTime, c.expire)
+	}
+	ctx, cancel := context.WithCancelCause(context.Background())
+	run.cancel = cancel
+	c.loads.Go(func() { c.load(ctx, run) })
+}
+
+// load requests a run, and verifies it.
+func (c *Cache) load(ctx context.Context, run *Run) {
+	q := &run.request
+	answer, err := (*c.source.Load()).Fetch(ctx, q)
+	if err == nil {
+		_, logMax := c.store.Bounds()
+		err = run.accept(answer, logMax)
+	}
+	if err == nil {
+		c.fetched.Add(int64(len(answer.Records)))
+	} else if ctx.Err() == nil && !errors.Is(err, ErrNoCopy) {
+		c.report(q, err)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if run.cost > 0 {
+		cost := int64(cap(answer.Records)+cap(run.Records)*recordCost) + runCost
+		c.memory, run.cost = c.memory+cost-run.cost, cost
+	}
+	run.err = err
+	close(run.done)
+}
+
+// runCost is the approximate memory of a run without its records.
+const runCost = 512
+
+// report counts and logs a failure.
+func (c *Cache) report(q *Request, err error) {
+	count := c.failures.Add(1)
+	if last, now := c.logged.Load(), time.Now(); last != nil && now.Sub(*last) < logInterval ||
+		!c.logged.CompareAndSwap(last, &now) {
+		return
+	}
+	text := "a backlog is read from this node's disk, because a slave has not supplied it"
+	if q.Physical == Expired {
+		text = "a reader waits for expired messages, because the slave that may have them has not supplied them"
+	}
+	c.logger.Warn(text,
+		"group", q.Group, "topic", q.Topic, "queue", q.QueueID, "offset", q.Offset, "error", err, "failures", count)
+}
+
+// giveUp ends the wait of a reader that has not got its run.
+func (c *Cache) giveUp(w *Want, run *Run, err error, hasLeft bool) {
+	if errors.Is(err, ErrLate) && !run.isDone() {
+		c.report(&run.request, err)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	mayStillHelp := !run.isDone() && (hasLeft || w.Physical == Expired)
+	if mayStillHelp && c.memory <= c.budget {
+		return
+	}
+	if r := c.readers[w.Name]; r != nil && !hasLeft && w.Physical != Expired {
+		r.restsUntil = time.Now().Add(Rest)
+	}
+	c.remove(run, err)
+}
+
+// Leave ends a Read. The reader continues at the Offset of next, whose Physical is that of a record near it. With
+// ahead, the source is to supply the records after the run, too.
+func (c *Cache) Leave(ctx context.Context, run *Run, next Want, ahead bool) {
+	size, continues := c.leave(run, next.Offset, ahead && run.Next < next.End)
+	if !continues || !c.Offers(ctx, next.Name, next.Physical) {
+		return
+	}
+	floor, g, _ := c.store.Floor(ctx, next.Topic, next.QueueID)
+	rejected := run.rejectedBy(next.Filter)
+	next.Offset = run.Next
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	following := c.newRun(&next, floor, g, size)
+	following.isAhead, following.request.Rejected = true, rejected
+	if !c.closed && c.memory+int64(following.request.MaxBytes) <= c.budget {
+		c.start(following)
+	}
+}
+
+// leave frees the runs that a reader has passed. It reports whether to request the next run now, and its size. A reader
+// shows that it is sequential by reaching the end of its first run.
+func (c *Cache) leave(run *Run, offset int64, ahead bool) (size int, continues bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	finishes := offset >= run.Next
+	continues = ahead && !run.isContinued && (finishes || run.isAhead) && run.First <= run.request.Offset
+	run.isContinued = run.isContinued || continues
+	if r := c.readers[run.request.Name]; r != nil && finishes && !run.isFinished {
+		// The last finished run stays, because the workers of a group read the same messages until one has taken them.
+		if i := slices.IndexFunc(r.runs, func(other *Run) bool { return other.isFinished }); i >= 0 {
+			c.remove(r.runs[i], context.Canceled)
+		}
+		run.isFinished = true
+	}
+	// Neither of the last two kinds of answers is worth keeping: a repair or retention at the source changes them.
+	isVolatile := run.Corrupt != nil || run.First > run.request.Offset
+	if c.memory > c.budget && !run.isAhead || finishes && c.memory > c.budget/2 || isVolatile {
+		c.remove(run, context.Canceled)
+	}
+	return 2 * run.request.MaxBytes, continues
+}
+
+// remove takes a run out of the cache, and ends its request with a cause. The caller holds mu.
+func (c *Cache) remove(run *Run, cause error) {
+	if run.cost == 0 {
+		return
+	}
+	run.cancel(cause)
+	c.memory, run.cost = c.memory-run.cost, 0
+	r := c.readers[run.request.Name]
+	r.runs = slices.DeleteFunc(r.runs, func(other *Run) bool { return other == run })
+}
+
+// expire removes the idle runs and readers.
+func (c *Cache) expire() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now := time.Now()
+	for name, r := range c.readers {
+		for _, run := range slices.Clone(r.runs) {
+			if now.Sub(run.used) >= idleTime {
+				c.remove(run, context.Canceled)
+			}
+		}
+		if len(r.runs) == 0 && now.After(r.restsUntil) {
+			delete(c.readers, name)
+		}
+	}
+	if len(c.readers) == 0 || c.closed {
+		c.timer = nil
+		return
+	}
+	c.timer.Reset(idleTime / 4)
+}
+
+// Reset discards all runs. Call it when the role of the store changes: another master may use their offsets again.
+func (c *Cache) Reset() {
+	if c == nil {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, r := range c.readers {
+		for len(r.runs) > 0 {
+			c.remove(r.runs[0], context.Canceled)
+		}
+	}
+	clear(c.readers)
+}
+
+// Close discards all runs, and waits for their requests.
+func (c *Cache) Close() {
+	if c == nil {
+		return
+	}
+	c.mu.Lock()
+	c.closed = true
+	if c.timer != nil {
+		c.timer.Stop()
+	}
+	c.mu.Unlock()
+	c.Reset()
+	c.loads.Wait()
+}

@@ -1,0 +1,150 @@
+package router
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/warmlog/warmlog/internal/base/wake"
+	"github.com/warmlog/warmlog/internal/files/remote"
+	"github.com/warmlog/warmlog/routing"
+)
+
+// source is the [remote.Source] of a master: its slaves. A backlog comes from the slave to which the rules would send a
+// consumer in the master's zone. Expired messages come from the slave whose log begins first.
+type source struct {
+	r *Router
+
+	mu     sync.Mutex
+	slaves map[string]*supplyState // by name; guarded by mu
+}
+
+// supplyState is what a master remembers of the fetches of backlogs from one slave.
+type supplyState struct {
+	restsUntil time.Time
+	// late ends when a reader has waited in vain. The other requests then fail at once: a loop over many queues would
+	// wait for each of them in turn.
+	late    context.Context
+	setLate context.CancelFunc
+}
+
+// Has implements [remote.Source].
+func (s *source) Has(reader remote.Name, physical int64) bool {
+	if physical == remote.Expired {
+		_, ok := s.r.supplyingKeeper()
+		return ok || s.r.awaitsSlaves()
+	}
+	_, ok := s.choose(reader, physical)
+	return ok
+}
+
+// choose returns the name of the slave for the backlog of a reader from a physical offset on.
+func (s *source) choose(reader remote.Name, physical int64) (name string, ok bool) {
+	r := s.r
+	if len(r.others.known()) == 0 || !r.Leads() {
+		return "", false
+	}
+	var room [8]routing.Peer
+	peers := slices.DeleteFunc(r.Peers(room[:0], 0), func(p routing.Peer) bool {
+		name := r.Slave(p.ID).Name
+		return !p.Readable || r.replication.Supplier(name) == nil || s.rests(name)
+	})
+	self := r.describe()
+	self.ReturnBelow = 1 // the reader does not move, so even one record is worth it
+	pull := routing.Pull{Status: routing.Found, Suggest: true, Next: physical, End: r.store.Replica().Ends().Visible}
+	group := routing.Group{WhenSlow: routing.AnySlave}
+	if r.options.Brokers != nil {
+		group = r.options.Brokers(reader.Group)
+	}
+	who := routing.Reader{Group: reader.Group, Topic: reader.Topic, Zone: r.options.Zone}
+	id := r.options.Rules.Answer(self, group, pull, who, peers).Broker
+	return r.Slave(id).Name, slices.ContainsFunc(peers, func(p routing.Peer) bool { return p.ID == id })
+}
+
+func (s *source) rests(name string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	state := s.slaves[name]
+	return state != nil && time.Now().Before(state.restsUntil)
+}
+
+// lateness returns a context that ends when a reader has waited for a slave in vain.
+func (s *source) lateness(name string) context.Context {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	state := s.slaves[name]
+	if state == nil || state.late.Err() != nil && !time.Now().Before(state.restsUntil) {
+		state = &supplyState{}
+		state.late, state.setLate = context.WithCancel(context.Background())
+		s.slaves[name] = state
+	}
+	return state.late
+}
+
+// rest keeps all readers from a slave for a while.
+func (s *source) rest(name string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	state := s.slaves[name]
+	state.restsUntil = time.Now().Add(remote.Rest)
+	state.setLate()
+}
+
+var errNoSupplier = errors.New("no slave can supply the messages")
+
+// Fetch implements [remote.Source].
+func (s *source) Fetch(ctx context.Context, request *remote.Request) (a remote.Answer, err error) {
+	var name string
+	if request.Physical == remote.Expired {
+		name, a, err = s.fetchExpired(ctx, request)
+	} else {
+		name, a, err = s.fetchBacklog(ctx, request)
+	}
+	if err != nil && name != "" {
+		return a, fmt.Errorf("slave %q: %w", name, err)
+	}
+	if err == nil && len(a.Records) > 0 {
+		s.r.verdicts.put(keyOf(request.Group, request.Topic, request.QueueID), routing.MasterID, Fetched, time.Time{})
+	}
+	return a, err
+}
+
+func (s *source) fetchBacklog(ctx context.Context, request *remote.Request) (string, remote.Answer, error) {
+	name, ok := s.choose(request.Name, request.Physical)
+	supplier := s.r.replication.Supplier(name)
+	if !ok || supplier == nil {
+		return "", remote.Answer{}, errNoSupplier
+	}
+	inTime, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(s.lateness(name), func() { cancel(remote.ErrLate) })()
+	a, err := supplier.Fetch(inTime, request)
+	if errors.Is(context.Cause(ctx), remote.ErrLate) {
+		s.rest(name)
+	}
+	return name, a, err
+}
+
+// keeperPoll is the time between two looks for a keeper that may connect.
+const keeperPoll = 20 * time.Millisecond
+
+// fetchExpired waits while a slave that may have the messages is expected.
+func (s *source) fetchExpired(ctx context.Context, request *remote.Request) (string, remote.Answer, error) {
+	for ; ctx.Err() == nil; wake.Pause(ctx, keeperPoll) {
+		awaitsOthers := s.r.awaitsSlaves()
+		keeper, ok := s.r.supplyingKeeper()
+		if !ok && !awaitsOthers {
+			return "", remote.Answer{}, remote.ErrNoCopy
+		}
+		if supplier := s.r.replication.Supplier(keeper.Name); ok && supplier != nil {
+			a, err := supplier.Fetch(ctx, request)
+			if err != nil || a.First <= request.Offset || !awaitsOthers {
+				return keeper.Name, a, err
+			}
+		}
+	}
+	return "", remote.Answer{}, context.Cause(ctx)
+}

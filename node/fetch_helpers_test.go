@@ -1,0 +1,238 @@
+package node_test
+
+import (
+	"context"
+	"io"
+	"net"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/getmessage"
+	workqueue "github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/internal/files/remote"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
+	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/node"
+	"github.com/warmlog/warmlog/replication"
+)
+
+// supplies waits until m follows a master, which can fetch records from it.
+func (m *member) supplies(master *member) {
+	m.t.Helper()
+	m.follows(master)
+	waitfor.True(m.t, "the connection for fetches", func() bool {
+		return master.Replication().Supplier(m.options.Replication.Name) != nil
+	})
+}
+
+// spread appends count messages of 1 KiB to each of some empty queues, in turn. storetest.Check knows their bodies.
+func (m *member) spread(queues int32, count int64) {
+	m.t.Helper()
+	waitfor.Call(m.t, "the master", m.Ready)
+	for offset := range count {
+		for queue := range queues {
+			_, err := m.Append(m.t.Context(), storetest.Message(topic, queue, offset, 1024))
+			storetest.Must(m.t, err)
+		}
+	}
+	storetest.Must(m.t, m.Store().Dispatch(m.t.Context()))
+}
+
+func (m *member) cold() warmlog.ColdStats { return m.Store().Stats().Cold }
+
+// tally checks that a reader gets the messages of [member.spread] from an offset on: each once, and in order.
+type tally struct {
+	t     *testing.T
+	first int64
+	next  map[int32]int64
+	count int64
+
+	last   time.Time
+	stalls int // pauses between two batches that are as long as the wait for a slave
+}
+
+func newTally(t *testing.T, first int64) *tally {
+	return &tally{t: t, first: first, next: map[int32]int64{}, last: time.Now()}
+}
+
+func (c *tally) add(records []message.View) {
+	if time.Since(c.last) >= remote.Patience {
+		c.stalls++
+	}
+	c.last = time.Now()
+	for i := range records {
+		queue := records[i].QueueID()
+		want := max(c.next[queue], c.first)
+		if err := storetest.Check(&records[i], topic, queue, want); err != nil && !c.t.Failed() {
+			c.t.Errorf("instead of message %d of queue %d: %v", want, queue, err)
+		}
+		c.next[queue] = want + 1
+		c.count++
+	}
+}
+
+// stayingReader reads the topic at a master as a new group, until a tally has count messages.
+type stayingReader func(ctx context.Context, m *member, name string, queues int32, c *tally, count int64) error
+
+// stayingReaders are the readers that cannot be sent to a slave.
+var stayingReaders = map[string]stayingReader{
+	"Consume": readByConsume, "work queue": readByWorkQueue, "Pull": readByPull, "Follow": readByFollow,
+}
+
+func readByConsume(ctx context.Context, m *member, name string, _ int32, c *tally, count int64) error {
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	err := m.Consume(ctx, node.ConsumeOptions{Topic: topic, Group: name}, func(records []message.View) error {
+		if c.add(records); c.count >= count {
+			stop()
+		}
+		return nil
+	})
+	if c.count >= count {
+		return nil
+	}
+	return err
+}
+
+func readByWorkQueue(ctx context.Context, m *member, _ string, _ int32, c *tally, count int64) error {
+	scheduler, workers := m.openWorkers()
+	defer func() { storetest.Must(m.t, scheduler.Close()) }()
+	var batch workqueue.Batch
+	defer batch.Release()
+	for c.count < count {
+		if err := workers.Pull(ctx, 32, &batch); err != nil {
+			return err
+		}
+		if c.add(batch.Records()); batch.Lost > 0 {
+			m.t.Errorf("the work queue has lost %d messages", batch.Lost)
+		}
+		if err := workers.Ack(ctx, batch.Leases...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func readByPull(ctx context.Context, m *member, name string, queues int32, c *tally, count int64) error {
+	requests := make([]node.PullRequest, queues)
+	for queue := range queues {
+		requests[queue] = node.PullRequest{
+			Topic: topic, Group: name, QueueID: queue, Offset: node.Committed, Stay: true, Wait: forever,
+		}
+	}
+	var batch getmessage.Batch
+	defer batch.Release()
+	for c.count < count {
+		i, result, err := m.PullAny(ctx, requests, &batch)
+		if err != nil {
+			return err
+		}
+		if c.add(batch.Records()); result.Moved || result.Next != m.asNext(node.AtMaster) {
+			m.t.Errorf("the master answers %+v", result)
+		}
+		requests[i].Offset = result.NextOffset
+	}
+	return nil
+}
+
+func readByFollow(ctx context.Context, m *member, _ string, queues int32, c *tally, count int64) error {
+	for queue := range queues {
+		for item, err := range m.Store().Follow(ctx, topic, queue, 0) {
+			if err != nil {
+				return err
+			}
+			if c.add([]message.View{item.View}); c.count == count/int64(queues)*int64(queue+1) {
+				break
+			}
+		}
+	}
+	return nil
+}
+
+// reads checks that a reader gets the messages between two offsets of each queue.
+func (m *member) reads(read stayingReader, queues int32, first, end int64) {
+	m.t.Helper()
+	waitfor.Call(m.t, "the reader", func(ctx context.Context) error {
+		return read(ctx, m, group, queues, newTally(m.t, first), int64(queues)*(end-first))
+	})
+}
+
+// get reads from queue 0 of the store.
+func (m *member) get(offset int64) *getmessage.Batch {
+	m.t.Helper()
+	b := new(getmessage.Batch)
+	m.t.Cleanup(b.Release)
+	storetest.Must(m.t, m.Store().Get(m.t.Context(), &getmessage.Request{Topic: topic, Offset: offset}, b))
+	return b
+}
+
+// cable is the network between a slave and its master. It can hold up what the slave sends on its second connection,
+// which carries the fetched records.
+type cable struct {
+	held        sync.RWMutex
+	connections atomic.Int64
+}
+
+// newSlaveOn returns a slave of m behind a cable. Its heartbeats may be missing for an hour.
+func (m *member) newSlaveOn(c *cable, name string) *member {
+	slave := m.newSlave(name)
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	storetest.Must(m.t, err)
+	var carriers sync.WaitGroup
+	m.t.Cleanup(func() {
+		storetest.Must(m.t, listener.Close())
+		carriers.Wait()
+	})
+	carriers.Go(func() {
+		for near, err := listener.Accept(); err == nil; near, err = listener.Accept() {
+			isForFetches := c.connections.Add(1)%2 == 0
+			carriers.Go(func() { c.carry(near, m.options.Replication.Listen, isForFetches) })
+		}
+	})
+	slave.options.Replication.Master = replication.At(listener.Addr().String())
+	slave.options.Replication.DeadAfter = forever
+	return slave
+}
+
+func (c *cable) carry(near net.Conn, address string, isForFetches bool) {
+	defer near.Close()
+	far, err := net.Dial("tcp", address)
+	if err != nil {
+		return
+	}
+	var down sync.WaitGroup
+	defer down.Wait()
+	defer far.Close()
+	down.Go(func() {
+		_, _ = io.Copy(near, far) // ends with a connection
+		_ = near.Close()
+	})
+	if isForFetches {
+		_, _ = io.Copy(heldWriter{far, &c.held}, near)
+	} else {
+		_, _ = io.Copy(far, near)
+	}
+}
+
+// hold holds up the fetched records until release is called, or the test ends.
+func (c *cable) hold(t *testing.T) (release func()) {
+	c.held.Lock()
+	release = sync.OnceFunc(c.held.Unlock)
+	t.Cleanup(release)
+	return release
+}
+
+type heldWriter struct {
+	to   io.Writer
+	held *sync.RWMutex
+}
+
+func (w heldWriter) Write(b []byte) (int, error) {
+	w.held.RLock()
+	defer w.held.RUnlock()
+	return w.to.Write(b)
+}

@@ -1,0 +1,140 @@
+package warmlog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/files/generation"
+	"github.com/warmlog/warmlog/internal/files/remote"
+	"github.com/warmlog/warmlog/internal/store/trim"
+	"github.com/warmlog/warmlog/message"
+)
+
+// A master fetches records from its slaves: see package remote. This file has the store's part at both ends.
+
+// Fetched passes the store's cache to its getmessage.Reader.
+func (l *cachedLog) Fetched() *remote.Cache { return l.store.fetched }
+
+// Floor implements [remote.Store]. Waiting work stays in the log of each node, so its topics are never fetched.
+func (l *cachedLog) Floor(ctx context.Context, topic string, id int32) (int64, *generation.Generation, bool) {
+	s := l.store
+	q, ok := s.view.Find(topic, id)
+	if !ok || s.Role() != getmessage.Master || trim.IsSystemTopic(topic) {
+		return 0, nil, false
+	}
+	g := q.Generation() // first: it must not be later than the floor
+	trimmed, err := q.TrimPoint(ctx)
+	return max(trimmed, s.view.DeletedBelow(topic, id)), g, err == nil
+}
+
+const (
+	// An answer ends after maxSupplyTime, so that a slow disk gives short answers instead of late ones.
+	maxSupplyTime = 100 * time.Millisecond
+	// An answer ends when it spans this part of the read-ahead. The queues of a topic then stay close enough together
+	// in the log to share one scan, however few messages some of them have.
+	supplySpanShare = 8
+)
+
+// supply answers the request of a master.
+func (s *Store) supply(ctx context.Context, r *remote.Request) (remote.Answer, error) {
+	first, err := s.firstFor(ctx, r)
+	a := remote.Answer{First: first, Next: r.Offset}
+	if err != nil || first > r.Offset {
+		return a, err
+	}
+	get := getmessage.Request{Group: r.Group, Topic: r.Topic, QueueID: r.QueueID, Verify: true}
+	generation.SetOwnRead(&get) // the group is at the master
+	if len(r.Rejected) > 0 {
+		get.Filter = rejectedTags(r.Rejected)
+	}
+	var b getmessage.Batch
+	defer b.Release()
+	began, spanEnd := time.Now(), int64(0)
+	for isFull := false; !isFull && a.Next < r.End; {
+		get.Offset, get.MaxBytes = a.Next, int64(r.MaxBytes-len(a.Records))
+		if _, err := s.answer(ctx, &get, &b); err != nil {
+			return endSupply(a, r, err)
+		}
+		if len(b.Corrupt) > 0 && get.Filter != nil { // only a gap between offsets shows which message is corrupt
+			get.Filter = nil
+			continue
+		}
+		var last int64
+		if err := getmessage.Guard(func() { last = addSupplied(&a, r, &b) }); err != nil {
+			return remote.Answer{}, err
+		}
+		switch {
+		case len(b.Corrupt) > 0 && a.Next == r.Offset:
+			c := b.Corrupt[0]
+			a.Corrupt = &remote.Corruption{File: c.File, Offset: c.Offset, Reason: c.Err.Error()}
+			return a, nil
+		case a.Next == get.Offset:
+			return endSupply(a, r, fmt.Errorf("%s/%d at %d: %v", r.Topic, r.QueueID, a.Next, b.Status))
+		case spanEnd == 0 && last > 0:
+			spanEnd = last + s.readAheadBudget()/supplySpanShare
+		}
+		hasRoom := len(a.Records)+int(b.Bytes)/max(len(b.Records()), 1) <= r.MaxBytes
+		isFull = !hasRoom || last > spanEnd || len(b.Corrupt) > 0 || time.Since(began) > maxSupplyTime
+	}
+	return a, nil
+}
+
+// endSupply returns what an answer has so far, or else the reason why it has nothing.
+func endSupply(a remote.Answer, r *remote.Request, reason error) (remote.Answer, error) {
+	if a.Next > r.Offset {
+		return a, nil
+	}
+	return remote.Answer{}, reason
+}
+
+// firstFor returns [remote.Answer].First, once this store knows enough of the log for a request.
+func (s *Store) firstFor(ctx context.Context, r *remote.Request) (int64, error) {
+	if err := s.dispatch.AwaitVisible(ctx); err != nil {
+		return 0, s.explained(err)
+	}
+	if at := s.dispatch.Offset(); at < r.Dispatched {
+		return 0, fmt.Errorf("the log is copied up to %d, and not up to %d", at, r.Dispatched)
+	}
+	q, err := s.queue(ctx, r.Topic, r.QueueID)
+	if errors.Is(err, ErrUnknownQueue) { // all its messages are older than this log
+		return r.End, nil
+	} else if err != nil {
+		return 0, err
+	}
+	if r.Physical == remote.Expired {
+		return q.OffsetAt(ctx, r.Floor)
+	}
+	first, _, err := q.Bounds(ctx)
+	return first, err
+}
+
+// addSupplied adds the messages of a batch to an answer, up to the first corrupt one. It returns the physical offset of
+// the last one, or 0.
+func addSupplied(a *remote.Answer, r *remote.Request, b *getmessage.Batch) (last int64) {
+	isWhole := len(b.Corrupt) == 0
+	records := b.Records()
+	for i := range records {
+		offset, _ := remote.OffsetIn(&records[i], r.Name) // the pull has checked it
+		if offset >= r.End || !isWhole && offset != a.Next {
+			break
+		}
+		if a.Records == nil {
+			a.Records = make([]byte, 0, r.MaxBytes)
+		}
+		a.Records, a.Next, last = append(a.Records, records[i].Raw()...), offset+1, records[i].PhysicalOffset()
+	}
+	if isWhole && (b.Status == getmessage.Found || b.Status == getmessage.NoMatchedMessage) {
+		a.Next = min(b.NextOffset, r.End)
+	}
+	return last
+}
+
+// rejectedTags is the filter of a request: it rejects some tag codes.
+type rejectedTags []int64
+
+func (f rejectedTags) MatchEntry(tagCode int64) bool         { return !slices.Contains(f, tagCode) }
+func (f rejectedTags) MatchRecord(int64, *message.View) bool { return true }

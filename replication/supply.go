@@ -1,0 +1,177 @@
+package replication
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/warmlog/warmlog/internal/files/remote"
+	"github.com/warmlog/warmlog/internal/store/parts"
+)
+
+// A slave supplies the records that its master fetches for readers: see package remote. They travel on a second
+// connection, so that they never queue in front of the log or an acknowledgement. The slave opens it like the first
+// one, with the same TLS and secret, and proves with the ticket in its welcome that it follows. Both connections end
+// together, so the slave's log is a part of the master's for as long as it supplies records.
+//
+//	master                              slave
+//	                                ◀── hello with the purpose toSupply
+//	kindRead ────────────────────────▶
+//	                                ◀── kindReadHead, and kindReadPart until the records are complete
+//
+// Answers come in any order. A node of release 0.4 neither sends nor uses a ticket. This file has the slave's end, and
+// supplier.go the master's.
+
+// maxReads limits the requests that a slave has not answered yet, and so its memory for them.
+const maxReads = 16
+
+// read is the content of a frame of kind kindRead: a [remote.Request]. Names need not be UTF-8.
+type read struct {
+	ID         uint64  `json:"id"`
+	Group      []byte  `json:"group,omitempty"`
+	Topic      []byte  `json:"topic"`
+	Queue      int32   `json:"queue"`
+	Offset     int64   `json:"offset"`
+	End        int64   `json:"end"`
+	Physical   int64   `json:"physical"`
+	Floor      int64   `json:"floor,omitempty"`
+	Dispatched int64   `json:"dispatched"`
+	MaxBytes   int     `json:"maxBytes"`
+	Rejected   []int64 `json:"rejected,omitempty"`
+}
+
+func readOf(id uint64, r *remote.Request) read {
+	return read{
+		ID: id, Group: []byte(r.Group), Topic: []byte(r.Topic), Queue: r.QueueID, Offset: r.Offset, End: r.End,
+		Physical: r.Physical, Floor: r.Floor, Dispatched: r.Dispatched, MaxBytes: r.MaxBytes, Rejected: r.Rejected,
+	}
+}
+
+// request returns the request within the limits of this release.
+func (r *read) request() *remote.Request {
+	return &remote.Request{
+		Name:   remote.Name{Group: string(r.Group), Topic: string(r.Topic), QueueID: r.Queue},
+		Offset: r.Offset, End: r.End, Physical: r.Physical, Floor: r.Floor, Dispatched: r.Dispatched,
+		MaxBytes: max(min(r.MaxBytes, remote.MaxBytes), 1), Rejected: r.Rejected[:min(len(r.Rejected), remote.MaxRejected)],
+	}
+}
+
+// readHead is the content of a frame of kind kindReadHead: a [remote.Answer] without its records, or an error.
+type readHead struct {
+	ID      uint64             `json:"id"`
+	First   int64              `json:"first"`
+	Next    int64              `json:"next"`
+	Size    int64              `json:"size"` // of the records
+	Corrupt *remote.Corruption `json:"corrupt,omitempty"`
+	Error   string             `json:"error,omitempty"`
+}
+
+// supplyMaster answers the requests of the master at an address, until ctx ends.
+func (n *Node) supplyMaster(ctx context.Context, address, ticket string) {
+	var logged causes
+	for wait := minRetry; ; wait = min(2*wait, refusedRetry) {
+		began := time.Now()
+		err := n.connect(ctx, address, func(ctx context.Context, l *link) error { return n.supply(ctx, l, ticket) })
+		if time.Since(began) >= time.Second {
+			wait = minRetry
+		}
+		if sleep(ctx, wait); ctx.Err() != nil { // usually the first connection ends, too
+			return
+		}
+		if logged.isNew(err) {
+			n.o.Logger.Info("no connection on which the master can fetch backlogs, retrying", "error", err)
+		}
+	}
+}
+
+// supply answers the requests on one connection.
+func (n *Node) supply(ctx context.Context, l *link, ticket string) error {
+	if _, err := n.greet(l); err != nil {
+		return err
+	}
+	h := hello{
+		Version: spoken.Oldest, Newest: spoken.Newest, Purpose: toSupply, Cluster: n.o.Cluster, Name: n.o.Name,
+		DeadAfter: n.o.DeadAfter, Ticket: ticket,
+	}
+	if err := l.sendJSON(kindHello, h); err != nil {
+		return err
+	}
+	s := &supplying{n: n, link: l, reads: make(chan read, maxReads), rate: rate{perSecond: n.o.Rate}}
+	return l.duplex(ctx, s.receive, func(ctx context.Context) error {
+		for range maxReads {
+			l.work.Go(func() { s.answerAll(ctx) })
+		}
+		l.sendHeartbeats(ctx, l.waitFrame)
+		return nil
+	})
+}
+
+// supplying is the slave's end of a connection for fetches.
+type supplying struct {
+	n     *Node
+	link  *link
+	reads chan read
+
+	sending sync.Mutex // held while the frames of one answer are sent
+	rate    rate       // guarded by sending
+	frame   []byte     // guarded by sending
+}
+
+func (s *supplying) receive() error {
+	for {
+		k, b, err := s.link.in.next()
+		switch {
+		case err != nil:
+			return err
+		case k == kindWait:
+			s.link.receiveWait(b)
+			continue
+		case k == kindRefuse:
+			return s.link.refusal(b)
+		case k != kindRead:
+			return fmt.Errorf("%w: kind %d instead of a request for records", ErrWire, k)
+		}
+		r, err := decode[read](k, b)
+		if err != nil {
+			return err
+		}
+		select {
+		case s.reads <- r:
+		default:
+			return fmt.Errorf("%w: more than %d requests for records", ErrWire, maxReads)
+		}
+	}
+}
+
+// answerAll answers requests until ctx ends. It ignores the errors of writes, which the receiving goroutine gets, too.
+func (s *supplying) answerAll(ctx context.Context) {
+	for {
+		select {
+		case r := <-s.reads:
+			a, err := parts.Of(s.n.log.Store).Supply(ctx, r.request())
+			head := readHead{ID: r.ID, First: a.First, Next: a.Next, Size: int64(len(a.Records)), Corrupt: a.Corrupt}
+			if err != nil {
+				head, a = readHead{ID: r.ID, Error: err.Error()}, remote.Answer{}
+			}
+			_ = s.send(ctx, head, a.Records)
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (s *supplying) send(ctx context.Context, head readHead, records []byte) error {
+	s.sending.Lock()
+	defer s.sending.Unlock()
+	err := s.link.sendJSON(kindReadHead, head)
+	for err == nil && len(records) > 0 {
+		n := min(len(records), blockSize)
+		if err := s.rate.wait(ctx, n); err != nil {
+			return err
+		}
+		s.frame = append(append(s.frame[:0], make([]byte, headSize)...), records[:n]...)
+		records, err = records[n:], s.link.send(seal(s.frame, kindReadPart))
+	}
+	return err
+}
