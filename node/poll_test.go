@@ -242,3 +242,25 @@ func TestManyPollersGetEachMessageOnce(t *testing.T) {
 	}
 	waitfor.Return(t, "the pollers", running.Wait)
 }
+
+func TestPullAnyPassesACorruptRecordOfOneQueue(t *testing.T) {
+	t.Parallel()
+	m := newMember(t, "a").open()
+	bad, err := m.Append(t.Context(), &message.Message{Topic: topic, Body: make([]byte, 1000)})
+	storetest.Must(t, err)
+	m.put(0, "good", 2)
+	m.put(1, "good", 3)
+	m.close()
+	storetest.FlipInLog(t, m.dir, m.options.Store.SegmentSize, bad.PhysicalOffset+500)
+	waitfor.Call(t, "the node", m.open().Ready)
+	p := newPoller(t, 2, node.PullRequest{Group: group})
+	records, corrupt := 0, 0
+	for range 4 {
+		a := p.poll(t.Context(), m)
+		storetest.Must(t, a.err)
+		records, corrupt = records+a.records, corrupt+len(p.batch.Corrupt)
+	}
+	if records != 5 || corrupt != 1 {
+		t.Errorf("%d records are delivered, and %d reported as corrupt", records, corrupt)
+	}
+}
