@@ -102,7 +102,7 @@ func (e *GapError) Unwrap() []error {
 // The loop reads only while this node is the master. At a slave it waits, and after a promotion it begins at the
 // offsets that the last master has sent. So run the same loop at each node. If the node stops being the master, the
 // loop finishes its batch and waits again. Until a replaced master has noticed that, two nodes can deliver the same
-// messages. To read at a slave, use [Node.Pull].
+// messages. The master fetches a backlog, and messages that it no longer has, from a slave.
 //
 // [Node.Reset] moves a running loop. After a fail-over that has lost messages, or a deletion of the topic, the loop
 // continues with the messages that replace them.

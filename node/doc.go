@@ -20,7 +20,8 @@
 // # Consumers in this process
 //
 // [Node.Consume] reads all queues of a topic, resumes where its group has stopped, and commits each batch that you have
-// processed. Run it at each node: it reads at the master, and waits at a slave.
+// processed. Run it at each node: it reads at the master, and waits at a slave. The master fetches a backlog, and
+// messages that it no longer has, from a slave. A new group begins at the oldest message, or at its [Start].
 //
 // Delivery is at least once. Offsets are saved every 5 s and sent to the other nodes twice a second, so a crash or a
 // fail-over repeats the last messages. [ConsumeOptions].Durable limits that to one batch. If a fail-over loses messages
@@ -38,7 +39,8 @@
 //
 // The consumer then reads a backlog from a slave, so that the master keeps the newest messages in its page cache. It
 // returns to the master when it has caught up. In clients, a [Table] follows the results, avoids nodes that do not
-// answer, and leaves a slave at which a consumer gets no further.
+// answer, and leaves a slave at which a consumer gets no further. If your clients cannot change nodes, set
+// [PullRequest].Stay: the master then fetches the backlog for them. [Node.PullAny] waits for several queues at once.
 //
 // # Replication
 //
