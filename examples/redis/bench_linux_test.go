@@ -127,7 +127,6 @@ func BenchmarkDrain(b *testing.B) {
 			b.ReportMetric(entries/seconds, "entries/s")
 			b.ReportMetric((master.cpu()-cpu)/entries, "cpu-µs/entry")
 			b.ReportMetric(peak, "peak-anonymous-MiB")
-			b.ReportMetric(field(b, master.proc("status"), "VmHWM:")/1024, "peak-resident-MiB")
 			b.ReportMetric((field(b, master.proc("io"), "read_bytes:")-disk)/(1<<20), "master-disk-MiB")
 		})
 	}

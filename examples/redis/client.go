@@ -38,7 +38,8 @@ type client struct {
 	words         [][]byte  // of the running command
 	args          arguments // those of its words that it has not yet used
 	additions     []addition
-	replyAt       int // where the reply of the running command begins in out; -1 once a part of it is sent
+	bodies        []byte // of the additions
+	replyAt       int    // where the reply of the running command begins in out; -1 once a part of it is sent
 	inTransaction bool
 }
 
@@ -65,13 +66,11 @@ func (s *server) serveClient(ctx context.Context, conn net.Conn) {
 			}
 		}
 	})
-	try(func() {
-		c.flush()
-		if c.replyAt >= 0 && len(c.in) > 0 { // the input is invalid
-			c.refuse(last)
-			c.flush()
-		}
-	})
+	if c.replyAt >= 0 && len(c.in) > 0 { // the input is invalid
+		c.settle()
+		c.refuse(last)
+	}
+	try(c.flush)
 }
 
 // parse takes the next command from the input, if that is complete.
@@ -125,10 +124,15 @@ func (c *client) flush() {
 	if c.settle(); len(c.out) > 0 {
 		must(c.conn.Write(c.out))
 	}
-	if c.out = c.out[:0]; cap(c.out) > 4*bufferSize {
-		c.out = nil
+	c.out, c.replyAt = emptied(c.out), 0
+}
+
+// emptied returns a buffer for the next use, unless it has grown large.
+func emptied(buffer []byte) []byte {
+	if cap(buffer) > 4*bufferSize {
+		return nil
 	}
-	c.replyAt = min(c.replyAt, 0)
+	return buffer[:0]
 }
 
 // spill sends the beginning of a long reply. An error can then only end the connection.

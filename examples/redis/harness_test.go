@@ -162,6 +162,8 @@ func (p *process) kill() {
 	_ = p.running.Wait()
 }
 
+func (i id) String() string { return fmt.Sprint(i.ms, "-", i.seq) }
+
 // value is a reply. Its kind is its first byte, or N for the missing array and n for the missing string of RESP2.
 type value struct {
 	kind  byte

@@ -21,10 +21,6 @@ func idOf(record *message.View) id {
 	return id{uint64(record.BornTimestamp()), uint64(record.QueueOffset())}
 }
 
-func (i id) String() string {
-	return strconv.FormatUint(i.ms, 10) + "-" + strconv.FormatUint(i.seq, 10)
-}
-
 func (i id) less(k id) bool { return cmp.Or(cmp.Compare(i.ms, k.ms), cmp.Compare(i.seq, k.seq)) < 0 }
 
 // next returns the following ID. No entry has maxID, so that can stand for its own successor.

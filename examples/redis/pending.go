@@ -83,7 +83,8 @@ func (c *client) xpending() {
 		}
 		found++
 		c.array(4)
-		c.texts(i.String(), l.Holder)
+		c.id(i)
+		c.texts(l.Holder)
 		c.integer(c.idle(l))
 		c.integer(int64(l.Attempt))
 	}
@@ -108,7 +109,8 @@ func (s subscription) summarize() {
 		c.null('*')
 		return
 	}
-	c.texts(s.idAt(first).String(), s.idAt(last).String())
+	c.id(s.idAt(first))
+	c.id(s.idAt(last))
 	c.array(len(counts))
 	for _, consumer := range slices.Sorted(maps.Keys(counts)) {
 		c.array(2)
@@ -148,17 +150,17 @@ func (c *client) xautoclaim() {
 	s.acknowledge(gone)
 
 	c.array(3)
-	c.texts(cursor.String())
+	c.id(cursor)
 	c.array(len(claimed))
 	for _, l := range claimed {
 		if c.spill(); justID {
-			c.texts(s.idAt(l.Offset).String())
+			c.id(s.idAt(l.Offset))
 		} else {
 			s.repeat(l.Offset)
 		}
 	}
 	c.array(len(gone))
 	for _, i := range gone {
-		c.texts(i.String())
+		c.id(i)
 	}
 }

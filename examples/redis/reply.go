@@ -24,6 +24,12 @@ func (r *reply) texts(all ...string) {
 	}
 }
 
+func (r *reply) id(i id) {
+	var buffer [41]byte
+	text := strconv.AppendUint(append(strconv.AppendUint(buffer[:0], i.ms, 10), '-'), i.seq, 10)
+	r.out = redcon.AppendBulk(r.out, text)
+}
+
 // null appends a missing string for the kind '$', or a missing array for '*'.
 func (r *reply) null(kind byte) {
 	if r.isRESP3 {
@@ -36,7 +42,7 @@ func (r *reply) null(kind byte) {
 // entry appends an entry, whose fields are encoded already. An entry that is gone has none.
 func (r *reply) entry(i id, fields []byte) {
 	r.array(2)
-	r.texts(i.String())
+	r.id(i)
 	if r.out = append(r.out, fields...); fields == nil {
 		r.null('*')
 	}

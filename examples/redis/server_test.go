@@ -172,7 +172,7 @@ func TestBadCommandsGetClearErrors(t *testing.T) {
 		"HELLO 4":                            "-NOPROTO",
 		"HELLO 3 AUTH default secret":        "-ERR this server has no authentication",
 
-		"XADD s * f " + strings.Repeat("x", 4<<20):                        "-ERR ",
+		"XADD s * f " + strings.Repeat("x", 4<<20):                        "-ERR the entry has more than 4 MiB",
 		"XREADGROUP GROUP g " + strings.Repeat("x", 256) + " STREAMS s >": "-ERR the name of the holder has 256 bytes",
 		"XREAD STREAMS" + strings.Repeat(" 0", 20_002):                    "-ERR STREAMS needs",
 	} {

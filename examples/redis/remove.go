@@ -6,68 +6,9 @@ import (
 	"maps"
 	"math"
 
-	"github.com/tidwall/redcon"
-
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/group"
-	"github.com/warmlog/warmlog/message"
 )
-
-// addition is an XADD whose reply is not yet safe to send. A pipeline waits only once for the disk and the slave.
-type addition struct {
-	replyAt int
-	wait    func(context.Context) error
-}
-
-// settle waits for the additions, which have the last replies. From the first one that fails on, they get its error.
-func (c *client) settle() {
-	for i, added := range c.additions {
-		if refused := try(func() { check(added.wait(c.ctx)) }); refused != "" {
-			c.out = c.out[:added.replyAt]
-			for range c.additions[i:] {
-				c.refuse(refused)
-			}
-			c.replyAt = len(c.out)
-			break
-		}
-	}
-	c.additions = c.additions[:0]
-}
-
-// XADD key [MAXLEN | MINID [= | ~] threshold] * field value ...
-func (c *client) xadd() {
-	topic, limit := nameOf(c.args.text()), c.args.limit()
-	require(c.args.has("*"), "ERR the ID must be *, and only MAXLEN or MINID may precede it")
-	require(len(c.args) > 0 && len(c.args)%2 == 0, "ERR wrong number of arguments")
-	m := &message.Message{Topic: topic, Body: redcon.AppendArray(make([]byte, 0, 256), len(c.args))}
-	for _, word := range c.args { // the body is the list of fields as a reply has it
-		m.Body = redcon.AppendBulk(m.Body, word)
-	}
-	added, wait := c.add(m)
-	c.additions = append(c.additions, addition{len(c.out), wait})
-	c.texts(added.String())
-	if limit != nil {
-		c.settle()
-		try(func() { c.trim(topic, limit) }) // the entry counts anyway, and the next XADD makes up for a failure
-	}
-}
-
-// add appends an entry, whose time is not below that of the previous one, whatever the clock shows.
-func (c *client) add(m *message.Message) (id, func(context.Context) error) {
-	h := c.lock(m.Topic)
-	defer h.Unlock()
-	lastTime, isKnown := h.lastTimes[m.Topic]
-	if !isKnown {
-		emptied := must(c.marker.Position(c.ctx, m.Topic, 0))
-		c.confirm() // a new master hides its last entries until a slave has them
-		lastTime = max(int64(c.lastID(m.Topic).ms), emptied.Version, unknownTime+1)
-	}
-	m.BornTimestamp = max(c.store.Now().UnixMilli(), lastTime)
-	placed, wait, err := c.store.Replica().Submit(c.ctx, h.term, warmlog.Ordinary, m)
-	check(err)
-	h.lastTimes[m.Topic] = m.BornTimestamp
-	return id{uint64(m.BornTimestamp), uint64(placed[0].QueueOffset)}, wait
-}
 
 // limit is the part of a stream that a trim keeps.
 type limit struct {
