@@ -5,7 +5,7 @@
 //
 //   - A log on one machine, such as an event store or an outbox: a [Store] of this package.
 //   - Streams with consumer groups, or a broker with your own protocol: [github.com/warmlog/warmlog/node]. It adds
-//     replication, offsets and a consumer loop to a store.
+//     replication, offsets and a consumer loop to a store. examples/redis serves Redis Streams with it.
 //   - Jobs that workers share and acknowledge one by one: [github.com/warmlog/warmlog/group].
 //   - Delivery at a later time: [github.com/warmlog/warmlog/schedule].
 //   - A replicated log without consumer groups: [github.com/warmlog/warmlog/replication].
@@ -15,7 +15,8 @@
 //   - Inspecting, verifying, repairing or comparing stores: [github.com/warmlog/warmlog/offline].
 //   - Health checks, metrics and a status page: [github.com/warmlog/warmlog/metrics].
 //
-// The manual is in the directory docs of the repository. concepts.md explains the terms, and store.md this package.
+// The manual is in the directory docs of the repository. tutorial.md builds a small broker, concepts.md explains
+// the terms, and store.md this package.
 //
 // # A store
 //
