@@ -13,6 +13,7 @@
 // A message that a worker has taken is invisible to the others for the invisible time, Options.AckWait. The worker gets
 // a receipt for it, whose Go type is [Lease], and acknowledges the message with that. Otherwise the message becomes
 // visible again, or a dead letter after its last attempt. Workers do not register: a group has no members.
+// [Group.Pending] lists the messages that are taken, with the names that their workers have given in Request.Holder.
 //
 // # Several nodes
 //
@@ -20,8 +21,9 @@
 // [warmlog.ErrRole]. With the store of package node, that error is a *node.NotMasterError, which has the address of the
 // master.
 //
-// Pull, Extend and Ack wait up to a second for replicas. While too few slaves are in sync, or one is silent, they
-// succeed without them, and a fail-over may repeat their messages. All other changes need replicas as appends do.
+// Pull, Extend, Claim, Ack and AckOffsets wait up to a second for replicas. While too few slaves are in sync, or one is
+// silent, they succeed without them, and a fail-over may repeat their messages. All other changes need replicas as
+// appends do.
 //
 // # Deletion and retention
 //

@@ -8,6 +8,7 @@ import (
 	"hash/maphash"
 	"iter"
 	"net/url"
+	"strings"
 	"sync"
 	"time"
 
@@ -21,9 +22,10 @@ const (
 	slaveTimeout = 5 * time.Second
 )
 
-// nameOf returns a valid name of a topic or group for any bytes. A short one stays readable.
+// nameOf returns a valid name of a topic or group for any bytes. A short one stays readable, unless it has
+// capitals: a topic is a directory, and some file systems ignore the case.
 func nameOf(key string) string {
-	if escaped := url.QueryEscape(key); len(escaped) <= 120 {
+	if escaped := url.QueryEscape(key); len(escaped) <= 120 && key == strings.ToLower(key) {
 		return "r-" + escaped
 	}
 	return fmt.Sprintf("h-%x", sha256.Sum256([]byte(key)))
