@@ -42,9 +42,10 @@ func (l *consumeLoop) run(ctx context.Context) error {
 	if err := l.awaitMaster(ctx); err != nil {
 		return err
 	}
-	defer context.AfterFunc(ctx, l.watcher.MarkAll)() // so do a change of the role and Close
+	stop := context.AfterFunc(ctx, l.watcher.MarkAll)
+	defer stop()
 	for {
-		queue := l.watcher.Next()
+		queue := l.watcher.Next() // the end of ctx, a change of the role and Close mark all queues
 		err := cmp.Or(ctx.Err(), l.node.lifecycle.CheckOpen())
 		if err != nil {
 			return err

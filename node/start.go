@@ -20,7 +20,8 @@ import (
 // the group reads. So a restart or a fail-over skips none of the messages that have arrived since. The group reads
 // later queues, and a topic that was deleted, from the first message on.
 //
-// Setting the offsets can fail with [ErrOffsetsFull], and with the errors of [Node.FlushOffsets].
+// Setting the offsets can fail with [ErrOffsetsFull], and with the errors of [Node.FlushOffsets]. While slaves are
+// missing, Consume waits, and Pull fails and can be called again.
 type Start int64
 
 // StartAtEnd makes a new group get only the messages that arrive after its first call of Consume or Pull at the master.

@@ -54,7 +54,8 @@ func writeUneven(t *testing.T) (dir string) {
 type topicReader func(ctx context.Context, n *node.Node, use func([]message.View)) error
 
 func consumeTopic(ctx context.Context, n *node.Node, use func([]message.View)) error {
-	return n.Consume(ctx, node.ConsumeOptions{Topic: unevenTopic, Group: "billing"}, func(records []message.View) error {
+	o := node.ConsumeOptions{Topic: unevenTopic, Group: "billing"}
+	return n.Consume(ctx, o, func(records []message.View) error {
 		use(records)
 		return nil
 	})
@@ -126,7 +127,9 @@ func TestUnevenBacklogIsReadInOneScanAndStarvesNoResidentQueue(t *testing.T) {
 		"Group.Pull": takeTopic,
 	} {
 		t.Run(name, func(t *testing.T) {
-			storetest.Retry(t, func(t *testing.T) error { return readUneven(t, storetest.CopyRunning(t, written), read) })
+			storetest.Retry(t, func(t *testing.T) error {
+				return readUneven(t, storetest.CopyRunning(t, written), read)
+			})
 		})
 	}
 }

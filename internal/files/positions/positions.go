@@ -110,8 +110,8 @@ type Table[File any] interface {
 	Continue(k Key) (offset int64, found bool)
 	// Begin gives a group whose consumer pulls an offset, if it has none.
 	Begin(k Key, offset int64)
-	// BeginAll is Begin for several queues of one group and topic. It adds all entries if the group has no offset in the
-	// topic, and else none. It ignores their stamps.
+	// BeginAll is Begin for several queues of one group and topic. It adds all entries if the group has no offset in
+	// the topic, and else none. It ignores their stamps.
 	BeginAll([]Entry)
 	// IsFormer reports whether a group has had offsets in a topic when that was deleted.
 	IsFormer(topic, group string) bool
