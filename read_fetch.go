@@ -35,16 +35,25 @@ const (
 	// An answer ends after maxSupplyTime, so that a slow disk gives short answers instead of late ones.
 	maxSupplyTime = 100 * time.Millisecond
 	// An answer ends when it spans this part of the read-ahead. The queues of a topic then stay close enough together
-	// in the log to share one scan, however few messages some of them have.
-	supplySpanShare = 8
+	// in the log to share one scan, however few messages some of them have
+	// (TestMasterReadsNoEvictedBacklogAndItsSlaveReadsItOnce).
+	supplySpanShare = 16
 )
+
+// supplying is the answer of a slave while it grows.
+type supplying struct {
+	remote.Answer
+	request *remote.Request
+	// from and to are the physical offsets of its first and its last record.
+	from, to int64
+}
 
 // supply answers the request of a master.
 func (s *Store) supply(ctx context.Context, r *remote.Request) (remote.Answer, error) {
 	first, err := s.firstFor(ctx, r)
-	a := remote.Answer{First: first, Next: r.Offset}
+	a := supplying{Answer: remote.Answer{First: first, Next: r.Offset}, request: r}
 	if err != nil || first > r.Offset {
-		return a, err
+		return a.Answer, err
 	}
 	get := getmessage.Request{Group: r.Group, Topic: r.Topic, QueueID: r.QueueID, Verify: true}
 	generation.SetOwnRead(&get) // the group is at the master
@@ -53,40 +62,57 @@ func (s *Store) supply(ctx context.Context, r *remote.Request) (remote.Answer, e
 	}
 	var b getmessage.Batch
 	defer b.Release()
-	began, spanEnd := time.Now(), int64(0)
+	began, maxSpan := time.Now(), s.readAheadBudget()/supplySpanShare
 	for isFull := false; !isFull && a.Next < r.End; {
 		get.Offset, get.MaxBytes = a.Next, int64(r.MaxBytes-len(a.Records))
 		if _, err := s.answer(ctx, &get, &b); err != nil {
-			return endSupply(a, r, err)
+			return a.endFor(err)
 		}
 		if len(b.Corrupt) > 0 && get.Filter != nil { // only a gap between offsets shows which message is corrupt
 			get.Filter = nil
 			continue
 		}
-		var last int64
-		if err := getmessage.Guard(func() { last = addSupplied(&a, r, &b) }); err != nil {
+		if err := getmessage.Guard(func() { a.add(&b) }); err != nil {
 			return remote.Answer{}, err
 		}
-		switch {
-		case len(b.Corrupt) > 0 && a.Next == r.Offset:
+		if len(b.Corrupt) > 0 && a.Next == r.Offset {
 			c := b.Corrupt[0]
 			a.Corrupt = &remote.Corruption{File: c.File, Offset: c.Offset, Reason: c.Err.Error()}
-			return a, nil
-		case a.Next == get.Offset:
-			return endSupply(a, r, fmt.Errorf("%s/%d at %d: %v", r.Topic, r.QueueID, a.Next, b.Status))
-		case spanEnd == 0 && last > 0:
-			spanEnd = last + s.readAheadBudget()/supplySpanShare
+			break
 		}
-		hasRoom := len(a.Records)+int(b.Bytes)/max(len(b.Records()), 1) <= r.MaxBytes
-		isFull = !hasRoom || last > spanEnd || len(b.Corrupt) > 0 || time.Since(began) > maxSupplyTime
+		if a.Next == get.Offset {
+			return a.endFor(fmt.Errorf("%s/%d at %d: %v", r.Topic, r.QueueID, a.Next, b.Status))
+		}
+		meanSize := int(b.Bytes) / max(len(b.Records()), 1)
+		isFull = len(a.Records)+meanSize > r.MaxBytes || a.to-a.from > maxSpan || len(b.Corrupt) > 0 ||
+			time.Since(began) > maxSupplyTime
 	}
-	return a, nil
+	return a.Answer, nil
 }
 
-// endSupply returns what an answer has so far, or else the reason why it has nothing.
-func endSupply(a remote.Answer, r *remote.Request, reason error) (remote.Answer, error) {
-	if a.Next > r.Offset {
-		return a, nil
+// add adds the messages of a batch, up to the first corrupt one.
+func (a *supplying) add(b *getmessage.Batch) {
+	r, records, isWhole := a.request, b.Records(), len(b.Corrupt) == 0
+	for i := range records {
+		offset, _ := remote.OffsetIn(&records[i], r.Name) // the pull has checked it
+		if offset >= r.End || !isWhole && offset != a.Next {
+			break
+		}
+		a.Next, a.to = offset+1, records[i].PhysicalOffset()
+		if a.Records == nil {
+			a.Records, a.from = make([]byte, 0, r.MaxBytes), a.to
+		}
+		a.Records = append(a.Records, records[i].Raw()...)
+	}
+	if isWhole && (b.Status == getmessage.Found || b.Status == getmessage.NoMatchedMessage) {
+		a.Next = min(b.NextOffset, r.End)
+	}
+}
+
+// endFor returns the messages so far, or else the reason why there are none.
+func (a *supplying) endFor(reason error) (remote.Answer, error) {
+	if a.Next > a.request.Offset {
+		return a.Answer, nil
 	}
 	return remote.Answer{}, reason
 }
@@ -110,27 +136,6 @@ func (s *Store) firstFor(ctx context.Context, r *remote.Request) (int64, error) 
 	}
 	first, _, err := q.Bounds(ctx)
 	return first, err
-}
-
-// addSupplied adds the messages of a batch to an answer, up to the first corrupt one. It returns the physical offset of
-// the last one, or 0.
-func addSupplied(a *remote.Answer, r *remote.Request, b *getmessage.Batch) (last int64) {
-	isWhole := len(b.Corrupt) == 0
-	records := b.Records()
-	for i := range records {
-		offset, _ := remote.OffsetIn(&records[i], r.Name) // the pull has checked it
-		if offset >= r.End || !isWhole && offset != a.Next {
-			break
-		}
-		if a.Records == nil {
-			a.Records = make([]byte, 0, r.MaxBytes)
-		}
-		a.Records, a.Next, last = append(a.Records, records[i].Raw()...), offset+1, records[i].PhysicalOffset()
-	}
-	if isWhole && (b.Status == getmessage.Found || b.Status == getmessage.NoMatchedMessage) {
-		a.Next = min(b.NextOffset, r.End)
-	}
-	return last
 }
 
 // rejectedTags is the filter of a request: it rejects some tag codes.
