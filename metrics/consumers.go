@@ -91,7 +91,8 @@ func (h *handler) addConsumers(ctx context.Context, s *status, wanted selection)
 	rest := progress.TopicLag{Group: progress.Others, Topic: progress.Others}
 	for _, l := range progress.ByTopic(append(ofNode, others...), math.MaxInt) {
 		var its []route
-		if first := l.Queues[0]; routes != nil && !unrouted[groupTopic{first.Group, first.Topic}] {
+		first := l.Queues[0]
+		if routes != nil && (!unrouted[groupTopic{first.Group, first.Topic}] || isFetched(routes, first)) {
 			its = h.routesOf(routes, l.Queues)
 			s.Readers.add(its[0].Role)
 		}
@@ -119,6 +120,11 @@ func (h *handler) addConsumers(ctx context.Context, s *status, wanted selection)
 	if h.view != nil && h.view.Broker != nil {
 		h.addBroadcasts(s, routes, wanted)
 	}
+}
+
+// isFetched reports whether the master fetches the backlog of a queue. That is the only route of a work queue.
+func isFetched(routes *router.Routes, q progress.Lag) bool {
+	return routes.Of(q.Group, q.Topic, q.QueueID).Reason == router.Fetched
 }
 
 func (h *handler) addBroadcasts(s *status, routes *router.Routes, wanted selection) {

@@ -94,6 +94,7 @@ type status struct {
 	Stored             int64
 	Resident, Cold     pullTotals
 	Slowed             bool       // see warmlog.ColdStats
+	Fetched            int64      `json:",omitempty"` // bytes that slaves have supplied for cold pulls
 	Map                []int      `json:",omitempty"`
 	Consumers          []consumer `json:",omitempty"`
 	Replication        string     // empty: none
@@ -136,7 +137,7 @@ func (h *handler) status(ctx context.Context, wanted selection) *status {
 	st := h.store.Stats()
 	s := &status{
 		Dir: h.store.Dir(), Seconds: time.Since(h.began).Seconds(), Master: h.store.Role() == getmessage.Master,
-		Segments: st.Segments, Queues: st.Queues, KeptBy: st.KeptBy, Slowed: st.Cold.Slowed,
+		Segments: st.Segments, Queues: st.Queues, KeptBy: st.KeptBy, Slowed: st.Cold.Slowed, Fetched: st.Cold.FetchedBytes,
 		Stored: h.activity.stored.Load(), Resident: h.activity.pulled(resident), Cold: h.activity.pulled(cold),
 	}
 	s.Min, s.Max = h.store.Bounds()
