@@ -153,6 +153,7 @@ func (n Neighbours) Measure(t testing.TB, broker Broker, job Job) Figures {
 
 	for name, events := range map[string]timeline{"send": tr.acked, "deliver": tr.delivered} {
 		with, without := n.latencies(events, beside), n.latencies(events, alone)
+		f[name+"-p50-ms"], f[name+"-p50-alone-ms"] = perMille(with, 500), perMille(without, 500)
 		f[name+"-p99-ms"], f[name+"-p99-alone-ms"] = P99(with), P99(without)
 		f[name+"-p99.9-ms"], f[name+"-p99.9-alone-ms"] = perMille(with, 999), perMille(without, 999)
 		f[name+"-x-alone"] = P99(with) / P99(without)
@@ -214,7 +215,8 @@ func (n Neighbours) shares(job Job, alone, beside flow) Figures {
 	}
 	return Figures{
 		"read-MB/s": beside.read, "written-MB/s": beside.written, "backlog-MB/s": backlog,
-		"of-left": backlog / (float64(n.Disk.Bytes)/1e6 - writes),
+		"received-MB/s": beside.received,
+		"of-left":       backlog / (float64(n.Disk.Bytes)/1e6 - writes),
 	}
 }
 
