@@ -81,12 +81,24 @@ type stayingReader func(ctx context.Context, m *member, name string, queues int3
 // stayingReaders are the readers that cannot be sent to a slave.
 var stayingReaders = map[string]stayingReader{
 	"Consume": readByConsume, "work queue": readByWorkQueue, "Pull": readByPull, "Follow": readByFollow,
+	"Consume with results": readWithResults,
 }
 
 func readByConsume(ctx context.Context, m *member, name string, _ int32, c *tally, count int64) error {
+	return m.consumeInto(ctx, node.ConsumeOptions{Topic: topic, Group: name}, c, count)
+}
+
+func readWithResults(ctx context.Context, m *member, name string, _ int32, c *tally, count int64) error {
+	return m.consumeInto(ctx, node.ConsumeOptions{Topic: topic, Group: name, Results: new(node.Results)}, c, count)
+}
+
+func (m *member) consumeInto(ctx context.Context, o node.ConsumeOptions, c *tally, count int64) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	err := m.Consume(ctx, node.ConsumeOptions{Topic: topic, Group: name}, func(records []message.View) error {
+	err := m.Consume(ctx, o, func(records []message.View) error {
+		if o.Results != nil {
+			o.Results.Add(&message.Message{Topic: "invoices"})
+		}
 		if c.add(records); c.count >= count {
 			stop()
 		}

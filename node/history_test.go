@@ -96,6 +96,35 @@ func TestRestartedMasterWaitsForTheHistoryOfItsSlave(t *testing.T) {
 	})
 }
 
+func TestGroupContinuesInTheHistoryAfterAPromotion(t *testing.T) {
+	t.Parallel()
+	master, archive := newHistory(t)
+	standby := master.open().newSlave("c").withSmallSegments().open()
+	master.leavesHistoryTo(archive.open(), 1)
+	standby.follows(master)
+	standby.keepSegments(1)
+	received := newTally(t, 0)
+	storetest.Must(t, readWithResults(t.Context(), master, group, 1, received, 100))
+	master.commit(received.count) // the last batch may not have been committed
+	standby.hasOffset(received.count)
+	storetest.Must(t, standby.Promote(t.Context(), false))
+	waitfor.Call(t, "the rest", func(ctx context.Context) error {
+		return readWithResults(ctx, standby, group, 1, received, historyMessages)
+	})
+}
+
+func TestCommitWithAPositionAcceptsAMessageOfTheHistory(t *testing.T) {
+	t.Parallel()
+	master, _, _ := openHistory(t, 1)
+	b := master.getOnce(0)
+	commit := &warmlog.Commit{
+		Topic: topic, Group: group, To: b.NextOffset, Last: warmlog.Position{}.After(&b.Records()[len(b.Records())-1]),
+	}
+	_, err := master.Put(t.Context(), warmlog.PutOptions{Commit: commit}, &message.Message{Topic: "invoices"})
+	storetest.Must(t, err)
+	master.hasOffset(b.NextOffset)
+}
+
 func TestReadersWaitForASlaveWhoseFetchesHang(t *testing.T) {
 	t.Parallel()
 	master, c := newMember(t, "a").withSmallSegments(), new(cable)
@@ -182,7 +211,8 @@ func TestSearchByTimeIncludesTheHistory(t *testing.T) {
 		for _, bound := range []consumequeue.Bound{consumequeue.Lower, consumequeue.Upper} {
 			want, err := slave.Store().OffsetByTime(t.Context(), topic, 0, stored, bound)
 			storetest.Must(t, err)
-			if got, err := master.Store().OffsetByTime(t.Context(), topic, 0, stored, bound); got != want || err != nil {
+			got, err := master.Store().OffsetByTime(t.Context(), topic, 0, stored, bound)
+			if got != want || err != nil {
 				t.Errorf("bound %v of the time of message %d: %d, %v, want %d", bound, offset, got, err, want)
 			}
 		}

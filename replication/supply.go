@@ -53,7 +53,8 @@ func (r *read) request() *remote.Request {
 	return &remote.Request{
 		Name:   remote.Name{Group: string(r.Group), Topic: string(r.Topic), QueueID: r.Queue},
 		Offset: r.Offset, End: r.End, Physical: r.Physical, Floor: r.Floor, Dispatched: r.Dispatched,
-		MaxBytes: max(min(r.MaxBytes, remote.MaxBytes), 1), Rejected: r.Rejected[:min(len(r.Rejected), remote.MaxRejected)],
+		MaxBytes: max(min(r.MaxBytes, remote.MaxBytes), 1),
+		Rejected: r.Rejected[:min(len(r.Rejected), remote.MaxRejected)],
 	}
 }
 

@@ -196,7 +196,7 @@ func (c *Cache) enter(w *Want, floor int64, g *generation.Generation) *Run {
 	defer c.mu.Unlock()
 	if r := c.readers[w.Name]; r != nil {
 		for _, run := range r.runs {
-			// Within the log, the bounds of the queue keep a reader from trimmed messages. Below it only the floor does.
+			// Within the log, the bounds of the queue hide trimmed messages. Below it only the floor does.
 			isCurrent := run.generation == g && (run.request.Floor == floor || w.Physical != Expired)
 			if isCurrent && run.covers(w.Offset) && run.suits(w.Filter) {
 				run.used = time.Now()
