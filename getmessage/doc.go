@@ -38,6 +38,13 @@
 // All cold pulls of a Reader share their reads and one memory budget: that of its store, or else 64 MiB. Log.ReadCold
 // is called concurrently. docs/page-cache.md explains the design.
 //
+// # Records of a slave
+//
+// The master of a node does not read the records for which it would suggest the slave, unless the consumer can be sent
+// there. It gets copies from a slave, and sets Decision.Fetched. It answers a pull below its queue in the same way, if
+// a slave may still have the messages. MinOffset is then that of the slave. While the slave does not answer, the status
+// is OffsetFoundNull, and the reason of the decision is [NextExpired].
+//
 // # Differences from RocketMQ
 //
 // Statuses, next offsets, limits and the order of the checks are those of DefaultMessageStore.getMessage in RocketMQ
