@@ -1,10 +1,12 @@
 package remote
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -19,8 +21,9 @@ const (
 	Patience = 700 * time.Millisecond
 	// Rest is how long a reader uses its own disk after the source has failed it.
 	Rest = 5 * time.Second
-	// retryDelay keeps a reader of expired messages, which can only ask again, from a busy loop.
-	retryDelay = 50 * time.Millisecond
+	// retryDelay is how long a reader of expired messages waits once the source has stalled. It can only ask again, and
+	// must neither spin nor hold up its other queues.
+	retryDelay = 10 * time.Millisecond
 	// idleTime is how long a run stays without a reader.
 	idleTime = 5 * time.Second
 	// logInterval is the least time between two failures in the log.
@@ -51,6 +54,7 @@ type Cache struct {
 
 	fetched, failures atomic.Int64
 	logged            atomic.Pointer[time.Time] // the last failure in the log
+	isStalled         atomic.Bool               // expired messages were late, and no answer has arrived since
 
 	mu      sync.Mutex
 	budget  int64
@@ -160,34 +164,43 @@ func (c *Cache) Read(ctx context.Context, w *Want) (*Run, error) {
 	if run == nil {
 		return nil, errNoRun
 	}
-	err := await(ctx, run)
-	switch {
-	case err == nil && w.Physical != Expired && (run.First > w.Offset || run.Corrupt != nil):
-		err = errLacks // the run was requested for an expired message
-	case err == nil:
+	isExpired, patience := w.Physical == Expired, Patience
+	if isExpired && c.isStalled.Load() {
+		patience = retryDelay
+	}
+	switch arrived := await(ctx, run, patience); {
+	case ctx.Err() != nil:
+		c.postpone(run)
+		return nil, ctx.Err()
+	case !arrived:
+		if patience == Patience {
+			c.report(&run.request, ErrLate)
+		}
+		return nil, c.giveUp(w, run)
+	case run.err == nil && (isExpired || run.hasRecords()):
 		return run, nil
 	}
-	c.giveUp(w, run, err, ctx.Err() != nil)
-	if w.Physical == Expired {
+	err := cmp.Or(run.err, errLacks)
+	c.discard(w, run, err)
+	if isExpired {
 		wake.Pause(ctx, retryDelay)
 	}
 	return nil, err
 }
 
-func await(ctx context.Context, run *Run) error {
+// await reports whether a run has arrived or failed in time.
+func await(ctx context.Context, run *Run, patience time.Duration) bool {
 	if run.isDone() {
-		return run.err
+		return true
 	}
-	timer := time.NewTimer(Patience)
+	timer := time.NewTimer(patience)
 	defer timer.Stop()
 	select {
 	case <-run.done:
-		return run.err
 	case <-timer.C:
-		return ErrLate
 	case <-ctx.Done():
-		return ctx.Err()
 	}
+	return run.isDone()
 }
 
 // enter returns the run for a reader, and requests it if necessary.
@@ -215,8 +228,10 @@ func (c *Cache) enter(w *Want, floor int64, g *generation.Generation) *Run {
 // newRun returns a run of up to size bytes. The caller holds mu.
 func (c *Cache) newRun(w *Want, floor int64, g *generation.Generation, size int) *Run {
 	share := c.budget / 3 / int64(max(len(c.readers), 1)) // one run is finished, one is read, and one arrives
+	// The strings of a pull can be parts of a large frame.
+	name := Name{Group: strings.Clone(w.Group), Topic: strings.Clone(w.Topic), QueueID: w.QueueID}
 	request := Request{
-		Name: w.Name, Offset: w.Offset, End: w.End, Physical: w.Physical, Floor: floor, Dispatched: w.Physical + 1,
+		Name: name, Offset: w.Offset, End: w.End, Physical: w.Physical, Floor: floor, Dispatched: w.Physical + 1,
 		MaxBytes: max(min(size, MaxBytes, int(share)), minBytes),
 	}
 	if w.Physical == Expired { // the store has forgotten the trims and deletions below its log
@@ -252,6 +267,7 @@ func (c *Cache) load(ctx context.Context, run *Run) {
 		err = run.accept(answer, logMax)
 	}
 	if err == nil {
+		c.isStalled.Store(false)
 		c.fetched.Add(int64(len(answer.Records)))
 	} else if ctx.Err() == nil && !errors.Is(err, ErrNoCopy) {
 		c.report(q, err)
@@ -272,8 +288,9 @@ const runCost = 512
 // report counts and logs a failure.
 func (c *Cache) report(q *Request, err error) {
 	count := c.failures.Add(1)
-	if last, now := c.logged.Load(), time.Now(); last != nil && now.Sub(*last) < logInterval ||
-		!c.logged.CompareAndSwap(last, &now) {
+	last, now := c.logged.Load(), time.Now()
+	isDue := last == nil || now.Sub(*last) >= logInterval
+	if !isDue || !c.logged.CompareAndSwap(last, &now) {
 		return
 	}
 	text := "a backlog is read from this node's disk, because a slave has not supplied it"
@@ -284,21 +301,34 @@ func (c *Cache) report(q *Request, err error) {
 		"group", q.Group, "topic", q.Topic, "queue", q.QueueID, "offset", q.Offset, "error", err, "failures", count)
 }
 
-// giveUp ends the wait of a reader that has not got its run.
-func (c *Cache) giveUp(w *Want, run *Run, err error, hasLeft bool) {
-	if errors.Is(err, ErrLate) && !run.isDone() {
-		c.report(&run.request, err)
+// giveUp ends the wait for a late run. A reader of expired messages has no other source, so its request goes on.
+func (c *Cache) giveUp(w *Want, run *Run) error {
+	if w.Physical == Expired {
+		c.isStalled.Store(true)
+		c.postpone(run)
+	} else {
+		c.discard(w, run, ErrLate)
 	}
+	return ErrLate
+}
+
+// postpone keeps a run for the reader's next call, if the budget allows.
+func (c *Cache) postpone(run *Run) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	mayStillHelp := !run.isDone() && (hasLeft || w.Physical == Expired)
-	if mayStillHelp && c.memory <= c.budget {
-		return
+	if c.memory > c.budget {
+		c.remove(run, context.Canceled)
 	}
-	if r := c.readers[w.Name]; r != nil && !hasLeft && w.Physical != Expired {
+}
+
+// discard removes a run that has failed a reader, which then uses its own disk for a while.
+func (c *Cache) discard(w *Want, run *Run, cause error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if r := c.readers[w.Name]; r != nil && w.Physical != Expired {
 		r.restsUntil = time.Now().Add(Rest)
 	}
-	c.remove(run, err)
+	c.remove(run, cause)
 }
 
 // Leave ends a Read. The reader continues at the Offset of next, whose Physical is that of a record near it. With
@@ -326,7 +356,8 @@ func (c *Cache) leave(run *Run, offset int64, ahead bool) (size int, continues b
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	finishes := offset >= run.Next
-	continues = ahead && !run.isContinued && (finishes || run.isAhead) && run.First <= run.request.Offset
+	isSequential := finishes || run.isAhead
+	continues = ahead && isSequential && !run.isContinued && run.hasRecords()
 	run.isContinued = run.isContinued || continues
 	if r := c.readers[run.request.Name]; r != nil && finishes && !run.isFinished {
 		// The last finished run stays, because the workers of a group read the same messages until one has taken them.
@@ -335,9 +366,9 @@ func (c *Cache) leave(run *Run, offset int64, ahead bool) (size int, continues b
 		}
 		run.isFinished = true
 	}
-	// Neither of the last two kinds of answers is worth keeping: a repair or retention at the source changes them.
-	isVolatile := run.Corrupt != nil || run.First > run.request.Offset
-	if c.memory > c.budget && !run.isAhead || finishes && c.memory > c.budget/2 || isVolatile {
+	exceeds := c.memory > c.budget && !run.isAhead
+	takesRoom := finishes && c.memory > c.budget/2
+	if exceeds || takesRoom || !run.hasRecords() { // a repair or retention at the source changes such an answer
 		c.remove(run, context.Canceled)
 	}
 	return 2 * run.request.MaxBytes, continues

@@ -200,3 +200,19 @@ func TestExpiredMessagesArriveHoweverSlowTheSourceIs(t *testing.T) {
 		}
 	})
 }
+
+func TestStalledSourceHoldsUpALoopOverManyQueuesOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, began := newCache(t, &world{delay: time.Hour}), time.Now()
+		for queue := range int32(20) {
+			wanted := want("billing", 0, remote.Expired)
+			wanted.QueueID = queue
+			if _, err := c.Read(t.Context(), wanted); !errors.Is(err, remote.ErrLate) {
+				t.Fatal(err)
+			}
+		}
+		if took := time.Since(began); took >= time.Second {
+			t.Errorf("the round takes %v", took)
+		}
+	})
+}

@@ -60,9 +60,15 @@ func (r *Run) isDone() bool {
 	}
 }
 
+// hasRecords reports whether the source had the requested message, and it was intact.
+func (r *Run) hasRecords() bool { return r.First <= r.request.Offset && r.Corrupt == nil }
+
 // covers reports whether the run has the message at a queue offset, or is requested from there.
 func (r *Run) covers(offset int64) bool {
-	return offset == r.request.Offset || r.isDone() && offset > r.request.Offset && offset < r.Next
+	if !r.isDone() || r.err != nil {
+		return offset == r.request.Offset
+	}
+	return offset >= r.request.Offset && offset < r.Next
 }
 
 // suits reports whether a filter rejects all messages that the source may have omitted.

@@ -182,7 +182,8 @@ func (r *Router) sendToKeeper(
 	isAwaited := batch.Status == getmessage.OffsetFoundNull
 	skips := batch.Status == getmessage.OffsetTooSmall
 	canMove := ok && slave.IsKeeper && !p.Stays
-	if isAwaited || skips && canMove && !slave.Supplies { // only the consumer itself can ask a keeper of release 0.4
+	mustGo := skips && canMove && !slave.Supplies // only the consumer itself can ask a keeper of release 0.4
+	if isAwaited || mustGo {
 		batch.NextOffset = p.Request.Offset
 		answer, reason = routing.Answer{Code: routing.PullRetryImmediately, Broker: routing.MasterID}, AwaitsKeeper
 	} else if skips {

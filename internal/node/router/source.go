@@ -76,7 +76,8 @@ func (s *source) lateness(name string) context.Context {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	state := s.slaves[name]
-	if state == nil || state.late.Err() != nil && !time.Now().Before(state.restsUntil) {
+	hasRested := state != nil && state.late.Err() != nil && !time.Now().Before(state.restsUntil)
+	if state == nil || hasRested {
 		state = &supplyState{}
 		state.late, state.setLate = context.WithCancel(context.Background())
 		s.slaves[name] = state
