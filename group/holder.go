@@ -12,7 +12,7 @@ import (
 )
 
 // The row of a receipt has no room for the name of its holder. So the token is a hash of that name, and a table of the
-// queue maps tokens to names. Rows have only numbers. A name is therefore stored behind a byte with its length, in the
+// queue maps tokens to names. Rows have only numbers. A name is therefore stored after a byte with its length, in the
 // fields Due, Value and Token of consecutive rows. The ID of the first one is the token.
 
 const (

@@ -42,6 +42,15 @@ func (p *process) cpu() (total float64) {
 
 func median(all []float64) float64 { return slices.Sorted(slices.Values(all))[len(all)/2] }
 
+// load adds entries of a size to the stream s with redis-benchmark, and returns their rate.
+func load(b *testing.B, p *process, entries, pipeline, size int) float64 {
+	arguments := fmt.Sprintf("--csv -c 50 -P %d -n %d XADD s * f %s", pipeline, entries, strings.Repeat("x", size))
+	table := run(b, "", tool(b, "redis-benchmark", p.address, strings.Fields(arguments)...)...)
+	rate, err := strconv.ParseFloat(strings.Split(strings.Split(table, "\n")[1], `"`)[3], 64)
+	ok(b, err)
+	return rate
+}
+
 func BenchmarkXADD(b *testing.B) {
 	for _, row := range []struct {
 		fsync              string
@@ -49,20 +58,14 @@ func BenchmarkXADD(b *testing.B) {
 	}{{"everysec", 1, 100_000}, {"everysec", 16, 640_000}, {"always", 1, 40_000}, {"always", 16, 320_000}} {
 		b.Run(fmt.Sprintf("%s/pipeline=%d", row.fsync, row.pipeline), func(b *testing.B) {
 			names := []string{"redis", "warmlog"}
-			servers := []*process{
-				newRedis(b, "--appendonly", "yes", "--appendfsync", row.fsync, "--auto-aof-rewrite-percentage", "0").start(),
-				newProcess(b, fmt.Sprint("-flushed=", row.fsync == "always")).start(),
-			}
+			redis := newRedis(b, "--appendonly", "yes", "--appendfsync", row.fsync, "--auto-aof-rewrite-min-size", "9g")
+			servers := []*process{redis.start(), newProcess(b, fmt.Sprint("-flushed=", row.fsync == "always")).start()}
 			var rates, times [2][]float64
 			for round := range 2 * 5 {
 				side := (round + round/2) % 2 // each goes first in turn
 				p, before := servers[side], servers[side].cpu()
-				table := run(b, "", tool(b, "redis-benchmark", p.address, "--csv", "-c", "50", "-P", fmt.Sprint(row.pipeline),
-					"-n", fmt.Sprint(row.commands), "XADD", "s", "*", "f", strings.Repeat("x", 100))...)
+				rates[side] = append(rates[side], load(b, p, row.commands, row.pipeline, 100))
 				times[side] = append(times[side], (p.cpu()-before)/float64(row.commands))
-				rate, err := strconv.ParseFloat(strings.Split(strings.Split(table, "\n")[1], `"`)[3], 64)
-				ok(b, err)
-				rates[side] = append(rates[side], rate)
 			}
 			b.ReportMetric(0, "ns/op")
 			for side, name := range names {
@@ -105,8 +108,7 @@ func BenchmarkDrain(b *testing.B) {
 			}
 			c := dial(b, master.limitMemory(memory).start().address)
 			c.eventually("XGROUP CREATE s g 0 MKSTREAM")
-			run(b, "", tool(b, "redis-benchmark", master.address, "-q", "-c", "8", "-P", "16", "-n", fmt.Sprint(entries),
-				"XADD", "s", "*", "f", strings.Repeat("x", size))...)
+			load(b, master, entries, 16, size)
 
 			began, cpu, disk := time.Now(), master.cpu(), field(b, master.proc("io"), "read_bytes:")
 			var acked atomic.Int64

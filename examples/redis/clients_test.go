@@ -37,14 +37,16 @@ func TestRedisCLI(t *testing.T) {
 	address := alone(t)
 	added := strings.TrimSpace(run(t, "", tool(t, "redis-cli", address, "XADD", "s", "*", "item", "book")...))
 	for _, protocol := range []string{"2", "3"} {
-		script := "XGROUP CREATE s g 0\nXREADGROUP GROUP g ann STREAMS s >\nXACK s g " + added + "\nXGROUP DESTROY s g\n"
+		script := "XGROUP CREATE s g 0\nXREADGROUP GROUP g ann STREAMS s >\n"
+		script += "XACK s g " + added + "\nXGROUP DESTROY s g\n"
 		got := strings.Fields(run(t, script, tool(t, "redis-cli", address, "-"+protocol)...))
 		if want := "[OK s " + added + " item book 1 1]"; fmt.Sprint(got) != want {
 			t.Errorf("RESP%s: %s, want %s", protocol, got, want)
 		}
 	}
 	many := strings.Repeat(string(encode([]string{"XADD", "s", "*", "n", "1"})), 5000)
-	if got := run(t, many, tool(t, "redis-cli", address, "--pipe")...); !strings.Contains(got, "errors: 0, replies: 5000") {
+	got := run(t, many, tool(t, "redis-cli", address, "--pipe")...)
+	if !strings.Contains(got, "errors: 0, replies: 5000") {
 		t.Error(got)
 	}
 }
@@ -63,7 +65,7 @@ func TestGoRedis(t *testing.T) {
 	t.Parallel()
 	address, ctx := alone(t), t.Context()
 	for _, protocol := range []int{2, 3} {
-		r := redis.NewClient(&redis.Options{Addr: address, Protocol: protocol, ClientName: "test", ReadTimeout: patience})
+		r := redis.NewClient(&redis.Options{Addr: address, Protocol: protocol, ClientName: "t", ReadTimeout: patience})
 		defer r.Close()
 		want := func(command redis.Cmder, result string) {
 			t.Helper()
@@ -82,14 +84,17 @@ func TestGoRedis(t *testing.T) {
 		want(r.XLen(ctx, key), "2")
 		ranged := r.XRangeN(ctx, key, "-", "+", 1).Val()
 		read := r.XRead(ctx, &redis.XReadArgs{Streams: []string{key, a}}).Val()
-		taken := r.XReadGroup(ctx, &redis.XReadGroupArgs{Group: "g", Consumer: "ann", Streams: []string{key, ">"}}).Val()
+		take := &redis.XReadGroupArgs{Group: "g", Consumer: "ann", Streams: []string{key, ">"}}
+		taken := r.XReadGroup(ctx, take).Val()
 		if ranged[0].Values["f\x00"] != "\r\n" || read[0].Messages[0].ID != b || len(taken[0].Messages) != 2 {
 			t.Errorf("RESP%d: %v, %v, %v", protocol, ranged, read, taken)
 		}
 		want(r.XAck(ctx, key, "g", a), "1")
-		claimed, cursor := r.XAutoClaim(ctx, &redis.XAutoClaimArgs{Stream: key, Group: "g", Consumer: "bob", Start: "0"}).Val()
+		claim := &redis.XAutoClaimArgs{Stream: key, Group: "g", Consumer: "bob", Start: "0"}
+		claimed, cursor := r.XAutoClaim(ctx, claim).Val()
 		summary := r.XPending(ctx, key, "g").Val()
-		rows := r.XPendingExt(ctx, &redis.XPendingExtArgs{Stream: key, Group: "g", Start: "-", End: "+", Count: 9}).Val()
+		list := &redis.XPendingExtArgs{Stream: key, Group: "g", Start: "-", End: "+", Count: 9}
+		rows := r.XPendingExt(ctx, list).Val()
 		if claimed[0].ID != b || cursor != "0-0" || summary.Consumers["bob"] != 1 || rows[0].RetryCount != 2 {
 			t.Errorf("RESP%d: %v, %v, %v, %v", protocol, claimed, cursor, summary, rows)
 		}

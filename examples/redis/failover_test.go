@@ -226,7 +226,8 @@ func TestKillsAndPromotionsLoseAndRepeatNothing(t *testing.T) {
 	var last id
 	for _, entry := range c.do("XRANGE s - +").items {
 		text := entry.items[0].text
-		if v, isConfirmed := l.added[text]; isConfirmed && v != entry.items[1].items[1].text || !last.less(parseID(text, 0)) {
+		v, isConfirmed := l.added[text]
+		if differs := isConfirmed && v != entry.items[1].items[1].text; differs || !last.less(parseID(text, 0)) {
 			t.Errorf("%v follows %s, and was added as %q", entry, last, v)
 		}
 		last = parseID(text, 0)
@@ -253,8 +254,9 @@ func TestNoWriteIsConfirmedWithoutTheSlave(t *testing.T) {
 		return err == nil && status.Stopped()
 	})
 	others := []*connection{dial(t, master.address), dial(t, master.address)}
-	others[0].send("XACK s g " + added)
-	others[1].send("DEL deleted")
+	others[0].send("DEL deleted") // first, while no other write keeps it waiting
+	await(t, "the deletion", func() bool { return c.do("XLEN deleted").text == "0" })
+	others[1].send("XACK s g " + added)
 	c.send("XLEN s", "XADD s * n 2", "XADD s * n 3", "XLEN s")
 	for _, want := range []string{":1", "-NOREPLICAS", "-NOREPLICAS", ":1"} {
 		c.expect(want)

@@ -59,8 +59,8 @@ func needs(t testing.TB, program string) {
 	}
 }
 
-// reserve returns a loopback address for a server that may restart. On Linux, a socket that is bound but does not listen
-// keeps other processes from getting its port by chance.
+// reserve returns a loopback address for a server that may restart. On Linux, a socket that is bound but does not
+// listen keeps other processes from getting its port by chance.
 func reserve(t testing.TB) string {
 	socket, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
 	ok(t, err)

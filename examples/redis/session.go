@@ -34,7 +34,8 @@ func (c *client) administer(name string) {
 	case name == "INFO":
 		c.texts("redis_version:" + version + "\r\nloading:0\r\nrole:" + c.role() + "\r\n")
 	case name == "CONFIG" && a.has("GET"):
-		all := map[string]string{"save": "", "appendonly": "yes", acksSetting: strconv.Itoa(c.node.Replication().Acks())}
+		acks := strconv.Itoa(c.node.Replication().Acks())
+		all := map[string]string{"save": "", "appendonly": "yes", acksSetting: acks}
 		setting, found := strings.ToLower(a.text()), int64(0)
 		if value, isKnown := all[setting]; isKnown {
 			c.texts(setting, value)
@@ -61,15 +62,18 @@ func (c *client) administer(name string) {
 
 // HELLO [protocol [SETNAME name]]
 func (c *client) hello() {
-	if a := &c.args; len(*a) > 0 {
-		protocol := a.amount("the protocol")
-		require(protocol == 2 || protocol == 3, "NOPROTO unsupported protocol version")
-		require(!a.has("AUTH"), "ERR this server has no authentication: connect without a password")
-		c.isRESP3 = protocol == 3
+	protocol := int64(2)
+	if len(c.args) > 0 {
+		protocol = c.args.amount("the protocol")
+	} else if c.isRESP3 {
+		protocol = 3
 	}
+	require(protocol == 2 || protocol == 3, "NOPROTO unsupported protocol version")
+	require(!c.args.has("AUTH"), "ERR this server has no authentication: connect without a password")
+	c.isRESP3 = protocol == 3
 	c.enclose(len(c.out), '%', 5)
 	c.texts("server", "redis", "version", version, "mode", "standalone", "role", c.role(), "proto")
-	c.integer(map[bool]int64{false: 2, true: 3}[c.isRESP3])
+	c.integer(protocol)
 }
 
 func (c *client) role() string {
