@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/group"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
@@ -158,6 +159,9 @@ func (w *world) change() {
 		w.retain(w.master, warmlog.Retention{MaxAge: age})
 		w.awaitCopy()
 		w.retain(w.slave, warmlog.Retention{MaxAge: age})
+		waitfor.True(w.t, "the master learns that no node has the messages", func() bool {
+			return !parts.Of(w.master.store).History.HasOlder(w.t.Context(), topic, 0)
+		})
 	case hidden:
 		must(t, w.master.store.Replica().SetVisibleLimit(w.master.store.Replica().Ends().Written))
 		w.add("6")
