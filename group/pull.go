@@ -58,15 +58,30 @@ func (g *Group) takeAny(ctx context.Context, queues []Request, max int, b *Batch
 	if len(queues) == 0 {
 		return fmt.Errorf("group %s: Options.Topics is empty", g.name)
 	}
-	for round := g.order.Round(cmp.Or(int(g.turn.Load()), len(queues)), len(queues)); round.Next(); {
+	turn := g.takeTurn(len(queues))
+	for round := g.order.Round(cmp.Or(turn, len(queues)), len(queues)); round.Next(); {
 		req := queues[round.Queue]
 		req.Max = max
 		if err := g.take(ctx, req, b); err != nil || len(b.Leases) > 0 {
-			g.turn.Store(int64(round.End(nextrecord.Place(&b.Batch))))
+			if next := round.End(nextrecord.Place(&b.Batch)); next != turn+1 { // it has passed idle queues
+				g.turn.Store(int64(next))
+			}
 			return err
 		}
 	}
+	g.turn.CompareAndSwap(int64(turn+1), int64(turn))
 	return nil
+}
+
+// takeTurn returns the index of the queue whose turn it is, and leaves the next one to a concurrent call. Workers that
+// read the same queue read the same messages, and all but one of them do so in vain.
+func (g *Group) takeTurn(queues int) int {
+	for {
+		old := g.turn.Load()
+		if turn := old % int64(queues); g.turn.CompareAndSwap(old, turn+1) {
+			return int(turn)
+		}
+	}
 }
 
 // Pull is like [Group.Take], but waits until it has at least one message, and for the durability of its receipts. It

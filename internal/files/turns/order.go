@@ -21,6 +21,9 @@ import (
 // is still true: an expired lease or a trim can have changed it. Less than 0.4 % of the batches are out of order.
 const maxYields = 256
 
+// firstStride is the part of the log that a batch is taken to span until a second place of its queue is known.
+const firstStride = 1 << 30
+
 // Resident is the place of a queue whose next record is not known to be on disk.
 const Resident = -1
 
@@ -36,7 +39,9 @@ type Order struct {
 
 type place struct {
 	queue    int
-	physical int64
+	physical int64 // the last one that was set, plus a stride for each read since
+	set      int64 // the last one that was set
+	stride   int64 // between the last two
 	yields   int
 	index    int // in sorted
 }
@@ -53,13 +58,16 @@ func (o *Order) Set(queue int, physical int64) {
 		heap.Remove(&o.sorted, p.index)
 		delete(o.byQueue, queue)
 	case p != nil:
-		p.physical, p.yields = physical, 0
+		if physical > p.set {
+			p.stride = physical - p.set
+		}
+		p.physical, p.set, p.yields = physical, physical, 0
 		heap.Fix(&o.sorted, p.index)
 	case physical != Resident:
 		if o.byQueue == nil {
 			o.byQueue = map[int]*place{}
 		}
-		p = &place{queue: queue, physical: physical}
+		p = &place{queue: queue, physical: physical, set: physical, stride: firstStride}
 		o.byQueue[queue] = p
 		heap.Push(&o.sorted, p)
 	}
@@ -67,6 +75,9 @@ func (o *Order) Set(queue int, physical int64) {
 }
 
 // Pick returns the queue that is read in the turn of a queue. The reader then calls [Order.Set] for that one.
+//
+// Until then the queue counts as one batch further. Otherwise concurrent readers would all pick the same queue, and
+// take it far ahead of the others.
 func (o *Order) Pick(turn int) (queue int) {
 	if o == nil || o.count.Load() == 0 {
 		return turn
@@ -74,11 +85,16 @@ func (o *Order) Pick(turn int) (queue int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	p := o.byQueue[turn]
-	if p == nil || p.yields >= maxYields {
+	if p == nil {
 		return turn
 	}
-	p.yields++
-	return o.sorted[0].queue
+	if p.yields < maxYields {
+		p.yields++
+		p = o.sorted[0]
+	}
+	p.physical += p.stride
+	heap.Fix(&o.sorted, p.index)
+	return p.queue
 }
 
 // byPhysical is a heap, the lowest physical offset first.

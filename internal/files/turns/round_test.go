@@ -54,3 +54,18 @@ func TestRoundVisitsEachQueueOnceWhateverTheOrderHolds(t *testing.T) {
 		}
 	}
 }
+
+func TestConcurrentReadersSpreadOverTheQueuesInTheOrderOfTheLog(t *testing.T) {
+	var o Order
+	for queue, places := range [][2]int64{{0, 10}, {1, 26}, {2, 27}} {
+		o.Set(queue, places[0])
+		o.Set(queue, places[1])
+	}
+	var got []int
+	for range 6 { // none of the reads has ended
+		got = append(got, o.Pick(0))
+	}
+	if want := []int{0, 0, 1, 2, 0, 0}; !slices.Equal(got, want) {
+		t.Errorf("the order is %v, want %v", got, want)
+	}
+}
