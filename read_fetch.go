@@ -38,6 +38,7 @@ const (
 	// in the log to share one scan, however few messages some of them have
 	// (TestMasterReadsNoEvictedBacklogAndItsSlaveReadsItOnce).
 	supplySpanShare = 16
+	maxSupplySpan   = 8 << 20
 )
 
 // supplying is the answer of a slave while it grows.
@@ -48,21 +49,23 @@ type supplying struct {
 	from, to int64
 }
 
-// supply answers the request of a master.
-func (s *Store) supply(ctx context.Context, r *remote.Request) (remote.Answer, error) {
+// supply answers the request of a master. It appends the records to an empty buffer.
+func (s *Store) supply(ctx context.Context, r *remote.Request, buffer []byte) (remote.Answer, error) {
 	first, err := s.firstFor(ctx, r)
-	a := supplying{Answer: remote.Answer{First: first, Next: r.Offset}, request: r}
+	a := supplying{Answer: remote.Answer{First: first, Next: r.Offset, Records: buffer}, request: r}
 	if err != nil || first > r.Offset {
 		return a.Answer, err
 	}
 	get := getmessage.Request{Group: r.Group, Topic: r.Topic, QueueID: r.QueueID, Verify: true}
 	generation.SetOwnRead(&get) // the group is at the master
+	generation.SetRelayed(&get)
 	if len(r.Rejected) > 0 {
 		get.Filter = rejectedTags(r.Rejected)
 	}
 	var b getmessage.Batch
 	defer b.Release()
-	began, maxSpan := time.Now(), s.readAheadBudget()/supplySpanShare
+	b.Decision.Cold = true // as after an earlier batch, which saves the prefetches of pages that are probably absent
+	began, maxSpan := time.Now(), min(s.readAheadBudget()/supplySpanShare, maxSupplySpan)
 	for isFull := false; !isFull && a.Next < r.End; {
 		get.Offset, get.MaxBytes = a.Next, int64(r.MaxBytes-len(a.Records))
 		if _, err := s.answer(ctx, &get, &b); err != nil {
@@ -85,9 +88,18 @@ func (s *Store) supply(ctx context.Context, r *remote.Request) (remote.Answer, e
 		}
 		meanSize := int(b.Bytes) / max(len(b.Records()), 1)
 		isFull = len(a.Records)+meanSize > r.MaxBytes || a.to-a.from > maxSpan || len(b.Corrupt) > 0 ||
-			time.Since(began) > maxSupplyTime
+			s.wasReadAlone(&b) || time.Since(began) > maxSupplyTime
 	}
 	return a.Answer, nil
+}
+
+// wasReadAlone reports whether a batch was cut to the limits for the disk, because no scan has loaded its records. More
+// of them would need a read each, and would take the queue away from the others before these can share a scan. With
+// 1,000 queues, that made a backlog a hundred times slower (BenchmarkFetch).
+func (s *Store) wasReadAlone(b *getmessage.Batch) bool {
+	r := s.reader
+	isShort := len(b.Records()) <= r.Limits.DiskMessages && b.Bytes <= r.Limits.DiskBytes
+	return b.Decision.Cold && isShort && r.IncludeLoaded && r.Policy != getmessage.Distance
 }
 
 // add adds the messages of a batch, up to the first corrupt one.
@@ -99,8 +111,8 @@ func (a *supplying) add(b *getmessage.Batch) {
 			break
 		}
 		a.Next, a.to = offset+1, records[i].PhysicalOffset()
-		if a.Records == nil {
-			a.Records, a.from = make([]byte, 0, r.MaxBytes), a.to
+		if len(a.Records) == 0 {
+			a.from = a.to
 		}
 		a.Records = append(a.Records, records[i].Raw()...)
 	}

@@ -3,6 +3,7 @@ package bench
 import (
 	"context"
 	"fmt"
+	"maps"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -31,11 +32,13 @@ type fetchRow struct {
 type lap func(ctx context.Context, master *node.Node, name string, count func([]message.View)) error
 
 var fetchRows = []fetchRow{
+	{name: "atSlave"},
 	{name: "Consume", lap: consumeLap},
 	{name: "Consume,1ms", lap: consumeLap, latency: time.Millisecond},
 	{name: "workQueue", lap: workQueueLap},
 	{name: "workQueue,1ms", lap: workQueueLap, latency: time.Millisecond},
 	{name: "ownDisk", lap: consumeLap, noSlaveRead: true},
+	{name: "ownDisk,workQueue", lap: workQueueLap, noSlaveRead: true},
 }
 
 // BenchmarkFetch reads a backlog at a master, which fetches it from its slave. Each node has a volume of its own, and
@@ -48,13 +51,16 @@ func BenchmarkFetch(b *testing.B) {
 			l := n.newLog(n.LapBytes())
 			p := &fetchPair{neighbours: n, own: l, copied: &backlog.Log{Dir: n.newDisk(), Bytes: l.Bytes, Ends: l.Ends}}
 			p.with(fetchRow{}, func(_, _ *node.Node) {})
-			floor := p.run(fetchRow{})["received-MB/s"]
+			atSlave := p.run(fetchRow{})
 			for _, row := range fetchRows {
 				b.Run(row.name, func(b *testing.B) {
 					n.B = b
 					backlog.ReportMediansOf(b, backlog.NeighboursRuns, func() backlog.Figures {
-						f := p.run(row)
-						f["x-at-slave"] = f["received-MB/s"] / floor
+						f := maps.Clone(atSlave)
+						if row.lap != nil {
+							f = p.run(row)
+						}
+						f["x-at-slave"] = f["received-MB/s"] / atSlave["received-MB/s"]
 						return f
 					})
 				})
@@ -110,7 +116,8 @@ func (p *fetchPair) run(row fetchRow) (f backlog.Figures) {
 			"%-from-own-disk": 100 * float64(after-before) / float64(max(job.Bytes(), 1)),
 			"fetch-failures":  float64(master.Store().Stats().Cold.FetchFailures),
 		}
-		for _, name := range []string{"received-MB/s", "send-p50-ms", "send-p50-alone-ms", "send-p99-ms", "send-p99-alone-ms"} {
+		f["received-MB/s"] = all["received-MB/s"]
+		for _, name := range []string{"send-p50-ms", "send-p50-alone-ms", "send-p99-ms", "send-p99-alone-ms"} {
 			f[name] = all[name]
 		}
 	})
@@ -143,7 +150,8 @@ func (p *fetchPair) lapsAt(master *node.Node, read lap) backlog.Job {
 }
 
 func consumeLap(ctx context.Context, master *node.Node, name string, count func([]message.View)) error {
-	return master.Consume(ctx, node.ConsumeOptions{Topic: backlog.Topic, Group: name}, func(records []message.View) error {
+	o := node.ConsumeOptions{Topic: backlog.Topic, Group: name}
+	return master.Consume(ctx, o, func(records []message.View) error {
 		count(records)
 		return nil
 	})

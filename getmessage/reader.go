@@ -154,6 +154,7 @@ func (r *Reader) get(ctx context.Context, q Queue, req *Request, b *Batch) error
 	case req.Verify:
 		s.verifyBelow = s.fresh
 	}
+	s.isRelayed = generation.IsRelayed(req)
 	s.checkAll = req.CheckAll || req.Filter != nil || req.Verify || s.verifyBelow > 0
 	err := s.read(ctx, req.Offset)
 	switch {

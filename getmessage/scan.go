@@ -26,6 +26,7 @@ type scan struct {
 	continues   bool  // the pull begins where the last one of its batch ended
 	wasCold     bool  // the last pull of its batch has read from disk
 	mayFetch    bool  // a slave may supply records that this log has, too
+	isRelayed   bool  // see generation.SetRelayed
 	maxMessages int
 	maxBytes    int64
 	maxEntries  int64 // that the pull reads, however many the filter rejects

@@ -137,7 +137,8 @@ func (h *handler) status(ctx context.Context, wanted selection) *status {
 	st := h.store.Stats()
 	s := &status{
 		Dir: h.store.Dir(), Seconds: time.Since(h.began).Seconds(), Master: h.store.Role() == getmessage.Master,
-		Segments: st.Segments, Queues: st.Queues, KeptBy: st.KeptBy, Slowed: st.Cold.Slowed, Fetched: st.Cold.FetchedBytes,
+		Segments: st.Segments, Queues: st.Queues, KeptBy: st.KeptBy,
+		Slowed: st.Cold.Slowed, Fetched: st.Cold.FetchedBytes,
 		Stored: h.activity.stored.Load(), Resident: h.activity.pulled(resident), Cold: h.activity.pulled(cold),
 	}
 	s.Min, s.Max = h.store.Bounds()

@@ -116,7 +116,7 @@ type supplying struct {
 
 	sending sync.Mutex // held while the frames of one answer are sent
 	rate    rate       // guarded by sending
-	frame   []byte     // guarded by sending
+	frames  []byte     // guarded by sending
 }
 
 func (s *supplying) receive() error {
@@ -145,34 +145,53 @@ func (s *supplying) receive() error {
 	}
 }
 
-// answerAll answers requests until ctx ends. It ignores the errors of writes, which the receiving goroutine gets, too.
+// answerAll answers requests until ctx ends.
 func (s *supplying) answerAll(ctx context.Context) {
 	for {
 		select {
 		case r := <-s.reads:
-			a, err := parts.Of(s.n.log.Store).Supply(ctx, r.request())
-			head := readHead{ID: r.ID, First: a.First, Next: a.Next, Size: int64(len(a.Records)), Corrupt: a.Corrupt}
-			if err != nil {
-				head, a = readHead{ID: r.ID, Error: err.Error()}, remote.Answer{}
-			}
-			_ = s.send(ctx, head, a.Records)
+			s.answer(ctx, &r)
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
+// supplyBuffers keeps a backlog from causing garbage collections at the slave.
+var supplyBuffers = sync.Pool{New: func() any { return new([]byte) }}
+
+// answer ignores the errors of writes, which the receiving goroutine gets, too.
+func (s *supplying) answer(ctx context.Context, r *read) {
+	buffer := supplyBuffers.Get().(*[]byte)
+	defer supplyBuffers.Put(buffer)
+	a, err := parts.Of(s.n.log.Store).Supply(ctx, r.request(), (*buffer)[:0])
+	if err != nil {
+		_ = s.send(ctx, readHead{ID: r.ID, Error: err.Error()}, nil)
+		return
+	}
+	head := readHead{ID: r.ID, First: a.First, Next: a.Next, Size: int64(len(a.Records)), Corrupt: a.Corrupt}
+	_ = s.send(ctx, head, a.Records)
+	if cap(a.Records) <= 2*remote.MaxBytes {
+		*buffer = a.Records
+	}
+}
+
+// send sends an answer. Its head shares a write with the first part.
 func (s *supplying) send(ctx context.Context, head readHead, records []byte) error {
+	pending, err := encode(kindReadHead, head)
 	s.sending.Lock()
 	defer s.sending.Unlock()
-	err := s.link.sendJSON(kindReadHead, head)
-	for err == nil && len(records) > 0 {
+	for err == nil && len(pending)+len(records) > 0 {
 		n := min(len(records), blockSize)
 		if err := s.rate.wait(ctx, n); err != nil {
 			return err
 		}
-		s.frame = append(append(s.frame[:0], make([]byte, headSize)...), records[:n]...)
-		records, err = records[n:], s.link.send(seal(s.frame, kindReadPart))
+		s.frames = append(s.frames[:0], pending...)
+		if n > 0 {
+			s.frames = append(append(s.frames, make([]byte, headSize)...), records[:n]...)
+			seal(s.frames[len(pending):], kindReadPart)
+		}
+		pending, records, err = nil, records[n:], s.link.send(s.frames)
 	}
 	return err
 }

@@ -21,7 +21,9 @@ func TestMasterReadsNoEvictedBacklogAndItsSlaveReadsItOnce(t *testing.T) {
 	written := writeUneven(t)
 	for name, read := range map[string]topicReader{"Consume": consumeTopic, "Group.Pull": takeTopic} {
 		t.Run(name, func(t *testing.T) {
-			storetest.Retry(t, func(t *testing.T) error { return fetchUneven(t, storetest.CopyRunning(t, written), read) })
+			storetest.Retry(t, func(t *testing.T) error {
+				return fetchUneven(t, storetest.CopyRunning(t, written), read)
+			})
 		})
 	}
 }

@@ -51,6 +51,7 @@ type RequestMark struct {
 	last      Mark
 	isOwnRead bool
 	isMovable bool
+	isRelayed bool
 }
 
 func (m *RequestMark) ownMark() *RequestMark { return m }
@@ -74,6 +75,13 @@ func SetMovable(r Request, isMovable bool) { r.ownMark().isMovable = isMovable }
 
 // IsMovable returns the value of [SetMovable].
 func IsMovable(r Request) bool { return r.ownMark().isMovable }
+
+// SetRelayed marks a request that a slave makes for a reader at its master. It must not wait for other readers: a few
+// goroutines serve all of them, and the master soon gives up.
+func SetRelayed(r Request) { r.ownMark().isRelayed = true }
+
+// IsRelayed reports whether [SetRelayed] was called for a request.
+func IsRelayed(r Request) bool { return r.ownMark().isRelayed }
 
 // Marks are the marks of the pulls with one batch. They serve a caller that makes a new request for each pull.
 type Marks struct {

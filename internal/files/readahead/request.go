@@ -62,6 +62,8 @@ type Request struct {
 	SamePull bool
 	// Alone reads only the first record, and from the log: the cache may hold a block that the disk has read wrongly.
 	Alone bool
+	// Impatient keeps the reader from waiting for its convoy.
+	Impatient bool
 
 	ahead  []Span   // for readAhead
 	pinned []pinned // ascending: see Cache.pin

@@ -20,7 +20,7 @@ const (
 	// Patience is how long a reader waits for the source. With the read of its own disk, it takes less than a second.
 	Patience = 700 * time.Millisecond
 	// Rest is how long a reader uses its own disk after the source has failed it.
-	Rest = 5 * time.Second
+	Rest = time.Second
 	// retryDelay is how long a reader of expired messages waits once the source has stalled. It can only ask again, and
 	// must neither spin nor hold up its other queues.
 	retryDelay = 10 * time.Millisecond
@@ -67,7 +67,19 @@ type Cache struct {
 // reader is the state of a group in a queue. Several callers can share it, at different offsets.
 type reader struct {
 	runs       []*Run
+	reached    int64 // queue offset after the last finished run, or 0
 	restsUntil time.Time
+}
+
+// maxSkipped is the number of messages that a filter can reject between two runs of a sequential reader.
+const maxSkipped = 1 << 15
+
+func (r *reader) isContinuedBy(w *Want) bool {
+	skipped := w.Offset - r.reached
+	if w.Filter == nil {
+		return r.reached > 0 && skipped == 0
+	}
+	return r.reached > 0 && skipped >= 0 && skipped <= maxSkipped
 }
 
 // New returns a cache without a source. logger gets the failures.
@@ -207,7 +219,8 @@ func await(ctx context.Context, run *Run, patience time.Duration) bool {
 func (c *Cache) enter(w *Want, floor int64, g *generation.Generation) *Run {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if r := c.readers[w.Name]; r != nil {
+	r := c.readers[w.Name]
+	if r != nil {
 		for _, run := range r.runs {
 			// Within the log, the bounds of the queue hide trimmed messages. Below it only the floor does.
 			isCurrent := run.generation == g && (run.request.Floor == floor || w.Physical != Expired)
@@ -221,6 +234,7 @@ func (c *Cache) enter(w *Want, floor int64, g *generation.Generation) *Run {
 		return nil
 	}
 	run := c.newRun(w, floor, g, firstBytes)
+	run.isSequential = r != nil && r.isContinuedBy(w)
 	c.start(run)
 	return run
 }
@@ -344,27 +358,25 @@ func (c *Cache) Leave(ctx context.Context, run *Run, next Want, ahead bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	following := c.newRun(&next, floor, g, size)
-	following.isAhead, following.request.Rejected = true, rejected
+	following.isSequential, following.isAhead, following.request.Rejected = true, true, rejected
 	if !c.closed && c.memory+int64(following.request.MaxBytes) <= c.budget {
 		c.start(following)
 	}
 }
 
-// leave frees the runs that a reader has passed. It reports whether to request the next run now, and its size. A reader
-// shows that it is sequential by reaching the end of its first run.
+// leave frees the runs that a reader has passed. It reports whether to request the next run now, and its size.
 func (c *Cache) leave(run *Run, offset int64, ahead bool) (size int, continues bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	finishes := offset >= run.Next
-	isSequential := finishes || run.isAhead
-	continues = ahead && isSequential && !run.isContinued && run.hasRecords()
+	continues = ahead && run.isSequential && !run.isContinued && run.hasRecords()
 	run.isContinued = run.isContinued || continues
 	if r := c.readers[run.request.Name]; r != nil && finishes && !run.isFinished {
 		// The last finished run stays, because the workers of a group read the same messages until one has taken them.
 		if i := slices.IndexFunc(r.runs, func(other *Run) bool { return other.isFinished }); i >= 0 {
 			c.remove(r.runs[i], context.Canceled)
 		}
-		run.isFinished = true
+		run.isFinished, r.reached = true, run.Next
 	}
 	exceeds := c.memory > c.budget && !run.isAhead
 	takesRoom := finishes && c.memory > c.budget/2

@@ -98,29 +98,31 @@ func TestWrongAnswersReachNoReader(t *testing.T) {
 	}
 	size := len(record(0, 10, 0))
 	for name, w := range map[string]*world{
-		"changed bit":              {change: func(a *remote.Answer) { a.Records[size+500] ^= 1 }},
-		"cut off":                  {change: func(a *remote.Answer) { a.Records = a.Records[:len(a.Records)-1] }},
-		"missing first":            {change: func(a *remote.Answer) { a.Records = a.Records[size:] }},
-		"missing last":             {change: func(a *remote.Answer) { a.Next++ }},
-		"beyond its own end":       {change: func(a *remote.Answer) { a.Next-- }},
-		"repeated":                 {change: func(a *remote.Answer) { copy(a.Records[size:], a.Records[:size]) }},
-		"beyond the queue":         {change: func(a *remote.Answer) { a.Next = math.MaxInt64 }},
-		"empty":                    {change: func(a *remote.Answer) { a.Records, a.Next = nil, 10 }},
-		"expired at the source":    {change: func(a *remote.Answer) { *a = remote.Answer{First: 50} }},
-		"corrupt at the source":    {change: func(a *remote.Answer) { *a = remote.Answer{Corrupt: &remote.Corruption{}} }},
-		"other queue":              {change: one(record(1, 10, 10*stride))},
-		"trimmed or deleted":       {floor: 10*stride + 1},
-		"above the high watermark": {logMax: 12 * stride},
+		"changed bit":        {change: func(a *remote.Answer) { a.Records[size+500] ^= 1 }},
+		"cut off":            {change: func(a *remote.Answer) { a.Records = a.Records[:len(a.Records)-1] }},
+		"missing first":      {change: func(a *remote.Answer) { a.Records = a.Records[size:] }},
+		"missing last":       {change: func(a *remote.Answer) { a.Next++ }},
+		"beyond its own end": {change: func(a *remote.Answer) { a.Next-- }},
+		"repeated":           {change: func(a *remote.Answer) { copy(a.Records[size:], a.Records[:size]) }},
+		"beyond the queue":   {change: func(a *remote.Answer) { a.Next = math.MaxInt64 }},
+		"empty":              {change: func(a *remote.Answer) { a.Records, a.Next = nil, 10 }},
+		"expired there":      {change: func(a *remote.Answer) { *a = remote.Answer{First: 50} }},
+		"corrupt there":      {change: func(a *remote.Answer) { *a = remote.Answer{Corrupt: &remote.Corruption{}} }},
+		"other queue":        {change: one(record(1, 10, 10*stride))},
+		"trimmed or deleted": {floor: 10*stride + 1},
+		"not visible":        {logMax: 12 * stride},
 	} {
-		t.Run(name, func(t *testing.T) {
+		inBubble := func(t *testing.T) { // there the rest cannot end
 			c, wanted := newCache(t, w), want("billing", 10, 10*stride)
 			if run, err := c.Read(t.Context(), wanted); err == nil {
 				t.Fatalf("the reader gets %d records", len(run.Records))
 			}
-			if st := c.Stats(); st != (remote.Stats{Failures: 1}) || c.Offers(t.Context(), wanted.Name, wanted.Physical) {
+			st := c.Stats()
+			if st != (remote.Stats{Failures: 1}) || c.Offers(t.Context(), wanted.Name, wanted.Physical) {
 				t.Errorf("%+v, or the reader asks again at once", st)
 			}
-		})
+		}
+		t.Run(name, func(t *testing.T) { synctest.Test(t, inBubble) })
 	}
 }
 

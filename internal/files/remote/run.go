@@ -25,7 +25,9 @@ type Run struct {
 	cancel     context.CancelCauseFunc
 	done       chan struct{} // closed when the exported fields and err are set
 	err        error
-	isAhead    bool // it was requested before a reader needed it
+	// isSequential is set if the run continues another one. Only then the next one is requested ahead.
+	isSequential bool
+	isAhead      bool // it was requested before a reader needed it
 
 	// Cache.mu guards these.
 	cost        int64 // bytes of the budget; 0: the run is not in the cache

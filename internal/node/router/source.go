@@ -24,6 +24,7 @@ type source struct {
 
 // supplyState is what a master remembers of the fetches of backlogs from one slave.
 type supplyState struct {
+	rest       time.Duration // the last one
 	restsUntil time.Time
 	// late ends when a reader has waited in vain. The other requests then fail at once: a loop over many queues would
 	// wait for each of them in turn.
@@ -76,22 +77,44 @@ func (s *source) lateness(name string) context.Context {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	state := s.slaves[name]
-	hasRested := state != nil && state.late.Err() != nil && !time.Now().Before(state.restsUntil)
-	if state == nil || hasRested {
+	if state == nil {
 		state = &supplyState{}
-		state.late, state.setLate = context.WithCancel(context.Background())
 		s.slaves[name] = state
 	}
-	return state.late
+	return state.lateness(time.Now())
 }
 
 // rest keeps all readers from a slave for a while.
 func (s *source) rest(name string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	state := s.slaves[name]
-	state.restsUntil = time.Now().Add(remote.Rest)
-	state.setLate()
+	s.slaves[name].beginRest(time.Now())
+}
+
+func (s *supplyState) lateness(now time.Time) context.Context {
+	hasRested := s.late != nil && s.late.Err() != nil && !now.Before(s.restsUntil)
+	if s.late == nil || hasRested {
+		s.late, s.setLate = context.WithCancel(context.Background())
+	}
+	return s.late
+}
+
+// maxRest limits the rest of a slave that is late again and again.
+const maxRest = 16 * time.Second
+
+// beginRest begins a short rest, because the disk of a healthy slave can stall for a second. If the slave was late
+// just before, the rest is twice as long: each attempt holds up a reader.
+func (s *supplyState) beginRest(now time.Time) {
+	switch {
+	case now.Before(s.restsUntil):
+		return
+	case now.Sub(s.restsUntil) < 2*remote.Patience:
+		s.rest = min(2*s.rest, maxRest)
+	default:
+		s.rest = remote.Rest
+	}
+	s.restsUntil = now.Add(s.rest)
+	s.setLate()
 }
 
 var errNoSupplier = errors.New("no slave can supply the messages")

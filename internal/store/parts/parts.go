@@ -65,8 +65,8 @@ type Parts struct {
 
 	// Fetched has the records that a master gets from its slaves. It is nil unless the store belongs to a node.
 	Fetched *remote.Cache
-	// Supply answers such a request at a slave.
-	Supply func(context.Context, *remote.Request) (remote.Answer, error)
+	// Supply answers such a request at a slave. It appends the records to an empty buffer.
+	Supply func(ctx context.Context, r *remote.Request, buffer []byte) (remote.Answer, error)
 	// History searches queues together with the messages that only a slave still has.
 	History *history.History
 
