@@ -87,7 +87,7 @@ func (s *scan) readCold(ctx context.Context, e consumequeue.Entry, off int64) er
 	c.release()
 	r.Name, r.Queue, r.End, r.Filter = s.reader, s.q, s.b.MaxOffset, s.filter
 	r.Spans, r.Need = s.wanted(r.Spans[:0], e, off)
-	r.Alone, r.Impatient = s.repairs.isFor(off), s.isRelayed
+	r.Alone, r.Relayed = s.repairs.isFor(off), s.isRelayed
 	buf, n, err := s.cache().Read(ctx, r)
 	if err != nil {
 		return err

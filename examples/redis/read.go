@@ -40,7 +40,7 @@ func (c *client) xrange() {
 	}
 	if announced == 0 {
 		c.enclose(c.replyAt, '*', found)
-	} else if found != announced { // entries were removed meanwhile
+	} else if found != announced { // entries were removed during the reply
 		c.hangUp()
 	}
 }

@@ -47,6 +47,9 @@ func (c *convoy) mark() int64 { return c.rear + (c.limit-c.rear)/4 }
 
 // keepsUp reports whether a stream would move at least half as fast as a scan.
 func (t *streams) keepsUp(s *stream, now time.Duration) bool {
+	if s.relayed && s.kind == starting && t.starting(now) { // its reader may be busy with its other queues
+		return true
+	}
 	think := time.Duration(thinkBytes / t.costs.scanRate() * float64(time.Second))
 	think = min(max(think, minThinkTime), maxThinkTime)
 	pause := max(maxPause, 2*think) + time.Duration(t.busy)*pausePerStream
@@ -163,6 +166,7 @@ type start struct {
 	pos         int64 // the lowest one
 	first, last time.Duration
 	streams     int
+	relayed     bool // see Request; of the last one
 }
 
 // add records a new stream, and returns the number of its start, or 0 if it began elsewhere.
@@ -181,6 +185,9 @@ func (s *start) add(pos int64, now time.Duration) int64 {
 
 // starting reports whether more streams are expected. The more have begun, the longer a pause may be.
 func (t *streams) starting(now time.Duration) bool {
+	if t.start.relayed { // these streams wait for none, so a long pause costs nothing
+		return now-t.start.last < maxStartPause
+	}
 	limit := min(time.Duration(t.start.streams)*maxStartPause/64, maxStartPause)
 	if !t.readingQueues() { // further readers can only wait for a processor
 		limit /= 10

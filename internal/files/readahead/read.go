@@ -116,7 +116,7 @@ func (c *Cache) enter(
 	}
 	missing := func() bool { return c.arena.find(seg, spans[0].To-1) == nil }
 	stalled := func() bool { return s.beyondConvoy(s.pos) && missing() }
-	if stalled() && !s.ended && !r.Impatient && c.streams.busy > 1 { // otherwise one goroutine may serve all streams
+	if stalled() && !s.ended && !r.Relayed && c.streams.busy > 1 { // otherwise one goroutine may serve all streams
 		c.awaitConvoy(ctx, s, spans[:need], now)
 		now = c.disk.now()
 	}

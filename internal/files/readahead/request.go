@@ -62,8 +62,9 @@ type Request struct {
 	SamePull bool
 	// Alone reads only the first record, and from the log: the cache may hold a block that the disk has read wrongly.
 	Alone bool
-	// Impatient keeps the reader from waiting for its convoy.
-	Impatient bool
+	// Relayed is set for a reader at another node. It does not wait for its convoy, and the first pulls of its queues
+	// can be a round trip apart.
+	Relayed bool
 
 	ahead  []Span   // for readAhead
 	pinned []pinned // ascending: see Cache.pin

@@ -18,6 +18,7 @@ type stream struct {
 	name     Name
 	queue    *queueStreams
 	filtered bool
+	relayed  bool // see Request
 	kind     streamKind
 	start    int64         // see start.add
 	busy     bool          // within Read

@@ -60,7 +60,7 @@ func (t *streams) enter(r *Request, spans []Span, now time.Duration) *stream {
 	} else if !r.SamePull {
 		s.kind = sequential
 	}
-	s.filtered = r.Filter != nil
+	s.filtered, s.relayed = r.Filter != nil, r.Relayed
 	s.enter(spans, now)
 	t.busy++
 	return s
@@ -115,6 +115,7 @@ func (t *streams) add(r *Request, now time.Duration) *stream {
 		s.kind = random
 	} else {
 		s.start = t.start.add(s.pos, now)
+		t.start.relayed = r.Relayed
 	}
 	s.queue.all = append(s.queue.all, s)
 	t.queues[name.queue()] = s.queue
