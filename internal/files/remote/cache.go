@@ -24,8 +24,9 @@ const (
 	// retryDelay is how long a reader of expired messages waits once the source has stalled. It can only ask again, and
 	// must neither spin nor hold up its other queues.
 	retryDelay = 10 * time.Millisecond
-	// idleTime is how long a run stays without a reader.
-	idleTime = 5 * time.Second
+	// idleTime is how long a reader is remembered with its runs. A loop over many queues can take that long to return,
+	// until it has shown that it is sequential. While the budget is nearly used up, runs get crowdedIdleTime.
+	idleTime, crowdedIdleTime = 30 * time.Second, 5 * time.Second
 	// logInterval is the least time between two failures in the log.
 	logInterval = time.Minute
 	// The first run of a reader has firstBytes, and each further one twice as many, up to its share of the budget.
@@ -68,6 +69,7 @@ type Cache struct {
 type reader struct {
 	runs       []*Run
 	reached    int64 // queue offset after the last finished run, or 0
+	used       time.Time
 	restsUntil time.Time
 }
 
@@ -261,11 +263,11 @@ func (c *Cache) start(run *Run) {
 		r = &reader{}
 		c.readers[run.request.Name] = r
 	}
-	r.runs = append(r.runs, run)
+	r.runs, r.used = append(r.runs, run), run.used
 	run.cost = int64(run.request.MaxBytes)
 	c.memory += run.cost
 	if c.timer == nil {
-		c.timer = time.AfterFunc(idleTime, c.expire)
+		c.timer = time.AfterFunc(crowdedIdleTime, c.expire)
 	}
 	ctx, cancel := context.WithCancelCause(context.Background())
 	run.cancel = cancel
@@ -401,14 +403,17 @@ func (c *Cache) remove(run *Run, cause error) {
 func (c *Cache) expire() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	now := time.Now()
+	now, limit := time.Now(), idleTime
+	if c.memory > c.budget/4*3 {
+		limit = crowdedIdleTime
+	}
 	for name, r := range c.readers {
 		for _, run := range slices.Clone(r.runs) {
-			if now.Sub(run.used) >= idleTime {
+			if now.Sub(run.used) >= limit {
 				c.remove(run, context.Canceled)
 			}
 		}
-		if len(r.runs) == 0 && now.After(r.restsUntil) {
+		if len(r.runs) == 0 && now.Sub(r.used) >= idleTime {
 			delete(c.readers, name)
 		}
 	}
@@ -416,7 +421,7 @@ func (c *Cache) expire() {
 		c.timer = nil
 		return
 	}
-	c.timer.Reset(idleTime / 4)
+	c.timer.Reset(crowdedIdleTime / 4)
 }
 
 // Reset discards all runs. Call it when the role of the store changes: another master may use their offsets again.

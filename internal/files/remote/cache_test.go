@@ -218,3 +218,24 @@ func TestStalledSourceHoldsUpALoopOverManyQueuesOnce(t *testing.T) {
 		}
 	})
 }
+
+func TestLoopWhoseFirstRoundsAreSlowStopsWaiting(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, offsets := newCache(t, &world{delay: 600 * time.Millisecond}), make([]int64, 20)
+		var took time.Duration
+		for range 6 { // the first round takes 12 s
+			began := time.Now()
+			for i, offset := range offsets {
+				group := fmt.Sprint("group", i)
+				run, err := c.Read(t.Context(), want(group, offset, offset*stride))
+				storetest.Must(t, err)
+				offsets[i] = run.Next
+				c.Leave(t.Context(), run, *want(group, run.Next, run.Next*stride), true)
+			}
+			took = time.Since(began)
+		}
+		if took > time.Second {
+			t.Errorf("the last round takes %v", took)
+		}
+	})
+}
