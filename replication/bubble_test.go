@@ -1,8 +1,6 @@
 package replication_test
 
 import (
-	"context"
-	"net"
 	"net/netip"
 	"sync"
 	"testing"
@@ -10,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/node/network"
 	"github.com/warmlog/warmlog/internal/testing/memnet"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -45,15 +44,7 @@ func networkOf(t testing.TB) replication.Network {
 	if process, ok := bubbles.Load(t); ok {
 		return process.(*memnet.Process)
 	}
-	return kernelNetwork{}
-}
-
-type kernelNetwork struct{}
-
-func (kernelNetwork) Listen(address string) (net.Listener, error) { return net.Listen("tcp", address) }
-
-func (kernelNetwork) Dial(ctx context.Context, address string) (net.Conn, error) {
-	return new(net.Dialer).DialContext(ctx, "tcp", address)
+	return network.TCP{}
 }
 
 // tryStart is [replication.Start] on the network of a test.

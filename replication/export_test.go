@@ -1,11 +1,13 @@
 package replication
 
+import "github.com/warmlog/warmlog/internal/node/network"
+
 // Network replaces TCP between nodes.
-type Network = network
+type Network = network.Network
 
 // WithNetwork returns the options with another network.
 func (o Options) WithNetwork(n Network) Options {
-	o.network = n
+	network.Set(&o, n)
 	return o
 }
 

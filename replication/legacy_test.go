@@ -43,7 +43,7 @@ func withLegacyPeer(t *testing.T, test func(t *testing.T, n *Node, p *legacyPeer
 	synctest.Test(t, func(t *testing.T) {
 		network := memnet.New(time.Millisecond).Process(netip.MustParseAddr("127.0.0.1"))
 		t.Cleanup(network.Kill) // else the peer can wait for the end of a connection while the clock stands still
-		p := &legacyPeer{t: t, network: network, greeter: &Node{o: Options{network: network}}}
+		p := &legacyPeer{t: t, network: network, greeter: &Node{o: Options{}.WithNetwork(network)}}
 		listener, err := network.Listen(legacyAddress)
 		storetest.Must(t, err)
 		defer listener.Close()
@@ -53,7 +53,7 @@ func withLegacyPeer(t *testing.T, test func(t *testing.T, n *Node, p *legacyPeer
 			}
 		}()
 
-		o := Options{Listen: currentAddress, Replicas: []string{legacyAddress}, AcceptLoss: true, network: network}
+		o := Options{Listen: currentAddress, Replicas: []string{legacyAddress}, AcceptLoss: true}.WithNetwork(network)
 		n := startNode(t, openEmpty(t), o)
 		waitfor.Call(t, "the master", n.Ready)
 		_, err = n.log.Append(t.Context(), storetest.Message("orders", 0, 0, 100))
@@ -322,7 +322,7 @@ func (silentLease) Watch(ctx context.Context, _ int64) (Cluster, error) {
 func TestPromotedNodeOfRelease02FencesNoNodeWithALease(t *testing.T) {
 	withLegacyPeer(t, func(t *testing.T, n *Node, p *legacyPeer) {
 		storetest.Must(t, n.Close())
-		n = startNode(t, n.log.Store, Options{Listen: currentAddress, Lease: silentLease{}, network: p.network})
+		n = startNode(t, n.log.Store, Options{Listen: currentAddress, Lease: silentLease{}}.WithNetwork(p.network))
 		before := n.state.get()
 		if err := p.replace(before.Epochs, n.Status().Written); !errors.Is(err, ErrRefused) {
 			t.Errorf("the answer to the promoted node: %v", err)

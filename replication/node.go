@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/base/fault"
 	"github.com/warmlog/warmlog/internal/base/wake"
+	"github.com/warmlog/warmlog/internal/node/network"
 	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
@@ -107,7 +108,7 @@ func start(store *warmlog.Store, o Options) (*Node, error) {
 		o.Logger.Warn("earlier losses of acknowledged messages cannot be reported", "error", err)
 	}
 	if o.Listen != "" {
-		if n.listener, err = o.network.Listen(o.Listen); err != nil {
+		if n.listener, err = network.Of(&o).Listen(o.Listen); err != nil {
 			n.stop()
 			return nil, err
 		}
