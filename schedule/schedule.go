@@ -40,11 +40,11 @@ import (
 	"log/slog"
 	"slices"
 	"strconv"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule/journal"
@@ -87,7 +87,7 @@ type Scheduler struct {
 	claims  atomic.Pointer[termClaims] // immutable
 	covered atomic.Int64               // the term in which the keep point covers new messages of levels, or 0
 
-	mu      sync.Mutex // held by a run, before the journal's lock; guards the rest
+	mu      wake.Mutex // held by a run, before the journal's lock; guards the rest
 	timer   *time.Timer
 	unwatch func() bool
 	levels  []*level

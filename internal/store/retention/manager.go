@@ -29,6 +29,7 @@ import (
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/reserve"
 	"github.com/warmlog/warmlog/internal/store/age"
@@ -125,7 +126,7 @@ type Manager struct {
 	agesUpdater atomic.Pointer[func()]
 
 	// mu is held for a whole run, and is locked before Host.WhileOpen. It guards the following fields.
-	mu         sync.Mutex
+	mu         wake.Mutex
 	lastRoll   roll
 	gain       gain
 	copies     work.Tally // of work.CopyQueue
