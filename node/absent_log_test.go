@@ -9,6 +9,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/fixtures"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/node"
@@ -76,10 +77,11 @@ func TestAbsentLogAndQueuesKeepTheProgress(t *testing.T) {
 }
 
 func TestSlaveWithProgressAndWithoutLogStarts(t *testing.T) {
-	t.Parallel()
-	master := newMember(t, "a").open()
-	master.fill("old", 5)
-	slave := master.newSlave("b")
-	slave.saveOffset()
-	slave.open().follows(master)
+	bubble.Run(t, func(t *testing.T) {
+		master := newMember(t, "a").open()
+		master.fill("old", 5)
+		slave := master.newSlave("b")
+		slave.saveOffset()
+		slave.open().follows(master)
+	})
 }

@@ -3,14 +3,13 @@ package node_test
 import (
 	"context"
 	"fmt"
-	"runtime"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
-	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/node"
@@ -24,27 +23,65 @@ const (
 	threshold = 256 << 10
 	// forever is a long poll that only an event can end.
 	forever = time.Hour
+	// ackTimeout is the default of replication.Options.AckTimeout.
+	ackTimeout = 3 * time.Second
+
+	smallSegment = 64 << 10
+	// filled messages take about six small segments.
+	filled = 340
 )
 
-// member is a node that a test can close and open again. Its client address is its name with "-clients".
+// member is a node that a test can close and open again. Its client address is its name with "-clients". In a bubble
+// it is on a network in memory, and otherwise on a real port.
 type member struct {
 	*node.Node
 	t       *testing.T
 	dir     string
 	options node.Options
+	machine *bubble.Machine
+}
+
+// setting changes the options of a member that is not open yet.
+type setting func(*member)
+
+// smallSegments lets a few messages fill a segment.
+func smallSegments(m *member) { m.options.Store.SegmentSize = smallSegment }
+
+// withoutSaves leaves the file of the offsets to the rules that need it.
+func withoutSaves(m *member) { m.options.SaveInterval = forever }
+
+// synchronous makes appends wait for one slave.
+func synchronous(m *member) { m.options.Replication.Acks = 1 }
+
+// elected leaves the roles to the lease of the bubble. The member "a" is the first master.
+func elected(m *member) {
+	o := &m.options.Replication
+	o.Lease, o.Init, o.Master = bubble.Lease(m.t), o.Name == "a", nil
 }
 
 // newMember returns a node that is not open yet.
-func newMember(t *testing.T, name string) *member {
+func newMember(t *testing.T, name string, settings ...setting) *member {
 	m := &member{t: t, dir: t.TempDir()}
 	m.options.ClientAddress = name + "-clients"
-	m.options.Replication = replication.Options{Name: name, Listen: testport.Address(t)}
-	m.options.Replication.AckTimeout = waitfor.Limit // a busy machine can exceed the default
+	m.options.Replication.Name = name
 	m.options.Store.SegmentSize = 1 << 20
 	m.options.Store.QueueFileSize = 20_000
 	m.options.Store.IndexEntries = 4096
 	m.options.Store.Policy = getmessage.Distance
 	m.options.Store.Memory.Bytes = threshold
+	return m.move().with(settings...)
+}
+
+func (m *member) with(settings ...setting) *member {
+	for _, apply := range settings {
+		apply(m)
+	}
+	return m
+}
+
+// move gives a node that is not open a replication address that no other node knows.
+func (m *member) move() *member {
+	m.machine = bubble.Connect(m.t, &m.options.Replication)
 	return m
 }
 
@@ -64,17 +101,25 @@ func (m *member) close() {
 }
 
 // newSlave returns a slave of m that is not open yet.
-func (m *member) newSlave(name string) *member {
+func (m *member) newSlave(name string, settings ...setting) *member {
 	slave := newMember(m.t, name)
 	slave.options.Replication.Master = replication.At(m.options.Replication.Listen)
-	return slave
+	return slave.with(settings...)
 }
 
-// openPair opens the master "a" and its slave "b", and waits until they know each other.
-func openPair(t *testing.T) (master, slave *member) {
-	master = newMember(t, "a").open()
-	slave = master.newSlave("b").open()
-	slave.follows(master)
+// newPair returns the master "a" and its slave "b", which are not open yet.
+func newPair(t *testing.T, settings ...setting) (master, slave *member) {
+	master = newMember(t, "a", settings...)
+	return master, master.newSlave("b", settings...)
+}
+
+// openPair opens a new pair, and waits until its nodes know each other and the master accepts messages.
+func openPair(t *testing.T, settings ...setting) (master, slave *member) {
+	t.Helper()
+	master, slave = newPair(t, settings...)
+	master.open()
+	slave.open().follows(master)
+	waitfor.Call(t, "the master", master.Ready)
 	return master, slave
 }
 
@@ -157,28 +202,11 @@ func (m *member) pull(offset int64) pulled {
 	return p
 }
 
-// startLongPoll returns once a pull waits. It looks at all goroutines, so its test must not be parallel.
+// startLongPoll returns once a pull waits.
 func (m *member) startLongPoll(ctx context.Context, r node.PullRequest) <-chan pulled {
 	m.t.Helper()
-	answer := make(chan pulled, 1)
 	r.Group, r.Topic, r.Wait = group, topic, forever
-	go func() { answer <- m.tryPull(ctx, r) }()
-	m.awaitLongPoll()
-	return answer
-}
-
-// awaitLongPoll returns once a pull waits, at any node.
-func (m *member) awaitLongPoll() {
-	m.t.Helper()
-	stacks := make([]byte, 1<<20)
-	waitfor.True(m.t, "a waiting pull", func() bool {
-		for stack := range strings.SplitSeq(string(stacks[:runtime.Stack(stacks, true)]), "\n\n") {
-			if strings.Contains(stack, "(*poll).wait") && strings.Contains(stack, "[select") {
-				return true
-			}
-		}
-		return false
-	})
+	return bubble.Waiting(m.t, func() pulled { return m.tryPull(ctx, r) })
 }
 
 // consumer follows the results of its pulls through a table.
@@ -233,12 +261,16 @@ func (c *consumer) step() {
 	}
 }
 
-// readTo pulls at least once, and until the consumer is at an offset.
+// readTo pulls at least once, and until the consumer is at an offset. It pauses only after a pull without progress.
 func (c *consumer) readTo(end int64) {
 	c.t.Helper()
-	waitfor.Spin(c.t, "the consumer's offset", func() (int64, bool) {
-		c.step()
-		return c.offset, c.offset == end
+	waitfor.Equal(c.t, "the consumer's offset", end, func() int64 {
+		for {
+			before := c.offset
+			if c.step(); c.offset == end || c.offset <= before {
+				return c.offset
+			}
+		}
 	})
 }
 

@@ -4,8 +4,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
-	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/node"
@@ -42,8 +42,8 @@ func openAhead(t *testing.T) (a, b *member) {
 	b.follows(a)
 	b.close()
 	a.close()
-	a.options.Replication.Listen = testport.Address(t) // so that b cannot copy the later messages
-	b.options.Replication.Listen = testport.Address(t)
+	a.move() // so that b cannot copy the later messages
+	b.move()
 	waitfor.Call(t, "the master", a.open().Ready)
 	a.put(0, "lost", 6)
 	a.commit(5)
@@ -62,39 +62,42 @@ func (m *member) loseTo(slave *member, count int) {
 }
 
 func TestPullThatAFailOverOvertakesMovesItsConsumer(t *testing.T) {
-	t.Parallel()
-	a, b := openAhead(t)
-	filter, answer := newPausingFilter(), make(chan pulled, 1)
-	defer filter.resume()
-	go func() {
-		answer <- a.tryPull(t.Context(), node.PullRequest{Group: group, Topic: topic, Offset: 5, Filter: filter})
-	}()
-	waitfor.Receive(t, "the read", filter.paused)
-	a.loseTo(b, 10)
-	filter.resume()
-	if p := waitfor.Receive(t, "the answer", answer); p.err != nil || !p.Moved || p.NextOffset != 2 {
-		t.Errorf("the answer is %+v, want a move to 2: %v", p.PullResult, p.err)
-	}
+	bubble.Run(t, func(t *testing.T) {
+		a, b := openAhead(t)
+		filter, answer := newPausingFilter(), make(chan pulled, 1)
+		defer filter.resume()
+		go func() {
+			answer <- a.tryPull(t.Context(), node.PullRequest{Group: group, Topic: topic, Offset: 5, Filter: filter})
+		}()
+		waitfor.Receive(t, "the read", filter.paused)
+		a.loseTo(b, 10)
+		filter.resume()
+		if p := waitfor.Receive(t, "the answer", answer); p.err != nil || !p.Moved || p.NextOffset != 2 {
+			t.Errorf("the answer is %+v, want a move to 2: %v", p.PullResult, p.err)
+		}
+	})
 }
 
 func TestConsumeDropsABatchThatAFailOverOvertakes(t *testing.T) {
-	t.Parallel()
-	a, b := openAhead(t)
-	filter := newPausingFilter()
-	defer filter.resume()
-	l := a.consume(node.ConsumeOptions{Filter: filter})
-	waitfor.Receive(t, "the read", filter.paused)
-	a.loseTo(b, 10)
-	filter.resume()
-	l.finishes("0: new 2-11")
+	bubble.Run(t, func(t *testing.T) {
+		a, b := openAhead(t)
+		filter := newPausingFilter()
+		defer filter.resume()
+		l := a.consume(node.ConsumeOptions{Filter: filter})
+		waitfor.Receive(t, "the read", filter.paused)
+		a.loseTo(b, 10)
+		filter.resume()
+		l.finishes("0: new 2-11")
+	})
 }
 
 // The offset lies beyond the end of the queue, but the consumer has got it from a pull.
 func TestCommitOfLostMessagesIsIgnored(t *testing.T) {
-	t.Parallel()
-	a, b := openAhead(t)
-	a.pull(5)
-	a.loseTo(b, 1)
-	a.commit(8)
-	a.hasOffset(2)
+	bubble.Run(t, func(t *testing.T) {
+		a, b := openAhead(t)
+		a.pull(5)
+		a.loseTo(b, 1)
+		a.commit(8)
+		a.hasOffset(2)
+	})
 }

@@ -7,22 +7,11 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/node/router"
-	"github.com/warmlog/warmlog/internal/testing/long"
+	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/node"
 )
-
-const (
-	smallSegment = 64 << 10
-	// filled messages take about six small segments.
-	filled = 340
-)
-
-func (m *member) withSmallSegments() *member {
-	m.options.Store.SegmentSize = smallSegment
-	return m
-}
 
 // keepSegments deletes all but about so many segments, and returns the offset of the first message that stays.
 func (m *member) keepSegments(n int64) int64 {
@@ -47,67 +36,69 @@ func (m *member) knowsStartOf(other *member) {
 }
 
 func TestConsumerReadsFromTheNodeWhoseLogBeginsFirst(t *testing.T) {
-	t.Parallel()
-	master := newMember(t, "a").withSmallSegments().open()
-	shorter, longer := master.newSlave("b").withSmallSegments().open(), master.newSlave("c").withSmallSegments().open()
-	master.fill("old", filled)
-	shorter.follows(master)
-	longer.follows(master)
-	master.keepSegments(1)
-	shorter.keepSegments(2)
-	first := longer.keepSegments(4)
-	master.knowsStartOf(shorter)
-	master.knowsStartOf(longer)
+	bubble.Run(t, func(t *testing.T) {
+		master := newMember(t, "a", smallSegments).open()
+		shorter, longer := master.newSlave("b", smallSegments).open(), master.newSlave("c", smallSegments).open()
+		master.fill("old", filled)
+		shorter.follows(master)
+		longer.follows(master)
+		master.keepSegments(1)
+		shorter.keepSegments(2)
+		first := longer.keepSegments(4)
+		master.knowsStartOf(shorter)
+		master.knowsStartOf(longer)
 
-	for _, nodes := range [][]*member{{master, shorter, longer}, {shorter, master, longer}, {longer, shorter, master}} {
-		for _, offset := range []int64{0, first} {
-			c := newConsumer(offset, nodes...)
-			c.readTo(filled)
-			c.hasReceived(first, filled)
+		for _, nodes := range [][]*member{
+			{master, shorter, longer}, {shorter, master, longer}, {longer, shorter, master},
+		} {
+			for _, offset := range []int64{0, first} {
+				c := newConsumer(offset, nodes...)
+				c.readTo(filled)
+				c.hasReceived(first, filled)
+			}
 		}
-	}
-	c := newConsumer(first, master, longer)
-	c.readTo(filled)
-	if want := []string{"a", "c", "a"}; !slices.Equal(c.visited, want) {
-		t.Errorf("the consumer has visited %v, want %v", c.visited, want)
-	}
-	if p := longer.pull(1); !p.Moved || p.NextOffset != first || p.Lost != first-1 {
-		t.Errorf("the slave answers %+v, and its queue begins at %d", p, first)
-	}
+		c := newConsumer(first, master, longer)
+		c.readTo(filled)
+		if want := []string{"a", "c", "a"}; !slices.Equal(c.visited, want) {
+			t.Errorf("the consumer has visited %v, want %v", c.visited, want)
+		}
+		if p := longer.pull(1); !p.Moved || p.NextOffset != first || p.Lost != first-1 {
+			t.Errorf("the slave answers %+v, and its queue begins at %d", p, first)
+		}
+	})
 }
 
 func TestNewGroupOfAPromotedLateSlaveBeginsAtTheFirstMessage(t *testing.T) {
-	t.Parallel()
-	first := newMember(t, "a").withSmallSegments().open()
-	early := first.newSlave("b").withSmallSegments().open()
-	first.fill("old", filled)
-	early.follows(first)
-	first.keepSegments(1)
-	late := first.newSlave("c").withSmallSegments().open()
-	late.follows(first)
-	late.knowsStartOf(first)
-	storetest.Must(t, late.Promote(t.Context(), false))
+	bubble.Run(t, func(t *testing.T) {
+		first, early := openPair(t, smallSegments)
+		first.fill("old", filled)
+		early.follows(first)
+		first.keepSegments(1)
+		late := first.newSlave("c", smallSegments).open()
+		late.follows(first)
+		late.knowsStartOf(first)
+		storetest.Must(t, late.Promote(t.Context(), false))
 
-	c := newConsumer(node.Committed, late, early, first) // the other nodes may not have connected yet
-	c.readTo(filled)
-	c.hasReceived(0, filled)
+		c := newConsumer(node.Committed, late, early, first) // the other nodes may not have connected yet
+		c.readTo(filled)
+		c.hasReceived(0, filled)
+	})
 }
 
 func TestMasterMovesAConsumerOnceItsSlaveIsGone(t *testing.T) {
-	long.Slow(t)
-	t.Parallel()
-	master := newMember(t, "a").withSmallSegments().open()
-	slave := master.newSlave("b").withSmallSegments().open()
-	master.fill("old", filled)
-	slave.follows(master)
-	first := master.keepSegments(1)
-	slave.close()
-	waitfor.Equal(t, "connected slaves", 0, func() int { return len(master.Replication().Others(nil)) })
-	waitfor.True(t, "the move", func() bool {
-		p := master.pull(1)
-		if p.Next != master.asNext(node.AtMaster) || p.Moved != (p.NextOffset == first) || p.Moved != (p.Lost > 0) {
-			t.Fatalf("the master answers %+v", p)
-		}
-		return p.Moved
+	bubble.Run(t, func(t *testing.T) {
+		master, slave := openPair(t, smallSegments)
+		master.fill("old", filled)
+		slave.follows(master)
+		first := master.keepSegments(1)
+		slave.close()
+		waitfor.Equal(t, "connected slaves", 0, func() int { return len(master.Replication().Others(nil)) })
+		waitfor.True(t, "the move", func() bool {
+			p := master.pull(1)
+			if p.Next != master.asNext(node.AtMaster) || p.Moved != (p.NextOffset == first) || p.Moved != (p.Lost > 0) {
+				t.Fatalf("the master answers %+v", p)
+			}
+			return p.Moved
+		})
 	})
 }

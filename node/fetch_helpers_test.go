@@ -2,9 +2,7 @@ package node_test
 
 import (
 	"context"
-	"io"
 	"net"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -13,11 +11,13 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	workqueue "github.com/warmlog/warmlog/group"
 	"github.com/warmlog/warmlog/internal/files/remote"
+	"github.com/warmlog/warmlog/internal/node/network"
+	"github.com/warmlog/warmlog/internal/testing/bubble"
+	"github.com/warmlog/warmlog/internal/testing/memnet"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/node"
-	"github.com/warmlog/warmlog/replication"
 )
 
 // supplies waits until m follows a master, which can fetch records from it.
@@ -182,69 +182,28 @@ func (m *member) get(offset int64) *getmessage.Batch {
 	return b
 }
 
-// cable is the network between a slave and its master. It can hold up what the slave sends on its second connection,
-// which carries the fetched records.
+// cable is the network of a slave. Every second connection carries the fetched records, and leaves from a machine of
+// its own, so that a fault can concern it alone.
 type cable struct {
-	held        sync.RWMutex
-	connections atomic.Int64
+	*bubble.Machine
+	fetches, master *bubble.Machine
+	connections     atomic.Int64
 }
 
-// newSlaveOn returns a slave of m behind a cable. Its heartbeats may be missing for an hour.
-func (m *member) newSlaveOn(c *cable, name string) *member {
-	slave := m.newSlave(name)
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	storetest.Must(m.t, err)
-	var carriers sync.WaitGroup
-	m.t.Cleanup(func() {
-		storetest.Must(m.t, listener.Close())
-		carriers.Wait()
-	})
-	carriers.Go(func() {
-		for near, err := listener.Accept(); err == nil; near, err = listener.Accept() {
-			isForFetches := c.connections.Add(1)%2 == 0
-			carriers.Go(func() { c.carry(near, m.options.Replication.Listen, isForFetches) })
-		}
-	})
-	slave.options.Replication.Master = replication.At(listener.Addr().String())
-	slave.options.Replication.DeadAfter = forever
-	return slave
+// newCable connects a slave that is not open yet with its master.
+func newCable(master, slave *member) *cable {
+	c := &cable{Machine: slave.machine, fetches: bubble.NewMachine(slave.t), master: master.machine}
+	network.Set(&slave.options.Replication, c)
+	return c
 }
 
-func (c *cable) carry(near net.Conn, address string, isForFetches bool) {
-	defer near.Close()
-	far, err := net.Dial("tcp", address)
-	if err != nil {
-		return
+func (c *cable) Dial(ctx context.Context, address string) (net.Conn, error) {
+	if c.connections.Add(1)%2 == 0 {
+		return c.fetches.Dial(ctx, address)
 	}
-	var down sync.WaitGroup
-	defer down.Wait()
-	defer far.Close()
-	down.Go(func() {
-		_, _ = io.Copy(near, far) // ends with a connection
-		_ = near.Close()
-	})
-	if isForFetches {
-		_, _ = io.Copy(heldWriter{far, &c.held}, near)
-	} else {
-		_, _ = io.Copy(far, near)
-	}
+	return c.Machine.Dial(ctx, address)
 }
 
-// hold holds up the fetched records until release is called, or the test ends.
-func (c *cable) hold(t *testing.T) (release func()) {
-	c.held.Lock()
-	release = sync.OnceFunc(c.held.Unlock)
-	t.Cleanup(release)
-	return release
-}
-
-type heldWriter struct {
-	to   io.Writer
-	held *sync.RWMutex
-}
-
-func (w heldWriter) Write(b []byte) (int, error) {
-	w.held.RLock()
-	defer w.held.RUnlock()
-	return w.to.Write(b)
-}
+// hold holds up the fetched records until release.
+func (c *cable) hold()    { c.fetches.SetFault(c.master, memnet.Fault{Cut: memnet.Stalled}) }
+func (c *cable) release() { c.fetches.SetFault(c.master, memnet.Fault{}) }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/node/router"
+	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/node"
@@ -25,65 +26,64 @@ func (m *member) cutOff() {
 }
 
 func TestConsumerLeavesASlaveThatIsCutOff(t *testing.T) {
-	t.Parallel()
-	for name, wait := range map[string]time.Duration{"long polls": forever, "short polls": 0} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			master, slave := openPair(t)
-			master.fill("old", 1000)
-			slave.follows(master)
-			c := newConsumer(0, master, slave)
-			c.wait = wait
-			c.returnsTo("b")
-			slave.cutOff()
-			master.fill("new", 10)
-			c.readTo(1010)
-			c.hasReceived(0, 1010)
-			if got := strings.Join(c.visited, " "); got != "a b a" {
-				t.Errorf("the consumer has visited %s", got)
-			}
-		})
-	}
+	waits := map[string]time.Duration{"long polls": forever, "short polls": 0}
+	bubble.Each(t, waits, func(t *testing.T, wait time.Duration) {
+		master, slave := openPair(t)
+		master.fill("old", 1000)
+		slave.follows(master)
+		c := newConsumer(0, master, slave)
+		c.wait = wait
+		c.returnsTo("b")
+		slave.cutOff()
+		master.fill("new", 10)
+		c.readTo(1010)
+		c.hasReceived(0, 1010)
+		if got := strings.Join(c.visited, " "); got != "a b a" {
+			t.Errorf("the consumer has visited %s", got)
+		}
+	})
 }
 
 // The slave cannot tell a quiet master from a link that hangs.
 func TestLongPollAtASlaveEndsAndNamesTheMaster(t *testing.T) {
-	t.Parallel()
-	master, slave := openPair(t)
-	master.fill("first", 10)
-	slave.follows(master)
-	var p pulled
-	waitfor.Call(t, "the end of the long poll", func(ctx context.Context) error {
-		p = slave.tryPull(ctx, node.PullRequest{Group: group, Topic: topic, Offset: 10, Wait: forever})
-		return p.err
+	bubble.Run(t, func(t *testing.T) {
+		master, slave := openPair(t)
+		master.fill("first", 10)
+		slave.follows(master)
+		var p pulled
+		waitfor.Call(t, "the end of the long poll", func(ctx context.Context) error {
+			p = slave.tryPull(ctx, node.PullRequest{Group: group, Topic: topic, Offset: 10, Wait: forever})
+			return p.err
+		})
+		if p.Next != master.asNext(node.CaughtUp) || p.NextOffset != 10 {
+			t.Errorf("the slave answers %+v", p)
+		}
 	})
-	if p.Next != master.asNext(node.CaughtUp) || p.NextOffset != 10 {
-		t.Errorf("the slave answers %+v", p)
-	}
 }
 
 // The master knows that the slave has written the log, but not that it shows only a part of it.
 func TestSlaveThatHidesItsLogReportsTheConsumer(t *testing.T) {
-	t.Parallel()
-	master, slave := openPair(t)
-	master.fill("first", 10)
-	slave.follows(master)
-	slave.cutOff()
-	master.fill("second", 500)
-	log := slave.Store().Replica()
-	end := log.Ends().Written
-	rest := make([]byte, master.Store().Replica().Ends().Written-end)
-	_, err := master.Store().Replica().ReadRaw(end, rest)
-	storetest.Must(t, errors.Join(err, log.SetVisibleLimit(end), log.AppendRaw(t.Context(), end, rest)))
+	bubble.Run(t, func(t *testing.T) {
+		master, slave := openPair(t)
+		master.fill("first", 10)
+		slave.follows(master)
+		slave.cutOff()
+		master.fill("second", 500)
+		log := slave.Store().Replica()
+		end := log.Ends().Written
+		rest := make([]byte, master.Store().Replica().Ends().Written-end)
+		_, err := master.Store().Replica().ReadRaw(end, rest)
+		storetest.Must(t, errors.Join(err, log.SetVisibleLimit(end), log.AppendRaw(t.Context(), end, rest)))
 
-	if p := slave.pull(10); p.offsets != nil {
-		t.Fatalf("the slave answers %+v", p)
-	}
-	about, _ := slave.Replication().Document(fmt.Sprint("about/", router.ID("b")))
-	var info router.Info
-	if err := json.Unmarshal(about.Data, &info); err != nil || len(info.Refused) != 1 {
-		t.Errorf("the slave reports %s: %v", about.Data, err)
-	}
+		if p := slave.pull(10); p.offsets != nil {
+			t.Fatalf("the slave answers %+v", p)
+		}
+		about, _ := slave.Replication().Document(fmt.Sprint("about/", router.ID("b")))
+		var info router.Info
+		if err := json.Unmarshal(about.Data, &info); err != nil || len(info.Refused) != 1 {
+			t.Errorf("the slave reports %s: %v", about.Data, err)
+		}
+	})
 }
 
 func TestTableTriesAllNodesInTurnWhileAQueueGetsNoFurther(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
@@ -56,84 +57,86 @@ func (m *member) durableOffset() int64 {
 }
 
 func TestNodeAloneNeedsNoOptions(t *testing.T) {
-	t.Parallel()
-	m := &member{t: t, dir: t.TempDir()}
-	for run := range int64(2) {
-		_, err := m.open().Append(t.Context(), &message.Message{Topic: topic, Body: []byte("x")})
-		storetest.Must(t, err)
-		p := m.pull(node.Committed)
-		if len(p.offsets) != 1 || p.offsets[0] != run || p.Next.Reason != node.AtMaster {
-			t.Errorf("run %d: %+v", run, p)
+	bubble.Run(t, func(t *testing.T) {
+		m := &member{t: t, dir: t.TempDir()}
+		for run := range int64(2) {
+			_, err := m.open().Append(t.Context(), &message.Message{Topic: topic, Body: []byte("x")})
+			storetest.Must(t, err)
+			p := m.pull(node.Committed)
+			if len(p.offsets) != 1 || p.offsets[0] != run || p.Next.Reason != node.AtMaster {
+				t.Errorf("run %d: %+v", run, p)
+			}
+			m.commit(p.NextOffset)
+			m.close()
 		}
-		m.commit(p.NextOffset)
-		m.close()
-	}
+	})
 }
 
 func TestOverlappingRestartKeepsTheOffsets(t *testing.T) {
-	t.Parallel()
-	old := newMember(t, "a").open()
-	old.fill("old", 5)
+	bubble.Run(t, func(t *testing.T) {
+		old := newMember(t, "a").open()
+		old.fill("old", 5)
 
-	waiting := make(chan struct{})
-	options := old.options
-	options.Store.LockWait = forever
-	signal := sync.OnceFunc(func() { close(waiting) })
-	options.Store.Events.Progress = func(warmlog.Progress) { signal() }
-	next := &member{t: t, dir: old.dir}
-	opened := make(chan error, 1)
-	go func() {
-		var err error
-		next.Node, err = node.Open(t.Context(), old.dir, options)
-		opened <- err
-	}()
-	waitfor.Receive(t, "the wait for the lock", waiting)
-	old.commit(5)
-	old.close()
-	storetest.Must(t, waitfor.Receive(t, "the next node", opened))
-	defer next.close()
-	if offset, _, err := next.Offset(t.Context(), topic, group, 0); offset != 5 || err != nil {
-		t.Errorf("the offset is %d, %v", offset, err)
-	}
+		waiting := make(chan struct{})
+		options := old.options
+		options.Store.LockWait = forever
+		signal := sync.OnceFunc(func() { close(waiting) })
+		options.Store.Events.Progress = func(warmlog.Progress) { signal() }
+		next := &member{t: t, dir: old.dir}
+		opened := make(chan error, 1)
+		go func() {
+			var err error
+			next.Node, err = node.Open(t.Context(), old.dir, options)
+			opened <- err
+		}()
+		waitfor.Receive(t, "the wait for the lock", waiting)
+		old.commit(5)
+		old.close()
+		storetest.Must(t, waitfor.Receive(t, "the next node", opened))
+		defer next.close()
+		if offset, _, err := next.Offset(t.Context(), topic, group, 0); offset != 5 || err != nil {
+			t.Errorf("the offset is %d, %v", offset, err)
+		}
+	})
 }
 
 func TestCloseSavesTheOffsetsBeforeItReleasesTheStore(t *testing.T) {
-	t.Parallel()
-	m := newMember(t, "a")
-	m.options.SaveInterval = forever
-	saved := int64(-2)
-	m.options.Store.Events.Closing = func(string) { saved = m.savedOffset() }
-	m.open().fill("old", 5)
-	m.commit(5)
-	m.close()
-	if saved != 5 {
-		t.Errorf("while the store closes, the file has the offset %d", saved)
-	}
+	bubble.Run(t, func(t *testing.T) {
+		m := newMember(t, "a", withoutSaves)
+		saved := int64(-2)
+		m.options.Store.Events.Closing = func(string) { saved = m.savedOffset() }
+		m.open().fill("old", 5)
+		m.commit(5)
+		m.close()
+		if saved != 5 {
+			t.Errorf("while the store closes, the file has the offset %d", saved)
+		}
+	})
 }
 
 func TestClosedNodeRefusesEverything(t *testing.T) {
-	t.Parallel()
-	master := newMember(t, "a")
-	master.options.Replication.Acks = 1
-	master.open().close()
-	master.close()
-	_, appendErr := master.Append(t.Context(), &message.Message{Topic: topic})
-	_, _, offsetErr := master.Offset(t.Context(), topic, group, 0)
-	for name, err := range map[string]error{
-		"Append":      appendErr,
-		"Pull":        master.tryPull(t.Context(), node.PullRequest{Topic: topic}).err,
-		"Commit":      master.Commit(topic, group, 0, 0),
-		"Offset":      offsetErr,
-		"Reset":       master.Reset(topic, group, 0, 0),
-		"DeleteGroup": master.DeleteGroup(group),
-		"DeleteTopic": master.DeleteTopic(t.Context(), topic),
-		"Promote":     master.Promote(t.Context(), false),
-		"Ready":       master.Ready(t.Context()),
-	} {
-		if !errors.Is(err, warmlog.ErrClosed) {
-			t.Errorf("%s: %v", name, err)
+	bubble.Run(t, func(t *testing.T) {
+		master := newMember(t, "a", synchronous)
+		master.open().close()
+		master.close()
+		_, appendErr := master.Append(t.Context(), &message.Message{Topic: topic})
+		_, _, offsetErr := master.Offset(t.Context(), topic, group, 0)
+		for name, err := range map[string]error{
+			"Append":      appendErr,
+			"Pull":        master.tryPull(t.Context(), node.PullRequest{Topic: topic}).err,
+			"Commit":      master.Commit(topic, group, 0, 0),
+			"Offset":      offsetErr,
+			"Reset":       master.Reset(topic, group, 0, 0),
+			"DeleteGroup": master.DeleteGroup(group),
+			"DeleteTopic": master.DeleteTopic(t.Context(), topic),
+			"Promote":     master.Promote(t.Context(), false),
+			"Ready":       master.Ready(t.Context()),
+		} {
+			if !errors.Is(err, warmlog.ErrClosed) {
+				t.Errorf("%s: %v", name, err)
+			}
 		}
-	}
+	})
 }
 
 func TestFailedOpenNamesTheCauseAndReleasesTheStore(t *testing.T) {
@@ -166,32 +169,33 @@ func TestFailedOpenNamesTheCauseAndReleasesTheStore(t *testing.T) {
 }
 
 func TestStatusReportsOffsetsThatCannotBeSaved(t *testing.T) {
-	t.Parallel()
-	m := newMember(t, "a")
-	m.options.SaveInterval = 10 * time.Millisecond
-	obstacle := filepath.Join(m.offsetsPath()+".tmp", "directory")
-	storetest.Must(t, os.MkdirAll(obstacle, 0o755))
-	m.open().commit(0)
-	unsaved := func() bool { return m.Status().OffsetsUnsaved }
-	waitfor.Equal(t, "OffsetsUnsaved", true, unsaved)
-	storetest.Must(t, os.Remove(obstacle)) // the next failure removes its parent
-	waitfor.Equal(t, "OffsetsUnsaved", false, unsaved)
-	waitfor.Equal(t, "the saved offset", 0, m.savedOffset)
+	bubble.Run(t, func(t *testing.T) {
+		m := newMember(t, "a")
+		obstacle := filepath.Join(m.offsetsPath()+".tmp", "directory")
+		storetest.Must(t, os.MkdirAll(obstacle, 0o755))
+		m.open().commit(0)
+		unsaved := func() bool { return m.Status().OffsetsUnsaved }
+		waitfor.Equal(t, "OffsetsUnsaved", true, unsaved)
+		storetest.Must(t, os.Remove(obstacle)) // the next failure removes its parent
+		waitfor.Equal(t, "OffsetsUnsaved", false, unsaved)
+		waitfor.Equal(t, "the saved offset", 0, m.savedOffset)
+	})
 }
 
 func TestReceivedGetsOnlyTheDocumentsOfTheProgram(t *testing.T) {
-	t.Parallel()
-	master := newMember(t, "a").open()
-	slave := master.newSlave("b")
-	names := make(chan string, 100)
-	slave.options.Replication.Received = func(d replication.Document) { names <- d.Name }
-	slave.open().follows(master)
-	master.commit(0)
-	slave.hasOffset(0)
-	master.Replication().SetDocument(replication.Document{Name: "topics", Data: []byte("orders")})
-	if name := waitfor.Receive(t, "a document", names); name != "topics" {
-		t.Errorf("Received got %s", name)
-	}
+	bubble.Run(t, func(t *testing.T) {
+		master := newMember(t, "a").open()
+		slave := master.newSlave("b")
+		names := make(chan string, 100)
+		slave.options.Replication.Received = func(d replication.Document) { names <- d.Name }
+		slave.open().follows(master)
+		master.commit(0)
+		slave.hasOffset(0)
+		master.Replication().SetDocument(replication.Document{Name: "topics", Data: []byte("orders")})
+		if name := waitfor.Receive(t, "a document", names); name != "topics" {
+			t.Errorf("Received got %s", name)
+		}
+	})
 }
 
 func TestNodeLinksNeitherPrometheusNorEtcd(t *testing.T) {

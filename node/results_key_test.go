@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
 )
@@ -19,7 +20,7 @@ func (m *member) putPair(c *warmlog.Commit, end int64) ([]warmlog.Appended, erro
 }
 
 func openDeduplicating(t *testing.T, d warmlog.Durability) *member {
-	m := newMember(t, "a").withoutSaves()
+	m := newMember(t, "a", withoutSaves)
 	m.options.Store.Durability = d
 	m.options.Store.Deduplication = warmlog.Deduplication{Window: time.Hour, MaxBytes: 64 << 10}
 	m.open().put(0, "input", 9)
@@ -27,9 +28,8 @@ func openDeduplicating(t *testing.T, d warmlog.Durability) *member {
 }
 
 func TestCommitWithABatchKeyAndAnExpectedEnd(t *testing.T) {
-	t.Parallel()
 	durabilities := map[string]warmlog.Durability{"written": warmlog.Written, "flushed": warmlog.Flushed}
-	storetest.Each(t, durabilities, func(t *testing.T, d warmlog.Durability) {
+	bubble.Each(t, durabilities, func(t *testing.T, d warmlog.Durability) {
 		m := openDeduplicating(t, d)
 		first, err := m.putPair(step(0, 3), 0)
 		if err != nil || len(first) != 2 || first[0].Duplicate {
@@ -61,22 +61,23 @@ func TestCommitWithABatchKeyAndAnExpectedEnd(t *testing.T) {
 }
 
 func TestCommitWithKeysOfMessagesAndAnExpectedEnd(t *testing.T) {
-	t.Parallel()
-	m := openDeduplicating(t, warmlog.Written)
-	put := func(c *warmlog.Commit, end int64, key string) error {
-		result := &message.Message{Topic: resultTopic, UniqueKey: key, Body: []byte(key)}
-		_, err := m.Put(t.Context(), warmlog.PutOptions{ExpectedEnd: &end, Commit: c}, result)
-		return err
-	}
-	storetest.Must(t, put(step(0, 3), 0, "a"))
-	for _, err := range []error{put(step(3, 9), 1, "a"), put(step(3, 9), 0, "b")} {
-		if !errors.Is(err, warmlog.ErrConflict) {
-			t.Fatal(err)
+	bubble.Run(t, func(t *testing.T) {
+		m := openDeduplicating(t, warmlog.Written)
+		put := func(c *warmlog.Commit, end int64, key string) error {
+			result := &message.Message{Topic: resultTopic, UniqueKey: key, Body: []byte(key)}
+			_, err := m.Put(t.Context(), warmlog.PutOptions{ExpectedEnd: &end, Commit: c}, result)
+			return err
 		}
-	}
-	storetest.Must(t, put(step(3, 6), 0, "a"))
-	for _, m := range []*member{m, m.killed()} {
-		m.hasOffset(6)
-		m.hasResults("a")
-	}
+		storetest.Must(t, put(step(0, 3), 0, "a"))
+		for _, err := range []error{put(step(3, 9), 1, "a"), put(step(3, 9), 0, "b")} {
+			if !errors.Is(err, warmlog.ErrConflict) {
+				t.Fatal(err)
+			}
+		}
+		storetest.Must(t, put(step(3, 6), 0, "a"))
+		for _, m := range []*member{m, m.killed()} {
+			m.hasOffset(6)
+			m.hasResults("a")
+		}
+	})
 }

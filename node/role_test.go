@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
@@ -60,88 +61,91 @@ func (m *member) watch() (reaches func(node.State)) {
 }
 
 func TestSlaveNamesItsMaster(t *testing.T) {
-	t.Parallel()
-	master, slave := openPair(t)
-	for name, err := range master.appendErrors() {
-		if err != nil {
-			t.Errorf("%s at the master: %v", name, err)
+	bubble.Run(t, func(t *testing.T) {
+		master, slave := openPair(t)
+		for name, err := range master.appendErrors() {
+			if err != nil {
+				t.Errorf("%s at the master: %v", name, err)
+			}
 		}
-	}
-	slave.namesMaster(node.Member{Name: "a", Address: "a-clients"})
-	status := slave.Status()
-	if status.Role != node.Slave || !slices.Equal(status.Others, []node.Member{master.self()}) {
-		t.Errorf("the status of the slave is %+v", status)
-	}
-	master.close()
-	slave.close()
-	slave.open().namesMaster(node.Member{})
+		slave.namesMaster(node.Member{Name: "a", Address: "a-clients"})
+		status := slave.Status()
+		if status.Role != node.Slave || !slices.Equal(status.Others, []node.Member{master.self()}) {
+			t.Errorf("the status of the slave is %+v", status)
+		}
+		master.close()
+		slave.close()
+		slave.open().namesMaster(node.Member{})
+	})
 }
 
 func TestPromotionSwapsTheRolesAndAnnouncesTheEpoch(t *testing.T) {
-	t.Parallel()
-	a := newMember(t, "a")
-	aReaches := a.watch()
-	b := a.open().newSlave("b")
-	bReaches := b.watch()
-	b.open()
-	a.fill("first", 3)
-	aReaches(node.State{Role: node.Master, Epoch: 1, Master: a.self()})
-	bReaches(node.State{Role: node.Slave, Epoch: 1, Master: a.self()})
+	bubble.Run(t, func(t *testing.T) {
+		a := newMember(t, "a")
+		aReaches := a.watch()
+		b := a.open().newSlave("b")
+		bReaches := b.watch()
+		b.open()
+		a.fill("first", 3)
+		aReaches(node.State{Role: node.Master, Epoch: 1, Master: a.self()})
+		bReaches(node.State{Role: node.Slave, Epoch: 1, Master: a.self()})
 
-	storetest.Must(t, b.Promote(t.Context(), false))
-	b.fill("second", 3)
-	bReaches(node.State{Role: node.Master, Epoch: 2, Master: b.self()})
-	aReaches(node.State{Role: node.Slave, Epoch: 2, Master: b.self()})
-	a.namesMaster(b.self())
-	c := newConsumer(0, a)
-	c.nodes["b-clients"] = b // the table learns this address
-	c.readTo(6)
-	c.step()
-	c.hasReceived(0, 6)
-	if !slices.Equal(c.visited, []string{"a", "b"}) {
-		t.Errorf("the consumer has visited %v", c.visited)
-	}
+		storetest.Must(t, b.Promote(t.Context(), false))
+		b.fill("second", 3)
+		bReaches(node.State{Role: node.Master, Epoch: 2, Master: b.self()})
+		aReaches(node.State{Role: node.Slave, Epoch: 2, Master: b.self()})
+		a.namesMaster(b.self())
+		c := newConsumer(0, a)
+		c.nodes["b-clients"] = b // the table learns this address
+		c.readTo(6)
+		c.step()
+		c.hasReceived(0, 6)
+		if !slices.Equal(c.visited, []string{"a", "b"}) {
+			t.Errorf("the consumer has visited %v", c.visited)
+		}
+	})
 }
 
 func TestStartingMasterAcceptsNeitherMessagesNorCommits(t *testing.T) {
-	t.Parallel()
-	master, slave := openPair(t)
-	slave.close()
-	master.close()
-	master.dir = t.TempDir() // an empty log may lack what the replica has
-	master.options.Replication.Replicas = []string{slave.options.Replication.Listen}
-	reaches := master.watch()
-	master.open()
-	reaches(node.State{Role: node.Starting, Master: master.self()})
-	errs := master.appendErrors()
-	errs["Commit"] = master.Commit(topic, group, 0, 0)
-	errs["DeleteTopic"] = master.DeleteTopic(t.Context(), topic)
-	for name, err := range errs {
-		if !errors.Is(err, replication.ErrStarting) {
-			t.Errorf("%s: %v", name, err)
+	bubble.Run(t, func(t *testing.T) {
+		master, slave := openPair(t)
+		slave.close()
+		master.close()
+		master.dir = t.TempDir() // an empty log may lack what the replica has
+		master.options.Replication.Replicas = []string{slave.options.Replication.Listen}
+		reaches := master.watch()
+		master.open()
+		reaches(node.State{Role: node.Starting, Master: master.self()})
+		errs := master.appendErrors()
+		errs["Commit"] = master.Commit(topic, group, 0, 0)
+		errs["DeleteTopic"] = master.DeleteTopic(t.Context(), topic)
+		for name, err := range errs {
+			if !errors.Is(err, replication.ErrStarting) {
+				t.Errorf("%s: %v", name, err)
+			}
 		}
-	}
-	slave.open()
-	master.fill("first", 1)
-	master.commit(1)
+		slave.open()
+		master.fill("first", 1)
+		master.commit(1)
+	})
 }
 
 func TestPromotedNodeWaitsForSlavesUntilSetAcks(t *testing.T) {
-	t.Parallel()
-	a := newMember(t, "a")
-	a.options.Replication.Acks = 1
-	b := a.open().newSlave("b").open()
-	b.follows(a)
-	storetest.Must(t, b.Promote(t.Context(), false))
-	a.close()
-	send := func() error {
-		_, err := b.Append(t.Context(), &message.Message{Topic: topic})
-		return err
-	}
-	if err := send(); !errors.Is(err, replication.ErrTooFew) && !errors.Is(err, replication.ErrNotHeld) {
-		t.Fatalf("a message without a slave: %v", err)
-	}
-	storetest.Must(t, b.SetAcks(t.Context(), 0))
-	waitfor.Call(t, "the master", b.Ready)
-	storetest.Must(t, send())
+	bubble.Run(t, func(t *testing.T) {
+		a := newMember(t, "a", synchronous)
+		b := a.open().newSlave("b").open()
+		b.follows(a)
+		storetest.Must(t, b.Promote(t.Context(), false))
+		a.close()
+		send := func() error {
+			_, err := b.Append(t.Context(), &message.Message{Topic: topic})
+			return err
+		}
+		if err := send(); !errors.Is(err, replication.ErrTooFew) && !errors.Is(err, replication.ErrNotHeld) {
+			t.Fatalf("a message without a slave: %v", err)
+		}
+		storetest.Must(t, b.SetAcks(t.Context(), 0))
+		waitfor.Call(t, "the master", b.Ready)
+		storetest.Must(t, send())
+	})
 }

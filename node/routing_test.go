@@ -6,110 +6,117 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/node"
 )
 
 func TestBacklogIsReadAtTheSlaveAndTheRestAtTheMaster(t *testing.T) {
-	t.Parallel()
-	master, slave := openPair(t)
-	master.fill("old", 3000)
-	slave.follows(master)
+	bubble.Run(t, func(t *testing.T) {
+		master, slave := openPair(t)
+		master.fill("old", 3000)
+		slave.follows(master)
 
-	c := newConsumer(node.Committed, master, slave)
-	c.readTo(3000)
-	c.hasReceived(0, 3000)
-	if want := []string{"a", "b", "a"}; !slices.Equal(c.visited, want) {
-		t.Errorf("the consumer has visited %v, want %v", c.visited, want)
-	}
-	if want := []node.Reason{node.Backlog, node.CaughtUp, node.AtMaster}; !slices.Equal(c.reasons, want) {
-		t.Errorf("the reasons are %v, want %v", c.reasons, want)
-	}
-	if next := master.pull(0).Next; next.Member != (node.Member{Name: "b", Address: "b-clients"}) {
-		t.Errorf("the master names %+v", next)
-	}
+		c := newConsumer(node.Committed, master, slave)
+		c.readTo(3000)
+		c.hasReceived(0, 3000)
+		if want := []string{"a", "b", "a"}; !slices.Equal(c.visited, want) {
+			t.Errorf("the consumer has visited %v, want %v", c.visited, want)
+		}
+		if want := []node.Reason{node.Backlog, node.CaughtUp, node.AtMaster}; !slices.Equal(c.reasons, want) {
+			t.Errorf("the reasons are %v, want %v", c.reasons, want)
+		}
+		if next := master.pull(0).Next; next.Member != (node.Member{Name: "b", Address: "b-clients"}) {
+			t.Errorf("the master names %+v", next)
+		}
+	})
 }
 
 func TestConsumerStaysAtAMasterWithoutAnAbleSlave(t *testing.T) {
-	t.Parallel()
-	master := newMember(t, "a").open()
-	closed, refusing := master.newSlave("b").open(), master.newSlave("c")
-	refusing.options.NoSlaveRead = true
-	refusing.open()
-	master.fill("old", 1000)
-	closed.follows(master)
-	refusing.follows(master)
-	closed.close()
-	waitfor.Equal(t, "connected slaves", 1, func() int { return len(master.Replication().Others(nil)) })
+	bubble.Run(t, func(t *testing.T) {
+		master := newMember(t, "a").open()
+		closed, refusing := master.newSlave("b").open(), master.newSlave("c")
+		refusing.options.NoSlaveRead = true
+		refusing.open()
+		master.fill("old", 1000)
+		closed.follows(master)
+		refusing.follows(master)
+		closed.close()
+		waitfor.Equal(t, "connected slaves", 1, func() int { return len(master.Replication().Others(nil)) })
 
-	c := newConsumer(0, master, closed, refusing)
-	c.readTo(1000)
-	if !slices.Equal(c.reasons, []node.Reason{node.AtMaster}) {
-		t.Errorf("the reasons are %v", c.reasons)
-	}
-	back := node.PullResult{NextOffset: 7, From: refusing.self(), Next: master.asNext(node.Unserved)}
-	if p := refusing.pull(7); p.PullResult != back || p.offsets != nil {
-		t.Errorf("the refusing slave answers %+v", p)
-	}
-	master.close()
-	refusing.losesMaster()
-	var notMaster *node.NotMasterError
-	if p := refusing.tryPull(t.Context(), node.PullRequest{Topic: topic}); !errors.As(p.err, &notMaster) {
-		t.Errorf("the refusing slave without a master answers %+v", p)
-	}
+		c := newConsumer(0, master, closed, refusing)
+		c.readTo(1000)
+		if !slices.Equal(c.reasons, []node.Reason{node.AtMaster}) {
+			t.Errorf("the reasons are %v", c.reasons)
+		}
+		back := node.PullResult{NextOffset: 7, From: refusing.self(), Next: master.asNext(node.Unserved)}
+		if p := refusing.pull(7); p.PullResult != back || p.offsets != nil {
+			t.Errorf("the refusing slave answers %+v", p)
+		}
+		master.close()
+		refusing.losesMaster()
+		var notMaster *node.NotMasterError
+		if p := refusing.tryPull(t.Context(), node.PullRequest{Topic: topic}); !errors.As(p.err, &notMaster) {
+			t.Errorf("the refusing slave without a master answers %+v", p)
+		}
+	})
 }
 
 func TestConsumerPrefersTheSlaveInItsZone(t *testing.T) {
-	t.Parallel()
-	master := newMember(t, "a").open()
-	master.fill("old", 1000)
-	for _, zone := range []string{"east", "west"} {
-		slave := master.newSlave(zone)
-		slave.options.Zone = zone
-		slave.open().follows(master)
-	}
-	for _, zone := range []string{"east", "west"} {
-		p := master.tryPull(t.Context(), node.PullRequest{Group: group, Topic: topic, Zone: zone})
-		if p.Next.Name != zone {
-			t.Errorf("a consumer in the %s is sent to %+v, error %v", zone, p.Next, p.err)
+	bubble.Run(t, func(t *testing.T) {
+		master := newMember(t, "a").open()
+		master.fill("old", 1000)
+		for _, zone := range []string{"east", "west"} {
+			slave := master.newSlave(zone)
+			slave.options.Zone = zone
+			slave.open().follows(master)
 		}
-	}
+		for _, zone := range []string{"east", "west"} {
+			p := master.tryPull(t.Context(), node.PullRequest{Group: group, Topic: topic, Zone: zone})
+			if p.Next.Name != zone {
+				t.Errorf("a consumer in the %s is sent to %+v, error %v", zone, p.Next, p.err)
+			}
+		}
+	})
 }
 
 func TestConsumerFallsBackToTheSlaveAndReturns(t *testing.T) {
-	t.Parallel()
-	master, slave := openPair(t)
-	master.fill("first", 100)
-	slave.follows(master)
-	c := newConsumer(0, master, slave)
-	c.step()
-	master.close()
-	slave.losesMaster()
+	bubble.Run(t, func(t *testing.T) {
+		master, slave := openPair(t)
+		master.fill("first", 100)
+		slave.follows(master)
+		c := newConsumer(0, master, slave)
+		c.step()
+		master.close()
+		slave.losesMaster()
 
-	c.readTo(100)
-	slave.commit(100)
-	master.open().hasOffset(100)
-	master.fill("second", 10)
-	c.returnsTo("a")
-	c.readTo(110)
-	c.hasReceived(0, 110)
-	if want := []string{"a", "b", "a"}; !slices.Equal(c.visited, want) || !slices.Contains(c.reasons, node.NoMaster) {
-		t.Errorf("the consumer has visited %v, want %v; reasons %v", c.visited, want, c.reasons)
-	}
+		c.readTo(100)
+		slave.commit(100)
+		master.open().hasOffset(100)
+		master.fill("second", 10)
+		c.returnsTo("a")
+		c.readTo(110)
+		c.hasReceived(0, 110)
+		want := []string{"a", "b", "a"}
+		if !slices.Equal(c.visited, want) || !slices.Contains(c.reasons, node.NoMaster) {
+			t.Errorf("the consumer has visited %v, want %v; reasons %v", c.visited, want, c.reasons)
+		}
+	})
 }
 
 func TestSlaveReturnsAConsumerThatIsAheadOfIt(t *testing.T) {
-	t.Parallel()
-	master, slave := openPair(t)
-	master.fill("first", 10)
-	slave.follows(master)
-	p := slave.tryPull(t.Context(), node.PullRequest{Group: group, Topic: topic, Offset: 50, Wait: forever})
-	storetest.Must(t, p.err)
-	want := node.PullResult{NextOffset: 50, From: slave.self(), Next: master.asNext(node.Unserved)}
-	if p.PullResult != want {
-		t.Errorf("the slave answers %+v, want %+v", p.PullResult, want)
-	}
+	bubble.Run(t, func(t *testing.T) {
+		master, slave := openPair(t)
+		master.fill("first", 10)
+		slave.follows(master)
+		p := slave.tryPull(t.Context(), node.PullRequest{Group: group, Topic: topic, Offset: 50, Wait: forever})
+		storetest.Must(t, p.err)
+		want := node.PullResult{NextOffset: 50, From: slave.self(), Next: master.asNext(node.Unserved)}
+		if p.PullResult != want {
+			t.Errorf("the slave answers %+v, want %+v", p.PullResult, want)
+		}
+	})
 }
 
 func TestHotPullAllocatesNothing(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/node"
@@ -44,21 +45,22 @@ func (m *member) rejoin(master *member) {
 
 // The former master has begun an epoch by its restart, and the slave begins one with the same number.
 func TestOffsetOfAnotherEpochWithTheSameNumberDoesNotCount(t *testing.T) {
-	t.Parallel()
-	a, b := openAhead(t)
-	a.pull(5)
-	abandoned := a.Status().Epoch
-	a.close()
-	storetest.Must(t, b.open().Promote(t.Context(), true))
-	b.put(0, "new", 10)
-	if epoch := b.Status().Epoch; epoch != abandoned {
-		t.Fatalf("the epochs are %d and %d", abandoned, epoch)
-	}
-	a.rejoin(b)
-	for _, m := range []*member{a, b} {
-		m.hasOffset(2)
-		m.isMovedTo(5, 2)
-	}
+	bubble.Run(t, func(t *testing.T) {
+		a, b := openAhead(t)
+		a.pull(5)
+		abandoned := a.Status().Epoch
+		a.close()
+		storetest.Must(t, b.open().Promote(t.Context(), true))
+		b.put(0, "new", 10)
+		if epoch := b.Status().Epoch; epoch != abandoned {
+			t.Fatalf("the epochs are %d and %d", abandoned, epoch)
+		}
+		a.rejoin(b)
+		for _, m := range []*member{a, b} {
+			m.hasOffset(2)
+			m.isMovedTo(5, 2)
+		}
+	})
 }
 
 // moves are the events that move the group from offset 5, or a little later, to an offset. They return the master.
@@ -127,7 +129,7 @@ var moves = map[string]func(t *testing.T) (master *member, to int64){
 }
 
 func openAtFive(t *testing.T) *member {
-	m := newMember(t, "a").withSmallSegments().withoutSaves().open()
+	m := newMember(t, "a", smallSegments, withoutSaves).open()
 	m.put(0, "old", 12)
 	m.commit(5)
 	return m
@@ -141,8 +143,7 @@ func (m *member) offset() int64 {
 }
 
 func TestCommitAfterAMoveTakesEffectOrTheCallerCanTell(t *testing.T) {
-	t.Parallel()
-	storetest.Each(t, moves, func(t *testing.T, move func(*testing.T) (*member, int64)) {
+	bubble.Each(t, moves, func(t *testing.T, move func(*testing.T) (*member, int64)) {
 		m, to := move(t)
 		var batch getmessage.Batch
 		defer batch.Release()
@@ -167,8 +168,7 @@ func TestCommitAfterAMoveTakesEffectOrTheCallerCanTell(t *testing.T) {
 }
 
 func TestPullAfterAMoveSkipsNothing(t *testing.T) {
-	t.Parallel()
-	storetest.Each(t, moves, func(t *testing.T, move func(*testing.T) (*member, int64)) {
+	bubble.Each(t, moves, func(t *testing.T, move func(*testing.T) (*member, int64)) {
 		m, to := move(t)
 		m.isMovedTo(8, to)
 		if p := m.pull(to); p.Moved || len(p.offsets) != int(12-to) {
@@ -181,131 +181,137 @@ func TestPullAfterAMoveSkipsNothing(t *testing.T) {
 
 // A work queue has its own position, whatever its name is.
 func TestReadOfAWorkQueueMovesNoGroupOfItsName(t *testing.T) {
-	t.Parallel()
-	m := openAtFive(t)
-	storetest.Must(t, m.Reset(topic, group, 0, 0))
-	_, workers := m.openWorkers()
-	acknowledge(t, workers, 1)
-	m.isMovedTo(5, 0)
+	bubble.Run(t, func(t *testing.T) {
+		m := openAtFive(t)
+		storetest.Must(t, m.Reset(topic, group, 0, 0))
+		_, workers := m.openWorkers()
+		acknowledge(t, workers, 1)
+		m.isMovedTo(5, 0)
+	})
 }
 
 func TestFormerGroupBeginsATrimmedTopicWithoutALoss(t *testing.T) {
-	t.Parallel()
-	m := openAtFive(t)
-	storetest.Must(t, m.DeleteTopic(t.Context(), topic))
-	m.put(0, "new", 4)
-	m.put(1, "new", 4)
-	for queue := range int32(2) {
-		storetest.Must(t, m.Trim(t.Context(), topic, queue, 2))
-	}
-	if p := m.pull(node.Committed); p.Moved || !slices.Equal(p.offsets, []int64{2, 3}) {
-		t.Errorf("a new consumer gets %+v", p)
-	}
-	m.consume(node.ConsumeOptions{Queues: []int32{1}}).finishes("1: new 2-3")
+	bubble.Run(t, func(t *testing.T) {
+		m := openAtFive(t)
+		storetest.Must(t, m.DeleteTopic(t.Context(), topic))
+		m.put(0, "new", 4)
+		m.put(1, "new", 4)
+		for queue := range int32(2) {
+			storetest.Must(t, m.Trim(t.Context(), topic, queue, 2))
+		}
+		if p := m.pull(node.Committed); p.Moved || !slices.Equal(p.offsets, []int64{2, 3}) {
+			t.Errorf("a new consumer gets %+v", p)
+		}
+		m.consume(node.ConsumeOptions{Queues: []int32{1}}).finishes("1: new 2-3")
+	})
 }
 
 func TestWrongOffsetOfASlaveDoesNotCountOnceTheQueueHasGrown(t *testing.T) {
-	t.Parallel()
-	master, slave := openPair(t)
-	master.put(0, "old", 8)
-	master.commit(5)
-	slave.hasOffset(5)
-	slave.commit(20)
-	slave.hasOffset(5)
-	master.put(0, "new", 30)
-	slave.close()
-	slave.rejoin(master)
-	if at := master.offset(); at != 5 {
-		t.Errorf("the group is at %d", at)
-	}
+	bubble.Run(t, func(t *testing.T) {
+		master, slave := openPair(t)
+		master.put(0, "old", 8)
+		master.commit(5)
+		slave.hasOffset(5)
+		slave.commit(20)
+		slave.hasOffset(5)
+		master.put(0, "new", 30)
+		slave.close()
+		slave.rejoin(master)
+		if at := master.offset(); at != 5 {
+			t.Errorf("the group is at %d", at)
+		}
 
-	storetest.Must(t, slave.Reset(topic, group, 0, 1000))
-	master.hasOffset(38)
-	slave.hasOffset(38)
+		storetest.Must(t, slave.Reset(topic, group, 0, 1000))
+		master.hasOffset(38)
+		slave.hasOffset(38)
+	})
 }
 
 func TestCommitsAtASlaveReturnInARecreatedTopic(t *testing.T) {
-	t.Parallel()
-	master, slave := openPair(t)
-	master.put(0, "old", 9)
-	master.commit(9)
-	slave.hasOffset(9)
-	storetest.Must(t, master.Store().DeleteTopic(t.Context(), topic))
-	master.put(0, "new", 12)
-	slave.follows(master)
-	slave.hasOffset(0)
-	slave.pull(0)
-	slave.commit(4)
-	master.hasOffset(4)
+	bubble.Run(t, func(t *testing.T) {
+		master, slave := openPair(t)
+		master.put(0, "old", 9)
+		master.commit(9)
+		slave.hasOffset(9)
+		storetest.Must(t, master.Store().DeleteTopic(t.Context(), topic))
+		master.put(0, "new", 12)
+		slave.follows(master)
+		slave.hasOffset(0)
+		slave.pull(0)
+		slave.commit(4)
+		master.hasOffset(4)
+	})
 }
 
 // The master of the copy has no epoch in common with its offsets.
 func TestBackupKeepsItsOffsets(t *testing.T) {
-	t.Parallel()
-	m := openAtFive(t)
-	m.flush()
-	restored := newMember(t, "a").withSmallSegments()
-	storetest.Must(t, m.Reset(topic, "idle", 0, 3))
-	m.commit(7)
-	m.flush()
-	storetest.Must(t, m.Store().Snapshot(t.Context(), restored.dir))
-	restored.open().hasOffset(7)
-	if at, _, err := restored.Offset(t.Context(), topic, "idle", 0); at != 3 {
-		t.Errorf("the idle group is at %d: %v", at, err)
-	}
+	bubble.Run(t, func(t *testing.T) {
+		m := openAtFive(t)
+		m.flush()
+		restored := newMember(t, "a", smallSegments)
+		storetest.Must(t, m.Reset(topic, "idle", 0, 3))
+		m.commit(7)
+		m.flush()
+		storetest.Must(t, m.Store().Snapshot(t.Context(), restored.dir))
+		restored.open().hasOffset(7)
+		if at, _, err := restored.Offset(t.Context(), topic, "idle", 0); at != 3 {
+			t.Errorf("the idle group is at %d: %v", at, err)
+		}
+	})
 }
 
 // The nodes forget a deletion at different times, each with its own oldest segment.
 func TestOffsetCountsAtASlaveThatStillKnowsAnEarlierDeletion(t *testing.T) {
-	t.Parallel()
-	master := newMember(t, "a").withSmallSegments().open()
-	slave := master.newSlave("b").withSmallSegments().open()
-	master.put(0, "old", 1)
-	storetest.Must(t, master.DeleteTopic(t.Context(), topic))
-	master.fillOther(6)
-	master.put(0, "new", 9)
-	slave.follows(master)
-	master.retain(warmlog.Retention{MaxBytes: smallSegment})
-	if here, there := master.Store().Deletions(), slave.Store().Deletions(); len(here) > 0 || len(there) == 0 {
-		t.Fatalf("the tombstones are %v and %v", here, there)
-	}
-	master.commit(7)
-	slave.hasOffset(7)
+	bubble.Run(t, func(t *testing.T) {
+		master, slave := openPair(t, smallSegments)
+		master.put(0, "old", 1)
+		storetest.Must(t, master.DeleteTopic(t.Context(), topic))
+		master.fillOther(6)
+		master.put(0, "new", 9)
+		slave.follows(master)
+		master.retain(warmlog.Retention{MaxBytes: smallSegment})
+		if here, there := master.Store().Deletions(), slave.Store().Deletions(); len(here) > 0 || len(there) == 0 {
+			t.Fatalf("the tombstones are %v and %v", here, there)
+		}
+		master.commit(7)
+		slave.hasOffset(7)
+	})
 }
 
 func TestOffsetOfADeletedQueueDoesNotCountOnceItsTombstoneHasExpired(t *testing.T) {
-	t.Parallel()
-	master := newMember(t, "a").withSmallSegments().open()
-	slave := master.newSlave("b").withSmallSegments().open()
-	master.put(0, "old", 9)
-	master.commit(7)
-	slave.hasOffset(7)
-	slave.close()
-	storetest.Must(t, master.Store().DeleteQueue(t.Context(), topic, 0))
-	master.fillOther(6)
-	master.put(0, "new", 9)
-	master.retain(warmlog.Retention{MaxBytes: smallSegment})
-	slave.rejoin(master)
-	if at := master.offset(); at != 0 {
-		t.Errorf("the group skips %d new messages", at)
-	}
-	slave.hasOffset(0)
+	bubble.Run(t, func(t *testing.T) {
+		master, slave := openPair(t, smallSegments)
+		master.put(0, "old", 9)
+		master.commit(7)
+		slave.hasOffset(7)
+		slave.close()
+		storetest.Must(t, master.Store().DeleteQueue(t.Context(), topic, 0))
+		master.fillOther(6)
+		master.put(0, "new", 9)
+		master.retain(warmlog.Retention{MaxBytes: smallSegment})
+		slave.rejoin(master)
+		if at := master.offset(); at != 0 {
+			t.Errorf("the group skips %d new messages", at)
+		}
+		slave.hasOffset(0)
+	})
 }
 
 // A deletion has no record, so it can lie exactly where two logs part.
 func TestDeletionThatOnlyAFormerMasterHasMovesNoGroup(t *testing.T) {
-	t.Parallel()
-	a, b := openPair(t)
-	a.put(0, "kept", 9)
-	a.commit(7)
-	b.follows(a)
-	b.hasOffset(7)
-	b.close()
-	storetest.Must(t, a.Store().DeleteQueue(t.Context(), topic, 0))
-	a.close()
-	storetest.Must(t, b.open().Promote(t.Context(), true))
-	a.rejoin(b)
-	if at := b.offset(); at != 7 {
-		t.Errorf("the group is at %d", at)
-	}
+	bubble.Run(t, func(t *testing.T) {
+		a, b := openPair(t)
+		a.put(0, "kept", 9)
+		a.commit(7)
+		b.follows(a)
+		b.hasOffset(7)
+		b.close()
+		storetest.Must(t, a.Store().DeleteQueue(t.Context(), topic, 0))
+		a.close()
+		storetest.Must(t, b.open().Promote(t.Context(), true))
+		a.rejoin(b)
+		if at := b.offset(); at != 7 {
+			t.Errorf("the group is at %d", at)
+		}
+	})
 }

@@ -19,7 +19,7 @@ func TestConsumerFreesAFullDiskByTrimConsumed(t *testing.T) {
 	long.Slow(t)
 	t.Parallel()
 	const queues = 200
-	m, disk := newMember(t, "a").trimsConsumed(), disktest.Tmpfs.New(t, 16)
+	m, disk := newMember(t, "a", trimsConsumed), disktest.Tmpfs.New(t, 16)
 	m.dir = filepath.Join(disk, "store")
 	m.open()
 	stored := 0

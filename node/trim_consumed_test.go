@@ -10,6 +10,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	workqueue "github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
@@ -17,11 +18,10 @@ import (
 	"github.com/warmlog/warmlog/schedule"
 )
 
-// trimsConsumed makes a node that is not open yet trim the topic. No timer saves its offsets or applies its retention.
-func (m *member) trimsConsumed() *member {
-	m.options.SaveInterval = forever
+// trimsConsumed makes a node trim the topic. No timer saves its offsets or applies its retention.
+func trimsConsumed(m *member) {
+	withoutSaves(m)
 	m.options.Store.Retention = warmlog.Retention{TrimConsumed: []string{topic}, Interval: forever}
-	return m
 }
 
 // firstOffset returns the offset at which queue 0 begins.
@@ -49,162 +49,170 @@ func (m *member) retainsFrom(want int64) {
 }
 
 func TestTrimConsumedFollowsResetsAndDeletions(t *testing.T) {
-	t.Parallel()
-	m := newMember(t, "a").trimsConsumed().open()
-	m.put(0, "old", 9)
-	m.retainsFrom(0)
-	storetest.Must(t, m.Commit(topic, "shipping", 0, 2))
-	m.commit(8)
-	m.retainsFrom(2)
-	storetest.Must(t, m.Reset(topic, group, 0, 4))
-	storetest.Must(t, m.DeleteGroup("shipping"))
-	m.retainsFrom(4)
-	l := m.consume(node.ConsumeOptions{})
-	l.finishes("0: old 4-8")
-	m.hasOffset(9)
-	_ = l.end()
+	bubble.Run(t, func(t *testing.T) {
+		m := newMember(t, "a", trimsConsumed).open()
+		m.put(0, "old", 9)
+		m.retainsFrom(0)
+		storetest.Must(t, m.Commit(topic, "shipping", 0, 2))
+		m.commit(8)
+		m.retainsFrom(2)
+		storetest.Must(t, m.Reset(topic, group, 0, 4))
+		storetest.Must(t, m.DeleteGroup("shipping"))
+		m.retainsFrom(4)
+		l := m.consume(node.ConsumeOptions{})
+		l.finishes("0: old 4-8")
+		m.hasOffset(9)
+		_ = l.end()
 
-	storetest.Must(t, m.DeleteTopic(t.Context(), topic))
-	m.put(0, "new", 12)
-	m.retainsFrom(0)
-	m.consume(node.ConsumeOptions{}).finishes("0: new 0-11")
-	m.hasOffset(12)
-	m.retainsFrom(12)
+		storetest.Must(t, m.DeleteTopic(t.Context(), topic))
+		m.put(0, "new", 12)
+		m.retainsFrom(0)
+		m.consume(node.ConsumeOptions{}).finishes("0: new 0-11")
+		m.hasOffset(12)
+		m.retainsFrom(12)
+	})
 }
 
 func TestOffsetOfAQueueThatTheStoreHasDeletedTrimsNothing(t *testing.T) {
-	t.Parallel()
-	m := newMember(t, "a").trimsConsumed().open()
-	m.put(0, "old", 9)
-	m.commit(8)
-	storetest.Must(t, m.Store().DeleteTopic(t.Context(), topic))
-	m.put(0, "new", 12)
-	m.retainsFrom(0)
+	bubble.Run(t, func(t *testing.T) {
+		m := newMember(t, "a", trimsConsumed).open()
+		m.put(0, "old", 9)
+		m.commit(8)
+		storetest.Must(t, m.Store().DeleteTopic(t.Context(), topic))
+		m.put(0, "new", 12)
+		m.retainsFrom(0)
+	})
 }
 
 func TestTrimConsumedCountsAWorkQueueAndOffsetsOfOneName(t *testing.T) {
-	t.Parallel()
-	m := newMember(t, "a").trimsConsumed().open()
-	scheduler, err := schedule.Open(m.Store(), schedule.Options{})
-	storetest.Must(t, err)
-	defer scheduler.Close()
-	workers, err := workqueue.Open(scheduler, group, workqueue.Options{Topics: []string{topic}})
-	storetest.Must(t, err)
-	m.put(0, "old", 9)
-	m.commit(5)
-	m.retainsFrom(0)
-	var b workqueue.Batch
-	defer b.Release()
-	storetest.Must(t, workers.Take(9, &b))
-	storetest.Must(t, workers.Ack(t.Context(), b.Leases[:3]...))
-	m.retainsFrom(3)
-	storetest.Must(t, workers.Ack(t.Context(), b.Leases[3:]...))
-	m.retainsFrom(5)
+	bubble.Run(t, func(t *testing.T) {
+		m := newMember(t, "a", trimsConsumed).open()
+		scheduler, err := schedule.Open(m.Store(), schedule.Options{})
+		storetest.Must(t, err)
+		defer scheduler.Close()
+		workers, err := workqueue.Open(scheduler, group, workqueue.Options{Topics: []string{topic}})
+		storetest.Must(t, err)
+		m.put(0, "old", 9)
+		m.commit(5)
+		m.retainsFrom(0)
+		var b workqueue.Batch
+		defer b.Release()
+		storetest.Must(t, workers.Take(9, &b))
+		storetest.Must(t, workers.Ack(t.Context(), b.Leases[:3]...))
+		m.retainsFrom(3)
+		storetest.Must(t, workers.Ack(t.Context(), b.Leases[3:]...))
+		m.retainsFrom(5)
+	})
 }
 
 func TestOtherReadersHideNoGroupOfANodeFromTrimConsumed(t *testing.T) {
-	t.Parallel()
-	m := newMember(t, "a").open()
-	m.put(0, "old", 9)
-	m.commit(3)
-	storetest.Must(t, m.Store().SetRetention(warmlog.Retention{
-		TrimConsumed: []string{topic}, Readers: storetest.StuckAt(topic, 0, map[string]int64{"export": 7}),
-	}))
-	m.retainsFrom(3)
-	m.commit(9)
-	m.retainsFrom(7)
+	bubble.Run(t, func(t *testing.T) {
+		m := newMember(t, "a").open()
+		m.put(0, "old", 9)
+		m.commit(3)
+		storetest.Must(t, m.Store().SetRetention(warmlog.Retention{
+			TrimConsumed: []string{topic}, Readers: storetest.StuckAt(topic, 0, map[string]int64{"export": 7}),
+		}))
+		m.retainsFrom(3)
+		m.commit(9)
+		m.retainsFrom(7)
+	})
 }
 
 func TestTrimConsumedWaitsForALoopWithoutOffsets(t *testing.T) {
-	t.Parallel()
-	m := newMember(t, "a").trimsConsumed().open()
-	m.put(0, "old", 4)
-	l := m.consume(node.ConsumeOptions{MaxMessages: 2})
-	l.handles("0: old 0-1")
-	storetest.Must(t, m.Commit(topic, "shipping", 0, 4))
-	m.retainsFrom(0)
-	l.results <- nil
-	l.handles("0: old 2-3")
-	m.retainsFrom(2)
+	bubble.Run(t, func(t *testing.T) {
+		m := newMember(t, "a", trimsConsumed).open()
+		m.put(0, "old", 4)
+		l := m.consume(node.ConsumeOptions{MaxMessages: 2})
+		l.handles("0: old 0-1")
+		storetest.Must(t, m.Commit(topic, "shipping", 0, 4))
+		m.retainsFrom(0)
+		l.results <- nil
+		l.handles("0: old 2-3")
+		m.retainsFrom(2)
+	})
 }
 
 func TestKillAfterTrimConsumedLeavesNoGap(t *testing.T) {
-	t.Parallel()
-	m := newMember(t, "a").trimsConsumed().open()
-	m.put(0, "old", 9)
-	m.commit(2)
-	storetest.Must(t, m.FlushOffsets(t.Context()))
-	m.commit(6)
-	m.retainsFrom(6)
+	bubble.Run(t, func(t *testing.T) {
+		m := newMember(t, "a", trimsConsumed).open()
+		m.put(0, "old", 9)
+		m.commit(2)
+		storetest.Must(t, m.FlushOffsets(t.Context()))
+		m.commit(6)
+		m.retainsFrom(6)
 
-	killed := newMember(t, "a").trimsConsumed()
-	killed.dir = storetest.CopyRunning(t, m.dir)
-	killed.open().consume(node.ConsumeOptions{}).handles("0: old 6-8")
-	killed.retainsFrom(6)
+		killed := newMember(t, "a", trimsConsumed)
+		killed.dir = storetest.CopyRunning(t, m.dir)
+		killed.open().consume(node.ConsumeOptions{}).handles("0: old 6-8")
+		killed.retainsFrom(6)
+	})
 }
 
 func TestFailOverAfterTrimConsumedLeavesNoGap(t *testing.T) {
-	t.Parallel()
-	a := newMember(t, "a").trimsConsumed().open()
-	b := a.newSlave("b").trimsConsumed().open()
-	a.put(0, "old", 9)
-	a.commit(2)
-	b.hasOffset(2)
-	storetest.Must(t, b.FlushOffsets(t.Context()))
-	a.commit(6)
-	waitfor.Equal(t, "the trim at the master", 6, a.retainedFrom)
-	b.follows(a) // offsets can arrive before the first record
-	waitfor.Equal(t, "the trim at the slave", 6, b.firstOffset)
+	bubble.Run(t, func(t *testing.T) {
+		a, b := openPair(t, trimsConsumed)
+		a.put(0, "old", 9)
+		a.commit(2)
+		b.hasOffset(2)
+		storetest.Must(t, b.FlushOffsets(t.Context()))
+		a.commit(6)
+		waitfor.Equal(t, "the trim at the master", 6, a.retainedFrom)
+		b.follows(a) // offsets can arrive before the first record
+		waitfor.Equal(t, "the trim at the slave", 6, b.firstOffset)
 
-	killed := a.newSlave("b").trimsConsumed() // it lacks the offsets that b has in memory only
-	killed.dir = storetest.CopyRunning(t, b.dir)
-	b.close()
-	a.close()
-	storetest.Must(t, killed.open().Promote(t.Context(), true))
-	killed.consume(node.ConsumeOptions{}).finishes("0: old 6-8")
-	waitfor.Equal(t, "the trim at the new master", 9, killed.retainedFrom)
+		killed := a.newSlave("b", trimsConsumed) // it lacks the offsets that b has in memory only
+		killed.dir = storetest.CopyRunning(t, b.dir)
+		b.close()
+		a.close()
+		storetest.Must(t, killed.open().Promote(t.Context(), true))
+		killed.consume(node.ConsumeOptions{}).finishes("0: old 6-8")
+		waitfor.Equal(t, "the trim at the new master", 9, killed.retainedFrom)
+	})
 }
 
 func TestManyConsumersMissNoMessageWhileTheirTopicIsTrimmed(t *testing.T) {
-	t.Parallel()
-	const groups, queues, rounds, perRound = 64, 4, 20, 5
-	m := newMember(t, "a").trimsConsumed()
-	m.options.Store.Retention.Interval = time.Millisecond
-	m.open()
-	for i := range groups {
-		storetest.Must(t, m.Commit(topic, fmt.Sprint("group-", i), 0, 0))
-	}
-	var all sync.WaitGroup
-	defer all.Wait()
-	ctx, stop := context.WithCancel(t.Context())
-	defer stop()
-	for i := range groups {
-		all.Go(func() {
-			var next [queues]int64
-			o := node.ConsumeOptions{Topic: topic, Group: fmt.Sprint("group-", i), MaxMessages: 1 + i%8}
-			err := m.Consume(ctx, o, func(records []message.View) error {
-				id := records[0].QueueID()
-				if first := records[0].QueueOffset(); first != next[id] {
-					return fmt.Errorf("queue %d continues at %d, want %d", id, first, next[id])
-				}
-				next[id] += int64(len(records))
-				return nil
-			})
-			if !errors.Is(err, context.Canceled) {
-				t.Errorf("%s: %v", o.Group, err)
-			}
-		})
-	}
-	for round := range int64(rounds) {
-		for id := range int32(queues) {
-			m.put(id, "new", perRound)
+	bubble.Run(t, func(t *testing.T) {
+		const groups, queues, rounds, perRound = 64, 4, 20, 5
+		m := newMember(t, "a", trimsConsumed)
+		m.options.Store.Retention.Interval = time.Millisecond
+		m.open()
+		for i := range groups {
+			storetest.Must(t, m.Commit(topic, fmt.Sprint("group-", i), 0, 0))
 		}
-		waitfor.AtLeast(t, "a trim beside the consumers", round*perRound, m.firstOffset)
-	}
-	for id := range int32(queues) {
-		waitfor.Equal(t, "the trim of all messages", rounds*perRound, func() int64 {
-			first, _, _ := m.Store().QueueBounds(ctx, topic, id)
-			return first
-		})
-	}
+		var all sync.WaitGroup
+		defer all.Wait()
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		for i := range groups {
+			all.Go(func() {
+				var next [queues]int64
+				o := node.ConsumeOptions{Topic: topic, Group: fmt.Sprint("group-", i), MaxMessages: 1 + i%8}
+				err := m.Consume(ctx, o, func(records []message.View) error {
+					id := records[0].QueueID()
+					if first := records[0].QueueOffset(); first != next[id] {
+						return fmt.Errorf("queue %d continues at %d, want %d", id, first, next[id])
+					}
+					next[id] += int64(len(records))
+					return nil
+				})
+				if !errors.Is(err, context.Canceled) {
+					t.Errorf("%s: %v", o.Group, err)
+				}
+			})
+		}
+		for round := range int64(rounds) {
+			for id := range int32(queues) {
+				m.put(id, "new", perRound)
+				m.retainedFrom() // the timer of retention fires only while the consumers wait
+			}
+			waitfor.AtLeast(t, "a trim beside the consumers", round*perRound, m.firstOffset)
+		}
+		for id := range int32(queues) {
+			waitfor.Equal(t, "the trim of all messages", rounds*perRound, func() int64 {
+				first, _, _ := m.Store().QueueBounds(ctx, topic, id)
+				return first
+			})
+		}
+	})
 }
