@@ -13,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -77,7 +78,7 @@ func TestRetentionFreesFullDisk(t *testing.T) {
 }
 
 func TestCorruptMessagesAreReportedAndSkipped(t *testing.T) {
-	storetest.Each(t, map[string]int64{"magic": 4, "queue offset": 27}, func(t *testing.T, at int64) {
+	bubble.Each(t, map[string]int64{"magic": 4, "queue offset": 27}, func(t *testing.T, at int64) {
 		for _, leased := range []bool{false, true} {
 			n := start(t, warmlog.Options{}, group.Options{})
 			n.send(0, "a")
@@ -109,10 +110,10 @@ func TestCorruptMessagesAreReportedAndSkipped(t *testing.T) {
 
 // A slave that joins after all messages of a queue have expired numbers that queue from 0 again.
 func TestPromotedSlaveContinues(t *testing.T) {
-	storetest.Each(t, map[string]bool{"whole log": false, "expired queue": true}, func(t *testing.T, expired bool) {
+	bubble.Each(t, map[string]bool{"whole log": false, "expired queue": true}, func(t *testing.T, expired bool) {
 		join := func(o replication.Options) (*node, *replication.Node) {
 			n := start(t, warmlog.Options{Role: getmessage.Slave}, group.Options{})
-			o.Listen = "127.0.0.1:0"
+			bubble.Connect(t, &o)
 			r, err := replication.Start(n.store, o)
 			must(t, err)
 			t.Cleanup(func() { _ = r.Close() })

@@ -16,6 +16,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/tempdir"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -223,29 +224,29 @@ func TestOrderAndMaxPending(t *testing.T) {
 }
 
 func TestWaitingCallsWake(t *testing.T) {
-	n := start(t, warmlog.Options{}, group.Options{Ordered: true})
-	var b group.Batch
-	defer b.Release()
-	pull := func() error { return n.Pull(ctx, 1, &b) }
-	during := func(call func() error, event func()) error {
-		done := make(chan error, 1)
-		go func() { done <- call() }()
-		select {
-		case err := <-done:
-			t.Fatal("the call does not wait:", err)
-		case <-time.After(10 * time.Millisecond):
+	bubble.Run(t, func(t *testing.T) {
+		n := start(t, warmlog.Options{}, group.Options{Ordered: true})
+		var b group.Batch
+		defer b.Release()
+		pull := func() error { return n.Pull(ctx, 1, &b) }
+		during := func(call func() error, event func()) error {
+			done := bubble.Waiting(t, call)
+			if time.Sleep(time.Second); len(done) > 0 {
+				t.Fatal("the call ends without an event:", <-done)
+			}
+			event()
+			return waitfor.Receive(t, "the end of the call", done)
 		}
-		event()
-		return waitfor.Receive(t, "the end of the call", done)
-	}
-	must(t, during(pull, func() { n.send(3, "a", "b") }))
-	l := b.Leases[0]
-	must(t, during(pull, func() { must(t, n.Ack(ctx, l)) }))
-	must(t, during(func() error { return n.Wait(ctx, group.Request{Topic: "jobs", QueueID: 3}) }, func() { n.seconds.Add(10) }))
-	must(t, pull())
-	is(t, during(pull, func() { must(t, n.store.SetRole(ctx, getmessage.Slave)) }), warmlog.ErrRole)
-	must(t, n.store.SetRole(ctx, getmessage.Master))
-	is(t, during(pull, func() { must(t, n.store.Close()) }), warmlog.ErrClosed)
+		must(t, during(pull, func() { n.send(3, "a", "b") }))
+		l := b.Leases[0]
+		must(t, during(pull, func() { must(t, n.Ack(ctx, l)) }))
+		wait := func() error { return n.Wait(ctx, group.Request{Topic: "jobs", QueueID: 3}) }
+		must(t, during(wait, func() { n.seconds.Add(10) }))
+		must(t, pull())
+		is(t, during(pull, func() { must(t, n.store.SetRole(ctx, getmessage.Slave)) }), warmlog.ErrRole)
+		must(t, n.store.SetRole(ctx, getmessage.Master))
+		is(t, during(pull, func() { must(t, n.store.Close()) }), warmlog.ErrClosed)
+	})
 }
 
 func TestQuietGroupSurvivesRetention(t *testing.T) {
@@ -312,14 +313,16 @@ func (n *node) work(workers, max int, total int64) {
 }
 
 func TestConcurrentWorkersGetEachMessageOnce(t *testing.T) {
-	n := start(t, warmlog.Options{SegmentSize: 4 << 20, QueueFileSize: 200_000}, group.Options{})
-	for i := range int32(6000) {
-		n.send(i%2, "x")
-	}
-	n.work(8, 3, 6000)
-	n.replay()
-	n.seconds.Add(10)
-	n.expect(one, "")
+	bubble.Run(t, func(t *testing.T) {
+		n := start(t, warmlog.Options{SegmentSize: 4 << 20, QueueFileSize: 200_000}, group.Options{})
+		for i := range int32(6000) {
+			n.send(i%2, "x")
+		}
+		n.work(8, 3, 6000)
+		n.replay()
+		n.seconds.Add(10)
+		n.expect(one, "")
+	})
 }
 
 func TestAckIsDurableOnReturn(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/group"
-	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication"
 	"github.com/warmlog/warmlog/schedule/journal"
@@ -235,7 +235,7 @@ func TestMustExistBringsNoDeletedGroupBack(t *testing.T) {
 		"group": func(n *node) error { return n.Delete(ctx) },
 		"topic": func(n *node) error { return n.store.DeleteTopic(ctx, "jobs") },
 	}
-	storetest.Each(t, deletions, func(t *testing.T, remove func(*node) error) {
+	bubble.Each(t, deletions, func(t *testing.T, remove func(*node) error) {
 		n := start(t, warmlog.Options{}, group.Options{})
 		req := group.Request{Topic: "jobs", MustExist: true, Holder: "ann"}
 		var b group.Batch
@@ -243,14 +243,11 @@ func TestMustExistBringsNoDeletedGroupBack(t *testing.T) {
 		must(t, n.Seek(ctx, "jobs", 0, group.First))
 		n.send(0, "a")
 		n.expect(req, "a1")
-		waited := make(chan error, 2)
-		for range cap(waited) {
-			go func() { waited <- n.Wait(ctx, req) }()
-		}
+		wait := func() error { return n.Wait(ctx, req) }
+		first, second := bubble.Waiting(t, wait), bubble.Waiting(t, wait)
 		must(t, remove(n))
-		for range cap(waited) {
-			is(t, waitfor.Receive(t, "the end of a wait", waited), group.ErrNoPosition)
-		}
+		is(t, waitfor.Receive(t, "the end of the first wait", first), group.ErrNoPosition)
+		is(t, waitfor.Receive(t, "the end of the second wait", second), group.ErrNoPosition)
 		n.send(0, "b")
 		is(t, n.TakeFrom(ctx, req, &b), group.ErrNoPosition)
 		n.wantPending()

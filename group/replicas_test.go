@@ -13,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/group"
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication"
@@ -89,29 +90,34 @@ func TestGroupGoesOnWithoutSlaves(t *testing.T) {
 }
 
 func TestGroupWaitsOnceForSilentSlave(t *testing.T) {
-	t.Parallel()
-	n := start(t, warmlog.Options{}, group.Options{})
-	n.send(0, "a", "b")
-	silent := n.loseSlaves(nil)
-	replica := n.store.Replica()
-	_, _, err := replica.Submit(ctx, replica.Term(), warmlog.Ordinary, &message.Message{Topic: "jobs"})
-	must(t, err)
-	var b group.Batch
-	waitfor.Call(t, "a pull", func(ctx context.Context) error { return n.Pull(ctx, 10, &b) })
-	b.Release()
-	if len(b.Leases) != 2 {
-		t.Fatalf("%d messages are leased, and 2 are below the high watermark", len(b.Leases))
-	}
-	waits := silent.waits.Load()
-	if waits == 0 {
-		t.Error("the pull has not waited for the slave")
-	}
-	for _, l := range b.Leases {
-		waitfor.Call(t, "an acknowledgement", func(ctx context.Context) error { return n.Ack(ctx, l) })
-	}
-	if more := silent.waits.Load() - waits; more > 0 {
-		t.Errorf("%d more calls have waited", more)
-	}
+	bubble.Run(t, func(t *testing.T) {
+		n := start(t, warmlog.Options{}, group.Options{})
+		n.send(0, "a", "b")
+		silent := n.loseSlaves(nil)
+		replica := n.store.Replica()
+		_, _, err := replica.Submit(ctx, replica.Term(), warmlog.Ordinary, &message.Message{Topic: "jobs"})
+		must(t, err)
+		var b group.Batch
+		began := time.Now()
+		waitfor.Call(t, "a pull", func(ctx context.Context) error { return n.Pull(ctx, 10, &b) })
+		b.Release()
+		if len(b.Leases) != 2 {
+			t.Fatalf("%d messages are leased, and 2 are below the high watermark", len(b.Leases))
+		}
+		waits := silent.waits.Load()
+		if waits == 0 {
+			t.Error("the pull has not waited for the slave")
+		}
+		for _, l := range b.Leases {
+			waitfor.Call(t, "an acknowledgement", func(ctx context.Context) error { return n.Ack(ctx, l) })
+		}
+		if more := silent.waits.Load() - waits; more > 0 {
+			t.Errorf("%d more calls have waited", more)
+		}
+		if took := time.Since(began); took != time.Second {
+			t.Errorf("the calls have taken %v", took)
+		}
+	})
 }
 
 func TestGroupStopsWhenTheLeaseIsLost(t *testing.T) {
@@ -197,35 +203,32 @@ func (n *node) leadAgain() {
 }
 
 func TestGroupContinuesAfterHiddenRecords(t *testing.T) {
-	for name, restart := range map[string]func(*node){"next term": (*node).leadAgain, "next journal": (*node).replay} {
-		t.Run(name, func(t *testing.T) {
-			n := start(t, warmlog.Options{}, group.Options{})
-			n.send(0, "a", "b", "c", "d")
-			lost := n.loseSlaves(nil)
-			leases := n.expect(group.Request{Max: 3}, "a1b1c1")
-			for written := n.store.Stats().Written; n.store.Stats().Written == written; {
-				timedOut, cancel := context.WithTimeout(ctx, 10*time.Millisecond)
-				is(t, n.Forward(timedOut, leases[0], &message.Message{Topic: "out"}), context.DeadlineExceeded)
-				cancel()
-			}
-			lost.refusal.Store(&replication.ErrTooFew)
-			must(t, n.Ack(ctx, leases[1]))
+	restarts := map[string]func(*node){"next term": (*node).leadAgain, "next journal": (*node).replay}
+	bubble.Each(t, restarts, func(t *testing.T, restart func(*node)) {
+		n := start(t, warmlog.Options{}, group.Options{})
+		n.send(0, "a", "b", "c", "d")
+		lost := n.loseSlaves(nil)
+		leases := n.expect(group.Request{Max: 3}, "a1b1c1")
+		timedOut, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		is(t, n.Forward(timedOut, leases[0], &message.Message{Topic: "out"}), context.DeadlineExceeded)
+		lost.refusal.Store(&replication.ErrTooFew)
+		must(t, n.Ack(ctx, leases[1]))
 
-			restart(n)
-			n.passMinute()
-			n.expect(one, "c2")
-			n.expect(one, "d1")
-			n.expect(one, "")
+		restart(n)
+		n.passMinute()
+		n.expect(one, "c2")
+		n.expect(one, "d1")
+		n.expect(one, "")
 
-			lost.comeBack()
-			n.replay()
-			n.passMinute()
-			n.expect(group.Request{}, "c3d2")
-			if forwarded := n.end("out"); forwarded != 1 {
-				t.Errorf("%d messages were forwarded", forwarded)
-			}
-		})
-	}
+		lost.comeBack()
+		n.replay()
+		n.passMinute()
+		n.expect(group.Request{}, "c3d2")
+		if forwarded := n.end("out"); forwarded != 1 {
+			t.Errorf("%d messages were forwarded", forwarded)
+		}
+	})
 }
 
 // After a power cut the high watermark can be below messages that a group has received.

@@ -13,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/group"
 	"github.com/warmlog/warmlog/internal/node/waitline"
+	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication"
@@ -43,7 +44,7 @@ func (n *node) lineUp(ctx context.Context, workers int, call func(g *group.Group
 				n.t.Error(err)
 			}
 		})
-		waitfor.Spin(n.t, "the waiting worker", func() (int, bool) { return i, group.Waiting() == before+i+1 })
+		waitfor.Equal(n.t, "the waiting workers", before+i+1, group.Waiting)
 	}
 	return done
 }
@@ -57,53 +58,59 @@ func pullOne(ctx context.Context) func(*group.Group) error {
 }
 
 func TestWaitingPullsAreServedInOrder(t *testing.T) {
-	n := start(t, warmlog.Options{}, group.Options{})
-	leaving, leave := context.WithCancel(t.Context())
-	defer leave()
-	n.lineUp(leaving, 2, pullOne(leaving))
-	done := n.lineUp(t.Context(), 12, pullOne(t.Context()))
-	leave()
-	waitfor.Equal(t, "the waiting workers", 12, group.Waiting)
-	for want := range 4 {
-		n.send(0, "a")
-		if got := waitfor.Receive(t, "a worker", done); got != want {
-			t.Errorf("worker %d is served, want %d", got, want)
+	bubble.RunAlone(t, func(t *testing.T) {
+		n := start(t, warmlog.Options{}, group.Options{})
+		leaving, leave := context.WithCancel(t.Context())
+		defer leave()
+		n.lineUp(leaving, 2, pullOne(leaving))
+		done := n.lineUp(t.Context(), 12, pullOne(t.Context()))
+		leave()
+		waitfor.Equal(t, "the waiting workers", 12, group.Waiting)
+		for want := range 4 {
+			n.send(0, "a")
+			if got := waitfor.Receive(t, "a worker", done); got != want {
+				t.Errorf("worker %d is served, want %d", got, want)
+			}
 		}
-	}
-	for _, event := range []func(){func() { n.seconds.Add(10) }, func() { n.send(1, "b", "c", "d", "e") }} {
-		event()
-		for range 4 {
-			waitfor.Receive(t, "a worker", done)
+		for _, event := range []func(){func() { n.seconds.Add(10) }, func() { n.send(1, "b", "c", "d", "e") }} {
+			event()
+			for range 4 {
+				waitfor.Receive(t, "a worker", done)
+			}
 		}
-	}
+	})
 }
 
 func TestWaitReturnsAsManyCallsAsFindMessages(t *testing.T) {
-	defer func(was time.Duration) { waitline.OfferTime = was }(waitline.OfferTime)
-	waitline.OfferTime = time.Hour
-	n := start(t, warmlog.Options{}, group.Options{})
-	var returned atomic.Int64
-	done := n.lineUp(t.Context(), 10, func(g *group.Group) error {
-		defer returned.Add(1)
-		return g.Wait(t.Context(), group.Request{Topic: "jobs"})
-	})
-	n.send(0, "a", "b")
-	for want, body := range []string{"a1", "b1"} {
-		if got := waitfor.Receive(t, "a worker", done); got != want {
-			t.Errorf("worker %d returns, want %d", got, want)
+	bubble.RunAlone(t, func(t *testing.T) {
+		n := start(t, warmlog.Options{}, group.Options{})
+		var returned atomic.Int64
+		done := n.lineUp(t.Context(), 10, func(g *group.Group) error {
+			defer returned.Add(1)
+			return g.Wait(t.Context(), group.Request{Topic: "jobs"})
+		})
+		n.send(0, "a", "b")
+		for want, body := range []string{"a1", "b1"} {
+			if got := waitfor.Receive(t, "a worker", done); got != want {
+				t.Errorf("worker %d returns, want %d", got, want)
+			}
+			n.expect(one, body)
 		}
-		n.expect(one, body)
-	}
-	waitfor.Equal(t, "the waiting workers", 8, group.Waiting)
-	must(t, n.Sync(ctx))
-	if got := returned.Load(); got != 2 {
-		t.Errorf("%d calls have returned for 2 messages", got)
-	}
-	waitline.OfferTime = time.Millisecond // the next worker takes nothing
-	n.send(0, "c")
-	for range 8 {
-		waitfor.Receive(t, "a worker", done)
-	}
+		waitfor.Equal(t, "the waiting workers", 8, group.Waiting)
+		must(t, n.Sync(ctx))
+		time.Sleep(2 * waitline.OfferTime)
+		if got := returned.Load(); got != 2 {
+			t.Errorf("%d calls have returned for 2 messages", got)
+		}
+		began := time.Now()
+		n.send(0, "c") // the next worker takes nothing
+		for range 8 {
+			waitfor.Receive(t, "a worker", done)
+		}
+		if took := time.Since(began); took != waitline.OfferTime {
+			t.Errorf("the other workers return after %v", took)
+		}
+	})
 }
 
 // addOthers adds groups, each with a lease in a queue of its own.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
@@ -25,27 +26,30 @@ func (n *node) checkTrimmed(want int64) {
 }
 
 func TestTrimConsumedKeepsLeasedAndDelayedMessages(t *testing.T) {
-	n := start(t, warmlog.Options{Retention: trimJobs}, group.Options{})
-	n.send(0, "a", "b", "c", "d")
-	_, err := n.scheduler.At(ctx, &message.Message{Topic: "jobs", Body: []byte("e")}, n.store.Now().Add(time.Minute))
-	must(t, err)
-	leases := n.expect(group.Request{}, "a1b1c1d1")
-	n.checkTrimmed(0)
-	must(t, n.Ack(ctx, leases[0], leases[3]))
-	_, err = n.Extend(ctx, leases[2], time.Minute)
-	must(t, err)
-	n.checkTrimmed(1)
+	bubble.Run(t, func(t *testing.T) {
+		n := start(t, warmlog.Options{Retention: trimJobs}, group.Options{})
+		n.send(0, "a", "b", "c", "d")
+		later := &message.Message{Topic: "jobs", Body: []byte("e")}
+		_, err := n.scheduler.At(ctx, later, n.store.Now().Add(time.Minute))
+		must(t, err)
+		leases := n.expect(group.Request{}, "a1b1c1d1")
+		n.checkTrimmed(0)
+		must(t, n.Ack(ctx, leases[0], leases[3]))
+		_, err = n.Extend(ctx, leases[2], time.Minute)
+		must(t, err)
+		n.checkTrimmed(1)
 
-	n.seconds.Add(30)
-	must(t, n.Ack(ctx, n.expect(group.Request{}, "b2")...))
-	n.checkTrimmed(2)
-	n.seconds.Add(60)
-	n.replay()
-	waitfor.Equal(t, "the delivery of the timer", 5, func() int64 { return n.end("jobs") })
-	must(t, n.Ack(ctx, n.expect(one, "c2")...))
-	n.checkTrimmed(4)
-	must(t, n.Ack(ctx, n.expect(one, "e1")...))
-	n.checkTrimmed(5)
+		n.seconds.Add(30)
+		must(t, n.Ack(ctx, n.expect(group.Request{}, "b2")...))
+		n.checkTrimmed(2)
+		n.seconds.Add(60)
+		n.replay()
+		waitfor.Equal(t, "the delivery of the timer", 5, func() int64 { return n.end("jobs") })
+		must(t, n.Ack(ctx, n.expect(one, "c2")...))
+		n.checkTrimmed(4)
+		must(t, n.Ack(ctx, n.expect(one, "e1")...))
+		n.checkTrimmed(5)
+	})
 }
 
 func TestTrimConsumedCountsAnOpenGroupUntilItIsDeleted(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 )
@@ -35,33 +36,36 @@ func TestTrimmedMessagesAreReportedAsLostAlsoIfTaken(t *testing.T) {
 
 // Waiting work is copied out of the segments that trims have emptied, but not again and again.
 func TestTrimFreesSegmentsAroundWaitingWork(t *testing.T) {
-	const timers = 100
-	n := start(t, warmlog.Options{SegmentSize: 16 << 10}, group.Options{})
-	for range timers {
-		timer := &message.Message{Topic: "later", Body: make([]byte, 500)}
-		_, err := n.scheduler.At(ctx, timer, n.store.Now().Add(time.Hour))
-		must(t, err)
-		for range 10 {
-			_, err = n.store.Append(ctx, &message.Message{Topic: "jobs", Body: make([]byte, 500)})
+	bubble.Run(t, func(t *testing.T) {
+		const timers = 100
+		n := start(t, warmlog.Options{SegmentSize: 16 << 10}, group.Options{})
+		for range timers {
+			timer := &message.Message{Topic: "later", Body: make([]byte, 500)}
+			_, err := n.scheduler.At(ctx, timer, n.store.Now().Add(time.Hour))
 			must(t, err)
+			for range 10 {
+				_, err = n.store.Append(ctx, &message.Message{Topic: "jobs", Body: make([]byte, 500)})
+				must(t, err)
+			}
 		}
-	}
-	before := len(n.store.Segments())
-	must(t, n.store.Trim(ctx, "jobs", 0, 10*timers))
-	check := func() warmlog.Stats {
-		_, err := n.store.Retain(ctx)
-		must(t, err)
-		return n.store.Stats()
-	}
-	check()
-	settled := check()
-	if now := check(); now.Written != settled.Written || now.Segments > before/3 || now.KeptBy != warmlog.JournalTopic {
-		t.Errorf("%d of %d segments, kept by %q; a check has written %d bytes",
-			now.Segments, before, now.KeptBy, now.Written-settled.Written)
-	}
-	must(t, n.store.Health())
-	n.replay()
-	n.seconds.Add(3600)
-	n.scheduler.Wake()
-	waitfor.Equal(t, "the delivered timers", timers, func() int64 { return n.end("later") })
+		before := len(n.store.Segments())
+		must(t, n.store.Trim(ctx, "jobs", 0, 10*timers))
+		check := func() warmlog.Stats {
+			_, err := n.store.Retain(ctx)
+			must(t, err)
+			return n.store.Stats()
+		}
+		check()
+		settled := check()
+		now := check()
+		if now.Written != settled.Written || now.Segments > before/3 || now.KeptBy != warmlog.JournalTopic {
+			t.Errorf("%d of %d segments, kept by %q; a check has written %d bytes",
+				now.Segments, before, now.KeptBy, now.Written-settled.Written)
+		}
+		must(t, n.store.Health())
+		n.replay()
+		n.seconds.Add(3600)
+		n.scheduler.Wake()
+		waitfor.Equal(t, "the delivered timers", timers, func() int64 { return n.end("later") })
+	})
 }
