@@ -10,9 +10,11 @@ import (
 type Memory struct {
 	// RAM is the memory of the host.
 	RAM int64
-	// Limit is the limit of this process: the smallest of RAM and the limits of its cgroup and that group's ancestors.
+	// Limit is the limit of this process: the smallest of RAM, the limits of its cgroup and that group's ancestors, and
+	// the memory that /proc/meminfo shows in a container.
 	Limit int64
-	// Group is the cgroup that sets Limit, for example "cgroup v2 /a/b", or empty if RAM does.
+	// Group is the cgroup that sets Limit, for example "cgroup v2 /a/b", or empty if RAM does. It is "container" if
+	// only /proc/meminfo shows the limit.
 	Group string
 	// Source is the origin of Limit, for example "cgroup v2 /sys/fs/cgroup/a/b/memory.max".
 	Source string

@@ -2,6 +2,7 @@ package pagecache
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"math"
 	"os"
@@ -22,10 +23,37 @@ func (m *Memory) read() error {
 	}
 	m.RAM = int64(info.Totalram) * int64(info.Unit)
 	m.Limit, m.Used = m.RAM, m.RAM-int64(info.Freeram)*int64(info.Unit)
-	m.Cache = sumFields("/proc/meminfo", "Active(file):", "Inactive(file):")
-	if err := m.readCgroups("/"); err != nil {
+	if err := errors.Join(m.readCgroups("/"), m.readMeminfo("/proc/meminfo")); err != nil {
 		m.Note = "cgroup limits are incomplete: " + err.Error()
 	}
+	return nil
+}
+
+// readMeminfo applies the figures of /proc/meminfo, unless a cgroup has set a limit that is at least as low. On a host
+// the file agrees with sysinfo. In an LXC container, lxcfs replaces it by the figures of the container. That can be the
+// only sign of the limit: Proxmox VE sets it on a cgroup above those that the container sees.
+func (m *Memory) readMeminfo(file string) error {
+	content, err := os.ReadFile(file)
+	if errors.Is(err, fs.ErrNotExist) { // systemd can hide the file
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	text := string(content)
+	total, free := sumLines(text, "MemTotal:"), sumLines(text, "MemFree:")
+	switch {
+	case total <= 0:
+		return fmt.Errorf("%s has no valid MemTotal", file)
+	case total < m.Limit:
+		m.Limit, m.Group, m.Source, m.Used = total, "container", file, -1
+		if free >= 0 && free <= total {
+			m.Used = total - free
+		}
+	case m.Group != "":
+		return nil
+	}
+	m.Cache = sumLines(text, "Active(file):", "Inactive(file):")
 	return nil
 }
 
@@ -124,23 +152,30 @@ func readNumber(file string) (int64, error) {
 	return n, err
 }
 
-// sumFields adds fields of a file with lines of "name 4096" or "name: 4 kB", in bytes. It returns -1 if one is missing.
-func sumFields(file string, names ...string) (sum int64) {
+// sumFields is sumLines for the text of a file.
+func sumFields(file string, names ...string) int64 {
 	text, _ := os.ReadFile(file)
+	return sumLines(string(text), names...)
+}
+
+// sumLines adds the values in lines of "name 4096" or "name: 4 kB", in bytes. It returns -1 if one is missing or
+// invalid.
+func sumLines(text string, names ...string) (sum int64) {
 	missing := len(names)
-	for line := range strings.Lines(string(text)) {
+	for line := range strings.Lines(text) {
 		f := strings.Fields(line)
 		if len(f) < 2 || !slices.Contains(names, f[0]) {
 			continue
 		}
+		unit := int64(1)
+		if len(f) == 3 { // kB
+			unit = 1 << 10
+		}
 		n, err := strconv.ParseInt(f[1], 10, 64)
-		if err != nil {
+		if err != nil || n < 0 || n > (math.MaxInt64-sum)/unit {
 			return -1
 		}
-		if len(f) == 3 { // kB
-			n <<= 10
-		}
-		sum += n
+		sum += n * unit
 		missing--
 	}
 	if missing != 0 {

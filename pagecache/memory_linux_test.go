@@ -63,6 +63,55 @@ func TestCgroupLimits(t *testing.T) {
 	}
 }
 
+func TestMeminfoShowsTheLimitOfAContainer(t *testing.T) {
+	const (
+		cache     = "Active(file): 1024 kB\nInactive(file): 2048 kB\n"
+		container = "MemTotal: 524288 kB\nMemFree: 409600 kB\n" + cache
+	)
+	host := Memory{RAM: 1000 << 20, Limit: 1000 << 20, Used: 700 << 20, Cache: -1}
+	group := func(limit int64) Memory {
+		return Memory{RAM: host.RAM, Limit: limit << 20, Group: "cgroup v2 /a", Used: 9 << 20, Cache: 8 << 20}
+	}
+	const (
+		ofContainer = "512 MiB of 1000 MiB (container), 112 MiB used, 3 MiB of it page cache"
+		ofHost      = "1000 MiB (RAM), 700 MiB used"
+		ofGroup     = " MiB of 1000 MiB (cgroup v2 /a), 9 MiB used, 8 MiB of it page cache"
+	)
+	for name, c := range map[string]struct {
+		before     Memory
+		text, want string
+		fails      bool
+	}{
+		"host":                {host, "MemTotal: 1024000 kB\n" + cache, ofHost + ", 3 MiB of it page cache", false},
+		"hidden cgroup":       {host, container, ofContainer, false},
+		"larger cgroup":       {group(600), container, ofContainer, false},
+		"the same cgroup":     {group(512), container, "512" + ofGroup, false},
+		"smaller cgroup":      {group(100), container, "100" + ofGroup, false},
+		"only a total":        {group(600), "MemTotal: 524288 kB\n", "512 MiB of 1000 MiB (container)", false},
+		"too much free":       {host, "MemTotal: 1024 kB\nMemFree: 2048 kB\n", "1 MiB of 1000 MiB (container)", false},
+		"more than the host":  {host, "MemTotal: 2048000 kB\n", ofHost, false},
+		"empty":               {host, "", ofHost, true},
+		"zero":                {host, "MemTotal: 0 kB\n", ofHost, true},
+		"negative":            {host, "MemTotal: -1 kB\n", ofHost, true},
+		"no number":           {host, "MemTotal: lots kB\n", ofHost, true},
+		"overflows to 512 kB": {host, "MemTotal: 18014398509482496 kB\n", ofHost, true},
+	} {
+		file := filepath.Join(t.TempDir(), "meminfo")
+		must(t, os.WriteFile(file, []byte(c.text), 0o600))
+		m := c.before
+		if err := m.readMeminfo(file); m.String() != c.want || (err != nil) != c.fails {
+			t.Errorf("%s: %v, %v; want %s", name, m, err, c.want)
+		}
+	}
+	m := host
+	if err := m.readMeminfo(filepath.Join(t.TempDir(), "missing")); err != nil || m != host {
+		t.Errorf("a missing file: %v, %v", m, err)
+	}
+	if err := m.readMeminfo(t.TempDir()); err == nil || m != host {
+		t.Errorf("an unreadable file: %v, %v", m, err)
+	}
+}
+
 func TestSumFields(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "stat")
 	must(t, os.WriteFile(file, []byte("a 1\nb: 2 kB\nc x\nab 7\n"), 0o600))
