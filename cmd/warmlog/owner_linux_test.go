@@ -3,9 +3,11 @@ package main
 import (
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/warmlog/warmlog"
@@ -96,6 +98,77 @@ func TestCommandsOfRootKeepTheOwnerOfTheStore(t *testing.T) {
 			dir := storeOf(t, service)
 			run(t, dir)
 			wantOwner(t, dir, service)
+		})
+	}
+}
+
+// withCapabilities leaves root only some capabilities, as a container does.
+func withCapabilities(list string) func(*process) {
+	return func(p *process) {
+		setpriv, err := exec.LookPath("setpriv")
+		flags := []string{"--inh-caps=-all", "--bounding-set=-all" + list}
+		if err != nil || exec.Command(setpriv, slices.Concat(flags, []string{"true"})...).Run() != nil {
+			p.t.Skip("needs setpriv in PATH")
+		}
+		p.Args = slices.Concat([]string{setpriv}, flags, p.Args)
+		p.Path = setpriv
+	}
+}
+
+// inNamespace runs root in a user namespace that has one more user and group.
+func inNamespace(other fsutil.Owner) func(*process) {
+	ids := func(id int) []syscall.SysProcIDMap {
+		return []syscall.SysProcIDMap{{Size: 1}, {ContainerID: id, HostID: id, Size: 1}}
+	}
+	return func(p *process) {
+		probe := exec.Command("true")
+		probe.SysProcAttr = &syscall.SysProcAttr{
+			Cloneflags: syscall.CLONE_NEWUSER, UidMappings: ids(other.User), GidMappings: ids(other.Group),
+		}
+		if err := probe.Run(); err != nil {
+			p.t.Skip("needs user namespaces:", err)
+		}
+		p.SysProcAttr = probe.SysProcAttr
+	}
+}
+
+func TestRootGivesAwayOnlyFilesThatItCanStillUse(t *testing.T) {
+	root, nobody := fsutil.Owner{}, fsutil.Owner{User: 65534, Group: 65534}
+	for name, c := range map[string]struct {
+		limit func(*process)
+		want  fsutil.Owner
+	}{
+		"no capability":           {withCapabilities(""), root},
+		"chown":                   {withCapabilities(",+chown"), root},
+		"no override":             {withCapabilities(",+chown,+fowner,+dac_read_search"), root},
+		"no fowner":               {withCapabilities(",+chown,+dac_override"), root},
+		"no chown":                {withCapabilities(",+dac_override,+fowner"), root},
+		"all three":               {withCapabilities(",+chown,+dac_override,+fowner"), service},
+		"mapped owner":            {inNamespace(service), service},
+		"unmapped owner":          {inNamespace(otherService), root},
+		"unmapped owner's group":  {inNamespace(fsutil.Owner{User: service.User, Group: otherService.Group}), root},
+		"unmapped, beside nobody": {inNamespace(nobody), root},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			dir, backup := give(t, t.TempDir(), service), filepath.Join(t.TempDir(), "copy")
+			storetest.Must(t, os.Chmod(dir, 0o777|fs.ModeSticky))
+			run := func(in string, args ...string) {
+				p := prepare(t, args...)
+				c.limit(p)
+				p.Stdin = strings.NewReader(in)
+				if err := p.Run(); err != nil {
+					t.Fatalf("%s: %v: %s", args[0], err, p.err)
+				}
+			}
+			for range 2 {
+				run(strings.Repeat("a line\n", 1000), "append", dir, "--topic", "orders", "--segment-size", "64KiB")
+				run("", "backup", dir, backup)
+			}
+			run("", "trim", dir, "--topic", "orders", "--below", "1500")
+			storetest.Must(t, os.Chown(dir, c.want.User, c.want.Group)) // only the new files count
+			wantOwner(t, dir, c.want)
+			wantOwner(t, backup, c.want)
 		})
 	}
 }

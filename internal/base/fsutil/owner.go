@@ -17,6 +17,9 @@ import (
 // creates in the directory of another user gets the owner and the group of that directory. The functions of this file
 // replace those of package os for all files of a store; tests/repo checks that.
 //
+// Root keeps its files if it could not use them afterwards, as in a container with few capabilities. It is then like
+// any other user who may write to the directory.
+//
 // A file that exists already never changes its owner: the user could have put a link to any file in its place.
 
 // Owner is the user and the group of a file.
@@ -37,25 +40,24 @@ func (o Owner) Give(path string) error {
 		func(user, group int) error { return os.Lchown(path, user, group) })
 }
 
-// give does nothing if the process may not change owners, as in a container without that capability: root is then like
-// any other user who may write to the directory.
+// give fails only if the file does not fit into the quota of the owner. File systems and user namespaces refuse owners
+// with many different errors, and the file then stays with root.
 func (o Owner) give(stat func() (fs.FileInfo, error), chown func(user, group int) error) error {
 	info, err := stat()
 	if err != nil || !OwnerOf(info).IsRoot() {
 		return err
 	}
-	err = chown(o.User, o.Group)
-	isUnmapped := errors.Is(err, syscall.EINVAL) // in a user namespace
-	if isUnmapped || errors.Is(err, fs.ErrPermission) || errors.Is(err, errors.ErrUnsupported) {
-		return nil
+	if err := chown(o.User, o.Group); errors.Is(err, syscall.EDQUOT) || errors.Is(err, syscall.ENOSPC) {
+		return err
 	}
-	return err
+	return nil
 }
 
 // creating is held while a new directory still belongs to root. Another goroutine must not fill it meanwhile.
 var creating sync.RWMutex
 
-// Foreign returns the owner of a path. ok is set if the process runs as root, and the path belongs to another user.
+// Foreign returns the owner of a path. ok is set if the process runs as root, and the path belongs to another user to
+// whom the process can give files without losing their use.
 func Foreign(path string) (o Owner, ok bool) {
 	if os.Geteuid() != 0 {
 		return o, false
@@ -66,7 +68,7 @@ func Foreign(path string) (o Owner, ok bool) {
 	if err != nil {
 		return o, false
 	}
-	return OwnerOf(info), !OwnerOf(info).IsRoot()
+	return OwnerOf(info), !OwnerOf(info).IsRoot() && canActAsOwner(path)
 }
 
 func isInForeignDir(path string) bool {

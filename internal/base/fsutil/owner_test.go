@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"sync"
+	"syscall"
 	"testing"
 )
 
@@ -61,6 +62,21 @@ func TestFilesOfRootGetTheOwnerOfTheirDirectory(t *testing.T) {
 	}
 	if err := MkdirAll(f.Name(), 0o755); err == nil {
 		t.Error("a file counts as a directory")
+	}
+}
+
+func TestOnlyAFullQuotaFailsTheChangeOfAnOwner(t *testing.T) {
+	stat := func() (fs.FileInfo, error) { return os.Stat("/") }
+	if info, err := stat(); err != nil || !OwnerOf(info).IsRoot() {
+		t.Skip("needs a root directory that belongs to root")
+	}
+	for refusal, want := range map[syscall.Errno]error{
+		syscall.EPERM: nil, syscall.EINVAL: nil, syscall.ENOSYS: nil, syscall.EOVERFLOW: nil, syscall.EIO: nil,
+		syscall.EDQUOT: syscall.EDQUOT, syscall.ENOSPC: syscall.ENOSPC,
+	} {
+		if err := service.give(stat, func(int, int) error { return refusal }); !errors.Is(err, want) {
+			t.Errorf("after %v: %v, want %v", refusal, err, want)
+		}
 	}
 }
 
