@@ -32,8 +32,8 @@ func (a *app) cat() *cobra.Command {
 		Use:   "cat DIR",
 		Short: "Print messages as JSON lines",
 		Long: `cat prints the messages of a queue, of a topic or of all queues as JSON lines. With --log
-it prints every record in physical order, including records that are in no queue. It fails
-for a topic or queue that does not exist, but not for an empty one.
+it prints every record in physical order, including records that are in no queue. A topic or
+queue without messages is no error: if the store lacks it, a note says so on standard error.
 
 With --follow it then waits, and prints new messages in the order in which they are written,
 also those of queues that do not exist yet. It ends with a signal, when its output is closed,
@@ -99,7 +99,6 @@ type printer struct {
 	body    bodyFlags
 	left    int64 // messages to print; below 0: no limit
 	corrupt bool
-	absent  bool // the selected topic or queue does not exist
 	// reported has the corruptions that Open has found, and whether each was reported.
 	reported map[place]bool
 }
@@ -132,7 +131,7 @@ func (p *printer) queues(ctx context.Context, store *warmlog.Store, f *catFlags,
 	case f.follow:
 		p.note("the store has no such queue yet; waiting for it")
 	default:
-		p.absent = !p.noteAbsentQueue(store, f.topic, f.queue)
+		p.noteAbsentQueue(store, f.topic, f.queue)
 	}
 	p.unclaimed(store, func(v *message.View) bool {
 		return f.selects(string(v.Topic()), v.QueueID()) && v.QueueOffset() >= f.offset
@@ -140,9 +139,9 @@ func (p *printer) queues(ctx context.Context, store *warmlog.Store, f *catFlags,
 	return nil
 }
 
-// noteAbsentQueue says why a store lacks a queue, or all queues of a topic if the id is negative. It reports whether
-// they exist nevertheless: a broker lists its topics, but the store creates a queue with its first message.
-func (a *app) noteAbsentQueue(store *warmlog.Store, topic string, id int32) (exists bool) {
+// noteAbsentQueue says why a store lacks a queue, or all queues of a topic if the id is negative. That is no
+// failure, because the store creates a queue with its first message. Only a broker lists its topics before.
+func (a *app) noteAbsentQueue(store *warmlog.Store, topic string, id int32) {
 	var queues int32
 	if topics, _, err := progress.LoadTopics(layout.Store(store.Dir()).Topics()); err == nil {
 		queues = max(topics.Table[topic].ReadQueues, topics.Table[topic].WriteQueues)
@@ -158,7 +157,6 @@ func (a *app) noteAbsentQueue(store *warmlog.Store, topic string, id int32) (exi
 	default:
 		a.note(fmt.Sprintf("the store has no such queue: topic %q does not exist", topic))
 	}
-	return queues > 0 && id < queues
 }
 
 // watch notes from now on which of the corruptions that Open has found are reported.
@@ -227,7 +225,7 @@ func (p *printer) print(v *message.View, err error) error {
 }
 
 func (p *printer) result() error {
-	if p.corrupt || p.absent {
+	if p.corrupt {
 		return errReported
 	}
 	return nil

@@ -98,26 +98,25 @@ func TestCatSelectsMessages(t *testing.T) {
 	}
 }
 
-func TestCatFailsForWhatDoesNotExist(t *testing.T) {
+func TestQueueWithoutMessagesIsNoFailure(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	fillTopic(t, dir, "trimmed", 3)
 	good(t, "trim", dir, "--topic", "trimmed", "--below", "3")
 	writeTable(t, dir, "topics.json", `{"topicConfigTable":{"empty":{"readQueueNums":2,"writeQueueNums":2}}}`)
-	for line, want := range map[string]struct {
-		code int
-		note string
-	}{
-		"cat --topic nothing":           {exitFailed, `topic "nothing" does not exist`},
-		"cat --topic trimmed --queue 1": {exitFailed, "has no queue 1"},
-		"cat --topic empty --queue 2":   {exitFailed, "has no queue 2"},
-		"cat --topic empty --queue 1":   {exitGood, "has had no message"},
-		"cat --topic empty":             {exitGood, "has had no message"},
-		"cat --topic trimmed":           {exitGood, ""},
-		"find --topic nothing --key k":  {exitGood, `topic "nothing" does not exist`}, // as a broker answers
+	for line, note := range map[string]string{
+		"cat --topic nothing":                    `topic "nothing" does not exist`,
+		"cat --topic nothing --queue 1 --json":   `does not exist`,
+		"cat --topic nothing --offset 5 --max 1": `topic "nothing" does not exist`,
+		"cat --topic trimmed --queue 1":          "has no queue 1",
+		"cat --topic empty --queue 2":            "has no queue 2",
+		"cat --topic empty --queue 1":            "has had no message",
+		"cat --topic empty":                      "has had no message",
+		"cat --topic trimmed":                    "",
+		"find --topic nothing --key k":           `topic "nothing" does not exist`,
 	} {
 		out, errOut, code := tool(t, append(strings.Fields(line), dir)...)
-		if out != "" || code != want.code || !strings.Contains(errOut, want.note) || want.note == "" && errOut != "" {
+		if out != "" || code != exitGood || !strings.Contains(errOut, note) || note == "" && errOut != "" {
 			t.Errorf("%s: exit %d, %q, %q", line, code, out, errOut)
 		}
 	}
