@@ -84,7 +84,8 @@ type Retention struct {
 	//
 	// At each check, the master trims the messages that have exceeded the age of their topic: see [Store.Trim]. A
 	// longer age later does not bring them back. Wrong clocks and store times count as for MaxAge. On a
-	// full disk, a segment whose messages have all expired is deleted without a trim.
+	// full disk, a segment whose messages have all expired is deleted without a trim. Events.UnreadExpired reports the
+	// trimmed messages that a group has not read.
 	//
 	// One message of a long-lived topic keeps its segment, and so all later ones, on disk. The other topics still
 	// expire, but free no space. Stats.KeptBy names that topic. MaxBytes and DeleteAbove delete it nevertheless. Each
@@ -151,14 +152,17 @@ type Unread struct {
 }
 
 // Expired describes the deletion of a segment.
-//
-// Events.Expiring and Events.Expired also get one with Bytes 0 when messages that a group has not read exceed the age
-// of their topic before their segment can go. File is then the segment of the newest one, which stays.
 type Expired struct {
 	File   string
 	From   int64 // physical offset of its first byte
 	Bytes  int64
 	Why    string // the limit that it exceeds, or that no message is left in it
+	Unread []Unread
+}
+
+// ExpiredMessages describes unread messages that exceed their age while their segments stay.
+type ExpiredMessages struct {
+	Why    string // the age that they exceed
 	Unread []Unread
 }
 
@@ -190,12 +194,16 @@ func publicExpired(e retention.Expired) Expired {
 	return public
 }
 
-// retentionEvent adapts Events.Expiring or Events.Expired, which may be nil.
-func retentionEvent(event func(Expired)) func(retention.Expired) {
+func publicMessages(e retention.Expired) ExpiredMessages {
+	return ExpiredMessages{Why: e.Why, Unread: publicExpired(e).Unread}
+}
+
+// retentionEvent adapts a callback of Events, which may be nil.
+func retentionEvent[E Expired | ExpiredMessages](event func(E), public func(retention.Expired) E) retention.Event {
 	if event == nil {
 		return nil
 	}
-	return func(e retention.Expired) { event(publicExpired(e)) }
+	return func(e retention.Expired) { event(public(e)) }
 }
 
 // openTimeline creates the timeline of the log, and has the appender tell it of a clock that is set back.
@@ -219,8 +227,11 @@ func (s *Store) openRetention() error {
 		Health: s.health, Work: s.work, Reserve: s.reserve, Host: retentionHost{s}, Logger: o.Logger,
 		Queues: s.view, Trims: s.trims, Timeline: s.timeline, Records: s.bulkRecords(), Trimmer: retentionHost{s},
 		Progress: s.groups, NodeGroups: parts.SetupOf(o).NodeGroups,
-		Paused: o.PauseRetention, FixedSegmentSize: o.SegmentSize != 0,
-		Expiring: retentionEvent(o.Events.Expiring), Expired: retentionEvent(o.Events.Expired), Closing: s.run.Done(),
+		Paused: o.PauseRetention, FixedSegmentSize: o.SegmentSize != 0, Closing: s.run.Done(),
+		Expiring:       retentionEvent(o.Events.Expiring, publicExpired),
+		Expired:        retentionEvent(o.Events.Expired, publicExpired),
+		UnreadExpiring: retentionEvent(o.Events.UnreadExpiring, publicMessages),
+		UnreadExpired:  retentionEvent(o.Events.UnreadExpired, publicMessages),
 	}, retention.Limits(o.Retention))
 	return err
 }

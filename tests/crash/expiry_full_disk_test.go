@@ -61,11 +61,13 @@ func TestFullDiskGetsFreeOnceItsMessagesAreGone(t *testing.T) {
 			o, pass := expiringTopic(segmentSize)
 			o.Retention.Readers = storetest.StuckAt(crashTopic, 0, map[string]int64{"billing": 0})
 			var reported atomic.Int64
-			o.Events.Expired = func(e warmlog.Expired) {
-				for _, u := range e.Unread {
+			count := func(all []warmlog.Unread) {
+				for _, u := range all {
 					reported.Add(u.Messages)
 				}
 			}
+			o.Events.Expired = func(e warmlog.Expired) { count(e.Unread) }
+			o.Events.UnreadExpired = func(e warmlog.ExpiredMessages) { count(e.Unread) }
 			disk := disktest.New(t, 32)
 			s := storetest.Create(t, filepath.Join(disk, "store"), o)
 			stored := fillTopic(t, s)

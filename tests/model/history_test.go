@@ -116,7 +116,7 @@ type record struct {
 	Points   []trim.Point `json:",omitzero"` // of a trim record
 }
 
-// expiry is a call of Events.Expiring, with the state of the store at that time.
+// expiry is a call of an event of retention, with the state of the store at that time.
 type expiry struct {
 	warmlog.Expired
 	End       int64 // of the log

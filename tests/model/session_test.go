@@ -184,8 +184,10 @@ func (r *run) open(l limits, retainsFirst bool) {
 		Retention: r.retentionOf(s, first), Deduplication: c.Deduplication, Logger: logger,
 		Clock: func() time.Time { return time.UnixMilli(r.clock.Load()) },
 		Events: warmlog.Events{
-			Expiring: func(e warmlog.Expired) { r.onRemoval(s, expiring, e) },
-			Expired:  func(e warmlog.Expired) { r.onRemoval(s, expired, e) },
+			Expiring:       func(e warmlog.Expired) { r.onRemoval(s, expiring, e) },
+			Expired:        func(e warmlog.Expired) { r.onRemoval(s, expired, e) },
+			UnreadExpiring: func(e warmlog.ExpiredMessages) { r.onRemoval(s, expiring, withoutSegment(e)) },
+			UnreadExpired:  func(e warmlog.ExpiredMessages) { r.onRemoval(s, expired, withoutSegment(e)) },
 		},
 	})
 	close(s.opened)
@@ -259,6 +261,11 @@ func (r *run) retain() bool {
 	r.scan()
 	r.add(event{Kind: retained, OK: hasSpace})
 	return hasSpace
+}
+
+// withoutSegment returns the form in which the model takes a removal of messages: that of a segment without bytes.
+func withoutSegment(e warmlog.ExpiredMessages) warmlog.Expired {
+	return warmlog.Expired{Why: e.Why, Unread: e.Unread}
 }
 
 // onRemoval reads the log, which still has an expiring segment, and lets the model judge the removal.

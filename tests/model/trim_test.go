@@ -23,8 +23,8 @@ type trimState struct {
 
 // reports are those of the messages that a group loses in a queue by a trim record of retention.
 type reports struct {
-	announced int64 // messages in the last call of Events.Expiring
-	owed      int64 // unread messages for which Events.Expired is still to come
+	announced int64 // messages in the last call of Events.UnreadExpiring
+	owed      int64 // unread messages for which Events.UnreadExpired is still to come
 	isOverdue bool  // they had expired before the last call of Retain
 	settled   int   // no further report may count a message below this offset
 }
@@ -82,7 +82,7 @@ func (m *model) raisePoints(r *record) error {
 	return nil
 }
 
-// expireMessages checks that some messages of a queue are old, and that Events.Expiring has told of the unread ones.
+// expireMessages checks that some messages of a queue are old, and that the unread ones were announced.
 func (m *model) expireMessages(name queueName, entries []*entry) error {
 	for _, e := range entries {
 		var faults []error
@@ -99,7 +99,7 @@ func (m *model) expireMessages(name queueName, entries []*entry) error {
 		}
 		r, unread := &m.queue(name).readers[g], count(entries, g, open)
 		if unread > r.announced {
-			return fmt.Errorf("group %s loses %d messages, but Events.Expiring has %d", c.Name, unread, r.announced)
+			return fmt.Errorf("group %s loses %d messages, but UnreadExpiring has %d", c.Name, unread, r.announced)
 		}
 		r.announced, r.owed = 0, r.owed+unread
 	}
@@ -126,7 +126,7 @@ func (m *model) mayBeOfDeleted(u warmlog.Unread) bool {
 	return slices.Contains(m.window.deleted, u.Topic)
 }
 
-// announceUnread notes a call of Events.Expiring without a segment. The removal may still fail, and be announced again.
+// announceUnread notes a call of Events.UnreadExpiring. The removal may still fail, and be announced again.
 func (m *model) announceUnread(all []warmlog.Unread) {
 	for _, u := range all {
 		_, r := m.readerOf(u)
@@ -134,7 +134,8 @@ func (m *model) announceUnread(all []warmlog.Unread) {
 	}
 }
 
-// report checks a call of Events.Expired. It has each unread message that was removed, and none of an earlier report.
+// report checks a call of Events.Expired or Events.UnreadExpired. It has each unread message that was removed, and none
+// of an earlier report.
 func (m *model) report(e *expiry) error {
 	if e.Bytes > 0 {
 		a := m.announcement

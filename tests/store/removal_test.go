@@ -32,19 +32,34 @@ func (l *losses) Write(b []byte) (int, error) {
 
 func observeLosses(t *testing.T, o *warmlog.Options) *losses {
 	l := &losses{announced: map[string]int64{}, reported: map[string]int64{}}
-	count := func(into map[string]int64) func(warmlog.Expired) {
-		return func(e warmlog.Expired) {
-			if _, err := os.Stat(e.File); e.Bytes == 0 && (err != nil || len(e.Unread) == 0) {
-				t.Errorf("a report without a deleted segment: %+v: %v", e, err)
-			}
-			l.mu.Lock()
-			defer l.mu.Unlock()
-			for _, u := range e.Unread {
-				into[u.Group] += u.Messages
-			}
+	count := func(into map[string]int64, all []warmlog.Unread) {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		for _, u := range all {
+			into[u.Group] += u.Messages
 		}
 	}
-	o.Events.Expiring, o.Events.Expired = count(l.announced), count(l.reported)
+	o.Events.Expiring = func(e warmlog.Expired) {
+		if _, err := os.Stat(e.File); err != nil || e.Bytes == 0 {
+			t.Errorf("Expiring names no whole segment: %+v: %v", e, err)
+		}
+		count(l.announced, e.Unread)
+	}
+	o.Events.Expired = func(e warmlog.Expired) {
+		if _, err := os.Stat(e.File); !os.IsNotExist(err) {
+			t.Errorf("Expired names a segment that stays: %+v: %v", e, err)
+		}
+		count(l.reported, e.Unread)
+	}
+	countMessages := func(into map[string]int64) func(warmlog.ExpiredMessages) {
+		return func(e warmlog.ExpiredMessages) {
+			if len(e.Unread) == 0 || e.Why == "" {
+				t.Errorf("an incomplete report: %+v", e)
+			}
+			count(into, e.Unread)
+		}
+	}
+	o.Events.UnreadExpiring, o.Events.UnreadExpired = countMessages(l.announced), countMessages(l.reported)
 	o.Logger = slog.New(slog.NewTextHandler(l, nil))
 	return l
 }
@@ -90,9 +105,9 @@ func TestNothingExpiresWhileAgesAreInDoubt(t *testing.T) {
 			o.Retention.Readers = storetest.StuckAt("orders", 0, map[string]int64{"billing": 0})
 			var s *warmlog.Store
 			var once sync.Once
-			o.Events.Expiring = func(warmlog.Expired) { // the run has made its plan
-				once.Do(func() { parts.Of(s).Retention.DoubtAges(errors.New("the table is torn")) })
-			}
+			doubt := func() { parts.Of(s).Retention.DoubtAges(errors.New("the table is torn")) }
+			o.Events.Expiring = func(warmlog.Expired) { once.Do(doubt) } // the run has made its plan
+			o.Events.UnreadExpiring = func(warmlog.ExpiredMessages) { once.Do(doubt) }
 			s = storetest.Create(t, t.TempDir(), o)
 			addKeyed(t, s, "orders", 0, 200)
 			pass(2 * time.Hour)

@@ -40,10 +40,11 @@ func newConsuming(t *testing.T, o warmlog.Options) *consuming {
 	c := &consuming{t: t, offsets: map[int32]groupsAt{}}
 	o.Retention.TrimConsumed, o.Retention.Readers = []string{"orders"}, c.readers
 	o.Events.Expired = func(e warmlog.Expired) {
-		if len(e.Unread) > 0 || e.Bytes == 0 {
+		if len(e.Unread) > 0 {
 			t.Errorf("a loss is reported: %+v", e)
 		}
 	}
+	o.Events.UnreadExpired = func(e warmlog.ExpiredMessages) { t.Errorf("a loss is reported: %+v", e) }
 	c.Store = storetest.Create(t, t.TempDir(), o)
 	return c
 }

@@ -102,7 +102,7 @@ func (r *run) removeExpired(ctx context.Context, term int64, byAge map[time.Dura
 		return err
 	}
 	for _, e := range reports {
-		if err := r.notify(r.options.Expiring, e); err != nil {
+		if err := r.notify(r.options.UnreadExpiring, e); err != nil {
 			return err
 		}
 	}
@@ -115,7 +115,7 @@ func (r *run) removeExpired(ctx context.Context, term int64, byAge map[time.Dura
 	}
 	err = r.awaitPoints(ctx, term, wait)
 	for _, e := range reports { // also if the wait has failed: the records are written, and no later run finds them
-		err = cmp.Or(r.notify(r.options.Expired, e), err)
+		err = cmp.Or(r.notify(r.options.UnreadExpired, e), err)
 	}
 	return err
 }
@@ -149,7 +149,7 @@ func (r *run) describeExpired(ctx context.Context, byAge map[time.Duration]expir
 	for _, age := range slices.Sorted(maps.Keys(unreadByAge)) {
 		e := Expired{Why: whyOlder(age), Unread: unreadByAge[age]}
 		if seg := o.Log.Segment(slices.Max(slices.Collect(maps.Values(byAge[age]))) - 1); seg != nil {
-			e.File, e.From = seg.Path(), seg.Base
+			e.File = seg.Path() // for the warning
 		}
 		reports = append(reports, e)
 	}

@@ -95,11 +95,16 @@ type Options struct {
 	Paused bool
 	// FixedSegmentSize is set if the user has chosen the size of segments.
 	FixedSegmentSize bool
-	// Expiring is called before a removal, and Expired after it. Each may be nil.
-	Expiring, Expired func(Expired)
+	// Expiring is called before the deletion of a segment, and Expired after it.
+	Expiring, Expired Event
+	// UnreadExpiring and UnreadExpired are called around a trim of unread messages by age. Their segments stay.
+	UnreadExpiring, UnreadExpired Event
 	// Closing is closed when Close begins. A run then no longer waits for callbacks.
 	Closing <-chan struct{}
 }
+
+// Event is a callback that reports a removal, or nil.
+type Event func(Expired)
 
 // Compactor raises the keep point of the journal. It is called with the end of a segment that would be deleted, and
 // with 0 in each run. forced is set if the segment has not reached its age.

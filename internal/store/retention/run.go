@@ -406,8 +406,8 @@ func (m *Manager) compactJournal(ctx context.Context, below int64, forced bool) 
 	return nil
 }
 
-// notify calls Options.Expiring or Options.Expired.
-func (m *Manager) notify(event func(Expired), e Expired) error {
+// notify calls an event of the options.
+func (m *Manager) notify(event Event, e Expired) error {
 	if event == nil {
 		return nil
 	}
