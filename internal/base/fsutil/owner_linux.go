@@ -13,7 +13,7 @@ func canActAsOwner(path string) bool {
 	if err != nil || sets[0].Effective&ownerCapabilities != ownerCapabilities {
 		return false
 	}
-	// A user namespace shows an owner that it lacks as the user nobody, who can also be one of its real users. The
+	// A user namespace shows an unmapped owner by the overflow ID, which can also be that of a mapped user. The
 	// kernel grants O_NOATIME only if the namespace has the true owner. Source: open(2).
 	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_NOATIME|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 	if err == nil {
