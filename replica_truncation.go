@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/files/layout"
@@ -154,11 +155,20 @@ func (s *Store) truncate(
 
 // replaceTombstones is parts.Parts.ReplaceTombstones.
 func (s *Store) replaceTombstones(ctx context.Context, list []Deletion) error {
+	for _, one := range list {
+		if !consumequeue.Valid([]byte(one.Topic), one.QueueID) || one.Position < 0 {
+			return fmt.Errorf("%w: deletion of %.300q/%d at %d", ErrInvalid, one.Topic, one.QueueID, one.Position)
+		}
+	}
 	x, err := s.holdFollower()
 	if err != nil {
 		return err
 	}
 	defer s.releaseFollower(x)
+	// The log does not tell where a restored queue continues whose messages have all expired.
+	if err := layout.ForgetNumbered(s.paths); err != nil {
+		return err
+	}
 	if err := s.appender.Commit(ctx, s.appender.End()); err != nil {
 		return err
 	}

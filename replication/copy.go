@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/store/parts"
@@ -33,6 +34,12 @@ type copier struct {
 	appended   chan struct{} // wakes flush
 
 	numbering *awaitedNumbering // nil unless the start of the copy waits for it
+
+	// See tombstones.go.
+	tombstones         tombstones         // as far as they have arrived, before the welcome
+	corrections        []warmlog.Deletion // for the start of the copy
+	awaitsAnnouncement bool               // the master is of an earlier release
+	announced          int64              // the version of its last announcement
 
 	placed   atomic.Bool   // the other node has said where the log continues
 	from     int64         // there; written before placed
@@ -153,6 +160,9 @@ func (c *copier) frame(ctx context.Context, k kind, b []byte) error {
 	case kindCompare:
 		return c.compareBytes(ctx, b)
 	}
+	if k == kindDeletions && c.version == 0 {
+		return c.tombstones.receive(b)
+	}
 	if !c.placed.Load() {
 		return fmt.Errorf("%w: kind %d before a welcome", ErrWire, k)
 	}
@@ -188,6 +198,11 @@ func (c *copier) records(ctx context.Context, b []byte) error {
 			c.clock.Store(h.clock)
 		}
 		c.link.peer.written.Store(h.visible)
+		if c.awaitsAnnouncement {
+			if err := c.adoptAnnouncement(ctx); err != nil {
+				return err
+			}
+		}
 	}
 	if c.purpose == toFollow || len(b) > 0 { // a log that sends no records may be another one
 		if err := c.n.log.SetVisibleLimit(h.visible); err != nil {

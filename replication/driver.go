@@ -254,6 +254,9 @@ func (d *driver) change(c core.Change) error {
 	case core.Stand:
 		return n.changeRole(&role{leads: true})
 	case core.Serve:
+		if err := n.limitTombstones(); err != nil {
+			return err
+		}
 		if n.currentRole() == nil {
 			n.beginRole(&role{leads: true})
 		}

@@ -56,6 +56,9 @@ type hello struct {
 	// Acks is its Options.ExpectedAcks. Releases up to 0.4 send none.
 	Acks int `json:"acks,omitempty"`
 
+	// Adopts is set by nodes that take tombstones before the welcome: see tombstones.go. Releases up to 0.5 do not.
+	Adopts bool `json:"adopts,omitempty"`
+
 	Ticket string `json:"ticket,omitempty"` // with toSupply: that of its welcome
 }
 
@@ -115,6 +118,8 @@ type welcome struct {
 	KeepPoint int64 `json:"floor,omitempty"` // of the journal, for a full slave: see full.go
 	// Ticket asks a slave for a second connection, on which the master fetches records: see supply.go.
 	Ticket string `json:"ticket,omitempty"`
+	// TombstonesFrom is the physical offset from which on all tombstones have preceded the welcome; nil: none have.
+	TombstonesFrom *int64 `json:"tombstonesFrom,omitempty"`
 }
 
 // process identifies this run of the program.

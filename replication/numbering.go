@@ -83,7 +83,9 @@ func (c *copier) welcomed(ctx context.Context, w *welcome) error {
 	if w.StartOver {
 		begin = w.From
 	}
-	if c.version < numberingVersion || begin == 0 || !w.StartOver && c.n.log.IsNumbered() {
+	c.compareTombstones(w)
+	isNumbered := begin == 0 || !w.StartOver && c.n.log.IsNumbered()
+	if c.version < numberingVersion || isNumbered && len(c.corrections) == 0 { // a deleted queue has lost its numbering
 		return c.begin(ctx, w)
 	}
 	c.numbering = &awaitedNumbering{welcome: *w}
@@ -120,8 +122,8 @@ func (c *copier) receiveNumbering(ctx context.Context, b []byte) error {
 	return c.begin(ctx, w)
 }
 
-// prepareLog starts the log over if the welcome says so, and adopts the numbering if it has arrived. The log has been
-// truncated already, and nothing is acknowledged yet.
+// prepareLog starts the log over if the welcome says so, corrects its tombstones, and adopts the numbering if it has
+// arrived. The log has been truncated already, and nothing is acknowledged yet.
 func (c *copier) prepareLog(ctx context.Context, w *welcome) error {
 	log := c.n.log
 	if w.StartOver {
@@ -129,11 +131,17 @@ func (c *copier) prepareLog(ctx context.Context, w *welcome) error {
 			return err
 		}
 	}
+	if err := c.n.adoptTombstones(ctx, c.corrections); err != nil {
+		return err
+	}
 	got := c.numbering
 	if got == nil {
 		return nil
 	}
 	c.numbering = nil
+	if err := c.n.adoptTombstones(ctx, c.expiredDeletions(ctx, got)); err != nil {
+		return err
+	}
 	if err := log.AdoptNumbering(ctx, got.at, got.queues); err != nil {
 		return err
 	}

@@ -248,6 +248,9 @@ func (s *server) place(ctx context.Context) (welcome, error) {
 	if err != nil {
 		return w, err
 	}
+	if err := s.sendTombstones(&w); err != nil {
+		return w, err
+	}
 	w.Version, w.Promise = s.version, time.Duration(s.peer.promise.Load())
 	w.Ticket = s.issueTicket(ctx)
 	if s.them.Purpose != toFollow {

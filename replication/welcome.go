@@ -29,7 +29,7 @@ func (n *Node) introduceWanting(l *link, why purpose, what want) (nonce []byte, 
 		Version: spoken.Oldest, Newest: spoken.Newest, Purpose: why, Cluster: n.o.Cluster, Name: n.o.Name, ID: st.ID,
 		Process: process, Address: n.advertised(), SegmentSize: size, Min: ends.Min, End: ends.Written,
 		Epochs: st.Epochs, Wants: what, DeadAfter: n.o.DeadAfter, Report: &report, Full: n.isFull(), Clears: true,
-		Acks: n.o.ExpectedAcks,
+		Acks: n.o.ExpectedAcks, Adopts: true,
 	}
 	if why == toFollow {
 		h.Tail, l.isFull = n.tail(ends), h.Full

@@ -30,7 +30,6 @@ var receivers = []struct {
 	{metadata.TopicsTable, (*Cluster).receiveTable},
 	{metadata.GroupsTable, (*Cluster).receiveTable},
 	{metadata.DelaysTable, (*Cluster).receiveDelays},
-	{settings.TombstonesDocument, (*Cluster).receiveTombstones},
 	{locksPrefix, (*Cluster).receiveLocks},
 	{pullsPrefix, (*Cluster).receivePulls},
 	{usersPrefix, (*Cluster).receiveUsers},
@@ -59,12 +58,6 @@ func (c *Cluster) receiveTable(d replication.Document) error {
 
 func (c *Cluster) receiveDelays(d replication.Document) error {
 	return c.mergeTable(d.Name, d.Data, false)
-}
-
-// receiveTombstones corrects the queues before the slave copies more of the log.
-func (c *Cluster) receiveTombstones(replication.Document) error {
-	c.settings.AdoptTombstones(c.ctx)
-	return nil
 }
 
 func (c *Cluster) receiveLocks(d replication.Document) error {

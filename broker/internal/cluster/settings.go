@@ -23,7 +23,6 @@ func (c *Cluster) openSettings() *settings.Log {
 		CopiesTables: c.copiesTables(),
 
 		Purge: c.o.Purge, Changed: c.settingsChanged, TakenBack: c.settingsTakenBack,
-		Rebuilt: c.offsets.MergeAgain, // the progress of the master was limited to the ends of queues that were empty
 	})
 }
 

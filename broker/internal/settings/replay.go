@@ -23,7 +23,6 @@ func (l *Log) Follow(ctx context.Context) {
 		// First, so that a record that arrives while others are applied ends the wait. CatchUp reports an error.
 		end, _ := l.queueEnd(ctx)
 		l.CatchUp(ctx)
-		l.AdoptTombstones(ctx)
 		woken := make(chan getmessage.Cause, 1)
 		request := &getmessage.Request{Topic: warmlog.JournalTopic, QueueID: queue, Offset: end}
 		deadline := time.Now().Add(checkInterval)

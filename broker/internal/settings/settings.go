@@ -71,8 +71,6 @@ type Options struct {
 	Changed func(share bool)
 	// TakenBack saves and sends the tables and the progress before a truncation. An error prevents the truncation.
 	TakenBack func() error
-	// Rebuilt is called after a slave has built queues again, because its deletions differed from the master's.
-	Rebuilt func()
 }
 
 // Log is the history of the settings in the log of a broker. Its methods may be called concurrently.
@@ -86,9 +84,6 @@ type Log struct {
 	term       atomic.Int64                    // of the store, when the log was last read
 	refreshed  atomic.Int64                    // the end of the queue at the last Refresh
 	deleting   atomic.Pointer[map[string]bool] // see IsDeleting
-
-	adopting sync.Mutex // held while tombstones are compared
-	adopted  comparison // the last one; guarded by adopting
 
 	announcing sync.Mutex        // held while the requested deletions are sent, without another lock
 	requested  map[Key]time.Time // see release.go; guarded by announcing

@@ -1,21 +1,17 @@
 package settings
 
 import (
-	"context"
 	"encoding/json"
-	"errors"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/consumequeue"
-	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/replication"
 )
 
-// A truncation moves the tombstones of an abandoned epoch back to the end of the log, where they still hide older
-// messages. So each master announces the tombstones with which its epoch began, and slaves adopt them.
+// Replication gives each slave the tombstones of its master. Slaves of releases up to 0.5 take them from an
+// announcement instead, which also shows whether the master records its users.
 
-// TombstonesDocument is the name of the document with the announcement.
-const TombstonesDocument = "tombstones"
+// tombstonesDocument is the name of the document with the announcement.
+const tombstonesDocument = "tombstones"
 
 // announcement has all tombstones of a master between two physical offsets, including both.
 type announcement struct {
@@ -35,13 +31,13 @@ func (l *Log) announceTombstones() {
 	}
 	if l.isMaster() {
 		data, _ := json.Marshal(a) // cannot fail
-		l.o.Replication.SetDocument(replication.Document{Name: TombstonesDocument, Data: data})
+		l.o.Replication.SetDocument(replication.Document{Name: tombstonesDocument, Data: data})
 	}
 }
 
 // announced returns the announcement of the present epoch. ok is false if there is none.
 func (l *Log) announced() (a announcement, ok bool) {
-	d, ok := l.o.Replication.Document(TombstonesDocument)
+	d, ok := l.o.Replication.Document(tombstonesDocument)
 	ok = ok && json.Unmarshal(d.Data, &a) == nil
 	return a, ok && a.Epoch == l.o.Replication.Epoch()
 }
@@ -57,37 +53,6 @@ func (l *Log) MasterRecordsUsers() bool {
 	return err == nil
 }
 
-// AdoptTombstones makes a slave hide the same messages as its master. If the two differ, it reads its whole log.
-func (l *Log) AdoptTombstones(ctx context.Context) {
-	l.adopting.Lock()
-	defer l.adopting.Unlock()
-	inputs := l.present()
-	if inputs == l.adopted || l.o.Replication.IsMaster() {
-		return
-	}
-	var different []warmlog.Deletion
-	if a, ok := l.announced(); ok {
-		ends := l.store.Ends()
-		if ends.Written == ends.Min { // the log of the master may begin anywhere
-			return
-		}
-		different = a.corrections(l.store.Deletions(), ends.Min, ends.Written)
-	}
-	if len(different) > 0 {
-		err := parts.Of(l.o.Store).ReplaceTombstones(ctx, different)
-		if errors.Is(err, warmlog.ErrBeyond) || ctx.Err() != nil {
-			return
-		}
-		if err != nil {
-			l.o.Logger.Error("this slave hides other messages than its master until it is restarted", "error", err)
-		} else {
-			l.o.Logger.Warn("deletions of queues differed from those of the master", "queues", len(different))
-			l.o.Rebuilt()
-		}
-	}
-	l.adopted = inputs
-}
-
 // comparison identifies an announcement and the tombstones of this broker.
 type comparison struct {
 	document, epoch int64
@@ -95,36 +60,6 @@ type comparison struct {
 }
 
 func (l *Log) present() comparison {
-	d, _ := l.o.Replication.Document(TombstonesDocument)
+	d, _ := l.o.Replication.Document(tombstonesDocument)
 	return comparison{d.Version, l.o.Replication.Epoch(), l.store.Ends().Deletions}
-}
-
-// corrections returns the tombstones that a slave must have instead of its own, with position 0 for none. oldest and
-// end are the bounds of its log.
-func (a *announcement) corrections(own []warmlog.Deletion, oldest, end int64) (list []warmlog.Deletion) {
-	type pair struct{ own, theirs int64 }
-	positions := map[consumequeue.Named]pair{}
-	for _, one := range own {
-		positions[consumequeue.Named{Topic: one.Topic, ID: one.QueueID}] = pair{own: one.Position}
-	}
-	for _, one := range a.List {
-		q := consumequeue.Named{Topic: one.Topic, ID: one.QueueID}
-		positions[q] = pair{positions[q].own, one.Position}
-	}
-	// Tombstones at or below this offset hide no message that both logs have.
-	common := max(a.From, oldest)
-	for q, p := range positions {
-		// Later tombstones travel with the log.
-		if highest := max(p.own, p.theirs); p.own == p.theirs || highest <= common || highest > a.To {
-			continue
-		}
-		if p.theirs > p.own && p.theirs >= end {
-			continue
-		}
-		if p.theirs < a.From && oldest < a.From { // the master may have dropped an earlier tombstone
-			p.theirs = a.From
-		}
-		list = append(list, warmlog.Deletion{Topic: q.Topic, QueueID: q.ID, Position: p.theirs})
-	}
-	return list
 }

@@ -2,7 +2,9 @@ package dispatch
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
@@ -18,7 +20,7 @@ import (
 const maxRestoredInMemory = 1 << 20
 
 // ReplaceTombstones gives the queues of a slave other tombstones, and builds them again from the log. Position 0
-// removes a tombstone. It fails with commitlog.ErrBeyond until dispatch has passed the old and the new positions.
+// removes a tombstone. It fails with commitlog.ErrBeyond if a new position lies beyond the end of the log.
 //
 // checkpoint must sync all queue files. The file of tombstones changes after it, so that a crash leaves the old ones.
 // The caller blocks appends, deletions and checkpoints, and has synced the log.
@@ -26,10 +28,12 @@ func (d *Dispatcher) ReplaceTombstones(
 	ctx context.Context, list []consumequeue.Deletion, checkpoint func() error,
 ) error {
 	d.CatchUp()
-	for _, one := range list {
-		if at := max(one.Position, d.tombstones.Below(one.Topic, one.QueueID)); at > d.offset.Load() {
+	former := slices.Clone(list)
+	for i, one := range list {
+		if at := one.Position; at > d.appender.End() {
 			return fmt.Errorf("%w: the tombstone of %s/%d is at %d", commitlog.ErrBeyond, one.Topic, one.QueueID, at)
 		}
+		former[i].Position = d.tombstones.Below(one.Topic, one.QueueID)
 	}
 	var trial tombstone.Trial
 	err := d.whileStopped(func(indexer.Exclusive) error {
@@ -42,10 +46,26 @@ func (d *Dispatcher) ReplaceTombstones(
 	if err == nil {
 		err = trial.Save()
 	}
-	if err != nil {
-		trial.Undo()
+	if err == nil {
+		return nil
 	}
-	return err
+	// The store can be promoted next, so its queues must fit the former tombstones.
+	return errors.Join(err, d.whileStopped(func(indexer.Exclusive) error {
+		trial.Undo()
+		return d.refillLocked(context.WithoutCancel(ctx), former)
+	}))
+}
+
+// cancelPending takes some queues out of the pending deletions. The caller holds mu.
+func (d *Dispatcher) cancelPending(names map[consumequeue.Named]int64) {
+	d.listMu.Lock()
+	defer d.listMu.Unlock()
+	for i := range d.pending {
+		d.pending[i].queues = slices.DeleteFunc(d.pending[i].queues, func(q *consumequeue.Queue) bool {
+			_, isNamed := names[consumequeue.Named{Topic: q.Topic(), ID: q.ID()}]
+			return isNamed
+		})
+	}
 }
 
 // refillLocked empties the queues of tombstones, and appends the entries of their dispatched records again.
@@ -63,6 +83,7 @@ func (d *Dispatcher) refillLocked(ctx context.Context, list []consumequeue.Delet
 			emptied = append(emptied, q)
 		}
 	}
+	d.cancelPending(ends)
 	d.addRewind(rewinds.NoTruncation, emptied)
 	if _, err := d.FlushQueues(to, nil); err != nil || from == to { // removes the files
 		return err

@@ -57,7 +57,7 @@ type Parts struct {
 	// ReplicasRefusal returns why replication admits no append now, or nil.
 	ReplicasRefusal func() error
 	// ReplaceTombstones gives queues of a slave other tombstones, or none with position 0, and builds them again from
-	// the log. Appends wait for that. It fails with warmlog.ErrBeyond until the old and new positions are visible.
+	// the log. Appends wait for that. The store needs warmlog.Replica.AdoptNumbering afterwards.
 	ReplaceTombstones func(context.Context, []consumequeue.Deletion) error
 	// AroundTruncation is the function of [Parts.SetAroundTruncation], or nil.
 	AroundTruncation AroundTruncation

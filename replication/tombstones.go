@@ -1,0 +1,154 @@
+package replication
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/parts"
+)
+
+// A deletion has no record, so a truncation cannot take it back. The tombstone only moves to the new end of the log,
+// where it still hides older messages. So a node that continues the log of another one gets all tombstones of that
+// node before the welcome. It adopts those that differ before its first acknowledgement: otherwise it could be
+// promoted with a deletion that hides confirmed messages. Tombstones at or above its end travel with the log.
+
+// tombstones are those of another node. The JSON is that of the document announcementName.
+type tombstones struct {
+	Epoch int64 `json:"epoch"`
+	// List is complete between the physical offsets From and To, including both. It may have later ones, too.
+	From int64              `json:"from"`
+	To   int64              `json:"to"`
+	List []warmlog.Deletion `json:"list"`
+
+	bytes int // of the frames with List
+}
+
+// maxTombstones limits the bytes of the frames before a welcome. It is enough for three million queues.
+const maxTombstones = 256 << 20
+
+// limitTombstones moves the tombstones that a new master has received in advance back to the end of its log. The store
+// does that when it becomes the master. Slaves can connect before, and would keep the higher positions.
+func (n *Node) limitTombstones() error {
+	list, end := n.log.Deletions(), n.log.Ends().Written
+	if n.log.Role() == getmessage.Master || len(list) == 0 || list[len(list)-1].Position <= end {
+		return nil
+	}
+	return n.log.Truncate(n.ctx, end)
+}
+
+// sendTombstones sends all tombstones to a node that is about to continue this log, and notes that in its welcome.
+func (s *server) sendTombstones(w *welcome) error {
+	// A node that only looks for missing records keeps its deletions unless it gets some: it may be their master.
+	continues := s.them.Purpose == toFollow || w.From < w.End
+	if !s.them.Adopts || w.StartOver || !continues {
+		return nil
+	}
+	list := s.n.log.Deletions()
+	w.TombstonesFrom = new(s.n.log.Ends().Min) // after the list, whose tombstones expire with the log
+	for part := range slices.Chunk(list, numberingRows) {
+		if err := s.link.sendJSON(kindDeletions, part); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// receive adds the tombstones of a frame that precedes the welcome.
+func (t *tombstones) receive(b []byte) error {
+	if t.bytes += len(b); t.bytes > maxTombstones {
+		return fmt.Errorf("%w: the tombstones have more than %d bytes", ErrWire, maxTombstones)
+	}
+	part, err := decode[[]warmlog.Deletion](kindDeletions, b)
+	t.List = append(t.List, part...)
+	return err
+}
+
+// corrections returns the tombstones that a log must have instead of its own, with position 0 for none. The log begins
+// at the physical offset oldest, and gets the tombstones from next on together with its records. A truncation moves its
+// own ones back to there.
+func (t *tombstones) corrections(own []warmlog.Deletion, oldest, next int64) (list []warmlog.Deletion) {
+	type pair struct{ own, theirs int64 }
+	positions := map[consumequeue.Named]pair{}
+	for _, one := range own {
+		positions[consumequeue.Named{Topic: one.Topic, ID: one.QueueID}] = pair{own: min(one.Position, next)}
+	}
+	for _, one := range t.List {
+		q := consumequeue.Named{Topic: one.Topic, ID: one.QueueID}
+		positions[q] = pair{positions[q].own, one.Position}
+	}
+	for q, p := range positions {
+		highest := max(p.own, p.theirs)
+		isComparable := highest >= max(t.From, oldest) && highest <= t.To // lower ones have expired at one node
+		if isComparable && p.own != p.theirs && p.theirs < next {
+			list = append(list, warmlog.Deletion{Topic: q.Topic, QueueID: q.ID, Position: p.theirs})
+		}
+	}
+	return list
+}
+
+// compareTombstones finds the corrections that a welcome requires, and frees the received tombstones.
+func (c *copier) compareTombstones(w *welcome) {
+	theirs := c.tombstones
+	c.tombstones, c.awaitsAnnouncement = tombstones{}, w.TombstonesFrom == nil && !w.StartOver
+	if w.TombstonesFrom != nil && !w.StartOver {
+		theirs.From, theirs.To = *w.TombstonesFrom, never
+		c.corrections = theirs.corrections(c.n.log.Deletions(), c.n.log.Ends().Min, w.From)
+	}
+}
+
+// adoptTombstones replaces tombstones, and builds their queues again. That can read the whole log.
+func (n *Node) adoptTombstones(ctx context.Context, corrections []warmlog.Deletion) error {
+	if len(corrections) == 0 {
+		return nil
+	}
+	if err := parts.Of(n.log.Store).ReplaceTombstones(ctx, corrections); err != nil {
+		return fmt.Errorf("adopt the deletions of the other node: %w", err)
+	}
+	n.o.Logger.Warn("deletions of queues differed from those of the master", "queues", len(corrections))
+	return nil
+}
+
+// expiredDeletions returns tombstones for the restored queues that had been deleted once before, below the beginning of
+// the other log. Only the numbering there still shows that: this log has earlier messages, and the other one does not
+// count them.
+func (c *copier) expiredDeletions(ctx context.Context, got *awaitedNumbering) (list []warmlog.Deletion) {
+	if len(c.corrections) == 0 {
+		return nil
+	}
+	continued := map[consumequeue.Named]bool{}
+	for _, start := range got.queues {
+		continued[consumequeue.Named{Topic: start.Topic, ID: start.QueueID}] = true
+	}
+	for _, one := range c.corrections {
+		offset, _ := c.n.log.QueueOffset(ctx, one.Topic, one.QueueID, got.at) // 0 without the queue
+		if offset > 0 && !continued[consumequeue.Named{Topic: one.Topic, ID: one.QueueID}] {
+			list = append(list, warmlog.Deletion{Topic: one.Topic, QueueID: one.QueueID, Position: got.at})
+		}
+	}
+	return list
+}
+
+// announcementName is the document in which a broker announces its tombstones. Masters of releases up to 0.5 send them
+// in no other way.
+const announcementName = "tombstones"
+
+// adoptAnnouncement adopts the tombstones of such a master, if it has announced new ones.
+func (c *copier) adoptAnnouncement(ctx context.Context) error {
+	n := c.n
+	d, _ := n.Document(announcementName)
+	if d.Version == c.announced {
+		return nil
+	}
+	c.announced = d.Version
+	var theirs tombstones
+	if isValid := json.Unmarshal(d.Data, &theirs) == nil; !isValid || theirs.Epoch != n.Epoch() {
+		return nil
+	}
+	ends := n.log.Ends()
+	return n.adoptTombstones(ctx, theirs.corrections(n.log.Deletions(), ends.Min, ends.Written+1))
+}
