@@ -40,7 +40,7 @@ func (b *queueBatch) add(e consumequeue.Entry) {
 
 // collectRecord collects the entries of one record. After an error it has collected none.
 func (d *Dispatcher) collectRecord(v *message.View, pos int64) error {
-	if d.foreign.Load() {
+	if d.foreign.Load() || pos < d.inherited {
 		if err := d.collectForeign(v, pos); err != nil {
 			return err
 		}

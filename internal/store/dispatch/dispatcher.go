@@ -120,6 +120,7 @@ type Dispatcher struct {
 	stopped     bool  // the store is closed
 	wholeLog    bool  // a replay reads the whole log
 	lastOffset  int64 // physical offset of the last record
+	inherited   int64 // end of the log at the last promotion; the records below it stay foreign
 	batch       batch
 	open        openBatch
 	unconfirmed map[*consumequeue.Queue]unconfirmedEntry

@@ -25,6 +25,7 @@ func (d *Dispatcher) Promote(ctx context.Context) error {
 	d.mu.Lock()
 	err := d.resolveUnconfirmed(ctx, true)
 	d.rewindTo(end)
+	d.inherited = end // hidden records can lie below a tombstone for which no deletion is pending, as after a restart
 	d.mu.Unlock()
 	if err != nil {
 		return err
