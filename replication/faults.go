@@ -44,7 +44,11 @@ const faultInterval = time.Second
 // watchFaults reports the states that are faults if they last, until the node ends. It does not depend on the driver,
 // so it also finds a change of the role that hangs.
 func (n *Node) watchFaults() {
+	last := n.driver.view()
 	for sleep(n.ctx, faultInterval); !n.closing.Load(); sleep(n.ctx, faultInterval) {
+		now := n.driver.view()
+		n.endOutdatedFaults(last, now)
+		last = now
 		var refused, noMaster, notAccepting, lowered, notRestored error
 		var absent map[string]error
 		if n.leading.Load() {
@@ -62,13 +66,34 @@ func (n *Node) watchFaults() {
 		n.faults.Observe(fault.AcksLowered, "", lowered)
 		n.faults.Observe(fault.AcksNotRestored, "", notRestored)
 		n.observeLosses()
+		var unreadable error
 		if failure := n.driver.lease.unreadable.Load(); failure != nil {
-			n.faults.Observe(fault.LeaseFailing, "read", *failure)
+			unreadable = *failure
 		}
+		n.faults.Observe(fault.LeaseFailing, "read", unreadable)
 		if lease, ok := n.o.Lease.(degradable); ok {
 			n.faults.Observe(fault.LeaseDegraded, "", lease.Fault())
 		}
 	}
+}
+
+// refusalMemory is the time after which a node has evidently stopped asking another one that refuses it. It asks at
+// least once a second while it needs the answer.
+const refusalMemory = 3 * time.Second
+
+// endOutdatedFaults ends the faults of attempts that are no longer made, so that no success would end them.
+func (n *Node) endOutdatedFaults(last, now *view) {
+	if now.Lease == 0 || now.Lease != last.Lease {
+		n.faults.Observe(fault.LeaseFailing, renewRequest, nil)
+		n.faults.Observe(fault.LeaseFailing, storeRequest, nil)
+	}
+	if !now.Vacant {
+		n.faults.Observe(fault.LeaseFailing, acquireRequest, nil)
+	}
+	if last.Master && !now.Master { // the refused slaves turn to the next master
+		n.faults.Replace(fault.Refusing, nil)
+	}
+	n.faults.Expire(fault.Refused, refusalMemory)
 }
 
 // whyNoMaster returns why this slave does not follow a master, or nil if it does.

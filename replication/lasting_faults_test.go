@@ -182,10 +182,90 @@ func TestFailingLeaseIsAFault(t *testing.T) {
 			for _, m := range g.members {
 				m.connect()
 			}
-			time.Sleep(longWait)
 			g.wantRecovery()
 		}))
 	}
+}
+
+// awaitFault waits for a fault whose subject begins with a text.
+func (m *machine) awaitFault(name, subject string) {
+	m.g.t.Helper()
+	m.g.await(name+" at "+m.name, func() bool {
+		return slices.ContainsFunc(m.node.Status().Faults, func(f replication.Fault) bool {
+			return f.Name == name && strings.HasPrefix(f.Subject, subject)
+		})
+	})
+}
+
+// wantEndOf checks that the faults with a name end within some seconds.
+func (m *machine) wantEndOf(name string) {
+	m.g.t.Helper()
+	time.Sleep(5 * time.Second)
+	for _, f := range m.node.Status().Faults {
+		if f.Name == name {
+			m.g.t.Errorf("%s still has the fault %v", m.name, f)
+		}
+	}
+}
+
+func TestFaultsOfTheLeaseEndWithTheirRequests(t *testing.T) {
+	failing := memlease.Fault{Late: time.Hour}
+	for _, request := range []string{"renew", "change the in-sync set"} {
+		t.Run(request, inBubble(func(t *testing.T) {
+			g := startGroup(t, groupOptions{size: 2, ttl: 4 * defaultTTL})
+			former, next := g.members[0], g.members[1]
+			former.setLeaseFault(failing)
+			former.cut(next)
+			former.awaitFault("lease-failing", request)
+			g.converge(next)
+			former.wantEndOf("lease-failing")
+		}))
+	}
+	t.Run("acquire", inBubble(func(t *testing.T) {
+		g := startGroup(t, groupOptions{size: 3, ttl: defaultTTL})
+		loser, winner := g.members[1], g.members[2]
+		loser.setLeaseFault(failing)
+		winner.setLeaseFault(failing)
+		g.members[0].kill()
+		loser.awaitFault("lease-failing", "acquire")
+		winner.setLeaseFault(memlease.Fault{})
+		g.converge(winner, loser)
+		loser.wantEndOf("lease-failing")
+	}))
+}
+
+func TestRefusedQuestionIsNoFaultOnceTheNodeFollows(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		g := startGroup(t, groupOptions{size: 2})
+		master, slave := g.members[0], g.members[1]
+		slave.stop()
+		slave.options.Cluster = "other"
+		slave.start()
+		master.awaitFault("refused", slave.address())
+		slave.stop() // and returns between two questions
+		slave.options.Cluster = ""
+		slave.start()
+		g.converge(master, slave)
+		master.wantEndOf("refused")
+	})
+}
+
+func TestRefusalOfASlaveEndsWithTheRoleOfTheMaster(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		g := newGroup(t, groupOptions{size: 3})
+		former, next, surplus := g.members[0], g.members[1], g.members[2]
+		former.options.MaxLinks = 1
+		for _, m := range g.members {
+			m.options.Replicas = nil
+			m.start()
+			time.Sleep(time.Second)
+		}
+		former.awaitFault("refusing", "")
+		must(t, surplus.node.Follow(t.Context(), replication.At(next.address())))
+		must(t, next.promote(false))
+		g.converge(g.members...)
+		former.wantEndOf("refusing")
+	})
 }
 
 // degradedLease is a lease with a fault of its own.

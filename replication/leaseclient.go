@@ -30,7 +30,6 @@ func (c *leaseClient) watch() {
 		next, waiter, err := c.next(last)
 		if err == nil {
 			c.unreadable.Store(nil)
-			n.faults.Observe(fault.LeaseFailing, "read", nil)
 			_ = n.driver.step(n.ctx, core.Watched{Cluster: next.toCore()})
 		}
 		if waiter != nil {
@@ -92,6 +91,13 @@ func (c *leaseClient) refresh(ctx context.Context) error {
 	}
 }
 
+// The requests, as subjects of their faults.
+const (
+	acquireRequest = "acquire"
+	renewRequest   = "renew"
+	storeRequest   = "change the in-sync set"
+)
+
 // call executes a request of the core, and returns its result.
 func (c *leaseClient) call(a core.Action) core.Event {
 	n, lease := c.n, c.n.o.Lease
@@ -99,7 +105,7 @@ func (c *leaseClient) call(a core.Action) core.Event {
 	case core.Acquire:
 		candidate := Candidate{Member: Member(a.Member), Epoch: a.Epoch, Revision: a.Revision, Replace: a.Replace}
 		term, err := lease.Acquire(n.ctx, candidate)
-		c.observe("acquire", err)
+		c.observe(acquireRequest, err)
 		return core.Acquired{Lease: term.toCore(), Err: err}
 	case core.Renew:
 		if a.Probe {
@@ -108,7 +114,7 @@ func (c *leaseClient) call(a core.Action) core.Event {
 		ctx, cancel := context.WithTimeout(n.ctx, a.Within)
 		defer cancel()
 		term, err := lease.Renew(ctx, termOf(a.Lease))
-		c.observe("renew", err)
+		c.observe(renewRequest, err)
 		if err != nil {
 			return core.Renewed{Lease: a.Lease, Err: err}
 		}
@@ -121,7 +127,7 @@ func (c *leaseClient) call(a core.Action) core.Event {
 			members[i] = Member(m)
 		}
 		err := lease.SetInSync(ctx, termOf(a.Lease), members)
-		c.observe("change the in-sync set", err)
+		c.observe(storeRequest, err)
 		return core.Stored{Epoch: a.Lease.Epoch, Err: err}
 	case core.Release:
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(n.ctx), n.o.DeadAfter)

@@ -30,7 +30,7 @@ func TestPlantedBugsInSingleLines(t *testing.T) {
 		{"confirm a part of the inherited log", "TestInheritedRecordsAreConfirmedOnlyTogether", "replication/driver.go",
 			"case core.Require:", "case core.Require:\nif BUG { c.Quorum.From = 0 }"},
 		{"ignore a lost lease", "TestLeaderResignsWhenItsRenewalIsRefused", "replication/leaseclient.go",
-			`c.observe("renew", err)`, `if c.observe("renew", err); BUG { err = nil }`},
+			`c.observe(renewRequest, err)`, `if c.observe(renewRequest, err); BUG { err = nil }`},
 		{"submit in any term", "TestSubmitOfAnEarlierTermIsNeitherWrittenNorAcknowledged", "append_submit.go",
 			"r.Term() != term {", "r.Term() != term && !BUG {"},
 

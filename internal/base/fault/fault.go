@@ -8,6 +8,7 @@ package fault
 import (
 	"cmp"
 	"log/slog"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -124,6 +125,17 @@ func (l *List) Replace(k Kind, causes map[string]error) {
 	}
 	for subject, cause := range causes {
 		l.Observe(k, subject, cause)
+	}
+}
+
+// Expire ends the faults of a kind whose last failure has at least an age. It is for attempts that are repeated much
+// sooner than [Memory] while their cause lasts.
+func (l *List) Expire(k Kind, quiet time.Duration) {
+	l.mu.Lock()
+	subjects := slices.Collect(maps.Keys(l.entries[k]))
+	l.mu.Unlock()
+	for _, subject := range subjects {
+		l.end(k, subject, quiet)
 	}
 }
 

@@ -16,6 +16,9 @@ type Status struct {
 	Loss   string // what a forced promotion may have lost
 	// Unelected is why the node has not become the leader while the lease is vacant, or nil.
 	Unelected error
+	// Lease is the epoch of the lease that the node has, or 0. Vacant is set while no other node is known to have it.
+	Lease  int64
+	Vacant bool
 	// Acks is the number of slaves that the node waits for as the leader, or would. Restore is as in [Policy].
 	Acks, Restore int
 }
@@ -38,7 +41,8 @@ func (c *Core) Status() Status {
 	case l != nil && !l.open:
 		s.Waiting = "the in-sync set does not have the whole log yet"
 	}
-	if c.isVacant() {
+	s.Lease, s.Vacant = c.election.lease.Epoch, c.isVacant()
+	if s.Vacant {
 		s.Unelected = c.election.problem
 	}
 	if c.lead != nil && c.config.Elected {
