@@ -24,7 +24,7 @@ type driver struct {
 	current  atomic.Pointer[view]
 
 	seen core.Observed
-	asks []string // the addresses that are asked when the changes are complete
+	asks []core.Ask // they begin when the changes are complete
 }
 
 // event is an event for the core. The driver sends the refusal or failure that it leads to, or nil, to result.
@@ -177,8 +177,8 @@ func (d *driver) settle() (failure error) {
 		}
 	}
 	d.publish()
-	for _, address := range d.asks {
-		n.done.Go(func() { _ = d.step(n.ctx, n.ask(address)) })
+	for _, a := range d.asks {
+		n.done.Go(func() { _ = d.step(n.ctx, n.ask(a.Address, a.Survey)) })
 	}
 	d.asks = d.asks[:0]
 	return failure
@@ -290,7 +290,7 @@ func (d *driver) begin(a core.Action) {
 	case core.Notice:
 		n.o.Logger.LogAttrs(context.Background(), a.Level, a.Message, a.Attrs...)
 	case core.Ask:
-		d.asks = append(d.asks, a.Address)
+		d.asks = append(d.asks, a)
 	case core.Copy:
 		d.publish() // the hello has the report
 		r := n.currentRole()

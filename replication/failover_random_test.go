@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -56,7 +55,6 @@ type randomRun struct {
 	// only other copy of a message.
 	damaged   *machine
 	snapshots map[*machine]string
-	repaired  time.Time // when the last faults have ended
 }
 
 func newRandomRun(t *testing.T) *randomRun {
@@ -97,7 +95,7 @@ func (r *randomRun) lastingFaults() {
 		r.pause()
 	}
 	if r.ttl == 0 && !slices.ContainsFunc(healthy, func(m *machine) bool { return m.node.IsMaster() }) {
-		r.mustPromote(healthy[0])
+		must(r.t, healthy[0].promote(false))
 	}
 	if !r.resumes(r.ttl+2*r.deadAfter+margin, healthy) {
 		r.t.Fatal("the healthy members acknowledge nothing")
@@ -108,18 +106,6 @@ func (r *randomRun) lastingFaults() {
 		r.t.Fatal("the healthy members acknowledge nothing after a restart")
 	}
 	r.converge(healthy...)
-}
-
-// mustPromote promotes a member without force. A promotion takes the result of a question to another node that is
-// already under way. So it may need a second attempt while a question from before the repair can still fail.
-func (r *randomRun) mustPromote(m *machine) {
-	r.t.Helper()
-	isEarly := time.Since(r.repaired) < r.deadAfter
-	err := m.promote(false)
-	if isEarly && err != nil && strings.Contains(err.Error(), "no answer within") {
-		err = m.promote(false)
-	}
-	must(r.t, err)
 }
 
 // resumes reports whether one of the members acknowledges a message in time.
@@ -223,7 +209,6 @@ func (r *randomRun) repair() {
 		}
 		m.freeDisk()
 	}
-	r.repaired = time.Now()
 	limit := 2 * (r.ttl + 2*r.deadAfter)
 	if !r.resumes(limit, r.members) && r.ttl == 0 && !r.hasMaster() {
 		must(r.t, oneOf(r.random, r.members...).promote(false))

@@ -6,7 +6,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/warmlog/warmlog/internal/testing/memnet"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -129,4 +131,19 @@ func readState(t *testing.T, dir string) string {
 	b, err := os.ReadFile(filepath.Join(dir, "warmlog", "replication"))
 	must(t, err)
 	return string(b)
+}
+
+func TestPromotionAfterARepairTakesNoResultOfAnEarlierQuestion(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		g := startGroup(t, groupOptions{size: 3, acks: 1})
+		master, next, other := g.members[0], g.members[1], g.members[2]
+		master.kill()
+		next.stop()
+		next.setPaths(memnet.Fault{Delay: time.Hour}, other)
+		next.start() // and asks the other slave
+		time.Sleep(defaultDeadAfter / 2)
+		next.connect()
+		must(t, next.promote(false))
+		g.converge(next, other)
+	})
 }

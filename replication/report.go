@@ -11,7 +11,7 @@ import (
 )
 
 // ask exchanges reports with the node at an address.
-func (n *Node) ask(address string) core.Answered {
+func (n *Node) ask(address string, survey int) core.Answered {
 	ctx, cancel := context.WithTimeout(n.ctx, n.o.DeadAfter)
 	defer cancel()
 	ours := n.driver.view().report
@@ -34,7 +34,7 @@ func (n *Node) ask(address string) core.Answered {
 		refused = err
 	}
 	n.faults.Observe(fault.Refused, address, refused)
-	return core.Answered{Address: address, Report: report, Err: err}
+	return core.Answered{Address: address, Survey: survey, Report: report, Err: err}
 }
 
 // askOnce asks over one connection. ours is not newer than the report that it sends.

@@ -68,6 +68,7 @@ type (
 	Ask struct {
 		action
 		Address string
+		Survey  int // for the answer
 	}
 	// Copy gets the documents of the node at an address, and with Log makes this log equal to its. It ends without a
 	// result at the next Follow or Stand.

@@ -63,6 +63,14 @@ func (c *Core) listContacts(more []Member) {
 	}
 }
 
+// surveyAnew is listContacts for a promotion, which asks each node again. The operator may just have repaired the
+// network, so the result of a request that is still running does not count.
+func (c *Core) surveyAnew(more []Member) {
+	c.survey++
+	c.contacts = nil
+	c.listContacts(more)
+}
+
 // addContact lets the running take-over count a node that it has not known.
 func (c *Core) addContact(m Member) {
 	known := slices.ContainsFunc(c.contacts, func(k contact) bool {
@@ -92,11 +100,11 @@ func (c *Core) ask(k *contact, interval Time) {
 		return
 	}
 	k.asking, k.asked = true, c.now
-	c.do(Ask{Address: k.address})
+	c.do(Ask{Address: k.address, Survey: c.survey})
 }
 
 func (a Answered) apply(c *Core) {
-	if k := c.contactAt(a.Address); k != nil {
+	if k := c.contactAt(a.Address); k != nil && a.Survey == c.survey {
 		k.asking = false
 		c.record(k, &a)
 	}

@@ -27,7 +27,18 @@ func TestFirstRequestDoesNotDependOnTheClock(t *testing.T) {
 }
 
 func TestNewRoundRepeatsNoRunningRequest(t *testing.T) {
-	newSlave(t, Config{Replicas: []string{"b", "c"}}).miss("b").step(Promote{}).expect("ask b, ask m")
+	r := newSlave(t, Config{Replicas: []string{"b", "c"}}).miss("b")
+	r.listContacts(nil)
+	r.step().expect("ask b")
+}
+
+func TestPromotionTakesNoResultOfAnEarlierRequest(t *testing.T) {
+	b := reportOf("b", Follower, "1m")
+	for _, earlier := range []Answered{{Address: "b", Err: errTest}, {Address: "b", Report: b}} {
+		r := newSlave(t, Config{Replicas: []string{"b"}}).step(Promote{}).expect("ask b, ask m")
+		check(t, "the role after the earlier result", r.miss("m").step(earlier).expect("").role, Follower)
+		check(t, "the role after the answer", r.answer(b).role, Candidate)
+	}
 }
 
 func TestSilentNodesAreToldApartByTheirNames(t *testing.T) {
@@ -121,7 +132,7 @@ func TestAnswerFromBeforeTheFenceIsAskedForAgainOnce(t *testing.T) {
 	check(t, "the role after a failed request", asking().miss("b").role, Leader)
 
 	unfenced.Term = Term{}
-	r := newSlave(t, Config{Replicas: []string{"b"}}).step(Promote{}).expect("ask m")
+	r := newSlave(t, Config{Replicas: []string{"b"}}).step(Promote{}).expect("ask b, ask m")
 	r.answer(unfenced).expect("save") // a survey counts each term
 }
 
@@ -148,8 +159,8 @@ func TestTakeOverLogsOnlyTheFirstFailureOfANode(t *testing.T) {
 	}
 	failure := Answered{Address: "b", Err: errTest}
 	check(t, "without a take-over", logs(failure), false)
-	r.step(Promote{})
-	check(t, "an answer", logs(Answered{Address: "c", Report: reportOf("c", Follower, "1m")}), false)
+	failure.Survey = r.step(Promote{}).survey
+	check(t, "an answer", logs(Answered{Address: "c", Survey: r.survey, Report: reportOf("c", Follower, "1m")}), false)
 	check(t, "the first failure", logs(failure), true)
 	check(t, "the second one", logs(failure), false)
 }

@@ -60,6 +60,7 @@ type Core struct {
 	role     Role
 	link     link
 	contacts []contact
+	survey   int         // counts the calls of surveyAnew
 	attempt  *attempt    // nil unless the node takes over
 	lead     *leadership // nil unless the role is Leader
 	election election

@@ -182,7 +182,7 @@ func (c *Core) forceElection(force bool) {
 		c.finishPromotion(fmt.Errorf("%w: an earlier request for it is still running: try again", ErrLeaseTaken))
 	default:
 		c.attempt = &attempt{grant: byLease, forced: true, since: c.now, members: e.cluster.InSync, replaces: true}
-		c.listContacts(e.cluster.InSync)
+		c.surveyAnew(e.cluster.InSync)
 	}
 }
 

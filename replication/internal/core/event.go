@@ -63,6 +63,7 @@ type (
 	// Answered is the result of an [Ask].
 	Answered struct {
 		Address string
+		Survey  int // that of the Ask
 		Report  Report
 		Err     error // wraps ErrRefused if the node runs, but does not cooperate
 	}

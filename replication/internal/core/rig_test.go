@@ -175,7 +175,7 @@ func (r *rig) forget() *rig {
 // answer delivers the answers of nodes.
 func (r *rig) answer(reports ...Report) *rig {
 	for _, one := range reports {
-		r.step(Answered{Address: one.Member.Address, Report: one})
+		r.step(Answered{Address: one.Member.Address, Survey: r.survey, Report: one})
 	}
 	return r
 }
@@ -183,7 +183,7 @@ func (r *rig) answer(reports ...Report) *rig {
 // miss delivers the failure of requests to nodes.
 func (r *rig) miss(names string) *rig {
 	for _, name := range strings.Fields(names) {
-		r.step(Answered{Address: name, Err: errTest})
+		r.step(Answered{Address: name, Survey: r.survey, Err: errTest})
 	}
 	return r
 }

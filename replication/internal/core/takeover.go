@@ -102,7 +102,7 @@ func (c *Core) forceAttempt() {
 func (c *Core) startPromotion(p Promote) {
 	masters := c.possibleMasters(p.Master)
 	c.attempt = &attempt{grant: byOperator, forced: p.Force, since: c.now, master: masters[0].Address}
-	c.listContacts(masters)
+	c.surveyAnew(masters)
 }
 
 // possibleMasters returns the nodes that may lead while this one is a slave, the most likely one first. There is always

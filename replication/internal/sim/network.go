@@ -60,16 +60,16 @@ func (p *process) call(to *node, failed func(error), serve func(server *process,
 }
 
 // ask exchanges reports with another node.
-func (p *process) ask(to *node) {
+func (p *process) ask(to *node, survey int) {
 	ours := p.core.Report()
-	failed := func(err error) { _ = p.step(core.Answered{Address: to.name, Err: err}) }
+	failed := func(err error) { _ = p.step(core.Answered{Address: to.name, Survey: survey, Err: err}) }
 	p.call(to, failed, func(server *process, answer func(func())) {
 		if _ = server.step(core.Heard{Report: ours}); !server.isAlive() {
 			answer(func() { failed(errReset) })
 			return
 		}
 		theirs := server.core.Report()
-		answer(func() { _ = p.step(core.Answered{Address: to.name, Report: theirs}) })
+		answer(func() { _ = p.step(core.Answered{Address: to.name, Survey: survey, Report: theirs}) })
 	})
 }
 

@@ -12,7 +12,7 @@ type process struct {
 	*node
 	core     *core.Core
 	seen     core.Observed
-	asks     []string
+	asks     []core.Ask
 	position int64 // of its reader
 	// mayLowerTo is the lowest number of acks that the operator has asked this process for.
 	mayLowerTo int
@@ -121,9 +121,9 @@ func (p *process) settle() {
 			break
 		}
 	}
-	for _, address := range p.asks {
+	for _, a := range p.asks {
 		if p.isAlive() {
-			p.ask(p.w.nodeAt(address))
+			p.ask(p.w.nodeAt(a.Address), a.Survey)
 		}
 	}
 	p.asks = p.asks[:0]
@@ -255,7 +255,7 @@ func (p *process) changeRole(leads bool) {
 func (p *process) begin(a core.Action) {
 	switch a := a.(type) {
 	case core.Ask:
-		p.asks = append(p.asks, a.Address)
+		p.asks = append(p.asks, a)
 	case core.Copy:
 		p.after(0, func() { p.copyFrom(p.w.nodeAt(a.Address), a.Log) })
 	case core.Share:
