@@ -3,13 +3,14 @@
 //	stores_test.go                the committed stores: messages, keys, progress, epochs, delay levels
 //	work_linux_test.go            timers, leases, open transactions, users, and the values in etcd
 //	amended_linux_test.go         trims, and the large tables of a killed store
+//	consumers_linux_test.go       records of commits, results, batch keys and holders
 //	format1_test.go               the migration of format 1
 //	newer_test.go                 files of later releases
 //	adoption_test.go              which stores count as adopted
 //	retention_linux_test.go       the retention of serve in adopted stores
 //	rolling_linux_test.go         each release and this code in one cluster, under load
 //	writers_linux_test.go         each release as master and as slave of this code, with many writers
-//	offsets_test.go               the offsets of groups at embedded nodes of the last release and of this code
+//	offsets_test.go               the offsets of groups at embedded nodes of releases and of this code
 //	wire1_linux_test.go           release 0.1 and this code in one pair, by RocketMQ's protocol
 //	tool_test.go                  builds the tools
 //	embedded_test.go              builds programs that embed a node
@@ -18,7 +19,7 @@
 //	load_linux_test.go            a producer that checks its acknowledgements
 //
 // The tools of releases are built from the git history. After a release, set lastRelease to its commit, keep the
-// former one in eachRelease, and add its stores to testdata:
+// former one in earlierReleases, and add its stores to testdata:
 //
 //	WARMLOG_TESTS=long go test ./tests/upgrade -run OfLastRelease -record
 package upgrade

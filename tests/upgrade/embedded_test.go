@@ -12,26 +12,34 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
+// embeddingReleases are the releases that embed can start, besides the working tree.
+var embeddingReleases = []release{release04, lastRelease}
+
 var embedderBuilds = map[release]func() (string, error){
 	today:       sync.OnceValues(today.buildEmbedder),
+	release04:   sync.OnceValues(release04.buildEmbedder),
 	lastRelease: sync.OnceValues(lastRelease.buildEmbedder),
 }
 
 // embed starts a program that embeds the package node of a release.
 func (r release) embed(t *testing.T, c nodeproc.Config) *nodeproc.Process {
 	t.Helper()
-	lastRelease.tool(t) // unpacks the source, or skips the test
+	r.tool(t) // unpacks the source, or skips the test
 	path, err := embedderBuilds[r]()
 	storetest.Must(t, err)
 	return nodeproc.Start(t, exec.Command(path), c)
 }
 
 func (r release) buildEmbedder() (path string, err error) {
-	const program = "tests/upgrade/testdata/nodeproc"
+	const program, service = "tests/upgrade/testdata/nodeproc", "internal/testing/nodeproc"
 	source := moduleRoot
 	if r != today {
 		source = filepath.Join(toolsDir, "warmlog-"+string(r)+".source")
-		for _, file := range []string{program + "/main.go", "internal/testing/nodeproc/service.go"} {
+		files := []string{program + "/main.go", service + "/service.go"}
+		if r != release04 {
+			files = append(files, service+"/commit.go", service+"/take.go")
+		}
+		for _, file := range files {
 			if err := copyFile(filepath.Join(source, file), filepath.Join(moduleRoot, file)); err != nil {
 				return "", err
 			}

@@ -13,9 +13,9 @@ import (
 	embedded "github.com/warmlog/warmlog/node"
 )
 
-// A master cannot fetch from a slave of the last release. It reads its own log, and sends the consumers of expired
+// A master cannot fetch from a slave of release 0.4. It reads its own log, and sends the consumers of expired
 // messages there if they can move.
-func TestMasterReadsWithoutASlaveOfTheLastRelease(t *testing.T) {
+func TestMasterReadsWithoutASlaveOfRelease04(t *testing.T) {
 	t.Parallel()
 	const segment, count = 64 << 10, 600
 	o := embedded.Options{ClientAddress: "master"}
@@ -23,7 +23,7 @@ func TestMasterReadsWithoutASlaveOfTheLastRelease(t *testing.T) {
 	o.Store.SegmentSize, o.Store.Policy, o.Store.Memory.Bytes = segment, getmessage.Distance, 4096
 	c := embeddedConfig(t)
 	c.Listen, c.Master = testport.Address(t), o.Replication.Listen
-	slave := lastRelease.embed(t, c)
+	slave := release04.embed(t, c)
 	master, err := embedded.Open(t.Context(), t.TempDir(), o)
 	storetest.Must(t, err)
 	defer master.Close()

@@ -11,8 +11,8 @@ import (
 	"github.com/warmlog/warmlog/schedule"
 )
 
-// The names of holders are a kind of table that the last release does not know.
-func TestHoldersPassThroughTheLastRelease(t *testing.T) {
+// The names of holders are a kind of table that release 0.4 does not know.
+func TestHoldersPassThroughRelease04(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, t.TempDir())
 	withGroup := func(use func(*group.Group)) {
@@ -26,7 +26,7 @@ func TestHoldersPassThroughTheLastRelease(t *testing.T) {
 		storetest.Must(t, err)
 		use(g)
 	}
-	n.start(lastRelease, anyDiskUse, "--segment-size=65536")
+	n.start(release04, anyDiskUse, "--segment-size=65536")
 	n.client().retry(send("Orders", 0, "0", nil))
 	n.client().ask(send("Orders", 0, "1", nil))
 	n.stop()
@@ -36,9 +36,9 @@ func TestHoldersPassThroughTheLastRelease(t *testing.T) {
 		storetest.Must(t, g.TakeFrom(t.Context(), group.Request{Topic: "Orders", Max: 1, Holder: "ann"}, &b))
 	})
 
-	n.start(lastRelease, anyDiskUse)
+	n.start(release04, anyDiskUse)
 	if bodies, _ := popped(t, n.client().retry(pop())); !slices.Equal(bodies, []string{"1"}) {
-		t.Errorf("the last release pops %q", bodies)
+		t.Errorf("release 0.4 pops %q", bodies)
 	}
 	n.stop()
 	withGroup(func(g *group.Group) {

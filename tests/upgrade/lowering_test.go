@@ -13,9 +13,9 @@ import (
 )
 
 // The slave has no number in its options, so it shows what it has learned from its master.
-func TestSlaveOfTheLastReleaseEndsALoweringAndLearnsTheNumber(t *testing.T) {
+func TestSlaveOfRelease04EndsALoweringAndLearnsTheNumber(t *testing.T) {
 	t.Parallel()
-	lastRelease.tool(t)
+	release04.tool(t)
 	config := embeddedConfig(t)
 	config.Listen, config.Master = testport.Address(t), testport.Address(t)
 	s := storetest.Create(t, t.TempDir(), warmlog.Options{SegmentSize: 64 << 10, Role: getmessage.Slave})
@@ -26,7 +26,7 @@ func TestSlaveOfTheLastReleaseEndsALoweringAndLearnsTheNumber(t *testing.T) {
 	waitfor.Call(t, "the master", master.WaitForSlaves)
 	appendBatch(t, s)
 
-	slave := lastRelease.embed(t, config)
+	slave := release04.embed(t, config)
 	waitfor.Equal(t, "the number at the slave", 1, func() int {
 		status, err := slave.Status()
 		storetest.Must(t, err)
@@ -44,9 +44,9 @@ func TestSlaveOfTheLastReleaseEndsALoweringAndLearnsTheNumber(t *testing.T) {
 	})
 }
 
-func TestLastReleaseEndsALoweringInItsStore(t *testing.T) {
+func TestRelease04EndsALoweringInItsStore(t *testing.T) {
 	t.Parallel()
-	lastRelease.tool(t)
+	release04.tool(t)
 	config := embeddedConfig(t)
 	config.Listen, config.Acks = testport.Address(t), 1
 	today.embed(t, config).Close()
@@ -62,7 +62,7 @@ func TestLastReleaseEndsALoweringInItsStore(t *testing.T) {
 	for _, step := range []struct {
 		release       release
 		acks, restore int
-	}{{today, 0, 1}, {lastRelease, 1, 0}, {today, 1, 0}} {
+	}{{today, 0, 1}, {release04, 1, 0}, {today, 1, 0}} {
 		p := step.release.embed(t, config)
 		status := waitfor.State(t, "a master", func() (replication.Status, bool) {
 			status, err := p.Status()

@@ -69,11 +69,13 @@ type mixedPair struct {
 	masterConfig, slaveConfig   nodeproc.Config
 }
 
-// eachMixedPair runs a test with the last release as the slave, and as the master. The pair has 30 orders.
+// eachMixedPair runs a test with each release as the slave, and as the master. The pair has 30 orders.
 func eachMixedPair(t *testing.T, test func(*testing.T, *mixedPair)) {
-	storetest.Each(t, map[string][2]release{
-		"old slave": {today, lastRelease}, "old master": {lastRelease, today},
-	}, func(t *testing.T, releases [2]release) {
+	pairs := map[string][2]release{}
+	for _, old := range embeddingReleases {
+		pairs["slave "+string(old)], pairs["master "+string(old)] = [2]release{today, old}, [2]release{old, today}
+	}
+	storetest.Each(t, pairs, func(t *testing.T, releases [2]release) {
 		m, s := embeddedConfig(t), embeddedConfig(t)
 		m.Listen, m.Acks = testport.Address(t), 1
 		s.Listen, s.Acks, s.Master = testport.Address(t), 1, m.Listen
@@ -101,7 +103,7 @@ func TestOffsetsPassBetweenReleases(t *testing.T) {
 		arrives("a commit at the slave", 9)
 		commitAndFlush(t, p.slave, 12)
 		arrives("a flushed commit at the slave", 12)
-		if p.masterRelease == today {
+		if p.masterRelease != release04 {
 			putWithCommit(t, p.master, 12, 15)
 			arrives("a commit with results", 15)
 		}
@@ -141,10 +143,14 @@ func TestDurableOffsetsSurviveAPromotionOfTheOtherRelease(t *testing.T) {
 	})
 }
 
-// The last release does not read the commits in the log. It may repeat their messages after a kill. Whatever it does
+// Release 0.4 does not read the commits in the log. It may repeat their messages after a kill. Whatever a release does
 // with the group, these older commits must not undo it.
-func TestOffsetsGoBackToTheLastReleaseAndForwardAgain(t *testing.T) {
+func TestOffsetsGoBackToReleasesAndForwardAgain(t *testing.T) {
 	t.Parallel()
+	eachOf(t, embeddingReleases, goBackAndForward)
+}
+
+func goBackAndForward(t *testing.T, old release) {
 	type change struct {
 		apply func(*testing.T, *nodeproc.Process) error
 		want  int64
@@ -165,7 +171,7 @@ func TestOffsetsGoBackToTheLastReleaseAndForwardAgain(t *testing.T) {
 			t.Parallel()
 			storetest.Each(t, changes, func(t *testing.T, c *change) {
 				config := embeddedConfig(t)
-				p := lastRelease.embed(t, config)
+				p := old.embed(t, config)
 				appendOrders(t, p)
 				storetest.Must(t, p.Commit(billingAt(5)))
 				p.Close()
@@ -175,14 +181,16 @@ func TestOffsetsGoBackToTheLastReleaseAndForwardAgain(t *testing.T) {
 				commitAndFlush(t, p, 10)
 				putWithCommit(t, p, 10, 20)
 				lowest, highest := int64(20), int64(20)
-				if isKilled {
+				if isKilled && old == release04 {
 					lowest = 5
+				}
+				if isKilled {
 					p.Kill()
 				} else {
 					p.Close()
 				}
 
-				p = lastRelease.embed(t, config)
+				p = old.embed(t, config)
 				lowest = wantBillingOffset(t, p, "after the way back", lowest, highest)
 				if c != nil {
 					storetest.Must(t, c.apply(t, p))

@@ -10,12 +10,11 @@ import (
 
 // An operator upgrades the tool first, and then needs it at the brokers that still run release 0.4.
 func TestToolOperatesBrokersOfRelease04(t *testing.T) {
-	const old release = "51f4e1b"
 	t.Parallel()
 	master, slave := newMember(t, 0), newMember(t, 1)
 	slave.flags = append(slave.flags, "--master-ha", master.ha())
-	master.start(old)
-	slave.start(old)
+	master.start(release04)
+	slave.start(release04)
 	master.client().retry(send("Orders", 0, "a", nil))
 	master.client().retry(request(remoting.UpdateAndCreateGroup, `{"groupName":"billing"}`, nil))
 	output := func(n *node, line string) string {

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"sync"
 	"testing"
 
@@ -20,13 +21,21 @@ const (
 	wire1Release release = "4e9b361"
 	firstRelease release = "34fa308" // the first one whose clusters can be upgraded node by node
 	wire5Release release = "353cd65" // 0.3, the first one with version 5 of the replication protocol
-	lastRelease  release = "51f4e1b"
-	today        release = "today" // the working tree
+	release04    release = "51f4e1b" // the last one without records of commits, batch keys and holders
+	lastRelease  release = "5e1a8c7" // 0.5
+	today        release = "today"   // the working tree
 )
 
-// eachRelease runs a test for each release that can share a cluster and its stores with the working tree.
+// earlierReleases are those before the last one that can share a cluster and its stores with the working tree.
+var earlierReleases = []release{firstRelease, wire5Release, release04}
+
+// eachRelease runs a test for the earlier releases and the last one.
 func eachRelease(t *testing.T, test func(*testing.T, release)) {
-	for _, r := range []release{firstRelease, wire5Release, lastRelease} {
+	eachOf(t, append(slices.Clone(earlierReleases), lastRelease), test)
+}
+
+func eachOf(t *testing.T, releases []release, test func(*testing.T, release)) {
+	for _, r := range releases {
 		t.Run(string(r), func(t *testing.T) {
 			t.Parallel()
 			test(t, r)

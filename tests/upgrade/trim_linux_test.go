@@ -10,12 +10,11 @@ import (
 
 // A broker of release 0.4 cannot take the request of the tool, but as a slave it follows the trim of its master.
 func TestTrimAtRunningBrokersOfTwoReleases(t *testing.T) {
-	const withoutRequest release = "51f4e1b"
 	t.Parallel()
 	master, slave := newMember(t, 0), newMember(t, 1)
 	slave.flags = append(slave.flags, "--master-ha", master.ha())
 	master.start(today)
-	slave.start(withoutRequest)
+	slave.start(release04)
 	master.client().retry(send("Orders", 0, "a", nil))
 	trimAt := func(n *node) []string {
 		return []string{"trim", "--broker", n.address(), "--topic", "Orders", "--all-queues", "--all"}

@@ -293,14 +293,11 @@ func TestValuesInEtcdAreContinued(t *testing.T) {
 	})
 }
 
-func TestWorkOfFirstRelease(t *testing.T) {
+func TestWorkOfEarlierReleases(t *testing.T) {
 	t.Parallel()
-	succeed(t, fixtureIn(t, leaveWork(t, firstRelease)), broker.Options{}).finishWork()
-}
-
-func TestWorkOfWire5Release(t *testing.T) {
-	t.Parallel()
-	succeed(t, fixtureIn(t, leaveWork(t, wire5Release)), broker.Options{}).finishWork()
+	eachOf(t, earlierReleases, func(t *testing.T, old release) {
+		succeed(t, fixtureIn(t, leaveWork(t, old)), broker.Options{}).finishWork()
+	})
 }
 
 func TestWorkOfLastRelease(t *testing.T) {

@@ -4,5 +4,5 @@
 // The child calls [Serve], and the test [Start]. They speak JSON-RPC on the child's standard input and output.
 //
 // service.go uses only the API of release 0.4, because tests/upgrade also builds that file in the source of a release.
-// Calls that need a later API are in commit.go.
+// For the same reason, commit.go and take.go use only the API of release 0.5.
 package nodeproc

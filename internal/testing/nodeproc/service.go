@@ -9,12 +9,14 @@ import (
 	"net/rpc"
 	"net/rpc/jsonrpc"
 	"os"
+	"sync"
 	"time"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/node"
 	"github.com/warmlog/warmlog/replication"
+	"github.com/warmlog/warmlog/schedule"
 )
 
 // Config has the options of a node. Its files are small.
@@ -83,6 +85,8 @@ type Service struct {
 	ctx    context.Context
 	opened func(*node.Node)
 	node   *node.Node
+	// scheduler opens the scheduler of the node at the first call.
+	scheduler func() (*schedule.Scheduler, error)
 }
 
 // None is the argument or the result of a call that has none.
@@ -120,6 +124,9 @@ func convert(ms []Message) (all []*message.Message) {
 
 func (s *Service) Open(c Config, _ *None) (err error) {
 	s.node, err = node.Open(s.ctx, c.Dir, c.options())
+	s.scheduler = sync.OnceValues(func() (*schedule.Scheduler, error) {
+		return schedule.Open(s.node.Store(), schedule.Options{})
+	})
 	if err == nil && s.opened != nil {
 		go s.opened(s.node)
 	}
