@@ -52,7 +52,7 @@ func runTests(m *testing.M) (err error) {
 // checkOut writes the files of a revision into a new directory.
 func checkOut(revision string) (dir string, err error) {
 	if strings.Contains(revision, "/") {
-		return "", fmt.Errorf("-record %s: the revision names a directory, so it must not contain a slash", revision)
+		return "", fmt.Errorf("the revision %s names a directory, so it must not contain a slash", revision)
 	}
 	archive, err := outputOf(sourceDir, "git", "archive", "--format=zip", revision)
 	if err != nil {
@@ -68,10 +68,19 @@ func checkOut(revision string) (dir string, err error) {
 
 // outputOf runs a program in a directory, and returns its standard output.
 func outputOf(dir, program string, args ...string) ([]byte, error) {
-	var stderr bytes.Buffer
+	return outputOfCommand(command(dir, program, args...))
+}
+
+// command returns a program for a directory, outside of any workspace of Go.
+func command(dir, program string, args ...string) *exec.Cmd {
 	cmd := exec.Command(program, args...)
 	cmd.Dir = dir
 	cmd.Env = append(cmd.Environ(), "GOWORK=off")
+	return cmd
+}
+
+func outputOfCommand(cmd *exec.Cmd) ([]byte, error) {
+	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
@@ -80,17 +89,21 @@ func outputOf(dir, program string, args ...string) ([]byte, error) {
 	return out, nil
 }
 
-// goCommand runs the go command in a directory. It lists the files below that directory first: the cache of go test
-// knows what the test has opened, but not what a child process has read.
+// goCommand runs the go command in a directory, after listFiles.
 func goCommand(dir string, args ...string) ([]byte, error) {
-	err := filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
+	if err := listFiles(dir); err != nil {
+		return nil, err
+	}
+	return outputOf(dir, "go", args...)
+}
+
+// listFiles lists the files below a directory: the cache of go test knows what the test has opened, but not what a
+// child process has read.
+func listFiles(dir string) error {
+	return filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
 		if err == nil && path != dir && entry.IsDir() && strings.HasPrefix(entry.Name(), ".") {
 			return fs.SkipDir
 		}
 		return nil // the go command reports the errors that matter
 	})
-	if err != nil {
-		return nil, err
-	}
-	return outputOf(dir, "go", args...)
 }
