@@ -7,10 +7,14 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/repair"
+	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
 )
@@ -201,4 +205,37 @@ func TestDeadLetterIgnoresLowerMaxBody(t *testing.T) {
 	if len(letters) != 1 || letters[0] != body {
 		t.Errorf("dead letters: %q", letters)
 	}
+}
+
+// The replica never answers. The calls wait behind the one that has met the corrupt record.
+func TestCallsWaitOnceForTheRepairOfARecord(t *testing.T) {
+	bubble.Each(t, map[string]func(*node){
+		"of the journal": func(n *node) {
+			n.corrupt(n.journalRecords()[0])
+			n.replay()
+		},
+		"of a timer": func(n *node) {
+			timer := &message.Message{Topic: "later", Body: make([]byte, 100)}
+			_, stored, err := n.scheduler.Append(ctx, timer, n.store.Now().Add(time.Second))
+			must(n.t, err)
+			synctest.Wait()
+			n.corrupt(stored.PhysicalOffset)
+			n.seconds.Add(1)
+			go n.scheduler.Wake()
+		},
+	}, func(t *testing.T, meetCorruption func(*node)) {
+		n := start(t, warmlog.Options{}, group.Options{})
+		defer parts.Of(n.store).Repair.Connect()()
+		n.send(0, "a")
+		must(t, n.Ack(ctx, n.expect(one, "a1")...))
+		meetCorruption(n)
+		synctest.Wait()
+		began := time.Now()
+		for range 2 {
+			must(t, n.Sync(ctx))
+			if took := time.Since(began); took != repair.MaxWait {
+				t.Errorf("the call returns after %v", took)
+			}
+		}
+	})
 }

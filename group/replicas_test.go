@@ -120,6 +120,27 @@ func TestGroupWaitsOnceForSilentSlave(t *testing.T) {
 	})
 }
 
+func TestWakeWaitsBehindADeliveryThatNoSlaveConfirms(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		n := start(t, warmlog.Options{}, group.Options{})
+		n.begin()
+		silent := n.loseSlaves(nil)
+		delivered := bubble.Waiting(t, func() time.Time {
+			n.passMinute()
+			return time.Now()
+		})
+		back := time.Now().Add(time.Second)
+		time.AfterFunc(time.Second, silent.comeBack)
+		n.scheduler.Wake()
+		if at := waitfor.Receive(t, "the delivery", delivered); !at.Equal(back) || !time.Now().Equal(back) {
+			t.Errorf("the calls return at %v and %v, and the slave at %v", at, time.Now(), back)
+		}
+		if end := n.end("jobs"); end != 3 {
+			t.Errorf("the queue has %d messages", end)
+		}
+	})
+}
+
 func TestGroupStopsWhenTheLeaseIsLost(t *testing.T) {
 	n := start(t, warmlog.Options{}, group.Options{})
 	n.send(0, "a", "b")

@@ -38,7 +38,13 @@ type unreadable struct {
 // PropTopic and PropQueue was deleted after the [State.Stamp] in Row.Value, or if the record is lost: see
 // [warmlog.WorkLost]. Above the high watermark it fails with [warmlog.ErrBeyond].
 func (s *State) Attached(r Row) (*message.View, error) {
-	v, err := s.readBody(r)
+	var v *message.View
+	var err error
+	if s.current {
+		s.j.mu.whileReading(func() { v, err = s.readBody(r) })
+	} else {
+		v, err = s.readBody(r)
+	}
 	if v == nil {
 		return nil, err
 	}

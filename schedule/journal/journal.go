@@ -19,7 +19,6 @@ import (
 	"log/slog"
 	"maps"
 	"math"
-	"sync"
 	"time"
 
 	"github.com/warmlog/warmlog"
@@ -52,8 +51,8 @@ type Journal struct {
 
 	watches watches
 
-	mu      sync.Mutex // guards the rest
-	state   *State     // nil: not loaded
+	mu      lock   // guards the rest
+	state   *State // nil: not loaded
 	watched map[string]chan struct{}
 	closed  bool
 	awaited awaited
@@ -172,7 +171,8 @@ func (j *Journal) DoAs(ctx context.Context, class work.Class, f func(*State) err
 	case j.state == nil || j.state.term != term:
 		j.unload()
 		var err error
-		if j.state, err = j.restore(ctx, term); err != nil {
+		j.mu.whileReading(func() { j.state, err = j.restore(ctx, term) })
+		if err != nil {
 			return fmt.Errorf("replay %s: %w", warmlog.JournalTopic, err)
 		}
 		j.state.makeCurrent()

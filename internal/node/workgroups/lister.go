@@ -2,11 +2,11 @@ package workgroups
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/store/parts"
 )
 
@@ -21,7 +21,7 @@ const (
 // to a million timers, and an open status page asks all the time. So the result of a slow replay is used again, which
 // keeps replays at a fiftieth of the time. The zero value is ready for use.
 type Lister struct {
-	mu    sync.Mutex // held during a replay; guards the rest
+	mu    wake.Mutex // held during a replay; guards the rest
 	last  []Progress
 	until time.Time
 }
