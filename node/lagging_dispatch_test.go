@@ -30,7 +30,8 @@ func TestSlaveKeepsAConsumerWhileItsDispatchLags(t *testing.T) {
 			slave.follows(master)
 			waitfor.Call(t, "dispatch", slave.Store().Dispatch)
 
-			// Dispatch calls the filters of long polls, so this one stops it.
+			// Dispatch calls the filters of long polls, so this one stops it. It holds the mutex of dispatch, so
+			// the test must resume it before the first timer of the slave needs that.
 			stopped, resumed := make(chan struct{}), make(chan struct{})
 			resume := sync.OnceFunc(func() { close(resumed) })
 			defer resume()

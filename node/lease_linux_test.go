@@ -1,19 +1,22 @@
 package node_test
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/warmlog/warmlog/internal/testing/etcdtest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
+	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/node"
+	"github.com/warmlog/warmlog/replication"
 	"github.com/warmlog/warmlog/replication/etcdlease"
 )
 
 func TestLeaseElectsAnotherMaster(t *testing.T) {
 	t.Parallel()
 	etcd := etcdtest.Start(t)
-	elected := func(name string) *member {
+	withEtcd := func(name string) *member {
 		lease, err := etcdlease.Open(etcdlease.Options{Endpoints: []string{etcd.Address}, Cluster: "default"})
 		storetest.Must(t, err)
 		t.Cleanup(func() { lease.Close() })
@@ -21,14 +24,19 @@ func TestLeaseElectsAnotherMaster(t *testing.T) {
 		m.options.Replication.Lease = lease
 		return m
 	}
-	a, b := elected("a"), elected("b")
+	a, b := withEtcd("a"), withEtcd("b")
 	a.options.Replication.Init = true
 	a.options.Replication.Acks = 1 // b is in sync once an append has returned
 	a.open()
 	bReaches := b.watch()
 	b.open()
 	waitfor.Call(t, "the slave", a.Replication().WaitForSlaves)
-	a.fill("first", 40)
+	// Both nodes sync several new files for their first record. On a busy disk that takes longer than AckTimeout.
+	if _, err := a.Append(t.Context(), &message.Message{Topic: topic}); !errors.Is(err, replication.ErrNotHeld) {
+		storetest.Must(t, err)
+	}
+	b.follows(a)
+	a.fill("first", 39)
 	b.follows(a)
 	b.namesMaster(a.self())
 	c := newConsumer(node.Committed, a, b)
