@@ -216,6 +216,7 @@ func (c *cursor) emitBatch(req *getmessage.Request, b *getmessage.Batch) {
 		if err == nil {
 			item.Position.advance(last, item.Next)
 		}
+		c.store.reportRead(generation.MarkOf(req).Generation, b.MinOffset, req.Offset, item.Next)
 		c.emit(item, err)
 	}
 	c.jump(b.NextOffset)
@@ -238,6 +239,9 @@ func (c *cursor) emitLog() {
 	err := s.records.Read(c.ctx, c.next, end, func(v *message.View, pos int64) error {
 		item := Item{View: *v, Position: c.saved, Next: pos + int64(v.Size())}
 		item.Position.advance(anchorOf(v), item.Next)
+		if !interrupted() {
+			s.reportRecord(c.ctx, v)
+		}
 		return emit(item, nil)
 	}, func(corruption *message.CorruptionError, _, to int64) error {
 		s.dispatch.Synchronize(c.ctx)

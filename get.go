@@ -43,6 +43,9 @@ func (s *Store) Get(ctx context.Context, req *getmessage.Request, b *getmessage.
 	if b.NextOffset > b.MaxOffset { // the reader has its offset from another node
 		read = nil
 	}
+	if req.Group == "" {
+		s.reportRead(read, b.MinOffset, req.Offset, b.NextOffset)
+	}
 	marks.Remember(&generation.Mark{Generation: read, Group: req.Group, From: b.NextOffset, Next: b.NextOffset})
 	return nil
 }

@@ -67,6 +67,9 @@ func (s *Store) PullAny(ctx context.Context, reqs []getmessage.Request, b *getme
 			from := req.Offset
 			done, err := s.tryPull(ctx, req, b)
 			marks.Remember(mark)
+			if req.Group == "" && err == nil && mark.Next == b.NextOffset {
+				s.reportRead(mark.Generation, b.MinOffset, from, mark.Next)
+			}
 			if done && req.Advance {
 				req.Offset = b.NextOffset
 			}
@@ -198,7 +201,7 @@ func (s *Store) skipRejected(req *getmessage.Request, to int64) {
 // A store that was opened for reading only polls for another process's messages every 50 ms while there
 // are waiters. An error wakes all of them with Changed, and Get returns it.
 func (s *Store) Register(req *getmessage.Request, deadline time.Time, fn func(getmessage.Woken)) (cancel func() bool) {
-	return s.waiters.Register(req, deadline, fn)
+	return s.waiters.Register(req, deadline, s.reportWait(req, fn))
 }
 
 // findQueue returns a queue for waiters, nil for an unknown one.

@@ -28,7 +28,7 @@ func (s *Store) Messages(ctx context.Context, topic string, id int32, from int64
 			yield(nil, err)
 			return
 		}
-		q.Messages(ctx, from)(yield)
+		q.Messages(ctx, from)(s.reportMessages(ctx, q, from, yield))
 	}
 }
 

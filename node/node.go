@@ -51,6 +51,7 @@ func Open(ctx context.Context, dir string, o Options) (*Node, error) {
 	n.self = memberOf(n.router.Self())
 	n.view = router.NewAccess(router.View{Router: n.router, Replication: n.replication})
 	parts.Of(n.store).SetSlaveRefusal(n.refuseAsSlave)
+	n.offsets.CountReads()
 	return n, nil
 }
 

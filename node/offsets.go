@@ -65,10 +65,10 @@ func checkPosition(p offsets.Position, offset int64) error {
 // A master refuses an offset beyond the end of the queue with [ErrInvalid], because the group would skip later
 // messages. A slave accepts it: the master may have these messages.
 //
-// A commit has no effect if a reset, a fail-over or a deletion has moved the group, and its consumer has not followed:
-// it has not read from the new offset since, with [Node.Pull] or with the Group in a request to the store. A consumer
-// that uses Pull learns that from its next result, and Commit returns nil. Any other gets a *warmlog.MovedError. After
-// a fail-over, the first such commit counts as that of a pull at the former master.
+// A commit has no effect if a reset, a fail-over or a deletion has moved the group, and its consumer has not followed.
+// It follows by reading from the new offset, with [Node.Pull] or in any way from the store of this node. A consumer
+// that uses Pull learns of the move from its next result, and Commit returns nil. Any other gets a *warmlog.MovedError,
+// at the latest from a later commit. docs/embedding.md has the rules for reads that name no group.
 //
 // A master that is not ready returns replication.ErrStarting. To commit together with the results of a batch, or only
 // if no other consumer has, use [Node.Put] with the option Commit.
@@ -94,15 +94,19 @@ func (n *Node) FlushOffsets(ctx context.Context) error { return n.lifecycle.Flus
 
 // Offset returns the offset at which a group continues in a queue. If the group has none, it returns 0 and false.
 //
+// A consumer that reads from there has followed a move of its group: see [Node.Commit]. A monitor should use
+// [Node.Lags], which the node never takes for the question of a consumer.
+//
 // A starting master waits for the offsets of its slaves. After 3 s it returns replication.ErrStarting.
 func (n *Node) Offset(ctx context.Context, topic, group string, queue int32) (offset int64, found bool, err error) {
-	if err := checkPosition(offsets.Position{Topic: topic, Group: group, Queue: queue}, 0); err != nil {
+	position := offsets.Position{Topic: topic, Group: group, Queue: queue}
+	if err := checkPosition(position, 0); err != nil {
 		return 0, false, err
 	}
 	if err := n.offsets.Await(ctx); err != nil {
 		return 0, false, err
 	}
-	offset, found = n.offsets.Current().Offset(topic, group, queue)
+	offset, found = n.offsets.Ask(position, false)
 	return offset, found, nil
 }
 

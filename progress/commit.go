@@ -3,10 +3,10 @@ package progress
 import "github.com/warmlog/warmlog/internal/files/positions"
 
 // Commit sets the offset that a consumer has committed. It can be lower than before, as in RocketMQ. It is ignored if
-// the consumer does not know yet that it must return: see [Consumers.Resume].
+// the consumer does not know yet that it must return: see [Consumers.Resume] and [Consumers.Offset].
 //
-// Commit returns false for a negative queue or offset. It also does if it ignores the commit of a consumer that has not
-// called Resume, and so would never learn of that.
+// Commit returns false for a negative queue or offset. It also does if it ignores the commit of a consumer that has
+// called neither, and so would never learn of that.
 func (c *Consumers) Commit(topic, group string, queue int32, offset int64) bool {
 	if queue < 0 || offset < 0 {
 		return false
@@ -24,7 +24,10 @@ func (c nodeTable) Commit(key positions.Key, offset int64, mayAdd bool) (_ posit
 	if !exists && !mayAdd {
 		return positions.Absent, 0
 	}
-	return c.tryCommitLocked(k, queue, s, exists, offset)
+	if s.ignores(offset) {
+		return c.commitMovedLocked(k, queue, s, exists, offset)
+	}
+	return c.tryCommitLocked(k, queue, s, exists, s.committed(offset, c.epoch))
 }
 
 // Advance implements [positions.Table].
@@ -36,24 +39,21 @@ func (c nodeTable) Advance(key positions.Key, from, to int64) (_ positions.Outco
 	switch {
 	case s == nil:
 		return positions.Absent, 0
-	case s.offset < from || s.offset >= to:
+	case s.offset < from || s.offset >= to || s.ignores(to):
 		return positions.Overtaken, s.offset
 	}
-	return c.tryCommitLocked(k, queue, s, true, to)
+	return c.tryCommitLocked(k, queue, s, true, s.committed(to, c.epoch))
 }
 
-// tryCommitLocked commits an offset in a slot of findLocked, unless the slot ignores it or the queue ends before it.
+// tryCommitLocked gives a slot of findLocked its next position, unless the queue ends before that.
 func (c *Consumers) tryCommitLocked(
-	k consumer, queue int32, s *slot, exists bool, offset int64,
+	k consumer, queue int32, s *slot, exists bool, next position,
 ) (_ positions.Outcome, at int64) {
-	if s.ignores(offset) {
-		return c.tellLocked(s), s.offset
-	}
-	if end, isBeyond := c.endBelowLocked(k, queue, offset); isBeyond {
+	if end, isBeyond := c.endBelowLocked(k, queue, next.offset); isBeyond {
 		return positions.Beyond, end
 	}
-	c.commitLocked(k, queue, s, exists, s.committed(offset, c.epoch))
-	return positions.Taken, offset
+	c.commitLocked(k, queue, s, exists, next)
+	return positions.Taken, next.offset
 }
 
 // ignores reports whether a commit may be that of a consumer which has not followed a move of its group.
@@ -73,15 +73,24 @@ func (p position) committed(offset, epoch int64) position {
 	return p
 }
 
-// tellLocked returns the outcome of a commit that is ignored. The first one in a new epoch can follow a pull at the
-// former master.
-func (c *Consumers) tellLocked(s *slot) positions.Outcome {
-	isFirst := !s.isMoved() && s.toldIn != c.epochs
+// commitMovedLocked handles a commit that a slot of findLocked ignores by its limit.
+func (c *Consumers) commitMovedLocked(
+	k consumer, queue int32, s *slot, exists bool, offset int64,
+) (_ positions.Outcome, at int64) {
+	isFirst := !s.isMoved() && s.toldIn != c.epochs // in a new epoch; it can follow a pull at the former master
 	s.toldIn = c.epochs
-	if s.pulls || isFirst {
-		return positions.Overtaken
+	if _, isBeyond := c.endBelowLocked(k, queue, offset); isBeyond { // any read there reports that
+		return positions.Overtaken, s.offset
 	}
-	return positions.Moved
+	switch v := c.judgeLocked(k, queue, s, exists, offset); {
+	case v == valid:
+		c.commitLocked(k, queue, s, exists, s.at(offset, c.epoch))
+		return positions.Taken, offset
+	case v == doubtful, s.pulls, isFirst, offset == s.offset:
+		return positions.Overtaken, s.offset
+	}
+	c.tellLocked(k, queue, s, exists)
+	return positions.Moved, s.offset
 }
 
 // Propose implements [positions.Table].
@@ -90,7 +99,9 @@ func (c nodeTable) Propose(key positions.Key, from, to int64, isProven bool) (po
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s, exists := c.findLocked(k, queue)
+	isProven = isProven || s.ignores(to) && c.judgeLocked(k, queue, s, exists, to) == valid
 	if exists && s.offset != from || !isProven && s.ignores(to) {
+		c.tellLocked(k, queue, s, exists)
 		return s.entry(k, queue), positions.Moved
 	}
 	if end, isBeyond := c.endBelowLocked(k, queue, to); isBeyond {
@@ -106,6 +117,9 @@ func (c nodeTable) Propose(key positions.Key, from, to int64, isProven bool) (po
 // commitLocked gives a slot of findLocked its next position.
 func (c *Consumers) commitLocked(k consumer, queue int32, s *slot, exists bool, next position) {
 	next = c.stampedLocked(k, s, exists, next)
+	if next.limit == unlimited {
+		s.forget()
+	}
 	if exists {
 		c.setLocked(k, queue, s, next)
 		return
@@ -146,6 +160,7 @@ func (c *Consumers) Resume(topic, group string, queue int32, offset int64) int64
 	if s.limit == reset {
 		offset = s.offset
 	} else if s.ignores(offset) {
+		c.distrustLocked(k, queue, s, exists)
 		return s.offset
 	}
 	c.returnLocked(k, queue, s, exists)
@@ -178,6 +193,8 @@ func (c nodeTable) Reading(key positions.Key, offset int64) {
 	s.pulls = false
 	if offset == s.offset || !s.ignores(offset) {
 		c.returnLocked(k, queue, s, exists)
+	} else {
+		c.distrustLocked(k, queue, s, exists)
 	}
 }
 
@@ -194,7 +211,7 @@ func (c *Consumers) readerLocked(k consumer, queue int32) (s *slot, exists bool)
 
 // returnLocked notes that the consumer of a slot reads the present log.
 func (c *Consumers) returnLocked(k consumer, queue int32, s *slot, exists bool) {
-	if s.limit != unlimited || s.epoch < c.epoch {
+	if c.mustReturnLocked(s.position) {
 		c.commitLocked(k, queue, s, exists, s.at(s.offset, c.epoch))
 	}
 }
@@ -239,6 +256,6 @@ func (c *Consumers) Reset(topic, group string, queue int32, offset int64) bool {
 	if !exists {
 		c.addLocked(k, queue, s)
 	}
-	c.setLocked(k, queue, s, next)
+	c.moveBackLocked(k, queue, s, next)
 	return true
 }

@@ -3,6 +3,7 @@ package progress
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/warmlog/warmlog/internal/base/index"
@@ -19,7 +20,7 @@ import (
 // A position also has the epoch in which its consumer was seen last. If that epoch was abandoned at some offset of the
 // queue, the position is reduced to that offset, because other messages follow there: see [Consumers.SetEpoch]. A
 // consumer that runs does not know this. [Consumers.Resume] tells it where to continue. Until then its commits beyond
-// that offset are ignored, however late they come.
+// that offset are ignored, however late they come. A consumer that does not call Resume asks [Consumers.Offset].
 //
 // Topics and groups can have any names: see [Key.Names].
 type Consumers struct {
@@ -33,6 +34,7 @@ type Consumers struct {
 	byGroup  index.Sets[string, string]   // the topics of each group in groups; guarded by mu
 	deleted  map[consumer]int64           // stamps of deletions, by topic or by group; guarded by mu
 	former   map[consumer]former          // guarded by mu
+	absent   map[positions.Key]notes      // of former groups, for queues without an offset; guarded by mu
 	changes  int64                        // guarded by mu
 	changed  int64                        // ms since 1970 of the last change; guarded by mu
 	rest     Members                      // guarded by mu
@@ -43,6 +45,9 @@ type Consumers struct {
 	epochs int64            // calls of SetEpoch; guarded by mu
 	ends   EpochEndFunc     // guarded by mu
 	queues positions.Queues // nil unless the table belongs to a node; guarded by mu
+
+	epochBegan time.Time    // at the last call of SetEpoch; guarded by mu
+	moves      atomic.Int64 // grows when a consumer may have to return; changed with mu held
 
 	// The changes since the table was loaded that the log of a node lacks. Both are guarded by mu.
 	unrecorded          map[positions.Key]struct{}
@@ -57,6 +62,7 @@ func NewConsumers(from *Offsets) *Consumers {
 	c := &Consumers{
 		now: time.Now, groups: map[consumer]map[int32]*slot{}, deleted: map[consumer]int64{},
 		former: map[consumer]former{}, unrecordedDeletions: map[consumer]struct{}{},
+		absent: map[positions.Key]notes{},
 	}
 	c.access = positions.NewAccess[*Offsets](nodeTable{c})
 	if from != nil {
@@ -75,7 +81,7 @@ func NewConsumers(from *Offsets) *Consumers {
 func (c *Consumers) getLocked(k consumer, queue int32) *slot {
 	s := c.groups[k][queue]
 	if s != nil {
-		c.setLocked(k, queue, s, c.limited(k, queue, s.position))
+		c.moveBackLocked(k, queue, s, c.limited(k, queue, s.position))
 	}
 	return s
 }
@@ -88,7 +94,7 @@ func (c *Consumers) findLocked(k consumer, queue int32) (s *slot, exists bool) {
 	s = &slot{position: position{epoch: c.epoch, stamp: c.deletedLocked(k), limit: unlimited}}
 	s.generation = c.newGenerationLocked(k, queue)
 	if f, isFormer := c.formerLocked(k); isFormer {
-		s.limit, s.pulls = replaced, f.pulls
+		s.limit, s.pulls, s.notes = replaced, f.pulls, c.absent[k.in(queue)]
 	}
 	return s, false
 }
@@ -101,17 +107,31 @@ func (c *Consumers) addLocked(k consumer, queue int32, s *slot) {
 		c.byGroup.Add(k.group, k.topic)
 	}
 	c.groups[k][queue] = s
+	delete(c.absent, k.in(queue))
+	if c.mustReturnLocked(s.position) {
+		c.moves.Add(1)
+	}
 	c.listUnrecordedLocked(k, queue, s)
 	c.changedLocked()
 }
 
 // setLocked changes the position in a slot of the table.
 func (c *Consumers) setLocked(k consumer, queue int32, s *slot, next position) {
-	if next != s.position {
-		s.position = next
-		c.listUnrecordedLocked(k, queue, s)
-		c.changedLocked()
+	if next == s.position {
+		return
 	}
+	isCommit := next.limit == s.limit && next.epoch == s.epoch && next.stamp == s.stamp
+	if !isCommit && c.mustReturnLocked(next) {
+		c.moves.Add(1)
+	}
+	s.position = next
+	c.listUnrecordedLocked(k, queue, s)
+	c.changedLocked()
+}
+
+// mustReturnLocked reports whether a position has a limit, or gets one at its next use.
+func (c *Consumers) mustReturnLocked(p position) bool {
+	return p.limit != unlimited || p.epoch < c.epoch
 }
 
 func (c *Consumers) removeLocked(k consumer, queue int32) {
@@ -131,10 +151,36 @@ func (c *Consumers) changedLocked() {
 }
 
 // Offset returns the next offset that a group consumes of a queue.
+//
+// It also tells a consumer that never calls [Consumers.Resume] of a move. Its commits then count again: after a
+// deletion at once, and else from two minutes after the reset or the new epoch on. Until then, a consumer that still
+// runs at its old offset can show itself by Resume. A monitor uses [Consumers.Groups] or [Consumers.Lags], which have
+// no such effect.
 func (c *Consumers) Offset(topic, group string, queue int32) (offset int64, ok bool) {
+	k := consumer{topic, group}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if s := c.getLocked(consumer{topic, group}, queue); s != nil {
+	s, exists := c.readerLocked(k, queue)
+	if s == nil {
+		return 0, false
+	}
+	c.askWithoutNodeLocked(k, queue, s, exists)
+	return s.offset, exists
+}
+
+// askWithoutNodeLocked is askLocked for the exported methods. A node calls these for its own purposes, and
+// positions.Table.Ask for its clients.
+func (c *Consumers) askWithoutNodeLocked(k consumer, queue int32, s *slot, exists bool) {
+	if c.queues == nil {
+		c.askLocked(k, queue, s, exists, false)
+	}
+}
+
+// peek is Offset for a caller that is no consumer.
+func (c *Consumers) peek(k consumer, queue int32) (offset int64, ok bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if s := c.getLocked(k, queue); s != nil {
 		return s.offset, true
 	}
 	return 0, false
@@ -149,6 +195,7 @@ func (c *Consumers) OffsetOrBegin(topic, group string, queue int32) int64 {
 	if !exists {
 		c.addLocked(k, queue, s)
 	}
+	c.askWithoutNodeLocked(k, queue, s, true)
 	return s.offset
 }
 
@@ -231,8 +278,9 @@ func (c *Consumers) Epoch(topic, group string, queue int32) (epoch int64, ok boo
 func (c *Consumers) SetEpoch(epoch int64, ends EpochEndFunc) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.epoch, c.ends = epoch, ends
+	c.epoch, c.ends, c.epochBegan = epoch, ends, c.now()
 	c.epochs++
+	c.moves.Add(1)
 	for _, queues := range c.groups {
 		for _, s := range queues {
 			if !s.isMoved() {
@@ -316,7 +364,7 @@ func (c *Consumers) Lags(end func(topic string, queue int32) (int64, bool)) (lis
 	ends := map[queue]int64{} // negative: omitted
 	list = slices.Grow(list, len(all))
 	for _, p := range all {
-		offset, exists := c.Offset(p.topic, p.group, p.queue)
+		offset, exists := c.peek(p.consumer, p.queue)
 		last, asked := ends[queue{p.topic, p.queue}]
 		if !asked {
 			var known bool

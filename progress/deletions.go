@@ -68,9 +68,11 @@ func (c *Consumers) deleteLocked(which consumer, stamp int64) {
 			c.removeLocked(k, queue)
 			if which.topic != "" {
 				c.former[k] = former{stamp, p.pulls || c.former[k].pulls}
+				c.keepNotesLocked(k.in(queue), notes{max(p.had, p.offset), p.signs})
 			}
 		}
 	}
+	c.moves.Add(1)
 	c.changedLocked()
 }
 

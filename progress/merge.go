@@ -122,6 +122,7 @@ func (c *Consumers) merge(from *Offsets, x *extension, filter positions.Filter) 
 	for key, stamp := range x.Former {
 		if k := consumerOf(key); stamp > c.former[k].stamp {
 			c.former[k] = former{stamp, c.former[k].pulls}
+			c.moves.Add(1)
 		}
 	}
 	c.limitDeletedLocked()
@@ -159,7 +160,7 @@ func (c *Consumers) mergeLocked(e positions.Entry, filter positions.Filter, move
 	if s := c.groups[k][queue]; s != nil && s.includes(positionOf(e)) {
 		return // most are: do not look for the ends of their epochs
 	}
-	s := c.getLocked(k, queue)
+	s, sent := c.getLocked(k, queue), e
 	if filter != nil {
 		var own *positions.Entry
 		if s != nil {
@@ -171,14 +172,22 @@ func (c *Consumers) mergeLocked(e positions.Entry, filter positions.Filter, move
 		}
 	}
 	next := c.withinQueueLocked(k, queue, s, c.limited(k, queue, positionOf(e)))
+	isChange := true
 	if s == nil {
-		c.addLocked(k, queue, &slot{position: next})
-	} else if next = s.merge(next, c.epoch, c.newGenerationLocked(k, queue)); next != s.position {
-		c.setLocked(k, queue, s, next)
+		s = &slot{position: next}
+		c.addLocked(k, queue, s)
 	} else {
-		return
+		next = s.merge(next, c.epoch, c.newGenerationLocked(k, queue))
+		isChange = next != s.position
+		c.moveBackLocked(k, queue, s, next)
 	}
-	if next.isMoved() {
+	isCut := sent.Offset > s.offset && sent.Stamp == s.stamp && sent.Epoch >= s.epoch
+	if s.limit == unlimited {
+		s.forget()
+	} else if isCut {
+		s.had = max(s.had, sent.Offset)
+	}
+	if isChange && next.isMoved() {
 		moved.add(k.group)
 	}
 }

@@ -103,7 +103,7 @@ func (c nodeTable) Replace(found positions.Entry, next *positions.Entry) bool {
 	case next == nil || next.Stamp < c.deletedLocked(k):
 		c.removeLocked(k, queue)
 	default:
-		c.setLocked(k, queue, s, positionOf(*next))
+		c.moveBackLocked(k, queue, s, positionOf(*next))
 	}
 	return true
 }

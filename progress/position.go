@@ -104,6 +104,7 @@ func (p position) merge(other position, current, generation int64) position {
 // slot is a position with the notes of this broker, which are in no file.
 type slot struct {
 	position
+	notes
 	pulls      bool  // its consumer calls Consumers.Resume
 	toldIn     int64 // the count of epochs at the last commit that a new epoch has overtaken
 	isRecorded bool  // the log has the position

@@ -15,7 +15,10 @@ func TestTimeMakesNoStaleCommitValid(t *testing.T) {
 		if isQuiet := c.Commit("orders", "g", 0, 15); isQuiet != (i == 0) {
 			t.Errorf("commit %d of a consumer that does not pull returns %t", i, isQuiet)
 		}
-		offsetIs(t, c, 10)
+		lags := c.Lags(func(string, int32) (int64, bool) { return 20, true })
+		if at := c.Groups("orders", 0)["g"]; at != 10 || lags[0].Offset != 10 {
+			t.Errorf("the group is at %d, with the lag %+v", at, lags[0])
+		}
 	}
 }
 

@@ -11,6 +11,8 @@ package generation
 import (
 	"errors"
 	"sync/atomic"
+
+	"github.com/warmlog/warmlog/internal/files/trail"
 )
 
 // Removed is the next offset of a deleted queue that has left the table of queues, or whose tombstone is being written.
@@ -20,13 +22,20 @@ const Removed = -1
 // ErrRemoved is the error of an append to a queue whose next offset is [Removed]. Nothing was written.
 var ErrRemoved = errors.New("the queue has left the table of queues")
 
-// Generation is the time between two deletions or truncations of a queue. It refers to nothing but later generations of
-// that queue, so an idle reader holds little memory.
+// Generation is the time between two deletions or truncations of a queue. It refers only to later generations of that
+// queue and to its trails, so an idle reader holds little memory.
 type Generation struct {
 	topic string
 	id    int32
 	end   atomic.Pointer[end] // nil while it lasts
+	watch trail.Watch
 }
+
+// Queue returns the name of the queue.
+func (g *Generation) Queue() (topic string, id int32) { return g.topic, g.id }
+
+// Watch returns the trails of the reads in this generation.
+func (g *Generation) Watch() *trail.Watch { return &g.watch }
 
 // end is the end of a generation.
 type end struct {

@@ -2,7 +2,12 @@
 // types that both share, and no state.
 package positions
 
-import "github.com/warmlog/warmlog/consumequeue"
+import (
+	"time"
+
+	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/generation"
+)
 
 // Key identifies the offset of a group in a queue.
 type Key struct {
@@ -77,7 +82,8 @@ type Outcome uint8
 const (
 	// Taken has changed the offset.
 	Taken Outcome = iota
-	// Overtaken is ignored, because the group was moved. The next pull of the consumer reports that.
+	// Overtaken is ignored, because the group was moved. The consumer needs no error: its next read reports the move,
+	// or a later commit counts or fails.
 	Overtaken
 	// Moved is ignored for the same reason. The consumer is not known to pull, so nothing else tells it.
 	Moved
@@ -117,6 +123,14 @@ type Table[File any] interface {
 	IsFormer(topic, group string) bool
 	// Reading is progress.Consumers.Resume for a consumer that cannot be moved. It only notes that one has returned.
 	Reading(k Key, offset int64)
+	// Read notes that a reader without a group gets the messages between two offsets. It takes no lock unless a group
+	// was moved or has returned since the last read of that generation.
+	Read(read *generation.Generation, from, to int64)
+	// Ask returns the offset of a group to a caller that may continue there. isConsumer is set if that is known.
+	Ask(k Key, isConsumer bool) (offset int64, found bool)
+	// Blocks reports whether only a move keeps a commit from changing the offset. It then also returns that move, which
+	// is NotMoved for a new epoch, and the time since the table has entered its epoch.
+	Blocks(k Key, offset int64) (isBlocked bool, _ Move, epochAge time.Duration)
 	// Propose returns the entry after a commit from one offset to another, and changes nothing. Unless the outcome is
 	// Taken, the offset of the entry is that which Commit returns. isProven is set if the consumer has the message that
 	// the queue has before to, so that it needs no pull.

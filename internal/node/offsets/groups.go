@@ -4,12 +4,30 @@ import (
 	"context"
 
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/work"
 )
 
 // Groups is a table as its store sees it. It implements [parts.Groups]. The store is opened first, so Table is set
 // later: before the first read, append or run of retention.
 type Groups struct{ Table *Table }
+
+// CountReads makes the reads that name no group count for the commits of moved groups. Call it after [Table.Attach]. A
+// broker does not: its consumers name their groups, so all other reads are its own.
+func (t *Table) CountReads() { t.countsReads.Store(true) }
+
+// Read implements [parts.Groups].
+func (g *Groups) Read(read *generation.Generation, from, to int64) {
+	topic, _ := read.Queue()
+	if topic == work.JournalTopic { // the table itself reads it, with followMu held
+		return
+	}
+	if t := g.Table; t.countsReads.Load() {
+		t.Current()
+		t.positions.Read(read, from, to)
+	}
+}
 
 // Reading implements [parts.Groups].
 func (g *Groups) Reading(topic, group string, queue int32, offset int64) {

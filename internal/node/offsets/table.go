@@ -27,6 +27,7 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/positions"
@@ -77,6 +78,8 @@ type Table struct {
 	epochs     atomic.Int64             // see Table.Epochs
 	isMergeDue atomic.Bool              // the tables of the other nodes were merged in another epoch
 
+	countsReads atomic.Bool // see Table.CountReads
+
 	// followMu is held while the table follows its log, or reads records. It guards the following fields.
 	followMu    sync.Mutex
 	source      positions.Source
@@ -123,9 +126,22 @@ func (t *Table) Groups(topic string, queue int32) map[string]int64 {
 	return groups
 }
 
-// Offset returns the offset of a position: see [progress.Consumers.Offset].
+// Offset returns the offset of a position. Unlike [Table.Ask], it has no effect on later commits.
 func (t *Table) Offset(p Position) (offset int64, found bool) {
 	return t.Current().Offset(p.Topic, p.Group, p.Queue)
+}
+
+// Ask returns the offset of a position to a caller that may continue there, and so learns of a move. isConsumer is set
+// if the caller is known to be a consumer of the group. Its commits then count without a read.
+func (t *Table) Ask(p Position, isConsumer bool) (offset int64, found bool) {
+	t.Current()
+	return t.positions.Ask(p, isConsumer)
+}
+
+// Blocks reports whether only a move keeps a commit from changing an offset: see [positions.Table.Blocks].
+func (t *Table) Blocks(p Position, offset int64) (isBlocked bool, _ positions.Move, epochAge time.Duration) {
+	t.Current()
+	return t.positions.Blocks(p, offset)
 }
 
 // IsReset reports whether a reset or a deletion has moved a position, and its consumer has not followed yet.
@@ -138,7 +154,7 @@ func IsResetAfter(c *progress.Consumers, p Position, version int64) bool {
 }
 
 // Commit stores the offset that a consumer has committed. If that has no effect, the error is a *warmlog.MovedError or
-// a [*BeyondError], unless the next pull of the consumer tells it.
+// a [*BeyondError], unless the outcome is [positions.Overtaken].
 func (t *Table) Commit(p Position, offset int64) error {
 	if err := t.CheckStarted(); err != nil {
 		return err

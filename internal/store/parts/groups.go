@@ -3,6 +3,7 @@ package parts
 import (
 	"context"
 
+	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/store/retention"
 	"github.com/warmlog/warmlog/message"
 )
@@ -14,6 +15,8 @@ type Groups interface {
 
 	// Reading is called before a group reads a queue from an offset on, unless the node itself reads for it.
 	Reading(topic, group string, queue int32, offset int64)
+	// Read is called before a reader that names no group gets the messages between two offsets of a queue.
+	Read(read *generation.Generation, from, to int64)
 	// Commit carries out a commit of warmlog.Store.Put.
 	Commit(ctx context.Context, c Commit, batch Batch) error
 }
