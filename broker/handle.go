@@ -50,6 +50,7 @@ func (b *Broker) dispatch(r *remoting.Request, t *requestType, finished func()) 
 
 // startBlocking runs a handler in a goroutine, until its answer has room. The first run waits for the needed bytes.
 func (b *Broker) startBlocking(r *remoting.Request, t *requestType, needed protocol.NoRoom, finished func()) {
+	longPollsOf(r.Conn()) // sets Conn.Value before another goroutine can read it
 	kept := r.Keep()
 	run := func() {
 		defer finished()

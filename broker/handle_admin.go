@@ -263,7 +263,8 @@ func (b *Broker) allGroups(_ *remoting.Request, answer *remoting.Command) error 
 	return nil
 }
 
-func (b *Broker) allOffsets(_ *remoting.Request, answer *remoting.Command) error {
+func (b *Broker) allOffsets(r *remoting.Request, answer *remoting.Command) error {
+	longPollsOf(r.Conn()).consumes.Store(true)
 	answer.Body = b.offsets.Progress().Offsets().Encode()
 	return nil
 }

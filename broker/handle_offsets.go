@@ -26,7 +26,7 @@ func (b *Broker) queryOffset(r *remoting.Request, answer *remoting.Command) erro
 	if err := b.offsets.Await(); err != nil {
 		return err
 	}
-	offset, ok := b.offsets.Progress().Offset(topic, group, queue)
+	offset, ok := b.offsets.Ask(topic, group, queue, b.isConsumer(r, group))
 	if !ok {
 		// Tools query offsets, too. Only a consumer of the queue gets progress.
 		consumes := b.consumers.Reads(group, topic)
@@ -53,8 +53,14 @@ func (b *Broker) queryOffset(r *remoting.Request, answer *remoting.Command) erro
 	return nil
 }
 
+// isConsumer reports whether a request comes from a consumer of a group, or passes its commits on, and not from a tool.
+// Only consumers send commits without waiting for the answer.
+func (b *Broker) isConsumer(r *remoting.Request, group string) bool {
+	return r.IsOneWay() || longPollsOf(r.Conn()).consumes.Load() || b.consumers.IsMember(group, r.Conn())
+}
+
 // updateOffset handles UPDATE_CONSUMER_OFFSET. A commit that is ignored succeeds with a remark, as in RocketMQ after a
-// reset. Source: ConsumerManageProcessor.
+// reset. The offset of a tool is not stale, so it also counts if the group was moved. Source: ConsumerManageProcessor.
 func (b *Broker) updateOffset(r *remoting.Request, answer *remoting.Command) error {
 	h := protocol.Header{Fields: r.Fields}
 	topic, group := h.String("topic"), h.String("consumerGroup")
@@ -62,10 +68,19 @@ func (b *Broker) updateOffset(r *remoting.Request, answer *remoting.Command) err
 	if h.Err != nil {
 		return h.Err
 	}
+	isTool := longPollsOf(r.Conn()).isTool.Load()
+	if !b.isConsumer(r, group) && b.offsets.NeedsReset(topic, group, queue, offset, isTool) {
+		return b.ResetOffset(topic, group, queue, offset)
+	}
 	err := b.offsets.Commit(topic, group, queue, offset)
 	if offsets.IsIgnored(err) {
 		answer.Remark = "ignored: " + err.Error()
 		return nil
+	}
+	if err == nil && !r.IsOneWay() {
+		if at, _ := b.offsets.Progress().Offset(topic, group, queue); at != offset {
+			answer.Remark = "ignored: the group was moved to offset " + strconv.FormatInt(at, 10)
+		}
 	}
 	return err
 }

@@ -66,6 +66,9 @@ var batches = sync.Pool{New: func() any { return new(getmessage.Batch) }}
 // PullRequestHoldService.
 func (b *Broker) pull(r *remoting.Request) {
 	polls := longPollsOf(r.Conn())
+	if !polls.consumes.Load() {
+		polls.consumes.Store(true)
+	}
 	p, err := b.parsePull(r)
 	if err != nil {
 		b.refusePull(r.Ticket(), pullIDOf(r), err)

@@ -217,6 +217,7 @@ func (b *Broker) lastStoreTime(answer *remoting.Command, topic string, queue int
 // consumeStats handles GET_CONSUME_STATS. The answer has the progress of a group in the given topics, by default in all
 // that it consumes.
 func (b *Broker) consumeStats(r *remoting.Request, answer *remoting.Command) error {
+	longPollsOf(r.Conn()).isTool.Store(true)
 	h := protocol.Header{Fields: r.Fields}
 	group := h.String("consumerGroup")
 	topic := h.OptionalString("topic")

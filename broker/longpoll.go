@@ -15,6 +15,10 @@ import (
 // longPolls are the pulls of one connection that wait for messages.
 type longPolls struct {
 	client string // id of the client in its last heartbeat; only the connection's handler uses it
+	// consumes is set once the connection has pulled, or has copied the offsets as a slave of RocketMQ's protocol does.
+	consumes atomic.Bool
+	// isTool is set once the connection has asked for the statistics of a group, as mqadmin cloneGroupOffset does.
+	isTool atomic.Bool
 	// tasks of the connection serve its pulls.
 	tasks *tasks.Queue
 	conn  *remoting.Conn

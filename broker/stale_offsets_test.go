@@ -57,3 +57,51 @@ func TestCommitBeyondTheEndSkipsNoLaterMessage(t *testing.T) {
 		}
 	}
 }
+
+// recreate deletes a topic in which the group billing is at offset 2, and sends five new messages.
+func (c *client) recreate() {
+	c.sendMany("old", 2)
+	wantCode(c.t, c.ask(remoting.UpdateAndCreateGroup, `{"groupName":"billing"}`), remoting.Success)
+	c.commit("billing", "Orders", 0, 2)
+	wantCode(c.t, c.ask(remoting.DeleteTopicInBroker, "", "topic", "Orders"), remoting.Success)
+	c.sendMany("new", 5)
+}
+
+func TestToolSetsTheOffsetOfAMovedGroup(t *testing.T) {
+	b := open(t, broker.Options{})
+	tool, member, puller := connect(t, b), connect(t, b), connect(t, b)
+	tool.recreate()
+	member.consumer("billing", "Orders")
+	wantCode(t, puller.pull("billing", "Orders", 0, 2, 0), remoting.PullOffsetMoved)
+	areIgnored := func(want int64) {
+		t.Helper()
+		for _, c := range []client{member, puller} {
+			tool.committed("billing", "Orders", 0) // tells no consumer
+			a := c.ask(remoting.UpdateConsumerOffset, "", "consumerGroup", "billing", "topic", "Orders", "queueId", 0,
+				"commitOffset", 4)
+			if at := tool.committed("billing", "Orders", 0); at != want || !strings.HasPrefix(a.Remark, "ignored") {
+				t.Errorf("a stale commit gets %+v, and the group is at %d, want %d", a, at, want)
+			}
+		}
+	}
+	areIgnored(-1)
+	tool.commit("billing", "Orders", 0, 1)
+	areIgnored(1)
+	wantCode(t, tool.ask(remoting.GetConsumeStats, "", "consumerGroup", "billing"), remoting.Success)
+	tool.commit("billing", "Orders", 0, 3) // the first one has left a reset
+	areIgnored(3)
+	if a := puller.pull("billing", "Orders", 0, 4, 0); field(t, a, "nextBeginOffset") != 3 {
+		t.Errorf("the running consumer gets %+v", a)
+	}
+}
+
+func TestConsumerThatHasQueriedItsOffsetCommitsWithoutAPull(t *testing.T) {
+	c := connect(t, open(t, broker.Options{}))
+	c.recreate()
+	c.consumer("billing", "Orders")
+	c.committed("billing", "Orders", 0)
+	c.commit("billing", "Orders", 0, 4)
+	if at := c.committed("billing", "Orders", 0); at != 4 {
+		t.Errorf("the group is at %d", at)
+	}
+}

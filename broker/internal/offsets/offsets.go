@@ -9,6 +9,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"time"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/internal/clients"
@@ -16,6 +17,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/internal/quota"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/files/positions"
 	nodeoffsets "github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
@@ -82,6 +84,29 @@ func (o *Offsets) Commit(topic, group string, queue int32, offset int64) error {
 		err = cmp.Or(o.table.Begin(beyond.Position, beyond.End), err)
 	}
 	return refusalOf(err)
+}
+
+// Ask returns the progress of a group to a client. A consumer of the group then knows of a move, so that its commits
+// count again. The question of a tool has no effect.
+func (o *Offsets) Ask(topic, group string, queue int32, isConsumer bool) (offset int64, found bool) {
+	p := nodeoffsets.Position{Topic: topic, Group: group, Queue: queue}
+	if isConsumer {
+		return o.table.Ask(p, true)
+	}
+	return o.table.Offset(p)
+}
+
+// joinPeriod is the time after a start or a fail-over in which a running consumer pulls or sends a heartbeat. Source:
+// ClientConfig.heartbeatBrokerInterval.
+const joinPeriod = 30 * time.Second
+
+// NeedsReset reports whether the offset of a client that is no consumer must be set by a reset, because the group was
+// moved and no consumer has followed. A consumer that has just connected looks like such a client. So during the
+// joinPeriod the client must be known as a tool, except after a deletion, which breaks no connection.
+func (o *Offsets) NeedsReset(topic, group string, queue int32, offset int64, isTool bool) bool {
+	p := nodeoffsets.Position{Topic: topic, Group: group, Queue: queue}
+	isBlocked, move, epochAge := o.table.Blocks(p, offset)
+	return isBlocked && (isTool || move == positions.Replaced || epochAge >= joinPeriod)
 }
 
 // IsIgnored reports whether a commit names an offset that does not count in the present log.

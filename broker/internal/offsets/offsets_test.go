@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"maps"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/warmlog/warmlog/broker/internal/clients"
 	"github.com/warmlog/warmlog/broker/internal/metadata"
@@ -111,4 +113,25 @@ func TestReadersAreGroupsWithProgressAndTheDelayLevels(t *testing.T) {
 	if want := "map[billing:7] map[SCHEDULE_CONSUMER:9]"; got != want || o.Readers("Orders", 4) != nil {
 		t.Errorf("the readers are %s, want %s and none of another queue", got, want)
 	}
+}
+
+func TestUnknownClientIsAToolOnceConsumersHaveConnected(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o, n := open(t)
+		fill(t, n, 0, 10)
+		storetest.Must(t, o.Commit("Orders", "billing", 0, 2))
+		o.Progress().SetEpoch(2, func(string, int32, int64) (int64, bool) { return 5, true })
+		expect := func(offset int64, isTool, want bool) {
+			t.Helper()
+			if got := o.NeedsReset("Orders", "billing", 0, offset, isTool); got != want {
+				t.Errorf("offset %d needs a reset: %t", offset, got)
+			}
+		}
+		expect(5, true, false)
+		expect(9, true, true)
+		expect(9, false, false)
+		time.Sleep(joinPeriod)
+		expect(9, false, true)
+		expect(11, true, false) // beyond the end
+	})
 }
