@@ -1,0 +1,85 @@
+//go:build linux
+
+package sim_test
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/warmlog/warmlog"
+)
+
+// takeBackup copies the store of a running node. The copy must have the messages that the node has shown before.
+func (m *machine) takeBackup() {
+	r, p := m.r, m.serving
+	if p == nil {
+		return
+	}
+	ends := map[*topic][]int64{}
+	for _, t := range r.topics {
+		for queue := range t.queues {
+			b, _ := t.boundsAt(p.Store(), queue) // after an error the copy needs no message
+			ends[t] = append(ends[t], b.end)
+		}
+	}
+	dir := m.backup
+	if dir == "" {
+		dir = filepath.Join(os.TempDir(), fmt.Sprint("backup-", m.name, "-", time.Since(r.began).Microseconds()))
+	}
+	err := m.command("backup", func(ctx context.Context, p *process) error { return p.Store().Snapshot(ctx, dir) })
+	if err != nil {
+		// A fail-over can take records from the node, and the backup then protects its copy of them.
+		if m.backup == "" && !r.round.isStorm {
+			r.abort("backup", "%s: %v", m.name, err)
+		}
+		m.backup = ""
+		return
+	}
+	m.backup = dir
+	if r.isSafe(time.Now()) && !r.round.hasCorruption {
+		m.checkBackup(ends)
+	}
+}
+
+func (m *machine) checkBackup(ends map[*topic][]int64) {
+	o := m.storeOptions()
+	o.ReadOnly = true
+	s, err := warmlog.Open(m.backup, o)
+	if err != nil {
+		m.r.abort("backup", "%s: %v", m.name, err)
+	}
+	defer s.Close()
+	for _, t := range m.r.topics {
+		for queue := int32(0); queue < t.queues && !t.isRenumbered; queue++ {
+			b, all, err := t.read(s, queue)
+			if err != nil || b.end < ends[t][queue] {
+				t.fail("backup", "queue %d of %s ends at %d, was %d: %v", queue, m.name, b.end, ends[t][queue], err)
+			}
+			for _, message := range all {
+				t.see(message)
+			}
+		}
+	}
+}
+
+// restoreBackup replaces the store of a machine by its last backup, or takes one.
+func (m *machine) restoreBackup() {
+	if m.backup == "" || m.r.plan.IntN(3) == 0 {
+		m.takeBackup()
+		return
+	}
+	if !m.damage() {
+		return
+	}
+	m.replaceIfMaster(func() {
+		m.stop()
+		m.r.note("%s is restored from its backup", m.name)
+		m.free()
+		check(os.RemoveAll(m.dir))
+		check(os.CopyFS(m.dir, os.DirFS(m.backup)))
+		m.syncAll()
+	})
+}

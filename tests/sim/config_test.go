@@ -1,0 +1,114 @@
+//go:build linux
+
+package sim_test
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/warmlog/warmlog"
+)
+
+var without = flag.String("sim.without", "", "features, faults and drills to omit, separated by commas")
+
+// feature adds its operations and rules to a run, before the nodes start.
+type feature struct {
+	name  string
+	oneIn int // of so many seeds has it
+	add   func(*run)
+}
+
+// features are all that a seed can select. Each is off in many runs, so that the others get far.
+var features = []feature{
+	{"limits", 4, addLimits},
+	{"messages", 1, addMessages},
+	{"batches", 3, addBatches},
+	{"pulls", 3, addPulls},
+	{"follows", 3, addFollows},
+	{"results", 3, addResults},
+	{"resets", 4, addResets},
+	{"new-groups", 4, addNewGroups},
+	{"trims", 3, addTrims},
+	{"trim-consumed", 3, addTrimConsumed},
+	{"ages", 4, addAges},
+	{"deletions", 3, addDeletions},
+	{"timers", 3, addTimers},
+	{"work-queues", 3, addWorkQueues},
+	{"seeks", 5, addSeeks},
+}
+
+// config is the group that a seed selects.
+type config struct {
+	ttl        time.Duration // of the lease; 0: static mode
+	deadAfter  time.Duration
+	acks       int
+	durability warmlog.Durability
+	segment    int64
+	window     time.Duration // of deduplication; 0: off
+	features   []feature
+	faults     []fault
+}
+
+// pick returns one of some values, by the random numbers of the plan.
+func pick[T any](plan *rand.Rand, all ...T) T { return all[plan.IntN(len(all))] }
+
+// oneOf returns one of some values, for a client.
+func oneOf[T any](all ...T) T { return all[rand.N(len(all))] }
+
+// chance reports true once in n calls.
+func chance(n int) bool { return rand.N(n) == 0 }
+
+func isOmitted(name string) bool { return slices.Contains(strings.Split(*without, ","), name) }
+
+func newConfig(plan *rand.Rand) config {
+	c := config{
+		ttl:        pick(plan, 0, 0, 2*time.Second, 6*time.Second),
+		deadAfter:  pick(plan, 2*time.Second, 5*time.Second, 12*time.Second),
+		acks:       pick(plan, 0, 1, 1),
+		durability: pick(plan, warmlog.Written, warmlog.Written, warmlog.Flushed),
+		segment:    pick[int64](plan, 32<<10, 64<<10, 256<<10),
+		window:     pick(plan, 0, window, window),
+	}
+	for _, f := range features {
+		if plan.IntN(f.oneIn) == 0 && !isOmitted(f.name) {
+			c.features = append(c.features, f)
+		}
+	}
+	for _, f := range faults {
+		if plan.IntN(f.oneIn) == 0 && !isOmitted(f.name) {
+			c.faults = append(c.faults, f)
+		}
+	}
+	return c
+}
+
+func (c *config) hasLease() bool { return c.ttl > 0 }
+
+func (c *config) hasFeature(name string) bool {
+	return slices.ContainsFunc(c.features, func(f feature) bool { return f.name == name })
+}
+
+func (c *config) hasFault(name string) bool {
+	return slices.ContainsFunc(c.faults, func(f fault) bool { return f.name == name })
+}
+
+func (c *config) describe() string {
+	mode := "static"
+	if c.hasLease() {
+		mode = fmt.Sprint("lease of ", c.ttl)
+	}
+	text := fmt.Sprintf("%s, Acks %d, DeadAfter %v, flushed %v, segments of %d KiB, window %v\nfeatures:",
+		mode, c.acks, c.deadAfter, c.durability == warmlog.Flushed, c.segment>>10, c.window)
+	for _, f := range c.features {
+		text += " " + f.name
+	}
+	text += "\nfaults:"
+	for _, f := range c.faults {
+		text += " " + f.name
+	}
+	return text
+}

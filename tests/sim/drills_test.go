@@ -1,0 +1,211 @@
+//go:build linux
+
+package sim_test
+
+import (
+	"slices"
+	"time"
+
+	"github.com/warmlog/warmlog/internal/testing/memlease"
+	"github.com/warmlog/warmlog/internal/testing/memnet"
+)
+
+// brief is the longest pause of a producer that the manual calls brief, or none at all. It allows for the delays that
+// the runtime adds, and for the pauses between the attempts of a client.
+const brief = 900 * time.Millisecond
+
+// drill is a single fault in a healthy group, for which the manual promises more than safety.
+type drill struct {
+	name string
+	run  func(r *run, master, slave *machine)
+}
+
+var drills = []drill{
+	{"calm", func(r *run, _, _ *machine) { r.withPauses(brief, 20*time.Second, func() {}) }},
+	{"planned", drillPlannedChange},
+	{"lost-master", drillLostMaster},
+	{"lost-slave", drillLostSlave},
+	{"slow-slave", drillSlowSlave},
+	{"no-etcd", drillNoEtcd},
+	{"long-full-disk", drillFullDisk},
+	{"long-full-disk", drillFullDisk},
+	{"clock-steps", drillClockSteps},
+	{"corrupt-record", drillCorruption},
+	{"replaced-node", drillReplacedNode},
+}
+
+func (r *run) drill() {
+	d, isSecond := pick(r.plan, drills...), r.plan.IntN(2)
+	if isOmitted(d.name) {
+		return
+	}
+	r.await(r.running, goal{name: "leads", check: r.follows})
+	master := r.leader().machine
+	r.note("the drill %s begins", d.name)
+	r.round.drill, r.round.hasFault = d.name, d.name != "calm"
+	d.run(r, master, r.except(master)[isSecond])
+}
+
+// withPauses causes a fault, and lets it last. No producer may pause for longer than a limit meanwhile.
+func (r *run) withPauses(limit, lasts time.Duration, fault func()) {
+	r.round.maxPause = limit
+	time.Sleep(time.Second)
+	fault()
+	time.Sleep(lasts)
+	r.round.maxPause = 0
+}
+
+// drillPlannedChange restarts all nodes in turn if there is a lease. Otherwise it promotes a slave beside its master.
+func drillPlannedChange(r *run, _, slave *machine) {
+	r.withPauses(2*brief, 5*time.Second, func() {
+		if !r.hasLease() {
+			if err := slave.promote(); err != nil {
+				r.abort("available", "%s cannot be promoted although all nodes run: %v", slave.name, err)
+			}
+			return
+		}
+		for range 4 {
+			pick(r.plan, r.leader().machine, pick(r.plan, r.machines...)).restartAsPlanned()
+			r.await(r.running, goal{name: "leads", check: r.follows})
+		}
+	})
+}
+
+// drillLostMaster kills the master or lets it hang. The others must go on without it.
+func drillLostMaster(r *run, master, slave *machine) {
+	r.round.hasLostMaster = true
+	if !r.hasLease() && r.acks == 0 {
+		r.weaken(r.round.began, "the master waits for no slave")
+	}
+	if r.plan.IntN(2) == 0 {
+		master.crash(false)
+	} else {
+		master.hang()
+	}
+	began := time.Now()
+	if !r.hasLease() {
+		if err := slave.promote(); err != nil {
+			r.abort("available", "%s cannot be promoted although only the master is lost: %v", slave.name, err)
+		}
+	}
+	r.await(r.onlyLeader, goal{name: "available", check: func(p *process) error {
+		if p.machine == master {
+			return errDown
+		}
+		return r.follows(p)
+	}})
+	if took, limit := time.Since(began), r.ttl+r.deadAfter+2*brief; took > limit {
+		r.abort("pause", "the fail-over has taken %v, more than %v", took, limit)
+	}
+	time.Sleep(2 * time.Second)
+	if master.process == nil {
+		r.withPauses(brief, 10*time.Second, master.start)
+	}
+}
+
+// hang cuts a machine off, although its kernel still accepts connections.
+func (m *machine) hang() {
+	m.r.note("%s hangs", m.name)
+	m.setPaths(memnet.Fault{Cut: memnet.Stalled})
+	m.setLeaseFault(memlease.Fault{Unreachable: true})
+}
+
+// slavePause returns how long producers may wait for a slave that has failed. A static master has another one.
+func (r *run) slavePause() time.Duration {
+	if r.hasLease() {
+		return r.deadAfter + 2*brief
+	}
+	return brief
+}
+
+func drillLostSlave(r *run, _, slave *machine) {
+	r.withPauses(r.slavePause(), r.deadAfter+8*time.Second, pick(r.plan, slave.hang, func() { slave.crash(false) }))
+}
+
+// drillSlowSlave lets a slave fall behind while messages are removed. Without limits, the master must keep what a
+// connected slave lacks.
+func drillSlowSlave(r *run, master, slave *machine) {
+	r.note("the path from %s to %s is slow", master.name, slave.name)
+	r.network.SetFault(master.ip, slave.ip, memnet.Fault{Rate: 4000})
+	r.topics[0].burst(int(2 * r.segment / 1000))
+	r.pauseClients()
+	r.await(r.onlyLeader, r.goals...)
+	r.trimQueues()
+	wasConnected := true
+	r.await(func() []*process { return []*process{slave.serving} }, goal{name: "leads", check: func(p *process) error {
+		link := p.Status().Replication.Master
+		wasConnected = wasConnected && link != nil && link.Connected
+		first, end := master.serving.Store().Stats().Min, p.Store().Stats().Written
+		if wasConnected && first > end && !r.limits.isSet {
+			r.abort("keeps-for-slave", "the log of %s begins at %d, and that of %s ends at %d", master.name, first, p.name, end)
+		}
+		return r.follows(p)
+	}})
+}
+
+// drillNoEtcd stops etcd. The master goes on as long as its slaves follow it.
+func drillNoEtcd(r *run, _, _ *machine) {
+	if r.hasLease() {
+		r.withPauses(brief, 30*time.Second, r.stopEtcd)
+	}
+}
+
+// drillFullDisk fills the disk of the master behind a backlog. Its consumers must drain it, and trims must free it.
+func drillFullDisk(r *run, master, _ *machine) {
+	r.round.areConsumersStopped = true
+	for _, t := range r.topics {
+		t.stock()
+	}
+	time.Sleep(r.upTo(10 * time.Second))
+	master.fillDisk()
+	time.Sleep(r.upTo(6 * time.Second))
+	if r.plan.IntN(3) == 0 {
+		pick(r.plan, master.stop, func() { master.crash(false) })()
+		if !r.hasLease() && r.acks == 0 {
+			r.weaken(r.round.began, "the master waits for no slave")
+		}
+		master.start()
+	}
+	r.round.areConsumersStopped = false
+	time.Sleep(r.upTo(10 * time.Second))
+	r.pauseClients()
+	r.await(r.onlyLeader, slices.DeleteFunc(slices.Clone(r.goals), func(g goal) bool { return g.needsSpace })...)
+	isWaiting := func(g goal) bool { return g.checkAt(r.onlyLeader()) != nil }
+	if !slices.ContainsFunc(r.goals, isWaiting) {
+		r.trimAll(r.onlyLeader)
+	}
+}
+
+// drillClockSteps sets the clocks several times.
+func drillClockSteps(r *run, master, _ *machine) {
+	r.withPauses(brief, time.Second, func() {
+		for range 6 {
+			master.stepClock()
+			time.Sleep(r.upTo(4 * time.Second))
+		}
+	})
+}
+
+// drillCorruption corrupts records of a backlog. Readers must get them from another node.
+func drillCorruption(r *run, master, slave *machine) {
+	r.round.areConsumersStopped = true
+	time.Sleep(5 * time.Second)
+	m := pick(r.plan, master, master, slave)
+	for range 1 + r.plan.IntN(3) {
+		m.corruptRecord()
+	}
+	r.round.areConsumersStopped = false
+	r.withPauses(brief, 5*time.Second, func() {})
+}
+
+// drillReplacedNode gives a slave a new disk or its backup. Once it is in sync, it must be able to replace the master.
+func drillReplacedNode(r *run, master, slave *machine) {
+	slave.takeBackup()
+	r.withPauses(r.slavePause(), 0, func() {
+		time.Sleep(r.upTo(10 * time.Second))
+		pick(r.plan, slave.replaceDisk, slave.restoreBackup)()
+		slave.start()
+		r.await(r.running, goal{name: "leads", check: r.follows})
+	})
+	drillLostMaster(r, master, slave)
+}

@@ -1,0 +1,75 @@
+//go:build linux
+
+package sim_test
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"time"
+
+	"github.com/warmlog/warmlog"
+)
+
+const scratch = "scratch"
+
+// addDeletions deletes a topic under its producers, timers and groups. A deletion takes the messages that were
+// acknowledged before it, and none that were made after it.
+func addDeletions(r *run) {
+	t := r.topic(scratch, pick[int32](r.plan, 1, 4))
+	t.isRenumbered = true
+	t.audit()
+	switch r.plan.IntN(4) {
+	case 0:
+		t.pullers("remote")
+	case 1:
+		t.workers("workers", nil)
+	case 2:
+		t.timers()
+	}
+	acknowledged := map[string]time.Time{}
+	send := func() {
+		if id, err := t.send(); err == nil {
+			acknowledged[id] = time.Now()
+		}
+	}
+	r.operation(time.Second, send)
+
+	var done period         // of the last deletion that has succeeded
+	var lastEnded time.Time // of the last one that was tried
+	r.operation(pick(r.plan, 4*time.Second, 30*time.Second), func() {
+		if chance(2) { // the deletion closely follows a message
+			go send()
+			time.Sleep(rand.N(10 * time.Millisecond))
+		}
+		began := time.Now()
+		if deleteTopic(t) == nil {
+			done = period{began, time.Now()}
+		}
+		lastEnded = time.Now()
+	})
+	r.rule(func() {
+		counts := t.counts()
+		for _, id := range sortedKeys(acknowledged) {
+			at := acknowledged[id]
+			if counts[id] > 0 && at.Before(done.from) && r.isSafe(done.to) {
+				t.fail("deletes", "%s has outlasted a deletion", id)
+			}
+			if counts[id] == 0 && r.born[id].After(lastEnded) && r.isSafe(at) && t.unknown() == 0 {
+				t.fail("keeps-messages", "%s was made after the last deletion, and is gone", id)
+			}
+		}
+	})
+}
+
+func deleteTopic(t *topic) error {
+	return t.r.atMaster(func(ctx context.Context, p *process) error {
+		err := p.DeleteTopic(ctx, t.name)
+		if !errors.Is(err, warmlog.ErrRole) {
+			t.r.note("%s deletes %s: %v", p.name, t.name, err)
+			t.r.round.hasDeletion = true
+			clear(t.trimDone)
+		}
+		return finalUnlessSlave(err)
+	})
+}

@@ -1,0 +1,82 @@
+//go:build linux
+
+package sim_test
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/message"
+)
+
+// addMessages adds a producer and a consumer. The rules of all topics cover them.
+func addMessages(r *run) {
+	t := r.topic("messages", pick[int32](r.plan, 1, 3))
+	t.produce(time.Second)
+	t.audit()
+}
+
+// addBatches appends pairs of messages to two queues: with a key for both, at an expected end, or plainly. A pair is
+// stored whole or not at all.
+func addBatches(r *run) {
+	t := r.topic("batches", 2)
+	t.audit()
+	partners := map[string]string{}
+	step := func() {
+		first, id := t.message()
+		second, other := t.message()
+		first.UniqueKey, second.UniqueKey, second.QueueID = "", "", 1-first.QueueID
+		partners[id], partners[other] = other, id
+		results, err := putPair(t, id, first, second)
+		t.r.mayRepeat[other] = t.r.mayRepeat[id]
+		if err == nil && len(results) != 2 {
+			t.fail("whole-batch", "the batch of %s has %d places", id, len(results))
+		}
+		if err == nil {
+			t.acknowledge(id, results[0])
+			t.acknowledge(other, results[1])
+		}
+	}
+	r.operation(3*time.Second, step)
+	r.operation(3*time.Second, step)
+	r.rule(func() {
+		counts := t.counts()
+		for _, id := range sortedKeys(counts) {
+			if counts[partners[id]] != counts[id] && t.unknown() == 0 {
+				t.fail("whole-batch", "%s is stored without %s", id, partners[id])
+			}
+		}
+	})
+}
+
+func putPair(t *topic, id string, pair ...*message.Message) (results []warmlog.Appended, err error) {
+	var o warmlog.PutOptions
+	if t.r.window > 0 && chance(2) {
+		o.UniqueKey = id
+	}
+	expects := chance(2)
+	err = t.store(id, o.UniqueKey != "" || expects, func(ctx context.Context, p *process) (_ bool, err error) {
+		if expects && o.ExpectedEnd == nil && p.Replication().IsMaster() {
+			end, _ := p.Store().QueueEnd(ctx, t.name, pair[0].QueueID) // a new queue ends at 0
+			o.ExpectedEnd = &end
+		}
+		switch {
+		case expects && o.ExpectedEnd == nil:
+			return false, warmlog.ErrRole
+		case o == warmlog.PutOptions{}:
+			results, err = p.AppendAll(ctx, pair)
+		default:
+			results, err = p.Put(ctx, o, pair...)
+		}
+		if errors.Is(err, warmlog.ErrConflict) {
+			err = finalError{err}
+		}
+		return len(results) > 0, err
+	})
+	if err == nil && expects && results[0].QueueOffset != *o.ExpectedEnd {
+		t.fail("expected-end", "%s is at %d, expected %d", id, results[0].QueueOffset, *o.ExpectedEnd)
+	}
+	return results, err
+}

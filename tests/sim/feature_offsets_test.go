@@ -1,0 +1,143 @@
+//go:build linux
+
+package sim_test
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/node"
+)
+
+// addResets moves running groups at any node. After the last reset, a group must get all messages from its offset on.
+func addResets(r *run) {
+	t := r.topic("resets", 1)
+	t.produce(time.Second)
+	for _, g := range []*reader{t.audit(), t.pullers("remote")} {
+		g.isMovedBack = true
+		var target int64
+		var asked time.Time // zero: the last reset may have been lost
+		r.operation(25*time.Second, func() {
+			began := time.Now()
+			err := r.atAnyNode(func(_ context.Context, p *process) error {
+				b, err := t.boundsAt(p.Store(), 0)
+				if err != nil {
+					return err
+				}
+				target = max(b.first, b.end-rand.Int64N(20))
+				asked, g.maySkip[0] = time.Time{}, max(g.maySkip[0], target)
+				r.log("%s: %s is reset to %d", p.name, g.group, target)
+				return p.Reset(t.name, g.group, 0, target)
+			})
+			if err == nil {
+				asked = began
+			}
+		})
+		r.rule(func() {
+			if !asked.IsZero() && r.isSafe(asked) && r.round.damaged == nil {
+				g.checkRepeats(place{0, target}, asked)
+			}
+			asked = time.Time{}
+		})
+	}
+}
+
+// checkRepeats checks that the group has got the messages of a queue from an offset on since a time.
+func (g *reader) checkRepeats(from place, since time.Time) {
+	for at := from; at.offset < g.bounds[at.queue].end; at.offset++ {
+		isGone := at.offset < g.bounds[at.queue].first || g.r.limits.removesUnread
+		if g.gotAt[at].Before(since) && !g.reported[at] && !isGone {
+			g.fail("moves", "%s was moved to %v at %s, but has not got %v since", g.group, from, since.Format("04:05.000"), at)
+		}
+	}
+}
+
+// newcomer is a group that has begun at the end of a topic.
+type newcomer struct {
+	name      string
+	began     time.Time // when the master has set its offsets
+	at        int64     // in queue 0
+	isDeleted bool
+}
+
+// addNewGroups lets groups begin at the end or at a time, and deletes some. All nodes must know where each has begun,
+// and that it is gone.
+func addNewGroups(r *run) {
+	t := r.topic("news", 2)
+	t.produce(2 * time.Second)
+	var all []*newcomer
+	r.operation(10*time.Second, func() {
+		if n := join(t); n != nil {
+			all = append(all, n)
+		}
+	})
+	r.operation(15*time.Second, func() {
+		if len(all) == 0 {
+			return
+		}
+		n := oneOf(all...)
+		n.isDeleted, n.began = true, time.Time{}
+		err := r.atMaster(func(ctx context.Context, p *process) error {
+			if !p.isCurrentMaster() {
+				return warmlog.ErrRole
+			}
+			r.log("%s: %s is deleted", p.name, n.name)
+			if err := p.DeleteGroup(n.name); err != nil {
+				return err
+			}
+			return p.FlushOffsets(ctx)
+		})
+		if err == nil {
+			n.began = time.Now()
+		}
+	})
+	r.goal(goal{name: "keeps-groups", topic: t.name, needsSpace: true, check: func(p *process) error {
+		for _, n := range all {
+			if err := n.checkAt(t, p); err != nil {
+				return err
+			}
+		}
+		return nil
+	}})
+}
+
+// join creates a group with its first pull.
+func join(t *topic) *newcomer {
+	n := &newcomer{name: fmt.Sprint("new", time.Since(t.r.began).Milliseconds())}
+	var batch getmessage.Batch
+	defer batch.Release()
+	err := t.r.atMaster(func(ctx context.Context, p *process) error {
+		start := oneOf(node.StartAtEnd, node.StartAt(p.Store().Now().Add(-3*time.Second)))
+		req := node.PullRequest{Topic: t.name, Group: n.name, Offset: node.Committed, Start: start, Stay: true}
+		result, err := p.Pull(ctx, req, &batch)
+		if err == nil {
+			n.at = result.NextOffset - result.Lost - int64(len(batch.Records()))
+			t.r.log("%s: %s begins at %d", p.name, n.name, n.at)
+		}
+		return err
+	})
+	if err != nil {
+		return nil
+	}
+	n.began = time.Now()
+	return n
+}
+
+func (n *newcomer) checkAt(t *topic, p *process) error {
+	if n.began.IsZero() || !t.r.isSafe(n.began) {
+		return nil
+	}
+	offset, isFound, err := p.Offset(t.r.ctx, t.name, n.name, 0)
+	if err != nil {
+		return err
+	}
+	// A group has no offset in a queue that did not exist when it began.
+	if n.isDeleted && isFound || !n.isDeleted && offset != n.at {
+		return fmt.Errorf("%s has begun at %d (deleted: %v), and is at %d (found: %v)", n.name, n.at, n.isDeleted, offset, isFound)
+	}
+	return nil
+}

@@ -1,0 +1,174 @@
+//go:build linux
+
+package sim_test
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/node"
+)
+
+// addPulls adds consumers in other processes, which follow the advice of the nodes or stay at the master.
+func addPulls(r *run) {
+	t := r.topic("pulls", 2)
+	t.produce(time.Second)
+	r.operation(2*time.Second, func() { sendByTable(t) })
+	t.pullers("remote")
+	pullAny(t.withOffsets("staying", false))
+}
+
+// sendByTable appends a message at the node that a client's table selects.
+func sendByTable(t *topic) {
+	m, id := t.message()
+	var result warmlog.Appended
+	err := newTable().Append(func(address string) error {
+		return t.r.named(address).call(t.r.ctx, func(ctx context.Context, p *process) (err error) {
+			result, err = p.Append(ctx, m)
+			return err
+		})
+	})
+	if err == nil {
+		t.acknowledge(id, result)
+	}
+}
+
+// pullers adds a group with a consumer for each queue, which takes the steps in the comment of package node.
+func (t *topic) pullers(group string) *reader {
+	g := t.withOffsets(group, false)
+	for queue := range t.queues {
+		table, batch := newTable(), new(getmessage.Batch)
+		req := node.PullRequest{Topic: t.name, Group: group, QueueID: queue, Offset: node.Committed, Wait: 3 * time.Second}
+		t.r.remote(func() error {
+			send := func(ctx context.Context, address string) (result node.PullResult, err error) {
+				err = t.r.named(address).call(ctx, func(ctx context.Context, p *process) (err error) {
+					result, err = p.Pull(ctx, req, batch)
+					g.takePull(p, req, result, batch, err)
+					return err
+				})
+				if err != nil {
+					req.Offset = node.Committed // the lost answer may have moved the consumer
+				}
+				return result, err
+			}
+			result, err := table.PullContext(t.r.ctx, req, send)
+			if err != nil {
+				return err
+			}
+			req.Offset = result.NextOffset
+			t.r.dawdle(t.r.ctx)
+			return t.r.named(result.From.Name).call(t.r.ctx, func(_ context.Context, p *process) error {
+				return p.Commit(t.name, group, queue, result.NextOffset)
+			})
+		})
+	}
+	return g
+}
+
+// takePull notes the answer to a pull, and releases its batch.
+func (g *reader) takePull(p *process, req node.PullRequest, result node.PullResult, batch *getmessage.Batch, err error) {
+	defer batch.Release()
+	if err != nil || p.isDead {
+		return
+	}
+	if result.Moved {
+		g.r.log("%s: %s is moved from %d to %d in %s/%d", p.name, g.group, req.Offset, result.NextOffset, g.name, req.QueueID)
+	}
+	first := place{req.QueueID, result.NextOffset - int64(len(batch.Records()))}
+	if _, isPassed := g.gotAt[first]; isPassed && req.Offset == node.Committed && p.state.Role != node.Master {
+		g.hasGoneBack = true
+	}
+	g.skipCorrupt(p, batch.Corrupt)
+	g.lose(p, place{req.QueueID, result.NextOffset - result.Lost}, result.Lost)
+	g.receive(p, batch.Records()...)
+}
+
+// pullAny adds a consumer of all queues that cannot change nodes. It asks for its offsets at each new master.
+func pullAny(g *reader) {
+	var batch getmessage.Batch
+	var last *process
+	requests := make([]node.PullRequest, g.queues)
+	g.r.remote(func() error {
+		return g.r.atMaster(func(ctx context.Context, p *process) error {
+			if !p.Replication().IsMaster() {
+				return warmlog.ErrRole
+			}
+			for queue := range requests {
+				if p != last {
+					requests[queue] = node.PullRequest{
+						Topic: g.name, Group: g.group, QueueID: int32(queue), Offset: node.Committed, Stay: true,
+						Wait: 3 * time.Second,
+					}
+				}
+			}
+			last = nil
+			i, result, err := p.PullAny(ctx, requests, &batch)
+			if err != nil {
+				return err
+			}
+			g.takePull(p, requests[i], result, &batch, nil)
+			last, requests[i].Offset = p, result.NextOffset
+			return p.Commit(g.name, g.group, int32(i), result.NextOffset)
+		})
+	})
+}
+
+// addFollows adds a program that asks for its offset, reads the store without naming its group, and commits. A commit
+// that it has flushed must last.
+func addFollows(r *run) {
+	t := r.topic("follows", 1)
+	t.produce(time.Second)
+	t.follower("follower")
+}
+
+func (t *topic) follower(group string) *reader {
+	g := t.withOffsets(group, false)
+	t.r.embedded(func(p *process) func() error {
+		return func() error {
+			if err := p.Replication().Ready(p.ctx); err != nil {
+				return err
+			}
+			asked := time.Now()
+			from, _, err := p.Offset(p.ctx, t.name, group, 0)
+			if err != nil {
+				return err
+			}
+			g.continuesAt(p, place{0, from}, asked)
+			return g.follow(p, from)
+		}
+	})
+	return g
+}
+
+// follow reads and commits for some seconds, or until the node refuses a commit.
+func (g *reader) follow(p *process, from int64) error {
+	ctx, cancel := context.WithTimeout(p.ctx, 8*time.Second)
+	defer cancel()
+	for item, err := range p.Store().Follow(ctx, g.name, 0, from) {
+		switch {
+		case errors.Is(err, warmlog.ErrGone):
+			g.lose(p, place{0, from}, item.Next-from)
+		case errors.Is(err, warmlog.ErrCorrupt):
+			g.fail("skips-corrupt", "%s lets %s skip a record that other nodes have: %v", p.name, g.group, err)
+		case err != nil || !p.Replication().IsMaster():
+			return err
+		default:
+			if from == 0 { // Follow begins at the first message that is left
+				g.lose(p, place{0, 0}, item.QueueOffset())
+			}
+			g.receive(p, item.View)
+		}
+		from = item.Next
+		g.r.dawdle(ctx)
+		if err := p.Commit(g.name, g.group, 0, item.Next); err != nil {
+			return err
+		}
+		if chance(4) && !g.isRenumbered && p.FlushOffsets(ctx) == nil && p.isCurrentMaster() {
+			g.flushed(p, place{0, item.Next})
+		}
+	}
+	return nil
+}

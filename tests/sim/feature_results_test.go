@@ -1,0 +1,104 @@
+//go:build linux
+
+package sim_test
+
+import (
+	"context"
+	"time"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/node"
+)
+
+// addResults adds consumers that store a result for each order, exactly once: Node.Consume, and two rivals in other
+// processes that pass their commit to Put.
+func addResults(r *run) {
+	orders := r.topic("orders", pick[int32](r.plan, 1, 2))
+	orders.produce(1500 * time.Millisecond)
+	if r.plan.IntN(2) == 0 {
+		orders.trimConsumed(true)
+	}
+	invoices := r.topic("invoices", 2)
+	billing := orders.withOffsets("billing", true)
+	o := node.ConsumeOptions{Results: new(node.Results), Durable: r.plan.IntN(3) == 0, MaxMessages: 6}
+	billing.consume(o, func(_ *process, results *node.Results, records []message.View) {
+		results.Add(invoices.resultsOf(records)...)
+	})
+	r.rule(func() { invoices.checkResults(billing) })
+
+	parcels := r.topic("parcels", 1)
+	shipping := orders.withOffsets("shipping", true)
+	for range 2 {
+		putResults(shipping, parcels)
+	}
+	r.rule(func() { parcels.checkResults(shipping) })
+}
+
+// resultsOf returns a message with the ID of each record.
+func (t *topic) resultsOf(records []message.View) (results []*message.Message) {
+	for _, v := range records {
+		results = append(results, t.messageFor(idOf(&v)))
+	}
+	return results
+}
+
+// putResults adds a consumer that may read at one master, and store its results at the next one.
+func putResults(g *reader, results *topic) {
+	var batch getmessage.Batch
+	requests := make([]node.PullRequest, g.queues)
+	for queue := range requests {
+		requests[queue] = node.PullRequest{
+			Topic: g.name, Group: g.group, QueueID: int32(queue), Offset: node.Committed, Stay: true,
+			Wait: 3 * time.Second, MaxMessages: 6,
+		}
+	}
+	g.r.remote(func() error {
+		var commit warmlog.Commit
+		var made []*message.Message
+		err := g.r.atMaster(func(ctx context.Context, p *process) error {
+			if !p.Replication().IsMaster() {
+				return warmlog.ErrRole
+			}
+			i, result, err := p.PullAny(ctx, requests, &batch)
+			if err != nil {
+				return err
+			}
+			records := batch.Records()
+			commit = warmlog.Commit{Topic: g.name, QueueID: int32(i), Group: g.group, To: result.NextOffset}
+			commit.From, made = result.NextOffset-result.Lost-int64(len(records)), results.resultsOf(records)
+			if len(records) > 0 {
+				commit.Last = warmlog.Position{}.After(&records[len(records)-1])
+			}
+			g.takePull(p, requests[i], result, &batch, nil)
+			return nil
+		})
+		if err != nil || commit.From == commit.To {
+			return err
+		}
+		g.r.dawdle(g.r.ctx)
+		return g.r.atMaster(func(ctx context.Context, p *process) error {
+			_, err := p.Put(ctx, warmlog.PutOptions{Commit: &commit}, made...)
+			return finalUnlessSlave(err)
+		})
+	})
+}
+
+// checkResults checks that the topic has one result for each message that a group has got, and no others.
+func (t *topic) checkResults(g *reader) {
+	for _, m := range g.places() {
+		if !g.reported[m.place] {
+			t.awaited[m.id] = time.Now()
+		}
+	}
+	counts, inputs := t.counts(), g.counts()
+	if missing := t.missing(counts); len(missing) > t.unknown() {
+		t.fail("arrives", "%v have no result", missing)
+	}
+	for _, id := range sortedKeys(counts) {
+		if inputs[id] == 0 && g.unknown() == 0 {
+			t.fail("once", "%s is the result of a message that was lost", id)
+		}
+	}
+}

@@ -1,0 +1,136 @@
+//go:build linux
+
+package sim_test
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/node"
+)
+
+// limits describes the limits of the nodes' logs.
+type limits struct {
+	isSet         bool // the logs can begin at different messages
+	nodes         int  // that have one
+	removesUnread bool
+}
+
+// addLimits gives each node a retention of its own. No group may lose a message while a node still has it.
+func addLimits(r *run) {
+	keepsUnread := r.plan.IntN(3) == 0
+	r.limits = limits{isSet: true, removesUnread: !keepsUnread}
+	var own []warmlog.Retention
+	for _, m := range r.machines {
+		bySize := warmlog.Retention{MaxBytes: r.segment * pick[int64](r.plan, 1, 3), KeepUnread: keepsUnread}
+		other := pick(r.plan, warmlog.Retention{MaxAge: 30 * time.Second}, warmlog.Retention{DeleteAbove: 90})
+		if keepsUnread {
+			other = bySize
+		}
+		limit := pick(r.plan, warmlog.Retention{}, warmlog.Retention{}, bySize, bySize, other)
+		own = append(own, limit)
+		if limit.MaxBytes > 0 || limit.MaxAge > 0 || limit.DeleteAbove > 0 {
+			r.limits.nodes++
+		}
+		r.note("%s keeps %d bytes, for %v, up to %d %%", m.name, limit.MaxBytes, limit.MaxAge, limit.DeleteAbove)
+	}
+	r.configure(func(m *machine, o *node.Options) {
+		want, have := own[m.name[0]-'a'], &o.Store.Retention
+		have.MaxBytes, have.KeepUnread = want.MaxBytes, want.KeepUnread
+		have.MaxAge, have.DeleteAbove = want.MaxAge, want.DeleteAbove
+	})
+}
+
+// addTrims trims a topic under its consumers.
+func addTrims(r *run) {
+	t := r.topic("trims", 2)
+	t.produce(time.Second)
+	t.audit()
+	t.pullers("remote")
+	r.operation(10*time.Second, func() {
+		queue, keep := rand.N(t.queues), rand.Int64N(8)
+		_ = r.atMaster(func(ctx context.Context, p *process) error {
+			b, err := t.boundsAt(p.Store(), queue)
+			if err != nil || !p.Replication().IsMaster() {
+				return warmlog.ErrRole
+			}
+			return finalUnlessSlave(t.trim(ctx, p, place{queue, max(0, b.end-keep)}))
+		})
+	})
+}
+
+// addTrimConsumed adds a topic whose messages go once its groups of all kinds have consumed them.
+func addTrimConsumed(r *run) {
+	t := r.topic("consumed", pick[int32](r.plan, 1, 2, 12, 150))
+	t.produce(time.Second)
+	t.trimConsumed(false)
+	kinds := 1 + r.plan.IntN(3)
+	if kinds&1 != 0 {
+		t.audit()
+	}
+	if kinds&2 != 0 {
+		t.workers("workers", nil)
+	}
+	if t.queues <= 2 {
+		t.pullers("remote")
+	}
+}
+
+// trimConsumed sets Retention.TrimConsumed for the topic, which must then become empty.
+func (t *topic) trimConsumed(needsSpace bool) {
+	t.trimsConsumed = true
+	t.r.configure(func(_ *machine, o *node.Options) {
+		o.Store.Retention.TrimConsumed = append(o.Store.Retention.TrimConsumed, t.name)
+	})
+	t.r.goal(goal{name: "trims", topic: t.name, needsSpace: needsSpace, check: t.isEmpty})
+}
+
+func (t *topic) isEmpty(p *process) error {
+	for queue := range t.queues {
+		b, err := t.boundsAt(p.Store(), queue)
+		if err != nil {
+			return err
+		}
+		if b.first == b.end {
+			continue
+		}
+		err = fmt.Errorf("%s/%d still has the messages %d to %d", t.name, queue, b.first, b.end)
+		leader := t.r.leader()
+		if leader == nil || p == leader || leader.Store().Stats().Min <= p.Store().Stats().Min || !t.r.limits.isSet {
+			return err
+		}
+		if t.r.excuse(violation{"trims-history", t.name, err.Error()}) == nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// addAges gives a topic an age of its own. Its messages must stay for so long, and then go.
+func addAges(r *run) {
+	const age = 10 * time.Second
+	t := r.topic("ages", 2)
+	t.produce(time.Second)
+	t.audit()
+	r.configure(func(_ *machine, o *node.Options) {
+		o.Store.Retention.TopicMaxAge = map[string]time.Duration{t.name: age}
+	})
+	t.expires = func(at place) bool {
+		id, isKnown := t.safe(at)
+		return !isKnown || r.hasWrongClocks() || time.Since(r.born[id]) >= age
+	}
+	r.operation(5*time.Second, func() {
+		_ = r.atAnyNode(func(_ context.Context, p *process) error {
+			queue := rand.N(t.queues)
+			b, err := t.boundsAt(p.Store(), queue)
+			if err == nil && !p.isDead {
+				t.checkRemoval(p, place{queue, b.first - 1})
+			}
+			return err
+		})
+	})
+	r.goal(goal{name: "expires", topic: t.name, check: t.isEmpty})
+}

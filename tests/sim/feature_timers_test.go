@@ -1,0 +1,167 @@
+//go:build linux
+
+package sim_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/node"
+	"github.com/warmlog/warmlog/schedule"
+)
+
+const maxDelay = 25 * time.Second
+
+// timers are the waiting messages of a topic that clients know of.
+type timers struct {
+	*topic
+	waiting   map[string]timer // until a master knows them no more
+	due       map[string]time.Time
+	cancelled map[string]time.Time
+	delayed   map[string]bool // by a delay level, until a client has got them
+}
+
+type timer struct {
+	id       schedule.ID
+	accepted time.Time // zero if it may not exist
+}
+
+// addTimers schedules and cancels messages. Each arrives once and not early, unless it was cancelled.
+func addTimers(r *run) {
+	t := r.topic("timers", 2)
+	all := t.timers()
+	t.withOffsets("audit", false).consume(node.ConsumeOptions{}, func(_ *process, _ *node.Results, records []message.View) {
+		for _, v := range records {
+			delete(all.delayed, idOf(&v))
+			if early := time.Until(all.due[idOf(&v)]); early > time.Millisecond && !r.hasWrongClocks() {
+				t.fail("not-early", "%s arrives %v before its time", idOf(&v), early)
+			}
+		}
+	})
+	if r.plan.IntN(2) == 0 {
+		r.operation(4*time.Second, all.delay)
+		r.goal(goal{name: "delivers", topic: t.name, needsSpace: true, check: all.areDelaysOver})
+	}
+	r.operation(5*time.Second, all.cancel)
+	r.rule(func() {
+		counts := t.counts()
+		for _, id := range sortedKeys(all.cancelled) {
+			if counts[id] > 0 && r.isSafe(all.cancelled[id]) && !r.mayRepeat[id] {
+				t.fail("cancels", "%s has arrived although it was cancelled", id)
+			}
+		}
+	})
+}
+
+// timers adds a producer of waiting messages. None may still wait when the group has settled.
+func (t *topic) timers() *timers {
+	all := &timers{t, map[string]timer{}, map[string]time.Time{}, map[string]time.Time{}, map[string]bool{}}
+	t.r.operation(2*time.Second, all.schedule)
+	t.r.goal(goal{name: "delivers", topic: t.name, needsSpace: true, check: all.areDelivered})
+	return all
+}
+
+func (all *timers) schedule() {
+	m, id := all.message()
+	delay := rand.N(oneOf(time.Second, maxDelay))
+	all.due[id] = time.Now().Add(delay)
+	var handle schedule.ID
+	err := all.store(id, m.UniqueKey != "", func(ctx context.Context, p *process) (_ bool, err error) {
+		handle, err = p.scheduler.At(ctx, m, p.Store().Now().Add(delay))
+		if handle != 0 {
+			all.waiting[id] = timer{id: handle}
+		}
+		return handle != 0, err
+	})
+	if err == nil {
+		all.r.log("%s: %s waits for %v as timer %d", all.name, id, delay, handle)
+		all.accept(id)
+		all.waiting[id] = timer{handle, time.Now()}
+	}
+}
+
+// accept notes that a message must arrive.
+func (all *timers) accept(id string) {
+	if !all.isRenumbered {
+		all.awaited[id] = time.Now()
+	}
+}
+
+// delay appends a message with a delay level.
+func (all *timers) delay() {
+	m, id := all.message()
+	level := rand.N(len(delayLevels))
+	all.due[id] = time.Now().Add(delayLevels[level])
+	err := all.store(id, m.UniqueKey != "", func(ctx context.Context, p *process) (bool, error) {
+		delayed := *m
+		delayed.Properties = []message.Property{{Name: message.PropDelay, Value: fmt.Sprint(level + 1)}}
+		p.scheduler.Delay(&delayed)
+		result, err := p.Append(ctx, &delayed)
+		if result.Size > 0 {
+			all.delayed[id] = true
+		}
+		return result.Size > 0, err
+	})
+	if err == nil {
+		all.r.log("%s: %s waits for %v", all.name, id, delayLevels[level])
+		all.accept(id)
+	}
+}
+
+func (all *timers) cancel() {
+	ids := sortedKeys(all.waiting)
+	if len(ids) == 0 {
+		return
+	}
+	id := oneOf(ids...)
+	chosen := all.waiting[id]
+	if chosen.accepted.IsZero() || !all.r.isSafe(chosen.accepted) {
+		return // another timer may have got its ID
+	}
+	all.waiting[id] = timer{id: chosen.id}
+	delete(all.awaited, id)
+	var mayBeCancelled bool
+	err := all.r.atMaster(func(ctx context.Context, p *process) error {
+		err := p.scheduler.Cancel(ctx, chosen.id)
+		mayBeCancelled = mayBeCancelled || p.isDead || !errors.Is(err, warmlog.ErrRole) && !errors.Is(err, schedule.ErrNotWaiting)
+		return finalUnlessSlave(err)
+	})
+	all.r.log("%s: %s is cancelled: %v", all.name, id, err == nil)
+	if err == nil {
+		all.cancelled[id] = time.Now()
+	} else if !mayBeCancelled {
+		all.awaited[id] = chosen.accepted
+	}
+}
+
+// areDelivered returns an error while a master has a timer.
+func (all *timers) areDelivered(p *process) error {
+	if !p.Replication().IsMaster() {
+		return nil
+	}
+	for _, id := range sortedKeys(all.waiting) {
+		if _, err := p.scheduler.Message(all.r.ctx, all.waiting[id].id); !errors.Is(err, schedule.ErrNotWaiting) {
+			return fmt.Errorf("%s still waits: %v", id, err)
+		}
+		delete(all.waiting, id)
+	}
+	return nil
+}
+
+// areDelaysOver returns an error while a message with a delay level may still arrive. No call tells that, and the
+// message may have been lost. A clock that is set back by less than a minute prolongs its wait.
+func (all *timers) areDelaysOver(*process) error {
+	for _, id := range sortedKeys(all.delayed) {
+		if time.Since(all.r.round.rested) < time.Minute+slices.Max(delayLevels) {
+			return fmt.Errorf("%s may still arrive", id)
+		}
+		delete(all.delayed, id)
+	}
+	return nil
+}

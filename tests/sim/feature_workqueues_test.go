@@ -1,0 +1,259 @@
+//go:build linux
+
+package sim_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/internal/base/wake"
+	"github.com/warmlog/warmlog/progress"
+)
+
+const ackWait = 3 * time.Second
+
+// workQueue is a group of package group, with two workers in each process.
+type workQueue struct {
+	*reader
+	options group.Options
+	// outcomes gets the results and the dead letters, at most one for each job. nil: the workers only acknowledge.
+	outcomes *topic
+	handles  map[*process]*group.Group
+	// finished are the jobs that were acknowledged. invisible has the time until which a job is taken.
+	finished  map[placed]time.Time
+	invisible map[placed]time.Time
+}
+
+// addWorkQueues adds workers that acknowledge, forward, extend, claim and drop jobs.
+func addWorkQueues(r *run) {
+	t := r.topic("jobs", pick[int32](r.plan, 1, 3))
+	t.produce(time.Second)
+	if r.plan.IntN(2) == 0 {
+		t.trimConsumed(true)
+	}
+	w := t.workers("workers", r.topic("outcomes", 1))
+	r.operation(8*time.Second, w.claim)
+}
+
+// workers adds a work queue, which must finish all jobs.
+func (t *topic) workers(name string, outcomes *topic) *workQueue {
+	r := t.r
+	w := &workQueue{
+		reader: t.reader(name), outcomes: outcomes, handles: map[*process]*group.Group{},
+		finished: map[placed]time.Time{}, invisible: map[placed]time.Time{},
+		options: group.Options{Topics: []string{t.name}, AckWait: ackWait, Ordered: r.plan.IntN(5) == 0},
+	}
+	w.isWorkQueue = true
+	if outcomes != nil && r.plan.IntN(2) == 0 {
+		w.options.Backoff, w.options.DeadLetterTopic = []time.Duration{time.Second}, outcomes.name
+	}
+	for range 2 {
+		r.embedded(func(p *process) func() error {
+			var err error
+			w.handles[p], err = group.Open(p.scheduler, name, w.options)
+			check(err)
+			return func() error { return w.work(p) }
+		})
+	}
+	r.goal(goal{name: "drains", topic: t.name, needsSpace: w.options.Backoff != nil, check: w.hasNoLag})
+	return w
+}
+
+// hasNoLag returns an error while a node reports unacknowledged jobs. A slave reads them from its log.
+func (w *workQueue) hasNoLag(p *process) error {
+	lags, err := p.Lags(w.r.ctx)
+	if p.Replication().IsMaster() {
+		var own []progress.Lag
+		own, err = w.handles[p].Lags(w.r.ctx)
+		for _, lag := range own {
+			lag.WorkQueue = true
+			lags = append(lags, lag)
+		}
+	}
+	for _, lag := range lags {
+		if lag.WorkQueue && lag.Topic == w.name && lag.Group == w.group && lag.Messages() > 0 {
+			return fmt.Errorf("%+v", lag)
+		}
+	}
+	return err
+}
+
+// work takes a batch of jobs, and does something with each.
+func (w *workQueue) work(p *process) error {
+	var batch group.Batch
+	defer batch.Release()
+	began, handle := time.Now(), w.handles[p]
+	if err := w.take(p, &batch); err != nil || p.isDead {
+		return err
+	}
+	w.skipCorrupt(p, batch.Corrupt)
+	if batch.Lost > 0 && !w.r.limits.removesUnread && !w.isRenumbered && !w.isMovedBack && slices.Max(w.trimAsked) == 0 {
+		w.fail("false-gap", "%s tells %s that %d jobs are lost", p.name, w.group, batch.Lost)
+	}
+	jobs := make([]placed, len(batch.Records()))
+	for i, v := range batch.Records() {
+		jobs[i] = placedOf(&v)
+		w.checkTake(p, jobs[i], began)
+	}
+	w.receive(p, batch.Records()...)
+	if chance(3) {
+		err := handle.Ack(p.ctx, batch.Leases...)
+		w.noteFinished(p, err, jobs...)
+		return nil
+	}
+	for i, job := range jobs {
+		w.finish(p, job, batch.Leases[i])
+	}
+	return nil
+}
+
+// take fills a batch in one of the ways that a group offers.
+func (w *workQueue) take(p *process, batch *group.Batch) error {
+	handle := w.handles[p]
+	switch rand.N(8) {
+	case 0:
+		return handle.Take(4, batch)
+	case 1:
+		req := group.Request{Topic: w.name, QueueID: rand.N(w.queues), Max: 4, Holder: "ann", Ordered: w.options.Ordered}
+		ctx, cancel := context.WithTimeout(p.ctx, 300*time.Millisecond)
+		defer cancel()
+		if err := handle.Wait(ctx, req); err != nil {
+			return nil
+		}
+		return errors.Join(handle.TakeFrom(p.ctx, req, batch), handle.Sync(p.ctx))
+	}
+	return handle.Pull(p.ctx, 4, batch)
+}
+
+// checkTake checks that a group without faults repeats no job that is finished or invisible.
+func (w *workQueue) checkTake(p *process, job placed, asked time.Time) {
+	r := w.r
+	isExact := !r.round.hasFault && !w.isMovedBack && !r.hasWrongClocks()
+	if at, ok := w.finished[job]; ok && at.Before(asked) && (isExact || at.Before(r.round.began) && r.isSafe(at) && !w.isMovedBack) {
+		w.fail("finishes", "%s gives %s to %s again after its acknowledgement", p.name, job.id, w.group)
+	}
+	if left := time.Until(w.invisible[job]); isExact && left > brief {
+		w.fail("invisible", "%s gives %s to %s again, %v early", p.name, job.id, w.group, left)
+	}
+	w.invisible[job] = time.Now().Add(ackWait)
+}
+
+func (w *workQueue) noteFinished(p *process, err error, jobs ...placed) {
+	for _, job := range jobs {
+		if err == nil && !p.isDead {
+			w.finished[job] = time.Now()
+		}
+	}
+}
+
+// finish ends a job, or leaves it for a later attempt.
+func (w *workQueue) finish(p *process, job placed, receipt group.Lease) {
+	handle, ctx := w.handles[p], p.ctx
+	var err error
+	switch action := rand.N(20); {
+	case action == 0: // the worker drops it
+		return
+	case action == 1:
+		delete(w.invisible, job)
+		_, _ = handle.Extend(ctx, receipt, 0)
+		return
+	case action == 2:
+		if _, err = handle.Extend(ctx, receipt, 2*ackWait); err == nil {
+			wake.Pause(ctx, ackWait)
+			err = handle.Ack(ctx, receipt)
+		}
+	case action == 3 && !w.isRenumbered && w.r.isSafe(time.Now()):
+		var n int
+		if n, err = handle.AckOffsets(ctx, w.name, job.queue, job.offset); n == 0 {
+			return
+		}
+	case action < 12 && w.outcomes != nil:
+		result := w.outcomes.messageFor(job.id)
+		if action == 4 && w.r.isSafe(time.Now()) {
+			err = handle.Complete(ctx, w.name, job.queue, job.offset, result)
+		} else {
+			err = handle.Forward(ctx, receipt, result)
+		}
+		if err == nil && !p.isDead {
+			w.outcomes.awaited[job.id] = time.Now()
+		}
+	default:
+		if receipt, err = group.ParseLease(receipt.String()); err == nil {
+			err = handle.Ack(ctx, receipt)
+		}
+	}
+	w.r.log("%s: %s finishes %s: %v", p.name, w.group, job.id, err == nil)
+	w.noteFinished(p, err, job)
+}
+
+// claim takes the pending jobs of a queue from their workers, and drops them.
+func (w *workQueue) claim() {
+	_ = w.r.atMaster(func(ctx context.Context, p *process) error {
+		for receipt, err := range w.handles[p].Pending(ctx, w.name, rand.N(w.queues), group.First) {
+			if err == nil {
+				_, err = w.handles[p].Claim(ctx, group.ClaimOptions{Holder: "bob", SameAttempt: true}, receipt)
+			}
+			if err != nil {
+				return finalUnlessSlave(err)
+			}
+		}
+		return nil
+	})
+}
+
+// addSeeks moves a work queue back, skips its jobs, and deletes it. After the last seek or deletion it must get all jobs
+// from there on.
+func addSeeks(r *run) {
+	t := r.topic("seeks", 1)
+	t.produce(2 * time.Second)
+	w := t.workers("seekers", nil)
+	w.isMovedBack = true
+	var target int64
+	var asked, answered time.Time // zero: the last change may have been lost
+	r.operation(20*time.Second, func() {
+		err := r.atMaster(func(ctx context.Context, p *process) error {
+			b, err := t.boundsAt(p.Store(), 0)
+			if err != nil || !p.Replication().IsMaster() {
+				return warmlog.ErrRole
+			}
+			asked, answered = time.Now(), time.Time{}
+			target = max(b.first, b.end-rand.Int64N(20))
+			w.maySkip[0] = max(w.maySkip[0], target)
+			return finalUnlessSlave(w.move(ctx, p, b, &target))
+		})
+		if err == nil {
+			answered = time.Now()
+		}
+	})
+	r.rule(func() {
+		if !answered.IsZero() && r.isSafe(answered) {
+			w.checkRepeats(place{0, target}, asked)
+		}
+		answered = time.Time{}
+	})
+}
+
+// move changes the position of the group. It sets target to the offset from which the group gets all jobs again.
+func (w *workQueue) move(ctx context.Context, p *process, b bounds, target *int64) error {
+	handle := w.handles[p]
+	switch rand.N(4) {
+	case 0:
+		w.r.log("%s: %s skips the jobs below %d", p.name, w.group, *target)
+		below := *target
+		*target = math.MaxInt64
+		return handle.Skip(ctx, w.name, 0, below)
+	case 1:
+		w.r.log("%s: %s is deleted", p.name, w.group)
+		*target = b.first
+		return handle.Delete(ctx, w.name)
+	}
+	w.r.log("%s: %s seeks %d", p.name, w.group, *target)
+	return handle.Seek(ctx, w.name, 0, *target)
+}

@@ -1,0 +1,116 @@
+//go:build linux
+
+package sim_test
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"hash"
+	"runtime/pprof"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+)
+
+var trace = flag.Bool("sim.trace", false, "print all requests and the logs of the nodes")
+
+// shortHistory is the number of events that a failure prints.
+const shortHistory = 30
+
+// history is what has happened in a run. All of it is always recorded, because a run that did less would be another one.
+type history struct {
+	began   time.Time
+	digest  hash.Hash // of the events and requests
+	events  []string  // faults, changes of roles and steps of the test
+	trace   bytes.Buffer
+	excused []string
+}
+
+// outcome is the last line that the process of a seed prints.
+type outcome struct {
+	Digest    string
+	Simulated time.Duration
+	Broken    string   // the rule; empty if the run has passed
+	Excused   []string // the known faults that it has met
+}
+
+func newHistory() history { return history{began: time.Now(), digest: sha256.New()} }
+
+// log adds a request of a client to the trace, and returns its line.
+func (h *history) log(format string, args ...any) string {
+	line := fmt.Sprintf("%s %s\n", time.Now().Format("04:05.000"), fmt.Sprintf(format, args...))
+	h.digest.Write([]byte(line))
+	h.trace.WriteString(line)
+	return line
+}
+
+// note adds an event to the history.
+func (h *history) note(format string, args ...any) {
+	h.events = append(h.events, h.log("# "+format, args...))
+}
+
+// violation is a broken rule.
+type violation struct {
+	rule  string
+	topic string // empty if it concerns none
+	text  string
+}
+
+// fail ends the run with a violation, unless that is a known fault.
+func (r *run) fail(v violation) {
+	known := r.excuse(v)
+	if known == nil {
+		r.note("VIOLATION of the rule %q: %s", v.rule, v.text)
+		r.finish(v.rule)
+	} else if !known.isHarmless {
+		r.finish("")
+	}
+}
+
+// excuse returns the known fault that explains a violation, and counts it. Otherwise it returns nil.
+func (r *run) excuse(v violation) *knownFault {
+	for _, known := range knownFaults {
+		if isOmitted(known.name) || !known.explains(r, v) {
+			continue
+		}
+		if !slices.Contains(r.excused, known.name) {
+			r.note("excused as %s: %s: %s", known.name, v.rule, v.text)
+			r.excused = append(r.excused, known.name)
+		}
+		return &known
+	}
+	return nil
+}
+
+// abort ends the run with a violation that concerns no topic.
+func (r *run) abort(rule, format string, args ...any) {
+	r.fail(violation{rule: rule, text: fmt.Sprintf(format, args...)})
+	r.finish("") // it was excused, but the caller cannot go on
+}
+
+// finish prints the result, and ends the process. The disks go with its namespace.
+func (r *run) finish(broken string) {
+	result, err := json.Marshal(outcome{fmt.Sprintf("%x", r.digest.Sum(nil)[:8]), time.Since(r.began), broken, r.excused})
+	check(err)
+	if *trace {
+		fmt.Print(r.trace.String())
+	}
+	fmt.Println(r.describe())
+	if broken != "" {
+		fmt.Print(strings.Join(r.events[max(0, len(r.events)-shortHistory):], ""))
+	}
+	fmt.Printf("%s\n", result)
+	pprof.StopCPUProfile()
+	syscall.Exit(0) // package testing forbids os.Exit(0)
+}
+
+// check ends the run after an error of the simulation itself.
+func check(err error) {
+	if err != nil {
+		panic(err)
+	}
+}

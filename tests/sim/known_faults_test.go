@@ -1,0 +1,58 @@
+//go:build linux
+
+package sim_test
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/warmlog/warmlog"
+)
+
+// knownFault is a fault of the product that needs a new design. The simulation counts it, and does not fail.
+// With its name in -sim.without, it fails.
+type knownFault struct {
+	name     string
+	explains func(*run, violation) bool
+	// isHarmless is set if the run can go on, because the fault breaks no further rule.
+	isHarmless bool
+}
+
+var knownFaults = []knownFault{
+	{
+		// A master forgets a slave with older messages when that is absent for 5 s, and asks only the slave whose log
+		// began first at its last report.
+		name: "history-source", isHarmless: true,
+		explains: func(r *run, v violation) bool {
+			return v.rule == "skips-history" && (r.round.hasFault || r.limits.nodes > 1)
+		},
+	},
+	{
+		// TrimConsumed and the ages of topics leave the messages that only a slave still has.
+		name: "history-untrimmed", isHarmless: true,
+		explains: func(_ *run, v violation) bool { return v.rule == "trims-history" },
+	},
+	{
+		// A deletion is no record. It takes effect before slaves confirm it, and separately for messages, offsets and
+		// waiting work, so a fail-over can keep a part of it.
+		name: "unconfirmed-deletion",
+		explains: func(r *run, v violation) bool {
+			return v.topic == scratch && r.round.hasDeletion && (r.round.isStorm || r.round.hasLostMaster) &&
+				slices.Contains([]string{"drains", "no-skip", "deletes", "keeps-messages"}, v.rule)
+		},
+	},
+	{
+		// A node gives a corrupt record up while the nodes that have it are away.
+		name: "corrupt-at-one-node",
+		explains: func(r *run, v violation) bool {
+			isGivenUp := v.rule == "skips-corrupt" || v.rule == "no-fault" && strings.Contains(v.text, warmlog.WorkLost)
+			return isGivenUp && r.round.isStorm && r.round.hasCorruption
+		},
+	},
+	{
+		// A slave that lacks the last commits of a group gives its consumer an old offset. TrimConsumed has removed the
+		// messages from there on, and the master reports them as lost although the group has consumed them.
+		name: "outdated-slave-offset", isHarmless: true,
+		explains: func(_ *run, v violation) bool { return v.rule == "false-gap-after-slave" },
+	},
+}

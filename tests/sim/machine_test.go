@@ -1,0 +1,300 @@
+//go:build linux
+
+package sim_test
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"maps"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/node/network"
+	"github.com/warmlog/warmlog/internal/testing/memlease"
+	"github.com/warmlog/warmlog/internal/testing/memnet"
+	"github.com/warmlog/warmlog/node"
+	"github.com/warmlog/warmlog/replication"
+	"github.com/warmlog/warmlog/schedule"
+	"github.com/warmlog/warmlog/tests/sim/internal/simrt"
+)
+
+// delayLevels are those of all stores and schedulers.
+var delayLevels = []time.Duration{time.Second, 8 * time.Second}
+
+// machine outlasts the processes of its node.
+type machine struct {
+	disk
+	r    *run
+	name string
+	ip   netip.Addr
+
+	skew       time.Duration // of its clock
+	syncTime   time.Duration // beyond the millisecond that each sync takes
+	leaseFault memlease.Fault
+	backup     string // the directory of its last backup, or nothing
+
+	process *process // from before Open until after Close
+	serving *process // nil while it serves no clients
+}
+
+// process is a node with its scheduler, and with the consumers that run in the same program.
+type process struct {
+	*node.Node
+	*machine
+	scheduler *schedule.Scheduler
+	state     node.State
+	network   *memnet.Process
+	lease     *memlease.Client
+
+	ctx    context.Context
+	cancel context.CancelFunc
+	loops  sync.WaitGroup
+
+	isDead  bool // nothing counts that it does from now on
+	remains image
+	// trap is called in a sync, when syncsLeft has become 0.
+	trap      func()
+	syncsLeft int
+}
+
+func newMachine(r *run, index int) *machine {
+	name := string(rune('a' + index))
+	return &machine{
+		disk: newDisk(filepath.Join(os.TempDir(), name), r.hasFault("power-cut")),
+		r:    r, name: name, ip: netip.AddrFrom4([4]byte{10, 0, 0, byte(1 + index)}),
+	}
+}
+
+func (m *machine) address() string { return netip.AddrPortFrom(m.ip, 10912).String() }
+
+// storeOptions returns the options that all users of the store share.
+func (m *machine) storeOptions() warmlog.Options {
+	o := warmlog.Options{
+		SegmentSize: m.r.segment, QueueFileSize: 20 * 100, IndexEntries: 256, DelayLevels: delayLevels,
+		Policy: getmessage.Distance, ReadAheadBytes: 2 << 20,
+		Clock: func() time.Time { return time.Now().Add(m.skew) },
+	}
+	o.Memory.Bytes = 16 << 10 // a short backlog is read from a slave
+	return o
+}
+
+func (p *process) options() node.Options {
+	r, first := p.r, p.r.machines[0]
+	o := node.Options{ClientAddress: p.name, Store: p.storeOptions(), RoleChanged: p.roleChanged}
+	o.Logger = slog.New(slog.NewTextHandler(&r.trace, &slog.HandlerOptions{ReplaceAttr: shortTime})).With("node", p.name)
+	o.Store.Durability, o.Store.PauseRetention = r.durability, true
+	o.Store.Retention.Interval = 2 * time.Second
+	if r.window > 0 {
+		o.Store.Deduplication = warmlog.Deduplication{Window: r.window, MaxBytes: 256 << 10}
+	}
+	ro := &o.Replication
+	ro.Name, ro.Listen, ro.Acks, ro.DeadAfter = p.name, p.address(), r.acks, r.deadAfter
+	network.Set(ro, p.network)
+	if r.hasLease() {
+		ro.Lease, ro.Init = p.lease, p.machine == first && r.lastEpoch == 0
+	} else {
+		for _, other := range r.except(p.machine) {
+			ro.Replicas = append(ro.Replicas, other.address())
+		}
+		if p.machine != first {
+			ro.Master = replication.At(first.address())
+		}
+	}
+	for _, change := range r.options {
+		change(p.machine, &o)
+	}
+	return o
+}
+
+func shortTime(_ []string, a slog.Attr) slog.Attr {
+	if a.Key == slog.TimeKey {
+		return slog.String("at", time.Now().Format("04:05.000"))
+	}
+	return a
+}
+
+func (p *process) roleChanged(s node.State) {
+	if p.isDead {
+		return
+	}
+	p.state = s
+	if s.Role == node.Master {
+		p.r.lastEpoch = max(p.r.lastEpoch, s.Epoch)
+	}
+	p.r.note("%s is %s in epoch %d, its master is %q", p.name, s.Role, s.Epoch, s.Master.Name)
+}
+
+// isCurrentMaster reports whether the node is a master that no other one has replaced.
+func (p *process) isCurrentMaster() bool {
+	s := p.Status()
+	return !p.isDead && s.Role == node.Master && s.Epoch >= p.r.lastEpoch
+}
+
+// start opens the node, unless it runs.
+func (m *machine) start() {
+	if m.process == nil {
+		m.boot().open()
+	}
+}
+
+// boot returns a process that has not opened its node yet.
+func (m *machine) boot() *process {
+	m.r.note("%s starts", m.name)
+	p := &process{machine: m, network: m.r.network.Process(m.ip), lease: m.r.leases.Client(m.r.ttl)}
+	p.lease.SetFault(m.leaseFault)
+	p.ctx, p.cancel = context.WithCancel(m.r.ctx)
+	m.dateFiles()
+	m.process = p
+	return p
+}
+
+func (p *process) open() {
+	var err error
+	p.Node, err = node.Open(p.ctx, p.dir, p.options())
+	if err == nil {
+		p.scheduler, err = schedule.Open(p.Store(), schedule.Options{Levels: schedule.Levels{Delays: delayLevels}})
+	}
+	switch {
+	case p.isDead:
+	case err == nil:
+		p.serving = p
+		for _, loop := range p.r.loops {
+			loop(p)
+		}
+		p.Store().ResumeRetention() // its groups are open
+	case p.isFull && p.isNew() && (errors.Is(err, warmlog.ErrNoSpace) || fsutil.NoSpace(err)):
+		p.r.note("%s finds no space for a new store", p.name)
+		_ = p.close()
+	default:
+		p.r.abort("opens", "%s: %v", p.name, err)
+	}
+}
+
+// isNew reports whether the node has never run on this disk.
+func (m *machine) isNew() bool {
+	_, err := os.Stat(layout.Store(m.dir).Replication())
+	return err != nil
+}
+
+// stop ends the process in an orderly way, if it runs.
+func (m *machine) stop() {
+	if p := m.process; p != nil {
+		m.r.note("%s stops", m.name)
+		if err := p.close(); err != nil && !m.isFull {
+			m.r.abort("closes", "%s: %v", m.name, err)
+		}
+	}
+}
+
+func (p *process) close() (err error) {
+	p.serving = nil
+	p.cancel()
+	hangs := time.AfterFunc(5*time.Minute, func() { p.r.abort("closes", "%s hangs", p.name) })
+	defer hangs.Stop()
+	p.loops.Wait()
+	if p.scheduler != nil {
+		err = p.scheduler.Close()
+	}
+	if p.Node != nil {
+		err = errors.Join(err, p.Close())
+	}
+	p.network.Kill()
+	p.lease.Close()
+	p.process = nil
+	return err
+}
+
+// crash ends the process at once: in one of its next syncs, or between two. A node that is down crashes while it opens.
+func (m *machine) crash(isPowerCut bool) {
+	p, isDown := m.process, m.process == nil
+	if isDown {
+		p = m.boot()
+	}
+	died := make(chan struct{})
+	die := sync.OnceFunc(func() {
+		p.die(isPowerCut)
+		close(died)
+	})
+	p.trap, p.syncsLeft = die, 1+m.r.plan.IntN(10)
+	patience := time.After(pick(m.r.plan, 0, 4*time.Second))
+	if isDown {
+		p.open()
+	}
+	select {
+	case <-died:
+	case <-patience:
+		die()
+	}
+	// Goroutines cannot be killed. The node closes unheard, and then the disk returns to the moment of its death.
+	narrow := m.widen()
+	_ = p.close()
+	m.restore(p.remains)
+	if isPowerCut {
+		m.reboot()
+	}
+	narrow()
+}
+
+func (p *process) die(isPowerCut bool) {
+	simrt.Atomically(func() {
+		p.network.Kill()
+		p.lease.Close()
+		p.isDead, p.serving = true, nil
+		p.remains = p.capture(isPowerCut)
+	})
+	if isPowerCut {
+		p.r.note("%s has a power cut", p.name)
+	} else {
+		p.r.note("%s is killed", p.name)
+	}
+}
+
+// reboot makes the files durable, and the machine a newly started one. The nodes share one kernel, so this changes
+// the start that the state of replication names.
+func (m *machine) reboot() {
+	defer m.syncAll()
+	file := layout.Sealed{Path: layout.Store(m.dir).Replication(), Name: "state"}
+	var state map[string]json.RawMessage
+	if file.Read(&state) != nil || state == nil {
+		return
+	}
+	for _, field := range []string{"boot", "mount"} {
+		if len(state[field]) > len(`""`) {
+			state[field] = []byte(`"before the power cut"`)
+		}
+	}
+	check(file.Write(state))
+}
+
+// beforeSync lets a sync take time, and notes what it makes durable.
+func (r *run) beforeSync(fd int, isWhole bool) {
+	var s unix.Stat_t
+	check(unix.Fstat(fd, &s))
+	dateFile(fd)
+	for _, m := range r.machines {
+		p := m.process
+		if uint64(s.Dev) != m.device || p == nil || p.isDead {
+			continue
+		}
+		var contents map[uint64][]byte
+		simrt.Atomically(func() { contents = m.contents(fd, isWhole) })
+		if p.syncsLeft--; p.syncsLeft == 0 {
+			p.trap()
+		}
+		time.Sleep(time.Millisecond + m.syncTime)
+		if !p.isDead {
+			maps.Copy(m.synced, contents)
+		}
+	}
+}

@@ -1,0 +1,114 @@
+//go:build linux
+
+package sim_test
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/warmlog/warmlog/internal/testing/memlease"
+	"github.com/warmlog/warmlog/internal/testing/memnet"
+	"github.com/warmlog/warmlog/replication"
+)
+
+// The operator does what docs/operations.md and docs/replication.md tell an operator to do.
+
+// command runs a command of the operator at a node, if that runs.
+func (m *machine) command(name string, do request) error {
+	p := m.serving
+	if p == nil {
+		return errDown
+	}
+	m.r.note("%s: %s", m.name, name)
+	ctx, cancel := context.WithTimeout(p.ctx, time.Minute)
+	defer cancel()
+	err := do(ctx, p)
+	if err != nil {
+		m.r.note("%s: %s has failed: %v", m.name, name, err)
+	}
+	return err
+}
+
+func (m *machine) promote() error {
+	return m.command("promotion", func(ctx context.Context, p *process) error { return p.Promote(ctx, false) })
+}
+
+func (m *machine) handOver() error {
+	return m.command("hand-over", func(ctx context.Context, p *process) error { return p.HandOver(ctx) })
+}
+
+// reconnect ends the faults of the network, and those of the speed of disks.
+func (r *run) reconnect() {
+	for _, m := range r.machines {
+		m.setPaths(memnet.Fault{})
+		m.setLeaseFault(memlease.Fault{})
+		m.syncTime = 0
+	}
+	if r.isEtcdDown {
+		r.isEtcdDown = false
+		r.leases.Restart()
+	}
+}
+
+// repair ends all faults, and waits until one node leads and the others follow. Clocks stay as they are.
+func (r *run) repair() {
+	r.note("all faults end")
+	r.reconnect()
+	for _, m := range r.machines {
+		m.free()
+	}
+	for _, m := range r.machines {
+		m.start()
+	}
+	began, acted, turn := time.Now(), time.Now(), 0
+	r.await(r.running, goal{name: "leads", check: func(p *process) error {
+		err := r.follows(p)
+		if err != nil && time.Since(acted) > 2*r.deadAfter+r.ttl {
+			turn++
+			r.intervene(r.machines[turn%len(r.machines)], time.Since(began) > goalLimit/2)
+			acted = time.Now()
+		}
+		return err
+	}})
+}
+
+// intervene helps a group that does not recover by itself. Only a group that may have lost messages may need force.
+func (r *run) intervene(candidate *machine, isLate bool) {
+	leader := r.leader()
+	switch {
+	case leader != nil && leader.Status().Replication.Acks != r.acks && leader.Status().Replication.RestoreAcks == 0:
+		_ = leader.command("SetAcks as configured", func(ctx context.Context, p *process) error {
+			return p.SetAcks(ctx, r.acks)
+		})
+	case isLate && !r.isSafe(time.Now()):
+		if leader != nil {
+			candidate = leader.machine
+		}
+		_ = candidate.command("forced promotion", func(ctx context.Context, p *process) error {
+			return p.Promote(ctx, true)
+		})
+	case leader == nil && !r.hasLease():
+		_ = candidate.promote()
+	}
+}
+
+// archiveLosses ends the fault messages-lost, which only a weakened group may have.
+func (r *run) archiveLosses(p *process) {
+	isLoss := func(f replication.Fault) bool { return f.Name == "messages-lost" }
+	faults := p.Status().Replication.Faults
+	if !slices.ContainsFunc(faults, isLoss) {
+		return
+	}
+	if !slices.ContainsFunc(r.weak, func(w period) bool { return w.to.IsZero() || w.to.After(r.round.began) }) {
+		r.abort("keeps-place", "%s: %v", p.name, faults)
+	}
+	r.round.isLossReported = true
+	files, err := filepath.Glob(filepath.Join(p.dir, "warmlog/quarantine/*"))
+	check(err)
+	for _, file := range files {
+		check(os.RemoveAll(file))
+	}
+}

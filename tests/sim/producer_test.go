@@ -1,0 +1,124 @@
+//go:build linux
+
+package sim_test
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"time"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/message"
+)
+
+// produce adds a producer that pauses for up to a time, and now and then sends many messages at once.
+func (t *topic) produce(pause time.Duration) {
+	t.isProduced = true
+	t.r.operation(pause, func() {
+		if chance(25) {
+			t.burst(5 + rand.N(15) + int(t.queues)/2)
+		} else {
+			_, _ = t.send()
+		}
+	})
+}
+
+// stock gives a topic that has a producer a backlog in most of its queues.
+func (t *topic) stock() {
+	if t.isProduced {
+		t.burst(20 + 2*int(t.queues))
+	}
+}
+
+// burst sends messages concurrently.
+func (t *topic) burst(n int) {
+	done := make(chan struct{})
+	for range n {
+		go func() {
+			_, _ = t.send()
+			done <- struct{}{}
+		}()
+	}
+	for range n {
+		<-done
+	}
+}
+
+// send appends a new message in one of the ways that a node offers.
+func (t *topic) send() (id string, err error) {
+	m, id := t.message()
+	var result warmlog.Appended
+	err = t.store(id, m.UniqueKey != "", func(ctx context.Context, p *process) (mayBeStored bool, err error) {
+		result, err = oneOf(appendOne, appendOne, appendFlushed, appendAsync)(ctx, p, m)
+		return result.Size > 0, err
+	})
+	if err == nil {
+		t.acknowledge(id, result)
+	}
+	return id, err
+}
+
+// store repeats a write until the master acknowledges it. A write without a key is repeated only if it has stored
+// nothing. The producer must not pause for longer than a drill allows.
+func (t *topic) store(id string, hasKey bool, write func(context.Context, *process) (mayBeStored bool, err error)) error {
+	r, began, limit := t.r, time.Now(), t.r.round.maxPause
+	var isUncertain bool
+	var last error
+	err := r.atMaster(func(ctx context.Context, p *process) error {
+		if isUncertain && !hasKey {
+			return finalError{last}
+		}
+		if isUncertain && r.mayForgetKeys() {
+			t.r.mayRepeat[id] = true
+		}
+		mayBeStored, err := write(ctx, p)
+		isUncertain = isUncertain || mayBeStored || p.isDead || errors.Is(err, warmlog.ErrFailed)
+		if last = err; err == nil {
+			last = errDown // the answer is lost if another attempt follows
+		}
+		return err
+	})
+	if err != nil {
+		r.log("%s: %s has failed, uncertain: %v", t.name, id, isUncertain)
+	}
+	if took := time.Since(began); limit > 0 && r.round.maxPause > 0 && took > limit {
+		t.fail("pause", "the append of %s has taken %v, more than %v; last error: %v", id, took, limit, last)
+	}
+	return err
+}
+
+// mayForgetKeys reports whether a node may have forgotten a key within its window, for one of the causes of the
+// condition deduplication-shortened.
+func (r *run) mayForgetKeys() bool {
+	return r.limits.isSet || r.hasWrongClocks() || r.round.hasCorruption
+}
+
+// hasWrongClocks reports whether a clock has ever been set.
+func (r *run) hasWrongClocks() bool { return !r.lastStep.IsZero() }
+
+func appendOne(ctx context.Context, p *process, m *message.Message) (warmlog.Appended, error) {
+	return p.Append(ctx, m)
+}
+
+func appendFlushed(ctx context.Context, p *process, m *message.Message) (warmlog.Appended, error) {
+	all, err := p.Put(ctx, warmlog.PutOptions{Durability: warmlog.Flushed}, m)
+	if len(all) == 0 {
+		return warmlog.Appended{}, err
+	}
+	return all[0], err
+}
+
+func appendAsync(_ context.Context, p *process, m *message.Message) (result warmlog.Appended, err error) {
+	done := make(chan struct{})
+	p.AppendAsync(m, func(a warmlog.Appended, failure error) {
+		result, err = a, failure
+		close(done)
+	})
+	select {
+	case <-done:
+	case <-time.After(goalLimit):
+		p.r.abort("answers", "%s does not call back after AppendAsync", p.name)
+	}
+	return result, err
+}

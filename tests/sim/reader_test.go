@@ -1,0 +1,185 @@
+//go:build linux
+
+package sim_test
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/node"
+)
+
+// reader is what the consumers of a group have got of a topic.
+type reader struct {
+	*topic
+	group string
+
+	got      map[placed]time.Time // when last
+	gotAt    map[place]time.Time  // whichever message was there
+	reported map[place]bool       // as lost
+	// maySkip has the offset in each queue below which the group may pass messages silently.
+	maySkip []int64
+	// durable has the commits that no crash may take back, with the time of their acknowledgement.
+	durable map[int32]durableCommit
+	// hasGoneBack is set once a slave has answered with an offset that the group had passed.
+	hasGoneBack bool
+	// isMovedBack is set if a client resets the group, or seeks.
+	isMovedBack bool
+	// isWorkQueue is set for a group of package group, which learns only the number of its lost messages.
+	isWorkQueue bool
+}
+
+type durableCommit struct {
+	offset int64
+	at     time.Time
+}
+
+// reader adds a group that must get each message of the topic, or a report of its loss.
+func (t *topic) reader(group string) *reader {
+	g := &reader{
+		topic: t, group: group, got: map[placed]time.Time{}, gotAt: map[place]time.Time{}, reported: map[place]bool{},
+		maySkip: make([]int64, t.queues), durable: map[int32]durableCommit{},
+	}
+	t.readers = append(t.readers, g)
+	return g
+}
+
+// withOffsets adds a group that commits offsets at the nodes. It must reach the end of each queue.
+func (t *topic) withOffsets(group string, needsSpace bool) *reader {
+	g := t.reader(group)
+	// A fail-over can make a group skip messages while its first offsets have not reached the slaves.
+	t.r.prepare(func(ctx context.Context, p *process) error {
+		for queue := range t.queues {
+			if err := p.Commit(t.name, group, queue, 0); err != nil {
+				return err
+			}
+		}
+		return p.FlushOffsets(ctx)
+	})
+	t.r.goal(goal{name: "drains", topic: t.name, needsSpace: needsSpace, check: g.hasDrained})
+	return g
+}
+
+func (g *reader) hasDrained(p *process) error {
+	for queue := range g.queues {
+		b, err := g.boundsAt(p.Store(), queue)
+		if err != nil {
+			return err
+		}
+		offset, _, err := p.Offset(g.r.ctx, g.name, g.group, queue)
+		if err != nil {
+			return err
+		}
+		if offset != b.end {
+			return fmt.Errorf("%s is at %d in %s/%d, which ends at %d", g.group, offset, g.name, queue, b.end)
+		}
+	}
+	return nil
+}
+
+// receive notes the messages that a node has given to the group.
+func (g *reader) receive(p *process, records ...message.View) {
+	if p.isDead || len(records) == 0 {
+		return
+	}
+	all := make([]placed, len(records))
+	for i := range records {
+		all[i] = placedOf(&records[i])
+		g.see(all[i])
+		g.got[all[i]], g.gotAt[all[i].place] = time.Now(), time.Now()
+	}
+	g.r.log("%s: %s gets %d of %s from %s at %v", p.name, g.group, len(all), g.name, all[0].id, all[0].place)
+}
+
+// flushed notes that the master has made a commit durable.
+func (g *reader) flushed(p *process, next place) {
+	if !p.isDead {
+		g.durable[next.queue] = durableCommit{next.offset, time.Now()}
+	}
+}
+
+// continuesAt checks that the offset of the group at a master is not below its durable commit.
+func (g *reader) continuesAt(p *process, at place, asked time.Time) {
+	c, r := g.durable[at.queue], g.r
+	if at.offset < c.offset && c.at.Before(asked) && r.isSafe(c.at) && p.isCurrentMaster() {
+		g.fail("durable-commit", "%s is at %v at %s, but had flushed %d", g.group, at, p.name, c.offset)
+	}
+}
+
+// lose notes that a node has reported messages as lost. None of the nodes may still have them.
+func (g *reader) lose(p *process, from place, count int64) {
+	if p.isDead || count == 0 {
+		return
+	}
+	g.r.log("%s: %s loses %d of %s from %v", p.name, g.group, count, g.name, from)
+	for at := from; at.offset < from.offset+count; at.offset++ {
+		g.reported[at] = true
+	}
+	last := place{from.queue, from.offset + count - 1}
+	if g.mayBeGone(last) {
+		return
+	}
+	_, wasConsumed := g.gotAt[last]
+	if wasConsumed && g.isMovedBack {
+		return // to messages that retention has deleted since
+	}
+	if wasConsumed && g.hasGoneBack {
+		g.fail("false-gap-after-slave", "%s tells %s that %d messages from %v are lost", p.name, g.group, count, from)
+		return
+	}
+	if !g.r.limits.removesUnread {
+		g.fail("false-gap", "%s tells %s that %d messages from %v are lost", p.name, g.group, count, from)
+		return
+	}
+	for _, other := range g.r.running() {
+		if b, err := g.boundsAt(other.Store(), last.queue); err == nil && b.first <= last.offset && last.offset < b.end {
+			g.fail("skips-history", "%s tells %s that %v is lost, but %s has it", p.name, g.group, last, other.name)
+		}
+	}
+}
+
+// skipCorrupt notes that a node has passed corrupt records. Only one node at a time has any.
+func (g *reader) skipCorrupt(p *process, corrupt []*message.CorruptionError) {
+	if len(corrupt) > 0 && !p.isDead {
+		g.fail("skips-corrupt", "%s lets %s skip a record that other nodes have: %v", p.name, g.group, corrupt[0])
+	}
+}
+
+// consume runs Node.Consume in each process. handle may be nil.
+func (g *reader) consume(o node.ConsumeOptions, handle func(*process, *node.Results, []message.View)) {
+	o.Topic, o.Group = g.name, g.group
+	g.r.embedded(func(p *process) func() error {
+		o := o
+		if o.Results != nil {
+			o.Results = new(node.Results)
+		}
+		o.Skip = func(gap *node.GapError) error {
+			g.skipCorrupt(p, gap.Corrupt)
+			g.lose(p, place{gap.QueueID, gap.Offset}, gap.Lost)
+			return nil
+		}
+		return func() error {
+			err := p.Consume(p.ctx, o, func(records []message.View) error {
+				g.receive(p, records...)
+				if handle != nil && !p.isDead {
+					handle(p, o.Results, records)
+				}
+				g.r.dawdle(p.ctx)
+				return nil
+			})
+			if p.ctx.Err() == nil && !p.isDead {
+				g.fail("consume-runs", "Consume of %s has ended at %s: %v", g.group, p.name, err)
+			}
+			return err
+		}
+	})
+}
+
+// audit adds a group that runs Node.Consume.
+func (t *topic) audit() *reader {
+	g := t.withOffsets("audit", false)
+	g.consume(node.ConsumeOptions{Durable: t.r.plan.IntN(3) == 0, MaxMessages: pick(t.r.plan, 0, 3)}, nil)
+	return g
+}

@@ -1,0 +1,182 @@
+//go:build linux
+
+package sim_test
+
+import (
+	"context"
+	"math/rand/v2"
+	"runtime"
+	"slices"
+	"testing/synctest"
+	"time"
+
+	"github.com/warmlog/warmlog/internal/testing/memlease"
+	"github.com/warmlog/warmlog/internal/testing/memnet"
+	"github.com/warmlog/warmlog/node"
+	"github.com/warmlog/warmlog/tests/sim/internal/simrt"
+)
+
+const (
+	latency = time.Millisecond // of the network, in each direction
+	rounds  = 4
+)
+
+// run is the simulation of one seed. It has no lock: its goroutines share one processor, and lose it only where they
+// wait or lock a mutex.
+type run struct {
+	config
+	history
+	// plan selects the configuration and the faults, so a seed keeps them when the code changes. Clients use the
+	// functions of package rand, which the runtime has seeded.
+	plan     *rand.Rand
+	ctx      context.Context
+	network  *memnet.Network
+	leases   *memlease.Server
+	machines []*machine
+
+	// Features add to these.
+	options      []func(*machine, *node.Options)
+	preparations []func(context.Context, *process) error
+	loops        []func(*process)
+	clients      []func()
+	topics       []*topic
+	goals        []goal
+	rules        []rule
+	limits       limits
+
+	round      round
+	weak       []period             // in which the group may lose what it has acknowledged
+	lastEpoch  int64                // the highest in which a master has accepted messages
+	lastStep   time.Time            // of a clock
+	busy       int                  // operations under way
+	born       map[string]time.Time // when each message was made, by ID
+	isEtcdDown bool
+	// mayRepeat are the messages that may be stored twice, because a node may have forgotten their keys.
+	mayRepeat map[string]bool
+}
+
+// round is a storm of faults or a drill, and the checks after it.
+type round struct {
+	began    time.Time
+	rested   time.Time // since when the clients rest
+	isStorm  bool
+	drill    string        // its name, in a round without a storm
+	slowdown time.Duration // multiplies the pauses of clients
+	maxPause time.Duration // of a producer; 0: no limit
+	damaged  *machine      // has lost records that it had acknowledged
+
+	hasFault            bool
+	hasCorruption       bool
+	hasLostMaster       bool // in a drill
+	hasDeletion         bool
+	isLossReported      bool
+	areClientsPaused    bool
+	areConsumersStopped bool
+}
+
+// period is a time span. An open one has no end.
+type period struct{ from, to time.Time }
+
+func newRun(seed uint64) *run {
+	plan := rand.New(rand.NewPCG(seed, 0))
+	r := &run{
+		config: newConfig(plan), history: newHistory(), plan: plan, ctx: context.Background(),
+		network: memnet.New(latency), leases: memlease.NewServer(),
+		born: map[string]time.Time{}, mayRepeat: map[string]bool{},
+	}
+	for i := range 3 {
+		r.machines = append(r.machines, newMachine(r, i))
+	}
+	simrt.BeforeSync(r.beforeSync)
+	for _, f := range r.features {
+		f.add(r)
+	}
+	return r
+}
+
+func (r *run) simulate() {
+	r.round = round{began: time.Now(), slowdown: 1, areClientsPaused: true}
+	r.repair()
+	for _, prepare := range r.preparations {
+		if err := r.atMaster(prepare); err != nil {
+			r.abort("available", "a new group refuses its first request: %v", err)
+		}
+	}
+	for _, client := range r.clients {
+		go client()
+	}
+	storms := r.plan.IntN(2)
+	for i := range rounds {
+		r.round = round{began: time.Now(), slowdown: pick[time.Duration](r.plan, 1, 1, 1, 8)}
+		time.Sleep(r.upTo(8 * time.Second))
+		if i%2 == storms {
+			r.storm()
+		} else {
+			r.drill()
+		}
+		r.repair()
+		r.settle()
+		collectGarbage()
+	}
+	for _, m := range r.machines {
+		m.stop()
+	}
+}
+
+// collectGarbage runs the collector while no other goroutine can run. Otherwise it would change their order.
+func collectGarbage() {
+	synctest.Wait()
+	runtime.GC()
+}
+
+// upTo returns a time by the plan.
+func (r *run) upTo(limit time.Duration) time.Duration {
+	return time.Duration(r.plan.Int64N(int64(limit)))
+}
+
+// weaken notes that the group may lose what it has acknowledged since a time, until the round has settled.
+func (r *run) weaken(since time.Time, why string) {
+	r.note("messages may be lost: %s", why)
+	r.weak = append(r.weak, period{from: since})
+}
+
+// isSafe reports whether the group must keep what a client has seen at a time.
+func (r *run) isSafe(seen time.Time) bool {
+	return !slices.ContainsFunc(r.weak, func(p period) bool {
+		return !seen.Before(p.from) && (p.to.IsZero() || seen.Before(p.to))
+	})
+}
+
+// endWeakness is called when all nodes have the same log on disk.
+func (r *run) endWeakness() {
+	for i := range r.weak {
+		if r.weak[i].to.IsZero() {
+			r.weak[i].to = time.Now()
+		}
+	}
+}
+
+// except returns the other machines.
+func (r *run) except(m *machine) []*machine {
+	return slices.DeleteFunc(slices.Clone(r.machines), func(other *machine) bool { return other == m })
+}
+
+// running returns the processes that serve clients.
+func (r *run) running() (all []*process) {
+	for _, m := range r.machines {
+		if m.serving != nil {
+			all = append(all, m.serving)
+		}
+	}
+	return all
+}
+
+// leader returns the running master with the highest epoch, or nil.
+func (r *run) leader() (best *process) {
+	for _, p := range r.running() {
+		if p.state.Role == node.Master && (best == nil || p.state.Epoch > best.state.Epoch) {
+			best = p
+		}
+	}
+	return best
+}

@@ -1,0 +1,207 @@
+//go:build linux
+
+package sim_test
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/cryptotest"
+	"testing/synctest"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/warmlog/warmlog/internal/testing/fixtures"
+	"github.com/warmlog/warmlog/internal/testing/long"
+	"github.com/warmlog/warmlog/tests/sim/internal/overlay"
+	"github.com/warmlog/warmlog/tests/sim/internal/simrt"
+)
+
+var (
+	firstSeed = flag.Uint64("sim.seed", 0, "run only this seed, or begin with it")
+	seedCount = flag.Int("sim.seeds", 0, "the number of seeds")
+)
+
+const (
+	fixedSeeds = 60
+	fullSeeds  = 2000
+	// seedLimit is the real time after which a seed counts as hanging.
+	seedLimit = 10 * time.Minute
+)
+
+// TestOneSeed is the body of the process of a seed. Only the first bubble of a process is repeatable.
+func TestOneSeed(t *testing.T) {
+	if !simrt.IsPresent {
+		t.Skip("skipped by design: runs in the processes that the other tests start")
+	}
+	// Paths are keys of maps, so they are the same in each run. No other process sees this mount.
+	check(unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""))
+	check(unix.Mount("tmpfs", os.TempDir(), "tmpfs", 0, "huge=never"))
+	cryptotest.SetGlobalRandom(t, *firstSeed)
+	simrt.Seed(*firstSeed)
+	synctest.Test(t, func(*testing.T) {
+		r := newRun(*firstSeed)
+		r.simulate()
+		r.finish("")
+	})
+}
+
+// simulator is the program of the simulation.
+type simulator struct {
+	program string
+	env     []string
+}
+
+// newSimulator builds the program, with some changed sources.
+func newSimulator(t *testing.T, changed map[string]string) simulator {
+	t.Helper()
+	long.WithoutRace(t)
+	if _, err := exec.LookPath("go"); err != nil {
+		t.Skip("needs go in PATH")
+	}
+	probe := exec.Command("go", "version")
+	probe.SysProcAttr = ownMounts()
+	if err := probe.Run(); err != nil {
+		t.Skip("needs root or user namespaces:", err)
+	}
+	program, err := overlay.Build(fixtures.Checkout(), t.TempDir(), changed)
+	if errors.Is(err, overlay.ErrOtherGo) {
+		t.Skip(err)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return simulator{program: program}
+}
+
+// ownMounts lets a process mount file systems that end with it.
+func ownMounts() *syscall.SysProcAttr {
+	a := &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNS, Pdeathsig: syscall.SIGKILL}
+	if os.Geteuid() != 0 {
+		a.Cloneflags |= syscall.CLONE_NEWUSER
+		a.UidMappings = []syscall.SysProcIDMap{{HostID: os.Geteuid(), Size: 1}}
+		a.GidMappings = []syscall.SysProcIDMap{{HostID: os.Getegid(), Size: 1}}
+	}
+	return a
+}
+
+// result is what the process of a seed has done.
+type result struct {
+	outcome
+	seed      uint64
+	report    string // its configuration and the end of its history, or its panic
+	processor time.Duration
+}
+
+// run simulates a seed in a process of its own.
+func (s simulator) run(ctx context.Context, seed uint64) result {
+	ctx, cancel := context.WithTimeout(ctx, seedLimit)
+	defer cancel()
+	c := exec.CommandContext(ctx, s.program, "-test.run=^TestOneSeed$", fmt.Sprint("-sim.seed=", seed),
+		"-sim.without="+*without, fmt.Sprint("-sim.trace=", *trace))
+	// The collector would change the order of goroutines, and so would a signal that preempts one.
+	c.Env = append([]string{"GOMAXPROCS=1", "GOGC=off", "GODEBUG=asyncpreemptoff=1", "TZ=UTC"}, s.env...)
+	c.Cancel = func() error { return c.Process.Signal(syscall.SIGQUIT) } // it prints its stacks
+	c.SysProcAttr = ownMounts()
+	out, err := c.CombinedOutput()
+	r := result{seed: seed, report: string(out)}
+	if c.ProcessState != nil {
+		r.processor = c.ProcessState.UserTime() + c.ProcessState.SystemTime()
+	}
+	last := bytes.LastIndexByte(bytes.TrimSpace(out), '\n') + 1
+	if err != nil || json.Unmarshal(out[last:], &r.outcome) != nil {
+		r.Broken, r.report = "no-crash", fmt.Sprintf("%v\n%s", err, out[:min(len(out), 6000)])
+		return r
+	}
+	r.report = string(out[:last])
+	return r
+}
+
+// runAll simulates seeds on all processors until take returns false. Calls of take come one by one.
+func (s simulator) runAll(ctx context.Context, first uint64, count int, take func(result) bool) {
+	var begun atomic.Int64
+	var workers sync.WaitGroup
+	var mu sync.Mutex
+	for range runtime.GOMAXPROCS(0) {
+		workers.Go(func() {
+			for i := begun.Add(1) - 1; i < int64(count); i = begun.Add(1) - 1 {
+				r := s.run(ctx, first+uint64(i))
+				mu.Lock()
+				if !take(r) {
+					begun.Store(int64(count))
+				}
+				mu.Unlock()
+			}
+		})
+	}
+	workers.Wait()
+}
+
+func (r result) failure() string {
+	command := fmt.Sprint("go test ./tests/sim -run TestSeeds$ -sim.seed ", r.seed)
+	if *without != "" {
+		command += " -sim.without " + *without
+	}
+	return fmt.Sprintf("seed %d breaks the rule %q. To repeat it: %s\nAdd -sim.trace for all requests and logs.\n%s",
+		r.seed, r.Broken, command, r.report)
+}
+
+// TestSeeds simulates the fixed seeds, or those of the flags.
+func TestSeeds(t *testing.T) {
+	first, count := *firstSeed, max(*seedCount, 1)
+	if first == 0 && *seedCount == 0 {
+		long.Test(t)
+		if count = fixedSeeds; long.Rounds(t, 1) > 1 {
+			count = fullSeeds
+		}
+	}
+	var simulated, processor time.Duration
+	excused := map[string][]uint64{}
+	newSimulator(t, nil).runAll(t.Context(), max(first, 1), count, func(r result) bool {
+		simulated, processor = simulated+r.Simulated, processor+r.processor
+		for _, name := range r.Excused {
+			excused[name] = append(excused[name], r.seed)
+		}
+		if r.Broken != "" {
+			t.Error(r.failure())
+		} else if *trace {
+			t.Log(r.report)
+		}
+		return true
+	})
+	t.Logf("%d seeds have simulated %v in %v of processor time; seeds with known faults: %v",
+		count, simulated.Round(time.Second), processor.Round(time.Second), excused)
+}
+
+// TestSeedsRepeat runs seeds several times at once, so that the runs also disturb each other.
+func TestSeedsRepeat(t *testing.T) {
+	long.Test(t)
+	s := newSimulator(t, nil)
+	digests := map[string]uint64{}
+	for seed := range uint64(long.Rounds(t, 3)) {
+		var runs [2]result
+		var both sync.WaitGroup
+		for i := range runs {
+			both.Go(func() { runs[i] = s.run(t.Context(), 1+seed) })
+		}
+		both.Wait()
+		if runs[0].Digest != runs[1].Digest {
+			t.Errorf("seed %d has the histories %s and %s", 1+seed, runs[0].Digest, runs[1].Digest)
+		}
+		if other, ok := digests[runs[0].Digest]; ok {
+			t.Errorf("the seeds %d and %d have the same history:\n%s", other, 1+seed, runs[0].report)
+		}
+		digests[runs[0].Digest] = 1 + seed
+	}
+}

@@ -1,0 +1,228 @@
+//go:build linux
+
+package sim_test
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/offline"
+)
+
+// goalLimit is the time that a group without faults has for each step towards its goals.
+const goalLimit = 3 * time.Minute
+
+// goal is a state that each node must reach once the faults have ended and the clients rest.
+type goal struct {
+	name  string
+	topic string
+	// needsSpace is set if a full disk may keep the master from reaching it.
+	needsSpace bool
+	check      func(*process) error
+}
+
+// rule checks what clients have seen, after the nodes have reached their goals. It reports with topic.fail.
+type rule func()
+
+func (r *run) goal(g goal)     { r.goals = append(r.goals, g) }
+func (r *run) rule(check rule) { r.rules = append(r.rules, check) }
+
+// await waits until the running nodes, or the master alone, have reached goals at the same time.
+func (r *run) await(nodes func() []*process, goals ...goal) {
+	began := time.Now()
+	for i, reached := 0, 0; reached < len(goals); {
+		g := goals[i]
+		err := g.checkAt(nodes())
+		if err == nil {
+			i, reached = (i+1)%len(goals), reached+1
+			continue
+		}
+		if time.Since(began) > goalLimit {
+			r.noteNodes()
+			r.fail(violation{g.name, g.topic, fmt.Sprintf("not reached in %v: %v", goalLimit, err)})
+			r.finish("") // it was excused, but later rules depend on it
+		}
+		reached = 0
+		time.Sleep(max(250*time.Millisecond, time.Since(began)/8))
+	}
+}
+
+func (g goal) checkAt(nodes []*process) error {
+	if len(nodes) == 0 {
+		return errors.New("no node leads")
+	}
+	for _, p := range nodes {
+		if err := g.check(p); err != nil {
+			return fmt.Errorf("%s: %w", p.name, err)
+		}
+	}
+	return nil
+}
+
+// onlyLeader returns the master, if there is one.
+func (r *run) onlyLeader() []*process {
+	if p := r.leader(); p != nil {
+		return []*process{p}
+	}
+	return nil
+}
+
+// noteNodes adds the state of the nodes to the history.
+func (r *run) noteNodes() {
+	for _, p := range r.running() {
+		s, log := p.Status().Replication, p.Store().Stats()
+		used, all, _ := p.Store().Disk()
+		r.note("%s: %s; epoch %d; log %d to %d, visible %d, kept by %q; %d bytes free; %v %v",
+			p.name, s.State, s.Epoch, log.Min, s.Written, s.Visible, log.KeptBy, all-used, log.Conditions, s.Faults)
+	}
+}
+
+// pauseClients waits until no operation is under way.
+func (r *run) pauseClients() {
+	r.round.areClientsPaused, r.round.maxPause = true, 0
+	for began := time.Now(); r.busy > 0; time.Sleep(100 * time.Millisecond) {
+		if time.Since(began) > goalLimit {
+			r.abort("answers", "a request has no answer after %v", goalLimit)
+		}
+	}
+	r.round.rested = time.Now()
+}
+
+// settle ends a round: the group must reach its goals, and have kept all rules.
+func (r *run) settle() {
+	r.pauseClients()
+	r.note("the clients rest")
+	time.Sleep(3 * time.Second) // a node reports a loss after two
+	if r.round.hasCorruption {
+		r.await(r.running, goal{name: "repairs", check: verify})
+	}
+	follows := goal{name: "leads", check: r.follows}
+	r.await(r.running, append(r.goals, follows, goal{name: "syncs", check: hasSynced})...)
+	r.endWeakness()
+	r.await(r.running, r.agreement()...)
+	r.await(r.running, goal{name: "no-fault", check: r.hasNoFault}, follows)
+	for _, t := range r.topics {
+		t.compare()
+	}
+	for _, check := range r.rules {
+		check()
+	}
+	r.await(r.running, goal{name: "files", check: verify})
+	if r.plan.IntN(2) == 0 {
+		r.trimAll(r.running)
+	}
+	r.await(r.running, follows, goal{name: "syncs", check: hasSynced})
+}
+
+// follows returns an error unless a node is in sync with a master that accepts messages.
+func (r *run) follows(p *process) error {
+	leader := r.leader()
+	if leader == nil {
+		return errors.New("no node leads")
+	}
+	l, s := leader.Status().Replication, p.Status().Replication
+	isInSync := slices.Contains(l.InSync, p.name) && s.Epoch == l.Epoch && (p == leader || s.Role == "slave")
+	if !l.Accepts || l.Acks != r.acks || !isInSync || r.round.areClientsPaused && s.Visible != l.Written {
+		return fmt.Errorf("%s; its master %s: %s, Acks %d", s.State, leader.name, l.State, l.Acks)
+	}
+	return nil
+}
+
+func hasSynced(p *process) error {
+	if s := p.Store().Stats(); s.OnDisk.Durable < s.Written {
+		return fmt.Errorf("the log ends at %d, and is durable up to %d", s.Written, s.OnDisk.Durable)
+	}
+	return nil
+}
+
+// hasNoFault returns the faults and conditions of a node.
+func (r *run) hasNoFault(p *process) error {
+	r.archiveLosses(p)
+	s := p.Status()
+	var all []error
+	for _, f := range s.Replication.Faults {
+		all = append(all, errors.New(f.String()))
+	}
+	if s.OffsetsUnsaved || s.OffsetsUnshared {
+		all = append(all, errors.New("the offsets are not saved, or not shared"))
+	}
+	for _, c := range p.Store().Stats().Conditions {
+		if !r.isExpected(p, c) {
+			all = append(all, fmt.Errorf("%s: %w", c.Name, c.Err))
+		}
+	}
+	return errors.Join(all...)
+}
+
+// isExpected reports whether the cause of a condition still exists.
+func (r *run) isExpected(p *process, c warmlog.Condition) bool {
+	switch c.Name {
+	case warmlog.DeduplicationShortened:
+		return r.mayForgetKeys()
+	case warmlog.KeptUnread:
+		return r.hasFeature("new-groups") // they never read
+	case warmlog.KeptJournal: // the master copies the journal by its own limits, or after two segments
+		return p != r.leader() && p.Store().Stats().Segments <= 3
+	}
+	return false
+}
+
+// verify compares the log, the queues and the index of a node. The node then repairs the corrupt records.
+func verify(p *process) error {
+	o := p.storeOptions()
+	o.ReadOnly = true
+	s, err := warmlog.Open(p.dir, o)
+	if err != nil {
+		return err
+	}
+	defer s.Close()
+	var all []error
+	_, err = offline.Verify(p.ctx, s, nil, func(c *message.CorruptionError) { all = append(all, c) })
+	return errors.Join(append(all, err)...)
+}
+
+// trimAll removes all messages. The nodes must then delete their full segments.
+func (r *run) trimAll(nodes func() []*process) {
+	r.trimQueues()
+	r.await(nodes, goal{name: "frees", check: r.hasFreed})
+}
+
+func (r *run) trimQueues() {
+	r.note("all queues are trimmed")
+	r.await(r.onlyLeader, goal{name: "trims", check: func(p *process) error {
+		for _, t := range r.topics {
+			for queue := range t.queues {
+				b, err := t.boundsAt(p.Store(), queue)
+				if err == nil && (b.first < b.end || r.limits.isSet && t.trimAsked[queue] < b.end) {
+					err = t.trim(r.ctx, p, place{queue, b.end})
+				}
+				if err != nil {
+					return err
+				}
+			}
+		}
+		return nil
+	}})
+}
+
+// hasFreed returns an error if a node without messages keeps more of its log than docs/retention.md says.
+func (r *run) hasFreed(p *process) error {
+	s := p.Store().Stats()
+	used, all, err := p.Store().Disk()
+	if err != nil {
+		return err
+	}
+	// The state of work queues keeps a segment until a copy frees more than it takes.
+	if s.Segments > 2 || s.Segments > 1 && s.KeptBy == "" {
+		return fmt.Errorf("the log has %d segments, kept by %q", s.Segments, s.KeptBy)
+	}
+	size := s.Written - s.Min
+	if isWorthIt := size > r.segment/4 && size > 2*(all-used); isWorthIt && s.KeptBy == "" && p == r.leader() {
+		return fmt.Errorf("the only segment keeps %d bytes, and the disk has %d", size, all-used)
+	}
+	return nil
+}

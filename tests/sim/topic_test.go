@@ -1,0 +1,213 @@
+//go:build linux
+
+package sim_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/message"
+)
+
+// topic is what clients have seen of a topic.
+type topic struct {
+	r      *run
+	name   string
+	queues int32
+
+	seen map[place]sighting // the latest message at each place
+	// awaited are the messages that the topic must get once, such as timers. The time is when that was acknowledged.
+	awaited map[string]time.Time
+	// acknowledged are the appends of this round.
+	acknowledged []placed
+
+	// trimAsked has the highest trim of each queue that a client has tried, and trimDone those that have succeeded.
+	trimAsked []int64
+	trimDone  map[place]time.Time
+	// expires reports whether the topic may remove a message by itself. nil: it keeps all.
+	expires func(place) bool
+	// trimsConsumed is set if it removes the messages that all its groups have consumed.
+	trimsConsumed bool
+	// isRenumbered is set if deletions give its offsets to other messages.
+	isRenumbered bool
+
+	isProduced bool // a producer appends to it
+	readers    []*reader
+	bounds     []bounds // of each queue at the master, as of the last comparison
+}
+
+type place struct {
+	queue  int32
+	offset int64
+}
+
+func (p place) String() string { return fmt.Sprintf("%d@%d", p.queue, p.offset) }
+
+type placed struct {
+	place
+	id string
+}
+
+type sighting struct {
+	id string
+	at time.Time // the first one, or a later one that run.isSafe accepts
+}
+
+type bounds struct{ first, end int64 }
+
+// topic adds a topic, for which the rules in rules_test.go hold.
+func (r *run) topic(name string, queues int32) *topic {
+	t := &topic{
+		r: r, name: name, queues: queues, seen: map[place]sighting{}, awaited: map[string]time.Time{},
+		trimAsked: make([]int64, queues), trimDone: map[place]time.Time{},
+		bounds: make([]bounds, queues),
+	}
+	r.topics = append(r.topics, t)
+	return t
+}
+
+// fail reports a violation in this topic.
+func (t *topic) fail(rule, format string, args ...any) {
+	t.r.fail(violation{rule, t.name, t.name + ": " + fmt.Sprintf(format, args...)})
+}
+
+// message returns a message with a new ID for one of the queues. It has a unique key if the nodes accept one.
+func (t *topic) message() (m *message.Message, id string) {
+	id = fmt.Sprint("m", len(t.r.born))
+	t.r.born[id] = time.Now()
+	m = t.messageFor(id)
+	if t.r.window > 0 {
+		m.UniqueKey = id
+	}
+	return m, id
+}
+
+// messageFor returns a message with an ID for one of the queues. The body begins with the ID.
+func (t *topic) messageFor(id string) *message.Message {
+	body := bytes.Repeat([]byte{' '}, oneOf(20, 20, 400, 3000))
+	copy(body, id)
+	return &message.Message{Topic: t.name, QueueID: rand.N(t.queues), Body: body}
+}
+
+func idOf(v *message.View) string {
+	id, _, _ := bytes.Cut(v.Body(), []byte{' '})
+	return string(id)
+}
+
+func placedOf(v *message.View) placed { return placed{place{v.QueueID(), v.QueueOffset()}, idOf(v)} }
+
+// see notes that a client has found a message at a place.
+func (t *topic) see(m placed) {
+	old, isKnown := t.seen[m.place]
+	switch now := time.Now(); {
+	case isKnown && old.id == m.id:
+		if t.r.isSafe(now) && !t.r.isSafe(old.at) {
+			t.seen[m.place] = sighting{m.id, now}
+		}
+	case isKnown && t.r.isSafe(old.at) && !t.isRenumbered:
+		t.fail("keeps-place", "%v had %s, and now has %s", m.place, old.id, m.id)
+	default:
+		t.seen[m.place] = sighting{m.id, now}
+	}
+}
+
+// safe returns the message at a place, if that cannot have been lost since a client saw it.
+func (t *topic) safe(at place) (id string, ok bool) {
+	s, ok := t.seen[at]
+	return s.id, ok && t.r.isSafe(s.at)
+}
+
+// places returns the places with safe messages, in order.
+func (t *topic) places() []placed {
+	var all []placed
+	for queue, b := range t.bounds {
+		for offset := range b.end {
+			at := place{int32(queue), offset}
+			if id, ok := t.safe(at); ok {
+				all = append(all, placed{at, id})
+			}
+		}
+	}
+	return all
+}
+
+// unknown returns the number of messages that were removed before a client has seen them for sure.
+func (t *topic) unknown() int {
+	n := -len(t.places())
+	for _, b := range t.bounds {
+		n += int(b.end)
+	}
+	return n
+}
+
+// counts returns how often the topic has had each message.
+func (t *topic) counts() map[string]int {
+	counts := map[string]int{}
+	for _, m := range t.places() {
+		counts[m.id]++
+	}
+	return counts
+}
+
+// mayBeGone reports whether a trim, a deletion or an age may have removed a message that a group has not read.
+func (t *topic) mayBeGone(at place) bool {
+	return at.offset < t.trimAsked[at.queue] || t.isRenumbered || t.expires != nil && t.expires(at)
+}
+
+// acknowledge notes the result of a successful append.
+func (t *topic) acknowledge(id string, result warmlog.Appended) {
+	m := placed{place{result.QueueID, result.QueueOffset}, id}
+	t.r.log("%s: %s is at %v, physical %d", t.name, id, m.place, result.PhysicalOffset)
+	t.see(m)
+	t.acknowledged = append(t.acknowledged, m)
+}
+
+// trim removes the messages of a queue below an offset.
+func (t *topic) trim(ctx context.Context, p *process, below place) error {
+	t.trimAsked[below.queue] = max(t.trimAsked[below.queue], below.offset)
+	err := p.Trim(ctx, t.name, below.queue, below.offset)
+	if err == nil && !p.isDead {
+		t.r.log("%s: %s is trimmed below %v", p.name, t.name, below)
+		t.trimDone[below] = time.Now()
+	}
+	return err
+}
+
+// boundsAt returns the bounds of a queue in a store. A queue that the store does not know is empty.
+func (t *topic) boundsAt(s *warmlog.Store, queue int32) (b bounds, err error) {
+	b.first, b.end, err = s.QueueBounds(t.r.ctx, t.name, queue)
+	if errors.Is(err, warmlog.ErrUnknownQueue) {
+		err = nil
+	}
+	return b, err
+}
+
+// read returns all messages of a queue in a store.
+func (t *topic) read(s *warmlog.Store, queue int32) (b bounds, all []placed, err error) {
+	b, err = t.boundsAt(s, queue)
+	var batch getmessage.Batch
+	defer batch.Release()
+	for at := b.first; at < b.end && err == nil; at = batch.NextOffset {
+		err = s.Get(t.r.ctx, &getmessage.Request{Topic: t.name, QueueID: queue, Offset: at, Verify: true}, &batch)
+		// Retention may overtake this reader.
+		isAnswer := batch.Status == getmessage.Found || batch.Status == getmessage.OffsetTooSmall
+		if err == nil && (!isAnswer || len(batch.Corrupt) > 0) {
+			err = fmt.Errorf("%v at %d of %d to %d, corrupt: %v", batch.Status, at, b.first, b.end, batch.Corrupt)
+		}
+		for _, v := range batch.Records() {
+			all = append(all, placedOf(&v))
+		}
+	}
+	return b, all, err
+}
+
+// sortedKeys returns the keys of a map in order, so that a report names the first violation.
+func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
