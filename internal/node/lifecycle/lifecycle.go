@@ -68,6 +68,7 @@ func Open(ctx context.Context, dir string, o Options) (*Node, error) {
 		return nil, err
 	}
 	parts.Of(n.store).SetAroundTruncation(o.AroundTruncation) // first: a slave may truncate as soon as it connects
+	n.followTombstones()
 	o.Replication.Received = n.receive
 	n.replication, err = replication.Start(n.store, o.Replication)
 	if err != nil {

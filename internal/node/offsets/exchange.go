@@ -128,7 +128,7 @@ func (t *Table) mergeTable(theirs *progress.Offsets, sender *peer) error {
 		}
 		fork := history.ForkFrom(source.Epochs)
 		return func(e positions.Entry, _ *positions.Entry) (positions.Entry, bool) {
-			if reach(e) > fork.Physical {
+			if reach(e) > fork.Physical || t.isOfAbandonedDeletion(fork, e) {
 				return e, false
 			}
 			if e.Epoch > fork.Epoch {
