@@ -137,61 +137,38 @@ func awaitInSync(t *testing.T, all []*member) {
 	})
 }
 
-// roles is how the brokers of a group get their roles.
-type roles string
-
-const (
-	staticRoles   roles = "static"
-	promotedRoles roles = "promoted"
-	leasedRoles   roles = "lease"
-)
-
 func TestRollingRestartWarnsOfNothing(t *testing.T) {
 	long.Slow(t)
-	for _, mode := range []roles{staticRoles, promotedRoles, leasedRoles} {
+	for _, mode := range []string{"static", "promoted", "lease"} {
 		for _, secure := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, secure %v", mode, secure), func(t *testing.T) {
 				t.Parallel()
-				// A broker that stops waits 200 ms for the others. A busy machine can take longer, but not each time.
-				const late = "another node has not confirmed the last offsets"
-				var lines string
-				for range 3 {
-					lines = warningsOfRollingRestart(t, mode, secure)
-					if lines == "" || strings.Count(lines, late) < strings.Count(lines, "\n") {
-						break
-					}
+				var log warnings
+				var leases *memlease.Server
+				if mode == "lease" {
+					leases = memlease.NewServer()
 				}
-				if lines != "" {
+				all := startMembers(t, leases, secure, &log)
+				awaitInSync(t, all)
+				if mode == "promoted" {
+					must(t, all[1].Promote(t.Context(), false))
+					awaitInSync(t, all)
+					log.take() // of the former master
+				}
+				for i, m := range slices.Concat(all, all) {
+					stop := all[(i+1)%len(all)].produce()
+					m.stop()
+					m.start()
+					awaitInSync(t, all)
+					stop()
+				}
+				for _, m := range all {
+					m.stop()
+				}
+				if lines := log.take(); lines != "" {
 					t.Error(lines)
 				}
 			})
 		}
 	}
-}
-
-// warningsOfRollingRestart starts a group, restarts each broker twice beside a producer, and stops them.
-func warningsOfRollingRestart(t *testing.T, mode roles, secure bool) string {
-	var log warnings
-	var leases *memlease.Server
-	if mode == leasedRoles {
-		leases = memlease.NewServer()
-	}
-	all := startMembers(t, leases, secure, &log)
-	awaitInSync(t, all)
-	if mode == promotedRoles {
-		must(t, all[1].Promote(t.Context(), false))
-		awaitInSync(t, all)
-		log.take() // of the former master
-	}
-	for i, m := range slices.Concat(all, all) {
-		stop := all[(i+1)%len(all)].produce()
-		m.stop()
-		m.start()
-		awaitInSync(t, all)
-		stop()
-	}
-	for _, m := range all {
-		m.stop()
-	}
-	return log.take()
 }

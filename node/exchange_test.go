@@ -41,7 +41,7 @@ func TestHungSlaveDoesNotPreventClose(t *testing.T) {
 		waitfor.Receive(t, "the hung slave", hangs)
 		began := time.Now()
 		master.close()
-		if took := time.Since(began); took != 200*time.Millisecond {
+		if took := time.Since(began); took != 5*time.Second {
 			t.Errorf("Close takes %v", took)
 		}
 		master.close()

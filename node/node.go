@@ -89,8 +89,8 @@ func (n *Node) Store() *warmlog.Store { return n.store }
 func (n *Node) Replication() *replication.Node { return n.replication }
 
 // Close sends the last offsets to the connected nodes, ends replication, saves the offsets, and closes the store. It
-// waits at most 200 ms for the other nodes to confirm the offsets. Waiting pulls and appends return with an error. A
-// second Close does nothing and returns the same error.
+// waits until each of those nodes has confirmed the offsets or is disconnected, but at most 5 s. Waiting pulls and
+// appends return with an error. A second Close does nothing and returns the same error.
 //
 // Save files of your own in the store's directory before Close: afterwards another process can have its lock.
 func (n *Node) Close() error { return n.lifecycle.Close() }

@@ -130,7 +130,7 @@ func (n *Node) LowerAcks(ctx context.Context, acks int) error {
 }
 
 // HandOver lets another node with the same lease become the master, before a planned stop. It first sends the offsets,
-// and waits up to 200 ms for the connected nodes to confirm them. This node stays open as a slave.
+// and waits like [Node.Close] for their confirmation. This node stays open as a slave.
 // [replication.Node.HandOver] describes when a hand-over fails or does nothing.
 func (n *Node) HandOver(ctx context.Context) error { return n.lifecycle.HandOver(ctx) }
 

@@ -17,8 +17,9 @@ const (
 	// A table of at least largeTableBytes is sent only every largeShareInterval: encoding it takes too long.
 	largeTableBytes    = 128 << 10
 	largeShareInterval = 5 * time.Second
-	// deliveryTimeout is the time by which a hung node can delay a planned stop.
-	deliveryTimeout = 200 * time.Millisecond
+	// deliveryTimeout is the time by which a node that hangs, but stays connected, can delay a planned stop. It leaves
+	// half of the 10 s after which Docker kills a process.
+	deliveryTimeout = 5 * time.Second
 )
 
 // maintenanceLoop saves the offsets and sends them to the other nodes, until the node closes.
@@ -75,8 +76,9 @@ func (n *Node) shareOffsets() {
 	}
 }
 
-// deliverOffsets sends the offsets and the other documents, and waits until the connected nodes have them. A node that
-// takes longer than deliveryTimeout repeats the messages since the last transfer.
+// deliverOffsets sends the offsets and the other documents, and waits until each other node has them or is
+// disconnected, as a silent one is after DeadAfter. A node confirms them once it has merged them, which can wait for
+// its disk. One that takes longer than deliveryTimeout repeats the messages since the last transfer.
 func (n *Node) deliverOffsets(ctx context.Context) {
 	n.shareOffsets()
 	ctx, cancel := context.WithTimeout(ctx, deliveryTimeout)
