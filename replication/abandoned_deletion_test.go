@@ -11,6 +11,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/testing/memlease"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -176,16 +177,20 @@ func TestAbandonedDeletionOfExpiredMessagesIsTakenBack(t *testing.T) {
 func TestSlavesGetADeletionInAdvanceAtTheEndOfTheNewMaster(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		g := startGroup(t, groupOptions{size: 3, ttl: defaultTTL})
-		a := g.members[0]
+		a, b, c := g.members[0], g.members[1], g.members[2]
 		storetest.Append(t, a.store, replies, 0, 0, 5)
 		g.converge(g.members...)
+		a.cut(c) // the next master accepts messages only after c has copied this one
+		unconfirmed(func(ctx context.Context) error {
+			_, err := a.store.Append(ctx, storetest.Message("padding", 0, 0, 10))
+			return err
+		})
+		c.setLeaseFault(memlease.Fault{Late: time.Hour})
 		inAdvance := []warmlog.Deletion{{Topic: replies, Position: a.node.Status().Written + 10_000}}
 		a.kill()
-		for _, m := range g.except(a) {
-			must(t, m.store.Replica().ApplyDeletions(inAdvance))
-		}
-		master := g.converge(g.except(a)...)
-		storetest.Append(t, master.store, replies, 0, 0, 2)
+		must(t, b.store.Replica().ApplyDeletions(inAdvance))
+		storetest.Append(t, g.converge(b, c).store, replies, 0, 0, 2)
+		a.connect()
 		a.start()
 		g.wantReplies(0, 2)
 	})

@@ -139,7 +139,7 @@ func TestPromotionAfterARepairTakesNoResultOfAnEarlierQuestion(t *testing.T) {
 		master, next, other := g.members[0], g.members[1], g.members[2]
 		master.kill()
 		next.stop()
-		next.setPaths(memnet.Fault{Delay: time.Hour}, other)
+		next.setPaths(memnet.Fault{Rate: 1}, other)
 		next.start() // and asks the other slave
 		time.Sleep(defaultDeadAfter / 2)
 		next.connect()
