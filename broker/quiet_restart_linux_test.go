@@ -16,6 +16,7 @@ import (
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/memlease"
+	"github.com/warmlog/warmlog/internal/testing/tempdir"
 	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
@@ -110,7 +111,8 @@ func startMembers(t *testing.T, leases *memlease.Server, secure bool, log *warni
 		ids = []int64{1, 2, 3}
 	}
 	for _, id := range ids {
-		o := broker.Options{Dir: t.TempDir(), Name: "broker-a", ID: id, Acks: 1, Init: leases != nil && id == 1}
+		dir := tempdir.OnDisk(t) // a store on a tmpfs warns that it has no direct reads
+		o := broker.Options{Dir: dir, Name: "broker-a", ID: id, Acks: 1, Init: leases != nil && id == 1}
 		o.Listen, o.HA, o.Logger = testport.BrokerAddress(t), testport.Address(t), log.logger().With("id", id)
 		o.Store.SegmentSize, o.Store.QueueFileSize, o.Store.IndexEntries = 1<<20, 20*1000, 4096
 		all = append(all, &member{t: t, options: o, names: testport.Address(t), leases: leases, secure: secure})

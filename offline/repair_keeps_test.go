@@ -269,6 +269,9 @@ func TestRepairKeepsAllThatOpenKeeps(t *testing.T) {
 		"no tables, no state": both(noTables, without(layout.Store.State)),
 	} {
 		t.Run(name, func(t *testing.T) {
+			if name != "killed" && name != "no tables, no state" {
+				long.Strict(t)
+			}
 			storetest.Each(t, queues, func(t *testing.T, h harm) {
 				compareRepairWithOpen(t, original, both(h, evidence), getmessage.Master)
 			})

@@ -13,6 +13,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/tempdir"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/offline"
 	"golang.org/x/sys/unix"
@@ -28,7 +29,9 @@ var page = int64(os.Getpagesize())
 // newStore returns a store with three segments in use and one preallocated, and two files of queue late/1.
 func newStore(t *testing.T) *storetest.Store {
 	t.Helper()
-	s := storetest.New(t, t.TempDir(), storetest.Options{SegmentSize: segmentSize, QueueFileSize: queueFileSize, Begin: 7 * segmentSize, Premake: true})
+	s := storetest.New(t, tempdir.OnDisk(t), storetest.Options{
+		SegmentSize: segmentSize, QueueFileSize: queueFileSize, Begin: 7 * segmentSize, Premake: true,
+	})
 	s.StartQueue("late", 1, queueFileSize/20-20)
 	for s.Pos() < 9*segmentSize+segmentSize/2 {
 		s.Add("late", 1, 900)
@@ -155,7 +158,7 @@ func checkSummary(t *testing.T, r *offline.Residency, pos int64) {
 }
 
 func TestResidencyOfAStoreInUse(t *testing.T) {
-	dir := t.TempDir()
+	dir := tempdir.OnDisk(t)
 	s, err := warmlog.Open(dir, warmlog.Options{SegmentSize: segmentSize})
 	must(t, err)
 	defer s.Close()
@@ -182,7 +185,7 @@ func TestResidencyOfAStoreInUse(t *testing.T) {
 func TestResidencyOfForeignFiles(t *testing.T) {
 	s := newStore(t)
 	in := func(name string) string { return filepath.Join(s.Paths.CommitLog(), name) }
-	elsewhere := filepath.Join(t.TempDir(), "elsewhere")
+	elsewhere := filepath.Join(tempdir.OnDisk(t), "elsewhere")
 	path, _ := s.Segment(8 * segmentSize)
 	must(t, os.Rename(path, elsewhere))
 	must(t, os.Symlink(elsewhere, path))

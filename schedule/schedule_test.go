@@ -17,12 +17,16 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/tempdir"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	tempdir.InMemory()
+	goleak.VerifyTestMain(m)
+}
 
 var (
 	ctx  = context.Background()
@@ -40,11 +44,13 @@ type node struct {
 
 func second(n int64) time.Time { return time.Unix(1_800_000_000+n, 0) }
 
-func start(t *testing.T, o warmlog.Options) *node {
+func start(t *testing.T, o warmlog.Options) *node { return startIn(t, t.TempDir(), o) }
+
+func startIn(t *testing.T, dir string, o warmlog.Options) *node {
 	n := &node{t: t, o: o}
 	n.o.Retention.Interval = time.Hour
 	n.o.Clock, n.o.NoIndex = func() time.Time { return second(n.seconds.Load()) }, true
-	n.store = storetest.Create(t, t.TempDir(), n.o)
+	n.store = storetest.Create(t, dir, n.o)
 	n.open(schedule.Options{})
 	return n
 }
@@ -237,7 +243,7 @@ func TestWaitingMessagesSurviveAge(t *testing.T) {
 }
 
 func TestWaitingMessagesDoNotBlockCleaningOfFullDisk(t *testing.T) {
-	n := start(t, warmlog.Options{})
+	n := startIn(t, tempdir.OnDisk(t), warmlog.Options{})
 	if used, all, _ := n.store.Disk(); used < all/25 {
 		t.Skip("needs a file system that is at least 4 % full")
 	}

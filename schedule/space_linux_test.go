@@ -68,7 +68,7 @@ func (n *node) checkDelivered(want int64) {
 }
 
 func TestTimersThatFillTheDiskAreDelivered(t *testing.T) {
-	disktest.Each(t, func(t *testing.T, kind disktest.Kind) {
+	disktest.EachSlow(t, func(t *testing.T, kind disktest.Kind) {
 		sizes := map[string]int{"small": 100, "more than half a segment": smallSegment * 6 / 10}
 		storetest.Each(t, sizes, func(t *testing.T, size int) {
 			n := startOnSmallDisk(t, kind, warmlog.Options{})

@@ -193,7 +193,7 @@ func TestDemoRemovesItsStore(t *testing.T) {
 func TestDemoFailoverLosesNothing(t *testing.T) {
 	long.Slow(t)
 	t.Setenv(asTool, "1") // for the brokers
-	temp := t.TempDir()
+	temp := tempdir.OnDisk(t)
 	t.Setenv("TMPDIR", temp)
 	all := strings.SplitAfter(strings.TrimSpace(good(t, "demo", "failover", "--phase", "20ms", "--json")), "\n")
 	r := lines[failoverJSON](t, all[len(all)-1])[0]

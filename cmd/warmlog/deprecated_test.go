@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/testing/long"
+	"github.com/warmlog/warmlog/internal/testing/tempdir"
 )
 
 // warningJSON is a line of the log with --json.
@@ -73,7 +74,7 @@ func TestDeprecatedDemoFlagsWarnAndRunTheDemo(t *testing.T) {
 func TestDeprecatedFailoverFlagsSetTheLoad(t *testing.T) {
 	long.Slow(t)
 	t.Setenv(asTool, "1") // for the brokers
-	t.Setenv("TMPDIR", t.TempDir())
+	t.Setenv("TMPDIR", tempdir.OnDisk(t))
 	const rate = 1000
 	began := time.Now()
 	out, errOut, code := tool(t, "demo", "failover", "--json", "--phase", "20ms", "--memory", "3MiB", "--rate", "1000")

@@ -28,6 +28,7 @@ import (
 
 func TestPlain(t *testing.T)       { record(t) }
 func TestLong(t *testing.T)        { long.Test(t); record(t) }
+func TestStrict(t *testing.T)      { long.Strict(t); record(t) }
 func TestFull(t *testing.T)        { long.Full(t); record(t) }
 func TestWithoutRace(t *testing.T) { long.WithoutRace(t); record(t) }
 
@@ -165,11 +166,16 @@ func TestOptionsChooseTests(t *testing.T) {
 			runs("plain", false, withLong...), runs("crash", false, withLong...), runs("cluster", false, withLong...),
 			runs("upgrade", false, unmarked...)),
 		"--only compat,releases": runs("upgrade", false, withLong...),
-		"--strict --only tests":  append(runs("plain", true, "Plain"), runs("plain", false, "WithoutRace", "Long")...),
+		"--strict --only tests,crashes": slices.Concat(
+			runs("plain", true, "Plain"), runs("plain", false, "WithoutRace", "Long", "Strict"),
+			runs("crash", false, withLong...), runs("crash", false, "Strict")),
 		"--full --only tests": slices.Concat(
-			runs("plain", true, "Plain"), runs("plain", false, withLong...), runs("plain", false, "Full")),
+			runs("plain", true, "Plain"), runs("plain", false, withLong...), runs("plain", false, "Strict", "Full")),
 	} {
 		t.Run(arguments, func(t *testing.T) {
+			if strings.HasPrefix(arguments, "--strict") || strings.HasPrefix(arguments, "--full") {
+				long.Strict(t) // compiles the standard library once more, for the race detector
+			}
 			t.Parallel()
 			out, ran := newSampleWithTests(t).check(0, arguments)
 			if slices.Sort(want); !slices.Equal(ran, want) {
@@ -177,6 +183,10 @@ func TestOptionsChooseTests(t *testing.T) {
 			}
 			if !strings.Contains(out, "\nok  \t") || !strings.Contains(out, "\n== passed in ") {
 				t.Errorf("the output lacks results:\n%s", out)
+			}
+			_, skipped, _ := strings.Cut(out, "\n== skipped")
+			if arguments == "" && !strings.Contains(skipped, "TestStrict") {
+				t.Errorf("the slow variants are not listed as skipped:\n%s", out)
 			}
 		})
 	}

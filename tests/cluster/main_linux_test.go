@@ -70,7 +70,8 @@ func runIsolated() (code int, err error) {
 	}
 	defer os.RemoveAll(dir)
 	tool := filepath.Join(dir, "warmlog")
-	if out, err := exec.Command("go", "build", "-o", tool, "github.com/warmlog/warmlog/cmd/warmlog").CombinedOutput(); err != nil {
+	build := exec.Command("go", "build", "-ldflags=-s -w", "-o", tool, "github.com/warmlog/warmlog/cmd/warmlog")
+	if out, err := build.CombinedOutput(); err != nil {
 		return 0, fmt.Errorf("go build: %w: %s", err, out)
 	}
 	cmd := exec.Command("/proc/self/exe", os.Args[1:]...)

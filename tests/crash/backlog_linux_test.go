@@ -59,7 +59,7 @@ func TestBlockedCheckpointTakesBoundedMemory(t *testing.T) {
 }
 
 func TestHealthyStoreRefusesNoProducerAtFullLoad(t *testing.T) {
-	long.Test(t)
+	long.Strict(t)
 	long.WithoutRace(t)
 	s := storetest.Create(t, t.TempDir(), largeFiles())
 	must(t, errors.Join(produceTiny(t, s, 2*health.MaxBacklog), s.Health()))

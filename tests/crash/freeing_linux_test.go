@@ -116,7 +116,7 @@ var advice = regexp.MustCompile(`such as one below (\d+) or more`)
 func TestTrimsAfterEachBatchFreeAFullDisk(t *testing.T) {
 	long.Slow(t)
 	t.Parallel()
-	disktest.Each(t, func(t *testing.T, kind disktest.Kind) {
+	disktest.EachSlow(t, func(t *testing.T, kind disktest.Kind) {
 		c := newCrammed(t, kind.New(t, 24), warmlog.Options{SegmentSize: 4 << 20})
 		c.put(1, 50_000, 100)
 		c.cram()
@@ -312,6 +312,9 @@ func TestTrimFreesAMasterAndASlaveThatAreBothFull(t *testing.T) {
 	storetest.Each(t, map[string]row{
 		"without a wait": {0, false}, "with a wait": {1, false}, "the slave first": {1, true},
 	}, func(t *testing.T, row row) {
+		if row.isMasterLarger {
+			long.Strict(t)
+		}
 		const queues = 200
 		start := func(megabytes int64, o replication.Options) (*crammed, *replication.Node) {
 			options := warmlog.Options{SegmentSize: 1 << 20, Role: getmessage.Slave}

@@ -8,6 +8,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/tempdir"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 )
@@ -88,7 +89,7 @@ func TestIndexBacklogIsBounded(t *testing.T) {
 		t.Skip("skipped by -short")
 	}
 	const size = 300 << 20
-	s := newKeyedStore(t, t.TempDir(), 100_000_000)
+	s := newKeyedStore(t, tempdir.OnDisk(t), 100_000_000)
 	s.grow(t, size)
 	s.state(t, "a sync of the index", func(state layout.State) bool { return state.Indexed >= size-256<<20 })
 	s.findsKeys(t, s.Store)

@@ -223,13 +223,20 @@ func TestRecoveryReadsTheLogAtMostTwice(t *testing.T) {
 				return storetest.Create(t, string(w.Store), w.options)
 			})
 		})
+		isUsual := name == "no directories" || name == "cut files" || name == "gaps"
 		t.Run(name+"/read-only", func(t *testing.T) {
+			if !isUsual {
+				long.Strict(t)
+			}
 			measure(t, 2, func(w *wideStore) *warmlog.Store {
 				w.options.ReadOnly = true
 				return storetest.Open(t, string(w.Store), w.options)
 			})
 		})
 		t.Run(name+"/repair", func(t *testing.T) {
+			if !isUsual {
+				long.Strict(t)
+			}
 			measure(t, 4, func(w *wideStore) *warmlog.Store {
 				w.options.AcceptLoss = true
 				_, err := offline.Repair(t.Context(), string(w.Store), w.options, false)

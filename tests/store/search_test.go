@@ -235,6 +235,9 @@ func TestTimeSearchAfterClockWasSetBack(t *testing.T) {
 	t.Parallel()
 	for name, wrong := range map[string]time.Duration{"ahead": 10 * year, "behind": -10 * year, "an hour ahead": time.Hour} {
 		t.Run(name, func(t *testing.T) {
+			if wrong == 10*year {
+				long.Strict(t)
+			}
 			c := newTestClock()
 			o := replicaOptions(warmlog.Written, getmessage.Master)
 			o.Clock = c.now

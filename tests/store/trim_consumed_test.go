@@ -283,7 +283,7 @@ func TestIdleQueuesOfAConsumedTopicAreNeitherReadNorWritten(t *testing.T) {
 }
 
 func TestTenThousandConsumedQueuesAreTrimmedInOneCheck(t *testing.T) {
-	long.Test(t)
+	long.Strict(t)
 	checkIdleQueues(t, 10_000)
 }
 

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/testing/long"
 )
 
 // Kind is a type of file system.
@@ -33,6 +34,16 @@ func Each(t *testing.T, test func(t *testing.T, kind Kind)) {
 			test(t, kind)
 		})
 	}
+}
+
+// EachSlow is [Each] for a test that takes seconds. It leaves XFS and btrfs to ./check --strict.
+func EachSlow(t *testing.T, test func(t *testing.T, kind Kind)) {
+	Each(t, func(t *testing.T, kind Kind) {
+		if kind == XFS || kind == Btrfs {
+			long.Strict(t)
+		}
+		test(t, kind)
+	})
 }
 
 // New mounts a new disk until the end of the test, and returns its mount point. It skips the test if the machine lacks

@@ -1,13 +1,14 @@
 // Package long lets a test mark itself as long, so that ./check needs no list of tests.
 //
-//	mark        go test -short   go test   WARMLOG_TESTS=long   WARMLOG_TESTS=full
-//	none        runs             runs      runs                 runs
-//	Slow        -                runs      runs                 runs
-//	Test        -                -         runs                 runs
-//	Full        -                -         -                    runs
+//	mark     go test -short   go test   WARMLOG_TESTS=long   =strict   =full
+//	none     runs             runs      runs                 runs      runs
+//	Slow     -                runs      runs                 runs      runs
+//	Test     -                -         runs                 runs      runs
+//	Strict   -                -         -                    runs      runs
+//	Full     -                -         -                    -         runs
 //
-// ./check sets the variable to long, and ./check --full sets it to full. The cache of go test knows which variables a
-// test has read, so a result with skipped tests is not reused for a run that asks for them.
+// ./check sets the variable to long, and its options --strict and --full set it to their names. The cache of go test
+// knows which variables a test has read, so a result with skipped tests is not reused for a run that asks for them.
 package long
 
 import (
@@ -23,8 +24,9 @@ const variable = "WARMLOG_TESTS"
 type level string
 
 const (
-	levelLong level = "long"
-	levelFull level = "full"
+	levelLong   level = "long"
+	levelStrict level = "strict"
+	levelFull   level = "full"
 )
 
 // Test skips a test that takes many seconds, unless long tests are asked for.
@@ -34,6 +36,15 @@ func Test(t testing.TB) {
 	if asked(t) == "" {
 		t.Skipf("needs %s=%s in the environment", variable, levelLong)
 	}
+}
+
+// Strict skips a slow variant of a test that a plain ./check runs: a further file system, fault, size or seed.
+func Strict(t testing.TB) {
+	t.Helper()
+	if l := asked(t); l != levelStrict && l != levelFull {
+		t.Skipf("needs %s=%s, which ./check --strict sets", variable, levelStrict)
+	}
+	Slow(t)
 }
 
 // Full skips a test that only ./check --full runs: planted bugs, long simulations and measurements of accuracy.
@@ -76,8 +87,8 @@ func Slow(t testing.TB) {
 func asked(t testing.TB) level {
 	t.Helper()
 	l := level(os.Getenv(variable))
-	if l != "" && l != levelLong && l != levelFull {
-		t.Fatalf("%s is %q: set it to %s or %s", variable, l, levelLong, levelFull)
+	if !slices.Contains([]level{"", levelLong, levelStrict, levelFull}, l) {
+		t.Fatalf("%s is %q: set it to %s, %s or %s", variable, l, levelLong, levelStrict, levelFull)
 	}
 	return l
 }

@@ -1,12 +1,11 @@
-// Package tempdir moves the temporary directories of short tests to a tmpfs.
+// Package tempdir moves the temporary directories of tests to a tmpfs.
 //
 // Most tests create stores, sync them and delete them again. On a disk, the kernel takes more than half of their
-// processor time, and they wait for the device. A run without -short stays on the disk, so every test still meets a
-// disk's file system in ./check.
+// processor time, and they wait for the device. An image of a disk in the tmpfs still has its own file system, page
+// cache and syncs. ./check --full sets TMPDIR, so there every test meets the disk of the machine.
 package tempdir
 
 import (
-	"flag"
 	"os"
 	"testing"
 )
@@ -14,13 +13,10 @@ import (
 // disk is the directory of temporary files before InMemory.
 var disk = os.TempDir()
 
-// InMemory makes [testing.T.TempDir] use a tmpfs in a run with -short. TestMain calls it. It changes nothing if TMPDIR
-// is set, or if the machine has no tmpfs with enough space.
+// InMemory makes [testing.T.TempDir] use a tmpfs. TestMain calls it. It changes nothing if TMPDIR is set, or if the
+// machine has no tmpfs with enough space.
 func InMemory() {
-	if !flag.Parsed() {
-		flag.Parse()
-	}
-	if !testing.Short() || os.Getenv("TMPDIR") != "" {
+	if os.Getenv("TMPDIR") != "" {
 		return
 	}
 	if dir, ok := tmpfs(); ok {
@@ -29,7 +25,7 @@ func InMemory() {
 }
 
 // OnDisk returns a directory like [testing.T.TempDir] that InMemory does not move. It is for a test that evicts pages,
-// which a tmpfs cannot, or that needs a file system of which some percent are used.
+// which a tmpfs cannot, that writes hundreds of megabytes, or whose subject is the time or the space that a disk takes.
 func OnDisk(t testing.TB) string {
 	t.Helper()
 	if os.TempDir() == disk {

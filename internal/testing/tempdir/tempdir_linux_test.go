@@ -1,28 +1,18 @@
 package tempdir
 
 import (
-	"flag"
 	"os"
 	"strings"
 	"testing"
 )
 
-func TestOnlyShortRunsWithoutTMPDIRMove(t *testing.T) {
+func TestOnlyRunsWithoutTMPDIRMove(t *testing.T) {
 	memory, ok := tmpfs()
 	if !ok {
-		t.Skip("needs a tmpfs at /dev/shm with 2 GiB free")
+		t.Skip("needs a tmpfs at /dev/shm with 2 GiB free, and without noexec")
 	}
-	short := flag.Lookup("test.short").Value
-	defer func(was string) { _ = short.Set(was) }(short.String()) // a value that the flag has printed
-	for _, row := range []struct{ short, chosen, want string }{
-		{"true", "", memory},
-		{"true", "/var/tmp", "/var/tmp"},
-		{"false", "", "/tmp"},
-	} {
+	for _, row := range []struct{ chosen, want string }{{"", memory}, {"/var/tmp", "/var/tmp"}} {
 		t.Setenv("TMPDIR", row.chosen)
-		if err := short.Set(row.short); err != nil {
-			t.Fatal(err)
-		}
 		if InMemory(); os.TempDir() != row.want {
 			t.Errorf("%+v: the temporary directory is %s", row, os.TempDir())
 		}
