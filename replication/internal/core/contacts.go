@@ -23,6 +23,7 @@ type contact struct {
 	copied   bool // this node has what it needs from there
 	failures int  // of copies
 	led      bool // it has reported that it leads
+	promised bool // it has followed this node, which has resigned
 }
 
 func (k *contact) is(m Member) bool { return k.name == m.Name }

@@ -293,6 +293,7 @@ func (c *Core) resign(cause error) {
 	for _, m := range followers {
 		if k := c.contactAt(m.Address); k != nil {
 			k.asking = false // an earlier request has an earlier report
+			k.promised = true
 			c.ask(k, 0)
 		}
 	}

@@ -134,8 +134,8 @@ func (Leave) apply(c *Core) {
 	case c.seen.Linked: // the leader need not wait for this member
 		c.contacts = []contact{{address: c.link.accepted}}
 		c.ask(&c.contacts[0], 0)
-	default:
-		c.contacts = nil
+	default: // after a hand-over, the successor cannot begin until it is told that its promise has ended
+		c.contacts = slices.DeleteFunc(c.contacts, func(k contact) bool { return !k.promised })
 	}
 }
 

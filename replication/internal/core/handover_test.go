@@ -205,3 +205,13 @@ func TestHandOverIsNoProblemForTheLog(t *testing.T) {
 	delete(r.last, "notice")
 	check(t, "a line", r.step(HandOver{}).last["notice"], nil)
 }
+
+// HandOver returns when the successor has the lease. Unless that is told, it keeps its promise for the whole time.
+func TestLeaderThatHasHandedOverLeavesWhenItsSlavesAreTold(t *testing.T) {
+	leaving := func() *rig {
+		r := newLeader(t).step(HandOver{}).expect("pause, " + leaderResigns)
+		return r.step(Released{}, watched(3, 3, "b", "a b c")).forget().step(Leave{}).expect("")
+	}
+	leaving().miss("c").expect("").answer(reportOf("b", Candidate, "2a")).expect("done")
+	leaving().expectAfter(idleInterval, "done")
+}
