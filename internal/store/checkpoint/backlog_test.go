@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/testing/enginetest"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
 func TestRepeatedFailuresKeepTheEntriesAndNothingElse(t *testing.T) {
@@ -61,5 +62,25 @@ func TestManyEntriesStartACheckpointAtOnce(t *testing.T) {
 		if synctest.Wait(); p.Checkpoints.Offset() != p.Max() {
 			t.Errorf("the checkpoint is at %d, want %d", p.Checkpoints.Offset(), p.Max())
 		}
+	})
+}
+
+func TestIdleStoreRepeatsAFailedSyncOfTheIndex(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := enginetest.NewParts(t)
+		must(t, os.WriteFile(p.Paths.Index(), nil, 0o644))
+		p.Dispatch(t, 0, 2)
+		must(t, p.Checkpoints.Save(t.Context()))
+		isBehind := func() bool { return p.Health.IsSet(health.IndexBehind, p.Paths.Index()) }
+		if !isBehind() {
+			t.Fatal("the index is not behind")
+		}
+		must(t, os.Remove(p.Paths.Index()))
+		ctx, stop := context.WithCancel(t.Context())
+		var loop sync.WaitGroup
+		defer loop.Wait()
+		defer stop()
+		loop.Go(func() { p.Checkpoints.SyncLoop(ctx) })
+		waitfor.Equal(t, "the condition index-behind", false, isBehind)
 	})
 }

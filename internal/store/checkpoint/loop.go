@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/indexer"
 )
 
@@ -49,6 +50,14 @@ func isIndexOverdue(at int64, backlog indexer.Backlog) bool {
 func (w *Writer) hasOverdueKeys() bool {
 	at := w.options.Dispatcher.Offset()
 	return at-w.options.State.Last().Indexed >= maxCheckpointBytes && isIndexOverdue(at, w.indexer.Backlog())
+}
+
+// hasRest reports whether a checkpoint has work although the log has not grown. Queues change without the log if a
+// follower adopts their numbering. And only another attempt ends the condition of one that has failed.
+func (w *Writer) hasRest() bool {
+	o := &w.options
+	return o.Dispatcher.AnyQueueDirty() ||
+		o.Health.IsSet(health.NoCheckpoint, string(o.Paths)) || o.Health.IsSet(health.IndexBehind, o.Paths.Index())
 }
 
 // RequestSync makes SyncLoop sync the log before its interval has passed. It does not block.
@@ -109,9 +118,8 @@ func (w *Writer) checkpointLoop(ctx context.Context, synced <-chan struct{}) {
 		behind, since := w.options.Dispatcher.Offset()-w.Offset(), time.Since(began)
 		// The reserve holds more for queue entries than they take in their files. A checkpoint frees the difference.
 		freesSpace := behind > 0 && w.options.Health.LacksSpace() && since >= checkpointShare*took
-		// Queues change without the log if a follower adopts their numbering.
-		hasQueues := since >= checkpointInterval && w.options.Dispatcher.AnyQueueDirty()
-		if freesSpace || hasQueues || backlog.IsDue() || isDue(behind, since, took) || w.hasOverdueKeys() {
+		hasRest := since >= checkpointInterval && w.hasRest()
+		if freesSpace || hasRest || backlog.IsDue() || isDue(behind, since, took) || w.hasOverdueKeys() {
 			began = time.Now()
 			_ = w.save(ctx, indexIfDue) // a condition reports the error
 			took = time.Since(began)
