@@ -18,7 +18,7 @@ var without = flag.String("sim.without", "", "features, faults and drills to omi
 // feature adds its operations and rules to a run, before the nodes start.
 type feature struct {
 	name  string
-	oneIn int // of so many seeds has it
+	oneIn int // of so many seeds has it, or of twice as many
 	add   func(*run)
 }
 
@@ -33,10 +33,10 @@ var features = []feature{
 	{"resets", 4, addResets},
 	{"new-groups", 4, addNewGroups},
 	{"trims", 3, addTrims},
-	{"trim-consumed", 3, addTrimConsumed},
+	{"trim-consumed", 2, addTrimConsumed},
 	{"ages", 4, addAges},
-	{"deletions", 3, addDeletions},
-	{"timers", 3, addTimers},
+	{"deletions", 2, addDeletions},
+	{"timers", 2, addTimers},
 	{"work-queues", 3, addWorkQueues},
 	{"seeks", 5, addSeeks},
 }
@@ -73,8 +73,9 @@ func newConfig(plan *rand.Rand) config {
 		segment:    pick[int64](plan, 32<<10, 64<<10, 256<<10),
 		window:     pick(plan, 0, window, window),
 	}
+	sparseness := pick(plan, 1, 2)
 	for _, f := range features {
-		if plan.IntN(f.oneIn) == 0 && !isOmitted(f.name) {
+		if (f.oneIn == 1 || plan.IntN(sparseness*f.oneIn) == 0) && !isOmitted(f.name) {
 			c.features = append(c.features, f)
 		}
 	}

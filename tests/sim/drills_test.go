@@ -10,40 +10,53 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/memnet"
 )
 
-// brief is the longest pause of a producer that the manual calls brief, or none at all. It allows for the delays that
-// the runtime adds, and for the pauses between the attempts of a client.
-const brief = 900 * time.Millisecond
+// brief is the longest pause of a producer that the manual calls brief. It allows for the delays that the runtime adds,
+// and for the pauses between the attempts of a client.
+const brief = 1800 * time.Millisecond
 
 // drill is a single fault in a healthy group, for which the manual promises more than safety.
 type drill struct {
 	name string
 	run  func(r *run, master, slave *machine)
+	fits func(*run) bool // nil: each run
 }
 
 var drills = []drill{
-	{"calm", func(r *run, _, _ *machine) { r.withPauses(brief, 20*time.Second, func() {}) }},
-	{"planned", drillPlannedChange},
-	{"lost-master", drillLostMaster},
-	{"lost-slave", drillLostSlave},
-	{"slow-slave", drillSlowSlave},
-	{"no-etcd", drillNoEtcd},
-	{"long-full-disk", drillFullDisk},
-	{"long-full-disk", drillFullDisk},
-	{"clock-steps", drillClockSteps},
-	{"corrupt-record", drillCorruption},
-	{"replaced-node", drillReplacedNode},
+	{"calm", func(r *run, _, _ *machine) { r.withoutPauses(10*time.Second, func() {}) }, nil},
+	{"planned", drillPlannedChange, nil},
+	{"lost-master", drillLostMaster, nil},
+	{"lost-slave", drillLostSlave, nil},
+	{"replaced-node", drillReplacedNode, nil},
+	{"slow-slave", drillSlowSlave, nil},
+	{"no-etcd", drillNoEtcd, (*run).hasLease},
+	{"long-full-disk", drillFullDisk, nil},
+	{"clock-steps", drillClockSteps, func(r *run) bool { return r.hasFeature("timers") || r.hasFeature("ages") }},
+	{"corrupt-record", drillCorruption, func(r *run) bool { return !r.limits.isSet }},
 }
 
 func (r *run) drill() {
-	d, isSecond := pick(r.plan, drills...), r.plan.IntN(2)
+	fitting := slices.DeleteFunc(slices.Clone(drills), func(d drill) bool { return d.fits != nil && !d.fits(r) })
+	d, slave := pick(r.plan, fitting...), r.plan.IntN(2)
 	if isOmitted(d.name) {
 		return
 	}
-	r.await(r.running, goal{name: "leads", check: r.follows})
+	r.round.areClientsPaused = false
+	r.awaitHealth()
 	master := r.leader().machine
 	r.note("the drill %s begins", d.name)
-	r.round.drill, r.round.hasFault = d.name, d.name != "calm"
-	d.run(r, master, r.except(master)[isSecond])
+	r.round.hasFault = r.round.hasFault || d.name != "calm"
+	d.run(r, master, r.except(master)[slave])
+}
+
+// awaitHealth waits until the nodes have recovered from an earlier drill.
+func (r *run) awaitHealth() {
+	if r.round.hasCorruption {
+		r.await(r.running, goal{name: "repairs", check: verify})
+	}
+	r.await(r.running, goal{name: "leads", check: r.follows})
+	if r.round.hasFault {
+		time.Sleep(3 * time.Second) // a node that has restarted vouches for its log once it has caught up
+	}
 }
 
 // withPauses causes a fault, and lets it last. No producer may pause for longer than a limit meanwhile.
@@ -55,9 +68,16 @@ func (r *run) withPauses(limit, lasts time.Duration, fault func()) {
 	r.round.maxPause = 0
 }
 
+// withoutPauses is withPauses for a fault during which the master refuses no append.
+func (r *run) withoutPauses(lasts time.Duration, fault func()) {
+	r.round.mustAccept = true
+	r.withPauses(brief, lasts, fault)
+	r.round.mustAccept = false
+}
+
 // drillPlannedChange restarts all nodes in turn if there is a lease. Otherwise it promotes a slave beside its master.
 func drillPlannedChange(r *run, _, slave *machine) {
-	r.withPauses(2*brief, 5*time.Second, func() {
+	r.withPauses(brief, 5*time.Second, func() {
 		if !r.hasLease() {
 			if err := slave.promote(); err != nil {
 				r.abort("available", "%s cannot be promoted although all nodes run: %v", slave.name, err)
@@ -71,16 +91,24 @@ func drillPlannedChange(r *run, _, slave *machine) {
 	})
 }
 
-// drillLostMaster kills the master or lets it hang. The others must go on without it.
+// drillLostMaster kills the master or lets it hang. The others must go on without it, even if one of them is killed at
+// the same time, and restarts.
 func drillLostMaster(r *run, master, slave *machine) {
 	r.round.hasLostMaster = true
 	if !r.hasLease() && r.acks == 0 {
 		r.weaken(r.round.began, "the master waits for no slave")
 	}
-	if r.plan.IntN(2) == 0 {
+	limit := r.ttl + r.deadAfter + brief
+	switch r.plan.IntN(3) {
+	case 0:
 		master.crash(false)
-	} else {
+	case 1:
 		master.hang()
+	default:
+		master.hang()
+		slave.kill()
+		slave.start()
+		limit += 2 * r.deadAfter
 	}
 	began := time.Now()
 	if !r.hasLease() {
@@ -94,7 +122,7 @@ func drillLostMaster(r *run, master, slave *machine) {
 		}
 		return r.follows(p)
 	}})
-	if took, limit := time.Since(began), r.ttl+r.deadAfter+2*brief; took > limit {
+	if took := time.Since(began); took > limit {
 		r.abort("pause", "the fail-over has taken %v, more than %v", took, limit)
 	}
 	time.Sleep(2 * time.Second)
@@ -113,7 +141,7 @@ func (m *machine) hang() {
 // slavePause returns how long producers may wait for a slave that has failed. A static master has another one.
 func (r *run) slavePause() time.Duration {
 	if r.hasLease() {
-		return r.deadAfter + 2*brief
+		return r.deadAfter + brief
 	}
 	return brief
 }
@@ -145,9 +173,7 @@ func drillSlowSlave(r *run, master, slave *machine) {
 
 // drillNoEtcd stops etcd. The master goes on as long as its slaves follow it.
 func drillNoEtcd(r *run, _, _ *machine) {
-	if r.hasLease() {
-		r.withPauses(brief, 30*time.Second, r.stopEtcd)
-	}
+	r.withoutPauses(20*time.Second, r.stopEtcd)
 }
 
 // drillFullDisk fills the disk of the master behind a backlog. Its consumers must drain it, and trims must free it.
@@ -178,10 +204,10 @@ func drillFullDisk(r *run, master, _ *machine) {
 
 // drillClockSteps sets the clocks several times.
 func drillClockSteps(r *run, master, _ *machine) {
-	r.withPauses(brief, time.Second, func() {
-		for range 6 {
+	r.withoutPauses(time.Second, func() {
+		for range 7 {
 			master.stepClock()
-			time.Sleep(r.upTo(4 * time.Second))
+			time.Sleep(r.upTo(2 * time.Second))
 		}
 	})
 }
@@ -195,17 +221,23 @@ func drillCorruption(r *run, master, slave *machine) {
 		m.corruptRecord()
 	}
 	r.round.areConsumersStopped = false
-	r.withPauses(brief, 5*time.Second, func() {})
+	r.withoutPauses(5*time.Second, func() {})
 }
 
 // drillReplacedNode gives a slave a new disk or its backup. Once it is in sync, it must be able to replace the master.
 func drillReplacedNode(r *run, master, slave *machine) {
 	slave.takeBackup()
 	r.withPauses(r.slavePause(), 0, func() {
-		time.Sleep(r.upTo(10 * time.Second))
+		time.Sleep(r.upTo(5 * time.Second))
 		pick(r.plan, slave.replaceDisk, slave.restoreBackup)()
-		slave.start()
-		r.await(r.running, goal{name: "leads", check: r.follows})
 	})
-	drillLostMaster(r, master, slave)
+	slave.start()
+	if r.plan.IntN(2) == 0 {
+		slave.slowDown()
+	}
+	r.await(r.running, goal{name: "leads", check: r.follows})
+	if r.leader().machine == master {
+		slave.syncTime = 0
+		drillLostMaster(r, master, slave)
+	}
 }

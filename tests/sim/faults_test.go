@@ -180,9 +180,12 @@ func (m *machine) fillDisk() {
 func (m *machine) stepClock() {
 	r := m.r
 	skew := pick(r.plan, -2*time.Hour, -time.Hour, -20*time.Second, 0, 0, 20*time.Second, time.Hour)
+	if r.plan.IntN(2) == 0 { // the last step was a mistake
+		skew = m.formerSkew
+	}
 	for _, m := range pick(r.plan, []*machine{m}, r.machines) {
 		r.note("the clock of %s is off by %v", m.name, skew)
-		m.skew, r.lastStep = skew, time.Now()
+		m.skew, m.formerSkew, r.lastStep = skew, m.skew, time.Now()
 		if p := m.serving; p != nil && r.plan.IntN(4) == 0 {
 			p.loops.Go(p.scheduler.Wake)
 		}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/warmlog/warmlog"
@@ -37,7 +38,7 @@ func addDeletions(r *run) {
 
 	var done period         // of the last deletion that has succeeded
 	var lastEnded time.Time // of the last one that was tried
-	r.operation(pick(r.plan, 4*time.Second, 30*time.Second), func() {
+	r.operation(pick(r.plan, 2*time.Second, 30*time.Second), func() {
 		if chance(2) { // the deletion closely follows a message
 			go send()
 			time.Sleep(rand.N(10 * time.Millisecond))
@@ -47,6 +48,10 @@ func addDeletions(r *run) {
 			done = period{began, time.Now()}
 		}
 		lastEnded = time.Now()
+		time.Sleep(500 * time.Millisecond)
+		if done.from == began {
+			t.compareSlaves()
+		}
 	})
 	r.rule(func() {
 		counts := t.counts()
@@ -60,6 +65,29 @@ func addDeletions(r *run) {
 			}
 		}
 	})
+}
+
+// compareSlaves checks that no slave which has caught up with the master shows a message that the master lacks. The
+// next deletion would hide that.
+func (t *topic) compareSlaves() {
+	r, leader := t.r, t.r.leader()
+	for _, p := range r.running() {
+		if leader == nil || p == leader || r.limits.isSet || r.follows(p) != nil {
+			continue
+		}
+		if p.Status().Replication.Visible < leader.Status().Replication.Written || r.round.isStorm {
+			continue
+		}
+		for queue := range t.queues {
+			_, own, failed := t.read(p.Store(), queue)
+			_, all, err := t.read(leader.Store(), queue)
+			for _, m := range own {
+				if failed == nil && err == nil && leader.isCurrentMaster() && !slices.Contains(all, m) {
+					t.fail("agree", "%s has %s at %v, and its master has not", p.name, m.id, m.place)
+				}
+			}
+		}
+	}
 }
 
 func deleteTopic(t *topic) error {

@@ -11,11 +11,23 @@ import (
 	"github.com/warmlog/warmlog/message"
 )
 
-// addMessages adds a producer and a consumer. The rules of all topics cover them.
+// addMessages adds a producer, a consumer, and a reader of the last message at any node. The rules of all topics cover
+// them.
 func addMessages(r *run) {
 	t := r.topic("messages", pick[int32](r.plan, 1, 3))
 	t.produce(time.Second)
 	t.audit()
+	r.operation(time.Second, func() {
+		_ = r.atAnyNode(func(ctx context.Context, p *process) error {
+			b, err := t.boundsAt(p.Store(), 0)
+			for v, err := range p.Store().Messages(ctx, t.name, 0, max(b.end-1, 0)) {
+				if err == nil && !p.isDead {
+					t.see(placedOf(v))
+				}
+			}
+			return err
+		})
+	})
 }
 
 // addBatches appends pairs of messages to two queues: with a key for both, at an expected end, or plainly. A pair is

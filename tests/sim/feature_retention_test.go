@@ -64,14 +64,19 @@ func addTrims(r *run) {
 
 // addTrimConsumed adds a topic whose messages go once its groups of all kinds have consumed them.
 func addTrimConsumed(r *run) {
-	t := r.topic("consumed", pick[int32](r.plan, 1, 2, 12, 150))
+	// The nodes exchange whole tables of offsets, which takes too much processor time with many queues.
+	kinds, queues := r.plan.IntN(3), pick[int32](r.plan, 1, 2, 12)
+	hasOffsets, hasWorkers := kinds != 0, kinds != 1
+	if !hasOffsets && r.plan.IntN(2) == 0 {
+		queues = 250
+	}
+	t := r.topic("consumed", queues)
 	t.produce(time.Second)
 	t.trimConsumed(false)
-	kinds := 1 + r.plan.IntN(3)
-	if kinds&1 != 0 {
+	if hasOffsets {
 		t.audit()
 	}
-	if kinds&2 != 0 {
+	if hasWorkers {
 		t.workers("workers", nil)
 	}
 	if t.queues <= 2 {

@@ -39,10 +39,10 @@ type machine struct {
 	name string
 	ip   netip.Addr
 
-	skew       time.Duration // of its clock
-	syncTime   time.Duration // beyond the millisecond that each sync takes
-	leaseFault memlease.Fault
-	backup     string // the directory of its last backup, or nothing
+	skew, formerSkew time.Duration // of its clock
+	syncTime         time.Duration // beyond the millisecond that each sync takes
+	leaseFault       memlease.Fault
+	backup           string // the directory of its last backup, or nothing
 
 	process *process // from before Open until after Close
 	serving *process // nil while it serves no clients
@@ -236,12 +236,23 @@ func (m *machine) crash(isPowerCut bool) {
 	case <-patience:
 		die()
 	}
-	// Goroutines cannot be killed. The node closes unheard, and then the disk returns to the moment of its death.
-	narrow := m.widen()
+	p.bury(isPowerCut)
+}
+
+// kill ends a running process now.
+func (m *machine) kill() {
+	p := m.process
+	p.die(false)
+	p.bury(false)
+}
+
+// bury returns the disk to the moment of the death. Goroutines cannot be killed, so the node first closes unheard.
+func (p *process) bury(isPowerCut bool) {
+	narrow := p.widen()
 	_ = p.close()
-	m.restore(p.remains)
+	p.restore(p.remains)
 	if isPowerCut {
-		m.reboot()
+		p.reboot()
 	}
 	narrow()
 }

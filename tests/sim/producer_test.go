@@ -10,6 +10,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/node"
 )
 
 // produce adds a producer that pauses for up to a time, and now and then sends many messages at once.
@@ -17,16 +18,18 @@ func (t *topic) produce(pause time.Duration) {
 	t.isProduced = true
 	t.r.operation(pause, func() {
 		if chance(25) {
-			t.burst(5 + rand.N(15) + int(t.queues)/2)
+			t.used = min(t.used+1, t.queues)
+			t.burst(5 + rand.N(15))
 		} else {
 			_, _ = t.send()
 		}
 	})
 }
 
-// stock gives a topic that has a producer a backlog in most of its queues.
+// stock gives a topic that has a producer a backlog in most of its queues, also in new ones.
 func (t *topic) stock() {
 	if t.isProduced {
+		t.used = t.queues
 		t.burst(20 + 2*int(t.queues))
 	}
 }
@@ -51,6 +54,9 @@ func (t *topic) send() (id string, err error) {
 	var result warmlog.Appended
 	err = t.store(id, m.UniqueKey != "", func(ctx context.Context, p *process) (mayBeStored bool, err error) {
 		result, err = oneOf(appendOne, appendOne, appendFlushed, appendAsync)(ctx, p, m)
+		if err == nil && !t.isRenumbered {
+			t.checkVisible(p, place{result.QueueID, result.QueueOffset})
+		}
 		return result.Size > 0, err
 	})
 	if err == nil {
@@ -59,10 +65,18 @@ func (t *topic) send() (id string, err error) {
 	return id, err
 }
 
+// checkVisible checks that the readers at a master find a message whose append has succeeded.
+func (t *topic) checkVisible(p *process, at place) {
+	b, err := t.boundsAt(p.Store(), at.queue)
+	if err == nil && b.end <= at.offset && p.isCurrentMaster() && t.r.isSafe(time.Now()) {
+		t.fail("shows", "%s has acknowledged %v, but its queue ends at %d", p.name, at, b.end)
+	}
+}
+
 // store repeats a write until the master acknowledges it. A write without a key is repeated only if it has stored
 // nothing. The producer must not pause for longer than a drill allows.
 func (t *topic) store(id string, hasKey bool, write func(context.Context, *process) (mayBeStored bool, err error)) error {
-	r, began, limit := t.r, time.Now(), t.r.round.maxPause
+	r, began, limit, mustAccept := t.r, time.Now(), t.r.round.maxPause, t.r.round.mustAccept
 	var isUncertain bool
 	var last error
 	err := r.atMaster(func(ctx context.Context, p *process) error {
@@ -74,8 +88,14 @@ func (t *topic) store(id string, hasKey bool, write func(context.Context, *proce
 		}
 		mayBeStored, err := write(ctx, p)
 		isUncertain = isUncertain || mayBeStored || p.isDead || errors.Is(err, warmlog.ErrFailed)
-		if last = err; err == nil {
+		if err == nil {
 			last = errDown // the answer is lost if another attempt follows
+		} else if !errors.Is(err, warmlog.ErrRole) || isUncertain {
+			last = err
+		}
+		isRefusal := err != nil && p.state.Role == node.Master && !errors.Is(err, warmlog.ErrConflict)
+		if isRefusal && mustAccept && r.round.mustAccept {
+			t.fail("accepts", "%s refuses %s: %v", p.name, id, err)
 		}
 		return err
 	})

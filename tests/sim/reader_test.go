@@ -160,8 +160,19 @@ func (g *reader) consume(o node.ConsumeOptions, handle func(*process, *node.Resu
 			g.lose(p, place{gap.QueueID, gap.Offset}, gap.Lost)
 			return nil
 		}
+		var next place // after the last batch
+		var epoch int64
 		return func() error {
 			err := p.Consume(p.ctx, o, func(records []message.View) error {
+				if o.Durable && !g.isMovedBack && !g.isRenumbered {
+					// The loop has waited for the commit of its last batch, unless its node was no master meanwhile.
+					g.continuesAt(p, placedOf(&records[0]).place, time.Now())
+					if epoch == p.Status().Epoch && p.isCurrentMaster() {
+						g.flushed(p, next)
+					}
+					next, epoch = placedOf(&records[len(records)-1]).place, p.Status().Epoch
+					next.offset++
+				}
 				g.receive(p, records...)
 				if handle != nil && !p.isDead {
 					handle(p, o.Results, records)

@@ -57,13 +57,13 @@ type run struct {
 
 // round is a storm of faults or a drill, and the checks after it.
 type round struct {
-	began    time.Time
-	rested   time.Time // since when the clients rest
-	isStorm  bool
-	drill    string        // its name, in a round without a storm
-	slowdown time.Duration // multiplies the pauses of clients
-	maxPause time.Duration // of a producer; 0: no limit
-	damaged  *machine      // has lost records that it had acknowledged
+	began      time.Time
+	rested     time.Time // since when the clients rest
+	isStorm    bool
+	slowdown   time.Duration // multiplies the pauses of clients
+	maxPause   time.Duration // of a producer; 0: no limit
+	mustAccept bool          // the master refuses no append
+	damaged    *machine      // has lost records that it had acknowledged
 
 	hasFault            bool
 	hasCorruption       bool
@@ -112,6 +112,8 @@ func (r *run) simulate() {
 		if i%2 == storms {
 			r.storm()
 		} else {
+			r.drill()
+			r.repair()
 			r.drill()
 		}
 		r.repair()

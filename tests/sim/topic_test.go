@@ -22,6 +22,7 @@ type topic struct {
 	r      *run
 	name   string
 	queues int32
+	used   int32 // the others get their first message later
 
 	seen map[place]sighting // the latest message at each place
 	// awaited are the messages that the topic must get once, such as timers. The time is when that was acknowledged.
@@ -66,7 +67,8 @@ type bounds struct{ first, end int64 }
 // topic adds a topic, for which the rules in rules_test.go hold.
 func (r *run) topic(name string, queues int32) *topic {
 	t := &topic{
-		r: r, name: name, queues: queues, seen: map[place]sighting{}, awaited: map[string]time.Time{},
+		r: r, name: name, queues: queues, used: min(queues, 2), seen: map[place]sighting{},
+		awaited:   map[string]time.Time{},
 		trimAsked: make([]int64, queues), trimDone: map[place]time.Time{},
 		bounds: make([]bounds, queues),
 	}
@@ -94,7 +96,7 @@ func (t *topic) message() (m *message.Message, id string) {
 func (t *topic) messageFor(id string) *message.Message {
 	body := bytes.Repeat([]byte{' '}, oneOf(20, 20, 400, 3000))
 	copy(body, id)
-	return &message.Message{Topic: t.name, QueueID: rand.N(t.queues), Body: body}
+	return &message.Message{Topic: t.name, QueueID: rand.N(t.used), Body: body}
 }
 
 func idOf(v *message.View) string {

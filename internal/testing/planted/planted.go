@@ -57,7 +57,7 @@ func pause()                   { time.Sleep(20 * time.Millisecond) }
 // that have all bugs, and runs the test of each bug with that bug switched on. The test must fail.
 func Check(t *testing.T, bugs []Bug) {
 	root, dir := fixtures.Checkout(), t.TempDir()
-	sources, err := plant(root, bugs)
+	sources, err := Sources(root, bugs)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -85,8 +85,8 @@ func Check(t *testing.T, bugs []Bug) {
 	}
 }
 
-// plant returns the source files that the bugs change or add, by path.
-func plant(root string, bugs []Bug) (map[string]string, error) {
+// Sources returns the source files that the bugs change or add, by path.
+func Sources(root string, bugs []Bug) (map[string]string, error) {
 	sources := map[string]string{}
 	for _, b := range bugs {
 		if err := b.plant(root, sources); err != nil {
@@ -95,6 +95,9 @@ func plant(root string, bugs []Bug) (map[string]string, error) {
 	}
 	return sources, nil
 }
+
+// Switch returns the entry of the environment that switches the bug on.
+func (b *Bug) Switch() string { return variable + "=" + b.Name }
 
 func (b *Bug) plant(root string, sources map[string]string) error {
 	for _, e := range b.Edits {
@@ -170,7 +173,7 @@ func (b *Bug) check(t *testing.T, program, dir string) {
 	for range 20 { // some bugs show only with a certain timing
 		c := exec.Command(program, "-test.run=^"+strings.Replace(b.Test, "/", "$/^", 1), "-test.v")
 		c.Dir = dir
-		c.Env = append(append(os.Environ(), variable+"="+b.Name, "GOMAXPROCS=4"), b.Env...)
+		c.Env = append(append(os.Environ(), b.Switch(), "GOMAXPROCS=4"), b.Env...)
 		if out, err = c.CombinedOutput(); err != nil || strings.Contains(string(out), "--- SKIP") {
 			break
 		}

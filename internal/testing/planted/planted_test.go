@@ -20,7 +20,7 @@ func TestBugThatNoLongerFitsIsReported(t *testing.T) {
 	bug := func(file, old, test string) []Bug {
 		return []Bug{{Name: "b", Test: test, Program: ".", Edits: []Edit{{File: file, Old: old, New: "changed"}}}}
 	}
-	sources, err := plant(root, bug("a.go", "once", "TestA/subtest"))
+	sources, err := Sources(root, bug("a.go", "once", "TestA/subtest"))
 	if err != nil || !strings.Contains(sources[filepath.Join(root, "a.go")], "var changed, ") {
 		t.Errorf("a bug that fits: %v, %q", err, sources)
 	}
@@ -30,7 +30,7 @@ func TestBugThatNoLongerFitsIsReported(t *testing.T) {
 		"moved.go: no such file":   bug("moved.go", "once", "TestA"),
 		"has no TestRenamed":       bug("a.go", "once", "TestRenamed"),
 	} {
-		if _, err := plant(root, bugs); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := Sources(root, bugs); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want an error with %s", err, want)
 		}
 	}

@@ -1,0 +1,91 @@
+//go:build linux
+
+package sim_test
+
+import (
+	"flag"
+	"testing"
+	"time"
+
+	"github.com/warmlog/warmlog/internal/testing/fixtures"
+	"github.com/warmlog/warmlog/internal/testing/long"
+	"github.com/warmlog/warmlog/internal/testing/planted"
+)
+
+var searchTime = flag.Duration("sim.search", 10*time.Minute, "the processor time in which a planted bug must be found")
+
+// bug returns a planted bug that one edit makes.
+func bug(name, file, old, changed string) planted.Bug {
+	return planted.Bug{
+		Name: name, Test: "TestSeeds", Program: "tests/sim", Edits: []planted.Edit{{File: file, Old: old, New: changed}},
+	}
+}
+
+// bugs are faults that releases have had. Each edit switches one repair off.
+var bugs = []planted.Bug{
+	bug("tombstone-beside-dispatch", "internal/store/dispatch/deletion.go",
+		"are pending.\n\td.mu.Lock()\n\tdefer d.mu.Unlock()\n",
+		`are pending.
+		if planted("tombstone-beside-dispatch") { d.appender.Lock(); defer d.appender.Unlock()
+		} else { d.mu.Lock(); defer d.mu.Unlock() }`+"\n"),
+	bug("no-space-to-save", "schedule/journal/save.go",
+		"!errors.Is(err, warmlog.ErrNoSpace) {\n\t\treturn err\n\t}\n\treturn s.save(ctx, work.Passing",
+		`!errors.Is(err, warmlog.ErrNoSpace) || planted("no-space-to-save") { return err }
+		return s.save(ctx, work.Passing`),
+	bug("only-segment-stays", "internal/store/retention/roll.go",
+		"return free < bytes, err", `return free < bytes && !planted("only-segment-stays"), err`),
+	bug("slave-overtaken", "replication/retention.go",
+		"if !n.leading.Load() {", `if !n.leading.Load() || planted("slave-overtaken") {`),
+	bug("second-step-unnoticed", "schedule/journal/clock.go",
+		"s.clock.newest = max(s.clock.newest, newest) //",
+		`if !planted("second-step-unnoticed") { s.clock.newest = max(s.clock.newest, newest) } //`),
+	{Name: "waits-for-leaver", Test: "TestSeeds", Program: "tests/sim", Edits: []planted.Edit{
+		{
+			File: "replication/internal/core/follower.go", Old: "if c.leaving != nil {\n\t\taddress",
+			New: `if c.leaving != nil && !planted("waits-for-leaver") { address`,
+		},
+		{
+			File: "replication/internal/core/insync.go", Old: "&& k.report.Leaving {",
+			New: `&& k.report.Leaving && !planted("waits-for-leaver") {`,
+		},
+		{
+			File: "replication/internal/core/insync.go", Old: "m.is) || findSlave(c.seen.Slaves, m) != nil",
+			New: `m.is) || findSlave(c.seen.Slaves, m) != nil && !planted("waits-for-leaver")`,
+		},
+	}},
+	bug("unsaved-copy-counts", "replication/copy.go",
+		"\theld := ack{written, min(ends.Durable, written), c.clock.Load()}\n",
+		`if planted("unsaved-copy-counts") && !c.syncsLater { written = ends.Written }
+		held := ack{written, min(ends.Durable, written), c.clock.Load()}`+"\n"),
+	bug("rare-heartbeats", "replication/welcome.go",
+		"c.link.beatWithin(c.promise) //", `if !planted("rare-heartbeats") { c.link.beatWithin(c.promise) } //`),
+}
+
+// TestPlantedBugsAreFound shows that the simulation can find faults. Without ./check --full it only checks that the
+// edits still fit.
+func TestPlantedBugsAreFound(t *testing.T) {
+	sources, err := planted.Sources(fixtures.Checkout(), bugs)
+	if err != nil {
+		t.Fatal(err)
+	}
+	long.Full(t)
+	sound := newSimulator(t, sources)
+	for _, b := range bugs {
+		t.Run(b.Name, func(t *testing.T) {
+			faulty := simulator{sound.program, []string{b.Switch()}}
+			var spent time.Duration
+			var isFound bool
+			faulty.runAll(t.Context(), max(*firstSeed, 1), fullSeeds, func(r result) bool {
+				spent += r.processor
+				if !isFound && r.Broken != "" && sound.run(t.Context(), r.seed).Broken == "" {
+					isFound = true
+					t.Logf("seed %d breaks the rule %q, after %v of processor time", r.seed, r.Broken, spent.Round(time.Second))
+				}
+				return !isFound && spent < *searchTime
+			})
+			if !isFound {
+				t.Errorf("not found in %v of processor time", spent.Round(time.Second))
+			}
+		})
+	}
+}
