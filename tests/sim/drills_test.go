@@ -3,6 +3,7 @@
 package sim_test
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -53,10 +54,24 @@ func (r *run) awaitHealth() {
 	if r.round.hasCorruption {
 		r.await(r.running, goal{name: "repairs", check: verify})
 	}
-	r.await(r.running, goal{name: "leads", check: r.follows})
+	r.awaitCopies()
 	if r.round.hasFault {
 		time.Sleep(3 * time.Second) // a node that has restarted vouches for its log once it has caught up
 	}
+}
+
+// awaitCopies waits until all nodes follow, and the master reports that they have the log that it had by then.
+func (r *run) awaitCopies() {
+	r.await(r.running, goal{name: "leads", check: r.follows})
+	end := r.leader().Status().Replication.Written
+	r.await(r.onlyLeader, goal{name: "leads", check: func(p *process) error {
+		for _, s := range p.Status().Replication.Slaves {
+			if s.Written == nil || *s.Written < end {
+				return fmt.Errorf("%s has not reported the log up to %d", s.Name, end)
+			}
+		}
+		return nil
+	}})
 }
 
 // withPauses causes a fault, and lets it last. No producer may pause for longer than a limit meanwhile.
@@ -154,7 +169,7 @@ func drillLostSlave(r *run, _, slave *machine) {
 // connected slave lacks.
 func drillSlowSlave(r *run, master, slave *machine) {
 	r.note("the path from %s to %s is slow", master.name, slave.name)
-	r.network.SetFault(master.ip, slave.ip, memnet.Fault{Rate: 4000})
+	master.setPath(slave, memnet.Fault{Rate: 4000})
 	r.topics[0].burst(int(2 * r.segment / 1000))
 	r.pauseClients()
 	r.await(r.onlyLeader, r.goals...)
@@ -235,7 +250,7 @@ func drillReplacedNode(r *run, master, slave *machine) {
 	if r.plan.IntN(2) == 0 {
 		slave.slowDown()
 	}
-	r.await(r.running, goal{name: "leads", check: r.follows})
+	r.awaitCopies()
 	if r.leader().machine == master {
 		slave.syncTime = 0
 		drillLostMaster(r, master, slave)

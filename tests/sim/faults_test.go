@@ -94,9 +94,14 @@ func (m *machine) cutPower() { m.crash(m.r.durability == warmlog.Flushed || m.da
 // setPaths sets the fault of all paths between a machine and the others.
 func (m *machine) setPaths(f memnet.Fault) {
 	for _, other := range m.r.except(m) {
-		m.r.network.SetFault(m.ip, other.ip, f)
-		m.r.network.SetFault(other.ip, m.ip, f)
+		m.setPath(other, f)
+		other.setPath(m, f)
 	}
+}
+
+func (m *machine) setPath(to *machine, f memnet.Fault) {
+	m.r.hasBadPath = m.r.hasBadPath || f != memnet.Fault{}
+	m.r.network.SetFault(m.ip, to.ip, f)
 }
 
 func (m *machine) setLeaseFault(f memlease.Fault) {
@@ -123,7 +128,7 @@ func (m *machine) spoilPath() {
 	other := pick(r.plan, r.except(m)...)
 	f := pick(r.plan, memnet.Fault{Cut: memnet.Silent}, memnet.Fault{Delay: 700 * time.Millisecond}, memnet.Fault{Rate: 2000})
 	r.note("the path from %s to %s has %+v", m.name, other.name, f)
-	r.network.SetFault(m.ip, other.ip, f)
+	m.setPath(other, f)
 }
 
 // changeMaster promotes a node in static mode. With a lease it restarts the node as planned.

@@ -75,7 +75,7 @@ func (t *topic) compareSlaves() {
 		if leader == nil || p == leader || r.limits.isSet || r.follows(p) != nil {
 			continue
 		}
-		if p.Status().Replication.Visible < leader.Status().Replication.Written || r.round.isStorm {
+		if p.Status().Replication.Visible < leader.Status().Replication.Written || r.round.isStorm || r.hasBadPath {
 			continue
 		}
 		for queue := range t.queues {

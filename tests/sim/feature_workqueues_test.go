@@ -117,6 +117,13 @@ func (w *workQueue) work(p *process) error {
 // take fills a batch in one of the ways that a group offers.
 func (w *workQueue) take(p *process, batch *group.Batch) error {
 	handle := w.handles[p]
+	if w.queues > 100 { // a Pull that waits takes processor time for each queue, twice a second
+		err := handle.Take(4, batch)
+		if len(batch.Leases) == 0 {
+			wake.Pause(p.ctx, 2*time.Second)
+		}
+		return err
+	}
 	switch rand.N(8) {
 	case 0:
 		return handle.Take(4, batch)

@@ -42,6 +42,7 @@ func (m *machine) handOver() error {
 
 // reconnect ends the faults of the network, and those of the speed of disks.
 func (r *run) reconnect() {
+	r.hasBadPath = false
 	for _, m := range r.machines {
 		m.setPaths(memnet.Fault{})
 		m.setLeaseFault(memlease.Fault{})

@@ -51,6 +51,7 @@ type run struct {
 	busy       int                  // operations under way
 	born       map[string]time.Time // when each message was made, by ID
 	isEtcdDown bool
+	hasBadPath bool // between nodes
 	// mayRepeat are the messages that may be stored twice, because a node may have forgotten their keys.
 	mayRepeat map[string]bool
 }
