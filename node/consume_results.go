@@ -3,7 +3,6 @@ package node
 import (
 	"cmp"
 	"context"
-	"errors"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
@@ -43,7 +42,7 @@ func (l *consumeLoop) commitResults(ctx context.Context, p offsets.Position, fro
 		fault := getmessage.Guard(func() { _, err = l.node.store.Put(ctx, o, l.options.Results.messages...) })
 		return cmp.Or(fault, err)
 	})
-	if errors.Is(err, warmlog.ErrMoved) { // perhaps by an earlier attempt, whose wait has failed
+	if offsets.IsOvertaken(err) { // perhaps by an earlier attempt, whose wait has failed
 		return l.flush(ctx, p)
 	}
 	return err

@@ -49,11 +49,15 @@ func (c nodeTable) Advance(key positions.Key, from, to int64) (_ positions.Outco
 func (c *Consumers) tryCommitLocked(
 	k consumer, queue int32, s *slot, exists bool, next position,
 ) (_ positions.Outcome, at int64) {
-	if end, isBeyond := c.endBelowLocked(k, queue, next.offset); isBeyond {
-		return positions.Beyond, end
+	end, isBeyond := c.endBelowLocked(k, queue, next.offset)
+	switch {
+	case !isBeyond:
+		c.commitLocked(k, queue, s, exists, next)
+		return positions.Taken, next.offset
+	case c.generationLocked(k, queue, s.generation) != s.generation: // the queue was deleted since findLocked
+		return positions.Overtaken, 0
 	}
-	c.commitLocked(k, queue, s, exists, next)
-	return positions.Taken, next.offset
+	return positions.Beyond, end
 }
 
 // ignores reports whether a commit may be that of a consumer which has not followed a move of its group.

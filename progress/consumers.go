@@ -46,6 +46,8 @@ type Consumers struct {
 	ends   EpochEndFunc     // guarded by mu
 	queues positions.Queues // nil unless the table belongs to a node; guarded by mu
 
+	wake func(positions.Key) // see positions.Table.SetWake; guarded by mu
+
 	epochBegan time.Time    // at the last call of SetEpoch; guarded by mu
 	moves      atomic.Int64 // grows when a consumer may have to return; changed with mu held
 
@@ -62,7 +64,7 @@ func NewConsumers(from *Offsets) *Consumers {
 	c := &Consumers{
 		now: time.Now, groups: map[consumer]map[int32]*slot{}, deleted: map[consumer]int64{},
 		former: map[consumer]former{}, unrecordedDeletions: map[consumer]struct{}{},
-		absent: map[positions.Key]notes{},
+		absent: map[positions.Key]notes{}, wake: func(positions.Key) {},
 	}
 	c.access = positions.NewAccess[*Offsets](nodeTable{c})
 	if from != nil {
@@ -111,6 +113,9 @@ func (c *Consumers) addLocked(k consumer, queue int32, s *slot) {
 	if c.mustReturnLocked(s.position) {
 		c.moves.Add(1)
 	}
+	if s.isMoved() {
+		c.wake(k.in(queue))
+	}
 	c.listUnrecordedLocked(k, queue, s)
 	c.changedLocked()
 }
@@ -123,6 +128,9 @@ func (c *Consumers) setLocked(k consumer, queue int32, s *slot, next position) {
 	isCommit := next.limit == s.limit && next.epoch == s.epoch && next.stamp == s.stamp
 	if !isCommit && c.mustReturnLocked(next) {
 		c.moves.Add(1)
+	}
+	if next.offset < s.offset || next.isMoved() {
+		c.wake(k.in(queue))
 	}
 	s.position = next
 	c.listUnrecordedLocked(k, queue, s)

@@ -69,6 +69,7 @@ func (c *Consumers) deleteLocked(which consumer, stamp int64) {
 			if which.topic != "" {
 				c.former[k] = former{stamp, p.pulls || c.former[k].pulls}
 				c.keepNotesLocked(k.in(queue), notes{max(p.had, p.offset), p.signs})
+				c.wake(k.in(queue)) // the queue still has its messages if a fail-over has abandoned the deletion
 			}
 		}
 	}

@@ -14,6 +14,12 @@ func (c nodeTable) SetQueues(q positions.Queues) {
 	c.queues = q
 }
 
+func (c nodeTable) SetWake(wake func(positions.Key)) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.wake = wake
+}
+
 func (c nodeTable) File(source positions.Source) *Offsets { return c.offsets(&source) }
 
 func (nodeTable) SourceOf(file *Offsets) (_ *positions.Source, isOwn bool) {

@@ -101,6 +101,9 @@ type Filter func(e Entry, own *Entry) (_ Entry, ok bool)
 type Table[File any] interface {
 	// SetQueues connects the table with a log.
 	SetQueues(Queues)
+	// SetWake sets a function that is called whenever a group is moved or goes back in a queue, from whatever source.
+	// It is called with the lock of the table held.
+	SetWake(func(Key))
 	// File returns the table as the content of a file.
 	File(Source) File
 	// SourceOf returns the source in a file, or nil. isOwn is false if RocketMQ has written the file.

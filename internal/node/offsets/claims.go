@@ -24,8 +24,8 @@ type claim struct {
 	watcher *topicwatch.Watcher
 }
 
-// Claim makes a watcher the only reader of its queues for a group, until release is called. A reset marks its queue
-// there. ok is false if another watcher has claimed one of the queues.
+// Claim makes a watcher the only reader of its queues for a group, until release is called. A queue is marked
+// there when the group is moved or goes back in it. ok is false if another watcher has claimed one of the queues.
 func (t *Table) Claim(topic, group string, w *topicwatch.Watcher) (release func(), ok bool) {
 	c := &t.claims
 	c.mu.Lock()
@@ -53,24 +53,28 @@ func (t *Table) Continue(p Position) (offset int64, found bool) {
 // Resets returns a number that grows with each reset of any group. It takes no lock, unlike [Table.IsReset].
 func (t *Table) Resets() int64 { return t.claims.resets.Load() }
 
-// Advance commits the end of a batch that a loop has read at from, unless the group was moved out of that batch. It
-// reports whether the group is at the end now.
+// Advance commits the end of a batch that a loop has read at from, unless the group was moved out of that batch,
+// or the queue has lost it. It reports whether the group is at the end now.
 func (t *Table) Advance(p Position, from, to int64) (isThere bool, err error) {
 	if err := t.CheckStarted(); err != nil {
 		return false, err
 	}
 	t.Current()
-	switch outcome, at := t.positions.Advance(p, from, to); outcome {
-	case positions.Absent: // the group or the topic was deleted
-		if err := t.Commit(p, to); !errors.Is(err, warmlog.ErrMoved) {
-			return false, err
-		}
-		return false, nil
-	case positions.Beyond:
-		return false, refusalOf(outcome, p, to, at)
-	default:
+	outcome, at := t.positions.Advance(p, from, to)
+	if outcome != positions.Absent {
 		return at == to, t.checkOpen()
 	}
+	if err := t.Commit(p, to); !IsOvertaken(err) { // the group or the topic was deleted
+		return false, err
+	}
+	return false, nil
+}
+
+// IsOvertaken reports whether a loop's commit has failed because its batch no longer counts. The loop has read that
+// batch here, so a queue that ends before it was deleted or truncated since.
+func IsOvertaken(err error) bool {
+	_, isBeyond := errors.AsType[*BeyondError](err)
+	return isBeyond || errors.Is(err, warmlog.ErrMoved)
 }
 
 func (c *claims) remove(topic string, w *topicwatch.Watcher) {
@@ -82,7 +86,7 @@ func (c *claims) remove(topic string, w *topicwatch.Watcher) {
 	}
 }
 
-// mark wakes the reader of a position that was reset.
+// mark wakes the reader of a position that was moved, or has gone back.
 func (c *claims) mark(p Position) {
 	c.resets.Add(1)
 	c.mu.Lock()
@@ -90,20 +94,6 @@ func (c *claims) mark(p Position) {
 	for _, one := range c.byTopic[p.Topic] {
 		if one.group == p.Group {
 			one.watcher.Mark(p.Queue)
-		}
-	}
-}
-
-// markGroup wakes the readers of a group that another node has moved in some queue.
-func (c *claims) markGroup(group string) {
-	c.resets.Add(1)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, all := range c.byTopic {
-		for _, one := range all {
-			if one.group == group {
-				one.watcher.MarkAll()
-			}
 		}
 	}
 }

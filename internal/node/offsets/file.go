@@ -39,6 +39,7 @@ func newTable(o Options, stored *progress.Offsets) *Table {
 		},
 	}
 	t.positions = positions.Of(t.consumers)
+	t.positions.SetWake(t.claims.mark)
 	if stored != nil {
 		source, isOwn := t.positions.SourceOf(stored)
 		if t.isFromRocketMQ, t.hasGenerations = !isOwn, source != nil; source != nil {

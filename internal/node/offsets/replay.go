@@ -75,7 +75,6 @@ func (t *Table) apply(changes positions.Changes) { t.wake(t.positions.Apply(chan
 func (t *Table) wake(groups []string) {
 	for _, group := range groups {
 		t.options.Moved(group)
-		t.claims.markGroup(group)
 	}
 }
 

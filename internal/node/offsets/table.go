@@ -15,8 +15,8 @@
 // before the records that it includes, and no segment is deleted before the file has its records.
 //
 // Locks are taken in this order: Table.saving, Table.mergeMu or the turns; Table.recordMu or Table.followMu; the lock
-// of progress.Consumers, the locks of the store. claims.mu is taken before the lock of a watcher. The other locks are
-// held without taking another one.
+// of progress.Consumers; the locks of the store, or claims.mu and then the lock of a watcher. The other locks are held
+// without taking another one.
 package offsets
 
 import (
@@ -211,7 +211,6 @@ func (t *Table) Reset(p Position, offset int64) error {
 		offset = end
 	}
 	t.Current().Reset(p.Topic, p.Group, p.Queue, offset)
-	t.claims.mark(p)
 	t.options.Urgent()
 	return t.checkOpen()
 }

@@ -75,7 +75,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func load(t *testing.T, dir string, log *fakeLog) *Table {
+func load(t *testing.T, dir string, log Log) *Table {
 	t.Helper()
 	table, _, err := Load(Options{
 		Dir: dir, MaxBytes: 4096, Moved: func(string) {}, Urgent: func() {}, Logger: slog.New(slog.DiscardHandler),
