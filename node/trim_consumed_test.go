@@ -171,6 +171,22 @@ func TestFailOverAfterTrimConsumedLeavesNoGap(t *testing.T) {
 	})
 }
 
+// The slave answers before the master sends its table, and before its own timer reads the records.
+func TestSlaveGivesNoOffsetBelowATrimThatItHas(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		a, b := openPair(t, trimsConsumed, synchronous)
+		a.put(0, "old", 9)
+		a.commit(2)
+		b.hasOffset(2)
+		a.commit(6)
+		a.retainsFrom(6)
+		waitfor.Equal(t, "the trim at the slave", 6, b.firstOffset)
+		if p := b.pull(node.Committed); p.Moved || p.NextOffset != 9 {
+			t.Errorf("the answer is %+v, want the messages from 6 on", p)
+		}
+	})
+}
+
 func TestManyConsumersMissNoMessageWhileTheirTopicIsTrimmed(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
 		const groups, queues, rounds, perRound = 64, 4, 20, 5

@@ -62,10 +62,14 @@ func (t *Table) isPrepared() bool {
 }
 
 // Await waits until a starting master has the offsets of its slaves and of its log. If that takes too long, it returns
-// replication.ErrStarting.
+// replication.ErrStarting. A slave applies the commits in its log, so that no group is behind a trim that follows them.
 func (t *Table) Await(ctx context.Context) error {
-	if err := t.checkOpen(); err != nil || !t.log.IsMaster() {
+	if err := t.checkOpen(); err != nil {
 		return err
+	}
+	if !t.log.IsMaster() {
+		_, _ = t.catchUp(t.ctx) // after an error the slave has older offsets, and saves report it
+		return nil
 	}
 	if !t.isPrepared() {
 		select {
