@@ -56,9 +56,15 @@ func (m *member) loseTo(slave *member, count int) {
 	t.Helper()
 	storetest.Must(t, slave.open().Promote(t.Context(), true))
 	slave.put(0, "new", count)
-	storetest.Must(t, m.Replication().Follow(t.Context(), replication.At(slave.options.Replication.Listen)))
-	m.follows(slave)
+	m.stepsDownFor(slave)
 	storetest.Must(t, m.Promote(t.Context(), false))
+}
+
+// stepsDownFor makes a running master the slave of another one.
+func (m *member) stepsDownFor(master *member) {
+	m.t.Helper()
+	storetest.Must(m.t, m.Replication().Follow(m.t.Context(), replication.At(master.options.Replication.Listen)))
+	m.follows(master)
 }
 
 func TestPullThatAFailOverOvertakesMovesItsConsumer(t *testing.T) {

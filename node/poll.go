@@ -194,6 +194,11 @@ func (c *poll) try(ctx context.Context, p *pull) error {
 		p.Request.Offset = b.NextOffset // only after a deletion or truncation
 		p.Moved = true
 	}
+	if b.Status == getmessage.OffsetOverflowBadly && !p.Moved {
+		if offset, ok := n.offsets.Fallback(p.Position()); ok && offset < b.NextOffset {
+			p.Request.Offset, p.Moved = offset, true
+		}
+	}
 	v := n.router.Decide(&p.Pull, b)
 	if v.Code != routing.Success {
 		b.Release()

@@ -58,6 +58,16 @@ func (t *Table) Epochs() int64 {
 	return t.epochs.Load()
 }
 
+// Fallback returns where a consumer continues that pulls beyond the end of a master's queue. After a fail-over it may
+// have gone on reading at the former master, so the end would skip the messages since its last commit in this log. ok
+// is false if the log has had one epoch only, or the group has no offset.
+func (t *Table) Fallback(p Position) (offset int64, ok bool) {
+	if !t.log.MayWrite() || t.log.History().Last().Number <= 1 {
+		return 0, false
+	}
+	return t.Offset(p)
+}
+
 // follow makes the table follow the epochs and the role of the log.
 func (t *Table) follow(ctx context.Context) error {
 	history, term := t.log.History(), t.log.Term()
