@@ -1,0 +1,153 @@
+package compat
+
+import (
+	"bytes"
+	"flag"
+	"go/build"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/warmlog/warmlog/internal/testing/long"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
+)
+
+var (
+	releaseFlag = flag.String("release", "", "run the tests of this git revision, instead of the last release's")
+	onlyFlag    = flag.String("only", "", "run only the release's tests that match this pattern, and ignore its lists")
+)
+
+// releasedPackages have the tests that use the library as a program does.
+var releasedPackages = []string{"node", "group", "tests/store"}
+
+// releasedModule is the module of a release's tests and helpers. Its path is outside of modulePath, so the compiler
+// keeps them from the internal packages of the working tree.
+const releasedModule = "example.com/released"
+
+func TestTestsOfReleasePass(t *testing.T) {
+	long.Test(t)
+	if *record != "" {
+		t.Skip("skipped by design: it has no baseline")
+	}
+	t.Parallel()
+	release := chosenRelease(t)
+	excuses, err := readExcuses(filepath.Join("testdata", release))
+	storetest.Must(t, err)
+	root, err := checkOut(release)
+	storetest.Must(t, err)
+	b, err := selectBlackBox(os.DirFS(root), releasedPackages...)
+	storetest.Must(t, err)
+	storetest.Must(t, makeWorkspace(root, b))
+	storetest.Must(t, listFiles(sourceDir))
+
+	for _, dir := range releasedPackages {
+		t.Run(path.Base(dir), func(t *testing.T) {
+			s := suite{root: root, dir: dir, program: filepath.Join(t.TempDir(), path.Base(dir)+".test")}
+			_, err := outputOfCommand(goInWorkspace(root, dir, "test", "-c", "-vet=off", "-trimpath", "-o", s.program))
+			storetest.Must(t, err)
+			if *onlyFlag != "" {
+				if r := s.run("-test.run", *onlyFlag); r.err != nil || len(r.results) == 0 {
+					t.Errorf("%d tests have ended: %v\n%s", len(r.results), r.err, r.text)
+				}
+				return
+			}
+			s.selected, s.excluded = testsIn(t, b, root, dir)
+			summary, faults := s.judge(excuses[dir], s.run)
+			t.Logf("%s of release %s: %s", dir, release, summary)
+			for _, fault := range faults {
+				t.Error(fault)
+			}
+			if t.Failed() {
+				t.Logf("Lines are those of git show %s:%s/FILE. To repeat a test:\n"+
+					"WARMLOG_TESTS=long go test ./tests/compat -run %s -release %s -only NAME",
+					release, dir, t.Name(), release)
+			}
+		})
+	}
+}
+
+// chosenRelease returns the revision of the flag, or else the newest one that has a baseline.
+func chosenRelease(t *testing.T) string {
+	if *releaseFlag != "" {
+		return *releaseFlag
+	}
+	args := []string{"log", "-1", "--format=%S"} // prints the argument that names the newest commit
+	for _, baseline := range baselines(t, "api.txt") {
+		args = append(args, filepath.Base(filepath.Dir(baseline)))
+	}
+	newest, err := outputOf(sourceDir, "git", append(args, "--")...)
+	if err != nil {
+		t.Skipf("needs git and the history of the repository: %v", err)
+	}
+	return strings.TrimSpace(string(newest))
+}
+
+// makeWorkspace turns the source of a release into releasedModule, in a workspace with the working tree. The tests then
+// import the public packages of the working tree, and the internal ones of the release. Unlike a replace directive, a
+// workspace lets the build cache serve the packages of the working tree.
+func makeWorkspace(root string, b *blackBox) error {
+	remainders := map[string][]byte{}
+	for _, f := range b.files {
+		remainders[f.path] = f.remainder()
+	}
+	err := fs.WalkDir(b.release, ".", func(name string, _ fs.DirEntry, err error) error {
+		if err != nil || path.Ext(name) != ".go" {
+			return err
+		}
+		text, isSelected := remainders[name]
+		switch {
+		case isSelected:
+		case slices.Contains(releasedPackages, path.Dir(name)):
+			return os.Remove(filepath.Join(root, name))
+		case !strings.HasPrefix(name, "internal/"):
+			return nil
+		default:
+			if text, err = fs.ReadFile(b.release, name); err != nil {
+				return err
+			}
+		}
+		text = bytes.ReplaceAll(text, []byte(`"`+modulePath+"/internal/"), []byte(`"`+releasedModule+"/internal/"))
+		return os.WriteFile(filepath.Join(root, name), text, 0o666)
+	})
+	if err != nil {
+		return err
+	}
+	// A test asks go list for the dependencies of the package in its directory.
+	const forwarder = `package node; import _ "` + modulePath + `/node"`
+	if err := os.WriteFile(filepath.Join(root, "node", "node.go"), []byte(forwarder), 0o666); err != nil {
+		return err
+	}
+	if _, err := outputOf(root, "go", "mod", "edit", "-module", releasedModule); err != nil {
+		return err
+	}
+	_, err = outputOfCommand(goInWorkspace(root, ".", "work", "init", ".", sourceDir))
+	return err
+}
+
+// goInWorkspace returns a go command for a directory of the workspace.
+func goInWorkspace(root, dir string, args ...string) *exec.Cmd {
+	cmd := command(filepath.Join(root, dir), "go", args...)
+	cmd.Env = append(cmd.Env, "GOWORK="+filepath.Join(root, "go.work"))
+	return cmd
+}
+
+// testsIn returns the black-box tests that a directory has on this platform, and its other tests.
+func testsIn(t *testing.T, b *blackBox, root, dir string) (selected, excluded []string) {
+	for _, f := range b.files {
+		if path.Dir(f.path) != dir {
+			continue
+		}
+		isBuilt, err := build.Default.MatchFile(filepath.Join(root, dir), path.Base(f.path))
+		storetest.Must(t, err)
+		if isBuilt {
+			in, out := f.tests()
+			selected, excluded = append(selected, in...), append(excluded, out...)
+		}
+	}
+	return selected, excluded
+}
