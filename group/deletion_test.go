@@ -1,12 +1,20 @@
 package group_test
 
 import (
+	"context"
 	"errors"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/internal/testing/bubble"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
+	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/replication"
 )
 
 // takeOver copies the log of a master, and exchanges the roles.
@@ -36,4 +44,50 @@ func TestOldTombstoneDeletesNoStateOfAnotherMaster(t *testing.T) {
 	}
 	first.expect(group.Request{}, "a2")
 	first.expect(group.Request{}, "c1")
+}
+
+// countingContext ends itself after many calls of Err, so that a loop without a pause ends, too.
+type countingContext struct {
+	context.Context
+	cancel context.CancelFunc
+	calls  atomic.Int64
+}
+
+func (c *countingContext) Err() error {
+	if c.calls.Add(1) > 10_000 {
+		c.cancel()
+	}
+	return c.Context.Err()
+}
+
+// The store shows the deleted messages until the slaves have the log up to the deletion.
+func TestWorkerSleepsWhileADeletionWaitsForSlaves(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		n := start(t, warmlog.Options{}, group.Options{})
+		n.send(0, "deleted")
+		lost := n.loseSlaves(nil)
+		_, err := n.store.Append(ctx, &message.Message{Topic: "jobs", Body: []byte("unconfirmed")})
+		if !errors.Is(err, replication.ErrNotHeld) {
+			t.Fatalf("an append without slaves: %v", err)
+		}
+		deleted := bubble.Waiting(t, func() error { return n.store.DeleteTopic(ctx, "jobs") })
+
+		var counting countingContext
+		counting.Context, counting.cancel = context.WithCancel(ctx)
+		defer counting.cancel()
+		var b group.Batch
+		defer b.Release()
+		pulled := make(chan error, 1)
+		go func() { pulled <- n.Pull(&counting, 1, &b) }()
+		synctest.Wait()
+		lost.comeBack()
+		must(t, waitfor.Receive(t, "the deletion", deleted))
+
+		began := time.Now()
+		n.send(0, "new")
+		must(t, waitfor.Receive(t, "the pull", pulled))
+		if got := string(b.Records()[0].Body()); got != "new" || time.Since(began) > 0 {
+			t.Errorf("the worker gets %q after %v", got, time.Since(began))
+		}
+	})
 }
