@@ -41,6 +41,9 @@ var features = []feature{
 	{"seeks", 5, addSeeks},
 }
 
+// largeSegment takes a whole run, as the default size does. The model of power cuts is too slow for it.
+const largeSegment = 4 << 20
+
 // config is the group that a seed selects.
 type config struct {
 	ttl        time.Duration // of the lease; 0: static mode
@@ -66,11 +69,11 @@ func isOmitted(name string) bool { return slices.Contains(strings.Split(*without
 
 func newConfig(plan *rand.Rand) config {
 	c := config{
-		ttl:        pick(plan, 0, 0, 2*time.Second, 6*time.Second),
+		ttl:        pick(plan, 0, 0, 0, 2*time.Second, 2*time.Second, 6*time.Second),
 		deadAfter:  pick(plan, 2*time.Second, 5*time.Second, 12*time.Second),
 		acks:       pick(plan, 0, 1, 1),
 		durability: pick(plan, warmlog.Written, warmlog.Written, warmlog.Flushed),
-		segment:    pick[int64](plan, 32<<10, 64<<10, 256<<10),
+		segment:    pick[int64](plan, 32<<10, 64<<10, 64<<10, 256<<10, largeSegment),
 		window:     pick(plan, 0, window, window),
 	}
 	sparseness := pick(plan, 1, 2)
@@ -80,7 +83,8 @@ func newConfig(plan *rand.Rand) config {
 		}
 	}
 	for _, f := range faults {
-		if plan.IntN(f.oneIn) == 0 && !isOmitted(f.name) {
+		isTooSlow := f.name == "power-cut" && c.segment == largeSegment
+		if plan.IntN(f.oneIn) == 0 && !isOmitted(f.name) && !isTooSlow {
 			c.faults = append(c.faults, f)
 		}
 	}

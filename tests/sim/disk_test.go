@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	diskBytes = 16 << 20
+	diskBytes = 24 << 20
 	page      = 4096
 )
 

@@ -85,9 +85,15 @@ func (r *run) withPauses(limit, lasts time.Duration, fault func()) {
 
 // withoutPauses is withPauses for a fault during which the master refuses no append.
 func (r *run) withoutPauses(lasts time.Duration, fault func()) {
-	r.round.mustAccept = true
-	r.withPauses(brief, lasts, fault)
-	r.round.mustAccept = false
+	r.round.mustAccept, r.round.areClientsPaused = true, r.plan.IntN(2) == 0 // an idle group sends only heartbeats
+	r.withPauses(brief, 0, fault)
+	for began := time.Now(); time.Since(began) < lasts; time.Sleep(200 * time.Millisecond) {
+		if p := r.leader(); p == nil || !p.Status().Replication.Accepts {
+			r.noteNodes()
+			r.abort("accepts", "no node reports that it accepts messages")
+		}
+	}
+	r.round.mustAccept, r.round.areClientsPaused = false, false
 }
 
 // drillPlannedChange restarts all nodes in turn if there is a lease. Otherwise it promotes a slave beside its master.
@@ -114,7 +120,7 @@ func drillLostMaster(r *run, master, slave *machine) {
 		r.weaken(r.round.began, "the master waits for no slave")
 	}
 	limit := r.ttl + r.deadAfter + brief
-	switch r.plan.IntN(3) {
+	switch r.plan.IntN(4) {
 	case 0:
 		master.crash(false)
 	case 1:
@@ -169,8 +175,8 @@ func drillLostSlave(r *run, _, slave *machine) {
 // connected slave lacks.
 func drillSlowSlave(r *run, master, slave *machine) {
 	r.note("the path from %s to %s is slow", master.name, slave.name)
-	master.setPath(slave, memnet.Fault{Rate: 4000})
-	r.topics[0].burst(int(2 * r.segment / 1000))
+	master.setPath(slave, memnet.Fault{Rate: int(r.segment / 16)})
+	r.topics[0].flood()
 	r.pauseClients()
 	r.await(r.onlyLeader, r.goals...)
 	r.trimQueues()
@@ -197,6 +203,9 @@ func drillFullDisk(r *run, master, _ *machine) {
 	for _, t := range r.topics {
 		t.stock()
 	}
+	if r.plan.IntN(2) == 0 {
+		r.topics[0].flood()
+	}
 	time.Sleep(r.upTo(10 * time.Second))
 	master.fillDisk()
 	time.Sleep(r.upTo(6 * time.Second))
@@ -219,8 +228,9 @@ func drillFullDisk(r *run, master, _ *machine) {
 
 // drillClockSteps sets the clocks several times.
 func drillClockSteps(r *run, master, _ *machine) {
+	time.Sleep(4 * time.Second) // clients leave work that waits
 	r.withoutPauses(time.Second, func() {
-		for range 7 {
+		for range 2 + r.plan.IntN(5) {
 			master.stepClock()
 			time.Sleep(r.upTo(2 * time.Second))
 		}
@@ -247,7 +257,7 @@ func drillReplacedNode(r *run, master, slave *machine) {
 		pick(r.plan, slave.replaceDisk, slave.restoreBackup)()
 	})
 	slave.start()
-	if r.plan.IntN(2) == 0 {
+	if r.plan.IntN(4) > 0 && !r.limits.isSet { // a limit of the master could overtake a slow copy again and again
 		slave.slowDown()
 	}
 	r.awaitCopies()

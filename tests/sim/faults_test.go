@@ -171,12 +171,12 @@ func (r *run) stopEtcd() {
 }
 
 func (m *machine) slowDown() {
-	m.syncTime = pick(m.r.plan, 20*time.Millisecond, 400*time.Millisecond)
+	m.syncTime = pick(m.r.plan, 20*time.Millisecond, 400*time.Millisecond, 400*time.Millisecond)
 	m.r.note("a sync of %s takes %v", m.name, m.syncTime)
 }
 
 func (m *machine) fillDisk() {
-	spare := pick[int64](m.r.plan, 0, 0, 16<<10, 64<<10, 256<<10, 700<<10)
+	spare := pick[int64](m.r.plan, 0, 0, 16<<10, 64<<10, 256<<10, 700<<10, 1500<<10)
 	m.r.note("the disk of %s is full but for %d KiB", m.name, spare>>10)
 	m.fill(spare)
 }
@@ -184,8 +184,8 @@ func (m *machine) fillDisk() {
 // stepClock sets the clock of one machine or of all.
 func (m *machine) stepClock() {
 	r := m.r
-	skew := pick(r.plan, -2*time.Hour, -time.Hour, -20*time.Second, 0, 0, 20*time.Second, time.Hour)
-	if r.plan.IntN(2) == 0 { // the last step was a mistake
+	skew := pick(r.plan, -2*time.Hour, -time.Hour, -20*time.Second, 0, 20*time.Second, time.Hour)
+	if r.plan.IntN(3) > 0 && m.formerSkew != m.skew { // the last step was a mistake
 		skew = m.formerSkew
 	}
 	for _, m := range pick(r.plan, []*machine{m}, r.machines) {

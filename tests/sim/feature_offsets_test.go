@@ -4,6 +4,7 @@ package sim_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"time"
@@ -62,6 +63,8 @@ type newcomer struct {
 	began     time.Time // when the master has set its offsets
 	at        int64     // in queue 0
 	isDeleted bool
+	// wasInterrupted is set if an earlier attempt has failed at a master.
+	wasInterrupted bool
 }
 
 // addNewGroups lets groups begin at the end or at a time, and deletes some. All nodes must know where each has begun,
@@ -110,10 +113,11 @@ func join(t *topic) *newcomer {
 	n := &newcomer{name: fmt.Sprint("new", time.Since(t.r.began).Milliseconds())}
 	var batch getmessage.Batch
 	defer batch.Release()
+	start := oneOf(node.StartAtEnd, node.StartAt(time.Now().Add(-3*time.Second)))
 	err := t.r.atMaster(func(ctx context.Context, p *process) error {
-		start := oneOf(node.StartAtEnd, node.StartAt(p.Store().Now().Add(-3*time.Second)))
 		req := node.PullRequest{Topic: t.name, Group: n.name, Offset: node.Committed, Start: start, Stay: true}
 		result, err := p.Pull(ctx, req, &batch)
+		n.wasInterrupted = n.wasInterrupted || p.isDead || err != nil && !errors.Is(err, warmlog.ErrRole)
 		if err == nil {
 			n.at = result.NextOffset - result.Lost - int64(len(batch.Records()))
 			t.r.log("%s: %s begins at %d", p.name, n.name, n.at)
@@ -136,8 +140,13 @@ func (n *newcomer) checkAt(t *topic, p *process) error {
 		return err
 	}
 	// A group has no offset in a queue that did not exist when it began.
-	if n.isDeleted && isFound || !n.isDeleted && offset != n.at {
-		return fmt.Errorf("%s has begun at %d (deleted: %v), and is at %d (found: %v)", n.name, n.at, n.isDeleted, offset, isFound)
+	if n.isDeleted && !isFound || !n.isDeleted && offset == n.at {
+		return nil
 	}
-	return nil
+	const format = "%s has begun at %d (deleted: %v), and is at %d (found: %v)"
+	err = fmt.Errorf(format, n.name, n.at, n.isDeleted, offset, isFound)
+	if n.wasInterrupted && !n.isDeleted && t.r.excuse(violation{"second-start", t.name, err.Error()}) != nil {
+		return nil
+	}
+	return err
 }

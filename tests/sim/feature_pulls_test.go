@@ -77,6 +77,8 @@ func (g *reader) takePull(p *process, req node.PullRequest, result node.PullResu
 	if result.Moved {
 		g.r.log("%s: %s is moved from %d to %d in %s/%d", p.name, g.group, req.Offset, result.NextOffset, g.name, req.QueueID)
 	}
+	g.hasReturned = g.hasReturned || p.state.Epoch < g.lastEpoch && !g.r.isSafe(time.Now())
+	g.lastEpoch = max(g.lastEpoch, p.state.Epoch)
 	first := place{req.QueueID, result.NextOffset - int64(len(batch.Records()))}
 	if _, isPassed := g.gotAt[first]; isPassed && req.Offset == node.Committed && p.state.Role != node.Master {
 		g.hasGoneBack = true

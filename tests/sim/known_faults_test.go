@@ -38,8 +38,20 @@ var knownFaults = []knownFault{
 		name: "unconfirmed-deletion",
 		explains: func(r *run, v violation) bool {
 			return v.topic == scratch && r.round.hasDeletion && (r.round.isStorm || r.round.hasLostMaster) &&
-				slices.Contains([]string{"drains", "no-skip", "deletes", "keeps-messages"}, v.rule)
+				slices.Contains([]string{"no-skip", "deletes", "keeps-messages"}, v.rule)
 		},
+	},
+	{
+		// The first offsets of a new group enter the table before slaves confirm them. If that fails, two nodes can
+		// each have a beginning, and a consumer may have been told the one that does not last.
+		name: "unconfirmed-start", isHarmless: true,
+		explains: func(_ *run, v violation) bool { return v.rule == "second-start" },
+	},
+	{
+		// A pull does not name the epoch of its offset. So a master cannot tell that the consumer has been at the
+		// former master again since it was moved.
+		name:     "back-at-former-master",
+		explains: func(_ *run, v violation) bool { return v.rule == "skips-after-former-master" },
 	},
 	{
 		// A node gives a corrupt record up while the nodes that have it are away.

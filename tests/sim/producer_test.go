@@ -34,6 +34,16 @@ func (t *topic) stock() {
 	}
 }
 
+// flood sends large messages, which fill two small segments or most of a large one.
+func (t *topic) flood() {
+	const count = 24
+	for range count {
+		m, id := t.message()
+		m.Body = append(m.Body, make([]byte, min(2*t.r.segment, 3<<20)/count)...)
+		_ = t.sendMessage(m, id)
+	}
+}
+
 // burst sends messages concurrently.
 func (t *topic) burst(n int) {
 	done := make(chan struct{})
@@ -48,11 +58,16 @@ func (t *topic) burst(n int) {
 	}
 }
 
-// send appends a new message in one of the ways that a node offers.
+// send appends a new message.
 func (t *topic) send() (id string, err error) {
 	m, id := t.message()
+	return id, t.sendMessage(m, id)
+}
+
+// sendMessage appends a message in one of the ways that a node offers.
+func (t *topic) sendMessage(m *message.Message, id string) error {
 	var result warmlog.Appended
-	err = t.store(id, m.UniqueKey != "", func(ctx context.Context, p *process) (mayBeStored bool, err error) {
+	err := t.store(id, m.UniqueKey != "", func(ctx context.Context, p *process) (mayBeStored bool, err error) {
 		result, err = oneOf(appendOne, appendOne, appendFlushed, appendAsync)(ctx, p, m)
 		if err == nil && !t.isRenumbered {
 			t.checkVisible(p, place{result.QueueID, result.QueueOffset})
@@ -62,7 +77,7 @@ func (t *topic) send() (id string, err error) {
 	if err == nil {
 		t.acknowledge(id, result)
 	}
-	return id, err
+	return err
 }
 
 // checkVisible checks that the readers at a master find a message whose append has succeeded.

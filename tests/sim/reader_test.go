@@ -25,6 +25,10 @@ type reader struct {
 	durable map[int32]durableCommit
 	// hasGoneBack is set once a slave has answered with an offset that the group had passed.
 	hasGoneBack bool
+	// lastEpoch is the highest in which a pull was answered. hasReturned is set if a node has then answered in a lower one, while
+	// the group could lose messages.
+	lastEpoch   int64
+	hasReturned bool
 	// isMovedBack is set if a client resets the group, or seeks.
 	isMovedBack bool
 	// isWorkQueue is set for a group of package group, which learns only the number of its lost messages.

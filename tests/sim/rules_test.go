@@ -135,6 +135,10 @@ func (t *topic) missing(counts map[string]int) []string {
 
 // checkDeliveries checks that the group has got each message, or a report of its loss.
 func (g *reader) checkDeliveries() {
+	rule := "no-skip"
+	if g.hasReturned {
+		rule, g.hasReturned = "skips-after-former-master", false
+	}
 	for queue, b := range g.bounds {
 		for offset := g.maySkip[queue]; offset < b.end; offset++ {
 			at := place{int32(queue), offset}
@@ -145,7 +149,7 @@ func (g *reader) checkDeliveries() {
 			}
 			isGone := offset < b.first && (g.mayBeGone(at) || g.r.limits.removesUnread)
 			if !hasGot && !g.reported[at] && !(isGone && (g.isWorkQueue || g.isRenumbered)) {
-				g.fail("no-skip", "%s has never got %q at %v, and no report", g.group, id, at)
+				g.fail(rule, "%s has never got %q at %v, and no report", g.group, id, at)
 			}
 		}
 	}
