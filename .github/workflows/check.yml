@@ -25,7 +25,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        suite: [static, lint, tests, crashes, clusters, releases, interop, modules]
+        suite: [static, lint, tests, crashes, clusters, simulation, releases, interop, modules]
     steps:
       - uses: actions/checkout@v5
         with:
@@ -66,7 +66,7 @@ jobs:
   full:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 240
     steps:
       - uses: actions/checkout@v5
         with:

@@ -18,7 +18,7 @@ var without = flag.String("sim.without", "", "features, faults and drills to omi
 // feature adds its operations and rules to a run, before the nodes start.
 type feature struct {
 	name  string
-	oneIn int // of so many seeds has it, or of twice as many
+	oneIn int // of so many seeds has it; some seeds have far fewer features
 	add   func(*run)
 }
 
@@ -76,7 +76,7 @@ func newConfig(plan *rand.Rand) config {
 		segment:    pick[int64](plan, 32<<10, 64<<10, 64<<10, 256<<10, largeSegment),
 		window:     pick(plan, 0, window, window),
 	}
-	sparseness := pick(plan, 1, 2)
+	sparseness := pick(plan, 1, 2, 4)
 	for _, f := range features {
 		if (f.oneIn == 1 || plan.IntN(sparseness*f.oneIn) == 0) && !isOmitted(f.name) {
 			c.features = append(c.features, f)

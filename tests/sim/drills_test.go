@@ -141,6 +141,9 @@ func drillLostMaster(r *run, master, slave *machine) {
 		if p.machine == master {
 			return errDown
 		}
+		if acks := p.Replication().Acks(); acks != r.acks {
+			r.abort("acks", "%s waits for %d slaves, and the last master has waited for %d", p.name, acks, r.acks)
+		}
 		return r.follows(p)
 	}})
 	if took := time.Since(began); took > limit {
@@ -175,11 +178,11 @@ func drillLostSlave(r *run, _, slave *machine) {
 // connected slave lacks.
 func drillSlowSlave(r *run, master, slave *machine) {
 	r.note("the path from %s to %s is slow", master.name, slave.name)
-	master.setPath(slave, memnet.Fault{Rate: int(r.segment / 16)})
+	master.setPath(slave, memnet.Fault{Rate: max(4000, int(r.segment/16))})
 	r.topics[0].flood()
 	r.pauseClients()
 	r.await(r.onlyLeader, r.goals...)
-	r.trimQueues()
+	r.await(r.onlyLeader, goal{name: "trims", check: r.trimQueues})
 	wasConnected := true
 	r.await(func() []*process { return []*process{slave.serving} }, goal{name: "leads", check: func(p *process) error {
 		link := p.Status().Replication.Master
@@ -203,9 +206,7 @@ func drillFullDisk(r *run, master, _ *machine) {
 	for _, t := range r.topics {
 		t.stock()
 	}
-	if r.plan.IntN(2) == 0 {
-		r.topics[0].flood()
-	}
+	r.topics[0].flood()
 	time.Sleep(r.upTo(10 * time.Second))
 	master.fillDisk()
 	time.Sleep(r.upTo(6 * time.Second))

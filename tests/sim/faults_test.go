@@ -176,7 +176,7 @@ func (m *machine) slowDown() {
 }
 
 func (m *machine) fillDisk() {
-	spare := pick[int64](m.r.plan, 0, 0, 16<<10, 64<<10, 256<<10, 700<<10, 1500<<10)
+	spare := pick[int64](m.r.plan, 0, 0, 16<<10, 256<<10, 700<<10, 1200<<10, 2000<<10)
 	m.r.note("the disk of %s is full but for %d KiB", m.name, spare>>10)
 	m.fill(spare)
 }
@@ -205,6 +205,7 @@ func (m *machine) changeAcks() {
 	if r.acks == 0 || leader == nil {
 		return
 	}
+	leader.wasGivenAcks = true
 	if acks == 0 {
 		r.weaken(time.Now().Add(-callTimeout), "the number of slaves is lowered")
 	}

@@ -12,12 +12,10 @@ import (
 	"github.com/warmlog/warmlog"
 )
 
-const scratch = "scratch"
-
 // addDeletions deletes a topic under its producers, timers and groups. A deletion takes the messages that were
 // acknowledged before it, and none that were made after it.
 func addDeletions(r *run) {
-	t := r.topic(scratch, pick[int32](r.plan, 1, 4))
+	t := r.topic("scratch", pick[int32](r.plan, 1, 4))
 	t.isRenumbered = true
 	t.audit()
 	switch r.plan.IntN(4) {
@@ -64,6 +62,7 @@ func addDeletions(r *run) {
 				t.fail("keeps-messages", "%s was made after the last deletion, and is gone", id)
 			}
 		}
+		clear(acknowledged)
 	})
 }
 
@@ -95,8 +94,6 @@ func deleteTopic(t *topic) error {
 		err := p.DeleteTopic(ctx, t.name)
 		if !errors.Is(err, warmlog.ErrRole) {
 			t.r.note("%s deletes %s: %v", p.name, t.name, err)
-			t.r.round.hasDeletion = true
-			clear(t.trimDone)
 		}
 		return finalUnlessSlave(err)
 	})

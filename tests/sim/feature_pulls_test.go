@@ -149,6 +149,7 @@ func (t *topic) follower(group string) *reader {
 func (g *reader) follow(p *process, from int64) error {
 	ctx, cancel := context.WithTimeout(p.ctx, 8*time.Second)
 	defer cancel()
+	epoch := p.Status().Epoch
 	for item, err := range p.Store().Follow(ctx, g.name, 0, from) {
 		switch {
 		case errors.Is(err, warmlog.ErrGone):
@@ -165,6 +166,9 @@ func (g *reader) follow(p *process, from int64) error {
 		}
 		from = item.Next
 		g.r.dawdle(ctx)
+		if !p.Replication().IsMaster() || p.Status().Epoch != epoch {
+			return nil // a late commit would move the group back
+		}
 		if err := p.Commit(g.name, g.group, 0, item.Next); err != nil {
 			return err
 		}

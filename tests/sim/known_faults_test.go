@@ -3,7 +3,6 @@
 package sim_test
 
 import (
-	"slices"
 	"strings"
 
 	"github.com/warmlog/warmlog"
@@ -33,12 +32,18 @@ var knownFaults = []knownFault{
 		explains: func(_ *run, v violation) bool { return v.rule == "trims-history" },
 	},
 	{
-		// A deletion is no record. It takes effect before slaves confirm it, and separately for messages, offsets and
-		// waiting work, so a fail-over can keep a part of it.
-		name: "unconfirmed-deletion",
+		// A deletion is no record, and succeeds before slaves confirm it. So a fail-over can take it back.
+		name: "unconfirmed-deletion", isHarmless: true,
 		explains: func(r *run, v violation) bool {
-			return v.topic == scratch && r.round.hasDeletion && (r.round.isStorm || r.round.hasLostMaster) &&
-				slices.Contains([]string{"no-skip", "deletes", "keeps-messages"}, v.rule)
+			return v.rule == "deletes" && (r.round.isStorm || r.round.hasLostMaster)
+		},
+	},
+	{
+		// The number of slaves that SetAcks has given a node returns when that leads again, although the group has got
+		// another one since.
+		name: "former-number",
+		explains: func(r *run, v violation) bool {
+			return v.rule == "acks" && r.leader().wasGivenAcks
 		},
 	},
 	{

@@ -69,7 +69,6 @@ type round struct {
 	hasFault            bool
 	hasCorruption       bool
 	hasLostMaster       bool // in a drill
-	hasDeletion         bool
 	isLossReported      bool
 	areClientsPaused    bool
 	areConsumersStopped bool

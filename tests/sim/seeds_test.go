@@ -162,7 +162,7 @@ func TestSeeds(t *testing.T) {
 	first, count := *firstSeed, max(*seedCount, 1)
 	if first == 0 && *seedCount == 0 {
 		long.Test(t)
-		if count = fixedSeeds; long.Rounds(t, 1) > 1 {
+		if count = fixedSeeds; long.IsFull(t) {
 			count = fullSeeds
 		}
 	}

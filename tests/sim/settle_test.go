@@ -187,26 +187,24 @@ func verify(p *process) error {
 
 // trimAll removes all messages. The nodes must then delete their full segments.
 func (r *run) trimAll(nodes func() []*process) {
-	r.trimQueues()
-	r.await(nodes, goal{name: "frees", check: r.hasFreed})
+	r.note("all queues are trimmed")
+	r.await(nodes, goal{name: "trims", check: r.trimQueues}, goal{name: "frees", check: r.hasFreed})
 }
 
-func (r *run) trimQueues() {
-	r.note("all queues are trimmed")
-	r.await(r.onlyLeader, goal{name: "trims", check: func(p *process) error {
-		for _, t := range r.topics {
-			for queue := range t.queues {
-				b, err := t.boundsAt(p.Store(), queue)
-				if err == nil && (b.first < b.end || r.limits.isSet && t.trimAsked[queue] < b.end) {
-					err = t.trim(r.ctx, p, place{queue, b.end})
-				}
-				if err != nil {
-					return err
-				}
+// trimQueues empties all queues, if a node is the master.
+func (r *run) trimQueues(p *process) error {
+	for _, t := range r.topics {
+		for queue := int32(0); queue < t.queues && p == r.leader(); queue++ {
+			b, err := t.boundsAt(p.Store(), queue)
+			if err == nil && (b.first < b.end || r.limits.isSet && t.trimAsked[queue] < b.end) {
+				err = t.trim(r.ctx, p, place{queue, b.end})
+			}
+			if err != nil {
+				return err
 			}
 		}
-		return nil
-	}})
+	}
+	return nil
 }
 
 // hasFreed returns an error if a node without messages keeps more of its log than docs/retention.md says.

@@ -56,10 +56,16 @@ func Full(t testing.TB) {
 	Slow(t)
 }
 
+// IsFull reports whether the test runs in ./check --full.
+func IsFull(t testing.TB) bool {
+	t.Helper()
+	return asked(t) == levelFull
+}
+
 // Rounds returns the number of rounds of a random test: n, or ten times as many in ./check --full.
 func Rounds(t testing.TB, n int) int {
 	t.Helper()
-	if asked(t) == levelFull {
+	if IsFull(t) {
 		return 10 * n
 	}
 	return n
