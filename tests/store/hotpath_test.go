@@ -12,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
@@ -51,14 +52,17 @@ func TestHotLoopChild(t *testing.T) {
 	if dir == "" {
 		t.Skip("skipped by design: runs only as the child process of another test")
 	}
-	runtime.LockOSThread() // strace then shows one thread
-	store := storetest.Open(t, dir, warmlog.Options{})
-	var batch getmessage.Batch
-	hotPulls(t, store, &batch, 1000)
-	// Marks in the trace. A raw system call does not involve the scheduler, which would wake other threads.
-	syscall.RawSyscall(syscall.SYS_GETPPID, 0, 0, 0)
-	hotPulls(t, store, &batch, 20000)
-	syscall.RawSyscall(syscall.SYS_GETPPID, 0, 0, 0)
+	// The answers in the residency cache expire by the clock, which stands still here however slow the machine is.
+	synctest.Test(t, func(t *testing.T) {
+		runtime.LockOSThread() // strace then shows one thread
+		store := storetest.Open(t, dir, warmlog.Options{})
+		var batch getmessage.Batch
+		hotPulls(t, store, &batch, 1000)
+		// Marks in the trace. A raw system call does not involve the scheduler, which would wake other threads.
+		_, _, _ = syscall.RawSyscall(syscall.SYS_GETPPID, 0, 0, 0)
+		hotPulls(t, store, &batch, 20000)
+		_, _, _ = syscall.RawSyscall(syscall.SYS_GETPPID, 0, 0, 0)
+	})
 }
 
 // schedulerCall matches the system calls of the Go runtime when it preempts a goroutine: it waits for its own locks,
