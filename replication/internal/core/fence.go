@@ -3,6 +3,7 @@ package core
 import (
 	"fmt"
 	"log/slog"
+	"slices"
 )
 
 func (h Heard) apply(c *Core) { c.hear(&h.Report) }
@@ -18,6 +19,9 @@ func (c *Core) hear(r *Report) {
 	c.checkPromise(r)
 	if c.attempt != nil {
 		c.addContact(r.Member)
+		if r.Leaving && !slices.ContainsFunc(c.attempt.leavers, r.Member.is) {
+			c.attempt.leavers = append(c.attempt.leavers, r.Member)
+		}
 	}
 	if c.lead != nil && r.Leaving && c.isMemberOrSlave(r.Member) {
 		c.lead.progressOf(r.Member).leave(c.now)

@@ -134,8 +134,19 @@ func (Leave) apply(c *Core) {
 	case c.seen.Linked: // the leader need not wait for this member
 		c.contacts = []contact{{address: c.link.accepted}}
 		c.ask(&c.contacts[0], 0)
-	default: // after a hand-over, the successor cannot begin until it is told that its promise has ended
-		c.contacts = slices.DeleteFunc(c.contacts, func(k contact) bool { return !k.promised })
+	default:
+		c.tellFormerFollowers()
+	}
+}
+
+// tellFormerFollowers is for a node that leaves right after a hand-over. Its successor cannot begin until it knows that
+// its promise has ended, and would then wait for this member.
+func (c *Core) tellFormerFollowers() {
+	c.contacts = slices.DeleteFunc(c.contacts, func(k contact) bool { return !k.promised })
+	c.survey++ // an earlier request has an earlier report
+	for i := range c.contacts {
+		c.contacts[i].asking = false
+		c.ask(&c.contacts[i], 0)
 	}
 }
 

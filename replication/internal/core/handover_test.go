@@ -157,7 +157,7 @@ func TestLeaveEndsOtherRequests(t *testing.T) {
 	r := newSlave(t, Config{}).step(Promote{}).forget().step(Leave{}).expect("fail, done")
 	check(t, "a promotion waits", r.promoting, false)
 
-	r = newLeader(t).step(HandOver{}).forget().step(Leave{}).expect("fail")
+	r = newLeader(t).step(HandOver{}).forget().step(Leave{}).expect("fail, ask b, ask c")
 	check(t, "the result of a hand-over", r.done, ErrClosed)
 }
 
@@ -210,7 +210,7 @@ func TestHandOverIsNoProblemForTheLog(t *testing.T) {
 func TestLeaderThatHasHandedOverLeavesWhenItsSlavesAreTold(t *testing.T) {
 	leaving := func() *rig {
 		r := newLeader(t).step(HandOver{}).expect("pause, " + leaderResigns)
-		return r.step(Released{}, watched(3, 3, "b", "a b c")).forget().step(Leave{}).expect("")
+		return r.step(Released{}, watched(3, 3, "b", "a b c")).forget().step(Leave{}).expect("ask b, ask c")
 	}
 	leaving().miss("c").expect("").answer(reportOf("b", Candidate, "2a")).expect("done")
 	leaving().expectAfter(idleInterval, "done")

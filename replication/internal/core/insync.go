@@ -122,7 +122,7 @@ func (c *Core) beginInSyncSet() {
 	for _, m := range l.stored {
 		_, answered := c.evidenceOf(m)
 		k := c.contactAt(m.Address)
-		if k != nil && k.report != nil && k.report.Leaving {
+		if slices.ContainsFunc(a.leavers, m.is) {
 			continue
 		}
 		if answered || !m.is(c.election.former) && (k == nil || !k.tried) {

@@ -180,3 +180,11 @@ func TestAnswerForNoSetChangesNothing(t *testing.T) {
 	newLeader(t).step(Stored{Epoch: 2}).expect("")
 	newMember(t, "a m").step(Stored{Epoch: 2}).expect("")
 }
+
+func TestNewLeaderDoesNotWaitForAMemberThatLeavesAfterItsAnswer(t *testing.T) {
+	m := reportOf("m", Follower, "2a")
+	r := electedOver(t, "a b m").answer(m)
+	m.Leaving = true
+	r.step(Heard{m}).answer(reportOf("b", Follower, "2a")).forget()
+	r.connect("b", 100).expect("require, store ab")
+}

@@ -34,6 +34,7 @@ type attempt struct {
 	// lack nodes that have confirmed records.
 	members             []Member
 	replaces, distrusts bool
+	leavers             []Member // they have reported that they are being closed
 
 	obstacle obstacle // of the last proof
 }
