@@ -256,3 +256,17 @@ func (d *disk) flip(path string, at int64) {
 		synced[at] = b[0]
 	}
 }
+
+// logBytes returns the space that the segments and their headroom take.
+func (d *disk) logBytes() (bytes int64) {
+	for _, pattern := range []string{"commitlog/*", "warmlog/reserve/log"} {
+		paths, err := filepath.Glob(filepath.Join(d.dir, pattern))
+		check(err)
+		for _, path := range paths {
+			if info, err := os.Stat(path); err == nil { // retention may have deleted it
+				bytes += fsutil.Allocated(info)
+			}
+		}
+	}
+	return bytes
+}

@@ -94,6 +94,7 @@ func deleteTopic(t *topic) error {
 		err := p.DeleteTopic(ctx, t.name)
 		if !errors.Is(err, warmlog.ErrRole) {
 			t.r.note("%s deletes %s: %v", p.name, t.name, err)
+			clear(t.trimAsked)
 		}
 		return finalUnlessSlave(err)
 	})

@@ -45,8 +45,8 @@ var bugs = []planted.Bug{
 			New: `if c.leaving != nil && !planted("waits-for-leaver") { address`,
 		},
 		{
-			File: "replication/internal/core/insync.go", Old: "&& k.report.Leaving {",
-			New: `&& k.report.Leaving && !planted("waits-for-leaver") {`,
+			File: "replication/internal/core/insync.go", Old: "(a.leavers, m.is) {",
+			New: `(a.leavers, m.is) && !planted("waits-for-leaver") {`,
 		},
 		{
 			File: "replication/internal/core/insync.go", Old: "m.is) || findSlave(c.seen.Slaves, m) != nil",

@@ -218,10 +218,10 @@ func (r *run) hasFreed(p *process) error {
 	if s.Segments > 2 || s.Segments > 1 && s.KeptBy == "" {
 		return fmt.Errorf("the log has %d segments, kept by %q", s.Segments, s.KeptBy)
 	}
-	const slack = 256 << 10 // the store counts preallocated space as free
 	size := s.Written - s.Min
-	if isWorthIt := size > r.segment/4 && size > all-used+slack; isWorthIt && s.KeptBy == "" && p == r.leader() {
-		return fmt.Errorf("the only segment keeps %d bytes, and the disk has %d", size, all-used)
+	free := all - used + p.logBytes() - size // with the space that the log has preallocated
+	if isWorthIt := size > r.segment/4 && size > free+page; isWorthIt && s.KeptBy == "" && p == r.leader() {
+		return fmt.Errorf("the only segment keeps %d bytes, and the disk has %d", size, free)
 	}
 	return nil
 }
