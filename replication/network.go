@@ -9,6 +9,8 @@ import (
 )
 
 // networkChoice keeps the name of the embedded field unexported.
+//
+//lint:ignore U1000 package network uses it
 type networkChoice = network.Choice
 
 // dial connects to another node within Options.DeadAfter, with TLS if the options and the protocol have it.
