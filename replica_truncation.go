@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
@@ -160,6 +161,20 @@ func (s *Store) replaceTombstones(ctx context.Context, list []Deletion) error {
 			return fmt.Errorf("%w: deletion of %.300q/%d at %d", ErrInvalid, one.Topic, one.QueueID, one.Position)
 		}
 	}
+	missed := slices.DeleteFunc(slices.Clone(list), func(one Deletion) bool {
+		return one.Position <= s.tombstones.Below(one.Topic, one.QueueID)
+	})
+	if err := s.rebuildQueues(ctx, list); err != nil {
+		return err
+	}
+	for _, one := range missed {
+		s.options.Events.Deleted(one)
+	}
+	return nil
+}
+
+// rebuildQueues is replaceTombstones without the events, whose callbacks may use the store.
+func (s *Store) rebuildQueues(ctx context.Context, list []Deletion) error {
 	x, err := s.holdFollower()
 	if err != nil {
 		return err

@@ -144,3 +144,23 @@ func TestStoreOfAnotherGroupBelowTheOldestSegmentIsKept(t *testing.T) {
 		}))
 	}
 }
+
+func TestBackupWithADeletionContinuesAtItsEnd(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		g := startGroup(t, groupOptions{size: 2, acks: 1})
+		master, slave := g.members[0], g.members[1]
+		storetest.Append(t, master.store, replies, 0, 0, 5)
+		must(t, master.store.DeleteTopic(t.Context(), replies))
+		storetest.Append(t, master.store, replies, 0, 0, 2)
+		g.converge(master, slave)
+		backup := backUp(t, slave.store)
+		storetest.Append(t, master.store, replies, 0, 2, 1)
+		slave.stop()
+		slave.restore(backup)
+		slave.start()
+		g.wantReplies(0, 3)
+		if isInQuarantine(t, slave.dir, replies) {
+			t.Error("records of the backup are in quarantine")
+		}
+	})
+}

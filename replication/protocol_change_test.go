@@ -2,8 +2,10 @@ package replication_test
 
 import (
 	"os"
+	"sync/atomic"
 	"testing"
 
+	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -61,20 +63,37 @@ func TestSlaveReturnsFromRocketMQsProtocol(t *testing.T) {
 
 // RocketMQ's protocol transfers no deletions. The slave gets them when it returns.
 func TestReturningSlaveGetsMissedDeletions(t *testing.T) {
-	t.Parallel()
-	master, slave := followedByRocketMQ(t)
-	must(t, master.store.DeleteQueue(t.Context(), "orders", 1))
-	must(t, master.store.DeleteQueue(t.Context(), "orders", 2))
-	storetest.Append(t, master.store, "other", 0, 0, 5)
-	follows(t, slave, master)
-	slave.stop()
-	storetest.Append(t, master.store, "orders", 1, 0, 3)
-	slave = start(t, slave.dir, slaveOf(master, "slave"))
-	follows(t, slave, master)
-	storetest.Whole(t, slave.store, "orders", 0, 200)
-	storetest.Whole(t, slave.store, "orders", 1, 3)
-	storetest.Whole(t, slave.store, "orders", 2, 0)
-	storetest.Whole(t, slave.store, "other", 0, 5)
+	for name, adopts := range map[string]bool{"this release": true, "release 0.5": false} {
+		t.Run(name, inBubble(func(t *testing.T) {
+			master, slave := followedByRocketMQ(t)
+			must(t, master.store.DeleteQueue(t.Context(), "orders", 1))
+			must(t, master.store.DeleteQueue(t.Context(), "orders", 2))
+			storetest.Append(t, master.store, "other", 0, 0, 5)
+			storetest.Append(t, master.store, "orders", 1, 0, 2)
+			follows(t, slave, master)
+			slave.stop()
+			storetest.Append(t, master.store, "orders", 1, 2, 1)
+
+			var reported atomic.Int64
+			counting, o := storeOptions, slaveOf(master, "slave")
+			counting.Events.Deleted = func(warmlog.Deletion) { reported.Add(1) }
+			if !adopts {
+				o = through(newProxy(t, master.node.Address().String(), always(faults{up: withoutAdopts})), "slave")
+			}
+			slave = startOn(t, slave.dir, openWith(t, slave.dir, counting), o)
+			follows(t, slave, master)
+			storetest.Whole(t, slave.store, "orders", 0, 200)
+			storetest.Whole(t, slave.store, "orders", 1, 3)
+			storetest.Whole(t, slave.store, "orders", 2, 0)
+			storetest.Whole(t, slave.store, "other", 0, 5)
+			if n := reported.Load(); n != 2 {
+				t.Errorf("%d deletions were reported, want 2", n)
+			}
+			if adopts {
+				wantNoQuarantine(t, slave)
+			}
+		}))
+	}
 }
 
 // The epochs of such a slave are newer than the master's. A starting master must not take its own further messages for

@@ -58,6 +58,7 @@ type Parts struct {
 	ReplicasRefusal func() error
 	// ReplaceTombstones gives queues of a slave other tombstones, or none with position 0, and builds them again from
 	// the log. Appends wait for that. The store needs warmlog.Replica.AdoptNumbering afterwards.
+	// Events.Deleted reports the tombstones that are new or have risen.
 	ReplaceTombstones func(context.Context, []consumequeue.Deletion) error
 	// AroundTruncation is the function of [Parts.SetAroundTruncation], or nil.
 	AroundTruncation AroundTruncation
