@@ -22,6 +22,7 @@ type drill struct {
 	fits func(*run) bool // nil: each run
 }
 
+// drills are equally likely. A further row makes one more frequent where it has much to find.
 var drills = []drill{
 	{"calm", func(r *run, _, _ *machine) { r.withoutPauses(10*time.Second, func() {}) }, nil},
 	{"planned", drillPlannedChange, nil},
@@ -31,7 +32,9 @@ var drills = []drill{
 	{"slow-slave", drillSlowSlave, nil},
 	{"no-etcd", drillNoEtcd, (*run).hasLease},
 	{"long-full-disk", drillFullDisk, nil},
-	{"clock-steps", drillClockSteps, func(r *run) bool { return r.hasFeature("timers") || r.hasFeature("ages") }},
+	{"long-full-disk", drillFullDisk, func(r *run) bool { return r.hasFeature("trim-consumed") }},
+	{"clock-steps", drillClockSteps, func(r *run) bool { return r.hasFeature("ages") || r.hasFeature("timers") }},
+	{"clock-steps", drillClockSteps, func(r *run) bool { return r.hasFeature("timers") }},
 	{"corrupt-record", drillCorruption, func(r *run) bool { return !r.limits.isSet }},
 }
 
@@ -60,13 +63,15 @@ func (r *run) awaitHealth() {
 	}
 }
 
-// awaitCopies waits until all nodes follow, and the master reports that they have the log that it had by then.
+// awaitCopies waits until all nodes follow, and the master reports that they have the log that it had a moment ago.
 func (r *run) awaitCopies() {
 	r.await(r.running, goal{name: "leads", check: r.follows})
-	end := r.leader().Status().Replication.Written
+	last := r.leader().Status().Replication
 	r.await(r.onlyLeader, goal{name: "leads", check: func(p *process) error {
-		for _, s := range p.Status().Replication.Slaves {
-			if s.Written == nil || *s.Written < end {
+		end := last.Written
+		last = p.Status().Replication
+		for _, s := range last.Slaves {
+			if !s.Connected || s.Written == nil || *s.Written < end {
 				return fmt.Errorf("%s has not reported the log up to %d", s.Name, end)
 			}
 		}
@@ -231,9 +236,9 @@ func drillFullDisk(r *run, master, _ *machine) {
 func drillClockSteps(r *run, master, _ *machine) {
 	time.Sleep(4 * time.Second) // clients leave work that waits
 	r.withoutPauses(time.Second, func() {
-		for range 2 + r.plan.IntN(5) {
+		for range 3 + r.plan.IntN(3) {
 			master.stepClock()
-			time.Sleep(r.upTo(2 * time.Second))
+			time.Sleep(500*time.Millisecond + r.upTo(time.Second))
 		}
 	})
 }

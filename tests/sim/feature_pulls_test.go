@@ -80,7 +80,7 @@ func (g *reader) takePull(p *process, req node.PullRequest, result node.PullResu
 	g.hasReturned = g.hasReturned || p.state.Epoch < g.lastEpoch && !g.r.isSafe(time.Now())
 	g.lastEpoch = max(g.lastEpoch, p.state.Epoch)
 	first := place{req.QueueID, result.NextOffset - int64(len(batch.Records()))}
-	if _, isPassed := g.gotAt[first]; isPassed && req.Offset == node.Committed && p.state.Role != node.Master {
+	if _, isPassed := g.gotAt[first]; isPassed && result.Lost == 0 && (result.Moved || req.Offset == node.Committed) {
 		g.hasGoneBack = true
 	}
 	g.skipCorrupt(p, batch.Corrupt)

@@ -67,9 +67,9 @@ var knownFaults = []knownFault{
 		},
 	},
 	{
-		// A slave that lacks the last commits of a group gives its consumer an old offset. TrimConsumed has removed the
+		// A node that lacks the last commits of a group gives its consumer an old offset. TrimConsumed removes the
 		// messages from there on, and the master reports them as lost although the group has consumed them.
-		name: "outdated-slave-offset", isHarmless: true,
-		explains: func(_ *run, v violation) bool { return v.rule == "false-gap-after-slave" },
+		name: "outdated-offset", isHarmless: true,
+		explains: func(_ *run, v violation) bool { return v.rule == "false-gap-after-return" },
 	},
 }

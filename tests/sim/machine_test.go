@@ -136,10 +136,10 @@ func (p *process) roleChanged(s node.State) {
 	p.r.note("%s is %s in epoch %d, its master is %q", p.name, s.Role, s.Epoch, s.Master.Name)
 }
 
-// isCurrentMaster reports whether the node is a master that no other one has replaced.
+// isCurrentMaster reports whether the node is a master that accepts messages, and that no other one has replaced.
 func (p *process) isCurrentMaster() bool {
 	s := p.Status()
-	return !p.isDead && s.Role == node.Master && s.Epoch >= p.r.lastEpoch
+	return !p.isDead && s.Replication.Accepts && s.Epoch >= p.r.lastEpoch
 }
 
 // start opens the node, unless it runs.

@@ -23,7 +23,7 @@ type reader struct {
 	maySkip []int64
 	// durable has the commits that no crash may take back, with the time of their acknowledgement.
 	durable map[int32]durableCommit
-	// hasGoneBack is set once a slave has answered with an offset that the group had passed.
+	// hasGoneBack is set once a node has answered a pull with an offset that the group had passed.
 	hasGoneBack bool
 	// lastEpoch is the highest in which a pull was answered. hasReturned is set if a node has then answered in a lower one, while
 	// the group could lose messages.
@@ -130,7 +130,7 @@ func (g *reader) lose(p *process, from place, count int64) {
 		return // to messages that retention has deleted since
 	}
 	if wasConsumed && g.hasGoneBack {
-		g.fail("false-gap-after-slave", "%s tells %s that %d messages from %v are lost", p.name, g.group, count, from)
+		g.fail("false-gap-after-return", "%s tells %s that %d messages from %v are lost", p.name, g.group, count, from)
 		return
 	}
 	if !g.r.limits.removesUnread {
