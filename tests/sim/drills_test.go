@@ -232,14 +232,18 @@ func drillFullDisk(r *run, master, _ *machine) {
 	}
 }
 
-// drillClockSteps sets the clocks several times.
+// drillClockSteps sets the clocks several times. That of the master ends at its earliest setting, because a step
+// forward would release all work that waits for too long.
 func drillClockSteps(r *run, master, _ *machine) {
 	time.Sleep(4 * time.Second) // clients leave work that waits
 	r.withoutPauses(time.Second, func() {
-		for range 3 + r.plan.IntN(3) {
+		earliest := master.skew
+		for range 2 + r.plan.IntN(3) {
 			master.stepClock()
+			earliest = min(earliest, master.skew)
 			time.Sleep(500*time.Millisecond + r.upTo(time.Second))
 		}
+		master.setClock(earliest)
 	})
 }
 

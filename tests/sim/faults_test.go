@@ -189,11 +189,15 @@ func (m *machine) stepClock() {
 		skew = m.formerSkew
 	}
 	for _, m := range pick(r.plan, []*machine{m}, r.machines) {
-		r.note("the clock of %s is off by %v", m.name, skew)
-		m.skew, m.formerSkew, r.lastStep = skew, m.skew, time.Now()
-		if p := m.serving; p != nil && r.plan.IntN(4) == 0 {
-			p.loops.Go(p.scheduler.Wake)
-		}
+		m.setClock(skew)
+	}
+}
+
+func (m *machine) setClock(skew time.Duration) {
+	m.r.note("the clock of %s is off by %v", m.name, skew)
+	m.skew, m.formerSkew, m.r.lastStep = skew, m.skew, time.Now()
+	if p := m.serving; p != nil && m.r.plan.IntN(4) == 0 {
+		p.loops.Go(p.scheduler.Wake)
 	}
 }
 
