@@ -66,7 +66,8 @@ func (s *scene) commit(offset int64, want positions.Outcome) {
 	}
 	outcome, _ := s.table().Commit(sceneKey, offset, true)
 	if at := s.Groups("orders", 0)["g"]; outcome != want || at != after {
-		s.t.Errorf("the commit of %d has the outcome %d and leaves %d, want %d and %d", offset, outcome, at, want, after)
+		s.t.Errorf("the commit of %d has the outcome %d and leaves %d, want %d and %d",
+			offset, outcome, at, want, after)
 	}
 }
 

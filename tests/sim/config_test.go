@@ -27,6 +27,7 @@ var features = []feature{
 	{"limits", 4, addLimits},
 	{"messages", 1, addMessages},
 	{"batches", 3, addBatches},
+	{"filters", 5, addFilters},
 	{"pulls", 3, addPulls},
 	{"follows", 3, addFollows},
 	{"results", 3, addResults},

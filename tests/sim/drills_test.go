@@ -194,7 +194,8 @@ func drillSlowSlave(r *run, master, slave *machine) {
 		wasConnected = wasConnected && link != nil && link.Connected
 		first, end := master.serving.Store().Stats().Min, p.Store().Stats().Written
 		if wasConnected && first > end && !r.limits.isSet {
-			r.abort("keeps-for-slave", "the log of %s begins at %d, and that of %s ends at %d", master.name, first, p.name, end)
+			r.abort("keeps-for-slave", "the log of %s begins at %d, and that of %s ends at %d",
+				master.name, first, p.name, end)
 		}
 		return r.follows(p)
 	}})

@@ -126,7 +126,8 @@ func (m *machine) isolate() {
 func (m *machine) spoilPath() {
 	r := m.r
 	other := pick(r.plan, r.except(m)...)
-	f := pick(r.plan, memnet.Fault{Cut: memnet.Silent}, memnet.Fault{Delay: 700 * time.Millisecond}, memnet.Fault{Rate: 2000})
+	f := pick(r.plan, memnet.Fault{Cut: memnet.Silent}, memnet.Fault{Delay: 700 * time.Millisecond},
+		memnet.Fault{Rate: 2000})
 	r.note("the path from %s to %s has %+v", m.name, other.name, f)
 	m.setPath(other, f)
 }

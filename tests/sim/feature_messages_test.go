@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/node"
 )
 
 // addMessages adds a producer, a consumer, and a reader of the last message at any node. The rules of all topics cover
@@ -28,6 +30,24 @@ func addMessages(r *run) {
 			return err
 		})
 	})
+}
+
+// addFilters adds a group that wants only some tags, and has a loop for each queue.
+func addFilters(r *run) {
+	t := r.topic("filters", 2)
+	t.produce(time.Second)
+	g := t.withOffsets("choosy", false)
+	g.rejects = func(id string) bool { return tagOf(id) > "2" }
+	for queue := range t.queues {
+		o := node.ConsumeOptions{Queues: []int32{queue}, Filter: getmessage.NewTagFilter("0 || 1 || 2", true)}
+		g.consume(o, func(_ *process, _ *node.Results, records []message.View) {
+			for _, v := range records {
+				if g.rejects(idOf(&v)) || v.QueueID() != queue {
+					t.fail("filters", "the loop of queue %d gets %v", queue, placedOf(&v))
+				}
+			}
+		})
+	}
 }
 
 // addBatches appends pairs of messages to two queues: with a key for both, at an expected end, or plainly. A pair is

@@ -52,7 +52,8 @@ func (g *reader) checkRepeats(from place, since time.Time) {
 	for at := from; at.offset < g.bounds[at.queue].end; at.offset++ {
 		isGone := at.offset < g.bounds[at.queue].first || g.r.limits.removesUnread
 		if g.gotAt[at].Before(since) && !g.reported[at] && !isGone {
-			g.fail("moves", "%s was moved to %v at %s, but has not got %v since", g.group, from, since.Format("04:05.000"), at)
+			g.fail("moves", "%s was moved to %v at %s, but has not got %v since",
+				g.group, from, since.Format("04:05.000"), at)
 		}
 	}
 }

@@ -41,12 +41,13 @@ func (t *topic) pullers(group string) *reader {
 	g := t.withOffsets(group, false)
 	for queue := range t.queues {
 		table, batch := newTable(), new(getmessage.Batch)
-		req := node.PullRequest{Topic: t.name, Group: group, QueueID: queue, Offset: node.Committed, Wait: 3 * time.Second}
+		req := g.request(queue)
 		t.r.remote(func() error {
 			send := func(ctx context.Context, address string) (result node.PullResult, err error) {
 				err = t.r.named(address).call(ctx, func(ctx context.Context, p *process) (err error) {
-					result, err = p.Pull(ctx, req, batch)
-					g.takePull(p, req, result, batch, err)
+					if result, err = p.Pull(ctx, req, batch); err == nil {
+						g.takePull(p, req, result, batch)
+					}
 					return err
 				})
 				if err != nil {
@@ -68,14 +69,31 @@ func (t *topic) pullers(group string) *reader {
 	return g
 }
 
+// request returns the first pull of a consumer.
+func (g *reader) request(queue int32) node.PullRequest {
+	const wait = 3 * time.Second
+	return node.PullRequest{Topic: g.name, Group: g.group, QueueID: queue, Offset: node.Committed, Wait: wait}
+}
+
+// stayingRequests returns the first pulls of a consumer of all queues that cannot change nodes.
+func (g *reader) stayingRequests() (all []node.PullRequest) {
+	for queue := range g.queues {
+		req := g.request(queue)
+		req.Stay, req.MaxMessages = true, 6
+		all = append(all, req)
+	}
+	return all
+}
+
 // takePull notes the answer to a pull, and releases its batch.
-func (g *reader) takePull(p *process, req node.PullRequest, result node.PullResult, batch *getmessage.Batch, err error) {
+func (g *reader) takePull(p *process, req node.PullRequest, result node.PullResult, batch *getmessage.Batch) {
 	defer batch.Release()
-	if err != nil || p.isDead {
+	if p.isDead {
 		return
 	}
 	if result.Moved {
-		g.r.log("%s: %s is moved from %d to %d in %s/%d", p.name, g.group, req.Offset, result.NextOffset, g.name, req.QueueID)
+		g.r.log("%s: %s is moved from %d to %d in %s/%d",
+			p.name, g.group, req.Offset, result.NextOffset, g.name, req.QueueID)
 	}
 	g.hasReturned = g.hasReturned || p.state.Epoch < g.lastEpoch && !g.r.isSafe(time.Now())
 	g.lastEpoch = max(g.lastEpoch, p.state.Epoch)
@@ -92,26 +110,21 @@ func (g *reader) takePull(p *process, req node.PullRequest, result node.PullResu
 func pullAny(g *reader) {
 	var batch getmessage.Batch
 	var last *process
-	requests := make([]node.PullRequest, g.queues)
+	var requests []node.PullRequest
 	g.r.remote(func() error {
 		return g.r.atMaster(func(ctx context.Context, p *process) error {
 			if !p.Replication().IsMaster() {
 				return warmlog.ErrRole
 			}
-			for queue := range requests {
-				if p != last {
-					requests[queue] = node.PullRequest{
-						Topic: g.name, Group: g.group, QueueID: int32(queue), Offset: node.Committed, Stay: true,
-						Wait: 3 * time.Second,
-					}
-				}
+			if p != last {
+				requests = g.stayingRequests()
 			}
 			last = nil
 			i, result, err := p.PullAny(ctx, requests, &batch)
 			if err != nil {
 				return err
 			}
-			g.takePull(p, requests[i], result, &batch, nil)
+			g.takePull(p, requests[i], result, &batch)
 			last, requests[i].Offset = p, result.NextOffset
 			return p.Commit(g.name, g.group, int32(i), result.NextOffset)
 		})
@@ -130,7 +143,7 @@ func (t *topic) follower(group string) *reader {
 	g := t.withOffsets(group, false)
 	t.r.embedded(func(p *process) func() error {
 		return func() error {
-			if err := p.Replication().Ready(p.ctx); err != nil {
+			if err := p.Ready(p.ctx); err != nil {
 				return err
 			}
 			asked := time.Now()

@@ -47,13 +47,7 @@ func (t *topic) resultsOf(records []message.View) (results []*message.Message) {
 // putResults adds a consumer that may read at one master, and store its results at the next one.
 func putResults(g *reader, results *topic) {
 	var batch getmessage.Batch
-	requests := make([]node.PullRequest, g.queues)
-	for queue := range requests {
-		requests[queue] = node.PullRequest{
-			Topic: g.name, Group: g.group, QueueID: int32(queue), Offset: node.Committed, Stay: true,
-			Wait: 3 * time.Second, MaxMessages: 6,
-		}
-	}
+	requests := g.stayingRequests()
 	g.r.remote(func() error {
 		var commit warmlog.Commit
 		var made []*message.Message
@@ -71,7 +65,7 @@ func putResults(g *reader, results *topic) {
 			if len(records) > 0 {
 				commit.Last = warmlog.Position{}.After(&records[len(records)-1])
 			}
-			g.takePull(p, requests[i], result, &batch, nil)
+			g.takePull(p, requests[i], result, &batch)
 			return nil
 		})
 		if err != nil || commit.From == commit.To {

@@ -36,7 +36,8 @@ type timer struct {
 func addTimers(r *run) {
 	t := r.topic("timers", 2)
 	all := t.timers()
-	t.withOffsets("audit", false).consume(node.ConsumeOptions{}, func(_ *process, _ *node.Results, records []message.View) {
+	audit := t.withOffsets("audit", false)
+	audit.consume(node.ConsumeOptions{}, func(_ *process, _ *node.Results, records []message.View) {
 		for _, v := range records {
 			delete(all.delayed, idOf(&v))
 			if early := time.Until(all.due[idOf(&v)]); early > time.Millisecond && !r.hasWrongClocks() {
@@ -129,7 +130,8 @@ func (all *timers) cancel() {
 	var mayBeCancelled bool
 	err := all.r.atMaster(func(ctx context.Context, p *process) error {
 		err := p.scheduler.Cancel(ctx, chosen.id)
-		mayBeCancelled = mayBeCancelled || p.isDead || !errors.Is(err, warmlog.ErrRole) && !errors.Is(err, schedule.ErrNotWaiting)
+		isRefused := errors.Is(err, warmlog.ErrRole) || errors.Is(err, schedule.ErrNotWaiting)
+		mayBeCancelled = mayBeCancelled || p.isDead || !isRefused
 		return finalUnlessSlave(err)
 	})
 	all.r.log("%s: %s is cancelled: %v", all.name, id, err == nil)

@@ -14,7 +14,6 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/group"
 	"github.com/warmlog/warmlog/internal/base/wake"
-	"github.com/warmlog/warmlog/progress"
 )
 
 const ackWait = 3 * time.Second
@@ -69,17 +68,29 @@ func (t *topic) workers(name string, outcomes *topic) *workQueue {
 // hasNoLag returns an error while a node reports unacknowledged jobs. A slave reads them from its log.
 func (w *workQueue) hasNoLag(p *process) error {
 	lags, err := p.Lags(w.r.ctx)
-	if p.Replication().IsMaster() {
-		var own []progress.Lag
-		own, err = w.handles[p].Lags(w.r.ctx)
-		for _, lag := range own {
-			lag.WorkQueue = true
-			lags = append(lags, lag)
-		}
-	}
 	for _, lag := range lags {
 		if lag.WorkQueue && lag.Topic == w.name && lag.Group == w.group && lag.Messages() > 0 {
 			return fmt.Errorf("%+v", lag)
+		}
+	}
+	if err != nil || !p.Replication().IsMaster() {
+		return err
+	}
+	return w.isIdle(w.handles[p])
+}
+
+// isIdle returns an error unless each call of a master's group reports that no job is left.
+func (w *workQueue) isIdle(handle *group.Group) error {
+	ctx := w.r.ctx
+	lags, err := handle.Lags(ctx)
+	for _, lag := range lags {
+		count, _, counting := handle.Backlog(ctx, w.name, lag.QueueID)
+		at, locating := handle.Position(ctx, w.name, lag.QueueID)
+		if err := errors.Join(counting, locating); err != nil {
+			return err
+		}
+		if lag.Messages() > 0 || count > 0 || at.Oldest != at.Next {
+			return fmt.Errorf("%+v, a backlog of %d, %+v", lag, count, at)
 		}
 	}
 	return err
@@ -94,7 +105,8 @@ func (w *workQueue) work(p *process) error {
 		return err
 	}
 	w.skipCorrupt(p, batch.Corrupt)
-	if batch.Lost > 0 && !w.r.limits.removesUnread && !w.isRenumbered && !w.isMovedBack && slices.Max(w.trimAsked) == 0 {
+	mayLose := w.r.limits.removesUnread || w.isRenumbered || w.isMovedBack || slices.Max(w.trimAsked) > 0
+	if batch.Lost > 0 && !mayLose {
 		w.fail("false-gap", "%s tells %s that %d jobs are lost", p.name, w.group, batch.Lost)
 	}
 	jobs := make([]placed, len(batch.Records()))
@@ -128,10 +140,10 @@ func (w *workQueue) take(p *process, batch *group.Batch) error {
 	case 0:
 		return handle.Take(4, batch)
 	case 1:
-		req := group.Request{Topic: w.name, QueueID: rand.N(w.queues), Max: 4, Holder: "ann", Ordered: w.options.Ordered}
+		req := group.Request{Topic: w.name, QueueID: rand.N(w.queues), Max: 4, Holder: "ann"}
 		ctx, cancel := context.WithTimeout(p.ctx, 300*time.Millisecond)
 		defer cancel()
-		if err := handle.Wait(ctx, req); err != nil {
+		if isReady, _ := handle.Ready(ctx, req); !isReady && handle.Wait(ctx, req) != nil {
 			return nil
 		}
 		return errors.Join(handle.TakeFrom(p.ctx, req, batch), handle.Sync(p.ctx))
@@ -143,7 +155,9 @@ func (w *workQueue) take(p *process, batch *group.Batch) error {
 func (w *workQueue) checkTake(p *process, job placed, asked time.Time) {
 	r := w.r
 	isExact := !r.round.hasFault && !w.isMovedBack && !r.hasWrongClocks()
-	if at, ok := w.finished[job]; ok && at.Before(asked) && (isExact || at.Before(r.round.began) && r.isSafe(at) && !w.isMovedBack) {
+	at, isFinished := w.finished[job]
+	isSettled := at.Before(r.round.began) && r.isSafe(at) && !w.isMovedBack
+	if isFinished && at.Before(asked) && (isExact || isSettled) {
 		w.fail("finishes", "%s gives %s to %s again after its acknowledgement", p.name, job.id, w.group)
 	}
 	if left := time.Until(w.invisible[job]); isExact && left > brief {
@@ -215,8 +229,8 @@ func (w *workQueue) claim() {
 	})
 }
 
-// addSeeks moves a work queue back, skips its jobs, and deletes it. After the last seek or deletion it must get all jobs
-// from there on.
+// addSeeks moves a work queue back, skips its jobs, and deletes it. After the last seek or deletion it must get all
+// jobs from there on.
 func addSeeks(r *run) {
 	t := r.topic("seeks", 1)
 	t.produce(2 * time.Second)
@@ -262,5 +276,8 @@ func (w *workQueue) move(ctx context.Context, p *process, b bounds, target *int6
 		return handle.Delete(ctx, w.name)
 	}
 	w.r.log("%s: %s seeks %d", p.name, w.group, *target)
+	if chance(2) {
+		return handle.SeekVersion(ctx, w.name, 0, *target, 1)
+	}
 	return handle.Seek(ctx, w.name, 0, *target)
 }

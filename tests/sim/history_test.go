@@ -21,7 +21,7 @@ var trace = flag.Bool("sim.trace", false, "print all requests and the logs of th
 // shortHistory is the number of events that a failure prints.
 const shortHistory = 30
 
-// history is what has happened in a run. All of it is always recorded, because a run that did less would be another one.
+// history is what has happened in a run. All of it is always recorded: a run that did less would be another one.
 type history struct {
 	began   time.Time
 	digest  hash.Hash // of the events and requests
@@ -94,7 +94,8 @@ func (r *run) abort(rule, format string, args ...any) {
 
 // finish prints the result, and ends the process. The disks go with its namespace.
 func (r *run) finish(broken string) {
-	result, err := json.Marshal(outcome{fmt.Sprintf("%x", r.digest.Sum(nil)[:8]), time.Since(r.began), broken, r.excused})
+	digest := fmt.Sprintf("%x", r.digest.Sum(nil)[:8])
+	result, err := json.Marshal(outcome{digest, time.Since(r.began), broken, r.excused})
 	check(err)
 	if *trace {
 		fmt.Print(r.trace.String())

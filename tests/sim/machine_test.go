@@ -93,7 +93,8 @@ func (m *machine) storeOptions() warmlog.Options {
 func (p *process) options() node.Options {
 	r, first := p.r, p.r.machines[0]
 	o := node.Options{ClientAddress: p.name, Store: p.storeOptions(), RoleChanged: p.roleChanged}
-	o.Logger = slog.New(slog.NewTextHandler(&r.trace, &slog.HandlerOptions{ReplaceAttr: shortTime})).With("node", p.name)
+	lines := slog.NewTextHandler(&r.trace, &slog.HandlerOptions{ReplaceAttr: shortTime})
+	o.Logger = slog.New(lines).With("node", p.name)
 	o.Store.Durability, o.Store.PauseRetention = r.durability, true
 	o.Store.Retention.Interval = 2 * time.Second
 	if r.window > 0 {

@@ -16,9 +16,8 @@ var searchTime = flag.Duration("sim.search", 10*time.Minute, "the processor time
 
 // bug returns a planted bug that one edit makes.
 func bug(name, file, old, changed string) planted.Bug {
-	return planted.Bug{
-		Name: name, Test: "TestSeeds", Program: "tests/sim", Edits: []planted.Edit{{File: file, Old: old, New: changed}},
-	}
+	edits := []planted.Edit{{File: file, Old: old, New: changed}}
+	return planted.Bug{Name: name, Test: "TestSeeds", Program: "tests/sim", Edits: edits}
 }
 
 // bugs are faults that releases have had. Each edit switches one repair off.
@@ -79,7 +78,8 @@ func TestPlantedBugsAreFound(t *testing.T) {
 				spent += r.processor
 				if !isFound && r.Broken != "" && sound.run(t.Context(), r.seed).Broken == "" {
 					isFound = true
-					t.Logf("seed %d breaks the rule %q, after %v of processor time", r.seed, r.Broken, spent.Round(time.Second))
+					t.Logf("seed %d breaks the rule %q, after %v of processor time",
+						r.seed, r.Broken, spent.Round(time.Second))
 				}
 				return !isFound && spent < *searchTime
 			})

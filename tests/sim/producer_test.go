@@ -88,9 +88,12 @@ func (t *topic) checkVisible(p *process, at place) {
 	}
 }
 
+// write is an attempt to store a message. mayBeStored is set if the message can be in the log in spite of an error.
+type write func(context.Context, *process) (mayBeStored bool, err error)
+
 // store repeats a write until the master acknowledges it. A write without a key is repeated only if it has stored
 // nothing. The producer must not pause for longer than a drill allows.
-func (t *topic) store(id string, hasKey bool, write func(context.Context, *process) (mayBeStored bool, err error)) error {
+func (t *topic) store(id string, hasKey bool, attempt write) error {
 	r, began, limit, mustAccept := t.r, time.Now(), t.r.round.maxPause, t.r.round.mustAccept
 	var isUncertain bool
 	var last error
@@ -101,7 +104,7 @@ func (t *topic) store(id string, hasKey bool, write func(context.Context, *proce
 		if isUncertain && r.mayForgetKeys() {
 			t.r.mayRepeat[id] = true
 		}
-		mayBeStored, err := write(ctx, p)
+		mayBeStored, err := attempt(ctx, p)
 		isUncertain = isUncertain || mayBeStored || p.isDead || errors.Is(err, warmlog.ErrFailed)
 		if err == nil {
 			last = errDown // the answer is lost if another attempt follows

@@ -25,12 +25,14 @@ type reader struct {
 	durable map[int32]durableCommit
 	// hasGoneBack is set once a node has answered a pull with an offset that the group had passed.
 	hasGoneBack bool
-	// lastEpoch is the highest in which a pull was answered. hasReturned is set if a node has then answered in a lower one, while
-	// the group could lose messages.
+	// lastEpoch is the highest in which a pull was answered. hasReturned is set if a node has then answered in a
+	// lower one, while the group could lose messages.
 	lastEpoch   int64
 	hasReturned bool
 	// isMovedBack is set if a client resets the group, or seeks.
 	isMovedBack bool
+	// rejects reports whether the filter of the group rejects a message. nil: it has none.
+	rejects func(id string) bool
 	// isWorkQueue is set for a group of package group, which learns only the number of its lost messages.
 	isWorkQueue bool
 }
@@ -138,7 +140,8 @@ func (g *reader) lose(p *process, from place, count int64) {
 		return
 	}
 	for _, other := range g.r.running() {
-		if b, err := g.boundsAt(other.Store(), last.queue); err == nil && b.first <= last.offset && last.offset < b.end {
+		b, err := g.boundsAt(other.Store(), last.queue)
+		if err == nil && b.first <= last.offset && last.offset < b.end {
 			g.fail("skips-history", "%s tells %s that %v is lost, but %s has it", p.name, g.group, last, other.name)
 		}
 	}

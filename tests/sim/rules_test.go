@@ -147,6 +147,9 @@ func (g *reader) checkDeliveries() {
 			if isKnown {
 				_, hasGot = g.got[placed{at, id}]
 			}
+			if g.rejects != nil && (!isKnown || g.rejects(id)) {
+				continue
+			}
 			isGone := offset < b.first && (g.mayBeGone(at) || g.r.limits.removesUnread)
 			if !hasGot && !g.reported[at] && !(isGone && (g.isWorkQueue || g.isRenumbered)) {
 				g.fail(rule, "%s has never got %q at %v, and no report", g.group, id, at)

@@ -96,8 +96,11 @@ func (t *topic) message() (m *message.Message, id string) {
 func (t *topic) messageFor(id string) *message.Message {
 	body := bytes.Repeat([]byte{' '}, oneOf(20, 20, 400, 3000))
 	copy(body, id)
-	return &message.Message{Topic: t.name, QueueID: rand.N(t.used), Body: body}
+	return &message.Message{Topic: t.name, QueueID: rand.N(t.used), Body: body, Tags: tagOf(id)}
 }
+
+// tagOf returns the last digit of an ID.
+func tagOf(id string) string { return id[len(id)-1:] }
 
 func idOf(v *message.View) string {
 	id, _, _ := bytes.Cut(v.Body(), []byte{' '})

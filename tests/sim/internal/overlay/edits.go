@@ -13,8 +13,8 @@ func after(file, line, added string) edit { return edit{file, line + "\n", line 
 
 // edits were written for Go 1.26. They call the functions in runtime.go.txt.
 var edits = []edit{
-	// One seed decides the order of maps, selects, timers and runnable goroutines. The main goroutine draws the seeds of
-	// hashes while it initializes the packages.
+	// One seed decides the order of maps, selects, timers and runnable goroutines. The main goroutine draws the seeds
+	// of hashes while it initializes the packages.
 	{"runtime/rand.go", "\tglobalRand.state.Init(*seed)\n", "\tclear(seed[:])\n\tglobalRand.state.Init(*seed)\n"},
 	after("runtime/rand.go", "\nfunc rand() uint64 {",
 		"if gp := getg(); simOn && gp.bubble != nil || gp.goid == 1 { return simNext() }"),

@@ -3,7 +3,7 @@
 // Package overlay builds the program of the simulation with a changed Go runtime, in which a seed repeats a run. With
 // Go's own runtime, each run of a seed is another one, and a sync cannot take simulated time.
 //
-// The changes are edits of copies, which the flag -overlay gives to the compiler. The installation of Go stays as it is.
+// The changes are edits of copies, which the flag -overlay gives to the compiler. The installed Go stays as it is.
 package overlay
 
 import (
@@ -62,7 +62,8 @@ func Build(checkout, dir string, changed map[string]string) (program string, err
 	c := exec.Command(filepath.Join(root, "bin/go"), "test", "-c", "-vet=off", "-ldflags=-s", "-overlay", list,
 		"-o", program, "./tests/sim")
 	c.Dir = checkout
-	c.Env = append(os.Environ(), "GOROOT="+root, "GOTOOLCHAIN=local", "GOFLAGS=-trimpath -buildvcs=false", "CGO_ENABLED=0")
+	c.Env = append(os.Environ(), "GOROOT="+root, "GOTOOLCHAIN=local")
+	c.Env = append(c.Env, "GOFLAGS=-trimpath -buildvcs=false", "CGO_ENABLED=0")
 	if out, err := c.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build the simulation: %w\n%s", err, out)
 	}
