@@ -42,8 +42,9 @@ var knownFaults = []knownFault{
 		// The number of slaves that SetAcks has given a node returns when that leads again, although the group has got
 		// another one since.
 		name: "former-number",
-		explains: func(r *run, v violation) bool {
-			return v.rule == "acks" && r.leader().wasGivenAcks
+		explains: func(r *run, _ violation) bool {
+			p := r.leader()
+			return !r.round.isStorm && p != nil && p.wasGivenAcks && p.Replication().Acks() > r.acks
 		},
 	},
 	{

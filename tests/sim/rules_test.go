@@ -10,7 +10,8 @@ import (
 
 // These rules hold for each topic.
 
-// agreement returns the goals that all nodes have the same queues. Only limits let them begin at different messages.
+// agreement returns the goals that all nodes have the same queues. They begin at different messages only if their logs
+// do: by limits, or because a former master has deleted segments for a trim that was lost.
 func (r *run) agreement() (goals []goal) {
 	for _, t := range r.topics {
 		goals = append(goals, goal{name: "agree", topic: t.name, check: func(p *process) error {
@@ -24,7 +25,7 @@ func (r *run) agreement() (goals []goal) {
 				if err != nil {
 					return err
 				}
-				if own.end != want.end || own.first != want.first && !r.limits.isSet {
+				if own.end != want.end || own.first != want.first && !r.mayBeginApart(p, leader) {
 					return fmt.Errorf("%s/%d is %+v, at the master %+v", t.name, queue, own, want)
 				}
 			}
@@ -32,6 +33,10 @@ func (r *run) agreement() (goals []goal) {
 		}})
 	}
 	return goals
+}
+
+func (r *run) mayBeginApart(one, other *process) bool {
+	return r.limits.isSet || len(r.weak) > 0 && one.Store().Stats().Min != other.Store().Stats().Min
 }
 
 // compare reads the topic at all nodes, and checks its rules.
