@@ -11,8 +11,9 @@ import (
 	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
-// reconnectWait is how long SetAcks waits for the slaves that it has disconnected.
-const reconnectWait = time.Second
+// reconnectWait limits the wait of SetAcks for the slaves that it has disconnected. Each of them saves the new epoch
+// first, which takes seconds on a busy disk.
+const reconnectWait = 5 * time.Second
 
 // Acks returns the number of slaves that this node waits for as the master, or would: see Options.Acks.
 func (n *Node) Acks() int { return n.driver.view().Acks }
@@ -25,7 +26,7 @@ func (n *Node) Acks() int { return n.driver.view().Acks }
 // "acks-lowered". For a slave that will return, use [Node.LowerAcks]. SetAcks ends such a lowering.
 //
 // A master begins a new epoch, so that its slaves connect again and learn the number. Appends that wait for slaves end
-// with [ErrNotHeld], and new ones fail for a moment. SetAcks waits up to a second for these slaves.
+// with [ErrNotHeld], and new ones fail for a moment. SetAcks waits up to 5 s for these slaves.
 //
 // A slave that is down keeps the former number. If that is higher, and the slave is promoted before it has followed
 // again, [Node.Promote] underestimates what the promotion can lose.
