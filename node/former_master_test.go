@@ -23,17 +23,17 @@ func openTwoMasters(t *testing.T) (former, master *member) {
 func TestIdleConsumeFollowsWhatAFormerMasterHasDone(t *testing.T) {
 	type row struct {
 		change func(former *member)
-		want   string
+		want   []string
 	}
 	bubble.Each(t, map[string]row{
 		"a reset that its consumer has followed": {func(former *member) {
 			storetest.Must(former.t, former.Reset(topic, group, 0, 1))
 			former.commit(former.pull(1).NextOffset)
-		}, "0: new 2-4"},
-		"a lower commit": {func(former *member) { former.commit(1) }, "0: kept 1-4"},
+		}, []string{"0: new 2-4"}},
+		"a lower commit": {func(former *member) { former.commit(1) }, []string{"0: kept 1-4"}},
 		"a deletion of the topic": {func(former *member) {
 			storetest.Must(former.t, former.DeleteTopic(former.t.Context(), topic))
-		}, "0: kept 0-4"},
+		}, nil}, // it is taken back, so the group stays
 	}, func(t *testing.T, r row) {
 		former, master := openTwoMasters(t)
 		l := master.consume(node.ConsumeOptions{})
@@ -42,7 +42,10 @@ func TestIdleConsumeFollowsWhatAFormerMasterHasDone(t *testing.T) {
 		r.change(former)
 		time.Sleep(time.Second) // the table that it will send has the whole change then
 		former.stepsDownFor(master)
-		l.finishes(r.want)
+		l.finishes(r.want...)
+		if time.Sleep(2 * time.Second); len(l.batches) > 0 {
+			t.Fatalf("the loop repeats the batch %q", <-l.batches)
+		}
 		master.hasOffset(5)
 		former.hasOffset(5)
 
