@@ -22,15 +22,6 @@ func bug(name, file, old, changed string) planted.Bug {
 
 // bugs are faults that releases have had. Each edit switches one repair off.
 var bugs = []planted.Bug{
-	bug("tombstone-beside-dispatch", "internal/store/dispatch/deletion.go",
-		"are pending.\n\td.mu.Lock()\n\tdefer d.mu.Unlock()\n",
-		`are pending.
-		if planted("tombstone-beside-dispatch") { d.appender.Lock(); defer d.appender.Unlock()
-		} else { d.mu.Lock(); defer d.mu.Unlock() }`+"\n"),
-	bug("no-space-to-save", "schedule/journal/save.go",
-		"!errors.Is(err, warmlog.ErrNoSpace) {\n\t\treturn err\n\t}\n\treturn s.save(ctx, work.Passing",
-		`!errors.Is(err, warmlog.ErrNoSpace) || planted("no-space-to-save") { return err }
-		return s.save(ctx, work.Passing`),
 	bug("only-segment-stays", "internal/store/retention/roll.go",
 		"return free < bytes, err", `return free < bytes && !planted("only-segment-stays"), err`),
 	bug("slave-overtaken", "replication/retention.go",

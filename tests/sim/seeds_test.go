@@ -34,7 +34,7 @@ var (
 )
 
 const (
-	fixedSeeds = 60
+	fixedSeeds = 64
 	fullSeeds  = 2000
 	// seedLimit is the real time after which a seed counts as hanging.
 	seedLimit = 10 * time.Minute
