@@ -214,6 +214,9 @@ func (r *pipelineRun) repeat(faults int) error {
 	}
 	r.work()
 	r.stop()
+	// An impatient twin can leave its batch in the buffer of a Flushed store. Its group has moved then, but neither its
+	// results nor the end of the written log show it before the next sync.
+	must(r.t, r.master.Checkpoint())
 	r.converge()
 	if r.loop.runs() && r.violation == nil {
 		r.inspect(true)

@@ -106,6 +106,7 @@ func do[Argument any](p *Process, method string, a Argument) error {
 
 func (p *Process) Promote(force bool) error       { return do(p, "Promote", force) }
 func (p *Process) FlushOffsets() error            { return do(p, "FlushOffsets", None{}) }
+func (p *Process) Checkpoint() error              { return do(p, "Checkpoint", None{}) }
 func (p *Process) Snapshot(dir string) error      { return do(p, "Snapshot", dir) }
 func (p *Process) Commit(at Place) error          { return do(p, "Commit", at) }
 func (p *Process) Reset(to Place) error           { return do(p, "Reset", to) }

@@ -136,6 +136,7 @@ func (s *Service) Open(c Config, _ *None) (err error) {
 func (s *Service) Close(None, *None) error            { return s.node.Close() }
 func (s *Service) Promote(force bool, _ *None) error  { return s.node.Promote(s.ctx, force) }
 func (s *Service) FlushOffsets(None, *None) error     { return s.node.FlushOffsets(s.ctx) }
+func (s *Service) Checkpoint(None, *None) error       { return s.node.Store().Checkpoint(s.ctx) }
 func (s *Service) Snapshot(dir string, _ *None) error { return s.node.Store().Snapshot(s.ctx, dir) }
 func (s *Service) Commit(p Place, _ *None) error {
 	return s.node.Commit(p.Topic, p.Group, p.Queue, p.Offset)
