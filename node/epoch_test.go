@@ -1,10 +1,12 @@
 package node_test
 
 import (
+	"errors"
 	"sync"
 	"testing"
 
 	"github.com/warmlog/warmlog/internal/testing/bubble"
+	"github.com/warmlog/warmlog/internal/testing/memnet"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
@@ -105,5 +107,33 @@ func TestCommitOfLostMessagesIsIgnored(t *testing.T) {
 		a.loseTo(b, 1)
 		a.commit(8)
 		a.hasOffset(2)
+	})
+}
+
+// A master that restarts before its slaves have confirmed the beginning of its epoch serves the earlier messages.
+func TestCommitAtAMasterThatHidesItsEpochLasts(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		master, slave := openPair(t, synchronous)
+		master.fill("old", 10)
+		master.machine.SetFault(slave.machine, memnet.Fault{Cut: memnet.Silent})
+		_, err := master.Append(t.Context(), &message.Message{Topic: topic})
+		if !errors.Is(err, replication.ErrNotHeld) {
+			t.Fatalf("an append without a slave: %v", err)
+		}
+		slave.close()
+		master.machine.SetFault(slave.machine, memnet.Fault{})
+		storetest.Must(t, master.SetAcks(t.Context(), 2)) // a new epoch
+		master.close()
+
+		master.open()
+		if p := master.pull(node.Committed); len(p.offsets) != 10 {
+			t.Fatalf("the master shows %+v", p)
+		}
+		master.commit(10)
+		slave.open()
+		master.newSlave("c").open()
+		waitfor.Call(t, "the slaves", master.Replication().WaitForSlaves)
+		master.fill("new", 1)
+		master.hasOffset(10)
 	})
 }

@@ -23,6 +23,16 @@ func (h History) Last() Epoch {
 	return h[len(h)-1]
 }
 
+// At returns the last epoch that begins at a physical offset or below it, or the zero value.
+func (h History) At(physical int64) Epoch {
+	for _, e := range slices.Backward(h) {
+		if e.Start <= physical {
+			return e
+		}
+	}
+	return Epoch{}
+}
+
 // EndsLike reports whether two histories have the same last epoch. That is fastest for the same slice.
 func (h History) EndsLike(other History) bool {
 	isSameSlice := len(h) > 0 && len(h) == len(other) && &h[0] == &other[0]

@@ -18,9 +18,13 @@ import (
 type followed struct {
 	history positions.History
 	term    int64
-	// isEntered is set once consumers see the last epoch. Until then a slave still copies earlier ones.
-	isEntered bool
+	// shown is the epoch in which the visible log ends, and so that of the commits. It is an earlier one than the last
+	// while a slave still copies, or a new master hides the end of its log.
+	shown positions.Epoch
 }
+
+// isEntered reports whether consumers see the last epoch.
+func (f *followed) isEntered() bool { return f.shown == f.history.Last() }
 
 // Attach connects the table with its log, which must not have got a message since it was opened. ctx ends the table's
 // calls of the log.
@@ -72,7 +76,7 @@ func (t *Table) Fallback(p Position) (offset int64, ok bool) {
 func (t *Table) follow(ctx context.Context) error {
 	history, term := t.log.History(), t.log.Term()
 	if f := t.followed.Load(); f != nil && f.term == term && f.history.EndsLike(history) {
-		if f.isEntered || !t.shows(history) {
+		if f.isEntered() || f.shown == t.shown(history) {
 			return nil
 		}
 	}
@@ -81,30 +85,32 @@ func (t *Table) follow(ctx context.Context) error {
 	return t.followLocked(ctx)
 }
 
-// shows reports whether the visible log has reached the last epoch of a history.
-func (t *Table) shows(h positions.History) bool {
+// shown returns the last epoch of a history that the visible log has reached.
+func (t *Table) shown(h positions.History) positions.Epoch {
 	_, visible := t.log.Bounds()
-	return visible >= h.Last().Start
+	return h.At(visible)
 }
 
 func (t *Table) followLocked(ctx context.Context) error {
 	next := followed{history: t.log.History(), term: t.log.Term()}
-	next.isEntered = t.shows(next.history)
+	next.shown = t.shown(next.history)
 	last := t.followed.Load()
-	isSameEpoch := last != nil && last.history.EndsLike(next.history)
-	if isSameEpoch && last.term == next.term && last.isEntered == next.isEntered {
+	isShownAnew := last == nil || last.shown != next.shown
+	if !isShownAnew && last.term == next.term && last.history.EndsLike(next.history) {
 		return nil
 	}
 	if err := t.adoptLocked(ctx, next.history); err != nil {
 		return err
 	}
-	if next.isEntered && (!isSameEpoch || !last.isEntered) {
+	if isShownAnew {
 		if err := t.log.Dispatch(ctx); err != nil {
 			return err // the ends of the queues are not known
 		}
-		t.consumers.SetEpoch(next.history.Last().Number, t.epochEnd)
-		t.epoch.Store(next.history.Last().Number)
+		t.consumers.SetEpoch(next.shown.Number, t.epochEnd)
+		t.epoch.Store(next.shown.Number)
 		t.epochs.Add(1)
+	}
+	if next.isEntered() && (isShownAnew || !last.isEntered()) {
 		// Until now, an offset from before the fork could win over a lower one after it.
 		t.source.Applied, t.fork = min(t.source.Applied, t.fork.Physical), positions.NoFork
 		t.isMergeDue.Store(true)
