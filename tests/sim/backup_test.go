@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/replication"
 )
 
 // takeBackup copies the store of a running node. The copy must have the messages that the node has shown before.
@@ -63,6 +65,15 @@ func (m *machine) checkBackup(ends map[*topic][]int64) {
 			}
 		}
 	}
+}
+
+// hasForeignBackup reports whether a restored node has records that the group has lost, so that the master refuses it.
+func (m *machine) hasForeignBackup() bool {
+	if m.serving == nil {
+		return false
+	}
+	s := m.serving.Status()
+	return s.Epoch == 0 && strings.Contains(s.Replication.State, replication.ErrDiverged.Error())
 }
 
 // restoreBackup replaces the store of a machine by its last backup, or takes one.

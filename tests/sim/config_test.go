@@ -37,6 +37,7 @@ var features = []feature{
 	{"trim-consumed", 2, addTrimConsumed},
 	{"ages", 4, addAges},
 	{"deletions", 2, addDeletions},
+	{"replies", 3, addReplies},
 	{"timers", 2, addTimers},
 	{"work-queues", 3, addWorkQueues},
 	{"seeks", 5, addSeeks},

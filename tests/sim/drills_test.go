@@ -29,6 +29,7 @@ var drills = []drill{
 	{"lost-master", drillLostMaster, nil},
 	{"lost-slave", drillLostSlave, nil},
 	{"replaced-node", drillReplacedNode, nil},
+	{"replaced-node", drillReplacedNode, func(r *run) bool { return !r.hasLease() }},
 	{"slow-slave", drillSlowSlave, nil},
 	{"no-etcd", drillNoEtcd, (*run).hasLease},
 	{"long-full-disk", drillFullDisk, nil},
@@ -63,14 +64,12 @@ func (r *run) awaitHealth() {
 	}
 }
 
-// awaitCopies waits until all nodes follow, and the master reports that they have the log that it had a moment ago.
+// awaitCopies waits until all nodes follow, and the master reports that they have the log that it had then.
 func (r *run) awaitCopies() {
-	r.await(r.running, goal{name: "leads", check: r.follows})
-	last := r.leader().Status().Replication
-	r.await(r.onlyLeader, goal{name: "leads", check: func(p *process) error {
-		end := last.Written
-		last = p.Status().Replication
-		for _, s := range last.Slaves {
+	r.await(r.running, goal{name: "leads", isUrgent: true, check: r.follows})
+	end := r.leader().Status().Replication.Written
+	r.await(r.onlyLeader, goal{name: "leads", isUrgent: true, check: func(p *process) error {
+		for _, s := range p.Status().Replication.Slaves {
 			if !s.Connected || s.Written == nil || *s.Written < end {
 				return fmt.Errorf("%s has not reported the log up to %d", s.Name, end)
 			}
@@ -268,10 +267,12 @@ func drillReplacedNode(r *run, master, slave *machine) {
 		pick(r.plan, slave.replaceDisk, slave.restoreBackup)()
 	})
 	slave.start()
+	r.round.areClientsPaused = r.plan.IntN(2) == 0 // the copy then ends the log
 	if r.plan.IntN(4) > 0 && !r.limits.isSet { // a limit of the master could overtake a slow copy again and again
 		slave.slowDown()
 	}
 	r.awaitCopies()
+	r.round.areClientsPaused = false
 	if r.leader().machine == master {
 		slave.syncTime = 0
 		drillLostMaster(r, master, slave)

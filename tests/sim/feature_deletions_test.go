@@ -93,7 +93,7 @@ func deleteTopic(t *topic) error {
 	return t.r.atMaster(func(ctx context.Context, p *process) error {
 		err := p.DeleteTopic(ctx, t.name)
 		if !errors.Is(err, warmlog.ErrRole) {
-			t.r.note("%s deletes %s: %v", p.name, t.name, err)
+			t.r.log("%s deletes %s: %v", p.name, t.name, err)
 			clear(t.trimAsked)
 		}
 		return finalUnlessSlave(err)

@@ -60,10 +60,11 @@ var knownFaults = []knownFault{
 		explains: func(_ *run, v violation) bool { return v.rule == "skips-after-former-master" },
 	},
 	{
-		// A node gives a corrupt record up while the nodes that have it are away.
+		// A node gives a corrupt record up while the nodes that have it are away. If that is a record of the journal,
+		// messages are repeated or lost, and only the log of the node still says so after a restart.
 		name: "corrupt-at-one-node",
 		explains: func(r *run, v violation) bool {
-			isGivenUp := v.rule == "skips-corrupt" || v.rule == "no-fault" && strings.Contains(v.text, warmlog.WorkLost)
+			isGivenUp := v.rule == "skips-corrupt" || strings.Contains(r.trace.String(), "name="+warmlog.WorkLost)
 			return isGivenUp && r.round.isStorm && r.round.hasCorruption
 		},
 	},

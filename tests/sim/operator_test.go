@@ -80,6 +80,11 @@ func (r *run) repair() {
 func (r *run) intervene(candidate *machine, isLate bool) {
 	leader := r.leader()
 	switch {
+	case leader != nil && len(r.weak) > 0 && candidate.hasForeignBackup():
+		candidate.stop()
+		r.note("%s begins again in an empty directory", candidate.name)
+		check(os.RemoveAll(candidate.dir))
+		candidate.start()
 	case leader != nil && leader.Status().Replication.Acks != r.acks && leader.Status().Replication.RestoreAcks == 0:
 		_ = leader.command("SetAcks as configured", func(ctx context.Context, p *process) error {
 			return p.SetAcks(ctx, r.acks)

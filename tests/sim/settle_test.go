@@ -22,7 +22,9 @@ type goal struct {
 	topic string
 	// needsSpace is set if a full disk may keep the master from reaching it.
 	needsSpace bool
-	check      func(*process) error
+	// isUrgent is set if a fault follows at once, to test that a node is as far as it reports.
+	isUrgent bool
+	check    func(*process) error
 }
 
 // rule checks what clients have seen, after the nodes have reached their goals. It reports with topic.fail.
@@ -47,7 +49,11 @@ func (r *run) await(nodes func() []*process, goals ...goal) {
 			r.finish("") // it was excused, but later rules depend on it
 		}
 		reached = 0
-		time.Sleep(max(250*time.Millisecond, time.Since(began)/8))
+		if g.isUrgent {
+			time.Sleep(50 * time.Millisecond)
+		} else {
+			time.Sleep(max(250*time.Millisecond, time.Since(began)/8))
+		}
 	}
 }
 

@@ -37,6 +37,8 @@ var edits = []edit{
 	// A goroutine can be delayed before each lock.
 	after("sync/mutex.go", "\tisync \"internal/sync\"", `"internal/runtime/sys"; "runtime"`),
 	after("sync/mutex.go", "func (m *Mutex) Lock() {", "runtime.SimYield(sys.GetCallerPC())"),
+	after("sync/rwmutex.go", "\t\"internal/race\"", `"internal/runtime/sys"; "runtime"`),
+	after("sync/rwmutex.go", "func (rw *RWMutex) RLock() {", "runtime.SimYield(sys.GetCallerPC())"),
 
 	// The children of a context end in the order of their creation, and not in that of their addresses.
 	after("context/context.go", "\t\"errors\"", `"maps"; "slices"`),

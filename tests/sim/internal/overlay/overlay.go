@@ -57,7 +57,7 @@ func Build(checkout, dir string, changed map[string]string) (program string, err
 	if err != nil {
 		return "", err
 	}
-	// The program must be the same in each clone, whatever flags the caller has: addresses in it select the delays.
+	// The program must be the same in each clone, whatever flags the caller has: a seed depends on them.
 	program = filepath.Join(dir, "sim.test")
 	c := exec.Command(filepath.Join(root, "bin/go"), "test", "-c", "-vet=off", "-ldflags=-s", "-overlay", list,
 		"-o", program, "./tests/sim")

@@ -9,7 +9,7 @@ const IsPresent = false
 // selects and timers, and the order in which its goroutines run. The program must have one processor.
 //
 // A goroutine then loses the processor only where it waits or locks a mutex. Before a lock, it sometimes lets the
-// others run first, or sleeps for up to 5 ms. The seed selects a few locks at which that is frequent.
+// others run first, or sleeps for up to 32 ms. The seed selects a few functions in which that is frequent.
 func Seed(uint64) {}
 
 // Atomically runs a function without the delays before locks.
