@@ -5,9 +5,11 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
+	"github.com/warmlog/warmlog/internal/testing/memnet"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
@@ -147,5 +149,16 @@ func TestPromotedNodeWaitsForSlavesUntilSetAcks(t *testing.T) {
 		storetest.Must(t, b.SetAcks(t.Context(), 0))
 		waitfor.Call(t, "the master", b.Ready)
 		storetest.Must(t, send())
+	})
+}
+
+// A slave needs several round trips to follow the new epoch.
+func TestAppendsSucceedRightAfterSetAcksBehindASlowPath(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		master, slave := openPair(t)
+		slave.machine.SetFault(master.machine, memnet.Fault{Delay: 500 * time.Millisecond})
+		storetest.Must(t, master.SetAcks(t.Context(), 1))
+		_, err := master.Append(t.Context(), &message.Message{Topic: topic})
+		storetest.Must(t, err)
 	})
 }
