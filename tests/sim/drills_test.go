@@ -268,7 +268,7 @@ func drillReplacedNode(r *run, master, slave *machine) {
 	})
 	slave.start()
 	r.round.areClientsPaused = r.plan.IntN(2) == 0 // the copy then ends the log
-	if r.plan.IntN(4) > 0 && !r.limits.isSet { // a limit of the master could overtake a slow copy again and again
+	if r.plan.IntN(4) > 0 && !r.limits.isSet {     // a limit of the master could overtake a slow copy again and again
 		slave.slowDown()
 	}
 	r.awaitCopies()

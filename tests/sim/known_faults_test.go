@@ -20,10 +20,11 @@ type knownFault struct {
 var knownFaults = []knownFault{
 	{
 		// A master forgets a slave with older messages when that is absent for 5 s, and asks only the slave whose log
-		// began first at its last report.
+		// began first at its last report. Its readers then skip those messages, and its trims leave them.
 		name: "history-source", isHarmless: true,
 		explains: func(r *run, v violation) bool {
-			return v.rule == "skips-history" && (r.round.hasFault || r.limits.nodes > 1)
+			lacksSource := v.rule == "skips-history" || v.rule == "keeps-trim-of-history"
+			return lacksSource && (r.round.hasFault || r.limits.nodes > 1)
 		},
 	},
 	{

@@ -79,9 +79,13 @@ func (t *topic) compareNodes() {
 
 // checkFirst checks where a queue begins at a node: after each trim, and not after a message that had to stay.
 func (t *topic) checkFirst(p *process, first place) {
-	for below, at := range t.trimDone {
-		if below.queue == first.queue && first.offset < below.offset && t.r.isSafe(at) && !t.isRenumbered {
-			t.fail("keeps-trim", "%s begins at %v, but was trimmed below %v", p.name, first, below)
+	for below, done := range t.trimDone {
+		rule := "keeps-trim"
+		if done.isOfHistory {
+			rule = "keeps-trim-of-history"
+		}
+		if below.queue == first.queue && first.offset < below.offset && t.r.isSafe(done.at) && !t.isRenumbered {
+			t.fail(rule, "%s begins at %v, but was trimmed below %v", p.name, first, below)
 		}
 	}
 	t.checkRemoval(p, place{first.queue, first.offset - 1})
