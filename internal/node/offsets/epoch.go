@@ -103,8 +103,10 @@ func (t *Table) followLocked(ctx context.Context) error {
 		return err
 	}
 	if isShownAnew {
-		if err := t.log.Dispatch(ctx); err != nil {
-			return err // the ends of the queues are not known
+		if t.log.Dispatched() < next.shown.Start { // pulls wait here, so a later lag must not count
+			if err := t.log.Dispatch(ctx); err != nil {
+				return err // the ends of the queues in earlier epochs are not known
+			}
 		}
 		t.consumers.SetEpoch(next.shown.Number, t.epochEnd)
 		t.epoch.Store(next.shown.Number)

@@ -29,6 +29,8 @@ type Log interface {
 
 	// End returns the physical offset after the last record, visible or not.
 	End() int64
+	// Dispatched returns the physical offset up to which the queues have the log.
+	Dispatched() int64
 	// MayWrite reports whether the store has the role of a master. That of a starting master is still a slave.
 	MayWrite() bool
 	// RefuseAsSlave returns the error for a write at a slave.
@@ -101,6 +103,8 @@ func (l *storeLog) EndBelow(topic string, queue int32, offset int64) (end int64,
 }
 
 func (l *storeLog) End() int64 { return l.parts.Appender.End() }
+
+func (l *storeLog) Dispatched() int64 { return l.parts.Queues.Dispatched() }
 
 func (l *storeLog) MayWrite() bool { return l.Role() == getmessage.Master }
 

@@ -24,18 +24,20 @@ type fakeLog struct {
 	epochStarts  []int64 // of the epochs 1, 2 and so on
 	acceptedFrom int64
 	visible      int64
+	lag          int64                                     // of dispatch
 	flush        func(ctx context.Context, to int64) error // nil: it succeeds
 }
 
-func (l *fakeLog) IsMaster() bool               { return l.master }
-func (l *fakeLog) AcceptedFrom() int64          { return l.acceptedFrom * recordBytes }
-func (l *fakeLog) Bounds() (int64, int64)       { return 0, l.visible * recordBytes }
-func (l *fakeLog) End() int64                   { return l.visible * recordBytes }
-func (*fakeLog) Dispatch(context.Context) error { return nil }
-func (*fakeLog) Term() int64                    { return 1 }
-func (*fakeLog) MayWrite() bool                 { return false }
-func (*fakeLog) HasRecords() bool               { return false }
-func (*fakeLog) Spend(write func() error) error { return write() }
+func (l *fakeLog) IsMaster() bool                 { return l.master }
+func (l *fakeLog) AcceptedFrom() int64            { return l.acceptedFrom * recordBytes }
+func (l *fakeLog) Bounds() (int64, int64)         { return 0, l.visible * recordBytes }
+func (l *fakeLog) End() int64                     { return l.visible * recordBytes }
+func (l *fakeLog) Dispatched() int64              { return (l.visible - l.lag) * recordBytes }
+func (l *fakeLog) Dispatch(context.Context) error { l.lag = 0; return nil }
+func (*fakeLog) Term() int64                      { return 1 }
+func (*fakeLog) MayWrite() bool                   { return false }
+func (*fakeLog) HasRecords() bool                 { return false }
+func (*fakeLog) Spend(write func() error) error   { return write() }
 
 func (*fakeLog) Generation(_ string, _ int32, known int64) int64 { return known }
 func (*fakeLog) NewGeneration(string, int32) int64               { return 0 }
@@ -102,6 +104,19 @@ func TestNewEpochReducesAnOffsetOnceConsumersSeeIt(t *testing.T) {
 	offsetIs(t, table, 32)
 	if next, _ := table.Resume(billing, 100); next != 32 {
 		t.Errorf("a running consumer continues at %d", next)
+	}
+}
+
+func TestNewEpochWaitsOnlyForTheDispatchOfEarlierOnes(t *testing.T) {
+	log := &fakeLog{epochStarts: []int64{0}, visible: 20}
+	table := load(t, t.TempDir(), log)
+	log.epochStarts, log.visible, log.lag = append(log.epochStarts, 32), 100, 68
+	if table.Current(); log.lag == 0 {
+		t.Error("the table has waited for the dispatch of the new epoch")
+	}
+	log.epochStarts = append(log.epochStarts, 33)
+	if table.Current(); log.lag != 0 {
+		t.Error("the table has not waited for the dispatch of the earlier epoch")
 	}
 }
 

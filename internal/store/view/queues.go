@@ -51,6 +51,9 @@ func New(o Options) *Queues {
 	return &Queues{table: o.Dispatcher.Queues(), log: o.Records.Log, options: o}
 }
 
+// Dispatched returns the physical offset up to which the queues have the log.
+func (all *Queues) Dispatched() int64 { return all.options.Dispatcher.Offset() }
+
 // Find returns a queue, if the store has it. It takes no lock.
 func (all *Queues) Find(topic string, id int32) (q Queue, ok bool) {
 	raw := all.table.Get(topic, id)
