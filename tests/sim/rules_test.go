@@ -65,6 +65,9 @@ func (t *topic) compareNodes() {
 			if i == 0 || b.first < t.bounds[queue].first {
 				t.bounds[queue] = b
 			}
+			if i == 0 || b.first > t.common[queue] {
+				t.common[queue] = b.first
+			}
 			for _, m := range all {
 				if other, ok := found[m.place]; ok && other != m.id {
 					t.fail("agree", "%s has %s at %v, another node %s", p.name, m.id, m.place, other)
@@ -160,7 +163,11 @@ func (g *reader) checkDeliveries() {
 				continue
 			}
 			isGone := offset < b.first && (g.mayBeGone(at) || g.r.limits.removesUnread)
-			if !hasGot && !g.reported[at] && !(isGone && (g.isWorkQueue || g.isRenumbered)) {
+			switch {
+			case hasGot, g.reported[at], isGone && (g.isWorkQueue || g.isRenumbered):
+			case g.isWorkQueue && g.r.limits.removesUnread && offset < g.common[queue]:
+				g.fail("skips-history", "%s has never got %q at %v, which a node has", g.group, id, at)
+			default:
 				g.fail(rule, "%s has never got %q at %v, and no report", g.group, id, at)
 			}
 		}

@@ -42,7 +42,10 @@ type topic struct {
 
 	isProduced bool // a producer appends to it
 	readers    []*reader
-	bounds     []bounds // of each queue at the master, as of the last comparison
+	// As of the last comparison, bounds are those of each queue at the node with the longest history, and common is
+	// the offset from which all nodes have its messages.
+	bounds []bounds
+	common []int64
 }
 
 type place struct {
@@ -76,7 +79,7 @@ func (r *run) topic(name string, queues int32) *topic {
 		r: r, name: name, queues: queues, used: min(queues, 2), seen: map[place]sighting{},
 		awaited:   map[string]time.Time{},
 		trimAsked: make([]int64, queues), trimDone: map[place]doneTrim{},
-		bounds: make([]bounds, queues),
+		bounds: make([]bounds, queues), common: make([]int64, queues),
 	}
 	r.topics = append(r.topics, t)
 	return t
