@@ -97,9 +97,9 @@ func (s *Store) forgetExpiredCorruption() {
 	}
 }
 
-// isIndexed reports whether the index has all keys of a record, or need not have them.
+// isIndexed reports whether the index has all keys of a record, or is switched off. It has those of deleted ones, too.
 func (s *Store) isIndexed(ctx context.Context, v *message.View) bool {
-	if s.options.NoIndex || s.tombstones.IsDeleted(v.Topic(), v.QueueID(), v.PhysicalOffset()) {
+	if s.options.NoIndex {
 		return true
 	}
 	for key := range v.IndexKeys() {

@@ -349,3 +349,22 @@ func TestTruncationAfterCorruptBlank(t *testing.T) {
 	slave.flip(slave.at[i-1] + int64(size) + 5)
 	must(t, slave.Replica().Truncate(t.Context(), segmentSize))
 }
+
+// The index has the keys of deleted messages, too. Verify expects them, and a fail-over can take the deletion back.
+func TestRepairIndexesADeletedMessage(t *testing.T) {
+	const i = 10
+	master := newMaster(t)
+	master.flip(master.at[i] + 100)
+	slave := master.slaveUpTo(i)
+	deletion := warmlog.Deletion{Topic: "orders", QueueID: i % queues, Position: master.at[records]}
+	must(t, slave.Replica().ApplyDeletions([]warmlog.Deletion{deletion}))
+	slave.receive(master, i)
+	must(t, slave.Replica().SetVisibleLimit(master.at[records]))
+	must(t, slave.Dispatch(t.Context()))
+	slave.patch()
+	must(t, slave.repairer().Review(t.Context()))
+	must(t, slave.Close())
+	if _, found := storetest.Verify(t, slave.Dir()); len(found) > 0 {
+		t.Error(found)
+	}
+}
