@@ -50,6 +50,7 @@ type run struct {
 	lastStep   time.Time            // of a clock
 	busy       int                  // operations under way
 	born       map[string]time.Time // when each message was made, by ID
+	messages   int                  // that were made
 	isEtcdDown bool
 	hasBadPath bool // between nodes
 	// mayRepeat are the messages that may be stored twice, because a node may have forgotten their keys.

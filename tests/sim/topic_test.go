@@ -92,7 +92,8 @@ func (t *topic) fail(rule, format string, args ...any) {
 
 // message returns a message with a new ID for one of the queues. It has a unique key if the nodes accept one.
 func (t *topic) message() (m *message.Message, id string) {
-	id = fmt.Sprint("m", len(t.r.born))
+	t.r.messages++ // before Sprint, in which another goroutine can run
+	id = fmt.Sprint("m", t.r.messages-1)
 	t.r.born[id] = time.Now()
 	m = t.messageFor(id)
 	if t.r.window > 0 {
