@@ -211,7 +211,9 @@ func (m *machine) changeAcks() {
 		return
 	}
 	leader.wasGivenAcks = true
-	if acks == 0 {
+	if acks == 0 && leader.state.Epoch < r.lastEpoch {
+		r.weaken(r.round.began, "a replaced master goes on alone")
+	} else if acks == 0 {
 		r.weaken(time.Now().Add(-callTimeout), "the number of slaves is lowered")
 	}
 	if acks == 0 && isTemporary {
