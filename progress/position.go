@@ -95,10 +95,14 @@ func (p position) merge(other position, current, generation int64) position {
 		}
 		return older // the log has not reached the deletion yet, or a fail-over has abandoned it
 	}
-	return position{
+	both := position{
 		max(p.offset, other.offset), max(p.epoch, other.epoch), p.stamp, max(p.limit, other.limit),
 		max(p.generation, other.generation), max(p.results, other.results),
 	}
+	if !both.isMoved() { // the offset may be that of a reset; no consumer could return to a lower limit
+		both.limit = max(both.limit, both.offset)
+	}
+	return both
 }
 
 // slot is a position with the notes of this broker, which are in no file.

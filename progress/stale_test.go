@@ -49,3 +49,22 @@ func TestFormerGroupsAreSavedSentAndLimited(t *testing.T) {
 			len(master.unrecordedDeletions), len(master.unrecorded))
 	}
 }
+
+// The consumer follows a reset at a broker that is still in the former epoch, whose end is below the new offset.
+func TestConsumerGoesOnAfterAResetThatItFollowedInAnEarlierEpoch(t *testing.T) {
+	ends := func(string, int32, int64) (int64, bool) { return 10, true }
+	master, behind := NewConsumers(&Offsets{}), NewConsumers(&Offsets{})
+	master.SetEpoch(2, ends)
+	behind.SetEpoch(1, ends)
+	master.Reset("orders", "billing", 0, 15)
+	behind.Merge(master.Offsets())
+	next := behind.Resume("orders", "billing", 0, 3)
+	master.Merge(behind.Offsets())
+	if again := master.Resume("orders", "billing", 0, next); next != 15 || again != 15 {
+		t.Fatalf("the consumer is moved to %d and then to %d", next, again)
+	}
+	master.Commit("orders", "billing", 0, 20)
+	if got, _ := master.Offset("orders", "billing", 0); got != 20 {
+		t.Errorf("the offset is %d after a commit of 20", got)
+	}
+}
