@@ -236,3 +236,18 @@ func TestNumberingRefusesWrongArguments(t *testing.T) {
 		t.Errorf("the slave has the segments %v", segments)
 	}
 }
+
+// The next master can have a longer history than the log that the slave has given up.
+func TestSlaveThatStartsOverTakesEarlierDeletions(t *testing.T) {
+	former, slave := expiredMaster(t), newSlave(t, t.TempDir())
+	adopt(t, slave, former)
+	must(t, slave.Replica().StartOver(t.Context()))
+
+	master := storetest.Create(t, t.TempDir(), replicaOptions(warmlog.Written, getmessage.Master))
+	storetest.Append(t, master, "quiet", 0, 0, 7)
+	must(t, master.DeleteQueue(t.Context(), "quiet", 0))
+	must(t, slave.Replica().ApplyDeletions(master.Replica().Deletions()))
+	replicate(t, slave, master, master.Stats().Written)
+	must(t, slave.Dispatch(t.Context()))
+	hasBounds(t, slave, "quiet", 0, 0, 0)
+}
