@@ -40,6 +40,16 @@ var knownFaults = []knownFault{
 		},
 	},
 	{
+		// A queue has one tombstone, so a deletion that is taken back has replaced the one before. If that has expired
+		// at the master, a node with a longer log keeps records that no queue has, and Verify reports them.
+		name: "replaced-tombstone",
+		explains: func(r *run, v violation) bool {
+			isTakenBack := strings.Contains(r.trace.String(), "deletions of queues differed")
+			isOfDeleted := v.rule == "files" && strings.Contains(v.text, "/consumequeue/scratch/")
+			return isOfDeleted && isTakenBack && r.limits.isSet
+		},
+	},
+	{
 		// The number of slaves that SetAcks has given a node returns when that leads again, although the group has got
 		// another one since.
 		name: "former-number",

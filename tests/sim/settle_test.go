@@ -202,7 +202,9 @@ func (r *run) trimQueues(p *process) error {
 	for _, t := range r.topics {
 		for queue := int32(0); queue < t.queues && p == r.leader(); queue++ {
 			b, err := t.boundsAt(p.Store(), queue)
-			if err == nil && (b.first < b.end || r.limits.isSet && t.trimAsked[queue] < b.end) {
+			_, isDone := t.trimDone[place{queue, b.end}]
+			mayHaveHistory := r.limits.isSet && b.end > 0 && (t.trimAsked[queue] < b.end || !isDone)
+			if err == nil && (b.first < b.end || mayHaveHistory) {
 				err = t.trim(r.ctx, p, place{queue, b.end})
 			}
 			if err != nil {

@@ -215,10 +215,13 @@ func (t *topic) read(s *warmlog.Store, queue int32) (b bounds, all []placed, err
 	defer batch.Release()
 	for at := b.first; at < b.end && err == nil; at = batch.NextOffset {
 		err = s.Get(t.r.ctx, &getmessage.Request{Topic: t.name, QueueID: queue, Offset: at, Verify: true}, &batch)
-		// Retention may overtake this reader.
+		if batch.Status == getmessage.OffsetTooSmall { // retention was faster, and a slave moves no reader
+			batch.NextOffset = max(batch.NextOffset, batch.MinOffset)
+		}
 		isAnswer := batch.Status == getmessage.Found || batch.Status == getmessage.OffsetTooSmall
-		if err == nil && (!isAnswer || len(batch.Corrupt) > 0) {
-			err = fmt.Errorf("%v at %d of %d to %d, corrupt: %v", batch.Status, at, b.first, b.end, batch.Corrupt)
+		if err == nil && (!isAnswer || batch.NextOffset == at || len(batch.Corrupt) > 0) {
+			const format = "%v at %d of %d to %d, next %d, corrupt: %v"
+			err = fmt.Errorf(format, batch.Status, at, b.first, b.end, batch.NextOffset, batch.Corrupt)
 		}
 		for _, v := range batch.Records() {
 			all = append(all, placedOf(&v))
