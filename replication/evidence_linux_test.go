@@ -106,15 +106,20 @@ func TestLogIsInDoubtAfterAFaultOfItsDisk(t *testing.T) {
 
 // The log was closed and is on disk, but its last segment is then replaced by an older one.
 func TestLogThatIsShorterThanItWasIsInDoubt(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		g, a, b, c := startTrio(t, 0, nil)
-		snapshot := a.snapshot()
-		g.confirmWithout(c)
-		b.stop()
-		a.stop()
-		copyFiles(t, layout.Store(a.dir).CommitLog(), layout.Store(snapshot).CommitLog())
-		g.wantNoMasterWithout(b)
-	})
+	for name, isOpened := range map[string]bool{"at once": false, "after an Open without a node": true} {
+		t.Run(name, inBubble(func(t *testing.T) {
+			g, a, b, c := startTrio(t, 0, nil)
+			snapshot := a.snapshot()
+			g.confirmWithout(c)
+			b.stop()
+			a.stop()
+			copyFiles(t, layout.Store(a.dir).CommitLog(), layout.Store(snapshot).CommitLog())
+			if isOpened {
+				must(t, openWith(t, a.dir, a.storeOptions()).Close())
+			}
+			g.wantNoMasterWithout(b)
+		}))
+	}
 }
 
 // cp writes into the existing files, so they keep their inodes.

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
@@ -70,6 +71,50 @@ func TestLogIsInDoubtIfItsFirstSyncFails(t *testing.T) {
 			}
 		}
 	})
+}
+
+// Recovery ends the log at an invalid record above the checkpoint or the high watermark. Unless that is an unfinished
+// write, the node may have acknowledged it.
+func TestLogIsInDoubtIfRecoveryEndsItAtACorruptRecord(t *testing.T) {
+	t.Parallel()
+	const records = 4
+	for name, c := range map[string]struct {
+		visible, invalid int // indexes of records
+		isClosed, doubts bool
+	}{
+		"before valid records":      {visible: 0, invalid: 1, doubts: true},
+		"below the high watermark":  {visible: records, invalid: records - 1, doubts: true},
+		"below the last checkpoint": {visible: 1, invalid: records - 1, isClosed: true, doubts: true},
+		"like an unfinished write":  {visible: records - 1, invalid: records - 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { // without checkpoints in the background
+				master, at := storetest.Create(t, t.TempDir(), warmlog.Options{}), []int64{0}
+				for i := range int64(records) {
+					storetest.Append(t, master, "orders", 0, i, 1)
+					at = append(at, master.Replica().Ends().Written)
+				}
+				log := make([]byte, at[records])
+				_, err := master.Replica().ReadRaw(0, log)
+				storetest.Must(t, err)
+
+				o := warmlog.Options{Role: getmessage.Slave}
+				slave := storetest.Create(t, t.TempDir(), o)
+				storetest.Must(t, slave.Replica().SetVisibleLimit(at[c.visible]))
+				storetest.Must(t, slave.Replica().AppendRaw(t.Context(), 0, log))
+				if c.isClosed {
+					storetest.Must(t, slave.Close())
+				}
+				dir := storetest.CopyRunning(t, slave.Dir())
+				storetest.FlipInLog(t, dir, master.SegmentSize(), at[c.invalid]+100)
+				slave = storetest.Create(t, dir, o)
+				end, doubt := slave.Replica().Ends().Written, storeDoubt(slave, &core.State{})
+				if end != at[c.invalid] || (doubt != "") != c.doubts {
+					t.Errorf("the log with the records at %v ends at %d, and the doubt is %q", at, end, doubt)
+				}
+			})
+		})
+	}
 }
 
 // Release 0.1 has recorded that slaves with RocketMQ's protocol may have more than the disk of its master.

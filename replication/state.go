@@ -47,14 +47,15 @@ func openState(store *warmlog.Store) (*stateFile, error) {
 		return nil, err
 	}
 	st := &saved.State
+	var unwitnessed string
 	if saved.Witness != "" && !layout.HasWitness(f.paths, saved.Witness) {
-		st.Doubt, saved.Witness = cmp.Or(st.Doubt, core.CopiedFiles), ""
+		unwitnessed, saved.Witness = core.CopiedFiles+", or an earlier Open has found the log shorter", ""
 	}
 	f.witness = layout.NewWitness(f.paths, saved.Witness)
 	f.state.Store(st)
 	if st.ID != "" {
 		migrateMount(st, f.paths)
-		st.Doubt = cmp.Or(st.Doubt, storeDoubt(store, st))
+		st.Doubt = cmp.Or(st.Doubt, storeDoubt(store, st), unwitnessed)
 		return f, nil
 	}
 	var old format1State

@@ -9,7 +9,8 @@ import (
 
 // A witness is an empty file that each run replaces. Its identity shows whether a saved state is that of the
 // last run. The other files cannot show it if a copy was written over them, as cp does, because they keep their inodes.
-// Two names take turns, so that the old witness stays until the state names the new one.
+// Two names take turns, so that the old witness stays until the state names the new one. A recovery that finds the log
+// shorter removes the witness, because the state no longer describes that log.
 
 // Witnesses returns the paths that a witness can have.
 func (s Store) Witnesses() []string {
@@ -34,6 +35,17 @@ func NewWitness(s Store, old string) string {
 		return old
 	}
 	return fsutil.FileID(path)
+}
+
+// RemoveWitnesses removes the witnesses of a store, and waits for the disk.
+func RemoveWitnesses(s Store) error {
+	paths := s.Witnesses()
+	for _, path := range paths {
+		if err := Remove(path); err != nil {
+			return err
+		}
+	}
+	return fsutil.SyncDir(filepath.Dir(paths[0]))
 }
 
 // KeepWitness removes the witness that does not have an identity. If that fails, the next run removes it.

@@ -23,7 +23,7 @@ type Result struct {
 
 	// End is the end of the log. In a slave, the high watermark can be lower.
 	End int64
-	// FormerEnd is the offset that the log is known to have reached earlier, or 0.
+	// FormerEnd is an offset that the log has reached earlier, or 0.
 	FormerEnd int64
 	// EndReason is the invalid record at End, or nil if the log ends with a segment.
 	EndReason *message.CorruptionError
@@ -182,6 +182,11 @@ func progressOf(report func(phase string, done, total int64), phase string) func
 // prepareAppends removes the bytes after the end of the log, and finds its durable offset.
 func (r *run) prepareAppends(ctx context.Context) error {
 	end := r.result.End
+	if r.result.FormerEnd > end { // first, because the next Open will not notice it
+		if err := layout.RemoveWitnesses(r.Paths); err != nil {
+			return err
+		}
+	}
 	if reason := r.result.EndReason; reason != nil && errors.Is(reason, errTornBatch) {
 		if err := r.dropTornBatch(end); err != nil {
 			return err

@@ -96,6 +96,9 @@ func (s *logScan) findEnd(ctx context.Context) (int64, error) {
 		if !s.skipCorruption(s.scanner) {
 			s.result.EndReason = corruption
 			s.reportLostEnd(at)
+			if s.endsAtFormerRecord() {
+				s.result.FormerEnd = max(s.result.FormerEnd, at+1)
+			}
 			return at, nil
 		}
 		s.reportCorruption(corruption)
@@ -235,6 +238,18 @@ func (s *logScan) skipCorruption(scanner *commitlog.Scanner) bool {
 // lacksDurableRecord reports whether the log is older than the state: no record ends at its durable offset.
 func (s *logScan) lacksDurableRecord() bool {
 	return s.DurableRecorded && s.Durable == s.findings.State.Durable && noRecordEndsAt(s.Log, s.Durable)
+}
+
+// endsAtFormerRecord reports whether the invalid bytes that end the log may have been a whole record, rather than an
+// unfinished write. Replication may then have acknowledged it. The call can move the scanner.
+func (s *logScan) endsAtFormerRecord() bool {
+	if s.findings.ReadOnly || s.scanner.Unwritten() { // beside a writer, valid records can follow an unfinished one
+		return false
+	}
+	at := s.scanner.Offset()
+	wasVisible := at < s.Watermark && s.Watermark != math.MaxInt64
+	wasDurable := s.DurableRecorded && at < s.findings.State.Durable
+	return wasVisible || wasDurable || s.scanner.Resync(nil)
 }
 
 // reportLostEnd reports a log that ends below the durable offset of the state file.
