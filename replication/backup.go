@@ -26,7 +26,7 @@ func (n *Node) expiredUpTo(w *welcome) (int64, error) {
 		return w.Shared, nil
 	}
 	paths := layout.Store(n.log.Dir())
-	recorded, isBackup := snapshot.Origin(paths)
+	recorded, isBackup := snapshot.Origin(paths, own.End)
 	var origin epochs
 	if json.Unmarshal(recorded, &origin) != nil {
 		origin = nil

@@ -99,6 +99,30 @@ func TestBackupBelowTheOldestSegmentIsRestored(t *testing.T) {
 	}
 }
 
+// A restored store has no epochs until it follows a master. Its origin covers only the records of the backup.
+func TestBackupOfARestoredStoreKeepsItsOrigin(t *testing.T) {
+	for name, appended := range map[string]int{"unchanged": 0, "with a record of its own": 1} {
+		t.Run(name, inBubble(func(t *testing.T) {
+			g := startGroup(t, groupOptions{size: 2, acks: 1})
+			master, slave := g.members[0], g.members[1]
+			storetest.Append(t, master.store, quietTopic, 0, 0, 2)
+			restored := storetest.Create(t, backUp(t, master.store), warmlog.Options{
+				SegmentSize: master.store.SegmentSize(), QueueFileSize: master.storeOptions().QueueFileSize,
+			})
+			storetest.Append(t, restored, quietTopic, 0, 2, appended)
+			backup := backUp(t, restored)
+			g.outgrow()
+			slave.kill()
+			slave.restore(backup)
+			slave.start()
+			g.converge(master, slave)
+			if kept := isInQuarantine(t, slave.dir, quietTopic); kept != (appended > 0) {
+				t.Errorf("the records of the backup are in quarantine: %v", kept)
+			}
+		}))
+	}
+}
+
 func TestBackupThatEndsAtTheOldestSegmentIsRestored(t *testing.T) {
 	for _, records := range []int64{0, 10} {
 		t.Run(fmt.Sprint(records, " later records"), inBubble(func(t *testing.T) {

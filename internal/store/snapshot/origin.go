@@ -8,19 +8,27 @@ import (
 
 // Origin reports whether a store was made as a snapshot. It also returns the epochs that the log of its source had, in
 // the format of package replication, or nil if they are unknown. They tell to which group a restored snapshot belongs.
-func Origin(s layout.Store) (epochs json.RawMessage, isSnapshot bool) {
+// They are unknown if the log, which ends at a physical offset, has got records since.
+func Origin(s layout.Store, end int64) (epochs json.RawMessage, isSnapshot bool) {
 	var m marker
 	err := markerFile(s).Read(&m)
+	if end > m.End {
+		m.Epochs = nil
+	}
 	return m.Epochs, err == nil
 }
 
-// readEpochs returns the epochs of a store's log, or nil if they are unknown. A snapshot is usable without them.
-func readEpochs(s layout.Store) json.RawMessage {
+// readEpochs returns the epochs of a log that ends at a physical offset, or nil if they are unknown. A snapshot is
+// usable without them. A restored snapshot has those of its origin, until it has followed a master.
+func readEpochs(s layout.Store, end int64) json.RawMessage {
 	var state struct {
 		Epochs json.RawMessage `json:"epochs"`
 	}
-	if (layout.Sealed{Path: s.Replication(), Name: "state", Kind: errMarker}).Read(&state) != nil {
-		return nil
+	var list []json.RawMessage
+	err := layout.Sealed{Path: s.Replication(), Name: "state", Kind: errMarker}.Read(&state)
+	if err == nil && json.Unmarshal(state.Epochs, &list) == nil && len(list) > 0 {
+		return state.Epochs
 	}
-	return state.Epochs
+	inherited, _ := Origin(s, end)
+	return inherited
 }

@@ -291,6 +291,6 @@ func (c *copier) finish(begin, end int64) error {
 	}
 	return markerFile(c.to).Write(marker{
 		Source: string(c.Paths), Min: begin, End: end, Newest: checkpoint.PhysicTime, RecordsExpiry: c.recordsExpiry,
-		Epochs: readEpochs(c.Paths),
+		Epochs: readEpochs(c.Paths, end),
 	})
 }
