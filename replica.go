@@ -214,8 +214,7 @@ func (s *Store) applyDeletions(list []Deletion) ([]Deletion, error) {
 		}
 		known, ok := s.tombstones.Lookup(one.Topic, one.QueueID)
 		isKnown := ok && known >= one.Position
-		// A tombstone below the log has expired here. After StartOver, Min is still that of the former log.
-		if isKnown || one.Position < min(s.log.Min(), s.appender.End()) {
+		if isKnown || one.Position < s.log.Min() { // a tombstone below the log has expired here
 			continue
 		}
 		if end := s.appender.End(); one.Position < end {

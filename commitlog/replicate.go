@@ -348,6 +348,7 @@ func (a *Appender) Truncate(ctx context.Context, off int64, files func() error) 
 	if err := files(); err != nil {
 		return a.fail(err)
 	}
+	a.log.min.Store(min(a.log.Min(), off))
 	_ = a.o.corrupt.Truncate(off) // its next change writes the file again, and readers check the bytes
 	_ = a.closeDirty()            // Commit has synced them
 	if s := a.log.Segment(off); s != nil {
