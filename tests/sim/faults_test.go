@@ -40,7 +40,7 @@ var faults = []fault{
 // storm lets faults overlap. The group must stay safe, but need not be available.
 func (r *run) storm() {
 	r.note("a storm begins")
-	r.round.isStorm, r.round.hasFault = true, true
+	r.round.isStorm, r.round.hasFault, r.round.traceFrom = true, true, r.trace.Len()
 	if !r.hasLease() && r.acks == 0 {
 		r.weaken(r.round.began, "the master waits for no slave")
 	}

@@ -3,6 +3,7 @@
 package sim_test
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/warmlog/warmlog"
@@ -75,8 +76,9 @@ var knownFaults = []knownFault{
 		// messages are repeated or lost, and only the log of the node still says so after a restart.
 		name: "corrupt-at-one-node",
 		explains: func(r *run, v violation) bool {
-			isGivenUp := v.rule == "skips-corrupt" || strings.Contains(r.trace.String(), "name="+warmlog.WorkLost)
-			return isGivenUp && r.round.isStorm && r.round.hasCorruption
+			hasLostWork := strings.Contains(r.trace.String()[r.round.traceFrom:], "name="+warmlog.WorkLost)
+			needsJournal := slices.Contains([]string{"arrives", "cancels", "finishes", "no-fault", "once"}, v.rule)
+			return r.round.isStorm && r.round.hasCorruption && (v.rule == "skips-corrupt" || hasLostWork && needsJournal)
 		},
 	},
 	{

@@ -62,6 +62,7 @@ type round struct {
 	began      time.Time
 	rested     time.Time // since when the clients rest
 	isStorm    bool
+	traceFrom  int           // the length of the trace when the storm began
 	slowdown   time.Duration // multiplies the pauses of clients
 	maxPause   time.Duration // of a producer; 0: no limit
 	mustAccept bool          // the master refuses no append
