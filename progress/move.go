@@ -10,9 +10,9 @@ import (
 
 // After a reset, a new epoch or a deletion, a consumer that goes on from its old offset would skip messages with its
 // next commit. A consumer that names its group in its reads shows where it is: see Consumers.Resume. Many do not, and a
-// commit is only a number. This file decides on their commits, by two things that a broker sees: who has asked for the
-// offset of the group, and which messages were read without a group. Neither proves anything alone. A monitor asks,
-// too, and the reader may belong to another group.
+// commit is only a number. This file decides on their commits, by two things that a broker sees: requests for the
+// offset of the group, and reads without a group. Neither proves anything alone, because a monitor also asks for the
+// offset, and a reader may belong to another group.
 
 // returnPeriod is the time after a move in which a running consumer shows itself by a read. Weak signs that the
 // consumer has returned count only afterwards.

@@ -267,8 +267,9 @@ func drillReplacedNode(r *run, master, slave *machine) {
 		pick(r.plan, slave.replaceDisk, slave.restoreBackup)()
 	})
 	slave.start()
-	r.round.areClientsPaused = r.plan.IntN(2) == 0 // the copy then ends the log
-	if r.plan.IntN(4) > 0 && !r.limits.isSet {     // a limit of the master could overtake a slow copy again and again
+	// Without new messages, the last record that the slave copies is the last one of the log.
+	r.round.areClientsPaused = r.plan.IntN(2) == 0
+	if r.plan.IntN(4) > 0 && !r.limits.isSet { // a limit of the master could overtake a slow copy again and again
 		slave.slowDown()
 	}
 	r.awaitCopies()

@@ -103,7 +103,7 @@ func (t *Table) followLocked(ctx context.Context) error {
 		return err
 	}
 	if isShownAnew {
-		if t.log.Dispatched() < next.shown.Start { // pulls wait here, so a later lag must not count
+		if t.log.Dispatched() < next.shown.Start { // pulls wait here, and need only the records of earlier epochs
 			if err := t.log.Dispatch(ctx); err != nil {
 				return err // the ends of the queues in earlier epochs are not known
 			}
