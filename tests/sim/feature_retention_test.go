@@ -17,6 +17,7 @@ type limits struct {
 	isSet         bool // the logs can begin at different messages
 	nodes         int  // that have one
 	removesUnread bool
+	hasAge        bool // at some node
 }
 
 // addLimits gives each node a retention of its own. No group may lose a message while a node still has it.
@@ -32,6 +33,7 @@ func addLimits(r *run) {
 		}
 		limit := pick(r.plan, warmlog.Retention{}, warmlog.Retention{}, bySize, bySize, other)
 		own = append(own, limit)
+		r.limits.hasAge = r.limits.hasAge || limit.MaxAge > 0
 		if limit.MaxBytes > 0 || limit.MaxAge > 0 || limit.DeleteAbove > 0 {
 			r.limits.nodes++
 		}

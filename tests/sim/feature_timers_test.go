@@ -73,14 +73,16 @@ func (all *timers) schedule() {
 	delay := rand.N(oneOf(time.Second, maxDelay))
 	all.due[id] = time.Now().Add(delay)
 	var handle schedule.ID
+	var isFar bool // the clock was set back during a call, which may then have asked for a distant time
 	err := all.store(id, m.UniqueKey != "", func(ctx context.Context, p *process) (_ bool, err error) {
+		skew := p.skew
 		handle, err = p.scheduler.At(ctx, m, p.Store().Now().Add(delay))
-		if handle != 0 {
+		if isFar = isFar || p.skew < skew; handle != 0 && !isFar {
 			all.waiting[id] = timer{id: handle}
 		}
 		return handle != 0, err
 	})
-	if err == nil {
+	if err == nil && !isFar {
 		all.r.log("%s: %s waits for %v as timer %d", all.name, id, delay, handle)
 		all.accept(id)
 		all.waiting[id] = timer{handle, time.Now()}

@@ -223,7 +223,9 @@ func (r *run) hasFreed(p *process) error {
 		return err
 	}
 	// The state of work queues keeps a segment until a copy frees more than it takes.
-	if s.Segments > 2 || s.Segments > 1 && s.KeptBy == "" {
+	// MaxAge ends the segment of each such copy, and keeps it until the slaves have had time to get its end.
+	isJustRolled := r.limits.hasAge && s.Written%r.segment == 0
+	if s.Segments > 2 || s.Segments > 1 && s.KeptBy == "" && !isJustRolled {
 		return fmt.Errorf("the log has %d segments, kept by %q", s.Segments, s.KeptBy)
 	}
 	size := s.Written - s.Min
