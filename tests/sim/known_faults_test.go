@@ -78,7 +78,8 @@ var knownFaults = []knownFault{
 		explains: func(r *run, v violation) bool {
 			hasLostWork := strings.Contains(r.trace.String()[r.round.traceFrom:], "name="+warmlog.WorkLost)
 			needsJournal := slices.Contains([]string{"arrives", "cancels", "finishes", "no-fault", "once"}, v.rule)
-			return r.round.isStorm && r.round.hasCorruption && (v.rule == "skips-corrupt" || hasLostWork && needsJournal)
+			isGivenUp := v.rule == "skips-corrupt" || hasLostWork && needsJournal
+			return isGivenUp && r.round.isStorm && r.round.hasCorruption
 		},
 	},
 	{
