@@ -144,6 +144,10 @@ func TestTrimmedMessagesAreGoneForEveryReader(t *testing.T) {
 		must(t, os.RemoveAll(layout.Store(dir).ConsumeQueue()))
 		s = storetest.Create(t, dir, o)
 		shows(t, s, "orders", 100, 100)
+		// Open has woken retention. Its deletion would rightly give ErrGone to a reader of the log in that segment.
+		if begin := retain(t, s); begin != 2*trimSegment {
+			t.Errorf("the log begins at %d, want only its last segment", begin)
+		}
 		addKeyed(t, s, "orders", 100, 2)
 		shows(t, s, "orders", 100, 102)
 		must(t, s.Checkpoint(t.Context()))
