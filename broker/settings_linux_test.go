@@ -11,18 +11,19 @@ import (
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/long"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
 // Unread messages fill the disk of the master. The deletion of their topic is confirmed, and frees it.
 func TestDeletionIsReplicatedFromAFullDisk(t *testing.T) {
-	deleteFromFullDisk(t, func(c client, _ string) { c.succeeds(c.deleteOrders()) })
+	deleteFromFullDisk(t, func(c client, _ func()) { c.succeeds(c.deleteOrders()) })
 }
 
 func TestDeletionsThatFreeNothingLeaveTheReserve(t *testing.T) {
 	long.Slow(t)
-	deleteFromFullDisk(t, func(c client, disk string) {
-		disktest.Fill(t, disk)
+	deleteFromFullDisk(t, func(c client, fillRest func()) {
+		fillRest()
 		// These are twice the reserve. Each answers that the tables cannot be saved, or that it has no record.
 		for range 2000 {
 			c.ask(remoting.DeleteGroup, "", "groupName", strings.Repeat("g", 250))
@@ -42,7 +43,7 @@ func (c client) deleteOrders() *remoting.Command {
 }
 
 // deleteFromFullDisk fills the disk of a master, and checks that a function deletes the topic and so frees the disk.
-func deleteFromFullDisk(t *testing.T, deleteTopic func(c client, disk string)) {
+func deleteFromFullDisk(t *testing.T, deleteTopic func(c client, fillRest func())) {
 	disk := disktest.Tmpfs.New(t, 12)
 	o := broker.Options{Dir: filepath.Join(disk, "store"), Acks: 1}
 	o.Store.NoIndex = true
@@ -60,7 +61,7 @@ func deleteFromFullDisk(t *testing.T, deleteTopic func(c client, disk string)) {
 	}
 	wantTrimmed(t, master, false)
 
-	deleteTopic(c, disk)
+	deleteTopic(c, func() { storetest.FillDisk(t, master.Store(), disk) })
 	waitfor.Equal(t, "the queues at the slave", -1, func() int { return connect(t, slave).topicQueues("Orders") })
 	waitfor.True(t, "space for producers", func() bool {
 		return isTrimmed(t, master) && c.send("Orders", 0, "new").Code == remoting.Success

@@ -16,7 +16,7 @@ func TestGroupStartsOnAFullDisk(t *testing.T) {
 	m, disk := newMember(t, "a"), disktest.Tmpfs.New(t, 16)
 	m.dir = filepath.Join(disk, "store")
 	m.open().put(0, "old", 3)
-	disktest.Fill(t, disk)
+	storetest.FillDisk(t, m.Store(), disk)
 	var err error
 	for err == nil {
 		_, err = m.Append(t.Context(), &message.Message{Topic: "other", Body: make([]byte, 1000)})

@@ -109,7 +109,7 @@ func TestRetentionOnAFullDiskLeavesEvidence(t *testing.T) {
 		dir, backup := filepath.Join(disk, "store"), filepath.Join(t.TempDir(), "copy")
 		s := withSegments(t, dir)
 		must(t, s.Snapshot(t.Context(), backup))
-		disktest.Fill(t, disk)
+		storetest.FillDisk(t, s, disk)
 		must(t, keepOneSegment(t.Context(), s))
 		begin, _ := s.Bounds()
 		below, known, err := layout.ReadExpired(layout.Store(dir))

@@ -18,8 +18,6 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/files/layout"
-	"github.com/warmlog/warmlog/internal/files/reserve"
-	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -233,7 +231,7 @@ func TestAppendsResumeAfterFullDisk(t *testing.T) {
 		must(t, f.s.Checkpoint(ctx))
 		var group sync.WaitGroup
 		group.Go(f.untilFull)
-		filler := disktest.Fill(t, f.disk)
+		filler := storetest.FillDisk(t, f.s, f.disk)
 		group.Wait()
 		f.check(f.s)
 		f.checkpoint()
@@ -323,7 +321,7 @@ func TestOpenOnFullDisk(t *testing.T) {
 				f := newFullDisk(t, d)
 				f.fillTo(fullSegment + fullSegment/2)
 				must(t, f.s.Checkpoint(context.Background()))
-				disktest.Fill(t, f.disk)
+				storetest.FillDisk(t, f.s, f.disk)
 				f.untilFull()
 				if err := f.s.Close(); err != nil && !errors.Is(err, syscall.ENOSPC) {
 					t.Errorf("close: %v", err)
@@ -354,14 +352,4 @@ func TestOpenOnFullDisk(t *testing.T) {
 			})
 		}
 	})
-}
-
-// fillBetweenSpends fills a disk while a store does not spend its reserve. A checkpoint in the background would
-// otherwise free space in the middle of the filling, and lose it: no reserve holds against a concurrent writer.
-func fillBetweenSpends(t *testing.T, s *warmlog.Store, disk string) {
-	t.Helper()
-	must(t, parts.Of(s).Reserve.SpendOnAppend(reserve.All, func() error { // for its lock: it frees nothing
-		disktest.Fill(t, disk)
-		return nil
-	}))
 }

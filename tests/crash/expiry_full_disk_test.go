@@ -71,7 +71,7 @@ func TestFullDiskGetsFreeOnceItsMessagesAreGone(t *testing.T) {
 			disk := disktest.New(t, 32)
 			s := storetest.Create(t, filepath.Join(disk, "store"), o)
 			stored := fillTopic(t, s)
-			fillBetweenSpends(t, s, disk)
+			storetest.FillDisk(t, s, disk)
 			lost := stored
 			if trims {
 				must(t, s.Trim(t.Context(), crashTopic, 0, stored))

@@ -28,7 +28,7 @@ func TestOverwritesOnAFullDiskDoNotFailTheStore(t *testing.T) {
 		}
 		var filler string
 		for _, s := range stores {
-			filler = disktest.Fill(t, disk)
+			filler = storetest.FillDisk(t, s, disk)
 			appendUntilFull(t, s, 1, 5000)
 			must(t, s.Checkpoint(t.Context()))
 		}
@@ -111,7 +111,7 @@ func TestRetentionStopsWhenAnotherProcessFreesTheDisk(t *testing.T) {
 	for range 100 {
 		must(t, appendRound(t, s, "orders", 1, 20_000))
 	}
-	filler = disktest.Fill(t, disk)
+	filler = storetest.FillDisk(t, s, disk)
 	must(t, s.SetRetention(warmlog.Retention{DeleteAbove: 50}))
 	_, err := s.Retain(t.Context())
 	if deleted.Load() != 1 || err != nil {

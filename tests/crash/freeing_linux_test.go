@@ -70,7 +70,7 @@ func (c *crammed) produce() (err error) {
 func (c *crammed) cram() {
 	c.t.Helper()
 	for range 2 { // a refusal and a checkpoint can free some
-		fillBetweenSpends(c.t, c.Store, c.disk)
+		storetest.FillDisk(c.t, c.Store, c.disk)
 		c.wantNoSpace(c.produce())
 		c.settle()
 	}

@@ -48,12 +48,12 @@ func openFullNode(t *testing.T) *fullNode {
 	}
 	must(t, f.Close())
 	f.Node = f.open(f.dir)
-	f.filler = disktest.Fill(t, disk)
+	f.filler = storetest.FillDisk(t, f.Store(), disk)
 	for err := error(nil); !errors.Is(err, warmlog.ErrNoSpace); { // uses up what the log has allocated
 		must(t, err)
 		_, err = f.Append(t.Context(), &message.Message{Topic: "orders", QueueID: 1})
 	}
-	disktest.Fill(t, disk)
+	storetest.FillDisk(t, f.Store(), disk)
 	return f
 }
 
@@ -172,7 +172,7 @@ func TestDurableConsumerGoesOnBesideAFullSlave(t *testing.T) {
 		})
 	}
 	waitfor.True(t, "the full slave", func() bool {
-		disktest.Fill(t, disk)
+		storetest.FillDisk(t, slave.Store(), disk)
 		_, err := master.Append(t.Context(), &message.Message{Topic: "other", Body: make([]byte, 100<<10)})
 		return err != nil && slave.Store().Replica().Writable() != nil
 	})

@@ -125,15 +125,15 @@ func TestStoreWorksOnADiskThatStaysFull(t *testing.T) {
 
 		s = storetest.Create(t, dir, o)
 		storetest.Whole(t, s, "orders", queues-1, rounds)
-		fillBetweenSpends(t, s, disk)
+		storetest.FillDisk(t, s, disk)
 		must(t, s.DeleteTopic(t.Context(), "doomed"))
 		appendUntilFull(t, s, 1, 5000)
-		fillBetweenSpends(t, s, disk)
+		storetest.FillDisk(t, s, disk)
 		must(t, s.Close())
 		disktest.Fill(t, disk)
 
 		s = storetest.Create(t, dir, o)
-		fillBetweenSpends(t, s, disk)
+		storetest.FillDisk(t, s, disk)
 		deleteOldSegments(t, s)
 		disktest.Free(t, filler)
 		awaitAppend(t, s)
@@ -157,14 +157,14 @@ func TestLargeTablesChangeOnAFullDisk(t *testing.T) {
 		must(t, s.Checkpoint(t.Context()))
 		const deleted = 4
 		for id := range int32(deleted) {
-			fillBetweenSpends(t, s, disk)
+			storetest.FillDisk(t, s, disk)
 			must(t, errors.Join(s.DeleteQueue(t.Context(), idleTopic, id), s.Checkpoint(t.Context())))
 			if id == 1 { // the next deletion replaces the file
 				must(t, s.Close())
 				s = storetest.Create(t, dir, o)
 			}
 		}
-		fillBetweenSpends(t, s, disk)
+		storetest.FillDisk(t, s, disk)
 		deleteOldSegments(t, s)
 		must(t, s.Close())
 		s = storetest.Create(t, dir, o)
@@ -195,7 +195,7 @@ func TestHeadroomSurvivesARestart(t *testing.T) {
 		s = storetest.Create(t, dir, o)
 		scheduler, err = schedule.Open(s, schedule.Options{})
 		must(t, err)
-		disktest.Fill(t, disk)
+		storetest.FillDisk(t, s, disk)
 		must(t, s.SetRetention(warmlog.Retention{MaxBytes: smallSegment, Interval: 20 * time.Millisecond}))
 		waitfor.AtLeast(t, "the beginning of the log", 2*smallSegment, func() int64 { return s.Stats().Min })
 		must(t, errors.Join(scheduler.Close(), s.Close()))
@@ -219,7 +219,7 @@ func TestSlaveFreesAFullDisk(t *testing.T) {
 			must(t, s.Replica().AppendRaw(t.Context(), at, segment[:n]))
 		}
 		must(t, s.Dispatch(t.Context()))
-		disktest.Fill(t, disk)
+		storetest.FillDisk(t, s, disk)
 		must(t, s.Replica().SetVisibleLimit(s.Stats().Written))
 		deleteOldSegments(t, s)
 		must(t, s.Close())

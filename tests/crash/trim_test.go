@@ -101,7 +101,7 @@ func TestTrimFreesAFullDisk(t *testing.T) {
 		f := newFullDisk(t, d)
 		defer func() { must(t, f.s.Close()) }()
 		f.fillTo(fullSegment + 1<<20)
-		disktest.Fill(t, f.disk)
+		storetest.FillDisk(t, f.s, f.disk)
 		f.untilFull()
 		var refusal error
 		for refusal == nil { // down to less than a trim record

@@ -113,6 +113,7 @@ func Run(t testing.TB, name string, args ...string) {
 }
 
 // Fill creates or extends a file so that it takes all free space of a directory's disk, and returns its path.
+// Beside a running store that will need its reserve, use storetest.FillDisk.
 func Fill(t testing.TB, dir string) string {
 	t.Helper()
 	path := filepath.Join(dir, "filler")
