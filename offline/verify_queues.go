@@ -27,11 +27,14 @@ type queueCheck struct {
 	unsynced int64
 }
 
-// isWrittenNext reports whether the next checkpoint writes a file of the queue, and so gives it its size.
-func (c *queueCheck) isWrittenNext(path string) bool {
-	base, _ := layout.ParseFileName(filepath.Base(path))
+// isUnfinished reports whether a crash explains the wrong size of a file of the queue: the next checkpoint writes the
+// file, or it is the empty one for the next entry. A RocketMQ broker deletes such a file when it starts.
+func (c *queueCheck) isUnfinished(wrongSize *message.CorruptionError) bool {
+	base, _ := layout.ParseFileName(filepath.Base(wrongSize.File))
 	first, entries := base/consumequeue.EntrySize, c.queue.FileEntries()
-	return first%entries == 0 && first < c.next && c.unsynced-entries < first
+	isWrittenNext := first < c.next && c.unsynced-entries < first
+	isNew := wrongSize.Offset == 0 && first == c.files.End()
+	return first%entries == 0 && (isWrittenNext || isNew)
 }
 
 // names reports whether the entry of a queue offset has a physical offset.
@@ -233,7 +236,7 @@ func (v *verifier) finishQueues() error {
 			continue // created since
 		}
 		for _, wrongSize := range c.files.Corruption {
-			if !c.isWrittenNext(wrongSize.File) {
+			if !c.isUnfinished(wrongSize) {
 				v.report(wrongSize)
 			}
 		}

@@ -162,6 +162,23 @@ func TestUnfinishedQueueFileIsNoCorruption(t *testing.T) {
 	})
 }
 
+// The store of a RocketMQ broker has no state that tells which entries were synced.
+func TestNewQueueFileOfAKilledBrokerIsNoCorruption(t *testing.T) {
+	t.Parallel()
+	for size, isCorrupt := range map[int64]bool{0: false, consumequeue.EntrySize: true} {
+		dir := t.TempDir()
+		broker := storetest.New(t, dir, storetest.Options{SegmentSize: 1 << 20, QueueFileSize: bytesPerFile})
+		for range entriesPerFile + 2 {
+			broker.Add(unsyncedTopic, 0, 10)
+		}
+		broker.Kill()
+		must(t, os.Truncate(queueFile(dir, 1), size))
+		if _, found := storetest.Verify(t, dir); (len(found) > 0) != isCorrupt {
+			t.Errorf("with a last file of %d bytes, Verify finds %v", size, found)
+		}
+	}
+}
+
 // No crash changes what a checkpoint has synced, or sets a bit that the right entry lacks.
 func TestCorruptionBesideAPartOfACheckpointIsFound(t *testing.T) {
 	t.Parallel()
