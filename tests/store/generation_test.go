@@ -249,8 +249,13 @@ func TestMessagesEndsWithItsGeneration(t *testing.T) {
 	}
 }
 
+// The count includes the goroutines of the store. In a bubble they rest, because its clock stands still.
 func TestHotPullAllocatesNothing(t *testing.T) {
 	long.WithoutRace(t)
+	synctest.Test(t, hotPullAllocatesNothing)
+}
+
+func hotPullAllocatesNothing(t *testing.T) {
 	s := storetest.Create(t, t.TempDir(), warmlog.Options{})
 	reqs := make([]getmessage.Request, 3)
 	for id := range reqs {
@@ -266,6 +271,7 @@ func TestHotPullAllocatesNothing(t *testing.T) {
 			must(t, s.Pull(t.Context(), &getmessage.Request{Topic: "orders", QueueID: id}, &b))
 		}
 	}
+	synctest.Wait()
 	if n := testing.AllocsPerRun(100, pull); n != 0 {
 		t.Errorf("%v allocations in 6 pulls", n)
 	}

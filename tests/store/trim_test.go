@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/warmlog/warmlog"
@@ -518,12 +519,17 @@ func TestRepeatedChecksOfManyQueuesReadNothing(t *testing.T) {
 
 func TestPullOfATrimmedQueueAllocatesNothing(t *testing.T) {
 	long.WithoutRace(t)
+	synctest.Test(t, pullOfATrimmedQueueAllocatesNothing) // see TestHotPullAllocatesNothing
+}
+
+func pullOfATrimmedQueueAllocatesNothing(t *testing.T) {
 	s := storetest.Create(t, t.TempDir(), trimOptions())
 	addKeyed(t, s, "orders", 0, 20)
 	must(t, s.Trim(t.Context(), "orders", 0, 10))
 	var b getmessage.Batch
 	defer b.Release()
 	ctx, req := t.Context(), &getmessage.Request{Topic: "orders", Offset: 10}
+	synctest.Wait()
 	if n := testing.AllocsPerRun(100, func() { _ = s.Get(ctx, req, &b) }); n > 0 || len(b.Records()) != 10 {
 		t.Errorf("%v allocations for %d records", n, len(b.Records()))
 	}
