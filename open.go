@@ -177,7 +177,7 @@ func (s *Store) openLog() error {
 		Strict: o.Strict, IncludeLoaded: o.defaultDiskLimits,
 	}
 	s.reader.SetRole(o.Role)
-	s.waiters = getmessage.NewWaiters(s.findQueue, s.reader.Role)
+	s.waiters = &topicwatch.Waiters{Waiters: getmessage.NewWaiters(s.findQueue, s.reader.Role)}
 	return nil
 }
 
@@ -238,7 +238,7 @@ func (s *Store) openView() {
 	})
 	s.view = view.New(view.Options{
 		Dispatcher: s.dispatch, Tombstones: s.tombstones, Trims: s.trims, Records: &s.single,
-		Watchers: topicwatch.Of(s.waiters), ReadOnly: s.readOnly, NextOffset: s.nextOffset,
+		Watchers: &s.waiters.Watchers, ReadOnly: s.readOnly, NextOffset: s.nextOffset,
 	})
 }
 

@@ -10,7 +10,6 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/turns"
-	"github.com/warmlog/warmlog/internal/files/turns/nextrecord"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -75,7 +74,7 @@ func (s *Store) PullAny(ctx context.Context, reqs []getmessage.Request, b *getme
 			}
 			if done || err != nil {
 				if len(reqs) > 1 {
-					b.Turn = round.End(nextrecord.Place(b))
+					b.Turn = round.End(turns.Place(b))
 				}
 				return round.Queue, err
 			}

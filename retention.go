@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/files/timefall"
+	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/store/age"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/retention"
@@ -213,7 +213,7 @@ func (s *Store) openTimeline() {
 		Paths: s.paths, Log: s.log, Logger: o.Logger, End: s.appender.End, LastFall: s.dispatch.TimeFall,
 		Clock: o.Clock, Elapsed: o.elapsed, KeyWindow: o.Deduplication.Window,
 	})
-	timefall.Observe(s.appender, func(f timefall.Fall) { s.timeline.NoteFall(f, f.To) })
+	wake.Of(s.appender).TimeFell = s.timeline.NoteAppendedFall
 }
 
 // openRetention creates the manager of retention. It fails if the segments are too large for the limits.

@@ -18,6 +18,7 @@ import (
 	"github.com/warmlog/warmlog/internal/files/readahead"
 	"github.com/warmlog/warmlog/internal/files/remote"
 	"github.com/warmlog/warmlog/internal/files/reserve"
+	"github.com/warmlog/warmlog/internal/files/topicwatch"
 	"github.com/warmlog/warmlog/internal/store/age"
 	"github.com/warmlog/warmlog/internal/store/checkpoint"
 	"github.com/warmlog/warmlog/internal/store/dedup"
@@ -85,7 +86,7 @@ type Store struct {
 	readAhead  *readahead.Cache
 	fetched    *remote.Cache // nil unless the store belongs to a node
 	history    history.History
-	waiters    *getmessage.Waiters
+	waiters    *topicwatch.Waiters
 	health     *health.Monitor
 	dispatch   *dispatch.Dispatcher
 	recovered  recovery.Result

@@ -18,7 +18,6 @@ import (
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/files/reserve"
-	"github.com/warmlog/warmlog/internal/files/timefall"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -82,9 +81,7 @@ type Appender struct {
 	// moved is notified when the written offset, the durable offset or the high watermark has moved.
 	moved wake.Point
 	//lint:ignore U1000 package wake uses it
-	shown
-	//lint:ignore U1000 package timefall uses it
-	falls
+	signals
 
 	watermark watermark
 	group     groupCommit
@@ -92,16 +89,10 @@ type Appender struct {
 	failed    atomic.Pointer[error] // never reset
 }
 
-// shown is notified only when the high watermark has moved, and by [Appender.Wake]. Dispatch waits for it. If records
-// that wait for a slave woke dispatch, they would take a sixth longer.
+// signals implements wake.Appender.
 //
 //lint:ignore U1000 package wake uses it
-type shown = wake.Access
-
-// falls has the observer of store times that fall.
-//
-//lint:ignore U1000 package timefall uses it
-type falls = timefall.Access
+type signals = wake.Access
 
 // chunk is a part of the log that is buffered until it is written to its segment.
 type chunk struct {
@@ -212,14 +203,14 @@ func (a *Appender) Wait(ctx context.Context, done func() bool) error { return a.
 // Wake makes all calls of Wait check their condition again.
 func (a *Appender) Wake() {
 	a.moved.Changed()
-	wake.Of(a).Changed()
+	wake.Of(a).Shown.Changed()
 }
 
 // notify wakes the goroutines that wait for a change of the log. before is the high watermark before that change.
 func (a *Appender) notify(before int64) {
 	a.moved.Changed()
 	if a.log.Max() != before {
-		wake.Of(a).Changed()
+		wake.Of(a).Shown.Changed()
 	}
 }
 
@@ -307,8 +298,8 @@ const MaxTimeLead = 60_000
 // setTimeLocked sets the store time of the next records.
 func (a *Appender) setTimeLocked(now int64) {
 	hasFallen := now < a.mu.time-MaxTimeLead
-	if hasFallen {
-		timefall.Report(a, timefall.Fall{Physical: a.mu.pos, From: a.mu.time, To: now})
+	if report := wake.Of(a).TimeFell; hasFallen && report != nil {
+		report(a.mu.pos, a.mu.time, now)
 	}
 	if hasFallen || now > a.mu.time {
 		a.mu.time = now

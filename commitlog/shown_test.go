@@ -17,7 +17,7 @@ func TestOnlyVisibleRecordsWakeTheirWaiter(t *testing.T) {
 			looks, seen = new(atomic.Int64), new(atomic.Int64)
 			l.a.SetLimit(0)
 			go func() {
-				_ = wake.Of(l.a).Wait(t.Context(), func() bool { // until the end of the test
+				_ = wake.Of(l.a).Shown.Wait(t.Context(), func() bool { // until the end of the test
 					looks.Add(1)
 					seen.Store(l.Max())
 					return false

@@ -7,7 +7,6 @@ import (
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/files/readahead"
-	"github.com/warmlog/warmlog/internal/files/turns"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -40,8 +39,6 @@ type Batch struct {
 	// propertyBytes is the size of the last record's properties. It predicts where the topics of the next ones are.
 	propertyBytes int64
 	marks
-	//lint:ignore U1000 package turns uses it
-	order
 
 	// Damaged is the same list as Corrupt.
 	//
@@ -51,11 +48,6 @@ type Batch struct {
 
 // marks implements generation.Batch.
 type marks = generation.Marks
-
-// order implements turns.Batch.
-//
-//lint:ignore U1000 package turns uses it
-type order = turns.Access
 
 // Records returns the messages. They are slices of the log's memory, and read-only: a write to a body can kill the
 // process. They are valid until Release, or the next Get or Pull with this batch. To change or keep a message, copy it

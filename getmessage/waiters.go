@@ -10,7 +10,6 @@ import (
 
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/base/tasks"
-	"github.com/warmlog/warmlog/internal/files/topicwatch"
 )
 
 // Cause is the reason why a waiter was woken.
@@ -69,15 +68,7 @@ type Waiters struct {
 	deadlines byDeadline  // includes some waiters that were woken or cancelled
 	timer     *time.Timer // runs expire at the earliest of deadlines
 	closed    bool
-
-	//lint:ignore U1000 package topicwatch uses it
-	watchers // of whole topics; they have their own locks
 }
-
-// watchers implements topicwatch.Waiters.
-//
-//lint:ignore U1000 package topicwatch uses it
-type watchers = topicwatch.Access
 
 // queueName identifies a queue, which may not exist yet.
 type queueName struct {
@@ -288,9 +279,8 @@ func (ws *Waiters) Wait(ctx context.Context, req *Request) (Woken, error) {
 
 // Visible wakes the waiters for messages that became visible in a queue. entries are their encoded
 // entries, the first of them for offset first. Call it once for each message, in their order, after the
-// queue's bounds include them. While there are no waiters it costs two atomic loads.
+// queue's bounds include them. While there are no waiters it costs one atomic load.
 func (ws *Waiters) Visible(topic string, queueID int32, first int64, entries []byte) {
-	topicwatch.Of(ws).Mark(topic, queueID)
 	if ws.Len() > 0 {
 		ws.wake(queueName{topic, queueID}, Arrived, func(w *waiter) bool { return w.matches(first, entries) })
 	}
@@ -319,7 +309,6 @@ func (w *waiter) matches(first int64, entries []byte) bool {
 
 // Wake wakes all waiters of a queue.
 func (ws *Waiters) Wake(topic string, queueID int32, cause Cause) {
-	topicwatch.Of(ws).Mark(topic, queueID)
 	ws.wake(queueName{topic, queueID}, cause, func(*waiter) bool { return true })
 }
 
@@ -344,7 +333,6 @@ func (ws *Waiters) wakeList(l *waitList, cause Cause, matches func(*waiter) bool
 
 // WakeAll wakes all waiters.
 func (ws *Waiters) WakeAll(cause Cause) {
-	topicwatch.Of(ws).MarkAll()
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	for _, l := range ws.queues {

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/files/turns/nextrecord"
+	"github.com/warmlog/warmlog/internal/files/turns"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/schedule/journal"
 )
@@ -63,7 +63,7 @@ func (g *Group) takeAny(ctx context.Context, queues []Request, max int, b *Batch
 		req := queues[round.Queue]
 		req.Max = max
 		if err := g.take(ctx, req, b); err != nil || len(b.Leases) > 0 {
-			if next := round.End(nextrecord.Place(&b.Batch)); next != turn+1 { // it has passed idle queues
+			if next := round.End(turns.Place(&b.Batch)); next != turn+1 { // it has passed idle queues
 				g.turn.Store(int64(next))
 			}
 			return err

@@ -6,7 +6,6 @@ import (
 	"math/bits"
 
 	"github.com/warmlog/warmlog/internal/base/crc"
-	"github.com/warmlog/warmlog/internal/base/intact"
 )
 
 // PropCRCSize is the size of a record's checksum at the end of the properties: the name, 0x01, ten digits, 0x02.
@@ -25,48 +24,16 @@ func (v *View) Check() error {
 	if !ok || !endsWithProperties(v.raw, topicEnd) {
 		return ErrLengths
 	}
-	return v.checksums(v.Body(), v.raw[topicEnd+2:])
-}
-
-// checksums compares the checksums of a record with the given parts.
-func (v *View) checksums(body []byte, properties Properties) error {
 	// RocketMQ writes 0 for no body, which is also the CRC-32 of nothing.
-	if BodyCRC(body) != v.BodyCRC() {
+	if BodyCRC(v.Body()) != v.BodyCRC() {
 		return ErrBodyCRC
 	}
-	if sum, ok := properties.propCRC(); ok {
+	if sum, ok := Properties(v.raw[topicEnd+2:]).propCRC(); ok {
 		if crc.IEEE(v.raw[:len(v.raw)-PropCRCSize])&0x7FFFFFFF != sum {
 			return ErrPropCRC
 		}
 	}
 	return nil
-}
-
-func init() { intact.Record = isIntact }
-
-// isIntact is [intact.Record].
-func isIntact(rec []byte, pos int64, topic string, queueID int32, off int64) bool {
-	if len(rec) < MinSize {
-		return false
-	}
-	v := View{rec}
-	size, magic := Size(rec)
-	if int(size) != len(rec) || v.PhysicalOffset() != pos || v.QueueID() != queueID || v.QueueOffset() != off {
-		return false
-	}
-	body, bodyEnd := bodyOf(rec)
-	topicEnd := bodyEnd + 1 + len(topic)
-	switch {
-	case topicEnd+2 > len(rec), !v.Queued():
-		return false
-	case magic == MagicV1 && int(rec[bodyEnd]) == len(topic) && len(topic) <= MaxTopicV1:
-	case magic == MagicV2 && int(int16(be.Uint16(rec[bodyEnd:]))) == len(topic):
-		topicEnd++
-	default:
-		return false
-	}
-	return endsWithProperties(rec, topicEnd) && (rec[len(rec)-1] != 0 || topicEnd+2 == len(rec)) &&
-		string(rec[topicEnd-len(topic):topicEnd]) == topic && v.checksums(rec[body:bodyEnd], rec[topicEnd+2:]) == nil
 }
 
 // CheckAt is [View.Check] for the record at a physical offset of the commit log. A record that was left there by an

@@ -13,7 +13,6 @@ import (
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/topicwatch"
 	"github.com/warmlog/warmlog/internal/files/turns"
-	"github.com/warmlog/warmlog/internal/files/turns/nextrecord"
 	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/message"
@@ -122,7 +121,7 @@ func (l *consumeLoop) turn(ctx context.Context, queue int32) error {
 	if err := l.read(ctx, p, from.offset); err != nil {
 		return err
 	}
-	l.order.Set(int(queue), nextrecord.Place(b))
+	l.order.Set(int(queue), turns.Place(b))
 	isReset := resets != n.offsets.Resets() && n.offsets.IsReset(p)
 	if from.generation.Ended() || epochs != n.offsets.Epochs() || isReset {
 		l.watcher.Mark(queue) // the group may have been moved during the read

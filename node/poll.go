@@ -11,7 +11,6 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/turns"
-	"github.com/warmlog/warmlog/internal/files/turns/nextrecord"
 	"github.com/warmlog/warmlog/internal/node/router"
 	"github.com/warmlog/warmlog/routing"
 )
@@ -103,7 +102,7 @@ func (c *poll) firstRound(ctx context.Context, requests []PullRequest) (*pull, e
 		p.index = round.Queue
 		if err := c.begin(ctx, p, &requests[p.index]); err != nil || c.ends(p) {
 			if c.isShared {
-				b.Turn = round.End(nextrecord.Place(b))
+				b.Turn = round.End(turns.Place(b))
 			}
 			return p, err
 		}

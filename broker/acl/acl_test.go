@@ -54,9 +54,10 @@ func load(t *testing.T, dir, password string) *Table {
 func create(*User) (*User, error) { return &User{Password: "open sesame"}, nil }
 
 func TestPasswordsStayPrivate(t *testing.T) {
-	table := load(t, t.TempDir(), "secret")
+	dir := t.TempDir()
+	table := load(t, dir, "secret")
 	must(t, table.Change("shop", create))
-	if st, err := os.Stat(table.path); err != nil || st.Mode().Perm() != 0o600 {
+	if st, err := os.Stat(File(dir)); err != nil || st.Mode().Perm() != 0o600 {
 		t.Errorf("the file is %v, %v", st, err)
 	}
 	if bytes.Contains(table.Export(), []byte("sesame")) {
@@ -70,12 +71,12 @@ func TestPasswordsStayPrivate(t *testing.T) {
 func TestFaultsOfTheFile(t *testing.T) {
 	dir := t.TempDir()
 	table := load(t, dir, "secret")
-	must(t, os.MkdirAll(table.path+".tmp", 0o755))
+	must(t, os.MkdirAll(File(dir)+".tmp", 0o755))
 	if err := table.Change("shop", create); err == nil || len(table.Names()) != 1 {
 		t.Errorf("a change that is not saved returns %v, and leaves %v", err, table.Names())
 	}
-	must(t, os.WriteFile(table.path, nil, 0o600))
-	if _, err := Load(dir, table.Admin()); err == nil || !strings.Contains(err.Error(), table.path) {
+	must(t, os.WriteFile(File(dir), nil, 0o600))
+	if _, err := Load(dir, table.Admin()); err == nil || !strings.Contains(err.Error(), File(dir)) {
 		t.Errorf("an empty file: %v", err)
 	}
 }

@@ -7,8 +7,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/warmlog/warmlog/broker/acl"
+	"github.com/warmlog/warmlog/broker/internal/metadata"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
-	"github.com/warmlog/warmlog/broker/internal/userhook"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/replication"
@@ -44,7 +45,7 @@ func (c *Cluster) BodyOf(r *remoting.Request) ([]byte, error) {
 	if !isPassedOn(r) || !hasPassword(r) || c.o.Users == nil {
 		return r.Body, nil
 	}
-	return userhook.Of(c.o.Users).Cipher.Open(nil, nil, r.Body, nil)
+	return (*metadata.Users[acl.User])(c.o.Users).Unseal(r.Body)
 }
 
 // AskMaster sends an authorized request to the master, as the administrator, and returns the master's refusal. It fails
@@ -63,7 +64,7 @@ func (c *Cluster) AskMaster(r *remoting.Request) error {
 	request := &remoting.Command{Code: r.Code, Version: remoting.Version, Fields: slices.Clone(r.Fields), Body: r.Body}
 	request.Fields.Set(passedOnField, "true")
 	if hasPassword(r) {
-		request.Body = userhook.Of(c.o.Users).Cipher.Seal(nil, nil, r.Body, nil)
+		request.Body = (*metadata.Users[acl.User])(c.o.Users).Seal(r.Body)
 	}
 	answer, err := conn.Call(ctx, request)
 	if err != nil {

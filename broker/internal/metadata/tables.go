@@ -1,5 +1,5 @@
 // Package metadata owns the topics, the groups and the progress of delayed messages of a broker, with their files in
-// the directory config.
+// the directory config. [Users] stores the users apart from them.
 //
 // Invariant: reading or changing one entry takes constant time, and never waits for work on a whole table. The maps of
 // a [Snapshot] are never changed. Clients cannot grow a table beyond Options.MaxBytes. Files are written only between

@@ -94,7 +94,7 @@ func (l *Log) originOf(r *record) work.Origin {
 func (l *Log) encode(r *record) ([]byte, error) {
 	body, err := json.Marshal(r)
 	if err == nil && r.Table == Users {
-		return json.Marshal(record{Key: Key{Table: Users}, Sealed: l.users.Cipher.Seal(nil, nil, body, nil)})
+		return json.Marshal(record{Key: Key{Table: Users}, Sealed: l.users.Seal(body)})
 	}
 	return body, err
 }
@@ -113,7 +113,7 @@ func (l *Log) decode(body []byte) (r record, err error) {
 		if l.users == nil {
 			return r, errNoUsers
 		}
-		text, err := l.users.Cipher.Open(nil, nil, r.Sealed, nil)
+		text, err := l.users.Unseal(r.Sealed)
 		if err != nil {
 			return r, fmt.Errorf("a broker with another administrator or password has changed a user: %w", err)
 		}

@@ -25,7 +25,6 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/acl"
 	"github.com/warmlog/warmlog/broker/internal/metadata"
-	"github.com/warmlog/warmlog/broker/internal/userhook"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/progress"
@@ -77,7 +76,7 @@ type Options struct {
 type Log struct {
 	o      Options
 	store  warmlog.Replica
-	users  *userhook.Parts[acl.User] // nil: no access control
+	users  *metadata.Users[acl.User] // nil: no access control
 	tables map[Table]table
 
 	hadReplica atomic.Bool
@@ -120,7 +119,7 @@ func Open(ctx context.Context, o Options) *Log {
 		requested: map[Key]time.Time{},
 	}
 	if o.Users != nil {
-		l.users = userhook.Of(o.Users)
+		l.users = (*metadata.Users[acl.User])(o.Users)
 		l.tables[Users] = userTable(l.users)
 	}
 	l.hadReplica.Store(layout.Store(o.Store.Dir()).WasReplicated())

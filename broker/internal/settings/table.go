@@ -6,7 +6,6 @@ import (
 
 	"github.com/warmlog/warmlog/broker/acl"
 	"github.com/warmlog/warmlog/broker/internal/metadata"
-	"github.com/warmlog/warmlog/broker/internal/userhook"
 	"github.com/warmlog/warmlog/progress"
 )
 
@@ -233,11 +232,11 @@ func putUsers(
 	return changed
 }
 
-func userTable(users *userhook.Parts[acl.User]) *typedTable[acl.User] {
+func userTable(users *metadata.Users[acl.User]) *typedTable[acl.User] {
 	return &typedTable[acl.User]{
-		get: func(name string) metadata.Entry[acl.User] { return metadata.EntryOf(users.Users(), name) },
+		get: func(name string) metadata.Entry[acl.User] { return metadata.EntryOf(users.All(), name) },
 		describe: func() metadata.Revision {
-			all := users.Users()
+			all := users.All()
 			return metadata.Revision{Version: all.Version, HasStamps: all.Stamps != nil}
 		},
 		put: func(names []string, at int64, choose metadata.Chooser[acl.User]) (changed bool) {
@@ -257,15 +256,15 @@ func userTable(users *userhook.Parts[acl.User]) *typedTable[acl.User] {
 			return u, err
 		},
 		snapshot: func() func(extraMembers) []byte {
-			all := users.Users()
+			all := users.All()
 			return func(extra extraMembers) []byte {
 				text, _ := json.Marshal(usersDocument{all, extra}) // cannot fail
-				return users.Cipher.Seal(nil, nil, text, nil)
+				return users.Seal(text)
 			}
 		},
 		decodeTable: func(data []byte) (progress.Configs[acl.User], extraMembers, error) {
 			var d usersDocument
-			text, err := users.Cipher.Open(nil, nil, data, nil)
+			text, err := users.Unseal(data)
 			if err != nil {
 				err = fmt.Errorf("decrypt users: all brokers need the same administrator and password: %w", err)
 			} else {

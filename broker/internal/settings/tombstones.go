@@ -27,7 +27,7 @@ func (l *Log) announceTombstones() {
 	a := announcement{Epoch: l.o.Replication.Epoch(), To: l.o.Replication.AcceptedFrom(), List: l.store.Deletions()}
 	a.From, _ = l.store.Bounds() // after the list, whose tombstones expire with the log
 	if l.users != nil {
-		a.Admin = l.users.Cipher.Seal(nil, nil, nil, nil)
+		a.Admin = l.users.Seal(nil)
 	}
 	if l.isMaster() {
 		data, _ := json.Marshal(a) // cannot fail
@@ -49,7 +49,7 @@ func (l *Log) MasterRecordsUsers() bool {
 	if !ok || l.users == nil {
 		return false
 	}
-	_, err := l.users.Cipher.Open(nil, nil, a.Admin, nil)
+	_, err := l.users.Unseal(a.Admin)
 	return err == nil
 }
 

@@ -57,14 +57,3 @@ func (p *Point) Wait(ctx context.Context, condition func() bool) error {
 	}
 	return nil
 }
-
-// Access is embedded in a public type that has a point for other packages of this module. It adds no exported name.
-type Access struct{ point Point }
-
-func (a *Access) ownPoint() *Point { return &a.point }
-
-// Owner is a type that embeds [Access].
-type Owner interface{ ownPoint() *Point }
-
-// Of returns the point of its owner.
-func Of(o Owner) *Point { return o.ownPoint() }

@@ -87,6 +87,7 @@ func IsRelayed(r Request) bool { return r.ownMark().isRelayed }
 type Marks struct {
 	last   Mark
 	others map[Reader]Mark
+	order  any // see OrderOf
 }
 
 // Reader names a consumer group in a queue.
@@ -105,6 +106,9 @@ type Batch interface{ ownMarks() *Marks }
 
 // MarksOf returns the marks of a batch.
 func MarksOf(b Batch) *Marks { return b.ownMarks() }
+
+// OrderOf returns where a batch keeps its *turns.Order. That package imports getmessage, which imports this one.
+func OrderOf(b Batch) *any { return &b.ownMarks().order }
 
 // Forget makes the next Get with a batch take its offset literally. It is for a batch that several readers share.
 func Forget(b Batch) { b.ownMarks().last = Mark{} }

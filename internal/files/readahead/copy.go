@@ -1,7 +1,6 @@
 package readahead
 
 import (
-	"github.com/warmlog/warmlog/internal/base/intact"
 	"github.com/warmlog/warmlog/internal/base/prefetch"
 )
 
@@ -50,7 +49,7 @@ func copyRecords(queue Name, spans []Span, extents []pinned) *Buffer {
 		if n := copy(record, heads[uint(i)%(lead+1)]); n < len(record) {
 			source(extents).read(record[n:], s.From+int64(n))
 		}
-		if buf.intact == i && intact.Record(record, s.From, queue.Topic, queue.QueueID, s.Index) {
+		if buf.intact == i && IsIntact(record, s.From, queue, s.Index) {
 			buf.intact++
 		}
 	}
@@ -61,7 +60,7 @@ func copyRecords(queue Name, spans []Span, extents []pinned) *Buffer {
 func (b *Buffer) verify(queue Name, spans []Span) {
 	rest := b.Bytes
 	for _, s := range spans {
-		if !intact.Record(rest[:s.Size()], s.From, queue.Topic, queue.QueueID, s.Index) {
+		if !IsIntact(rest[:s.Size()], s.From, queue, s.Index) {
 			return
 		}
 		rest = rest[s.Size():]

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/base/intact"
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/readahead"
 	"github.com/warmlog/warmlog/message"
@@ -156,7 +155,7 @@ func decode(b []byte, queue Name, likely int64) (Record, error) {
 	if err != nil {
 		return Record{}, err
 	}
-	if intact.Record(v.Raw(), v.PhysicalOffset(), queue.Topic, queue.QueueID, likely) {
+	if readahead.IsIntact(v.Raw(), v.PhysicalOffset(), queue, likely) {
 		return Record{likely, v}, nil
 	}
 	if err := v.Check(); err != nil {

@@ -20,17 +20,6 @@ type Topics struct {
 	watchers atomic.Pointer[map[string][]*Watcher] // by topic, never changed in place; nil: none
 }
 
-// Access is embedded in getmessage.Waiters. It adds no exported name to it.
-type Access struct{ topics Topics }
-
-func (a *Access) ownTopics() *Topics { return &a.topics }
-
-// Waiters is a *getmessage.Waiters.
-type Waiters interface{ ownTopics() *Topics }
-
-// Of returns the watchers that are woken together with long polls.
-func Of(ws Waiters) *Topics { return ws.ownTopics() }
-
 // Add marks the queues of a topic in a watcher, until remove is called.
 func (t *Topics) Add(topic string, w *Watcher) (remove func()) {
 	t.replace(topic, func(list []*Watcher) []*Watcher { return append(list, w) })

@@ -15,6 +15,9 @@ import (
 	"container/heap"
 	"sync"
 	"sync/atomic"
+
+	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/files/generation"
 )
 
 // maxYields is the number of turns in a row that a queue yields. The turn that it then keeps shows whether its place
@@ -121,22 +124,16 @@ func (h *byPhysical) Pop() any {
 	return p
 }
 
-// Access is embedded in getmessage.Batch. It adds no exported name to it.
-type Access struct{ order *Order }
-
-func (a *Access) ownOrder() *Access { return a }
-
-// Batch is a *getmessage.Batch.
-type Batch interface{ ownOrder() *Access }
-
 // Of returns the order of the pulls with a batch, for a number of requests. One request needs none.
-func Of(b Batch, requests int) *Order {
+func Of(b *getmessage.Batch, requests int) *Order {
 	if requests < 2 {
 		return nil
 	}
-	a := b.ownOrder()
-	if a.order == nil {
-		a.order = new(Order)
+	kept := generation.OrderOf(b)
+	order, ok := (*kept).(*Order)
+	if !ok {
+		order = new(Order)
+		*kept = order
 	}
-	return a.order
+	return order
 }

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/warmlog/warmlog/commitlog"
-	"github.com/warmlog/warmlog/internal/files/timefall"
 )
 
 const (
@@ -79,7 +78,7 @@ func (all sightings) behindSince(now int64) int64 {
 }
 
 // withFall adds a fall that was found at a time, unless it is known.
-func (all sightings) withFall(f timefall.Fall, now int64) sightings {
+func (all sightings) withFall(f Fall, now int64) sightings {
 	for i, s := range all {
 		if s.isFall() && s.End == f.Physical && s.Stamp >= f.From {
 			return all

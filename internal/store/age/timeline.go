@@ -24,7 +24,6 @@ import (
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/internal/files/layout"
-	"github.com/warmlog/warmlog/internal/files/timefall"
 )
 
 // Options configure a timeline.
@@ -115,8 +114,19 @@ func (t *Timeline) sightingOf(end, stored, now int64) int64 {
 	return now
 }
 
+// Fall is a place in the log at which store times follow a clock that was set back.
+type Fall struct {
+	Physical int64 // the records before it have the old times
+	From, To int64 // store times in ms since 1970
+}
+
+// NoteAppendedFall is wake.Signals.TimeFell.
+func (t *Timeline) NoteAppendedFall(physical, from, to int64) {
+	t.NoteFall(Fall{physical, from, to}, to)
+}
+
 // NoteFall records a fall of store times that the caller has found at a time. It ignores one that is known or small.
-func (t *Timeline) NoteFall(f timefall.Fall, now int64) {
+func (t *Timeline) NoteFall(f Fall, now int64) {
 	if f.From > 0 && isFuture(f.From, f.To) {
 		t.change(func(all sightings) sightings { return all.withFall(f, now) })
 	}
@@ -126,7 +136,7 @@ func (t *Timeline) NoteFall(f timefall.Fall, now int64) {
 func (t *Timeline) noteLastFall(now int64) {
 	f := t.options.LastFall()
 	if f != t.lastFall && f.Pos > t.options.Log.Min() {
-		t.NoteFall(timefall.Fall{Physical: f.Pos, From: f.Highest, To: f.Highest - f.Back}, now)
+		t.NoteFall(Fall{Physical: f.Pos, From: f.Highest, To: f.Highest - f.Back}, now)
 	}
 	t.lastFall = f
 }

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/files/timefall"
 	"github.com/warmlog/warmlog/internal/store/age"
 	"github.com/warmlog/warmlog/internal/testing/enginetest"
 )
@@ -98,7 +97,7 @@ func TestCallersDatePlacesWhileFallsAreNoted(t *testing.T) {
 	var callers sync.WaitGroup
 	for i := range int64(64) {
 		callers.Go(func() {
-			timeline.NoteFall(timefall.Fall{Physical: i, From: now - hour, To: now - 3*hour}, now)
+			timeline.NoteFall(age.Fall{Physical: i, From: now - hour, To: now - 3*hour}, now)
 			if got := timeline.TimeOf(i+1, now-3*hour, now); got != now-hour {
 				t.Errorf("the record after fall %d is %d ms old", i, now-got)
 			}

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/warmlog/warmlog/internal/files/timefall"
+	"github.com/warmlog/warmlog/internal/store/age"
 	"github.com/warmlog/warmlog/internal/store/segments"
 	"github.com/warmlog/warmlog/message"
 )
@@ -18,7 +18,7 @@ func placeOf(v *message.View, physical int64, k *key) Place {
 func (w *Window) follow(previous int64, v *message.View, physical, now int64) int64 {
 	stored := v.StoreTimestamp()
 	if stored < previous {
-		w.o.Timeline.NoteFall(timefall.Fall{Physical: physical, From: previous, To: stored}, now)
+		w.o.Timeline.NoteFall(age.Fall{Physical: physical, From: previous, To: stored}, now)
 	}
 	return stored
 }

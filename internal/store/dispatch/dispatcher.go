@@ -32,6 +32,7 @@ import (
 	"github.com/warmlog/warmlog/internal/files/corrupt"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
+	"github.com/warmlog/warmlog/internal/files/topicwatch"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/indexer"
 	"github.com/warmlog/warmlog/internal/store/queuescan"
@@ -62,7 +63,7 @@ type Options struct {
 	// TrimQueue names the queue that [Dispatcher.TrimQueue] returns.
 	TrimQueue consumequeue.Named
 
-	Waiters *getmessage.Waiters
+	Waiters *topicwatch.Waiters
 	Health  *health.Monitor
 	Logger  *slog.Logger
 	// Closed is set by the store when Close begins. The dispatcher only reads it.
@@ -224,7 +225,7 @@ func (d *Dispatcher) DispatchLoop(ctx context.Context) {
 				return
 			}
 		}
-		if wake.Of(d.appender).Wait(ctx, d.isBehind) != nil {
+		if wake.Of(d.appender).Shown.Wait(ctx, d.isBehind) != nil {
 			return
 		}
 	}

@@ -11,9 +11,10 @@ import (
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
-	"github.com/warmlog/warmlog/internal/files/timefall"
+	"github.com/warmlog/warmlog/internal/files/topicwatch"
 	"github.com/warmlog/warmlog/internal/store/age"
 	"github.com/warmlog/warmlog/internal/store/checkpoint"
 	"github.com/warmlog/warmlog/internal/store/dispatch"
@@ -59,7 +60,8 @@ func OpenParts(t testing.TB, paths layout.Store, readOnly bool) *Parts {
 	t.Helper()
 	p := &Parts{Log: OpenLog(t, paths), Role: getmessage.Master}
 	role := func() getmessage.Role { return p.Role }
-	waiters := getmessage.NewWaiters(func(string, int32) getmessage.Queue { return nil }, role)
+	noQueue := func(string, int32) getmessage.Queue { return nil }
+	waiters := &topicwatch.Waiters{Waiters: getmessage.NewWaiters(noQueue, role)}
 	t.Cleanup(waiters.Close)
 	p.Health = health.New(health.Options{Paths: paths, Log: p.Log.Log, Clock: p.Clock, Logger: Logger})
 	var err error
@@ -128,7 +130,7 @@ func (p *Parts) Timeline() *age.Timeline {
 		Paths: p.Paths, Log: p.Log.Log, Logger: Logger, End: p.Appender.End, LastFall: p.Dispatcher.TimeFall,
 		Clock: p.Clock,
 	})
-	timefall.Observe(p.Appender, func(f timefall.Fall) { t.NoteFall(f, f.To) })
+	wake.Of(p.Appender).TimeFell = t.NoteAppendedFall
 	return t
 }
 

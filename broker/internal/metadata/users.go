@@ -1,0 +1,211 @@
+package metadata
+
+import (
+	"crypto/aes"
+	"crypto/cipher"
+	"crypto/hkdf"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+
+	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/base/typed"
+	"github.com/warmlog/warmlog/progress"
+)
+
+const maxUsersFile = 4 << 20 // bytes
+
+// Users stores the users of a broker. An acl.Table is defined as this type, and converts to it. U is always acl.User,
+// which this package cannot import. All methods may be called concurrently.
+type Users[U any] struct {
+	path  string
+	admin remoting.Credentials
+	rules UserRules[U]
+	aead  cipher.AEAD
+	users atomic.Pointer[progress.Configs[U]] // a stored value is never changed
+
+	mu    sync.Mutex           // held while users is replaced or saved
+	saved *progress.Configs[U] // the content of the file, or nil if there is none; guarded by mu
+}
+
+// UserRules are what [Users] needs to know about a user.
+type UserRules[U any] struct {
+	MaxName int // bytes
+	Check   func(name string, u *U) error
+	Clone   func(U) U
+}
+
+// LoadUsers reads a file of users, if it exists.
+func LoadUsers[U any](path string, admin remoting.Credentials, rules UserRules[U]) (*Users[U], error) {
+	t := &Users[U]{path: path, admin: admin, rules: rules}
+	t.users.Store(new(progress.Configs[U]))
+	if err := t.Reload(); err != nil {
+		return nil, err
+	}
+	key, err := hkdf.Key(sha256.New, []byte(admin.SecretKey), []byte(admin.AccessKey), "warmlog users", 32)
+	if err != nil {
+		return nil, err
+	}
+	block, err := aes.NewCipher(key)
+	if err != nil {
+		return nil, err
+	}
+	t.aead, err = cipher.NewGCMWithRandomNonce(block)
+	return t, err
+}
+
+// Admin returns the credentials of the administrator, who is not stored.
+func (t *Users[U]) Admin() remoting.Credentials { return t.admin }
+
+// All returns the users. Their maps must not be changed.
+func (t *Users[U]) All() progress.Configs[U] { return *t.users.Load() }
+
+// Seal encrypts text with the key that all brokers with the same administrator share.
+func (t *Users[U]) Seal(text []byte) []byte { return t.aead.Seal(nil, nil, text, nil) }
+
+// Unseal decrypts the result of Seal.
+func (t *Users[U]) Unseal(sealed []byte) ([]byte, error) { return t.aead.Open(nil, nil, sealed, nil) }
+
+// Reload is acl.Table.Reload.
+func (t *Users[U]) Reload() error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	stored := new(progress.Configs[U])
+	text, err := os.ReadFile(t.path)
+	if errors.Is(err, fs.ErrNotExist) {
+		t.saved = nil
+		return nil
+	} else if err == nil {
+		err = typed.DecodeJSON(text, stored)
+	}
+	if err != nil {
+		return fmt.Errorf("load %s (correct it, or move it aside if another broker has the users): %w", t.path, err)
+	}
+	current := stored
+	if old := t.users.Load(); old != t.saved && len(old.Stamps) > 0 {
+		merged := *stored
+		merged.Merge(*old)
+		current = &merged
+	}
+	t.saved = stored
+	t.users.Store(current)
+	return nil
+}
+
+// Change is acl.Table.Change.
+func (t *Users[U]) Change(name string, change func(*U) (*U, error)) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	next, err := t.Draft(name, change)
+	if err != nil {
+		return err
+	}
+	if err := t.write(encodeUsers(&next)); err != nil {
+		return err
+	}
+	t.saved = &next
+	t.users.Store(&next)
+	return nil
+}
+
+// Draft returns the users as they are after a change.
+func (t *Users[U]) Draft(name string, change func(*U) (*U, error)) (progress.Configs[U], error) {
+	next := *t.users.Load()
+	if name == t.admin.AccessKey {
+		return next, fmt.Errorf("user %q is set at the start of the broker, and cannot be changed", name)
+	}
+	var u *U
+	if old, ok := next.Table[name]; ok {
+		old = t.rules.Clone(old)
+		u = &old
+	}
+	u, err := change(u)
+	if err == nil && u != nil {
+		err = t.rules.Check(name, u)
+	}
+	if err != nil || len(name) > t.rules.MaxName { // no broker has a user with such a name to delete
+		return next, err
+	}
+	next.Set(name, u)
+	if size := len(encodeUsers(&next)); u != nil && size > maxUsersFile {
+		return next, fmt.Errorf("the table of users would have %d bytes, the limit is %d", size, maxUsersFile)
+	}
+	return next, nil
+}
+
+// Edit replaces the users in memory if change returns true. change must replace the maps instead of changing them.
+// Save writes the result.
+func (t *Users[U]) Edit(change func(*progress.Configs[U]) bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if next := *t.users.Load(); change(&next) {
+		t.users.Store(&next)
+	}
+}
+
+func encodeUsers[U any](u *progress.Configs[U]) []byte {
+	text, _ := json.Marshal(u) // cannot fail
+	return text
+}
+
+// Export is acl.Table.Export.
+func (t *Users[U]) Export() []byte { return t.Seal(encodeUsers(t.users.Load())) }
+
+// Merge is acl.Table.Merge.
+func (t *Users[U]) Merge(exported []byte) (differed bool, err error) {
+	text, err := t.Unseal(exported)
+	if err != nil {
+		return false, fmt.Errorf("decrypt users: all brokers need the same administrator and password: %w", err)
+	}
+	var from progress.Configs[U]
+	if err := json.Unmarshal(text, &from); err != nil {
+		return false, err
+	}
+	t.Edit(func(own *progress.Configs[U]) bool {
+		changed, newer := own.Merge(from)
+		differed = changed || newer
+		return changed
+	})
+	return differed, nil
+}
+
+// Save is acl.Table.Save.
+func (t *Users[U]) Save() (err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if now := t.users.Load(); now != t.saved {
+		if err = t.write(encodeUsers(now)); err == nil {
+			t.saved = now
+		}
+	}
+	return err
+}
+
+// write replaces the file. Unlike a [progress.File] it is private, and has no backup that could restore a revoked user.
+func (t *Users[U]) write(text []byte) error {
+	dir, temp := filepath.Dir(t.path), t.path+".tmp"
+	err := fsutil.MkdirAll(dir, 0o755)
+	if err == nil {
+		err = fsutil.WriteFile(temp, text, 0o600)
+	}
+	if err == nil {
+		err = fsutil.SyncEach([]string{temp})
+	}
+	if err == nil {
+		err = os.Rename(temp, t.path)
+	}
+	if err == nil {
+		err = errors.Join(fsutil.SyncDir(dir), fsutil.SyncDir(filepath.Dir(dir)))
+	}
+	if err != nil {
+		return fmt.Errorf("save users: %w", err)
+	}
+	return nil
+}

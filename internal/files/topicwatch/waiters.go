@@ -1,0 +1,33 @@
+package topicwatch
+
+import "github.com/warmlog/warmlog/getmessage"
+
+// Waiters are the long polls of a store, and the watchers that are woken together with them.
+type Waiters struct {
+	*getmessage.Waiters
+	Watchers Topics
+}
+
+// Visible is [getmessage.Waiters.Visible], and marks the queue.
+func (ws *Waiters) Visible(topic string, queueID int32, first int64, entries []byte) {
+	ws.Watchers.Mark(topic, queueID)
+	ws.Waiters.Visible(topic, queueID, first, entries)
+}
+
+// Wake is [getmessage.Waiters.Wake], and marks the queue.
+func (ws *Waiters) Wake(topic string, queueID int32, cause getmessage.Cause) {
+	ws.Watchers.Mark(topic, queueID)
+	ws.Waiters.Wake(topic, queueID, cause)
+}
+
+// WakeAll is [getmessage.Waiters.WakeAll], and marks all queues.
+func (ws *Waiters) WakeAll(cause getmessage.Cause) {
+	ws.Watchers.MarkAll()
+	ws.Waiters.WakeAll(cause)
+}
+
+// Close is [getmessage.Waiters.Close], and marks all queues.
+func (ws *Waiters) Close() {
+	ws.Watchers.MarkAll()
+	ws.Waiters.Close()
+}
