@@ -24,7 +24,7 @@ func (s *Store) startLoops() {
 		s.done.Go(func() { s.checkpoints.SyncLoop(ctx) })
 		s.done.Go(func() { s.reserve.AdjustLoop(ctx) })
 		s.done.Go(func() { s.health.MeasureLoop(ctx, s.retention.DiskLimits, s.retention.Wake) })
-		if s.recovered.End > 0 && (s.retention.Limits().DeletesAnything() || s.trims.IsUsed()) {
+		if s.recovered.End > 0 && (s.retention.Limits().DeletesAnything() || s.view.MayHaveRemoved()) {
 			s.retention.Wake()
 		}
 		s.done.Go(func() { s.retention.RetentionLoop(ctx) })

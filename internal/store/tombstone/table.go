@@ -82,6 +82,9 @@ func (t *Table) Lookup(topic string, id int32) (pos int64, ok bool) {
 	return t.get().lookup(consumequeue.Named{Topic: topic, ID: id})
 }
 
+// IsEmpty reports whether there is no tombstone. It may be false for a while after the last one was removed.
+func (t *Table) IsEmpty() bool { return t.get().isEmpty() }
+
 // List returns the tombstones, sorted by position.
 func (t *Table) List() []consumequeue.Deletion {
 	if all := t.get(); all != nil {

@@ -93,6 +93,11 @@ func (all *Queues) IsRemoved(ctx context.Context, v *message.View) (bool, error)
 	return v.PhysicalOffset() < below, err
 }
 
+// MayHaveRemoved reports whether the log may have records that were deleted or trimmed. It reads nothing.
+func (all *Queues) MayHaveRemoved() bool {
+	return all.options.Trims.IsUsed() || !all.options.Tombstones.IsEmpty()
+}
+
 // DeletedBelow returns the physical offset of the last deletion of a queue, or 0.
 func (all *Queues) DeletedBelow(topic string, id int32) int64 {
 	return all.options.Tombstones.Below(topic, id)
