@@ -20,8 +20,8 @@ import (
 // Retention selects the messages to delete. All topics share one log, which is deleted by whole segments, the oldest
 // first. Queue and index files follow the log. The zero value sets no limit and refuses no message.
 //
-// Once a store has used [Store.Trim], TopicMaxAge or TrimConsumed, it also deletes the oldest segment when no queue has
-// a message in it any more.
+// Once a store has deleted a topic or queue, or has used [Store.Trim], TopicMaxAge or TrimConsumed, it also deletes the
+// oldest segment when no queue has a message in it any more.
 type Retention struct {
 	// MaxAge deletes a segment once its last record is older, by Options.Clock. 0: no limit. Single records
 	// with an implausible store time are ignored.

@@ -276,17 +276,45 @@ func TestTrimPassesACorruptMessage(t *testing.T) {
 	})
 }
 
+func TestSegmentsOfDeletedQueuesGoWithoutATrim(t *testing.T) {
+	t.Parallel()
+	deletions := map[string]func(*warmlog.Store) error{
+		"topic": func(s *warmlog.Store) error { return s.DeleteTopic(context.Background(), "orders") },
+		"queue": func(s *warmlog.Store) error { return s.DeleteQueue(context.Background(), "orders", 0) },
+	}
+	storetest.Each(t, deletions, func(t *testing.T, deleteOrders func(*warmlog.Store) error) {
+		dir := t.TempDir()
+		s := storetest.Create(t, dir, trimOptions())
+		addKeyed(t, s, "orders", 0, 100)
+		audit := addKeyed(t, s, "audit", 0, 1)[0].PhysicalOffset
+		addKeyed(t, s, "orders", 100, 100)
+		must(t, deleteOrders(s))
+		if begin := retain(t, s); begin != audit-audit%trimSegment || s.Stats().KeptBy != "audit" {
+			t.Fatalf("the log begins at %d, kept by %q", begin, s.Stats().KeptBy)
+		}
+
+		// The next generation of the queue keeps its segments, and a restart needs no call of Retain.
+		next := addKeyed(t, s, "orders", 0, 100)[0].PhysicalOffset
+		must(t, s.DeleteTopic(t.Context(), "audit"))
+		must(t, s.Close())
+		s = storetest.Create(t, dir, trimOptions())
+		waitfor.True(t, "the deletion of segments", func() bool { return s.Stats().Min == next-next%trimSegment })
+		retain(t, s)
+		shows(t, s, "orders", 0, 100)
+	})
+}
+
 func TestSegmentsWithoutLiveRecordsAreDeleted(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	ctx, s := t.Context(), storetest.Create(t, dir, trimOptions())
 	addKeyed(t, s, "deleted", 0, 100)
-	must(t, s.DeleteTopic(ctx, "deleted"))
 	audit := addKeyed(t, s, "audit", 0, 1)
 	orders := addKeyed(t, s, "orders", 0, 200)
 	if begin := retain(t, s); begin != 0 || s.Stats().KeptBy != "" {
-		t.Fatalf("a store without trims begins at %d, kept by %q", begin, s.Stats().KeptBy)
+		t.Fatalf("a store without removals begins at %d, kept by %q", begin, s.Stats().KeptBy)
 	}
+	must(t, s.DeleteTopic(ctx, "deleted"))
 	segmentOf := func(at warmlog.Appended) int64 { return at.PhysicalOffset - at.PhysicalOffset%trimSegment }
 	must(t, s.Trim(ctx, "orders", 0, 150))
 	if begin := retain(t, s); begin != segmentOf(audit[0]) || s.Stats().KeptBy != "audit" {

@@ -4,9 +4,12 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
+	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/store/rewinds"
+	"github.com/warmlog/warmlog/internal/store/tombstone"
 	"github.com/warmlog/warmlog/internal/store/view"
 	"github.com/warmlog/warmlog/internal/store/work"
 )
@@ -41,8 +44,8 @@ type findings struct {
 	exceedsBytes bool
 	lastRoll     roll
 	hasReplicas  bool
-	// usesTrims is set if the store has trimmed a queue, or has a limit that trims.
-	usesTrims bool
+	// removesMessages is set if the store has trimmed or deleted a queue, or has a limit that trims.
+	removesMessages bool
 
 	// The holders are inspected when the plan asks for them.
 	topics            *topics
@@ -63,16 +66,19 @@ type topics struct {
 	checkpointed int64
 	// rewind is the last truncation or deletion before the inspection. A truncation can take back a trim.
 	rewind *rewinds.Rewind
+	// tombstones are those before the inspection. A slave gives up the ones that its master lacks.
+	tombstones *tombstone.Set
 }
 
-// isTakenBack reports whether the log was truncated since the inspection.
-func (t *topics) isTakenBack() bool {
+// isTakenBack reports whether a removal may have been undone since the inspection. present are the tombstones now.
+func (t *topics) isTakenBack(present *tombstone.Set) bool {
 	for r := t.rewind.Next(); r != nil; r = r.Next() {
 		if r.LogEnd() != math.MaxInt64 {
 			return true
 		}
 	}
-	return false
+	isLowered := func(d consumequeue.Deletion) bool { return present.Below(d.Topic, d.QueueID) < d.Position }
+	return t.rewind.Outdated() && slices.ContainsFunc(t.tombstones.Since(nil), isLowered)
 }
 
 // journal is the journal of the store after an attempt to raise its keep point.
@@ -95,7 +101,7 @@ func (r *run) describe(ctx context.Context, oldest Expired) *findings {
 	f := &findings{
 		limits: r.applied, agesApply: r.agesApply, diskExcess: r.diskExcess, isShortOfSpace: r.isShortOfSpace,
 		segments: len(o.Log.Segments()), oldest: oldest, lastRoll: r.lastRoll, hasReplicas: o.Host.HasReplicas(),
-		usesTrims: r.usesTrims(),
+		removesMessages: r.removesMessages(),
 	}
 	if r.agesApply {
 		f.now, f.endTime = r.clock.Now, r.clock.Now
@@ -130,7 +136,7 @@ func (r *run) inspectLog(ctx context.Context) (*findings, error) {
 			return f, err
 		}
 	}
-	goesByAge := f.isExpired() && !f.usesTrims
+	goesByAge := f.isExpired() && !f.removesMessages
 	if f.limits.MaxBytes == 0 || goesByAge || !log.Holds(all[1:], f.limits.MaxBytes) {
 		return f, nil
 	}

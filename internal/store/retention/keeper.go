@@ -12,13 +12,13 @@ import (
 	"github.com/warmlog/warmlog/message"
 )
 
-// Trims and the ages of topics loosen the tie between a message and its segment. A segment can go before its age,
-// because it has no live record, and stay beyond it, because a topic lives longer. A topic with a live record in the
-// oldest segment is its keeper. A store that uses neither trims nor such ages runs nothing in this file.
+// Trims, deletions and the ages of topics loosen the tie between a message and its segment. A segment can go before its
+// age, because it has no live record, and stay beyond it, because a topic lives longer. A topic with a live record in
+// the oldest segment is its keeper. A store that uses none of the three looks for no keeper.
 
-// usesTrims reports whether the store has trimmed a queue, or has a limit that trims.
-func (r *run) usesTrims() bool {
-	return len(r.applied.TopicMaxAge) > 0 || len(r.applied.TrimConsumed) > 0 || r.options.Trims.IsUsed()
+// removesMessages reports whether the store has trimmed or deleted a queue, or has a limit that trims.
+func (r *run) removesMessages() bool {
+	return len(r.applied.TopicMaxAge) > 0 || len(r.applied.TrimConsumed) > 0 || r.options.Queues.MayHaveRemoved()
 }
 
 // KeptBy returns a topic with live records in the oldest segment at the last run, or "".
@@ -36,7 +36,9 @@ func (m *Manager) SetSlowestSlave(end func() int64) { m.slowestSlave.Store(&end)
 func (r *run) inspectTopics(ctx context.Context, f *findings) (err error) {
 	o := &r.options
 	o.Dispatcher.CatchUp()
-	f.topics = &topics{rewind: o.Dispatcher.LastRewind(), checkpointed: o.Checkpoints.Offset()}
+	f.topics = &topics{
+		rewind: o.Dispatcher.LastRewind(), tombstones: o.Queues.Tombstones(), checkpointed: o.Checkpoints.Offset(),
+	}
 	if !f.haveAllExpired() {
 		counts := func(topic string) bool { return r.isLiveTopic(topic) && !f.hasExpired(topic) }
 		f.topics.keeper, err = r.findKeeper(ctx, f.oldest.end(), counts)

@@ -38,7 +38,7 @@ type plan struct {
 func (p plan) isForDisk(f *findings) bool { return p.forced && !f.exceedsBytes }
 
 // whyUnused is the reason for deleting a segment that exceeds no limit.
-const whyUnused = "all its messages were trimmed or have expired"
+const whyUnused = "all its messages were trimmed or have expired, or their queues were deleted"
 
 // whyOlder returns the reason for removing what exceeds an age.
 func whyOlder(age time.Duration) string { return fmt.Sprintf("older than %v", age) }
@@ -52,7 +52,7 @@ func makePlan(f *findings) plan {
 	switch {
 	case f.segments < 2: // the last one is in use
 		return plan{step: keepWithinLimits}
-	case f.usesTrims && f.topics == nil:
+	case f.removesMessages && f.topics == nil:
 		return plan{step: inspectTopics}
 	case f.isExpired() && !f.isOutlived():
 		p.why = whyOlder(f.limits.MaxAge)

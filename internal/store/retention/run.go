@@ -58,7 +58,7 @@ func (m *Manager) Run(ctx context.Context) ([]Expired, error) {
 	r.queuesErr = r.trimQueues(ctx)
 	r.isShortOfSpace = errors.Is(r.queuesErr, commitlog.ErrNoSpace) || r.options.Health.RefusesForSpace()
 	all, err := r.deleteSegments(ctx, nil)
-	if err == nil && r.usesTrims() {
+	if err == nil && r.removesMessages() {
 		var isRolled bool
 		if isRolled, err = r.rollUnused(ctx); isRolled && err == nil {
 			all, err = r.deleteSegments(ctx, all)
@@ -168,7 +168,7 @@ func (r *run) saveTimeline() {
 func (r *run) finishTrims(ctx context.Context, hasFreed bool) error {
 	o := &r.options
 	r.keptBy.Store(new(r.kept.keptBy()))
-	if !r.usesTrims() {
+	if !r.removesMessages() {
 		return r.queuesErr
 	}
 	if hasFreed && errors.Is(r.queuesErr, commitlog.ErrNoSpace) {
@@ -365,7 +365,7 @@ func (r *run) deleteSegment(ctx context.Context, f *findings, p plan) (*Expired,
 // isCurrent reports whether findings still hold. The log may have been truncated since, or the limits changed.
 func (r *run) isCurrent(f *findings) bool {
 	o := &r.options
-	isTakenBack := f.topics != nil && f.topics.isTakenBack()
+	isTakenBack := f.topics != nil && f.topics.isTakenBack(o.Queues.Tombstones())
 	return o.Log.Min() == f.oldest.From && f.oldest.end() <= o.Checkpoints.Offset() && r.applied == r.limits.Load() &&
 		!isTakenBack
 }

@@ -220,3 +220,22 @@ func TestSegmentsThatGoWithoutATrimRecordGetItAfterwards(t *testing.T) {
 		t.Errorf("trim points at the beginning of the log: %v, want %v", f.host.points, want)
 	}
 }
+
+// A slave gives up a deletion that its master lacks.
+func TestSegmentStaysIfItsDeletionIsTakenBack(t *testing.T) {
+	f := newFixture(t, retention.Limits{})
+	deleteBelow := func(position int64) error {
+		list := []consumequeue.Deletion{{Topic: enginetest.Topic, Position: position}}
+		return f.Dispatcher.ReplaceTombstones(t.Context(), list, func() error { return nil })
+	}
+	must(t, deleteBelow(f.Max()))
+	var err error
+	f.expiring = func() {
+		if f.Min() > 0 {
+			err = deleteBelow(0)
+		}
+	}
+	f.checkRun(t, 1)
+	must(t, err)
+	f.CheckBounds(t, 0, 3, 10)
+}
