@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -204,7 +205,8 @@ func (b *Broker) nodeOptions() lifecycle.Options {
 			Cluster: o.Cluster + "/" + o.Name, Name: router.BrokerName(o.ID),
 			Listen: o.HA, Address: b.replicationAddress(), Protocol: o.Protocol, Security: o.Security,
 			Acks: b.settings.Now().InSync, Replicas: o.Replicas, AcceptLoss: o.AcceptLoss, Lease: o.Lease,
-			Init: o.Init, DeadAfter: o.DeadAfter, ExpectedAcks: o.Acks,
+			Init: o.Init, DeadAfter: o.DeadAfter,
+			ExpectedAcks: cmp.Or(o.Acks, -1), // the group may have replaced a stored number
 		},
 		Rules: o.Rules, Brokers: b.brokersOf,
 

@@ -227,3 +227,25 @@ func TestPromotedSlaveKeepsTheInSyncCountOfItsGroup(t *testing.T) {
 	c.wantConfig("brokerRole=ASYNC_MASTER")
 	c.succeeds(c.send("Orders", 0, "x"))
 }
+
+// The first broker keeps its change in the file of settings, and passes it to replication at each start.
+func TestReplacedInSyncCountDoesNotReturn(t *testing.T) {
+	t.Parallel()
+	g := &group{t: t}
+	o := g.options(t.TempDir(), 0)
+	first := begin(t, o)
+	g.lead(first)
+	second := open(t, g.options(t.TempDir(), 1))
+	connect(t, first).succeeds(connect(t, first).send("Orders", 0, "x"))
+	awaitVisible(t, second, first)
+	connect(t, first).configure("in-sync=2")
+	must(t, second.Promote(t.Context(), false))
+	must(t, first.Close())
+	connect(t, second).configure("in-sync=1")
+
+	first = open(t, o)
+	c := connect(t, second)
+	waitfor.Equal(t, "a send", remoting.Success, func() int32 { return c.send("Orders", 0, "x").Code })
+	must(t, first.Promote(t.Context(), false))
+	connect(t, first).wantConfig("inSyncReplicas=2")
+}

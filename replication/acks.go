@@ -19,8 +19,9 @@ const reconnectWait = 5 * time.Second
 func (n *Node) Acks() int { return n.driver.view().Acks }
 
 // SetAcks changes the number of slaves that must have a message. The log warns of a lower one than the group
-// had. It replaces Options.Acks until the node is closed. At a slave it takes effect when that becomes the
-// master, unless the group has got another number before.
+// had. The number lasts until the next change at any node of the group. It replaces Options.Acks of the other nodes,
+// and that of this node until it is closed. At a slave it takes effect when that becomes the master, unless the group
+// has got another number before.
 //
 // The number stays when a lost slave returns. If it is below Options.Acks, the master then has the fault
 // "acks-lowered". For a slave that will return, use [Node.LowerAcks]. SetAcks ends such a lowering.

@@ -210,7 +210,6 @@ func (m *machine) changeAcks() {
 	if r.acks == 0 || leader == nil {
 		return
 	}
-	leader.wasGivenAcks = true
 	if acks == 0 && leader.state.Epoch < r.lastEpoch {
 		r.weaken(r.round.began, "a replaced master goes on alone")
 	} else if acks == 0 {

@@ -51,15 +51,6 @@ var knownFaults = []knownFault{
 		},
 	},
 	{
-		// The number of slaves that SetAcks has given a node returns when that leads again, although the group has got
-		// another one since.
-		name: "former-number",
-		explains: func(r *run, _ violation) bool {
-			p := r.leader()
-			return !r.round.isStorm && p != nil && p.wasGivenAcks && p.Replication().Acks() > r.acks
-		},
-	},
-	{
 		// The first offsets of a new group enter the table before slaves confirm them. If that fails, two nodes can
 		// each have a beginning, and a consumer may have been told the one that does not last.
 		name: "unconfirmed-start", isHarmless: true,

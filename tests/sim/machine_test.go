@@ -61,9 +61,8 @@ type process struct {
 	cancel context.CancelFunc
 	loops  sync.WaitGroup
 
-	wasGivenAcks bool // by SetAcks or LowerAcks
-	isDead       bool // nothing counts that it does from now on
-	remains      image
+	isDead  bool // nothing counts that it does from now on
+	remains image
 	// trap is called in a sync, when syncsLeft has become 0.
 	trap      func()
 	syncsLeft int

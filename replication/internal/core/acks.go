@@ -1,13 +1,17 @@
 package core
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 )
 
-// The number of slaves that confirm a record belongs to the group. Each node saves that of its last master, and a new
-// epoch takes it over. The options of its leader can raise it. Only an act of the operator lowers it: SetAcks,
-// LowerAcks, or the restart of a static master with a lower number than in its last start.
+// The number of slaves that confirm a record belongs to the group, and its latest change wins. Each node saves the
+// number of its last master, and a new epoch takes over that of the latest one. An operator changes it by SetAcks, or
+// by the restart of a static master with a lower number than in its last start.
+//
+// The options of a leader can only raise the number. Once an operator has changed it, they do so only if they were
+// raised since: see [State.Replaced].
 //
 // A lowering by LowerAcks belongs to the group, too. While it lasts, the options of a leader only change the number
 // that returns: see restore.go.
@@ -30,8 +34,9 @@ func lowered(acks, normal int) number {
 
 // nextAcks returns the number for an epoch that this node begins now.
 func (c *Core) nextAcks() number {
-	a, group := c.attempt, c.groupAcks()
-	normal := max(c.config.Acks, group.normal())
+	a, latest := c.attempt, c.groupAcks()
+	group := latest.number()
+	normal := max(c.ownAcks(&latest), group.normal())
 	if a != nil && a.resumes && c.config.Acks < c.state.Configured {
 		normal = c.config.Acks
 	}
@@ -46,9 +51,44 @@ func (c *Core) nextAcks() number {
 	return number{acks: normal}
 }
 
+// ownAcks returns the number of this node's options or last SetAcks, or 0 if a change of the group has replaced it.
+func (c *Core) ownAcks(group *Policy) int {
+	if c.isNews(group) || group.Changed && c.config.Acks <= c.state.Replaced {
+		return 0
+	}
+	return c.config.Acks
+}
+
+// isNews reports whether a policy has a change of the number that this node has not saved yet.
+func (c *Core) isNews(group *Policy) bool {
+	known := &c.state.Policy
+	return group.Changed && (!known.Changed || group.number().normal() != known.number().normal())
+}
+
+// replaceOwnAcks follows a change of the group, which replaces all numbers that this node was given before.
+func (c *Core) replaceOwnAcks() { c.state.Replaced = max(c.state.Replaced, c.maxAcks) }
+
+// learnAcks returns the policy of a leader that has welcomed this node. The caller saves it.
+func (c *Core) learnAcks(w *Welcomed) Policy {
+	p, known := w.Policy, &c.state.Policy
+	if p.number() != known.number() {
+		c.chosen = nil
+	}
+	if hasNumber := w.Term != (Term{}); hasNumber { // a leader of release 0.5 does not report changes
+		p.Changed = p.Changed || known.Changed || p.number().normal() < known.number().normal()
+	}
+	if c.isNews(&p) {
+		c.replaceOwnAcks()
+	}
+	c.state.AcksEpoch = Epoch{}
+	return p
+}
+
 // groupAcks returns the number of the latest epoch that this node or an answer of its take-over knows.
-func (c *Core) groupAcks() number {
-	ours, latest := c.state.Policy.number(), c.state.Epochs.Last()
+func (c *Core) groupAcks() Policy {
+	s := &c.state
+	ours, latest := s.Policy.number(), cmp.Or(s.AcksEpoch, s.Epochs.Last())
+	changed, isLegacy := s.Policy.Changed, false
 	for i := range c.contacts {
 		r := c.contacts[i].report
 		if c.attempt == nil || r == nil {
@@ -56,18 +96,21 @@ func (c *Core) groupAcks() number {
 		}
 		theirs := number{r.Acks, r.Restore}
 		isHigher := theirs.acks > ours.acks || theirs.acks == ours.acks && theirs.restore > ours.restore
-		// Within an epoch, a node may have missed the end of a lowering, or have only the epoch from a copy.
-		if last := r.Log.Epochs.Last(); last.After(latest) || last.Is(latest) && isHigher {
-			ours, latest = theirs, last
+		// Within an epoch, a node may have missed the end of a lowering. One of release 0.5 may have only the epoch
+		// from a copy.
+		if last := cmp.Or(r.AcksEpoch, r.Log.Epochs.Last()); last.After(latest) || last.Is(latest) && isHigher {
+			ours, latest, isLegacy = theirs, last, r.Legacy
 		}
+		changed = changed || r.AcksChanged
 	}
-	return ours
+	return Policy{Acks: ours.acks, Restore: ours.restore, Changed: changed && !isLegacy}
 }
 
 // takeAcks is nextAcks for the epoch that begins in this step. It tells the operator what is not as expected.
-func (c *Core) takeAcks() number {
-	next := c.nextAcks()
-	switch had := c.groupAcks(); {
+func (c *Core) takeAcks() Policy {
+	s, next, group := &c.state, c.nextAcks(), c.groupAcks()
+	had := group.number()
+	switch {
 	case next.restore > 0:
 		c.notice(slog.LevelWarn, "the number of slaves that must have a message is lowered until enough are in sync",
 			slog.Int("from", next.restore), slog.Int("in-sync", next.acks))
@@ -78,16 +121,28 @@ func (c *Core) takeAcks() number {
 		c.notice(slog.LevelInfo, "the group waits for more slaves than the options of this master ask for",
 			slog.Int("in-sync", next.acks), slog.Int("configured", c.config.Acks))
 	}
-	c.chosen, c.state.Configured = nil, c.minAcks
-	return next
+	isSet := c.chosen != nil && c.chosen.restore == 0
+	switch {
+	case isSet:
+		s.Replaced = c.config.Acks // higher options return with the next start, as Node.SetAcks promises
+	case c.isNews(&group):
+		c.replaceOwnAcks()
+	default:
+		s.Replaced = max(s.Replaced, c.config.Acks)
+	}
+	c.chosen, s.Configured, s.AcksEpoch = nil, c.minAcks, Epoch{}
+	return Policy{
+		Acks: next.acks, Restore: next.restore, Changed: group.Changed || isSet || next.normal() < had.normal(),
+	}
 }
 
 func (e SetAcks) apply(c *Core) {
-	c.config.Acks, c.minAcks = e.Acks, min(c.minAcks, e.Acks)
+	c.config.Acks, c.minAcks, c.maxAcks = e.Acks, min(c.minAcks, e.Acks), max(c.maxAcks, e.Acks)
 	c.choose(number{acks: e.Acks})
 }
 
 func (e LowerAcks) apply(c *Core) {
+	c.maxAcks = max(c.maxAcks, e.Expected) // the program may store the number that returns
 	normal := c.nextAcks().normal()
 	if e.Acks >= normal {
 		normal = max(normal, e.Expected)

@@ -47,8 +47,9 @@ type Core struct {
 	highest  int64 // the highest number of an epoch that the node has seen
 	ids      int   // made so far
 	// chosen is the number of a SetAcks or LowerAcks, until an epoch has it or the group has another one.
-	chosen  *number
-	minAcks int // the lowest Config.Acks since the start
+	chosen *number
+	// minAcks and maxAcks are the extremes of Config.Acks since the start, which SetAcks replaces.
+	minAcks, maxAcks int
 
 	now     Time
 	seen    Observed
@@ -73,7 +74,8 @@ type Core struct {
 
 // New returns the core of a node that starts with a saved state.
 func New(config Config, state State) *Core {
-	c := &Core{config: config, state: state, crashed: state.Boot != "", prior: state.Term, minAcks: config.Acks}
+	c := &Core{config: config, state: state, crashed: state.Boot != "", prior: state.Term}
+	c.minAcks, c.maxAcks, c.state.Replaced = config.Acks, config.Acks, min(state.Replaced, config.Acks)
 	c.evidence, c.state.Doubt = state.judge(config.Machine)
 	return c
 }

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -107,6 +108,7 @@ func (w Welcomed) apply(c *Core) {
 		c.do(Clear{})
 	}
 	c.highest = max(c.highest, s.Epochs.Last().Number)
+	s.AcksEpoch = cmp.Or(s.AcksEpoch, s.Epochs.Last())
 	s.Reached = log.reached()
 	s.Reached.Start = min(s.Reached.Start, keep)
 	s.Epochs, s.Confirmed, s.Acknowledged = w.Epochs, min(log.Confirmed, keep), min(c.acknowledged(), keep)
@@ -163,10 +165,7 @@ func (c *Core) join(w *Welcomed, visible int64) {
 	if w.Term != s.Term {
 		c.prior, s.Term = s.Term, w.Term
 	}
-	if w.Policy.number() != s.Policy.number() {
-		c.chosen = nil
-	}
-	s.Policy = w.Policy
+	s.Policy = c.learnAcks(w)
 	s.Policy.Shown = max(w.Policy.Shown, visible)
 	s.Incomplete = 0 // the end of another log does not count any more
 	if s.Master != "" {
@@ -189,7 +188,7 @@ func (f Foreign) apply(c *Core) {
 	if last := s.Epochs.Last().ID; last == "" || last == c.link.foreignEpoch {
 		return // the log is from before the first epoch, or it is recorded
 	}
-	s.Confirmed, s.Policy = min(c.history().Confirmed, f.From), Policy{}
+	s.Confirmed, s.Policy, s.AcksEpoch = min(c.history().Confirmed, f.From), Policy{}, Epoch{}
 	number := s.Epochs.Last().Number + 1 // also as its term: a restart of the earlier master does not replace it
 	s.Epochs = s.Epochs.begin(Epoch{Number: number, Start: f.From, ID: c.newID(), Term: number})
 	s.Own = s.Epochs.Last().ID

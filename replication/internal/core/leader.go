@@ -37,7 +37,7 @@ func (c *Core) begin() {
 	compared := n.silent == 0 && !alone
 	next := c.takeAcks()
 	// Within one epoch the highest number counts, so only a lower one needs another epoch.
-	continues := a.resumes && s.ownsLastEpoch() && c.seen.Whole == c.seen.End && next.acks >= s.Policy.Acks &&
+	continues := a.resumes && s.ownsLastEpoch() && c.seen.Whole == c.seen.End && next.Acks >= s.Policy.Acks &&
 		(compared || alone && c.evidence != Doubtful && !a.forced)
 	c.loss = ""
 	mayLose := a.obstacle != none || a.grant == byLease || n.silent > 0 && !n.hasMaster
@@ -84,9 +84,9 @@ func (c *Core) safeEnd() int64 {
 	return c.seen.Visible
 }
 
-// beginEpoch saves the epoch of a new leadership, which waits for a number of slaves. If it confirms records, it shows
+// beginEpoch saves the epoch of a new leadership, with the number of slaves in p. If it confirms records, it shows
 // the log up to the physical offset safe until the slaves have the rest.
-func (c *Core) beginEpoch(n number, safe int64, continues, forced bool) {
+func (c *Core) beginEpoch(p Policy, safe int64, continues, forced bool) {
 	s, end := &c.state, c.seen.Whole
 	if !continues {
 		number := max(s.Term.Number, c.highest+1)
@@ -95,10 +95,8 @@ func (c *Core) beginEpoch(n number, safe int64, continues, forced bool) {
 	}
 	s.Leader = Member{}
 	s.Led, s.Confirmed, s.Acknowledged = s.Term, min(c.history().Confirmed, end), c.acknowledged()
-	s.Policy = Policy{
-		Acks: n.acks, Restore: n.restore, Confirms: n.acks > 0 || c.config.Elected,
-		Shown: end, Cached: !c.config.Flushed,
-	}
+	p.Confirms, p.Shown, p.Cached = p.Acks > 0 || c.config.Elected, end, !c.config.Flushed
+	s.Policy = p
 	if s.Policy.Confirms {
 		s.Policy.Shown = min(safe, end)
 	}

@@ -226,7 +226,7 @@ func (c *Core) count() census {
 			n.refusing++
 		}
 	}
-	n.acks = cmp.Or(n.acks, c.config.Acks) // the nodes may have lost what their master has told them
+	n.acks = cmp.Or(n.acks, c.ownAcks(&c.state.Policy)) // the nodes may have lost what their master has told them
 	n.hasMaster = n.hasMaster || led == latest && led != Term{}
 	return n
 }

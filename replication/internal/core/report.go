@@ -49,9 +49,11 @@ type Report struct {
 	Led   Term `json:"led,omitzero"` // the last term in which it has led
 	// Master is the address of the owner of Term, if the node knows it.
 	Master string `json:"master,omitempty"`
-	// Acks and Restore are from the [Policy] of its last master.
-	Acks    int `json:"acks,omitempty"`
-	Restore int `json:"restore,omitempty"`
+	// Acks, Restore and AcksChanged are from the [Policy] of its last master. AcksEpoch is as in [State].
+	Acks        int   `json:"acks,omitempty"`
+	Restore     int   `json:"restore,omitempty"`
+	AcksChanged bool  `json:"acksChanged,omitempty"`
+	AcksEpoch   Epoch `json:"acksEpoch,omitzero"`
 
 	Full    bool `json:"full,omitempty"`    // its store refuses producers
 	Stuck   bool `json:"stuck,omitempty"`   // it cannot save its state, and follows no leader
@@ -74,6 +76,7 @@ func (c *Core) Report() Report {
 		Member: c.self(), Role: c.role, Log: c.history(), Evidence: c.evidence,
 		Term: c.state.Term, Prior: c.prior, Led: c.state.Led,
 		Master: cmp.Or(c.state.Master, c.link.accepted), Acks: c.state.Policy.Acks, Restore: c.state.Policy.Restore,
+		AcksChanged: c.state.Policy.Changed, AcksEpoch: c.state.AcksEpoch,
 		Full: c.seen.Full, Stuck: c.resume != 0, Leaving: c.leaving != nil,
 	}
 }

@@ -41,6 +41,12 @@ type State struct {
 	Acknowledged int64 `json:"acknowledged,omitempty"`
 	// Configured is the number of slaves in the options with which this node has led last, unless SetAcks was lower.
 	Configured int `json:"configured,omitempty"`
+	// Replaced is the number of slaves up to which the options are older than the last change of the group's number. It
+	// includes that of a SetAcks, which a program may pass as its options at the next start. Release 0.5 drops it.
+	Replaced int `json:"replaced,omitempty"`
+	// AcksEpoch is the epoch that the number in Policy is from, if the node has got other epochs by a copy since.
+	// Release 0.5 drops it.
+	AcksEpoch Epoch `json:"acksEpoch,omitzero"`
 	// Reached is History.Reached from before the node got the epochs of another log.
 	Reached Epoch `json:"reached,omitzero"`
 
@@ -67,6 +73,8 @@ type Policy struct {
 	Acks int `json:"acks,omitempty"`
 	// Restore is the higher number that returns when so many slaves are in sync; 0: none. Release 0.4 drops it.
 	Restore int `json:"restore,omitempty"`
+	// Changed is set once an operator has changed the number of the group. Release 0.5 drops it.
+	Changed bool `json:"changed,omitempty"`
 	// Confirms is set if its high watermark moves only over confirmed records, once it is above the physical offset
 	// Shown. After a copy of another log Shown is Never, because nothing is known about the copied records.
 	Confirms bool  `json:"confirms,omitempty"`
