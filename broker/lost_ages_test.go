@@ -387,3 +387,39 @@ func TestRunOfRetentionEndsWhenItsAgesBecomeDoubtful(t *testing.T) {
 	waitfor.Receive(t, "the end of the run", result)
 	a.wantKept(1)
 }
+
+// Each change comes at once, before a periodic look at the ages.
+func TestNewGroupKnowsItsAgesAfterAnEarlyChange(t *testing.T) {
+	storetest.Each(t, map[string]func(a *agedBrokers, c client) (master int){
+		"promotion": func(a *agedBrokers, c client) int {
+			a.promote(1)
+			return 1
+		},
+		"lost master": func(a *agedBrokers, c client) int {
+			a.stop(0)
+			a.promote(1)
+			return 1
+		},
+		"number of slaves": func(a *agedBrokers, c client) int {
+			c.configure("in-sync=1")
+			return 0
+		},
+	}, func(t *testing.T, change func(*agedBrokers, client) int) {
+		var a *agedBrokers
+		a = newAgedBrokers(t, func(o *broker.Options) {
+			if o.ID == 0 { // it waits for its replica, and so becomes the master after its start
+				o.Replicas = []string{*a.ha.Load()}
+			}
+		})
+		a.start(1, 1)
+		a.lead(a.running[1])
+		c := a.start(0, 0)
+		c.succeeds(c.setRetries("readers", 3)) // a record, and no topic
+		a.awaitLog(0)
+		master := change(a, c)
+		a.fill(master)
+		a.hasDeleted(master) // it has seen the segments
+		a.hours.Store(0)
+		a.awaitDeleted(master)
+	})
+}

@@ -178,6 +178,7 @@ func (c *Cluster) Close() {
 // RoleChanged registers the broker in its present role at once.
 func (c *Cluster) RoleChanged() {
 	c.settings.Prepare(c.ctx)
+	_ = c.AgesDoubt() // before the tables are sent; the broker reports a doubt
 	queues := slices.DeleteFunc(c.node.Store().Queues(), func(q consumequeue.Named) bool {
 		if _, exists := c.o.Tables.Topic(q.Topic); exists || q.Topic == warmlog.JournalTopic {
 			return true

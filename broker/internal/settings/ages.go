@@ -14,10 +14,15 @@ import (
 //     a complete table completes the others, and an incomplete one does not pass for complete at a new slave.
 //   - Its table is current: the broker is the master, or has received the master's table on its present connection.
 //
+// A new table is complete at the broker that begins the log. Only that broker can tell, and only during that epoch. So
+// it decides as it becomes the master, and the others decide when they get its table. Neither waits for a timer, which
+// a change of the roles could overtake.
+//
 // A slave need not have reached the end of its master's log for that. The master's table has the changes that are still
 // to come: see [Log.OfferedAges]. Otherwise a slave with a full disk could neither delete nor continue.
 
-// AgesDoubt returns why the ages of topics may be outdated, or nil.
+// AgesDoubt returns why the ages of topics may be outdated, or nil. It completes a table that has nothing to learn, so
+// the broker calls it after each change of its role.
 func (l *Log) AgesDoubt(ctx context.Context) error {
 	l.Prepare(ctx)
 	hasOthers := func() bool { return !l.o.CopiesTables && l.writesRecords(ctx) }
@@ -67,7 +72,7 @@ func (l *Log) compareAgesLocked(from sender) (isUnsent bool) {
 		// The sender waits for an answer, even if the tables are equal. Two incomplete brokers must not answer each
 		// other for ever, so only the master of them does.
 		return l.o.Tables.AgesLack() == nil || l.isMaster()
-	case from.hasHistory: // a new broker of an earlier release has no topics either, and does not say so
+	case from.hasAges:
 		return l.o.Tables.AcceptAges()
 	}
 	return false

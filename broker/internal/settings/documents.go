@@ -74,7 +74,7 @@ func (l *Log) Document(name Table) []byte {
 		}
 	}
 	l.mu.Unlock()
-	return encode(extraMembers{origins, lacksAges})
+	return encode(extraMembers{Origins: origins, LacksAges: lacksAges, HasAges: name == Topics && !lacksAges})
 }
 
 // Merge takes over what is newer in the document of another broker, as far as the invariant allows.

@@ -25,8 +25,8 @@ type table interface {
 
 // sender describes the table of which a document was made.
 type sender struct {
-	lacksAges  bool
-	hasHistory bool // it has ever changed
+	// Neither is set for a table of an earlier release that has never changed: its broker may be new.
+	lacksAges, hasAges bool
 }
 
 // admitter decides whether an entry of another broker may replace the present one.
@@ -87,6 +87,7 @@ func (t *typedTable[V]) parse(data []byte) (func(admitter) metadata.Merged, send
 	if theirs.Stamps == nil || theirs.Table == nil { // only a table with records has origins
 		origins = nil
 	}
+	hasAges := !extra.LacksAges && (extra.HasAges || theirs.Version.Timestamp > 0)
 	return func(admit admitter) (m metadata.Merged) {
 		t.edit(func(own *progress.Configs[V]) bool {
 			for name, from := range origins {
@@ -99,19 +100,21 @@ func (t *typedTable[V]) parse(data []byte) (func(admitter) metadata.Merged, send
 			return m.Changed
 		})
 		return m
-	}, sender{lacksAges: extra.LacksAges, hasHistory: theirs.Version.Timestamp > 0}, err
+	}, sender{lacksAges: extra.LacksAges, hasAges: hasAges}, err
 }
 
 // extraMembers are the members that documents have in addition to the files. Earlier releases ignore them.
 type extraMembers struct {
 	Origins map[string]origin `json:"warmlogOrigins,omitempty"`
-	// LacksAges is set in the topics of a broker that may lack some of their ages.
+	// LacksAges is set in the topics of a broker that may lack some of their ages, and HasAges in those of any other.
+	// Releases up to 0.5 send no HasAges.
 	LacksAges bool `json:"warmlogLacksAges,omitempty"`
+	HasAges   bool `json:"warmlogHasAges,omitempty"`
 }
 
 // addTo returns the unknown members of a table with these among them.
 func (m extraMembers) addTo(rest progress.Members) progress.Members {
-	if len(m.Origins) == 0 && !m.LacksAges {
+	if len(m.Origins) == 0 && !m.LacksAges && !m.HasAges {
 		return rest
 	}
 	all := map[string]json.RawMessage{}
