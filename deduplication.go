@@ -29,6 +29,8 @@ import (
 type Deduplication struct {
 	// Window is the time for which a key is remembered, by Options.Clock. Make it longer than producers retry. Open
 	// reads the part of the log that lies within it. 0: off.
+	//
+	// At a slave, the newest copied key counts from its arrival, so the clocks of the nodes need not agree.
 	Window time.Duration
 	// MaxBytes limits the memory of the window, from 64 KiB to 16 GiB. A key takes 64 bytes, whatever its length. An
 	// eighth of MaxBytes is allocated at once, and the rest as needed. If it is too little, the oldest keys are

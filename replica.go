@@ -152,7 +152,7 @@ func (s *Store) tryAppendRaw(off int64, b []byte) error {
 	if end := s.appender.End(); s.window != nil && end != before && end > off { // also a part, before an error
 		now := s.Now().UnixMilli()
 		if wasEmpty && off > 0 {
-			s.window.BeginLate(b, now)
+			s.window.BeginLate(off, b, now)
 		}
 		s.window.Copied(off, b[:min(end-off, int64(len(b)))], now)
 	}

@@ -24,6 +24,7 @@ func (t *Timeline) Check(ages Ages) (r *Reading, doubt error) {
 	r = t.readAt(f.now.UnixMilli())
 	f.newest = r.newest
 	t.noteLastFall(r.Now)
+	t.pruneCopies(r.Now)
 	if o.Elapsed != nil {
 		f.trial = t.watchClock(f)
 		f.isConfirmed = t.clock.confirmed != 0 && areNear(t.clock.confirmed, r.Now)

@@ -23,15 +23,17 @@ type savedClock struct {
 	TrialLeft int64 `json:"trialLeft,omitempty"`
 	TrialAt   int64 `json:"trialAt,omitempty"`
 	// Confirmed is clockWatch.confirmed.
-	Confirmed int64     `json:"confirmed,omitempty"`
-	Sightings sightings `json:"sightings,omitempty"`
-	Keys      keyTerms  `json:"keys,omitzero"`
+	Confirmed int64       `json:"confirmed,omitempty"`
+	Sightings sightings   `json:"sightings,omitempty"`
+	Keys      keyTerms    `json:"keys,omitzero"`
+	Copies    savedCopies `json:"copies,omitzero"`
 }
 
 // equals ignores TrialAt, which changes with each run.
 func (c savedClock) equals(other savedClock) bool {
 	return c.TrialLeft == other.TrialLeft && c.Confirmed == other.Confirmed && c.Keys == other.Keys &&
-		slices.Equal(c.Sightings, other.Sightings)
+		slices.Equal(c.Sightings, other.Sightings) &&
+		c.Copies.IsOpen == other.Copies.IsOpen && slices.Equal(c.Copies.Lags, other.Copies.Lags)
 }
 
 func (t *Timeline) clockFile() layout.Sealed {
@@ -54,6 +56,7 @@ func (t *Timeline) load() {
 	}
 	t.sightings.Store(&saved.Sightings)
 	t.keys = saved.Keys
+	t.resumeCopies(saved.Copies)
 	t.clock.confirmed = saved.Confirmed
 	if o.Elapsed != nil && saved.TrialLeft > 0 {
 		left := time.Duration(min(saved.TrialLeft, clockTrial.Milliseconds())) * time.Millisecond
@@ -69,7 +72,21 @@ func (t *Timeline) Save() {
 		next.TrialLeft = (left + trialUnit - 1).Truncate(trialUnit).Milliseconds()
 		next.TrialAt = t.clock.wall.UnixMilli()
 	}
-	if next.equals(t.saved) {
+	t.saveMu.Lock()
+	defer t.saveMu.Unlock()
+	t.writeLocked(next)
+}
+
+// SaveCopies is Save for the lags of copies only.
+func (t *Timeline) SaveCopies() {
+	t.saveMu.Lock()
+	defer t.saveMu.Unlock()
+	t.writeLocked(t.saved)
+}
+
+// writeLocked writes a state with the present lags, unless the file has it.
+func (t *Timeline) writeLocked(next savedClock) {
+	if next.Copies = t.copies.take(); next.equals(t.saved) {
 		return
 	}
 	var err error

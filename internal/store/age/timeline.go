@@ -9,11 +9,13 @@
 //   - Any other store time counts.
 //
 // [Reading.TimeAt] applies the rule to a place in the log, and lets the records around it outvote a single wrong time.
-// [Timeline.Check] decides whether the present clock can be trusted at all.
+// [Timeline.Check] decides whether the present clock can be trusted at all. [Timeline.CopyTime] makes the unique
+// keys of a slave independent of the difference between its clock and that of its master.
 //
 // Invariant: in doubt a place is younger. No wrong store time keeps it young for ever.
 //
-// Crash: the file warmlog/clock has the sightings and the trial of the clock. Without it, they begin again.
+// Crash: the file warmlog/clock has the sightings, the lags of copies, and the trial of the clock. Without it, they
+// begin again.
 package age
 
 import (
@@ -46,8 +48,8 @@ type Options struct {
 
 // Timeline dates the places of a writable log. Times are in ms since 1970, and offsets are physical.
 //
-// TimeOf, Read, NoteFall and Truncate may be called concurrently, and with any lock held. One goroutine at a time may
-// call the other methods.
+// TimeOf, CopyTime, Read, NoteFall, NoteCopy, EndCopies and Truncate may be called concurrently, and with any lock
+// held. SaveCopies may be called concurrently. One goroutine at a time may call the other methods.
 type Timeline struct {
 	options Options
 
@@ -61,7 +63,11 @@ type Timeline struct {
 	survey   survey
 	lastFall layout.TimeFall // the last result of Options.LastFall
 	keys     keyTerms
-	saved    savedClock // the content of the file
+
+	copies copies
+
+	saveMu sync.Mutex // held while the file is written; locked before copies.mu
+	saved  savedClock // the content of the file; guarded by saveMu
 }
 
 // Open returns the timeline of a recovered log.
@@ -149,6 +155,7 @@ func (t *Timeline) NoteBlank(from, to int64) {
 // Truncate forgets what is known of the log beyond an offset.
 func (t *Timeline) Truncate(off int64) {
 	t.change(func(all sightings) sightings { return all.upTo(off) })
+	t.copies.change(func(all lags) lags { return all.upTo(off) })
 }
 
 // change replaces the sightings by the result of a function, which may change its argument.

@@ -101,6 +101,7 @@ func (w *Window) Append(
 			w.entries.at(it.entry).Place = Place{r.Offset, r.QueueOffset, r.StoreTime, int32(len(r.Data)), it.queue}
 		}
 	}
+	w.o.Timeline.EndCopies()
 	if b.Duplicates > 0 {
 		w.duplicates.Add(int64(b.Duplicates))
 	}

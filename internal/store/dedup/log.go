@@ -23,8 +23,9 @@ func (w *Window) follow(previous int64, v *message.View, physical, now int64) in
 	return stored
 }
 
-// BeginLate records that an empty slave begins within its master's log, with some bytes. It lacks the earlier keys.
-func (w *Window) BeginLate(b []byte, now int64) {
+// BeginLate records that an empty slave begins at a physical offset of its master's log, with some bytes. It lacks the
+// earlier keys.
+func (w *Window) BeginLate(off int64, b []byte, now int64) {
 	first := now
 	if v, err := message.Decode(b); err == nil {
 		first = min(now, v.StoreTimestamp())
@@ -32,37 +33,48 @@ func (w *Window) BeginLate(b []byte, now int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.cutByRetention.raise(first)
+	w.first.Store(&Place{Physical: off, Size: 1, Time: first})
 }
 
 // Copied adds the records that a slave has appended at a physical offset, in place of those that it has had there. It
 // stops at bytes that are neither a record nor a blank. now is in ms since 1970.
 func (w *Window) Copied(off int64, b []byte, now int64) {
 	w.mu.Lock()
-	defer w.mu.Unlock()
 	w.truncateLocked(off)
+	newest := w.addCopiesLocked(off, b, now)
+	isSaveDue := w.o.Timeline.NoteCopy(off, off+int64(len(b)), newest, now)
 	w.forgetLocked(now)
+	w.mu.Unlock()
+	if isSaveDue {
+		w.o.Timeline.SaveCopies()
+	}
+}
+
+// addCopiesLocked adds the keys of copied records, and returns their highest store time, or 0.
+func (w *Window) addCopiesLocked(off int64, b []byte, now int64) (newest int64) {
 	if off != w.copiedEnd {
 		w.copiedTime = 0
 	}
 	for len(b) >= message.BlankSize {
 		size, magic := message.Size(b)
 		if size < message.BlankSize || int(size) > len(b) {
-			return
+			break
 		}
 		if magic != message.MagicBlank {
 			v, err := message.Decode(b[:size])
 			if err != nil {
-				return
+				break
 			}
 			w.copiedTime = w.follow(w.copiedTime, &v, off, now)
+			newest = max(newest, w.copiedTime)
 			if k := w.keyOf(&v); k.exists() {
 				w.addLocked(k.digest, placeOf(&v, off, &k))
-				w.forgetLocked(now)
 			}
 		}
 		off, b = off+int64(size), b[size:]
 		w.copiedEnd = off
 	}
+	return newest
 }
 
 // Load fills an empty window from the log below a physical offset. It calls progress with the bytes that it has read.
@@ -74,7 +86,10 @@ func (w *Window) Load(ctx context.Context, r segments.Reader, end int64, progres
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	clock, log := w.o.Timeline.Read(), w.o.Log
-	w.cutByRetention.raise(clock.TimeOfDeleted())
+	if deleted := clock.TimeOfDeleted(); deleted > 0 {
+		w.cutByRetention.raise(deleted)
+		w.first.Store(&Place{Physical: log.Min(), Size: 1, Time: deleted})
+	}
 	later := newRing() // the keys of the segments that were read, in reverse order
 	for _, segment := range slices.Backward(log.Segments()) {
 		to := min(segment.End(), end)
@@ -82,7 +97,9 @@ func (w *Window) Load(ctx context.Context, r segments.Reader, end int64, progres
 			continue
 		}
 		if to <= log.Max() { // the timeline reads no hidden records
-			if time := clock.TimeAt(to); time < w.begin(clock.Now) && !clock.HasStep(segment.Base, to) {
+			time := clock.TimeAt(to)
+			isOld := max(time, w.o.Timeline.CopyTime(segment.Base, to, time, clock.Now)) < w.begin(clock.Now)
+			if isOld && !clock.HasStep(segment.Base, to) {
 				w.cutByAge.raise(time)
 				if clock.IsOrdered(log.Min(), to) {
 					break

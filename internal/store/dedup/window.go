@@ -67,6 +67,8 @@ type Window struct {
 	// Status reads these without mu.
 	keys, duplicates                      atomic.Int64
 	cutByMemory, cutByRetention, cutByAge cut
+	// first is where the log began when the window did, with the store time of the records before it. nil: at offset 0.
+	first atomic.Pointer[Place]
 }
 
 // New returns an empty window.
@@ -109,11 +111,19 @@ func (w *Window) holds(e *entry, k *key, now int64) bool {
 
 // isOld reports whether a record has left the window.
 func (w *Window) isOld(p *Place, now int64) bool {
-	return w.o.Timeline.IsOlder(p.End(), p.Time, w.begin(now), now)
+	begin := w.begin(now)
+	return w.o.Timeline.IsOlder(p.End(), p.Time, begin, now) && w.copyTime(p, now) < begin
 }
 
 // timeOf returns the time from which the age of a record counts.
-func (w *Window) timeOf(p *Place, now int64) int64 { return w.o.Timeline.TimeOf(p.End(), p.Time, now) }
+func (w *Window) timeOf(p *Place, now int64) int64 {
+	return max(w.o.Timeline.TimeOf(p.End(), p.Time, now), w.copyTime(p, now))
+}
+
+// copyTime is age.Timeline.CopyTime for a place.
+func (w *Window) copyTime(p *Place, now int64) int64 {
+	return w.o.Timeline.CopyTime(p.Physical, p.End(), p.Time, now)
+}
 
 // cutOldLocked notes that the key of an old record is forgotten. A record from the future is old by its sighting.
 // It is within the window again if the clock was behind, and is set forward.
@@ -204,6 +214,9 @@ func (w *Window) Status(now int64) Status {
 // newestCut returns the time of the newest record whose key the window lacks, or 0, and the reason.
 func (w *Window) newestCut(now int64) (cut int64, why string) {
 	cut, why = w.cutByRetention.time.Load(), "retention has deleted older messages"
+	if first := w.first.Load(); first != nil { // its lag is known only once the slave has caught up
+		cut = max(cut, w.copyTime(first, now))
+	}
 	if byMemory := w.cutByMemory.time.Load(); byMemory >= cut {
 		const format = "memory holds %d keys; raise Options.Deduplication.MaxBytes"
 		cut, why = byMemory, fmt.Sprintf(format, len(w.buckets))
