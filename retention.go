@@ -98,13 +98,14 @@ type Retention struct {
 	// The groups are those of Readers, those with offsets at a node, and those of package group, which keep their
 	// oldest unacknowledged message. All of them count, also if they have the same name. A group of one queue counts
 	// for all queues of the topic. A queue that no group reads keeps its messages. A later group begins at the first
-	// message that is left, so let all groups begin before the first check: see Options.PauseRetention.
+	// message that is left, so let all groups begin before the others consume.
 	//
 	// In doubt nothing is trimmed. That holds for a queue in which a group is beyond the end, and for all queues while
 	// the store may have work queues and no scheduler is open.
 	//
-	// A crash never moves a group of a node or of package group back below such a trim. For the same guarantee, let
-	// Readers return only offsets that you have saved.
+	// A group of a node or of package group counts as soon as the call that begins it or moves it back has returned,
+	// also for a check that is under way, and after a crash. A crash never moves it back below such a trim. For the
+	// latter guarantee, let Readers return only offsets that you have saved.
 	TrimConsumed []string
 }
 

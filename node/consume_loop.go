@@ -79,10 +79,21 @@ func (l *consumeLoop) awaitMaster(ctx context.Context) error {
 	}
 }
 
-// start applies the Start of the options, if the group is new.
+// start applies the Start of the options, if the group is new. In a topic of Retention.TrimConsumed, it gives any new
+// group an offset, so that it outlasts a crash even if the topic has no message yet.
 func (l *consumeLoop) start(ctx context.Context) error {
 	o := &l.options
-	return l.persist(ctx, func() error { return l.node.startGroup(ctx, o.Topic, o.Group, o.Start) })
+	if o.Start != 0 {
+		return l.persist(ctx, func() error { return l.node.startGroup(ctx, o.Topic, o.Group, o.Start) })
+	}
+	if table := l.node.offsets; table.IsTrimmed(o.Topic) && !table.Current().HasProgress(o.Topic, o.Group) {
+		var queue int32
+		if len(o.Queues) > 0 {
+			queue = o.Queues[0]
+		}
+		_ = l.node.begin(ctx, l.position(queue), true) // the first turn reports a failure
+	}
+	return nil
 }
 
 // markQueues gives each queue of the topic a turn.
@@ -166,21 +177,12 @@ func (l *consumeLoop) locate(ctx context.Context, p offsets.Position) (at cursor
 		}
 	}
 	if at.offset, ok = n.offsets.Continue(p); !ok && visible > 0 {
-		if err := l.begin(ctx, p); err != nil {
+		if err := n.begin(ctx, p, true); err != nil {
 			return at, false, cmp.Or(n.lifecycle.CheckOpen(), err)
 		}
 		at.offset, _ = n.offsets.Continue(p) // another node may have been first
 	}
 	return at, visible > 0, nil
-}
-
-// begin gives the group its first offset in a queue.
-func (l *consumeLoop) begin(ctx context.Context, p offsets.Position) error {
-	first, err := l.node.firstOffset(ctx, p.Topic, p.Queue, true)
-	if err != nil {
-		return err
-	}
-	return l.node.offsets.Begin(p, first)
 }
 
 // read reads the batch at an offset.

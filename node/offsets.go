@@ -20,7 +20,7 @@ var (
 	ErrInvalid = warmlog.ErrInvalid
 
 	// ErrOffsetsFull is returned for the first offset of a group in a queue, if the offsets have reached
-	// Options.MaxOffsetBytes. Existing offsets can still change. [Node.DeleteGroup] makes room.
+	// Options.MaxOffsetBytes. Existing offsets can still change. [Node.DeleteGroup] and [Node.DeleteTopic] make room.
 	ErrOffsetsFull = offsets.ErrFull
 )
 
@@ -60,7 +60,8 @@ func checkPosition(p offsets.Position, offset int64) error {
 
 // Commit stores that a group has consumed all messages of a queue below an offset. A group can have any name of 1 to
 // 255 bytes. Commit the NextOffset of a pull, at the node that has answered it. A lower offset than before moves the
-// group back. The commit is in memory when Commit returns: see [Node.FlushOffsets].
+// group back. The commit is in memory when Commit returns: see [Node.FlushOffsets]. In a topic of
+// Retention.TrimConsumed, the first commit of a group and a lower one wait for up to 3 s until they are durable.
 //
 // A master refuses an offset beyond the end of the queue with [ErrInvalid], because the group would skip later
 // messages. A slave accepts it: the master may have these messages.

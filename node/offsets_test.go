@@ -275,6 +275,35 @@ func TestOffsetsAreLimited(t *testing.T) {
 	})
 }
 
+func TestDeletionsLeaveRoomForOffsetsAtEachNode(t *testing.T) {
+	deletions := map[string]func(m *member, name string) error{
+		"groups": func(m *member, name string) error { return m.DeleteGroup(name) },
+		"topics": func(m *member, name string) error { return m.DeleteTopic(m.t.Context(), name) },
+	}
+	bubble.Each(t, deletions, func(t *testing.T, remove func(*member, string) error) {
+		master, slave := openPair(t, withoutSaves, func(m *member) { m.options.MaxOffsetBytes = 2048 })
+		nameOf := func(i int) string { return fmt.Sprintf("%060d", i) }
+		isGone := func(m *member, name string) bool {
+			_, found, err := m.Offset(t.Context(), name, name, 0)
+			return err == nil && !found
+		}
+		for i := range 30 {
+			name := nameOf(i)
+			storetest.Must(t, slave.Commit(name, name, 0, 0))
+			storetest.Must(t, master.Commit(name, name, 0, 0))
+			storetest.Must(t, remove(master, name))
+			waitfor.True(t, "the deletion at the slave", func() bool { return isGone(slave, name) })
+		}
+		killed := master.killed()
+		master.close()
+		waitfor.Call(t, "the master", master.open().Ready)
+		master.commit(0)
+		if !isGone(master, nameOf(0)) || !isGone(killed, nameOf(29)) {
+			t.Error("a deleted offset is back")
+		}
+	})
+}
+
 func TestDeletedTopicBeginsAgainForItsGroups(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
 		master, slave := openPair(t)

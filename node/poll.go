@@ -152,6 +152,8 @@ func (c *poll) begin(ctx context.Context, p *pull, r *PullRequest) (err error) {
 		if offset, err = n.committedOffset(ctx, r); err != nil {
 			return err
 		}
+	} else {
+		n.join(ctx, r)
 	}
 	p.Pull = router.Pull{
 		Request: getmessage.Request{

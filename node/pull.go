@@ -161,6 +161,7 @@ func (n *Node) committedOffset(ctx context.Context, r *PullRequest) (int64, erro
 	if err := n.startGroup(ctx, r.Topic, r.Group, r.Start); err != nil {
 		return 0, err
 	}
+	n.join(ctx, r)
 	if offset, found := n.offsets.Offset(p); found {
 		return offset, nil
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/store/parts"
 )
 
@@ -70,6 +71,24 @@ func (n *Node) startOffset(ctx context.Context, topic string, queue int32, start
 		return 0, nil
 	}
 	return offset, err
+}
+
+// begin gives a group the offset of the first message of a queue, unless it has one. stays is that of firstOffset.
+func (n *Node) begin(ctx context.Context, p offsets.Position, stays bool) error {
+	return n.offsets.BeginAt(ctx, p, func() (int64, error) { return n.firstOffset(ctx, p.Topic, p.Queue, stays) })
+}
+
+// join makes the group of a pull known to Retention.TrimConsumed before it reads. The group gets the offset that
+// [Committed] would select anyway.
+func (n *Node) join(ctx context.Context, r *PullRequest) {
+	if r.Group == "" || !n.offsets.IsTrimmed(r.Topic) || n.offsets.CheckStarted() != nil {
+		return
+	}
+	p := offsets.Position{Topic: r.Topic, Group: r.Group, Queue: r.QueueID}
+	if r.Offset != Committed && n.offsets.IsFormer(p) { // its consumer has to be moved first
+		return
+	}
+	_ = n.begin(ctx, p, r.Stay && n.router.Leads()) // the read or the first commit reports a failure
 }
 
 // firstOffset returns the first message of a queue that a group can still get. stays is set for a consumer that reads

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/warmlog/warmlog/internal/testing/bubble"
@@ -189,5 +190,46 @@ func TestStartThatIsInvalidOrDoesNotFitSetsNoOffset(t *testing.T) {
 		}
 		m.hasLags()
 		m.commit(1)
+	})
+}
+
+func TestStartThatNoSlaveHasConfirmedEndsWithItsEpoch(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		a, b := openPair(t, synchronous, withoutSaves)
+		before := time.Now()
+		a.put(0, "old", 3)
+		b.follows(a)
+		b.close()
+		if p := a.tryStart(group, 0, node.StartAtEnd); !errors.Is(p.err, replication.ErrNotHeld) {
+			t.Fatalf("without the slave the answer is %+v", p)
+		}
+		a.close()
+		a.move()
+		storetest.Must(t, b.move().open().Promote(t.Context(), true))
+		a.options.Replication.Master = replication.At(b.options.Replication.Listen)
+		a.open().follows(b)
+		synctest.Wait()
+		if p := b.tryStart(group, 0, node.StartAt(before)); p.err != nil || len(p.offsets) != 3 {
+			t.Errorf("the new master answers %+v, want all messages", p)
+		}
+		a.hasOffset(0)
+	})
+}
+
+func TestRestartedMasterGivesOutNoUnconfirmedStart(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		a, b := openPair(t, synchronous, withoutSaves)
+		a.put(0, "old", 3)
+		b.close()
+		for range 2 {
+			if p := a.tryStart(group, 0, node.StartAtEnd); p.err == nil {
+				t.Fatalf("without the slave the answer is %+v", p)
+			}
+			a.close()
+			a.open()
+		}
+		b.open()
+		waitfor.Success(t, "the start", func() error { return a.tryStart(group, 0, node.StartAtEnd).err })
+		b.hasOffset(3)
 	})
 }

@@ -4,13 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/warmlog/warmlog"
 	workqueue "github.com/warmlog/warmlog/group"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
+	"github.com/warmlog/warmlog/internal/testing/memnet"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
@@ -230,5 +234,147 @@ func TestManyConsumersMissNoMessageWhileTheirTopicIsTrimmed(t *testing.T) {
 				return first
 			})
 		}
+	})
+}
+
+// setbacks are the ways in which the group comes to need the messages from an offset on, while "shipping" is at 9.
+var setbacks = map[string]struct {
+	wasAtEnd bool
+	apply    func(*member)
+	needs    int64
+}{
+	"a loop":            {apply: func(m *member) { m.consume(node.ConsumeOptions{}).handles("0: old 0-8") }},
+	"a pull":            {apply: func(m *member) { m.pull(node.Committed) }},
+	"a pull further on": {apply: func(m *member) { m.pull(4) }},
+	"a first commit":    {apply: func(m *member) { m.commit(2) }, needs: 2},
+	"a later queue":     {apply: func(m *member) { storetest.Must(m.t, m.Commit(topic, group, 7, 0)) }},
+	"a start": {apply: func(m *member) {
+		storetest.Must(m.t, m.tryStart(group, 0, node.StartAt(time.Now().Add(-time.Hour))).err)
+	}},
+	"a lower commit": {wasAtEnd: true, apply: func(m *member) { m.commit(3) }, needs: 3},
+	"a reset": {wasAtEnd: true, needs: 4, apply: func(m *member) {
+		storetest.Must(m.t, m.Reset(topic, group, 0, 4))
+	}},
+}
+
+// eachSetback runs a test for each setback. prepare gives a master its messages and earlier groups.
+func eachSetback(t *testing.T, test func(t *testing.T, prepare, apply func(*member), needs int64)) {
+	for name, s := range setbacks {
+		prepare := func(m *member) {
+			m.put(0, "old", 9)
+			storetest.Must(m.t, m.Commit(topic, "shipping", 0, 9))
+			if s.wasAtEnd {
+				m.commit(9)
+			}
+			m.flush()
+		}
+		t.Run(name, func(t *testing.T) {
+			bubble.Run(t, func(t *testing.T) { test(t, prepare, s.apply, s.needs) })
+		})
+	}
+}
+
+// pausedCheck is a setting that can pause a check of retention after it has counted the groups.
+type pausedCheck struct {
+	isArmed         atomic.Bool
+	counted, resume chan struct{}
+}
+
+// set adds the topic "refunds", which a check counts after the first one.
+func (c *pausedCheck) set(m *member) {
+	c.counted, c.resume = make(chan struct{}), make(chan struct{})
+	r := &m.options.Store.Retention
+	r.TrimConsumed = append(r.TrimConsumed, "refunds")
+	r.Readers = func(name string, _ int32) iter.Seq2[string, int64] {
+		if name == "refunds" && c.isArmed.Swap(false) {
+			close(c.counted)
+			<-c.resume
+		}
+		return nil
+	}
+}
+
+// during calls an event within a check of a master.
+func (c *pausedCheck) during(m *member, event func()) {
+	_, err := m.Append(m.t.Context(), &message.Message{Topic: "refunds"})
+	storetest.Must(m.t, err)
+	c.isArmed.Store(true)
+	done := make(chan error, 1)
+	go func() {
+		_, err := m.Store().Retain(m.t.Context())
+		done <- err
+	}()
+	func() {
+		defer close(c.resume)
+		waitfor.Receive(m.t, "the count", c.counted)
+		event()
+	}()
+	storetest.Must(m.t, waitfor.Receive(m.t, "the check", done))
+}
+
+func TestCheckUnderWayRespectsASetback(t *testing.T) {
+	eachSetback(t, func(t *testing.T, prepare, apply func(*member), needs int64) {
+		var check pausedCheck
+		m := newMember(t, "a", trimsConsumed, check.set).open()
+		prepare(m)
+		check.during(m, func() { apply(m) })
+		if first := m.firstOffset(); first != needs {
+			t.Errorf("the queue begins at %d, want %d", first, needs)
+		}
+	})
+}
+
+func TestTrimAfterAKillRespectsASetback(t *testing.T) {
+	eachSetback(t, func(t *testing.T, prepare, apply func(*member), needs int64) {
+		m := newMember(t, "a", trimsConsumed)
+		m.options.Store.Durability = warmlog.Flushed
+		prepare(m.open())
+		apply(m)
+		m.killed().retainsFrom(needs)
+	})
+}
+
+func TestTrimAfterAFailOverRespectsASetback(t *testing.T) {
+	eachSetback(t, func(t *testing.T, prepare, apply func(*member), needs int64) {
+		a, b := openPair(t, trimsConsumed, synchronous)
+		prepare(a)
+		apply(a)
+		b.killed().retainsFrom(needs)
+	})
+}
+
+func TestMasterKnowsOfASetbackAtASlave(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		a, b := openPair(t, trimsConsumed)
+		a.put(0, "old", 9)
+		storetest.Must(t, a.Commit(topic, "shipping", 0, 9))
+		a.commit(9)
+		b.follows(a)
+		b.hasOffset(9)
+		storetest.Must(t, b.Reset(topic, group, 0, 4))
+		a.killed().retainsFrom(4)
+	})
+}
+
+func TestLoopOfAnEmptyTopicOutlastsAKill(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		m := newMember(t, "a", trimsConsumed).open()
+		m.consume(node.ConsumeOptions{})
+		synctest.Wait()
+		killed := m.killed()
+		killed.put(0, "new", 3)
+		storetest.Must(t, killed.Commit(topic, "shipping", 0, 3))
+		killed.retainsFrom(0)
+	})
+}
+
+func TestNewGroupBeginsAfterATrimThatNoSlaveHasConfirmed(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		a, b := openPair(t, trimsConsumed, synchronous)
+		a.put(0, "old", 9)
+		storetest.Must(t, a.Commit(topic, "shipping", 0, 6))
+		b.machine.SetFault(a.machine, memnet.Fault{Cut: memnet.Stalled})
+		a.retainsFrom(0)
+		a.consume(node.ConsumeOptions{MaxMessages: 2}).handles("0: old 6-7")
 	})
 }

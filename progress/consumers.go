@@ -36,6 +36,7 @@ type Consumers struct {
 	former   map[consumer]former          // guarded by mu
 	absent   map[positions.Key]notes      // of former groups, for queues without an offset; guarded by mu
 	changes  int64                        // guarded by mu
+	removals int64                        // of positions; guarded by mu
 	changed  int64                        // ms since 1970 of the last change; guarded by mu
 	rest     Members                      // guarded by mu
 	version  DataVersion                  // guarded by mu
@@ -46,7 +47,8 @@ type Consumers struct {
 	ends   EpochEndFunc     // guarded by mu
 	queues positions.Queues // nil unless the table belongs to a node; guarded by mu
 
-	wake func(positions.Key) // see positions.Table.SetWake; guarded by mu
+	wake    func(positions.Key) // see positions.Table.SetWake; guarded by mu
+	setback func(topic string)  // see positions.Table.SetSetback; guarded by mu
 
 	epochBegan time.Time    // at the last call of SetEpoch; guarded by mu
 	moves      atomic.Int64 // grows when a consumer may have to return; changed with mu held
@@ -64,7 +66,7 @@ func NewConsumers(from *Offsets) *Consumers {
 	c := &Consumers{
 		now: time.Now, groups: map[consumer]map[int32]*slot{}, deleted: map[consumer]int64{},
 		former: map[consumer]former{}, unrecordedDeletions: map[consumer]struct{}{},
-		absent: map[positions.Key]notes{}, wake: func(positions.Key) {},
+		absent: map[positions.Key]notes{}, wake: func(positions.Key) {}, setback: func(string) {},
 	}
 	c.access = positions.NewAccess[*Offsets](nodeTable{c})
 	if from != nil {
@@ -107,6 +109,7 @@ func (c *Consumers) addLocked(k consumer, queue int32, s *slot) {
 		c.groups[k] = map[int32]*slot{}
 		c.byTopic.Add(k.topic, k.group)
 		c.byGroup.Add(k.group, k.topic)
+		c.setback(k.topic)
 	}
 	c.groups[k][queue] = s
 	delete(c.absent, k.in(queue))
@@ -129,6 +132,9 @@ func (c *Consumers) setLocked(k consumer, queue int32, s *slot, next position) {
 	if !isCommit && c.mustReturnLocked(next) {
 		c.moves.Add(1)
 	}
+	if next.offset < s.offset {
+		c.setback(k.topic)
+	}
 	if next.offset < s.offset || next.isMoved() {
 		c.wake(k.in(queue))
 	}
@@ -143,6 +149,7 @@ func (c *Consumers) mustReturnLocked(p position) bool {
 }
 
 func (c *Consumers) removeLocked(k consumer, queue int32) {
+	c.removals++
 	delete(c.groups[k], queue)
 	delete(c.unrecorded, k.in(queue))
 	if len(c.groups[k]) == 0 {

@@ -1,6 +1,7 @@
 package progress
 
 import (
+	"encoding/json"
 	"maps"
 	"math"
 	"slices"
@@ -110,6 +111,42 @@ func (c *Consumers) coveredLocked(which consumer) (all []consumer) {
 // deletedLocked returns the stamp of the last deletion of a group's progress on a topic, or 0.
 func (c *Consumers) deletedLocked(k consumer) int64 {
 	return max(c.deleted[consumer{topic: k.topic}], c.deleted[consumer{group: k.group}])
+}
+
+// deletionsLocked returns copies of the stamps of deletions and of former groups.
+func (c *Consumers) deletionsLocked() (deleted, former map[consumer]int64) {
+	former = map[consumer]int64{}
+	for k := range c.former {
+		if f, ok := c.formerLocked(k); ok {
+			former[k] = f.stamp
+		}
+	}
+	return maps.Clone(c.deleted), former
+}
+
+// byKey returns stamps as a file has them.
+func byKey(stamps map[consumer]int64) map[Key]int64 {
+	all := make(map[Key]int64, len(stamps))
+	for k, stamp := range stamps {
+		all[k.key()] = stamp
+	}
+	return all
+}
+
+// DeletionBytes implements [positions.Table].
+func (c nodeTable) DeletionBytes() int {
+	c.mu.Lock()
+	deleted, former := c.deletionsLocked()
+	c.mu.Unlock()
+	text, _ := json.Marshal([]map[Key]int64{byKey(deleted), byKey(former)}) // cannot fail: integers
+	return len(text)
+}
+
+// Removals implements [positions.Table].
+func (c nodeTable) Removals() int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.removals
 }
 
 // maxDeleted limits the number of remembered deletions: clients may create and delete groups without end.

@@ -76,18 +76,11 @@ func (c *Consumers) offsets(source *positions.Source) *Offsets {
 	o.Version = c.version
 	o.Version.Counter += c.changes
 	o.Version.Timestamp = max(c.changed, o.Version.Timestamp) // constant until the next change
-	list, deleted, rest := c.listLocked(), maps.Clone(c.deleted), c.rest
-	x := extension{map[Key]map[int32]details{}, map[Key]int64{}, c.rocketmq.clone(), map[Key]int64{}, source}
-	for k := range c.former {
-		if f, ok := c.formerLocked(k); ok {
-			x.Former[k.key()] = f.stamp
-		}
-	}
+	list, rest, reported := c.listLocked(), c.rest, c.rocketmq.clone()
+	deleted, former := c.deletionsLocked()
 	c.mu.Unlock() // pulls and commits do not wait for the encoding
 
-	for k, stamp := range deleted {
-		x.Deleted[k.key()] = stamp
-	}
+	x := extension{map[Key]map[int32]details{}, byKey(deleted), reported, byKey(former), source}
 	var key Key
 	for i, p := range list {
 		if i == 0 || p.consumer != list[i-1].consumer {

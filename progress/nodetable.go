@@ -20,6 +20,12 @@ func (c nodeTable) SetWake(wake func(positions.Key)) {
 	c.wake = wake
 }
 
+func (c nodeTable) SetSetback(setback func(topic string)) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.setback = setback
+}
+
 func (c nodeTable) File(source positions.Source) *Offsets { return c.offsets(&source) }
 
 func (nodeTable) SourceOf(file *Offsets) (_ *positions.Source, isOwn bool) {
@@ -37,6 +43,15 @@ func (c nodeTable) Merge(from *Offsets, filterFor func(*positions.Source) positi
 	defer c.mu.Unlock()
 	c.mergeRocketMQLocked(from, nil)
 	return nil
+}
+
+func (c nodeTable) Results(topic, group string) (highest int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, s := range c.groups[consumer{topic, group}] {
+		highest = max(highest, s.results)
+	}
+	return highest
 }
 
 func (c nodeTable) IsFormer(topic, group string) bool {

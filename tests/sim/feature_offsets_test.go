@@ -4,7 +4,6 @@ package sim_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"time"
@@ -64,8 +63,6 @@ type newcomer struct {
 	began     time.Time // when the master has set its offsets
 	at        int64     // in queue 0
 	isDeleted bool
-	// wasInterrupted is set if an earlier attempt has failed at a master.
-	wasInterrupted bool
 }
 
 // addNewGroups lets groups begin at the end or at a time, and deletes some. All nodes must know where each has begun,
@@ -118,7 +115,6 @@ func join(t *topic) *newcomer {
 	err := t.r.atMaster(func(ctx context.Context, p *process) error {
 		req := node.PullRequest{Topic: t.name, Group: n.name, Offset: node.Committed, Start: start, Stay: true}
 		result, err := p.Pull(ctx, req, &batch)
-		n.wasInterrupted = n.wasInterrupted || p.isDead || err != nil && !errors.Is(err, warmlog.ErrRole)
 		if err == nil {
 			n.at = result.NextOffset - result.Lost - int64(len(batch.Records()))
 			t.r.log("%s: %s begins at %d", p.name, n.name, n.at)
@@ -145,9 +141,5 @@ func (n *newcomer) checkAt(t *topic, p *process) error {
 		return nil
 	}
 	const format = "%s has begun at %d (deleted: %v), and is at %d (found: %v)"
-	err = fmt.Errorf(format, n.name, n.at, n.isDeleted, offset, isFound)
-	if n.wasInterrupted && !n.isDeleted && t.r.excuse(violation{"second-start", t.name, err.Error()}) != nil {
-		return nil
-	}
-	return err
+	return fmt.Errorf(format, n.name, n.at, n.isDeleted, offset, isFound)
 }

@@ -51,12 +51,6 @@ var knownFaults = []knownFault{
 		},
 	},
 	{
-		// The first offsets of a new group enter the table before slaves confirm them. If that fails, two nodes can
-		// each have a beginning, and a consumer may have been told the one that does not last.
-		name: "unconfirmed-start", isHarmless: true,
-		explains: func(_ *run, v violation) bool { return v.rule == "second-start" },
-	},
-	{
 		// A pull does not name the epoch of its offset. So a master cannot tell that the consumer has been at the
 		// former master again since it was moved.
 		name:     "back-at-former-master",

@@ -36,8 +36,8 @@ type Entry struct {
 	Move   Move
 	// Generation is a physical offset. Offset belongs to the queue as it was after all deletions up to there.
 	Generation int64
-	// Results is the physical offset after the last batch that has committed the group together with its results, or 0.
-	// The entry counts only in a log with that batch.
+	// Results is the physical offset after the last batch that has committed the group together with its results, or
+	// after the record with its start. The entry counts only in a log with that batch. 0: there is none.
 	Results int64
 }
 
@@ -104,8 +104,15 @@ type Table[File any] interface {
 	// SetWake sets a function that is called whenever a group is moved or goes back in a queue, from whatever source.
 	// It is called with the lock of the table held.
 	SetWake(func(Key))
+	// SetSetback sets a function that is called like that of SetWake, whenever a group gets its first offset in a topic,
+	// or a lower one.
+	SetSetback(func(topic string))
 	// File returns the table as the content of a file.
 	File(Source) File
+	// DeletionBytes returns how much of that file describes deleted topics and groups.
+	DeletionBytes() int
+	// Removals returns the number of offsets that were removed since the table was created.
+	Removals() int64
 	// SourceOf returns the source in a file, or nil. isOwn is false if RocketMQ has written the file.
 	SourceOf(File) (_ *Source, isOwn bool)
 	// Merge is progress.Consumers.Merge with a filter, which depends on the source of the file.
@@ -122,6 +129,8 @@ type Table[File any] interface {
 	// BeginAll is Begin for several queues of one group and topic. It adds all entries if the group has no offset in
 	// the topic, and else none. It ignores their stamps.
 	BeginAll([]Entry)
+	// Results returns the highest Results of the entries of a group in a topic.
+	Results(topic, group string) int64
 	// IsFormer reports whether a group has had offsets in a topic when that was deleted.
 	IsFormer(topic, group string) bool
 	// Reading is progress.Consumers.Resume for a consumer that cannot be moved. It only notes that one has returned.

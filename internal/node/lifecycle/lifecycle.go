@@ -67,7 +67,9 @@ func Open(ctx context.Context, dir string, o Options) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	parts.Of(n.store).SetAroundTruncation(o.AroundTruncation) // first: a slave may truncate as soon as it connects
+	p := parts.Of(n.store)
+	n.offsets.SetFence(p.Retention.Fence())
+	p.SetAroundTruncation(o.AroundTruncation) // first: a slave may truncate as soon as it connects
 	n.followTombstones()
 	o.Replication.Received = n.receive
 	n.replication, err = replication.Start(n.store, o.Replication)

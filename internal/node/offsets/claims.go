@@ -38,6 +38,7 @@ func (t *Table) Claim(topic, group string, w *topicwatch.Watcher) (release func(
 		c.byTopic = map[string][]claim{}
 	}
 	c.byTopic[topic] = append(c.byTopic[topic], claim{group, w})
+	t.fence.Note(topic)
 	return func() { c.remove(topic, w) }, true
 }
 

@@ -21,7 +21,8 @@ func Load(o Options) (*Table, *progress.Offsets, error) {
 		return nil, nil, err
 	}
 	t := newTable(o, stored)
-	t.file, t.size = file, len(t.consumers.Offsets().Encode())
+	t.file = file
+	_, t.size = t.encode(positions.Source{})
 	return t, stored, nil
 }
 
@@ -40,6 +41,7 @@ func newTable(o Options, stored *progress.Offsets) *Table {
 	}
 	t.positions = positions.Of(t.consumers)
 	t.positions.SetWake(t.claims.mark)
+	t.positions.SetSetback(func(topic string) { t.fence.Note(topic) })
 	if stored != nil {
 		source, isOwn := t.positions.SourceOf(stored)
 		if t.isFromRocketMQ, t.hasGenerations = !isOwn, source != nil; source != nil {
@@ -67,9 +69,9 @@ func (t *Table) saveLocked(ctx context.Context) error {
 	}
 	source, _ := t.catchUp(ctx) // after an error the file claims fewer records
 	state := savedState{t.consumers.Changes(), source.Applied}
-	text := t.positions.File(source).Encode()
+	text, measured := t.encode(source)
 	t.sizeMu.Lock()
-	t.size = len(text)
+	t.size = measured
 	t.sizeMu.Unlock()
 
 	hasChanged := t.saved != savedState{t.consumers.Changes(), source.Applied} // also during the encoding

@@ -6,13 +6,16 @@ import (
 
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/files/positions"
+	"github.com/warmlog/warmlog/internal/store/work"
 )
 
 // A group that does not begin at the first message must keep its start. If it chose again after a crash, it would skip
 // the messages that have arrived since. So it gets offsets in all queues of its topic at once, and these are durable
 // before a consumer reads. A queue in which it has no offset later is a new one, and is read from its first message.
 //
-// Only a master chooses: of two offsets the higher one wins, so a second choice at a slave would skip messages.
+// Only a master chooses: of two offsets the higher one wins, so a second choice at a slave would skip messages. The
+// next master must not add a second choice either. If appends wait for slaves, the offsets are therefore a record
+// first, and count only in a log with that record. A master either finds it in its log, or no node keeps that choice.
 
 // newcomers are the groups whose first offsets are being chosen, or are not durable yet.
 type newcomers struct {
@@ -27,20 +30,43 @@ type newcomers struct {
 func (t *Table) Start(
 	ctx context.Context, topic, group string, list func() ([]int32, error), choose func(queue int32) (int64, error),
 ) error {
-	key := Position{Topic: topic, Group: group}
-	if isDue, err := t.beginAttempt(ctx, key); !isDue {
+	key, term := Position{Topic: topic, Group: group}, t.log.Term()
+	if isDue, err := t.beginAttempt(ctx, key); err != nil {
 		return err
+	} else if !isDue {
+		if _, visible := t.log.Bounds(); t.log.MayWrite() && visible < t.log.AcceptedFrom() {
+			return t.awaitRecord(ctx, key, term) // it may be among the records that this master still hides
+		}
+		return nil
 	}
 	isUnsaved := false
 	defer func() { t.newcomers.endAttempt(key, isUnsaved) }()
 	if t.isNew(key) {
-		if err := t.chooseAll(key, list, choose); err != nil {
+		if err := t.chooseAll(ctx, key, term, list, choose); err != nil {
 			return err
 		}
 	}
 	err := t.FlushAll(ctx)
-	if isUnsaved = err != nil && !fsutil.NoSpace(err); isUnsaved { // no message arrives on a full disk
-		return err
+	if err == nil || fsutil.NoSpace(err) { // no message arrives on a full disk
+		err = t.awaitRecord(ctx, key, term)
+	}
+	isUnsaved = err != nil
+	return err
+}
+
+// awaitRecord waits until enough slaves have the record with the start of a group, if there is one.
+func (t *Table) awaitRecord(ctx context.Context, key Position, term int64) error {
+	end := t.positions.Results(key.Topic, key.Group)
+	if _, visible := t.log.Bounds(); end > visible {
+		if !t.log.MayWrite() {
+			return t.log.RefuseAsSlave()
+		}
+		if err := t.log.AwaitHeld(ctx, end); err != nil {
+			return err
+		}
+	}
+	if term != t.log.Term() { // the log may have lost the record
+		return t.log.RefuseAsSlave()
 	}
 	return nil
 }
@@ -85,10 +111,14 @@ func (n *newcomers) endAttempt(key Position, isUnsaved bool) {
 
 // chooseAll sets the first offsets of a group. Each names the epoch and the generation from before its choice, so it
 // follows a fail-over or a deletion in between.
-func (t *Table) chooseAll(key Position, list func() ([]int32, error), choose func(int32) (int64, error)) error {
+func (t *Table) chooseAll(
+	ctx context.Context, key Position, term int64, list func() ([]int32, error), choose func(int32) (int64, error),
+) error {
 	if !t.log.MayWrite() {
 		return t.log.RefuseAsSlave()
 	}
+	release := t.holdTrims(ctx, key.Topic)
+	defer release()
 	epoch := t.epoch.Load()
 	queues, err := list()
 	if err != nil {
@@ -101,6 +131,7 @@ func (t *Table) chooseAll(key Position, list func() ([]int32, error), choose fun
 		if e.Offset, err = choose(queue); err != nil {
 			return err
 		}
+		e.Offset = max(e.Offset, t.fence.First(key.Topic, queue))
 		entries[i] = e
 	}
 	if len(entries) == 0 { // offset 0 in queue 0 shows that the group has started
@@ -111,7 +142,37 @@ func (t *Table) chooseAll(key Position, list func() ([]int32, error), choose fun
 	if err := t.reserve(key, len(entries)); err != nil {
 		return err
 	}
+	defer t.options.Urgent()
+	if t.options.WaitsForSlaves() {
+		if err := t.recordStart(ctx, term, entries); !fsutil.NoSpace(err) {
+			return err
+		}
+	}
 	t.positions.BeginAll(entries)
-	t.options.Urgent()
+	return nil
+}
+
+// recordStart appends the first offsets of a group, also while slaves are missing, and then adds them to the table.
+func (t *Table) recordStart(ctx context.Context, term int64, entries []positions.Entry) error {
+	t.recordMu.Lock()
+	defer t.recordMu.Unlock()
+	stamp := max(t.consumers.Deletion(entries[0].Topic, ""), t.consumers.Deletion("", entries[0].Group))
+	for rest := entries; len(rest) > 0; {
+		m, count := newRecord(), 0
+		for ; count < len(rest) && len(m.Body) < maxRecordBody; count++ {
+			rest[count].Stamp = stamp
+			m.Body = appendEntry(m.Body, resultsItem, &rest[count])
+		}
+		end, err := t.log.Write(ctx, work.Class{Origin: work.Repeatable, ReplicasOptional: true}, term, m)
+		if err != nil {
+			return err
+		}
+		for i := range count {
+			rest[i].Results = end
+		}
+		rest = rest[count:]
+	}
+	inTerm := func(e positions.Entry, _ *positions.Entry) (positions.Entry, bool) { return e, term == t.log.Term() }
+	t.positions.Apply(positions.Changes{Entries: entries}, inTerm)
 	return nil
 }

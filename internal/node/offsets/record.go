@@ -22,7 +22,7 @@ type itemKind byte
 const (
 	deletionItem itemKind = iota
 	entryItem
-	resultsItem // an entry whose results are the batch that this record ends
+	resultsItem // an entry that counts only with this record: it ends a batch of results, or has a start
 )
 
 // maxRecordBody is the size from which on further items get another record. It fits into the smallest usual segment.

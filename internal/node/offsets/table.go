@@ -10,13 +10,15 @@
 //     the table follows the epochs of the log (epoch.go) and the deletions of queues, and a master checks each offset
 //     against the end of its queue.
 //   - No removal is more durable than the commits before it (durable.go).
+//   - In a topic of Retention.TrimConsumed, a new group and a move back are durable when their call returns
+//     (setbacks.go).
 //
 // Crash: plain commits since the last save are lost, and their messages are delivered again. The file is never on disk
 // before the records that it includes, and no segment is deleted before the file has its records.
 //
-// Locks are taken in this order: Table.saving, Table.mergeMu or the turns; Table.recordMu or Table.followMu; the lock
-// of progress.Consumers; the locks of the store, or claims.mu and then the lock of a watcher. The other locks are held
-// without taking another one.
+// Locks are taken in this order: Table.saving, Table.mergeMu or the turns; Table.recordMu, Table.followMu or
+// Table.sizeMu; the lock of progress.Consumers; the locks of the store, or claims.mu and then the lock of a watcher.
+// The other locks are held without taking another one.
 package offsets
 
 import (
@@ -31,6 +33,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/positions"
+	"github.com/warmlog/warmlog/internal/store/retention"
 	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -45,7 +48,7 @@ var (
 // Options configure a table. All fields are required.
 type Options struct {
 	Dir      string // of the store
-	MaxBytes int    // of the table as JSON
+	MaxBytes int    // of the offsets as JSON
 	// Moved is called for each group whose running consumers another node has moved. Urgent is called after a change
 	// that the other nodes need soon. Neither may block.
 	Moved  func(group string)
@@ -70,8 +73,9 @@ type Table struct {
 	// These describe the file that was loaded.
 	isFromRocketMQ, hasGenerations bool
 
-	ctx context.Context // ends when the node closes
-	log Log
+	ctx   context.Context // ends when the node closes
+	log   Log
+	fence *retention.Fence // nil in a table that is only read
 
 	followed   atomic.Pointer[followed] // nil before the first success; stored with followMu held
 	epoch      atomic.Int64             // of the log, as far as consumers knows it
@@ -100,7 +104,7 @@ type Table struct {
 	Admit func(p Position, bytes, size int) error
 
 	sizeMu sync.Mutex
-	size   int // bytes at the last save, and an estimate for later positions; guarded by sizeMu
+	size   size // guarded by sizeMu
 
 	mergeMu sync.Mutex // held by a merge, so that an older table of a node cannot follow its newer one
 	peersMu sync.Mutex
@@ -119,10 +123,19 @@ type Table struct {
 }
 
 // Groups returns the offsets of the groups that read a queue. A loop that reads the topic and has no offset there is
-// at 0. It may be called before [Table.Attach].
+// at 0. So is, in queue 0 of a topic of Retention.TrimConsumed, a group whose queues may not exist yet. Groups may be
+// called before [Table.Attach].
 func (t *Table) Groups(topic string, queue int32) map[string]int64 {
 	groups := t.consumers.Groups(topic, queue)
 	t.claims.addGroups(groups, topic)
+	if queue != 0 || !t.IsTrimmed(topic) {
+		return groups
+	}
+	for _, group := range t.consumers.GroupNames(topic) {
+		if _, hasOffset := groups[group]; !hasOffset {
+			groups[group] = 0
+		}
+	}
 	return groups
 }
 
@@ -163,12 +176,16 @@ func (t *Table) Commit(p Position, offset int64) error {
 		return err
 	}
 	t.Current()
+	isSetback := t.isSetback(p, offset)
 	outcome, at := t.positions.Commit(p, offset, false)
 	if outcome == positions.Absent {
 		if err := t.Reserve(p); err != nil {
 			return err
 		}
 		outcome, at = t.positions.Commit(p, offset, true)
+	}
+	if isSetback && outcome == positions.Taken {
+		t.secure(t.ctx, p)
 	}
 	return cmp.Or(t.checkOpen(), refusalOf(outcome, p, offset, at)) // a commit that returns nil precedes Close's save
 }
@@ -210,22 +227,49 @@ func (t *Table) Reset(p Position, offset int64) error {
 	if end, isBeyond := t.log.EndBelow(p.Topic, p.Queue, offset); isBeyond {
 		offset = end
 	}
-	t.Current().Reset(p.Topic, p.Group, p.Queue, offset)
+	consumers := t.Current()
+	isSetback := t.isSetback(p, offset)
+	consumers.Reset(p.Topic, p.Group, p.Queue, offset)
 	t.options.Urgent()
+	if isSetback {
+		t.secure(t.ctx, p)
+	}
 	return t.checkOpen()
 }
 
 // Begin gives a group the offset of a queue's first message if it has none. Retention and a later master then know of
 // the group before its first commit.
 func (t *Table) Begin(p Position, first int64) error {
+	return t.BeginAt(t.ctx, p, func() (int64, error) { return first, nil })
+}
+
+// BeginAt is [Table.Begin] with a function that finds the offset. Retention.TrimConsumed does not pass its result.
+func (t *Table) BeginAt(ctx context.Context, p Position, find func() (int64, error)) error {
 	if t.Current(); t.contains(p) {
 		return nil
+	}
+	isSetback := t.isSetback(p, 0)
+	if err := t.begin(ctx, p, find); err != nil {
+		return err
+	}
+	t.options.Urgent()
+	if isSetback {
+		t.secure(ctx, p)
+	}
+	return nil
+}
+
+func (t *Table) begin(ctx context.Context, p Position, find func() (int64, error)) error {
+	release := t.holdTrims(ctx, p.Topic)
+	defer release()
+	first, err := find()
+	if err != nil {
+		return err
 	}
 	if err := t.Reserve(p); err != nil {
 		return err
 	}
-	t.positions.Begin(p, first)
-	t.options.Urgent()
+	t.positions.Begin(p, max(first, t.fence.First(p.Topic, p.Queue)))
 	return nil
 }
 
@@ -276,50 +320,4 @@ func checkChange(p Position, offset int64) error {
 func (t *Table) contains(p Position) bool {
 	_, exists := t.consumers.Offset(p.Topic, p.Group, p.Queue)
 	return exists
-}
-
-// Reserve counts a position that is about to be added towards the size of the table, or returns [ErrFull].
-func (t *Table) Reserve(p Position) error {
-	if t.contains(p) {
-		return nil
-	}
-	return t.reserve(p, 1)
-}
-
-// reserve is Reserve for a number of new positions with the topic and group of p.
-func (t *Table) reserve(p Position, count int) error {
-	bytes := count * (positionBytes + 2*(nameBytes(p.Topic)+nameBytes(p.Group)))
-	if t.Admit != nil {
-		if err := t.Admit(p, bytes, t.Size()); err != nil {
-			return err
-		}
-	}
-	t.sizeMu.Lock()
-	defer t.sizeMu.Unlock()
-	if t.size+bytes > t.options.MaxBytes {
-		return fmt.Errorf("%w: it has %d bytes, the limit is %d", ErrFull, t.size, t.options.MaxBytes)
-	}
-	t.size += bytes
-	return nil
-}
-
-// Size returns the bytes that count for Options.MaxBytes.
-func (t *Table) Size() int {
-	t.sizeMu.Lock()
-	defer t.sizeMu.Unlock()
-	return t.size
-}
-
-// positionBytes is the approximate size of a position in the file, besides the names, which occur twice.
-const positionBytes = 64
-
-// nameBytes returns the approximate size of a name in the file. An escaped byte takes up to six.
-func nameBytes(name string) int {
-	bytes := len(name)
-	for _, c := range []byte(name) {
-		if c <= '"' || c > '~' || c == '&' || c == '<' || c == '>' || c == '\\' {
-			bytes += 5
-		}
-	}
-	return bytes
 }

@@ -117,6 +117,7 @@ type Manager struct {
 	compactor atomic.Pointer[Compactor]
 	wake      chan struct{}
 	paused    atomic.Bool
+	fence     *Fence
 
 	grown            chan struct{} // see FollowEnd
 	mastersKeepPoint atomic.Int64
@@ -150,10 +151,15 @@ func New(o Options, limits Limits) (*Manager, error) {
 	if err := m.fitSegments(limits); err != nil {
 		return nil, err
 	}
+	m.fence = newFence(func() int64 { return o.Trimmer.Term() })
+	m.fence.setTopics(limits.TrimConsumed)
 	m.limits.Store(new(limits.Clone()))
 	m.paused.Store(o.Paused)
 	return m, nil
 }
+
+// Fence returns the fence of Limits.TrimConsumed.
+func (m *Manager) Fence() *Fence { return m.fence }
 
 // Resume ends Options.Paused.
 func (m *Manager) Resume() {
@@ -221,6 +227,7 @@ func (m *Manager) SetLimits(limits Limits) error {
 	if err := m.fitSegments(limits); err != nil {
 		return err
 	}
+	m.fence.setTopics(limits.TrimConsumed) // first: no check may trim a topic without it
 	m.limits.Store(&limits)
 	if m.options.Work != nil {
 		m.options.Work.Invalidate()

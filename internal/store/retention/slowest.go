@@ -72,7 +72,9 @@ func (r *run) findSlowest(ctx context.Context) ([]slowest, error) {
 	}
 	var all []slowest
 	err = r.callUser(func() {
-		for topic, queues := range byTopic {
+		for _, topic := range r.applied.TrimConsumed {
+			queues := byTopic[topic]
+			delete(byTopic, topic) // it may be listed twice
 			r.countGroups(queues, workQueues[topic])
 			for _, s := range queues {
 				if s.consumed > 0 && s.consumed != neverReads && s.generation != nil {
