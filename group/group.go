@@ -49,6 +49,7 @@ import (
 	"github.com/warmlog/warmlog/internal/node/waitline"
 	"github.com/warmlog/warmlog/internal/node/workgroups"
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/retention"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/progress"
@@ -96,13 +97,17 @@ type shared struct {
 	o       Options
 	store   *warmlog.Store
 	journal *journal.Journal
+	fence   *retention.Fence
 	listed  atomic.Pointer[queueList]
 	turn    atomic.Int64 // selects the queue that Take tries first
 	order   turns.Order  // by the index in listed
 }
 
-// Open returns the group with a name. It reads and writes nothing, and the group needs no Close. Groups with the same
-// name share their state. From now on, retention counts the group in Options.Topics.
+// Open returns the group with a name. The group needs no Close. Groups with the same name share their state. From now
+// on, retention counts the group in Options.Topics.
+//
+// Open reads and writes nothing, except for a group that is new in a topic of Retention.TrimConsumed. A master stores
+// that one, so that it keeps its messages after a restart or a fail-over, too.
 func Open(s *schedule.Scheduler, name string, o Options) (*Group, error) {
 	switch {
 	case s == nil:
@@ -120,8 +125,13 @@ func Open(s *schedule.Scheduler, name string, o Options) (*Group, error) {
 			return nil, fmt.Errorf("open group %s: Topics or DeadLetterTopic: %w", name, err)
 		}
 	}
-	parts.Of(s.Store()).Work.Subscribe(name, o.Topics)
-	return &Group{shared: &shared{name: name, o: o, store: s.Store(), journal: s.Journal()}}, nil
+	p := parts.Of(s.Store())
+	p.Work.Subscribe(name, o.Topics)
+	g := &Group{shared: &shared{name: name, o: o, store: s.Store(), journal: s.Journal(), fence: p.Retention.Fence()}}
+	for _, topic := range o.Topics {
+		g.announce(topic)
+	}
+	return g, nil
 }
 
 // As returns a handle of the group whose writes have a class. It is for the packages of this module.
@@ -220,9 +230,13 @@ func (g *Group) SeekVersion(ctx context.Context, topic string, queueID int32, of
 		}
 		offset = max(offset, first)
 	}
+	defer g.fence.Await(ctx, topic)
 	return g.commitQueue(ctx, topic, queueID, func(st *journal.State, q queue, low, high int64) error {
 		if offset < low && parts.Of(g.store).History.HasOlder(ctx, topic, queueID) {
 			low = 0
+		}
+		if cursor, exists := st.Table(q.cursor).First(); !exists || offset < cursor.Value {
+			low = g.setBack(q, low)
 		}
 		return st.WriteAs(ctx, g.class, nil,
 			journal.Change{Op: journal.Clear, Key: q.leases}, journal.Change{Op: journal.Clear, Key: q.completed},

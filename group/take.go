@@ -188,6 +188,9 @@ func (g *Group) plan(ctx context.Context, st *journal.State, req *Request, now i
 		return p, err
 	}
 	isNew := st.Table(q.cursor).Len() == 0
+	if getsCursor := low < high || req.Start > First; isNew && getsCursor {
+		low = g.setBack(q, low)
+	}
 	if isNew && low == 0 && req.Start < high && parts.Of(g.store).History.HasOlder(ctx, req.Topic, req.QueueID) {
 		p.action = locate
 		return p, nil

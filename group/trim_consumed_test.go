@@ -1,7 +1,9 @@
 package group_test
 
 import (
+	"iter"
 	"math"
+	"sync"
 	"testing"
 	"time"
 
@@ -94,4 +96,55 @@ func TestTrimConsumedWaitsForTheScheduler(t *testing.T) {
 	n.checkTrimmed(0)
 	n.replay()
 	n.checkTrimmed(1)
+}
+
+func TestCheckUnderWayRespectsANewOrRewoundWorkQueue(t *testing.T) {
+	setbacks := map[string]func(*node){
+		"an open group": func(n *node) {
+			_, err := group.Open(n.scheduler, "new", n.o)
+			must(n.t, err)
+		},
+		"a first take": func(n *node) {
+			other, err := group.Open(n.scheduler, "new", group.Options{})
+			must(n.t, err)
+			var b group.Batch
+			defer b.Release()
+			must(n.t, other.TakeFrom(ctx, group.Request{Topic: "jobs", Max: 1}, &b))
+		},
+		"a seek": func(n *node) { must(n.t, n.Seek(ctx, "jobs", 0, group.First)) },
+	}
+	storetest.Each(t, setbacks, func(t *testing.T, setback func(*node)) {
+		var n *node
+		var once sync.Once
+		o := warmlog.Options{Retention: trimJobs}
+		o.Retention.Readers = func(string, int32) iter.Seq2[string, int64] { // follows the count of work queues
+			once.Do(func() { setback(n) })
+			return nil
+		}
+		o.PauseRetention = true
+		n = start(t, o, group.Options{})
+		n.send(0, "a", "b")
+		must(t, n.Ack(ctx, n.expect(group.Request{}, "a1b1")...))
+		n.store.ResumeRetention()
+		n.checkTrimmed(0)
+	})
+}
+
+func TestWorkQueueThatHasTakenNothingOutlastsAKill(t *testing.T) {
+	o := warmlog.Options{Retention: trimJobs, Durability: warmlog.Flushed}
+	n := start(t, o, group.Options{})
+	_, err := group.Open(n.scheduler, "idle", n.o)
+	must(t, err)
+
+	n = startIn(t, storetest.CopyRunning(t, n.store.Dir()), o, group.Options{})
+	n.send(0, "a", "b")
+	must(t, n.Ack(ctx, n.expect(group.Request{}, "a1b1")...))
+	n.checkTrimmed(0)
+	idle, err := group.Open(n.scheduler, "idle", group.Options{})
+	must(t, err)
+	if p, err := idle.Position(ctx, "jobs", 0); p.Begun || err != nil {
+		t.Errorf("the position is %+v: %v", p, err)
+	}
+	must(t, idle.Delete(ctx))
+	n.checkTrimmed(2)
 }

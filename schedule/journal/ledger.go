@@ -113,15 +113,18 @@ func (s *State) oldestOf(k Key) work.Position {
 	return p
 }
 
-// positions returns the oldest unacknowledged offset of each group, except in the topics of holders. An open group
-// without a cursor has read nothing.
+// positions returns the oldest unacknowledged offset of each group, except in the topics of holders. A group without a
+// cursor has read nothing. It is open, or has a version.
 func (s *State) positions() []work.Position {
 	all := slices.DeleteFunc(s.j.ledger.Subscriptions(), func(p work.Position) bool {
 		return s.tables[Key{Kind: Cursors, Group: p.Group, Topic: p.Topic}] != nil
 	})
 	for k := range s.tables {
-		if k.Kind == Cursors && !s.j.ledger.IsHeld(k.Topic) {
+		switch {
+		case k.Kind == Cursors && !s.j.ledger.IsHeld(k.Topic):
 			all = append(all, s.oldestOf(k))
+		case k.Kind == Versions && s.tables[k.as(Cursors)] == nil && !s.j.ledger.IsHeld(k.Topic):
+			all = append(all, positionOf(k, 0))
 		}
 	}
 	return all

@@ -87,7 +87,8 @@ func List(ctx context.Context, store *warmlog.Store) (all []Progress, err error)
 	cursors := subscribedCursors(store)
 	err = journal.Read(ctx, store, func(st *journal.State) error {
 		for k := range st.Keys() {
-			if k.Kind == journal.Cursors {
+			if k.Kind == journal.Cursors || k.Kind == journal.Versions { // a new group may have only a version
+				k.Kind = journal.Cursors
 				cursors[k] = true
 			}
 		}
