@@ -49,6 +49,7 @@ func (b *Broker) heartbeat(r *remoting.Request, answer *remoting.Command) error 
 	answer.Fields.Set("IS_SUPPORT_HEART_BEAT_V2", "true")
 	answer.Fields.Set("IS_SUB_CHANGE", "true")
 	consumersErr := b.consumers.Update(beat, r, polls)
+	b.offsets.Announce(beat.ConsumerDataSet)
 	producersErr := b.producers.Update(beat, r)
 	polls.forwarding.NoteHeartbeat(beat.ClientID)
 	return cmp.Or(groupsErr, consumersErr, producersErr)

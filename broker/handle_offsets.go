@@ -41,11 +41,14 @@ func (b *Broker) queryOffset(r *remoting.Request, answer *remoting.Command) erro
 		if err != nil {
 			return err
 		}
-		if !readsAll || !zero {
+		if consumes && zero {
+			offset, ok = b.offsets.Join(topic, group, queue, readsAll)
+		}
+		if !ok && (!readsAll || !zero) {
 			return protocol.Refuse(remoting.QueryNotFound, "group %s has no progress on queue %s/%d",
 				group, topic, queue)
 		}
-		if consumes {
+		if !ok && consumes {
 			offset = b.offsets.Progress().OffsetOrBegin(topic, group, queue)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"math"
 	"net"
 	"runtime"
 	"sync"
@@ -219,17 +220,39 @@ func (b *Broker) nodeOptions() lifecycle.Options {
 	options.Store.StoreHost = b.host
 	options.Store.Logger = o.Logger
 	options.Store.PauseRetention = true // see resumeRetention
-	parts.SetupOf(&options.Store).ClientMark = clientMark
-	if o.Store.Retention.Readers == nil {
-		options.Store.Retention.Readers = func(topic string, queue int32) iter.Seq2[string, int64] {
-			// Retention is paused until the offsets and the settings are open.
-			return b.cluster.Settings().Readers(topic, b.offsets.Readers(topic, queue))
+	setup := parts.SetupOf(&options.Store)
+	setup.ClientMark = clientMark
+	readers := func(topic string, queue int32) iter.Seq2[string, int64] {
+		// Retention is paused until the offsets and the settings are open.
+		return b.cluster.Settings().Readers(topic, b.offsets.Readers(topic, queue))
+	}
+	if own := o.Store.Retention.Readers; own == nil {
+		options.Store.Retention.Readers = readers
+	} else { // the groups of the broker limit what Retention.TrimConsumed removes for these, and cause no trim
+		setup.NodeGroups = func(topic string, queue int32) iter.Seq2[string, int64] {
+			if !b.offsets.IsTrimmed(topic) || !hasReader(own(topic, queue)) {
+				return nil
+			}
+			return readers(topic, queue)
 		}
 	}
 	if o.ID != routing.MasterID {
 		options.Replication.Master = b.cluster.MasterAddress
 	}
 	return options
+}
+
+// hasReader reports whether a result of Retention.Readers, which may be nil, has a group that reads the queue.
+func hasReader(groups iter.Seq2[string, int64]) bool {
+	if groups == nil {
+		return false
+	}
+	for _, offset := range groups {
+		if offset != math.MaxInt64 {
+			return true
+		}
+	}
+	return false
 }
 
 // replicationAddress returns Options.HAAddress, or Options.HA with the host for clients if it names a port and no host.

@@ -8,14 +8,19 @@ import (
 	"sync"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/broker/internal/clients"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/getmessage"
+	nodeoffsets "github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/message"
 )
 
 // scheduleGroup is the consumer group of delayed messages: the broker itself. Source: MixAll.
 const scheduleGroup = "SCHEDULE_CONSUMER"
+
+// fromFirst is the setting of a consumer that begins with the first message. Source: ConsumeFromWhere.
+const fromFirst = "CONSUME_FROM_FIRST_OFFSET"
 
 // Readers returns the groups that lose messages if the store deletes them from a queue, with the offset of each. A
 // connected group without progress counts if it would begin with the first message. A deleted group whose progress was
@@ -33,7 +38,7 @@ func (o *Offsets) Readers(topic string, queue int32) iter.Seq2[string, int64] {
 		return young && err == nil
 	})
 	for group, from := range o.consumers.GroupsReading(topic) {
-		if _, begun := groups[group]; !begun && (from == "CONSUME_FROM_FIRST_OFFSET" || isYoung()) {
+		if _, begun := groups[group]; !begun && (from == fromFirst || isYoung()) {
 			groups[group] = 0
 		}
 	}
@@ -46,6 +51,35 @@ func (o *Offsets) Readers(topic string, queue int32) iter.Seq2[string, int64] {
 		}
 	}
 	return maps.All(groups)
+}
+
+// IsTrimmed reports whether a topic is one of Retention.TrimConsumed.
+func (o *Offsets) IsTrimmed(topic string) bool { return o.table.IsTrimmed(topic) }
+
+// Announce tells a check of retention that is under way of the consumers in a heartbeat.
+func (o *Offsets) Announce(consumers []clients.ConsumerData) {
+	for _, c := range consumers {
+		for _, s := range c.SubscriptionDataSet {
+			o.table.Announce(s.Topic, c.GroupName)
+		}
+	}
+}
+
+// Join gives a consumer's group durable progress in a topic of Retention.TrimConsumed, if it begins with the first
+// message: by its own setting, or because it reads all of the queue. It returns the progress of the group.
+func (o *Offsets) Join(topic, group string, queue int32, readsAll bool) (offset int64, found bool) {
+	if !o.IsTrimmed(topic) || !readsAll && o.consumers.GroupsReading(topic)[group] != fromFirst {
+		return 0, false
+	}
+	p := nodeoffsets.Position{Topic: topic, Group: group, Queue: queue}
+	_ = o.table.BeginAt(o.ctx, p, func() (int64, error) { // after a failure the group has no progress
+		first, _, err := o.store.QueueBounds(o.ctx, topic, queue)
+		if errors.Is(err, warmlog.ErrUnknownQueue) {
+			return 0, nil
+		}
+		return first, err
+	})
+	return o.table.Ask(p, true)
 }
 
 // isHeldByJournal reports whether the keep point of the journal covers the work in a topic of delay levels or
