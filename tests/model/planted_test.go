@@ -154,8 +154,8 @@ var plantedBugs = []plantedBug{
 	}},
 	{name: "keys never expire", seed: 496, edit: planted.Edit{
 		File: "internal/store/dedup/window.go",
-		Old:  "p.Time, w.begin(now), now)",
-		New:  `p.Time, w.begin(now), now) && !planted("keys never expire")`,
+		Old:  "p.Time, begin, now)",
+		New:  `p.Time, begin, now) && !planted("keys never expire")`,
 	}},
 	{name: "trims free unique keys", seed: 336, edit: planted.Edit{
 		File: "internal/store/retention/keeper.go",
