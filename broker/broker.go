@@ -22,6 +22,7 @@ import (
 	"github.com/warmlog/warmlog/internal/broker/takeover"
 	"github.com/warmlog/warmlog/internal/node/lifecycle"
 	"github.com/warmlog/warmlog/internal/node/router"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/replication"
 	"github.com/warmlog/warmlog/schedule"
 )
@@ -38,6 +39,7 @@ type Broker struct {
 	// The node, and those of its parts that handlers use.
 	node        *lifecycle.Node
 	store       *warmlog.Store
+	parts       *parts.Parts // of store
 	replication *replication.Node
 	router      *router.Router
 

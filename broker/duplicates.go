@@ -10,7 +10,6 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/internal/traffic"
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -33,7 +32,7 @@ func (b *Broker) ensureClientMark(m *message.Message) {
 
 // isKeyTaken reports whether the append of a message would be a duplicate now.
 func (b *Broker) isKeyTaken(m *message.Message) bool {
-	return b.deduplicates() && m.Validate(false) == nil && parts.Of(b.store).FindDuplicate(m) != nil
+	return b.deduplicates() && m.Validate(false) == nil && b.parts.FindDuplicate(m) != nil
 }
 
 // exemptResent lets the store accept a message that a client has read, and sends again with its key: mqadmin's resend,
@@ -130,7 +129,7 @@ func (b *Broker) adoptOriginals(conn *remoting.Conn, s *sendRequest, stored []wa
 
 // readHidden reads a record that too few slaves have confirmed.
 func (b *Broker) readHidden(physical int64) (message.View, error) {
-	for v, err := range parts.Of(b.store).Queues.Hidden(b.ctx, physical) {
+	for v, err := range b.parts.Queues.Hidden(b.ctx, physical) {
 		if err != nil {
 			return message.View{}, err
 		}

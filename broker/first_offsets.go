@@ -6,7 +6,6 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/cluster"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/consumequeue"
-	"github.com/warmlog/warmlog/internal/store/parts"
 )
 
 // A slave can have messages that have expired at its master, and consumers are sent there for them. So a master asks
@@ -29,7 +28,7 @@ func (b *Broker) offsetByTime(
 	slave *cluster.Earlier, topic string, queue int32, stored int64, bound consumequeue.Bound,
 ) (int64, error) {
 	low, _, err := b.store.QueueBounds(b.ctx, topic, queue)
-	q, exists := parts.Of(b.store).Queues.Lookup(topic, queue)
+	q, exists := b.parts.Queues.Lookup(topic, queue)
 	if err != nil || !exists {
 		return 0, err
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/files/layout"
-	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -25,7 +24,7 @@ func (b *Broker) viewMessage(r *remoting.Request, answer *remoting.Command) erro
 	if err != nil {
 		return err
 	}
-	removed, err := parts.Of(b.store).Queues.IsRemoved(b.ctx, &v)
+	removed, err := b.parts.Queues.IsRemoved(b.ctx, &v)
 	if err != nil {
 		return err
 	}

@@ -179,6 +179,7 @@ func (b *Broker) openNode(ctx context.Context) (err error) {
 		return err
 	}
 	b.store = b.node.Store()
+	b.parts = parts.Of(b.store)
 	b.replication = b.node.Replication()
 	b.router = b.node.Router()
 	b.view = b.newView()

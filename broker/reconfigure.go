@@ -8,7 +8,6 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/broker/config"
-	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/retention"
 )
 
@@ -94,7 +93,7 @@ func (b *Broker) reconfigure(from, to *config.Settings) error {
 		}
 	}
 	b.router.SetSlaveRead(to.SlaveRead)
-	return parts.Of(b.store).Threshold.SetOptions(to.Memory()) // the table has checked the range
+	return b.parts.Threshold.SetOptions(to.Memory()) // the table has checked the range
 }
 
 // changeAcks changes the number of slaves for an acknowledgement, with a method of replication. Sends wait for it, so

@@ -6,7 +6,6 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/internal/metadata"
-	"github.com/warmlog/warmlog/internal/store/parts"
 )
 
 const (
@@ -30,7 +29,7 @@ func (b *Broker) startTopicAges() error {
 		return err
 	}
 	b.updateAges()
-	parts.Of(b.store).Retention.SetAgesUpdater(b.updateAges)
+	b.parts.Retention.SetAgesUpdater(b.updateAges)
 	b.done.Go(func() {
 		tick := time.NewTicker(agesInterval)
 		defer tick.Stop()
@@ -58,7 +57,7 @@ func (b *Broker) updateAges() {
 	if !b.mayExpireByAge() {
 		doubt = nil // no condition at the start of each new broker
 	}
-	parts.Of(b.store).Retention.DoubtAges(doubt)
+	b.parts.Retention.DoubtAges(doubt)
 }
 
 // mayExpireByAge reports whether an age can remove messages. A slave removes only whole segments, and never the last.

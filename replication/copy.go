@@ -11,7 +11,6 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
-	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication/internal/core"
 )
@@ -67,7 +66,7 @@ func (n *Node) copyFrom(ctx context.Context, l *link, why purpose, what want) (c
 	c.donor = newDonor(n, l)
 	c.appended = make(chan struct{}, 1)
 	c.appended <- struct{}{} // an earlier connection can have left unsynced records
-	c.syncsLater = why == toFollow && parts.Of(n.log.Store).Flushed
+	c.syncsLater = why == toFollow && n.parts.Flushed
 	defer cancel(nil)
 	l.work.Go(func() { l.sendHeartbeats(inner, c.heartbeat) })
 	err = c.run(inner)
@@ -273,7 +272,7 @@ func (c *copier) append(ctx context.Context, off int64, b []byte) error {
 // write appends whole records and blanks.
 func (c *copier) write(ctx context.Context, off int64, b []byte) error {
 	if c.syncsLater {
-		return parts.Of(c.n.log.Store).WriteRaw(off, b)
+		return c.n.parts.WriteRaw(off, b)
 	}
 	return c.n.log.AppendRaw(ctx, off, b)
 }

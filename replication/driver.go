@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
@@ -56,7 +55,7 @@ func (d *driver) init(n *Node) {
 	}
 	config := core.Config{
 		Name: o.Name, Address: n.advertised(), Run: randomID(),
-		Machine: machineOf(n.state.paths), Flushed: parts.Of(n.log.Store).Flushed,
+		Machine: machineOf(n.state.paths), Flushed: n.parts.Flushed,
 		Elected: o.Lease != nil, Init: o.Init, Master: o.Master == nil, Force: o.AcceptLoss,
 		RocketMQ: o.Protocol == RocketMQ, Acks: o.Acks, DeadAfter: o.DeadAfter, MaxSlaves: o.MaxLinks,
 	}

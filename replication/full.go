@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/store/parts"
 )
 
 // A full slave cannot store the records that would let its retention free the disk: they follow others that it has no
@@ -28,7 +27,7 @@ func (n *Node) keepPointFor(h *hello) int64 {
 	if !h.Full || h.Purpose != toFollow {
 		return 0
 	}
-	return parts.Of(n.log.Store).Retention.KeepPoint(n.ctx)
+	return n.parts.Retention.KeepPoint(n.ctx)
 }
 
 // awaitDocuments waits until a full slave has handled the documents. The first record may end its connection.

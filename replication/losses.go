@@ -14,7 +14,6 @@ import (
 	"github.com/warmlog/warmlog/internal/base/fault"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/files/layout"
-	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication/internal/core"
@@ -137,7 +136,7 @@ func (n *Node) noteLoss(from, to int64) (*loss, error) {
 
 // count sets Messages, and the offsets of Last. It reports whether all records were readable.
 func (l *lossNote) count(n *Node) (isWhole bool) {
-	scan := parts.Of(n.log.Store).Log.Scan(l.From, l.To, false)
+	scan := n.parts.Log.Scan(l.From, l.To, false)
 	defer scan.Close()
 	for isWhole = true; ; isWhole = false {
 		for scan.Next() {

@@ -69,7 +69,7 @@ func (m *master) attach() {
 		held = nil
 	}
 	m.n.log.SetReplicas(m.admit, held)
-	parts.Of(m.n.log.Store).Retention.SetSlowestSlave(m.n.slowestSlave)
+	m.n.parts.Retention.SetSlowestSlave(m.n.slowestSlave)
 }
 
 // serve lets slaves follow. continues: the log has every record that this node has ever sent.
@@ -98,7 +98,7 @@ func (m *master) openLog(ctx context.Context) error {
 	if m.waitsForSlaves() {
 		m.floor.Store(n.state.get().Policy.Shown)
 	}
-	if err := parts.Of(n.log.Store).Lead(ctx, m.floor.Load()); err != nil {
+	if err := n.parts.Lead(ctx, m.floor.Load()); err != nil {
 		return err
 	}
 	m.mu.Lock() // else a concurrent count could store the offset of an earlier epoch again

@@ -13,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog/internal/base/fault"
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/node/network"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
@@ -26,6 +27,7 @@ import (
 //   - Epochs: [Node.Epoch], [Node.EpochEnd], [Node.AcceptedFrom].
 type Node struct {
 	log      warmlog.Replica
+	parts    *parts.Parts // of the store
 	o        Options
 	state    *stateFile
 	history  atomic.Pointer[knownHistory]
@@ -131,6 +133,7 @@ func start(store *warmlog.Store, o Options) (*Node, error) {
 // newNode returns a node without a role.
 func newNode(store *warmlog.Store, o Options, state *stateFile) *Node {
 	n := &Node{log: store.Replica(), o: o, state: state, connections: connections{max: o.MaxLinks}}
+	n.parts = parts.Of(store)
 	n.repairs, n.faults = newRepairs(n), fault.NewList(o.Logger)
 	n.closeOnce = sync.OnceValue(n.close)
 	n.ctx, n.stop = context.WithCancel(context.Background())

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/files/corrupt"
-	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/repair"
 )
 
@@ -31,7 +30,7 @@ type repairs struct {
 }
 
 func newRepairs(n *Node) *repairs {
-	return &repairs{n: n, store: parts.Of(n.log.Store).Repair, again: make(chan struct{}, 1)}
+	return &repairs{n: n, store: n.parts.Repair, again: make(chan struct{}, 1)}
 }
 
 // run repairs the log until ctx ends.

@@ -60,7 +60,7 @@ func (s *server) stream(ctx context.Context, from int64) error {
 				return err
 			}
 			if f.next/log.SegmentSize() > segment { // before the slave can be full
-				parts.Of(log.Store).Retention.FollowEnd()
+				s.n.parts.Retention.FollowEnd()
 			}
 			sent = ends
 			if f.next < ends.Written {

@@ -8,7 +8,6 @@ import (
 	"sync"
 
 	"github.com/warmlog/warmlog/internal/files/remote"
-	"github.com/warmlog/warmlog/internal/store/parts"
 )
 
 // Supplier returns the slave with a name as a source of records, or nil if it has no connection for fetches. It is for
@@ -30,7 +29,7 @@ type ticket struct {
 
 // issueTicket returns the ticket for the welcome of a slave. Only the store of a node fetches records.
 func (s *server) issueTicket(ctx context.Context) string {
-	if s.them.Purpose != toFollow || parts.Of(s.n.log.Store).Fetched == nil {
+	if s.them.Purpose != toFollow || s.n.parts.Fetched == nil {
 		return ""
 	}
 	t := &ticket{randomID(), ctx}

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/files/remote"
-	"github.com/warmlog/warmlog/internal/store/parts"
 )
 
 // A slave supplies the records that its master fetches for readers: see package remote. They travel on a second
@@ -164,7 +163,7 @@ var supplyBuffers = sync.Pool{New: func() any { return new([]byte) }}
 func (s *supplying) answer(ctx context.Context, r *read) {
 	buffer := supplyBuffers.Get().(*[]byte)
 	defer supplyBuffers.Put(buffer)
-	a, err := parts.Of(s.n.log.Store).Supply(ctx, r.request(), (*buffer)[:0])
+	a, err := s.n.parts.Supply(ctx, r.request(), (*buffer)[:0])
 	if err != nil {
 		_ = s.send(ctx, readHead{ID: r.ID, Error: err.Error()}, nil)
 		return

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
@@ -55,7 +54,7 @@ func (c *copier) start(ctx context.Context, w *welcome) error {
 	if err := c.accept(ctx, w); err != nil {
 		return err
 	}
-	parts.Of(log.Store).Retention.SetMastersKeepPoint(w.KeepPoint)
+	n.parts.Retention.SetMastersKeepPoint(w.KeepPoint)
 	if w.StartOver && ends.Written > ends.Min {
 		n.o.Logger.Warn("the other node no longer has any part of this log, which starts over",
 			"from", w.From, "had", ends.Written)
@@ -83,7 +82,7 @@ func (c *copier) start(ctx context.Context, w *welcome) error {
 			"name", w.Name, "address", c.link.peer.address, "from", w.From, "to", w.End)
 		c.link.peer.joined.Store(&joining{at: clock(), docs: c.docs, wasFull: c.link.isFull})
 		c.link.work.Go(func() { c.docs.run(ctx) })
-		if ticket := w.Ticket; ticket != "" && parts.Of(log.Store).Fetched != nil {
+		if ticket := w.Ticket; ticket != "" && n.parts.Fetched != nil {
 			c.link.work.Go(func() { n.supplyMaster(ctx, c.link.peer.name, ticket) })
 		}
 		if w.Flush || c.syncsLater {

@@ -19,6 +19,9 @@ import (
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/files/positions"
 	nodeoffsets "github.com/warmlog/warmlog/internal/node/offsets"
+	"github.com/warmlog/warmlog/internal/store/history"
+	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -30,6 +33,8 @@ type Offsets struct {
 	tables    *metadata.Tables
 	consumers *clients.Consumers
 	store     *warmlog.Store
+	work      *work.Ledger
+	history   *history.History
 	origins   origins
 }
 
@@ -39,7 +44,10 @@ func New(ctx context.Context, table *nodeoffsets.Table, tables *metadata.Tables,
 }
 
 // Attach sets the store, before the first client connects.
-func (o *Offsets) Attach(store *warmlog.Store) { o.store = store }
+func (o *Offsets) Attach(store *warmlog.Store) {
+	p := parts.Of(store)
+	o.store, o.work, o.history = store, p.Work, p.History
+}
 
 // Progress returns the table for the current epoch. Call Check before you add a position to it.
 func (o *Offsets) Progress() *progress.Consumers { return o.table.Current() }

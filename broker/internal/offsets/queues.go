@@ -7,7 +7,6 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/progress"
 )
 
@@ -30,7 +29,7 @@ func (o *Offsets) ReadableBounds(topic string, queue int32) (low, high int64, er
 	}
 	ctx, cancel := context.WithTimeout(o.ctx, historyTimeout)
 	defer cancel()
-	low, err = parts.Of(o.store).History.First(ctx, topic, queue)
+	low, err = o.history.First(ctx, topic, queue)
 	return min(low, high), high, err
 }
 

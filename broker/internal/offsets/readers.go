@@ -12,7 +12,6 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/getmessage"
 	nodeoffsets "github.com/warmlog/warmlog/internal/node/offsets"
-	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -89,7 +88,7 @@ func (o *Offsets) isHeldByJournal(topic string) bool {
 	if topic == protocol.MarkTopic {
 		topic = protocol.HalfTopic
 	}
-	if !parts.Of(o.store).Work.IsHeld(topic) {
+	if !o.work.IsHeld(topic) {
 		return false
 	}
 	_, err := o.store.QueueEnd(o.ctx, warmlog.JournalTopic, 0)

@@ -96,6 +96,8 @@ type Options struct {
 // Coordinator begins, checks and ends transactions.
 type Coordinator struct {
 	o      Options
+	work   *work.Ledger
+	health *health.Monitor
 	group  *group.Group
 	ending chan struct{} // contains an element for each running End
 
@@ -133,13 +135,14 @@ func Open(o Options) (*Coordinator, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Coordinator{o: o, group: halves, ending: make(chan struct{}, maxEnding)}
+	p := parts.Of(o.Store)
+	c := &Coordinator{o: o, work: p.Work, health: p.Health, group: halves, ending: make(chan struct{}, maxEnding)}
 	c.owners.Limit = quota.Limit{
 		Name: "transactions", Unit: "entries", Max: o.MaxOpen, Logger: o.Logger,
 		Setting: "--max-transactions (Options.Transactions.MaxOpen)",
 	}
 	c.postponed = postponedChecks{added: make(chan struct{}, 1), queues: map[audience][]postponedCheck{}}
-	parts.Of(o.Store).Work.AddHolder(holder{c})
+	c.work.AddHolder(holder{c})
 	return c, nil
 }
 
@@ -347,5 +350,5 @@ func (c *Coordinator) giveUp(ctx context.Context, class work.Class, offset int64
 // reportLoss reports transactions that have ended without a result and without their messages.
 func (c *Coordinator) reportLoss(count, physical int64, cause error) {
 	loss := health.Loss{What: "half message of a transaction", Count: count, Offset: physical, Cause: cause}
-	parts.Of(c.o.Store).Health.ReportLoss(loss)
+	c.health.ReportLoss(loss)
 }

@@ -7,7 +7,6 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
-	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/schedule/journal"
 )
@@ -179,7 +178,7 @@ func (c *Coordinator) IsCovered() bool { return c.covered.Load() == c.o.Store.Re
 func (c *Coordinator) Cover(ctx context.Context) {
 	term := c.o.Store.Replica().Term()
 	oldest, err := holder{c}.Oldest(ctx, work.Class{})
-	if err == nil && oldest != work.Nothing && parts.Of(c.o.Store).Work.Hold(ctx, oldest) == nil {
+	if err == nil && oldest != work.Nothing && c.work.Hold(ctx, oldest) == nil {
 		c.covered.Store(term)
 	}
 }
