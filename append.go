@@ -172,6 +172,9 @@ func (s *Store) tryWrite(ctx context.Context, b *appendBatch, buffered bool, ms 
 			p.SetExpectation(b.expected)
 		}
 		p.SetAccess(access)
+		if b.submitted && ms[i].QueueID == work.DeletionQueue && ms[i].Topic == JournalTopic {
+			p.SetEffect(s.effectOfDeletion(b.deleted))
+		}
 		b.records, from = append(b.records, p), b.ends[i]
 	}
 	put := (*commitlog.Appender).Append
@@ -220,7 +223,7 @@ func (s *Store) tryWrite(ctx context.Context, b *appendBatch, buffered bool, ms 
 type putFunc func(*commitlog.Appender, []commitlog.Record, int64) error
 
 // putRecords passes the records of a batch to the appender. Their queues may have been deleted, and removed from the
-// table, since they were looked up. An append to a queue that is being deleted waits until the tombstone is on disk.
+// table, since they were looked up.
 func (s *Store) putRecords(
 	ctx context.Context, b *appendBatch, ms []*message.Message, put putFunc, now int64,
 ) (err error) {
@@ -231,9 +234,6 @@ func (s *Store) putRecords(
 			err = put(s.appender, b.records, now)
 		}
 		if !errors.Is(err, generation.ErrRemoved) {
-			return err
-		}
-		if err := s.awaitDeletion(ctx); err != nil {
 			return err
 		}
 		for i, q := range b.queues {

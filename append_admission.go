@@ -20,6 +20,7 @@ type admission struct {
 	submitted bool             // by Replica.Submit
 	commit    *message.Message // the record of PutOptions.Commit, or nil
 	term      int64            // in which that commit was checked
+	deleted   func([]Deletion) // if not nil, gets the tombstones of each deletion record, under the appender's lock
 }
 
 func (a *admission) rule() *work.Rule { return a.class.Origin.Rule() }
@@ -119,9 +120,8 @@ func (s *Store) admitRaw(records []byte) error {
 	if err == nil || s.health.Failure() != nil {
 		return err
 	}
-	hasJournal := slices.ContainsFunc([]int32{0, work.SettingsQueue, work.OffsetQueue}, func(id int32) bool {
-		return s.queues.Get(JournalTopic, id) != nil
-	})
+	ownQueues := []int32{0, work.SettingsQueue, work.OffsetQueue, work.DeletionQueue}
+	hasJournal := slices.ContainsFunc(ownQueues, func(id int32) bool { return s.queues.Get(JournalTopic, id) != nil })
 	if !hasJournal && !s.trims.IsUsed() && !trim.IsAmong(records) {
 		return err
 	}

@@ -48,44 +48,57 @@ func (r Replica) Submit(ctx context.Context, term int64, p Priority, ms ...*mess
 func (r Replica) SubmitAs(
 	ctx context.Context, class work.Class, term int64, p Priority, ms ...*message.Message,
 ) (at []Appended, wait func(context.Context, work.Class) error, err error) {
-	fenced := func() error {
-		if r.Term() != term {
-			return fmt.Errorf("%w: the role has changed", ErrRole)
-		}
-		return nil
-	}
 	if len(ms) == 0 {
 		return nil, nil, fmt.Errorf("%w: no messages", ErrInvalid)
 	}
 	if class.Origin == work.New {
 		class.Origin = p.origin()
 	}
-	b := batches.Get().(*appendBatch)
-	defer b.giveBack()
-	b.admission = admission{class: class, submitted: true}
-	err = r.whileEntered(func() error {
-		if err := fenced(); err != nil {
+	at, written, err := r.submitInTerm(ctx, admission{class: class}, term, ms)
+	if err != nil {
+		return nil, nil, err
+	}
+	return at, func(ctx context.Context, waiter work.Class) error {
+		if err := r.checkTerm(term); err != nil { // the replicas of an earlier term would only report their end
 			return err
 		}
-		err := r.write(ctx, b, false, ms...)
-		if err == nil && r.flushes(StoreDefault) { // the caller need not wait
-			r.acks.add(ack{end: b.end, flush: true, done: func(Appended, error) {}})
+		return cmp.Or(r.awaitSubmitted(ctx, waiter, written), r.checkTerm(term))
+	}, nil
+}
+
+// checkTerm returns ErrRole unless a term lasts.
+func (s *Store) checkTerm(term int64) error {
+	if s.Replica().Term() != term {
+		return fmt.Errorf("%w: the role has changed", ErrRole)
+	}
+	return nil
+}
+
+// submitInTerm is the first step of [Replica.Submit].
+func (s *Store) submitInTerm(
+	ctx context.Context, a admission, term int64, ms []*message.Message,
+) (at []Appended, _ submitted, err error) {
+	b := batches.Get().(*appendBatch)
+	defer b.giveBack()
+	b.admission = a
+	b.submitted = true
+	err = s.whileEntered(func() error {
+		if err := s.checkTerm(term); err != nil {
+			return err
+		}
+		err := s.write(ctx, b, false, ms...)
+		if err == nil && s.flushes(StoreDefault) { // the caller need not wait
+			s.acks.add(ack{end: b.end, flush: true, done: func(Appended, error) {}})
 		}
 		return err
 	})
 	if err != nil {
-		return nil, nil, err
+		return nil, submitted{}, err
 	}
 	for i := range ms {
 		at = append(at, b.result(i))
 	}
-	written := submitted{b.end, b.replicas, class.ReplicasOptional}
-	return at, func(ctx context.Context, waiter work.Class) error {
-		if err := fenced(); err != nil { // the replicas of an earlier term would only report their end
-			return err
-		}
-		return cmp.Or(r.awaitSubmitted(ctx, waiter, written), fenced())
-	}, nil
+	return at, submitted{b.end, b.replicas, a.class.ReplicasOptional}, nil
 }
 
 // maxOptionalWait limits the wait for optional replicas. RocketMQ's clients give up on an acknowledgement after 3 s.

@@ -21,6 +21,7 @@ func (s *Store) startLoops() {
 		s.done.Go(func() { s.indexer.WriteLoop(ctx) })
 		s.done.Go(func() { s.acks.run(ctx, s) })
 		s.done.Go(func() { s.repairer.Run(ctx) })
+		s.done.Go(func() { s.deletions.run(ctx) })
 		s.done.Go(func() { s.checkpoints.SyncLoop(ctx) })
 		s.done.Go(func() { s.reserve.AdjustLoop(ctx) })
 		s.done.Go(func() { s.health.MeasureLoop(ctx, s.retention.DiskLimits, s.retention.Wake) })

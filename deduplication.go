@@ -76,7 +76,8 @@ func (s *Store) openWindow(ctx context.Context) error {
 			return string(topic) == JournalTopic || string(topic) == message.ScheduleTopic || string(topic) == halfTopic
 		},
 		IsDeleted: func(topic []byte, queue int32, physical int64) bool {
-			return s.tombstones.IsDeleted(topic, queue, physical) || s.tombstones.IsDeleted(topic, AllQueues, physical)
+			deleted := s.tombstones.Written()
+			return deleted.IsDeleted(topic, queue, physical) || deleted.IsDeleted(topic, AllQueues, physical)
 		},
 	})
 	end := s.appender.Written()

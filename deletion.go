@@ -2,13 +2,16 @@ package warmlog
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
 	"strconv"
+	"sync"
 
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/queueids"
 	"github.com/warmlog/warmlog/internal/files/reserve"
 	"github.com/warmlog/warmlog/internal/store/parts"
@@ -26,13 +29,18 @@ type Deletion = consumequeue.Deletion
 // tombstones. Events.Deleted does not report them.
 const AllQueues int32 = tombstone.AllQueues
 
-// Deletions returns the tombstones of deleted queues whose records may still be in the log, sorted by position. See
-// also [AllQueues].
-func (s *Store) Deletions() []Deletion { return s.tombstones.List() }
+// Deletions returns the tombstones of deleted queues whose records may still be in the log, sorted by position. It
+// includes deletions that replicas have not confirmed yet. See also [AllQueues].
+func (s *Store) Deletions() []Deletion { return s.tombstones.Written().List() }
 
 // DeleteTopic deletes all queues of a topic, the messages that wait for it, and the state of groups in it. New messages
 // get offsets from 0 on. The deleted records stay in the log, hidden, until retention deletes their segments.
-// DeleteTopic returns once everything is on disk. Slices that callers hold stay valid.
+// Slices that callers hold stay valid.
+//
+// The deletion is a record in the log, like a [Store.Trim], so a crash or a fail-over keeps all of it or none.
+// DeleteTopic returns once that record is on disk, and as many replicas have it as an append needs. It fails like an
+// append if there are too few, but works on a full disk. After an error of the wait the deletion can still take effect,
+// at its place in the log.
 //
 // The error is [ErrUnknownQueue] if the store knows nothing of the topic. After [ErrFailed] nothing can be deleted.
 func (s *Store) DeleteTopic(ctx context.Context, topic string) error {
@@ -45,6 +53,18 @@ func (s *Store) DeleteQueue(ctx context.Context, topic string, id int32) error {
 	return s.deleteQueues(ctx, scope{topic: topic, id: id})
 }
 
+// SubmitDeletion is [Store.DeleteTopic] in the two steps of [Replica.Submit], for the packages of this module. It
+// returns the physical offset after its records. The caller must call wait, and may call it again after an error.
+func (r Replica) SubmitDeletion(
+	ctx context.Context, d work.Deletion,
+) (end int64, wait func(context.Context) error, err error) {
+	x, err := r.submitDeletion(ctx, scope{topic: d.Topic, isTopic: true}, d.Term, d.With)
+	if err != nil {
+		return 0, nil, err
+	}
+	return x.written.end, x.wait, nil
+}
+
 // scope is the topic or queue that a deletion concerns.
 type scope struct {
 	topic   string
@@ -52,11 +72,8 @@ type scope struct {
 	isTopic bool
 }
 
-// includes never includes the records of trims and commits, whose deletion would bring back the messages of other
-// topics.
 func (w scope) includes(topic string, id int32) bool {
-	isKept := topic == JournalTopic && (id == work.TrimQueue || id == work.OffsetQueue)
-	return topic == w.topic && (w.isTopic || id == w.id) && !isKept
+	return topic == w.topic && (w.isTopic || id == w.id) && !work.IsPermanent(topic, id)
 }
 
 // String describes the scope in errors.
@@ -69,65 +86,86 @@ func (w scope) String() string {
 
 // deleteQueues deletes a topic or queue.
 func (s *Store) deleteQueues(ctx context.Context, what scope) error {
+	x, err := s.submitDeletion(ctx, what, s.Replica().Term(), nil)
+	if err != nil {
+		return err
+	}
+	return x.wait(ctx)
+}
+
+// submitDeletion appends the records that delete a topic or queue, in one batch after some others.
+func (s *Store) submitDeletion(
+	ctx context.Context, what scope, term int64, with []*message.Message,
+) (*submittedDeletion, error) {
 	if s.readOnly {
-		return ErrReadOnly
+		return nil, ErrReadOnly
 	}
 	hasWork := false
 	if len(s.usedQueues(what)) == 0 {
 		hasWork = s.work.HasCursor(what.topic, what.includes) || s.mayBeAwaited(ctx, what)
 	}
-	var list []Deletion
-	var pos int64
-	err := s.whileOpen(func() (err error) {
-		if s.Role() != getmessage.Master {
-			s.dispatch.CatchUp() // a slave knows only the queues that it has dispatched
+	if err := s.refresh(ctx); err != nil { // a slave knows only the queues that it has dispatched
+		return nil, err
+	}
+	x := &submittedDeletion{s: s, what: what, term: term}
+	submit := func() error {
+		ids, err := s.queuesToDelete(what, hasWork || len(with) > 0)
+		if err != nil {
+			return err
 		}
-		choose := func() ([]*consumequeue.Queue, error) { return s.queuesToDelete(what, hasWork) }
-		list, pos, err = s.dispatch.DeleteQueues(choose, s.work.Delete)
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	for _, one := range list {
-		if one.QueueID != AllQueues {
-			s.options.Events.Deleted(one)
+		if len(s.usedQueues(what)) == 0 && !hasWork {
+			ids = nil
 		}
-	}
-	// Earlier messages are dispatched first. The high watermark may have to rise before, so no lock is held.
-	if err := s.appender.Commit(ctx, pos); err != nil {
-		return s.explained(err)
-	}
-	if err := s.dispatch.AwaitDeletions(ctx, pos); err != nil {
-		return err
-	}
-	return s.whileOpen(func() error {
-		if err := s.dispatch.RemoveFiles(list); err != nil {
-			return fmt.Errorf("delete %s: %w", what, err)
+		a := admission{class: work.Class{Origin: s.originOfDeletion(what, ids)}, deleted: x.claim}
+		records := tombstone.Messages(what.topic, ids)
+		if frees := a.class.Origin != work.Partial; frees {
+			records[len(records)-1].Flag = trim.FlagFrees
+			a.class.ReplicasOptional = s.hasFullSlave() // the slave cannot return before it has this record
 		}
-		s.recountInodes(ctx)
+		if _, x.written, err = s.submitInTerm(ctx, a, term, slices.Concat(with, records)); err != nil {
+			return fmt.Errorf("delete %s: %w", what, s.explained(err))
+		}
 		return nil
-	})
-}
-
-// awaitDeletion waits until the tombstones that are in effect are on disk. An append to a queue that is being deleted
-// calls it before it tries again.
-func (s *Store) awaitDeletion(ctx context.Context) error {
-	if err := s.tombstones.AwaitDeletion(ctx); err != nil {
-		return err
 	}
-	return s.health.DispatchFailure() // a deletion that cannot be saved fails the store
+	err := s.work.Delete(submit)
+	for errors.Is(err, ErrBusy) && s.appender.Commit(ctx, s.appender.End()) == nil { // it would sync the log anyway
+		err = s.work.Delete(submit)
+	}
+	return x, err
 }
 
-// queuesToDelete returns the queues of a topic or queue that get tombstones, or the reason why it cannot be deleted.
-// hasWork is set if it has no message, but waiting messages or groups.
-func (s *Store) queuesToDelete(what scope, hasWork bool) ([]*consumequeue.Queue, error) {
+// originOfDeletion returns which disk space the records that delete some queues may take. They need less than the trims
+// that the reserve holds for those queues.
+func (s *Store) originOfDeletion(what scope, ids []int32) work.Origin {
+	written, dispatched := s.tombstones.Written(), s.dispatch.Offset()
+	isRepeated := func(id int32) bool { return written.Below(what.topic, id) > dispatched }
+	switch {
+	case !slices.ContainsFunc(ids, func(id int32) bool { return !isRepeated(id) }):
+		return work.Partial
+	case len(s.usedQueues(what)) == 0: // only work waits for them
+		return work.Passing
+	}
+	return work.Releasing
+}
+
+// effectOfDeletion returns what a master does when it appends a deletion record. deleted may be nil.
+func (s *Store) effectOfDeletion(deleted func([]Deletion)) generation.Effect {
+	return func(record []byte) {
+		if list := s.dispatch.BeginGenerations(record); deleted != nil {
+			deleted(list)
+		}
+	}
+}
+
+// queuesToDelete returns the ids of the queues of a topic or queue that get tombstones, or the reason why it cannot be
+// deleted. isKnown is set if there is more to delete than messages.
+func (s *Store) queuesToDelete(what scope, isKnown bool) (ids []int32, err error) {
 	if err := s.health.Failure(); err != nil {
-		return nil, err // before anything changes
+		return nil, err
 	}
 	queues := s.usedQueues(what)
 	switch {
-	case len(queues) == 0 && !hasWork:
+	case len(queues) == 0 && !isKnown:
 		return nil, fmt.Errorf("%w: %s", ErrUnknownQueue, what)
 	case s.Role() != getmessage.Master:
 		return nil, parts.Of(s).RefuseAsSlave(fmt.Errorf("delete %s: %w: only the master deletes", what, ErrRole))
@@ -135,13 +173,68 @@ func (s *Store) queuesToDelete(what scope, hasWork bool) ([]*consumequeue.Queue,
 		return nil, fmt.Errorf("delete %s: %w: close the scheduler first", what, ErrInvalid)
 	case !what.isTopic && what.id == AllQueues:
 		return nil, fmt.Errorf("delete %s: %w: this queue can only be deleted with its topic", what, ErrInvalid)
+	case !what.isTopic:
+		return []int32{what.id}, nil
 	}
-	if !what.isTopic {
-		queues = []*consumequeue.Queue{s.dispatch.EnsureQueue(what.topic, what.id)}
-	} else if len(s.waitingQueues()) > 0 {
-		queues = slices.Compact(append(queues, s.dispatch.EnsureQueue(what.topic, AllQueues)))
+	for _, q := range queues {
+		ids = append(ids, q.ID())
 	}
-	return queues, nil
+	if len(s.waitingQueues()) > 0 {
+		ids = slices.Compact(append(ids, AllQueues))
+	}
+	return ids, nil
+}
+
+// submittedDeletion is a deletion whose records a master has appended.
+type submittedDeletion struct {
+	s       *Store
+	what    scope
+	term    int64
+	written submitted
+	list    []Deletion // set by claim
+
+	reported sync.Once
+}
+
+// claim makes the caller of the deletion report the tombstones of one of its records.
+func (x *submittedDeletion) claim(list []Deletion) {
+	x.list = append(x.list, list...)
+	x.s.deletions.claim(list)
+}
+
+// wait waits until the deletion is confirmed, and removes the files of its queues.
+func (x *submittedDeletion) wait(ctx context.Context) error {
+	s, end := x.s, x.written.end
+	_, err := s.commitAll(ctx, end, x.written.replicas, Flushed)
+	x.reported.Do(func() { s.reportDeleted(s.deletions.release(x.list, err == nil)) })
+	if err == nil {
+		err = s.Replica().Await(ctx, func() bool { return s.log.Max() >= end || s.appender.End() < end })
+	}
+	if err == nil {
+		err = s.dispatch.AwaitVisible(ctx)
+	}
+	isApplied := len(x.list) > 0 && s.tombstones.Below(x.what.topic, x.list[0].QueueID) == x.list[0].Position
+	if err == nil && !isApplied {
+		err = s.checkTerm(x.term) // else it was deleted again, or has expired
+	}
+	if err == nil {
+		err = s.whileOpen(func() error { return s.removeDeletedFiles(ctx, x.list) })
+	}
+	if err != nil {
+		return fmt.Errorf("delete %s: %w", x.what, s.explained(err))
+	}
+	return nil
+}
+
+// removeDeletedFiles saves the snapshot of the deletions, and removes the files of some deleted queues. The records
+// make the deletions durable. So the files go also if the snapshot fails: it may need their space or inodes.
+func (s *Store) removeDeletedFiles(ctx context.Context, list []Deletion) error {
+	_ = s.tombstones.Save() // the next checkpoint tries again, and reports a failure
+	if err := s.dispatch.RemoveFiles(list); err != nil {
+		return err
+	}
+	s.recountInodes(ctx)
+	return nil
 }
 
 // usedQueues returns the queues that have a directory or a message, sorted by id.
@@ -182,7 +275,7 @@ const halfTopic = trim.HalfTopic
 // waitingQueues returns the queues in which messages wait for other queues, and those of the journal.
 func (s *Store) waitingQueues() []*consumequeue.Queue {
 	journal := slices.DeleteFunc(s.queuesOf(JournalTopic), func(q *consumequeue.Queue) bool {
-		return q.ID() == work.SettingsQueue || q.ID() == work.TrimQueue || q.ID() == work.OffsetQueue
+		return q.ID() == work.SettingsQueue || work.IsPermanent(JournalTopic, q.ID())
 	})
 	return slices.Concat(journal, s.queuesOf(message.ScheduleTopic), s.queuesOf(halfTopic))
 }
@@ -224,6 +317,6 @@ func (s *Store) waitsFor(v *message.View, what scope) bool {
 	if !what.includes(string(v.Property(work.PropTopic)), int32(id)) {
 		return false
 	}
-	deleted := max(s.tombstones.Below(what.topic, int32(id)), s.tombstones.Below(what.topic, AllQueues))
-	return v.PhysicalOffset() >= deleted
+	deleted := s.tombstones.Written()
+	return v.PhysicalOffset() >= max(deleted.Below(what.topic, int32(id)), deleted.Below(what.topic, AllQueues))
 }

@@ -157,8 +157,10 @@ func (s *Store) Stats() Stats {
 	window := s.reviewWindow() // first, because it updates a condition
 	st := Stats{Conditions: s.conditions(), Segments: len(s.log.Segments()), OpenFiles: s.cache.Open(), UnlinkedBytes: s.log.Unlinked()}
 	st.Cold, st.Deduplication = s.coldStats(), window
-	for range s.view.Each {
-		st.Queues++
+	for q := range s.view.Each {
+		if isListed(q) {
+			st.Queues++
+		}
 	}
 	if !s.readOnly {
 		// The higher offsets are read later, so that the order holds.

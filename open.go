@@ -30,6 +30,7 @@ import (
 	"github.com/warmlog/warmlog/internal/store/recovery"
 	"github.com/warmlog/warmlog/internal/store/rewinds"
 	"github.com/warmlog/warmlog/internal/store/segments"
+	"github.com/warmlog/warmlog/internal/store/statelog"
 	"github.com/warmlog/warmlog/internal/store/tombstone"
 	"github.com/warmlog/warmlog/internal/store/trim"
 	"github.com/warmlog/warmlog/internal/store/view"
@@ -125,7 +126,7 @@ func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 		Appender: s.appender, Health: s.health, Retention: s.retention, Work: s.work, Repair: s.openRepairer(),
 		Reserve: s.reserve, Threshold: s.threshold, Flushed: s.options.Durability == Flushed,
 		ReplicasRefusal: s.replicasRefusal, ReplaceTombstones: s.replaceTombstones,
-		Reader: s.reader, Queues: s.view, Lead: s.lead, Log: s.log,
+		Reader: s.reader, Queues: s.view, States: s.states, Lead: s.lead, Log: s.log,
 		FormerEnd: s.recovered.FormerEnd, SyncHadFailed: s.recovered.State.SyncFailed,
 		Disk: mapfile.DiskOf(s.cache), Files: s.cache, WriteRaw: s.appendRaw, Losses: s.findLosses,
 		FindDuplicate: s.findDuplicate, AwaitHeld: s.awaitHeld,
@@ -188,7 +189,9 @@ func (s *Store) openParts(previous layout.Checkpoint) error {
 		Paths: s.paths, Log: s.log, Clock: o.Clock, Logger: o.Logger, Failed: o.Events.Failed,
 	})
 	var err error
-	s.tombstones, err = tombstone.Open(tombstone.Options{Paths: s.paths, Reserve: s.reserve, ReadOnly: o.ReadOnly})
+	s.tombstones, err = tombstone.Open(tombstone.Options{
+		Paths: s.paths, Reserve: s.reserve, Sync: s.syncDeletions, ReadOnly: o.ReadOnly,
+	})
 	if err != nil {
 		return err
 	}
@@ -203,7 +206,7 @@ func (s *Store) openParts(previous layout.Checkpoint) error {
 		QueueFileSize: o.QueueFileSize, DelayLevels: o.DelayLevels,
 		Indexer: s.indexer, Rewinds: rewindList, DropBehind: o.DropBehind,
 		Waiters: s.waiters, Health: s.health, Logger: o.Logger, Closed: &s.closed,
-		Role: s.reader.Role, Truncated: s.readAhead.Reset, Background: s.rebuildLater,
+		Role: s.reader.Role, Truncated: s.readAhead.Reset, Background: s.rebuildLater, Deleted: s.deletions.applied,
 		TrimQueue: consumequeue.Named{Topic: JournalTopic, ID: work.TrimQueue},
 	})
 	if err != nil {
@@ -233,9 +236,15 @@ func (s *Store) openView() {
 	s.single = record.Source{
 		Log: s.log, ReadAhead: s.readAhead, LastRewind: s.dispatch.LastRewind, AwaitRepair: s.awaitRepair,
 	}
-	s.trims = trim.NewTable(trim.Options{
-		Paths: s.paths, Records: &s.single, Dispatcher: s.dispatch, Logger: s.options.Logger, ReadOnly: s.readOnly,
+	s.states = statelog.New(statelog.Options{
+		Records: &s.single, Dispatcher: s.dispatch, Logger: s.options.Logger, ReadOnly: s.readOnly,
+		Flush: s.Replica().Flush,
 	})
+	s.trims = trim.NewTable(trim.Options{
+		Paths: s.paths, Log: s.log, States: s.states, Dispatcher: s.dispatch, WhileOpen: s.whileOpen,
+		Logger: s.options.Logger,
+	})
+	s.deletions.open(s)
 	s.view = view.New(view.Options{
 		Dispatcher: s.dispatch, Tombstones: s.tombstones, Trims: s.trims, Records: &s.single,
 		Watchers: &s.waiters.Watchers, ReadOnly: s.readOnly, NextOffset: s.nextOffset,

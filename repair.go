@@ -82,7 +82,8 @@ func (s *Store) openRepairer() *repair.Repairer {
 // renewDerived derives the state again that has come from the bytes between two physical offsets, which were corrupt.
 // The repairer has renewed queues and index. All other such state of the store must be named here.
 func (s *Store) renewDerived(ctx context.Context, from, to int64) error {
-	s.trims.Renew()
+	s.states.Repaired(from, to)
+	s.deletions.job.Request()
 	s.retention.Renew()
 	if s.window == nil {
 		return nil

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/commitlog"
-	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
@@ -149,7 +148,10 @@ func (s *Store) tryAppendRaw(off int64, b []byte) error {
 	} else {
 		err = s.putRaw(off, b)
 	}
-	if end := s.appender.End(); s.window != nil && end != before && end > off { // also a part, before an error
+	if end := s.appender.End(); end != before && end > off { // also a part, before an error
+		s.dispatch.ExpectDeletions(b[:min(end-off, int64(len(b)))])
+	}
+	if end := s.appender.End(); s.window != nil && end != before && end > off {
 		now := s.Now().UnixMilli()
 		if wasEmpty && off > 0 {
 			s.window.BeginLate(off, b, now)
@@ -185,50 +187,6 @@ func (r Replica) Flush(ctx context.Context, to int64) error {
 		return ErrReadOnly
 	}
 	return s.commit(ctx, to, Flushed)
-}
-
-// ApplyDeletions adds the tombstones of a master to a slave. A new one must arrive before the log passes its position.
-// Otherwise the error is [ErrDiscontinuous].
-func (r Replica) ApplyDeletions(list []Deletion) error {
-	var news []Deletion
-	err := r.whileOpen(func() (err error) {
-		news, err = r.applyDeletions(list)
-		return err
-	})
-	for _, one := range news {
-		r.options.Events.Deleted(one)
-	}
-	return err
-}
-
-// applyDeletions is ApplyDeletions without the event. It returns the deletions that are new. The caller has passed the
-// gate.
-func (s *Store) applyDeletions(list []Deletion) ([]Deletion, error) {
-	if s.Role() != getmessage.Slave {
-		return nil, fmt.Errorf("%w: the store is the master", ErrRole)
-	}
-	var news []Deletion
-	for _, one := range list {
-		if !consumequeue.Valid([]byte(one.Topic), one.QueueID) {
-			return nil, fmt.Errorf("%w: deletion of %q/%d", ErrInvalid, one.Topic, one.QueueID)
-		}
-		known, ok := s.tombstones.Lookup(one.Topic, one.QueueID)
-		isKnown := ok && known >= one.Position
-		if isKnown || one.Position < s.log.Min() { // a tombstone below the log has expired here
-			continue
-		}
-		if end := s.appender.End(); one.Position < end {
-			return nil, fmt.Errorf("%w: deletion of %s/%d at %d, the log ends at %d", ErrDiscontinuous, one.Topic, one.QueueID, one.Position, end)
-		}
-		news = append(news, one)
-	}
-	if len(news) == 0 {
-		return nil, nil
-	}
-	if err := s.dispatch.AddTombstones(news); err != nil {
-		return nil, err
-	}
-	return news, nil
 }
 
 // SetVisibleLimit sets the high watermark: readers see the batches that end at or below this physical offset, also

@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
-	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/files/layout"
@@ -16,19 +14,24 @@ import (
 )
 
 // Truncate removes the records of a follower after a physical offset, which belong to an abandoned epoch.
-// Their bytes are moved to quarantine, and their messages disappear from queues and index. Slices that
-// readers hold stay valid. Truncate returns once everything is on disk. If the process dies earlier, the next
-// Open completes the truncation. If the offset lies within a batch, its first records stay in the log, but are hidden.
+// Their bytes are moved to quarantine, and their messages disappear from queues and index. Trims and deletions among
+// them are taken back, for which Truncate can read the whole log. Slices that readers hold stay valid. Truncate returns
+// once everything is on disk. If the process dies earlier, the next Open completes the truncation.
+// If the offset lies within a batch, its first records stay in the log, but are hidden.
 //
 // After [ErrRole], [ErrGone], [ErrBeyond], [ErrNoBoundary] and [ErrNoSpace] nothing has changed. Any other
 // error stops appends until the store is reopened.
 func (r Replica) Truncate(ctx context.Context, off int64) error {
 	s := r.Store
 	around := parts.Of(s).AroundTruncation
-	if around == nil || s.Role() != getmessage.Slave || off < s.log.Min() || off >= s.log.Max() {
+	if s.readOnly || s.Role() != getmessage.Slave || off < s.log.Min() || off >= s.log.Max() {
 		return s.truncateAt(ctx, off)
 	}
-	return around(ctx, off, func() error { return s.truncateAt(ctx, off) })
+	truncate := func() error { return s.states.Truncate(ctx, off, func() error { return s.truncateAt(ctx, off) }) }
+	if around == nil {
+		return truncate()
+	}
+	return around(ctx, off, truncate)
 }
 
 func (s *Store) truncateAt(ctx context.Context, off int64) error {
@@ -42,7 +45,7 @@ func (s *Store) truncateAt(ctx context.Context, off int64) error {
 		return fmt.Errorf("truncate at %d: %w", off, ErrGone)
 	case off > end:
 		return fmt.Errorf("truncate at %d: %w: the log ends at %d", off, ErrBeyond, end)
-	case off == end: // a follower receives a deletion before the records that precede it
+	case off == end: // a tombstone without a record can lie beyond the end
 		return s.dispatch.LimitDeletions(off)
 	case off == s.appender.Whole():
 		return s.dropOpenBatch(ctx, x)
@@ -101,7 +104,7 @@ func (s *Store) dropOpenBatch(ctx context.Context, x checkpoint.Exclusive) error
 	files.Note = func(line string) { s.options.Logger.Warn(line) }
 	err := s.dispatch.TruncateHidden(ctx, off, func() error { return files.CutInPlace(ctx, off) })
 	if err == nil {
-		err = x.EndTruncation(nil)
+		err = x.EndTruncation(ctx, nil)
 	}
 	if err != nil {
 		s.health.Fail(fmt.Errorf("remove the incomplete batch at %d: %w", off, err))
@@ -145,52 +148,13 @@ func (s *Store) truncate(
 		return err
 	}
 	s.timeline.Truncate(off)
-	if err := x.EndTruncation(shortened); err != nil {
+	if err := x.EndTruncation(ctx, shortened); err != nil {
 		return err
 	}
 	if x.Save(ctx) != nil {
 		s.options.Logger.Warn("no checkpoint after the truncation; the next open reads more of the log")
 	}
 	return nil
-}
-
-// replaceTombstones is parts.Parts.ReplaceTombstones.
-func (s *Store) replaceTombstones(ctx context.Context, list []Deletion) error {
-	for _, one := range list {
-		if !consumequeue.Valid([]byte(one.Topic), one.QueueID) || one.Position < 0 {
-			return fmt.Errorf("%w: deletion of %.300q/%d at %d", ErrInvalid, one.Topic, one.QueueID, one.Position)
-		}
-	}
-	missed := slices.DeleteFunc(slices.Clone(list), func(one Deletion) bool {
-		return one.Position <= s.tombstones.Below(one.Topic, one.QueueID)
-	})
-	if err := s.rebuildQueues(ctx, list); err != nil {
-		return err
-	}
-	for _, one := range missed {
-		s.options.Events.Deleted(one)
-	}
-	return nil
-}
-
-// rebuildQueues is replaceTombstones without the events, whose callbacks may use the store.
-func (s *Store) rebuildQueues(ctx context.Context, list []Deletion) error {
-	x, err := s.holdFollower()
-	if err != nil {
-		return err
-	}
-	defer s.releaseFollower(x)
-	// The log does not tell where a restored queue continues whose messages have all expired.
-	if err := layout.ForgetNumbered(s.paths); err != nil {
-		return err
-	}
-	if err := s.appender.Commit(ctx, s.appender.End()); err != nil {
-		return err
-	}
-	return s.dispatch.ReplaceTombstones(ctx, list, func() error {
-		x.RequestFullSync()
-		return x.Save(ctx)
-	})
 }
 
 // StartOver deletes the whole log of a follower, with queues and index. The next AppendRaw can begin at any
@@ -217,6 +181,7 @@ func (r Replica) StartOver(ctx context.Context) error {
 		return err
 	}
 	s.timeline.Truncate(0)
+	defer s.states.StartedOver()
 	if err := s.startOver(context.WithoutCancel(ctx), x); err != nil {
 		err = fmt.Errorf("start over: %w", err)
 		s.health.Fail(err)

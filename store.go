@@ -33,6 +33,7 @@ import (
 	"github.com/warmlog/warmlog/internal/store/repair"
 	"github.com/warmlog/warmlog/internal/store/retention"
 	"github.com/warmlog/warmlog/internal/store/segments"
+	"github.com/warmlog/warmlog/internal/store/statelog"
 	"github.com/warmlog/warmlog/internal/store/tombstone"
 	"github.com/warmlog/warmlog/internal/store/trim"
 	"github.com/warmlog/warmlog/internal/store/view"
@@ -76,6 +77,7 @@ type Store struct {
 	records    segments.Reader
 	queues     *consumequeue.Table // for appends and deletions; readers ask view
 	tombstones *tombstone.Table
+	states     *statelog.Log
 	trims      *trim.Table
 	view       *view.Queues
 	single     record.Source
@@ -107,6 +109,7 @@ type Store struct {
 	window      *dedup.Window // also nil without Options.Deduplication
 
 	writtenTrims writtenTrims
+	deletions    deletionState
 
 	access
 
@@ -172,13 +175,19 @@ func (s *Store) Queues() []consumequeue.Named {
 	}
 	var all []consumequeue.Named
 	for q := range s.view.Each {
-		all = append(all, consumequeue.Named{Topic: q.Topic(), ID: q.ID()})
+		if isListed(q) {
+			all = append(all, consumequeue.Named{Topic: q.Topic(), ID: q.ID()})
+		}
 	}
 	slices.SortFunc(all, func(a, b consumequeue.Named) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.ID, b.ID))
 	})
 	return all
 }
+
+// isListed reports whether a queue counts as one of the store. That of the deletion records does not: a program that
+// deletes its topics expects an empty store.
+func isListed(q view.Queue) bool { return q.ID() != work.DeletionQueue || q.Topic() != JournalTopic }
 
 // QueueBounds returns the offset of the first message of a queue, and the offset after its last one. It fails
 // with [ErrUnknownQueue] if the store has no such queue.

@@ -124,10 +124,7 @@ func (s *Store) awaitTrim(ctx context.Context, term, end int64) error {
 	if err := s.dispatch.AwaitVisible(ctx); err != nil {
 		return err
 	}
-	if r.Term() != term {
-		return fmt.Errorf("%w: the role has changed", ErrRole)
-	}
-	return nil
+	return s.checkTerm(term)
 }
 
 // Term implements [retention.Trimmer].

@@ -119,6 +119,7 @@ type Record struct {
 	StoreTime   int64 // ms since 1970
 
 	expected *generation.Expectation
+	effect   generation.Effect
 	access   reserve.Access
 }
 
@@ -128,6 +129,9 @@ func (r *Record) SetAccess(a reserve.Access) { r.access = a }
 // SetExpectation is for package warmlog. It makes Append refuse all records of the call, unless the queue of this one
 // ends where e expects before the call. e may be nil.
 func (r *Record) SetExpectation(e *generation.Expectation) { r.expected = e }
+
+// SetEffect is for package warmlog. It makes Append call e once the record has its offsets.
+func (r *Record) SetEffect(e generation.Effect) { r.effect = e }
 
 // End returns the physical offset after the record.
 func (r *Record) End() int64 { return r.Offset + int64(len(r.Data)) }
@@ -364,6 +368,9 @@ func (a *Appender) stampLocked(r *Record) {
 		message.ContinueBatch(r.Data, r.Offset)
 	}
 	message.Stamp(r.Data, r.QueueOffset, r.Offset, r.StoreTime, a.o.RecordCRC)
+	if r.effect != nil {
+		r.effect(r.Data)
+	}
 }
 
 // rollLocked ends the current segment with a blank and enters the next one, if a record of n bytes does not fit.

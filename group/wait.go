@@ -147,7 +147,7 @@ func (s sleeper) sleep(ctx context.Context, requests []Request) (ready bool, err
 			}
 			read := getmessage.Request{Topic: req.Topic, QueueID: req.QueueID, Offset: p.offset}
 			isDeleted := p.action == idle && p.offset == 0 && p.generation > 0
-			if isDeleted && !parts.Of(g.store).Queues.IsCleared(req.Topic, req.QueueID) {
+			if isDeleted && !parts.Of(g.store).Queues.IsCleared(req.Topic, req.QueueID, p.generation) {
 				// The store still has the deleted messages, which would end the sleep at once. It wakes a waiter at
 				// their end when it has cleared the queue.
 				read.Offset, _ = g.store.QueueEnd(ctx, req.Topic, req.QueueID)

@@ -11,6 +11,7 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -130,6 +131,8 @@ func (n *Node) Reset(topic, group string, queue int32, offset int64) error {
 
 // DeleteTopic deletes the messages of a topic, and the offsets of its groups, at all nodes. New messages get offsets
 // starting at 0, and running consumers of those groups are moved there. A slave returns a [*NotMasterError].
+//
+// It is one step in the log, which is confirmed like a message: see [warmlog.Store.DeleteTopic].
 func (n *Node) DeleteTopic(ctx context.Context, topic string) error {
 	if err := checkQueue(topic, 0); err != nil {
 		return err
@@ -137,13 +140,17 @@ func (n *Node) DeleteTopic(ctx context.Context, topic string) error {
 	if !n.router.Leads() {
 		return n.explainRefusal(warmlog.ErrRole, false)
 	}
-	// The tombstones move the groups to 0, so a crash or a failed save after this step skips no message.
-	if err := n.store.DeleteTopic(ctx, topic); err != nil && !errors.Is(err, warmlog.ErrUnknownQueue) {
+	log := n.store.Replica()
+	d := work.Deletion{Topic: topic, Term: log.Term(), With: []*message.Message{n.offsets.RecordOfDeletion(topic, "")}}
+	_, wait, err := log.SubmitDeletion(ctx, d)
+	if err != nil {
 		return n.explainRefusal(err, false)
 	}
-	if err := n.offsets.DeleteTopic(ctx, topic); err != nil {
-		return err
+	if err := wait(ctx); err != nil {
+		return n.explainRefusal(err, true)
 	}
+	n.offsets.CatchUp()
+	n.offsets.Share() // for slaves of releases up to 0.4, which read no records of offsets
 	return n.saveDeletion()
 }
 

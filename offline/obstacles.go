@@ -8,12 +8,13 @@ import (
 	"path/filepath"
 	"syscall"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/message"
-	"golang.org/x/sys/unix"
 )
 
 // errObstacle is the corruption of a path that stops appends when the log reaches it.
@@ -65,7 +66,7 @@ var errNoDirectory = message.NewKind("not-a-directory", "it has the name of a to
 func findQueueObstacles(s *warmlog.Store) []*message.CorruptionError {
 	var all []*message.CorruptionError
 	seen := map[string]bool{}
-	for _, q := range s.Queues() {
+	for _, q := range allQueues(s) {
 		dir := consumequeue.Dir(layout.Store(s.Dir()).ConsumeQueue(), q.Topic, q.ID)
 		for _, path := range []string{filepath.Dir(dir), dir} {
 			if !seen[path] && isNoDirectory(path) {

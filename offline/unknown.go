@@ -25,7 +25,7 @@ func newUnknownQueues(s *warmlog.Store) (*unknownQueues, error) {
 	u := &unknownQueues{store: s, needSearch: table != nil && !table.Complete}
 	if table == nil || !table.Complete {
 		u.known = map[consumequeue.Named]bool{}
-		for _, name := range s.Queues() {
+		for _, name := range allQueues(s) {
 			u.known[name] = true
 		}
 	}

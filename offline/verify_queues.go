@@ -8,9 +8,11 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -43,9 +45,19 @@ func (c *queueCheck) names(off, pos int64) bool {
 	return exists && e.Offset == pos
 }
 
+// allQueues is [warmlog.Store.Queues] with the queue of the deletion records, which that omits.
+func allQueues(s *warmlog.Store) []consumequeue.Named {
+	names := s.Queues()
+	_, err := s.QueueEnd(context.Background(), warmlog.JournalTopic, work.DeletionQueue)
+	if errors.Is(err, warmlog.ErrUnknownQueue) {
+		return names
+	}
+	return append(names, consumequeue.Named{Topic: warmlog.JournalTopic, ID: work.DeletionQueue})
+}
+
 // openQueues reads the bounds of the queues before the log is read, so that the log has all of their records.
 func (v *verifier) openQueues(ctx context.Context, dir string) error {
-	names := v.store.Queues()
+	names := allQueues(v.store)
 	size := consumequeue.FindFileSize(dir, names)
 	if size == 0 {
 		size = consumequeue.DefaultFileSize
@@ -66,7 +78,7 @@ func (v *verifier) openQueues(ctx context.Context, dir string) error {
 		}
 		v.queues[name] = &queueCheck{queue: q, files: files, next: -1, unsynced: math.MaxInt64}
 	}
-	v.result.Queues = len(names)
+	v.result.Queues = len(v.store.Queues())
 	return nil
 }
 
@@ -230,7 +242,7 @@ func (v *verifier) unfiled(pos int64) bool {
 
 // finishQueues checks the remaining entries and files of the queues after the log was read.
 func (v *verifier) finishQueues() error {
-	for _, name := range v.store.Queues() {
+	for _, name := range allQueues(v.store) {
 		c := v.queues[name]
 		if c == nil {
 			continue // created since

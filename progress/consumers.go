@@ -56,6 +56,7 @@ type Consumers struct {
 	// The changes since the table was loaded that the log of a node lacks. Both are guarded by mu.
 	unrecorded          map[positions.Key]struct{}
 	unrecordedDeletions map[consumer]struct{}
+	deletedBy           map[consumer]int64 // positions.Deletion.Record of those in deleted, unless it is 0
 }
 
 // EpochEndFunc returns the offset of a queue at which an epoch ends; ok is false if the end is not known.
@@ -67,12 +68,13 @@ func NewConsumers(from *Offsets) *Consumers {
 		now: time.Now, groups: map[consumer]map[int32]*slot{}, deleted: map[consumer]int64{},
 		former: map[consumer]former{}, unrecordedDeletions: map[consumer]struct{}{},
 		absent: map[positions.Key]notes{}, wake: func(positions.Key) {}, setback: func(string) {},
+		deletedBy: map[consumer]int64{},
 	}
 	c.access = positions.NewAccess[*Offsets](nodeTable{c})
 	if from != nil {
 		x, rest := splitExtension(from.Rest)
 		c.version, c.rest, c.rocketmq = from.Version, rest, x.RocketMQ
-		c.merge(from, &x, nil)
+		c.merge(from, &x, positions.Filters{})
 		c.changes, c.changed = 0, 0
 		clear(c.unrecordedDeletions)
 	}

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"math"
 	"slices"
+
+	"github.com/warmlog/warmlog/internal/files/positions"
 )
 
 // DeleteGroup deletes the progress of a group.
@@ -29,37 +31,53 @@ func (c *Consumers) SetDeletion(topic, group string, stamp int64) {
 	defer c.mu.Unlock()
 	which := consumer{topic, group}
 	if stamp == 0 && c.deleted[which] > 0 {
-		c.deleteLocked(which, math.MaxInt64)
-		delete(c.deleted, which)
-		delete(c.unrecordedDeletions, which)
-		maps.DeleteFunc(c.former, func(k consumer, _ former) bool { return k.topic == topic })
+		c.withdrawLocked(which)
 	} else if stamp > c.deleted[which] {
 		c.deleteLocked(which, stamp)
 		c.limitDeletedLocked()
 	}
 }
 
+// withdrawLocked forgets the deletion of a topic or group, and the progress since then.
+func (c *Consumers) withdrawLocked(which consumer) {
+	c.deleteLocked(which, math.MaxInt64)
+	delete(c.deleted, which)
+	delete(c.unrecordedDeletions, which)
+	maps.DeleteFunc(c.former, func(k consumer, _ former) bool { return k.topic == which.topic })
+}
+
 // delete deletes the positions of a topic or group. It covers those that only other brokers have.
 func (c *Consumers) delete(which consumer) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.deleteAllLocked(which)
+	c.deleteLocked(which, c.nextDeletionLocked(which))
+	c.limitDeletedLocked()
 }
 
-func (c *Consumers) deleteAllLocked(which consumer) {
+// nextDeletionLocked returns a stamp above those of all positions of a topic or group.
+func (c *Consumers) nextDeletionLocked(which consumer) int64 {
 	last := c.deleted[which]
 	for _, k := range c.coveredLocked(which) {
 		for _, p := range c.groups[k] {
 			last = max(last, p.stamp)
 		}
 	}
-	c.deleteLocked(which, c.stampAfter(last))
-	c.limitDeletedLocked()
+	return c.stampAfter(last)
+}
+
+// deleteByLocked is deleteLocked for a deletion that may depend on a record.
+func (c *Consumers) deleteByLocked(d positions.Deletion) {
+	which := consumer{d.Topic, d.Group}
+	if c.deleteLocked(which, d.Stamp); d.Record > 0 {
+		c.deletedBy[which] = d.Record
+		delete(c.unrecordedDeletions, which)
+	}
 }
 
 // deleteLocked deletes the positions of a topic or group with stamps below that of the deletion.
 func (c *Consumers) deleteLocked(which consumer, stamp int64) {
 	c.deleted[which] = stamp
+	delete(c.deletedBy, which)
 	c.unrecordedDeletions[which] = struct{}{}
 	for _, k := range c.coveredLocked(which) {
 		for queue, p := range c.groups[k] {
@@ -137,8 +155,9 @@ func byKey(stamps map[consumer]int64) map[Key]int64 {
 func (c nodeTable) DeletionBytes() int {
 	c.mu.Lock()
 	deleted, former := c.deletionsLocked()
+	deletedBy := maps.Clone(c.deletedBy)
 	c.mu.Unlock()
-	text, _ := json.Marshal([]map[Key]int64{byKey(deleted), byKey(former)}) // cannot fail: integers
+	text, _ := json.Marshal([]map[Key]int64{byKey(deleted), byKey(former), byKey(deletedBy)}) // cannot fail: integers
 	return len(text)
 }
 
@@ -157,6 +176,7 @@ func (c *Consumers) limitDeletedLocked() {
 	forgetOldest(c.former, func(f former) int64 { return f.stamp })
 	if forgetOldest(c.deleted, func(stamp int64) int64 { return stamp }) {
 		maps.DeleteFunc(c.unrecordedDeletions, func(which consumer, _ struct{}) bool { return c.deleted[which] == 0 })
+		maps.DeleteFunc(c.deletedBy, func(which consumer, _ int64) bool { return c.deleted[which] == 0 })
 	}
 }
 

@@ -16,6 +16,8 @@ type extension struct {
 	RocketMQ  reported                  `json:"rocketmq,omitzero"`
 	Former    map[Key]int64             `json:"former,omitempty"`
 	Source    *positions.Source         `json:"log,omitempty"`
+	// DeletedBy has positions.Deletion.Record for those of Deleted that have one. Release 0.5 ignores it.
+	DeletedBy map[Key]int64 `json:"deletedBy,omitempty"`
 }
 
 // details are the epoch, the stamp and the move of a positions.Entry, and then its generation and results unless both
@@ -78,9 +80,10 @@ func (c *Consumers) offsets(source *positions.Source) *Offsets {
 	o.Version.Timestamp = max(c.changed, o.Version.Timestamp) // constant until the next change
 	list, rest, reported := c.listLocked(), c.rest, c.rocketmq.clone()
 	deleted, former := c.deletionsLocked()
+	deletedBy := maps.Clone(c.deletedBy)
 	c.mu.Unlock() // pulls and commits do not wait for the encoding
 
-	x := extension{map[Key]map[int32]details{}, byKey(deleted), reported, byKey(former), source}
+	x := extension{map[Key]map[int32]details{}, byKey(deleted), reported, byKey(former), source, byKey(deletedBy)}
 	var key Key
 	for i, p := range list {
 		if i == 0 || p.consumer != list[i-1].consumer {
@@ -101,19 +104,29 @@ func (c *Consumers) offsets(source *positions.Source) *Offsets {
 // Merge merges the table of another broker. If that is a RocketMQ slave, its higher positions count. moved has the
 // groups whose running consumers must return to another position: see [Consumers.Resume].
 func (c *Consumers) Merge(from *Offsets) (moved []string) {
-	return nodeTable{c}.Merge(from, func(*positions.Source) positions.Filter { return nil })
+	return nodeTable{c}.Merge(from, func(*positions.Source) positions.Filters { return positions.Filters{} })
 }
 
-// merge takes the lock for each consumer, so that pulls and commits do not wait for a large table. filter may be nil.
-func (c *Consumers) merge(from *Offsets, x *extension, filter positions.Filter) (moved movedGroups) {
+// merge takes the lock for each consumer, so that pulls and commits do not wait for a large table.
+func (c *Consumers) merge(from *Offsets, x *extension, filters positions.Filters) (moved movedGroups) {
+	rejected := map[consumer]int64{} // the stamps of deletions
+	followsRejected := func(k consumer, stamp int64) bool {
+		ofTopic, ofGroup := rejected[consumer{topic: k.topic}], rejected[consumer{group: k.group}]
+		return ofTopic > 0 && stamp >= ofTopic || ofGroup > 0 && stamp >= ofGroup
+	}
 	c.mu.Lock()
 	for key, stamp := range x.Deleted {
-		if k := consumerOf(key); stamp > c.deleted[k] {
-			c.deleteLocked(k, stamp)
+		k := consumerOf(key)
+		switch d := (positions.Deletion{Topic: k.topic, Group: k.group, Stamp: stamp, Record: x.DeletedBy[key]}); {
+		case stamp <= c.deleted[k]:
+		case filters.Deletions == nil || filters.Deletions(d):
+			c.deleteByLocked(d)
+		default:
+			rejected[k] = stamp
 		}
 	}
 	for key, stamp := range x.Former {
-		if k := consumerOf(key); stamp > c.former[k].stamp {
+		if k := consumerOf(key); stamp > c.former[k].stamp && !followsRejected(k, stamp) {
 			c.former[k] = former{stamp, c.former[k].pulls}
 			c.moves.Add(1)
 		}
@@ -124,7 +137,9 @@ func (c *Consumers) merge(from *Offsets, x *extension, filter positions.Filter) 
 		k, all := consumerOf(key), x.Positions[key]
 		c.mu.Lock()
 		for queue, offset := range queues {
-			c.mergeLocked(all[queue].entry(k.in(queue), offset), filter, &moved)
+			if e := all[queue].entry(k.in(queue), offset); !followsRejected(k, e.Stamp) {
+				c.mergeLocked(e, filters.Entries, &moved)
+			}
 		}
 		c.mu.Unlock()
 	}

@@ -33,11 +33,11 @@ func (nodeTable) SourceOf(file *Offsets) (_ *positions.Source, isOwn bool) {
 	return x.Source, x.Positions != nil
 }
 
-func (c nodeTable) Merge(from *Offsets, filterFor func(*positions.Source) positions.Filter) (moved []string) {
+func (c nodeTable) Merge(from *Offsets, filtersFor func(*positions.Source) positions.Filters) (moved []string) {
 	x, _ := splitExtension(from.Rest)
-	filter := filterFor(x.Source)
+	filters := filtersFor(x.Source)
 	if x.Positions != nil {
-		return c.merge(from, &x, filter).list()
+		return c.merge(from, &x, filters).list()
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -61,23 +61,22 @@ func (c nodeTable) IsFormer(topic, group string) bool {
 	return isFormer
 }
 
-func (c nodeTable) DeleteOld(topic string) {
+func (c nodeTable) NextDeletion(topic, group string) int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	which := consumer{topic: topic}
-	begun := map[positions.Key]*slot{}
-	for _, k := range c.coveredLocked(which) {
-		for queue := range c.groups[k] {
-			if s := c.getLocked(k, queue); s.generation > 0 && s.offset > 0 {
-				begun[k.in(queue)] = s
-			}
+	return c.nextDeletionLocked(consumer{topic, group})
+}
+
+func (c nodeTable) WithdrawDeletions(end int64) (found bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for which, record := range c.deletedBy {
+		if record > end {
+			c.withdrawLocked(which)
+			found = true
 		}
 	}
-	c.deleteAllLocked(which)
-	for key, s := range begun {
-		s.stamp, s.isListed = c.deletedLocked(consumerIn(key)), false
-		c.addLocked(consumerIn(key), key.Queue, s)
-	}
+	return found
 }
 
 func (c nodeTable) Apply(changes positions.Changes, filter positions.Filter) []string {
@@ -85,7 +84,7 @@ func (c nodeTable) Apply(changes positions.Changes, filter positions.Filter) []s
 	defer c.mu.Unlock()
 	for _, d := range changes.Deletions {
 		if which := (consumer{d.Topic, d.Group}); d.Stamp > c.deleted[which] {
-			c.deleteLocked(which, d.Stamp)
+			c.deleteByLocked(d)
 			delete(c.unrecordedDeletions, which)
 		}
 	}

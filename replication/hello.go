@@ -56,7 +56,8 @@ type hello struct {
 	// Acks is its Options.ExpectedAcks. Releases up to 0.4 send none.
 	Acks int `json:"acks,omitempty"`
 
-	// Adopts is set by nodes that take tombstones before the welcome: see tombstones.go. Releases up to 0.5 do not.
+	// Adopts is set by nodes that apply deletion records, and take tombstones before the welcome: see tombstones.go.
+	// Releases up to 0.5 do neither.
 	Adopts bool `json:"adopts,omitempty"`
 
 	Ticket string `json:"ticket,omitempty"` // with toSupply: that of its welcome

@@ -85,7 +85,7 @@ func (c *copier) welcomed(ctx context.Context, w *welcome) error {
 	}
 	c.compareTombstones(w)
 	isNumbered := begin == 0 || !w.StartOver && c.n.log.IsNumbered()
-	if c.version < numberingVersion || isNumbered && len(c.corrections) == 0 { // a deleted queue has lost its numbering
+	if c.version < numberingVersion || isNumbered && !c.restoresQueues(w) { // a deleted queue has lost its numbering
 		return c.begin(ctx, w)
 	}
 	c.numbering = &awaitedNumbering{welcome: *w}
@@ -131,6 +131,8 @@ func (c *copier) prepareLog(ctx context.Context, w *welcome) error {
 			return err
 		}
 	}
+	c.compareTombstones(w)
+	c.tombstones = tombstones{}
 	if err := c.n.adoptTombstones(ctx, c.corrections); err != nil {
 		return err
 	}

@@ -220,7 +220,7 @@ func (s *server) serveMissing(ctx context.Context) error {
 		ends := s.n.log.Ends()
 		err = s.docs.send()
 		if err == nil && w.Epochs.Last().Is(s.n.state.get().Epochs.Last()) { // else the deletions may be abandoned
-			err = s.link.sendDeletions(s.n.log.Deletions(), w.From)
+			err = s.sendInAdvance(s.n.tombstones(), nil, w.From)
 		}
 		if err != nil {
 			return err

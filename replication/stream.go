@@ -4,10 +4,8 @@ import (
 	"context"
 	"crypto/hmac"
 	"fmt"
-	"slices"
 
 	"github.com/warmlog/warmlog/commitlog"
-	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/tombstone"
 )
@@ -38,12 +36,12 @@ func (s *server) stream(ctx context.Context, from int64) error {
 	}
 	isBusy := false // records have followed at once when the high watermark last travelled alone
 	for {
-		// A deletion is recorded before anything is appended after it. So it is sent before those records.
+		// A tombstone is known before anything is appended after it. So it is sent before those records.
 		ends := log.Ends()
 		if ends.Deletions != deletions {
 			deletions = ends.Deletions
-			now := parts.Of(log.Store).Queues.Tombstones()
-			if err := s.link.sendDeletions(now.Since(known), from); err != nil {
+			now := s.n.tombstones()
+			if err := s.sendInAdvance(now, known, from); err != nil {
 				return err
 			}
 			known = now
@@ -106,16 +104,6 @@ func (s *server) awaitGroup(ctx context.Context, f *feed, hasNews func() bool, i
 		appends.gather(ctx, isFull)
 	}
 	return nil
-}
-
-// sendDeletions sends the deletions of queues after a physical offset. The other node knows the earlier ones, or has
-// none of their records.
-func (l *link) sendDeletions(list []consumequeue.Deletion, from int64) error {
-	later := slices.DeleteFunc(slices.Clone(list), func(d consumequeue.Deletion) bool { return d.Position < from })
-	if len(later) == 0 {
-		return nil
-	}
-	return l.sendJSON(kindDeletions, later)
 }
 
 // receive processes the frames of the other node until the connection ends.

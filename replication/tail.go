@@ -34,8 +34,8 @@ func (n *Node) contains(tail *logRange, end int64) bool {
 
 // recognize gives the hello of a slave the epochs of this log, if its own differ although its records are the same.
 //
-// RocketMQ's protocol transfers no deletions of queues. A slave adopts those that it lacks: see tombstones.go. One of a
-// release up to 0.5 must have a deletion before the records that follow it. So its log counts only up to the first
+// RocketMQ's protocol transfers no tombstones. A slave adopts those that it lacks: see tombstones.go. One of a release
+// up to 0.5 must have a deletion before the records that follow it. So its log counts only up to the first
 // deletion that it may have missed.
 func (n *Node) recognize(h *hello, es epochs) {
 	shared := es.Shared(h.Epochs, h.End)

@@ -10,12 +10,40 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/tombstone"
 )
 
-// A deletion has no record, so a truncation cannot take it back. The tombstone only moves to the new end of the log,
-// where it still hides older messages. So a node that continues the log of another one gets all tombstones of that
-// node before the welcome. It adopts those that differ before its first acknowledgement: otherwise it could be
-// promoted with a deletion that hides confirmed messages. Tombstones at or above its end travel with the log.
+// A deletion is a record, and needs nothing of replication. This file is for earlier releases, and for corrupt records.
+//
+// Releases up to 0.5 ignore that record, and their own deletions have none. So such a node gets each tombstone before
+// the log passes its position, and any node gets those without a record in that way.
+//
+// A truncation cannot take those back. The tombstone only moves to the new end of the log, where it still hides older
+// messages. So a node that continues the log of another one gets all tombstones of that node before the welcome. It
+// adopts those that differ before its first acknowledgement: otherwise it could be promoted with a deletion that hides
+// confirmed messages.
+
+// tombstones returns those of the whole log.
+func (n *Node) tombstones() *tombstone.Set { return parts.Of(n.log.Store).Queues.Tombstones() }
+
+// sendInAdvance sends the tombstones from a physical offset on that the other node cannot take from the log. It has
+// those of an earlier set, which may be nil.
+func (s *server) sendInAdvance(all, known *tombstone.Set, from int64) error {
+	list := all.Since(known)
+	if s.them.Adopts {
+		list, from = all.Unrecorded(list), max(from, 1)
+	}
+	return s.link.sendDeletions(list, from, never)
+}
+
+// sendDeletions sends the tombstones between two physical offsets, including both.
+func (l *link) sendDeletions(list []warmlog.Deletion, from, to int64) error {
+	list = slices.DeleteFunc(list, func(d warmlog.Deletion) bool { return d.Position < from || d.Position > to })
+	if len(list) == 0 {
+		return nil
+	}
+	return l.sendJSON(kindDeletions, list)
+}
 
 // tombstones are those of another node. The JSON is that of the document announcementName.
 type tombstones struct {
@@ -91,14 +119,20 @@ func (t *tombstones) corrections(own []warmlog.Deletion, oldest, next int64) (li
 	return list
 }
 
-// compareTombstones finds the corrections that a welcome requires, and frees the received tombstones.
+// compareTombstones finds the corrections that a welcome requires. It is called again after the truncation, which takes
+// back the deletions with a record.
 func (c *copier) compareTombstones(w *welcome) {
-	theirs := c.tombstones
-	c.tombstones, c.awaitsAnnouncement = tombstones{}, w.TombstonesFrom == nil && !w.StartOver
+	c.corrections, c.awaitsAnnouncement = nil, w.TombstonesFrom == nil && !w.StartOver
 	if w.TombstonesFrom != nil && !w.StartOver {
-		theirs.From, theirs.To = *w.TombstonesFrom, never
-		c.corrections = theirs.corrections(c.n.log.Deletions(), c.n.log.Ends().Min, w.From)
+		c.tombstones.From, c.tombstones.To = *w.TombstonesFrom, never
+		c.corrections = c.tombstones.corrections(c.n.log.Deletions(), c.n.log.Ends().Min, w.From)
 	}
+}
+
+// restoresQueues reports whether the start of a copy takes a deletion back.
+func (c *copier) restoresQueues(w *welcome) bool {
+	own := c.n.log.Deletions()
+	return len(c.corrections) > 0 || len(own) > 0 && own[len(own)-1].Position > w.From
 }
 
 // adoptTombstones replaces tombstones, and builds their queues again. That can read the whole log.

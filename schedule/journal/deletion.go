@@ -6,7 +6,6 @@ import (
 	"strconv"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/tombstone"
 )
 
@@ -43,7 +42,7 @@ func (s *State) dropDeleted() {
 	if s.deletions == timersUnchecked {
 		applied = nil
 	}
-	s.generations, s.deletions = parts.Of(s.j.store).Queues.Tombstones(), count
+	s.generations, s.deletions = s.j.parts.Queues.Tombstones(), count
 	s.forgetDeleted()
 	rows := s.rows
 	for k, t := range s.tables {
@@ -111,10 +110,10 @@ func (s *State) checkTimer(r Row) {
 }
 
 // Delete implements [work.Journal].
-func (l ledgerJournal) Delete(writeTombstones func() error) error {
+func (l ledgerJournal) Delete(appendRecords func() error) error {
 	l.j.mu.Lock()
 	defer l.j.mu.Unlock()
-	err := writeTombstones()
+	err := appendRecords()
 	if s := l.j.state; err == nil && s != nil && s.term == l.j.store.Term() {
 		s.dropDeleted()
 	}

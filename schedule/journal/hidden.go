@@ -13,27 +13,14 @@ import (
 // A master that waits for slaves can have records above the high watermark from an earlier term, or from an earlier
 // Journal. No queue has them yet, but they precede all that it appends.
 
-// runHidden applies the records from a physical offset on that the replay has not found in the queue.
-func (r *replay) runHidden(ctx context.Context, from int64) error {
-	s, first := r.s, r.next
+// runHidden applies the records after those that the replay has found in the queue.
+func (r *replay) runHidden(ctx context.Context) error {
+	first := r.next
 	r.readsHidden = true
-	for v, err := range s.j.parts.Queues.Hidden(ctx, max(from, s.Generation(warmlog.JournalTopic, changeQueue))) {
-		if err != nil {
-			return err
-		}
-		if string(v.Topic()) != warmlog.JournalTopic || v.QueueID() != changeQueue || v.QueueOffset() < r.next {
-			continue
-		}
-		r.skipTo(v.QueueOffset(), v.PhysicalOffset(), warmlog.ErrCorrupt)
-		r.next++
-		if err := r.applyRecord(ctx, v); err != nil {
-			return err
-		}
+	if _, err := r.applyAll(ctx, r.s.j.parts.States.Written(ctx, changeQueue, r.next)); err != nil || r.next == first {
+		return err
 	}
-	if r.next == first {
-		return nil
-	}
-	return s.checkCursors(ctx)
+	return r.s.checkCursors(ctx)
 }
 
 // hiddenAfter is recordAfter above the high watermark.

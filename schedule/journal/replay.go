@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/store/statelog"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 )
@@ -48,10 +49,9 @@ func (j *Journal) load(ctx context.Context, term int64) (*State, error) {
 // replayNewest is load with the findings of the replay. The master, which appends to the journal, also needs the
 // records above the high watermark.
 func (j *Journal) replayNewest(ctx context.Context, term int64, isMaster bool) (*replay, error) {
-	_, visible := j.store.Bounds()
 	r, err := j.replayVisible(ctx, term)
 	if err == nil && isMaster {
-		err = r.runHidden(ctx, visible)
+		err = r.runHidden(ctx)
 	}
 	if err == nil {
 		err = r.fallBack(ctx)
@@ -103,7 +103,7 @@ func (j *Journal) newReplay(term, from int64) *replay {
 
 // lastStart returns header.Start of the last record, or low if that record is corrupt or foreign.
 func (j *Journal) lastStart(ctx context.Context, low, end int64) (int64, error) {
-	for v, err := range j.store.Messages(ctx, warmlog.JournalTopic, changeQueue, end-1) {
+	for v, err := range j.parts.States.Confirmed(ctx, changeQueue, end-1) {
 		if err != nil && !isUnreadable(err) {
 			return 0, err
 		}
@@ -174,26 +174,33 @@ func (s *State) findRestarted(ctx context.Context) error {
 	return nil
 }
 
-// run applies the records below a queue offset.
+// run applies the confirmed records, of which there were some number when the replay began.
 func (r *replay) run(ctx context.Context, end int64) error {
-	var cause error
-	for v, err := range r.s.j.store.Messages(ctx, warmlog.JournalTopic, changeQueue, r.from) {
-		if isUnreadable(err) {
+	cause, err := r.applyAll(ctx, r.s.j.parts.States.Confirmed(ctx, changeQueue, r.from))
+	if err == nil {
+		r.skipTo(end, math.MaxInt64, cause)
+	}
+	return err
+}
+
+// applyAll applies some records, and notes the gaps before each. It returns the cause of a gap after the last one.
+func (r *replay) applyAll(ctx context.Context, records statelog.Records) (cause, _ error) {
+	for v, err := range records {
+		if statelog.IsGap(err) {
 			cause = cmp.Or(cause, err)
 			continue
 		}
 		if err != nil {
-			return err
+			return nil, err
 		}
 		r.skipTo(v.QueueOffset(), v.PhysicalOffset(), cause)
 		cause = nil
 		r.next++
 		if err := r.applyRecord(ctx, v); err != nil {
-			return err
+			return nil, err
 		}
 	}
-	r.skipTo(end, math.MaxInt64, cause)
-	return nil
+	return cause, nil
 }
 
 // skipTo records a gap if the replay has not reached a queue offset, whose record is at a physical offset.

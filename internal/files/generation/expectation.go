@@ -10,3 +10,7 @@ type Expectation struct {
 
 // ErrUnexpected is the error of an append whose [Expectation] does not hold.
 var ErrUnexpected = errors.New("the queue ends at another offset")
+
+// Effect begins new generations for the appends after a record, which deletes their queues. The appender calls it under
+// its lock, before the record can be read from the log.
+type Effect func(record []byte)

@@ -15,8 +15,8 @@ import (
 	"github.com/warmlog/warmlog/internal/files/trail"
 )
 
-// Removed is the next offset of a deleted queue that has left the table of queues, or whose tombstone is being written.
-// An append that refers to that queue fails with [ErrRemoved], waits for the tombstone, and looks the queue up again.
+// Removed is the next offset of a deleted queue that has left the table of queues. An append that refers to that queue
+// fails with [ErrRemoved], and looks the queue up again.
 const Removed = -1
 
 // ErrRemoved is the error of an append to a queue whose next offset is [Removed]. Nothing was written.

@@ -45,6 +45,9 @@ type Entry struct {
 type Deletion struct {
 	Topic, Group string
 	Stamp        int64
+	// Record is the physical offset after the record that has decided the deletion, or 0 if it needs none. The deletion
+	// counts only in a log with that record.
+	Record int64
 }
 
 // Changes are some entries and deletions.
@@ -97,6 +100,13 @@ const (
 // the lock of the table held.
 type Filter func(e Entry, own *Entry) (_ Entry, ok bool)
 
+// Filters select what a table takes from another one. Each may be nil.
+type Filters struct {
+	Entries Filter
+	// Deletions is asked about the unknown deletions. If it rejects one, the later entries that it covers stay out, too.
+	Deletions func(Deletion) bool
+}
+
 // Table is a progress.Consumers, whose file has the type File. Its methods may be called concurrently.
 type Table[File any] interface {
 	// SetQueues connects the table with a log.
@@ -115,8 +125,8 @@ type Table[File any] interface {
 	Removals() int64
 	// SourceOf returns the source in a file, or nil. isOwn is false if RocketMQ has written the file.
 	SourceOf(File) (_ *Source, isOwn bool)
-	// Merge is progress.Consumers.Merge with a filter, which depends on the source of the file.
-	Merge(from File, filterFor func(*Source) Filter) (moved []string)
+	// Merge is progress.Consumers.Merge with filters, which depend on the source of the file.
+	Merge(from File, filtersFor func(*Source) Filters) (moved []string)
 
 	// Commit is progress.Consumers.Commit. It also returns the offset of the group, or for Beyond the end of the queue.
 	Commit(k Key, offset int64, mayAdd bool) (_ Outcome, at int64)
@@ -147,8 +157,11 @@ type Table[File any] interface {
 	// Taken, the offset of the entry is that which Commit returns. isProven is set if the consumer has the message that
 	// the queue has before to, so that it needs no pull.
 	Propose(k Key, from, to int64, isProven bool) (Entry, Outcome)
-	// DeleteOld deletes the offsets of a topic whose queues were deleted, except for the progress in new messages.
-	DeleteOld(topic string)
+	// NextDeletion returns the stamp that deletes the present entries of a topic, or of a group if topic is empty.
+	NextDeletion(topic, group string) (stamp int64)
+	// WithdrawDeletions takes back the deletions whose records end above a physical offset, with the entries since. It
+	// reports whether there were any.
+	WithdrawDeletions(end int64) bool
 
 	// Apply merges changes that are in the log. It returns the groups as Merge does.
 	Apply(Changes, Filter) (moved []string)

@@ -70,7 +70,6 @@ func Open(ctx context.Context, dir string, o Options) (*Node, error) {
 	p := parts.Of(n.store)
 	n.offsets.SetFence(p.Retention.Fence())
 	p.SetAroundTruncation(o.AroundTruncation) // first: a slave may truncate as soon as it connects
-	n.followTombstones()
 	o.Replication.Received = n.receive
 	n.replication, err = replication.Start(n.store, o.Replication)
 	if err != nil {
@@ -88,6 +87,7 @@ func (n *Node) loadOffsets(dir string) error {
 		MaxBytes: o.MaxOffsetBytes,
 		Moved:    o.Moved,
 		Urgent:   n.sharing.Request,
+		ShareNow: n.shareOffsets,
 		Logger:   o.Logger,
 
 		WaitsForSlaves: n.waitsForSlaves,

@@ -97,8 +97,8 @@ func (t *Table) beforeTrim(ctx context.Context, queues []consumequeue.Named) err
 	return nil // the trim may be what brings the slave back, or frees the disk
 }
 
-// beforeExpiry is retention.Progress.BeforeExpiry. No record is appended again, so an idle group keeps no segment.
-func (t *Table) beforeExpiry(ctx context.Context) error {
+// saveChanges saves the table if it has changed, before a segment is deleted.
+func (t *Table) saveChanges(ctx context.Context) error {
 	t.saving.Lock()
 	defer t.saving.Unlock()
 	source, err := t.catchUp(ctx)

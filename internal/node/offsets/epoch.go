@@ -7,6 +7,8 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/positions"
+	"github.com/warmlog/warmlog/internal/store/rewinds"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/progress"
 )
 
@@ -18,6 +20,7 @@ import (
 type followed struct {
 	history positions.History
 	term    int64
+	rewind  *rewinds.Rewind // a later one can be a deletion, whose record the table must apply before the next commit
 	// shown is the epoch in which the visible log ends, and so that of the commits. It is an earlier one than the last
 	// while a slave still copies, or a new master hides the end of its log.
 	shown positions.Epoch
@@ -43,7 +46,10 @@ func (t *Table) Attach(ctx context.Context, log Log) {
 		}
 	}
 	t.positions.SetQueues(log)
+	const skipped = "a record of commits is skipped; a group may get messages again"
+	t.reader = log.States().Follow(work.OffsetQueue, state{t}, skipped)
 	t.Current()
+	close(t.attached)
 }
 
 // generationOf returns the present generation of a queue, for an entry of an earlier release, which names none.
@@ -76,7 +82,7 @@ func (t *Table) Fallback(p Position) (offset int64, ok bool) {
 func (t *Table) follow(ctx context.Context) error {
 	history, term := t.log.History(), t.log.Term()
 	if f := t.followed.Load(); f != nil && f.term == term && f.history.EndsLike(history) {
-		if f.isEntered() || f.shown == t.shown(history) {
+		if f.rewind == t.log.LastRewind() && (f.isEntered() || f.shown == t.shown(history)) {
 			return nil
 		}
 	}
@@ -92,12 +98,19 @@ func (t *Table) shown(h positions.History) positions.Epoch {
 }
 
 func (t *Table) followLocked(ctx context.Context) error {
-	next := followed{history: t.log.History(), term: t.log.Term()}
+	next := followed{history: t.log.History(), term: t.log.Term(), rewind: t.log.LastRewind()}
 	next.shown = t.shown(next.history)
 	last := t.followed.Load()
 	isShownAnew := last == nil || last.shown != next.shown
 	if !isShownAnew && last.term == next.term && last.history.EndsLike(next.history) {
-		return nil
+		if last.rewind == next.rewind {
+			return nil
+		}
+		err := t.readLocked(ctx, t.reader.CatchUp)
+		if err == nil {
+			t.followed.Store(&next)
+		}
+		return err
 	}
 	if err := t.adoptLocked(ctx, next.history); err != nil {
 		return err
@@ -114,7 +127,8 @@ func (t *Table) followLocked(ctx context.Context) error {
 	}
 	if next.isEntered() && (isShownAnew || !last.isEntered()) {
 		// Until now, an offset from before the fork could win over a lower one after it.
-		t.source.Applied, t.fork = min(t.source.Applied, t.fork.Physical), positions.NoFork
+		t.rereadLocked(t.fork.Physical)
+		t.fork = positions.NoFork
 		t.isMergeDue.Store(true)
 		defer t.Share() // a document names its epoch
 	}
@@ -135,7 +149,7 @@ func (t *Table) adoptLocked(ctx context.Context, history positions.History) erro
 		if err := t.returnTo(ctx, fork); err != nil {
 			return err
 		}
-		t.source.Applied = min(t.source.Applied, fork.Physical)
+		t.rereadLocked(fork.Physical)
 		t.fork.Physical = min(t.fork.Physical, fork.Physical)
 	}
 	if len(history) > 0 {
@@ -148,6 +162,9 @@ func (t *Table) adoptLocked(ctx context.Context, history positions.History) erro
 // in the log. If that has expired, it gets its offset from the other nodes.
 func (t *Table) returnTo(ctx context.Context, fork positions.Fork) error {
 	t.positions.ForgetRecords()
+	if t.positions.WithdrawDeletions(fork.Physical) {
+		t.rereadLocked(0) // for the offsets that they have deleted
+	}
 	isLost := func(e positions.Entry) bool { return reach(e) > fork.Physical }
 	for _, e := range t.positions.Find(func(e positions.Entry) bool { return e.Epoch > fork.Epoch && !isLost(e) }) {
 		next := t.cutAt(fork, e)

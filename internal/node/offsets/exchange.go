@@ -82,6 +82,8 @@ type peer struct {
 	// early are the entries whose results or deletions this log has not reached yet, in an epoch.
 	early []positions.Entry
 	epoch positions.Epoch
+	// coming are the deletions whose records this log has not reached yet.
+	coming []positions.Deletion
 }
 
 // Merge merges the table that another node has sent.
@@ -122,12 +124,12 @@ func (t *Table) mergeTable(theirs *progress.Offsets, sender *peer) error {
 	}
 	history, end := t.source.Epochs, t.log.End()
 	sender.epoch = history.Last()
-	t.wake(t.positions.Merge(theirs, func(source *positions.Source) positions.Filter {
+	t.wake(t.positions.Merge(theirs, func(source *positions.Source) positions.Filters {
 		if sender.readsRecords = source != nil; source == nil {
-			return t.filterEarlierRelease
+			return positions.Filters{Entries: t.filterEarlierRelease}
 		}
 		fork := history.ForkFrom(source.Epochs)
-		return func(e positions.Entry, _ *positions.Entry) (positions.Entry, bool) {
+		filter := func(e positions.Entry, _ *positions.Entry) (positions.Entry, bool) {
 			if reach(e) > fork.Physical || t.isOfAbandonedDeletion(fork, e) {
 				return e, false
 			}
@@ -139,6 +141,7 @@ func (t *Table) mergeTable(theirs *progress.Offsets, sender *peer) error {
 			}
 			return e, reach(e) <= end
 		}
+		return positions.Filters{Entries: filter, Deletions: t.filterDeletions(fork, sender)}
 	}))
 	return nil
 }

@@ -32,6 +32,7 @@ func newTable(o Options, stored *progress.Offsets) *Table {
 		options:   o,
 		consumers: progress.NewConsumers(stored),
 		prepared:  make(chan struct{}),
+		attached:  make(chan struct{}),
 		peers:     map[string]*peer{},
 		fork:      positions.NoFork,
 		turns:     newTurns(),

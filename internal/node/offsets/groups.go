@@ -6,7 +6,6 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/store/parts"
-	"github.com/warmlog/warmlog/internal/store/work"
 )
 
 // Groups is a table as its store sees it. It implements [parts.Groups]. The store is opened first, so Table is set
@@ -19,10 +18,6 @@ func (t *Table) CountReads() { t.countsReads.Store(true) }
 
 // Read implements [parts.Groups].
 func (g *Groups) Read(read *generation.Generation, from, to int64) {
-	topic, _ := read.Queue()
-	if topic == work.JournalTopic { // the table itself reads it, with followMu held
-		return
-	}
 	if t := g.Table; t.countsReads.Load() {
 		t.Current()
 		t.positions.Read(read, from, to)
@@ -46,9 +41,6 @@ func (g *Groups) Commit(ctx context.Context, c parts.Commit, batch parts.Batch) 
 func (g *Groups) BeforeTrim(ctx context.Context, queues []consumequeue.Named) error {
 	return g.Table.beforeTrim(ctx, queues)
 }
-
-// BeforeExpiry implements [parts.Groups].
-func (g *Groups) BeforeExpiry(ctx context.Context) error { return g.Table.beforeExpiry(ctx) }
 
 // AreGroupsKnown implements [parts.Groups].
 func (g *Groups) AreGroupsKnown(ctx context.Context) bool {

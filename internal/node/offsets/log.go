@@ -2,14 +2,14 @@ package offsets
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"iter"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/positions"
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/rewinds"
+	"github.com/warmlog/warmlog/internal/store/statelog"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication"
@@ -22,6 +22,7 @@ type Log interface {
 	replicated
 
 	Term() int64
+	Writable() error
 	Bounds() (min, visible int64)
 	Dispatch(context.Context) error
 	Flush(ctx context.Context, to int64) error
@@ -39,10 +40,10 @@ type Log interface {
 	CheckReplicas() error
 	// HasRecords reports whether the log has ever had a record of commits.
 	HasRecords() bool
-	// Records yields the visible records of commits from a physical offset on, as warmlog.Store.Messages does.
-	Records(ctx context.Context, from int64) iter.Seq2[*message.View, error]
-	// HiddenRecords is like Records for those above the high watermark, which is at least from.
-	HiddenRecords(ctx context.Context, from int64) iter.Seq2[*message.View, error]
+	// States returns the log for the reader of the records.
+	States() *statelog.Log
+	// LastRewind returns a value that changes whenever readers see a deletion or a truncation.
+	LastRewind() *rewinds.Rewind
 	// Write appends a record in a term, and returns the physical offset after it.
 	Write(ctx context.Context, class work.Class, term int64, record *message.Message) (end int64, err error)
 	// AwaitHeld waits until the log is on disk up to a physical offset, and enough slaves have it.
@@ -73,7 +74,8 @@ type storeLog struct {
 }
 
 func (l *storeLog) Generation(topic string, queue int32, known int64) int64 {
-	if deleted := l.parts.Queues.DeletedBelow(topic, queue); deleted > known && l.parts.Queues.IsCleared(topic, queue) {
+	deleted := l.parts.Queues.DeletedBelow(topic, queue)
+	if deleted > known && l.parts.Queues.IsCleared(topic, queue, deleted) {
 		return deleted
 	}
 	return known
@@ -119,28 +121,9 @@ func (l *storeLog) HasRecords() bool {
 	return exists
 }
 
-func (l *storeLog) Records(ctx context.Context, from int64) iter.Seq2[*message.View, error] {
-	return func(yield func(*message.View, error) bool) {
-		first, err := l.QueueOffset(ctx, work.JournalTopic, work.OffsetQueue, from)
-		switch {
-		case err == nil:
-			l.Messages(ctx, work.JournalTopic, work.OffsetQueue, first)(yield)
-		case !errors.Is(err, warmlog.ErrUnknownQueue) && !errors.Is(err, warmlog.ErrBeyond):
-			yield(nil, err)
-		}
-	}
-}
+func (l *storeLog) States() *statelog.Log { return l.parts.States }
 
-func (l *storeLog) HiddenRecords(ctx context.Context, from int64) iter.Seq2[*message.View, error] {
-	return func(yield func(*message.View, error) bool) {
-		for v, err := range l.parts.Queues.Hidden(ctx, from) {
-			isOther := err == nil && (v.QueueID() != work.OffsetQueue || string(v.Topic()) != work.JournalTopic)
-			if !isOther && !yield(v, err) {
-				return
-			}
-		}
-	}
-}
+func (l *storeLog) LastRewind() *rewinds.Rewind { return l.parts.Queues.LastRewind() }
 
 func (l *storeLog) Write(ctx context.Context, class work.Class, term int64, record *message.Message) (int64, error) {
 	at, _, err := l.SubmitAs(ctx, class, term, warmlog.Ordinary, record)

@@ -4,13 +4,11 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"iter"
 	"log/slog"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/positions"
 	"github.com/warmlog/warmlog/internal/store/parts"
-	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -28,6 +26,7 @@ func Read(ctx context.Context, store *warmlog.Store, epochs positions.History, w
 	}
 	t := newTable(Options{Moved: func(string) {}, Urgent: func() {}, Logger: warn}, stored)
 	t.Attach(ctx, readOnlyLog{&storeLog{stopped(epochs), store.Replica(), parts.Of(store)}})
+	defer t.reader.Close()
 	_, err = t.catchUp(ctx)
 	return t, err
 }
@@ -43,10 +42,6 @@ func (l readOnlyLog) End() int64 {
 func (readOnlyLog) MayWrite() bool                              { return false }
 func (readOnlyLog) Dispatch(context.Context) error              { return nil } // each read of such a store dispatches
 func (readOnlyLog) EndBelow(string, int32, int64) (int64, bool) { return 0, false }
-
-func (readOnlyLog) HiddenRecords(context.Context, int64) iter.Seq2[*message.View, error] {
-	return func(func(*message.View, error) bool) {}
-}
 
 // stopped is the replication of a node that does not run. It has only the saved epochs.
 type stopped positions.History

@@ -2,11 +2,11 @@ package offsets
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"math"
 
 	"github.com/warmlog/warmlog/internal/files/positions"
+	"github.com/warmlog/warmlog/internal/store/statelog"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 )
@@ -15,6 +15,10 @@ import (
 // and stamp. All but a deletion go on with queue id, offset, epoch, move, generation and results. Numbers are signed
 // varints, and a name follows its length.
 const recordVersion = 1
+
+// flagDecides is the message flag of a record whose deletion holds only in a log that has confirmed it. The deletions
+// in other records have taken effect before. Release 0.5 ignores the flag.
+const flagDecides = 1
 
 // itemKind is the first byte of an item.
 type itemKind byte
@@ -29,7 +33,7 @@ const (
 const maxRecordBody = 16 << 10
 
 // errMalformed is the error of a body that no node has written.
-var errMalformed = errors.New("malformed record of commits")
+var errMalformed = fmt.Errorf("%w of commits", statelog.ErrMalformed)
 
 func newRecord() *message.Message {
 	body := append(make([]byte, 0, 96), recordVersion)
@@ -116,6 +120,9 @@ func decodeRecord(v *message.View) (changes positions.Changes, err error) {
 		e := positions.Entry{Key: positions.Key{Topic: d.name(), Group: d.name()}, Stamp: d.number(0, math.MaxInt64-1)}
 		if kind == deletionItem {
 			deletion := positions.Deletion{Topic: e.Topic, Group: e.Group, Stamp: e.Stamp}
+			if v.Flag() == flagDecides {
+				deletion.Record = endOf(v)
+			}
 			changes.Deletions = append(changes.Deletions, deletion)
 		} else {
 			e.Queue, e.Offset = int32(d.number(0, math.MaxInt32)), d.number(0, math.MaxInt64)

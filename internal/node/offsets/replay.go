@@ -2,18 +2,49 @@ package offsets
 
 import (
 	"context"
-	"errors"
-	"iter"
 	"slices"
 
-	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/positions"
+	"github.com/warmlog/warmlog/internal/store/statelog"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 )
 
-// A record of commits is merged like the table of another node, so applying one twice does no harm. A master has its
-// own commits in the table at once. So records only have to be read when the role or the epoch changes, and before the
-// table is saved. The node also reads them twice a second, so that little is left then.
+// The table is a [statelog.State], whose snapshot is its file. A record of commits is merged like the table of another
+// node, so applying one twice does no harm. A master has its own commits in the table at once. So records only have to
+// be read when the role or the epoch changes, after a deletion, and before the table is saved. The node also reads them
+// twice a second, so that little is left then.
+
+// state is a table for its reader. Restore and Apply run with followMu held.
+type state struct{ *Table }
+
+// Restore keeps the table, which the epochs of the log take back: see [Table.returnTo].
+func (t state) Restore(context.Context) (from int64) { return t.source.Applied }
+
+// Apply merges a record of commits.
+func (t state) Apply(v *message.View) error {
+	changes, err := decodeRecord(v)
+	if err != nil {
+		return err
+	}
+	if v.Flag() == flagDecides {
+		if _, visible := t.log.Bounds(); endOf(v) > visible { // unlike a commit, it waits for its confirmation
+			return nil
+		}
+		t.isMergeDue.Store(true) // the tables of other nodes may have been ahead
+	}
+	t.apply(changes)
+	return nil
+}
+
+// Prepare follows the epochs before the records are read.
+func (t state) Prepare(ctx context.Context) error {
+	_, err := t.catchUp(ctx)
+	return err
+}
+
+// Snapshot saves the file. No record is appended again, so an idle group keeps no segment.
+func (t state) Snapshot(statelog.Mark) func(context.Context) error { return t.saveChanges }
 
 // CatchUp applies the new records of commits, and the entries of other nodes that have waited for them.
 func (t *Table) CatchUp() {
@@ -29,7 +60,7 @@ func (t *Table) catchUp(ctx context.Context) (positions.Source, error) {
 	t.followMu.Lock()
 	defer t.followMu.Unlock()
 	if err == nil {
-		err = t.applyVisibleLocked(ctx)
+		err = t.readLocked(ctx, t.reader.CatchUp)
 	}
 	if err == nil {
 		t.applyEarlyLocked()
@@ -37,36 +68,35 @@ func (t *Table) catchUp(ctx context.Context) (positions.Source, error) {
 	return t.source, err
 }
 
-// applyVisibleLocked applies the visible records that the table lacks.
-func (t *Table) applyVisibleLocked(ctx context.Context) error {
-	_, visible := t.log.Bounds()
-	if visible == t.readUpTo || !t.log.HasRecords() {
-		return nil
+// readLocked calls a method of the reader that applies records.
+func (t *Table) readLocked(ctx context.Context, catchUp func(context.Context) error) error {
+	if err := catchUp(ctx); err != nil {
+		return err
 	}
-	err := t.read(t.log.Records(ctx, t.source.Applied), func(changes positions.Changes, end int64) {
-		t.apply(changes)
-		t.source.Applied = end
-	})
-	if err == nil {
-		t.readUpTo = visible
+	t.source.Applied = t.reader.Mark().End
+	return nil
+}
+
+// rereadLocked makes the next read apply the records from a physical offset on again.
+func (t *Table) rereadLocked(from int64) {
+	if from < t.source.Applied {
+		t.source.Applied = from
+		t.reader.Rewind()
 	}
-	return err
 }
 
 // applyAllLocked also applies the records that a new master still hides. Their commits may have been acknowledged.
 func (t *Table) applyAllLocked(ctx context.Context) error {
-	_, visible := t.log.Bounds()
-	t.readUpTo = -1
 	if !t.log.MayWrite() {
-		return t.applyVisibleLocked(ctx)
+		return t.readLocked(ctx, t.reader.CatchUp)
 	}
-	if err := t.log.Dispatch(ctx); err != nil || !t.log.HasRecords() {
+	if err := t.log.Dispatch(ctx); err != nil {
 		return err
 	}
-	if err := t.applyVisibleLocked(ctx); err != nil {
-		return err
+	if !t.log.HasRecords() { // saves the scan of the hidden records
+		return nil
 	}
-	return t.read(t.log.HiddenRecords(ctx, visible), func(changes positions.Changes, _ int64) { t.apply(changes) })
+	return t.readLocked(ctx, t.reader.CatchUpWritten)
 }
 
 func (t *Table) apply(changes positions.Changes) { t.wake(t.positions.Apply(changes, nil)) }
@@ -76,27 +106,6 @@ func (t *Table) wake(groups []string) {
 	for _, group := range groups {
 		t.options.Moved(group)
 	}
-}
-
-// read calls each with the changes in some records, and the physical offset after each. It skips records that cannot be
-// read: their groups then have older offsets.
-func (t *Table) read(records iter.Seq2[*message.View, error], each func(_ positions.Changes, end int64)) error {
-	for v, err := range records {
-		var changes positions.Changes
-		if err == nil {
-			changes, err = decodeRecord(v)
-		}
-		switch {
-		case err == nil:
-			each(changes, endOf(v))
-		case !errors.Is(err, warmlog.ErrCorrupt) && !errors.Is(err, errMalformed):
-			return err
-		case err.Error() != t.lastSkipped: // the last record is read again until another one follows
-			t.lastSkipped = err.Error()
-			t.options.Logger.Warn("a record of commits is skipped; a group may get messages again", "error", err)
-		}
-	}
-	return nil
 }
 
 // applyEarlyLocked applies the entries of other nodes whose results or deletions the log has reached since.
@@ -132,28 +141,40 @@ func (t *Table) findNewest(ctx context.Context, keys []Position) (map[Position]*
 	for _, k := range keys {
 		newest[k] = nil
 	}
-	note := func(changes positions.Changes, _ int64) {
-		for i := range changes.Entries {
-			e := &changes.Entries[i]
-			if _, isWanted := newest[e.Key]; isWanted {
-				newest[e.Key] = e
-			}
-		}
-	}
 	first, visible := t.log.Bounds()
 	if err := t.log.Dispatch(ctx); err != nil {
 		return nil, err
 	}
 	for length := int64(firstSearch); ; length *= 4 {
 		from := max(first, visible-length)
-		if err := t.read(t.log.Records(ctx, from), note); err != nil {
-			return nil, err
-		}
-		if err := t.read(t.log.HiddenRecords(ctx, visible), note); err != nil {
+		if err := t.noteNewest(ctx, from, newest); err != nil {
 			return nil, err
 		}
 		if from == first || !slices.ContainsFunc(keys, func(k Position) bool { return newest[k] == nil }) {
 			return newest, nil
 		}
 	}
+}
+
+// noteNewest replaces the values of a map by the entries of their keys in the records from a physical offset on.
+func (t *Table) noteNewest(ctx context.Context, from int64, newest map[Position]*positions.Entry) error {
+	first, err := t.log.States().OffsetAt(ctx, work.OffsetQueue, from)
+	if err != nil {
+		return err
+	}
+	for v, err := range t.log.States().Written(ctx, work.OffsetQueue, first) {
+		if statelog.IsGap(err) {
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		changes, _ := decodeRecord(v) // the reader reports a malformed one
+		for i, e := range changes.Entries {
+			if _, isWanted := newest[e.Key]; isWanted {
+				newest[e.Key] = &changes.Entries[i]
+			}
+		}
+	}
+	return nil
 }

@@ -111,18 +111,3 @@ func (t *Table) propose(p Position, c parts.Commit) (positions.Entry, error) {
 	}
 	return next, t.Reserve(p)
 }
-
-// DeleteTopic deletes the offsets in a topic whose queues the store has deleted. A group that has already consumed new
-// messages keeps its offset.
-func (t *Table) DeleteTopic(ctx context.Context, topic string) error {
-	for _, turn := range &t.turns.all { // a commit under way would have a stamp from before the deletion
-		if err := turn.take(ctx); err != nil {
-			return err
-		}
-		defer turn.end()
-	}
-	t.Current()
-	t.positions.DeleteOld(topic)
-	t.Share()
-	return nil
-}

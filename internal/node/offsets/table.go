@@ -34,6 +34,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/positions"
 	"github.com/warmlog/warmlog/internal/store/retention"
+	"github.com/warmlog/warmlog/internal/store/statelog"
 	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -53,6 +54,8 @@ type Options struct {
 	// that the other nodes need soon. Neither may block.
 	Moved  func(group string)
 	Urgent func()
+	// ShareNow sends the table to the other nodes before it returns.
+	ShareNow func()
 	// WaitsForSlaves reports whether appends do. FlushTable waits until the table is on the disk of this node, and of
 	// the nodes that appends wait for. Both are called after Table.Attach.
 	WaitsForSlaves func() bool
@@ -73,9 +76,11 @@ type Table struct {
 	// These describe the file that was loaded.
 	isFromRocketMQ, hasGenerations bool
 
-	ctx   context.Context // ends when the node closes
-	log   Log
-	fence *retention.Fence // nil in a table that is only read
+	attached chan struct{}   // closed by Attach
+	ctx      context.Context // ends when the node closes
+	log      Log
+	reader   *statelog.Reader // of the records; used with followMu held
+	fence    *retention.Fence // nil in a table that is only read
 
 	followed   atomic.Pointer[followed] // nil before the first success; stored with followMu held
 	epoch      atomic.Int64             // of the log, as far as consumers knows it
@@ -85,11 +90,9 @@ type Table struct {
 	countsReads atomic.Bool // see Table.CountReads
 
 	// followMu is held while the table follows its log, or reads records. It guards the following fields.
-	followMu    sync.Mutex
-	source      positions.Source
-	fork        positions.Fork // the lowest one since an epoch was last entered
-	readUpTo    int64          // the high watermark at the last read of the records
-	lastSkipped string         // the error of the last record that could not be read
+	followMu sync.Mutex
+	source   positions.Source
+	fork     positions.Fork // the lowest one since an epoch was last entered
 
 	recordMu sync.Mutex // held from taking changes until their records are written
 	turns    turns
@@ -127,6 +130,7 @@ type Table struct {
 // called before [Table.Attach].
 func (t *Table) Groups(topic string, queue int32) map[string]int64 {
 	groups := t.consumers.Groups(topic, queue)
+	defer t.releaseDeleted(groups, topic)
 	t.claims.addGroups(groups, topic)
 	if queue != 0 || !t.IsTrimmed(topic) {
 		return groups

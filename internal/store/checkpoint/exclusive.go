@@ -1,6 +1,7 @@
 package checkpoint
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/warmlog/warmlog/consumequeue"
@@ -32,8 +33,8 @@ func (x Exclusive) Save(ctx context.Context) error {
 // them unsynced.
 func (x Exclusive) RequestFullSync() { x.w.syncAll = true }
 
-// BeginTruncation marks a truncation in the state file, and moves the tombstones back to its offset. After an error it
-// removes the mark. If that fails too, so does the store.
+// BeginTruncation marks a truncation in the state file, and moves the tombstones without a record back to its offset.
+// After an error it removes the mark. If that fails too, so does the store.
 func (x Exclusive) BeginTruncation(off int64) error {
 	o := &x.w.options
 	err := o.State.markTruncation(off)
@@ -49,10 +50,21 @@ func (x Exclusive) BeginTruncation(off int64) error {
 	return err
 }
 
-// EndTruncation writes the shortened queues to disk, and removes the mark from the state file. If the mark stayed, the
-// next Open would truncate new records.
-func (x Exclusive) EndTruncation(shortened []*consumequeue.Queue) error {
-	w := x.w
+// EndTruncation takes back the deletions that the log has lost, writes the shortened queues to disk, and removes the
+// mark from the state file. If the mark stayed, the next Open would truncate new records.
+func (x Exclusive) EndTruncation(ctx context.Context, shortened []*consumequeue.Queue) error {
+	w, d := x.w, x.w.options.Dispatcher
+	err := d.TakeBackDeletions(ctx, func() error {
+		x.RequestFullSync()
+		err := w.reserve.SpendOnQueues(func() (err error) {
+			w.unsynced, err = d.FlushQueues(d.Offset(), w.unsynced)
+			return err
+		})
+		return cmp.Or(err, w.syncQueuesLocked())
+	})
+	if err != nil {
+		return err
+	}
 	for _, q := range shortened {
 		err := w.reserve.SpendOnQueues(func() (err error) {
 			w.unsynced, _, err = q.Flush(0, w.unsynced)

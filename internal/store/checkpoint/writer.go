@@ -2,8 +2,8 @@
 // In an open store, it alone writes the state file, the queue tables and RocketMQ's checkpoint file.
 //
 // Invariant: the state file never names a position before everything below it is on disk. A checkpoint therefore syncs
-// in this order: log, queues, index, queue table, RocketMQ's checkpoint file, state file. The index has a position of
-// its own, which checkpoints in the background move less often.
+// in this order: log, tombstones, queues, index, queue table, RocketMQ's checkpoint file, state file. The index has a
+// position of its own, which checkpoints in the background move less often.
 //
 // Crash: after a kill or power cut between any two of these steps, the state file still names the previous position,
 // whose queue table is intact, or it does not match RocketMQ's checkpoint file, and recovery reads more of the log. A
@@ -208,6 +208,9 @@ func (w *Writer) capture(ctx context.Context) (content, error) {
 // writeLocked syncs queues and index up to a position, and records it. The log is on disk already. The caller holds mu.
 func (w *Writer) writeLocked(ctx context.Context, c content) error {
 	d, paths := w.options.Dispatcher, w.options.Paths
+	if err := d.Tombstones().Save(); err != nil {
+		return err
+	}
 	// Each failed checkpoint leaves its paths in the list, and the next one adds the same again.
 	slices.Sort(w.unsynced)
 	w.unsynced = slices.Compact(w.unsynced)

@@ -6,6 +6,7 @@ import (
 	"math"
 
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/store/tombstone"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -13,6 +14,8 @@ import (
 type batch struct {
 	queues []queueBatch // one for each queue with entries
 	count  int          // entries in total
+
+	hasDeletion bool // it must be executed before further records are collected
 }
 
 // maxBatch bounds the entries in a batch: consumers see them only after its end.
@@ -24,7 +27,7 @@ const (
 	maxPooledEntries = 4 << 10
 )
 
-func (b *batch) isFull() bool { return b.count >= maxBatch }
+func (b *batch) isFull() bool { return b.count >= maxBatch || b.hasDeletion }
 
 // queueBatch contains consecutive entries of one queue.
 type queueBatch struct {
@@ -50,6 +53,9 @@ func (d *Dispatcher) collectRecord(v *message.View, pos int64) error {
 			return err
 		}
 		d.collectEntry(q, v.QueueOffset(), d.entryOf(v, pos))
+	}
+	if tombstone.IsRecord(v) {
+		d.collectDeletion(v)
 	}
 	stored := v.StoreTimestamp()
 	if before := d.lastTime.Load(); stored != before { // an atomic store takes as long as a lookup of the queue
@@ -143,7 +149,7 @@ func (d *Dispatcher) flushBatch() {
 		(*dispatched)(d.batch.count)
 	}
 	d.batch.queues = d.batch.queues[:0]
-	d.batch.count = 0
+	d.batch.count, d.batch.hasDeletion = 0, false
 }
 
 // flushEntries appends the collected entries of one queue, and wakes its waiters.

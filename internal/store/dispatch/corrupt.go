@@ -42,7 +42,7 @@ func (d *Dispatcher) collectCorrupt(keys indexer.Collector, r corrupt.Range, pos
 			return pos, err
 		}
 		pos += int64(v.Size())
-		if pos >= r.To && len(r.Messages) == 0 {
+		if pos >= r.To && len(r.Messages) == 0 || d.batch.hasDeletion && pos < to {
 			return pos, nil
 		}
 	}

@@ -4,109 +4,99 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"log/slog"
 	"slices"
 
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/store/rewinds"
 	"github.com/warmlog/warmlog/internal/store/tombstone"
+	"github.com/warmlog/warmlog/internal/store/work"
+	"github.com/warmlog/warmlog/message"
 )
 
 // pendingDeletion is the deletion of queues once all records below a position are dispatched.
 type pendingDeletion struct {
 	pos    int64
 	queues []*consumequeue.Queue
+	news   []consumequeue.Deletion // for Options.Deleted
 }
 
-// DeleteQueues ends the generations of a master's queues at the end of the log: their next messages get offset 0. It
-// returns the tombstones, which are on disk, and their position. The queues are cleared when dispatch arrives there.
-//
-// It takes the three steps of a [tombstone.Deletion]. Appends to the queues wait from the second one until the end: see
-// [tombstone.Table.AwaitDeletion]. If the third one fails, so does the store.
-//
-// choose returns the queues. It is called before each of the first two steps, because a topic can get another queue.
-// exclude runs the second step while the journal delivers nothing. The caller blocks truncations and changes of the
-// role.
-func (d *Dispatcher) DeleteQueues(
-	choose func() ([]*consumequeue.Queue, error), exclude func(step func() error) error,
-) (list []consumequeue.Deletion, pos int64, err error) {
-	x := deletion{d: d, tombstones: d.tombstones.BeginDeletion()}
-	defer x.tombstones.End()
-	err = x.announce(choose)
-	if err == nil {
-		err = exclude(func() error {
-			if err := x.announce(choose); err != nil {
-				return err
-			}
-			list, pos = x.apply()
-			return nil
-		})
-	}
-	if failed := x.complete(); failed != nil {
-		return nil, 0, failed
-	}
-	return list, pos, err
-}
-
-// deletion is a call of DeleteQueues.
-type deletion struct {
-	d          *Dispatcher
-	tombstones *tombstone.Deletion
-	stopped    []*consumequeue.Queue // they refuse appends from apply to complete
-}
-
-// announce chooses the queues, and writes their undecided tombstones.
-func (x *deletion) announce(choose func() ([]*consumequeue.Queue, error)) error {
-	queues, err := choose()
-	if err != nil {
-		return err
-	}
-	names := make([]consumequeue.Named, len(queues))
-	for i, q := range queues {
-		names[i] = consumequeue.Named{Topic: q.Topic(), ID: q.ID()}
-	}
-	if err := x.tombstones.Announce(names); err != nil {
-		return fmt.Errorf("delete queues: %w", err)
-	}
-	return nil
-}
-
-// apply puts the tombstones into effect at the end of the log, and stops appends to the queues.
-func (x *deletion) apply() (list []consumequeue.Deletion, pos int64) {
-	d := x.d
-	d.appender.Lock()
-	defer d.appender.Unlock()
-	pos = d.appender.End()
-	list = x.tombstones.Apply(pos)
+// BeginGenerations makes the next messages of the queues in a deletion record begin at offset 0, and returns its
+// tombstones. It is the [generation.Effect] of that record at a master. The queues are cleared when dispatch arrives.
+func (d *Dispatcher) BeginGenerations(record []byte) []consumequeue.Deletion {
+	v := message.ViewOf(record)
+	list, _ := tombstone.Decode(&v) // dispatch reports a malformed one
+	d.tombstones.Expect(list)
 	for _, one := range list {
-		q := d.EnsureQueue(one.Topic, one.QueueID) // another deletion may have removed it from the table
-		q.SetNext(generation.Removed)
-		x.stopped = append(x.stopped, q)
+		d.EnsureQueue(one.Topic, one.QueueID).SetNext(0)
 	}
-	d.scheduleDeletion(pos, x.stopped)
-	return list, pos
+	return list
 }
 
-// complete saves the position of the tombstones, and admits appends to the queues again. After an error the store has
-// failed.
-func (x *deletion) complete() error {
-	d := x.d
-	if err := x.tombstones.Complete(); err != nil {
-		d.options.Health.Fail(fmt.Errorf("delete queues: %w", err))
-		d.wakeWaitersOfLog()
-		return d.options.Health.DispatchFailure()
+// ExpectDeletions notes the deletion records among the bytes that a slave has appended. They can stay hidden for long,
+// and the slave can be promoted meanwhile.
+func (d *Dispatcher) ExpectDeletions(records []byte) {
+	for len(records) >= message.MinSize {
+		size, magic := message.Size(records)
+		if size < message.BlankSize || int(size) > len(records) {
+			return
+		}
+		if v := message.ViewOf(records[:size]); magic != message.MagicBlank && size >= message.MinSize &&
+			v.QueueID() == work.DeletionQueue {
+			if v, err := message.Decode(records); err == nil && v.Check() == nil { // the bytes may be listed corruption
+				d.expectDeletion(&v)
+			}
+		}
+		records = records[size:]
 	}
-	d.appender.Lock()
-	defer d.appender.Unlock()
-	for _, q := range x.stopped {
-		q.SetNext(0)
-	}
-	return nil
 }
 
-// AddTombstones saves the tombstones of a master in a slave. None may lie below the end of the log, and nothing may be
-// appended during the call. Each queue is cleared when dispatch arrives at its tombstone.
+// PassHidden is called instead of [Replay.Dispatch] for a record above the high watermark.
+func (r Replay) PassHidden(v *message.View) {
+	if !r.d.options.ReadOnly {
+		r.d.expectDeletion(v)
+	}
+}
+
+func (d *Dispatcher) expectDeletion(v *message.View) {
+	if tombstone.IsRecord(v) {
+		list, _ := tombstone.Decode(v) // dispatch reports a malformed one
+		d.tombstones.Expect(list)
+	}
+}
+
+// collectDeletion applies a deletion record. Its queues are cleared before the next batch of the log is dispatched.
+func (d *Dispatcher) collectDeletion(v *message.View) {
+	list, err := tombstone.Decode(v)
+	if err != nil {
+		d.options.Corrupt.Lines.Log(d.options.Logger, slog.LevelWarn, "deletion record skipped; its messages stay",
+			"offset", v.PhysicalOffset(), "error", err)
+	}
+	news := d.tombstones.Apply(list)
+	if len(news) == 0 {
+		return
+	}
+	next := pendingDeletion{pos: news[0].Position, news: news}
+	for _, one := range news {
+		if q := d.queues.Get(one.Topic, one.QueueID); q != nil {
+			next.queues = append(next.queues, q)
+		}
+	}
+	d.batch.hasDeletion = true
+	d.addPending(next)
+}
+
+// executeDeletions executes the deletions up to a physical offset during a scan, between two batches of the log.
+func (d *Dispatcher) executeDeletions(off int64) {
+	for d.isDeletionDue(off) {
+		d.flushBatch()
+		d.executeDeletion()
+	}
+}
+
+// AddTombstones saves tombstones that a slave gets without their records. None may lie below the end of the log, and
+// nothing may be appended during the call. Each queue is cleared when dispatch arrives at its tombstone.
 func (d *Dispatcher) AddTombstones(list []consumequeue.Deletion) error {
 	if err := d.tombstones.Add(list); err != nil {
 		return fmt.Errorf("delete queues: %w", err)
@@ -121,15 +111,15 @@ func (d *Dispatcher) AddTombstones(list []consumequeue.Deletion) error {
 	return nil
 }
 
-// AwaitDeletions waits for all deletions up to a position. It fails if dispatch has failed or the store is closed.
-func (d *Dispatcher) AwaitDeletions(ctx context.Context, pos int64) error {
+// awaitDeletions waits for all deletions up to a position. It fails if dispatch has failed or the store is closed.
+func (d *Dispatcher) awaitDeletions(ctx context.Context, pos int64) error {
 	return d.dispatchUntil(ctx, func() bool { return !d.isDeletionDue(pos) })
 }
 
 // LimitDeletions moves the tombstones and pending deletions beyond the end of the log back to it. A follower receives a
 // deletion before the records that precede it, and those may never arrive. The caller blocks appends and deletions.
 func (d *Dispatcher) LimitDeletions(end int64) error {
-	if err := d.tombstones.Truncate(end); err != nil {
+	if err := d.tombstones.Limit(end); err != nil {
 		return err
 	}
 	d.limitPending(end)
@@ -140,17 +130,17 @@ func (d *Dispatcher) LimitDeletions(end int64) error {
 // mu.
 func (d *Dispatcher) scheduleTombstone(one consumequeue.Deletion) {
 	if q := d.queues.Get(one.Topic, one.QueueID); q != nil {
-		d.scheduleDeletion(one.Position, []*consumequeue.Queue{q})
+		d.addPending(pendingDeletion{pos: one.Position, queues: []*consumequeue.Queue{q}})
 	}
 }
 
-// scheduleDeletion deletes queues once the log is dispatched up to a position.
-func (d *Dispatcher) scheduleDeletion(pos int64, queues []*consumequeue.Queue) {
+// addPending deletes queues once the log is dispatched up to their position.
+func (d *Dispatcher) addPending(next pendingDeletion) {
 	d.listMu.Lock()
-	i, _ := slices.BinarySearchFunc(d.pending, pos+1, func(p pendingDeletion, pos int64) int {
+	i, _ := slices.BinarySearchFunc(d.pending, next.pos+1, func(p pendingDeletion, pos int64) int {
 		return cmp.Compare(p.pos, pos)
 	})
-	d.pending = slices.Insert(d.pending, i, pendingDeletion{pos, queues})
+	d.pending = slices.Insert(d.pending, i, next)
 	d.listMu.Unlock()
 	d.wakeWaitersOfLog()
 }
@@ -167,7 +157,7 @@ func (d *Dispatcher) limitPending(off int64) {
 
 // wakeWaitersOfLog wakes DispatchLoop, and readers that follow the log of a writable store.
 func (d *Dispatcher) wakeWaitersOfLog() {
-	if !d.options.ReadOnly {
+	if d.appender != nil {
 		d.appender.Wake()
 	}
 }
@@ -192,7 +182,7 @@ func (d *Dispatcher) isDeletionDue(off int64) bool {
 // The caller holds mu.
 func (d *Dispatcher) executeDeletion() {
 	d.listMu.Lock()
-	queues := d.pending[0].queues
+	queues, news := d.pending[0].queues, d.pending[0].news
 	d.listMu.Unlock()
 	for _, q := range queues {
 		delete(d.unconfirmed, q)
@@ -202,6 +192,9 @@ func (d *Dispatcher) executeDeletion() {
 	d.addRewind(rewinds.NoTruncation, queues)
 	for _, q := range queues {
 		d.options.Waiters.Wake(q.Topic(), q.ID(), getmessage.Deleted)
+	}
+	if len(news) > 0 && d.appender != nil && d.options.Deleted != nil {
+		d.options.Deleted(news)
 	}
 	d.listMu.Lock()
 	d.pending[0] = pendingDeletion{}

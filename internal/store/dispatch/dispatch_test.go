@@ -111,20 +111,19 @@ func TestCorruptRecordStopsDispatchAndAppends(t *testing.T) {
 
 func TestDeletionTakesEffectAtItsPosition(t *testing.T) {
 	p := enginetest.NewParts(t)
-	old := p.Append(t, 0, 3)
+	p.Append(t, 0, 3)
 	deleted, other := generation.Of(p.Queue(0)), generation.Of(p.Queue(1))
-	list, pos, err := p.Delete(0)
-	must(t, err)
-	p.Next[0] = 0
+	list := []consumequeue.Deletion{p.Delete(t, 0)}
 	fresh := p.Dispatch(t, 0, 1)
 
 	p.CheckBounds(t, 0, 0, 1)
-	if e := entryAt(t, p, 0); e.Offset != fresh[0].Offset || pos != old[2].End() {
-		t.Errorf("the first entry is %+v, the tombstone is at %d", e, pos)
+	if e := entryAt(t, p, 0); e.Offset != fresh[0].Offset || list[0].Position != e.Offset {
+		t.Errorf("the first entry is %+v, the tombstone is %+v", e, list)
 	}
 	if deleted.Rewind(3) != 0 || other.Rewind(3) != 3 {
 		t.Errorf("readers continue at %d and %d, want 0 and 3", deleted.Rewind(3), other.Rewind(3))
 	}
+	must(t, p.Checkpoints.Save(t.Context()))
 	reopened := enginetest.OpenParts(t, p.Paths, true).Tombstones
 	if !slices.Equal(reopened.List(), list) {
 		t.Errorf("tombstones on disk: %v, want %v", reopened.List(), list)
@@ -186,9 +185,7 @@ func TestReadOnlyDispatcherFollowsAppendsAndDeletions(t *testing.T) {
 	must(t, reader.Dispatcher.Refresh(t.Context()))
 	reader.CheckBounds(t, 0, 0, 4)
 
-	_, _, err := writer.Delete(0)
-	must(t, err)
-	writer.Next[0] = 0
+	writer.Delete(t, 0)
 	writer.Append(t, 0, 1)
 	must(t, reader.Dispatcher.Refresh(t.Context()))
 	reader.CheckBounds(t, 0, 0, 1)

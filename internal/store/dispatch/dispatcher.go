@@ -1,17 +1,16 @@
 // Package dispatch builds consume queues from the records of the commit log, in physical order, and passes the records
-// to the indexer. They come from appends, from a leader, from recovery, or from another process. Dispatch clears a
-// deleted queue when it arrives at the queue's tombstone.
+// to the indexer. They come from appends, from a leader, from recovery, or from another process. Dispatch applies
+// deletion records itself, because the later records of their queues are numbered from 0 again.
 //
 // Invariant: every record below [Dispatcher.Offset] has its entry in its queue, unless a tombstone covers it, and no
 // entry points beyond the high watermark. That offset never lies within a batch. A queue offset that does not continue
 // its queue must be confirmed by other records.
 //
 // Crash: queue entries stay in memory until a checkpoint. A crash loses them, and recovery dispatches their records
-// again: see [Replay]. A tombstone is on disk before its queue is cleared.
+// again: see [Replay]. That holds for deletions, too.
 //
-// Locks are taken in this order: Dispatcher.mu, those of the indexer, that of the tombstones, those of the appender,
-// those of a queue, Dispatcher.listMu. Only truncations wait for a sync of the index or of the tombstones with
-// Dispatcher.mu held.
+// Locks are taken in this order: Dispatcher.mu, those of the indexer, those of the appender, those of a queue,
+// Dispatcher.listMu. Only truncations wait for a sync of the index or of the tombstones with Dispatcher.mu held.
 package dispatch
 
 import (
@@ -72,6 +71,9 @@ type Options struct {
 	Role func() getmessage.Role
 	// Truncated is called when physical offsets can be used again. The store drops its copies of the log.
 	Truncated func()
+	// Deleted, if not nil, gets the tombstones of each deletion record that readers of a writable store now see, except
+	// during the replay. It is called with locks held.
+	Deleted func([]consumequeue.Deletion)
 	// Background starts the rebuild of a queue: see [consumequeue.Options].
 	Background func(q *consumequeue.Queue, rebuild func(context.Context)) bool
 }

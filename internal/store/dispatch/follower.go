@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/health"
@@ -131,7 +132,7 @@ func (d *Dispatcher) followListed(ctx context.Context) error {
 		return health.ErrClosed
 	}
 	d.follower.heldBack = false
-	complete, err := d.followFiles()
+	complete, err := d.followFiles(ctx)
 	if err != nil {
 		return err
 	}
@@ -157,6 +158,7 @@ func (d *Dispatcher) followListed(ctx context.Context) error {
 	}
 	d.rebuildGaps(ctx)
 	d.offset.Store(d.log.Max())
+	d.executeDeletions(d.log.Max())
 	if err != nil {
 		return ctx.Err()
 	}
@@ -168,7 +170,7 @@ var errUnfinished = errors.New("the scan is unfinished")
 
 // followFiles looks for new segments, truncations and deletions, if that is due. It returns the result of
 // findCompleteOffset, or 0 if it has not looked.
-func (d *Dispatcher) followFiles() (complete int64, err error) {
+func (d *Dispatcher) followFiles(ctx context.Context) (complete int64, err error) {
 	f, now := &d.follower, time.Now()
 	stamps := [2]stamp{stampOf(d.options.Paths.CommitLog()), stampOf(d.options.Paths.Deleted())}
 	if now.Sub(f.listed) < listInterval && stamps == f.stamps && d.log.Max() != d.log.Limit() {
@@ -183,10 +185,10 @@ func (d *Dispatcher) followFiles() (complete int64, err error) {
 	if err := d.log.Refresh(); err != nil {
 		return 0, err
 	}
-	if err := d.followTruncation(); err != nil {
+	if err := d.followTruncation(ctx); err != nil {
 		return 0, err
 	}
-	if err := d.followDeletions(); err != nil {
+	if err := d.followDeletions(ctx); err != nil {
 		return 0, err
 	}
 	return d.findCompleteOffset(), nil
@@ -233,14 +235,13 @@ func (d *Dispatcher) followRecords(
 			scan.Skip(pos)
 			return skipped, err
 		}
-		if first { // tombstones are on disk before the records after them
-			if err := d.followDeletions(); err != nil {
+		if first { // a tombstone without a record is on disk before the records after it
+			if err := d.followDeletions(ctx); err != nil {
 				return skipped, err
 			}
 		}
-		for d.isDeletionDue(scan.Pos()) {
-			d.flushBatch()
-			d.executeDeletion()
+		if !d.open.isOpen {
+			d.executeDeletions(scan.Pos())
 		}
 		continues := d.trackBatch(scan.View(), pos)
 		if err := d.collectRecord(scan.View(), scan.Pos()); err != nil {
@@ -339,7 +340,7 @@ func (d *Dispatcher) skipCorruption(scan *commitlog.Scanner, complete int64) boo
 
 // followTruncation removes the messages that another process has truncated. A restarted writer can also have replaced
 // files with the same records.
-func (d *Dispatcher) followTruncation() error {
+func (d *Dispatcher) followTruncation(ctx context.Context) error {
 	from := d.log.Replaced()
 	if from >= d.log.Max() {
 		return nil
@@ -360,21 +361,36 @@ func (d *Dispatcher) followTruncation() error {
 	d.log.SetMax(from)
 	d.rewindTo(from)
 	d.options.Waiters.WakeAll(getmessage.Changed)
-	return nil
+	return d.followTakenBack(ctx, d.tombstones.Abandoned(from))
+}
+
+// followTakenBack builds the queues again whose deletions another process has taken back.
+func (d *Dispatcher) followTakenBack(ctx context.Context, list []consumequeue.Deletion) error {
+	if len(list) == 0 {
+		return nil
+	}
+	defer d.options.Waiters.WakeAll(getmessage.Changed)
+	trial := d.tombstones.Try(list)
+	if err := d.refillLocked(context.WithoutCancel(ctx), list); err != nil {
+		trial.Undo() // the next call tries again
+		return err
+	}
+	return trial.Save()
 }
 
 // followDeletions deletes the queues that another process has deleted.
-func (d *Dispatcher) followDeletions() error {
-	news, err := d.tombstones.Reload()
+func (d *Dispatcher) followDeletions(ctx context.Context) error {
+	news, takenBack, err := d.tombstones.Reload(d.log.Min())
 	if err != nil {
 		return err
 	}
 	for _, one := range news {
 		d.scheduleTombstone(one)
 	}
-	for d.isDeletionDue(d.log.Max()) {
-		d.executeDeletion()
+	if err := d.followTakenBack(ctx, takenBack); err != nil {
+		return err
 	}
+	d.executeDeletions(d.log.Max())
 	return nil
 }
 

@@ -58,6 +58,7 @@ func (d *Dispatcher) TruncateHidden(ctx context.Context, off int64, cutLog func(
 			return err
 		}
 		d.options.Truncated()
+		d.tombstones.Abandon(off)
 		d.limitPending(off)
 		return index.Truncate(off) // another engine may have indexed them
 	})

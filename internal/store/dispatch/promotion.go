@@ -19,7 +19,7 @@ func (d *Dispatcher) Promote(ctx context.Context) error {
 	// Deletions beyond the end of the log move back to it, because the messages that are appended there are not
 	// deleted. The tombstones come first, because a full disk can prevent their change.
 	end := d.appender.End()
-	if err := d.tombstones.Truncate(end); err != nil {
+	if err := d.tombstones.Limit(end); err != nil {
 		return err
 	}
 	d.mu.Lock()
@@ -30,7 +30,13 @@ func (d *Dispatcher) Promote(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := d.AwaitDeletions(ctx, visible); err != nil {
+	return d.Renumber(ctx)
+}
+
+// Renumber lets each queue of a master continue at its end. The caller blocks appends and deletions.
+func (d *Dispatcher) Renumber(ctx context.Context) error {
+	visible := d.offset.Load()
+	if err := d.awaitDeletions(ctx, visible); err != nil {
 		return err
 	}
 	if err := d.renumberQueues(ctx); err != nil {
@@ -42,9 +48,10 @@ func (d *Dispatcher) Promote(ctx context.Context) error {
 // numberHidden lets each queue continue after its deletion and its messages above a physical offset, up to which the
 // log is dispatched.
 func (d *Dispatcher) numberHidden(ctx context.Context, from int64) error {
-	for _, one := range d.tombstones.List() {
-		if q := d.queues.Get(one.Topic, one.QueueID); q != nil && one.Position > from {
-			d.setNextOffset(q, 0)
+	deleted := d.tombstones.Written()
+	for _, one := range deleted.List() {
+		if one.Position > from {
+			d.setNextOffset(d.EnsureQueue(one.Topic, one.QueueID), 0)
 		}
 	}
 	for v, err := range d.Hidden(ctx, from) {
@@ -52,7 +59,7 @@ func (d *Dispatcher) numberHidden(ctx context.Context, from int64) error {
 			return err
 		}
 		for p := range v.Places() {
-			isDeleted := d.tombstones.IsDeleted(p.Topic, p.QueueID, v.PhysicalOffset())
+			isDeleted := deleted.IsDeleted(p.Topic, p.QueueID, v.PhysicalOffset())
 			if consumequeue.Valid(p.Topic, p.QueueID) && !isDeleted {
 				d.setNextOffset(d.EnsureQueue(string(p.Topic), p.QueueID), p.Offset+1)
 			}

@@ -105,8 +105,12 @@ func (d *Dispatcher) removeQueues(queues []*consumequeue.Queue) (removed []*cons
 		}
 	}
 	d.listMu.Unlock()
+	written := d.tombstones.Written()
 	for _, q := range queues {
-		if _, waits := d.unconfirmed[q]; !waits && !isPending[q] && d.queues.Remove(q) {
+		_, waits := d.unconfirmed[q]
+		// A queue with a hidden deletion keeps its next offset, which its entries do not show.
+		waits = waits || isPending[q] || written.Below(q.Topic(), q.ID()) > d.tombstones.Below(q.Topic(), q.ID())
+		if !waits && d.queues.Remove(q) {
 			removed = append(removed, q)
 			d.trimCost.Add(-reserve.TrimCost(q.Topic()))
 		}

@@ -2,6 +2,7 @@ package dispatch
 
 import (
 	"context"
+	"math"
 	"slices"
 
 	"github.com/warmlog/warmlog/commitlog"
@@ -9,6 +10,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/segments"
+	"github.com/warmlog/warmlog/internal/store/tombstone"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -87,8 +89,28 @@ func (r Replay) Dispatch(v *message.View) error {
 	if err := r.d.collectRecord(v, v.PhysicalOffset()); err != nil {
 		return err
 	}
+	if r.d.batch.hasDeletion {
+		return r.delete(v)
+	}
 	if r.d.batch.isFull() {
 		r.d.flushBatch()
+	}
+	return nil
+}
+
+// delete executes a deletion record that the snapshot lacks. It removes the files at once, as Open does for the
+// tombstones of the snapshot: the rest of the recovery takes their entries for evidence.
+func (r Replay) delete(v *message.View) error {
+	r.d.executeDeletions(math.MaxInt64)
+	list, _ := tombstone.Decode(v)
+	for _, one := range list {
+		q := r.d.queues.Get(one.Topic, one.QueueID)
+		delete(r.saved.ends, q)
+		if q != nil && !r.d.options.ReadOnly {
+			if _, _, err := q.Flush(0, nil); err != nil {
+				return err
+			}
+		}
 	}
 	return nil
 }

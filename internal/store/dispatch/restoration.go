@@ -8,6 +8,8 @@ import (
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/indexer"
 	"github.com/warmlog/warmlog/internal/store/queuescan"
@@ -19,8 +21,28 @@ import (
 // maxRestoredInMemory is the number of entries after which restored queues are written to their files.
 const maxRestoredInMemory = 1 << 20
 
-// ReplaceTombstones gives the queues of a slave other tombstones, and builds them again from the log. Position 0
-// removes a tombstone. It fails with commitlog.ErrBeyond if a new position lies beyond the end of the log.
+// TakeBackDeletions undoes the deletions whose records a truncation has removed: see [Dispatcher.ReplaceTombstones].
+func (d *Dispatcher) TakeBackDeletions(ctx context.Context, checkpoint func() error) error {
+	end := d.appender.End()
+	list := d.tombstones.Abandoned(end)
+	if len(list) == 0 {
+		return nil
+	}
+	// The log does not tell where a restored queue continues whose messages have all expired.
+	err := layout.ForgetNumbered(d.options.Paths)
+	if err == nil {
+		err = d.ReplaceTombstones(ctx, list, checkpoint)
+	}
+	if !fsutil.NoSpace(err) {
+		return err
+	}
+	d.options.Logger.Warn("no space to take a deletion back; each connection to a master tries again", "error", err)
+	return d.tombstones.Limit(end)
+}
+
+// ReplaceTombstones gives queues other tombstones, and builds them again from the log. Later deletion records in the
+// log apply again. Position 0 removes a tombstone. It fails with commitlog.ErrBeyond if a new position lies beyond the
+// end of the log.
 //
 // checkpoint must sync all queue files. The file of tombstones changes after it, so that a crash leaves the old ones.
 // The caller blocks appends, deletions and checkpoints, and has synced the log.
@@ -97,6 +119,9 @@ func (d *Dispatcher) refillLocked(ctx context.Context, list []consumequeue.Delet
 		if !v.Queued() {
 			return nil
 		}
+		if tombstone.IsRecord(v) {
+			d.deleteAgainLocked(v, ends)
+		}
 		d.places = d.appendPlaces(d.places[:0], v, pos)
 		for _, p := range d.places {
 			name := consumequeue.Named{Topic: string(p.Topic), ID: p.QueueID}
@@ -119,4 +144,21 @@ func (d *Dispatcher) refillLocked(ctx context.Context, list []consumequeue.Delet
 		}
 		return err
 	}, queuescan.FailAtFault)
+}
+
+// deleteAgainLocked applies a deletion record to the queues that refillLocked builds.
+func (d *Dispatcher) deleteAgainLocked(v *message.View, ends map[consumequeue.Named]int64) {
+	list, _ := tombstone.Decode(v) // dispatch has reported a malformed one
+	list = slices.DeleteFunc(list, func(one consumequeue.Deletion) bool {
+		_, wanted := ends[consumequeue.Named{Topic: one.Topic, ID: one.QueueID}]
+		return !wanted
+	})
+	for _, one := range d.tombstones.Apply(list) {
+		ends[consumequeue.Named{Topic: one.Topic, ID: one.QueueID}] = 0
+		if q := d.queues.Get(one.Topic, one.QueueID); q != nil {
+			q.Clear()
+			d.noteDeleted(q)
+			d.addRewind(rewinds.NoTruncation, []*consumequeue.Queue{q})
+		}
+	}
 }

@@ -62,6 +62,7 @@ func (d *Dispatcher) truncateLocked(
 	if err := d.appender.Truncate(ctx, off, cutLog); err != nil {
 		return nil, err
 	}
+	d.tombstones.Abandon(off)
 	d.rewindTo(keep)
 	d.setLastRecord(last)
 	return shortened, index.Truncate(keep)

@@ -3,6 +3,7 @@ package parts
 import (
 	"context"
 
+	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/store/retention"
 	"github.com/warmlog/warmlog/message"
@@ -19,6 +20,8 @@ type Groups interface {
 	Read(read *generation.Generation, from, to int64)
 	// Commit carries out a commit of warmlog.Store.Put.
 	Commit(ctx context.Context, c Commit, batch Batch) error
+	// WithdrawDeletions undoes what some tombstones without a record have done to the offsets, and calls takeBack.
+	WithdrawDeletions(abandoned []consumequeue.Deletion, takeBack func() error) error
 }
 
 // MaxGroupBytes limits the name of a consumer group.

@@ -15,17 +15,20 @@ import (
 	"github.com/warmlog/warmlog/internal/store/history"
 	"github.com/warmlog/warmlog/internal/store/repair"
 	"github.com/warmlog/warmlog/internal/store/retention"
+	"github.com/warmlog/warmlog/internal/store/statelog"
 	"github.com/warmlog/warmlog/internal/store/view"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/pagecache"
 )
 
-// Parts are parts of a store. A read-only store has only Queues, Disk, Files, Health, Losses, Reader,
+// Parts are parts of a store. A read-only store has only Queues, States, Disk, Files, Health, Losses, Reader,
 // History and KnowsDispatched.
 type Parts struct {
 	// Queues is what readers see of the queues. Nothing else here tells of their state.
 	Queues *view.Queues
+	// States applies the records of the states that all nodes share.
+	States *statelog.Log
 
 	Log       *commitlog.Log
 	Appender  *commitlog.Appender

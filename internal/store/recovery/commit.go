@@ -41,7 +41,7 @@ func save(ctx context.Context, p Parts, result Result) error {
 	var err error
 	switch plan.Truncation {
 	case CompleteTruncation:
-		err = x.EndTruncation(p.Dispatcher.Queues().All())
+		err = x.EndTruncation(ctx, p.Dispatcher.Queues().All())
 	case CancelTruncation:
 		err = p.State.CancelTruncation()
 	}

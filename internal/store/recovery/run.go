@@ -195,12 +195,7 @@ func (r *run) prepareAppends(ctx context.Context) error {
 	if err := r.repairTail(ctx, end); err != nil {
 		return err
 	}
-	// A power cut can lose the end of the log but not the tombstones.
-	limitTombstones := r.Dispatcher.Tombstones().Truncate
-	if r.findings.Slave {
-		limitTombstones = r.Dispatcher.Tombstones().Decide
-	}
-	if err := limitTombstones(end); err != nil {
+	if err := r.limitTombstones(end); err != nil {
 		return err
 	}
 	if r.plan.TrustState { // retention uses it until the next checkpoint
@@ -209,6 +204,19 @@ func (r *run) prepareAppends(ctx context.Context) error {
 	var err error
 	r.result.Durable, err = r.findDurable(end)
 	return err
+}
+
+// limitTombstones deals with the tombstones beyond the end of the log, such as those of a snapshot that was taken during
+// a deletion.
+func (r *run) limitTombstones(end int64) error {
+	switch tombstones := r.Dispatcher.Tombstones(); {
+	case r.plan.Truncation == CompleteTruncation: // Commit takes back those with a record
+		return tombstones.Truncate(end)
+	case r.findings.Slave:
+		return tombstones.Decide(end)
+	default:
+		return tombstones.Limit(end)
+	}
 }
 
 // repairTail removes the bytes after the end of the log, and rewrites the segments that the plan selects.

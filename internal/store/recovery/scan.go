@@ -190,6 +190,7 @@ func (s *logScan) readRecords(ctx context.Context) (torn, err error) {
 		s.inBatch = v.BatchContinues()
 		if s.hidden {
 			s.result.HiddenTime = max(s.result.HiddenTime, v.StoreTimestamp())
+			s.replay.PassHidden(v)
 		} else {
 			s.pipe.Put(v)
 			s.visibleEnd = scanner.Offset()

@@ -37,6 +37,7 @@ import (
 	"github.com/warmlog/warmlog/internal/store/dispatch"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/segments"
+	"github.com/warmlog/warmlog/internal/store/statelog"
 	"github.com/warmlog/warmlog/internal/store/trim"
 	"github.com/warmlog/warmlog/internal/store/view"
 	"github.com/warmlog/warmlog/internal/store/work"
@@ -81,6 +82,7 @@ type Options struct {
 	Reserve     *reserve.Reserve // may be nil
 	Queues      *view.Queues
 	Trims       *trim.Table
+	States      *statelog.Log
 	Timeline    *age.Timeline
 	Records     segments.Reader
 	Trimmer     Trimmer

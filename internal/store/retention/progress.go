@@ -16,8 +16,6 @@ import (
 type Progress interface {
 	// BeforeTrim makes the present offsets in some queues as durable as a trim record that is appended next.
 	BeforeTrim(ctx context.Context, queues []consumequeue.Named) error
-	// BeforeExpiry makes all present offsets durable at this node, without the records of the oldest segment.
-	BeforeExpiry(ctx context.Context) error
 	// AreGroupsKnown reports whether this is a master that has the groups of all nodes. It waits briefly for one
 	// that starts.
 	AreGroupsKnown(ctx context.Context) bool
@@ -35,13 +33,10 @@ func (m *Manager) saveBeforeTrim(ctx context.Context, points []trim.Point) error
 	return m.options.Progress.BeforeTrim(ctx, queues)
 }
 
-// saveBeforeExpiry calls Progress.BeforeExpiry, outside of Host.WhileOpen. A failure keeps the segment, unless a limit
-// of size or disk forces it out, or its space is what the offsets lack.
+// saveBeforeExpiry saves the snapshots of all states, outside of Host.WhileOpen. A failure keeps the segment, unless a
+// limit of size or disk forces it out, or its space is what a snapshot lacks.
 func (m *Manager) saveBeforeExpiry(ctx context.Context, p plan) error {
-	if m.options.Progress == nil {
-		return nil
-	}
-	if err := m.options.Progress.BeforeExpiry(ctx); !p.forced && !fsutil.NoSpace(err) {
+	if err := m.options.States.Save(ctx); !p.forced && !fsutil.NoSpace(err) {
 		return err
 	}
 	return ctx.Err()

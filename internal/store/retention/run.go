@@ -179,12 +179,8 @@ func (r *run) finishTrims(ctx context.Context, hasFreed bool) error {
 	}
 	r.heads.forgetEnded()
 	o.Trims.Forget()
-	return o.Host.WhileOpen(func() error {
-		if err := o.Trims.Save(ctx); err != nil && ctx.Err() == nil {
-			o.Logger.Warn("cannot save the trim points; the next start reads more trim records", "error", err)
-		}
-		return r.queuesErr
-	})
+	_ = o.Trims.Save(ctx) // the next read returns the error
+	return o.Host.WhileOpen(func() error { return r.queuesErr })
 }
 
 // measure counts the accepted work and measures the disks. It returns the bytes above Limits.DeleteAbove.

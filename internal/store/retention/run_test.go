@@ -84,7 +84,7 @@ func newFixture(t *testing.T, limits retention.Limits) *fixture {
 	f.manager, err = retention.New(retention.Options{
 		Paths: f.Paths, Log: f.Log.Log, Appender: f.Appender, Dispatcher: f.Dispatcher, Checkpoints: f.Checkpoints,
 		Health: f.Health, Host: &f.host, Logger: enginetest.Logger,
-		Queues: queues, Trims: trims, Timeline: f.Timeline(), Trimmer: &f.host,
+		Queues: queues, Trims: trims, States: f.States(), Timeline: f.Timeline(), Trimmer: &f.host,
 		Expiring: func(retention.Expired) { f.expiring() },
 	}, limits)
 	must(t, err)

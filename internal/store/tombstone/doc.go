@@ -1,14 +1,20 @@
 // Package tombstone records which queues of a store were deleted, and where in the log. The log keeps the records of a
 // deleted queue until they expire. A tombstone hides them from readers, and from dispatch when it rebuilds a queue.
 //
-// Invariant: a queue has at most one tombstone, and its records below that physical offset are deleted. A change is on
-// disk before it takes effect. There are two exceptions, which have types of their own: a [Deletion] has its queues on
-// disk before their position, and a [Trial] is in effect before it is saved.
+// A deletion is a record in work.DeletionQueue, and its tombstones lie at the end of that record. They pass three
+// stages:
 //
-// Crash: each write of the file is atomic, so the next Open finds all tombstones of a change or none. An interrupted
-// Deletion leaves tombstones without a position, which recovery passes to [Table.Truncate] or [Table.Decide]. An
-// interrupted Trial leaves the former tombstones.
+//  1. Written: the log has the record. A master numbers the next messages from 0, and does no more work for the queues.
+//  2. Applied: the record is confirmed, and dispatch has reached it. Readers see the deletion.
+//  3. Saved: the file warmlog/deleted, the snapshot of the applied records, has the tombstones.
 //
-// Locks: readers take none. Table.mu orders the changes, and is held during syncs. The caller of a Deletion may take
-// the locks of the journal, the appender and the queues while it is held.
+// Releases up to 0.5 delete without a record. All that their tombstones need is in unrecorded.go.
+//
+// Invariant: a queue has at most one applied tombstone, and its records below that physical offset are deleted.
+//
+// Crash: the file is saved after the records are on disk, and before a checkpoint passes them. So the next Open finds
+// each deletion in the file, or dispatches its record again.
+//
+// Locks: readers take none. Table.fileMu is held during syncs, and is locked before Table.mu. The latter is held
+// without I/O, and is locked after the locks of dispatch and of the appender.
 package tombstone

@@ -2,7 +2,6 @@ package tombstone_test
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"math"
@@ -12,7 +11,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/layout"
@@ -30,12 +28,7 @@ func at(id int32, pos int64) consumequeue.Deletion {
 	return consumequeue.Deletion{Topic: topic, QueueID: id, Position: pos}
 }
 
-func queues(ids ...int32) (names []consumequeue.Named) {
-	for _, id := range ids {
-		names = append(names, consumequeue.Named{Topic: topic, ID: id})
-	}
-	return names
-}
+func list(all ...consumequeue.Deletion) []consumequeue.Deletion { return all }
 
 // fixture is the table of a writable store.
 type fixture struct {
@@ -111,17 +104,17 @@ func (f *fixture) check(want ...consumequeue.Deletion) {
 
 func TestStoreWithoutDeletionsHasNoFile(t *testing.T) {
 	f := newFixture(t)
-	must(t, errors.Join(f.Add(nil), f.Truncate(0), f.Decide(0), f.Expire(logFrom(100)), f.Seal()))
+	must(t, errors.Join(f.Add(nil), f.Truncate(0), f.Decide(0), f.Expire(logFrom(100)), f.Save(), f.Seal()))
 	_, err := os.Stat(f.paths.Deleted())
-	if err == nil || f.Changes() != 0 || f.Set() == nil || f.IsDeleted([]byte(topic), 0, 0) {
-		t.Errorf("file: %v, changes: %d, set: %v", err, f.Changes(), f.Set())
+	if err == nil || f.Changes() != 0 || f.IsDeleted([]byte(topic), 0, 0) {
+		t.Errorf("file: %v, changes: %d", err, f.Changes())
 	}
 }
 
 func TestTombstoneHidesOnlyEarlierRecordsOfItsQueue(t *testing.T) {
 	inBothFormats(t, func(t *testing.T, f *fixture) {
 		f.add(at(0, 100), at(1, 0), at(tombstone.AllQueues, 900))
-		before, changes := f.Set(), f.Changes()
+		before, changes := f.Written(), f.Changes()
 		f.add(at(0, 200))
 		f.check(at(1, 0), at(0, 200), at(tombstone.AllQueues, 900))
 		name := []byte(topic)
@@ -225,7 +218,7 @@ func TestCorruptFileIsRefused(t *testing.T) {
 		b = bytes.Replace(b, fmt.Appendf(nil, "%x", ":100}"), fmt.Appendf(nil, "%x", ":101}"), 1)
 		must(t, os.WriteFile(f.paths.Deleted(), b, 0o644))
 		_, opened := tombstone.Open(tombstone.Options{Paths: f.paths})
-		_, reloaded := reader.Reload()
+		_, _, reloaded := reader.Reload(0)
 		if !errors.Is(opened, message.ErrCorrupt) || !errors.Is(reloaded, message.ErrCorrupt) {
 			t.Errorf("Open returns %v, Reload %v", opened, reloaded)
 		}
@@ -237,99 +230,71 @@ func TestReloadReturnsEachDecidedTombstoneOnce(t *testing.T) {
 		reader := f.open(true)
 		reload := func(want ...consumequeue.Deletion) {
 			t.Helper()
-			news, err := reader.Reload()
+			news, _, err := reader.Reload(0)
 			must(t, err)
 			checkList(t, "new", news, want...)
 		}
 		f.add(at(0, 200), at(1, 100))
 		reload(at(1, 100), at(0, 200))
 		reload()
-		x := f.BeginDeletion()
-		defer x.End()
-		must(t, x.Announce(queues(1)))
+		f.add(at(1, math.MaxInt64)) // the first step of a release up to 0.5
 		reload()
-		x.Apply(300)
-		must(t, x.Complete())
+		f.add(at(1, 300))
 		reload(at(1, 300))
 	})
 }
 
-func TestDeletionIsOnDiskBeforeItTakesEffect(t *testing.T) {
+func TestRecordIsWrittenThenAppliedThenSaved(t *testing.T) {
 	inBothFormats(t, func(t *testing.T, f *fixture) {
-		f.add(at(0, 100))
-		x := f.BeginDeletion()
-		defer x.End()
-		must(t, x.Announce(queues(0, 1)))
-		must(t, x.Announce(queues(1, 2)))
-		checkList(t, "in effect", f.List(), at(0, 100))
-		checkList(t, "on disk", f.open(true).List(), at(0, 100), at(1, math.MaxInt64), at(2, math.MaxInt64))
-		checkList(t, "applied", x.Apply(300), at(1, 300), at(2, 300))
-		checkList(t, "in effect", f.List(), at(0, 100), at(1, 300), at(2, 300))
-		must(t, x.Complete())
-		f.check(at(0, 100), at(1, 300), at(2, 300))
-	})
-}
-
-func TestAbandonedDeletionIsTakenBack(t *testing.T) {
-	inBothFormats(t, func(t *testing.T, f *fixture) {
-		f.add(at(0, 100))
-		x := f.BeginDeletion()
-		defer x.End()
-		must(t, errors.Join(x.Announce(queues(0, 1)), x.Complete()))
-		f.check(at(0, 100))
-	})
-}
-
-// Only a failed Complete ends the store.
-func TestDeletionThatCannotBeAnnouncedNeedsNoWrite(t *testing.T) {
-	f := newFixture(t)
-	x := f.BeginDeletion()
-	defer x.End()
-	mend := f.obstruct()
-	if announced, completed := x.Announce(queues(0)), x.Complete(); announced == nil || completed != nil {
-		t.Errorf("Announce returns %v, Complete %v", announced, completed)
-	}
-	mend()
-	f.check()
-}
-
-func TestRecoveryCompletesAnInterruptedDeletion(t *testing.T) {
-	inBothFormats(t, func(t *testing.T, f *fixture) {
-		f.add(at(0, 900)) // in advance, as at a slave
-		x := f.BeginDeletion()
-		must(t, x.Announce(queues(1)))
-		x.Apply(300)
-		mend := f.obstruct()
-		if x.Complete() == nil {
-			t.Error("Complete succeeds without its file")
+		var synced int64
+		var err error
+		f.Table, err = tombstone.Open(tombstone.Options{Paths: f.paths, Sync: func(to int64) error {
+			checkList(t, "on disk before the record", f.open(true).List())
+			synced = to
+			return nil
+		}})
+		must(t, err)
+		f.Expect(list(at(0, 100), at(1, 100)))
+		f.Expect(list(at(0, 200)))
+		must(t, f.Save())
+		f.check()
+		checkList(t, "new", f.Apply(list(at(0, 100), at(1, 100))), at(0, 100), at(1, 100))
+		checkList(t, "new the second time", f.Apply(list(at(0, 100), at(1, 100))))
+		checkList(t, "written", f.Written().List(), at(1, 100), at(0, 200))
+		f.Abandon(150)
+		checkList(t, "written after a truncation", f.Written().List(), at(0, 100), at(1, 100))
+		must(t, f.Save())
+		if f.check(at(0, 100), at(1, 100)); synced != 100 {
+			t.Errorf("the log was synced up to %d", synced)
 		}
-		x.End()
-		mend()
+	})
+}
+
+func TestOnlyTombstonesWithARecordAreAbandoned(t *testing.T) {
+	inBothFormats(t, func(t *testing.T, f *fixture) {
+		f.add(at(0, 100), at(1, 300))
+		f.Apply(list(at(0, 200)))
+		f.Apply(list(at(0, 400), at(2, 400)))
+		must(t, f.Truncate(150))
 		f.Table = f.open(false)
+		f.check(at(1, 150), at(0, 400), at(2, 400))
+		abandoned := f.Abandoned(150)
+		slices.SortFunc(abandoned, func(a, b consumequeue.Deletion) int { return int(a.QueueID - b.QueueID) })
+		checkList(t, "to be taken back", abandoned, at(0, 100), at(2, 0))
+
+		reader := f.open(true)
+		must(t, f.Try(abandoned[:1]).Save())
+		_, takenBack, err := reader.Reload(0)
+		must(t, err)
+		checkList(t, "taken back by the writer", takenBack, at(0, 100))
+	})
+}
+
+func TestRecoveryCompletesAnInterruptedDeletionOfAnEarlierRelease(t *testing.T) {
+	inBothFormats(t, func(t *testing.T, f *fixture) {
+		f.add(at(0, 900), at(1, math.MaxInt64)) // the first in advance, as at a slave
 		must(t, f.Decide(400))
 		f.check(at(1, 400), at(0, 900))
-	})
-}
-
-func TestAppendsWaitFromApplyToEnd(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f := newFixture(t)
-		x := f.BeginDeletion()
-		must(t, errors.Join(x.Announce(queues(0)), f.AwaitDeletion(t.Context())))
-		x.Apply(100)
-		ended, cancel := context.WithCancel(t.Context())
-		cancel()
-		if err := f.AwaitDeletion(ended); !errors.Is(err, context.Canceled) {
-			t.Errorf("with an ended context: %v", err)
-		}
-		result := make(chan error, 1)
-		go func() { result <- f.AwaitDeletion(t.Context()) }()
-		must(t, x.Complete())
-		if synctest.Wait(); len(result) > 0 {
-			t.Error("the wait ends before the queue takes appends")
-		}
-		x.End()
-		must(t, errors.Join(<-result, f.AwaitDeletion(ended)))
 	})
 }
 
@@ -338,7 +303,9 @@ func TestTrialReachesTheFileOnlyWhenItIsSaved(t *testing.T) {
 		f.add(at(0, 100), at(1, 200))
 		changes := []consumequeue.Deletion{at(0, 0), at(1, 150)}
 		trial := f.Try(changes)
-		checkList(t, "in effect", f.List(), at(1, 150))
+		f.Apply(list(at(2, 300)))
+		must(t, f.Save())
+		checkList(t, "in effect", f.List(), at(1, 150), at(2, 300))
 		checkList(t, "on disk", f.open(true).List(), at(0, 100), at(1, 200))
 		trial.Undo()
 		f.check(at(0, 100), at(1, 200))
@@ -355,11 +322,8 @@ func TestConcurrentDeletionsAreAllKept(t *testing.T) {
 			one := at(id, 100+int64(id))
 			want = append(want, one)
 			callers.Go(func() {
-				x := f.BeginDeletion()
-				err := x.Announce(queues(id))
-				x.Apply(one.Position)
-				err = errors.Join(err, x.Complete())
-				x.End()
+				f.Apply(list(one))
+				err := f.Save()
 				if err != nil || f.Below(topic, id) != one.Position {
 					t.Errorf("queue %d is deleted below %d: %v", id, f.Below(topic, id), err)
 				}

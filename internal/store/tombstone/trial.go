@@ -1,41 +1,64 @@
 package tombstone
 
-import "github.com/warmlog/warmlog/consumequeue"
+import (
+	"maps"
 
-// Trial is a change that is in effect, but not on disk. A slave needs it to replace tombstones: it rebuilds their
-// queues under the new ones, and the file may change only when these queues are on disk.
+	"github.com/warmlog/warmlog/consumequeue"
+)
+
+// Trial is a change that is in effect, but must not reach the file yet. A store needs it to take a deletion back: it
+// builds the queues again, and the file may change only when these are on disk.
 //
-// A trial holds no lock, so that Expire can run meanwhile. The caller blocks all other changes.
+// A trial holds no lock. The caller blocks appends, and ends it with one of its methods.
 type Trial struct {
-	table  *Table
-	former *Set
+	table   *Table
+	former  *Set
+	unsaved marks
 }
 
-// Try puts tombstones into effect. Position 0 removes the tombstone of its queue.
+// Try gives queues other tombstones, or none with position 0. The caller then applies their later deletion records
+// again.
 func (t *Table) Try(list []consumequeue.Deletion) Trial {
-	changes := positionsOf(list)
-	for name, pos := range changes {
-		if pos == 0 {
-			changes[name] = absent
+	t.fileMu.Lock() // a change under way must not overwrite the trial
+	defer t.fileMu.Unlock()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	x := Trial{t, t.applied.Load(), maps.Clone(t.unsaved)}
+	changes := marks{}
+	for _, one := range list {
+		changes[queueOf(one)] = absent
+		if one.Position > 0 {
+			changes[queueOf(one)] = mark{one.Position, one.Position}
+		}
+		delete(t.unsaved, queueOf(one))
+	}
+	t.inTrial = true
+	t.publishLocked(x.former.with(changes))
+	return x
+}
+
+// Save writes the tombstones that are in effect, unless the store is read-only. The log is on disk. After an error the
+// caller must call Undo.
+func (x Trial) Save() error {
+	t := x.table
+	t.fileMu.Lock()
+	defer t.fileMu.Unlock()
+	if !t.options.ReadOnly {
+		if err := t.replace(t.applied.Load(), true); err != nil {
+			return err
 		}
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	former := t.get()
-	t.current.Store(former.with(changes))
-	return Trial{t, former}
-}
-
-// Save writes the tombstones that are in effect. After an error the caller must call Undo.
-func (x Trial) Save() error {
-	x.table.mu.Lock()
-	defer x.table.mu.Unlock()
-	return x.table.saveAll(x.table.get())
+	t.inTrial = false
+	return nil
 }
 
 // Undo puts the former tombstones into effect again.
 func (x Trial) Undo() {
-	x.table.mu.Lock()
-	defer x.table.mu.Unlock()
-	x.table.current.Store(x.former)
+	t := x.table
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.inTrial, t.unsaved = false, x.unsaved
+	t.publishLocked(x.former)
 }

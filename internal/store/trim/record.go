@@ -2,10 +2,10 @@ package trim
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/store/statelog"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 )
@@ -20,8 +20,8 @@ type Point struct {
 // Queue returns the name of the trimmed queue.
 func (p Point) Queue() consumequeue.Named { return consumequeue.Named{Topic: p.Topic, ID: p.QueueID} }
 
-// FlagFrees is the message flag of a trim record that has let its master give up a segment. A full slave spends its
-// reserve on it. Readers of trim records ignore the flag.
+// FlagFrees is the message flag of a trim or deletion record that has let its master give up a segment. A full slave
+// spends its reserve on it. Readers of those records ignore the flag.
 const FlagFrees = 1
 
 // The body of a trim record is a version byte and one or more points. Numbers are big-endian.
@@ -36,7 +36,7 @@ const (
 )
 
 // errMalformed is the error of a body that no store has written.
-var errMalformed = errors.New("malformed trim record")
+var errMalformed = fmt.Errorf("%w of trims", statelog.ErrMalformed)
 
 func (p Point) appendTo(b []byte) []byte {
 	b = binary.BigEndian.AppendUint64(b, uint64(p.Physical))
@@ -63,14 +63,14 @@ func Messages(points []Point, segmentSize int64) []*message.Message {
 	return all
 }
 
-// IsAmong reports whether bytes of a log have a trim record before their first blank or invalid record.
+// IsAmong reports whether bytes of a log have a trim or deletion before their first blank or invalid record.
 func IsAmong(records []byte) bool {
 	n, _ := Leading(records)
 	return n > 0
 }
 
-// Leading returns how many bytes of a log lead up to the end of the first trim record with [FlagFrees], or else of the
-// last trim record. It stops at a blank or an invalid record.
+// Leading returns how many bytes of a log lead up to the end of the first trim or deletion with [FlagFrees], or else
+// of the last one. It stops at a blank or an invalid record.
 func Leading(records []byte) (n int, frees bool) {
 	for at := 0; !frees; {
 		v, err := message.Decode(records[at:])
@@ -78,7 +78,8 @@ func Leading(records []byte) (n int, frees bool) {
 			break
 		}
 		at += int(v.Size())
-		if v.QueueID() == work.TrimQueue && string(v.Topic()) == work.JournalTopic {
+		isRemoval := v.QueueID() == work.TrimQueue || v.QueueID() == work.DeletionQueue
+		if isRemoval && string(v.Topic()) == work.JournalTopic {
 			n, frees = at, v.Flag() == FlagFrees
 		}
 	}

@@ -16,62 +16,41 @@ package trim
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
-	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/dispatch"
-	"github.com/warmlog/warmlog/internal/store/record"
-	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/internal/store/statelog"
+	"github.com/warmlog/warmlog/internal/store/work"
 )
 
 // Options configure a table.
 type Options struct {
 	Paths      layout.Store
-	Records    *record.Source
+	Log        *commitlog.Log
+	States     *statelog.Log
 	Dispatcher *dispatch.Dispatcher
-	Logger     *slog.Logger
-	ReadOnly   bool // another process may repair the log
+	// WhileOpen calls a function that writes a file of the store, unless that is closed.
+	WhileOpen func(func() error) error
+	Logger    *slog.Logger
 }
 
 // Table has the points of a store. Each read first applies the trim records that were dispatched since the last one. In
 // a store without any, that costs one atomic load. Its methods may be called concurrently.
 type Table struct {
-	options  Options
-	log      *commitlog.Log
-	applied  atomic.Pointer[applied] // nil before the first use; stored with readMu held
-	renewals atomic.Int64            // calls of Renew
-
-	// readMu is held while trim records are read. It guards the following fields, and is locked before mu.
-	readMu  sync.Mutex
-	last    recordID // the last record that was applied
-	unsaved int      // records and points that were applied since the file was read or written
-	skipped skipped
+	options Options
+	log     *commitlog.Log
+	reader  *statelog.Reader
+	unsaved int // points that were applied since the file was read or written; guarded by the reader
 
 	mu     sync.RWMutex
 	points map[consumequeue.Named]*point // guarded by mu
-}
-
-// applied is how far the trim records are applied. It is immutable.
-type applied struct {
-	queue      *consumequeue.Queue
-	generation *generation.Generation
-	next       int64 // queue offset
-	renewals   int64
-}
-
-// skipped are the records that could not be applied. Their messages are shown again until they are repaired.
-type skipped struct {
-	offsets []int64 // in the queue of trims
-	end     int64   // a physical offset after all of them, or 0
 }
 
 // point is the trim point of one queue.
@@ -82,11 +61,11 @@ type point struct {
 }
 
 // NewTable returns a table. It reads nothing before its first use.
-func NewTable(o Options) *Table { return &Table{options: o, log: o.Records.Log} }
-
-// Renew makes the next read try the skipped records again, because they may be repaired. It takes no lock: a reader
-// that holds one may be waiting for that repair.
-func (t *Table) Renew() { t.renewals.Add(1) }
+func NewTable(o Options) *Table {
+	t := &Table{options: o, log: o.Log}
+	t.reader = o.States.Follow(work.TrimQueue, state{t}, "trim record skipped; its messages are shown again")
+	return t
+}
 
 // IsUsed reports whether the store has ever had a trim record.
 func (t *Table) IsUsed() bool {
@@ -117,119 +96,7 @@ func (t *Table) pointOf(ctx context.Context, topic string, id int32) (*point, er
 }
 
 // CatchUp applies the dispatched trim records, as each read does first. It can wait for the repair of one.
-func (t *Table) CatchUp(ctx context.Context) error {
-	q := t.options.Dispatcher.TrimQueue()
-	if q == nil || generation.Of(q) == nil { // the second: it is being added, and has no record yet
-		return nil
-	}
-	if known, ok := q.Known(); ok {
-		if at := t.applied.Load(); at != nil && *at == (applied{q, generation.Of(q), known.Max, t.renewals.Load()}) {
-			return nil
-		}
-	}
-	t.readMu.Lock()
-	defer t.readMu.Unlock()
-	for {
-		began := applied{queue: q, generation: generation.Of(q), renewals: t.renewals.Load()}
-		if err := t.readLocked(ctx, began); err != nil || !began.generation.Ended() {
-			return err
-		}
-	}
-}
-
-// readLocked applies the new records of the queue of trims. It begins again if an applied one was truncated or deleted.
-// at has no offset yet.
-func (t *Table) readLocked(ctx context.Context, at applied) error {
-	q := at.queue
-	low, end, err := q.Bounds(ctx)
-	if err != nil {
-		return err
-	}
-	last, r := t.applied.Load(), t.options.Records.Reader(q)
-	continues := last != nil && last.queue == q && last.generation.Rewind(min(last.next, end)) == last.next
-	if continues && last.renewals != at.renewals {
-		if err := t.retryLocked(ctx, r); err != nil {
-			return err
-		}
-	}
-	if continues {
-		at.next = last.next
-	} else {
-		t.applied.Store(nil) // readers wait for readMu
-		at.next = t.restartLocked(ctx, q, low, end)
-	}
-	defer t.applied.Store(&at)
-	for at.next = max(at.next, low); at.next < end; at.next++ {
-		if err := t.applyLocked(ctx, r, at.next); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// applyLocked raises the points in the next trim record, which has a queue offset, or skips it.
-func (t *Table) applyLocked(ctx context.Context, r *record.Reader, off int64) error {
-	id, err := t.raiseLocked(ctx, r, off)
-	switch {
-	case err == nil:
-		t.last = id
-	case record.HasLeft(err):
-	case isUnusable(err):
-		if len(t.skipped.offsets) == 0 {
-			t.retryLater()
-		}
-		t.skipped = skipped{append(t.skipped.offsets, off), t.log.Max()}
-		t.options.Logger.Warn("trim record skipped; its messages are shown again", "offset", off, "error", err)
-	default:
-		return err
-	}
-	return nil
-}
-
-// retryLocked applies the skipped records that were repaired. Points only rise, so the order does not matter.
-func (t *Table) retryLocked(ctx context.Context, r *record.Reader) error {
-	var rest skipped
-	for _, off := range t.skipped.offsets {
-		switch _, err := t.raiseLocked(ctx, r, off); {
-		case err == nil, record.HasLeft(err):
-		case isUnusable(err):
-			rest = skipped{append(rest.offsets, off), t.skipped.end}
-		default:
-			return err
-		}
-	}
-	if t.skipped = rest; len(rest.offsets) > 0 {
-		t.retryLater()
-	}
-	return nil
-}
-
-// retryInterval is the time after which a read-only store tries the skipped records again.
-const retryInterval = time.Second
-
-// retryLater stands in for the repairer in a read-only store, which does not learn of the repairs of its writer.
-func (t *Table) retryLater() {
-	if t.options.ReadOnly {
-		time.AfterFunc(retryInterval, t.Renew)
-	}
-}
-
-// isUnusable reports whether an error of raiseLocked is due to the bytes of the record.
-func isUnusable(err error) bool {
-	return errors.Is(err, message.ErrCorrupt) || errors.Is(err, errMalformed)
-}
-
-// raiseLocked raises the points in the trim record at a queue offset.
-func (t *Table) raiseLocked(ctx context.Context, r *record.Reader, off int64) (recordID, error) {
-	v, err := r.Read(ctx, off)
-	if err != nil {
-		return recordID{}, err
-	}
-	points, err := decode(v.Body(), v.PhysicalOffset())
-	t.raise(points, v.PhysicalOffset())
-	t.unsaved += len(points)
-	return idOf(v), err
-}
+func (t *Table) CatchUp(ctx context.Context) error { return t.reader.CatchUp(ctx) }
 
 // raise applies the points of the record at a physical offset.
 func (t *Table) raise(points []Point, record int64) {

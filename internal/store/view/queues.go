@@ -13,6 +13,7 @@
 package view
 
 import (
+	"cmp"
 	"context"
 	"iter"
 
@@ -21,6 +22,7 @@ import (
 	"github.com/warmlog/warmlog/internal/files/topicwatch"
 	"github.com/warmlog/warmlog/internal/store/dispatch"
 	"github.com/warmlog/warmlog/internal/store/record"
+	"github.com/warmlog/warmlog/internal/store/rewinds"
 	"github.com/warmlog/warmlog/internal/store/tombstone"
 	"github.com/warmlog/warmlog/internal/store/trim"
 	"github.com/warmlog/warmlog/message"
@@ -81,8 +83,8 @@ func (all *Queues) IDs(topic string) []int32 { return all.table.IDs(topic) }
 // IsRemoved reports whether a record was deleted, trimmed or has expired, although the caller could read it.
 func (all *Queues) IsRemoved(ctx context.Context, v *message.View) (bool, error) {
 	o := &all.options
-	// A tombstone beyond the log can be that of a deletion under way. The writer saves its position before it appends
-	// to the queue again.
+	// A tombstone beyond the log can be that of a deletion which a release up to 0.5 has under way. That writer saves
+	// its position before it appends to the queue again.
 	if o.ReadOnly && o.Tombstones.IsDeleted(v.Topic(), v.QueueID(), all.log.Max()) {
 		o.Dispatcher.Synchronize(ctx)
 	}
@@ -103,10 +105,9 @@ func (all *Queues) DeletedBelow(topic string, id int32) int64 {
 	return all.options.Tombstones.Below(topic, id)
 }
 
-// IsCleared reports whether readers see the last deletion of a queue. Until dispatch has reached the tombstone, they
-// get the deleted messages.
-func (all *Queues) IsCleared(topic string, id int32) bool {
-	deleted := all.DeletedBelow(topic, id)
+// IsCleared reports whether readers see the deletion of a queue at a physical offset. Until dispatch has reached that,
+// they get the deleted messages.
+func (all *Queues) IsCleared(topic string, id int32, deleted int64) bool {
 	if deleted < all.log.Min() {
 		return true
 	}
@@ -121,8 +122,14 @@ func (all *Queues) IsCleared(topic string, id int32) bool {
 	return earlier == 0 && err == nil
 }
 
-// Tombstones returns the present tombstones, at a cost that does not depend on their number.
-func (all *Queues) Tombstones() *tombstone.Set { return all.options.Tombstones.Set() }
+// Tombstones returns the tombstones of the whole log, also of deletions that are not confirmed yet. Its cost does not
+// depend on their number.
+func (all *Queues) Tombstones() *tombstone.Set {
+	return cmp.Or(all.options.Tombstones.Written(), tombstone.None)
+}
+
+// LastRewind returns a value that changes whenever readers see a deletion or a truncation.
+func (all *Queues) LastRewind() *rewinds.Rewind { return all.options.Dispatcher.LastRewind() }
 
 // Hidden yields the intact records from a physical offset to the end of a writable log, whatever the high watermark is,
 // and the error that ends them. A record is valid until the next one.

@@ -18,7 +18,14 @@ const (
 	// OffsetQueue is the queue of JournalTopic with the durable commits of a node's consumer groups. They are no part
 	// of the journal's state either.
 	OffsetQueue = 6
+	// DeletionQueue is the queue of JournalTopic with the records of package tombstone.
+	DeletionQueue = 7
 )
+
+// IsPermanent reports whether a queue cannot be deleted, because that would bring back the messages of other topics.
+func IsPermanent(topic string, id int32) bool {
+	return topic == JournalTopic && (id == TrimQueue || id == OffsetQueue || id == DeletionQueue)
+}
 
 // Upper bounds for the parts of a journal record, in bytes.
 const (

@@ -77,8 +77,8 @@ type Journal interface {
 	Positions(ctx context.Context) ([]Position, error)
 	// HasCursor reports whether a group of a master has a cursor in a selected queue.
 	HasCursor(selects func(topic string, queueID int32) bool) bool
-	// Delete calls writeTombstones while the journal accepts and delivers nothing, and then drops the deleted work.
-	Delete(writeTombstones func() error) error
+	// Delete calls appendRecords while the journal accepts and delivers nothing, and then drops the deleted work.
+	Delete(appendRecords func() error) error
 	// SaveProgress writes the progress that is in memory only, if the headroom has the space.
 	SaveProgress()
 	// SaveQueues is SaveProgress for some queues, whose trims will then free space.

@@ -21,6 +21,8 @@ const (
 	Topic = "orders"
 )
 
+var host = netip.MustParseAddrPort("127.0.0.1:10911")
+
 // Logger discards its input.
 var Logger = slog.New(slog.DiscardHandler)
 
@@ -76,7 +78,6 @@ func (l *Log) Clock() time.Time { return l.Now }
 // Append appends n messages with a key to a queue of Topic, syncs the log, and returns their records.
 func (l *Log) Append(t testing.TB, queue int32, n int) []commitlog.Record {
 	t.Helper()
-	host := netip.MustParseAddrPort("127.0.0.1:10911")
 	m := message.Message{Topic: Topic, QueueID: queue, Keys: "key", Body: make([]byte, 1000), BornHost: host}
 	records := make([]commitlog.Record, n)
 	for i := range records {

@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/base/wake"
+	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/files/topicwatch"
@@ -23,10 +24,13 @@ import (
 	"github.com/warmlog/warmlog/internal/store/record"
 	"github.com/warmlog/warmlog/internal/store/rewinds"
 	"github.com/warmlog/warmlog/internal/store/segments"
+	"github.com/warmlog/warmlog/internal/store/statelog"
 	"github.com/warmlog/warmlog/internal/store/tombstone"
 	"github.com/warmlog/warmlog/internal/store/trim"
 	"github.com/warmlog/warmlog/internal/store/view"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
+	"github.com/warmlog/warmlog/message"
 )
 
 // Parts are the parts of a store below retention. None of their loops runs.
@@ -37,6 +41,7 @@ type Parts struct {
 	Indexer    *indexer.Indexer
 	Dispatcher *dispatch.Dispatcher
 	Role       getmessage.Role
+	nextOwn    [work.DeletionQueue + 1]int64 // see AppendOwn
 
 	// These are nil in a read-only store.
 	State       *checkpoint.StateFile
@@ -113,14 +118,26 @@ func (p *Parts) Start(t testing.TB, end int64) {
 	p.Checkpoints.Start(p.Appender)
 }
 
-// View returns the view of readers, and its table of trims. No record is repaired.
-func (p *Parts) View() (*view.Queues, *trim.Table) {
-	records := &record.Source{
+func (p *Parts) records() *record.Source {
+	return &record.Source{
 		Log: p.Log.Log, LastRewind: p.Dispatcher.LastRewind,
 		AwaitRepair: func(context.Context, int64) (bool, error) { return false, nil },
 	}
-	trims := trim.NewTable(trim.Options{Paths: p.Paths, Records: records, Dispatcher: p.Dispatcher, Logger: Logger})
-	o := view.Options{Dispatcher: p.Dispatcher, Tombstones: p.Tombstones, Trims: trims, Records: records}
+}
+
+// States returns a new log of states. No record is repaired.
+func (p *Parts) States() *statelog.Log {
+	flush := func(ctx context.Context, to int64) error { return p.Appender.Commit(ctx, to) }
+	return statelog.New(statelog.Options{Records: p.records(), Dispatcher: p.Dispatcher, Logger: Logger, Flush: flush})
+}
+
+// View returns the view of readers, and its table of trims. No record is repaired.
+func (p *Parts) View() (*view.Queues, *trim.Table) {
+	trims := trim.NewTable(trim.Options{
+		Paths: p.Paths, Log: p.Log.Log, States: p.States(), Dispatcher: p.Dispatcher, Logger: Logger,
+		WhileOpen: func(f func() error) error { return f() },
+	})
+	o := view.Options{Dispatcher: p.Dispatcher, Tombstones: p.Tombstones, Trims: trims, Records: p.records()}
 	return view.New(o), trims
 }
 
@@ -145,10 +162,24 @@ func (p *Parts) Dispatch(t testing.TB, queue int32, n int) []commitlog.Record {
 // Queue returns a queue of Topic.
 func (p *Parts) Queue(id int32) *consumequeue.Queue { return p.Dispatcher.EnsureQueue(Topic, id) }
 
-// Delete begins the deletion of a queue of Topic, and returns its tombstones with their position.
-func (p *Parts) Delete(id int32) ([]consumequeue.Deletion, int64, error) {
-	choose := func() ([]*consumequeue.Queue, error) { return []*consumequeue.Queue{p.Queue(id)}, nil }
-	return p.Dispatcher.DeleteQueues(choose, func(step func() error) error { return step() })
+// Delete appends the record that deletes a queue of Topic, and returns its tombstone.
+func (p *Parts) Delete(t testing.TB, id int32) consumequeue.Deletion {
+	t.Helper()
+	var list []consumequeue.Deletion
+	p.AppendOwn(t, tombstone.Messages(Topic, []int32{id})[0], func(b []byte) { list = p.Dispatcher.BeginGenerations(b) })
+	p.Next[id] = 0
+	return list[0]
+}
+
+// AppendOwn appends and syncs a record of work.JournalTopic. effect may be nil.
+func (p *Parts) AppendOwn(t testing.TB, m *message.Message, effect generation.Effect) commitlog.Record {
+	t.Helper()
+	m.BornHost = host
+	records := []commitlog.Record{{Data: message.AppendRecord(nil, m, host, false), Queue: &p.nextOwn[m.QueueID]}}
+	records[0].SetEffect(effect)
+	Must(t, p.Appender.Append(records, p.Now.UnixMilli()))
+	Must(t, p.Appender.Commit(t.Context(), p.Appender.End()))
+	return records[0]
 }
 
 // CheckBounds checks the offset of the first message of a queue, and the offset after its last one.

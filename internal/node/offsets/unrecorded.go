@@ -5,10 +5,14 @@ import (
 	"github.com/warmlog/warmlog/internal/files/positions"
 )
 
-// WithdrawDeletions takes back what the deletions of some tombstones have done to the table, and then calls restore,
-// which takes the tombstones back. The groups get their offsets from the other nodes again. The file changes first:
-// once the tombstones are gone, nothing shows that the deletion of those offsets is abandoned.
-func (t *Table) WithdrawDeletions(abandoned []warmlog.Deletion, restore func() error) error {
+// This file is for the deletions of releases up to 0.5, which have no record.
+
+// WithdrawDeletions implements [parts.Groups]. The groups get their offsets from the other nodes again. The file
+// changes first: once the tombstones are gone, nothing shows that the deletion of those offsets is abandoned.
+func (g *Groups) WithdrawDeletions(abandoned []warmlog.Deletion, restore func() error) error {
+	t := g.Table
+	<-t.attached               // replication starts first
+	defer t.options.ShareNow() // before the other node gets the last table
 	consumers := t.Current()
 	type queue struct {
 		topic string
@@ -31,8 +35,8 @@ func (t *Table) WithdrawDeletions(abandoned []warmlog.Deletion, restore func() e
 	return restore()
 }
 
-// isOfAbandonedDeletion reports whether an entry of another history counts from a deletion that this log lacks. A
-// deletion has no record, so it can lie exactly at the fork.
+// isOfAbandonedDeletion reports whether an entry of another history counts from a deletion that this log lacks.
+// Without a record, that can lie exactly at the fork.
 func (t *Table) isOfAbandonedDeletion(fork positions.Fork, e positions.Entry) bool {
 	return e.Generation > 0 && e.Generation == fork.Physical && t.log.Generation(e.Topic, e.Queue, 0) < e.Generation
 }

@@ -1,0 +1,99 @@
+package statelog
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"slices"
+	"sync"
+
+	"github.com/warmlog/warmlog/internal/store/dispatch"
+	"github.com/warmlog/warmlog/internal/store/record"
+)
+
+// Options configure a log.
+type Options struct {
+	Records    *record.Source
+	Dispatcher *dispatch.Dispatcher
+	// Flush waits until the log is on disk up to a physical offset.
+	Flush    func(ctx context.Context, to int64) error
+	Logger   *slog.Logger
+	ReadOnly bool // another process may write and repair the log
+}
+
+// Log is the commit log of a store as its states see it. Its methods may be called concurrently. None of them
+// dispatches: a caller that must see the last append does that first.
+type Log struct {
+	options Options
+
+	mu      sync.Mutex
+	readers []*Reader // guarded by mu
+}
+
+// New returns a log without states.
+func New(o Options) *Log { return &Log{options: o} }
+
+// Follow returns the reader for a state whose records are in a queue of work.JournalTopic. It reads nothing before its
+// first use. skipped is the warning for a record that cannot be applied, with its consequence.
+func (l *Log) Follow(queue int32, state State, skipped string) *Reader {
+	r := &Reader{log: l, queue: queue, state: state, warning: skipped}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.readers = append(l.readers, r)
+	return r
+}
+
+// Close ends the calls of the state by the log.
+func (r *Reader) Close() {
+	l := r.log
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.readers = slices.DeleteFunc(l.readers, func(other *Reader) bool { return other == r })
+}
+
+func (l *Log) all() []*Reader {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Clone(l.readers)
+}
+
+// Save saves the snapshots of all states, so that the oldest segment can be deleted. It returns the first error.
+func (l *Log) Save(ctx context.Context) (err error) {
+	for _, r := range l.all() {
+		err = cmp.Or(err, r.Save(ctx))
+	}
+	return err
+}
+
+// Repaired is called after corrupt bytes between two physical offsets were repaired. It does not wait for the readers,
+// which may be waiting for that repair.
+func (l *Log) Repaired(from, to int64) {
+	for _, r := range l.all() {
+		r.noteRepair(from, to)
+	}
+}
+
+// StartedOver is called after the whole log was deleted.
+func (l *Log) StartedOver() {
+	for _, r := range l.all() {
+		r.Rewind()
+	}
+}
+
+// Truncate calls a function that truncates the log at a physical offset. Each [Undoer] first takes back its records
+// from there on, and applies none until the function has returned.
+func (l *Log) Truncate(ctx context.Context, off int64, truncate func() error) error {
+	for _, r := range l.all() {
+		state, ok := r.state.(Undoer)
+		if !ok {
+			continue
+		}
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		defer r.Rewind() // also if the records stay
+		if err := state.Undo(ctx, off); err != nil {
+			return err
+		}
+	}
+	return truncate()
+}
