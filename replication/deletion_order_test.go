@@ -9,8 +9,6 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
-// A node needs the deletion of a queue before the records that follow it, because these are numbered from 0 again.
-
 func wantDeletionsOf(master, other *machine) {
 	t := master.g.t
 	t.Helper()
@@ -56,27 +54,27 @@ func TestDeletionAtTheEndOfAnAbsentNodesLogReachesIt(t *testing.T) {
 	}
 }
 
-// The former master receives the deletion first. Its readers must not get the messages of the deleted queue while the
-// copy has not yet reached the position of the deletion.
-func TestFormerMasterShowsNoMessagesOfADeletedQueue(t *testing.T) {
+// A slave that lags gets nothing of a deletion before its record. So its promotion keeps the whole queue.
+func TestSlaveThatIsPromotedBeforeADeletionKeepsItsMessages(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		g := startGroup(t, groupOptions{size: 2})
-		former, master := g.members[0], g.members[1]
-		former.cut(master)
-		must(t, master.promote(true))
-		g.converge(master)
+		master, slave := g.members[0], g.members[1]
 		storetest.Append(t, master.store, "replies", 0, 0, 2)
-		deleted := master.node.Status().Written
-		must(t, master.send(600<<10))
+		g.converge(master, slave)
+		slave.stop()
+		_, err := master.store.Append(t.Context(), storetest.Message("padding", 0, 0, 600<<10))
+		must(t, err)
 		must(t, master.store.DeleteQueue(t.Context(), "replies", 0))
-		former.connect()
-		master.setPath(former, memnet.Fault{Rate: 256 << 10})
-		g.await("the deleted messages", func() bool { return former.node.Status().Visible >= deleted })
-		wantDeletionsOf(master, former)
-		if len(former.lacks()) == 0 {
-			t.Fatal("the copy has reached the deletion")
-		}
-		storetest.Whole(t, former.store, "replies", 0, 0)
-		g.converge(former, master)
+		master.setPath(slave, memnet.Fault{Rate: 64 << 10})
+		slave.start()
+		g.await("the copy", func() bool { return slave.node.Status().Incomplete > 0 })
+		time.Sleep(time.Second)
+		master.kill()
+		must(t, slave.promote(true))
+		g.converge(slave)
+		storetest.Whole(t, slave.store, "replies", 0, 2)
+		master.setPath(slave, memnet.Fault{})
+		master.start()
+		g.wantReplies(0, 2)
 	})
 }

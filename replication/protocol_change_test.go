@@ -61,8 +61,9 @@ func TestSlaveReturnsFromRocketMQsProtocol(t *testing.T) {
 	wantNoQuarantine(t, slave)
 }
 
-// RocketMQ's protocol transfers no deletions. The slave gets them when it returns.
-func TestReturningSlaveGetsMissedDeletions(t *testing.T) {
+// RocketMQ's protocol transfers no tombstones, but the records. For a slave that cannot read those, the master
+// repeats the log from the first deletion on.
+func TestReturningSlaveHasTheDeletions(t *testing.T) {
 	for name, adopts := range map[string]bool{"this release": true, "release 0.5": false} {
 		t.Run(name, inBubble(func(t *testing.T) {
 			master, slave := followedByRocketMQ(t)
@@ -74,20 +75,18 @@ func TestReturningSlaveGetsMissedDeletions(t *testing.T) {
 			slave.stop()
 			storetest.Append(t, master.store, "orders", 1, 2, 1)
 
-			var reported atomic.Int64
-			counting, o := storeOptions, slaveOf(master, "slave")
-			counting.Events.Deleted = func(warmlog.Deletion) { reported.Add(1) }
+			o := slaveOf(master, "slave")
 			if !adopts {
 				o = through(newProxy(t, master.node.Address().String(), always(faults{up: withoutAdopts})), "slave")
 			}
-			slave = startOn(t, slave.dir, openWith(t, slave.dir, counting), o)
+			slave = startOn(t, slave.dir, openWith(t, slave.dir, storeOptions), o)
 			follows(t, slave, master)
 			storetest.Whole(t, slave.store, "orders", 0, 200)
 			storetest.Whole(t, slave.store, "orders", 1, 3)
 			storetest.Whole(t, slave.store, "orders", 2, 0)
 			storetest.Whole(t, slave.store, "other", 0, 5)
-			if n := reported.Load(); n != 2 {
-				t.Errorf("%d deletions were reported, want 2", n)
+			if got, want := slave.store.Deletions(), master.store.Deletions(); !slices.Equal(got, want) {
+				t.Errorf("the slave has the deletions %v, want %v", got, want)
 			}
 			if adopts {
 				wantNoQuarantine(t, slave)

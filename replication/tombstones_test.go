@@ -10,17 +10,22 @@ import (
 	"github.com/warmlog/warmlog/replication"
 )
 
-func TestEachTombstoneIsSentOnce(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestTombstonesAreSentOnceAndOnlyToEarlierReleases(t *testing.T) {
+	t.Run("this release", inBubble(func(t *testing.T) { countSentTombstones(t, faults{}, 0) }))
+	t.Run("release 0.5", inBubble(func(t *testing.T) { countSentTombstones(t, faults{up: withoutAdopts}, 1) }))
+}
+
+func countSentTombstones(t *testing.T, path faults, wantForEach int) {
 		master := start(t, t.TempDir(), masterOptions(replication.Options{}))
 		var mu sync.Mutex
 		var sent []byte
-		p := newProxy(t, master.node.Address().String(), always(faults{down: func(_ int64, b []byte) (int, event) {
+		path.down = func(_ int64, b []byte) (int, event) {
 			mu.Lock()
 			defer mu.Unlock()
 			sent = append(sent, b...)
 			return len(b), goOn
-		}}))
+		}
+		p := newProxy(t, master.node.Address().String(), always(path))
 		slave := start(t, t.TempDir(), through(p, "slave"))
 		const topics = 5
 		for i := range topics {
@@ -34,8 +39,8 @@ func TestEachTombstoneIsSentOnce(t *testing.T) {
 		caughtUp(t, slave, master)
 		mu.Lock()
 		defer mu.Unlock()
-		if n, has := bytes.Count(sent, []byte(`"position"`)), slave.store.Deletions(); n != topics || len(has) != n {
+		n, has := bytes.Count(sent, []byte(`"position"`)), slave.store.Deletions()
+		if n != wantForEach*topics || len(has) != topics {
 			t.Errorf("%d tombstones were sent for %d deletions; the slave has %v", n, topics, has)
 		}
-	})
 }

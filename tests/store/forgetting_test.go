@@ -75,7 +75,7 @@ func TestDeletedQueuesLeaveMemoryAndDisk(t *testing.T) {
 		must(t, err)
 		table, err := os.Stat(paths.QueueTable(0))
 		must(t, err)
-		if len(topics) != 1 || table.Size() > 100 || len(s.Deletions()) > 0 {
+		if len(topics) != 2 || table.Size() > 120 || len(s.Deletions()) > 0 { // the filler and the deletion records
 			t.Errorf("directories %v, a table of %d bytes, %d tombstones", topics, table.Size(), len(s.Deletions()))
 		}
 	}

@@ -187,7 +187,7 @@ func changeQueues(t *testing.T, s *warmlog.Store, random *rand.Rand) {
 func wantTables(t *testing.T, s *warmlog.Store) {
 	t.Helper()
 	paths, ends := layout.Store(s.Dir()), map[consumequeue.Named]int64{}
-	for _, q := range s.Queues() {
+	for _, q := range append(s.Queues(), consumequeue.Named{Topic: warmlog.JournalTopic, ID: work.DeletionQueue}) {
 		_, end, err := s.QueueBounds(t.Context(), q.Topic, q.ID)
 		if must(t, err); end > 0 {
 			ends[consumequeue.Named{Topic: q.Topic, ID: q.ID}] = end

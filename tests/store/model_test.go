@@ -44,6 +44,14 @@ type storeModel struct {
 	time   int64
 	queues map[queueID][]modelMessage
 	next   map[queueID]int64
+	deleted []modelDeletion // in their order
+}
+
+// modelDeletion is a queue as it was before its deletion, whose record ends at a physical offset.
+type modelDeletion struct {
+	queue    queueID
+	end      int64
+	messages []modelMessage
 }
 
 var modelTopics = []string{"orders", "payments", "a b", "Größe"}
@@ -187,7 +195,12 @@ func TestModel(t *testing.T) {
 				if err := m.store.DeleteTopic(ctx, topic); known != (err == nil) {
 					t.Fatal(topic, known, err)
 				}
+				_, end := m.store.Bounds()
 				for id := range int32(3) {
+					q, tombstone := queueID{topic, id}, warmlog.Deletion{Topic: topic, QueueID: id, Position: end}
+					if known && slices.Contains(m.store.Deletions(), tombstone) {
+						m.deleted = append(m.deleted, modelDeletion{q, end, m.queues[q]})
+					}
 					delete(m.queues, queueID{topic, id})
 					delete(m.next, queueID{topic, id})
 				}
@@ -254,6 +267,21 @@ func (m *storeModel) truncate(t *rapid.T) {
 			m.next[q] = all[i].off
 		}
 		m.queues[q] = all[:i]
+	}
+	m.takeBack(at)
+}
+
+// takeBack restores the queues whose deletions lie above a physical offset. Only the log tells their numbering.
+func (m *storeModel) takeBack(at int64) {
+	first, _ := m.store.Bounds()
+	for len(m.deleted) > 0 && m.deleted[len(m.deleted)-1].end > at {
+		d := m.deleted[len(m.deleted)-1]
+		m.deleted = m.deleted[:len(m.deleted)-1]
+		kept := slices.DeleteFunc(d.messages, func(mm modelMessage) bool { return mm.pos < first || mm.pos >= at })
+		m.queues[d.queue] = kept
+		if delete(m.next, d.queue); len(kept) > 0 {
+			m.next[d.queue] = kept[len(kept)-1].off + 1
+		}
 	}
 }
 

@@ -93,10 +93,29 @@ func TestOneDamagedFileHidesNoOtherFault(t *testing.T) {
 	})
 }
 
+// Releases up to 0.5 delete without a record, so only the file has their tombstones.
 func TestQueueThatReturnsWithoutItsTombstoneIsReported(t *testing.T) {
 	p := newPairStore(t)
+	o := pairOptions
+	o.Role = getmessage.Slave
+	s := storetest.Create(t, string(p.Store), o)
+	must(t, s.Replica().ApplyDeletions([]warmlog.Deletion{{Topic: "t", Position: s.Replica().Ends().Written}}))
+	must(t, errors.Join(s.Dispatch(t.Context()), s.Close()))
 	storetest.Must(t, errors.Join(os.Remove(p.Deleted()), os.RemoveAll(p.ConsumeQueue())))
-	p.wantNote(t, "deleted queue deleted/0")
+	p.wantNote(t, "deleted queue t/0")
+}
+
+func TestLostTombstonesReturnFromTheirRecords(t *testing.T) {
+	for _, losesQueues := range []bool{false, true} {
+		p := newPairStore(t)
+		must(t, os.Remove(p.Deleted()))
+		if losesQueues {
+			must(t, os.RemoveAll(p.ConsumeQueue()))
+		}
+		s := storetest.Create(t, string(p.Store), pairOptions)
+		waitfor.Equal(t, "the tombstones", 1, func() int { return len(s.Deletions()) })
+		storetest.Whole(t, s, "deleted", 0, 0)
+	}
 }
 
 func TestTornWriteIsFoundWithoutTheAbortFile(t *testing.T) {

@@ -70,7 +70,8 @@ func lookAt(t *testing.T, dir string) (d direct) {
 	}
 	queues, err := filepath.Glob(filepath.Join(paths.ConsumeQueue(), "*", "*"))
 	must(t, err)
-	d.queues = len(queues)
+	ofDeletions := consumequeue.Dir(paths.ConsumeQueue(), warmlog.JournalTopic, work.DeletionQueue)
+	d.queues = len(slices.DeleteFunc(queues, func(dir string) bool { return dir == ofDeletions }))
 	if b, err := os.ReadFile("/proc/self/maps"); err == nil {
 		for line := range strings.Lines(string(b)) {
 			if strings.Contains(line, dir) && strings.Contains(line, " r--s ") {

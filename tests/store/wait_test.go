@@ -280,7 +280,7 @@ func TestWaitersOfASlave(t *testing.T) {
 		}
 		w.at("orders", 5, "")
 		must(t, master.DeleteTopic(context.Background(), "orders"))
-		must(t, slave.Replica().ApplyDeletions(master.Deletions()))
+		replicate(t, slave, master, master.Replica().Ends().Written)
 		w.want("orders at 5: deleted 5")
 		must(t, master.Close())
 		must(t, slave.Close())

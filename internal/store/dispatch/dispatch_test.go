@@ -128,7 +128,7 @@ func TestDeletionTakesEffectAtItsPosition(t *testing.T) {
 	if !slices.Equal(reopened.List(), list) {
 		t.Errorf("tombstones on disk: %v, want %v", reopened.List(), list)
 	}
-	if !reopened.IsDeleted([]byte(topic), 0, pos-1) || reopened.IsDeleted([]byte(topic), 0, pos) {
+	if !reopened.IsDeleted([]byte(topic), 0, fresh[0].Offset-1) || reopened.IsDeleted([]byte(topic), 0, fresh[0].Offset) {
 		t.Error("the tombstone does not cover exactly the records below it")
 	}
 }
