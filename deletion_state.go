@@ -97,6 +97,9 @@ func (d *deletionState) run(ctx context.Context) {
 		missed, due := d.missed, d.due
 		d.missed, d.due = nil, nil
 		d.mu.Unlock()
+		if len(due) > 0 { // for earlier releases, which may open the store after a kill
+			_ = d.s.whileOpen(d.s.tombstones.Save) // the next checkpoint tries again, and reports a failure
+		}
 		d.s.reportDeleted(due)
 		if err := d.s.applyMissed(ctx, missed); err != nil && ctx.Err() == nil {
 			d.s.options.Logger.Warn("cannot apply a deletion record; its messages are shown", "error", err)

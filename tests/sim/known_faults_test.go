@@ -34,23 +34,6 @@ var knownFaults = []knownFault{
 		explains: func(_ *run, v violation) bool { return v.rule == "trims-history" },
 	},
 	{
-		// A deletion is no record, and succeeds before slaves confirm it. So a fail-over can take it back.
-		name: "unconfirmed-deletion", isHarmless: true,
-		explains: func(r *run, v violation) bool {
-			return v.rule == "deletes" && (r.round.isStorm || r.round.hasLostMaster)
-		},
-	},
-	{
-		// A queue has one tombstone, so a deletion that is taken back has replaced the one before. If that has expired
-		// at the master, a node with a longer log keeps records that no queue has, and Verify reports them.
-		name: "replaced-tombstone",
-		explains: func(r *run, v violation) bool {
-			isTakenBack := strings.Contains(r.trace.String(), "deletions of queues differed")
-			isOfDeleted := v.rule == "files" && strings.Contains(v.text, "/consumequeue/scratch/")
-			return isOfDeleted && isTakenBack && r.limits.isSet
-		},
-	},
-	{
 		// A pull does not name the epoch of its offset. So a master cannot tell that the consumer has been at the
 		// former master again since it was moved.
 		name:     "back-at-former-master",

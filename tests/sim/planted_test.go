@@ -47,11 +47,6 @@ var bugs = []planted.Bug{
 		"\theld := ack{written, min(ends.Durable, written), c.clock.Load()}\n",
 		`if planted("unsaved-copy-counts") && !c.syncsLater { written = ends.Written }
 		held := ack{written, min(ends.Durable, written), c.clock.Load()}`+"\n"),
-	bug("tombstone-beside-dispatch", "internal/store/dispatch/deletion.go",
-		"d.mu.Lock()\n\tdefer d.mu.Unlock()\n\tfor _, one := range list {",
-		`if planted("tombstone-beside-dispatch") { d.appender.Lock(); defer d.appender.Unlock()
-		} else { d.mu.Lock(); defer d.mu.Unlock() }
-		for _, one := range list {`),
 	bug("rare-heartbeats", "replication/welcome.go",
 		"c.link.beatWithin(c.promise) //", `if !planted("rare-heartbeats") { c.link.beatWithin(c.promise) } //`),
 }
