@@ -19,7 +19,7 @@ import (
 //
 // Dispatch applies a deletion record when it passes it, and a truncation takes it back, because the queues depend on
 // both. So the reader usually finds each record applied. It finds work if a record was corrupt when dispatch passed it,
-// or if RocketMQ or an earlier release has dispatched it.
+// if RocketMQ has dispatched it, or if the snapshot is lost.
 type deletionState struct {
 	s      *Store
 	reader *statelog.Reader
@@ -88,7 +88,8 @@ func (s *Store) unapplied(list []Deletion) []Deletion {
 
 // run applies the missed deletions and reports the events, until ctx ends.
 func (d *deletionState) run(ctx context.Context) {
-	if d.s.queues.Get(JournalTopic, work.DeletionQueue) != nil {
+	mayLackSome := d.s.recovered.Plan.Adopting || d.s.tombstones.IsEmpty()
+	if mayLackSome && d.s.queues.Get(JournalTopic, work.DeletionQueue) != nil {
 		d.job.Request()
 	}
 	d.job.Run(ctx, func() {

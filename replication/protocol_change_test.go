@@ -2,10 +2,9 @@ package replication_test
 
 import (
 	"os"
-	"sync/atomic"
+	"slices"
 	"testing"
 
-	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"

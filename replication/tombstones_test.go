@@ -16,31 +16,31 @@ func TestTombstonesAreSentOnceAndOnlyToEarlierReleases(t *testing.T) {
 }
 
 func countSentTombstones(t *testing.T, path faults, wantForEach int) {
-		master := start(t, t.TempDir(), masterOptions(replication.Options{}))
-		var mu sync.Mutex
-		var sent []byte
-		path.down = func(_ int64, b []byte) (int, event) {
-			mu.Lock()
-			defer mu.Unlock()
-			sent = append(sent, b...)
-			return len(b), goOn
-		}
-		p := newProxy(t, master.node.Address().String(), always(path))
-		slave := start(t, t.TempDir(), through(p, "slave"))
-		const topics = 5
-		for i := range topics {
-			topic := fmt.Sprint("replies-", i)
-			_, err := master.store.Append(t.Context(), storetest.Message(topic, 0, 0, 10))
-			must(t, err)
-			caughtUp(t, slave, master)
-			must(t, master.store.DeleteQueue(t.Context(), topic, 0))
-		}
-		master.fill(0, 1)
-		caughtUp(t, slave, master)
+	master := start(t, t.TempDir(), masterOptions(replication.Options{}))
+	var mu sync.Mutex
+	var sent []byte
+	path.down = func(_ int64, b []byte) (int, event) {
 		mu.Lock()
 		defer mu.Unlock()
-		n, has := bytes.Count(sent, []byte(`"position"`)), slave.store.Deletions()
-		if n != wantForEach*topics || len(has) != topics {
-			t.Errorf("%d tombstones were sent for %d deletions; the slave has %v", n, topics, has)
-		}
+		sent = append(sent, b...)
+		return len(b), goOn
+	}
+	p := newProxy(t, master.node.Address().String(), always(path))
+	slave := start(t, t.TempDir(), through(p, "slave"))
+	const topics = 5
+	for i := range topics {
+		topic := fmt.Sprint("replies-", i)
+		_, err := master.store.Append(t.Context(), storetest.Message(topic, 0, 0, 10))
+		must(t, err)
+		caughtUp(t, slave, master)
+		must(t, master.store.DeleteQueue(t.Context(), topic, 0))
+	}
+	master.fill(0, 1)
+	caughtUp(t, slave, master)
+	mu.Lock()
+	defer mu.Unlock()
+	n, has := bytes.Count(sent, []byte(`"position"`)), slave.store.Deletions()
+	if n != wantForEach*topics || len(has) != topics {
+		t.Errorf("%d tombstones were sent for %d deletions; the slave has %v", n, topics, has)
+	}
 }

@@ -295,26 +295,17 @@ func TestTrafficDuringBlockedDeletion(t *testing.T) {
 	})
 }
 
-// If the store accepted a message before the tombstone has its position on disk, the next Open would delete it.
-func TestAppendToDeletedQueueWaitsForItsTombstone(t *testing.T) {
+func TestAppendToDeletedQueueDoesNotWaitForItsTombstone(t *testing.T) {
 	inChild(t, t.TempDir, func(b *blocker) {
 		r := openTraffic(b, smallFiles())
 		r.fillQueues(t, "doomed", 1)
-		appended := make(chan warmlog.Appended, 1)
-		b.step(func(call string, _ bool) error {
-			if call == "fsync warmlog/deleted.tmp" && len(r.store.Deletions()) > 0 {
-				go func() {
-					at, err := r.store.Append(r.ctx, &message.Message{Topic: "doomed", Body: []byte("new")})
-					must(t, err)
-					appended <- at
-				}()
-				waitfor.True(t, "the wait of the append", func() bool { return isWaitingIn("AwaitDeletion") })
+		b.step(func(call string, _ bool) (err error) {
+			if call == "fsync warmlog/deleted.tmp" {
+				_, err = r.store.Append(r.ctx, storetest.Message("doomed", 0, 0, 10))
 			}
-			return nil
-		}, func() error { return r.store.DeleteQueue(r.ctx, "doomed", 0) })
-		if at := waitfor.Receive(t, "the append", appended); at.QueueOffset != 0 {
-			t.Errorf("the new message has the offset %d", at.QueueOffset)
-		}
+			return err
+		}, func() error { return r.store.DeleteQueue(r.ctx, "doomed", 0) }, "fsync warmlog/deleted.tmp")
+		storetest.Whole(t, r.store, "doomed", 0, 1)
 	})
 }
 

@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"pgregory.net/rapid"
+
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
@@ -22,7 +24,6 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/offline"
-	"pgregory.net/rapid"
 )
 
 // modelQueue identifies a queue.
@@ -37,8 +38,9 @@ type modelRecord struct {
 	modelQueue
 	seq           int
 	off, pos, end int64
-	time          int64 // of the append, ms since 1970
-	misdated      bool  // the clock was wrong by years
+	time          int64        // of the append, ms since 1970
+	misdated      bool         // the clock was wrong by years
+	deletes       []modelQueue // of a deletion record, whose own queue is the zero value
 }
 
 // modelStore is a store and its expected content.
@@ -52,6 +54,8 @@ type modelStore struct {
 	min   int64         // first physical offset of the log
 	// deleted has the physical offsets below which the records of a queue are deleted.
 	deleted map[modelQueue]int64
+	// unrecorded has those that a follower has got without their records.
+	unrecorded map[modelQueue]int64
 	// next has the next offset of each queue that had a message.
 	next    map[modelQueue]int64
 	follows bool // its log is a prefix of its leader's
@@ -67,11 +71,13 @@ const (
 )
 
 func newModelStore(dir string, d warmlog.Durability, role getmessage.Role, clock *modelClock) *modelStore {
-	return &modelStore{dir: dir, clock: clock, deleted: map[modelQueue]int64{}, next: map[modelQueue]int64{}, bad: map[int64]bool{}, o: warmlog.Options{
+	m := &modelStore{dir: dir, clock: clock, deleted: map[modelQueue]int64{}, next: map[modelQueue]int64{}, bad: map[int64]bool{}, o: warmlog.Options{
 		SegmentSize: modelSegment, QueueFileSize: 20 * 16, IndexEntries: 28, MaxBody: 4000,
 		Durability: d, Role: role, RecordCRC: true, Clock: clock.read, LockWait: time.Minute,
 		Retention: warmlog.Retention{MaxBytes: modelMaxBytes, MaxAge: modelMaxAge, Interval: time.Hour},
 	}}
+	m.unrecorded = map[modelQueue]int64{}
+	return m
 }
 
 func (m *modelStore) open(t testing.TB) {
@@ -119,6 +125,14 @@ func (m *modelStore) has(q modelQueue) (all []modelRecord) {
 func (m *modelStore) appended(r modelRecord) {
 	m.log = append(m.log, r)
 	m.end = r.end
+	for _, q := range r.deletes {
+		if m.unrecorded[q] == r.end {
+			delete(m.unrecorded, q)
+		}
+		if r.end > m.deleted[q] {
+			m.deleted[q], m.next[q] = r.end, 0
+		}
+	}
 	if r.pos >= m.deleted[r.modelQueue] {
 		m.next[r.modelQueue] = r.off + 1
 	}
@@ -135,7 +149,25 @@ func (m *modelStore) truncated(off int64) {
 	m.log, m.end = slices.Clone(m.log[:i]), off
 	maps.DeleteFunc(m.bad, func(pos int64, _ bool) bool { return pos >= off })
 	for q, pos := range m.deleted {
-		m.deleted[q] = min(pos, off)
+		isTakenBack := pos > off && pos > m.unrecorded[q]
+		m.deleted[q], m.unrecorded[q] = min(pos, off), min(m.unrecorded[q], off)
+		if isTakenBack {
+			m.restore(q)
+		}
+	}
+}
+
+// restore derives a queue from the log, which has lost its last deletion.
+func (m *modelStore) restore(q modelQueue) {
+	m.deleted[q], m.next[q] = m.unrecorded[q], 0
+	for _, r := range m.log {
+		switch {
+		case r.pos < max(m.min, m.deleted[q]) || m.bad[r.pos]:
+		case slices.Contains(r.deletes, q):
+			m.deleted[q], m.next[q] = r.end, 0
+		case r.modelQueue == q:
+			m.next[q] = r.off + 1
+		}
 	}
 }
 
@@ -155,16 +187,17 @@ func (m *modelStore) check(t testing.TB) {
 // expired checks that retention had a reason to delete segments.
 func (m *modelStore) expired(t testing.TB, low int64) {
 	t.Helper()
-	c, youngest, misdated := m.clock, int64(0), false
+	c, youngest, misdated, isUnused := m.clock, int64(0), false, len(m.deleted) > 0
 	for _, r := range m.log {
 		if r.pos >= m.min && r.pos < low {
 			youngest = max(youngest, r.time)
+			isUnused = isUnused && (r.deletes != nil || r.pos < m.deleted[r.modelQueue] || m.bad[r.pos])
 		}
 		misdated = misdated || r.pos >= m.min && r.misdated
 	}
 	tooLarge := m.end-low >= modelMaxBytes
 	tooOld := c.now.Load()-youngest >= (modelMaxAge-time.Hour).Milliseconds() && !(c.wrong.Load() && c.wasWrong.Load())
-	if low > m.min && !tooLarge && !tooOld && !misdated {
+	if low > m.min && !tooLarge && !tooOld && !misdated && !isUnused {
 		m.differs(t, "messages that expired", low, m.min, m.end, "age", time.Duration(c.now.Load()-youngest)*time.Millisecond)
 	}
 	m.min = low
@@ -180,6 +213,7 @@ func (m *modelStore) compare(t testing.TB, s *warmlog.Store) {
 	for _, r := range m.log {
 		known[r.modelQueue] = true
 	}
+	delete(known, modelQueue{})
 	for q := range known {
 		if m.deleted[q] > m.end {
 			m.compareBeforeDeletion(t, s, q)

@@ -13,13 +13,14 @@ import (
 	"testing"
 	"time"
 
+	"pgregory.net/rapid"
+
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
-	"pgregory.net/rapid"
 )
 
 // pair is a leader and its follower on one disk.
@@ -33,6 +34,8 @@ type pair struct {
 	stores  [2]*modelStore
 	leads   int // index of the leader
 	records int
+	// sendsTombstones is set if the follower gets them before their records, as from a release up to 0.5.
+	sendsTombstones bool
 }
 
 func (p *pair) leader() *modelStore   { return p.stores[p.leads] }
@@ -91,7 +94,7 @@ func (p *pair) append(t *rapid.T) {
 			m.differs(p.t, "number", q, r.QueueOffset, off)
 		}
 		p.records++
-		m.appended(modelRecord{q, p.records, off, r.PhysicalOffset, r.PhysicalOffset + int64(r.Size), p.clock.now.Load(), p.clock.wrong.Load()})
+		m.appended(modelRecord{q, p.records, off, r.PhysicalOffset, r.PhysicalOffset + int64(r.Size), p.clock.now.Load(), p.clock.wrong.Load(), nil})
 	}
 }
 
@@ -122,6 +125,7 @@ func (p *pair) replicate(t *rapid.T) {
 		to.log, to.end, to.min = nil, 0, 0
 		clear(to.bad)
 		clear(to.deleted)
+		clear(to.unrecorded)
 		clear(to.next)
 	case to.end > last && (same < len(to.log) || to.end > from.end || same < len(theirs) && theirs[same].pos < to.end):
 		if !p.may(to.store.Replica().Truncate(ctx, last)) {
@@ -161,7 +165,11 @@ func (p *pair) replicate(t *rapid.T) {
 func (p *pair) sendDeletions(from, to *modelStore) bool {
 	var news []warmlog.Deletion
 	for _, d := range from.store.Deletions() {
-		if d.Position >= to.end {
+		q := modelQueue{d.Topic, d.QueueID}
+		if !p.sendsTombstones {
+			d.Position = from.unrecorded[q]
+		}
+		if d.Position >= to.end && d.Position > to.deleted[q] {
 			news = append(news, d)
 		}
 	}
@@ -169,8 +177,8 @@ func (p *pair) sendDeletions(from, to *modelStore) bool {
 		return false
 	}
 	for _, d := range news {
-		to.deleted[modelQueue{d.Topic, d.QueueID}] = d.Position
-		to.next[modelQueue{d.Topic, d.QueueID}] = 0
+		q := modelQueue{d.Topic, d.QueueID}
+		to.deleted[q], to.unrecorded[q], to.next[q] = d.Position, d.Position, 0
 	}
 	return true
 }
@@ -192,7 +200,7 @@ func (p *pair) changeRoles(t *rapid.T) {
 		return
 	}
 	from.o.Role, to.o.Role = getmessage.Slave, getmessage.Master
-	to.truncated(to.end) // drops deletions beyond the end
+	to.truncated(to.end) // moves tombstones beyond the end back
 	p.leads = 1 - p.leads
 }
 
@@ -237,11 +245,16 @@ func (p *pair) delete(t *rapid.T) {
 		return
 	}
 	p.may(err)
-	for _, d := range m.store.Deletions() {
-		q := modelQueue{d.Topic, d.QueueID}
-		if at, ok := m.deleted[q]; !ok || at != d.Position {
-			m.deleted[q], m.next[q] = d.Position, 0
+	if end := m.store.Replica().Ends().Written; end > m.end {
+		p.records++
+		r := modelRecord{seq: p.records, end: end, time: p.clock.now.Load(), misdated: p.clock.wrong.Load()}
+		r.pos = max(m.end, end-end%modelSegment)
+		for _, d := range m.store.Deletions() {
+			if d.Position == end {
+				r.deletes = append(r.deletes, modelQueue{d.Topic, d.QueueID})
+			}
 		}
+		m.appended(r)
 	}
 }
 
@@ -296,6 +309,7 @@ func modelFaults(t *testing.T, disk string, own bool) {
 	rapid.Check(t, func(rt *rapid.T) {
 		ctx := context.Background()
 		p := &pair{t: asTB(rt, t), disk: disk, own: own, aside: filepath.Join(aside, "killed")}
+		p.sendsTombstones = rapid.Bool().Draw(rt, "sends tombstones")
 		p.clock.now.Store(1_700_000_000_000)
 		for i, role := range []getmessage.Role{getmessage.Master, getmessage.Slave} {
 			d := rapid.SampledFrom([]warmlog.Durability{warmlog.Written, warmlog.Flushed}).Draw(rt, "durability")

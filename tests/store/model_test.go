@@ -12,13 +12,14 @@ import (
 	"testing"
 	"time"
 
+	"pgregory.net/rapid"
+
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/offline"
-	"pgregory.net/rapid"
 )
 
 type queueID struct {
@@ -38,12 +39,12 @@ type modelMessage struct {
 
 // storeModel applies each operation to a store and to a plain model of it.
 type storeModel struct {
-	dir    string
-	o      warmlog.Options
-	store  *warmlog.Store
-	time   int64
-	queues map[queueID][]modelMessage
-	next   map[queueID]int64
+	dir     string
+	o       warmlog.Options
+	store   *warmlog.Store
+	time    int64
+	queues  map[queueID][]modelMessage
+	next    map[queueID]int64
 	deleted []modelDeletion // in their order
 }
 

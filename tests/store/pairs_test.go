@@ -9,8 +9,10 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -97,7 +99,7 @@ func TestOneDamagedFileHidesNoOtherFault(t *testing.T) {
 func TestQueueThatReturnsWithoutItsTombstoneIsReported(t *testing.T) {
 	p := newPairStore(t)
 	o := pairOptions
-	o.Role = getmessage.Slave
+	o.Role, o.PauseRetention = getmessage.Slave, true
 	s := storetest.Create(t, string(p.Store), o)
 	must(t, s.Replica().ApplyDeletions([]warmlog.Deletion{{Topic: "t", Position: s.Replica().Ends().Written}}))
 	must(t, errors.Join(s.Dispatch(t.Context()), s.Close()))
