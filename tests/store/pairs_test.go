@@ -102,7 +102,9 @@ func TestQueueThatReturnsWithoutItsTombstoneIsReported(t *testing.T) {
 	o.Role, o.PauseRetention = getmessage.Slave, true
 	s := storetest.Create(t, string(p.Store), o)
 	must(t, s.Replica().ApplyDeletions([]warmlog.Deletion{{Topic: "t", Position: s.Replica().Ends().Written}}))
-	must(t, errors.Join(s.Dispatch(t.Context()), s.Close()))
+	must(t, s.SetRole(t.Context(), getmessage.Master))
+	storetest.Append(t, s, "other", 0, 0, 1)
+	must(t, s.Close())
 	storetest.Must(t, errors.Join(os.Remove(p.Deleted()), os.RemoveAll(p.ConsumeQueue())))
 	p.wantNote(t, "deleted queue t/0")
 }

@@ -11,6 +11,9 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/positions"
+	"github.com/warmlog/warmlog/internal/store/rewinds"
+	"github.com/warmlog/warmlog/internal/store/statelog"
+	"github.com/warmlog/warmlog/internal/testing/enginetest"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -26,6 +29,7 @@ type fakeLog struct {
 	visible      int64
 	lag          int64                                     // of dispatch
 	flush        func(ctx context.Context, to int64) error // nil: it succeeds
+	states       *statelog.Log                             // of an empty store
 }
 
 func (l *fakeLog) IsMaster() bool                 { return l.master }
@@ -34,6 +38,8 @@ func (l *fakeLog) Bounds() (int64, int64)         { return 0, l.visible * record
 func (l *fakeLog) End() int64                     { return l.visible * recordBytes }
 func (l *fakeLog) Dispatched() int64              { return (l.visible - l.lag) * recordBytes }
 func (l *fakeLog) Dispatch(context.Context) error { l.lag = 0; return nil }
+func (l *fakeLog) States() *statelog.Log          { return l.states }
+func (*fakeLog) LastRewind() *rewinds.Rewind      { return nil }
 func (*fakeLog) Term() int64                      { return 1 }
 func (*fakeLog) MayWrite() bool                   { return false }
 func (*fakeLog) HasRecords() bool                 { return false }
@@ -77,8 +83,9 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func load(t *testing.T, dir string, log Log) *Table {
+func load(t *testing.T, dir string, log *fakeLog) *Table {
 	t.Helper()
+	log.states = enginetest.NewParts(t).States()
 	table, _, err := Load(Options{
 		Dir: dir, MaxBytes: 4096, Moved: func(string) {}, Urgent: func() {}, Logger: slog.New(slog.DiscardHandler),
 	})
