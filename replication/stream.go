@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"github.com/warmlog/warmlog/commitlog"
-	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/tombstone"
 )
 
