@@ -29,7 +29,6 @@ type fakeLog struct {
 	visible      int64
 	lag          int64                                     // of dispatch
 	flush        func(ctx context.Context, to int64) error // nil: it succeeds
-	states       *statelog.Log                             // of an empty store
 }
 
 func (l *fakeLog) IsMaster() bool                 { return l.master }
@@ -38,7 +37,6 @@ func (l *fakeLog) Bounds() (int64, int64)         { return 0, l.visible * record
 func (l *fakeLog) End() int64                     { return l.visible * recordBytes }
 func (l *fakeLog) Dispatched() int64              { return (l.visible - l.lag) * recordBytes }
 func (l *fakeLog) Dispatch(context.Context) error { l.lag = 0; return nil }
-func (l *fakeLog) States() *statelog.Log          { return l.states }
 func (*fakeLog) LastRewind() *rewinds.Rewind      { return nil }
 func (*fakeLog) Term() int64                      { return 1 }
 func (*fakeLog) MayWrite() bool                   { return false }
@@ -74,6 +72,14 @@ func (l *fakeLog) QueueOffset(_ context.Context, _ string, _ int32, physical int
 	return physical / recordBytes, nil
 }
 
+// withoutRecords gives a fake log the states of an empty store.
+type withoutRecords struct {
+	Log
+	states *statelog.Log
+}
+
+func (l withoutRecords) States() *statelog.Log { return l.states }
+
 var billing = Position{Topic: "orders", Group: "billing"}
 
 func must(t *testing.T, err error) {
@@ -83,14 +89,13 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func load(t *testing.T, dir string, log *fakeLog) *Table {
+func load(t *testing.T, dir string, log Log) *Table {
 	t.Helper()
-	log.states = enginetest.NewParts(t).States()
 	table, _, err := Load(Options{
 		Dir: dir, MaxBytes: 4096, Moved: func(string) {}, Urgent: func() {}, Logger: slog.New(slog.DiscardHandler),
 	})
 	must(t, err)
-	table.Attach(t.Context(), log)
+	table.Attach(t.Context(), withoutRecords{log, enginetest.NewParts(t).States()})
 	return table
 }
 

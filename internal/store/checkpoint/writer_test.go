@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/checkpoint"
 	"github.com/warmlog/warmlog/internal/store/health"
@@ -70,8 +71,9 @@ func TestTableDoesNotRestoreADeletedQueue(t *testing.T) {
 	p := enginetest.NewParts(t)
 	p.Dispatch(t, 0, 2)
 	must(t, p.Checkpoints.Save(t.Context()))
-	_, _, err := p.Delete(0)
-	must(t, err)
+	p.Delete(t, 0)
+	p.Dispatcher.Drain()
+	must(t, p.Tombstones.Save())
 	table, _, err := checkpoint.ReadTable(p.Paths, p.Checkpoints.Offset())
 	must(t, err)
 	reader := enginetest.OpenParts(t, p.Paths, true)
@@ -132,7 +134,7 @@ func TestTruncationIsMarkedUntilItsEnd(t *testing.T) {
 	if state := stateOnDisk(t, p); !state.Truncating || state.TruncateTo != off {
 		t.Errorf("at the beginning: %+v", state)
 	}
-	must(t, x.EndTruncation(nil))
+	must(t, x.EndTruncation(t.Context(), nil))
 	state := stateOnDisk(t, p)
 	if state.Truncating || state.Durable != off || state.Indexed != off || state.Dispatched != enginetest.SegmentSize {
 		t.Errorf("at the end: %+v", state)
@@ -142,8 +144,7 @@ func TestTruncationIsMarkedUntilItsEnd(t *testing.T) {
 func TestTruncationThatCannotBeginLeavesNoMark(t *testing.T) {
 	p := enginetest.NewParts(t)
 	p.Dispatch(t, 0, 2)
-	_, _, err := p.Delete(0)
-	must(t, err)
+	must(t, p.Tombstones.Add([]consumequeue.Deletion{{Topic: enginetest.Topic, Position: p.Appender.End()}}))
 	must(t, os.Remove(p.Paths.Deleted()))
 	must(t, os.MkdirAll(filepath.Join(p.Paths.Deleted(), "obstacle"), 0o755))
 	x := p.Checkpoints.Exclusive()

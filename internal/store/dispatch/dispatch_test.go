@@ -114,10 +114,11 @@ func TestDeletionTakesEffectAtItsPosition(t *testing.T) {
 	p.Append(t, 0, 3)
 	deleted, other := generation.Of(p.Queue(0)), generation.Of(p.Queue(1))
 	list := []consumequeue.Deletion{p.Delete(t, 0)}
+	pos := p.Appender.End()
 	fresh := p.Dispatch(t, 0, 1)
 
 	p.CheckBounds(t, 0, 0, 1)
-	if e := entryAt(t, p, 0); e.Offset != fresh[0].Offset || list[0].Position != e.Offset {
+	if e := entryAt(t, p, 0); e.Offset != fresh[0].Offset || list[0].Position != pos {
 		t.Errorf("the first entry is %+v, the tombstone is %+v", e, list)
 	}
 	if deleted.Rewind(3) != 0 || other.Rewind(3) != 3 {
@@ -128,7 +129,7 @@ func TestDeletionTakesEffectAtItsPosition(t *testing.T) {
 	if !slices.Equal(reopened.List(), list) {
 		t.Errorf("tombstones on disk: %v, want %v", reopened.List(), list)
 	}
-	if !reopened.IsDeleted([]byte(topic), 0, fresh[0].Offset-1) || reopened.IsDeleted([]byte(topic), 0, fresh[0].Offset) {
+	if !reopened.IsDeleted([]byte(topic), 0, pos-1) || reopened.IsDeleted([]byte(topic), 0, pos) {
 		t.Error("the tombstone does not cover exactly the records below it")
 	}
 }
