@@ -98,11 +98,16 @@ func (b *appendBatch) giveBack() {
 		return
 	}
 	b.admission, b.expected, b.key = admission{}, nil, nil
+	b.dropRecords()
+	batches.Put(b)
+}
+
+// dropRecords removes what an attempt to write has added.
+func (b *appendBatch) dropRecords() {
 	b.keys.Reset()
 	clear(b.records)
 	clear(b.queues)
 	b.buf, b.ends, b.records, b.queues, b.replicas = b.buf[:0], b.ends[:0], b.records[:0], b.queues[:0], nil
-	batches.Put(b)
 }
 
 func (b *appendBatch) result(i int) Appended {
@@ -139,6 +144,9 @@ func (s *Store) submit(ctx context.Context, b *appendBatch, d Durability, then f
 // write writes messages to the log. The caller has entered the gate.
 func (s *Store) write(ctx context.Context, b *appendBatch, buffered bool, ms ...*message.Message) error {
 	err := s.tryWrite(ctx, b, buffered, ms)
+	if err != nil && b.class.Input != nil {
+		err = s.retryWithInput(ctx, b, buffered, ms, err)
+	}
 	if err != nil || b.keys.Duplicates > 0 {
 		s.dispatch.ForgetUnused(b.queues...)
 	}
@@ -159,10 +167,14 @@ func (s *Store) tryWrite(ctx context.Context, b *appendBatch, buffered bool, ms 
 	if b.key != nil && !b.keys.HasKey(0) {
 		return errKeylessFirst
 	}
-	if err := s.admitBytes(ctx, b, ms); err != nil {
+	if err := s.admitHeld(b, ms); err != nil {
 		return err
 	}
-	from, access := 0, s.work.Access(b.class.Origin, int64(len(b.buf)))
+	access, refusal := s.admitBytes(ctx, b, ms)
+	if refusal != nil && !b.keys.HasKeys() {
+		return refusal
+	}
+	from := 0
 	for i, q := range b.queues { // the buffer does not move any more
 		p := commitlog.Record{Data: b.buf[from:b.ends[i]], Continues: true}
 		if q != nil {
@@ -181,6 +193,9 @@ func (s *Store) tryWrite(ctx context.Context, b *appendBatch, buffered bool, ms 
 	if buffered && !b.replicas.waits() { // else replicas could get the records only after the write of their batch
 		put = (*commitlog.Appender).Buffer
 	}
+	if refusal != nil { // a batch of duplicates still succeeds, because it needs no space
+		put = refusing(refusal)
+	}
 	err := s.putRecords(ctx, b, ms, put, now)
 	// Full segments stay open until they are synced. At the limit of open files, sync them and try again.
 	if err != nil && mapfile.AtLimit(err) && s.appender.Commit(ctx, s.appender.End()) == nil {
@@ -189,7 +204,7 @@ func (s *Store) tryWrite(ctx context.Context, b *appendBatch, buffered bool, ms 
 	if errors.Is(err, ErrConflict) {
 		return b.conflict(ms[0])
 	}
-	if errors.Is(err, errOriginalUnread) {
+	if isRefused := refusal != nil && err != nil; isRefused || errors.Is(err, errOriginalUnread) {
 		return err
 	}
 	// Without inodes, other queues still have space. Duplicates prove nothing about space.
@@ -221,6 +236,11 @@ func (s *Store) tryWrite(ctx context.Context, b *appendBatch, buffered bool, ms 
 
 // putFunc is Append or Buffer of the appender.
 type putFunc func(*commitlog.Appender, []commitlog.Record, int64) error
+
+// refusing returns a putFunc that fails.
+func refusing(err error) putFunc {
+	return func(*commitlog.Appender, []commitlog.Record, int64) error { return err }
+}
 
 // putRecords passes the records of a batch to the appender. Their queues may have been deleted, and removed from the
 // table, since they were looked up.

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/files/reserve"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/trim"
@@ -21,6 +22,7 @@ type admission struct {
 	commit    *message.Message // the record of PutOptions.Commit, or nil
 	term      int64            // in which that commit was checked
 	deleted   func([]Deletion) // if not nil, gets the tombstones of each deletion record, under the appender's lock
+	drains    bool             // see retryWithInput
 }
 
 func (a *admission) rule() *work.Rule { return a.class.Origin.Rule() }
@@ -75,16 +77,16 @@ func (s *Store) admitMessage(b *appendBatch, m *message.Message) error {
 	return fmt.Errorf("%w: body has %d bytes, limit %d: see Options.MaxBody", ErrInvalid, n, s.options.MaxBody)
 }
 
-// admitBytes returns an error if the encoded messages need disk space that is set aside for accepted work.
-func (s *Store) admitBytes(ctx context.Context, b *appendBatch, ms []*message.Message) error {
-	if err := s.admitHeld(b, ms); err != nil {
-		return err
+// admitBytes returns how much of the reserve the encoded messages may take, or an error if they need disk space that
+// is set aside.
+func (s *Store) admitBytes(ctx context.Context, b *appendBatch, ms []*message.Message) (reserve.Access, error) {
+	access, err := s.work.Admit(ctx, work.Append{
+		Origin: b.class.Origin, Messages: ms, Bytes: int64(len(b.buf)), HasInput: b.class.Input != nil, Drains: b.drains,
+	})
+	if err != nil {
+		return access, fmt.Errorf("append to %s/%d: %w", ms[0].Topic, ms[0].QueueID, err)
 	}
-	a := work.Append{Origin: b.class.Origin, Messages: ms, Bytes: int64(len(b.buf))}
-	if err := s.work.Admit(ctx, a); err != nil {
-		return fmt.Errorf("append to %s/%d: %w", ms[0].Topic, ms[0].QueueID, err)
-	}
-	return nil
+	return access, nil
 }
 
 // heldReserve is the part of a segment that a delayed message or half message leaves for the records that accompany
@@ -117,19 +119,22 @@ func (s *Store) admitRaw(records []byte) error {
 		return err
 	}
 	err := s.health.CheckWritable()
-	if err == nil || s.health.Failure() != nil {
+	if err == nil {
+		return s.work.AdmitRaw(context.Background(), records)
+	}
+	if s.health.Failure() != nil {
 		return err
 	}
 	ownQueues := []int32{0, work.SettingsQueue, work.OffsetQueue, work.DeletionQueue}
 	hasJournal := slices.ContainsFunc(ownQueues, func(id int32) bool { return s.queues.Get(JournalTopic, id) != nil })
-	if !hasJournal && !s.trims.IsUsed() && !trim.IsAmong(records) {
+	if !hasJournal && !s.trims.IsUsed() && !trim.IsAmong(records) && s.work.LeadingWork(records) == 0 {
 		return err
 	}
 	log := s.paths.CommitLog()
 	isKept := s.health.IsSet(health.KeptJournal, log) || s.health.IsSet(health.KeptUnread, log) ||
 		s.health.IsSet(health.KeptShared, log)
 	if isKept || s.retention.Limits().DeleteAbove == 0 {
-		return nil
+		return s.work.AdmitRaw(context.Background(), records)
 	}
 	return err
 }

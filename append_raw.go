@@ -7,8 +7,8 @@ import (
 	"github.com/warmlog/warmlog/internal/store/trim"
 )
 
-// putRaw passes bytes of a master's log to the appender. On a full disk, the trims among them may use the reserve as
-// they did at the master. So may the records before them, because a slave cannot skip any.
+// putRaw passes bytes of a master's log to the appender. On a full disk, the trims and results among them may use the
+// reserve as they did at the master. So may the records before them, because a slave cannot skip any.
 func (s *Store) putRaw(off int64, b []byte) error {
 	end := off + int64(len(b))
 	err := s.appender.AppendRaw(off, b)
@@ -19,6 +19,9 @@ func (s *Store) putRaw(off int64, b []byte) error {
 		}
 		rest := b[at-off:]
 		n, frees := trim.Leading(rest)
+		if !frees {
+			n = max(n, s.work.LeadingWork(rest))
+		}
 		if n == 0 {
 			return err
 		}

@@ -31,6 +31,9 @@ const (
 	// ProgressUnsaved: leases or acknowledgements of package group have found no disk space, and are in memory only. A
 	// crash or fail-over repeats their messages.
 	ProgressUnsaved = "progress-unsaved"
+	// ResultsTooLarge: a consumer cannot leave the oldest segment of a full disk, because its results, forwarded
+	// messages or dead letters have used up the space for that. It stands until space is freed in another way.
+	ResultsTooLarge = "results-too-large"
 	// ClockDoubtful: no segment expires by age, because the clock may be wrong: see Retention.MaxAge.
 	ClockDoubtful = "clock-doubtful"
 	// AgesUnknown: nothing expires by age, because the ages of topics may be outdated. Only package broker sets it.

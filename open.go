@@ -406,11 +406,12 @@ func (s *Store) openLedger() {
 		Paths: s.paths, Log: s.log, Appender: s.appender, Reserve: s.reserve, Queues: s.queues, Health: s.health,
 		Costs:      work.Costs{Record: int64(len(message.AppendRecord(nil, &empty, o.StoreHost, o.RecordCRC)))},
 		Closed:     &s.closed,
+		HasGroups:  s.groups != nil,
 		Dispatched: s.dispatch.Offset,
 		IsMaster:   func() bool { return s.Role() == getmessage.Master },
 		Limits: func() work.Limits {
 			l := s.retention.Limits()
-			return work.Limits{DeleteAbove: l.DeleteAbove, RefuseAbove: l.RefuseAbove}
+			return work.Limits{DeleteAbove: l.DeleteAbove, RefuseAbove: l.RefuseAbove, MaxBytes: l.MaxBytes}
 		},
 	})
 }

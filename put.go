@@ -35,7 +35,8 @@ type PutOptions struct {
 	// results. There may be no results. Only the store of a node has groups: any other returns [ErrInvalid].
 	//
 	// After an error the commit may have taken effect, but never without its results. Call Put again, or go on reading
-	// at the offset of the group. Results may exceed Retention.RefuseAbove, because they let their input go.
+	// at the offset of the group. Results may exceed Retention.RefuseAbove, because they let their input go. A full
+	// disk has space for those of its oldest segment: see [ResultsTooLarge].
 	Commit *Commit
 }
 

@@ -79,10 +79,11 @@ func (s *Store) putWithCommit(
 	if s.groups == nil {
 		return nil, fmt.Errorf("%w: Commit needs consumer groups, which only the store of a node has", ErrInvalid)
 	}
-	b.term = s.Replica().Term()    // first: the commit is checked against the log of this term
-	b.class.Origin = work.Progress // like a forwarded message: the input may have to go before the disk has space
-	if len(ms) == 0 {
-		b.class.Origin = work.Repeatable
+	b.term = s.Replica().Term() // first: the commit is checked against the log of this term
+	b.class.Origin = work.Repeatable
+	if len(ms) > 0 {
+		input := &work.Position{Group: c.Group, Topic: c.Topic, QueueID: c.QueueID, Offset: c.From}
+		b.class = work.Class{Origin: work.Progress, Input: input}
 	}
 	commit := parts.Commit{
 		Topic: c.Topic, Group: c.Group, Queue: c.QueueID, From: c.From, To: c.To,

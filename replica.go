@@ -228,6 +228,8 @@ type replicas struct {
 	admit func() error
 	held  func(ctx context.Context, end int64) (int, error)
 	stall atomic.Pointer[stall]
+	// pastFullSlave is the end of the last write that a full slave has not kept from being admitted: see retryWithInput.
+	pastFullSlave atomic.Int64
 }
 
 // waits reports whether appends wait for other stores. r may be nil.

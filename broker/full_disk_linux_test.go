@@ -65,3 +65,22 @@ func TestWaitingWorkDrainsAFullDisk(t *testing.T) {
 		})
 	}
 }
+
+// A consumer cannot commit past a message before it has sent that back.
+func TestSendBacksOfLaterSegmentsLeaveSpaceToTheOldest(t *testing.T) {
+	t.Parallel()
+	o := broker.Options{Dir: filepath.Join(disktest.Tmpfs.New(t, 12), "store")}
+	o.DelayLevels, o.Store.NoIndex, o.Store.Retention.Interval = []time.Duration{time.Hour}, true, time.Hour
+	o.Store.SegmentSize = 1 << 20
+	c := connect(t, open(t, o))
+	c.consumer("G", "Orders")
+	send := func() *remoting.Command { return c.send("Orders", 0, strings.Repeat(" ", 50_000)) }
+	oldest := send()
+	newest := oldest
+	for a := send(); a.Code == remoting.Success; a = send() {
+		newest = a
+	}
+	for c.sendBack(newest).Code == remoting.Success {
+	}
+	c.succeeds(c.sendBack(oldest))
+}

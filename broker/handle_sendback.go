@@ -84,7 +84,7 @@ func (b *Broker) sendBack(r *remoting.Request, _ *remoting.Command) error {
 	}
 	m.ReconsumeTimes = times + 1
 	b.delayRetry(m)
-	err = b.appendReturned(m)
+	err = b.appendReturned(m, group, &v)
 	if errors.Is(err, warmlog.ErrInvalid) {
 		err = b.appendNotice(m, group, &v)
 	}
@@ -111,14 +111,17 @@ func (b *Broker) appendNotice(m *message.Message, group string, original *messag
 	if !b.hasSegmentRoom(m) {
 		*m = *notice
 	}
-	return b.appendReturned(m)
+	return b.appendReturned(m, group, original)
 }
 
 // appendReturned appends a message that a consumer has sent back. The consumer cannot commit its progress before
 // that, and a full disk may wait for that progress. So Retention.RefuseAbove does not apply, and the message may use
 // the disk space that producers leave to consumers.
-func (b *Broker) appendReturned(m *message.Message) error {
-	ctx, class := b.ctx, work.Class{Origin: work.Accepted}
+func (b *Broker) appendReturned(m *message.Message, group string, original *message.View) error {
+	input := &work.Position{
+		Group: group, Topic: string(original.Topic()), QueueID: original.QueueID(), Offset: original.QueueOffset(),
+	}
+	ctx, class := b.ctx, work.Class{Origin: work.Accepted, Input: input}
 	replica := b.store.Replica()
 	_, wait, err := replica.SubmitAs(ctx, class, replica.Term(), warmlog.Ordinary, m)
 	if err != nil {

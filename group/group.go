@@ -101,6 +101,7 @@ type shared struct {
 	listed  atomic.Pointer[queueList]
 	turn    atomic.Int64 // selects the queue that Take tries first
 	order   turns.Order  // by the index in listed
+	front   *work.Front
 }
 
 // Open returns the group with a name. The group needs no Close. Groups with the same name share their state. From now
@@ -128,6 +129,7 @@ func Open(s *schedule.Scheduler, name string, o Options) (*Group, error) {
 	p := parts.Of(s.Store())
 	p.Work.Subscribe(name, o.Topics)
 	g := &Group{shared: &shared{name: name, o: o, store: s.Store(), journal: s.Journal(), fence: p.Retention.Fence()}}
+	g.front = p.Work.NewFront(g.untaken)
 	for _, topic := range o.Topics {
 		g.announce(topic)
 	}

@@ -137,6 +137,10 @@ func (g *Group) backoff(attempt int) time.Duration {
 
 // Forward acknowledges a message and appends another one. Both take effect or neither, also in a crash or fail-over. It
 // waits for replicas as an append does.
+//
+// On a full disk there is space for the messages of the oldest segment, which [Group.Pull] then takes first. For a
+// later one Forward can fail with [warmlog.ErrNoSpace] until retention has deleted that segment. See also
+// [warmlog.ResultsTooLarge].
 func (g *Group) Forward(ctx context.Context, l Lease, m *message.Message) error {
 	return g.journal.CommitAs(ctx, g.class, func(st *journal.State) error {
 		table, _, err := g.find(st, l)

@@ -58,6 +58,9 @@ func (g *Group) takeAny(ctx context.Context, queues []Request, max int, b *Batch
 	if len(queues) == 0 {
 		return fmt.Errorf("group %s: Options.Topics is empty", g.name)
 	}
+	if hasTaken, err := g.takeFront(ctx, max, b); hasTaken || err != nil {
+		return err
+	}
 	turn := g.takeTurn(len(queues))
 	for round := g.order.Round(cmp.Or(turn, len(queues)), len(queues)); round.Next(); {
 		req := queues[round.Queue]

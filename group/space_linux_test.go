@@ -195,8 +195,11 @@ func TestExpiredLeasesNeedNoSpace(t *testing.T) {
 	mustDrain(t, n.Group, 0)
 }
 
-func TestDeadLetterWithoutSpaceBlocksNoOtherMessage(t *testing.T) {
-	n := startOnSmallDisk(t, disktest.Tmpfs, group.Options{Backoff: []time.Duration{0}})
+// startWithDueDeadLetter returns a node on a full disk with a large job that has no attempt left, and the number of the
+// jobs after it. Some segments of another topic precede the job.
+func startWithDueDeadLetter(t *testing.T, segmentsBefore int) (n *node, jobs int) {
+	n = startOnSmallDisk(t, disktest.Tmpfs, group.Options{Backoff: []time.Duration{0}})
+	must(t, n.fill(segmentsBefore, 200<<10))
 	_, err := n.store.Append(ctx, &message.Message{Topic: "jobs", Body: make([]byte, 200<<10)})
 	must(t, err)
 	var b group.Batch
@@ -205,15 +208,30 @@ func TestDeadLetterWithoutSpaceBlocksNoOtherMessage(t *testing.T) {
 		n.passMinute()
 		must(t, n.Take(1, &b))
 	}
-	lease := b.Leases[0]
-	jobs := n.produce("jobs")
+	jobs = n.produce("jobs")
 	untilRefused(t, func(int) error {
-		_, err := n.Extend(ctx, lease, time.Second)
+		_, err := n.Extend(ctx, b.Leases[0], time.Second)
 		return err
 	})
 	n.passMinute()
+	return n, jobs
+}
+
+func TestDeadLetterOfTheOldestSegmentHasSpace(t *testing.T) {
+	n, _ := startWithDueDeadLetter(t, 0)
+	n.lease(1)
+	if dead := n.end("%DLQ%g"); dead != 1 {
+		t.Errorf("%d dead letters", dead)
+	}
+}
+
+func TestDeadLetterWithoutSpaceBlocksNoOtherMessage(t *testing.T) {
+	n, jobs := startWithDueDeadLetter(t, 1)
+	var b group.Batch
 	is(t, n.TakeFrom(ctx, group.Request{Topic: "jobs"}, &b), warmlog.ErrNoSpace)
 	mustDrain(t, n.Group, jobs)
+	_, err := n.store.Retain(ctx) // deletes the segment before it
+	must(t, err)
 	n.passMinute()
 	mustDrain(t, n.Group, 0)
 	if dead := n.end("%DLQ%g"); dead != 1 {

@@ -77,6 +77,9 @@ type Request struct {
 	// Continue adds to a batch that was shorter than Max: it is the NextOffset of the last call with the same Token.
 	// The messages of that token are then neither repeated, nor do they block a request with Ordered and Rewind.
 	Continue int64
+
+	// below, unless it is 0, is the offset at which new messages end for this request: see [work.Front].
+	below int64
 }
 
 func (r *Request) validate() error {
@@ -205,6 +208,10 @@ func (g *Group) plan(ctx context.Context, st *journal.State, req *Request, now i
 			class.Origin = work.New
 		}
 		err = st.WriteAs(ctx, class, nil, q.moveTo(p.offset))
+	}
+	if req.below > 0 {
+		high = max(min(high, req.below), p.offset)
+		p.count = int(min(int64(p.count), high-p.offset))
 	}
 	if p.action = leaseNew; p.offset == high {
 		p.action, p.due = idle, first.Due
@@ -391,12 +398,7 @@ const minPostponement = time.Second
 // call continues.
 func (t *taking) deadLetter(ctx context.Context, st *journal.State, v *message.View, offset int64) error {
 	g := t.g
-	origin := work.Accepted
-	cursor, _ := st.Table(t.q.cursor).First()
-	if _, high, err := g.bounds(ctx, st, t.q); err == nil && cursor.Value >= high {
-		origin = work.Last // it may be all that keeps a full disk from being freed
-	}
-	err := g.As(g.class.WithOrigin(origin)).deadLetter(ctx, st, t.q, v, offset)
+	err := g.As(g.class.WithOrigin(work.Accepted)).deadLetter(ctx, st, t.q, v, offset)
 	if err == nil {
 		t.dead++
 	}

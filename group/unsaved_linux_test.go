@@ -158,9 +158,10 @@ func TestProgressIsSavedWithoutClose(t *testing.T) {
 func TestForwardOfALeaseInMemoryIsAtomic(t *testing.T) {
 	n := startCrowded(t, 4)
 	leases, result := n.lease(3), &message.Message{Topic: "results"}
-	is(t, n.Forward(ctx, leases[1], result), warmlog.ErrNoSpace)
-	is(t, n.Complete(ctx, "jobs", 0, 1, nil), warmlog.ErrNoSpace)
-	is(t, n.Complete(ctx, "jobs", 0, 3, result), warmlog.ErrNoSpace)
+	large := &message.Message{Topic: "results", Body: make([]byte, 200<<10)} // the reserve has space for small ones
+	is(t, n.Forward(ctx, leases[1], large), warmlog.ErrNoSpace)
+	is(t, n.Complete(ctx, "jobs", 0, 1, large), warmlog.ErrNoSpace)
+	is(t, n.Complete(ctx, "jobs", 0, 3, large), warmlog.ErrNoSpace)
 	n.crash().wantUnfinished(0, 1, 2, 3)
 
 	n.passMinute()

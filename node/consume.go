@@ -36,8 +36,9 @@ type ConsumeOptions struct {
 	// commits their input in one atomic batch, so no crash or fail-over stores a result twice, or commits without it.
 	// handle can still get a batch again, but the results of only one call are stored. See warmlog.PutOptions.Commit.
 	//
-	// The results of a batch must fit into a segment. The loop waits while slaves are missing or the disk is full. With
-	// Durable it waits for the disk, too, which only matters to effects outside of the log.
+	// The results of a batch must fit into a segment. The loop waits while slaves are missing. With Durable it waits for
+	// the disk, too, which only matters to effects outside of the log. On a full disk it reads the oldest segment first,
+	// and then waits until retention has deleted that: see also [warmlog.ResultsTooLarge].
 	Results *Results
 
 	// Skip is called before the loop passes messages that it cannot deliver. If it returns nil, the loop goes on after
@@ -130,10 +131,12 @@ func (n *Node) Consume(ctx context.Context, o ConsumeOptions, handle func(record
 			o.Group, o.Topic))
 	}
 	defer release()
-	remove := parts.Of(n.store).Queues.Watch(o.Topic, watcher)
+	store := parts.Of(n.store)
+	remove := store.Queues.Watch(o.Topic, watcher)
 	defer remove()
 
 	l := &consumeLoop{node: n, options: o, handle: handle, watcher: watcher}
+	l.front = store.Work.NewFront(l.unread)
 	defer l.batch.Release()
 	return l.run(ctx)
 }

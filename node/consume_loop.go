@@ -15,6 +15,7 @@ import (
 	"github.com/warmlog/warmlog/internal/files/turns"
 	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -28,6 +29,7 @@ type consumeLoop struct {
 
 	watcher *topicwatch.Watcher
 	order   turns.Order // by queue id
+	front   *work.Front
 	batch   getmessage.Batch
 }
 
@@ -55,6 +57,8 @@ func (l *consumeLoop) run(ctx context.Context) error {
 		case queue == topicwatch.All:
 			err = l.start(ctx)
 			l.markQueues()
+		case l.options.Results != nil:
+			err = l.turnWithResults(ctx, queue)
 		default:
 			err = l.turn(ctx, l.pick(queue))
 		}
@@ -98,11 +102,16 @@ func (l *consumeLoop) start(ctx context.Context) error {
 
 // markQueues gives each queue of the topic a turn.
 func (l *consumeLoop) markQueues() {
-	ids := parts.Of(l.node.store).Queues.IDs(l.options.Topic)
-	slices.Sort(ids)
-	for _, id := range ids {
+	for _, id := range l.queueIDs() {
 		l.watcher.Mark(id)
 	}
+}
+
+// queueIDs returns the queues of the loop in ascending order.
+func (l *consumeLoop) queueIDs() []int32 {
+	ids := parts.Of(l.node.store).Queues.IDs(l.options.Topic)
+	slices.Sort(ids)
+	return slices.DeleteFunc(ids, func(id int32) bool { return !l.watcher.Watches(id) })
 }
 
 // pick returns the queue that is read in the turn of a queue. One that yields its turn stays in the line.

@@ -3,10 +3,12 @@ package node
 import (
 	"cmp"
 	"context"
+	"errors"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/node/offsets"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -26,8 +28,45 @@ func (r *Results) reset() {
 	}
 }
 
-// commitResults stores the results of a batch, and moves the group past it. If the group was moved in the meantime, or
-// this node is no longer the master, it drops them.
+// turnWithResults is the turn of a queue. On a full disk the queues of the loop's first segment go first.
+func (l *consumeLoop) turnWithResults(ctx context.Context, queue int32) error {
+	n := l.node
+	hasRead, err := l.front.Read(ctx, func(end work.Position) (bool, error) {
+		p := l.position(end.QueueID)
+		before, _ := n.offsets.Offset(p)
+		if before >= end.Offset {
+			return false, nil
+		}
+		err := l.turn(ctx, p.Queue)
+		after, _ := n.offsets.Offset(p)
+		return after != before || !n.router.Leads(), cmp.Or(err, ctx.Err())
+	})
+	if hasRead || err != nil {
+		l.watcher.Mark(queue)
+		return err
+	}
+	return l.turn(ctx, l.pick(queue))
+}
+
+// unread returns the next message of the group, for each queue of the loop that has one.
+func (l *consumeLoop) unread(ctx context.Context) (all []work.Position, _ error) {
+	n, topic := l.node, l.options.Topic
+	for _, id := range l.queueIDs() {
+		offset, _ := n.offsets.Offset(l.position(id))
+		first, end, err := n.store.QueueBounds(ctx, topic, id)
+		if next := max(offset, first); err == nil && next < end { // the turn of the queue returns the error
+			all = append(all, work.Position{Topic: topic, QueueID: id, Offset: next})
+		}
+	}
+	return all, nil
+}
+
+// refusalsPerCheck is the number of attempts on a full disk after which the loop looks whether it should wait for this
+// batch at all. The check reads an entry of each queue.
+const refusalsPerCheck = 4
+
+// commitResults stores the results of a batch, and moves the group past it. It drops them if the group was moved in
+// the meantime, if this node is no longer the master, or if the disk has no space before other queues were read.
 func (l *consumeLoop) commitResults(ctx context.Context, p offsets.Position, from cursor, next int64) error {
 	o := warmlog.PutOptions{
 		Commit: &warmlog.Commit{Topic: p.Topic, QueueID: p.Queue, Group: p.Group, From: from.offset, To: next},
@@ -35,11 +74,17 @@ func (l *consumeLoop) commitResults(ctx context.Context, p offsets.Position, fro
 	if l.options.Durable {
 		o.Durability = warmlog.Flushed
 	}
+	refusals := 0
 	err := l.persist(ctx, func() (err error) {
 		if from.generation.Rewind(next) < next {
 			return warmlog.ErrMoved
 		}
 		fault := getmessage.Guard(func() { _, err = l.node.store.Put(ctx, o, l.options.Results.messages...) })
+		if errors.Is(err, warmlog.ErrNoSpace) {
+			if refusals++; refusals%refusalsPerCheck == 0 && l.front.Precedes(ctx, p.Topic, p.Queue) {
+				return warmlog.ErrMoved
+			}
+		}
 		return cmp.Or(fault, err)
 	})
 	if offsets.IsOvertaken(err) { // perhaps by an earlier attempt, whose wait has failed

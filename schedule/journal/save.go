@@ -63,7 +63,7 @@ func (s *State) saveAtClose() {
 
 // saveAll saves all changes that are in memory only.
 func (s *State) saveAll(ctx context.Context, origin work.Origin) error {
-	err := s.save(ctx, origin, slices.Collect(maps.Keys(s.unsaved.tables)))
+	err := s.save(ctx, work.Class{Origin: origin}, slices.Collect(maps.Keys(s.unsaved.tables)))
 	if err == nil {
 		s.setRefusal(nil)
 	}
@@ -76,16 +76,16 @@ func (s *State) saveQueues(ctx context.Context, queues map[consumequeue.Named]bo
 	keys := slices.DeleteFunc(slices.Collect(maps.Keys(s.unsaved.tables)), func(k Key) bool {
 		return !queues[consumequeue.Named{Topic: k.Topic, ID: k.QueueID}]
 	})
-	if err := s.save(ctx, work.Saving, keys); !errors.Is(err, warmlog.ErrNoSpace) {
+	if err := s.save(ctx, work.Class{Origin: work.Saving}, keys); !errors.Is(err, warmlog.ErrNoSpace) {
 		return err
 	}
-	return s.save(ctx, work.Passing, keys)
+	return s.save(ctx, work.Class{Origin: work.Passing}, keys)
 }
 
 // saveBefore saves the queues of changes, unless the record of the changes is right without that. A cursor that is in
 // memory only stands for leases that the log lacks: a later one would skip their messages, and a forwarded message
 // would be repeated.
-func (s *State) saveBefore(ctx context.Context, origin work.Origin, changes []Change) error {
+func (s *State) saveBefore(ctx context.Context, class work.Class, changes []Change) error {
 	if len(s.unsaved.tables) == 0 {
 		return nil
 	}
@@ -96,18 +96,18 @@ func (s *State) saveBefore(ctx context.Context, origin work.Origin, changes []Ch
 			keys = append(keys, c.Key, c.Key.as(Cursors), c.Key.as(Leases), c.Key.as(Completed))
 		}
 	}
-	switch origin {
+	switch class.Origin {
 	case work.Partial, work.Passing, work.Releasing, work.Freeing: // the save itself frees nothing
-		origin = work.Saving
+		class.Origin = work.Saving
 	}
-	return s.save(ctx, origin, keys)
+	return s.save(ctx, class, keys)
 }
 
 // save writes the unsaved rows of tables, which include all tables of their queues. Each record leaves a state in the
 // log that skips no message, so a save may stop anywhere.
-func (s *State) save(ctx context.Context, origin work.Origin, keys []Key) error {
+func (s *State) save(ctx context.Context, class work.Class, keys []Key) error {
 	defer s.keepHeadroom()
-	class := work.Class{Origin: origin, ReplicasOptional: true}
+	class.ReplicasOptional = true
 	var record []Change
 	bytes := headerSize
 	flush := func() error {

@@ -42,6 +42,41 @@ func (s *State) keepHeadroom() {
 	s.j.ledger.SetRows(rows)
 }
 
+// classify returns the class of a write, from that which its caller has named.
+func (s *State) classify(ctx context.Context, class work.Class, hasMessage bool, changes []Change) work.Class {
+	class.Origin = s.originOf(ctx, class.Origin, hasMessage, changes)
+	if class.Origin == work.Progress || class.Origin == work.Accepted { // the others stay in memory, or have more room
+		class.Input = s.inputOf(hasMessage, changes)
+	}
+	return class
+}
+
+// inputOf returns the first message that changes of a group acknowledge, or nil.
+func (s *State) inputOf(hasMessage bool, changes []Change) (first *work.Position) {
+	for _, c := range changes {
+		offset, isInput := s.acknowledged(hasMessage, c)
+		if isInput && (first == nil || offset < first.Offset) {
+			first = &work.Position{Group: c.Key.Group, Topic: c.Key.Topic, QueueID: c.Key.QueueID, Offset: offset}
+		}
+	}
+	return first
+}
+
+// acknowledged returns the first offset that a change acknowledges, if there is one. The first cursor of a group counts
+// only with a message, because new groups can be made without end.
+func (s *State) acknowledged(hasMessage bool, c Change) (offset int64, ok bool) {
+	switch {
+	case c.Op == Delete && c.Key.Kind == Leases, c.Op == Put && c.Key.Kind == Completed:
+		return c.Row.ID, true
+	case c.Op != Put || c.Key.Kind != Cursors:
+		return 0, false
+	}
+	if old, exists := s.tables[c.Key].First(); exists {
+		return old.Value, c.Row.Value > old.Value
+	}
+	return c.Row.Value - 1, hasMessage && c.Row.Value > 0
+}
+
 // originOf returns the origin of a write, from that which its caller has named and from its changes. Only writes that
 // finish work may use space that is set aside, so that no sequence of calls can exhaust it.
 func (s *State) originOf(ctx context.Context, named work.Origin, hasMessage bool, changes []Change) work.Origin {
@@ -73,7 +108,7 @@ func (s *State) originOf(ctx context.Context, named work.Origin, hasMessage bool
 		return work.Copy
 	case delivers:
 		return work.Owed
-	case named == work.Owed, named == work.Last:
+	case named == work.Owed:
 		return named
 	case releases && !hasMessage:
 		return s.originOfRelease(ctx, changes)

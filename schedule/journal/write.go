@@ -38,11 +38,11 @@ func (s *State) WriteAllAs(
 	if m == nil && s.needsNoRecord(class, changes) {
 		return s.applyInMemory(changes)
 	}
-	classified := class.WithOrigin(s.originOf(ctx, class.Origin, m != nil, changes))
+	classified := s.classify(ctx, class, m != nil, changes)
 	for len(changes) > 0 {
 		var n int
 		var last warmlog.Appended
-		err := s.saveBefore(ctx, classified.Origin, changes)
+		err := s.saveBefore(ctx, classified, changes)
 		if err == nil {
 			n, last, err = s.append(ctx, classified, s.head, m, changes, more...)
 		}

@@ -42,7 +42,6 @@ func TestFillingDiskStopsWritesInTheOrderOfTheirOrigins(t *testing.T) {
 		{work.New, work.Copy},
 		{work.Progress, work.Accepted, work.Repeatable},
 		{work.Partial},
-		{work.Last},
 		{work.Urgent},
 		{work.Passing},
 		{work.Saving},

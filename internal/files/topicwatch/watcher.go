@@ -37,9 +37,12 @@ func (w *Watcher) Overlaps(other *Watcher) bool {
 	return w.only == nil || other.only == nil
 }
 
+// Watches reports whether a queue is one of the watcher's.
+func (w *Watcher) Watches(queue int32) bool { return w.only == nil || w.only[queue] }
+
 // Mark puts a queue at the end of the line, unless it is in the line or is not watched.
 func (w *Watcher) Mark(queue int32) {
-	if w.only != nil && !w.only[queue] {
+	if !w.Watches(queue) {
 		return
 	}
 	w.mu.Lock()

@@ -18,6 +18,7 @@ const (
 	KeptJournal     Name = "kept-journal"
 	KeptShared      Name = "kept-shared"
 	ProgressUnsaved Name = "progress-unsaved"
+	ResultsTooLarge Name = "results-too-large"
 	ClockDoubtful   Name = "clock-doubtful"
 	AgesUnknown     Name = "ages-unknown"
 	RetentionFailed Name = "retention-failed"

@@ -26,37 +26,56 @@ type Append struct {
 	Origin   Origin
 	Messages []*message.Message
 	Bytes    int64 // of all records
+	// HasInput is set if the append has a Class.Input, and Drains if that keeps the oldest segment.
+	HasInput, Drains bool
+
+	raw []byte // the records of [Ledger.AdmitRaw]
 }
 
-// refusal is the last refusal of a producer.
+// rule returns the row whose room and access apply.
+func (a *Append) rule() *Rule {
+	if a.Drains {
+		return &draining
+	}
+	return a.Origin.Rule()
+}
+
+// refusal is the last refusal of a producer, or of a consumer that cannot go on without its write.
 type refusal struct {
 	err   error // nil: an append was admitted since
 	bytes int64 // that it needed
 	free  int64 // the free bytes with which it would have been admitted
 	at    time.Time
+	isRaw bool
 }
 
 // Invalidate makes the next append measure the disk, which other processes may have filled.
 func (l *Ledger) Invalidate() { l.allowance.Store(0) }
 
-// Admit returns commitlog.ErrNoSpace if an append, with the work that it adds, needs more than the room of its
-// origin. The caller has entered the store's gate.
-func (l *Ledger) Admit(ctx context.Context, a Append) error {
-	owesNothing := l.journal.Load() == nil && l.inherited.Load() == 0
-	if owesNothing || a.Origin.Rule().room == nil {
-		return nil
+// Admit returns how much of the reserve an append may take. It returns commitlog.ErrNoSpace if the append, with the
+// work that it adds, needs more than its room. The caller has entered the store's gate.
+func (l *Ledger) Admit(ctx context.Context, a Append) (reserve.Access, error) {
+	rule := a.rule()
+	if a.Origin == Owed && !l.coversDebt(a.Bytes) {
+		return reserve.None, nil
+	}
+	if rule.room == nil || !l.setsSpaceAside() {
+		return rule.access, nil
 	}
 	bytes, waiting := l.charge(a)
 	left := l.allowance.Add(-bytes - waiting)
 	if left >= 0 && (waiting == 0 || left >= l.allowanceOfOthers.Load()) {
-		return nil
+		return rule.access, nil
 	}
-	err := l.admitMeasured(ctx, a.Origin, bytes+waiting, waiting)
-	if a.Origin == New {
-		l.report()
-	}
-	return err
+	defer l.report()
+	return rule.access, l.admitMeasured(ctx, &a, bytes+waiting, waiting)
 }
+
+// setsSpaceAside reports whether the store has consumers or waiting messages. Otherwise the ledger refuses nothing.
+func (l *Ledger) setsSpaceAside() bool { return l.options.HasGroups || l.mayOwe() }
+
+// mayOwe reports whether a journal is open, or has left a debt.
+func (l *Ledger) mayOwe() bool { return l.journal.Load() != nil || l.inherited.Load() != 0 }
 
 // charge returns the disk space of an append, and the cost of delivering those of its messages that will wait.
 func (l *Ledger) charge(a Append) (bytes, waiting int64) {
@@ -80,7 +99,7 @@ func (l *Ledger) charge(a Append) (bytes, waiting int64) {
 
 // admitMeasured is Admit without an allowance, for a number of bytes that includes the added debt. It grants the next
 // allowance.
-func (l *Ledger) admitMeasured(ctx context.Context, origin Origin, bytes, added int64) error {
+func (l *Ledger) admitMeasured(ctx context.Context, a *Append, bytes, added int64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.Invalidate()
@@ -88,11 +107,11 @@ func (l *Ledger) admitMeasured(ctx context.Context, origin Origin, bytes, added 
 	if err != nil {
 		return fmt.Errorf("measure the space for accepted work: %w", err)
 	}
-	room, addsWaiting := origin.Rule().room(s), origin == New && added > 0
+	room, addsWaiting := a.rule().room(s), a.Origin == New && added > 0
 	if addsWaiting {
 		room = s.ofWaiting()
 	}
-	if room < bytes && !l.overdrawLocked(origin, bytes) {
+	if room < bytes && !l.overdrawLocked(a.rule(), bytes) && l.LeadingWork(a.raw) == 0 {
 		const format = "%w: %s has %d free bytes, which are kept for consumers and for %d bytes of waiting messages: %w"
 		err = fmt.Errorf(format, commitlog.ErrNoSpace, l.options.Paths.CommitLog(), s.free, s.debt, syscall.ENOSPC)
 	}
@@ -102,20 +121,28 @@ func (l *Ledger) admitMeasured(ctx context.Context, origin Origin, bytes, added 
 	l.allowanceOfOthers.Store(allowance - forWaiting)
 	l.allowance.Store(allowance)
 	l.isShort.Store(s.ofWaiting() < bytes)
-	if origin != New {
-		return err
-	}
-	l.saveLocked()
-	if !addsWaiting || err == nil { // a refused waiting message sets no condition, because plain ones may still fit
-		l.refusal = refusal{err: err, bytes: bytes, free: s.free - s.ofProducers() + bytes, at: time.Now()}
+	refused := refusal{err: err, bytes: bytes, free: s.free - s.ofProducers() + bytes, at: time.Now()}
+	switch {
+	case a.raw != nil:
+		refused.isRaw = true
+		if l.refusal.err == nil || l.refusal.isRaw { // that of a former master lasts longer
+			l.refusal = refused
+		}
+	case a.Origin == New:
+		l.saveLocked()
+		if !addsWaiting || err == nil { // a refused waiting message sets no condition, because plain ones may still fit
+			l.refusal = refused
+		}
+	case a.HasInput && err != nil:
+		l.refusal = refused
 	}
 	return err
 }
 
 // overdrawLocked reports whether a write may exceed its room by the allowance of the reserve, and counts it. Without
 // that, it could not use the allowance on a disk that another process has filled.
-func (l *Ledger) overdrawLocked(origin Origin, bytes int64) bool {
-	if origin.Rule().access != reserve.Allowance || l.overdrawn+bytes > reserve.AllowanceBytes {
+func (l *Ledger) overdrawLocked(rule *Rule, bytes int64) bool {
+	if rule.access != reserve.Allowance || l.overdrawn+bytes > reserve.AllowanceBytes {
 		return false
 	}
 	l.overdrawn += bytes
@@ -125,15 +152,15 @@ func (l *Ledger) overdrawLocked(origin Origin, bytes int64) bool {
 // IsShort reports whether the last measurement has found no room for waiting messages.
 func (l *Ledger) IsShort() bool { return l.isShort.Load() }
 
-// Refresh counts the debt again. It ends the condition NoSpace once the refused append would fit.
+// Refresh counts the debt again. It ends the conditions of refused appends once these would fit.
 func (l *Ledger) Refresh(ctx context.Context) error {
 	defer l.report()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	defer l.saveLocked()
 	l.Invalidate()
-	if l.journal.Load() == nil && l.inherited.Load() == 0 {
-		l.refusal = refusal{}
+	if !l.setsSpaceAside() {
+		l.refusal, l.stall = refusal{}, stall{}
 		return nil
 	}
 	s, err := l.measureLocked(ctx)
@@ -144,6 +171,9 @@ func (l *Ledger) Refresh(ctx context.Context) error {
 	l.isShort.Store(s.ofWaiting() < s.margin()/2)
 	if l.refusal.isOver(s, l.options.IsMaster(), time.Now()) {
 		l.refusal = refusal{}
+	}
+	if l.stall.isOver(s, l.options.IsMaster(), l.measuredMin) {
+		l.stall = stall{}
 	}
 	return nil
 }
@@ -157,10 +187,11 @@ func (r refusal) isOver(s space, isMaster bool, now time.Time) bool {
 	return s.ofProducers() >= r.bytes
 }
 
-// report updates the condition NoSpace. The lock is not held then, because the user's logger runs.
+// report updates the conditions. The lock is not held then, because the user's logger runs.
 func (l *Ledger) report() {
 	l.mu.Lock()
-	err := l.refusal.err
+	refused, stalled := l.refusal.err, l.stall.err
 	l.mu.Unlock()
-	l.options.Health.Update(health.NoSpace, string(l.options.Paths), err)
+	l.options.Health.Update(health.NoSpace, string(l.options.Paths), refused)
+	l.options.Health.Update(health.ResultsTooLarge, string(l.options.Paths), stalled)
 }

@@ -9,6 +9,9 @@ type Class struct {
 	// it, and its wait succeeds without replicas that are missing or silent. Other refusals, such as that of a lost
 	// lease, still apply.
 	ReplicasOptional bool
+	// Input is the first message that the write takes its group past, such as the one that a worker forwards. It is nil
+	// if the write lets no message go, or if the group can go on without the write.
+	Input *Position
 }
 
 // WithOrigin returns the class with another origin.

@@ -25,7 +25,8 @@
 // [Exit].
 //
 // The backlog of groups is no debt. Their leases and acknowledgements are [Repeatable]: on a full disk the journal
-// keeps them in memory, and a crash only repeats messages.
+// keeps them in memory, and a crash only repeats messages. Their results cannot stay in memory, so producers leave
+// space for those of the oldest segment: see drain.go.
 //
 // # Rules
 //
@@ -59,6 +60,8 @@ type Options struct {
 	Queues   *consumequeue.Table
 	Health   *health.Monitor
 	Costs    Costs
+	// HasGroups is set in the store of a node, whose consumers can append results without a journal.
+	HasGroups bool
 	// Dispatched returns the physical offset up to which the queues are complete.
 	Dispatched func() int64
 	// Closed is set once the store closes.
@@ -108,7 +111,9 @@ type Ledger struct {
 	// allowance is the number of bytes that are admitted without a measurement. Waiting messages must leave
 	// allowanceOfOthers of it.
 	allowance, allowanceOfOthers atomic.Int64
-	isShort                      atomic.Bool
+	// isShort is set if the last measurement has found no room for waiting messages, and isFull if producers had less
+	// than a margin.
+	isShort, isFull, isMeasured atomic.Bool
 
 	rowsMu sync.Mutex // guards the next two lines; locked after mu
 	rows   Rows
@@ -120,9 +125,13 @@ type Ledger struct {
 	subscriptions map[Position]struct{}
 	tallies       map[consumequeue.Named]*Tally
 	// newQueues are the queues that deliveries will create, for the messages that were accepted since Open.
-	newQueues   map[consumequeue.Named]struct{}
-	refusal     refusal
-	overdrawn   int64    // bytes that writes with the allowance have taken beyond their room since producers had any
+	newQueues map[consumequeue.Named]struct{}
+	refusal   refusal
+	stall     stall
+	// overdrawn are the bytes that writes with the allowance have taken beyond their room, since producers had any or
+	// a segment was deleted.
+	overdrawn   int64
+	measuredMin int64    // the beginning of the log at the last measurement
 	settled     logRange // at the last exact measurement
 	debt, saved int64    // the last count, and that in the file
 }
@@ -234,18 +243,12 @@ func (l *Ledger) maxCopies() int64 { return l.options.Log.SegmentSize() * 5 / 4 
 // saveBytes returns the part of the headroom for [Saving]. 256 KiB hold the positions in about 5,000 queues.
 func (l *Ledger) saveBytes() int64 { return min(l.options.Log.SegmentSize()/4, 256<<10) }
 
-// Access returns how much of the reserve an append may take. A delivery may use the headroom only if that covers all
-// further ones, because its need then falls with each one.
-func (l *Ledger) Access(origin Origin, bytes int64) reserve.Access {
-	if origin != Owed {
-		return origin.Rule().access
-	}
+// coversDebt reports whether the headroom covers all deliveries after one of some bytes. Only then may that one use
+// it, because its need then falls with each delivery.
+func (l *Ledger) coversDebt(bytes int64) bool {
 	l.rowsMu.Lock()
 	defer l.rowsMu.Unlock()
-	if l.lastDebtLocked()-bytes > l.maxCopies() {
-		return reserve.None
-	}
-	return origin.Rule().access
+	return l.lastDebtLocked()-bytes <= l.maxCopies()
 }
 
 // HeldBytes returns the cost of the holders' claims, as last counted.

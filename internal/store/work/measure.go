@@ -28,20 +28,25 @@ func (l *Ledger) measureLocked(ctx context.Context) (space, error) {
 	if err != nil {
 		return space{}, err
 	}
-	s := space{
-		headroom: o.Appender.Headroom.Load(), saves: l.saveBytes(), limits: o.Limits(),
-		debt: debt, uncovered: max(0, debt-l.maxCopies()),
-	}
 	now := logRange{o.Log.Min(), o.Appender.End()}
+	s := space{
+		saves: l.saveBytes(), limits: o.Limits(), log: now.to - now.from, segment: o.Log.SegmentSize(),
+		debt: debt, uncovered: max(0, debt-l.maxCopies()), mayOwe: l.mayOwe(),
+	}
+	if o.IsMaster() {
+		s.headroom = o.Appender.Headroom.Load()
+	}
 	s.free, s.all, err = FreeSpace(o.Paths, o.Log, o.Appender, o.Reserve)
 	if err == nil && s.mayBeOutdated(l.settled, now) {
 		l.settled = now
 		_ = fsutil.SettleUsage(o.Paths.CommitLog()) // the measurement is then no worse than the first
 		s.free, s.all, err = FreeSpace(o.Paths, o.Log, o.Appender, o.Reserve)
 	}
-	if s.ofProducers() > 0 {
-		l.overdrawn = 0
+	if s.ofProducers() > 0 || now.from != l.measuredMin {
+		l.overdrawn, l.measuredMin = 0, now.from
 	}
+	l.isFull.Store(s.ofProducers() < s.margin())
+	l.isMeasured.Store(true)
 	return s, err
 }
 

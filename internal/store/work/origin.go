@@ -22,8 +22,6 @@ const (
 	// Repeatable is like Progress, without a message. Its loss only repeats work, as that of a lease or an
 	// acknowledgement does.
 	Repeatable
-	// Last is a dead letter without which a group cannot finish a queue.
-	Last
 	// Partial is a trim, a seek or a deletion that lets no segment go yet. There can be any number of them.
 	Partial
 	// Passing is one that brings the deletion of a segment closer, such as a trim out of the oldest one, or the save
@@ -59,7 +57,8 @@ type Rule struct {
 const yes, no = true, false
 
 // rules is the one place that decides which write may do what. As a disk fills, it stops the origins in this order, but
-// Partial still has the allowance after the others have taken the last free byte.
+// Partial still has the allowance after the others have taken the last free byte. A refused write with a Class.Input
+// gets another attempt: see drain.go.
 //
 // A write has access to the reserve only if that is sized for all writes of its origin, or if its room bounds them. So
 // records that free nothing never take the space of those that do.
@@ -71,7 +70,6 @@ var rules = [...]Rule{
 	Accepted:   {space.ofConsumers, reserve.None, yes, yes, no, no},
 	Repeatable: {space.ofConsumers, reserve.None, yes, yes, yes, no},
 	Partial:    {space.ofConsumers, reserve.Allowance, yes, no, no, no},
-	Last:       {space.ofLastLetters, reserve.None, yes, yes, no, no},
 	Urgent:     {nil, reserve.None, yes, no, no, no},
 	Passing:    {nil, reserve.Trims, yes, no, no, no},
 	Saving:     {space.ofSaves, reserve.All, yes, yes, no, yes},
