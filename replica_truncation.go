@@ -9,7 +9,6 @@ import (
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/checkpoint"
-	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/segments"
 )
 
@@ -23,15 +22,10 @@ import (
 // error stops appends until the store is reopened.
 func (r Replica) Truncate(ctx context.Context, off int64) error {
 	s := r.Store
-	around := parts.Of(s).AroundTruncation
 	if s.readOnly || s.Role() != getmessage.Slave || off < s.log.Min() || off >= s.log.Max() {
 		return s.truncateAt(ctx, off)
 	}
-	truncate := func() error { return s.states.Truncate(ctx, off, func() error { return s.truncateAt(ctx, off) }) }
-	if around == nil {
-		return truncate()
-	}
-	return around(ctx, off, truncate)
+	return s.states.Truncate(ctx, off, func() error { return s.truncateAt(ctx, off) })
 }
 
 func (s *Store) truncateAt(ctx context.Context, off int64) error {

@@ -13,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/internal/settings"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/progress"
 )
 
@@ -152,7 +153,20 @@ func (b *Broker) deleteAtMaster(r *remoting.Request) error {
 	return protocol.Refuse(remoting.ServiceNotAvailable, "this broker is a slave: send the request to its master")
 }
 
-// purge deletes what belongs to a deleted topic or group: see [settings.Options].
+// submitDeletion is that of [settings.Options].
+func (b *Broker) submitDeletion(ctx context.Context, d settings.Deletion) (s settings.Submitted, err error) {
+	if d.Table == settings.Groups {
+		s.End, s.Wait, err = b.pops.SubmitDeletion(ctx, d.Name, d.Class, d.Term, d.Records)
+		return s, err
+	}
+	b.pops.WithTopic(d.Name, func() {
+		topic := work.Deletion{Topic: d.Name, Term: d.Term, With: d.Records}
+		s.End, s.Wait, err = b.store.Replica().SubmitDeletion(ctx, topic)
+	})
+	return s, err
+}
+
+// purge is that of [settings.Options].
 func (b *Broker) purge(ctx context.Context, key settings.Key) (err error) {
 	defer b.shareTables()
 	if key.Table == settings.Groups {

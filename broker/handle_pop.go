@@ -40,6 +40,10 @@ func (b *Broker) newPops() *pop.Service {
 		Progress:      b.offsets.Progress,
 		AwaitProgress: b.awaitTakeover,
 		Commit:        b.offsets.Commit,
+		IsDeleting: func(t pop.Target) bool {
+			changes := b.cluster.Settings()
+			return changes.IsDeleting(topicKey(t.Topic)) || changes.IsDeleting(groupKey(t.Group))
+		},
 		CheckRead: func() error {
 			if !b.permits(config.Read) {
 				return b.notPermitted()

@@ -16,6 +16,7 @@ import (
 func (b *Broker) sendReply(r *remoting.Request, answer *remoting.Command) error {
 	answer.Fields = traceFields()
 	var s sendRequest
+	defer b.cluster.Settings().BeginSend().End()
 	messages, err := b.parseMessages(r, &s)
 	if err != nil {
 		return err

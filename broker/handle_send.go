@@ -67,21 +67,29 @@ func parseSend(c *remoting.Command) (s sendRequest, err error) {
 // send stores a message or a batch, and reports its answer to the forwarder. Source: SendMessageProcessor.
 func (b *Broker) send(r *remoting.Request) {
 	p := &pendingSend{b: b, ticket: r.Ticket(), conn: r.Conn()}
+	send := b.cluster.Settings().BeginSend()
 	messages, err := b.parseMessages(r, &p.sendRequest)
 	if err == nil && p.kind == traffic.KindTransaction {
 		p.appended, err = b.reserveTransaction(b.ownerOf(r), messages[0])
 	}
 	switch {
 	case err != nil:
+		send.End()
 		p.refuse(err)
 	case p.due != 0:
-		b.sendTimer(r, messages[0], p.due, p.complete)
+		b.sendTimer(r, messages[0], p.due, func(stored []warmlog.Appended, err error) {
+			send.End()
+			p.complete(stored, err)
+		})
 	case len(messages) > 1:
 		b.work.Go(func() { // AppendAll waits for the disk and for slaves
-			p.complete(b.store.AppendAll(b.ctx, messages, warmlog.StoreDefault))
+			stored, err := b.store.AppendAll(b.ctx, messages, warmlog.StoreDefault)
+			send.End()
+			p.complete(stored, err)
 		})
 	default:
 		b.store.AppendAsync(messages[0], warmlog.StoreDefault, p.completeOne)
+		send.End()
 	}
 }
 
@@ -211,7 +219,7 @@ func (b *Broker) prepare(m *message.Message, s *sendRequest) (err error) {
 func (b *Broker) topicFor(s *sendRequest) (progress.Topic, error) {
 	changes := b.cluster.Settings()
 	changes.Prepare(b.ctx) // the request may have waited for the promotion
-	if changes.IsDeleting(s.topic) {
+	if changes.IsDeleting(topicKey(s.topic)) {
 		return progress.Topic{}, protocol.Refuse(remoting.ServiceNotAvailable, "topic %s is being deleted", s.topic)
 	}
 	// Messages are accepted even without write permission, because producers learn of a change only later.

@@ -153,8 +153,8 @@ func (b *Broker) newCluster() *cluster.Cluster {
 		Permission: func() int32 { return int32(b.settings.Now().Permission) },
 		Tables:     b.tables, Users: o.Users, Consumers: b.consumers, Locks: b.locks, Traffic: b.traffic,
 		ExpectsReplicas: o.expectsReplicas(), WaitsForSlaves: b.waitsForSlaves,
-		TLS:    b.peerTLS(),
-		Purge:  b.purge,
+		TLS:   b.peerTLS(),
+		Purge: b.purge, SubmitDeletion: b.submitDeletion,
 		Logger: o.Logger,
 	})
 }
@@ -212,11 +212,11 @@ func (b *Broker) nodeOptions() lifecycle.Options {
 		},
 		Rules: o.Rules, Brokers: b.brokersOf,
 
-		Loaded:           b.offsetsLoaded,
-		AroundTruncation: b.cluster.AroundTruncation,
-		Collect:          b.cluster.CollectOffsets,
-		Moved:            func(group string) { b.consumers.Wake(clients.Pulls{Group: group}) },
-		Received:         b.cluster.Receive,
+		Loaded:     b.offsetsLoaded,
+		AddsStates: true, // the settings
+		Collect:    b.cluster.CollectOffsets,
+		Moved:      func(group string) { b.consumers.Wake(clients.Pulls{Group: group}) },
+		Received:   b.cluster.Receive,
 	}
 	options.Store.StoreHost = b.host
 	options.Store.Logger = o.Logger

@@ -24,16 +24,19 @@ func TestDeletionsThatFreeNothingLeaveTheReserve(t *testing.T) {
 	long.Slow(t)
 	deleteFromFullDisk(t, func(c client, fillRest func()) {
 		fillRest()
-		// These are twice the reserve. Each answers that the tables cannot be saved, or that it has no record.
+		// These are twice the reserve. Each answers that the tables cannot be saved, or that nothing was changed.
 		for range 2000 {
 			c.ask(remoting.DeleteGroup, "", "groupName", strings.Repeat("g", 250))
 		}
 		for range 4 { // for the last bytes
 			c.ask(remoting.DeleteGroup, "", "groupName", "g")
 		}
-		// The record of this one has space. The file of the table has no reserve, so it may have to wait for retention.
-		if a := c.deleteOrders(); !strings.Contains(a.Remark, "topics.json.tmp: no space") {
-			c.succeeds(a)
+		wantCode(t, c.ask(remoting.DeleteGroup, "", "groupName", "g"), remoting.ServiceNotAvailable)
+		// The records of these have space. The files of the tables have no reserve, and may have to wait for retention.
+		for _, a := range []*remoting.Command{c.ask(remoting.DeleteGroup, "", "groupName", "G"), c.deleteOrders()} {
+			if !strings.Contains(a.Remark, ".json.tmp: no space") {
+				c.succeeds(a)
+			}
 		}
 	})
 }

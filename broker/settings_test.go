@@ -15,7 +15,9 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
+	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/progress"
 )
 
@@ -307,7 +309,8 @@ func TestUnconfirmedDeletionWaitsForItsConfirmation(t *testing.T) {
 	wantCode(t, at.ask(remoting.DeleteTopicInBroker, "", "topic", "Orders"), remoting.FlushSlaveTimeout)
 	at.awaitOrders(0, 3)
 	there.awaitOrders(0, 3)
-	wantCode(t, at.send("Orders", 0, "would be deleted later"), remoting.ServiceNotAvailable)
+	wantCode(t, at.send("Orders", 0, "would have no topic"), remoting.ServiceNotAvailable)
+	at.popWant(remoting.ServiceNotAvailable, remoting.PopMessage)
 
 	resume()
 	at.awaitCode("a new topic", remoting.Success, func() *remoting.Command { return at.send("Orders", 0, "3") })
@@ -336,6 +339,33 @@ func TestSettingsOutlastTheirRecords(t *testing.T) {
 	m.stop(0)
 	m.promote(2)
 	late.wantSettings(changed)
+}
+
+func TestRecordsOfSettingsStayUntilTheTablesAreSaved(t *testing.T) {
+	t.Parallel()
+	o := broker.Options{Dir: t.TempDir(), Acks: 1}
+	o.Store.Retention = warmlog.Retention{MaxAge: time.Hour, Interval: time.Hour}
+	hours := hourClock(&o)
+	master := open(t, o)
+	open(t, broker.Options{ID: 1, Master: master.Node().Address().String})
+	awaitAccepts(t, master, true)
+	c := connect(t, master)
+	obstacle := filepath.Join(o.Dir, "config", "subscriptionGroup.json.tmp")
+	waitfor.Success(t, "an obstacle", func() error { return os.MkdirAll(filepath.Join(obstacle, "x"), 0o755) })
+	if a := c.setRetries("Audit", 5); !strings.Contains(a.Remark, filepath.Base(obstacle)) {
+		t.Fatalf("the groups are saved: %+v", a)
+	}
+	for range 3 {
+		_, err := master.Store().Append(t.Context(), &message.Message{Topic: "Orders", Body: make([]byte, 600<<10)})
+		must(t, err)
+	}
+	must(t, master.Store().Dispatch(t.Context()))
+	hours.Add(2)
+	if _, err := master.Store().Retain(t.Context()); err == nil || master.Store().Stats().Min > 0 {
+		t.Errorf("the log begins at %d: %v", master.Store().Stats().Min, err)
+	}
+	must(t, os.RemoveAll(obstacle))
+	wantTrimmed(t, master, true)
 }
 
 // mqadmin sends these requests to each broker, and maybe to the slave first.
@@ -427,7 +457,7 @@ func TestLoneBrokerWritesNoRecordsOfSettings(t *testing.T) {
 	at.changeAll()
 	at.wantSettings(changed)
 	for _, q := range m.running[0].Store().Queues() {
-		if q.Topic == warmlog.JournalTopic {
+		if q.Topic == warmlog.JournalTopic && q.ID != work.DeletionQueue {
 			t.Errorf("the store has %v", q)
 		}
 	}

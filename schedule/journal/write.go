@@ -38,7 +38,8 @@ func (s *State) WriteAllAs(
 	if m == nil && s.needsNoRecord(class, changes) {
 		return s.applyInMemory(changes)
 	}
-	classified := s.classify(ctx, class, m != nil, changes)
+	hasMessage := m != nil && m.Topic != warmlog.JournalTopic // the record of another state counts as a change
+	classified := s.classify(ctx, class, hasMessage, changes)
 	for len(changes) > 0 {
 		var n int
 		var last warmlog.Appended

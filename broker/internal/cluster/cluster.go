@@ -33,6 +33,7 @@ import (
 	"github.com/warmlog/warmlog/internal/node/lifecycle"
 	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/node/router"
+	"github.com/warmlog/warmlog/internal/store/statelog"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -50,10 +51,11 @@ type Options struct {
 	TLS           *tls.Config  // see [peer.Dialer]
 	Logger        *slog.Logger
 
-	// ExpectsReplicas, WaitsForSlaves and Purge are those of [settings.Options].
+	// ExpectsReplicas, WaitsForSlaves, Purge and SubmitDeletion are those of [settings.Options].
 	ExpectsReplicas bool
 	WaitsForSlaves  func() bool // nil: never
 	Purge           func(context.Context, settings.Key) error
+	SubmitDeletion  func(context.Context, settings.Deletion) (settings.Submitted, error)
 
 	Tables    *metadata.Tables
 	Users     *acl.Table // nil: no access control
@@ -63,7 +65,7 @@ type Options struct {
 }
 
 // Cluster is one broker among the others. All methods may be called concurrently. Before [Cluster.Start], only the
-// callbacks of the node may be called: Receive, CollectOffsets, MasterAddress and AroundTruncation.
+// callbacks of the node may be called: Receive, CollectOffsets and MasterAddress.
 type Cluster struct {
 	o     Options
 	began time.Time
@@ -136,8 +138,10 @@ func (c *Cluster) Start(n *lifecycle.Node) {
 	c.replication = n.Replication()
 	c.router = n.Router()
 	c.offsets = n.Offsets()
-	c.settings = c.openSettings()
-	c.offerTables()
+	n.AddStates(func(states *statelog.Log) {
+		c.settings = c.openSettings(states)
+		c.offerTables() // before a truncation replaces them
+	})
 	c.shareUsers()
 	c.sendPulls(&pace{})
 	close(c.started)
@@ -184,7 +188,8 @@ func (c *Cluster) RoleChanged() {
 			return true
 		}
 		end, err := c.node.Store().QueueEnd(c.ctx, q.Topic, q.ID)
-		return end == 0 && err == nil || c.settings.IsDeleting(q.Topic) // a truncation leaves empty queues
+		topic := settings.Key{Table: settings.Topics, Name: q.Topic}
+		return end == 0 && err == nil || c.settings.IsDeleting(topic) // a truncation leaves empty queues
 	})
 	if restored := c.o.Tables.RestoreTopics(queues); len(restored) > 0 {
 		level := slog.LevelWarn

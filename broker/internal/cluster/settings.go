@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"context"
 	"errors"
 
 	"github.com/warmlog/warmlog"
@@ -10,19 +9,21 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/settings"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/node/offsets"
+	"github.com/warmlog/warmlog/internal/store/statelog"
 	"github.com/warmlog/warmlog/replication"
 	"github.com/warmlog/warmlog/routing"
 )
 
-func (c *Cluster) openSettings() *settings.Log {
+func (c *Cluster) openSettings(states *statelog.Log) *settings.Log {
 	return settings.Open(c.ctx, settings.Options{
 		Store: c.node.Store(), Replication: c.replication, Tables: c.o.Tables, Users: c.o.Users,
-		Progress: c.offsets.Current, Logger: c.o.Logger,
+		States: states, Offsets: c.offsets, Logger: c.o.Logger,
 
 		ExpectsReplicas: c.o.ExpectsReplicas, WaitsForSlaves: c.o.WaitsForSlaves,
 		CopiesTables: c.copiesTables(),
 
-		Purge: c.o.Purge, Changed: c.settingsChanged, TakenBack: c.settingsTakenBack,
+		Purge: c.o.Purge, SubmitDeletion: c.o.SubmitDeletion,
+		Changed: c.settingsChanged, Save: c.saveSettings, TakenBack: c.settingsTakenBack,
 	})
 }
 
@@ -51,12 +52,13 @@ func (c *Cluster) settingsChanged(share bool) {
 	}
 }
 
-// AroundTruncation is a parts.AroundTruncation: see [settings.Log.AroundTruncation].
-func (c *Cluster) AroundTruncation(ctx context.Context, off int64, truncate func() error) error {
-	if !c.awaitStart() {
-		return warmlog.ErrClosed
+// saveSettings makes the changes of topics, groups and users durable.
+func (c *Cluster) saveSettings() error {
+	err := c.o.Tables.Commit()
+	if c.o.Users != nil {
+		err = errors.Join(err, c.o.Users.Save())
 	}
-	return c.settings.AroundTruncation(ctx, off, truncate)
+	return err
 }
 
 // settingsTakenBack replaces the files and the documents, before the new master can receive the old ones. The node has
@@ -68,11 +70,7 @@ func (c *Cluster) settingsTakenBack() error {
 	c.sendConfigsLocked()
 	c.sendOwn(offsets.DocumentPrefix, c.offsets.Encode())
 	c.sending.Unlock()
-	err := errors.Join(c.o.Tables.SaveConfigs(), c.offsets.Save())
-	if c.o.Users != nil {
-		err = errors.Join(err, c.o.Users.Save())
-	}
-	return err
+	return errors.Join(c.saveSettings(), c.offsets.Save())
 }
 
 // ChangeUser performs a request that changes a user as [acl.Table.Change] does. A slave passes it on to its master.

@@ -2,21 +2,27 @@ package cluster
 
 import (
 	"context"
-	"errors"
+	"fmt"
 	"log/slog"
+	"os"
+	"path/filepath"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/internal/clients"
 	"github.com/warmlog/warmlog/broker/internal/metadata"
 	"github.com/warmlog/warmlog/broker/internal/settings"
 	"github.com/warmlog/warmlog/broker/internal/traffic"
+	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/internal/node/lifecycle"
 	"github.com/warmlog/warmlog/internal/node/router"
+	"github.com/warmlog/warmlog/internal/store/statelog"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
+	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -30,10 +36,11 @@ type recorder struct {
 }
 
 // startRecorder is like start. The master is ready.
-func startRecorder(
-	t *testing.T, id int64, master *recorder, purge func(context.Context, settings.Key) error,
-) *recorder {
-	dir := t.TempDir()
+func startRecorder(t *testing.T, id int64, master *recorder) *recorder {
+	return openRecorder(t, t.TempDir(), id, master, func(*lifecycle.Options) {})
+}
+
+func openRecorder(t *testing.T, dir string, id int64, master *recorder, adjust func(*lifecycle.Options)) *recorder {
 	r := &recorder{}
 	tables := metadata.New(metadata.Options{
 		Dir: dir, MaxBytes: 1 << 20,
@@ -45,14 +52,20 @@ func startRecorder(
 		Name: "a", ID: id, Address: "127.0.0.1:10911", Logger: slog.New(slog.DiscardHandler),
 		Tables: tables, Consumers: clients.NewConsumers(1 << 20), Locks: clients.NewLocks(1 << 20),
 		Traffic:         traffic.New(),
-		ExpectsReplicas: true, Purge: purge,
+		ExpectsReplicas: true,
+		SubmitDeletion: func(ctx context.Context, d settings.Deletion) (s settings.Submitted, err error) {
+			topic := work.Deletion{Topic: d.Name, Term: d.Term, With: d.Records}
+			s.End, s.Wait, err = r.node.Store().Replica().SubmitDeletion(ctx, topic)
+			return s, err
+		},
 	})
-	options := lifecycle.Options{ClientAddress: r.o.Address, Received: r.Receive}
+	options := lifecycle.Options{ClientAddress: r.o.Address, Received: r.Receive, AddsStates: true}
 	options.Store.SegmentSize = 1 << 20
 	options.Replication = replication.Options{Name: router.BrokerName(id), Listen: "127.0.0.1:0"}
 	if master != nil {
 		options.Replication.Master = replication.At(master.replication.Address().String())
 	}
+	adjust(&options)
 	n, err := lifecycle.Open(t.Context(), dir, options)
 	storetest.Must(t, err)
 	r.Start(n)
@@ -79,24 +92,28 @@ func (r *recorder) queues() int32 {
 	return topic.WriteQueues
 }
 
+func (r *recorder) messages(t *testing.T) int64 {
+	end, _ := r.node.Store().QueueEnd(t.Context(), orders.Name, 0) // 0 without the queue
+	return end
+}
+
+// A master of release 0.5 dies after the first of its three steps.
 func TestNextMasterCompletesADeletion(t *testing.T) {
-	errDied := errors.New("the master dies between the steps")
-	var purged atomic.Int32
-	master := startRecorder(t, 0, nil, func(context.Context, settings.Key) error { return errDied })
-	slave := startRecorder(t, 1, master, func(_ context.Context, key settings.Key) error {
-		if key == orders {
-			purged.Add(1)
-		}
-		return nil
-	})
+	master := startRecorder(t, 0, nil)
+	slave := startRecorder(t, 1, master)
 	master.setQueues(t, 3)
-	if err := master.settings.Delete(t.Context(), orders, true); !errors.Is(err, errDied) {
-		t.Fatalf("the deletion returns %v", err)
-	}
-	waitfor.True(t, "the deletion at the slave", func() bool { return slave.settings.IsDeleting(orders.Name) })
+	storetest.Append(t, master.node.Store(), orders.Name, 0, 0, 2)
+	const begins = `{"table":"topics","name":"Orders","epoch":%d,"after":{"stamp":%d},"step":"begins"}`
+	body := fmt.Appendf(nil, begins, master.replication.Epoch(), time.Now().Add(time.Minute).UnixMilli())
+	log := master.node.Store().Replica()
+	record := &message.Message{Topic: warmlog.JournalTopic, QueueID: work.SettingsQueue, Body: body}
+	_, _, err := log.Submit(t.Context(), log.Term(), warmlog.Urgent, record)
+	storetest.Must(t, err)
+	waitfor.True(t, "the deletion at the slave", func() bool { return slave.settings.IsDeleting(orders) })
 	master.close()
 	storetest.Must(t, slave.Promote(t.Context(), true))
-	if purged.Load() != 0 || !slave.settings.IsDeleting(orders.Name) {
+	slave.offsets.Current().Commit(orders.Name, "G", 0, 1)
+	if slave.messages(t) != 2 || !slave.settings.IsDeleting(orders) {
 		t.Fatal("a slave has completed the deletion")
 	}
 
@@ -105,16 +122,75 @@ func TestNextMasterCompletesADeletion(t *testing.T) {
 	leading.Go(func() { slave.settings.Lead(term) })
 	defer leading.Wait()
 	defer stop()
-	waitfor.True(t, "the end of the deletion", func() bool { return !slave.settings.IsDeleting(orders.Name) })
-	if purged.Load() != 1 || slave.queues() != 0 {
-		t.Errorf("the topic was purged %d times, and has %d queues", purged.Load(), slave.queues())
+	waitfor.True(t, "the end of the deletion", func() bool { return !slave.settings.IsDeleting(orders) })
+	hasOffsets := slave.offsets.Current().HasProgress(orders.Name, "G")
+	if slave.messages(t) != 0 || slave.queues() != 0 || hasOffsets {
+		t.Errorf("the topic has %d messages and %d queues; offsets: %v", slave.messages(t), slave.queues(), hasOffsets)
 	}
+}
+
+// A send has found the topic, and appends its message while the topic is deleted.
+func TestDeletionFollowsTheSendsThatHaveNotSeenIt(t *testing.T) {
+	master := startRecorder(t, 0, nil)
+	master.setQueues(t, 3)
+	send := master.settings.BeginSend()
+	deleted := make(chan error, 1)
+	go func() { deleted <- master.settings.Delete(t.Context(), orders, true) }()
+	waitfor.True(t, "the refusal of later sends", func() bool { return master.settings.IsDeleting(orders) })
+	master.settings.BeginSend().End() // those to other topics do not wait
+	storetest.Append(t, master.node.Store(), orders.Name, 0, 0, 1)
+	send.End()
+	storetest.Must(t, waitfor.Receive(t, "the deletion", deleted))
+	if master.messages(t) != 0 || master.queues() != 0 || master.settings.IsDeleting(orders) {
+		t.Errorf("the topic has %d messages and %d queues", master.messages(t), master.queues())
+	}
+}
+
+// A master begins its term with a deletion above the high watermark. All its messages would follow that record.
+func TestNewMasterKnowsOfAHiddenDeletion(t *testing.T) {
+	master := startRecorder(t, 0, nil)
+	master.setQueues(t, 3)
+	log := master.node.Store().Replica()
+	storetest.Must(t, log.SetVisibleLimit(log.Ends().Written))
+	body := []byte(`{"table":"topics","name":"Orders","step":"begins"}`)
+	record := &message.Message{Topic: warmlog.JournalTopic, QueueID: work.SettingsQueue, Body: body}
+	_, _, err := log.Submit(t.Context(), log.Term(), warmlog.Urgent, record)
+	storetest.Must(t, err)
+	master.node.AddStates(func(states *statelog.Log) {
+		if !master.openSettings(states).IsDeleting(orders) || master.settings.IsDeleting(orders) {
+			t.Errorf("the record is visible, or was not found: %+v", log.Ends())
+		}
+	})
+}
+
+// The slave gets no documents, so only the record can tell it of the topic.
+func TestRepairedRecordReachesTheTable(t *testing.T) {
+	master, dir := startRecorder(t, 0, nil), t.TempDir()
+	slave := openRecorder(t, dir, 1, master, func(*lifecycle.Options) {})
+	record := master.node.Store().Replica().Ends().Written
+	master.setQueues(t, 3)
+	storetest.Append(t, master.node.Store(), "Bills", 0, 0, 1)
+	storetest.AwaitEnds(t, slave.node.Store(), "the copy", func(e commitlog.Ends) bool {
+		return e.Visible == master.node.Store().Replica().Ends().Written
+	})
+	slave.close()
+	storetest.Must(t, os.RemoveAll(filepath.Join(dir, "config")))
+	storetest.FlipInLog(t, dir, 1<<20, record+storetest.InBody)
+
+	slave = openRecorder(t, dir, 1, master, func(o *lifecycle.Options) {
+		o.Received, o.Replication.Master = nil, replication.At("")
+	})
+	if got := slave.queues(); got != 0 {
+		t.Fatalf("the corrupt record has given the topic %d queues", got)
+	}
+	storetest.Must(t, slave.replication.Follow(t.Context(), replication.At(master.replication.Address().String())))
+	waitfor.Equal(t, "the queues after the repair", 3, slave.queues)
 }
 
 // Slaves keep the last document of a former master, and pass it on. Its clock was a day ahead.
 func TestDocumentOfAnAbandonedEpochIsIgnored(t *testing.T) {
-	master := startRecorder(t, 0, nil, nil)
-	slave := startRecorder(t, 1, master, nil)
+	master := startRecorder(t, 0, nil)
+	slave := startRecorder(t, 1, master)
 	master.o.Tables.EditTopics(func(c *progress.Configs[progress.Topic]) bool {
 		c.Set(orders.Name, nil)
 		c.Stamps[orders.Name] = time.Now().Add(24 * time.Hour).UnixMilli()
@@ -136,7 +212,7 @@ func TestDocumentOfAnAbandonedEpochIsIgnored(t *testing.T) {
 		t.Errorf("the topic has %d queues", got)
 	}
 
-	late := startRecorder(t, 2, slave, nil)
+	late := startRecorder(t, 2, slave)
 	slave.setQueues(t, 5) // by a clock that is behind the stamps
 	waitfor.Equal(t, "the queues at another slave", 5, late.queues)
 }

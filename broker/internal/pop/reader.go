@@ -207,6 +207,8 @@ func (s *Service) refusalOf(t Target, topic progress.Topic, topicExists bool, se
 	switch {
 	case !topicExists:
 		return protocol.Refuse(remoting.TopicNotExist, "topic %s does not exist", t.Topic)
+	case s.o.IsDeleting != nil && s.o.IsDeleting(t):
+		return protocol.Refuse(remoting.ServiceNotAvailable, "topic %s or group %s is being deleted", t.Topic, t.Group)
 	case !settings.ConsumeEnable:
 		return protocol.Refuse(remoting.NoPermission, "consuming is disabled for group %s", t.Group)
 	case topic.Perm&protocol.PermRead == 0:

@@ -46,6 +46,8 @@ type Options struct {
 	RequireMaster func() error
 	// CheckRead returns an error while the broker refuses all reads. It may be nil.
 	CheckRead func() error
+	// IsDeleting reports whether the deletion of a topic or group is under way. It may be nil.
+	IsDeleting func(Target) bool
 
 	// Progress returns the progress of consumer groups.
 	Progress func() *progress.Consumers
@@ -168,23 +170,4 @@ func (s *Service) Extend(ctx context.Context, t Target, lease group.Lease, d tim
 	}
 	_, err = leases.Extend(ctx, lease, d)
 	return err
-}
-
-// DeleteLeases deletes the positions and leases of a group, except those in the broker's own topics.
-func (s *Service) DeleteLeases(ctx context.Context, name string) error {
-	leases, err := group.Open(s.o.Scheduler, name, group.Options{})
-	if err != nil {
-		return nil // no group has this name
-	}
-	lags, err := leases.Lags(ctx)
-	var topics []string
-	for i, lag := range lags {
-		if !protocol.IsInternalTopic(lag.Topic) && (i == 0 || lag.Topic != lags[i-1].Topic) {
-			topics = append(topics, lag.Topic)
-		}
-	}
-	if err != nil || len(topics) == 0 {
-		return err
-	}
-	return leases.Delete(ctx, topics...)
 }

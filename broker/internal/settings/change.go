@@ -45,7 +45,10 @@ func (l *Log) ChangeAll(ctx context.Context, table Table, names []string, change
 		return nil
 	}
 	if l.writesRecords(ctx) {
-		return l.commitAll(ctx, records, draft)
+		if err := l.awaitSlaves(ctx); err != nil {
+			return err
+		}
+		return l.commitAll(ctx, records, draft, l.submit)
 	}
 	l.changing.Lock()
 	defer l.changing.Unlock()
@@ -102,23 +105,23 @@ const maxName = 255 // bytes
 
 // commit completes a record with the entry that draft returns, appends it, and applies it when it is confirmed.
 func (l *Log) commit(ctx context.Context, r record, draft func() (entry, error)) error {
+	if err := l.awaitSlaves(ctx); err != nil {
+		return err
+	}
 	records := []record{r}
 	return l.commitAll(ctx, records, func() (err error) {
 		records[0].After, err = draft()
 		return err
-	})
+	}, l.submit)
 }
 
-// commitAll is commit for records of different entries, which it appends as one batch. draft sets their field After. A
-// deletion must be the only record.
-func (l *Log) commitAll(ctx context.Context, records []record, draft func() error) error {
-	if err := l.awaitSlaves(ctx); err != nil { // before the lock, whose holder may wait for slaves
-		return err
-	}
+// commitAll is commit for records of different entries. draft sets their field After. The caller has called
+// awaitSlaves: the holder of the lock may wait for slaves.
+func (l *Log) commitAll(ctx context.Context, records []record, draft func() error, submit submitter) error {
 	l.changing.Lock()
 	defer l.changing.Unlock()
 	term := l.store.Term()
-	if err := l.awaitEarlier(ctx, records); err != nil {
+	if err := l.awaitEarlier(ctx, records...); err != nil {
 		return protocol.Refuse(remoting.ServiceNotAvailable, "nothing was changed: an earlier change waits: %v", err)
 	}
 	if err := draft(); err != nil {
@@ -129,24 +132,15 @@ func (l *Log) commitAll(ctx context.Context, records []record, draft func() erro
 		r.Before = l.tables[r.Table].entry(r.Name)
 		r.After.Stamp = metadata.NextStamp(r.Before.Stamp)
 	}
-
-	r := records[len(records)-1]
-	l.setUnconfirmed(&submission{record: r, term: term}) // no message may follow the beginning of a deletion
-	s, err := l.submit(ctx, term, records...)
-	l.setUnconfirmed(s)
+	s, err := submit(ctx, term, records...)
 	switch {
-	case errors.Is(err, warmlog.ErrNoSpace) && r.After.Value == nil:
-		return l.deleteWithoutRecord(ctx, &r, err)
 	case errors.Is(err, warmlog.ErrInvalid):
 		return protocol.Refuse(remoting.InvalidParameter, "nothing was changed: %v", err)
 	case err != nil:
 		return protocol.Refuse(remoting.ServiceNotAvailable, "nothing was changed: %v", err)
 	}
-	if err := l.confirm(ctx, s); err != nil {
+	if err := l.confirm(ctx, &submission{s, term}); err != nil {
 		return protocol.Refuse(remoting.FlushSlaveTimeout, "the change is in the log, but not confirmed: %v", err)
-	}
-	if r.Step == begins {
-		return l.completeDeletion(ctx, r.Key, true)
 	}
 	return nil
 }
@@ -167,32 +161,20 @@ func (l *Log) awaitSlaves(ctx context.Context) error {
 	return nil
 }
 
-func (l *Log) setUnconfirmed(s *submission) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.unconfirmed = s
-	l.publishDeletionsLocked()
-}
-
-var errNotApplied = errors.New("its record cannot be read")
-
-// confirm waits until a record is confirmed and applied.
+// confirm waits until a batch is confirmed and applied. After an error, the next change waits for it.
 func (l *Log) confirm(ctx context.Context, s *submission) error {
-	if err := s.wait(ctx); err != nil {
+	l.mu.Lock()
+	l.unconfirmed = s
+	l.mu.Unlock()
+	if err := s.Wait(ctx); err != nil {
 		return err
 	}
-	l.CatchUp(ctx)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.applied < s.end {
-		return errNotApplied
-	}
-	return nil
+	return l.catchUp(ctx)
 }
 
 // awaitEarlier waits until the tables have all explicit changes in the log, and no deletion of the records' entries
-// is under way. The next change builds on them.
-func (l *Log) awaitEarlier(ctx context.Context, records []record) error {
+// is under way. The next change builds on them. The caller holds changing.
+func (l *Log) awaitEarlier(ctx context.Context, records ...record) error {
 	l.CatchUp(ctx)
 	l.mu.Lock()
 	s := l.unconfirmed
@@ -206,7 +188,7 @@ func (l *Log) awaitEarlier(ctx context.Context, records []record) error {
 		}
 	}
 	for _, r := range records {
-		if err := l.completeDeletion(ctx, r.Key, false); err != nil {
+		if err := l.completeBegun(ctx, r.Key); err != nil {
 			return err
 		}
 	}

@@ -2,39 +2,36 @@ package settings
 
 import (
 	"context"
-	"fmt"
 	"maps"
-	"slices"
+	"math"
+	"sync"
 	"time"
 
 	"github.com/warmlog/warmlog/broker/internal/metadata"
-	"github.com/warmlog/warmlog/broker/internal/protocol"
-	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/base/wake"
+	"github.com/warmlog/warmlog/internal/store/work"
+	"github.com/warmlog/warmlog/message"
 )
 
-// A deletion takes three steps: a record that begins it, Options.Purge once that is confirmed, and a record that ends
-// it. The tombstones of a topic reach slaves before that record. A master that finds a beginning without an end repeats
-// the other steps. In between, the topic accepts no message, so that none is deleted that was acknowledged later.
+// A topic is deleted by one batch with the records for its entry, its offsets and its messages. The batch of a group
+// has those for its leases instead of the messages. So a crash or a fail-over keeps all of a deletion or none.
+//
+// Until the tables have the batch, the master refuses sends and pops. A message after it would belong to a topic
+// without an entry, and a pop would carry its position over to the next topic or group of that name.
 
-// deletion is a deletion that has begun. Its fields are guarded by Log.purging.
-type deletion struct {
-	purgedIn int64 // the term in which Options.Purge has succeeded
-	end      *submission
+// Deletion is the argument of Options.SubmitDeletion.
+type Deletion struct {
+	Key
+	Term    int64
+	Records []*message.Message
+	Class   work.Class // of the records if nothing else is deleted
 }
 
-// maxPurge limits the time for which Options.Purge waits for the high watermark, while it keeps pops from the topic.
-const maxPurge = 30 * time.Second
-
-// Delete is like Change, and deletes a topic or group. With purge, it calls Options.Purge afterwards.
+// Delete is like Change, and deletes a topic or group. With purge, it also deletes the messages, leases and progress.
 func (l *Log) Delete(ctx context.Context, key Key, purge bool) error {
-	r := record{Key: key}
-	if purge {
-		r.Step = begins
-	}
 	if l.isRecorded(ctx, key) {
 		l.announceRequest(key, true)
-		err := l.commit(ctx, r, func() (entry, error) { return entry{}, nil })
+		err := l.commitDeletion(ctx, key, purge)
 		l.announceRequest(key, err != nil)
 		return err
 	}
@@ -53,27 +50,44 @@ func deleteEntry(tables *metadata.Tables, key Key) {
 	}
 }
 
-// deleteWithoutRecord performs a deletion whose record has found no space, not even in the reserve. The deletion may be
-// the only way to free the disk, or to lock a user out.
-func (l *Log) deleteWithoutRecord(ctx context.Context, r *record, cause error) error {
-	l.mu.Lock()
-	updateTables(l, map[Key]entry{r.Key: r.After}, r.After.Stamp, func(_ Key, after, _ entry) (entry, bool) {
-		return after, true
-	})
-	l.mu.Unlock()
-	l.o.Changed(true)
-	if r.Step == begins {
-		if err := l.o.Purge(ctx, r.Key); err != nil {
-			return err
+func (l *Log) commitDeletion(ctx context.Context, key Key, purge bool) error {
+	if !purge {
+		return l.commit(ctx, record{Key: key}, func() (entry, error) { return entry{}, nil })
+	}
+	if err := l.awaitSlaves(ctx); err != nil {
+		return err
+	}
+	refuseUse := func() error {
+		l.setHidden(key, math.MaxInt64)
+		if key.Table == Topics {
+			l.sends.Swap(new(sync.RWMutex)).Lock() // waits for the sends that have not seen the deletion
 		}
+		return nil
 	}
-	if l.o.WaitsForSlaves() {
-		return protocol.Refuse(remoting.FlushSlaveTimeout, "deleted at the master, but not confirmed: %v", cause)
+	submit := func(ctx context.Context, term int64, records ...record) (Submitted, error) {
+		s, err := l.submitDeletion(ctx, term, withSteps(records[0])...)
+		l.setHidden(key, s.End)
+		return s, err
 	}
-	return nil
+	return l.commitAll(ctx, []record{{Key: key}}, refuseUse, submit)
 }
 
-// progressOf returns the arguments of [progress.Consumers.Deletion] for a topic or group.
+// submitDeletion is the submitter of the records of one deleted topic or group.
+func (l *Log) submitDeletion(ctx context.Context, term int64, records ...record) (Submitted, error) {
+	batch, err := l.messagesOf(records)
+	if err != nil {
+		return Submitted{}, err
+	}
+	r := &records[0]
+	d := Deletion{r.Key, term, append(batch, l.o.Offsets.RecordOfDeletion(progressOf(r.Key))), l.classOf(ctx, r)}
+	s, err := l.o.SubmitDeletion(ctx, d)
+	if err == nil && s.Wait == nil {
+		return l.submitAs(ctx, d.Class, term, d.Records)
+	}
+	return s, err
+}
+
+// progressOf returns the names by which the offsets know the deletion of a topic or group.
 func progressOf(key Key) (topic, group string) {
 	if key.Table == Topics {
 		return key.Name, ""
@@ -81,91 +95,102 @@ func progressOf(key Key) (topic, group string) {
 	return "", key.Name
 }
 
-// followDeletionLocked notes the steps of deletions in the records of an entry.
-func (l *Log) followDeletionLocked(key Key, s *summary, isReplay bool) {
-	if s.lastStep == begins {
-		l.deletions[key] = &deletion{}
-	} else {
-		delete(l.deletions, key)
+// readsOldestSegment reports whether a group has unread messages there, so that its deletion may free the disk.
+func (l *Log) readsOldestSegment(ctx context.Context, group string) bool {
+	oldest, _ := l.store.Bounds()
+	table := l.o.Offsets.Current()
+	for _, name := range table.Topics(group) {
+		topic, _ := l.o.Tables.Topic(name)
+		for id := range max(topic.ReadQueues, topic.WriteQueues) {
+			offset, exists := table.Offset(name, group, id)
+			if !exists {
+				continue
+			}
+			exit, err := l.store.QueueOffset(ctx, name, id, oldest+l.store.SegmentSize())
+			if err == nil && offset < exit {
+				return true
+			}
+		}
 	}
-	// The master may fail before it has sent its progress. In a replay, the progress of an entry that exists again may
-	// be from RocketMQ, and have no stamps.
-	if s.progress > 0 && (!isReplay || l.tables[key.Table].entry(key.Name).Value == nil) {
-		topic, group := progressOf(key)
-		l.o.Progress().SetDeletion(topic, group, s.progress)
+	return false
+}
+
+// applyRestOfDeletions makes the queues and the offsets reach the visible batches, before the tables show them.
+func (l *Log) applyRestOfDeletions(ctx context.Context) {
+	_ = l.store.Dispatch(ctx) // the store reports a failure
+	l.o.Offsets.CatchUp()
+	if l.isMaster() {
+		l.o.Offsets.Share()
 	}
+}
+
+// setHidden notes a physical offset in the batch of a deletion, or 0 if that was not written.
+func (l *Log) setHidden(key Key, end int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.hidden[key] = end; end == 0 {
+		delete(l.hidden, key)
+	}
+	l.publishDeletionsLocked()
+}
+
+// findHiddenDeletions replaces the deletions of an earlier term by those that a new master has not confirmed yet. They
+// precede all that it appends.
+func (l *Log) findHiddenDeletions(ctx context.Context) {
+	found := map[Key]int64{}
+	if end, err := l.queueEnd(ctx); err == nil && l.isMaster() {
+		for v, err := range l.o.States.Written(ctx, queue, end) {
+			if err != nil { // the reader reports it once the record is confirmed
+				continue
+			}
+			if r, err := l.decode(v.Body()); err == nil && r.purges() {
+				found[r.Key] = endOf(v)
+			}
+		}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.hidden = found
+	l.publishDeletionsLocked()
 }
 
 func (l *Log) publishDeletionsLocked() {
-	topics := map[string]bool{}
-	for key := range l.deletions {
-		if key.Table == Topics {
-			topics[key.Name] = true
+	all := maps.Clone(l.begun)
+	for key := range l.hidden {
+		all[key] = true
+	}
+	l.deleting.Store(&all)
+}
+
+// IsDeleting reports whether the deletion of a topic or group is under way. It takes no lock.
+func (l *Log) IsDeleting(key Key) bool {
+	all := l.deleting.Load()
+	return all != nil && (*all)[key]
+}
+
+// Send is a request that may append messages.
+type Send struct{ lock *sync.RWMutex }
+
+// BeginSend is called before a send asks [Log.IsDeleting]. It does not wait. A deletion that the send does not see is
+// appended after [Send.End].
+func (l *Log) BeginSend() Send {
+	for {
+		if lock := l.sends.Load(); lock.TryRLock() { // else a deletion has replaced it
+			return Send{lock}
 		}
 	}
-	if s := l.unconfirmed; s != nil && s.Step == begins && s.Table == Topics {
-		topics[s.Name] = true
-	}
-	l.deleting.Store(&topics)
 }
 
-// IsDeleting reports whether the deletion of a topic has begun and not ended. It takes no lock.
-func (l *Log) IsDeleting(topic string) bool {
-	topics := l.deleting.Load()
-	return topics != nil && (*topics)[topic]
-}
+// End is called once, when the messages are in the log or refused.
+func (s Send) End() { s.lock.RUnlock() }
 
-// completeDeletion completes the deletion of an entry, if one has begun. isFresh is set by the request that began it.
-func (l *Log) completeDeletion(ctx context.Context, key Key, isFresh bool) error {
-	l.purging.Lock()
-	defer l.purging.Unlock()
-	term := l.store.Term()
-	l.mu.Lock()
-	d := l.deletions[key]
-	l.mu.Unlock()
-	if d == nil || !l.isMaster() {
-		return nil
-	}
-	// A master of an earlier release does not know of the deletion, and may have created the entry again.
-	if d.purgedIn != term && (isFresh || l.tables[key.Table].entry(key.Name).Value == nil) {
-		limited, cancel := context.WithTimeout(ctx, maxPurge)
-		defer cancel()
-		if err := l.o.Purge(limited, key); err != nil {
-			return fmt.Errorf("complete the deletion of %s: %w", key.Name, err)
-		}
-		d.purgedIn = term
-	}
-	var err error
-	if d.end == nil || d.end.term != term {
-		stamp := l.o.Progress().Deletion(progressOf(key))
-		d.end, err = l.submit(ctx, term, record{Key: key, Step: ends, Progress: stamp})
-	}
-	if err == nil {
-		err = l.confirm(ctx, d.end)
-	}
-	if isFresh { // the next master would complete it
-		return nil
-	}
-	return err
-}
-
-// Lead completes deletions and announces the tombstones, until ctx ends with the term of a master.
+// Lead does the periodic work of a master, until ctx ends with its term.
 func (l *Log) Lead(ctx context.Context) {
 	var announced comparison
 	for pause := time.Duration(0); wake.Pause(ctx, pause); pause = checkInterval {
 		l.Prepare(ctx)
 		l.expireRequests()
-		l.mu.Lock()
-		keys := slices.Collect(maps.Keys(l.deletions))
-		l.mu.Unlock()
-		for _, key := range keys {
-			_ = l.completeDeletion(ctx, key, false) // the refusals of messages and changes report a lasting failure
-		}
-		// The document of an earlier master replaces this one if its clock was ahead.
-		if now := l.present(); now != announced {
-			l.announceTombstones()
-			announced = now
-			announced.document = l.present().document
-		}
+		l.completeAllBegun(ctx)
+		l.announceChanges(&announced)
 	}
 }

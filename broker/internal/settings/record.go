@@ -7,7 +7,6 @@ import (
 	"fmt"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 )
@@ -21,23 +20,13 @@ type entry struct {
 	Stamp int64           `json:"stamp"`           // see progress.Configs
 }
 
-// step is the part that a record has in a deletion with Options.Purge.
-type step string
-
-const (
-	begins step = "begins"
-	ends   step = "ends" // changes no entry
-)
-
 // record is the body of a record, as JSON.
 type record struct {
 	Key
 	Epoch  int64 `json:"epoch"`
 	Before entry `json:"before,omitzero"`
 	After  entry `json:"after,omitzero"`
-	Step   step  `json:"step,omitempty"`
-	// Progress is the [progress.Consumers.Deletion] after a deletion has ended.
-	Progress int64 `json:"progress,omitempty"`
+	steps
 	// Sealed is the encrypted record of a user. All other fields but the table are empty then.
 	Sealed []byte `json:"sealed,omitempty"`
 }
@@ -48,46 +37,62 @@ type origin struct {
 	End   int64 `json:"end"` // physical offset after the record
 }
 
-// submission is a record that a master has appended.
-type submission struct {
-	record
-	term, end int64
-	wait      func(context.Context) error // until it is confirmed
+// Submitted is a batch that a master has appended.
+type Submitted struct {
+	End  int64                       // physical offset after one of its records
+	Wait func(context.Context) error // until it is confirmed; may be called again after an error
 }
 
-// submit appends records as one batch, and returns the last. After an error, nothing was written.
-func (l *Log) submit(ctx context.Context, term int64, records ...record) (*submission, error) {
-	var last record
-	var batch []*message.Message
-	for _, last = range records {
-		last.Epoch = l.o.Replication.Epoch()
-		body, err := l.encode(&last)
+// submission is a batch with the term of the store in which it was appended.
+type submission struct {
+	Submitted
+	term int64
+}
+
+// submitter appends records in one batch. After an error, nothing was written.
+type submitter func(ctx context.Context, term int64, records ...record) (Submitted, error)
+
+// submit is the submitter of records that need no others in their batch.
+func (l *Log) submit(ctx context.Context, term int64, records ...record) (Submitted, error) {
+	batch, err := l.messagesOf(records)
+	if err != nil {
+		return Submitted{}, err
+	}
+	return l.submitAs(ctx, l.classOf(ctx, &records[0]), term, batch)
+}
+
+func (l *Log) submitAs(ctx context.Context, class work.Class, term int64, batch []*message.Message) (Submitted, error) {
+	all, waitAs, err := l.store.SubmitAs(ctx, class, term, warmlog.Ordinary, batch...)
+	if err != nil {
+		return Submitted{}, err
+	}
+	last := all[len(all)-1]
+	wait := func(ctx context.Context) error { return waitAs(ctx, class) }
+	return Submitted{last.PhysicalOffset + int64(last.Size), wait}, nil
+}
+
+// classOf returns which disk space a record may take. The store and the journal know more about a batch that deletes
+// messages or leases.
+func (l *Log) classOf(ctx context.Context, r *record) work.Class {
+	switch {
+	case r.After.Value != nil:
+		return work.Class{Origin: work.Urgent}
+	case r.Table == Groups && l.readsOldestSegment(ctx, r.Name):
+		return work.Class{Origin: work.Passing}
+	}
+	return work.Class{Origin: work.Partial}
+}
+
+func (l *Log) messagesOf(records []record) (batch []*message.Message, err error) {
+	for _, r := range records {
+		r.Epoch = l.o.Replication.Epoch()
+		body, err := l.encode(&r)
 		if err != nil {
 			return nil, err
 		}
 		batch = append(batch, &message.Message{Topic: warmlog.JournalTopic, QueueID: queue, Body: body})
 	}
-	class := work.Class{Origin: l.originOf(&last)}
-	all, waitAs, err := l.store.SubmitAs(ctx, class, term, warmlog.Ordinary, batch...)
-	if err != nil {
-		return nil, err
-	}
-	at := all[len(all)-1]
-	wait := func(ctx context.Context) error { return waitAs(ctx, class) }
-	return &submission{record: last, term: term, end: at.PhysicalOffset + int64(at.Size), wait: wait}, nil
-}
-
-// originOf returns which disk space a record may take. A deletion never needs the last of the reserve, because it can
-// do without a record: see deleteWithoutRecord.
-func (l *Log) originOf(r *record) work.Origin {
-	if r.After.Value != nil {
-		return work.Urgent
-	}
-	deletesQueues := r.Table == Topics && r.Step == begins && len(parts.Of(l.store.Store).Queues.IDs(r.Name)) > 0
-	if deletesQueues {
-		return work.Passing
-	}
-	return work.Partial
+	return batch, nil
 }
 
 // encode returns the body of a record.

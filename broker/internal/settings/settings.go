@@ -1,7 +1,7 @@
 // Package settings replicates the changes of topics, groups and users through the commit log.
 //
-// An explicit change is a record with the entry before and after it. Each broker applies the record to its table when
-// the high watermark passes it, and takes it back before a truncation removes it. The tables are the snapshot: they are
+// An explicit change is a record with the entry before and after it. Package statelog passes it to each broker's table
+// once it is confirmed, and has it taken back before a truncation removes it. The tables are the snapshot: they are
 // saved in RocketMQ's files and sent as documents, so the records pin no segment. An entry has a stamp that grows with
 // each change, which makes a replay harmless.
 //
@@ -12,7 +12,8 @@
 // A broker that never had a replica writes no records. Neither do the groups and retry topics that clients cause: their
 // stamps lose against any explicit change, and they travel in documents.
 //
-// Lock order: Log.changing, Log.purging, Log.reading, the locks of Options.TakenBack, Log.mu, those of the tables.
+// Lock order: Log.changing, Log.reading, the lock of Log.reader, the locks of Options.TakenBack, Log.mu, those of the
+// tables and the offsets.
 package settings
 
 import (
@@ -27,7 +28,8 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/metadata"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
-	"github.com/warmlog/warmlog/progress"
+	"github.com/warmlog/warmlog/internal/node/offsets"
+	"github.com/warmlog/warmlog/internal/store/statelog"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -53,7 +55,8 @@ type Options struct {
 	Replication *replication.Node
 	Tables      *metadata.Tables
 	Users       *acl.Table // nil: no access control
-	Progress    func() *progress.Consumers
+	States      *statelog.Log
+	Offsets     *offsets.Table
 	Logger      *slog.Logger
 
 	// ExpectsReplicas is set if the options of the broker imply other brokers.
@@ -63,8 +66,13 @@ type Options struct {
 	// CopiesTables is set if the broker, as a slave, gets its tables by RocketMQ's requests.
 	CopiesTables bool
 
-	// Purge deletes what belongs to a deleted topic or group: messages, leases and progress. Only a master calls it.
+	// SubmitDeletion appends the records of a deletion in one batch with those that delete the messages of its topic,
+	// or the leases of its group. Without such records it may append nothing, and return the zero value.
+	SubmitDeletion func(context.Context, Deletion) (Submitted, error)
+	// Purge deletes the messages, leases and progress of a topic or group at a broker that writes no records.
 	Purge func(context.Context, Key) error
+	// Save makes the tables durable.
+	Save func() error
 	// Changed is called after records have changed the tables, with share set if other brokers need the tables. It must
 	// not block.
 	Changed func(share bool)
@@ -79,22 +87,21 @@ type Log struct {
 	users  *metadata.Users[acl.User] // nil: no access control
 	tables map[Table]table
 
+	reader *statelog.Reader
+
 	hadReplica atomic.Bool
-	term       atomic.Int64                    // of the store, when the log was last read
-	refreshed  atomic.Int64                    // the end of the queue at the last Refresh
-	deleting   atomic.Pointer[map[string]bool] // see IsDeleting
+	term       atomic.Int64                 // of the store, when the log was last read
+	deleting   atomic.Pointer[map[Key]bool] // see IsDeleting
+	sends      atomic.Pointer[sync.RWMutex] // see BeginSend
 
 	announcing sync.Mutex        // held while the requested deletions are sent, without another lock
 	requested  map[Key]time.Time // see release.go; guarded by announcing
 
 	changing sync.Mutex // held during an explicit change
-	purging  sync.Mutex // held while deletions are completed
+	reading  sync.Mutex // held by CatchUp
 
-	// reading is held while records are read, and during a truncation. It guards the following fields.
-	reading   sync.Mutex
-	replayed  bool // the tables have followed the log since it was read from its beginning
-	isFailing bool
-	oldest    int64 // the physical offset at which the log began when it was last read
+	run        *history // the records since the last Settle; guarded by the lock of reader
+	hasRecords bool     // one was ever applied; guarded by the lock of reader
 
 	// mu guards the following fields. The tables change together with them.
 	mu          sync.Mutex
@@ -103,8 +110,9 @@ type Log struct {
 	origins     map[Key]origin
 	swept       sweep
 	deferred    map[Key]offer
-	deletions   map[Key]*deletion
-	unconfirmed *submission // the last explicit change of this master, until it is applied
+	hidden      map[Key]int64 // deletions that the tables lack, with a physical offset in their batch
+	begun       map[Key]bool  // see compatibility.go
+	unconfirmed *submission   // the last explicit change of this master, until it is applied
 
 	readErr        error // of the last attempt to read the records
 	othersLackAges bool  // the last table of topics from another broker may lack ages
@@ -115,7 +123,7 @@ func Open(ctx context.Context, o Options) *Log {
 	l := &Log{
 		o: o, store: o.Store.Replica(),
 		tables:  map[Table]table{Topics: topicTable(o.Tables), Groups: groupTable(o.Tables)},
-		origins: map[Key]origin{}, deferred: map[Key]offer{}, deletions: map[Key]*deletion{},
+		origins: map[Key]origin{}, deferred: map[Key]offer{}, hidden: map[Key]int64{}, begun: map[Key]bool{},
 		requested: map[Key]time.Time{},
 	}
 	if o.Users != nil {
@@ -123,6 +131,8 @@ func Open(ctx context.Context, o Options) *Log {
 		l.tables[Users] = userTable(l.users)
 	}
 	l.hadReplica.Store(layout.Store(o.Store.Dir()).WasReplicated())
+	l.sends.Store(new(sync.RWMutex))
+	l.reader = o.States.Follow(queue, state{l}, "a change of settings is skipped; another broker has to send its table")
 	l.CatchUp(ctx)
 	return l
 }

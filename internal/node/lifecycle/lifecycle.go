@@ -21,6 +21,7 @@ import (
 	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/node/router"
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/statelog"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -34,6 +35,9 @@ type Node struct {
 	groups      offsets.Groups // offsets, for the store
 	router      *router.Router
 	started     chan struct{} // closed when the fields above are set
+
+	states      *statelog.Log
+	statesAdded func() // admits truncations
 
 	sharing  wake.Job  // sends the offsets to the other nodes
 	watching wake.Job  // calls Options.Watch
@@ -69,7 +73,7 @@ func Open(ctx context.Context, dir string, o Options) (*Node, error) {
 	}
 	p := parts.Of(n.store)
 	n.offsets.SetFence(p.Retention.Fence())
-	p.SetAroundTruncation(o.AroundTruncation) // first: a slave may truncate as soon as it connects
+	n.states, n.statesAdded = p.States, p.States.Hold() // a slave may truncate as soon as it connects
 	o.Replication.Received = n.receive
 	n.replication, err = replication.Start(n.store, o.Replication)
 	if err != nil {
@@ -125,6 +129,9 @@ func (n *Node) start() {
 	n.router.AnnounceLeader()
 	n.shareOffsets()
 	close(n.started)
+	if !o.AddsStates {
+		n.statesAdded()
+	}
 	if !o.Store.PauseRetention {
 		n.store.ResumeRetention()
 	}
@@ -135,6 +142,12 @@ func (n *Node) start() {
 	if o.Watch != nil {
 		n.done.Go(n.watchLoop)
 	}
+}
+
+// AddStates calls add with the log of the states, and admits truncations afterwards: see Options.AddsStates.
+func (n *Node) AddStates(add func(*statelog.Log)) {
+	add(n.states)
+	n.statesAdded()
 }
 
 // Store returns the store. The caller must not close it or change its role.

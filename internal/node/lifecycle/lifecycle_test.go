@@ -10,8 +10,11 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/node/lifecycle"
 	"github.com/warmlog/warmlog/internal/node/offsets"
+	"github.com/warmlog/warmlog/internal/store/statelog"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
+	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -76,7 +79,22 @@ func TestErrorOfLoadedEndsOpenAndUnlocksTheStore(t *testing.T) {
 	open(t, dir, optionsOf("a", nil))
 }
 
-func TestFirstTruncationOfAFormerMasterPassesTheCallback(t *testing.T) {
+// undoer is a state that reports the first truncation.
+type undoer chan int64
+
+func (undoer) Restore(context.Context) int64                      { return 0 }
+func (undoer) Apply(*message.View) error                          { return nil }
+func (undoer) Snapshot(statelog.Mark) func(context.Context) error { return nil }
+
+func (u undoer) Undo(_ context.Context, off int64) error {
+	select {
+	case u <- off:
+	default:
+	}
+	return nil
+}
+
+func TestFirstTruncationOfAFormerMasterWaitsForItsStates(t *testing.T) {
 	dirA, dirB := t.TempDir(), t.TempDir()
 	a := open(t, dirA, optionsOf("a", nil))
 	b := open(t, dirB, optionsOf("b", a))
@@ -92,17 +110,13 @@ func TestFirstTruncationOfAFormerMasterPassesTheCallback(t *testing.T) {
 	b = open(t, dirB, o)
 	storetest.Must(t, b.Promote(t.Context(), true))
 
-	truncated := make(chan int64, 1)
 	o = optionsOf("a", b)
-	o.AroundTruncation = func(_ context.Context, off int64, truncate func() error) error {
-		select {
-		case truncated <- off:
-		default:
-		}
-		return truncate()
-	}
-	open(t, dirA, o)
-	if off := waitfor.Receive(t, "a truncation", truncated); off != shared {
+	o.AddsStates = true
+	a = open(t, dirA, o)
+	waitfor.True(t, "the connection", func() bool { return len(b.Replication().Status().Slaves) > 0 })
+	truncated := make(undoer, 1)
+	a.AddStates(func(states *statelog.Log) { states.Follow(work.SettingsQueue, truncated, "") })
+	if off := waitfor.Receive(t, "a truncation", (chan int64)(truncated)); off != shared {
 		t.Errorf("the truncation is at %d, want %d", off, shared)
 	}
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/node/offsets"
-	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
 	"github.com/warmlog/warmlog/routing"
@@ -38,8 +37,8 @@ type Options struct {
 	// Loaded is called under the store's lock, before Store.Events.Locked, recovery and retention. It gets the table of
 	// offsets, and the content of its file or nil. An error ends Open.
 	Loaded func(table *offsets.Table, stored *progress.Offsets) error
-	// AroundTruncation runs instead of each truncation that removes visible records.
-	AroundTruncation parts.AroundTruncation
+	// AddsStates is set if the caller follows the log with states of its own. Truncations wait for [Node.AddStates].
+	AddsStates bool
 	// Collect merges the offsets of slaves that send no documents, when this node first is a master.
 	Collect func(context.Context)
 	// Moved is called for each group whose running consumers another node has reset. It must not block.

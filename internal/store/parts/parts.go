@@ -63,8 +63,6 @@ type Parts struct {
 	// the log. Appends wait for that. The store needs warmlog.Replica.AdoptNumbering afterwards.
 	// Events.Deleted reports the tombstones that are new or have risen.
 	ReplaceTombstones func(context.Context, []consumequeue.Deletion) error
-	// AroundTruncation is the function of [Parts.SetAroundTruncation], or nil.
-	AroundTruncation AroundTruncation
 	// Losses returns the parts of the log that are missing although retention has not deleted them.
 	Losses func(context.Context) ([]*message.CorruptionError, error)
 	// Reader has the policy and the current threshold of pulls.

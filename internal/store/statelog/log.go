@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/warmlog/warmlog/internal/store/dispatch"
 	"github.com/warmlog/warmlog/internal/store/record"
@@ -28,6 +29,8 @@ type Log struct {
 
 	mu      sync.Mutex
 	readers []*Reader // guarded by mu
+
+	held atomic.Pointer[chan struct{}] // see Hold; nil: never
 }
 
 // New returns a log without states.
@@ -80,9 +83,24 @@ func (l *Log) StartedOver() {
 	}
 }
 
+// Hold makes truncations wait until release is called. It is for an owner that starts replication before it can add an
+// [Undoer], and may be called once.
+func (l *Log) Hold() (release func()) {
+	released := make(chan struct{})
+	l.held.Store(&released)
+	return sync.OnceFunc(func() { close(released) })
+}
+
 // Truncate calls a function that truncates the log at a physical offset. Each [Undoer] first takes back its records
 // from there on, and applies none until the function has returned.
 func (l *Log) Truncate(ctx context.Context, off int64, truncate func() error) error {
+	if released := l.held.Load(); released != nil {
+		select {
+		case <-*released:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
 	for _, r := range l.all() {
 		state, ok := r.state.(Undoer)
 		if !ok {
@@ -90,7 +108,7 @@ func (l *Log) Truncate(ctx context.Context, off int64, truncate func() error) er
 		}
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		defer r.Rewind() // also if the records stay
+		r.Rewind() // also if the records stay
 		if err := state.Undo(ctx, off); err != nil {
 			return err
 		}

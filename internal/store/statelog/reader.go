@@ -122,8 +122,12 @@ func (r *Reader) catchUpLocked(ctx context.Context) error {
 			return err
 		}
 		err = r.readLocked(ctx, &at)
+		hasEnded := at.generation.Ended()
+		if state, ok := r.state.(Settler); ok && err == nil && !hasEnded {
+			state.Settle(ctx, r.skippedEnd)
+		}
 		r.at.Store(&at)
-		if err != nil || !at.generation.Ended() {
+		if err != nil || !hasEnded {
 			return err
 		}
 	}

@@ -24,6 +24,13 @@ type State interface {
 	Snapshot(Mark) (save func(context.Context) error)
 }
 
+// Settler is a state that collects records in [State.Apply], because it is cheaper to take many at once.
+type Settler interface {
+	// Settle is called after each restore or run of confirmed records, before the state counts as current. All skipped
+	// records lie below a physical offset, which is 0 if there are none.
+	Settle(ctx context.Context, skippedEnd int64)
+}
+
 // Undoer is a state whose snapshot can have records that a truncation removes, and cannot be rebuilt without them.
 type Undoer interface {
 	// Undo is called before the log is truncated at a physical offset, and can still read the records there. It takes
