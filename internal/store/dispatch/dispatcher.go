@@ -59,6 +59,8 @@ type Options struct {
 	QueueFileSize int64           // bytes; 0: as the existing files, or the default
 	DelayLevels   []time.Duration // the entries of delayed messages contain their delivery time
 	DropBehind    bool            // scans of the log leave no new pages in the page cache
+	// NewQueueFileSize, if set, returns the default of QueueFileSize, or 0 for that of RocketMQ.
+	NewQueueFileSize func() int64
 	// TrimQueue names the queue that [Dispatcher.TrimQueue] returns.
 	TrimQueue consumequeue.Named
 

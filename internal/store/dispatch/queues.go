@@ -16,6 +16,9 @@ func (d *Dispatcher) Queues() *consumequeue.Table { return &d.queues }
 // QueueFileSize returns the size of a queue file in bytes.
 func (d *Dispatcher) QueueFileSize() int64 { return d.queueOptions.FileSize }
 
+// SetQueueFileSize changes the size for new queues, before the store has readers or appends.
+func (d *Dispatcher) SetQueueFileSize(size int64) { d.queueOptions.FileSize = size }
+
 // AnyQueueFile reports whether Open found a file of any queue.
 func (d *Dispatcher) AnyQueueFile() bool { return d.anyQueueFile }
 
@@ -73,7 +76,7 @@ func (d *Dispatcher) openQueues() error {
 	if err != nil {
 		return err
 	}
-	size, err := chooseFileSize(dir, named, d.options.QueueFileSize)
+	size, err := chooseFileSize(dir, named, d.options.QueueFileSize, d.options.NewQueueFileSize)
 	if err != nil {
 		return err
 	}
@@ -103,11 +106,14 @@ func (d *Dispatcher) openQueues() error {
 }
 
 // chooseFileSize returns the size of queue files in bytes. It refuses a requested size that differs from the files.
-func chooseFileSize(dir string, named []consumequeue.Named, requested int64) (int64, error) {
+func chooseFileSize(dir string, named []consumequeue.Named, requested int64, ofNew func() int64) (int64, error) {
 	found := consumequeue.FindFileSize(dir, named)
 	if requested != 0 && found != 0 && found != requested {
 		return 0, fmt.Errorf("%s: queue files have %d bytes, requested %d: %w",
 			dir, found, requested, layout.ErrFileSize)
+	}
+	if requested == 0 && found == 0 && ofNew != nil {
+		found = ofNew()
 	}
 	return cmp.Or(requested, found, consumequeue.DefaultFileSize), nil
 }
