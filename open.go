@@ -200,10 +200,11 @@ func (s *Store) openParts(previous layout.Checkpoint) error {
 		Dir: s.paths.Index(), Records: segments.Reader{Log: s.log, Corrupt: &s.corrupt, DropBehind: o.DropBehind},
 		Health:  s.health,
 		Rewinds: rewindList, Files: s.cache, Entries: o.IndexEntries, Disabled: o.NoIndex, MayGrow: s.admitKeys,
+		MaxEntries: s.maxIndexEntries(),
 	})
 	s.dispatch, err = dispatch.Open(dispatch.Options{
 		Paths: s.paths, Log: s.log, Files: s.cache, ReadOnly: o.ReadOnly, Tombstones: s.tombstones, Corrupt: &s.corrupt,
-		QueueFileSize: o.QueueFileSize, DelayLevels: o.DelayLevels,
+		QueueFileSize: o.QueueFileSize, NewQueueFileSize: s.newQueueFileSize, DelayLevels: o.DelayLevels,
 		Indexer: s.indexer, Rewinds: rewindList, DropBehind: o.DropBehind,
 		Waiters: s.waiters, Health: s.health, Logger: o.Logger, Closed: &s.closed,
 		Role: s.reader.Role, Truncated: s.readAhead.Reset, Background: s.rebuildLater, Deleted: s.deletions.applied,
@@ -217,9 +218,7 @@ func (s *Store) openParts(previous layout.Checkpoint) error {
 	if s.readOnly {
 		return nil
 	}
-	queues := s.dispatch.DescribeQueues()
-	queues.Journal = JournalTopic
-	s.reserve.SetQueues(queues)
+	s.describeQueuesToReserve()
 	mode := layout.Written
 	if o.Durability == Flushed {
 		mode = layout.Flushed
@@ -263,6 +262,9 @@ func (s *Store) startWriting(ctx context.Context) error {
 	}
 	if err == nil {
 		err = s.openRetention()
+	}
+	if err == nil {
+		err = s.shrinkQueueFiles(ctx)
 	}
 	if err == nil {
 		err = recovery.Commit(ctx, s.recoveryParts(), s.recovered)

@@ -192,21 +192,25 @@ func (f *files) zeroEnd(path string, at int64) (changed bool, err error) {
 	return changed, nil
 }
 
-// remove removes the files without an entry from an offset on, but not the last file. It returns their size.
-func (f *files) remove(below int64) (freed int64, err error) {
+// remove removes the files without an entry from an offset on, but not the last file. It returns their size, and
+// whether none of them is left.
+func (f *files) remove(below int64) (freed int64, isDone bool, err error) {
 	firsts, _, err := f.list()
 	if err != nil {
-		return 0, err
+		return 0, false, err
 	}
 	for i, first := range firsts {
-		if first+f.per > below || i == len(firsts)-1 {
+		if first+f.per > below {
 			break
+		}
+		if i == len(firsts)-1 {
+			return freed, false, nil
 		}
 		f.close(first + 1)
 		if err := os.Remove(f.path(first)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return freed, err
+			return freed, false, err
 		}
 		freed += f.per * EntrySize
 	}
-	return freed, nil
+	return freed, true, nil
 }

@@ -47,6 +47,9 @@ func (q *Queue) Mend(ctx context.Context, since time.Time, budget int64) (left i
 		}
 		end = begin
 	}
+	if err == nil { // an expired file may no longer be the last one
+		_, err = q.Expire()
+	}
 	return m.budget, err
 }
 

@@ -534,7 +534,8 @@ func (q *Queue) Expire() (freed int64, err error) {
 	q.fileMu.Lock()
 	defer q.fileMu.Unlock()
 	if first := st.min - st.min%q.files.per; first > q.expired {
-		if freed, err = q.files.remove(first); err == nil {
+		var isDone bool
+		if freed, isDone, err = q.files.remove(first); isDone {
 			q.expired = first
 		}
 	}

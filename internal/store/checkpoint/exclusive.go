@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/layout"
 )
 
 // Exclusive keeps other checkpoints away from a change that spans log, queues and index. A checkpoint in between would
@@ -91,4 +92,24 @@ func (x Exclusive) EndStartOver() error {
 		}
 	}
 	return x.w.options.State.Reset()
+}
+
+// ResizeQueues replaces the files of all queues by files of another size, before the store has readers or appends. The
+// bounds of all queues must be known.
+//
+// The state file gets the size first. After a crash the remaining old files therefore count as corrupt, and are rebuilt
+// from the log. The queue table has the numbering.
+func (x Exclusive) ResizeQueues(ctx context.Context, fileSize int64) error {
+	w, d := x.w, x.w.options.Dispatcher
+	w.indexer.SetQueueFileSize(fileSize)
+	if err := w.options.State.record(w.indexer.Derived(), func(*layout.State) {}); err != nil {
+		return err
+	}
+	d.SetQueueFileSize(fileSize)
+	for _, q := range d.Queues().All() {
+		q.Resize(fileSize)
+		// This frees the space and the memory for the next queue. After an error the checkpoint tries again.
+		w.unsynced, _, _ = q.Flush(w.Offset(), w.unsynced)
+	}
+	return x.Save(ctx)
 }

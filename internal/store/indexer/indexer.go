@@ -24,6 +24,8 @@ type Options struct {
 	Files    *mapfile.Cache
 	Entries  int  // of a new index file; 0: as in the newest one, or the default
 	Disabled bool // no keys are added
+	// MaxEntries is keyindex.WriterOptions.MaxEntries.
+	MaxEntries int
 	// Health receives the condition IndexLagging.
 	Health *health.Monitor
 	// MayGrow is keyindex.WriterOptions.MayGrow.
@@ -230,7 +232,7 @@ func (x *Indexer) Suspect(from int64) {
 // FilledTime returns [keyindex.Writer.FilledTime], which needs no lock.
 func (x *Indexer) FilledTime() int64 { return x.writer.FilledTime() }
 
-// Expire deletes the index files whose records are no longer in the log.
+// Expire deletes the index files whose records are no longer in the log: see [keyindex.Writer.DeleteBelow].
 func (x *Indexer) Expire() error {
 	x.keyless.limit(x.records.Log.Min(), math.MaxInt64)
 	return x.holdFiles(func() error { return x.writer.DeleteBelow(x.records.Log.Min()) })

@@ -107,7 +107,7 @@ func (x *Indexer) openWriter(ctx context.Context, start Start) error {
 	}
 	x.writer, err = keyindex.OpenWriter(x.options.Dir, end, keyindex.WriterOptions{
 		Layout: keyindex.LayoutOf(x.options.Entries), Lost: lost, MayGrow: x.options.MayGrow,
-		Keyless: x.addKeyless, Disk: mapfile.DiskOf(x.options.Files),
+		MaxEntries: x.options.MaxEntries, Keyless: x.addKeyless, Disk: mapfile.DiskOf(x.options.Files),
 	})
 	return err
 }

@@ -98,6 +98,15 @@ func (x *Indexer) Derived() layout.Derived {
 	return recorded
 }
 
+// SetQueueFileSize replaces Start.QueueFileSize.
+func (x *Indexer) SetQueueFileSize(size int64) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.recorded != (layout.Derived{}) {
+		x.recorded.QueueFileSize = size
+	}
+}
+
 // recordSpan records where the keys of the files begin and end. The caller holds fileMu.
 func (x *Indexer) recordSpan() {
 	x.mu.Lock()

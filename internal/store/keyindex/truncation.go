@@ -104,13 +104,21 @@ func (w *Writer) syncFull(files []File) error {
 		}
 	}
 	if w.o.Layout == (Layout{}) {
-		w.o.Layout = newest
+		w.o.Layout = w.limit(newest)
 	}
 	if err := fsutil.SyncEach(paths); err != nil {
 		return fmt.Errorf("keyindex: %w", err)
 	}
 	w.filledTime.Store(filled)
 	return nil
+}
+
+// limit applies WriterOptions.MaxEntries to a layout.
+func (w *Writer) limit(l Layout) Layout {
+	if w.o.MaxEntries > 0 && int(l.Entries) > w.o.MaxEntries {
+		return LayoutOf(w.o.MaxEntries)
+	}
+	return l
 }
 
 // resume makes a file the current one. It removes the entries of records at or above end, and of an unfinished batch.
@@ -240,30 +248,6 @@ func (f *file) storedEnd(n int32) (int32, error) {
 		}
 	}
 	return end, nil
-}
-
-// DeleteBelow removes the oldest files, as long as all their records are below a physical offset. The newest file stays.
-// A corrupt file is removed together with a later one. It works also after an error of the writer.
-func (w *Writer) DeleteBelow(min int64) error {
-	files, _, err := w.index.Files()
-	if err != nil {
-		return err
-	}
-	n := 0
-	for i, f := range files[:max(0, len(files)-1)] {
-		if f.usable() {
-			if f.Header.EndOffset >= min {
-				break
-			}
-			n = i + 1
-		}
-	}
-	for _, f := range files[:n] {
-		if err := w.remove(f.Path); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 func (w *Writer) remove(path string) error {

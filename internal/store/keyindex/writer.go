@@ -21,6 +21,8 @@ import (
 type WriterOptions struct {
 	// Layout is the layout of new files. If it is zero, they get the layout of the newest file, or RocketMQ's default.
 	Layout Layout
+	// MaxEntries, unless it is 0, limits the layout that the writer chooses if Layout is zero.
+	MaxEntries int
 
 	// Lost is called before a corrupt file is removed that a truncation would have to shorten. The caller has to add
 	// all records from that physical offset on again.
@@ -51,6 +53,11 @@ type Writer struct {
 	torn  bool   // a flush of cur failed: slots may lead to entries that are not counted
 	dirty bool   // cur was written since the last sync
 
+	// isSpent is set if cur should end early: see DeleteBelow.
+	isSpent bool
+	// hasLayout is set if the options have a layout.
+	hasLayout bool
+
 	firstKey int64 // see Span
 
 	filled []*file // files that get no more keys and are not synced yet
@@ -76,7 +83,7 @@ var errClosed = errors.New("keyindex: the writer is closed")
 // they are added again. The directory is created with the first key.
 func OpenWriter(dir string, end int64, o WriterOptions) (*Writer, error) {
 	w := &Writer{index: New(dir, nil), o: o, block: make([]byte, maxBlock), maxBuffered: maxBuffered}
-	w.firstKey = math.MaxInt64
+	w.firstKey, w.hasLayout = math.MaxInt64, o.Layout != Layout{}
 	if err := w.Truncate(end); err != nil {
 		w.closeFiles()
 		return nil, err
@@ -91,7 +98,8 @@ func FailedWriter(dir string, err error) *Writer {
 }
 
 // Span returns the physical offsets of the first and the last record whose keys the writer has found in the files or
-// has written. Without keys, first is math.MaxInt64 and last is 0. Deleted files do not raise first.
+// has written. Without keys, first is math.MaxInt64 and last is 0. Deleted files do not raise first, unless none is
+// left.
 func (w *Writer) Span() (first, last int64) {
 	if w.cur != nil {
 		return w.firstKey, w.cur.Header.EndOffset
@@ -139,6 +147,9 @@ func (w *Writer) Flush() error {
 // Write is Flush for the keys of a buffer that was taken. It returns how many it has written, also after an error.
 func (w *Writer) Write(b Buffered) (written int, err error) {
 	for written < len(b.keys) && w.err == nil {
+		if w.isSpent && !w.torn && b.keys[written].offset-w.cur.Header.EndOffset <= maxEarlyGap {
+			w.leave()
+		}
 		if w.cur == nil && w.o.Keyless != nil {
 			w.o.Keyless(b.keylessBefore(written))
 		}
@@ -162,7 +173,7 @@ func (w *Writer) Write(b Buffered) (written int, err error) {
 func (w *Writer) leave() {
 	if w.cur != nil {
 		w.filled, w.prev = append(w.filled, w.cur), w.cur.Header
-		w.cur, w.torn, w.dirty = nil, false, false
+		w.cur, w.torn, w.dirty, w.isSpent = nil, false, false, false
 	}
 }
 

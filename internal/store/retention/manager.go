@@ -14,8 +14,8 @@
 //     apply.
 //
 // Crash: the next Open reads the log from the last checkpoint, so it never needs a deleted segment. The journal's
-// copies are on disk before their originals are deleted. Queue and index files that a crash leaves behind are deleted
-// after the next segment.
+// copies are on disk before their originals are deleted. Queue files that a crash leaves behind are deleted after the
+// next segment, and index files by the first run.
 package retention
 
 import (
@@ -143,6 +143,8 @@ type Manager struct {
 	lastLive   int64 // physical offset of the record that scanForKeeper has found last
 	pointsEnd  int64 // physical offset after the last trim record of a run
 	unwritten  unwritten
+	// isIndexExpired is set once the index has followed the log since Open.
+	isIndexExpired bool
 	// awaitsScheduler is set while Limits.TrimConsumed has no effect for lack of a scheduler.
 	awaitsScheduler bool
 }

@@ -69,6 +69,8 @@ func (m *Manager) Run(ctx context.Context) ([]Expired, error) {
 	}
 	if len(all) > 0 {
 		err = r.finish(ctx)
+	} else if !r.isIndexExpired && r.options.Log.Min() > 0 { // its expired keys may leave no room for another segment
+		err = r.options.Host.WhileOpen(r.expireIndex)
 	}
 	return all, cmp.Or(err, r.finishTrims(ctx, len(all) > 0), ctx.Err())
 }
@@ -218,8 +220,14 @@ func (r *run) finish(ctx context.Context) error {
 	}
 	return o.Host.WhileOpen(func() error {
 		o.Dispatcher.ForgetDeleted()
-		return o.Dispatcher.Indexer().Expire()
+		return r.expireIndex()
 	})
+}
+
+// expireIndex deletes the index files of the deleted segments. It is called within Host.WhileOpen.
+func (r *run) expireIndex() error {
+	r.isIndexExpired = true
+	return r.options.Dispatcher.Indexer().Expire()
 }
 
 // handleOldest carries out the plan for the oldest segment. It returns the segment if it was deleted.
