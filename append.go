@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/warmlog/warmlog/commitlog"
@@ -150,7 +151,15 @@ func (s *Store) write(ctx context.Context, b *appendBatch, buffered bool, ms ...
 	if err != nil || b.keys.Duplicates > 0 {
 		s.dispatch.ForgetUnused(b.queues...)
 	}
+	if err != nil && errors.Is(err, ErrNoSpace) && slices.ContainsFunc(ms, isOfProducer) {
+		s.retention.NoteRefusal()
+	}
 	return err
+}
+
+// isOfProducer reports whether a message is more than a record of the store's own state.
+func isOfProducer(m *message.Message) bool {
+	return m.Topic != JournalTopic || m.QueueID == work.BodyQueue
 }
 
 // tryWrite is write, but leaves the new queues of refused messages and duplicates in the table.

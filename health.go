@@ -21,7 +21,7 @@ const (
 	// NoSpace: the last append found no disk space, or only space that accepted work needs. Later appends are still
 	// tried.
 	NoSpace = "no-space"
-	// KeptUnread: a segment exceeds a limit but has unread messages: see Retention.KeepUnread.
+	// KeptUnread: a segment exceeds a limit but has unread messages: see Retention.KeepUnread and DeleteAbove.
 	KeptUnread = "kept-unread"
 	// KeptJournal: a segment exceeds a limit but has waiting messages or the state of groups: see [JournalTopic].
 	KeptJournal = "kept-journal"

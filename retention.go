@@ -46,7 +46,8 @@ type Retention struct {
 	// also limits the size of a message. Segments that are larger than both MaxBytes and 16 MiB are refused.
 	// Below 2 GiB, such a store also gets smaller queue files and index files, unless Options.QueueFileSize is set.
 	//
-	// The copies of waiting messages do not count: see package schedule.
+	// The copies of waiting messages do not count: see package schedule. Neither do leases, acknowledgements, commits
+	// and trims while the oldest segment has unread messages. With them the log can reach 20 times MaxBytes.
 	MaxBytes int64
 	// WarnAbove sets the condition [DiskWarning] while a file system of the store is fuller than this percentage. 0:
 	// never.
@@ -59,6 +60,9 @@ type Retention struct {
 	//
 	// Once the limit is exceeded, segments are deleted until [DiskCleaning] ends, or until that frees no space: see
 	// [KeptShared].
+	//
+	// If only leases, acknowledgements, commits and trims exceed the limit, segments with unread messages stay until a
+	// producer appends or is refused: see [KeptUnread].
 	DeleteAbove int
 	// RefuseAbove refuses appends with [ErrNoSpace] while a file system of the store is fuller than this
 	// percentage. 0: never.

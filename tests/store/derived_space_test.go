@@ -77,7 +77,8 @@ func TestLargeIndexFileGoesWithItsRecords(t *testing.T) {
 	t.Parallel()
 	const messages = 15_000
 	paths := layout.Store(t.TempDir())
-	o := warmlog.Options{SegmentSize: 256 << 10, IndexEntries: 1 << 20, Retention: warmlog.Retention{Interval: time.Hour}}
+	o := warmlog.Options{SegmentSize: 256 << 10, IndexEntries: 1 << 20}
+	o.Retention.Interval = time.Hour
 	s := storetest.Create(t, string(paths), o)
 	trimLeaves := func(below int64, want int) {
 		t.Helper()

@@ -42,17 +42,20 @@ type findings struct {
 	endTime int64
 	// exceedsBytes is set if the log contains Limits.MaxBytes without the oldest segment and without copies.
 	exceedsBytes bool
-	lastRoll     roll
-	hasReplicas  bool
+	// byProgress has those of the exceeded limits that the store would meet without its records of progress.
+	byProgress  spared
+	lastRoll    roll
+	hasReplicas bool
 	// removesMessages is set if the store has trimmed or deleted a queue, or has a limit that trims.
 	removesMessages bool
 
 	// The holders are inspected when the plan asks for them.
 	topics            *topics
-	readersKnown      bool  // oldest.Unread and checkpointed are set
-	groupsKnown       bool  // oldest.Unread includes the groups of the journal
-	checkpointed      int64 // offset of the last checkpoint
-	checkpointWritten bool  // for this segment
+	readersKnown      bool   // oldest.Unread and checkpointed are set
+	spared            spared // set with the readers
+	groupsKnown       bool   // oldest.Unread includes the groups of the journal
+	checkpointed      int64  // offset of the last checkpoint
+	checkpointWritten bool   // for this segment
 	journal           *journal
 }
 
@@ -137,27 +140,34 @@ func (r *run) inspectLog(ctx context.Context) (*findings, error) {
 		}
 	}
 	goesByAge := f.isExpired() && !f.removesMessages
-	if f.limits.MaxBytes == 0 || goesByAge || !log.Holds(all[1:], f.limits.MaxBytes) {
+	if goesByAge {
 		return f, nil
 	}
-	copies, err := r.countCopies(ctx, all[1].Base)
-	f.exceedsBytes = log.Holds(all[1:], f.limits.MaxBytes+copies)
-	return f, err
+	var copies int64
+	if f.limits.MaxBytes > 0 && log.Holds(all[1:], f.limits.MaxBytes) {
+		var err error
+		if copies, err = r.countCopies(ctx, all[1].Base); err != nil {
+			return f, err
+		}
+		f.exceedsBytes = log.Holds(all[1:], f.limits.MaxBytes+copies)
+	}
+	if !f.exceedsBytes && f.diskExcess <= 0 {
+		return f, nil
+	}
+	if err := r.inspectProgress(ctx, f, copies); err != nil { // the limits must still apply
+		r.queuesErr = fmt.Errorf("count the records of progress: %w", err)
+	}
+	return f, nil
 }
 
 // countCopies returns the size of the copies of waiting messages from a physical offset on, with their records in the
 // journal.
 func (r *run) countCopies(ctx context.Context, from int64) (int64, error) {
 	o := &r.options
-	q := o.Dispatcher.Queues().Get(work.JournalTopic, work.CopyQueue)
-	if q == nil || o.Work == nil {
+	if o.Work == nil {
 		return 0, nil
 	}
-	o.Dispatcher.CatchUp()
-	if _, _, err := q.Bounds(ctx); err != nil {
-		return 0, err
-	}
-	messages, bytes, err := r.copies.Sum(q, q.FirstAt(from))
+	messages, bytes, err := r.sumFrom(ctx, &r.copies, work.CopyQueue, from)
 	return bytes + messages*o.Work.Costs().Change(0), err
 }
 
@@ -167,15 +177,20 @@ func (r *run) inspectReaders(ctx context.Context, f *findings) error {
 	if f.topics != nil {
 		f.checkpointed = min(f.checkpointed, f.topics.checkpointed)
 	}
+	r.needsGroups = r.needsGroups || f.byProgress != spared{}
 	readers, groupsKnown, err := r.listReaders(ctx, func(string) bool { return true })
 	if err != nil {
 		return err
 	}
-	return r.options.Host.WhileOpen(func() (err error) {
+	err = r.options.Host.WhileOpen(func() (err error) {
 		f.oldest.Unread, err = countUnread(ctx, readers, func(view.Queue) int64 { return f.oldest.end() })
 		f.readersKnown, f.groupsKnown = true, groupsKnown
 		return err
 	})
+	if err == nil {
+		f.spared, err = r.findSpared(ctx, f, readers)
+	}
+	return err
 }
 
 // inspectJournal tries to raise the keep point of the journal above the oldest segment, and adds it to the findings.

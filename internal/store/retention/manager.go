@@ -2,8 +2,8 @@
 // of their own, and those that all groups have consumed. Queue and index files follow the log.
 //
 // For each segment it inspects the store (findings.go, keeper.go), decides in a pure function (plan.go), and acts
-// (run.go). expiry.go and consumed.go remove messages before their segment. Package age tells how old a place in the
-// log is.
+// (run.go). expiry.go and consumed.go remove messages before their segment. spared.go keeps the progress of consumers
+// from pushing out their messages. Package age tells how old a place in the log is.
 //
 // Invariants:
 //
@@ -126,7 +126,8 @@ type Manager struct {
 	slowestSlave     atomic.Pointer[func() int64]
 	keptBy           atomic.Pointer[string]
 
-	repairs atomic.Bool // set if records were repaired since the last run
+	repairs    atomic.Bool // set if records were repaired since the last run
+	hasRefused atomic.Bool // see NoteRefusal
 
 	// doubtMu is held during a removal by age, within Host.WhileOpen. It guards doubt: see DoubtAges.
 	doubtMu     sync.Mutex
@@ -138,6 +139,7 @@ type Manager struct {
 	lastRoll   roll
 	gain       gain
 	copies     work.Tally // of work.CopyQueue
+	progress   [len(progressQueues)]work.Tally
 	heads      heads
 	lastKeeper consumequeue.Named
 	lastLive   int64 // physical offset of the record that scanForKeeper has found last

@@ -19,6 +19,7 @@ const (
 	keepWithinLimits
 	keepShared
 	keepUnread
+	keepSpared
 	keepUndispatched
 	keepForJournal
 	keepForUnknownGroups
@@ -35,7 +36,10 @@ type plan struct {
 }
 
 // isForDisk reports whether only the use of the disk makes the segment go.
-func (p plan) isForDisk(f *findings) bool { return p.forced && !f.exceedsBytes }
+func (p plan) isForDisk(f *findings) bool { return p.forced && !f.isTooLarge() }
+
+// isTooLarge reports whether Limits.MaxBytes applies to the oldest segment.
+func (f *findings) isTooLarge() bool { return f.exceedsBytes && !f.spared.bytes }
 
 // whyUnused is the reason for deleting a segment that exceeds no limit.
 const whyUnused = "all its messages were trimmed or have expired, or their queues were deleted"
@@ -48,7 +52,7 @@ func whyOlder(age time.Duration) string { return fmt.Sprintf("older than %v", ag
 func makePlan(f *findings) plan {
 	var p plan
 	// If the segment also exceeds a limit of size or disk, that one is the reason, and its failure is reported.
-	isForced := f.exceedsBytes || f.diskExcess > 0 && f.noGain == nil
+	isForced := f.isTooLarge() || f.diskExcess > 0 && f.noGain == nil
 	switch {
 	case f.segments < 2: // the last one is in use
 		return plan{step: keepWithinLimits}
@@ -58,12 +62,16 @@ func makePlan(f *findings) plan {
 		p.why = whyOlder(f.limits.MaxAge)
 	case f.topics != nil && f.topics.isUnused && !isForced:
 		p.why = whyUnused
-	case f.exceedsBytes:
+	case f.isTooLarge():
 		p = plan{why: fmt.Sprintf("log larger than %d bytes", f.limits.MaxBytes), forced: true}
 	case f.diskExcess > 0:
 		p = plan{why: fmt.Sprintf("disk use above %d %%", f.limits.DeleteAbove), forced: true}
 		if f.noGain != nil {
 			p.step = keepShared
+			return p
+		}
+		if f.spared.disk {
+			p.step = keepSpared
 			return p
 		}
 	default:

@@ -92,7 +92,7 @@ func (r *run) inspectGroups(ctx context.Context) (positions []work.Position, kno
 		return *r.replayed, true, nil
 	}
 	isMaster := o.Host.IsMaster()
-	isNeeded := isMaster || r.applied.KeepUnread // a slave has to replay the journal for them
+	isNeeded := isMaster || r.applied.KeepUnread || r.needsGroups // a slave has to replay the journal for them
 	if o.Work == nil || !isNeeded {
 		return nil, false, nil
 	}
@@ -103,6 +103,9 @@ func (r *run) inspectGroups(ctx context.Context) (positions []work.Position, kno
 	positions, err = j.Positions(ctx)
 	if errors.Is(err, health.ErrClosed) { // the scheduler or the store; the next step notices the latter
 		return nil, false, nil
+	}
+	if err != nil && !isMaster && !r.applied.KeepUnread { // the limits must still apply
+		return nil, false, ctx.Err()
 	}
 	if err == nil && !isMaster {
 		r.replayed = &positions

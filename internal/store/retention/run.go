@@ -20,6 +20,9 @@ var errNotCompacted = errors.New("the master's scheduler has not appended them a
 // errNoScheduler is the reason for keepForUnknownGroups.
 var errNoScheduler = errors.New("groups may not have read it, and no scheduler is open that knows their positions")
 
+// errSpared is the reason for keepSpared.
+var errSpared = errors.New("it has unread messages, and only records of progress exceed the limit")
+
 // run is one application of the limits. Manager.mu is held while it exists.
 type run struct {
 	*Manager
@@ -34,6 +37,10 @@ type run struct {
 	freeBefore, diskSize int64
 	// replayed are the positions of a slave's groups, once they were read. Reading them replays the journal.
 	replayed *[]work.Position
+	// needsGroups is set once a decision of the run depends on these positions.
+	needsGroups bool
+	// lacksRoom is set if a message has found no space since the last run, or any record in a slave.
+	lacksRoom bool
 	// kept are the findings on the segment that has stayed, or nil.
 	kept *findings
 	// queuesErr is the last failure to read or trim a queue. It does not keep the other limits from applying.
@@ -57,6 +64,7 @@ func (m *Manager) Run(ctx context.Context) ([]Expired, error) {
 	defer r.saveTimeline()
 	r.queuesErr = r.trimQueues(ctx)
 	r.isShortOfSpace = errors.Is(r.queuesErr, commitlog.ErrNoSpace) || r.options.Health.RefusesForSpace()
+	r.lacksRoom = m.hasRefused.Swap(false) || !m.options.Host.IsMaster() && m.options.Health.LacksSpace()
 	all, err := r.deleteSegments(ctx, nil)
 	if err == nil && r.removesMessages() {
 		var isRolled bool
@@ -307,6 +315,8 @@ func (r *run) keepSegment(ctx context.Context, f *findings, reason step) error {
 		r.updateCondition(health.KeptJournal, nil)
 	case keepUnread:
 		r.updateCondition(health.KeptUnread, fmt.Errorf("%s is kept (%s): %s", e.File, e.Why, describeUnread(e.Unread)))
+	case keepSpared:
+		r.updateCondition(health.KeptUnread, fmt.Errorf("%s is kept (%s): %w", e.File, e.Why, errSpared))
 	case keepUndispatched:
 		r.updateCondition(health.KeptUnread, nil)
 	case keepForUnknownGroups:

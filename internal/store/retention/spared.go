@@ -1,0 +1,169 @@
+package retention
+
+import (
+	"context"
+	"slices"
+
+	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/store/trim"
+	"github.com/warmlog/warmlog/internal/store/work"
+)
+
+// Consumers write records of progress: leases, acknowledgements, commits and trims. With small messages these take more
+// space than the messages, so a worker could push its own backlog out of the log. The oldest segment is therefore
+// spared if it has unread messages, and the store would be within its limits without the records of progress.
+//
+// A spared segment keeps the whole log, so three rules bound the log:
+//
+//   - It never exceeds maxGrowth times Limits.MaxBytes.
+//   - Limits.DeleteAbove exists to make room for producers. It spares a segment only while none of them appends.
+//   - The same holds for the messages of a topic without known groups, which may never be read.
+
+const (
+	// maxGrowth suffices for four groups that take and acknowledge the smallest messages one at a time.
+	maxGrowth = 20
+	// Producers count as idle if the log ends with this many bytes of progress.
+	idleBytes = 16 << 10
+)
+
+// progressQueues are the queues of work.JournalTopic with records of progress.
+var progressQueues = [...]int32{0, work.TrimQueue, work.OffsetQueue}
+
+// spared has the limits that the oldest segment exceeds only because of progress, and that do not apply to it.
+type spared struct{ bytes, disk bool }
+
+// NoteRefusal makes the next run delete for Limits.DeleteAbove, because a message has found no space. It takes no lock.
+func (m *Manager) NoteRefusal() { m.hasRefused.Store(true) }
+
+// findSpared returns the limits that spare the oldest segment. readers are the groups of all queues, and the findings
+// have their unread messages.
+func (r *run) findSpared(ctx context.Context, f *findings, readers []reader) (s spared, err error) {
+	if !f.byProgress.bytes && !f.byProgress.disk {
+		return s, nil
+	}
+	isIdle := false
+	err = r.options.Host.WhileOpen(func() error {
+		isIdle = r.areProducersIdle()
+		return nil
+	})
+	if err != nil {
+		return s, err
+	}
+	isUnread := len(f.oldest.Unread) > 0
+	if !isUnread {
+		if isUnread, err = r.mayBeUnread(ctx, f, readers, isIdle); err != nil {
+			return s, err
+		}
+	}
+	return spared{bytes: isUnread && f.byProgress.bytes, disk: isUnread && f.byProgress.disk && isIdle}, nil
+}
+
+// mayBeUnread reports whether the oldest segment has messages that wait for a group which the store does not know.
+func (r *run) mayBeUnread(ctx context.Context, f *findings, readers []reader, isIdle bool) (bool, error) {
+	var j journal
+	if !f.groupsKnown {
+		if err := r.readKeepPoint(ctx, &j); err != nil {
+			return false, err
+		}
+	}
+	if !j.mayHaveGroups() && !isIdle {
+		return false, nil
+	}
+	isRead := map[string]bool{}
+	if !j.mayHaveGroups() {
+		for _, one := range readers {
+			isRead[one.queue.Topic()] = true
+		}
+	}
+	keeper, err := r.findKeeper(ctx, f.oldest.end(), func(topic string) bool {
+		return !trim.IsSystemTopic(topic) && !isRead[topic]
+	})
+	return keeper != "", err
+}
+
+// inspectProgress finds out which of the exceeded limits the store would meet without its records of progress. copies
+// is the result of countCopies. It is called within Host.WhileOpen.
+func (r *run) inspectProgress(ctx context.Context, f *findings, copies int64) error {
+	o := &r.options
+	var progress int64
+	for i, id := range progressQueues {
+		_, bytes, err := r.sumFrom(ctx, &r.progress[i], id, f.oldest.end())
+		if err != nil {
+			return err
+		}
+		progress += bytes
+	}
+	if progress == 0 {
+		return nil
+	}
+	if f.exceedsBytes {
+		limit := f.limits.MaxBytes + copies + min(progress, (maxGrowth-1)*f.limits.MaxBytes)
+		f.byProgress.bytes = !o.Log.Holds(o.Log.Segments()[1:], limit)
+	}
+	if f.diskExcess > 0 && !r.lacksRoom {
+		free, all, err := work.FreeSpace(o.Paths, o.Log, o.Appender, o.Reserve)
+		if err != nil {
+			return err
+		}
+		// Half as much again covers the queue entries of the records, and the reserve for these entries.
+		f.byProgress.disk = all-free-progress*3/2 <= all/100*int64(f.limits.DeleteAbove)
+	}
+	return nil
+}
+
+// sumFrom returns the number and the size of the records in a queue of work.JournalTopic from a physical offset on.
+func (r *run) sumFrom(ctx context.Context, t *work.Tally, id int32, from int64) (records, bytes int64, err error) {
+	q := r.options.Dispatcher.Queues().Get(work.JournalTopic, id)
+	if q == nil {
+		return 0, 0, nil
+	}
+	r.options.Dispatcher.CatchUp()
+	if _, _, err := q.Bounds(ctx); err != nil {
+		return 0, 0, err
+	}
+	return t.Sum(q, q.FirstAt(from))
+}
+
+// areProducersIdle reports whether the log ends with idleBytes of progress and copies. It follows their entries back
+// from the end, until a gap shows another record. It is called within Host.WhileOpen.
+func (r *run) areProducersIdle() bool {
+	o := &r.options
+	pos := o.Dispatcher.Offset()
+	sizeByEnd := map[int64]int64{}
+	for _, id := range slices.Concat(progressQueues[:], []int32{work.CopyQueue}) {
+		if q := o.Dispatcher.Queues().Get(work.JournalTopic, id); q != nil {
+			for _, e := range lastEntries(q, pos) {
+				sizeByEnd[e.End()] = int64(e.Size)
+			}
+		}
+	}
+	for bytes := int64(0); bytes < idleBytes; {
+		if segment := o.Log.Segment(pos - 1); segment != nil && segment.End() == pos {
+			pos = o.Log.Blank(segment)
+		}
+		size, isProgress := sizeByEnd[pos]
+		if !isProgress {
+			return false
+		}
+		pos, bytes = pos-size, bytes+size
+	}
+	return true
+}
+
+// lastEntries returns the entries of a queue for its last idleBytes below a physical offset, up to a missing one.
+func lastEntries(q *consumequeue.Queue, below int64) (all []consumequeue.Entry) {
+	known, ok := q.Known()
+	if !ok {
+		return nil
+	}
+	var buf []byte
+	for off, bytes := q.FirstAt(below)-1, int64(0); off >= known.Min && bytes < idleBytes; off-- {
+		buf, _ = q.Read(off, 1, buf) // without the entry, the producers count as active
+		if len(buf) < consumequeue.EntrySize || !consumequeue.Decode(buf).Real() {
+			break
+		}
+		e := consumequeue.Decode(buf)
+		all, bytes = append(all, e), bytes+int64(e.Size)
+	}
+	return all
+}
