@@ -38,7 +38,11 @@ func (s *Store) admit(ctx context.Context, b *appendBatch) error {
 	}
 	b.replicas = s.replicas.Load()
 	if b.replicas != nil {
-		if err := b.replicas.admit(); err != nil && (!b.class.ReplicasOptional || !errors.Is(err, parts.ErrTooFew)) {
+		err := b.replicas.admit()
+		if err != nil && errors.Is(err, parts.ErrFullSlave) {
+			s.work.NoteFullSlave()
+		}
+		if err != nil && (!b.class.ReplicasOptional || !errors.Is(err, parts.ErrTooFew)) {
 			return err
 		}
 	}

@@ -188,7 +188,7 @@ func TestResultsDrainAFullDisk(t *testing.T) {
 		"loops of late queues":     {resultBytes: most, queueOf: lateQueues, callers: 8},
 		"a loop on a crowded disk": {resultBytes: tiny, isCrowded: true},
 		"a loop, equal slave":      {resultBytes: most, queueOf: lateQueues, slave: "equal"},
-		"a loop, smaller slave":    {resultBytes: most / 2, slave: "smaller"},
+		"a loop, smaller slave":    {resultBytes: most / 2, queueOf: lateQueues, slave: "smaller"},
 		"a loop, crowded slave":    {resultBytes: tiny, slave: "smaller", isCrowded: true},
 
 		"a worker":                   {isQueue: true, resultBytes: most, queueOf: spread},
@@ -196,7 +196,7 @@ func TestResultsDrainAFullDisk(t *testing.T) {
 		"64 workers":                 {isQueue: true, resultBytes: most, queueOf: lateQueues, callers: 64},
 		"a worker on a crowded disk": {isQueue: true, resultBytes: tiny, isCrowded: true},
 		"a worker, equal slave":      {isQueue: true, resultBytes: most, queueOf: spread, slave: "equal"},
-		"a worker, smaller slave":    {isQueue: true, resultBytes: most / 2, slave: "smaller"},
+		"a worker, smaller slave":    {isQueue: true, resultBytes: most / 2, queueOf: spread, slave: "smaller"},
 	}, func(t *testing.T, row pipeline) {
 		if row.slave != "" {
 			long.Slow(t)

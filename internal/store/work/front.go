@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/warmlog/warmlog/consumequeue"
 )
@@ -18,6 +19,8 @@ import (
 type Front struct {
 	ledger *Ledger
 	unread func(context.Context) ([]Position, error)
+	// caughtUp is the value of Ledger.fullSlaves when the consumer last had no backlog.
+	caughtUp atomic.Int64
 
 	mu   sync.Mutex
 	ends []Position // the queues of the front, each at its first message after that segment; guarded by mu
@@ -29,9 +32,9 @@ func (l *Ledger) NewFront(unread func(context.Context) ([]Position, error)) *Fro
 }
 
 // Read calls read with the queues of the front until it reports progress, and returns whether it has. end is the first
-// message of the queue after the front. Unless the disk is full, Read does nothing.
+// message of the queue after the front. Unless a disk is full, Read does nothing.
 func (f *Front) Read(ctx context.Context, read func(end Position) (bool, error)) (hasRead bool, err error) {
-	if !f.ledger.isNearlyFull(ctx) {
+	if !f.applies(ctx) {
 		return false, nil
 	}
 	if hasRead, err = f.readFirst(read); hasRead || err != nil {
@@ -66,9 +69,9 @@ func (f *Front) after(done Position) (first Position, ok bool) {
 	return f.ends[0], true
 }
 
-// Precedes reports whether the disk is full, and the consumer should read other queues before it goes on with this one.
+// Precedes reports whether a disk is full, and the consumer should read other queues before it goes on with this one.
 func (f *Front) Precedes(ctx context.Context, topic string, queueID int32) bool {
-	if !f.ledger.isNearlyFull(ctx) {
+	if !f.applies(ctx) {
 		return false
 	}
 	ends, _ := f.find(ctx) // the next Read returns the error
@@ -79,6 +82,7 @@ func (f *Front) Precedes(ctx context.Context, topic string, queueID int32) bool 
 // find replaces the known queues by those of the present front, and returns them. It leaves out those whose
 // entry cannot be read.
 func (f *Front) find(ctx context.Context) (ends []Position, err error) {
+	fullSlaves := f.ledger.fullSlaves.Load()
 	unread, err := f.unread(ctx)
 	o := &f.ledger.options
 	size, first := o.Log.SegmentSize(), int64(math.MaxInt64)
@@ -97,6 +101,9 @@ func (f *Front) find(ctx context.Context) (ends []Position, err error) {
 		}
 		queues = append(queues, q)
 	}
+	if err == nil && first >= o.Appender.End()/size {
+		f.caughtUp.Store(fullSlaves)
+	}
 	for _, q := range queues {
 		if end, err := q.Boundary((first + 1) * size); err == nil {
 			ends = append(ends, Position{Topic: q.Topic(), QueueID: q.ID(), Offset: end})
@@ -107,6 +114,15 @@ func (f *Front) find(ctx context.Context) (ends []Position, err error) {
 	f.ends = ends
 	return ends, err
 }
+
+// applies reports whether the store's disk is full, or that of a slave has been since the consumer last had no backlog.
+// A master does not know how much space a slave has after its return.
+func (f *Front) applies(ctx context.Context) bool {
+	return f.ledger.isNearlyFull(ctx) || f.caughtUp.Load() != f.ledger.fullSlaves.Load()
+}
+
+// NoteFullSlave records that an append has found a slave missing because its disk is full.
+func (l *Ledger) NoteFullSlave() { l.fullSlaves.Add(1) }
 
 // isNearlyFull reports whether the last measurement has found the disk full, or nearly so: the messages that a
 // consumer has taken before must still find space. A store may be full when it opens, so the first call measures.

@@ -114,6 +114,8 @@ type Ledger struct {
 	// isShort is set if the last measurement has found no room for waiting messages, and isFull if producers had less
 	// than a margin.
 	isShort, isFull, isMeasured atomic.Bool
+	// fullSlaves counts the calls of NoteFullSlave.
+	fullSlaves atomic.Int64
 
 	rowsMu sync.Mutex // guards the next two lines; locked after mu
 	rows   Rows
