@@ -40,7 +40,7 @@ func (s *Store) Deletions() []Deletion { return s.tombstones.Written().List() }
 // The deletion is a record in the log, like a [Store.Trim], so a crash or a fail-over keeps all of it or none.
 // DeleteTopic returns once that record is on disk, and as many replicas have it as an append needs. It fails like an
 // append if there are too few, but works on a full disk. After an error of the wait the deletion can still take effect,
-// at its place in the log.
+// at its place in the log. A topic with more queues than a segment has bytes divided by 8 is deleted in several steps.
 //
 // The error is [ErrUnknownQueue] if the store knows nothing of the topic. After [ErrFailed] nothing can be deleted.
 func (s *Store) DeleteTopic(ctx context.Context, topic string) error {
@@ -116,20 +116,14 @@ func (s *Store) submitDeletion(
 		if len(s.usedQueues(what)) == 0 && !hasWork {
 			ids = nil
 		}
-		a := admission{class: work.Class{Origin: s.originOfDeletion(what, ids)}, deleted: x.claim}
-		records := tombstone.Messages(what.topic, ids)
-		if frees := a.class.Origin != work.Partial; frees {
-			records[len(records)-1].Flag = trim.FlagFrees
-			a.class.ReplicasOptional = s.hasFullSlave() // the slave cannot return before it has this record
-		}
-		if _, x.written, err = s.submitInTerm(ctx, a, term, slices.Concat(with, records)); err != nil {
-			return fmt.Errorf("delete %s: %w", what, s.explained(err))
-		}
-		return nil
+		return x.append(ctx, ids, with)
 	}
 	err := s.work.Delete(submit)
 	for errors.Is(err, ErrBusy) && s.appender.Commit(ctx, s.appender.End()) == nil { // it would sync the log anyway
 		err = s.work.Delete(submit)
+	}
+	if err != nil {
+		x.report(false)
 	}
 	return x, err
 }
@@ -196,6 +190,32 @@ type submittedDeletion struct {
 	reported sync.Once
 }
 
+// append appends the records that delete some queues. Some others precede those of the last batch.
+func (x *submittedDeletion) append(ctx context.Context, ids []int32, with []*message.Message) (err error) {
+	s := x.s
+	a := admission{class: work.Class{Origin: s.originOfDeletion(x.what, ids)}, deleted: x.claim}
+	frees := a.class.Origin != work.Partial
+	a.class.ReplicasOptional = frees && s.hasFullSlave() // the slave cannot return before it has these records
+	batches := tombstone.Batches(x.what.topic, ids, s.SegmentSize())
+	for i, batch := range batches {
+		if frees {
+			batch[len(batch)-1].Flag = trim.FlagFrees
+		}
+		if i == len(batches)-1 {
+			batch = slices.Concat(with, batch)
+		}
+		if _, x.written, err = s.submitInTerm(ctx, a, x.term, batch); err != nil {
+			return fmt.Errorf("delete %s: %w", x.what, s.explained(err))
+		}
+	}
+	return nil
+}
+
+// report calls Events.Deleted if the deletion is confirmed or applied. Otherwise it leaves that to the store.
+func (x *submittedDeletion) report(isConfirmed bool) {
+	x.reported.Do(func() { x.s.reportDeleted(x.s.deletions.release(x.list, isConfirmed)) })
+}
+
 // claim makes the caller of the deletion report the tombstones of one of its records.
 func (x *submittedDeletion) claim(list []Deletion) {
 	x.list = append(x.list, list...)
@@ -206,7 +226,7 @@ func (x *submittedDeletion) claim(list []Deletion) {
 func (x *submittedDeletion) wait(ctx context.Context) error {
 	s, end := x.s, x.written.end
 	_, err := s.commitAll(ctx, end, x.written.replicas, Flushed)
-	x.reported.Do(func() { s.reportDeleted(s.deletions.release(x.list, err == nil)) })
+	x.report(err == nil)
 	if err == nil {
 		err = s.Replica().Await(ctx, func() bool { return s.log.Max() >= end || s.appender.End() < end })
 	}

@@ -64,6 +64,7 @@ var jobs = map[string]func(t *testing.T, p *plan, s *warmlog.Store, report func(
 	"step expire":   expireStep,
 	"step delete":   deleteStep,
 	"step truncate": truncateStep,
+	"step restore":  restoreStep,
 	"step promote":  promoteStep,
 	"step restart":  startOverStep,
 	"step age":      ageStep,

@@ -2,6 +2,7 @@ package crash_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"math"
@@ -250,7 +251,52 @@ var killedSteps = map[string]killedStep{
 	"amended tombstones": {
 		plan: plan{Job: "step delete", Queues: doomedQueues}, prepare: withLargeTables, check: checkAmended, calls: 70,
 	},
+	"lost deletion": {
+		plan: plan{Job: "step restore", QueueFile: 5}, prepare: withDeletion, check: checkTakenBack, calls: 130,
+	},
 	"extended table": {plan: plan{Job: "step append", Messages: 30}, prepare: withLargeTables, calls: 140},
+}
+
+// withDeletion prepares a store whose doomed topic was deleted, and has got one message since.
+func withDeletion(t *testing.T, p *plan) []acknowledged {
+	acks := withDoomedTopic(t, p)
+	s := storetest.Create(t, p.Dir, p.options())
+	must(t, s.DeleteTopic(t.Context(), doomedTopic))
+	_, err := s.Append(t.Context(), doomedMessage(0, 0))
+	must(t, errors.Join(err, s.Close()))
+	return acks
+}
+
+// findDeletion returns the physical offset of the first deletion record.
+func findDeletion(t *testing.T, s *warmlog.Store) (at int64, ok bool) {
+	for v, err := range s.Records(t.Context(), 0) {
+		if must(t, err); string(v.Topic()) == warmlog.JournalTopic {
+			return v.PhysicalOffset(), true
+		}
+	}
+	return 0, false
+}
+
+// restoreStep truncates the deletion of withDeletion.
+func restoreStep(t *testing.T, _ *plan, s *warmlog.Store, report func(string, ...any)) {
+	must(t, s.SetRole(t.Context(), getmessage.Slave))
+	at, _ := findDeletion(t, s)
+	if err := s.Replica().Truncate(t.Context(), at); err != nil {
+		report("E truncate: %v", err)
+	}
+}
+
+// checkTakenBack checks that the deletion holds exactly if the log has its record.
+func checkTakenBack(t *testing.T, _ *plan, s *warmlog.Store) {
+	want := [doomedQueues]int64{doomedMessages, doomedMessages, doomedMessages}
+	if _, isDeleted := findDeletion(t, s); isDeleted {
+		want = [doomedQueues]int64{1}
+	}
+	for id, count := range want {
+		if first, end, err := s.QueueBounds(t.Context(), doomedTopic, int32(id)); first != 0 || end != count {
+			t.Errorf("queue %d has the messages %d to %d, want %d: %v", id, first, end, count, err)
+		}
+	}
 }
 
 // withLargeTables is withDoomedTopic with so many queues and tombstones that the store writes only their changes.

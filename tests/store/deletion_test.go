@@ -284,3 +284,41 @@ func TestTombstoneCannotNameAnotherDirectory(t *testing.T) {
 		}
 	}
 }
+
+func TestTopicWithMoreQueuesThanASegmentCanNameIsDeleted(t *testing.T) {
+	const queues = 1200
+	var events atomic.Int64
+	o := warmlog.Options{SegmentSize: 4 << 10, NoIndex: true, PauseRetention: true}
+	o.Events.Deleted = func(warmlog.Deletion) { events.Add(1) }
+	s := storetest.Create(t, t.TempDir(), o)
+	for id := range int32(queues) {
+		_, err := s.Append(t.Context(), &message.Message{Topic: "replies", QueueID: id})
+		must(t, err)
+	}
+	must(t, s.DeleteTopic(t.Context(), "replies"))
+	if left := len(s.Queues()); left > 0 || events.Load() != queues {
+		t.Errorf("%d queues are left after %d events", left, events.Load())
+	}
+}
+
+// The store is killed after a slave has applied a deletion, and before anything else knows of it.
+func TestDeletionRecordIsAppliedByRecovery(t *testing.T) {
+	master := storetest.Create(t, t.TempDir(), replicaOptions(warmlog.Written, getmessage.Master))
+	o := replicaOptions(warmlog.Written, getmessage.Slave)
+	slave := storetest.Create(t, t.TempDir(), o)
+	storetest.Append(t, master, "orders", 0, 0, 150)
+	replicate(t, slave, master, master.Replica().Ends().Written)
+	must(t, errors.Join(slave.Dispatch(t.Context()), slave.Checkpoint(t.Context())))
+	killed := storetest.CopyRunning(t, slave.Dir())
+	must(t, master.DeleteTopic(t.Context(), "orders"))
+	storetest.Append(t, master, "orders", 0, 0, 1)
+	must(t, errors.Join(master.Close(), os.RemoveAll(layout.Store(killed).CommitLog())))
+	must(t, os.CopyFS(layout.Store(killed).CommitLog(), os.DirFS(layout.Store(master.Dir()).CommitLog())))
+
+	storetest.Whole(t, storetest.Open(t, killed, warmlog.Options{}), "orders", 0, 1)
+	o.Role = getmessage.Master
+	s := storetest.Create(t, killed, o)
+	storetest.Append(t, s, "orders", 0, 1, 1)
+	storetest.Whole(t, s, "orders", 0, 2)
+	storetest.Sound(t, s)
+}

@@ -51,11 +51,11 @@ func (x Exclusive) BeginTruncation(off int64) error {
 	return err
 }
 
-// EndTruncation takes back the deletions that the log has lost, writes the shortened queues to disk, and removes the
-// mark from the state file. If the mark stayed, the next Open would truncate new records.
-func (x Exclusive) EndTruncation(ctx context.Context, shortened []*consumequeue.Queue) error {
+// TakeBackDeletions undoes the deletions whose records the log has lost, and writes their queues to disk. The state
+// file must have the mark of the truncation until then.
+func (x Exclusive) TakeBackDeletions(ctx context.Context) error {
 	w, d := x.w, x.w.options.Dispatcher
-	err := d.TakeBackDeletions(ctx, func() error {
+	return d.TakeBackDeletions(ctx, func() error {
 		x.RequestFullSync()
 		err := w.reserve.SpendOnQueues(func() (err error) {
 			w.unsynced, err = d.FlushQueues(d.Offset(), w.unsynced)
@@ -63,7 +63,13 @@ func (x Exclusive) EndTruncation(ctx context.Context, shortened []*consumequeue.
 		})
 		return cmp.Or(err, w.syncQueuesLocked())
 	})
-	if err != nil {
+}
+
+// EndTruncation takes back the lost deletions, writes the shortened queues to disk, and removes the mark from the state
+// file. If the mark stayed, the next Open would truncate new records.
+func (x Exclusive) EndTruncation(ctx context.Context, shortened []*consumequeue.Queue) error {
+	w := x.w
+	if err := x.TakeBackDeletions(ctx); err != nil {
 		return err
 	}
 	for _, q := range shortened {

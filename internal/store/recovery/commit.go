@@ -43,7 +43,9 @@ func save(ctx context.Context, p Parts, result Result) error {
 	case CompleteTruncation:
 		err = x.EndTruncation(ctx, p.Dispatcher.Queues().All())
 	case CancelTruncation:
-		err = p.State.CancelTruncation()
+		if err = x.TakeBackDeletions(ctx); err == nil {
+			err = p.State.CancelTruncation()
+		}
 	}
 	if err != nil {
 		return err

@@ -210,7 +210,7 @@ func (r *run) prepareAppends(ctx context.Context) error {
 // a deletion.
 func (r *run) limitTombstones(end int64) error {
 	switch tombstones := r.Dispatcher.Tombstones(); {
-	case r.plan.Truncation == CompleteTruncation: // Commit takes back those with a record
+	case r.plan.Truncation != NoTruncation: // Commit takes back those with a record
 		return tombstones.Truncate(end)
 	case r.findings.Slave:
 		return tombstones.Decide(end)

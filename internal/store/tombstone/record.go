@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/store/work"
@@ -27,12 +28,23 @@ const (
 // errMalformed is the error of a body that no store has written.
 var errMalformed = errors.New("malformed deletion record")
 
-// Messages returns the records that delete some queues of a topic.
-func Messages(topic string, ids []int32) []*message.Message {
+// Batches returns the records that delete some queues of a topic. They are one batch, unless they would take more than
+// half of a segment. Without queues, that batch is empty.
+func Batches(topic string, ids []int32, segmentSize int64) [][]*message.Message {
+	limit := min(maxBody, segmentSize/4)
+	all := messages(topic, ids, int(limit))
+	if len(all) == 0 {
+		return [][]*message.Message{nil}
+	}
+	return slices.Collect(slices.Chunk(all, int(segmentSize/2/limit)))
+}
+
+// messages returns the records for some queues, whose bodies have a limit in bytes.
+func messages(topic string, ids []int32, limit int) []*message.Message {
 	var all []*message.Message
 	var last *message.Message
 	for _, id := range ids {
-		if last == nil || len(last.Body)+idSize > maxBody {
+		if last == nil || len(last.Body)+idSize > limit {
 			head := append(binary.BigEndian.AppendUint16([]byte{version}, uint16(len(topic))), topic...)
 			last = &message.Message{Topic: work.JournalTopic, QueueID: work.DeletionQueue, Body: head}
 			all = append(all, last)

@@ -23,7 +23,11 @@ func TestManyQueuesAreSplitIntoRecords(t *testing.T) {
 	for id := range int32(100_000) {
 		ids = append(ids, id)
 	}
-	for _, m := range tombstone.Messages(topic, ids) {
+	batches := tombstone.Batches(topic, ids, 1<<20)
+	if len(batches) != 1 {
+		t.Errorf("%d batches", len(batches))
+	}
+	for _, m := range batches[0] {
 		list, err := decode(m)
 		if must(t, err); len(m.Body) > 32<<10 {
 			t.Errorf("a body has %d bytes", len(m.Body))
@@ -38,14 +42,14 @@ func TestManyQueuesAreSplitIntoRecords(t *testing.T) {
 }
 
 func TestMalformedRecordDeletesNothing(t *testing.T) {
-	valid := tombstone.Messages(topic, []int32{0, 1})[0].Body
+	valid := tombstone.Batches(topic, []int32{0, 1}, 1<<20)[0][0].Body
 	for name, body := range map[string][]byte{
 		"empty":              nil,
 		"a later version":    slices.Concat([]byte{2}, valid[1:]),
 		"cut within a topic": valid[:5],
 		"cut within an id":   valid[:len(valid)-1],
-		"another directory":  tombstone.Messages("../orders", []int32{0})[0].Body,
-		"the deletions' own": tombstone.Messages(work.JournalTopic, []int32{0, work.DeletionQueue})[0].Body,
+		"another directory":  tombstone.Batches("../orders", []int32{0}, 1<<20)[0][0].Body,
+		"the deletions' own": tombstone.Batches(work.JournalTopic, []int32{0, work.DeletionQueue}, 1<<20)[0][0].Body,
 	} {
 		if list, err := decode(&message.Message{Topic: work.JournalTopic, Body: body}); err == nil || len(list) > 0 {
 			t.Errorf("%s: %v, %v", name, list, err)

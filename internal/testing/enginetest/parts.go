@@ -166,7 +166,8 @@ func (p *Parts) Queue(id int32) *consumequeue.Queue { return p.Dispatcher.Ensure
 func (p *Parts) Delete(t testing.TB, id int32) consumequeue.Deletion {
 	t.Helper()
 	var list []consumequeue.Deletion
-	p.AppendOwn(t, tombstone.Messages(Topic, []int32{id})[0], func(b []byte) { list = p.Dispatcher.BeginGenerations(b) })
+	record := tombstone.Batches(Topic, []int32{id}, SegmentSize)[0][0]
+	p.AppendOwn(t, record, func(b []byte) { list = p.Dispatcher.BeginGenerations(b) })
 	p.Next[id] = 0
 	return list[0]
 }
