@@ -149,14 +149,15 @@ func (s *Store) tryAppendRaw(off int64, b []byte) error {
 		err = s.putRaw(off, b)
 	}
 	if end := s.appender.End(); end != before && end > off { // also a part, before an error
-		s.dispatch.ExpectDeletions(b[:min(end-off, int64(len(b)))])
-	}
-	if end := s.appender.End(); s.window != nil && end != before && end > off {
-		now := s.Now().UnixMilli()
-		if wasEmpty && off > 0 {
-			s.window.BeginLate(off, b, now)
+		copied := b[:min(end-off, int64(len(b)))]
+		s.dispatch.ExpectDeletions(copied)
+		if s.window != nil {
+			now := s.Now().UnixMilli()
+			if wasEmpty && off > 0 {
+				s.window.BeginLate(off, b, now)
+			}
+			s.window.Copied(off, copied, now)
 		}
-		s.window.Copied(off, b[:min(end-off, int64(len(b)))], now)
 	}
 	s.health.RecordAppend(int64(len(b)), err)
 	return mapfile.Explained(err)

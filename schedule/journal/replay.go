@@ -193,6 +193,9 @@ func (r *replay) applyAll(ctx context.Context, records statelog.Records) (cause,
 		if err != nil {
 			return nil, err
 		}
+		if r.readsHidden { // the scan leaves corrupt records out
+			cause = cmp.Or(cause, warmlog.ErrCorrupt)
+		}
 		r.skipTo(v.QueueOffset(), v.PhysicalOffset(), cause)
 		cause = nil
 		r.next++

@@ -42,8 +42,8 @@ func (d *Dispatcher) ExpectDeletions(records []byte) {
 		if size < message.BlankSize || int(size) > len(records) {
 			return
 		}
-		if v := message.ViewOf(records[:size]); magic != message.MagicBlank && size >= message.MinSize &&
-			v.QueueID() == work.DeletionQueue {
+		isRecord := magic != message.MagicBlank && size >= message.MinSize
+		if head := message.ViewOf(records[:size]); isRecord && head.QueueID() == work.DeletionQueue {
 			if v, err := message.Decode(records); err == nil && v.Check() == nil { // the bytes may be listed corruption
 				d.expectDeletion(&v)
 			}

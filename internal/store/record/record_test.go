@@ -155,8 +155,7 @@ func TestMessageOutsideOfItsQueueHasLeft(t *testing.T) {
 		if _, err := r.Read(t.Context(), int64(len(f.places))); !record.HasLeft(err) {
 			t.Errorf("after the last message: %v", err)
 		}
-		_, _, err := f.Delete(0)
-		storetest.Must(t, err)
+		f.Delete(t, 0)
 		storetest.Must(t, f.Dispatcher.AwaitVisible(t.Context()))
 		if _, err := r.Read(t.Context(), victim); !errors.Is(err, commitlog.ErrGone) || len(f.awaited) > 0 {
 			t.Errorf("after a deletion: %v, with %d waits", err, len(f.awaited))

@@ -3,11 +3,13 @@ package statelog
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/corrupt"
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/store/record"
 	"github.com/warmlog/warmlog/message"
@@ -19,6 +21,7 @@ type Reader struct {
 	queue   int32
 	state   State
 	warning string
+	lines   corrupt.LogLimit
 
 	at        atomic.Pointer[position] // nil while the state must be restored; stored with mu held
 	hasNotice atomic.Bool              // stored with noticeMu held
@@ -29,9 +32,8 @@ type Reader struct {
 	// mu is held while records are applied. It guards the following fields.
 	mu     sync.Mutex
 	newest Mark // of the last record that was applied
-	// skipped are the queue offsets of the records that could not be applied, up to maxSkipped of them. All lie below
-	// the physical offset skippedEnd, and above the mark beforeSkipped.
-	skipped       []int64
+	// The records that could not be applied lie between the mark beforeSkipped and the physical offset skippedEnd.
+	gaps          []int64 // the queue offsets of some corrupt ones
 	skippedEnd    int64
 	beforeSkipped Mark
 }
@@ -155,7 +157,7 @@ func (r *Reader) resumeLocked(ctx context.Context) (at position, err error) {
 		return at, nil
 	}
 	r.at.Store(nil) // readers wait for mu
-	r.newest, r.skipped, r.skippedEnd = Mark{End: r.state.Restore(ctx)}, nil, 0
+	r.newest, r.gaps, r.skippedEnd = Mark{End: r.state.Restore(ctx)}, nil, 0
 	if at.next, err = r.log.OffsetAt(ctx, r.queue, r.newest.End); isRepaired && repaired < at.next {
 		at.next, r.newest = repaired, Mark{}
 	}
@@ -187,7 +189,7 @@ func (p *position) continuesIn(q *consumequeue.Queue) bool {
 // findRepairedLocked returns the queue offset of the first record that a notice shows to be repaired.
 func (r *Reader) findRepairedLocked(ctx context.Context, n notice) (off int64, ok bool, err error) {
 	if q := r.log.find(r.queue); n.isRetryDue && q != nil {
-		for _, off := range r.skipped {
+		for _, off := range r.gaps {
 			if _, err := r.log.options.Records.Reader(q).Read(ctx, off); err == nil {
 				return off, true, nil
 			}
@@ -236,24 +238,20 @@ func (r *Reader) readLocked(ctx context.Context, at *position) (err error) {
 // isSkipped reports whether the error of a record is due to its bytes.
 func isSkipped(err error) bool { return IsGap(err) || errors.Is(err, ErrMalformed) }
 
-// maxSkipped limits the warnings between two restores, and the records that a read-only store tries again.
-const maxSkipped = 64
+// maxRetried limits the corrupt records that a read-only store tries again.
+const maxRetried = 64
 
 func (r *Reader) skipLocked(off int64, cause error) {
 	o := &r.log.options
 	if r.skippedEnd <= o.Records.Log.Min() {
-		r.skipped, r.beforeSkipped = nil, r.newest
+		r.gaps, r.beforeSkipped = nil, r.newest
 	}
 	r.skippedEnd = o.Records.Log.Max()
-	if len(r.skipped) == maxSkipped {
-		return
-	}
-	o.Logger.Warn(r.warning, "offset", off, "error", cause)
-	if !IsGap(cause) { // no repair changes it
-		off = -1
-	}
-	if r.skipped = append(r.skipped, off); len(r.skipped) == 1 {
-		r.retryLater()
+	r.lines.Log(o.Logger, slog.LevelWarn, r.warning, "offset", off, "error", cause)
+	if IsGap(cause) && len(r.gaps) < maxRetried {
+		if r.gaps = append(r.gaps, off); len(r.gaps) == 1 {
+			r.retryLater()
+		}
 	}
 }
 
@@ -262,7 +260,7 @@ const retryInterval = time.Second
 
 // retryLater stands in for [Log.Repaired] in a read-only store, which does not learn of the repairs of its writer.
 func (r *Reader) retryLater() {
-	if r.log.options.ReadOnly && len(r.skipped) > 0 {
+	if r.log.options.ReadOnly && len(r.gaps) > 0 {
 		time.AfterFunc(retryInterval, func() { r.notify(func(n *notice) { n.isRetryDue = true }) })
 	}
 }

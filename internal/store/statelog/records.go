@@ -55,7 +55,7 @@ func (l *Log) Confirmed(ctx context.Context, queue int32, from int64) Records {
 }
 
 // Written is [Log.Confirmed] up to the end of the log. A new master needs the hidden records, too: they precede all
-// that it appends. A corrupt one among them ends the iteration.
+// that it appends. Corrupt ones among them are left out without an error.
 func (l *Log) Written(ctx context.Context, queue int32, from int64) Records {
 	return func(yield func(*message.View, error) bool) {
 		d := l.options.Dispatcher
@@ -74,7 +74,7 @@ func (l *Log) Written(ctx context.Context, queue int32, from int64) Records {
 		hiddenFrom = max(hiddenFrom, d.Tombstones().Written().Below(work.JournalTopic, queue))
 		for v, err := range d.Hidden(ctx, hiddenFrom) {
 			if err != nil {
-				yield(nil, hiddenError{err})
+				yield(nil, err)
 				return
 			}
 			isOwn := v.QueueID() == queue && string(v.Topic()) == work.JournalTopic
@@ -84,9 +84,6 @@ func (l *Log) Written(ctx context.Context, queue int32, from int64) Records {
 		}
 	}
 }
-
-// hiddenError is an error of the scan of the hidden records. It is no gap, because the scan ends with it.
-type hiddenError struct{ error }
 
 // minStream is the number of records from which on it pays to read ahead.
 const minStream = 16
