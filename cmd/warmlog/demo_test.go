@@ -99,7 +99,7 @@ func TestDemoEndsWithTheBacklogAndItsEffectOnAppends(t *testing.T) {
 	if b.Bytes < d.tailStart() || b.Bytes > d.tailStart()+demoQueues*demoBatch*(d.LogBytes/d.Messages) {
 		t.Errorf("%d bytes were counted for a backlog of %d", b.Bytes, d.tailStart())
 	}
-	records := len(lines[messageJSON](t, good(t, "cat", dir, "--log")))
+	records := len(lines[messageJSON](t, good(t, "cat", dir, "--log"))) - 1 // the last one deletes the timed appends
 	if want := int(d.Messages) + b.Before.Appends + b.During.Appends; records != want {
 		t.Errorf("the log has %d records, and the demo reports %d", records, want)
 	}
