@@ -135,9 +135,11 @@ func (s *Store) admitRaw(records []byte) error {
 		return err
 	}
 	log := s.paths.CommitLog()
-	isKept := s.health.IsSet(health.KeptJournal, log) || s.health.IsSet(health.KeptUnread, log) ||
-		s.health.IsSet(health.KeptShared, log)
-	if isKept || s.retention.Limits().DeleteAbove == 0 {
+	deletes := s.retention.Limits().DeleteAbove > 0
+	if deletes && s.health.IsSet(health.KeptJournal, log) { // no consumer frees it, but the copies of the master do
+		return nil
+	}
+	if !deletes || s.health.IsSet(health.KeptUnread, log) || s.health.IsSet(health.KeptShared, log) {
 		return s.work.AdmitRaw(context.Background(), records)
 	}
 	return err

@@ -261,6 +261,7 @@ var setbacks = map[string]struct {
 func eachSetback(t *testing.T, test func(t *testing.T, prepare, apply func(*member), needs int64)) {
 	for name, s := range setbacks {
 		prepare := func(m *member) {
+			synctest.Wait() // for the check of a new master, which would rightly trim what all groups have consumed
 			m.put(0, "old", 9)
 			storetest.Must(m.t, m.Commit(topic, "shipping", 0, 9))
 			if s.wasAtEnd {

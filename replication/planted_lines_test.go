@@ -32,7 +32,7 @@ func TestPlantedBugsInSingleLines(t *testing.T) {
 		{"ignore a lost lease", "TestLeaderResignsWhenItsRenewalIsRefused", "replication/leaseclient.go",
 			`c.observe(renewRequest, err)`, `if c.observe(renewRequest, err); BUG { err = nil }`},
 		{"submit in any term", "TestSubmitOfAnEarlierTermIsNeitherWrittenNorAcknowledged", "append_submit.go",
-			"r.Term() != term {", "r.Term() != term && !BUG {"},
+			"Term() != term {", "Term() != term && !BUG {"},
 
 		// The master and the follower.
 		{"count a promise from its arrival", "TestLeaderWithoutLeaseStopsBeforeThePromiseEnds", "replication/master.go",

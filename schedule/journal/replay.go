@@ -174,7 +174,7 @@ func (s *State) findRestarted(ctx context.Context) error {
 	return nil
 }
 
-// run applies the confirmed records, of which there were some number when the replay began.
+// run applies the confirmed records. Their queue has reached an offset when the replay began.
 func (r *replay) run(ctx context.Context, end int64) error {
 	cause, err := r.applyAll(ctx, r.s.j.parts.States.Confirmed(ctx, changeQueue, r.from))
 	if err == nil {

@@ -46,10 +46,10 @@ var plantedBugs = []plantedBug{
 	}},
 	{name: "admit everything", seed: 121, needsDisk: true, edit: planted.Edit{
 		File: "internal/store/work/admission.go",
-		Old:  "Admit(ctx context.Context, a Append) error {\n",
-		New: `Admit(ctx context.Context, a Append) error {
+		Old:  "Admit(ctx context.Context, a Append) (reserve.Access, error) {\n",
+		New: `Admit(ctx context.Context, a Append) (reserve.Access, error) {
 			if planted("admit everything") {
-				return nil
+				return a.rule().access, nil
 			}
 			`,
 	}},
@@ -103,12 +103,12 @@ var plantedBugs = []plantedBug{
 		New:  `if p == nil || planted("readers ignore trim points") || p.physical`,
 	}},
 	{name: "open forgets the trim records", seed: 121, edit: planted.Edit{
-		File: "internal/store/trim/table.go",
-		Old:  "at.next = t.restartLocked(ctx, q, low, end)\n",
-		New: `at.next = t.restartLocked(ctx, q, low, end)
-			if planted("open forgets the trim records") && end > 1 {
-				at.next = end
+		File: "internal/store/trim/file.go",
+		Old:  "	var s saved\n",
+		New: `if planted("open forgets the trim records") {
+				return t.log.Max()
 			}
+			var s saved
 			`,
 	}},
 	{name: "trust times of a clock that was behind", seed: 106, edit: planted.Edit{

@@ -182,6 +182,7 @@ func statsMatchFiles(t *testing.T, d warmlog.Durability) {
 	last := s.Stats()
 	must(t, s.Close())
 	s = storetest.Create(t, dir, o)
+	synctest.Wait() // for the retention that Open begins, which maps files
 	if st := agree(t, "reopened", dir, s); st.Written != last.Written || st.Min != last.Min || *st.OnDisk != *last.OnDisk {
 		t.Errorf("reopened: %+v %+v, before %+v %+v", st, *st.OnDisk, last, *last.OnDisk)
 	}

@@ -27,7 +27,7 @@ const maxUsersFile = 4 << 20 // bytes
 type Users[U any] struct {
 	path  string
 	admin remoting.Credentials
-	rules UserRules[U]
+	rules *UserRules[U] // a pointer, because acl.Table has to stay comparable
 	aead  cipher.AEAD
 	users atomic.Pointer[progress.Configs[U]] // a stored value is never changed
 
@@ -44,7 +44,7 @@ type UserRules[U any] struct {
 
 // LoadUsers reads a file of users, if it exists.
 func LoadUsers[U any](path string, admin remoting.Credentials, rules UserRules[U]) (*Users[U], error) {
-	t := &Users[U]{path: path, admin: admin, rules: rules}
+	t := &Users[U]{path: path, admin: admin, rules: &rules}
 	t.users.Store(new(progress.Configs[U]))
 	if err := t.Reload(); err != nil {
 		return nil, err

@@ -43,9 +43,10 @@ type findings struct {
 	// exceedsBytes is set if the log contains Limits.MaxBytes without the oldest segment and without copies.
 	exceedsBytes bool
 	// byProgress has those of the exceeded limits that the store would meet without its records of progress.
-	byProgress  spared
-	lastRoll    roll
-	hasReplicas bool
+	byProgress    spared
+	isOnlyJournal bool // all those records are in queue 0
+	lastRoll      roll
+	hasReplicas   bool
 	// removesMessages is set if the store has trimmed or deleted a queue, or has a limit that trims.
 	removesMessages bool
 

@@ -68,6 +68,7 @@ func (r *run) listReaders(ctx context.Context, selects func(topic string) bool) 
 	if err != nil {
 		return nil, false, fmt.Errorf("read the positions of groups: %w", err)
 	}
+	r.hasWorkQueues = len(positions) > 0
 	named, atNode := r.Limits().Readers, r.options.NodeGroups
 	if named == nil && atNode == nil && len(positions) == 0 {
 		return nil, groupsKnown, nil

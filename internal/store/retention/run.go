@@ -39,6 +39,8 @@ type run struct {
 	replayed *[]work.Position
 	// needsGroups is set once a decision of the run depends on these positions.
 	needsGroups bool
+	// hasWorkQueues is set if the last list of readers had a group of the journal.
+	hasWorkQueues bool
 	// lacksRoom is set if a message has found no space since the last run, or any record in a slave.
 	lacksRoom bool
 	// kept are the findings on the segment that has stayed, or nil.

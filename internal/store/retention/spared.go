@@ -38,7 +38,8 @@ func (m *Manager) NoteRefusal() { m.hasRefused.Store(true) }
 // findSpared returns the limits that spare the oldest segment. readers are the groups of all queues, and the findings
 // have their unread messages.
 func (r *run) findSpared(ctx context.Context, f *findings, readers []reader) (s spared, err error) {
-	if !f.byProgress.bytes && !f.byProgress.disk {
+	isOfTimers := f.isOnlyJournal && f.groupsKnown && !r.hasWorkQueues // its records are no progress then
+	if f.byProgress == (spared{}) || isOfTimers {
 		return s, nil
 	}
 	isIdle := false
@@ -92,6 +93,7 @@ func (r *run) inspectProgress(ctx context.Context, f *findings, copies int64) er
 			return err
 		}
 		progress += bytes
+		f.isOnlyJournal = id == 0 || f.isOnlyJournal && bytes == 0
 	}
 	if progress == 0 {
 		return nil
@@ -124,11 +126,11 @@ func (r *run) sumFrom(ctx context.Context, t *work.Tally, id int32, from int64) 
 	return t.Sum(q, q.FirstAt(from))
 }
 
-// areProducersIdle reports whether the log ends with idleBytes of progress and copies. It follows their entries back
-// from the end, until a gap shows another record. It is called within Host.WhileOpen.
+// areProducersIdle reports whether the log ended with idleBytes of progress and copies, before this run added its own
+// snapshots. It follows their entries back, until a gap shows another record. It is called within Host.WhileOpen.
 func (r *run) areProducersIdle() bool {
 	o := &r.options
-	pos := o.Dispatcher.Offset()
+	pos := min(o.Dispatcher.Offset(), r.began)
 	sizeByEnd := map[int64]int64{}
 	for _, id := range slices.Concat(progressQueues[:], []int32{work.CopyQueue}) {
 		if q := o.Dispatcher.Queues().Get(work.JournalTopic, id); q != nil {
