@@ -85,7 +85,8 @@ func (s *Store) admitMessage(b *appendBatch, m *message.Message) error {
 // is set aside.
 func (s *Store) admitBytes(ctx context.Context, b *appendBatch, ms []*message.Message) (reserve.Access, error) {
 	access, err := s.work.Admit(ctx, work.Append{
-		Origin: b.class.Origin, Messages: ms, Bytes: int64(len(b.buf)), HasInput: b.class.Input != nil, Drains: b.drains,
+		Origin: b.class.Origin, Messages: ms, Bytes: int64(len(b.buf)),
+		HasInput: b.class.Input != nil, Drains: b.drains,
 	})
 	if err != nil {
 		return access, fmt.Errorf("append to %s/%d: %w", ms[0].Topic, ms[0].QueueID, err)
@@ -135,11 +136,9 @@ func (s *Store) admitRaw(records []byte) error {
 		return err
 	}
 	log := s.paths.CommitLog()
-	deletes := s.retention.Limits().DeleteAbove > 0
-	if deletes && s.health.IsSet(health.KeptJournal, log) { // no consumer frees it, but the copies of the master do
-		return nil
-	}
-	if !deletes || s.health.IsSet(health.KeptUnread, log) || s.health.IsSet(health.KeptShared, log) {
+	isKept := s.health.IsSet(health.KeptJournal, log) || s.health.IsSet(health.KeptUnread, log) ||
+		s.health.IsSet(health.KeptShared, log)
+	if isKept || s.retention.Limits().DeleteAbove == 0 {
 		return s.work.AdmitRaw(context.Background(), records)
 	}
 	return err

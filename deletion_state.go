@@ -119,7 +119,8 @@ func (s *Store) applyMissed(ctx context.Context, missed []Deletion) error {
 		defer x.Release()
 		missed = s.unapplied(missed)
 		// The scan applies the records, unless a truncation has removed them.
-		if err := s.rebuildQueues(ctx, x, s.tombstones.Unrecorded(missed)); err != nil || s.Role() != getmessage.Master {
+		err := s.rebuildQueues(ctx, x, s.tombstones.Unrecorded(missed))
+		if err != nil || s.Role() != getmessage.Master {
 			return err
 		}
 		return s.dispatch.Renumber(ctx)

@@ -47,7 +47,8 @@ func (s *Store) applyDeletions(list []Deletion) ([]Deletion, error) {
 			continue
 		}
 		if end := s.appender.End(); one.Position < end {
-			return nil, fmt.Errorf("%w: deletion of %s/%d at %d, the log ends at %d", ErrDiscontinuous, one.Topic, one.QueueID, one.Position, end)
+			const format = "%w: deletion of %s/%d at %d, the log ends at %d"
+			return nil, fmt.Errorf(format, ErrDiscontinuous, one.Topic, one.QueueID, one.Position, end)
 		}
 		news = append(news, one)
 	}

@@ -229,7 +229,7 @@ type replicas struct {
 	admit func() error
 	held  func(ctx context.Context, end int64) (int, error)
 	stall atomic.Pointer[stall]
-	// pastFullSlave is the end of the last write that a full slave has not kept from being admitted: see retryWithInput.
+	// pastFullSlave is the end of the last write that was admitted despite a full slave: see retryWithInput.
 	pastFullSlave atomic.Int64
 }
 

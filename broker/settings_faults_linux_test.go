@@ -51,7 +51,8 @@ func newTrio(t *testing.T, masterDir string) *trio {
 	m.awaitSlaves()
 	m.clients[0].populate()
 	m.clients[0].pop("2", "consumerGroup", "Audit", "queueId", 0)
-	m.clients[0].succeeds(m.clients[0].ask(remoting.DeleteGroup, "", "groupName", "none")) // saves and sends the offsets
+	c := m.clients[0]
+	c.succeeds(c.ask(remoting.DeleteGroup, "", "groupName", "none")) // saves and sends the offsets
 	m.awaitAnswers(unchanged)
 	return m
 }

@@ -111,7 +111,8 @@ func openUnchanged(t *testing.T, settings ...setting) (a, b *member) {
 	a.put(0, "kept", int(unchanged.end))
 	a.commit(unchanged.offset)
 	storetest.Must(t, a.FlushOffsets(t.Context()))
-	storetest.Must(t, a.work(func(g *workqueue.Group) error { return g.Seek(t.Context(), topic, 0, unchanged.received) }))
+	seek := func(g *workqueue.Group) error { return g.Seek(t.Context(), topic, 0, unchanged.received) }
+	storetest.Must(t, a.work(seek))
 	b.follows(a)
 	agree(unchanged, a, b)
 	return a, b
@@ -204,7 +205,8 @@ var mishaps = map[string]mishap{
 			storetest.FlipInLog(t, b.dir, smallSegment, at)
 		}
 		paths := layout.Store(b.dir) // without its snapshots, the slave depends on the records
-		for _, path := range []string{paths.Deleted(), paths.Offsets(), paths.Offsets() + ".bak", paths.ConsumeQueue()} {
+		snapshots := []string{paths.Deleted(), paths.Offsets(), paths.Offsets() + ".bak", paths.ConsumeQueue()}
+		for _, path := range snapshots {
 			storetest.Must(t, os.RemoveAll(path))
 		}
 		a.close()
@@ -216,7 +218,8 @@ var mishaps = map[string]mishap{
 		return a, b, c.want
 	},
 	"full disk": func(t *testing.T, c stateChange) (*member, *member, queueState) {
-		a, b := openUnchanged(t, synchronous, func(m *member) { m.dir = filepath.Join(disktest.Tmpfs.New(t, 16), "store") })
+		onOwnDisk := func(m *member) { m.dir = filepath.Join(disktest.Tmpfs.New(t, 16), "store") }
+		a, b := openUnchanged(t, synchronous, onOwnDisk)
 		var fillers []string
 		for _, m := range []*member{b, a} {
 			storetest.Must(t, m.Store().Checkpoint(t.Context()))

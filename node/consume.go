@@ -36,9 +36,9 @@ type ConsumeOptions struct {
 	// commits their input in one atomic batch, so no crash or fail-over stores a result twice, or commits without it.
 	// handle can still get a batch again, but the results of only one call are stored. See warmlog.PutOptions.Commit.
 	//
-	// The results of a batch must fit into a segment. The loop waits while slaves are missing. With Durable it waits for
-	// the disk, too, which only matters to effects outside of the log. On a full disk it reads the oldest segment first,
-	// and then waits until retention has deleted that: see also [warmlog.ResultsTooLarge].
+	// The results of a batch must fit into a segment. The loop waits while slaves are missing. With Durable it waits
+	// for the disk, too, which only matters to effects outside of the log. On a full disk it reads the oldest segment
+	// first, and then waits until retention has deleted that: see also [warmlog.ResultsTooLarge].
 	Results *Results
 
 	// Skip is called before the loop passes messages that it cannot deliver. If it returns nil, the loop goes on after

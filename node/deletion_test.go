@@ -115,7 +115,8 @@ func TestDeletionsOfManyCallersReachAllNodes(t *testing.T) {
 					name := fmt.Sprint("replies-", caller)
 					at, err := a.Append(t.Context(), storetest.Message(name, 0, 0, 10))
 					if err == nil && round < rounds {
-						err = errors.Join(a.Commit(name, fmt.Sprint(group, round), 0, 1), a.DeleteTopic(t.Context(), name))
+						err = a.Commit(name, fmt.Sprint(group, round), 0, 1)
+						err = errors.Join(err, a.DeleteTopic(t.Context(), name))
 					}
 					if err != nil || at.QueueOffset != 0 {
 						t.Errorf("%s continues at %d: %v", name, at.QueueOffset, err)
@@ -130,7 +131,8 @@ func TestDeletionsOfManyCallersReachAllNodes(t *testing.T) {
 			for _, m := range []*member{a, b} {
 				name := fmt.Sprint("replies-", caller)
 				storetest.Whole(t, m.Store(), name, 0, 1)
-				if offset, found, err := m.Offset(t.Context(), name, fmt.Sprint(group, rounds-1), 0); found || err != nil {
+				offset, found, err := m.Offset(t.Context(), name, fmt.Sprint(group, rounds-1), 0)
+				if found || err != nil {
 					t.Errorf("%s has the offset %d in %s: %v", m.self().Name, offset, name, err)
 				}
 			}

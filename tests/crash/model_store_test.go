@@ -71,12 +71,12 @@ const (
 )
 
 func newModelStore(dir string, d warmlog.Durability, role getmessage.Role, clock *modelClock) *modelStore {
-	m := &modelStore{dir: dir, clock: clock, deleted: map[modelQueue]int64{}, next: map[modelQueue]int64{}, bad: map[int64]bool{}, o: warmlog.Options{
+	m := &modelStore{dir: dir, clock: clock, bad: map[int64]bool{}, o: warmlog.Options{
 		SegmentSize: modelSegment, QueueFileSize: 20 * 16, IndexEntries: 28, MaxBody: 4000,
 		Durability: d, Role: role, RecordCRC: true, Clock: clock.read, LockWait: time.Minute,
 		Retention: warmlog.Retention{MaxBytes: modelMaxBytes, MaxAge: modelMaxAge, Interval: time.Hour},
 	}}
-	m.unrecorded = map[modelQueue]int64{}
+	m.deleted, m.unrecorded, m.next = map[modelQueue]int64{}, map[modelQueue]int64{}, map[modelQueue]int64{}
 	return m
 }
 

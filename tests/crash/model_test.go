@@ -94,7 +94,10 @@ func (p *pair) append(t *rapid.T) {
 			m.differs(p.t, "number", q, r.QueueOffset, off)
 		}
 		p.records++
-		m.appended(modelRecord{q, p.records, off, r.PhysicalOffset, r.PhysicalOffset + int64(r.Size), p.clock.now.Load(), p.clock.wrong.Load(), nil})
+		m.appended(modelRecord{
+			modelQueue: q, seq: p.records, off: off, pos: r.PhysicalOffset, end: r.PhysicalOffset + int64(r.Size),
+			time: p.clock.now.Load(), misdated: p.clock.wrong.Load(),
+		})
 	}
 }
 

@@ -103,7 +103,7 @@ type Filter func(e Entry, own *Entry) (_ Entry, ok bool)
 // Filters select what a table takes from another one. Each may be nil.
 type Filters struct {
 	Entries Filter
-	// Deletions is asked about the unknown deletions. If it rejects one, the later entries that it covers stay out, too.
+	// Deletions gets the unknown deletions. If it rejects one, the later entries that it covers stay out, too.
 	Deletions func(Deletion) bool
 }
 
@@ -114,8 +114,8 @@ type Table[File any] interface {
 	// SetWake sets a function that is called whenever a group is moved or goes back in a queue, from whatever source.
 	// It is called with the lock of the table held.
 	SetWake(func(Key))
-	// SetSetback sets a function that is called like that of SetWake, whenever a group gets its first offset in a topic,
-	// or a lower one.
+	// SetSetback sets a function that is called like that of SetWake, whenever a group gets its first offset in a
+	// topic, or a lower one.
 	SetSetback(func(topic string))
 	// File returns the table as the content of a file.
 	File(Source) File

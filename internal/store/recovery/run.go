@@ -206,8 +206,8 @@ func (r *run) prepareAppends(ctx context.Context) error {
 	return err
 }
 
-// limitTombstones deals with the tombstones beyond the end of the log, such as those of a snapshot that was taken during
-// a deletion.
+// limitTombstones deals with the tombstones beyond the end of the log, such as those of a snapshot that was taken
+// during a deletion.
 func (r *run) limitTombstones(end int64) error {
 	switch tombstones := r.Dispatcher.Tombstones(); {
 	case r.plan.Truncation != NoTruncation: // Commit takes back those with a record

@@ -2,7 +2,6 @@ package retention
 
 import (
 	"context"
-	"slices"
 
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/store/trim"
@@ -126,13 +125,13 @@ func (r *run) sumFrom(ctx context.Context, t *work.Tally, id int32, from int64) 
 	return t.Sum(q, q.FirstAt(from))
 }
 
-// areProducersIdle reports whether the log ended with idleBytes of progress and copies, before this run added its own
-// snapshots. It follows their entries back, until a gap shows another record. It is called within Host.WhileOpen.
+// areProducersIdle reports whether the log ended with idleBytes of progress before this run added its own records. It
+// follows their entries back, until a gap shows another record. It is called within Host.WhileOpen.
 func (r *run) areProducersIdle() bool {
 	o := &r.options
 	pos := min(o.Dispatcher.Offset(), r.began)
 	sizeByEnd := map[int64]int64{}
-	for _, id := range slices.Concat(progressQueues[:], []int32{work.CopyQueue}) {
+	for _, id := range progressQueues {
 		if q := o.Dispatcher.Queues().Get(work.JournalTopic, id); q != nil {
 			for _, e := range lastEntries(q, pos) {
 				sizeByEnd[e.End()] = int64(e.Size)

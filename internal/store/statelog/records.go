@@ -48,7 +48,8 @@ func (l *Log) Confirmed(ctx context.Context, queue int32, from int64) Records {
 		if q == nil {
 			return
 		}
-		if err := l.read(ctx, q, from, func(_ int64, v *message.View, gap error) bool { return yield(v, gap) }); err != nil {
+		each := func(_ int64, v *message.View, gap error) bool { return yield(v, gap) }
+		if err := l.read(ctx, q, from, each); err != nil {
 			yield(nil, err)
 		}
 	}

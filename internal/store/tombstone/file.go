@@ -123,7 +123,8 @@ func (t *Table) Reload(logMin int64) (news, takenBack []consumequeue.Deletion, e
 	if !isAmended { // a trial replaces the file
 		for name, was := range known.all {
 			if now, _ := all.lookup(name); was.isRecorded() && was.position >= logMin && now.position < was.position {
-				takenBack = append(takenBack, consumequeue.Deletion{Topic: name.Topic, QueueID: name.ID, Position: now.position})
+				one := consumequeue.Deletion{Topic: name.Topic, QueueID: name.ID, Position: now.position}
+				takenBack = append(takenBack, one)
 			}
 		}
 	}
