@@ -11,6 +11,7 @@ import (
 	"github.com/warmlog/warmlog"
 	workqueue "github.com/warmlog/warmlog/group"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
@@ -104,6 +105,9 @@ func (m *member) answers() (a queueState) {
 	return a
 }
 
+// onOwnDisk puts a node on a small disk that a test can fill.
+func onOwnDisk(m *member) { m.dir = filepath.Join(disktest.Tmpfs.New(m.t, 16), "store") }
+
 // openUnchanged opens a pair that has the answers in unchanged.
 func openUnchanged(t *testing.T, settings ...setting) (a, b *member) {
 	t.Helper()
@@ -171,6 +175,24 @@ var mishaps = map[string]mishap{
 		a.rejoin(b)
 		return b, a, unchanged
 	},
+	"epoch lost by a slave that has the table": func(t *testing.T, c stateChange) (*member, *member, queueState) {
+		a, b := openUnchanged(t, onOwnDisk)
+		filler := storetest.FillDisk(t, b.Store(), filepath.Dir(b.dir)) // keeps the slave from the record
+		b.close()
+		a.pad(16 * smallSegment)
+		storetest.Must(t, c.apply(a))
+		b.open()
+		waitfor.True(t, "the table of the master", func() bool {
+			_, found := b.Replication().Document(offsets.DocumentPrefix + a.self().Name)
+			return found
+		})
+		agree(unchanged, b)
+		a.close()
+		disktest.Free(t, filler)
+		storetest.Must(t, b.Promote(t.Context(), true))
+		a.rejoin(b)
+		return b, a, unchanged
+	},
 	"start-over": func(t *testing.T, c stateChange) (*member, *member, queueState) {
 		a, b := openUnchanged(t)
 		b.close()
@@ -218,7 +240,6 @@ var mishaps = map[string]mishap{
 		return a, b, c.want
 	},
 	"full disk": func(t *testing.T, c stateChange) (*member, *member, queueState) {
-		onOwnDisk := func(m *member) { m.dir = filepath.Join(disktest.Tmpfs.New(t, 16), "store") }
 		a, b := openUnchanged(t, synchronous, onOwnDisk)
 		var fillers []string
 		for _, m := range []*member{b, a} {

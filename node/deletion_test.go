@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -11,7 +12,9 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
+	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/memnet"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -156,5 +159,27 @@ func TestReadOnlyStoreFollowsADeletionAndItsLoss(t *testing.T) {
 		storetest.Must(t, b.open().Promote(t.Context(), true))
 		a.rejoin(b)
 		waitfor.Equal(t, "the end of the restored queue", unchanged.end, end)
+	})
+}
+
+// The slave cannot reach the record while the unread messages of the topic fill its disk.
+func TestDeletionFreesAFullSlaveThatKeepsUnreadMessages(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		a, b := newPair(t, smallSegments)
+		b.dir = filepath.Join(disktest.Tmpfs.New(t, 4), "store")
+		b.options.Store.Retention = warmlog.Retention{DeleteAbove: 70, KeepUnread: true}
+		b.open().follows(a.open())
+		a.pad(1 << 10) // keeps the oldest segment of the master, so that the slave does not start over
+		a.fill("unread", 1)
+		a.commit(0)
+		b.hasOffset(0)
+		a.fill("unread", 6000)
+		waitfor.True(t, "the full slave", func() bool {
+			kept := storetest.Condition(b.Store(), warmlog.KeptUnread, layout.Store(b.dir).CommitLog())
+			return kept != nil && b.Store().Replica().Writable() != nil
+		})
+		storetest.Must(t, a.DeleteTopic(t.Context(), topic))
+		b.follows(a)
+		agree(queueState{offset: none}, a, b)
 	})
 }
