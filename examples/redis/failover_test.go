@@ -259,8 +259,7 @@ func TestNoWriteIsConfirmedWithoutTheSlave(t *testing.T) {
 		return err == nil && status.Stopped()
 	})
 	others := []*connection{dial(t, master.address), dial(t, master.address)}
-	others[0].send("DEL deleted") // first, while no other write keeps it waiting
-	await(t, "the deletion", func() bool { return c.do("XLEN deleted").text == "0" })
+	others[0].send("DEL deleted")
 	others[1].send("XACK s g " + added)
 	c.send("XLEN s", "XADD s * n 2", "XADD s * n 3", "XLEN s")
 	for _, want := range []string{":1", "-NOREPLICAS", "-NOREPLICAS", ":1"} {
@@ -269,4 +268,5 @@ func TestNoWriteIsConfirmedWithoutTheSlave(t *testing.T) {
 	for _, other := range others {
 		other.expect("-NOREPLICAS")
 	}
+	c.want(":1", "XLEN deleted")
 }

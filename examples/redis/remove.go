@@ -64,7 +64,7 @@ func (c *client) del() {
 	for len(c.args) > 0 {
 		deleted += c.remove(nameOf(c.args.text()))
 	}
-	// A deletion does not wait for the slave. A seek does, and the slave gets it after the deletion.
+	// A stream that does not exist needs no deletion. The seek makes that answer wait for the slave as well.
 	if err := c.marker.Seek(c.ctx, deletions, 0, 0); !errors.Is(err, warmlog.ErrNoSpace) {
 		check(err)
 	}
