@@ -44,7 +44,7 @@ func (r Replica) Submit(ctx context.Context, term int64, p Priority, ms ...*mess
 }
 
 // SubmitAs is [Replica.Submit] for the packages of this module, which can name a class of writes. p applies only if
-// the class has the origin work.New. wait takes the class of its own caller, who may only depend on the write.
+// the class has the origin work.New. wait takes the class of its own caller, which may only depend on the write.
 func (r Replica) SubmitAs(
 	ctx context.Context, class work.Class, term int64, p Priority, ms ...*message.Message,
 ) (at []Appended, wait func(context.Context, work.Class) error, err error) {

@@ -40,7 +40,10 @@ func (s *Store) Deletions() []Deletion { return s.tombstones.Written().List() }
 // The deletion is a record in the log, like a [Store.Trim], so a crash or a fail-over keeps all of it or none.
 // DeleteTopic returns once that record is on disk, and as many replicas have it as an append needs. It fails like an
 // append if there are too few, but works on a full disk. After an error of the wait the deletion can still take effect,
-// at its place in the log. A topic with more queues than a segment has bytes divided by 8 is deleted in several steps.
+// at its place in the log.
+//
+// One step deletes up to one queue for each 8 bytes of a segment: about 8,000 with segments of 64 KiB. A topic
+// with more queues is deleted in several steps.
 //
 // The error is [ErrUnknownQueue] if the store knows nothing of the topic. After [ErrFailed] nothing can be deleted.
 func (s *Store) DeleteTopic(ctx context.Context, topic string) error {

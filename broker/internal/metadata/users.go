@@ -61,7 +61,7 @@ func LoadUsers[U any](path string, admin remoting.Credentials, rules UserRules[U
 	return t, err
 }
 
-// Admin returns the credentials of the administrator, who is not stored.
+// Admin returns the credentials of the administrator. They are not stored.
 func (t *Users[U]) Admin() remoting.Credentials { return t.admin }
 
 // All returns the users. Their maps must not be changed.
