@@ -1,6 +1,8 @@
 package broker_test
 
 import (
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -11,36 +13,61 @@ import (
 )
 
 func TestTrimConsumedRespectsAConsumerFromBeforeAKill(t *testing.T) {
-	storetest.Each(t, map[string]bool{"alone": false, "beside other readers": true}, trimAfterAKill)
+	storetest.Each(t, map[string]bool{"alone": false, "beside other readers": true}, func(t *testing.T, others bool) {
+		var readers map[string]int64
+		if others {
+			readers = map[string]int64{"export": 4}
+		}
+		killed := killAfterAJoin(t, readers)
+		retainsOrdersFrom(t, killed, 0)
+		c := connect(t, killed)
+		c.consumer("new", "Orders")
+		c.commit("new", "Orders", 0, 2)
+		retainsOrdersFrom(t, killed, 2)
+	})
 }
 
-func trimAfterAKill(t *testing.T, hasReaders bool) {
+func TestDeletionEndsAGroupWhoseSettingsAKillHasLost(t *testing.T) {
+	killed := killAfterAJoin(t, nil)
+	c := connect(t, killed)
+	c.succeeds(c.ask(remoting.DeleteGroup, "", "groupName", "new"))
+	retainsOrdersFrom(t, killed, 5)
+}
+
+// killAfterAJoin returns a broker that was killed just after the group "new" has joined "billing", which has consumed
+// all 5 messages. Only the log has the new group: the files of groups and offsets are saved in the background.
+func killAfterAJoin(t *testing.T, otherReaders map[string]int64) *broker.Broker {
 	var o broker.Options
 	o.Store.Retention = warmlog.Retention{TrimConsumed: []string{"Orders"}, Interval: time.Hour}
-	if hasReaders {
-		o.Store.Retention.Readers = storetest.StuckAt("Orders", 0, map[string]int64{"export": 4})
-	}
+	// The check at the start of a broker can come late, and would rightly trim before the new group joins.
+	o.Store.Retention.Readers = storetest.StuckAt("Orders", 0, map[string]int64{"export": 0})
 	b := open(t, o)
 	c := connect(t, b)
 	for range 5 {
 		c.send("Orders", 0, "order")
 	}
-	c.consumer("billing", "Orders")
+	c.succeeds(c.setRetries("billing", 3))
 	c.commit("billing", "Orders", 0, 5)
+	before := storetest.CopyRunning(t, filepath.Join(b.Store().Dir(), "config"))
 	c.consumer("new", "Orders")
 	c.ask(remoting.QueryConsumerOffset, "", "consumerGroup", "new", "topic", "Orders", "queueId", 0)
 
 	o.Dir = storetest.CopyRunning(t, b.Store().Dir())
-	killed := open(t, o)
-	retainsFrom := func(want int64) {
-		t.Helper()
-		_, err := killed.Store().Retain(t.Context())
-		must(t, err)
-		if first, _, err := killed.Store().QueueBounds(t.Context(), "Orders", 0); first != want || err != nil {
-			t.Fatalf("the queue begins at %d, want %d: %v", first, want, err)
-		}
+	must(t, os.RemoveAll(filepath.Join(o.Dir, "config")))
+	must(t, os.Rename(before, filepath.Join(o.Dir, "config")))
+	o.Store.Retention.Readers = nil
+	if otherReaders != nil {
+		o.Store.Retention.Readers = storetest.StuckAt("Orders", 0, otherReaders)
 	}
-	retainsFrom(0)
-	connect(t, killed).commit("new", "Orders", 0, 2)
-	retainsFrom(2)
+	return open(t, o)
+}
+
+// retainsOrdersFrom applies retention, and checks the first offset of queue 0 of Orders.
+func retainsOrdersFrom(t *testing.T, b *broker.Broker, want int64) {
+	t.Helper()
+	_, err := b.Store().Retain(t.Context())
+	must(t, err)
+	if first, _, err := b.Store().QueueBounds(t.Context(), "Orders", 0); first != want || err != nil {
+		t.Fatalf("the queue begins at %d, want %d: %v", first, want, err)
+	}
 }

@@ -37,6 +37,17 @@ func (t *Tables) GroupEntry(name string) Entry[progress.Group] {
 	return t.groups.entry(name)
 }
 
+// IsDeletedGroup reports whether a group that has progress or consumers was deleted. Missing settings do not show that.
+// Those of an automatic group are saved and sent in the background, so its progress can reach the disk or another
+// broker first. Only the tables of RocketMQ record no deletions.
+func (t *Tables) IsDeletedGroup(name string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	e := t.groups.entry(name)
+	isOfRocketMQ := !t.groups.revision().HasStamps && len(t.groups.base.Table) > 0
+	return e.Value == nil && (e.IsDeletion() || isOfRocketMQ || t.formerGroups[name])
+}
+
 // EnsureGroup returns the settings of a group, and creates it if it does not exist.
 func (t *Tables) EnsureGroup(name string) (group progress.Group, err error) {
 	err = t.change(func() (bool, error) {
@@ -75,10 +86,11 @@ func (t *Tables) updateGroup(name string, why cause, update func(group *progress
 	})
 }
 
-// DeleteGroup deletes the settings of a group, if it exists.
+// DeleteGroup deletes the settings of a group. It also records the deletion of a group without settings, which may have
+// progress: see [Tables.IsDeletedGroup].
 func (t *Tables) DeleteGroup(name string) {
-	_ = t.change(func() (bool, error) { // cannot fail: the table shrinks
-		if _, exists := t.groups.get(name); exists {
+	_ = t.change(func() (bool, error) { // cannot fail: no limit applies to deletions
+		if _, exists := t.groups.get(name); exists || protocol.ValidGroup(name) {
 			defer t.dropForbiddenLocked(name)
 			return true, t.groups.set(name, nil, explicit, &t.o)
 		}
@@ -87,20 +99,23 @@ func (t *Tables) DeleteGroup(name string) {
 }
 
 // RestoreGroups adds the missing groups that have progress in offsets, which may be nil. It omits deleted groups, whose
-// progress may have been kept. It must directly follow Load, before any call of IsInitialGroup.
+// progress may have been kept. It must directly follow Load, before any call of IsInitialGroup or IsDeletedGroup.
 func (t *Tables) RestoreGroups(offsets *progress.Offsets) {
 	if offsets == nil {
 		return
 	}
+	t.formerGroups = map[string]bool{}
 	t.initialGroups = t.groups.edit(t, func(groups *progress.Configs[progress.Group]) bool {
-		if len(groups.Table) > 0 && groups.Stamps == nil { // RocketMQ's file does not record deletions
-			return false
-		}
+		isOfRocketMQ := len(groups.Table) > 0 && groups.Stamps == nil // its file does not record deletions
 		lost := map[string]progress.Group{}
 		for key, queues := range offsets.Table {
 			_, name := key.Split()
-			_, exists := groups.Table[name]
-			if !exists && len(queues) > 0 && protocol.ValidGroup(name) && !groups.Deleted(name) {
+			if _, exists := groups.Table[name]; exists || len(queues) == 0 {
+				continue
+			}
+			if isOfRocketMQ || groups.Deleted(name) || !protocol.ValidGroup(name) {
+				t.formerGroups[name] = true
+			} else {
 				lost[name] = progress.NewGroup()
 			}
 		}

@@ -34,11 +34,14 @@ type Growth struct {
 }
 
 // checkRoom returns an error if an entry would make the table exceed a limit. The queues have one because a queue with
-// a message needs files, and 1 KiB of memory.
+// a message needs files, and 1 KiB of memory. A deletion always has room: the table forgets the oldest ones.
 func (tb *table[V]) checkRoom(name string, e Entry[V], o *Options) error {
+	if e.Value == nil {
+		return nil
+	}
 	old := tb.entry(name)
 	growth, more := tb.bytesOf(name, e)-tb.bytesOf(name, old), tb.queuesOf(e)-tb.queuesOf(old)
-	if o.Admit != nil && e.Value != nil && (growth > 0 || more > 0) {
+	if o.Admit != nil && (growth > 0 || more > 0) {
 		if err := o.Admit(Growth{tb.kind.name, name, max(growth, 0), max(more, 0), tb.bytes, tb.queues}); err != nil {
 			return fmt.Errorf("no room for %s: %w", name, err)
 		}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -89,6 +90,26 @@ func TestLostEntriesAreRestoredButNotDeletedGroups(t *testing.T) {
 	restored := tables.RestoreTopics([]consumequeue.Named{{Topic: "T", ID: 2}, {Topic: "T"}, {Topic: "c", ID: 20}})
 	if topic, _ := tables.Topic("T"); fmt.Sprint(restored) != "[T]" || topic.ReadQueues != 3 {
 		t.Errorf("restored %v, with %+v", restored, topic)
+	}
+}
+
+func TestGroupWithoutSettingsIsDeletedOnlyByEvidence(t *testing.T) {
+	dir := t.TempDir()
+	must(t, os.Mkdir(filepath.Join(dir, "config"), 0o755))
+	ofRocketMQ := `{"subscriptionGroupTable":{"billing":{"groupName":"billing"}}}`
+	must(t, os.WriteFile(filepath.Join(dir, "config", "subscriptionGroup.json"), []byte(ofRocketMQ), 0o644))
+	tables, _ := load(t, dir, 1<<20)
+	consumers := progress.NewConsumers(nil)
+	consumers.Commit("T", "of-rocketmq", 0, 1)
+	tables.RestoreGroups(consumers.Offsets())
+	if !tables.IsDeletedGroup("unknown") {
+		t.Error("a group that the table of RocketMQ lacks is not deleted")
+	}
+	tables.DeleteGroup("deleted") // from now on the table records deletions
+	for name, want := range map[string]bool{"billing": false, "unknown": false, "of-rocketmq": true, "deleted": true} {
+		if got := tables.IsDeletedGroup(name); got != want {
+			t.Errorf("%s is deleted: %t, want %t", name, got, want)
+		}
 	}
 }
 

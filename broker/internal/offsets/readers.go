@@ -45,7 +45,7 @@ func (o *Offsets) Readers(topic string, queue int32) iter.Seq2[string, int64] {
 		return nil
 	}
 	for group := range groups {
-		if !protocol.IsInternalTopic(topic) && o.isDeleted(group) {
+		if !protocol.IsInternalTopic(topic) && o.tables.IsDeletedGroup(group) {
 			groups[group] = math.MaxInt64
 		}
 	}
@@ -93,16 +93,4 @@ func (o *Offsets) isHeldByJournal(topic string) bool {
 	}
 	_, err := o.store.QueueEnd(o.ctx, warmlog.JournalTopic, 0)
 	return o.store.Role() == getmessage.Master || !errors.Is(err, warmlog.ErrUnknownQueue)
-}
-
-// isDeleted reports whether a group that has progress or consumers was deleted. A slave can receive the progress of a
-// new group before its settings. It therefore needs the record of the deletion, unless its table is that of a RocketMQ
-// broker, which has no such records.
-func (o *Offsets) isDeleted(group string) bool {
-	if _, exists := o.tables.Group(group); exists {
-		return false
-	}
-	_, groups := o.tables.Revisions()
-	fromRocketMQ := !groups.HasStamps && len(o.tables.Snapshot().Groups.Table) > 0
-	return o.tables.GroupEntry(group).IsDeletion() || fromRocketMQ || o.store.Role() == getmessage.Master
 }
