@@ -52,6 +52,29 @@ func (m *member) retainsFrom(want int64) {
 	}
 }
 
+func TestSetbackIsStoredWhileATrimWaitsForASlave(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		a, b := openPair(t, trimsConsumed, synchronous)
+		synctest.Wait() // for the check of a new master
+		a.put(0, "old", 9)
+		storetest.Must(t, a.Commit(topic, "shipping", 0, 6))
+		b.machine.SetFault(a.machine, memnet.Fault{Cut: memnet.Stalled})
+		checked, committed := make(chan error, 1), make(chan error, 1)
+		go func() {
+			_, err := a.Store().Retain(t.Context())
+			checked <- err
+		}()
+		synctest.Wait()
+		go func() { committed <- a.Commit(topic, group, 0, 7) }()
+		synctest.Wait()
+		if offset := a.durableOffset(); offset != 7 {
+			t.Errorf("after a kill the group is at %d, want 7", offset)
+		}
+		storetest.Must(t, waitfor.Receive(t, "the commit", committed))
+		storetest.Must(t, waitfor.Receive(t, "the check", checked))
+	})
+}
+
 func TestTrimConsumedFollowsResetsAndDeletions(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
 		m := newMember(t, "a", trimsConsumed).open()

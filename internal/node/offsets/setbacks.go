@@ -47,7 +47,6 @@ func (t *Table) secure(ctx context.Context, p Position) {
 	ctx, cancel := context.WithTimeout(ctx, maxSetbackWait)
 	defer cancel()
 	t.Share()
-	t.fence.Await(ctx, p.Topic)
 	switch {
 	case !t.log.MayWrite():
 		t.secureAtMaster(ctx)
@@ -56,6 +55,7 @@ func (t *Table) secure(ctx context.Context, p Position) {
 	default:
 		_ = t.FlushOne(ctx, p)
 	}
+	t.fence.Await(ctx, p.Topic) // last: a trim that waits for a slave must not use up the time of the save
 }
 
 // secureAtMaster saves the table of a slave, and waits until a connected master has saved it, too.
