@@ -47,7 +47,9 @@ type Retention struct {
 	// Below 2 GiB, such a store also gets smaller queue files and index files, unless Options.QueueFileSize is set.
 	//
 	// The copies of waiting messages do not count: see package schedule. Neither do leases, acknowledgements, commits
-	// and trims while the oldest segment has unread messages. With them the log can reach 20 times MaxBytes.
+	// and trims while the oldest segment has unread messages. With them the log can reach 20 times MaxBytes. While
+	// producers append, they get at most half of the disk space that MaxBytes leaves free below RefuseAbove. After a
+	// message was refused for lack of space, they get none.
 	MaxBytes int64
 	// WarnAbove sets the condition [DiskWarning] while a file system of the store is fuller than this percentage. 0:
 	// never.

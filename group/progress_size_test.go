@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog/group"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -159,4 +160,40 @@ func TestProgressPushesNoJobOffTheDisk(t *testing.T) {
 	}
 	n.retained()
 	must(t, n.appendJob())
+}
+
+func TestProgressLeavesProducersTheRoomOfMaxBytes(t *testing.T) {
+	const jobs, maxBytes = 12_000, 1280 << 10 // the jobs fit
+	start := func(t *testing.T) *node {
+		n := startWithBacklog(t, filepath.Join(disktest.Tmpfs.New(t, 16), "store"), warmlog.Retention{}, jobs)
+		must(t, n.store.Checkpoint(ctx))
+		used, all, err := n.store.Disk()
+		must(t, err)
+		refuseAbove := int(math.Ceil(100*float64(used)/float64(all))) + 6
+		limits := warmlog.Retention{MaxBytes: maxBytes, RefuseAbove: refuseAbove, Interval: time.Hour}
+		must(t, n.store.SetRetention(limits))
+		return n
+	}
+	t.Run("a producer is never refused", func(t *testing.T) {
+		n := start(t)
+		var b group.Batch
+		defer b.Release()
+		for i := range jobs / 2 {
+			if i%20 == 0 {
+				must(t, n.appendJob())
+				n.retained()
+			}
+			must(t, n.Take(1, &b))
+			must(t, n.Ack(ctx, b.Leases...))
+		}
+	})
+	t.Run("a returning producer gets room", func(t *testing.T) {
+		n := start(t)
+		n.workOff(jobs / 2)
+		n.checkFirstJob(jobs / 2)
+		if err := n.appendJob(); !errors.Is(err, warmlog.ErrNoSpace) {
+			t.Fatalf("the disk is not full: %v", err)
+		}
+		waitfor.Success(t, "room for a job", n.appendJob)
+	})
 }

@@ -45,6 +45,7 @@ type findings struct {
 	// byProgress has those of the exceeded limits that the store would meet without its records of progress.
 	byProgress    spared
 	isOnlyJournal bool // all those records are in queue 0
+	isCrowding    bool // the log exceeds Limits.MaxBytes by more than the disk has left for producers
 	lastRoll      roll
 	hasReplicas   bool
 	// removesMessages is set if the store has trimmed or deleted a queue, or has a limit that trims.

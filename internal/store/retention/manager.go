@@ -128,6 +128,7 @@ type Manager struct {
 
 	repairs    atomic.Bool // set if records were repaired since the last run
 	hasRefused atomic.Bool // see NoteRefusal
+	hasSpared  atomic.Bool // see NoteRefusal
 
 	// doubtMu is held during a removal by age, within Host.WhileOpen. It guards doubt: see DoubtAges.
 	doubtMu     sync.Mutex

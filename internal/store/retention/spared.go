@@ -1,6 +1,7 @@
 package retention
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/warmlog/warmlog/consumequeue"
@@ -12,11 +13,13 @@ import (
 // space than the messages, so a worker could push its own backlog out of the log. The oldest segment is therefore
 // spared if it has unread messages, and the store would be within its limits without the records of progress.
 //
-// A spared segment keeps the whole log, so three rules bound the log:
+// A spared segment keeps the whole log, so these rules bound the log:
 //
 //   - It never exceeds maxGrowth times Limits.MaxBytes.
-//   - Limits.DeleteAbove exists to make room for producers. It spares a segment only while none of them appends.
-//   - The same holds for the messages of a topic without known groups, which may never be read.
+//   - It takes no space that producers need. No segment is spared after a message was refused. Above
+//     Limits.DeleteAbove a segment is spared only while no producer appends. The same holds once the log has taken half
+//     of the space that Limits.MaxBytes leaves free, because users size their disks by that limit.
+//   - The messages of a topic without known groups may never be read. They count only while no producer appends.
 
 const (
 	// maxGrowth suffices for four groups that take and acknowledge the smallest messages one at a time.
@@ -31,8 +34,14 @@ var progressQueues = [...]int32{0, work.TrimQueue, work.OffsetQueue}
 // spared has the limits that the oldest segment exceeds only because of progress, and that do not apply to it.
 type spared struct{ bytes, disk bool }
 
-// NoteRefusal makes the next run delete for Limits.DeleteAbove, because a message has found no space. It takes no lock.
-func (m *Manager) NoteRefusal() { m.hasRefused.Store(true) }
+// NoteRefusal makes the next run spare no segment, because a message has found no space. If a segment was spared,
+// that run begins now. It takes no lock.
+func (m *Manager) NoteRefusal() {
+	m.hasRefused.Store(true)
+	if m.hasSpared.Swap(false) {
+		m.Wake()
+	}
+}
 
 // findSpared returns the limits that spare the oldest segment. readers are the groups of all queues, and the findings
 // have their unread messages.
@@ -55,7 +64,13 @@ func (r *run) findSpared(ctx context.Context, f *findings, readers []reader) (s 
 			return s, err
 		}
 	}
-	return spared{bytes: isUnread && f.byProgress.bytes, disk: isUnread && f.byProgress.disk && isIdle}, nil
+	if !isUnread {
+		return s, nil
+	}
+	leavesRoom := isIdle || !f.isCrowding
+	s = spared{bytes: f.byProgress.bytes && leavesRoom, disk: f.byProgress.disk && isIdle}
+	r.hasSpared.Store(s != spared{})
+	return s, nil
 }
 
 // mayBeUnread reports whether the oldest segment has messages that wait for a group which the store does not know.
@@ -94,18 +109,20 @@ func (r *run) inspectProgress(ctx context.Context, f *findings, copies int64) er
 		progress += bytes
 		f.isOnlyJournal = id == 0 || f.isOnlyJournal && bytes == 0
 	}
-	if progress == 0 {
+	if progress == 0 || r.lacksRoom {
 		return nil
 	}
-	if f.exceedsBytes {
-		limit := f.limits.MaxBytes + copies + min(progress, (maxGrowth-1)*f.limits.MaxBytes)
-		f.byProgress.bytes = !o.Log.Holds(o.Log.Segments()[1:], limit)
+	free, all, err := work.FreeSpace(o.Paths, o.Log, o.Appender, o.Reserve)
+	if err != nil {
+		return err
 	}
-	if f.diskExcess > 0 && !r.lacksRoom {
-		free, all, err := work.FreeSpace(o.Paths, o.Log, o.Appender, o.Reserve)
-		if err != nil {
-			return err
-		}
+	if f.exceedsBytes {
+		rest, limit := o.Log.Segments()[1:], f.limits.MaxBytes+copies
+		f.byProgress.bytes = !o.Log.Holds(rest, limit+min(progress, (maxGrowth-1)*f.limits.MaxBytes))
+		forProducers := free - all/100*int64(100-cmp.Or(f.limits.RefuseAbove, 100))
+		f.isCrowding = o.Log.Holds(rest, limit+max(forProducers, 0))
+	}
+	if f.diskExcess > 0 {
 		// Half as much again covers the queue entries of the records, and the reserve for these entries.
 		f.byProgress.disk = all-free-progress*3/2 <= all/100*int64(f.limits.DeleteAbove)
 	}
