@@ -13,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/testing/tempdir"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"go.uber.org/goleak"
@@ -48,7 +49,8 @@ func begin(t testing.TB, o broker.Options) *broker.Broker {
 	if o.Dir == "" {
 		o.Dir = t.TempDir()
 	}
-	o.Name, o.Listen, o.HA = "broker-a", "127.0.0.1:0", "127.0.0.1:0"
+	// A promoted broker calls the last address of its master, and would depose a broker of another test there.
+	o.Name, o.Listen, o.HA = "broker-a", "127.0.0.1:0", testport.Address(t)
 	o.Store.SegmentSize = cmp.Or(o.Store.SegmentSize, 1<<20)
 	o.Store.QueueFileSize = cmp.Or(o.Store.QueueFileSize, 20*1000)
 	o.Store.IndexEntries = cmp.Or(o.Store.IndexEntries, 4096) // a check of the default file reads 20 MB of slots

@@ -13,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog/internal/store/statelog"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/progress"
@@ -96,8 +97,15 @@ func (u undoer) Undo(_ context.Context, off int64) error {
 
 func TestFirstTruncationOfAFormerMasterWaitsForItsStates(t *testing.T) {
 	dirA, dirB := t.TempDir(), t.TempDir()
-	a := open(t, dirA, optionsOf("a", nil))
-	b := open(t, dirB, optionsOf("b", a))
+	// A promoted node calls the last address of its master, and would depose a node of another test that listens there.
+	addresses := map[string]string{"a": testport.Address(t), "b": testport.Address(t)}
+	memberOf := func(name string, master *lifecycle.Node) lifecycle.Options {
+		o := optionsOf(name, master)
+		o.Replication.Listen = addresses[name]
+		return o
+	}
+	a := open(t, dirA, memberOf("a", nil))
+	b := open(t, dirB, memberOf("b", a))
 	next := storetest.Append(t, a.Store(), position.Topic, 0, 0, 3)
 	shared := a.Store().Replica().Ends().Written
 	waitfor.Equal(t, "the end of the copy", shared, func() int64 { return b.Store().Replica().Ends().Visible })
@@ -105,12 +113,12 @@ func TestFirstTruncationOfAFormerMasterWaitsForItsStates(t *testing.T) {
 	storetest.Append(t, a.Store(), position.Topic, 0, next, 2) // b never gets these
 	storetest.Must(t, a.Close())
 
-	o := optionsOf("b", nil)
+	o := memberOf("b", nil)
 	o.Replication.Master = func() string { return "" } // it has none until it is promoted
 	b = open(t, dirB, o)
 	storetest.Must(t, b.Promote(t.Context(), true))
 
-	o = optionsOf("a", b)
+	o = memberOf("a", b)
 	o.AddsStates = true
 	a = open(t, dirA, o)
 	waitfor.True(t, "the connection", func() bool { return len(b.Replication().Status().Slaves) > 0 })
