@@ -58,16 +58,13 @@ func allQueues(s *warmlog.Store) []consumequeue.Named {
 // openQueues reads the bounds of the queues before the log is read, so that the log has all of their records.
 func (v *verifier) openQueues(ctx context.Context, dir string) error {
 	names := allQueues(v.store)
-	size := consumequeue.FindFileSize(dir, names)
-	if size == 0 {
-		size = consumequeue.DefaultFileSize
-	}
+	p := parts.Of(v.store)
+	size := cmp.Or(consumequeue.FindFileSize(dir, names), p.Queues.FileSize()) // a writer may create the first file now
 	v.deleted = map[consumequeue.Named]int64{}
 	for _, d := range v.store.Deletions() {
 		v.deleted[consumequeue.Named{Topic: d.Topic, ID: d.QueueID}] = d.Position
 	}
-	cache := parts.Of(v.store).Files
-	o := &consumequeue.Options{Dir: dir, FileSize: size, Files: cache, Log: queueLog{v}, ReadOnly: true}
+	o := &consumequeue.Options{Dir: dir, FileSize: size, Files: p.Files, Log: queueLog{v}, ReadOnly: true}
 	v.queues, v.begin = map[consumequeue.Named]*queueCheck{}, queueLog{v}.Min()
 	for _, name := range names {
 		q := consumequeue.NewQueue(name.Topic, name.ID, o)

@@ -80,6 +80,9 @@ func (all *Queues) Each(yield func(Queue) bool) {
 // IDs returns the sorted ids of those queues of a topic that Each yields.
 func (all *Queues) IDs(topic string) []int32 { return all.table.IDs(topic) }
 
+// FileSize returns the size of a queue file in bytes.
+func (all *Queues) FileSize() int64 { return all.options.Dispatcher.QueueFileSize() }
+
 // IsRemoved reports whether a record was deleted, trimmed or has expired, although the caller could read it.
 func (all *Queues) IsRemoved(ctx context.Context, v *message.View) (bool, error) {
 	o := &all.options
