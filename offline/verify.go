@@ -57,6 +57,9 @@ func verify(
 	defer dropBehind(s)()
 	v := verifier{store: s, recovery: s.Recovery(), result: &Verification{Notes: append([]string{}, s.Notes()...)}, reported: map[int64]bool{}}
 	v.report = func(c *message.CorruptionError) {
+		if v.isOutdated(c) {
+			return
+		}
 		if v.atTail {
 			v.torn++
 			return
@@ -124,6 +127,8 @@ type verifier struct {
 	// atTail is set for the last record of a store that was not closed. Bytes that no checksum covers may be missing
 	// in it, so a mismatch is a torn write.
 	atTail bool
+	// comparing is the queue whose files are being compared with the log, or nil.
+	comparing *queueCheck
 
 	last                             int64 // physical offset of the last record
 	back                             int64 // largest difference by which a store time lies below an earlier one, in ms

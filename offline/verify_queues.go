@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"io/fs"
 	"math"
+	"os"
 	"path/filepath"
 	"slices"
 
@@ -117,13 +119,37 @@ func (v *verifier) record(rec *message.View, pos int64) error {
 		switch {
 		case pos < v.deleted[name]:
 			v.stale++
+		case c == nil && v.hasQueue(name): // a writer has created it since
+			v.behind++
 		case c == nil || p.Offset < 0:
 			v.misnumbered(pos)
 		default:
+			v.comparing = c
 			v.entry(c, rec, pos, p.Offset)
+			v.comparing = nil
 		}
 	}
 	return nil
+}
+
+func (v *verifier) hasQueue(name consumequeue.Named) bool {
+	return slices.Contains(parts.Of(v.store).Queues.IDs(name.Topic), name.ID)
+}
+
+// isOutdated reports whether a mismatch is only the result of what a writer has done since the files of its queue were
+// listed. The writer has deleted the queue, or its retention has removed the file.
+func (v *verifier) isOutdated(mismatch *message.CorruptionError) bool {
+	if v.comparing == nil {
+		return false
+	}
+	if errors.Is(mismatch.Err, consumequeue.ErrEntry) {
+		if _, err := os.Lstat(mismatch.File); errors.Is(err, fs.ErrNotExist) {
+			return true
+		}
+	}
+	v.store.Replica().Ends() // finds the deletions of another process
+	name := consumequeue.Named{Topic: v.comparing.queue.Topic(), ID: v.comparing.queue.ID()}
+	return parts.Of(v.store).Queues.DeletedBelow(name.Topic, name.ID) > v.deleted[name]
 }
 
 // entry compares a record with its entry in one queue, which has the queue offset off. Where they differ, the
@@ -239,11 +265,13 @@ func (v *verifier) unfiled(pos int64) bool {
 
 // finishQueues checks the remaining entries and files of the queues after the log was read.
 func (v *verifier) finishQueues() error {
+	defer func() { v.comparing = nil }()
 	for _, name := range allQueues(v.store) {
 		c := v.queues[name]
 		if c == nil {
 			continue // created since
 		}
+		v.comparing = c
 		for _, wrongSize := range c.files.Corruption {
 			if !c.isUnfinished(wrongSize) {
 				v.report(wrongSize)
