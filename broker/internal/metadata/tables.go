@@ -67,7 +67,7 @@ type Tables struct {
 	o Options
 
 	initialGroups map[string]progress.Group // never changes after Load and RestoreGroups
-	formerGroups  map[string]bool           // those with progress that RestoreGroups has omitted; never changes afterwards
+	formerGroups  map[string]bool           // those with progress that RestoreGroups has omitted; never changes
 	unsent        atomic.Bool               // topics or groups have changed, or other brokers lack some
 
 	editing sync.Mutex // held while a whole table is copied or merged
