@@ -48,8 +48,8 @@ type Retention struct {
 	//
 	// The copies of waiting messages do not count: see package schedule. Neither do leases, acknowledgements, commits
 	// and trims while the oldest segment has unread messages. With them the log can reach 20 times MaxBytes. While
-	// producers append, they get at most half of the disk space that MaxBytes leaves free below RefuseAbove. After a
-	// message was refused for lack of space, they get none.
+	// producers append, such records take at most half of the disk space that MaxBytes leaves free below RefuseAbove.
+	// After a message was refused for lack of space, the log returns to MaxBytes.
 	MaxBytes int64
 	// WarnAbove sets the condition [DiskWarning] while a file system of the store is fuller than this percentage. 0:
 	// never.
