@@ -114,7 +114,7 @@ func (s *Store) submitDeletion(
 	submit := func() error {
 		ids, err := s.queuesToDelete(what, hasWork || len(with) > 0)
 		if err != nil {
-			return err
+			return s.explained(err) // Close does not wait for this step
 		}
 		if len(s.usedQueues(what)) == 0 && !hasWork {
 			ids = nil

@@ -13,6 +13,8 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
@@ -57,6 +59,25 @@ func TestCloseDuringLongCalls(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+// slowJournal is a journal for whose lock a deletion waits until the store is closed.
+type slowJournal struct {
+	work.Journal
+	store *warmlog.Store
+}
+
+func (j slowJournal) Delete(appendRecords func() error) error {
+	return errors.Join(j.store.Close(), appendRecords())
+}
+
+func TestDeletionThatCloseOvertakesReturnsErrClosed(t *testing.T) {
+	s := storetest.Create(t, t.TempDir(), warmlog.Options{})
+	storetest.Append(t, s, "orders", 0, 0, 1)
+	parts.Of(s).Work.Open(slowJournal{store: s})
+	if err := s.DeleteTopic(t.Context(), "orders"); !errors.Is(err, warmlog.ErrClosed) {
+		t.Errorf("got %v, want %v", err, warmlog.ErrClosed)
 	}
 }
 
