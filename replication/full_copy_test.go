@@ -9,6 +9,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -97,6 +98,20 @@ func pull(t testing.TB, s *warmlog.Store, topic string, id int32, off int64) {
 	}
 }
 
+// awaitRetention waits until two nodes have deleted the same segments. Each deletes those of a deleted topic in its own
+// time, and a master only once it knows that the slave does not need them.
+func awaitRetention(t testing.TB, slave, master *end) {
+	t.Helper()
+	waitfor.State(t, "the same beginning of both logs", func() (string, bool) {
+		for _, e := range []*end{master, slave} {
+			_, err := e.store.Retain(t.Context())
+			must(t, err)
+		}
+		a, b := slave.store.Replica().Ends().Min, master.store.Replica().Ends().Min
+		return fmt.Sprintf("the slave's at %d, the master's at %d", a, b), a == b && a > 0
+	})
+}
+
 // A topic is deleted and created again, while its slave follows or is down. Both nodes then have the same
 // queues, also after a restart and after the queues were rebuilt from the log.
 func TestRecreatedTopicIsReplicated(t *testing.T) {
@@ -119,6 +134,7 @@ func TestRecreatedTopicIsReplicated(t *testing.T) {
 			}
 			for _, what := range []string{"live", "reopened", "made from the log"} {
 				caughtUp(t, slave, master)
+				awaitRetention(t, slave, master)
 				sameMessages(t, slave, master)
 				for _, e := range []*end{master, slave} {
 					if _, max, err := e.store.QueueBounds(ctx, "orders", 0); err != nil || max != 10 {
