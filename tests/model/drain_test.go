@@ -280,7 +280,12 @@ func (r *run) shrinkCrowded() {
 	}
 	waitfor.State(r.t, "a short log on a full disk", func() (string, bool) {
 		r.retain()
-		return r.describe(), r.store.Stats().Segments <= maxSegments
+		isShort := r.store.Stats().Segments <= maxSegments
+		if !isShort { // until a producer tries to append, progress pushes out no message of the topic without groups
+			id := workID(look(r, func(m *model) int { return len(m.works) }) + 1)
+			r.send([]offer{{ID: id, Queue: queueName{topics[2], 0}}})
+		}
+		return r.describe(), isShort
 	})
 	r.clear()
 	r.setLimits(l)
