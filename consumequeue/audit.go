@@ -35,6 +35,9 @@ func (q *Queue) NewAudit() (*Audit, error) {
 		}
 	}
 	a.first = a.reader.firstFrom(q.o.Log.Min(), firsts[0], a.end)
+	if !exists(q.files.path(firsts[0])) { // a writer has removed expired files, whose absence misleads the search
+		return q.NewAudit()
+	}
 	a.next = a.first
 	return a, a.reader.err
 }
