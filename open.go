@@ -130,7 +130,7 @@ func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 		FormerEnd: s.recovered.FormerEnd, SyncHadFailed: s.recovered.State.SyncFailed,
 		Disk: mapfile.DiskOf(s.cache), Files: s.cache, WriteRaw: s.appendRaw, Losses: s.findLosses,
 		FindDuplicate: s.findDuplicate, AwaitHeld: s.awaitHeld,
-		Fetched: s.fetched, Supply: s.supply, History: &s.history,
+		Fetched: s.fetched, Supply: s.supply, Prefetch: s.prefetch, History: &s.history,
 		KnowsDispatched: !s.readOnly || s.recovered.Plan.TrustState,
 	})
 	s.startLoops()

@@ -66,6 +66,9 @@ func (s *Store) PullAny(ctx context.Context, reqs []getmessage.Request, b *getme
 			from := req.Offset
 			done, err := s.tryPull(ctx, req, b)
 			marks.Remember(mark)
+			if len(reqs) > 1 && generation.TakeMissed(b) {
+				s.sweep(reqs, round.Queue)
+			}
 			if req.Group == "" && err == nil && mark.Next == b.NextOffset {
 				s.reportRead(mark.Generation, b.MinOffset, from, mark.Next)
 			}

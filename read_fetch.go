@@ -53,7 +53,7 @@ type supplying struct {
 func (s *Store) supply(ctx context.Context, r *remote.Request, buffer []byte) (remote.Answer, error) {
 	first, err := s.firstFor(ctx, r)
 	a := supplying{Answer: remote.Answer{First: first, Next: r.Offset, Records: buffer}, request: r}
-	if err != nil || first > r.Offset {
+	if err != nil || first > r.Offset || r.FirstOnly {
 		return a.Answer, err
 	}
 	get := getmessage.Request{Group: r.Group, Topic: r.Topic, QueueID: r.QueueID, Verify: true}

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/readahead"
 	"github.com/warmlog/warmlog/internal/files/remote"
 	"github.com/warmlog/warmlog/message"
@@ -57,7 +58,11 @@ func (s *scan) read(ctx context.Context, off int64) error {
 
 // fetch fills the batch with the records of a slave, and reports whether there was an answer in time.
 func (s *scan) fetch(ctx context.Context, off, physical int64) bool {
-	run, err := s.fetched().Read(ctx, s.want(off, physical))
+	if s.fetchMode == generation.Prefetch {
+		s.fetched().Prefetch(ctx, s.want(off, physical))
+		return true
+	}
+	run, err := s.readRun(ctx, s.want(off, physical))
 	if err != nil {
 		return false
 	}
@@ -66,8 +71,21 @@ func (s *scan) fetch(ctx context.Context, off, physical int64) bool {
 	return true
 }
 
+// want describes the message at an offset. A pull at a negative one only learns where the queue begins.
 func (s *scan) want(off, physical int64) *remote.Want {
-	return &remote.Want{Name: s.reader, Offset: off, End: s.b.MaxOffset, Physical: physical, Filter: s.filter}
+	return &remote.Want{
+		Name: s.reader, Offset: max(off, 0), End: s.b.MaxOffset, Physical: physical, Filter: s.filter,
+		FirstOnly: off < 0, Impatient: s.fetchMode == generation.Impatient,
+	}
+}
+
+// readRun is [remote.Cache.Read], and notes a miss in the batch.
+func (s *scan) readRun(ctx context.Context, w *remote.Want) (*remote.Run, error) {
+	run, err := s.fetched().Read(ctx, w)
+	if w.Missed {
+		generation.SetMissed(s.b)
+	}
+	return run, err
 }
 
 // addFetched adds copies of the records of a run to the batch, from a queue offset on.
@@ -143,7 +161,10 @@ func (s *scan) readExpired(ctx context.Context, off int64) error {
 	if !cache.Offers(ctx, s.reader, remote.Expired) {
 		return nil
 	}
-	run, err := cache.Read(ctx, s.want(max(off, 0), remote.Expired))
+	if s.fetchMode == generation.Prefetch {
+		return s.prefetchExpired(ctx, off)
+	}
+	run, err := s.readRun(ctx, s.want(off, remote.Expired))
 	b.Decision.SuggestSlave, b.Decision.Reason = true, NextExpired
 	if err != nil {
 		b.Status, b.NextOffset, b.Lost = OffsetFoundNull, off, 0
@@ -169,4 +190,15 @@ func (s *scan) readExpired(ctx context.Context, off int64) error {
 		s.decide()
 	}
 	return nil
+}
+
+// prefetchExpired is readExpired for [generation.Prefetch].
+func (s *scan) prefetchExpired(ctx context.Context, off int64) error {
+	b := s.b
+	if run := s.fetched().Prefetch(ctx, s.want(off, remote.Expired)); run != nil {
+		b.MinOffset = min(run.First, b.MinOffset)
+	} else {
+		b.Status = OffsetFoundNull
+	}
+	return ctx.Err()
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/pagecache"
 )
 
@@ -36,7 +37,7 @@ func (s *scan) load(ctx context.Context, e consumequeue.Entry, off int64) (full 
 	case isResident:
 		s.mode, s.base, s.data = hot, s.segmentBase, s.segmentData
 		return false, nil
-	case first:
+	case first && s.fetchMode != generation.Prefetch:
 		s.mode = cold
 		return s.loadCold(ctx, e, off)
 	}

@@ -142,6 +142,7 @@ func (r *Reader) get(ctx context.Context, q Queue, req *Request, b *Batch) error
 	s := scan{Reader: r, q: q, b: b, filter: req.Filter, first: b.MinOffset, mayFetch: !generation.IsMovable(req),
 		reader:    readahead.Name{Group: req.Group, Topic: req.Topic, QueueID: req.QueueID},
 		continues: continues, wasCold: wasCold, logMax: logMax, threshold: b.Decision.Threshold, fresh: r.Log.Fresh()}
+	s.fetchMode = generation.FetchModeOf(req)
 	s.maxMessages, s.maxBytes = req.limits()
 	s.maxEntries = max((s.Limits.FilterBytes+consumequeue.EntrySize-1)/consumequeue.EntrySize, int64(s.maxMessages))
 	if done {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/readahead"
 	"github.com/warmlog/warmlog/internal/files/remote"
 	"github.com/warmlog/warmlog/message"
@@ -27,6 +28,7 @@ type scan struct {
 	wasCold     bool  // the last pull of its batch has read from disk
 	mayFetch    bool  // a slave may supply records that this log has, too
 	isRelayed   bool  // see generation.SetRelayed
+	fetchMode   generation.FetchMode
 	maxMessages int
 	maxBytes    int64
 	maxEntries  int64 // that the pull reads, however many the filter rejects

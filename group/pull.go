@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/files/generation"
+	"github.com/warmlog/warmlog/internal/files/remote"
 	"github.com/warmlog/warmlog/internal/files/turns"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/schedule/journal"
@@ -69,11 +71,34 @@ func (g *Group) takeAny(ctx context.Context, queues []Request, max int, b *Batch
 			if next := round.End(turns.Place(&b.Batch)); next != turn+1 { // it has passed idle queues
 				g.turn.Store(int64(next))
 			}
+			if len(queues) > 1 && generation.TakeMissed(&b.Batch) {
+				g.sweep(ctx, queues, round.Queue)
+			}
 			return err
 		}
 	}
 	g.turn.CompareAndSwap(int64(turn+1), int64(turn))
 	return nil
+}
+
+// sweep requests the next messages of the other queues from a slave, after one queue has waited for a round trip.
+func (g *Group) sweep(ctx context.Context, queues []Request, missed int) {
+	store := parts.Of(g.store)
+	name := func(r *Request) remote.Name { return remote.Name{Group: g.name, Topic: r.Topic, QueueID: r.QueueID} }
+	store.Fetched.Sweep(name(&queues[0]), store.Prefetch, func() (next []remote.Position) {
+		_ = g.journal.DoAs(ctx, g.replicasOptional().class, func(st *journal.State) error { // the next take fails, too
+			for i := 1; i < len(queues); i++ {
+				r := &queues[(missed+i)%len(queues)]
+				p := remote.Position{Name: name(r), Offset: remote.Beginning}
+				if cursor, ok := st.Table(g.queue(r.Topic, r.QueueID).cursor).First(); ok {
+					p.Offset = cursor.Value
+				}
+				next = append(next, p)
+			}
+			return nil
+		})
+		return next
+	})
 }
 
 // takeTurn returns the index of the queue whose turn it is, and leaves the next one to a concurrent call. Workers that

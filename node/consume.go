@@ -104,7 +104,10 @@ func (e *GapError) Unwrap() []error {
 // The loop reads only while this node is the master. At a slave it waits, and after a promotion it begins at the
 // offsets that the last master has sent. So run the same loop at each node. If the node stops being the master, the
 // loop finishes its batch and waits again. Until a replaced master has noticed that, two nodes can deliver the same
-// messages. The master fetches a backlog, and messages that it no longer has, from a slave.
+// messages.
+//
+// The master fetches a backlog, and messages that it no longer has, from a slave, for many queues at once. While that
+// slave does not answer, only the queues wait whose next message the master lacks.
 //
 // [Node.Reset] moves a running loop. After a fail-over that has lost messages, or a deletion of the topic, the loop
 // continues with the messages that replace them.
@@ -138,5 +141,7 @@ func (n *Node) Consume(ctx context.Context, o ConsumeOptions, handle func(record
 	l := &consumeLoop{node: n, options: o, handle: handle, watcher: watcher}
 	l.front = store.Work.NewFront(l.unread)
 	defer l.batch.Release()
+	l.waits = topicwatch.NewWaits(ctx, watcher)
+	defer l.waits.Close()
 	return l.run(ctx)
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/warmlog/warmlog"
@@ -28,9 +29,12 @@ type consumeLoop struct {
 	handle  func([]message.View) error
 
 	watcher *topicwatch.Watcher
-	order   turns.Order // by queue id
+	waits   *topicwatch.Waits // of the queues that need a slave
+	order   turns.Order       // by queue id
 	front   *work.Front
 	batch   getmessage.Batch
+	// beginFailures has the errors of [consumeLoop.begin] in the background, by queue id, until the queue's next turn.
+	beginFailures sync.Map
 }
 
 // cursor is the offset from which the loop reads a batch, with the generation of the queue that it belongs to.
@@ -95,7 +99,7 @@ func (l *consumeLoop) start(ctx context.Context) error {
 		if len(o.Queues) > 0 {
 			queue = o.Queues[0]
 		}
-		_ = l.node.begin(ctx, l.position(queue), true) // the first turn reports a failure
+		_, _ = l.begin(ctx, l.position(queue)) // the first turn reports a failure
 	}
 	return nil
 }
@@ -142,13 +146,16 @@ func (l *consumeLoop) turn(ctx context.Context, queue int32) error {
 		return err
 	}
 	l.order.Set(int(queue), turns.Place(b))
+	if generation.TakeMissed(b) {
+		l.sweep(queue)
+	}
 	isReset := resets != n.offsets.Resets() && n.offsets.IsReset(p)
 	if from.generation.Ended() || epochs != n.offsets.Epochs() || isReset {
 		l.watcher.Mark(queue) // the group may have been moved during the read
 		return nil
 	}
 	if b.Status == getmessage.OffsetFoundNull && b.Decision.Reason == getmessage.NextExpired {
-		l.watcher.Mark(queue) // the read has waited for a slave
+		l.awaitMessage(p, from.offset)
 		return nil
 	}
 	if b.NextOffset <= from.offset { // the store marks the queue when there is more
@@ -175,7 +182,8 @@ func (l *consumeLoop) turn(ctx context.Context, queue int32) error {
 }
 
 // locate returns where the group continues in a queue, and makes that its offset. So retention knows of a new group
-// before its first batch is processed. ok is false if the queue has had no message since it was created or deleted.
+// before its first batch is processed. ok is false if the queue has had no message since it was created or deleted,
+// or if the queue waits for a slave to tell where it begins.
 func (l *consumeLoop) locate(ctx context.Context, p offsets.Position) (at cursor, ok bool, err error) {
 	n := l.node
 	var visible int64
@@ -186,7 +194,7 @@ func (l *consumeLoop) locate(ctx context.Context, p offsets.Position) (at cursor
 		}
 	}
 	if at.offset, ok = n.offsets.Continue(p); !ok && visible > 0 {
-		if err := n.begin(ctx, p, true); err != nil {
+		if hasBegun, err := l.begin(ctx, p); !hasBegun {
 			return at, false, cmp.Or(n.lifecycle.CheckOpen(), err)
 		}
 		at.offset, _ = n.offsets.Continue(p) // another node may have been first
@@ -202,6 +210,7 @@ func (l *consumeLoop) read(ctx context.Context, p offsets.Position, offset int64
 		MaxMessages: o.MaxMessages, MaxBytes: o.MaxBytes, Filter: o.Filter, Verify: true,
 	}
 	generation.SetOwnRead(&request)
+	generation.SetFetchMode(&request, generation.Impatient)
 	generation.Forget(&l.batch) // the cursor has the generation
 	return l.node.store.Get(ctx, &request, &l.batch)
 }

@@ -10,8 +10,10 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/generation"
+	"github.com/warmlog/warmlog/internal/files/remote"
 	"github.com/warmlog/warmlog/internal/files/turns"
 	"github.com/warmlog/warmlog/internal/node/router"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/routing"
 )
 
@@ -83,6 +85,7 @@ func (c *poll) run(ctx context.Context, requests []PullRequest) (p *pull, err er
 		}
 		if p, err = c.nextRound(ctx, first); p != nil && c.isShared {
 			c.batch.Turn = p.index + 1
+			c.sweep(requests, p)
 		}
 	}
 	for i := range c.pulls {
@@ -103,6 +106,7 @@ func (c *poll) firstRound(ctx context.Context, requests []PullRequest) (*pull, e
 		if err := c.begin(ctx, p, &requests[p.index]); err != nil || c.ends(p) {
 			if c.isShared {
 				b.Turn = round.End(turns.Place(b))
+				c.sweep(requests, p)
 			}
 			return p, err
 		}
@@ -125,6 +129,25 @@ func (c *poll) nextRound(ctx context.Context, first int) (*pull, error) {
 		}
 	}
 	return c.fallBack(), nil
+}
+
+// sweep requests the next messages of the other queues from a slave, if a pull has waited for a round trip.
+func (c *poll) sweep(requests []PullRequest, answered *pull) {
+	if !generation.TakeMissed(c.batch) {
+		return
+	}
+	store := parts.Of(c.node.store)
+	store.Fetched.Sweep(requests[0].reader(), store.Prefetch, func() (next []remote.Position) {
+		for i := 1; i < len(requests); i++ {
+			r := &requests[(answered.index+i)%len(requests)]
+			if r.Stay && r.Offset == Committed {
+				next = append(next, c.node.nextOf(r.reader()))
+			} else if r.Stay { // any other consumer is sent to the slave
+				next = append(next, remote.Position{Name: r.reader(), Offset: r.Offset})
+			}
+		}
+		return next
+	})
 }
 
 // ends reports whether a pull that was just tried ends the round. It keeps an idle one as the fallback. A handover

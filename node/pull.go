@@ -8,6 +8,7 @@ import (
 
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/base/wake"
+	"github.com/warmlog/warmlog/internal/files/remote"
 	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/node/router"
 	"github.com/warmlog/warmlog/routing"
@@ -170,6 +171,10 @@ func (n *Node) committedOffset(ctx context.Context, r *PullRequest) (int64, erro
 		err = n.offsets.Begin(p, first) // or the pull would be moved to 0
 	}
 	return first, err
+}
+
+func (r *PullRequest) reader() remote.Name {
+	return remote.Name{Group: r.Group, Topic: r.Topic, QueueID: r.QueueID}
 }
 
 func (r *PullRequest) check() error {

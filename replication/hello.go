@@ -61,6 +61,8 @@ type hello struct {
 	Adopts bool `json:"adopts,omitempty"`
 
 	Ticket string `json:"ticket,omitempty"` // with toSupply: that of its welcome
+	// Reads is, with toSupply, the number of requests that may be open. Release 0.5 sends none, and allows minReads.
+	Reads int `json:"reads,omitempty"`
 }
 
 // history describes the log of the node.

@@ -82,9 +82,10 @@ func (n *Node) serveSupplier(l *link, them *hello) error {
 		return err
 	}
 	n.connections.remove(l.conn) // each slave has one, so they need no limit of their own
+	reads := min(max(them.Reads, minReads), maxReads)
 	s := &supplier{
 		link: l, maxSize: remote.MaxBytes + n.log.SegmentSize(), ended: make(chan struct{}),
-		slots: make(chan struct{}, maxReads), requests: make(chan read, maxReads), waiting: map[uint64]chan supplied{},
+		slots: make(chan struct{}, reads), requests: make(chan read, reads), waiting: map[uint64]chan supplied{},
 	}
 	defer close(s.ended)
 	if old := p.supplier.Swap(s); old != nil {

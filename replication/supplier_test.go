@@ -84,3 +84,23 @@ func TestInvalidAnswerEndsTheConnectionForFetches(t *testing.T) {
 		}
 	})
 }
+
+func TestMasterOpensNoMoreRequestsThanItsSlaveAllows(t *testing.T) {
+	t.Parallel()
+	type row struct{ announced, open int }
+	storetest.Each(t, map[string]row{
+		"release 0.5": {0, 16}, "negative": {-1, 16}, "more": {100, 100}, "huge": {1 << 30, maxReads},
+	}, func(t *testing.T, r row) {
+		n, _ := masterWithTicket(t)
+		l, _ := client(t, func(c net.Conn) error { return n.serve(n.ctx, c) })
+		_, err := n.greet(l)
+		storetest.Must(t, err)
+		h := hello{Version: wireVersion, Purpose: toSupply, Name: "b", Ticket: "right", Reads: r.announced}
+		storetest.Must(t, l.sendJSON(kindHello, h))
+		_, err = l.expect(kindWait)
+		storetest.Must(t, err)
+		if open := cap(n.Supplier("b").(*supplier).slots); open != r.open {
+			t.Errorf("%d requests may be open", open)
+		}
+	})
+}

@@ -22,8 +22,13 @@ import (
 // Answers come in any order. A node of release 0.4 neither sends nor uses a ticket. This file has the slave's end, and
 // supplier.go the master's.
 
-// maxReads limits the requests that a slave has not answered yet, and so its memory for them.
-const maxReads = 16
+const (
+	// maxReads limits the requests that a slave has not answered yet. With 1,000 queues an answer has about 36 KB, so
+	// 80 MB/s need 130 open requests at a round trip of 60 ms (BenchmarkFetch). A slave of release 0.5 allows minReads.
+	minReads, maxReads = 16, 256
+	// maxAnswers limits the requests that a slave answers at the same time, and so its memory for them.
+	maxAnswers = 16
+)
 
 // read is the content of a frame of kind kindRead: a [remote.Request]. Names need not be UTF-8.
 type read struct {
@@ -38,12 +43,14 @@ type read struct {
 	Dispatched int64   `json:"dispatched"`
 	MaxBytes   int     `json:"maxBytes"`
 	Rejected   []int64 `json:"rejected,omitempty"`
+	FirstOnly  bool    `json:"firstOnly,omitempty"` // release 0.5 ignores it
 }
 
 func readOf(id uint64, r *remote.Request) read {
 	return read{
 		ID: id, Group: []byte(r.Group), Topic: []byte(r.Topic), Queue: r.QueueID, Offset: r.Offset, End: r.End,
 		Physical: r.Physical, Floor: r.Floor, Dispatched: r.Dispatched, MaxBytes: r.MaxBytes, Rejected: r.Rejected,
+		FirstOnly: r.FirstOnly,
 	}
 }
 
@@ -53,7 +60,7 @@ func (r *read) request() *remote.Request {
 		Name:   remote.Name{Group: string(r.Group), Topic: string(r.Topic), QueueID: r.Queue},
 		Offset: r.Offset, End: r.End, Physical: r.Physical, Floor: r.Floor, Dispatched: r.Dispatched,
 		MaxBytes: max(min(r.MaxBytes, remote.MaxBytes), 1),
-		Rejected: r.Rejected[:min(len(r.Rejected), remote.MaxRejected)],
+		Rejected: r.Rejected[:min(len(r.Rejected), remote.MaxRejected)], FirstOnly: r.FirstOnly,
 	}
 }
 
@@ -92,14 +99,14 @@ func (n *Node) supply(ctx context.Context, l *link, ticket string) error {
 	}
 	h := hello{
 		Version: spoken.Oldest, Newest: spoken.Newest, Purpose: toSupply, Cluster: n.o.Cluster, Name: n.o.Name,
-		DeadAfter: n.o.DeadAfter, Ticket: ticket,
+		DeadAfter: n.o.DeadAfter, Ticket: ticket, Reads: maxReads,
 	}
 	if err := l.sendJSON(kindHello, h); err != nil {
 		return err
 	}
 	s := &supplying{n: n, link: l, reads: make(chan read, maxReads), rate: rate{perSecond: n.o.Rate}}
 	return l.duplex(ctx, s.receive, func(ctx context.Context) error {
-		for range maxReads {
+		for range maxAnswers {
 			l.work.Go(func() { s.answerAll(ctx) })
 		}
 		l.sendHeartbeats(ctx, l.waitFrame)

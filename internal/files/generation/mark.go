@@ -52,6 +52,7 @@ type RequestMark struct {
 	isOwnRead bool
 	isMovable bool
 	isRelayed bool
+	fetchMode FetchMode
 }
 
 func (m *RequestMark) ownMark() *RequestMark { return m }
@@ -87,7 +88,8 @@ func IsRelayed(r Request) bool { return r.ownMark().isRelayed }
 type Marks struct {
 	last   Mark
 	others map[Reader]Mark
-	order  any // see OrderOf
+	order  any  // see OrderOf
+	missed bool // see SetMissed
 }
 
 // Reader names a consumer group in a queue.

@@ -39,18 +39,23 @@ type Cache struct {
 	store  Store
 	logger *slog.Logger
 	source atomic.Pointer[Source]
-	loads  sync.WaitGroup
+	loads  sync.WaitGroup // also has the sweeps
 
 	fetched, failures atomic.Int64
+	answers           atomic.Int64              // counts them
 	logged            atomic.Pointer[time.Time] // the last failure in the log
 	isStalled         atomic.Bool               // expired messages were late, and no answer has arrived since
 
-	mu      sync.Mutex
-	budget  int64
-	memory  int64
-	readers map[Name]*reader
-	timer   *time.Timer // calls expire while there are readers
-	closed  bool
+	mu        sync.Mutex
+	budget    int64
+	memory    int64
+	readers   map[Name]*reader
+	timer     *time.Timer                 // calls expire while there are readers
+	sweeps    map[Name]context.CancelFunc // with the pauses after them
+	swept     int                         // queues in the running sweeps
+	lastLate  time.Time                   // when a reader of expired messages last waited in vain
+	lacksRoom bool                        // a run could not be parked since the last call of expire
+	closed    bool
 }
 
 // reader is the state of a group in a queue. Several callers can share it, at different offsets.
@@ -58,7 +63,7 @@ type reader struct {
 	runs       []*Run
 	reached    int64 // queue offset after the last finished run, or 0
 	used       time.Time
-	restsUntil time.Time
+	restsUntil time.Time // before that it reads a backlog from its own disk, and parks no run
 }
 
 // maxSkipped is the number of messages that a filter can reject between two runs of a sequential reader.
@@ -74,7 +79,7 @@ func (r *reader) isContinuedBy(w *Want) bool {
 
 // New returns a cache without a source. logger gets the failures.
 func New(store Store, logger *slog.Logger) *Cache {
-	return &Cache{store: store, logger: logger, readers: map[Name]*reader{}}
+	return &Cache{store: store, logger: logger, readers: map[Name]*reader{}, sweeps: map[Name]context.CancelFunc{}}
 }
 
 // SetSource sets the source.
@@ -111,29 +116,43 @@ func (c *Cache) Stats() Stats {
 func (c *Cache) enter(w *Want, floor int64, g *generation.Generation) *Run {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	r := c.readers[w.Name]
-	if r != nil {
-		for _, run := range r.runs {
-			// Within the log, the bounds of the queue hide trimmed messages. Below it only the floor does.
-			isCurrent := run.generation == g && (run.request.Floor == floor || w.Physical != Expired)
-			if isCurrent && run.covers(w.Offset) && run.suits(w.Filter) {
-				run.used = time.Now()
-				return run
-			}
-		}
+	if run := c.find(w, floor, g); run != nil {
+		return run
 	}
 	if w.Physical == Unknown || c.closed {
 		return nil
 	}
-	run := c.newRun(w, floor, g, firstBytes)
+	r, run := c.readers[w.Name], c.newRun(w, floor, g, firstBytes)
 	run.isSequential = r != nil && r.isContinuedBy(w)
+	isDoubtful := c.isStalled.Load() || time.Since(c.lastLate) < crowdedIdleTime
+	if w.returnsLater() && !c.park(run) && isDoubtful {
+		return nil // the reader should not wait for the run, and the cache could not keep it
+	}
+	w.Missed = true
 	c.start(run)
 	return run
 }
 
+// find returns the run that has a reader's next message, or is requested from there, or nil. The caller holds mu.
+func (c *Cache) find(w *Want, floor int64, g *generation.Generation) *Run {
+	r := c.readers[w.Name]
+	if r == nil {
+		return nil
+	}
+	for _, run := range r.runs {
+		// Within the log, the bounds of the queue hide trimmed messages. Below it only the floor does.
+		isCurrent := run.generation == g && (run.request.Floor == floor || w.Physical != Expired)
+		if isCurrent && run.covers(w.Offset) && run.suits(w) {
+			run.used = time.Now()
+			return run
+		}
+	}
+	return nil
+}
+
 // newRun returns a run of up to size bytes. The caller holds mu.
 func (c *Cache) newRun(w *Want, floor int64, g *generation.Generation, size int) *Run {
-	share := c.budget / 3 / int64(max(len(c.readers), 1)) // one run is finished, one is read, and one arrives
+	share := c.budget / 3 / int64(max(len(c.readers), c.swept, 1)) // one run is finished, one is read, and one arrives
 	// The strings of a pull can be parts of a large frame.
 	name := Name{Group: strings.Clone(w.Group), Topic: strings.Clone(w.Topic), QueueID: w.QueueID}
 	request := Request{
@@ -143,7 +162,11 @@ func (c *Cache) newRun(w *Want, floor int64, g *generation.Generation, size int)
 	if w.Physical == Expired { // the store has forgotten the trims and deletions below its log
 		request.Dispatched, _ = c.store.Bounds()
 	}
-	return &Run{request: request, generation: g, done: make(chan struct{}), used: time.Now()}
+	if w.FirstOnly {
+		request.FirstOnly, request.MaxBytes = true, 1 // a slave of release 0.5 still sends one record
+	}
+	now := time.Now()
+	return &Run{request: request, generation: g, done: make(chan struct{}), requested: now, used: now}
 }
 
 // start adds a run, and requests it. The caller holds mu.
@@ -154,7 +177,7 @@ func (c *Cache) start(run *Run) {
 		c.readers[run.request.Name] = r
 	}
 	r.runs, r.used = append(r.runs, run), run.used
-	run.cost = int64(run.request.MaxBytes)
+	run.cost = max(int64(run.request.MaxBytes), runCost)
 	c.memory += run.cost
 	if c.timer == nil {
 		c.timer = time.AfterFunc(crowdedIdleTime, c.expire)
@@ -172,8 +195,12 @@ func (c *Cache) load(ctx context.Context, run *Run) {
 		_, logMax := c.store.Bounds()
 		err = run.accept(answer, logMax)
 	}
+	if q.FirstOnly {
+		answer.Records = nil
+	}
 	if err == nil {
 		c.isStalled.Store(false)
+		c.answers.Add(1)
 		c.fetched.Add(int64(len(answer.Records)))
 	} else if ctx.Err() == nil && !errors.Is(err, ErrNoCopy) {
 		c.report(q, err)
@@ -184,9 +211,16 @@ func (c *Cache) load(ctx context.Context, run *Run) {
 		cost := int64(cap(answer.Records)+cap(run.Records)*recordCost) + runCost
 		c.memory, run.cost = c.memory+cost-run.cost, cost
 	}
+	if run.isParked && c.exceedsBudget(run) { // its last record is large
+		c.remove(run, context.Canceled)
+	}
 	run.err = err
 	close(run.done)
 }
+
+// exceedsBudget reports whether the cache is too full to keep a run for which no reader waits. It always keeps one, so
+// that such readers get on with any budget. The caller holds mu.
+func (c *Cache) exceedsBudget(run *Run) bool { return c.memory > c.budget && c.memory > run.cost }
 
 // runCost is the approximate memory of a run without its records.
 const runCost = 512
@@ -253,7 +287,12 @@ func (c *Cache) expire() {
 	}
 	for name, r := range c.readers {
 		for _, run := range slices.Clone(r.runs) {
-			if now.Sub(run.used) >= limit {
+			// The requests to an absent source must not keep the readers of another one from their turn.
+			isInTheWay := c.lacksRoom && !run.isDone() && now.Sub(run.requested) >= idleTime
+			if isInTheWay {
+				r.restsUntil, r.used = now.Add(crowdedIdleTime), now
+			}
+			if isInTheWay || now.Sub(run.used) >= limit {
 				c.remove(run, context.Canceled)
 			}
 		}
@@ -261,6 +300,7 @@ func (c *Cache) expire() {
 			delete(c.readers, name)
 		}
 	}
+	c.lacksRoom = false
 	if len(c.readers) == 0 || c.closed {
 		c.timer = nil
 		return
@@ -281,6 +321,9 @@ func (c *Cache) Reset() {
 		}
 	}
 	clear(c.readers)
+	for _, cancel := range c.sweeps {
+		cancel()
+	}
 }
 
 // Close discards all runs, and waits for their requests.

@@ -29,7 +29,17 @@ type Want struct {
 	Offset, End int64 // see Request
 	Physical    int64 // of the record at Offset, or Expired
 	Filter      readahead.Filter
+	FirstOnly   bool // see Request; only with Expired
+	// Impatient is set for a reader that has other queues, and waits for expired messages with [Cache.Prefetch].
+	Impatient bool
+
+	// Missed is set by [Cache.Read] if the message was not requested before the reader needed it.
+	Missed bool
 }
+
+// returnsLater reports whether the reader rather reads other queues than wait for the source. A reader of a backlog
+// always waits, because it has to learn whether to use its own disk.
+func (w *Want) returnsLater() bool { return w.Impatient && w.Physical == Expired && !w.FirstOnly }
 
 // Offers reports whether the source should supply a reader's record at a physical offset, which can be [Expired].
 func (c *Cache) Offers(ctx context.Context, name Name, physical int64) bool {
@@ -65,14 +75,15 @@ func (c *Cache) Holds(name Name, offset int64) bool {
 	return r != nil && slices.ContainsFunc(r.runs, func(run *Run) bool { return run.covers(offset) })
 }
 
-// errNoRun is the error of a reader whose run is gone, and that does not know the place of its record.
+// errNoRun is the error of a reader whose run is gone, and that does not know the place of its record. An impatient
+// reader also gets it if its run has no room.
 var errNoRun = errors.New("the message is not requested")
 
 // Unknown stands for the physical offset of a record that the cache holds: see [Cache.Holds].
 const Unknown = -2
 
-// Read returns the run with a reader's next message. It waits for at most [Patience]. After an error the caller reads
-// its own disk, or repeats the call if the message has expired there. Call [Cache.Leave] after a success.
+// Read returns the run with a reader's next message. It waits for it for at most [Patience]. After an error the caller
+// reads its own disk, or repeats the call if the message has expired there. Call [Cache.Leave] after a success.
 func (c *Cache) Read(ctx context.Context, w *Want) (*Run, error) {
 	floor, g, ok := c.store.Floor(ctx, w.Topic, w.QueueID)
 	if !ok {
@@ -82,14 +93,17 @@ func (c *Cache) Read(ctx context.Context, w *Want) (*Run, error) {
 	if run == nil {
 		return nil, errNoRun
 	}
-	isExpired, patience := w.Physical == Expired, Patience
-	if isExpired && c.isStalled.Load() {
-		patience = retryDelay
-	}
+	isExpired, patience, answers := w.Physical == Expired, c.patience(w, run), c.answers.Load()
 	switch arrived := await(ctx, run, patience); {
 	case ctx.Err() != nil:
 		c.postpone(run)
 		return nil, ctx.Err()
+	case !arrived && patience == 0:
+		return nil, ErrLate
+	case !arrived && w.FirstOnly:
+		c.suspect(run, answers)
+		c.postpone(run)
+		return nil, ErrLate
 	case !arrived:
 		if patience == Patience {
 			c.report(&run.request, ErrLate)
@@ -100,16 +114,42 @@ func (c *Cache) Read(ctx context.Context, w *Want) (*Run, error) {
 	}
 	err := cmp.Or(run.err, errLacks)
 	c.discard(w, run, err)
-	if isExpired {
+	switch {
+	case w.FirstOnly && !errors.Is(err, ErrNoCopy):
+		wake.Pause(ctx, Patience)
+	case isExpired && !w.Impatient:
 		wake.Pause(ctx, retryDelay)
 	}
 	return nil, err
 }
 
+// patience returns how long a reader waits for a run.
+//
+// An impatient reader waits only for two kinds of runs. One that is not parked would be lost otherwise. One that was
+// requested ahead keeps the queues together in the log: see package turns. After one wait in vain, the reader waits for
+// none of the runs that were requested before.
+func (c *Cache) patience(w *Want, run *Run) time.Duration {
+	switch isStalled := c.isStalled.Load(); {
+	case w.Physical != Expired || w.FirstOnly: // the caller of FirstOnly asks again at once
+		return Patience
+	case w.Impatient && (isStalled || run.isParked || c.wasLateSince(run.requested)):
+		return 0
+	case isStalled:
+		return retryDelay
+	}
+	return Patience
+}
+
+func (c *Cache) wasLateSince(t time.Time) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.lastLate.After(t)
+}
+
 // await reports whether a run has arrived or failed in time.
 func await(ctx context.Context, run *Run, patience time.Duration) bool {
-	if run.isDone() {
-		return true
+	if run.isDone() || patience == 0 {
+		return run.isDone()
 	}
 	timer := time.NewTimer(patience)
 	defer timer.Stop()
@@ -139,20 +179,31 @@ func (c *Cache) report(q *Request, err error) {
 
 // giveUp ends the wait for a late run. A reader of expired messages has no other source, so its request goes on.
 func (c *Cache) giveUp(w *Want, run *Run) error {
-	if w.Physical == Expired {
-		c.isStalled.Store(true)
-		c.postpone(run)
-	} else {
+	if w.Physical != Expired {
 		c.discard(w, run, ErrLate)
+		return ErrLate
 	}
+	c.isStalled.Store(true)
+	c.postpone(run)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.lastLate = time.Now()
 	return ErrLate
+}
+
+// suspect follows a wait in vain for one of many requests, which may just have been in line. The source has stalled
+// only if the count of answers is still the one from before the wait.
+func (c *Cache) suspect(run *Run, answers int64) {
+	if c.answers.Load() == answers && !c.isStalled.Swap(true) {
+		c.report(&run.request, ErrLate)
+	}
 }
 
 // postpone keeps a run for the reader's next call, if the budget allows.
 func (c *Cache) postpone(run *Run) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.memory > c.budget {
+	if c.exceedsBudget(run) {
 		c.remove(run, context.Canceled)
 	}
 }

@@ -24,15 +24,18 @@ type Run struct {
 	cancel     context.CancelCauseFunc
 	done       chan struct{} // closed when the exported fields and err are set
 	err        error
-	// isSequential is set if the run continues another one. Only then the next one is requested ahead.
-	isSequential bool
-	isAhead      bool // it was requested before a reader needed it
+	isAhead    bool // it was requested before a reader needed it
+	isParked   bool // it has room in the budget, so it stays in the cache while no reader waits for it
+	requested  time.Time
 
 	// Cache.mu guards these.
-	cost        int64 // bytes of the budget; 0: the run is not in the cache
-	used        time.Time
-	isFinished  bool // a reader has reached its end
-	isContinued bool // the next run was requested
+	cost int64 // bytes of the budget; 0: the run is not in the cache
+	used time.Time
+	// isSequential is set if the run continues another one, or its reader is a loop over many queues. Only then the
+	// next one is requested ahead.
+	isSequential bool
+	isFinished   bool // a reader has reached its end
+	isContinued  bool // the next run was requested
 }
 
 // Record is a message with its offset in the requested queue.
@@ -72,12 +75,15 @@ func (r *Run) covers(offset int64) bool {
 	return offset >= r.request.Offset && offset < r.Next
 }
 
-// suits reports whether a filter rejects all messages that the source may have omitted.
-func (r *Run) suits(filter readahead.Filter) bool {
-	if filter == nil {
+// suits reports whether a reader needs none of the messages that the source may have omitted.
+func (r *Run) suits(w *Want) bool {
+	switch {
+	case r.request.FirstOnly:
+		return w.FirstOnly
+	case w.Filter == nil:
 		return len(r.request.Rejected) == 0
 	}
-	return !slices.ContainsFunc(r.request.Rejected, filter.MatchEntry)
+	return !slices.ContainsFunc(r.request.Rejected, w.Filter.MatchEntry)
 }
 
 // rejectedBy returns the tag codes that the next request may omit. A filter is code, which cannot be sent to the
@@ -105,6 +111,9 @@ func (r *Run) accept(a Answer, logMax int64) error {
 		return errLacks
 	case a.First > q.Offset:
 		r.First, r.Next = a.First, a.First
+		return nil
+	case q.FirstOnly:
+		r.First, r.Next = max(a.First, 0), q.Offset+1
 		return nil
 	case a.Corrupt != nil:
 		cause := fmt.Errorf("%w at a slave: %q", message.ErrCorrupt, a.Corrupt.Reason)

@@ -3,7 +3,8 @@
 //
 // A [Source] is such a copy. The only one is the slaves of a node. A [Cache] asks it for runs of consecutive messages
 // of one queue, verifies them, and requests the next run while a reader processes the last one. So a round trip costs a
-// sequential reader no time, and the master reads neither its log nor the entries of the queue.
+// sequential reader no time, and the master reads neither its log nor the entries of the queue. A reader of many
+// queues would still wait for the first run of each in turn, so [Cache.Sweep] requests those together.
 //
 // Invariant: a reader gets a record only if it passes its checksums, names the requested queue and offset, and lies
 // between the queue's floor and the high watermark. No run outlasts the generation of its queue.
@@ -62,6 +63,8 @@ type Request struct {
 	Dispatched int64
 	MaxBytes   int     // of the records; the last one may exceed it
 	Rejected   []int64 // tag codes of messages that the source may omit
+	// FirstOnly asks only for Answer.First. The source may leave the other fields empty.
+	FirstOnly bool
 }
 
 // Answer has messages of a queue from the requested offset on.

@@ -4,7 +4,7 @@
 // Invariant: a queue is marked after its change is visible, and its mark is removed before the reader looks at it. So
 // the reader misses no change.
 //
-// Topics.mu and Watcher.mu are held without another lock.
+// Topics.mu, Watcher.mu and Waits.mu are held without another lock.
 package topicwatch
 
 import (

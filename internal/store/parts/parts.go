@@ -72,6 +72,8 @@ type Parts struct {
 	Fetched *remote.Cache
 	// Supply answers such a request at a slave. It appends the records to an empty buffer.
 	Supply func(ctx context.Context, r *remote.Request, buffer []byte) (remote.Answer, error)
+	// Prefetch is the [remote.Prefetcher] of the store.
+	Prefetch remote.Prefetcher
 	// History searches queues together with the messages that only a slave still has.
 	History *history.History
 

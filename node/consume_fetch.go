@@ -1,0 +1,91 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/warmlog/warmlog/internal/files/remote"
+	"github.com/warmlog/warmlog/internal/node/offsets"
+	"github.com/warmlog/warmlog/internal/store/parts"
+)
+
+// The loop of Consume has one goroutine, and a slave can take a round trip or hours to answer. So the loop requests the
+// messages of all its queues together, and a queue whose messages only a slave has waits in the background.
+
+// sweep requests the next messages of all queues from a slave, beginning with the one whose turn comes after a queue.
+func (l *consumeLoop) sweep(after int32) {
+	o, store := &l.options, parts.Of(l.node.store)
+	key := remote.Name{Group: o.Group, Topic: o.Topic}
+	if len(o.Queues) > 0 {
+		key.QueueID = o.Queues[0]
+	}
+	store.Fetched.Sweep(key, store.Prefetch, func() (next []remote.Position) {
+		ids := l.queueIDs()
+		at, _ := slices.BinarySearch(ids, after)
+		for i := 1; i < len(ids); i++ {
+			name := remote.Name{Group: o.Group, Topic: o.Topic, QueueID: ids[(at+i)%len(ids)]}
+			next = append(next, l.node.nextOf(name))
+		}
+		return next
+	})
+}
+
+// nextOf returns where a group continues in a queue.
+func (n *Node) nextOf(name remote.Name) remote.Position {
+	offset, ok := n.offsets.Offset(offsets.Position{Topic: name.Topic, Group: name.Group, Queue: name.QueueID})
+	if !ok {
+		offset = remote.Beginning
+	}
+	return remote.Position{Name: name, Offset: offset}
+}
+
+// awaitMessage gives a queue its next turn when a slave has supplied an expired message, or after about a second.
+func (l *consumeLoop) awaitMessage(p offsets.Position, offset int64) {
+	next := remote.Position{Name: remote.Name{Group: p.Group, Topic: p.Topic, QueueID: p.Queue}, Offset: offset}
+	l.waits.Go(p.Queue, func(ctx context.Context) { parts.Of(l.node.store).Prefetch(ctx, next) })
+}
+
+// begin gives the group its first offset in a queue, and reports whether it has. If a slave has to tell that offset,
+// this happens in the background, and the queue gets a turn afterwards.
+func (l *consumeLoop) begin(ctx context.Context, p offsets.Position) (hasBegun bool, err error) {
+	n := l.node
+	if failure, ok := l.beginFailures.LoadAndDelete(p.Queue); ok {
+		return false, failure.(error)
+	}
+	if !n.beginsAtSlave(ctx, p) {
+		err := n.begin(ctx, p, true)
+		return err == nil, err
+	}
+	l.sweep(p.Queue)
+	l.waits.Go(p.Queue, func(ctx context.Context) {
+		if err := n.beginAsMaster(ctx, p); err != nil && !errors.Is(err, errRoleChanged) {
+			l.beginFailures.Store(p.Queue, err)
+		}
+	})
+	return false, nil
+}
+
+// beginsAtSlave reports whether a slave may have older messages of a queue than this master.
+func (n *Node) beginsAtSlave(ctx context.Context, p offsets.Position) bool {
+	if !parts.Of(n.store).History.HasOlder(ctx, p.Topic, p.Queue) {
+		return false
+	}
+	first, _, err := n.store.QueueBounds(ctx, p.Topic, p.Queue)
+	return err == nil && first > 0
+}
+
+var errRoleChanged = errors.New("the role has changed")
+
+// beginAsMaster is [Node.begin] for a long wait. The end of this node's term also ends the wait, but with the first
+// message of its own log. That offset must not be stored, because the group would skip the older messages.
+func (n *Node) beginAsMaster(ctx context.Context, p offsets.Position) error {
+	return n.offsets.BeginAt(ctx, p, func() (int64, error) {
+		term, leads := n.store.Replica().Term(), n.router.Leads()
+		first, err := n.firstOffset(ctx, p.Topic, p.Queue, true)
+		if !leads || !n.router.Leads() || n.store.Replica().Term() != term {
+			return 0, errRoleChanged
+		}
+		return first, err
+	})
+}
