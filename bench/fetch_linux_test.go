@@ -35,6 +35,7 @@ var fetchRows = []fetchRow{
 	{name: "atSlave"},
 	{name: "Consume", lap: consumeLap},
 	{name: "Consume,1ms", lap: consumeLap, latency: time.Millisecond},
+	{name: "Consume,30ms", lap: consumeLap, latency: 30 * time.Millisecond},
 	{name: "workQueue", lap: workQueueLap},
 	{name: "workQueue,1ms", lap: workQueueLap, latency: time.Millisecond},
 	{name: "ownDisk", lap: consumeLap, noSlaveRead: true},
@@ -106,8 +107,9 @@ func (p *fetchPair) run(row fetchRow) (f backlog.Figures) {
 		p.own.Evict(p)
 		p.copied.Evict(p)
 		job := p.replay(nodeBroker{slave}, p.copied)
+		round := &firstRound{queues: p.Queues, seen: map[int32]bool{}}
 		if row.lap != nil {
-			job = p.lapsAt(master, row.lap)
+			job = p.lapsAt(master, row.lap, round)
 		}
 		before, _ := disktest.Transferred(p, p.own.Dir)
 		all := p.measure(nodeBroker{master}, job)
@@ -117,6 +119,9 @@ func (p *fetchPair) run(row fetchRow) (f backlog.Figures) {
 			"fetch-failures":  float64(master.Store().Stats().Cold.FetchFailures),
 		}
 		f["received-MB/s"] = all["received-MB/s"]
+		if row.lap != nil {
+			f["first-round-s"] = round.took.Seconds()
+		}
 		for _, name := range []string{"send-p50-ms", "send-p50-alone-ms", "send-p99-ms", "send-p99-alone-ms"} {
 			f[name] = all[name]
 		}
@@ -124,15 +129,36 @@ func (p *fetchPair) run(row fetchRow) (f backlog.Figures) {
 	return f
 }
 
+// firstRound measures the time until a reader has had a batch of each queue. That is the time of the whole job if some
+// queue has had none.
+type firstRound struct {
+	queues int
+	began  time.Time
+
+	mu   sync.Mutex
+	seen map[int32]bool
+	took time.Duration
+}
+
+func (r *firstRound) add(queue int32) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if len(r.seen) < r.queues {
+		r.seen[queue], r.took = true, time.Since(r.began)
+	}
+}
+
 // lapsAt returns a job that reads the backlog again and again.
-func (p *fetchPair) lapsAt(master *node.Node, read lap) backlog.Job {
+func (p *fetchPair) lapsAt(master *node.Node, read lap, round *firstRound) backlog.Job {
 	var bytes atomic.Int64
 	run := func(ctx context.Context) error {
+		round.began = time.Now()
 		for ctx.Err() == nil {
 			p.laps++
 			lapCtx, end := context.WithCancel(ctx)
 			endsAt := bytes.Load() + p.own.Bytes*9/10 // before the queues reach the messages of the producers
 			err := read(lapCtx, master, fmt.Sprint("lap", p.laps), func(records []message.View) {
+				round.add(records[0].QueueID())
 				for i := range records {
 					if bytes.Add(int64(records[i].Size())) >= endsAt {
 						end()
