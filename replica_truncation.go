@@ -184,13 +184,15 @@ func (r Replica) StartOver(ctx context.Context) error {
 	return nil
 }
 
+// startOver keeps the segments that replication has named in a [layout.Gap] before its call of StartOver.
 func (s *Store) startOver(ctx context.Context, x checkpoint.Exclusive) error {
 	if err := x.BeginStartOver(); err != nil {
 		return err
 	}
 	all := layout.Expiry{Below: s.log.Limit(), RecordsEnd: s.log.Limit()}
 	segments.RecordDeletion(s.paths, s.reserve, all)
-	if err := s.dispatch.Clear(ctx, s.files.DeleteAll); err != nil {
+	removeLog := func() error { return s.reserve.Spend(s.files.DeleteAll) } // a name in quarantine can need a block
+	if err := s.dispatch.Clear(ctx, removeLog); err != nil {
 		return err
 	}
 	if err := x.EndStartOver(); err != nil {

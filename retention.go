@@ -235,7 +235,7 @@ func (s *Store) openRetention() error {
 		Health: s.health, Work: s.work, Reserve: s.reserve, Host: retentionHost{s}, Logger: o.Logger,
 		Queues: s.view, Trims: s.trims, States: s.states,
 		Timeline: s.timeline, Records: s.bulkRecords(), Trimmer: retentionHost{s},
-		Progress: s.groups, NodeGroups: parts.SetupOf(o).NodeGroups,
+		Progress: s.groups, NodeGroups: parts.SetupOf(o).NodeGroups, KeyWindow: o.Deduplication.Window,
 		Paused: o.PauseRetention, FixedSegmentSize: o.SegmentSize != 0, Closing: s.run.Done(),
 		Expiring:       retentionEvent(o.Events.Expiring, publicExpired),
 		Expired:        retentionEvent(o.Events.Expired, publicExpired),

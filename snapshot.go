@@ -27,8 +27,8 @@ import (
 // owner of the store.
 //
 // Snapshot fails, and keeps the former copy, if that has messages which the store has lost other than by retention, or
-// consumer progress, topics or groups whose file the store has lost. It also fails if a segment is missing in the
-// middle of the log.
+// consumer progress, topics or groups whose file the store has lost. That includes the messages which a node of a
+// replication group leaves behind when it starts over. It also fails if a segment is missing in the middle of the log.
 //
 // On the same file system, full segments are hard links, which neither store changes. Deleting them frees no space
 // while the snapshot exists, so Retention.DeleteAbove deletes more. Other files are reflinks where possible.

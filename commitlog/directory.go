@@ -36,6 +36,9 @@ func list(dir string) (files []listed, notes []string, err error) {
 	for _, e := range entries {
 		path := filepath.Join(dir, e.Name())
 		base, ok := layout.ParseFileName(e.Name())
+		if e.IsDir() && e.Name() == layout.LogQuarantineName {
+			continue
+		}
 		if !ok {
 			notes = append(notes, path+": not a segment, ignored")
 			continue

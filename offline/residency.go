@@ -172,6 +172,7 @@ func (w *ResidencyWatch) files(ctx context.Context, r *Residency, dir string) (f
 		case errors.Is(err, fs.ErrNotExist): // deleted since it was listed
 		case err != nil:
 			r.fail(err)
+		case st.IsDir() && e.Name() == layout.LogQuarantineName:
 		case !ok || !st.Mode().IsRegular() || base > math.MaxInt64-st.Size():
 			r.Notes = append(r.Notes, path+": not a file of the store, ignored")
 		default:

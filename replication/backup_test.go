@@ -59,7 +59,7 @@ func (g *group) outgrow() {
 	g.converge(g.members...)
 	g.ledger.forget(0)
 	for _, m := range g.members {
-		must(g.t, m.store.SetRetention(warmlog.Retention{MaxBytes: 1}))
+		m.limit(warmlog.Retention{MaxBytes: 1})
 		g.await("a log that begins later", func() bool { return m.store.Replica().Ends().Min >= 2*size })
 	}
 }

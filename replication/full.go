@@ -30,9 +30,11 @@ func (n *Node) keepPointFor(h *hello) int64 {
 	return n.parts.Retention.KeepPoint(n.ctx)
 }
 
-// awaitDocuments waits until a full slave has handled the documents. The first record may end its connection.
-func (s *server) awaitDocuments(ctx context.Context) {
-	if !s.them.Full {
+// awaitDocuments waits until a full slave has handled the documents. The first record may end its connection. It also
+// waits for a slave that leaves out a part of the log, which must not count as in sync without the states in that part.
+func (s *server) awaitDocuments(ctx context.Context, w *welcome) {
+	skips := w.StartOver && w.From > s.n.log.Ends().Min
+	if !s.them.Full && !skips {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, maxDocumentsFirst)

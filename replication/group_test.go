@@ -67,6 +67,8 @@ type machine struct {
 	ip         netip.Addr
 	dir        string
 	options    replication.Options
+	retention  warmlog.Retention
+	clockAhead time.Duration
 	leaseFault memlease.Fault
 	durable    int64 // the durable offset when the node ended last
 
@@ -222,6 +224,11 @@ func (m *machine) storeOptions() warmlog.Options {
 	o := storeOptions
 	o.SegmentSize, o.QueueFileSize, o.Durability = 1<<20, 20*10_000, m.g.durability
 	o.Deduplication = cmp.Or(m.g.deduplication, o.Deduplication)
+	o.Retention = m.retention
+	if ahead := m.clockAhead; ahead != 0 {
+		o.Clock = func() time.Time { return time.Now().Add(ahead) }
+		o.PauseRetention = true // which would trust that clock
+	}
 	return o
 }
 

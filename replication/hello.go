@@ -3,6 +3,7 @@ package replication
 import (
 	"time"
 
+	"github.com/warmlog/warmlog/internal/store/retention"
 	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
@@ -59,6 +60,9 @@ type hello struct {
 	// Adopts is set by nodes that apply deletion records, and take tombstones before the welcome: see tombstones.go.
 	// Releases up to 0.5 do neither.
 	Adopts bool `json:"adopts,omitempty"`
+
+	// Demand is what its limits keep if it starts over. Releases up to 0.5 send none, and ignore it.
+	Demand retention.Demand `json:"demand,omitzero"`
 
 	Ticket string `json:"ticket,omitempty"` // with toSupply: that of its welcome
 	// Reads is, with toSupply, the number of requests that may be open. Release 0.5 sends none, and allows minReads.
@@ -123,6 +127,10 @@ type welcome struct {
 	Ticket string `json:"ticket,omitempty"`
 	// TombstonesFrom is the physical offset from which on all tombstones have preceded the welcome; nil: none have.
 	TombstonesFrom *int64 `json:"tombstonesFrom,omitempty"`
+	// Awaited is the physical offset from which on a master keeps its log for absent slaves; nil: it awaits none.
+	Awaited *int64 `json:"awaited,omitempty"`
+	// Extent describes the log to a node that starts over: see startover.go. Releases up to 0.5 send none.
+	Extent retention.Extent `json:"extent,omitzero"`
 }
 
 // process identifies this run of the program.

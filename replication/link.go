@@ -182,9 +182,17 @@ func (l *link) waitFrame() []byte {
 	return seal(binary.BigEndian.AppendUint64(make([]byte, headSize), uint64(l.dead)), kindWait)
 }
 
-// receiveWait handles the content of such a heartbeat. That of release 0.2 has none.
+// awaitedFrame is waitFrame with a physical offset: see server.announceAwaited.
+func (l *link) awaitedFrame(off int64) []byte {
+	return seal(binary.BigEndian.AppendUint64(l.waitFrame(), uint64(off)), kindWait)
+}
+
+// receiveWait handles the content of such frames. That of release 0.2 has none.
 func (l *link) receiveWait(b []byte) {
-	if len(b) == 8 {
+	switch len(b) {
+	case 8:
 		l.beatWithin(time.Duration(binary.BigEndian.Uint64(b)))
+	case 16:
+		l.peer.awaited.Store(int64(binary.BigEndian.Uint64(b[8:])))
 	}
 }

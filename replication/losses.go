@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/internal/base/fault"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/segments"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication/internal/core"
@@ -24,6 +25,8 @@ import (
 //
 // The fault also ends if the log has the messages after all: a crash can prevent the truncation, and a log without
 // epochs can get the same records again.
+//
+// The segments that a node keeps when it starts over have the same notes, and a fault of their own: see startover.go.
 
 // lossNote is the content of a file in warmlog/lost. The name of the file begins with From.
 type lossNote struct {
@@ -35,6 +38,8 @@ type lossNote struct {
 	// Last is the last message, or its beginning. That has its offset and its store time, so a log with the same bytes
 	// has the other messages, too.
 	Last logRange `json:"last"`
+	// IsHistory is set for the segments that a start-over has kept. Such a note has neither Messages nor Last.
+	IsHistory bool `json:"history,omitempty"`
 }
 
 var errLossNote = message.NewKind("bad-loss-note", "the note of lost messages cannot be read")
@@ -68,6 +73,7 @@ func (ls *losses) load(paths layout.Store) error {
 		if l.unreadable = l.file().Read(&l.lossNote); l.unreadable != nil {
 			l.lossNote = lossNote{From: from, To: never}
 		}
+		l.compared = l.IsHistory
 		ls.add(l)
 	}
 	return err
@@ -126,8 +132,13 @@ func (n *Node) noteLoss(from, to int64) (*loss, error) {
 		return nil, nil
 	}
 	l.Last.MAC, _ = l.Last.mac(n.log, nil) // without one, no log has the same bytes
-	return l, n.state.reserve.Spend(func() (err error) {
-		if l.path, err = fsutil.FreeName(n.state.paths.Lost(), layout.FileName(from)); err != nil {
+	return l, n.writeNote(l)
+}
+
+// writeNote writes the note of a loss, and sets its path.
+func (n *Node) writeNote(l *loss) error {
+	return n.state.reserve.Spend(func() (err error) {
+		if l.path, err = fsutil.FreeName(n.state.paths.Lost(), layout.FileName(l.From)); err != nil {
 			return err
 		}
 		return errors.Join(l.file().Write(l.lossNote), fsutil.SyncDir(filepath.Dir(n.state.paths.Lost())))
@@ -162,27 +173,39 @@ func (n *Node) observeLosses() {
 	if len(all) == 0 {
 		return
 	}
-	dir := n.state.paths.Quarantine()
-	quarantined, unlisted := namesWithOffsets(dir)
-	causes := map[string]error{}
+	paths := n.state.paths
+	quarantined, unlisted := namesWithOffsets(paths.Quarantine())
+	besideLog, err := namesWithOffsets(paths.LogQuarantine())
+	unlisted = errors.Join(unlisted, err)
+	lost, history := map[string]error{}, map[string]error{}
 	for _, l := range all {
-		switch files := l.filesAmong(quarantined); {
+		dir, files := paths.Quarantine(), l.filesAmong(quarantined)
+		if beside := l.filesAmong(besideLog); len(beside) > 0 {
+			dir, files = paths.LogQuarantine(), beside
+		}
+		switch {
 		case len(files) == 0 && unlisted == nil, l.isBack(n):
-			_ = layout.Remove(l.path) // else the next start does
+			_ = layout.Remove(l.path)            // else the next start does
+			_ = os.Remove(paths.LogQuarantine()) // if it is empty; RocketMQ accepts no directory among the segments
 			n.losses.mu.Lock()
 			n.losses.all = slices.DeleteFunc(n.losses.all, func(other *loss) bool { return other == l })
 			n.losses.mu.Unlock()
+		case l.IsHistory:
+			history[filepath.Base(l.path)] = l.cause(dir, files)
 		case !l.mayReturn(n):
-			causes[filepath.Base(l.path)] = l.cause(dir, files)
+			lost[filepath.Base(l.path)] = l.cause(dir, files)
 		}
 	}
-	n.faults.Replace(fault.MessagesLost, causes)
+	n.faults.Replace(fault.MessagesLost, lost)
+	n.faults.Replace(fault.HistoryQuarantined, history)
 }
 
-// filesAmong returns the files of quarantine that begin within the loss, in ascending order.
+// filesAmong returns the files of quarantine that begin within the loss, in ascending order. Those of a start-over also
+// have its time, unlike the torn tails that earlier crashes have left within the same log.
 func (l *loss) filesAmong(quarantined map[string]int64) (files []string) {
 	for name, off := range quarantined {
-		if l.From <= off && off < l.To {
+		isOther := l.IsHistory && !strings.HasPrefix(name, segments.QuarantineName(off, l.Time.UnixMilli()))
+		if l.From <= off && off < l.To && !isOther {
 			files = append(files, name)
 		}
 	}
@@ -210,6 +233,10 @@ func (l *loss) mayReturn(n *Node) bool {
 func (l *loss) cause(dir string, files []string) error {
 	what := fmt.Sprintf("%d acknowledged messages (%d bytes) that the master lacks were removed at %s",
 		l.Messages, l.To-l.From, l.Time.UTC().Format(time.RFC3339))
+	if l.IsHistory {
+		what = fmt.Sprintf("the master no longer had the end of this log, so the messages between the physical "+
+			"offsets %d and %d were removed at %s", l.From, l.To, l.Time.UTC().Format(time.RFC3339))
+	}
 	if l.unreadable != nil {
 		what = fmt.Sprintf("acknowledged messages that the master lacks were removed (%v)", l.unreadable)
 	}

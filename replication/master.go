@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/replication/internal/core"
 )
@@ -36,6 +37,9 @@ type master struct {
 	mu     sync.Mutex
 	peers  map[string]*peer // the last connection of each slave, by name; guarded by mu
 	slaves []core.Slave     // a buffer of count; guarded by mu
+	// departures has the end of the last connection on which a slave has followed, by name. It is guarded by mu.
+	departures map[string]departure
+	departed   wake.Point // for a new one
 	// joined has the values of peers after the last join, so that appends need no lock. It is stored with mu held.
 	joined atomic.Pointer[[]*peer]
 
@@ -70,6 +74,7 @@ func (m *master) attach() {
 	}
 	m.n.log.SetReplicas(m.admit, held)
 	m.n.parts.Retention.SetSlowestSlave(m.n.slowestSlave)
+	m.n.parts.Retention.SetSlowestExpectedSlave(m.n.slowestExpectedSlave)
 }
 
 // serve lets slaves follow. continues: the log has every record that this node has ever sent.
@@ -299,8 +304,9 @@ func (m *master) join(p *peer) error {
 // part records that the connection of a slave has ended. The status keeps the last one of each slave, but not
 // without limit. RocketMQ's slaves have no names: it keeps the last one of each host that was refused.
 func (m *master) part(p *peer, why error) {
-	p.end(why)
 	m.mu.Lock()
+	p.end(why) // with the lock, so that retention finds either the connection or the departure
+	m.noteDepartureLocked(p)
 	if p.protocol == RocketMQ {
 		delete(m.peers, p.name)
 		if errors.Is(why, ErrRefused) || errors.Is(why, ErrWire) || errors.Is(why, errGone) {
@@ -313,5 +319,6 @@ func (m *master) part(p *peer, why error) {
 		}
 	}
 	m.mu.Unlock()
+	m.departed.Changed()
 	m.count()
 }

@@ -138,6 +138,7 @@ func newNode(store *warmlog.Store, o Options, state *stateFile) *Node {
 	n.closeOnce = sync.OnceValue(n.close)
 	n.ctx, n.stop = context.WithCancel(context.Background())
 	n.master.n, n.master.peers, n.master.showing = n, map[string]*peer{}, newLock()
+	n.master.departures = map[string]departure{}
 	n.master.confirmed.Store(-1)
 	n.master.joined.Store(new([]*peer))
 	n.master.waiters.Store(newWaiters(o.AckTimeout))

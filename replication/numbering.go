@@ -127,7 +127,7 @@ func (c *copier) receiveNumbering(ctx context.Context, b []byte) error {
 func (c *copier) prepareLog(ctx context.Context, w *welcome) error {
 	log := c.n.log
 	if w.StartOver {
-		if err := log.StartOver(ctx); err != nil {
+		if err := c.n.startOver(ctx, w); err != nil {
 			return err
 		}
 	}

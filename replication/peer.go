@@ -3,6 +3,7 @@ package replication
 import (
 	"errors"
 	"io"
+	"math"
 	"net"
 	"sync/atomic"
 	"time"
@@ -26,6 +27,7 @@ type peer struct {
 	sent    atomic.Int64 // physical offset up to which it was sent the log
 	heard   atomic.Int64 // clock time when something was received last
 	bytes   atomic.Int64 // of the log, sent or received
+	awaited atomic.Int64 // physical offset from which on a master keeps its log for absent slaves
 	// promised is the time until which a slave does not become the leader, in clock time of this node. It promises for
 	// the duration promise with each acknowledgement.
 	promised, promise atomic.Int64
@@ -45,6 +47,7 @@ func newPeer(name, address string, protocol Protocol) *peer {
 	p := &peer{name: name, protocol: protocol, address: address, since: clock()}
 	p.written.Store(-1)
 	p.flushed.Store(-1)
+	p.awaited.Store(math.MaxInt64)
 	p.touch()
 	p.masterName.Store("")
 	p.state.Store("connected")

@@ -39,6 +39,7 @@ func (n *Node) place(h *hello) (welcome, error) {
 				"upgrade it, and it starts over", h.Min, w.Shared)
 		}
 		if w.StartOver {
+			n.placeAnew(h, &w)
 			return w, nil
 		}
 		w.From, last = w.Shared, w.Shared

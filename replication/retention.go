@@ -1,9 +1,18 @@
 package replication
 
-import "math"
+import (
+	"context"
+	"math"
+	"time"
 
-// slowestSlave returns the lowest end of a connected slave's log, or math.MaxInt64. Retention keeps trimmed segments
-// from there on: without them the slave would have to start over.
+	"github.com/warmlog/warmlog/replication/internal/core"
+)
+
+// Retention deletes a segment without live records at once, whatever its limits are. A slave that lacks such a segment
+// would have to start over, although the master could have kept it. So the master tells retention where the logs of its
+// slaves end.
+
+// slowestSlave returns the lowest end of a connected slave's log, or math.MaxInt64.
 func (n *Node) slowestSlave() int64 {
 	end := int64(math.MaxInt64)
 	if !n.leading.Load() {
@@ -18,4 +27,119 @@ func (n *Node) slowestSlave() int64 {
 		}
 	}
 	return end
+}
+
+// slowestExpectedSlave is slowestSlave with the expected slaves that are not connected.
+//
+// Each node answers, because each may be the master when such a slave returns. A slave knows the answer from its
+// master. A node that follows none may be a master that restarts, or is about to be elected. Its log does not grow.
+func (n *Node) slowestExpectedSlave() int64 {
+	if n.ctx.Err() != nil {
+		return math.MaxInt64
+	}
+	if link := n.following.Load(); link.placed.Load() && !link.gone.Load() && !n.leading.Load() {
+		return link.awaited.Load()
+	}
+	return min(n.slowestSlave(), n.slowestAbsentSlave(nil))
+}
+
+// slowestAbsentSlave returns the lowest end of the log of an expected slave that is not connected, or math.MaxInt64.
+// A log whose end is unknown may lack each segment. The slave that is told the result does not count, and may be nil.
+func (n *Node) slowestAbsentSlave(told *peer) int64 {
+	lowest, begin := int64(math.MaxInt64), n.log.Ends().Min
+	expected := n.expectedSlaves()
+	m := &n.master
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, name := range expected {
+		p := m.peers[name]
+		switch last, isKnown := m.departures[name]; {
+		case p != nil && (p == told || p.holds(false) >= 0):
+		case !isKnown:
+			return 0
+		case last.written >= begin: // else the slave has to start over in any case
+			lowest = min(lowest, last.flushed) // a power cut may have ended its connection
+		}
+	}
+	return lowest
+}
+
+// expectedSlaves returns the names of the slaves that may return, in any order and maybe more than once. Those are the
+// ones in the saved state, and the ones that have followed lately: the state lacks slaves without an address.
+func (n *Node) expectedSlaves() []string {
+	names := n.master.recentSlaves()
+	for name := range n.state.get().Slaves {
+		if name != n.o.Name {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// recentSlaves returns the names of the slaves that have followed this master within [core.ForgetAfter].
+func (m *master) recentSlaves() (names []string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for name, last := range m.departures {
+		if clock()-last.at < int64(core.ForgetAfter) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// departure is the end of a connection on which a slave has followed.
+type departure struct {
+	written, flushed int64 // the ends of its log
+	at               int64 // clock time
+}
+
+// noteDepartureLocked records the end of a connection. It drops the oldest departure if there are too many.
+func (m *master) noteDepartureLocked(p *peer) {
+	if p.protocol != Warmlog || p.flushed.Load() < 0 {
+		return
+	}
+	m.departures[p.name] = departure{p.written.Load(), p.flushed.Load(), clock()}
+	if len(m.departures) <= 2*m.n.o.MaxLinks {
+		return
+	}
+	oldest := p.name
+	for name, last := range m.departures {
+		if last.at < m.departures[oldest].at {
+			oldest = name
+		}
+	}
+	delete(m.departures, oldest)
+}
+
+// forgetDepartures is called when the time as the master has ended. The slaves may follow another one from then on.
+func (m *master) forgetDepartures() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	clear(m.departures)
+}
+
+// awaitedInterval is the time after which a slave learns that its master no longer awaits another one.
+const awaitedInterval = time.Second
+
+// announceAwaited sends each new result of slowestAbsentSlave to a slave, until ctx ends. The offset is the second
+// field of a frame of kind kindWait. Releases up to 0.5 ignore such a frame.
+func (s *server) announceAwaited(ctx context.Context, inWelcome *int64) {
+	sent := int64(math.MaxInt64)
+	if inWelcome != nil {
+		sent = *inWelcome
+	}
+	for ctx.Err() == nil {
+		awaited := sent
+		wait, cancel := context.WithTimeout(ctx, awaitedInterval)
+		_ = s.n.master.departed.Wait(wait, func() bool { // no event marks the other changes
+			awaited = s.n.slowestAbsentSlave(s.peer)
+			return awaited != sent
+		})
+		cancel()
+		if awaited != sent && s.link.send(s.link.awaitedFrame(awaited)) != nil {
+			return // the receiving goroutine gets the same error
+		}
+		sent = awaited
+	}
 }

@@ -24,6 +24,7 @@ var errRoleEnds = errors.New("this node changes its role")
 // changeRole ends the current role, makes the store a slave, and begins another role.
 func (n *Node) changeRole(next *role) error {
 	n.endRole()
+	n.master.forgetDepartures()
 	if err := n.log.SetRole(n.ctx, getmessage.Slave); err != nil {
 		return err
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"sync/atomic"
 	"time"
@@ -184,7 +185,8 @@ func (s *server) serveSlave(ctx context.Context) (err error) {
 		}
 		s.n.faults.Observe(fault.Refusing, caller(s.link.conn, s.them.Name), nil)
 		s.n.o.Logger.Info("a slave has connected", "slave", s.them.Name, "address", s.peer.address, "from", w.From)
-		s.awaitDocuments(ctx)
+		s.link.work.Go(func() { s.announceAwaited(ctx, w.Awaited) })
+		s.awaitDocuments(ctx, &w)
 		return s.stream(ctx, w.From)
 	})
 }
@@ -255,6 +257,8 @@ func (s *server) place(ctx context.Context) (welcome, error) {
 	w.Ticket = s.issueTicket(ctx)
 	if s.them.Purpose != toFollow {
 		w.Report = &s.n.driver.view().report
+	} else if awaited := s.n.slowestAbsentSlave(s.peer); awaited != math.MaxInt64 {
+		w.Awaited = &awaited
 	}
 	s.peer.sent.Store(w.From)
 	s.proof.Store(&proof)

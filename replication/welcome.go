@@ -30,6 +30,9 @@ func (n *Node) introduceWanting(l *link, why purpose, what want) (nonce []byte, 
 		Epochs: st.Epochs, Wants: what, DeadAfter: n.o.DeadAfter, Report: &report, Full: n.isFull(), Clears: true,
 		Acks: n.o.ExpectedAcks, Adopts: true,
 	}
+	if why == toFollow || what == wantsLog {
+		h.Demand = n.demand()
+	}
 	if why == toFollow {
 		h.Tail, l.isFull = n.tail(ends), h.Full
 	}
@@ -70,6 +73,9 @@ func (c *copier) start(ctx context.Context, w *welcome) error {
 		return err
 	}
 	c.from, c.next = w.From, w.From
+	if w.Awaited != nil {
+		c.link.peer.awaited.Store(*w.Awaited)
+	}
 	c.placed.Store(true)
 	c.link.peer.placed.Store(true)
 	c.link.peer.masterName.Store(w.Name)

@@ -21,7 +21,8 @@ changed are copied. The new backup is built in COPY.partial, or in COPY/.partial
 a mount point, and replaces the old one when it is complete.
 
 If the store has lost messages of the last backup other than by retention, that backup
-stays as it is, and the exit code is 1. It is also 1 if the store lacks a part of its log.
+stays as it is, and the exit code is 1. That includes the messages which a slave leaves
+behind when it starts over. The exit code is also 1 if the store lacks a part of its log.
 
 On the same file system, full segments are hard links. They do not protect against a disk
 failure, and retention does not free their space until the backup is replaced or removed.

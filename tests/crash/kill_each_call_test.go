@@ -167,6 +167,30 @@ func checkStartOver(t *testing.T, p *plan, s *warmlog.Store) {
 	checkKeys(t, p, s)
 }
 
+// keptSegments is the number of segments that beforeKeepingStartOver keeps, from the second one on.
+const keptSegments = 2
+
+// beforeKeepingStartOver prepares a start-over that moves segments to quarantine, as replication does.
+func beforeKeepingStartOver(t *testing.T, p *plan) []acknowledged {
+	beforeStartOver(t, p)
+	end := (1 + keptSegments) * p.SegmentSize
+	must(t, layout.RecordGap(layout.Store(p.Dir), layout.Gap{From: p.SegmentSize, To: end, KeptTo: end}, end))
+	return nil
+}
+
+// checkKeepingStartOver checks that the kept segments are all in the log, or all in quarantine.
+func checkKeepingStartOver(t *testing.T, p *plan, s *warmlog.Store) {
+	checkStartOver(t, p, s)
+	want := keptSegments
+	if _, end := s.Bounds(); end > p.SegmentSize {
+		want = 0
+	}
+	kept, err := filepath.Glob(filepath.Join(layout.Store(p.Dir).Quarantine(), "*-0"))
+	if err != nil || len(kept) != want {
+		t.Errorf("quarantine has %q, want %d segments: %v", kept, want, err)
+	}
+}
+
 // readStep reads all queues. That rebuilds missing queue files.
 func readStep(t *testing.T, _ *plan, s *warmlog.Store, _ func(string, ...any)) {
 	for _, q := range s.Queues() {
@@ -248,6 +272,10 @@ var killedSteps = map[string]killedStep{
 	"compaction":  {plan: plan{Job: "step compact", SegmentSize: 4 << 10}, prepare: withTimers, check: checkTimers, calls: 60},
 	"cut":         {plan: plan{Job: "open", SegmentSize: 4 << 10, Keys: true}, prepare: withTornTail, calls: 90},
 
+	"start over with history": {
+		plan:    plan{Job: "step restart", SegmentSize: 4 << 10, QueueFile: 5, Keys: true},
+		prepare: beforeKeepingStartOver, check: checkKeepingStartOver, calls: 70,
+	},
 	"amended tombstones": {
 		plan: plan{Job: "step delete", Queues: doomedQueues}, prepare: withLargeTables, check: checkAmended, calls: 70,
 	},

@@ -31,6 +31,7 @@ var drills = []drill{
 	{"replaced-node", drillReplacedNode, nil},
 	{"replaced-node", drillReplacedNode, func(r *run) bool { return !r.hasLease() }},
 	{"slow-slave", drillSlowSlave, nil},
+	{"absent-slave", drillAbsentSlave, func(r *run) bool { return !r.limits.isSet }},
 	{"no-etcd", drillNoEtcd, (*run).hasLease},
 	{"long-full-disk", drillFullDisk, nil},
 	{"long-full-disk", drillFullDisk, func(r *run) bool { return r.hasFeature("trim-consumed") }},
@@ -198,6 +199,31 @@ func drillSlowSlave(r *run, master, slave *machine) {
 		}
 		return r.follows(p)
 	}})
+}
+
+// drillAbsentSlave removes messages while a slave is down. Without limits, each other node must keep what that slave
+// lacks, also after a restart, because it may be the master when the slave returns.
+func drillAbsentSlave(r *run, master, slave *machine) {
+	time.Sleep(r.deadAfter) // the master tells the slaves of each other
+	end := slave.serving.Store().Stats().Written
+	slave.stop()
+	r.topics[0].flood()
+	r.pauseClients()
+	r.await(r.onlyLeader, r.goals...)
+	r.await(r.onlyLeader, goal{name: "trims", check: r.trimQueues})
+	if r.plan.IntN(2) == 0 {
+		master.stop()
+		master.start()
+	}
+	time.Sleep(5 * time.Second)
+	for _, p := range r.running() {
+		_, _ = p.Store().Retain(p.ctx) // the goals report a failure
+		if first := p.Store().Stats().Min; first > end {
+			r.abort("keeps-for-slave", "the log of %s begins at %d, and that of %s ends at %d",
+				p.name, first, slave.name, end)
+		}
+	}
+	slave.start()
 }
 
 // drillNoEtcd stops etcd. The master goes on as long as its slaves follow it.

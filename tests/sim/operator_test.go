@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/warmlog/warmlog/internal/testing/memlease"
@@ -101,8 +102,27 @@ func (r *run) intervene(candidate *machine, isLate bool) {
 	}
 }
 
+// archiveHistory ends the faults history-quarantined. drillAbsentSlave checks that no slave starts over needlessly.
+func (r *run) archiveHistory(p *process) {
+	for _, f := range p.Status().Replication.Faults {
+		if f.Name != "history-quarantined" {
+			continue
+		}
+		r.note("%s: the operator archives the history", p.name)
+		_, named, _ := strings.Cut(f.Cause, "only copy, in ")
+		first, _, _ := strings.Cut(strings.Replace(named, ";", ",", 1), ",")
+		_, suffix, _ := strings.Cut(first, "-") // all files of a start-over have its time
+		files, err := filepath.Glob(filepath.Join(p.dir, "warmlog/quarantine/*-"+suffix))
+		check(err)
+		for _, file := range files {
+			check(os.Remove(file))
+		}
+	}
+}
+
 // archiveLosses ends the fault messages-lost, which only a weakened group may have.
 func (r *run) archiveLosses(p *process) {
+	r.archiveHistory(p)
 	isLoss := func(f replication.Fault) bool { return f.Name == "messages-lost" }
 	faults := p.Status().Replication.Faults
 	if !slices.ContainsFunc(faults, isLoss) {

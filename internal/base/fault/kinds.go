@@ -29,6 +29,8 @@ var (
 	// AcksNotRestored leaves time for a temporary lowering to end by itself.
 	AcksNotRestored = Kind{"acks-not-restored", "a temporary lowering does not end", 3 * restartPatience}
 	MessagesLost    = Kind{"messages-lost", "acknowledged messages were moved to quarantine", 0}
+	// HistoryQuarantined is about records that the other nodes have deleted by their limits.
+	HistoryQuarantined = Kind{"history-quarantined", "this node has started over; its older log is in quarantine", 0}
 	// A lease repeats its requests itself, so each of its errors has lasted already.
 	LeaseFailing  = Kind{"lease-failing", "requests to the lease fail", refusalPatience}
 	LeaseDegraded = Kind{"lease-degraded", "the lease works with restrictions", 0}

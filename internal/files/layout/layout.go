@@ -2,6 +2,7 @@
 // data: checkpoint, abort, lock and state.
 //
 //	DIR/commitlog/<20 digits>                      segments, named for the offset of their first byte
+//	DIR/commitlog/quarantine/                      segments in quarantine, if the log has a file system of its own
 //	DIR/consumequeue/<topic>/<queue>/<20 digits>   queue files, named likewise
 //	DIR/index/<17 digits>                          key index files, named for their time of creation
 //	DIR/config/*.json                              tables of the broker
@@ -17,6 +18,7 @@
 //	DIR/warmlog/findings                           corrupt records that a verification has found for the writer
 //	DIR/warmlog/debt                               the disk space that accepted work needs
 //	DIR/warmlog/expired                            how far retention has deleted the log: see WriteExpiry
+//	DIR/warmlog/gaps                               parts below that which a start-over has skipped: see Gap
 //	DIR/warmlog/numbered                           the queues without a record have their numbering: see IsNumbered
 //	DIR/warmlog/clock                              doubts about the clock and about store times
 //	DIR/warmlog/replication                        epochs of the log

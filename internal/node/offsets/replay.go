@@ -46,6 +46,9 @@ func (t state) Prepare(ctx context.Context) error {
 // Snapshot saves the file. No record is appended again, so an idle group keeps no segment.
 func (t state) Snapshot(statelog.Mark) func(context.Context) error { return t.saveChanges }
 
+// Share is called before another node copies the log without the older records of commits.
+func (t state) Share() { t.options.ShareNow() }
+
 // CatchUp applies the new records of commits, and the entries of other nodes that have waited for them.
 func (t *Table) CatchUp() {
 	_, _ = t.catchUp(t.ctx) // a later call tries again, and saves report the error

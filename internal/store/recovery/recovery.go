@@ -21,7 +21,6 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/files/corrupt"
 	"github.com/warmlog/warmlog/internal/files/layout"
@@ -79,9 +78,9 @@ func Prepare(paths layout.Store, state *checkpoint.StateFile) error {
 	return layout.RemoveTemp(filepath.Dir(paths.State()))
 }
 
-// finishStartOver deletes log, tombstones, queues and index.
+// finishStartOver removes log, tombstones, queues and index.
 func finishStartOver(paths layout.Store, state *checkpoint.StateFile) error {
-	if err := commitlog.RemoveAll(paths.CommitLog()); err != nil {
+	if err := segments.RemoveLog(paths); err != nil {
 		return err
 	}
 	all := []string{paths.Deleted()}

@@ -148,7 +148,7 @@ func (r *run) inspectLog(ctx context.Context) (*findings, error) {
 	var copies int64
 	if f.limits.MaxBytes > 0 && log.Holds(all[1:], f.limits.MaxBytes) {
 		var err error
-		if copies, err = r.countCopies(ctx, all[1].Base); err != nil {
+		if copies, err = r.countCopies(ctx, &r.copies, all[1].Base); err != nil {
 			return f, err
 		}
 		f.exceedsBytes = log.Holds(all[1:], f.limits.MaxBytes+copies)
@@ -164,12 +164,12 @@ func (r *run) inspectLog(ctx context.Context) (*findings, error) {
 
 // countCopies returns the size of the copies of waiting messages from a physical offset on, with their records in the
 // journal.
-func (r *run) countCopies(ctx context.Context, from int64) (int64, error) {
+func (r *run) countCopies(ctx context.Context, t *work.Tally, from int64) (int64, error) {
 	o := &r.options
 	if o.Work == nil {
 		return 0, nil
 	}
-	messages, bytes, err := r.sumFrom(ctx, &r.copies, work.CopyQueue, from)
+	messages, bytes, err := r.sumFrom(ctx, t, work.CopyQueue, from)
 	return bytes + messages*o.Work.Costs().Change(0), err
 }
 

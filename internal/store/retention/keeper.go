@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
+	"os"
 
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/store/trim"
@@ -32,6 +34,10 @@ func (m *Manager) KeptBy() string {
 // SetSlowestSlave sets the function that returns the lowest end of a connected slave's log, or math.MaxInt64.
 func (m *Manager) SetSlowestSlave(end func() int64) { m.slowestSlave.Store(&end) }
 
+// SetSlowestExpectedSlave is SetSlowestSlave for the slaves that may return. Unlike a connected slave, they keep no
+// segment on a disk that is short of space. The function is also called in a slave, which may be promoted.
+func (m *Manager) SetSlowestExpectedSlave(end func() int64) { m.slowestExpected.Store(&end) }
+
 // inspectTopics finds out whether the oldest segment has live records.
 func (r *run) inspectTopics(ctx context.Context, f *findings) (err error) {
 	o := &r.options
@@ -48,6 +54,9 @@ func (r *run) inspectTopics(ctx context.Context, f *findings) (err error) {
 	}
 	if err != nil || f.topics.keeper != "" || r.isBeingCopied(f.oldest.end()) {
 		return err
+	}
+	if r.isAwaited(&f.oldest) {
+		return nil
 	}
 	return o.Host.WhileOpen(func() error {
 		f.topics.isUnused = !r.mayHoldKeys(ctx, &f.oldest)
@@ -154,6 +163,27 @@ func (r *run) mayHoldKeys(ctx context.Context, e *Expired) bool {
 func (r *run) isBeingCopied(end int64) bool {
 	slowest := r.slowestSlave.Load()
 	return slowest != nil && r.options.Host.IsMaster() && (*slowest)() < end
+}
+
+// isAwaited reports whether an expected slave lacks a segment, and the disk can spare its space.
+func (r *run) isAwaited(e *Expired) bool {
+	if r.lacksRoom || r.diskExcess > 0 || r.slowestExpectedSlave() >= e.end() {
+		return false
+	}
+	isNeeded, err := r.needsSpaceOf(e.Bytes)
+	return err != nil || !isNeeded // the measurements of the disk report the error
+}
+
+// slowestExpectedSlave calls the function of SetSlowestExpectedSlave. The first run after Open can precede that. A node
+// opens its store as a slave, and may have led before, so such a store waits until replication has started.
+func (r *run) slowestExpectedSlave() int64 {
+	if slowest := r.slowestExpected.Load(); slowest != nil {
+		return (*slowest)()
+	}
+	if _, err := os.Stat(r.options.Paths.Replication()); err == nil && !r.options.Host.IsMaster() {
+		return 0
+	}
+	return math.MaxInt64
 }
 
 // keptBy returns the topic that keeps the oldest segment, or "". f may be nil.

@@ -3,7 +3,8 @@
 //
 // For each segment it inspects the store (findings.go, keeper.go), decides in a pure function (plan.go), and acts
 // (run.go). expiry.go and consumed.go remove messages before their segment. spared.go keeps the progress of consumers
-// from pushing out their messages. Package age tells how old a place in the log is.
+// from pushing out their messages. Package age tells how old a place in the log is. demand.go and gap.go tell
+// replication what the limits would keep of the log of another node.
 //
 // Invariants:
 //
@@ -93,6 +94,8 @@ type Options struct {
 	// NodeGroups returns the groups with offsets at a node of package node, and is nil in other stores. They count
 	// whatever Limits.Readers is, and beside work queues with the same names.
 	NodeGroups ReadersFunc
+	// KeyWindow is the window of deduplication with which the store was opened, or 0.
+	KeyWindow time.Duration
 	// Paused keeps runs from doing anything before Resume.
 	Paused bool
 	// FixedSegmentSize is set if the user has chosen the size of segments.
@@ -124,6 +127,8 @@ type Manager struct {
 	grown            chan struct{} // see FollowEnd
 	mastersKeepPoint atomic.Int64
 	slowestSlave     atomic.Pointer[func() int64]
+	slowestExpected  atomic.Pointer[func() int64]
+	unused           atomic.Pointer[span] // the last deleted segments without live records: see Extent.Unused
 	keptBy           atomic.Pointer[string]
 
 	repairs    atomic.Bool // set if records were repaired since the last run

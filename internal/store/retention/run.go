@@ -369,6 +369,9 @@ func (r *run) deleteSegment(ctx context.Context, f *findings, p plan) (*Expired,
 			r.beginGain(e.File)
 		}
 		e.Bytes, err = r.expire(ctx, &e)
+		if err == nil && p.why == whyUnused {
+			r.noteUnused(span{e.From, e.end()})
+		}
 		return err
 	})
 	if err != nil || !isCurrent {

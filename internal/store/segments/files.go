@@ -11,7 +11,6 @@ package segments
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"time"
@@ -40,8 +39,7 @@ var zeros [chunkSize]byte
 
 // quarantine copies n bytes at a position of a segment's file to quarantine, and returns the path of the copy.
 func (f Files) quarantine(seg *commitlog.Segment, file *os.File, at, n int64) (string, error) {
-	base := fmt.Sprintf("%s-%d", layout.FileName(seg.Base+at), f.Clock().UnixMilli())
-	name, err := fsutil.FreeName(f.Paths.Quarantine(), base)
+	name, err := fsutil.FreeName(f.Paths.Quarantine(), QuarantineName(seg.Base+at, f.Clock().UnixMilli()))
 	if err == nil {
 		err = fsutil.CopyTo(name, io.NewSectionReader(file, at, n))
 	}

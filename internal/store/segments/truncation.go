@@ -115,12 +115,6 @@ func (f Files) CutInPlace(ctx context.Context, off int64) error {
 	return fsutil.SyncDir(f.Paths.CommitLog())
 }
 
-// DeleteAll deletes all segments. It is a callback of [commitlog.Appender.Truncate].
-func (f Files) DeleteAll() error {
-	f.Log.Drop(0)
-	return commitlog.RemoveAll(f.Paths.CommitLog())
-}
-
 // LastRecord is the last record before some position of the log. It is zero if there is none.
 type LastRecord struct {
 	Offset    int64 // physical

@@ -42,6 +42,9 @@ func listSegments(s layout.Store) ([]segmentFile, error) {
 // checkBounds returns an error if the log of the source lacks segments that retention has not deleted.
 func (c *copier) checkBounds(log pinned) error {
 	expired, known, err := layout.ReadExpired(c.Paths) // after the bounds, because retention writes it first
+	if err == nil {
+		err = c.checkGaps(log) // likewise
+	}
 	switch {
 	case err != nil:
 		return err
@@ -66,6 +69,34 @@ func (c *copier) checkBounds(log pinned) error {
 	}
 	missing := c.segment(max(previous[0].base, expired))
 	return refusal(fmt.Errorf("%s is missing, and retention has not deleted it", missing))
+}
+
+// checkGaps returns an error if the last snapshot has records that the source has left behind when it started over.
+func (c *copier) checkGaps(log pinned) error {
+	previous, err := listSegments(layout.Store(c.previous))
+	if err != nil || len(previous) == 0 {
+		return err
+	}
+	from, to := previous[0].base, c.last.End // of the records that the next copy would drop
+	if log.end > 0 {
+		to = min(to, log.min)
+	}
+	if from >= to {
+		return nil
+	}
+	gaps, err := layout.ReadGaps(c.Paths)
+	if err != nil {
+		return refusal(fmt.Errorf("the store may have started over: %w", err))
+	}
+	for _, gap := range gaps {
+		if max(from, gap.From) < min(to, gap.To) {
+			return fmt.Errorf("the store has started over with the log of another node, and lacks the physical "+
+				"offsets %d to %d, which its retention has not deleted; the last snapshot is unchanged and may be "+
+				"the only copy of their messages: keep it, and choose another directory",
+				max(from, gap.From), min(to, gap.To))
+		}
+	}
+	return nil
 }
 
 // checkHole returns an error if the source has segments below its log, which the copy would lack.

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/store/dispatch"
 	"github.com/warmlog/warmlog/internal/store/record"
 )
@@ -66,6 +67,24 @@ func (l *Log) Save(ctx context.Context) (err error) {
 		err = cmp.Or(err, r.Save(ctx))
 	}
 	return err
+}
+
+// Share is called before another node copies the log without some records of a queue. It reports whether a state has
+// applied them, so that the other node gets them as a document.
+func (l *Log) Share(ctx context.Context, queue int32) (isShared bool, err error) {
+	for _, r := range l.all() {
+		if r.queue != queue {
+			continue
+		}
+		if err := r.Save(ctx); err != nil && !fsutil.NoSpace(err) { // the records are applied before the write
+			return false, err
+		}
+		if state, ok := r.state.(Sharer); ok {
+			state.Share()
+		}
+		isShared = true
+	}
+	return isShared, nil
 }
 
 // Repaired is called after corrupt bytes between two physical offsets were repaired. It does not wait for the readers,

@@ -43,6 +43,12 @@ type Preparer interface {
 	Prepare(context.Context) error
 }
 
+// Sharer is a state that the node sends to the others as a document, and that can do so at once.
+type Sharer interface {
+	// Share replaces the document by the present state. It is called without the reader's lock.
+	Share()
+}
+
 // ErrMalformed is the error of a record whose checksum is right, but whose body no store has written.
 var ErrMalformed = errors.New("malformed record")
 

@@ -220,7 +220,7 @@ func TestMasterRemembersItsSlaves(t *testing.T) {
 	}
 	r.connect("b c d", 0, 200, -1)
 	known("those that acknowledge", "bc")
-	r.wait(forgetAfter).connect("b", 200).wait(forgetAfter - 1)
+	r.wait(ForgetAfter).connect("b", 200).wait(ForgetAfter - 1)
 	known("within an hour", "bc")
 	r.connect("b", 199).wait(1)
 	known("while it may be the only other holder", "bc")

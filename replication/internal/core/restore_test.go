@@ -171,7 +171,7 @@ func TestLowerAcksAtSlaveRestoresTheNumberOfItsTakeOver(t *testing.T) {
 }
 
 func TestLoweredMasterRemembersTheSlaveThatItWaitsFor(t *testing.T) {
-	r := loweredMaster(t, 0).connect("b", 100).connect("").wait(2 * forgetAfter)
+	r := loweredMaster(t, 0).connect("b", 100).connect("").wait(2 * ForgetAfter)
 	check(t, "the slaves", len(r.disk.Slaves), 1)
 }
 

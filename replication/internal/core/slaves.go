@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// forgetAfter is how long a leader remembers a slave that is not configured and does not connect. Until then each
+// ForgetAfter is how long a leader remembers a slave that is not configured and does not connect. Until then each
 // take-over counts it as a node that may have confirmed records.
-const forgetAfter = time.Hour
+const ForgetAfter = time.Hour
 
 // updateSlaves records the addresses of the slaves, and shares them.
 func (c *Core) updateSlaves() {
@@ -27,7 +27,7 @@ func (c *Core) updateSlaves() {
 		}
 	}
 	for _, m := range l.stored { // the last leader has never been a slave
-		if m.Name != c.config.Name && m.Address != "" && known[m.Name] == "" && c.now-l.since < forgetAfter {
+		if m.Name != c.config.Name && m.Address != "" && known[m.Name] == "" && c.now-l.since < ForgetAfter {
 			set(m.Name, m.Address)
 		}
 	}
@@ -45,9 +45,9 @@ func (c *Core) updateSlaves() {
 			whole++
 		}
 	}
-	if c.now-l.since >= forgetAfter && whole >= c.state.Policy.number().normal() {
+	if c.now-l.since >= ForgetAfter && whole >= c.state.Policy.number().normal() {
 		for name := range c.state.Slaves {
-			if c.now-l.lastConnected(name) >= forgetAfter {
+			if c.now-l.lastConnected(name) >= ForgetAfter {
 				set(name, "")
 			}
 		}

@@ -44,16 +44,16 @@ func TestLeaderComesToRestIfItsListHasNoRoomForAMember(t *testing.T) {
 
 func TestLeaderKnowsTheMembersOfItsSetForAnHour(t *testing.T) {
 	r := newMember(t, "a m")
-	r.wait(2 * forgetAfter).step(watched(2, 1, "", "a m")).grant(2).expectSlaves("m")
+	r.wait(2 * ForgetAfter).step(watched(2, 1, "", "a m")).grant(2).expectSlaves("m")
 
-	r = newLeader(t).pass(forgetAfter-1, "b").expectSlaves("b c")
+	r = newLeader(t).pass(ForgetAfter-1, "b").expectSlaves("b c")
 	r.pass(1, "b").expectSlaves("b")
 }
 
 func TestNewLeaderForgetsNoSlaveInItsFirstHour(t *testing.T) {
 	r := newMember(t, "a m").step(Listed{Slaves: slaveList("c m")})
-	r.wait(2 * forgetAfter).step(watched(2, 1, "", "a m")).grant(2).wait(patience)
-	r.pass(0, "m").pass(forgetAfter-1, "m").expectSlaves("c m")
+	r.wait(2 * ForgetAfter).step(watched(2, 1, "", "a m")).grant(2).wait(patience)
+	r.pass(0, "m").pass(ForgetAfter-1, "m").expectSlaves("c m")
 	r.pass(1, "m").expectSlaves("m")
 }
 
@@ -64,7 +64,7 @@ func TestLeaderKeepsTheLatestAddressOfAMember(t *testing.T) {
 }
 
 func TestMasterKeepsASlaveThatHasJustLeft(t *testing.T) {
-	r := newMaster(t).wait(forgetAfter).connect("b c", 200, 200)
+	r := newMaster(t).wait(ForgetAfter).connect("b c", 200, 200)
 	r.connect("b d", 200, 200).wait(1).expectSlaves("b c d")
 
 	r.attach(Slave{Member: Member{ID: "idc", Name: "c"}, Held: 200}).expectSlaves("b c d")
