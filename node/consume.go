@@ -142,6 +142,6 @@ func (n *Node) Consume(ctx context.Context, o ConsumeOptions, handle func(record
 	l.front = store.Work.NewFront(l.unread)
 	defer l.batch.Release()
 	l.waits = topicwatch.NewWaits(ctx, watcher)
-	defer l.waits.Close()
+	defer l.endFetches()
 	return l.run(ctx)
 }

@@ -16,11 +16,7 @@ import (
 // sweep requests the next messages of all queues from a slave, beginning with the one whose turn comes after a queue.
 func (l *consumeLoop) sweep(after int32) {
 	o, store := &l.options, parts.Of(l.node.store)
-	key := remote.Name{Group: o.Group, Topic: o.Topic}
-	if len(o.Queues) > 0 {
-		key.QueueID = o.Queues[0]
-	}
-	store.Fetched.Sweep(key, store.Prefetch, func() (next []remote.Position) {
+	store.Fetched.Sweep(l.key(), store.Prefetch, func() (next []remote.Position) {
 		ids := l.queueIDs()
 		at, _ := slices.BinarySearch(ids, after)
 		for i := 1; i < len(ids); i++ {
@@ -29,6 +25,21 @@ func (l *consumeLoop) sweep(after int32) {
 		}
 		return next
 	})
+}
+
+// key identifies the loop among the readers of the slave's records.
+func (l *consumeLoop) key() remote.Name {
+	key := remote.Name{Group: l.options.Group, Topic: l.options.Topic}
+	if len(l.options.Queues) > 0 {
+		key.QueueID = l.options.Queues[0]
+	}
+	return key
+}
+
+// endFetches ends the work that the loop has left in the background.
+func (l *consumeLoop) endFetches() {
+	l.waits.Close()
+	parts.Of(l.node.store).Fetched.Abandon(l.key(), l.watcher.Watches)
 }
 
 // nextOf returns where a group continues in a queue.

@@ -195,3 +195,19 @@ func TestReplacedMasterStoresNoBeginningThatItHasWaitedFor(t *testing.T) {
 		slave.reads(readByConsume, 1, 0, historyMessages)
 	})
 }
+
+func TestConsumeLeavesNoRequestsBehind(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		master, slave, c := openMany(t, 4)
+		master.expireAll(slave)
+		master.commitAll(0)
+		c.hold()
+		l := master.consume(node.ConsumeOptions{})
+		time.Sleep(time.Second)
+		during := master.cold().FetchMemory
+		_ = l.end() // with the error of its context
+		if after := master.cold().FetchMemory; during == 0 || after != 0 {
+			t.Errorf("requests take %d bytes, and %d after the end of the loop", during, after)
+		}
+	})
+}

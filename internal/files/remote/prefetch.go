@@ -20,7 +20,7 @@ const prefetchTime = time.Second
 // that repeats it does not spin.
 func (c *Cache) Prefetch(ctx context.Context, w *Want) *Run {
 	floor, g, ok := c.store.Floor(ctx, w.Topic, w.QueueID)
-	if !ok {
+	if !ok || ctx.Err() != nil {
 		return nil
 	}
 	isExpired, began, answers := w.Physical == Expired, time.Now(), c.answers.Load()

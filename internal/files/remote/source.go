@@ -9,7 +9,7 @@
 // Invariant: a reader gets a record only if it passes its checksums, names the requested queue and offset, and lies
 // between the queue's floor and the high watermark. No run outlasts the generation of its queue.
 //
-// Locks: only Filter.MatchEntry is called with Cache.mu held.
+// Locks: only Filter.MatchEntry, and the argument of Cache.Abandon, are called with Cache.mu held.
 package remote
 
 import (

@@ -2,6 +2,7 @@ package remote
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/warmlog/warmlog/internal/base/wake"
@@ -9,9 +10,9 @@ import (
 
 const (
 	// A sweep waits for minWidth queues at the same time, and for one more after each, up to maxWidth. So 1,000 queues
-	// take seven round trips. Requests that begin together reach the source in any order. If they were many and the
+	// take six round trips. Requests that begin together reach the source in any order. If they were many and the
 	// source slow, the one that the reader needs first could be late.
-	minWidth, maxWidth = 32, 256
+	minWidth, maxWidth = 32, 512
 	// sweepPause is the least time between two sweeps of a reader. If the budget is too small for the runs that follow,
 	// each pull misses its records.
 	sweepPause = time.Second
@@ -51,6 +52,29 @@ func (c *Cache) Sweep(key Name, prefetch Prefetcher, list func() []Position) {
 		c.prefetchAll(ctx, prefetch, positions)
 		wake.Pause(ctx, sweepPause)
 	})
+}
+
+// Abandon ends the sweep of a reader that has stopped, and its open requests in the queues of the key's group and topic
+// that reads selects. The next reader would otherwise wait in line behind a request for each queue.
+func (c *Cache) Abandon(key Name, reads func(queue int32) bool) {
+	if c == nil {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if cancel := c.sweeps[key]; cancel != nil {
+		cancel()
+	}
+	for name, r := range c.readers {
+		if name.Group != key.Group || name.Topic != key.Topic || !reads(name.QueueID) {
+			continue
+		}
+		for _, run := range slices.Clone(r.runs) {
+			if !run.isDone() {
+				c.remove(run, context.Canceled)
+			}
+		}
+	}
 }
 
 func (c *Cache) isSweeping(key Name) bool {
