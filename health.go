@@ -39,6 +39,9 @@ const (
 	// AgesUnknown: nothing expires by age, because the ages of topics may be outdated. Only package broker sets it.
 	// It is a warning.
 	AgesUnknown = "ages-unknown"
+	// SourceAbsent: a node that has messages which this master lacks does not answer. Their readers wait until it is
+	// back, or is given up. The cause names it. Only the store of a node sets it.
+	SourceAbsent = "source-absent"
 	// RetentionFailed: a file system could not be measured, or a file could not be deleted.
 	RetentionFailed = "retention-failed"
 	// NoCheckpoint: the last checkpoint failed and will be repeated. The next Open has more to read.

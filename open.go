@@ -30,6 +30,7 @@ import (
 	"github.com/warmlog/warmlog/internal/store/recovery"
 	"github.com/warmlog/warmlog/internal/store/rewinds"
 	"github.com/warmlog/warmlog/internal/store/segments"
+	"github.com/warmlog/warmlog/internal/store/sources"
 	"github.com/warmlog/warmlog/internal/store/statelog"
 	"github.com/warmlog/warmlog/internal/store/tombstone"
 	"github.com/warmlog/warmlog/internal/store/trim"
@@ -121,7 +122,9 @@ func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 			return nil, err
 		}
 	}
-	s.history = history.History{Queues: s.view, Fetched: s.fetched, Get: s.Get}
+	s.history = history.History{
+		Queues: s.view, Fetched: s.fetched, Health: s.health, CheckRole: s.checkFetches, Get: s.Get,
+	}
 	s.access = parts.NewAccess(parts.Parts{
 		Appender: s.appender, Health: s.health, Retention: s.retention, Work: s.work, Repair: s.openRepairer(),
 		Reserve: s.reserve, Threshold: s.threshold, Flushed: s.options.Durability == Flushed,
@@ -244,8 +247,15 @@ func (s *Store) openView() {
 		Logger: s.options.Logger,
 	})
 	s.deletions.open(s)
+	others := sources.New(sources.Options{
+		Paths: s.paths, Log: s.log, Dispatched: s.dispatch.Offset, WhileOpen: s.whileOpen, Logger: s.options.Logger,
+		Tombstones: func() *tombstone.Set { return s.view.Tombstones() },
+	})
+	if s.readOnly { // else its node loads them
+		others.Load()
+	}
 	s.view = view.New(view.Options{
-		Dispatcher: s.dispatch, Tombstones: s.tombstones, Trims: s.trims, Records: &s.single,
+		Dispatcher: s.dispatch, Tombstones: s.tombstones, Trims: s.trims, Sources: others, Records: &s.single,
 		Watchers: &s.waiters.Watchers, ReadOnly: s.readOnly, NextOffset: s.nextOffset,
 	})
 }

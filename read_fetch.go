@@ -10,6 +10,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/remote"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/trim"
 	"github.com/warmlog/warmlog/message"
 )
@@ -27,8 +28,26 @@ func (l *cachedLog) Floor(ctx context.Context, topic string, id int32) (int64, *
 		return 0, nil, false
 	}
 	g := q.Generation() // first: it must not be later than the floor
-	trimmed, err := q.TrimPoint(ctx)
-	return max(trimmed, s.view.DeletedBelow(topic, id)), g, err == nil
+	floor, err := q.Floor(ctx)
+	return floor, g, err == nil
+}
+
+// checkFetches returns ErrRole unless the store is a master.
+func (s *Store) checkFetches() error {
+	if s.Role() == getmessage.Master {
+		return nil
+	}
+	return parts.Of(s).RefuseAsSlave(fmt.Errorf("%w: only the master asks other nodes", ErrRole))
+}
+
+// Oldest implements [remote.Store].
+func (l *cachedLog) Oldest(ctx context.Context, topic string, id int32) (int64, bool) {
+	q, ok := l.store.view.Find(topic, id)
+	if !ok || l.store.Role() != getmessage.Master {
+		return 0, false
+	}
+	b, _ := q.Beginning(ctx) // after an error, the reader must rather ask than skip
+	return b.First, b.IsSupplied()
 }
 
 const (
@@ -51,6 +70,12 @@ type supplying struct {
 
 // supply answers the request of a master. It appends the records to an empty buffer.
 func (s *Store) supply(ctx context.Context, r *remote.Request, buffer []byte) (remote.Answer, error) {
+	if err := s.awaitDispatched(ctx, r.Dispatched); err != nil {
+		return remote.Answer{}, err
+	}
+	if r.IsRecord {
+		return s.supplyRecord(ctx, r.Offset, buffer)
+	}
 	first, err := s.firstFor(ctx, r)
 	a := supplying{Answer: remote.Answer{First: first, Next: r.Offset, Records: buffer}, request: r}
 	if err != nil || first > r.Offset || r.FirstOnly {
@@ -129,14 +154,37 @@ func (a *supplying) endFor(reason error) (remote.Answer, error) {
 	return remote.Answer{}, reason
 }
 
-// firstFor returns [remote.Answer].First, once this store knows enough of the log for a request.
-func (s *Store) firstFor(ctx context.Context, r *remote.Request) (int64, error) {
+// awaitDispatched returns an error unless this store knows the trims and deletions up to a physical offset.
+func (s *Store) awaitDispatched(ctx context.Context, physical int64) error {
 	if err := s.dispatch.AwaitVisible(ctx); err != nil {
-		return 0, s.explained(err)
+		return s.explained(err)
 	}
-	if at := s.dispatch.Offset(); at < r.Dispatched {
-		return 0, fmt.Errorf("the log is copied up to %d, and not up to %d", at, r.Dispatched)
+	if at := s.dispatch.Offset(); at < physical {
+		return fmt.Errorf("the log is copied up to %d, and not up to %d", at, physical)
 	}
+	return nil
+}
+
+// supplyRecord answers the request for the message at a physical offset.
+func (s *Store) supplyRecord(ctx context.Context, physical int64, buffer []byte) (remote.Answer, error) {
+	v, _, err := s.single.At(ctx, physical, nil)
+	isRemoved := errors.Is(err, ErrGone)
+	if err == nil {
+		isRemoved, err = s.view.IsRemoved(ctx, &v)
+	}
+	switch c, isCorrupt := errors.AsType[*message.CorruptionError](err); {
+	case isRemoved:
+		return remote.Answer{First: physical + 1}, nil
+	case isCorrupt:
+		return remote.Answer{Corrupt: &remote.Corruption{File: c.File, Offset: c.Offset, Reason: c.Err.Error()}}, nil
+	case err != nil:
+		return remote.Answer{}, err
+	}
+	return remote.Answer{Records: append(buffer, v.Raw()...)}, nil
+}
+
+// firstFor returns [remote.Answer].First.
+func (s *Store) firstFor(ctx context.Context, r *remote.Request) (int64, error) {
 	q, err := s.queue(ctx, r.Topic, r.QueueID)
 	if errors.Is(err, ErrUnknownQueue) { // all its messages are older than this log
 		return r.End, nil

@@ -34,6 +34,9 @@ type KeyResult struct {
 	// More is set if there are older messages, or if the search ended early because it was too expensive. So a
 	// result without offsets proves that the key is absent only if More is not set.
 	More bool
+	// Unsearched is set, with More, if another node of the group has older messages of the topic than this log. The
+	// search covers only this log, so search at that node, too.
+	Unsearched bool
 	// Corrupt lists corrupt index files, in whose place the search has read the log. It also lists records that may
 	// have the key, but are too corrupt to tell.
 	Corrupt []*message.CorruptionError
@@ -97,9 +100,18 @@ func (s *Store) findByKey(ctx context.Context, q KeyQuery) (*KeyResult, error) {
 		found, more = found[n:], true
 	}
 	result := &KeyResult{Offsets: found, More: more || known.SearchedFrom > query.LogMin}
+	if s.view.HasOlder(ctx, q.Topic) && s.mayPrecedeLog(ctx, q.From) {
+		result.More, result.Unsearched = true, true
+	}
 	result.Corrupt = append(known.Corrupt, records.corrupt...)
 	result.fillDeprecated()
 	return result, nil
+}
+
+// mayPrecedeLog reports whether a message below the log can have a store time of at least t.
+func (s *Store) mayPrecedeLog(ctx context.Context, t int64) bool {
+	first, _, err := s.single.At(ctx, s.log.Min(), nil)
+	return err != nil || s.dispatch.Disorder().Before(t) <= first.StoreTimestamp()
 }
 
 // keylessRanges returns the ranges that a search can skip in a log with a given end. A read-only store also takes those

@@ -9,7 +9,6 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/trim"
-	"github.com/warmlog/warmlog/internal/store/view"
 	"github.com/warmlog/warmlog/internal/store/work"
 )
 
@@ -28,7 +27,7 @@ import (
 // one that empties a queue. After a few hundred others it returns [ErrNoSpace], with the offset that would succeed. A
 // consumer that trims after each batch goes on reading then, and a later trim covers the refused ones.
 //
-// At a node, that includes the messages which only a slave still has: Trim then waits for an answer of that slave.
+// At a node, Trim also removes the messages that only other nodes still have. It does not wait for those nodes.
 //
 // An offset at or below the first message changes nothing. The error is [ErrInvalid] for a negative offset, for one
 // beyond [Store.QueueEnd], and for a topic of waiting work such as [JournalTopic]. It is [ErrUnknownQueue] if the store
@@ -64,7 +63,7 @@ func (s *Store) trim(ctx context.Context, topic string, id int32, below int64) e
 	if below > end {
 		return fmt.Errorf("%w: the queue ends at %d", ErrInvalid, end)
 	}
-	point, ok, err := s.pointBelow(ctx, q, first, below)
+	point, ok, err := s.history.PointAt(ctx, q, below)
 	if err != nil {
 		return err
 	}
@@ -91,25 +90,6 @@ func (s *Store) trim(ctx context.Context, topic string, id int32, below int64) e
 		return err
 	}
 	return s.awaitTrim(ctx, term, written.end)
-}
-
-// pointBelow returns the trim point that makes a queue begin at an offset. first is where it begins in this log. ok is
-// false if no node has a message below the offset.
-func (s *Store) pointBelow(ctx context.Context, q view.Queue, first, below int64) (p trim.Point, ok bool, err error) {
-	if below > first {
-		return q.PointAt(ctx, below)
-	}
-	if below == 0 || !s.history.HasOlder(ctx, q.Topic(), q.ID()) {
-		return p, false, nil
-	}
-	began := q.Generation()
-	oldest, err := s.history.First(ctx, q.Topic(), q.ID())
-	for last := below - 1; err == nil && !ok && last >= oldest; last-- { // corrupt messages have no known place
-		p = trim.Point{Topic: q.Topic(), QueueID: q.ID()}
-		p.Physical, ok, err = s.history.Physical(ctx, q, last)
-		p.Physical++
-	}
-	return p, ok && !began.Ended(), err
 }
 
 // awaitTrim waits until the log of a term is on disk, replicated and dispatched up to a physical offset.

@@ -88,7 +88,9 @@ func (s *Store) appendPoints(ctx context.Context, class work.Class, term int64, 
 		w.last = submitted{at[0].PhysicalOffset + int64(at[0].Size), s.replicas.Load(), class.ReplicasOptional}
 	}
 	for _, p := range points {
-		w.points[p.Queue()] = p.Physical
+		if p.Offset == 0 {
+			w.points[p.Queue()] = p.Physical
+		}
 	}
 	return w.last, nil
 }

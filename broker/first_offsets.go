@@ -1,38 +1,50 @@
 package broker
 
 import (
+	"errors"
 	"strconv"
 
-	"github.com/warmlog/warmlog/broker/internal/cluster"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/store/sources"
 )
 
-// A slave can have messages that have expired at its master, and consumers are sent there for them. So a master asks
-// that slave if a search ends at the beginning of its own queue.
+// A slave can have messages that have expired at its master, and consumers get them. So a master asks its slaves if a
+// search ends at the beginning of its own queue. Without their answer the request fails: a later offset would make the
+// client skip those messages.
 
 func queueFields(topic string, queue int32) remoting.Fields {
 	return remoting.Fields{{Name: "topic", Value: topic}, {Name: "queueId", Value: strconv.Itoa(int(queue))}}
 }
 
-// firstOffset returns the offset of the first message of a queue that consumers can get. low is that of this broker.
-func firstOffset(slave *cluster.Earlier, topic string, queue int32, low int64) int64 {
-	if low == 0 {
-		return 0
+// firstOffset returns the offset of the first message of a queue that consumers can get. While a source is absent, that
+// is the one which it has reported last. A slave answers for its own log.
+func (b *Broker) firstOffset(topic string, queue int32) (int64, error) {
+	low, _, err := b.offsets.Bounds(topic, queue)
+	q, exists := b.parts.Queues.Find(topic, queue)
+	if err != nil || !exists || low == 0 || !b.replication.IsMaster() {
+		return low, err
 	}
-	return slave.Lower(low, "offset", remoting.GetMinOffset, queueFields(topic, queue))
+	first, err := b.parts.History.Brief().First(b.ctx, topic, queue)
+	if errors.Is(err, sources.ErrAbsent) {
+		if known, failed := q.Beginning(b.ctx); failed == nil && known.IsReported {
+			return known.First, nil
+		}
+	}
+	if err != nil || first == 0 {
+		return 0, err
+	}
+	return b.cluster.Lower(first, "offset", remoting.GetMinOffset, queueFields(topic, queue))
 }
 
 // offsetByTime is Store.OffsetByTime that also asks a slave of release 0.4, and does not wait for a slave for long.
-func (b *Broker) offsetByTime(
-	slave *cluster.Earlier, topic string, queue int32, stored int64, bound consumequeue.Bound,
-) (int64, error) {
+func (b *Broker) offsetByTime(topic string, queue int32, stored int64, bound consumequeue.Bound) (int64, error) {
 	low, _, err := b.store.QueueBounds(b.ctx, topic, queue)
 	q, exists := b.parts.Queues.Lookup(topic, queue)
 	if err != nil || !exists {
 		return 0, err
 	}
-	offset, err := q.OffsetByTime(b.ctx, stored, bound)
+	offset, err := b.parts.History.Brief().OffsetByTime(b.ctx, q, stored, bound)
 	if err != nil || low == 0 || offset > low {
 		return offset, err
 	}
@@ -41,5 +53,26 @@ func (b *Broker) offsetByTime(
 	if bound == consumequeue.Upper {
 		request.Set("boundaryType", "UPPER")
 	}
-	return slave.Lower(offset, "offset", remoting.SearchOffsetByTimestamp, request), nil
+	return b.cluster.Lower(offset, "offset", remoting.SearchOffsetByTimestamp, request)
+}
+
+// olderTime returns the store time of the first message of a queue that only a slave has, or else own.
+func (b *Broker) olderTime(topic string, queue int32, own int64) (int64, error) {
+	q, exists := b.parts.Queues.Find(topic, queue)
+	low, _, err := b.offsets.Bounds(topic, queue)
+	if err != nil || !exists || low == 0 || !b.replication.IsMaster() {
+		return own, err
+	}
+	history := b.parts.History.Brief()
+	off, err := history.First(b.ctx, topic, queue)
+	for ; err == nil && off < low; off++ { // past corrupt messages
+		stored, ok, err := history.StoreTime(b.ctx, q, off)
+		if ok || err != nil {
+			return stored, err
+		}
+	}
+	if err != nil {
+		return 0, err
+	}
+	return b.cluster.Lower(own, "timestamp", remoting.GetEarliestStoreTime, queueFields(topic, queue))
 }

@@ -61,7 +61,7 @@ func (b *Broker) ack(r *remoting.Request, _ *remoting.Command) error {
 	}
 	low, high, err := b.offsets.Bounds(t.Topic, t.Queue)
 	if err == nil && lease.Offset < low { // the pop may have fetched the message from a slave
-		low, high, err = b.offsets.ReadableBounds(t.Topic, t.Queue)
+		low, high, err = b.offsets.ReadableFrom(t.Topic, t.Queue, lease.Offset)
 	}
 	if err == nil && (lease.Offset < low || lease.Offset >= high) {
 		return protocol.Refuse(remoting.NoMessage, "offset %d is not in queue %s/%d, which has %d to %d",

@@ -105,6 +105,9 @@ func (b *Broker) groupState(status replication.Status) *groupstate.State {
 			s.Master.Address = b.router.Master().ClientAddress
 		}
 	}
+	for _, source := range b.router.Sources() {
+		s.Sources = append(s.Sources, source.Name)
+	}
 	for _, f := range b.Faults() {
 		s.Faults = append(s.Faults, groupstate.Problem{Name: f.Name, Text: advice.ForBroker(f.String())})
 	}

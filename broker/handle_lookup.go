@@ -1,15 +1,20 @@
 package broker
 
 import (
+	"context"
 	"errors"
 	"path/filepath"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/files/remote"
+	"github.com/warmlog/warmlog/internal/store/sources"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -20,7 +25,7 @@ func (b *Broker) viewMessage(r *remoting.Request, answer *remoting.Command) erro
 	if h.Err != nil {
 		return h.Err
 	}
-	v, err := b.readRecord(r, offset)
+	v, err := b.readRecord(r, offset, lookupPatience)
 	if err != nil {
 		return err
 	}
@@ -38,14 +43,27 @@ func (b *Broker) viewMessage(r *remoting.Request, answer *remoting.Command) erro
 // maxReading limits the records that are read, but not yet counted as memory of their requests.
 const maxReading = 8
 
+// The time for which a request waits for a slave that may have its record.
+const (
+	lookupPatience = 2 * time.Second
+	// RocketMQ's Go client takes any answer to a returned message for a success, and commits. Without an answer it
+	// keeps the message, so the broker waits for longer than any client does.
+	retryPatience = 40 * time.Second
+)
+
 // readRecord returns the record at a physical offset, if the user of a request has the permission for it. The
 // error may be protocol.NoRoom.
-func (b *Broker) readRecord(r *remoting.Request, offset int64) (message.View, error) {
+func (b *Broker) readRecord(r *remoting.Request, offset int64, patience time.Duration) (message.View, error) {
 	if !b.reading.acquire(r.Conn()) {
 		return message.View{}, remoting.ErrClosed
 	}
-	defer b.reading.release()
 	v, _, err := b.store.Record(offset, nil)
+	if errors.Is(err, warmlog.ErrGone) {
+		b.reading.release() // the wait must not hold up other requests
+		v, err = b.olderRecord(offset, patience, err)
+	} else {
+		defer b.reading.release()
+	}
 	if err != nil {
 		return v, protocol.Refuse(remoting.SystemError, "can not find message by the offset, %d: %v", offset, err)
 	}
@@ -58,10 +76,31 @@ func (b *Broker) readRecord(r *remoting.Request, offset int64) (message.View, er
 	return v, r.Ticket().AddMemory(len(v.Raw()))
 }
 
+// olderRecord gets a record that has expired here from a slave. It returns gone if no slave has it.
+func (b *Broker) olderRecord(offset int64, patience time.Duration, gone error) (message.View, error) {
+	ctx, cancel := context.WithTimeout(b.ctx, patience)
+	defer cancel()
+	for {
+		v, err := b.parts.History.Record(ctx, offset)
+		if errors.Is(err, warmlog.ErrGone) {
+			v, err = b.cluster.EarlierRecord(offset)
+		}
+		if errors.Is(err, warmlog.ErrGone) {
+			return v, gone
+		}
+		if !errors.Is(err, sources.ErrAbsent) || !wake.Pause(ctx, remote.Patience) {
+			return v, err
+		}
+	}
+}
+
 // maxFoundBytes limits the messages in an answer to half of a frame.
 const maxFoundBytes = 8 << 20
 
-const narrowSearch = "search again with an earlier endTimestamp"
+const (
+	narrowSearch = "search again with an earlier endTimestamp"
+	searchSlave  = "the search has not seen the older messages that only another broker has: search there, too"
+)
 
 // queryMessage handles QUERY_MESSAGE. The answer has the newest messages of a topic with a key.
 func (b *Broker) queryMessage(r *remoting.Request, answer *remoting.Command) error {
@@ -116,6 +155,10 @@ func (b *Broker) queryMessage(r *remoting.Request, answer *remoting.Command) err
 	switch {
 	case corrupt != nil:
 		protocol.MarkIncomplete(answer, "%v", corrupt)
+	case found.Unsearched && len(records) == 0:
+		return protocol.Refuse(remoting.QueryNotFound, "can not find message, but %s", searchSlave)
+	case found.Unsearched:
+		protocol.MarkIncomplete(answer, "%s", searchSlave)
 	case found.More && len(records) == 0:
 		return protocol.Refuse(remoting.SystemError, "the search has ended early without a result: %s", narrowSearch)
 	case found.More:

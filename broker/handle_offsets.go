@@ -88,12 +88,14 @@ func (b *Broker) updateOffset(r *remoting.Request, answer *remoting.Command) err
 	return err
 }
 
+// none is the value of a field that a request for a reset omits.
+const none = -1
+
 // resetOffset handles INVOKE_BROKER_TO_RESET_OFFSET: a group continues at the first message that was stored at a time
 // or later, in one queue or in all of a topic; with a negative time at the ends. With isForce=false it skips no
 // message. For one queue the request can have an offset instead, with which mqadmin never sets isForce. Source:
 // AdminBrokerProcessor.resetOffset, Broker2Client.resetOffset.
 func (b *Broker) resetOffset(r *remoting.Request, answer *remoting.Command) error {
-	const none = -1
 	h := protocol.Header{Fields: r.Fields}
 	name, group, stored := h.String("topic"), h.String("group"), h.Int64("timestamp")
 	queue, wanted := h.OptionalInt("queueId", none), h.OptionalInt("offset", none)
@@ -114,27 +116,19 @@ func (b *Broker) resetOffset(r *remoting.Request, answer *remoting.Command) erro
 	if queue >= 0 {
 		from, to = int32(queue), int32(queue)+1 // ResetOffset refuses unknown queues
 	}
-	slave := b.cluster.Earlier()
-	defer slave.Close(answer)
+	var targets []int64 // all of them first: a slave that does not answer must not leave a part of the queues reset
+	for id := from; id < to; id++ {
+		offset, err := b.resetTarget(name, id, stored, wanted)
+		if err != nil {
+			return err
+		}
+		targets = append(targets, offset)
+	}
 	return offsetTable(answer, "", 0, func(w *fastjson.Writer) error {
-		return b.writeQueues(w, name, from, to, func(id int32) error {
-			low, offset, err := b.offsets.Bounds(name, id)
-			switch {
-			case err != nil:
-			case wanted != none:
-				if wanted < low {
-					low = firstOffset(slave, name, id, low)
-				}
-				if wanted < low || wanted > offset {
-					return protocol.Refuse(remoting.SystemError, "offset %d is not in queue %s/%d, which has %d to %d",
-						wanted, name, id, low, offset)
-				}
-				offset = wanted
-			case stored >= 0 && offset > 0:
-				offset, err = b.offsetByTime(slave, name, id, stored, consumequeue.Lower)
-			}
+		return b.writeQueues(w, name, from, to, func(id int32) (err error) {
+			offset := targets[id-from]
 			now, ok := b.offsets.Progress().Offset(name, group, id)
-			if !ok && !maySkip && err == nil {
+			if !ok && !maySkip {
 				ok, err = b.offsets.IsAdded(name, group, id)
 			}
 			if ok && offset > now && !maySkip {
@@ -148,30 +142,51 @@ func (b *Broker) resetOffset(r *remoting.Request, answer *remoting.Command) erro
 	})
 }
 
+// resetTarget returns the offset that a reset selects in a queue: the wanted one, that of a time, or the end.
+func (b *Broker) resetTarget(topic string, queue int32, stored, wanted int64) (int64, error) {
+	low, end, err := b.offsets.Bounds(topic, queue)
+	switch {
+	case err != nil:
+		return 0, err
+	case wanted == none && stored >= 0 && end > 0:
+		return b.offsetByTime(topic, queue, stored, consumequeue.Lower)
+	case wanted == none:
+		return end, nil
+	case wanted < low:
+		if low, err = b.firstOffset(topic, queue); err != nil {
+			return 0, err
+		}
+	}
+	if wanted < low || wanted > end {
+		return 0, protocol.Refuse(remoting.SystemError, "offset %d is not in queue %s/%d, which has %d to %d",
+			wanted, topic, queue, low, end)
+	}
+	return wanted, nil
+}
+
 // maxOffset handles GET_MAX_OFFSET.
 func (b *Broker) maxOffset(r *remoting.Request, answer *remoting.Command) error {
-	return b.bound(r, answer, func(_ string, _ int32, _, max int64) int64 { return max })
+	return answerBound(r, answer, func(topic string, queue int32) (int64, error) {
+		_, end, err := b.offsets.Bounds(topic, queue)
+		return end, err
+	})
 }
 
 // minOffset handles GET_MIN_OFFSET.
 func (b *Broker) minOffset(r *remoting.Request, answer *remoting.Command) error {
-	slave := b.cluster.Earlier()
-	defer slave.Close(answer)
-	return b.bound(r, answer, func(topic string, queue int32, min, _ int64) int64 {
-		return firstOffset(slave, topic, queue, min)
-	})
+	return answerBound(r, answer, b.firstOffset)
 }
 
-func (b *Broker) bound(
-	r *remoting.Request, answer *remoting.Command, which func(topic string, queue int32, min, max int64) int64,
-) error {
+func answerBound(r *remoting.Request, answer *remoting.Command, bound func(string, int32) (int64, error)) error {
 	h := protocol.Header{Fields: r.Fields}
 	topic, queue := h.String("topic"), h.Int32("queueId")
 	if h.Err != nil {
 		return h.Err
 	}
-	min, max, err := b.offsets.Bounds(topic, queue)
-	answer.Fields.Set("offset", strconv.FormatInt(which(topic, queue, min, max), 10))
+	offset, err := bound(topic, queue)
+	if err == nil {
+		answer.Fields.Set("offset", strconv.FormatInt(offset, 10))
+	}
 	return err
 }
 
@@ -186,14 +201,12 @@ func (b *Broker) searchOffset(r *remoting.Request, answer *remoting.Command) err
 	if strings.EqualFold(h.OptionalString("boundaryType"), "UPPER") {
 		bound = consumequeue.Upper
 	}
-	slave := b.cluster.Earlier()
-	defer slave.Close(answer)
-	offset, err := b.offsetByTime(slave, topic, queue, stored, bound)
-	if errors.Is(err, warmlog.ErrUnknownQueue) {
-		offset, err = 0, nil
+	offset, err := b.offsetByTime(topic, queue, stored, bound)
+	if err != nil && !errors.Is(err, warmlog.ErrUnknownQueue) {
+		return err // without the field: some clients read it whatever the code is
 	}
 	answer.Fields.Set("offset", strconv.FormatInt(offset, 10))
-	return err
+	return nil
 }
 
 // earliestTime handles GET_EARLIEST_MSG_STORETIME. The time is -1 if the queue has no message.
@@ -222,10 +235,9 @@ func (b *Broker) earliestTime(r *remoting.Request, answer *remoting.Command) err
 	if corrupt != nil {
 		protocol.MarkIncomplete(answer, "an earlier message cannot be read: %v", corrupt)
 	}
-	if low, _, err := b.offsets.Bounds(topic, queue); err == nil && low > 0 {
-		slave := b.cluster.Earlier()
-		defer slave.Close(answer)
-		stored = slave.Lower(stored, "timestamp", remoting.GetEarliestStoreTime, queueFields(topic, queue))
+	stored, err := b.olderTime(topic, queue, stored)
+	if err != nil {
+		return err
 	}
 	answer.Fields.Set("timestamp", strconv.FormatInt(stored, 10))
 	return nil

@@ -54,7 +54,7 @@ func (b *Broker) newPops() *pop.Service {
 			_ = b.saveTables() // the periodic saves retry, and log the error
 			b.shareTables()
 		},
-		Bounds:   b.offsets.ReadableBounds,
+		Readable: b.offsets.ReadableFrom,
 		ReadsAll: b.offsets.ReadsAll,
 	})
 }

@@ -34,5 +34,5 @@ func (b *Broker) recordOfID(r *remoting.Request) (message.View, error) {
 	if err != nil {
 		return message.View{}, protocol.Refuse(remoting.InvalidParameter, "field msgId is %.60q, not a message id", id)
 	}
-	return b.readRecord(r, offset)
+	return b.readRecord(r, offset, lookupPatience)
 }

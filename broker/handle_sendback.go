@@ -41,7 +41,7 @@ func (b *Broker) sendBack(r *remoting.Request, _ *remoting.Command) error {
 	if retry, ok := b.tables.Topic(protocol.RetryPrefix + group); ok && retry.Perm&protocol.PermWrite == 0 {
 		return protocol.Refuse(remoting.NoPermission, "writing is disabled for topic %s", protocol.RetryPrefix+group)
 	}
-	v, err := b.readRecord(r, offset)
+	v, err := b.readRecord(r, offset, retryPatience)
 	if err != nil {
 		return err
 	}

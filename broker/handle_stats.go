@@ -189,6 +189,9 @@ func (b *Broker) topicStats(r *remoting.Request, answer *remoting.Command) error
 	return offsetTable(answer, "topicPutTps", b.traffic.SendRate(name), func(w *fastjson.Writer) error {
 		return b.writeQueues(w, name, 0, max(topic.ReadQueues, topic.WriteQueues), func(queue int32) error {
 			min, max, err := b.offsets.Bounds(name, queue)
+			if q, ok := b.parts.Queues.Find(name, queue); ok && err == nil && min > 0 {
+				min, err = b.parts.History.Estimate(b.ctx, q)
+			}
 			if err == nil {
 				stored := b.lastStoreTime(answer, name, queue, max)
 				writeIntegers(w, []string{"lastUpdateTimestamp", "maxOffset", "minOffset"}, stored, max, min)
@@ -249,12 +252,11 @@ func (b *Broker) writeProgress(
 	w *fastjson.Writer, answer *remoting.Command, group, name string,
 ) (unread, inflight int64, err error) {
 	topic, _ := b.tables.Topic(name)
-	hasOldest := b.router.HasOldest()
 	err = b.writeQueues(w, name, 0, topic.ReadQueues, func(queue int32) error {
 		if len(w.B) > b.o.Remoting.MaxFrame {
 			return remoting.ErrFrame
 		}
-		lag, err := b.lagIn(name, group, queue, hasOldest)
+		lag, err := b.lagIn(name, group, queue)
 		if err != nil {
 			return fmt.Errorf("queue %s/%d: %w", name, queue, err)
 		}
@@ -271,13 +273,13 @@ func (b *Broker) writeProgress(
 }
 
 // lagIn returns the lag of a group in a queue, also if it has no progress there.
-func (b *Broker) lagIn(topic, group string, queue int32, hasOldest bool) (lag progress.Lag, err error) {
+func (b *Broker) lagIn(topic, group string, queue int32) (lag progress.Lag, err error) {
 	lag = progress.Lag{Topic: topic, Group: group, QueueID: queue}
 	if lag.End, err = b.offsets.End(topic, queue); err != nil {
 		return lag, err
 	}
 	lag.Offset, _ = b.offsets.Progress().Offset(topic, group, queue)
-	err = nodeoffsets.SkipRemoved(b.ctx, b.store, &lag, hasOldest)
+	err = nodeoffsets.SkipRemoved(b.ctx, b.store, &lag)
 	return lag, err
 }
 

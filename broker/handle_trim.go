@@ -33,7 +33,7 @@ func (b *Broker) trim(r *remoting.Request, answer *remoting.Command) error {
 	} else {
 		b.logTrim(r, &request, result)
 	}
-	b.noteOlderMessages(answer, request.Topic, result)
+	b.noteOlderMessages(request.Topic, result)
 	answer.Body, err = json.Marshal(result)
 	return err
 }
@@ -108,13 +108,15 @@ func (b *Broker) positionsIn(name string, result *purge.Result) purge.Positions 
 	return positions
 }
 
-// noteOlderMessages adds a note to a result if a slave goes on serving messages that have expired at this master. A
-// trim record names a place in the log, and the master cannot ask a slave of release 0.4 for one.
-func (b *Broker) noteOlderMessages(answer *remoting.Command, topic string, result *purge.Result) {
-	slave := b.cluster.Earlier()
-	defer slave.Close(answer)
+// noteOlderMessages adds a note to a result if a slave goes on serving messages that have expired at this master. The
+// master does not know what a slave of release 0.4 has, and that skips a trim by offset.
+func (b *Broker) noteOlderMessages(topic string, result *purge.Result) {
 	for _, q := range result.Queues {
-		if q.Trimmed == 0 && firstOffset(slave, topic, q.ID, q.MinOffset) < q.MinOffset {
+		if q.Trimmed > 0 {
+			continue
+		}
+		first, err := b.cluster.Lower(q.MinOffset, "offset", remoting.GetMinOffset, queueFields(topic, q.ID))
+		if err != nil || first < q.MinOffset {
 			result.Notes = append(result.Notes, fmt.Sprintf("a slave keeps messages that have expired at the master, "+
 				"as in queue %d: they go with the next trim that removes a message of their queue", q.ID))
 			return

@@ -39,7 +39,7 @@ var (
 // read, it returns that error beside the other lags. A lag does not count messages that were trimmed, or have expired
 // at all brokers: its Offset is then the first message of the queue.
 func (b *Broker) Lags(ctx context.Context) ([]progress.Lag, error) {
-	return b.offsets.Lags(ctx, b.router.HasOldest())
+	return b.offsets.Lags(ctx)
 }
 
 // Describe sends nothing: a broker is an unchecked [prometheus.Collector].

@@ -3,6 +3,7 @@ package broker
 import (
 	"github.com/warmlog/warmlog/broker/acl"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/broker/groupstate"
 	"github.com/warmlog/warmlog/internal/broker/purge"
 )
 
@@ -168,6 +169,8 @@ var requestTypes = []requestType{
 	{remoting.DeleteTopicInBroker, "DELETE_TOPIC_IN_BROKER", (*Broker).deleteTopic, blocks | saves,
 		[]rule{onTopic("topic", acl.Delete)}},
 	{purge.RequestCode, "WARMLOG_TRIM", (*Broker).trim, searches,
+		[]rule{superUser}},
+	{groupstate.GiveUpCode, "WARMLOG_GIVE_UP", (*Broker).giveUp, searches,
 		[]rule{superUser}},
 	{remoting.GetAllTopicConfig, "GET_ALL_TOPIC_CONFIG", (*Broker).allTopics, immediate | bulky,
 		[]rule{onAll(acl.Topic, acl.List)}},

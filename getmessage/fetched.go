@@ -158,13 +158,18 @@ func (s *scan) leaveRun(ctx context.Context) {
 // leaves the answer OffsetTooSmall.
 func (s *scan) readExpired(ctx context.Context, off int64) error {
 	b, cache := s.b, s.fetched()
-	if !cache.Offers(ctx, s.reader, remote.Expired) {
+	oldest, ok := cache.Oldest(ctx, s.reader)
+	if !ok {
 		return nil
 	}
-	if s.fetchMode == generation.Prefetch {
-		return s.prefetchExpired(ctx, off)
+	w := s.want(off, remote.Expired)
+	if !w.FirstOnly {
+		w.Offset = max(off, oldest)
 	}
-	run, err := s.readRun(ctx, s.want(off, remote.Expired))
+	if s.fetchMode == generation.Prefetch {
+		return s.prefetchExpired(ctx, w, oldest)
+	}
+	run, err := s.readRun(ctx, w)
 	b.Decision.SuggestSlave, b.Decision.Reason = true, NextExpired
 	if err != nil {
 		b.Status, b.NextOffset, b.Lost = OffsetFoundNull, off, 0
@@ -172,7 +177,7 @@ func (s *scan) readExpired(ctx context.Context, off int64) error {
 	}
 	s.fetchedRun = run
 	defer s.leaveRun(ctx)
-	b.MinOffset = min(run.First, b.MinOffset)
+	b.MinOffset = min(max(run.First, oldest), b.MinOffset) // the slave may lack the last trim
 	b.Lost = max(b.MinOffset-max(off, 0), 0)
 	switch {
 	case off < b.MinOffset:
@@ -193,10 +198,10 @@ func (s *scan) readExpired(ctx context.Context, off int64) error {
 }
 
 // prefetchExpired is readExpired for [generation.Prefetch].
-func (s *scan) prefetchExpired(ctx context.Context, off int64) error {
+func (s *scan) prefetchExpired(ctx context.Context, w *remote.Want, oldest int64) error {
 	b := s.b
-	if run := s.fetched().Prefetch(ctx, s.want(off, remote.Expired)); run != nil {
-		b.MinOffset = min(run.First, b.MinOffset)
+	if run := s.fetched().Prefetch(ctx, w); run != nil {
+		b.MinOffset = min(max(run.First, oldest), b.MinOffset)
 	} else {
 		b.Status = OffsetFoundNull
 	}

@@ -226,16 +226,19 @@ func (g *Group) Seek(ctx context.Context, topic string, queueID int32, offset in
 // the log can then detect that a power cut or fail-over has lost one.
 func (g *Group) SeekVersion(ctx context.Context, topic string, queueID int32, offset, version int64) error {
 	if low, _, err := g.store.QueueBounds(ctx, topic, queueID); err == nil && offset < low {
-		first, err := parts.Of(g.store).History.First(ctx, topic, queueID) // a slave may have older messages
-		if err != nil {
+		// A slave may have older messages.
+		if offset, err = parts.Of(g.store).History.AtLeast(ctx, topic, queueID, offset); err != nil {
 			return err
 		}
-		offset = max(offset, first)
 	}
 	defer g.fence.Await(ctx, topic)
 	return g.commitQueue(ctx, topic, queueID, func(st *journal.State, q queue, low, high int64) error {
-		if offset < low && parts.Of(g.store).History.HasOlder(ctx, topic, queueID) {
-			low = 0
+		if offset < low {
+			known, err := workgroups.Beginning(ctx, g.store, topic, queueID)
+			if err != nil {
+				return err
+			}
+			low = min(low, known)
 		}
 		if cursor, exists := st.Table(q.cursor).First(); !exists || offset < cursor.Value {
 			low = g.setBack(q, low)

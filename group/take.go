@@ -194,7 +194,7 @@ func (g *Group) plan(ctx context.Context, st *journal.State, req *Request, now i
 	if getsCursor := low < high || req.Start > First; isNew && getsCursor {
 		low = g.setBack(q, low)
 	}
-	if isNew && low == 0 && req.Start < high && parts.Of(g.store).History.HasOlder(ctx, req.Topic, req.QueueID) {
+	if isNew && req.Start < high && parts.Of(g.store).History.HasOlder(ctx, req.Topic, req.QueueID) {
 		p.action = locate
 		return p, nil
 	}

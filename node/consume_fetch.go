@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/remote"
 	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/store/parts"
@@ -64,39 +65,15 @@ func (l *consumeLoop) begin(ctx context.Context, p offsets.Position) (hasBegun b
 	if failure, ok := l.beginFailures.LoadAndDelete(p.Queue); ok {
 		return false, failure.(error)
 	}
-	if !n.beginsAtSlave(ctx, p) {
+	if !parts.Of(n.store).History.HasOlder(ctx, p.Topic, p.Queue) {
 		err := n.begin(ctx, p, true)
 		return err == nil, err
 	}
 	l.sweep(p.Queue)
 	l.waits.Go(p.Queue, func(ctx context.Context) {
-		if err := n.beginAsMaster(ctx, p); err != nil && !errors.Is(err, errRoleChanged) {
+		if err := n.begin(ctx, p, true); err != nil && !errors.Is(err, warmlog.ErrRole) {
 			l.beginFailures.Store(p.Queue, err)
 		}
 	})
 	return false, nil
-}
-
-// beginsAtSlave reports whether a slave may have older messages of a queue than this master.
-func (n *Node) beginsAtSlave(ctx context.Context, p offsets.Position) bool {
-	if !parts.Of(n.store).History.HasOlder(ctx, p.Topic, p.Queue) {
-		return false
-	}
-	first, _, err := n.store.QueueBounds(ctx, p.Topic, p.Queue)
-	return err == nil && first > 0
-}
-
-var errRoleChanged = errors.New("the role has changed")
-
-// beginAsMaster is [Node.begin] for a long wait. The end of this node's term also ends the wait, but with the first
-// message of its own log. That offset must not be stored, because the group would skip the older messages.
-func (n *Node) beginAsMaster(ctx context.Context, p offsets.Position) error {
-	return n.offsets.BeginAt(ctx, p, func() (int64, error) {
-		term, leads := n.store.Replica().Term(), n.router.Leads()
-		first, err := n.firstOffset(ctx, p.Topic, p.Queue, true)
-		if !leads || !n.router.Leads() || n.store.Replica().Term() != term {
-			return 0, errRoleChanged
-		}
-		return first, err
-	})
 }

@@ -85,9 +85,9 @@ func TestNewGroupOfAPromotedLateSlaveBeginsAtTheFirstMessage(t *testing.T) {
 	})
 }
 
-func TestMasterMovesAConsumerOnceItsSlaveIsGone(t *testing.T) {
+func TestMasterMovesAConsumerOnceASlaveWithItsLimitsIsGone(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
-		master, slave := openPair(t, smallSegments)
+		master, slave := openPair(t, smallSegments, keeping(1)) // the slave has not applied them yet
 		master.fill("old", filled)
 		slave.follows(master)
 		first := master.keepSegments(1)

@@ -2,6 +2,7 @@ package node_test
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"sync/atomic"
 	"testing"
@@ -35,12 +36,17 @@ func (m *member) spread(queues int32, count int64) {
 	waitfor.Call(m.t, "the master", m.Ready)
 	for offset := range count {
 		for queue := range queues {
-			_, err := m.Append(m.t.Context(), storetest.Message(topic, queue, offset, 1024))
+			next := storetest.Message(topic, queue, offset, 1024)
+			next.Keys = key(offset)
+			_, err := m.Append(m.t.Context(), next)
 			storetest.Must(m.t, err)
 		}
 	}
 	storetest.Must(m.t, m.Store().Dispatch(m.t.Context()))
 }
+
+// key returns that of a message of [member.spread].
+func key(offset int64) string { return fmt.Sprint("key-", offset) }
 
 func (m *member) cold() warmlog.ColdStats { return m.Store().Stats().Cold }
 

@@ -141,18 +141,6 @@ func TestReadersWaitForASlaveWhoseFetchesHang(t *testing.T) {
 	})
 }
 
-func TestConsumeReportsTheHistoryOnceItsSlaveIsGone(t *testing.T) {
-	bubble.Run(t, func(t *testing.T) {
-		master, slave, first := openHistory(t, 1)
-		master.commit(1)
-		slave.close()
-		gap, ok := errors.AsType[*node.GapError](master.consume(node.ConsumeOptions{}).result())
-		if !ok || gap.Lost != first-1 {
-			t.Errorf("Consume reports %v, and the master begins at %d", gap, first)
-		}
-	})
-}
-
 func TestTrimHidesTheHistory(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
 		master, _, first := openHistory(t, 1)

@@ -21,7 +21,7 @@ func (n *Node) Lags(ctx context.Context) ([]progress.Lag, error) {
 	if err := n.lifecycle.CheckOpen(); err != nil {
 		return nil, err
 	}
-	lags, err := n.offsets.Lags(ctx, n.store, n.router.HasOldest())
+	lags, err := n.offsets.Lags(ctx, n.store)
 	workers, workersErr := n.workers.List(ctx, n.store)
 	for _, p := range workers {
 		p.Lag.WorkQueue = true

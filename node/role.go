@@ -46,6 +46,8 @@ type Status struct {
 	Self Member `json:"self"`
 	// Others are the nodes that this one has learned of since it was opened, by name. They may be dead.
 	Others []Member `json:"others,omitempty"`
+	// Sources are the nodes that keep older messages for the others, by name. This node can be one of them.
+	Sources []Source `json:"sources,omitempty"`
 	// OffsetsUnsaved is set while saving the offsets fails. The log has the error.
 	OffsetsUnsaved bool `json:"offsetsUnsaved,omitempty"`
 	// OffsetsUnshared is set while the offsets are too large for the other nodes. The log has the error.
@@ -67,6 +69,9 @@ func (n *Node) Status() Status {
 		if info.Name != "" && info.Name != status.Self.Name {
 			status.Others = append(status.Others, memberOf(info))
 		}
+	}
+	for _, source := range n.router.Sources() {
+		status.Sources = append(status.Sources, Source{Name: source.Name, Start: source.Start})
 	}
 	slices.SortFunc(status.Others, func(a, b Member) int { return cmp.Compare(a.Name, b.Name) })
 	return status

@@ -44,13 +44,14 @@ type read struct {
 	MaxBytes   int     `json:"maxBytes"`
 	Rejected   []int64 `json:"rejected,omitempty"`
 	FirstOnly  bool    `json:"firstOnly,omitempty"` // release 0.5 ignores it
+	IsRecord   bool    `json:"record,omitempty"`
 }
 
 func readOf(id uint64, r *remote.Request) read {
 	return read{
 		ID: id, Group: []byte(r.Group), Topic: []byte(r.Topic), Queue: r.QueueID, Offset: r.Offset, End: r.End,
 		Physical: r.Physical, Floor: r.Floor, Dispatched: r.Dispatched, MaxBytes: r.MaxBytes, Rejected: r.Rejected,
-		FirstOnly: r.FirstOnly,
+		FirstOnly: r.FirstOnly, IsRecord: r.IsRecord,
 	}
 }
 
@@ -60,7 +61,7 @@ func (r *read) request() *remote.Request {
 		Name:   remote.Name{Group: string(r.Group), Topic: string(r.Topic), QueueID: r.Queue},
 		Offset: r.Offset, End: r.End, Physical: r.Physical, Floor: r.Floor, Dispatched: r.Dispatched,
 		MaxBytes: max(min(r.MaxBytes, remote.MaxBytes), 1),
-		Rejected: r.Rejected[:min(len(r.Rejected), remote.MaxRejected)], FirstOnly: r.FirstOnly,
+		Rejected: r.Rejected[:min(len(r.Rejected), remote.MaxRejected)], FirstOnly: r.FirstOnly, IsRecord: r.IsRecord,
 	}
 }
 

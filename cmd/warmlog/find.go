@@ -119,7 +119,9 @@ func (a *app) findKey(ctx context.Context, store *warmlog.Store, q warmlog.KeyQu
 	if len(r.Offsets) == 0 && !slices.ContainsFunc(store.Queues(), isOfTopic) {
 		a.noteAbsentQueue(store, q.Topic, -1)
 	}
-	if r.More {
+	if r.Unsearched {
+		a.note("another node of the group has older messages of this topic: search its store, too")
+	} else if r.More {
 		a.note("there are older messages with this key")
 	}
 	return p.result()

@@ -42,7 +42,7 @@ func (a *app) readProgress(
 	if err != nil {
 		return nil, workers, err
 	}
-	committed, err = table.Lags(ctx, store, true) // it is not known what other nodes have
+	committed, err = table.Lags(ctx, store)
 	if _, statErr := os.Stat(layout.Store(store.Dir()).Topics()); statErr == nil {
 		workers = mergePops(table.Current(), committed, workers)
 	}

@@ -70,6 +70,9 @@ func (a *app) printState(s *groupstate.State) error {
 	if s.Loss != "" {
 		line("loss", s.Loss)
 	}
+	for _, name := range s.Sources {
+		line("source", name)
+	}
 	for _, p := range s.Faults {
 		line("fault", p.Text)
 	}

@@ -82,7 +82,7 @@ type Cluster struct {
 	master    atomic.Pointer[nameservice.Registered] // of a slave, from the name servers; nil: unknown
 	promoting atomic.Bool                            // the progress of delayed messages is no longer the old master's
 
-	unanswered atomic.Int64 // counts the failures of Earlier
+	earlier earlierLink
 
 	// topicsUncopied has the reason why a slave lacks the topics of its RocketMQ master; nil: it has them.
 	topicsUncopied atomic.Pointer[error]

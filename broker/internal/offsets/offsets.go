@@ -46,7 +46,7 @@ func New(ctx context.Context, table *nodeoffsets.Table, tables *metadata.Tables,
 // Attach sets the store, before the first client connects.
 func (o *Offsets) Attach(store *warmlog.Store) {
 	p := parts.Of(store)
-	o.store, o.work, o.history = store, p.Work, p.History
+	o.store, o.work, o.history = store, p.Work, p.History.Brief()
 }
 
 // Progress returns the table for the current epoch. Call Check before you add a position to it.

@@ -3,10 +3,10 @@ package offsets
 import (
 	"context"
 	"errors"
-	"time"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/sources"
 	"github.com/warmlog/warmlog/progress"
 )
 
@@ -19,18 +19,15 @@ func (o *Offsets) Bounds(topic string, queue int32) (low, high int64, err error)
 	return low, high, err
 }
 
-// historyTimeout limits the wait for a slave that may have older messages. Clients give up after 3 s.
-const historyTimeout = 2 * time.Second
-
-// ReadableBounds is Bounds with the messages that this master fetches from a slave, because they have expired here.
-func (o *Offsets) ReadableBounds(topic string, queue int32) (low, high int64, err error) {
-	if low, high, err = o.Bounds(topic, queue); err != nil || low == 0 {
-		return low, high, err
+// ReadableFrom returns the first offset from one on at which this master has or can fetch a message, and the end of the
+// queue. It fails if that depends on a slave that does not answer.
+func (o *Offsets) ReadableFrom(topic string, queue int32, from int64) (next, end int64, err error) {
+	low, end, err := o.Bounds(topic, queue)
+	if err != nil || from >= low || low == 0 {
+		return max(from, low), end, err
 	}
-	ctx, cancel := context.WithTimeout(o.ctx, historyTimeout)
-	defer cancel()
-	low, err = o.history.First(ctx, topic, queue)
-	return min(low, high), high, err
+	next, err = o.history.AtLeast(o.ctx, topic, queue, max(from, 0))
+	return next, end, err
 }
 
 // End returns the end of a queue, or 0 if the store does not contain it.
@@ -43,8 +40,8 @@ func (o *Offsets) End(topic string, queue int32) (int64, error) {
 }
 
 // Lags returns the lags of all groups, and an error if it has omitted a queue: see offsets.Table.Lags.
-func (o *Offsets) Lags(ctx context.Context, hasOldest bool) ([]progress.Lag, error) {
-	return o.table.Lags(ctx, o.store, hasOldest)
+func (o *Offsets) Lags(ctx context.Context) ([]progress.Lag, error) {
+	return o.table.Lags(ctx, o.store)
 }
 
 // ReadsAll reports whether a group that has no progress in a queue begins with its first message, whatever the settings
@@ -71,6 +68,22 @@ func (o *Offsets) Young(topic string, queue int32, empty bool) (bool, error) {
 		return batch.Decision.Diff <= batch.Decision.Threshold, nil
 	case getmessage.NoMessageInQueue:
 		return empty, nil
+	case getmessage.OffsetFoundNull:
+		return false, o.checkAwaited(topic, queue, &batch)
 	}
 	return false, nil
+}
+
+// checkAwaited returns an error if a queue may be young, although the slave with its first message has not answered.
+func (o *Offsets) checkAwaited(topic string, queue int32, batch *getmessage.Batch) error {
+	q, exists := o.history.Queues.Find(topic, queue)
+	oldest, end := o.store.Bounds()
+	if !exists || batch.Decision.Reason != getmessage.NextExpired || end-oldest > batch.Decision.Threshold {
+		return nil
+	}
+	known, err := q.Beginning(o.ctx)
+	if err != nil || known.First > 0 {
+		return err
+	}
+	return sources.Absence(known.Older)
 }

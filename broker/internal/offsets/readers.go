@@ -72,10 +72,7 @@ func (o *Offsets) Join(topic, group string, queue int32, readsAll bool) (offset 
 	}
 	p := nodeoffsets.Position{Topic: topic, Group: group, Queue: queue}
 	_ = o.table.BeginAt(o.ctx, p, func() (int64, error) { // after a failure the group has no progress
-		first, _, err := o.store.QueueBounds(o.ctx, topic, queue)
-		if errors.Is(err, warmlog.ErrUnknownQueue) {
-			return 0, nil
-		}
+		first, _, err := o.ReadableFrom(topic, queue, 0)
 		return first, err
 	})
 	return o.table.Ask(p, true)

@@ -2,6 +2,7 @@ package pop
 
 import (
 	"context"
+	"math"
 
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/group"
@@ -84,12 +85,11 @@ func (s *Service) saveProgress() {
 // again.
 func (r *Reader) seekProgress(ctx context.Context, t Target, committed int64) (offset int64, err error) {
 	table := r.s.o.Progress()
-	low, high, err := r.s.o.Bounds(t.Topic, t.Queue)
+	offset, high, err := r.s.o.Readable(t.Topic, t.Queue, table.Resume(t.Topic, t.Group, t.Queue, committed))
 	if err != nil {
 		return 0, err
 	}
-	offset = table.Resume(t.Topic, t.Group, t.Queue, committed)
-	offset = min(max(offset, low), high)
+	offset = min(offset, high)
 	// The commit comes first, because a lower offset changes the stamp.
 	if err := r.s.o.Commit(t.Topic, t.Group, t.Queue, offset); err != nil {
 		return 0, err
@@ -113,18 +113,22 @@ func (r *Reader) beginProgress(t Target, at group.Position) (offset int64, err e
 
 // startOffset returns where a group without position and progress begins.
 func (r *Reader) startOffset(t Target) (int64, error) {
-	low, high, err := r.s.o.Bounds(t.Topic, t.Queue)
+	_, high, err := r.s.o.Readable(t.Topic, t.Queue, math.MaxInt64)
 	if err != nil {
 		return 0, err
 	}
-	if _, retry := protocol.RetryGroup(t.Topic); retry || r.start != StartLast {
-		return low, nil
+	var from int64
+	if _, retry := protocol.RetryGroup(t.Topic); !retry && r.start == StartLast {
+		readsAll, err := r.s.o.ReadsAll(t.Topic, t.Group, t.Queue, true)
+		if err != nil {
+			return 0, err
+		}
+		if !readsAll {
+			from = high - 1
+		}
 	}
-	readsAll, err := r.s.o.ReadsAll(t.Topic, t.Group, t.Queue, true)
-	if err != nil || readsAll {
-		return low, err
-	}
-	return max(low, high-1), nil
+	offset, _, err := r.s.o.Readable(t.Topic, t.Queue, from)
+	return offset, err
 }
 
 // commitPosition advances the progress of a group to its position, and returns that. It reports no errors, because the

@@ -137,11 +137,11 @@ func (r *Reader) Peek(ctx context.Context) (Result, error) {
 	var batch group.Batch
 	defer batch.Release()
 	for _, req := range requests {
-		low, high, err := r.s.o.Bounds(req.Topic, req.QueueID)
+		next, high, err := r.s.o.Readable(req.Topic, req.QueueID, req.Start)
 		if err != nil {
 			return Result{}, err
 		}
-		get := getmessage.Request{Topic: req.Topic, QueueID: req.QueueID, Offset: max(req.Start, low), Verify: true}
+		get := getmessage.Request{Topic: req.Topic, QueueID: req.QueueID, Offset: next, Verify: true}
 		result.Rest += max(high-get.Offset, 0)
 		for get.Offset < high && result.room(req.Max) > 0 {
 			get.MaxMessages = result.room(req.Max)

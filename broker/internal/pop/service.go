@@ -58,8 +58,9 @@ type Options struct {
 	// SaveProgress writes the progress to its file, and sends it to the other brokers.
 	SaveProgress func()
 
-	// Bounds returns the bounds of a queue, or 0 and 0 if it does not exist.
-	Bounds func(topic string, queue int32) (low, high int64, err error)
+	// Readable returns an offset of a queue, or its first one if that is higher, and its end, which is 0 if the queue
+	// does not exist.
+	Readable func(topic string, queue int32, from int64) (next, end int64, err error)
 	// ReadsAll reports whether a group without progress in a queue reads all of it. ifEmpty is the result for a queue
 	// without messages.
 	ReadsAll func(topic, group string, queue int32, ifEmpty bool) (bool, error)

@@ -55,9 +55,9 @@ func start(t *testing.T, messages int) *fixture {
 			return nil
 		},
 		SaveProgress: func() { f.saves.Add(1) },
-		Bounds: func(topic string, queue int32) (int64, int64, error) {
+		Readable: func(topic string, queue int32, from int64) (int64, int64, error) {
 			low, high, _ := store.QueueBounds(t.Context(), topic, queue) // 0 for an unknown queue
-			return low, high, nil
+			return max(from, low), high, nil
 		},
 		ReadsAll: func(string, string, int32, bool) (bool, error) { return false, nil },
 	})

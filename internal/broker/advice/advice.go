@@ -40,12 +40,13 @@ const (
 	acceptLoss       = "AcceptLoss"
 	setAcks          = "Node.SetAcks"
 	lowerAcks        = "Node.LowerAcks"
+	giveUpSource     = "Node.GiveUpSource"
 	rocketMQProtocol = "Options.Protocol = RocketMQ"
 )
 
 // goName matches those names, and how errors name an option: "Options.Init", or "Options.Users (--admin-file)".
 var goName = regexp.MustCompile(`\b(?:` + regexp.QuoteMeta(rocketMQProtocol) + `|` + regexp.QuoteMeta(setAcks) + `|` +
-	regexp.QuoteMeta(lowerAcks) + `|` + acceptLoss + `)\b|` +
+	regexp.QuoteMeta(lowerAcks) + `|` + regexp.QuoteMeta(giveUpSource) + `|` + acceptLoss + `)\b|` +
 	`\b(?:[a-z]+\.)?Options\.(\w+(?:\.\w+)*)(?: \(--([a-z-]+)\))?`)
 
 // ForBroker is [ForCommand] for the answers of a broker.
@@ -69,6 +70,8 @@ func replace(name string, hasFlag func(string) bool) string {
 	switch {
 	case name == rocketMQProtocol: // of the slave, which may be another node
 		return "--protocol rocketmq"
+	case name == giveUpSource:
+		return "'warmlog give-up'"
 	case name == setAcks && hasFlag("in-sync"):
 		return "'warmlog in-sync'"
 	case name == lowerAcks && hasFlag("in-sync"):

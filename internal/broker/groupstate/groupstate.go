@@ -35,6 +35,9 @@ type State struct {
 	Master *Peer  `json:"master,omitempty"` // of a slave
 	Slaves []Peer `json:"slaves"`           // of a master
 
+	// Sources are the names of the nodes that keep older messages for the others.
+	Sources []string `json:"sources,omitempty"`
+
 	Faults     []Problem `json:"faults"`
 	Conditions []Problem `json:"conditions"` // nil: unknown
 }

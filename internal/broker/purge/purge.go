@@ -138,9 +138,11 @@ func (p *Purge) trimQueue(ctx context.Context, s selected) (q Queue, err error) 
 	if err != nil {
 		return q, err
 	}
-	first, err := parts.Of(p.store).History.First(ctx, topic, s.id) // a trim also hides the messages of a slave
-	if err != nil {
-		return q, err
+	var first int64
+	if queue, ok := parts.Of(p.store).Queues.Find(topic, s.id); ok { // a trim also hides the messages of a slave
+		if first, err = parts.Of(p.store).History.Estimate(ctx, queue); err != nil {
+			return q, err
+		}
 	}
 	below, err := p.firstToKeep(ctx, s)
 	if err != nil {
@@ -160,7 +162,11 @@ func (p *Purge) firstToKeep(ctx context.Context, s selected) (int64, error) {
 	case r.Below != nil:
 		return min(*r.Below, s.end), nil
 	case r.Before != nil:
-		offset, err := p.store.OffsetByTime(ctx, r.Topic, s.id, *r.Before, consumequeue.Lower)
+		q, ok := parts.Of(p.store).Queues.Lookup(r.Topic, s.id)
+		if !ok {
+			return 0, fmt.Errorf("%w: %s/%d", warmlog.ErrUnknownQueue, r.Topic, s.id)
+		}
+		offset, err := parts.Of(p.store).History.Brief().OffsetByTime(ctx, q, *r.Before, consumequeue.Lower)
 		return min(offset, s.end), err
 	}
 	return s.end, nil

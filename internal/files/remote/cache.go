@@ -28,6 +28,9 @@ type Store interface {
 	// Floor returns the physical offset below which a queue is trimmed or deleted, and the queue's generation. ok is
 	// false if the store is no master, or reads the queue only from its own log.
 	Floor(ctx context.Context, topic string, id int32) (floor int64, g *generation.Generation, ok bool)
+	// Oldest returns an offset below which no copy has a message of a queue. ok is false unless the store is a master,
+	// and a copy may have messages of the queue that have expired in the log. Their readers then wait for that copy.
+	Oldest(ctx context.Context, topic string, id int32) (first int64, ok bool)
 }
 
 // Cache has the runs that readers are about to need. Its methods may be called concurrently. A nil Cache, which is

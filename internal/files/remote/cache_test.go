@@ -55,6 +55,8 @@ func newCache(t testing.TB, w *world) *remote.Cache {
 func (w *world) Bounds() (low, high int64)   { return 0, w.logMax }
 func (w *world) Has(remote.Name, int64) bool { return true }
 
+func (w *world) Oldest(context.Context, string, int32) (int64, bool) { return 0, true }
+
 func (w *world) Floor(context.Context, string, int32) (int64, *generation.Generation, bool) {
 	return w.floor, nil, true
 }

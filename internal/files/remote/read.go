@@ -46,15 +46,23 @@ func (c *Cache) Offers(ctx context.Context, name Name, physical int64) bool {
 	if c == nil {
 		return false
 	}
+	if physical == Expired {
+		_, ok := c.Oldest(ctx, name)
+		return ok
+	}
 	if source := c.source.Load(); source == nil || !(*source).Has(name, physical) {
 		return false
 	}
-	floor, _, ok := c.store.Floor(ctx, name.Topic, name.QueueID)
-	if physical == Expired {
-		logMin, _ := c.store.Bounds()
-		return ok && floor < logMin
-	}
+	_, _, ok := c.store.Floor(ctx, name.Topic, name.QueueID)
 	return ok && !c.rests(name)
+}
+
+// Oldest is [Store.Oldest].
+func (c *Cache) Oldest(ctx context.Context, name Name) (first int64, ok bool) {
+	if c == nil || c.source.Load() == nil {
+		return 0, false
+	}
+	return c.store.Oldest(ctx, name.Topic, name.QueueID)
 }
 
 func (c *Cache) rests(name Name) bool {

@@ -116,8 +116,7 @@ func (r *Run) accept(a Answer, logMax int64) error {
 		r.First, r.Next = max(a.First, 0), q.Offset+1
 		return nil
 	case a.Corrupt != nil:
-		cause := fmt.Errorf("%w at a slave: %q", message.ErrCorrupt, a.Corrupt.Reason)
-		r.Corrupt = &message.CorruptionError{File: a.Corrupt.File, Offset: a.Corrupt.Offset, Err: cause}
+		r.Corrupt = a.Corrupt.asError()
 		r.First, r.Next = a.First, q.Offset+1
 		return nil
 	case a.Next <= q.Offset || a.Next > q.End:

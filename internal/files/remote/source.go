@@ -15,8 +15,10 @@ package remote
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/warmlog/warmlog/internal/files/readahead"
+	"github.com/warmlog/warmlog/message"
 )
 
 // Name identifies a consumer group in a queue.
@@ -34,15 +36,15 @@ type Supplier interface {
 // Source is all copies of a log. It passes each request to one of them.
 type Source interface {
 	Supplier
-	// Has reports whether to ask for a reader's records from a physical offset on, which can be [Expired]. It must not
-	// block. While it is true for Expired, readers of expired messages wait instead of skipping them.
+	// Has reports whether to ask for a reader's records from a physical offset within the log on. It must not block.
+	// For expired messages [Store.Oldest] decides.
 	Has(reader Name, physical int64) bool
 }
 
 // ErrLate is the error of a request that was not answered in time.
 var ErrLate = errors.New("no answer in time")
 
-// ErrNoCopy is the error of a request for expired messages, if [Source.Has] has become false since. It is no failure.
+// ErrNoCopy is the error of a request for expired messages, if no copy has them any more. It is no failure.
 var ErrNoCopy = errors.New("no copy has the messages")
 
 // MaxBytes is the highest Request.MaxBytes, and MaxRejected the highest length of Request.Rejected.
@@ -65,6 +67,9 @@ type Request struct {
 	Rejected   []int64 // tag codes of messages that the source may omit
 	// FirstOnly asks only for Answer.First. The source may leave the other fields empty.
 	FirstOnly bool
+	// IsRecord asks for one expired record instead. Offset and Answer.First are then physical offsets, and the request
+	// names no queue. Slaves up to release 0.5 do not know it.
+	IsRecord bool
 }
 
 // Answer has messages of a queue from the requested offset on.
@@ -84,4 +89,9 @@ type Corruption struct {
 	File   string `json:"file"`
 	Offset int64  `json:"offset"`
 	Reason string `json:"reason"`
+}
+
+func (c *Corruption) asError() *message.CorruptionError {
+	cause := fmt.Errorf("%w at a slave: %q", message.ErrCorrupt, c.Reason)
+	return &message.CorruptionError{File: c.File, Offset: c.Offset, Err: cause}
 }

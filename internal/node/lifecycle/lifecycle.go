@@ -138,6 +138,7 @@ func (n *Node) start() {
 
 	n.done.Go(n.leadLoop)
 	n.done.Go(n.maintenanceLoop)
+	n.done.Go(func() { n.router.SourcesLoop(n.ctx) })
 	n.done.Go(func() { n.sharing.Run(n.ctx, n.shareOffsets) })
 	if o.Watch != nil {
 		n.done.Go(n.watchLoop)

@@ -12,8 +12,8 @@ import (
 )
 
 // Lags returns the lag of each position. It omits the queues whose ends cannot be read, and returns the first such
-// error beside the other lags. hasOldest is that of [SkipRemoved].
-func (t *Table) Lags(ctx context.Context, store *warmlog.Store, hasOldest bool) ([]progress.Lag, error) {
+// error beside the other lags.
+func (t *Table) Lags(ctx context.Context, store *warmlog.Store) ([]progress.Lag, error) {
 	var failure error
 	fail := func(topic string, queue int32, err error) {
 		if failure == nil {
@@ -32,7 +32,7 @@ func (t *Table) Lags(ctx context.Context, store *warmlog.Store, hasOldest bool) 
 		return 0, false
 	})
 	for i := 0; i < len(lags) && ctx.Err() == nil; i++ {
-		if err := SkipRemoved(ctx, store, &lags[i], hasOldest); err != nil {
+		if err := SkipRemoved(ctx, store, &lags[i]); err != nil {
 			fail(lags[i].Topic, lags[i].QueueID, err)
 		}
 	}
@@ -41,10 +41,8 @@ func (t *Table) Lags(ctx context.Context, store *warmlog.Store, hasOldest bool) 
 
 // SkipRemoved takes the messages out of a lag that no consumer can get any more. The offset of a group passes them only
 // with its next pull, and a group that is stopped would keep its lag after its queue was purged.
-//
-// A trim holds at all nodes. Messages that have left with their segments can still be at another node, and then go on
-// counting: hasOldest is set if no node has such messages.
-func SkipRemoved(ctx context.Context, store *warmlog.Store, lag *progress.Lag, hasOldest bool) error {
+// Messages that only another node still has go on counting.
+func SkipRemoved(ctx context.Context, store *warmlog.Store, lag *progress.Lag) error {
 	if lag.Messages() == 0 { // saves idle queues the search for their beginning
 		return nil
 	}
@@ -52,13 +50,10 @@ func SkipRemoved(ctx context.Context, store *warmlog.Store, lag *progress.Lag, h
 	if !ok {
 		return nil
 	}
-	if !hasOldest {
-		oldest, _ := store.Bounds()
-		if point, err := q.TrimPoint(ctx); point == 0 || point < oldest || err != nil {
-			return err
-		}
-	}
 	first, _, err := q.Bounds(ctx)
+	if err == nil && lag.Offset < first {
+		first, err = parts.Of(store).History.Estimate(ctx, q)
+	}
 	if err == nil {
 		lag.Offset = max(lag.Offset, min(first, lag.End))
 	}

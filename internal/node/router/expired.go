@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/sources"
 	"github.com/warmlog/warmlog/replication"
 	"github.com/warmlog/warmlog/routing"
 )
@@ -20,7 +21,8 @@ import (
 //	keeper       serves the pull or moves it, and keeps the consumer until the master has its next message
 //	other slave  sends a pull below its queue to the master, as always
 //
-// Only the master chooses the keeper, so nodes disagree only until its Info has arrived.
+// Only the master chooses the keeper, so nodes disagree only until its Info has arrived. A source stays the keeper while
+// it is absent: see package sources. Consumers then stay at the master, which asks the other slaves.
 
 // reconnectGrace is how long a node without a connection still counts as running. Slaves connect again after each
 // change of the epoch.
@@ -73,7 +75,7 @@ func (r *Router) awaitsSlaves() bool {
 
 func (r *Router) usesKeepers() bool { return r.slaveRead.Load() && r.isAble() }
 
-// Earlier is a running slave whose log begins before that of its master.
+// Earlier is a slave whose log begins before that of its master.
 type Earlier struct {
 	Info
 	id        int64 // public
@@ -82,25 +84,22 @@ type Earlier struct {
 	IsKeeper bool
 }
 
-// Earlier returns the keeper of this master. Without one, it returns a slave that consumers cannot be sent to, although
-// its log begins earlier. ok is false if there is neither, or if this node does not lead.
-func (r *Router) Earlier() (best Earlier, ok bool) { return r.earliest(false) }
-
-// supplyingKeeper returns the keeper among the slaves from which this master can fetch.
-func (r *Router) supplyingKeeper() (best Earlier, ok bool) {
-	best, ok = r.earliest(true)
-	return best, ok && best.IsKeeper
-}
-
-func (r *Router) earliest(mustSupply bool) (best Earlier, ok bool) {
-	known := r.others.known()
-	if len(known) == 0 || !r.Leads() {
+// Earlier returns the keeper of this master, which can be an absent source. Without one, it returns a slave that
+// consumers cannot be sent to, although its log begins earlier. ok is false if there is neither, or if this node does
+// not lead.
+func (r *Router) Earlier() (best Earlier, ok bool) {
+	if !r.Leads() {
 		return best, false
+	}
+	offer := func(one Earlier) {
+		if !ok || one.isBetterThan(&best) {
+			best, ok = one, true
+		}
 	}
 	start, nodes := r.store.Replica().Ends().Min, r.replication.Others(nil)
 	sends := r.usesKeepers()
-	for id, info := range known {
-		if info.Start >= start || info.Name == r.options.Name || mustSupply && !info.Supplies {
+	for id, info := range r.others.known() {
+		if info.Start >= start || info.Name == r.options.Name {
 			continue
 		}
 		one := Earlier{Info: info, id: r.SlaveID(id), IsKeeper: sends && info.Readable && info.Keeps}
@@ -108,8 +107,15 @@ func (r *Router) earliest(mustSupply bool) (best Earlier, ok bool) {
 		if info.Host == "" {
 			one.Connected = slices.ContainsFunc(nodes, func(n replication.Other) bool { return n.Name == info.Name })
 		}
-		if (one.Connected || r.expiries.mayReturn(time.Now(), info.Name)) && (!ok || one.isBetterThan(&best)) {
-			best, ok = one, true
+		if one.Connected || !one.IsKeeper && r.expiries.mayReturn(time.Now(), info.Name) {
+			offer(one)
+		}
+	}
+	for _, o := range r.sources.Older() {
+		if !o.IsConnected && o.Name != "" {
+			info := r.others.known()[ID(o.Name)]
+			info.Name, info.Start, info.Supplies = o.Name, o.Start, o.Supplies
+			offer(Earlier{Info: info, IsKeeper: true})
 		}
 	}
 	return best, ok
@@ -137,20 +143,6 @@ func (r *Router) BeginsFirst() bool {
 	return keeperStart != nil && r.Follows() && r.store.Replica().Ends().Min <= *keeperStart
 }
 
-// HasOldest reports whether the messages that have expired at this node are gone for consumers. Unlike BeginsFirst it
-// also holds for a slave whose log begins with that of its master.
-func (r *Router) HasOldest() bool {
-	if r.replication.IsMaster() {
-		return r.BeginsFirst()
-	}
-	master := r.Master()
-	oldest := master.Start
-	if master.KeeperStart != nil {
-		oldest = *master.KeeperStart
-	}
-	return r.store.Replica().Ends().Min <= oldest
-}
-
 // routeExpired applies the rule of this file to the answer of the other rules. It corrects the batch's NextOffset.
 func (r *Router) routeExpired(
 	p *Pull, batch *getmessage.Batch, answer routing.Answer, reason Reason,
@@ -163,6 +155,10 @@ func (r *Router) routeExpired(
 			return r.sendToKeeper(p, batch, answer, reason)
 		}
 	case !r.SendsHome():
+	case len(batch.Corrupt) > 0 && r.Follows() && r.Master().hasOtherOlder(r.options.Name):
+		// Repairs come from the master, which may lack the record. It can ask the other slaves.
+		batch.NextOffset, batch.Corrupt = p.Request.Offset, nil
+		return routing.Answer{Code: routing.PullRetryImmediately, Broker: routing.MasterID}, Unserved
 	case isBelow && r.BeginsFirst():
 		batch.NextOffset = batch.MinOffset
 		return routing.Answer{Code: routing.PullOffsetMoved, Broker: r.PublicID()}, Backlog
@@ -194,4 +190,11 @@ func (r *Router) sendToKeeper(
 		return routing.Answer{Code: answer.Code, Broker: slave.id}, Expired
 	}
 	return answer, reason
+}
+
+// hasOtherOlder reports whether a master can fetch messages below its log from another slave than one with a name.
+func (i Info) hasOtherOlder(name string) bool {
+	return i.KeeperStart != nil && slices.ContainsFunc(i.Nodes, func(n sources.Node) bool {
+		return n.Name != name && n.Supplies && n.Standing != sources.GivenUp && n.Start < i.Start
+	})
 }

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/warmlog/warmlog/internal/store/sources"
 	"github.com/warmlog/warmlog/replication"
 	"github.com/warmlog/warmlog/routing"
 )
@@ -27,6 +28,9 @@ type Info struct {
 	Supplies bool `json:"supplies,omitempty"`
 	// KeeperStart is the Start of the keeper of a master; nil: it has none.
 	KeeperStart *int64 `json:"keeperStart,omitempty"`
+	// Limits are those of its retention, and Nodes is its table of sources. Releases up to 0.5 send neither.
+	Limits *sources.Limits `json:"limits,omitempty"`
+	Nodes  []sources.Node  `json:"nodes,omitempty"`
 	// Token is a random text of its process. By it the other nodes prove at its address for clients that they take
 	// part in replication. Older releases have none.
 	Token string `json:"token,omitempty"`

@@ -3,7 +3,7 @@
 //
 // Invariant: a master sends a consumer only to a slave that can serve it, and a slave that cannot returns it within
 // seconds. Until then, no node sends a consumer to another one that would move it back. The state is in memory only.
-// After a crash the other nodes send it again.
+// After a crash the other nodes send it again. Only the store's table of sources is saved.
 //
 // Router.announcing is taken before the locks of refusals, of expiries and of package replication. The other locks are
 // held without another one.
@@ -24,6 +24,7 @@ import (
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/sources"
 	"github.com/warmlog/warmlog/replication"
 	"github.com/warmlog/warmlog/routing"
 )
@@ -50,13 +51,17 @@ type Router struct {
 	id          int64  // configured: see ID
 	token       string // see Info.Token
 	store       *warmlog.Store
+	parts       *parts.Parts
+	sources     *sources.Table
 	replication *replication.Node
-	hadOthers   bool // the store had met another node before it was opened
+	hadOthers   bool         // the store had met another node before it was opened
+	diskSize    func() int64 // in bytes, or 0; measured once, because it varies on some file systems
 
 	slaveRead  atomic.Bool // replaces Options.NoSlaveRead
 	others     directory
 	detours    detours
 	expiries   expiries
+	silences   silences
 	verdicts   *verdicts
 	announcing sync.Mutex // held by announce, so that an older Info cannot replace a newer one
 
@@ -69,8 +74,15 @@ func New(o Options) *Router {
 	r.verdicts = newVerdicts(time.Now())
 	r.expiries = expiries{followed: time.Now(), connected: map[string]time.Time{}}
 	r.hadOthers = layout.Store(o.Store.Dir()).WasReplicated()
+	r.parts, r.silences.since = parts.Of(o.Store), map[string]time.Time{}
+	r.diskSize = sync.OnceValue(func() int64 {
+		_, all, _ := o.Store.Disk() // retention reports a failure
+		return all
+	})
+	r.sources = r.parts.Queues.Sources()
+	r.sources.Join(groupView{r})
 	r.SetSlaveRead(!o.NoSlaveRead)
-	parts.Of(o.Store).Fetched.SetSource(&source{r: r, slaves: map[string]*supplyState{}})
+	r.parts.Fetched.SetSource(&source{r: r, slaves: map[string]*supplyState{}})
 	return r
 }
 
@@ -90,7 +102,7 @@ func (r *Router) announce() {
 	r.announcing.Lock()
 	defer r.announcing.Unlock()
 	info := r.Self()
-	info.Start = r.store.Replica().Ends().Min
+	info.Start, info.Limits, info.Nodes = r.store.Replica().Ends().Min, new(r.limits()), r.sources.List()
 	if slave, _ := r.Earlier(); slave.IsKeeper {
 		info.KeeperStart = &slave.Start
 	}
@@ -116,6 +128,7 @@ func (r *Router) Refresh(now time.Time) {
 	r.detours.reported.expire(now)
 	r.detours.inferred.expire(now)
 	r.expiries.refresh(now, r.Leads(), r.replication.Others(nil))
+	r.refreshSources()
 	r.verdicts.tick(now)
 	if len(r.others.known()) > 0 {
 		r.verdicts.renewReport()
@@ -130,6 +143,14 @@ func Owns(document string) bool {
 
 // Receive stores a document of another node: see [Owns].
 func (r *Router) Receive(d replication.Document) error {
+	if strings.HasPrefix(d.Name, reportPrefix) {
+		return r.receiveReport(d)
+	}
+	defer r.refreshSources()
+	return r.receiveInfo(d)
+}
+
+func (r *Router) receiveInfo(d replication.Document) error {
 	digits, ok := strings.CutPrefix(d.Name, aboutPrefix)
 	if !ok {
 		return nil // the leader is read from its document

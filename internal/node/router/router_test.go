@@ -43,14 +43,14 @@ func TestDifferentNamesHaveDifferentIDs(t *testing.T) {
 
 func TestInfoOfAnEarlierReleaseGetsTheNameOfItsID(t *testing.T) {
 	var r Router
-	if err := r.Receive(replication.Document{Name: "about/2", Data: []byte(`{"read":true}`)}); err != nil {
+	if err := r.receiveInfo(replication.Document{Name: "about/2", Data: []byte(`{"read":true}`)}); err != nil {
 		t.Fatal(err)
 	}
 	if info := r.Known()[2]; info.Name != "broker-2" || !info.Readable || !info.omitsRefusals() {
 		t.Errorf("the Info is %+v", info)
 	}
 	for name, data := range map[string]string{"about/x": "{}", "about/3": "{"} {
-		if r.Receive(replication.Document{Name: name, Data: []byte(data)}) == nil || len(r.Known()) != 1 {
+		if r.receiveInfo(replication.Document{Name: name, Data: []byte(data)}) == nil || len(r.Known()) != 1 {
 			t.Errorf("%s is accepted with %s", name, data)
 		}
 	}

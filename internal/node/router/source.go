@@ -8,13 +8,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/files/remote"
 	"github.com/warmlog/warmlog/routing"
 )
 
 // source is the [remote.Source] of a master: its slaves. A backlog comes from the slave to which the rules would send a
-// consumer in the master's zone. Expired messages come from the slave whose log begins first.
+// consumer in the master's zone. Expired messages come from any slave that has them: see older.go.
 type source struct {
 	r *Router
 
@@ -34,10 +33,6 @@ type supplyState struct {
 
 // Has implements [remote.Source].
 func (s *source) Has(reader remote.Name, physical int64) bool {
-	if physical == remote.Expired {
-		_, ok := s.r.supplyingKeeper()
-		return ok || s.r.awaitsSlaves()
-	}
 	_, ok := s.choose(reader, physical)
 	return ok
 }
@@ -123,14 +118,14 @@ var errNoSupplier = errors.New("no slave can supply the messages")
 func (s *source) Fetch(ctx context.Context, request *remote.Request) (a remote.Answer, err error) {
 	var name string
 	if request.Physical == remote.Expired {
-		name, a, err = s.fetchExpired(ctx, request)
+		name, a, err = s.r.fetchExpired(ctx, request)
 	} else {
 		name, a, err = s.fetchBacklog(ctx, request)
 	}
 	if err != nil && name != "" {
 		return a, fmt.Errorf("slave %q: %w", name, err)
 	}
-	if err == nil && len(a.Records) > 0 {
+	if err == nil && len(a.Records) > 0 && !request.IsRecord {
 		s.r.verdicts.put(keyOf(request.Group, request.Topic, request.QueueID), routing.MasterID, Fetched, time.Time{})
 	}
 	return a, err
@@ -150,25 +145,4 @@ func (s *source) fetchBacklog(ctx context.Context, request *remote.Request) (str
 		s.rest(name)
 	}
 	return name, a, err
-}
-
-// keeperPoll is the time between two looks for a keeper that may connect.
-const keeperPoll = 20 * time.Millisecond
-
-// fetchExpired waits while a slave that may have the messages is expected.
-func (s *source) fetchExpired(ctx context.Context, request *remote.Request) (string, remote.Answer, error) {
-	for ; ctx.Err() == nil; wake.Pause(ctx, keeperPoll) {
-		awaitsOthers := s.r.awaitsSlaves()
-		keeper, ok := s.r.supplyingKeeper()
-		if !ok && !awaitsOthers {
-			return "", remote.Answer{}, remote.ErrNoCopy
-		}
-		if supplier := s.r.replication.Supplier(keeper.Name); ok && supplier != nil {
-			a, err := supplier.Fetch(ctx, request)
-			if err != nil || a.First <= request.Offset || !awaitsOthers {
-				return keeper.Name, a, err
-			}
-		}
-	}
-	return "", remote.Answer{}, context.Cause(ctx)
 }

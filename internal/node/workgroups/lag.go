@@ -15,8 +15,9 @@ import (
 	"github.com/warmlog/warmlog/schedule/journal"
 )
 
-// Bounds returns the bounds of the newest generation of a cursor's queue, which are 0 if the queue is unknown. low is
-// also 0 if the group may need messages that only a slave has: the caller holds the journal's lock, so it cannot ask.
+// Bounds returns the bounds of the newest generation of a cursor's queue, which are 0 if the queue is unknown. If the
+// group needs messages below this log, low is the beginning in the group. It asks no other node, because the caller
+// holds the journal's lock.
 func Bounds(
 	ctx context.Context, store *warmlog.Store, st *journal.State, cursor journal.Key,
 ) (low, high int64, err error) {
@@ -32,10 +33,23 @@ func Bounds(
 	if low, high, err = store.QueueBounds(ctx, topic, id); errors.Is(err, warmlog.ErrUnknownQueue) {
 		err = nil
 	}
-	if low > 0 && oldestOf(st, cursor) < low && parts.Of(store).History.HasOlder(ctx, topic, id) {
-		low = 0
+	if err == nil && oldestOf(st, cursor) < low {
+		low, err = Beginning(ctx, store, topic, id)
 	}
-	return low, high, err
+	return min(low, high), high, err
+}
+
+// Beginning returns the first offset of a queue in the group, as far as this node knows it, or 0 for an unknown queue.
+func Beginning(ctx context.Context, store *warmlog.Store, topic string, id int32) (int64, error) {
+	q, ok := parts.Of(store).Queues.Find(topic, id)
+	if !ok {
+		return 0, nil
+	}
+	b, err := q.Beginning(ctx)
+	if !b.IsSupplied() { // a work queue cannot be sent to a slave
+		return b.Local, err
+	}
+	return b.First, err
 }
 
 // oldestOf returns an offset below which a group is done with all messages.

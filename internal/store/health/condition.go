@@ -31,6 +31,7 @@ const (
 	AppendBlocked   Name = "append-blocked"
 	AppendFailed    Name = "append-failed"
 	DispatchFailed  Name = "dispatch-failed"
+	SourceAbsent    Name = "source-absent"
 
 	CheckpointBlocked      Name = "checkpoint-blocked"
 	IndexLagging           Name = "index-lagging"

@@ -1,64 +1,150 @@
-// Package history finds offsets among all messages that the readers of a master can get. The oldest of them may have
-// expired at the master, and come from a slave: see package remote.
+// Package history asks other nodes about the messages that this master no longer has: their offsets, times and records.
+// Package view tells which nodes may have such messages, and package remote fetches them.
 //
-// Invariant: it reads those messages with ordinary pulls, so it finds no others than a reader gets. It has no state.
+// Invariant: it reads queues with ordinary pulls, so it finds no other messages than a reader gets. An answer that
+// needs a node waits for it, or fails with sources.ErrAbsent. It has no state.
 package history
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"time"
 
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/remote"
 	"github.com/warmlog/warmlog/internal/files/timesearch"
+	"github.com/warmlog/warmlog/internal/store/health"
+	"github.com/warmlog/warmlog/internal/store/sources"
 	"github.com/warmlog/warmlog/internal/store/view"
 	"github.com/warmlog/warmlog/message"
 )
 
-// History searches the queues of a store. While a slave that may have older messages does not answer, a search waits
+// History searches the queues of a store. While a node that may have older messages does not answer, a search waits
 // until its context ends. Do not call it with a lock held, except for [History.HasOlder].
 type History struct {
 	Queues  *view.Queues
 	Fetched *remote.Cache // nil unless the store belongs to a node
+	Health  *health.Monitor
+	// CheckRole returns warmlog.ErrRole unless the store has the role of a master.
+	CheckRole func() error
 	// Get is warmlog.Store.Get.
 	Get func(context.Context, *getmessage.Request, *getmessage.Batch) error
+
+	patience time.Duration // for each answer; 0: no limit
 }
 
-// HasOlder reports whether a slave may have messages of a queue that have expired here. It does not wait.
+// briefPatience is below the 3 s after which RocketMQ's clients give up.
+const briefPatience = 2 * time.Second
+
+// Brief returns a History for callers that cannot wait long. Its searches fail with [sources.ErrAbsent] if an answer
+// takes 2 s, and at once if they would wait while the condition source-absent lasts.
+func (h *History) Brief() *History {
+	brief := *h
+	brief.patience = briefPatience
+	return &brief
+}
+
+// isOutOfPatience reports whether a wait that has begun at a time must fail.
+func (h *History) isOutOfPatience(began time.Time) bool {
+	return h.patience > 0 && (time.Since(began) >= h.patience || h.Health.IsSet(health.SourceAbsent, ""))
+}
+
+// HasOlder reports whether this master fetches messages of a queue that have expired here. It does not wait.
 func (h *History) HasOlder(ctx context.Context, topic string, id int32) bool {
 	return h.Fetched.Offers(ctx, remote.Name{Topic: topic, QueueID: id}, remote.Expired)
 }
 
-// First returns the offset of the first message of a queue that a reader can get, or 0 for an unknown queue.
+// First returns the offset of the first message of a queue that a reader can get, or 0 for an unknown queue. Unlike
+// view.Queue.Beginning it includes what other nodes have deleted a moment ago. A slave asks no node, and a master that
+// loses its role during the wait returns warmlog.ErrRole.
 func (h *History) First(ctx context.Context, topic string, id int32) (int64, error) {
 	q, ok := h.Queues.Find(topic, id)
 	if !ok {
 		return 0, nil
 	}
-	first, _, err := q.Bounds(ctx)
-	if err != nil || first == 0 || !h.HasOlder(ctx, topic, id) {
-		return first, err
+	known, err := q.Beginning(ctx)
+	switch {
+	case err != nil || !known.IsSupplied():
+		return known.Local, err
+	case !h.Queues.Sources().IsMaster():
+		return known.First, nil
 	}
 	var b getmessage.Batch
 	defer b.Release()
 	err = h.read(ctx, q, -1, &b)
-	return min(first, b.MinOffset), err
+	return b.MinOffset, err
 }
+
+// AtLeast returns an offset of a queue, or the first one if that is higher. It needs no absent node that has reported
+// messages from that offset on.
+func (h *History) AtLeast(ctx context.Context, topic string, id int32, off int64) (int64, error) {
+	q, ok := h.Queues.Find(topic, id)
+	if !ok {
+		return off, nil
+	}
+	known, err := q.Beginning(ctx)
+	if err != nil || off >= known.Local || off >= known.First && known.IsReported && !known.CanAnswer() {
+		return off, err
+	}
+	first, err := h.First(ctx, topic, id)
+	return max(off, first), err
+}
+
+// Estimate returns the first offset of a queue for lags and statistics. It is that of view.Queue.Beginning, unless a
+// connected node has to be asked because it has not reported its queues.
+func (h *History) Estimate(ctx context.Context, q view.Queue) (int64, error) {
+	known, err := q.Beginning(ctx)
+	if err != nil || known.IsReported || !known.CanAnswer() || h.CheckRole() != nil {
+		return known.First, err
+	}
+	var b getmessage.Batch
+	defer b.Release()
+	if isAnswered, _ := h.readOnce(ctx, q, -1, &b); !isAnswered {
+		return known.First, ctx.Err()
+	}
+	return b.MinOffset, nil
+}
+
+// startPoll is the time between two looks at a master that is still starting.
+const startPoll = 10 * time.Millisecond
 
 // read pulls the message at an offset.
 func (h *History) read(ctx context.Context, q view.Queue, off int64, b *getmessage.Batch) error {
-	request := getmessage.Request{Topic: q.Topic(), QueueID: q.ID(), Offset: off, MaxMessages: 1}
-	for {
-		generation.Forget(b)
-		if err := h.Get(ctx, &request, b); err != nil {
-			return fmt.Errorf("ask a slave for the oldest messages: %w", err)
-		}
-		if b.Status != getmessage.OffsetFoundNull || b.Decision.Reason != getmessage.NextExpired {
+	for began := time.Now(); ; {
+		isAnswered, err := h.readOnce(ctx, q, off, b)
+		if isAnswered {
 			return nil
 		}
+		if err == nil && !h.isOutOfPatience(began) {
+			continue
+		}
+		known, _ := q.Beginning(context.WithoutCancel(ctx))
+		switch {
+		case err == nil:
+			return sources.Absence(known.Older)
+		case errors.Is(err, ctx.Err()) && len(known.Older) > 0:
+			return fmt.Errorf("%w: %w", sources.Absence(known.Older), err)
+		}
+		return fmt.Errorf("ask a slave for the oldest messages: %w", err)
 	}
+}
+
+// readOnce is one attempt of read, which waits for less than a second.
+func (h *History) readOnce(ctx context.Context, q view.Queue, off int64, b *getmessage.Batch) (bool, error) {
+	if h.CheckRole() != nil && h.Queues.Sources().IsMaster() { // it fetches nothing before it leads
+		wake.Pause(ctx, startPoll)
+		return false, ctx.Err()
+	}
+	generation.Forget(b)
+	err := h.Get(ctx, &getmessage.Request{Topic: q.Topic(), QueueID: q.ID(), Offset: off, MaxMessages: 1}, b)
+	err = cmp.Or(err, h.CheckRole()) // a slave answers for its own log
+	isAwaited := b.Status == getmessage.OffsetFoundNull && b.Decision.Reason == getmessage.NextExpired
+	return err == nil && !isAwaited, err
 }
 
 // OffsetByTime is warmlog.Store.OffsetByTime. Among the messages of a slave it assumes that the clock was not set back.
@@ -99,20 +185,17 @@ func (h *History) olderThan(
 	older = timesearch.Search{Min: own, Max: own, TimeAt: func(off int64) (int64, bool, error) {
 		return h.keyAt(ctx, q, off, key)
 	}}
-	if !h.HasOlder(ctx, q.Topic(), q.ID()) {
-		return older, nil
-	}
 	low, _, err := q.Bounds(ctx)
-	if err == nil && own <= low {
+	if err == nil && own <= low && h.Queues.Sources().IsMaster() { // a slave searches its own log
 		older.Min, err = h.First(ctx, q.Topic(), q.ID())
 	}
 	older.Min = min(older.Min, own)
 	return older, err
 }
 
-// Physical returns the physical offset of the message at a queue offset. ok is false if it is removed or corrupt.
-func (h *History) Physical(ctx context.Context, q view.Queue, off int64) (physical int64, ok bool, err error) {
-	return h.keyAt(ctx, q, off, (*message.View).PhysicalOffset)
+// StoreTime returns the store time of the message at a queue offset. ok is false if it is removed or corrupt.
+func (h *History) StoreTime(ctx context.Context, q view.Queue, off int64) (stored int64, ok bool, err error) {
+	return h.keyAt(ctx, q, off, (*message.View).StoreTimestamp)
 }
 
 func (h *History) keyAt(

@@ -67,7 +67,7 @@ func (r *run) findExpired(
 		err := o.Host.WhileOpen(func() error {
 			point, err := expirySearch{
 				heads: r.heads, clock: r.clock, queue: q, before: r.clock.Now - age.Milliseconds(),
-				isOrdered: o.Dispatcher.Disorder() == 0,
+				logMin: o.Log.Min(), isOrdered: o.Dispatcher.Disorder() == 0,
 			}.find(ctx)
 			if err != nil {
 				unreadable = fmt.Errorf("expire the messages of %s: %w", q, err)
@@ -135,7 +135,8 @@ func (r *run) describeExpired(ctx context.Context, byAge map[time.Duration]expir
 	}
 	var unread []Unread
 	err = o.Host.WhileOpen(func() (err error) {
-		unread, err = countUnread(ctx, readers, func(q view.Queue) int64 { return byAge[ageOf[q.Topic()]][q] })
+		below := func(q view.Queue) int64 { return byAge[ageOf[q.Topic()]][q] }
+		unread, err = countUnread(ctx, readers, firstInGroup, below)
 		return err
 	})
 	if err != nil {

@@ -179,13 +179,14 @@ func (r *run) inspectReaders(ctx context.Context, f *findings) error {
 	if f.topics != nil {
 		f.checkpointed = min(f.checkpointed, f.topics.checkpointed)
 	}
-	r.needsGroups = r.needsGroups || f.byProgress != spared{}
+	// A source deletes the last copy, so only it can report what work queues lose.
+	r.needsGroups = r.needsGroups || f.byProgress != spared{} || r.options.Queues.Sources().IsSource()
 	readers, groupsKnown, err := r.listReaders(ctx, func(string) bool { return true })
 	if err != nil {
 		return err
 	}
 	err = r.options.Host.WhileOpen(func() (err error) {
-		f.oldest.Unread, err = countUnread(ctx, readers, func(view.Queue) int64 { return f.oldest.end() })
+		f.oldest.Unread, err = countUnread(ctx, readers, firstInLog, func(view.Queue) int64 { return f.oldest.end() })
 		f.readersKnown, f.groupsKnown = true, groupsKnown
 		return err
 	})

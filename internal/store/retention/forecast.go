@@ -62,7 +62,7 @@ func (r *run) firstUnread(ctx context.Context, all []*commitlog.Segment) int {
 	return sort.Search(len(all), func(i int) bool {
 		var unread []Unread
 		err := r.options.Host.WhileOpen(func() (err error) {
-			unread, err = countUnread(ctx, readers, func(view.Queue) int64 { return all[i].End() })
+			unread, err = countUnread(ctx, readers, firstInLog, func(view.Queue) int64 { return all[i].End() })
 			return err
 		})
 		return err != nil || len(unread) > 0

@@ -72,6 +72,7 @@ type expirySearch struct {
 	clock  *age.Reading
 	queue  view.Queue
 	before int64 // ms since 1970
+	logMin int64 // physical offset where the log begins
 	// isOrdered is set if the store times of the log do not fall.
 	isOrdered bool
 }
@@ -79,6 +80,20 @@ type expirySearch struct {
 // find returns the physical offset after the last of those messages, or 0 if readers get none of them any more. A
 // corrupt message expires with the next intact one.
 func (s expirySearch) find(ctx context.Context) (int64, error) {
+	point, err := s.findInLog(ctx)
+	if point > 0 || err != nil {
+		return point, err
+	}
+	// The messages that only other nodes have are at least as old as the beginning of this log.
+	b, err := s.queue.Beginning(ctx)
+	if err != nil || b.First == b.Local || !s.clock.IsOlder(s.logMin, s.before) {
+		return 0, err
+	}
+	return s.logMin, nil
+}
+
+// findInLog is find for the messages of this log.
+func (s expirySearch) findInLog(ctx context.Context) (int64, error) {
 	present := s.queue.Generation()
 	low, end, err := s.queue.Bounds(ctx)
 	if err != nil || low == end {

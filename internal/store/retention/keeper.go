@@ -165,9 +165,10 @@ func (r *run) isBeingCopied(end int64) bool {
 	return slowest != nil && r.options.Host.IsMaster() && (*slowest)() < end
 }
 
-// isAwaited reports whether an expected slave lacks a segment, and the disk can spare its space.
+// isAwaited reports whether an expected slave or an absent source lacks a segment, and the disk can spare its space.
 func (r *run) isAwaited(e *Expired) bool {
-	if r.lacksRoom || r.diskExcess > 0 || r.slowestExpectedSlave() >= e.end() {
+	slowest := min(r.slowestExpectedSlave(), r.options.Queues.Sources().SlowestAbsent())
+	if r.lacksRoom || r.diskExcess > 0 || slowest >= e.end() {
 		return false
 	}
 	isNeeded, err := r.needsSpaceOf(e.Bytes)

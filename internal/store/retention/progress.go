@@ -1,6 +1,7 @@
 package retention
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/warmlog/warmlog/consumequeue"
@@ -33,10 +34,11 @@ func (m *Manager) saveBeforeTrim(ctx context.Context, points []trim.Point) error
 	return m.options.Progress.BeforeTrim(ctx, queues)
 }
 
-// saveBeforeExpiry saves the snapshots of all states, outside of Host.WhileOpen. A failure keeps the segment, unless a
-// limit of size or disk forces it out, or its space is what a snapshot lacks.
-func (m *Manager) saveBeforeExpiry(ctx context.Context, p plan) error {
-	if err := m.options.States.Save(ctx); !p.forced && !fsutil.NoSpace(err) {
+// saveBeforeExpiry saves the snapshots of all states and the sources, outside of Host.WhileOpen. A failure keeps the
+// segment, unless a limit of size or disk forces it out, or its space is what a snapshot lacks.
+func (m *Manager) saveBeforeExpiry(ctx context.Context, p plan, e *Expired) error {
+	err := cmp.Or(m.options.States.Save(ctx), m.options.Queues.BeforeExpiry(ctx, e.end()))
+	if !p.forced && !fsutil.NoSpace(err) {
 		return err
 	}
 	return ctx.Err()

@@ -160,9 +160,26 @@ func groupsOf(readers ReadersFunc, topic string, id int32) iter.Seq2[string, int
 	return func(func(string, int64) bool) {}
 }
 
+// reach selects the first message that a removal concerns.
+type reach bool
+
+const (
+	firstInLog   reach = false // a segment takes only its own messages with it
+	firstInGroup reach = true  // a trim holds at all nodes
+)
+
+// bounds returns the offset of that message in a queue, and the end of the queue.
+func (r reach) bounds(ctx context.Context, q view.Queue) (first, end int64, err error) {
+	if first, end, err = q.Bounds(ctx); err != nil || r == firstInLog {
+		return first, end, err
+	}
+	b, err := q.Beginning(ctx)
+	return b.First, end, err
+}
+
 // countUnread returns the unread messages of each queue below a physical offset, sorted by topic, queue and group.
 // Missing or corrupt queue entries hide none. Trimmed messages do not count.
-func countUnread(ctx context.Context, readers []reader, below func(view.Queue) int64) ([]Unread, error) {
+func countUnread(ctx context.Context, readers []reader, from reach, below func(view.Queue) int64) ([]Unread, error) {
 	var all []Unread
 	var q view.Queue
 	var first, high int64 // the bounds of q
@@ -175,7 +192,7 @@ func countUnread(ctx context.Context, readers []reader, below func(view.Queue) i
 		var err error
 		if r.queue != q {
 			q, end = r.queue, unknown
-			if first, high, err = q.Bounds(ctx); err != nil {
+			if first, high, err = from.bounds(ctx, q); err != nil {
 				return nil, err
 			}
 		}

@@ -343,8 +343,11 @@ func (r *run) deleteSegment(ctx context.Context, f *findings, p plan) (*Expired,
 			return nil, err
 		}
 	}
-	if err := r.saveBeforeExpiry(ctx, p); err != nil {
+	if err := r.saveBeforeExpiry(ctx, p, &e); err != nil {
 		return nil, err
+	}
+	if o.Queues.Sources().IsKeptElsewhere(e.From, e.end()) {
+		e.Unread = nil
 	}
 	r.warnUnread(&e)
 	if err := r.notify(o.Expiring, e); err != nil {

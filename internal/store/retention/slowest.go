@@ -38,8 +38,11 @@ func (s *slowest) add(p work.Position) {
 // point returns the trim point before the first message that a group needs. ok is false if that would remove nothing,
 // or if an offset cannot be trusted. A group beyond the end has read another queue of this name, or another log.
 func (s *slowest) point(ctx context.Context) (p trim.Point, ok bool, err error) {
-	low, end, err := s.queue.Bounds(ctx)
-	if err != nil || s.saved <= low || s.highest > end {
+	end, err := s.queue.End(ctx)
+	if err != nil || s.highest > end {
+		return p, false, err
+	}
+	if b, err := s.queue.Beginning(ctx); err != nil || s.saved <= b.First {
 		return p, false, err
 	}
 	p, ok, err = s.queue.PointAt(ctx, s.saved)

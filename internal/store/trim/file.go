@@ -23,6 +23,8 @@ type saved struct {
 	Last statelog.RecordID `json:"last"`
 	// Body has all points in the format of a trim record. Names of topics need not be UTF-8.
 	Body []byte `json:"body"`
+	// Partial has the partial points in the same way.
+	Partial []byte `json:"partial,omitempty"`
 }
 
 func (t *Table) file() layout.Sealed {
@@ -46,6 +48,11 @@ func (t state) Restore(ctx context.Context) (from int64) {
 	err := t.file().Read(&s)
 	if err == nil {
 		points, err = decode(s.Body, s.Last.Physical)
+	}
+	if err == nil && len(s.Partial) > 1 {
+		var partial []Point
+		partial, err = decode(s.Partial, s.Last.Physical)
+		points = append(points, partial...)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		t.options.Logger.Warn("reading all trim records instead of a file", "file", t.file().Path, "error", err)
@@ -76,12 +83,15 @@ func (t state) Snapshot(at statelog.Mark) func(context.Context) error {
 	if t.unsaved < max(minUnsaved, len(t.points)/8) {
 		return nil
 	}
-	s := saved{Last: at.Last, Body: []byte{version}}
+	s := saved{Last: at.Last, Body: []byte{version}, Partial: []byte{partialVersion}}
 	for name, p := range t.points {
 		if p.record > at.Last.Physical { // the table is beyond a skipped record
 			return nil
 		}
-		s.Body = Point{name.Topic, name.ID, p.physical}.appendTo(s.Body)
+		s.Body = Point{name.Topic, name.ID, p.physical, 0}.appendTo(s.Body)
+		if p.partial.offset > 0 {
+			s.Partial = Point{name.Topic, name.ID, p.partial.physical, p.partial.offset}.appendTo(s.Partial)
+		}
 	}
 	t.unsaved = 0
 	return func(ctx context.Context) error {

@@ -27,7 +27,7 @@ func (t *Table) Apply(ctx context.Context, q *consumequeue.Queue) (getmessage.Qu
 		return q, nil
 	}
 	p, err := t.pointOf(ctx, q.Topic(), q.ID())
-	if p == nil || p.physical <= t.log.Min() {
+	if p == nil || max(p.physical, p.partial.physical) <= t.log.Min() {
 		return q, err
 	}
 	present := generation.Of(q)
@@ -35,10 +35,17 @@ func (t *Table) Apply(ctx context.Context, q *consumequeue.Queue) (getmessage.Qu
 		return known, nil
 	}
 	// Dispatch fills one queue after the other, so a trim record can arrive before the messages that it hides.
-	isComplete := t.options.Dispatcher.Offset() >= p.physical
+	isComplete := t.options.Dispatcher.Offset() >= max(p.physical, p.partial.physical)
 	trimmed := &trimmedQueue{Queue: q, generation: present}
 	if trimmed.first, err = q.Boundary(p.physical); err != nil {
 		return q, err
+	}
+	if p.partial.offset > trimmed.first {
+		limit, err := q.Boundary(p.partial.physical)
+		if err != nil {
+			return q, err
+		}
+		trimmed.first = max(trimmed.first, min(limit, p.partial.offset))
 	}
 	if isComplete {
 		p.queue.Store(trimmed)

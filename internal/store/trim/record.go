@@ -15,6 +15,9 @@ type Point struct {
 	Topic    string
 	QueueID  int32
 	Physical int64
+	// Offset limits the point to the messages below a queue offset, unless it is 0. A master writes such a partial point
+	// if it no longer has the record at which the queue is to begin.
+	Offset int64
 }
 
 // Queue returns the name of the trimmed queue.
@@ -30,10 +33,21 @@ const FlagFrees = 1
 //	8   4   queue id
 //	12  2   length of the topic
 //	14  …   topic
+//
+// With partialVersion, 8 bytes with the queue offset follow each topic. Releases up to 0.5 skip such a record.
 const (
-	version   = 1
-	pointHead = 14
+	version        = 1
+	partialVersion = 2
+	pointHead      = 14
+	offsetBytes    = 8
 )
+
+func (p Point) version() byte {
+	if p.Offset > 0 {
+		return partialVersion
+	}
+	return version
+}
 
 // errMalformed is the error of a body that no store has written.
 var errMalformed = fmt.Errorf("%w of trims", statelog.ErrMalformed)
@@ -42,7 +56,10 @@ func (p Point) appendTo(b []byte) []byte {
 	b = binary.BigEndian.AppendUint64(b, uint64(p.Physical))
 	b = binary.BigEndian.AppendUint32(b, uint32(p.QueueID))
 	b = binary.BigEndian.AppendUint16(b, uint16(len(p.Topic)))
-	return append(b, p.Topic...)
+	if b = append(b, p.Topic...); p.Offset > 0 {
+		b = binary.BigEndian.AppendUint64(b, uint64(p.Offset))
+	}
+	return b
 }
 
 // maxBody limits the body of a record with many points, in bytes.
@@ -52,11 +69,12 @@ const maxBody = 32 << 10
 func Messages(points []Point, segmentSize int64) []*message.Message {
 	limit := int(min(maxBody, segmentSize/4))
 	var all []*message.Message
-	var last *message.Message
+	var open [partialVersion + 1]*message.Message // the last record of each version
 	for _, p := range points {
-		if last == nil || len(last.Body)+pointHead+len(p.Topic) > limit {
-			last = &message.Message{Topic: work.JournalTopic, QueueID: work.TrimQueue, Body: []byte{version}}
-			all = append(all, last)
+		last := open[p.version()]
+		if last == nil || len(last.Body)+pointHead+len(p.Topic)+offsetBytes > limit {
+			last = &message.Message{Topic: work.JournalTopic, QueueID: work.TrimQueue, Body: []byte{p.version()}}
+			all, open[p.version()] = append(all, last), last
 		}
 		last.Body = p.appendTo(last.Body)
 	}
@@ -88,22 +106,30 @@ func Leading(records []byte) (n int, frees bool) {
 
 // decode returns the points in the body of the record at a physical offset. It returns none if one is invalid.
 func decode(body []byte, pos int64) ([]Point, error) {
-	if len(body) == 0 || body[0] != version {
+	if len(body) == 0 || body[0] != version && body[0] != partialVersion {
 		return nil, fmt.Errorf("%w: unknown version", errMalformed)
+	}
+	var tail int // bytes after the topic
+	if body[0] == partialVersion {
+		tail = offsetBytes
 	}
 	var points []Point
 	for at := 1; at < len(body); {
 		rest := body[at:]
-		if len(rest) < pointHead || len(rest) < pointHead+int(binary.BigEndian.Uint16(rest[12:])) {
+		if len(rest) < pointHead || len(rest) < pointHead+int(binary.BigEndian.Uint16(rest[12:]))+tail {
 			return nil, fmt.Errorf("%w: the point at byte %d is cut off", errMalformed, at)
 		}
 		topic := rest[pointHead : pointHead+int(binary.BigEndian.Uint16(rest[12:]))]
-		p := Point{string(topic), int32(binary.BigEndian.Uint32(rest[8:])), int64(binary.BigEndian.Uint64(rest))}
-		if p.Physical < 0 || p.Physical > pos || !consumequeue.Valid(topic, p.QueueID) || IsSystemTopic(p.Topic) {
+		p := Point{string(topic), int32(binary.BigEndian.Uint32(rest[8:])), int64(binary.BigEndian.Uint64(rest)), 0}
+		if tail > 0 {
+			p.Offset = int64(binary.BigEndian.Uint64(rest[pointHead+len(topic):]))
+		}
+		isInRange := p.Physical >= 0 && p.Physical <= pos && p.version() == body[0]
+		if !isInRange || !consumequeue.Valid(topic, p.QueueID) || IsSystemTopic(p.Topic) {
 			return nil, fmt.Errorf("%w: the point at byte %d is invalid", errMalformed, at)
 		}
 		points = append(points, p)
-		at += pointHead + len(topic)
+		at += pointHead + len(topic) + tail
 	}
 	return points, nil
 }

@@ -6,6 +6,9 @@
 // the log. It lies below its record, which can therefore be deleted with its segment. Physical offsets are not used
 // again after a deletion, so a point never hides the next generation of its queue.
 //
+// A master does not know the places of the messages that only other nodes still have. To trim some of those without
+// asking, it writes a partial point, which names a queue offset and reaches up to the beginning of its log.
+//
 // Queues, index and checkpoints know nothing of trim points, and describe all records of the log. Package view applies
 // them for all readers.
 //
@@ -15,6 +18,7 @@
 package trim
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -56,9 +60,13 @@ type Table struct {
 // point is the trim point of one queue.
 type point struct {
 	physical int64
+	partial  partial
 	record   int64                        // physical offset of its trim record, or of a later one
 	queue    atomic.Pointer[trimmedQueue] // the last one that was found for it, or nil
 }
+
+// partial hides those messages below a physical offset that are also below a queue offset. The zero value hides none.
+type partial struct{ physical, offset int64 }
 
 // NewTable returns a table. It reads nothing before its first use.
 func NewTable(o Options) *Table {
@@ -80,6 +88,42 @@ func (t *Table) Below(ctx context.Context, topic string, id int32) (int64, error
 		return 0, err
 	}
 	return p.physical, nil
+}
+
+// Hides reports whether a message of a queue is trimmed. It has a physical offset, and an offset in that queue.
+func (t *Table) Hides(ctx context.Context, topic string, id int32, physical, offset int64) (bool, error) {
+	p, err := t.pointOf(ctx, topic, id)
+	if p == nil {
+		return false, err
+	}
+	return physical < p.physical || physical < p.partial.physical && offset < p.partial.offset, nil
+}
+
+// Partial returns the queue offset of a queue's partial point, or 0 if it has none in its present generation.
+func (t *Table) Partial(ctx context.Context, topic string, id int32) (int64, error) {
+	p, err := t.pointOf(ctx, topic, id)
+	if p == nil || !t.isCurrent(consumequeue.Named{Topic: topic, ID: id}, p.partial) {
+		return 0, err
+	}
+	return p.partial.offset, nil
+}
+
+// isCurrent reports whether a partial point concerns the present generation of its queue.
+func (t *Table) isCurrent(q consumequeue.Named, p partial) bool {
+	return t.options.Dispatcher.Tombstones().Below(q.Topic, q.ID) < p.physical
+}
+
+// Leaving returns the queues whose points end their effect on this log when it is deleted up to a physical offset.
+func (t *Table) Leaving(end int64) (all []consumequeue.Named) {
+	logMin := t.log.Min()
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	for name, p := range t.points {
+		if p.physical >= logMin && p.physical < end || p.partial.offset > 0 {
+			all = append(all, name)
+		}
+	}
+	return all
 }
 
 // pointOf returns the point of a queue, or nil.
@@ -104,8 +148,19 @@ func (t *Table) raise(points []Point, record int64) {
 	defer t.mu.Unlock()
 	for _, p := range points {
 		name := consumequeue.Named{Topic: p.Topic, ID: p.QueueID}
-		if old := t.points[name]; old == nil || old.physical < p.Physical {
-			t.points[name] = &point{physical: p.Physical, record: record}
+		old := cmp.Or(t.points[name], &point{})
+		next := &point{physical: old.physical, partial: old.partial, record: record}
+		switch {
+		case p.Offset == 0:
+			next.physical = max(old.physical, p.Physical)
+		case p.Offset > old.partial.offset || !t.isCurrent(name, old.partial):
+			next.partial = partial{p.Physical, p.Offset}
+		}
+		if next.partial.physical <= next.physical {
+			next.partial = partial{}
+		}
+		if next.physical != old.physical || next.partial != old.partial {
+			t.points[name] = next
 		}
 	}
 }

@@ -31,7 +31,7 @@ func (q Queue) String() string { return fmt.Sprintf("%s/%d", q.Topic(), q.ID()) 
 // Generation returns the present generation. A reader takes it before the offsets that must belong to it.
 func (q Queue) Generation() *generation.Generation { return generation.Of(q.raw) }
 
-// Bounds returns the offset of the first message, and the offset after the last one.
+// Bounds returns the offset of the first message in this log, and the offset after the last one.
 func (q Queue) Bounds(ctx context.Context) (low, end int64, err error) {
 	shown, err := q.ForPulls(ctx)
 	if err != nil {
@@ -93,16 +93,32 @@ func (q Queue) TrimPoint(ctx context.Context) (int64, error) {
 	return q.all.options.Trims.Below(ctx, q.Topic(), q.ID())
 }
 
-// HasTrimmedBelow reports whether the log still has messages below an offset that is not above the first one. They are
-// then hidden by a trim record, which may not be on disk yet.
+// HasTrimmedBelow reports whether a node may still have messages below an offset that is not above the first one. They
+// are then hidden by a trim record, which may not be on disk yet.
 func (q Queue) HasTrimmedBelow(ctx context.Context, off int64) (bool, error) {
+	if o := &q.all.options; off > 0 && o.Trims.IsUsed() && o.Sources.MayHaveOlder() {
+		return true, nil
+	}
 	stored, _, err := q.raw.Bounds(ctx)
 	return stored < off, err
 }
 
-// PointAt returns the trim point that makes the queue begin at an offset, which lies above its first message and not
-// beyond its end. ok is false if the messages below the offset have left the queue in the meantime.
+// PointAt returns the trim point that makes the queue begin at an offset, which does not lie beyond its end. It asks no
+// other node. ok is false if none can have a message below the offset, or if the queue was deleted in the meantime.
 func (q Queue) PointAt(ctx context.Context, off int64) (p trim.Point, ok bool, err error) {
+	began := q.Generation()
+	low, _, err := q.Bounds(ctx)
+	if err == nil && off > low {
+		p, ok, err = q.pointInLog(ctx, off)
+	}
+	if err == nil && !ok { // retention may just have deleted the record
+		p, ok, err = q.pointBelowLog(ctx, off)
+	}
+	return p, ok && began.Rewind(off) >= off, err
+}
+
+// pointInLog is PointAt for an offset above the first message of this log. ok is false if that is no longer so.
+func (q Queue) pointInLog(ctx context.Context, off int64) (p trim.Point, ok bool, err error) {
 	p = trim.Point{Topic: q.Topic(), QueueID: q.ID()}
 	began, dispatched := q.Generation(), q.all.options.Dispatcher.Offset()
 	last, err := q.Reader().Read(ctx, off-1)

@@ -6,8 +6,11 @@
 //   - hidden: above the high watermark, and so in no queue (package dispatch)
 //   - deleted: below a tombstone of its queue (package tombstone)
 //   - trimmed: below the trim point of its queue, which the age of a topic raises, too (package trim)
-//   - expired with its segment: below the beginning of the log
+//   - expired with its segment: below the beginning of the log, and of the logs of all other nodes (package sources)
 //   - corrupt, and not repaired (package record)
+//
+// So a queue has two lower bounds. [Queue.Beginning] is that of the group, which counts for consumers. [Queue.Bounds]
+// has that of this log, for callers that read its files.
 //
 // Invariant: no caller gets the bounds of a queue without its trim point. The package has no state and no lock.
 package view
@@ -23,6 +26,7 @@ import (
 	"github.com/warmlog/warmlog/internal/store/dispatch"
 	"github.com/warmlog/warmlog/internal/store/record"
 	"github.com/warmlog/warmlog/internal/store/rewinds"
+	"github.com/warmlog/warmlog/internal/store/sources"
 	"github.com/warmlog/warmlog/internal/store/tombstone"
 	"github.com/warmlog/warmlog/internal/store/trim"
 	"github.com/warmlog/warmlog/message"
@@ -33,6 +37,7 @@ type Options struct {
 	Dispatcher *dispatch.Dispatcher
 	Tombstones *tombstone.Table
 	Trims      *trim.Table
+	Sources    *sources.Table
 	Records    *record.Source
 	Watchers   *topicwatch.Topics
 	ReadOnly   bool // another process may write the store
@@ -94,8 +99,7 @@ func (all *Queues) IsRemoved(ctx context.Context, v *message.View) (bool, error)
 	if o.Tombstones.IsDeleted(v.Topic(), v.QueueID(), v.PhysicalOffset()) {
 		return true, nil
 	}
-	below, err := o.Trims.Below(ctx, string(v.Topic()), v.QueueID())
-	return v.PhysicalOffset() < below, err
+	return o.Trims.Hides(ctx, string(v.Topic()), v.QueueID(), v.PhysicalOffset(), v.QueueOffset())
 }
 
 // MayHaveRemoved reports whether the log may have records that were deleted or trimmed. It reads nothing.

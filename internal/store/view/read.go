@@ -49,10 +49,10 @@ func (q Queue) readUntrimmed(ctx context.Context, r *record.Reader, off int64) (
 	if err != nil {
 		return nil, err
 	}
-	switch below, err := q.TrimPoint(ctx); {
+	switch isTrimmed, err := q.all.options.Trims.Hides(ctx, q.Topic(), q.ID(), v.PhysicalOffset(), off); {
 	case err != nil:
 		return nil, err
-	case v.PhysicalOffset() < below:
+	case isTrimmed:
 		return nil, commitlog.ErrGone
 	}
 	return v, nil

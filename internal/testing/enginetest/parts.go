@@ -24,6 +24,7 @@ import (
 	"github.com/warmlog/warmlog/internal/store/record"
 	"github.com/warmlog/warmlog/internal/store/rewinds"
 	"github.com/warmlog/warmlog/internal/store/segments"
+	"github.com/warmlog/warmlog/internal/store/sources"
 	"github.com/warmlog/warmlog/internal/store/statelog"
 	"github.com/warmlog/warmlog/internal/store/tombstone"
 	"github.com/warmlog/warmlog/internal/store/trim"
@@ -138,6 +139,7 @@ func (p *Parts) View() (*view.Queues, *trim.Table) {
 		WhileOpen: func(f func() error) error { return f() },
 	})
 	o := view.Options{Dispatcher: p.Dispatcher, Tombstones: p.Tombstones, Trims: trims, Records: p.records()}
+	o.Sources = sources.New(sources.Options{Log: p.Log.Log})
 	return view.New(o), trims
 }
 

@@ -1,0 +1,5 @@
+package groupstate
+
+// GiveUpCode is the code of the request to give a source up. RocketMQ does not use it. The request has the fields node
+// and force, and the body of its answer is a list of sources.Loss.
+const GiveUpCode = 22350

@@ -1,0 +1,83 @@
+package router
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/store/sources"
+	"github.com/warmlog/warmlog/progress"
+)
+
+// LossOf returns the messages that only an absent source has, by topic and queue. lags are those of all groups.
+func (r *Router) LossOf(ctx context.Context, name string, lags []progress.Lag) ([]sources.Loss, error) {
+	r.refreshSources()
+	if err := r.sources.CheckGiveUp(name); err != nil {
+		return nil, err
+	}
+	byQueue := map[consumequeue.Named][]progress.Lag{}
+	for _, lag := range lags {
+		q := consumequeue.Named{Topic: lag.Topic, ID: lag.QueueID}
+		byQueue[q] = append(byQueue[q], lag)
+	}
+	var all []sources.Loss
+	for q := range r.parts.Queues.Each {
+		b, err := q.Beginning(ctx)
+		if err = cmp.Or(err, ctx.Err()); err != nil {
+			return nil, err
+		}
+		loss := sources.Loss{Topic: q.Topic(), QueueID: q.ID(), From: b.Local, To: b.Local, Unread: map[string]int64{}}
+		for _, o := range b.Older {
+			if o.Name == name {
+				loss.From = o.First
+			} else if o.IsSource && o.IsReported { // any other node may have less than is known
+				loss.To = min(loss.To, o.First)
+			}
+		}
+		for _, lag := range byQueue[q.Name()] {
+			if unread := loss.To - max(lag.Offset, loss.From); unread > 0 {
+				loss.Unread[lag.Group] = max(loss.Unread[lag.Group], unread)
+			}
+		}
+		if loss.From < loss.To {
+			all = append(all, loss)
+		}
+	}
+	slices.SortFunc(all, func(a, b sources.Loss) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.QueueID, b.QueueID))
+	})
+	return all, nil
+}
+
+// giveUpDelivery limits the wait for a connected node that hangs. One that misses the news learns it later.
+const giveUpDelivery = 2 * time.Second
+
+// GiveUp ends the wait for an absent source at a master, and tells the other nodes. It returns the result of LossOf.
+func (r *Router) GiveUp(ctx context.Context, name string, lags []progress.Lag) ([]sources.Loss, error) {
+	all, err := r.LossOf(ctx, name, lags)
+	if err != nil {
+		return nil, err
+	}
+	if err := r.sources.GiveUp(name); err != nil {
+		return nil, err
+	}
+	var messages int64
+	for _, loss := range all {
+		messages += loss.To - loss.From
+	}
+	r.options.Logger.Warn("a source was given up; readers skip the messages that only it has",
+		"node", name, "queues", len(all), "messages", messages)
+	r.watchSources(ctx)
+	r.announce()
+	inTime, cancel := context.WithTimeout(ctx, giveUpDelivery)
+	defer cancel()
+	_ = r.replication.FlushDocuments(inTime)
+	return all, r.sources.Save()
+}
+
+// Sources returns the sources of the group by name, which can include this node.
+func (r *Router) Sources() []sources.Node {
+	return slices.DeleteFunc(r.sources.List(), func(n sources.Node) bool { return n.Standing != sources.Source })
+}

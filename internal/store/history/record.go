@@ -1,0 +1,29 @@
+package history
+
+import (
+	"context"
+	"time"
+
+	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/internal/files/remote"
+	"github.com/warmlog/warmlog/internal/store/sources"
+	"github.com/warmlog/warmlog/message"
+)
+
+// Record returns the message at a physical offset below the log, from another node. The error is commitlog.ErrGone if
+// no node that this one can ask has it, or if it was trimmed or deleted.
+func (h *History) Record(ctx context.Context, physical int64) (message.View, error) {
+	table := h.Queues.Sources()
+	if h.CheckRole() != nil || physical < 0 || len(table.Older()) == 0 {
+		return message.View{}, commitlog.ErrGone
+	}
+	for began := time.Now(); ; {
+		v, err := h.Fetched.Record(ctx, physical)
+		if !remote.IsTransient(err) {
+			return v, err
+		}
+		if ctx.Err() != nil || h.isOutOfPatience(began) {
+			return v, sources.Absence(table.Older())
+		}
+	}
+}

@@ -1,0 +1,18 @@
+// Package sources knows which other nodes have messages below the log of this one, and where their queues begin.
+// Package view makes one beginning for each queue of that.
+//
+// Each node deletes by its own limits, so the logs of a group begin at different offsets. A node whose limits keep much
+// more than those of another one is a source: see rule.go. A source counts whether it runs or not, until it has
+// deleted its messages or an operator gives it up. Any other node counts only while it runs.
+//
+// The state is no record of the log. It describes disks, which no truncation changes, and an operator must be able to
+// change it while the group confirms nothing because its only slave is gone. So each node describes itself to the
+// others, the master decides who is a source, and each node saves what it knows.
+//
+// Invariant: a beginning is never later than the first message that a counting node has. Outdated knowledge only makes
+// readers ask or wait.
+//
+// Crash: warmlog/sources is saved before a segment is deleted (TestAbsentSourceOutlastsRestartAndPromotion).
+//
+// Table.saving is locked before the gate of the store, and before Table.mu. No method of a [Group] is called with a lock.
+package sources

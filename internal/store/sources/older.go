@@ -1,0 +1,118 @@
+package sources
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/warmlog/warmlog/consumequeue"
+)
+
+// Older is another node whose messages count, and whose log begins before this one.
+type Older struct {
+	Description // the name is empty for a node that is awaited, but has not described itself yet
+	IsSource    bool
+	IsConnected bool
+	// First is at or below the offset of its first message in a queue. Only [Table.OlderIn] sets it.
+	First      int64
+	IsReported bool // First is from a report of the node
+}
+
+// Older returns the nodes that may have messages below this log, the earliest first.
+func (t *Table) Older() []Older { return t.OlderIn(consumequeue.Named{}) }
+
+// OlderIn is [Table.Older] with the beginnings of a queue.
+func (t *Table) OlderIn(q consumequeue.Named) (all []Older) {
+	logMin := t.options.Log.Min()
+	if logMin == 0 {
+		return nil
+	}
+	p := t.present()
+	if p.IsAlone {
+		return nil
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for name, e := range t.nodes {
+		if t.countsLocked(e, &p) && e.Start < logMin {
+			o := Older{Description: e.Description, IsSource: true, IsConnected: p.peer(name).IsConnected}
+			o.First, o.IsReported = t.firstIn(&e.firsts, q)
+			all = append(all, o)
+		}
+	}
+	for _, peer := range p.Peers {
+		e := t.nodes[peer.Name]
+		isListed := e != nil && (t.countsLocked(e, &p) || e.Standing == GivenUp && !peer.IsConnected)
+		if peer.Serves && peer.Start < logMin && !isListed {
+			all = append(all, Older{Description: peer.Description, IsConnected: peer.IsConnected})
+		}
+	}
+	if p.AwaitsUnknown {
+		all = append(all, Older{Description: Description{Supplies: true}})
+	}
+	trimmed, _ := t.firstIn(&t.trimmed, q)
+	for i := range all {
+		all[i].First = max(all[i].First, trimmed)
+	}
+	slices.SortFunc(all, func(a, b Older) int {
+		return cmp.Or(cmp.Compare(a.Start, b.Start), cmp.Compare(a.Name, b.Name))
+	})
+	return all
+}
+
+// Trimmed returns an offset below which a queue was trimmed by records that this log no longer has, or 0.
+func (t *Table) Trimmed(q consumequeue.Named) int64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	first, _ := t.firstIn(&t.trimmed, q)
+	return first
+}
+
+// MayHaveOlder reports whether any known node may have messages below this log, even one that does not count now.
+func (t *Table) MayHaveOlder() bool {
+	if len(t.Older()) > 0 {
+		return true
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for name, e := range t.nodes {
+		if name != t.self && e.Start < t.options.Log.Min() {
+			return true
+		}
+	}
+	return false
+}
+
+// IsMaster reports whether the node of the table is a master, which may still be starting.
+func (t *Table) IsMaster() bool {
+	return t.present().IsMaster
+}
+
+// ErrAbsent is the error of a call that needs the answer of another node, and cannot wait for it any longer.
+var ErrAbsent = errors.New("a node with older messages does not answer")
+
+// Absence returns an [ErrAbsent] that names some nodes.
+func Absence(all []Older) error {
+	var names []string
+	for _, o := range all {
+		if o.Name != "" {
+			names = append(names, fmt.Sprintf("%.300q", o.Name))
+		}
+	}
+	if len(names) == 0 {
+		return fmt.Errorf("%w: the slaves have not connected yet", ErrAbsent)
+	}
+	return fmt.Errorf("%w: %s", ErrAbsent, strings.Join(names, ", "))
+}
+
+// Loss is what a queue loses with a source: the messages from From up to To. Fewer may be left at that source.
+type Loss struct {
+	Topic   string `json:"topic"`
+	QueueID int32  `json:"queue"`
+	From    int64  `json:"from"`
+	To      int64  `json:"to"`
+	// Unread has the number of these messages that each group has not consumed.
+	Unread map[string]int64 `json:"unread,omitempty"`
+}
