@@ -33,7 +33,8 @@ func TestEmptyNodeCopiesWhatItsLimitsKeep(t *testing.T) {
 		},
 		"the window of keys": {limits: limits{MaxBytes: groupSegment}, window: 5 * time.Minute, first: 3},
 		"unread messages": {
-			limits: keepsUnread, ofSource: limits{KeepUnread: true, Readers: readsEventsFrom(9)}, first: 2, isExact: true,
+			limits: keepsUnread, ofSource: limits{KeepUnread: true, Readers: readsEventsFrom(9)},
+			first: 2, isExact: true,
 		},
 		"unknown groups": {limits: keepsUnread},
 	} {
