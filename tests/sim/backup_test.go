@@ -89,6 +89,7 @@ func (m *machine) restoreBackup() {
 		m.stop()
 		m.r.note("%s is restored from its backup", m.name)
 		m.free()
+		m.isForgotten = true // the backup can have messages that the node has deleted since
 		check(os.RemoveAll(m.dir))
 		check(os.CopyFS(m.dir, os.DirFS(m.backup)))
 		m.syncAll()

@@ -32,6 +32,8 @@ var drills = []drill{
 	{"replaced-node", drillReplacedNode, func(r *run) bool { return !r.hasLease() }},
 	{"slow-slave", drillSlowSlave, nil},
 	{"absent-slave", drillAbsentSlave, func(r *run) bool { return !r.limits.isSet }},
+	{"absent-source", drillAbsentSource, func(r *run) bool { return r.limits.archive != nil }},
+	{"absent-source", drillAbsentSource, func(r *run) bool { return r.limits.archive != nil }},
 	{"no-etcd", drillNoEtcd, (*run).hasLease},
 	{"long-full-disk", drillFullDisk, nil},
 	{"long-full-disk", drillFullDisk, func(r *run) bool { return r.hasFeature("trim-consumed") }},

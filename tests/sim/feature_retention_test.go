@@ -14,8 +14,10 @@ import (
 
 // limits describes the limits of the nodes' logs.
 type limits struct {
-	isSet         bool // the logs can begin at different messages
-	nodes         int  // that have one
+	isSet bool // the logs can begin at different messages
+	// own are those of each machine. archive is a machine without any if both others are small, or nil.
+	own           map[*machine]warmlog.Retention
+	archive       *machine
 	removesUnread bool
 	hasAge        bool // at some node
 }
@@ -23,8 +25,10 @@ type limits struct {
 // addLimits gives each node a retention of its own. No group may lose a message while a node still has it.
 func addLimits(r *run) {
 	keepsUnread := r.plan.IntN(3) == 0
-	r.limits = limits{isSet: true, removesUnread: !keepsUnread}
-	var own []warmlog.Retention
+	r.limits = limits{isSet: true, removesUnread: !keepsUnread, own: map[*machine]warmlog.Retention{}}
+	if !keepsUnread && r.plan.IntN(2) == 0 {
+		r.limits.archive = pick(r.plan, r.machines...)
+	}
 	for _, m := range r.machines {
 		bySize := warmlog.Retention{MaxBytes: r.segment * pick[int64](r.plan, 1, 3), KeepUnread: keepsUnread}
 		other := pick(r.plan, warmlog.Retention{MaxAge: 30 * time.Second}, warmlog.Retention{DeleteAbove: 90})
@@ -32,15 +36,17 @@ func addLimits(r *run) {
 			other = bySize
 		}
 		limit := pick(r.plan, warmlog.Retention{}, warmlog.Retention{}, bySize, bySize, other)
-		own = append(own, limit)
-		r.limits.hasAge = r.limits.hasAge || limit.MaxAge > 0
-		if limit.MaxBytes > 0 || limit.MaxAge > 0 || limit.DeleteAbove > 0 {
-			r.limits.nodes++
+		if m == r.limits.archive {
+			limit = warmlog.Retention{}
+		} else if r.limits.archive != nil {
+			limit = bySize
 		}
+		r.limits.own[m] = limit
+		r.limits.hasAge = r.limits.hasAge || limit.MaxAge > 0
 		r.note("%s keeps %d bytes, for %v, up to %d %%", m.name, limit.MaxBytes, limit.MaxAge, limit.DeleteAbove)
 	}
 	r.configure(func(m *machine, o *node.Options) {
-		want, have := own[m.name[0]-'a'], &o.Store.Retention
+		want, have := r.limits.own[m], &o.Store.Retention
 		have.MaxBytes, have.KeepUnread = want.MaxBytes, want.KeepUnread
 		have.MaxAge, have.DeleteAbove = want.MaxAge, want.DeleteAbove
 	})
@@ -101,16 +107,8 @@ func (t *topic) isEmpty(p *process) error {
 		if err != nil {
 			return err
 		}
-		if b.first == b.end {
-			continue
-		}
-		err = fmt.Errorf("%s/%d still has the messages %d to %d", t.name, queue, b.first, b.end)
-		leader := t.r.leader()
-		if leader == nil || p == leader || leader.Store().Stats().Min <= p.Store().Stats().Min || !t.r.limits.isSet {
-			return err
-		}
-		if t.r.excuse(violation{"trims-history", t.name, err.Error()}) == nil {
-			return err
+		if b.first != b.end {
+			return fmt.Errorf("%s/%d still has the messages %d to %d", t.name, queue, b.first, b.end)
 		}
 	}
 	return nil

@@ -20,20 +20,6 @@ type knownFault struct {
 
 var knownFaults = []knownFault{
 	{
-		// A master forgets a slave with older messages when that is absent for 5 s, and asks only the slave whose log
-		// began first at its last report. Its readers then skip those messages, and its trims leave them.
-		name: "history-source", isHarmless: true,
-		explains: func(r *run, v violation) bool {
-			lacksSource := v.rule == "skips-history" || v.rule == "keeps-trim-of-history"
-			return lacksSource && (r.round.hasFault || r.limits.nodes > 1)
-		},
-	},
-	{
-		// TrimConsumed and the ages of topics leave the messages that only a slave still has.
-		name: "history-untrimmed", isHarmless: true,
-		explains: func(_ *run, v violation) bool { return v.rule == "trims-history" },
-	},
-	{
 		// A pull does not name the epoch of its offset. So a master cannot tell that the consumer has been at the
 		// former master again since it was moved.
 		name:     "back-at-former-master",

@@ -43,6 +43,8 @@ type machine struct {
 	syncTime         time.Duration // beyond the millisecond that each sync takes
 	leaseFault       memlease.Fault
 	backup           string // the directory of its last backup, or nothing
+	// isForgotten is set while the group need not know what its disk has: see [run.mustAsk].
+	isForgotten bool
 
 	process *process // from before Open until after Close
 	serving *process // nil while it serves no clients

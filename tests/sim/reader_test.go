@@ -139,9 +139,8 @@ func (g *reader) lose(p *process, from place, count int64) {
 		g.fail("false-gap", "%s tells %s that %d messages from %v are lost", p.name, g.group, count, from)
 		return
 	}
-	for _, other := range g.r.running() {
-		b, err := g.boundsAt(other.Store(), last.queue)
-		if err == nil && b.first <= last.offset && last.offset < b.end {
+	for _, other := range g.r.machines {
+		if g.r.mustAsk(p, other) && g.has(other, last) {
 			g.fail("skips-history", "%s tells %s that %v is lost, but %s has it", p.name, g.group, last, other.name)
 		}
 	}

@@ -65,9 +65,6 @@ func (t *topic) compareNodes() {
 			if i == 0 || b.first < t.bounds[queue].first {
 				t.bounds[queue] = b
 			}
-			if i == 0 || b.first > t.common[queue] {
-				t.common[queue] = b.first
-			}
 			for _, m := range all {
 				if other, ok := found[m.place]; ok && other != m.id {
 					t.fail("agree", "%s has %s at %v, another node %s", p.name, m.id, m.place, other)
@@ -83,12 +80,8 @@ func (t *topic) compareNodes() {
 // checkFirst checks where a queue begins at a node: after each trim, and not after a message that had to stay.
 func (t *topic) checkFirst(p *process, first place) {
 	for below, done := range t.trimDone {
-		rule := "keeps-trim"
-		if done.isOfHistory {
-			rule = "keeps-trim-of-history"
-		}
-		if below.queue == first.queue && first.offset < below.offset && t.r.isSafe(done.at) && !t.isRenumbered {
-			t.fail(rule, "%s begins at %v, but was trimmed below %v", p.name, first, below)
+		if below.queue == first.queue && first.offset < below.offset && t.r.isSafe(done) && !t.isRenumbered {
+			t.fail("keeps-trim", "%s begins at %v, but was trimmed below %v", p.name, first, below)
 		}
 	}
 	t.checkRemoval(p, place{first.queue, first.offset - 1})
@@ -165,8 +158,7 @@ func (g *reader) checkDeliveries() {
 			isGone := offset < b.first && (g.mayBeGone(at) || g.r.limits.removesUnread)
 			switch {
 			case hasGot, g.reported[at], isGone && (g.isWorkQueue || g.isRenumbered):
-			case g.isWorkQueue && g.r.limits.removesUnread && offset < g.common[queue]:
-				g.fail("skips-history", "%s has never got %q at %v, which a node has", g.group, id, at)
+			case g.isWorkQueue && g.r.limits.removesUnread && g.mayHaveLeftOnlyOrdinary(at):
 			default:
 				g.fail(rule, "%s has never got %q at %v, and no report", g.group, id, at)
 			}

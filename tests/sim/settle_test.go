@@ -114,6 +114,9 @@ func (r *run) settle() {
 	for _, t := range r.topics {
 		t.compare()
 	}
+	for _, m := range r.machines {
+		m.isForgotten = false
+	}
 	for _, check := range r.rules {
 		check()
 	}

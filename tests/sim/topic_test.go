@@ -32,7 +32,7 @@ type topic struct {
 
 	// trimAsked has the highest trim of each queue that a client has tried, and trimDone those that have succeeded.
 	trimAsked []int64
-	trimDone  map[place]doneTrim
+	trimDone  map[place]time.Time
 	// expires reports whether the topic may remove a message by itself. nil: it keeps all.
 	expires func(place) bool
 	// trimsConsumed is set if it removes the messages that all its groups have consumed.
@@ -42,10 +42,8 @@ type topic struct {
 
 	isProduced bool // a producer appends to it
 	readers    []*reader
-	// As of the last comparison, bounds are those of each queue at the node with the longest history, and common is
-	// the offset from which all nodes have its messages.
+	// As of the last comparison, bounds are those of each queue at the node with the longest history.
 	bounds []bounds
-	common []int64
 }
 
 type place struct {
@@ -65,12 +63,6 @@ type sighting struct {
 	at time.Time // the first one, or a later one that run.isSafe accepts
 }
 
-type doneTrim struct {
-	at time.Time
-	// isOfHistory is set if a limit had already deleted the messages at the master.
-	isOfHistory bool
-}
-
 type bounds struct{ first, end int64 }
 
 // topic adds a topic, for which the rules in rules_test.go hold.
@@ -78,8 +70,8 @@ func (r *run) topic(name string, queues int32) *topic {
 	t := &topic{
 		r: r, name: name, queues: queues, used: min(queues, 2), seen: map[place]sighting{},
 		awaited:   map[string]time.Time{},
-		trimAsked: make([]int64, queues), trimDone: map[place]doneTrim{},
-		bounds: make([]bounds, queues), common: make([]int64, queues),
+		trimAsked: make([]int64, queues), trimDone: map[place]time.Time{},
+		bounds: make([]bounds, queues),
 	}
 	r.topics = append(r.topics, t)
 	return t
@@ -188,12 +180,11 @@ func (t *topic) acknowledge(id string, result warmlog.Appended) {
 // trim removes the messages of a queue below an offset.
 func (t *topic) trim(ctx context.Context, p *process, below place) error {
 	t.trimAsked[below.queue] = max(t.trimAsked[below.queue], below.offset)
-	b, _ := t.boundsAt(p.Store(), below.queue) // Trim has the same error
 	err := p.Trim(ctx, t.name, below.queue, below.offset)
 	if err == nil && !p.isDead {
 		t.r.log("%s: %s is trimmed below %v", p.name, t.name, below)
-		if old, isRepeated := t.trimDone[below]; !isRepeated || !t.r.isSafe(old.at) {
-			t.trimDone[below] = doneTrim{time.Now(), t.r.limits.isSet && below.offset <= b.first}
+		if old, isRepeated := t.trimDone[below]; !isRepeated || !t.r.isSafe(old) {
+			t.trimDone[below] = time.Now()
 		}
 	}
 	return err
