@@ -73,7 +73,11 @@ func (m *File) mapPages(runs [][2]int64) {
 	if r.watch.keep { // read-ahead is welcome
 		return
 	}
-	if end := runs[0][1]; len(runs) == 1 && fsutil.DataFrom(m.file, end) >= m.size { // no data follows
+	// The kernel also reads ahead into holes, and fills the page cache with zeros. That is harmless for the one log, but
+	// costs megabytes for each of many queue files (TestSmallFileIsNotReadAheadIntoItsHole).
+	end := runs[0][1]
+	endsInHole := m.size <= maxReadAhead && end%regionSize != 0 && end < m.size
+	if len(runs) == 1 && !endsInHole && fsutil.DataFrom(m.file, end) >= m.size { // no data follows
 		return
 	}
 	r.mapping.Lock()

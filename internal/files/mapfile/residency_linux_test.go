@@ -300,6 +300,35 @@ func TestMarksCountAgainRightAfterAnEviction(t *testing.T) {
 	})
 }
 
+// A plain read leaves a mark on the pages that it reads ahead.
+func TestSmallFileIsNotReadAheadIntoItsHole(t *testing.T) {
+	withFile(t, 96, func(t *testing.T, f *File, p *pagecache.Prober, _ func()) {
+		written := 4 * pageSize
+		for _, size := range []int64{written, f.Size()} {
+			if err := os.Truncate(f.File().Name(), size); err != nil {
+				t.Fatal(err)
+			}
+		}
+		evict(t, f, p, 0, f.Size())
+		other, err := os.Open(f.File().Name())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer other.Close()
+		if _, err := other.ReadAt(make([]byte, 20), 0); err != nil {
+			t.Fatal(err)
+		}
+		resident := func() int64 { return p.Resident(f.File(), f.Bytes(), 0, f.Size()).Resident }
+		before := resident()
+		if before*pageSize >= regionSize || f.Query(0, written).Presence != pagecache.InMemory {
+			t.Skipf("needs a kernel whose first read loads a few pages, not %d", before)
+		}
+		if touchPages(f.Bytes()[:written]); resident() > before {
+			t.Errorf("%d pages were resident, and %d are after a read of them", before, resident())
+		}
+	})
+}
+
 // Queue files, and segments of some sizes, end within a region.
 func TestEvictionAtTheEndOfAnyFileIsNoticed(t *testing.T) {
 	for _, size := range []int64{pageSize + 1, regionSize + 1, 2*regionSize - 1, 200_000, 6_000_000} {
