@@ -15,6 +15,7 @@ import (
 	"github.com/warmlog/warmlog/internal/files/remote"
 	"github.com/warmlog/warmlog/internal/node/workgroups"
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/sources"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule/journal"
@@ -376,8 +377,8 @@ func (t *taking) locate(ctx context.Context, p plan) (more bool, err error) {
 	g := t.g
 	inTime, cancel := context.WithTimeout(ctx, remote.Patience)
 	defer cancel()
-	first, err := parts.Of(g.store).History.First(inTime, t.req.Topic, t.req.QueueID)
-	if inTime.Err() != nil {
+	first, err := parts.Of(g.store).History.Brief().First(inTime, t.req.Topic, t.req.QueueID)
+	if errors.Is(err, sources.ErrAbsent) {
 		return false, ctx.Err()
 	} else if err != nil {
 		return false, err

@@ -17,6 +17,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	workqueue "github.com/warmlog/warmlog/group"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/files/remote"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
@@ -226,6 +227,57 @@ func TestWorkQueueKeepsItsLeasesAndBacklogWhileItsSourceIsAbsent(t *testing.T) {
 	})
 }
 
+func TestWorkerGetsNewerMessagesBesideManyWaitingQueues(t *testing.T) {
+	bubble.Each(t, map[string]bool{"new group": false, "group with positions": true}, func(t *testing.T, seeks bool) {
+		const queues = 200
+		master, slave, _ := openHistory(t, queues)
+		_, workers := master.openWorkers()
+		for queue := int32(0); queue < queues && seeks; queue++ {
+			storetest.Must(t, workers.Seek(t.Context(), topic, queue, 1))
+		}
+		slave.close()
+		time.Sleep(absence)
+		var batch workqueue.Batch
+		defer batch.Release()
+		for i := range 5 {
+			began := time.Now()
+			_, err := master.Append(t.Context(), &message.Message{Topic: topic, QueueID: queues})
+			storetest.Must(t, err)
+			waitfor.Call(t, "the message", func(ctx context.Context) error { return workers.Pull(ctx, 1, &batch) })
+			storetest.Must(t, workers.Ack(t.Context(), batch.Leases...))
+			// The first round learns that the source does not answer.
+			if took := time.Since(began); batch.Leases[0].QueueID != queues || i > 0 && took > remote.Patience {
+				t.Fatalf("the worker gets %v after %v", batch.Leases, took)
+			}
+		}
+	})
+}
+
+func TestAbsentSourceKeepsTheTrimmedSegmentsThatItLacks(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		master, archive := newPair(t, smallSegments)
+		archive.options.Replication.Listen = "" // so a master that restarts does not expect it as a slave
+		master.with(keeping(50)).open().fill("old", 10)
+		archive.open().follows(master)
+		time.Sleep(exchange)
+		archive.close()
+		time.Sleep(exchange)
+		master.fill("trimmed", filled)
+		storetest.Must(t, master.Trim(t.Context(), topic, 0, 10+filled))
+		master.close()
+		master.open().fill("new", 1)
+		time.Sleep(exchange)
+		if master.retains(); master.Store().Stats().Min > 0 {
+			t.Errorf("the log begins at %d", master.Store().Stats().Min)
+		}
+		_, err := master.GiveUpSource(t.Context(), "b")
+		storetest.Must(t, err)
+		if master.retains(); master.Store().Stats().Min == 0 {
+			t.Error("the segments stay for a source that was given up")
+		}
+	})
+}
+
 func TestAnswersThatNeedAnAbsentSourceFail(t *testing.T) {
 	calls := map[string]func(context.Context, *member) error{
 		"search by time": func(ctx context.Context, m *member) error {
@@ -245,7 +297,8 @@ func TestAnswersThatNeedAnAbsentSourceFail(t *testing.T) {
 		slave.close()
 		limited, cancel := context.WithTimeout(t.Context(), absence)
 		defer cancel()
-		if err := call(limited, master); !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), `"b"`) {
+		err := call(limited, master)
+		if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), `"b"`) {
 			t.Errorf("the call returns %v", err)
 		}
 		if offset, found, _ := master.Offset(t.Context(), topic, group, 0); found {
@@ -380,16 +433,14 @@ func TestQueueWithoutOlderMessagesNeedsNoSource(t *testing.T) {
 }
 
 func TestTrimConsumedAndAgesReachTheHistory(t *testing.T) {
-	bubble.Each(t, map[string]struct {
+	type removal struct {
 		limits warmlog.Retention
 		first  int64
-	}{
+	}
+	bubble.Each(t, map[string]removal{
 		"consumed": {warmlog.Retention{TrimConsumed: []string{topic}}, 700},
 		"age":      {warmlog.Retention{TopicMaxAge: map[string]time.Duration{topic: absence / 2}}, historyMessages},
-	}, func(t *testing.T, c struct {
-		limits warmlog.Retention
-		first  int64
-	}) {
+	}, func(t *testing.T, c removal) {
 		r := openRecipe(t)
 		r.master.pushesOut(r.standby, r.archive)
 		r.master.commit(700)

@@ -19,6 +19,9 @@ const (
 	idleTime, crowdedIdleTime = 30 * time.Second, 5 * time.Second
 	// The first run of a reader has firstBytes, and each further one twice as many, up to its share of the budget.
 	minBytes, firstBytes = 16 << 10, 64 << 10
+	// sweptBytes replaces firstBytes for a prefetch. The source scans about so many bytes for each queue of the sweep
+	// before it can answer, and 1,000 times firstBytes take longer than [Patience] on a cloud volume.
+	sweptBytes = 8 << 10
 )
 
 // Store is what a cache needs to know of its store.
@@ -66,6 +69,7 @@ type reader struct {
 	runs       []*Run
 	reached    int64 // queue offset after the last finished run, or 0
 	used       time.Time
+	retried    time.Time // see Cache.pace
 	restsUntil time.Time // before that it reads a backlog from its own disk, and parks no run
 }
 
@@ -160,7 +164,7 @@ func (c *Cache) newRun(w *Want, floor int64, g *generation.Generation, size int)
 	name := Name{Group: strings.Clone(w.Group), Topic: strings.Clone(w.Topic), QueueID: w.QueueID}
 	request := Request{
 		Name: name, Offset: w.Offset, End: w.End, Physical: w.Physical, Floor: floor, Dispatched: w.Physical + 1,
-		MaxBytes: max(min(size, MaxBytes, int(share)), minBytes),
+		MaxBytes: min(size, MaxBytes, max(int(share), minBytes)),
 	}
 	if w.Physical == Expired { // the store has forgotten the trims and deletions below its log
 		request.Dispatched, _ = c.store.Bounds()

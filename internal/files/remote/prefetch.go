@@ -52,7 +52,7 @@ func (c *Cache) enterEarly(w *Want, floor int64, g *generation.Generation) *Run 
 		if c.closed || isPassed {
 			return nil
 		}
-		if run = c.newRun(w, floor, g, firstBytes); !c.park(run) {
+		if run = c.newRun(w, floor, g, sweptBytes); !c.park(run) {
 			return nil
 		}
 		c.start(run)

@@ -19,6 +19,8 @@ const (
 	// retryDelay is how long a reader of expired messages waits once the source has stalled. It can only ask again, and
 	// must neither spin nor hold up its other queues.
 	retryDelay = 10 * time.Millisecond
+	// retryShare is added for each reader, so that the attempts of many take a small share of a processor.
+	retryShare = 100 * time.Microsecond
 	// logInterval is the least time between two failures in the log.
 	logInterval = time.Minute
 )
@@ -138,14 +140,29 @@ func (c *Cache) Read(ctx context.Context, w *Want) (*Run, error) {
 // none of the runs that were requested before.
 func (c *Cache) patience(w *Want, run *Run) time.Duration {
 	switch isStalled := c.isStalled.Load(); {
-	case w.Physical != Expired || w.FirstOnly: // the caller of FirstOnly asks again at once
+	case w.Physical != Expired:
 		return Patience
-	case w.Impatient && (isStalled || run.isParked || c.wasLateSince(run.requested)):
+	case w.returnsLater() && (isStalled || run.isParked || c.wasLateSince(run.requested)):
 		return 0
 	case isStalled:
-		return retryDelay
+		return c.pace(w.Name)
 	}
 	return Patience
+}
+
+// pace returns the wait of a reader while the source has stalled. The wait only keeps the attempts in one queue apart.
+// So a loop over many waiting queues waits once in each round, and soon reaches the queues with newer messages.
+func (c *Cache) pace(name Name) time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	r := c.readers[name]
+	if r == nil {
+		return retryDelay
+	}
+	interval := min(retryDelay+time.Duration(len(c.readers))*retryShare, Patience/2)
+	wait := max(time.Until(r.retried.Add(interval)), 1)
+	r.retried = time.Now().Add(wait)
+	return wait
 }
 
 func (c *Cache) wasLateSince(t time.Time) bool {

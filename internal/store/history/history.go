@@ -8,8 +8,8 @@ package history
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/warmlog/warmlog/consumequeue"
@@ -42,16 +42,18 @@ type History struct {
 const briefPatience = 2 * time.Second
 
 // Brief returns a History for callers that cannot wait long. Its searches fail with [sources.ErrAbsent] if an answer
-// takes 2 s, and at once if they would wait while the condition source-absent lasts.
+// takes 2 s, and at once if they would wait for a source that has long been absent.
 func (h *History) Brief() *History {
 	brief := *h
 	brief.patience = briefPatience
 	return &brief
 }
 
-// isOutOfPatience reports whether a wait that has begun at a time must fail.
-func (h *History) isOutOfPatience(began time.Time) bool {
-	return h.patience > 0 && (time.Since(began) >= h.patience || h.Health.IsSet(health.SourceAbsent, ""))
+// isOutOfPatience reports whether a wait for some nodes that has begun at a time must fail.
+func (h *History) isOutOfPatience(began time.Time, nodes []sources.Older) bool {
+	isAbsent := func(o sources.Older) bool { return o.IsSource && !o.IsConnected }
+	isHopeless := slices.ContainsFunc(nodes, isAbsent) && h.Health.IsSet(health.SourceAbsent, "")
+	return h.patience > 0 && (isHopeless || time.Since(began) >= h.patience)
 }
 
 // HasOlder reports whether this master fetches messages of a queue that have expired here. It does not wait.
@@ -110,35 +112,31 @@ func (h *History) Estimate(ctx context.Context, q view.Queue) (int64, error) {
 	return b.MinOffset, nil
 }
 
-// startPoll is the time between two looks at a master that is still starting.
-const startPoll = 10 * time.Millisecond
+// minRetry is the first pause after a pull without an answer. The pauses grow with the wait.
+const minRetry = 10 * time.Millisecond
 
 // read pulls the message at an offset.
 func (h *History) read(ctx context.Context, q view.Queue, off int64, b *getmessage.Batch) error {
-	for began := time.Now(); ; {
+	for began := time.Now(); ; wake.Pause(ctx, min(minRetry+3*time.Since(began), remote.Patience)) {
 		isAnswered, err := h.readOnce(ctx, q, off, b)
 		if isAnswered {
 			return nil
 		}
-		if err == nil && !h.isOutOfPatience(began) {
-			continue
-		}
-		known, _ := q.Beginning(context.WithoutCancel(ctx))
-		switch {
-		case err == nil:
+		switch known, _ := q.Beginning(context.WithoutCancel(ctx)); {
+		case ctx.Err() != nil:
+			return fmt.Errorf("%w: %w", sources.Absence(known.Older), ctx.Err())
+		case err != nil:
+			return fmt.Errorf("ask a slave for the oldest messages: %w", err)
+		case h.isOutOfPatience(began, known.Older):
 			return sources.Absence(known.Older)
-		case errors.Is(err, ctx.Err()) && len(known.Older) > 0:
-			return fmt.Errorf("%w: %w", sources.Absence(known.Older), err)
 		}
-		return fmt.Errorf("ask a slave for the oldest messages: %w", err)
 	}
 }
 
 // readOnce is one attempt of read, which waits for less than a second.
 func (h *History) readOnce(ctx context.Context, q view.Queue, off int64, b *getmessage.Batch) (bool, error) {
 	if h.CheckRole() != nil && h.Queues.Sources().IsMaster() { // it fetches nothing before it leads
-		wake.Pause(ctx, startPoll)
-		return false, ctx.Err()
+		return false, nil
 	}
 	generation.Forget(b)
 	err := h.Get(ctx, &getmessage.Request{Topic: q.Topic(), QueueID: q.ID(), Offset: off, MaxMessages: 1}, b)

@@ -22,7 +22,7 @@ func (h *History) Record(ctx context.Context, physical int64) (message.View, err
 		if !remote.IsTransient(err) {
 			return v, err
 		}
-		if ctx.Err() != nil || h.isOutOfPatience(began) {
+		if ctx.Err() != nil || h.isOutOfPatience(began, table.Older()) {
 			return v, sources.Absence(table.Older())
 		}
 	}

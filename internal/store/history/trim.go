@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -26,8 +27,8 @@ func (h *History) PointAt(ctx context.Context, q view.Queue, off int64) (p trim.
 	switch last, isFound, err := h.Brief().keyAt(ctx, q, off-1, (*message.View).PhysicalOffset); {
 	case isFound:
 		p.Physical, p.Offset = last+1, 0
-	case err != nil && !errors.Is(err, sources.ErrAbsent):
-		return p, false, err
+	case ctx.Err() != nil || err != nil && !errors.Is(err, sources.ErrAbsent):
+		return p, false, cmp.Or(err, ctx.Err())
 	}
 	return p, !began.Ended(), nil
 }
