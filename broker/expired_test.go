@@ -17,9 +17,13 @@ type unevenPair struct {
 	atMaster, atSlave client
 	log               popLog // of the master
 	third             int64  // the store time of the message 2, which no earlier one has
+
+	old           *remoting.Command // the answer to the send of the message 1
+	master, slave *broker.Broker
+	ofSlave       broker.Options
 }
 
-func newUnevenPair(t *testing.T, noSlaveRead bool) *unevenPair {
+func newUnevenPair(t *testing.T, noSlaveRead bool, ofSlave ...func(*broker.Options)) *unevenPair {
 	g, p := &group{t: t}, &unevenPair{}
 	o := g.options(t.TempDir(), 0)
 	o.Store.Retention = warmlog.Retention{MaxBytes: 2 << 20, Interval: time.Hour}
@@ -28,12 +32,16 @@ func newUnevenPair(t *testing.T, noSlaveRead bool) *unevenPair {
 	g.lead(master)
 	o = g.options(t.TempDir(), 1)
 	o.NoSlaveRead = noSlaveRead
+	for _, change := range ofSlave {
+		change(&o)
+	}
 	slave := open(t, o)
 	follows(t, slave, master)
 	p.atMaster, p.atSlave = connect(t, master), connect(t, slave)
 	p.atMaster.send("Orders", 0, "popped")
 	p.atMaster.ack(p.atMaster.pop("popped")...)
-	p.atMaster.send("Orders", 0, "old")
+	p.master, p.slave, p.ofSlave = master, slave, o
+	p.old = p.atMaster.send("Orders", 0, "old", "KEYS", "k")
 	sent := time.Now().UnixMilli()
 	waitfor.True(t, "a later time", func() bool { return time.Now().UnixMilli() > sent })
 	p.third = sent + 1

@@ -59,3 +59,6 @@ func (b *Broker) UsedMemory() int64 {
 
 // ClosedAsFull returns the number of connections that this limit has closed.
 func (b *Broker) ClosedAsFull() int64 { return b.server.Counters().Full }
+
+// RefusedConnections returns the number of connections that have exceeded the limit.
+func (b *Broker) RefusedConnections() int64 { return b.server.Counters().Refused }

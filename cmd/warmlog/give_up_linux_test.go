@@ -1,0 +1,47 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/store/sources"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
+)
+
+func TestGiveUpSaysWhatIsLostAndNeedsForce(t *testing.T) {
+	t.Parallel()
+	_, first := serveMember(t, t.TempDir(), "--retention-bytes", "1MiB")
+	slave, second := serveMember(t, t.TempDir(), "--broker-id", "1", "--master-ha", first.HA)
+	awaitStatus(t, first, `accepts messages`)
+	conn, err := remoting.Dial(t.Context(), first.Address, remoting.Options{})
+	storetest.Must(t, err)
+	defer conn.Close()
+	for range 30 {
+		call(t, conn, remoting.SendMessage, strings.Repeat("x", 100<<10), "producerGroup p", "topic orders", "flag 0",
+			"defaultTopic TBW102", "defaultTopicQueueNums 1", "queueId 0", "sysFlag 0", "bornTimestamp 1")
+	}
+	call(t, conn, remoting.UpdateAndCreateGroup, `{"groupName":"billing"}`)
+	call(t, conn, remoting.UpdateConsumerOffset, "",
+		"consumerGroup billing", "topic orders", "queueId 0", "commitOffset 3")
+	call(t, conn, remoting.DeleteExpiredCommitLog, "")
+	awaitStatus(t, first, `\nsource +broker-1\n`)
+	wantRefused(t, exitFailed, "is connected", at(first.Address, "give-up broker-1 --force")...)
+	wantRefused(t, exitFailed, `the sources are: "broker-1"`, at(first.Address, "give-up broker-2")...)
+	wantRefused(t, exitFailed, "at its master", at(second.Address, "give-up broker-1")...)
+
+	slave.kill()
+	const waits = `condition +source-absent: .*"broker-1".*'warmlog give-up'`
+	awaitStatus(t, first, waits)
+	if out := good(t, at(first.Address, "give-up broker-1")...); !strings.Contains(out, "billing: ") {
+		t.Errorf("the command prints %s", out)
+	}
+	awaitStatus(t, first, waits)
+	losses := lines[sources.Loss](t, good(t, at(first.Address, "give-up broker-1 --force --json")...))
+	if len(losses) != 1 || losses[0].From != 0 || losses[0].To < 10 || losses[0].Unread["billing"] != losses[0].To-3 {
+		t.Errorf("the loss is %+v", losses)
+	}
+	if out := good(t, at(first.Address, "status")...); strings.Contains(out, "source") {
+		t.Errorf("the status is\n%s", out)
+	}
+}
