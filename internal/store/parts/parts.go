@@ -74,7 +74,7 @@ type Parts struct {
 	Supply func(ctx context.Context, r *remote.Request, buffer []byte) (remote.Answer, error)
 	// Prefetch is the [remote.Prefetcher] of the store.
 	Prefetch remote.Prefetcher
-	// History searches queues together with the messages that only a slave still has.
+	// History asks other nodes about the messages that this one no longer has.
 	History *history.History
 
 	slaveRefusal func() error // see SetSlaveRefusal
