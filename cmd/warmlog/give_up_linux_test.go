@@ -33,11 +33,13 @@ func TestGiveUpSaysWhatIsLostAndNeedsForce(t *testing.T) {
 	slave.kill()
 	const waits = `condition +source-absent: .*"broker-1".*'warmlog give-up'`
 	awaitStatus(t, first, waits)
-	if out := good(t, at(first.Address, "give-up broker-1")...); !strings.Contains(out, "billing: ") {
-		t.Errorf("the command prints %s", out)
+	out, note, code := tool(t, at(first.Address, "give-up broker-1")...)
+	if code != exitGood || !strings.Contains(out, "billing: ") || !strings.Contains(note, "--force") {
+		t.Errorf("the command exits with %d, and prints %s%s", code, out, note)
 	}
 	awaitStatus(t, first, waits)
-	losses := lines[sources.Loss](t, good(t, at(first.Address, "give-up broker-1 --force --json")...))
+	out, _, _ = tool(t, at(first.Address, "give-up broker-1 --force --json")...)
+	losses := lines[sources.Loss](t, out)
 	if len(losses) != 1 || losses[0].From != 0 || losses[0].To < 10 || losses[0].Unread["billing"] != losses[0].To-3 {
 		t.Errorf("the loss is %+v", losses)
 	}

@@ -131,18 +131,17 @@ func (g *reader) lose(p *process, from place, count int64) {
 	if wasConsumed && g.isMovedBack {
 		return // to messages that retention has deleted since
 	}
+	for _, other := range g.r.machines {
+		if g.r.limits.removesUnread && g.r.mustAsk(p, other) && g.has(other, last) {
+			g.fail("skips-history", "%s tells %s that %v is lost, but %s has it", p.name, g.group, last, other.name)
+		}
+	}
 	if wasConsumed && g.hasGoneBack {
 		g.fail("false-gap-after-return", "%s tells %s that %d messages from %v are lost", p.name, g.group, count, from)
 		return
 	}
 	if !g.r.limits.removesUnread {
 		g.fail("false-gap", "%s tells %s that %d messages from %v are lost", p.name, g.group, count, from)
-		return
-	}
-	for _, other := range g.r.machines {
-		if g.r.mustAsk(p, other) && g.has(other, last) {
-			g.fail("skips-history", "%s tells %s that %v is lost, but %s has it", p.name, g.group, last, other.name)
-		}
 	}
 }
 

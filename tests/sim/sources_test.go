@@ -62,6 +62,7 @@ func drillAbsentSource(r *run, _, _ *machine) {
 	r.topics[0].flood()
 	r.awaitCopies()
 	time.Sleep(3 * time.Second) // retention
+	start := archive.serving.Store().Stats().Min
 	archive.stop()
 	r.round.areConsumersStopped = false
 	next := pick(r.plan, r.except(archive)...)
@@ -81,7 +82,9 @@ func drillAbsentSource(r *run, _, _ *machine) {
 	if err != nil {
 		r.abort("names-source", "%s cannot tell what depends on %s: %v", p.name, archive.name, err)
 	}
-	if len(losses) > 0 {
+	// The archive may just have deleted a trimmed segment.
+	hasAsMuch := func(other *process) bool { return other.Store().Stats().Min <= start+r.segment }
+	if len(losses) > 0 && !slices.ContainsFunc(r.running(), hasAsMuch) {
 		r.await(r.onlyLeader, goal{name: "names-source", check: namesAbsent(archive)})
 	}
 	if r.plan.IntN(3) > 0 {
