@@ -60,7 +60,8 @@ func TestRequestsThatNameAMessageOfTheHistory(t *testing.T) {
 	if a.Code != remoting.QueryNotFound || !strings.Contains(a.Remark, "has not seen") {
 		t.Errorf("the search by key: %d, %s", a.Code, a.Remark)
 	}
-	if stats := string(p.ask(remoting.GetTopicStatsInfo).Body); !strings.Contains(stats, `"maxOffset":6,"minOffset":0`) {
+	stats := string(p.ask(remoting.GetTopicStatsInfo).Body)
+	if !strings.Contains(stats, `"maxOffset":6,"minOffset":0`) {
 		t.Errorf("the statistics are %s", stats)
 	}
 	p.atMaster.trim("Orders", `"queue":0,"below":2`)

@@ -286,7 +286,8 @@ func TestAnswersThatNeedAnAbsentSourceFail(t *testing.T) {
 		},
 		"start at a time": func(ctx context.Context, m *member) error {
 			start := node.StartAt(time.UnixMilli(1))
-			return m.tryPull(ctx, node.PullRequest{Topic: topic, Group: group, Offset: node.Committed, Start: start}).err
+			request := node.PullRequest{Topic: topic, Group: group, Offset: node.Committed, Start: start}
+			return m.tryPull(ctx, request).err
 		},
 		"start at the beginning": func(ctx context.Context, m *member) error {
 			return m.tryPull(ctx, node.PullRequest{Topic: topic, Group: group, Offset: node.Committed, Stay: true}).err
@@ -329,7 +330,7 @@ func TestTrimByOffsetNeedsNoSource(t *testing.T) {
 		r.master.commit(0)
 		r.archive.close()
 		for _, below := range []int64{100, 700, 300} {
-			waitfor.Call(t, "the trim", func(ctx context.Context) error { return r.master.Trim(ctx, topic, 0, below) })
+			storetest.Must(t, r.master.Trim(t.Context(), topic, 0, below))
 		}
 		r.standby.follows(r.master)
 		r.standby.hasOffset(0)

@@ -73,7 +73,7 @@ func (m *File) mapPages(runs [][2]int64) {
 	if r.watch.keep { // read-ahead is welcome
 		return
 	}
-	// The kernel also reads ahead into holes, and fills the page cache with zeros. That is harmless for the one log, but
+	// The kernel also reads ahead into holes, and fills the page cache with zeros. That is harmless for the log, but
 	// costs megabytes for each of many queue files (TestSmallFileIsNotReadAheadIntoItsHole).
 	end := runs[0][1]
 	endsInHole := m.size <= maxReadAhead && end%regionSize != 0 && end < m.size

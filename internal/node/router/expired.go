@@ -21,8 +21,8 @@ import (
 //	keeper       serves the pull or moves it, and keeps the consumer until the master has its next message
 //	other slave  sends a pull below its queue to the master, as always
 //
-// Only the master chooses the keeper, so nodes disagree only until its Info has arrived. A source stays the keeper while
-// it is absent: see package sources. Consumers then stay at the master, which asks the other slaves.
+// Only the master chooses the keeper, so nodes disagree only until its Info has arrived. A source stays the keeper
+// while it is absent: see package sources. Consumers then stay at the master, which asks the other slaves.
 
 // reconnectGrace is how long a node without a connection still counts as running. Slaves connect again after each
 // change of the epoch.

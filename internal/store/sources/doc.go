@@ -14,5 +14,5 @@
 //
 // Crash: warmlog/sources is saved before a segment is deleted (TestAbsentSourceOutlastsRestartAndPromotion).
 //
-// Table.saving is locked before the gate of the store, and before Table.mu. No method of a [Group] is called with a lock.
+// Table.saving is locked before the gate of the store, and before Table.mu. A [Group] is called without them.
 package sources

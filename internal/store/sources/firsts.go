@@ -80,7 +80,8 @@ func (t *Table) Advance(trimmed Report) {
 // advance drops the beginnings of the queues that were deleted, and lets the others count from a physical offset on.
 func (t *Table) advance(f *firsts, at int64) {
 	tombstones := t.options.Tombstones()
-	maps.DeleteFunc(f.Firsts, func(q consumequeue.Named, _ int64) bool { return tombstones.Below(q.Topic, q.ID) > f.At })
+	isDeleted := func(q consumequeue.Named, _ int64) bool { return tombstones.Below(q.Topic, q.ID) > f.At }
+	maps.DeleteFunc(f.Firsts, isDeleted)
 	f.At = max(f.At, at)
 }
 

@@ -15,8 +15,8 @@ type Point struct {
 	Topic    string
 	QueueID  int32
 	Physical int64
-	// Offset limits the point to the messages below a queue offset, unless it is 0. A master writes such a partial point
-	// if it no longer has the record at which the queue is to begin.
+	// Offset limits the point to the messages below a queue offset, unless it is 0. A master writes such a partial
+	// point if it no longer has the record at which the queue is to begin.
 	Offset int64
 }
 
