@@ -75,7 +75,9 @@ func (s scale) standingOf(node *Node, isConnected bool, all []Node) Standing {
 			continue
 		}
 		stays := node.Standing == Source && node.Start < other.Start
-		if stays || s.keepsMore(&node.Description, &other.Description) {
+		// The log of an absent node would seem to grow with that of the master.
+		isComparable := isConnected || node.HasLimits && other.HasLimits
+		if stays || isComparable && s.keepsMore(&node.Description, &other.Description) {
 			return Source
 		}
 	}

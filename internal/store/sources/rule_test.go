@@ -54,3 +54,13 @@ func TestSourceStaysWhileItHasOlderMessages(t *testing.T) {
 		}
 	}
 }
+
+func TestDeadSlaveWithUnknownLimitsBecomesNoSource(t *testing.T) {
+	master := Node{Description: *logOf(100, Limits{Bytes: 100 * gib})}
+	slave := Node{Description: Description{Name: "slave"}}
+	for isConnected, want := range map[bool]Standing{true: Source, false: Ordinary} {
+		if got := terabyte.standingOf(&slave, isConnected, []Node{master, slave}); got != want {
+			t.Errorf("connected: %v, it is %q", isConnected, got)
+		}
+	}
+}

@@ -277,7 +277,7 @@ func (t *Table) SlowestAbsent() int64 {
 	end := int64(math.MaxInt64)
 	for _, e := range t.nodes {
 		// A source whose log ends below this one has to start over anyway.
-		if e.Standing == Source && e.End > 0 && e.End >= t.options.Log.Min() {
+		if e.Standing == Source && e.Supplies && e.End > 0 && e.End >= t.options.Log.Min() {
 			end = min(end, e.End)
 		}
 	}
