@@ -116,7 +116,14 @@ func (b *Broker) collectLags(s *scrape) {
 }
 
 // oldestAge returns the age in ms of the oldest message of some lags, or 0 if they have none.
+// Of the messages that only a slave has, it asks for the one in the first queue that has any.
 func (b *Broker) oldestAge(lags []progress.Lag) (oldest int64, err error) {
+	for _, l := range lags {
+		if stored, ok := b.parts.History.TimeOfOlder(b.ctx, l.Topic, l.QueueID, l.Offset); ok {
+			oldest = b.age(stored)
+			break
+		}
+	}
 	for _, l := range lags {
 		_, stored, err := b.store.Locate(b.ctx, l.Topic, l.QueueID, l.Offset)
 		if err != nil {

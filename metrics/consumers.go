@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/node/router"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/progress"
 )
 
@@ -157,6 +158,9 @@ func (h *handler) locate(ctx context.Context, l progress.TopicLag, end int64) co
 		return c
 	}
 	c.Position, c.Diff = physical, max(0, end-physical)
+	if older, ok := parts.Of(h.store).History.TimeOfOlder(ctx, q.Topic, q.QueueID, q.Offset); ok {
+		stored = older
+	}
 	if stored > 0 {
 		c.Age = max(0, h.store.Now().Sub(time.UnixMilli(stored)).Seconds())
 	}

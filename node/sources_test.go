@@ -2,9 +2,11 @@ package node_test
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"log/slog"
 	"maps"
+	"net/http/httptest"
 	"os"
 	"reflect"
 	"strings"
@@ -23,6 +25,7 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/metrics"
 	"github.com/warmlog/warmlog/node"
 )
 
@@ -304,6 +307,48 @@ func TestAnswersThatNeedAnAbsentSourceFail(t *testing.T) {
 		}
 		if offset, found, _ := master.Offset(t.Context(), topic, group, 0); found {
 			t.Errorf("the group has got the offset %d", offset)
+		}
+	})
+}
+
+func TestCloseEndsTheWaitForASource(t *testing.T) {
+	bubble.Each(t, map[string]bool{"leading": false, "starting": true}, func(t *testing.T, isStarting bool) {
+		master, slave, _ := openHistory(t, 1)
+		slave.close()
+		if isStarting { // without its state file it waits for the slave before it leads
+			master.close()
+			storetest.Must(t, os.Remove(layout.Store(master.dir).State()))
+			if role := master.open().Status().Role; role != node.Starting {
+				t.Fatalf("the master is %s", role)
+			}
+		}
+		searched := bubble.Waiting(t, func() error {
+			_, err := master.Store().OffsetByTime(t.Context(), topic, 0, 1, consumequeue.Lower)
+			return err
+		})
+		time.Sleep(absence)
+		master.close()
+		if err := waitfor.Receive(t, "the end of the search", searched); !errors.Is(err, warmlog.ErrClosed) {
+			t.Errorf("the search returns %v", err)
+		}
+	})
+}
+
+func TestStatusPageShowsTheAgeOfALagInTheHistory(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		master, slave := openPair(t, smallSegments)
+		master.fill("old", 1)
+		master.commit(0)
+		time.Sleep(absence)
+		master.fill("new", filled)
+		slave.supplies(master)
+		master.keepSegments(1)
+		page := httptest.NewRecorder()
+		metrics.Handler(master.Store(), master.Node).ServeHTTP(page, httptest.NewRequest("GET", "/status.json", nil))
+		var status struct{ Consumers []struct{ Age float64 } }
+		storetest.Must(t, json.Unmarshal(page.Body.Bytes(), &status))
+		if len(status.Consumers) != 1 || status.Consumers[0].Age < absence.Seconds() {
+			t.Errorf("the page has %+v", status)
 		}
 	})
 }

@@ -112,6 +112,25 @@ func (h *History) Estimate(ctx context.Context, q view.Queue) (int64, error) {
 	return b.MinOffset, nil
 }
 
+// TimeOfOlder returns the store time of a message that only another node has, for the age of a lag. ok is false for any
+// other message, and if that node does not answer at once.
+func (h *History) TimeOfOlder(ctx context.Context, topic string, id int32, off int64) (stored int64, ok bool) {
+	q, exists := h.Queues.Find(topic, id)
+	if !exists {
+		return 0, false
+	}
+	if known, err := q.Beginning(ctx); err != nil || off >= known.Local || len(known.Older) == 0 || !known.CanAnswer() {
+		return 0, false
+	}
+	var b getmessage.Batch
+	defer b.Release()
+	if isAnswered, _ := h.readOnce(ctx, q, off, &b); !isAnswered || b.Status != getmessage.Found {
+		return 0, false
+	}
+	err := getmessage.Guard(func() { stored = b.Records()[0].StoreTimestamp() })
+	return stored, err == nil
+}
+
 // minRetry is the first pause after a pull without an answer. The pauses grow with the wait.
 const minRetry = 10 * time.Millisecond
 
@@ -135,12 +154,15 @@ func (h *History) read(ctx context.Context, q view.Queue, off int64, b *getmessa
 
 // readOnce is one attempt of read, which waits for less than a second.
 func (h *History) readOnce(ctx context.Context, q view.Queue, off int64, b *getmessage.Batch) (bool, error) {
-	if h.CheckRole() != nil && h.Queues.Sources().IsMaster() { // it fetches nothing before it leads
-		return false, nil
-	}
+	refusal := h.CheckRole()
 	generation.Forget(b)
 	err := h.Get(ctx, &getmessage.Request{Topic: q.Topic(), QueueID: q.ID(), Offset: off, MaxMessages: 1}, b)
-	err = cmp.Or(err, h.CheckRole()) // a slave answers for its own log
+	if refusal = cmp.Or(refusal, h.CheckRole()); err == nil && refusal != nil { // a slave answers for its own log
+		if h.Queues.Sources().IsMaster() { // it is still starting
+			return false, nil
+		}
+		return false, refusal
+	}
 	isAwaited := b.Status == getmessage.OffsetFoundNull && b.Decision.Reason == getmessage.NextExpired
 	return err == nil && !isAwaited, err
 }
