@@ -99,8 +99,8 @@ var plantedBugs = []plantedBug{
 	}},
 	{name: "readers ignore trim points", seed: 114, edit: planted.Edit{
 		File: "internal/store/trim/queue.go",
-		Old:  "if p == nil || p.physical",
-		New:  `if p == nil || planted("readers ignore trim points") || p.physical`,
+		Old:  "if p == nil || max(",
+		New:  `if p == nil || planted("readers ignore trim points") || max(`,
 	}},
 	{name: "open forgets the trim records", seed: 121, edit: planted.Edit{
 		File: "internal/store/trim/file.go",
