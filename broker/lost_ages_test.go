@@ -294,6 +294,17 @@ func TestIntactSlaveEndsTheDoubtOfItsMasterAndANewOneSharesIt(t *testing.T) {
 	}
 }
 
+func TestNewSlaveCopiesTheMessagesOfATopicWithALongerAge(t *testing.T) {
+	t.Parallel()
+	a := newAgedBrokers(t, nil)
+	a.withAudit()
+	a.hours.Store(0)
+	a.start(1, 1)
+	a.awaitLog(0)
+	awaitAges(t, a.running[1], "map[Audit:720h0m0s]")
+	a.wantKept(1)
+}
+
 // startAlone starts a master that does not wait for its former slaves.
 func (a *agedBrokers) startAlone(i int) {
 	adjust := a.adjust

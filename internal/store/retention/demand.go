@@ -23,9 +23,8 @@ type Demand struct {
 	MaxBytes   int64 `json:"maxBytes,omitempty"`
 	DiskBytes  int64 `json:"diskBytes,omitempty"`
 	KeepUnread bool  `json:"keepUnread,omitempty"`
-	// MaxAge is the longest age of any topic; 0: no limit. AgesUnknown is set if the store may lack the ages of topics.
-	MaxAge      time.Duration `json:"maxAge,omitempty"`
-	AgesUnknown bool          `json:"agesUnknown,omitempty"`
+	// MaxAge is the longest age of any topic that the store knows; 0: no limit.
+	MaxAge time.Duration `json:"maxAge,omitempty"`
 	// KeyWindow is the window of deduplication, whose records are copied whatever the limits are.
 	KeyWindow time.Duration `json:"keyWindow,omitempty"`
 	Now       int64         `json:"now,omitempty"` // the clock of the store, in ms since 1970
@@ -39,7 +38,7 @@ func (m *Manager) Demand(now int64) Demand {
 		d.DiskBytes = room
 	}
 	if d != (Demand{}) {
-		d.KeepUnread, d.AgesUnknown, d.KeyWindow, d.Now = l.KeepUnread, !m.areAgesKnown(), m.options.KeyWindow, now
+		d.KeepUnread, d.KeyWindow, d.Now = l.KeepUnread, m.options.KeyWindow, now
 	}
 	return d
 }
@@ -93,11 +92,9 @@ func (r *run) countOlder(all []*commitlog.Segment, d Demand) (byAge, byKeys int)
 				!clock.IsOrdered(s.Base, s.End())
 		})
 	}
-	maxAge := d.MaxAge
-	if d.AgesUnknown { // it is about to get the ages that this node has
-		maxAge = Limits{MaxAge: maxAge, TopicMaxAge: r.applied.TopicMaxAge}.longestAge()
-	}
-	if maxAge > 0 {
+	// An empty broker has no topics yet, and is about to get the ages that this one has.
+	maxAge := Limits{MaxAge: d.MaxAge, TopicMaxAge: r.applied.TopicMaxAge}.longestAge()
+	if maxAge > 0 && r.areAgesKnown() {
 		byAge = count(maxAge)
 	}
 	if d.KeyWindow > 0 {
