@@ -19,7 +19,6 @@ func TestSlaveOfTheLastReleaseIsASource(t *testing.T) {
 	const segment, count = 64 << 10, 800
 	ctx, o := t.Context(), embedded.Options{ClientAddress: "master"}
 	o.Replication.Listen, o.Store.SegmentSize = testport.Address(t), segment
-	o.Store.Retention = warmlog.Retention{MaxBytes: 2 * segment, Interval: time.Hour}
 	c := embeddedConfig(t)
 	c.Listen, c.Master = testport.Address(t), o.Replication.Listen
 	slave := lastRelease.embed(t, c)
@@ -39,7 +38,8 @@ func TestSlaveOfTheLastReleaseIsASource(t *testing.T) {
 			return master.Replication().Supplier(c.Listen) != nil && len(master.Status().Others) > 0
 		})
 	}
-	slaveHas(0)
+	slaveHas(0) // before any limit: the first run of retention could overtake the slave
+	storetest.Must(t, master.Store().SetRetention(warmlog.Retention{MaxBytes: 2 * segment, Interval: time.Hour}))
 	_, err = master.Store().Retain(ctx)
 	storetest.Must(t, err)
 	waitfor.True(t, "the source", func() bool { return len(master.Status().Sources) == 1 })
