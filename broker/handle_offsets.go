@@ -11,6 +11,8 @@ import (
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/base/fastjson"
+	"github.com/warmlog/warmlog/internal/base/tasks"
+	"github.com/warmlog/warmlog/internal/store/history"
 )
 
 // queryOffset handles QUERY_CONSUMER_OFFSET. A group without progress begins at 0 if the queue is young, or was added
@@ -116,13 +118,14 @@ func (b *Broker) resetOffset(r *remoting.Request, answer *remoting.Command) erro
 	if queue >= 0 {
 		from, to = int32(queue), int32(queue)+1 // ResetOffset refuses unknown queues
 	}
-	var targets []int64 // all of them first: a slave that does not answer must not leave a part of the queues reset
-	for id := from; id < to; id++ {
-		offset, err := b.resetTarget(name, id, stored, wanted)
-		if err != nil {
-			return err
-		}
-		targets = append(targets, offset)
+	// All targets first: a slave that does not answer must not leave a part of the queues reset.
+	targets := make([]int64, max(to-from, 0))
+	err := tasks.Each(len(targets), history.Width, func(i int) (err error) {
+		targets[i], err = b.resetTarget(name, from+int32(i), stored, wanted)
+		return err
+	})
+	if err != nil {
+		return err
 	}
 	return offsetTable(answer, "", 0, func(w *fastjson.Writer) error {
 		return b.writeQueues(w, name, from, to, func(id int32) (err error) {

@@ -211,3 +211,29 @@ func TestConsumeLeavesNoRequestsBehind(t *testing.T) {
 		}
 	})
 }
+
+func TestStartAtSearchesManyQueuesAtOnce(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		const before, after = 3, 4
+		master, slave, c := openMany(t, before)
+		time.Sleep(time.Second)
+		start := node.StartAt(time.Now())
+		for queue := range int32(manyQueues) {
+			master.put(queue, "later", after)
+		}
+		master.pushesOut(slave)
+		master.expireAll(slave)
+		c.delay()
+		began := time.Now()
+		request := node.PullRequest{Group: group, Topic: topic, Offset: node.Committed, Start: start}
+		storetest.Must(t, master.tryPull(t.Context(), request).err)
+		if trips := time.Since(began) / roundTrip; trips > manyQueues/8 {
+			t.Errorf("%d queues take %d round trips", manyQueues, trips)
+		}
+		for queue := range int32(manyQueues) {
+			if offset, _, err := master.Offset(t.Context(), topic, group, queue); offset != before || err != nil {
+				t.Fatalf("queue %d begins at %d; error: %v", queue, offset, err)
+			}
+		}
+	})
+}

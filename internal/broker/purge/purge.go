@@ -10,11 +10,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
-	"sync/atomic"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/base/tasks"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/trim"
 )
@@ -99,24 +98,12 @@ var errNotBegun = errors.New("not begun")
 // After any other error Run begins no further queue, because each would wait for the same disk or slaves.
 func (p *Purge) Run(ctx context.Context) *Result {
 	queues, errs := make([]Queue, len(p.queues)), slices.Repeat([]error{errNotBegun}, len(p.queues))
-	var next atomic.Int64
-	var isStopped atomic.Bool
-	var workers sync.WaitGroup
-	for range min(concurrency, len(p.queues)) {
-		workers.Go(func() {
-			for !isStopped.Load() {
-				i := int(next.Add(1) - 1)
-				if i >= len(p.queues) {
-					return
-				}
-				queues[i], errs[i] = p.trimQueue(ctx, p.queues[i])
-				if errs[i] != nil && !errors.Is(errs[i], warmlog.ErrCorrupt) {
-					isStopped.Store(true)
-				}
-			}
-		})
-	}
-	workers.Wait()
+	_ = tasks.Each(len(p.queues), concurrency, func(i int) error { // errs has its error
+		if queues[i], errs[i] = p.trimQueue(ctx, p.queues[i]); errors.Is(errs[i], warmlog.ErrCorrupt) {
+			return nil
+		}
+		return errs[i]
+	})
 
 	r := &Result{}
 	for i, err := range errs {

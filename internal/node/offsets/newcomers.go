@@ -5,7 +5,9 @@ import (
 	"sync"
 
 	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/base/tasks"
 	"github.com/warmlog/warmlog/internal/files/positions"
+	"github.com/warmlog/warmlog/internal/store/history"
 	"github.com/warmlog/warmlog/internal/store/work"
 )
 
@@ -26,7 +28,7 @@ type newcomers struct {
 }
 
 // Start gives a group offsets in the queues of a topic, unless it has or has had offsets there. It returns when they
-// are durable. choose returns the offset for one of the queues that list returns.
+// are durable. choose returns the offset for one of the queues that list returns, and is called concurrently.
 func (t *Table) Start(
 	ctx context.Context, topic, group string, list func() ([]int32, error), choose func(queue int32) (int64, error),
 ) error {
@@ -125,14 +127,16 @@ func (t *Table) chooseAll(
 		return err
 	}
 	entries := make([]positions.Entry, len(queues), len(queues)+1)
-	for i, queue := range queues {
-		e := positions.Entry{Key: Position{Topic: key.Topic, Group: key.Group, Queue: queue}, Epoch: epoch}
-		e.Generation = t.generationOf(e)
-		if e.Offset, err = choose(queue); err != nil {
-			return err
-		}
-		e.Offset = max(e.Offset, t.fence.First(key.Topic, queue))
-		entries[i] = e
+	err = tasks.Each(len(queues), history.Width, func(i int) (err error) {
+		e := &entries[i]
+		e.Key, e.Epoch = Position{Topic: key.Topic, Group: key.Group, Queue: queues[i]}, epoch
+		e.Generation = t.generationOf(*e)
+		e.Offset, err = choose(e.Queue)
+		e.Offset = max(e.Offset, t.fence.First(key.Topic, e.Queue))
+		return err
+	})
+	if err != nil {
+		return err
 	}
 	if len(entries) == 0 { // offset 0 in queue 0 shows that the group has started
 		e := positions.Entry{Key: key, Epoch: epoch}

@@ -38,6 +38,10 @@ type History struct {
 	patience time.Duration // for each answer; 0: no limit
 }
 
+// Width is the number of queues that a caller searches at the same time. Each search takes several round trips, and a
+// slave accepts this many open requests.
+const Width = 256
+
 // briefPatience is below the 3 s after which RocketMQ's clients give up.
 const briefPatience = 2 * time.Second
 
