@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/node/router"
@@ -132,5 +133,47 @@ func TestSearchesOpenNoConnectionToTheSlave(t *testing.T) {
 	}
 	if refused := p.slave.RefusedConnections(); refused > 0 {
 		t.Errorf("the slave has got %d further connections", refused)
+	}
+}
+
+// The group has its first offset in queue 0. Its consumers reach the other queues only after their messages have left
+// the master.
+func TestNewGroupGetsTheLaterMessagesOfTheHistory(t *testing.T) {
+	t.Parallel()
+	const earlier, later, both, empty = 1, 2, 3, 4
+	g := &group{t: t}
+	o := withSmallMemory(g.options(t.TempDir(), 0))
+	o.Store.Retention = warmlog.Retention{MaxBytes: 2 << 20, Interval: time.Hour}
+	master := open(t, o)
+	g.lead(master)
+	slave := open(t, g.options(t.TempDir(), 1))
+	follows(t, slave, master)
+	c := connect(t, master)
+	begins := func(name string) {
+		c.consumer(name, "Orders")
+		c.commit(name, "Orders", 0, 1)
+	}
+	c.succeeds(c.setQueues("Orders", 5), c.send("Orders", 0, "a"))
+	c.succeeds(c.send("Orders", earlier, "a"), c.send("Orders", both, "a"))
+	begins("billing")
+	c.succeeds(c.send("Orders", later, "b"))
+	c.overfill()
+	c.succeeds(c.send("Orders", both, "b"))
+	c.age()
+	awaitVisible(t, slave, master)
+	wantTrimmed(t, master, true)
+	for queue, want := range map[int]int64{earlier: -1, later: 0, both: -1, empty: 0} {
+		if got := c.start("billing", queue); got != want {
+			t.Errorf("the group begins queue %d at %d, want %d", queue, got, want)
+		}
+	}
+
+	// All messages of the source precede a group that begins now, so it does not need that node.
+	(&unevenPair{master: master, slave: slave}).stopSource(t)
+	begins("shipping")
+	for _, queue := range []int{earlier, later, both} {
+		if got := c.start("shipping", queue); got != -1 {
+			t.Errorf("the later group begins queue %d at %d", queue, got)
+		}
 	}
 }

@@ -3,6 +3,8 @@ package offsets
 import (
 	"maps"
 	"sync"
+
+	"github.com/warmlog/warmlog/internal/store/view"
 )
 
 // A group without progress in a queue is in one of two situations. Either the queue was added after the group began in
@@ -64,10 +66,34 @@ func (o *Offsets) IsAdded(topic, group string, queue int32) (bool, error) {
 	if queue >= began.queues {
 		return true, nil
 	}
-	low, high, err := o.Bounds(topic, queue)
-	if err != nil || low == high {
+	_, end, err := o.Bounds(topic, queue)
+	q, exists := o.history.Queues.Find(topic, queue)
+	if err != nil || !exists {
 		return false, err
 	}
-	first, _, err := o.store.Locate(o.ctx, topic, queue, low)
-	return err == nil && first >= began.end, err
+	first, later, err := o.divide(q, began.end)
+	return err == nil && first == later && later < end, err
+}
+
+// divide returns the offset of the first message of a queue, and that of the first one at or above a physical offset.
+// In doubt they are equal. It asks another node only about a place below this log.
+func (o *Offsets) divide(q view.Queue, physical int64) (first, later int64, err error) {
+	known, err := q.Beginning(o.ctx)
+	if err != nil {
+		return 0, 0, err
+	}
+	if oldest, _ := o.store.Bounds(); physical >= oldest {
+		if first = known.Local; known.IsReported {
+			first = known.First
+		}
+		later, err = q.OffsetAt(o.ctx, physical)
+		return first, later, err
+	}
+	if o.history.CheckRole() != nil { // a slave cannot ask
+		return known.First, known.First, nil
+	}
+	if later, err = o.history.OffsetAt(o.ctx, q, physical); err == nil {
+		first, err = o.history.First(o.ctx, q.Topic(), q.ID())
+	}
+	return min(first, later), later, err
 }
