@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -702,6 +703,28 @@ func TestSearchByKeySaysThatItHasNotSeenTheHistory(t *testing.T) {
 			if found := find(r.master, q); found.More {
 				t.Errorf("%+v needs no older message, but the master finds %+v", q, found)
 			}
+		}
+	})
+}
+
+func TestConsumerAtASourceGetsItsCorruptRecordFromAnotherOne(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		master, one := newPair(t, smallSegments)
+		other := master.open().newSlave("c", smallSegments).open()
+		other.supplies(master)
+		master.leavesHistoryTo(one.open(), 1)
+		other.supplies(master)
+		for m, offset := range map[*member]int64{one: 10, other: 500} { // either can be the keeper
+			physical, _, err := m.Store().Locate(t.Context(), topic, 0, offset)
+			storetest.Must(t, err)
+			storetest.FlipInLog(t, m.dir, smallSegment, physical+500)
+		}
+		time.Sleep(exchange)
+		c := newConsumer(0, master, one, other)
+		c.readTo(historyMessages)
+		c.hasReceived(0, historyMessages)
+		if !slices.Contains(c.reasons, node.Unserved) {
+			t.Errorf("no slave has sent the consumer back: %v at %v", c.reasons, c.visited)
 		}
 	})
 }
