@@ -219,3 +219,45 @@ func TestCorruptPoppedMessageIsReported(t *testing.T) {
 		t.Errorf("health: %v", err)
 	}
 }
+
+// The new disk of the master gets only the end of the log, which has no record of the settings or of the commit.
+func TestReplacedMasterHasTheWorkAndSettingsOfItsGroup(t *testing.T) {
+	t.Parallel()
+	g := &group{t: t}
+	o := g.options(t.TempDir(), 0)
+	o.Acks = 1
+	master := begin(t, o)
+	g.lead(master)
+	slave := open(t, g.options(t.TempDir(), 1))
+	waitfor.Call(t, "a ready master", master.Node().Ready)
+	c := connect(t, master)
+	c.succeeds(c.setQueues("Orders", 7), c.setRetries("Audit", 5), c.send("Orders", 0, "acknowledged"))
+	c.ack(c.pop("acknowledged")...)
+	c.commit("Audit", "Orders", 0, 1)
+	c.overfill()
+	c.succeeds(c.send("Orders", 0, "leased"))
+	lease, half := c.pop("leased"), c.half("transaction")
+	follows(t, slave, master)
+	must(t, master.Close())
+
+	o.Dir, o.Replicas = t.TempDir(), []string{slave.Node().Address().String()}
+	o.Store.Retention = warmlog.Retention{MaxBytes: 2 << 20, Interval: time.Hour}
+	o.Store.PauseRetention = true // so that the log shows what was copied
+	master = open(t, o)
+	g.lead(master)
+	waitfor.Call(t, "a ready master", master.Node().Ready)
+	if master.Store().Stats().Min == 0 {
+		t.Fatal("the master has copied the whole log")
+	}
+	c = connect(t, master)
+	n, ok, at := c.topicQueues("Orders"), c.hasGroup("Audit"), c.committed("Audit", "Orders", 0)
+	if n != 7 || !ok || at != 1 {
+		t.Errorf("the topic has %d queues; the group exists: %t, at %d", n, ok, at)
+	}
+	c.awaitCode("the slave", remoting.Success, func() *remoting.Command { return c.send("Filler", 0, "x") })
+	c.pop("")
+	c.ack(lease...)
+	wantCode(t, c.endHalf(half, message.SysFlagCommit), remoting.Success)
+	c.awaitEnded(master)
+	c.pop("transaction")
+}

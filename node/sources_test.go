@@ -8,6 +8,7 @@ import (
 	"maps"
 	"net/http/httptest"
 	"os"
+	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
@@ -132,6 +133,11 @@ var duringAbsence = map[string]func(*recipe) *member{
 	"promotion":                (*recipe).promoteStandby,
 	"promotion after restarts": func(r *recipe) *member { return r.restartStandbyAlone().promoteStandby() },
 	"promotion of a late node": func(r *recipe) *member { return r.replaceStandby().promoteStandby() },
+	"clock set forward": func(r *recipe) *member {
+		r.master.close()
+		r.master.options.Store.Clock = func() time.Time { return time.Now().AddDate(10, 0, 0) }
+		return r.master.open()
+	},
 	"corrupt file": func(r *recipe) *member {
 		r.master.close()
 		storetest.Must(r.master.t, os.WriteFile(layout.Store(r.master.dir).Sources(), []byte("{"), 0o644))
@@ -651,6 +657,28 @@ func (u *unreadReports) sum() map[string]int64 {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return maps.Clone(u.byGroup)
+}
+
+func TestSourceIsGivenUpForGoodOnAFullDisk(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		master := newMember(t, "a", smallSegments, keeping(1), onOwnDisk).open()
+		archive := master.newSlave("b", smallSegments).open()
+		first := master.leavesHistoryTo(archive, 1)
+		archive.close()
+		afterKill := func() *member {
+			killed := newMember(t, "a", smallSegments, keeping(1))
+			killed.dir = storetest.CopyRunning(t, master.dir)
+			waitfor.Call(t, "the master", killed.open().Ready)
+			time.Sleep(absence)
+			return killed
+		}
+		storetest.FillDisk(t, master.Store(), filepath.Dir(master.dir))
+		afterKill().waitsAt(5)
+
+		_, err := master.GiveUpSource(t.Context(), "b")
+		storetest.Must(t, err)
+		afterKill().skipsTo(5, first)
+	})
 }
 
 func TestOnlyTheLastCopyIsReportedAsUnread(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -147,5 +148,27 @@ func (d *disk) zeroBlocks(t *testing.T, path string) {
 	}
 	if lost == 0 {
 		t.Fatalf("no blocks: %s", out)
+	}
+}
+
+// The power is cut after one of the system calls of a start-over. The history is then in the log or in quarantine.
+func TestPowerCutDuringAStartOverKeepsTheHistory(t *testing.T) {
+	t.Parallel()
+	rng, step := storetest.Chance(t), killedSteps["start over with history"]
+	d := newDisk(t, 64)
+	for range storetest.Rounds(3) {
+		p, n := step.plan, 1+rng.IntN(step.calls)
+		p.Dir = filepath.Join(d.dir, "store")
+		must(t, os.RemoveAll(p.Dir))
+		step.prepare(t, &p)
+		disktest.Sync(t, d.dir)
+		new(journal).killAfter(t, p, n)
+		dir := disktest.Mount(t, d.cut(t))
+		p.Dir = filepath.Join(dir, "store")
+		reopen(t, p, nil, func(s *warmlog.Store) { step.check(t, &p, s) })
+		if t.Failed() {
+			t.Fatalf("after call %d", n)
+		}
+		disktest.Unmount(t, dir)
 	}
 }

@@ -1,14 +1,27 @@
 package upgrade_test
 
 import (
+	"fmt"
+	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/base/tasks"
+	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
+
+// pushOut makes a master with a limit of 1 MiB delete its present log.
+func (c client) pushOut() {
+	for range 100 {
+		c.retry(send("Other", 0, strings.Repeat("x", 8<<10), nil))
+	}
+	c.ask(request(remoting.DeleteExpiredCommitLog, "", nil))
+}
 
 // That slave supplies no single records on the connection for fetches, so the master asks it as a client.
 func TestMessageAtASlaveOfTheLastReleaseCanBeSentBack(t *testing.T) {
@@ -20,10 +33,7 @@ func TestMessageAtASlaveOfTheLastReleaseCanBeSentBack(t *testing.T) {
 	id := field(c.retry(send("Orders", 0, "old", nil)), "msgId")
 	physical, err := strconv.ParseInt(id[len(id)-16:], 16, 64)
 	storetest.Must(t, err)
-	for range 100 {
-		c.retry(send("Other", 0, strings.Repeat("x", 8<<10), nil))
-	}
-	c.ask(request(remoting.DeleteExpiredCommitLog, "", nil))
+	c.pushOut()
 	query := fields{"topic": "Orders", "key": "k", "maxNum": "1", "beginTimestamp": "0", "endTimestamp": "0"}
 	waitfor.True(t, "a history", func() bool {
 		_, err := c.try(request(remoting.QueryMessage, "", query))
@@ -35,4 +45,29 @@ func TestMessageAtASlaveOfTheLastReleaseCanBeSentBack(t *testing.T) {
 		a := c.ask(request(remoting.GetMaxOffset, "", fields{"topic": "%RETRY%G", "queueId": "0"}))
 		return field(a, "offset") == "1"
 	})
+}
+
+// That slave supplies no records, so the master searches it as a client.
+func TestSearchesShareOneConnectionToASlaveOfRelease04(t *testing.T) {
+	t.Parallel()
+	master, slave := newMember(t, 0), newMember(t, 1)
+	master.start(today, "--retention-bytes", "1MiB", "--in-sync", "1")
+	slave.start(release04, "--master-ha", master.ha(), "--max-connections", "2")
+	c := master.client()
+	c.retry(send("Orders", 0, "old", nil))
+	c.pushOut()
+	waitfor.True(t, "the deletion of the first segment", func() bool {
+		_, err := os.Stat(filepath.Join(layout.Store(master.dir).CommitLog(), layout.FileName(0)))
+		return os.IsNotExist(err)
+	})
+	search := func(int) error {
+		query := fields{"topic": "Orders", "queueId": "0", "timestamp": "0"}
+		a, err := c.try(request(remoting.SearchOffsetByTimestamp, "", query))
+		if err == nil && field(a, "offset") != "0" {
+			err = fmt.Errorf("the search ends at %s", field(a, "offset"))
+		}
+		return err
+	}
+	waitfor.True(t, "the description of the slave", func() bool { return search(0) == nil })
+	storetest.Must(t, tasks.Each(64, 16, search))
 }
