@@ -8,6 +8,7 @@ import (
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/files/readahead"
+	"github.com/warmlog/warmlog/internal/store/trim"
 )
 
 const (
@@ -54,6 +55,12 @@ func (l *cachedLog) ReadAhead() *readahead.Cache { return l.store.readAhead }
 
 func (l *cachedLog) AwaitRepair(ctx context.Context, off int64) (again bool, err error) {
 	return l.store.awaitRepair(ctx, off)
+}
+
+// AwaitsSource leaves out the system topics, whose readers hold up all waiting work of the store.
+func (l *cachedLog) AwaitsSource(topic string, off int64) bool {
+	s := l.store
+	return s.repairer != nil && !trim.IsSystemTopic(topic) && len(s.repairer.Unasked(off)) > 0
 }
 
 // readAheadBudget returns Options.ReadAheadBytes or its default.

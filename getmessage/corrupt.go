@@ -3,11 +3,15 @@ package getmessage
 import (
 	"cmp"
 	"context"
+	"errors"
 	"math"
 	"time"
 
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/base/wake"
+	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/readahead"
+	"github.com/warmlog/warmlog/internal/files/remote"
 )
 
 const (
@@ -21,12 +25,19 @@ const (
 type repairableLog interface {
 	// AwaitRepair waits for the repair of the record at a physical offset, and reports whether to read it again.
 	AwaitRepair(ctx context.Context, off int64) (again bool, err error)
+	// AwaitsSource reports whether a node for which the group waits may still repair that record of a topic.
+	AwaitsSource(topic string, off int64) bool
 }
+
+// errAwaitsSource ends a pull at a corrupt record that must not be skipped yet.
+var errAwaitsSource = errors.New("the record may be intact at a source")
 
 // repairWaits are the waits of a pull for repairs.
 type repairWaits struct {
 	began time.Time // of the first one; zero: there was none
 	last  int64     // queue offset of the last one
+	// awaitsSource is the result of repairableLog.AwaitsSource between the last wait and the read after it.
+	awaitsSource bool
 }
 
 // isFor reports whether the pull has waited for the message at a queue offset.
@@ -55,7 +66,7 @@ func (s *scan) corrupt(ctx context.Context, e consumequeue.Entry, off int64, reb
 		if err != nil {
 			return false, err
 		}
-		if again {
+		if s.repairs.awaitsSource = log.AwaitsSource(s.reader.Topic, e.Offset); again {
 			s.mapping, s.b.cold.Cursor = nil, readahead.Cursor{} // a repair can replace the file
 			return s.retry(ctx, off)
 		}
@@ -67,6 +78,9 @@ func (s *scan) corrupt(ctx context.Context, e consumequeue.Entry, off int64, reb
 	if s.Strict {
 		return false, corruption
 	}
+	if s.repairs.isFor(off) && s.repairs.awaitsSource {
+		return false, errAwaitsSource
+	}
 	if inLog {
 		s.use(e)
 	}
@@ -74,6 +88,16 @@ func (s *scan) corrupt(ctx context.Context, e consumequeue.Entry, off int64, reb
 	s.b.fillDeprecated()
 	s.skipped(MessageWasRemoving)
 	return false, nil
+}
+
+// awaitSource answers a pull that has ended at its first message with errAwaitsSource. Like a pull of an expired
+// message it takes some time, so that a caller that repeats it does not spin.
+func (s *scan) awaitSource(ctx context.Context) error {
+	s.b.Status, s.b.Decision.SuggestSlave, s.b.Decision.Reason = OffsetFoundNull, true, NextExpired
+	if s.fetchMode == generation.Patient {
+		wake.Pause(ctx, remote.Patience)
+	}
+	return ctx.Err()
 }
 
 // retry reads a message again, whose entry was compared with the log.

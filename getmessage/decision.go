@@ -63,7 +63,7 @@ const (
 	// MostlyInMemory: the next record is not resident, but most of the log after it is, including records for this
 	// consumer. The slave is not suggested.
 	MostlyInMemory
-	// NextExpired: this master has deleted the next record, and one of its slaves may still have it.
+	// NextExpired: this master has deleted the next record or has it corrupt, and one of its slaves may still have it.
 	NextExpired
 )
 
@@ -130,7 +130,7 @@ func (d *Decision) Why() string {
 	case MostlyInMemory:
 		return fmt.Sprintf("the next record, at %d, is not in memory, but most of the log after it is", d.From)
 	case NextExpired:
-		return "the next record has expired here, and may be at a slave"
+		return "the next record has expired here or is corrupt, and may be at a slave"
 	case NothingNext:
 		return "there is no message for the next pull yet"
 	}

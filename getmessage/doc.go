@@ -43,7 +43,8 @@
 // The master of a node does not read the records for which it would suggest the slave, unless the consumer can be sent
 // there. It gets copies from a slave, and sets Decision.Fetched. It answers a pull below its queue in the same way, if
 // a slave may still have the messages. MinOffset is then that of the slave. While the slave does not answer, the status
-// is OffsetFoundNull, and the reason of the decision is [NextExpired].
+// is OffsetFoundNull, and the reason of the decision is [NextExpired]. The same holds at a record that is corrupt at
+// the master, while a slave that keeps the history is absent.
 //
 // # Differences from RocketMQ
 //

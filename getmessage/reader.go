@@ -166,6 +166,10 @@ func (r *Reader) get(ctx context.Context, q Queue, req *Request, b *Batch) error
 		b.Status = Found
 	case errors.Is(err, consumequeue.ErrRebuilding):
 		b.Status, b.NextOffset, err = OffsetFoundNull, req.Offset, nil
+	case errors.Is(err, errAwaitsSource) && b.NextOffset == req.Offset:
+		return s.awaitSource(ctx)
+	case errors.Is(err, errAwaitsSource): // after skipped messages; the next pull waits
+		err = nil
 	}
 	if err != nil {
 		return err

@@ -225,7 +225,7 @@ func TestCallsWaitOnceForTheRepairOfARecord(t *testing.T) {
 		},
 	}, func(t *testing.T, meetCorruption func(*node)) {
 		n := start(t, warmlog.Options{}, group.Options{})
-		defer parts.Of(n.store).Repair.Connect()()
+		defer parts.Of(n.store).Repair.Connect("silent")()
 		n.send(0, "a")
 		must(t, n.Ack(ctx, n.expect(one, "a1")...))
 		meetCorruption(n)

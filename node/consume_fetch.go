@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/files/remote"
 	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/store/parts"
@@ -54,6 +55,10 @@ func (n *Node) nextOf(name remote.Name) remote.Position {
 
 // awaitMessage gives a queue its next turn when a slave has supplied an expired message, or after about a second.
 func (l *consumeLoop) awaitMessage(p offsets.Position, offset int64) {
+	if offset >= l.batch.MinOffset { // its record is corrupt, and is repaired when the slave returns
+		l.waits.Go(p.Queue, func(ctx context.Context) { wake.Pause(ctx, remote.Patience) })
+		return
+	}
 	next := remote.Position{Name: remote.Name{Group: p.Group, Topic: p.Topic, QueueID: p.Queue}, Offset: offset}
 	l.waits.Go(p.Queue, func(ctx context.Context) { parts.Of(l.node.store).Prefetch(ctx, next) })
 }

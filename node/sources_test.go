@@ -522,16 +522,9 @@ func TestRecordIsCorruptOnlyIfItIsSoAtEverySource(t *testing.T) {
 		other.supplies(master)
 		time.Sleep(exchange)
 		places := map[int64]int64{}
-		corrupt := func(m *member, offset int64) {
-			physical, _, err := m.Store().Locate(t.Context(), topic, 0, offset)
-			storetest.Must(t, err)
-			storetest.FlipInLog(t, m.dir, smallSegment, physical+500)
-			places[offset] = physical
-		}
-		corrupt(one, 10)
-		corrupt(other, 500)
-		corrupt(one, 900)
-		corrupt(other, 900)
+		places[10], places[500] = one.corrupt(10), other.corrupt(500)
+		one.corrupt(900)
+		other.corrupt(900)
 		for _, offset := range []int64{10, 500} {
 			storetest.Must(t, storetest.Check(&master.getOnce(offset).Records()[0], topic, 0, offset))
 			v, err := parts.Of(master.Store()).History.Record(t.Context(), places[offset])
@@ -546,6 +539,82 @@ func TestRecordIsCorruptOnlyIfItIsSoAtEverySource(t *testing.T) {
 		storetest.Must(t, storetest.Check(&master.getOnce(11).Records()[0], topic, 0, 11))
 		if cause := master.absentSources(); cause != "" {
 			t.Errorf("the other source has the same log: %s", cause)
+		}
+	})
+}
+
+// corrupt flips a bit in the body of a message of queue 0.
+func (m *member) corrupt(offset int64) (physical int64) {
+	m.t.Helper()
+	physical, _, err := m.Store().Locate(m.t.Context(), topic, 0, offset)
+	storetest.Must(m.t, err)
+	storetest.FlipInLog(m.t, m.dir, smallSegment, physical+500)
+	return physical
+}
+
+// openCorrupt opens a master whose log is whole but for one record, after its slave has stopped.
+func openCorrupt(t *testing.T, ofSlave ...setting) (master, slave *member) {
+	master = newMember(t, "a", smallSegments, keeping(8)).open()
+	slave = master.newSlave("b", append(ofSlave, smallSegments)...).open()
+	master.spread(1, corruptLog)
+	slave.supplies(master)
+	time.Sleep(exchange)
+	slave.close()
+	master.corrupt(corruptOffset)
+	master.close()
+	waitfor.Call(t, "the master", master.open().Ready)
+	return master, slave
+}
+
+const corruptOffset, corruptLog = 20, 100
+
+func TestReadersOfACorruptRecordWaitForAnAbsentSource(t *testing.T) {
+	bubble.Each(t, stayingReaders, func(t *testing.T, read stayingReader) {
+		master, archive := openCorrupt(t)
+		pulls := new(pullCounter)
+		master.Store().Observe(pulls)
+		received := newTally(t, 0)
+		done := bubble.Waiting(t, func() error { return read(t.Context(), master, group, 1, received, corruptLog) })
+		if time.Sleep(absence); len(done) > 0 || pulls.pulls.Load() > 10*int64(absence/time.Second) {
+			t.Fatalf("the reader does not wait: %d pulls", pulls.pulls.Load())
+		}
+		if cause := master.absentSources(); !strings.Contains(cause, `"b"`) {
+			t.Errorf("the condition is %q", cause)
+		}
+		archive.returnsTo(master)
+		storetest.Must(t, waitfor.Receive(t, "all messages", done))
+		waitfor.Equal(t, "the end of the condition", "", master.absentSources)
+	})
+}
+
+func TestCorruptRecordIsSkippedOnceNoSourceCanHaveIt(t *testing.T) {
+	bubble.Each(t, map[string]func(*testing.T) *member{
+		"no source": func(t *testing.T) *member {
+			master, _ := openCorrupt(t, keeping(8))
+			return master
+		},
+		"given up": func(t *testing.T) *member {
+			master, _ := openCorrupt(t)
+			_, err := master.GiveUpSource(t.Context(), "b")
+			storetest.Must(t, err)
+			return master
+		},
+		"corrupt there, too": func(t *testing.T) *member {
+			master, archive := openCorrupt(t)
+			physical, _, err := master.Store().Locate(t.Context(), topic, 0, corruptOffset)
+			storetest.Must(t, err)
+			storetest.FlipInLog(t, archive.dir, smallSegment, physical+600)
+			archive.returnsTo(master)
+			return master
+		},
+	}, func(t *testing.T, open func(*testing.T) *member) {
+		master := open(t)
+		var b getmessage.Batch
+		defer b.Release()
+		request := getmessage.Request{Topic: topic, Offset: corruptOffset, Verify: true}
+		storetest.Must(t, master.Store().Get(t.Context(), &request, &b))
+		if len(b.Corrupt) != 1 || b.NextOffset <= corruptOffset || master.absentSources() != "" {
+			t.Errorf("%v, next %d: %v; %s", b.Status, b.NextOffset, b.Corrupt, master.absentSources())
 		}
 	})
 }
@@ -742,11 +811,8 @@ func TestConsumerAtASourceGetsItsCorruptRecordFromAnotherOne(t *testing.T) {
 		other.supplies(master)
 		master.leavesHistoryTo(one.open(), 1)
 		other.supplies(master)
-		for m, offset := range map[*member]int64{one: 10, other: 500} { // either can be the keeper
-			physical, _, err := m.Store().Locate(t.Context(), topic, 0, offset)
-			storetest.Must(t, err)
-			storetest.FlipInLog(t, m.dir, smallSegment, physical+500)
-		}
+		one.corrupt(10) // either can be the keeper
+		other.corrupt(500)
 		time.Sleep(exchange)
 		c := newConsumer(0, master, one, other)
 		c.readTo(historyMessages)

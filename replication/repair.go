@@ -88,7 +88,7 @@ func (r *repairs) add(d *donor) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.donors = append(r.donors, d)
-	d.disconnect = r.store.Connect()
+	d.disconnect = r.store.Connect(d.link.peer.name)
 	r.wake()
 }
 

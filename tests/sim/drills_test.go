@@ -34,6 +34,7 @@ var drills = []drill{
 	{"absent-slave", drillAbsentSlave, func(r *run) bool { return !r.limits.isSet }},
 	{"absent-source", drillAbsentSource, func(r *run) bool { return r.limits.archive != nil }},
 	{"absent-source", drillAbsentSource, func(r *run) bool { return r.limits.archive != nil }},
+	{"absent-donor", drillAbsentDonor, func(r *run) bool { return r.limits.archive != nil }},
 	{"no-etcd", drillNoEtcd, (*run).hasLease},
 	{"long-full-disk", drillFullDisk, nil},
 	{"long-full-disk", drillFullDisk, func(r *run) bool { return r.hasFeature("trim-consumed") }},

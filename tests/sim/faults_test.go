@@ -11,6 +11,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/testing/memlease"
 	"github.com/warmlog/warmlog/internal/testing/memnet"
+	"github.com/warmlog/warmlog/message"
 )
 
 // fault is something that happens to a machine in a storm.
@@ -242,8 +243,15 @@ func (m *machine) replaceDisk() {
 // corruptRecord changes a byte of a record on disk, in its body or its magic code. Another node has the record, and
 // no limit deletes it there.
 func (m *machine) corruptRecord() {
-	r, p, isInBody := m.r, m.serving, m.r.plan.IntN(3) > 0
-	if p == nil || r.limits.isSet || !m.damage() {
+	if isInBody := m.r.plan.IntN(3) > 0; !m.r.limits.isSet {
+		m.corruptOneOf(func(*message.View) bool { return true }, isInBody)
+	}
+}
+
+// corruptOneOf is corruptRecord for a choice of records.
+func (m *machine) corruptOneOf(selects func(*message.View) bool, isInBody bool) {
+	r, p := m.r, m.serving
+	if p == nil || !m.damage() {
 		return
 	}
 	own := p.Status().Replication
@@ -258,6 +266,9 @@ func (m *machine) corruptRecord() {
 	for v, err := range p.Store().Records(r.ctx, p.Store().Stats().Min) {
 		if err != nil || v.PhysicalOffset() >= end {
 			break
+		}
+		if !selects(v) {
+			continue
 		}
 		const atMagic, atBody = 4, 88
 		if isInBody && len(v.Body()) > 0 {

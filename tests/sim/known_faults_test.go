@@ -26,8 +26,9 @@ var knownFaults = []knownFault{
 		explains: func(_ *run, v violation) bool { return v.rule == "skips-after-former-master" },
 	},
 	{
-		// A node gives a corrupt record up while the nodes that have it are away. If that is a record of the journal,
-		// messages are repeated or lost, and only the log of the node still says so after a restart.
+		// A node gives a corrupt record up while the nodes that have it are away, and none of them is a source. If that
+		// is a record of the journal, messages are repeated or lost, and only the log of the node still says so after a
+		// restart.
 		name: "corrupt-at-one-node",
 		explains: func(r *run, v violation) bool {
 			hasLostWork := strings.Contains(r.trace.String()[r.round.traceFrom:], "name="+warmlog.WorkLost)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/message"
 )
 
 // No reader may be told of a gap while a node has the message. A node without limits counts whether it runs or not,
@@ -99,6 +100,23 @@ func drillAbsentSource(r *run, _, _ *machine) {
 		r.abort("gives-up", "%s still waits for %s: %v", p.name, archive.name, err)
 	}
 	time.Sleep(5 * time.Second)
+}
+
+// drillAbsentDonor corrupts a message of a backlog at the master, and stops the nodes that could repair it. One of them
+// is the archive, so readers must wait.
+func drillAbsentDonor(r *run, master, _ *machine) {
+	if master == r.limits.archive {
+		return
+	}
+	r.round.areConsumersStopped = true
+	time.Sleep(5 * time.Second)
+	isMessage := func(v *message.View) bool { return string(v.Topic()) == r.topics[0].name }
+	master.corruptOneOf(isMessage, r.plan.IntN(3) > 0)
+	for _, other := range r.except(master) {
+		other.stop()
+	}
+	r.round.areConsumersStopped = false
+	time.Sleep(15 * time.Second)
 }
 
 // namesAbsent returns the check that a master has the condition source-absent for a machine.

@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/files/remote"
 	"github.com/warmlog/warmlog/internal/store/health"
+	"github.com/warmlog/warmlog/internal/store/repair"
 	"github.com/warmlog/warmlog/internal/store/sources"
 )
 
@@ -201,8 +202,19 @@ func (r *Router) watchSources(ctx context.Context) {
 		cause = fmt.Errorf("%w; readers of the log below offset %d wait: start that node, "+
 			"or give it up with Node.GiveUpSource if it is lost",
 			sources.Absence(absent), answeredFrom)
+	} else if unasked := r.absentDonors(); len(unasked) > 0 {
+		cause = fmt.Errorf("%w; readers of corrupt records wait for their repair: start that node, "+
+			"or give it up with Node.GiveUpSource if it is lost", sources.Absence(unasked))
 	}
 	r.parts.Health.Update(health.SourceAbsent, "", cause)
+}
+
+// absentDonors returns the sources without a connection that may have corrupt records of this log intact.
+func (r *Router) absentDonors() []sources.Older {
+	if r.parts.Repair == nil {
+		return nil
+	}
+	return slices.DeleteFunc(r.parts.Repair.Unasked(repair.Anywhere), func(o sources.Older) bool { return o.IsConnected })
 }
 
 // probe begins the silence of a node without a connection. It asks a silent one for nothing, so that the silence ends

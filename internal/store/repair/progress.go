@@ -20,7 +20,7 @@ type progress struct {
 	steps    map[span]steps
 	waiters  map[*waiter]struct{}
 	overdue  map[int64]bool // places at which a reader has waited in vain: see placeOf
-	replicas int            // that are connected
+	replicas []string       // the names of those that are connected
 	round    int64          // grows whenever a replica may have records that it lacked before
 	stopped  bool
 }
@@ -90,13 +90,28 @@ func (p *progress) isListed(s span) bool {
 // stop ends all waits, because the store closes.
 func (p *progress) stop() { p.update(func() { p.stopped = true }) }
 
-// renew begins a round, and adds to the number of connected replicas.
-func (p *progress) renew(replicas int) {
+// renew begins a round, and adds some connected replicas.
+func (p *progress) renew(replicas ...string) {
 	p.update(func() {
-		p.replicas += replicas
+		p.replicas = append(p.replicas, replicas...)
 		p.round++
 		clear(p.overdue)
 	})
+}
+
+// disconnect removes one connection of a replica.
+func (p *progress) disconnect(replica string) {
+	p.update(func() {
+		i := slices.Index(p.replicas, replica)
+		p.replicas = slices.Delete(p.replicas, i, i+1)
+	})
+}
+
+// hasAsked reports whether a replica is connected, and could not repair a range.
+func (p *progress) hasAsked(replica string, listed corrupt.Range) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.Contains(p.replicas, replica) && p.isSettledLocked(listed)
 }
 
 // ranges iterates over the listed ranges. Before each one it yields those for which readers wait at that time, so that
@@ -189,10 +204,10 @@ func (p *progress) isOver(w *waiter, hasSuspects bool) bool {
 	}
 	// The entry of a lost message can refer to the record of its neighbour. The message may then be in any range.
 	isOpen := func(listed corrupt.Range) bool { return !p.isSettledLocked(listed) }
-	return p.replicas == 0 || !hasSuspects && !slices.ContainsFunc(p.list.All(), isOpen)
+	return len(p.replicas) == 0 || !hasSuspects && !slices.ContainsFunc(p.list.All(), isOpen)
 }
 
 func (p *progress) isSettledLocked(listed corrupt.Range) bool {
 	s := p.steps[spanOf(listed)]
-	return s.isReviewed && (p.replicas == 0 || s.askedIn == p.round)
+	return s.isReviewed && (len(p.replicas) == 0 || s.askedIn == p.round)
 }

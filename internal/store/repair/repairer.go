@@ -24,6 +24,7 @@ import (
 	"github.com/warmlog/warmlog/internal/store/dispatch"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/segments"
+	"github.com/warmlog/warmlog/internal/store/sources"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -51,6 +52,8 @@ type Options struct {
 	Repaired func(ctx context.Context, from, to int64) error
 	// Found is called when the log has or may have corrupt records, before readers can learn of them.
 	Found func()
+	// SourcesOf is sources.Table.Having.
+	SourcesOf func(physical int64) []sources.Older
 }
 
 // Repairer repairs the log of one store. Its methods may be called concurrently.

@@ -2,13 +2,18 @@ package repair
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/warmlog/warmlog/internal/files/corrupt"
+	"github.com/warmlog/warmlog/internal/store/sources"
 )
 
 // MaxWait is the longest time that a reader waits for the repair of a record.
 const MaxWait = 5 * time.Second
+
+// Anywhere is the offset of a record that may be in any corrupt range.
+const Anywhere = -1
 
 // Await is called by every reader that cannot use the record at a physical offset, before it gives the record up. It
 // waits until the record is examined and, if it is corrupt, until it is repaired or no connected replica has it. That
@@ -30,28 +35,47 @@ func (r *Repairer) Await(ctx context.Context, off int64) (again bool, err error)
 // Search calls search, which passes over corrupt records and notes them as suspects. If some may have been repaired
 // since it began, or can be soon, Search waits like [Repairer.Await] and calls it once more.
 func (r *Repairer) Search(ctx context.Context, search func()) error {
-	const anywhere = -1
-	isSettled := func() bool { return r.progress.isOver(&waiter{off: anywhere, isExamined: true}, r.hasSuspects()) }
+	isSettled := func() bool { return r.progress.isOver(&waiter{off: Anywhere, isExamined: true}, r.hasSuspects()) }
 	patches, wasSettled := r.Patches(), isSettled()
 	search()
 	if wasSettled && isSettled() && r.Patches() == patches {
 		return nil
 	}
-	again, err := r.Await(ctx, anywhere)
+	again, err := r.Await(ctx, Anywhere)
 	if again && err == nil {
 		search()
 	}
 	return err
 }
 
-// Connect declares that one more replica can be asked for records, until the caller calls disconnect.
-func (r *Repairer) Connect() (disconnect func()) {
-	r.progress.renew(1)
-	return func() { r.progress.update(func() { r.progress.replicas-- }) }
+// Unasked returns the sources that may have a corrupt record intact, and have not answered for it. The group waits for a
+// source however long it takes, so a consumer must not skip the record yet.
+//
+// The entry of a lost message can refer to the record of its neighbour. So an offset in no listed range, such as
+// [Anywhere], stands for all of them.
+func (r *Repairer) Unasked(off int64) (all []sources.Older) {
+	ranges := r.list.All()
+	if listed, ok := r.list.At(off); ok {
+		ranges = []corrupt.Range{listed}
+	}
+	for _, listed := range ranges {
+		for _, source := range r.o.SourcesOf(listed.From) {
+			if !r.progress.hasAsked(source.Name, listed) && !slices.Contains(all, source) {
+				all = append(all, source)
+			}
+		}
+	}
+	return all
+}
+
+// Connect declares that a replica can be asked for records, until the caller calls disconnect.
+func (r *Repairer) Connect(replica string) (disconnect func()) {
+	r.progress.renew(replica)
+	return func() { r.progress.disconnect(replica) }
 }
 
 // Renew declares that a connected replica has repaired its log, so that readers wait until it was asked again.
-func (r *Repairer) Renew() { r.progress.renew(0) }
+func (r *Repairer) Renew() { r.progress.renew() }
 
 // AskAll calls ask for the listed ranges, first for those with waiting readers. ask tries all connected replicas.
 func (r *Repairer) AskAll(ctx context.Context, ask func(corrupt.Range)) {

@@ -33,7 +33,7 @@ func eachWaitingRead(t *testing.T, test func(*testing.T, waitingRead)) {
 			storetest.AwaitAged(t, w.Store)
 			storetest.FlipInLog(t, w.Dir(), segmentSize, victim.Physical+storetest.InBody)
 			w.repairer = parts.Of(w.Store).Repair
-			w.disconnect = w.repairer.Connect()
+			w.disconnect = w.repairer.Connect("silent")
 			w.read = func(ctx context.Context) error { return read(ctx, w.Store, victim) }
 			test(t, w)
 		})
@@ -86,7 +86,7 @@ func TestRangeOfAWaitingReaderIsAskedForFirst(t *testing.T) {
 		}
 		_, err := r.repairer().Verify(t.Context(), 0, r.at[records])
 		must(t, err)
-		defer r.repairer().Connect()()
+		defer r.repairer().Connect("slave")()
 		ctx, cancel := context.WithCancel(t.Context())
 		result := make(chan error)
 		go func() {

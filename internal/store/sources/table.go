@@ -265,6 +265,20 @@ func (t *Table) IsKeptElsewhere(from, to int64) bool {
 	return false
 }
 
+// Having returns the other sources whose logs have a physical offset, if this node is the master.
+func (t *Table) Having(physical int64) (all []Older) {
+	p := t.present()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, name := range slices.Sorted(maps.Keys(t.nodes)) {
+		e := t.nodes[name]
+		if p.IsMaster && t.countsLocked(e, &p) && e.Start <= physical && (e.End == 0 || physical < e.End) {
+			all = append(all, Older{Description: e.Description, IsSource: true, IsConnected: p.peer(name).IsConnected})
+		}
+	}
+	return all
+}
+
 // countsLocked reports whether a node is a source whose messages the readers of this one can get.
 func (t *Table) countsLocked(e *entry, p *Present) bool {
 	return e.Standing == Source && e.Supplies && e.Name != t.self && !p.IsAlone
