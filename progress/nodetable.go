@@ -36,6 +36,14 @@ func (nodeTable) SourceOf(file *Offsets) (_ *positions.Source, isOwn bool) {
 func (c nodeTable) Merge(from *Offsets, filtersFor func(*positions.Source) positions.Filters) (moved []string) {
 	x, _ := splitExtension(from.Rest)
 	filters := filtersFor(x.Source)
+	if filters.Seen != nil {
+		for key, queues := range from.Table {
+			k, all := consumerOf(key), x.Positions[key]
+			for queue, offset := range queues {
+				filters.Seen(all[queue].entry(k.in(queue), offset))
+			}
+		}
+	}
 	if x.Positions != nil {
 		return c.merge(from, &x, filters).list()
 	}

@@ -31,7 +31,7 @@ const (
 type Entry struct {
 	Key
 	Offset int64
-	Epoch  int64 // in which the consumer was seen last
+	Epoch  int64 // in which the consumer was seen last; negative: unknown
 	Stamp  int64 // see progress.Consumers
 	Move   Move
 	// Generation is a physical offset. Offset belongs to the queue as it was after all deletions up to there.
@@ -105,6 +105,8 @@ type Filters struct {
 	Entries Filter
 	// Deletions gets the unknown deletions. If it rejects one, the later entries that it covers stay out, too.
 	Deletions func(Deletion) bool
+	// Seen gets all entries of the other table as they are, also those that change nothing.
+	Seen func(Entry)
 }
 
 // Table is a progress.Consumers, whose file has the type File. Its methods may be called concurrently.

@@ -101,7 +101,7 @@ func (t *Table) mergeLocked(node string, text []byte) error {
 	var members map[string]json.RawMessage
 	_ = json.Unmarshal(theirs.Rest, &members) // a table of RocketMQ has none
 	t.dropEarlierDeletions(theirs, members)
-	sender := &peer{marks: marksOf(theirs)}
+	sender := &peer{marks: map[Position]mark{}}
 	if err := t.mergeTable(theirs, sender); err != nil {
 		return err
 	}
@@ -126,7 +126,7 @@ func (t *Table) mergeTable(theirs *progress.Offsets, sender *peer) error {
 	sender.epoch = history.Last()
 	t.wake(t.positions.Merge(theirs, func(source *positions.Source) positions.Filters {
 		if sender.readsRecords = source != nil; source == nil {
-			return positions.Filters{Entries: t.filterEarlierRelease}
+			return positions.Filters{Entries: t.filterEarlierRelease, Seen: sender.note}
 		}
 		fork := history.ForkFrom(source.Epochs)
 		filter := func(e positions.Entry, _ *positions.Entry) (positions.Entry, bool) {
@@ -141,7 +141,7 @@ func (t *Table) mergeTable(theirs *progress.Offsets, sender *peer) error {
 			}
 			return e, reach(e) <= end
 		}
-		return positions.Filters{Entries: filter, Deletions: t.filterDeletions(fork, sender)}
+		return positions.Filters{Entries: filter, Deletions: t.filterDeletions(fork, sender), Seen: sender.note}
 	}))
 	return nil
 }
@@ -183,19 +183,9 @@ func markOf(c *progress.Consumers, p Position) (m mark) {
 	return m
 }
 
-func marksOf(table *progress.Offsets) map[Position]mark {
-	consumers := progress.NewConsumers(table)
-	marks := map[Position]mark{}
-	for key, queues := range table.Table {
-		topic, group := key.Names()
-		for queue := range queues {
-			p := Position{Topic: topic, Group: group, Queue: queue}
-			m := markOf(consumers, p)
-			m.reset = consumers.IsReset(topic, group, queue)
-			marks[p] = m
-		}
-	}
-	return marks
+// note keeps the mark of an entry in the table of the peer.
+func (p *peer) note(e positions.Entry) {
+	p.marks[e.Key] = mark{stamp: e.Stamp, epoch: e.Epoch, hasEpoch: e.Epoch >= 0, reset: e.Move != positions.NotMoved}
 }
 
 // Agrees reports whether another node knows that a consumer has followed the last reset, and has entered the epoch that

@@ -19,3 +19,14 @@ func TestDeletionCountsOnlyFromThePresentEpoch(t *testing.T) {
 	must(t, next.Merge("old", old.Encode()))
 	offsetIs(t, next, 9)
 }
+
+func TestOnlyTheFirstOffsetOfAGroupIsSentAtOnce(t *testing.T) {
+	table, sent := load(t, t.TempDir(), &fakeLog{epochStarts: []int64{0}, visible: 20}), 0
+	table.options.Urgent = func() { sent++ }
+	for p := billing; p.Queue < billing.Queue+3; p.Queue++ {
+		must(t, table.Begin(p, 0))
+	}
+	if sent != 1 {
+		t.Errorf("the table is sent %d times", sent)
+	}
+}

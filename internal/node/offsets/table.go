@@ -252,11 +252,13 @@ func (t *Table) BeginAt(ctx context.Context, p Position, find func() (int64, err
 	if t.Current(); t.contains(p) {
 		return nil
 	}
-	isSetback := t.isSetback(p, 0)
+	isSetback, isNew := t.isSetback(p, 0), !t.consumers.HasProgress(p.Topic, p.Group)
 	if err := t.begin(ctx, p, find); err != nil {
 		return err
 	}
-	t.options.Urgent()
+	if isNew { // a node that knows the group in one queue lets it read the others from their first messages
+		t.options.Urgent()
+	}
 	if isSetback {
 		t.secure(ctx, p)
 	}
