@@ -214,7 +214,8 @@ func (r *Router) absentDonors() []sources.Older {
 	if r.parts.Repair == nil {
 		return nil
 	}
-	return slices.DeleteFunc(r.parts.Repair.Unasked(repair.Anywhere), func(o sources.Older) bool { return o.IsConnected })
+	unasked := r.parts.Repair.Unasked(repair.Anywhere)
+	return slices.DeleteFunc(unasked, func(o sources.Older) bool { return o.IsConnected })
 }
 
 // probe begins the silence of a node without a connection. It asks a silent one for nothing, so that the silence ends

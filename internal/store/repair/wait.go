@@ -48,8 +48,8 @@ func (r *Repairer) Search(ctx context.Context, search func()) error {
 	return err
 }
 
-// Unasked returns the sources that may have a corrupt record intact, and have not answered for it. The group waits for a
-// source however long it takes, so a consumer must not skip the record yet.
+// Unasked returns the sources that may have a corrupt record intact, and have not answered for it. The group waits for
+// a source however long it takes, so a consumer must not skip the record yet.
 //
 // The entry of a lost message can refer to the record of its neighbour. So an offset in no listed range, such as
 // [Anywhere], stands for all of them.
