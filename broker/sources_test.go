@@ -162,6 +162,9 @@ func TestNewGroupGetsTheLaterMessagesOfTheHistory(t *testing.T) {
 	c.age()
 	awaitVisible(t, slave, master)
 	wantTrimmed(t, master, true)
+	c.awaitCode("a message of the slave", remoting.Success, func() *remoting.Command {
+		return c.pull("reader", "Orders", 0, 0, 0)
+	})
 	for queue, want := range map[int]int64{earlier: -1, later: 0, both: -1, empty: 0} {
 		if got := c.start("billing", queue); got != want {
 			t.Errorf("the group begins queue %d at %d, want %d", queue, got, want)

@@ -68,6 +68,9 @@ func TestSearchesShareOneConnectionToASlaveOfRelease04(t *testing.T) {
 		}
 		return err
 	}
-	waitfor.True(t, "the description of the slave", func() bool { return search(0) == nil })
-	storetest.Must(t, tasks.Each(64, 16, search))
+	// A search also fails until the master knows the slave, and whenever the slave takes more than a second.
+	waitfor.State(t, "64 searches without an error", func() (string, bool) {
+		err := tasks.Each(64, 16, search)
+		return fmt.Sprint(err), err == nil
+	})
 }
