@@ -394,3 +394,29 @@ func TestRocketMQProtocolCarriesNoLogWithAnArchive(t *testing.T) {
 		}
 	})
 }
+
+func TestGroupOfASecondMasterSkipsNoArchivedMessage(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		former, master := openPair(t, archiving(t.TempDir()))
+		former.fill("common", 20)
+		former.commit(10)
+		waitfor.Call(t, "the upload", former.Store().FlushArchive)
+		master.follows(former)
+		master.hasOffset(10)
+		master.close()
+		former.fill("lost", 80)
+		former.commit(100)
+		former.close()
+		storetest.Must(t, master.open().Promote(t.Context(), true))
+		master.fill("kept", filled)
+		waitfor.Call(t, "the upload", master.Store().FlushArchive)
+		master.retains()
+		former.open().follows(master)
+		time.Sleep(exchange)
+		for _, m := range []*member{master, former} {
+			if offset := m.offset(); offset < 10 || offset > 20 {
+				t.Errorf("the group is at %d, and the logs have parted at 20", offset)
+			}
+		}
+	})
+}

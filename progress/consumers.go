@@ -319,6 +319,9 @@ func (c *Consumers) limited(k consumer, queue int32, p position) position {
 	if p.epoch == unknownEpoch {
 		p.epoch = c.epoch
 	} else if end, ok := c.ends(k.topic, queue, p.epoch); ok {
+		if c.queues != nil && c.queues.LacksEnd(p.epoch) { // end is too high, and only the offset is known to be safe
+			end = min(end, p.offset)
+		}
 		p.offset, p.limit = min(p.offset, end), min(p.limit, end)
 	}
 	return p

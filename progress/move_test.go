@@ -38,6 +38,7 @@ func newScene(t *testing.T, hasNode bool) *scene {
 
 func (s *scene) Generation(_ string, _ int32, known int64) int64 { return max(known, s.deleted) }
 func (s *scene) NewGeneration(string, int32) int64               { return max(s.logMin, s.deleted) }
+func (*scene) LacksEnd(int64) bool                               { return false }
 func (*scene) EndBelow(_ string, _ int32, offset int64) (int64, bool) {
 	return 20, offset > 20
 }

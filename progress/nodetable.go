@@ -136,10 +136,14 @@ func (c nodeTable) Replace(found positions.Entry, next *positions.Entry) bool {
 	return true
 }
 
-func (c nodeTable) FollowDeletions() {
+func (c nodeTable) Fit() {
 	c.mu.Lock()
-	defer c.mu.Unlock()
 	c.followDeletionsLocked()
+	epoch := c.epoch
+	c.mu.Unlock()
+	for _, e := range c.Find(func(e positions.Entry) bool { return e.Epoch < epoch }) {
+		c.peek(consumerIn(e.Key), e.Queue) // may read the queue, so it holds the lock for only one
+	}
 }
 
 func (c *Consumers) followDeletionsLocked() {

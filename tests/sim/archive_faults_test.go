@@ -76,7 +76,6 @@ func drillFullInOutage(r *run, master, slave *machine) {
 // drillTwoMasters lets a master go on alone after its replacement, until both have swept the bucket.
 func drillTwoMasters(r *run, master, slave *machine) {
 	r.weaken(r.round.began, "a replaced master goes on alone")
-	r.round.hasTwoMasters = true
 	master.setPaths(memnet.Fault{Cut: memnet.Reset})
 	_ = slave.promote()
 	_ = master.command("SetAcks 0", func(ctx context.Context, p *process) error { return p.SetAcks(ctx, 0) })

@@ -26,12 +26,6 @@ var knownFaults = []knownFault{
 		explains: func(_ *run, v violation) bool { return v.rule == "skips-after-former-master" },
 	},
 	{
-		// A node moves an offset of an abandoned epoch back to the fork, but only as far as its own log reaches. If it
-		// has deleted the fork, the group skips the messages in between, although a source has them.
-		name:     "fork-below-log",
-		explains: func(_ *run, v violation) bool { return v.rule == "skips-after-two-masters" },
-	},
-	{
 		// A node gives a corrupt record up while the nodes that have it are away, and none of them is a source. If that
 		// is a record of the journal, messages are repeated or lost, and only the log of the node still says so after a
 		// restart.

@@ -163,8 +163,6 @@ func (g *reader) checkDeliveries() {
 			switch {
 			case hasGot, g.reported[at], isGone && (g.isWorkQueue || g.isRenumbered):
 			case g.isWorkQueue && g.r.limits.removesUnread && g.mayHaveLeftOnlyOrdinary(at):
-			case g.r.round.hasTwoMasters && g.gotAt[at].After(g.r.round.began) && !g.isWorkQueue:
-				g.fail("skips-after-two-masters", "%s has got another message than %s at %v", g.group, id, at)
 			default:
 				g.fail(rule, "%s has never got %q at %v, and no report", g.group, id, at)
 			}

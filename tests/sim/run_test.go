@@ -73,7 +73,6 @@ type round struct {
 	hasFault            bool
 	hasCorruption       bool
 	hasLostMaster       bool // in a drill
-	hasTwoMasters       bool // in a drill, for so long that their logs no longer have the fork
 	isLossReported      bool
 	areClientsPaused    bool
 	areConsumersStopped bool

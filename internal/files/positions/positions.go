@@ -77,6 +77,8 @@ type Queues interface {
 	NewGeneration(topic string, queue int32) int64
 	// EndBelow reports whether an offset lies beyond the end of a master's queue, and returns that end.
 	EndBelow(topic string, queue int32, offset int64) (end int64, isBeyond bool)
+	// LacksEnd reports whether an epoch ends below the log, among the messages that a source still has.
+	LacksEnd(epoch int64) bool
 }
 
 // Outcome is the result of a commit.
@@ -171,8 +173,9 @@ type Table[File any] interface {
 	Find(match func(Entry) bool) []Entry
 	// Replace replaces an entry, or removes it if next is nil. It does nothing if the entry has changed since Find.
 	Replace(found Entry, next *Entry) bool
-	// FollowDeletions moves the groups in deleted queues back to 0. Otherwise that happens at the next use of each.
-	FollowDeletions()
+	// Fit moves the groups in deleted queues back to 0, and those of earlier epochs back to the ends of these.
+	// Otherwise that happens at the next use of each.
+	Fit()
 
 	// The following methods return what the log lacks, and count it as recorded. If no record is written, the caller
 	// passes it to Untake. Each includes the deletions that the log lacks.

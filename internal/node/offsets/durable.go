@@ -105,7 +105,7 @@ func (t *Table) saveChanges(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	t.positions.FollowDeletions() // their tombstones expire with the segment
+	t.positions.Fit() // tombstones and the ends of epochs expire with the segment
 	if t.saved == (savedState{t.consumers.Changes(), source.Applied}) {
 		return nil
 	}

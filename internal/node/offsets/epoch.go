@@ -15,6 +15,9 @@ import (
 // An entry names its epoch by a number, which two masters can have used. So each table carries the history of its log,
 // and the numbers in it refer to that history. When entries pass from one history to another, they are first fitted to
 // the fork of the two. That holds for the tables of other nodes, for the file, and for this table when its log changes.
+//
+// Only a log that has the fork knows the offsets of its queues there. Without it the entry is voided, because the
+// beginning of the log in its place would skip the messages of the archive or of a history slave.
 
 // followed is the state of the log that the table has last followed. It is immutable.
 type followed struct {
@@ -122,6 +125,7 @@ func (t *Table) followLocked(ctx context.Context) error {
 			}
 		}
 		t.consumers.SetEpoch(next.shown.Number, t.epochEnd)
+		t.passForkLocked(next.shown.Number)
 		t.epoch.Store(next.shown.Number)
 		t.epochs.Add(1)
 	}
@@ -139,6 +143,25 @@ func (t *Table) followLocked(ctx context.Context) error {
 	return nil
 }
 
+// passForkLocked fits the entries of a slave that now shows an epoch after the fork. That cannot wait for their next
+// use, because the slave may start over. If it has done so already, it voids them.
+func (t *Table) passForkLocked(shown int64) {
+	if shown <= t.fork.Epoch || t.log.IsMaster() {
+		return
+	}
+	t.positions.Fit()
+	if first, _ := t.log.Bounds(); t.fork.Physical < first {
+		for _, e := range t.positions.Find(func(e positions.Entry) bool { return e.Epoch == t.fork.Epoch }) {
+			next := e // loses against the entry of any other node
+			next.Offset, next.Move = 0, positions.NotMoved
+			next.Stamp = max(t.consumers.Deletion(e.Topic, ""), t.consumers.Deletion("", e.Group))
+			t.positions.Replace(e, &next)
+		}
+		t.isMergeDue.Store(true)
+	}
+	t.fork.Epoch = positions.NoFork.Epoch
+}
+
 // adoptLocked fits the table to a history of its log.
 func (t *Table) adoptLocked(ctx context.Context, history positions.History) error {
 	fork := history.ForkFrom(t.source.Epochs)
@@ -150,7 +173,7 @@ func (t *Table) adoptLocked(ctx context.Context, history positions.History) erro
 			return err
 		}
 		t.rereadLocked(fork.Physical)
-		t.fork.Physical = min(t.fork.Physical, fork.Physical)
+		t.fork = positions.Fork{Epoch: min(t.fork.Epoch, fork.Epoch), Physical: min(t.fork.Physical, fork.Physical)}
 	}
 	if len(history) > 0 {
 		t.source.Epochs = history

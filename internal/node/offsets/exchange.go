@@ -101,8 +101,9 @@ func (t *Table) mergeLocked(node string, text []byte) error {
 	var members map[string]json.RawMessage
 	_ = json.Unmarshal(theirs.Rest, &members) // a table of RocketMQ has none
 	t.dropEarlierDeletions(theirs, members)
-	sender := &peer{marks: map[Position]mark{}}
-	if err := t.mergeTable(theirs, sender); err != nil {
+	sender, shown := &peer{marks: map[Position]mark{}}, positions.NoFork.Epoch
+	_ = json.Unmarshal(members[epochMember], &shown) // earlier releases send none
+	if err := t.mergeTable(theirs, sender, shown); err != nil {
 		return err
 	}
 	var notes flushNotes
@@ -115,8 +116,9 @@ func (t *Table) mergeLocked(node string, text []byte) error {
 	return nil
 }
 
-// mergeTable fits the entries of another node to the history of this table, and merges them.
-func (t *Table) mergeTable(theirs *progress.Offsets, sender *peer) error {
+// mergeTable fits the entries of another node to the history of this table, and merges them. shown is the epoch
+// that the consumers of that node see.
+func (t *Table) mergeTable(theirs *progress.Offsets, sender *peer, shown int64) error {
 	t.followMu.Lock() // the history must not change in between
 	defer t.followMu.Unlock()
 	if err := t.followLocked(t.ctx); err != nil && t.ctx.Err() == nil {
@@ -129,9 +131,15 @@ func (t *Table) mergeTable(theirs *progress.Offsets, sender *peer) error {
 			return positions.Filters{Entries: t.filterEarlierRelease, Seen: sender.note}
 		}
 		fork := history.ForkFrom(source.Epochs)
-		filter := func(e positions.Entry, _ *positions.Entry) (positions.Entry, bool) {
+		filter := func(e positions.Entry, own *positions.Entry) (positions.Entry, bool) {
 			if reach(e) > fork.Physical || t.isOfAbandonedDeletion(fork, e) {
 				return e, false
+			}
+			if t.cannotFit(e, fork, shown) {
+				if own != nil {
+					return e, false
+				}
+				e.Offset = 0
 			}
 			if e.Epoch > fork.Epoch {
 				e = t.cutAt(fork, e)
@@ -144,6 +152,12 @@ func (t *Table) mergeTable(theirs *progress.Offsets, sender *peer) error {
 		return positions.Filters{Entries: filter, Deletions: t.filterDeletions(fork, sender), Seen: sender.note}
 	}))
 	return nil
+}
+
+// cannotFit reports whether an entry of another node may lie beyond a place that only sources still have: the fork, or
+// the end of an epoch that the other node has not passed.
+func (t *Table) cannotFit(e positions.Entry, fork positions.Fork, shown int64) bool {
+	return e.Epoch >= fork.Epoch && t.log.IsOnlyAtSources(fork.Physical) || e.Epoch >= shown && t.log.LacksEnd(e.Epoch)
 }
 
 // filterEarlierRelease is the filter for a node of a release up to 0.4. Its entries name no generation, so a master

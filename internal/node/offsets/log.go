@@ -30,6 +30,8 @@ type Log interface {
 
 	// End returns the physical offset after the last record, visible or not.
 	End() int64
+	// IsOnlyAtSources reports whether a physical offset lies below the log, and readers can get older messages.
+	IsOnlyAtSources(physical int64) bool
 	// Dispatched returns the physical offset up to which the queues have the log.
 	Dispatched() int64
 	// MayWrite reports whether the store has the role of a master. That of a starting master is still a slave.
@@ -102,6 +104,15 @@ func (l *storeLog) EndBelow(topic string, queue int32, offset int64) (end int64,
 	}
 	end = max(visible, q.NextOffset())
 	return end, offset > end
+}
+
+func (l *storeLog) LacksEnd(epoch int64) bool {
+	end, ended := l.EpochEnd(epoch)
+	return ended && l.IsOnlyAtSources(end)
+}
+
+func (l *storeLog) IsOnlyAtSources(physical int64) bool {
+	return physical < l.parts.Log.Min() && len(l.parts.Queues.Sources().Older()) > 0
 }
 
 func (l *storeLog) End() int64 { return l.parts.Appender.End() }

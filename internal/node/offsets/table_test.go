@@ -26,6 +26,7 @@ type fakeLog struct {
 	master       bool
 	epochStarts  []int64 // of the epochs 1, 2 and so on
 	acceptedFrom int64
+	first        int64 // a source has the earlier ones
 	visible      int64
 	lag          int64                                     // of dispatch
 	flush        func(ctx context.Context, to int64) error // nil: it succeeds
@@ -33,7 +34,7 @@ type fakeLog struct {
 
 func (l *fakeLog) IsMaster() bool                 { return l.master }
 func (l *fakeLog) AcceptedFrom() int64            { return l.acceptedFrom * recordBytes }
-func (l *fakeLog) Bounds() (int64, int64)         { return 0, l.visible * recordBytes }
+func (l *fakeLog) Bounds() (int64, int64)         { return l.first * recordBytes, l.visible * recordBytes }
 func (l *fakeLog) End() int64                     { return l.visible * recordBytes }
 func (l *fakeLog) Dispatched() int64              { return (l.visible - l.lag) * recordBytes }
 func (l *fakeLog) Dispatch(context.Context) error { l.lag = 0; return nil }
@@ -69,7 +70,14 @@ func (l *fakeLog) EpochEnd(epoch int64) (int64, bool) {
 }
 
 func (l *fakeLog) QueueOffset(_ context.Context, _ string, _ int32, physical int64) (int64, error) {
-	return physical / recordBytes, nil
+	return max(physical/recordBytes, l.first), nil
+}
+
+func (l *fakeLog) IsOnlyAtSources(physical int64) bool { return physical < l.first*recordBytes }
+
+func (l *fakeLog) LacksEnd(epoch int64) bool {
+	end, ended := l.EpochEnd(epoch)
+	return ended && l.IsOnlyAtSources(end)
 }
 
 // withoutRecords gives a fake log the states of an empty store.

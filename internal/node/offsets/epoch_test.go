@@ -1,0 +1,48 @@
+package offsets
+
+import "testing"
+
+// In these tests the first epoch ends after 32 messages, and a group has read 100 at the former master.
+
+func TestOffsetIsFittedBeforeTheEndOfItsEpochExpires(t *testing.T) {
+	log := &fakeLog{epochStarts: []int64{0}, visible: 32}
+	table := load(t, t.TempDir(), log)
+	must(t, table.Commit(billing, 100))
+	log.master, log.epochStarts, log.visible = true, []int64{0, 32}, 300
+	must(t, table.saveChanges(t.Context()))
+	log.first = 200
+	offsetIs(t, table, 32)
+}
+
+func TestForkBelowTheLogLetsNoGroupSkipMessages(t *testing.T) {
+	for name, steps := range map[string][]fakeLog{
+		"same epoch":      {{epochStarts: []int64{0}, visible: 100}},
+		"abandoned epoch": {{epochStarts: []int64{0, 40}, visible: 100}},
+		"lagging slave":   {{epochStarts: []int64{0}, visible: 20}, {epochStarts: []int64{0, 32}, visible: 20}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir, present := t.TempDir(), fakeLog{epochStarts: []int64{0, 32}, first: 200, visible: 300}
+			log := &fakeLog{epochStarts: []int64{0}, visible: 32}
+			master := load(t, dir, log)
+			must(t, master.Commit(billing, 10))
+			log.epochStarts = present.epochStarts
+			must(t, master.Close())
+			master = load(t, dir, &present)
+
+			theirs := steps[0]
+			former := load(t, t.TempDir(), &theirs)
+			must(t, former.Commit(billing, 110))
+			must(t, former.Commit(billing, 100)) // with a later stamp
+			for _, theirs = range append(steps, present) {
+				must(t, master.Merge("former", former.Encode()))
+				offsetIs(t, master, 10)
+			}
+			must(t, former.Merge("master", master.Encode()))
+			for _, table := range []*Table{master, former} {
+				if next, _ := table.Resume(billing, 100); next != 10 {
+					t.Errorf("a running consumer continues at %d", next)
+				}
+			}
+		})
+	}
+}
