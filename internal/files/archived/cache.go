@@ -72,6 +72,13 @@ func (c *cache[V]) enter(s slot) (e *entry[V], isNew bool) {
 	return e, true
 }
 
+// has reports whether an entry has arrived or is on its way.
+func (c *cache[V]) has(s slot) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.entries[s] != nil
+}
+
 // complete sets the result of a new entry, which takes cost bytes.
 func (c *cache[V]) complete(s slot, value V, cost int64, err error) {
 	c.mu.Lock()

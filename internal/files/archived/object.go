@@ -21,8 +21,13 @@ const (
 	// A block of minBlock bytes ends with its queue. Smaller queues share blocks, which compress better. Topics share
 	// only tiny ones, because they have different readers.
 	minBlock, minTopicBlock = 24 << 10, 2 << 10
-	// minSaving is the part of a block that compression must save.
-	minSaving = 32
+	// minSaving is the part of a block that compression must save. The headers of records with random bodies give
+	// less, and would cost each reader a third of its time (BenchmarkArchive).
+	minSaving = 8
+	// While the blocks of a topic save less, a growing number between two attempts is stored as it is.
+	maxUntried = 15
+	// footerShare is about the part of an object that its locator and footer take at most.
+	footerShare = 32
 )
 
 // footer describes an object. It is immutable.
@@ -133,9 +138,10 @@ func (b *Builder) Add(p *Part, offset int64, v *message.View) {
 // packer writes the blocks of an object.
 type packer struct {
 	footer
-	encoder     *zstd.Encoder
-	data, plain []byte
-	places      []place
+	encoder         *zstd.Encoder
+	data, plain     []byte
+	places          []place
+	misses, untried int // see maxUntried
 }
 
 // place is an entry of the locator.
@@ -144,12 +150,15 @@ type place struct{ physical, block int64 }
 // pack returns the bytes of an object, and its description without times other than Latest.
 func (c *Client) pack(b *Builder, k key) ([]byte, Object, error) {
 	p := packer{footer: footer{from: b.From, to: b.To, pieces: map[Name][]piece{}}, encoder: c.encoder}
-	p.data = make([]byte, 0, len(b.records)+len(b.records)/minSaving)
+	p.data = make([]byte, 0, len(b.records)+len(b.records)/footerShare)
 	o := Object{Ref: k.Ref, From: b.From, To: b.To}
 	topic := ""
 	for _, name := range sortedNames(b.Parts) {
 		if len(p.plain) >= minBlock || name.Topic != topic && len(p.plain) >= minTopicBlock {
 			p.endBlock()
+		}
+		if name.Topic != topic {
+			p.misses, p.untried = 0, 0
 		}
 		var pieces []piece
 		for _, m := range b.Parts[name].messages {
@@ -185,12 +194,27 @@ func (p *packer) add(pieces []piece, offset int64, v *message.View) []piece {
 
 func (p *packer) endBlock() {
 	from, plainSize := len(p.data), len(p.plain)
-	if p.data = p.encoder.EncodeAll(p.plain, p.data); len(p.data)-from >= plainSize-plainSize/minSaving {
+	if !p.compress() {
 		p.data = append(p.data[:from], p.plain...)
 	}
 	size, hash := len(p.data)-from, ID(xxhash.Sum64(p.data[from:]))
 	p.blocks, p.plain = append(p.blocks, block{int64(from), int64(size), int64(plainSize), hash}), p.plain[:0]
 	runtime.Gosched() // an append that returns from its sync would wait for this processor for up to 10 ms
+}
+
+// compress tries to append the open block in compressed form, and reports whether that pays.
+func (p *packer) compress() bool {
+	if p.untried > 0 {
+		p.untried--
+		return false
+	}
+	limit := len(p.data) + len(p.plain) - len(p.plain)/minSaving
+	if p.data = p.encoder.EncodeAll(p.plain, p.data); len(p.data) < limit {
+		p.misses = 0
+		return true
+	}
+	p.untried, p.misses = p.misses, min(p.misses+1, maxUntried)
+	return false
 }
 
 func (p *packer) addLocator() {
@@ -204,7 +228,7 @@ func (p *packer) addLocator() {
 		c.numbers(&one.block)
 		before = one.physical
 	}
-	p.plain = append(c.bytes, 0) // no block is empty
+	p.plain, p.untried = append(c.bytes, 0), 0 // no block is empty
 	p.endBlock()
 }
 
@@ -220,10 +244,12 @@ func locate(locator []byte, physical int64) int64 {
 	return -1
 }
 
-// readBlock reads and verifies the next block of a body. buffer is for its stored bytes.
+// readBlock reads and verifies the next block of a body. buffer is for its compressed bytes.
 func (c *Client) readBlock(body io.Reader, f *footer, i int64, buffer *bytes.Buffer) ([]byte, error) {
 	b := f.blocks[i]
-	buffer.Reset()
+	if buffer.Reset(); b.size == b.plainSize {
+		buffer = bytes.NewBuffer(make([]byte, 0, min(b.size, maxBlock)+bytes.MinRead))
+	}
 	n, err := buffer.ReadFrom(io.LimitReader(body, b.size))
 	switch c.downloaded.Add(n); {
 	case err != nil:
@@ -231,9 +257,9 @@ func (c *Client) readBlock(body io.Reader, f *footer, i int64, buffer *bytes.Buf
 	case n != b.size || ID(xxhash.Sum64(buffer.Bytes())) != b.hash:
 		return nil, c.corruption(f.key, b.offset, fmt.Errorf("%w: checksum mismatch", errCorrupt))
 	case b.size == b.plainSize:
-		return bytes.Clone(buffer.Bytes()), nil
+		return buffer.Bytes(), nil
 	}
-	const slack = 16 // lets the decoder copy whole words
+	const slack = 64 // lets the decoder copy whole words
 	plain, err := c.records.DecodeAll(buffer.Bytes(), make([]byte, 0, b.plainSize+slack))
 	if err != nil || int64(len(plain)) != b.plainSize {
 		return nil, c.corruption(f.key, b.offset, fmt.Errorf("%w: invalid block", errCorrupt))

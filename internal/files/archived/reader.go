@@ -27,6 +27,7 @@ type cursor struct {
 	first, next int64 // queue offsets of its last run
 	physical    int64 // where the object of that run begins
 	ahead       int64 // the queue offset up to which blocks were requested
+	near        int64 // the queue offset up to which the readers of other queues may request its blocks
 	bytes       int64 // that it has read in sequence
 	used        time.Time
 }
@@ -77,14 +78,15 @@ func (c *Client) Read(ctx context.Context, r *Root, reader remote.Name, offset i
 		return run, err
 	}
 	size := int64(len(run.Records))
+	window := min(aheadGrowth*at.bytes, c.cursors.share(c.blocks.budget))
+	count := window / max(size/(run.Next-run.First), 1)
+	if from := max(at.ahead, run.Next); from-run.Next < count/2 { // few large requests instead of many small ones
+		at.ahead = c.readAhead(r, reader, Target{Offset: run.Next, Physical: run.in.From}, from, run.Next+count)
+	}
 	if run.Next > at.next { // else the caller has taken only a part of its last run
-		window := min(aheadGrowth*at.bytes, c.cursors.share(c.blocks.budget))
-		count := window / max(size/(run.Next-run.First), 1)
-		if from := max(at.ahead, run.Next); from-run.Next < count/2 { // few large requests instead of many small ones
-			at.ahead = c.readAhead(r, name, Target{Offset: run.Next, Physical: run.in.From}, from, run.Next+count)
-		}
 		at.bytes += size
 	}
+	at.near = run.Next + 2*count
 	at.first, at.next, at.physical, at.used = run.First, run.Next, run.in.From, time.Now()
 	c.cursors.set(reader, at, r.Queues[name].Next)
 	return run, nil
@@ -92,10 +94,10 @@ func (c *Client) Read(ctx context.Context, r *Root, reader remote.Name, offset i
 
 // readAhead requests the messages between two offsets for a reader that has reached a target. It waits for nothing, and
 // returns the offset up to which it has come.
-func (c *Client) readAhead(r *Root, name Name, reached Target, from, to int64) int64 {
+func (c *Client) readAhead(r *Root, reader remote.Name, reached Target, from, to int64) int64 {
 	impatient, cancel := context.WithCancel(c.ctx)
 	cancel() // a missing page is requested, and serves the next call
-	objects := 0
+	name, objects := Name{Topic: reader.Topic, ID: reader.QueueID}, 0
 	for at, err := range c.spans(impatient, r, name, reached) {
 		if objects++; err != nil || at.first >= to || objects > aheadObjects {
 			break
@@ -112,13 +114,31 @@ func (c *Client) readAhead(r *Root, name Name, reached Target, from, to int64) i
 				pieces := f.pieces[name]
 				i := sort.Search(len(pieces), func(i int) bool { return pieces[i].next > first })
 				if n := sort.Search(len(pieces), func(i int) bool { return pieces[i].first >= next }); i < n {
-					c.loader.prefetch(r, f, pieces[i].block, pieces[n-1].block)
+					low, high := pieces[i].block, pieces[n-1].block
+					if n-i == len(pieces) && !c.blocks.has(f.slot(low)) {
+						low, high = c.widen(f, reader, low, -1), c.widen(f, reader, high, +1)
+					}
+					c.loader.prefetch(r, f, low, high)
 				}
 			}
 		})
 		from = next
 	}
 	return from
+}
+
+// widen moves one end of a reader's blocks in a direction, over the small queues that its group will soon read there,
+// too. Their readers come in any order, and would make a request each.
+func (c *Client) widen(f *footer, reader remote.Name, block int64, step int32) int64 {
+	for {
+		reader.QueueID += step
+		at, pieces := c.cursors.get(reader), f.pieces[Name{Topic: reader.Topic, ID: reader.QueueID}]
+		isNear := len(pieces) == 1 && at.next <= pieces[0].first && pieces[0].first < at.near
+		if !isNear || c.blocks.has(f.slot(pieces[0].block)) {
+			return block
+		}
+		block = pieces[0].block
+	}
 }
 
 // Messages yields the messages of a queue from a target on. It continues after the corruption of an object, and ends

@@ -53,7 +53,10 @@ func (i *Info) description() sources.Description {
 func (g groupView) Present() sources.Present {
 	p := sources.Present{IsMaster: g.replication.IsMaster()}
 	p.IsAlone, p.AwaitsUnknown = p.IsMaster && !g.usesKeepers(), g.awaitsSlaves()
-	nodes, master, now := g.replication.Others(nil), g.Master(), time.Now()
+	nodes, master, now := g.replication.Others(nil), Info{}, time.Now()
+	if !p.IsMaster { // a master would describe itself, for each pull of older messages
+		master = g.Master()
+	}
 	for _, info := range g.others.known() {
 		if info.Name == g.options.Name || info.Host != "" {
 			continue
