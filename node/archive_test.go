@@ -420,3 +420,24 @@ func TestGroupOfASecondMasterSkipsNoArchivedMessage(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlyASourceThatStartsOverKeepsArchivedMessages(t *testing.T) {
+	bubble.Each(t, map[string]bool{"source": true, "ordinary slave": false}, func(t *testing.T, isSource bool) {
+		p := fillArchived(t)
+		if isSource {
+			p.restartSlave(withoutLimits)
+		}
+		p.settle().slave.close()
+		for range 3 {
+			p.master.fillOther(2)
+			waitfor.Call(t, "the upload", p.master.Store().FlushArchive)
+			p.master.retains()
+		}
+		p.slave.with(withoutLimits).open().follows(p.master) // a limit for the disk would not foresee a deletion either
+		time.Sleep(absence / 4)
+		if faults := fmt.Sprint(p.slave.Status().Replication.Faults); strings.Contains(faults, "history") != isSource {
+			t.Errorf("the slave has the faults %s", faults)
+		}
+		p.deliversFrom(0)
+	})
+}

@@ -32,6 +32,10 @@ func (n *Node) startOver(ctx context.Context, w *welcome) error {
 	if err != nil {
 		return fmt.Errorf("find the records that only this log may have: %w", err)
 	}
+	isArchived := w.Archive.Exists() && w.Archive.Start <= gap.From && gap.To <= w.Archive.End
+	if isArchived && !n.parts.Queues.Sources().IsSource() { // a source may be meant to outlast the archive
+		gap = layout.Gap{}
+	}
 	gap.Time = n.log.Now().UnixMilli()
 	if gap.KeptTo > 0 {
 		return n.startOverKeeping(ctx, gap, w.From)
