@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	// pieceSize is the most that a Put has on its way to the disk. A sync of a log on the same disk waits behind it.
+	// pieceSize is the most that a Put has on its way to the disk. A sync of a log on the same disk waits for it.
 	pieceSize = 256 << 10
 	// tempPrefix and a random text name the file of an unfinished Put. No key has their capital letters.
 	tempPrefix = ".warmlog-PUT-"
@@ -49,7 +49,7 @@ type dir string
 func (d dir) String() string { return string(d) }
 
 // use runs an operation on the open directory. A file that is missing there is certainly missing, even if the path of
-// the directory comes and goes meanwhile.
+// the directory comes and goes during the call.
 func (d dir) use(ctx context.Context, verb, key string, operation func(*os.Root) error) error {
 	root, err := d.open(ctx, key)
 	if err == nil {
@@ -216,7 +216,7 @@ func walk(ctx context.Context, root *os.Root, folder string, yield func(Object, 
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
-		case errors.Is(err, fs.ErrNotExist): // deleted meanwhile, or no key has the prefix
+		case errors.Is(err, fs.ErrNotExist): // deleted during the list, or no key has the prefix
 		case err != nil:
 			return err
 		case key == "lost+found" && info.IsDir(): // only root may read it

@@ -16,6 +16,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/files/remote"
 	"github.com/warmlog/warmlog/internal/testing/buckettest"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/tempdir"
@@ -172,6 +173,47 @@ func TestReadersFetchOnlyWhatTheyNeedAndShareRequests(t *testing.T) {
 			t.Errorf("all queues with %d bytes: %+v", r.Bytes, st)
 		}
 	})
+}
+
+func TestQueuesOfOneLoopShareRequestsInAnyOrder(t *testing.T) {
+	const objects, queues, each = 10, 100, 25
+	synctest.Test(t, func(t *testing.T) {
+		bucket := buckettest.New(t)
+		r := write(t, bucket, objects, queues, func(int64, int32) int { return each })
+		c, chance := newClient(t, bucket, 12<<20), rand.New(rand.NewPCG(1, 1))
+		var early int64 // requests until all readers are known as sequential
+		for object := range int64(objects) {
+			for _, id := range chance.Perm(queues / 2) {
+				run, err := c.Read(t.Context(), r, remote.Name{Topic: "t", QueueID: int32(id)}, object*each)
+				if err != nil || run.Next != (object+1)*each {
+					t.Fatalf("queue %d continues at %d: %v", id, run.Next, err)
+				}
+				synctest.Wait()
+			}
+			if object == 2 {
+				early = c.Stats().Requests
+			}
+		}
+		if st := c.Stats(); st.Requests-early > 3*objects || st.DownloadedBytes > r.Bytes*55/100 {
+			t.Errorf("half of %d bytes take %+v, with %d early requests", r.Bytes, st, early)
+		}
+	})
+}
+
+func TestCompressionResumesAfterRandomBlocks(t *testing.T) {
+	const each = 200
+	p, chance := packer{encoder: newEncoder()}, rand.NewChaCha8([32]byte{})
+	for i := range 2 * each {
+		if p.plain = make([]byte, 1000); i < each {
+			_, _ = chance.Read(p.plain)
+		}
+		p.endBlock()
+	}
+	for i, b := range p.blocks[each+maxUntried:] {
+		if b.size == b.plainSize {
+			t.Fatalf("block %d is not compressed", each+maxUntried+i)
+		}
+	}
 }
 
 func TestEachChangedByteOfAnObjectIsFound(t *testing.T) {

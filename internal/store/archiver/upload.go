@@ -137,7 +137,7 @@ func (w *writer) checkPresent(physical int64) error {
 // collect fills the builder with the log from the end of a draft on, and at most up to a physical offset.
 func (w *writer) collect(ctx context.Context, d *archived.Draft, to int64) error {
 	b := &w.builder
-	w.built = time.Now()
+	w.built, b.MayRest = time.Now(), w.hasTime
 	b.Reset(d.End, min(to-d.End, w.objectSize()+w.objectSize()/objectShare))
 	isRegular, err := w.scan(ctx, d, to)
 	if err == nil && !isRegular {
@@ -150,6 +150,13 @@ func (w *writer) collect(ctx context.Context, d *archived.Draft, to int64) error
 		b.Time = max(b.Time, w.Timeline.Read().TimeAt(b.To))
 		return w.checkPresent(b.From)
 	})
+}
+
+// hasTime reports whether nothing waits for the object in the builder: no caller, no disk, and hardly any further log.
+func (w *writer) hasTime() bool {
+	o := &w.options
+	isAwaited := w.flushes.Load() > w.flushed.Load() || o.Health.LacksSpace() || o.Health.IsCleaning()
+	return !isAwaited && o.Log.Max()-w.builder.From < 2*w.objectSize()
 }
 
 // scanned is a queue during a scan.
