@@ -275,3 +275,37 @@ func TestGroupWaitsForHiddenMessages(t *testing.T) {
 	n.expect(one, "a2")
 	n.expect(one, "c2")
 }
+
+// After a power cut the high watermark can be below the only snapshot that retention has left.
+func TestMasterFindsAHiddenSnapshot(t *testing.T) {
+	const segment = 64 << 10
+	o := warmlog.Options{SegmentSize: segment, Retention: warmlog.Retention{MaxBytes: 1}}
+	first := start(t, o, group.Options{})
+	from := first.store.Replica()
+	first.send(0, "old")
+	must(t, first.Ack(ctx, first.expect(one, "old1")...))
+	for from.Ends().Written < segment {
+		_, err := first.store.Append(ctx, &message.Message{Topic: "other", Body: make([]byte, 10_000)})
+		must(t, err)
+	}
+	first.send(0, "a", "b")
+	leases := first.expect(group.Request{}, "a1b1")
+	shown := from.Ends().Written
+	_, err := first.store.Retain(ctx)
+	must(t, err)
+	must(t, first.Ack(ctx, leases[0]))
+	if begin := from.Ends().Min; begin != segment {
+		t.Fatalf("the log begins at %d", begin)
+	}
+	log := make([]byte, from.Ends().Written-segment)
+	_, err = from.ReadRaw(segment, log)
+	must(t, err)
+
+	n := start(t, warmlog.Options{Role: getmessage.Slave, SegmentSize: segment}, group.Options{})
+	must(t, n.store.Replica().SetVisibleLimit(shown))
+	must(t, n.store.Replica().AppendRaw(ctx, segment, log))
+	n.leadAgain()
+	n.passMinute()
+	n.expect(group.Request{}, "b2")
+	must(t, n.store.Health())
+}

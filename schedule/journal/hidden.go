@@ -17,10 +17,9 @@ import (
 func (r *replay) runHidden(ctx context.Context) error {
 	first := r.next
 	r.readsHidden = true
-	if _, err := r.applyAll(ctx, r.s.j.parts.States.Written(ctx, changeQueue, r.next)); err != nil || r.next == first {
-		return err
-	}
-	return r.s.checkCursors(ctx)
+	_, err := r.applyAll(ctx, r.s.j.parts.States.Written(ctx, changeQueue, r.next))
+	r.hasHidden = r.next != first
+	return err
 }
 
 // hiddenAfter is recordAfter above the high watermark.

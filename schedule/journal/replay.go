@@ -30,8 +30,8 @@ type replay struct {
 	isBased bool
 	// hasForeignEnd is set if the last record of the queue is of another program.
 	hasForeignEnd bool
-	// readsHidden is set once the replay has passed the high watermark.
-	readsHidden bool
+	// readsHidden is set once the replay has passed the high watermark, and hasHidden if it has found records there.
+	readsHidden, hasHidden bool
 
 	damage
 }
@@ -49,9 +49,9 @@ func (j *Journal) load(ctx context.Context, term int64) (*State, error) {
 // replayNewest is load with the findings of the replay. The master, which appends to the journal, also needs the
 // records above the high watermark.
 func (j *Journal) replayNewest(ctx context.Context, term int64, isMaster bool) (*replay, error) {
-	r, err := j.replayVisible(ctx, term)
-	if err == nil && isMaster {
-		err = r.runHidden(ctx)
+	r, err := j.replayFromSnapshot(ctx, term, isMaster)
+	if err == nil && r.hasHidden {
+		err = r.s.checkCursors(ctx)
 	}
 	if err == nil {
 		err = r.fallBack(ctx)
@@ -62,13 +62,11 @@ func (j *Journal) replayNewest(ctx context.Context, term int64, isMaster bool) (
 	return r, err
 }
 
-// replayVisible replays the records of the journal's queue.
-func (j *Journal) replayVisible(ctx context.Context, term int64) (*replay, error) {
+// replayFromSnapshot finds the newest snapshot, and replays the records from there on. At a master it can be a hidden
+// one: a power cut can set the high watermark back after retention has deleted the snapshot before.
+func (j *Journal) replayFromSnapshot(ctx context.Context, term int64, isMaster bool) (*replay, error) {
 	low, end, err := j.store.QueueBounds(ctx, warmlog.JournalTopic, changeQueue)
-	if errors.Is(err, warmlog.ErrUnknownQueue) {
-		return j.newReplay(term, 0), nil
-	}
-	if err != nil {
+	if err != nil && !errors.Is(err, warmlog.ErrUnknownQueue) {
 		return nil, err
 	}
 	start, err := j.lastStart(ctx, low, end)
@@ -76,19 +74,19 @@ func (j *Journal) replayVisible(ctx context.Context, term int64) (*replay, error
 		return nil, err
 	}
 	r := j.newReplay(term, max(start, low))
-	err = r.run(ctx, end)
+	err = r.run(ctx, end, isMaster)
 	if err == nil && r.snapshot == noSnapshot && r.from > low {
 		r = j.newReplay(term, low)
-		err = r.run(ctx, end)
+		err = r.run(ctx, end, isMaster)
 	}
 	if err == nil && r.snapshot > r.from {
 		r = j.newReplay(term, r.snapshot)
-		err = r.run(ctx, end)
+		err = r.run(ctx, end, isMaster)
 	}
 	if err == nil && !r.isBased && r.snapshot != r.from && (r.s.end > 0 || r.skipped > 0) {
 		r = j.newReplay(term, r.from)
 		r.lackBeginning()
-		err = r.run(ctx, end)
+		err = r.run(ctx, end, isMaster)
 	}
 	return r, err
 }
@@ -174,13 +172,17 @@ func (s *State) findRestarted(ctx context.Context) error {
 	return nil
 }
 
-// run applies the confirmed records. Their queue has reached an offset when the replay began.
-func (r *replay) run(ctx context.Context, end int64) error {
+// run applies the confirmed records, and at a master also the hidden ones. Their queue has reached an offset when the
+// replay began.
+func (r *replay) run(ctx context.Context, end int64, isMaster bool) error {
 	cause, err := r.applyAll(ctx, r.s.j.parts.States.Confirmed(ctx, changeQueue, r.from))
-	if err == nil {
-		r.skipTo(end, math.MaxInt64, cause)
+	if err != nil {
+		return err
 	}
-	return err
+	if r.skipTo(end, math.MaxInt64, cause); isMaster {
+		return r.runHidden(ctx)
+	}
+	return nil
 }
 
 // applyAll applies some records, and notes the gaps before each. It returns the cause of a gap after the last one.
