@@ -216,6 +216,20 @@ func TestCompressionResumesAfterRandomBlocks(t *testing.T) {
 	}
 }
 
+func TestSweepDeletesTheLastRootOfAReplacedWriter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		bucket, one := buckettest.New(t), func(int64, int32) int { return 1 }
+		write(t, bucket, 1, 1, one)
+		own := write(t, bucket, 1, 1, one) // with the same commit
+		time.Sleep(time.Hour)
+		_, err := newClient(t, bucket, 0).Sweep(t.Context(), own, time.Minute)
+		must(t, errors.Join(slices.AppendSeq([]error{err}, newClient(t, bucket, 0).Verify(t.Context(), own))...))
+		if objects, _ := bucket.Files(t, "data/"); len(objects) != 1 {
+			t.Errorf("the bucket has %v", objects)
+		}
+	})
+}
+
 func TestEachChangedByteOfAnObjectIsFound(t *testing.T) {
 	bucket := buckettest.New(t)
 	r := write(t, bucket, 1, 1, func(int64, int32) int { return 1 })

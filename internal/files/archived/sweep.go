@@ -126,8 +126,10 @@ func (s *sweep) deleteUnneeded(ctx context.Context, old []listed) error {
 			others = append(others, l.key)
 		}
 	}
+	// A replaced master can leave a root with the commit of own, which an idle log would keep for ever.
+	isOwnOld := slices.ContainsFunc(roots, func(k key) bool { return k.Ref == s.own.Root })
 	for _, k := range roots {
-		if k.Commit < last || s.needed[k.Ref] {
+		if isOwnOld || k.Commit < last || s.needed[k.Ref] {
 			continue
 		}
 		r, err := getDescription[Root](ctx, s.Client, k, 0, toEnd)
