@@ -11,7 +11,8 @@ const (
 	NoMatchedMessage
 	// MessageWasRemoving: the messages that were read are no longer in the log, or are corrupt. Continue.
 	MessageWasRemoving
-	// OffsetFoundNull: the queue is being rebuilt at this offset, or only a slave has the message and does not answer.
+	// OffsetFoundNull: the queue is being rebuilt at this offset, or only the archive or a slave has the message and
+	// does not answer.
 	// Wait.
 	OffsetFoundNull
 	// OffsetOverflowBadly: the offset is above the end of the queue. Wait: on a master at that end, on a slave at the

@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/base/tasks"
+	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/buckettest"
@@ -438,6 +439,24 @@ func TestOnlyASourceThatStartsOverKeepsArchivedMessages(t *testing.T) {
 		if faults := fmt.Sprint(p.slave.Status().Replication.Faults); strings.Contains(faults, "history") != isSource {
 			t.Errorf("the slave has the faults %s", faults)
 		}
+		p.deliversFrom(0)
+	})
+}
+
+func TestEmptyNodeSkipsNoLogBeforeItHasSavedTheHead(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		p := openArchived(t)
+		p.slave.close()
+		p.slave = p.master.newSlave("c", archiving(p.master.bucket().Dir))
+		p.master.close()
+		obstacle := layout.Store(p.slave.open().dir).Archive()
+		storetest.Must(t, os.Mkdir(obstacle, 0o755))
+		p.master.open()
+		if time.Sleep(absence / 4); p.slave.Store().Stats().Min > 0 {
+			t.Error("the log begins after the archive, of which the node does not know")
+		}
+		storetest.Must(t, os.Remove(obstacle))
+		p.slave.follows(p.master)
 		p.deliversFrom(0)
 	})
 }

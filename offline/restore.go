@@ -133,7 +133,7 @@ func continueLog(ctx context.Context, paths layout.Store, root *archived.Root, o
 	if err := store.Replica().AdoptNumbering(ctx, head.End, numbering); err != nil {
 		return err
 	}
-	return parts.Of(store).Archive.Adopt(head)
+	return parts.Of(store).Archive.Adopt(head, 0)
 }
 
 // checkEmpty returns an error if a directory has more than a new file system and the work of a restore.

@@ -122,14 +122,19 @@ func (c *copier) receiveNumbering(ctx context.Context, b []byte) error {
 	return c.begin(ctx, w)
 }
 
-// prepareLog starts the log over if the welcome says so, corrects its tombstones, and adopts the numbering if it has
-// arrived. The log has been truncated already, and nothing is acknowledged yet.
+// prepareLog starts the log over if the welcome says so, and corrects its archive, its tombstones, and its numbering if
+// that has arrived. The log has been truncated already, and nothing is acknowledged yet.
 func (c *copier) prepareLog(ctx context.Context, w *welcome) error {
 	log := c.n.log
+	var begin int64
 	if w.StartOver {
 		if err := c.n.startOver(ctx, w); err != nil {
 			return err
 		}
+		begin = w.From
+	}
+	if err := c.n.parts.Archive.Adopt(w.Archive, begin); err != nil {
+		return err
 	}
 	c.compareTombstones(w)
 	c.tombstones = tombstones{}

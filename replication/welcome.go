@@ -68,9 +68,6 @@ func (c *copier) start(ctx context.Context, w *welcome) error {
 	if err := c.prepareLog(ctx, w); err != nil {
 		return err
 	}
-	if err := n.parts.Archive.Adopt(w.Archive); err != nil {
-		return err
-	}
 	proof, err := w.Same.mac(log, c.nonce)
 	if err == nil {
 		err = c.link.sendProof(proof) // before the first acknowledgement

@@ -210,7 +210,9 @@ func (a *Archiver) setOffered(h archived.Head, term int64) {
 
 // Adopt takes the head of another node, whose log this one is a part of. It is on disk when Adopt returns, if this log
 // lacks a record for the messages below it. The zero head withdraws the last one.
-func (a *Archiver) Adopt(h archived.Head) error {
+//
+// begin is where an empty log is about to begin, or 0. It must have the head first, or readers would miss the archive.
+func (a *Archiver) Adopt(h archived.Head, begin int64) error {
 	o := &a.options
 	if a.setOffered(h, o.Host.Term()); !h.Exists() {
 		return nil
@@ -219,7 +221,7 @@ func (a *Archiver) Adopt(h archived.Head) error {
 	return o.Host.WhileOpen(func() error {
 		a.saving.Lock()
 		defer a.saving.Unlock()
-		h.End = min(h.End, o.Log.Min())
+		h.End = min(h.End, max(o.Log.Min(), begin))
 		a.mu.Lock()
 		own := a.heads.kept.Head
 		a.mu.Unlock()
