@@ -18,7 +18,6 @@ import (
 	"github.com/warmlog/warmlog/archive"
 	"github.com/warmlog/warmlog/internal/testing/backlog"
 	"github.com/warmlog/warmlog/internal/testing/s3test"
-	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/node"
 )
@@ -125,9 +124,7 @@ func (l *archivedLog) write(b *testing.B, queues int32, next func([]byte, *rand.
 	began := time.Now()
 	check(b, s.FlushArchive(b.Context()))
 	f := backlog.Figures{"log-MB/s": float64(l.bytes) / 1e6 / time.Since(began).Seconds(), "heap-MiB": peak()}
-	check(b, s.SetRetention(warmlog.Retention{MaxAge: time.Second, Interval: 100 * time.Millisecond}))
-	waitfor.AtLeast(b, "the deletion of the log", s.Stats().Written, func() int64 { return s.Stats().Min })
-	check(b, s.Close())
+	leaveToArchive(b, s)
 	_, stored := l.bucket.list(b, "")
 	f["stored/log"] = float64(stored) / float64(l.bytes)
 	return f

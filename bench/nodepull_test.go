@@ -2,9 +2,13 @@ package bench
 
 import (
 	"testing"
+	"time"
 
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/archive"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/testing/backlog"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/node"
 )
 
@@ -13,8 +17,8 @@ import (
 func BenchmarkNodePull(b *testing.B) {
 	const batchSize = 32
 	shape := backlog.Shape{Queues: 1, Body: 1024}
-	run := func(b *testing.B, dir string, prepare func(n *node.Node, next int64) int64) {
-		n, err := node.Open(b.Context(), dir, node.Options{})
+	run := func(b *testing.B, dir string, o node.Options, prepare func(n *node.Node, next int64) int64) {
+		n, err := node.Open(b.Context(), dir, o)
 		check(b, err)
 		defer func() { check(b, n.Close()) }()
 		check(b, n.Ready(b.Context()))
@@ -32,12 +36,12 @@ func BenchmarkNodePull(b *testing.B) {
 	}
 	b.Run("reopened", func(b *testing.B) {
 		log := backlog.Write(b, shape, scaled[int64](256<<20))
-		run(b, log.Dir, func(_ *node.Node, next int64) int64 { return next % log.Ends[0] })
+		run(b, log.Dir, node.Options{}, func(_ *node.Node, next int64) int64 { return next % log.Ends[0] })
 	})
-	b.Run("fresh", func(b *testing.B) {
+	fresh := func(b *testing.B, dir string, o node.Options, first int64) {
 		const pullsOfABatch = 1024 // they take a few ms
 		messages, pulls := shape.Messages(backlog.Topic), int64(0)
-		run(b, b.TempDir(), func(n *node.Node, _ int64) int64 {
+		run(b, dir, o, func(n *node.Node, _ int64) int64 {
 			if pulls%pullsOfABatch == 0 {
 				b.StopTimer()
 				for range batchSize {
@@ -47,7 +51,23 @@ func BenchmarkNodePull(b *testing.B) {
 				b.StartTimer()
 			}
 			pulls++
-			return (pulls - 1) / pullsOfABatch * batchSize
+			return first + (pulls-1)/pullsOfABatch*batchSize
 		})
+	}
+	b.Run("fresh", func(b *testing.B) { fresh(b, b.TempDir(), node.Options{}, 0) })
+	b.Run("besideArchive", func(b *testing.B) {
+		log := backlog.Write(b, shape, 1<<20)
+		o := warmlog.Options{Archive: warmlog.Archive{Bucket: archive.Dir(b.TempDir())}}
+		s, err := warmlog.Open(log.Dir, o)
+		check(b, err)
+		leaveToArchive(b, s)
+		fresh(b, log.Dir, node.Options{Store: o}, log.Ends[0])
 	})
+}
+
+// leaveToArchive deletes the segments of a store with an archive, and closes it.
+func leaveToArchive(b *testing.B, s *warmlog.Store) {
+	check(b, s.SetRetention(warmlog.Retention{MaxAge: time.Second, Interval: 100 * time.Millisecond}))
+	waitfor.AtLeast(b, "the deletion of the log", s.Stats().Written, func() int64 { return s.Stats().Min })
+	check(b, s.Close())
 }
