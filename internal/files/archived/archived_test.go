@@ -230,6 +230,34 @@ func TestSweepDeletesTheLastRootOfAReplacedWriter(t *testing.T) {
 	})
 }
 
+func TestSweepBesideAForkKeepsWhatWasJustRemoved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		bucket := buckettest.New(t)
+		c, base := newClient(t, bucket, 0), write(t, bucket, 1, 1, func(int64, int32) int { return 1 })
+		publishEmptied := func(writer ID, after int64) *Root {
+			d := c.NewDraft(base, 2, after)
+			must(t, d.Remove(t.Context(), queue(0), Removal{Trimmed: testSegment}))
+			_, err := d.Prune(t.Context(), time.Millisecond)
+			must(t, err)
+			r, err := d.Write(t.Context(), writer)
+			must(t, errors.Join(err, c.Publish(t.Context(), r)))
+			return r
+		}
+		early := publishEmptied(2, 0)
+		time.Sleep(time.Hour)
+		late := publishEmptied(3, early.Root.Commit)
+		for _, want := range []int{1, 0} {
+			for _, own := range []*Root{late, early} {
+				_, err := c.Sweep(t.Context(), own, time.Minute)
+				if objects, _ := bucket.Files(t, "data/"); len(objects) != want || err != nil {
+					t.Fatalf("writer %v leaves %d objects, want %d: %v", own.Writer, len(objects), want, err)
+				}
+			}
+			time.Sleep(time.Hour)
+		}
+	})
+}
+
 func TestEachChangedByteOfAnObjectIsFound(t *testing.T) {
 	bucket := buckettest.New(t)
 	r := write(t, bucket, 1, 1, func(int64, int32) int { return 1 })

@@ -1,7 +1,9 @@
 package archived
 
 import (
+	"cmp"
 	"context"
+	"math"
 	"slices"
 	"time"
 )
@@ -19,7 +21,7 @@ type Swept struct {
 //
 //   - all of other logs, and all with keys that this package does not use
 //   - those that own needs, or a fork: a published root that is no ancestor of own
-//   - those that were needed by the last root from before that time, for readers with an outdated head
+//   - those that their last ancestors from before that time have needed, for nodes with an outdated head
 //   - those that were written since, or for a later commit than own, which may belong to a draft
 //
 // Only the clock of the bucket counts, so Sweep needs no state, and a wrong clock of a node deletes nothing. It
@@ -36,16 +38,18 @@ func (c *Client) Sweep(ctx context.Context, own *Root, grace time.Duration) (Swe
 	if err != nil {
 		return s.Swept, err
 	}
-	var old []listed
+	var old []key
 	err = c.list(ctx, "", func(l listed) {
-		switch {
-		case l.log != own.Log || l.folder == headFolder || !l.modified.Before(now.Add(-grace)):
-		case l.Commit > own.Root.Commit:
-			if len(s.Forks) == 0 {
-				s.Outdated = max(s.Outdated, l.Commit)
-			}
-		case l.folder == rootFolder || !s.needed[l.Ref]:
-			old = append(old, l)
+		if l.log != own.Log || l.folder == headFolder || !l.modified.Before(now.Add(-grace)) {
+			return
+		}
+		if l.Commit > own.Root.Commit && len(s.Forks) == 0 {
+			s.Outdated = max(s.Outdated, l.Commit)
+		}
+		if l.folder == rootFolder {
+			s.oldRoots = append(s.oldRoots, l.key)
+		} else if !s.needed[l.Ref] {
+			old = append(old, l.key)
 		}
 	})
 	if err != nil {
@@ -57,8 +61,10 @@ func (c *Client) Sweep(ctx context.Context, own *Root, grace time.Duration) (Swe
 // sweep is one call of Sweep.
 type sweep struct {
 	*Client
-	own    *Root
-	needed map[Ref]bool
+	own      *Root
+	forks    []*Root
+	oldRoots []key // from before the time of grace
+	needed   map[Ref]bool
 	Swept
 }
 
@@ -89,7 +95,7 @@ func (s *sweep) markFork(ctx context.Context, k key) error {
 	if err != nil {
 		return err
 	}
-	if fork.descendsFrom(s.own.claim()) {
+	if s.forks = append(s.forks, fork); fork.descendsFrom(s.own.claim()) {
 		s.Outdated = s.own.Root.Commit
 	}
 	return s.mark(ctx, fork)
@@ -114,36 +120,41 @@ func (s *sweep) mark(ctx context.Context, r *Root) error {
 	return nil
 }
 
-// deleteUnneeded marks the last of the old roots, and deletes the old objects without a mark. Roots go first, so that a
-// reader which still finds its root can trust that a missing object is lost.
-func (s *sweep) deleteUnneeded(ctx context.Context, old []listed) error {
-	var roots, others []key
-	var last int64
-	for _, l := range old {
-		if l.folder == rootFolder {
-			roots, last = append(roots, l.key), max(last, l.Commit)
-		} else {
-			others = append(others, l.key)
-		}
+// markPast marks the last old ancestor of a published root, and returns its commit, or 0. A root of another copy says
+// nothing about this one, whatever its commit is. If the published root is old itself, it needs no further object.
+func (s *sweep) markPast(ctx context.Context, published *Root) (last int64, _ error) {
+	if slices.ContainsFunc(s.oldRoots, func(k key) bool { return k.Ref == published.Root }) {
+		return math.MaxInt64, nil
 	}
-	// A replaced master can leave a root with the commit of own, which an idle log would keep for ever.
-	isOwnOld := slices.ContainsFunc(roots, func(k key) bool { return k.Ref == s.own.Root })
-	for _, k := range roots {
-		if isOwnOld || k.Commit < last || s.needed[k.Ref] {
+	for _, k := range s.oldRoots {
+		if k.Commit < last || k.Commit >= published.Root.Commit {
 			continue
 		}
 		r, err := getDescription[Root](ctx, s.Client, k, 0, toEnd)
-		if err == nil {
-			err = s.mark(ctx, r)
+		if err == nil && published.descendsFrom(r.claim()) {
+			last, err = k.Commit, s.mark(ctx, r)
 		}
 		if err != nil && !isCorrupt(err) {
-			return err
+			return 0, err
 		}
 	}
-	// The objects for the next root can be older than that root.
-	others = slices.DeleteFunc(others, func(k key) bool { return k.Commit > last })
-	for _, k := range append(roots, others...) {
-		if s.needed[k.Ref] {
+	return last, nil
+}
+
+// deleteUnneeded deletes the old roots and some other old objects, unless they were needed within the time of grace.
+// Roots go first, so that a reader which still finds its root can trust that a missing object is lost.
+func (s *sweep) deleteUnneeded(ctx context.Context, others []key) error {
+	slices.SortFunc(s.oldRoots, func(a, b key) int { return cmp.Compare(b.Commit, a.Commit) })
+	last := s.own.Root.Commit // the objects for a later root can be older than that root
+	for _, published := range append(s.forks, s.own) {
+		commit, err := s.markPast(ctx, published)
+		if err != nil {
+			return err
+		}
+		last = min(last, commit)
+	}
+	for _, k := range append(s.oldRoots, others...) {
+		if s.needed[k.Ref] || k.Commit > last {
 			continue
 		}
 		if err := s.delete(ctx, k); err != nil {
