@@ -165,6 +165,7 @@ func (r Replica) StartOver(ctx context.Context) error {
 		return fmt.Errorf("start over: %w", err)
 	}
 	defer s.releaseFollower(x)
+	s.view.Sources().StartOver()
 	if err := cmp.Or(layout.ForgetNumbered(s.paths), s.archiver.StartOver()); err != nil {
 		s.health.Fail(fmt.Errorf("start over: %w", err))
 		return s.health.Failure()

@@ -9,6 +9,10 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/sources"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
@@ -92,4 +96,15 @@ func TestSweepLeavesForeignObjects(t *testing.T) {
 		}
 		must(t, errors.Join(verify(t, r.bucket)...))
 	})
+}
+
+func TestStoreThatStartsOverForgetsItsTrims(t *testing.T) {
+	r := newRig(t, func(o *warmlog.Options) { o.Role = getmessage.Slave })
+	table, queue := parts.Of(r.Store).Queues.Sources(), consumequeue.Named{Topic: "orders"}
+	table.Advance(sources.Report{At: 9 * segment, Firsts: map[consumequeue.Named]int64{queue: 13}})
+	before := table.Trimmed(queue)
+	must(t, r.Replica().StartOver(t.Context()))
+	if after := table.Trimmed(queue); before != 13 || after != 0 {
+		t.Errorf("the queue is trimmed below %d, and then below %d", before, after)
+	}
 }

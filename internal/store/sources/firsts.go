@@ -77,6 +77,17 @@ func (t *Table) Advance(trimmed Report) {
 	t.isDirty = t.isDirty || hasSource
 }
 
+// StartOver forgets all beginnings before the whole log is deleted. They can be from trims in an abandoned epoch, and
+// would hide other messages in the next log.
+func (t *Table) StartOver() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, e := range t.nodes {
+		e.firsts = firsts{}
+	}
+	t.trimmed, t.isDirty = firsts{}, t.isDirty || len(t.nodes) > 1
+}
+
 // advance drops the beginnings of the queues that were deleted, and lets the others count from a physical offset on.
 func (t *Table) advance(f *firsts, at int64) {
 	tombstones := t.options.Tombstones()
