@@ -56,7 +56,7 @@ var bugs = []planted.Bug{
 	bug("sweeps-fork", "internal/files/archived/sweep.go",
 		"return s.mark(ctx, fork)", `if planted("sweeps-fork") { return nil }; return s.mark(ctx, fork)`),
 	bug("sweeps-other-log", "internal/files/archived/sweep.go",
-		"case l.log != own.Log ||", `case l.log != own.Log && !planted("sweeps-other-log") ||`),
+		"if l.log != own.Log ||", `if l.log != own.Log && !planted("sweeps-other-log") ||`),
 }
 
 // TestPlantedBugsAreFound shows that the simulation can find faults. Without ./check --full it only checks that the
