@@ -18,9 +18,9 @@ const (
 	// only tiny ones, because they have different readers.
 	minBlock, minTopicBlock = 24 << 10, 2 << 10
 	// minSaving is the part of a block that compression must save. The headers of records with random bodies give
-	// less, and would cost each reader a third of its time (BenchmarkArchive).
+	// less, and each reader would have to decompress them.
 	minSaving = 8
-	// While the blocks of a topic save less, a growing number between two attempts is stored as it is.
+	// After blocks that save less, up to maxUntried further ones of the topic are stored without compression.
 	maxUntried = 15
 	// footerShare is about the part of an object that its locator and footer take at most.
 	footerShare = 32

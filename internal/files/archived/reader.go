@@ -14,7 +14,7 @@ import (
 
 const (
 	// The blocks that readers have not reached yet take this part of their cache. With more, the finished blocks would
-	// push them out.
+	// push them out. Client.widen can double it for small queues.
 	aheadShare = 3
 	// A reader gets aheadGrowth times as many bytes ahead as it has read, in up to aheadObjects objects.
 	aheadGrowth, aheadObjects = 8, 32

@@ -16,8 +16,8 @@ import (
 // and the numbers in it refer to that history. When entries pass from one history to another, they are first fitted to
 // the fork of the two. That holds for the tables of other nodes, for the file, and for this table when its log changes.
 //
-// Only a log that has the fork knows the offsets of its queues there. Without it the entry is voided, because the
-// beginning of the log in its place would skip the messages of the archive or of a history slave.
+// Only a log that has the fork knows the offsets of its queues there. Otherwise the entry is voided: that of another
+// node counts, or else the offset 0. The beginning of the log would skip messages in the archive or at a history slave.
 
 // followed is the state of the log that the table has last followed. It is immutable.
 type followed struct {
