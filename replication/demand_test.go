@@ -38,6 +38,7 @@ func TestEmptyNodeCopiesWhatItsLimitsKeep(t *testing.T) {
 		},
 		"unknown groups": {limits: keepsUnread},
 	} {
+		row.limits.Interval = day
 		for role, index := range map[string]int{"master": 0, "slave": 1} {
 			t.Run(name+", "+role, inBubble(func(t *testing.T) {
 				master, slave := newHistoryPair(t, limits{})
@@ -51,7 +52,6 @@ func TestEmptyNodeCopiesWhatItsLimitsKeep(t *testing.T) {
 				source.limit(row.ofSource)
 				empty.stop()
 				must(t, os.RemoveAll(empty.dir))
-				row.limits.Interval = day
 				empty.retention, empty.clockAhead, g.deduplication.Window = row.limits, row.clockAhead, row.window
 				empty.start()
 				g.converge(master, slave)
