@@ -41,8 +41,13 @@ func (h History) EndsLike(other History) bool {
 
 // Fork is the place from which on two logs can have different records.
 type Fork struct {
-	Epoch    int64 // the number of the last epoch that both have, or 0
-	Physical int64
+	Epoch    int64 `json:"epoch"` // the number of the last epoch that both have, or 0
+	Physical int64 `json:"physical"`
+}
+
+// Earlier returns a fork that lies at or before two others.
+func (f Fork) Earlier(other Fork) Fork {
+	return Fork{min(f.Epoch, other.Epoch), min(f.Physical, other.Physical)}
 }
 
 // NoFork is the fork of two logs in the same epoch.

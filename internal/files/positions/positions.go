@@ -65,6 +65,8 @@ type Source struct {
 	Epochs History `json:"epochs"`
 	// Applied is the physical offset below which the table has all records of commits.
 	Applied int64 `json:"applied"`
+	// Fork is the place at which the log has changed its history, if the entries are not fitted to it yet.
+	Fork *Fork `json:"fork,omitempty"`
 }
 
 // Queues answers the questions of a table about its log. The table calls it with its lock held.

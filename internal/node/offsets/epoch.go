@@ -173,7 +173,10 @@ func (t *Table) adoptLocked(ctx context.Context, history positions.History) erro
 			return err
 		}
 		t.rereadLocked(fork.Physical)
-		t.fork = positions.Fork{Epoch: min(t.fork.Epoch, fork.Epoch), Physical: min(t.fork.Physical, fork.Physical)}
+		t.fork = t.fork.Earlier(fork)
+	}
+	if saved := t.source.Fork; saved != nil {
+		t.fork, t.source.Fork = t.fork.Earlier(*saved), nil
 	}
 	if len(history) > 0 {
 		t.source.Epochs = history

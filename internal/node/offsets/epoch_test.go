@@ -46,3 +46,28 @@ func TestForkBelowTheLogLetsNoGroupSkipMessages(t *testing.T) {
 		})
 	}
 }
+
+func TestRestartBeforeAStartOverLetsNoGroupSkipMessages(t *testing.T) {
+	dir, log := t.TempDir(), &fakeLog{epochStarts: []int64{0}, visible: 20}
+	table := load(t, dir, log)
+	must(t, table.Commit(billing, 100))
+	log.epochStarts = []int64{0, 32}
+	for range 2 {
+		must(t, table.Close())
+		table = load(t, dir, log)
+	}
+	log.first, log.visible = 200, 300
+	offsetIs(t, table, 0)
+}
+
+func TestForkThatWasPassedCostsNoOffsetAfterARestart(t *testing.T) {
+	dir, log := t.TempDir(), &fakeLog{epochStarts: []int64{0}, visible: 20}
+	table := load(t, dir, log)
+	must(t, table.Commit(billing, 100))
+	log.epochStarts = []int64{0, 32}
+	must(t, table.Close())
+	log.visible = 300
+	must(t, load(t, dir, log).Close())
+	log.first = 200
+	offsetIs(t, load(t, dir, log), 32)
+}

@@ -68,7 +68,11 @@ func (t *Table) catchUp(ctx context.Context) (positions.Source, error) {
 	if err == nil {
 		t.applyEarlyLocked()
 	}
-	return t.source, err
+	source := t.source
+	if t.fork.Epoch != positions.NoFork.Epoch { // after a restart, the equal histories would no longer show it
+		source.Fork = new(t.fork)
+	}
+	return source, err
 }
 
 // readLocked calls a method of the reader that applies records.
