@@ -32,7 +32,7 @@ type PullRequest struct {
 	// messages again, and its commit moves the group back. The node logs a warning then.
 	Offset int64
 	// Start is where a new group begins if Offset is [Committed]. Only the master can set it: a slave that does not
-	// know the group yet returns a [*NotMasterError].
+	// know the group yet, or only by a record that is not confirmed, returns a [*NotMasterError].
 	Start Start
 	// Wait is the longest time to wait for a message (long polling). 0: the pull returns at once. A slave waits for at
 	// most 2 s, because the master may have messages that do not reach it.

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -231,5 +232,21 @@ func TestRestartedMasterGivesOutNoUnconfirmedStart(t *testing.T) {
 		b.open()
 		waitfor.Success(t, "the start", func() error { return a.tryStart(group, 0, node.StartAtEnd).err })
 		b.hasOffset(3)
+	})
+}
+
+func TestFormerMasterGivesOutNoUnconfirmedStart(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		a, b := openPair(t, synchronous, withoutSaves)
+		a.put(0, "old", 3)
+		b.close()
+		if p := a.tryStart(group, 0, node.StartAtEnd); !errors.Is(p.err, replication.ErrNotHeld) {
+			t.Fatalf("without the slave the answer is %+v", p)
+		}
+		a.close()
+		a.options.Replication.Master = replication.At(b.options.Replication.Listen)
+		if p := a.open().tryStart(group, 0, node.StartAtEnd); !errors.Is(p.err, warmlog.ErrRole) {
+			t.Errorf("as a slave the node answers %+v", p)
+		}
 	})
 }

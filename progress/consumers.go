@@ -38,6 +38,7 @@ type Consumers struct {
 	changes  int64                        // guarded by mu
 	removals int64                        // of positions; guarded by mu
 	changed  int64                        // ms since 1970 of the last change; guarded by mu
+	results  int64                        // the highest that a position has had; guarded by mu
 	rest     Members                      // guarded by mu
 	version  DataVersion                  // guarded by mu
 	rocketmq reported                     // guarded by mu
@@ -114,6 +115,7 @@ func (c *Consumers) addLocked(k consumer, queue int32, s *slot) {
 		c.setback(k.topic)
 	}
 	c.groups[k][queue] = s
+	c.results = max(c.results, s.results)
 	delete(c.absent, k.in(queue))
 	if c.mustReturnLocked(s.position) {
 		c.moves.Add(1)
@@ -141,6 +143,7 @@ func (c *Consumers) setLocked(k consumer, queue int32, s *slot, next position) {
 		c.wake(k.in(queue))
 	}
 	s.position = next
+	c.results = max(c.results, s.results)
 	c.listUnrecordedLocked(k, queue, s)
 	c.changedLocked()
 }

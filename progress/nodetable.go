@@ -53,13 +53,16 @@ func (c nodeTable) Merge(from *Offsets, filtersFor func(*positions.Source) posit
 	return nil
 }
 
-func (c nodeTable) Results(topic, group string) (highest int64) {
+func (c nodeTable) ResultsAbove(topic, group string, physical int64) (highest int64, isAbove bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.results <= physical { // a pull of many queues asks for each of them
+		return 0, false
+	}
 	for _, s := range c.groups[consumer{topic, group}] {
 		highest = max(highest, s.results)
 	}
-	return highest
+	return highest, highest > physical
 }
 
 func (c nodeTable) IsFormer(topic, group string) bool {

@@ -145,8 +145,8 @@ type Table[File any] interface {
 	// BeginAll is Begin for several queues of one group and topic. It adds all entries if the group has no offset in
 	// the topic, and else none. It ignores their stamps.
 	BeginAll([]Entry)
-	// Results returns the highest Results of the entries of a group in a topic.
-	Results(topic, group string) int64
+	// ResultsAbove returns the highest Results of a group's entries in a topic, if that is above a physical offset.
+	ResultsAbove(topic, group string, physical int64) (highest int64, isAbove bool)
 	// IsFormer reports whether a group has had offsets in a topic when that was deleted.
 	IsFormer(topic, group string) bool
 	// Reading is progress.Consumers.Resume for a consumer that cannot be moved. It only notes that one has returned.

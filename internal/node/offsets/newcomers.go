@@ -36,8 +36,8 @@ func (t *Table) Start(
 	if isDue, err := t.beginAttempt(ctx, key); err != nil {
 		return err
 	} else if !isDue {
-		if _, visible := t.log.Bounds(); t.log.MayWrite() && visible < t.log.AcceptedFrom() {
-			return t.awaitRecord(ctx, key, term) // it may be among the records that this master still hides
+		if _, visible := t.log.Bounds(); !t.log.MayWrite() || visible < t.log.AcceptedFrom() {
+			return t.awaitRecord(ctx, key, term) // it may be among the records that this node still hides
 		}
 		return nil
 	}
@@ -58,8 +58,8 @@ func (t *Table) Start(
 
 // awaitRecord waits until enough slaves have the record with the start of a group, if there is one.
 func (t *Table) awaitRecord(ctx context.Context, key Position, term int64) error {
-	end := t.positions.Results(key.Topic, key.Group)
-	if _, visible := t.log.Bounds(); end > visible {
+	_, visible := t.log.Bounds()
+	if end, isHidden := t.positions.ResultsAbove(key.Topic, key.Group, visible); isHidden {
 		if !t.log.MayWrite() {
 			return t.log.RefuseAsSlave()
 		}
