@@ -93,6 +93,17 @@ func (q Queue) OffsetByTime(ctx context.Context, t int64, bound consumequeue.Bou
 	if err != nil {
 		return 0, err
 	}
+	off, err := q.searchTime(ctx, low, end, t, bound)
+	if err != nil {
+		return 0, err
+	}
+	// The search ignores the messages that have left the log since. From the first one it continues at a source.
+	low, _, err = q.Bounds(ctx)
+	return max(off, low), err
+}
+
+// searchTime is OffsetByTime between two offsets.
+func (q Queue) searchTime(ctx context.Context, low, end, t int64, bound consumequeue.Bound) (int64, error) {
 	r := q.Reader()
 	search := timesearch.Search{Min: low, Max: end, TimeAt: func(off int64) (int64, bool, error) {
 		switch v, err := r.Header(ctx, off); {
