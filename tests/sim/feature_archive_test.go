@@ -97,8 +97,10 @@ func (a *archiving) mayLack(t *topic, at place) bool {
 	if a == nil {
 		return false
 	}
-	id, _ := t.safe(at)
-	born := a.r.born[id] // zero if no client has seen it
+	var born time.Time // unknown if clients have seen no message there, or maybe that of another master
+	if id, isKnown := t.safe(at); isKnown {
+		born = a.r.born[id]
+	}
 	return a.MaxAge > 0 && (a.r.hasWrongClocks() || time.Since(born) >= a.MaxAge) || a.mayHaveDropped(born)
 }
 
