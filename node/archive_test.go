@@ -460,3 +460,25 @@ func TestEmptyNodeSkipsNoLogBeforeItHasSavedTheHead(t *testing.T) {
 		p.deliversFrom(0)
 	})
 }
+
+func TestTopicThatExpiresInTheArchiveExpiresAtALongerSlave(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		const age = time.Minute
+		p := fillArchived(t, func(m *member) {
+			m.options.Store.Retention.TopicMaxAge = map[string]time.Duration{"brief": age}
+		})
+		p.restartSlave(withoutLimits)
+		storetest.Append(t, p.master.Store(), "brief", 0, 0, 3)
+		p.master.fill("later", filled)
+		p.settle()
+		time.Sleep(age + time.Second)
+		waitfor.Call(t, "the expiry in the archive", p.master.Store().FlushArchive)
+		p.master.retains()
+		p.slave.follows(p.master)
+		for _, m := range p.both() {
+			if first, end, err := m.Store().QueueBounds(t.Context(), "brief", 0); first != 3 || end != 3 {
+				t.Errorf("%s has the messages from %d to %d: %v", m.self().Name, first, end, err)
+			}
+		}
+	})
+}

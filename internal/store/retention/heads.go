@@ -86,7 +86,7 @@ func (s expirySearch) find(ctx context.Context) (int64, error) {
 	}
 	// The messages that only other nodes have are at least as old as the beginning of this log.
 	b, err := s.queue.Beginning(ctx)
-	if err != nil || b.First == b.Local || !s.clock.IsOlder(s.logMin, s.before) {
+	if err != nil || !b.IsShownElsewhere || !s.clock.IsOlder(s.logMin, s.before) {
 		return 0, err
 	}
 	return s.logMin, nil

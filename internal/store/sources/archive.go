@@ -36,6 +36,7 @@ func (t *Table) withArchive(ctx context.Context, q consumequeue.Named, nodes []O
 	}
 	at := sort.Search(len(nodes), func(i int) bool { return nodes[i].Start >= archive.Start })
 	for i := at; i < len(nodes) && end >= logMin; i++ {
+		nodes[i].Outlived = max(archive.First-nodes[i].First, 0)
 		nodes[i].First, nodes[i].IsReported = max(nodes[i].First, archive.First), archive.IsReported
 	}
 	return slices.Insert(nodes, at, archive)

@@ -22,6 +22,8 @@ type Older struct {
 	// First is at or below the offset of its first message in a queue. Only [Table.OlderIn] sets it.
 	First      int64
 	IsReported bool // First is from a report of the node
+	// Outlived is the number of messages before First that a node may still show, after their expiry in the archive.
+	Outlived int64
 }
 
 // Older returns the sources and nodes that may have messages below this log, the earliest first.

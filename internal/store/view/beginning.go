@@ -17,6 +17,8 @@ type Beginning struct {
 	Older []sources.Older
 	// IsReported is set if First can only lack what those nodes have deleted in the last moments.
 	IsReported bool
+	// IsShownElsewhere is set if a trim up to Local may remove messages, also those of [sources.Older.Outlived].
+	IsShownElsewhere bool
 }
 
 // IsSupplied reports whether a master can fetch the messages of one of the older nodes.
@@ -56,6 +58,7 @@ func (q Queue) Beginning(ctx context.Context) (Beginning, error) {
 	}
 	trimmed, err := q.trimmedUpTo(ctx, low)
 	for _, node := range older {
+		b.IsShownElsewhere = b.IsShownElsewhere || max(node.First-node.Outlived, trimmed) < low
 		if node.First = max(node.First, trimmed); node.First < low {
 			b.Older = append(b.Older, node)
 			b.First, b.IsReported = min(b.First, node.First), b.IsReported && node.IsReported
