@@ -151,7 +151,7 @@ func (t *Table) passForkLocked(shown int64) {
 	}
 	t.positions.Fit()
 	if first, _ := t.log.Bounds(); t.fork.Physical < first {
-		for _, e := range t.positions.Find(func(e positions.Entry) bool { return e.Epoch == t.fork.Epoch }) {
+		for _, e := range t.positions.Find(func(e positions.Entry) bool { return e.Epoch <= t.fork.Epoch }) {
 			next := e // loses against the entry of any other node
 			next.Offset, next.Move = 0, positions.NotMoved
 			next.Stamp = max(t.consumers.Deletion(e.Topic, ""), t.consumers.Deletion("", e.Group))

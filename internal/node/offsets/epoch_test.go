@@ -2,7 +2,7 @@ package offsets
 
 import "testing"
 
-// In these tests the first epoch ends after 32 messages, and a group has read 100 at the former master.
+// In these tests the logs part after 32 messages, and a group has read 100 at the former master.
 
 func TestOffsetIsFittedBeforeTheEndOfItsEpochExpires(t *testing.T) {
 	log := &fakeLog{epochStarts: []int64{0}, visible: 32}
@@ -70,4 +70,15 @@ func TestForkThatWasPassedCostsNoOffsetAfterARestart(t *testing.T) {
 	must(t, load(t, dir, log).Close())
 	log.first = 200
 	offsetIs(t, load(t, dir, log), 32)
+}
+
+// An empty log shows its first epoch, so the commit gets that number.
+func TestCommitDuringAStartOverLetsNoGroupSkipMessages(t *testing.T) {
+	log := &fakeLog{epochStarts: []int64{0, 10}}
+	table := load(t, t.TempDir(), log)
+	must(t, table.Commit(billing, 100))
+	log.epochStarts, log.first, log.visible = []int64{0, 10, 32}, 200, 300
+	if next, _ := table.Resume(billing, 100); next != 0 {
+		t.Errorf("a running consumer continues at %d", next)
+	}
 }
