@@ -3,6 +3,9 @@ package crash_test
 import (
 	"os"
 	"path/filepath"
+	"runtime"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -150,5 +153,51 @@ func TestRaisedLimitDeletesNothingBelowIt(t *testing.T) {
 	s.retain()
 	if low, _ := s.Bounds(); low > 0 || s.isSet(warmlog.DiskCleaning) {
 		t.Errorf("the log begins at %d; conditions: %+v", low, s.Stats().Conditions)
+	}
+}
+
+// While a checkpoint writes queue entries, they take their space both in the reserve and in their files.
+func TestCheckpointDoesNotHideTheGainOfADeletion(t *testing.T) {
+	const segment = 1 << 20
+	var s *warmlog.Store
+	var checkpoint sync.WaitGroup
+	var hasEnded atomic.Bool
+	used := func() int64 {
+		bytes, _, _ := s.Disk() // after an error the checkpoint ends the wait
+		return bytes
+	}
+	beginCheckpoint := sync.OnceFunc(func() {
+		before := used()
+		checkpoint.Go(func() {
+			defer hasEnded.Store(true)
+			if err := s.Checkpoint(t.Context()); err != nil {
+				t.Error(err)
+			}
+		})
+		for used() < before+segment && !hasEnded.Load() {
+			runtime.Gosched()
+		}
+	})
+	s = storetest.Create(t, filepath.Join(disktest.Tmpfs.New(t, 64), "store"), warmlog.Options{
+		SegmentSize: segment, NoIndex: true,
+		Events: warmlog.Events{Expired: func(warmlog.Expired) { beginCheckpoint() }},
+	})
+	add := func(queue int32, body int) {
+		_, err := s.Append(t.Context(), storetest.Message("events", queue, 0, body))
+		storetest.Must(t, err)
+	}
+	for range 5 {
+		add(0, segment*3/4)
+	}
+	storetest.Must(t, s.Checkpoint(t.Context()))
+	for queue := range int32(1000) {
+		add(queue, 16)
+	}
+	storetest.Must(t, s.Dispatch(t.Context()))
+	storetest.Must(t, s.SetRetention(warmlog.Retention{DeleteAbove: 1}))
+	_, err := s.Retain(t.Context())
+	checkpoint.Wait()
+	if left := len(s.Segments()); err != nil || left != 1 {
+		t.Errorf("%d segments are left: %v, %v", left, err, s.Stats().Conditions)
 	}
 }

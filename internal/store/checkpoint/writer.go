@@ -59,6 +59,8 @@ type Writer struct {
 	offset atomic.Int64                      // the dispatched position in the state file; stored with mu held
 	last   atomic.Pointer[layout.Checkpoint] // RocketMQ's checkpoint file; stored with mu held
 
+	flushing sync.Mutex // see BetweenFlushes; a checkpoint locks it after mu
+
 	// mu is held during a checkpoint, and by an Exclusive. It guards the following fields.
 	mu       sync.Mutex
 	tables   tableFiles
@@ -214,16 +216,9 @@ func (w *Writer) writeLocked(ctx context.Context, c content) error {
 	// Each failed checkpoint leaves its paths in the list, and the next one adds the same again.
 	slices.Sort(w.unsynced)
 	w.unsynced = slices.Compact(w.unsynced)
-	err := w.reserve.SpendOnQueues(func() (err error) {
-		w.unsynced, err = d.FlushQueues(c.Offset, w.unsynced)
-		return err
-	})
-	if err != nil {
+	if err := w.flushQueuesLocked(&c); err != nil {
 		return err
 	}
-	w.options.Health.Backlog().Remove(c.entries)
-	w.reserve.Flushed(c.Offset)
-	w.reserve.Adjust() // until then the entries take their space twice, and can exceed a limit of disk use
 	if err := w.writeBack(ctx, c.Offset, w.unsynced); err != nil {
 		w.syncErr = err
 		return err
@@ -264,6 +259,30 @@ func (w *Writer) writeLocked(ctx context.Context, c content) error {
 		w.options.Logger.Warn("cannot copy the queue table; the next checkpoint writes all of it", "error", err)
 	}
 	return nil
+}
+
+// flushQueuesLocked writes the queue entries in memory to their files. The caller holds mu.
+func (w *Writer) flushQueuesLocked(c *content) error {
+	w.flushing.Lock()
+	defer w.flushing.Unlock()
+	err := w.reserve.SpendOnQueues(func() (err error) {
+		w.unsynced, err = w.options.Dispatcher.FlushQueues(c.Offset, w.unsynced)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	w.options.Health.Backlog().Remove(c.entries)
+	w.reserve.Flushed(c.Offset)
+	w.reserve.Adjust() // until then the entries take their space twice, and can exceed a limit of disk use
+	return nil
+}
+
+// BetweenFlushes calls a function while no queue entries take their space both in the reserve and in their files.
+func (w *Writer) BetweenFlushes(measure func()) {
+	w.flushing.Lock()
+	defer w.flushing.Unlock()
+	measure()
 }
 
 // advanceCheckpoint returns RocketMQ's checkpoint for a dispatched position.

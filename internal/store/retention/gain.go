@@ -86,7 +86,7 @@ func (g *gain) obstacle(free int64, now time.Time) error {
 // it.
 func (m *Manager) measureFree() (free, diskSize int64, err error) {
 	o := &m.options
-	free, diskSize, err = work.FreeSpace(o.Paths, o.Log, o.Appender, o.Reserve)
+	o.Checkpoints.BetweenFlushes(func() { free, diskSize, err = work.FreeSpace(o.Paths, o.Log, o.Appender, o.Reserve) })
 	return free + o.Log.Unlinked() + o.Appender.End(), diskSize, err
 }
 
