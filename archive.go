@@ -39,8 +39,9 @@ type Archive struct {
 	// has lost some of its messages. 0: a day.
 	Grace time.Duration
 	// DeleteUnarchived lets the limits of Retention delete segments that the archive lacks, once the disk is above
-	// Retention.DeleteAbove or refuses appends. So producers go on during a long outage. The messages are lost, which
-	// Events.Expired and the condition [ArchiveIncomplete] report. By default such segments stay.
+	// Retention.DeleteAbove or refuses appends. So producers go on during a long outage, and also if they are faster
+	// than the uploads. The messages are lost, which Events.Expired and the condition [ArchiveIncomplete] report. By
+	// default such segments stay.
 	DeleteUnarchived bool
 	// Abandon makes a master forget the archive of its log. Readers then skip the archived messages, and the objects
 	// stay in their bucket. It excludes Bucket.

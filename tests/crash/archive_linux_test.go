@@ -194,8 +194,8 @@ func TestDeleteUnarchivedReportsItsLossAndKeepsRemovals(t *testing.T) {
 		o.open(disktest.Tmpfs.New(t, 10))
 		for _, topic := range []string{"orders", "trimmed", "deleted", "renewed", "orders"} {
 			o.add(topic, 40)
+			waitfor.Call(t, "the upload", o.FlushArchive) // the fourth topic takes the disk above its level
 		}
-		waitfor.Call(t, "the upload", o.FlushArchive)
 		o.bucket.Set(buckettest.Down)
 		must(t, o.Trim(t.Context(), "trimmed", 0, 10))
 		must(t, errors.Join(o.DeleteTopic(t.Context(), "deleted"), o.DeleteTopic(t.Context(), "renewed")))
