@@ -52,6 +52,12 @@ var edits = []edit{
 	{"context/context.go", "", "var lastChild int\n"},
 	{"context/context.go", "", "func (c *cancelCtx) byAge(a, b canceler) int { return c.children[a]-c.children[b] }\n"},
 
+	// A select visits its channels in that order, too. Each timer then draws its rank among those of the same time.
+	after("runtime/chan.go", "\tbubble   *synctestBubble", "serial uintptr"),
+	after("runtime/chan.go", "\tc.dataqsiz = uint(size)", "c.serial = lastChannel.Add(1)"),
+	{"runtime/chan.go", "", "var lastChannel atomic.Uintptr\n"},
+	{"runtime/select.go", "return uintptr(unsafe.Pointer(c))", "return c.serial"},
+
 	// Each sync passes here, so the product needs no hook. Its argument is no pointer, so the stack may move.
 	after("syscall/syscall_linux.go", "func Syscall(trap, a1, a2, a3 uintptr) (r1, r2 uintptr, err Errno) {",
 		"if SimBeforeSync != nil && (trap == SYS_FSYNC || trap == SYS_FDATASYNC || trap == simSyncfs) {\n"+
