@@ -22,7 +22,7 @@ import (
 // if RocketMQ has dispatched it, or if the snapshot is lost.
 type deletionState struct {
 	s      *Store
-	reader *statelog.Reader
+	reader statelog.Reader
 	job    wake.Job
 
 	mu     sync.Mutex // held without another lock; guards the following fields
@@ -44,7 +44,7 @@ const (
 func (d *deletionState) open(s *Store) {
 	d.s, d.job, d.claims = s, wake.NewJob(), map[int64]claim{}
 	if !s.readOnly {
-		d.reader = s.states.Follow(work.DeletionQueue, d, "deletion record skipped; its messages may be shown again")
+		d.reader.Follow(s.states, work.DeletionQueue, d, "deletion record skipped; its messages may be shown again")
 	}
 }
 

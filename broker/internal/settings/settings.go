@@ -87,7 +87,7 @@ type Log struct {
 	users  *metadata.Users[acl.User] // nil: no access control
 	tables map[Table]table
 
-	reader *statelog.Reader
+	reader statelog.Reader
 
 	hadReplica atomic.Bool
 	term       atomic.Int64                 // of the store, when the log was last read
@@ -132,7 +132,7 @@ func Open(ctx context.Context, o Options) *Log {
 	}
 	l.hadReplica.Store(layout.Store(o.Store.Dir()).WasReplicated())
 	l.sends.Store(new(sync.RWMutex))
-	l.reader = o.States.Follow(queue, state{l}, "a change of settings is skipped; another broker has to send its table")
+	l.reader.Follow(o.States, queue, state{l}, "a change of settings is skipped; another broker has to send its table")
 	l.CatchUp(ctx)
 	return l
 }

@@ -123,7 +123,7 @@ func TestFirstTruncationOfAFormerMasterWaitsForItsStates(t *testing.T) {
 	a = open(t, dirA, o)
 	waitfor.True(t, "the connection", func() bool { return len(b.Replication().Status().Slaves) > 0 })
 	truncated := make(undoer, 1)
-	a.AddStates(func(states *statelog.Log) { states.Follow(work.SettingsQueue, truncated, "") })
+	a.AddStates(func(states *statelog.Log) { new(statelog.Reader).Follow(states, work.SettingsQueue, truncated, "") })
 	if off := waitfor.Receive(t, "a truncation", (chan int64)(truncated)); off != shared {
 		t.Errorf("the truncation is at %d, want %d", off, shared)
 	}

@@ -50,7 +50,7 @@ func (t *Table) Attach(ctx context.Context, log Log) {
 	}
 	t.positions.SetQueues(log)
 	const skipped = "a record of commits is skipped; a group may get messages again"
-	t.reader = log.States().Follow(work.OffsetQueue, state{t}, skipped)
+	t.reader.Follow(log.States(), work.OffsetQueue, state{t}, skipped)
 	t.Current()
 	close(t.attached)
 }

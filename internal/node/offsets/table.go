@@ -79,7 +79,7 @@ type Table struct {
 	attached chan struct{}   // closed by Attach
 	ctx      context.Context // ends when the node closes
 	log      Log
-	reader   *statelog.Reader // of the records; used with followMu held
+	reader   statelog.Reader  // of the records; used with followMu held
 	fence    *retention.Fence // nil in a table that is only read
 
 	followed   atomic.Pointer[followed] // nil before the first success; stored with followMu held

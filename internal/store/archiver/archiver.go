@@ -108,7 +108,7 @@ type Options struct {
 type Archiver struct {
 	options Options
 	client  *archived.Client // nil without a bucket
-	reader  *statelog.Reader
+	reader  statelog.Reader
 	applied *archived.Head // the last record so far, or nil; guarded by the reader
 
 	saving sync.Mutex // held while the file changes
@@ -131,7 +131,7 @@ func New(o Options) *Archiver {
 	if o.Bucket != nil {
 		a.client = archived.NewClient(o.Bucket, o.Budget)
 	}
-	a.reader = o.States.Follow(work.ArchiveQueue, state{a}, "record of the archive skipped; an earlier one counts")
+	a.reader.Follow(o.States, work.ArchiveQueue, state{a}, "record of the archive skipped; an earlier one counts")
 	return a
 }
 

@@ -37,14 +37,14 @@ type Log struct {
 // New returns a log without states.
 func New(o Options) *Log { return &Log{options: o} }
 
-// Follow returns the reader for a state whose records are in a queue of work.JournalTopic. It reads nothing before its
-// first use. skipped is the warning for a record that cannot be applied, with its consequence.
-func (l *Log) Follow(queue int32, state State, skipped string) *Reader {
-	r := &Reader{log: l, queue: queue, state: state, warning: skipped}
+// Follow makes a zero reader that of a state whose records are in a queue of work.JournalTopic. Another goroutine can
+// call the state before Follow returns, so the owner holds the reader from the start. skipped is the warning for a
+// record that cannot be applied, with its consequence.
+func (r *Reader) Follow(l *Log, queue int32, state State, skipped string) {
+	r.log, r.queue, r.state, r.warning = l, queue, state, skipped
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.readers = append(l.readers, r)
-	return r
 }
 
 // Close ends the calls of the state by the log.

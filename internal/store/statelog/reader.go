@@ -15,7 +15,8 @@ import (
 	"github.com/warmlog/warmlog/message"
 )
 
-// Reader applies the records of one queue to a state. Its methods may be called concurrently.
+// Reader applies the records of one queue to a state. It reads nothing before its first use. After [Reader.Follow], its
+// methods may be called concurrently.
 type Reader struct {
 	log     *Log
 	queue   int32

@@ -57,14 +57,14 @@ type fixture struct {
 	*enginetest.Parts
 	t      *testing.T
 	states *statelog.Log
-	reader *statelog.Reader
+	reader statelog.Reader
 	text
 }
 
 func newFixture(t *testing.T) *fixture {
 	f := &fixture{Parts: enginetest.NewParts(t), t: t}
 	f.states = f.States()
-	f.reader = f.states.Follow(queue, &f.text, "skipped")
+	f.reader.Follow(f.states, queue, &f.text, "skipped")
 	return f
 }
 

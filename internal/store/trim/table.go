@@ -50,7 +50,7 @@ type Options struct {
 type Table struct {
 	options Options
 	log     *commitlog.Log
-	reader  *statelog.Reader
+	reader  statelog.Reader
 	unsaved int // points that were applied since the file was read or written; guarded by the reader
 
 	mu     sync.RWMutex
@@ -71,7 +71,7 @@ type partial struct{ physical, offset int64 }
 // NewTable returns a table. It reads nothing before its first use.
 func NewTable(o Options) *Table {
 	t := &Table{options: o, log: o.Log}
-	t.reader = o.States.Follow(work.TrimQueue, state{t}, "trim record skipped; its messages are shown again")
+	t.reader.Follow(o.States, work.TrimQueue, state{t}, "trim record skipped; its messages are shown again")
 	return t
 }
 
