@@ -76,11 +76,12 @@ func Open(ctx context.Context, dir string, o Options) (*Node, error) {
 	n.offsets.SetFence(p.Retention.Fence())
 	n.states, n.statesAdded = p.States, p.States.Hold() // a slave may truncate as soon as it connects
 	o.Replication.Received = n.receive
+	recovered := p.Appender.End()
 	n.replication, err = replication.Start(n.store, o.Replication)
 	if err != nil {
 		return nil, errors.Join(err, n.store.Close())
 	}
-	n.start()
+	n.start(recovered)
 	return n, nil
 }
 
@@ -113,12 +114,12 @@ func (n *Node) loadOffsets(dir string) error {
 	return nil
 }
 
-// start connects the parts of the node, and starts its goroutines.
-func (n *Node) start() {
+// start connects the parts of the node, and starts its goroutines. recovered is that of [offsets.Table.Attach].
+func (n *Node) start(recovered int64) {
 	o := &n.options
 	n.ctx, n.stop = context.WithCancel(context.Background())
 	n.closeOnce = sync.OnceValue(n.close)
-	n.offsets.Attach(n.ctx, offsets.NewLog(n.store, n.replication))
+	n.offsets.Attach(n.ctx, offsets.NewLog(n.store, n.replication), recovered)
 	n.router = router.New(router.Options{
 		Name: o.Replication.Name, ClientAddress: o.ClientAddress,
 		Zone: o.Zone, NoSlaveRead: o.NoSlaveRead, Rules: o.Rules, Brokers: o.Brokers,

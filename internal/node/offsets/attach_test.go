@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/files/positions"
 	"github.com/warmlog/warmlog/internal/testing/enginetest"
 )
 
@@ -29,7 +30,20 @@ func TestTableCanBeSavedWhileItIsAttached(t *testing.T) {
 	})
 	for range 5000 {
 		table := newTable(Options{Urgent: func() {}}, nil)
-		table.Attach(ctx, log)
+		table.Attach(ctx, log, 0)
 		table.reader.Close()
+	}
+}
+
+func TestRecordSinceTheRecoveryDoesNotStandInForLostResults(t *testing.T) {
+	dir, log := t.TempDir(), &fakeLog{master: true, epochStarts: []int64{0}, visible: 10}
+	table := load(t, dir, log)
+	table.apply(positions.Changes{Entries: []positions.Entry{{Key: billing, Offset: 5, Epoch: 1, Results: log.End()}}})
+	must(t, table.Close())
+	for recovered, want := range map[int64]int64{log.End(): 5, log.End() - recordBytes: 0} {
+		reopened, _, err := Load(table.options)
+		must(t, err)
+		reopened.Attach(t.Context(), withoutRecords{log, enginetest.NewParts(t).States()}, recovered)
+		offsetIs(t, reopened, want)
 	}
 }

@@ -32,14 +32,14 @@ type followed struct {
 // isEntered reports whether consumers see the last epoch.
 func (f *followed) isEntered() bool { return f.shown == f.history.Last() }
 
-// Attach connects the table with its log, which must not have got a message since it was opened. ctx ends the table's
-// calls of the log.
-func (t *Table) Attach(ctx context.Context, log Log) {
-	t.ctx, t.log = ctx, log
+// Attach connects the table with its log, which ended at the physical offset recovered before replication started. It
+// may have records of the archive or of a master after that. ctx ends the table's calls of the log.
+func (t *Table) Attach(ctx context.Context, log Log, recovered int64) {
+	t.ctx, t.log, recovered = ctx, log, min(recovered, log.End())
 	t.limited.Store(!log.IsMaster()) // only a master that starts can continue an epoch without its last messages
-	t.fork.Physical = log.End()      // the file may be newer than the log
+	t.fork.Physical = recovered      // the file may be newer than the log
 	if t.isFromRocketMQ {
-		t.source.Applied = log.End() // RocketMQ has moved the groups since the last records
+		t.source.Applied = recovered // RocketMQ has moved the groups since the last records
 	}
 	if !t.hasGenerations {
 		for _, e := range t.positions.Find(func(e positions.Entry) bool { return t.generationOf(e) > 0 }) {

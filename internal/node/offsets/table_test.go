@@ -103,7 +103,7 @@ func load(t *testing.T, dir string, log Log) *Table {
 		Dir: dir, MaxBytes: 4096, Moved: func(string) {}, Urgent: func() {}, Logger: slog.New(slog.DiscardHandler),
 	})
 	must(t, err)
-	table.Attach(t.Context(), withoutRecords{log, enginetest.NewParts(t).States()})
+	table.Attach(t.Context(), withoutRecords{log, enginetest.NewParts(t).States()}, log.End())
 	return table
 }
 
