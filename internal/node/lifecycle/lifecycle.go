@@ -114,7 +114,7 @@ func (n *Node) loadOffsets(dir string) error {
 	return nil
 }
 
-// start connects the parts of the node, and starts its goroutines. recovered is that of [offsets.Table.Attach].
+// start connects the parts of the node, and starts its goroutines. recovered is the end of the log after recovery.
 func (n *Node) start(recovered int64) {
 	o := &n.options
 	n.ctx, n.stop = context.WithCancel(context.Background())

@@ -30,7 +30,7 @@ func TestTableCanBeSavedWhileItIsAttached(t *testing.T) {
 	})
 	for range 5000 {
 		table := newTable(Options{Urgent: func() {}}, nil)
-		table.Attach(ctx, log, 0)
+		table.Attach(t.Context(), log, 0)
 		table.reader.Close()
 	}
 }

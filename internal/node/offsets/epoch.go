@@ -32,8 +32,8 @@ type followed struct {
 // isEntered reports whether consumers see the last epoch.
 func (f *followed) isEntered() bool { return f.shown == f.history.Last() }
 
-// Attach connects the table with its log, which ended at the physical offset recovered before replication started. It
-// may have records of the archive or of a master after that. ctx ends the table's calls of the log.
+// Attach connects the table with its log. recovered is the physical end of that log before replication started: the
+// archive or a master may have added records since. ctx ends the table's calls of the log.
 func (t *Table) Attach(ctx context.Context, log Log, recovered int64) {
 	t.ctx, t.log, recovered = ctx, log, min(recovered, log.End())
 	t.limited.Store(!log.IsMaster()) // only a master that starts can continue an epoch without its last messages

@@ -37,7 +37,7 @@ type Log struct {
 // New returns a log without states.
 func New(o Options) *Log { return &Log{options: o} }
 
-// Follow makes a zero reader that of a state whose records are in a queue of work.JournalTopic. Another goroutine can
+// Follow connects a new reader with a state whose records are in a queue of work.JournalTopic. Another goroutine can
 // call the state before Follow returns, so the owner holds the reader from the start. skipped is the warning for a
 // record that cannot be applied, with its consequence.
 func (r *Reader) Follow(l *Log, queue int32, state State, skipped string) {
