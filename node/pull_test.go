@@ -46,6 +46,34 @@ func TestLongPollPassesOverRejectedMessages(t *testing.T) {
 	})
 }
 
+// recordFilter decides by the record alone, so each message wakes a long poll.
+type recordFilter func(*message.View) bool
+
+func (recordFilter) MatchEntry(int64) bool                       { return true }
+func (f recordFilter) MatchRecord(_ int64, v *message.View) bool { return f(v) }
+
+func TestLongPollOutlastsAMessageThatArrivesDuringItsRead(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		master := newMember(t, "a").open()
+		reads, appended := make(chan struct{}), make(chan struct{})
+		filter := recordFilter(func(v *message.View) bool {
+			if v.QueueOffset() == 0 {
+				close(reads)
+				<-appended
+			}
+			return v.QueueOffset() == 1
+		})
+		answer := master.startLongPoll(t.Context(), node.PullRequest{Filter: filter})
+		master.fill("rejected", 1)
+		waitfor.Receive(t, "the read", reads)
+		master.fill("wanted", 1)
+		close(appended)
+		if p := waitfor.Receive(t, "the answer", answer); !slices.Equal(p.offsets, []int64{1}) {
+			t.Errorf("the answer is %+v", p)
+		}
+	})
+}
+
 func TestLongPollEndsWithAResetAtAnyNode(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
 		master, slave := openPair(t)

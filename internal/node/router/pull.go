@@ -133,8 +133,10 @@ func (r *Router) Decide(p *Pull, batch *getmessage.Batch) Verdict {
 		leaves = true
 	}
 
-	// A pull waits a second time only if its filter has rejected the records that woke it.
-	rejected := p.Waited && !p.Outdated && status == routing.NoMatchedMessage && batch.NextOffset == batch.MaxOffset
+	// A pull waits a second time only if its filter has rejected the records that woke it. If more have arrived
+	// since, they wake it at once. A consumer with a backlog for a slave needs its answer to get there.
+	rejected := p.Waited && !p.Outdated && status == routing.NoMatchedMessage &&
+		batch.NextOffset > p.Request.Offset && !batch.Decision.SuggestSlave
 	empty := !p.Waited && answer.Code == routing.PullNotFound && !leaves
 	if (rejected || empty) && time.Now().Before(p.Deadline) {
 		if rejected {
