@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
-	"time"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/store/parts"
@@ -13,9 +12,6 @@ import (
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule/journal"
 )
-
-// maxHoldWait limits the time for which Delay waits for the journal of a starting master.
-const maxHoldWait = 100 * time.Millisecond
 
 // copiesOf names the table with the messages of a level that were appended again before their segment was deleted. ID
 // and Value are the physical offset of the original, and Token is its store time. Due is 0, so that the rows have the
@@ -93,11 +89,10 @@ func (s *Scheduler) holdNewMessages() {
 		return
 	}
 	end := replica.Ends().Written
-	s.covered.Store(term)
-	ctx, cancel := context.WithTimeout(s.ctx, maxHoldWait)
-	defer cancel()
-	if parts.Of(s.store).Work.Hold(ctx, end) != nil { // the run that finds the message tries again
-		s.covered.Store(0)
+	// Other callers do not rely on this one yet, and levelHolder.Oldest can still withdraw its result.
+	s.covered.Store(-term)
+	if parts.Of(s.store).Work.Hold(s.ctx, end) == nil { // else the run that finds the message tries again
+		s.covered.CompareAndSwap(-term, term)
 	}
 }
 

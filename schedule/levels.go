@@ -31,6 +31,7 @@ type Levels struct {
 }
 
 // Delay redirects a message whose property DELAY has a level to the queue of that level. The caller then appends it.
+// Delay may wait for the journal, which keeps retention from deleting the message.
 // Source: HookUtils.transformDelayLevelMessage.
 func (s *Scheduler) Delay(m *message.Message) {
 	n := 0

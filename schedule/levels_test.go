@@ -6,6 +6,8 @@ import (
 	"iter"
 	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -14,8 +16,10 @@ import (
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/tempdir"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule"
+	"github.com/warmlog/warmlog/schedule/journal"
 )
 
 var smallLog = warmlog.Options{Retention: warmlog.Retention{MaxBytes: 256 << 10}}
@@ -111,6 +115,37 @@ func TestLevelSurvivesRetentionBeforeSchedulerIsOpen(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The scheduler closes before it has seen the message, as if it were killed. So only Delay can protect the message.
+func TestDelayWaitsForABusyJournal(t *testing.T) {
+	n := start(t, smallLog)
+	var messages [2]message.Message
+	var producers sync.WaitGroup
+	var returned atomic.Int32
+	must(t, n.Journal().Do(ctx, func(*journal.State) error {
+		for i := range messages {
+			m := &messages[i]
+			m.Topic, m.Body = "out", []byte("due")
+			m.Properties = []message.Property{{Name: message.PropDelay, Value: "1"}}
+			producers.Go(func() {
+				n.Delay(m)
+				returned.Add(1)
+			})
+		}
+		time.Sleep(200 * time.Millisecond) // as during a long replay
+		if returned.Load() > 0 {
+			t.Error("Delay returns before the keep point covers its message")
+		}
+		return nil
+	}))
+	waitfor.Return(t, "the producers", producers.Wait)
+	must(t, n.Close())
+	_, err := n.store.Append(ctx, &messages[0])
+	must(t, err)
+	n.fill(30)
+	n.restart()
+	n.expect(500, 0, "due")
 }
 
 func TestSlaveKeepsLevelAndDeliversItsCopyAfterPromotion(t *testing.T) {

@@ -85,7 +85,7 @@ type Scheduler struct {
 	lacksSpace atomic.Bool
 
 	claims  atomic.Pointer[termClaims] // immutable
-	covered atomic.Int64               // the term in which the keep point covers new messages of levels, or 0
+	covered atomic.Int64               // the term in which the keep point covers new messages of levels; ≤ 0: none
 
 	mu      wake.Mutex // held by a run, before the journal's lock; guards the rest
 	timer   *time.Timer
