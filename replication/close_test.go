@@ -243,6 +243,16 @@ func TestAppendsDuringCloseKeepTheirPromise(t *testing.T) {
 	}
 }
 
+// An append can take the check of the running node from the store, and call it only after Close.
+func TestAppendThatCloseOvertakesGetsErrClosed(t *testing.T) {
+	t.Parallel()
+	master, _ := startAcknowledgingPair(t)
+	must(t, master.node.Close())
+	if err := master.node.Admit(); !errors.Is(err, replication.ErrClosed) || !errors.Is(err, warmlog.ErrRole) {
+		t.Errorf("the check returns %v", err)
+	}
+}
+
 func TestMasterWithoutAcksContinuesDuringClose(t *testing.T) {
 	t.Parallel()
 	master := start(t, t.TempDir(), masterOptions(replication.Options{}))

@@ -17,6 +17,9 @@ func (n *Node) BlockStateWrites() (unblock func()) {
 	return n.state.writing.unlock
 }
 
+// Admit is the check that the store makes for each append while the node runs.
+func (n *Node) Admit() error { return n.master.admit() }
+
 // BlockWatermark keeps a master from moving the high watermark, until the returned function is called.
 func (n *Node) BlockWatermark() (unblock func()) {
 	n.master.showing.lock()

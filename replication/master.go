@@ -139,6 +139,9 @@ func (m *master) run(ctx context.Context) {
 func (m *master) admit() error {
 	switch acks := m.acks(); {
 	case !m.n.leading.Load():
+		if m.n.ctx.Err() != nil {
+			return m.n.admitAfterClose()
+		}
 		return nil // the store itself refuses
 	case !m.open.Load() || m.paused.Load():
 		return m.admitWhileNotOpen()
