@@ -119,6 +119,7 @@ func TestRepairRenewsTheAgeOfAQueue(t *testing.T) {
 	first := p.append("0")
 	p.append("1")
 	p.awaitCopy()
+	must(t, p.master.store.Dispatch(t.Context())) // later, it would take the wrong time for a step of the clock
 	p.advance(3 * time.Hour)
 	const inStoreTime = 56
 	young := binary.BigEndian.AppendUint64(nil, uint64(p.now.Load()-time.Hour.Milliseconds()))

@@ -297,6 +297,7 @@ func TestYieldWaitsForOneSyncAndNotForEver(t *testing.T) {
 			d.BeginSync(0)
 		})
 		wantYield("during a series of syncs", time.Millisecond)
+		synctest.Wait() // until the next one has begun
 		wantYield("during an endless sync", maxYield)
 	})
 }

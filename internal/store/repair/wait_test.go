@@ -63,6 +63,7 @@ func TestWaitEndsWhenNoReplicaHasTheRecord(t *testing.T) {
 		time.AfterFunc(time.Second, askInVain)
 		w.takes(t.Context(), t, time.Second, time.Second, message.ErrBodyCRC)
 
+		synctest.Wait() // for the end of AskAll, which could otherwise ask in the next round
 		w.repairer.Renew()
 		time.AfterFunc(time.Second, w.disconnect)
 		w.takes(t.Context(), t, time.Second, time.Second, message.ErrBodyCRC)
