@@ -195,10 +195,19 @@ func TestExpiredLeasesNeedNoSpace(t *testing.T) {
 	mustDrain(t, n.Group, 0)
 }
 
+// readFillerUpTo tells retention the offset of a group that reads the messages of fill.
+func (n *node) readFillerUpTo(offset int64) {
+	limits := n.store.Retention()
+	limits.Readers = storetest.StuckAt("filler", 0, map[string]int64{"slow": offset})
+	must(n.t, n.store.SetRetention(limits))
+}
+
 // startWithDueDeadLetter returns a node on a full disk with a large job that has no attempt left, and the number of the
-// jobs after it. Some segments of another topic precede the job.
+// jobs after it. Some segments of another topic precede the job. A reader keeps them, because retention starts by
+// itself on a full disk.
 func startWithDueDeadLetter(t *testing.T, segmentsBefore int) (n *node, jobs int) {
 	n = startOnSmallDisk(t, disktest.Tmpfs, group.Options{Backoff: []time.Duration{0}})
+	n.readFillerUpTo(0)
 	must(t, n.fill(segmentsBefore, 200<<10))
 	_, err := n.store.Append(ctx, &message.Message{Topic: "jobs", Body: make([]byte, 200<<10)})
 	must(t, err)
@@ -230,6 +239,7 @@ func TestDeadLetterWithoutSpaceBlocksNoOtherMessage(t *testing.T) {
 	var b group.Batch
 	is(t, n.TakeFrom(ctx, group.Request{Topic: "jobs"}, &b), warmlog.ErrNoSpace)
 	mustDrain(t, n.Group, jobs)
+	n.readFillerUpTo(1)
 	_, err := n.store.Retain(ctx) // deletes the segment before it
 	must(t, err)
 	n.passMinute()

@@ -249,8 +249,9 @@ func retained(t *testing.T, s *warmlog.Store) (begin int64, left int, doubtful b
 	must(t, s.Checkpoint(context.Background()))
 	_, err := s.Retain(context.Background())
 	must(t, err)
+	before := s.Health() // the run that Open has requested may still change it, once
 	doubtful = slices.ContainsFunc(s.Stats().Conditions, func(c warmlog.Condition) bool { return c.Name == warmlog.ClockDoubtful })
-	if doubtful != (s.Health() != nil) {
+	if doubtful != (before != nil) && doubtful != (s.Health() != nil) {
 		t.Errorf("the clock is doubtful: %v; health: %v", doubtful, s.Health())
 	}
 	begin, _ = s.Bounds()
