@@ -89,7 +89,8 @@ func (s *Scheduler) holdNewMessages() {
 		return
 	}
 	end := replica.Ends().Written
-	// Other callers do not rely on this one yet, and levelHolder.Oldest can still withdraw its result.
+	// The negative term marks a hold in progress, so concurrent callers wait for the journal, too. If
+	// levelHolder.Oldest clears the mark, the keep point may have risen, and the next call holds again.
 	s.covered.Store(-term)
 	if parts.Of(s.store).Work.Hold(s.ctx, end) == nil { // else the run that finds the message tries again
 		s.covered.CompareAndSwap(-term, term)

@@ -134,7 +134,7 @@ func (r *Router) Decide(p *Pull, batch *getmessage.Batch) Verdict {
 	}
 
 	// A pull waits a second time only if its filter has rejected the records that woke it. If more have arrived
-	// since, they wake it at once. A consumer with a backlog for a slave needs its answer to get there.
+	// since, they wake it at once. A pull that should move to a slave is answered, because the answer names that slave.
 	rejected := p.Waited && !p.Outdated && status == routing.NoMatchedMessage &&
 		batch.NextOffset > p.Request.Offset && !batch.Decision.SuggestSlave
 	empty := !p.Waited && answer.Code == routing.PullNotFound && !leaves
