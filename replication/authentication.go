@@ -2,12 +2,13 @@ package replication
 
 import (
 	"crypto/hmac"
-	"crypto/sha512"
 	"crypto/tls"
 	"errors"
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/warmlog/warmlog/replication/internal/secret"
 )
 
 // Security protects the replication port. Its zero value serves every client that reaches the port.
@@ -22,6 +23,11 @@ type Security struct {
 	// NoRocketMQ refuses RocketMQ's slaves. Their protocol has neither TLS nor authentication, so they are also refused
 	// if TLS or Secret is set.
 	NoRocketMQ bool
+	// OtherSecrets are accepted like Secret, and offered after another node has refused Secret. They let a group change
+	// its secret without a pause: restart each node with the new secret here, and then each with the new one as Secret
+	// and none here. A group gets its first secret in the same way. While Secret is empty, the port is open to clients
+	// without a secret, whatever this list has. No entry may be empty.
+	OtherSecrets [][]byte
 }
 
 // servesRocketMQ reports whether slaves with RocketMQ's protocol are accepted.
@@ -37,31 +43,10 @@ func (s *Security) servesRocketMQ() bool { return s.TLS == nil && len(s.Secret) 
 //
 // The MAC covers both nonces. So a recorded half is worthless, and neither node can return the half that it has received.
 // Nodes without a secret use an empty key.
-const (
-	nonceSize = 26 // of a randomID
-	halfSize  = sha512.Size / 2
-)
+const nonceSize = 26 // of a randomID
 
 // errSecret keeps its text, by which a connecting node recognizes the refusal.
 var errSecret = errors.New("the shared secrets of the two nodes differ, or only one of them has a secret")
-
-// mac returns the two halves of the MAC. With TLS it covers a value that only the two ends of this TLS connection know
-// (tls-exporter of RFC 9266), so that a node in between cannot forward the halves.
-func (l *link) mac(secret, connecting, listening []byte) (first, second []byte, err error) {
-	hash := hmac.New(sha512.New, secret)
-	if conn, ok := l.conn.(*tls.Conn); ok {
-		state := conn.ConnectionState()
-		binding, err := state.ExportKeyingMaterial("EXPORTER-Channel-Binding", nil, 32)
-		if err != nil {
-			return nil, nil, err
-		}
-		hash.Write(binding)
-	}
-	hash.Write(connecting)
-	hash.Write(listening)
-	sum := hash.Sum(nil)
-	return sum[:halfSize], sum[halfSize:], nil
-}
 
 // greet authenticates both ends for the connecting node. It returns the nonce of the other node.
 func (n *Node) greet(l *link) (nonce []byte, err error) {
@@ -76,14 +61,14 @@ func (n *Node) greet(l *link) (nonce []byte, err error) {
 		return nil, noAnswer(err)
 	}
 	ours := []byte(randomID())
-	first, second, err := l.mac(n.o.secrets()[l.secretForm], ours, theirs)
+	first, second, err := secret.MAC(l.conn, n.o.secrets()[l.secretForm], ours, theirs)
 	if err == nil {
 		err = l.sendProof(slices.Concat(ours, first))
 	}
 	if err != nil {
 		return nil, err
 	}
-	switch got, err := l.receiveProof(halfSize); {
+	switch got, err := l.receiveProof(secret.HalfSize); {
 	case err != nil:
 		return nil, err
 	case !hmac.Equal(got, second):
@@ -106,12 +91,12 @@ func (n *Node) authenticate(l *link) (nonce []byte, err error) {
 		_, err := negotiate(spoken, versions{Oldest: 1})
 		return nil, n.refuse(l, err)
 	}
-	got, err := l.receiveProof(nonceSize + halfSize)
+	got, err := l.receiveProof(nonceSize + secret.HalfSize)
 	if err != nil {
 		return nil, err
 	}
-	for _, secret := range n.o.secrets() {
-		first, second, err := l.mac(secret, got[:nonceSize], ours)
+	for _, form := range n.o.secrets() {
+		first, second, err := secret.MAC(l.conn, form, got[:nonceSize], ours)
 		if err != nil {
 			return nil, err
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
+	"github.com/warmlog/warmlog/replication/internal/secret"
 )
 
 // client returns the other end of a connection that a node serves, and the node's result.
@@ -70,7 +71,7 @@ func TestReflectedProofIsRefused(t *testing.T) {
 	if err := l.sendProof([]byte(randomID())); err != nil {
 		t.Fatal(err)
 	}
-	b, err := l.receiveProof(nonceSize + halfSize)
+	b, err := l.receiveProof(nonceSize + secret.HalfSize)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/warmlog/warmlog/replication/internal/secret"
 )
 
 const (
@@ -21,7 +23,7 @@ const (
 var wideSecret = "\xff\xfe" + strings.Join(strings.Split(plainSecret+"\r\n", ""), "\x00") + "\x00"
 
 // listenWithOneForm authenticates connections as release 0.2 does: the secret has exactly these bytes.
-func listenWithOneForm(t *testing.T, secret string) (address string) {
+func listenWithOneForm(t *testing.T, form string) (address string) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -32,11 +34,11 @@ func listenWithOneForm(t *testing.T, secret string) (address string) {
 		if err := errors.Join(err, l.sendProof(nonce)); err != nil {
 			return err
 		}
-		got, err := l.receiveProof(nonceSize + halfSize)
+		got, err := l.receiveProof(nonceSize + secret.HalfSize)
 		if err != nil {
 			return err
 		}
-		first, second, _ := l.mac([]byte(secret), got[:nonceSize], nonce) // fails only with TLS
+		first, second, _ := secret.MAC(l.conn, []byte(form), got[:nonceSize], nonce) // fails only with TLS
 		if !hmac.Equal(got[nonceSize:], first) {
 			const reason = "the shared secrets of the two nodes differ, or only one of them has a secret"
 			return l.sendJSON(kindRefuse, refusal{Reason: reason})
@@ -59,7 +61,7 @@ func listenWithOneForm(t *testing.T, secret string) (address string) {
 }
 
 // greetWithOneForm is the connecting side of listenWithOneForm.
-func greetWithOneForm(t *testing.T, n *Node, secret string) error {
+func greetWithOneForm(t *testing.T, n *Node, form string) error {
 	l, _ := client(t, func(c net.Conn) error { return n.serve(n.ctx, c) })
 	defer l.conn.Close()
 	if _, err := l.conn.Write([]byte(greeting)); err != nil {
@@ -70,13 +72,13 @@ func greetWithOneForm(t *testing.T, n *Node, secret string) error {
 		return err
 	}
 	ours := []byte(randomID())
-	first, second, _ := l.mac([]byte(secret), ours, theirs) // fails only with TLS
+	first, second, _ := secret.MAC(l.conn, []byte(form), ours, theirs) // fails only with TLS
 	if err := l.sendProof(slices.Concat(ours, first)); err != nil {
 		return err
 	}
-	got, err := l.receiveProof(halfSize)
+	got, err := l.receiveProof(secret.HalfSize)
 	if err == nil && !hmac.Equal(got, second) {
-		t.Errorf("the node answers the secret %q with another form", secret)
+		t.Errorf("the node answers the secret %q with another form", form)
 	}
 	return err
 }

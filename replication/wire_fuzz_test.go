@@ -12,6 +12,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/replication/internal/secret"
 )
 
 // FuzzFrames reads any bytes as frames, in pieces of any size. Accepted frames are equal to sealed ones, and the buffer does
@@ -125,8 +126,8 @@ func masterLink(n *Node, conn net.Conn) *link {
 func FuzzGreeting(f *testing.F) {
 	n := startNode(f, openEmpty(f), Options{Security: Security{Secret: []byte("secret")}})
 	f.Add([]byte(greeting))
-	f.Add(append([]byte(greeting), seal(make([]byte, headSize+nonceSize+halfSize), kindProof)...))
-	f.Add(append(seal(make([]byte, headSize+nonceSize), kindProof), seal(make([]byte, headSize+halfSize), kindProof)...))
+	f.Add(append([]byte(greeting), seal(make([]byte, headSize+nonceSize+secret.HalfSize), kindProof)...))
+	f.Add(append(seal(make([]byte, headSize+nonceSize), kindProof), seal(make([]byte, headSize+secret.HalfSize), kindProof)...))
 	f.Add(seal([]byte(`0123456789012345{"reason":"none"}`), kindRefuse))
 	none := func(*link) ([]byte, error) { return nil, nil }
 	f.Fuzz(func(t *testing.T, b []byte) {
