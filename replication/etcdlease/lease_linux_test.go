@@ -9,9 +9,7 @@ import (
 	"fmt"
 	"net/http/httptest"
 	"os"
-	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -25,6 +23,8 @@ import (
 	"go.uber.org/goleak"
 	"go.uber.org/zap"
 )
+
+// The tests of this package cover what is special to etcd. internal/testing/memlease tests the contract of the lease.
 
 func TestMain(m *testing.M) {
 	if address := os.Getenv(pausedLeader); address != "" {
@@ -127,172 +127,6 @@ func want(t *testing.T, what string, err, expected error) {
 	}
 }
 
-// pair returns two nodes that are in sync, and the term of the first one.
-func pair(t *testing.T, s *etcdtest.Server) (a, b *node, term replication.Term) {
-	t.Helper()
-	a, b = newNode(t, "a", s.Address), newNode(t, "b", s.Address)
-	term = a.lead()
-	must(t, a.SetInSync(context.Background(), term, []replication.Member{a.Member, b.Member}))
-	return a, b, term
-}
-
-func TestOneOfTwoCandidatesBecomesTheLeader(t *testing.T) {
-	t.Parallel()
-	a, b, term := pair(t, etcdtest.Start(t))
-	for range 10 {
-		must(t, a.Release(context.Background(), term))
-		nodes, terms, errs := []*node{a, b}, make([]replication.Term, 2), make([]error, 2)
-		for _, n := range nodes {
-			n.await(noLeader)
-		}
-		var both sync.WaitGroup
-		for i, n := range nodes {
-			both.Go(func() { terms[i], errs[i] = n.acquire(0) })
-		}
-		both.Wait()
-		won := slices.Index(errs, nil)
-		if won < 0 {
-			t.Fatal(errs)
-		}
-		want(t, "the other candidate", errs[1-won], replication.ErrLeaseTaken)
-		if got := terms[won].Epoch; got != term.Epoch+1 {
-			t.Errorf("epoch %d after %d", got, term.Epoch)
-		}
-		if c := b.look(); c.Epoch != terms[won].Epoch || c.Leader == nil || *c.Leader != nodes[won].Member || len(c.InSync) != 2 {
-			t.Errorf("%s has become the leader of %+v", nodes[won].Name, c)
-		}
-		term = terms[won]
-	}
-}
-
-func TestCandidateThatHasSeenAnOldStateIsRefused(t *testing.T) {
-	t.Parallel()
-	a, b, term := pair(t, etcdtest.Start(t))
-	must(t, a.Release(context.Background(), term))
-	b.await(noLeader)
-	a.await(noLeader)
-	term, err := a.acquire(0)
-	must(t, err)
-	must(t, a.Release(context.Background(), term))
-	_, err = b.acquire(0)
-	want(t, "a candidate that has missed a term", err, replication.ErrLeaseTaken)
-}
-
-func TestOnlyNodesOfTheInSyncSetCanLead(t *testing.T) {
-	t.Parallel()
-	s := etcdtest.Start(t)
-	a, c := newNode(t, "a", s.Address), newNode(t, "c", s.Address)
-	c.look()
-	_, err := c.acquire(0)
-	want(t, "a candidate in a new cluster", err, replication.ErrNotInSync)
-	must(t, a.Release(context.Background(), a.lead()))
-	c.await(func(c replication.Cluster) bool { return len(c.InSync) > 0 && c.Leader == nil })
-	_, err = c.acquire(0)
-	want(t, "a candidate outside the set", err, replication.ErrNotInSync)
-	if epoch := c.lead().Epoch; epoch != 2 {
-		t.Errorf("an unclean election began epoch %d", epoch)
-	}
-	if got := c.look().InSync; !slices.Equal(got, []replication.Member{c.Member}) {
-		t.Errorf("after an unclean election the set is %v", got)
-	}
-}
-
-func TestNextLeaderWaitsForTheEndOfTheTerm(t *testing.T) {
-	t.Parallel()
-	s := etcdtest.Start(t)
-	_, b, _ := pair(t, s)
-	a := newExpiringNode(t, "a", s.Address)
-	a.look()
-	old, err := a.acquire(0)
-	must(t, err)
-	old, err = a.Renew(context.Background(), old)
-	must(t, err)
-	b.await(noLeader)
-	if left := time.Until(old.Until); left > 0 {
-		t.Errorf("another node can lead %v before the term ends", left)
-	}
-	term, err := b.acquire(7)
-	must(t, err)
-	if term.Epoch != 8 {
-		t.Errorf("epoch %d, although the candidate has records of epoch 7", term.Epoch)
-	}
-	_, err = a.Renew(context.Background(), old)
-	want(t, "renewal of the old term", err, replication.ErrLeaseLost)
-	want(t, "new set in the old term", a.SetInSync(context.Background(), old, []replication.Member{a.Member}), replication.ErrLeaseLost)
-	must(t, a.Release(context.Background(), old))
-	if c := b.look(); c.Leader == nil || *c.Leader != b.Member || c.Epoch != 8 || len(c.InSync) != 2 {
-		t.Errorf("requests of the old leader changed the state to %+v", c)
-	}
-}
-
-func TestRestartedLeaderBeginsANewTermAtOnce(t *testing.T) {
-	t.Parallel()
-	s := etcdtest.Start(t)
-	a, b, old := pair(t, s)
-	again := newNode(t, "a", s.Address)
-	again.look()
-	term, err := again.acquire(old.Epoch)
-	must(t, err)
-	if term.Epoch != old.Epoch+1 {
-		t.Errorf("epoch %d after %d", term.Epoch, old.Epoch)
-	}
-	_, err = a.Renew(context.Background(), old)
-	want(t, "renewal of the old term", err, replication.ErrLeaseLost)
-	b.look()
-	_, err = b.acquire(0)
-	want(t, "another node", err, replication.ErrLeaseTaken)
-}
-
-func TestTermContinuesAfterARestartOfEtcd(t *testing.T) {
-	t.Parallel()
-	s := etcdtest.Start(t)
-	a, b, term := pair(t, s)
-	b.look()
-	s.Restart()
-	term, err := a.Renew(context.Background(), term)
-	must(t, err)
-	must(t, a.SetInSync(context.Background(), term, []replication.Member{a.Member}))
-	b.await(func(c replication.Cluster) bool { return len(c.InSync) == 1 })
-}
-
-// A new etcd counts revisions from 1 again, so old and new keys can have the same ones.
-func TestEtcdWithAnEmptyDiskNeedsAFirstLeader(t *testing.T) {
-	t.Parallel()
-	s := etcdtest.Start(t)
-	a, b, old := pair(t, s)
-	b.look()
-	s.Stop()
-	s.Wipe()
-	s.Restart()
-	_, err := a.Renew(context.Background(), old)
-	want(t, "renewal", err, replication.ErrLeaseLost)
-	want(t, "new set", a.SetInSync(context.Background(), old, []replication.Member{a.Member}), replication.ErrLeaseLost)
-	b.await(noLeader)
-	_, err = b.acquire(old.Epoch)
-	want(t, "a node that was in sync before", err, replication.ErrNotInSync)
-	a.look()
-	term, err := a.Acquire(context.Background(), replication.Candidate{Member: a.Member, Epoch: old.Epoch, Revision: a.seen.Revision, Replace: true})
-	must(t, err)
-	if term.Epoch <= old.Epoch {
-		t.Errorf("epoch %d after %d", term.Epoch, old.Epoch)
-	}
-	b.await(func(c replication.Cluster) bool { return c.Leader != nil && c.Epoch == term.Epoch })
-}
-
-func TestCandidateIsRefusedByAnotherEtcdWithEqualRevisions(t *testing.T) {
-	t.Parallel()
-	s := etcdtest.Start(t)
-	a, b := newNode(t, "a", s.Address), newNode(t, "b", s.Address)
-	must(t, a.Release(context.Background(), a.lead()))
-	a.await(noLeader)
-	s.Stop()
-	s.Wipe()
-	s.Restart()
-	must(t, b.Release(context.Background(), b.lead()))
-	_, err := a.acquire(0)
-	want(t, "a candidate that has seen the former etcd", err, replication.ErrLeaseTaken)
-}
-
 func TestLeaderKeepsItsTermInAShortPartition(t *testing.T) {
 	t.Parallel()
 	for name, blocked := range map[string][2]bool{"no requests": {true, false}, "no answers": {false, true}, "neither": {true, true}} {
@@ -365,17 +199,10 @@ func TestRenewalReplacesADeadConnection(t *testing.T) {
 	must(t, err)
 }
 
-func TestWatchReturnsWithEachChange(t *testing.T) {
+func TestWatchSurvivesAPauseOfEtcd(t *testing.T) {
 	t.Parallel()
 	s := etcdtest.Start(t)
-	a, b, term := pair(t, s)
-	b.look()
-	for i := range 5 {
-		set := []replication.Member{a.Member, b.Member}[:1+i%2]
-		must(t, a.SetInSync(context.Background(), term, set))
-		b.await(func(c replication.Cluster) bool { return len(c.InSync) == len(set) })
-	}
-	a = newExpiringNode(t, "a", s.Address)
+	a := newExpiringNode(t, "a", s.Address)
 	a.lead()
 	s.Pause()
 	defer time.AfterFunc(ttl, s.Resume).Stop()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -92,7 +93,11 @@ func (c *Client) Acquire(ctx context.Context, candidate replication.Candidate) (
 	case !slices.ContainsFunc(inSync, func(m replication.Member) bool { return m.ID == candidate.ID }):
 		return replication.Term{}, replication.ErrNotInSync
 	}
-	term := replication.Term{Epoch: max(seen.epoch, candidate.Epoch) + 1, Until: c.until(), Key: s.nextID()}
+	last := max(seen.epoch, candidate.Epoch)
+	if last == math.MaxInt64 {
+		return replication.Term{}, fmt.Errorf("no epoch follows %d", last)
+	}
+	term := replication.Term{Epoch: last + 1, Until: c.until(), Key: s.nextID()}
 	err := c.request(ctx, func() error {
 		if !s.data.equal(seen) {
 			return replication.ErrLeaseTaken

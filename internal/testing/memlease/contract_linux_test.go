@@ -10,16 +10,14 @@ import (
 )
 
 func TestEtcdKeepsContract(t *testing.T) {
-	etcd := etcdtest.Start(t)
-	for name, rule := range contract {
-		t.Run(name, func(t *testing.T) {
-			open := func(ttl time.Duration) replication.Lease {
-				l, err := etcdlease.Open(etcdlease.Options{Endpoints: []string{etcd.Address}, Cluster: name, TTL: ttl})
-				want(t, "Open", err, nil)
-				t.Cleanup(func() { _ = l.Close() })
-				return l
-			}
-			service{open: open, stop: etcd.Stop, restart: etcd.Restart, wipe: etcd.Wipe}.check(t, rule)
-		})
-	}
+	checkContract(t, func(t *testing.T) service {
+		etcd := etcdtest.Start(t)
+		open := func(ttl time.Duration) replication.Lease {
+			l, err := etcdlease.Open(etcdlease.Options{Endpoints: []string{etcd.Address}, Cluster: "test", TTL: ttl})
+			want(t, "Open", err, nil)
+			t.Cleanup(func() { _ = l.Close() })
+			return l
+		}
+		return service{open: open, stop: etcd.Stop, restart: etcd.Restart, wipe: etcd.Wipe}
+	})
 }
