@@ -74,6 +74,9 @@ func (n *Node) greet(l *link) (nonce []byte, err error) {
 	case !hmac.Equal(got, second):
 		return nil, fmt.Errorf("%w by this node: %w", ErrRefused, errSecret)
 	}
+	if l.peer != nil {
+		n.offers.accept(l.peer.name, l.secretForm)
+	}
 	return theirs, l.trust()
 }
 

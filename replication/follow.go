@@ -158,7 +158,7 @@ func (n *Node) copyMissing(ctx context.Context, c core.Copy) (result core.Copied
 // connect connects to the node at an address. The connection ends when use returns, or with ctx. If the other node
 // refuses a form of the secret, connect repeats use on a new connection with the next form.
 func (n *Node) connect(ctx context.Context, address string, use func(context.Context, *link) error) (err error) {
-	for form := range n.o.secrets() {
+	for _, form := range n.offers.order(address, len(n.o.secrets())) {
 		err = n.connectOnce(ctx, address, func(ctx context.Context, l *link) error {
 			l.secretForm = form
 			return use(ctx, l)

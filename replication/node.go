@@ -41,6 +41,7 @@ type Node struct {
 	changed   wake.Point // for changes that goroutines of this package wait for
 	counters  counters
 	ended     causes // of accepted connections
+	offers    offers
 	documents documents
 	repairs   *repairs
 
@@ -110,6 +111,10 @@ func start(store *warmlog.Store, o Options) (*Node, error) {
 		o.Logger.Warn("earlier losses of acknowledged messages cannot be reported", "error", err)
 	}
 	if o.Listen != "" {
+		if len(o.Secret) == 0 && len(o.OtherSecrets) > 0 {
+			o.Logger.Warn("this node still admits nodes without a secret: once all nodes have the new one in " +
+				"Options.OtherSecrets, move it to Options.Secret")
+		}
 		if n.listener, err = network.Of(&o).Listen(o.Listen); err != nil {
 			n.stop()
 			return nil, err

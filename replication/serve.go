@@ -56,10 +56,10 @@ func (n *Node) serveWarmlog(l *link) error {
 	if err != nil {
 		return err
 	}
+	n.faults.Observe(fault.Refusing, caller(l.conn, ""), nil)
 	if them.Purpose == toSupply {
 		return n.serveSupplier(l, &them)
 	}
-	n.faults.Observe(fault.Refusing, caller(l.conn, ""), nil)
 	l.caller = them.Name
 	if err := n.check(&them); err != nil {
 		return n.refuse(l, err)

@@ -10,7 +10,9 @@ import (
 )
 
 // secretFlags name files with a secret, a password or a private key, in whichever command has them.
-var secretFlags = []string{"admin-file", "lease-key", "lease-user-file", "listen-key", "secret-file", "tls-key"}
+var secretFlags = []string{
+	"admin-file", "lease-key", "lease-user-file", "listen-key", "other-secret-file", "secret-file", "tls-key",
+}
 
 // warnOfOpenSecrets checks the files of secretFlags, and the stored users, when a command begins.
 func (a *app) warnOfOpenSecrets(flags *pflag.FlagSet) {

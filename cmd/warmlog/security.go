@@ -20,8 +20,8 @@ const minSecret = 16
 
 // securityFlags protect the connections between nodes. serve, master and replicate have them.
 type securityFlags struct {
-	cert, key, ca, secret string // files
-	noRocketMQ            bool
+	cert, key, ca, secret, otherSecret string // files
+	noRocketMQ                         bool
 }
 
 func (f *securityFlags) register(cmd *cobra.Command) {
@@ -30,6 +30,8 @@ func (f *securityFlags) register(cmd *cobra.Command) {
 	flags.StringVar(&f.key, "tls-key", "", "PEM file with the key of --tls-cert")
 	flags.StringVar(&f.ca, "tls-ca", "", "PEM file with the certificates that sign those of other nodes")
 	flags.StringVar(&f.secret, "secret-file", "", "file with the secret that all nodes of the cluster share")
+	flags.StringVar(&f.otherSecret, "other-secret-file", "",
+		"file with the secret that is accepted besides --secret-file, while the nodes change to it")
 	flags.BoolVar(&f.noRocketMQ, "no-rocketmq", false, "refuse slaves with RocketMQ's protocol, which has no authentication")
 	cmd.MarkFlagsRequiredTogether("tls-cert", "tls-key")
 }
@@ -37,7 +39,7 @@ func (f *securityFlags) register(cmd *cobra.Command) {
 // check validates the flags of a node that follows a master with a protocol. listens is set if other nodes can connect.
 func (f *securityFlags) check(p replication.Protocol, listens bool) error {
 	switch {
-	case p == replication.RocketMQ && (f.cert != "" || f.ca != "" || f.secret != ""):
+	case p == replication.RocketMQ && (f.cert != "" || f.ca != "" || f.secret != "" || f.otherSecret != ""):
 		return errors.New("RocketMQ's protocol has neither TLS nor a secret")
 	case listens && f.ca != "" && f.cert == "":
 		return errors.New("--tls-ca requires --tls-cert")
@@ -48,19 +50,34 @@ func (f *securityFlags) check(p replication.Protocol, listens bool) error {
 // load reads the files.
 func (f *securityFlags) load() (replication.Security, error) {
 	s := replication.Security{NoRocketMQ: f.noRocketMQ}
+	var err error
 	if f.secret != "" {
-		text, err := os.ReadFile(f.secret) // with its byte order mark, which nodes of release 0.2 need
+		if s.Secret, err = readSecret(f.secret); err != nil {
+			return s, err
+		}
+	}
+	if f.otherSecret != "" {
+		other, err := readSecret(f.otherSecret)
 		if err != nil {
 			return s, err
 		}
-		if s.Secret = bytes.TrimSpace(text); len(s.Secret) < minSecret {
-			return s, fmt.Errorf("the secret in %s has %d bytes, must have at least %d: "+
-				"create one with 'umask 077; openssl rand -hex 32'", f.secret, len(s.Secret), minSecret)
-		}
+		s.OtherSecrets = [][]byte{other}
 	}
-	var err error
 	s.TLS, err = loadTLS(f.cert, f.key, f.ca)
 	return s, err
+}
+
+// readSecret returns the secret in a file, with its byte order mark, which nodes of release 0.2 need.
+func readSecret(path string) ([]byte, error) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	if text = bytes.TrimSpace(text); len(text) < minSecret {
+		return nil, fmt.Errorf("the secret in %s has %d bytes, must have at least %d: "+
+			"create one with 'umask 077; openssl rand -hex 32'", path, len(text), minSecret)
+	}
+	return text, nil
 }
 
 // loadTLS reads PEM files. It returns nil if there are none.

@@ -12,9 +12,12 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -102,6 +105,53 @@ func TestSecuredBrokers(t *testing.T) {
 	copied.until(func(s *replication.Status) bool { return s.State == "follows" })
 	copied.stop()
 	master.stop()
+}
+
+// pemFile returns a file with the contents of some others.
+func pemFile(t *testing.T, files ...string) string {
+	t.Helper()
+	var all []byte
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		storetest.Must(t, err)
+		all = append(all, text...)
+	}
+	path := filepath.Join(t.TempDir(), "ca.pem")
+	storetest.Must(t, os.WriteFile(path, all, 0o600))
+	return path
+}
+
+// In each round of the manual, a node that has restarted and one that has not connect in both directions.
+func TestSecretAndAuthorityChangeInRounds(t *testing.T) {
+	t.Parallel()
+	oldTLS, newTLS, oldSecret, newSecret := certificates(t), certificates(t), secret(t), secret(t)
+	both := []string{"--tls-ca", pemFile(t, oldTLS[5], newTLS[5])}
+	rounds := [][]string{
+		slices.Concat(oldTLS, oldSecret),
+		slices.Concat(oldTLS[:4], both, oldSecret, []string{"--other-secret-file", newSecret[1]}),
+		slices.Concat(newTLS[:4], both, newSecret),
+		slices.Concat(newTLS, newSecret),
+	}
+	for i, flags := range rounds {
+		master := startMaster(t, t.TempDir(), flags...)
+		end := master.fill(1)
+		for _, neighbour := range []int{i - 1, i + 1} {
+			if neighbour >= 0 && neighbour < len(rounds) {
+				slave := startSlave(t, t.TempDir(), master, append(rounds[neighbour], "--name", "")...)
+				slave.has(end)
+				slave.stop()
+			}
+		}
+		master.stop()
+	}
+}
+
+func TestOtherSecretMustBeLongEnough(t *testing.T) {
+	_, errOut, code := tool(t, "master", "--dir", t.TempDir(), "--ha", "127.0.0.1:0",
+		"--other-secret-file", pemFile(t))
+	if code == exitGood || !strings.Contains(errOut, "has 0 bytes") {
+		t.Errorf("exit %d, %s", code, errOut)
+	}
 }
 
 // --no-rocketmq refuses slaves with RocketMQ's protocol.

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/warmlog/warmlog/broker/remoting"
@@ -162,4 +163,41 @@ func upgradeElectingCluster(t *testing.T, old release) {
 	handOver(upgraded, (*node).stop, old)
 	settle()
 	l.finish()
+}
+
+// The node of the last release has only one secret. It restarts once, at the beginning of the second round.
+func TestSecretChangesBesideTheLastRelease(t *testing.T) {
+	t.Parallel()
+	for _, releases := range [][2]release{{lastRelease, today}, {today, lastRelease}} {
+		t.Run("master of "+string(releases[0]), func(t *testing.T) { changeSecret(t, releases[0], releases[1]) })
+	}
+}
+
+func changeSecret(t *testing.T, ofMaster, ofSlave release) {
+	lastRelease.tool(t)
+	next := filepath.Join(t.TempDir(), "secret")
+	storetest.Must(t, os.WriteFile(next, []byte("the next one for all brokers"), 0o600))
+	a, b := newMember(t, 0), newMember(t, 1)
+	a.flags = append(a.flags, "--replica", b.ha())
+	b.flags = append(b.flags, "--replica", a.ha(), "--master-ha", a.ha())
+	a.start(ofMaster)
+	b.start(ofSlave)
+	l := startLoad(t, a, b)
+	l.wantMaster(a)
+	old, current := a, b
+	if ofMaster == today {
+		old, current = b, a
+	}
+	current.start(today, "--other-secret-file", next)
+	l.wantMaster(a)
+	old.start(lastRelease, "--secret-file", next)
+	l.wantMaster(a)
+	current.start(today, "--secret-file", next)
+	l.wantMaster(a)
+	l.finish()
+	for _, n := range l.nodes {
+		if log := n.output(); strings.Contains(log, "fault=refus") {
+			t.Errorf("%s has reported a refusal: %s", n.release, log)
+		}
+	}
 }

@@ -26,10 +26,12 @@ var OptionFlags = map[string][]string{
 	"LockWait":               {"wait"},
 	"MaxBody":                {"max-message-size"},
 	"Name":                   {"name"},
+	"OtherSecrets":           {"other-secret-file"},
 	"QueueFileSize":          {"queue-file-size"},
 	"ReadAheadBytes":         {"read-ahead-bytes"},
 	"Replicas":               {"replica"},
 	"Retention.MaxBytes":     {"retention-bytes"},
+	"Secret":                 {"secret-file"},
 	"SegmentSize":            {"segment-size"},
 	"TTL":                    {"lease-ttl"},
 }
