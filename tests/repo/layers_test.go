@@ -116,8 +116,13 @@ func (s source) violations() (all []string) {
 // refuseImport returns why a package must not have an import, or nothing.
 func refuseImport(dir string, own floor, imported string) (why string) {
 	// An embedder must not get the dependencies of these packages unless it asks for them.
-	const etcd, prometheus, s3 = "replication/etcdlease", "metrics", "archive/s3"
+	const etcd, raft, prometheus, s3 = "replication/etcdlease", "replication/raftlease", "metrics", "archive/s3"
 	switch {
+	case isOfRaft(imported):
+		if !isWithin(dir, raft) && own < tests {
+			return "only " + raft + " may"
+		}
+		return ""
 	case strings.HasPrefix(imported, "go.etcd.io/") && dir != etcd && own < tests:
 		return "only " + etcd + " may"
 	case strings.HasPrefix(imported, "github.com/prometheus/") && dir != prometheus && own < broker:
@@ -136,7 +141,16 @@ func refuseImport(dir string, own floor, imported string) (why string) {
 	if (target == etcd || target == prometheus) && own < broker {
 		return "the engine needs neither etcd nor Prometheus"
 	}
+	if (target == etcd || isWithin(target, raft)) && !isWithin(dir, raft) && own < programs {
+		return "a program chooses its lease"
+	}
 	return ""
+}
+
+// isOfRaft reports whether a package is one of the libraries that package raftlease is built on.
+func isOfRaft(imported string) bool {
+	return strings.HasPrefix(imported, "github.com/hashicorp/") || isWithin(imported, "go.etcd.io/bbolt") ||
+		isWithin(imported, "github.com/boltdb/bolt")
 }
 
 // uses reports whether a source refers to a name of an imported package.
@@ -182,6 +196,13 @@ func TestViolationsOfTheFloorsAreFound(t *testing.T) {
 		{"internal/misc/a.go", "", "is on no floor"},
 		{"node/a.go", ours("metrics"), "neither etcd nor Prometheus"},
 		{"broker/a.go", `import "go.etcd.io/etcd/client/v3"`, "only replication/etcdlease"},
+		{"replication/a.go", `import "github.com/hashicorp/raft"`, "only replication/raftlease"},
+		{"replication/etcdlease/a.go", `import "go.etcd.io/bbolt"`, "only replication/raftlease"},
+		{"replication/raftlease/a.go", `import "go.etcd.io/etcd/client/v3"`, "only replication/etcdlease"},
+		{"replication/raftlease/a.go", `import "go.etcd.io/bbolt"`, ""},
+		{"node/a.go", ours("replication/raftlease"), "a program chooses its lease"},
+		{"broker/a.go", ours("replication/etcdlease"), "a program chooses its lease"},
+		{"cmd/warmlog/a.go", ours("replication/raftlease"), ""},
 		{"a.go", `import "github.com/prometheus/client_golang/prometheus"`, "only metrics"},
 		{"archive/a.go", `import "github.com/minio/minio-go/v7"`, "only archive/s3"},
 		{"broker/a.go", ours("archive/s3"), "only cmd and tests"},

@@ -57,6 +57,20 @@ func TestSnapshotOfARunningStore(t *testing.T) {
 	}
 }
 
+// A voter starts before the store of its node. A restored copy of it would have forgotten its later votes.
+func TestSnapshotLeavesOutTheVoter(t *testing.T) {
+	t.Parallel()
+	dir, to := layout.Store(t.TempDir()), layout.Store(t.TempDir())
+	must(t, os.Mkdir(dir.VoterDir(), 0o755))
+	must(t, os.WriteFile(filepath.Join(dir.VoterDir(), "votes"), []byte("a"), 0o644))
+	s := storetest.Create(t, string(dir), warmlog.Options{})
+	storetest.Append(t, s, "orders", 0, 0, 3)
+	must(t, s.Snapshot(t.Context(), string(to)))
+	if _, err := os.Stat(to.VoterDir()); !os.IsNotExist(err) {
+		t.Errorf("the copy has the voter: %v", err)
+	}
+}
+
 func firstSegment(t *testing.T, dir string) (string, os.FileInfo) {
 	t.Helper()
 	path := filepath.Join(layout.Store(dir).CommitLog(), layout.FileName(0))

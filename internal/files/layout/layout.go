@@ -9,6 +9,7 @@
 //	DIR/checkpoint                                 store times up to which data was flushed
 //	DIR/abort                                      exists while a broker runs, and after a crash
 //	DIR/lock                                       byte 0 is locked by the process that writes
+//	DIR/voter/                                     not of the store: the state of its node's voter, see package raftlease
 //	DIR/warmlog/state                              what RocketMQ's checkpoint lacks: see State
 //	DIR/warmlog/owner                              the process that writes, for error messages: see Owner
 //	DIR/warmlog/queues.0, queues.1                 the bounds of each queue at the last checkpoints
@@ -69,6 +70,7 @@ func (s Store) Topics() string            { return s.in("config/topics.json") }
 func (s Store) Checkpoint() string        { return s.in("checkpoint") }
 func (s Store) Abort() string             { return s.in("abort") }
 func (s Store) Lock() string              { return s.in("lock") }
+func (s Store) VoterDir() string          { return s.in("voter") }
 
 func (s Store) State() string           { return s.in("warmlog/state") }
 func (s Store) Owner() string           { return s.in("warmlog/owner") }

@@ -190,6 +190,7 @@ func (c *copier) copyAllButLog() error {
 		p.Replication(), p.Snapshot(), p.Deleted(), p.Expired(), p.Reserve(), filepath.Join(string(p), workName)},
 		checkpoint...)
 	skip = append(append(skip, p.ReplicationSpare(), p.Lost(), p.Archive()), p.Witnesses()...)
+	skip = append(skip, p.VoterDir()) // a restored voter would have forgotten its later votes
 	for _, dir := range []string{string(p), filepath.Dir(p.State())} {
 		if err := c.directory(dir); err != nil && !os.IsNotExist(err) {
 			return err
