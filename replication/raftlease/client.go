@@ -1,0 +1,102 @@
+package raftlease
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+)
+
+const (
+	// retryPause is the time after a failed request.
+	retryPause = 25 * time.Millisecond
+	// hedgeAfter is the time without an answer after which a request also goes to the next voter.
+	hedgeAfter = 300 * time.Millisecond
+)
+
+var errNoGroup = errors.New("the voters have no group yet: at their first start all of them must run, with the same list")
+
+// ask repeats a request until the leader of the voters has answered it, or until ctx ends.
+//
+// The request goes to that leader first. The leader may be dead, hang, or be cut off from this process only. So the
+// request then goes to the other voters in turn, which forward it to the leader that they know.
+func (b *book) ask(ctx context.Context, r request) (*response, error) {
+	type result struct {
+		address string
+		answer  *response
+		err     error
+	}
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	results := make(chan result)
+	pending, attempts := map[string]bool{}, map[string]int{}
+	var failure error
+	for pause := time.Duration(0); ; {
+		select {
+		case <-ctx.Done():
+			return nil, b.explain(ctx.Err(), failure)
+		case res := <-results:
+			if res.err == nil || isRefusal(res.err) {
+				return res.answer, res.err
+			}
+			if ctx.Err() == nil {
+				failure = fmt.Errorf("%s: %w", res.address, res.err)
+			}
+			delete(pending, res.address)
+			pause = retryPause
+		case <-time.After(pause):
+			v, attempt := b.look(), r
+			attempt.Group = v.group()
+			address := nextVoter(v.of(attempt.Group), pending, attempts)
+			if pause = retryPause; address == "" {
+				continue
+			}
+			pending[address], pause = true, hedgeAfter
+			attempts[address]++
+			calls.Go(func() {
+				answer, err := b.call(ctx, address, &attempt)
+				select {
+				case results <- result{address, answer, err}:
+				case <-ctx.Done():
+				}
+			})
+		}
+	}
+}
+
+// nextVoter returns the first address with the fewest attempts and no pending one, or nothing.
+func nextVoter(voters view, pending map[string]bool, attempts map[string]int) (address string) {
+	for _, s := range voters {
+		if !pending[s.address] && (address == "" || attempts[s.address] < attempts[address]) {
+			address = s.address
+		}
+	}
+	return address
+}
+
+// explain returns the error of a request that has got no answer in time.
+func (b *book) explain(end, failure error) error {
+	v := b.look()
+	members := v.members()
+	switch {
+	case len(v.running()) == 0:
+		failure = errors.New("no voter answers")
+	case v.group().isZero():
+		failure = errNoGroup
+	case len(members) > 0 && !hasMajority(members, v.of(v.group()).answers):
+		failure = errors.New("no majority of the voters answers: start the others, or recover if they are lost")
+	}
+	failure = cmp.Or(failure, errors.New("the leader of the voters does not answer"))
+	return oneLine{errors.Join(failure, v.silence(), end)}
+}
+
+// oneLine separates the parts of an errors.Join by semicolons.
+type oneLine struct{ error }
+
+func (e oneLine) Error() string { return strings.ReplaceAll(e.error.Error(), "\n", "; ") }
+func (e oneLine) Unwrap() error { return e.error }

@@ -1,0 +1,124 @@
+package raftlease
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// A voter becomes a member in three steps, each of which is an entry of the log. So the next leader completes a change.
+//
+//  1. It is added without a vote, by an operator or as the successor of a silent member.
+//  2. When it has caught up, the member whose successor it is is removed.
+//  3. It gets its vote.
+
+// tendMembers takes these steps while this voter leads.
+func (s *session) tendMembers() {
+	for ; s.ctx.Err() == nil; sleep(s.ctx, tick) {
+		if s.leads() {
+			_ = s.changeMembers(s.takeStep) // the next tick tries again, and Fault shows what stays undone
+		}
+	}
+}
+
+// changeMembers runs a change at the leader, with the present members and voters.
+func (s *session) changeMembers(change func(own *card, seen view) error) error {
+	return s.asLeader(func() error {
+		s.changing.Lock()
+		defer s.changing.Unlock()
+		return change(s.v.cardOf(s), s.v.book.look())
+	})
+}
+
+func (s *session) takeStep(own *card, seen view) error {
+	for _, other := range seen.running() {
+		c := other.card
+		m, isMember := own.member(c.ID)
+		if m.Votes {
+			continue
+		}
+		predecessor := s.predecessor(own, seen, other)
+		hasCaughtUp := isMember && c.Group == own.Group && c.Revision == own.Revision
+		switch {
+		case !isMember && c.Group.isZero() && predecessor != "":
+			return s.enlist(own, other)
+		case hasCaughtUp && predecessor != "":
+			return s.dismiss(own, seen, predecessor)
+		case hasCaughtUp:
+			s.v.o.Logger.Info("a voter gets its vote", "voter", c.ID, "address", other.address)
+			return s.raft.AddVoter(raft.ServerID(c.ID), raft.ServerAddress(c.ID), 0, stallAfter).Error()
+		}
+	}
+	return nil
+}
+
+// predecessor returns a silent member whose ID or address a voter has had, or nothing. A member that has only moved
+// reports its new address within the time for which it must be silent.
+func (s *session) predecessor(own *card, seen view, successor sighting) voterID {
+	c := successor.card
+	for _, m := range own.Members {
+		isSilent := !seen.answers(m.ID) && s.v.silenceOf(m.ID) >= pollTimeout
+		hasAddress := m.Address != "" && (m.Address == c.Address || m.Address == successor.address)
+		if isSilent && (m.ID == c.Former || hasAddress) {
+			return m.ID
+		}
+	}
+	return ""
+}
+
+// enlist adds a voter without a vote.
+func (s *session) enlist(own *card, other sighting) error {
+	id := other.card.ID
+	if _, isMember := own.member(id); isMember {
+		return nil
+	}
+	if count(own.Members, func(m member) bool { return m.Address != other.address }) >= maxVoters {
+		return refusef("the group has %d voters, which is the maximum", len(own.Members))
+	}
+	s.v.o.Logger.Info("a voter is added", "voter", id, "address", other.address)
+	return s.raft.AddNonvoter(raft.ServerID(id), raft.ServerAddress(id), 0, stallAfter).Error()
+}
+
+// dismiss removes a member, unless the others could not go on.
+func (s *session) dismiss(own *card, seen view, id voterID) error {
+	m, isMember := own.member(id)
+	if !isMember {
+		return nil
+	}
+	rest := slices.DeleteFunc(slices.Clone(own.Members), func(m member) bool { return m.ID == id })
+	if !hasMajority(rest, func(id voterID) bool { return id == s.id || seen.of(s.group).answers(id) }) {
+		return refusef("without the voter %s, no majority of the voters would answer: "+
+			"add a voter or remove a silent one first", id)
+	}
+	s.v.o.Logger.Info("a voter is removed", "voter", id, "address", m.Address)
+	return s.raft.RemoveServer(raft.ServerID(id), 0, stallAfter).Error()
+}
+
+// add handles a request of the kind kindAdd.
+func (s *session) add(address string) (voterID, error) {
+	if s.v.book.mention(address) == nil {
+		return "", refusef("%.100q is not HOST:PORT, or too many addresses are in use", address)
+	}
+	ctx, cancel := context.WithTimeout(s.ctx, pollTimeout+time.Second)
+	defer cancel()
+	seen, _ := s.v.book.await(ctx, func(v view) bool { return v.at(address).answers() })
+	other := seen.at(address)
+	switch {
+	case s.ctx.Err() != nil:
+		return "", errNotLeader
+	case !other.answers():
+		return "", refusef("no voter answers at %s, so start it first: %v", address, other.err)
+	case !other.card.Group.isZero() && other.card.Group.Origin != s.group.Origin:
+		return "", refusef("the voter at %s has another group of voters: empty its directory", address)
+	case s.group.supersedes(other.card.Group):
+		return "", errNotLeader // it is about to take a new ID
+	}
+	return other.card.ID, s.changeMembers(func(own *card, _ view) error { return s.enlist(own, other) })
+}
+
+// remove handles a request of the kind kindRemove.
+func (s *session) remove(id voterID) error {
+	return s.changeMembers(func(own *card, seen view) error { return s.dismiss(own, seen, id) })
+}

@@ -1,0 +1,183 @@
+package raftlease
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"sync"
+	"time"
+)
+
+const (
+	// maxNewcomers limits the connections in their handshake. The oldest is closed for a new one, so that silent clients
+	// cannot keep voters out.
+	maxNewcomers = 64
+	// maxConnections limits the others.
+	maxConnections = 512
+	// idleTimeout is the time after which a connection without a request is closed.
+	idleTimeout = 30 * time.Second
+)
+
+// server answers the requests to a voter.
+type server struct {
+	v        *voter
+	listener net.Listener
+
+	mu        sync.Mutex
+	newcomers []net.Conn // guarded by mu
+	admitted  int        // guarded by mu
+}
+
+// accept serves connections until the listener is closed.
+func (s *server) accept() {
+	v := s.v
+	for {
+		conn, err := s.listener.Accept()
+		if errors.Is(err, net.ErrClosed) || v.ctx.Err() != nil && err != nil {
+			return
+		}
+		if err != nil { // no file descriptor is left, or the client has closed the connection
+			sleep(v.ctx, tick)
+			continue
+		}
+		s.mu.Lock()
+		if s.newcomers = append(s.newcomers, conn); len(s.newcomers) > maxNewcomers {
+			hangUp(s.newcomers[0])
+			s.newcomers = slices.Delete(s.newcomers, 0, 1)
+		}
+		s.mu.Unlock()
+		v.running.Go(func() { s.serve(conn) })
+	}
+}
+
+// serve answers the requests of a connection. It logs no errors, because the other end reports them as a fault.
+func (s *server) serve(plain net.Conn) {
+	defer hangUp(plain)
+	defer context.AfterFunc(s.v.ctx, func() { hangUp(plain) })()
+	_ = plain.SetDeadline(time.Now().Add(connectTimeout)) // fails if the connection is closed, which the next read shows
+	conn, err := s.v.o.admit(plain)
+	defer s.count(plain, -1)
+	if s.count(plain, 1) > maxConnections {
+		return
+	}
+	for err == nil {
+		_ = conn.SetDeadline(time.Now().Add(idleTimeout))
+		var r *request
+		if r, err = receive[request](conn, maxFrame); err != nil {
+			return
+		}
+		if r.From != nil {
+			s.v.book.announce(r.From.Address)
+		}
+		if r.Kind == kindRaft {
+			s.serveRaft(conn, r)
+			return
+		}
+		answer := responseOf(s.handle(r))
+		_ = conn.SetDeadline(time.Now().Add(idleTimeout))
+		err = send(conn, answer)
+	}
+}
+
+// count changes the number of connections that have ended their handshake, and returns it.
+func (s *server) count(conn net.Conn, change int) int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.newcomers = slices.DeleteFunc(s.newcomers, func(other net.Conn) bool { return other == conn })
+	s.admitted += change
+	return s.admitted
+}
+
+func responseOf(answer *response, err error) *response {
+	if err != nil {
+		return &response{Error: err.Error(), Final: isRefusal(err)}
+	}
+	return answer
+}
+
+var errOtherGroup = errors.New("the voter is not in this group")
+
+// serveRaft passes a connection to Raft, and returns when Raft has closed it.
+func (s *server) serveRaft(conn net.Conn, r *request) {
+	current := s.v.session.Load()
+	var err error
+	switch {
+	case current == nil || current.id != r.To || current.group != r.Group || r.From == nil:
+		err = errOtherGroup
+	case s.v.storage.get().isContradictedBy(r.From):
+		err = errForgotten
+	}
+	if send(conn, responseOf(&response{Card: s.v.card()}, err)) != nil || err != nil {
+		return
+	}
+	_ = conn.SetDeadline(time.Time{}) // Raft keeps idle connections; the keep-alive of TCP ends those of a dead machine
+	bound := current.bind(conn)
+	select {
+	case current.accepted <- bound:
+		<-bound.ctx.Done()
+	case <-bound.ctx.Done():
+	}
+}
+
+func (s *server) handle(r *request) (answer *response, err error) {
+	v, answer := s.v, &response{}
+	switch r.Kind {
+	case kindCard:
+		ctx, cancel := context.WithTimeout(v.ctx, pollHold)
+		defer cancel()
+		_ = v.changed.Wait(ctx, func() bool { // after pollHold the same card shows that the voter runs
+			answer.Card = v.card()
+			return answer.Card.digest() != r.Seen
+		})
+		return answer, nil
+	case kindRecall:
+		answer.Group, answer.State = v.storage.get().recall()
+		return answer, nil
+	case kindRecover:
+		answer.Group, err = v.recoverGroup()
+		return answer, err
+	}
+	current := v.session.Load()
+	switch {
+	case current == nil || current.group != r.Group:
+		err = errOtherGroup
+	case !current.leads():
+		return s.forward(current, *r)
+	case r.Kind == kindRead:
+		answer.outcome, err = current.read()
+	case r.Kind == kindCommand && r.Command != nil && r.Command.Op != opExpire:
+		answer.outcome, err = current.submit(r.Command)
+	case r.Kind == kindAdd:
+		answer.Voter, err = current.add(r.Address)
+	case r.Kind == kindRemove:
+		err = current.remove(r.To)
+	default:
+		err = refusef("the voter knows no request %.20q", r.Kind)
+	}
+	return answer, err
+}
+
+// forward passes a request to the leader of the voters, for as long as that is its leader.
+func (s *server) forward(current *session, r request) (*response, error) {
+	id := current.leader()
+	leader, ok := s.v.book.look().find(id)
+	if r.Forwarded || !ok || id == current.id {
+		return nil, errNotLeader
+	}
+	ctx, cancel := context.WithTimeout(current.ctx, 2*rpcTimeout)
+	var watch sync.WaitGroup
+	defer watch.Wait()
+	defer cancel()
+	watch.Go(func() {
+		_ = s.v.changed.Wait(ctx, func() bool { return current.leader() != id })
+		cancel()
+	})
+	r.Forwarded = true
+	answer, err := s.v.book.call(ctx, leader.address, &r)
+	if err != nil && !isRefusal(err) {
+		err = fmt.Errorf("the leader of the voters at %s: %w", leader.address, err)
+	}
+	return answer, err
+}

@@ -1,0 +1,197 @@
+package raftlease
+
+import (
+	"context"
+	"errors"
+	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+	"github.com/warmlog/warmlog/internal/base/wake"
+)
+
+const (
+	// heartbeatTimeout is the silence after which a voter stops following its leader. It notices that within three times
+	// as long, so that the voters have a new leader well before a term of the default TTL ends.
+	heartbeatTimeout = 500 * time.Millisecond
+	// electionTimeout is the least duration of an election, which needs several syncs at each voter.
+	electionTimeout = time.Second
+
+	// tick is the interval in which a voter looks at its term, its members and its group.
+	tick = 100 * time.Millisecond
+	// graceTicks is how often the leader must see a term near its end without a renewal, before it ends it. After an
+	// election among the voters, or a pause of the process, the holder thus has time to get its renewal through.
+	graceTicks = 7
+)
+
+// session runs Raft for one ID in one group.
+type session struct {
+	v     *voter
+	id    voterID
+	group group
+
+	ctx      context.Context
+	cancel   context.CancelFunc
+	accepted chan net.Conn
+	machine  machine
+	raft     *raft.Raft
+	started  chan struct{} // closed when raft is set
+
+	settledTerm atomic.Uint64 // the last term in which this leader has applied all entries of earlier ones
+	changing    wake.Mutex    // held during a change of the members
+
+	// calls use raft. They must end before it does, because it leaves some futures unanswered then.
+	calls  sync.WaitGroup
+	mu     sync.Mutex
+	closed bool // guarded by mu
+}
+
+var errNotLeader = errors.New("the voters have no leader at the moment")
+
+func startSession(v *voter) (_ *session, err error) {
+	content := v.storage.get()
+	s := &session{v: v, id: content.ID, group: content.Group, accepted: make(chan net.Conn), started: make(chan struct{})}
+	s.ctx, s.cancel = context.WithCancel(v.ctx)
+	store := raftStore{get: v.storage.get, update: func(change func(*saved)) error {
+		return v.storage.update(s.ctx, func(content *saved) {
+			content.Members = v.memories()
+			change(content)
+		})
+	}}
+	s.machine.arrival, s.machine.changed = store.arrival, v.changed.Changed
+	config := raft.DefaultConfig()
+	config.LocalID, config.Logger = raft.ServerID(s.id), hclog.NewNullLogger()
+	config.HeartbeatTimeout, config.LeaderLeaseTimeout = heartbeatTimeout, heartbeatTimeout
+	config.ElectionTimeout = electionTimeout
+	config.CommitTimeout = 250 * time.Millisecond // only the leader needs to know at once what is committed
+	config.SnapshotInterval, config.SnapshotThreshold, config.TrailingLogs = time.Second, 24, 8
+	config.ShutdownOnRemove = false
+	transport := newTransport(s)
+	if s.raft, err = raft.NewRaft(config, &s.machine, store, store, store, transport); err != nil {
+		s.cancel()
+		return nil, errors.Join(err, transport.Close())
+	}
+	close(s.started)
+	s.calls.Go(s.expireTerms)
+	s.calls.Go(s.tendMembers)
+	return s, nil
+}
+
+// close ends the session. Nothing leaves it from its beginning on.
+func (s *session) close() {
+	s.mu.Lock()
+	s.closed = true
+	s.mu.Unlock()
+	s.cancel()
+	s.calls.Wait()                // a leader without connections steps down, which answers its futures
+	_ = s.raft.Shutdown().Error() // is always nil
+}
+
+// asLeader runs a call if this voter leads.
+func (s *session) asLeader(call func() error) error {
+	s.mu.Lock()
+	if s.closed {
+		s.mu.Unlock()
+		return errNotLeader
+	}
+	s.calls.Add(1)
+	s.mu.Unlock()
+	defer s.calls.Done()
+	if err := s.v.storage.stall(); err != nil {
+		return err
+	}
+	// A new leader has all committed entries, but has not applied them yet.
+	term := s.raft.CurrentTerm()
+	if !s.leads() {
+		return errNotLeader
+	}
+	if s.settledTerm.Load() != term {
+		if err := s.raft.Barrier(stallAfter).Error(); err != nil {
+			return err
+		}
+		s.settledTerm.Store(term)
+	}
+	return call()
+}
+
+func (s *session) leads() bool { return s.raft.State() == raft.Leader }
+
+func (s *session) leader() voterID {
+	_, id := s.raft.LeaderWithID()
+	return voterID(id)
+}
+
+func (s *session) members() []member { return membersOf(s.raft.GetConfiguration().Configuration()) }
+
+// isLeaderOf reports whether this voter still leads a member in a term of Raft.
+func (s *session) isLeaderOf(id voterID, term uint64) bool {
+	<-s.started
+	return s.ctx.Err() == nil && s.leads() && s.raft.CurrentTerm() == term &&
+		slices.ContainsFunc(s.members(), func(m member) bool { return m.ID == id })
+}
+
+// read returns the state after a majority has confirmed this leader. It writes nothing. The confirmation can be a
+// heartbeat that was under way, so each change still checks its conditions in the log.
+func (s *session) read() (result outcome, _ error) {
+	err := s.asLeader(func() error { return s.raft.VerifyLeader().Error() })
+	result.State, _ = s.machine.get()
+	return result, err
+}
+
+// submit returns the outcome of a command once it is committed.
+func (s *session) submit(c *command) (result outcome, _ error) {
+	data, err := c.encode()
+	if err != nil {
+		return result, refusal(err.Error())
+	}
+	err = s.asLeader(func() error {
+		future := s.raft.Apply(data, stallAfter)
+		if err := future.Error(); err != nil {
+			return err
+		}
+		result = future.Response().(outcome)
+		return nil
+	})
+	return result, err
+}
+
+// expireTerms ends each term that is not renewed, while this voter leads.
+func (s *session) expireTerms() {
+	var watched *holder
+	for ticks := 0; s.ctx.Err() == nil; sleep(s.ctx, tick) {
+		state, expiry := s.machine.get()
+		left := time.Until(expiry)
+		isSettled := s.leads() && s.settledTerm.Load() == s.raft.CurrentTerm()
+		if !isSettled || state.Holder == nil || state.Holder != watched || left > graceTicks*tick {
+			watched, ticks = state.Holder, 0
+			continue
+		}
+		if ticks++; ticks >= graceTicks && left <= 0 {
+			// A renewal that gets into the log before makes the command void. A failure is tried again.
+			_, _ = s.submit(&command{Op: opExpire, Key: watched.Key, Renewals: watched.Renewals})
+		}
+	}
+}
+
+// resign passes the lead of the voters on, so that they need no timeout and no election when this one stops.
+func (s *session) resign() {
+	seen, members := s.v.book.look().of(s.group), s.members()
+	i := slices.IndexFunc(seen, func(other sighting) bool {
+		return other.card.ID != s.id && count(members, func(m member) bool { return m.ID == other.card.ID && m.Votes }) > 0
+	})
+	if i < 0 {
+		return
+	}
+	next := seen[i].card.ID
+	err := s.asLeader(func() error {
+		return s.raft.LeadershipTransferToServer(raft.ServerID(next), raft.ServerAddress(next)).Error()
+	})
+	// The successor may need the vote of this voter.
+	for end := time.Now().Add(heartbeatTimeout); err == nil && s.leader() == "" && time.Now().Before(end); {
+		time.Sleep(5 * time.Millisecond)
+	}
+}

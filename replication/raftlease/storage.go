@@ -1,0 +1,187 @@
+package raftlease
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"time"
+
+	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/base/wake"
+	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/message"
+)
+
+// saved is all that a voter stores. It has a few KiB, so each change writes all of it. Its maps and slices are replaced,
+// and never changed.
+type saved struct {
+	ID      voterID `json:"id"`
+	Cluster string  `json:"cluster"`
+	Witness string  `json:"witness,omitempty"` // see [layout.NewWitness]
+	Former  former  `json:"former,omitzero"`
+
+	Group   group              `json:"group,omitzero"`
+	Members map[voterID]memory `json:"members,omitempty"`
+	raftState
+}
+
+// former is what is left of a state that the voter has given up.
+type former struct {
+	ID    voterID    `json:"id"`
+	Group group      `json:"group"`
+	State leaseState `json:"state"`
+}
+
+// recall returns the newest state of the lease that the voter has had. It need not be committed.
+func (s *saved) recall() (group, leaseState) {
+	if s.Group.isZero() {
+		return s.Former.Group, s.Former.State
+	}
+	return s.Group, s.replay()
+}
+
+// renounce makes the voter a new one.
+func (s *saved) renounce() {
+	past := s.Former
+	if !s.Group.isZero() {
+		past.ID = s.ID
+		past.Group, past.State = s.recall()
+	}
+	*s = saved{ID: voterID(randomName()), Cluster: s.Cluster, Witness: s.Witness, Former: past}
+}
+
+// stallAfter is the duration of a write from which on the disk counts as failed.
+const stallAfter = 1500 * time.Millisecond
+
+var errState = message.NewKind("bad-voter", "the state of the voter cannot be read")
+
+// storage owns the directory of a voter. It is laid out like a store, so that it can have the lock and the witness of
+// one.
+//
+// The usual storage of this Raft is raft-boltdb. It does not compile for all platforms of warmlog, has no checksums
+// that would show a corrupt vote, and needs free space for its snapshots.
+type storage struct {
+	paths layout.Store
+	lock  *layout.Lock
+
+	writing wake.Mutex
+	file    *layout.Mirrored[saved] // guarded by writing
+	content atomic.Pointer[saved]   // as it is on disk
+	pending atomic.Pointer[write]   // nil: no write is running
+}
+
+type write struct {
+	began time.Time
+	err   error // of its last attempt
+}
+
+func openStorage(o *Options) (_ *storage, err error) {
+	s := &storage{paths: layout.Store(o.Dir)}
+	if _, err := os.Stat(s.paths.CommitLog()); err == nil {
+		return nil, fmt.Errorf("Options.Dir %s is a store: give the voter a directory of its own", o.Dir)
+	}
+	path := s.paths.Voter()
+	if err := fsutil.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return nil, err
+	}
+	if s.lock, err = layout.AcquireLock(s.paths); err != nil {
+		return nil, err
+	}
+	if s.file, err = layout.OpenMirrored[saved](path, errState); err != nil {
+		return nil, errors.Join(err, s.lock.Release())
+	}
+	if err := s.load(o); err != nil {
+		return nil, errors.Join(err, s.file.Close(), s.lock.Release())
+	}
+	return s, nil
+}
+
+func (s *storage) load(o *Options) error {
+	content, err := s.file.Read()
+	switch {
+	case errors.Is(err, errState):
+		o.Logger.Warn("the state of the voter is corrupt: it begins as a new one", "error", err)
+		fallthrough
+	case errors.Is(err, fs.ErrNotExist):
+		content = &saved{}
+		content.renounce()
+		if err := fsutil.SyncEach([]string{o.Dir, filepath.Dir(o.Dir)}); err != nil {
+			return err
+		}
+	case err != nil:
+		return err
+	case content.Cluster != o.Cluster && !content.Group.isZero():
+		return fmt.Errorf("the voter in %s belongs to the cluster %q, and not to %q", o.Dir, content.Cluster, o.Cluster)
+	case content.Witness != "" && !layout.HasWitness(s.paths, content.Witness):
+		o.Logger.Warn("the files of the voter are copies: it begins as a new one", "dir", o.Dir)
+		content.Witness = ""
+		content.renounce()
+	}
+	content.Cluster = o.Cluster
+	return s.seal(*content)
+}
+
+// seal writes the content with a new witness. Copies that were taken before are then known as such, also if they are
+// written over the files.
+func (s *storage) seal(content saved) error {
+	content.Witness = layout.NewWitness(s.paths, content.Witness)
+	if err := s.file.Write(&content); err != nil {
+		return err
+	}
+	layout.KeepWitness(s.paths, content.Witness)
+	s.content.Store(&content)
+	return nil
+}
+
+func (s *storage) get() *saved { return s.content.Load() }
+
+// update changes the content. Raft panics after some failed writes, so update repeats the write until it succeeds or ctx
+// ends. The other voters go on meanwhile: see stall.
+func (s *storage) update(ctx context.Context, change func(*saved)) error {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	defer s.pending.Store(nil)
+	next := *s.get()
+	change(&next)
+	for attempt := (write{began: time.Now()}); ctx.Err() == nil; sleep(ctx, pollPause) {
+		s.pending.Store(new(attempt))
+		if attempt.err = s.file.Write(&next); attempt.err == nil {
+			s.content.Store(&next)
+			return nil
+		}
+	}
+	return ctx.Err()
+}
+
+// stall returns an error while a write hangs or fails. The voter then sends nothing as the leader, so that the others
+// elect one that can write.
+func (s *storage) stall() error {
+	switch w := s.pending.Load(); {
+	case w == nil || time.Since(w.began) < stallAfter:
+		return nil
+	case w.err != nil:
+		return fmt.Errorf("the voter cannot write its state: %w", w.err)
+	}
+	return fmt.Errorf("a write of the voter in %s hangs", s.paths)
+}
+
+// close must be the last call.
+func (s *storage) close(members map[voterID]memory) error {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	content := *s.get()
+	content.Members = members
+	return errors.Join(s.seal(content), s.file.Close(), s.lock.Release())
+}
+
+// sleep returns after a time, or when ctx ends.
+func sleep(ctx context.Context, d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+}

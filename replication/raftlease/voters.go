@@ -1,0 +1,166 @@
+package raftlease
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// Voter is a member of the group of voters, or a voter that runs without being one.
+type Voter struct {
+	ID      string // random; it belongs to the directory of the voter. Empty: the address has never answered.
+	Address string // where it answers, or has answered last
+
+	// Votes is false for a voter that is new, was removed, or is still catching up.
+	Votes bool
+	// Leads is set for the leader of the voters. Its node need not be the master.
+	Leads bool
+	// Answers reports whether this process reaches the voter.
+	Answers bool
+}
+
+// changeTimeout limits a change of the members.
+const changeTimeout = 20 * time.Second
+
+// Voters returns the members of the group and the other voters that answer, by address. It needs no majority, and fails
+// only if no voter answers. While there is no group, it returns the voters of the list.
+func (l *Lease) Voters(ctx context.Context) ([]Voter, error) {
+	v, err := l.survey(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return v.voters(), nil
+}
+
+// survey returns a view in which each address has been asked.
+func (l *Lease) survey(ctx context.Context) (view, error) {
+	ctx, cancel := l.within(ctx, 3*pollTimeout)
+	defer cancel()
+	v, err := l.book.await(ctx, view.isComplete)
+	if err != nil || len(v.running()) == 0 {
+		return nil, l.book.explain(err, nil)
+	}
+	return v, nil
+}
+
+func (v view) voters() (all []Voter) {
+	members, group := v.members(), v.of(v.group())
+	for _, m := range members {
+		s, answers := v.find(m.ID)
+		leads := group[0].card.ID == m.ID && group[0].card.leads()
+		all = append(all, Voter{string(m.ID), cmp.Or(s.address, m.Address), m.Votes, leads, answers})
+	}
+	for _, s := range v.running() {
+		if !slices.ContainsFunc(members, func(m member) bool { return m.ID == s.card.ID }) {
+			all = append(all, Voter{ID: string(s.card.ID), Address: s.address, Answers: true})
+		}
+	}
+	for _, s := range v {
+		if len(members) == 0 && s.listed && !s.answers() {
+			all = append(all, Voter{Address: s.address})
+		}
+	}
+	slices.SortStableFunc(all, func(a, b Voter) int { return cmp.Compare(a.Address, b.Address) })
+	return all
+}
+
+// AddVoter makes the running voter at an address a member, and returns when it has caught up and votes. It does nothing
+// for a member. Start the voter with an empty directory, and with a list that has its own address and a member.
+func (l *Lease) AddVoter(ctx context.Context, address string) error {
+	if err := checkAddress(address); err != nil {
+		return err
+	}
+	answer, err := l.ask(ctx, request{Kind: kindAdd, Address: address}, changeTimeout)
+	if err != nil {
+		return err
+	}
+	return l.awaitVoters(ctx, "the voter was added, but has no vote yet", func(all []Voter) bool {
+		return slices.ContainsFunc(all, func(v Voter) bool { return v.ID == string(answer.Voter) && v.Votes && v.Answers })
+	})
+}
+
+// RemoveVoter removes a member, which may be running or not. It refuses if no majority of the other members answers. A
+// removed voter does not return by itself, but its node can go on using the lease.
+func (l *Lease) RemoveVoter(ctx context.Context, idOrAddress string) error {
+	v, err := l.survey(ctx)
+	if err != nil {
+		return err
+	}
+	var named []voterID
+	for _, m := range v.members() {
+		s := v.at(idOrAddress)
+		if string(m.ID) == idOrAddress || m.Address == idOrAddress || s.answers() && s.card.ID == m.ID {
+			named = append(named, m.ID)
+		}
+	}
+	switch {
+	case len(named) == 0:
+		return fmt.Errorf("no member of the voters has the ID or the address %q", idOrAddress)
+	case len(named) > 1:
+		return fmt.Errorf("the voters %q have had the address %q: name one by its ID", named, idOrAddress)
+	}
+	if _, err := l.ask(ctx, request{Kind: kindRemove, To: named[0]}, changeTimeout); err != nil {
+		return err
+	}
+	return l.awaitVoters(ctx, "the voter was removed, but the others do not show it yet", func(all []Voter) bool {
+		return !slices.ContainsFunc(all, func(v Voter) bool { return v.ID == string(named[0]) && (v.Votes || !v.Answers) })
+	})
+}
+
+// Recover begins again after a majority of the voters is lost for good. The members that answer, and the voters with
+// empty directories, become the whole group. It refuses if a majority answers. It first waits for a TTL, so that each
+// earlier term has ended.
+//
+// The new group has the newest holder and in-sync set that one of its voters remembers. The lost majority may have
+// removed a node from that set since. That node can then be elected without the last acknowledged messages, so start all
+// nodes that are left before the call.
+//
+// The lost voters must stay down, or be able to reach the new group. They then give up their state, and wait for
+// [Lease.AddVoter]. A majority of them that runs on its own would elect a second master.
+func (l *Lease) Recover(ctx context.Context) error {
+	v, err := l.survey(ctx)
+	if err != nil {
+		return err
+	}
+	founders, err := v.survivors()
+	if err != nil {
+		return err
+	}
+	calling, cancel := l.within(ctx, max(changeTimeout, 3*l.o.TTL))
+	defer cancel()
+	answer, err := l.book.call(calling, founders[0].address, &request{Kind: kindRecover})
+	if err != nil {
+		return fmt.Errorf("%s: %w", founders[0].address, err)
+	}
+	_, err = l.book.await(calling, func(v view) bool {
+		group, members := v.of(answer.Group), v.members()
+		hasJoined := func(m member) bool { return group.answers(m.ID) }
+		return len(group) > 0 && group[0].card.leads() && count(members, hasJoined) == len(members)
+	})
+	if err != nil {
+		return errors.Join(errors.New("the voters have begun again, but not all of them work yet"), err)
+	}
+	return nil
+}
+
+func count(members []member, condition func(member) bool) (n int) {
+	for _, m := range members {
+		if condition(m) {
+			n++
+		}
+	}
+	return n
+}
+
+// awaitVoters waits until the voters show a change that their leader has made.
+func (l *Lease) awaitVoters(ctx context.Context, otherwise string, condition func([]Voter) bool) error {
+	ctx, cancel := l.within(ctx, changeTimeout)
+	defer cancel()
+	if _, err := l.book.await(ctx, func(v view) bool { return condition(v.voters()) }); err != nil {
+		return fmt.Errorf("%s: %w", otherwise, err)
+	}
+	return nil
+}
