@@ -189,16 +189,20 @@ func TestDemoRemovesItsStore(t *testing.T) {
 	}
 }
 
-// No message is lost when a master is killed, and its consumer reads from both brokers.
+// No message is lost when a master is killed and its slave is elected. The consumer reads from both.
 func TestDemoFailoverLosesNothing(t *testing.T) {
 	long.Slow(t)
 	t.Setenv(asTool, "1") // for the brokers
 	temp := tempdir.OnDisk(t)
 	t.Setenv("TMPDIR", temp)
-	all := strings.SplitAfter(strings.TrimSpace(good(t, "demo", "failover", "--phase", "20ms", "--json")), "\n")
+	out := good(t, "demo", "failover", "--phase", "20ms", "--json")
+	all := strings.SplitAfter(strings.TrimSpace(out), "\n")
 	r := lines[failoverJSON](t, all[len(all)-1])[0]
 	if r.Sent == 0 || r.Received < r.Sent || r.Lost != 0 || r.FromMaster == 0 || r.FromSlave == 0 {
 		t.Errorf("%+v", r)
+	}
+	if !strings.Contains(out, "was elected; the producer continues") || r.PauseSeconds <= 0 {
+		t.Error(out)
 	}
 	if left, err := os.ReadDir(temp); err != nil || len(left) > 0 {
 		t.Errorf("left: %v, %v", left, err)

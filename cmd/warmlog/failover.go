@@ -1,17 +1,11 @@
 package main
 
 import (
-	"bufio"
-	"bytes"
-	"cmp"
 	"context"
 	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -48,6 +42,8 @@ type failoverJSON struct {
 	Lost       int64 `json:"lost"`
 	FromMaster int64 `json:"fromMaster"`
 	FromSlave  int64 `json:"fromSlave"`
+	// PauseSeconds is the time from the kill until the new master has acknowledged a message.
+	PauseSeconds float64 `json:"pauseSeconds"`
 }
 
 func (a *app) demoFailover() *cobra.Command {
@@ -55,10 +51,11 @@ func (a *app) demoFailover() *cobra.Command {
 	load := failoverLoad{threshold: 2 << 20, interval: time.Second / 2000}
 	cmd := &cobra.Command{
 		Use:   "failover",
-		Short: "Kill a master while a consumer reads, and count lost messages",
-		Long: `failover starts a master and its slave as processes, a producer and a consumer. The
-consumer becomes slow, and the master sends it to the slave. The master is killed, and the
-consumer reads on from the slave. The master starts again, and the consumer returns to it.
+		Short: "Kill a master, let the brokers elect another, and count lost messages",
+		Long: `failover starts two brokers and an arbiter as processes, a producer and a consumer. The
+consumer becomes slow, and the master sends it to the slave. The master is killed. The
+consumer reads on, the slave is elected, and the producer continues there. The former master
+starts again and becomes the slave.
 
 The brokers use free ports of this machine and a temporary directory. The exit code is 1
 if a message was lost.`,
@@ -77,20 +74,21 @@ if a message was lost.`,
 	return cmd
 }
 
-// failover is one run of the demo. Brokers are identified by their id: 0 is the master, 1 the slave.
+// failover is one run of the demo.
 type failover struct {
-	app     *app
-	load    failoverLoad
-	dir     string
-	began   time.Time
-	brokers [2]brokerProcess
-	sent    atomic.Int64 // acknowledged messages
-	slow    atomic.Bool  // the consumer is slower than the producer
-	paced   atomic.Bool  // the consumer also waits for the producer, so that it falls behind on a slow machine, too
+	app    *app
+	load   failoverLoad
+	group  demoGroup
+	began  time.Time
+	pause  time.Duration // of the producer, after the kill
+	sent   atomic.Int64  // acknowledged messages
+	sentTo atomic.Int32  // the broker that has acknowledged the last one
+	slow   atomic.Bool   // the consumer is slower than the producer
+	paced  atomic.Bool   // the consumer also waits for the producer, so that it falls behind on a slow machine, too
 
 	mu       sync.Mutex
 	received map[uint64]bool // by the number of the message; guarded by mu
-	from     [2]int64        // messages by broker; guarded by mu
+	from     [2]int64        // messages by the role of their broker: demoMaster or demoSlave; guarded by mu
 }
 
 func (a *app) runFailover(ctx context.Context, phase time.Duration, load failoverLoad) (err error) {
@@ -98,16 +96,24 @@ func (a *app) runFailover(ctx context.Context, phase time.Duration, load failove
 	if err != nil {
 		return err
 	}
-	f := failover{app: a, load: load, dir: dir, began: time.Now(), received: map[uint64]bool{}}
+	f := failover{app: a, load: load, began: time.Now(), received: map[uint64]bool{}}
+	f.group.dir, f.group.threshold = dir, load.threshold
 	defer func() {
-		f.brokers[0].kill()
-		f.brokers[1].kill()
+		f.group.kill()
 		err = errors.Join(err, os.RemoveAll(dir))
 	}()
-	for id := range f.brokers {
-		if err := f.start(id); err != nil {
-			return err
-		}
+	if err := f.group.start(); err != nil {
+		return err
+	}
+	lease, err := f.group.openLease()
+	if err != nil {
+		return err
+	}
+	defer lease.Close()
+	stopWatch := background(ctx, func(ctx context.Context) { f.group.watch(ctx, lease) })
+	defer stopWatch()
+	if err := f.wait(ctx, 0, "the first election", f.group.isWhole); err != nil {
+		return err
 	}
 	stopProducer, stopConsumer := background(ctx, f.produce), background(ctx, f.consume)
 	defer stopConsumer()
@@ -116,7 +122,7 @@ func (a *app) runFailover(ctx context.Context, phase time.Duration, load failove
 		return err
 	}
 	stopProducer()
-	_ = f.wait(ctx, 0, func() bool { return f.lost() == 0 }) // after the timeout they are lost
+	_ = f.wait(ctx, 0, "the last messages", func() bool { return f.lost() == 0 }) // after the timeout they are lost
 	stopConsumer()
 	if ctx.Err() != nil {
 		return ctx.Err()
@@ -135,48 +141,70 @@ func background(ctx context.Context, do func(context.Context)) (stop func()) {
 	}
 }
 
-// play runs the phases. Each ends when the consumer reads from the expected broker.
+// play runs the phases.
 func (f *failover) play(ctx context.Context, phase time.Duration) error {
-	slow := fmt.Sprintf("the consumer becomes slow; when it is %s behind, the master sends it to the slave",
-		size(f.load.threshold))
-	for _, p := range []struct {
-		event string
-		begin func() error
-		from  int
-		paced bool
-	}{
-		{"the consumer reads from the master", func() error { return nil }, 0, false},
-		{slow, func() error {
-			f.slow.Store(true)
-			return nil
-		}, 1, true},
-		{"the master was killed; the consumer reads on from the slave", func() error {
-			f.brokers[0].kill()
-			return nil
-		}, 1, false},
-		{"the master has started again, and the consumer is fast again", func() error {
-			f.slow.Store(false)
-			return f.start(0)
-		}, 0, false},
-	} {
-		if err := p.begin(); err != nil {
-			return err
-		}
-		f.printEvent(p.event)
-		f.mu.Lock()
-		before := f.from[p.from]
-		f.mu.Unlock()
-		f.paced.Store(p.paced)
-		if err := f.wait(ctx, phase, func() bool { return f.from[p.from] > before }); err != nil {
-			return err
-		}
+	g := &f.group
+	f.printEvent(fmt.Sprintf("two brokers and an arbiter have elected broker %d; the consumer reads from this master",
+		g.master.Load()+1))
+	if err := f.awaitConsumer(ctx, phase, demoMaster); err != nil {
+		return err
 	}
-	f.printEvent("the consumer has returned to the master")
+
+	f.slow.Store(true)
+	f.paced.Store(true)
+	f.printEvent(fmt.Sprintf("the consumer becomes slow; when it is %s behind, the master sends it to the slave",
+		size(f.load.threshold)))
+	if err := f.awaitConsumer(ctx, phase, demoSlave); err != nil {
+		return err
+	}
+
+	f.paced.Store(false)
+	former, err := f.replaceMaster(ctx)
+	if err != nil {
+		return err
+	}
+	f.slow.Store(false)
+	f.printEvent(fmt.Sprintf("broker %d was elected; the producer continues there after a pause of %.1f s",
+		g.master.Load()+1, f.pause.Seconds()))
+	if err := f.awaitConsumer(ctx, phase, demoMaster); err != nil {
+		return err
+	}
+
+	if err := g.startBroker(former); err != nil {
+		return err
+	}
+	f.printEvent(fmt.Sprintf("broker %d has started again, and copies what it has missed", former+1))
+	if err := f.wait(ctx, phase, "the return of the former master", g.isWhole); err != nil {
+		return err
+	}
+	f.printEvent("both brokers have all messages again")
 	return nil
 }
 
+// awaitConsumer returns once a time has passed, and the consumer has read from the broker with a role.
+func (f *failover) awaitConsumer(ctx context.Context, atLeast time.Duration, role int) error {
+	f.mu.Lock()
+	before := f.from[role]
+	f.mu.Unlock()
+	return f.wait(ctx, atLeast, "a read from the "+demoNodeNames[role], func() bool { return f.from[role] > before })
+}
+
+// replaceMaster kills the master, and waits until the other broker has acknowledged a message.
+func (f *failover) replaceMaster(ctx context.Context) (former int, err error) {
+	g := &f.group
+	if err := f.wait(ctx, 0, "a slave that is in sync", g.isWhole); err != nil {
+		return 0, err
+	}
+	master, killed := g.master.Load(), time.Now()
+	g.brokers[master].kill()
+	f.printEvent("the master was killed; the consumer reads on from the slave")
+	err = f.wait(ctx, 0, "the election", func() bool { return f.sentTo.Load() != master && !g.isWhole() })
+	f.pause = time.Since(killed)
+	return int(master), err
+}
+
 // wait returns once a condition holds and a time has passed. It calls the condition with mu held.
-func (f *failover) wait(ctx context.Context, atLeast time.Duration, condition func() bool) error {
+func (f *failover) wait(ctx context.Context, atLeast time.Duration, what string, condition func() bool) error {
 	holds := func() bool {
 		f.mu.Lock()
 		defer f.mu.Unlock()
@@ -187,7 +215,7 @@ func (f *failover) wait(ctx context.Context, atLeast time.Duration, condition fu
 			return ctx.Err()
 		}
 		if time.Since(began) > atLeast+f.load.timeout() {
-			return fmt.Errorf("the consumer has received nothing for %v", f.load.timeout())
+			return fmt.Errorf("%s has not happened within %v", what, f.load.timeout())
 		}
 	}
 	return nil
@@ -219,6 +247,7 @@ func (f *failover) lost() (n int64) {
 
 func (f *failover) report() error {
 	r := failoverJSON{Sent: f.sent.Load(), Received: int64(len(f.received)), Lost: f.lost(), FromMaster: f.from[0], FromSlave: f.from[1]}
+	r.PauseSeconds = f.pause.Seconds()
 	r.Duplicates = r.FromMaster + r.FromSlave - r.Received
 	var err error
 	if f.app.json {
@@ -231,58 +260,6 @@ func (f *failover) report() error {
 		err = errReported
 	}
 	return err
-}
-
-// brokerProcess is a broker in a process of its own, so that it can be killed.
-type brokerProcess struct {
-	cmd *exec.Cmd
-	at  servingJSON // set by the first start
-}
-
-// start starts a broker, at its former addresses if it has run before.
-func (f *failover) start(id int) error {
-	self, err := os.Executable()
-	if err != nil {
-		return err
-	}
-	b := &f.brokers[id]
-	listen, ha := cmp.Or(b.at.Address, "127.0.0.1:0"), cmp.Or(b.at.HA, "127.0.0.1:0")
-	args := []string{"serve", "--disk-limits=0", "--json", "--until-eof", "--dir", filepath.Join(f.dir, strconv.Itoa(id)), "--broker-id", strconv.Itoa(id),
-		"--listen", listen, "--ha", ha, "--name-service=", "--threshold", strconv.FormatInt(f.load.threshold, 10),
-		"--segment-size", strconv.Itoa(demoSegmentSize)}
-	if id != 0 {
-		args = append(args, "--master-ha", f.brokers[0].at.HA)
-	}
-	b.cmd = exec.Command(self, args...)
-	var log bytes.Buffer
-	b.cmd.Stderr = &log
-	if _, err = b.cmd.StdinPipe(); err != nil { // the broker ends when this pipe closes
-		return err
-	}
-	out, err := b.cmd.StdoutPipe()
-	if err != nil {
-		return err
-	}
-	if err = b.cmd.Start(); err != nil {
-		return err
-	}
-	line, err := bufio.NewReader(out).ReadBytes('\n')
-	if err == nil && b.at.Address == "" {
-		err = json.Unmarshal(line, &b.at)
-	}
-	if err != nil {
-		b.kill()
-		return fmt.Errorf("broker %d did not start: %w: %s", id, err, &log)
-	}
-	return nil
-}
-
-// kill ends the broker as a crash does.
-func (b *brokerProcess) kill() {
-	if b.cmd != nil && b.cmd.Process != nil {
-		_ = b.cmd.Process.Kill() // it may have ended
-		_ = b.cmd.Wait()         // reports the kill
-	}
 }
 
 // brokerClient calls one broker at a time.
@@ -327,10 +304,13 @@ func (f *failover) produce(ctx context.Context) {
 		<-tick.C
 		body := make([]byte, failoverBody)
 		binary.BigEndian.PutUint64(body, uint64(f.sent.Load()))
-		answer, err := c.call(ctx, f.brokers[0].at.Address, remoting.SendMessageV2, body, "a", "writers", "b", demoTopic, "c", "TBW102", "d", "1", "e", "0", "f", "0",
+		to := f.group.master.Load()
+		answer, err := c.call(ctx, f.group.at[to].Address, remoting.SendMessageV2, body,
+			"a", "writers", "b", demoTopic, "c", "TBW102", "d", "1", "e", "0", "f", "0",
 			"g", strconv.FormatInt(time.Now().UnixMilli(), 10), "h", "0", "i", "", "j", "0", "k", "false")
 		if err == nil && answer.Code == remoting.Success {
 			f.sent.Add(1)
+			f.sentTo.Store(to)
 		} else {
 			time.Sleep(retryPause)
 		}
@@ -341,22 +321,29 @@ func (f *failover) produce(ctx context.Context) {
 func (f *failover) consume(ctx context.Context) {
 	var c brokerClient
 	defer c.close()
-	id, next := 0, "0"
+	from, next := f.group.master.Load(), "0"
 	for ctx.Err() == nil {
-		answer, err := c.call(ctx, f.brokers[id].at.Address, remoting.PullMessage, nil, "consumerGroup", "readers", "topic", demoTopic, "queueId", "0",
+		answer, err := c.call(ctx, f.group.at[from].Address, remoting.PullMessage, nil,
+			"consumerGroup", "readers", "topic", demoTopic, "queueId", "0",
 			"queueOffset", next, "maxMsgNums", strconv.Itoa(demoBatch), "sysFlag", "6", "commitOffset", "0", "suspendTimeoutMillis", "1000", "subscription", "*", "subVersion", "0")
 		named := ""
 		if err == nil {
 			named, _ = answer.Fields.Get("suggestWhichBrokerId")
 		}
 		if named == "" { // the broker is gone, or refuses
-			id = 1 - id
+			from = 1 - from
 			time.Sleep(retryPause)
 			continue
 		}
-		n := f.receive(id, answer.Body)
+		master, role := f.group.master.Load(), demoSlave
+		if from == master {
+			role = demoMaster
+		}
+		n := f.receive(role, answer.Body)
 		next, _ = answer.Fields.Get("nextBeginOffset")
-		id, _ = strconv.Atoi(named)
+		if from = master; named != strconv.Itoa(demoMaster) {
+			from = 1 - master
+		}
 		if f.slow.Load() {
 			f.process(ctx, n)
 		}
@@ -373,7 +360,7 @@ func (f *failover) process(ctx context.Context, n int) {
 }
 
 // receive counts the messages of an answer.
-func (f *failover) receive(id int, records []byte) (n int) {
+func (f *failover) receive(role int, records []byte) (n int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for ; len(records) > 0; n++ {
@@ -382,7 +369,7 @@ func (f *failover) receive(id int, records []byte) (n int) {
 			break // the message counts as lost
 		}
 		f.received[binary.BigEndian.Uint64(v.Body())] = true
-		f.from[id]++
+		f.from[role]++
 		records = records[v.Size():]
 	}
 	return n
