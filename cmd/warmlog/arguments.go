@@ -271,6 +271,7 @@ func isNumber(word string) bool { return word != "" && strings.Trim(word, "01234
 func (l *commandLine) addressFlag() string {
 	name := map[string]string{
 		"serve": "listen", "nameservice": "listen", "master": "ha", "replicate": "from", "cluster": "lease",
+		"voters": "lease", "arbiter": "voter",
 	}[l.cmd.Name()]
 	if l.cmd.Flags().Lookup(brokerFlag) != nil {
 		name = brokerFlag

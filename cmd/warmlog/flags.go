@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -18,6 +19,9 @@ func showReadableDefaults(cmd *cobra.Command) {
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		if value, ok := f.Value.(*typed.Flag); ok {
 			f.DefValue = value.Readable()
+			if strings.Contains(f.Usage, "(default ") { // it depends on other flags
+				f.DefValue = ""
+			}
 		}
 	})
 	for _, sub := range cmd.Commands() {

@@ -36,8 +36,12 @@ func TestFlagsAcceptWhatPeopleType(t *testing.T) {
 func TestListsOfAddressesInFlags(t *testing.T) {
 	for _, url := range []string{"etcd://a:1; b:2;", " etcd://a:1/,etcd://b:2/"} {
 		f := leaseFlags{url: url}
-		if err := f.check(); err != nil || !slices.Equal(f.options.Endpoints, []string{"a:1", "b:2"}) {
-			t.Errorf("%q: %q, %v", url, f.options.Endpoints, err)
+		if err := f.check(); err != nil || !slices.Equal(f.endpoints, []string{"a:1", "b:2"}) {
+			t.Errorf("%q: %q, %v", url, f.endpoints, err)
+		}
+		f = leaseFlags{url: strings.ReplaceAll(url, etcdScheme, raftScheme)}
+		if err := f.check(); err != nil || !slices.Equal(f.voters, []string{"a:1", "b:2"}) {
+			t.Errorf("%q: %q, %v", f.url, f.voters, err)
 		}
 	}
 	for _, args := range [][]string{

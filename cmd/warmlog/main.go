@@ -133,6 +133,7 @@ The directory of a store is an argument or --dir. A switch is turned off as in -
 	root.AddCommand(a.cat(), a.get(), a.find(), a.inspect(), a.verify(), a.diff(), a.residency(), a.append(), a.repair(), a.backup(),
 		a.trim(), a.master(), a.replicate(), a.serve(), a.nameService(), a.cluster(), a.demo())
 	root.AddCommand(a.status(), a.lags(), a.promote(), a.inSync(), a.reset(), a.giveUp(), a.restore())
+	root.AddCommand(a.arbiter(), a.voters())
 	a.registerVersion(root)
 	a.noteStart(root)
 	showReadableDefaults(root)

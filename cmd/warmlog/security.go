@@ -25,6 +25,13 @@ type securityFlags struct {
 }
 
 func (f *securityFlags) register(cmd *cobra.Command) {
+	f.registerFiles(cmd)
+	cmd.Flags().BoolVar(&f.noRocketMQ, "no-rocketmq", false,
+		"refuse slaves with RocketMQ's protocol, which has no authentication")
+}
+
+// registerFiles adds the flags of TLS and the secret, which also protect the voters.
+func (f *securityFlags) registerFiles(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVar(&f.cert, "tls-cert", "", "PEM file with the certificate of this node; enables TLS between nodes")
 	flags.StringVar(&f.key, "tls-key", "", "PEM file with the key of --tls-cert")
@@ -32,7 +39,6 @@ func (f *securityFlags) register(cmd *cobra.Command) {
 	flags.StringVar(&f.secret, "secret-file", "", "file with the secret that all nodes of the cluster share")
 	flags.StringVar(&f.otherSecret, "other-secret-file", "",
 		"file with the secret that is accepted besides --secret-file, while the nodes change to it")
-	flags.BoolVar(&f.noRocketMQ, "no-rocketmq", false, "refuse slaves with RocketMQ's protocol, which has no authentication")
 	cmd.MarkFlagsRequiredTogether("tls-cert", "tls-key")
 }
 

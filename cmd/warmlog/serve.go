@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -37,8 +38,10 @@ Give each broker of a group the --ha addresses of the others by --replica: a mas
 restarts, maybe with a new disk, then first copies the messages that it lacks.
 warmlog status shows the state of the group, and warmlog promote makes a slave the master.
 
-With --lease etcd elects the master of two or more brokers, which have ids above 0. A
-message is acknowledged once all brokers of the in-sync set have it: see warmlog cluster.
+With --lease the brokers, which have ids above 0, elect their master. --lease lists three or
+five voters, and each broker runs one of them with --voter. Two brokers need warmlog arbiter
+as the third. --lease can name an etcd instead.
+A message is acknowledged once all brokers of the in-sync set have it: see warmlog cluster.
 Three brokers with --in-sync 1 keep two copies while one of them is down.
 If that set is lost, run warmlog promote --force at one broker: an unclean election.
 Sends pause for --lease-ttl if the master fails, and for --dead-after if a slave hangs.
@@ -55,7 +58,8 @@ and --disk-limits delete nothing. Give --retention at each start to delete messa
   warmlog serve /data/store --retention 1d --archive 's3://logs/broker-a?max-age=90d'
   warmlog serve -c broker.conf -n 'ns1:9876;ns2:9876'
   warmlog serve --dir /data/slave --broker-id 1 --namesrv 127.0.0.1:9876 --listen :10921 --ha :10922
-  warmlog serve --dir /data/a --broker-id 1 --namesrv ns1:9876 --lease etcd://etcd1:2379 --listen :10911 --ha :10912 --init`,
+  warmlog serve /data/a --broker-id 1 --namesrv ns1:9876 --listen :10911 --ha :10912 \
+      --lease raft://a:10913,b:10913,c:10913 --voter :10913 --init`,
 		Args: cobra.NoArgs,
 		// Before cobra checks which flags are required together.
 		PreRunE: func(cmd *cobra.Command, _ []string) error { return f.applyFile(cmd.Flags()) },
@@ -94,14 +98,6 @@ func (a *app) runServe(ctx context.Context, f *serveFlags) error {
 		defer names.Close()
 		o.NameServers = append(o.NameServers, address)
 	}
-	if f.lease.url != "" {
-		lease, err := f.lease.open(o.Cluster + "/" + o.Name)
-		if err != nil {
-			return err
-		}
-		defer lease.Close()
-		o.Lease = lease
-	}
 	var web net.Listener
 	if f.http != "" {
 		if web, err = net.Listen("tcp", f.http); err != nil {
@@ -112,7 +108,7 @@ func (a *app) runServe(ctx context.Context, f *serveFlags) error {
 	}
 	o.SetGiven(f.given)
 	o.SetAsWritten(f.applied.AsWritten)
-	b, err := broker.Open(ctx, o)
+	b, closeBroker, err := openBroker(ctx, o, &f.lease, s)
 	if err != nil {
 		return err
 	}
@@ -146,5 +142,30 @@ func (a *app) runServe(ctx context.Context, f *serveFlags) error {
 	defer stop()
 	<-ctx.Done()
 	f.drain.run(context.WithoutCancel(ctx), b, o.Logger)
-	return s.run(ctx, b.Close)
+	return s.run(ctx, closeBroker)
+}
+
+// openBroker opens a broker with the lease of the flags, if they have one. The returned function closes both.
+func openBroker(
+	ctx context.Context, o broker.Options, f *leaseFlags, s *shutdown,
+) (*broker.Broker, func() error, error) {
+	if f.url == "" {
+		b, err := broker.Open(ctx, o)
+		return b, b.Close, err
+	}
+	user := leaseUser{cluster: o.Cluster + "/" + o.Name, dir: o.Dir, security: o.Security, logger: o.Logger}
+	lease, err := f.openWithin(ctx, user, o.Store.LockWait)
+	if err != nil {
+		return nil, nil, err
+	}
+	o.Lease = lease
+	b, err := broker.Open(ctx, o)
+	if err != nil {
+		return nil, nil, errors.Join(err, lease.Close())
+	}
+	return b, func() error {
+		err := b.Close() // first, because the hand-over may need the vote of this process
+		s.waiting(leaseStep)
+		return errors.Join(err, lease.Close())
+	}, nil
 }

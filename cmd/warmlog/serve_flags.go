@@ -22,12 +22,8 @@ import (
 	"github.com/warmlog/warmlog/schedule"
 )
 
-const (
-	// minLeaseTTL is the shortest lease that package etcdlease accepts.
-	minLeaseTTL = 2 * time.Second
-	// frameOverhead is enough bytes for the header and the properties of a request with a message.
-	frameOverhead = 1 << 20
-)
+// frameOverhead is enough bytes for the header and the properties of a request with a message.
+const frameOverhead = 1 << 20
 
 // serveFlags are the table of settings, and the flags of the process, which a client can neither see nor change.
 type serveFlags struct {
@@ -91,8 +87,8 @@ func (f *serveFlags) register(cmd *cobra.Command) {
 	config.Assign(flags, config.Replication)
 
 	f.lease.register(cmd)
-	flags.Var(typed.Duration(&f.lease.options.TTL, 10*time.Second), "lease-ttl",
-		"duration of the lease, in whole seconds: the time until another broker replaces a failed master")
+	f.lease.registerVoter(cmd)
+	f.lease.registerTTL(cmd)
 	flags.BoolVar(&f.init, "init", false, "with --lease, let this broker be the first master of a new cluster; "+
 		"no effect once its store has been a master or slave")
 	config.Assign(flags, config.Election)
@@ -146,13 +142,14 @@ func (f *serveFlags) check() error {
 	if !f.given.Has("max-frame") {
 		f.MaxFrame = max(f.MaxFrame, f.MaxBody+frameOverhead, f.MaxTable+frameOverhead)
 	}
+	f.lease.hasTTL = f.given.Has("lease-ttl")
 	err := errors.Join(f.table.Check(), f.checkAddresses(), f.checkDeduplication(), f.lease.check(),
 		checkDeadAfter(f.deadAfter), f.drain.check())
 	if err != nil {
 		return err
 	}
 	hasLease := f.lease.url != ""
-	switch ttl := f.lease.options.TTL; {
+	switch {
 	case f.Dir == "" || f.Name == "" || f.Listen == "" || f.HA == "":
 		return errors.New("--dir, --broker-name, --listen and --ha must not be empty")
 	case f.revealPasswords && f.access.admin == "":
@@ -164,10 +161,6 @@ func (f *serveFlags) check() error {
 			"--protocol rocketmq")
 	case !hasLease && f.init:
 		return errors.New("--init requires --lease")
-	case !hasLease && f.given.Has("lease-ttl"):
-		return errors.New("--lease-ttl requires --lease")
-	case ttl < minLeaseTTL || ttl%time.Second != 0:
-		return fmt.Errorf("--lease-ttl is %v, must be whole seconds, at least %v", ttl, minLeaseTTL)
 	case !hasLease && f.ID != 0 && len(f.NameServers) == 0 && f.nameService == "" && f.MasterHA == "":
 		return errors.New("a slave requires --namesrv or --master-ha to find its master")
 	}

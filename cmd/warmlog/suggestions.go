@@ -13,6 +13,7 @@ import (
 // commandSynonyms has the names that other tools give to a command.
 var commandSynonyms = map[string][]string{
 	"append":      {"produce", "publish", "put", "send", "write"},
+	"arbiter":     {"witness"},
 	"backup":      {"copy", "snapshot"},
 	"cat":         {"consume", "dump", "follow", "read", "tail"},
 	"find":        {"query", "search"},

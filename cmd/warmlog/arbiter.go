@@ -1,0 +1,76 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+
+	"github.com/spf13/cobra"
+)
+
+// arbiterJSON is the output of arbiter with --json. It is printed once the voter listens.
+type arbiterJSON struct {
+	Cluster string `json:"cluster"`
+	Address string `json:"address"`
+}
+
+type arbiterFlags struct {
+	groupFlags
+	dir      string
+	untilEOF bool
+}
+
+func (a *app) arbiter() *cobra.Command {
+	var f arbiterFlags
+	cmd := &cobra.Command{
+		Use:   "arbiter [DIR] --lease raft://HOST:PORT,... --voter ADDRESS",
+		Short: "Run a voter without a broker",
+		Long: `arbiter runs a voter that stores no messages. An election needs a majority of the voters, so
+two brokers need a third voter to replace a master that has failed. Run it on a third machine.
+
+Give it the --lease, the secret and the TLS of the brokers. If they have --cluster or
+--broker-name, give it both as --cluster. Each broker group needs an arbiter of its own.
+docs/voters.md shows how to add, replace and remove voters.`,
+		Example: `  warmlog arbiter --dir /data/arbiter --lease raft://a:10913,b:10913,c:10913 --voter :10913
+  warmlog arbiter --dir /data/arbiter --lease raft://a:10913,b:10913,c:10913 --voter :10913 --cluster Shop/shop-a`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if f.dir == "" || f.lease.voter == "" {
+				return misuse{errors.New("--dir and --voter must not be empty")}
+			}
+			if err := f.checkForVoters(); err != nil {
+				return misuse{err}
+			}
+			return a.runArbiter(cmd.Context(), &f)
+		},
+	}
+	f.registerForVoters(cmd)
+	f.lease.registerVoter(cmd)
+	cmd.Flags().StringVar(&f.dir, dirFlag, "", "directory for the state of the voter, which must outlast restarts")
+	registerUntilEOF(cmd, &f.untilEOF)
+	_ = cmd.MarkFlagRequired(dirFlag)
+	_ = cmd.MarkFlagRequired("voter")
+	return cmd
+}
+
+func (a *app) runArbiter(ctx context.Context, f *arbiterFlags) error {
+	user, err := f.user()
+	if err != nil {
+		return err
+	}
+	user.dir, user.logger = f.dir, a.logger(slog.LevelInfo)
+	lease, err := f.lease.openVoters(user)
+	if err != nil {
+		return err
+	}
+	if a.json {
+		_ = writeJSON(a.out, arbiterJSON{f.cluster, f.lease.voter})
+	} else {
+		printf(a.out, "arbiter of %s at %s\n", printable(f.cluster), printable(f.lease.voter))
+	}
+	a.flush()
+	ctx, stop := a.untilEOF(ctx, f.untilEOF)
+	defer stop()
+	<-ctx.Done()
+	return a.newShutdown(defaultGrace, leaseStep).run(ctx, lease.Close)
+}

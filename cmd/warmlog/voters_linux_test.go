@@ -1,0 +1,221 @@
+package main
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/testing/etcdtest"
+	"github.com/warmlog/warmlog/internal/testing/long"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/testport"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
+)
+
+// The tests of this file take the steps of docs/voters.md.
+
+func TestPairWithAnArbiterReplacesAKilledMaster(t *testing.T) {
+	long.Slow(t)
+	t.Parallel()
+	g := newVotingGroup(t, 1, 2, 0)
+	tls := certificates(t)
+	g.security = slices.Concat(tls, secret(t))
+	g.begin()
+	former := g.awaitMaster(2)
+	former.kill()
+	master := g.awaitMaster(1)
+	g.wantMessages(master)
+
+	out := good(t, g.commandLine("voters")...)
+	if !regexp.MustCompile(`^voter +id +role +state\n`).MatchString(out) || strings.Count(out, " answers\n") != 2 ||
+		!regexp.MustCompile(former.voter+` +\w+ +member +silent\n`).MatchString(out) {
+		t.Errorf("the voters after the kill:\n%s", out)
+	}
+	g.start(former)
+	g.wantMessages(master, former)
+
+	g.security = slices.Concat(tls, secret(t))
+	wantRefused(t, exitFailed, "secret", g.commandLine("voters")...)
+}
+
+// The lease outlasts the test, and without the arbiter its release needs the voter of the stopping master.
+func TestMasterHandsOverBeforeItsVoterStops(t *testing.T) {
+	long.Slow(t)
+	t.Parallel()
+	g := newVotingGroup(t, 1, 2, 0)
+	g.flags = []string{"--lease-ttl=10m", "--dead-after=1m"}
+	g.begin()
+	former, arbiter := g.awaitMaster(2), g.machines[2]
+	g.awaitMembers(g.machines...)
+	arbiter.stop()
+	g.awaitMaster(2)
+	former.stop()
+	g.start(arbiter)
+	g.start(former)
+	g.wantMessages(g.otherBroker(former), former)
+	if master := g.awaitMaster(2); master == former {
+		t.Error("the slave has not taken over")
+	}
+}
+
+func TestVotersAreAddedRemovedAndMovedWhileTheGroupRuns(t *testing.T) {
+	long.Slow(t)
+	t.Parallel()
+	g := newVotingGroup(t, 1, 2, 0)
+	g.begin()
+	a, b, old, added := g.machines[0], g.machines[1], g.machines[2], newMachine(t, 0)
+
+	g.machines = append(g.machines, added)
+	g.start(added)
+	if out := good(t, g.commandLine("voters")...); !regexp.MustCompile(added.voter + ` .* no member`).MatchString(out) {
+		t.Errorf("before the addition:\n%s", out)
+	}
+	g.change("add " + added.voter)
+	g.awaitMembers(a, b, old, added)
+	g.change("remove " + old.voter)
+	old.stop()
+	g.machines = []*machine{a, b, added}
+	id := g.awaitMembers(a, b, added)[added.voter].ID
+
+	added.stop()
+	added.voter = testport.Address(t)
+	g.start(added)
+	if moved := g.awaitMembers(a, b, added)[added.voter]; moved.ID != id {
+		t.Errorf("the moved voter is %s, want %s", moved.ID, id)
+	}
+	g.awaitMaster(2).kill() // the election needs the moved voter, which the list of the other broker lacks
+	master := g.awaitMaster(1)
+	g.wantMessages(master)
+	wantRefused(t, exitFailed, "majority", g.commandLine("voters remove "+id)...)
+}
+
+func TestBrokerRestoredFromABackupGetsANewVoter(t *testing.T) {
+	long.Slow(t)
+	t.Parallel()
+	g := newVotingGroup(t, 1, 2, 3)
+	g.flags = append(g.flags, "--in-sync=1")
+	g.begin()
+	m, backup := g.awaitMaster(3), t.TempDir()
+	former := g.awaitMembers(g.machines...)[m.voter].ID
+	good(t, "backup", m.dir, backup)
+	if _, err := os.Stat(layout.Store(backup).VoterDir()); !errors.Is(err, fs.ErrNotExist) {
+		t.Fatalf("the backup has the voter: %v", err)
+	}
+	g.send(m)
+	m.kill()
+	g.send(g.otherBroker(m))
+
+	storetest.Must(t, os.RemoveAll(m.dir))
+	storetest.Must(t, os.CopyFS(m.dir, os.DirFS(backup)))
+	g.start(m)
+	waitfor.True(t, "a voter with a new ID", func() bool { return g.awaitMembers(g.machines...)[m.voter].ID != former })
+	g.awaitMaster(3)
+	g.wantMessages(g.machines...)
+}
+
+func TestGroupBeginsAgainAfterTheLossOfMostVoters(t *testing.T) {
+	long.Slow(t)
+	t.Parallel()
+	g := newVotingGroup(t, 1, 2, 0)
+	g.begin()
+	g.awaitMembers(g.machines...)
+	wantRefused(t, exitFailed, "majority", g.commandLine("voters recover --force")...)
+	master, arbiter := g.awaitMaster(2), g.machines[2]
+	left := g.otherBroker(master)
+	for _, m := range []*machine{arbiter, master} {
+		m.kill()
+		storetest.Must(t, os.RemoveAll(m.dir))
+	}
+	if _, errOut, code := tool(t, g.commandLine("voters")...); code != exitGood ||
+		!strings.Contains(errOut, "only 1 of 3 members answer") {
+		t.Errorf("without a majority: exit %d, %s", code, errOut)
+	}
+
+	g.change("recover --force")
+	g.wantMessages(left)
+	for _, m := range []*machine{master, arbiter} {
+		g.start(m)
+		g.change("add " + m.voter)
+	}
+	g.awaitMembers(g.machines...)
+	g.awaitMaster(2).kill()
+	g.wantMessages(g.awaitMaster(1))
+}
+
+func TestGroupThatHasLostAllVotersIsPromotedByForce(t *testing.T) {
+	long.Slow(t)
+	t.Parallel()
+	g := newVotingGroup(t, 1, 2, 0)
+	g.begin()
+	for _, m := range g.machines {
+		m.kill()
+		storetest.Must(t, os.RemoveAll(layout.Store(m.dir).VoterDir()))
+	}
+	for _, m := range g.machines {
+		g.start(m)
+	}
+	g.promoteByForce(g.machines[1])
+	g.awaitMaster(2)
+	g.wantMessages(g.machines[:2]...)
+}
+
+// promoteByForce makes a broker the first master of new voters.
+func (g *votingGroup) promoteByForce(m *machine) {
+	g.t.Helper()
+	g.awaitMembers(g.machines...)
+	m.reports("the cluster has no in-sync set")
+	wantRefused(g.t, exitFailed, "has never had a leader", g.commandLine("cluster")...)
+	good(g.t, "promote", "--force", "--broker", m.listen)
+}
+
+// The master does not wait for its slave, which lacks the last message. No promotion is forced.
+func TestStaticPairChangesToVoters(t *testing.T) {
+	long.Slow(t)
+	t.Parallel()
+	g := newVotingGroup(t, 0, 1, 0)
+	master, slave := g.machines[0], g.machines[1]
+	master.serve(t, "--replica", slave.ha)
+	slave.serve(t, "--replica", master.ha, "--master-ha", master.ha)
+	g.wantMessages(master, slave)
+	slave.stop()
+	g.send(master)
+	master.stop()
+
+	master.id = 2
+	for _, m := range slices.Backward(g.machines) {
+		g.start(m)
+	}
+	g.awaitMaster(2)
+	g.wantMessages(master, slave)
+	g.awaitMaster(2).kill()
+	g.wantMessages(g.awaitMaster(1))
+}
+
+func TestPairChangesFromEtcdToVoters(t *testing.T) {
+	long.Slow(t)
+	t.Parallel()
+	g := newVotingGroup(t, 1, 2, 0)
+	etcd := []string{"--lease", etcdScheme + etcdtest.Start(t).Address}
+	g.machines[0].serve(t, append(etcd, "--init")...)
+	g.machines[1].serve(t, etcd...)
+	master := g.awaitMasterOf(etcd, 2)
+	slave := g.otherBroker(master)
+	g.send(master)
+	slave.stop()
+	g.send(g.awaitMasterOf(etcd, 1))
+	master.stop()
+
+	for _, m := range g.machines {
+		g.start(m)
+	}
+	g.promoteByForce(master)
+	g.awaitMaster(2)
+	g.wantMessages(master, slave)
+	g.awaitMaster(2).kill()
+	g.wantMessages(g.awaitMaster(1))
+}
