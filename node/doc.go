@@ -54,7 +54,7 @@
 //	alone             nothing
 //	static master     Listen; Replicas and Acks for stronger guarantees
 //	static slave      Master, and Listen so that it can be promoted
-//	elected master    Lease and Listen at each node: see package replication/etcdlease
+//	elected master    Lease and Listen at each node: see package replication/raftlease, or etcdlease
 //
-// The package links neither Prometheus nor etcd. docs/embedding.md is its manual.
+// The package links neither Prometheus nor a lease. docs/embedding.md is its manual.
 package node

@@ -10,7 +10,8 @@
 // It replicates a bare log, whose readers keep their own positions. For consumer groups, reads from slaves and clients
 // that find the master, use package node instead: see examples/httpbroker.
 //
-// To elect the master automatically, set replication.Options.Lease: see package etcdlease.
+// To elect the master automatically, set replication.Options.Lease: see the example of package raftlease, and the last
+// step of docs/tutorial.md.
 package main
 
 import (

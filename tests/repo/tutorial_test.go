@@ -28,6 +28,8 @@ var (
 	localAddress = regexp.MustCompile(`127\.0\.0\.1:\d+`)
 	// approximate is a figure that differs between runs. It stands for any other one but 0.
 	approximate = regexp.MustCompile(`about [1-9]\d*`)
+	// elected is the winner of an election between two slaves. It stands for the other one, too.
+	elected = regexp.MustCompile(`^[bc] accepts`)
 )
 
 // The test follows the page as its reader does: it adds each block of Go code to the program, types each command, and
@@ -177,7 +179,7 @@ func (sh *shell) run(t *testing.T, command string, want []string) (unexpected er
 			hasEnded = true
 		case line == "":
 			t.Fatalf("%s prints an empty line, or the shell has ended", command)
-		case len(want) > 0 && withoutFigures(line) == withoutFigures(want[0]):
+		case len(want) > 0 && withoutChance(line) == withoutChance(want[0]):
 			want = want[1:]
 		case unexpected == nil:
 			unexpected, want = fmt.Errorf("%s prints %q, want %q", command, line, want), nil
@@ -186,4 +188,7 @@ func (sh *shell) run(t *testing.T, command string, want []string) (unexpected er
 	return unexpected
 }
 
-func withoutFigures(line string) string { return approximate.ReplaceAllString(line, "about N") }
+// withoutChance replaces the parts of a line that differ between runs.
+func withoutChance(line string) string {
+	return elected.ReplaceAllString(approximate.ReplaceAllString(line, "about N"), "a slave accepts")
+}
