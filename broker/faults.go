@@ -10,7 +10,7 @@ import (
 // of forwarding. The broker may still serve.
 func (b *Broker) Faults() []replication.Fault {
 	all := b.replication.Status().Faults
-	for _, f := range slices.Concat(b.cluster.Names().Faults(), b.forwarder.Faults(), b.leaseForwarder.Faults()) {
+	for _, f := range slices.Concat(b.cluster.Names().Faults(), b.forwarder.Faults()) {
 		all = append(all, replication.Fault(f))
 	}
 	return all

@@ -45,7 +45,7 @@ func (b *Broker) newForwarders() (ofWrites, ofLeases *forward.Forwarder) {
 		}
 		b.dispatch(r, requestsByCode[r.Code], finished)
 	}
-	return ofWrites, forward.New(o)
+	return ofWrites, ofWrites.Sibling(o)
 }
 
 // forwards reports whether this broker passes writes to the master. A configured slave that has never been the master

@@ -41,59 +41,112 @@ type degradable interface {
 // faultInterval is the time between two looks at the state of a node.
 const faultInterval = time.Second
 
-// watchFaults reports the states that are faults if they last, until the node ends. It does not depend on the driver,
-// so it also finds a change of the role that hangs.
-func (n *Node) watchFaults() {
-	last := n.driver.view()
-	for sleep(n.ctx, faultInterval); !n.closing.Load(); sleep(n.ctx, faultInterval) {
-		now := n.driver.view()
-		n.endOutdatedFaults(last, now)
-		last = now
-		var refused, noMaster, notAccepting, lowered, notRestored error
-		var absent map[string]error
-		if n.leading.Load() {
-			notAccepting, absent = n.master.admit(), n.missingSlaves()
-			lowered, notRestored = n.master.needlessLowering()
-		} else if noMaster = n.whyNoMaster(); isLastingRefusal(noMaster) {
-			refused = noMaster
+// faultyState is a state of a node that is a fault if it lasts.
+type faultyState struct {
+	kind    fault.Kind
+	subject string
+	cause   func(*Node) error // nil: the node is not in that state
+}
+
+var faultyStates = []faultyState{
+	{fault.Refused, "", asSlave(func(n *Node) error {
+		if err := n.whyNoMaster(); isLastingRefusal(err) {
+			return err
 		}
-		n.faults.Observe(fault.Refused, "", refused)
-		if refused == nil { // else one warning is enough, but the slave still has no master
-			n.faults.Observe(fault.NoMaster, "", noMaster)
+		return nil
+	})},
+	{fault.NoMaster, "", asSlave(func(n *Node) error {
+		if n.faults.IsLasting(fault.Refused, "") { // one fault is enough
+			return nil
 		}
-		n.faults.Observe(fault.NotAccepting, "", notAccepting)
-		n.faults.Replace(fault.SlaveAbsent, absent)
-		n.faults.Observe(fault.AcksLowered, "", lowered)
-		n.faults.Observe(fault.AcksNotRestored, "", notRestored)
-		n.observeLosses()
-		var unreadable error
+		return n.whyNoMaster()
+	})},
+	{fault.NotAccepting, "", asMaster((*master).admit)},
+	{fault.AcksLowered, "", asMaster(func(m *master) error {
+		lowered, _ := m.needlessLowering()
+		return lowered
+	})},
+	{fault.AcksNotRestored, "", asMaster(func(m *master) error {
+		_, notRestored := m.needlessLowering()
+		return notRestored
+	})},
+	{fault.LeaseFailing, readRequest, func(n *Node) error {
 		if failure := n.driver.lease.unreadable.Load(); failure != nil {
-			unreadable = *failure
+			return *failure
 		}
-		n.faults.Observe(fault.LeaseFailing, "read", unreadable)
+		return nil
+	}},
+	{fault.LeaseDegraded, "", func(n *Node) error {
 		if lease, ok := n.o.Lease.(degradable); ok {
-			n.faults.Observe(fault.LeaseDegraded, "", lease.Fault())
+			return lease.Fault()
 		}
+		return nil
+	}},
+}
+
+// asSlave restricts a faulty state to slaves.
+func asSlave(cause func(*Node) error) func(*Node) error {
+	return func(n *Node) error {
+		if n.leading.Load() {
+			return nil
+		}
+		return cause(n)
 	}
 }
 
-// refusalMemory is the time after which a node has evidently stopped asking another one that refuses it. It asks at
-// least once a second while it needs the answer.
-const refusalMemory = 3 * time.Second
+// asMaster restricts a faulty state to the master.
+func asMaster(cause func(*master) error) func(*Node) error {
+	return func(n *Node) error {
+		if !n.leading.Load() {
+			return nil
+		}
+		return cause(&n.master)
+	}
+}
 
-// endOutdatedFaults ends the faults of attempts that are no longer made, so that no success would end them.
-func (n *Node) endOutdatedFaults(last, now *view) {
-	if now.Lease == 0 || now.Lease != last.Lease {
-		n.faults.Observe(fault.LeaseFailing, renewRequest, nil)
-		n.faults.Observe(fault.LeaseFailing, storeRequest, nil)
+// The times after which a refused node has evidently stopped trying.
+const (
+	// questionMemory is for the questions of this node. It asks at least once a second while it needs the answer.
+	questionMemory = 3 * time.Second
+	// callerMemory is for other nodes. RocketMQ's slaves are the slowest, with an attempt in 11 s.
+	callerMemory = 20 * time.Second
+)
+
+// watchFaults reports the states that are faults if they last, until the node ends. It does not depend on the driver,
+// so it also finds a change of the role that hangs.
+func (n *Node) watchFaults() {
+	wasMaster := n.driver.view().Master
+	for sleep(n.ctx, faultInterval); !n.closing.Load(); sleep(n.ctx, faultInterval) {
+		isMaster := n.driver.view().Master
+		if wasMaster && !isMaster { // the refused slaves turn to the next master
+			n.faults.Replace(fault.Refusing, nil)
+		}
+		wasMaster = isMaster
+		n.faults.Expire(fault.Refusing, callerMemory)
+		n.faults.Expire(fault.Refused, questionMemory)
+		for _, s := range faultyStates {
+			n.faults.Observe(s.kind, s.subject, s.cause(n))
+		}
+		n.faults.Replace(fault.SlaveAbsent, n.missingSlaves())
+		n.observeLosses()
 	}
-	if !now.Vacant {
-		n.faults.Observe(fault.LeaseFailing, acquireRequest, nil)
+}
+
+// isFaultOver implements [fault.List].IsOver. With it, a status never shows a state together with the fault of the
+// state before.
+func (n *Node) isFaultOver(kind fault.Kind, subject string) bool {
+	for _, s := range faultyStates {
+		if s.kind == kind && s.subject == subject {
+			return s.cause(n) == nil
+		}
 	}
-	if last.Master && !now.Master { // the refused slaves turn to the next master
-		n.faults.Replace(fault.Refusing, nil)
+	switch kind {
+	case fault.SlaveAbsent:
+		return n.missingSlaves()[subject] == nil
+	case fault.LeaseFailing:
+		return !n.driver.lease.needs(subject)
 	}
-	n.faults.Expire(fault.Refused, refusalMemory)
+	return false
 }
 
 // whyNoMaster returns why this slave does not follow a master, or nil if it does.
@@ -131,8 +184,11 @@ func (n *Node) noteFailure(address string, err error, hasFollowed bool) {
 	}
 }
 
-// missingSlaves returns why the slaves that this master remembers do not follow it, by name.
+// missingSlaves returns why the slaves that this master remembers do not follow it, by name. A slave has none.
 func (n *Node) missingSlaves() map[string]error {
+	if !n.leading.Load() {
+		return nil
+	}
 	causes := map[string]error{}
 	m := &n.master
 	m.mu.Lock()

@@ -201,11 +201,7 @@ func (m *machine) awaitFault(name, subject string) {
 func (m *machine) wantEndOf(name string) {
 	m.g.t.Helper()
 	time.Sleep(5 * time.Second)
-	for _, f := range m.node.Status().Faults {
-		if f.Name == name {
-			m.g.t.Errorf("%s still has the fault %v", m.name, f)
-		}
-	}
+	m.wantWithout(name)
 }
 
 func TestFaultsOfTheLeaseEndWithTheirRequests(t *testing.T) {
@@ -232,6 +228,83 @@ func TestFaultsOfTheLeaseEndWithTheirRequests(t *testing.T) {
 		g.converge(winner, loser)
 		loser.wantEndOf("lease-failing")
 	}))
+}
+
+// The node keeps the state of the lease that it has read last, in which the lease is vacant.
+func TestFailedAcquisitionEndsAtANodeThatCannotReadTheLease(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		g := startGroup(t, groupOptions{size: 3, ttl: defaultTTL})
+		loser, winner := g.members[1], g.members[2]
+		loser.setLeaseFault(memlease.Fault{Late: time.Hour})
+		winner.setLeaseFault(memlease.Fault{Late: time.Hour})
+		g.members[0].kill()
+		loser.awaitFault("lease-failing", "acquire")
+		loser.setLeaseFault(memlease.Fault{Unreachable: true})
+		winner.setLeaseFault(memlease.Fault{})
+		g.await("a follower", func() bool {
+			return winner.node.Status().Accepts && loser.node.Status().Master.State == "follows"
+		})
+		for _, f := range loser.node.Status().Faults {
+			if f.Subject == "acquire" {
+				t.Errorf("a follower has the fault %v", f)
+			}
+		}
+	})
+}
+
+// wantWithout checks that the present status has no fault with a name.
+func (m *machine) wantWithout(name string) {
+	m.g.t.Helper()
+	for _, f := range m.node.Status().Faults {
+		if f.Name == name {
+			m.g.t.Errorf("%s still has the fault %v", m.name, f)
+		}
+	}
+}
+
+func TestStatusAfterARemedyLacksItsFault(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		g := startGroup(t, groupOptions{size: 2, acks: 1})
+		former, next := g.members[0], g.members[1]
+		former.stop()
+		next.awaitFault("no-master", "")
+		must(t, next.promote(false))
+		next.wantWithout("no-master")
+
+		next.awaitFault("not-accepting", "")
+		must(t, next.node.SetAcks(t.Context(), 0))
+		g.await("a master that accepts messages", func() bool { return next.node.Status().Accepts })
+		next.wantWithout("not-accepting")
+
+		former.start()
+		next.awaitFault("acks-lowered", "")
+		must(t, next.node.SetAcks(t.Context(), 1))
+		next.wantWithout("acks-lowered")
+
+		former.stop()
+		next.awaitFault("slave-absent", "")
+		former.start()
+		g.converge(g.members...)
+		next.wantWithout("slave-absent")
+	})
+}
+
+func TestRefusalReplacesTheFaultOfAMissingMaster(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		g := newGroup(t, groupOptions{size: 2})
+		master, slave := g.members[0], g.members[1]
+		master.options.Replicas, slave.options.Replicas, slave.options.Cluster = nil, nil, "other"
+		slave.start()
+		slave.awaitFault("no-master", "")
+		master.start()
+		slave.awaitFault("refused", "")
+		slave.wantWithout("no-master")
+
+		master.awaitFault("refusing", "")
+		slave.stop()
+		time.Sleep(16 * time.Second)
+		master.wantEndOf("refusing")
+	})
 }
 
 func TestRefusedQuestionIsNoFaultOnceTheNodeFollows(t *testing.T) {

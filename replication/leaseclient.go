@@ -3,6 +3,7 @@ package replication
 import (
 	"context"
 	"errors"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -16,6 +17,15 @@ type leaseClient struct {
 	refreshes chan chan<- error // of callers that need the current state
 	// unreadable is the error of the last read, or nil. A read can take longer than a fault is remembered.
 	unreadable atomic.Pointer[error]
+
+	mu   sync.Mutex
+	last map[string]leaseRequest // by the subject of its fault; guarded by mu
+}
+
+// leaseRequest is the last request of one sort.
+type leaseRequest struct {
+	epoch int64     // of the lease that the node had, or 0
+	ended time.Time // zero: it runs
 }
 
 // rereadInterval is the time between two reads of a lease that is vacant or has failed.
@@ -93,6 +103,7 @@ func (c *leaseClient) refresh(ctx context.Context) error {
 
 // The requests, as subjects of their faults.
 const (
+	readRequest    = "read"
 	acquireRequest = "acquire"
 	renewRequest   = "renew"
 	storeRequest   = "change the in-sync set"
@@ -104,8 +115,9 @@ func (c *leaseClient) call(a core.Action) core.Event {
 	switch a := a.(type) {
 	case core.Acquire:
 		candidate := Candidate{Member: Member(a.Member), Epoch: a.Epoch, Revision: a.Revision, Replace: a.Replace}
+		end := c.begin(acquireRequest, 0)
 		term, err := lease.Acquire(n.ctx, candidate)
-		c.observe(acquireRequest, err)
+		end(err)
 		return core.Acquired{Lease: term.toCore(), Err: err}
 	case core.Renew:
 		if a.Probe {
@@ -113,8 +125,9 @@ func (c *leaseClient) call(a core.Action) core.Event {
 		}
 		ctx, cancel := context.WithTimeout(n.ctx, a.Within)
 		defer cancel()
+		end := c.begin(renewRequest, a.Lease.Epoch)
 		term, err := lease.Renew(ctx, termOf(a.Lease))
-		c.observe(renewRequest, err)
+		end(err)
 		if err != nil {
 			return core.Renewed{Lease: a.Lease, Err: err}
 		}
@@ -126,8 +139,9 @@ func (c *leaseClient) call(a core.Action) core.Event {
 		for i, m := range a.Members {
 			members[i] = Member(m)
 		}
+		end := c.begin(storeRequest, a.Lease.Epoch)
 		err := lease.SetInSync(ctx, termOf(a.Lease), members)
-		c.observe(storeRequest, err)
+		end(err)
 		return core.Stored{Epoch: a.Lease.Epoch, Err: err}
 	case core.Release:
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(n.ctx), n.o.DeadAfter)
@@ -139,12 +153,41 @@ func (c *leaseClient) call(a core.Action) core.Event {
 	return core.Released{}
 }
 
-// observe records the result of a request. The errors of this package are answers of a lease that works.
-func (c *leaseClient) observe(request string, err error) {
-	if errors.Is(err, ErrLeaseTaken) || errors.Is(err, ErrNotInSync) || errors.Is(err, ErrLeaseLost) {
-		err = nil
+// begin records that a request runs, and returns the function that records its result. The errors of this package are
+// answers of a lease that works.
+func (c *leaseClient) begin(request string, epoch int64) (end func(error)) {
+	c.note(request, leaseRequest{epoch: epoch})
+	return func(err error) {
+		c.note(request, leaseRequest{epoch: epoch, ended: time.Now()})
+		if errors.Is(err, ErrLeaseTaken) || errors.Is(err, ErrNotInSync) || errors.Is(err, ErrLeaseLost) {
+			err = nil
+		}
+		c.n.faults.Observe(fault.LeaseFailing, request, err)
 	}
-	c.n.faults.Observe(fault.LeaseFailing, request, err)
+}
+
+func (c *leaseClient) note(request string, r leaseRequest) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.last == nil {
+		c.last = map[string]leaseRequest{}
+	}
+	c.last[request] = r
+}
+
+// needs reports whether the node still makes a request. Otherwise no success would end its fault.
+func (c *leaseClient) needs(request string) bool {
+	c.mu.Lock()
+	last := c.last[request]
+	c.mu.Unlock()
+	n, view := c.n, c.n.driver.view()
+	// A node that cannot read the lease takes it for vacant, also while it follows the next leader.
+	isTaken := !view.Vacant || n.whyNoMaster() == nil
+	if view.Lease != last.epoch || request == acquireRequest && isTaken {
+		return false
+	}
+	// Between two attempts, a candidate may wait for a silent node.
+	return last.ended.IsZero() || time.Since(last.ended) < n.o.DeadAfter+questionMemory
 }
 
 func (t Term) toCore() core.Lease {

@@ -140,6 +140,7 @@ func newNode(store *warmlog.Store, o Options, state *stateFile) *Node {
 	n := &Node{log: store.Replica(), o: o, state: state, connections: connections{max: o.MaxLinks}}
 	n.parts = parts.Of(store)
 	n.repairs, n.faults = newRepairs(n), fault.NewList(o.Logger)
+	n.faults.IsOver = n.isFaultOver
 	n.closeOnce = sync.OnceValue(n.close)
 	n.ctx, n.stop = context.WithCancel(context.Background())
 	n.master.n, n.master.peers, n.master.showing = n, map[string]*peer{}, newLock()

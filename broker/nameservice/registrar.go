@@ -88,12 +88,15 @@ func NewRegistrar(o RegistrarOptions) *Registrar {
 	}
 	r := &Registrar{o: o, dialer: peer.Dialer{Credentials: o.Credentials, TLS: o.TLS}}
 	r.faults = fault.NewList(o.Logger)
+	r.faults.IsOver = r.isFaultOver
 	r.changes.Store(1)
 	ctx, stop := context.WithCancel(context.Background())
 	r.stop = stop
 	for _, address := range o.Servers {
 		s := &server{address: address, update: make(chan struct{}, 1)}
 		r.servers = append(r.servers, s)
+	}
+	for _, s := range r.servers {
 		r.done.Go(func() { r.keep(ctx, s) })
 		r.done.Go(func() { r.watchRivals(ctx, s) })
 	}
@@ -177,6 +180,7 @@ func (r *Registrar) keep(ctx context.Context, s *server) {
 		if registration == nil {
 			if isWhole {
 				disconnect()
+				r.faults.Observe(fault.NotRegistered, s.address, nil) // the broker no longer wants to be
 			}
 		} else if err := r.register(ctx, s, &conn, registration); err != nil {
 			disconnect()

@@ -23,6 +23,26 @@ const (
 // Faults returns the lasting faults with the name servers. It is for the packages of this module alone.
 func (r *Registrar) Faults() []fault.Fault { return r.faults.Lasting() }
 
+// isFaultOver ends a conflict with the connection to its name server, which then drops the broker from its routes.
+func (r *Registrar) isFaultOver(kind fault.Kind, address string) bool {
+	return kind == fault.NameConflict && !slices.ContainsFunc(r.servers, func(s *server) bool {
+		return s.address == address && s.isConnected()
+	})
+}
+
+func (s *server) isConnected() bool {
+	conn := s.conn.Load()
+	if conn == nil {
+		return false
+	}
+	select {
+	case <-conn.Done():
+		return false
+	default:
+		return true
+	}
+}
+
 // watchRivals reports a broker of another group that has the name and id of this one at a name server, until ctx ends.
 // The answer to a registration does not show that: a name server replaces the other broker, or ignores this one.
 func (r *Registrar) watchRivals(ctx context.Context, s *server) {

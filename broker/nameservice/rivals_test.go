@@ -144,3 +144,20 @@ func TestNameServerThatStaysAwayIsAFault(t *testing.T) {
 	t.Cleanup(s.Close)
 	waitfor.True(t, "the end of the fault", func() bool { return len(r.Faults()) == 0 })
 }
+
+func TestConflictEndsWithItsNameServer(t *testing.T) {
+	long.Slow(t)
+	t.Parallel()
+	s, server := serve(t, "127.0.0.1:0")
+	t.Cleanup(s.Close)
+	one := claimant(t, server, firstBroker, 0, 1)
+	claimant(t, server, secondBroker, 0, 1)
+	awaitConflict(t, one.Faults)
+	s.Close()
+	waitfor.Receive(t, "the end of the connection", one.servers[0].conn.Load().Done())
+	for _, f := range one.Faults() {
+		if f.Name == fault.NameConflict.Name {
+			t.Errorf("the fault %v", f)
+		}
+	}
+}

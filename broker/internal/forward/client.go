@@ -120,12 +120,13 @@ func (c *Client) advance(f *Forwarder, queue []write) []write {
 	case f.runIf(first.Request, f.isLocal):
 		return queue[1:]
 	}
-	queue, reason := c.forward(f, queue)
+	master := f.o.Master()
+	queue, reason := c.forward(f, master, queue)
 	if reason == nil {
 		return queue
 	}
 	if !errors.Is(reason, errNoMaster) && !errors.Is(reason, errNotAccepting) {
-		f.outage.report(reason)
+		f.outage.report(master, reason)
 	}
 	isLong := f.outage.fail(time.Now()) >= f.o.Hold
 	for len(queue) > 0 && (isLong || time.Since(queue[0].arrived) >= f.o.Hold) {
@@ -140,8 +141,7 @@ func (c *Client) advance(f *Forwarder, queue []write) []write {
 
 // forward sends the first writes of a queue to the master, and relays the answers. It returns the end of the queue that
 // is unanswered, and an error if the first of these writes has found no master.
-func (c *Client) forward(f *Forwarder, queue []write) ([]write, error) {
-	master := f.o.Master()
+func (c *Client) forward(f *Forwarder, master Master, queue []write) ([]write, error) {
 	if master == (Master{}) {
 		return queue, errNoMaster
 	}
@@ -195,7 +195,7 @@ func (c *Client) relay(ctx context.Context, f *Forwarder, w write, call *remotin
 	case err != nil:
 		c.tunnel.close() // so that unread writes do not pile up in it
 		answer = noAnswer(c.tunnel.master, err)
-		f.outage.report(errors.New(answer.Remark))
+		f.outage.report(c.tunnel.master, errors.New(answer.Remark))
 	case isNotRun(answer):
 		return false
 	default:
@@ -223,6 +223,7 @@ func (f *Forwarder) relayLater(master Master, w write, call *remoting.Call) {
 		case isNotRun(answer):
 			f.giveUp(w.Request, errNotAccepting)
 		default:
+			f.outage.end()
 			_ = w.Ticket().Answer(answer) // likewise
 		}
 	})

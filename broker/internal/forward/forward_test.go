@@ -13,6 +13,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker/internal/clients"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"go.uber.org/goleak"
 )
@@ -264,7 +265,7 @@ func TestLongOutageRefusesAtOnce(t *testing.T) {
 }
 
 func TestOutageEndsWithASuccessOrSilence(t *testing.T) {
-	var o outage
+	o := outage{reach: new(reach)}
 	now := time.Now()
 	wantAge := func(after, want time.Duration) {
 		t.Helper()
@@ -362,5 +363,32 @@ func TestGreetingForAnEarlierRunIsNotDenied(t *testing.T) {
 	err := new(Client).connect(t.Context(), slave.Forwarder, former, slave.connect())
 	if err == nil || !strings.Contains(err.Error(), ErrOtherRun.Error()) {
 		t.Errorf("connect: %v", err)
+	}
+}
+
+func TestFaultEndsWithoutAnotherWrite(t *testing.T) {
+	long.Slow(t)
+	for name, end := range map[string]func(slave *broker){
+		"no master":      func(slave *broker) { slave.master.Store(&Master{}) },
+		"another master": func(slave *broker) { slave.master.Store(&Master{Address: "other:1", Token: "other"}) },
+		"a sibling succeeds": func(slave *broker) {
+			sibling := slave.Sibling(slave.o)
+			defer sibling.stop()
+			sibling.outage.end()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			master, slave := startMaster(t), start(t, shortHold)
+			slave.master.Store(&Master{Address: master.self.Address, Token: "a wrong one"})
+			conn := slave.connect()
+			waitfor.True(t, "the fault", func() bool {
+				wantAnswer(t, send(t, conn, "a"), remoting.ServiceNotAvailable, "")
+				return len(slave.Faults()) > 0
+			})
+			if end(slave); len(slave.Faults()) > 0 {
+				t.Errorf("the faults %v", slave.Faults())
+			}
+		})
 	}
 }

@@ -68,8 +68,16 @@ type Forwarder struct {
 
 // New returns a forwarder.
 func New(o Options) *Forwarder {
-	f := &Forwarder{o: o}
-	f.outage.faults = fault.NewList(cmp.Or(o.Logger, slog.New(slog.DiscardHandler)))
+	faults := fault.NewList(cmp.Or(o.Logger, slog.New(slog.DiscardHandler)))
+	faults.IsOver = func(_ fault.Kind, address string) bool { return o.Master().Address != address }
+	return newForwarder(o, &reach{faults: faults})
+}
+
+// Sibling returns a forwarder for other requests to the same master. Both have one fault, and are closed together.
+func (f *Forwarder) Sibling(o Options) *Forwarder { return newForwarder(o, f.outage.reach) }
+
+func newForwarder(o Options, r *reach) *Forwarder {
+	f := &Forwarder{o: o, outage: outage{reach: r}}
 	f.ctx, f.stop = context.WithCancel(context.Background())
 	return f
 }

@@ -12,11 +12,16 @@ import (
 // longer outage they are refused at once, so that producers lose no time before they try another broker name.
 type outage struct {
 	active atomic.Bool
-	faults *fault.List
-	faulty atomic.Bool // faults has a failure
+	*reach
 
 	mu          sync.Mutex
 	first, last time.Time // failures; guarded by mu
+}
+
+// reach has the fault of the way to the master. The forwarders of a broker share it, so a success of either ends it.
+type reach struct {
+	faults *fault.List // the subject is the address of the master
+	faulty atomic.Bool // faults has a failure
 }
 
 // outageMemory is the time without a failure after which the next one begins a new outage.
@@ -35,8 +40,8 @@ func (o *outage) fail(now time.Time) time.Duration {
 
 // report records that a write has not reached a master that this broker follows, or has got no answer. Replication
 // reports a master that is missing or accepts no messages.
-func (o *outage) report(cause error) {
-	o.faults.Observe(fault.NotForwarding, "", cause)
+func (o *outage) report(master Master, cause error) {
+	o.faults.Observe(fault.NotForwarding, master.Address, cause)
 	o.faulty.Store(true)
 }
 
@@ -46,6 +51,6 @@ func (o *outage) end() {
 		o.active.Store(false)
 	}
 	if o.faulty.Load() && o.faulty.Swap(false) {
-		o.faults.Observe(fault.NotForwarding, "", nil)
+		o.faults.Replace(fault.NotForwarding, nil)
 	}
 }

@@ -1,7 +1,8 @@
 // Package fault tells lasting faults of a group of nodes from passing ones. Each restart of a node makes some attempts
 // of the others fail, so a single failure is no reason for a warning. One that repeats for the patience of its kind is.
 //
-// Invariant: a lasting fault is logged once for each cause and once at its end, and is listed in between. The package
+// Invariant: a lasting fault is logged once for each cause and once at its end, and is listed in between. It ends
+// with a success, when its owner finds that it is over, or when no failure has been observed for a while. The package
 // stores nothing.
 package fault
 
@@ -21,6 +22,9 @@ const (
 	// the 30 s between two registrations of a broker.
 	Memory = 45 * time.Second
 
+	// reviewInterval is the time between two checks whether a fault has ended without a success.
+	reviewInterval = time.Second
+
 	// Other nodes choose subjects and causes, so their number and size are limited.
 	maxSubjects = 32 // of each kind
 	maxCauses   = 8  // that are logged for one fault
@@ -37,6 +41,11 @@ type Fault struct {
 
 // List has the faults of one node. All methods may be called concurrently.
 type List struct {
+	// IsOver reports whether the cause of a fault is gone although no success was observed: the state has changed, the
+	// subject has left, or the attempt is no longer made. The list asks before it shows a fault, and once a second,
+	// without its lock. Set it before the first use of the list. It must not block. nil: no fault ends in this way.
+	IsOver func(k Kind, subject string) bool
+
 	logger *slog.Logger
 
 	mu      sync.Mutex
@@ -47,7 +56,7 @@ type entry struct {
 	first, last time.Time // failures
 	cause       string
 	logged      []string    // the patterns of the causes; empty while the fault is not lasting
-	expiry      *time.Timer // runs for Memory after the last failure
+	review      *time.Timer // calls List.review
 }
 
 // NewList returns an empty list.
@@ -81,11 +90,10 @@ func (l *List) fail(k Kind, subject, cause string) (age time.Duration, warn bool
 		if l.entries[k] == nil {
 			l.entries[k] = map[string]*entry{}
 		}
-		e = &entry{first: now, expiry: time.AfterFunc(Memory, func() { l.end(k, subject, Memory) })}
+		e = &entry{first: now, review: time.AfterFunc(reviewInterval, func() { l.review(k, subject) })}
 		l.entries[k][subject] = e
 	}
 	e.last, e.cause = now, cause
-	e.expiry.Reset(Memory)
 	age, pattern := now.Sub(e.first), Pattern(cause)
 	if age < k.Patience || len(e.logged) >= maxCauses || slices.Contains(e.logged, pattern) {
 		return age, false
@@ -93,6 +101,22 @@ func (l *List) fail(k Kind, subject, cause string) (age time.Duration, warn bool
 	e.logged = append(e.logged, pattern)
 	return age, true
 }
+
+// review ends a fault that is over or forgotten, and otherwise arranges its next review.
+func (l *List) review(k Kind, subject string) {
+	quiet := Memory
+	if l.isOver(k, subject) {
+		quiet = 0
+	}
+	l.end(k, subject, quiet)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if e := l.entries[k][subject]; e != nil {
+		e.review.Reset(reviewInterval)
+	}
+}
+
+func (l *List) isOver(k Kind, subject string) bool { return l.IsOver != nil && l.IsOver(k, subject) }
 
 // end removes a fault whose last failure has at least an age.
 func (l *List) end(k Kind, subject string, quiet time.Duration) {
@@ -102,7 +126,7 @@ func (l *List) end(k Kind, subject string, quiet time.Duration) {
 		l.mu.Unlock()
 		return
 	}
-	e.expiry.Stop()
+	e.review.Stop()
 	delete(l.entries[k], subject)
 	l.mu.Unlock()
 	if len(e.logged) > 0 {
@@ -139,15 +163,31 @@ func (l *List) Expire(k Kind, quiet time.Duration) {
 	}
 }
 
-// Lasting returns the lasting faults, by name and subject.
-func (l *List) Lasting() (all []Fault) {
+// IsLasting reports whether a fault has lasted, and has not ended. It does not call IsOver, which may use it.
+func (l *List) IsLasting(k Kind, subject string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	e := l.entries[k][subject]
+	return e != nil && len(e.logged) > 0
+}
+
+// Lasting returns the lasting faults that are not over, by name and subject. It logs nothing.
+func (l *List) Lasting() (all []Fault) {
+	var kinds []Kind
+	var listed []Fault
+	l.mu.Lock()
 	for k, entries := range l.entries {
 		for subject, e := range entries {
 			if len(e.logged) > 0 {
-				all = append(all, Fault{Name: k.Name, Subject: subject, Since: e.first, Cause: e.cause})
+				kinds = append(kinds, k)
+				listed = append(listed, Fault{Name: k.Name, Subject: subject, Since: e.first, Cause: e.cause})
 			}
+		}
+	}
+	l.mu.Unlock()
+	for i, f := range listed {
+		if !l.isOver(kinds[i], f.Subject) {
+			all = append(all, f)
 		}
 	}
 	slices.SortFunc(all, func(a, b Fault) int {
@@ -162,7 +202,7 @@ func (l *List) Close() {
 	defer l.mu.Unlock()
 	for _, entries := range l.entries {
 		for _, e := range entries {
-			e.expiry.Stop()
+			e.review.Stop()
 		}
 	}
 	l.entries = nil

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -101,6 +102,31 @@ func TestOtherNodesCannotFloodTheList(t *testing.T) {
 		if len(all) != 32 || count("WARN") != 32*8 ||
 			len(all[0].Cause) > 2<<10 || strings.Contains(all[0].Cause, "\n") {
 			t.Errorf("%d faults and %d warnings; the first is %q", len(all), count("WARN"), all[0])
+		}
+	})
+}
+
+func TestFaultThatIsOverEndsWithoutASuccess(t *testing.T) {
+	withList(t, func(t *testing.T, l *fault.List, count func(string) int) {
+		var isOver atomic.Bool
+		l.IsOver = func(k fault.Kind, subject string) bool {
+			return k == fault.NoMaster && subject == "a" && isOver.Load()
+		}
+		repeat(l, 2*fault.NoMaster.Patience, "no route")
+		if synctest.Wait(); len(l.Lasting()) != 1 {
+			t.Fatalf("while the cause lasts: %v", l.Lasting())
+		}
+		isOver.Store(true)
+		if all := l.Lasting(); len(all) > 0 {
+			t.Errorf("right after the end of the cause: %v", all)
+		}
+		time.Sleep(time.Second)
+		if ends := count("a fault has ended"); ends != 1 {
+			t.Errorf("the log has %d ends", ends)
+		}
+		isOver.Store(false)
+		if repeat(l, time.Second, "no route"); len(l.Lasting()) > 0 {
+			t.Errorf("one new failure is lasting: %v", l.Lasting())
 		}
 	})
 }

@@ -204,3 +204,14 @@ func TestFallOfStoreTimesIsRecorded(t *testing.T) {
 		t.Errorf("times fell at %d, want %d", got, records[0].Offset)
 	}
 }
+
+// A truncation can remove the records for which dispatch waits, and no others may follow.
+func TestStallEndsWhenNoRecordIsLeft(t *testing.T) {
+	p := enginetest.NewParts(t)
+	p.Dispatch(t, 0, 1)
+	p.Dispatcher.Stall(errors.New("too many open files"))
+	p.Dispatcher.Drain()
+	if err, conditions := p.Dispatcher.Stalled(), p.Health.Conditions(); err != nil || len(conditions) > 0 {
+		t.Errorf("dispatch waits for %v, with the conditions %v", err, conditions)
+	}
+}

@@ -310,6 +310,15 @@ func (d *Dispatcher) dispatchUntil(ctx context.Context, reached func() bool) err
 	return cmp.Or(d.options.Health.DispatchFailure(), health.ErrClosed)
 }
 
+// endStall ends the condition DispatchWaits. The caller holds mu.
+func (d *Dispatcher) endStall() {
+	if d.stalled.Load() != nil {
+		d.stalled.Store(nil)
+		d.options.Health.Update(health.DispatchWaits, "", nil)
+		d.appender.Wake()
+	}
+}
+
 // step dispatches some records or executes a deletion, and reports whether there may be more.
 func (d *Dispatcher) step() bool {
 	d.mu.Lock()
@@ -328,6 +337,7 @@ func (d *Dispatcher) step() bool {
 		to = min(to, pos)
 	}
 	if from >= to {
+		d.endStall() // a truncation may have removed the records
 		return false
 	}
 	var end int64
@@ -343,10 +353,7 @@ func (d *Dispatcher) step() bool {
 		monitor.Update(health.DispatchWaits, "", err)
 		return false
 	}
-	if d.stalled.Swap(nil) != nil {
-		monitor.Update(health.DispatchWaits, "", nil)
-		d.appender.Wake()
-	}
+	d.endStall()
 	if err != nil && !errors.Is(err, health.ErrClosed) { // after ErrClosed the next Open dispatches the rest
 		monitor.Fail(fmt.Errorf("dispatch at %d: %w", end, err))
 	}

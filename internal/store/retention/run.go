@@ -306,38 +306,44 @@ func (r *run) writeCheckpoint(ctx context.Context, f *findings) error {
 	})
 }
 
-// keepSegment updates the conditions for a segment that stays.
+// keptConditions name the reasons why a segment stays.
+var keptConditions = []health.Name{health.KeptUnarchived, health.KeptShared, health.KeptUnread, health.KeptJournal}
+
+// keepSegment sets the condition for a segment that stays, and ends those of earlier reasons.
 func (r *run) keepSegment(ctx context.Context, f *findings, reason step) error {
-	e := &f.oldest
-	if reason != keepShared {
-		r.updateCondition(health.KeptShared, nil)
+	present, cause := f.whyKept(reason)
+	if cause != nil {
+		r.updateCondition(present, fmt.Errorf("%s is kept (%s): %w", f.oldest.File, f.oldest.Why, cause))
 	}
-	if reason != keepUnarchived {
-		r.updateCondition(health.KeptUnarchived, nil)
+	for _, name := range keptConditions {
+		if name != present {
+			r.updateCondition(name, nil)
+		}
 	}
-	switch reason {
-	case keepUnarchived:
-		r.updateCondition(health.KeptUnarchived, fmt.Errorf("%s is kept (%s): %w", e.File, e.Why, errUnarchived))
-	case keepShared:
-		r.updateCondition(health.KeptShared, fmt.Errorf("%s is kept (%s): %w", e.File, e.Why, f.noGain))
-	case keepWithinLimits:
-		r.updateCondition(health.KeptUnread, nil)
-		r.updateCondition(health.KeptJournal, nil)
-	case keepUnread:
-		r.updateCondition(health.KeptUnread, fmt.Errorf("%s is kept (%s): %s", e.File, e.Why, describeUnread(e.Unread)))
-	case keepSpared:
-		r.updateCondition(health.KeptUnread, fmt.Errorf("%s is kept (%s): %w", e.File, e.Why, errSpared))
-	case keepUndispatched:
-		r.updateCondition(health.KeptUnread, nil)
-	case keepForUnknownGroups:
-		r.updateCondition(health.KeptJournal, fmt.Errorf("%s is kept (%s): %w", e.File, e.Why, errNoScheduler))
-	case keepForJournal:
-		cause := cmp.Or(f.journal.compactErr, errNotCompacted)
-		cause = fmt.Errorf("%s is kept (%s): it has waiting messages or leases: %w", e.File, e.Why, cause)
-		r.updateCondition(health.KeptJournal, cause)
+	if reason == keepForJournal {
 		return r.syncLog(ctx)
 	}
 	return nil
+}
+
+// whyKept returns the condition of a final step and its cause, or none.
+func (f *findings) whyKept(reason step) (health.Name, error) {
+	switch reason {
+	case keepUnarchived:
+		return health.KeptUnarchived, errUnarchived
+	case keepShared:
+		return health.KeptShared, f.noGain
+	case keepUnread:
+		return health.KeptUnread, errors.New(describeUnread(f.oldest.Unread))
+	case keepSpared:
+		return health.KeptUnread, errSpared
+	case keepForUnknownGroups:
+		return health.KeptJournal, errNoScheduler
+	case keepForJournal:
+		cause := cmp.Or(f.journal.compactErr, errNotCompacted)
+		return health.KeptJournal, fmt.Errorf("it has waiting messages or leases: %w", cause)
+	}
+	return "", nil
 }
 
 // deleteSegment reports the loss of unread messages, and deletes the oldest segment. It returns nil if the plan is

@@ -164,6 +164,19 @@ func TestJournalKeepsTheLogUntilItIsCompacted(t *testing.T) {
 	}
 }
 
+func TestOnlyThePresentReasonKeepsASegment(t *testing.T) {
+	f := newFixture(t, retention.Limits{MaxBytes: size})
+	f.host = host{journal: true, keepPoint: size}
+	f.checkRun(t, 1)
+	f.host = host{}
+	readers := func(string, int32) iter.Seq2[string, int64] { return maps.All(map[string]int64{"billing": 0}) }
+	must(t, f.manager.SetLimits(retention.Limits{MaxBytes: size, KeepUnread: true, Readers: readers}))
+	f.checkRun(t, 1)
+	if f.isSet(health.KeptJournal) || !f.isSet(health.KeptUnread) {
+		t.Errorf("the conditions %v", f.Health.Conditions())
+	}
+}
+
 func TestReplacedLimitsDeleteNothing(t *testing.T) {
 	f := newFixture(t, retention.Limits{MaxBytes: size})
 	var replaced error
