@@ -94,7 +94,7 @@ func (b *Broker) runBlocking(r *remoting.Request, t *requestType) protocol.NoRoo
 // runHandler runs a handler, sends its answer, and returns 0. If the answer has no room, it returns its size instead.
 func (b *Broker) runHandler(r *remoting.Request, t *requestType) protocol.NoRoom {
 	answer := &remoting.Command{}
-	err := t.handle(b, r, answer)
+	err := b.runAudited(r, t, answer)
 	if err == nil && t.mode&bulky != 0 {
 		err = protocol.Reserve(r.Ticket(), int64(len(answer.Body)))
 	}
@@ -103,13 +103,19 @@ func (b *Broker) runHandler(r *remoting.Request, t *requestType) protocol.NoRoom
 			return needed
 		}
 	}
+	answerRequest(r, answer, err)
+	return 0
+}
+
+// runAndSave runs a handler, and saves the tables that it has changed.
+func (b *Broker) runAndSave(r *remoting.Request, t *requestType, answer *remoting.Command) error {
+	err := t.handle(b, r, answer)
 	if err == nil && t.mode&saves != 0 {
 		err = b.saveTables()
 	} else if err == nil && t.mode&configures != 0 {
 		err = b.tables.Commit()
 	}
-	answerRequest(r, answer, err)
-	return 0
+	return err
 }
 
 // refuse answers a request that does not reach its handler. The master may serve a pull that a slave refuses.

@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog/broker/acl"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/broker/accounts"
 )
 
 // Slaves accept changes of users, too, because mqadmin sends them to each broker: see [cluster.Cluster.ChangeUser].
@@ -20,52 +21,12 @@ import (
 
 var errNoUsers = protocol.Refuse(remoting.NotSupported, "access control is not enabled at this broker")
 
-// userInfo is a user in requests and answers. See Broker.revealsPassword for the password in an answer.
-type userInfo struct {
-	Username   string `json:"username"`
-	Password   string `json:"password,omitempty"`
-	UserType   string `json:"userType"`
-	UserStatus string `json:"userStatus"`
-}
-
-// aclInfo has the entries of a user in requests and answers.
-type aclInfo struct {
-	Subject  string       `json:"subject"`
-	Policies []policyInfo `json:"policies"`
-}
-
-type policyInfo struct {
-	PolicyType string      `json:"policyType"`
-	Entries    []entryInfo `json:"entries"`
-}
-
-type entryInfo struct {
-	Resource  string   `json:"resource"`
-	Actions   []string `json:"actions"`
-	SourceIPs []string `json:"sourceIps"`
-	Decision  string   `json:"decision"`
-}
-
-// choice is a field with two values.
-type choice struct{ field, off, on string }
-
-var (
-	userType   = choice{"userType", "Normal", "Super"}
-	userStatus = choice{"userStatus", "enable", "disable"}
-	decision   = choice{"decision", "Allow", "Deny"}
-)
-
-func (c choice) format(on bool) string {
-	if on {
-		return c.on
+// parseChoice sets on to the value of a choice.
+func parseChoice(c accounts.Choice, text string, on *bool) error {
+	if err := c.Check(text); err != nil {
+		return protocol.Refuse(remoting.InvalidParameter, "%v", err)
 	}
-	return c.off
-}
-
-func (c choice) parse(text string, on *bool) error {
-	if *on = strings.EqualFold(text, c.on); !*on && !strings.EqualFold(text, c.off) {
-		return protocol.Refuse(remoting.InvalidParameter, "%s is %.20q, must be %s or %s", c.field, text, c.off, c.on)
-	}
+	*on = c.Is(text)
 	return nil
 }
 
@@ -74,11 +35,7 @@ func (b *Broker) changeUser(r *remoting.Request, name string, change func(*acl.U
 	if b.o.Users == nil {
 		return errNoUsers
 	}
-	if err := b.cluster.ChangeUser(r, name, change); err != nil {
-		return err
-	}
-	b.o.Logger.Info("user changed", "user", name, "code", r.Code, "by", r.AccessKey(), "address", r.Conn().RemoteAddr())
-	return nil
+	return b.cluster.ChangeUser(r, name, change)
 }
 
 func unknownUser(name string) error {
@@ -91,7 +48,7 @@ func (b *Broker) setUser(r *remoting.Request, _ *remoting.Command) error {
 	if err != nil {
 		return err
 	}
-	var info userInfo
+	var info accounts.User
 	if err := protocol.Unmarshal(body, &info); err != nil {
 		return err
 	}
@@ -107,8 +64,8 @@ func (b *Broker) setUser(r *remoting.Request, _ *remoting.Command) error {
 		}
 		u.Password = cmp.Or(info.Password, u.Password)
 		return u, errors.Join(
-			userType.parse(cmp.Or(info.UserType, userType.format(u.Super)), &u.Super),
-			userStatus.parse(cmp.Or(info.UserStatus, userStatus.format(u.Disabled)), &u.Disabled))
+			parseChoice(accounts.Super, cmp.Or(info.UserType, accounts.Super.Format(u.Super)), &u.Super),
+			parseChoice(accounts.Disabled, cmp.Or(info.UserStatus, accounts.Disabled.Format(u.Disabled)), &u.Disabled))
 	})
 }
 
@@ -122,7 +79,9 @@ func (b *Broker) deleteUser(r *remoting.Request, _ *remoting.Command) error {
 func (b *Broker) getUsers(r *remoting.Request, answer *remoting.Command) error {
 	h := protocol.Header{Fields: r.Fields}
 	describe := func(name string, u *acl.User) (any, bool) {
-		info := userInfo{name, "", userType.format(u.Super), userStatus.format(u.Disabled)}
+		info := accounts.User{
+			Username: name, UserType: accounts.Super.Format(u.Super), UserStatus: accounts.Disabled.Format(u.Disabled),
+		}
 		if b.revealsPassword(r, name) {
 			info.Password = u.Password
 		}
@@ -169,8 +128,6 @@ func (b *Broker) describeUsers(answer *remoting.Command, list bool, name string,
 	return err
 }
 
-const subjectPrefix = "User:"
-
 // subjectOf returns the user in the header of a request about entries.
 func subjectOf(r *remoting.Request) string {
 	subject, _ := r.Fields.Get("subject")
@@ -179,23 +136,21 @@ func subjectOf(r *remoting.Request) string {
 
 // userOf returns the name of the user in a subject.
 func userOf(subject string) string {
-	if kind, name, ok := strings.Cut(subject, ":"); ok && strings.EqualFold(kind+":", subjectPrefix) {
+	if kind, name, ok := strings.Cut(subject, ":"); ok && strings.EqualFold(kind+":", accounts.SubjectPrefix) {
 		return name
 	}
 	return subject
 }
 
-// customPolicy is the only type of policy that mqadmin creates.
-const customPolicy = "Custom"
-
 func checkPolicyType(name string) error {
-	if name != "" && !strings.EqualFold(name, customPolicy) {
-		return protocol.Refuse(remoting.NotSupported, "policyType %.20q is not supported: use %s", name, customPolicy)
+	if name != "" && !strings.EqualFold(name, accounts.CustomPolicy) {
+		return protocol.Refuse(remoting.NotSupported, "policyType %.20q is not supported: use %s",
+			name, accounts.CustomPolicy)
 	}
 	return nil
 }
 
-func (info *entryInfo) parse() (e acl.Entry, err error) {
+func parseEntry(info *accounts.Entry) (e acl.Entry, err error) {
 	if e.Resource, err = acl.ParseResource(info.Resource); err != nil {
 		return e, err
 	}
@@ -209,14 +164,14 @@ func (info *entryInfo) parse() (e acl.Entry, err error) {
 		}
 		e.Sources = append(e.Sources, source)
 	}
-	err = decision.parse(info.Decision, &e.Deny)
+	err = parseChoice(accounts.Deny, info.Decision, &e.Deny)
 	return e, err
 }
 
 // setACL handles AUTH_CREATE_ACL and AUTH_UPDATE_ACL. An entry replaces the one with the same resource. The subject in
 // the body precedes that in the header.
 func (b *Broker) setACL(r *remoting.Request, _ *remoting.Command) error {
-	var info aclInfo
+	var info accounts.ACL
 	if err := protocol.Unmarshal(r.Body, &info); err != nil {
 		return err
 	}
@@ -226,7 +181,7 @@ func (b *Broker) setACL(r *remoting.Request, _ *remoting.Command) error {
 			return err
 		}
 		for _, one := range policy.Entries {
-			e, err := one.parse()
+			e, err := parseEntry(&one)
 			if err != nil {
 				return protocol.Refuse(remoting.InvalidParameter, "%v", err)
 			}
@@ -275,9 +230,12 @@ func (b *Broker) getACLs(r *remoting.Request, answer *remoting.Command) error {
 	subjects := h.OptionalString("subjectFilter")
 	resources := h.OptionalString("resourceFilter")
 	return b.describeUsers(answer, r.Code == remoting.ListACLs, subjectOf(r), func(name string, u *acl.User) (any, bool) {
-		entries := []entryInfo{}
+		entries := []accounts.Entry{}
 		for _, e := range u.Entries {
-			info := entryInfo{e.Resource, e.Actions.Names(), []string{}, decision.format(e.Deny)}
+			info := accounts.Entry{
+				Resource: e.Resource, Actions: e.Actions.Names(), SourceIPs: []string{},
+				Decision: accounts.Deny.Format(e.Deny),
+			}
 			for _, source := range e.Sources {
 				info.SourceIPs = append(info.SourceIPs, source.String())
 			}
@@ -285,7 +243,7 @@ func (b *Broker) getACLs(r *remoting.Request, answer *remoting.Command) error {
 				entries = append(entries, info)
 			}
 		}
-		info := aclInfo{subjectPrefix + name, []policyInfo{{customPolicy, entries}}}
+		info := accounts.NewACL(name, entries)
 		return info, len(entries) > 0 && strings.Contains(info.Subject, subjects)
 	})
 }

@@ -71,7 +71,7 @@ func init() {
 }
 
 // requestTypes lists all requests that the broker handles. After a change, update the list in the manual: see
-// TestListOfRequestsIsCurrent.
+// TestListOfRequestsIsCurrent. An administrative request that changes something also gets a row in audited.
 //
 // Source of the permissions: DefaultAuthorizationContextBuilder, and the annotations of RocketMQ's request headers.
 var requestTypes = []requestType{

@@ -73,10 +73,5 @@ func (s *Server) addWritePerm(r *remoting.Request, answer *remoting.Command) {
 }
 
 func (s *Server) setDrained(r *remoting.Request, drained bool) (topics int) {
-	name := field(r, "brokerName")
-	if topics = s.Table.setDrained(name, drained); topics > 0 {
-		s.log.Info("the routes of a broker have changed",
-			"broker", name, "drained", drained, "by", r.Conn().RemoteAddr())
-	}
-	return topics
+	return s.Table.setDrained(field(r, "brokerName"), drained)
 }

@@ -178,6 +178,7 @@ func (s *Server) answer(r *remoting.Request) {
 		refuse(answer, remoting.NoPermission, "%v", err)
 	} else {
 		s.handleWithRoom(r, t, answer)
+		s.audit(r, t, answer)
 	}
 	_ = r.Ticket().Answer(answer) // fails if the client has disconnected
 }

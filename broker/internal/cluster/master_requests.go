@@ -19,7 +19,8 @@ import (
 var ErrNoMaster = errors.New("this broker is a slave, and cannot reach its master")
 
 const (
-	// passedOnField marks a request that a slave has passed on. No broker passes it on again.
+	// passedOnField marks a request that a slave has passed on. No broker passes it on again. Its value names the
+	// client of the slave, or is "true" from a slave of release 0.5.
 	passedOnField = "warmlogPassedOn"
 	// masterSearch limits the wait of a slave that has not connected to its master yet.
 	masterSearch = time.Second
@@ -32,6 +33,15 @@ const (
 func isPassedOn(r *remoting.Request) bool {
 	_, ok := r.Fields.Get(passedOnField)
 	return ok
+}
+
+// PassedOnFor returns the client for which a slave has passed a request on, or "". It is a claim of the sender, and so
+// only for the log.
+func PassedOnFor(r *remoting.Request) string {
+	if client, _ := r.Fields.Get(passedOnField); client != "true" {
+		return client
+	}
+	return ""
 }
 
 // hasPassword reports whether the body of a request is encrypted when it is passed on. Brokers use TLS among each
@@ -62,7 +72,11 @@ func (c *Cluster) AskMaster(r *remoting.Request) error {
 	}
 	defer conn.Close()
 	request := &remoting.Command{Code: r.Code, Version: remoting.Version, Fields: slices.Clone(r.Fields), Body: r.Body}
-	request.Fields.Set(passedOnField, "true")
+	client := r.Conn().RemoteAddr().String()
+	if c.o.Users != nil {
+		client = r.AccessKey() + " at " + client
+	}
+	request.Fields.Set(passedOnField, client)
 	if hasPassword(r) {
 		request.Body = (*metadata.Users[acl.User])(c.o.Users).Seal(r.Body)
 	}
