@@ -18,6 +18,10 @@ import (
 // Rows of the page. Each costs the read of a record.
 const defaultRows, maxRows = 12, 200
 
+// retryPrefix begins the name of the retry topic that a broker gives to each group. The page shows such a topic only
+// while it has unread messages, because it would otherwise double the rows.
+const retryPrefix = "%RETRY%"
+
 // consumer is a group in a topic. Position and Age are those of its queue with the largest lag.
 type consumer struct {
 	Group, Topic string
@@ -91,6 +95,9 @@ func (h *handler) addConsumers(ctx context.Context, s *status, wanted selection)
 	}
 	rest := progress.TopicLag{Group: progress.Others, Topic: progress.Others}
 	for _, l := range progress.ByTopic(append(ofNode, others...), math.MaxInt) {
+		if l.Messages == 0 && strings.HasPrefix(l.Topic, retryPrefix) {
+			continue
+		}
 		var its []route
 		first := l.Queues[0]
 		if routes != nil && (!unrouted[groupTopic{first.Group, first.Topic}] || isFetched(routes, first)) {

@@ -109,7 +109,8 @@ type status struct {
 	Threshold int64  // bytes
 	SlaveRead *bool  `json:",omitempty"` // of a node or broker
 	Lag       int64  // messages, of all groups
-	// Pairs counts all pairs of a group and a topic, and Selected those that pass the filter.
+	// Pairs counts the pairs of a group and a topic, except for empty retry topics. Selected counts those that pass the
+	// filter.
 	Pairs, Selected int
 	// Broadcasts are the selected groups whose clients keep the progress, up to the number of rows.
 	Broadcasts []broadcast `json:",omitempty"`
