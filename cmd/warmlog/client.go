@@ -1,12 +1,15 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -26,7 +29,8 @@ type brokerFlags struct {
 
 func (f *brokerFlags) register(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.StringVar(&f.address, brokerFlag, "", "`address` of a running broker, as in its --listen")
+	flags.StringVar(&f.address, brokerFlag, "",
+		"`address` of a running broker, as in its --listen; a HOST alone has port 10911, a PORT alone is at 127.0.0.1")
 	flags.StringVar(&f.admin, "admin-file", "", "file with NAME:PASSWORD of a user of --broker")
 	flags.StringVar(&f.ca, "tls-ca", "",
 		"PEM file with the certificates that sign the --listen-cert of --broker (default not verified)")
@@ -45,11 +49,35 @@ func (f *brokerFlags) check(changed func(name string) bool) (err error) {
 	case f.timeout <= 0:
 		err = errors.New("--timeout must be positive")
 	case changed(brokerFlag):
-		f.address, err = parseAddress(brokerFlag, f.address)
+		f.address, err = parseBrokerAddress(f.address)
 	case f.admin != "" || f.ca != "" || changed("timeout"):
 		err = errors.New("--admin-file, --tls-ca and --timeout require --broker")
 	}
 	return err
+}
+
+// parseBrokerAddress parses --broker. A missing host or port is that of the default --listen.
+func parseBrokerAddress(text string) (string, error) {
+	const defaultHost, defaultPort = "127.0.0.1", "10911"
+	list := typed.Fields(text)
+	if len(list) != 1 {
+		return parseAddress(brokerFlag, text)
+	}
+	host, port, err := net.SplitHostPort(list[0])
+	if err != nil {
+		host = strings.TrimSuffix(strings.TrimPrefix(list[0], "["), "]")
+		_, notIP := netip.ParseAddr(host)
+		switch {
+		case strings.Trim(host, "0123456789") == "":
+			host, port = "", host
+		case notIP != nil && strings.ContainsAny(list[0], ":[]"):
+			return parseAddress(brokerFlag, text)
+		}
+	}
+	if host == "" && port == "" {
+		return parseAddress(brokerFlag, text)
+	}
+	return parseAddress(brokerFlag, net.JoinHostPort(cmp.Or(host, defaultHost), cmp.Or(port, defaultPort)))
 }
 
 // use checks the flags, and calls run with a client of the broker.
@@ -63,6 +91,16 @@ func (f *brokerFlags) use(cmd *cobra.Command, run func(*client) error) error {
 	}
 	defer c.close()
 	return run(c)
+}
+
+// useMaster is use for a command that only a master carries out.
+func (f *brokerFlags) useMaster(cmd *cobra.Command, run func(*client) error) error {
+	return f.use(cmd, func(c *client) error {
+		if c.isAtSlave() {
+			return c.referToMaster()
+		}
+		return run(c)
+	})
 }
 
 // client is the connection of a command with a running broker.
@@ -196,6 +234,8 @@ func (c *client) refusalOf(answer *remoting.Command) error {
 	switch {
 	case answer.Code == remoting.Success:
 		return nil
+	case answer.Code == remoting.NotSupported && strings.HasPrefix(answer.Remark, "access control"):
+		text += "; start it with --admin-file"
 	case answer.Code == remoting.NotSupported:
 		text = fmt.Sprintf("the server at %s is no broker that supports this command: %s", c.address, answer.Remark)
 	case answer.Code == remoting.NoPermission && c.admin == "":

@@ -3,8 +3,6 @@ package main
 import (
 	"fmt"
 	"net"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -131,12 +129,7 @@ func TestCommandsNeedTheirPermissions(t *testing.T) {
 	t.Parallel()
 	dir, files, others := t.TempDir(), certificates(t), certificates(t)
 	fillTopic(t, dir, "orders", 3)
-	login := func(text string) string {
-		path := filepath.Join(t.TempDir(), "login")
-		storetest.Must(t, os.WriteFile(path, []byte(text), 0o600))
-		return path
-	}
-	root := login("root:open sesame")
+	root := writeLogin(t, "root:open sesame")
 	_, address := startBroker(t, "--dir", dir, "--admin-file", root,
 		"--require-tls", "--listen-cert", files[1], "--listen-key", files[3])
 	admin, err := (&brokerFlags{address: address, admin: root, timeout: 3 * time.Minute}).connect(t.Context())
@@ -150,7 +143,7 @@ func TestCommandsNeedTheirPermissions(t *testing.T) {
 				actions, r)
 			call(t, admin.conn, remoting.CreateACL, body, "subject User:"+name)
 		}
-		return login(name + ":secret")
+		return writeLogin(t, name+":secret")
 	}
 	watcher := user("watcher", "Get", "Cluster:DefaultCluster", "Group:*", "Topic:*")
 	reader := user("reader", "Get", "Group:billing", "Topic:orders")
@@ -161,7 +154,7 @@ func TestCommandsNeedTheirPermissions(t *testing.T) {
 
 	wantText(t, good(t, as(mover, "reset --group billing --topic orders --queue 0 --to now --json")...),
 		`{"group":"billing","topic":"orders","queue":0,"offset":3}`+"\n")
-	wrong := login("root:mistyped")
+	wrong := writeLogin(t, "root:mistyped")
 	for _, line := range brokerCommands {
 		wantRefused(t, exitFailed, "set --admin-file", at(address, line)...)
 		wantRefused(t, exitFailed, "signature", as(wrong, line)...)

@@ -5,7 +5,9 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/warmlog/warmlog/broker/remoting"
@@ -44,6 +46,25 @@ func parseOffsetTable[V any](body []byte) (rows []queueRow[V], err error) {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.QueueID, b.QueueID))
 	})
 	return rows, nil
+}
+
+// queueRequest returns a request about one queue.
+func queueRequest(code int32, topic string, queue int32) *remoting.Command {
+	request := newRequest(code, nil)
+	request.Fields.Set("topic", topic)
+	request.Fields.Set("queueId", fmt.Sprint(queue))
+	return request
+}
+
+// offset returns the field offset in the answer to a request.
+func (c *client) offset(request *remoting.Command) (int64, error) {
+	answer, err := c.ask(request)
+	if err != nil {
+		return 0, err
+	}
+	text, _ := answer.Fields.Get("offset")
+	offset, err := strconv.ParseInt(text, 10, 64)
+	return offset, c.malformed(err)
 }
 
 // groupLags returns the lags of a group in each queue of some topics, or of all that it reads if there are none. A

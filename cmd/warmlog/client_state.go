@@ -41,6 +41,13 @@ func (c *client) isAtSlave() bool {
 	return err == nil && !s.IsMaster
 }
 
+// noteSlave remarks that the topics, groups or users in a list are those of a slave.
+func (a *app) noteSlave(c *client) {
+	if c.isAtSlave() {
+		a.note("the broker is a slave, which can lack the latest changes at its master")
+	}
+}
+
 // referToMaster returns the error of a command that only a master carries out.
 func (c *client) referToMaster() error {
 	text := "the broker at " + c.address + " is a slave: run the command at its master"

@@ -34,7 +34,7 @@ Run the command at the master. With access control it needs a super user.`,
   warmlog give-up broker-1 --broker 127.0.0.1:10911 --force`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return broker.use(cmd, func(c *client) error { return a.runGiveUp(c, args[0], force) })
+			return broker.useMaster(cmd, func(c *client) error { return a.runGiveUp(c, args[0], force) })
 		},
 	}
 	cmd.Flags().BoolVar(&force, "force", false, "give the node up, and lose the listed messages")
@@ -43,9 +43,6 @@ Run the command at the master. With access control it needs a super user.`,
 }
 
 func (a *app) runGiveUp(c *client, name string, force bool) error {
-	if c.isAtSlave() {
-		return c.referToMaster()
-	}
 	request := newRequest(groupstate.GiveUpCode, nil)
 	request.Fields.Set("node", name)
 	request.Fields.Set("force", strconv.FormatBool(force))

@@ -118,7 +118,8 @@ func (a *app) command() *cobra.Command {
 and queries as a broker does, and checks all files.
 
 Only append, trim, repair, restore, master, replicate, serve and demo write to a store. status,
-lags, promote, in-sync, reset and trim work at a running broker, which --broker names.
+lags, promote, in-sync, reset, trim, topics, groups, users and send work at a running broker,
+which --broker names.
 
 The commands that read or repair a store fail for a directory that is no store. If the log
 lacks a part that retention has not deleted, cat, get, find, inspect, lags, verify and
@@ -134,6 +135,7 @@ The directory of a store is an argument or --dir. A switch is turned off as in -
 		a.trim(), a.master(), a.replicate(), a.serve(), a.nameService(), a.cluster(), a.demo())
 	root.AddCommand(a.status(), a.lags(), a.promote(), a.inSync(), a.reset(), a.giveUp(), a.restore())
 	root.AddCommand(a.arbiter(), a.voters())
+	root.AddCommand(a.topics(), a.groups(), a.users(), a.send())
 	a.registerVersion(root)
 	a.noteStart(root)
 	showReadableDefaults(root)

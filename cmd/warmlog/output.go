@@ -9,6 +9,8 @@ import (
 	"io"
 	"os"
 	"strconv"
+	"strings"
+	"text/tabwriter"
 	"time"
 
 	"github.com/schollz/progressbar/v3"
@@ -129,6 +131,42 @@ func (w escapingWriter) Write(text []byte) (int, error) {
 
 // printf prints text. A failed write to standard output shows at the flush.
 func printf(w io.Writer, format string, args ...any) { _, _ = fmt.Fprintf(w, format, args...) }
+
+// printTable prints rows as JSON lines, or as a table below a head whose words are separated by tabs.
+func printTable[T any](a *app, head string, rows []T, cells func(T) []string) error {
+	if a.json {
+		for _, row := range rows {
+			if err := writeJSON(a.out, row); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	w := tabwriter.NewWriter(a.out, 0, 8, 2, ' ', 0)
+	printf(w, "%s\n", head)
+	for _, row := range rows {
+		line := cells(row)
+		for i := range line {
+			line[i] = printable(line[i])
+		}
+		printf(w, "%s\n", strings.Join(line, "\t"))
+	}
+	return w.Flush()
+}
+
+// deletedJSON is the result of a deletion.
+type deletedJSON struct {
+	Deleted string `json:"deleted"` // topic, group or user
+	Name    string `json:"name"`
+}
+
+func (a *app) printDeleted(kind, name string) error {
+	if a.json {
+		return writeJSON(a.out, deletedJSON{kind, name})
+	}
+	printf(a.out, "deleted %s %s\n", kind, printable(name))
+	return nil
+}
 
 // size formats a number of bytes.
 func size(n int64) string {

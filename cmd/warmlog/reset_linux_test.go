@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"io"
 	"maps"
 	"slices"
 	"strings"
@@ -139,4 +140,77 @@ func TestLagsOfTenThousandGroups(t *testing.T) {
 	if good(t, at(address, "lags")...) != stopped {
 		t.Error("the lags at the broker differ from those of its store")
 	}
+}
+
+// offsetsOf returns the offsets of the group billing in the queues of orders.
+func offsetsOf(t *testing.T, address string) string {
+	t.Helper()
+	var offsets []int64
+	for _, q := range lines[lagJSON](t, good(t, at(address, "lags --group billing --json")...))[0].Queues {
+		offsets = append(offsets, q.Offset)
+	}
+	return fmt.Sprint(offsets)
+}
+
+func TestResetCanBeTriedAndUndone(t *testing.T) {
+	t.Parallel()
+	broker, address, third := brokerWithOrders(t, t.TempDir())
+	call(t, dial(t, address), remoting.UpdateAndCreateGroup, `{"groupName":"billing"}`)
+	reset := func(flags string) []string { return at(address, "reset --topic orders --group billing "+flags) }
+	wantText(t, good(t, reset("--to now --queue 1 --dry-run --json")...), // the store lacks this queue so far
+		`{"group":"billing","topic":"orders","queue":1,"formerOffset":0,"offset":0,"lag":0,"dryRun":true}`+"\n")
+	sendLines(t, "a\nb\n", at(address, "send --topic orders --queue 1")...)
+	good(t, reset("--offset 1=1 --offset 0=4")...)
+	broker.reports(`"request":"INVOKE_BROKER_TO_RESET_OFFSET"`)
+
+	wantText(t, good(t, reset(fmt.Sprint("--dry-run --to ", third))...),
+		"group    topic   queue  offset  would be  lag would be\n"+
+			"billing  orders  0      4       3         2\n"+"billing  orders  1      1       0         2\n")
+	good(t, reset("--dry-run --offset 0=0")...)
+	for flags, want := range map[string]string{
+		"--offset 0=0,1=3": "offset 3 is not in queue orders/1, which has 0 to 2", "--offset 0=0,2=0": "no queue 2",
+		"--to 0 --queue 2": "no queue 2", "--to 0 --topic bills": "not exist", "--to 0 --group x": "x does not exist",
+	} {
+		wantRefused(t, exitFailed, want, reset(flags)...)
+		wantRefused(t, exitFailed, want, reset(flags+" --dry-run")...)
+	}
+	for flags, want := range map[string]string{
+		"--to 5000": "use --offset", "--to 0 --offset 0=1": "either", "--offset 5": "together with --queue",
+		"--offset 0=1,0=2": "twice", "--offset 0=-1": "QUEUE=OFFSET", "--offset=": "empty",
+		"--queue 0 --offset -1": "one number", "--queue 0 --offset 1=1": "one number",
+	} {
+		wantRefused(t, exitMisuse, want, reset(flags)...)
+	}
+	wantRefused(t, exitMisuse, "use --below", at(address, "trim --topic orders --queue 0 --before 5000")...)
+	wantText(t, offsetsOf(t, address), "[4 1]")
+
+	screen := newScreen(t)
+	if code := run(t.Context(), reset("--to now"), nil, io.Discard, screen.device); code != exitGood {
+		t.Fatal(screen.text)
+	}
+	wantText(t, offsetsOf(t, address), "[5 2]")
+	const undo = "--offset 0=4,1=1"
+	waitfor.Text(t, "the terminal", undo, screen.text.String)
+	good(t, reset(undo)...)
+	wantText(t, offsetsOf(t, address), "[4 1]")
+	good(t, reset("--queue 1 --offset 2")...)
+	wantText(t, offsetsOf(t, address), "[4 2]")
+}
+
+// RocketMQ 4 knows only times. The server answers as it does, to a user without Get.
+func TestResetToAnOffsetIsHarmlessWithoutSupport(t *testing.T) {
+	t.Parallel()
+	address := serveWith(t, func(r *remoting.Request) {
+		answer := &remoting.Command{Code: remoting.NoPermission}
+		if r.Code == remoting.ResetOffset {
+			stored, _ := r.Fields.Get("timestamp")
+			if force, _ := r.Fields.Get("isForce"); stored != "-1" || force != "false" {
+				t.Errorf("the request moves the group: %v", r.Fields)
+			}
+			answer = &remoting.Command{Body: []byte(`{"offsetTable":{{"queueId":0,"topic":"t"}:9}}`)}
+		}
+		_ = r.Ticket().Answer(answer)
+	})
+	wantRefused(t, exitFailed, "cannot reset a group to an offset",
+		at(address, "reset --topic t --group g --offset 0=1")...)
 }

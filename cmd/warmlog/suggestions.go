@@ -12,38 +12,41 @@ import (
 
 // commandSynonyms has the names that other tools give to a command.
 var commandSynonyms = map[string][]string{
-	"append":      {"produce", "publish", "put", "send", "write"},
+	"append":      {"produce", "publish", "put", "write"},
 	"arbiter":     {"witness"},
 	"backup":      {"copy", "snapshot"},
 	"cat":         {"consume", "dump", "follow", "read", "tail"},
 	"find":        {"query", "search"},
 	"get":         {"pull"},
 	"in-sync":     {"acks"},
-	"inspect":     {"info", "list", "ls", "stats", "topics"},
-	"lags":        {"groups", "offsets", "progress"},
+	"inspect":     {"info", "list", "ls", "stats"},
+	"lags":        {"offsets", "progress"},
 	"nameservice": {"nameserver", "namesrv"},
 	"promote":     {"elect"},
 	"replicate":   {"slave"},
 	"reset":       {"rewind", "seek", "skip"},
+	"send":        {"produce", "publish"},
 	"serve":       {"broker", "run", "start"},
+	"users":       {"acl", "permissions"},
 	"verify":      {"check", "fsck"},
 }
 
 // flagSynonyms has the names that other tools, or other commands, give to a flag.
 var flagSynonyms = map[string][]string{
-	"acks":    {"in-sync"},
-	"broker":  {"addr", "address", "b", "host", "server"},
-	"dir":     {"data", "data-dir", "path", "store"},
-	"flushed": {"fsync", "sync"},
-	"follow":  {"tail", "watch"},
-	"in-sync": {"acks"},
-	"listen":  {"addr", "address", "bind", "host", "p", "port"},
-	"max":     {"count", "limit", "n"},
-	"offset":  {"from", "start"},
-	"queue":   {"partition"},
-	"to":      {"time", "timestamp"},
-	"version": {"V"},
-	"watch":   {"f", "follow"},
+	"acks":     {"in-sync"},
+	"broker":   {"addr", "address", "b", "host", "server"},
+	"dir":      {"data", "data-dir", "path", "store"},
+	"flushed":  {"fsync", "sync"},
+	"follow":   {"tail", "watch"},
+	"in-sync":  {"acks"},
+	"listen":   {"addr", "address", "bind", "host", "p", "port"},
+	"max":      {"count", "limit", "n"},
+	"offset":   {"from", "start"},
+	"queue":    {"partition"},
+	"resource": {"cluster", "group", "topic"},
+	"to":       {"time", "timestamp"},
+	"version":  {"V"},
+	"watch":    {"f", "follow"},
 }
 
 // maxSuggestions bounds the names in a suggestion.

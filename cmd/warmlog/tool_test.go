@@ -310,7 +310,7 @@ func TestExitCodes(t *testing.T) {
 			append NEW --topic t --queue-file-size 30
 			status
 			status STORE
-			status --broker host
+			status --broker host:1:2
 			status --broker 127.0.0.1:1 --timeout 0
 			lags
 			lags STORE --broker 127.0.0.1:1

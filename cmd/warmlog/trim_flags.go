@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -61,15 +62,13 @@ func (f *trimFlags) request(changed func(name string) bool) (purge.Request, erro
 		return r, errors.New("--queue and --all-queues exclude each other")
 	case r.Below == nil && !namesQueues: // a user could expect either queue 0 or the whole topic
 		return r, fmt.Errorf("%s needs --queue or --all-queues", limits[0])
-	case f.queue < 0 || f.below < 0 || f.before.First < 0 || f.wait < 0:
-		return r, errors.New("--before, --queue, --below and --wait must not be negative")
-	case f.before.First > time.Now().UnixMilli(): // a wrong year, zone or unit would remove all messages
-		return r, fmt.Errorf("--before %s is in the future; to remove all messages, use --all",
-			formatTime(f.before.First))
+	case f.queue < 0 || f.below < 0 || f.wait < 0:
+		return r, errors.New("--queue, --below and --wait must not be negative")
 	case changed("wait") && changed(brokerFlag):
 		return r, errors.New("--wait is for a directory, not for --broker")
 	}
-	return r, f.broker.check(changed)
+	err := checkTimeOfChange("before", f.before, "to remove all messages, use --all", "for an offset, use --below")
+	return r, cmp.Or(err, f.broker.check(changed))
 }
 
 // selectionFlags returns the flags that make a request, quoted for a shell.

@@ -14,6 +14,8 @@ type Time struct {
 	First, Last int64
 	// Remark says how a text was read that has other plausible readings. It is empty otherwise.
 	Remark string
+	// IsMillis is set if the text is a number that was read as milliseconds.
+	IsMillis bool
 }
 
 // calendarTime matches year, month, day, hour, minute, second, fraction and zone.
@@ -50,7 +52,7 @@ func ParseTime(text string, now time.Time) (Time, error) {
 		"'2h ago', or milliseconds since 1970", text)
 }
 
-func instant(ms int64, remark string) Time { return Time{ms, ms, remark} }
+func instant(ms int64, remark string) Time { return Time{First: ms, Last: ms, Remark: remark} }
 
 func numericTime(n int64, local *time.Location) Time {
 	digits := strconv.FormatInt(n, 10)
@@ -61,13 +63,14 @@ func numericTime(n int64, local *time.Location) Time {
 			return t
 		}
 	}
+	t := Time{First: n, Last: n, IsMillis: true}
 	switch {
 	case n >= 1e9 && n < 1e10:
 		return instant(n*1000, "read as seconds since 1970: "+utc(n*1000))
 	case n > 1e15 && n < 4e15, n > 1e18 && n < 4e18: // today in µs or ns
-		return instant(n, "read as milliseconds since 1970, which is far in the future")
+		t.Remark = "read as milliseconds since 1970, which is far in the future"
 	}
-	return instant(n, "")
+	return t
 }
 
 func parseCalendar(text string, local *time.Location) (Time, bool) {

@@ -1,0 +1,170 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/message"
+)
+
+// A message creates an unknown topic from a template, with as many queues as RocketMQ's producers ask for.
+const (
+	templateTopic  = "TBW102"
+	templateQueues = 4
+)
+
+// halfProperty makes a message begin a transaction. A committed message keeps it. Source: MessageConst.
+const halfProperty = "TRAN_MSG"
+
+func (a *app) send() *cobra.Command {
+	var broker brokerFlags
+	var input inputFlags
+	var body string
+	cmd := &cobra.Command{
+		Use:   "send --broker HOST:PORT --topic TOPIC",
+		Short: "Send messages to a running broker",
+		Long: `send sends one message with --body, or else each line of standard input as a message. It
+reads lines as append does, also with --json, where a line can have properties or a binary
+body. For each message it prints a JSON line with its offset, once the broker has confirmed it.
+
+The command sends one message at a time, and stops at the first that fails. Like a producer,
+it creates an unknown topic if the broker allows that. With access control the user needs Pub
+on the topic, and --admin-file has the name and password of that user.`,
+		Example: `  warmlog send --broker 127.0.0.1:10911 --topic orders --body hello
+  warmlog send --broker 127.0.0.1:10911 --topic orders --queue 3 --tags paid < lines.txt
+  echo '{"topic":"orders","properties":{"region":"eu"},"body":"hello"}' | warmlog send --broker 10911 --json`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			changed := cmd.Flags().Changed
+			if !changed("topic") && (!a.json || changed("body")) {
+				return misuse{errors.New("--topic is required, unless lines of --json have their topics")}
+			}
+			if err := input.check(changed); err != nil {
+				return misuse{err}
+			}
+			return broker.use(cmd, func(c *client) error {
+				s := sender{app: a, client: c}
+				if !changed("body") {
+					return s.sendLines(cmd.Context(), &input)
+				}
+				input.defaults.Body = []byte(body)
+				return s.send(&input.defaults)
+			})
+		},
+	}
+	cmd.Flags().StringVar(&body, "body", "", "send one message with this `text`, and read no input")
+	input.register(cmd, new(storeFlags))
+	broker.require(cmd)
+	return cmd
+}
+
+// sentJSON is the confirmation of a message.
+type sentJSON struct {
+	Topic       string `json:"topic"`
+	Queue       int32  `json:"queue"`
+	QueueOffset int64  `json:"queueOffset"`
+	MsgID       string `json:"msgId"`
+}
+
+// sender sends messages, and prints their confirmations.
+type sender struct {
+	app    *app
+	client *client
+
+	writable string // the last topic that checkWritable has accepted
+}
+
+func (s *sender) sendLines(ctx context.Context, input *inputFlags) error {
+	in := newMessageReader(interruptible(ctx, s.app.in), input, s.app.json, s.app.note)
+	for sent := 0; ; sent++ {
+		m, err := in.next()
+		if errors.Is(err, io.EOF) {
+			if sent == 0 {
+				s.app.note("the input has no message; to send one, use --body")
+			}
+			return nil
+		}
+		if err == nil {
+			err = s.send(&m)
+		}
+		if err != nil {
+			return fmt.Errorf("stopped at line %d, after %s: %w", in.line, plural(sent, "message", "messages"), err)
+		}
+	}
+}
+
+func (s *sender) send(m *message.Message) error {
+	if err := m.Validate(false); err != nil {
+		return err
+	}
+	if err := s.checkWritable(m.Topic); err != nil {
+		return err
+	}
+	c := s.client
+	answer, err := c.change(sendRequest(m), "sending the message again can store it twice")
+	switch {
+	case isRefusal(err, remoting.FlushSlaveTimeout):
+		return fmt.Errorf("%w; the master has stored the message, but a fail-over can lose it", err)
+	case isRefusal(err, remoting.ServiceNotAvailable) && c.isAtSlave(): // other slaves forward the message
+		return fmt.Errorf("%w; %w", err, c.referToMaster())
+	case err != nil:
+		return err
+	}
+	sent := sentJSON{Topic: m.Topic, Queue: m.QueueID}
+	sent.MsgID, _ = answer.Fields.Get("msgId")
+	offset, _ := answer.Fields.Get("queueOffset")
+	if sent.QueueOffset, err = strconv.ParseInt(offset, 10, 64); err != nil {
+		return c.malformed(err)
+	}
+	if err := writeJSON(s.app.out, sent); err != nil {
+		return err
+	}
+	return s.app.out.Flush()
+}
+
+// checkWritable refuses a topic whose routes admit no producer. A broker leaves that rule to its clients. A user
+// without Get on the topic cannot check it.
+func (s *sender) checkWritable(name string) error {
+	if name == s.writable {
+		return nil
+	}
+	topic, err := s.client.topic(name)
+	if errors.Is(err, errNoAnswer) {
+		return err
+	}
+	if err == nil && topic.Perm&permWrite == 0 {
+		return fmt.Errorf("topic %s accepts no messages; see 'warmlog topics change --access'", name)
+	}
+	s.writable = name
+	return nil
+}
+
+// sendRequest returns the request for a message. A copy of the message of a transaction becomes a plain one, because
+// no producer would commit it.
+func sendRequest(m *message.Message) *remoting.Command {
+	var properties []byte
+	own := []message.Property{{Name: message.PropTags, Value: m.Tags}, {Name: message.PropKeys, Value: m.Keys}}
+	for _, p := range append(own, m.Properties...) {
+		if p.Value != "" && p.Name != halfProperty {
+			properties = message.AppendProperty(properties, p.Name, p.Value)
+		}
+	}
+	request := newRequest(remoting.SendMessage, m.Body)
+	request.Fields.Set("producerGroup", "warmlog")
+	request.Fields.Set("topic", m.Topic)
+	request.Fields.Set("defaultTopic", templateTopic)
+	request.Fields.Set("defaultTopicQueueNums", strconv.Itoa(templateQueues))
+	request.Fields.Set("queueId", fmt.Sprint(m.QueueID))
+	request.Fields.Set("sysFlag", fmt.Sprint(m.SysFlag&^message.SysFlagTransactionMask))
+	request.Fields.Set("bornTimestamp", fmt.Sprint(cmp.Or(m.BornTimestamp, time.Now().UnixMilli())))
+	request.Fields.Set("flag", fmt.Sprint(m.Flag))
+	request.Fields.Set("properties", string(properties))
+	return request
+}

@@ -1,0 +1,85 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
+)
+
+// sendLines runs a command line with an input, which must succeed without notes.
+func sendLines(t *testing.T, in string, args ...string) []sentJSON {
+	t.Helper()
+	out, errOut, code := toolWith(t, in, args...)
+	if code != exitGood || errOut != "" {
+		t.Fatalf("%v: exit %d, %s", args, code, errOut)
+	}
+	return lines[sentJSON](t, out)
+}
+
+func TestSendStoresMessages(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	broker, address := startBroker(t, "--dir", dir)
+	sent := sendLines(t, "unread\n", at(address, "send --topic orders --body first --tags paid --keys k")...)
+	sent = append(sent, sendLines(t, "second\nthird", at(address, "send --topic orders")...)...)
+	sent = append(sent, sendLines(t, `{"topic":"orders","queue":3,"body":"4","properties":{"a":"b","TRAN_MSG":"true"}}`,
+		at(address, "send --json")...)...)
+
+	out, errOut, code := toolWith(t, `{"body":"5"}`+"\n"+`{"queue":4}`+"\n"+`{"body":"never"}`,
+		at(address, "send --json --topic orders --queue 3")...)
+	if code != exitFailed || !strings.Contains(errOut, "line 2, after 1 message") ||
+		!strings.Contains(errOut, "no queue 4") {
+		t.Errorf("exit %d, %s", code, errOut)
+	}
+	sent = append(sent, lines[sentJSON](t, out)...)
+	wantRefused(t, exitMisuse, "--topic is required", at(address, "send --body x")...)
+	wantRefused(t, exitFailed, "invalid topic name", at(address, "send --topic a.b --body x")...)
+	wantRefused(t, exitGood, "no message", at(address, "send --topic orders")...)
+	good(t, at(address, "topics change orders --access read-only")...)
+	wantRefused(t, exitFailed, "accepts no messages", at(address, "send --topic orders --body x")...)
+
+	broker.stop()
+	stored := lines[messageJSON](t, good(t, "cat", dir, "--topic", "orders", "--text"))
+	var got []string
+	for i, m := range stored {
+		got = append(got, *m.Body+m.Properties["TAGS"]+m.Properties["KEYS"]+m.Properties["a"])
+		if want := (sentJSON{m.Topic, m.Queue, m.QueueOffset, m.MsgID}); i >= len(sent) || sent[i] != want {
+			t.Errorf("%+v is stored, and send has printed %+v", want, sent)
+		}
+	}
+	wantText(t, fmt.Sprint(got), "[firstpaidk second third 4b 5]")
+}
+
+func TestChangesAtASlaveNameItsMaster(t *testing.T) {
+	t.Parallel()
+	root := writeLogin(t, "root:secret")
+	_, master := serveMember(t, t.TempDir(), "--admin-file", root)
+	_, slave := serveMember(t, t.TempDir(), "--admin-file", root, "--broker-id", "1", "--master-ha", master.HA)
+	as := func(broker servingJSON, line string) []string { return at(broker.Address, line+" --admin-file "+root) }
+	await := func(broker servingJSON, line, want string) {
+		t.Helper()
+		waitfor.Text(t, line, want, func() string {
+			out, errOut, _ := tool(t, as(broker, line)...)
+			return out + errOut
+		})
+	}
+	password := " --password-file " + writeLogin(t, "secret")
+	await(master, "send --topic orders --body x", "msgId")
+	await(master, "users create shop"+password, "enabled")
+	await(slave, "users", "shop")
+	await(slave, "topics", "orders")
+	for _, line := range []string{
+		"topics create bills", "topics change orders --queues 9", "topics delete orders", "groups delete billing",
+		"send --topic orders --body x", "users create other" + password, "users grant shop --resource * --actions All",
+		"users revoke shop --resource *", "reset --group billing --topic orders --to 0 --dry-run",
+	} {
+		await(slave, line, "run the command at its master, "+master.Address)
+	}
+	for _, line := range []string{"topics", "groups", "users", "users show shop"} {
+		await(slave, line, "note: the broker is a slave")
+	}
+	await(slave, "users change shop --disabled", "disabled")
+	await(master, "users", "disabled")
+}
