@@ -1,6 +1,6 @@
-// Package memlease is a [replication.Lease] in memory, for tests. It behaves like package etcdlease with an etcd, and
-// one test checks both. It starts no goroutines and waits only on channels and timers, so it works in a bubble of
-// [testing/synctest].
+// Package memlease is a [replication.Lease] in memory, for tests. It behaves like package etcdlease with an etcd. Its
+// tests include the contract of the interface, which they check for this package, etcdlease and raftlease. It starts no
+// goroutines and waits only on channels and timers, so it works in a bubble of [testing/synctest].
 package memlease
 
 import (
