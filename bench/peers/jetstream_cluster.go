@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -21,6 +22,8 @@ const (
 	// jetPrefetch is the number of records that a stream consumer requests ahead, and acknowledges together.
 	jetPrefetch = 500
 )
+
+var jetStreamConfig = jetstream.StreamConfig{Name: topic, Storage: jetstream.FileStorage, Replicas: replicas}
 
 // jetCluster is a cluster of three servers with one stream. Each client connects to the leader of the stream or the
 // consumer that it uses, so that no call is forwarded.
@@ -51,20 +54,28 @@ func openJetCluster(ctx context.Context, dir string) (cluster, error) {
 
 func (c *jetCluster) startServers(dir string, seed netip.AddrPort) error {
 	for i, port := range [replicas]int{int(seed.Port()), server.RANDOM_PORT, server.RANDOM_PORT} {
-		name := fmt.Sprint("server", i)
-		s, err := server.NewServer(&server.Options{
-			ServerName: name, Host: loopback, Port: server.RANDOM_PORT, NoLog: true, NoSigs: true,
-			JetStream: true, StoreDir: filepath.Join(dir, name),
-			Cluster: server.ClusterOpts{Name: "bench", Host: loopback, Port: port},
-			Routes:  server.RoutesFromStr("nats://" + seed.String()),
-		})
-		if err != nil {
+		if err := c.startServer(dir, i, port, []string{seed.String()}); err != nil {
 			return err
 		}
-		c.servers = append(c.servers, s)
-		if err := startJetServer(c.ctx, s); err != nil {
-			return fmt.Errorf("%s does not accept connections: %w", name, err)
-		}
+	}
+	return nil
+}
+
+// startServer adds a server, which listens for other servers at a port and connects to the routes.
+func (c *jetCluster) startServer(dir string, index, port int, routes []string) error {
+	name := fmt.Sprint("server", index)
+	s, err := server.NewServer(&server.Options{
+		ServerName: name, Host: loopback, Port: server.RANDOM_PORT, NoLog: true, NoSigs: true,
+		JetStream: true, StoreDir: filepath.Join(dir, name),
+		Cluster: server.ClusterOpts{Name: "bench", Host: loopback, Port: port},
+		Routes:  server.RoutesFromStr("nats://" + strings.Join(routes, ",nats://")),
+	})
+	if err != nil {
+		return err
+	}
+	c.servers = append(c.servers, s)
+	if err := startJetServer(c.ctx, s); err != nil {
+		return fmt.Errorf("%s does not accept connections: %w", name, err)
 	}
 	return nil
 }
@@ -98,8 +109,7 @@ func (c *jetCluster) createStream() error {
 	if err != nil {
 		return err
 	}
-	config := jetstream.StreamConfig{Name: topic, Storage: jetstream.FileStorage, Replicas: replicas}
-	if _, err := admin.CreateStream(c.ctx, config); err != nil {
+	if _, err := admin.CreateStream(c.ctx, jetStreamConfig); err != nil {
 		return err
 	}
 	c.publisher, err = c.connect(func(s *server.Server) bool {

@@ -21,12 +21,14 @@ type bench struct {
 	appendTime         time.Duration
 	dir, plots, format string
 	memory             memory
+	pauses             bool           // the table has the rows of fail-overs
 	rows, stores       *regexp.Regexp // nil: all
 
 	fixtures map[fixtureKey]*fixture
 }
 
 func main() {
+	becomeReplica()
 	b := bench{memory: warm}
 	flag.IntVar(&b.logMiB, "log", 64, "size of each log in `MiB`")
 	flag.IntVar(&b.rounds, "rounds", 5, "number of rounds")
@@ -35,6 +37,7 @@ func main() {
 	flag.StringVar(&b.plots, "plots", ".", "`directory` for the plots; empty: the table only")
 	flag.StringVar(&b.format, "format", "svg", "format of the plots: svg or png")
 	flag.Var(&b.memory, "memory", "`state` of the free memory before appends: warm, idle or cold")
+	flag.BoolVar(&b.pauses, "pauses", true, "measure the pauses of fail-overs, which takes about three minutes")
 	flag.Func("rows", "measure only the rows that match a `regexp`, and draw no plots", compile(&b.rows))
 	flag.Func("stores", "measure only the subjects that match a `regexp`, and draw no plots", compile(&b.stores))
 	flag.Parse()

@@ -32,8 +32,9 @@ type usage struct {
 type subject struct {
 	name string
 	open func(dir string, u usage) (store, error)
-	// openCluster is nil for a subject without replication.
+	// openCluster and openReplica are nil for a subject without replication.
 	openCluster func(ctx context.Context, dir string) (cluster, error)
+	openReplica func(ctx context.Context, p replicaPlace) (replica, error)
 
 	groupCommit bool // append may be called concurrently, and the calls share syncs
 	alwaysSyncs bool
@@ -46,13 +47,13 @@ const (
 )
 
 var subjects = []subject{
-	{name: ownName, open: openWarmlog, openCluster: openWarmlogCluster, groupCommit: true},
+	{name: ownName, open: openWarmlog, openCluster: openWarmlogCluster, openReplica: openWarmlogReplica, groupCommit: true},
 	{name: "tidwall/wal", open: openTidwall},
 	{name: "bbolt", open: openBolt},
 	{name: "pebble", open: openPebble, groupCommit: true},
 	{name: "raft-wal", open: openRaftWAL, alwaysSyncs: true},
 	{name: "wlog", open: openWlog, inOrderOnly: true},
-	{name: "JetStream", open: openJetStream, openCluster: openJetCluster},
+	{name: "JetStream", open: openJetStream, openCluster: openJetCluster, openReplica: openJetReplica},
 	{name: floorName, open: openFloor},
 }
 

@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"syscall"
 )
 
 // The plots repeat these rows with other record sizes.
@@ -26,10 +27,11 @@ func (b *bench) wholeReads(size int) work {
 // table measures and prints the rows, and returns their results by name.
 func (b *bench) table(out io.Writer) (map[string]result, error) {
 	resident := func(r reads) work { return b.filled(tableSize, r.resident) }
-	rows := []struct {
+	type row struct {
 		name string
 		work work
-	}{
+	}
+	rows := []row{
 		{appendRow, b.singleAppends(tableSize)},
 		{"append, batches of 64", b.appending(appends{size: tableSize, batch: batchSize, writers: 1})},
 		{"append durably, 64 writers", b.appending(appends{size: tableSize, batch: 1, writers: 64, durable: true})},
@@ -45,6 +47,11 @@ func (b *bench) table(out io.Writer) (map[string]result, error) {
 		{"3 replicas: append, 64 writers", b.replicated(b.records(tableSize), clusterRun.manyWriters)},
 		{"3 replicas: consume a stream", b.replicated(b.records(tableSize), clusterRun.stream)},
 		{"3 replicas: take and acknowledge a job, 8 workers", b.replicated(b.records(tableSize)/4, clusterRun.jobs)},
+	}
+	if b.pauses {
+		rows = append(rows,
+			row{"3 processes: pause after the leader is killed", b.pause(syscall.SIGKILL)},
+			row{"3 processes: pause after SIGTERM to the leader", b.pause(syscall.SIGTERM)})
 	}
 	fmt.Fprintf(out, "Time per record, job, read or open. Records of 1 KiB, logs of %d MiB, %s memory, ",
 		b.logMiB, b.memory)
