@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/testing/backlog"
 )
 
@@ -26,9 +27,13 @@ type replicatedRow struct {
 	keys    bool // messages have a tag and keys, and go to 1,000 queues
 	visible bool // a further writer measures the time until the slave shows its messages
 
-	nodes               int
-	latency             time.Duration // of the link to a slave, in each direction
-	lease, tls, flushed bool
+	nodes        int
+	latency      time.Duration // of the link to a slave, in each direction
+	tls, flushed bool
+	lease        leaseService            // nil: the first node is a static master
+	besideEtcd   bool                    // each round also measures nodes with leaseInEtcd
+	disk         func(*testing.B) string // returns a directory for one node; nil: a temporary one
+	retention    warmlog.Retention
 }
 
 func replicatedRows() []replicatedRow {
@@ -41,10 +46,13 @@ func replicatedRows() []replicatedRow {
 		{name: "with/async", writers: 64, nodes: 2, call: callAppendAsync},
 		{name: "with/put", writers: 64, nodes: 2, call: callPut},
 		{name: "with/jobs", writers: 8, nodes: 2, call: callJob},
-		{name: "with/lease", writers: 64, nodes: 2, lease: true},
+		{name: "with/lease", writers: 64, nodes: 2, lease: leaseInMemory},
 		{name: "with/tls", writers: 64, nodes: 2, tls: true},
 		{name: "with/flushed", writers: 64, nodes: 2, flushed: true},
 		{name: "with/keys", writers: 64, nodes: 2, keys: true},
+		{name: "voters/writers=1", writers: 1, nodes: 3, lease: leaseOfVoters, besideEtcd: true},
+		{name: "voters/writers=64", writers: 64, nodes: 3, lease: leaseOfVoters, besideEtcd: true},
+		{name: "voters/flushed", writers: 64, nodes: 3, lease: leaseOfVoters, besideEtcd: true, flushed: true},
 		{name: "noSlave/writers=1", writers: 1, nodes: 1},
 		{name: "noSlave/writers=64", writers: 64, nodes: 1},
 		{name: "visible/lone", nodes: 2, visible: true},
@@ -79,6 +87,13 @@ func BenchmarkReplicated(b *testing.B) {
 // round measures new nodes, and then a new floor.
 func (r replicatedRow) round(b *testing.B) backlog.Figures {
 	f := r.measureNodes(b)
+	if r.besideEtcd {
+		r.lease = leaseInEtcd
+		for unit, value := range r.measureNodes(b) {
+			f["etcd-"+unit] = value
+		}
+		f["of-etcd"] = f["msg/s"] / f["etcd-msg/s"]
+	}
 	if r.writers > 0 {
 		for unit, value := range r.measureFloor(b) {
 			f["floor-"+unit] = value

@@ -8,6 +8,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -19,7 +20,6 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/testing/backlog"
-	"github.com/warmlog/warmlog/internal/testing/memlease"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/node"
@@ -28,35 +28,62 @@ import (
 
 // replicatedNodes are a master and its slaves, in this process.
 type replicatedNodes struct {
-	b      *testing.B
-	dir    string
-	queues int
-	all    []*node.Node // the master is the first
+	b         *testing.B
+	dirs      []string
+	queues    int
+	all       []*node.Node // the master is the first
+	stopLease func()
 }
 
 // openNodes returns nodes with empty stores, once all slaves are in sync.
 func (r replicatedRow) openNodes(b *testing.B) *replicatedNodes {
-	c := &replicatedNodes{b: b, dir: b.TempDir(), queues: r.queues()}
-	leases, security := memlease.NewServer(), r.security(b)
-	for i := range r.nodes {
+	c := &replicatedNodes{b: b, dirs: r.newDirs(b), queues: r.queues(), stopLease: func() {}}
+	var leases []replication.Lease
+	if r.lease != nil {
+		leases, c.stopLease = r.lease(b, c.dirs)
+	}
+	security := r.security(b)
+	for i, dir := range c.dirs {
 		o := node.Options{ClientAddress: fmt.Sprint("node", i), Replication: replication.Options{
 			Listen: "127.0.0.1:0", Acks: min(r.nodes-1, 1), AckFlushed: r.flushed, Security: security,
 		}}
+		o.Store.Retention, o.Logger = r.retention, warnings(b, dir)
 		if r.flushed {
 			o.Store.Durability = warmlog.Flushed
 		}
-		if r.lease {
-			o.Replication.Lease, o.Replication.Init = leases.Client(10*time.Second), i == 0
+		if r.lease != nil {
+			o.Replication.Lease, o.Replication.Init = leases[i], i == 0
 		} else if i > 0 {
 			o.Replication.Master = replication.At(r.via(b, c.master().Replication().Address().String()))
 		}
-		n, err := node.Open(b.Context(), filepath.Join(c.dir, o.ClientAddress), o)
+		n, err := node.Open(b.Context(), dir, o)
 		check(b, err)
 		c.all = append(c.all, n)
 	}
 	waitfor.Call(b, "a ready master", c.master().Ready)
 	waitfor.Equal(b, "the nodes in sync", r.nodes, func() int { return len(c.master().Status().Replication.InSync) })
 	return c
+}
+
+// newDirs returns a directory for each node.
+func (r replicatedRow) newDirs(b *testing.B) (dirs []string) {
+	disk := r.disk
+	if disk == nil {
+		disk = (*testing.B).TempDir
+	}
+	for i := range r.nodes {
+		dirs = append(dirs, filepath.Join(disk(b), fmt.Sprint("node", i)))
+	}
+	return dirs
+}
+
+// warnings returns a logger for the node with a directory. It prints only with -v.
+func warnings(b *testing.B, dir string) *slog.Logger {
+	if !testing.Verbose() {
+		return nil
+	}
+	handler := slog.NewTextHandler(b.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})
+	return slog.New(handler).With("node", filepath.Base(dir))
 }
 
 // via returns the address at which the row's link leads to a listener.
@@ -94,7 +121,10 @@ func (c *replicatedNodes) close() {
 	for _, n := range slices.Backward(c.all) {
 		check(c.b, n.Close())
 	}
-	check(c.b, os.RemoveAll(c.dir))
+	c.stopLease()
+	for _, dir := range c.dirs {
+		check(c.b, os.RemoveAll(dir))
+	}
 }
 
 // awaitMessages waits until each node shows exactly so many messages of the load.

@@ -1,0 +1,184 @@
+package bench
+
+import (
+	"context"
+	"flag"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/testing/backlog"
+	"github.com/warmlog/warmlog/internal/testing/disktest"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
+	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/replication"
+	"github.com/warmlog/warmlog/replication/raftlease"
+)
+
+var electionsTime = flag.Duration("elections.time", 30*time.Second, "duration of the load in each row of Elections")
+
+const (
+	electionsLog    = 1 << 30 // bytes that retention keeps at each node
+	electionsVolume = 4 << 30 // usable bytes of each volume
+)
+
+// BenchmarkElections counts the elections among three healthy nodes with a voter each, while 64 writers append as
+// fast as they can. Each one is needless: the load has kept the master from renewing its term in time.
+func BenchmarkElections(b *testing.B) {
+	for _, row := range []replicatedRow{
+		{name: "disk/Written"},
+		{name: "disk/Flushed", flushed: true},
+		{name: "volume/Written", disk: boundedVolume},
+		{name: "volume/Flushed", disk: boundedVolume, flushed: true},
+	} {
+		row.nodes, row.writers = 3, 64
+		row.retention = warmlog.Retention{MaxBytes: electionsLog, Interval: time.Second}
+		b.Run(row.name, func(b *testing.B) {
+			backlog.ReportMediansOf(b, 1, func() backlog.Figures { return row.countElections(b) })
+		})
+	}
+}
+
+// boundedVolume returns a cloud volume. It takes memory for each block that was ever written, and ext4 moves on to new
+// blocks although retention frees old ones. So a file that is never written occupies most of the blocks.
+func boundedVolume(b *testing.B) string {
+	v := disktest.NewVolume(b)
+	usage, err := fsutil.DiskUsage(v.Dir)
+	check(b, err)
+	f, err := os.Create(filepath.Join(v.Dir, "unused"))
+	check(b, err)
+	check(b, fsutil.Allocate(f, 0, usage.All-usage.Used-electionsVolume))
+	check(b, f.Close())
+	v.Limit(b, backlog.BasicNeighbours.Disk)
+	return v.Dir
+}
+
+func (r replicatedRow) countElections(b *testing.B) backlog.Figures {
+	var voters []*raftlease.Lease
+	var renewals longest
+	r.lease = func(b *testing.B, dirs []string) (wrapped []replication.Lease, stop func()) {
+		leases, stop := leaseOfVoters(b, dirs)
+		for _, l := range leases {
+			voter := l.(*raftlease.Lease)
+			voters, wrapped = append(voters, voter), append(wrapped, timedLease{voter, &renewals})
+		}
+		return wrapped, stop
+	}
+	c := r.openNodes(b)
+	defer c.close()
+	before := lastEpoch(b, voters[0])
+	renewals.take()
+
+	length := scaled(*electionsTime)
+	ctx, cancel := context.WithTimeout(b.Context(), length)
+	defer cancel()
+	var running sync.WaitGroup
+	var changes int
+	running.Go(func() { changes = countLeaderChanges(ctx, voters[0]) })
+	writers := make([]tirelessWriter, r.writers)
+	for w := range writers {
+		running.Go(func() { writers[w].run(ctx, c, r.producer(w)) })
+	}
+	running.Wait()
+
+	f := backlog.Figures{
+		"elections":      float64(lastEpoch(b, voters[0]) - before),
+		"voter-changes":  float64(changes),
+		"max-renewal-ms": renewals.take().Seconds() * 1e3,
+	}
+	for _, w := range writers {
+		f["msg/s"] += float64(w.acknowledged) / length.Seconds()
+		f["failed"] += float64(w.failed)
+		f["max-pause-ms"] = max(f["max-pause-ms"], w.pause.Seconds()*1e3)
+	}
+	if i := slices.IndexFunc(writers, func(w tirelessWriter) bool { return w.failed > 0 }); i >= 0 {
+		b.Log("an append has failed:", writers[i].firstError)
+	}
+	return f
+}
+
+// lastEpoch returns the epoch of the latest master.
+func lastEpoch(b *testing.B, l replication.Lease) (epoch int64) {
+	waitfor.Success(b, "the state of the lease", func() error {
+		c, err := l.Watch(b.Context(), 0)
+		epoch = c.Epoch
+		return err
+	})
+	return epoch
+}
+
+// countLeaderChanges asks for the voters' leader until ctx ends, and returns how often another voter had become it.
+func countLeaderChanges(ctx context.Context, l *raftlease.Lease) (changes int) {
+	for last := ""; ctx.Err() == nil; time.Sleep(250 * time.Millisecond) {
+		voters, _ := l.Voters(ctx) // the next answer shows a change, too
+		if i := slices.IndexFunc(voters, func(v raftlease.Voter) bool { return v.Leads }); i >= 0 {
+			if last != "" && last != voters[i].ID {
+				changes++
+			}
+			last = voters[i].ID
+		}
+	}
+	return changes
+}
+
+// tirelessWriter appends without pauses, and tries the next node after an error.
+type tirelessWriter struct {
+	acknowledged, failed int
+	firstError           error
+	pause                time.Duration // the longest time without an acknowledgement
+}
+
+func (w *tirelessWriter) run(ctx context.Context, c *replicatedNodes, next func() *message.Message) {
+	for master, last := 0, time.Now(); ctx.Err() == nil; {
+		_, err := c.all[master].Append(ctx, next())
+		now := time.Now()
+		w.pause = max(w.pause, now.Sub(last))
+		switch {
+		case err == nil:
+			w.acknowledged++
+			last = now
+		case ctx.Err() == nil:
+			if w.failed++; w.failed == 1 {
+				w.firstError = err
+			}
+			master = (master + 1) % len(c.all)
+			time.Sleep(10 * time.Millisecond)
+		}
+	}
+}
+
+// timedLease measures renewals. Their duration shows how close the load has come to causing an election.
+type timedLease struct {
+	*raftlease.Lease
+	renewals *longest
+}
+
+func (l timedLease) Renew(ctx context.Context, t replication.Term) (renewed replication.Term, err error) {
+	l.renewals.add(timed(func() { renewed, err = l.Lease.Renew(ctx, t) }))
+	return renewed, err
+}
+
+// longest is the maximum of durations.
+type longest struct {
+	mu    sync.Mutex
+	value time.Duration // guarded by mu
+}
+
+func (l *longest) add(d time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.value = max(l.value, d)
+}
+
+// take returns the maximum since its last call.
+func (l *longest) take() (d time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	d, l.value = l.value, 0
+	return d
+}
