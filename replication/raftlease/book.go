@@ -103,7 +103,7 @@ func (b *book) poll(p *place) {
 		cancel()
 		var c *card
 		if err == nil {
-			if c = answer.Card; c == nil || c.ID == "" || len(c.Members) > maxAddresses {
+			if c = answer.Card; !c.isValid() {
 				err = errNoVoter
 			}
 		}

@@ -57,6 +57,34 @@ type member struct {
 	memory
 }
 
+// members is a configuration.
+type members []member
+
+// get returns a member, or the zero value.
+func (all members) get(id voterID) member {
+	if i := slices.IndexFunc(all, func(m member) bool { return m.ID == id }); i >= 0 {
+		return all[i]
+	}
+	return member{}
+}
+
+func (all members) has(id voterID) bool { return all.get(id).ID != "" }
+
+// hasMajority reports whether most of the members that vote meet a condition.
+func (all members) hasMajority(counts func(voterID) bool) bool {
+	balance := 0
+	for _, m := range all {
+		switch {
+		case !m.Votes:
+		case counts(m.ID):
+			balance++
+		default:
+			balance--
+		}
+	}
+	return balance > 0
+}
+
 // card is what a voter tells about itself. It is not changed once it is made.
 type card struct {
 	ID      voterID `json:"id"`
@@ -70,17 +98,18 @@ type card struct {
 	Progress progress `json:"progress,omitzero"`
 	Leader   voterID  `json:"leader,omitempty"`
 	Revision int64    `json:"revision,omitempty"`
-	Members  []member `json:"members,omitempty"`
+	Members  members  `json:"members,omitempty"`
 }
 
 func (c *card) leads() bool { return c.Leader == c.ID }
 
-func (c *card) member(id voterID) (_ member, ok bool) {
-	i := slices.IndexFunc(c.Members, func(m member) bool { return m.ID == id })
-	if i < 0 {
-		return member{}, false
+// isValid reports whether a card from the network is bounded, and has only plain text.
+func (c *card) isValid() bool {
+	isInvalid := func(m member) bool {
+		return m.ID == "" || !isPlain(string(m.ID)) || m.Address != "" && checkAddress(m.Address) != nil
 	}
-	return c.Members[i], true
+	return c != nil && len(c.Members) <= maxAddresses && !slices.ContainsFunc(c.Members, isInvalid) &&
+		!isInvalid(member{ID: c.ID, memory: memory{Address: c.Address}})
 }
 
 // digest differs between two cards if the others should know of the change at once.
@@ -103,19 +132,4 @@ func byAuthority(a, b *card) int {
 	}
 	return -cmp.Or(cmp.Compare(a.Progress.Term, b.Progress.Term), cmp.Compare(rank(a), rank(b)),
 		cmp.Compare(a.Progress.Index, b.Progress.Index))
-}
-
-// hasMajority reports whether most of the members that vote meet a condition.
-func hasMajority(members []member, counts func(voterID) bool) bool {
-	balance := 0
-	for _, m := range members {
-		switch {
-		case !m.Votes:
-		case counts(m.ID):
-			balance++
-		default:
-			balance--
-		}
-	}
-	return balance > 0
 }

@@ -88,7 +88,7 @@ func (b *book) explain(end, failure error) error {
 		failure = errors.New("no voter answers")
 	case v.group().isZero():
 		failure = errNoGroup
-	case len(members) > 0 && !hasMajority(members, v.of(v.group()).answers):
+	case len(members) > 0 && !members.hasMajority(v.of(v.group()).answers):
 		failure = errors.New("no majority of the voters answers: start the others, or recover if they are lost")
 	}
 	failure = cmp.Or(failure, errors.New("the leader of the voters does not answer"))

@@ -64,7 +64,7 @@ func (v *voter) problem() error {
 		return fmt.Errorf("this voter, which listens on %s, is at no address of its list", v.server.listener.Addr())
 	}
 	members := seen.members()
-	if len(members) > 0 && count(members, func(m member) bool { return m.ID == own.ID && m.Votes }) == 0 {
+	if len(members) > 0 && !members.get(own.ID).Votes {
 		return fmt.Errorf("the voter at %s has no vote: add it to the voters, or run the node without it", own.Address)
 	}
 	return nil

@@ -88,11 +88,11 @@ func (v *voter) found(g group, others view, state leaseState) error {
 // without a group.
 func (v view) survivors() (view, error) {
 	members, group := v.members(), v.of(v.group())
-	if hasMajority(members, group.answers) {
+	if members.hasMajority(group.answers) {
 		return nil, refusal("a majority of the voters answers, so they need no recovery: remove or replace the others")
 	}
 	all := slices.DeleteFunc(group, func(s sighting) bool {
-		return len(members) > 0 && !slices.ContainsFunc(members, func(m member) bool { return m.ID == s.card.ID })
+		return len(members) > 0 && !members.has(s.card.ID)
 	})
 	for _, s := range v.running() {
 		if s.card.Group.isZero() {

@@ -35,8 +35,8 @@ func (s *session) changeMembers(change func(own *card, seen view) error) error {
 func (s *session) takeStep(own *card, seen view) error {
 	for _, other := range seen.running() {
 		c := other.card
-		m, isMember := own.member(c.ID)
-		if m.Votes {
+		isMember := own.Members.has(c.ID)
+		if own.Members.get(c.ID).Votes {
 			continue
 		}
 		predecessor := s.predecessor(own, seen, other)
@@ -71,11 +71,8 @@ func (s *session) predecessor(own *card, seen view, successor sighting) voterID 
 // enlist adds a voter without a vote.
 func (s *session) enlist(own *card, other sighting) error {
 	id := other.card.ID
-	if _, isMember := own.member(id); isMember {
+	if own.Members.has(id) {
 		return nil
-	}
-	if count(own.Members, func(m member) bool { return m.Address != other.address }) >= maxVoters {
-		return refusef("the group has %d voters, which is the maximum", len(own.Members))
 	}
 	s.v.o.Logger.Info("a voter is added", "voter", id, "address", other.address)
 	return s.raft.AddNonvoter(raft.ServerID(id), raft.ServerAddress(id), 0, stallAfter).Error()
@@ -83,16 +80,15 @@ func (s *session) enlist(own *card, other sighting) error {
 
 // dismiss removes a member, unless the others could not go on.
 func (s *session) dismiss(own *card, seen view, id voterID) error {
-	m, isMember := own.member(id)
-	if !isMember {
+	if !own.Members.has(id) {
 		return nil
 	}
 	rest := slices.DeleteFunc(slices.Clone(own.Members), func(m member) bool { return m.ID == id })
-	if !hasMajority(rest, func(id voterID) bool { return id == s.id || seen.of(s.group).answers(id) }) {
+	if !rest.hasMajority(func(id voterID) bool { return id == s.id || seen.of(s.group).answers(id) }) {
 		return refusef("without the voter %s, no majority of the voters would answer: "+
 			"add a voter or remove a silent one first", id)
 	}
-	s.v.o.Logger.Info("a voter is removed", "voter", id, "address", m.Address)
+	s.v.o.Logger.Info("a voter is removed", "voter", id, "address", own.Members.get(id).Address)
 	return s.raft.RemoveServer(raft.ServerID(id), 0, stallAfter).Error()
 }
 
@@ -115,7 +111,12 @@ func (s *session) add(address string) (voterID, error) {
 	case s.group.supersedes(other.card.Group):
 		return "", errNotLeader // it is about to take a new ID
 	}
-	return other.card.ID, s.changeMembers(func(own *card, _ view) error { return s.enlist(own, other) })
+	return other.card.ID, s.changeMembers(func(own *card, _ view) error {
+		if len(own.Members) >= maxVoters && !own.Members.has(other.card.ID) {
+			return refusef("the group has %d voters, which is the maximum", len(own.Members))
+		}
+		return s.enlist(own, other)
+	})
 }
 
 // remove handles a request of the kind kindRemove.

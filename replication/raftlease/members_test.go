@@ -287,6 +287,24 @@ func TestRecoveryBeginsAgainWithTheSurvivors(t *testing.T) {
 	})
 }
 
+func TestRecoveryWaitsForTheTTLOfTheMaster(t *testing.T) {
+	withGroup(t, 3, func(t *testing.T, r *rig) {
+		master := r.addHost("")
+		o := master.options()
+		o.TTL = time.Minute
+		master.open(o)
+		term := master.lead("a")
+		time.Sleep(time.Second)
+		r.hosts[1].kill()
+		r.hosts[2].kill()
+		time.Sleep(time.Second)
+		must(t, r.hosts[0].Recover(t.Context()))
+		if time.Now().Before(term.Until) {
+			t.Errorf("the voters begin again %v before the term ends", time.Until(term.Until))
+		}
+	})
+}
+
 func TestMasterKeepsItsTermThroughARecovery(t *testing.T) {
 	withGroup(t, 3, func(t *testing.T, r *rig) {
 		a := r.hosts[0]

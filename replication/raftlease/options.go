@@ -92,11 +92,15 @@ func checkVoters(addresses []string) error {
 func checkAddress(address string) error {
 	host, port, err := net.SplitHostPort(address)
 	number, portErr := strconv.ParseUint(port, 10, 16)
-	isPlain := !strings.ContainsFunc(host, func(r rune) bool { return r <= ' ' || r > '~' })
-	if err != nil || portErr != nil || host == "" || number == 0 || !isPlain || len(address) > maxName {
+	if err != nil || portErr != nil || host == "" || number == 0 || !isPlain(address) {
 		return fmt.Errorf("%.100q is not HOST:PORT", address)
 	}
 	return nil
+}
+
+// isPlain reports whether a text is short, and has only visible characters of ASCII.
+func isPlain(text string) bool {
+	return len(text) <= maxName && !strings.ContainsFunc(text, func(r rune) bool { return r <= ' ' || r > '~' })
 }
 
 // withDefaults returns a copy with the defaults filled in, or what is wrong.

@@ -37,7 +37,7 @@ type entry struct {
 type snapshot struct {
 	Index        uint64     `json:"index"`
 	Term         uint64     `json:"term"`
-	Members      []member   `json:"members"`
+	Members      members    `json:"members"`
 	MembersIndex uint64     `json:"membersIndex"`
 	State        leaseState `json:"state"`
 }
@@ -70,15 +70,15 @@ func (s *raftState) entry(index uint64) (_ entry, ok bool) {
 	return s.Log[i], true
 }
 
-func membersOf(c raft.Configuration) (all []member) {
+func membersOf(c raft.Configuration) (all members) {
 	for _, s := range c.Servers {
 		all = append(all, member{ID: voterID(s.ID), Votes: s.Suffrage == raft.Voter})
 	}
 	return all
 }
 
-func configurationOf(members []member) (c raft.Configuration) {
-	for _, m := range members {
+func configurationOf(all members) (c raft.Configuration) {
+	for _, m := range all {
 		s := raft.Server{ID: raft.ServerID(m.ID), Address: raft.ServerAddress(m.ID), Suffrage: raft.Nonvoter}
 		if m.Votes {
 			s.Suffrage = raft.Voter
@@ -185,7 +185,8 @@ const snapshotID = "newest"
 func (r raftStore) Create(_ raft.SnapshotVersion, index, term uint64, c raft.Configuration, configurationIndex uint64,
 	_ raft.Transport,
 ) (raft.SnapshotSink, error) {
-	return &sink{store: r, head: snapshot{Index: index, Term: term, Members: membersOf(c), MembersIndex: configurationIndex}}, nil
+	head := snapshot{Index: index, Term: term, Members: membersOf(c), MembersIndex: configurationIndex}
+	return &sink{store: r, head: head}, nil
 }
 
 // List implements raft.SnapshotStore.

@@ -125,13 +125,12 @@ func (s *session) leader() voterID {
 	return voterID(id)
 }
 
-func (s *session) members() []member { return membersOf(s.raft.GetConfiguration().Configuration()) }
+func (s *session) members() members { return membersOf(s.raft.GetConfiguration().Configuration()) }
 
 // isLeaderOf reports whether this voter still leads a member in a term of Raft.
 func (s *session) isLeaderOf(id voterID, term uint64) bool {
 	<-s.started
-	return s.ctx.Err() == nil && s.leads() && s.raft.CurrentTerm() == term &&
-		slices.ContainsFunc(s.members(), func(m member) bool { return m.ID == id })
+	return s.ctx.Err() == nil && s.leads() && s.raft.CurrentTerm() == term && s.members().has(id)
 }
 
 // read returns the state after a majority has confirmed this leader. It writes nothing. The confirmation can be a
@@ -181,7 +180,7 @@ func (s *session) expireTerms() {
 func (s *session) resign() {
 	seen, members := s.v.book.look().of(s.group), s.members()
 	i := slices.IndexFunc(seen, func(other sighting) bool {
-		return other.card.ID != s.id && count(members, func(m member) bool { return m.ID == other.card.ID && m.Votes }) > 0
+		return other.card.ID != s.id && members.get(other.card.ID).Votes
 	})
 	if i < 0 {
 		return

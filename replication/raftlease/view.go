@@ -87,7 +87,7 @@ func (v view) of(g group) view {
 }
 
 // members returns the newest configuration of the group that a voter has told, or nothing.
-func (v view) members() []member {
+func (v view) members() members {
 	for _, s := range v.of(v.group()) {
 		if len(s.card.Members) > 0 {
 			return s.card.Members

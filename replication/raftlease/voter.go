@@ -106,13 +106,12 @@ func (v *voter) reconcile() error {
 	content := v.storage.get() // after the cards: see isContradictedBy
 	for _, other := range seen.running() {
 		c := other.card
-		_, isMember := c.member(content.ID)
 		switch {
 		case c.ID == content.ID:
 		case content.isContradictedBy(c):
 			v.o.Logger.Warn("the disk of the voter was rolled back: it begins as a new one", "witness", other.address)
 			return v.replace((*saved).renounce)
-		case isMember && content.mayJoin(c.Group):
+		case c.Members.has(content.ID) && content.mayJoin(c.Group):
 			v.o.Logger.Info("the voter joins its group", "voter", content.ID, "generation", c.Group.Generation)
 			return v.replace(func(s *saved) { s.enter(c.Group, snapshot{}) })
 		case c.Group.supersedes(content.Group) && len(c.Members) > 0:
@@ -136,7 +135,7 @@ var errForgotten = errors.New("the voter has forgotten a part of its state")
 // isContradictedBy reports whether another voter has seen this one further than its disk is. The content must have been
 // read after the card was made.
 func (s *saved) isContradictedBy(c *card) bool {
-	m, _ := c.member(s.ID)
+	m := c.Members.get(s.ID)
 	if c.Group == s.Group {
 		return m.exceeds(s.reach())
 	}
@@ -199,8 +198,7 @@ func (v *voter) remember(s *session, seen view) {
 			}
 		}
 		for _, other := range group { // for a member that this voter has never met
-			told, _ := other.card.member(m.ID)
-			known.Address = cmp.Or(known.Address, told.Address)
+			known.Address = cmp.Or(known.Address, other.card.Members.get(m.ID).Address)
 		}
 		next[m.ID] = known
 	}

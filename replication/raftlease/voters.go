@@ -3,7 +3,6 @@ package raftlease
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -54,7 +53,7 @@ func (v view) voters() (all []Voter) {
 		all = append(all, Voter{string(m.ID), cmp.Or(s.address, m.Address), m.Votes, leads, answers})
 	}
 	for _, s := range v.running() {
-		if !slices.ContainsFunc(members, func(m member) bool { return m.ID == s.card.ID }) {
+		if !members.has(s.card.ID) {
 			all = append(all, Voter{ID: string(s.card.ID), Address: s.address, Answers: true})
 		}
 	}
@@ -77,8 +76,8 @@ func (l *Lease) AddVoter(ctx context.Context, address string) error {
 	if err != nil {
 		return err
 	}
-	return l.awaitVoters(ctx, "the voter was added, but has no vote yet", func(all []Voter) bool {
-		return slices.ContainsFunc(all, func(v Voter) bool { return v.ID == string(answer.Voter) && v.Votes && v.Answers })
+	return l.awaitChange(ctx, "the voter was added, but has no vote yet", func(v view) bool {
+		return v.members().get(answer.Voter).Votes && v.answers(answer.Voter)
 	})
 }
 
@@ -90,8 +89,8 @@ func (l *Lease) RemoveVoter(ctx context.Context, idOrAddress string) error {
 		return err
 	}
 	var named []voterID
+	s := v.at(idOrAddress)
 	for _, m := range v.members() {
-		s := v.at(idOrAddress)
 		if string(m.ID) == idOrAddress || m.Address == idOrAddress || s.answers() && s.card.ID == m.ID {
 			named = append(named, m.ID)
 		}
@@ -105,8 +104,8 @@ func (l *Lease) RemoveVoter(ctx context.Context, idOrAddress string) error {
 	if _, err := l.ask(ctx, request{Kind: kindRemove, To: named[0]}, changeTimeout); err != nil {
 		return err
 	}
-	return l.awaitVoters(ctx, "the voter was removed, but the others do not show it yet", func(all []Voter) bool {
-		return !slices.ContainsFunc(all, func(v Voter) bool { return v.ID == string(named[0]) && (v.Votes || !v.Answers) })
+	return l.awaitChange(ctx, "the voter was removed, but the others do not show it yet", func(v view) bool {
+		return !v.members().has(named[0])
 	})
 }
 
@@ -129,37 +128,30 @@ func (l *Lease) Recover(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	calling, cancel := l.within(ctx, max(changeTimeout, 3*l.o.TTL))
-	defer cancel()
-	answer, err := l.book.call(calling, founders[0].address, &request{Kind: kindRecover})
+	call := func(k kind, limit time.Duration) (*response, error) {
+		ctx, cancel := l.within(ctx, limit)
+		defer cancel()
+		return l.book.call(ctx, founders[0].address, &request{Kind: k})
+	}
+	answer, err := call(kindRecall, pollTimeout)
+	if err == nil {
+		answer, err = call(kindRecover, changeTimeout+answer.State.TTL)
+	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", founders[0].address, err)
 	}
-	_, err = l.book.await(calling, func(v view) bool {
-		group, members := v.of(answer.Group), v.members()
-		hasJoined := func(m member) bool { return group.answers(m.ID) }
-		return len(group) > 0 && group[0].card.leads() && count(members, hasJoined) == len(members)
+	return l.awaitChange(ctx, "the voters have begun again, but not all of them work yet", func(v view) bool {
+		group := v.of(answer.Group)
+		isMissing := func(m member) bool { return !group.answers(m.ID) }
+		return len(group) > 0 && group[0].card.leads() && !slices.ContainsFunc(v.members(), isMissing)
 	})
-	if err != nil {
-		return errors.Join(errors.New("the voters have begun again, but not all of them work yet"), err)
-	}
-	return nil
 }
 
-func count(members []member, condition func(member) bool) (n int) {
-	for _, m := range members {
-		if condition(m) {
-			n++
-		}
-	}
-	return n
-}
-
-// awaitVoters waits until the voters show a change that their leader has made.
-func (l *Lease) awaitVoters(ctx context.Context, otherwise string, condition func([]Voter) bool) error {
+// awaitChange waits until the voters show a change that one of them has made.
+func (l *Lease) awaitChange(ctx context.Context, otherwise string, condition func(view) bool) error {
 	ctx, cancel := l.within(ctx, changeTimeout)
 	defer cancel()
-	if _, err := l.book.await(ctx, func(v view) bool { return condition(v.voters()) }); err != nil {
+	if _, err := l.book.await(ctx, condition); err != nil {
 		return fmt.Errorf("%s: %w", otherwise, err)
 	}
 	return nil
