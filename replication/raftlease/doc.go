@@ -45,7 +45,7 @@
 //
 // # Locks
 //
-//	session.changing → storage.writing → voter.mu
+//	voter.switching → storage.writing → voter.mu
 //
-// The other locks are held without a further one.
+// session.changing and session.verifying are held during calls of Raft. The other locks are held without a further one.
 package raftlease

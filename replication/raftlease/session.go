@@ -44,6 +44,9 @@ type session struct {
 	settledTerm atomic.Uint64 // the last term in which this leader has applied all entries of earlier ones
 	changing    wake.Mutex    // held during a change of the members
 
+	verifying wake.Mutex
+	verified  time.Time // the beginning of the last confirmation of this leader; guarded by verifying
+
 	// calls use raft. They must end before it does, because it leaves some futures unanswered then.
 	calls  sync.WaitGroup
 	mu     sync.Mutex
@@ -136,7 +139,20 @@ func (s *session) isLeaderOf(id voterID, term uint64) bool {
 // read returns the state after a majority has confirmed this leader. It writes nothing. The confirmation can be a
 // heartbeat that was under way, so each change still checks its conditions in the log.
 func (s *session) read() (result outcome, _ error) {
-	err := s.asLeader(func() error { return s.raft.VerifyLeader().Error() })
+	asked := time.Now()
+	err := s.asLeader(func() error {
+		s.verifying.Lock()
+		defer s.verifying.Unlock()
+		if s.verified.After(asked) { // the reads that wait share a confirmation
+			return nil
+		}
+		began := time.Now()
+		if err := s.raft.VerifyLeader().Error(); err != nil {
+			return err
+		}
+		s.verified = began
+		return nil
+	})
 	result.State, _ = s.machine.get()
 	return result, err
 }
