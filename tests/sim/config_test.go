@@ -49,6 +49,7 @@ const largeSegment = 4 << 20
 // config is the group that a seed selects.
 type config struct {
 	ttl        time.Duration // of the lease; 0: static mode
+	hasVoters  bool          // the nodes run the lease themselves
 	deadAfter  time.Duration
 	acks       int
 	durability warmlog.Durability
@@ -107,6 +108,9 @@ func (c *config) describe() string {
 	mode := "static"
 	if c.hasLease() {
 		mode = fmt.Sprint("lease of ", c.ttl)
+	}
+	if c.hasVoters {
+		mode += " with voters"
 	}
 	text := fmt.Sprintf("%s, Acks %d, DeadAfter %v, flushed %v, segments of %d KiB, window %v\nfeatures:",
 		mode, c.acks, c.deadAfter, c.durability == warmlog.Flushed, c.segment>>10, c.window)

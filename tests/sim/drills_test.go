@@ -35,7 +35,9 @@ var drills = []drill{
 	{"absent-source", drillAbsentSource, func(r *run) bool { return r.limits.source != nil }},
 	{"absent-source", drillAbsentSource, func(r *run) bool { return r.limits.source != nil }},
 	{"absent-donor", drillAbsentDonor, func(r *run) bool { return r.limits.source != nil }},
-	{"no-etcd", drillNoEtcd, (*run).hasLease},
+	{"no-etcd", drillNoEtcd, (*run).hasEtcd},
+	{"replaced-voter", drillReplacedVoter, func(r *run) bool { return r.hasVoters }},
+	{"lost-majority", drillLostMajority, func(r *run) bool { return r.hasVoters }},
 	{"long-full-disk", drillFullDisk, nil},
 	{"long-full-disk", drillFullDisk, func(r *run) bool { return r.hasFeature("trim-consumed") }},
 	{"clock-steps", drillClockSteps, func(r *run) bool { return r.hasFeature("ages") || r.hasFeature("timers") }},
@@ -75,6 +77,7 @@ func (r *run) awaitHealth() {
 
 // awaitCopies waits until all nodes follow, and the master reports that they have the log that it had then.
 func (r *run) awaitCopies() {
+	r.awaitVoters()
 	r.await(r.running, goal{name: "leads", isUrgent: true, check: r.follows})
 	end := r.leader().Status().Replication.Written
 	r.await(r.onlyLeader, goal{name: "leads", isUrgent: true, check: func(p *process) error {

@@ -150,12 +150,15 @@ func (m *machine) restartAsPlanned() {
 	m.start()
 }
 
-// spoilLease stops etcd, or spoils its path to one machine.
+// spoilLease stops etcd, or spoils its path to one machine. With voters, it takes the state of one.
 func (m *machine) spoilLease() {
 	r := m.r
 	f := pick(r.plan, memlease.Fault{}, memlease.Fault{Unreachable: true}, memlease.Fault{LoseAnswers: true},
 		memlease.Fault{Late: 3 * time.Second}, memlease.Fault{Delay: 400 * time.Millisecond})
-	if !r.hasLease() {
+	if r.hasVoters {
+		m.loseVoter()
+	}
+	if !r.hasEtcd() {
 		return
 	}
 	if f == (memlease.Fault{}) {

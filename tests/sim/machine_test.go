@@ -59,6 +59,7 @@ type process struct {
 	state     node.State
 	network   *memnet.Process
 	lease     *memlease.Client
+	voter     *checkedLease // nil unless the run has voters
 
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -95,8 +96,7 @@ func (m *machine) storeOptions() warmlog.Options {
 func (p *process) options() node.Options {
 	r, first := p.r, p.r.machines[0]
 	o := node.Options{ClientAddress: p.name, Store: p.storeOptions(), RoleChanged: p.roleChanged}
-	lines := slog.NewTextHandler(&r.trace, &slog.HandlerOptions{ReplaceAttr: shortTime})
-	o.Logger = slog.New(lines).With("node", p.name)
+	o.Logger = p.logger()
 	o.Store.Durability, o.Store.PauseRetention = r.durability, true
 	o.Store.Retention = r.limits.own[p.machine]
 	o.Store.Retention.Interval = 2 * time.Second
@@ -108,6 +108,9 @@ func (p *process) options() node.Options {
 	network.Set(ro, p.network)
 	if r.hasLease() {
 		ro.Lease, ro.Init = p.lease, p.machine == first && r.lastEpoch == 0
+		if r.hasVoters {
+			ro.Lease = p.voter
+		}
 	} else {
 		for _, other := range r.except(p.machine) {
 			ro.Replicas = append(ro.Replicas, other.address())
@@ -120,6 +123,10 @@ func (p *process) options() node.Options {
 		change(p.machine, &o)
 	}
 	return o
+}
+
+func (p *process) logger() *slog.Logger {
+	return slog.New(slog.NewTextHandler(&p.r.trace, &slog.HandlerOptions{ReplaceAttr: shortTime})).With("node", p.name)
 }
 
 func shortTime(_ []string, a slog.Attr) slog.Attr {
@@ -166,7 +173,12 @@ func (m *machine) boot() *process {
 
 func (p *process) open() {
 	var err error
-	p.Node, err = node.Open(p.ctx, p.dir, p.options())
+	if p.r.hasVoters {
+		err = p.openVoter()
+	}
+	if err == nil {
+		p.Node, err = node.Open(p.ctx, p.dir, p.options())
+	}
 	if err == nil {
 		p.scheduler, err = schedule.Open(p.Store(), schedule.Options{Levels: schedule.Levels{Delays: delayLevels}})
 	}
@@ -213,6 +225,9 @@ func (p *process) close() (err error) {
 	}
 	if p.Node != nil {
 		err = errors.Join(err, p.Close())
+	}
+	if p.voter != nil {
+		err = errors.Join(err, p.voter.Close())
 	}
 	p.network.Kill()
 	p.lease.Close()

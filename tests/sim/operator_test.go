@@ -75,6 +75,7 @@ func (r *run) repair() {
 		}
 		return err
 	}})
+	r.awaitVoters()
 }
 
 // intervene helps a group that does not recover by itself. Only a group that may have lost messages may need force.

@@ -33,6 +33,7 @@ type run struct {
 	ctx      context.Context
 	network  *memnet.Network
 	leases   *memlease.Server
+	grant    grant
 	machines []*machine
 
 	// Features add to these.
@@ -91,6 +92,9 @@ func newRun(seed uint64) *run {
 	}
 	if seed%archiveEvery == 0 && !isOmitted("archive") {
 		r.config = r.withArchive(plan)
+	}
+	if r.hasLease() && seed%votersEvery == 0 && !isOmitted("voters") {
+		r.hasVoters, r.ttl = true, votersTTL
 	}
 	for i := range 3 {
 		r.machines = append(r.machines, newMachine(r, i))

@@ -189,19 +189,20 @@ func TestSeedsRepeat(t *testing.T) {
 	long.Test(t)
 	s := newSimulator(t, nil)
 	digests := map[string]uint64{}
-	for seed := range uint64(long.Rounds(t, 3)) {
+	for i := range uint64(long.Rounds(t, 3)) {
+		seed := 6 + i // 6 has an archive, and 8 has voters
 		var runs [2]result
 		var both sync.WaitGroup
 		for i := range runs {
-			both.Go(func() { runs[i] = s.run(t.Context(), 1+seed) })
+			both.Go(func() { runs[i] = s.run(t.Context(), seed) })
 		}
 		both.Wait()
 		if runs[0].Digest != runs[1].Digest {
-			t.Errorf("seed %d has the histories %s and %s", 1+seed, runs[0].Digest, runs[1].Digest)
+			t.Errorf("seed %d has the histories %s and %s", seed, runs[0].Digest, runs[1].Digest)
 		}
 		if other, ok := digests[runs[0].Digest]; ok {
-			t.Errorf("the seeds %d and %d have the same history:\n%s", other, 1+seed, runs[0].report)
+			t.Errorf("the seeds %d and %d have the same history:\n%s", other, seed, runs[0].report)
 		}
-		digests[runs[0].Digest] = 1 + seed
+		digests[runs[0].Digest] = seed
 	}
 }
