@@ -132,6 +132,9 @@ func (b *Broker) slavesOf(status replication.Status) []groupstate.Peer {
 	}
 	slaves := []groupstate.Peer{}
 	for _, s := range status.Slaves {
+		if !s.Connected { // it may have lost its log since, or have followed another master
+			s.Behind = nil
+		}
 		slaves = append(slaves, groupstate.Peer{
 			Node: s.Name, Address: addresses[s.Name], HAAddress: s.Address,
 			Connected: s.Connected, InSync: new(isInSync(status, s)), Behind: s.Behind,

@@ -27,7 +27,7 @@ const (
 type trend string
 
 const (
-	unknownTrend  trend = "unknown"         // too few samples
+	unknownTrend  trend = "unknown"         // too few samples, or no master
 	caughtUp      trend = "caught-up"       // no lag
 	keepingUp     trend = "keeping-up"      // only the messages since the last commit
 	catchingUp    trend = "catching-up"     // the lag shrinks

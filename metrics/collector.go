@@ -125,10 +125,10 @@ var descs = func() map[string]*prometheus.Desc {
 	add("archive_downloaded_bytes_total", "Bytes that were read from that bucket.")
 	add("archive_memory_bytes", "Memory in the caches of the archive's readers.")
 	add("consumer_lag_messages", "Messages that a group has not consumed.", "group", "topic")
-	add("consumer_lag_complete", "1 if the lags of all groups are known.")
+	add("consumer_lag_complete", "1 if the lags of all groups are known; 0 at a slave without a master.")
 	add("replication_epoch", "Epoch of the log.")
 	add("replication_connected", "1 if the link to a slave, or to the master, is up.", "peer")
-	add("replication_lag_bytes", "Bytes of the master's log that the slave of a link lacks.", "peer")
+	add("replication_lag_bytes", "Bytes of the master's log that the slave of a link has not acknowledged.", "peer")
 	add("replication_eligible_slaves", "Slaves that appends can wait for.")
 	add("replication_accepts", "1 if the node is a master that replication lets accept messages.")
 	add("replication_in_sync", "1 for each node that keeps up with this master, including itself.", "peer")
@@ -186,7 +186,7 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 		s.replication(c.node.Status())
 	}
 	ofNode, others, err := c.queueLags(context.Background())
-	s.set("consumer_lag_complete", oneIf(err == nil))
+	s.set("consumer_lag_complete", oneIf(err == nil && !c.lacksMaster()))
 	for _, l := range progress.ByTopic(append(ofNode, others...), maxLags) {
 		s.set("consumer_lag_messages", l.Messages, l.Group, l.Topic)
 	}

@@ -81,6 +81,7 @@ func (s selection) includes(l progress.TopicLag, routes []route) bool {
 func (h *handler) addConsumers(ctx context.Context, s *status, wanted selection) {
 	ofNode, others, err := h.queueLags(ctx)
 	if err != nil {
+		s.LagIncomplete = true
 		s.Problems = append(s.Problems, "some lags are unknown: "+err.Error())
 	}
 	now := time.Now()
@@ -120,6 +121,9 @@ func (h *handler) addConsumers(ctx context.Context, s *status, wanted selection)
 		idle := its != nil && its[0].Node == "" && its[0].Reason != router.Unreported.String()
 		isConnected := h.view != nil && h.view.Broker != nil && h.view.Broker.HasConsumer(l.Group)
 		estimate := h.histories.add(l, now, isConnected).estimate(time.Duration(c.Age*float64(time.Second)), idle)
+		if s.WithoutMaster {
+			estimate = catchUp{Trend: unknownTrend}
+		}
 		c.Routes, c.CatchUp = its, &estimate
 		s.Consumers = append(s.Consumers, c)
 	}

@@ -115,6 +115,10 @@ type status struct {
 	// Broadcasts are the selected groups whose clients keep the progress, up to the number of rows.
 	Broadcasts []broadcast `json:",omitempty"`
 	Readers    *readers    `json:",omitempty"` // of a node or broker
+
+	// These fields mark figures that are unknown. LagIncomplete: Lag lacks some groups. WithoutMaster: the lags are
+	// those in the log of a slave that follows no master.
+	LagIncomplete, WithoutMaster, UnsyncedUnknown bool `json:",omitempty"`
 }
 
 // noticer is a Lagger with a text for the operator, which the page shows among the problems. The tool has one.
@@ -152,6 +156,7 @@ func (h *handler) status(ctx context.Context, wanted selection) *status {
 	if st.OnDisk != nil {
 		s.Unsynced = st.Written - st.OnDisk.Durable
 	}
+	s.UnsyncedUnknown, s.WithoutMaster = st.OnDisk == nil, h.lacksMaster()
 	s.Problems, _ = h.problems(st.Conditions)
 	for _, l := range h.laggers {
 		if n, ok := l.(noticer); ok && n.Notice() != "" {
@@ -162,6 +167,11 @@ func (h *handler) status(ctx context.Context, wanted selection) *status {
 	if h.node != nil {
 		node = new(h.node.Status())
 		s.Replication, s.Peers = fmt.Sprintf("epoch %d: %s", node.Epoch, node.State), peers(*node)
+		for i, p := range s.Peers {
+			if !p.Connected {
+				s.Peers[i].Behind = nil
+			}
+		}
 		s.InSync, s.Acks, s.RestoreAcks = inSync(*node), node.Acks, node.RestoreAcks
 		s.Master = s.Master || node.Role == "master" // the store of a starting master is a slave
 	}

@@ -3,6 +3,7 @@ package metrics
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/warmlog/warmlog/replication"
@@ -27,6 +28,16 @@ func (c *collector) replicaProblems() []string {
 		lines = append(lines, "replication: slave "+name+" has not connected with this master")
 	}
 	return lines
+}
+
+// lacksMaster reports whether the node is a slave that follows no master. It then knows neither the ends of the queues
+// nor the commits at the master.
+func (c *collector) lacksMaster() bool {
+	if c.node == nil {
+		return false
+	}
+	link := c.node.Status().Master
+	return link != nil && (!link.Connected || !strings.HasPrefix(link.State, "follows"))
 }
 
 // linkProblems returns a line for each link that is down, and for each slave that is far behind. ageAt returns the age

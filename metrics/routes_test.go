@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -207,6 +208,42 @@ func TestMasterWithoutItsSlaveNeedsAttention(t *testing.T) {
 
 	storetest.Must(t, master.Close())
 	awaitHealth(t, openMember(t, dir, "m", nil).page, http.StatusOK, "slave s has not connected")
+}
+
+func TestFiguresWithoutTheOtherNodeAreUnknown(t *testing.T) {
+	t.Parallel()
+	master := openMember(t, t.TempDir(), "m", nil)
+	stays, leaves := openMember(t, t.TempDir(), "s", master), openMember(t, t.TempDir(), "away", master)
+	master.fill(1)
+	master.consume("billing", 0)
+	awaitPage := func(m *member, pattern string) {
+		t.Helper()
+		waitfor.State(t, pattern, func() (string, bool) {
+			_, text := get(m.page, "/status.json")
+			return text, regexp.MustCompile(pattern).MatchString(text)
+		})
+	}
+	awaitPage(master, `"away","Connected":true,"Behind":0`)
+	storetest.Must(t, leaves.Close())
+	awaitPage(master, `"away","Connected":false,"Behind":null`)
+
+	awaitPage(stays, `"caught-up".*"master","Connected":true,"Behind":0`)
+	expect(t, stays.page, map[string]float64{"consumer_lag_complete": 1})
+	storetest.Must(t, master.Close())
+	awaitPage(stays, `"Trend":"unknown".*"master","Connected":false,"Behind":null.*"WithoutMaster":true`)
+	expect(t, stays.page, map[string]float64{"consumer_lag_complete": 0})
+	if _, text := get(stays.page, "/metrics"); strings.Contains(text, "warmlog_replication_lag_bytes") {
+		t.Error("the slave reports what it lacks")
+	}
+	t.Run("page", func(t *testing.T) {
+		long.Slow(t)
+		server := httptest.NewServer(stays.page)
+		t.Cleanup(server.Close)
+		b := browse(t, server.URL)
+		waitfor.State(t, "an unknown lag", func() (string, bool) {
+			return b.shows(`(?s)id="lag">unknown<.*<td>unknown<div class="dim">0 in this log<.*this slave has no master`)
+		})
+	})
 }
 
 func TestWaitingConsumerReadsUntilItLeaves(t *testing.T) {

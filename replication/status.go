@@ -37,7 +37,7 @@ type Status struct {
 	Slaves []Slave `json:"slaves,omitempty"` // of a master, by name
 	Master *Link   `json:"master,omitempty"` // of a slave
 	// Behind is the number of bytes that a slave lacks of the master's visible log, if the protocol reports
-	// it.
+	// it. It is unknown without a connection.
 	Behind *int64 `json:"behindBytes,omitempty"`
 
 	// Faults are the lasting faults that this node knows of, by name and subject. It may still serve.
@@ -61,7 +61,9 @@ type Slave struct {
 	Name     string `json:"name"` // its address, for RocketMQ's slaves
 	Protocol string `json:"protocol"`
 	Link
-	// Written and Flushed are the physical offsets up to which it has the log, in memory and on disk.
+	// Written and Flushed are the physical offsets up to which it has the log, in memory and on disk. Behind is the
+	// rest of the log, in bytes. All three follow from its last acknowledgement, so they do not tell what a slave has
+	// that is not connected.
 	Written *int64 `json:"written,omitempty"`
 	Flushed *int64 `json:"flushed,omitempty"`
 	Behind  *int64 `json:"behindBytes,omitempty"`
@@ -111,12 +113,13 @@ func (n *Node) Status() Status {
 		s.fillDeprecated(n.o.MaxBehind)
 		return s
 	}
-	link := n.following.Load().link()
+	master := n.following.Load()
+	link := master.link()
 	s.State, s.Master = cmp.Or(link.State, "looks for its master"), &link
 	if waiting := n.driver.view().Waiting; waiting != "" {
 		s.State = "takes over: " + waiting
 	}
-	if to := n.following.Load().written.Load(); to >= 0 {
+	if to := master.written.Load(); to >= 0 && link.Connected {
 		behind := max(0, to-ends.Written)
 		s.Behind = &behind
 	}

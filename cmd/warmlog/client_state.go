@@ -48,6 +48,15 @@ func (a *app) noteSlave(c *client) {
 	}
 }
 
+// lacksMaster reports whether the broker is known to be a slave that follows no master.
+func (c *client) lacksMaster() bool {
+	s, err := c.parseHAStatus(c.greeting)
+	if err != nil || s.IsMaster {
+		return false
+	}
+	return !s.Link.Connected || s.Own != nil && !strings.HasPrefix(s.Own.State, "follows")
+}
+
 // referToMaster returns the error of a command that only a master carries out.
 func (c *client) referToMaster() error {
 	text := "the broker at " + c.address + " is a slave: run the command at its master"

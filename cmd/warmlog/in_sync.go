@@ -68,5 +68,5 @@ func (a *app) runInSync(c *client, f *inSyncFlags, slaves int) error {
 	if answer.Remark != "" {
 		a.note(answer.Remark)
 	}
-	return a.printStateAfter(c, "the broker has the new number")
+	return a.printStateAfter(c, before, "the broker has the new number")
 }

@@ -17,6 +17,8 @@ type lagsFlags struct {
 	group, topic string // empty: all
 	queues       bool
 	broker       brokerFlags
+
+	withoutMaster bool // the broker turned out to be a slave that follows none
 }
 
 func (a *app) lags() *cobra.Command {
@@ -74,6 +76,17 @@ type lagJSON struct {
 	WorkQueue bool           `json:"workQueue,omitempty"` // see progress.Lag
 	Lag       int64          `json:"lag"`                 // messages
 	Queues    []queueLagJSON `json:"queues"`
+	// WithoutMaster is set at a slave that follows none. The figures are then those of its own log, and the lag of the
+	// group is unknown.
+	WithoutMaster bool `json:"withoutMaster,omitempty"`
+}
+
+// cell returns a lag of the group for the table.
+func (l *lagJSON) cell(messages int64) string {
+	if l.WithoutMaster {
+		return fmt.Sprintf("unknown (%d here)", messages)
+	}
+	return fmt.Sprint(messages)
 }
 
 type queueLagJSON struct {
@@ -91,6 +104,7 @@ func (f *lagsFlags) sum(lags []progress.Lag) (sums []lagJSON) {
 		})
 		for _, t := range progress.ByTopic(selected, math.MaxInt) {
 			sum := lagJSON{Group: t.Group, Topic: t.Topic, WorkQueue: isWork, Lag: t.Messages}
+			sum.WithoutMaster = f.withoutMaster
 			for _, q := range t.Queues {
 				sum.Queues = append(sum.Queues, queueLagJSON{q.QueueID, q.Offset, q.End, q.Messages()})
 			}
@@ -152,11 +166,11 @@ func (a *app) printLagTable(sums []lagJSON, byQueue bool) {
 		}
 		names += "\t" + printable(sum.Topic)
 		if !byQueue {
-			printf(w, "%s\t%d\t%d\n", names, len(sum.Queues), sum.Lag)
+			printf(w, "%s\t%d\t%s\n", names, len(sum.Queues), sum.cell(sum.Lag))
 			continue
 		}
 		for _, q := range sum.Queues {
-			printf(w, "%s\t%d\t%d\t%d\t%d\n", names, q.Queue, q.Offset, q.MaxOffset, q.Lag)
+			printf(w, "%s\t%d\t%d\t%d\t%s\n", names, q.Queue, q.Offset, q.MaxOffset, sum.cell(q.Lag))
 		}
 	}
 	_ = w.Flush() // a.out keeps the error

@@ -18,6 +18,7 @@ type offsetTable map[progress.Key]map[int32]int64
 // lagsAtBroker prints the lags at a running broker. It asks for each group by itself, because the one answer of
 // GET_BROKER_CONSUME_STATS exceeds a frame with some thousand groups.
 func (a *app) lagsAtBroker(c *client, f *lagsFlags) error {
+	f.withoutMaster = c.lacksMaster()
 	table, err := c.offsets()
 	if isRefusal(err, remoting.NoPermission) && f.group != "" { // the user may still see its own group
 		lags, err := c.groupLags(f.group, strings.Fields(f.topic)...)
@@ -26,7 +27,9 @@ func (a *app) lagsAtBroker(c *client, f *lagsFlags) error {
 	if err != nil {
 		return err
 	}
-	if c.isAtSlave() {
+	if f.withoutMaster {
+		a.note("the broker is a slave without a master: it knows only the messages and commits that it has itself")
+	} else if c.isAtSlave() {
 		a.note("the broker is a slave: its offsets and queues can be behind those of the master")
 	}
 	topics := map[string][]string{} // by group

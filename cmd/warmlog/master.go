@@ -116,7 +116,7 @@ func masterStatus(s *replication.Status) (state, progress string) {
 	printf(&sb, "master: %s", s.State)
 	for _, slave := range s.Slaves {
 		printf(&sb, "; %s: %s", printable(slave.Name), slave.State)
-		if slave.Behind != nil && *slave.Behind > 0 {
+		if slave.Connected && slave.Behind != nil && *slave.Behind > 0 {
 			printf(&sb, ", %d bytes behind", *slave.Behind)
 		}
 	}

@@ -15,9 +15,10 @@ func (a *app) promote() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "promote --broker HOST:PORT",
 		Short: "Make a running slave the master",
-		Long: `promote makes the slave at --broker the master, and prints its state as status does. The
-slave first copies what it lacks from the brokers that run. The former master becomes its
-slave, also after restarts. At a master the command does nothing without --force.
+		Long: `promote makes the slave at --broker the master, and prints its state as status does, once
+the other brokers follow it. The slave first copies what it lacks from the brokers that run.
+The former master becomes its slave, also after restarts. At a master the command does
+nothing without --force.
 
 If the promotion could lose acknowledged messages, the command changes nothing and says why.
 --force accepts that loss, which status then shows. With --lease a promotion needs --force,
@@ -54,5 +55,5 @@ func (a *app) runPromote(c *client, force bool) error {
 	case before.Role == groupstate.Master && !force:
 		a.note("the broker is the master already")
 	}
-	return a.printStateAfter(c, "the broker is the master")
+	return a.printStateAfter(c, before, "the broker is the master")
 }

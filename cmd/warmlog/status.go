@@ -16,7 +16,8 @@ func (a *app) status() *cobra.Command {
 		Short: "Show the state of a running broker and its group",
 		Long: `status shows the role and the epoch of a broker, whether it accepts messages, the number of
 slaves that must have a message, and its faults and conditions. A master lists its slaves,
-and the bytes that each lacks. A slave shows its master. An archive has its size and lag.
+and the bytes that each lacks. A slave shows its master. Without a connection, that figure is
+unknown. An archive has its size and lag.
 
 The exit code is 0 if the broker answers, whatever its state. The connection always uses
 TLS. With access control the user needs Get on the cluster.`,
@@ -38,15 +39,6 @@ TLS. With access control the user needs Get on the cluster.`,
 	}
 	broker.require(cmd)
 	return cmd
-}
-
-// printStateAfter prints the state of a broker that has carried out a change.
-func (a *app) printStateAfter(c *client, change string) error {
-	s, err := c.state()
-	if err != nil {
-		return fmt.Errorf("%s, but its state is unknown: %w", change, err)
-	}
-	return a.printState(s)
 }
 
 func (a *app) printState(s *groupstate.State) error {
@@ -96,8 +88,8 @@ func (a *app) printPeers(role groupstate.Role, peers []groupstate.Peer) error {
 	w := tabwriter.NewWriter(a.out, 0, 8, 2, ' ', 0)
 	printf(w, "\n%s\taddress\tlink\tslave lacks\n", role)
 	for _, p := range peers {
-		behind := "-"
-		if p.Behind != nil {
+		behind := "unknown"
+		if p.Behind != nil && p.Connected { // release 0.5 reports the last figure of a lost connection
 			behind = size(*p.Behind)
 		}
 		printf(w, "%s\t%s\t%s\t%s\n",

@@ -58,7 +58,7 @@ func TestFailOverWithTheTool(t *testing.T) {
 	}
 
 	master.kill()
-	awaitStatus(t, second, `disconnected`)
+	awaitStatus(t, second, `disconnected +unknown\n`)
 	if s := stateAfter(t, second, "promote"); s.Role != groupstate.Master || s.Epoch <= before.Epoch || s.Accepts {
 		t.Errorf("after the promotion: %+v", s)
 	}
@@ -69,6 +69,52 @@ func TestFailOverWithTheTool(t *testing.T) {
 	call(t, dial(t, second.Address), remoting.SendMessageV2, "x", "b orders", "c TBW102", "e 0", "f 0", "g 1", "h 0")
 }
 
+func TestPromotePrintsTheStateOnceTheOthersFollow(t *testing.T) {
+	t.Parallel()
+	_, first := serveMember(t, t.TempDir())
+	promoted, second := serveMember(t, t.TempDir(), "--broker-id", "1", "--master-ha", first.HA)
+	_, third := serveMember(t, t.TempDir(), "--broker-id", "2", "--master-ha", first.HA)
+	awaitStatus(t, first, `(?s)in sync +0.*in sync +0`)
+	want := func(broker servingJSON, line string, inSync int) {
+		t.Helper()
+		s := stateAfter(t, broker, line)
+		slaves := slices.DeleteFunc(slices.Clone(s.Slaves), func(p groupstate.Peer) bool { return !*p.InSync })
+		if !s.Accepts || len(slaves) != inSync || len(s.Faults) > 0 {
+			t.Fatalf("after %s: %s", line, mustJSON(t, s))
+		}
+	}
+	want(third, "promote", 2)
+	want(second, "promote", 2)
+	want(second, "in-sync 2", 2)
+	want(second, "in-sync 1", 2)
+	promoted.kill()
+	awaitStatus(t, third, `disconnected`)
+	want(third, "promote", 1)
+}
+
+func TestLagsAtASlaveWithoutAMasterAreUnknown(t *testing.T) {
+	t.Parallel()
+	master, first := serveMember(t, t.TempDir())
+	_, second := serveMember(t, t.TempDir(), "--broker-id", "1", "--master-ha", first.HA)
+	awaitStatus(t, first, `accepts messages`)
+	conn := dial(t, first.Address)
+	call(t, conn, remoting.SendMessageV2, "x", "b orders", "c TBW102", "e 0", "f 0", "g 1", "h 0")
+	call(t, conn, remoting.UpdateAndCreateGroup, `{"groupName":"billing"}`)
+	call(t, conn, remoting.UpdateConsumerOffset, "",
+		"consumerGroup billing", "topic orders", "queueId 0", "commitOffset 1")
+	awaitLags := func(line, want string) {
+		t.Helper()
+		waitfor.State(t, want, func() (string, bool) {
+			out, _, _ := tool(t, at(second.Address, line)...)
+			return out, regexp.MustCompile(want).MatchString(out)
+		})
+	}
+	awaitLags("lags", `billing +orders +1 +0\n`)
+	master.kill()
+	awaitLags("lags", `billing +orders +1 +unknown \(0 here\)\n`)
+	awaitLags("lags --json", `"lag":0,.*"withoutMaster":true`)
+}
+
 func TestPromotionThatCanLoseMessagesNeedsForce(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -76,7 +122,10 @@ func TestPromotionThatCanLoseMessagesNeedsForce(t *testing.T) {
 	slave, _ := serveMember(t, dir, "--broker-id", "1", "--master-ha", first.HA)
 	awaitStatus(t, first, `in sync`)
 	slave.stop()
-	awaitStatus(t, first, `\nbroker-1 .* disconnected`)
+	awaitStatus(t, first, `\nbroker-1 .* disconnected +unknown\n`)
+	if s := stateAfter(t, first, "status"); s.Slaves[0].Behind != nil {
+		t.Errorf("a slave that is away lacks %d bytes", *s.Slaves[0].Behind)
+	}
 	master.kill()
 	_, second := serveMember(t, storetest.CopyRunning(t, dir), "--broker-id", "1", "--master-ha", first.HA)
 	wantRefused(t, exitFailed, "set --force", at(second.Address, "promote")...)

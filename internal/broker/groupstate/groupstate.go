@@ -51,7 +51,7 @@ type Peer struct {
 	HAAddress string `json:"haAddress,omitempty"` // its end of the connection for the log
 	Connected bool   `json:"connected"`
 	InSync    *bool  `json:"inSync,omitempty"` // of a slave
-	// Behind is the number of bytes of the master's log that the slave of this link lacks.
+	// Behind is the number of bytes of the master's log that the slave of this link lacks, while it is connected.
 	Behind *int64 `json:"behindBytes,omitempty"`
 }
 
