@@ -43,6 +43,26 @@ func TestPairWithAnArbiterReplacesAKilledMaster(t *testing.T) {
 	wantRefused(t, exitFailed, "secret", g.commandLine("voters")...)
 }
 
+func TestVotingGroupChangesItsSecretByRollingRestarts(t *testing.T) {
+	long.Slow(t)
+	t.Parallel()
+	g := newVotingGroup(t, 1, 2, 0)
+	old, next := secret(t), secret(t)
+	g.security = old
+	g.begin()
+	for _, g.security = range [][]string{append(old, "--other-secret-file", next[1]), next} {
+		for _, m := range g.machines {
+			g.awaitMembers(g.machines...)
+			m.stop()
+			g.start(m)
+			g.send(g.awaitMaster(2))
+		}
+	}
+	g.wantMessages(g.machines[:2]...)
+	g.security = old
+	wantRefused(t, exitFailed, "secret", g.commandLine("voters")...)
+}
+
 // The lease outlasts the test, and without the arbiter its release needs the voter of the stopping master.
 func TestMasterHandsOverBeforeItsVoterStops(t *testing.T) {
 	long.Slow(t)
