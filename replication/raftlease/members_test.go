@@ -92,12 +92,16 @@ func TestVoterThatHasForgottenDoesNotVote(t *testing.T) {
 				b, c := r.except(a)[0], r.except(a)[1]
 				a.lead("x", "y")
 				forget, old := remember(b), b.id()
-				r.setPath(a, c, memnet.Reset) // c still sees how far b is
+				r.setPath(a, c, memnet.Reset)
+				if name != "snapshot of the volume" { // which only a voter can notice that has seen how far b was
+					r.setPath(b, c, memnet.Reset)
+				}
 				a.lead("x")
 				time.Sleep(2 * pollHold)
 				a.kill()
-				b.kill()
+				b.stop()
 				forget()
+				r.setPath(b, c, memnet.Intact)
 				r.start(b)
 				c.wantNoService("only one voter remembers")
 

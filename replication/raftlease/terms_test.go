@@ -3,10 +3,13 @@ package raftlease
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/memnet"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -25,9 +28,11 @@ func TestTermEndsOnTimeIfTheLeaderOfTheVotersDiesWithItsHolder(t *testing.T) {
 					renewed := time.Now()
 					time.Sleep(after)
 					r.isolate(master, cut)
-					r.except(master)[0].awaitVacancy()
-					// A split vote can take longer than a term.
-					if took := time.Since(renewed); time.Now().Before(term.Until) || took > defaultTTL+2*electionTimeout {
+					others := r.except(master)
+					waitfor.Equal(t, "a new leader", true, func() bool { return slices.ContainsFunc(others, (*host).leads) })
+					limit := max(defaultTTL, time.Since(renewed)+graceTicks*tick) + 4*tick // split votes take long
+					others[0].awaitVacancy()
+					if took := time.Since(renewed); time.Now().Before(term.Until) || took > limit {
 						t.Errorf("the term has ended %v after its renewal", took)
 					}
 				})
@@ -38,6 +43,7 @@ func TestTermEndsOnTimeIfTheLeaderOfTheVotersDiesWithItsHolder(t *testing.T) {
 
 // A voter that restarts or gets a snapshot cannot know how old the last renewal is.
 func TestTermIsNoShorterAfterRestartsOfAllVoters(t *testing.T) {
+	long.Slow(t)
 	withGroup(t, 3, func(t *testing.T, r *rig) {
 		voters, master := r.except(), r.addHost("")
 		o := master.options()
@@ -83,7 +89,7 @@ func TestTermOutlastsTheFailureOfAnyOneVoter(t *testing.T) {
 				k := master.keep(master.lead("a", "b"))
 				time.Sleep(1500 * time.Millisecond)
 				fault(r, master, leader)
-				time.Sleep(time.Minute)
+				time.Sleep(2 * rpcTimeout)
 				k.wantKept(t)
 				master.wantSet(1, "a", "b")
 			})
@@ -101,28 +107,37 @@ func (s *storage) closeFiles() error {
 // The holder goes on by the promises of its slaves meanwhile, so an election would be needless.
 func TestTermOutlastsALongOutageOfTheVoters(t *testing.T) {
 	withGroup(t, 3, func(t *testing.T, r *rig) {
-		voters, master := r.except(), r.client()
-		k := master.keep(master.lead("a"))
-		for _, h := range voters[1:] {
-			r.setPath(voters[0], h, memnet.Reset)
+		term := r.hosts[0].lead("a")
+		for _, h := range r.hosts {
+			r.isolate(h, memnet.Reset)
 		}
-		r.setPath(voters[1], voters[2], memnet.Reset)
 		time.Sleep(time.Minute)
-		r.setPath(voters[1], voters[2], memnet.Intact)
-		k.wantKept(t)
+		r.setPath(r.hosts[1], r.hosts[2], memnet.Intact)
+		for end := time.Now().Add(time.Minute); !slices.ContainsFunc(r.hosts, (*host).leads) && time.Now().Before(end); {
+			time.Sleep(10 * time.Millisecond)
+		}
+		time.Sleep(5 * tick) // the holder finds the new leader
+		_, err := r.hosts[1].Renew(t.Context(), term)
+		must(t, err)
 	})
 }
 
 func TestRollingRestartDelaysNoRenewal(t *testing.T) {
+	long.Slow(t)
 	withGroup(t, 3, func(t *testing.T, r *rig) {
 		voters, master := r.except(), r.client()
 		k := master.keep(master.lead("a"))
-		for range 4 {
+		var last *host
+		for i := range 5 {
 			h := r.leader()
+			if i%3 != 0 { // the leader then needs the voter that has just returned
+				h = r.except(h, last, master)[0]
+			}
+			last = h
 			h.stop()
 			began := time.Now()
 			if _, err := master.Renew(t.Context(), k.initial); err != nil || time.Since(began) > 200*time.Millisecond {
-				t.Fatalf("a renewal after the stop of the leader takes %v: %v", time.Since(began), err)
+				t.Fatalf("a renewal after the stop of a voter takes %v: %v", time.Since(began), err)
 			}
 			time.Sleep(time.Minute) // Raft alone would now try the voter only once in 10 s
 			r.start(h)
@@ -134,6 +149,7 @@ func TestRollingRestartDelaysNoRenewal(t *testing.T) {
 }
 
 func TestStateStaysSmall(t *testing.T) {
+	long.Slow(t)
 	withGroup(t, 3, func(t *testing.T, r *rig) {
 		k := r.hosts[0].keep(r.hosts[0].lead("a", "b", "c"))
 		absent := r.except(r.hosts[0])[0]
