@@ -25,7 +25,7 @@ const (
 	segmentSize   = 1 << 20
 )
 
-// node is a broker on its own host and disk.
+// node is a broker or an arbiter, on its own host and disk.
 type node struct {
 	*process
 	disk  string // mount point
@@ -48,8 +48,12 @@ type cluster struct {
 	history *history
 	nodes   []*node
 	names   []*process // name servers
-	etcd    *process   // nil if roles come from the configuration
 	clients []*client
+
+	lease   string   // value of --lease; empty if roles come from the configuration
+	etcd    *process // nil unless it has the lease
+	voters  []*node  // the nodes and the arbiter, if they have the lease
+	arbiter *node    // nil: there is none
 
 	operator     *client      // always reaches all others
 	numbers      atomic.Int64 // messages sent
@@ -62,8 +66,7 @@ type cluster struct {
 // use the hosts of all nodes.
 func newCluster(t testing.TB, size int, flags func(c *cluster, id int) []string) *cluster {
 	t.Helper()
-	tool := os.Getenv(envTool)
-	if tool == "" {
+	if os.Getenv(envTool) == "" {
 		if err := missing(); err != nil {
 			t.Skip(err)
 		}
@@ -78,19 +81,12 @@ func newCluster(t testing.TB, size int, flags func(c *cluster, id int) []string)
 		c.names, names = append(c.names, n), append(names, n.at(namesPort))
 	}
 	for id := range size {
-		image := filepath.Join(t.TempDir(), "image")
-		disktest.Format(t, image, diskMegabytes)
-		disk := disktest.Mount(t, image)
-		n := &node{newProcess(t, newHost(t, fmt.Sprint("node ", id)), "unshare"), disk, image, filepath.Join(t.TempDir(), "boot")}
-		n.reboot()
-		c.nodes = append(c.nodes, n)
+		c.nodes = append(c.nodes, c.newNode(fmt.Sprint("node ", id)))
 	}
 	for id, n := range c.nodes {
-		n.args = append([]string{"--mount", "--propagation", "slave", "sh", "-c", `mount --bind "$0" ` + bootID + ` && exec "$@"`, n.boot, tool, "serve", "--disk-limits=0", "--dir", n.dir(), "--listen", n.address(), "--ha", n.at(replicaPort), "--namesrv", strings.Join(names, ";"),
-			"--segment-size", fmt.Sprint(segmentSize)}, flags(c, id)...)
-		n.ended = func(err error) {
-			c.history.add(event{kind: fault, from: c.history.now(), node: n.name, text: fmt.Sprintf("%s ended by itself: %v", n.name, err)})
-		}
+		n.args = append(n.args, "serve", "--disk-limits=0", "--dir", n.dir(), "--listen", n.address(),
+			"--ha", n.at(replicaPort), "--namesrv", strings.Join(names, ";"), "--segment-size", fmt.Sprint(segmentSize))
+		n.args = append(n.args, flags(c, id)...)
 	}
 	c.operator = c.newClient("operator")
 	t.Cleanup(func() {
@@ -106,6 +102,31 @@ func newCluster(t testing.TB, size int, flags func(c *cluster, id int) []string)
 		}
 	})
 	return c
+}
+
+// newNode prepares a host with a disk. The caller adds the arguments of the tool.
+func (c *cluster) newNode(name string) *node {
+	t := c.t
+	image, boot := filepath.Join(t.TempDir(), "image"), filepath.Join(t.TempDir(), "boot")
+	disktest.Format(t, image, diskMegabytes)
+	disk := disktest.Mount(t, image)
+	p := newProcess(t, newHost(t, name), "unshare", "--mount", "--propagation", "slave",
+		"sh", "-c", `mount --bind "$0" `+bootID+` && exec "$@"`, boot, os.Getenv(envTool))
+	p.ended = func(err error) {
+		text := fmt.Sprintf("%s ended by itself: %v", name, err)
+		c.history.add(event{kind: fault, from: c.history.now(), node: name, text: text})
+	}
+	n := &node{p, disk, image, boot}
+	n.reboot()
+	return n
+}
+
+// machines returns the brokers and the arbiter.
+func (c *cluster) machines() []*node {
+	if c.arbiter != nil {
+		return c.voters
+	}
+	return c.nodes
 }
 
 // nameOf returns the name of the node with an address.
@@ -131,7 +152,7 @@ func (c *cluster) report() string {
 			fmt.Fprintln(&text, &e)
 		}
 	}
-	for _, n := range c.nodes {
+	for _, n := range c.machines() {
 		fmt.Fprintf(&text, "log of %s:\n%s", n.name, n.lastLines(8))
 	}
 	return text.String()
@@ -140,7 +161,7 @@ func (c *cluster) report() string {
 // startNodes starts all nodes, and creates the topics.
 func (c *cluster) startNodes() {
 	c.t.Helper()
-	for _, n := range c.nodes {
+	for _, n := range c.machines() {
 		must(c.t, n.start())
 	}
 	waitfor.Success(c.t, "the topics are created", func() error {
@@ -230,6 +251,18 @@ func (c *cluster) caughtUp() {
 		}
 		return nil
 	})
+}
+
+// settle waits until the cluster can lose any one disk: all nodes have caught up, are in the in-sync set, and vote.
+func (c *cluster) settle() {
+	c.t.Helper()
+	c.caughtUp()
+	if c.lease != "" {
+		c.inSync(len(c.nodes))
+	}
+	if c.voters != nil {
+		c.allVote()
+	}
 }
 
 // archiveSaved waits until all nodes have the progress of the archive in their files. Until then it is lost if all

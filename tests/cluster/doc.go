@@ -9,11 +9,16 @@
 //	workload_linux_test.go  a producer of numbered messages, and a consumer with progress
 //	faults_linux_test.go    faults, and their random choice
 //	static_linux_test.go    tests of clusters whose roles come from the configuration
-//	lease_linux_test.go     tests of clusters that elect their leader with etcd
-//	etcd_linux_test.go      tests with an etcd that was restored or has lost its data
+//	operator_linux_test.go  commands of an operator whose cluster has a lease
+//	lease_linux_test.go     tests of clusters that elect their leader, with each kind of lease
+//	etcd_linux_test.go      etcd, and tests in which it was restored or has lost its data
+//	voters_linux_test.go    the voters of package raftlease, and tests in which their leader or their disks fail
 //	outage_linux_test.go    a benchmark of the time without acknowledgements after each failure
 //	history_test.go         the calls of clients and their results
 //	check_test.go           the promises that a history must keep
+//
+// A test of elections runs in three setups: three brokers with etcd, three brokers with a voter each, and a pair with
+// an arbiter. A voter's state is on the disk of its broker. Faults hit the arbiter and its disk like a broker.
 //
 // The tests need root and Linux. Everything runs in its own PID, mount and network namespaces, so that nothing stays on
 // the machine, even if the test is killed.

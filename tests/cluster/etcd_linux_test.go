@@ -1,50 +1,41 @@
 package cluster_test
 
 import (
-	"encoding/json"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"testing"
-	"time"
 
-	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/testing/etcdtest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
-	"github.com/warmlog/warmlog/replication"
 )
 
-// run runs a program on the operator's host, and returns its output.
-func (c *cluster) run(program string, args ...string) (out []byte, err error) {
-	err = c.operator.inside(func() (err error) {
-		out, err = exec.Command(program, args...).CombinedOutput()
-		return err
-	})
+const etcdPort = 2379
+
+// startEtcd starts an etcd with one member on its own host, as a service of the cluster.
+func (c *cluster) startEtcd() {
+	c.t.Helper()
+	program, err := exec.LookPath("etcd")
 	if err != nil {
-		return nil, fmt.Errorf("%s %v: %w: %s", program, args, err, out)
+		c.t.Skip("needs etcd in PATH: Debian's package is etcd-server")
 	}
-	return out, nil
+	h := newHost(c.t, "etcd")
+	client, peer := "http://"+h.at(etcdPort), "http://"+h.at(etcdPort+1)
+	c.etcd = newProcess(c.t, h, program, "--name", "test", "--data-dir", filepath.Join(c.t.TempDir(), "etcd"), "--log-level", "error",
+		"--listen-client-urls", client, "--advertise-client-urls", client,
+		"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster", "test="+peer,
+		"--heartbeat-interval", "50", "--election-timeout", "500", "--unsafe-no-fsync")
+	must(c.t, c.etcd.start())
+	c.lease = "etcd://" + h.at(etcdPort)
 }
 
-// inSync waits until etcd has a leader and an in-sync set of a size.
-func (c *cluster) inSync(size int) {
-	c.t.Helper()
-	waitfor.Success(c.t, fmt.Sprintf("an in-sync set of %d", size), func() error {
-		out, err := c.run(os.Getenv(envTool), "cluster", "--json", "--lease", "etcd://"+c.etcd.at(etcdPort))
-		if err != nil {
-			return err
-		}
-		var state replication.Cluster
-		if err := json.Unmarshal(out, &state); err != nil {
-			return err
-		}
-		if state.Leader == nil || len(state.InSync) != size {
-			return fmt.Errorf("the cluster is %s", out)
-		}
-		return nil
-	})
+// withEtcd returns the flags of nodes that elect their leader with etcd.
+func withEtcd(c *cluster, id int) []string {
+	if c.etcd == nil {
+		c.startEtcd()
+	}
+	return c.leaseFlags(id)
 }
 
 // etcdctl repeats a command until etcd has answered it.
@@ -83,44 +74,19 @@ func (c *cluster) replaceEtcd(snapshot string) {
 	must(c.t, c.etcd.start())
 }
 
-// force makes a node the leader, as mqadmin updateBrokerConfig -k brokerId -v 0,force does, once all nodes answer.
-func (c *cluster) force(n *node) {
-	c.t.Helper()
-	k := c.operator.fork()
-	defer k.close()
-	k.limit = 20 * time.Second
-	waitfor.Success(c.t, "a forced promotion", func() error {
-		for _, other := range c.nodes {
-			if _, err := k.state(other.address()); err != nil {
-				return err
-			}
-		}
-		c.history.fault("%s is promoted by force", n.name)
-		return succeeds(k.call(n.address(), remoting.UpdateBrokerConfig, "brokerId=0,force\n"))
-	})
-}
-
 // startForRestore starts a cluster with its clients, and returns when all nodes are in sync.
 func startForRestore(t *testing.T) *cluster {
 	t.Helper()
 	if _, err := exec.LookPath("etcdctl"); err != nil {
 		t.Skip("needs etcdctl in PATH: Debian's package is etcd-client")
 	}
-	c := newCluster(t, 3, hastyLeased)
+	c := newCluster(t, 3, func(c *cluster, id int) []string {
+		return append(withEtcd(c, id), "--dead-after", "3s", "--lease-ttl", "3s")
+	})
 	c.startNodes()
 	c.startClients()
 	c.inSync(3)
 	return c
-}
-
-// leaveBehind stops a node, and lets the others acknowledge messages without it.
-func (c *cluster) leaveBehind(n *node) disruption {
-	c.t.Helper()
-	d := c.stopped(n.process)
-	c.begin(d)
-	c.inSync(2)
-	c.accepts(100)
-	return d
 }
 
 // The tests of this file follow "Restoring etcd" in docs/operations.md.

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -67,6 +68,22 @@ func (c *cluster) apart(a, b *host) disruption {
 		func() { one.begin(); other.begin() }, func() { one.end(); other.end() }}
 }
 
+// muted cuts voters off from the other voters and from all users of the lease. Their brokers stay connected.
+func (c *cluster) muted(voters ...*node) disruption {
+	var names []string
+	for _, n := range voters {
+		names = append(names, n.name)
+	}
+	rules := func(verb string) func() {
+		return func() {
+			for _, n := range voters {
+				must(c.t, n.dropPort(verb, voterPort))
+			}
+		}
+	}
+	return disruption{"the voter is cut off at " + strings.Join(names, ", "), rules("add"), rules("del")}
+}
+
 // slow limits what a host can send.
 func (c *cluster) slow(h *host, rate int) disruption {
 	return disruption{fmt.Sprintf("%s sends %d bytes/s", h.name, rate),
@@ -91,20 +108,20 @@ func (c *cluster) frozen(n *node) disruption {
 	return disruption{"the disk of " + n.name + " does not write", freeze("-f"), freeze("-u")}
 }
 
-// replaceDisk gives a node an empty disk, once all nodes have caught up.
+// replaceDisk gives a node an empty disk, once the cluster has settled.
 func (c *cluster) replaceDisk(n *node) {
 	c.t.Helper()
-	c.caughtUp()
+	c.settle()
 	n.kill()
 	must(c.t, os.RemoveAll(n.dir()))
 	c.history.fault("%s has a new disk", n.name)
 	must(c.t, n.start())
 }
 
-// cutPower takes from a node what was not synced to its disk, once all nodes have caught up.
+// cutPower takes from a node what was not synced to its disk, once the cluster has settled.
 func (c *cluster) cutPower(n *node) {
 	c.t.Helper()
-	c.caughtUp()
+	c.settle()
 	n.kill()
 	disktest.CutPower(c.t, n.disk, n.image)
 	n.reboot()
@@ -124,7 +141,7 @@ type chance struct {
 // maxFault is the longest duration of a fault. It is longer than the timeouts of connections and leases.
 const maxFault = 12 * time.Second
 
-func (r *chance) node() *node { return r.nodes[r.IntN(len(r.nodes))] }
+func (r *chance) node() *node { return r.machines()[r.IntN(len(r.machines()))] }
 
 // disruption chooses a fault that can overlap with others.
 func (r *chance) disruption() disruption {
@@ -144,7 +161,7 @@ func (r *chance) disruption() disruption {
 		return r.full(n)
 	default:
 		others := r.hosts
-		for _, other := range r.nodes {
+		for _, other := range r.machines() {
 			if other != n {
 				others = append(others[:len(others):len(others)], other.host, other.host) // more often than others
 			}
@@ -212,7 +229,7 @@ func (r *chance) run(steps int) {
 			leader, n := r.leads(), r.node()
 			r.replaceDisk(n)
 			faults++
-			if r.etcd == nil && n == leader && n != r.nodes[0] { // it was promoted, and does not know that any more
+			if r.lease == "" && n == leader && n != r.nodes[0] { // it was promoted, and does not know that any more
 				waitfor.Success(r.t, "another node is promoted", func() error { return r.promote(r.nodes[0]) })
 			}
 		case 2:
@@ -221,7 +238,7 @@ func (r *chance) run(steps int) {
 			r.cutPower(r.node())
 			faults++
 		case 3, 4:
-			if r.etcd == nil {
+			if r.lease == "" {
 				// A promotion is safe during one fault. With two, the slave may have lost data that only its unreachable master
 				// has, or a restarted master may show messages that its unreachable slave lacks.
 				if overlap = false; faults > 1 {
@@ -245,7 +262,7 @@ func (r *chance) run(steps int) {
 	recovered()
 }
 
-// defaultSeed chooses short faults for both kinds of cluster. They include a kill of each node, a frozen disk, a power
+// defaultSeed chooses short faults for all kinds of cluster. They include a kill of each node, a frozen disk, a power
 // cut and lost packets.
 const defaultSeed = 5948
 

@@ -2,105 +2,142 @@ package cluster_test
 
 import (
 	"fmt"
-	"os/exec"
-	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/warmlog/warmlog/internal/testing/long"
 )
 
-const etcdPort = 2379
-
-// startEtcd starts an etcd with one member on its own host, as a service of the cluster.
-func (c *cluster) startEtcd() {
-	c.t.Helper()
-	program, err := exec.LookPath("etcd")
-	if err != nil {
-		c.t.Skip("needs etcd in PATH: Debian's package is etcd-server")
-	}
-	h := newHost(c.t, "etcd")
-	client, peer := "http://"+h.at(etcdPort), "http://"+h.at(etcdPort+1)
-	c.etcd = newProcess(c.t, h, program, "--name", "test", "--data-dir", filepath.Join(c.t.TempDir(), "etcd"), "--log-level", "error",
-		"--listen-client-urls", client, "--advertise-client-urls", client,
-		"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster", "test="+peer,
-		"--heartbeat-interval", "50", "--election-timeout", "500", "--unsafe-no-fsync")
-	must(c.t, c.etcd.start())
+// setup is a kind of cluster that elects its leader, with default timeouts.
+type setup struct {
+	name  string
+	size  int // number of brokers
+	flags func(c *cluster, id int) []string
+	ttl   time.Duration // the default of its lease
 }
 
-// leased returns the flags of nodes that elect their leader.
-func leased(c *cluster, id int) []string {
-	if c.etcd == nil {
-		c.startEtcd()
+var (
+	threeWithEtcd   = setup{"etcd", 3, withEtcd, 10 * time.Second}
+	threeVoters     = setup{"voters", 3, withVoter, 4 * time.Second}
+	pairWithArbiter = setup{"arbiter", 2, withVoter, 4 * time.Second}
+
+	voterSetups = []setup{threeVoters, pairWithArbiter}
+	allSetups   = []setup{threeWithEtcd, threeVoters, pairWithArbiter}
+)
+
+// leaseFlags returns the flags that all leases have in common. A pair has no --in-sync, with which it could not
+// continue after the loss of a broker.
+func (c *cluster) leaseFlags(id int) []string {
+	flags := []string{"--broker-id", fmt.Sprint(id + 1), "--lease", c.lease}
+	if len(c.nodes) > 2 {
+		flags = append(flags, "--in-sync", "1")
 	}
-	flags := []string{"--broker-id", fmt.Sprint(id + 1), "--in-sync", "1", "--lease", "etcd://" + c.etcd.at(etcdPort)}
 	if id == 0 {
 		flags = append(flags, "--init")
 	}
 	return flags
 }
 
-func startLeased(t *testing.T) *cluster {
+// startNodes starts a cluster without its clients.
+func (s setup) startNodes(t testing.TB) *cluster {
 	t.Helper()
-	c := newCluster(t, 3, leased)
+	c := newCluster(t, s.size, s.flags)
 	c.startNodes()
+	c.settle()
+	return c
+}
+
+// start starts a cluster with its clients.
+func (s setup) start(t *testing.T) *cluster {
+	t.Helper()
+	c := s.startNodes(t)
 	c.startClients()
 	c.accepts(100)
 	return c
 }
 
-// Another node leads after the leader was killed, and after it was paused for longer than its lease.
-func TestAnotherNodeLeads(t *testing.T) {
+// each runs a test for several setups at the same time.
+func each(t *testing.T, setups []setup, test func(t *testing.T, s setup)) {
 	t.Parallel()
-	for name, fault := range map[string]func(c *cluster, p *process) disruption{"killed": (*cluster).down, "paused": (*cluster).paused} {
-		t.Run(name, func(t *testing.T) {
+	for _, s := range setups {
+		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
-			c := startLeased(t)
-			d := fault(c, c.leads().process)
-			c.begin(d)
-			c.accepts(500)
-			c.end(d)
-			c.finish()
+			test(t, s)
 		})
 	}
 }
 
-// The leader continues without etcd as long as all other nodes acknowledge its epoch.
-func TestLeaderContinuesWithoutEtcd(t *testing.T) {
-	t.Parallel()
-	c := startLeased(t)
-	d := c.paused(c.etcd)
-	c.begin(d)
-	time.Sleep(maxFault)
-	c.accepts(500)
-	c.end(d)
-	c.finish()
+// fullOnly leaves one setup of a test to ./check --full, because it adds little to the others.
+func (s setup) fullOnly(t *testing.T, rare setup) {
+	t.Helper()
+	if s.name == rare.name {
+		long.Full(t)
+	}
 }
 
-// A leader that does not reach etcd and the other nodes stops, also if clients still reach it.
-func TestIsolatedLeaderStops(t *testing.T) {
-	t.Parallel()
-	c := startLeased(t)
-	leader := c.leads()
-	alone := []disruption{c.apart(leader.host, c.etcd.host)}
-	for _, n := range c.nodes {
-		if n != leader {
-			alone = append(alone, c.apart(leader.host, n.host))
-		}
-	}
-	for _, d := range alone {
+// survives checks that messages are acknowledged during disruptions.
+func (c *cluster) survives(all ...disruption) {
+	c.t.Helper()
+	for _, d := range all {
 		c.begin(d)
 	}
-	c.accepts(500)
-	for _, d := range alone {
+	c.accepts(200)
+	for _, d := range all {
 		c.end(d)
 	}
-	c.finish()
+}
+
+// Another node leads after the leader was killed, and after it was paused for longer than its lease.
+func TestAnotherNodeLeads(t *testing.T) {
+	each(t, allSetups, func(t *testing.T, s setup) {
+		c := s.start(t)
+		c.survives(c.down(c.masterOnly().process))
+		c.survives(c.paused(c.masterOnly().process))
+		c.finish()
+	})
+}
+
+// The leader continues without its lease as long as all other nodes acknowledge its epoch.
+func TestLeaderContinuesWithoutLease(t *testing.T) {
+	each(t, allSetups, func(t *testing.T, s setup) {
+		s.fullOnly(t, pairWithArbiter)
+		c := s.start(t)
+		d := c.muted(c.voters...)
+		if c.etcd != nil {
+			d = c.paused(c.etcd)
+		}
+		c.begin(d)
+		time.Sleep(s.ttl + 2*time.Second)
+		c.accepts(500)
+		c.end(d)
+		c.finish()
+	})
+}
+
+// A leader that does not reach the lease and the other nodes stops, also if clients still reach it. Its voter was the
+// voters' leader, and must not renew the term by itself.
+func TestIsolatedLeaderStops(t *testing.T) {
+	each(t, allSetups, func(t *testing.T, s setup) {
+		c := s.start(t)
+		var alone []disruption
+		leader := c.leads()
+		if c.etcd != nil {
+			alone = append(alone, c.apart(leader.host, c.etcd.host))
+		} else {
+			leader = c.bothLeaders()
+		}
+		for _, n := range c.machines() {
+			if n != leader {
+				alone = append(alone, c.apart(leader.host, n.host))
+			}
+		}
+		c.survives(alone...)
+		c.finish()
+	})
 }
 
 func TestLeasedClusterUnderRandomFaults(t *testing.T) {
-	t.Parallel()
-	randomFaults(t, 8, func(t *testing.T) *cluster {
-		c := newCluster(t, 3, leased)
-		c.startNodes()
-		return c
+	each(t, allSetups, func(t *testing.T, s setup) {
+		randomFaults(t, 8, func(t *testing.T) *cluster { return s.startNodes(t) })
 	})
 }

@@ -111,6 +111,12 @@ func (h *host) neighbour(verb string, to *host, rest string) error {
 	return h.inside(func() error { return ip("neigh " + verb + " " + to.ip + " dev eth0" + rest) })
 }
 
+// dropPort adds or deletes the rules that drop the TCP packets from and to a port, between this host and others.
+func (h *host) dropPort(verb string, port int) error {
+	rule := func(end string) string { return fmt.Sprintf("rule %s ipproto tcp %s %d blackhole", verb, end, port) }
+	return h.inside(func() error { return ip(rule("sport"), rule("dport")) })
+}
+
 // limit sets the rate at which the host can send, in bytes per second; 0: no limit.
 func (h *host) limit(rate int) error {
 	if rate == h.rate { // two faults have overlapped

@@ -1,19 +1,11 @@
 package cluster_test
 
 import (
+	"math/rand/v2"
 	"sync"
 	"testing"
 	"time"
 )
-
-// hasty adds short timeouts to the flags of nodes.
-func hasty(flags func(*cluster, int) []string, more ...string) func(*cluster, int) []string {
-	return func(c *cluster, id int) []string {
-		return append(append(flags(c, id), "--dead-after", "3s"), more...)
-	}
-}
-
-var hastyLeased = hasty(leased, "--lease-ttl", "3s")
 
 // follower returns a node that does not lead.
 func (c *cluster) follower() *node {
@@ -23,49 +15,69 @@ func (c *cluster) follower() *node {
 	return c.nodes[1]
 }
 
-// BenchmarkOutage reports the longest time without an acknowledged message, for three brokers with --in-sync 1,
-// --lease-ttl 3s and --dead-after 3s. The producers try all brokers at once, so the time that a client needs to find
-// the new leader is not included.
+// An outage is a fault, and the process that it hits.
+type outage struct {
+	name        string
+	fault       func(*cluster, *process) disruption
+	victim      func(*cluster) *node
+	needsVoters bool
+}
+
+var outages = []outage{
+	{"master stopped", (*cluster).stopped, (*cluster).masterOnly, false},
+	{"master killed", (*cluster).down, (*cluster).masterOnly, false},
+	{"master hung", (*cluster).paused, (*cluster).masterOnly, false},
+	{"both leaders stopped", (*cluster).stopped, (*cluster).bothLeaders, true},
+	{"both leaders killed", (*cluster).down, (*cluster).bothLeaders, true},
+	{"both leaders hung", (*cluster).paused, (*cluster).bothLeaders, true},
+	{"slave stopped", (*cluster).stopped, (*cluster).follower, false},
+	{"slave hung", (*cluster).paused, (*cluster).follower, false},
+}
+
+// BenchmarkOutage reports the longest time without an acknowledged message, with default timeouts. "both leaders" is a
+// master whose voter is the voters' leader. The producers try all brokers at once, so the time that a client needs to
+// find the new master is not included.
 func BenchmarkOutage(b *testing.B) {
-	for _, event := range []struct {
-		name  string
-		flags func(*cluster, int) []string
-		fault func(*cluster) disruption
-	}{
-		{"leader stopped", hastyLeased, func(c *cluster) disruption { return c.stopped(c.leads().process) }},
-		{"follower stopped", hastyLeased, func(c *cluster) disruption { return c.stopped(c.follower().process) }},
-		{"promotion", hasty(static), func(c *cluster) disruption {
-			n := c.follower()
-			return disruption{"a promotion", func() { must(c.t, c.promote(n)) }, func() {}}
-		}},
-		{"leader killed", hastyLeased, func(c *cluster) disruption { return c.down(c.leads().process) }},
-		{"leader hung", hastyLeased, func(c *cluster) disruption { return c.paused(c.leads().process) }},
-		{"follower hung", hastyLeased, func(c *cluster) disruption { return c.paused(c.follower().process) }},
-	} {
-		b.Run(event.name, func(b *testing.B) {
-			c := newCluster(b, 3, event.flags)
-			c.startNodes()
-			pauses := c.startProbes()
-			var longest, sum time.Duration
-			for b.Loop() {
-				c.caughtUp()
-				if c.etcd != nil {
-					c.inSync(len(c.nodes))
-				}
-				c.accepts(100)
-				d := event.fault(c)
-				pauses.take()
-				c.begin(d)
-				c.accepts(200)
-				pause := pauses.take()
-				longest, sum = max(longest, pause), sum+pause
-				c.end(d)
+	for _, s := range allSetups {
+		for _, o := range outages {
+			if o.needsVoters && s.name == threeWithEtcd.name {
+				continue
 			}
-			b.ReportMetric(0, "ns/op")
-			b.ReportMetric(longest.Seconds(), "s-longest")
-			b.ReportMetric(sum.Seconds()/float64(b.N), "s-mean")
-		})
+			b.Run(s.name+"/"+o.name, func(b *testing.B) {
+				c := s.startNodes(b)
+				c.measurePauses(b, func() disruption { return o.fault(c, o.victim(c).process) })
+			})
+		}
 	}
+	b.Run("static/promotion", func(b *testing.B) {
+		c := newCluster(b, 3, static)
+		c.startNodes()
+		c.measurePauses(b, func() disruption {
+			n := c.follower()
+			return disruption{"a promotion", func() { must(b, c.promote(n)) }, func() {}}
+		})
+	})
+}
+
+// measurePauses applies a disruption to the settled cluster in each round of a benchmark.
+func (c *cluster) measurePauses(b *testing.B, next func() disruption) {
+	pauses := c.startProbes()
+	var longest, sum time.Duration
+	for b.Loop() {
+		c.settle()
+		d := next()
+		c.accepts(100)
+		time.Sleep(rand.N(2 * time.Second)) // the pause depends on the time since the last renewal
+		pauses.take()
+		c.begin(d)
+		c.accepts(200)
+		pause := pauses.take()
+		longest, sum = max(longest, pause), sum+pause
+		c.end(d)
+	}
+	b.ReportMetric(0, "ns/op")
+	b.ReportMetric(longest.Seconds(), "s-longest")
+	b.ReportMetric(sum.Seconds()/float64(b.N), "s-mean")
 }
 
 // pauses measures the time between acknowledgements.
