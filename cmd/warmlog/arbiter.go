@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/warmlog/warmlog/internal/base/wake"
 )
 
 // arbiterJSON is the output of arbiter with --json. It is printed once the voter listens.
@@ -71,6 +73,21 @@ func (a *app) runArbiter(ctx context.Context, f *arbiterFlags) error {
 	a.flush()
 	ctx, stop := a.untilEOF(ctx, f.untilEOF)
 	defer stop()
-	<-ctx.Done()
+	logFaults(ctx, lease.Fault, user.logger)
 	return a.newShutdown(defaultGrace, leaseStep).run(ctx, lease.Close)
+}
+
+// logFaults logs the beginning and the end of each fault of the voters, until ctx ends. An arbiter has no node that
+// would report them.
+func logFaults(ctx context.Context, fault func() error, logger *slog.Logger) {
+	for hadFault := false; wake.Pause(ctx, time.Second); {
+		err := fault()
+		switch {
+		case err != nil && !hadFault:
+			logger.Warn("the voters are degraded: see 'warmlog voters'", "error", err)
+		case err == nil && hadFault:
+			logger.Info("the voters are complete again")
+		}
+		hadFault = err != nil
+	}
 }

@@ -20,6 +20,7 @@ import (
 const (
 	failoverBody    = 4096 // bytes; the first eight are the message's number
 	failoverTimeout = time.Minute
+	sendTimeout     = 5 * time.Second
 	retryPause      = 5 * time.Millisecond
 )
 
@@ -115,9 +116,14 @@ func (a *app) runFailover(ctx context.Context, phase time.Duration, load failove
 	if err := f.wait(ctx, 0, "the first election", f.group.isWhole); err != nil {
 		return err
 	}
-	stopProducer, stopConsumer := background(ctx, f.produce), background(ctx, f.consume)
-	defer stopConsumer()
+	stopProducer := background(ctx, f.produce)
 	defer stopProducer()
+	// Without the topic, the consumer would fail at the slave. The master would not send it there for 10 s.
+	if err := f.wait(ctx, 0, "the first send", func() bool { return f.sent.Load() > 0 }); err != nil {
+		return err
+	}
+	stopConsumer := background(ctx, f.consume)
+	defer stopConsumer()
 	if err := f.play(ctx, phase); err != nil {
 		return err
 	}
@@ -305,9 +311,12 @@ func (f *failover) produce(ctx context.Context) {
 		body := make([]byte, failoverBody)
 		binary.BigEndian.PutUint64(body, uint64(f.sent.Load()))
 		to := f.group.master.Load()
-		answer, err := c.call(ctx, f.group.at[to].Address, remoting.SendMessageV2, body,
+		// An abandoned send could be received, but would not count as sent.
+		sending, cancel := context.WithTimeout(context.WithoutCancel(ctx), sendTimeout)
+		answer, err := c.call(sending, f.group.at[to].Address, remoting.SendMessageV2, body,
 			"a", "writers", "b", demoTopic, "c", "TBW102", "d", "1", "e", "0", "f", "0",
 			"g", strconv.FormatInt(time.Now().UnixMilli(), 10), "h", "0", "i", "", "j", "0", "k", "false")
+		cancel()
 		if err == nil && answer.Code == remoting.Success {
 			f.sent.Add(1)
 			f.sentTo.Store(to)

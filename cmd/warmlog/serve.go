@@ -159,6 +159,7 @@ func openBroker(
 		return nil, nil, err
 	}
 	o.Lease = lease
+	s.waiting("clients or " + leaseStep)
 	b, err := broker.Open(ctx, o)
 	if err != nil {
 		return nil, nil, errors.Join(err, lease.Close())
