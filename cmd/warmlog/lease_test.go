@@ -57,8 +57,10 @@ func TestFlagsThatDoNotFitTheLeaseAreRefused(t *testing.T) {
 
 func TestLeaseKeepsItsOwnDefaultDuration(t *testing.T) {
 	for line, want := range map[string]time.Duration{
-		"--lease raft://a:1": 0, "--lease etcd://a:1": 0,
-		"--lease raft://a:1 --lease-ttl 10s": 10 * time.Second, "--lease raft://a:1 --lease-ttl 1.5s": 1500 * time.Millisecond,
+		"--lease raft://a:1":                  0,
+		"--lease etcd://a:1":                  0,
+		"--lease raft://a:1 --lease-ttl 10s":  10 * time.Second,
+		"--lease raft://a:1 --lease-ttl 1.5s": 1500 * time.Millisecond,
 	} {
 		var f serveFlags
 		var cmd cobra.Command

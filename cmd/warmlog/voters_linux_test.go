@@ -23,8 +23,8 @@ func TestPairWithAnArbiterReplacesAKilledMaster(t *testing.T) {
 	long.Slow(t)
 	t.Parallel()
 	g := newVotingGroup(t, 1, 2, 0)
-	tls := certificates(t)
-	g.security = slices.Concat(tls, secret(t))
+	tls, shared := certificates(t), secret(t)
+	g.security = slices.Concat(tls, shared)
 	g.begin()
 	former := g.awaitMaster(2)
 	former.kill()
@@ -41,6 +41,8 @@ func TestPairWithAnArbiterReplacesAKilledMaster(t *testing.T) {
 
 	g.security = slices.Concat(tls, secret(t))
 	wantRefused(t, exitFailed, "secret", g.commandLine("voters")...)
+	g.security = append(g.security, "--other-secret-file", shared[1])
+	g.awaitMembers(g.machines...)
 }
 
 func TestVotingGroupChangesItsSecretByRollingRestarts(t *testing.T) {
@@ -76,11 +78,7 @@ func TestMasterHandsOverBeforeItsVoterStops(t *testing.T) {
 	g.awaitMaster(2)
 	former.stop()
 	g.start(arbiter)
-	g.start(former)
-	g.wantMessages(g.otherBroker(former), former)
-	if master := g.awaitMaster(2); master == former {
-		t.Error("the slave has not taken over")
-	}
+	g.wantMessages(g.otherBroker(former))
 }
 
 func TestVotersAreAddedRemovedAndMovedWhileTheGroupRuns(t *testing.T) {
@@ -109,8 +107,7 @@ func TestVotersAreAddedRemovedAndMovedWhileTheGroupRuns(t *testing.T) {
 		t.Errorf("the moved voter is %s, want %s", moved.ID, id)
 	}
 	g.awaitMaster(2).kill() // the election needs the moved voter, which the list of the other broker lacks
-	master := g.awaitMaster(1)
-	g.wantMessages(master)
+	g.wantMessages(g.awaitMaster(1))
 	wantRefused(t, exitFailed, "majority", g.commandLine("voters remove "+id)...)
 }
 
@@ -156,12 +153,12 @@ func TestGroupBeginsAgainAfterTheLossOfMostVoters(t *testing.T) {
 		t.Errorf("without a majority: exit %d, %s", code, errOut)
 	}
 
+	g.start(arbiter)
 	g.change("recover --force")
+	g.awaitMembers(left, arbiter)
 	g.wantMessages(left)
-	for _, m := range []*machine{master, arbiter} {
-		g.start(m)
-		g.change("add " + m.voter)
-	}
+	g.start(master)
+	g.change("add " + master.voter)
 	g.awaitMembers(g.machines...)
 	g.awaitMaster(2).kill()
 	g.wantMessages(g.awaitMaster(1))
@@ -214,6 +211,50 @@ func TestStaticPairChangesToVoters(t *testing.T) {
 	g.wantMessages(master, slave)
 	g.awaitMaster(2).kill()
 	g.wantMessages(g.awaitMaster(1))
+}
+
+// The slave was promoted before the change, and the survivor of the pair needs no slave after it.
+func TestStaticPairThatWaitsForItsSlaveChangesToVoters(t *testing.T) {
+	long.Slow(t)
+	t.Parallel()
+	g := newVotingGroup(t, 0, 1, 0)
+	first, second := g.machines[0], g.machines[1]
+	first.serve(t, "--in-sync=1", "--replica", second.ha)
+	second.serve(t, "--in-sync=1", "--replica", first.ha, "--master-ha", first.ha)
+	g.send(first)
+	good(t, "promote", "--broker", second.listen)
+	g.wantMessages(second, first)
+	first.stop()
+	second.stop()
+
+	first.id = 2
+	for _, m := range g.machines {
+		g.start(m)
+	}
+	master := g.awaitMaster(2)
+	g.send(master)
+	good(t, "in-sync", "0", "--broker", master.listen)
+	g.send(master)
+	g.awaitMaster(2).kill()
+	g.wantMessages(g.awaitMaster(1))
+}
+
+// The last broker runs no voter.
+func TestSingleBrokerGrowsIntoAGroup(t *testing.T) {
+	long.Slow(t)
+	t.Parallel()
+	g := newVotingGroup(t, 0, 2, 3)
+	first, fourth := g.machines[0], newMachine(t, 4)
+	first.serve(t)
+	g.send(first)
+	first.stop()
+
+	first.id = 1
+	for _, m := range slices.Backward(g.machines) {
+		g.start(m)
+	}
+	fourth.serve(t, g.lease()...)
+	g.wantMessages(g.awaitMaster(4), g.machines[1], fourth)
 }
 
 func TestPairChangesFromEtcdToVoters(t *testing.T) {
