@@ -5,9 +5,9 @@
 //
 //   - Static: the options decide which node is the master, and no other node becomes the master by itself. A starting
 //     master first copies the messages that it lacks from Options.Replicas. [Node.Promote] makes a slave the master.
-//   - Lease: with Options.Lease, the nodes elect a leader. Package etcdlease does it with etcd. The lease also stores
-//     the in-sync set: the nodes that have all acknowledged messages. Only one of them can become the leader. A leader
-//     stops accepting messages before the next one begins.
+//   - Lease: with Options.Lease, the nodes elect a leader. Package raftlease needs no server for that, and package
+//     etcdlease uses etcd. The lease also stores the in-sync set: the nodes that have all acknowledged messages. Only
+//     one of them can become the leader. A leader stops accepting messages before the next one begins.
 //
 // Each change of the master begins an [Epoch] of the log.
 //

@@ -8,8 +8,9 @@ import (
 )
 
 // Lease elects the leader of a cluster, and stores the in-sync set: the nodes that have all acknowledged messages.
-// Package etcdlease implements it with etcd. All methods may be called concurrently, and return when ctx ends. After an
-// error that is not one of this package the request may still take effect. The caller waits before it tries again.
+// The packages raftlease and etcdlease implement it. All methods may be called concurrently, and return when ctx ends.
+// After an error that is not one of this package the request may still take effect. The caller waits before it tries
+// again.
 //
 // A Lease may also have a method Fault() error, which does not block. A node calls it once a second, and reports its
 // error as the [Fault] "lease-degraded".

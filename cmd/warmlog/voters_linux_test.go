@@ -135,6 +135,31 @@ func TestBrokerRestoredFromABackupGetsANewVoter(t *testing.T) {
 	g.wantMessages(g.machines...)
 }
 
+func TestGroupWithVotersIsRestoredFromItsArchive(t *testing.T) {
+	long.Slow(t)
+	t.Parallel()
+	g, archive := newVotingGroup(t, 1, 2, 0), t.TempDir()
+	g.flags = append(g.flags, "--archive", archive+"?max-delay=1s")
+	g.begin()
+	waitfor.Text(t, "the archive", g.sent[0], func() string {
+		out, _, _ := tool(t, "cat", archive, "--topic", "Orders", "--text")
+		return out
+	})
+	for _, m := range g.machines {
+		m.kill()
+		storetest.Must(t, os.RemoveAll(m.dir))
+	}
+
+	good(t, "restore", archive, g.machines[0].dir)
+	g.sent = nil // cat of a store shows only its local log
+	g.begin()
+	g.wantMessages(g.machines[:2]...)
+	out, _, _ := tool(t, "cat", g.machines[1].dir, "--topic", "Orders")
+	if lines[messageJSON](t, out)[0].QueueOffset == 0 {
+		t.Error("the queue does not continue after the archived message")
+	}
+}
+
 func TestGroupBeginsAgainAfterTheLossOfMostVoters(t *testing.T) {
 	long.Slow(t)
 	t.Parallel()

@@ -9,7 +9,7 @@
 //	DIR/checkpoint                                 store times up to which data was flushed
 //	DIR/abort                                      exists while a broker runs, and after a crash
 //	DIR/lock                                       byte 0 is locked by the process that writes
-//	DIR/voter/                                     not of the store: the state of its node's voter, see package raftlease
+//	DIR/voter/                                     the state of the node's voter: see package raftlease
 //	DIR/warmlog/state                              what RocketMQ's checkpoint lacks: see State
 //	DIR/warmlog/owner                              the process that writes, for error messages: see Owner
 //	DIR/warmlog/queues.0, queues.1                 the bounds of each queue at the last checkpoints
