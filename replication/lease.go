@@ -12,8 +12,8 @@ import (
 // After an error that is not one of this package the request may still take effect. The caller waits before it tries
 // again.
 //
-// A Lease may also have a method Fault() error, which does not block. A node calls it once a second, and reports its
-// error as the [Fault] "lease-degraded".
+// A Lease may also have a method Fault() error, which does not block. A node calls it at least once a second, and
+// reports its error as the [Fault] "lease-degraded".
 type Lease interface {
 	// Watch returns the state of the cluster once its revision differs from after. Watch(ctx, 0) returns at once.
 	Watch(ctx context.Context, after int64) (Cluster, error)

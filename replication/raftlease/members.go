@@ -39,9 +39,11 @@ func (s *session) takeStep(own *card, seen view) error {
 		if own.Members.get(c.ID).Votes {
 			continue
 		}
-		predecessor := s.predecessor(own, seen, other)
+		predecessor := own.Members.predecessor(other, seen)
 		hasCaughtUp := isMember && c.Group == own.Group && c.Revision == own.Revision
 		switch {
+		case predecessor != "" && s.v.silenceOf(predecessor) < pollTimeout:
+			// It may only have moved, and then reports its new address within that time.
 		case !isMember && c.Group.isZero() && predecessor != "":
 			return s.enlist(own, other)
 		case hasCaughtUp && predecessor != "":
@@ -54,14 +56,12 @@ func (s *session) takeStep(own *card, seen view) error {
 	return nil
 }
 
-// predecessor returns a silent member whose ID or address a voter has had, or nothing. A member that has only moved
-// reports its new address within the time for which it must be silent.
-func (s *session) predecessor(own *card, seen view, successor sighting) voterID {
+// predecessor returns a silent member whose ID or address a voter has had, or nothing.
+func (all members) predecessor(successor sighting, seen view) voterID {
 	c := successor.card
-	for _, m := range own.Members {
-		isSilent := !seen.answers(m.ID) && s.v.silenceOf(m.ID) >= pollTimeout
+	for _, m := range all {
 		hasAddress := m.Address != "" && (m.Address == c.Address || m.Address == successor.address)
-		if isSilent && (m.ID == c.Former || hasAddress) {
+		if !seen.answers(m.ID) && (m.ID == c.Former || hasAddress) {
 			return m.ID
 		}
 	}

@@ -148,6 +148,26 @@ func TestRestoredVoterIsReplacedAtAnotherAddress(t *testing.T) {
 	})
 }
 
+func TestRestartedVotersCompleteAReplacement(t *testing.T) {
+	withGroup(t, 3, func(t *testing.T, r *rig) {
+		leader := r.leader()
+		replaced := r.except(leader)[0]
+		replaced.stop()
+		replaced.wipe()
+		r.start(replaced)
+		waitfor.Spin(t, "a member without a vote", func() (members, bool) {
+			time.Sleep(time.Millisecond)
+			all := leader.voter.card().Members
+			return all, len(all) == 4
+		})
+		for _, h := range r.hosts {
+			h.kill()
+		}
+		r.start(r.hosts...)
+		r.awaitMembers(r.hosts...)
+	})
+}
+
 func TestCopyOfARunningVoterGetsNoVote(t *testing.T) {
 	withGroup(t, 3, func(t *testing.T, r *rig) {
 		voters, clone := r.except(), r.addHost(t.TempDir())

@@ -13,6 +13,7 @@ import (
 
 	"github.com/warmlog/warmlog/internal/node/network"
 	"github.com/warmlog/warmlog/replication"
+	"github.com/warmlog/warmlog/replication/internal/secret"
 )
 
 // Options configure a [Lease].
@@ -115,6 +116,8 @@ func (o Options) withDefaults() (Options, error) {
 	switch {
 	case o.TTL < minTTL:
 		return o, fmt.Errorf("Options.TTL is %v, must be at least %v", o.TTL, minTTL)
+	case slices.ContainsFunc(o.OtherSecrets, secret.IsBlank):
+		return o, errors.New("Options.OtherSecrets has an empty entry")
 	case len(o.Cluster) > maxName:
 		return o, fmt.Errorf("Options.Cluster has %d bytes, must have at most %d", len(o.Cluster), maxName)
 	case o.Listen != "" && o.Dir == "":

@@ -48,6 +48,7 @@ func TestOpenNamesWhatIsWrong(t *testing.T) {
 		(&host{r: r, dir: later}).overwrite(files{"voter.0": []byte(`{"version":2}`)})
 		for want, change := range map[string]func(*Options){
 			"Options.Voters":        func(o *Options) { o.Voters = nil },
+			"Options.OtherSecrets":  func(o *Options) { o.OtherSecrets = [][]byte{nil} },
 			"Options.TTL":           func(o *Options) { o.TTL = time.Millisecond },
 			"Options.Dir is empty":  func(o *Options) { o.Dir = "" },
 			"is a store":            func(o *Options) { o.Dir = store },
