@@ -96,25 +96,13 @@ func (b *book) announce(address string) {
 }
 
 func (b *book) poll(p *place) {
-	var seen uint64
+	var last *card
 	for {
-		ctx, cancel := context.WithTimeout(b.ctx, pollTimeout)
-		answer, err := b.callAt(ctx, p, &request{Kind: kindCard, From: b.own(), Seen: seen})
-		cancel()
-		var c *card
-		if err == nil {
-			if c = answer.Card; !c.isValid() {
-				err = errNoVoter
-			}
-		}
-		if !b.record(p, c, err) {
+		var err error
+		if last, err = b.nextCard(p, last); !b.record(p, last, err) {
 			return
 		}
-		if seen = 0; err == nil {
-			seen = c.digest()
-			for _, m := range c.Members {
-				b.mention(m.Address)
-			}
+		if err == nil {
 			continue
 		}
 		select {
@@ -123,6 +111,28 @@ func (b *book) poll(p *place) {
 		case <-b.ctx.Done():
 		}
 	}
+}
+
+// nextCard returns the card of a place, once it differs from the last one or after pollHold. It mentions the members
+// before it returns, so that no view with this card seems complete without them.
+func (b *book) nextCard(p *place, last *card) (*card, error) {
+	ctx, cancel := context.WithTimeout(b.ctx, pollTimeout)
+	defer cancel()
+	r := request{Kind: kindCard, From: b.own()}
+	if last != nil {
+		r.Seen = last.digest()
+	}
+	answer, err := b.callAt(ctx, p, &r)
+	if err != nil {
+		return nil, err
+	}
+	if !answer.Card.isValid() {
+		return nil, errNoVoter
+	}
+	for _, m := range answer.Card.Members {
+		b.mention(m.Address)
+	}
+	return answer.Card, nil
 }
 
 // record stores the result of a poll. It reports whether the polls go on.

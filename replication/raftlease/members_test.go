@@ -43,6 +43,20 @@ func TestFirstStartWaitsForAllVoters(t *testing.T) {
 	})
 }
 
+func TestOneAddressIsEnoughToListAllVoters(t *testing.T) {
+	withGroup(t, 3, func(t *testing.T, r *rig) {
+		r.list = r.list[:1]
+		for range 50 {
+			tool := r.client()
+			all, err := tool.Voters(t.Context())
+			if len(all) != 3 || slices.ContainsFunc(all, func(v Voter) bool { return !v.Answers }) {
+				t.Fatalf("the voters are %+v: %v", all, err)
+			}
+			tool.stop()
+		}
+	})
+}
+
 func TestVotersWithDifferentListsFoundNoGroup(t *testing.T) {
 	inBubble(t, 4, func(_ *testing.T, r *rig) {
 		all := r.list
