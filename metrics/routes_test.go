@@ -241,7 +241,7 @@ func TestFiguresWithoutTheOtherNodeAreUnknown(t *testing.T) {
 		t.Cleanup(server.Close)
 		b := browse(t, server.URL)
 		waitfor.State(t, "an unknown lag", func() (string, bool) {
-			return b.shows(`(?s)id="lag">unknown<.*<td>unknown<div class="dim">0 in this log<.*this slave has no master`)
+			return b.shows(`(?s)id="lag">unknown<.*<td>unknown<div class="dim">0 in this log<.*has no master`)
 		})
 	})
 }

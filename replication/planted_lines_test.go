@@ -30,7 +30,7 @@ func TestPlantedBugsInSingleLines(t *testing.T) {
 		{"confirm a part of the inherited log", "TestInheritedRecordsAreConfirmedOnlyTogether", "replication/driver.go",
 			"case core.Require:", "case core.Require:\nif BUG { c.Quorum.From = 0 }"},
 		{"ignore a lost lease", "TestLeaderResignsWhenItsRenewalIsRefused", "replication/leaseclient.go",
-			`c.observe(renewRequest, err)`, `if c.observe(renewRequest, err); BUG { err = nil }`},
+			"lease.Renew(ctx, termOf(a.Lease))", "lease.Renew(ctx, termOf(a.Lease))\nif BUG { err = nil }"},
 		{"submit in any term", "TestSubmitOfAnEarlierTermIsNeitherWrittenNorAcknowledged", "append_submit.go",
 			"Term() != term {", "Term() != term && !BUG {"},
 

@@ -127,7 +127,8 @@ func FuzzGreeting(f *testing.F) {
 	n := startNode(f, openEmpty(f), Options{Security: Security{Secret: []byte("secret")}})
 	f.Add([]byte(greeting))
 	f.Add(append([]byte(greeting), seal(make([]byte, headSize+nonceSize+secret.HalfSize), kindProof)...))
-	f.Add(append(seal(make([]byte, headSize+nonceSize), kindProof), seal(make([]byte, headSize+secret.HalfSize), kindProof)...))
+	f.Add(append(seal(make([]byte, headSize+nonceSize), kindProof),
+		seal(make([]byte, headSize+secret.HalfSize), kindProof)...))
 	f.Add(seal([]byte(`0123456789012345{"reason":"none"}`), kindRefuse))
 	none := func(*link) ([]byte, error) { return nil, nil }
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -101,7 +101,8 @@ func TestStaticGroupIsSetBackBeforeAPurge(t *testing.T) {
 			awaitOrders(t, slave.dir, 0, "a")
 			sendCopies(t, master.dir+".old", master)
 			awaitOrders(t, slave.dir, 0, "a", "later")
-			if lags := lines[lagJSON](t, good(t, at(master.listen, "lags --json --topic Orders")...)); lags[0].Lag != 2 {
+			lags := lines[lagJSON](t, good(t, at(master.listen, "lags --json --topic Orders")...))
+			if lags[0].Lag != 2 {
 				t.Errorf("the lags %+v", lags)
 			}
 		})
