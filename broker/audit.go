@@ -29,6 +29,7 @@ var audited = map[int32]subject{
 	remoting.ResumeCheckHalfMessage: inFields("topic", "msgId"),
 	purge.RequestCode:               trimmedQueues,
 	groupstate.GiveUpCode:           abandonedNode,
+	groupstate.RemoveNodeCode:       inFields("node"),
 
 	remoting.UpdateAndCreateTopic:     inFields("topic", "readQueueNums", "writeQueueNums", "perm", "attributes"),
 	remoting.UpdateAndCreateTopicList: listedTopics,

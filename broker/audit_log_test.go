@@ -63,6 +63,7 @@ func TestAdministrativeRequestsAreLoggedWithTheirUser(t *testing.T) {
 		{purge.RequestCode, "", `{"topic":"T","queue":0,"all":true,"dryRun":true}`, ""},
 		{purge.RequestCode, "", `{"topic":"T","queue":0,"all":true}`,
 			"WARMLOG_TRIM" + by + ` topic=T selection="all messages of queue 0"`},
+		{groupstate.RemoveNodeCode, "node n", "", "failed WARMLOG_REMOVE_NODE" + by + " node=n error=…"},
 		{groupstate.GiveUpCode, "node n", "", ""},
 		{groupstate.GiveUpCode, "node n force true", "", "failed WARMLOG_GIVE_UP" + by + " node=n error=…"},
 		{remoting.UpdateAndCreateTopic, "topic T readQueueNums 1 writeQueueNums 1 perm 6", "",

@@ -172,6 +172,8 @@ var requestTypes = []requestType{
 		[]rule{superUser}},
 	{groupstate.GiveUpCode, "WARMLOG_GIVE_UP", (*Broker).giveUp, searches,
 		[]rule{superUser}},
+	{groupstate.RemoveNodeCode, "WARMLOG_REMOVE_NODE", (*Broker).removeNode, searches,
+		[]rule{superUser}},
 	{remoting.GetAllTopicConfig, "GET_ALL_TOPIC_CONFIG", (*Broker).allTopics, immediate | bulky,
 		[]rule{onAll(acl.Topic, acl.List)}},
 	{remoting.UpdateAndCreateGroup, "UPDATE_AND_CREATE_SUBSCRIPTIONGROUP", (*Broker).updateGroup, blocks | configures,

@@ -26,7 +26,7 @@ func (m *member) supplies(master *member) {
 	m.t.Helper()
 	m.follows(master)
 	waitfor.True(m.t, "the connection for fetches", func() bool {
-		return master.Replication().Supplier(m.options.Replication.Name) != nil
+		return master.Replication().Supplier(m.self().Name) != nil
 	})
 }
 

@@ -37,6 +37,9 @@ var (
 	// ErrDiverged: two logs differ at an offset where they should be equal. Nothing was changed.
 	ErrDiverged = core.ErrDiverged
 
+	// ErrNotRemovable: [Node.Remove] has refused, and changed nothing. The error has the reason.
+	ErrNotRemovable = core.ErrNotRemovable
+
 	// ErrWire: received bytes violate the protocol.
 	ErrWire = errors.New("broken frame")
 

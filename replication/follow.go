@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
@@ -61,6 +63,9 @@ func (n *Node) followMaster(ctx context.Context, named string) {
 		p.end(err)
 		refused := &refusal{}
 		if errors.As(err, &refused) {
+			if n.o.Lease == nil {
+				err = withRemedy(err, refused)
+			}
 			err = errors.Join(err, n.hearRefusal(ctx, address, refused))
 		}
 		if redirect == "" && (p == last || !p.placed.Load()) {
@@ -91,6 +96,37 @@ func (n *Node) followMaster(ctx context.Context, named string) {
 		sleep(ctx, wait/2+rand.N(wait))
 		wait *= 2
 	}
+}
+
+// seekInterval is the time between two requests of seekFormerMaster.
+const seekInterval = time.Second
+
+// seekFormerMaster lets a promoted master ask the master of its options while a slave is missing, until the node ends.
+// If both have moved, that option may be all that either of them knows of the other.
+func (n *Node) seekFormerMaster() {
+	for n.o.Lease == nil && n.o.Protocol == Warmlog && n.ctx.Err() == nil {
+		sleep(n.ctx, seekInterval)
+		st := n.state.get()
+		missesNode := st.Former != "" || len(n.AbsentSlaves()) > 0
+		if !n.leading.Load() || !st.Promoted || !missesNode {
+			continue
+		}
+		address := n.masterAddresses("")[0]
+		if address == "" || address == st.Former || slices.Contains(n.o.Replicas, address) { // the core asks those
+			continue
+		}
+		if a := n.ask(address, 0); a.Err == nil {
+			_ = n.driver.step(n.ctx, core.Heard{Report: a.Report}) // the core logs a failure
+		}
+	}
+}
+
+// withRemedy adds to the refusal of a node that is no master either.
+func withRemedy(err error, r *refusal) error {
+	if !r.Self && r.Follows == "" {
+		return err
+	}
+	return fmt.Errorf("%w; start the master, or if all nodes are slaves, promote one with Node.Promote", err)
 }
 
 // hearRefusal tells the core what the refusal of the node at an address has shown.

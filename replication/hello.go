@@ -126,6 +126,8 @@ type welcome struct {
 	Policy    core.Policy   `json:"policy,omitzero"`
 	Report    *core.Report  `json:"report,omitempty"` // for a node that is not a slave
 
+	Removals core.Removals `json:"removals,omitzero"` // releases up to 0.5 send none
+
 	KeepPoint int64 `json:"floor,omitempty"` // of the journal, for a full slave: see full.go
 	// Ticket asks a slave for a second connection, on which the master fetches records: see supply.go.
 	Ticket string `json:"ticket,omitempty"`

@@ -22,6 +22,7 @@ import (
 //   - Waiting for a role: [Node.Ready], [Node.WaitForSlaves], [Node.WaitSuperseded].
 //   - Changing it: [Node.Promote], [Node.Follow], [Node.HandOver], [Node.Close].
 //   - The number of slaves: [Node.Acks], [Node.SetAcks], [Node.LowerAcks].
+//   - The nodes of the group: [Node.Remove].
 //   - Monitoring: [Node.IsMaster], [Node.Status], [Node.Others], [Node.Address].
 //   - Data beside the log: [Node.SetDocument], [Node.Document].
 //   - Epochs: [Node.Epoch], [Node.EpochEnd], [Node.AcceptedFrom].
@@ -129,6 +130,10 @@ func start(store *warmlog.Store, o Options) (*Node, error) {
 	n.done.Go(func() { n.repairs.run(n.ctx) })
 	n.observeLosses()
 	n.done.Go(n.watchFaults)
+	n.done.Go(n.seekFormerMaster)
+	saved := state.get()
+	n.parts.Identity = parts.Identity{ID: saved.ID, FormerNames: saved.FormerNames()}
+	n.parts.NameOfNode = n.nameOf
 	if n.listener != nil {
 		n.done.Go(n.accept)
 	}

@@ -15,7 +15,7 @@ func (n *Node) place(h *hello) (welcome, error) {
 	w := welcome{
 		Name: n.o.Name, SegmentSize: n.log.SegmentSize(), Epochs: es, From: ends.Min, End: ends.Written,
 		Flush: n.o.AckFlushed, DeadAfter: n.o.DeadAfter, Term: st.Term, Policy: st.Policy, KeepPoint: n.keepPointFor(h),
-		Archive: n.parts.Archive.Offer(), KnowsArchives: true,
+		Archive: n.parts.Archive.Offer(), KnowsArchives: true, Removals: st.Removals,
 	}
 	ours := core.History{Epochs: es, Min: ends.Min, End: ends.Written}
 	h.Epochs = ours.EpochsOf(h.history())

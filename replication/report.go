@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -107,10 +108,12 @@ func checkReport(r *core.Report) error {
 	switch {
 	case r.Role > core.Leader || r.Evidence > core.Current:
 		return fmt.Errorf("%w: a report with the role %d and the evidence %d", ErrWire, r.Role, r.Evidence)
+	case len(r.Aliases) > core.MaxAliases:
+		return fmt.Errorf("%w: a report with %d former names", ErrWire, len(r.Aliases))
 	case len(r.Member.Name) > maxName || len(r.Master) > maxName:
 		return fmt.Errorf("%w: a report with a name or address of more than %d bytes", ErrWire, maxName)
 	}
-	return checkTerms(r.Log.Epochs, r.Term)
+	return cmp.Or(checkTerms(r.Log.Epochs, r.Term), checkSlaves(r.Slaves), checkRemovals(&r.Removals))
 }
 
 // checkTerms returns an error if the last epoch or the term leaves no room for later ones.

@@ -20,14 +20,22 @@ func (n *Node) shareSlaves(all map[string]string) {
 // maxListed limits the addresses that another node makes this one ask.
 const maxListed = 4096
 
+// checkSlaves returns an error if another node lists too many slaves.
+func checkSlaves(all map[string]string) error {
+	if len(all) > maxListed {
+		return fmt.Errorf("%w: a list of %d slaves", ErrWire, len(all))
+	}
+	return nil
+}
+
 // saveSlaves passes the addresses of the slaves to the core. The caller holds documents.receiving.
 func (n *Node) saveSlaves(d Document) error {
 	var all map[string]string
 	if err := json.Unmarshal(d.Data, &all); err != nil {
 		return fmt.Errorf("%w: document %s: %w", ErrWire, d.Name, err)
 	}
-	if len(all) > maxListed {
-		return fmt.Errorf("%w: document %s lists %d slaves", ErrWire, d.Name, len(all))
+	if err := checkSlaves(all); err != nil {
+		return fmt.Errorf("document %s: %w", d.Name, err)
 	}
 	select {
 	case <-n.driver.listed:

@@ -36,6 +36,8 @@ type Status struct {
 
 	Slaves []Slave `json:"slaves,omitempty"` // of a master, by name
 	Master *Link   `json:"master,omitempty"` // of a slave
+	// Removed are the nodes that [Node.Remove] has removed, in ascending order. An unknown name is an address.
+	Removed []string `json:"removed,omitempty"`
 	// Behind is the number of bytes that a slave lacks of the master's visible log, if the protocol reports
 	// it. It is unknown without a connection.
 	Behind *int64 `json:"behindBytes,omitempty"`
@@ -94,7 +96,7 @@ func (n *Node) Status() Status {
 	s := Status{
 		Cluster: n.o.Cluster, Name: n.o.Name, Role: "slave", Epoch: st.Epochs.Last().Number,
 		Written: ends.Written, Visible: ends.Visible, Incomplete: st.Incomplete,
-		Acks: view.Acks, RestoreAcks: view.Restore,
+		Acks: view.Acks, RestoreAcks: view.Restore, Removed: st.Removals.Labels(),
 		Counters: Counters{
 			Refused: n.counters.refused.Load(), Broken: n.counters.broken.Load(), Late: n.counters.late.Load(),
 			Repaired: n.repairs.store.Patches(),

@@ -104,7 +104,7 @@ func (c *copier) start(ctx context.Context, w *welcome) error {
 // accept lets the core check a welcome, remove the records of an abandoned epoch, and save the epochs of the other log.
 func (c *copier) accept(ctx context.Context, w *welcome) error {
 	o := &c.n.o
-	if err := checkTerms(w.Epochs, w.Term); err != nil {
+	if err := cmp.Or(checkTerms(w.Epochs, w.Term), checkRemovals(&w.Removals)); err != nil {
 		return err
 	}
 	c.link.beatWithin(w.DeadAfter)
@@ -115,7 +115,7 @@ func (c *copier) accept(ctx context.Context, w *welcome) error {
 	e := core.Welcomed{
 		Name: w.Name, Address: c.link.peer.name, Copy: c.purpose != toFollow, Epochs: w.Epochs,
 		Keep: w.From, From: w.From, End: w.End, Term: w.Term, Policy: w.Policy, Flush: w.Flush,
-		StartOver: w.StartOver,
+		StartOver: w.StartOver, Removals: w.Removals,
 	}
 	if w.StartOver {
 		var err error

@@ -133,7 +133,7 @@ The directory of a store is an argument or --dir. A switch is turned off as in -
 	root.PersistentFlags().BoolVar(&a.json, "json", false, "print JSON, one object per line")
 	root.AddCommand(a.cat(), a.get(), a.find(), a.inspect(), a.verify(), a.diff(), a.residency(), a.append(), a.repair(), a.backup(),
 		a.trim(), a.master(), a.replicate(), a.serve(), a.nameService(), a.cluster(), a.demo())
-	root.AddCommand(a.status(), a.lags(), a.promote(), a.inSync(), a.reset(), a.giveUp(), a.restore())
+	root.AddCommand(a.status(), a.lags(), a.promote(), a.inSync(), a.reset(), a.giveUp(), a.removeNode(), a.restore())
 	root.AddCommand(a.arbiter(), a.voters())
 	root.AddCommand(a.topics(), a.groups(), a.users(), a.send())
 	a.registerVersion(root)

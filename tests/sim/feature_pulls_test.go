@@ -61,7 +61,7 @@ func (t *topic) pullers(group string) *reader {
 			}
 			req.Offset = result.NextOffset
 			t.r.dawdle(t.r.ctx)
-			return t.r.named(result.From.Name).call(t.r.ctx, func(_ context.Context, p *process) error {
+			return t.r.named(result.From.Address).call(t.r.ctx, func(_ context.Context, p *process) error {
 				return p.Commit(t.name, group, queue, result.NextOffset)
 			})
 		})

@@ -38,6 +38,8 @@ type machine struct {
 	r    *run
 	name string
 	ip   netip.Addr
+	// clientAddress stays when the machine gets another name and address.
+	clientAddress string
 
 	skew, formerSkew time.Duration // of its clock
 	syncTime         time.Duration // beyond the millisecond that each sync takes
@@ -76,7 +78,7 @@ func newMachine(r *run, index int) *machine {
 	name := string(rune('a' + index))
 	return &machine{
 		disk: newDisk(filepath.Join(os.TempDir(), name), r.hasFault("power-cut")),
-		r:    r, name: name, ip: netip.AddrFrom4([4]byte{10, 0, 0, byte(1 + index)}),
+		r:    r, name: name, clientAddress: name, ip: netip.AddrFrom4([4]byte{10, 0, 0, byte(1 + index)}),
 	}
 }
 
@@ -95,7 +97,7 @@ func (m *machine) storeOptions() warmlog.Options {
 
 func (p *process) options() node.Options {
 	r, first := p.r, p.r.machines[0]
-	o := node.Options{ClientAddress: p.name, Store: p.storeOptions(), RoleChanged: p.roleChanged}
+	o := node.Options{ClientAddress: p.clientAddress, Store: p.storeOptions(), RoleChanged: p.roleChanged}
 	o.Logger = p.logger()
 	o.Store.Durability, o.Store.PauseRetention = r.durability, true
 	o.Store.Retention = r.limits.own[p.machine]

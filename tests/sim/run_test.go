@@ -54,6 +54,7 @@ type run struct {
 	busy       int                  // operations under way
 	born       map[string]time.Time // when each message was made, by ID
 	messages   int                  // that were made
+	moves      int                  // of machines to new addresses
 	isEtcdDown bool
 	hasBadPath bool // between nodes
 	// mayRepeat are the messages that may be stored twice, because a node may have forgotten their keys.

@@ -54,12 +54,14 @@ const (
 	setAcks          = "Node.SetAcks"
 	lowerAcks        = "Node.LowerAcks"
 	giveUpSource     = "Node.GiveUpSource"
+	promote          = "Node.Promote"
 	rocketMQProtocol = "Options.Protocol = RocketMQ"
 )
 
 // goName matches those names, and how errors name an option: "Options.Init", or "Options.Users (--admin-file)".
 var goName = regexp.MustCompile(`\b(?:` + regexp.QuoteMeta(rocketMQProtocol) + `|` + regexp.QuoteMeta(setAcks) + `|` +
-	regexp.QuoteMeta(lowerAcks) + `|` + regexp.QuoteMeta(giveUpSource) + `|` + acceptLoss + `)\b|` +
+	regexp.QuoteMeta(lowerAcks) + `|` + regexp.QuoteMeta(giveUpSource) + `|` + regexp.QuoteMeta(promote) + `|` +
+	acceptLoss + `)\b|` +
 	`\b(?:[a-z]+\.)?Options\.(\w+(?:\.\w+)*)(?: \(--([a-z-]+)\))?`)
 
 // ForBroker is [ForCommand] for the answers of a broker.
@@ -85,6 +87,8 @@ func replace(name string, hasFlag func(string) bool) string {
 		return "--protocol rocketmq"
 	case name == giveUpSource:
 		return "'warmlog give-up'"
+	case name == promote:
+		return "'warmlog promote'"
 	case name == setAcks && hasFlag("in-sync"):
 		return "'warmlog in-sync'"
 	case name == lowerAcks && hasFlag("in-sync"):

@@ -3,12 +3,14 @@ package router
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/store/sources"
 	"github.com/warmlog/warmlog/progress"
+	"github.com/warmlog/warmlog/replication"
 )
 
 // LossOf returns the messages that only an absent source has, by topic and queue. lags are those of all groups.
@@ -75,6 +77,24 @@ func (r *Router) GiveUp(ctx context.Context, name string, lags []progress.Lag) (
 	defer cancel()
 	_ = r.replication.FlushDocuments(inTime)
 	return all, r.sources.Save()
+}
+
+// Remove removes a node from the group at a master, unless readers depend on it.
+func (r *Router) Remove(ctx context.Context, node string) error {
+	name := r.parts.NameOfNode(node)
+	r.refreshSources()
+	isSource := slices.ContainsFunc(r.Sources(), func(n sources.Node) bool { return n.Name == name })
+	if isSource && name != r.options.Name {
+		return fmt.Errorf("%w: %q may have the only copy of older messages: stop it, and give it up with "+
+			"Node.GiveUpSource",
+			replication.ErrNotRemovable, name)
+	}
+	if err := r.replication.Remove(ctx, node); err != nil {
+		return err
+	}
+	r.sources.Remove(name)
+	r.announce()
+	return nil
 }
 
 // Sources returns the sources of the group by name, which can include this node.

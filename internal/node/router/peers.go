@@ -2,6 +2,7 @@ package router
 
 import (
 	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -31,6 +32,9 @@ type Info struct {
 	// Limits are those of its retention, and Nodes is its table of sources. Releases up to 0.5 send neither.
 	Limits *sources.Limits `json:"limits,omitempty"`
 	Nodes  []sources.Node  `json:"nodes,omitempty"`
+	// Store is the ID of its store, and FormerNames are the names that this has had. Releases up to 0.5 send neither.
+	Store       string   `json:"store,omitempty"`
+	FormerNames []string `json:"formerNames,omitempty"`
 	// Token is a random text of its process. By it the other nodes prove at its address for clients that they take
 	// part in replication. Older releases have none.
 	Token string `json:"token,omitempty"`
@@ -41,6 +45,12 @@ type Info struct {
 	// come from this host, but do not contain its id.
 	Host     string `json:"-"`
 	sameHost int    // number of foreign slaves on the host
+}
+
+// replaces reports whether another Info is from the time when the store of this one had another name.
+func (i *Info) replaces(other *Info) bool {
+	return i.Store == other.Store && slices.Contains(i.FormerNames, other.Name) &&
+		!slices.Contains(other.FormerNames, i.Name) // after a move back, either may be the later one
 }
 
 // omitsRefusals reports whether a slave returns refused consumers to the master without reporting them.

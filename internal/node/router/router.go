@@ -14,6 +14,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -50,6 +52,7 @@ type Router struct {
 	options     Options
 	id          int64  // configured: see ID
 	token       string // see Info.Token
+	identity    parts.Identity
 	store       *warmlog.Store
 	parts       *parts.Parts
 	sources     *sources.Table
@@ -74,6 +77,7 @@ func New(o Options) *Router {
 	r.expiries = expiries{followed: time.Now(), connected: map[string]time.Time{}}
 	r.hadOthers = layout.Store(o.Store.Dir()).WasReplicated()
 	r.parts = parts.Of(o.Store)
+	r.identity = r.parts.Identity
 	r.parts.Fetcher.SetSlaves(r.replication.Supplier)
 	r.diskSize = sync.OnceValue(func() int64 {
 		_, all, _ := o.Store.Disk() // retention reports a failure
@@ -118,6 +122,7 @@ func (r *Router) Self() Info {
 	o := &r.options
 	return Info{
 		Name: o.Name, ClientAddress: o.ClientAddress, Token: r.token,
+		Store: r.identity.ID, FormerNames: r.identity.FormerNames,
 		Readable: r.slaveRead.Load(), Zone: o.Zone, Reports: true, Keeps: r.isAble(), Supplies: true,
 	}
 }
@@ -163,6 +168,11 @@ func (r *Router) receiveInfo(d replication.Document) error {
 	if err := json.Unmarshal(d.Data, &info); err != nil {
 		return err
 	}
-	r.others.update(func(all map[int64]Info) { all[id] = info })
+	r.others.update(func(all map[int64]Info) {
+		all[id] = info
+		for _, current := range append(slices.Collect(maps.Values(all)), r.Self()) {
+			maps.DeleteFunc(all, func(_ int64, old Info) bool { return current.replaces(&old) })
+		}
+	})
 	return nil
 }

@@ -42,7 +42,7 @@ func (r *Router) limits() sources.Limits {
 }
 
 func (i *Info) description() sources.Description {
-	d := sources.Description{Name: i.Name, Start: i.Start, Supplies: i.Supplies && i.Readable && i.Keeps}
+	d := sources.Description{Name: i.Name, ID: i.Store, Start: i.Start, Supplies: i.Supplies && i.Readable && i.Keeps}
 	if i.Limits != nil {
 		d.Limits, d.HasLimits = *i.Limits, true
 	}
@@ -51,7 +51,7 @@ func (i *Info) description() sources.Description {
 
 // Present implements [sources.Group].
 func (g groupView) Present() sources.Present {
-	p := sources.Present{IsMaster: g.replication.IsMaster()}
+	p := sources.Present{IsMaster: g.replication.IsMaster(), FormerNames: g.identity.FormerNames}
 	p.IsAlone, p.AwaitsUnknown = p.IsMaster && !g.usesKeepers(), g.awaitsSlaves()
 	nodes, master, now := g.replication.Others(nil), Info{}, time.Now()
 	if !p.IsMaster { // a master would describe itself, for each pull of older messages
@@ -61,7 +61,7 @@ func (g groupView) Present() sources.Present {
 		if info.Name == g.options.Name || info.Host != "" {
 			continue
 		}
-		peer := sources.Peer{Description: info.description()}
+		peer := sources.Peer{Description: info.description(), FormerNames: info.FormerNames}
 		if i := slices.IndexFunc(nodes, func(n replication.Other) bool { return n.Name == info.Name }); i >= 0 {
 			peer.IsConnected, peer.Written = nodes[i].Connected, max(nodes[i].Written, 0)
 		}

@@ -24,6 +24,12 @@ import (
 	"github.com/warmlog/warmlog/pagecache"
 )
 
+// Identity tells which node of a group a store is, whatever its name.
+type Identity struct {
+	ID          string
+	FormerNames []string // of this store, and not of one that it is a copy of
+}
+
 // Parts are parts of a store. A read-only store has only those that readers need.
 type Parts struct {
 	// Queues is what readers see of the queues. Nothing else here tells of their state.
@@ -69,6 +75,10 @@ type Parts struct {
 	// Reader has the policy and the current threshold of pulls.
 	Reader *getmessage.Reader
 
+	// Identity and NameOfNode are set when replication has started. NameOfNode returns the name of the other node with
+	// a name or an address, or else its argument.
+	Identity   Identity
+	NameOfNode func(string) string
 	// IsNode is set if the store belongs to a node.
 	IsNode bool
 	// Fetched has the records that the store gets from its slaves and its archive.

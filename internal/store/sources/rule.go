@@ -22,6 +22,8 @@ type Limits struct {
 type Description struct {
 	Name  string `json:"name"`
 	Start int64  `json:"start"` // physical offset where its log begins
+	// ID identifies its store, which may return under another name. Releases up to 0.5 send none.
+	ID string `json:"id,omitempty"`
 	// Limits count only with HasLimits. Releases up to 0.5 send none.
 	Limits    Limits `json:"limits,omitzero"`
 	HasLimits bool   `json:"hasLimits,omitempty"`

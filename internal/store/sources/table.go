@@ -21,6 +21,7 @@ import (
 // Peer is another node whose description has arrived since this one was opened.
 type Peer struct {
 	Description
+	FormerNames []string // of its store
 	// Serves is set if it runs, and consumers can get its messages.
 	Serves      bool
 	IsConnected bool
@@ -29,7 +30,8 @@ type Peer struct {
 
 // Present is the group as its node sees it at one moment.
 type Present struct {
-	IsMaster bool
+	IsMaster    bool
+	FormerNames []string // of this node's store
 	// IsAlone is set if this master may not use the messages of other nodes.
 	IsAlone bool
 	// AwaitsUnknown is set while a node that has not described itself may be about to connect.
@@ -84,6 +86,8 @@ type entry struct {
 	firsts  firsts    // as a source has reported them
 	written int64     // see Peer; 0: it has not been connected with this master
 	seen    time.Time // when it was last connected, or this node did not lead
+	// isDisplaced is set if another node has taken its name, and has left it its own.
+	isDisplaced bool
 }
 
 // New returns an empty table.
@@ -92,12 +96,12 @@ func New(o Options) *Table { return &Table{options: o, nodes: map[string]*entry{
 // Join loads the file, and connects the table with its node. It is called before the store has readers.
 func (t *Table) Join(g Group) {
 	t.Load()
-	name := g.Own().Name
+	own := g.Own()
 	t.mu.Lock()
-	if t.self != name { // the node was renamed, or its directory is a copy
+	if e := t.nodes[t.self]; e != nil && t.self != own.Name && e.ID != own.ID { // the directory is a copy
 		delete(t.nodes, t.self)
 	}
-	t.self = name
+	t.self = own.Name
 	t.mu.Unlock()
 	t.group.Store(&g)
 }
@@ -124,18 +128,24 @@ func (t *Table) Refresh() {
 		return
 	}
 	p := (*g).Present()
-	p.Peers = append(p.Peers, Peer{Description: (*g).Own(), IsConnected: true})
+	p.Peers = append(p.Peers, Peer{Description: (*g).Own(), FormerNames: p.FormerNames, IsConnected: true})
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := time.Now()
 	for _, peer := range p.Peers {
-		if t.nodes[peer.Name] != nil || peer.IsConnected { // the description of a dead node can circulate for years
+		if p.IsMaster && peer.IsConnected {
+			t.renameLocked(&peer, &p)
+		}
+	}
+	for _, peer := range p.Peers {
+		// The description of a dead node can circulate for years, and that of a name may be of its former bearer.
+		if e := t.nodes[peer.Name]; peer.IsConnected || e != nil && !e.isDisplaced {
 			t.describeLocked(peer.Description)
 		}
 	}
 	for name, e := range t.nodes {
 		if peer := p.peer(name); peer.IsConnected || !p.IsMaster {
-			e.seen, e.written = now, peer.Written
+			e.seen, e.written, e.isDisplaced = now, peer.Written, false
 		}
 		if e.Standing == Ordinary && now.Sub(e.seen) > forgetAfter {
 			t.forgetLocked(e)
@@ -143,6 +153,44 @@ func (t *Table) Refresh() {
 	}
 	if p.IsMaster {
 		t.decideLocked(&p)
+	}
+}
+
+// renameLocked gives a node with a new name the entry of its former one, so that no reader waits for that. Another
+// node that had the new name may be an absent source. It gets the former name, until it connects with its own.
+func (t *Table) renameLocked(peer *Peer, p *Present) {
+	if len(peer.FormerNames) == 0 || peer.ID == "" {
+		return
+	}
+	for _, former := range slices.Sorted(maps.Keys(t.nodes)) {
+		e, holder := t.nodes[former], p.peer(former)
+		isOwn := e.ID == peer.ID && former != peer.Name && (e.isDisplaced || slices.Contains(peer.FormerNames, former))
+		if !isOwn || e.Standing == GivenUp || holder.IsConnected && holder.ID == peer.ID {
+			continue
+		}
+		left := t.nodes[peer.Name]
+		if left == nil {
+			left = &entry{}
+		}
+		round := max(e.Round, left.Round)
+		if round > 0 { // both must replace what the other nodes have
+			round++
+		}
+		t.nodes[peer.Name], t.nodes[former], t.isDirty = e, left, true
+		e.Name, e.Round, e.isDisplaced = peer.Name, round, false
+		left.Name, left.Round, left.isDisplaced = former, round, true
+		if left.ID == "" || left.ID == peer.ID {
+			t.forgetLocked(left)
+		}
+	}
+}
+
+// Remove forgets a node that has left the group. A source stays until it is given up.
+func (t *Table) Remove(name string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if e := t.nodes[name]; e != nil && e.Standing == Ordinary {
+		t.forgetLocked(e)
 	}
 }
 

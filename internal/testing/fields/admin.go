@@ -134,6 +134,7 @@ var admin = []Entry{
 	{Requests: []string{"UPDATE_BROKER_CONFIG"}}, // docs/settings.md describes the settings in its body
 
 	{Requests: []string{"WARMLOG_TRIM"}, Honoured: "topic queue allQueues below before all dryRun"}, // not in RocketMQ
+	{Requests: []string{"WARMLOG_REMOVE_NODE"}, Honoured: "node"},                                   // not in RocketMQ
 	{Requests: []string{"WARMLOG_GIVE_UP"}, Honoured: "node force"},                                 // not in RocketMQ
 
 	// Requests without fields. The body of the first has the settings of a group, and the second is always refused.

@@ -140,5 +140,6 @@ type Request uint8
 const (
 	ToPromote Request = iota
 	ToHandOver
+	ToRemove
 	ToLeave
 )

@@ -11,7 +11,9 @@ func (j Joining) apply(c *Core) {
 	c.hear(r)
 	err := errors.New("this node has changed its role")
 	if c.lead != nil && c.lead.next == nil {
-		err = c.admitSlave(r)
+		if err = c.admitReturn(r.Member); err == nil {
+			err = c.admitSlave(r)
+		}
 	}
 	if err != nil {
 		c.do(Refuse{Err: err})

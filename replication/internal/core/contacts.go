@@ -13,6 +13,7 @@ type contact struct {
 	address    string // empty: the node cannot be asked
 	name       string // empty: unknown
 	configured bool   // it is in Config.Replicas
+	required   bool   // it counts even if it was removed: it runs, may lead, or is in the in-sync set
 
 	asking bool
 	asked  Time // when the last request began or ended; 0: there was none
@@ -37,7 +38,7 @@ func (c *Core) isSlave(k *contact) bool {
 func (c *Core) listContacts(more []Member) {
 	s, old := &c.state, c.contacts
 	c.contacts = nil
-	add := func(address, name string, configured bool) {
+	add := func(address, name string, configured bool) *contact {
 		i := slices.IndexFunc(c.contacts, func(k contact) bool { return k.address == address })
 		if i < 0 || address == "" {
 			asking := slices.ContainsFunc(old, func(k contact) bool { return k.address == address && k.asking })
@@ -45,16 +46,17 @@ func (c *Core) listContacts(more []Member) {
 			i = len(c.contacts) - 1
 		}
 		c.contacts[i].name = cmp.Or(c.contacts[i].name, name)
+		return &c.contacts[i]
 	}
 	for _, address := range c.config.Replicas {
 		add(address, s.Names[address], true)
 	}
 	if s.Former != "" {
-		add(s.Former, "", false)
+		add(s.Former, s.FormerName, false)
 	}
 	for _, m := range more {
 		if m.Name != c.config.Name {
-			add(m.Address, m.Name, false)
+			add(m.Address, m.Name, false).required = true
 		}
 	}
 	if len(s.Slaves) > 0 {
@@ -82,6 +84,11 @@ func (c *Core) addContact(m Member) {
 	}
 }
 
+// hasAnswered reports whether the node of a contact has answered in this round, at any of its addresses.
+func (c *Core) hasAnswered(k *contact) bool {
+	return slices.ContainsFunc(c.contacts, func(o contact) bool { return o.report != nil && k.isSameNode(&o) })
+}
+
 func (c *Core) contactAt(address string) *contact {
 	for i := range c.contacts {
 		if c.contacts[i].address == address {
@@ -93,7 +100,7 @@ func (c *Core) contactAt(address string) *contact {
 
 // ask exchanges reports with a node, unless a request is running or has ended within an interval.
 func (c *Core) ask(k *contact, interval Time) {
-	if k.address == "" {
+	if k.address == "" || c.isRemoved(k) {
 		k.tried = true
 		return
 	}
@@ -105,9 +112,17 @@ func (c *Core) ask(k *contact, interval Time) {
 }
 
 func (a Answered) apply(c *Core) {
+	if log := c.history(); a.Err == nil && !log.isForeignTo(&a.Report.Log) {
+		c.meet(&a.Report) // before the contact gets its name
+	}
 	if k := c.contactAt(a.Address); k != nil && a.Survey == c.survey {
 		k.asking = false
 		c.record(k, &a)
+		// A slave that has moved sends only one hello, maybe while its former address was still being asked.
+		i := slices.IndexFunc(c.met, func(i identity) bool { return k.is(i.Member) })
+		if i >= 0 && a.Err != nil && c.attempt != nil {
+			c.addContact(c.met[i].Member)
+		}
 	}
 	if a.Err == nil {
 		c.hear(&a.Report)
@@ -147,15 +162,22 @@ func (c *Core) learnName(k *contact, name string) {
 	if name == "" {
 		return // a leader of release 0.2
 	}
-	k.name = name
-	if k.configured && c.state.Names[k.address] != name {
-		names := map[string]string{k.address: name}
-		for _, address := range c.config.Replicas {
-			if known, ok := c.state.Names[address]; ok && address != k.address {
-				names[address] = known
-			}
+	// The node that was expected here must still count. If this one was expected elsewhere, they have changed places.
+	expected, isStale := k.name, k.configured && c.state.Names[k.address] != name
+	for i := range c.contacts {
+		if other := &c.contacts[i]; expected != "" && expected != name && other.name == name && other.report == nil {
+			other.name, isStale = expected, isStale || other.configured
 		}
-		c.state.Names = names
-		c.save()
 	}
+	if k.name = name; !isStale {
+		return
+	}
+	names := map[string]string{}
+	for _, other := range c.contacts {
+		if other.configured && other.name != "" && (other.address == k.address || c.state.Names[other.address] != "") {
+			names[other.address] = other.name
+		}
+	}
+	c.state.Names = names
+	c.save()
 }

@@ -61,11 +61,13 @@ type Core struct {
 	role     Role
 	link     link
 	contacts []contact
+	met      []identity  // of the nodes that have sent a report, the latest one last
 	survey   int         // counts the calls of surveyAnew
 	attempt  *attempt    // nil unless the node takes over
 	lead     *leadership // nil unless the role is Leader
 	election election
 	leaving  *departure // nil before Leave
+	removal  *removal   // nil unless a Remove waits for its Done
 
 	promoting bool            // a Promote waits for its Done
 	yielded   map[string]Time // when this node has last tried to copy what it lacked as the leader, by slave
@@ -77,6 +79,7 @@ func New(config Config, state State) *Core {
 	c := &Core{config: config, state: state, crashed: state.Boot != "", prior: state.Term}
 	c.minAcks, c.maxAcks, c.state.Replaced = config.Acks, config.Acks, min(state.Replaced, config.Acks)
 	c.evidence, c.state.Doubt = state.judge(config.Machine)
+	c.identify()
 	return c
 }
 
@@ -92,7 +95,7 @@ func (c *Core) Interval() Time {
 	switch {
 	case c.lead != nil && c.lead.awaitsSlaves():
 		return 5 * time.Millisecond
-	case c.attempt != nil || c.leaving != nil || c.config.Elected || c.link.behind,
+	case c.attempt != nil || c.leaving != nil || c.removal != nil || c.config.Elected || c.link.behind,
 		c.lead != nil && c.state.Policy.Restore > 0:
 		return max(time.Millisecond, min(patience/4, c.config.DeadAfter/20))
 	case len(c.contacts) > 0 || c.resume != 0:
@@ -121,6 +124,9 @@ func (o *Observed) apply(c *Core) {
 	c.seen = *o
 	if c.leaving != nil {
 		c.advanceDeparture()
+	}
+	if c.removal != nil {
+		c.advanceRemoval()
 	}
 	switch {
 	case !c.started:
@@ -162,7 +168,7 @@ func (c *Core) start() {
 		c.notice(slog.LevelInfo, "this node was promoted: it is the master, although it is configured as a slave")
 	}
 	c.listContacts(nil)
-	if gap := c.knownGap(); c.isMaster() && gap != "" && len(c.contacts) == 0 && !c.config.Force {
+	if gap := c.knownGap(); c.isMaster() && gap != "" && c.isAlone() && !c.config.Force {
 		c.do(Refuse{Err: fmt.Errorf("%w: %s; set Options.Replicas to copy the rest, "+
 			"or AcceptLoss to give up the messages that only other nodes have", ErrIncomplete, gap)})
 		return
@@ -195,6 +201,9 @@ func (c *Core) trust(flushed bool) {
 	}
 	m := c.config.Machine
 	c.evidence, c.election.seeking = Current, 0
+	if !c.config.Elected {
+		c.state.confirmAliases()
+	}
 	c.state.Doubt, c.state.Incomplete, c.state.Flushed = "", 0, flushed
 	c.state.Boot, c.state.Mount = m.Boot, m.Mount
 }
@@ -208,6 +217,9 @@ func (f Failed) apply(c *Core) {
 		c.evidence = Doubtful
 	}
 	c.prior = c.state.Term
+	if c.state.Name != c.config.Name || c.state.Address != c.config.Address { // the first save has failed
+		c.identify()
+	}
 	if c.resume == 0 { // else Stand itself has failed
 		c.stepDown(f.Err)
 		c.do(Stand{})

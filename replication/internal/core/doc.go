@@ -28,4 +28,9 @@
 //
 // A master that restarts keeps its term. In static mode it also keeps asking the known nodes that do not follow it. So
 // two masters that reach each other become one, and the later term wins.
+//
+// # The nodes of a group
+//
+// A take-over must count each other node once. identity.go tells a node that has a new name from a copy of its store,
+// and removal.go takes a node out of the count.
 package core

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
 	"time"
 )
 
@@ -16,6 +15,8 @@ type election struct {
 	former  Member  // the last other leader
 	seeking Time    // when the node has first stood since it had a leader; 0: it has not
 	next    Time    // the node does not stand before
+	// advertise is when the node may next take the lease without a proof, after a pause: see mustAdvertise.
+	advertise, pause Time
 
 	acquiring, releasing, renewing, storing bool // the request is running
 
@@ -55,7 +56,11 @@ func (w Watched) apply(c *Core) {
 	}
 	if c.isVacant() && !wasVacant {
 		e.vacant = c.now
+		if c.link.accepted == "" && old.Revision != 0 { // the holder has not led, and has met this node
+			c.delayAdvertising()
+		}
 	}
+	c.dropAliases()
 	switch {
 	case e.lease.Epoch != 0 && w.Epoch <= e.lease.Epoch:
 		c.checkOwnLease()
@@ -126,7 +131,7 @@ func (c *Core) shouldStand() bool {
 func (c *Core) standForElection() {
 	s, set := &c.state, c.election.cluster.InSync
 	switch {
-	case slices.ContainsFunc(set, c.self().is):
+	case c.identity().indexIn(set) >= 0:
 		c.startElection(false)
 	case len(set) > 0:
 		c.noteProblem(slog.LevelInfo, ErrNotInSync)
@@ -155,9 +160,31 @@ func (c *Core) startElection(replaces bool) {
 		grant: byLease, since: c.election.seeking, began: c.now,
 		members: cluster.InSync, replaces: replaces, distrusts: c.isLeaseBehind(),
 	}
-	c.listContacts(cluster.InSync)
+	c.listContacts(c.located(cluster.InSync))
 	c.advanceAttempt()
 }
+
+// hasMoved reports whether the in-sync set of a take-over has this node with another name or address.
+func (c *Core) hasMoved() bool {
+	i := c.identity().indexIn(c.attempt.members)
+	return i >= 0 && c.attempt.members[i] != c.self()
+}
+
+// mustAdvertise reports whether a member takes the lease although its proof has failed. If all nodes have moved, none
+// reaches another one. They connect to the holder of the lease, which repeats the proof, and releases it if that fails.
+func (c *Core) mustAdvertise() bool {
+	a := c.attempt
+	return a.grant == byLease && !a.fenced && !a.distrusts && c.hasMoved() && c.now >= c.election.advertise
+}
+
+// delayAdvertising makes the next such attempt wait longer than the last one. A forced promotion needs a vacant lease.
+func (c *Core) delayAdvertising() {
+	e := &c.election
+	e.pause = min(max(2*e.pause, 2*c.grace()), maxAdvertisingPause)
+	e.advertise = c.now + e.pause
+}
+
+const maxAdvertisingPause = time.Minute
 
 // isLeaseBehind reports whether the lease has lost terms, as by the restore of a backup.
 func (c *Core) isLeaseBehind() bool {
@@ -182,7 +209,7 @@ func (c *Core) forceElection(force bool) {
 		c.finishPromotion(fmt.Errorf("%w: an earlier request for it is still running: try again", ErrLeaseTaken))
 	default:
 		c.attempt = &attempt{grant: byLease, forced: true, since: c.now, members: e.cluster.InSync, replaces: true}
-		c.surveyAnew(e.cluster.InSync)
+		c.surveyAnew(c.located(e.cluster.InSync))
 	}
 }
 
@@ -216,6 +243,7 @@ func (r Acquired) apply(c *Core) {
 		return
 	}
 	e.lease, e.problem = r.Lease, nil
+	c.delayAdvertising()
 	t := Term{Number: r.Lease.Epoch, Owner: c.config.Name}
 	if c.attempt == nil || !t.After(c.state.Term) {
 		c.stepDown(ErrLeaseTaken)

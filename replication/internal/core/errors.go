@@ -1,6 +1,9 @@
 package core
 
-import "errors"
+import (
+	"errors"
+	"fmt"
+)
 
 // Package replication exports these errors, and describes them.
 var (
@@ -11,7 +14,12 @@ var (
 	ErrLeaseTaken = errors.New("the lease was not acquired")
 	ErrNotInSync  = errors.New("the node is not in the in-sync set")
 	ErrLeaseLost  = errors.New("the lease is lost")
+
+	ErrNotRemovable = errors.New("the node cannot be removed")
 )
+
+// ErrUnknownNode is the [ErrNotRemovable] of a node that the leader does not know.
+var ErrUnknownNode = fmt.Errorf("%w: the master knows no such name or address", ErrNotRemovable)
 
 // KeepBoth ends the error for two logs that cannot be joined. No node can tell which one the operator needs: a master
 // in the wrong directory refuses its slave just as a master refuses the slave of another group.

@@ -48,6 +48,7 @@ type (
 		StartOver       bool // this log is replaced
 		Term            Term // zero for release 0.2
 		Policy          Policy
+		Removals        Removals
 		Flush           bool // acknowledgements count once the records are on disk
 	}
 	// Listed has the addresses of the slaves of the group, by name, as a leader has shared them.
@@ -101,7 +102,7 @@ type (
 	}
 )
 
-// Requests of the operator. The core answers Promote, HandOver and Leave with a [Done].
+// Requests of the operator. The core answers Promote, HandOver, Remove and Leave with a [Done].
 type (
 	// Promote asks the node to take over.
 	Promote struct {
@@ -119,6 +120,8 @@ type (
 	Demote struct{}
 	// HandOver asks an elected leader to let another member lead.
 	HandOver struct{}
+	// Remove asks a leader to remove the node with a name or an address from the group.
+	Remove struct{ Node string }
 	// Leave prepares the node for its end.
 	Leave struct{}
 	// Closed tells that the node has ended, and that its whole log is on disk.

@@ -3,6 +3,7 @@ package core
 import (
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 )
 
@@ -16,9 +17,14 @@ func (c *Core) hear(r *Report) {
 		return
 	}
 	c.highest = max(c.highest, r.Log.Epochs.Last().Number)
+	c.meet(r)
+	c.learnRemovals(r.Removals)
 	c.checkPromise(r)
 	if c.attempt != nil {
 		c.addContact(r.Member)
+		if k := c.contactAt(r.Member.Address); k != nil && c.isRemoved(k) {
+			k.required, k.tried = true, false
+		}
 		if r.Leaving && !slices.ContainsFunc(c.attempt.leavers, r.Member.is) {
 			c.attempt.leavers = append(c.attempt.leavers, r.Member)
 		}
@@ -42,7 +48,7 @@ func (c *Core) adopt(r *Report) {
 	s := &c.state
 	held := s.holdsTerm()
 	c.prior, s.Term = s.Term, r.Term
-	forgotten := r.Term.Owner == c.config.Name // by a restored state
+	forgotten := c.isNamedBy(r) // by a restored state
 	// The configuration of a new master overrules that of an earlier one, but not a promotion.
 	overrules := c.attempt != nil && c.attempt.grant == byConfiguration &&
 		(c.attempt.forced || !held && !r.Term.Promoted)
@@ -51,7 +57,38 @@ func (c *Core) adopt(r *Report) {
 		c.startMaster(c.attempt != nil && c.attempt.forced)
 		return
 	}
+	if c.hasLostPromotion(r) {
+		c.reclaim(r)
+		return
+	}
 	c.giveWay(r)
+}
+
+// hasLostPromotion reports whether another node waits for this follower as its promoted master. The state that recorded
+// the promotion was then lost with a disk, or replaced by an older one. Otherwise this node knows that it has led in
+// the term and was told to follow, or that its promotion has failed.
+func (c *Core) hasLostPromotion(r *Report) bool {
+	s := &c.state
+	isIdle := c.role == Follower && c.attempt == nil && c.leaving == nil && !c.config.Elected && !c.config.RocketMQ
+	hasForgotten := s.Led != s.Term && (s.Stood != s.Term || r.Leader != "")
+	return isIdle && r.Role == Follower && r.Term.Promoted && c.isNamedBy(r) && hasForgotten
+}
+
+// reclaim makes this node the master that its group takes it for. It starts like a configured one with the same log, so
+// it first copies what it lacks. It also waits for the nodes that only the other one remembers.
+func (c *Core) reclaim(r *Report) {
+	c.notice(slog.LevelWarn, "the group names this node as its promoted master: it copies what it lacks, and leads",
+		slog.String("slave", r.Member.Name))
+	s, slaves := &c.state, map[string]string{}
+	maps.Copy(slaves, s.Slaves)
+	maps.Copy(slaves, r.Slaves)
+	if r.Member.Address != "" {
+		slaves[r.Member.Name] = r.Member.Address
+	}
+	delete(slaves, c.config.Name)
+	s.Promoted, s.Master, s.Slaves, c.link.demoted = true, "", slaves, false
+	c.save()
+	c.startMaster(false)
 }
 
 // giveWay makes the node a follower of the owner of the term in a report.
@@ -85,11 +122,13 @@ func (c *Core) hearInSameTerm(r *Report) {
 		c.follow(c.link.address) // records from before the master's restart must not arrive after this answer
 	case r.Role != Follower && r.Term.Promoted && !c.seen.Linked && !c.link.demoted && r.owner() != c.link.address:
 		c.giveWay(r)
-	case r.Role == Follower && r.Member.Name == s.Term.Owner && r.Led != s.Term && c.wasLastMaster(r):
+	case r.Role == Follower && r.ownsTerm(s.Term) && r.Led != s.Term && c.wasLastMaster(r):
 		c.notice(slog.LevelWarn, "the promotion of another node has failed: this node is the master again")
 		s.Master, s.Promoted = "", !c.config.Master
 		c.save()
 		c.startMaster(false)
+	case !c.seen.Linked && !c.link.demoted && c.hasLostPromotion(r):
+		c.reclaim(r)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 )
 
 // link is what a follower knows about its leader.
@@ -77,8 +78,11 @@ func (c *Core) advanceFollower() {
 		return
 	}
 	if !c.config.Elected && !c.config.RocketMQ {
-		for i := range c.contacts { // to learn their names, and terms that a restored state has forgotten
-			if k := &c.contacts[i]; k.configured && (k.name == "" || !k.tried) {
+		// The answers have their names, the terms that a restored state has forgotten, and a master that has moved.
+		for i := range c.contacts {
+			k := &c.contacts[i]
+			seeks := c.state.Master != "" && !c.seen.Linked && (k.report == nil || k.report.Role == Follower)
+			if k.configured && (k.name == "" || !k.tried || seeks) {
 				c.ask(k, idleInterval)
 			}
 		}
@@ -164,6 +168,10 @@ func (c *Core) join(w *Welcomed, visible int64) {
 	s, l := &c.state, &c.link
 	if w.Term != s.Term {
 		c.prior, s.Term = s.Term, w.Term
+	}
+	s.Removals.follow(w)
+	if !c.config.Elected { // the leader has applied an alias without a name, which would fit later nodes, too
+		s.Aliases = slices.DeleteFunc(slices.Clone(s.Aliases), func(a Alias) bool { return a.Name == "" })
 	}
 	s.Policy = c.learnAcks(w)
 	s.Policy.Shown = max(w.Policy.Shown, visible)

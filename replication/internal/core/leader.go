@@ -33,8 +33,9 @@ func (l *leadership) awaitsSlaves() bool {
 // begin ends a take-over. It begins an epoch, unless the log is known to continue the last one.
 func (c *Core) begin() {
 	a, s, n := c.attempt, &c.state, c.count()
-	alone := len(c.contacts) == 0
-	compared := n.silent == 0 && !alone
+	alone := c.isAlone()
+	// A removed node may have the records that a doubtful log has lost.
+	compared := n.silent == 0 && !alone && (len(s.Removals.Nodes) == 0 || c.evidence != Doubtful)
 	next := c.takeAcks()
 	// Within one epoch the highest number counts, so only a lower one needs another epoch.
 	continues := a.resumes && s.ownsLastEpoch() && c.seen.Whole == c.seen.End && next.Acks >= s.Policy.Acks &&
@@ -52,7 +53,7 @@ func (c *Core) begin() {
 	if a.grant == byOperator {
 		s.Promoted, s.Master, s.Former = true, "", ""
 		if k := c.contactAt(a.master); k != nil && c.answerOf(k) == nil {
-			s.Former = k.address
+			s.Former, s.FormerName = k.address, k.name
 		}
 		c.link.demoted = false
 	}
@@ -93,7 +94,7 @@ func (c *Core) beginEpoch(p Policy, safe int64, continues, forced bool) {
 		s.Epochs = s.Epochs.begin(Epoch{Number: number, Start: end, ID: c.newID(), Term: s.Term.Number, Forced: forced})
 		s.Own, s.Elected = s.Epochs.Last().ID, s.Elected || c.config.Elected
 	}
-	s.Leader = Member{}
+	s.Leader, s.Removals.Term = Member{}, s.Term.Number
 	s.Led, s.Confirmed, s.Acknowledged = s.Term, min(c.history().Confirmed, end), c.acknowledged()
 	p.Confirms, p.Shown, p.Cached = p.Acks > 0 || c.config.Elected, end, !c.config.Flushed
 	s.Policy = p
@@ -149,6 +150,7 @@ func (c *Core) advanceLeader() {
 		l.open = true
 		c.do(Open{})
 	}
+	c.advanceReturns()
 	c.updateSlaves()
 	if !c.config.Elected {
 		c.announce()

@@ -111,7 +111,7 @@ func (c *Core) proveWithSet(n *census) obstacle {
 		}
 	}
 	switch {
-	case n.silent == 0:
+	case n.silent == 0 && (silent == 0 || a.distrusts || a.replaces): // else another node has a member's address
 		return none
 	case a.distrusts || a.replaces:
 		return unproven
@@ -134,21 +134,21 @@ func (c *Core) proves(e Evidence) bool {
 
 // evidenceOf returns the evidence of a member of the in-sync set. One with a new disk has answered, but proves nothing.
 func (c *Core) evidenceOf(m Member) (e Evidence, answered bool) {
-	if m.Name == c.config.Name {
-		if m.is(c.self()) {
-			return c.evidence, true
+	add := func(r *Report) {
+		isMember, isSure := r.identity().standsFor(m, c.attempt.members)
+		hasName := r.Member.Name == m.Name && len(r.Aliases) == 0 // a store with an alias has taken it from the member
+		if isSure || hasName && r.Legacy {
+			e = max(e, r.Evidence)
 		}
-		return Doubtful, true
+		answered = answered || isMember || hasName
 	}
+	add(new(c.Report()))
 	for i := range c.contacts {
-		if r := c.answerOf(&c.contacts[i]); r != nil && r.Member.Name == m.Name {
-			if r.Member.is(m) || r.Legacy {
-				return r.Evidence, true
-			}
-			answered = true
+		if r := c.answerOf(&c.contacts[i]); r != nil && r.Member.Name != c.config.Name {
+			add(r)
 		}
 	}
-	return Doubtful, answered
+	return e, answered
 }
 
 // knownGap returns why this log lacks records that others may have, as far as the node itself knows; empty: it has all.
@@ -173,7 +173,8 @@ func (c *Core) hasFollowed() bool {
 func (c *Core) needsReplicas() bool {
 	s := &c.state
 	isNew := c.seen.End <= c.seen.Min || len(s.Epochs) == 0
-	return s.Incomplete > 0 || c.hasFollowed() || isNew && len(c.config.Replicas) > 0
+	hasOthers := len(c.config.Replicas) > 0 || s.Promoted && len(s.Epochs) == 0
+	return s.Incomplete > 0 || c.hasFollowed() || isNew && hasOthers
 }
 
 // lacksReplicas reports whether one of the configured replicas has not answered, or without those any other node.
@@ -187,7 +188,7 @@ func (c *Core) count() census {
 	n := census{}
 	var latest, led Term
 	add := func(r *Report, wasLeader bool) {
-		if c.proves(r.Evidence) {
+		if c.proves(r.Evidence) && (r == &self || !r.mayBeClone()) {
 			n.proving++
 		} else {
 			n.doubtful++
@@ -237,13 +238,13 @@ func (c *Core) represents(i int) bool {
 	k := &c.contacts[i]
 	answered := c.answerOf(k) != nil
 	for j := range c.contacts {
-		if other := &c.contacts[j]; j != i && k.isSameNode(other) {
+		if other := &c.contacts[j]; j != i && k.isSameNode(other) && !c.isRemoved(other) {
 			if theirs := c.answerOf(other) != nil; theirs && !answered || theirs == answered && j < i {
 				return false
 			}
 		}
 	}
-	return k.name != c.config.Name
+	return k.name != c.config.Name && !c.isRemoved(k)
 }
 
 func (k *contact) isSameNode(other *contact) bool {
@@ -277,7 +278,7 @@ func (c *Core) explainOthers() string {
 			reasons = append(reasons, fmt.Sprintf("the node at %s has not been compared: %v", k.address, k.err))
 		case r == nil:
 			reasons = append(reasons, fmt.Sprintf("the node at %s has not answered", k.address))
-		case !c.proves(r.Evidence):
+		case !c.proves(r.Evidence) || r.mayBeClone():
 			reasons = append(reasons, fmt.Sprintf("the log of %q may have lost its end", k.name))
 		}
 	}

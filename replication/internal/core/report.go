@@ -49,6 +49,13 @@ type Report struct {
 	Led   Term `json:"led,omitzero"` // the last term in which it has led
 	// Master is the address of the owner of Term, if the node knows it.
 	Master string `json:"master,omitempty"`
+	// Leader is the name under which that owner has welcomed the node, if it has. Release 0.5 sends neither this nor
+	// the next four fields, which are as in [State].
+	Leader   string            `json:"leader,omitempty"`
+	Aliases  []Alias           `json:"aliases,omitempty"`
+	Stood    Term              `json:"stood,omitzero"`
+	Slaves   map[string]string `json:"slaves,omitempty"`
+	Removals Removals          `json:"removals,omitzero"`
 	// Acks, Restore and AcksChanged are from the [Policy] of its last master. AcksEpoch is as in [State].
 	Acks        int   `json:"acks,omitempty"`
 	Restore     int   `json:"restore,omitempty"`
@@ -64,7 +71,7 @@ type Report struct {
 
 // owner returns the address of the node that has the term of a report, or an empty string.
 func (r *Report) owner() string {
-	if r.Role != Follower || r.Term.Owner == r.Member.Name {
+	if r.Role != Follower || r.ownsTerm(r.Term) {
 		return r.Member.Address
 	}
 	return r.Master
@@ -72,11 +79,17 @@ func (r *Report) owner() string {
 
 // Report returns the current report of this node.
 func (c *Core) Report() Report {
+	s := &c.state
+	var leader string
+	if s.Epochs.Last().Term == s.Term.Number {
+		leader = s.Leader.Name
+	}
 	return Report{
 		Member: c.self(), Role: c.role, Log: c.history(), Evidence: c.evidence,
 		Term: c.state.Term, Prior: c.prior, Led: c.state.Led,
 		Master: cmp.Or(c.state.Master, c.link.accepted), Acks: c.state.Policy.Acks, Restore: c.state.Policy.Restore,
 		AcksChanged: c.state.Policy.Changed, AcksEpoch: c.state.AcksEpoch,
+		Leader: leader, Aliases: s.Aliases, Stood: s.Stood, Slaves: s.Slaves, Removals: s.Removals,
 		Full: c.seen.Full, Stuck: c.resume != 0, Leaving: c.leaving != nil,
 	}
 }

@@ -50,7 +50,8 @@ func reportOf(name string, role Role, t string) Report {
 // slaveState returns the state of the node a, which was closed as a slave of m.
 func slaveState() State {
 	return State{
-		ID: "ida", Epochs: epochs("1m@0"), Term: term("1m"), Leader: Member{Name: "m", Address: "m"},
+		ID: "ida", Name: "a", Address: "a", Epochs: epochs("1m@0"), Term: term("1m"),
+		Leader: Member{Name: "m", Address: "m"},
 		Policy: Policy{Acks: 1, Confirms: true}, Files: thisMachine.Files, Mount: thisMachine.Mount,
 	}
 }

@@ -27,8 +27,14 @@ func (c *Core) updateSlaves() {
 		}
 	}
 	for _, m := range l.stored { // the last leader has never been a slave
-		if m.Name != c.config.Name && m.Address != "" && known[m.Name] == "" && c.now-l.since < ForgetAfter {
+		isNew := m.Name != c.config.Name && m.Address != "" && known[m.Name] == "" && c.now-l.since < ForgetAfter
+		if isNew && m.ID != c.state.ID && !c.isRenamed(m, 0) {
 			set(m.Name, m.Address)
+		}
+	}
+	for name, address := range known {
+		if c.state.Removals.has(name, address) {
+			set(name, "")
 		}
 	}
 	whole := 0 // slaves that have the whole log
@@ -38,7 +44,7 @@ func (c *Core) updateSlaves() {
 			continue
 		}
 		l.progressOf(s.Member).connected = c.now
-		if known[s.Name] != s.Address {
+		if known[s.Name] != s.Address && !c.isRenamed(s.Member, s.Heard) { // else the connection is dead
 			set(s.Name, s.Address)
 		}
 		if s.Held >= c.seen.Visible {
@@ -65,7 +71,7 @@ func (c *Core) updateSlaves() {
 		c.save()
 		c.listContacts(nil)
 	}
-	if changed || !l.shared && len(known) > 0 {
+	if changed || !l.shared && (len(known) > 0 || len(c.state.Removals.Nodes) > 0) {
 		l.shared = true
 		c.do(Share{Slaves: c.listedWith(known)})
 	}

@@ -23,6 +23,15 @@ type State struct {
 	// Slaves are the addresses of the other slaves of this group, by name.
 	Slaves map[string]string `json:"slaves,omitempty"`
 
+	// Name and Address are those of the last start, and Aliases the former names, the latest one first. Release 0.5
+	// drops them, and Removals.
+	Name     string   `json:"name,omitempty"`
+	Address  string   `json:"address,omitempty"`
+	Aliases  []Alias  `json:"aliases,omitempty"`
+	Removals Removals `json:"removals,omitzero"`
+	// FormerName is the name of the node at Former, if it is known. Release 0.5 drops it, too.
+	FormerName string `json:"formerName,omitempty"`
+
 	// Names are those of the nodes at the configured addresses, by address. They tell whether two addresses that do not
 	// answer belong to one node.
 	Names map[string]string `json:"names,omitempty"`

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 )
 
 // grant is the source of the term of a take-over.
@@ -51,10 +52,12 @@ func (c *Core) startMaster(forced bool) {
 	}
 	c.attempt = &attempt{grant: byConfiguration, forced: forced, since: c.now, began: c.now}
 	// A store under another name may be a copy, whose original resumes the term, too.
-	resumes := s.holdsTerm() && (s.Term.Owner == c.config.Name || c.evidence >= Kept)
+	isOwner := s.Term.Owner == c.config.Name || c.evidence >= Kept ||
+		slices.ContainsFunc(s.Aliases, func(a Alias) bool { return a.Name == s.Term.Owner && a.Sure })
+	resumes := s.holdsTerm() && isOwner
 	c.attempt.fenced, c.attempt.resumes = resumes, resumes
 	c.listContacts(nil)
-	if !c.started && len(c.contacts) == 0 {
+	if !c.started && c.isAlone() {
 		c.role = Candidate // a store that is a master already goes on without a break
 		return
 	}
@@ -164,7 +167,7 @@ func (c *Core) advanceAttempt() {
 	}
 	a.obstacle = c.prove()
 	switch {
-	case a.obstacle != none && !a.forced:
+	case a.obstacle != none && !a.forced && !c.mustAdvertise():
 		c.stall()
 	case !a.fenced && a.grant == byLease:
 		c.acquire()
@@ -214,7 +217,7 @@ func (c *Core) fence(t Term) {
 // answerOf returns the report of a contact if it counts for the take-over, or nil.
 func (c *Core) answerOf(k *contact) *Report {
 	r := k.report
-	if r == nil || r.Member.Name == c.config.Name {
+	if r == nil || r.Member.Name == c.config.Name || c.attempt == nil {
 		return r
 	}
 	if r.Stuck { // it follows no leader, but may forget the term; with a lease it finds that there again
@@ -244,7 +247,9 @@ func (c *Core) hasHeardEnough() bool {
 		return true // it waits for the others once it has the lease
 	}
 	for i := range c.contacts {
-		if k := &c.contacts[i]; !k.tried && (!hurries || k.name != c.election.former.Name) {
+		k := &c.contacts[i]
+		isAwaited := !k.tried && (k.report != nil || !c.hasAnswered(k)) // else it has moved
+		if isAwaited && (!hurries || k.name != c.election.former.Name) {
 			return false
 		}
 	}
@@ -252,7 +257,9 @@ func (c *Core) hasHeardEnough() bool {
 }
 
 // mayKnowTooFew reports whether the saved list of the other nodes may be an old one.
-func (c *Core) mayKnowTooFew() bool { return c.evidence < Kept && !c.attempt.replaces }
+func (c *Core) mayKnowTooFew() bool {
+	return (c.evidence < Kept || c.hasMoved()) && !c.attempt.replaces
+}
 
 // copyNext begins a copy from the best log, if that is not this one. Then it gets the documents of the other nodes,
 // unless this node has just followed an elected leader. It reports whether a copy runs.

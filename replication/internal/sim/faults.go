@@ -53,6 +53,9 @@ var faults = []fault{
 	{"demote", 2, (*node).demoteToAny},
 	{"switch the master", 3, (*node).switchMaster},
 	{"begin anew", 1, (*node).beginAnew},
+	{"move", 5, (*node).move},
+	{"lose a promoted master", 3, (*node).losePromoted},
+	{"remove", 4, (*node).remove},
 }
 
 // strike is the first part of a history. Each history has its own mix of faults, so that rare combinations occur.

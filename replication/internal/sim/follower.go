@@ -31,14 +31,18 @@ func (p *process) connect(address string) {
 	}
 	to := p.w.nodeAt(address)
 	role := p.role
-	if p.settle(); to == nil || !p.isAlive() || p.role != role {
+	if p.settle(); address == "" || !p.isAlive() || p.role != role {
+		return
+	}
+	if to == nil { // the master has moved
+		p.reconnect("")
 		return
 	}
 	c := &connection{w: p.w, slave: p, to: to, hello: p.core.Report(), down: stream{heard: p.w.now}}
 	c.heartbeat = min(p.options.deadAfter, to.options.deadAfter) / 4
 	p.link = c
 	c.carry(&c.up, func() {
-		if c.master = to.process; c.master != nil && c.master != p {
+		if c.master = to.process; c.master != nil && c.master != p && to.address == address {
 			c.master.run(func() { c.master.greet(c) })
 		} else {
 			c.toSlave(func() { p.reconnect("") })

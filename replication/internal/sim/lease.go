@@ -58,6 +58,7 @@ func (p *process) watchLease() {
 // callLease executes a request. The request or its answer can be lost.
 func (p *process) callLease(a core.Action) {
 	w, asked := p.w, p.w.now
+	w.bearers[p.core.Report().Member] = p.node
 	deliver := func(after time.Duration, e core.Event) {
 		w.after(after, func() { p.run(func() { _ = p.step(e) }) })
 	}
@@ -104,7 +105,8 @@ func (w *world) serveLease(a core.Action) (core.Lease, error) {
 		if a.Lease.Key != l.key {
 			return core.Lease{}, core.ErrLeaseLost
 		}
-		if len(a.Members) <= w.minAcks && len(a.Members) < len(l.inSync) && !w.oracle.cloned && !l.unanswered {
+		if len(a.Members) <= w.minAcks && len(a.Members) < len(l.inSync) && !w.oracle.cloned && !w.oracle.renamed &&
+			!l.unanswered {
 			w.fail(Eligible, "the set shrinks from %v to %v", l.inSync, a.Members)
 		}
 		l.inSync, l.unanswered = a.Members, false
@@ -131,6 +133,7 @@ func (w *world) acquire(a core.Acquire) (core.Lease, error) {
 	case !slices.ContainsFunc(l.inSync, func(m core.Member) bool { return m.ID == a.Member.ID }):
 		return core.Lease{}, core.ErrNotInSync
 	}
+	w.reach(movedLeader, !slices.ContainsFunc(l.inSync, func(m core.Member) bool { return m.Name == a.Member.Name }))
 	l.epoch, l.leader, l.key = max(l.epoch, a.Epoch)+1, &a.Member, int64(w.unique())
 	w.extendLease()
 	w.changeLease()
@@ -144,5 +147,8 @@ func (w *world) extendLease() {
 
 // isMember reports whether a node is in the in-sync set with its current store.
 func (w *world) isMember(n *node) bool {
-	return slices.Contains(w.lease.inSync, core.Member{ID: n.state.ID, Name: n.name, Address: n.name})
+	return slices.ContainsFunc(w.lease.inSync, func(m core.Member) bool {
+		isAlias := slices.ContainsFunc(n.state.Aliases, func(a core.Alias) bool { return a.Name == m.Name && a.Sure })
+		return m.ID == n.state.ID && (m.Name == n.name || isAlias)
+	})
 }

@@ -30,6 +30,7 @@ func (p *process) greet(c *connection) {
 		return
 	}
 	if p.w.elected && p.isClone(c.hello.Member) {
+		p.w.oracle.estranged = p.w.oracle.estranged || p.w.oracle.renamed
 		c.toSlave(func() {
 			c.slave.reconnect("")
 			_ = c.slave.step(core.Cloned{})
@@ -44,7 +45,7 @@ func (p *process) greet(c *connection) {
 		p.drop(p.slaves[i], nil)
 	}
 	c.Slave, c.up.heard = core.Slave{Member: c.hello.Member, Held: -1, Since: p.w.now}, p.w.now
-	p.slaves = append(p.slaves, c)
+	p.slaves, p.w.bearers[c.Member] = append(p.slaves, c), c.slave.node
 	p.until = p.quorum.ValidUntil(p.appendSlaves(nil)) // the promise of a replaced connection no longer counts
 	p.admit(c)
 }
@@ -63,7 +64,7 @@ func (p *process) drop(c *connection, r *refusal) {
 }
 
 func (p *process) serve() {
-	p.serves = true
+	p.serves, p.leads = true, true // a master that starts alone has not stood
 	for _, c := range p.slaves {
 		p.after(0, func() { p.admit(c) })
 	}

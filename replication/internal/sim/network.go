@@ -32,8 +32,8 @@ func (w *world) send(from, to *node, arrive func()) {
 
 // call runs a function in the process of another node. It gets a function for each answer, which runs in this process.
 // If none arrives in time, failed is called instead.
-func (p *process) call(to *node, failed func(error), serve func(server *process, answer func(func()))) {
-	w, done := p.w, false
+func (p *process) call(address string, failed func(error), serve func(server *process, answer func(func()))) {
+	w, to, done := p.w, p.w.nodeAt(address), false
 	answer := func(f func()) {
 		w.send(to, p.node, func() {
 			p.run(func() {
@@ -50,8 +50,11 @@ func (p *process) call(to *node, failed func(error), serve func(server *process,
 			p.run(func() { failed(errTimeout) })
 		}
 	})
+	if to == nil {
+		return
+	}
 	w.send(p.node, to, func() {
-		if server := to.process; server != nil {
+		if server := to.process; server != nil && to.address == address {
 			server.run(func() { serve(server, answer) })
 		} else {
 			answer(func() { failed(core.ErrDown) })
@@ -60,16 +63,16 @@ func (p *process) call(to *node, failed func(error), serve func(server *process,
 }
 
 // ask exchanges reports with another node.
-func (p *process) ask(to *node, survey int) {
+func (p *process) ask(address string, survey int) {
 	ours := p.core.Report()
-	failed := func(err error) { _ = p.step(core.Answered{Address: to.name, Survey: survey, Err: err}) }
-	p.call(to, failed, func(server *process, answer func(func())) {
+	failed := func(err error) { _ = p.step(core.Answered{Address: address, Survey: survey, Err: err}) }
+	p.call(address, failed, func(server *process, answer func(func())) {
 		if _ = server.step(core.Heard{Report: ours}); !server.isAlive() {
 			answer(func() { failed(errReset) })
 			return
 		}
 		theirs := server.core.Report()
-		answer(func() { _ = p.step(core.Answered{Address: to.name, Survey: survey, Report: theirs}) })
+		answer(func() { _ = p.step(core.Answered{Address: address, Survey: survey, Report: theirs}) })
 	})
 }
 
@@ -91,8 +94,9 @@ func (p *process) offerTo(
 		from = ours.Min
 	}
 	return offer{disk: p.disk, Welcomed: core.Welcomed{
-		Name: p.name, Address: p.name, Epochs: ours.Epochs, Keep: shared, From: from, End: ours.End,
+		Name: p.name, Address: p.address, Epochs: ours.Epochs, Keep: shared, From: from, End: ours.End,
 		Term: p.state.Term, Policy: p.state.Policy, Flush: p.options.ackFlushed, StartOver: startsOver,
+		Removals: p.state.Removals,
 	}}, err
 }
 
@@ -112,10 +116,10 @@ func (p *process) accept(o *offer, compared int64) error {
 }
 
 // copyFrom executes a Copy. The records arrive in two parts, so that it can be interrupted.
-func (p *process) copyFrom(source *node, wantsLog bool) {
+func (p *process) copyFrom(source string, wantsLog bool) {
 	role, ours := p.role, p.core.Report()
 	finish := func(result core.Copied) {
-		if result.Address = source.name; p.role == role {
+		if result.Address = source; p.role == role {
 			_ = p.step(result)
 		}
 	}
@@ -137,7 +141,7 @@ func (p *process) copyFrom(source *node, wantsLog bool) {
 			p.limit = o.visible
 			p.append(o.log[o.From : (o.From+o.End)/2])
 			p.call(source, failed, func(same *process, answer func(func())) {
-				interrupted := same != server || source.takeCorruption()
+				interrupted := same != server || same.takeCorruption()
 				answer(func() {
 					if interrupted || p.broken {
 						failed(errReset)

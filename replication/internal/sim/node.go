@@ -51,11 +51,11 @@ func (d *disk) cut(end int64) {
 
 func (d *disk) has(at int64, id int) bool { return at < d.end() && d.log[at].id == id }
 
-// node is a machine. Its name is also its address.
+// node is a machine.
 type node struct {
-	w     *world
-	index int
-	name  string
+	w             *world
+	index         int
+	name, address string
 	disk
 	options     settings
 	buffers     bool // it has run without settings.flushed
@@ -83,6 +83,7 @@ type node struct {
 
 func newNode(w *world, index int) *node {
 	n := &node{w: w, index: index, name: string(rune('a' + index)), boot: "first", mount: "first"}
+	n.address = n.name
 	n.answeredFor = map[int]bool{}
 	n.configure()
 	n.wipe()
@@ -95,11 +96,12 @@ func (n *node) wipe() {
 	n.state.ID, n.suspect = n.name+n.files, true
 }
 
+// nodeAt returns the node that has an address now, or nil.
 func (w *world) nodeAt(address string) *node {
-	if address == "" {
-		return nil
+	if i := slices.IndexFunc(w.nodes, func(n *node) bool { return n.address == address }); i >= 0 {
+		return w.nodes[i]
 	}
-	return w.nodes[address[0]-'a']
+	return nil
 }
 
 // start starts the process of the node, unless it runs. The first node is the master, or begins the cluster.
@@ -113,18 +115,19 @@ func (n *node) start(force bool) {
 		n.loseTail()
 	}
 	config := core.Config{
-		Name: n.name, Address: n.name, Run: n.name + strconv.Itoa(w.unique()) + "-",
+		Name: n.name, Address: n.address, Run: n.name + strconv.Itoa(w.unique()) + "-",
 		Machine: n.machine(), Flushed: n.options.flushed,
 		Elected: w.elected, Init: n.index == 0 && !w.oracle.formed, Master: n.index == 0, Force: force,
 		Acks: n.options.acks, DeadAfter: n.options.deadAfter, MaxSlaves: maxNodes,
 	}
 	for _, other := range w.nodes {
 		if other != n && !w.elected {
-			config.Replicas = append(config.Replicas, other.name)
+			config.Replicas = append(config.Replicas, other.address)
 		}
 	}
 	w.logf(n, "starts with %d records, force %v, %+v: %+v", n.end(), force, n.options, n.state)
 	n.suspect = n.suspect || n.state.Incomplete > 0 || n.lacksEvidence(config.Machine)
+	n.noteIdentity(config.Machine)
 	n.ranOn = config.Machine
 	n.limit = max(n.limit, n.visible)
 	p := &process{node: n, core: core.New(config, n.state), forcedSince: w.now, mayLowerTo: maxNodes}
@@ -133,7 +136,7 @@ func (n *node) start(force bool) {
 	}
 	n.maxAcks = max(n.maxAcks, n.options.acks)
 	if !w.elected && n.index > 0 {
-		p.configured = w.nodes[0].name
+		p.configured = w.nodes[0].address
 	}
 	n.process, n.disturbed = p, w.now
 	w.checkEvidence(p)

@@ -87,15 +87,18 @@ type oracle struct {
 	replaced bool // that has replaced the in-sync set, and no epoch has begun since
 	demoted  bool // an operator has told a node which master to follow
 	cloned   bool // two nodes have had one identity
-	revived  bool // a snapshot has records that no other node has
-	rolled   bool // a fault has changed a log or the lease in a way that no node can detect
+	renamed  bool // a node has got another name
+	// estranged: a store cannot show which name it has had, because it may be a copy.
+	estranged bool
+	revived   bool // a snapshot has records that no other node has
+	rolled    bool // a fault has changed a log or the lease in a way that no node can detect
 
 	formed, striking bool
 	acknowledged     core.Time // when a producer has last got a success
 }
 
 // mayNeedForce reports whether a fault beyond the guarantee can have left two logs that only an operator can reconcile.
-func (o *oracle) mayNeedForce() bool { return o.split || o.rolled || o.revived }
+func (o *oracle) mayNeedForce() bool { return o.split || o.rolled || o.revived || o.estranged }
 
 // acknowledge records that a master has confirmed a part of its log.
 func (w *world) acknowledge(p *process, from, to int64) {
@@ -105,7 +108,9 @@ func (w *world) acknowledge(p *process, from, to int64) {
 	}
 	holders := uint8(1) << p.index
 	for _, c := range p.slaves {
-		counts := !w.elected || slices.Contains(p.quorum.Needed, c.Member)
+		counts := !w.elected || slices.ContainsFunc(p.quorum.Needed, func(m core.Member) bool {
+			return m.ID == c.ID && m.Name == c.Name
+		})
 		if counts && c.Held >= to {
 			holders |= 1 << c.slave.index
 		}
@@ -313,7 +318,7 @@ func (w *world) excuseLostByHolders() {
 func (w *world) excuseLostByMembers() {
 	w.excuse(func(c confirmation) bool {
 		return !slices.ContainsFunc(w.lease.inSync, func(m core.Member) bool {
-			n := w.nodeAt(m.Address)
+			n := w.bearers[m]
 			return c.losers&(1<<n.index) == 0 || n.offers(&c)
 		})
 	})

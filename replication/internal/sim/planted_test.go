@@ -72,6 +72,12 @@ var guards = []guard{
 		"at = min(at, l.samples[j].at)", "if !planted(NAME) { at = min(at, l.samples[j].at) }"},
 	{"a full leader hands over", sim.Liveness, "handover.go",
 		"case c.seen.Full:", "case !planted(NAME) && c.seen.Full:"},
+	{"a removed node returns after all know it", sim.Kept, "admission.go",
+		"c.admitReturn(r.Member); err == nil", "c.admitReturn(r.Member); planted(NAME) || err == nil"},
+	{"a master takes up a lost promotion", sim.Convergence, "fence.go",
+		"return isIdle &&", "return !planted(NAME) && isIdle &&"},
+	{"moved members find each other", sim.Convergence, "election.go",
+		"return a.grant == byLease && !a.fenced", "return !planted(NAME) && a.grant == byLease && !a.fenced"},
 	{"two masters become one", sim.Convergence, "leader.go",
 		"if !follows && k.name", "if !planted(NAME) && !follows && k.name"},
 }

@@ -123,7 +123,7 @@ func (p *process) settle() {
 	}
 	for _, a := range p.asks {
 		if p.isAlive() {
-			p.ask(p.w.nodeAt(a.Address), a.Survey)
+			p.ask(a.Address, a.Survey)
 		}
 	}
 	p.asks = p.asks[:0]
@@ -226,6 +226,7 @@ func (p *process) write(c core.Change) error {
 			p.w.excuseUnknownAcks(p, old.Policy.Acks)
 			p.w.noteEpoch(p)
 		}
+		p.w.reach(reclaimed, c.State.Promoted && !old.Promoted && c.State.Led != c.State.Term)
 	}
 	return nil
 }
@@ -257,7 +258,7 @@ func (p *process) begin(a core.Action) {
 	case core.Ask:
 		p.asks = append(p.asks, a)
 	case core.Copy:
-		p.after(0, func() { p.copyFrom(p.w.nodeAt(a.Address), a.Log) })
+		p.after(0, func() { p.copyFrom(a.Address, a.Log) })
 	case core.Share:
 		p.share(a.Slaves)
 	case core.Done:
@@ -272,6 +273,8 @@ func (p *process) finish(d core.Done) {
 	switch d.Request {
 	case core.ToPromote:
 		p.promoted = &d.Err
+	case core.ToRemove:
+		p.w.reach(removedNode, d.Err == nil)
 	case core.ToLeave:
 		p.w.after(0, func() { p.run(p.close) })
 	}
@@ -308,7 +311,7 @@ func (p *process) promote(force bool) {
 func (p *process) demote(master *node) {
 	if !p.w.elected && master != p.node {
 		p.w.reach(demoted, p.open)
-		p.configured, p.w.oracle.demoted = master.name, true
+		p.configured, p.w.oracle.demoted = master.address, true
 		_ = p.step(core.Demote{})
 	}
 }

@@ -97,7 +97,9 @@ func (n *node) afflict() {
 
 // resume is the second part of a history: Acks+1 or more nodes are healthy, and the others stay faulty.
 func (w *world) resume() {
-	w.repairAll()
+	if w.repairAll(); !w.awaitReunion() {
+		return
+	}
 	healthy := slices.Clone(w.nodes)
 	w.rand.Shuffle(len(healthy), func(i, j int) { healthy[i], healthy[j] = healthy[j], healthy[i] })
 	count := w.maxAcks + 1 + w.rand.IntN(len(healthy)-w.maxAcks)
@@ -142,12 +144,12 @@ func (w *world) leaderKnowsTooFew(healthy []*node) bool {
 	if w.lease.leader == nil {
 		return false
 	}
-	leader, known := w.nodeAt(w.lease.leader.Address), 0
+	leader, known := w.bearers[*w.lease.leader], 0
 	for _, n := range healthy {
 		if n == leader {
 			return false
 		}
-		if leader.state.Slaves[n.name] != "" {
+		if leader.state.Slaves[n.name] == n.address {
 			known++
 		}
 	}
@@ -170,7 +172,8 @@ func (w *world) awaitPromotion(healthy []*node, resumed func() bool) (needsForce
 	}
 	proving := 0
 	for _, n := range healthy {
-		if !n.suspect && n.state.Incomplete == 0 {
+		mayBeClone := slices.ContainsFunc(n.state.Aliases, func(a core.Alias) bool { return !a.Sure })
+		if !n.suspect && n.state.Incomplete == 0 && !mayBeClone {
 			proving++
 		}
 	}
@@ -194,6 +197,9 @@ func (w *world) forceUntil(healthy []*node, condition func() bool) bool {
 			return true
 		}
 		master := serving(append([]*node{candidate}, healthy...))
+		if master != nil {
+			master.removeStranger()
+		}
 		for _, n := range healthy {
 			if master == nil || n == master {
 				continue

@@ -39,11 +39,13 @@ type world struct {
 	queue  queue
 	serial int // orders events of the same time, and makes IDs
 
-	nodes  []*node
-	cut    [maxNodes][maxNodes]bool // nothing arrives between two nodes
-	lease  lease
-	oracle oracle
-	ambush ambush
+	nodes []*node
+	cut   [maxNodes][maxNodes]bool // nothing arrives between two nodes
+	lease lease
+	// bearers has the node of each member that the lease may have. Its name and address may belong to another one now.
+	bearers map[core.Member]*node
+	oracle  oracle
+	ambush  ambush
 	// minAcks and maxAcks are the extremes of the numbers of acks that nodes were given.
 	minAcks, maxAcks int
 
@@ -64,6 +66,7 @@ func Run(seed uint64, trace io.Writer) (_ Totals, err error) {
 	}()
 	w := &world{rand: rand.New(rand.NewPCG(seed, 0)), now: time.Second, trace: trace}
 	w.totals.Reached, w.oracle.isRead, w.oracle.losers = map[Rare]int64{}, map[int]bool{}, map[int]uint8{}
+	w.bearers = map[core.Member]*node{}
 	w.drawSetup()
 	w.logf(nil, "%+v", w.setup)
 	for i := range w.setup.nodes {

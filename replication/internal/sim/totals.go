@@ -24,13 +24,16 @@ const (
 	olderTerm         Rare = "a slave refuses an older term"
 	byPromises        Rare = "a leader accepts messages by promises alone"
 	brokenPromise     Rare = "a node begins an epoch while a member is still promised to the former leader"
+	movedLeader       Rare = "a node is elected as a member with another name"
+	reclaimed         Rare = "a master learns of its own promotion from another node"
+	removedNode       Rare = "a node is removed"
 )
 
 // RareStates lists them.
 var RareStates = []Rare{
 	lateLog, expiredLog, slaveRestarts, copyRestarts, oldBackup, remounted, otherAcks, inheritedRead,
 	acksRaised, acksLowered, acksRestored, inheritedLowering, reportedLoss, demoted,
-	olderTerm, byPromises, brokenPromise,
+	olderTerm, byPromises, brokenPromise, movedLeader, reclaimed, removedNode,
 }
 
 // Totals count what histories have done.

@@ -1,0 +1,53 @@
+package main
+
+import (
+	"fmt"
+
+	"github.com/spf13/cobra"
+	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/broker/groupstate"
+)
+
+func (a *app) removeNode() *cobra.Command {
+	var broker brokerFlags
+	cmd := &cobra.Command{
+		Use:   "remove-node NODE --broker HOST:PORT",
+		Short: "Remove a stopped broker from its group",
+		Long: `remove-node removes a broker that you have stopped for good, and prints the state as status
+does. NODE is its name in status, or its address in --replica. The other brokers no longer wait
+for it, and a promotion no longer counts it, also after a restart or a fail-over.
+
+The command loses no message. It needs as many other slaves as --in-sync demands, and refuses a
+node that has older messages than the others until you run give-up. A removed broker that
+starts again returns to the group.
+
+Run the command at the master. With access control it needs a super user.`,
+		Example: `  warmlog remove-node broker-2 --broker 127.0.0.1:10911
+  warmlog remove-node 127.0.0.1:10932 --broker 127.0.0.1:10911`,
+		Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return broker.use(cmd, func(c *client) error { return a.runRemoveNode(c, args[0]) })
+		},
+	}
+	broker.require(cmd)
+	return cmd
+}
+
+func (a *app) runRemoveNode(c *client, node string) error {
+	before, err := c.state()
+	if err != nil {
+		return err
+	}
+	if before.Role == groupstate.Slave {
+		return c.referToMaster()
+	}
+	request := newRequest(groupstate.RemoveNodeCode, nil)
+	request.Fields.Set("node", node)
+	_, err = c.change(request, "warmlog status lists the slaves")
+	if isRefusal(err, remoting.NotSupported) {
+		return fmt.Errorf("the server at %s removes no node: it is warmlog 0.5 or earlier, or no broker", c.address)
+	} else if err != nil {
+		return err
+	}
+	return a.printStateAfter(c, before, "the node is removed")
+}
