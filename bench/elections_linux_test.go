@@ -2,6 +2,7 @@ package bench
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"os"
 	"path/filepath"
@@ -142,6 +143,9 @@ func (w *tirelessWriter) run(ctx context.Context, c *replicatedNodes, next func(
 		case err == nil:
 			w.acknowledged++
 			last = now
+		case errors.Is(err, warmlog.ErrNoSpace):
+			c.b.Error("a full disk is a reason for an election, so the run does not count:", err)
+			return
 		case ctx.Err() == nil:
 			if w.failed++; w.failed == 1 {
 				w.firstError = err

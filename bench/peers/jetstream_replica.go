@@ -49,7 +49,8 @@ func (r *jetReplica) whole(ctx context.Context) bool {
 		return false
 	}
 	others := stream.CachedInfo().Cluster.Replicas
-	return len(others) == replicas-1 && !slices.ContainsFunc(others, func(p *jetstream.PeerInfo) bool { return !p.Current })
+	behind := func(p *jetstream.PeerInfo) bool { return !p.Current }
+	return len(others) == replicas-1 && !slices.ContainsFunc(others, behind)
 }
 
 func (r *jetReplica) append(ctx context.Context, record []byte) error {

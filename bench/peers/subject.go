@@ -47,7 +47,10 @@ const (
 )
 
 var subjects = []subject{
-	{name: ownName, open: openWarmlog, openCluster: openWarmlogCluster, openReplica: openWarmlogReplica, groupCommit: true},
+	{
+		name: ownName, open: openWarmlog, groupCommit: true,
+		openCluster: openWarmlogCluster, openReplica: openWarmlogReplica,
+	},
 	{name: "tidwall/wal", open: openTidwall},
 	{name: "bbolt", open: openBolt},
 	{name: "pebble", open: openPebble, groupCommit: true},

@@ -66,8 +66,9 @@ func newImage() (*os.File, error) {
 	if err := image.Truncate(imageBytes); err != nil {
 		return nil, err
 	}
-	// The kernel would initialize a lazy file system in the background, during the measurement.
-	return image, run("mkfs.ext4", "-q", "-E", "lazy_itable_init=0,lazy_journal_init=0", image.Name())
+	// The kernel would initialize a lazy file system in the background, during the measurement. Without
+	// blocks that are reserved for root, a benchmark can occupy all those that it does not want to be written.
+	return image, run("mkfs.ext4", "-q", "-m", "0", "-E", "lazy_itable_init=0,lazy_journal_init=0", image.Name())
 }
 
 // remove undoes as much as mount has done. It serves the disk until the last file on it is closed.

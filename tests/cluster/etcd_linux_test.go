@@ -22,7 +22,8 @@ func (c *cluster) startEtcd() {
 	}
 	h := newHost(c.t, "etcd")
 	client, peer := "http://"+h.at(etcdPort), "http://"+h.at(etcdPort+1)
-	c.etcd = newProcess(c.t, h, program, "--name", "test", "--data-dir", filepath.Join(c.t.TempDir(), "etcd"), "--log-level", "error",
+	c.etcd = newProcess(c.t, h, program, "--name", "test", "--data-dir", filepath.Join(c.t.TempDir(), "etcd"),
+		"--log-level", "error",
 		"--listen-client-urls", client, "--advertise-client-urls", client,
 		"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster", "test="+peer,
 		"--heartbeat-interval", "50", "--election-timeout", "500", "--unsafe-no-fsync")

@@ -143,7 +143,7 @@ func TestVoterOutlastsFaultsOfItsDisk(t *testing.T) {
 		full, down := c.full(c.bystander()), c.down(c.leads().process)
 		c.begin(full)
 		c.begin(down)
-		c.awaitLease("an election with a full disk", func(state replication.Cluster) bool { return state.Epoch > epoch })
+		c.awaitLease("an election with a full disk", func(now replication.Cluster) bool { return now.Epoch > epoch })
 		c.end(full)
 		c.accepts(200)
 		c.end(down)

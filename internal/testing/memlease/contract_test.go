@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -137,8 +138,8 @@ func oneOfManyCandidatesWins(t *testing.T, s service, a, b, _ *node) {
 		}
 		terms, errs := make([]replication.Term, callers), make([]error, callers)
 		together(t, func(i int) {
-			n := nodes[i]
-			terms[i], errs[i] = n.Acquire(t.Context(), replication.Candidate{Member: n.member, Revision: n.seen.Revision})
+			c := replication.Candidate{Member: nodes[i].member, Revision: nodes[i].seen.Revision}
+			terms[i], errs[i] = nodes[i].Acquire(t.Context(), c)
 		})
 		winner := slices.Index(errs, nil)
 		if winner < 0 {
@@ -203,7 +204,7 @@ func endedTermChangesNothing(_ *testing.T, _ service, a, b, c *node) {
 }
 
 func termHasMonotonicEnd(t *testing.T, _ service, a, _, _ *node) {
-	isMonotonic := func(at time.Time) bool { return at != at.Round(0) } //nolint:staticcheck // Equal ignores the reading
+	isMonotonic := func(at time.Time) bool { return strings.Contains(at.String(), " m=") }
 	check := func(request func() replication.Term) replication.Term {
 		t.Helper()
 		asked := time.Now() // in a bubble it has no monotonic reading either
