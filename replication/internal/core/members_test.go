@@ -1,0 +1,36 @@
+package core
+
+import (
+	"errors"
+	"testing"
+)
+
+// The node b answers where the master was. If both addresses had its name, the silent master would not count.
+func TestPromotionCountsNodesThatHaveChangedPlaces(t *testing.T) {
+	s := slaveState()
+	s.Names = map[string]string{"b": "b", "m": "m"}
+	r := newRig(t, Config{Replicas: []string{"b", "m"}}, s).step(Promote{Master: "b"})
+	moved := reportOf("b", Follower, "1m")
+	moved.Member.Address, moved.Evidence = "m", Doubtful
+	r.answer(moved).miss("b")
+	check(t, "the promotion is refused", errors.Is(r.done, ErrIncomplete), true)
+}
+
+// A restored node has got the address of the other member, and so reaches only itself.
+func TestMemberDoesNotAnswerForTheOneWhoseAddressItHas(t *testing.T) {
+	s := slaveState()
+	s.Doubt = CopiedFiles
+	set := []Member{member("a"), {ID: "idm", Name: "m", Address: "a"}}
+	r := newRig(t, Config{Elected: true}, s).step(Watched{Cluster{Revision: 1, Epoch: 1, InSync: set}})
+	r.answer(r.Report()).wait(10 * deadAfter)
+	check(t, "the request for the lease", r.last["acquire"], nil)
+}
+
+func TestMasterOfRelease05EndsRemovals(t *testing.T) {
+	s := slaveState()
+	s.Removals = Removals{Term: 1, Changes: 1, Nodes: []Removed{{Name: "c"}}}
+	r := newRig(t, Config{}, s).step(welcome("1m"))
+	stale := reportOf("b", Follower, "1m")
+	stale.Removals = s.Removals
+	check(t, "the removed nodes", len(r.step(Heard{stale}).disk.Removals.Nodes), 0)
+}
