@@ -103,6 +103,24 @@ func TestGroupGoesOnAtOtherAddresses(t *testing.T) {
 	}
 }
 
+// The leader has the former name of the last slave, and is in the in-sync set under it when that slave returns.
+func TestLeaderRecognizesTheSlaveWhoseNameItHasTaken(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		g := startGroup(t, groupOptions{size: 2, ttl: defaultTTL, acks: 1})
+		a, b := g.members[0], g.members[1]
+		b.stop()
+		a.stop()
+		g.moveTo("bx", true)
+		a.start()
+		g.await("the election", a.node.IsMaster)
+		time.Sleep(time.Second)
+		b.start()
+		if absent := g.converge(a, b).node.AbsentSlaves(); len(absent) > 0 {
+			t.Errorf("the leader misses %q", absent)
+		}
+	})
+}
+
 // No member vouches, so all must answer, and none knows where the others are.
 func TestMembersFindEachOtherAfterAPowerCutAndAMove(t *testing.T) {
 	bubble(t, func(t *testing.T) {

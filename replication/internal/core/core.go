@@ -62,6 +62,7 @@ type Core struct {
 	link     link
 	contacts []contact
 	met      []identity  // of the nodes that have sent a report, the latest one last
+	vacated  []string    // the aliases that this node and those have had in this run
 	survey   int         // counts the calls of surveyAnew
 	attempt  *attempt    // nil unless the node takes over
 	lead     *leadership // nil unless the role is Leader

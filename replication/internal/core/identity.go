@@ -55,6 +55,7 @@ func (c *Core) identify() {
 		s.addAlias(Alias{Not: append(slices.Sorted(maps.Keys(s.Slaves)), s.Leader.Name)})
 	}
 	s.displace(former)
+	c.vacated = s.FormerNames()
 }
 
 // FormerNames returns the aliases whose names are known.
@@ -216,6 +217,11 @@ func (c *Core) meet(r *Report) {
 	if len(other.aliases) == 0 {
 		return
 	}
+	for _, a := range other.aliases {
+		if a.Name != "" && !slices.Contains(c.vacated, a.Name) && len(c.vacated) < 2*c.config.MaxSlaves {
+			c.vacated = append(c.vacated, a.Name)
+		}
+	}
 	// A name that is known already needs no place. Its former bearer then stays remembered under the alias.
 	known := c.knownNames()
 	if former := c.formerName(other, known); former != "" && !slices.Contains(known, other.Name) {
@@ -244,18 +250,15 @@ func (c *Core) formerName(other identity, known []string) string {
 	free := slices.DeleteFunc(slices.Clone(known), func(name string) bool {
 		return slices.ContainsFunc(all, func(i identity) bool { return i.Name == name && i.ID != other.ID })
 	})
-	aliases := slices.Clip(other.aliases)
-	for _, i := range all {
-		for _, a := range i.aliases {
-			if a.Name != "" && other.aliases[0].Name != "" {
-				aliases = append(aliases, a)
-			}
-		}
-	}
-	for _, a := range aliases {
+	for _, a := range other.aliases {
 		fitting := slices.DeleteFunc(slices.Clone(free), func(name string) bool { return !a.fits(name) })
 		if len(fitting) == 1 {
 			return fitting[0]
+		}
+	}
+	for _, name := range c.vacated {
+		if slices.Contains(free, name) && other.aliases[0].Name != "" {
+			return name
 		}
 	}
 	return ""
