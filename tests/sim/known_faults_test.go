@@ -38,6 +38,16 @@ var knownFaults = []knownFault{
 		},
 	},
 	{
+		// A slave supplies records only while it follows. A source without limits whose disk is full loses its
+		// connection with each record. So readers of its older messages wait until the operator frees space.
+		name: "full-source",
+		explains: func(r *run, v violation) bool {
+			source, leader := r.limits.source, r.leader()
+			isFull := source != nil && source.isFull
+			return v.rule == "trims" && isFull && leader != nil && namesAbsent(source)(leader) == nil
+		},
+	},
+	{
 		// A node that lacks the last commits of a group gives its consumer an old offset. TrimConsumed removes the
 		// messages from there on, and the master reports them as lost although the group has consumed them.
 		name: "outdated-offset", isHarmless: true,
