@@ -42,9 +42,10 @@ var knownFaults = []knownFault{
 		// connection with each record. So readers of its older messages wait until the operator frees space.
 		name: "full-source",
 		explains: func(r *run, v violation) bool {
-			source, leader := r.limits.source, r.leader()
-			isFull := source != nil && source.isFull
-			return v.rule == "trims" && isFull && leader != nil && namesAbsent(source)(leader) == nil
+			leader := r.leader()
+			return v.rule == "trims" && leader != nil && slices.ContainsFunc(r.machines, func(m *machine) bool {
+				return m.isFull && namesAbsent(m)(leader) == nil
+			})
 		},
 	},
 	{
