@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 	"github.com/warmlog/warmlog/replication/raftlease"
@@ -151,17 +150,11 @@ func (a *app) listVoters(ctx context.Context, lease *raftlease.Lease) error {
 	if text := describeMajority(voters); text != "" {
 		a.note(text)
 	}
-	if a.json {
-		for _, v := range voters {
-			if err := writeJSON(a.out, voterJSON{v.ID, v.Address, v.Votes, v.Leads, v.Answers}); err != nil {
-				return err
-			}
-		}
-		return nil
-	}
-	w := tabwriter.NewWriter(a.out, 0, 8, 2, ' ', 0)
-	printf(w, "voter\tid\trole\tstate\n")
+	var rows []voterJSON
 	for _, v := range voters {
+		rows = append(rows, voterJSON(v))
+	}
+	return printTable(a, "voter\tid\trole\tstate", rows, func(v voterJSON) []string {
 		role, state := "no member", "silent"
 		switch {
 		case v.Leads:
@@ -172,9 +165,8 @@ func (a *app) listVoters(ctx context.Context, lease *raftlease.Lease) error {
 		if v.Answers {
 			state = "answers"
 		}
-		printf(w, "%s\t%s\t%s\t%s\n", printable(v.Address), printable(cmp.Or(v.ID, "-")), role, state)
-	}
-	return w.Flush()
+		return []string{v.Address, cmp.Or(v.ID, "-"), role, state}
+	})
 }
 
 // describeMajority returns why some voters cannot elect a master, or an empty string.

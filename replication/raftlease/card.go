@@ -33,7 +33,8 @@ func (g group) successor() group {
 
 // supersedes reports whether g has replaced another group. Of two that were founded at once, the IDs decide.
 func (g group) supersedes(other group) bool {
-	return g.Origin == other.Origin && cmp.Or(cmp.Compare(g.Generation, other.Generation), cmp.Compare(g.ID, other.ID)) > 0
+	order := cmp.Or(cmp.Compare(g.Generation, other.Generation), cmp.Compare(g.ID, other.ID))
+	return g.Origin == other.Origin && order > 0
 }
 
 // progress is how far a voter has come in its group. Neither number ever falls, unless its disk has forgotten.

@@ -17,7 +17,7 @@ const (
 	hedgeAfter = 300 * time.Millisecond
 )
 
-var errNoGroup = errors.New("the voters have no group yet: at their first start all of them must run, with the same list")
+var errNoGroup = errors.New("the voters have no group yet: at first all of them must run, with the same list")
 
 // ask repeats a request until the leader of the voters has answered it, or until ctx ends.
 //

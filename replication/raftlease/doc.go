@@ -2,8 +2,8 @@
 // [replication.Lease].
 //
 // Each node runs a voter. An arbiter is a voter without a node, so a pair and a small third process are enough. The
-// voters agree on the holder of the lease and on the in-sync set with Raft (github.com/hashicorp/raft), and work while a
-// majority of them does. Messages never pass through them. The leader of the voters need not be the master.
+// voters agree on the holder of the lease and on the in-sync set with Raft (github.com/hashicorp/raft), and work while
+// a majority of them does. Messages never pass through them. The leader of the voters need not be the master.
 //
 // # Time
 //

@@ -44,11 +44,13 @@ func (v view) problems() (err error) {
 		if s.answers() {
 			cause = fmt.Errorf("the voter %q has its address", s.card.ID)
 		}
-		err = errors.Join(err, fmt.Errorf("the voter %q at %q is silent, so start or remove it: %w", m.ID, m.Address, cause))
+		err = errors.Join(err,
+			fmt.Errorf("the voter %q at %q is silent, so start or remove it: %w", m.ID, m.Address, cause))
 	}
 	for _, s := range v.running() {
 		if other := s.card.Group; !other.isZero() && other.Origin != g.Origin {
-			err = errors.Join(err, fmt.Errorf("the voter at %s has another group of voters: empty its directory", s.address))
+			err = errors.Join(err,
+				fmt.Errorf("the voter at %s has another group of voters: empty its directory", s.address))
 		}
 	}
 	return err

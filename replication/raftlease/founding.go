@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+
+	"github.com/warmlog/warmlog/internal/base/wake"
 )
 
 // One voter founds a group: it stores a first snapshot with the members and the state. The others join when they find
@@ -121,7 +123,7 @@ func (v *voter) recoverGroup() (group, error) {
 		return group{}, err
 	}
 	// The lost majority may have granted a term that no survivor knows. A voter that only restarts returns meanwhile.
-	sleep(v.ctx, cmp.Or(state.TTL, v.o.TTL))
+	wake.Pause(v.ctx, cmp.Or(state.TTL, v.o.TTL))
 	v.switching.Lock()
 	defer v.switching.Unlock()
 	if now := v.storage.get(); now.ID != before.ID || now.Group != before.Group || v.ctx.Err() != nil {

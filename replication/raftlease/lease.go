@@ -143,7 +143,8 @@ func until(asked time.Time, ttl time.Duration) time.Time { return asked.Add(ttl 
 func (l *Lease) Acquire(ctx context.Context, c replication.Candidate) (replication.Term, error) {
 	t, asked := replication.Term{Key: rand.Int64()}, time.Now()
 	result, err := l.submit(ctx, command{
-		Op: opAcquire, Key: t.Key, TTL: l.o.TTL, Member: c.Member, Epoch: c.Epoch, Revision: c.Revision, Replace: c.Replace,
+		Op: opAcquire, Key: t.Key, TTL: l.o.TTL,
+		Member: c.Member, Epoch: c.Epoch, Revision: c.Revision, Replace: c.Replace,
 	})
 	switch {
 	case err != nil && !isRefusal(err):

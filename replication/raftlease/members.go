@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/warmlog/warmlog/internal/base/wake"
 )
 
 // A voter becomes a member in three steps, each of which is an entry of the log. So the next leader completes a change.
@@ -16,7 +18,7 @@ import (
 
 // tendMembers takes these steps while this voter leads.
 func (s *session) tendMembers() {
-	for ; s.ctx.Err() == nil; sleep(s.ctx, tick) {
+	for ; s.ctx.Err() == nil; wake.Pause(s.ctx, tick) {
 		if s.leads() {
 			_ = s.changeMembers(s.takeStep) // the next tick tries again, and Fault shows what stays undone
 		}

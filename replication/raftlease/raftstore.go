@@ -63,7 +63,7 @@ func (s *raftState) replay() leaseState {
 }
 
 func (s *raftState) entry(index uint64) (_ entry, ok bool) {
-	i, ok := slices.BinarySearchFunc(s.Log, index, func(e entry, index uint64) int { return cmp.Compare(e.Index, index) })
+	i, ok := slices.BinarySearchFunc(s.Log, index, func(e entry, at uint64) int { return cmp.Compare(e.Index, at) })
 	if !ok {
 		return entry{}, false
 	}
@@ -166,8 +166,8 @@ func (r raftStore) Set(key, value []byte) error {
 // Get implements raft.StableStore.
 func (r raftStore) Get(key []byte) ([]byte, error) { return r.get().Values[string(key)], nil }
 
-// SetUint64 implements raft.StableStore. Raft panics if its term cannot be saved. A session that has ended sends nothing
-// more, so the failure can be ignored.
+// SetUint64 implements raft.StableStore. Raft panics if its term cannot be saved. A session that has ended sends
+// nothing more, so the failure can be ignored.
 func (r raftStore) SetUint64(key []byte, value uint64) error {
 	if old, ok := r.get().Numbers[string(key)]; !ok || old != value {
 		_ = r.update(func(s *saved) { s.Numbers = with(s.Numbers, key, value) })

@@ -17,6 +17,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/node/network"
 	"github.com/warmlog/warmlog/internal/testing/memnet"
 	"github.com/warmlog/warmlog/internal/testing/tempdir"
@@ -325,11 +326,11 @@ func (h *host) keep(term replication.Term) *renewal {
 			next, err := l.Renew(ctx, k.term)
 			k.longest, k.isLost = max(k.longest, time.Since(since)), errors.Is(err, replication.ErrLeaseLost)
 			if err != nil {
-				sleep(ctx, retryPause)
+				wake.Pause(ctx, retryPause)
 				continue
 			}
 			k.term = next
-			sleep(ctx, defaultTTL/4)
+			wake.Pause(ctx, defaultTTL/4)
 			since = time.Now()
 		}
 	})

@@ -8,11 +8,13 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/warmlog/warmlog/internal/base/wake"
 )
 
 const (
-	// maxNewcomers limits the connections in their handshake. The oldest is closed for a new one, so that silent clients
-	// cannot keep voters out.
+	// maxNewcomers limits the connections in their handshake. The oldest is closed for a new one, so that silent
+	// clients cannot keep voters out.
 	maxNewcomers = 64
 	// maxConnections limits the others.
 	maxConnections = 512
@@ -39,7 +41,7 @@ func (s *server) accept() {
 			return
 		}
 		if err != nil { // no file descriptor is left, or the client has closed the connection
-			sleep(v.ctx, tick)
+			wake.Pause(v.ctx, tick)
 			continue
 		}
 		s.mu.Lock()
@@ -56,7 +58,7 @@ func (s *server) accept() {
 func (s *server) serve(plain net.Conn) {
 	defer hangUp(plain)
 	defer context.AfterFunc(s.v.ctx, func() { hangUp(plain) })()
-	_ = plain.SetDeadline(time.Now().Add(connectTimeout)) // fails if the connection is closed, which the next read shows
+	_ = plain.SetDeadline(time.Now().Add(connectTimeout)) // the next read shows a failure
 	conn, err := s.v.o.admit(plain)
 	defer s.count(plain, -1)
 	if s.count(plain, 1) > maxConnections {

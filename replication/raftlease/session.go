@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// heartbeatTimeout is the silence after which a voter stops following its leader. It notices that within three times
-	// as long, so that the voters have a new leader well before a term of the default TTL ends.
+	// heartbeatTimeout is the silence after which a voter stops following its leader. It notices that within three
+	// times as long, so that the voters have a new leader well before a term of the default TTL ends.
 	heartbeatTimeout = 500 * time.Millisecond
 	// electionTimeout is the least duration of an election, which needs several syncs at each voter.
 	electionTimeout = time.Second
@@ -57,7 +57,8 @@ var errNotLeader = errors.New("the voters have no leader at the moment")
 
 func startSession(v *voter) (_ *session, err error) {
 	content := v.storage.get()
-	s := &session{v: v, id: content.ID, group: content.Group, accepted: make(chan net.Conn), started: make(chan struct{})}
+	s := &session{v: v, id: content.ID, group: content.Group}
+	s.accepted, s.started = make(chan net.Conn), make(chan struct{})
 	s.ctx, s.cancel = context.WithCancel(v.ctx)
 	store := raftStore{get: v.storage.get, update: func(change func(*saved)) error {
 		return v.storage.update(s.ctx, func(content *saved) {
@@ -177,7 +178,7 @@ func (s *session) submit(c *command) (result outcome, _ error) {
 // expireTerms ends each term that is not renewed, while this voter leads.
 func (s *session) expireTerms() {
 	var watched *holder
-	for ticks := 0; s.ctx.Err() == nil; sleep(s.ctx, tick) {
+	for ticks := 0; s.ctx.Err() == nil; wake.Pause(s.ctx, tick) {
 		state, expiry := s.machine.get()
 		left := time.Until(expiry)
 		isSettled := s.leads() && s.settledTerm.Load() == s.raft.CurrentTerm()

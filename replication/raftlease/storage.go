@@ -16,8 +16,8 @@ import (
 	"github.com/warmlog/warmlog/message"
 )
 
-// saved is all that a voter stores. It has a few KiB, so each change writes all of it. Its maps and slices are replaced,
-// and never changed.
+// saved is all that a voter stores. It has a few KiB, so each change writes all of it. Its maps and slices are
+// replaced, and never changed.
 type saved struct {
 	ID      voterID `json:"id"`
 	Cluster string  `json:"cluster"`
@@ -139,15 +139,15 @@ func (s *storage) seal(content saved) error {
 
 func (s *storage) get() *saved { return s.content.Load() }
 
-// update changes the content. Raft panics after some failed writes, so update repeats the write until it succeeds or ctx
-// ends. The other voters go on meanwhile: see stall.
+// update changes the content. Raft panics after some failed writes, so update repeats the write until it succeeds or
+// ctx ends. The other voters go on meanwhile: see stall.
 func (s *storage) update(ctx context.Context, change func(*saved)) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	defer s.pending.Store(nil)
 	next := *s.get()
 	change(&next)
-	for attempt := (write{began: time.Now()}); ctx.Err() == nil; sleep(ctx, pollPause) {
+	for attempt := (write{began: time.Now()}); ctx.Err() == nil; wake.Pause(ctx, pollPause) {
 		s.pending.Store(new(attempt))
 		if attempt.err = s.file.Write(&next); attempt.err == nil {
 			s.content.Store(&next)
@@ -176,12 +176,4 @@ func (s *storage) close(members map[voterID]memory) error {
 	content := *s.get()
 	content.Members = members
 	return errors.Join(s.seal(content), s.file.Close(), s.lock.Release())
-}
-
-// sleep returns after a time, or when ctx ends.
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
 }

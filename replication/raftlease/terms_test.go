@@ -29,7 +29,8 @@ func TestTermEndsOnTimeIfTheLeaderOfTheVotersDiesWithItsHolder(t *testing.T) {
 					time.Sleep(after)
 					r.isolate(master, cut)
 					others := r.except(master)
-					waitfor.Equal(t, "a new leader", true, func() bool { return slices.ContainsFunc(others, (*host).leads) })
+					hasLeader := func() bool { return slices.ContainsFunc(others, (*host).leads) }
+					waitfor.Equal(t, "a new leader", true, hasLeader)
 					limit := max(defaultTTL, time.Since(renewed)+graceTicks*tick) + 4*tick // split votes take long
 					others[0].awaitVacancy()
 					if took := time.Since(renewed); time.Now().Before(term.Until) || took > limit {
@@ -74,11 +75,13 @@ func TestTermIsNoShorterAfterRestartsOfAllVoters(t *testing.T) {
 
 func TestTermOutlastsTheFailureOfAnyOneVoter(t *testing.T) {
 	faults := map[string]func(r *rig, master, leader *host){
-		"killed":           func(_ *rig, _, leader *host) { leader.kill() },
-		"cut off":          func(r *rig, _, leader *host) { r.isolate(leader, memnet.Silent) },
-		"hanging":          func(r *rig, _, leader *host) { r.isolate(leader, memnet.Stalled) },
-		"cut from master":  func(r *rig, master, leader *host) { r.setPath(master, leader, memnet.Silent) },
-		"deaf to master":   func(r *rig, m, leader *host) { r.net.SetFault(m.ip, leader.ip, memnet.Fault{Cut: memnet.Silent}) },
+		"killed":          func(_ *rig, _, leader *host) { leader.kill() },
+		"cut off":         func(r *rig, _, leader *host) { r.isolate(leader, memnet.Silent) },
+		"hanging":         func(r *rig, _, leader *host) { r.isolate(leader, memnet.Stalled) },
+		"cut from master": func(r *rig, master, leader *host) { r.setPath(master, leader, memnet.Silent) },
+		"deaf to master": func(r *rig, m, leader *host) {
+			r.net.SetFault(m.ip, leader.ip, memnet.Fault{Cut: memnet.Silent})
+		},
 		"its disk refuses": func(r *rig, _, leader *host) { must(r.t, leader.voter.storage.closeFiles()) },
 	}
 	for name, fault := range faults {
@@ -113,9 +116,10 @@ func TestTermOutlastsALongOutageOfTheVoters(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		r.setPath(r.hosts[1], r.hosts[2], memnet.Intact)
-		for end := time.Now().Add(time.Minute); !slices.ContainsFunc(r.hosts, (*host).leads) && time.Now().Before(end); {
+		waitfor.Spin(t, "a leader", func() (string, bool) {
 			time.Sleep(10 * time.Millisecond)
-		}
+			return "none", slices.ContainsFunc(r.hosts, (*host).leads)
+		})
 		time.Sleep(5 * tick) // the holder finds the new leader
 		_, err := r.hosts[1].Renew(t.Context(), term)
 		must(t, err)

@@ -10,6 +10,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"github.com/warmlog/warmlog/internal/base/wake"
 )
 
 const (
@@ -44,7 +46,7 @@ func (t *transport) deliver(to raft.ServerID, term uint64, attempt func() error)
 		if err == nil || !t.s.isLeaderOf(voterID(to), term) {
 			return err
 		}
-		sleep(t.s.ctx, resendPause)
+		wake.Pause(t.s.ctx, resendPause)
 	}
 }
 
@@ -71,7 +73,8 @@ func (t *transport) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, r *
 // streams is the raft.StreamLayer of a session. Its addresses are the IDs of voters.
 type streams struct{ s *session }
 
-// Dial returns a connection to a voter. That voter has confirmed its ID and its group, so no other state answers for it.
+// Dial returns a connection to a voter. That voter has confirmed its ID and its group, so no other state answers for
+// it.
 func (l streams) Dial(to raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	s, v := l.s, l.s.v
 	place, ok := v.book.look().find(voterID(to))

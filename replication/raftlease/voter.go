@@ -70,14 +70,14 @@ func (v *voter) close() error {
 
 func (v *voter) run() {
 	var leader voterID
-	for ; v.ctx.Err() == nil; sleep(v.ctx, tick) {
+	for ; v.ctx.Err() == nil; wake.Pause(v.ctx, tick) {
 		// A voter that is not in its own list can still tell the others where it is.
 		if own, ok := v.server.listener.Addr().(*net.TCPAddr); ok && !own.IP.IsUnspecified() && v.isUnlisted() {
 			v.book.mention(own.String())
 		}
 		if err := v.reconcile(); err != nil && v.ctx.Err() == nil {
 			v.o.Logger.Warn("the voter cannot start", "error", err)
-			sleep(v.ctx, patience)
+			wake.Pause(v.ctx, patience)
 		}
 		v.changed.Changed()
 		if s := v.session.Load(); s != nil && s.leader() != leader {

@@ -114,8 +114,8 @@ func (l *Lease) RemoveVoter(ctx context.Context, idOrAddress string) error {
 // earlier term has ended.
 //
 // The new group has the newest holder and in-sync set that one of its voters remembers. The lost majority may have
-// removed a node from that set since. That node can then be elected without the last acknowledged messages, so start all
-// nodes that are left before the call.
+// removed a node from that set since. That node can then be elected without the last acknowledged messages, so start
+// all nodes that are left before the call.
 //
 // The lost voters must stay down, or be able to reach the new group. They then give up their state, and wait for
 // [Lease.AddVoter]. A majority of them that runs on its own would elect a second master.

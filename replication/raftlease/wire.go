@@ -264,7 +264,7 @@ func (o *Options) admit(conn net.Conn) (net.Conn, error) {
 	case i < 0:
 		return nil, refuse(errSecret)
 	case proof.Cluster != o.Cluster:
-		return nil, refuse(fmt.Errorf("the voter belongs to the cluster %.64s, and not to %.64s", o.Cluster, proof.Cluster))
+		return nil, refuse(fmt.Errorf("it has the cluster %.64s, and not %.64s", o.Cluster, proof.Cluster))
 	}
 	return conn, send(conn, &handshake{Proofs: seconds[i : i+1]})
 }

@@ -47,7 +47,7 @@ func TestVotersServeOnlyClientsWithTheirCertificateSecretAndCluster(t *testing.T
 		}{
 			{func(o *Options) { o.Secret = []byte("another secret") }, "secrets of the two ends differ"},
 			{func(o *Options) { o.Secret = nil }, "secrets of the two ends differ"},
-			{func(o *Options) { o.Cluster = "other" }, "the cluster default, and not to other"},
+			{func(o *Options) { o.Cluster = "other" }, "the cluster default, and not other"},
 			{func(o *Options) { o.TLS = nil }, "only one of the two has TLS"},
 			{func(o *Options) { o.TLS = mutualTLS(t) }, "certificate"},
 			{func(o *Options) { o.TLS = &tls.Config{RootCAs: o.TLS.RootCAs} }, "certificate"},

@@ -62,7 +62,8 @@ func TestMirroredValueSurvivesEachTornWrite(t *testing.T) {
 func TestMirroredValueReportsCorruptionAndLaterVersions(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "value")
 	spoilMirror(t, path+".0", "garbage")
-	if _, _, err := reopenMirrored(t, path); !errors.Is(err, errMirrorTest) || !strings.Contains(err.Error(), "value.0") {
+	_, _, err := reopenMirrored(t, path)
+	if !errors.Is(err, errMirrorTest) || !strings.Contains(err.Error(), "value.0") {
 		t.Errorf("a corrupt file: %v", err)
 	}
 	spoilMirror(t, path+".1", `{"version":2}`)
