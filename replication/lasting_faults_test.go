@@ -249,6 +249,9 @@ func TestFailedAcquisitionEndsAtANodeThatCannotReadTheLease(t *testing.T) {
 				t.Errorf("a follower has the fault %v", f)
 			}
 		}
+		if state := loser.node.Status().State; state != "follows" {
+			t.Errorf("a follower has the state %q", state)
+		}
 	})
 }
 

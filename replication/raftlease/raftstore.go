@@ -145,9 +145,8 @@ func (r raftStore) StoreLogs(logs []*raft.Log) error {
 
 // DeleteRange implements raft.LogStore.
 func (r raftStore) DeleteRange(first, last uint64) error {
-	return r.update(func(s *saved) {
-		s.Log = slices.DeleteFunc(slices.Clone(s.Log), func(e entry) bool { return first <= e.Index && e.Index <= last })
-	})
+	isWithin := func(e entry) bool { return first <= e.Index && e.Index <= last }
+	return r.update(func(s *saved) { s.Log = slices.DeleteFunc(slices.Clone(s.Log), isWithin) })
 }
 
 // with returns a copy of a map that has a value.

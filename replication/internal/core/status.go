@@ -30,6 +30,9 @@ func (c *Core) Status() Status {
 	switch a, l := c.attempt, c.lead; {
 	case c.resume != 0:
 		s.Waiting = "it cannot change its role or save its state"
+	case a != nil && a.grant == byLease && c.role == Follower && c.seen.Linked &&
+		c.state.Term.Number > c.election.cluster.Epoch:
+		// It follows a later leader than the lease has shown it, and its election only waits for the lease to answer.
 	case a != nil && a.copying != "":
 		s.Waiting = "it copies what it lacks from " + a.copying
 	case a != nil && a.obstacle != none:
