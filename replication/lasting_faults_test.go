@@ -249,9 +249,7 @@ func TestFailedAcquisitionEndsAtANodeThatCannotReadTheLease(t *testing.T) {
 				t.Errorf("a follower has the fault %v", f)
 			}
 		}
-		if state := loser.node.Status().State; state != "follows" {
-			t.Errorf("a follower has the state %q", state)
-		}
+		g.await("the state of a follower", func() bool { return loser.node.Status().State == "follows" })
 	})
 }
 
