@@ -122,7 +122,7 @@ func (v *voter) recoverGroup() (group, error) {
 	if err != nil {
 		return group{}, err
 	}
-	// The lost majority may have granted a term that no survivor knows. A voter that only restarts returns meanwhile.
+	// The lost majority may have granted a term that no survivor knows. A voter that only restarts can return now.
 	wake.Pause(v.ctx, cmp.Or(state.TTL, v.o.TTL))
 	v.switching.Lock()
 	defer v.switching.Unlock()

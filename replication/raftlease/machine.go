@@ -247,7 +247,7 @@ func (m *machine) Apply(entry *raft.Log) any {
 	return outcome{v, next}
 }
 
-// Restore implements raft.FSM. A snapshot does not tell how old its last renewal is, so the term begins anew.
+// Restore implements raft.FSM. A snapshot does not tell how old its last renewal is, so the term counts from now.
 func (m *machine) Restore(from io.ReadCloser) error {
 	var state leaseState
 	if err := json.NewDecoder(from).Decode(&state); err != nil {

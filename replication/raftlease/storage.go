@@ -140,7 +140,7 @@ func (s *storage) seal(content saved) error {
 func (s *storage) get() *saved { return s.content.Load() }
 
 // update changes the content. Raft panics after some failed writes, so update repeats the write until it succeeds or
-// ctx ends. The other voters go on meanwhile: see stall.
+// ctx ends. The other voters go on without this one: see stall.
 func (s *storage) update(ctx context.Context, change func(*saved)) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
