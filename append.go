@@ -86,6 +86,8 @@ type appendBatch struct {
 	key      *batchKey               // nil: none
 	keys     dedup.Batch             // empty without deduplication
 	end      int64                   // physical offset that the append waits for, once it is written
+	buffered bool                    // acks writes the records, unless replicas wait for them
+	async    *ack                    // of PutAsync, which waits for the batch; nil: the caller waits
 	admission
 }
 
@@ -99,6 +101,7 @@ func (b *appendBatch) giveBack() {
 		return
 	}
 	b.admission, b.expected, b.key = admission{}, nil, nil
+	b.buffered, b.async = false, nil
 	b.dropRecords()
 	batches.Put(b)
 }
@@ -126,7 +129,7 @@ func (b *appendBatch) result(i int) Appended {
 	}
 }
 
-// submit writes messages to the log, or buffers them and calls then if that is not nil. Close waits for both.
+// submit writes messages to the log, and calls then if that is not nil. Close waits for both.
 func (s *Store) submit(ctx context.Context, b *appendBatch, d Durability, then func(), ms ...*message.Message) error {
 	if d > Flushed {
 		return fmt.Errorf("%w: durability is %d", ErrInvalid, d)
@@ -135,7 +138,7 @@ func (s *Store) submit(ctx context.Context, b *appendBatch, d Durability, then f
 		return err
 	}
 	defer s.leave() // deferred, because Options.Clock may panic
-	err := s.write(ctx, b, then != nil, ms...)
+	err := s.write(ctx, b, ms...)
 	if err == nil && then != nil {
 		then()
 	}
@@ -143,10 +146,10 @@ func (s *Store) submit(ctx context.Context, b *appendBatch, d Durability, then f
 }
 
 // write writes messages to the log. The caller has entered the gate.
-func (s *Store) write(ctx context.Context, b *appendBatch, buffered bool, ms ...*message.Message) error {
-	err := s.tryWrite(ctx, b, buffered, ms)
+func (s *Store) write(ctx context.Context, b *appendBatch, ms ...*message.Message) error {
+	err := s.tryWrite(ctx, b, ms)
 	if err != nil && b.class.Input != nil {
-		err = s.retryWithInput(ctx, b, buffered, ms, err)
+		err = s.retryWithInput(ctx, b, ms, err)
 	}
 	if err != nil || b.keys.Duplicates > 0 {
 		s.dispatch.ForgetUnused(b.queues...)
@@ -163,7 +166,7 @@ func isOfProducer(m *message.Message) bool {
 }
 
 // tryWrite is write, but leaves the new queues of refused messages and duplicates in the table.
-func (s *Store) tryWrite(ctx context.Context, b *appendBatch, buffered bool, ms []*message.Message) error {
+func (s *Store) tryWrite(ctx context.Context, b *appendBatch, ms []*message.Message) error {
 	if err := s.admit(ctx, b); err != nil || len(ms) == 0 {
 		return err
 	}
@@ -199,7 +202,7 @@ func (s *Store) tryWrite(ctx context.Context, b *appendBatch, buffered bool, ms 
 		b.records, from = append(b.records, p), b.ends[i]
 	}
 	put := (*commitlog.Appender).Append
-	if buffered && !b.replicas.waits() { // else replicas could get the records only after the write of their batch
+	if b.buffered && !b.replicas.waits() { // else replicas could get the records only after the write of their batch
 		put = (*commitlog.Appender).Buffer
 	}
 	if refusal != nil { // a batch of duplicates still succeeds, because it needs no space
@@ -220,7 +223,7 @@ func (s *Store) tryWrite(ctx context.Context, b *appendBatch, buffered bool, ms 
 	if err == nil && b.keys.Duplicates == 0 || err != nil && !errors.Is(err, reserve.ErrNoInodes) {
 		s.health.RecordAppend(int64(len(b.buf)), err)
 	}
-	if err == nil && b.keys.Duplicates > 0 && !buffered { // an asynchronous append may have buffered the originals
+	if err == nil && b.keys.Duplicates > 0 && !b.buffered { // an asynchronous append may have buffered the originals
 		err = s.appender.Publish()
 	}
 	if err != nil {

@@ -6,27 +6,28 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/warmlog/warmlog/internal/base/tasks"
+	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/message"
 )
 
-// AppendAsync appends a message, and calls done once it is durable, or with an error. It does not wait for
-// the disk, so that a producer can have up to 64 MiB of messages in flight.
+// AppendAsync is a short form of [Store.PutAsync] for one message, which allocates nothing. It differs in two ways:
 //
-// If the message is refused, done is called before AppendAsync returns. Otherwise goroutines of the store call it, in
-// the order of the appends: messages that arrive in quick succession share one write. done must not block, and can be
-// nil. Its errors are those of [Store.Append]. The caller may reuse m at once.
+//   - If the message is refused, done is called before AppendAsync returns, and so before earlier callbacks.
+//   - With 64 MiB in flight, it waits for the disk and the replicas, but never for callbacks. So done must not block.
 func (s *Store) AppendAsync(m *message.Message, d Durability, done func(Appended, error)) {
 	if done == nil {
 		done = func(Appended, error) {}
 	}
 	b := batches.Get().(*appendBatch)
 	defer b.giveBack()
+	b.buffered = true
 	many := false
 	err := s.submit(context.Background(), b, d, func() { // within submit, so that Close waits for it
-		many = s.acks.add(ack{b.end, s.flushes(d), b.replicas, b.result(0), done})
+		many = s.acks.add(s, ack{end: b.end, flush: s.flushes(d), replicas: b.replicas, at: b.result(0), done: done})
 	}, m)
 	switch {
 	case err != nil:
@@ -38,11 +39,29 @@ func (s *Store) AppendAsync(m *message.Message, d Durability, done func(Appended
 
 // ack is an asynchronous append that is not complete.
 type ack struct {
-	end      int64
-	flush    bool // it waits for a sync
+	end      int64 // physical offset that it waits for; 0: it only waits for its turn
+	flush    bool  // it waits for a sync
 	replicas *replicas
 	at       Appended
 	done     func(Appended, error)
+	put      *pendingPut // if not nil, it replaces at and done
+}
+
+func (a *ack) bytes() int64 {
+	if a.put != nil {
+		return a.put.bytes
+	}
+	return int64(a.at.Size)
+}
+
+// callBack reports the result of the wait. [acks.inCallback] looks for its name.
+func (a *ack) callBack(replicas int, err error) {
+	if a.put != nil {
+		a.put.complete(replicas, err)
+		return
+	}
+	a.at.Replicas = replicas
+	a.done(a.at, err)
 }
 
 func (a ack) flushes() bool { return a.flush }
@@ -57,37 +76,57 @@ type acks struct {
 	waiting []ack // in order of arrival; guarded by mu
 	spare   []ack // the empty slice of a completed batch; guarded by mu
 	bytes   int64 // of all incomplete appends; guarded by mu
+	calls   int   // the number of those appends, and batchCalls for each batch that waits; guarded by mu
+	stopped bool  // run takes no more appends; guarded by mu
 	wake    chan struct{}
 	tasks   tasks.Queue // complete the batches that wait
+	room    wake.Point  // bytes and calls have fallen
+	calling atomic.Bool // a batch has its turn for the callbacks
 
-	// last is closed when all batches so far are complete; nil if that is known. Used by run, and by Close
-	// after run has returned.
-	last chan struct{}
+	// last is closed when all batches so far are complete; nil if that is known. Used by run, and with draining held
+	// once that has stopped.
+	last     chan struct{}
+	draining wake.Mutex
 }
 
 const (
 	// maxWaiting bounds the bytes of incomplete appends.
 	maxWaiting = 64 << 20
+	// maxCalls bounds their number, for PutAsync. The goroutines of a batch take as much memory as batchCalls calls.
+	maxCalls   = 1 << 16
+	batchCalls = 32
 	// maxBatchDelay limits the wait for the previous batch. With a silent follower and the default timeout,
 	// up to 300 batches wait at the same time.
 	maxBatchDelay = 10 * time.Millisecond
 )
 
 // add adds an append. It returns true if the producer has to wait, because too many bytes are in flight.
-func (a *acks) add(one ack) (many bool) {
+func (a *acks) add(s *Store, one ack) (many bool) {
 	a.mu.Lock()
 	a.waiting = append(a.waiting, one)
-	a.bytes += int64(one.at.Size)
+	a.bytes += one.bytes()
+	a.calls++
 	many = a.bytes > maxWaiting
-	first := len(a.waiting) == 1
+	first, stopped := len(a.waiting) == 1, a.stopped
 	a.mu.Unlock()
-	if first {
+	if first && (stopped || s.readOnly) { // PutAsync reports its refusals in order, too
+		go a.drain(s)
+	} else if first {
 		select {
 		case a.wake <- struct{}{}:
 		default:
 		}
 	}
 	return many
+}
+
+// count changes the numbers of incomplete appends.
+func (a *acks) count(calls int, bytes int64) {
+	a.mu.Lock()
+	a.calls += calls
+	a.bytes += bytes
+	a.mu.Unlock()
+	a.room.Changed()
 }
 
 // run completes appends until ctx ends.
@@ -98,6 +137,9 @@ func (a *acks) run(ctx context.Context, s *Store) {
 		select {
 		case <-a.wake:
 		case <-ctx.Done():
+			a.mu.Lock()
+			a.stopped = true
+			a.mu.Unlock()
 			a.drain(s)
 			return
 		}
@@ -116,6 +158,8 @@ func (a *acks) run(ctx context.Context, s *Store) {
 
 // drain completes all appends that wait.
 func (a *acks) drain(s *Store) {
+	a.draining.Lock()
+	defer a.draining.Unlock()
 	a.begin(s)
 	if a.last != nil {
 		<-a.last
@@ -144,9 +188,11 @@ func (a *acks) begin(s *Store) {
 		}
 		done := make(chan struct{})
 		a.last = done
+		a.count(batchCalls, 0)
 		a.tasks.Go(func() {
 			defer close(done)
 			a.complete(s, batch, before)
+			a.count(-batchCalls, 0)
 			a.recycle(batch, reuse)
 		})
 	}
@@ -167,32 +213,38 @@ func (a *acks) recycle(batch []ack, reuse bool) {
 // which can differ from the order in the log, each as soon as the replicas have its message.
 func (a *acks) complete(s *Store, batch []ack, before <-chan struct{}) {
 	end, flush, bytes := int64(0), int64(0), int64(0)
-	for _, one := range batch {
-		end, bytes = max(end, one.end), bytes+int64(one.at.Size)
+	for i := range batch {
+		one := &batch[i]
+		end, bytes = max(end, one.end), bytes+one.bytes()
 		if one.flush {
 			flush = max(flush, one.end)
 		}
 	}
 	var replicas *batchWait
-	if r := batch[0].replicas; r.waits() { // before the sync, because the timeout began with the append
+	if r := batch[0].replicas; r.waits() && end > 0 { // before the sync, because the timeout began with the append
 		replicas = beginBatchWait(r, end, flush > 0)
 		defer replicas.stop()
 	}
-	failed := cmp.Or(s.appender.Publish(), s.appender.Commit(context.Background(), flush))
+	var failed error
+	if end > 0 {
+		failed = cmp.Or(s.appender.Publish(), s.appender.Commit(context.Background(), flush))
+	}
 	if before != nil {
 		<-before
 	}
-	for i, one := range batch {
-		err := failed
-		if err == nil && replicas != nil {
-			one.at.Replicas, err = replicas.held(one.end)
+	a.calling.Store(true)
+	defer a.calling.Store(false)
+	for i := range batch {
+		one, held, err := &batch[i], 0, failed
+		if one.end == 0 {
+			err = nil
+		} else if err == nil && replicas != nil {
+			held, err = replicas.held(one.end)
 		}
 		if i == 0 { // before the callbacks, which may append again
-			a.mu.Lock()
-			a.bytes -= bytes
-			a.mu.Unlock()
+			a.count(-len(batch), -bytes)
 		}
-		one.done(one.at, err)
+		one.callBack(held, err)
 	}
 }
 

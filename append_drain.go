@@ -11,13 +11,11 @@ import (
 
 // retryWithInput repeats a refused write that lets its input go, if a full disk may wait for it. That is the disk of a
 // slave, or the store's own if the input keeps its oldest segment.
-func (s *Store) retryWithInput(
-	ctx context.Context, b *appendBatch, buffered bool, ms []*message.Message, err error,
-) error {
+func (s *Store) retryWithInput(ctx context.Context, b *appendBatch, ms []*message.Message, err error) error {
 	again := func() error {
 		s.dispatch.ForgetUnused(b.queues...)
 		b.dropRecords()
-		return s.tryWrite(ctx, b, buffered, ms)
+		return s.tryWrite(ctx, b, ms)
 	}
 	// The slave returns only when it gets such a write, which still waits for it. One is enough. If the slave has no
 	// space for it, further ones would only lie before the trim that frees it.

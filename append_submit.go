@@ -86,9 +86,9 @@ func (s *Store) submitInTerm(
 		if err := s.checkTerm(term); err != nil {
 			return err
 		}
-		err := s.write(ctx, b, false, ms...)
+		err := s.write(ctx, b, ms...)
 		if err == nil && s.flushes(StoreDefault) { // the caller need not wait
-			s.acks.add(ack{end: b.end, flush: true, done: func(Appended, error) {}})
+			s.acks.add(s, ack{end: b.end, flush: true, done: func(Appended, error) {}})
 		}
 		return err
 	})

@@ -57,17 +57,27 @@ type PutOptions struct {
 // other errors, such as [ErrInvalid], [ErrConflict], [ErrMoved], [ErrNoSpace], [ErrBusy], [ErrRole] and [ErrClosed],
 // this call has written nothing, and no offset is used up.
 func (s *Store) Put(ctx context.Context, o PutOptions, ms ...*message.Message) ([]Appended, error) {
+	return s.put(ctx, putCall{PutOptions: o}, ms)
+}
+
+// putCall is a call of Put or PutAsync.
+type putCall struct {
+	PutOptions
+	async *ack // nil for Put; else it gets what the call has to wait for
+}
+
+func (s *Store) put(ctx context.Context, o putCall, ms []*message.Message) ([]Appended, error) {
 	if o.UniqueKey != "" {
 		return s.putWithKey(ctx, o, ms)
 	}
-	return s.put(ctx, o, nil, ms)
+	return s.tryPut(ctx, o, nil, ms)
 }
 
-// put makes one attempt to append a batch. key is nil unless the options have a UniqueKey.
-func (s *Store) put(ctx context.Context, o PutOptions, key *batchKey, ms []*message.Message) ([]Appended, error) {
+// tryPut makes one attempt to append a batch. key is nil unless the options have a UniqueKey.
+func (s *Store) tryPut(ctx context.Context, o putCall, key *batchKey, ms []*message.Message) ([]Appended, error) {
 	b := batches.Get().(*appendBatch)
 	defer b.giveBack()
-	b.key = key
+	b.key, b.async = key, o.async
 	if o.ExpectedEnd != nil {
 		if err := checkExpected(*o.ExpectedEnd, ms); err != nil {
 			return nil, err
@@ -75,18 +85,26 @@ func (s *Store) put(ctx context.Context, o PutOptions, key *batchKey, ms []*mess
 		b.expected = &generation.Expectation{End: *o.ExpectedEnd}
 	}
 	if o.Commit != nil {
-		return s.putWithCommit(ctx, b, o, ms)
+		return s.putWithCommit(ctx, b, o.PutOptions, ms)
 	}
+	b.buffered = o.async != nil
 	if err := s.submit(ctx, b, o.Durability, nil, ms...); err != nil || len(ms) == 0 {
 		return nil, err
 	}
 	return s.awaitPlaces(ctx, b, o.Durability, len(ms))
 }
 
-// awaitPlaces waits for a written batch, and returns the places of its first messages.
+// awaitPlaces waits for a written batch, and returns the places of its first messages. For PutAsync, it leaves the
+// wait to acks.
 func (s *Store) awaitPlaces(ctx context.Context, b *appendBatch, d Durability, messages int) ([]Appended, error) {
 	all := make([]Appended, messages)
-	held, err := s.commitAll(ctx, b.end, b.replicas, d)
+	var held int
+	var err error
+	if a := b.async; a != nil {
+		a.end, a.flush, a.replicas, a.put.bytes = b.end, s.flushes(d), b.replicas, int64(len(b.buf))
+	} else {
+		held, err = s.commitAll(ctx, b.end, b.replicas, d)
+	}
 	for i := range all {
 		all[i] = b.result(i)
 		all[i].Replicas = held

@@ -46,7 +46,7 @@ var (
 )
 
 // putWithKey is Put for a batch with a key.
-func (s *Store) putWithKey(ctx context.Context, o PutOptions, ms []*message.Message) ([]Appended, error) {
+func (s *Store) putWithKey(ctx context.Context, o putCall, ms []*message.Message) ([]Appended, error) {
 	if err := s.checkBatchKey(ms); err != nil {
 		return nil, err
 	}
@@ -55,7 +55,7 @@ func (s *Store) putWithKey(ctx context.Context, o PutOptions, ms []*message.Mess
 	ms = append([]*message.Message{&first}, ms[1:]...)
 	for key := new(batchKey); ; {
 		before := key.holder
-		placed, err := s.put(ctx, o, key, ms)
+		placed, err := s.tryPut(ctx, o, key, ms)
 		switch {
 		case len(placed) > 0 && placed[0].Duplicate:
 			return key.places(placed[0].Replicas), err
@@ -113,6 +113,9 @@ func (k *batchKey) places(replicas int) []Appended {
 // readOriginals reads the messages from the record with a key to the end of its batch, visible or not. They end before
 // the record of a commit, and before a message with another key. It verifies no checksums, because it needs no body.
 func (s *Store) readOriginals(ctx context.Context, holder dedup.Place) (all []original, err error) {
+	if err := s.appender.Publish(); err != nil { // saves the sync in a Written store
+		return nil, err
+	}
 	if s.appender.Written() < holder.End() { // Written never lies within a batch of a master
 		if err := s.appender.Commit(ctx, holder.End()); err != nil {
 			return nil, err

@@ -33,6 +33,18 @@ func (n *Node) Put(ctx context.Context, o warmlog.PutOptions, ms ...*message.Mes
 	return placed, n.explainRefusal(err, len(placed) > 0)
 }
 
+// PutAsync is [Node.Put] with a callback for the result, for pipelines: see [warmlog.Store.PutAsync]. If the node stops
+// being the master, the accepted calls that its slaves have not confirmed fail with replication.ErrNotHeld.
+func (n *Node) PutAsync(
+	ctx context.Context, o warmlog.PutOptions, done func([]warmlog.Appended, error), ms ...*message.Message,
+) (accepted bool) {
+	return n.store.PutAsync(ctx, o, func(placed []warmlog.Appended, err error) {
+		if done != nil {
+			done(placed, n.explainRefusal(err, len(placed) > 0))
+		}
+	}, ms...)
+}
+
 // Append is [Node.Put] for one message, without options.
 func (n *Node) Append(ctx context.Context, m *message.Message) (warmlog.Appended, error) {
 	placed, err := n.store.Append(ctx, m)
