@@ -8,12 +8,14 @@ import (
 	"net/netip"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/warmlog/warmlog/internal/files/headers"
 )
 
 // Message is a message to be appended. The store assigns queue offset, physical offset and store time.
 //
-// Only the body can have any bytes. Tags, keys and properties must not contain the bytes 0, 1 and 2, and together take
-// at most [MaxProperties] bytes. Encode binary values, for example in hexadecimal.
+// The body and the headers can have any bytes. Tags, keys and properties must not contain the bytes 0, 1 and 2.
+// Together with the headers they take at most [MaxProperties] bytes.
 type Message struct {
 	// Topic is the name of a directory: 1 to [MaxTopic] bytes of UTF-8 without "/" and the byte 0, and not "." or "..".
 	// Names that begin with "rmq_sys_" are for the store's own records.
@@ -22,6 +24,13 @@ type Message struct {
 	QueueID int32
 	// Body may be nil. By default a store accepts 4 MiB: see warmlog.Options.MaxBody.
 	Body []byte
+	// Headers are the application's data about the message, which readers get from [View.Headers]. They keep their
+	// order, and names can repeat. Each takes about 6 bytes beside its name and value. A name or value that has control
+	// characters or is not UTF-8 takes a third more.
+	//
+	// They are stored in the property __HEADERS#, so a copy of all properties of a record has its headers, too. Unless
+	// Headers is empty, it replaces those.
+	Headers []Header
 
 	// Tags is a single tag, by which consumers can filter. It is stored as the property TAGS, unless it is empty.
 	// Properties must not have another value for it.
@@ -102,7 +111,12 @@ func AppendRecord(dst []byte, m *Message, storeHost netip.AddrPort, withCRC bool
 		dst = AppendProperty(dst, PropUniqueKey, m.UniqueKey)
 	}
 	for _, p := range m.Properties {
-		dst = AppendProperty(dst, p.Name, p.Value)
+		if !m.replaces(p) {
+			dst = AppendProperty(dst, p.Name, p.Value)
+		}
+	}
+	if len(m.Headers) > 0 {
+		dst = appendHeaders(dst, m.Headers)
 	}
 	if withCRC {
 		var tail [PropCRCSize]byte
@@ -144,7 +158,7 @@ const MaxQueueID = 1<<20 - 1
 //   - the queue id is below 0 or above [MaxQueueID]
 //   - a property has no name, contains a separator or zero byte (see [View.Torn]), has a name that is reserved
 //     for the store, or gives the message other keys or tags
-//   - the properties take more than [MaxProperties] bytes, or the record more than 2 GiB
+//   - headers and properties take more than [MaxProperties] bytes, or the record more than 2 GiB
 //
 // withCRC is set if the record will have a checksum in its properties.
 func (m *Message) Validate(withCRC bool) error {
@@ -193,6 +207,9 @@ func (m *Message) Validate(withCRC bool) error {
 		*known = p.Value
 	}
 	for _, p := range m.Properties {
+		if m.replaces(p) {
+			continue
+		}
 		property(p.Name, p.Value)
 		switch p.Name {
 		case PropKeys:
@@ -206,7 +223,12 @@ func (m *Message) Validate(withCRC bool) error {
 	if withCRC {
 		props += PropCRCSize
 	}
-	if props > MaxProperties {
+	if len(m.Headers) > 0 {
+		size := len(headers.Property) + headers.Size(m.Headers) + 2
+		if size+props > MaxProperties {
+			fault("headers take %d bytes and properties %d, limit %d for both", size, props, MaxProperties)
+		}
+	} else if props > MaxProperties {
 		fault("properties take %d bytes, limit %d", props, MaxProperties)
 	}
 	if int64(len(m.Body)) > math.MaxInt32-HeaderSize-2-MaxTopic-2-MaxProperties {

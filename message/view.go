@@ -18,9 +18,9 @@ var be = binary.BigEndian
 // To keep or change a message, copy it with [View.Clone], bytes.Clone or a conversion to string.
 //
 // Consumers need [View.Body], [View.Topic], [View.QueueID], [View.QueueOffset], [View.StoreTimestamp],
-// [View.Tags], [View.Keys], [View.UniqueKey] and [View.Property]. [View.DecodedBody] decompresses the body,
-// [View.Check] verifies checksums, and [View.Clone] copies the record. The other methods are for code that stores or
-// forwards records.
+// [View.Headers], [View.Tags], [View.Keys], [View.UniqueKey] and [View.Property]. [View.DecodedBody] decompresses the
+// body, [View.Check] verifies checksums, and [View.Clone] copies the record. The other methods are for code that stores
+// or forwards records.
 //
 // The zero View is invalid. [Decode] checks the structure of the record once. The bytes of a mapped file can change
 // later, so accessors check the lengths that they use again. If these exceed the record, they return nil, 0 or an

@@ -45,7 +45,9 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/base/wake"
+	"github.com/warmlog/warmlog/internal/files/headers"
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule/journal"
 )
@@ -201,9 +203,7 @@ func (s *Scheduler) Append(ctx context.Context, m *message.Message, at time.Time
 		return 0, stored, err
 	}
 	size := len(m.Body) + len(m.Topic) + len(m.Tags) + len(m.Keys) + len(m.UniqueKey)
-	for _, p := range m.Properties {
-		size += len(p.Name) + len(p.Value) + 2
-	}
+	size += work.PropertyBytes(&message.Message{Headers: m.Headers, Properties: m.Properties})
 	if limit := s.store.SegmentSize() - segmentReserve; int64(size) > limit {
 		return 0, stored, fmt.Errorf("%w: it has %d bytes, segments allow %d", warmlog.ErrInvalid, size, limit)
 	}
@@ -253,7 +253,10 @@ func (s *Scheduler) Message(ctx context.Context, id ID) (m *message.Message, err
 	err = s.journal.Do(ctx, func(st *journal.State) error {
 		if row, ok := st.Table(timers).Get(int64(id)); ok {
 			v, err := st.Attached(row)
-			if m = restore(v); m != nil || err != nil {
+			if m = restore(v, headers.Property); m != nil {
+				m.Headers = v.CloneHeaders()
+			}
+			if m != nil || err != nil {
 				return err
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/warmlog/warmlog/internal/files/headers"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -25,8 +26,9 @@ var informative = [...]string{
 	"WAIT", "__transactionId__", "TRACE_ON", "MSG_REGION", "CLUSTER", "TIMER_ENQUEUE_MS", "ORIGIN_MESSAGE_ID",
 }
 
-// PropertyBytes returns the size of the encoded properties of a message.
+// PropertyBytes returns the size of the encoded properties of a message, with its headers.
 func PropertyBytes(m *message.Message) (n int) {
+	m = withHeadersAsProperty(m)
 	if m.Keys != "" {
 		n += sizeOf(message.Property{Name: message.PropKeys, Value: m.Keys})
 	}
@@ -40,6 +42,18 @@ func PropertyBytes(m *message.Message) (n int) {
 		n += sizeOf(p)
 	}
 	return n
+}
+
+// withHeadersAsProperty returns a message with the same record, and without the field Headers.
+func withHeadersAsProperty(m *message.Message) *message.Message {
+	if len(m.Headers) == 0 {
+		return m
+	}
+	plain := *m
+	isReplaced := func(p message.Property) bool { return p.Name == headers.Property }
+	encoded := message.Property{Name: headers.Property, Value: string(headers.Append(nil, m.Headers))}
+	plain.Headers, plain.Properties = nil, append(slices.DeleteFunc(slices.Clone(m.Properties), isReplaced), encoded)
+	return &plain
 }
 
 func sizeOf(p message.Property) int { return len(p.Name) + len(p.Value) + 2 }
@@ -65,6 +79,7 @@ func StaysWhole(m *message.Message, withCRC bool) bool {
 
 // dropInformative returns a message that fits, or else a copy without informative properties and its excess of bytes.
 func dropInformative(m *message.Message, withCRC bool) (_ *message.Message, excess int) {
+	m = withHeadersAsProperty(m)
 	excess = PropertyBytes(m) - message.MaxProperties
 	if withCRC {
 		excess += message.PropCRCSize
