@@ -14,6 +14,7 @@
 // a receipt for it, whose Go type is [Lease], and acknowledges the message with that. Otherwise the message becomes
 // visible again, or a dead letter after its last attempt. Workers do not register: a group has no members.
 // [Group.Pending] lists the messages that are taken, with the names that their workers have given in Request.Holder.
+// [Group.Holders] counts them by that name, and [Group.PendingOf] lists those of one worker.
 //
 // # Several nodes
 //

@@ -4,10 +4,12 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"iter"
 	"slices"
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/warmlog/warmlog/internal/node/holders"
 	"github.com/warmlog/warmlog/schedule/journal"
 )
 
@@ -38,13 +40,15 @@ func (q queue) names() journal.Key {
 	return k
 }
 
-// tokenFor returns the token for new receipts, and stores the name of their holder if the queue lacks it. Tokens of
-// holders are negative, unlike those of the journal.
+// tokenOf returns the token of a holder. It is negative, unlike those of the journal.
+func tokenOf(holder string) int64 { return int64(xxhash.Sum64String(holder)|1<<63) &^ (nameRows - 1) }
+
+// tokenFor returns the token for new receipts, and stores the name of their holder if the queue lacks it.
 func (g *Group) tokenFor(ctx context.Context, st *journal.State, q queue, holder string) (int64, error) {
 	if holder == "" {
 		return st.Token(), nil
 	}
-	token := int64(xxhash.Sum64String(holder)|1<<63) &^ (nameRows - 1)
+	token := tokenOf(holder)
 	if holderOf(st.Table(q.names()), token) == holder {
 		return token, nil
 	}
@@ -94,4 +98,34 @@ func unusedNames(st *journal.State, q queue) (removals []journal.Change) {
 		}
 	}
 	return removals
+}
+
+// indexOf returns the index of a table of receipts, and builds it if the table has none.
+func indexOf(leases *journal.Table) holders.Index {
+	if leases == nil {
+		return nil
+	}
+	index := holders.Of(leases)
+	if *index == nil {
+		*index = holders.Index{}
+		for row := range leases.From(First) {
+			index.Add(row.Token, row.ID)
+		}
+	}
+	return *index
+}
+
+// rowsOf yields the receipts with the token of a holder from an offset on, in the order of their offsets.
+func rowsOf(leases *journal.Table, token, from int64) iter.Seq[journal.Row] {
+	return func(yield func(journal.Row) bool) {
+		offsets := indexOf(leases)[token]
+		if offsets == nil {
+			return
+		}
+		for offset := range offsets.From(from) {
+			if row, _ := leases.Get(offset); !yield(row) {
+				return
+			}
+		}
+	}
 }

@@ -1,9 +1,12 @@
 package group
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"iter"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/warmlog/warmlog/schedule/journal"
@@ -19,15 +22,30 @@ const pendingPage = 128
 //
 // The list is no snapshot: Pending reads it in small pages, and the loop may call the group. An error ends it.
 func (g *Group) Pending(ctx context.Context, topic string, queueID int32, from int64) iter.Seq2[Lease, error] {
+	return g.pending(ctx, topic, queueID, nil, from)
+}
+
+// PendingOf is [Group.Pending] for the messages of one holder. Those of other holders do not add to its cost, except
+// for the holder "", which has the messages that were taken without a name.
+func (g *Group) PendingOf(
+	ctx context.Context, topic string, queueID int32, holder string, from int64,
+) iter.Seq2[Lease, error] {
+	return g.pending(ctx, topic, queueID, &holder, from)
+}
+
+// pending lists the messages of a holder, or of all if that is nil.
+func (g *Group) pending(
+	ctx context.Context, topic string, queueID int32, holder *string, from int64,
+) iter.Seq2[Lease, error] {
 	return func(yield func(Lease, error) bool) {
 		for next := from; ; {
-			page, err := g.pendingFrom(ctx, topic, queueID, next)
+			page, err := g.pendingFrom(ctx, topic, queueID, holder, next)
 			if err != nil {
 				yield(Lease{}, err)
 				return
 			}
 			for _, l := range page {
-				if !yield(l, nil) {
+				if isWanted := holder == nil || l.Holder == *holder; isWanted && !yield(l, nil) {
 					return
 				}
 				next = l.Offset + 1
@@ -39,15 +57,20 @@ func (g *Group) Pending(ctx context.Context, topic string, queueID int32, from i
 	}
 }
 
-// pendingFrom returns one page of Pending.
-func (g *Group) pendingFrom(ctx context.Context, topic string, queueID int32, from int64) (page []Lease, err error) {
+// pendingFrom returns one page for pending, which may have receipts of other holders.
+func (g *Group) pendingFrom(
+	ctx context.Context, topic string, queueID int32, holder *string, from int64,
+) (page []Lease, err error) {
 	if err := validQueue(topic, queueID); err != nil {
 		return nil, err
 	}
 	q := g.queue(topic, queueID)
 	err = g.journal.DoAs(ctx, g.replicasOptional().class, func(st *journal.State) error {
-		names := st.Table(q.names())
-		for row := range st.Table(q.leases).From(from) {
+		names, rows := st.Table(q.names()), st.Table(q.leases).From(from)
+		if holder != nil && *holder != "" {
+			rows = rowsOf(st.Table(q.leases), tokenOf(*holder), from)
+		}
+		for row := range rows {
 			l := Lease{Topic: topic, QueueID: queueID, Offset: row.ID, Token: row.Token, Attempt: int(row.Value)}
 			l.Until, l.Holder = time.UnixMilli(row.Due).Add(-g.backoff(l.Attempt)), holderOf(names, row.Token)
 			if page = append(page, l); len(page) == pendingPage {
@@ -57,6 +80,36 @@ func (g *Group) pendingFrom(ctx context.Context, topic string, queueID int32, fr
 		return nil
 	})
 	return page, err
+}
+
+// Holder describes the pending messages that a worker has in a queue.
+type Holder struct {
+	Name            string // see Request.Holder; "" for all messages that were taken without one
+	Pending         int    // the number of its messages, at least 1
+	Lowest, Highest int64  // of their offsets
+}
+
+// Holders counts the messages of [Group.Pending] for each holder that has some, at one moment. The list is sorted by
+// name. Its cost grows with the number of holders. The first call of Holders or [Group.PendingOf] builds an index in
+// memory, which lasts while the queue has pending messages and this node is the master.
+func (g *Group) Holders(ctx context.Context, topic string, queueID int32) ([]Holder, error) {
+	if err := validQueue(topic, queueID); err != nil {
+		return nil, err
+	}
+	q, byName := g.queue(topic, queueID), map[string]Holder{}
+	err := g.journal.DoAs(ctx, g.replicasOptional().class, func(st *journal.State) error {
+		for token, offsets := range indexOf(st.Table(q.leases)) {
+			h := Holder{Name: holderOf(st.Table(q.names()), token), Pending: offsets.Len()}
+			h.Lowest, h.Highest = offsets.Bounds()
+			if other, exists := byName[h.Name]; exists { // negative values of Request.Token have no name either
+				h.Pending += other.Pending
+				h.Lowest, h.Highest = min(h.Lowest, other.Lowest), max(h.Highest, other.Highest)
+			}
+			byName[h.Name] = h
+		}
+		return nil
+	})
+	return slices.SortedFunc(maps.Values(byName), func(a, b Holder) int { return cmp.Compare(a.Name, b.Name) }), err
 }
 
 // ClaimOptions are the options of one [Group.Claim].

@@ -6,6 +6,8 @@ import (
 	"iter"
 	"maps"
 	"slices"
+
+	"github.com/warmlog/warmlog/internal/node/holders"
 )
 
 // Kind is the purpose of a table. The values are stored.
@@ -52,7 +54,11 @@ type Table struct {
 	stamp int64 // of its first change
 	// ids has the IDs in ascending order, with some of deleted rows. It is nil until LowestID is called.
 	ids []int64
+	holderSlot
 }
+
+// holderSlot has the index of a table of receipts by their holders.
+type holderSlot = holders.Slot
 
 // Len returns the number of rows.
 func (t *Table) Len() int {
@@ -146,12 +152,16 @@ func (t *Table) put(r Row) {
 	}
 	if !ok {
 		i, h.list = len(h.list), append(h.list, r)
+		holders.Of(t).Add(r.Token, r.ID)
+	} else if old := h.list[i].Token; old != r.Token {
+		holders.Of(t).Remove(old, r.ID)
+		holders.Of(t).Add(r.Token, r.ID)
 	}
 	h.list[i], h.index[r.ID] = r, i
 	heap.Fix(h, i)
 }
 
-// update replaces each row by a version with the same ID.
+// update replaces each row by a version with the same ID and Token.
 func (t *Table) update(change func(Row) Row) {
 	if t == nil {
 		return
@@ -164,7 +174,9 @@ func (t *Table) update(change func(Row) Row) {
 
 func (t *Table) remove(id int64) {
 	if i, ok := t.rows.index[id]; ok {
+		holders.Of(t).Remove(t.rows.list[i].Token, id)
 		heap.Remove(&t.rows, i)
+		t.rows.shrink()
 	}
 }
 
@@ -172,6 +184,20 @@ func (t *Table) remove(id int64) {
 type rowHeap struct {
 	list  []Row
 	index map[int64]int
+}
+
+// minShrunk is the capacity up to which a heap keeps its memory.
+const minShrunk = 4096
+
+// shrink frees the memory of a heap that has lost most of its rows. Otherwise one row would keep that of a backlog.
+func (h *rowHeap) shrink() {
+	if cap(h.list) <= minShrunk || len(h.list) > cap(h.list)/4 {
+		return
+	}
+	h.list, h.index = slices.Clone(h.list), make(map[int64]int, len(h.list))
+	for i := range h.list {
+		h.index[h.list[i].ID] = i
+	}
 }
 
 func (h *rowHeap) Len() int { return len(h.list) }

@@ -44,3 +44,20 @@ func TestOldRowKeepsNoIDsOfDeletedOnes(t *testing.T) {
 		t.Errorf("keys of deleted tables stay: %v", s.groups)
 	}
 }
+
+func TestLastRowsKeepNoMemoryOfABacklog(t *testing.T) {
+	const backlog, kept = 10 * minShrunk, 3
+	s := &State{tables: map[Key]*Table{}}
+	for id := range int64(backlog) {
+		s.put(table, Row{ID: id, Due: -id}, 0)
+	}
+	for id := range int64(backlog - kept) {
+		s.remove(table, id)
+	}
+	rest := s.Table(table)
+	first, _ := rest.First()
+	last, _ := rest.Get(backlog - kept)
+	if n := cap(rest.rows.list); n > minShrunk || first.ID != backlog-1 || last.Due != kept-backlog {
+		t.Errorf("the table has room for %d rows, and the rows %+v and %+v", n, first, last)
+	}
+}
