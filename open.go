@@ -180,8 +180,11 @@ func (s *Store) openLog() error {
 	s.fetched = remote.New(log, o.Logger)
 	s.applyReadAheadBudget()
 	s.reader = &getmessage.Reader{
-		Log: log, Limits: o.Limits, Threshold: s.threshold.Bytes, Policy: o.Policy,
-		Strict: o.Strict, IncludeLoaded: o.defaultDiskLimits,
+		Log: log, Limits: o.givenLimits, Threshold: s.threshold.Bytes, Policy: o.Policy,
+		Strict: o.Strict, IncludeLoaded: o.givenLimits.DiskBytes == 0 && o.givenLimits.DiskMessages == 0,
+	}
+	if parts.SetupOf(&s.options).FixedLimits {
+		s.reader.Limits = o.Limits
 	}
 	s.reader.SetRole(o.Role)
 	s.waiters = &topicwatch.Waiters{Waiters: getmessage.NewWaiters(s.findQueue, s.reader.Role)}

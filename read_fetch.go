@@ -127,8 +127,8 @@ func (s *Store) supply(ctx context.Context, r *remote.Request, buffer []byte) (r
 // of them would need a read each, and would take the queue away from the others before these can share a scan. With
 // 1,000 queues, that made a backlog a hundred times slower (BenchmarkFetch).
 func (s *Store) wasReadAlone(b *getmessage.Batch) bool {
-	r := s.reader
-	isShort := len(b.Records()) <= r.Limits.DiskMessages && b.Bytes <= r.Limits.DiskBytes
+	r, limits := s.reader, &s.options.Limits
+	isShort := len(b.Records()) <= limits.DiskMessages && b.Bytes <= limits.DiskBytes
 	return b.Decision.Cold && isShort && r.IncludeLoaded && r.Policy != getmessage.Distance
 }
 

@@ -120,7 +120,7 @@ type Options struct {
 
 	// Store configures the store. The broker sets Role, StoreHost, DelayLevels, PauseRetention and Logger, and
 	// Retention.Readers if it is nil. It resumes retention itself. The default of Limits.MemoryMessages is 1024, so
-	// that a consumer gets as many messages as it requests.
+	// that a consumer gets as many messages as it requests. The other Limits are RocketMQ's for requests of any size.
 	Store  warmlog.Options
 	Logger *slog.Logger // nil: logs are discarded
 

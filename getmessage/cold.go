@@ -44,8 +44,9 @@ func (s *scan) loadCold(ctx context.Context, e consumequeue.Entry, off int64) (f
 	c := &s.b.cold
 	record := c.Find(e)
 	if record == nil {
-		if len(s.b.records) > 0 && s.extendsCold() &&
-			(c.last || s.exceedsDisk(len(s.b.records)+1, s.b.Bytes+int64(e.Size))) {
+		count, bytes := len(s.b.records)+1, s.b.Bytes+int64(e.Size)
+		mayContinue := !c.last || !s.extendsCold() || s.isLarge && !s.isScattered(bytes, e.End())
+		if count > 1 && !(mayContinue && s.isWorthRead(count, bytes, e.End())) {
 			return true, nil
 		}
 		if err := s.readCold(ctx, e, off); err != nil {
@@ -75,8 +76,21 @@ func (s *scan) copiedRecords(entries []byte, off int64) (n int) {
 func (s *scan) extendsCold() bool { return s.IncludeLoaded && s.Policy != Distance }
 
 func (s *scan) exceedsDisk(count int, bytes int64) bool {
-	return count > s.Limits.DiskMessages || bytes > s.Limits.DiskBytes
+	return count > s.limits.DiskMessages || bytes > s.limits.DiskBytes
 }
+
+// isWorthRead reports whether the disk is read for the last of count records, which ends at a physical offset.
+func (s *scan) isWorthRead(count int, bytes, end int64) bool {
+	if s.extendsCold() && s.exceedsDisk(count, bytes) {
+		return false
+	}
+	return !s.isLarge || !s.IncludeLoaded || count <= defaultDiskCount || !s.isScattered(bytes, end)
+}
+
+// isScattered reports whether a batch of a size that ends at a physical offset has passed too many records of other
+// queues. Their readers could not share its reads, so each of them would read the log alone.
+// With 1,000 queues that can make a backlog many times slower (TestLargePullsOfManyQueuesShareTheirReads).
+func (s *scan) isScattered(bytes, end int64) bool { return end-s.origin-bytes > s.cache().Spread() }
 
 // readCold reads the record of an entry, and those after it that fit into the batch.
 func (s *scan) readCold(ctx context.Context, e consumequeue.Entry, off int64) error {
@@ -85,6 +99,9 @@ func (s *scan) readCold(ctx context.Context, e consumequeue.Entry, off int64) er
 	r.SamePull = r.Queue != nil
 	s.releaseRejected()
 	c.release()
+	if len(s.b.records) == 0 {
+		s.origin = e.Offset
+	}
 	r.Name, r.Queue, r.End, r.Filter = s.reader, s.q, s.b.MaxOffset, s.filter
 	r.Spans, r.Need = s.wanted(r.Spans[:0], e, off)
 	r.Alone, r.Relayed = s.repairs.isFor(off), s.isRelayed
@@ -113,7 +130,7 @@ func (s *scan) releaseRejected() {
 // limits.
 func (s *scan) wanted(spans []readahead.Span, e consumequeue.Entry, off int64) (_ []readahead.Span, need int) {
 	count, bytes := len(s.b.records), s.b.Bytes
-	limit := min(s.maxMessages, max(s.Limits.MemoryMessages, s.Limits.DiskMessages)) - count
+	limit := min(s.maxMessages, max(s.limits.MemoryMessages, s.limits.DiskMessages)) - count
 	spans = append(spans, readahead.Span{Index: off, From: e.Offset, To: e.End()})
 	spans, _ = readahead.AppendSpans(spans, limit, s.rest[consumequeue.EntrySize:], off+1, s.filter)
 	for i, next := range spans {
@@ -122,8 +139,10 @@ func (s *scan) wanted(spans []readahead.Span, e consumequeue.Entry, off int64) (
 		}
 		count++
 		bytes += next.Size()
-		if i == 0 || !s.extendsCold() || !s.exceedsDisk(count, bytes) {
+		if i == 0 || s.isWorthRead(count, bytes, next.To) {
 			need++
+		} else if s.isLarge && count > defaultMessages { // the cache plans its reads by the length of a pull
+			return spans[:i], need
 		}
 	}
 	return spans, need

@@ -18,7 +18,7 @@ import (
 // of another topic, and a truncated segment, whose last page is filled up with zeros. See also Request.CheckAll.
 func (s *scan) hotRecords(entries []byte, off int64) int {
 	b := s.b
-	n := min(s.maxMessages, s.Limits.MemoryMessages) - len(b.records)
+	n := min(s.maxMessages, s.limits.MemoryMessages) - len(b.records)
 	n = min(n, len(entries)/consumequeue.EntrySize)
 	undecided := false
 	if n > 0 && s.filter != nil {
@@ -44,7 +44,7 @@ func (s *scan) hotRecords(entries []byte, off int64) int {
 		low = max(low, s.logMax-s.threshold)
 	}
 	low -= s.base
-	room := min(s.maxBytes, s.Limits.MemoryBytes) - b.Bytes
+	room := min(s.maxBytes, s.limits.MemoryBytes) - b.Bytes
 	if !prefetch.Available {
 		s.sink = loadHeads(data, entries, s.base, uint64(low))
 	}

@@ -3,6 +3,7 @@ package getmessage
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/generation"
@@ -91,6 +92,7 @@ func (s *scan) readRun(ctx context.Context, w *remote.Want) (*remote.Run, error)
 func (s *scan) addFetched(run *remote.Run, off int64) {
 	b := s.b
 	s.mode, b.NextOffset = cold, min(run.Next, b.MaxOffset)
+	count, bytes := len(b.records), b.Bytes
 	for _, record := range run.From(off) {
 		e := consumequeue.Entry{Offset: record.PhysicalOffset(), Size: record.Size()}
 		if record.Offset >= b.MaxOffset { // another pull has seen a later end
@@ -112,7 +114,7 @@ func (s *scan) addFetched(run *remote.Run, off int64) {
 		// Only an entry has the place of the next record. The last one is near it, and the queue file may be on disk.
 		s.nextFrom, s.nextTo = s.last, s.last+1
 	}
-	b.copyRecords()
+	b.copyRecords(b.records[count:], b.Bytes-bytes)
 }
 
 // accepts applies the filter to a record without an entry.
@@ -124,23 +126,63 @@ func (s *scan) accepts(v *message.View) bool {
 	return s.filter.MatchEntry(code) && s.filter.MatchRecord(code, v)
 }
 
-// copyRecords moves the records into a buffer of the batch, so that a slow reader does not keep a whole run.
-func (b *Batch) copyRecords() {
-	if len(b.records) == 0 {
+// copyRecords moves records into a buffer of the batch, so that a slow reader does not keep a whole run.
+func (b *Batch) copyRecords(records []message.View, size int64) {
+	if len(records) == 0 {
 		return
 	}
-	buffer := readahead.NewBuffer(b.Bytes)
+	buffer := readahead.NewBuffer(size)
 	b.refs = append(b.refs, buffer)
 	rest := buffer.Bytes
-	for i := range b.records {
-		n := copy(rest, b.records[i].Raw())
-		b.records[i], rest = message.ViewOf(rest[:n:n]), rest[n:]
+	for i := range records {
+		n := copy(rest, records[i].Raw())
+		records[i], rest = message.ViewOf(rest[:n:n]), rest[n:]
 	}
 }
 
+// endFetch leaves the run of a pull at an offset. A large pull then fills its batch from the following runs. If one of
+// them fails, the next pull deals with that.
+func (s *scan) endFetch(ctx context.Context, off int64) {
+	b, next := s.b, s.leaveRun(ctx)
+	if !s.isLarge || len(b.records) == 0 {
+		return
+	}
+	s.origin = b.records[0].PhysicalOffset()
+	for began := time.Now(); b.NextOffset-off < s.maxEntries && time.Since(began) < remote.Patience; {
+		if next.More = s.roomForRun(); next.More == 0 || !s.fetched().Offers(ctx, s.reader, next.Physical) {
+			return
+		}
+		run, err := s.fetched().Read(ctx, next)
+		if err != nil {
+			return
+		}
+		if run.First > next.Offset || run.Corrupt != nil {
+			s.fetched().Leave(ctx, run, *next, false)
+			return
+		}
+		s.fetchedRun, s.nextFrom, s.nextTo = run, 0, 0
+		s.addFetched(run, next.Offset)
+		s.decide()
+		next = s.leaveRun(ctx)
+	}
+}
+
+// roomForRun returns about how many bytes a batch with fetched records can take from the next run, or 0.
+func (s *scan) roomForRun() int {
+	b := s.b
+	count := len(b.records)
+	mean := b.Bytes / int64(count)
+	hasMore := b.NextOffset == s.fetchedRun.Next && b.NextOffset < b.MaxOffset && b.Decision.SuggestSlave
+	next := consumequeue.Entry{Offset: s.last, Size: int32(mean)}
+	if !hasMore || s.full(count, b.Bytes, next) || s.isScattered(b.Bytes, s.last) {
+		return 0
+	}
+	return int(min(int64(min(s.maxMessages-count, largeMessages))*mean, remote.MaxBytes))
+}
+
 // leaveRun completes the decision of a pull with fetched records. If the next pull would fetch, too, it lets the cache
-// request the following run.
-func (s *scan) leaveRun(ctx context.Context) {
+// request the following run. It returns what that pull wants.
+func (s *scan) leaveRun(ctx context.Context) *remote.Want {
 	d, run := &s.b.Decision, s.fetchedRun
 	d.Fetched = true
 	next := s.want(s.b.NextOffset, d.From)
@@ -151,6 +193,7 @@ func (s *scan) leaveRun(ctx context.Context) {
 		next.Physical = remote.Expired
 	}
 	s.fetched().Leave(ctx, run, *next, d.SuggestSlave)
+	return next
 }
 
 // readExpired answers a pull below the queue with the records of a slave, if one may still have them. Otherwise it
@@ -175,7 +218,7 @@ func (s *scan) readExpired(ctx context.Context, off int64) error {
 		return ctx.Err()
 	}
 	s.fetchedRun = run
-	defer s.leaveRun(ctx)
+	defer s.endFetch(ctx, off)
 	b.MinOffset = min(max(run.First, oldest), b.MinOffset) // the slave may lack the last trim
 	b.Lost = max(b.MinOffset-max(off, 0), 0)
 	switch {

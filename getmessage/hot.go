@@ -17,8 +17,13 @@ const (
 	cold             // copies that were read by system call
 )
 
-// maxQueries limits the system calls for the residency of a batch's records.
+// maxQueries limits the system calls for the residency of a batch's records. A large pull may make as many for each 32
+// records that it has.
 const maxQueries = 8
+
+func (s *scan) mayQuery() bool {
+	return s.queries < maxQueries || s.isLarge && s.queries < maxQueries+len(s.b.records)*maxQueries/defaultMessages
+}
 
 // load makes the bytes of a record available. It returns full if the residency of the record differs from
 // that of the batch: the record is then left for the next pull.
@@ -52,7 +57,7 @@ func (s *scan) resident(e consumequeue.Entry) bool {
 		return true
 	}
 	at := e.Offset - s.segmentBase
-	if p, _ := s.mapping.Lookup(at, int64(e.Size)); p == pagecache.OnDisk || s.queries >= maxQueries {
+	if p, _ := s.mapping.Lookup(at, int64(e.Size)); p == pagecache.OnDisk || !s.mayQuery() {
 		return false
 	}
 	s.mode = hot // extent uses the limits of this mode

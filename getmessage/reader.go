@@ -50,7 +50,7 @@ type Log interface {
 type Queue interface {
 	// Bounds returns the offset of the first message that the queue still has, and the one after the last.
 	Bounds(ctx context.Context) (min, max int64, err error)
-	// FileEntries returns the number of entries in a queue file. A pull ends at the end of a file.
+	// FileEntries returns the number of entries in a queue file. With RocketMQ's limits a pull ends with its file.
 	FileEntries() int64
 	// Slice returns encoded entries from an offset within the bounds on, as many as are adjacent in memory, and a
 	// reference to them, which can be nil. It returns no entries if they are missing.
@@ -67,7 +67,7 @@ type Queue interface {
 // Reader answers pulls from one log. Set its fields before the first Get. All methods may be called concurrently.
 type Reader struct {
 	Log    Log
-	Limits Limits // without zeros: see [Limits.WithDefaults]
+	Limits Limits // after [Limits.WithDefaults] they do not depend on the request
 	// Threshold returns the distance in bytes from the end of the log up to which data is assumed to be resident. Each
 	// pull calls it once.
 	Threshold func() int64
@@ -143,8 +143,7 @@ func (r *Reader) get(ctx context.Context, q Queue, req *Request, b *Batch) error
 		reader:    readahead.Name{Group: req.Group, Topic: req.Topic, QueueID: req.QueueID},
 		continues: continues, wasCold: wasCold, logMax: logMax, threshold: b.Decision.Threshold, fresh: r.Log.Fresh()}
 	s.fetchMode = generation.FetchModeOf(req)
-	s.maxMessages, s.maxBytes = req.limits()
-	s.maxEntries = max((s.Limits.FilterBytes+consumequeue.EntrySize-1)/consumequeue.EntrySize, int64(s.maxMessages))
+	s.setLimits(req)
 	if done {
 		b.Lost = b.MinOffset - max(req.Offset, 0)
 		return s.readExpired(ctx, req.Offset)
@@ -176,7 +175,7 @@ func (r *Reader) get(ctx context.Context, q Queue, req *Request, b *Batch) error
 	}
 	s.decide()
 	if s.fetchedRun != nil {
-		s.leaveRun(ctx)
+		s.endFetch(ctx, req.Offset)
 	}
 	return nil
 }

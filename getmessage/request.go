@@ -1,19 +1,19 @@
 package getmessage
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
+	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/generation"
 )
 
 // Request is one pull.
 //
-// The store's [Limits] apply, too, whatever MaxMessages and MaxBytes allow. By default a batch has at most 32 messages
-// and 256 KiB, only 8 messages and 64 KiB are read from disk for one pull alone, and a filter examines 800 messages.
-// Raise Options.Limits of the store for larger batches. A batch also ends with a queue file, and before the first
-// record that is not resident. So a short batch is not the end of the queue: compare NextOffset with MaxOffset. The
-// first message that matches is returned whatever its size.
+// A request for 500 messages gets up to 500, unless the store's [Limits] are set lower. A batch can be shorter: it ends
+// where resident records meet those on disk, for example. So a short batch is not the end of the queue: compare
+// NextOffset with MaxOffset. The first message that matches is returned whatever its size.
 type Request struct {
 	Group   string // consumer group
 	Topic   string
@@ -23,10 +23,9 @@ type Request struct {
 	// Advance makes Store.Pull and Store.PullAny set Offset to the NextOffset of each batch that they return, so that a
 	// loop of pulls reads on. Store.Get ignores it: Get never changes a request.
 	Advance bool
-	// MaxMessages limits the number of messages; 0: 32. A number above 32 has an effect only if the store's
-	// Options.Limits allow it, too. Below 0 it is 1, as RocketMQ treats 0.
+	// MaxMessages limits the number of messages; 0: 32. Below 0 it is 1, as RocketMQ treats 0.
 	MaxMessages int
-	MaxBytes    int64  // of all records; 0: 128 MiB, which is also the maximum
+	MaxBytes    int64  // of all records, at most 128 MiB; 0: the store's Limits
 	Filter      Filter // nil: all messages
 	// CheckAll checks the topic and the inner lengths of every record. By default a pull of resident records does that for
 	// the first and the last one, which is faster, until a corrupt record is known. Set it if the records go to a
@@ -48,6 +47,11 @@ type mark = generation.RequestMark
 // Limits are upper limits of a batch, whatever the request allows. The first message that matches is always
 // returned, whatever its size.
 //
+// The defaults of the fields are RocketMQ's, and apply to requests for up to 32 messages. For a larger request, the
+// fields that are 0 allow 65,536 messages and its MaxBytes, or else 8 MiB, and a filter examines 25 entries for each
+// requested message. On disk and at a slave, such a batch also ends once it has passed so many records of other queues
+// that their readers could no longer share its reads.
+//
 // If both disk limits of a store are 0, records that were read ahead count as resident here.
 // See [Reader.IncludeLoaded].
 type Limits struct {
@@ -63,17 +67,24 @@ type Limits struct {
 const (
 	defaultFilterBytes = 16000 // source: MessageStoreConfig, as for the other defaults
 	defaultMessages    = 32
+	defaultBytes       = 256 << 10
+	defaultDiskCount   = 8
+	defaultDiskBytes   = 64 << 10
 	minPullBytes       = 100
 	maxPullBytes       = 128 << 20
+
+	// The defaults for a request for more than defaultMessages. They bound the memory of its batch.
+	largeMessages = 1 << 16
+	largeBytes    = 8 << 20
 )
 
 // WithDefaults returns the limits with the defaults for those that are 0, or an error for negative ones.
 func (l Limits) WithDefaults() (Limits, error) {
 	err := errors.Join(
-		setDefault("MemoryBytes", &l.MemoryBytes, 256<<10),
-		setDefault("MemoryMessages", &l.MemoryMessages, 32),
-		setDefault("DiskBytes", &l.DiskBytes, 64<<10),
-		setDefault("DiskMessages", &l.DiskMessages, 8),
+		setDefault("MemoryBytes", &l.MemoryBytes, defaultBytes),
+		setDefault("MemoryMessages", &l.MemoryMessages, defaultMessages),
+		setDefault("DiskBytes", &l.DiskBytes, defaultDiskBytes),
+		setDefault("DiskMessages", &l.DiskMessages, defaultDiskCount),
 		setDefault("FilterBytes", &l.FilterBytes, defaultFilterBytes))
 	return l, err
 }
@@ -88,14 +99,40 @@ func setDefault[T int | int64](name string, limit *T, value T) error {
 	return nil
 }
 
-// limits returns the limits of a request.
-func (r *Request) limits() (messages int, bytes int64) {
-	messages, bytes = r.MaxMessages, maxPullBytes
-	if messages == 0 {
-		messages = defaultMessages
+// setLimits combines the limits of the reader with those of a request.
+func (s *scan) setLimits(req *Request) {
+	s.maxMessages, s.maxBytes = cmp.Or(req.MaxMessages, defaultMessages), maxPullBytes
+	if req.MaxBytes != 0 {
+		s.maxBytes = min(max(req.MaxBytes, minPullBytes), maxPullBytes)
 	}
-	if r.MaxBytes != 0 {
-		bytes = min(max(r.MaxBytes, minPullBytes), maxPullBytes)
+	set, l := &s.Limits, &s.limits
+	*l = Limits{defaultBytes, defaultMessages, defaultDiskBytes, defaultDiskCount, defaultFilterBytes}
+	s.isLarge = s.maxMessages > defaultMessages && set.hasDefault()
+	if s.isLarge {
+		s.maxMessages = min(s.maxMessages, max(largeMessages, set.MemoryMessages, set.DiskMessages))
+		l.MemoryMessages, l.MemoryBytes = largeMessages, largeBytes
+		if req.MaxBytes != 0 {
+			l.MemoryBytes = s.maxBytes
+		}
+		l.DiskMessages = max(l.DiskMessages, cmp.Or(set.MemoryMessages, l.MemoryMessages))
+		l.DiskBytes = max(l.DiskBytes, cmp.Or(set.MemoryBytes, l.MemoryBytes))
+		perMessage := int64(defaultFilterBytes / defaultMessages)
+		l.FilterBytes = min(int64(min(s.maxMessages, largeMessages))*perMessage, largeMessages*consumequeue.EntrySize)
 	}
-	return messages, bytes
+	override(&l.MemoryBytes, set.MemoryBytes)
+	override(&l.MemoryMessages, set.MemoryMessages)
+	override(&l.DiskBytes, set.DiskBytes)
+	override(&l.DiskMessages, set.DiskMessages)
+	override(&l.FilterBytes, set.FilterBytes)
+	s.maxEntries = max((l.FilterBytes+consumequeue.EntrySize-1)/consumequeue.EntrySize, int64(s.maxMessages))
+}
+
+func (l *Limits) hasDefault() bool {
+	return l.MemoryBytes == 0 || l.MemoryMessages == 0 || l.DiskBytes == 0 || l.DiskMessages == 0 || l.FilterBytes == 0
+}
+
+func override[T int | int64](limit *T, value T) {
+	if value != 0 {
+		*limit = value
+	}
 }

@@ -32,6 +32,8 @@ type scan struct {
 	maxMessages int
 	maxBytes    int64
 	maxEntries  int64 // that the pull reads, however many the filter rejects
+	limits      Limits
+	isLarge     bool // the request is for more messages than the default limits allow: see Limits
 
 	first     int64 // queue offset of the first message that this log has
 	logMax    int64
@@ -49,6 +51,7 @@ type scan struct {
 	// buffer contains the last copies, or is nil. The batch had beforeBuffer records when they were read.
 	buffer       *readahead.Buffer
 	beforeBuffer int
+	origin       int64 // physical offset at which the copies begin
 
 	mode                     mode  // of the batch's records
 	queries                  int   // system calls that asked about residency
@@ -99,12 +102,18 @@ func (s *scan) run(ctx context.Context, off int64) error {
 	return nil
 }
 
-// end returns the queue offset at which a pull ends that begins at another one: the end of the queue or of its
-// file, or where the filter has rejected enough.
+// end returns the queue offset at which a pull ends that begins at another one: the end of the queue, or where the
+// filter has rejected enough. Only a large pull continues in the next file.
 func (s *scan) end(off int64) int64 {
+	if s.isLarge {
+		return off + min(s.maxEntries, s.b.MaxOffset-off)
+	}
 	per := s.q.FileEntries()
 	return off + min(s.maxEntries, min(s.b.MaxOffset, off-off%per+per)-off)
 }
+
+// maxStep limits the entries that are examined at once, because the bytes of their records may not fit into the batch.
+const maxStep = 1024
 
 // entries reads the records of encoded entries, the first for offset off. It returns the offset after the last
 // entry that it used, and whether the batch is full.
@@ -113,6 +122,9 @@ func (s *scan) entries(ctx context.Context, entries []byte, off, end int64) (nex
 	for len(entries) >= consumequeue.EntrySize && off < end {
 		n := 0
 		rest := entries[:min(int64(len(entries)), (end-off)*consumequeue.EntrySize)]
+		if s.isLarge {
+			rest = rest[:min(len(rest), maxStep*consumequeue.EntrySize)]
+		}
 		switch {
 		case skipping:
 		case s.wasCold && s.mode == 0: // the prefetches of hotRecords would probably be in vain
@@ -203,9 +215,9 @@ func (s *scan) full(count int, bytes int64, e consumequeue.Entry) bool {
 	case count > s.maxMessages, bytes > s.maxBytes:
 		return true
 	case resident:
-		return bytes > s.Limits.MemoryBytes || count > s.Limits.MemoryMessages
+		return bytes > s.limits.MemoryBytes || count > s.limits.MemoryMessages
 	case s.extendsCold(): // see loadCold
-		return s.exceedsDisk(count, bytes) && (bytes > s.Limits.MemoryBytes || count > s.Limits.MemoryMessages)
+		return s.exceedsDisk(count, bytes) && (bytes > s.limits.MemoryBytes || count > s.limits.MemoryMessages)
 	default:
 		return s.exceedsDisk(count, bytes)
 	}

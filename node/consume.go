@@ -46,7 +46,7 @@ type ConsumeOptions struct {
 	Skip func(*GapError) error
 
 	// MaxMessages, MaxBytes and Filter are those of [getmessage.Request]. By default a batch has at most 32 messages.
-	// For more, also raise Options.Store.Limits. Messages that the filter rejects count as consumed.
+	// Messages that the filter rejects count as consumed.
 	MaxMessages int
 	MaxBytes    int64
 	Filter      getmessage.Filter

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/parts"
 )
 
 // pullJSON is the answer to a pull.
@@ -64,6 +65,7 @@ memory. hybrid equals residency here.`,
 			if req.MaxMessages <= 0 {
 				req.MaxMessages = -1 // what 0 means to RocketMQ
 			}
+			parts.SetupOf(&o).FixedLimits = true
 			if slave {
 				o.Role = getmessage.Slave
 			}

@@ -18,6 +18,7 @@ type Cache struct {
 	rations   iosched.Line // see rationed
 	loads     sync.WaitGroup
 	delivered atomic.Int64 // bytes
+	spread    atomic.Int64 // see Spread
 
 	mu       sync.Mutex
 	budget   int64
@@ -54,6 +55,7 @@ func New(log Log, o Options) *Cache {
 	}
 	c := &Cache{disk: newDisk(log, o), budget: o.Budget, batches: map[batchKey]*batch{}}
 	c.rations.Limit = maxRationed
+	c.spread.Store(o.Budget / spreadShare)
 	c.streams = streams{costs: &c.disk.costs, readingQueues: o.ReadingQueues, queues: map[Name]*queueStreams{}}
 	return c
 }
@@ -82,9 +84,15 @@ func (c *Cache) SetBudget(budget int64) {
 	defer c.mu.Unlock()
 	if budget != c.budget {
 		c.budget = budget
+		c.spread.Store(budget / spreadShare)
 		c.retire()
 	}
 }
+
+const spreadShare = 6
+
+// Spread returns the bytes of other queues that one pull may pass, so that the cache can keep them for their readers.
+func (c *Cache) Spread() int64 { return c.spread.Load() }
 
 // Reset discards all bytes that were read or are being read, and all streams. Call it after a truncation.
 func (c *Cache) Reset() {

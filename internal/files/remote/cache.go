@@ -22,6 +22,9 @@ const (
 	// sweptBytes replaces firstBytes for a prefetch. The source scans about so many bytes for each queue of the sweep
 	// before it can answer, and 1,000 times firstBytes take longer than [Patience] on a cloud volume.
 	sweptBytes = 8 << 10
+	// maxFilling is the number of readers up to which one waits for more records than it has. A loop over many queues
+	// would wait for the round trips of each in turn.
+	maxFilling = 16
 )
 
 // Store is what a cache needs to know of its store.
@@ -124,13 +127,14 @@ func (c *Cache) Stats() Stats {
 func (c *Cache) enter(w *Want, floor int64, g *generation.Generation) *Run {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if run := c.find(w, floor, g); run != nil {
+	mayWait := w.More == 0 || max(len(c.readers), c.swept) <= maxFilling && !c.isStalled.Load()
+	if run := c.find(w, floor, g); run != nil && (mayWait || run.isDone()) {
 		return run
 	}
-	if w.Physical == Unknown || c.closed {
+	if w.Physical == Unknown || c.closed || !mayWait {
 		return nil
 	}
-	r, run := c.readers[w.Name], c.newRun(w, floor, g, firstBytes)
+	r, run := c.readers[w.Name], c.newRun(w, floor, g, max(firstBytes, w.More))
 	run.isSequential = r != nil && r.isContinuedBy(w)
 	isDoubtful := c.isStalled.Load() || time.Since(c.lastLate) < crowdedIdleTime
 	if w.returnsLater() && !c.park(run) && isDoubtful {

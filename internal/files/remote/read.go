@@ -34,6 +34,8 @@ type Want struct {
 	FirstOnly   bool // see Request; only with Expired
 	// Impatient is set for a reader that has other queues, and waits for expired messages with [Cache.Prefetch].
 	Impatient bool
+	// More is 0 unless the reader adds to a batch that has records. It is the bytes for which that batch has room.
+	More int
 
 	// Missed is set by [Cache.Read] if the message was not requested before the reader needed it.
 	Missed bool
@@ -41,7 +43,9 @@ type Want struct {
 
 // returnsLater reports whether the reader rather reads other queues than wait for the source. A reader of a backlog
 // always waits, because it has to learn whether to use its own disk.
-func (w *Want) returnsLater() bool { return w.Impatient && w.Physical == Expired && !w.FirstOnly }
+func (w *Want) returnsLater() bool {
+	return w.Impatient && w.Physical == Expired && !w.FirstOnly && w.More == 0
+}
 
 // Offers reports whether the source should supply a reader's record at a physical offset, which can be [Expired].
 func (c *Cache) Offers(ctx context.Context, name Name, physical int64) bool {
@@ -86,7 +90,7 @@ func (c *Cache) Holds(name Name, offset int64) bool {
 }
 
 // errNoRun is the error of a reader whose run is gone, and that does not know the place of its record. An impatient
-// reader also gets it if its run has no room.
+// reader also gets it if its run has no room, and one that wants more if it should not wait for that.
 var errNoRun = errors.New("the message is not requested")
 
 // Unknown stands for the physical offset of a record that the cache holds: see [Cache.Holds].

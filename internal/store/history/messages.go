@@ -2,7 +2,6 @@ package history
 
 import (
 	"context"
-	"math"
 
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/store/view"
@@ -17,7 +16,7 @@ func (h *History) Archived(
 	defer b.Release()
 	began, request := q.Generation(), getmessage.Request{Topic: q.Topic(), QueueID: q.ID(), Offset: from}
 	for ; request.Offset < to && q.HasArchived(ctx); request.Offset = max(b.NextOffset, b.MinOffset) {
-		request.MaxMessages = int(min(to-request.Offset, math.MaxInt32))
+		request.MaxMessages = int(min(to-request.Offset, 32)) // the caller may stop early
 		err := h.repeat(ctx, q, func() (bool, error) {
 			err := h.Get(ctx, &request, &b)
 			return err == nil && b.Status != getmessage.OffsetFoundNull, err

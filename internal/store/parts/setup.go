@@ -6,6 +6,8 @@ import "github.com/warmlog/warmlog/internal/store/retention"
 type Setup struct {
 	// ClientMark is dedup.Options.ClientMark.
 	ClientMark string
+	// FixedLimits applies the defaults of Options.Limits to requests of any size, as RocketMQ does.
+	FixedLimits bool
 	// Repairing is recovery.Settings.Repairing.
 	Repairing bool
 	// KeepsOwnLog is set for a slave that will lead without a copy of another log.

@@ -1,0 +1,52 @@
+package memory_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/testing/backlog"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
+)
+
+// openBacklog opens an evicted store whose queues alternate, and returns a reader of 500 messages for each of them.
+func openBacklog(t *testing.T, queues int32, count int64, o warmlog.Options) (*warmlog.Store, []backlog.Reader) {
+	built := storetest.New(t, t.TempDir(), storetest.Options{SegmentSize: 4 << 20})
+	var readers []backlog.Reader
+	for id := range queues {
+		request := getmessage.Request{Group: "g", Topic: "t", QueueID: id, MaxMessages: 500}
+		readers = append(readers, backlog.Reader{Request: request, End: count})
+	}
+	for i := range int32(count) * queues {
+		built.Add("t", i%queues, 1024)
+	}
+	built.Flush()
+	evict(t, built.Dir())
+	o.ReadOnly = true
+	s := open(t, built.Dir(), o)
+	evict(t, built.Dir())
+	return s, readers
+}
+
+func TestLargePullsFromDiskAreFull(t *testing.T) {
+	for want, limits := range map[int]getmessage.Limits{500: {}, 100: {MemoryMessages: 100}, 20: {DiskMessages: 20}} {
+		s, readers := openBacklog(t, 4, 1100, warmlog.Options{Limits: limits, ReadAheadBytes: 64 << 20})
+		var b getmessage.Batch
+		for pull := range 2 * len(readers) {
+			must(t, readers[pull%len(readers)].Next(s, &b))
+			if got := len(b.Records()); got != want || !b.Decision.Cold {
+				t.Errorf("%+v: pull %d has %d messages, cold: %t", limits, pull, got, b.Decision.Cold)
+			}
+		}
+		b.Release()
+	}
+}
+
+func TestLargePullsOfManyQueuesShareTheirReads(t *testing.T) {
+	s, readers := openBacklog(t, 100, 200, warmlog.Options{ReadAheadBytes: 4 << 20})
+	r := backlog.Replay(t, s, readers, len(readers), time.Minute)
+	if cold := s.Stats().Cold; cold.Reads > readers[0].End*int64(len(readers))/4 || cold.ReadBytes > 3*r.Delivered {
+		t.Errorf("%d bytes of records take %d reads of %d bytes", r.Delivered, cold.Reads, cold.ReadBytes)
+	}
+}
