@@ -9,6 +9,7 @@ import (
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/files/reserve"
@@ -52,12 +53,11 @@ type Appended struct {
 // Append is [Store.Put] for one message, with the store's durability. If an error comes with a place, whose Size is not
 // 0, or is [ErrFailed], the message may be stored: a retry is only safe with a UniqueKey.
 func (s *Store) Append(ctx context.Context, m *message.Message) (Appended, error) {
-	return s.AppendWith(ctx, m, StoreDefault)
+	return s.appendOne(ctx, m, StoreDefault)
 }
 
-// AppendWith is [Store.Append] with a durability for this message. In a Flushed store all messages are
-// flushed.
-func (s *Store) AppendWith(ctx context.Context, m *message.Message, d Durability) (Appended, error) {
+// appendOne appends a message without an allocation.
+func (s *Store) appendOne(ctx context.Context, m *message.Message, d Durability) (Appended, error) {
 	b := batches.Get().(*appendBatch)
 	defer b.giveBack()
 	err := s.submit(ctx, b, d, nil, m)
@@ -67,11 +67,6 @@ func (s *Store) AppendWith(ctx context.Context, m *message.Message, d Durability
 	at := b.result(0)
 	at.Replicas, err = s.commitAll(ctx, b.end, b.replicas, d)
 	return at, err
-}
-
-// AppendAll is [Store.Put] with a durability as its only option.
-func (s *Store) AppendAll(ctx context.Context, ms []*message.Message, d Durability) ([]Appended, error) {
-	return s.Put(ctx, PutOptions{Durability: d}, ms...)
 }
 
 // appendBatch holds the messages of one append.
@@ -188,18 +183,21 @@ func (s *Store) tryWrite(ctx context.Context, b *appendBatch, ms []*message.Mess
 	}
 	from := 0
 	for i, q := range b.queues { // the buffer does not move any more
-		p := commitlog.Record{Data: b.buf[from:b.ends[i]], Continues: true}
+		b.records = append(b.records, commitlog.Record{Data: b.buf[from:b.ends[i]], Continues: true})
+		p := &b.records[i]
 		if q != nil {
 			p.Queue = q.Next()
 		}
-		if i == 0 {
-			p.SetExpectation(b.expected)
+		if i == 0 && b.expected != nil {
+			private.Of(p).SetExpectation(b.expected)
 		}
-		p.SetAccess(access)
+		if i == 0 && access != reserve.None {
+			private.Of(p).SetAccess(access)
+		}
 		if b.submitted && ms[i].QueueID == work.DeletionQueue && ms[i].Topic == JournalTopic {
-			p.SetEffect(s.effectOfDeletion(b.deleted))
+			private.Of(p).SetEffect(s.effectOfDeletion(b.deleted))
 		}
-		b.records, from = append(b.records, p), b.ends[i]
+		from = b.ends[i]
 	}
 	put := (*commitlog.Appender).Append
 	if b.buffered && !b.replicas.waits() { // else replicas could get the records only after the write of their batch

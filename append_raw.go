@@ -3,6 +3,7 @@ package warmlog
 import (
 	"errors"
 
+	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/files/reserve"
 	"github.com/warmlog/warmlog/internal/store/trim"
 )
@@ -29,7 +30,7 @@ func (s *Store) putRaw(off int64, b []byte) error {
 		if frees {
 			access = reserve.All
 		}
-		if err := s.appender.AppendRawWith(access, at, rest[:n]); err != nil || n == len(rest) {
+		if err := private.Of(s.appender).AppendRawWith(access, at, rest[:n]); err != nil || n == len(rest) {
 			return err
 		}
 		err = s.appender.AppendRaw(at+int64(n), rest[n:])

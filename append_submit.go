@@ -32,20 +32,19 @@ func (p Priority) origin() work.Origin {
 	return work.Origin(p)
 }
 
-// Submit is [Store.AppendAll] in two steps, for a caller that orders its appends with a lock. After an error other
+// Submit is [Store.Put] in two steps, for a caller that orders its appends with a lock. After an error other
 // than [ErrFailed] nothing was written. wait waits for durability and replicas. Both fail with [ErrRole] in another
 // term.
 func (r Replica) Submit(ctx context.Context, term int64, p Priority, ms ...*message.Message) (at []Appended, wait func(context.Context) error, err error) {
-	at, waitAs, err := r.SubmitAs(ctx, work.Class{}, term, p, ms...)
+	at, waitAs, err := r.submitAs(ctx, work.Class{}, term, p, ms...)
 	if err != nil {
 		return nil, nil, err
 	}
 	return at, func(ctx context.Context) error { return waitAs(ctx, work.Class{}) }, nil
 }
 
-// SubmitAs is [Replica.Submit] for the packages of this module, which can name a class of writes. p applies only if
-// the class has the origin work.New. wait takes the class of its own caller, which may only depend on the write.
-func (r Replica) SubmitAs(
+// submitAs is [privateStore.Submit] with a priority, which applies only if the class has the origin work.New.
+func (r Replica) submitAs(
 	ctx context.Context, class work.Class, term int64, p Priority, ms ...*message.Message,
 ) (at []Appended, wait func(context.Context, work.Class) error, err error) {
 	if len(ms) == 0 {

@@ -120,7 +120,7 @@ func (h archiveHost) Leads() bool {
 
 func (h archiveHost) Append(ctx context.Context, term int64, origin work.Origin, m *message.Message) (int64, error) {
 	class, r := work.Class{Origin: origin, ReplicasOptional: true}, h.s.Replica()
-	at, wait, err := r.SubmitAs(ctx, class, term, Ordinary, m)
+	at, wait, err := r.submitAs(ctx, class, term, Ordinary, m)
 	if err != nil {
 		return 0, err
 	}

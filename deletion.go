@@ -56,18 +56,6 @@ func (s *Store) DeleteQueue(ctx context.Context, topic string, id int32) error {
 	return s.deleteQueues(ctx, scope{topic: topic, id: id})
 }
 
-// SubmitDeletion is [Store.DeleteTopic] in the two steps of [Replica.Submit], for the packages of this module. It
-// returns the physical offset after its records. The caller must call wait, and may call it again after an error.
-func (r Replica) SubmitDeletion(
-	ctx context.Context, d work.Deletion,
-) (end int64, wait func(context.Context) error, err error) {
-	x, err := r.submitDeletion(ctx, scope{topic: d.Topic, isTopic: true}, d.Term, d.With)
-	if err != nil {
-		return 0, nil, err
-	}
-	return x.written.end, x.wait, nil
-}
-
 // scope is the topic or queue that a deletion concerns.
 type scope struct {
 	topic   string

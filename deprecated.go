@@ -3,10 +3,12 @@ package warmlog
 import (
 	"context"
 	"fmt"
+	"iter"
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/store/keyindex"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/pagecache"
 )
@@ -145,3 +147,49 @@ func (s *Store) StartOver(ctx context.Context) error { return s.Replica().StartO
 //
 // Deprecated: Use [Replica.Truncate].
 func (s *Store) Truncate(ctx context.Context, off int64) error { return s.Replica().Truncate(ctx, off) }
+
+// AppendWith is [Store.Append] with a durability for this message.
+//
+// Deprecated: Use [Store.Put] with [PutOptions].Durability.
+func (s *Store) AppendWith(ctx context.Context, m *message.Message, d Durability) (Appended, error) {
+	return s.appendOne(ctx, m, d)
+}
+
+// AppendAll is [Store.Put] with a durability as its only option.
+//
+// Deprecated: Use [Store.Put].
+func (s *Store) AppendAll(ctx context.Context, ms []*message.Message, d Durability) ([]Appended, error) {
+	return s.Put(ctx, PutOptions{Durability: d}, ms...)
+}
+
+// Follow is [Store.FollowFrom] from a queue offset on. 0 is the oldest message that the queue still has.
+//
+// Deprecated: Use [Store.FollowFrom], with the zero Position or with [PositionAt].
+func (s *Store) Follow(ctx context.Context, topic string, queue int32, from int64) iter.Seq2[Item, error] {
+	return s.FollowFrom(ctx, topic, queue, PositionAt(from))
+}
+
+// FollowLog is [Store.FollowLogFrom] from a physical offset on. 0 is the oldest record.
+//
+// Deprecated: Use [Store.FollowLogFrom], with the zero Position or with [PositionAt].
+func (s *Store) FollowLog(ctx context.Context, from int64) iter.Seq2[Item, error] {
+	return s.FollowLogFrom(ctx, PositionAt(from))
+}
+
+// SubmitAs is [Replica.Submit] with a class of writes, whose type is internal.
+//
+// Deprecated: Use [Replica.Submit].
+func (r Replica) SubmitAs(
+	ctx context.Context, class work.Class, term int64, p Priority, ms ...*message.Message,
+) (at []Appended, wait func(context.Context, work.Class) error, err error) {
+	return r.submitAs(ctx, class, term, p, ms...)
+}
+
+// SubmitDeletion is [Store.DeleteTopic] in two steps. The type of its argument is internal.
+//
+// Deprecated: Use [Store.DeleteTopic].
+func (r Replica) SubmitDeletion(
+	ctx context.Context, d work.Deletion,
+) (end int64, wait func(context.Context) error, err error) {
+	return privateStore{r.Store}.SubmitDeletion(ctx, d)
+}

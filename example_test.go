@@ -126,7 +126,7 @@ func ExampleStore_Follow() {
 	for _, body := range []string{"one", "two"} {
 		store.AppendAsync(&message.Message{Topic: "orders", Body: []byte(body)}, warmlog.Written, nil)
 	}
-	for item, err := range reader.Follow(ctx, "orders", 0, 0) {
+	for item, err := range reader.FollowFrom(ctx, "orders", 0, warmlog.Position{}) {
 		if err != nil {
 			log.Fatal(err)
 		}

@@ -12,8 +12,8 @@ import (
 	"github.com/warmlog/warmlog/message"
 )
 
-// Item is a record of [Store.Follow], [Store.FollowMessages] or [Store.FollowLog]. Its view is read-only, and valid
-// until the next iteration: keep it with [message.View.Clone]. An item that comes with an error has no view.
+// Item is a record of [Store.FollowFrom], [Store.FollowMessages] or [Store.FollowLogFrom]. Its view is read-only, and
+// valid until the next iteration: keep it with [message.View.Clone]. An item that comes with an error has no view.
 type Item struct {
 	message.View
 	// Next is the offset to resume from, also beside an error. After a deletion or truncation, a saved offset can name
@@ -23,8 +23,9 @@ type Item struct {
 	Position Position
 }
 
-// Follow iterates over the messages of a queue from a queue offset on, and waits for new ones. 0 is the oldest message
-// that the queue still has. Follow verifies checksums. After these errors the iteration continues, at the item's Next:
+// FollowFrom iterates over the messages of a queue from a position on, and waits for new ones. The zero Position is the
+// oldest message that the queue still has, and [PositionAt] makes one of an offset. FollowFrom verifies checksums.
+// After these errors the iteration continues, at the item's Next:
 //
 //   - [ErrCorrupt]: a record was skipped. With Options.Strict the iteration ends instead.
 //   - [ErrGone]: messages expired before they were read.
@@ -32,12 +33,9 @@ type Item struct {
 //     goes back to the beginning of the truncated segment, and so repeats messages.
 //
 // Any other error ends it, such as that of ctx or [ErrClosed].
-func (s *Store) Follow(ctx context.Context, topic string, queue int32, from int64) iter.Seq2[Item, error] {
-	return s.FollowFrom(ctx, topic, queue, Position{next: max(from, 0)})
-}
-
-// FollowFrom is [Store.Follow] from a saved position. If the reader cannot continue exactly there, the first item has
-// the report of [Store.Resume] as its error, and the iteration continues.
+//
+// If the reader cannot continue exactly at a saved position, the first item has the report of [Store.Resume] as its
+// error, and the iteration continues.
 func (s *Store) FollowFrom(ctx context.Context, topic string, queue int32, from Position) iter.Seq2[Item, error] {
 	return func(yield func(Item, error) bool) {
 		var b getmessage.Batch
@@ -64,18 +62,12 @@ func (s *Store) FollowFrom(ctx context.Context, topic string, queue int32, from 
 	}
 }
 
-// FollowLog iterates over every record of the log in physical order, and waits for new ones. That includes deleted
+// FollowLogFrom iterates over every record of the log in physical order, and waits for new ones. That includes deleted
 // messages, cancelled timers, open transactions and the store's own records. To get only the messages that consumers
 // get, use [Store.FollowMessages].
 //
-// from is 0 for the oldest record, or the Next of an item, which is a physical offset. The errors are those of
-// [Store.Follow].
-func (s *Store) FollowLog(ctx context.Context, from int64) iter.Seq2[Item, error] {
-	return s.FollowLogFrom(ctx, Position{next: max(from, 0)})
-}
-
-// FollowLogFrom is [Store.FollowLog] from the position of one of its items: see [Store.FollowFrom]. It yields every
-// record, also deleted ones: see [Store.FollowMessages].
+// from is the zero Position for the oldest record, the position of one of its items, or [PositionAt] the physical
+// offset of a record. The errors are those of [Store.FollowFrom].
 func (s *Store) FollowLogFrom(ctx context.Context, from Position) iter.Seq2[Item, error] {
 	return func(yield func(Item, error) bool) {
 		c := s.newCursor(ctx, "the log", from, yield)

@@ -51,6 +51,10 @@ func anchorOf(v *message.View) anchored {
 	return anchored{anchor{v.PhysicalOffset(), max(checksum, 1)}, v.StoreTimestamp()}
 }
 
+// PositionAt returns the position of a queue offset, or of a physical offset for a reader of the log. An offset of 0 or
+// less is the oldest message.
+func PositionAt(offset int64) Position { return Position{next: max(offset, 0)} }
+
 // Offset returns the queue offset of the next message, or the physical offset for a reader of the log.
 func (p Position) Offset() int64 { return p.next }
 

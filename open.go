@@ -13,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/files/readahead"
@@ -322,7 +323,7 @@ func (s *Store) openAppender() error {
 		Flushed: s.options.Durability == Flushed, RecordCRC: s.options.RecordCRC,
 		Synced: s.observers.synced, Failed: s.logFailed, Durable: s.state.SetSynced,
 	}
-	o.SetStoreParts(s.reserve, &s.corrupt)
+	private.Of(&o).SetStoreParts(s.reserve, &s.corrupt)
 	var err error
 	s.appender, err = s.log.OpenAppender(s.recovered.End, s.recovered.Durable, newest, o)
 	if err != nil {

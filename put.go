@@ -41,7 +41,7 @@ type PutOptions struct {
 }
 
 // Put appends messages one after the other, and returns their places once all are durable and enough replicas have
-// them. It is the general append: [Store.Append], [Store.AppendWith] and [Store.AppendAll] are its short forms.
+// them. It is the general append, and [Store.Append] is its short form for one message.
 //
 // The batch is atomic, also across queues. Readers see all of its messages or none, and a crash, a power cut, a
 // fail-over or [ErrFailed] keeps all or none. Together the messages must be smaller than a segment. If one is refused,

@@ -20,7 +20,7 @@ import (
 // iteration began.
 //
 // Messages that were trimmed or have expired are left out without a report, also during the iteration. To notice that,
-// compare the queue offsets of the views, or use [Store.Follow].
+// compare the queue offsets of the views, or use [Store.FollowFrom].
 //
 // The iteration includes the messages in the [Archive], and waits while the bucket does not answer.
 func (s *Store) Messages(ctx context.Context, topic string, id int32, from int64) iter.Seq2[*message.View, error] {

@@ -114,6 +114,8 @@ type Store struct {
 	deletions    deletionState
 
 	access
+	//lint:ignore U1000 package private uses it
+	storeAccess
 
 	replicas    atomic.Pointer[replicas] // nil: appends do not wait for other stores
 	inherited   atomic.Int64             // the end of the log when the store last became a master

@@ -81,7 +81,7 @@ func (s *Store) appendPoints(ctx context.Context, class work.Class, term int64, 
 		if frees {
 			m.Flag = trim.FlagFrees
 		}
-		at, _, err := s.Replica().SubmitAs(ctx, class, term, Ordinary, m)
+		at, _, err := s.Replica().submitAs(ctx, class, term, Ordinary, m)
 		if err != nil {
 			return submitted{}, err
 		}

@@ -120,7 +120,7 @@ func BenchmarkAppendAll(b *testing.B) {
 func (a *appending) all(n int) {
 	batch := slices.Repeat([]*message.Message{a.msg}, 64)
 	for ; n > 0; n -= len(batch) {
-		_, err := a.store.AppendAll(context.Background(), batch[:min(n, len(batch))], warmlog.StoreDefault)
+		_, err := a.store.Put(context.Background(), warmlog.PutOptions{}, batch[:min(n, len(batch))]...)
 		check(a.b, err)
 	}
 }

@@ -118,7 +118,7 @@ func appendTo(b *testing.B, s *warmlog.Store, queues int, n int64) {
 		for ms = ms[:0]; len(ms) < 100; i++ {
 			ms = append(ms, &message.Message{Topic: topic, QueueID: int32(i % queues), Tags: "paid", Keys: fmt.Sprintf("key-%d", i), Body: body})
 		}
-		r, err := s.AppendAll(context.Background(), ms, warmlog.StoreDefault)
+		r, err := s.Put(context.Background(), warmlog.PutOptions{}, ms...)
 		check(b, err)
 		at = r[len(r)-1].PhysicalOffset
 	}

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/broker"
+	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/broker/config"
 )
 
@@ -14,6 +15,6 @@ func TestSettingThatIsGivenWithItsDefaultDropsAChange(t *testing.T) {
 	connect(t, b).configure("brokerPermission=4", "slaveReadEnable=false")
 	must(t, b.Close())
 
-	o.SetGiven(config.Given{"permission"})
+	private.Of(&o).SetGiven(config.Given{"permission"})
 	connect(t, open(t, o)).wantConfig("brokerPermission=6", "slaveReadEnable=false")
 }

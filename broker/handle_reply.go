@@ -34,7 +34,7 @@ func (b *Broker) sendReply(r *remoting.Request, answer *remoting.Command) error 
 		}
 	}
 	// A failed append is no error for the consumer, which would send the reply again.
-	stored, err := b.store.AppendWith(b.ctx, m, warmlog.StoreDefault)
+	stored, err := b.store.Append(b.ctx, m)
 	id := "0"
 	switch places := []warmlog.Appended{stored}; {
 	case err != nil:

@@ -82,8 +82,8 @@ func (b *Broker) send(r *remoting.Request) {
 			p.complete(stored, err)
 		})
 	case len(messages) > 1:
-		b.work.Go(func() { // AppendAll waits for the disk and for slaves
-			stored, err := b.store.AppendAll(b.ctx, messages, warmlog.StoreDefault)
+		b.work.Go(func() { // Put waits for the disk and for slaves
+			stored, err := b.store.Put(b.ctx, warmlog.PutOptions{}, messages...)
 			send.End()
 			p.complete(stored, err)
 		})

@@ -8,6 +8,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/broker/config"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
@@ -123,7 +124,7 @@ func (b *Broker) appendReturned(m *message.Message, group string, original *mess
 	}
 	ctx, class := b.ctx, work.Class{Origin: work.Accepted, Input: input}
 	replica := b.store.Replica()
-	_, wait, err := replica.SubmitAs(ctx, class, replica.Term(), warmlog.Ordinary, m)
+	_, wait, err := private.Of(replica.Store).Submit(ctx, class, replica.Term(), m)
 	if err != nil {
 		return err
 	}

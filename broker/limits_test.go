@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -17,7 +16,7 @@ import (
 func TestReturnedMessageCountsAsMemoryOfItsRequest(t *testing.T) {
 	b := open(t, broker.Options{Remoting: remoting.Options{MaxMemory: 256 << 10}})
 	waitfor.Call(t, "a ready master", b.Node().Ready)
-	stored, err := b.Store().AppendWith(t.Context(), &message.Message{Topic: "Orders", Body: make([]byte, 512<<10)}, warmlog.StoreDefault)
+	stored, err := b.Store().Append(t.Context(), &message.Message{Topic: "Orders", Body: make([]byte, 512<<10)})
 	must(t, err)
 	cmd := command(remoting.ConsumerSendBack, "group", "G", "offset", stored.PhysicalOffset, "delayLevel", -1)
 	if a, err := connect(t, b).conn.Call(t.Context(), cmd); err == nil {

@@ -124,23 +124,14 @@ type Options struct {
 	Store  warmlog.Options
 	Logger *slog.Logger // nil: logs are discarded
 
+	//lint:ignore U1000 package private uses it
+	optionsAccess
+
 	given        config.Given      // see SetGiven
 	asWritten    config.Properties // see SetAsWritten
 	saveInterval time.Duration     // set by tests
 	holdTime     time.Duration     // set by tests
 }
-
-// SetGiven names the settings that the operator has set by a flag or in the configuration file. The store drops a
-// change by UPDATE_BROKER_CONFIG when its setting is newly given, even with the default value.
-//
-// SetGiven is for the command warmlog. Its argument has an internal type, and other programs do not need it.
-func (o *Options) SetGiven(given config.Given) { o.given = given }
-
-// SetAsWritten has the settings that differ from the text of the configuration file, with their values in that text.
-// The store keeps a change by UPDATE_BROKER_CONFIG while that text stays the same.
-//
-// SetAsWritten is for the command warmlog. Its argument has an internal type, and other programs do not need it.
-func (o *Options) SetAsWritten(values config.Properties) { o.asWritten = values }
 
 const (
 	saveInterval = 5 * time.Second

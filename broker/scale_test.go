@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -226,7 +225,7 @@ func writeScaleTables(t testing.TB, dir string, factor int) {
 func (f *scaleFixture) addLeases() {
 	for i := range scaleQueues * f.factor {
 		m := &message.Message{Topic: fmt.Sprint("Other", i), Body: []byte("body")}
-		_, err := f.broker.Store().AppendWith(f.ctx, m, warmlog.StoreDefault)
+		_, err := f.broker.Store().Append(f.ctx, m)
 		must(f.t, err)
 		f.popWant(remoting.Success, remoting.PopMessage, "consumerGroup", fmt.Sprint("other", i), "topic", m.Topic)
 	}

@@ -44,14 +44,11 @@ type AppendOptions struct {
 	// Synced, if set, is called after each successful sync of a segment by a group commit.
 	Synced func(took time.Duration)
 
+	//lint:ignore U1000 package private uses it
+	appendOptionsAccess
+
 	reserve *reserve.Reserve // nil: the appender keeps one of its own
 	corrupt *corrupt.List
-}
-
-// SetStoreParts is for package warmlog. It makes the appender share the disk space that a store has reserved, and
-// accept the invalid bytes that are in its list of corrupt ranges.
-func (o *AppendOptions) SetStoreParts(r *reserve.Reserve, c *corrupt.List) {
-	o.reserve, o.corrupt = r, c
 }
 
 // Appender is the single writer of a log. All methods may be called concurrently.
@@ -82,6 +79,8 @@ type Appender struct {
 	moved wake.Point
 	//lint:ignore U1000 package wake uses it
 	signals
+	//lint:ignore U1000 package private uses it
+	appenderAccess
 
 	watermark watermark
 	group     groupCommit
@@ -118,20 +117,13 @@ type Record struct {
 	QueueOffset int64
 	StoreTime   int64 // ms since 1970
 
+	//lint:ignore U1000 package private uses it
+	recordAccess
+
 	expected *generation.Expectation
 	effect   generation.Effect
 	access   reserve.Access
 }
-
-// SetAccess is for package warmlog. In the first record, it lets the append use a part of the store's reserve.
-func (r *Record) SetAccess(a reserve.Access) { r.access = a }
-
-// SetExpectation is for package warmlog. It makes Append refuse all records of the call, unless the queue of this one
-// ends where e expects before the call. e may be nil.
-func (r *Record) SetExpectation(e *generation.Expectation) { r.expected = e }
-
-// SetEffect is for package warmlog. It makes Append call e once the record has its offsets.
-func (r *Record) SetEffect(e generation.Effect) { r.effect = e }
 
 // End returns the physical offset after the record.
 func (r *Record) End() int64 { return r.Offset + int64(len(r.Data)) }

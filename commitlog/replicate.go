@@ -55,10 +55,10 @@ func (a *Appender) ReadRaw(off int64, b []byte) (int, error) {
 // In Written mode they are visible when it returns, in Flushed mode after [Appender.Commit]. The records of a batch
 // wait for its last one. If the disk becomes full, a part may have been appended: see [Appender.End]. AppendRaw must
 // not be called concurrently, nor with Append.
-func (a *Appender) AppendRaw(off int64, b []byte) error { return a.AppendRawWith(reserve.None, off, b) }
+func (a *Appender) AppendRaw(off int64, b []byte) error { return a.appendRawWith(reserve.None, off, b) }
 
-// AppendRawWith is [Appender.AppendRaw] for package warmlog. The bytes may use a part of the store's reserve.
-func (a *Appender) AppendRawWith(access reserve.Access, off int64, b []byte) error {
+// appendRawWith is [Appender.AppendRaw] for bytes that may use a part of the store's reserve.
+func (a *Appender) appendRawWith(access reserve.Access, off int64, b []byte) error {
 	last, err := CheckRaw(off, b, a.log.SegmentSize())
 	headOnly := len(b) == message.BlankSize && LongBlank(off, b, a.log.SegmentSize()) > 0
 	listed, isCorrupt := a.listedAs(off, int64(len(b)))

@@ -3,13 +3,14 @@ package group
 import (
 	"context"
 
+	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/schedule/journal"
 )
 
 // Backlog returns the number of unacknowledged messages of a queue, and an offset below which there are none. It waits
 // until the acknowledgements that it has counted have the store's durability and replicas.
 func (g *Group) Backlog(ctx context.Context, topic string, queueID int32) (count, oldest int64, err error) {
-	err = g.journal.CommitAs(ctx, g.class, func(st *journal.State) error {
+	err = private.Of(g.journal).Commit(ctx, g.class, func(st *journal.State) error {
 		lag, first, err := g.lag(ctx, st, g.queue(topic, queueID))
 		count, oldest = lag.End-lag.Offset, first
 		return err
@@ -44,6 +45,6 @@ func (g *Group) Skip(ctx context.Context, topic string, queueID int32, below int
 				changes = append(changes, journal.Change{Key: q.completed, Row: journal.Row{ID: offset}})
 			}
 		}
-		return st.WriteAs(ctx, g.class, nil, changes...)
+		return private.Of(st).Write(ctx, g.class, nil, changes...)
 	})
 }

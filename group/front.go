@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/schedule/journal"
 )
@@ -20,7 +21,7 @@ func (g *Group) takeFront(ctx context.Context, max int, b *Batch) (bool, error) 
 // untaken returns the first message that was never taken, for each queue of Options.Topics that has one.
 func (g *Group) untaken(ctx context.Context) (all []work.Position, err error) {
 	queues := g.queues(time.Now().Add(-maxSleep))
-	err = g.journal.DoAs(ctx, g.repeatable().class, func(st *journal.State) error {
+	err = private.Of(g.journal).Do(ctx, g.repeatable().class, func(st *journal.State) error {
 		for _, req := range queues {
 			q := g.queue(req.Topic, req.QueueID)
 			cursor, _ := st.Table(q.cursor).First()

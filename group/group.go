@@ -46,6 +46,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/files/turns"
 	"github.com/warmlog/warmlog/internal/node/waitline"
 	"github.com/warmlog/warmlog/internal/node/workgroups"
@@ -86,6 +87,9 @@ const (
 
 // Group is a consumer group. Its methods may be called concurrently.
 type Group struct {
+	//lint:ignore U1000 package private uses it
+	groupAccess
+
 	*shared
 	class work.Class            // of the writes through this handle
 	place *waitline.Place       // see InLine; may be nil
@@ -137,19 +141,21 @@ func Open(s *schedule.Scheduler, name string, o Options) (*Group, error) {
 	return g, nil
 }
 
-// As returns a handle of the group whose writes have a class. It is for the packages of this module.
-func (g *Group) As(class work.Class) *Group { return &Group{g.shared, class, g.place, g.admit} }
+// as returns a handle of the group whose writes have a class.
+func (g *Group) as(class work.Class) *Group {
+	return &Group{shared: g.shared, class: class, place: g.place, admit: g.admit}
+}
 
 // replicasOptional returns the handle for receipts and acknowledgements. The broker's own work, which has another
 // origin, still needs replicas: its attempts would run out while it cannot append their results.
 func (g *Group) replicasOptional() *Group {
-	return g.As(g.class.WithReplicasOptional(g.class.Origin == work.New))
+	return g.as(g.class.WithReplicasOptional(g.class.Origin == work.New))
 }
 
 // repeatable is replicasOptional for writes that may also stay in memory on a full disk.
 func (g *Group) repeatable() *Group {
 	if g.class.Origin == work.New {
-		return g.As(work.Class{Origin: work.Repeatable, ReplicasOptional: true})
+		return g.as(work.Class{Origin: work.Repeatable, ReplicasOptional: true})
 	}
 	return g.replicasOptional()
 }
@@ -208,7 +214,7 @@ func (g *Group) commitQueue(ctx context.Context, topic string, queueID int32, ch
 		return err
 	}
 	q := g.queue(topic, queueID)
-	return g.journal.CommitAs(ctx, g.class, func(st *journal.State) error {
+	return private.Of(g.journal).Commit(ctx, g.class, func(st *journal.State) error {
 		low, high, err := g.bounds(ctx, st, q)
 		if err != nil {
 			return err
@@ -244,7 +250,7 @@ func (g *Group) SeekVersion(ctx context.Context, topic string, queueID int32, of
 		if cursor, exists := st.Table(q.cursor).First(); !exists || offset < cursor.Value {
 			low = g.setBack(q, low)
 		}
-		return st.WriteAs(ctx, g.class, nil,
+		return private.Of(st).Write(ctx, g.class, nil,
 			journal.Change{Op: journal.Clear, Key: q.leases}, journal.Change{Op: journal.Clear, Key: q.completed},
 			q.moveTo(min(max(offset, low), high)), journal.Change{Key: q.version(), Row: journal.Row{Value: version}})
 	})
@@ -253,8 +259,8 @@ func (g *Group) SeekVersion(ctx context.Context, topic string, queueID int32, of
 // Delete deletes the positions and receipts of the group in the given topics, or in all if none is given. If the group
 // is used again, it begins like a new one.
 func (g *Group) Delete(ctx context.Context, topics ...string) error {
-	return g.journal.CommitAs(ctx, g.class, func(st *journal.State) error {
-		if err := st.WriteAs(ctx, g.class, nil, workgroups.Deletion(st, g.name, topics)...); err != nil {
+	return private.Of(g.journal).Commit(ctx, g.class, func(st *journal.State) error {
+		if err := private.Of(st).Write(ctx, g.class, nil, workgroups.Deletion(st, g.name, topics)...); err != nil {
 			return err
 		}
 		if len(topics) == 0 {
@@ -275,7 +281,7 @@ func (g *Group) Lags(ctx context.Context) (lags []progress.Lag, err error) {
 			queues = append(queues, consumequeue.Named{Topic: topic, ID: id})
 		}
 	}
-	err = g.journal.DoAs(ctx, g.class, func(st *journal.State) error {
+	err = private.Of(g.journal).Do(ctx, g.class, func(st *journal.State) error {
 		for k := range st.KeysOf(g.name) {
 			if k.Kind == journal.Cursors {
 				queues = append(queues, consumequeue.Named{Topic: k.Topic, ID: k.QueueID})
@@ -315,7 +321,7 @@ type Position struct {
 // Position returns the progress in a queue.
 func (g *Group) Position(ctx context.Context, topic string, queueID int32) (p Position, err error) {
 	q := g.queue(topic, queueID)
-	err = g.journal.DoAs(ctx, g.class, func(st *journal.State) error {
+	err = private.Of(g.journal).Do(ctx, g.class, func(st *journal.State) error {
 		cursor, ok := st.Table(q.cursor).First()
 		version, _ := st.Table(q.version()).First()
 		p = Position{ok, cursor.Value, cursor.Value, version.Value}
@@ -331,7 +337,7 @@ func (g *Group) Position(ctx context.Context, topic string, queueID int32) (p Po
 // which Retention.KeepUnread requires. A slave yields nothing: its retention reads the positions from the log.
 func (g *Group) Readers(topic string, queueID int32) iter.Seq2[string, int64] {
 	ctx, q, found := context.Background(), g.queue(topic, queueID), map[string]int64{}
-	err := g.journal.DoAs(ctx, g.class, func(st *journal.State) error {
+	err := private.Of(g.journal).Do(ctx, g.class, func(st *journal.State) error {
 		if st.Table(q.cursor).Len() == 0 && !slices.Contains(g.o.Topics, topic) {
 			return nil
 		}

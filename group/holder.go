@@ -9,6 +9,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/node/holders"
 	"github.com/warmlog/warmlog/schedule/journal"
 )
@@ -63,7 +64,7 @@ func (g *Group) tokenFor(ctx context.Context, st *journal.State, q queue, holder
 		changes = append(changes, journal.Change{Key: q.names(), Row: row})
 		id++
 	}
-	return token, st.WriteAs(ctx, g.class, nil, changes...)
+	return token, private.Of(st).Write(ctx, g.class, nil, changes...)
 }
 
 // holderOf returns the name for a token, or "" if the table lacks a part of it.

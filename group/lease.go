@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule/journal"
@@ -67,7 +68,7 @@ func (g *Group) stale(topic string, queueID int32, offset int64) error {
 // full disk it stays in memory at first: see [warmlog.ProgressUnsaved].
 func (g *Group) Ack(ctx context.Context, leases ...Lease) error {
 	g = g.repeatable()
-	return g.journal.CommitAs(ctx, g.class, func(st *journal.State) (stale error) {
+	return private.Of(g.journal).Commit(ctx, g.class, func(st *journal.State) (stale error) {
 		changes := make([]journal.Change, 0, len(leases))
 		for _, l := range leases {
 			if table, _, err := g.find(st, l); err != nil {
@@ -76,7 +77,7 @@ func (g *Group) Ack(ctx context.Context, leases ...Lease) error {
 				changes = append(changes, remove(table, l.Offset))
 			}
 		}
-		return cmp.Or(st.WriteAs(ctx, g.class, nil, changes...), stale)
+		return cmp.Or(private.Of(st).Write(ctx, g.class, nil, changes...), stale)
 	})
 }
 
@@ -89,13 +90,13 @@ func (g *Group) AckOffsets(ctx context.Context, topic string, queueID int32, off
 	g = g.repeatable()
 	table, distinct := g.queue(topic, queueID).leases, slices.Compact(slices.Sorted(slices.Values(offsets)))
 	var changes []journal.Change
-	err := g.journal.CommitAs(ctx, g.class, func(st *journal.State) error {
+	err := private.Of(g.journal).Commit(ctx, g.class, func(st *journal.State) error {
 		for _, offset := range distinct {
 			if _, isPending := st.Table(table).Get(offset); isPending {
 				changes = append(changes, remove(table, offset))
 			}
 		}
-		return st.WriteAs(ctx, g.class, nil, changes...)
+		return private.Of(st).Write(ctx, g.class, nil, changes...)
 	})
 	if err != nil {
 		return 0, err
@@ -110,7 +111,7 @@ func (g *Group) Extend(ctx context.Context, l Lease, d time.Duration) (Lease, er
 		return l, fmt.Errorf("extend: the duration %v is negative", d)
 	}
 	g = g.replicasOptional()
-	err := g.journal.CommitAs(ctx, g.class, func(st *journal.State) error {
+	err := private.Of(g.journal).Commit(ctx, g.class, func(st *journal.State) error {
 		table, row, err := g.find(st, l)
 		if err != nil {
 			return err
@@ -119,7 +120,7 @@ func (g *Group) Extend(ctx context.Context, l Lease, d time.Duration) (Lease, er
 		if row.Due = g.due(l); d == 0 {
 			row.Due = 0
 		}
-		return st.WriteAs(ctx, g.class, nil, journal.Change{Key: table, Row: row})
+		return private.Of(st).Write(ctx, g.class, nil, journal.Change{Key: table, Row: row})
 	})
 	return l, err
 }
@@ -142,7 +143,7 @@ func (g *Group) backoff(attempt int) time.Duration {
 // later one Forward can fail with [warmlog.ErrNoSpace] until retention has deleted that segment. See also
 // [warmlog.ResultsTooLarge].
 func (g *Group) Forward(ctx context.Context, l Lease, m *message.Message) error {
-	return g.journal.CommitAs(ctx, g.class, func(st *journal.State) error {
+	return private.Of(g.journal).Commit(ctx, g.class, func(st *journal.State) error {
 		table, _, err := g.find(st, l)
 		if err != nil {
 			return err
@@ -158,7 +159,7 @@ func (g *Group) Forward(ctx context.Context, l Lease, m *message.Message) error 
 // more is appended directly after m, unless m is nil. A crash or fail-over can lose it although the call takes effect.
 func (g *Group) Complete(ctx context.Context, topic string, queueID int32, offset int64, m *message.Message, more ...*message.Message) error {
 	q := g.queue(topic, queueID)
-	return g.journal.CommitAs(ctx, g.class, func(st *journal.State) error {
+	return private.Of(g.journal).Commit(ctx, g.class, func(st *journal.State) error {
 		if _, leased := st.Table(q.leases).Get(offset); leased {
 			return g.forward(ctx, st, m, more, remove(q.leases, offset))
 		}
@@ -193,7 +194,7 @@ func (g *Group) forward(
 			return err
 		}
 	}
-	return st.WriteAllAs(ctx, g.class, m, more, changes...)
+	return private.Of(st).WriteAll(ctx, g.class, m, more, changes...)
 }
 
 // propOrigin has the topic of a dead letter. Source: MessageConst.
@@ -207,10 +208,10 @@ func (g *Group) deadLetter(ctx context.Context, st *journal.State, q queue, v *m
 	m.Topic, m.QueueID, m.ReconsumeTimes = g.o.DeadLetterTopic, 0, m.ReconsumeTimes+int32(row.Value)
 	m.Properties = append(m.Properties, origin)
 	if v.Check() == nil { // a copy would give corrupt bytes a valid checksum
-		if err := st.WriteAs(ctx, g.class, m, remove(q.leases, offset)); !errors.Is(err, warmlog.ErrInvalid) {
+		if err := private.Of(st).Write(ctx, g.class, m, remove(q.leases, offset)); !errors.Is(err, warmlog.ErrInvalid) {
 			return err
 		}
 	}
 	notice := work.Notice(m.Topic, q.leases.Topic, q.leases.QueueID, offset)
-	return st.WriteAs(ctx, g.class, notice, remove(q.leases, offset))
+	return private.Of(st).Write(ctx, g.class, notice, remove(q.leases, offset))
 }

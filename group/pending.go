@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/schedule/journal"
 )
 
@@ -65,7 +66,7 @@ func (g *Group) pendingFrom(
 		return nil, err
 	}
 	q := g.queue(topic, queueID)
-	err = g.journal.DoAs(ctx, g.replicasOptional().class, func(st *journal.State) error {
+	err = private.Of(g.journal).Do(ctx, g.replicasOptional().class, func(st *journal.State) error {
 		names, rows := st.Table(q.names()), st.Table(q.leases).From(from)
 		if holder != nil && *holder != "" {
 			rows = rowsOf(st.Table(q.leases), tokenOf(*holder), from)
@@ -97,7 +98,7 @@ func (g *Group) Holders(ctx context.Context, topic string, queueID int32) ([]Hol
 		return nil, err
 	}
 	q, byName := g.queue(topic, queueID), map[string]Holder{}
-	err := g.journal.DoAs(ctx, g.replicasOptional().class, func(st *journal.State) error {
+	err := private.Of(g.journal).Do(ctx, g.replicasOptional().class, func(st *journal.State) error {
 		for token, offsets := range indexOf(st.Table(q.leases)) {
 			h := Holder{Name: holderOf(st.Table(q.names()), token), Pending: offsets.Len()}
 			h.Lowest, h.Highest = offsets.Bounds()
@@ -127,7 +128,7 @@ func (g *Group) Claim(ctx context.Context, o ClaimOptions, listed ...Lease) (cla
 		return nil, fmt.Errorf("claim: %w", err)
 	}
 	g = g.repeatable()
-	err = g.journal.CommitAs(ctx, g.class, func(st *journal.State) error {
+	err = private.Of(g.journal).Commit(ctx, g.class, func(st *journal.State) error {
 		var changes []journal.Change
 		until, isClaimed := g.store.Now().Add(g.o.AckWait), map[Lease]bool{}
 		for _, l := range listed {
@@ -148,7 +149,7 @@ func (g *Group) Claim(ctx context.Context, o ClaimOptions, listed ...Lease) (cla
 			changes, claimed = append(changes, journal.Change{Key: table, Row: row}), append(claimed, l)
 			isClaimed[place] = true
 		}
-		return st.WriteAs(ctx, g.class, nil, changes...)
+		return private.Of(st).Write(ctx, g.class, nil, changes...)
 	})
 	if err != nil {
 		return nil, err

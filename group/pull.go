@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/remote"
 	"github.com/warmlog/warmlog/internal/files/turns"
@@ -86,7 +87,8 @@ func (g *Group) sweep(ctx context.Context, queues []Request, missed int) {
 	store := parts.Of(g.store)
 	name := func(r *Request) remote.Name { return remote.Name{Group: g.name, Topic: r.Topic, QueueID: r.QueueID} }
 	store.Fetched.Sweep(name(&queues[0]), store.Prefetch, func() (next []remote.Position) {
-		_ = g.journal.DoAs(ctx, g.replicasOptional().class, func(st *journal.State) error { // the next take fails, too
+		// After an error the next take fails, too.
+		_ = private.Of(g.journal).Do(ctx, g.replicasOptional().class, func(st *journal.State) error {
 			for i := 1; i < len(queues); i++ {
 				r := &queues[(missed+i)%len(queues)]
 				p := remote.Position{Name: name(r), Offset: remote.Beginning}
@@ -146,5 +148,5 @@ func (g *Group) takeInLine(ctx context.Context, max int, b *Batch) error {
 
 // Sync returns when the receipts of earlier calls have the store's durability, and the replicas that keep up.
 func (g *Group) Sync(ctx context.Context) error {
-	return g.journal.CommitAs(ctx, g.replicasOptional().class, func(*journal.State) error { return nil })
+	return private.Of(g.journal).Commit(ctx, g.replicasOptional().class, func(*journal.State) error { return nil })
 }

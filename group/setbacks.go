@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/schedule/journal"
 )
 
@@ -22,14 +23,14 @@ func (g *Group) announce(topic string) {
 	ctx, cancel := context.WithTimeout(context.Background(), maxAnnouncement)
 	defer cancel()
 	class := g.repeatable().class
-	err := g.journal.CommitAs(ctx, class, func(st *journal.State) error {
+	err := private.Of(g.journal).Commit(ctx, class, func(st *journal.State) error {
 		for k := range st.KeysOf(g.name) {
 			if k.Topic == topic {
 				return nil
 			}
 		}
 		g.fence.Note(topic)
-		return st.WriteAs(ctx, class, nil, journal.Change{Key: g.queue(topic, 0).version()})
+		return private.Of(st).Write(ctx, class, nil, journal.Change{Key: g.queue(topic, 0).version()})
 	})
 	if err != nil {
 		g.fence.Note(topic)

@@ -11,9 +11,9 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/remote"
-	"github.com/warmlog/warmlog/internal/node/workgroups"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/sources"
 	"github.com/warmlog/warmlog/internal/store/work"
@@ -136,7 +136,7 @@ func (q queue) next(ctx context.Context, class work.Class, st *journal.State, st
 			return start, nil
 		}
 		start = max(start, done.ID+1)
-		if err := st.WriteAs(ctx, class, nil, q.moveTo(start), remove(q.completed, done.ID)); err != nil {
+		if err := private.Of(st).Write(ctx, class, nil, q.moveTo(start), remove(q.completed, done.ID)); err != nil {
 			return 0, err
 		}
 	}
@@ -208,7 +208,7 @@ func (g *Group) plan(ctx context.Context, st *journal.State, req *Request, now i
 		if req.Start > high && class.Origin == work.Repeatable { // after a crash, the queue can end elsewhere
 			class.Origin = work.New
 		}
-		err = st.WriteAs(ctx, class, nil, q.moveTo(p.offset))
+		err = private.Of(st).Write(ctx, class, nil, q.moveTo(p.offset))
 	}
 	if req.below > 0 {
 		high = max(min(high, req.below), p.offset)
@@ -250,11 +250,6 @@ func (g *Group) TakeFrom(ctx context.Context, req Request, b *Batch) error {
 	}
 	b.reset()
 	return g.take(ctx, req, b)
-}
-
-// Admitting returns a handle of the group for a package of this module, which takes only what admit allows.
-func (g *Group) Admitting(admit workgroups.Admission) *Group {
-	return &Group{g.shared, g.class, g.place, &admit}
 }
 
 // take is TakeFrom for a batch without leases. It adds to Lost, Corrupt, DeadLetters and IsAtLimit.
@@ -304,7 +299,7 @@ func (t *taking) step(ctx context.Context) (more bool, err error) {
 	}
 	g, b, now := t.g, t.b, t.now
 	var p plan
-	err = g.journal.DoAs(ctx, g.class, func(st *journal.State) (err error) {
+	err = private.Of(g.journal).Do(ctx, g.class, func(st *journal.State) (err error) {
 		p, err = g.plan(ctx, st, &t.req, now)
 		t.pending = st.Table(t.q.leases).Len()
 		return err
@@ -346,7 +341,7 @@ func (t *taking) step(ctx context.Context) (more bool, err error) {
 			return false, err
 		}
 	}
-	return true, g.journal.DoAs(ctx, g.class, func(st *journal.State) error {
+	return true, private.Of(g.journal).Do(ctx, g.class, func(st *journal.State) error {
 		switch again, err := g.plan(ctx, st, &t.req, now); {
 		case err != nil || again != p:
 			return err
@@ -360,7 +355,7 @@ func (t *taking) step(ctx context.Context) (more bool, err error) {
 			} else {
 				t.lost++
 			}
-			return st.WriteAs(ctx, g.class, nil, remove(t.q.leases, p.offset))
+			return private.Of(st).Write(ctx, g.class, nil, remove(t.q.leases, p.offset))
 		case p.action == deadLetter:
 			return t.deadLetter(ctx, st, &dead, p.offset)
 		case offsets[len(offsets)-1] != p.offset+int64(len(offsets)-1): // the read has skipped a corrupt message
@@ -383,11 +378,11 @@ func (t *taking) locate(ctx context.Context, p plan) (more bool, err error) {
 	} else if err != nil {
 		return false, err
 	}
-	return true, g.journal.DoAs(ctx, g.class, func(st *journal.State) error {
+	return true, private.Of(g.journal).Do(ctx, g.class, func(st *journal.State) error {
 		if again, err := g.plan(ctx, st, &t.req, t.now); err != nil || again != p {
 			return err
 		}
-		return st.WriteAs(ctx, g.class, nil, t.q.moveTo(max(first, t.req.Start)))
+		return private.Of(st).Write(ctx, g.class, nil, t.q.moveTo(max(first, t.req.Start)))
 	})
 }
 
@@ -399,7 +394,7 @@ const minPostponement = time.Second
 // call continues.
 func (t *taking) deadLetter(ctx context.Context, st *journal.State, v *message.View, offset int64) error {
 	g := t.g
-	err := g.As(g.class.WithOrigin(work.Accepted)).deadLetter(ctx, st, t.q, v, offset)
+	err := g.as(g.class.WithOrigin(work.Accepted)).deadLetter(ctx, st, t.q, v, offset)
 	if err == nil {
 		t.dead++
 	}
@@ -414,7 +409,7 @@ func (t *taking) deadLetter(ctx context.Context, st *journal.State, v *message.V
 		return err
 	}
 	postponement := journal.Change{Key: t.q.leases, Row: row}
-	return cmp.Or(st.WriteAs(ctx, g.class.WithOrigin(work.Repeatable), nil, postponement), err)
+	return cmp.Or(private.Of(st).Write(ctx, g.class.WithOrigin(work.Repeatable), nil, postponement), err)
 }
 
 // leaseNew leases the messages of the batch, unless one of them is completed. Then the next step reads around that one.
@@ -442,7 +437,7 @@ func (t *taking) rewind(ctx context.Context, st *journal.State, from int64, offs
 			skipped = append(skipped, remove(t.q.leases, r.ID))
 		}
 	}
-	if err := st.WriteAs(ctx, t.g.class, nil, skipped...); err != nil {
+	if err := private.Of(st).Write(ctx, t.g.class, nil, skipped...); err != nil {
 		return err
 	}
 	if t.req.Continue > 0 { // for the next step, if the filter has rejected all
@@ -481,7 +476,7 @@ func (t *taking) lease(
 		b.changes = append(b.changes, journal.Change{Key: t.q.leases, Row: journal.Row{ID: offset, Due: t.g.due(l), Value: int64(l.Attempt), Token: l.Token}})
 	}
 	b.changes = append(b.changes, then...)
-	err = st.WriteAs(ctx, class, nil, b.changes...)
+	err = private.Of(st).Write(ctx, class, nil, b.changes...)
 	t.pending = st.Table(t.q.leases).Len()
 	return err
 }

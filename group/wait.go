@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/node/waitline"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/schedule/journal"
@@ -53,20 +54,13 @@ func describe(requests []Request) string {
 	return strings.Join(all, " ")
 }
 
-// InLine returns a handle of the group for a package of this module that has lines of its own. Its caller is the first
-// of one. On that handle, [Group.Wait] joins no line, applies the filters to arriving messages, and may return early.
-// [Group.Ready] makes an offer if it finds messages.
-func (g *Group) InLine(place *waitline.Place) *Group {
-	return &Group{g.shared, g.class, place, g.admit}
-}
-
 // Ready reports whether [Group.TakeFrom] may find messages now. Like [Group.Wait], it does not apply the filter.
 func (g *Group) Ready(ctx context.Context, req Request) (ready bool, err error) {
 	if err := req.validate(); err != nil {
 		return false, err
 	}
 	g = g.replicasOptional()
-	err = g.journal.DoAs(ctx, g.class, func(st *journal.State) error {
+	err = private.Of(g.journal).Do(ctx, g.class, func(st *journal.State) error {
 		p, err := g.plan(ctx, st, &req, g.store.Now().UnixMilli())
 		ready = err == nil && p.action > idle
 		if ready && g.place != nil {
@@ -139,7 +133,7 @@ func (s sleeper) sleep(ctx context.Context, requests []Request) (ready bool, err
 		}
 	}()
 	g = g.replicasOptional()
-	err = g.journal.DoAs(ctx, g.class, func(st *journal.State) error {
+	err = private.Of(g.journal).Do(ctx, g.class, func(st *journal.State) error {
 		for _, req := range requests {
 			p, err := g.plan(ctx, st, &req, now)
 			if err != nil {

@@ -51,11 +51,6 @@ func (n *Node) Append(ctx context.Context, m *message.Message) (warmlog.Appended
 	return placed, n.explainRefusal(err, placed.Size > 0)
 }
 
-// AppendAll is [Node.Put] without options.
-func (n *Node) AppendAll(ctx context.Context, ms []*message.Message) ([]warmlog.Appended, error) {
-	return n.Put(ctx, warmlog.PutOptions{}, ms...)
-}
-
 // AppendAsync is [Node.Append] with a callback for the result: see [warmlog.Store.AppendAsync].
 func (n *Node) AppendAsync(m *message.Message, done func(warmlog.Appended, error)) {
 	n.store.AppendAsync(m, warmlog.StoreDefault, func(placed warmlog.Appended, err error) {

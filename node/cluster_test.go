@@ -244,7 +244,9 @@ func appendChange[V comparable](list []V, v V) []V {
 func (c *consumer) step() {
 	c.t.Helper()
 	request := node.PullRequest{Group: group, Topic: topic, Offset: c.offset, Wait: c.wait}
-	result, err := c.table.Pull(c.t.Context(), request, func(address string) (node.PullResult, error) {
+	result, err := c.table.PullContext(c.t.Context(), request, func(
+		_ context.Context, address string,
+	) (node.PullResult, error) {
 		m := c.nodes[address]
 		p := m.tryPull(c.t.Context(), request)
 		if p.err == nil {

@@ -84,7 +84,7 @@ func (l *loop) end() error {
 func (m *member) put(queue int32, label string, count int) {
 	m.t.Helper()
 	one := &message.Message{Topic: topic, QueueID: queue, Tags: label, Body: []byte(label)}
-	_, err := m.AppendAll(m.t.Context(), slices.Repeat([]*message.Message{one}, count))
+	_, err := m.Put(m.t.Context(), warmlog.PutOptions{}, slices.Repeat([]*message.Message{one}, count)...)
 	storetest.Must(m.t, err)
 	storetest.Must(m.t, m.Store().Dispatch(m.t.Context()))
 }

@@ -58,7 +58,7 @@ func ExampleTable() {
 	defer batch.Release()
 	table := node.NewTable("a", "b")
 	request := node.PullRequest{Topic: "orders", Group: "billing", Offset: node.Committed, Wait: time.Minute}
-	result, err := table.Pull(ctx, request, func(address string) (node.PullResult, error) {
+	result, err := table.PullContext(ctx, request, func(_ context.Context, address string) (node.PullResult, error) {
 		fmt.Println("pull at", address)
 		if address != "b" {
 			return node.PullResult{}, fmt.Errorf("%s is down", address)

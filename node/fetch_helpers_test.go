@@ -11,6 +11,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	workqueue "github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/files/remote"
 	"github.com/warmlog/warmlog/internal/node/network"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
@@ -26,7 +27,7 @@ func (m *member) supplies(master *member) {
 	m.t.Helper()
 	m.follows(master)
 	waitfor.True(m.t, "the connection for fetches", func() bool {
-		return master.Replication().Supplier(m.self().Name) != nil
+		return private.Of(master.Replication()).Supplier(m.self().Name) != nil
 	})
 }
 
@@ -159,7 +160,7 @@ func readByPull(ctx context.Context, m *member, name string, queues int32, c *ta
 
 func readByFollow(ctx context.Context, m *member, _ string, queues int32, c *tally, count int64) error {
 	for queue := range queues {
-		for item, err := range m.Store().Follow(ctx, topic, queue, 0) {
+		for item, err := range m.Store().FollowFrom(ctx, topic, queue, warmlog.Position{}) {
 			if err != nil {
 				return err
 			}

@@ -18,7 +18,7 @@ import (
 // grouplessReads read the queue from an offset up to 12 without naming a group, and commit what they get.
 var grouplessReads = map[string]func(m *member, from int64){
 	"Follow": func(m *member, from int64) {
-		for item, err := range m.Store().Follow(m.t.Context(), topic, 0, from) {
+		for item, err := range m.Store().FollowFrom(m.t.Context(), topic, 0, warmlog.PositionAt(from)) {
 			storetest.Must(m.t, err)
 			if m.commit(item.Next); item.Next == 12 {
 				return
@@ -134,7 +134,7 @@ func TestMonitorMakesNoStaleCommitCount(t *testing.T) {
 func TestRunningFollowerCommitsInARecreatedTopic(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
 		m := openAtFive(t)
-		for item, err := range m.Store().Follow(t.Context(), topic, 0, 11) {
+		for item, err := range m.Store().FollowFrom(t.Context(), topic, 0, warmlog.PositionAt(11)) {
 			if m.commit(item.Next); errors.Is(err, warmlog.ErrBeyond) {
 				continue
 			}

@@ -108,7 +108,9 @@ func TestTableStaysAtASlaveWhileAQueueAdvances(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		table := node.NewTable("a", "b")
 		for offset := range int64(5) {
-			_, err := table.Pull(t.Context(), node.PullRequest{}, func(address string) (node.PullResult, error) {
+			_, err := table.PullContext(t.Context(), node.PullRequest{}, func(
+				_ context.Context, address string,
+			) (node.PullResult, error) {
 				if offset > 0 && address != "b" {
 					t.Errorf("pull %d goes to %s", offset, address)
 				}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
@@ -142,7 +143,7 @@ func (n *Node) DeleteTopic(ctx context.Context, topic string) error {
 	}
 	log := n.store.Replica()
 	d := work.Deletion{Topic: topic, Term: log.Term(), With: []*message.Message{n.offsets.RecordOfDeletion(topic, "")}}
-	_, wait, err := log.SubmitDeletion(ctx, d)
+	_, wait, err := private.Of(log.Store).SubmitDeletion(ctx, d)
 	if err != nil {
 		return n.explainRefusal(err, false)
 	}

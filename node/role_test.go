@@ -21,11 +21,11 @@ import (
 func (m *member) appendErrors() map[string]error {
 	one := &message.Message{Topic: topic, Body: []byte("x")}
 	_, appendErr := m.Append(m.t.Context(), one)
-	_, allErr := m.AppendAll(m.t.Context(), []*message.Message{one, one})
+	_, allErr := m.Put(m.t.Context(), warmlog.PutOptions{}, one, one)
 	async := make(chan error, 1)
 	m.AppendAsync(one, func(_ warmlog.Appended, err error) { async <- err })
 	return map[string]error{
-		"Append": appendErr, "AppendAll": allErr, "AppendAsync": waitfor.Receive(m.t, "the callback", async),
+		"Append": appendErr, "Put": allErr, "AppendAsync": waitfor.Receive(m.t, "the callback", async),
 	}
 }
 

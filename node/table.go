@@ -89,20 +89,13 @@ func NewTable(addresses ...string) *Table {
 
 var errNoAddress = errors.New("the table has no address of a node")
 
-// Pull calls send with the address of the node for the topic, group and queue of a request. It notes the node that the
-// result names for the next one. If send fails, Pull tries each other node once, and then returns all errors. It stops
-// when ctx ends, and after [ErrInvalid].
+// PullContext calls send with the address of the node for the topic, group and queue of a request. It notes the node
+// that the result names for the next one. If send fails, PullContext tries each other node once, and then returns all
+// errors. It stops when ctx ends, and after [ErrInvalid].
 //
-// Pull cannot end a call of send, so a slave that hangs delays it until send gives up: see [Table.PullContext].
-func (t *Table) Pull(
-	ctx context.Context, r PullRequest, send func(address string) (PullResult, error),
-) (PullResult, error) {
-	return t.PullContext(ctx, r, func(_ context.Context, address string) (PullResult, error) { return send(address) })
-}
-
-// PullContext is [Table.Pull] for a function send that returns when its context ends. At the slave that the last result
-// has named, that is after 5 s, however long r.Wait is: a slave holds a long poll for only 2 s. At other nodes, send
-// needs a timeout of its own. The context also ends when send returns.
+// send must return when its context ends. At the slave that the last result has named, that is after 5 s, however long
+// r.Wait is: a slave holds a long poll for only 2 s. At other nodes, send needs a timeout of its own. The context also
+// ends when send returns.
 func (t *Table) PullContext(
 	ctx context.Context, r PullRequest, send func(ctx context.Context, address string) (PullResult, error),
 ) (PullResult, error) {

@@ -32,7 +32,7 @@ func pullVisits(t *testing.T, table *node.Table, queue int32, live answers, want
 	t.Helper()
 	var visited []string
 	request := node.PullRequest{Group: group, Topic: topic, QueueID: queue}
-	_, err := table.Pull(t.Context(), request, func(address string) (node.PullResult, error) {
+	_, err := table.PullContext(t.Context(), request, func(_ context.Context, address string) (node.PullResult, error) {
 		visited = append(visited, address)
 		if suggestion, ok := live[address]; ok {
 			return node.PullResult{Next: suggestion}, nil
@@ -89,7 +89,7 @@ func TestTableDoesNotBlameANodeForACancelledOrInvalidPull(t *testing.T) {
 	for failure, ctx := range map[error]context.Context{context.Canceled: cancelled, node.ErrInvalid: t.Context()} {
 		table := node.NewTable("a", "b")
 		calls := 0
-		_, err := table.Pull(ctx, node.PullRequest{}, func(string) (node.PullResult, error) {
+		_, err := table.PullContext(ctx, node.PullRequest{}, func(context.Context, string) (node.PullResult, error) {
 			calls++
 			return node.PullResult{}, failure
 		})
@@ -145,7 +145,9 @@ func TestTableIsBounded(t *testing.T) {
 		t.Errorf("%d redirections, error %v", calls, err)
 	}
 	for i := range 1000 {
-		_, err := table.Pull(t.Context(), node.PullRequest{}, func(string) (node.PullResult, error) {
+		_, err := table.PullContext(t.Context(), node.PullRequest{}, func(
+			context.Context, string,
+		) (node.PullResult, error) {
 			return node.PullResult{Next: next(fmt.Sprint("slave", i), node.Backlog)}, nil
 		})
 		if err != nil {
@@ -153,7 +155,9 @@ func TestTableIsBounded(t *testing.T) {
 		}
 	}
 	var tried []string
-	_, err = table.Pull(t.Context(), node.PullRequest{}, func(address string) (node.PullResult, error) {
+	_, err = table.PullContext(t.Context(), node.PullRequest{}, func(
+		_ context.Context, address string,
+	) (node.PullResult, error) {
 		tried = append(tried, address)
 		return node.PullResult{}, errDead
 	})

@@ -26,7 +26,7 @@ func partOfBatch(t *testing.T, o replication.Options) (master, slave *end, begin
 	for off := range int64(60) {
 		batch = append(batch, storetest.Message("orders", 0, 10+off, 10_000))
 	}
-	_, err := master.store.AppendAll(t.Context(), batch, warmlog.Written)
+	_, err := master.store.Put(t.Context(), warmlog.PutOptions{Durability: warmlog.Written}, batch...)
 	must(t, err)
 	follows := through(newProxy(t, o.Listen, always(faults{down: at(400_000, stall)})), "slave")
 	follows.Listen, follows.DeadAfter = ownAddress(), time.Hour

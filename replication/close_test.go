@@ -29,8 +29,8 @@ var appendWays = map[string]func(*testing.T, *warmlog.Store, *message.Message) o
 		at, err := s.Append(t.Context(), m)
 		return outcome{at, err}
 	},
-	"AppendAll": func(t *testing.T, s *warmlog.Store, m *message.Message) outcome {
-		all, err := s.AppendAll(t.Context(), []*message.Message{m}, warmlog.Flushed)
+	"Put": func(t *testing.T, s *warmlog.Store, m *message.Message) outcome {
+		all, err := s.Put(t.Context(), warmlog.PutOptions{Durability: warmlog.Flushed}, m)
 		if len(all) == 0 {
 			return outcome{err: err}
 		}

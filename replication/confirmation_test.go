@@ -276,7 +276,7 @@ func TestMessageStaysConfirmedWhenItsSlaveDisconnects(t *testing.T) {
 		resume := master.stallSyncs()
 		done := make(chan outcome, 1)
 		go func() {
-			at, err := master.store.AppendWith(t.Context(), anyMessage(), warmlog.Flushed)
+			at, err := storetest.PutOne(t.Context(), master.store, warmlog.Flushed, anyMessage())
 			done <- outcome{at, err}
 		}()
 		time.Sleep(moment)

@@ -4,6 +4,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+
+	"github.com/warmlog/warmlog/internal/files/positions"
+	"github.com/warmlog/warmlog/internal/files/remote"
 )
 
 // ErrRecovering is the same error as [ErrStarting].
@@ -41,3 +44,18 @@ func (n *Node) Leads() bool { return n.IsMaster() }
 //
 // Deprecated: Use [Node.WaitSuperseded].
 func (n *Node) Resigned(ctx context.Context) error { return n.WaitSuperseded(ctx) }
+
+// History returns the newest epochs, in an internal type. The caller must not change them.
+//
+// Deprecated: Use [Node.Status] for the present epoch, and [Node.EpochEnd] for an earlier one.
+func (n *Node) History() positions.History { return n.newestEpochs() }
+
+// Outdated returns why this node may lack changes of a document that its master has made.
+//
+// Deprecated: There is no successor. It serves the broker's retention.
+func (n *Node) Outdated(document string) error { return n.outdated(document) }
+
+// Supplier returns the slave with a name as a source of records, in an internal type, or nil.
+//
+// Deprecated: Use package node, whose master fetches from its slaves by itself.
+func (n *Node) Supplier(name string) remote.Supplier { return n.supplier(name) }

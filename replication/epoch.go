@@ -27,11 +27,11 @@ func randomID() string { return rand.Text() }
 // Epoch returns the number of the current epoch.
 func (n *Node) Epoch() int64 { return n.state.get().Epochs.Last().Number }
 
-// maxHistory is the number of epochs that History returns.
+// maxHistory is the number of epochs that newestEpochs returns.
 const maxHistory = 32
 
-// History returns the newest epochs. The caller must not change them. It is for the packages of this module alone.
-func (n *Node) History() positions.History {
+// newestEpochs returns the end of the log's history. The caller must not change it.
+func (n *Node) newestEpochs() positions.History {
 	state := n.state.get()
 	if known := n.history.Load(); known != nil && known.state == state {
 		return known.epochs

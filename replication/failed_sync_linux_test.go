@@ -9,6 +9,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -20,7 +21,7 @@ func TestConfirmationDoesNotHideAFailedSync(t *testing.T) {
 		results := make(chan callback, 2)
 		master.appendAsync(10, warmlog.Flushed, results)
 		go func() {
-			at, err := master.store.AppendWith(t.Context(), anyMessage(), warmlog.Flushed)
+			at, err := storetest.PutOne(t.Context(), master.store, warmlog.Flushed, anyMessage())
 			results <- callback{outcome: outcome{at, err}}
 		}()
 		time.Sleep(moment)

@@ -62,7 +62,7 @@ func TestDuplicateOfInheritedRecordWaitsForSlave(t *testing.T) {
 			master.setPath(slave, memnet.Fault{Rate: 100_000})
 			m := &message.Message{Topic: "orders", UniqueKey: "order-1"}
 			batch := []*message.Message{m, {Topic: "orders", Body: make([]byte, 450_000)}}
-			_, err := master.store.AppendAll(t.Context(), batch, warmlog.Written)
+			_, err := master.store.Put(t.Context(), warmlog.PutOptions{Durability: warmlog.Written}, batch...)
 			if !errors.Is(err, replication.ErrNotHeld) {
 				t.Fatalf("the original: %v", err)
 			}

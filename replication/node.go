@@ -27,6 +27,9 @@ import (
 //   - Data beside the log: [Node.SetDocument], [Node.Document].
 //   - Epochs: [Node.Epoch], [Node.EpochEnd], [Node.AcceptedFrom].
 type Node struct {
+	//lint:ignore U1000 package private uses it
+	nodeAccess
+
 	log      warmlog.Replica
 	parts    *parts.Parts // of the store
 	o        Options

@@ -15,9 +15,9 @@ var (
 	errNoDocuments = errors.New("this slave has not received the documents of its master yet")
 )
 
-// Outdated returns why this node may lack changes of a document that its master has made. It returns nil for a master
-// that has compared its log with its replicas. It is for the packages of this module alone.
-func (n *Node) Outdated(document string) error {
+// outdated returns why this node may lack changes of a document that its master has made. It returns nil for a master
+// that has compared its log with its replicas.
+func (n *Node) outdated(document string) error {
 	if n.master.open.Load() {
 		return nil
 	}

@@ -10,11 +10,11 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/internal/testing/memlease"
 	"github.com/warmlog/warmlog/internal/testing/memnet"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
-	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -75,7 +75,7 @@ func TestSubmitWaitsForTheDiskOfAFlushedMaster(t *testing.T) {
 func (m *machine) submitOptional() (wait func() error) {
 	t, log, class := m.g.t, m.store.Replica(), work.Class{ReplicasOptional: true}
 	t.Helper()
-	_, waitAs, err := log.SubmitAs(t.Context(), class, log.Term(), warmlog.Ordinary, anyMessage())
+	_, waitAs, err := private.Of(log.Store).Submit(t.Context(), class, log.Term(), anyMessage())
 	must(t, err)
 	return func() error { return waitAs(t.Context(), class) }
 }
@@ -128,7 +128,7 @@ func TestLogOfAMasterIsNeitherCopiedToNorTruncated(t *testing.T) {
 func TestStoreBecomesAMasterOnlyWithWholeBatches(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		source := storetest.Create(t, t.TempDir(), warmlog.Options{SegmentSize: segmentSize})
-		at, err := source.AppendAll(t.Context(), []*message.Message{anyMessage(), anyMessage()}, warmlog.Written)
+		at, err := source.Put(t.Context(), warmlog.PutOptions{Durability: warmlog.Written}, anyMessage(), anyMessage())
 		must(t, err)
 		first := make([]byte, at[0].Size)
 		_, err = source.Replica().ReadRaw(0, first)

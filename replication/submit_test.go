@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/internal/testing/memnet"
 	"github.com/warmlog/warmlog/replication"
@@ -19,7 +20,7 @@ var optionalReplicas = work.Class{ReplicasOptional: true}
 func (m *machine) submitAs(class work.Class) (wait func(context.Context, work.Class) error) {
 	t, replica := m.g.t, m.store.Replica()
 	t.Helper()
-	_, wait, err := replica.SubmitAs(t.Context(), class, replica.Term(), warmlog.Ordinary, anyMessage())
+	_, wait, err := private.Of(replica.Store).Submit(t.Context(), class, replica.Term(), anyMessage())
 	must(t, err)
 	return wait
 }

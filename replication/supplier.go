@@ -10,9 +10,8 @@ import (
 	"github.com/warmlog/warmlog/internal/files/remote"
 )
 
-// Supplier returns the slave with a name as a source of records, or nil if it has no connection for fetches. It is for
-// the packages of this module.
-func (n *Node) Supplier(name string) remote.Supplier {
+// supplier returns the slave with a name as a source of records, or nil if it has no connection for fetches.
+func (n *Node) supplier(name string) remote.Supplier {
 	for _, p := range *n.master.joined.Load() {
 		if s := p.supplier.Load(); s != nil && p.name == name && !p.gone.Load() {
 			return s

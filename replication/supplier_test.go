@@ -40,14 +40,14 @@ func TestOnlyAFollowingSlaveSuppliesRecords(t *testing.T) {
 		storetest.Must(t, err)
 		return k == kindRefuse
 	}
-	if !isRefused("") || !isRefused("wrong") || n.Supplier("b") != nil {
+	if !isRefused("") || !isRefused("wrong") || n.supplier("b") != nil {
 		t.Error("the master accepts records without the ticket")
 	}
-	if isRefused("right") || n.Supplier("b") == nil || n.Supplier("c") != nil {
+	if isRefused("right") || n.supplier("b") == nil || n.supplier("c") != nil {
 		t.Error("the ticket does not admit the slave, and only that one")
 	}
 	storetest.Must(t, first.conn.Close())
-	waitfor.True(t, "the end of the supplier", func() bool { return n.Supplier("b") == nil })
+	waitfor.True(t, "the end of the supplier", func() bool { return n.supplier("b") == nil })
 	if !isRefused("right") {
 		t.Error("the ticket outlasts its connection")
 	}
@@ -65,7 +65,7 @@ func TestInvalidAnswerEndsTheConnectionForFetches(t *testing.T) {
 		storetest.Must(t, err)
 		fetched := make(chan error, 1)
 		go func() {
-			_, err := n.Supplier("b").Fetch(t.Context(), &remote.Request{})
+			_, err := n.supplier("b").Fetch(t.Context(), &remote.Request{})
 			fetched <- err
 		}()
 		for k := kindWait; k != kindRead; {
@@ -99,7 +99,7 @@ func TestMasterOpensNoMoreRequestsThanItsSlaveAllows(t *testing.T) {
 		storetest.Must(t, l.sendJSON(kindHello, h))
 		_, err = l.expect(kindWait)
 		storetest.Must(t, err)
-		if open := cap(n.Supplier("b").(*supplier).slots); open != r.open {
+		if open := cap(n.supplier("b").(*supplier).slots); open != r.open {
 			t.Errorf("%d requests may be open", open)
 		}
 	})

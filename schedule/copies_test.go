@@ -44,7 +44,7 @@ func TestAppendsToTheJournalAreRefused(t *testing.T) {
 	m := &message.Message{Topic: warmlog.JournalTopic, Body: make([]byte, 32)}
 	_, err := n.store.Append(ctx, m)
 	is(t, err, warmlog.ErrInvalid)
-	_, err = n.store.AppendAll(ctx, []*message.Message{{Topic: "other"}, m}, warmlog.Written)
+	_, err = n.store.Put(ctx, warmlog.PutOptions{Durability: warmlog.Written}, &message.Message{Topic: "other"}, m)
 	is(t, err, warmlog.ErrInvalid)
 	n.store.AppendAsync(m, warmlog.Written, func(_ warmlog.Appended, refusal error) { err = refusal })
 	is(t, err, warmlog.ErrInvalid)

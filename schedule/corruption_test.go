@@ -247,7 +247,7 @@ func TestAppendToTheJournalIsRefused(t *testing.T) {
 	m := &message.Message{Topic: warmlog.JournalTopic, Body: make([]byte, 32)}
 	_, err := n.store.Append(ctx, m)
 	is(t, err, warmlog.ErrInvalid)
-	_, err = n.store.AppendAll(ctx, []*message.Message{{Topic: "out"}, m}, warmlog.StoreDefault)
+	_, err = n.store.Put(ctx, warmlog.PutOptions{}, &message.Message{Topic: "out"}, m)
 	is(t, err, warmlog.ErrInvalid)
 	result := make(chan error, 1)
 	n.store.AppendAsync(m, warmlog.StoreDefault, func(_ warmlog.Appended, err error) { result <- err })

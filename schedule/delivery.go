@@ -10,6 +10,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
@@ -148,7 +149,7 @@ func (s *Scheduler) deliverTimer(st *journal.State, row journal.Row, now int64) 
 	case m != nil && m.Validate(false) != nil:
 		err = s.giveUp(st, v.PhysicalOffset(), m, mark, m.Validate(false))
 	default: // a store with other options may accept a message that this one refuses
-		err = st.WriteAs(s.ctx, work.Class{Origin: work.Owed}, m, mark)
+		err = private.Of(st).Write(s.ctx, work.Class{Origin: work.Owed}, m, mark)
 	}
 	if err == nil || concernsAll(err) {
 		return err
@@ -168,7 +169,7 @@ func concernsAll(err error) bool {
 // deliver appends a message of a delay level, which may be nil, with the change that marks it as delivered. If that
 // message alone fails, it becomes a timer, so that it does not block its level.
 func (s *Scheduler) deliver(st *journal.State, m *message.Message, mark journal.Change) error {
-	err := st.WriteAs(s.ctx, work.Class{Origin: work.Owed}, m, mark)
+	err := private.Of(st).Write(s.ctx, work.Class{Origin: work.Owed}, m, mark)
 	if err == nil || m == nil || concernsAll(err) {
 		return err
 	}
@@ -195,7 +196,7 @@ func (s *Scheduler) keepAsTimer(st *journal.State, m *message.Message, mark jour
 	redirect(&waiting, warmlog.JournalTopic, work.CopyQueue)
 	setProperty(&waiting, journal.PropSource, strconv.FormatInt(row.ID, 10))
 	attach := journal.Change{Op: journal.Attach, Key: timers, Row: row}
-	return st.WriteAs(s.ctx, work.Class{Origin: work.Accepted}, &waiting, attach, mark)
+	return private.Of(st).Write(s.ctx, work.Class{Origin: work.Accepted}, &waiting, attach, mark)
 }
 
 // placeOf returns the physical offset at which a message of a delay level has waited, or -1.
@@ -210,7 +211,7 @@ func placeOf(m *message.Message) int64 {
 
 // giveUp marks the message at a physical offset as delivered, and reports its loss.
 func (s *Scheduler) giveUp(st *journal.State, at int64, m *message.Message, mark journal.Change, cause error) error {
-	if err := st.WriteAs(s.ctx, work.Class{Origin: work.Owed}, nil, mark); err != nil {
+	if err := private.Of(st).Write(s.ctx, work.Class{Origin: work.Owed}, nil, mark); err != nil {
 		return err
 	}
 	what := fmt.Sprintf("waiting message for %.255q/%d", m.Topic, m.QueueID)

@@ -33,7 +33,7 @@ func Example() {
 	remind("the tea is ready", 50*time.Millisecond)
 	exitOn(scheduler.Cancel(ctx, unpaid))
 
-	for item, err := range store.Follow(ctx, "reminders", 0, 0) { // waits
+	for item, err := range store.FollowFrom(ctx, "reminders", 0, warmlog.Position{}) { // waits
 		exitOn(err)
 		fmt.Println(string(item.Body()))
 		break // a real consumer does not end

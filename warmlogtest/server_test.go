@@ -56,7 +56,7 @@ func call(t *testing.T, conn *remoting.Conn, request *remoting.Command, want int
 // stored waits for the first messages of Orders/0.
 func stored(t *testing.T, s *warmlogtest.Server, bodies ...string) {
 	t.Helper()
-	for item, err := range s.Broker().Store().Follow(t.Context(), "Orders", 0, 0) {
+	for item, err := range s.Broker().Store().FollowFrom(t.Context(), "Orders", 0, warmlog.Position{}) {
 		must(t, err)
 		if string(item.Body()) != bodies[0] {
 			t.Fatalf("%q, want %q", item.Body(), bodies[0])

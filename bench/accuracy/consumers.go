@@ -88,7 +88,7 @@ func (r *run) produce(ctx context.Context) error {
 	for off := r.first; ctx.Err() == nil; off++ {
 		<-tick.C
 		ms := newMessages(off, 1)
-		all, err := r.store.AppendAll(ctx, ms, warmlog.StoreDefault)
+		all, err := r.store.Put(ctx, warmlog.PutOptions{}, ms...)
 		if err != nil {
 			return err
 		}

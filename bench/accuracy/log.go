@@ -49,7 +49,7 @@ func writeLog(ctx context.Context, dir string, size int64) error {
 		return err
 	}
 	for off, end := int64(0), int64(0); end < size && err == nil; off += 64 {
-		_, err = s.AppendAll(ctx, newMessages(off, 64), warmlog.StoreDefault)
+		_, err = s.Put(ctx, warmlog.PutOptions{}, newMessages(off, 64)...)
 		_, end = s.Bounds()
 	}
 	return errors.Join(err, s.Close())

@@ -36,7 +36,7 @@ func (s *warmlogStore) append(records [][]byte) error {
 		}
 		s.batch[i].Body = r
 	}
-	_, err := s.AppendAll(context.Background(), s.batch[:len(records)], warmlog.StoreDefault)
+	_, err := s.Put(context.Background(), warmlog.PutOptions{}, s.batch[:len(records)]...)
 	return err
 }
 

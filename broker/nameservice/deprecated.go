@@ -9,6 +9,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker/internal/peer"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/base/fault"
 )
 
 // Counters returns the counts of the server's connections.
@@ -168,4 +169,16 @@ func askAll[T any](addresses []string, ask func(address string) (T, error)) (ans
 	}
 	asked.Wait()
 	return answers, err
+}
+
+// Faults returns the lasting faults with the name servers, in an internal type.
+//
+// Deprecated: Use Broker.Faults of package broker. The registrar also logs them.
+func (r *Registrar) Faults() []fault.Fault { return privateRegistrar{r}.Faults() }
+
+// UnregisterSlave removes a slave of this broker from the name servers that ignore its Registration.Expiry.
+//
+// Deprecated: There is no successor. A broker does this by itself.
+func (r *Registrar) UnregisterSlave(ctx context.Context, address string) error {
+	return r.unregisterSlave(ctx, address)
 }

@@ -42,6 +42,9 @@ type RegistrarOptions struct {
 // Registrar keeps a broker registered with name servers. Each of them has its own goroutine and connection, so one that
 // does not answer delays neither the others nor a client. All methods may be called concurrently.
 type Registrar struct {
+	//lint:ignore U1000 package private uses it
+	registrarAccess
+
 	o        RegistrarOptions
 	dialer   peer.Dialer
 	faults   *fault.List

@@ -20,9 +20,6 @@ const (
 	clusterInterval = 10 * time.Second
 )
 
-// Faults returns the lasting faults with the name servers. It is for the packages of this module alone.
-func (r *Registrar) Faults() []fault.Fault { return r.faults.Lasting() }
-
 // isFaultOver ends a conflict with the connection to its name server, which then drops the broker from its routes.
 func (r *Registrar) isFaultOver(kind fault.Kind, address string) bool {
 	return kind == fault.NameConflict && !slices.ContainsFunc(r.servers, func(s *server) bool {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/base/fault"
+	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -51,14 +52,14 @@ func TestTwoBrokersWithOneNameAndIDAreReported(t *testing.T) {
 			t.Cleanup(s.Close)
 			one := claimant(t, server, firstBroker, first.id, first.epoch)
 			other := claimant(t, server, secondBroker, first.id, 1)
-			awaitConflict(t, one.Faults)
-			awaitConflict(t, other.Faults)
+			awaitConflict(t, private.Of(one).Faults)
+			awaitConflict(t, private.Of(other).Faults)
 			awaitConflict(t, s.faults.Lasting)
 
 			other.Close()
 			waitfor.True(t, "the end of the conflict", func() bool {
 				list := s.Table.named("b")
-				return len(one.Faults())+len(s.faults.Lasting()) == 0 &&
+				return len(private.Of(one).Faults())+len(s.faults.Lasting()) == 0 &&
 					len(list) == 1 && list[0].Addresses[first.id] == firstBroker
 			})
 		})
@@ -137,12 +138,12 @@ func TestNameServerThatStaysAwayIsAFault(t *testing.T) {
 	address := testport.Address(t)
 	r, _ := registrar(t, address)
 	waitfor.State(t, "the fault", func() ([]fault.Fault, bool) {
-		all := r.Faults()
+		all := private.Of(r).Faults()
 		return all, len(all) == 1 && all[0].Name == "not-registered" && all[0].Subject == address
 	})
 	s, _ := serve(t, address)
 	t.Cleanup(s.Close)
-	waitfor.True(t, "the end of the fault", func() bool { return len(r.Faults()) == 0 })
+	waitfor.True(t, "the end of the fault", func() bool { return len(private.Of(r).Faults()) == 0 })
 }
 
 func TestConflictEndsWithItsNameServer(t *testing.T) {
@@ -152,10 +153,10 @@ func TestConflictEndsWithItsNameServer(t *testing.T) {
 	t.Cleanup(s.Close)
 	one := claimant(t, server, firstBroker, 0, 1)
 	claimant(t, server, secondBroker, 0, 1)
-	awaitConflict(t, one.Faults)
+	awaitConflict(t, private.Of(one).Faults)
 	s.Close()
 	waitfor.Receive(t, "the end of the connection", one.servers[0].conn.Load().Done())
-	for _, f := range one.Faults() {
+	for _, f := range private.Of(one).Faults() {
 		if f.Name == fault.NameConflict.Name {
 			t.Errorf("the fault %v", f)
 		}

@@ -18,9 +18,9 @@ func isOldServer(answer *remoting.Command) bool {
 	return answer.Version > 0 && answer.Version < release5
 }
 
-// UnregisterSlave removes a slave of this broker from the name servers that ignore its Registration.Expiry. A slave
-// that still runs returns with its next registration. It is for the packages of this module alone.
-func (r *Registrar) UnregisterSlave(ctx context.Context, address string) (failures error) {
+// unregisterSlave removes a slave of this broker from the name servers that ignore its Registration.Expiry. A slave
+// that still runs returns with its next registration.
+func (r *Registrar) unregisterSlave(ctx context.Context, address string) (failures error) {
 	for _, s := range r.servers {
 		if !s.isOld.Load() {
 			continue

@@ -55,7 +55,7 @@ func (p *printer) follow(ctx context.Context, dir string, f *catFlags) error {
 	if err != nil {
 		return err
 	}
-	for item, err := range store.FollowLog(ctx, end) {
+	for item, err := range store.FollowLogFrom(ctx, warmlog.PositionAt(end)) {
 		switch {
 		case errors.Is(err, warmlog.ErrGone):
 			p.note("retention has deleted a part of the log before cat has read it; messages may be missing")

@@ -180,7 +180,7 @@ func (d *demoJSON) append(ctx context.Context, store *warmlog.Store, batch int, 
 		for i, m := range ms {
 			m.QueueID = int32((next + int64(i)) % demoQueues)
 		}
-		if _, err := store.AppendAll(ctx, ms[:min(int64(batch), to-next)], warmlog.StoreDefault); err != nil {
+		if _, err := store.Put(ctx, warmlog.PutOptions{}, ms[:min(int64(batch), to-next)]...); err != nil {
 			return err
 		}
 		if ctx.Err() != nil {

@@ -132,7 +132,7 @@ func (d *demoArchiveJSON) appendUntil(ctx context.Context, store *warmlog.Store,
 			m.QueueID, m.Body = int32(d.Messages%demoQueues), appendEvent(m.Body[:0], d.Messages)
 			d.Messages++
 		}
-		if _, err := store.AppendAll(ctx, batch, warmlog.StoreDefault); err != nil {
+		if _, err := store.Put(ctx, warmlog.PutOptions{}, batch...); err != nil {
 			return err
 		}
 		_, d.LogBytes = store.Bounds()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/warmlog/warmlog/broker"
+	"github.com/warmlog/warmlog/internal/base/private"
 )
 
 // servingJSON is the output of serve with --json. It is printed once the broker accepts clients.
@@ -106,8 +107,8 @@ func (a *app) runServe(ctx context.Context, f *serveFlags) error {
 		defer web.Close()
 		f.http = web.Addr().String()
 	}
-	o.SetGiven(f.given)
-	o.SetAsWritten(f.applied.AsWritten)
+	private.Of(&o).SetGiven(f.given)
+	private.Of(&o).SetAsWritten(f.applied.AsWritten)
 	b, closeBroker, err := openBroker(ctx, o, &f.lease, s)
 	if err != nil {
 		return err

@@ -89,7 +89,7 @@ func (s server) stream(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	for item, err := range s.store.Follow(r.Context(), "log", 0, from) {
+	for item, err := range s.store.FollowFrom(r.Context(), "log", 0, warmlog.PositionAt(from)) {
 		if err != nil {
 			fmt.Fprintln(w, "error:", err)
 		} else {

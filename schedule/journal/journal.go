@@ -43,6 +43,9 @@ const noKeepPoint = math.MaxInt64
 
 // Journal is the journal of a store. Its methods may be called concurrently.
 type Journal struct {
+	//lint:ignore U1000 package private uses it
+	journalAccess
+
 	store  warmlog.Replica
 	parts  *parts.Parts
 	ledger *work.Ledger
@@ -60,6 +63,9 @@ type Journal struct {
 
 // State has the tables of one term as the master. It may be used only within [Journal.Do] and [Journal.Commit].
 type State struct {
+	//lint:ignore U1000 package private uses it
+	stateAccess
+
 	j      *Journal
 	term   int64
 	tables map[Key]*Table
@@ -149,12 +155,11 @@ func (j *Journal) wakeGroup(group string) {
 // Do calls f with exclusive access to the state. An error does not undo earlier writes of f. On a slave, Do fails with
 // [warmlog.ErrRole].
 func (j *Journal) Do(ctx context.Context, f func(*State) error) error {
-	return j.DoAs(ctx, work.Class{}, f)
+	return j.doAs(ctx, work.Class{}, f)
 }
 
-// DoAs is [Journal.Do] for the packages of this module. The class applies to the writes that the journal has to make
-// before it calls f.
-func (j *Journal) DoAs(ctx context.Context, class work.Class, f func(*State) error) error {
+// doAs is [Journal.Do] with a class for the writes that the journal has to make before it calls f.
+func (j *Journal) doAs(ctx context.Context, class work.Class, f func(*State) error) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	switch term := j.store.Term(); {
@@ -180,7 +185,7 @@ func (j *Journal) DoAs(ctx context.Context, class work.Class, f func(*State) err
 	s := j.state
 	s.dropDeleted()
 	if s.resets != nil { // a new master finds them again
-		if err := s.WriteAs(ctx, class.WithReplicasOptional(true), nil, s.resets...); err != nil {
+		if err := s.writeAs(ctx, class.WithReplicasOptional(true), nil, s.resets...); err != nil {
 			return err
 		}
 		s.resets = nil
@@ -199,14 +204,13 @@ func (j *Journal) DoAs(ctx context.Context, class work.Class, f func(*State) err
 // Commit is like Do, and then waits until the state that f has seen has the store's durability and replicas. Concurrent
 // calls share syncs. If the wait fails, the writes stay in the log and in effect.
 func (j *Journal) Commit(ctx context.Context, f func(*State) error) error {
-	return j.CommitAs(ctx, work.Class{}, f)
+	return j.commitAs(ctx, work.Class{}, f)
 }
 
-// CommitAs is [Journal.Commit] for the packages of this module. The class applies as in [Journal.DoAs], and decides
-// whether the wait needs replicas.
-func (j *Journal) CommitAs(ctx context.Context, class work.Class, f func(*State) error) error {
+// commitAs is [Journal.Commit] with a class. That applies as in doAs, and decides whether the wait needs replicas.
+func (j *Journal) commitAs(ctx context.Context, class work.Class, f func(*State) error) error {
 	var wait func(context.Context, work.Class) error
-	err := j.DoAs(ctx, class, func(s *State) error {
+	err := j.doAs(ctx, class, func(s *State) error {
 		defer func() { wait = s.wait }()
 		return f(s)
 	})

@@ -19,7 +19,7 @@ func ReadTable(ctx context.Context, store *warmlog.Store, k Key) (*Table, error)
 }
 
 // Read calls f with the state of any store. f must not write. A master with an open journal has the state in memory.
-// Any other store replays the journal for each call. Read is for the packages of this module.
+// Any other store replays the journal for each call.
 func Read(ctx context.Context, store *warmlog.Store, f func(*State) error) error {
 	if ledger := parts.Of(store).Work; ledger != nil {
 		open, isOpen := ledger.Journal().(ledgerJournal)

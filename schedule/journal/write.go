@@ -6,6 +6,7 @@ import (
 	"math"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 )
@@ -17,22 +18,22 @@ import (
 // Only new attachments are subject to Retention.RefuseAbove. Disk space is set aside for deliveries, and for the
 // deletion of tables. Other writes fail with [warmlog.ErrNoSpace] before they would take that space.
 func (s *State) Write(ctx context.Context, m *message.Message, changes ...Change) error {
-	return s.WriteAs(ctx, work.Class{}, m, changes...)
+	return s.writeAs(ctx, work.Class{}, m, changes...)
 }
 
-// WriteAs is [State.Write] for the packages of this module, with the class of the write.
-func (s *State) WriteAs(ctx context.Context, class work.Class, m *message.Message, changes ...Change) error {
-	return s.WriteAllAs(ctx, class, m, nil, changes...)
+// writeAs is [State.Write] with the class of the write.
+func (s *State) writeAs(ctx context.Context, class work.Class, m *message.Message, changes ...Change) error {
+	return s.writeAllAs(ctx, class, m, nil, changes...)
 }
 
 // WriteAll is like Write, and appends more messages directly after m, unless m is nil. A crash or fail-over can lose
 // them although the write takes effect.
 func (s *State) WriteAll(ctx context.Context, m *message.Message, more []*message.Message, changes ...Change) error {
-	return s.WriteAllAs(ctx, work.Class{}, m, more, changes...)
+	return s.writeAllAs(ctx, work.Class{}, m, more, changes...)
 }
 
-// WriteAllAs is [State.WriteAll] for the packages of this module, with the class of the write.
-func (s *State) WriteAllAs(
+// writeAllAs is [State.WriteAll] with the class of the write.
+func (s *State) writeAllAs(
 	ctx context.Context, class work.Class, m *message.Message, more []*message.Message, changes ...Change,
 ) error {
 	if m == nil && s.needsNoRecord(class, changes) {
@@ -124,18 +125,18 @@ func (s *State) submit(
 	if s.needsReplicas(len(all) > 1, changes) {
 		class.ReplicasOptional = false
 	}
-	at, wait, err := store.SubmitAs(ctx, class, s.term, warmlog.Ordinary, all...)
+	at, wait, err := private.Of(store.Store).Submit(ctx, class, s.term, all...)
 	if class.Origin == work.Owed && errors.Is(err, warmlog.ErrNoSpace) {
 		// Holders may have delivered messages since the last count, so that the headroom covers the rest.
 		if _, failed := s.j.ledger.Recount(ctx); failed == nil {
-			at, wait, err = store.SubmitAs(ctx, class, s.term, warmlog.Ordinary, all...)
+			at, wait, err = private.Of(store.Store).Submit(ctx, class, s.term, all...)
 		}
 	}
 	for class.Origin.Rule().AwaitsSync && errors.Is(err, warmlog.ErrBusy) {
 		if err := store.Flush(ctx, math.MaxInt64); err != nil {
 			return nil, nil, err
 		}
-		at, wait, err = store.SubmitAs(ctx, class, s.term, warmlog.Ordinary, all...)
+		at, wait, err = private.Of(store.Store).Submit(ctx, class, s.term, all...)
 	}
 	return at, wait, err
 }

@@ -23,7 +23,7 @@ func largeFiles() warmlog.Options {
 func produceTiny(t *testing.T, s *warmlog.Store, n int) error {
 	batch := slices.Repeat([]*message.Message{{Topic: "orders"}}, 1000)
 	for ; n > 0; n -= len(batch) {
-		if _, err := s.AppendAll(t.Context(), batch, warmlog.StoreDefault); err != nil {
+		if _, err := s.Put(t.Context(), warmlog.PutOptions{}, batch...); err != nil {
 			return err
 		}
 	}

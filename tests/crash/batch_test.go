@@ -36,7 +36,7 @@ func TestBatchChild(t *testing.T) {
 		batch = append(batch, &message.Message{Topic: "orders", QueueID: i % 2, Body: make([]byte, 15_000)})
 	}
 	for range 200 {
-		_, err := s.AppendAll(t.Context(), batch, warmlog.Written)
+		_, err := s.Put(t.Context(), warmlog.PutOptions{Durability: warmlog.Written}, batch...)
 		must(t, err)
 		fmt.Println("appended")
 	}

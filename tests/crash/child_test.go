@@ -244,7 +244,7 @@ func (p *producer) append(off int64, n int) (placed int64, err error) {
 		if p.plan.Body > 0 {
 			m.Body = make([]byte, p.plan.Body)
 		}
-		r, err := p.s.AppendWith(context.Background(), m, d)
+		r, err := storetest.PutOne(context.Background(), p.s, d, m)
 		if err == nil {
 			p.ack(r, d)
 		}
@@ -254,7 +254,7 @@ func (p *producer) append(off int64, n int) (placed int64, err error) {
 		for i := range ms {
 			ms[i] = crashMessage(p.id, off+int64(i))
 		}
-		rs, err := p.s.AppendAll(context.Background(), ms, d)
+		rs, err := p.s.Put(context.Background(), warmlog.PutOptions{Durability: d}, ms...)
 		for _, r := range rs {
 			if err == nil {
 				p.ack(r, d)

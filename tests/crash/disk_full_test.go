@@ -67,7 +67,7 @@ func (f *onFullDisk) append(id int32) error {
 		off := int64(len(f.pos[id]) + i)
 		ms[i] = &message.Message{Topic: "orders", QueueID: id, Body: fullBody, Keys: fmt.Sprintf("%d/%d", id, off)}
 	}
-	rs, err := f.s.AppendAll(context.Background(), ms, warmlog.StoreDefault)
+	rs, err := f.s.Put(context.Background(), warmlog.PutOptions{}, ms...)
 	for _, r := range rs {
 		f.pos[id] = append(f.pos[id], r.PhysicalOffset)
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
-	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
 // writers is the number of concurrent producers. Each has its own queue.
@@ -60,7 +60,7 @@ func failedFlush(t *testing.T, s *warmlog.Store, flushed bool, begun func(acks [
 				if flushed || off%2 == 1 {
 					d = warmlog.Flushed
 				}
-				r, err := s.AppendWith(ctx, crashMessage(id, off), d)
+				r, err := storetest.PutOne(ctx, s, d, crashMessage(id, off))
 				mu.Lock()
 				if err == nil {
 					acks = append(acks, acknowledged{id, r.QueueOffset, r.PhysicalOffset, d == warmlog.Flushed})
@@ -119,7 +119,7 @@ func failedFlush(t *testing.T, s *warmlog.Store, flushed bool, begun func(acks [
 	for range 3 {
 		_, err := s.Append(ctx, crashMessage(0, 0))
 		refused("a later append", err)
-		_, err = s.AppendAll(ctx, []*message.Message{crashMessage(0, 0), crashMessage(1, 0)}, warmlog.Flushed)
+		_, err = s.Put(ctx, warmlog.PutOptions{Durability: warmlog.Flushed}, crashMessage(0, 0), crashMessage(1, 0))
 		refused("a later batch", err)
 		s.AppendAsync(crashMessage(0, 0), warmlog.StoreDefault, func(_ warmlog.Appended, err error) { refused("a later asynchronous append", err) })
 		refused("health", s.Health())
@@ -231,7 +231,7 @@ func TestFlushedMessagesSurviveReopenAfterFailedSync(t *testing.T) {
 			must(t, err)
 		}
 		for off := next; off < next+20; off++ {
-			r, err := s.AppendWith(context.Background(), crashMessage(0, off), warmlog.Flushed)
+			r, err := storetest.PutOne(context.Background(), s, warmlog.Flushed, crashMessage(0, off))
 			must(t, err)
 			acks = append(acks, acknowledged{0, r.QueueOffset, r.PhysicalOffset, true})
 		}

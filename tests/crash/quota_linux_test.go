@@ -72,7 +72,7 @@ func quotaJob(t *testing.T, p *plan, s *warmlog.Store, report func(string, ...an
 		for i := range ms {
 			ms[i] = crashMessage(0, off+int64(i))
 		}
-		rs, err := s.AppendAll(ctx, ms, warmlog.StoreDefault)
+		rs, err := s.Put(ctx, warmlog.PutOptions{}, ms...)
 		for _, r := range rs {
 			report("A 0 %d %d 1", r.QueueOffset, r.PhysicalOffset)
 		}

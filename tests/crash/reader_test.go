@@ -51,7 +51,7 @@ func TestReadersSeeWholeRecordsAtLogEnd(t *testing.T) {
 					for i := range int64(40) {
 						batch = append(batch, storetest.Message(crashTopic, 2, off+i, 500))
 					}
-					if _, err := s.AppendAll(context.Background(), batch, warmlog.StoreDefault); err != nil {
+					if _, err := s.Put(context.Background(), warmlog.PutOptions{}, batch...); err != nil {
 						t.Errorf("append: %v", err)
 						return
 					}

@@ -39,7 +39,7 @@ func appendRound(t *testing.T, s *warmlog.Store, topic string, queues int32, siz
 	for id := range queues {
 		round = append(round, &message.Message{Topic: topic, QueueID: id, Body: make([]byte, size)})
 	}
-	_, err := s.AppendAll(t.Context(), round, warmlog.StoreDefault)
+	_, err := s.Put(t.Context(), warmlog.PutOptions{}, round...)
 	return err
 }
 
@@ -116,7 +116,7 @@ func TestStoreWorksOnADiskThatStaysFull(t *testing.T) {
 			for id := range int32(queues) {
 				round = append(round, storetest.Message("orders", id, off, 1500))
 			}
-			_, err := s.AppendAll(t.Context(), round, warmlog.StoreDefault)
+			_, err := s.Put(t.Context(), warmlog.PutOptions{}, round...)
 			must(t, err)
 		}
 		copyBlocks(t, live, dir)

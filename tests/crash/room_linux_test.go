@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
@@ -29,7 +30,7 @@ func TestFillingDiskStopsWritesInTheOrderOfTheirOrigins(t *testing.T) {
 	fill := func(origin work.Origin) (bytes int) {
 		r, m := s.Replica(), storetest.Message("orders", 0, 0, size)
 		for ; ; bytes += size {
-			_, _, err := r.SubmitAs(t.Context(), work.Class{Origin: origin}, r.Term(), warmlog.Ordinary, m)
+			_, _, err := private.Of(r.Store).Submit(t.Context(), work.Class{Origin: origin}, r.Term(), m)
 			if errors.Is(err, warmlog.ErrNoSpace) {
 				return bytes
 			}

@@ -44,7 +44,7 @@ func consumeJob(t *testing.T, p *plan, s *warmlog.Store, report func(string, ...
 				d = warmlog.Flushed
 			}
 			begun.Store(off)
-			r, err := s.AppendWith(ctx, runMessage("first", off), d)
+			r, err := storetest.PutOne(ctx, s, d, runMessage("first", off))
 			if err != nil {
 				report("E append %d: %v", off, err)
 				return

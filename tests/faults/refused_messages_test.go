@@ -71,7 +71,8 @@ func TestRefusedMessagesUseNoSpace(t *testing.T) {
 					batch[i] = &message.Message{Topic: "orders", Body: []byte{byte(i)}}
 				}
 				batch[n/2] = m
-				if got, err := s.AppendAll(ctx, batch, warmlog.StoreDefault); !errors.Is(err, warmlog.ErrInvalid) || got != nil {
+				got, err := s.Put(ctx, warmlog.PutOptions{}, batch...)
+				if !errors.Is(err, warmlog.ErrInvalid) || got != nil {
 					t.Errorf("%s among %d: %v, %v", name, n, got, err)
 				}
 			}
@@ -86,7 +87,7 @@ func TestRefusedMessagesUseNoSpace(t *testing.T) {
 		for i := range big {
 			big[i] = &message.Message{Topic: "orders", Body: make([]byte, maxBody)}
 		}
-		if _, err := s.AppendAll(ctx, big, warmlog.StoreDefault); !errors.Is(err, warmlog.ErrInvalid) {
+		if _, err := s.Put(ctx, warmlog.PutOptions{}, big...); !errors.Is(err, warmlog.ErrInvalid) {
 			t.Errorf("a batch of more than a segment: %v", err)
 		}
 		good(nil)
@@ -108,7 +109,7 @@ func sameInBatches(t *testing.T, s *warmlog.Store, next int64, crc bool) {
 			batch = append(batch, &message.Message{Topic: "orders", Body: bytes.Repeat([]byte{byte(i)}, i*53), Tags: fmt.Sprint("t", i%3),
 				Keys: fmt.Sprint("k", i), Properties: []message.Property{{Name: "n", Value: fmt.Sprint(i)}}, BornTimestamp: 7})
 		}
-		got, err := s.AppendAll(ctx, batch, warmlog.StoreDefault)
+		got, err := s.Put(ctx, warmlog.PutOptions{}, batch...)
 		must(t, err)
 		for i, r := range got {
 			if r.QueueOffset != next {

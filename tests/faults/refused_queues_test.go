@@ -25,10 +25,10 @@ func TestRefusedAppendLeavesNoQueue(t *testing.T) {
 		"too many bytes":      {{Topic: "new", Body: half}, {Topic: "new", QueueID: 1, Body: half}},
 		"an unreadable queue": {{Topic: "new"}, {Topic: "loop"}},
 	} {
-		_, appendErr := s.AppendAll(ctx, batch, warmlog.StoreDefault)
+		_, appendErr := s.Put(ctx, warmlog.PutOptions{}, batch...)
 		_, _, submitErr := s.Replica().Submit(ctx, s.Replica().Term(), warmlog.Ordinary, batch...)
 		if appendErr == nil || submitErr == nil {
-			t.Fatalf("%s: AppendAll: %v, Submit: %v", name, appendErr, submitErr)
+			t.Fatalf("%s: Put: %v, Submit: %v", name, appendErr, submitErr)
 		}
 		for _, m := range batch {
 			if _, _, err := s.QueueBounds(ctx, m.Topic, m.QueueID); !errors.Is(err, warmlog.ErrUnknownQueue) {
@@ -46,7 +46,7 @@ func TestRefusedAppendKeepsTheQueueOfAnother(t *testing.T) {
 		for range each {
 			appends.Go(func() {
 				batch := []*message.Message{{Topic: "new", QueueID: id}, {Topic: ""}}
-				_, _ = s.AppendAll(t.Context(), batch, warmlog.StoreDefault)
+				_, _ = s.Put(t.Context(), warmlog.PutOptions{}, batch...)
 				if _, err := s.Append(t.Context(), batch[0]); err != nil {
 					t.Error(err)
 				}

@@ -62,7 +62,7 @@ func pullAll(t *testing.T, s *warmlog.Store, r backlog.Reader) {
 }
 
 func followAll(t *testing.T, s *warmlog.Store, r backlog.Reader) {
-	for item, err := range s.Follow(t.Context(), r.Topic, r.QueueID, 0) {
+	for item, err := range s.FollowFrom(t.Context(), r.Topic, r.QueueID, warmlog.Position{}) {
 		must(t, err)
 		if item.Next == r.End {
 			return

@@ -148,7 +148,7 @@ func evictTail(t *testing.T) error {
 		for off := range n {
 			ms = append(ms, storetest.Message("t", 0, from+off, 1000))
 		}
-		_, err := s.AppendAll(context.Background(), ms, warmlog.StoreDefault)
+		_, err := s.Put(context.Background(), warmlog.PutOptions{}, ms...)
 		must(t, err)
 		must(t, s.Dispatch(context.Background()))
 	}

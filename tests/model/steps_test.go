@@ -166,7 +166,7 @@ func (r *run) send(offers []offer) bool {
 	case len(offers) == 1:
 		placed[0], err = r.store.Append(ctx, messages[0])
 	default:
-		placed, err = r.store.AppendAll(ctx, messages, warmlog.StoreDefault)
+		placed, err = r.store.Put(ctx, warmlog.PutOptions{}, messages...)
 	}
 	if errors.Is(err, warmlog.ErrNoSpace) {
 		r.checkRefusal(offers, before)

@@ -111,7 +111,7 @@ func (w *world) createTopic() {
 // beginReaders gives the readers their positions after message 0.
 func (w *world) beginReaders() {
 	t, ctx, m := w.t, w.t.Context(), w.master
-	for item, err := range m.store.Follow(ctx, topic, 0, 0) {
+	for item, err := range m.store.FollowFrom(ctx, topic, 0, warmlog.Position{}) {
 		must(t, err)
 		w.inQueue = item.Position
 		break

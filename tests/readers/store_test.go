@@ -73,10 +73,10 @@ func register(r *reading) {
 }
 
 func messages(r *reading)       { r.views(r.store.Messages(r.ctx, topic, 0, 1)) }
-func follow(r *reading)         { r.items(r.store.Follow(r.ctx, topic, 0, 1)) }
+func follow(r *reading)         { r.items(r.store.FollowFrom(r.ctx, topic, 0, warmlog.PositionAt(1))) }
 func followFrom(r *reading)     { r.items(r.store.FollowFrom(r.ctx, topic, 0, r.inQueue)) }
 func followMessages(r *reading) { r.items(r.store.FollowMessages(r.ctx, r.inLog)) }
-func followLog(r *reading)      { r.items(r.store.FollowLog(r.ctx, 0)) }
+func followLog(r *reading)      { r.items(r.store.FollowLogFrom(r.ctx, warmlog.Position{})) }
 func followLogFrom(r *reading)  { r.items(r.store.FollowLogFrom(r.ctx, r.inLog)) }
 func records(r *reading)        { r.views(r.store.Records(r.ctx, 0)) }
 

@@ -98,7 +98,7 @@ func putPair(t *topic, id string, pair ...*message.Message) (results []warmlog.A
 		case expects && o.ExpectedEnd == nil:
 			return false, warmlog.ErrRole
 		case o == warmlog.PutOptions{}:
-			results, err = p.AppendAll(ctx, pair)
+			results, err = p.Put(ctx, warmlog.PutOptions{}, pair...)
 		default:
 			results, err = p.Put(ctx, o, pair...)
 		}

@@ -163,7 +163,7 @@ func (g *reader) follow(p *process, from int64) error {
 	ctx, cancel := context.WithTimeout(p.ctx, 8*time.Second)
 	defer cancel()
 	epoch := p.Status().Epoch
-	for item, err := range p.Store().Follow(ctx, g.name, 0, from) {
+	for item, err := range p.Store().FollowFrom(ctx, g.name, 0, warmlog.PositionAt(from)) {
 		switch {
 		case errors.Is(err, warmlog.ErrGone):
 			g.lose(p, place{0, from}, item.Next-from)

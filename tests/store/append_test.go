@@ -152,7 +152,7 @@ func TestAppendsFollowAdmission(t *testing.T) {
 		at, err := s.Append(ctx, m)
 		must(t, err)
 		begin()
-		all, err := s.AppendAll(ctx, []*message.Message{m, m}, warmlog.StoreDefault)
+		all, err := s.Put(ctx, warmlog.PutOptions{}, m, m)
 		must(t, err)
 		begin()
 		results := make(chan warmlog.Appended, 1)
@@ -277,12 +277,12 @@ func TestAppendedMessagesAreFoundAtOnce(t *testing.T) {
 			_, err := s.Append(ctx, m)
 			return err
 		},
-		"AppendWith Flushed": func(s *warmlog.Store, m *message.Message) error {
-			_, err := s.AppendWith(ctx, m, warmlog.Flushed)
+		"Put Flushed": func(s *warmlog.Store, m *message.Message) error {
+			_, err := s.Put(ctx, warmlog.PutOptions{Durability: warmlog.Flushed}, m)
 			return err
 		},
-		"AppendAll": func(s *warmlog.Store, m *message.Message) error {
-			_, err := s.AppendAll(ctx, []*message.Message{m}, warmlog.StoreDefault)
+		"Put": func(s *warmlog.Store, m *message.Message) error {
+			_, err := s.Put(ctx, warmlog.PutOptions{}, m)
 			return err
 		},
 		"AppendAsync": func(s *warmlog.Store, m *message.Message) error {

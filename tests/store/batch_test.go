@@ -53,7 +53,8 @@ func newBatchLog(t *testing.T) *batchLog {
 	withKeys(t, l.Store, 0, beforeBatch)
 	must(t, l.Checkpoint(t.Context()))
 	l.before = storetest.CopyRunning(t, l.Dir())
-	placed, err := l.AppendAll(t.Context(), batchWithKeys(beforeBatch, inBatch), warmlog.Written)
+	written := warmlog.PutOptions{Durability: warmlog.Written}
+	placed, err := l.Put(t.Context(), written, batchWithKeys(beforeBatch, inBatch)...)
 	must(t, err)
 	for _, at := range placed {
 		if at.PhysicalOffset == batchSegment {
@@ -313,7 +314,7 @@ func TestReadersSeeWholeBatchesInAllQueues(t *testing.T) {
 		})
 	}
 	for range batches {
-		placed, err := s.AppendAll(t.Context(), batch, warmlog.Written)
+		placed, err := s.Put(t.Context(), warmlog.PutOptions{Durability: warmlog.Written}, batch...)
 		must(t, err)
 		if got := end(s, 1); got != placed[len(placed)-1].QueueOffset+1 {
 			t.Fatalf("the queue ends at %d after the append of %+v", got, placed[len(placed)-1])
@@ -341,7 +342,7 @@ func TestBatchWithoutRoomForItsMarkIsRefused(t *testing.T) {
 	s := storetest.Create(t, t.TempDir(), warmlog.Options{})
 	batch := batchWithKeys(0, 3)
 	batch[1].PreparedTransactionOffset = math.MaxInt64
-	if _, err := s.AppendAll(t.Context(), batch, warmlog.Written); !errors.Is(err, warmlog.ErrInvalid) {
+	if _, err := s.Put(t.Context(), warmlog.PutOptions{}, batch...); !errors.Is(err, warmlog.ErrInvalid) {
 		t.Fatalf("error %v", err)
 	}
 	withKeys(t, s, 0, 1)

@@ -164,7 +164,7 @@ func TestDuplicateWaitsLikeItsOriginal(t *testing.T) {
 	s.Replica().SetReplicas(nil, nil)
 	must(t, s.Replica().SetVisibleLimit(math.MaxInt64))
 	last := wantNew(t, s, unique("unsynced"))
-	at, err := s.AppendWith(t.Context(), unique("unsynced"), warmlog.Flushed)
+	at, err := storetest.PutOne(t.Context(), s, warmlog.Flushed, unique("unsynced"))
 	if durable := s.Stats().OnDisk.Durable; err != nil || !at.Duplicate || durable <= last.PhysicalOffset {
 		t.Fatalf("%+v, %v; the log is durable up to %d", at, err, durable)
 	}

@@ -119,7 +119,7 @@ func TestDeletionUnderReaders(t *testing.T) {
 				for off := range int64(130) {
 					all = append(all, storetest.Message("orders", id, off, 200))
 				}
-				_, err := s.AppendAll(ctx, all, warmlog.StoreDefault)
+				_, err := s.Put(ctx, warmlog.PutOptions{}, all...)
 				must(t, err)
 			}
 			if round%2 == 0 {

@@ -14,7 +14,7 @@ func TestLogPositionAtTheEndOfExpiredRecords(t *testing.T) {
 	s := storetest.Create(t, t.TempDir(), expiringOptions())
 	end := storetest.Append(t, s, "orders", 0, 0, 500)
 	var items []warmlog.Item
-	for item, err := range s.FollowLog(t.Context(), 0) {
+	for item, err := range s.FollowLogFrom(t.Context(), warmlog.Position{}) {
 		must(t, err)
 		if items = append(items, item); int64(len(items)) == end {
 			break
@@ -34,6 +34,6 @@ func TestLogPositionAtTheEndOfExpiredRecords(t *testing.T) {
 			return false
 		}
 		s.FollowLogFrom(t.Context(), last.Position)(check)
-		s.FollowLog(t.Context(), last.Next)(check)
+		s.FollowLogFrom(t.Context(), warmlog.PositionAt(last.Next))(check)
 	}
 }

@@ -38,10 +38,11 @@ func TestOpenNamesInvalidOptions(t *testing.T) {
 func TestMissingArgumentsDoNotPanic(t *testing.T) {
 	ctx := context.Background()
 	s := storetest.Create(t, t.TempDir(), warmlog.Options{})
-	if _, err := s.AppendAll(ctx, []*message.Message{{Topic: "orders"}, nil}, warmlog.Written); !errors.Is(err, warmlog.ErrInvalid) {
+	valid := &message.Message{Topic: "orders"}
+	if _, err := s.Put(ctx, warmlog.PutOptions{}, valid, nil); !errors.Is(err, warmlog.ErrInvalid) {
 		t.Errorf("nil message: %v", err)
 	}
-	if _, err := s.AppendWith(ctx, &message.Message{Topic: "orders"}, 9); !errors.Is(err, warmlog.ErrInvalid) {
+	if _, err := s.Put(ctx, warmlog.PutOptions{Durability: 9}, valid); !errors.Is(err, warmlog.ErrInvalid) {
 		t.Errorf("unknown durability: %v", err)
 	}
 	s.AppendAsync(&message.Message{Topic: "orders"}, warmlog.Flushed, nil)

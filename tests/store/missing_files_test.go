@@ -99,7 +99,8 @@ func TestLogThatEndsWithinARecord(t *testing.T) {
 					if !dispatched {
 						must(t, s.Checkpoint(context.Background()))
 					}
-					_, err := s.AppendWith(context.Background(), storetest.Message("orders", 0, 5, 200), warmlog.Flushed)
+					flushed := warmlog.PutOptions{Durability: warmlog.Flushed}
+					_, err := s.Put(context.Background(), flushed, storetest.Message("orders", 0, 5, 200))
 					must(t, err)
 					if dispatched {
 						must(t, s.Dispatch(context.Background()))

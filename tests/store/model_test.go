@@ -142,7 +142,7 @@ func TestModel(t *testing.T) {
 					msg.Properties[0].Value = fmt.Sprintf("%d/%d-end", q.id, mm.off)
 					msgs, mms = append(msgs, msg), append(mms, mm)
 				}
-				rs, err := m.store.AppendAll(ctx, msgs, warmlog.StoreDefault)
+				rs, err := m.store.Put(ctx, warmlog.PutOptions{}, msgs...)
 				if err != nil || len(rs) != len(msgs) {
 					t.Fatal(rs, err)
 				}

@@ -145,9 +145,9 @@ func eachIterator(t *testing.T, test func(t *testing.T, w *warmlog.Store, follow
 	storetest.Each(t, map[string]bool{"queue": false, "log": true}, func(t *testing.T, log bool) {
 		eachReader(t, func(t *testing.T, ctx context.Context, w, r *warmlog.Store) {
 			test(t, w, func(from int64) followed {
-				items := r.Follow(ctx, "orders", 0, from)
+				items := r.FollowFrom(ctx, "orders", 0, warmlog.PositionAt(from))
 				if log {
-					items = r.FollowLog(ctx, from)
+					items = r.FollowLogFrom(ctx, warmlog.PositionAt(from))
 				}
 				next, stop := iter.Pull2(items)
 				t.Cleanup(stop)
@@ -226,7 +226,7 @@ func TestFollowSkipsCorruptRecords(t *testing.T) {
 
 func TestFollowReportsADeletion(t *testing.T) {
 	eachReader(t, func(t *testing.T, ctx context.Context, w, r *warmlog.Store) {
-		next, stop := iter.Pull2(r.Follow(ctx, "orders", 0, 0))
+		next, stop := iter.Pull2(r.FollowFrom(ctx, "orders", 0, warmlog.Position{}))
 		defer stop()
 		f := followed{t, next}
 		storetest.Append(t, w, "orders", 0, 0, 3)
@@ -250,7 +250,7 @@ func TestFollowLogOnASlaveWaitsForItsPositionAndTheWatermark(t *testing.T) {
 		must(t, slave.Replica().SetVisibleLimit(ends[1]))
 		time.AfterFunc(time.Second, func() { replicate(t, slave, master, ends[2]) })
 		time.AfterFunc(time.Minute, func() { slave.Close() })
-		next, stop := iter.Pull2(slave.FollowLog(t.Context(), ends[0]))
+		next, stop := iter.Pull2(slave.FollowLogFrom(t.Context(), warmlog.PositionAt(ends[0])))
 		defer stop()
 		f := followed{t, next}
 		f.messages(1, 2)
@@ -311,7 +311,10 @@ func TestStrictFollowEndsAtTheCorruptRecord(t *testing.T) {
 		storetest.Append(t, s, "orders", 0, 3, 3)
 		must(t, s.Dispatch(t.Context()))
 		storetest.Flip(t, s.Segments()[0].File, fourth+at, 0)
-		for next, items := range map[int64]iter.Seq2[warmlog.Item, error]{3: s.Follow(t.Context(), "orders", 0, 0), fourth: s.FollowLog(t.Context(), 0)} {
+		for next, items := range map[int64]iter.Seq2[warmlog.Item, error]{
+			3:      s.FollowFrom(t.Context(), "orders", 0, warmlog.Position{}),
+			fourth: s.FollowLogFrom(t.Context(), warmlog.Position{}),
+		} {
 			var last warmlog.Item
 			var err error
 			n := 0

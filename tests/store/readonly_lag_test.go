@@ -49,7 +49,7 @@ func TestReadOnlyFindsBatchesAcrossSegments(t *testing.T) {
 		readers.Go(func() {
 			m := &message.Message{Topic: "orders", QueueID: id, Body: make([]byte, 20<<10)}
 			for want := int64(2); want < 40; want += 2 {
-				_, err := w.AppendAll(t.Context(), []*message.Message{m, m}, warmlog.StoreDefault)
+				_, err := w.Put(t.Context(), warmlog.PutOptions{}, m, m)
 				if err == nil {
 					var end int64
 					if end, err = r.QueueEnd(t.Context(), "orders", id); err == nil && end != want {

@@ -173,7 +173,7 @@ func TestPositionOfAnotherQueueSkipsNothing(t *testing.T) {
 	s := storetest.Create(t, t.TempDir(), warmlog.Options{})
 	storetest.Append(t, s, "orders", 0, 0, 2)
 	storetest.Append(t, s, "orders", 1, 0, 2)
-	for item, err := range s.Follow(t.Context(), "orders", 1, 1) {
+	for item, err := range s.FollowFrom(t.Context(), "orders", 1, warmlog.PositionAt(1)) {
 		must(t, err)
 		req := getmessage.Request{Topic: "orders"}
 		if err := s.Resume(t.Context(), &req, item.Position); !errors.Is(err, warmlog.ErrBeyond) || req.Offset != 0 {
@@ -213,7 +213,7 @@ func TestMalformedPositionsAreRefused(t *testing.T) {
 	s := storetest.Create(t, t.TempDir(), warmlog.Options{})
 	storetest.Append(t, s, "orders", 0, 0, 1)
 	var valid string
-	for item, err := range s.Follow(t.Context(), "orders", 0, 0) {
+	for item, err := range s.FollowFrom(t.Context(), "orders", 0, warmlog.Position{}) {
 		must(t, err)
 		valid = item.Position.String()
 		break

@@ -142,7 +142,7 @@ func TestOffsetOfADeletedQueueTrimsNoNewMessage(t *testing.T) {
 	o := trimOptions()
 	o.Events.Deleted = func(warmlog.Deletion) { // a producer is faster than the removal of the queue's files
 		more := slices.Repeat([]*message.Message{{Topic: "orders"}}, 10)
-		if _, err := c.AppendAll(t.Context(), more, warmlog.StoreDefault); err != nil {
+		if _, err := c.Put(t.Context(), warmlog.PutOptions{}, more...); err != nil {
 			t.Error(err)
 		}
 	}

@@ -85,7 +85,7 @@ func shows(t *testing.T, s *warmlog.Store, topic string, low, end int64) {
 	if low == end {
 		return
 	}
-	for item, err := range s.Follow(ctx, topic, 0, 0) {
+	for item, err := range s.FollowFrom(ctx, topic, 0, warmlog.Position{}) {
 		if err != nil || item.QueueOffset() != low {
 			t.Errorf("Follow begins with %d, %v, want %d", item.Next-1, err, low)
 		}
@@ -161,7 +161,7 @@ func TestReadersUnderWayNoticeATrim(t *testing.T) {
 	ctx, s := t.Context(), storetest.Create(t, t.TempDir(), trimOptions())
 	addKeyed(t, s, "orders", 0, 20)
 	var saved warmlog.Position
-	for item, err := range s.Follow(ctx, "orders", 0, 0) {
+	for item, err := range s.FollowFrom(ctx, "orders", 0, warmlog.Position{}) {
 		must(t, err)
 		saved = item.Position
 		break

@@ -24,7 +24,7 @@ func appendBatch(t *testing.T, s *warmlog.Store) []warmlog.Appended {
 	for _, body := range []string{"one", "two", "three"} {
 		batch = append(batch, &message.Message{Topic: "orders", Tags: "paid", Body: []byte(body)})
 	}
-	placed, err := s.AppendAll(t.Context(), batch, warmlog.Written)
+	placed, err := s.Put(t.Context(), warmlog.PutOptions{Durability: warmlog.Written}, batch...)
 	storetest.Must(t, err)
 	return placed
 }

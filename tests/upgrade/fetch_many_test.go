@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/node/router"
 	"github.com/warmlog/warmlog/internal/testing/nodeproc"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
@@ -30,7 +31,8 @@ func TestNewGroupReadsManyQueuesFromASlaveOfTheLastRelease(t *testing.T) {
 	storetest.Must(t, err)
 	defer master.Close()
 	waitfor.True(t, "the slave", func() bool {
-		return len(router.ViewOf(master).Router.Known()) > 0 && master.Replication().Supplier(c.Listen) != nil
+		return len(router.ViewOf(master).Router.Known()) > 0 &&
+			private.Of(master.Replication()).Supplier(c.Listen) != nil
 	})
 	for i := range queues * count {
 		_, err := master.Append(t.Context(), storetest.Message("orders", int32(i%queues), int64(i/queues), 1024))
@@ -44,7 +46,7 @@ func TestNewGroupReadsManyQueuesFromASlaveOfTheLastRelease(t *testing.T) {
 	_, err = master.Store().Retain(t.Context())
 	storetest.Must(t, err)
 
-	supplier, next, left := master.Replication().Supplier(c.Listen), make([]int64, queues), queues*count
+	supplier, next, left := private.Of(master.Replication()).Supplier(c.Listen), make([]int64, queues), queues*count
 	errDone := errors.New("all messages are read")
 	handle := func(records []message.View) error {
 		for i := range records {
@@ -66,7 +68,8 @@ func TestNewGroupReadsManyQueuesFromASlaveOfTheLastRelease(t *testing.T) {
 		}
 		return err
 	})
-	if master.Replication().Supplier(c.Listen) != supplier || master.Store().Stats().Cold.FetchedBytes == 0 {
+	if private.Of(master.Replication()).Supplier(c.Listen) != supplier ||
+		master.Store().Stats().Cold.FetchedBytes == 0 {
 		t.Error("the connection for fetches has ended, or was not used")
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -35,7 +36,7 @@ func TestSlaveOfTheLastReleaseIsASource(t *testing.T) {
 			return err == nil && copied.First == first && copied.End() == count
 		})
 		waitfor.True(t, "the connection for fetches", func() bool {
-			return master.Replication().Supplier(c.Listen) != nil && len(master.Status().Others) > 0
+			return private.Of(master.Replication()).Supplier(c.Listen) != nil && len(master.Status().Others) > 0
 		})
 	}
 	slaveHas(0) // before any limit: the first run of retention could overtake the slave

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/broker/nameservice"
+	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/node/router"
 )
@@ -30,7 +31,7 @@ func (c *Cluster) UnregisterLostSlaves(ctx context.Context) {
 	away := absences{}
 	for wake.Pause(ctx, connectionCheck) {
 		for _, address := range away.check(c.slaveLinks(), max(c.o.DeadAfter, searchInterval)) {
-			if err := c.names.UnregisterSlave(ctx, address); err != nil && ctx.Err() == nil {
+			if err := private.Of(c.names).UnregisterSlave(ctx, address); err != nil && ctx.Err() == nil {
 				c.o.Logger.Warn("a lost slave may stay in the routes for two minutes", "slave", address, "error", err)
 			}
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/settings"
 	"github.com/warmlog/warmlog/broker/internal/traffic"
 	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/node/lifecycle"
 	"github.com/warmlog/warmlog/internal/node/router"
 	"github.com/warmlog/warmlog/internal/store/statelog"
@@ -55,7 +56,7 @@ func openRecorder(t *testing.T, dir string, id int64, master *recorder, adjust f
 		ExpectsReplicas: true,
 		SubmitDeletion: func(ctx context.Context, d settings.Deletion) (s settings.Submitted, err error) {
 			topic := work.Deletion{Topic: d.Name, Term: d.Term, With: d.Records}
-			s.End, s.Wait, err = r.node.Store().Replica().SubmitDeletion(ctx, topic)
+			s.End, s.Wait, err = private.Of(r.node.Store()).SubmitDeletion(ctx, topic)
 			return s, err
 		},
 	})

@@ -8,6 +8,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
+	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/node/workgroups"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
@@ -48,7 +49,7 @@ func (s *Service) SubmitDeletion(
 		if err := checkTerm(st); err != nil || len(changes) == 0 {
 			return err
 		}
-		err := st.WriteAllAs(ctx, class, records[0], records[1:], changes...)
+		err := private.Of(st).WriteAll(ctx, class, records[0], records[1:], changes...)
 		if errors.Is(err, warmlog.ErrInvalid) {
 			// No segment holds the batch. If only the leases go, the group just gets messages again.
 			return st.Write(ctx, nil, changes...)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/parts"
 )
@@ -67,7 +68,7 @@ func (f *filling) take(req group.Request) error {
 // lease takes one batch, and adds it to the result.
 func (f *filling) lease(t Target, req group.Request) error {
 	admit := func(messages int, bytes int64) error { return f.admit(f.result, messages, bytes) }
-	err := f.leases.Admitting(admit).TakeFrom(f.ctx, req, &f.batch)
+	err := private.Of(f.leases).Admitting(admit).TakeFrom(f.ctx, req, &f.batch)
 	for _, corrupt := range f.batch.Corrupt { // the protocol cannot tell the consumer
 		what := fmt.Sprintf("message of %s/%d for group %s", t.Topic, t.Queue, t.Group)
 		parts.Of(f.s.o.Store).Health.ReportLoss(health.Loss{What: what, Offset: -1, Cause: corrupt})

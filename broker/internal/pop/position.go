@@ -6,6 +6,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/schedule/journal"
@@ -94,7 +95,8 @@ func (r *Reader) seekProgress(ctx context.Context, t Target, committed int64) (o
 	if err := r.s.o.Commit(t.Topic, t.Group, t.Queue, offset); err != nil {
 		return 0, err
 	}
-	leases := r.leases.As(work.Class{ReplicasOptional: true}) // the version shows if a fail-over has lost the seek
+	// The version shows if a fail-over has lost the seek.
+	leases := private.Of(r.leases).As(work.Class{ReplicasOptional: true})
 	return offset, leases.SeekVersion(ctx, t.Topic, t.Queue, offset, table.Stamp(t.Topic, t.Group, t.Queue))
 }
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/node/waitline"
 )
 
@@ -79,7 +80,7 @@ func (r *Reader) poll(ctx context.Context, isNotification bool, try search) (boo
 	if _, _, err := r.checkSettings(); err != nil {
 		return false, err
 	}
-	r.leases, r.isFirst = r.leases.InLine(place), true
+	r.leases, r.isFirst = private.Of(r.leases).InLine(place), true
 	for {
 		if err := r.awaitChange(ctx, requests); err != nil {
 			return false, err

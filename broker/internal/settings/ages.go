@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/base/private"
 )
 
 // A broker knows the ages of its topics if two things hold:
@@ -41,7 +42,7 @@ func (l *Log) AgesDoubt(ctx context.Context) error {
 
 // outdated returns why the table of topics may not be current.
 func (l *Log) outdated() error {
-	if err := l.o.Replication.Outdated(string(Topics)); err != nil {
+	if err := private.Of(l.o.Replication).Outdated(string(Topics)); err != nil {
 		return err
 	}
 	l.mu.Lock()

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 )
@@ -62,7 +63,7 @@ func (l *Log) submit(ctx context.Context, term int64, records ...record) (Submit
 }
 
 func (l *Log) submitAs(ctx context.Context, class work.Class, term int64, batch []*message.Message) (Submitted, error) {
-	all, waitAs, err := l.store.SubmitAs(ctx, class, term, warmlog.Ordinary, batch...)
+	all, waitAs, err := private.Of(l.store.Store).Submit(ctx, class, term, batch...)
 	if err != nil {
 		return Submitted{}, err
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule/journal"
@@ -50,7 +51,8 @@ func originalOf(v *message.View) *halfMessage {
 // readAbandoned returns the half message of a decision from its abandoned message, or nil if there is none.
 func (c *Coordinator) readAbandoned(ctx context.Context, class work.Class, d *Decision) (*halfMessage, error) {
 	// Only a message below the high watermark is found.
-	if err := c.o.Scheduler.Journal().CommitAs(ctx, class, func(*journal.State) error { return nil }); err != nil {
+	j := private.Of(c.o.Scheduler.Journal())
+	if err := j.Commit(ctx, class, func(*journal.State) error { return nil }); err != nil {
 		return nil, err
 	}
 	for _, key := range slices.Compact([]string{d.TransactionID, d.MessageID}) {
@@ -135,7 +137,7 @@ func (c *Coordinator) endAbandoned(ctx context.Context, half *halfMessage, commi
 	}
 	reopened := false
 	late := work.Class{Origin: work.Accepted} // no disk space is set aside for it
-	err = c.o.Scheduler.Journal().CommitAs(ctx, late, func(st *journal.State) error {
+	err = private.Of(c.o.Scheduler.Journal()).Commit(ctx, late, func(st *journal.State) error {
 		if _, reopened = st.Table(copies).Get(half.PhysicalOffset()); reopened {
 			return nil
 		}
@@ -145,7 +147,7 @@ func (c *Coordinator) endAbandoned(ctx context.Context, half *halfMessage, commi
 		if half.PhysicalOffset() < st.Generation(realQueue(half)) { // its topic was deleted
 			m = nil
 		}
-		return st.WriteAs(ctx, late, m, settlement(abandoned.PhysicalOffset()))
+		return private.Of(st).Write(ctx, late, m, settlement(abandoned.PhysicalOffset()))
 	})
 	if reopened && err == nil {
 		return c.completeHalf(ctx, owed, half, m)
@@ -174,7 +176,7 @@ func (c *Coordinator) pruneSettled(ctx context.Context) error {
 	if begin == c.prunedBelow {
 		return nil
 	}
-	err := c.o.Scheduler.Journal().DoAs(ctx, owed, func(st *journal.State) error {
+	err := private.Of(c.o.Scheduler.Journal()).Do(ctx, owed, func(st *journal.State) error {
 		pruned, _ := st.Table(settled).Get(prunedRow)
 		changes := []journal.Change{{Key: settled, Row: journal.Row{ID: prunedRow, Value: max(begin, pruned.Value)}}}
 		for row := range st.Table(settled).All() {
@@ -185,7 +187,7 @@ func (c *Coordinator) pruneSettled(ctx context.Context) error {
 		if len(changes) == 1 {
 			return nil
 		}
-		return st.WriteAs(ctx, owed, nil, changes...)
+		return private.Of(st).Write(ctx, owed, nil, changes...)
 	})
 	if err == nil {
 		c.prunedBelow = begin

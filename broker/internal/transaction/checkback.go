@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
@@ -77,7 +78,7 @@ func (c *Coordinator) checkDue(ctx context.Context) (more bool, err error) {
 // checkOriginals leases a batch of half messages and checks them. It reports whether there were any.
 func (c *Coordinator) checkOriginals(ctx context.Context) (found bool, err error) {
 	var batch group.Batch
-	err = c.group.As(owed).TakeFrom(ctx, group.Request{Topic: protocol.HalfTopic}, &batch)
+	err = private.Of(c.group).As(owed).TakeFrom(ctx, group.Request{Topic: protocol.HalfTopic}, &batch)
 	if batch.Lost > 0 {
 		c.reportLoss(batch.Lost, -1, warmlog.ErrGone)
 	}
@@ -121,7 +122,7 @@ func (c *Coordinator) checkHalf(ctx context.Context, lease group.Lease) error {
 	// A crash can prevent the first extension. After the clock was set back, the store time cannot show that.
 	isEarly := wait > checkRound && half.StoreTimestamp() <= c.o.Store.Now().UnixMilli()
 	if checks == 0 || checks == 1 && isEarly {
-		_, err := c.group.As(owed).Extend(ctx, lease, max(wait, 0))
+		_, err := private.Of(c.group).As(owed).Extend(ctx, lease, max(wait, 0))
 		return err
 	}
 	return c.check(ctx, half, checks)

@@ -35,6 +35,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/quota"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
@@ -281,7 +282,7 @@ func (c *Coordinator) dropObsolete(
 	ctx context.Context, class work.Class, half *halfMessage,
 ) (obsolete bool, err error) {
 	topic, queue := realQueue(half)
-	err = c.o.Scheduler.Journal().DoAs(ctx, class, func(st *journal.State) error {
+	err = private.Of(c.o.Scheduler.Journal()).Do(ctx, class, func(st *journal.State) error {
 		obsolete = half.PhysicalOffset() < st.Generation(topic, queue)
 		return nil
 	})
@@ -321,23 +322,24 @@ func (c *Coordinator) tryComplete(
 		half.setAsSource(m)
 	}
 	if !half.isCopy {
-		err := c.group.As(class).Complete(ctx, protocol.HalfTopic, 0, half.QueueOffset(), all[0], all[1:]...)
+		g := private.Of(c.group).As(class)
+		err := g.Complete(ctx, protocol.HalfTopic, 0, half.QueueOffset(), all[0], all[1:]...)
 		if !errors.Is(err, group.ErrStale) {
 			return true, err
 		}
 	}
-	err = c.o.Scheduler.Journal().CommitAs(ctx, class, func(st *journal.State) error {
+	err = private.Of(c.o.Scheduler.Journal()).Commit(ctx, class, func(st *journal.State) error {
 		if _, open = st.Table(copies).Get(half.PhysicalOffset()); !open {
 			return nil
 		}
-		return st.WriteAllAs(ctx, class, all[0], all[1:], deletion(copies, half.PhysicalOffset()))
+		return private.Of(st).WriteAll(ctx, class, all[0], all[1:], deletion(copies, half.PhysicalOffset()))
 	})
 	return open, err
 }
 
 // giveUp ends the transaction at a queue offset, whose half message cannot be read, and reports that.
 func (c *Coordinator) giveUp(ctx context.Context, class work.Class, offset int64, cause error) error {
-	err := c.group.As(class).Complete(ctx, protocol.HalfTopic, 0, offset, nil)
+	err := private.Of(c.group).As(class).Complete(ctx, protocol.HalfTopic, 0, offset, nil)
 	if errors.Is(err, group.ErrStale) {
 		return nil
 	}

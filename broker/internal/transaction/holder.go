@@ -7,6 +7,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
+	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/schedule/journal"
 )
@@ -43,7 +44,7 @@ func (h holder) Oldest(ctx context.Context, class work.Class) (int64, error) {
 	if err := c.resume(ctx, class); err != nil {
 		return 0, err
 	}
-	at, err := c.group.As(class).Position(ctx, protocol.HalfTopic, 0)
+	at, err := private.Of(c.group).As(class).Position(ctx, protocol.HalfTopic, 0)
 	if err != nil {
 		return 0, err
 	}
@@ -88,7 +89,7 @@ func (h holder) Release(ctx context.Context, class work.Class, below int64) erro
 
 // openOffsets returns the queue offsets of the leased half messages, and the first one that was never leased.
 func (c *Coordinator) openOffsets(ctx context.Context, class work.Class) (leased []int64, next int64, err error) {
-	err = c.o.Scheduler.Journal().DoAs(ctx, class, func(st *journal.State) error {
+	err = private.Of(c.o.Scheduler.Journal()).Do(ctx, class, func(st *journal.State) error {
 		for row := range st.Table(leases).All() {
 			leased = append(leased, row.ID)
 		}
@@ -113,7 +114,7 @@ func (c *Coordinator) releaseHalf(ctx context.Context, class work.Class, offset,
 	if obsolete, err := c.dropObsolete(ctx, class, half); obsolete || err != nil {
 		return true, err
 	}
-	return true, c.o.Scheduler.Journal().DoAs(ctx, class, func(st *journal.State) error {
+	return true, private.Of(c.o.Scheduler.Journal()).Do(ctx, class, func(st *journal.State) error {
 		return c.copyHalf(ctx, class, st, half)
 	})
 }
@@ -137,12 +138,12 @@ func (c *Coordinator) copyHalf(ctx context.Context, class work.Class, st *journa
 	case offset < next.Value:
 		return nil
 	case isCompleted:
-		return st.WriteAs(ctx, class, nil, end, deletion(completed, offset))
+		return private.Of(st).Write(ctx, class, nil, end, deletion(completed, offset))
 	}
 	if half.PhysicalOffset() < st.Generation(realQueue(half)) { // the tombstone can expire before a copy
-		return st.WriteAs(ctx, class, nil, end)
+		return private.Of(st).Write(ctx, class, nil, end)
 	}
-	return st.WriteAs(ctx, class, half.copy(), journal.Change{Op: journal.Attach, Key: copies, Row: row}, end)
+	return private.Of(st).Write(ctx, class, half.copy(), journal.Change{Op: journal.Attach, Key: copies, Row: row}, end)
 }
 
 // publishClaim stores the result of holder.Claims.

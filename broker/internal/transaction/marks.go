@@ -8,6 +8,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
+	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule/journal"
@@ -49,10 +50,10 @@ func (c *Coordinator) importMarks(ctx context.Context, class work.Class) error {
 	default:
 		below = c.trustedProgress(ctx, last)
 	}
-	if err := c.group.As(class).Skip(ctx, protocol.HalfTopic, 0, below); err != nil {
+	if err := private.Of(c.group).As(class).Skip(ctx, protocol.HalfTopic, 0, below); err != nil {
 		return err
 	}
-	_, oldest, err := c.group.As(class).Backlog(ctx, protocol.HalfTopic, 0)
+	_, oldest, err := private.Of(c.group).As(class).Backlog(ctx, protocol.HalfTopic, 0)
 	if err != nil {
 		return err
 	}
@@ -90,13 +91,13 @@ func (c *Coordinator) skipMarked(ctx context.Context, class work.Class, first in
 			}
 		}
 		if len(ended) >= importBatch {
-			if err := c.group.As(class).Skip(ctx, protocol.HalfTopic, 0, 0, ended...); err != nil {
+			if err := private.Of(c.group).As(class).Skip(ctx, protocol.HalfTopic, 0, 0, ended...); err != nil {
 				return err
 			}
 			ended = ended[:0]
 		}
 	}
-	return c.group.As(class).Skip(ctx, protocol.HalfTopic, 0, 0, ended...)
+	return private.Of(c.group).As(class).Skip(ctx, protocol.HalfTopic, 0, 0, ended...)
 }
 
 // importBatch is the number of imported transactions that share a sync.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/files/positions"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/rewinds"
@@ -64,9 +65,14 @@ type replicated interface {
 	Document(name string) (replication.Document, bool)
 }
 
+// running is the replication of an open node.
+type running struct{ *replication.Node }
+
+func (r running) History() positions.History { return private.Of(r.Node).History() }
+
 // NewLog returns the log of a store with its replication.
 func NewLog(store *warmlog.Store, r *replication.Node) Log {
-	return &storeLog{r, store.Replica(), parts.Of(store)}
+	return &storeLog{running{r}, store.Replica(), parts.Of(store)}
 }
 
 type storeLog struct {
@@ -137,7 +143,7 @@ func (l *storeLog) States() *statelog.Log { return l.parts.States }
 func (l *storeLog) LastRewind() *rewinds.Rewind { return l.parts.Queues.LastRewind() }
 
 func (l *storeLog) Write(ctx context.Context, class work.Class, term int64, record *message.Message) (int64, error) {
-	at, _, err := l.SubmitAs(ctx, class, term, warmlog.Ordinary, record)
+	at, _, err := private.Of(l.Store).Submit(ctx, class, term, record)
 	if err != nil {
 		return 0, err
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/layout"
@@ -179,7 +180,7 @@ func (p *Parts) AppendOwn(t testing.TB, m *message.Message, effect generation.Ef
 	t.Helper()
 	m.BornHost = host
 	records := []commitlog.Record{{Data: message.AppendRecord(nil, m, host, false), Queue: &p.nextOwn[m.QueueID]}}
-	records[0].SetEffect(effect)
+	private.Of(&records[0]).SetEffect(effect)
 	Must(t, p.Appender.Append(records, p.Now.UnixMilli()))
 	Must(t, p.Appender.Commit(t.Context(), p.Appender.End()))
 	return records[0]

@@ -160,7 +160,7 @@ func (s *Service) LogStart(_ None, start *int64) error {
 }
 
 func (s *Service) Append(ms []Message, _ *None) error {
-	_, err := s.node.AppendAll(s.ctx, convert(ms))
+	_, err := s.node.Put(s.ctx, warmlog.PutOptions{}, convert(ms)...)
 	return err
 }
 

@@ -50,6 +50,15 @@ func closeAtEnd(t testing.TB, s *warmlog.Store) {
 	t.Cleanup(func() { waitfor.Return(t, "Close of the store", func() { _ = s.Close() }) })
 }
 
+// PutOne puts one message with a durability, and returns its place, or the zero place if it has none.
+func PutOne(ctx context.Context, s *warmlog.Store, d warmlog.Durability, m *message.Message) (warmlog.Appended, error) {
+	placed, err := s.Put(ctx, warmlog.PutOptions{Durability: d}, m)
+	if len(placed) == 0 {
+		return warmlog.Appended{}, err
+	}
+	return placed[0], err
+}
+
 // Append appends n messages for [Check] to a queue, from the offset next on, and returns the offset after them.
 func Append(t testing.TB, s *warmlog.Store, topic string, id int32, next int64, n int) int64 {
 	t.Helper()

@@ -39,10 +39,10 @@ var Readers = map[string]Read{
 		return w.checkFirst(s.Records(ctx, w.Physical))
 	},
 	"Follow": func(ctx context.Context, s *warmlog.Store, w Wanted) error {
-		return w.checkFirst(viewsOf(s.Follow(ctx, w.Topic, w.QueueID, w.Offset)))
+		return w.checkFirst(viewsOf(s.FollowFrom(ctx, w.Topic, w.QueueID, warmlog.PositionAt(w.Offset))))
 	},
 	"FollowLog": func(ctx context.Context, s *warmlog.Store, w Wanted) error {
-		return w.checkFirst(viewsOf(s.FollowLog(ctx, w.Physical)))
+		return w.checkFirst(viewsOf(s.FollowLogFrom(ctx, warmlog.PositionAt(w.Physical))))
 	},
 }
 

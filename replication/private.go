@@ -1,0 +1,21 @@
+package replication
+
+import (
+	"github.com/warmlog/warmlog/internal/base/private"
+	"github.com/warmlog/warmlog/internal/files/positions"
+	"github.com/warmlog/warmlog/internal/files/remote"
+)
+
+// privateNode has the methods of a [Node] that only this module calls.
+type privateNode struct{ n *Node }
+
+//lint:ignore U1000 package private uses it
+type nodeAccess = private.Access[*Node, privateNode]
+
+func (privateNode) Wrap(n *Node) privateNode { return privateNode{n} }
+
+func (p privateNode) History() positions.History { return p.n.newestEpochs() }
+
+func (p privateNode) Outdated(document string) error { return p.n.outdated(document) }
+
+func (p privateNode) Supplier(name string) remote.Supplier { return p.n.supplier(name) }
