@@ -36,6 +36,9 @@ func (s *Store) admit(ctx context.Context, b *appendBatch) error {
 			return err
 		}
 	}
+	if s.stopping.Load() && b.class.Origin != work.Saving {
+		return ErrClosed
+	}
 	b.replicas = s.replicas.Load()
 	if b.replicas != nil {
 		err := b.replicas.admit()

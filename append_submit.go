@@ -135,7 +135,7 @@ func (s *Store) awaitOptional(ctx context.Context, r *replicas, end int64) error
 	if visible >= end {
 		return nil
 	}
-	if r.admit() == nil && !r.stall.Load().lasts(term, visible) {
+	if !errors.Is(r.admit(), parts.ErrTooFew) && !r.stall.Load().lasts(term, visible) {
 		limited, cancel := context.WithTimeout(ctx, maxOptionalWait)
 		defer cancel()
 		_, err := r.held(limited, end)
@@ -163,6 +163,9 @@ func (p *stall) lasts(term, visible int64) bool { return p != nil && p.term == t
 
 // replicasRefusal returns why the replicas admit no append now, or nil.
 func (s *Store) replicasRefusal() error {
+	if s.stopping.Load() {
+		return ErrClosed
+	}
 	if r := s.replicas.Load(); r != nil {
 		return r.admit()
 	}

@@ -8,9 +8,13 @@ import (
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
+	"github.com/warmlog/warmlog/internal/store/parts"
 )
 
 // Close flushes and closes the store. Records that callers hold stay valid until they are released.
+//
+// Close waits for the callbacks of [Store.PutAsync]. If one of them calls it, it cannot wait: it returns an error, and
+// closing continues in the background.
 func (s *Store) Close() error { return s.CloseContext(context.Background()) }
 
 // CloseContext is [Store.Close] with a limit on the wait. If ctx ends first, the error names the step under
@@ -27,6 +31,14 @@ func (s *Store) CloseContext(ctx context.Context) error {
 		return ErrClosed
 	}
 	s.closingStep("waiters and background work")
+	if s.acks.inCallback() {
+		go func() {
+			if err := s.close(); err != nil {
+				s.options.Logger.Error("cannot close the store", "error", err)
+			}
+		}()
+		return parts.ErrCloseInCallback
+	}
 	if ctx.Done() == nil {
 		return s.close()
 	}
@@ -37,6 +49,24 @@ func (s *Store) CloseContext(ctx context.Context) error {
 		return err
 	case <-ctx.Done():
 		return fmt.Errorf("close %s: %w, waiting for %s", s.paths, ctx.Err(), *s.closing.Load())
+	}
+}
+
+// stopAppends is [parts.Parts.StopAppends].
+func (s *Store) stopAppends(ctx context.Context) (end int64, _ error) {
+	_ = s.work.SaveAll(ctx) // for renewals, which may not use the headroom; SaveProgress warns of a full disk
+	s.stopping.Store(true)
+	written := make(chan error, 1)
+	go func() { // each step can wait for a disk that stalls
+		s.awaitAppends()
+		s.work.SaveProgress(ctx)
+		written <- s.publish(ctx, s.appender.End())
+	}()
+	select {
+	case err := <-written:
+		return s.appender.End(), err
+	case <-ctx.Done():
+		return 0, ctx.Err()
 	}
 }
 

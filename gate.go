@@ -13,6 +13,7 @@ const cacheLine = 128
 type gate struct {
 	readOnly bool
 	closed   atomic.Bool
+	stopping atomic.Bool // appends are refused before Close: see Store.stopAppends
 
 	// slow is held for reading by each change that waits for the disk, such as a checkpoint. A call that needs the
 	// store alone locks it before using: a writer that waits for a lock blocks its new readers, and appends would
@@ -92,6 +93,12 @@ func (g *gate) leaveAlone() {
 func (g *gate) awaitChanges() {
 	g.lockAll()
 	g.leaveAlone()
+}
+
+// awaitAppends waits until the appends that have entered the gate have left it.
+func (g *gate) awaitAppends() {
+	g.using.Lock()
+	defer g.using.Unlock()
 }
 
 // whileAlone calls f between enterAlone and leaveAlone.

@@ -137,10 +137,10 @@ func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 		Reader: s.reader, Queues: s.view, States: s.states, Lead: s.lead, Log: s.log,
 		FormerEnd: s.recovered.FormerEnd, SyncHadFailed: s.recovered.State.SyncFailed,
 		Disk: mapfile.DiskOf(s.cache), Files: s.cache, WriteRaw: s.appendRaw, Losses: s.findLosses,
-		FindDuplicate: s.findDuplicate, AwaitHeld: s.awaitHeld,
+		FindDuplicate: s.findDuplicate, AwaitHeld: s.awaitHeld, StopAppends: s.stopAppends,
 		Fetched: s.fetched, Supply: s.supply, Prefetch: s.prefetch, History: &s.history, Fetcher: fetcher,
 		Archive: s.archiver, IsNode: s.groups != nil, LocalBounds: s.localBounds, LocalMessages: s.localMessages,
-		KnowsDispatched: !s.readOnly || s.recovered.Plan.TrustState,
+		KnowsDispatched: !s.readOnly || s.recovered.Plan.TrustState, InCallback: s.acks.inCallback,
 	})
 	s.startLoops()
 	return s, nil

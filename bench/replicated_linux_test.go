@@ -45,6 +45,8 @@ func replicatedRows() []replicatedRow {
 		{name: "append/writers=64,nodes=3", writers: 64, nodes: 3},
 		{name: "with/async", writers: 64, nodes: 2, call: callAppendAsync},
 		{name: "with/put", writers: 64, nodes: 2, call: callPut},
+		{name: "with/putAsync", writers: 64, nodes: 2, call: callPutAsync},
+		{name: "with/sync", writers: 64, nodes: 2, call: callSync},
 		{name: "with/jobs", writers: 8, nodes: 2, call: callJob},
 		{name: "with/lease", writers: 64, nodes: 2, lease: leaseInMemory},
 		{name: "with/tls", writers: 64, nodes: 2, tls: true},

@@ -2,6 +2,7 @@ package bench
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -29,12 +30,14 @@ const (
 	callAppend      replicatedCall = iota
 	callAppendAsync                // one goroutine keeps a message in flight for each writer
 	callPut
-	callJob // appends a job, takes one and acknowledges it
+	callPutAsync // is to callPut what callAppendAsync is to callAppend
+	callSync     // commits an offset, and waits until that is as safe as an append
+	callJob      // appends a job, takes one and acknowledges it
 )
 
 // messages returns the number of messages in a call.
 func (c replicatedCall) messages() int {
-	if c == callPut {
+	if c == callPut || c == callPutAsync {
 		return putMessages
 	}
 	return 1
@@ -69,8 +72,10 @@ func (r replicatedRow) producer(writer int) func() *message.Message {
 func (r replicatedRow) load(b *testing.B, master *node.Node) (run replicatedLoad, end func()) {
 	ctx := context.Background()
 	switch r.call {
-	case callAppendAsync:
+	case callAppendAsync, callPutAsync:
 		return r.asyncLoad(b, master), func() {}
+	case callSync:
+		return r.syncLoad(b, master), func() {}
 	case callJob:
 		return r.jobLoad(b, master)
 	case callPut:
@@ -88,6 +93,24 @@ func (r replicatedRow) load(b *testing.B, master *node.Node) (run replicatedLoad
 			return err
 		}
 	}), func() {}
+}
+
+// syncLoad returns a load whose writers each have a group, which goes back and forth over one message.
+func (r replicatedRow) syncLoad(b *testing.B, master *node.Node) replicatedLoad {
+	ctx := context.Background()
+	_, err := master.Append(ctx, &message.Message{Topic: backlog.Topic})
+	check(b, err)
+	var groups atomic.Int32
+	return r.writersLoad(b, func(func() *message.Message) func() error {
+		name, offset := fmt.Sprint("group", groups.Add(1)), int64(0)
+		return func() error {
+			offset = 1 - offset
+			if err := master.Commit(backlog.Topic, name, 0, offset); err != nil {
+				return err
+			}
+			return master.Sync(ctx)
+		}
+	})
 }
 
 func (r replicatedRow) jobLoad(b *testing.B, master *node.Node) (run replicatedLoad, end func()) {
@@ -115,6 +138,9 @@ func (r replicatedRow) jobLoad(b *testing.B, master *node.Node) (run replicatedL
 func (r replicatedRow) floorLoad(b *testing.B, f *replicatedFloor) replicatedLoad {
 	return r.writersLoad(b, func(next func() *message.Message) func() error {
 		bodies := slices.Repeat(next().Body, r.call.messages())
+		if r.call == callSync {
+			bodies = bodies[:receiptBytes]
+		}
 		return func() error {
 			f.append(bodies)
 			if r.call == callJob {
@@ -185,6 +211,8 @@ func (r replicatedRow) asyncLoad(b *testing.B, master *node.Node) replicatedLoad
 		sent  time.Time
 		times []time.Duration
 		done  func(warmlog.Appended, error)
+		batch []*message.Message
+		put   func([]warmlog.Appended, error)
 	}
 	free := make(chan *slot, r.writers)
 	slots := make([]slot, r.writers)
@@ -198,6 +226,8 @@ func (r replicatedRow) asyncLoad(b *testing.B, master *node.Node) replicatedLoad
 			s.times = append(s.times, time.Since(s.sent))
 			free <- s
 		}
+		s.batch = slices.Repeat([]*message.Message{s.m}, putMessages)
+		s.put = func(_ []warmlog.Appended, err error) { s.done(warmlog.Appended{}, err) }
 	}
 	return func(phase time.Duration, calls int) (times []time.Duration) {
 		for w := range slots {
@@ -209,7 +239,11 @@ func (r replicatedRow) asyncLoad(b *testing.B, master *node.Node) replicatedLoad
 			s := <-free
 			now = time.Now()
 			s.sent = now
-			master.AppendAsync(s.m, s.done)
+			if r.call == callPutAsync {
+				master.PutAsync(context.Background(), warmlog.PutOptions{}, s.put, s.batch...)
+			} else {
+				master.AppendAsync(s.m, s.done)
+			}
 		}
 		for range slots {
 			times = append(times, (<-free).times...)

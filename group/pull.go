@@ -117,6 +117,9 @@ func (g *Group) takeTurn(queues int) int {
 // Pull is like [Group.Take], but waits until it has at least one message, and for the durability of its receipts. It
 // notices the first message of a new queue other than 0 within half a second. Waiting calls are served in the order of
 // their arrival, and a message wakes only one of them.
+//
+// If the master stops or fails during the wait for the receipts, Pull returns the error and no messages. They may then
+// stay invisible until their leases expire.
 func (g *Group) Pull(ctx context.Context, max int, b *Batch) error {
 	if b == nil {
 		return errNilBatch
@@ -126,11 +129,30 @@ func (g *Group) Pull(ctx context.Context, max int, b *Batch) error {
 	if err == nil && len(b.Leases) == 0 {
 		err = g.takeInLine(ctx, max, b)
 	}
-	if err == nil {
-		// The leases are in effect even if the wait fails. An error would hide their messages until they expire.
-		_ = g.Sync(ctx)
+	if err != nil {
+		return err
+	}
+	if err = g.awaitReceipts(ctx); err != nil {
+		b.reset()
 	}
 	return err
+}
+
+// receiptGrace is how long Pull waits for its receipts after its context has ended. It exceeds the wait for a silent
+// slave.
+const receiptGrace = 2 * time.Second
+
+// awaitReceipts is [Group.Sync] without the error of ctx, which would hide the leased messages until they expire.
+func (g *Group) awaitReceipts(ctx context.Context) error {
+	if err := g.Sync(ctx); err == nil || ctx.Err() == nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), receiptGrace)
+	defer cancel()
+	if err := g.Sync(ctx); ctx.Err() == nil {
+		return err
+	}
+	return nil // the disk stalls
 }
 
 // takeInLine waits behind earlier calls of Pull until it has leased messages.
@@ -146,7 +168,8 @@ func (g *Group) takeInLine(ctx context.Context, max int, b *Batch) error {
 	return err
 }
 
-// Sync returns when the receipts of earlier calls have the store's durability, and the replicas that keep up.
+// Sync returns when the receipts of earlier calls have the store's durability, and the replicas that keep up. Unlike
+// [warmlog.Store.Sync], it succeeds while slaves are missing or the disk is full.
 func (g *Group) Sync(ctx context.Context) error {
 	return private.Of(g.journal).Commit(ctx, g.replicasOptional().class, func(*journal.State) error { return nil })
 }

@@ -2,6 +2,7 @@ package group_test
 
 import (
 	"errors"
+	"os"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -283,4 +284,15 @@ func TestStartAtTheEndNeedsARecord(t *testing.T) {
 	n := startCrowded(t, 1)
 	var b group.Batch
 	is(t, n.TakeFrom(ctx, group.Request{Topic: "jobs", Start: group.Last}, &b), warmlog.ErrNoSpace)
+}
+
+func TestSyncReportsProgressThatAFullDiskKeepsInMemory(t *testing.T) {
+	n := startCrowded(t, 3)
+	must(t, n.Ack(ctx, n.lease(2)...))
+	is(t, n.store.Sync(ctx), warmlog.ErrNoSpace)
+	must(t, os.Remove(n.filler))
+	waitfor.Success(t, "Sync", func() error { return n.store.Sync(ctx) })
+	if left := n.crash().unfinished(); !slices.Equal(left, []int64{2}) {
+		t.Errorf("after a crash, the jobs %v are left", left)
+	}
 }

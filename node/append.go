@@ -60,6 +60,18 @@ func (n *Node) AppendAsync(m *message.Message, done func(warmlog.Appended, error
 	})
 }
 
+// Sync waits until all changes so far are as safe as an append, and readers see them: see [warmlog.Store.Sync]. It
+// fails like [Node.Put] at a slave, and while slaves are missing.
+//
+// It does not cover documents, which are not in the log: see [replication.Node.FlushDocuments]. For commits at a slave,
+// and for those that must survive a power cut in a Written store, use [Node.FlushOffsets].
+func (n *Node) Sync(ctx context.Context) error {
+	if err := n.lifecycle.CheckOpen(); err != nil {
+		return err
+	}
+	return n.explainRefusal(n.store.Sync(ctx), false)
+}
+
 // explainRefusal replaces the error of a change that the store has refused for its role or because the node closes.
 func (n *Node) explainRefusal(err error, written bool) error {
 	if err == nil || written || errors.Is(err, warmlog.ErrFailed) {

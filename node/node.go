@@ -88,9 +88,10 @@ func (n *Node) Store() *warmlog.Store { return n.store }
 // Replication returns the node's replication, for documents of your own and for waits. Do not close it.
 func (n *Node) Replication() *replication.Node { return n.replication }
 
-// Close sends the last offsets to the connected nodes, ends replication, saves the offsets, and closes the store. It
-// waits until each of those nodes has confirmed the offsets or is disconnected, but at most 5 s. Waiting pulls and
-// appends return with an error. A second Close does nothing and returns the same error.
+// Close sends the last offsets and the end of the log to the connected nodes, ends replication, saves the offsets, and
+// closes the store. So a slave that takes over repeats no message and no job. Close waits until each of those nodes has
+// confirmed them or is disconnected, but at most 5 s. Pulls and appends that still wait then return with an error. A
+// second Close does nothing and returns the same error. For a call in a callback, see [warmlog.Store.Close].
 //
 // Save files of your own in the store's directory before Close: afterwards another process can have its lock.
 func (n *Node) Close() error { return n.lifecycle.Close() }

@@ -159,7 +159,8 @@ func (n *Node) setDocument(d Document) (newer bool, err error) {
 }
 
 // FlushDocuments waits until the connected nodes have the documents of this one, and their Options.Received has
-// returned. A node that disconnects ends the wait for it. The error is that of ctx.
+// returned. That includes a connection which is still being set up, once the master has accepted it. A node that
+// disconnects ends the wait for it. The error is that of ctx.
 //
 // A node of release 0.2 confirms nothing, so FlushDocuments waits only until its documents are sent.
 func (n *Node) FlushDocuments(ctx context.Context) error {
@@ -168,8 +169,17 @@ func (n *Node) FlushDocuments(ctx context.Context) error {
 		d.mu.Lock()
 		running := slices.Collect(maps.Keys(d.exchanges))
 		d.mu.Unlock()
-		return !slices.ContainsFunc(running, (*exchange).isPending)
+		return !slices.ContainsFunc(running, func(x *exchange) bool {
+			return (!x.isWithSlave || n.master.serves.Load()) && x.isPending() // a starting master lets its slaves wait
+		})
 	})
+}
+
+// enlist makes FlushDocuments wait for an exchange until ctx ends. It must precede each sign that the nodes are
+// connected, such as the first acknowledgement: the exchange itself begins later.
+func (d *documents) enlist(ctx context.Context, x *exchange) {
+	d.setRunning(x, true)
+	context.AfterFunc(ctx, func() { d.setRunning(x, false) })
 }
 
 // setRunning adds or removes an exchange that FlushDocuments waits for.

@@ -36,6 +36,8 @@ type exchange struct {
 	version int              // of the protocol; set before the first document
 	theirs  map[string]int64 // versions that the other node has, as far as known; guarded by documents.mu
 
+	isWithSlave bool // set before documents.enlist
+
 	// Counts of frames of documents: those that this node has sent, those of them that the other node has acknowledged,
 	// and the received ones that this node has handled.
 	sent, acked, handled atomic.Int64
@@ -84,7 +86,6 @@ func (x *exchange) isPending() bool {
 func (x *exchange) run(ctx context.Context) {
 	docs := &x.n.documents
 	x.paced = x.version >= partsVersion
-	docs.setRunning(x, true)
 	defer docs.setRunning(x, false)
 	for x.sendNewer(ctx) == nil && x.await(ctx, func() bool { return len(docs.newer(x.theirs)) > 0 }) == nil {
 	}

@@ -36,6 +36,7 @@ func TestVersion4GetsWholeDocumentsThatFitAFrame(t *testing.T) {
 	}
 	storetest.Must(t, x.n.ShareDocument(Document{Name: "a", Data: make([]byte, 13<<20)}))
 	storetest.Must(t, x.receive(kindDocument, []byte(`{"name":"theirs","version":1}`)))
+	x.n.documents.enlist(t.Context(), x)
 	x.link.work.Go(func() { x.run(t.Context()) })
 	var got []string
 	for range want {

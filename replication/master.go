@@ -24,7 +24,7 @@ type master struct {
 	// the number of slaves for which an append can wait. Appends read them without a lock.
 	open      atomic.Bool
 	serves    atomic.Bool  // slaves can follow
-	paused    atomic.Bool  // the leader hands over
+	paused    atomic.Bool  // the leader hands over, or its role ends
 	from      atomic.Int64 // physical offset of the first message after open was set last
 	floor     atomic.Int64 // physical offset up to which the log is shown without slaves
 	confirmed atomic.Int64
@@ -137,6 +137,9 @@ func (m *master) run(ctx context.Context) {
 
 // admit returns why no message can be appended now, or nil.
 func (m *master) admit() error {
+	// Before paused: a master that ends its role disconnects its slaves. They must not count as missing, because some
+	// writes succeed without missing slaves.
+	eligible := m.eligible.Load()
 	switch acks := m.acks(); {
 	case !m.n.leading.Load():
 		if m.n.ctx.Err() != nil {
@@ -147,9 +150,9 @@ func (m *master) admit() error {
 		return m.admitWhileNotOpen()
 	case m.n.o.Lease != nil && clock() >= m.until.Load():
 		return ErrLeaseLost
-	case m.eligible.Load() < int64(acks) && !m.awaitsRejoin(acks):
+	case eligible < int64(acks) && !m.awaitsRejoin(acks):
 		return fmt.Errorf("%w: %d of %d%s; Node.SetAcks lowers the number of the group, "+
-			"and Node.LowerAcks until they are back", m.tooFew(), m.eligible.Load(), acks, m.uncounted())
+			"and Node.LowerAcks until they are back", m.tooFew(), eligible, acks, m.uncounted())
 	}
 	return nil
 }
@@ -198,6 +201,13 @@ func (m *master) held(ctx context.Context, ws *waiters, end int64) (int, error) 
 		m.n.counters.late.Add(1)
 	}
 	return count, fmt.Errorf("%w: log up to %d, by %d of %d: %w", ErrNotHeld, end, count, m.acks(), err)
+}
+
+// awaitCopies is parts.Parts.AwaitCopies.
+func (m *master) awaitCopies(ctx context.Context, end int64) error {
+	lacks := func(p *peer) bool { return m.waitsFor(p, end) && p.holds(m.n.o.AckFlushed) < end }
+	defer m.count() // so that the appends have their results, too
+	return m.n.changed.Wait(ctx, func() bool { return !slices.ContainsFunc(*m.joined.Load(), lacks) })
 }
 
 // holders returns how many slaves have the log up to a physical offset.

@@ -137,6 +137,7 @@ func start(store *warmlog.Store, o Options) (*Node, error) {
 	saved := state.get()
 	n.parts.Identity = parts.Identity{ID: saved.ID, FormerNames: saved.FormerNames()}
 	n.parts.NameOfNode = n.nameOf
+	n.parts.AwaitCopies = n.master.awaitCopies
 	if n.listener != nil {
 		n.done.Go(n.accept)
 	}
@@ -217,6 +218,7 @@ func (n *Node) close() error {
 // shutDown ends the goroutines and connections of the node, and releases the store.
 func (n *Node) shutDown() error {
 	n.closing.Store(true)
+	n.master.paused.Store(true)
 	n.faults.Close()
 	n.stop()
 	n.changed.Changed()

@@ -39,6 +39,7 @@ func (n *Node) changeRole(next *role) error {
 
 // endRole ends the current role with its connections, and waits for its goroutines.
 func (n *Node) endRole() {
+	n.master.paused.Store(true)
 	n.mu.Lock()
 	r := n.role
 	if r != nil {

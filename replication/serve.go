@@ -164,6 +164,10 @@ func (s *server) serveSlave(ctx context.Context) (err error) {
 	if !s.them.KnowsArchives && s.n.parts.Archive.IsUsed() {
 		return s.n.refuse(s.link, errArchiveRelease)
 	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	s.docs.isWithSlave = true
+	s.n.documents.enlist(ctx, s.docs)
 	m := &s.n.master
 	if err := m.join(s.peer); err != nil {
 		return s.n.refuse(s.link, err)

@@ -60,6 +60,9 @@ func (c *copier) start(ctx context.Context, w *welcome) error {
 	if err := c.accept(ctx, w); err != nil {
 		return err
 	}
+	if c.purpose == toFollow {
+		n.documents.enlist(ctx, c.docs)
+	}
 	n.parts.Retention.SetMastersKeepPoint(w.KeepPoint)
 	if w.StartOver && ends.Written > ends.Min {
 		n.o.Logger.Warn("the other node no longer has any part of this log, which starts over",

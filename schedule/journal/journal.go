@@ -19,6 +19,7 @@ import (
 	"log/slog"
 	"maps"
 	"math"
+	"sync/atomic"
 	"time"
 
 	"github.com/warmlog/warmlog"
@@ -53,6 +54,9 @@ type Journal struct {
 	logger *slog.Logger
 
 	watches watches
+	// hasUnsaved is set if the state may have changes that are in memory only. It is stored with mu held. It saves
+	// warmlog.Store.Sync the wait for mu, which a replay holds for long.
+	hasUnsaved atomic.Bool
 
 	mu      lock   // guards the rest
 	state   *State // nil: not loaded
@@ -127,6 +131,7 @@ func (j *Journal) Close() {
 
 // unload drops the state, with the progress that is in memory only. The caller holds mu.
 func (j *Journal) unload() {
+	j.hasUnsaved.Store(false)
 	if j.state != nil {
 		j.state.setRefusal(nil)
 		j.state = nil

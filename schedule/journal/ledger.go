@@ -58,6 +58,17 @@ func (l ledgerJournal) SaveProgress() {
 	l.j.state.saveAtClose()
 }
 
+func (l ledgerJournal) SaveAll(ctx context.Context) error {
+	if !l.j.hasUnsaved.Load() {
+		return nil
+	}
+	return l.j.Do(ctx, func(s *State) error {
+		err := s.saveAll(ctx, work.Progress)
+		l.j.hasUnsaved.Store(err != nil)
+		return err
+	})
+}
+
 func (l ledgerJournal) SaveQueues(ctx context.Context, queues map[consumequeue.Named]bool) {
 	_ = l.j.Do(ctx, func(s *State) error { return s.saveQueues(ctx, queues) }) // Positions shows what is left
 }

@@ -127,6 +127,7 @@ func (s *State) applyInMemory(changes []Change) error {
 	if err := s.j.parts.ReplicasRefusal(); err != nil && !errors.Is(err, parts.ErrTooFew) {
 		return err
 	}
+	s.j.hasUnsaved.Store(true)
 	u := &s.unsaved
 	if u.tables == nil {
 		u.tables = map[Key]*unsavedTable{}

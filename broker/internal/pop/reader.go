@@ -94,8 +94,10 @@ func (r *Reader) Pop(ctx context.Context, start Start, invisible time.Duration, 
 		r.s.o.Traffic.AddMiss(&getmessage.Request{}, 0) // of no single queue
 		return result, err
 	}
-	// The leases are in effect even after an error. Reporting it would hide their messages until they expire.
-	_ = r.leases.Sync(ctx)
+	// The next master may lack the leases. If only ctx has ended, the broker stops, and sends them to its slaves first.
+	if err := r.leases.Sync(ctx); err != nil && ctx.Err() == nil {
+		return Result{At: result.At}, err
+	}
 	return result, nil
 }
 

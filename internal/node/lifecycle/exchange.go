@@ -8,6 +8,7 @@ import (
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/node/router"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -73,6 +74,26 @@ func (n *Node) shareOffsets() {
 	if failedBefore := n.unshared.Swap(err != nil); err != nil && !failedBefore {
 		n.options.Logger.Error("the offsets are not sent to the other nodes, so a fail-over repeats messages",
 			"error", err)
+	}
+}
+
+// deliverAll begins Close. A master with slaves refuses further writes, and waits until they have the end of its log.
+// That has the receipts and acknowledgements of work queues, which no caller may have waited for.
+func (n *Node) deliverAll() {
+	ctx, cancel := context.WithTimeout(context.Background(), deliveryTimeout)
+	defer cancel()
+	if !n.replication.IsMaster() || len(n.replication.Others(nil)) == 0 {
+		n.deliverOffsets(ctx)
+		return
+	}
+	p := parts.Of(n.store)
+	end, err := p.StopAppends(ctx)
+	n.deliverOffsets(ctx)
+	if err == nil {
+		err = p.AwaitCopies(ctx, end)
+	}
+	if err != nil {
+		n.options.Logger.Warn("a slave has not confirmed the end of the log", "error", err)
 	}
 }
 

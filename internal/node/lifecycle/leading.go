@@ -61,6 +61,10 @@ func (n *Node) HandOver(ctx context.Context) error {
 	if err := n.CheckOpen(); err != nil {
 		return err
 	}
+	ledger := parts.Of(n.store).Work // replication delivers the log, but not the progress that is in memory
+	if ledger.SaveAll(ctx) != nil {
+		ledger.SaveProgress(ctx)
+	}
 	n.deliverOffsets(ctx)
 	err := n.replication.HandOver(ctx)
 	if errors.Is(err, replication.ErrClosed) {

@@ -165,13 +165,19 @@ func (n *Node) Offsets() *offsets.Table { return n.offsets }
 // Router returns the router of pulls.
 func (n *Node) Router() *router.Router { return n.router }
 
-// Close sends the last offsets to the connected nodes, ends replication, saves the offsets, and closes the store. A
+// Close sends the last changes to the connected nodes, ends replication, saves the offsets, and closes the store. A
 // second Close does nothing and returns the same error.
-func (n *Node) Close() error { return n.closeOnce() }
+func (n *Node) Close() error {
+	if parts.Of(n.store).InCallback() {
+		go func() { _ = n.closeOnce() }() // a later Close returns the error
+		return parts.ErrCloseInCallback
+	}
+	return n.closeOnce()
+}
 
 func (n *Node) close() error {
 	n.stop() // first: no commit succeeds from here on
-	n.deliverOffsets(context.Background())
+	n.deliverAll()
 	replicationErr := n.replication.Close()
 	n.done.Wait()
 	offsetsErr := n.offsets.Close() // while the store is locked

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/files/positions"
@@ -37,6 +38,15 @@ func (t *Table) makeDurable(ctx context.Context, take func() positions.Changes) 
 		return err
 	}
 	return t.options.FlushTable(ctx)
+}
+
+// recordAll is parts.Groups.RecordAll.
+func (t *Table) recordAll(ctx context.Context, term int64) error {
+	_, err := t.record(ctx, work.Class{Origin: work.Repeatable}, term, t.positions.TakeAll)
+	if errors.Is(err, warmlog.ErrNoSpace) || err == nil && t.awaitsEarlierRelease() {
+		return t.options.FlushTable(ctx)
+	}
+	return err
 }
 
 // record appends the changes that take returns. It returns a physical offset below which the log has these changes, and

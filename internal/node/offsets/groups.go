@@ -37,6 +37,11 @@ func (g *Groups) Commit(ctx context.Context, c parts.Commit, batch parts.Batch) 
 	return g.Table.commitResults(ctx, c, batch)
 }
 
+// RecordAll implements [parts.Groups].
+func (g *Groups) RecordAll(ctx context.Context, term int64) error {
+	return g.Table.recordAll(ctx, term)
+}
+
 // BeforeTrim implements [parts.Groups].
 func (g *Groups) BeforeTrim(ctx context.Context, queues []consumequeue.Named) error {
 	return g.Table.beforeTrim(ctx, queues)

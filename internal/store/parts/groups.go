@@ -20,6 +20,8 @@ type Groups interface {
 	Read(read *generation.Generation, from, to int64)
 	// Commit carries out a commit of warmlog.Store.Put.
 	Commit(ctx context.Context, c Commit, batch Batch) error
+	// RecordAll appends the changes of the offsets that the log of a term lacks, or else saves them in another way.
+	RecordAll(ctx context.Context, term int64) error
 	// WithdrawDeletions undoes what some tombstones without a record have done to the offsets, and calls takeBack.
 	WithdrawDeletions(abandoned []consumequeue.Deletion, takeBack func() error) error
 }

@@ -3,6 +3,7 @@ package parts
 
 import (
 	"context"
+	"errors"
 	"iter"
 
 	"github.com/warmlog/warmlog/commitlog"
@@ -23,6 +24,9 @@ import (
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/pagecache"
 )
+
+// ErrCloseInCallback is the result of a Close that would wait for its own caller.
+var ErrCloseInCallback = errors.New("a callback has called Close, which continues in the background")
 
 // Identity tells which node of a group a store is, whatever its name.
 type Identity struct {
@@ -66,6 +70,11 @@ type Parts struct {
 	AwaitHeld func(ctx context.Context, end int64) error
 	// ReplicasRefusal returns why replication admits no append now, or nil.
 	ReplicasRefusal func() error
+	// StopAppends begins a planned stop: appends fail with warmlog.ErrClosed from now on. It saves the progress
+	// of groups, and returns the end of the log once replicas can read up to there.
+	StopAppends func(context.Context) (end int64, _ error)
+	// InCallback reports whether a callback of an asynchronous append is the caller.
+	InCallback func() bool
 	// ReplaceTombstones gives queues of a slave other tombstones, or none with position 0, and builds them again from
 	// the log. Appends wait for that. The store needs warmlog.Replica.AdoptNumbering afterwards.
 	// Events.Deleted reports the tombstones that are new or have risen.
@@ -79,6 +88,9 @@ type Parts struct {
 	// a name or an address, or else its argument.
 	Identity   Identity
 	NameOfNode func(string) string
+	// AwaitCopies is set at the same time. It waits until each slave that follows closely has the log up to a physical
+	// offset or is disconnected, also if appends do not wait for slaves. The error is that of ctx.
+	AwaitCopies func(ctx context.Context, end int64) error
 	// IsNode is set if the store belongs to a node.
 	IsNode bool
 	// Fetched has the records that the store gets from its slaves and its archive.

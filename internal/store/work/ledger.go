@@ -84,6 +84,8 @@ type Journal interface {
 	Delete(appendRecords func() error) error
 	// SaveProgress writes the progress that is in memory only, if the headroom has the space.
 	SaveProgress()
+	// SaveAll is SaveProgress without the headroom, and also writes the renewals that have waited for slaves.
+	SaveAll(ctx context.Context) error
 	// SaveQueues is SaveProgress for some queues, whose trims will then free space.
 	SaveQueues(ctx context.Context, queues map[consumequeue.Named]bool)
 }
@@ -204,6 +206,14 @@ func (l *Ledger) SaveProgress(ctx context.Context) {
 	case <-done:
 	case <-ctx.Done():
 	}
+}
+
+// SaveAll is [Journal.SaveAll], if a journal is open.
+func (l *Ledger) SaveAll(ctx context.Context) error {
+	if j := l.Journal(); j != nil {
+		return j.SaveAll(ctx)
+	}
+	return nil
 }
 
 // Journal returns the open journal, or nil.
