@@ -30,11 +30,14 @@
 //
 // A full segment ends with a blank: its length in 4 bytes, then 0xCBD43194. The bytes that follow are undefined.
 //
+// The headers of a message are the property __HEADERS#, which docs/formats.md describes.
+//
 // Source: MessageExtEncoder, CommitLog and MessageDecoder of RocketMQ.
 //
 // # Views
 //
 // A [View] reads a record in place, for example in a mapped file. It copies and allocates nothing. The slices that it
-// returns alias these bytes and are valid as long as they are. Those of a store are read-only. Bytes of a file can
-// change at any time, so accessors check the lengths that they read and return nothing instead of panicking.
+// returns alias these bytes and are valid as long as they are, except for those of [View.Headers]. Those of a store
+// are read-only. Bytes of a file can change at any time, so accessors check the lengths that they read and return
+// nothing instead of panicking.
 package message

@@ -24,3 +24,25 @@ func Example() {
 	fmt.Printf("%s/%d at %d: %s, tag %s, %v\n", v.Topic(), v.QueueID(), v.QueueOffset(), v.Body(), v.Tags(), err)
 	// Output: orders/2 at 42: order 4711, tag paid, <nil>
 }
+
+// Headers have any bytes. A loop reads them without an allocation, and a result gets a copy.
+func ExampleView_Headers() {
+	m := &message.Message{Topic: "orders", Headers: []message.Header{
+		{Name: "source", Value: []byte("shop")},
+		{Name: "span", Value: []byte{0, 1, 0xff}},
+	}}
+	v, err := message.Decode(message.AppendRecord(nil, m, netip.AddrPort{}, false))
+	if err != nil {
+		panic(err)
+	}
+	for name, value := range v.Headers() {
+		fmt.Printf("%s: %q\n", name, value) // do not keep name or value
+	}
+
+	result := &message.Message{Topic: "bills", Headers: v.CloneHeaders()}
+	fmt.Println(result.Topic, len(result.Headers))
+	// Output:
+	// source: "shop"
+	// span: "\x00\x01\xff"
+	// bills 2
+}

@@ -82,6 +82,20 @@ func TestAnyHeadersSurviveACopyInJava(t *testing.T) {
 	})
 }
 
+func TestOnlyPrintableBytesAreStoredAsText(t *testing.T) {
+	for c := range 256 {
+		for at := range 9 {
+			value := []byte("~ ~ ~ ~ ~")
+			value[at] = byte(c)
+			v := viewOf(t, &message.Message{Topic: "t", Headers: []message.Header{{Value: value}}}, false)
+			stored := string(v.Property(headersProperty))
+			if isText := strings.HasPrefix(stored, "0:9:"); isText != (c >= ' ' && c <= '~') {
+				t.Fatalf("%q is stored as %q", value, stored)
+			}
+		}
+	}
+}
+
 func TestHeadersReplaceThoseOfCopiedProperties(t *testing.T) {
 	large := make([]byte, 20_000) // twice would exceed the limit
 	m := &message.Message{Topic: "t", Headers: []message.Header{{Name: "old", Value: large}}}

@@ -53,7 +53,8 @@ the body, also if it is empty. For a text file of Windows, --strip removes the c
 returns and the byte order mark.
 
 With --json each line is an object with any of topic, queue, tags, keys, properties (an
-object of strings) and body (a string) or bodyBase64; flags are the defaults. Blank lines
+object of strings), headers, and body (a string) or bodyBase64; flags are the defaults.
+headers is a list of objects with name or nameBase64, and value or valueBase64. Blank lines
 are skipped. A line of 'cat --body' or 'cat --text' is copied, with new offsets and a new
 store time. To copy a store with its timers and consumer progress, use backup.
 

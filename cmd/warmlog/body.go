@@ -38,8 +38,10 @@ func (f bodyFlags) show(m *messageJSON, v *message.View) {
 // textOf returns a body that is UTF-8 without zero bytes, else nil.
 func textOf(v *message.View) *string {
 	body, err := v.DecodedBody(nil, maxText)
-	if err != nil || !utf8.Valid(body) || bytes.IndexByte(body, 0) >= 0 {
+	if err != nil || !isText(body) {
 		return nil
 	}
 	return new(string(body))
 }
+
+func isText(b []byte) bool { return utf8.Valid(b) && bytes.IndexByte(b, 0) < 0 }

@@ -42,7 +42,8 @@ or after --max messages.
 
 It verifies the checksums of each record. Corrupt records are reported on standard error,
 and the exit code is 1. Length and hash of a body are those of the stored body, which may
-be compressed.
+be compressed. The name or value of a header that is no text is printed as nameBase64 or
+valueBase64.
 
 ` + bodyHelp + `
 With one of these flags, append --json accepts the lines and copies the messages.

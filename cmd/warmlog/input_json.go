@@ -24,6 +24,7 @@ type lineJSON struct {
 	Tags       *string            `json:"tags"`
 	Keys       *string            `json:"keys"`
 	Properties map[string]*string `json:"properties"`
+	Headers    []headerJSON       `json:"headers"`
 	Body       *string            `json:"body"`
 	BodyBase64 []byte             `json:"bodyBase64"`
 
@@ -66,6 +67,9 @@ func parseMessage(m *message.Message, line []byte) error {
 		if m.BornHost, err = netip.ParseAddrPort(strings.TrimPrefix(l.BornHost, "/")); err != nil {
 			return fmt.Errorf("%w: bornHost %q is not IP:PORT", message.ErrInvalid, l.BornHost)
 		}
+	}
+	if m.Headers, err = parseHeaders(l.Headers); err != nil {
+		return err
 	}
 	m.Flag, m.SysFlag, m.BornTimestamp, m.ReconsumeTimes = l.Flag, l.SysFlag, l.BornTimestamp, l.ReconsumeTimes
 	set(&m.QueueID, l.Queue)

@@ -39,6 +39,7 @@ type messageJSON struct {
 	Keys           *string           `json:"keys"`
 	MsgID          string            `json:"msgId"`
 	Properties     map[string]string `json:"properties"`
+	Headers        []headerJSON      `json:"headers,omitempty"`
 	ReconsumeTimes int32             `json:"reconsumeTimes,omitempty"`
 	Body           *string           `json:"body,omitempty"` // decompressed
 	BodyBase64     *string           `json:"bodyBase64,omitempty"`
@@ -60,6 +61,7 @@ func messageLine(v *message.View, body bodyFlags) *messageJSON {
 	if keys := v.Keys(); keys != nil {
 		m.Keys = new(message.JavaString(keys))
 	}
+	showHeaders(m, v)
 	body.show(m, v)
 	return m
 }

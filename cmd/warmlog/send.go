@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/files/headers"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -155,6 +156,9 @@ func sendRequest(m *message.Message) *remoting.Command {
 		if p.Value != "" && p.Name != halfProperty {
 			properties = message.AppendProperty(properties, p.Name, p.Value)
 		}
+	}
+	if len(m.Headers) > 0 {
+		properties = message.AppendProperty(properties, headers.Property, string(headers.Append(nil, m.Headers)))
 	}
 	request := newRequest(remoting.SendMessage, m.Body)
 	request.Fields.Set("producerGroup", "warmlog")

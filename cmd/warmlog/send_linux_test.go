@@ -24,7 +24,8 @@ func TestSendStoresMessages(t *testing.T) {
 	broker, address := startBroker(t, "--dir", dir)
 	sent := sendLines(t, "unread\n", at(address, "send --topic orders --body first --tags paid --keys k")...)
 	sent = append(sent, sendLines(t, "second\nthird", at(address, "send --topic orders")...)...)
-	sent = append(sent, sendLines(t, `{"topic":"orders","queue":3,"body":"4","properties":{"a":"b","TRAN_MSG":"true"}}`,
+	sent = append(sent, sendLines(t, `{"topic":"orders","queue":3,"body":"4","properties":{"a":"b","TRAN_MSG":"true"},`+
+		`"headers":`+headersJSON+`}`,
 		at(address, "send --json")...)...)
 
 	out, errOut, code := toolWith(t, `{"body":"5"}`+"\n"+`{"queue":4}`+"\n"+`{"body":"never"}`,
@@ -50,6 +51,7 @@ func TestSendStoresMessages(t *testing.T) {
 		}
 	}
 	wantText(t, fmt.Sprint(got), "[firstpaidk second third 4b 5]")
+	wantText(t, strings.TrimSpace(mustJSON(t, stored[3].Headers)), headersJSON)
 }
 
 func TestChangesAtASlaveNameItsMaster(t *testing.T) {

@@ -131,7 +131,7 @@ func fingerprint(m *message.Message) int64 {
 }
 
 // MessageOf returns a message with the content of a record, without its transaction state and the named properties. The
-// body is valid as long as the record.
+// body is valid as long as the record. The headers stay in their property: see [message.Message.Headers].
 func MessageOf(v *message.View, without ...string) *message.Message {
 	m := &message.Message{
 		Topic: string(v.Topic()), QueueID: v.QueueID(), Body: v.Body(), Flag: v.Flag(),

@@ -44,7 +44,7 @@ var folders = map[floor][]string{
 	store:    {"internal/store", ".", "offline", "keyindex"},
 	node:     {"internal/node", "node", "replication", "routing", "schedule", "group", "metrics"},
 	broker:   {"internal/broker", "broker", "remoting", "nameservice"},
-	programs: {"cmd", "examples", "warmlogtest"},
+	programs: {"cmd", "examples", "warmlogtest", "watermill"},
 	tests:    {"internal/testing", "tests", "bench", "fuzz"},
 }
 

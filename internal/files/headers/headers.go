@@ -15,6 +15,7 @@ package headers
 
 import (
 	"encoding/base64"
+	"encoding/binary"
 	"strconv"
 	"unicode"
 	"unicode/utf8"
@@ -30,7 +31,7 @@ const (
 	headerEnd  = ';'
 )
 
-var binary = base64.RawStdEncoding
+var encoding = base64.RawStdEncoding
 
 // Header is message.Header, whose package imports this one.
 type Header interface {
@@ -86,7 +87,7 @@ func appendField(dst, field []byte) []byte {
 	mark, length := formOf(field)
 	dst = append(strconv.AppendInt(dst, int64(length), 10), mark)
 	if mark == binaryMark {
-		return binary.AppendEncode(dst, field)
+		return encoding.AppendEncode(dst, field)
 	}
 	return append(dst, field...)
 }
@@ -94,17 +95,28 @@ func appendField(dst, field []byte) []byte {
 // formOf returns the mark of a field, and the number of the bytes that follow it.
 func formOf(field []byte) (mark byte, length int) {
 	for i := 0; i < len(field); {
+		if len(field)-i >= 8 && isPrintable(binary.LittleEndian.Uint64(field[i:])) {
+			i += 8
+			continue
+		}
 		if c := field[i]; c >= ' ' && c <= '~' {
 			i++
 			continue
 		}
 		r, size := utf8.DecodeRune(field[i:])
 		if size == 1 || unicode.IsControl(r) { // a single byte is a control character, or no UTF-8
-			return binaryMark, binary.EncodedLen(len(field))
+			return binaryMark, encoding.EncodedLen(len(field))
 		}
 		i += size
 	}
 	return textMark, len(field)
+}
+
+// isPrintable reports whether 8 bytes are all within ' ' and '~'. The subtraction sets the high bit of a lower byte,
+// and the addition that of 0x7F. Each carries only from a byte that is not printable.
+func isPrintable(word uint64) bool {
+	const eachByte = 0x0101010101010101
+	return (word|(word-' '*eachByte)|(word+eachByte))&(0x80*eachByte) == 0
 }
 
 // Next decodes the first header into buf, which is at least as long as encoded, and returns the bytes after it. name
@@ -138,7 +150,7 @@ func nextField(buf, encoded []byte) (field, rest []byte) {
 		n := copy(buf, stored)
 		return buf[:n:n], encoded[end:]
 	case binaryMark:
-		if n, err := binary.Decode(buf, stored); err == nil {
+		if n, err := encoding.Decode(buf, stored); err == nil {
 			return buf[:n:n], encoded[end:]
 		}
 	}

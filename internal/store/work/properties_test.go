@@ -3,6 +3,7 @@ package work
 import (
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -63,5 +64,19 @@ func TestFitKeepsTheDestinationAmongManySmallProperties(t *testing.T) {
 	fitted := Fit(m, false)
 	if err := fitted.Validate(false); err != nil || fitted.Properties[0] != destination {
 		t.Errorf("the first property is %v; error %v", fitted.Properties[0], err)
+	}
+}
+
+func TestFitDropsTheLastHeadersWhole(t *testing.T) {
+	m := &message.Message{Topic: "T", Headers: []message.Header{
+		{Name: "kept", Value: []byte{0}}, {Name: "large", Value: make([]byte, message.MaxProperties*3/4)},
+	}}
+	fitted := Fit(m, false)
+	if err := fitted.Validate(false); err != nil {
+		t.Fatal(err)
+	}
+	v := message.ViewOf(message.AppendRecord(nil, fitted, fitted.BornHost, false))
+	if got := v.CloneHeaders(); !reflect.DeepEqual(got, m.Headers[:1]) || v.Property(PropTruncated) == nil {
+		t.Errorf("the properties are %.100q", v.Properties())
 	}
 }
