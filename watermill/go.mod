@@ -2,13 +2,27 @@ module github.com/warmlog/warmlog/watermill
 
 go 1.26.0
 
-require github.com/warmlog/warmlog v0.0.0
+require (
+	github.com/ThreeDotsLabs/watermill v1.5.3
+	github.com/warmlog/warmlog v0.0.0
+	go.uber.org/goleak v1.3.0
+)
 
 require (
-	github.com/ThreeDotsLabs/watermill v1.5.3 // indirect
+	github.com/cespare/xxhash/v2 v2.3.0 // indirect
+	github.com/davecgh/go-spew v1.1.1 // indirect
+	github.com/edsrzf/mmap-go v1.2.0 // indirect
 	github.com/google/uuid v1.6.0 // indirect
+	github.com/klauspost/compress v1.20.4 // indirect
 	github.com/lithammer/shortuuid/v3 v3.0.7 // indirect
 	github.com/oklog/ulid v1.3.1 // indirect
+	github.com/pierrec/lz4/v4 v4.1.33 // indirect
+	github.com/pkg/errors v0.9.1 // indirect
+	github.com/pmezard/go-difflib v1.0.0 // indirect
+	github.com/stretchr/testify v1.11.1 // indirect
+	golang.org/x/sys v0.50.0 // indirect
+	golang.org/x/text v0.43.0 // indirect
+	gopkg.in/yaml.v3 v3.0.1 // indirect
 )
 
 replace github.com/warmlog/warmlog => ..

@@ -1,0 +1,187 @@
+package pubsub_test
+
+import (
+	"bytes"
+	"compress/zlib"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ThreeDotsLabs/watermill"
+	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/testing/bubble"
+	"github.com/warmlog/warmlog/internal/testing/memnet"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
+	record "github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/node"
+	"github.com/warmlog/warmlog/watermill/pubsub"
+)
+
+func TestPromotionLosesNothing(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		master, slave := openPair(t)
+		durable := pubsub.SubscriberConfig{ConsumerGroup: "billing", Durable: true}
+		atMaster, atSlave := master.subscribe(t, durable), slave.subscribe(t, durable)
+		master.publish(t, 0, 100)
+		atSlave.expectNothing()
+		err := slave.publisher(t).Publish(topic, message.NewMessage("refused", nil))
+		if _, ok := errors.AsType[*node.NotMasterError](err); !ok {
+			t.Errorf("Publish at the slave: %v", err)
+		}
+		atMaster.ack(0, 40)
+		inFlight := atMaster.expect(40)
+
+		master.machine.SetFault(slave.machine, memnet.Fault{Cut: memnet.Reset})
+		slave.machine.SetFault(master.machine, memnet.Fault{Cut: memnet.Reset})
+		must(t, slave.Promote(t.Context(), true))
+		master.machine.SetFault(slave.machine, memnet.Fault{})
+		slave.machine.SetFault(master.machine, memnet.Fault{})
+		waitfor.Call(t, "the new master", slave.Ready)
+
+		inFlight.Nack()
+		atMaster.expectNothing()
+		slave.publish(t, 100, 110)
+		atSlave.ack(40, 110)
+		atSlave.expectNothing()
+	})
+}
+
+func TestRestartContinuesAfterTheLastAck(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		m := newMember(t).open(t)
+		m.publish(t, 0, 100)
+		for i := 0; i < 100; i += 5 {
+			s := m.subscribe(t, billing)
+			s.ack(i, i+5)
+			if i%10 == 0 {
+				s.expect(i + 5) // without an Ack
+			}
+			must(t, s.Close())
+			must(t, m.Close())
+			m.open(t)
+		}
+		m.subscribe(t, billing).expectNothing()
+	})
+}
+
+func TestNackRepeatsAnUnchangedMessageAfterAPause(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		m := newMember(t).open(t)
+		sent := message.NewMessage("\x00\xff", []byte("payload"))
+		sent.Metadata = message.Metadata{"": "", "\x01": "\x02\xff", "UNIQ_KEY": "a", "_watermill_message_uuid": "b"}
+		must(t, m.publisher(t).Publish(topic, sent))
+		s := m.subscribe(t, billing)
+		first := s.next()
+		first.Payload[0], first.Metadata["added"] = 'P', "by the handler"
+		first.Nack()
+		nacked := time.Now()
+		second := s.next()
+		if pause := time.Since(nacked); pause != 100*time.Millisecond {
+			t.Errorf("the pause was %v", pause)
+		}
+		must(t, s.Close())
+		must(t, m.Close()) // unmaps the record
+		if !second.Equals(sent) {
+			t.Errorf("got %+v, want %+v", second, sent)
+		}
+	})
+}
+
+func TestSubscriptionsOfAGroupTakeOver(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		m := newMember(t).open(t)
+		m.publish(t, 0, 4)
+		first := m.subscribe(t, billing)
+		first.ack(0, 2)
+		second := m.subscribe(t, billing)
+		second.expectNothing()
+		m.subscribe(t, pubsub.SubscriberConfig{ConsumerGroup: "other"}).ack(0, 4)
+		first.expect(2)
+		must(t, first.Close())
+		second.ack(2, 4)
+	})
+}
+
+func TestClosingTheNodeClosesTheChannels(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		master, slave := openPair(t)
+		master.publish(t, 0, 1)
+		active := master.subscribe(t, billing)
+		inFlight := active.expect(0)
+		all := []subscription{active, master.subscribe(t, billing), slave.subscribe(t, billing)}
+		must(t, master.Close())
+		must(t, slave.Close())
+		inFlight.Ack()
+		for i, s := range all {
+			if m := s.next(); m != nil {
+				t.Errorf("subscription %d has delivered %+v", i, m)
+			}
+		}
+	})
+}
+
+func TestRecordsOfOtherProgramsAreDeliveredOrReported(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		var compressed bytes.Buffer
+		w := zlib.NewWriter(&compressed)
+		_, err := w.Write([]byte("payload"))
+		must(t, errors.Join(err, w.Close()))
+		m := newMember(t).open(t)
+		m.publish(t, 0, 2)
+		s := m.subscribe(t, billing)
+		s.ack(0, 1)
+		must(t, s.Close())
+		_, err = m.Put(t.Context(), warmlog.PutOptions{},
+			&record.Message{Topic: topic, SysFlag: record.SysFlagCompressed, Body: []byte("no zlib")},
+			&record.Message{Topic: topic, SysFlag: record.SysFlagCompressed, Body: compressed.Bytes()})
+		must(t, err)
+		must(t, m.Trim(t.Context(), topic, 0, 2))
+
+		logger := watermill.NewCaptureLogger()
+		subscriber, err := pubsub.NewSubscriber(m.Node, billing, logger)
+		must(t, err)
+		defer subscriber.Close()
+		messages, err := subscriber.Subscribe(t.Context(), topic)
+		must(t, err)
+		if got := waitfor.Receive(t, "the message", messages); string(got.Payload) != "payload" || got.UUID == "" {
+			t.Errorf("got %+v", got)
+		}
+		if logged := logger.Captured()[watermill.ErrorLogLevel]; len(logged) != 2 {
+			t.Errorf("logged %+v, want the trimmed and the invalid message", logged)
+		}
+	})
+}
+
+func TestInvalidCallsFailAtOnce(t *testing.T) {
+	m := newMember(t).open(t)
+	p, s := m.publisher(t), m.subscriber(t, billing)
+	refused := func(err error, part string) {
+		t.Helper()
+		if err == nil || !strings.Contains(err.Error(), part) {
+			t.Errorf("error %v, want one about %q", err, part)
+		}
+	}
+	_, err := pubsub.NewPublisher(nil)
+	refused(err, "node")
+	_, err = pubsub.NewSubscriber(m.Node, pubsub.SubscriberConfig{}, nil)
+	refused(err, "ConsumerGroup")
+	_, err = pubsub.NewSubscriber(m.Node, pubsub.SubscriberConfig{ConsumerGroup: "g", NackResendSleep: -1}, nil)
+	refused(err, "NackResendSleep")
+	_, err = s.Subscribe(t.Context(), "a/b")
+	refused(err, "topic")
+
+	valid, large := message.NewMessage("", nil), message.NewMessage("", nil)
+	large.Metadata.Set("large", strings.Repeat("x", 32<<10))
+	refused(p.Publish(topic, valid, nil), "nil")
+	refused(p.Publish(topic, valid, large), "headers")
+	if end, _ := m.Store().QueueEnd(t.Context(), topic, 0); end != 0 {
+		t.Errorf("%d messages of refused calls are stored", end)
+	}
+
+	must(t, errors.Join(p.Close(), s.Close()))
+	refused(p.Publish(topic, valid), "closed")
+	_, err = s.Subscribe(t.Context(), topic)
+	refused(err, "closed")
+}

@@ -1,0 +1,105 @@
+package pubsub
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/ThreeDotsLabs/watermill"
+	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/warmlog/warmlog"
+	record "github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/node"
+)
+
+// SubscriberConfig configures a [Subscriber]. ConsumerGroup is required.
+type SubscriberConfig struct {
+	// ConsumerGroup is the name under which the progress is stored, of 1 to 255 bytes. Each group gets all messages of
+	// a topic, and a new one begins with the oldest.
+	ConsumerGroup string
+	// NackResendSleep is the pause between a Nack and the next delivery of its message. 0: 100 ms.
+	NackResendSleep time.Duration
+	// Durable stores each Ack on disk, and at the slaves that messages wait for, before the next message is delivered.
+	// A crash then repeats at most one message. Without Durable it repeats those of the last 5 s.
+	Durable bool
+}
+
+const (
+	maxGroupBytes          = 255
+	defaultNackResendSleep = 100 * time.Millisecond
+)
+
+var errSubscriberClosed = fmt.Errorf("the subscriber is closed: %w", warmlog.ErrClosed)
+
+// Subscriber is a [message.Subscriber] and a [message.SubscribeInitializer]. Its methods may be called concurrently.
+type Subscriber struct {
+	node   *node.Node
+	config SubscriberConfig
+	logger watermill.LoggerAdapter
+
+	mu      sync.Mutex      // no subscription starts once Close waits
+	open    context.Context // ends at Close
+	end     context.CancelFunc
+	running sync.WaitGroup
+}
+
+// NewSubscriber returns a subscriber that reads from a node. logger may be nil.
+func NewSubscriber(n *node.Node, config SubscriberConfig, logger watermill.LoggerAdapter) (*Subscriber, error) {
+	switch size := len(config.ConsumerGroup); {
+	case n == nil:
+		return nil, errNoNode
+	case size == 0 || size > maxGroupBytes:
+		return nil, fmt.Errorf("ConsumerGroup has %d bytes, and needs 1 to %d", size, maxGroupBytes)
+	case config.NackResendSleep < 0:
+		return nil, fmt.Errorf("NackResendSleep %v is negative", config.NackResendSleep)
+	}
+	config.NackResendSleep = cmp.Or(config.NackResendSleep, defaultNackResendSleep)
+	if logger == nil {
+		logger = watermill.NopLogger{}
+	}
+	s := &Subscriber{node: n, config: config, logger: logger}
+	s.open, s.end = context.WithCancel(context.Background())
+	return s, nil
+}
+
+// Subscribe delivers the messages of a topic at least once, one at a time and in the order of each queue. The next one
+// follows an Ack, and the same one a Nack. The messages are copies, which stay valid. The topic does not have to exist.
+//
+// Of the subscriptions of a group to a topic, one at the master delivers. The others take over when it ends, or when
+// their node is promoted.
+//
+// The channel is closed when ctx ends, or the subscriber or the node is closed. Other errors are logged, and the
+// subscription tries again. It skips and logs messages that retention has deleted, and corrupt ones.
+func (s *Subscriber) Subscribe(ctx context.Context, topic string) (<-chan *message.Message, error) {
+	if err := (&record.Message{Topic: topic}).Validate(false); err != nil {
+		return nil, fmt.Errorf("subscribe: %w", err)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.open.Err() != nil {
+		return nil, errSubscriberClosed
+	}
+	logger := s.logger.With(watermill.LogFields{"topic": topic, "consumer_group": s.config.ConsumerGroup})
+	sub := &subscription{s.node, topic, s.config, logger, make(chan *message.Message)}
+	s.running.Go(func() {
+		defer close(sub.out)
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		stop := context.AfterFunc(s.open, cancel)
+		defer stop()
+		sub.run(ctx)
+	})
+	return sub.out, nil
+}
+
+// Close ends all subscriptions, and returns when their channels are closed. A message without an Ack is delivered
+// again by the next subscription of its group. The node stays open, and saves the progress.
+func (s *Subscriber) Close() error {
+	s.mu.Lock()
+	s.end()
+	s.mu.Unlock()
+	s.running.Wait()
+	return nil
+}

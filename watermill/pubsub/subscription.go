@@ -1,0 +1,120 @@
+package pubsub
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/ThreeDotsLabs/watermill"
+	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/warmlog/warmlog"
+	record "github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/node"
+)
+
+// retryPause is the time after which a subscription reads again that has failed.
+const retryPause = time.Second
+
+var errNacked = errors.New("the message was not acknowledged")
+
+// subscription is a call of [Subscriber.Subscribe].
+type subscription struct {
+	node   *node.Node
+	topic  string
+	config SubscriberConfig
+	logger watermill.LoggerAdapter
+	out    chan *message.Message
+}
+
+// run delivers messages until ctx ends or the node is closed. A Nack ends the consumer loop without a commit. The next
+// loop reads the message again, unless the group has been moved or the node is no longer the master.
+func (s *subscription) run(ctx context.Context) {
+	release, ok := s.awaitTurn(ctx)
+	if !ok {
+		return
+	}
+	defer release()
+	options := node.ConsumeOptions{
+		Topic: s.topic, Group: s.config.ConsumerGroup, Durable: s.config.Durable,
+		MaxMessages: 1, // so each Ack is a commit
+		Skip:        func(gap *node.GapError) error { return s.skip(gap) },
+	}
+	for {
+		err := s.node.Consume(ctx, options, func(records []record.View) error { return s.deliver(ctx, &records[0]) })
+		pause := s.config.NackResendSleep
+		switch {
+		case ctx.Err() != nil || errors.Is(err, warmlog.ErrClosed):
+			return
+		case !errors.Is(err, errNacked):
+			s.logger.Error("cannot consume; trying again", err, nil)
+			pause = retryPause
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// deliver passes a record to the channel, and returns nil if it is to be committed.
+func (s *subscription) deliver(ctx context.Context, v *record.View) error {
+	m, err := messageOf(v)
+	if err != nil {
+		return s.skip(err)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	m.SetContext(ctx)
+	select {
+	case s.out <- m:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	select {
+	case <-m.Acked():
+	case <-m.Nacked():
+	case <-ctx.Done():
+	}
+	if m.Nack() { // fails after an Ack, which so counts even if ctx has ended, too
+		return errNacked
+	}
+	return nil
+}
+
+// skip accepts a loss, because the subscription would otherwise stop for ever.
+func (s *subscription) skip(cause error) error {
+	s.logger.Error("skipping messages that cannot be read", cause, nil)
+	return nil
+}
+
+// turn is the right to run the consumer loop of a group in a topic, of which a node allows one.
+type turn struct {
+	node         *node.Node
+	topic, group string
+}
+
+// turns has a channel for each turn that is taken, which is closed at its release. It belongs to the package, because
+// the subscriptions of a group can have different subscribers.
+var turns sync.Map
+
+// awaitTurn waits until no other subscription of the group reads the topic at this node. ok is false if ctx ends first.
+func (s *subscription) awaitTurn(ctx context.Context) (release func(), ok bool) {
+	key, mine := turn{s.node, s.topic, s.config.ConsumerGroup}, make(chan struct{})
+	for {
+		released, isTaken := turns.LoadOrStore(key, mine)
+		if !isTaken {
+			return func() {
+				turns.Delete(key)
+				close(mine)
+			}, true
+		}
+		s.logger.Info("waiting until another subscription of the group ends", nil)
+		select {
+		case <-released.(chan struct{}):
+		case <-ctx.Done():
+			return nil, false
+		}
+	}
+}
