@@ -20,6 +20,7 @@ type admission struct {
 	class     work.Class
 	submitted bool             // by Replica.Submit
 	commit    *message.Message // the record of PutOptions.Commit, or nil
+	inherited inheritedKeys    // of the results of that commit; nil until they have duplicates
 	term      int64            // in which that commit was checked
 	deleted   func([]Deletion) // if not nil, gets the tombstones of each deletion record, under the appender's lock
 	drains    bool             // see retryWithInput

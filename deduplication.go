@@ -23,7 +23,8 @@ import (
 //
 // Some messages repeat a key on purpose, and are never duplicates: deliveries of timers and delay levels, commits and
 // rollbacks of transactions, dead letters of groups, messages with ReconsumeTimes above 0, messages for topics that
-// begin with %RETRY% or %DLQ%, and those of [Replica.Submit].
+// begin with %RETRY% or %DLQ%, and those of [Replica.Submit] and of Forward and Complete in package group. For results
+// that have the key of their input, see [PutOptions].Commit.
 //
 // In the store of package broker, a message from one of RocketMQ's clients is a duplicate only if it has the same body.
 type Deduplication struct {
@@ -89,6 +90,9 @@ func (s *Store) openWindow(ctx context.Context) error {
 // putUnique passes the records of a batch to the appender, without its duplicates.
 func (s *Store) putUnique(b *appendBatch, ms []*message.Message, put putFunc, now int64) error {
 	review := func() error { return s.reviewDuplicates(b, ms) }
+	if b.inherited != nil {
+		b.keys.Keeps = b.inherited.keeps
+	}
 	return s.window.Append(&b.keys, b.records, b.submitted, now, review, func(records []commitlog.Record) error {
 		return put(s.appender, records, now)
 	})
@@ -99,6 +103,9 @@ func (s *Store) putUnique(b *appendBatch, ms []*message.Message, put putFunc, no
 func (s *Store) reviewDuplicates(b *appendBatch, ms []*message.Message) error {
 	if b.commit != nil {
 		ms = ms[:len(ms)-1] // the record of the commit is written beside duplicates, too
+	}
+	if b.commit != nil && b.key == nil && b.expected == nil && b.inherited == nil {
+		return errInputUnread
 	}
 	if b.key != nil {
 		if err := b.key.leaveOut(&b.keys, len(ms)); err != nil {

@@ -167,6 +167,12 @@ func (p *Position) decodeAnchors(text string) error {
 	return nil
 }
 
+// GobEncode is [Position.MarshalText] for package encoding/gob.
+func (p Position) GobEncode() ([]byte, error) { return p.MarshalText() }
+
+// GobDecode is [Position.UnmarshalText] for package encoding/gob.
+func (p *Position) GobDecode(text []byte) error { return p.UnmarshalText(text) }
+
 // UnmarshalJSON decodes a string with the text of a position, or a number, which is a bare offset.
 func (p *Position) UnmarshalJSON(b []byte) error {
 	text := string(b)

@@ -34,6 +34,10 @@ type PutOptions struct {
 	// the error is a [*MovedError]. So of several consumers that have read the same messages, only one stores its
 	// results. There may be no results. Only the store of a node has groups: any other returns [ErrInvalid].
 	//
+	// A result whose key is taken is a duplicate, except where it has the key of a message that is committed with it.
+	// It is stored then, if that key is only among its Properties, if it goes to the topic of its input, or if the
+	// key is taken by another result of the same input. So passing on the properties of the input loses nothing.
+	//
 	// After an error the commit may have taken effect, but never without its results. Call Put again, or go on reading
 	// at the offset of the group. Results may exceed Retention.RefuseAbove, because they let their input go. A full
 	// disk has space for those of its oldest segment: see [ResultsTooLarge].

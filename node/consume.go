@@ -36,9 +36,12 @@ type ConsumeOptions struct {
 	// commits their input in one atomic batch, so no crash or fail-over stores a result twice, or commits without it.
 	// handle can still get a batch again, but the results of only one call are stored. See warmlog.PutOptions.Commit.
 	//
-	// The results of a batch must fit into a segment. The loop waits while slaves are missing. With Durable it waits
-	// for the disk, too, which only matters to effects outside of the log. On a full disk it reads the oldest segment
-	// first, and then waits until retention has deleted that: see also [warmlog.ResultsTooLarge].
+	// The results of 32 messages must fit into a segment. If those of a larger batch do not, handle gets it again in
+	// parts. A result that is a duplicate by its UniqueKey is left out, with a warning in the log.
+	//
+	// The loop waits while slaves are missing. With Durable it waits for the disk, too, which only matters to effects
+	// outside of the log. On a full disk it reads the oldest segment first, and then waits until retention has deleted
+	// that: see also [warmlog.ResultsTooLarge].
 	Results *Results
 
 	// Skip is called before the loop passes messages that it cannot deliver. If it returns nil, the loop goes on after
@@ -116,7 +119,8 @@ func (e *GapError) Unwrap() []error {
 //
 //   - that of ctx, or warmlog.ErrClosed. Neither interrupts handle. A batch that ends after [Node.Close] is not
 //     committed, so cancel ctx and wait for Consume before you close the node.
-//   - [ErrInvalid] for invalid options, or if another loop of the group reads one of the queues at this node.
+//   - [ErrInvalid] for invalid options or results, for results that the options lack, or if another loop of the group
+//     reads one of the queues at this node.
 //   - a [*GapError] for deleted or corrupt messages, unless [ConsumeOptions].Skip accepts them.
 //   - [ErrOffsetsFull], and those of [warmlog.Store.Get] and of saving the offsets.
 func (n *Node) Consume(ctx context.Context, o ConsumeOptions, handle func(records []message.View) error) error {
@@ -139,6 +143,8 @@ func (n *Node) Consume(ctx context.Context, o ConsumeOptions, handle func(record
 	defer remove()
 
 	l := &consumeLoop{node: n, options: o, handle: handle, watcher: watcher}
+	unregister := l.register()
+	defer unregister()
 	l.front = store.Work.NewFront(l.unread)
 	defer l.batch.Release()
 	l.waits = topicwatch.NewWaits(ctx, watcher)

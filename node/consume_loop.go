@@ -35,6 +35,9 @@ type consumeLoop struct {
 	batch   getmessage.Batch
 	// beginFailures has the errors of [consumeLoop.begin] in the background, by queue id, until the queue's next turn.
 	beginFailures sync.Map
+
+	hasStrayResults bool // see Results.Add
+	smallTurns      int  // see smallBatch
 }
 
 // cursor is the offset from which the loop reads a batch, with the generation of the queue that it belongs to.
@@ -163,6 +166,9 @@ func (l *consumeLoop) turn(ctx context.Context, queue int32) error {
 	}
 	defer l.options.Results.reset()
 	delivered, err := l.deliver(p, from.offset)
+	if err == nil && l.hasStrayResults {
+		err = errStrayResults
+	}
 	if err = cmp.Or(err, n.lifecycle.CheckOpen()); err != nil {
 		return err
 	}
@@ -207,7 +213,7 @@ func (l *consumeLoop) read(ctx context.Context, p offsets.Position, offset int64
 	o := &l.options
 	request := getmessage.Request{
 		Group: p.Group, Topic: p.Topic, QueueID: p.Queue, Offset: offset,
-		MaxMessages: o.MaxMessages, MaxBytes: o.MaxBytes, Filter: o.Filter, Verify: true,
+		MaxMessages: l.maxMessages(), MaxBytes: o.MaxBytes, Filter: o.Filter, Verify: true,
 	}
 	generation.SetOwnRead(&request)
 	generation.SetFetchMode(&request, generation.Impatient)

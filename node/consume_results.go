@@ -4,34 +4,23 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
-	"github.com/warmlog/warmlog/message"
 )
-
-// Results collects the messages that the function of [Node.Consume] makes of one batch: see [ConsumeOptions].Results.
-// The zero value is ready for use. Each loop needs its own.
-type Results struct{ messages []*message.Message }
-
-// Add adds results, for any topics and queues. They may refer to the bytes of the batch, and must not change until the
-// next call of the function. They are dropped if the function fails.
-func (r *Results) Add(ms ...*message.Message) { r.messages = append(r.messages, ms...) }
-
-// reset drops the results. r may be nil.
-func (r *Results) reset() {
-	if r != nil {
-		clear(r.messages)
-		r.messages = r.messages[:0]
-	}
-}
 
 // turnWithResults is the turn of a queue. On a full disk the queues of the loop's first segment go first.
 func (l *consumeLoop) turnWithResults(ctx context.Context, queue int32) error {
 	n := l.node
+	if err := l.options.Results.begin(); err != nil {
+		return err
+	}
+	defer l.options.Results.end()
 	hasRead, err := l.front.Read(ctx, func(end work.Position) (bool, error) {
 		p := l.position(end.QueueID)
 		before, _ := n.offsets.Offset(p)
@@ -67,7 +56,8 @@ func (l *consumeLoop) unread(ctx context.Context) (all []work.Position, _ error)
 const refusalsPerCheck = 4
 
 // commitResults stores the results of a batch, and moves the group past it. It drops them if the group was moved in
-// the meantime, if this node is no longer the master, or if the disk has no space before other queues were read.
+// the meantime, if this node is no longer the master, if the disk has no space before other queues were read, or if
+// those of smaller batches may fit.
 func (l *consumeLoop) commitResults(ctx context.Context, p offsets.Position, from cursor, next int64) error {
 	o := warmlog.PutOptions{
 		Commit: &warmlog.Commit{Topic: p.Topic, QueueID: p.Queue, Group: p.Group, From: from.offset, To: next},
@@ -75,12 +65,17 @@ func (l *consumeLoop) commitResults(ctx context.Context, p offsets.Position, fro
 	if l.options.Durable {
 		o.Durability = warmlog.Flushed
 	}
-	refusals := 0
+	var placed []warmlog.Appended
+	refusals, isLarge := 0, l.maxMessages() > smallBatch
 	err := l.persist(ctx, func() (err error) {
 		if from.generation.Rewind(next) < next {
 			return warmlog.ErrMoved
 		}
-		fault := getmessage.Guard(func() { _, err = l.node.store.Put(ctx, o, l.options.Results.messages...) })
+		fault := getmessage.Guard(func() { placed, err = l.node.store.Put(ctx, o, l.options.Results.messages...) })
+		if isLarge && (errors.Is(err, warmlog.ErrNoSpace) || errors.Is(err, commitlog.ErrTooLarge)) {
+			l.smallTurns = 1 + len(l.batch.Records())/smallBatch
+			return warmlog.ErrMoved
+		}
 		if errors.Is(err, warmlog.ErrNoSpace) {
 			if refusals++; refusals%refusalsPerCheck == 0 && l.front.Precedes(ctx, p.Topic, p.Queue) {
 				return warmlog.ErrMoved
@@ -91,5 +86,20 @@ func (l *consumeLoop) commitResults(ctx context.Context, p offsets.Position, fro
 	if offsets.IsOvertaken(err) { // perhaps by an earlier attempt, whose wait has failed
 		return l.flush(ctx, p)
 	}
+	l.smallTurns = max(l.smallTurns-1, 0)
+	if left := slices.DeleteFunc(placed, func(a warmlog.Appended) bool { return !a.Duplicate }); len(left) > 0 {
+		l.node.router.WarnLeftOut(p, from.offset, len(left))
+	}
 	return err
+}
+
+// smallBatch is the size of the batches that replace one whose results have not fit.
+const smallBatch = 32
+
+// maxMessages returns the limit of the next batch.
+func (l *consumeLoop) maxMessages() int {
+	if l.smallTurns > 0 {
+		return smallBatch
+	}
+	return l.options.MaxMessages
 }

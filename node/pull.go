@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/files/remote"
@@ -64,6 +65,9 @@ type PullResult struct {
 	// From is the node that has answered. Commit there.
 	From Member `json:"from"`
 	Next Next   `json:"next"`
+	// Commit moves the group past this pull, atomically with its results. Pass it to [Node.Put] at the master after
+	// each pull, also if there are no records or results. It is zero if there is nothing to commit.
+	Commit warmlog.Commit `json:"commit,omitzero"`
 }
 
 // Next is the node for the next pull of a queue.
@@ -150,7 +154,32 @@ func (n *Node) PullAny(
 	if p.delays { // or the consumer would repeat its pull in a busy loop
 		wake.Pause(ctx, min(router.RetryDelay, time.Until(p.Deadline)))
 	}
-	return p.index, p.result, nil
+	result = p.result
+	if p.Request.Group != "" && !p.Moved && result.NextOffset > p.ID.Offset {
+		if err := n.setCommit(&result, p, batch); err != nil {
+			batch.Release()
+			return p.index, PullResult{}, err
+		}
+	}
+	return p.index, result, nil
+}
+
+// setCommit sets the Commit of a pull that has got further.
+func (n *Node) setCommit(result *PullResult, p *pull, batch *getmessage.Batch) error {
+	c, records := &result.Commit, batch.Records()
+	c.Topic, c.QueueID, c.Group = p.ID.Topic, p.ID.Queue, p.ID.Group
+	c.From, c.To = p.ID.Offset, result.NextOffset
+	if len(records) == 0 {
+		n.offsets.Pass(p.Position(), c.From, c.To)
+		return nil
+	}
+	return getmessage.Guard(func() {
+		// In a light message queue, a record has the offset of another topic.
+		if last := &records[len(records)-1]; string(last.Topic()) == c.Topic {
+			c.Last = c.Last.After(last)
+			c.Skipped = c.To - c.Last.Offset()
+		}
+	})
 }
 
 // committedOffset returns the offset that [Committed] selects.

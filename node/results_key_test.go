@@ -4,7 +4,6 @@ import (
 	"errors"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
@@ -20,9 +19,8 @@ func (m *member) putPair(c *warmlog.Commit, end int64) ([]warmlog.Appended, erro
 }
 
 func openDeduplicating(t *testing.T, d warmlog.Durability) *member {
-	m := newMember(t, "a", withoutSaves)
+	m := newMember(t, "a", withoutSaves, deduplicating)
 	m.options.Store.Durability = d
-	m.options.Store.Deduplication = warmlog.Deduplication{Window: time.Hour, MaxBytes: 64 << 10}
 	m.open().put(0, "input", 9)
 	return m
 }

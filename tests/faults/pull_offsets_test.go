@@ -1,6 +1,7 @@
 package faults_test
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"math"
@@ -214,7 +215,7 @@ func TestPullLimits(t *testing.T) {
 			for _, off := range []int64{0, 42, 98, 99} {
 				var b getmessage.Batch
 				must(t, store.Get(context.Background(), &getmessage.Request{Topic: "orders", Offset: off, MaxMessages: count, MaxBytes: bytes}, &b))
-				if b.Status != getmessage.Found || len(b.Records()) == 0 || len(b.Records()) > 32 || b.NextOffset != off+int64(len(b.Records())) {
+				if b.Status != getmessage.Found || len(b.Records()) == 0 || b.NextOffset != off+int64(len(b.Records())) {
 					t.Fatalf("%d messages of %d bytes at %d: %v, %d, next %d", count, bytes, off, b.Status, len(b.Records()), b.NextOffset)
 				}
 				for i := range b.Records() {
@@ -222,7 +223,7 @@ func TestPullLimits(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
-				if want := max(count, 1); count != 0 && len(b.Records()) > want {
+				if want := max(cmp.Or(count, 32), 1); len(b.Records()) > want {
 					t.Errorf("%d messages requested, %d returned", count, len(b.Records()))
 				}
 				b.Release()

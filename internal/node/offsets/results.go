@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"hash/maphash"
 
 	"github.com/warmlog/warmlog"
@@ -99,9 +100,13 @@ func (t *Table) writeResults(ctx context.Context, c parts.Commit, batch parts.Ba
 
 // propose returns the entry after a commit with results, or why the commit is refused.
 func (t *Table) propose(p Position, c parts.Commit) (positions.Entry, error) {
+	if c.Fault != nil {
+		at, _ := t.Offset(p)
+		return positions.Entry{}, fmt.Errorf("%w; %w", c.Fault, refusalOf(positions.Moved, p, c.To, at))
+	}
 	verifiedIn := t.log.Generation(p.Topic, p.Queue, 0)
 	isProven, err := c.Verify()
-	next, outcome := t.positions.Propose(p, c.From, c.To, isProven)
+	next, outcome := t.positions.Propose(p, t.origin(p, c), c.To, isProven)
 	if errors.Is(err, warmlog.ErrMoved) || verifiedIn != t.log.Generation(p.Topic, p.Queue, 0) {
 		next.Offset, _ = t.Offset(p)
 		outcome, err = positions.Moved, nil

@@ -96,6 +96,7 @@ type Table struct {
 
 	recordMu sync.Mutex // held from taking changes until their records are written
 	turns    turns
+	gaps     gaps
 
 	// limited is not set while a starting master may have offsets beyond the ends of its queues.
 	limited     atomic.Bool

@@ -67,7 +67,7 @@ type Router struct {
 	verdicts   *verdicts
 	announcing sync.Mutex // held by announce, so that an older Info cannot replace a newer one
 
-	skipped, replayed warning
+	skipped, replayed, leftOut warning
 }
 
 // New returns a router, and describes its node to the others.

@@ -39,6 +39,14 @@ func (r *Router) WarnSkipped(p offsets.Position, from, to int64) {
 		"group", p.Group, "topic", p.Topic, "queue", p.Queue, "from", from, "to", to, "slave", slave.ClientAddress)
 }
 
+// WarnLeftOut is called when a loop of Consume has committed a batch without some results, which were duplicates.
+func (r *Router) WarnLeftOut(p offsets.Position, from int64, results int) {
+	if r.leftOut.isDue(time.Now()) {
+		r.options.Logger.Warn("results are left out as duplicates; if they are no repeats, give each its own UniqueKey",
+			"group", p.Group, "topic", p.Topic, "queue", p.Queue, "from", from, "results", results)
+	}
+}
+
 // WarnReplay is called for a pull at offset 0. It warns if the group is further, because the caller may have omitted
 // the offset.
 func (r *Router) WarnReplay(p offsets.Position) {

@@ -16,6 +16,9 @@ type Batch struct {
 	hasKeys bool
 	// Duplicates is the number of records that [Window.Append] has not appended.
 	Duplicates int
+	// Keeps, unless it is nil, reports whether record i is appended although its key is taken, either by an earlier
+	// record of this batch or by another one. It is called with the lock of the window.
+	Keeps func(i int, isTakenInBatch bool) bool
 }
 
 type item struct {
@@ -113,6 +116,7 @@ func (w *Window) Append(
 // occurs twice in the batch is found, too.
 func (w *Window) reserveLocked(b *Batch, repeats bool, now int64) {
 	b.Duplicates = 0
+	first := w.entries.end // of the entries of this batch
 	for i := range b.items {
 		it := &b.items[i]
 		it.isDuplicate = false
@@ -121,7 +125,7 @@ func (w *Window) reserveLocked(b *Batch, repeats bool, now int64) {
 		}
 		if !repeats {
 			it.entry = w.findLocked(&it.key, now)
-			it.isDuplicate = it.entry != 0
+			it.isDuplicate = it.entry != 0 && (b.Keeps == nil || !b.Keeps(i, it.entry >= first))
 		}
 		if it.isDuplicate {
 			e := w.entries.at(it.entry)

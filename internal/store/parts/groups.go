@@ -29,11 +29,16 @@ type Groups interface {
 // MaxGroupBytes limits the name of a consumer group.
 const MaxGroupBytes = 255
 
-// Commit is a valid warmlog.Commit.
+// Commit is a warmlog.Commit with valid names.
 type Commit struct {
 	Topic, Group string
 	Queue        int32
 	From, To     int64
+	// Fault is nil unless the offsets are invalid. The refusal then also tells where the group is, so that a consumer
+	// that has made the commit of its first pull or of a moved one by hand gets on.
+	Fault error
+	// First returns an offset of the queue, or that of the first message that a reader can get if that is higher.
+	First func(offset int64) (int64, error)
 	// Verify reports whether the consumer is known to have the message that the queue has before To. It fails with
 	// warmlog.ErrMoved if the consumer has another one.
 	Verify func() (isProven bool, err error)
