@@ -44,7 +44,7 @@ import (
 
 // Store is an open store. Its methods may be called concurrently. A broker needs these ten:
 //
-//   - [Store.Put] stores messages; [Store.AppendAsync] stores one without waiting.
+//   - [Store.Put] stores messages; [Store.PutAsync] does so without waiting.
 //   - [Store.Get] reads a batch from a queue; [Store.Pull] waits for one.
 //   - [Store.PullAny] waits for a batch from any of several queues.
 //   - [Store.Follow] iterates over a queue, and waits at its end.
@@ -55,7 +55,7 @@ import (
 //
 // The others, by purpose:
 //
-//   - Short forms of Put: [Store.Append], [Store.AppendAll], [Store.AppendWith].
+//   - Short forms of Put: [Store.Append], [Store.AppendAll], [Store.AppendWith], [Store.AppendAsync].
 //   - Queues: [Store.Queues], [Store.QueueEnd], [Store.Messages], [Store.Register].
 //   - Saved positions: [Store.FollowFrom], [Store.FollowLogFrom], [Store.Resume].
 //   - The log: [Store.FollowLog], [Store.Records], [Store.Record], [Store.RecordAt], [Store.Bounds].
@@ -66,7 +66,7 @@ import (
 //   - Monitoring: [Store.Stats], [Store.Observe], [Store.Disk], [Store.Prober], [Store.Now].
 //   - Findings of Open: [Store.Recovery], [Store.Notes], [Store.Corruptions].
 //   - Files: [Store.Snapshot], [Store.Dir], [Store.Segments], [Store.SegmentSize].
-//   - Flushing: [Store.Checkpoint], [Store.Dispatch], [Store.FlushArchive], [Store.CloseContext].
+//   - Flushing: [Store.Sync], [Store.Checkpoint], [Store.Dispatch], [Store.FlushArchive], [Store.CloseContext].
 type Store struct {
 	// Open sets these fields. Each part has its own locks.
 	options    Options

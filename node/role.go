@@ -151,7 +151,8 @@ func (n *Node) Remove(ctx context.Context, name string) error {
 }
 
 // HandOver lets another node with the same lease become the master, before a planned stop. It first sends the offsets,
-// and waits like [Node.Close] for their confirmation. This node stays open as a slave.
+// and waits like [Node.Close] for their confirmation. The next master also gets the receipts and acknowledgements of
+// work queues. This node stays open as a slave.
 // [replication.Node.HandOver] describes when a hand-over fails or does nothing.
 func (n *Node) HandOver(ctx context.Context) error { return n.lifecycle.HandOver(ctx) }
 

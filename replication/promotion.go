@@ -36,7 +36,8 @@ func (n *Node) Promote(ctx context.Context, force bool) error {
 }
 
 // HandOver lets another member of the in-sync set lead, and returns once one has the lease. This node becomes its
-// follower. Appends fail with [ErrStarting] or warmlog.ErrRole from the beginning of the call; earlier ones complete.
+// follower. Appends fail with [ErrStarting] or warmlog.ErrRole from the beginning of the call; earlier ones complete,
+// and get up to a second for their slaves.
 //
 // It does nothing on a follower, or without a lease. It fails if no other member keeps up, or none takes over within
 // two seconds. This node then goes on leading.

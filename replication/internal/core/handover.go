@@ -11,6 +11,9 @@ import (
 // moment to be confirmed.
 type handOver struct{ since Time }
 
+// maxHandOverWait is that moment for a [HandOver]. Work queues wait as long for a slave before they go on without it.
+const maxHandOverWait = time.Second
+
 // departure is the planned end of a node.
 type departure struct {
 	since Time
@@ -51,7 +54,11 @@ func (c *Core) startHandOver() {
 func (c *Core) advanceHandOver() {
 	l, e := c.lead, &c.election
 	if h := l.handOver; h != nil {
-		if c.seen.Visible >= c.seen.End || !l.open || c.now-h.since >= patience {
+		limit := patience
+		if e.handedOver {
+			limit = maxHandOverWait
+		}
+		if c.seen.Visible >= c.seen.End || !l.open || c.now-h.since >= limit {
 			c.resign(nil)
 			e.abstain(c.now + 2*hesitation)
 		}

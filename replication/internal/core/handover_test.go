@@ -26,9 +26,10 @@ func TestHandOverNeedsALeaderAndASuccessor(t *testing.T) {
 }
 
 func TestHandOverWaitsAMomentForAcknowledgements(t *testing.T) {
-	newBusyLeader(t).step(HandOver{}).expect("pause").expectAfter(patience, leaderResigns)
+	r := newBusyLeader(t).step(HandOver{}).expect("pause").wait(maxHandOverWait - 1).expect("")
+	r.wait(1).expect("renew, " + leaderResigns)
 
-	r := newBusyLeader(t).step(HandOver{}).wait(patience / 2).forget()
+	r = newBusyLeader(t).step(HandOver{}).wait(patience / 2).forget()
 	r.step(Leave{}).expect("fail").expectAfter(patience/2, leaderResigns)
 
 	// A leader that has accepted no message has nothing to wait for.
