@@ -41,31 +41,6 @@ func TestOperationsPageHasEachCondition(t *testing.T) {
 	}
 }
 
-func TestFirstProgramOfTheReadmeRuns(t *testing.T) {
-	testProgram(t, goBlock(t, "README.md", "package main"), "0 hello\n", "1 hello\n")
-}
-
-func TestProgramOfTheStorePageRuns(t *testing.T) {
-	testProgram(t, goBlock(t, "docs/store.md", "package main"), "0 hello\n", "0 hello\n1 hello\n")
-}
-
-func TestSearchOfTheStorePageFindsItsMessage(t *testing.T) {
-	const closing = "check(store.Close())"
-	program, search := goBlock(t, "docs/store.md", "package main"), goBlock(t, "docs/store.md", "FindByKey")
-	testProgram(t, strings.Replace(program, closing, search+closing, 1), "0 hello\npaid\n")
-}
-
-// goBlock returns the first block of Go code on a page that contains a text.
-func goBlock(t *testing.T, page, part string) string {
-	for _, block := range markdownBlocks(t, page) {
-		if block.language == "go" && strings.Contains(block.text, part) {
-			return block.text
-		}
-	}
-	t.Fatalf("%s has no code with %q", page, part)
-	return ""
-}
-
 // testProgram builds a program, and runs it once for each output.
 func testProgram(t *testing.T, source string, outputs ...string) {
 	dir := t.TempDir()

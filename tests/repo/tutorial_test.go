@@ -40,15 +40,23 @@ func TestTutorialPrintsWhatItShows(t *testing.T) {
 	blocks := withTestPorts(t, markdownBlocks(t, "docs/tutorial.md"))
 	sh := startShell(t, dir)
 	program := growingProgram{declarations: map[string]string{}}
+	var built string
+	build := func() {
+		built = program.source()
+		buildProgram(t, built, filepath.Join(dir, "broker"))
+	}
 	for _, block := range blocks {
 		switch block.language {
 		case "go":
 			program.add(t, block.text)
 		case "console":
-			followSession(t, sh, block.text, func() { buildProgram(t, program.source(), filepath.Join(dir, "broker")) })
+			followSession(t, sh, block.text, build)
 		default:
 			t.Fatalf("a block has the language %q, which this test does not run", block.language)
 		}
+	}
+	if built != program.source() {
+		t.Error("no session builds the last block of Go code")
 	}
 	if _, err := os.Stat(filepath.Join(dir, "b")); err != nil {
 		t.Fatalf("the tutorial has not started its slave: %v", err)

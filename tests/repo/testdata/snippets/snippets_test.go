@@ -1,0 +1,234 @@
+// Package snippets has the surroundings of the manual's fragments of Go code. TestSnippetsOfTheManualRun in tests/repo
+// appends each fragment to this file as a function, so a fragment can use the imports and variables here.
+package snippets
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/archive"
+	"github.com/warmlog/warmlog/archive/s3"
+	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/internal/testing/bubble"
+	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/node"
+	"github.com/warmlog/warmlog/progress"
+	"github.com/warmlog/warmlog/replication"
+	"github.com/warmlog/warmlog/schedule"
+)
+
+// These imports are only for the fragments.
+var _, _, _, _, _ = fmt.Sprint, log.Print, s3.New, progress.NewGroup, replication.At
+
+// The variables that fragments use without declaring them. Each fragment gets new ones.
+var (
+	ctx context.Context // ends when the fragment has waited for a simulated minute
+	dir string          // empty
+
+	// The node and the store are apart. Each has ten messages in queue 0 of "orders", "words" and "jobs".
+	n     *node.Node
+	store *warmlog.Store
+	// These belong to the store. They are nil for a fragment that calls schedule.Open.
+	scheduler *schedule.Scheduler
+	workers   *group.Group // "ann" has taken a job
+
+	// The test opens a store or node with these afterwards.
+	options       warmlog.Options
+	master, slave node.Options
+
+	batch         getmessage.Batch
+	requests      []node.PullRequest
+	body          []byte
+	debit, credit *message.Message
+	events        []*message.Message
+	version       int64
+	err           error
+)
+
+func bill([]message.View) error   { return nil }
+func invoice(order []byte) []byte { return order }
+
+// details are for the fragments that contain a text. All fields are optional.
+var details = map[string]struct {
+	prepare, verify func()
+	output          string
+}{
+	`"charge-4711"`:             {verify: func() { hasEnd(n.Store(), "payments", 1) }},
+	`"transfer-17"`:             {verify: func() { hasEnd(n.Store(), "accounts", 2) }},
+	`{ExpectedEnd: &version}`:   {verify: func() { hasEnd(n.Store(), "events", 1) }},
+	`results.Add(`:              {verify: func() { hasEnd(n.Store(), "invoices", 10) }},
+	`store.FindByKey(`:          {output: "paid\n"},
+	`Offset: 7, Advance: true}`: {output: "7 orders\n8 orders\n9 orders\n"},
+	`"orders", 0, 5000)`:        {prepare: func() { fill(store, "orders", 5000, nil) }},
+	`&result.Commit`: {
+		prepare: func() { check(errors.Join(n.Commit("orders", "billing", 0, 2), n.Trim(ctx, "orders", 0, 4))) },
+		verify:  func() { hasEnd(n.Store(), "invoices", 6) },
+	},
+	`KeptBy`: {output: "audit\n", prepare: func() {
+		store = openStore(warmlog.Options{SegmentSize: 64 << 10})
+		fill(store, "audit", 1, nil)
+		for range 8 {
+			fill(store, "orders", 1, make([]byte, 30<<10))
+		}
+		check(store.Trim(ctx, "orders", 0, 8))
+		time.Sleep(30 * time.Second) // for a check of retention
+	}},
+}
+
+// setUp gives the variables their values.
+func setUp(code string) {
+	var stop func()
+	ctx, stop = context.WithTimeout(t.Context(), time.Minute)
+	t.Cleanup(stop)
+	dir, err, body, version = t.TempDir(), nil, []byte("a book"), 0
+	options, master, slave = warmlog.Options{}, node.Options{}, node.Options{}
+	debit, credit = &message.Message{Topic: "accounts"}, &message.Message{Topic: "accounts"}
+	events = []*message.Message{{Topic: "events"}}
+	requests = []node.PullRequest{{Topic: "orders", Group: "billing", Offset: node.Committed}}
+	batch = getmessage.Batch{}
+	t.Cleanup(batch.Release)
+
+	small := warmlog.Options{SegmentSize: 1 << 20, QueueFileSize: 20_000, IndexEntries: 4096}
+	small.Deduplication = warmlog.Deduplication{Window: time.Hour, MaxBytes: 64 << 10}
+	n, store = mustOpen(openNode(ctx, t.TempDir(), node.Options{Store: small})), openStore(small)
+	for _, topic := range []string{"orders", "words", "jobs"} {
+		fill(n.Store(), topic, 10, []byte(topic))
+		fill(store, topic, 10, []byte(topic))
+	}
+	if scheduler, workers = nil, nil; !strings.Contains(code, "schedule.Open") {
+		scheduler = mustOpen(schedule.Open(store, schedule.Options{}))
+		workers = mustOpen(group.Open(scheduler, "workers", group.Options{Topics: []string{"jobs"}}))
+		var taken group.Batch
+		defer taken.Release()
+		check(workers.TakeFrom(ctx, group.Request{Topic: "jobs", Max: 1, Holder: "ann"}, &taken))
+	}
+}
+
+// checkOptions opens what a fragment has configured.
+func checkOptions(code string) {
+	if options.Archive.Bucket != nil { // the test must not reach a server
+		options.Archive.Bucket = archive.Dir(t.TempDir())
+	}
+	if strings.Contains(code, "options.") {
+		openStore(options)
+	}
+	for name, o := range map[string]node.Options{"master.": master, "slave.": slave} {
+		if strings.Contains(code, name) {
+			o.ClientAddress, o.Replication.Listen = "clients", "replicas"
+			mustOpen(openNode(t.Context(), t.TempDir(), o))
+		}
+	}
+}
+
+// openNode replaces node.Open. Whatever addresses the options name, the network is in memory.
+func openNode(ctx context.Context, dir string, o node.Options) (*node.Node, error) {
+	listens := o.Replication.Listen != ""
+	if bubble.Connect(t, &o.Replication); !listens {
+		o.Replication.Listen = ""
+	}
+	return node.Open(ctx, dir, o)
+}
+
+func openStore(o warmlog.Options) *warmlog.Store { return mustOpen(warmlog.Open(t.TempDir(), o)) }
+
+func mustOpen[T any](opened T, err error) T {
+	t.Helper()
+	check(err)
+	use(opened)
+	return opened
+}
+
+func fill(s *warmlog.Store, topic string, count int, body []byte) {
+	_, err := s.Put(ctx, warmlog.PutOptions{}, slices.Repeat([]*message.Message{{Topic: topic, Body: body}}, count)...)
+	check(errors.Join(err, s.Dispatch(ctx)))
+}
+
+func hasEnd(s *warmlog.Store, topic string, want int64) {
+	if _, end, err := s.QueueBounds(t.Context(), topic, 0); err != nil || end != want {
+		t.Errorf("topic %s ends at %d, want %d: %v", topic, end, want, err)
+	}
+}
+
+// snippet is a fragment of the manual.
+type snippet struct {
+	place, code string
+	bodies      []int // the lines at which its loops and functions begin
+	run         func() error
+}
+
+var (
+	t       *testing.T // of the running snippet
+	reached map[int]bool
+)
+
+// check follows each assignment to err. The end of ctx is the normal end of a snippet that waits.
+func check(err error) {
+	t.Helper()
+	if err != nil && !errors.Is(err, context.DeadlineExceeded) {
+		t.Fatal(err)
+	}
+}
+
+// use follows each declaration of a variable.
+func use[T any](variable T) {
+	if closer, ok := any(variable).(io.Closer); ok {
+		t.Cleanup(func() { _ = closer.Close() }) // the snippet may have closed it
+	}
+}
+
+func TestSnippet(test *testing.T) {
+	for text := range details {
+		if !slices.ContainsFunc(snippets, func(s snippet) bool { return strings.Contains(s.code, text) }) {
+			test.Errorf("no snippet contains %s, for which there are details", text)
+		}
+	}
+	for _, s := range snippets {
+		test.Run(s.place, func(test *testing.T) { bubble.RunAlone(test, s.test) })
+	}
+}
+
+func (s snippet) test(test *testing.T) {
+	t, reached = test, map[int]bool{}
+	setUp(s.code)
+	own := details[""]
+	for text, d := range details {
+		if strings.Contains(s.code, text) {
+			own = d
+		}
+	}
+	if own.prepare != nil {
+		own.prepare()
+	}
+	if printed := s.printed(); own.output != "" && printed != own.output {
+		t.Errorf("the snippet prints %q, want %q", printed, own.output)
+	}
+	for _, line := range s.bodies {
+		if !reached[line] {
+			t.Errorf("the loop or function in line %d has not run: give it something to do in details", line)
+		}
+	}
+	if own.verify != nil {
+		own.verify()
+	}
+	checkOptions(s.code)
+}
+
+// printed runs a snippet, and returns its standard output.
+func (s snippet) printed() string {
+	file := mustOpen(os.Create(filepath.Join(t.TempDir(), "output")))
+	defer func(original *os.File) { os.Stdout = original }(os.Stdout)
+	os.Stdout = file
+	check(s.run())
+	return string(mustOpen(os.ReadFile(file.Name())))
+}
