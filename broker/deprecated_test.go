@@ -4,11 +4,14 @@
 package broker_test
 
 import (
+	"reflect"
 	"strings"
 	"testing"
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/base/private"
+	"github.com/warmlog/warmlog/internal/broker/config"
 	"github.com/warmlog/warmlog/remoting"
 	"github.com/warmlog/warmlog/routing"
 )
@@ -26,5 +29,17 @@ func TestOptionsAcceptTheTypesOfTheDeprecatedPackages(t *testing.T) {
 	}
 	if _, err := c.conn.Call(t.Context(), &remoting.Command{Body: make([]byte, 1<<17)}); err == nil {
 		t.Error("a frame above MaxFrame was answered")
+	}
+}
+
+func TestDeprecatedSettersOfOptionsForward(t *testing.T) {
+	given, written := config.Given{"permission"}, config.Properties{{Key: "retention", Value: "12h"}}
+	var got, want broker.Options
+	got.SetGiven(given)
+	got.SetAsWritten(written)
+	private.Of(&want).SetGiven(given)
+	private.Of(&want).SetAsWritten(written)
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v, want %+v", got, want)
 	}
 }

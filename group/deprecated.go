@@ -13,7 +13,7 @@ func (g *Group) As(class work.Class) *Group { return g.as(class) }
 
 // Admitting returns a handle of the group that takes only what admit allows. The type of that is internal.
 //
-// Deprecated: Use the limits of a [Request].
+// Deprecated: Use [Request].Max.
 func (g *Group) Admitting(admit workgroups.Admission) *Group { return privateGroup{g}.Admitting(admit) }
 
 // InLine returns a handle of the group for the first caller of a line. The type of its place is internal.

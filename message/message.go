@@ -18,7 +18,24 @@ import (
 // Together with the headers they take at most [MaxProperties] bytes.
 type Message struct {
 	// Topic is the name of a directory: 1 to [MaxTopic] bytes of UTF-8 without "/" and the byte 0, and not "." or "..".
-	// Names that begin with "rmq_sys_" are for the store's own records.
+	//
+	// These names are reserved, as in RocketMQ. A name with * stands for all that begin like it.
+	//
+	//   - rmq_sys_WARMLOG_JOURNAL has the store's own state, with its timers and work queues. An append fails with
+	//     [ErrInvalid], except to queue 1, where it has no effect.
+	//   - SCHEDULE_TOPIC_XXXX has the messages of delay levels, RMQ_SYS_TRANS_HALF_TOPIC and
+	//     RMQ_SYS_TRANS_OP_HALF_TOPIC have transactions, and rmq_sys_wheel_timer has RocketMQ's timers. An append
+	//     succeeds, but a scheduler or broker takes the message for waiting work. Like the journal, these topics cannot
+	//     be trimmed, have no age of their own, and are not archived.
+	//   - TRANS_CHECK_MAX_TIME_TOPIC has abandoned transactions, rmq_sys_REVIVE_LOG_* has RocketMQ's pops, and
+	//     rmq_sys_* is kept for further records. An append succeeds. warmlog.Store.FollowMessages skips these topics
+	//     and those above.
+	//   - %RETRY%* and %DLQ%* have the retries and the dead letters of a group. An append succeeds, but is never a
+	//     duplicate, whatever its UniqueKey.
+	//   - %LMQ%* are RocketMQ's light queues, which list messages of other topics. An append succeeds, but a work queue
+	//     refuses the topic.
+	//   - TBW102, BenchmarkTest, CHECKPOINT_TOPIC, RMQ_SYS_TRACE_TOPIC, SELF_TEST_TOPIC and OFFSET_MOVED_EVENT are
+	//     ordinary topics in a store. A broker's clients cannot change or delete them, nor send to the last two.
 	Topic string
 	// QueueID selects a queue of the topic, from 0 to [MaxQueueID]. The first append to a queue creates it.
 	QueueID int32

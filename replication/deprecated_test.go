@@ -108,3 +108,16 @@ func TestTLSAndNoRocketMQAreThoseOfSecurity(t *testing.T) {
 		t.Errorf("%+v", security)
 	}
 }
+
+func TestDeprecatedMethodsWithInternalTypesDescribeTheNode(t *testing.T) {
+	t.Parallel()
+	master := start(t, t.TempDir(), masterOptions(replication.Options{})).node
+	waitfor.Call(t, "the master", master.Ready)
+	must(t, master.Outdated("topics"))
+	if got, want := master.History().Last().Number, master.Status().Epoch; got != want {
+		t.Errorf("the history ends with epoch %d, want %d", got, want)
+	}
+	if master.Supplier("absent") != nil {
+		t.Error("an absent slave supplies records")
+	}
+}

@@ -70,3 +70,12 @@ func TestDeprecatedClientReportsAndRenewsALostConnection(t *testing.T) {
 		t.Errorf("route %v, lost: %v: %v", addresses(s, "Orders"), c.Lost(), err)
 	}
 }
+
+func TestDeprecatedMethodsOfARegistrarLeaveACurrentServerAlone(t *testing.T) {
+	s, server := serve(t, "127.0.0.1:0")
+	t.Cleanup(s.Close)
+	r := claimant(t, server, firstBroker, 0, 1)
+	if err := r.UnregisterSlave(t.Context(), secondBroker); err != nil || len(r.Faults()) > 0 {
+		t.Errorf("%v, and the faults %v", err, r.Faults())
+	}
+}

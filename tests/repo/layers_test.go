@@ -83,7 +83,7 @@ func readSources(t *testing.T, tree fs.FS) (all []source) {
 		if err != nil {
 			return err
 		}
-		file, err := parser.ParseFile(token.NewFileSet(), name, text, parser.SkipObjectResolution)
+		file, err := parser.ParseFile(token.NewFileSet(), name, text, parser.SkipObjectResolution|parser.ParseComments)
 		all = append(all, source{name, file})
 		return err
 	}))
@@ -153,12 +153,17 @@ func isOfRaft(imported string) bool {
 		isWithin(imported, "github.com/boltdb/bolt")
 }
 
+// localName returns the name by which a source refers to an imported package.
+func localName(spec *ast.ImportSpec) string {
+	if spec.Name != nil {
+		return spec.Name.Name
+	}
+	return path.Base(importPath(spec))
+}
+
 // uses reports whether a source refers to a name of an imported package.
 func (s source) uses(spec *ast.ImportSpec, name string) bool {
-	local := path.Base(importPath(spec))
-	if spec.Name != nil {
-		local = spec.Name.Name
-	}
+	local := localName(spec)
 	for n := range ast.Preorder(s.File) {
 		if selector, ok := n.(*ast.SelectorExpr); ok && selector.Sel.Name == name {
 			if from, ok := selector.X.(*ast.Ident); ok && from.Name == local {

@@ -5,6 +5,7 @@ package store_test
 import (
 	"context"
 	"errors"
+	"iter"
 	"os"
 	"path/filepath"
 	"slices"
@@ -16,6 +17,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/store/keyindex"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
@@ -276,5 +278,50 @@ func TestDeprecatedDamagedListsWhatOpenSkipped(t *testing.T) {
 	damaged := storetest.Open(t, built.Dir(), warmlog.Options{}).Damaged()
 	if len(damaged) != 1 || damaged[0].Offset != at || !errors.Is(damaged[0], warmlog.ErrDamaged) {
 		t.Errorf("%v, want a corruption at byte %d", damaged, at)
+	}
+}
+
+func TestDeprecatedAppendsKeepTheirDurability(t *testing.T) {
+	t.Parallel()
+	ctx, s := t.Context(), storetest.Create(t, t.TempDir(), warmlog.Options{})
+	m := &message.Message{Topic: "orders"}
+	isDurable := func(at warmlog.Appended) bool { return s.Stats().OnDisk.Durable > at.PhysicalOffset }
+	one, err := s.AppendWith(ctx, m, warmlog.Flushed)
+	if err != nil || one.Size == 0 || !isDurable(one) {
+		t.Errorf("AppendWith: %+v, %v", one, err)
+	}
+	all, err := s.AppendAll(ctx, []*message.Message{m, m}, warmlog.Flushed)
+	if err != nil || len(all) != 2 || all[1].QueueOffset != 2 || !isDurable(all[1]) {
+		t.Errorf("AppendAll: %+v, %v", all, err)
+	}
+}
+
+func TestDeprecatedIteratorsBeginAtTheirOffset(t *testing.T) {
+	t.Parallel()
+	ctx, s := t.Context(), storetest.Create(t, t.TempDir(), warmlog.Options{})
+	all := storetest.AppendWanted(t, s, "orders", 3, 10)
+	for want, items := range []iter.Seq2[warmlog.Item, error]{
+		s.Follow(ctx, "orders", 0, -1), s.Follow(ctx, "orders", 0, 1), s.FollowLog(ctx, all[2].Physical),
+	} {
+		for item, err := range items {
+			if must(t, err); item.QueueOffset() != int64(want) {
+				t.Errorf("the first offset is %d, want %d", item.QueueOffset(), want)
+			}
+			break
+		}
+	}
+}
+
+func TestDeprecatedSubmissionsAppendAndDelete(t *testing.T) {
+	t.Parallel()
+	ctx, r := t.Context(), storetest.Create(t, t.TempDir(), warmlog.Options{}).Replica()
+	_, appended, err := r.SubmitAs(ctx, work.Class{}, r.Term(), warmlog.Ordinary, &message.Message{Topic: "orders"})
+	must(t, err)
+	must(t, appended(ctx, work.Class{}))
+	_, deleted, err := r.SubmitDeletion(ctx, work.Deletion{Topic: "orders", Term: r.Term()})
+	must(t, err)
+	must(t, deleted(ctx))
+	if got := r.Deletions(); len(got) != 1 || got[0].Topic != "orders" {
+		t.Errorf("the deletions are %+v", got)
 	}
 }
