@@ -2,6 +2,8 @@ package node_test
 
 import (
 	"context"
+	"io"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -157,6 +159,15 @@ func TestFlushDocumentsWaitsForANodeThatHasJustConnected(t *testing.T) {
 		master, slave := newPair(t, synchronous)
 		master.reaches(slave, memnet.Fault{Delay: distance})
 		slave.reaches(master, memnet.Fault{Delay: distance})
+		stall := func(_ []string, a slog.Attr) slog.Attr { // between the first acknowledgement and the exchange
+			if a.Value.String() == "connected to the master" {
+				time.Sleep(distance)
+			}
+			return a
+		}
+		slave.options.Replication.Logger = slog.New(slog.NewTextHandler(io.Discard, &slog.HandlerOptions{
+			ReplaceAttr: stall,
+		}))
 		from, to := master.open().Replication(), slave.open().Replication()
 		if !atMaster {
 			from, to = to, from

@@ -182,3 +182,12 @@ func TestDurableConsumerGoesOnBesideAFullSlave(t *testing.T) {
 	master.options = node.Options{Store: options.Store}
 	master.survivesKillWith(fullNodeMessages)
 }
+
+func TestSyncSavesCommitsOnAFullDisk(t *testing.T) {
+	f := openFullNode(t)
+	for offset := range int64(3) {
+		must(t, f.Commit("orders", "billing", 0, offset))
+		must(t, f.Sync(t.Context()))
+	}
+	f.survivesKillWith(2)
+}

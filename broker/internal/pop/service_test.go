@@ -1,6 +1,8 @@
 package pop
 
 import (
+	"context"
+	"errors"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -166,5 +168,19 @@ func TestWaitingRequestIsCountedUntilAMessageArrives(t *testing.T) {
 	f.WithTopic("T", f.send) // the wait does not hold the lock of the topic
 	if !waitfor.Receive(t, "the result", found) || len(f.waiting) != 0 || f.o.Traffic.LongPolls() != 0 {
 		t.Errorf("no message was found, or requests are still counted: %v", f.waiting)
+	}
+}
+
+func TestPopHasNoMessagesIfTheMasterStopsBeforeItsSlaveHasTheLeases(t *testing.T) {
+	f := start(t, 1)
+	f.expectPop(StartFirst, 0)
+	f.send()
+	r := f.o.Store.Replica()
+	must(t, r.SetVisibleLimit(r.Ends().Written))
+	stopped := errors.New("the master has stopped")
+	r.SetReplicas(func() error { return nil }, func(context.Context, int64) (int, error) { return 0, stopped })
+	result, err := f.reader(0).Pop(t.Context(), StartFirst, time.Minute, nil)
+	if !errors.Is(err, stopped) || result.Messages > 0 {
+		t.Errorf("%d messages: %v", result.Messages, err)
 	}
 }
