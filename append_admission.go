@@ -74,6 +74,11 @@ func (s *Store) admitMessage(b *appendBatch, m *message.Message) error {
 	if m.UniqueKey != "" && s.window == nil {
 		return fmt.Errorf("%w: UniqueKey needs Options.Deduplication", ErrInvalid)
 	}
+	if isAccepted := b.rule().IgnoresMaxBody; m.QueueID > 0 && s.catalog != nil && !isAccepted {
+		if err := s.catalog.CheckQueue(m.Topic, m.QueueID); err != nil {
+			return err
+		}
+	}
 	n := len(m.Body)
 	if n <= s.options.MaxBody {
 		return nil

@@ -100,7 +100,7 @@ func (s *Store) newArchiver() *archiver.Archiver {
 	o := &s.options
 	return archiver.New(archiver.Options{
 		Settings: archiver.Settings(o.Archive), Paths: s.paths, Log: s.log, Dispatcher: s.dispatch, States: s.states,
-		Queues: s.view, Trims: s.trims, Records: s.bulkRecords(), Reserve: s.reserve, Health: s.health,
+		Queues: s.view.Recorded(), Trims: s.trims, Records: s.bulkRecords(), Reserve: s.reserve, Health: s.health,
 		Host: archiveHost{retentionHost{s}}, Clock: o.Clock, Logger: o.Logger, ReadOnly: s.readOnly,
 		Budget: s.readAheadBudget() / archiveShare, State: s.state,
 	})

@@ -286,7 +286,7 @@ const halfTopic = trim.HalfTopic
 // waitingQueues returns the queues in which messages wait for other queues, and those of the journal.
 func (s *Store) waitingQueues() []*consumequeue.Queue {
 	journal := slices.DeleteFunc(s.queuesOf(JournalTopic), func(q *consumequeue.Queue) bool {
-		return q.ID() == work.SettingsQueue || work.IsPermanent(JournalTopic, q.ID())
+		return work.IsPermanent(JournalTopic, q.ID())
 	})
 	return slices.Concat(journal, s.queuesOf(message.ScheduleTopic), s.queuesOf(halfTopic))
 }

@@ -73,7 +73,7 @@ func OpenContext(ctx context.Context, dir string, o Options) (*Store, error) {
 func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 	s := &Store{options: o, paths: layout.Store(dir), cache: mapfile.NewCache(mapfile.DefaultLimit())}
 	s.readOnly = o.ReadOnly
-	s.groups = parts.SetupOf(&o).Groups
+	s.groups, s.catalog = parts.SetupOf(&o).Groups, parts.SetupOf(&o).Catalog
 	s.options.Retention = o.Retention.clone()
 	s.notes.logger = o.Logger
 	s.index = keyindex.New(s.paths.Index(), s.dropBehind)
@@ -137,7 +137,7 @@ func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 		Reader: s.reader, Queues: s.view, States: s.states, Lead: s.lead, Log: s.log,
 		FormerEnd: s.recovered.FormerEnd, SyncHadFailed: s.recovered.State.SyncFailed,
 		Disk: mapfile.DiskOf(s.cache), Files: s.cache, WriteRaw: s.appendRaw, Losses: s.findLosses,
-		FindDuplicate: s.findDuplicate, AwaitHeld: s.awaitHeld, StopAppends: s.stopAppends,
+		FindDuplicate: s.findDuplicate, AwaitHeld: s.awaitHeld, StopAppends: s.stopAppends, TrimToCount: s.trimToCount,
 		Fetched: s.fetched, Supply: s.supply, Prefetch: s.prefetch, History: &s.history, Fetcher: fetcher,
 		Archive: s.archiver, IsNode: s.groups != nil, LocalBounds: s.localBounds, LocalMessages: s.localMessages,
 		KnowsDispatched: !s.readOnly || s.recovered.Plan.TrustState, InCallback: s.acks.inCallback,
@@ -218,7 +218,8 @@ func (s *Store) openParts(previous layout.Checkpoint) error {
 		Indexer: s.indexer, Rewinds: rewindList, DropBehind: o.DropBehind,
 		Waiters: s.waiters, Health: s.health, Logger: o.Logger, Closed: &s.closed,
 		Role: s.reader.Role, Truncated: s.readAhead.Reset, Background: s.rebuildLater, Deleted: s.deletions.applied,
-		TrimQueue: consumequeue.Named{Topic: JournalTopic, ID: work.TrimQueue},
+		TrimQueue:  consumequeue.Named{Topic: JournalTopic, ID: work.TrimQueue},
+		TopicQueue: consumequeue.Named{Topic: JournalTopic, ID: work.SettingsQueue},
 	})
 	if err != nil {
 		return err
@@ -263,7 +264,7 @@ func (s *Store) openView() {
 	}
 	s.view = view.New(view.Options{
 		Dispatcher: s.dispatch, Tombstones: s.tombstones, Trims: s.trims, Sources: others, Records: &s.single,
-		Watchers: &s.waiters.Watchers, ReadOnly: s.readOnly, NextOffset: s.nextOffset,
+		Watchers: &s.waiters.Watchers, ReadOnly: s.readOnly, NextOffset: s.nextOffset, Counts: s.catalog,
 	})
 	s.archiver = s.newArchiver()
 	others.SetArchive(s.archiver)

@@ -233,7 +233,7 @@ func (s *Store) openRetention() error {
 	s.retention, err = retention.New(retention.Options{
 		Paths: s.paths, Log: s.log, Appender: s.appender, Dispatcher: s.dispatch, Checkpoints: s.checkpoints,
 		Health: s.health, Work: s.work, Reserve: s.reserve, Host: retentionHost{s}, Logger: o.Logger,
-		Queues: s.view, Trims: s.trims, States: s.states, Archive: s.archiver,
+		Queues: s.view.Recorded(), Trims: s.trims, States: s.states, Archive: s.archiver,
 		Timeline: s.timeline, Records: s.bulkRecords(), Trimmer: retentionHost{s},
 		Progress: s.groups, NodeGroups: parts.SetupOf(o).NodeGroups, KeyWindow: o.Deduplication.Window,
 		Paused: o.PauseRetention, FixedSegmentSize: o.SegmentSize != 0, Closing: s.run.Done(),

@@ -95,8 +95,9 @@ type Store struct {
 	dispatch   *dispatch.Dispatcher
 	recovered  recovery.Result
 	notes      notes
-	writers    writerWatch  // of a read-only store
-	groups     parts.Groups // nil unless the store belongs to a node
+	writers    writerWatch   // of a read-only store
+	groups     parts.Groups  // nil unless the store belongs to a node
+	catalog    parts.Catalog // nil unless the store belongs to a node of package node
 
 	// These are nil in a read-only store.
 	lock        *layout.Lock

@@ -56,6 +56,7 @@ func (s *Store) trim(ctx context.Context, topic string, id int32, below int64) e
 	if err != nil {
 		return err
 	}
+	q = q.Recorded() // a crash can shorten the queue, and so lower the beginning that a limit gives it
 	first, end, err := q.Bounds(ctx)
 	if err != nil {
 		return err
@@ -90,6 +91,31 @@ func (s *Store) trim(ctx context.Context, topic string, id int32, below int64) e
 		return err
 	}
 	return s.awaitTrim(ctx, term, written.end)
+}
+
+// trimToCount is [parts.Parts.TrimToCount].
+func (s *Store) trimToCount(ctx context.Context, term int64, topic string, count int64) error {
+	queues := s.view.Recorded()
+	var wanted []wantedTrim
+	for _, id := range queues.IDs(topic) {
+		q, ok := queues.Find(topic, id)
+		if !ok {
+			continue
+		}
+		end, err := q.End(ctx)
+		if err != nil {
+			return err
+		}
+		point, ok, err := q.PointAt(ctx, max(end-count, 0))
+		if err != nil {
+			return err
+		}
+		if ok {
+			wanted = append(wanted, wantedTrim{point, end - count})
+		}
+	}
+	_, err := s.appendPoints(ctx, work.Class{}, term, wanted...)
+	return err
 }
 
 // awaitTrim waits until the log of a term is on disk, replicated and dispatched up to a physical offset.

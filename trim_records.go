@@ -106,7 +106,7 @@ func (s *Store) originOfTrim(ctx context.Context, p wantedTrim, earlier int64) w
 	if p.Physical <= s.log.Min() { // the master has freed this segment already, and its slaves are to follow
 		return work.Passing
 	}
-	q, ok := s.view.Find(p.Topic, p.QueueID)
+	q, ok := s.view.Recorded().Find(p.Topic, p.QueueID)
 	if !ok || s.isFarFromExit(q, p.below, earlier) {
 		return work.Partial
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/broker/config"
 	"github.com/warmlog/warmlog/internal/broker/takeover"
+	"github.com/warmlog/warmlog/internal/node/catalog"
 	"github.com/warmlog/warmlog/internal/node/lifecycle"
 	"github.com/warmlog/warmlog/internal/node/router"
 	"github.com/warmlog/warmlog/internal/store/parts"
@@ -58,6 +59,7 @@ type Broker struct {
 	pops           *pop.Service
 	forwarder      *forward.Forwarder
 	leaseForwarder *forward.Forwarder // of the requests with the mode leases
+	keeper         catalog.Keeper
 	limits         limits
 	oldest         oldestCache
 	denied         atomic.Int64              // requests, by access control
@@ -65,10 +67,6 @@ type Broker struct {
 	lastLed        atomic.Pointer[time.Time] // when this broker has last begun or ceased to be the master; nil: never
 	draining       atomic.Bool
 	hangingReads   atomic.Int32 // see pullRequest.readWatched
-
-	retaining sync.Mutex // held while the store's retention is read and replaced
-	// agesVersion is the version of the table's ages that the store has, or 0 if it has others. Guarded by retaining.
-	agesVersion int64
 
 	server    *remoting.Server
 	listeners []net.Listener

@@ -58,9 +58,7 @@ func (c *topicChange) apply(tables *metadata.Tables) (err error) {
 	if topic.Attributes, err = metadata.ChangeAttributes(old.Attributes, c.attributes); err != nil {
 		return err
 	}
-	if err := metadata.ActivateAge(&topic, c.attributes); err != nil {
-		return err
-	}
+	metadata.ActivateAge(&topic, c.attributes)
 	return tables.SetTopic(c.name, topic)
 }
 
@@ -86,16 +84,16 @@ func (b *Broker) updateTopic(r *remoting.Request, _ *remoting.Command) error {
 	if err := b.cluster.Settings().Change(b.ctx, topicKey(change.name), change.apply); err != nil {
 		return err
 	}
-	return b.finishTopicChanges(metadata.ChangesAge(change.attributes))
+	b.finishTopicChanges(metadata.ChangesAge(change.attributes))
+	return nil
 }
 
 // finishTopicChanges returns when changed topics have their ages, and the name servers know them.
-func (b *Broker) finishTopicChanges(changesAge bool) (err error) {
+func (b *Broker) finishTopicChanges(changesAge bool) {
 	if changesAge { // reading the ages takes the whole table
-		err = b.applyTopicAges()
+		b.updateAges()
 	}
 	b.cluster.Names().Wait(b.ctx)
-	return err
 }
 
 func topicKey(name string) settings.Key { return settings.Key{Table: settings.Topics, Name: name} }

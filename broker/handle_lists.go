@@ -92,7 +92,8 @@ func (b *Broker) updateTopics(r *remoting.Request, _ *remoting.Command) error {
 		return err
 	}
 	changesAge := func(t listedTopic) bool { return metadata.ChangesAge(t.change().attributes) }
-	return b.finishTopicChanges(slices.ContainsFunc(list.Topics, changesAge))
+	b.finishTopicChanges(slices.ContainsFunc(list.Topics, changesAge))
+	return nil
 }
 
 // elementError adds the place in a list to the error of an element.

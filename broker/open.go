@@ -107,9 +107,7 @@ func (b *Broker) open(ctx context.Context) error {
 	if err := b.openTakeover(ctx); err != nil {
 		return err
 	}
-	if err := b.startTopicAges(); err != nil {
-		return err
-	}
+	b.startTopicAges()
 	b.resumeRetention()
 	b.forwarder, b.leaseForwarder = b.newForwarders()
 	b.done.Go(b.sweepLoop)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/base/wake"
+	"github.com/warmlog/warmlog/internal/node/catalog"
 	"github.com/warmlog/warmlog/internal/node/lifecycle"
 	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/node/router"
@@ -23,6 +24,7 @@ type Node struct {
 	store       *warmlog.Store
 	replication *replication.Node
 	offsets     *offsets.Table
+	catalog     *catalog.Catalog
 	router      *router.Router
 
 	self    Member
@@ -48,6 +50,7 @@ func Open(ctx context.Context, dir string, o Options) (*Node, error) {
 	n.store = l.Store()
 	n.replication = l.Replication()
 	n.router = l.Router()
+	n.catalog = l.Catalog()
 	n.self = memberOf(n.router.Self())
 	n.view = router.NewAccess(router.View{Router: n.router, Replication: n.replication})
 	parts.Of(n.store).SetSlaveRefusal(n.refuseAsSlave)
@@ -67,6 +70,7 @@ func (n *Node) lifecycleOptions(o Options) lifecycle.Options {
 		SaveInterval:   o.SaveInterval,
 		MaxOffsetBytes: o.MaxOffsetBytes,
 		Logger:         o.Logger,
+		HasCatalog:     true,
 		Loaded: func(table *offsets.Table, _ *progress.Offsets) error {
 			n.offsets = table
 			return nil

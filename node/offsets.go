@@ -9,10 +9,8 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
-	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/store/parts"
-	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -128,31 +126,6 @@ func (n *Node) Reset(topic, group string, queue int32, offset int64) error {
 	}
 	n.resets.Changed()
 	return n.offsets.Save()
-}
-
-// DeleteTopic deletes the messages of a topic, and the offsets of its groups, at all nodes. New messages get offsets
-// starting at 0, and running consumers of those groups are moved there. A slave returns a [*NotMasterError].
-//
-// It is one step in the log, which is confirmed like a message: see [warmlog.Store.DeleteTopic].
-func (n *Node) DeleteTopic(ctx context.Context, topic string) error {
-	if err := checkQueue(topic, 0); err != nil {
-		return err
-	}
-	if !n.router.Leads() {
-		return n.explainRefusal(warmlog.ErrRole, false)
-	}
-	log := n.store.Replica()
-	d := work.Deletion{Topic: topic, Term: log.Term(), With: []*message.Message{n.offsets.RecordOfDeletion(topic, "")}}
-	_, wait, err := private.Of(log.Store).SubmitDeletion(ctx, d)
-	if err != nil {
-		return n.explainRefusal(err, false)
-	}
-	if err := wait(ctx); err != nil {
-		return n.explainRefusal(err, true)
-	}
-	n.offsets.CatchUp()
-	n.offsets.Share() // for slaves of releases up to 0.4, which read no records of offsets
-	return n.saveDeletion()
 }
 
 // saveDeletion saves the offsets after some were deleted. A full disk does not fail the deletion, which may free it:

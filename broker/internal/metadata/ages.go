@@ -3,7 +3,6 @@ package metadata
 import (
 	"bytes"
 	"encoding/json"
-	"fmt"
 	"math"
 	"slices"
 	"strconv"
@@ -11,6 +10,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/broker/internal/protocol"
+	"github.com/warmlog/warmlog/internal/node/catalog"
 	"github.com/warmlog/warmlog/progress"
 )
 
@@ -33,52 +33,37 @@ func hasAgeMember(topic *progress.Topic) bool {
 func ChangesAge(changes string) bool { return strings.Contains(changes, ageAttribute) }
 
 // ActivateAge makes the attribute reserve.time of a topic count, if some changes have set it: see [ChangeAttributes].
-func ActivateAge(topic *progress.Topic, changes string) error {
+func ActivateAge(topic *progress.Topic, changes string) {
 	sets := func(change string) bool { return strings.HasPrefix(change, "+"+ageAttribute+"=") }
 	if hasAgeMember(topic) || !slices.ContainsFunc(strings.Split(changes, ","), sets) {
-		return nil
+		return
 	}
-	members := map[string]json.RawMessage{ageMember: json.RawMessage("true")}
-	if topic.Rest != nil {
-		if err := json.Unmarshal(topic.Rest, &members); err != nil {
-			return fmt.Errorf("the unknown members of the topic: %w", err)
+	topic.Rest = catalog.WithMember(topic.Rest, ageMember, json.RawMessage("true"))
+}
+
+// IgnoredAges returns the sorted names of the topics whose attribute reserve.time does not count.
+func (t *Tables) IgnoredAges() (names []string) {
+	for name, topic := range t.topics.Snapshot().Table {
+		if age, _ := reservedAge(name, &topic); age == 0 && reservedHours(&topic) > 0 {
+			names = append(names, name)
 		}
 	}
-	rest, err := json.Marshal(members)
-	topic.Rest = rest
-	return err
+	slices.Sort(names)
+	return names
 }
 
-// TopicAges returns the ages that topics have of their own, as warmlog.Retention.TopicMaxAge. ignored has the sorted
-// names of the topics whose attribute does not count.
-func (t *Tables) TopicAges() (ages map[string]time.Duration, ignored []string) {
-	ages = map[string]time.Duration{}
-	for name, topic := range t.topics.snapshot(t).Table {
-		if age := AgeOf(name, &topic); age.IsOwn {
-			ages[name] = age.Limit
-		} else if reservedHours(&topic) > 0 {
-			ignored = append(ignored, name)
-		}
+// reservedAge is the [catalog.AgeFunc] of the attribute reserve.time.
+func reservedAge(name string, topic *progress.Topic) (age time.Duration, hasHadOne bool) {
+	if !hasAgeMember(topic) {
+		return 0, false
 	}
-	slices.Sort(ignored)
-	return ages, ignored
-}
-
-// Age is the age that the attribute reserve.time gives a topic.
-type Age struct {
-	IsOwn bool          // false: the attribute is missing, or does not count
-	Limit time.Duration // 0: for ever
-}
-
-// AgeOf returns the age of a topic.
-func AgeOf(name string, topic *progress.Topic) Age {
 	switch hours := reservedHours(topic); {
-	case hours <= 0 || !hasAgeMember(topic) || !protocol.ValidTopic(name) || protocol.IsSystemTopic(name):
-		return Age{}
+	case hours <= 0 || !protocol.ValidTopic(name) || protocol.IsSystemTopic(name):
+		return 0, true
 	case hours > int64(math.MaxInt64/time.Hour):
-		return Age{IsOwn: true}
+		return catalog.Forever, true
 	default:
-		return Age{IsOwn: true, Limit: time.Duration(hours) * time.Hour}
+		return time.Duration(hours) * time.Hour, true
 	}
 }
 
@@ -89,14 +74,3 @@ func reservedHours(topic *progress.Topic) int64 {
 	}
 	return hours
 }
-
-// AgesVersion returns a number that grows when the result of [Tables.TopicAges] may have changed.
-func (t *Tables) AgesVersion() int64 {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.topics.notices
-}
-
-// AgesChanged returns a channel that has an element when the result of [Tables.TopicAges] may have changed, in any way.
-// It is for one receiver.
-func (t *Tables) AgesChanged() <-chan struct{} { return t.topics.watcher }

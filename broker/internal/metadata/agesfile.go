@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync/atomic"
 
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/node/catalog"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/progress"
 )
@@ -21,14 +21,13 @@ import (
 //
 //   - warmlog/ages is a copy of the topics that have or had an age, with their stamps. It is saved before the table,
 //     and Load takes the entries that are newer than those of the table.
-//   - warmlog/ages-unknown is empty, and means that the table may lack ages. It exists if the table was lost together
-//     with the copy, or if a new broker has not received the table of its group yet. An operator may remove it.
+//   - The file of [catalog.Lack] exists if the table was lost together with the copy, or if a new broker has not
+//     received the table of its group yet.
 
 // agesFiles is the state of these two files.
 type agesFiles struct {
-	mayLack  atomic.Bool
-	isMarked atomic.Bool  // the file ages-unknown was found or written
-	version  atomic.Int64 // the result of AgesVersion that the copy has
+	mayLack atomic.Bool
+	version atomic.Int64 // the result of LimitsVersion that the copy has
 
 	// Tables.saving guards these.
 	names map[string]int64 // of the entries in the copy
@@ -41,24 +40,13 @@ func (t *Tables) agesCopy() layout.Sealed {
 	return layout.Sealed{Path: filepath.Join(t.o.Dir, "warmlog", "ages"), Name: "topics", Kind: errAgesFile}
 }
 
-func (t *Tables) lackMarkPath() string { return filepath.Join(t.o.Dir, "warmlog", "ages-unknown") }
-
 // AgesLack returns an error if the table may lack the ages of some topics, because it is new or was lost.
 func (t *Tables) AgesLack() error {
 	if !t.ages.mayLack.Load() {
 		return nil
 	}
 	return fmt.Errorf("topics.json is new, or was lost or outdated, and may lack the ages of topics: connect a broker "+
-		"that has them, or set reserve.time of each such topic again and then remove %s", t.lackMarkPath())
-}
-
-// IsLackAccepted reports whether an operator has removed the file that AgesLack names.
-func (t *Tables) IsLackAccepted() bool {
-	if !t.ages.isMarked.Load() {
-		return false
-	}
-	_, err := os.Stat(t.lackMarkPath())
-	return errors.Is(err, fs.ErrNotExist)
+		"that has them, or set reserve.time of each such topic again and then remove %s", t.topics.Lack.Path())
 }
 
 // AcceptAges ends AgesLack, and reports whether it had an error. The caller saves the tables and sends them.
@@ -74,7 +62,7 @@ func (t *Tables) loadAges() (*progress.Configs[progress.Topic], error) {
 	if err != nil {
 		return nil, err
 	}
-	copied, err := topicKind.decode([]byte(text))
+	copied, err := t.topics.Kind().Decode([]byte(text))
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", t.agesCopy().Path, err)
 	}
@@ -87,9 +75,8 @@ func (t *Tables) loadAges() (*progress.Configs[progress.Topic], error) {
 func (t *Tables) completeAges(
 	c, copied *progress.Configs[progress.Topic], origin progress.Origin, last tableDigest,
 ) {
-	if _, err := os.Stat(t.lackMarkPath()); err == nil {
+	if t.topics.Lack.Find() {
 		t.ages.mayLack.Store(true)
-		t.ages.isMarked.Store(true)
 	}
 	if copied != nil {
 		if names := takeNewer(c, copied); len(names) > 0 && t.o.Logger != nil {
@@ -105,7 +92,7 @@ func (t *Tables) completeAges(
 	switch {
 	case mayHaveHadAges && (isMissing || origin.Why != nil || isOlder):
 		t.ages.mayLack.Store(true)
-		_ = t.markLack() // for the operator; a save repeats it before it replaces the evidence
+		_ = t.topics.Lack.Mark() // for the operator; a save repeats it before it replaces the evidence
 	case isMissing && t.o.JoinsGroup && !t.hasSegments():
 		t.ages.mayLack.Store(true)
 	}
@@ -119,35 +106,35 @@ func (t *Tables) hasSegments() bool {
 // takeNewer replaces the entries of a table by the newer ones of the copy, and returns their sorted names. The time of
 // the table's version stays, so that the table of another broker still counts as newer.
 func takeNewer(c, copied *progress.Configs[progress.Topic]) (names []string) {
-	entries := map[string]*Entry[progress.Topic]{}
+	entries := map[string]*catalog.Entry[progress.Topic]{}
 	for name, stamp := range copied.Stamps {
 		own := c.Stamps[name]
 		if c.Stamps == nil { // RocketMQ's table has all changes up to its version, also the deletions
 			own = c.Version.Timestamp
 		}
 		if stamp > own {
-			entries[name] = new(EntryOf(*copied, name))
+			entries[name] = new(catalog.EntryOf(*copied, name))
 		}
 	}
 	version := c.Version
 	version.Counter += int64(len(entries))
-	*c = withEntries(*c, entries, version)
+	*c = catalog.WithEntries(*c, entries, version)
 	return slices.Sorted(maps.Keys(entries))
 }
 
 // areAgesSaved reports whether the two files are current.
 func (t *Tables) areAgesSaved() bool {
-	return t.ages.version.Load() == t.AgesVersion() && t.ages.isMarked.Load() == t.ages.mayLack.Load()
+	return t.ages.version.Load() == t.topics.LimitsVersion() && t.topics.Lack.IsMarked() == t.ages.mayLack.Load()
 }
 
 // saveAgesLocked writes the two files. The caller holds saving, and must not save the table after an error.
 func (t *Tables) saveAgesLocked() error {
-	if err := fsutil.MkdirAll(filepath.Dir(t.lackMarkPath()), 0o755); err != nil {
+	if err := fsutil.MkdirAll(filepath.Dir(t.topics.Lack.Path()), 0o755); err != nil {
 		return err
 	}
 	mayLack := t.ages.mayLack.Load() // before the snapshot, which has the ages once that is false
 	if mayLack {
-		if err := t.markLack(); err != nil {
+		if err := t.topics.Lack.Mark(); err != nil {
 			return fmt.Errorf("record that topics may lack their ages: %w", err)
 		}
 	}
@@ -156,41 +143,28 @@ func (t *Tables) saveAgesLocked() error {
 		t.ages.text = ""
 		return layout.Remove(t.agesCopy().Path)
 	}
-	if !mayLack && t.ages.isMarked.Load() && layout.Remove(t.lackMarkPath()) == nil { // else the next save removes it
-		t.ages.isMarked.Store(false)
+	if !mayLack {
+		t.topics.Lack.Unmark()
 	}
 	return nil
 }
 
-func (t *Tables) markLack() error {
-	if t.ages.isMarked.Load() {
-		return nil
-	}
-	path := t.lackMarkPath()
-	err := fsutil.WriteFile(path, nil, 0o644)
-	if err == nil {
-		err = fsutil.SyncDir(filepath.Dir(path))
-	}
-	t.ages.isMarked.Store(err == nil)
-	return err
-}
-
 func (t *Tables) saveCopyLocked() error {
-	version := t.AgesVersion() // before the snapshot
+	version := t.topics.LimitsVersion() // before the snapshot
 	if t.ages.version.Load() == version && t.ages.text != "" {
 		return nil
 	}
-	all := t.topics.snapshot(t)
+	all := t.topics.Snapshot()
 	copied := progress.Configs[progress.Topic]{Table: map[string]progress.Topic{}, Stamps: map[string]int64{}}
 	for name, topic := range all.Table {
-		if hasAgeMember(&topic) {
-			EntryOf(all, name).StoreIn(&copied, name)
+		if t.topics.IsWatched(name, &topic) {
+			catalog.EntryOf(all, name).StoreIn(&copied, name)
 		}
 	}
 	for name := range t.ages.names { // an older table must not bring back an age that has ended
-		EntryOf(all, name).StoreIn(&copied, name)
+		catalog.EntryOf(all, name).StoreIn(&copied, name)
 	}
-	if text := string(topicKind.encode(copied)); text != t.ages.text {
+	if text := string(t.topics.Kind().Encode(copied)); text != t.ages.text {
 		if err := t.agesCopy().Write(text); err != nil {
 			return err
 		}

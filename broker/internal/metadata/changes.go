@@ -13,6 +13,7 @@ import (
 
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/node/catalog"
 	"github.com/warmlog/warmlog/progress"
 )
 
@@ -62,8 +63,8 @@ func (l *changeLog) append(t *Tables) bool {
 	if l.durable == nil {
 		return false
 	}
-	topics, topicsKnown := t.topics.batchSince(t, l.durable[TopicsTable])
-	groups, groupsKnown := t.groups.batchSince(t, l.durable[GroupsTable])
+	topics, topicsKnown := batchSince(t.topics.Table, l.durable[TopicsTable])
+	groups, groupsKnown := batchSince(t.groups, l.durable[GroupsTable])
 	if !topicsKnown || !groupsKnown {
 		return false
 	}
@@ -82,11 +83,9 @@ func (l *changeLog) append(t *Tables) bool {
 	return true
 }
 
-func (tb *table[V]) batchSince(t *Tables, from progress.DataVersion) (batch, bool) {
-	t.mu.Lock()
-	changes, ok := tb.changesSince(from)
-	t.mu.Unlock()
-	return batch{tb.kind.name, from, changes.Version, string(tb.kind.encode(changes))}, ok
+func batchSince[V any](table *catalog.Table[V], from progress.DataVersion) (batch, bool) {
+	changes, ok := table.ChangesSince(from)
+	return batch{table.Kind().Name, from, changes.Version, string(table.Kind().Encode(changes))}, ok
 }
 
 func (l *changeLog) write(added []batch) error {
@@ -166,20 +165,20 @@ func (l *changeLog) close() {
 }
 
 // replay returns a saved table with the batches that continue it.
-func replay[V any](k *kind[V], saved progress.Configs[V], batches []batch) progress.Configs[V] {
-	version, entries := saved.Version, map[string]*Entry[V]{}
+func replay[V any](k *catalog.Kind[V], saved progress.Configs[V], batches []batch) progress.Configs[V] {
+	version, entries := saved.Version, map[string]*catalog.Entry[V]{}
 	for _, b := range batches {
-		if b.Table != k.name || !b.continues(version) {
+		if b.Table != k.Name || !b.continues(version) {
 			continue
 		}
-		changes, err := k.decode([]byte(b.Text))
+		changes, err := k.Decode([]byte(b.Text))
 		if err != nil {
 			break
 		}
 		for name := range changes.Stamps {
-			entries[name] = new(EntryOf(changes, name))
+			entries[name] = new(catalog.EntryOf(changes, name))
 		}
 		version = b.To
 	}
-	return withEntries(saved, entries, version)
+	return catalog.WithEntries(saved, entries, version)
 }

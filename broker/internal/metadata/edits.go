@@ -9,6 +9,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/node/catalog"
 	"github.com/warmlog/warmlog/progress"
 )
 
@@ -31,7 +32,7 @@ type tableDigest struct {
 type digest [2]int64
 
 func digestOf[V any](c *progress.Configs[V], name string, encode func(*V, string) []byte) digest {
-	d := digest{StampOf(*c, name)}
+	d := digest{catalog.StampOf(*c, name)}
 	if value, exists := c.Table[name]; exists {
 		d[1] = int64(crc32.ChecksumIEEE(encode(&value, name))) + 1
 	}
@@ -69,7 +70,7 @@ func stampEdits[V any](c *progress.Configs[V], saved tableDigest, encode func(*V
 	for name, was := range known {
 		now := digestOf(c, name, encode)
 		if now[1] != was[1] && (sameVersion || now[0] == was[0] && was[0] > 0) && !protocol.IsSystemTopic(name) {
-			edited[name] = NextStamp(max(now[0], was[0]))
+			edited[name] = catalog.NextStamp(max(now[0], was[0]))
 		}
 	}
 	if len(edited) == 0 {

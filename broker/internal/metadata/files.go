@@ -24,12 +24,7 @@ func (t *Tables) Load() error {
 	t.saving.Lock()
 	defer t.saving.Unlock()
 	in := func(name string) string { return filepath.Join(t.o.Dir, "config", name) }
-	var origin progress.Origin // of the topics
-	topics, topicsFile, err := configfile.Open(in("topics.json"),
-		func(path string) (table *progress.Topics, _ progress.Origin, err error) {
-			table, origin, err = progress.LoadTopics(path)
-			return table, origin, err
-		}, t.o.Logger)
+	topics, err := t.topics.Open(t.o.Logger)
 	if err != nil {
 		return err
 	}
@@ -49,8 +44,8 @@ func (t *Tables) Load() error {
 	if err != nil {
 		return err
 	}
-	t.files = &files{topics: topicsFile, groups: groupsFile, delays: delaysFile}
-	topics, groups = cmp.Or(topics, &progress.Topics{}), cmp.Or(groups, &progress.Groups{})
+	t.files = &files{topics: topics.File, groups: groupsFile, delays: delaysFile}
+	groups = cmp.Or(groups, &progress.Groups{})
 	t.mu.Lock()
 	t.topicsRest, t.groupsRest, t.forbidden = topics.Rest, groups.Rest, groups.Forbidden
 	if delays != nil {
@@ -60,10 +55,10 @@ func (t *Tables) Load() error {
 
 	saved := t.loadDigests()
 	t.EditTopics(func(c *progress.Configs[progress.Topic]) bool {
-		if *c = replay(topicKind, topics.Configs, batches); c.Table != nil {
+		if *c = replay(t.topics.Kind(), topics.Configs, batches); c.Table != nil {
 			stampEdits(c, saved.Topics, (*progress.Topic).Encode)
 		}
-		t.completeAges(c, copied, origin, saved.Topics)
+		t.completeAges(c, copied, topics.Origin, saved.Topics)
 		return true
 	})
 	t.EditGroups(func(c *progress.Configs[progress.Group]) bool {
@@ -77,17 +72,19 @@ func (t *Tables) Load() error {
 	return nil
 }
 
-// encode returns the files of the topics and the groups with their versions. It replaces the estimated sizes by the
-// measured ones, plus the estimate for changes in the meantime.
+// encode returns the files of the topics and the groups with their versions, and measures both tables.
 func (t *Tables) encode() (topics, groups []byte, versions [2]progress.DataVersion) {
-	topicBytes, groupBytes, _ := t.Sizes()
-	now := t.Snapshot()
-	topics, groups = now.Topics.Encode(), now.Groups.Encode()
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.topics.bytes += len(topics) - topicBytes
-	t.groups.bytes += len(groups) - groupBytes
-	return topics, groups, [2]progress.DataVersion{now.Topics.Version, now.Groups.Version}
+	topics = t.topics.Measure(func() []byte {
+		now := t.Snapshot().Topics
+		versions[0] = now.Version
+		return now.Encode()
+	})
+	groups = t.groups.Measure(func() []byte {
+		now := t.Snapshot().Groups
+		versions[1] = now.Version
+		return now.Encode()
+	})
+	return topics, groups, versions
 }
 
 // Save writes all tables to their files.

@@ -15,11 +15,13 @@ func (t *Tables) MayRead(group, topic string) bool {
 	return t.forbidden[group][topic]&protocol.PermRead == 0
 }
 
-// dropForbiddenLocked removes those of some groups from the forbiddenTable that are deleted. It replaces the map, which
+// dropForbidden removes those of some groups from the forbiddenTable that are deleted. It replaces the map, which
 // snapshots share.
-func (t *Tables) dropForbiddenLocked(groups ...string) {
+func (t *Tables) dropForbidden(all *groupEntries, groups ...string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	for _, group := range groups {
-		if _, listed := t.forbidden[group]; listed && t.groups.entry(group).IsDeletion() {
+		if _, listed := t.forbidden[group]; listed && all.Entry(group).IsDeletion() {
 			t.forbidden = maps.Clone(t.forbidden)
 			delete(t.forbidden, group)
 		}
@@ -29,6 +31,7 @@ func (t *Tables) dropForbiddenLocked(groups ...string) {
 // dropAllForbidden removes all deleted groups from the forbiddenTable.
 func (t *Tables) dropAllForbidden() {
 	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.dropForbiddenLocked(slices.Collect(maps.Keys(t.forbidden))...)
+	listed := slices.Collect(maps.Keys(t.forbidden))
+	t.mu.Unlock()
+	t.groups.Change(func(all *groupEntries) { t.dropForbidden(all, listed...) })
 }

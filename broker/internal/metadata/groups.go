@@ -6,15 +6,19 @@ import (
 
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/node/catalog"
 	"github.com/warmlog/warmlog/progress"
 )
 
-var groupKind = &kind[progress.Group]{
-	name:        GroupsTable,
-	encodeValue: (*progress.Group).Encode,
-	countQueues: func(*progress.Group) int { return 0 },
-	encode:      func(c progress.Configs[progress.Group]) []byte { return (&progress.Groups{Configs: c}).Encode() },
-	decode: func(text []byte) (c progress.Configs[progress.Group], err error) {
+// groupEntries are the groups while their lock is held.
+type groupEntries = catalog.Entries[progress.Group]
+
+var groupKind = &catalog.Kind[progress.Group]{
+	Name:        GroupsTable,
+	EncodeValue: (*progress.Group).Encode,
+	CountQueues: func(*progress.Group) int { return 0 },
+	Encode:      func(c progress.Configs[progress.Group]) []byte { return (&progress.Groups{Configs: c}).Encode() },
+	Decode: func(text []byte) (c progress.Configs[progress.Group], err error) {
 		groups, err := progress.ParseGroups(GroupsTable, text)
 		if err != nil {
 			return c, err
@@ -25,44 +29,39 @@ var groupKind = &kind[progress.Group]{
 
 // Group returns the settings of a group.
 func (t *Tables) Group(name string) (progress.Group, bool) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.groups.get(name)
+	return t.groups.Get(name)
 }
 
 // GroupEntry returns a group or its deletion.
-func (t *Tables) GroupEntry(name string) Entry[progress.Group] {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.groups.entry(name)
+func (t *Tables) GroupEntry(name string) catalog.Entry[progress.Group] {
+	return t.groups.Entry(name)
 }
 
 // IsDeletedGroup reports whether a group that has progress or consumers was deleted. Missing settings do not show that.
 // Those of an automatic group are saved and sent in the background, so its progress can reach the disk or another
 // broker first. Only the tables of RocketMQ record no deletions.
 func (t *Tables) IsDeletedGroup(name string) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	e := t.groups.entry(name)
-	isOfRocketMQ := !t.groups.revision().HasStamps && len(t.groups.base.Table) > 0
+	e := t.groups.Entry(name)
+	revision := t.groups.Revision()
+	isOfRocketMQ := !revision.HasStamps && !revision.IsEmpty
 	return e.Value == nil && (e.IsDeletion() || isOfRocketMQ || t.formerGroups[name])
 }
 
 // EnsureGroup returns the settings of a group, and creates it if it does not exist.
 func (t *Tables) EnsureGroup(name string) (group progress.Group, err error) {
-	err = t.change(func() (bool, error) {
+	err = change(t, t.groups, func(all *groupEntries) (bool, error) {
 		var ok bool
-		if group, ok = t.groups.get(name); ok {
+		if group, ok = all.Get(name); ok {
 			return false, nil
 		}
 		group = progress.NewGroup()
-		return true, t.setGroupLocked(name, group, automatic)
+		return true, t.setGroup(all, name, group, automatic)
 	})
 	return group, err
 }
 
 // UpdateGroup calls update with a copy of a group, or with the defaults if the group does not exist. If update returns
-// true, the copy is stored. update runs with the lock of the tables held. It must replace the group's maps instead of
+// true, the copy is stored. update runs with the lock of the groups held. It must replace the group's maps instead of
 // changing them.
 func (t *Tables) UpdateGroup(name string, update func(group *progress.Group, exists bool) bool) error {
 	return t.updateGroup(name, explicit, update)
@@ -74,25 +73,25 @@ func (t *Tables) AmendGroup(name string, update func(group *progress.Group, exis
 }
 
 func (t *Tables) updateGroup(name string, why cause, update func(group *progress.Group, exists bool) bool) error {
-	return t.change(func() (bool, error) {
-		group, exists := t.groups.get(name)
+	return change(t, t.groups, func(all *groupEntries) (bool, error) {
+		group, exists := all.Get(name)
 		if !exists {
 			group = progress.NewGroup()
 		}
 		if !update(&group, exists) {
 			return false, nil
 		}
-		return true, t.setGroupLocked(name, group, why)
+		return true, t.setGroup(all, name, group, why)
 	})
 }
 
 // DeleteGroup deletes the settings of a group. It also records the deletion of a group without settings, which may have
 // progress: see [Tables.IsDeletedGroup].
 func (t *Tables) DeleteGroup(name string) {
-	_ = t.change(func() (bool, error) { // cannot fail: no limit applies to deletions
-		if _, exists := t.groups.get(name); exists || protocol.ValidGroup(name) {
-			defer t.dropForbiddenLocked(name)
-			return true, t.groups.set(name, nil, explicit, &t.o)
+	_ = change(t, t.groups, func(all *groupEntries) (bool, error) { // cannot fail: no limit applies to deletions
+		if _, exists := all.Get(name); exists || protocol.ValidGroup(name) {
+			defer t.dropForbidden(all, name)
+			return true, set(all, name, nil, explicit, &t.o)
 		}
 		return true, nil
 	})
@@ -105,7 +104,7 @@ func (t *Tables) RestoreGroups(offsets *progress.Offsets) {
 		return
 	}
 	t.formerGroups = map[string]bool{}
-	t.initialGroups = t.groups.edit(t, func(groups *progress.Configs[progress.Group]) bool {
+	t.initialGroups = t.groups.Edit(func(groups *progress.Configs[progress.Group]) bool {
 		isOfRocketMQ := len(groups.Table) > 0 && groups.Stamps == nil // its file does not record deletions
 		lost := map[string]progress.Group{}
 		for key, queues := range offsets.Table {
@@ -130,8 +129,8 @@ func (t *Tables) IsInitialGroup(name string) bool {
 	return ok
 }
 
-func (t *Tables) setGroupLocked(name string, group progress.Group, why cause) error {
-	_, exists := t.groups.get(name)
+func (t *Tables) setGroup(all *groupEntries, name string, group progress.Group, why cause) error {
+	_, exists := all.Get(name)
 	switch {
 	case exists:
 	case !protocol.ValidGroup(name):
@@ -140,7 +139,7 @@ func (t *Tables) setGroupLocked(name string, group progress.Group, why cause) er
 		return protocol.Refuse(remoting.SubscriptionGroupNotExist,
 			"group %s does not exist, and automatic groups are off: create it with mqadmin updateSubGroup", name)
 	}
-	return t.groups.set(name, &group, why, &t.o)
+	return set(all, name, &group, why, &t.o)
 }
 
 // predefinedGroups exist in each RocketMQ broker. Source: SubscriptionGroupManager.

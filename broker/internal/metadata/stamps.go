@@ -3,6 +3,7 @@ package metadata
 import (
 	"time"
 
+	"github.com/warmlog/warmlog/internal/node/catalog"
 	"github.com/warmlog/warmlog/progress"
 )
 
@@ -14,32 +15,19 @@ const (
 	automatic              // for a client; it loses against explicit ones, whatever the clocks show
 )
 
-// explicitStep is the minimum by which [NextStamp] grows. An automatic change adds 1.
-const explicitStep = 100 // ms
-
-// NextStamp returns the stamp of an explicit change of an entry. It is above those of the automatic changes that other
-// brokers make before they know of it.
-func NextStamp(last int64) int64 { return max(time.Now().UnixMilli(), last+explicitStep) }
-
-// StampOf returns the stamp of an entry or deletion, also in a table of RocketMQ.
-func StampOf[V any](c progress.Configs[V], name string) int64 {
-	if _, exists := c.Table[name]; exists && c.Stamps == nil {
-		return max(c.Version.Timestamp, 0)
-	}
-	return c.Stamps[name]
-}
-
 // set creates or changes an entry, unless the table would exceed a limit. A nil value deletes it.
-func (tb *table[V]) set(name string, value *V, why cause, o *Options) error {
+func set[V any](all *catalog.Entries[V], name string, value *V, why cause, o *Options) error {
 	now := time.Now().UnixMilli()
-	e := Entry[V]{value, tb.entry(name).Stamp + 1}
+	e := catalog.Entry[V]{Value: value, Stamp: all.Entry(name).Stamp + 1}
 	if why == explicit {
 		e.Stamp = max(e.Stamp, now)
 	}
-	if err := tb.checkRoom(name, e, o); err != nil {
-		return err
+	if value != nil { // a deletion always has room: the table forgets the oldest ones
+		if err := checkRoom(all.Name(), name, all.Size(), all.Growth(name, e), o); err != nil {
+			return err
+		}
 	}
-	tb.put(name, e, now)
+	all.Put(name, e, now)
 	return nil
 }
 
@@ -47,7 +35,7 @@ func (tb *table[V]) set(name string, value *V, why cause, o *Options) error {
 func restore[V any](c *progress.Configs[V], lost map[string]V) (changed bool) {
 	for name, value := range lost {
 		if changed {
-			Entry[V]{Value: &value}.StoreIn(c, name)
+			catalog.Entry[V]{Value: &value}.StoreIn(c, name)
 			c.Version.Counter++
 		} else {
 			c.Restore(name, value) // copies the maps, once for all names
@@ -59,53 +47,39 @@ func restore[V any](c *progress.Configs[V], lost map[string]V) (changed bool) {
 
 // Draft returns tables without files and without snapshots. A change of them shows the result of the same change of t.
 func (t *Tables) Draft() *Tables {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	draft := &Tables{o: t.o, topics: t.topics.draft(t), groups: t.groups.draft(t)}
+	draft := &Tables{o: t.o, topics: &catalog.Topics{Table: t.topics.Draft()}, groups: t.groups.Draft()}
 	draft.o.Changed = func() {}
 	return draft
 }
 
-// A Chooser gets the present entry of a name. If it returns true, its result replaces that entry.
-type Chooser[V any] func(name string, now Entry[V]) (Entry[V], bool)
-
 // PutTopics replaces some entries by ones that have their stamps already, and reports whether it has. No limit applies.
-// at is the time of the change in ms since 1970. choose runs with the lock of the tables held.
-func (t *Tables) PutTopics(names []string, at int64, choose Chooser[progress.Topic]) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if !t.topics.putChosen(names, at, choose) {
-		return false
-	}
-	for name, topic := range t.missingSystemTopics(t.topics.get) {
-		t.topics.put(name, Entry[progress.Topic]{&topic, t.topics.entry(name).Stamp}, t.topics.version.Timestamp)
-	}
-	return true
-}
-
-// PutGroups is like PutTopics.
-func (t *Tables) PutGroups(names []string, at int64, choose Chooser[progress.Group]) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	changed := t.groups.putChosen(names, at, choose)
-	t.dropForbiddenLocked(names...)
+// at is the time of the change in ms since 1970. choose runs with the lock of the table held.
+func (t *Tables) PutTopics(names []string, at int64, choose catalog.Chooser[progress.Topic]) (changed bool) {
+	t.topics.Change(func(all *topicEntries) {
+		if changed = all.PutChosen(names, at, choose); !changed {
+			return
+		}
+		for name, topic := range t.missingSystemTopics(all.Get) {
+			e := catalog.Entry[progress.Topic]{Value: &topic, Stamp: all.Entry(name).Stamp}
+			all.Put(name, e, all.Revision().Version.Timestamp)
+		}
+	})
 	return changed
 }
 
-func (tb *table[V]) putChosen(names []string, at int64, choose Chooser[V]) (changed bool) {
-	for _, name := range names {
-		if e, chosen := choose(name, tb.entry(name)); chosen {
-			tb.put(name, e, max(tb.version.Timestamp, at))
-			changed = true
-		}
-	}
+// PutGroups is like PutTopics.
+func (t *Tables) PutGroups(names []string, at int64, choose catalog.Chooser[progress.Group]) (changed bool) {
+	t.groups.Change(func(all *groupEntries) {
+		changed = all.PutChosen(names, at, choose)
+		t.dropForbidden(all, names...)
+	})
 	return changed
 }
 
 // EditTopics calls edit with the whole table, for changes that have their stamps already. No limit applies. edit must
 // replace the maps instead of changing them, and reports whether it has. It must not take a snapshot.
 func (t *Tables) EditTopics(edit func(*progress.Configs[progress.Topic]) bool) {
-	t.topics.edit(t, func(c *progress.Configs[progress.Topic]) bool {
+	t.topics.Edit(func(c *progress.Configs[progress.Topic]) bool {
 		if !edit(c) {
 			return false
 		}
@@ -116,23 +90,11 @@ func (t *Tables) EditTopics(edit func(*progress.Configs[progress.Topic]) bool) {
 
 // EditGroups is like EditTopics.
 func (t *Tables) EditGroups(edit func(*progress.Configs[progress.Group]) bool) {
-	t.groups.edit(t, edit)
+	t.groups.Edit(edit)
 	t.dropAllForbidden()
 }
 
-// Revision describes a table as a whole.
-type Revision struct {
-	Version   progress.DataVersion
-	HasStamps bool // not set for a table as RocketMQ has written it
-}
-
 // Revisions returns those of the topics and of the groups.
-func (t *Tables) Revisions() (topics, groups Revision) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.topics.revision(), t.groups.revision()
-}
-
-func (tb *table[V]) revision() Revision {
-	return Revision{tb.version, tb.base.Stamps != nil || len(tb.recent) > 0}
+func (t *Tables) Revisions() (topics, groups catalog.Revision) {
+	return t.topics.Revision(), t.groups.Revision()
 }

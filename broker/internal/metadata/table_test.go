@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/warmlog/warmlog/internal/node/catalog"
 	"github.com/warmlog/warmlog/progress"
 )
 
@@ -42,9 +43,10 @@ func TestNewEntryCostsTheSameInALargeTable(t *testing.T) {
 			tables.Snapshot() // as the background work of a broker does
 			bytes += allocatedBy(func() {
 				_, err := tables.EnsureRetryTopic(name)
-				must(t, errors.Join(err, tables.Draft().SetTopic(name, newTopic(4))))
-				tables.PutTopics([]string{name}, 1, func(string, Entry[progress.Topic]) (Entry[progress.Topic], bool) {
-					return Entry[progress.Topic]{new(newTopic(4)), 1}, true
+				must(t, errors.Join(err, tables.Draft().SetTopic(name, catalog.NewTopic(4))))
+				type entry = catalog.Entry[progress.Topic]
+				tables.PutTopics([]string{name}, 1, func(string, entry) (entry, bool) {
+					return entry{Value: new(catalog.NewTopic(4)), Stamp: 1}, true
 				})
 				must(t, tables.Commit())
 			})
@@ -67,8 +69,8 @@ func TestEntriesChangeDuringAMerge(t *testing.T) {
 		}
 		revision, _ := tables.Revisions()
 		during = revision.Version
-		c.Set("Both", new(newTopic(5)))
-		c.Set("Other", new(newTopic(3)))
+		c.Set("Both", new(catalog.NewTopic(5)))
+		c.Set("Other", new(catalog.NewTopic(3)))
 		return true
 	})
 	now := tables.Snapshot().Topics
@@ -102,7 +104,7 @@ func TestCommittedChangesSurviveACrash(t *testing.T) {
 			path := filepath.Join(config, "topics.json")
 			topics, _, err := progress.LoadTopics(path)
 			must(t, err)
-			topics.Set("A", new(newTopic(7)))
+			topics.Set("A", new(catalog.NewTopic(7)))
 			topics.Version.Timestamp += 3600_000
 			must(t, os.WriteFile(path, topics.Encode(), 0o644))
 		}, "[7 0 1]"},
@@ -114,9 +116,9 @@ func TestCommittedChangesSurviveACrash(t *testing.T) {
 			saved, err := os.ReadFile(filepath.Join(config, "topics.json"))
 			must(t, err)
 			_, err = tables.EnsureGroup("g")
-			must(t, errors.Join(err, tables.SetTopic("A", newTopic(2)), tables.Commit()))
+			must(t, errors.Join(err, tables.SetTopic("A", catalog.NewTopic(2)), tables.Commit()))
 			tables.DeleteTopic("%RETRY%old0")
-			must(t, errors.Join(tables.SetTopic("B", newTopic(3)), tables.Commit()))
+			must(t, errors.Join(tables.SetTopic("B", catalog.NewTopic(3)), tables.Commit()))
 			if now, err := os.ReadFile(filepath.Join(config, "topics.json")); err != nil || !bytes.Equal(now, saved) {
 				t.Errorf("a commit has rewritten the table, error %v", err)
 			}
@@ -141,12 +143,12 @@ func TestCommittedChangesSurviveACrash(t *testing.T) {
 func TestSaveKeepsLaterChanges(t *testing.T) {
 	dir := t.TempDir()
 	tables := loadLarge(t, dir, 200)
-	must(t, tables.SetTopic("Before", newTopic(1)))
+	must(t, tables.SetTopic("Before", catalog.NewTopic(1)))
 	text, _, versions := tables.encode()
-	must(t, errors.Join(tables.SetTopic("After", newTopic(1)), tables.Commit()))
+	must(t, errors.Join(tables.SetTopic("After", catalog.NewTopic(1)), tables.Commit()))
 	must(t, tables.files.topics.Save(text))
 	must(t, tables.changes.trim(map[string]progress.DataVersion{TopicsTable: versions[0], GroupsTable: versions[1]}))
-	must(t, errors.Join(tables.SetTopic("Last", newTopic(1)), tables.Commit()))
+	must(t, errors.Join(tables.SetTopic("Last", catalog.NewTopic(1)), tables.Commit()))
 	tables.Close()
 
 	tables, _ = load(t, dir, 8<<20)

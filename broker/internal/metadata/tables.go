@@ -1,5 +1,5 @@
-// Package metadata owns the topics, the groups and the progress of delayed messages of a broker, with their files in
-// the directory config. [Users] stores the users apart from them.
+// Package metadata owns the groups and the progress of delayed messages of a broker, with their files in the directory
+// config. It adds the rules of RocketMQ to the topics of package catalog. [Users] stores the users apart from them.
 //
 // Invariant: reading or changing one entry takes constant time, and never waits for work on a whole table. The maps of
 // a [Snapshot] are never changed. Clients cannot grow a table beyond Options.MaxBytes. Files are written only between
@@ -11,7 +11,7 @@
 //
 // An entry that an operator has edited in a file gets a new stamp, so that it replaces those of other brokers.
 //
-// Lock order: Tables.saving, changeLog.mu or Tables.editing, Tables.mu.
+// Lock order: Tables.saving, changeLog.mu, the locks of one table, Tables.mu.
 package metadata
 
 import (
@@ -21,6 +21,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/warmlog/warmlog/internal/node/catalog"
 	"github.com/warmlog/warmlog/progress"
 )
 
@@ -37,10 +38,10 @@ type Options struct {
 	DelayLevels int32
 
 	// NoAutoGroups reports whether only an administrator may create groups, besides those of RocketMQ's own programs.
-	// It is called with the lock of the tables held, and may be nil.
+	// It is called with the lock of its table held, and may be nil.
 	NoAutoGroups func() bool
 
-	// Admit can refuse a topic or group that is new or grows. It is called with the lock of the tables held, and may be
+	// Admit can refuse a topic or group that is new or grows. It is called with the lock of its table held, and may be
 	// nil.
 	Admit func(Growth) error
 
@@ -57,7 +58,7 @@ type Options struct {
 
 // Names of the tables in errors, and between brokers.
 const (
-	TopicsTable = "topics"
+	TopicsTable = catalog.TableName
 	GroupsTable = "groups"
 	DelaysTable = "delays"
 )
@@ -70,12 +71,11 @@ type Tables struct {
 	formerGroups  map[string]bool           // those with progress that RestoreGroups has omitted; never changes
 	unsent        atomic.Bool               // topics or groups have changed, or other brokers lack some
 
-	editing sync.Mutex // held while a whole table is copied or merged
+	topics *catalog.Topics
+	groups *catalog.Table[progress.Group]
 
 	// mu guards the following fields. It is never held during I/O.
 	mu     sync.Mutex
-	topics table[progress.Topic]
-	groups table[progress.Group]
 	delays progress.DelayOffsets
 	// The other members of the files.
 	topicsRest, groupsRest progress.Members
@@ -94,13 +94,14 @@ type Tables struct {
 
 // New returns empty tables. It does not access files.
 func New(o Options) *Tables {
-	t := &Tables{o: o}
-	t.topics.kind, t.groups.kind = topicKind, groupKind
-	t.topics.watcher = make(chan struct{}, 1)
+	t := &Tables{o: o, topics: catalog.NewTopics(o.Dir, reservedAge), groups: catalog.NewTable(groupKind)}
 	t.changes.path = filepath.Join(o.Dir, "config", "warmlogChanges")
 	t.delays.Table = map[int32]int64{}
 	return t
 }
+
+// Catalog returns the table of the topics. The caller must not change it.
+func (t *Tables) Catalog() *catalog.Topics { return t.topics }
 
 // Snapshot contains each table as it was at one moment. Its maps must not be changed.
 type Snapshot struct {
@@ -112,7 +113,7 @@ type Snapshot struct {
 // Snapshot returns the current tables. The first one after a change copies the table, so a request that needs only some
 // entries calls [Tables.Topic] or [Tables.Group].
 func (t *Tables) Snapshot() Snapshot {
-	topics, groups := t.topics.snapshot(t), t.groups.snapshot(t)
+	topics, groups := t.topics.Snapshot(), t.groups.Snapshot()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return Snapshot{
@@ -129,11 +130,13 @@ func (t *Tables) Delays() progress.DelayOffsets {
 	return t.delays
 }
 
-// change calls apply with mu held. A successful change is marked as unsent, and reported to Options.Changed.
-func (t *Tables) change(apply func() (changed bool, err error)) error {
-	t.mu.Lock()
-	changed, err := apply()
-	t.mu.Unlock()
+// change calls apply with the lock of a table held. A successful change is marked as unsent, and reported to
+// Options.Changed.
+func change[V any](
+	t *Tables, table *catalog.Table[V], apply func(*catalog.Entries[V]) (changed bool, err error),
+) (err error) {
+	var changed bool
+	table.Change(func(all *catalog.Entries[V]) { changed, err = apply(all) })
 	if changed && err == nil {
 		t.MarkUnsent()
 		t.o.Changed()

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/node/catalog"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/progress"
 )
@@ -39,7 +40,7 @@ func TestTablesSurviveARestart(t *testing.T) {
 	for range 2 {
 		_, err := tables.EnsureRetryTopic("g")
 		must(t, err)
-		must(t, tables.SetTopic("T", newTopic(4)))
+		must(t, tables.SetTopic("T", catalog.NewTopic(4)))
 	}
 	if *changes != 3 || !tables.TakeUnsent() || tables.TakeUnsent() || tables.IsInitialGroup("g") {
 		t.Errorf("%d changes, want 3 that are unsent once, and a new group", *changes)
@@ -160,8 +161,8 @@ func TestUpdateOfAGroupLeavesSnapshotsAlone(t *testing.T) {
 func TestMergeExchangesTopicsAndFollowsDelays(t *testing.T) {
 	own, changes := load(t, t.TempDir(), 1<<20)
 	other, _ := load(t, t.TempDir(), 1<<20)
-	must(t, own.SetTopic("A", newTopic(1)))
-	must(t, other.SetTopic("B", newTopic(1)))
+	must(t, own.SetTopic("A", catalog.NewTopic(1)))
+	must(t, other.SetTopic("B", catalog.NewTopic(1)))
 	other.SetDelayed(1, 5)
 	theirs := other.Snapshot()
 	own.TakeUnsent()

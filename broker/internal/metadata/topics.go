@@ -7,6 +7,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/node/catalog"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/progress"
 )
@@ -14,71 +15,53 @@ import (
 // defaultQueues is the number of queues of the template topic in a new store.
 const defaultQueues = 8
 
-var topicKind = &kind[progress.Topic]{
-	name:        TopicsTable,
-	encodeValue: (*progress.Topic).Encode,
-	countQueues: func(topic *progress.Topic) int { return int(max(topic.ReadQueues, topic.WriteQueues)) },
-	isWatched:   hasAgeMember,
-	encode:      func(c progress.Configs[progress.Topic]) []byte { return (&progress.Topics{Configs: c}).Encode() },
-	decode: func(text []byte) (c progress.Configs[progress.Topic], err error) {
-		topics, err := progress.ParseTopics(TopicsTable, text)
-		if err != nil {
-			return c, err
-		}
-		return topics.Configs, nil
-	},
-}
+// topicEntries are the topics while their lock is held.
+type topicEntries = catalog.Entries[progress.Topic]
 
 // Topic returns the configuration of a topic.
 func (t *Tables) Topic(name string) (progress.Topic, bool) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.topics.get(name)
+	return t.topics.Get(name)
 }
 
 // TopicEntry returns a topic or its deletion.
-func (t *Tables) TopicEntry(name string) Entry[progress.Topic] {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.topics.entry(name)
+func (t *Tables) TopicEntry(name string) catalog.Entry[progress.Topic] {
+	return t.topics.Entry(name)
 }
 
 // TopicsSince returns the topics that were created or changed after a version, with the present version. ok is false if
 // they are not known: after a merge, or after thousands of changes.
 func (t *Tables) TopicsSince(version progress.DataVersion) (changed progress.Configs[progress.Topic], ok bool) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.topics.changesSince(version)
+	return t.topics.ChangesSince(version)
 }
 
 // SetTopic creates or changes a topic, unless a limit would be exceeded.
 func (t *Tables) SetTopic(name string, topic progress.Topic) error {
-	return t.change(func() (bool, error) {
-		if old, ok := t.topics.get(name); ok && equalTopics(&old, &topic) {
+	return change(t, t.topics.Table, func(all *topicEntries) (bool, error) {
+		if old, ok := all.Get(name); ok && equalTopics(&old, &topic) {
 			return false, nil
 		}
-		return true, t.topics.set(name, &topic, explicit, &t.o)
+		return true, set(all, name, &topic, explicit, &t.o)
 	})
 }
 
 // DeleteTopic deletes the configuration of a topic, if it exists.
 func (t *Tables) DeleteTopic(name string) {
-	_ = t.change(func() (bool, error) { // cannot fail: the table shrinks
-		if _, exists := t.topics.get(name); !exists {
+	_ = change(t, t.topics.Table, func(all *topicEntries) (bool, error) { // cannot fail: the table shrinks
+		if _, exists := all.Get(name); !exists {
 			return false, nil
 		}
-		return true, t.topics.set(name, nil, explicit, &t.o)
+		return true, set(all, name, nil, explicit, &t.o)
 	})
 }
 
 // EnsureTopic returns a topic, and creates it with the given number of queues if it does not exist.
 func (t *Tables) EnsureTopic(name string, queues int32) (progress.Topic, error) {
-	return t.EnsureTopicWith(name, newTopic(queues))
+	return t.EnsureTopicWith(name, catalog.NewTopic(queues))
 }
 
 // InheritTopic returns the settings of a topic that a message creates from a template. Source: TopicConfigManager.
 func InheritTopic(template *progress.Topic, queues int32) progress.Topic {
-	topic := newTopic(min(queues, template.WriteQueues))
+	topic := catalog.NewTopic(min(queues, template.WriteQueues))
 	topic.Perm = template.Perm &^ protocol.PermInherit
 	topic.FilterType = template.FilterType
 	return topic
@@ -86,13 +69,13 @@ func InheritTopic(template *progress.Topic, queues int32) progress.Topic {
 
 // EnsureTopicWith returns a topic, and creates it with the given settings if it does not exist.
 func (t *Tables) EnsureTopicWith(name string, initial progress.Topic) (topic progress.Topic, err error) {
-	err = t.change(func() (bool, error) {
+	err = change(t, t.topics.Table, func(all *topicEntries) (bool, error) {
 		var ok bool
-		if topic, ok = t.topics.get(name); ok {
+		if topic, ok = all.Get(name); ok {
 			return false, nil
 		}
 		topic = initial
-		return true, t.topics.set(name, new(topic), automatic, &t.o)
+		return true, set(all, name, new(topic), automatic, &t.o)
 	})
 	return topic, err
 }
@@ -125,7 +108,7 @@ func (t *Tables) RestoreTopics(queues []consumequeue.Named) (restored []string) 
 	t.EditTopics(func(topics *progress.Configs[progress.Topic]) bool {
 		for _, q := range queues {
 			if _, ok := topics.Table[q.Topic]; !ok {
-				lost[q.Topic] = newTopic(max(lost[q.Topic].ReadQueues, q.ID+1))
+				lost[q.Topic] = catalog.NewTopic(max(lost[q.Topic].ReadQueues, q.ID+1))
 			}
 		}
 		return restore(topics, lost)
@@ -183,17 +166,6 @@ func (t *Tables) missingSystemTopics(get func(name string) (progress.Topic, bool
 		}
 	}
 	return missing
-}
-
-func newTopic(queues int32) progress.Topic {
-	queues = max(queues, 1)
-	return progress.Topic{
-		Perm:        protocol.PermRead | protocol.PermWrite,
-		ReadQueues:  queues,
-		WriteQueues: queues,
-		FilterType:  "SINGLE_TAG",
-		Attributes:  map[string]string{},
-	}
 }
 
 func equalTopics(a, b *progress.Topic) bool {

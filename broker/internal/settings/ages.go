@@ -33,7 +33,7 @@ func (l *Log) AgesDoubt(ctx context.Context) error {
 	if l.o.Tables.AgesLack() == nil {
 		return nil
 	}
-	if isAccepted := l.o.Tables.IsLackAccepted() || hasOthers() && l.hasNothingToLearn(); isAccepted {
+	if isAccepted := l.o.Tables.Catalog().Lack.IsAccepted() || hasOthers() && l.hasNothingToLearn(); isAccepted {
 		l.o.Tables.AcceptAges()
 		l.o.Changed(true)
 	}

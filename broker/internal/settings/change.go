@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/metadata"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/node/catalog"
 	"github.com/warmlog/warmlog/progress"
 )
 
@@ -61,7 +62,7 @@ func (l *Log) ChangeAll(ctx context.Context, table Table, names []string, change
 	}
 	l.mu.Lock()
 	updateTables(l, entries, time.Now().UnixMilli(), func(_ Key, after, now entry) (entry, bool) {
-		return entry{after.Value, metadata.NextStamp(now.Stamp)}, true
+		return entry{Value: after.Value, Stamp: catalog.NextStamp(now.Stamp)}, true
 	})
 	l.mu.Unlock()
 	l.o.Changed(true)
@@ -130,7 +131,7 @@ func (l *Log) commitAll(ctx context.Context, records []record, draft func() erro
 	for i := range records { // also a change without a difference gets a record: slaves may lack the entry
 		r := &records[i]
 		r.Before = l.tables[r.Table].entry(r.Name)
-		r.After.Stamp = metadata.NextStamp(r.Before.Stamp)
+		r.After.Stamp = catalog.NextStamp(r.Before.Stamp)
 	}
 	s, err := submit(ctx, term, records...)
 	switch {

@@ -2,32 +2,34 @@ package settings
 
 import (
 	"maps"
+	"time"
 
 	"github.com/warmlog/warmlog/broker/internal/metadata"
+	"github.com/warmlog/warmlog/internal/node/catalog"
 )
 
 // offer is a newer entry in a document whose record the log has not reached.
 type offer struct {
 	entry
 	from origin
-	age  metadata.Age // of a topic
+	age  time.Duration // of a topic, as in catalog.Limits
 }
 
-func newOffer(key Key, e entry, from origin) offer {
+func (l *Log) newOffer(key Key, e entry, from origin) offer {
 	o := offer{entry: e, from: from}
 	if key.Table == Topics && e.Value != nil {
-		if topic, err := decodeTopic(key.Name, e.Value); err == nil { // else it never reaches the table
-			o.age = metadata.AgeOf(key.Name, &topic)
+		if topic, err := catalog.DecodeTopic(key.Name, e.Value); err == nil { // else it never reaches the table
+			o.age = l.o.Tables.Catalog().LimitsOf(key.Name, &topic).MaxAge
 		}
 	}
 	return o
 }
 
 // OfferedAges returns the ages that topics will have when the log has reached the records of their changes.
-func (l *Log) OfferedAges() map[string]metadata.Age {
+func (l *Log) OfferedAges() map[string]time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	ages := map[string]metadata.Age{}
+	ages := map[string]time.Duration{}
 	for key, o := range l.deferred {
 		if key.Table == Topics {
 			ages[key.Name] = o.age
@@ -99,7 +101,7 @@ func (l *Log) Merge(name Table, data []byte) (metadata.Merged, error) {
 		}
 		v := l.judgeLocked(key, from)
 		if v == undecided {
-			l.deferred[key] = newOffer(key, theirs(), from)
+			l.deferred[key] = l.newOffer(key, theirs(), from)
 		}
 		isStale = isStale || v == rejected
 		return v == accepted

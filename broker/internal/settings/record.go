@@ -8,6 +8,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/base/private"
+	"github.com/warmlog/warmlog/internal/node/catalog"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 )
@@ -16,12 +17,9 @@ import (
 const queue = work.SettingsQueue
 
 // entry is the state of a topic, group or user.
-type entry struct {
-	Value json.RawMessage `json:"value,omitempty"` // as in the file of its table; nil: it does not exist
-	Stamp int64           `json:"stamp"`           // see progress.Configs
-}
+type entry = catalog.RawEntry
 
-// record is the body of a record, as JSON.
+// record is the body of a record, as JSON. A node writes and reads those of topics, too: see package catalog.
 type record struct {
 	Key
 	Epoch  int64 `json:"epoch"`

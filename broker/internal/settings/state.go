@@ -188,7 +188,7 @@ func (l *Log) applyLocked(h *history) (changed, isAhead bool) {
 			isAhead = true
 			return now, false
 		case s.time <= includes[key.Table]:
-			return entry{now.Value, s.after.Stamp + 1}, true
+			return entry{Value: now.Value, Stamp: s.after.Stamp + 1}, true
 		case now.Stamp == s.after.Stamp: // in a replay the difference is an edit; otherwise two brokers have created it
 			return s.after, !h.isReplay && !bytes.Equal(now.Value, s.after.Value)
 		}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker/acl"
 	"github.com/warmlog/warmlog/broker/internal/metadata"
+	"github.com/warmlog/warmlog/internal/node/catalog"
 	"github.com/warmlog/warmlog/progress"
 )
 
@@ -13,7 +14,7 @@ import (
 type table interface {
 	entry(name string) entry
 	stamp(name string) int64
-	revision() metadata.Revision
+	revision() catalog.Revision
 	// update passes the present entries of some names to choose, and stores the results for which it returns true. at
 	// is the time of the change in ms since 1970. update skips invalid values, and returns the last of their errors.
 	update(names []string, at int64, choose func(name string, now entry) (entry, bool)) (changed bool, err error)
@@ -34,9 +35,9 @@ type admitter func(name string, from origin, theirs func() entry, isNewer bool) 
 
 // typedTable is a table with values of the type V.
 type typedTable[V any] struct {
-	get         func(name string) metadata.Entry[V]
-	describe    func() metadata.Revision
-	put         func(names []string, at int64, choose metadata.Chooser[V]) (changed bool)
+	get         func(name string) catalog.Entry[V]
+	describe    func() catalog.Revision
+	put         func(names []string, at int64, choose catalog.Chooser[V]) (changed bool)
 	edit        func(func(*progress.Configs[V]) bool)
 	encodeValue func(value *V, name string) []byte
 	decodeValue func(name string, text []byte) (V, error)
@@ -47,10 +48,10 @@ type typedTable[V any] struct {
 func (t *typedTable[V]) entry(name string) entry { return t.encodeEntry(name, t.get(name)) }
 
 func (t *typedTable[V]) entryIn(c progress.Configs[V], name string) entry {
-	return t.encodeEntry(name, metadata.EntryOf(c, name))
+	return t.encodeEntry(name, catalog.EntryOf(c, name))
 }
 
-func (t *typedTable[V]) encodeEntry(name string, typed metadata.Entry[V]) entry {
+func (t *typedTable[V]) encodeEntry(name string, typed catalog.Entry[V]) entry {
 	e := entry{Stamp: typed.Stamp}
 	if typed.Value != nil {
 		e.Value = t.encodeValue(typed.Value, name)
@@ -60,21 +61,21 @@ func (t *typedTable[V]) encodeEntry(name string, typed metadata.Entry[V]) entry 
 
 func (t *typedTable[V]) stamp(name string) int64 { return t.get(name).Stamp }
 
-func (t *typedTable[V]) revision() metadata.Revision { return t.describe() }
+func (t *typedTable[V]) revision() catalog.Revision { return t.describe() }
 
 func (t *typedTable[V]) update(
 	names []string, at int64, choose func(string, entry) (entry, bool),
 ) (changed bool, err error) {
-	changed = t.put(names, at, func(name string, now metadata.Entry[V]) (metadata.Entry[V], bool) {
+	changed = t.put(names, at, func(name string, now catalog.Entry[V]) (catalog.Entry[V], bool) {
 		e, chosen := choose(name, t.encodeEntry(name, now))
 		if !chosen || e.Value == nil {
-			return metadata.Entry[V]{Stamp: e.Stamp}, chosen
+			return catalog.Entry[V]{Stamp: e.Stamp}, chosen
 		}
 		value, invalid := t.decodeValue(name, e.Value)
 		if invalid != nil {
 			err = invalid
 		}
-		return metadata.Entry[V]{Value: &value, Stamp: e.Stamp}, invalid == nil
+		return catalog.Entry[V]{Value: &value, Stamp: e.Stamp}, invalid == nil
 	})
 	return changed, err
 }
@@ -91,9 +92,9 @@ func (t *typedTable[V]) parse(data []byte) (func(admitter) metadata.Merged, send
 	return func(admit admitter) (m metadata.Merged) {
 		t.edit(func(own *progress.Configs[V]) bool {
 			for name, from := range origins {
-				isNewer := theirs.Stamps[name] > metadata.StampOf(*own, name)
+				isNewer := theirs.Stamps[name] > catalog.StampOf(*own, name)
 				if !admit(name, from, func() entry { return t.entryIn(theirs, name) }, isNewer) {
-					metadata.EntryOf(*own, name).StoreIn(&theirs, name)
+					catalog.EntryOf(*own, name).StoreIn(&theirs, name)
 				}
 			}
 			m.Changed, m.Newer = own.Merge(theirs)
@@ -132,31 +133,17 @@ func extraMembersIn(rest progress.Members) (m extraMembers, err error) {
 	return m, err
 }
 
-// tableOfOne returns the text of a file with one entry.
-func tableOfOne(member, name string, value []byte) []byte {
-	quoted, _ := json.Marshal(name) // cannot fail
-	return fmt.Appendf(nil, `{"%s":{%s:%s}}`, member, quoted, value)
-}
-
-func decodeTopic(name string, text []byte) (progress.Topic, error) {
-	one, err := progress.ParseTopics("record", tableOfOne("topicConfigTable", name, text))
-	if err != nil {
-		return progress.Topic{}, err
-	}
-	return one.Table[name], nil
-}
-
 func topicTable(tables *metadata.Tables) *typedTable[progress.Topic] {
 	return &typedTable[progress.Topic]{
 		get: tables.TopicEntry,
-		describe: func() metadata.Revision {
+		describe: func() catalog.Revision {
 			topics, _ := tables.Revisions()
 			return topics
 		},
 		put:         tables.PutTopics,
 		edit:        tables.EditTopics,
 		encodeValue: (*progress.Topic).Encode,
-		decodeValue: decodeTopic,
+		decodeValue: catalog.DecodeTopic,
 		snapshot: func() func(extraMembers) []byte {
 			all := tables.Snapshot().Topics
 			return func(extra extraMembers) []byte {
@@ -178,7 +165,7 @@ func topicTable(tables *metadata.Tables) *typedTable[progress.Topic] {
 func groupTable(tables *metadata.Tables) *typedTable[progress.Group] {
 	return &typedTable[progress.Group]{
 		get: tables.GroupEntry,
-		describe: func() metadata.Revision {
+		describe: func() catalog.Revision {
 			_, groups := tables.Revisions()
 			return groups
 		},
@@ -186,7 +173,7 @@ func groupTable(tables *metadata.Tables) *typedTable[progress.Group] {
 		edit:        tables.EditGroups,
 		encodeValue: (*progress.Group).Encode,
 		decodeValue: func(name string, text []byte) (progress.Group, error) {
-			one, err := progress.ParseGroups("record", tableOfOne("subscriptionGroupTable", name, text))
+			one, err := progress.ParseGroups("record", catalog.TableOfOne("subscriptionGroupTable", name, text))
 			if err != nil {
 				return progress.Group{}, err
 			}
@@ -218,11 +205,11 @@ type usersDocument struct {
 
 // putUsers is like [metadata.Tables.PutTopics].
 func putUsers(
-	c *progress.Configs[acl.User], names []string, at int64, choose metadata.Chooser[acl.User],
+	c *progress.Configs[acl.User], names []string, at int64, choose catalog.Chooser[acl.User],
 ) (changed bool) {
 	last := c.Version.Timestamp
 	for _, name := range names {
-		e, chosen := choose(name, metadata.EntryOf(*c, name))
+		e, chosen := choose(name, catalog.EntryOf(*c, name))
 		if !chosen {
 			continue
 		}
@@ -237,12 +224,12 @@ func putUsers(
 
 func userTable(users *metadata.Users[acl.User]) *typedTable[acl.User] {
 	return &typedTable[acl.User]{
-		get: func(name string) metadata.Entry[acl.User] { return metadata.EntryOf(users.All(), name) },
-		describe: func() metadata.Revision {
+		get: func(name string) catalog.Entry[acl.User] { return catalog.EntryOf(users.All(), name) },
+		describe: func() catalog.Revision {
 			all := users.All()
-			return metadata.Revision{Version: all.Version, HasStamps: all.Stamps != nil}
+			return catalog.Revision{Version: all.Version, HasStamps: all.Stamps != nil}
 		},
-		put: func(names []string, at int64, choose metadata.Chooser[acl.User]) (changed bool) {
+		put: func(names []string, at int64, choose catalog.Chooser[acl.User]) (changed bool) {
 			users.Edit(func(c *progress.Configs[acl.User]) bool {
 				changed = putUsers(c, names, at, choose)
 				return changed

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/node/catalog"
 	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/node/router"
 	"github.com/warmlog/warmlog/internal/store/parts"
@@ -41,6 +42,7 @@ func (n *Node) maintenanceLoop() {
 			n.router.Refresh(now)
 			n.watching.Request() // no event announces the epoch of a slave
 			n.offsets.CatchUp()
+			n.catalog.Refresh()
 			changes := n.offsets.Current().Changes()
 			if (changes != sharedChanges || n.unshared.Load()) && now.Sub(sharedAt) >= n.minShareInterval() {
 				sharedChanges, sharedAt = changes, now
@@ -116,6 +118,8 @@ func (n *Node) receive(d replication.Document) {
 	switch sender, isOffsets := strings.CutPrefix(d.Name, offsets.DocumentPrefix); {
 	case isOffsets:
 		err = n.offsets.Merge(sender, d.Data)
+	case d.Name == catalog.Document:
+		err = n.catalog.Receive()
 	case router.Owns(d.Name):
 		err = n.router.Receive(d)
 		n.watching.Request()

@@ -1,6 +1,6 @@
 // Package lifecycle opens, runs and closes the parts that each node has: a store, its replication, the offsets of
-// consumer groups, and the router. It begins each time as the master, and exchanges the offsets with the other nodes.
-// node.Node and broker.Broker both wrap it, and add their own steps as callbacks in [Options].
+// consumer groups, the topics, and the router. It begins each time as the master, and exchanges the offsets with the
+// other nodes. node.Node and broker.Broker both wrap it, and add their own steps as callbacks in [Options].
 //
 // Invariant: the offsets are loaded and saved only while the store is locked. No document of another node is handled
 // before all parts are connected.
@@ -18,6 +18,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/base/wake"
+	"github.com/warmlog/warmlog/internal/node/catalog"
 	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/node/router"
 	"github.com/warmlog/warmlog/internal/store/parts"
@@ -32,7 +33,8 @@ type Node struct {
 	store       *warmlog.Store
 	replication *replication.Node
 	offsets     *offsets.Table
-	groups      offsets.Groups // offsets, for the store
+	groups      offsets.Groups   // offsets, for the store
+	catalog     *catalog.Catalog // unused without Options.HasCatalog
 	router      *router.Router
 	started     chan struct{} // closed when the fields above are set
 
@@ -68,9 +70,15 @@ func Open(ctx context.Context, dir string, o Options) (*Node, error) {
 	o.Store.PauseRetention = true // until the offsets have the commits in the log
 	parts.SetupOf(&o.Store).Groups = &n.groups
 	parts.SetupOf(&o.Store).KeepsOwnLog = o.keepsOwnLog()
+	if n.catalog = catalog.New(dir, o.Logger); o.HasCatalog {
+		parts.SetupOf(&o.Store).Catalog = n.catalog
+	}
 	n.store, err = warmlog.OpenContext(ctx, dir, o.Store)
 	if err != nil {
 		return nil, err
+	}
+	if err := n.catalog.CheckFile(n.store); err != nil {
+		return nil, errors.Join(fmt.Errorf("open node: %w", err), n.store.Close())
 	}
 	p := parts.Of(n.store)
 	n.offsets.SetFence(p.Retention.Fence())
@@ -85,7 +93,7 @@ func Open(ctx context.Context, dir string, o Options) (*Node, error) {
 	return n, nil
 }
 
-// loadOffsets loads the offsets. The store calls it under its lock, before recovery and retention.
+// loadOffsets loads the offsets and the topics. The store calls it under its lock, before recovery and retention.
 func (n *Node) loadOffsets(dir string) error {
 	o := &n.options
 	table, stored, err := offsets.Load(offsets.Options{
@@ -103,6 +111,9 @@ func (n *Node) loadOffsets(dir string) error {
 		return err
 	}
 	n.offsets, n.groups.Table = table, table
+	if o.HasCatalog {
+		n.catalog.Load()
+	}
 	if o.Loaded != nil {
 		if err := o.Loaded(table, stored); err != nil {
 			return err
@@ -127,6 +138,9 @@ func (n *Node) start(recovered int64) {
 	})
 	if n.store.Role() == getmessage.Master {
 		n.offsets.Limit() // otherwise once it accepts messages
+	}
+	if o.HasCatalog {
+		n.catalog.Attach(n.ctx, n.store, n.replication, o.hasOthers())
 	}
 	n.router.AnnounceLeader()
 	n.shareOffsets()
@@ -162,6 +176,9 @@ func (n *Node) Replication() *replication.Node { return n.replication }
 // Offsets returns the offsets of the consumer groups. The caller must not close them.
 func (n *Node) Offsets() *offsets.Table { return n.offsets }
 
+// Catalog returns the topics: see Options.HasCatalog. The caller must not close them.
+func (n *Node) Catalog() *catalog.Catalog { return n.catalog }
+
 // Router returns the router of pulls.
 func (n *Node) Router() *router.Router { return n.router }
 
@@ -181,7 +198,8 @@ func (n *Node) close() error {
 	replicationErr := n.replication.Close()
 	n.done.Wait()
 	offsetsErr := n.offsets.Close() // while the store is locked
-	return errors.Join(replicationErr, offsetsErr, n.store.Close())
+	topicsErr := n.catalog.Close()
+	return errors.Join(replicationErr, offsetsErr, topicsErr, n.store.Close())
 }
 
 // CheckOpen returns warmlog.ErrClosed once Close has begun.

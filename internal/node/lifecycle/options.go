@@ -37,6 +37,8 @@ type Options struct {
 	// Loaded is called under the store's lock, before Store.Events.Locked, recovery and retention. It gets the table of
 	// offsets, and the content of its file or nil. An error ends Open.
 	Loaded func(table *offsets.Table, stored *progress.Offsets) error
+	// HasCatalog is set unless the caller has the table of topics itself, as a broker does.
+	HasCatalog bool
 	// AddsStates is set if the caller follows the log with states of its own. Truncations wait for [Node.AddStates].
 	AddsStates bool
 	// Collect merges the offsets of slaves that send no documents, when this node first is a master.
@@ -60,7 +62,7 @@ const (
 func (o Options) withDefaults() (Options, error) {
 	var faults []error
 	r := &o.Replication
-	if o.ClientAddress == "" && (r.Listen != "" || r.Master != nil || r.Lease != nil) {
+	if o.ClientAddress == "" && o.hasOthers() {
 		faults = append(faults, errors.New("Options.ClientAddress is empty, but the node is not alone"))
 	}
 	if o.Store.ReadOnly {
@@ -86,6 +88,12 @@ func (o Options) withDefaults() (Options, error) {
 		o.Moved = func(string) {}
 	}
 	return o, errors.Join(faults...)
+}
+
+// hasOthers reports whether the node can have a connection with another one.
+func (o Options) hasOthers() bool {
+	r := &o.Replication
+	return r.Listen != "" || r.Master != nil || r.Lease != nil
 }
 
 // keepsOwnLog reports whether the node begins to lead without a copy of another node's log.

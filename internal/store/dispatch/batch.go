@@ -134,7 +134,15 @@ func (d *Dispatcher) collectEntry(q *consumequeue.Queue, off int64, e consumeque
 }
 
 // flushBatch appends the collected entries to their queues.
+//
+// Trims come first, and then the changes of topics. Otherwise a reader could apply a limit to messages that follow its
+// removal, and skip some. Or it could miss both that limit and the trim that has taken its place.
 func (d *Dispatcher) flushBatch() {
+	for _, q := range [...]*consumequeue.Queue{d.TrimQueue(), d.TopicQueue()} {
+		if q != nil && q.Batch > 0 {
+			d.flushEntries(&d.batch.queues[q.Batch-1])
+		}
+	}
 	for i := range d.batch.queues {
 		b := &d.batch.queues[i]
 		d.flushEntries(b)

@@ -61,8 +61,8 @@ type Options struct {
 	DropBehind    bool            // scans of the log leave no new pages in the page cache
 	// NewQueueFileSize, if set, returns the default of QueueFileSize, or 0 for that of RocketMQ.
 	NewQueueFileSize func() int64
-	// TrimQueue names the queue that [Dispatcher.TrimQueue] returns.
-	TrimQueue consumequeue.Named
+	// TrimQueue names the queue that [Dispatcher.TrimQueue] returns, and TopicQueue that of [Dispatcher.TopicQueue].
+	TrimQueue, TopicQueue consumequeue.Named
 
 	Waiters *topicwatch.Waiters
 	Health  *health.Monitor
@@ -90,6 +90,7 @@ type Dispatcher struct {
 	tombstones *tombstone.Table
 	rewinds    *rewinds.List                      // grows with mu held
 	trimQueue  atomic.Pointer[consumequeue.Queue] // nil until the store has that queue
+	topicQueue atomic.Pointer[consumequeue.Queue] // likewise
 	trimCost   atomic.Int64                       // see TrimCost
 	log        *commitlog.Log
 	appender   *commitlog.Appender // nil before Start

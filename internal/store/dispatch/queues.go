@@ -38,8 +38,11 @@ func (d *Dispatcher) EnsureQueue(topic string, id int32) *consumequeue.Queue {
 		if d.options.ReadOnly && d.foreign.Load() && d.tombstones.Below(topic, id) > 0 {
 			q.Begin(0)
 		}
-		if d.options.TrimQueue == (consumequeue.Named{Topic: topic, ID: id}) {
+		switch (consumequeue.Named{Topic: topic, ID: id}) {
+		case d.options.TrimQueue:
 			d.trimQueue.Store(q)
+		case d.options.TopicQueue:
+			d.topicQueue.Store(q)
 		}
 		d.trimCost.Add(reserve.TrimCost(topic))
 		return q
@@ -52,6 +55,9 @@ func (d *Dispatcher) EnsureQueue(topic string, id int32) *consumequeue.Queue {
 
 // TrimQueue returns the queue with the trim records, or nil. Each pull calls it, so it needs no lookup.
 func (d *Dispatcher) TrimQueue() *consumequeue.Queue { return d.trimQueue.Load() }
+
+// TopicQueue is like TrimQueue for the records that change topics.
+func (d *Dispatcher) TopicQueue() *consumequeue.Queue { return d.topicQueue.Load() }
 
 // LookupQueue returns a queue for a reader, or nil. A deleted queue is empty until its tombstone expires.
 func (d *Dispatcher) LookupQueue(topic string, id int32) *consumequeue.Queue {

@@ -68,6 +68,9 @@ type Parts struct {
 	FindDuplicate func(*message.Message) *Duplicate
 	// AwaitHeld waits until the log is on disk up to a physical offset, and enough replicas have it.
 	AwaitHeld func(ctx context.Context, end int64) error
+	// TrimToCount appends the trims that leave each queue of a topic a number of messages, in a term. It does not wait
+	// for them.
+	TrimToCount func(ctx context.Context, term int64, topic string, count int64) error
 	// ReplicasRefusal returns why replication admits no append now, or nil.
 	ReplicasRefusal func() error
 	// StopAppends begins a planned stop: appends fail with warmlog.ErrClosed from now on. It saves the progress

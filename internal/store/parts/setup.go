@@ -14,6 +14,8 @@ type Setup struct {
 	KeepsOwnLog bool
 	// Groups is nil unless the store belongs to a node.
 	Groups Groups
+	// Catalog is nil unless the store belongs to a node of package node.
+	Catalog Catalog
 	// NodeGroups is retention.Options.NodeGroups.
 	NodeGroups retention.ReadersFunc
 }

@@ -77,6 +77,7 @@ type ArchiveAges struct {
 	Now    int64 // ms since 1970
 	maxAge time.Duration
 	limits *Limits
+	origin limitsOrigin
 }
 
 // Of returns the age of the messages of a topic, or 0.
@@ -95,7 +96,8 @@ func (m *Manager) ArchiveAges(ctx context.Context) (_ ArchiveAges, apply bool) {
 	if m.updateAges() != nil {
 		return ArchiveAges{}, false
 	}
-	r, areAgesKnown := &run{Manager: m, applied: m.limits.Load(), archive: archive}, m.areAgesKnown()
+	r, areAgesKnown := &run{Manager: m, archive: archive}, m.areAgesKnown()
+	r.applied, r.origin = m.limitsWithOrigin()
 	defer r.saveTimeline()
 	_ = m.options.Host.WhileOpen(func() error { // after Close nothing expires
 		r.checkClock(areAgesKnown)
@@ -104,7 +106,7 @@ func (m *Manager) ArchiveAges(ctx context.Context) (_ ArchiveAges, apply bool) {
 	if !r.agesApply || m.paused.Load() {
 		return ArchiveAges{}, false
 	}
-	return ArchiveAges{r.clock.Now, archive.MaxAge, r.applied}, true
+	return ArchiveAges{r.clock.Now, archive.MaxAge, r.applied, r.origin}, true
 }
 
 // Loss is the messages of a queue between two offsets.
@@ -120,7 +122,7 @@ var errAgesChanged = errors.New("the ages have changed during an expiry, which i
 func (m *Manager) AnnounceExpiry(ctx context.Context, ages ArchiveAges, losses []Loss) (done func(), _ error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	r := &run{Manager: m, applied: ages.limits}
+	r := &run{Manager: m, applied: ages.limits, origin: ages.origin}
 	reports, err := r.describeLosses(ctx, ages, losses)
 	for _, e := range reports {
 		err = cmp.Or(err, r.notify(m.options.UnreadExpiring, e))
@@ -132,7 +134,8 @@ func (m *Manager) AnnounceExpiry(ctx context.Context, ages ArchiveAges, losses [
 	if err = cmp.Or(err, m.saveBeforeTrim(ctx, points), m.updateAges()); err != nil {
 		return nil, err
 	}
-	if !m.areAgesKnown() || !maps.Equal(m.Limits().TopicMaxAge, ages.limits.TopicMaxAge) {
+	hasChanged := !maps.Equal(m.Configured().TopicMaxAge, ages.origin.configured.TopicMaxAge)
+	if !m.areAgesKnown() || hasChanged || m.lengthened.Load() != ages.origin.lengthened {
 		return nil, errAgesChanged
 	}
 	return func() {

@@ -171,7 +171,7 @@ func (r *run) appendPoints(
 	err = o.Host.WhileOpen(func() (err error) {
 		r.doubtMu.Lock()
 		defer r.doubtMu.Unlock()
-		if r.doubt != nil || r.isOutdated(term) {
+		if r.areAgesOutdated() || r.isOutdated(term) {
 			return nil
 		}
 		wait, err = o.Trimmer.AppendPoints(ctx, term, points)
@@ -187,7 +187,7 @@ func (r *run) appendPoints(
 // isOutdated reports whether the limits or the role have changed since points were found. It is called within
 // Host.WhileOpen.
 func (r *run) isOutdated(term int64) bool {
-	return r.applied != r.limits.Load() || term != r.options.Trimmer.Term()
+	return r.isReconfigured() || term != r.options.Trimmer.Term()
 }
 
 // awaitPoints dispatches appended trim records, if the slaves keep up.

@@ -35,6 +35,8 @@ type Extent struct {
 	// These describe the limits of the log. A follower that was away has missed commits, and maybe changes of ages.
 	KeepUnread  bool                     `json:"keepUnread,omitempty"`
 	TopicMaxAge map[string]time.Duration `json:"topicMaxAge,omitempty"`
+	// LongestAge stands in for a TopicMaxAge that would not fit into a frame. 0: for ever.
+	LongestAge *time.Duration `json:"longestAge,omitempty"`
 }
 
 // span is a part of the log between two physical offsets.
@@ -48,10 +50,16 @@ func (m *Manager) noteUnused(e span) {
 	m.unused.Store(&e)
 }
 
+// maxSentAges limits Extent.TopicMaxAge to about 3 MB.
+const maxSentAges = 10_000
+
 // ExtentFrom describes this log from the segment at a physical offset on.
 func (m *Manager) ExtentFrom(from int64) Extent {
 	o, l := &m.options, m.limits.Load()
 	e := Extent{KeepUnread: l.KeepUnread, TopicMaxAge: l.TopicMaxAge}
+	if len(l.TopicMaxAge) > maxSentAges {
+		e.TopicMaxAge, e.LongestAge = nil, new(l.longestAge())
+	}
 	if unused := m.unused.Load(); unused != nil && unused.to == from {
 		e.Unused = from - unused.from
 	}
@@ -106,6 +114,9 @@ func (m *Manager) limitsBeside(other *Extent) *Limits {
 	l := m.Limits()
 	if m.areAgesKnown() {
 		return &l
+	}
+	if other.LongestAge != nil {
+		l.MaxAge, l.TopicMaxAge = longerAge(l.longestAge(), *other.LongestAge), nil
 	}
 	ages := map[string]time.Duration{}
 	maps.Copy(ages, l.TopicMaxAge)

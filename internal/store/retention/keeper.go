@@ -20,7 +20,8 @@ import (
 
 // removesMessages reports whether the store has trimmed or deleted a queue, or has a limit that trims.
 func (r *run) removesMessages() bool {
-	return len(r.applied.TopicMaxAge) > 0 || len(r.applied.TrimConsumed) > 0 || r.options.Queues.MayHaveRemoved()
+	trims := len(r.applied.TopicMaxAge) > 0 || len(r.applied.TrimConsumed) > 0 || r.HasSizes()
+	return trims || r.options.Queues.MayHaveRemoved()
 }
 
 // KeptBy returns a topic with live records in the oldest segment at the last run, or "".

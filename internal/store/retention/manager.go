@@ -2,9 +2,9 @@
 // of their own, and those that all groups have consumed. Queue and index files follow the log.
 //
 // For each segment it inspects the store (findings.go, keeper.go), decides in a pure function (plan.go), and acts
-// (run.go). expiry.go and consumed.go remove messages before their segment. spared.go keeps the progress of consumers
-// from pushing out their messages. Package age tells how old a place in the log is. demand.go and gap.go tell
-// replication what the limits would keep of the log of another node.
+// (run.go). expiry.go and consumed.go remove messages before their segment, and so does excess.go for the sizes of
+// topics.go. spared.go keeps the progress of consumers from pushing out their messages. Package age tells how old a
+// place in the log is. demand.go and gap.go tell replication what the limits would keep of the log of another node.
 //
 // Invariants:
 //
@@ -119,11 +119,17 @@ type Compactor func(ctx context.Context, below int64, forced bool) error
 // Manager applies the limits of a writable store. Its methods may be called concurrently.
 type Manager struct {
 	options   Options
-	limits    atomic.Pointer[Limits] // immutable
+	limits    atomic.Pointer[Limits] // immutable; with the ages of the catalogue
 	compactor atomic.Pointer[Compactor]
 	wake      chan struct{}
 	paused    atomic.Bool
 	fence     *Fence
+
+	// The sources of limits. All three are stored with limitsMu held, which is held without another lock.
+	limitsMu   sync.Mutex
+	configured atomic.Pointer[Limits]
+	topics     atomic.Pointer[TopicLimits]
+	lengthened atomic.Int64 // counts the changes of topics that let stored messages live longer
 
 	grown            chan struct{} // see FollowEnd
 	mastersKeepPoint atomic.Int64
@@ -148,6 +154,7 @@ type Manager struct {
 	copies     work.Tally // of work.CopyQueue
 	progress   [len(progressQueues)]work.Tally
 	heads      heads
+	meters     meters
 	lastKeeper consumequeue.Named
 	lastLive   int64 // physical offset of the record that scanForKeeper has found last
 	pointsEnd  int64 // physical offset after the last trim record of a run
@@ -166,7 +173,9 @@ func New(o Options, limits Limits) (*Manager, error) {
 	}
 	m.fence = newFence(func() int64 { return o.Trimmer.Term() })
 	m.fence.setTopics(limits.TrimConsumed)
-	m.limits.Store(new(limits.Clone()))
+	m.meters = meters{}
+	m.topics.Store(&TopicLimits{})
+	m.configure(limits.Clone())
 	m.paused.Store(o.Paused)
 	return m, nil
 }
@@ -193,7 +202,7 @@ func (m *Manager) DoubtAges(cause error) {
 	}
 }
 
-// SetAgesUpdater sets a function that retention calls before each run and each removal. It may set the limits and call
+// SetAgesUpdater sets a function that retention calls before each run and each removal. It may call SetTopicLimits and
 // DoubtAges. So the owner of the ages need not stop retention before it changes them.
 func (m *Manager) SetAgesUpdater(update func()) { m.agesUpdater.Store(&update) }
 
@@ -241,7 +250,7 @@ func (m *Manager) SetLimits(limits Limits) error {
 		return err
 	}
 	m.fence.setTopics(limits.TrimConsumed) // first: no check may trim a topic without it
-	m.limits.Store(&limits)
+	m.configure(limits)
 	if m.options.Work != nil {
 		m.options.Work.Invalidate()
 	}

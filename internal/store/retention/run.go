@@ -27,6 +27,7 @@ var errSpared = errors.New("it has unread messages, and only records of progress
 type run struct {
 	*Manager
 	applied        *Limits      // the limits at its beginning
+	origin         limitsOrigin // of applied
 	archive        Coverage     // at its beginning
 	clock          *age.Reading // nil if nothing needs the time of a place
 	agesApply      bool         // the limits have ages, and both they and the clock can be trusted
@@ -60,7 +61,8 @@ func (m *Manager) Run(ctx context.Context) ([]Expired, error) {
 	if err := m.updateAges(); err != nil {
 		return nil, err
 	}
-	r := &run{Manager: m, applied: m.limits.Load()}
+	r := &run{Manager: m}
+	r.applied, r.origin = m.limitsWithOrigin()
 	if err := r.begin(ctx); err != nil {
 		return nil, err
 	}
@@ -88,7 +90,7 @@ func (m *Manager) Run(ctx context.Context) ([]Expired, error) {
 
 // trimQueues applies the limits of single topics.
 func (r *run) trimQueues(ctx context.Context) error {
-	err := r.trimConsumed(ctx)
+	err := errors.Join(r.trimConsumed(ctx), r.trimExcess(ctx))
 	if len(r.applied.TopicMaxAge) > 0 {
 		err = errors.Join(err, r.expireQueues(ctx, r.ownAge))
 	}
@@ -193,6 +195,7 @@ func (r *run) finishTrims(ctx context.Context, hasFreed bool) error {
 		r.queuesErr = cmp.Or(r.expireQueues(ctx, r.storeAge), r.queuesErr)
 	}
 	r.heads.forgetEnded()
+	r.meters.forgetEnded()
 	o.Trims.Forget()
 	_ = o.Trims.Save(ctx) // the next read returns the error
 	return o.Host.WhileOpen(func() error { return r.queuesErr })
@@ -375,7 +378,7 @@ func (r *run) deleteSegment(ctx context.Context, f *findings, p plan) (*Expired,
 		if mayRelyOnAges := r.agesApply && !p.forced; mayRelyOnAges {
 			r.doubtMu.Lock()
 			defer r.doubtMu.Unlock()
-			if r.doubt != nil {
+			if r.areAgesOutdated() {
 				return nil
 			}
 		}
@@ -405,7 +408,7 @@ func (r *run) deleteSegment(ctx context.Context, f *findings, p plan) (*Expired,
 func (r *run) isCurrent(f *findings) bool {
 	o := &r.options
 	isTakenBack := f.topics != nil && f.topics.isTakenBack(o.Queues.Tombstones())
-	return o.Log.Min() == f.oldest.From && f.oldest.end() <= o.Checkpoints.Offset() && r.applied == r.limits.Load() &&
+	return o.Log.Min() == f.oldest.From && f.oldest.end() <= o.Checkpoints.Offset() && !r.isReconfigured() &&
 		!isTakenBack
 }
 

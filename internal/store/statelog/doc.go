@@ -1,5 +1,5 @@
 // Package statelog keeps the states on which all nodes must agree in step with the commit log: trims, deletions, the
-// offsets of groups and the settings of a broker.
+// offsets of groups, the topics, and the settings of a broker.
 //
 // Each change of such a state is a record in one queue of work.JournalTopic. So it is synced, replicated, confirmed,
 // truncated and repaired like a message. As in a state machine of raft, a [Reader] restores the snapshot of its state,

@@ -125,6 +125,8 @@ func (l *Log) Truncate(ctx context.Context, off int64, truncate func() error) er
 		if !ok {
 			continue
 		}
+		r.truncating.Lock()
+		defer r.truncating.Unlock()
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		r.Rewind() // also if the records stay

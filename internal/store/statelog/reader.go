@@ -30,6 +30,9 @@ type Reader struct {
 	noticeMu sync.Mutex // locked after mu, and held without another lock
 	notice   notice
 
+	// truncating is held for writing from before Undoer.Undo to the end of the truncation. It is locked before mu.
+	truncating sync.RWMutex
+
 	// mu is held while records are applied. It guards the following fields.
 	mu     sync.Mutex
 	newest Mark // of the last record that was applied
@@ -96,6 +99,19 @@ func (r *Reader) CatchUp(ctx context.Context) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.catchUpLocked(ctx)
+}
+
+// TryCatchUp is CatchUp for a caller that may hold locks of the store. It reports whether the state is current. It does
+// not wait for a truncation, which holds up the reader of an [Undoer] and needs those locks.
+func (r *Reader) TryCatchUp(ctx context.Context) bool {
+	if r.IsCurrent() {
+		return true
+	}
+	if !r.truncating.TryRLock() {
+		return false
+	}
+	defer r.truncating.RUnlock()
+	return r.CatchUp(ctx) == nil
 }
 
 // CatchUpWritten is CatchUp with the hidden records: see [Log.Written]. They come again once they are confirmed.
@@ -220,7 +236,7 @@ func (r *Reader) readLocked(ctx context.Context, at *position) (err error) {
 		}
 		switch {
 		case err == nil:
-			r.newest = Mark{record.End(v), idOf(v)}
+			r.newest = Mark{record.End(v), IDOf(v)}
 		case isSkipped(err):
 			r.skipLocked(off, err)
 			err = nil
@@ -291,7 +307,7 @@ func (r *Reader) Has(ctx context.Context, id RecordID) bool {
 		return false
 	}
 	v, err := r.log.options.Records.Reader(q).Read(ctx, id.Offset)
-	return err == nil && idOf(v) == id
+	return err == nil && IDOf(v) == id
 }
 
 // Save applies the confirmed records, and saves the snapshot if the state needs that.

@@ -67,6 +67,7 @@ type RecordID struct {
 	Hash     uint64 `json:"hash"`   // of the body
 }
 
-func idOf(v *message.View) RecordID {
+// IDOf returns the ID of a record.
+func IDOf(v *message.View) RecordID {
 	return RecordID{v.QueueOffset(), v.PhysicalOffset(), v.StoreTimestamp(), xxhash.Sum64(v.Body())}
 }

@@ -55,6 +55,8 @@ type Table struct {
 
 	mu     sync.RWMutex
 	points map[consumequeue.Named]*point // guarded by mu
+
+	counted sync.Map // of *countedQueue by *consumequeue.Queue; saves each pull an allocation
 }
 
 // point is the trim point of one queue.
@@ -177,6 +179,7 @@ func (t *Table) raise(points []Point, record int64) {
 // Forget drops the points whose records have expired. Retention calls it after it has deleted segments. Until then a
 // point below the log still hides the messages of a slave that has not copied its record yet.
 func (t *Table) Forget() {
+	t.counted.Clear()
 	logMin := t.log.Min()
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -57,6 +57,7 @@ func (q Queue) Beginning(ctx context.Context) (Beginning, error) {
 		return b, nil
 	}
 	trimmed, err := q.trimmedUpTo(ctx, low)
+	trimmed = max(trimmed, q.all.firstCounted(ctx, q.Topic(), q.ID()))
 	for _, node := range older {
 		b.IsShownElsewhere = b.IsShownElsewhere || max(node.First-node.Outlived, trimmed) < low
 		if node.First = max(node.First, trimmed); node.First < low {
@@ -169,7 +170,7 @@ func (all *Queues) BeforeExpiry(ctx context.Context, end int64) error {
 // Report returns where the queues begin in this log, for the other nodes. It omits a queue that cannot be read.
 func (all *Queues) Report(ctx context.Context) (sources.Report, error) {
 	r := sources.Report{At: all.Dispatched(), Firsts: map[consumequeue.Named]int64{}}
-	for q := range all.Each {
+	for q := range all.recorded.Each {
 		if low, _, err := q.Bounds(ctx); err == nil && low > 0 && !trim.IsSystemTopic(q.Topic()) {
 			r.Firsts[q.Name()] = low
 		}

@@ -77,8 +77,18 @@ func (q Queue) NumberAt(physical int64) (int64, error) { return q.raw.Boundary(p
 // ForPulls returns the queue for [getmessage.Reader]. It allocates only after a trim. After an error the result lacks
 // the trim point.
 func (q Queue) ForPulls(ctx context.Context) (getmessage.Queue, error) {
-	return q.all.options.Trims.Apply(ctx, q.raw)
+	o := &q.all.options
+	if o.Counts != nil && o.Counts.MaxMessages(ctx, q.Topic()) > 0 {
+		return o.Trims.ApplyCount(q.raw, o.Counts), nil
+	}
+	return o.Trims.Apply(ctx, q.raw)
 }
+
+// Recorded returns the queue in [Queues.Recorded].
+func (q Queue) Recorded() Queue { return Queue{q.raw, q.all.recorded} }
+
+// Entries is [consumequeue.Queue.Read].
+func (q Queue) Entries(off, n int64, buf []byte) ([]byte, error) { return q.raw.Read(off, n, buf) }
 
 // Quarantine is [consumequeue.Queue.Quarantine], for a pull whose mapping has faulted.
 func (q Queue) Quarantine(corruption *message.CorruptionError) bool {

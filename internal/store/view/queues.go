@@ -6,6 +6,7 @@
 //   - hidden: above the high watermark, and so in no queue (package dispatch)
 //   - deleted: below a tombstone of its queue (package tombstone)
 //   - trimmed: below the trim point of its queue, which the age of a topic raises, too (package trim)
+//   - beyond the number of messages that its topic allows, until a trim takes the place of that limit (package trim)
 //   - expired with its segment: below the beginning of the log, and of the logs of all other nodes (package sources)
 //   - corrupt, and not repaired (package record)
 //
@@ -37,6 +38,7 @@ type Options struct {
 	Dispatcher *dispatch.Dispatcher
 	Tombstones *tombstone.Table
 	Trims      *trim.Table
+	Counts     trim.Counts // may be nil
 	Sources    *sources.Table
 	Records    *record.Source
 	Watchers   *topicwatch.Topics
@@ -51,11 +53,46 @@ type Queues struct {
 	table   *consumequeue.Table
 	log     *commitlog.Log
 	options Options
+
+	recorded *Queues // see Recorded
 }
 
 // New returns the view of a store.
 func New(o Options) *Queues {
-	return &Queues{table: o.Dispatcher.Queues(), log: o.Records.Log, options: o}
+	all := &Queues{table: o.Dispatcher.Queues(), log: o.Records.Log, options: o}
+	recorded := *all
+	recorded.options.Counts = nil
+	all.recorded, recorded.recorded = &recorded, &recorded
+	return all
+}
+
+// Recorded returns the view without Options.Counts, in which each removal has its record. It is for callers that make
+// removals last: a crash or a fail-over can shorten a queue, and its limit then shows earlier messages again.
+func (all *Queues) Recorded() *Queues { return all.recorded }
+
+// HasTopicRecords reports whether the log may have records that change topics. It costs one atomic load.
+func (all *Queues) HasTopicRecords() bool { return all.options.Dispatcher.TopicQueue() != nil }
+
+// firstCounted returns the offset below which the messages of a queue exceed the number that its topic allows.
+func (all *Queues) firstCounted(ctx context.Context, topic string, id int32) int64 {
+	counts := all.options.Counts
+	if counts == nil || counts.MaxMessages(ctx, topic) == 0 {
+		return 0
+	}
+	q, ok := all.Find(topic, id)
+	if !ok {
+		return 0
+	}
+	end, _ := q.KnownEnd()
+	return trim.FirstCounted(ctx, counts, topic, end)
+}
+
+// isTrimmed reports whether a record is below the trim point or the limit of its queue, which has this topic.
+func (all *Queues) isTrimmed(ctx context.Context, topic string, id int32, physical, off int64) (bool, error) {
+	if off < all.firstCounted(ctx, topic, id) {
+		return true, nil
+	}
+	return all.options.Trims.Hides(ctx, topic, id, physical, off)
 }
 
 // Dispatched returns the physical offset up to which the queues have the log.
@@ -99,7 +136,7 @@ func (all *Queues) IsRemoved(ctx context.Context, v *message.View) (bool, error)
 	if o.Tombstones.IsDeleted(v.Topic(), v.QueueID(), v.PhysicalOffset()) {
 		return true, nil
 	}
-	return o.Trims.Hides(ctx, string(v.Topic()), v.QueueID(), v.PhysicalOffset(), v.QueueOffset())
+	return all.isTrimmed(ctx, string(v.Topic()), v.QueueID(), v.PhysicalOffset(), v.QueueOffset())
 }
 
 // MayHaveRemoved reports whether the log may have records that were deleted or trimmed. It reads nothing.

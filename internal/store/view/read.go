@@ -62,7 +62,7 @@ func (q Queue) readUntrimmed(ctx context.Context, r *record.Reader, off int64) (
 	if err != nil {
 		return nil, err
 	}
-	switch isTrimmed, err := q.all.options.Trims.Hides(ctx, q.Topic(), q.ID(), v.PhysicalOffset(), off); {
+	switch isTrimmed, err := q.all.isTrimmed(ctx, q.Topic(), q.ID(), v.PhysicalOffset(), off); {
 	case err != nil:
 		return nil, err
 	case isTrimmed:

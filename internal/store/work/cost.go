@@ -10,8 +10,8 @@ const (
 	// CopyQueue is the queue of JournalTopic with the copies of waiting messages. They do not count for
 	// Retention.MaxBytes.
 	CopyQueue = 3
-	// SettingsQueue is the queue of JournalTopic with a broker's changes of topics, groups and users. The keep point
-	// does not cover it.
+	// SettingsQueue is the queue of JournalTopic with the changes of topics, and of a broker's groups and users. The
+	// keep point does not cover it.
 	SettingsQueue = 4
 	// TrimQueue is the queue of JournalTopic with the records of package trim. They are no part of the journal's state.
 	TrimQueue = 5
@@ -26,7 +26,11 @@ const (
 
 // IsPermanent reports whether a queue cannot be deleted, because that would change the messages of other topics.
 func IsPermanent(topic string, id int32) bool {
-	return topic == JournalTopic && (id == TrimQueue || id == OffsetQueue || id == DeletionQueue || id == ArchiveQueue)
+	switch id {
+	case SettingsQueue, TrimQueue, OffsetQueue, DeletionQueue, ArchiveQueue:
+		return topic == JournalTopic
+	}
+	return false
 }
 
 // Upper bounds for the parts of a journal record, in bytes.

@@ -1,0 +1,215 @@
+package catalog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/base/wake"
+	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/statelog"
+	"github.com/warmlog/warmlog/progress"
+	"github.com/warmlog/warmlog/replication"
+)
+
+// Catalog has the topics of a node. It is a [statelog.State], which its readers bring up to date. So it has no
+// goroutine, and a node that has never had a topic in it has neither a file nor a document. All methods may be called
+// concurrently.
+type Catalog struct {
+	topics *Topics
+	logger *slog.Logger
+	keeper Keeper
+	reader statelog.Reader
+	names  nameLocks
+
+	// Set by Attach, before isAttached.
+	ctx         context.Context // ends with the node
+	store       *warmlog.Store
+	parts       *parts.Parts
+	replication *replication.Node
+	hasOthers   bool
+	isAttached  atomic.Bool
+
+	hasTable atomic.Bool // a file or a document has brought entries
+	inDoubt  atomic.Bool // retention was told so
+	lacks    atomic.Bool // the table lacks records that the log cannot supply
+
+	exchange
+
+	// saving guards the following fields, and is held while the file is written.
+	saving   wake.Mutex
+	file     *progress.File // nil after Close, and if unusable is set
+	unusable error          // why the file cannot be read; never changes after Load
+	saved    mark           // of the file
+	savedAt  time.Time
+	loaded   progress.DataVersion // of the table; never changes after Load
+
+	// mu guards the following fields. The table changes together with them.
+	mu      sync.Mutex
+	at      mark
+	rest    progress.Members // the other members of the file
+	since   int64            // a file without a mark has the records with an earlier store time
+	adopted *snapshot        // takes the place of the table at the next Restore
+}
+
+// New returns the catalogue of the store in a directory. It does not access files.
+func New(dir string, logger *slog.Logger) *Catalog {
+	return &Catalog{topics: NewTopics(dir, nil), logger: logger}
+}
+
+// Load reads the file. The caller holds the lock of the store until it has called Close.
+func (c *Catalog) Load() {
+	stored, err := c.topics.Open(c.logger)
+	if err != nil {
+		c.unusable = fmt.Errorf("load the topics: %w", err)
+		return
+	}
+	isMarked := c.topics.Lack.Find()
+	switch {
+	case stored.mark != nil:
+		c.at = *stored.mark
+	case isMarked: // by a broker
+		c.at.Next = -1
+	case stored.Table != nil:
+		c.at, c.since = mark{Next: allRecords, End: allRecords}, stored.Version.Timestamp
+	}
+	c.file, c.saved, c.rest, c.loaded = stored.File, c.at, stored.Rest, stored.Version
+	c.install(c.topics.snapshotOf(&stored.Topics, c.at))
+}
+
+// CheckFile returns the failure of Load if the open store has records of topics. Earlier releases did not read
+// topics.json at a node, so a program may have a file of its own there. Only the calls of the catalogue fail then.
+func (c *Catalog) CheckFile(store *warmlog.Store) error {
+	if !parts.Of(store).Queues.HasTopicRecords() {
+		return nil
+	}
+	return c.unusable
+}
+
+// Attach applies the records of an open store, and gives its retention the limits. Retention must still be paused, and
+// truncations must wait. hasOthers is set unless the node is alone. Without Attach, the calls of the node's lifecycle do
+// nothing.
+func (c *Catalog) Attach(ctx context.Context, store *warmlog.Store, r *replication.Node, hasOthers bool) {
+	c.ctx, c.store, c.parts, c.replication, c.hasOthers = ctx, store, parts.Of(store), r, hasOthers
+	c.reader.Follow(c.parts.States, queue, state{c}, "a change of a topic is skipped")
+	c.keeper = Keeper{Store: store, Topics: c.topics, Doubt: c.check}
+	c.isAttached.Store(true)
+	c.keeper.Start()
+}
+
+// isUsed reports whether the catalogue may have an entry. Each pull calls it.
+func (c *Catalog) isUsed() bool {
+	return c.isAttached.Load() && (c.parts.Queues.HasTopicRecords() || c.hasTable.Load())
+}
+
+// MaxMessages implements [parts.Catalog]. In doubt there is no limit, because readers would skip messages.
+func (c *Catalog) MaxMessages(ctx context.Context, topic string) int64 {
+	if !c.isUsed() || !c.reader.TryCatchUp(ctx) || c.lacks.Load() {
+		return 0
+	}
+	return c.topics.rule(topic).MaxMessages
+}
+
+// CheckQueue implements [parts.Catalog].
+func (c *Catalog) CheckQueue(topic string, id int32) error {
+	if !c.isUsed() {
+		return nil
+	}
+	queues := c.topics.rule(topic).queues
+	if queues == 0 || id < queues || !c.reader.TryCatchUp(c.ctx) || c.lacks.Load() {
+		return nil
+	}
+	if queues = c.topics.rule(topic).queues; queues == 0 || id < queues { // a new master may not have read the change
+		return nil
+	}
+	return fmt.Errorf("%w: QueueID is %d, must be below the %d queues of topic %q", warmlog.ErrInvalid, id, queues, topic)
+}
+
+// catchUp brings the table and the queues up to the high watermark.
+func (c *Catalog) catchUp(ctx context.Context) error {
+	if c.unusable != nil {
+		return c.unusable
+	}
+	if err := c.store.Dispatch(ctx); err != nil {
+		return err
+	}
+	if err := c.reader.CatchUp(ctx); err != nil || !c.lacks.Load() {
+		return err
+	}
+	return c.compare(ctx)
+}
+
+// Lead is called when the node has become the master.
+func (c *Catalog) Lead() {
+	if !c.isUsed() {
+		return
+	}
+	c.keeper.Update()
+	c.publish()
+}
+
+// errLacksRecords is the doubt of a table that cannot be completed from the log.
+var errLacksRecords = errors.New("topics.json is missing or outdated, or a change of a topic is corrupt")
+
+// Refresh is called twice a second. A slave that no reader uses must adopt a snapshot soon, because it can be promoted.
+func (c *Catalog) Refresh() {
+	if !c.isUsed() {
+		return
+	}
+	isInDoubt := c.follow() != nil || c.lacks.Load() || c.outdated() != nil
+	if isInDoubt != c.inDoubt.Load() || c.topics.Lack.IsAccepted() {
+		c.keeper.Update()
+	}
+}
+
+// follow applies the confirmed records, and handles the document.
+func (c *Catalog) follow() error {
+	if err := c.store.Dispatch(c.ctx); err != nil {
+		return err
+	}
+	return errors.Join(c.reader.CatchUp(c.ctx), c.compare(c.ctx))
+}
+
+// check is Keeper.Doubt. Each check of retention calls it, so it also saves the file if that is due.
+func (c *Catalog) check() (doubt error) {
+	if !c.isUsed() {
+		return nil
+	}
+	defer func() { c.inDoubt.Store(doubt != nil) }()
+	if err := c.follow(); err != nil {
+		return fmt.Errorf("the changes of topics cannot be read: %w", err)
+	}
+	lack := &c.topics.Lack
+	if c.lacks.Load() && lack.IsAccepted() {
+		c.acceptLack()
+	}
+	if c.lacks.Load() {
+		_ = lack.Mark() // only for the operator; the next check tries again
+		return fmt.Errorf("%w: connect a node that has the topics, or set their limits again and then remove %s "+
+			"while this node runs", errLacksRecords, lack.Path())
+	}
+	lack.Unmark()
+	c.saveIfDue()
+	return c.outdated()
+}
+
+// Close saves the file for the last time. The store is still open.
+func (c *Catalog) Close() error {
+	var err error
+	if c.isUsed() {
+		ctx := context.WithoutCancel(c.ctx)
+		c.reader.TryCatchUp(ctx)
+		if err = c.save(ctx); !c.isNeededByExpired() {
+			err = nil // the log has the changes
+		}
+	}
+	c.saving.Lock()
+	defer c.saving.Unlock()
+	c.file = nil
+	return err
+}

@@ -1,0 +1,138 @@
+package catalog
+
+import (
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/node/configfile"
+	"github.com/warmlog/warmlog/progress"
+)
+
+// TableName is the name of the table of topics in records and errors.
+const TableName = "topics"
+
+// Topics is the table of topics with its files.
+type Topics struct {
+	*Table[progress.Topic]
+	Lack Lack
+
+	paths layout.Store
+}
+
+// AgeFunc returns an age that takes the place of the one in [Limits], or 0. hasHadOne is set if an entry has or had one.
+type AgeFunc func(name string, topic *progress.Topic) (age time.Duration, hasHadOne bool)
+
+// NewTopics returns the empty table of the store in a directory. It does not access files. ageOf may be nil.
+func NewTopics(dir string, ageOf AgeFunc) *Topics {
+	t := &Topics{paths: layout.Store(dir), Table: NewTable(&Kind[progress.Topic]{
+		Name:        TableName,
+		EncodeValue: (*progress.Topic).Encode,
+		CountQueues: func(topic *progress.Topic) int { return int(max(topic.ReadQueues, topic.WriteQueues)) },
+		Encode:      func(c progress.Configs[progress.Topic]) []byte { return (&progress.Topics{Configs: c}).Encode() },
+		Decode: func(text []byte) (c progress.Configs[progress.Topic], err error) {
+			topics, err := progress.ParseTopics(TableName, text)
+			if err != nil {
+				return c, err
+			}
+			return topics.Configs, nil
+		},
+		ruleOf: func(name string, topic *progress.Topic) rule { return ruleOf(name, topic, ageOf) },
+	})}
+	t.entries.watcher = make(chan struct{}, 1)
+	t.Lack.path = t.paths.AgesUnknown()
+	return t
+}
+
+// Stored is topics.json as it was found.
+type Stored struct {
+	progress.Topics // empty if there is no file
+	Origin          progress.Origin
+	File            *progress.File
+
+	mark *mark // nil unless a Catalog has written the file
+}
+
+// Open reads the file. The caller holds the lock of the store for as long as it saves the file. logger may be nil.
+func (t *Topics) Open(logger *slog.Logger) (s Stored, _ error) {
+	load := func(path string) (table *progress.Topics, _ progress.Origin, err error) {
+		table, s.Origin, err = progress.LoadTopics(path)
+		return table, s.Origin, err
+	}
+	topics, file, err := configfile.Open(t.paths.Topics(), load, logger)
+	if s.File = file; topics != nil {
+		s.Topics = *topics
+		s.mark, s.Rest = cutMark(s.Rest) // it holds only until another program changes the table
+	}
+	return s, err
+}
+
+// IsWatched reports whether a topic has limits, or has had an age of the [AgeFunc].
+func (t *Topics) IsWatched(name string, topic *progress.Topic) bool {
+	return t.Kind().ruleOf(name, topic).isWatched
+}
+
+// LimitsVersion returns a number that grows when a topic that IsWatched may have changed, in any way.
+func (t *Topics) LimitsVersion() int64 {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return t.entries.notices
+}
+
+// LimitsChanged returns a channel that has an element when LimitsVersion has grown. It is for one receiver.
+func (t *Topics) LimitsChanged() <-chan struct{} { return t.entries.watcher }
+
+// LimitsOf returns the limits that an entry would have in this table.
+func (t *Topics) LimitsOf(name string, topic *progress.Topic) Limits {
+	return t.Kind().ruleOf(name, topic).Limits
+}
+
+func (t *Topics) rule(name string) rule {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return t.entries.rules[name]
+}
+
+// DecodeTopic decodes the value of a [RawEntry].
+func DecodeTopic(name string, text []byte) (progress.Topic, error) {
+	one, err := progress.ParseTopics("record", TableOfOne("topicConfigTable", name, text))
+	if err != nil {
+		return progress.Topic{}, err
+	}
+	return one.Table[name], nil
+}
+
+// TableOfOne returns the text of a file with one entry.
+func TableOfOne(member, name string, value []byte) []byte {
+	quoted, _ := json.Marshal(name) // cannot fail
+	return fmt.Appendf(nil, `{"%s":{%s:%s}}`, member, quoted, value)
+}
+
+// NewTopic returns the entry of a topic that clients may read and write.
+func NewTopic(queues int32) progress.Topic {
+	const readWrite = 6
+	queues = max(queues, 1)
+	return progress.Topic{
+		Perm:        readWrite,
+		ReadQueues:  queues,
+		WriteQueues: queues,
+		FilterType:  "SINGLE_TAG",
+		Attributes:  map[string]string{},
+	}
+}
+
+// WithMember returns the unknown members of an object with one set to a JSON text, or removed if that is nil.
+func WithMember(rest progress.Members, name string, value json.RawMessage) progress.Members {
+	all := map[string]json.RawMessage{}
+	_ = json.Unmarshal(rest, &all) // fails only if there are none
+	if all[name] = value; value == nil {
+		delete(all, name)
+	}
+	if len(all) == 0 {
+		return nil
+	}
+	text, _ := json.Marshal(all) // cannot fail
+	return text
+}

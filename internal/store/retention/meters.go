@@ -1,0 +1,140 @@
+package retention
+
+import (
+	"context"
+	"maps"
+
+	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/generation"
+	"github.com/warmlog/warmlog/internal/store/view"
+)
+
+// meters compare queues with their sizes, by the generation of each queue. With them, a check reads only the entries
+// that have arrived or left since the last one (TestRepeatedChecksOfSizesReadOnlyTheChanges).
+type meters map[*generation.Generation]*meter
+
+// meter compares one queue with a size.
+type meter struct {
+	size     Size
+	fitsUpTo int64 // the end at which the queue had no excess
+	// The records of the messages from one offset to another have these bytes. Only a size in bytes needs them.
+	from, to, bytes int64
+}
+
+// forgetEnded drops the meters of deleted and truncated queues.
+func (all meters) forgetEnded() {
+	maps.DeleteFunc(all, func(g *generation.Generation, _ *meter) bool { return g.Ended() })
+}
+
+// isWithin reports whether a queue evidently has no excess. It reads nothing.
+func (all meters) isWithin(q view.Queue, size Size) bool {
+	end, ok := q.KnownEnd()
+	if !ok || size.Bytes == 0 && end <= size.Messages {
+		return ok
+	}
+	m := all[q.Generation()]
+	return m != nil && m.size == size && m.fitsUpTo == end
+}
+
+// of returns the meter of a generation, which is nil for a queue that was just being added.
+func (all meters) of(g *generation.Generation, size Size) *meter {
+	m := all[g]
+	if m == nil || m.size != size {
+		m = &meter{size: size}
+	}
+	if g != nil {
+		all[g] = m
+	}
+	return m
+}
+
+// measure returns the offset at which a queue has to begin, and its end. The newest message always fits. The bytes of
+// the messages that only other nodes have are unknown, so those stay until the messages of this log exceed the size.
+func (m *meter) measure(ctx context.Context, q view.Queue) (first, end int64, err error) {
+	low, end, err := q.Bounds(ctx)
+	if err != nil {
+		return 0, 0, err
+	}
+	if m.size.Messages > 0 {
+		first = max(end-m.size.Messages, 0)
+	}
+	if m.size.Bytes == 0 {
+		return first, end, nil
+	}
+	if err := m.cover(ctx, q, low, end); err != nil {
+		*m = meter{size: m.size}
+		return 0, 0, err
+	}
+	if m.from > low {
+		first = max(first, m.from)
+	}
+	return first, end, nil
+}
+
+// cover moves the meter to the longest run of messages that fits into the size, and that ends with the queue.
+func (m *meter) cover(ctx context.Context, q view.Queue, low, end int64) error {
+	if m.to <= low || m.dropOldest(ctx, q, func() bool { return m.from < low }) != nil { // the file may have expired
+		m.from, m.to, m.bytes = low, low, 0
+	}
+	// From the end on, so that the size limits the reads.
+	var added int64
+	for off := end; off > m.to; {
+		sizes, err := readSizes(ctx, q, max(m.to, off-sizesPerRead), off)
+		if err != nil {
+			return err
+		}
+		for i := len(sizes) - 1; i >= 0; i, off = i-1, off-1 {
+			if added+sizes[i] > m.size.Bytes && off < end {
+				m.from, m.to, m.bytes = off, end, added
+				return nil
+			}
+			added += sizes[i]
+		}
+	}
+	m.to, m.bytes = end, m.bytes+added
+	return m.dropOldest(ctx, q, func() bool { return m.bytes > m.size.Bytes && m.from < end-1 })
+}
+
+// dropOldest takes the oldest messages off the meter while a condition holds, which it does not for an empty one.
+func (m *meter) dropOldest(ctx context.Context, q view.Queue, while func() bool) error {
+	for while() {
+		sizes, err := readSizes(ctx, q, m.from, min(m.from+sizesPerRead, m.to))
+		if err != nil {
+			return err
+		}
+		for i := 0; i < len(sizes) && while(); i++ {
+			m.from, m.bytes = m.from+1, m.bytes-sizes[i]
+		}
+	}
+	return nil
+}
+
+// sizesPerRead is the number of entries that a meter reads at once.
+const sizesPerRead = 4096
+
+// readSizes returns the sizes of the records of the messages between two offsets. A lost message has none.
+func readSizes(ctx context.Context, q view.Queue, from, to int64) ([]int64, error) {
+	sizes := make([]int64, 0, to-from)
+	var entries []byte
+	for off := from; off < to; {
+		var err error
+		if entries, err = q.Entries(off, to-off, entries); err != nil {
+			return nil, err
+		}
+		if len(entries) == 0 { // a read of the message rebuilds its entry
+			v, err := q.Reader().Read(ctx, off)
+			if err != nil {
+				return nil, err
+			}
+			sizes, off = append(sizes, int64(v.Size())), off+1
+		}
+		for at := 0; at < len(entries); at, off = at+consumequeue.EntrySize, off+1 {
+			var size int64
+			if e := consumequeue.Decode(entries[at:]); e.Real() {
+				size = int64(e.Size)
+			}
+			sizes = append(sizes, size)
+		}
+	}
+	return sizes, ctx.Err()
+}

@@ -1,0 +1,95 @@
+package retention
+
+import (
+	"maps"
+	"time"
+)
+
+// Limits come from two sources: the options of the store, and the catalogue of topics. The catalogue can change
+// thousands of times a second. If each change ended the run that is under way, no segment would ever be deleted. So only
+// a change that lets stored messages live longer does that, and only for the removals that depend on an age.
+
+// TopicLimits are the limits of single topics in the catalogue. Their maps are never changed.
+type TopicLimits struct {
+	// Ages replace the entries of Limits.TopicMaxAge.
+	Ages  map[string]time.Duration
+	Sizes map[string]Size
+}
+
+// Size limits each queue of a topic. 0: no limit.
+type Size struct{ Messages, Bytes int64 }
+
+// limitsOrigin identifies the sources of some limits.
+type limitsOrigin struct {
+	configured *Limits
+	topics     *TopicLimits
+	lengthened int64
+}
+
+func (m *Manager) limitsWithOrigin() (*Limits, limitsOrigin) {
+	m.limitsMu.Lock()
+	defer m.limitsMu.Unlock()
+	return m.limits.Load(), limitsOrigin{m.configured.Load(), m.topics.Load(), m.lengthened.Load()}
+}
+
+// isReconfigured reports whether SetLimits was called since the run has begun.
+func (r *run) isReconfigured() bool { return r.origin.configured != r.configured.Load() }
+
+// areAgesOutdated reports whether a message may have a longer age than the run assumes. The caller holds doubtMu.
+func (r *run) areAgesOutdated() bool {
+	return r.doubt != nil || r.origin.lengthened != r.lengthened.Load()
+}
+
+// Configured returns the limits without the catalogue. The caller must not change their map and slice.
+func (m *Manager) Configured() Limits { return *m.configured.Load() }
+
+// HasSizes reports whether a topic has a [Size].
+func (m *Manager) HasSizes() bool { return len(m.topics.Load().Sizes) > 0 }
+
+// configure replaces the limits of the options. A user may pass those that [Manager.Limits] has returned. Their ages
+// from the catalogue are left out, because they must end when the catalogue changes.
+func (m *Manager) configure(l Limits) {
+	m.limitsMu.Lock()
+	defer m.limitsMu.Unlock()
+	for topic, age := range m.topics.Load().Ages {
+		if given, ok := l.TopicMaxAge[topic]; !ok || given != age {
+			continue
+		}
+		delete(l.TopicMaxAge, topic)
+		if former, ok := m.configured.Load().TopicMaxAge[topic]; ok {
+			l.TopicMaxAge[topic] = former
+		}
+	}
+	m.configured.Store(&l)
+	m.combineLocked()
+}
+
+// SetTopicLimits replaces the limits of the catalogue. Unlike SetLimits it holds up no append.
+func (m *Manager) SetTopicLimits(t TopicLimits) {
+	m.limitsMu.Lock()
+	defer m.limitsMu.Unlock()
+	before := m.limits.Load()
+	m.topics.Store(&t)
+	m.combineLocked()
+	after := m.limits.Load()
+	for _, ages := range [...]map[string]time.Duration{before.TopicMaxAge, after.TopicMaxAge} {
+		for topic := range ages {
+			old := before.ageOf(topic)
+			if longerAge(old, after.ageOf(topic)) != old && len(m.options.Queues.IDs(topic)) > 0 {
+				m.lengthened.Add(1)
+				return
+			}
+		}
+	}
+}
+
+func (m *Manager) combineLocked() {
+	l := *m.configured.Load()
+	if ages := m.topics.Load().Ages; len(ages) > 0 {
+		all := make(map[string]time.Duration, len(l.TopicMaxAge)+len(ages))
+		maps.Copy(all, l.TopicMaxAge)
+		maps.Copy(all, ages)
+		l.TopicMaxAge = all
+	}
+	m.limits.Store(&l)
+}
