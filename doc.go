@@ -5,7 +5,8 @@
 //
 //   - A log on one machine, such as an event store or an outbox: a [Store] of this package.
 //   - Streams with consumer groups, or a broker with your own protocol: [github.com/warmlog/warmlog/node]. It adds
-//     replication, offsets and a consumer loop to a store. examples/redis serves Redis Streams with it.
+//     replication, a catalogue of topics, offsets and a consumer loop to a store. examples/redis serves Redis Streams
+//     with it.
 //   - Jobs that workers share and acknowledge one by one: [github.com/warmlog/warmlog/group].
 //   - Delivery at a later time: [github.com/warmlog/warmlog/schedule].
 //   - A replicated log without consumer groups: [github.com/warmlog/warmlog/replication].
@@ -30,28 +31,44 @@
 //
 // Records are read-only views of the mapped log. Copy the bytes that you want to change or keep.
 //
-// # Durability
+// # Appending
+//
+// Each task has one call, and each of these calls has an example.
+//
+//   - To append one message or an atomic batch: [Store.Put]. Its [PutOptions] have the durability and the conditions.
+//   - To keep many appends in flight, in their order: [Store.PutAsync].
+//   - To wait until all changes so far are as safe as an append: [Store.Sync].
+//
+// [Store.Append] and [Store.AppendAsync] are short forms of the first two for one message, which allocate nothing.
+// Your own data about a message belongs in its Headers, which can have any bytes.
 //
 // [Written] messages, the default, survive a crash of the process. The log is synced every half second, so a power cut
 // can lose the newest messages, including some that consumers have seen. [Flushed] messages also survive a power cut.
 //
-// # Appending exactly once
-//
 // Some errors leave the message in the log, so a plain retry would store it twice. Set [Options.Deduplication] and give
-// each message a UniqueKey, or pass [Store.Put] the offset at which you expect the queue to end. Put appends one
-// message or an atomic batch, and [Store.Append] is its short form. At a node, the batch can also [Commit] the input of
-// a consumer together with its results.
+// each message a UniqueKey, or pass Put the offset at which you expect the queue to end.
 //
 // # Reading
 //
-// [Store.Messages] iterates over a queue up to its end. [Store.Follow] also waits for new messages. It yields each with
-// a [Position], which is safe to save and to pass to [Store.FollowFrom] after a restart.
-// [Store.FollowMessages] follows all topics at once.
+//   - To read a queue up to its end: [Store.Messages].
+//   - To read a queue and wait for more: [Store.FollowFrom]. Each message comes with a [Position], which is safe to
+//     save, so that the reader can resume after a restart.
+//   - To do the same for all topics at once: [Store.FollowMessages].
+//   - To read batches, as a server that passes them on: [Store.Get] returns at once, [Store.Pull] waits for a message,
+//     and [Store.PullAny] waits for several queues.
+//   - To search: [Store.FindByKey] and [Store.OffsetByTime].
 //
-// A server that passes messages on reads batches: [Store.Get] returns at once, and [Store.Pull] and [Store.PullAny]
-// wait for a message. [Store.Register] waits without a goroutine. [Store.FindByKey] and [Store.OffsetByTime] search.
+// All of them also work on slaves and in read-only stores. [Store] lists the calls for tools, which read the raw log.
 //
-// All of them also work on slaves and in read-only stores.
+// # Which Pull
+//
+// Three types have a method Pull, each with its own request. Choose by who remembers how far a consumer has read:
+//
+//   - The caller: [Store.Pull] takes a [getmessage.Request], which names a queue and an offset.
+//   - The node, as one offset for each group and queue: Node.Pull of package node takes a node.PullRequest. A consumer
+//     in the node's own process uses Node.Consume instead, and needs no request.
+//   - A work queue, for each message: Group.Pull of package group needs no request. A group.Request is only for taking
+//     from one chosen queue, with Group.TakeFrom.
 //
 // # Deleting
 //

@@ -42,31 +42,24 @@ import (
 	"github.com/warmlog/warmlog/pagecache"
 )
 
-// Store is an open store. Its methods may be called concurrently. A broker needs these ten:
+// Store is an open store. Its methods may be called concurrently. The overview of the package names the call for each
+// common task. These are all methods, by purpose:
 //
-//   - [Store.Put] stores messages; [Store.PutAsync] does so without waiting.
-//   - [Store.Get] reads a batch from a queue; [Store.Pull] waits for one.
-//   - [Store.PullAny] waits for a batch from any of several queues.
-//   - [Store.Follow] iterates over a queue, and waits at its end.
-//   - [Store.QueueBounds] returns the first offset and the end of a queue.
-//   - [Store.DeleteTopic] deletes the queues of a topic.
-//   - [Store.Health] reports whether the store works.
-//   - [Store.Close] flushes and closes it.
-//
-// The others, by purpose:
-//
-//   - Short forms of Put: [Store.Append], [Store.AppendAll], [Store.AppendWith], [Store.AppendAsync].
-//   - Queues: [Store.Queues], [Store.QueueEnd], [Store.Messages], [Store.Register].
-//   - Saved positions: [Store.FollowFrom], [Store.FollowLogFrom], [Store.Resume].
-//   - The log: [Store.FollowLog], [Store.Records], [Store.Record], [Store.RecordAt], [Store.Bounds].
+//   - Appending: [Store.Put] and [Store.PutAsync], with their short forms [Store.Append] and [Store.AppendAsync].
+//   - Iterating: [Store.Messages], [Store.FollowFrom], [Store.FollowMessages].
+//   - Batches: [Store.Get], [Store.Pull], [Store.PullAny]. [Store.Resume] begins them at a saved position, and
+//     [Store.Register] waits without a goroutine.
+//   - Queues: [Store.Queues], [Store.QueueBounds], [Store.QueueEnd].
 //   - Searching: [Store.FindByKey], [Store.OffsetByTime], [Store.Locate].
-//   - Deleting: [Store.Trim], [Store.DeleteQueue], [Store.Deletions], [Store.Retention], [Store.SetRetention],
-//     [Store.Retain], [Store.ResumeRetention].
+//   - The raw log, for tools: [Store.Records], [Store.FollowLogFrom], [Store.Record], [Store.RecordAt], [Store.Bounds].
+//   - Deleting: [Store.Trim], [Store.DeleteTopic], [Store.DeleteQueue], [Store.Deletions], [Store.Retention],
+//     [Store.SetRetention], [Store.Retain], [Store.ResumeRetention].
 //   - Replication: [Store.Role], [Store.SetRole], [Store.Replica].
-//   - Monitoring: [Store.Stats], [Store.Observe], [Store.Disk], [Store.Prober], [Store.Now].
+//   - Monitoring: [Store.Health], [Store.Stats], [Store.Observe], [Store.Disk], [Store.Prober], [Store.Now].
 //   - Findings of Open: [Store.Recovery], [Store.Notes], [Store.Corruptions].
 //   - Files: [Store.Snapshot], [Store.Dir], [Store.Segments], [Store.SegmentSize].
-//   - Flushing: [Store.Sync], [Store.Checkpoint], [Store.Dispatch], [Store.FlushArchive], [Store.CloseContext].
+//   - Flushing: [Store.Sync], [Store.Checkpoint], [Store.Dispatch], [Store.FlushArchive].
+//   - Closing: [Store.Close], [Store.CloseContext].
 type Store struct {
 	// Open sets these fields. Each part has its own locks.
 	options    Options

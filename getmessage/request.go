@@ -9,7 +9,7 @@ import (
 	"github.com/warmlog/warmlog/internal/files/generation"
 )
 
-// Request is one pull.
+// Request is one pull at a store: of Store.Get, Store.Pull or Store.PullAny. A node takes a node.PullRequest instead.
 //
 // A request for 500 messages gets up to 500, unless the store's [Limits] are set lower. A batch can be shorter: it ends
 // where resident records meet those on disk, for example. So a short batch is not the end of the queue: compare

@@ -45,7 +45,8 @@ func (b *Batch) reset() {
 	b.Leases, b.Bytes, b.Lost, b.Corrupt, b.Status = nil, 0, 0, nil, getmessage.OffsetOverflowOne
 }
 
-// Request selects messages of one queue, which need not belong to Options.Topics.
+// Request selects messages of one queue for [Group.TakeFrom] and [Group.Wait]. The queue need not belong to
+// Options.Topics. A worker that takes from all of those calls [Group.Pull], and needs no request.
 type Request struct {
 	Topic   string
 	QueueID int32

@@ -9,13 +9,34 @@
 //		return bill(records) // the batch is committed if this returns nil
 //	})
 //
+// # What to use for which task
+//
+// Each task has one call, and each of these calls has an example.
+//
+//   - To append one message or an atomic batch: [Node.Put].
+//   - To keep many appends in flight, in their order: [Node.PutAsync].
+//   - To wait until all changes so far are as safe as an append: [Node.Sync].
+//   - To consume in this process: [Node.Consume].
+//   - To serve consumers in other processes: [Node.Pull], or [Node.PullAny] for several queues.
+//   - To find the right node from a client: a [Table].
+//   - To create topics, with their queues and limits: [Node.CreateTopic].
+//
+// To read without a group, or to search, use the calls of [Node.Store]. Workers that share a queue use package group.
+//
 // # Producers
 //
-// [Node.Append] stores a message at the master. A slave returns a [NotMasterError] with the master's client address.
+// Only the master stores messages. A slave returns a [NotMasterError] with the master's client address. [Node.Append]
+// and [Node.AppendAsync] are the short forms of Put and PutAsync for one message.
 //
 // An append can fail after its message is stored. To retry without storing it twice, give the message a UniqueKey and
 // set Options.Store.Deduplication, or pass the expected end of its queue to [Node.Put]. docs/exactly-once.md describes
 // both, and examples/stream and examples/eventstore use them.
+//
+// # Topics
+//
+// The first append creates a topic. [Node.CreateTopic] is for one that must exist before, or that has a number of
+// queues, limits or metadata: see [Topic]. [Node.Topic] describes a topic, [Node.Topics] lists them, and
+// [Node.ChangeTopic] and [Node.DeleteTopic] do the rest. Each change is as durable and replicated as an append.
 //
 // # Consumers in this process
 //
@@ -31,16 +52,19 @@
 //
 // # Consumers in other processes
 //
-// A server offers [Node.Pull] and [Node.Commit] to its clients, at every node. A consumer of a queue takes these steps:
+// A server offers [Node.Pull] and [Node.Commit] to its clients, at every node. That Pull takes a [PullRequest], which
+// adds the group's offset, a time to wait and the choice of a node to the getmessage.Request of [warmlog.Store.Pull].
+// A consumer of a queue takes these steps:
 //
 //  1. Pull with the Offset [Committed]. An omitted Offset is 0, which repeats the whole queue.
-//  2. Process the records, and commit the NextOffset of the result. [Node.FlushOffsets] makes commits durable.
+//  2. Process the records, and commit the NextOffset of the result. To store results exactly once, pass them to
+//     [Node.Put] with the Commit of the result instead.
 //  3. Pull at that offset, from the node that the result names.
 //
 // The consumer then reads a backlog from a slave, so that the master keeps the newest messages in its page cache. It
 // returns to the master when it has caught up. In clients, a [Table] follows the results, avoids nodes that do not
 // answer, and leaves a slave at which a consumer gets no further. If your clients cannot change nodes, set
-// [PullRequest].Stay: the master then fetches the backlog for them. [Node.PullAny] waits for several queues at once.
+// [PullRequest].Stay: the master then fetches the backlog for them.
 //
 // # Replication
 //

@@ -19,7 +19,7 @@ import (
 // of the request, by default at the first message that the master or one of its slaves still has.
 const Committed = -1
 
-// PullRequest asks for the messages of a queue.
+// PullRequest asks [Node.Pull] or [Node.PullAny] for the messages of a queue. A store takes a [getmessage.Request].
 type PullRequest struct {
 	Topic string
 	// Group is the consumer group. It must have one consumer for each queue: only the first pull after a reset or a

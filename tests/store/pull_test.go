@@ -140,7 +140,7 @@ func (f followed) item(want error) warmlog.Item {
 	return item
 }
 
-// eachIterator runs a test with Follow and FollowLog of each reader.
+// eachIterator runs a test with FollowFrom and FollowLogFrom of each reader.
 func eachIterator(t *testing.T, test func(t *testing.T, w *warmlog.Store, follow func(from int64) followed)) {
 	storetest.Each(t, map[string]bool{"queue": false, "log": true}, func(t *testing.T, log bool) {
 		eachReader(t, func(t *testing.T, ctx context.Context, w, r *warmlog.Store) {
