@@ -154,6 +154,19 @@ func TestRecordsOfOtherProgramsAreDeliveredOrReported(t *testing.T) {
 	})
 }
 
+func TestSubscribeInitializeCreatesTheTopicOnce(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		master, slave := openPair(t)
+		for _, m := range []*member{slave, master, master, slave} {
+			var s message.SubscribeInitializer = m.subscriber(t, billing)
+			must(t, s.SubscribeInitialize(topic))
+		}
+		if created, err := master.Topic(t.Context(), topic); err != nil || created.Queues != 1 {
+			t.Errorf("the topic is %+v: %v", created, err)
+		}
+	})
+}
+
 func TestInvalidCallsFailAtOnce(t *testing.T) {
 	m := newMember(t).open(t)
 	p, s := m.publisher(t), m.subscriber(t, billing)
@@ -171,6 +184,7 @@ func TestInvalidCallsFailAtOnce(t *testing.T) {
 	refused(err, "NackResendSleep")
 	_, err = s.Subscribe(t.Context(), "a/b")
 	refused(err, "topic")
+	refused(s.SubscribeInitialize("a/b"), "topic")
 
 	valid, large := message.NewMessage("", nil), message.NewMessage("", nil)
 	large.Metadata.Set("large", strings.Repeat("x", 32<<10))

@@ -3,6 +3,7 @@ package pubsub
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -92,6 +93,19 @@ func (s *Subscriber) Subscribe(ctx context.Context, topic string) (<-chan *messa
 		sub.run(ctx)
 	})
 	return sub.out, nil
+}
+
+// SubscribeInitialize adds a topic with one queue to the catalogue of the node, unless it exists. Neither Publish nor
+// Subscribe needs that. A slave leaves it to its master, and returns nil.
+func (s *Subscriber) SubscribeInitialize(topic string) error {
+	if s.open.Err() != nil {
+		return errSubscriberClosed
+	}
+	err := s.node.CreateTopic(s.open, node.Topic{Name: topic})
+	if _, atSlave := errors.AsType[*node.NotMasterError](err); atSlave || errors.Is(err, node.ErrTopicExists) {
+		return nil
+	}
+	return err
 }
 
 // Close ends all subscriptions, and returns when their channels are closed. A message without an Ack is delivered
