@@ -36,7 +36,7 @@ const (
 	ResultsTooLarge = "results-too-large"
 	// ClockDoubtful: no segment expires by age, because the clock may be wrong: see Retention.MaxAge.
 	ClockDoubtful = "clock-doubtful"
-	// AgesUnknown: nothing expires by age, because the ages of topics may be outdated. Only package broker sets it.
+	// AgesUnknown: nothing expires by age, because the ages of topics may be outdated. Only nodes and brokers set it.
 	// It is a warning.
 	AgesUnknown = "ages-unknown"
 	// SourceAbsent: a node that has messages which this master lacks does not answer. Their readers wait until it is

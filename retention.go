@@ -123,11 +123,11 @@ func RocketMQRetention() Retention {
 	return Retention{MaxAge: 72 * time.Hour, WarnAbove: 75, DeleteAbove: 85, RefuseAbove: 90}
 }
 
-// Retention returns the limits that apply.
+// Retention returns the limits that apply. It omits those of the topics in the catalogue of a node.
 func (s *Store) Retention() Retention {
 	r := s.options.Retention
 	if !s.readOnly {
-		r = Retention(s.retention.Limits())
+		r = Retention(s.retention.Shown())
 	}
 	return r.clone()
 }

@@ -23,7 +23,7 @@ func (b *Broker) startTopicAges() {
 			"count", len(ignored), "topics", ignored[:min(len(ignored), maxLoggedTopics)])
 	}
 	b.keeper = catalog.Keeper{
-		Store: b.store, Topics: b.tables.Catalog(),
+		Store: b.store, Topics: b.tables.Catalog(), ShowsAges: true,
 		Doubt: b.cluster.AgesDoubt, Offered: b.cluster.Settings().OfferedAges,
 	}
 	b.keeper.Start()

@@ -39,7 +39,8 @@ type Topic struct {
 	// limit at once. Other programs that read the directory see it after the next check of retention.
 	//
 	// The limit does not wait for offsets to be saved. So after a crash, a group can be told of lost messages that it
-	// has consumed. Messages that are appended while ChangeTopic raises the limit may count for the new one only.
+	// has consumed. When ChangeTopic raises the limit, messages that are appended during the call may count for the new
+	// one only, and no event reports the unread ones that the former limit has removed since the last check.
 	MaxMessages int64 `json:"maxMessages,omitempty"`
 	// MaxBytes limits the size of a queue's records, each of which is about 100 bytes larger than its body. 0: no limit.
 	// Each check of retention removes the excess, but keeps the newest message. Messages that only an archive or a slave
@@ -164,8 +165,8 @@ func (n *Node) changeTopic(ctx context.Context, name string, change func(t *Topi
 // Topic describes a topic, or returns [ErrUnknownTopic]. One that has only had messages has as many queues as its
 // highest id needs, and no limits. For the offsets of its queues, see [warmlog.Store.QueueBounds].
 //
-// Topic and [Node.Topics] ask no other node. A master answers with all confirmed changes, and a slave with those that it
-// has copied.
+// Topic and [Node.Topics] ask no other node. They show a change when readers would see a message that was appended
+// with it.
 func (n *Node) Topic(ctx context.Context, name string) (Topic, error) {
 	if err := cmp.Or(checkQueue(name, 0), n.lifecycle.CheckOpen()); err != nil {
 		return Topic{}, err

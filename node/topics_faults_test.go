@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
+	"github.com/warmlog/warmlog/internal/testing/memnet"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/node"
@@ -32,6 +33,15 @@ func (m *member) losesTopicsFile() {
 	if err := os.Remove(m.topicsFile() + ".bak"); !errors.Is(err, fs.ErrNotExist) {
 		storetest.Must(m.t, err)
 	}
+}
+
+// overwrite replaces a byte in the first file of a directory of the store.
+func (m *member) overwrite(dir string, at int64, value byte) {
+	m.t.Helper()
+	f, err := os.OpenFile(filepath.Join(m.dir, dir, strings.Repeat("0", 20)), os.O_WRONLY, 0)
+	storetest.Must(m.t, err)
+	_, err = f.WriteAt([]byte{value}, at)
+	storetest.Must(m.t, errors.Join(err, f.Close()))
 }
 
 func (m *member) doubtsLimits() bool {
@@ -207,18 +217,21 @@ func TestCorruptChangeOfATopicIsADoubtUntilItIsRepaired(t *testing.T) {
 		b.close()
 		a.close()
 		a.losesTopicsFile()
-		segment, err := os.OpenFile(filepath.Join(a.dir, "commitlog", strings.Repeat("0", 20)), os.O_WRONLY, 0)
-		storetest.Must(t, err)
-		_, err = segment.WriteAt([]byte("!"), physical+120)
-		storetest.Must(t, errors.Join(err, segment.Close()))
+		a.overwrite("commitlog", physical+120, '!')
 
-		a.open().retains()
+		a.open().create()
+		a.retains()
 		if a.holds(0, 9); !a.doubtsLimits() {
 			t.Error("the master trusts its table")
 		}
+		a.changeTopic(topic, func(t *node.Topic) { t.MaxMessages = 5000 }) // the limit of 1 has hidden nothing
+		a.holds(0, 9)
 		b.open().follows(a)
 		waitfor.True(t, "the end of the doubt", func() bool { return !a.doubtsLimits() })
-		a.lists(described)
+		b.follows(a)
+		for _, m := range []*member{a, b} {
+			m.lists(node.Topic{Name: topic, Queues: 1, MaxMessages: 5000})
+		}
 	})
 }
 
@@ -243,6 +256,60 @@ func TestSlaveThatMayHaveMissedALongerAgeDeletesNothing(t *testing.T) {
 		if b.holds(0, filled); b.doubtsLimits() {
 			t.Error("the doubt lasts")
 		}
+	})
+}
+
+func TestNewMasterThatHidesALongerAgeDeletesNothing(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		a, b := openPair(t, smallSegments, synchronous, func(m *member) {
+			m.options.Store.Durability, m.options.Store.Retention.MaxAge = warmlog.Flushed, time.Minute
+		})
+		a.create(node.Topic{Name: topic})
+		a.fill("kept", filled)
+		a.changeTopic(topic, func(t *node.Topic) { t.MaxAge = node.Forever })
+		a.machine.SetFault(b.machine, memnet.Fault{Cut: memnet.Stalled}) // before the high watermark arrives
+		storetest.Must(t, b.Promote(t.Context(), true))
+		if hidden, err := b.Topic(t.Context(), topic); hidden.MaxAge != 0 || err != nil {
+			t.Fatalf("the new master shows %+v: %v", hidden, err)
+		}
+		time.Sleep(3 * time.Minute)
+		b.holds(0, filled)
+	})
+}
+
+func TestRunningSlaveThatStartsOverTakesTheDocumentAgain(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		a := newMember(t, "a", smallSegments, keeping(1)).open()
+		a.outlivesItsRecord()
+		b := a.newSlave("b", smallSegments, keeping(1)).open()
+		b.follows(a)
+		time.Sleep(exchange)
+		b.lists(described, filler)
+		a.machine.SetFault(b.machine, memnet.Fault{Cut: memnet.Stalled})
+		b.losesMaster()
+		a.pushesOut()
+		storetest.Must(t, b.Store().Replica().StartOver(t.Context()))
+		time.Sleep(exchange) // the slave looks at its empty log
+		a.machine.SetFault(b.machine, memnet.Fault{})
+		b.follows(a)
+		time.Sleep(exchange)
+		if b.retains(); b.doubtsLimits() {
+			t.Errorf("conditions: %v", b.Store().Stats().Conditions)
+		}
+	})
+}
+
+func TestDocumentOfAFormerMasterIsReplaced(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		a, b := openPair(t)
+		a.create(described)
+		b.follows(a)
+		abandoned := `{"next":0}` + "\n" + `{"topicConfigTable":{"abandoned":{}}}`
+		d := replication.Document{Name: "about/topics", Data: []byte(abandoned)}
+		storetest.Must(t, b.Replication().ShareDocument(d))
+		time.Sleep(exchange)
+		a.lists(described)
+		b.lists(described)
 	})
 }
 

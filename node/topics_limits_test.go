@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	workqueue "github.com/warmlog/warmlog/group"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
@@ -194,6 +196,18 @@ func TestLimitOfBytesFollowsMessagesOfAnySize(t *testing.T) {
 	})
 }
 
+func TestWrongSizeInAQueueEntryTrimsNothing(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		m := newMember(t, "a", withoutChecks).open()
+		m.create(node.Topic{Name: topic, MaxBytes: 100_000})
+		m.put(0, "kept", 50)
+		m.close()
+		m.overwrite(filepath.Join("consumequeue", topic, "0"), 40*consumequeue.EntrySize+9, 0x08)
+		m.open().retains()
+		m.holds(0, 50)
+	})
+}
+
 func TestRepeatedChecksOfSizesReadOnlyTheChanges(t *testing.T) {
 	long.Slow(t)
 	m := newMember(t, "a", withoutChecks).open()
@@ -268,12 +282,15 @@ func TestChangeOfATopicStopsOnlyTheRemovalsThatItConcerns(t *testing.T) {
 		"a longer age":  {aged, limit(node.Topic{Name: topic, MaxAge: time.Hour}), 0},
 		"more bytes":    {sized, limit(node.Topic{Name: topic, MaxBytes: 1 << 20}), 0},
 		"a shorter age": {aged, limit(node.Topic{Name: topic, MaxAge: time.Second}), 9},
+		"a deletion":    {aged, func(m *member) { storetest.Must(m.t, m.DeleteTopic(m.t.Context(), "brief")) }, 9},
 		"another topic": {aged, func(m *member) { m.create(node.Topic{Name: "t", MaxAge: node.Forever}) }, 9},
 	}, func(t *testing.T, test test) {
 		m := newMember(t, "a", withoutChecks)
 		m.options.Store.Retention.MaxAge = 100 * time.Hour
 		m.options.Store.Events.UnreadExpiring = func(warmlog.ExpiredMessages) { test.change(m) }
-		m.open().create(test.limited)
+		m.open().create(test.limited, node.Topic{Name: "brief", MaxAge: time.Hour})
+		_, err := m.Append(t.Context(), &message.Message{Topic: "brief"})
+		storetest.Must(t, err)
 		m.put(0, "unread", 9)
 		m.commit(0)
 		time.Sleep(2 * time.Minute)

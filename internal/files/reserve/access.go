@@ -49,9 +49,12 @@ func TrimCost(topic string) int64 { return trimBytes + int64(len(topic)) }
 // space that the last run has left.
 func (r *Reserve) TrackTrims(cost *atomic.Int64) { r.trimCost.Store(cost) }
 
+// SetTopicCost adds the disk space by which the entries of a node's topics enlarge their deletions to that need.
+func (r *Reserve) SetTopicCost(bytes int64) { r.topicCost.Store(bytes) }
+
 func (r *Reserve) trimsNeed() int64 {
 	if cost := r.trimCost.Load(); cost != nil {
-		return AllowanceBytes + trimsPerQueue*cost.Load()
+		return AllowanceBytes + trimsPerQueue*cost.Load() + r.topicCost.Load()
 	}
 	return r.trims.held.Load()
 }

@@ -96,6 +96,7 @@ type Reserve struct {
 	entries   entries
 	headroom  atomic.Pointer[atomic.Int64]
 	trimCost  atomic.Pointer[atomic.Int64] // nil before TrackTrims
+	topicCost atomic.Int64                 // see SetTopicCost
 	following atomic.Bool
 	spending  atomic.Bool // stored with mu held
 

@@ -39,22 +39,24 @@ type Catalog struct {
 	inDoubt  atomic.Bool // retention was told so
 	lacks    atomic.Bool // the table lacks records that the log cannot supply
 
+	inherited atomic.Pointer[inheritance] // see hidesChanges
+
 	exchange
 
 	// saving guards the following fields, and is held while the file is written.
 	saving   wake.Mutex
-	file     *progress.File // nil after Close, and if unusable is set
-	unusable error          // why the file cannot be read; never changes after Load
-	saved    mark           // of the file
-	savedAt  time.Time
+	file     *progress.File       // nil after Close, and if unusable is set
+	unusable error                // why the file cannot be read; never changes after Load
+	saved    mark                 // of the file
+	nextSave time.Time            // see pausePerByte
 	loaded   progress.DataVersion // of the table; never changes after Load
 
 	// mu guards the following fields. The table changes together with them.
-	mu      sync.Mutex
-	at      mark
-	rest    progress.Members // the other members of the file
-	since   int64            // a file without a mark has the records with an earlier store time
-	adopted *snapshot        // takes the place of the table at the next Restore
+	mu         sync.Mutex
+	at         mark
+	rest       progress.Members // the other members of the file
+	isOfBroker bool             // the table is that of a file without a mark, and the log has not been read yet
+	adopted    *snapshot        // takes the place of the table at the next Restore
 }
 
 // New returns the catalogue of the store in a directory. It does not access files.
@@ -76,7 +78,7 @@ func (c *Catalog) Load() {
 	case isMarked: // by a broker
 		c.at.Next = -1
 	case stored.Table != nil:
-		c.at, c.since = mark{Next: allRecords, End: allRecords}, stored.Version.Timestamp
+		c.at, c.isOfBroker = mark{Next: allRecords, End: allRecords}, true
 	}
 	c.file, c.saved, c.rest, c.loaded = stored.File, c.at, stored.Rest, stored.Version
 	c.install(c.topics.snapshotOf(&stored.Topics, c.at))
@@ -121,13 +123,32 @@ func (c *Catalog) CheckQueue(topic string, id int32) error {
 		return nil
 	}
 	queues := c.topics.rule(topic).queues
-	if queues == 0 || id < queues || !c.reader.TryCatchUp(c.ctx) || c.lacks.Load() {
+	if queues == 0 || id < queues || c.hidesChanges() || !c.reader.TryCatchUp(c.ctx) || c.lacks.Load() {
 		return nil
 	}
 	if queues = c.topics.rule(topic).queues; queues == 0 || id < queues { // a new master may not have read the change
 		return nil
 	}
 	return fmt.Errorf("%w: QueueID is %d, must be below the %d queues of topic %q", warmlog.ErrInvalid, id, queues, topic)
+}
+
+// inheritance is the queue offset after the records that a master has found in its log, in a term of the store.
+type inheritance struct{ term, end int64 }
+
+// hidesChanges reports whether a new master has records that its slaves have not confirmed yet. The last master may
+// have acknowledged them.
+func (c *Catalog) hidesChanges() bool {
+	q, ok := c.parts.Queues.Find(warmlog.JournalTopic, queue)
+	if !ok {
+		return false
+	}
+	found, term := c.inherited.Load(), c.store.Replica().Term()
+	if found == nil || found.term != term {
+		found = &inheritance{term, q.NextOffset()}
+		c.inherited.Store(found)
+	}
+	confirmed, _ := q.KnownEnd()
+	return confirmed < found.end
 }
 
 // catchUp brings the table and the queues up to the high watermark.
@@ -194,7 +215,10 @@ func (c *Catalog) check() (doubt error) {
 			"while this node runs", errLacksRecords, lack.Path())
 	}
 	lack.Unmark()
-	c.saveIfDue()
+	c.topics.Snapshot() // forgets old deletions
+	if err := c.saveIfDue(c.ctx); err != nil && c.ctx.Err() == nil && c.isNeededByExpired() {
+		c.logger.Error("the topics are not saved, and the log no longer has all their changes", "error", err)
+	}
 	return c.outdated()
 }
 

@@ -55,7 +55,9 @@ func (c *Catalog) Change(
 	if err := c.checkRoom(name, &value); err != nil {
 		return false, err
 	}
-	if former := before.MaxMessages; former > 0 && (after.MaxMessages == 0 || after.MaxMessages > former) {
+	former := before.MaxMessages
+	isRaised := former > 0 && (after.MaxMessages == 0 || after.MaxMessages > former)
+	if isRaised && !c.lacks.Load() { // in doubt the limit has hidden nothing
 		if err := c.parts.TrimToCount(ctx, term, name, former); err != nil { // or the messages would come back
 			return false, err
 		}

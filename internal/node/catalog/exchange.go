@@ -20,7 +20,7 @@ import (
 // would lack an expired record. A change of a topic therefore sends nothing but its record.
 //
 // A slave adopts the snapshot once its log has the last record in it, and applies the later records again. So it does
-// not matter how old a document is, or who has sent it, and that of an abandoned epoch has no effect.
+// not matter how old a document is. A master replaces that of any other node, which may be from an abandoned epoch.
 //
 // A node that lacks records adopts a snapshot at once, also as the master. If the document does not have them, the node
 // replaces it by a request, which each node with a complete table answers.
@@ -107,21 +107,15 @@ func (c *Catalog) compare(ctx context.Context) error {
 	isValid := json.Unmarshal(line, &h) == nil
 	first, _ := c.bounds(ctx)
 	isUsable := isValid && !h.IsRequest && h.Next >= first
+	isNew := d.Version != c.handled
+	fitsLog := isUsable && (h.Next == first || c.reader.Has(ctx, h.Last))
 	switch {
-	case lacks && isUsable && d.Version != c.handled:
-		return c.adoptLocked(ctx, d.Version, h.mark, text)
-	case lacks && isUsable && h.Next > c.next() && c.reader.Has(ctx, h.Last): // now no corrupt record is read again
-		return c.adoptLocked(ctx, d.Version, h.mark, text)
-	case lacks:
-		if !h.IsRequest && (!exists || !isUsable || h.Next <= c.next()) {
-			c.sendLocked(header{IsRequest: true}, nil)
-		}
-	case h.IsRequest, c.replication.IsMaster() && !isUsable:
+	case !lacks && (h.IsRequest || c.replication.IsMaster()): // that of a former master can have abandoned changes
 		c.publishLocked()
-	case c.replication.IsMaster(), !isUsable:
-		c.handled = d.Version
-	case h.Next == first || c.reader.Has(ctx, h.Last):
+	case isNew && (fitsLog || lacks && isUsable), lacks && fitsLog && h.Next > c.next():
 		return c.adoptLocked(ctx, d.Version, h.mark, text)
+	case lacks && !h.IsRequest && (!isUsable || h.Next <= c.next()):
+		c.sendLocked(header{IsRequest: true}, nil)
 	}
 	return nil
 }
@@ -158,7 +152,9 @@ func (c *Catalog) outdated() error {
 	c.exchanging.Lock()
 	defer c.exchanging.Unlock()
 	if c.replication.IsMaster() {
-		c.hasGoal = false
+		if c.hasGoal = false; c.hidesChanges() {
+			return errors.New("the limits of topics may have changed: no slave has confirmed the end of the log")
+		}
 		return private.Of(c.replication).Outdated(Document)
 	}
 	master := c.replication.Others(nil)

@@ -21,6 +21,8 @@ type Keeper struct {
 	Doubt func() error
 	// Offered returns the values of Limits.MaxAge that topics are about to get. It may be nil.
 	Offered func() map[string]time.Duration
+	// ShowsAges is that of [retention.TopicLimits].
+	ShowsAges bool
 
 	mu      wake.Mutex
 	version int64 // the result of Topics.LimitsVersion that retention has, or -1 if it has other limits; guarded by mu
@@ -66,6 +68,7 @@ func (k *Keeper) applyLocked() (changed bool) {
 	}
 	manager := parts.Of(k.Store).Retention
 	limits, before := k.Topics.limits(), manager.Limits().TopicMaxAge
+	limits.ShowsAges = k.ShowsAges
 	lengthenAges(limits.Ages, offered, manager.Configured())
 	manager.SetTopicLimits(limits)
 	if k.version = version; len(offered) > 0 {

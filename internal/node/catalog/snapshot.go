@@ -120,29 +120,31 @@ func (c *Catalog) saveIf(ctx context.Context, isDue func(saved, now mark) bool) 
 	if err == nil {
 		err = c.file.Save(text)
 	}
-	if c.savedAt = time.Now(); err == nil {
-		c.saved = at
-	} else if wasAdopted {
-		c.isAdopted.Store(true)
+	if err != nil {
+		c.isAdopted.CompareAndSwap(false, wasAdopted)
+		return err
 	}
-	return err
+	c.saved = at
+	c.nextSave = time.Now().Add(time.Duration(max(len(text)-smallFile, 0)) * pausePerByte)
+	return nil
 }
 
-// pausePerByte limits the rate of periodic saves to 100 KB/s. A table of 100,000 topics is written every five minutes.
-const pausePerByte = 10 * time.Microsecond
+// A file of more than smallFile bytes is saved without need at 100 KB/s at most. One with 100,000 topics is then written
+// every five minutes.
+const (
+	smallFile    = 128 << 10
+	pausePerByte = 10 * time.Microsecond
+)
 
-// saveIfDue is save, unless the last one was only a moment ago. That keeps the replay after a crash short.
-func (c *Catalog) saveIfDue() {
+// saveIfDue is save, unless that of a large file was only a moment ago. It keeps the replay after a crash short.
+func (c *Catalog) saveIfDue(ctx context.Context) error {
 	c.saving.Lock()
-	pause := time.Second + time.Duration(c.topics.Size().Bytes)*pausePerByte
-	isDue := time.Since(c.savedAt) >= pause
+	isDue := !time.Now().Before(c.nextSave)
 	c.saving.Unlock()
-	if !isDue {
-		return
+	if !isDue && !c.isNeededByExpired() {
+		return nil
 	}
-	if err := c.save(c.ctx); err != nil && c.ctx.Err() == nil && c.isNeededByExpired() {
-		c.logger.Error("the topics are not saved, and the log no longer has all their changes", "error", err)
-	}
+	return c.save(ctx)
 }
 
 // hasChanged reports whether the table differs from the file that Load has found.

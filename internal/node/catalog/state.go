@@ -47,10 +47,11 @@ func (c *Catalog) recordOf(name string, before Entry[progress.Topic], after *pro
 	return &message.Message{Topic: warmlog.JournalTopic, QueueID: queue, Body: body}
 }
 
-// decodeEntry returns the entry in a record. A deletion leaves no stamp: unlike a broker, a node merges no tables.
+// decodeEntry returns the entry in a record. A deletion keeps its stamp, because a broker that opens the store
+// takes the record with the highest one.
 func decodeEntry(name string, raw RawEntry) (Entry[progress.Topic], error) {
 	if raw.Value == nil {
-		return Entry[progress.Topic]{}, nil
+		return Entry[progress.Topic]{Stamp: raw.Stamp}, nil
 	}
 	topic, err := DecodeTopic(name, raw.Value)
 	if err != nil {
@@ -68,7 +69,7 @@ func (c state) Restore(ctx context.Context) (from int64) {
 	c.mu.Lock()
 	if c.adopted != nil {
 		c.install(c.adopted)
-		c.adopted, c.since = nil, 0
+		c.adopted, c.isOfBroker = nil, false
 	}
 	last := c.at.Last
 	c.mu.Unlock()
@@ -87,8 +88,8 @@ func (c state) Apply(v *message.View) error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if changes && err == nil && v.StoreTimestamp() >= c.since {
-		c.since = 0
+	// The table of a broker can have later changes that have no record.
+	if changes && err == nil && (!c.isOfBroker || after.Stamp > c.topics.Entry(r.Name).Stamp) {
 		c.put(r.Name, after, v.StoreTimestamp())
 	}
 	if v.QueueOffset() <= c.at.Next {
@@ -106,15 +107,21 @@ func (c *Catalog) put(name string, e Entry[progress.Topic], at int64) {
 // Settle finds out whether the table lacks records.
 func (c state) Settle(ctx context.Context, skippedEnd int64) {
 	first, end := c.bounds(ctx)
+	if first == allRecords {
+		c.reader.Rewind() // so that the next reader tries again
+	}
+	// A deletion has the entry in a record of its own, which is smaller than twice that entry.
+	c.parts.Reserve.SetTopicCost(2 * int64(c.topics.Size().Bytes))
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.isOfBroker = false
 	if c.at.Next > end { // so that records which expire unread do not count as included
-		c.at.Next, c.at.Last, c.since = end, statelog.RecordID{}, 0
+		c.at.Next, c.at.Last = end, statelog.RecordID{}
 	}
 	if c.at.End == allRecords {
 		c.at.End = c.parts.Log.Max()
 	}
-	c.lacks.Store(c.at.Next < first || skippedEnd > 0 && c.at.Next < end)
+	c.lacks.Store(first == allRecords || c.at.Next < first || skippedEnd > 0 && c.at.Next < end)
 }
 
 // bounds returns the queue offsets of the first confirmed record in the log, and after the last one. If they cannot be
@@ -205,7 +212,7 @@ func (c *Catalog) takeBack(ctx context.Context, off int64) error {
 	return c.saveIf(ctx, func(saved, _ mark) bool { return saved.End > off })
 }
 
-// Snapshot saves the file, and replaces the document if a node that copies the log would need more than it has.
+// Snapshot replaces the file and the document if they lack a record of the oldest segment.
 func (c state) Snapshot(statelog.Mark) func(context.Context) error {
 	if !c.isUsed() {
 		return nil
@@ -218,9 +225,10 @@ func (c state) Snapshot(statelog.Mark) func(context.Context) error {
 		if leaving > c.published.Load() {
 			c.publish()
 		}
-		if err := c.save(ctx); err != nil && c.savedNext() < leaving {
-			return err
+		if c.savedNext() < leaving {
+			return c.save(ctx)
 		}
+		_ = c.saveIfDue(ctx) // for the archive; the log has the changes
 		return nil
 	}
 }

@@ -77,9 +77,9 @@ func (n *Node) HandOver(ctx context.Context) error {
 func (n *Node) leadLoop() {
 	for n.replication.Ready(n.ctx) == nil && n.ctx.Err() == nil {
 		n.router.AnnounceLeader()
-		n.catalog.Lead()
 		n.offsets.Prepare(n.collectOffsets)
 		n.watching.Request()
+		n.catalog.Lead()
 		_ = n.replication.WaitSuperseded(n.ctx) // fails if the node closes
 		n.watching.Request()
 	}

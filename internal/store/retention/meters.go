@@ -2,11 +2,14 @@ package retention
 
 import (
 	"context"
+	"errors"
 	"maps"
+	"slices"
 
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/store/view"
+	"github.com/warmlog/warmlog/message"
 )
 
 // meters compare queues with their sizes, by the generation of each queue. With them, a check reads only the entries
@@ -79,16 +82,20 @@ func (m *meter) cover(ctx context.Context, q view.Queue, low, end int64) error {
 	// From the end on, so that the size limits the reads.
 	var added int64
 	for off := end; off > m.to; {
-		sizes, err := readSizes(ctx, q, max(m.to, off-sizesPerRead), off)
+		sizes, err := readSizes(q, max(m.to, off-sizesPerRead), off)
 		if err != nil {
 			return err
 		}
-		for i := len(sizes) - 1; i >= 0; i, off = i-1, off-1 {
-			if added+sizes[i] > m.size.Bytes && off < end {
+		for _, listed := range slices.Backward(sizes) {
+			size, err := m.sizeOf(ctx, q, off-1, listed)
+			if err != nil {
+				return err
+			}
+			if added+size > m.size.Bytes && off < end {
 				m.from, m.to, m.bytes = off, end, added
 				return nil
 			}
-			added += sizes[i]
+			added, off = added+size, off-1
 		}
 	}
 	m.to, m.bytes = end, m.bytes+added
@@ -98,43 +105,55 @@ func (m *meter) cover(ctx context.Context, q view.Queue, low, end int64) error {
 // dropOldest takes the oldest messages off the meter while a condition holds, which it does not for an empty one.
 func (m *meter) dropOldest(ctx context.Context, q view.Queue, while func() bool) error {
 	for while() {
-		sizes, err := readSizes(ctx, q, m.from, min(m.from+sizesPerRead, m.to))
+		sizes, err := readSizes(q, m.from, min(m.from+sizesPerRead, m.to))
 		if err != nil {
 			return err
 		}
 		for i := 0; i < len(sizes) && while(); i++ {
-			m.from, m.bytes = m.from+1, m.bytes-sizes[i]
+			size, err := m.sizeOf(ctx, q, m.from, sizes[i])
+			if err != nil {
+				return err
+			}
+			m.from, m.bytes = m.from+1, m.bytes-size
 		}
 	}
 	return nil
 }
 
+// trustedShare is the part of a size up to which the entry of a message is trusted. Entries have no checksum, and one
+// with a wrong size could make a trim remove the whole queue.
+const trustedShare = 16
+
+// sizeOf returns the size of a message whose entry lists one, or has none if that is 0. A corrupt record has no size.
+func (m *meter) sizeOf(ctx context.Context, q view.Queue, off, listed int64) (int64, error) {
+	if listed > 0 && listed <= m.size.Bytes/trustedShare {
+		return listed, nil
+	}
+	v, err := q.Reader().Header(ctx, off)
+	if errors.Is(err, message.ErrCorrupt) {
+		return 0, nil
+	} else if err != nil {
+		return 0, err
+	}
+	return int64(v.Size()), nil
+}
+
 // sizesPerRead is the number of entries that a meter reads at once.
 const sizesPerRead = 4096
 
-// readSizes returns the sizes of the records of the messages between two offsets. A lost message has none.
-func readSizes(ctx context.Context, q view.Queue, from, to int64) ([]int64, error) {
-	sizes := make([]int64, 0, to-from)
+// readSizes returns the sizes in the entries of the messages between two offsets, and 0 for a missing entry.
+func readSizes(q view.Queue, from, to int64) (sizes []int64, err error) {
+	sizes = make([]int64, to-from)
 	var entries []byte
-	for off := from; off < to; {
-		var err error
+	for off := from; off < to; off += max(int64(len(entries)/consumequeue.EntrySize), 1) {
 		if entries, err = q.Entries(off, to-off, entries); err != nil {
 			return nil, err
 		}
-		if len(entries) == 0 { // a read of the message rebuilds its entry
-			v, err := q.Reader().Read(ctx, off)
-			if err != nil {
-				return nil, err
+		for i := range int64(len(entries) / consumequeue.EntrySize) {
+			if e := consumequeue.Decode(entries[i*consumequeue.EntrySize:]); e.Real() {
+				sizes[off-from+i] = int64(e.Size)
 			}
-			sizes, off = append(sizes, int64(v.Size())), off+1
-		}
-		for at := 0; at < len(entries); at, off = at+consumequeue.EntrySize, off+1 {
-			var size int64
-			if e := consumequeue.Decode(entries[at:]); e.Real() {
-				size = int64(e.Size)
-			}
-			sizes = append(sizes, size)
 		}
 	}
-	return sizes, ctx.Err()
+	return sizes, nil
 }

@@ -126,6 +126,7 @@ func (r *run) begin(ctx context.Context) error {
 	o := &r.options
 	if r.repairs.Swap(false) {
 		clear(r.heads)
+		clear(r.meters)
 		o.Timeline.Renew()
 	}
 	// Within Host.WhileOpen, a wait for the repair of a trim record could block that repair.

@@ -2,6 +2,7 @@ package retention
 
 import (
 	"maps"
+	"slices"
 	"time"
 )
 
@@ -14,6 +15,8 @@ type TopicLimits struct {
 	// Ages replace the entries of Limits.TopicMaxAge.
 	Ages  map[string]time.Duration
 	Sizes map[string]Size
+	// ShowsAges is set if [Manager.Shown] has the ages, as programs that embed a broker expect.
+	ShowsAges bool
 }
 
 // Size limits each queue of a topic. 0: no limit.
@@ -43,21 +46,31 @@ func (r *run) areAgesOutdated() bool {
 // Configured returns the limits without the catalogue. The caller must not change their map and slice.
 func (m *Manager) Configured() Limits { return *m.configured.Load() }
 
+// Shown returns the limits for the user. The caller must not change their map and slice.
+func (m *Manager) Shown() Limits {
+	if m.topics.Load().ShowsAges {
+		return m.Limits()
+	}
+	return m.Configured()
+}
+
 // HasSizes reports whether a topic has a [Size].
 func (m *Manager) HasSizes() bool { return len(m.topics.Load().Sizes) > 0 }
 
-// configure replaces the limits of the options. A user may pass those that [Manager.Limits] has returned. Their ages
+// configure replaces the limits of the options. A user may pass those that [Manager.Shown] has returned. Their ages
 // from the catalogue are left out, because they must end when the catalogue changes.
 func (m *Manager) configure(l Limits) {
 	m.limitsMu.Lock()
 	defer m.limitsMu.Unlock()
-	for topic, age := range m.topics.Load().Ages {
-		if given, ok := l.TopicMaxAge[topic]; !ok || given != age {
+	topics := m.topics.Load()
+	for topic, given := range l.TopicMaxAge {
+		if age, ok := topics.Ages[topic]; !topics.ShowsAges || !ok || given != age {
 			continue
 		}
-		delete(l.TopicMaxAge, topic)
 		if former, ok := m.configured.Load().TopicMaxAge[topic]; ok {
 			l.TopicMaxAge[topic] = former
+		} else {
+			delete(l.TopicMaxAge, topic)
 		}
 	}
 	m.configured.Store(&l)
@@ -75,12 +88,24 @@ func (m *Manager) SetTopicLimits(t TopicLimits) {
 	for _, ages := range [...]map[string]time.Duration{before.TopicMaxAge, after.TopicMaxAge} {
 		for topic := range ages {
 			old := before.ageOf(topic)
-			if longerAge(old, after.ageOf(topic)) != old && len(m.options.Queues.IDs(topic)) > 0 {
+			if longerAge(old, after.ageOf(topic)) != old && m.mayHaveMessages(topic) {
 				m.lengthened.Add(1)
 				return
 			}
 		}
 	}
+}
+
+// mayHaveMessages returns false for a topic that is new or deleted. It reads nothing.
+func (m *Manager) mayHaveMessages(topic string) bool {
+	return slices.ContainsFunc(m.options.Queues.IDs(topic), func(id int32) bool {
+		q, exists := m.options.Queues.Find(topic, id)
+		if !exists {
+			return false
+		}
+		end, isKnown := q.KnownEnd()
+		return end > 0 || !isKnown
+	})
 }
 
 func (m *Manager) combineLocked() {
