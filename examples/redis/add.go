@@ -1,86 +1,101 @@
 package main
 
 import (
-	"cmp"
-	"context"
+	"math"
 	"slices"
 
 	"github.com/tidwall/redcon"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/node"
 )
 
-const maxEntry = 4 << 20 // bytes; the default limit of a store
+const (
+	maxEntry    = 4 << 20 // bytes; the default limit of a store
+	messageCost = 512     // bytes of a message and its record, without the body
+)
 
-// addition is a run of XADDs for one stream. The XADDs of a pipeline are collected until another reply is due. Each
-// run is then one append, and all of them wait together for the disk and the slave.
+// addition is a run of XADDs with the same stream and MAXLEN. The XADDs of a pipeline are collected until another reply
+// is due. Each run is then one append, and all of them wait together for the disk and the slave.
 type addition struct {
+	topic   string
+	maxLen  int64 // 0: none
 	entries []*message.Message
-	first   id
-	wait    func(context.Context) error
+	first   int64 // the offset of the first entry
 	refused refusal
 }
 
 // XADD key [MAXLEN | MINID [= | ~] threshold] * field value ...
 func (c *client) xadd() {
-	topic, limit := nameOf(c.args.text()), c.args.limit()
-	require(c.args.has("*"), "ERR the ID must be *, and only MAXLEN or MINID may precede it")
-	require(len(c.args) > 0 && len(c.args)%2 == 0, "ERR wrong number of arguments")
-	at := len(c.bodies)
-	c.bodies = redcon.AppendArray(c.bodies, len(c.args)) // a body is the list of fields as a reply has it
+	c.args.atLeast(4)
+	next, limit := addition{topic: nameOf(c.args.text())}, c.args.limit()
+	require(c.args.has("*"), "ERR the ID of XADD must be *, and only MAXLEN or MINID may precede it")
+	require(len(c.args) > 0 && len(c.args)%2 == 0, badArity)
+	size := 16
 	for _, word := range c.args {
-		c.bodies = redcon.AppendBulk(c.bodies, word)
+		size += len(word) + 16
 	}
-	require(len(c.bodies)-at <= maxEntry, "ERR the entry has more than 4 MiB")
-	if n := len(c.additions); n == 0 || c.additions[n-1].entries[0].Topic != topic {
-		c.additions = append(c.additions, addition{})
+	c.reserve(messageCost + 3*size)                                // the store copies the body twice
+	body := redcon.AppendArray(make([]byte, 0, size), len(c.args)) // the list of fields as a reply has it
+	for _, word := range c.args {
+		body = redcon.AppendBulk(body, word)
+	}
+	require(len(body) <= maxEntry, "ERR the entry of XADD has more than 4 MiB")
+	if limit != nil && limit.maxLen > 0 && limit.maxLen < math.MaxInt64 { // the topic can keep this limit
+		next.maxLen, limit = limit.maxLen, nil
+	}
+	if n := len(c.additions); n == 0 || c.additions[n-1].topic != next.topic || c.additions[n-1].maxLen != next.maxLen {
+		c.additions = append(c.additions, next)
 	}
 	run := &c.additions[len(c.additions)-1]
-	run.entries = append(run.entries, &message.Message{Topic: topic, Body: c.bodies[at:]})
+	run.entries = append(run.entries, &message.Message{Topic: next.topic, Body: body})
 	if limit != nil {
 		c.settle()
-		try(func() { c.trim(topic, limit) }) // the entry counts anyway, and the next XADD makes up for a failure
+		try(func() { c.trim(next.topic, limit) }) // the entry counts anyway, and the next XADD makes up for a failure
 	}
 }
 
 // settle appends the collected entries, and replies to their commands.
 func (c *client) settle() {
 	for i := range c.additions {
-		c.additions[i].refused = try(func() { c.add(&c.additions[i]) })
-	}
-	var failure refusal // of a wait; the later ones would only fail after the same time
-	for _, run := range c.additions {
-		if run.refused == "" && failure == "" {
-			failure = try(func() { check(run.wait(c.ctx)) })
+		if refused := try(func() { c.add(&c.additions[i]) }); refused != "" {
+			c.additions[i].refused = refused
 		}
-		for i := range uint64(len(run.entries)) {
-			if refused := cmp.Or(run.refused, failure); refused != "" {
-				c.refuse(refused)
+	}
+	c.appending.Wait()
+	for _, run := range c.additions {
+		for i, m := range run.entries {
+			if run.refused != "" {
+				c.refuse(run.refused)
 			} else {
-				c.id(id{run.first.ms, run.first.seq + i})
+				c.id(id{uint64(m.BornTimestamp), uint64(run.first) + uint64(i)})
 			}
 		}
 	}
-	c.additions, c.bodies, c.replyAt = slices.Delete(c.additions, 0, len(c.additions)), emptied(c.bodies), len(c.out)
+	c.additions, c.replyAt = slices.Delete(c.additions, 0, len(c.additions)), len(c.out)
 }
 
 // add appends a run. Its time is not below that of the previous entry, whatever the clock shows.
 func (c *client) add(run *addition) {
-	topic := run.entries[0].Topic
-	h := c.lock(topic)
+	h := c.lock(run.topic)
 	defer h.Unlock()
-	ms, isKnown := h.lastTimes[topic]
-	if !isKnown {
-		marked := must(c.marker.Position(c.ctx, topic, 0))
-		c.confirm() // a new master hides its last entries until a slave has them
-		ms = max(int64(c.lastID(topic).ms), marked.Version, unknownTime+1)
+	s := c.load(h, run.topic)
+	if s.maxLen != run.maxLen { // in Redis, the limit belongs to the command
+		c.sync()                // the former limit must have met the former entries
+		s.maxLen = unknownLimit // a change that fails can take effect
+		c.change(run.topic, func(t *node.Topic) { t.MaxMessages = run.maxLen })
+		s.maxLen = run.maxLen
 	}
-	ms = max(ms, c.store.Now().UnixMilli())
+	s.lastTime = max(s.lastTime, c.store.Now().UnixMilli())
 	for _, m := range run.entries {
-		m.BornTimestamp = ms
+		m.BornTimestamp = s.lastTime
 	}
-	placed, wait, err := c.store.Replica().Submit(c.ctx, h.term, warmlog.Ordinary, run.entries...)
-	check(err)
-	h.lastTimes[topic], run.first, run.wait = ms, id{uint64(ms), uint64(placed[0].QueueOffset)}, wait
+	c.appending.Add(1)
+	c.node.PutAsync(c.ctx, warmlog.PutOptions{}, func(placed []warmlog.Appended, err error) {
+		if run.refused = refusalOf(err); err == nil {
+			run.first = placed[0].QueueOffset
+		}
+		c.appending.Done()
+	}, run.entries...)
 }

@@ -10,8 +10,13 @@ import (
 // arguments are the words of a command. The methods consume them, and end the command if one is missing or invalid.
 type arguments [][]byte
 
+// badArity gets the name of the command when it is sent.
+const badArity refusal = "ERR wrong number of arguments"
+
+func (a *arguments) atLeast(n int) { require(len(*a) >= n, badArity) }
+
 func (a *arguments) text() string {
-	require(len(*a) > 0, "ERR wrong number of arguments")
+	a.atLeast(1)
 	word := (*a)[0]
 	*a = (*a)[1:]
 	return string(word)
@@ -26,21 +31,31 @@ func (a *arguments) has(keyword string) bool {
 	return found
 }
 
+func (a *arguments) beginsWithLetter() bool { return len((*a)[0]) > 0 && (*a)[0][0] >= 'A' }
+
 // end refuses further words.
 func (a *arguments) end() {
 	if len(*a) > 0 {
-		check(fmt.Errorf("syntax error at %.64q", a.text()))
+		check(fmt.Errorf("syntax error, or an unsupported option, at '%.64s'", a.text()))
 	}
 }
 
 func (a *arguments) number(name string, lowest int64) int64 {
 	n, err := strconv.ParseInt(a.text(), 10, 64)
-	require(err == nil && n >= lowest, refusal("ERR "+name+" is not an integer or out of range"))
+	if err != nil || n < lowest {
+		panic(refusal("ERR " + name + " is not an integer or out of range"))
+	}
 	return n
 }
 
 // amount returns a number, and 0 for a negative one.
 func (a *arguments) amount(name string) int64 { return max(a.number(name, math.MinInt64), 0) }
+
+func (a *arguments) consumer() string {
+	name := a.text()
+	require(len(name) <= 255, "ERR the name of the consumer has more than 255 bytes")
+	return name
+}
 
 func (a *arguments) id() id { return parseID(a.text(), 0) }
 

@@ -95,6 +95,44 @@ func (p *process) limitMemory(bytes int) *process {
 	return p
 }
 
+// watchMemory samples the anonymous memory until the returned function is called, which returns its peak in MiB.
+func (p *process) watchMemory() func() float64 {
+	peak := make(chan float64)
+	go func() {
+		for highest := 0.0; ; {
+			status, _ := os.ReadFile(p.proc("status")) // a killed process has no such line
+			var kib float64
+			_, rest, _ := strings.Cut(string(status), "RssAnon:")
+			_, _ = fmt.Sscan(rest, &kib)
+			select {
+			case peak <- highest:
+				return
+			case <-time.After(10 * time.Millisecond):
+				highest = max(highest, kib/1024)
+			}
+		}
+	}()
+	return sync.OnceValue(func() float64 { return <-peak })
+}
+
+// BenchmarkWrittenBytes reports what a client that waits for each reply makes the server write to its disk.
+func BenchmarkWrittenBytes(b *testing.B) {
+	const entries = 20_000
+	for _, limit := range []string{"", "MAXLEN 100", "MAXLEN ~ 100"} {
+		b.Run(cmp.Or(limit, "unlimited"), func(b *testing.B) {
+			p := newProcess(b).start()
+			c, add := dial(b, p.address), "XADD s "+limit+" * f "+strings.Repeat("x", 100)
+			c.do(add) // it creates the files
+			before := field(b, p.proc("io"), "\nwrite_bytes:")
+			for range entries {
+				c.do(add)
+			}
+			b.ReportMetric(0, "ns/op")
+			b.ReportMetric((field(b, p.proc("io"), "\nwrite_bytes:")-before)/entries, "written-B/entry")
+		})
+	}
+}
+
 func BenchmarkDrain(b *testing.B) {
 	const memory, size, consumers = 100 << 20, 1 << 10, 4
 	const entries = 10 * memory / size
@@ -117,18 +155,16 @@ func BenchmarkDrain(b *testing.B) {
 				consumer := dial(b, master.address)
 				all.Go(func() { acked.Add(drain(consumer, fmt.Sprint(i))) })
 			}
-			peak := 0.0
-			await(b, "the end of the stream", func() bool {
-				peak = max(peak, field(b, master.proc("status"), "RssAnon:")/1024)
-				time.Sleep(10 * time.Millisecond)
-				return acked.Load() == entries || b.Failed()
-			})
-			seconds := time.Since(began).Seconds()
+			peak := master.watchMemory()
 			all.Wait()
+			seconds := time.Since(began).Seconds()
+			if acked.Load() != entries {
+				b.Errorf("%d of %d entries were acknowledged", acked.Load(), entries)
+			}
 			b.ReportMetric(0, "ns/op")
 			b.ReportMetric(entries/seconds, "entries/s")
 			b.ReportMetric((master.cpu()-cpu)/entries, "cpu-µs/entry")
-			b.ReportMetric(peak, "peak-anonymous-MiB")
+			b.ReportMetric(peak(), "peak-anonymous-MiB")
 			b.ReportMetric((field(b, master.proc("io"), "read_bytes:")-disk)/(1<<20), "master-disk-MiB")
 		})
 	}

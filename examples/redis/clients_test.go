@@ -108,6 +108,33 @@ func TestGoRedis(t *testing.T) {
 	}
 }
 
+// These are the calls with which watermill-redisstream takes over from a dead consumer, and then deletes it.
+func TestGoRedisRecoversTheEntriesOfADeadConsumer(t *testing.T) {
+	t.Parallel()
+	address, ctx := alone(t), t.Context()
+	for _, protocol := range []int{2, 3} {
+		r := redis.NewClient(&redis.Options{Addr: address, Protocol: protocol, ReadTimeout: patience})
+		defer r.Close()
+		key := fmt.Sprint("s", protocol)
+		ok(t, r.XGroupCreateMkStream(ctx, key, "g", "0").Err())
+		added := r.XAdd(ctx, &redis.XAddArgs{Stream: key, Values: []string{"n", "1"}}).Val()
+		ok(t, r.XReadGroup(ctx, &redis.XReadGroupArgs{Group: "g", Consumer: "dead", Streams: []string{key, ">"}}).Err())
+		const idle = 5 * time.Millisecond
+		list := &redis.XPendingExtArgs{Stream: key, Group: "g", Idle: idle, Start: "0", End: "+", Count: 100}
+		await(t, "an idle entry", func() bool { return len(must(r.XPendingExt(ctx, list).Result())) == 1 })
+		claim := &redis.XClaimArgs{Stream: key, Group: "g", Consumer: "heir", MinIdle: idle, Messages: []string{added}}
+		claimed, consumers := r.XClaim(ctx, claim).Val(), r.XInfoConsumers(ctx, key, "g").Val()
+		if claimed[0].Values["n"] != "1" || consumers[0].Pending != 0 || consumers[0].Idle < idle {
+			t.Errorf("RESP%d: %v, %v", protocol, claimed, consumers)
+		}
+		ok(t, r.XGroupDelConsumer(ctx, key, "g", consumers[0].Name).Err())
+		groups, stream := r.XInfoGroups(ctx, key).Val(), r.XInfoStream(ctx, key).Val()
+		if groups[0].Consumers != 1 || groups[0].Pending != 1 || stream.LastEntry.ID != added {
+			t.Errorf("RESP%d: %v, %v", protocol, groups, stream)
+		}
+	}
+}
+
 func TestRedisPy(t *testing.T) {
 	t.Parallel()
 	for _, python := range []string{"/usr/bin/python3", "python3"} {

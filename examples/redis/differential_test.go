@@ -105,12 +105,12 @@ func (s *sequence) streams(alternatives ...string) []word {
 
 // command returns a random command for a key, in parts.
 func (s *sequence) command(key string) [][]word {
-	group, consumer := s.oneOf("g", "g", "\x00/"+strings.Repeat("g", 300)), s.oneOf("ann", "bob", "", "\xff\x00")
+	group, consumer := s.oneOf("g", "g", "G 1", "\x00/"+strings.Repeat("g", 300)), s.oneOf("ann", "bob", "", "\xff\x00")
 	idle := s.oneOf("0", "0", "-5", "3600000")
-	switch n := s.IntN(100); {
+	switch n := s.IntN(120); {
 	case n < 30:
 		fields := same("n", strconv.Itoa(len(s.history)))
-		return [][]word{same("XADD", key), s.sometimes(3, s.limit(key)), same("*"), fields,
+		return [][]word{same("XADD", key), s.sometimes(8, s.limit(key)), same("*"), fields,
 			s.sometimes(30, same("\x00\r\n", "", "n", "\xff\x01\x02"))}
 	case n < 33:
 		return [][]word{same("xlen", key)}
@@ -137,6 +137,17 @@ func (s *sequence) command(key string) [][]word {
 	case n < 93:
 		return [][]word{same("XPENDING", key), group, s.sometimes(20, same("IDLE"), idle),
 			s.bound(key, "-"), s.bound(key, "+"), s.count(), s.sometimes(40, consumer)}
+	case n < 102:
+		return [][]word{same("XCLAIM", key), group, consumer, idle, s.id(key, "0", "5-1"),
+			s.sometimes(70, s.id(key, "5-0"), s.id(key, "7")), s.sometimes(30, same("JUSTID"))}
+	case n < 104:
+		return [][]word{same("XGROUP", "DELCONSUMER", key), group, consumer}
+	case n < 107:
+		return [][]word{same("XINFO", "STREAM", key)}
+	case n < 110:
+		return [][]word{same("XINFO", "GROUPS", key)}
+	case n < 113:
+		return [][]word{same("XINFO", "CONSUMERS", key), group}
 	}
 	return [][]word{same("XAUTOCLAIM", key), group, consumer, idle, s.bound(key, "0"),
 		s.sometimes(70, same("COUNT"), s.count()), s.sometimes(30, same("JUSTID"))}
@@ -165,6 +176,9 @@ func (s *sequence) step() {
 			}
 		}
 	}
+	if name == "XINFO" && replies[0].kind != '-' && replies[1].kind != '-' {
+		excuse(replies[0], replies[1], s.length(key) < len(s.ids[key]))
+	}
 	switch {
 	case name == "XADD" && replies[0].kind == '$':
 		added := word{replies[0].text, replies[1].text}
@@ -180,12 +194,35 @@ func (s *sequence) step() {
 	}
 }
 
-// equal compares two replies. Of errors only the codes count.
+// excuse makes the fields of XINFO equal that README.md lists as different.
+func excuse(redis, ours value, isTrimmed bool) {
+	for i := range min(len(redis.items), len(ours.items)) {
+		if field := redis.items[i]; field.kind != '$' {
+			excuse(field, ours.items[i], isTrimmed)
+		} else if i%2 == 0 && i+1 < min(len(redis.items), len(ours.items)) {
+			isCounter, isUnknown := field.text == "lag" || field.text == "entries-read", redis.items[i+1].kind != ':'
+			isRough := isCounter && ours.items[i+1].kind == ':' && (isTrimmed || isUnknown)
+			if isRough || field.text == "idle" || strings.HasPrefix(field.text, "radix-") {
+				redis.items[i+1] = ours.items[i+1]
+			}
+		}
+	}
+}
+
+func (s *sequence) length(key string) int {
+	reply, err := s.servers[0].call("XLEN", key)
+	ok(s.t, err)
+	n, err := strconv.Atoi(reply.text)
+	ok(s.t, err)
+	return n
+}
+
+// equal compares two replies. Of errors only the codes count, except for a wrong number of arguments.
 func (s *sequence) equal(redis, ours value) bool {
 	switch {
 	case redis.kind != ours.kind:
 		return false
-	case redis.kind == '-':
+	case redis.kind == '-' && !strings.Contains(redis.text, "wrong number of arguments for '"):
 		return redis.code() == ours.code()
 	case redis.text != ours.text && !s.pairs[word{redis.text, ours.text}]:
 		return false

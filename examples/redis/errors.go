@@ -3,6 +3,8 @@ package main
 import (
 	"context"
 	"errors"
+	"os"
+	"strings"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/group"
@@ -38,21 +40,44 @@ func must[T any](value T, err error) T {
 	return value
 }
 
-// check ends the command if the store has failed, with the code that clients know for the error.
+// check ends the command if the store has failed.
 func check(err error) {
+	if err != nil {
+		panic(refusalOf(err))
+	}
+}
+
+// refusalOf returns the reply for an error, with the code that clients know for it, or "" for nil.
+func refusalOf(err error) refusal {
+	code := "ERR "
 	switch {
 	case err == nil:
+		return ""
 	case errors.Is(err, group.ErrNoPosition):
-		panic(noGroup)
+		return "NOGROUP the consumer group this client was blocked on no longer exists"
 	case errors.Is(err, replication.ErrStarting):
-		panic(refusal("LOADING " + err.Error()))
+		code = "LOADING "
 	case errors.Is(err, warmlog.ErrRole):
-		panic(refusal("READONLY " + err.Error()))
+		code = "READONLY "
 	case errors.Is(err, replication.ErrTooFew), errors.Is(err, replication.ErrNotHeld):
-		panic(refusal("NOREPLICAS " + err.Error()))
+		code = "NOREPLICAS "
 	case errors.Is(err, context.DeadlineExceeded):
-		panic(refusal("NOREPLICAS no slave has confirmed the write in time; it may still take effect"))
-	default:
-		panic(refusal("ERR " + err.Error()))
+		return "NOREPLICAS no slave has confirmed the write in time; it may still take effect"
 	}
+	return refusal(code + asCommands.Replace(err.Error()))
+}
+
+// asCommands turns the calls that warmlog's errors recommend into the commands of this server.
+var asCommands = strings.NewReplacer(
+	"Node.SetAcks lowers the number of the group, and Node.LowerAcks", "CONFIG SET "+acksSetting+" lowers the number",
+	"Node.SetAcks", "CONFIG SET "+acksSetting,
+	"Node.Promote", "REPLICAOF NO ONE",
+	"a forced promotion", "REPLICAOF NO ONE FORCE")
+
+// logWriter does that for the log.
+type logWriter struct{}
+
+func (logWriter) Write(p []byte) (int, error) {
+	_, err := os.Stderr.WriteString(asCommands.Replace(string(p)))
+	return len(p), err
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -85,7 +86,10 @@ func TestPromotionKeepsGroupsAndDeletions(t *testing.T) {
 
 	master.kill()
 	s.want("+OK", "REPLICAOF NO ONE")
-	s.want("-NOREPLICAS", "XADD s * n 4")
+	s.send("XADD s * n 4")
+	if v := s.next(); v.code() != "NOREPLICAS" || !strings.Contains(v.text, "; CONFIG SET min-replicas-to-write ") {
+		t.Errorf("without a slave the reply is %s", v)
+	}
 	s.want("+OK", "CONFIG SET min-replicas-to-write 0")
 	s.eventually("XADD other * n 1")
 	s.want(":0", "XLEN deleted")

@@ -2,119 +2,214 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/node"
 )
 
 // forever is the invisible time of all groups: Redis repeats an entry only when a client asks for that.
 const forever = 100 * 365 * 24 * time.Hour
 
-const noGroup refusal = "NOGROUP No such key or consumer group"
-
 // subscription is a group in one stream.
 type subscription struct {
 	*group.Group
 	c           *client
-	topic, name string
+	key, given  string // the client's names of the stream and the group
+	topic, name string // those in the store
 }
 
-func (c *client) subscription(topic, name string) subscription {
-	g := must(group.Open(c.scheduler, name, group.Options{AckWait: forever, MaxPending: 1_000_000}))
-	return subscription{g, c, topic, name}
+func (c *client) open(name string) *group.Group {
+	return must(group.Open(c.scheduler, name, group.Options{AckWait: forever, MaxPending: math.MaxInt}))
+}
+
+func (c *client) subscription(key, given string) subscription {
+	s := subscription{c: c, key: key, given: given, topic: nameOf(key), name: nameOf(given)}
+	s.Group = c.open(s.name)
+	// XINFO needs a readable name, also with capitals. Release 0.5 has hashed those.
+	if name := readable(given); name != "" && name != s.name && !s.exists() {
+		s.Group, s.name = c.open(name), name
+	}
+	return s
 }
 
 func (s subscription) exists() bool { return must(s.Position(s.c.ctx, s.topic, 0)).Begun }
 
-// XGROUP CREATE key group id [MKSTREAM], and XGROUP DESTROY key group
+func (s subscription) mustExist() {
+	if s.exists() {
+		return
+	}
+	text := "NOGROUP No such key '%.128s' or consumer group '%.128s'"
+	if s.c.name == "xreadgroup" {
+		text += " in XREADGROUP with GROUP option"
+	}
+	panic(refusal(fmt.Sprintf(text, s.key, s.given)))
+}
+
+// groupState is what the master knows of a subscription beyond the log.
+type groupState struct {
+	given     string
+	isUnread  bool                 // it was created in this term, and has delivered nothing
+	last      id                   // that it has delivered, or was created at
+	consumers map[string]time.Time // when each one has last got entries
+	// times has the time in the ID of each pending entry, by offset. Without it, XACK would read each entry of a
+	// backlog from disk again.
+	times   map[int64]uint64
+	removed int // from times
+}
+
+// update calls f with the state of a group that exists, under its lock.
+func (s subscription) update(f func(*groupState)) {
+	h := s.c.lock(s.topic)
+	defer h.Unlock()
+	f(s.state(h))
+}
+
+func (s subscription) state(h *shard) *groupState {
+	stream := h.stream(s.topic)
+	if stream.groups == nil {
+		stream.groups = map[string]*groupState{}
+	}
+	if stream.groups[s.name] == nil {
+		stream.groups[s.name] = &groupState{given: s.given, consumers: map[string]time.Time{}, times: map[int64]uint64{}}
+	}
+	return stream.groups[s.name]
+}
+
+// XGROUP CREATE key group id [MKSTREAM], DESTROY key group, and DELCONSUMER key group consumer
 func (c *client) xgroup() {
-	creates := c.args.has("CREATE")
-	require(creates || c.args.has("DESTROY"), "ERR unknown subcommand: XGROUP has only CREATE and DESTROY")
-	s, after := c.subscription(nameOf(c.args.text()), nameOf(c.args.text())), maxID
-	if creates && !c.args.has("$") {
+	action, s := c.subcommand("create", "destroy", "delconsumer"), c.subscription(c.args.text(), c.args.text())
+	switch action {
+	case "create":
+		s.create()
+		c.status("OK")
+	case "destroy":
+		require(len(c.args) == 0, badArity)
+		require(c.exists(s.topic), needsKey)
+		c.integer(s.destroy())
+	default:
+		require(len(c.args) == 1, badArity)
+		require(c.exists(s.topic), needsKey)
+		c.integer(s.deleteConsumer(c.args.text()))
+	}
+}
+
+const needsKey refusal = "ERR The XGROUP subcommand requires the key to exist: XGROUP CREATE with MKSTREAM creates it"
+
+func (s subscription) create() {
+	c, after := s.c, maxID
+	if !c.args.has("$") {
 		after = c.args.id()
 	}
-	makesStream := creates && c.args.has("MKSTREAM")
+	makesStream := c.args.has("MKSTREAM")
 	c.args.end()
 	h := c.lock(s.topic)
 	defer h.Unlock()
-	if !c.exists(s.topic) {
-		require(makesStream, "ERR XGROUP requires the key to exist: CREATE with MKSTREAM makes an empty stream")
-		check(c.marker.Seek(c.ctx, s.topic, 0, 0))
+	require(!s.exists(), "BUSYGROUP Consumer Group name already exists")
+	t, exists := c.describe(s.topic)
+	require(exists || makesStream, needsKey)
+	if c.budget.keep(streamCost + int64(len(s.given))); !exists {
+		c.change(s.topic, func(*node.Topic) {})
 	}
-	switch {
-	case creates:
-		require(!s.exists(), "BUSYGROUP Consumer Group name already exists")
-		check(s.Seek(c.ctx, s.topic, 0, c.seek(s.topic, after.next())))
-		c.status("OK")
-	case s.exists():
-		check(s.Delete(c.ctx, s.topic))
-		maps.DeleteFunc(h.deliveries, func(d delivery, _ id) bool { return d.topic == s.topic && d.group == s.name })
-		c.integer(1)
-	default:
-		c.integer(0)
+	if last := c.lastGenerated(t); last.less(after) {
+		after = last
 	}
+	check(s.Seek(c.ctx, s.topic, 0, c.seek(s.topic, after.next())))
+	delete(h.stream(s.topic).groups, s.name)
+	g := s.state(h)
+	g.isUnread, g.last = true, after
+}
+
+// destroy returns 1 if the group has existed.
+func (s subscription) destroy() int64 {
+	h := s.c.lock(s.topic)
+	defer h.Unlock()
+	if !s.exists() {
+		return 0
+	}
+	delete(h.stream(s.topic).groups, s.name)
+	check(s.Delete(s.c.ctx, s.topic))
+	return 1
 }
 
 // XREADGROUP GROUP group consumer [COUNT count] [BLOCK ms] [NOACK] STREAMS key ... id ...
 func (c *client) xreadgroup() {
+	c.args.atLeast(6)
 	r := c.args.reading(">")
-	require(r.group != "", "ERR XREADGROUP needs the option GROUP")
-	s := c.subscription("", r.group)
+	require(r.hasGroup, "ERR Missing GROUP option for XREADGROUP")
+	var all []subscription
 	var requests []group.Request
 	for _, source := range r.sources {
-		s.topic = source.topic
-		require(s.exists(), noGroup) // before any entry is taken
+		s := c.subscription(source.key, r.group)
+		s.mustExist() // before any entry is taken
+		all = append(all, s)
 		requests = append(requests, group.Request{Topic: s.topic, Holder: r.consumer, MustExist: true})
 	}
-	collect := func(i, size int) int64 {
-		if s.topic = r.sources[i].topic; r.sources[i].isNew {
-			return s.take(r, requests[i], size)
+	hasTaken := false // an error would then lose entries
+	collect := func(i, size int) (found int64) {
+		switch {
+		case !r.sources[i].isNew:
+			return all[i].history(r, r.sources[i].after, size)
+		case c.budget.admit(0, dataShare):
+			found = all[i].take(r, requests[i], size)
+		case !hasTaken:
+			panic(outOfMemory)
 		}
-		return s.history(r, r.sources[i].after, size)
+		hasTaken = hasTaken || found > 0
+		return found
 	}
-	c.answer(r, collect, func(ctx context.Context) error { return s.Wait(ctx, requests...) })
+	c.answer(r, collect, func(ctx context.Context) error { return all[0].Wait(ctx, requests...) })
 }
 
 // take appends entries that the group has not yet delivered.
-func (s subscription) take(r reading, req group.Request, size int) int64 {
-	var batch group.Batch
-	defer batch.Release()
-	var ids []id
-	for int64(len(ids)) < r.count && len(s.c.out) < size {
-		req.Max = int(min(r.count-int64(len(ids)), maxBatch))
-		if check(s.TakeFrom(s.c.ctx, req, &batch)); len(batch.Leases) == 0 {
+func (s subscription) take(r reading, req group.Request, size int) (found int64) {
+	for hasRoom := true; hasRoom && found < r.count && len(s.c.out) < size; {
+		req.Max = int(min(r.count-found, maxBatch))
+		ids := s.takeBatch(req)
+		if len(ids) == 0 {
 			break
 		}
-		for _, record := range batch.Records() {
-			ids = append(ids, idOf(&record))
-			s.c.entry(idOf(&record), record.Body())
+		s.update(func(g *groupState) { g.deliver(r.consumer, ids, s.c.store.Now()) })
+		if found += int64(len(ids)); r.noAck {
+			s.acknowledge(ids)
 		}
+		hasRoom = s.c.budget.admit(int64(len(ids))*pendingCost, dataShare)
 	}
-	if r.noAck {
-		s.acknowledge(ids)
-	} else if len(ids) > 0 {
-		s.remember(ids)
+	if found > 0 {
 		check(s.Sync(s.c.ctx))
 	}
-	return int64(len(ids))
+	return found
 }
 
-func (s subscription) remember(ids []id) {
-	h := s.c.lock(s.topic)
-	defer h.Unlock()
+func (s subscription) takeBatch(req group.Request) (ids []id) {
+	defer s.c.borrow(maxEntry)()
+	var batch group.Batch
+	defer batch.Release()
+	check(s.TakeFrom(s.c.ctx, req, &batch))
+	for _, record := range batch.Records() {
+		ids = append(ids, idOf(&record))
+		s.c.entry(idOf(&record), record.Body())
+	}
+	return ids
+}
+
+func (g *groupState) deliver(consumer string, ids []id, now time.Time) {
+	g.isUnread, g.consumers[consumer] = false, now
 	for _, i := range ids {
-		h.deliveries[delivery{s.topic, s.name, int64(i.seq)}] = i
+		if g.times[int64(i.seq)] = i.ms; g.last.less(i) {
+			g.last = i
+		}
 	}
 }
 
 // idAt returns the ID of a pending entry. Its time is unknownTime if it is gone, and was delivered in an earlier term.
 func (s subscription) idAt(offset int64) id {
-	h := s.c.lock(s.topic)
-	known, isRemembered := h.deliveries[delivery{s.topic, s.name, offset}]
-	if h.Unlock(); !isRemembered {
+	known := id{0, uint64(offset)}
+	if s.update(func(g *groupState) { known.ms = g.times[offset] }); known.ms == 0 {
 		known = s.c.firstID(s.topic, offset, offset+1)
 	}
 	if known == maxID {
@@ -123,34 +218,43 @@ func (s subscription) idAt(offset int64) id {
 	return known
 }
 
+// names reports whether an ID is that of the entry at its offset. It may be from another stream, or from before a DEL.
+func (s subscription) names(given id) bool {
+	known := s.idAt(int64(given.seq % math.MaxInt64))
+	return known == given || known == id{unknownTime, given.seq}
+}
+
 // acknowledge returns how many of the entries were pending.
-func (s subscription) acknowledge(ids []id) int64 {
-	offsets := make([]int64, len(ids))
-	for k, i := range ids {
-		offsets[k] = int64(i.seq)
+func (s subscription) acknowledge(ids []id) (count int64) {
+	for part := range slices.Chunk(ids, 8*maxBatch) {
+		offsets := make([]int64, len(part))
+		for k, i := range part {
+			offsets[k] = int64(i.seq)
+		}
+		count += int64(must(s.AckOffsets(s.c.ctx, s.topic, 0, offsets...)))
+		s.update(func(g *groupState) {
+			for _, offset := range offsets {
+				delete(g.times, offset)
+			}
+			if g.removed += len(offsets); g.removed > 4*len(g.times)+maxBatch { // a map does not shrink
+				g.times, g.removed = maps.Collect(maps.All(g.times)), 0
+			}
+		})
 	}
-	count := must(s.AckOffsets(s.c.ctx, s.topic, 0, offsets...))
-	h := s.c.lock(s.topic)
-	defer h.Unlock()
-	for _, offset := range offsets {
-		delete(h.deliveries, delivery{s.topic, s.name, offset})
-	}
-	return int64(count)
+	return count
 }
 
 // XACK key group id ...
 func (c *client) xack() {
-	s := c.subscription(nameOf(c.args.text()), nameOf(c.args.text()))
-	require(len(c.args) > 0, "ERR wrong number of arguments")
+	c.args.atLeast(3)
+	s := c.subscription(c.args.text(), c.args.text())
 	var ids []id
-	for len(c.args) > 0 {
-		// The time must match, too: the ID may be from another stream, or from before a DEL.
-		given := c.args.id()
-		if known := s.idAt(int64(given.seq % math.MaxInt64)); known == given || known == (id{unknownTime, given.seq}) {
+	for exists := s.exists(); exists && len(c.args) > 0; {
+		if given := c.args.id(); s.names(given) {
 			ids = append(ids, given)
 		}
 	}
 	count := s.acknowledge(ids)
-	c.confirm() // a group goes on without slaves, but after this reply no promotion may repeat the entries
+	c.sync() // a group goes on without slaves, but after this reply no promotion may repeat the entries
 	c.integer(count)
 }

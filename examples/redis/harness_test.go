@@ -86,7 +86,7 @@ func embed(t testing.TB, dir string, o node.Options) (address string, stop func(
 	o.Logger = slog.New(slog.DiscardHandler)
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
-	go func() { ended <- serve(ctx, listener, dir, o) }()
+	go func() { ended <- serve(ctx, listener, dir, 1<<30, o) }()
 	stop = sync.OnceFunc(func() {
 		cancel()
 		ok(t, <-ended)

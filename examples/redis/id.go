@@ -41,6 +41,6 @@ func parseID(text string, seq uint64) id {
 	if hasSeq && err == nil {
 		seq, err = strconv.ParseUint(second, 10, 64)
 	}
-	require(err == nil, "ERR invalid stream ID")
+	require(err == nil, "ERR Invalid stream ID specified as stream command argument")
 	return id{ms, seq}
 }

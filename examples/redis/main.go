@@ -14,13 +14,15 @@ import (
 	"net"
 	"os"
 	"os/signal"
+	"runtime/debug"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/group"
 	"github.com/warmlog/warmlog/node"
+	"github.com/warmlog/warmlog/pagecache"
 	"github.com/warmlog/warmlog/replication"
 	"github.com/warmlog/warmlog/schedule"
 )
@@ -33,9 +35,16 @@ func main() {
 	master := flag.String("master", "", "the address -ha of the master; it makes this node a slave")
 	acks := flag.Int("acks", 1, "with -ha, the number of slaves that must have a write before its reply")
 	flushed := flag.Bool("flushed", false, "sync each write before its reply, like appendfsync always")
+	machine, _ := pagecache.ReadMemory() // without it, the flag is needed
+	memory := flag.Int64("memory", machine.Limit>>20, "MiB that the server may use; by default, all that it can get")
 	if flag.Parse(); flag.NArg() > 0 {
 		log.Fatalf("unexpected argument %q: see -help", flag.Arg(0))
 	}
+	if *memory < 64 || *memory > 1<<30 {
+		log.Fatalf("-memory is %d, must be a number of MiB from 64 on", *memory)
+	}
+	debug.SetMemoryLimit(*memory << 20 / 100 * heapShare)
+	log.SetOutput(logWriter{})
 	if o.Replication.Listen != "" {
 		o.Replication.Acks = *acks
 	}
@@ -51,7 +60,7 @@ func main() {
 	defer stop()
 	listener, err := net.Listen("tcp", *listen)
 	if err == nil {
-		err = serve(ctx, listener, *dir, o)
+		err = serve(ctx, listener, *dir, *memory<<20, o)
 	}
 	if err != nil {
 		log.Fatal(err)
@@ -63,37 +72,42 @@ type server struct {
 	node      *node.Node
 	store     *warmlog.Store
 	scheduler *schedule.Scheduler
-	// marker is a group that reads nothing. Its position in a topic shows that a key without entries exists, and its
-	// version there is the time of the last ID. Unlike a message, that state keeps no segment on disk.
-	marker *group.Group
-	shards [256]shard
+	budget    *budget
+	shards    [256]shard
 }
 
 // serve runs a node until ctx ends, and closes the listener.
-func serve(ctx context.Context, listener net.Listener, dir string, o node.Options) error {
+func serve(ctx context.Context, listener net.Listener, dir string, memory int64, o node.Options) error {
 	defer listener.Close()
 	o.ClientAddress = listener.Addr().String()
-	o.Store.NoIndex, o.Store.Limits.MemoryMessages = true, maxBatch
-	o.Store.Retention.TopicMaxAge = map[string]time.Duration{deletions: 0} // with any entry, empty segments are deleted
+	o.Store.NoIndex, o.Store.ReadAheadBytes = true, min(memory/16, 1<<30)
+	o.Store.Limits.MemoryBytes = maxEntry / 4 // so that the budget knows the size of a batch
 	n, err := node.Open(ctx, dir, o)
 	if err != nil {
 		return err
 	}
-	s := &server{node: n, store: n.Store()}
-	if s.scheduler, err = schedule.Open(s.store, schedule.Options{Logger: o.Logger}); err == nil {
-		s.marker, err = group.Open(s.scheduler, "marker", group.Options{})
-	}
-	if err != nil {
+	s := &server{node: n, store: n.Store(), budget: newBudget(memory)}
+	if s.scheduler, err = schedule.Open(s.store, schedule.Options{Logger: o.Logger}); err != nil {
 		return errors.Join(err, n.Close())
 	}
 	o.Logger.Info("listening without authentication", "address", o.ClientAddress)
 
 	context.AfterFunc(ctx, func() { _ = listener.Close() })
+	const minClients = 128 // can connect whatever the memory is
 	var clients sync.WaitGroup
+	var connected atomic.Int64
 	for ctx.Err() == nil {
-		if conn, err := listener.Accept(); err == nil {
-			clients.Go(func() { s.serveClient(ctx, conn) })
-		} else if ctx.Err() == nil {
+		switch conn, err := listener.Accept(); {
+		case err == nil && (s.budget.admit(connectionCost, connectShare) || connected.Load() < minClients):
+			connected.Add(1)
+			clients.Go(func() {
+				defer connected.Add(-1)
+				s.serveClient(ctx, conn)
+			})
+		case err == nil:
+			_, _ = conn.Write([]byte("-ERR max number of clients reached\r\n"))
+			_ = conn.Close()
+		case ctx.Err() == nil:
 			o.Logger.Warn("cannot accept a client", "error", err)
 			time.Sleep(time.Second)
 		}

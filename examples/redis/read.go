@@ -12,13 +12,14 @@ import (
 
 // XLEN key
 func (c *client) xlen() {
+	require(len(c.args) == 1, badArity)
 	first, end := c.bounds(nameOf(c.args.text()))
-	c.args.end()
 	c.integer(end - first)
 }
 
 // XRANGE key start end [COUNT count]
 func (c *client) xrange() {
+	c.args.atLeast(3)
 	topic, start, stop, count := nameOf(c.args.text()), c.args.start(), c.args.stop(), int64(math.MaxInt64)
 	if c.args.has("COUNT") {
 		count = c.args.amount("COUNT")
@@ -30,6 +31,7 @@ func (c *client) xrange() {
 	// A long reply is sent in parts. The first one announces the number of all entries, which the offsets imply.
 	var found, announced int64
 	to := c.seek(topic, stop)
+	defer c.borrow(maxEntry)()
 	for record := range c.scan(topic, c.seek(topic, start), to, count) {
 		c.entry(idOf(record), record.Body())
 		if found++; announced == 0 && len(c.out) >= maxReply {
@@ -50,7 +52,7 @@ type reading struct {
 	count           int64
 	deadline        time.Time // zero: without BLOCK
 	group, consumer string
-	noAck           bool
+	hasGroup, noAck bool
 	sources         []source
 }
 
@@ -63,6 +65,7 @@ type source struct {
 
 // reading parses the options and streams. newID is "$" for XREAD, and ">" for XREADGROUP.
 func (a *arguments) reading(newID string) reading {
+	a.atLeast(3)
 	r := reading{count: math.MaxInt64}
 	for len(*a) > 0 && !a.has("STREAMS") {
 		switch {
@@ -72,7 +75,7 @@ func (a *arguments) reading(newID string) reading {
 			ms := min(cmp.Or(a.number("BLOCK", 0), math.MaxInt64), forever.Milliseconds())
 			r.deadline = time.Now().Add(time.Duration(ms) * time.Millisecond)
 		case newID == ">" && a.has("GROUP"):
-			r.group, r.consumer = nameOf(a.text()), a.text()
+			r.hasGroup, r.group, r.consumer = true, a.text(), a.consumer()
 		case newID == ">" && a.has("NOACK"):
 			r.noAck = true
 		default:
@@ -107,7 +110,7 @@ func (c *client) answer(r reading, collect collector, wait func(context.Context)
 				c.array(2)
 			}
 			c.texts(r.sources[i].key)
-			at, isHistory := len(c.out), r.group != "" && !r.sources[i].isNew
+			at, isHistory := len(c.out), r.hasGroup && !r.sources[i].isNew
 			if found := collect(i, at+maxReply/len(r.sources)); found > 0 || isHistory {
 				c.enclose(at, '*', found)
 				streams++
@@ -143,7 +146,12 @@ func (c *client) xread() {
 		s := r.sources[i]
 		_, end := c.bounds(s.topic)
 		polls[i] = node.PullRequest{Topic: s.topic, Offset: end, MaxMessages: 1, Wait: time.Minute, Stay: true}
-		for record := range c.scan(s.topic, c.seek(s.topic, s.after.next()), end, r.count) {
+		from := c.seek(s.topic, s.after.next())
+		if from >= end {
+			return 0
+		}
+		defer c.borrow(maxEntry)()
+		for record := range c.scan(s.topic, from, end, r.count) {
 			c.entry(idOf(record), record.Body())
 			if found++; len(c.out) >= size {
 				break

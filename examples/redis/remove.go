@@ -1,13 +1,10 @@
 package main
 
 import (
-	"context"
-	"errors"
-	"maps"
 	"math"
+	"strconv"
 
-	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/node"
 )
 
 // limit is the part of a stream that a trim keeps.
@@ -31,6 +28,7 @@ func (a *arguments) limit() *limit {
 
 // XTRIM key MAXLEN | MINID [= | ~] threshold
 func (c *client) xtrim() {
+	c.args.atLeast(3)
 	topic, limit := nameOf(c.args.text()), c.args.limit()
 	c.args.end()
 	require(limit != nil, "ERR XTRIM needs MAXLEN or MINID")
@@ -49,14 +47,12 @@ func (c *client) trim(topic string, l *limit) int64 {
 		return 0
 	}
 	if below == end { // no entry will be left to tell the last time
-		check(c.marker.SeekVersion(c.ctx, topic, 0, group.Last, int64(c.lastID(topic).ms)))
+		last := strconv.AppendUint(nil, c.lastID(topic).ms, 10)
+		c.change(topic, func(t *node.Topic) { t.Metadata = last })
 	}
-	check(c.store.Trim(c.ctx, topic, 0, below))
+	check(c.node.Trim(c.ctx, topic, 0, below))
 	return below - first
 }
-
-// deletions is a topic without messages: see del.
-const deletions = "deletions"
 
 // DEL key ...
 func (c *client) del() {
@@ -64,10 +60,7 @@ func (c *client) del() {
 	for len(c.args) > 0 {
 		deleted += c.remove(nameOf(c.args.text()))
 	}
-	// A stream that does not exist needs no deletion. The seek makes that answer wait for the slave as well.
-	if err := c.marker.Seek(c.ctx, deletions, 0, 0); !errors.Is(err, warmlog.ErrNoSpace) {
-		check(err)
-	}
+	c.sync() // a stream that does not exist may have a deletion that the slave lacks
 	c.integer(deleted)
 }
 
@@ -78,10 +71,7 @@ func (c *client) remove(topic string) int64 {
 	if !c.exists(topic) {
 		return 0
 	}
-	delete(h.lastTimes, topic)
-	maps.DeleteFunc(h.deliveries, func(d delivery, _ id) bool { return d.topic == topic })
-	ctx, cancel := context.WithTimeout(c.ctx, slaveTimeout)
-	defer cancel()
-	check(c.store.DeleteTopic(ctx, topic))
+	delete(h.streams, topic)
+	check(c.node.DeleteTopic(c.ctx, topic))
 	return 1
 }

@@ -7,51 +7,62 @@ import (
 	"github.com/tidwall/redcon"
 )
 
-// reply has the replies that are not yet sent.
-type reply struct {
-	out     []byte
-	isRESP3 bool
+// room returns out with room for a value of n bytes. The next flush returns the memory that it reserves.
+func (c *client) room(n int) []byte {
+	if n += 32; n > cap(c.out)-len(c.out) {
+		size, old := len(c.out)+max(n, min(len(c.out), maxReply/4)), cap(c.out)
+		c.reserve(size)
+		c.out = append(make([]byte, 0, size), c.out...)
+		c.reserve(min(smallBuffer-old, 0))
+	}
+	return c.out
 }
 
-func (r *reply) status(text string) { r.out = redcon.AppendString(r.out, text) }
-func (r *reply) refuse(e refusal)   { r.out = redcon.AppendError(r.out, string(e)) }
-func (r *reply) integer(n int64)    { r.out = redcon.AppendInt(r.out, n) }
-func (r *reply) array(n int)        { r.out = redcon.AppendArray(r.out, n) }
+func (c *client) status(text string) { c.out = redcon.AppendString(c.room(len(text)), text) }
+func (c *client) refuse(e refusal)   { c.out = redcon.AppendError(c.room(len(e)), string(e)) }
+func (c *client) integer(n int64)    { c.out = redcon.AppendInt(c.room(0), n) }
+func (c *client) array(n int)        { c.out = redcon.AppendArray(c.room(0), n) }
 
-func (r *reply) texts(all ...string) {
+func (c *client) texts(all ...string) {
 	for _, text := range all {
-		r.out = redcon.AppendBulkString(r.out, text)
+		c.out = redcon.AppendBulkString(c.room(len(text)), text)
 	}
 }
 
-func (r *reply) id(i id) {
+func (c *client) id(i id) {
 	var buffer [41]byte
 	text := strconv.AppendUint(append(strconv.AppendUint(buffer[:0], i.ms, 10), '-'), i.seq, 10)
-	r.out = redcon.AppendBulk(r.out, text)
+	c.out = redcon.AppendBulk(c.room(len(text)), text)
+}
+
+// number appends a name with its value.
+func (c *client) number(name string, n int64) {
+	c.texts(name)
+	c.integer(n)
 }
 
 // null appends a missing string for the kind '$', or a missing array for '*'.
-func (r *reply) null(kind byte) {
-	if r.isRESP3 {
-		r.out = append(r.out, "_\r\n"...)
+func (c *client) null(kind byte) {
+	if c.room(0); c.isRESP3 {
+		c.out = append(c.out, "_\r\n"...)
 	} else {
-		r.out = append(r.out, kind, '-', '1', '\r', '\n')
+		c.out = append(c.out, kind, '-', '1', '\r', '\n')
 	}
 }
 
 // entry appends an entry, whose fields are encoded already. An entry that is gone has none.
-func (r *reply) entry(i id, fields []byte) {
-	r.array(2)
-	r.id(i)
-	if r.out = append(r.out, fields...); fields == nil {
-		r.null('*')
+func (c *client) entry(i id, fields []byte) {
+	c.array(2)
+	c.id(i)
+	if c.out = append(c.room(len(fields)), fields...); fields == nil {
+		c.null('*')
 	}
 }
 
 // enclose makes the n values from a position on an array for the kind '*', or n pairs a map for '%'.
-func (r *reply) enclose(at int, kind byte, n int64) {
-	if kind == '%' && !r.isRESP3 {
+func (c *client) enclose(at int, kind byte, n int64) {
+	if kind == '%' && !c.isRESP3 {
 		kind, n = '*', 2*n
 	}
-	r.out = slices.Insert(r.out, at, append(strconv.AppendInt([]byte{kind}, n, 10), '\r', '\n')...)
+	c.out = slices.Insert(c.room(0), at, append(strconv.AppendInt([]byte{kind}, n, 10), '\r', '\n')...)
 }

@@ -152,28 +152,32 @@ func TestBadCommandsGetClearErrors(t *testing.T) {
 	c := dial(t, alone(t))
 	c.do("XGROUP CREATE s g 0 MKSTREAM")
 	for command, want := range map[string]string{
-		"SET k v":                            `-ERR unknown command "SET"`,
-		"CLIENT KILL x":                      `-ERR unknown command "CLIENT"`,
-		"REPLICAOF 127.0.0.1 0":              `-ERR unknown command "REPLICAOF"`,
-		"XADD s 1-1 f v":                     "-ERR the ID must be *",
-		"XADD s * f":                         "-ERR wrong number of arguments",
-		"XLEN":                               "-ERR wrong number of arguments",
-		"XRANGE s x +":                       "-ERR invalid stream ID",
-		"XRANGE s - + COUNT x":               "-ERR COUNT is not an integer",
-		"XREAD BLOCK -1 STREAMS s 0":         "-ERR BLOCK is not an integer or out of range",
-		"XREAD STREAMS s t 0":                "-ERR STREAMS needs",
-		"XREAD NOACK STREAMS s 0":            `-ERR syntax error at "NOACK"`,
-		"XTRIM s MAXLEN ~ 1 LIMIT 5":         `-ERR syntax error at "LIMIT"`,
-		"XGROUP SETID s g 0":                 "-ERR unknown subcommand",
-		"XGROUP CREATE s g 0":                "-BUSYGROUP Consumer Group name already exists",
-		"XREADGROUP STREAMS s >":             "-ERR XREADGROUP needs the option GROUP",
-		"XREADGROUP GROUP g ann STREAMS s $": "-ERR invalid stream ID",
-		"SELECT 1":                           "-ERR DB index is out of range",
-		"HELLO 4":                            "-NOPROTO",
-		"HELLO 3 AUTH default secret":        "-ERR this server has no authentication",
+		"SET k v":                              "-ERR unknown command 'SET'",
+		"CLIENT KILL x":                        "-ERR unknown command 'CLIENT'",
+		"REPLICAOF 127.0.0.1 0":                "-ERR unknown command 'REPLICAOF'",
+		"XADD s 1-1 f v":                       "-ERR the ID of XADD must be *",
+		"XADD s * f":                           "-ERR wrong number of arguments for 'xadd' command",
+		"XLEN":                                 "-ERR wrong number of arguments for 'xlen' command",
+		"XINFO GROUPS":                         "-ERR wrong number of arguments for 'xinfo|groups' command",
+		"XRANGE s x +":                         "-ERR Invalid stream ID",
+		"XRANGE s - + COUNT x":                 "-ERR COUNT is not an integer",
+		"XREAD BLOCK -1 STREAMS s 0":           "-ERR BLOCK is not an integer or out of range",
+		"XREAD STREAMS s t 0":                  "-ERR STREAMS needs",
+		"XREAD NOACK STREAMS s 0":              "-ERR syntax error, or an unsupported option, at 'NOACK'",
+		"XTRIM s MAXLEN ~ 1 LIMIT 5":           "-ERR syntax error, or an unsupported option, at 'LIMIT'",
+		"XCLAIM s g ann 0 1-0 FORCE":           "-ERR syntax error, or an unsupported option, at 'FORCE'",
+		"XINFO STREAM s FULL":                  "-ERR syntax error, or an unsupported option, at 'FULL'",
+		"XGROUP SETID s g 0":                   "-ERR unknown subcommand 'SETID' of 'xgroup'",
+		"XGROUP CREATE s g 0":                  "-BUSYGROUP Consumer Group name already exists",
+		"XPENDING s h":                         "-NOGROUP No such key 's' or consumer group 'h'",
+		"XREADGROUP COUNT 1 NOACK STREAMS s >": "-ERR Missing GROUP option for XREADGROUP",
+		"XREADGROUP GROUP g ann STREAMS s $":   "-ERR Invalid stream ID",
+		"SELECT 1":                             "-ERR DB index is out of range",
+		"HELLO 4":                              "-NOPROTO",
+		"HELLO 3 AUTH default secret":          "-ERR this server has no authentication",
 
-		"XADD s * f " + strings.Repeat("x", 4<<20):                        "-ERR the entry has more than 4 MiB",
-		"XREADGROUP GROUP g " + strings.Repeat("x", 256) + " STREAMS s >": "-ERR the name of the holder has 256 bytes",
+		"XADD s * f " + strings.Repeat("x", 4<<20):                        "-ERR the entry of XADD has more than 4 MiB",
+		"XREADGROUP GROUP g " + strings.Repeat("x", 256) + " STREAMS s >": "-ERR the name of the consumer has more",
 		"XREAD STREAMS" + strings.Repeat(" 0", 20_002):                    "-ERR STREAMS needs",
 	} {
 		c.send("XADD other * n 1", command, "XLEN s") // the replies around an error keep their places
@@ -181,11 +185,23 @@ func TestBadCommandsGetClearErrors(t *testing.T) {
 		c.expect(want)
 		c.expect(":0")
 	}
-	c.send("MULTI", "XADD s * f v", "EXEC", "XLEN s")
-	for range 3 {
-		c.expect("-ERR transactions are not supported")
+}
+
+func TestRefusedTransactionsLeaveTheConnectionUsable(t *testing.T) {
+	t.Parallel()
+	c := dial(t, alone(t))
+	c.want("-ERR MULTI is not supported", "MULTI")
+	c.do("XADD s * n 1")
+	for _, end := range []string{"EXEC", "DISCARD"} {
+		c.send("MULTI", "XADD s * n never") // this client has not waited for the error
+		c.expect("-ERR MULTI is not supported")
+		c.expect("-ERR MULTI was refused")
+		c.want("-ERR MULTI was refused", "DEL s")
+		c.want("+PONG", "PING")
+		c.want("-ERR "+end+" is not supported", end)
+		c.want(":0", "DEL other")
 	}
-	c.expect(":0")
+	c.want(":1", "XLEN s")
 }
 
 func TestBadInputEndsOnlyItsConnection(t *testing.T) {
@@ -198,11 +214,11 @@ func TestBadInputEndsOnlyItsConnection(t *testing.T) {
 		"$9223372036854775807 x\r\n":              "-ERR Protocol error",
 		"*9223372036854775807\r\nx":               "-ERR Protocol error",
 		"ECHO \"open\r\n":                         "-ERR Protocol error",
-		strings.Repeat("a ", maxLine):             "-ERR Protocol error: the inline command is too long",
+		strings.Repeat("a ", bufferSize):          "-ERR Protocol error: too big inline request",
 		"POST / HTTP/1.1\r\n\r\nXADD s * f v\r\n": "+OK",
 
-		("*1\r\n$999999999\r\n" + strings.Repeat("x", maxRequest))[:maxRequest]:      "-ERR a command has more than",
-		("*99999999\r\n" + strings.Repeat("$1\r\nx\r\n", maxRequest/7))[:maxRequest]: "-ERR a command has more than",
+		("*1\r\n$999999999\r\n" + strings.Repeat("x", maxRequest))[:maxRequest]:      "-ERR Protocol error: a command",
+		("*99999999\r\n" + strings.Repeat("$1\r\nx\r\n", maxRequest/7))[:maxRequest]: "-ERR Protocol error: a command",
 	} {
 		c := dial(t, address)
 		c.do("XADD other * n 1")

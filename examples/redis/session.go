@@ -14,8 +14,8 @@ const (
 )
 
 // administer executes the commands that clients send when they connect, and those of the operator.
-func (c *client) administer(name string) {
-	a, at := &c.args, len(c.out)
+func (c *client) administer(given string) {
+	name, a, at := strings.ToUpper(given), &c.args, len(c.out)
 	switch {
 	case name == "HELLO":
 		c.hello()
@@ -59,7 +59,7 @@ func (c *client) administer(name string) {
 		c.status("OK")
 		c.hangUp()
 	default:
-		check(fmt.Errorf("unknown command %.32q, or an unsupported form of it: this server has only streams", name))
+		check(fmt.Errorf("unknown command '%.32s', or an unsupported form of it: this server has only streams", given))
 	}
 }
 
@@ -75,8 +75,8 @@ func (c *client) hello() {
 	require(!c.args.has("AUTH"), "ERR this server has no authentication: connect without a password")
 	c.isRESP3 = protocol == 3
 	c.enclose(len(c.out), '%', 5)
-	c.texts("server", "redis", "version", version, "mode", "standalone", "role", c.role(), "proto")
-	c.integer(protocol)
+	c.texts("server", "redis", "version", version, "mode", "standalone", "role", c.role())
+	c.number("proto", protocol)
 }
 
 func (c *client) role() string {

@@ -1,49 +1,56 @@
 package main
 
 import (
-	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
 	"hash/maphash"
 	"iter"
 	"net/url"
+	"strconv"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/group"
 	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/node"
 )
 
-const (
-	maxBatch     = 512 // entries of one read of the store
-	slaveTimeout = 5 * time.Second
-)
+const maxBatch = 512 // entries of one call of the store
 
-// nameOf returns a valid name of a topic or group for any bytes. A short one stays readable, unless it has
-// capitals: a topic is a directory, and some file systems ignore the case.
+// nameOf returns a valid name of a topic for any bytes. A short one stays readable, unless it has capitals: a topic is
+// a directory, and some file systems ignore the case.
 func nameOf(key string) string {
-	if escaped := url.QueryEscape(key); len(escaped) <= 120 && key == strings.ToLower(key) {
-		return "r-" + escaped
+	if name := readable(key); name != "" && key == strings.ToLower(key) {
+		return name
 	}
 	return fmt.Sprintf("h-%x", sha256.Sum256([]byte(key)))
+}
+
+// readable returns a name from which the bytes can be recovered, or "" if there are too many.
+func readable(text string) string {
+	if escaped := url.QueryEscape(text[:min(len(text), 121)]); len(escaped) <= 120 {
+		return "r-" + escaped
+	}
+	return ""
 }
 
 // shard has the lock of some streams, and what this node remembers of them during one term as the master.
 type shard struct {
 	sync.Mutex
-	term      int64
-	lastTimes map[string]int64 // of the newest ID, by topic
-	// deliveries has the IDs of pending entries. Without them, XACK would read each entry of a backlog from disk again.
-	deliveries map[delivery]id
+	term    int64
+	streams map[string]*stream // by topic
 }
 
-type delivery struct {
-	topic, group string
-	offset       int64
+type stream struct {
+	lastTime int64 // of the newest ID; 0 until load has read it
+	maxLen   int64 // the MaxMessages of the topic, or unknownLimit
+	groups   map[string]*groupState
 }
+
+const unknownLimit = -1
 
 var seed = maphash.MakeSeed()
 
@@ -52,19 +59,88 @@ func (s *server) lock(topic string) *shard {
 	h := &s.shards[maphash.String(seed, topic)%uint64(len(s.shards))]
 	h.Lock()
 	if term := s.store.Replica().Term(); h.term != term {
-		h.term, h.lastTimes, h.deliveries = term, map[string]int64{}, map[delivery]id{}
+		h.term, h.streams = term, map[string]*stream{}
 	}
 	return h
 }
 
-// confirm waits until the slaves have all that this master has written. Readers then see it, too.
-func (c *client) confirm() {
-	ctx, cancel := context.WithTimeout(c.ctx, slaveTimeout)
-	defer cancel()
-	log := c.store.Replica()
-	term, end := log.Term(), log.Ends().Written
-	check(log.Await(ctx, func() bool { return log.Ends().Visible >= end }))
-	require(log.Term() == term, "READONLY this node is no longer the master")
+func (h *shard) stream(topic string) *stream {
+	if h.streams[topic] == nil {
+		h.streams[topic] = &stream{}
+	}
+	return h.streams[topic]
+}
+
+// load returns a stream of a locked shard with the fields that an append needs.
+func (c *client) load(h *shard, topic string) *stream {
+	if s := h.streams[topic]; s != nil && s.lastTime > 0 {
+		return s
+	}
+	c.sync() // a new master hides its last entries until a slave has them
+	t, exists := c.describe(topic)
+	if !exists {
+		c.budget.keep(streamCost)
+	}
+	lastTime, s := c.lastTime(t), h.stream(topic)
+	s.lastTime, s.maxLen = lastTime, t.MaxMessages
+	return s
+}
+
+// sync waits until the slaves have all that this master has written. Readers then see it, too.
+func (c *client) sync() {
+	if err := c.node.Sync(c.ctx); !errors.Is(err, warmlog.ErrNoSpace) { // groups go on with a full disk
+		check(err)
+	}
+}
+
+// describe returns the topic of a key, and whether that exists, which it also does without entries.
+func (c *client) describe(topic string) (node.Topic, bool) {
+	t, err := c.node.Topic(c.ctx, topic)
+	if errors.Is(err, node.ErrUnknownTopic) {
+		return node.Topic{Name: topic}, c.formerMark(topic).Begun
+	}
+	return must(t, err), true
+}
+
+func (c *client) exists(topic string) bool {
+	_, exists := c.describe(topic)
+	return exists
+}
+
+// formerMarker is the group with which release 0.5 has marked keys without entries. The version of its position is the
+// time of the last ID.
+const formerMarker = "marker"
+
+func (c *client) formerMark(topic string) group.Position {
+	return must(c.open(formerMarker).Position(c.ctx, topic, 0))
+}
+
+// change changes a topic, or creates it. The caller holds its lock.
+func (c *client) change(topic string, apply func(*node.Topic)) {
+	err := c.node.ChangeTopic(c.ctx, topic, func(t *node.Topic) error {
+		apply(t)
+		return nil
+	})
+	if errors.Is(err, node.ErrUnknownTopic) {
+		t := node.Topic{Name: topic}
+		apply(&t)
+		err = c.node.CreateTopic(c.ctx, t)
+	}
+	check(err)
+}
+
+// lastTime returns the time of the last ID that a stream has had. An emptied stream has it in its metadata.
+func (c *client) lastTime(t node.Topic) int64 {
+	saved, _ := strconv.ParseInt(string(t.Metadata), 10, 64)
+	return max(int64(c.lastID(t.Name).ms), saved, c.formerMark(t.Name).Version, unknownTime+1)
+}
+
+// lastGenerated returns the last ID that a stream has had, or 0-0.
+func (c *client) lastGenerated(t node.Topic) id {
+	if _, end := c.bounds(t.Name); end > 0 {
+		return id{uint64(c.lastTime(t)), uint64(end - 1)}
+	}
+	return id{}
 }
 
 // bounds returns the offset of a stream's first entry, and that after its last one.
@@ -76,13 +152,8 @@ func (c *client) bounds(topic string) (first, end int64) {
 	return first, end
 }
 
-// exists reports whether a key exists, which it also does without entries.
-func (c *client) exists(topic string) bool {
-	_, end := c.bounds(topic)
-	return end > 0 || must(c.marker.Position(c.ctx, topic, 0)).Begun
-}
-
-// scan iterates over up to count entries between two offsets. It skips trimmed and corrupt ones.
+// scan iterates over up to count entries between two offsets. It skips trimmed and corrupt ones. The caller has
+// reserved maxEntry bytes for the records.
 func (c *client) scan(topic string, from, to, count int64) iter.Seq[*message.View] {
 	return func(yield func(*message.View) bool) {
 		var batch getmessage.Batch
@@ -106,6 +177,7 @@ func (c *client) scan(topic string, from, to, count int64) iter.Seq[*message.Vie
 
 // firstID returns the ID of the first entry between two offsets, or maxID if there is none.
 func (c *client) firstID(topic string, from, to int64) id {
+	defer c.budget.probe()()
 	for record := range c.scan(topic, from, to, 1) {
 		return idOf(record)
 	}
