@@ -14,6 +14,7 @@ import (
 var (
 	reservedForm  = regexp.MustCompile(`^(%[A-Z]+%|(?i:rmq_sys_)\w*)$`)
 	topicConstant = regexp.MustCompile(`^[A-Z]\w*Topic$`)
+	otherName     = regexp.MustCompile(`^(Prop|Err)`) // of a property or an error
 	topicRule     = regexp.MustCompile(`^[Ii]s(System|Internal|Reserved)Topic$`)
 )
 
@@ -38,7 +39,7 @@ func (s source) reservedTopics() []string {
 				all = append(all, stringsIn(n.Body)...)
 			}
 		case *ast.ValueSpec:
-			if name := n.Names[0].Name; topicConstant.MatchString(name) && !strings.HasPrefix(name, "Prop") {
+			if name := n.Names[0].Name; topicConstant.MatchString(name) && !otherName.MatchString(name) {
 				all = append(all, stringsIn(n)...)
 			}
 		}
