@@ -174,10 +174,11 @@ func (n *Node) setCommit(result *PullResult, p *pull, batch *getmessage.Batch) e
 		return nil
 	}
 	return getmessage.Guard(func() {
-		// In a light message queue, a record has the offset of another topic.
-		if last := &records[len(records)-1]; string(last.Topic()) == c.Topic {
-			c.Last = c.Last.After(last)
-			c.Skipped = c.To - c.Last.Offset()
+		last := &records[len(records)-1]
+		skipped := c.To - 1 - last.QueueOffset()
+		isWhole := skipped == 0 && int64(len(records)) == c.To-c.From
+		if isWhole || string(last.Topic()) == c.Topic { // in a light message queue, it has the offset of another topic
+			c.Last, c.Skipped = warmlog.Position{}.After(last), skipped
 		}
 	})
 }

@@ -128,10 +128,22 @@ func TestPullerWithResultsPassesRejectedMessages(t *testing.T) {
 }
 
 func TestCommitMaySkipOnlyMessagesThatAreGone(t *testing.T) {
-	bubble.Run(t, func(t *testing.T) {
-		m := openAtFive(t)
+	removals := map[string]func(m *member) error{
+		"trim": func(m *member) error { return m.Trim(m.t.Context(), topic, 0, 7) },
+		"limit of the topic": func(m *member) error {
+			return m.ChangeTopic(m.t.Context(), topic, func(t *node.Topic) error {
+				t.MaxMessages = 2
+				return nil
+			})
+		},
+	}
+	bubble.Each(t, removals, func(t *testing.T, remove func(*member) error) {
+		m := newMember(t, "a").open()
 		m.put(0, "old", 9)
-		storetest.Must(t, m.Trim(t.Context(), topic, 0, 7))
+		m.commit(5)
+		earlier := m.tryPull(t.Context(), node.PullRequest{Topic: topic, Group: "other", MaxMessages: 2})
+		storetest.Must(t, errors.Join(earlier.err, remove(m)))
+		storetest.Must(t, m.putResults(&earlier.Commit)) // its messages were removed after the pull
 		isRefusedAt(t, m.putResults(step(8, 9), "without message 7"), 5)
 		storetest.Must(t, m.putResults(step(7, 9), "first"))
 		isRefusedAt(t, m.putResults(step(7, 9), "twin"), 9)

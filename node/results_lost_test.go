@@ -194,7 +194,8 @@ func TestResultsThatTheOptionsLackFailTheLoop(t *testing.T) {
 		var results node.Results
 		add := func(input *message.View) { results.Add(&message.Message{Topic: resultTopic, Body: input.Body()}) }
 		err := m.consumeOnce(node.ConsumeOptions{Results: given}, add)
-		if m.hasOffset(0); !errors.Is(err, node.ErrInvalid) || !strings.Contains(err.Error(), "ConsumeOptions.Results") {
+		m.hasOffset(0)
+		if !errors.Is(err, node.ErrInvalid) || !strings.Contains(err.Error(), "ConsumeOptions.Results") {
 			t.Errorf("Consume: %v", err)
 		}
 		storetest.Must(t, m.consumeOnce(node.ConsumeOptions{Results: &results}, add))

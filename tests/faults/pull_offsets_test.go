@@ -215,7 +215,7 @@ func TestPullLimits(t *testing.T) {
 			for _, off := range []int64{0, 42, 98, 99} {
 				var b getmessage.Batch
 				must(t, store.Get(context.Background(), &getmessage.Request{Topic: "orders", Offset: off, MaxMessages: count, MaxBytes: bytes}, &b))
-				if b.Status != getmessage.Found || len(b.Records()) == 0 || b.NextOffset != off+int64(len(b.Records())) {
+				if n := int64(len(b.Records())); b.Status != getmessage.Found || n == 0 || b.NextOffset != off+n {
 					t.Fatalf("%d messages of %d bytes at %d: %v, %d, next %d", count, bytes, off, b.Status, len(b.Records()), b.NextOffset)
 				}
 				for i := range b.Records() {
