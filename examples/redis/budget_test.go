@@ -76,13 +76,13 @@ func takeAll(c *connection) (taken int, last value) {
 
 func TestPendingEntriesEndAtTheBudget(t *testing.T) {
 	t.Parallel()
-	const entries = 300_000
+	const entries = 200_000
 	p := newProcess(t, "-memory", "64").start()
 	c := dial(t, p.address)
 	c.fill("s", entries, 1)
 	c.do("XGROUP CREATE s g 0")
 	taken, last := takeAll(c)
-	if last.code() != "OOM" || taken < entries/3 {
+	if last.code() != "OOM" || taken < entries/2 {
 		t.Fatalf("after %d entries the reply is %s", taken, last)
 	}
 	c.want(fmt.Sprint("*[:", taken, " "), "XPENDING s g")

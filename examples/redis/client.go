@@ -19,7 +19,7 @@ const (
 	bufferSize  = 16 << 10  // of the input
 	smallBuffer = 4 << 10   // each of the other buffers between two commands
 	maxHeld     = 512 << 10 // bytes that a pipeline reserves before its replies are sent
-	// maxStall is the time for which a client with reserved memory can send or take nothing, while others wait for that.
+	// maxStall is the time for which a client with reserved memory can stand still while others wait for memory.
 	maxStall = 2 * time.Second
 )
 
@@ -204,7 +204,9 @@ func (c *client) block(deadline time.Time, wait func(context.Context) error) {
 		}
 		ended <- err
 	}()
+	c.blocked.Add(1)
 	err := wait(ctx)
+	c.blocked.Add(-1)
 	_ = c.conn.SetReadDeadline(time.Now()) // it fails only if the read does
 	if readErr := <-ended; readErr != nil && !errors.Is(readErr, os.ErrDeadlineExceeded) {
 		c.hangUp()

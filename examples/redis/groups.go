@@ -75,7 +75,8 @@ func (s subscription) state(h *shard) *groupState {
 		stream.groups = map[string]*groupState{}
 	}
 	if stream.groups[s.name] == nil {
-		stream.groups[s.name] = &groupState{given: s.given, consumers: map[string]time.Time{}, times: map[int64]uint64{}}
+		g := &groupState{given: s.given, consumers: map[string]time.Time{}, times: map[int64]uint64{}}
+		stream.groups[s.name] = g
 	}
 	return stream.groups[s.name]
 }

@@ -73,6 +73,7 @@ type server struct {
 	store     *warmlog.Store
 	scheduler *schedule.Scheduler
 	budget    *budget
+	blocked   atomic.Int64 // clients
 	shards    [256]shard
 }
 

@@ -8,8 +8,8 @@ import (
 	"github.com/warmlog/warmlog/group"
 )
 
-// pending iterates over the entries from an ID on that the group has delivered, and no client has acknowledged. They are
-// those of a consumer, unless that is nil.
+// pending iterates over the entries from an ID on that the group has delivered, and no client has acknowledged.
+// They are those of a consumer, unless that is nil.
 func (s subscription) pending(start id, consumer *string) iter.Seq[group.Lease] {
 	return func(yield func(group.Lease) bool) {
 		s.mustExist()

@@ -46,7 +46,7 @@ func TestBlockedReadersGetTheNextEntry(t *testing.T) {
 	reader.expect("+PONG")
 	ann.send("XREADGROUP GROUP g ann BLOCK 0 STREAMS a b > >")
 	bob.send("XREADGROUP GROUP g bob BLOCK 9223372036854775807 STREAMS a b > >")
-	awaitBlocked(t, 3)
+	await(t, "3 blocked clients", func() bool { return strings.Contains(c.do("INFO").text, "blocked_clients:3\r") })
 	reader.send("PING during")
 
 	first := c.do("XADD b * n 1").text

@@ -32,7 +32,8 @@ func (c *client) administer(given string) {
 	case name == "COMMAND":
 		c.array(0)
 	case name == "INFO":
-		c.texts("redis_version:" + version + "\r\nloading:0\r\nrole:" + c.role() + "\r\n")
+		const lines = "redis_version:%s\r\nloading:0\r\nrole:%s\r\nblocked_clients:%d\r\n"
+		c.texts(fmt.Sprintf(lines, version, c.role(), c.blocked.Load()))
 	case name == "CONFIG" && a.has("GET"):
 		acks := strconv.Itoa(c.node.Replication().Acks())
 		all := map[string]string{"save": "", "appendonly": "yes", acksSetting: acks}
