@@ -23,6 +23,9 @@ import (
 //
 // A refused call does not stop the later ones. If those depend on it, stop when accepted is false. ExpectedEnd alone
 // is not enough: another writer can fill the gap, so that the next call finds the end that it expects.
+//
+// A few calls do wait: the repetition of a PutOptions.UniqueKey for the sync of its original in a Flushed store, and a
+// Commit that must save the table of offsets, as on a full disk or with a slave of release 0.4.
 func (s *Store) PutAsync(
 	ctx context.Context, o PutOptions, done func([]Appended, error), ms ...*message.Message,
 ) (accepted bool) {

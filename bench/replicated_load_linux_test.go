@@ -2,6 +2,7 @@ package bench
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -31,7 +32,7 @@ const (
 	callAppendAsync                // one goroutine keeps a message in flight for each writer
 	callPut
 	callPutAsync // is to callPut what callAppendAsync is to callAppend
-	callSync     // commits an offset, and waits until that is as safe as an append
+	callSync     // puts a message without waiting, commits an offset, and waits for both
 	callJob      // appends a job, takes one and acknowledges it
 )
 
@@ -95,17 +96,19 @@ func (r replicatedRow) load(b *testing.B, master *node.Node) (run replicatedLoad
 	}), func() {}
 }
 
-// syncLoad returns a load whose writers each have a group, which goes back and forth over one message.
+// syncLoad returns a load whose writers each have a group, which advances by one with each of their messages.
 func (r replicatedRow) syncLoad(b *testing.B, master *node.Node) replicatedLoad {
 	ctx := context.Background()
-	_, err := master.Append(ctx, &message.Message{Topic: backlog.Topic})
-	check(b, err)
 	var groups atomic.Int32
-	return r.writersLoad(b, func(func() *message.Message) func() error {
+	return r.writersLoad(b, func(next func() *message.Message) func() error {
 		name, offset := fmt.Sprint("group", groups.Add(1)), int64(0)
 		return func() error {
-			offset = 1 - offset
-			if err := master.Commit(backlog.Topic, name, 0, offset); err != nil {
+			m := next()
+			if !master.PutAsync(ctx, warmlog.PutOptions{}, nil, m) {
+				return errors.New("the message is refused")
+			}
+			offset++
+			if err := master.Commit(m.Topic, name, m.QueueID, offset); err != nil {
 				return err
 			}
 			return master.Sync(ctx)
@@ -138,9 +141,6 @@ func (r replicatedRow) jobLoad(b *testing.B, master *node.Node) (run replicatedL
 func (r replicatedRow) floorLoad(b *testing.B, f *replicatedFloor) replicatedLoad {
 	return r.writersLoad(b, func(next func() *message.Message) func() error {
 		bodies := slices.Repeat(next().Body, r.call.messages())
-		if r.call == callSync {
-			bodies = bodies[:receiptBytes]
-		}
 		return func() error {
 			f.append(bodies)
 			if r.call == callJob {
