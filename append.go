@@ -191,7 +191,7 @@ func (s *Store) tryWrite(ctx context.Context, b *appendBatch, ms []*message.Mess
 		if i == 0 && b.expected != nil {
 			private.Of(p).SetExpectation(b.expected)
 		}
-		if i == 0 && access != reserve.None {
+		if access != reserve.None { // in each record, because the first one may be left out as a duplicate
 			private.Of(p).SetAccess(access)
 		}
 		if b.submitted && ms[i].QueueID == work.DeletionQueue && ms[i].Topic == JournalTopic {
