@@ -1,7 +1,6 @@
 package warmlog
 
 import (
-	"bytes"
 	"context"
 	"iter"
 
@@ -40,16 +39,9 @@ func (s *Store) FollowMessages(ctx context.Context, from Position) iter.Seq2[Ite
 
 // isForConsumers reports whether the consumers of a queue get a record.
 func (s *Store) isForConsumers(ctx context.Context, v *message.View) (bool, error) {
-	if !v.Queued() || isInternalTopic(v.Topic()) {
+	if !v.Queued() || trim.IsInternalTopic(string(v.Topic())) {
 		return false, nil
 	}
 	isRemoved, err := s.view.IsRemoved(ctx, v)
 	return !isRemoved, err
-}
-
-// isInternalTopic reports whether a topic contains the state of a store or broker, or messages that are not delivered:
-// timers, delay levels and transactions. Source: TopicValidator.
-func isInternalTopic(topic []byte) bool {
-	return trim.IsSystemTopic(string(topic)) || string(topic) == "TRANS_CHECK_MAX_TIME_TOPIC" ||
-		bytes.HasPrefix(topic, []byte("rmq_sys_"))
 }

@@ -90,7 +90,7 @@ func checkTopicName(name string) error {
 	switch {
 	case !utf8.ValidString(name):
 		return invalidError(fmt.Sprintf("topic %.300q must be valid UTF-8", name))
-	case trim.IsSystemTopic(name):
+	case trim.IsInternalTopic(name):
 		return invalidError(fmt.Sprintf("topic %q is reserved", name))
 	}
 	return checkQueue(name, 0)
@@ -181,7 +181,7 @@ func (n *Node) Topic(ctx context.Context, name string) (Topic, error) {
 	return topicOf(t), nil
 }
 
-// Topics describes all topics, sorted by name. It omits the store's own topics, such as warmlog.JournalTopic.
+// Topics describes all topics, sorted by name. It omits the store's own topics: see message.Message.Topic.
 func (n *Node) Topics(ctx context.Context) ([]Topic, error) {
 	if err := n.lifecycle.CheckOpen(); err != nil {
 		return nil, err

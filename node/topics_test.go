@@ -101,6 +101,8 @@ func TestTopicExistsByItsMessages(t *testing.T) {
 		defer scheduler.Close()
 		_, err = scheduler.At(t.Context(), &message.Message{Topic: topic, QueueID: 6}, time.Now().Add(time.Minute))
 		storetest.Must(t, err)
+		_, err = m.Append(t.Context(), &message.Message{Topic: "rmq_sys_REVIVE_LOG_c"})
+		storetest.Must(t, err)
 		m.lists(node.Topic{Name: topic, Queues: 3})
 		if err := m.CreateTopic(t.Context(), node.Topic{Name: topic}); !errors.Is(err, node.ErrTopicExists) {
 			t.Errorf("creating it: %v", err)

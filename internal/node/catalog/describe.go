@@ -38,7 +38,7 @@ func (c *Catalog) Topic(ctx context.Context, name string) (t Topic, exists bool,
 
 // describe combines the entry of a topic, which may be nil, with its queues.
 func (c *Catalog) describe(ctx context.Context, name string, entry *progress.Topic) (t Topic, exists bool, _ error) {
-	if t.Name = name; trim.IsSystemTopic(name) {
+	if t.Name = name; trim.IsInternalTopic(name) {
 		return t, false, nil
 	}
 	if entry != nil {

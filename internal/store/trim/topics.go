@@ -1,6 +1,8 @@
 package trim
 
 import (
+	"strings"
+
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 )
@@ -20,4 +22,10 @@ func IsSystemTopic(topic string) bool {
 		return true
 	}
 	return false
+}
+
+// IsInternalTopic reports whether a topic contains the state of a store or broker, or messages that are not delivered:
+// timers, delay levels and transactions. Source: TopicValidator.
+func IsInternalTopic(topic string) bool {
+	return IsSystemTopic(topic) || topic == "TRANS_CHECK_MAX_TIME_TOPIC" || strings.HasPrefix(topic, "rmq_sys_")
 }
