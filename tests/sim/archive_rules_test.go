@@ -158,6 +158,9 @@ func (a *archiving) checkRestore() {
 	if err != nil {
 		r.abort("restores", "%v", err)
 	}
+	if r.catalogue != nil { // last, because it opens the store itself
+		defer r.catalogue.checkCopy("the restored store", dir, o, r.round.rested)
+	}
 	restored, err := warmlog.Open(dir, o)
 	if err != nil {
 		r.abort("restores", "%v", err)

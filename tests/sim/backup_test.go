@@ -27,7 +27,7 @@ func (m *machine) takeBackup() {
 			ends[t] = append(ends[t], b.end)
 		}
 	}
-	dir := m.backup
+	dir, asked := m.backup, p.beginRead()
 	if dir == "" {
 		dir = filepath.Join(os.TempDir(), fmt.Sprint("backup-", m.name, "-", time.Since(r.began).Microseconds()))
 	}
@@ -43,7 +43,19 @@ func (m *machine) takeBackup() {
 	m.backup = dir
 	if r.isSafe(time.Now()) && !r.round.hasCorruption {
 		m.checkBackup(ends)
+		m.checkBackupTopics(p.endRead(asked))
 	}
+}
+
+// checkBackupTopics checks the catalogue in a copy of the backup, which a node would change.
+func (m *machine) checkBackupTopics(asked time.Time) {
+	if m.r.catalogue == nil {
+		return
+	}
+	dir := m.backup + "-copy"
+	check(os.CopyFS(dir, os.DirFS(m.backup)))
+	m.r.catalogue.checkCopy("the backup of "+m.name, dir, m.storeOptions(), asked)
+	check(os.RemoveAll(dir))
 }
 
 func (m *machine) checkBackup(ends map[*topic][]int64) {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"sync"
 	"time"
 
 	"github.com/warmlog/warmlog"
@@ -42,6 +43,15 @@ func (r *run) operation(pause time.Duration, step func()) {
 			}
 		}
 	})
+}
+
+// concurrently runs a step several times at once.
+func concurrently(n int, step func()) {
+	var all sync.WaitGroup
+	for range n {
+		all.Go(step)
+	}
+	all.Wait()
 }
 
 // remote repeats a step of a consumer in another process. After an error it pauses.

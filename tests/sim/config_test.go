@@ -41,6 +41,8 @@ var features = []feature{
 	{"timers", 2, addTimers},
 	{"work-queues", 3, addWorkQueues},
 	{"seeks", 5, addSeeks},
+	{"catalogue", 2, addCatalogue},
+	{"topic-limits", 3, addTopicLimits},
 }
 
 // largeSegment takes a whole run, as the default size does. The model of power cuts is too slow for it.

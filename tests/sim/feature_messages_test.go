@@ -13,12 +13,15 @@ import (
 	"github.com/warmlog/warmlog/node"
 )
 
-// addMessages adds a producer, a consumer, and a reader of the last message at any node. The rules of all topics cover
-// them.
+// addMessages adds a producer, a consumer, a reader of the last message at any node, and a caller of Sync. The rules of
+// all topics cover them.
 func addMessages(r *run) {
 	t := r.topic("messages", pick[int32](r.plan, 1, 3))
 	t.produce(time.Second)
 	t.audit()
+	r.operation(pick(r.plan, 4*time.Second, time.Minute), func() {
+		_ = r.atMaster(func(ctx context.Context, p *process) error { return finalUnlessSlave(p.sync(ctx)) })
+	})
 	r.operation(time.Second, func() {
 		_ = r.atAnyNode(func(ctx context.Context, p *process) error {
 			b, err := t.boundsAt(p.Store(), 0)

@@ -72,7 +72,10 @@ func (t *topic) pullers(group string) *reader {
 // request returns the first pull of a consumer.
 func (g *reader) request(queue int32) node.PullRequest {
 	const wait = 3 * time.Second
-	return node.PullRequest{Topic: g.name, Group: g.group, QueueID: queue, Offset: node.Committed, Wait: wait}
+	return node.PullRequest{
+		Topic: g.name, Group: g.group, QueueID: queue, Offset: node.Committed, Wait: wait,
+		MaxMessages: int(queue%2) * largePull,
+	}
 }
 
 // stayingRequests returns the first pulls of a consumer of all queues that cannot change nodes.
@@ -185,7 +188,13 @@ func (g *reader) follow(p *process, from int64) error {
 		if err := p.Commit(g.name, g.group, 0, item.Next); err != nil {
 			return err
 		}
-		if chance(4) && !g.isRenumbered && p.FlushOffsets(ctx) == nil && p.isCurrentMaster() {
+		if g.isRenumbered {
+			continue
+		}
+		p.onceSafe(epoch, func() { g.flushed(p, place{0, item.Next}) })
+		if chance(8) {
+			_ = p.sync(ctx)
+		} else if chance(4) && p.FlushOffsets(ctx) == nil && p.isCurrentMaster() {
 			g.flushed(p, place{0, item.Next})
 		}
 	}

@@ -13,12 +13,16 @@ import (
 )
 
 // addResults adds consumers that store a result for each order, exactly once: Node.Consume, and two rivals in other
-// processes that pass their commit to Put.
+// processes that pass their commit to Put. That is the one of the pull, or one made by hand if no client trims.
 func addResults(r *run) {
 	orders := r.topic("orders", pick[int32](r.plan, 1, 2))
 	orders.produce(1500 * time.Millisecond)
-	if r.plan.IntN(2) == 0 {
+	removal := r.plan.IntN(3)
+	switch removal {
+	case 0:
 		orders.trimConsumed(true)
+	case 1:
+		orders.trims()
 	}
 	invoices := r.topic("invoices", 2)
 	billing := orders.withOffsets("billing", true)
@@ -30,22 +34,23 @@ func addResults(r *run) {
 
 	parcels := r.topic("parcels", 1)
 	shipping := orders.withOffsets("shipping", true)
-	for range 2 {
-		putResults(shipping, parcels)
-	}
+	putResults(shipping, parcels, false)
+	putResults(shipping, parcels, removal != 1)
 	r.rule(func() { parcels.checkResults(shipping) })
 }
 
-// resultsOf returns a message with the ID of each record.
+// resultsOf returns a message with the ID and the headers of each record.
 func (t *topic) resultsOf(records []message.View) (results []*message.Message) {
 	for _, v := range records {
-		results = append(results, t.messageFor(idOf(&v)))
+		m := t.messageFor(idOf(&v))
+		m.Headers = v.CloneHeaders()
+		results = append(results, m)
 	}
 	return results
 }
 
 // putResults adds a consumer that may read at one master, and store its results at the next one.
-func putResults(g *reader, results *topic) {
+func putResults(g *reader, results *topic, makesCommit bool) {
 	var batch getmessage.Batch
 	requests := g.stayingRequests()
 	g.r.remote(func() error {
@@ -60,23 +65,36 @@ func putResults(g *reader, results *topic) {
 				return err
 			}
 			records := batch.Records()
-			commit = warmlog.Commit{Topic: g.name, QueueID: int32(i), Group: g.group, To: result.NextOffset}
-			commit.From, made = result.NextOffset-result.Lost-int64(len(records)), results.resultsOf(records)
-			if len(records) > 0 {
-				commit.Last = warmlog.Position{}.After(&records[len(records)-1])
+			if commit, made = result.Commit, results.resultsOf(records); makesCommit {
+				commit = commitOf(requests[i], result, records)
 			}
 			g.takePull(p, requests[i], result, &batch)
 			return nil
 		})
-		if err != nil || commit.From == commit.To {
+		if err != nil || commit.From == commit.To && len(made) == 0 {
 			return err
 		}
 		g.r.dawdle(g.r.ctx)
 		return g.r.atMaster(func(ctx context.Context, p *process) error {
-			_, err := p.Put(ctx, warmlog.PutOptions{Commit: &commit}, made...)
+			o, done := warmlog.PutOptions{Commit: &commit}, make(chan error, 1)
+			if chance(2) {
+				p.PutAsync(ctx, o, func(_ []warmlog.Appended, err error) { done <- err }, made...)
+				return finalUnlessSlave(<-done)
+			}
+			_, err := p.Put(ctx, o, made...)
 			return finalUnlessSlave(err)
 		})
 	})
+}
+
+// commitOf makes the commit of a pull as programs did before its result had one.
+func commitOf(req node.PullRequest, result node.PullResult, records []message.View) warmlog.Commit {
+	c := warmlog.Commit{Topic: req.Topic, QueueID: req.QueueID, Group: req.Group, To: result.NextOffset}
+	c.From = result.NextOffset - result.Lost - int64(len(records))
+	if len(records) > 0 {
+		c.Last = warmlog.Position{}.After(&records[len(records)-1])
+	}
+	return c
 }
 
 // checkResults checks that the topic has one result for each message that a group has got, and no others.

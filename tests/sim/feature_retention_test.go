@@ -59,6 +59,12 @@ func addTrims(r *run) {
 	t.produce(time.Second)
 	t.audit()
 	t.pullers("remote")
+	t.trims()
+}
+
+// trims adds a client that trims the queues of the topic.
+func (t *topic) trims() {
+	r := t.r
 	r.operation(10*time.Second, func() {
 		queue, keep := rand.N(t.queues), rand.Int64N(8)
 		_ = r.atMaster(func(ctx context.Context, p *process) error {

@@ -3,9 +3,11 @@
 package sim_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -28,6 +30,15 @@ type workQueue struct {
 	// finished are the jobs that were acknowledged. invisible has the time until which a job is taken.
 	finished  map[placed]time.Time
 	invisible map[placed]time.Time
+	// secured has the last step of each job that a master has made safe.
+	secured map[placed]progress
+	takes   int // of jobs
+}
+
+// progress is the attempt in which a job was taken, or math.MaxInt if it was acknowledged.
+type progress struct {
+	attempt int
+	at      time.Time // since when it is safe
 }
 
 // addWorkQueues adds workers that acknowledge, forward, extend, claim and drop jobs.
@@ -39,6 +50,7 @@ func addWorkQueues(r *run) {
 	}
 	w := t.workers("workers", r.topic("outcomes", 1))
 	r.operation(8*time.Second, w.claim)
+	r.operation(4*time.Second, func() { _ = r.atMaster(w.checkHolders) })
 }
 
 // workers adds a work queue, which must finish all jobs.
@@ -46,7 +58,7 @@ func (t *topic) workers(name string, outcomes *topic) *workQueue {
 	r := t.r
 	w := &workQueue{
 		reader: t.reader(name), outcomes: outcomes, handles: map[*process]*group.Group{},
-		finished: map[placed]time.Time{}, invisible: map[placed]time.Time{},
+		finished: map[placed]time.Time{}, invisible: map[placed]time.Time{}, secured: map[placed]progress{},
 		options: group.Options{Topics: []string{t.name}, AckWait: ackWait, Ordered: r.plan.IntN(5) == 0},
 	}
 	w.isWorkQueue = true
@@ -100,24 +112,27 @@ func (w *workQueue) isIdle(handle *group.Group) error {
 func (w *workQueue) work(p *process) error {
 	var batch group.Batch
 	defer batch.Release()
-	began, handle := time.Now(), w.handles[p]
+	began, handle, epoch := time.Now(), w.handles[p], p.epoch()
 	if err := w.take(p, &batch); err != nil || p.isDead {
 		return err
 	}
+	w.takes += len(batch.Leases)
 	w.skipCorrupt(p, batch.Corrupt)
 	mayLose := w.r.limits.removesUnread || w.isRenumbered || w.isMovedBack || slices.Max(w.trimAsked) > 0
-	if batch.Lost > 0 && !mayLose {
-		w.fail("false-gap", "%s tells %s that %d jobs are lost", p.name, w.group, batch.Lost)
+	if batch.Lost > 0 && !mayLose && w.expires == nil {
+		w.fail("keeps-jobs", "%s tells %s that %d jobs are lost", p.name, w.group, batch.Lost)
 	}
 	jobs := make([]placed, len(batch.Records()))
 	for i, v := range batch.Records() {
 		jobs[i] = placedOf(&v)
 		w.checkTake(p, jobs[i], began)
+		w.checkAttempt(p, jobs[i], batch.Leases[i].Attempt, began)
+		w.noteProgress(p, epoch, jobs[i], batch.Leases[i].Attempt)
 	}
 	w.receive(p, batch.Records()...)
 	if chance(3) {
 		err := handle.Ack(p.ctx, batch.Leases...)
-		w.noteFinished(p, err, jobs...)
+		w.noteFinished(p, epoch, err, jobs...)
 		return nil
 	}
 	for i, job := range jobs {
@@ -166,17 +181,36 @@ func (w *workQueue) checkTake(p *process, job placed, asked time.Time) {
 	w.invisible[job] = time.Now().Add(ackWait)
 }
 
-func (w *workQueue) noteFinished(p *process, err error, jobs ...placed) {
+// checkAttempt checks that a master knows the receipts and acknowledgements that were made safe, also after faults.
+func (w *workQueue) checkAttempt(p *process, job placed, attempt int, asked time.Time) {
+	if w.r.round.isStorm && w.r.round.hasCorruption {
+		return // a master that cannot repair a result at once repeats its job
+	}
+	known := w.secured[job]
+	if attempt <= known.attempt && known.at.Before(asked) && w.r.isSafe(known.at) && p.isCurrentMaster() {
+		w.fail("finishes", "%s gives %s to %s in attempt %d, but attempt %d was safe at %s",
+			p.name, job.id, w.group, attempt, known.attempt, known.at.Format("04:05.000"))
+	}
+}
+
+func (w *workQueue) noteProgress(p *process, epoch int64, job placed, attempt int) {
+	if !w.isMovedBack && !w.isRenumbered {
+		p.onceSafe(epoch, func() { w.secured[job] = progress{attempt, time.Now()} })
+	}
+}
+
+func (w *workQueue) noteFinished(p *process, epoch int64, err error, jobs ...placed) {
 	for _, job := range jobs {
 		if err == nil && !p.isDead {
 			w.finished[job] = time.Now()
+			w.noteProgress(p, epoch, job, math.MaxInt)
 		}
 	}
 }
 
 // finish ends a job, or leaves it for a later attempt.
 func (w *workQueue) finish(p *process, job placed, receipt group.Lease) {
-	handle, ctx := w.handles[p], p.ctx
+	handle, ctx, epoch := w.handles[p], p.ctx, p.epoch()
 	var err error
 	switch action := rand.N(20); {
 	case action == 0: // the worker drops it
@@ -211,7 +245,7 @@ func (w *workQueue) finish(p *process, job placed, receipt group.Lease) {
 		}
 	}
 	w.r.log("%s: %s finishes %s: %v", p.name, w.group, job.id, err == nil)
-	w.noteFinished(p, err, job)
+	w.noteFinished(p, epoch, err, job)
 }
 
 // claim takes the pending jobs of a queue from their workers, and drops them.
@@ -227,6 +261,37 @@ func (w *workQueue) claim() {
 		}
 		return nil
 	})
+}
+
+// checkHolders checks that the counts and lists by holder are those of all pending jobs, unless these change meanwhile.
+func (w *workQueue) checkHolders(ctx context.Context, p *process) error {
+	handle, queue, takes := w.handles[p], rand.N(w.queues), w.takes
+	var failure error
+	list := func(all iter.Seq2[group.Lease, error]) (leases []group.Lease) {
+		for lease, err := range all {
+			leases, failure = append(leases, lease), cmp.Or(failure, err)
+		}
+		return leases
+	}
+	pending := list(handle.Pending(ctx, w.name, queue, group.First))
+	holders, err := handle.Holders(ctx, w.name, queue)
+	var byHolder []group.Lease
+	isCounted := true
+	for _, h := range holders {
+		own := list(handle.PendingOf(ctx, w.name, queue, h.Name, group.First))
+		isCounted = isCounted && len(own) == h.Pending && len(own) > 0 &&
+			own[0].Offset == h.Lowest && own[len(own)-1].Offset == h.Highest
+		byHolder = append(byHolder, own...)
+	}
+	isSteady := slices.Equal(pending, list(handle.Pending(ctx, w.name, queue, group.First))) && takes == w.takes
+	if err = cmp.Or(err, failure); err != nil || !isSteady || p.isDead {
+		return finalUnlessSlave(err)
+	}
+	slices.SortFunc(byHolder, func(a, b group.Lease) int { return cmp.Compare(a.Offset, b.Offset) })
+	if !isCounted || !slices.Equal(byHolder, pending) {
+		w.fail("holders", "%s counts %+v, and lists %#v of %#v", p.name, holders, byHolder, pending)
+	}
+	return nil
 }
 
 // addSeeks moves a work queue back, skips its jobs, and deletes it. After the last seek or deletion it must get all

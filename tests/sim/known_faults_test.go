@@ -32,7 +32,8 @@ var knownFaults = []knownFault{
 		name: "corrupt-at-one-node",
 		explains: func(r *run, v violation) bool {
 			hasLostWork := strings.Contains(r.trace.String()[r.round.traceFrom:], "name="+warmlog.WorkLost)
-			needsJournal := slices.Contains([]string{"arrives", "cancels", "finishes", "no-fault", "once"}, v.rule)
+			ofJournal := []string{"arrives", "cancels", "finishes", "keeps-jobs", "no-fault", "once"}
+			needsJournal := slices.Contains(ofJournal, v.rule)
 			isGivenUp := v.rule == "skips-corrupt" || hasLostWork && needsJournal
 			return isGivenUp && r.round.isStorm && r.round.hasCorruption
 		},

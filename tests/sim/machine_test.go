@@ -67,6 +67,8 @@ type process struct {
 	cancel context.CancelFunc
 	loops  sync.WaitGroup
 
+	promises []promise // that are not safe yet
+
 	isDead  bool // nothing counts that it does from now on
 	remains image
 	// trap is called in a sync, when syncsLeft has become 0.
@@ -210,8 +212,13 @@ func (m *machine) isNew() bool {
 func (m *machine) stop() {
 	if p := m.process; p != nil {
 		m.r.note("%s stops", m.name)
-		if err := p.close(); err != nil && !m.isFull {
+		isPlanned := p.reachesAll()
+		err := p.close()
+		if err != nil && !m.isFull {
 			m.r.abort("closes", "%s: %v", m.name, err)
+		}
+		if isPlanned && err == nil {
+			keepAll(p.promises, p.epoch())
 		}
 	}
 }

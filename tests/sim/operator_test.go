@@ -38,7 +38,17 @@ func (m *machine) promote() error {
 }
 
 func (m *machine) handOver() error {
-	return m.command("hand-over", func(ctx context.Context, p *process) error { return p.HandOver(ctx) })
+	return m.command("hand-over", func(ctx context.Context, p *process) error {
+		if !p.reachesAll() {
+			return p.HandOver(ctx)
+		}
+		epoch, due := p.epoch(), p.promises
+		err := p.HandOver(ctx)
+		if err == nil {
+			keepAll(due, epoch)
+		}
+		return err
+	})
 }
 
 // reconnect ends the faults of the network and the bucket, and those of the speed of disks.

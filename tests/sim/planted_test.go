@@ -57,6 +57,14 @@ var bugs = []planted.Bug{
 		"return s.mark(ctx, fork)", `if planted("sweeps-fork") { return nil }; return s.mark(ctx, fork)`),
 	bug("sweeps-other-log", "internal/files/archived/sweep.go",
 		"if l.log != own.Log ||", `if l.log != own.Log && !planted("sweeps-other-log") ||`),
+	bug("changes-overlap", "internal/node/catalog/change.go", "\tdefer unlock()\n\tterm :=",
+		`if planted("changes-overlap") { unlock() } else { defer unlock() }; term :=`),
+	bug("entry-stays", "internal/node/catalog/change.go",
+		"if c.isUsed() && c.unusable == nil {", `if c.isUsed() && c.unusable == nil && !planted("entry-stays") {`),
+	bug("snapshot-ignored", "internal/node/catalog/state.go",
+		"c.install(c.adopted)", `if planted("snapshot-ignored") { c.at = c.adopted.at } else { c.install(c.adopted) }`),
+	bug("messages-return", "internal/node/catalog/change.go",
+		"before.MaxMessages; former > 0", `before.MaxMessages; former > 0 && !planted("messages-return")`),
 }
 
 // TestPlantedBugsAreFound shows that the simulation can find faults. Without ./check --full it only checks that the

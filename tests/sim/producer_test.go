@@ -19,7 +19,7 @@ func (t *topic) produce(pause time.Duration) {
 	t.r.operation(pause, func() {
 		if chance(25) {
 			t.used = min(t.used+1, t.queues)
-			t.burst(5 + rand.N(15))
+			oneOf(t.burst, t.pipe)(5 + rand.N(15))
 		} else {
 			_, _ = t.send()
 		}
@@ -46,16 +46,7 @@ func (t *topic) flood() {
 
 // burst sends messages concurrently.
 func (t *topic) burst(n int) {
-	done := make(chan struct{})
-	for range n {
-		go func() {
-			_, _ = t.send()
-			done <- struct{}{}
-		}()
-	}
-	for range n {
-		<-done
-	}
+	concurrently(n, func() { _, _ = t.send() })
 }
 
 // send appends a new message.

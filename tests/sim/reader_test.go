@@ -94,6 +94,7 @@ func (g *reader) receive(p *process, records ...message.View) {
 	for i := range records {
 		all[i] = placedOf(&records[i])
 		g.see(all[i])
+		g.checkHeaders(&records[i])
 		g.got[all[i]], g.gotAt[all[i].place] = time.Now(), time.Now()
 	}
 	g.r.log("%s: %s gets %d of %s from %s at %v", p.name, g.group, len(all), g.name, all[0].id, all[0].place)
@@ -196,6 +197,6 @@ func (g *reader) consume(o node.ConsumeOptions, handle func(*process, *node.Resu
 // audit adds a group that runs Node.Consume.
 func (t *topic) audit() *reader {
 	g := t.withOffsets("audit", false)
-	g.consume(node.ConsumeOptions{Durable: t.r.plan.IntN(3) == 0, MaxMessages: pick(t.r.plan, 0, 3)}, nil)
+	g.consume(node.ConsumeOptions{Durable: t.r.plan.IntN(3) == 0, MaxMessages: pick(t.r.plan, 0, 3, largePull)}, nil)
 	return g
 }

@@ -10,8 +10,9 @@ import (
 
 // These rules hold for each topic.
 
-// agreement returns the goals that all nodes have the same queues. They begin at different messages only if their logs
-// do: by limits, or because a former master has deleted segments for a trim that was lost. An archive hides that.
+// agreement returns the goals that all nodes have the same topics and queues. Those begin at different messages only if
+// their logs do: by limits, or because a former master has deleted segments for a trim that was lost. An archive hides
+// that.
 func (r *run) agreement() (goals []goal) {
 	for _, t := range r.topics {
 		goals = append(goals, goal{name: "agree", topic: t.name, check: func(p *process) error {
@@ -32,7 +33,7 @@ func (r *run) agreement() (goals []goal) {
 			return nil
 		}})
 	}
-	return goals
+	return append(goals, goal{name: "same-topics", check: r.hasSameTopics})
 }
 
 func (r *run) mayBeginApart(one, other *process) bool {

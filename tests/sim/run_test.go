@@ -46,6 +46,7 @@ type run struct {
 	rules        []rule
 	limits       limits
 	archive      *archiving // nil: the run has none
+	catalogue    *catalogue // likewise
 
 	round      round
 	weak       []period             // in which the group may lose what it has acknowledged
@@ -159,6 +160,13 @@ func (r *run) weaken(since time.Time, why string) {
 func (r *run) isSafe(seen time.Time) bool {
 	return !slices.ContainsFunc(r.weak, func(p period) bool {
 		return !seen.Before(p.from) && (p.to.IsZero() || seen.Before(p.to))
+	})
+}
+
+// wasWeak reports whether the group could lose messages at any time of a period.
+func (r *run) wasWeak(in period) bool {
+	return slices.ContainsFunc(r.weak, func(p period) bool {
+		return (in.to.IsZero() || p.from.Before(in.to)) && (p.to.IsZero() || in.from.Before(p.to))
 	})
 }
 

@@ -125,6 +125,7 @@ func (r *run) settle() {
 		r.trimAll(r.running)
 	}
 	r.await(r.running, follows, goal{name: "syncs", check: hasSynced})
+	r.await(r.running, goal{name: "same-topics", check: r.hasSameTopics})
 }
 
 // follows returns an error unless a node is in sync with a master that accepts messages.

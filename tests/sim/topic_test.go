@@ -17,6 +17,9 @@ import (
 	"github.com/warmlog/warmlog/message"
 )
 
+// largePull is a number of messages beyond the limits of RocketMQ.
+const largePull = 500
+
 // topic is what clients have seen of a topic.
 type topic struct {
 	r      *run
@@ -29,6 +32,7 @@ type topic struct {
 	awaited map[string]time.Time
 	// acknowledged are the appends of this round.
 	acknowledged []placed
+	sizes        map[string]int64 // of the records of all acknowledged appends, by ID
 
 	// trimAsked has the highest trim of each queue that a client has tried, and trimDone those that have succeeded.
 	trimAsked []int64
@@ -69,7 +73,7 @@ type bounds struct{ first, end int64 }
 func (r *run) topic(name string, queues int32) *topic {
 	t := &topic{
 		r: r, name: name, queues: queues, used: min(queues, 2), seen: map[place]sighting{},
-		awaited:   map[string]time.Time{},
+		awaited: map[string]time.Time{}, sizes: map[string]int64{},
 		trimAsked: make([]int64, queues), trimDone: map[place]time.Time{},
 		bounds: make([]bounds, queues),
 	}
@@ -98,7 +102,28 @@ func (t *topic) message() (m *message.Message, id string) {
 func (t *topic) messageFor(id string) *message.Message {
 	body := bytes.Repeat([]byte{' '}, oneOf(20, 20, 400, 3000))
 	copy(body, id)
-	return &message.Message{Topic: t.name, QueueID: rand.N(t.used), Body: body, Tags: tagOf(id)}
+	return &message.Message{Topic: t.name, QueueID: rand.N(t.used), Body: body, Tags: tagOf(id), Headers: headersOf(id)}
+}
+
+// headersOf returns the headers of a message. Some have the separators of properties, and the names of the store's own.
+func headersOf(id string) []message.Header {
+	switch tagOf(id) {
+	case "1", "6":
+		return []message.Header{{Name: "id", Value: []byte(id)}}
+	case "2", "8":
+		return []message.Header{{Name: "\x01\x02", Value: []byte("\x00\xff\x02" + id)}, {}, {Name: "\x01\x02"}}
+	case "4":
+		return []message.Header{{Name: "UNIQ_KEY", Value: []byte("same")}, {Name: "DELAY", Value: []byte("2")}}
+	}
+	return nil
+}
+
+// checkHeaders checks that a record has the headers of its ID. Timers, dead letters and results keep them.
+func (t *topic) checkHeaders(v *message.View) {
+	isSame := func(a, b message.Header) bool { return a.Name == b.Name && bytes.Equal(a.Value, b.Value) }
+	if got := v.CloneHeaders(); !slices.EqualFunc(got, headersOf(idOf(v)), isSame) {
+		t.fail("keeps-headers", "%s has the headers %q", idOf(v), got)
+	}
 }
 
 // tagOf returns the last digit of an ID.
@@ -175,7 +200,7 @@ func (t *topic) acknowledge(id string, result warmlog.Appended) {
 	m := placed{place{result.QueueID, result.QueueOffset}, id}
 	t.r.log("%s: %s is at %v, physical %d", t.name, id, m.place, result.PhysicalOffset)
 	t.see(m)
-	t.acknowledged = append(t.acknowledged, m)
+	t.acknowledged, t.sizes[id] = append(t.acknowledged, m), int64(result.Size)
 }
 
 // trim removes the messages of a queue below an offset.
@@ -184,11 +209,16 @@ func (t *topic) trim(ctx context.Context, p *process, below place) error {
 	err := p.Trim(ctx, t.name, below.queue, below.offset)
 	if err == nil && !p.isDead {
 		t.r.log("%s: %s is trimmed below %v", p.name, t.name, below)
-		if old, isRepeated := t.trimDone[below]; !isRepeated || !t.r.isSafe(old) {
-			t.trimDone[below] = time.Now()
-		}
+		t.noteTrim(below)
 	}
 	return err
+}
+
+// noteTrim notes that the messages below a place must not come back.
+func (t *topic) noteTrim(below place) {
+	if old, isRepeated := t.trimDone[below]; !isRepeated || !t.r.isSafe(old) {
+		t.trimDone[below] = time.Now()
+	}
 }
 
 // boundsAt returns the bounds of a queue in a store. A queue that the store does not know is empty.
@@ -203,10 +233,13 @@ func (t *topic) boundsAt(s *warmlog.Store, queue int32) (b bounds, err error) {
 // read returns all messages of a queue in a store.
 func (t *topic) read(s *warmlog.Store, queue int32) (b bounds, all []placed, err error) {
 	b, err = t.boundsAt(s, queue)
+	count := oneOf(0, largePull)
+	shortFrom := int64(-1) // the physical offset of the last batch, if that had fewer messages
 	var batch getmessage.Batch
 	defer batch.Release()
 	for at, began := b.first, time.Now(); at < b.end && err == nil; at = batch.NextOffset {
-		err = s.Get(t.r.ctx, &getmessage.Request{Topic: t.name, QueueID: queue, Offset: at, Verify: true}, &batch)
+		req := getmessage.Request{Topic: t.name, QueueID: queue, Offset: at, MaxMessages: count, Verify: true}
+		err = s.Get(t.r.ctx, &req, &batch)
 		if batch.Status == getmessage.OffsetTooSmall { // retention was faster, and a slave moves no reader
 			batch.NextOffset = max(batch.NextOffset, batch.MinOffset)
 		}
@@ -221,6 +254,18 @@ func (t *topic) read(s *warmlog.Store, queue int32) (b bounds, all []placed, err
 		}
 		for _, v := range batch.Records() {
 			all = append(all, placedOf(&v))
+			t.checkHeaders(&v)
+		}
+		if records := batch.Records(); len(records) > 0 {
+			const near = 128 << 10 // a pull may end before a record that is further away
+			// It may also end with the records that a master fetches from a slave.
+			isLocal := s.Role() != getmessage.Master && !t.r.limits.isSet && t.r.round.areClientsPaused
+			if isLocal && shortFrom >= 0 && records[0].PhysicalOffset()-shortFrom < near {
+				t.fail("large-pull", "a pull of %d ends at %d of %d", count, at, b.end)
+			}
+			if shortFrom = -1; len(records) < count {
+				shortFrom = records[0].PhysicalOffset()
+			}
 		}
 	}
 	return b, all, err
