@@ -265,3 +265,31 @@ func TestFullNodeStillRecognizesDuplicates(t *testing.T) {
 		t.Errorf("a new key gets %v", err)
 	}
 }
+
+// The duplicate is left out, so another record begins the append.
+func TestResultsAfterADuplicateUseTheReserve(t *testing.T) {
+	t.Parallel()
+	ctx, disk := t.Context(), disktest.Tmpfs.New(t, drainDiskMegabytes)
+	m, _ := newPair(t, func(m *member) { m.options.Store.Deduplication.Window = time.Hour })
+	m.dir = filepath.Join(disk, "store")
+	waitfor.Call(t, "the master", m.open().Ready)
+	duplicate := &message.Message{Topic: drainResults, UniqueKey: "key"}
+	input := &message.Message{Topic: topic, Body: make([]byte, drainInputBytes)}
+	_, err := m.Put(ctx, warmlog.PutOptions{}, duplicate, input)
+	storetest.Must(t, err)
+	storetest.Must(t, m.Commit(topic, group, 0, 0))
+	storetest.FillDisk(t, m.Store(), disk)
+	for err == nil {
+		_, err = m.Append(ctx, input)
+	}
+	if !errors.Is(err, warmlog.ErrNoSpace) {
+		t.Fatal(err)
+	}
+
+	commit := &warmlog.Commit{Topic: topic, Group: group, To: 1}
+	result := &message.Message{Topic: drainResults, Body: make([]byte, drainInputBytes)}
+	placed, err := m.Put(ctx, warmlog.PutOptions{Commit: commit}, duplicate, result)
+	if err != nil || !placed[0].Duplicate || placed[1].Duplicate {
+		t.Errorf("%+v, %v", placed, err)
+	}
+}
