@@ -64,7 +64,7 @@ var bugs = []planted.Bug{
 	bug("snapshot-ignored", "internal/node/catalog/state.go",
 		"c.install(c.adopted)", `if planted("snapshot-ignored") { c.at = c.adopted.at } else { c.install(c.adopted) }`),
 	bug("messages-return", "internal/node/catalog/change.go",
-		"before.MaxMessages; former > 0", `before.MaxMessages; former > 0 && !planted("messages-return")`),
+		"if isRaised &&", `if isRaised && !planted("messages-return") &&`),
 }
 
 // TestPlantedBugsAreFound shows that the simulation can find faults. Without ./check --full it only checks that the
