@@ -600,3 +600,32 @@ func TestConcurrentTrimsLoseNoMessageSilently(t *testing.T) {
 	shows(t, s, "orders", total-9, total+1)
 	must(t, s.Health())
 }
+
+// A reader must not remember where a trimmed queue begins while that is built again.
+func TestTrimOutlastsADeletionThatIsTakenBackUnderAReader(t *testing.T) {
+	const count = 2000
+	ctx, s := t.Context(), storetest.Create(t, t.TempDir(), replicaOptions(warmlog.Written, getmessage.Master))
+	storetest.Append(t, s, "orders", 0, 0, count)
+	must(t, s.Trim(ctx, "orders", 0, count-1))
+	for range 3 {
+		kept := s.Stats().Written
+		must(t, s.DeleteTopic(ctx, "orders"))
+		storetest.Append(t, s, "orders", 0, 0, 1)
+		must(t, s.SetRole(ctx, getmessage.Slave))
+		reading, stop := context.WithCancel(ctx)
+		var reader sync.WaitGroup
+		reader.Go(func() {
+			for reading.Err() == nil {
+				_, _, _ = s.QueueBounds(ctx, "orders", 0) // the queue is unknown for a moment
+			}
+		})
+		err := s.Replica().Truncate(ctx, kept)
+		stop()
+		reader.Wait()
+		must(t, err)
+		if first, end, err := s.QueueBounds(ctx, "orders", 0); first != count-1 || end != count || err != nil {
+			t.Fatalf("the queue has %d to %d: %v", first, end, err)
+		}
+		must(t, s.SetRole(ctx, getmessage.Master))
+	}
+}

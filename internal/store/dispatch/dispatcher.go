@@ -116,6 +116,8 @@ type Dispatcher struct {
 	offset   atomic.Int64
 	lastTime atomic.Int64 // store time of the last record
 	fall     atomic.Pointer[layout.TimeFall]
+	// isRefilling is set while some queues lack entries below offset: see refillLocked.
+	isRefilling atomic.Bool
 	// foreign is set if another store may have numbered the records.
 	foreign atomic.Bool
 	// stalled is the error that delays dispatch, or nil.
@@ -187,6 +189,12 @@ func (d *Dispatcher) SetObserver(dispatched func(messages int)) { d.observer.Sto
 
 // Offset returns the physical offset below which all records are dispatched.
 func (d *Dispatcher) Offset() int64 { return d.offset.Load() }
+
+// HasEntries reports whether the queues have the entries of all records below a physical offset. That stays so for each
+// generation that the caller has taken before.
+func (d *Dispatcher) HasEntries(below int64) bool {
+	return !d.isRefilling.Load() && d.offset.Load() >= below
+}
 
 // LastTime returns the store time of the last dispatched record, in ms since 1970.
 func (d *Dispatcher) LastTime() int64 { return d.lastTime.Load() }

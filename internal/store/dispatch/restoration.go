@@ -92,6 +92,8 @@ func (d *Dispatcher) cancelPending(names map[consumequeue.Named]int64) {
 
 // refillLocked empties the queues of tombstones, and appends the entries of their dispatched records again.
 func (d *Dispatcher) refillLocked(ctx context.Context, list []consumequeue.Deletion) error {
+	d.isRefilling.Store(true)
+	defer d.isRefilling.Store(false)
 	ends := map[consumequeue.Named]int64{} // the queue offset after the last entry
 	var emptied []*consumequeue.Queue
 	from, to := d.offset.Load(), d.offset.Load()

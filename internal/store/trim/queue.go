@@ -34,8 +34,9 @@ func (t *Table) Apply(ctx context.Context, q *consumequeue.Queue) (getmessage.Qu
 	if known := p.queue.Load(); known != nil && known.Queue == q && known.generation == present {
 		return known, nil
 	}
-	// Dispatch fills one queue after the other, so a trim record can arrive before the messages that it hides.
-	isComplete := t.options.Dispatcher.Offset() >= max(p.physical, p.partial.physical)
+	// Dispatch fills one queue after the other, so a trim record can arrive before the messages that it hides. A queue
+	// also lacks them while its deletion is taken back.
+	isComplete := t.options.Dispatcher.HasEntries(max(p.physical, p.partial.physical))
 	trimmed := &trimmedQueue{Queue: q, generation: present}
 	if trimmed.first, err = q.Boundary(p.physical); err != nil {
 		return q, err
