@@ -24,6 +24,9 @@ func addMessages(r *run) {
 	})
 	r.operation(time.Second, func() {
 		_ = r.atAnyNode(func(ctx context.Context, p *process) error {
+			if p.epoch() == 0 && len(r.weak) > 0 {
+				return nil // it may have a backup with messages that the group has lost
+			}
 			b, err := t.boundsAt(p.Store(), 0)
 			for v, err := range p.Store().Messages(ctx, t.name, 0, max(b.end-1, 0)) {
 				if err == nil && !p.isDead {
