@@ -1,6 +1,7 @@
 package warmlog
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -381,6 +382,9 @@ func (s *Store) refuse() error {
 	if consumequeue.AnyFile(batches, named) {
 		return fmt.Errorf("%s: batch consume queues: %w", batches, ErrUnsupported)
 	}
+	if s.catalog != nil && hasOnlySimpleQueues(s.paths.Topics()) {
+		return nil
+	}
 	topics, _, err := progress.LoadTopics(filepath.Join(s.paths.Config(), "topics.json"))
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -394,6 +398,16 @@ func (s *Store) refuse() error {
 		}
 	}
 	return nil
+}
+
+// hasOnlySimpleQueues reports whether a file of topics evidently names no batch consume queue. That saves a node, which
+// decodes the file itself, the second pass over a large one.
+func hasOnlySimpleQueues(path string) bool {
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || info.Size() > progress.MaxFileSize {
+		return false
+	}
+	text, err := os.ReadFile(path)
+	return err == nil && bytes.Contains(text, []byte("topicConfigTable")) && !bytes.Contains(text, []byte("BatchCQ"))
 }
 
 // newProber returns a prober for the file system of the commit log.

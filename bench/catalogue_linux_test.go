@@ -15,27 +15,35 @@ import (
 )
 
 // BenchmarkCatalogue is BenchmarkBesideIdle at a pair of nodes, whose idle queues each have a topic of their own. These
-// exist only by their messages, or were created with an age and a number of messages.
+// exist only by their messages, were created, or were created with an age and a number of messages.
 func BenchmarkCatalogue(b *testing.B) {
+	kinds := []struct {
+		name     string
+		template *node.Topic
+	}{
+		{"implicit", nil},
+		{"created", &node.Topic{Metadata: make([]byte, 16)}},
+		{"limited", &node.Topic{MaxAge: 24 * time.Hour, MaxMessages: 100}},
+	}
 	for _, n := range []int{1000, 100_000} {
-		for _, isCreated := range []bool{false, true} {
-			b.Run(fmt.Sprintf("topics=%d/created=%t", n, isCreated), func(b *testing.B) {
-				measureCatalogue(b, scaled(n), isCreated)
+		for _, kind := range kinds {
+			b.Run(fmt.Sprintf("topics=%d/%s", n, kind.name), func(b *testing.B) {
+				measureCatalogue(b, scaled(n), kind.template)
 			})
 		}
 	}
 }
 
-func measureCatalogue(b *testing.B, topics int, isCreated bool) {
+func measureCatalogue(b *testing.B, topics int, template *node.Topic) {
+	isCreated := template != nil
 	ctx, dir := b.Context(), b.TempDir()
 	o := node.Options{ClientAddress: "master", Replication: replication.Options{Listen: testport.Address(b), Acks: 1}}
 	o.Store.SegmentSize, o.Store.NoIndex = idleSegment, true
 	master, err := node.Open(ctx, dir, o)
 	check(b, err)
 	defer func() { check(b, master.Close()) }()
-	slave, err := node.Open(ctx, b.TempDir(), node.Options{
-		ClientAddress: "slave", Store: o.Store, Replication: replication.Options{Master: replication.At(o.Replication.Listen)},
-	})
+	following := replication.Options{Master: replication.At(o.Replication.Listen)}
+	slave, err := node.Open(ctx, b.TempDir(), node.Options{ClientAddress: "slave", Store: o.Store, Replication: following})
 	check(b, err)
 	defer slave.Close()
 	waitfor.Call(b, "the master", master.Ready)
@@ -63,7 +71,9 @@ func measureCatalogue(b *testing.B, topics int, isCreated bool) {
 		if !isCreated {
 			return nil
 		}
-		return master.CreateTopic(ctx, node.Topic{Name: topic, MaxAge: 24 * time.Hour, MaxMessages: 100})
+		t := *template
+		t.Name = topic
+		return master.CreateTopic(ctx, t)
 	}
 	if took := timed(func() { forEach(create) }); isCreated {
 		b.ReportMetric(float64(took.Microseconds())/float64(topics), "create-µs")
@@ -96,7 +106,7 @@ func measureCatalogue(b *testing.B, topics int, isCreated bool) {
 	measureIdle(b, "check", 10, func() {}, retain)
 	if isCreated {
 		measureIdle(b, "change", 500, func() {}, func() error {
-			return master.ChangeTopic(ctx, "device-0", func(t *node.Topic) error { t.MaxMessages++; return nil })
+			return master.ChangeTopic(ctx, "device-0", func(t *node.Topic) error { t.Queues++; return nil })
 		})
 	}
 	prepare := func() { check(b, create("reply")); check(b, add("reply", 0)) }
@@ -106,6 +116,7 @@ func measureCatalogue(b *testing.B, topics int, isCreated bool) {
 	check(b, err)
 	waitfor.Call(b, "the master", master.Ready)
 	s = master.Store()
+	measureIdle(b, "first-check", 1, func() {}, retain)
 	fill := func() {
 		for range 2 * idleSegment / (4 << 10) {
 			check(b, add("orders", 4<<10))

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
@@ -14,7 +15,8 @@ import (
 
 func TestNodeAndBrokerHaveTheSameTopics(t *testing.T) {
 	ctx := t.Context()
-	n, err := embedded.Open(ctx, t.TempDir(), embedded.Options{})
+	o := embedded.Options{Store: warmlog.Options{SegmentSize: 1 << 20, QueueFileSize: 20_000, IndexEntries: 4096}}
+	n, err := embedded.Open(ctx, t.TempDir(), o)
 	must(t, err)
 	orders := embedded.Topic{Name: "Orders", Queues: 1, Metadata: []byte{0}, MaxAge: time.Hour, MaxMessages: 2}
 	must(t, n.CreateTopic(ctx, embedded.Topic{Name: orders.Name}))
@@ -34,7 +36,7 @@ func TestNodeAndBrokerHaveTheSameTopics(t *testing.T) {
 		c.succeeds(c.setUp("Bills", "+reserve.time=2"), c.ask(remoting.DeleteTopicInBroker, "", "topic", "Deleted"))
 		must(t, b.Close())
 
-		n, err := embedded.Open(ctx, dir, embedded.Options{})
+		n, err := embedded.Open(ctx, dir, o)
 		must(t, err)
 		all, err := n.Topics(ctx)
 		must(t, err)

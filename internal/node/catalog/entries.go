@@ -17,6 +17,8 @@ type Entries[V any] struct {
 	// watcher gets an element when an entry with limits may have changed. nil: there is none, as in a draft.
 	watcher chan struct{}
 	notices int64 // counts the calls of notifyWatcher
+	// newLimits has the limits that have changed since a [Keeper] has taken them. nil: any may have.
+	newLimits map[string]Limits
 }
 
 // entriesOf returns the entries of a whole table, without their size in bytes.
@@ -35,6 +37,9 @@ func (tb *Entries[V]) putRule(name string, value *V) (isWatched bool) {
 	var next rule
 	if value != nil && tb.kind.ruleOf != nil {
 		next = tb.kind.ruleOf(name, value)
+	}
+	if tb.newLimits != nil && next.Limits != old.Limits {
+		tb.newLimits[name] = next.Limits
 	}
 	switch {
 	case next == rule{}:

@@ -10,6 +10,7 @@ import (
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/retention"
+	"github.com/warmlog/warmlog/progress"
 )
 
 // Keeper gives retention the limits of the topics, and the doubts about them. Retention asks for both before each
@@ -24,8 +25,10 @@ type Keeper struct {
 	// ShowsAges is that of [retention.TopicLimits].
 	ShowsAges bool
 
-	mu      wake.Mutex
-	version int64 // the result of Topics.LimitsVersion that retention has, or -1 if it has other limits; guarded by mu
+	// mu guards the following fields.
+	mu        wake.Mutex
+	limits    retention.TopicLimits // of the table
+	hasOffers bool                  // retention has longer ages than these
 }
 
 // Start makes retention use the keeper. Retention must still be paused.
@@ -34,7 +37,7 @@ func (k *Keeper) Start() {
 	parts.Of(k.Store).Retention.SetAgesUpdater(func() { k.Update() })
 }
 
-// Update applies the limits, and tells retention whether they may be outdated. It reports whether they have changed.
+// Update applies the limits, and tells retention whether they may be outdated. It reports whether an age has changed.
 func (k *Keeper) Update() (changed bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -62,33 +65,69 @@ func (k *Keeper) applyLocked() (changed bool) {
 	if k.Offered != nil {
 		offered = k.Offered() // first: an offer leaves this list when it has reached the table
 	}
-	version := k.Topics.LimitsVersion()
-	if version == k.version && len(offered) == 0 { // reading the limits takes the whole table
+	changes, isWhole := k.Topics.takeLimits()
+	concernsAll := isWhole || k.hasOffers || len(offered) > 0
+	if len(changes) == 0 && !concernsAll {
 		return false
 	}
-	manager := parts.Of(k.Store).Retention
-	limits, before := k.Topics.limits(), manager.Limits().TopicMaxAge
-	limits.ShowsAges = k.ShowsAges
-	lengthenAges(limits.Ages, offered, manager.Configured())
-	manager.SetTopicLimits(limits)
-	if k.version = version; len(offered) > 0 {
-		k.version = -1
+	if isWhole {
+		k.limits = retention.TopicLimits{ShowsAges: k.ShowsAges}
 	}
-	return !maps.Equal(before, manager.Limits().TopicMaxAge)
+	k.limits.Ages = withChanges(k.limits.Ages, changes, func(l Limits) (time.Duration, bool) {
+		return retentionAge(l.MaxAge), l.MaxAge != 0
+	})
+	k.limits.Sizes = withChanges(k.limits.Sizes, changes, func(l Limits) (retention.Size, bool) {
+		return retention.Size{Messages: l.MaxMessages, Bytes: l.MaxBytes}, l.MaxMessages > 0 || l.MaxBytes > 0
+	})
+	manager, limits := parts.Of(k.Store).Retention, k.limits
+	if k.hasOffers = len(offered) > 0; k.hasOffers {
+		limits.Ages = map[string]time.Duration{}
+		maps.Copy(limits.Ages, k.limits.Ages)
+		lengthenAges(limits.Ages, offered, manager.Configured())
+	}
+	if concernsAll {
+		return manager.SetTopicLimits(limits, nil)
+	}
+	return manager.SetTopicLimits(limits, maps.Keys(changes))
 }
 
-// limits returns the limits of all topics.
-func (t *Topics) limits() retention.TopicLimits {
-	t.mu.RLock()
-	rules := maps.Clone(t.entries.rules) // far faster than the loop, which would hold up changes
-	t.mu.RUnlock()
-	all := retention.TopicLimits{Ages: map[string]time.Duration{}, Sizes: map[string]retention.Size{}}
-	for name, r := range rules {
-		if r.MaxAge != 0 {
-			all.Ages[name] = retentionAge(r.MaxAge)
+// takeLimits returns the limits that have changed since the last call. If those are unknown, it returns all, and sets
+// isWhole. Going through 100,000 topics for each change would take 100 ms (BenchmarkCatalogue).
+func (t *Topics) takeLimits() (changes map[string]Limits, isWhole bool) {
+	var rules map[string]rule
+	t.Change(func(all *Entries[progress.Topic]) {
+		if changes, all.newLimits = all.newLimits, map[string]Limits{}; changes == nil {
+			rules = maps.Clone(all.rules) // far faster than the loop, which would hold up readers
 		}
-		if size := (retention.Size{Messages: r.MaxMessages, Bytes: r.MaxBytes}); size != (retention.Size{}) {
-			all.Sizes[name] = size
+	})
+	if changes != nil {
+		return changes, false
+	}
+	changes = map[string]Limits{}
+	for name, r := range rules {
+		if r.Limits != (Limits{}) {
+			changes[name] = r.Limits
+		}
+	}
+	return changes, true
+}
+
+// withChanges returns a map of one kind of limits after some changes. It copies the map if they concern it.
+func withChanges[V comparable](all map[string]V, changes map[string]Limits, pick func(Limits) (V, bool)) map[string]V {
+	isCopy := false
+	for name, limits := range changes {
+		old, had := all[name]
+		value, has := pick(limits)
+		if had == has && old == value {
+			continue
+		}
+		if !isCopy {
+			if all, isCopy = maps.Clone(all), true; all == nil {
+				all = map[string]V{}
+			}
+		}
+		if all[name] = value; !has {
+			delete(all, name)
 		}
 	}
 	return all

@@ -124,7 +124,8 @@ func (c *Catalog) saveIf(ctx context.Context, isDue func(saved, now mark) bool) 
 		c.isAdopted.CompareAndSwap(false, wasAdopted)
 		return err
 	}
-	c.saved = at
+	path := c.topics.paths.Topics()
+	c.saved, c.file = at, progress.NewFile(path, progress.Origin{Path: path}) // the former one keeps a copy of the text
 	c.nextSave = time.Now().Add(time.Duration(max(len(text)-smallFile, 0)) * pausePerByte)
 	return nil
 }

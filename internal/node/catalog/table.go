@@ -142,7 +142,7 @@ func (t *Table[V]) Edit(change func(*progress.Configs[V]) bool) progress.Configs
 	}
 	tb.base, tb.recent = after, later
 	if changed {
-		tb.size.Queues, tb.rules, tb.history = edited.size.Queues, edited.rules, nil
+		tb.size.Queues, tb.rules, tb.newLimits, tb.history = edited.size.Queues, edited.rules, nil, nil
 		tb.version = combineVersions(version, tb.version, after.Version)
 		tb.notifyWatcher()
 	}
@@ -158,7 +158,7 @@ func (t *Table[V]) replace(all Entries[V]) {
 	defer t.editing.Unlock()
 	t.Change(func(tb *Entries[V]) {
 		tb.base, tb.recent, tb.version, tb.history = all.base, nil, all.version, nil
-		tb.size, tb.rules = all.size, all.rules
+		tb.size, tb.rules, tb.newLimits = all.size, all.rules, nil
 		tb.notifyWatcher()
 	})
 }

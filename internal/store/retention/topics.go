@@ -1,6 +1,7 @@
 package retention
 
 import (
+	"iter"
 	"maps"
 	"slices"
 	"time"
@@ -77,23 +78,27 @@ func (m *Manager) configure(l Limits) {
 	m.combineLocked()
 }
 
-// SetTopicLimits replaces the limits of the catalogue. Unlike SetLimits it holds up no append.
-func (m *Manager) SetTopicLimits(t TopicLimits) {
+// SetTopicLimits replaces the limits of the catalogue, and reports whether an age has changed. Unlike SetLimits it holds
+// up no append. changed yields the topics that may have other limits than before, and is nil for all.
+func (m *Manager) SetTopicLimits(t TopicLimits, changed iter.Seq[string]) (hasNewAge bool) {
 	m.limitsMu.Lock()
 	defer m.limitsMu.Unlock()
 	before := m.limits.Load()
 	m.topics.Store(&t)
 	m.combineLocked()
 	after := m.limits.Load()
-	for _, ages := range [...]map[string]time.Duration{before.TopicMaxAge, after.TopicMaxAge} {
-		for topic := range ages {
-			old := before.ageOf(topic)
-			if longerAge(old, after.ageOf(topic)) != old && m.mayHaveMessages(topic) {
-				m.lengthened.Add(1)
-				return
-			}
-		}
+	if changed == nil {
+		changed = slices.Values(slices.AppendSeq(slices.Collect(maps.Keys(before.TopicMaxAge)), maps.Keys(t.Ages)))
 	}
+	for topic := range changed {
+		old, next := before.ageOf(topic), after.ageOf(topic)
+		if longerAge(old, next) != old && m.mayHaveMessages(topic) {
+			m.lengthened.Add(1)
+			return true
+		}
+		hasNewAge = hasNewAge || old != next
+	}
+	return hasNewAge
 }
 
 // mayHaveMessages returns false for a topic that is new or deleted. It reads nothing.
@@ -111,10 +116,15 @@ func (m *Manager) mayHaveMessages(topic string) bool {
 func (m *Manager) combineLocked() {
 	l := *m.configured.Load()
 	if ages := m.topics.Load().Ages; len(ages) > 0 {
-		all := make(map[string]time.Duration, len(l.TopicMaxAge)+len(ages))
-		maps.Copy(all, l.TopicMaxAge)
-		maps.Copy(all, ages)
-		l.TopicMaxAge = all
+		configured := l.TopicMaxAge
+		if l.TopicMaxAge = ages; len(configured) > 0 {
+			l.TopicMaxAge = maps.Clone(ages)
+		}
+		for topic, age := range configured {
+			if _, hasOwn := ages[topic]; !hasOwn {
+				l.TopicMaxAge[topic] = age
+			}
+		}
 	}
 	m.limits.Store(&l)
 }
