@@ -6,32 +6,27 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 )
 
-// together sends a pipeline on each of some new connections, and returns the number of errors among the replies.
-func together(b *testing.B, p *process, clients int, commands func(client int) [][]string) (refused int) {
+// together sends a pipeline on each of some new connections. It returns how many commands got an error or no reply.
+func together(b *testing.B, p *process, clients int, commands func(client int) [][]string) int {
 	var all sync.WaitGroup
-	var mu sync.Mutex
+	var refused atomic.Int64
 	for i := range clients {
 		c, pipeline := dial(b, p.address), commands(i)
 		all.Go(func() { _, _ = c.Write(encode(pipeline...)) }) // the reader notices a failure
 		all.Go(func() {
 			for range pipeline {
-				reply, err := c.receive()
-				mu.Lock()
-				if reply.kind == '-' {
-					refused++
-				}
-				mu.Unlock()
-				if err != nil {
-					return
+				if reply, err := c.receive(); err != nil || reply.kind == '-' {
+					refused.Add(1)
 				}
 			}
 		})
 	}
 	all.Wait()
-	return refused
+	return int(refused.Load())
 }
 
 func repeated(times int, command string) func(int) [][]string {
