@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"runtime"
 	"runtime/metrics"
 	"sync"
@@ -11,9 +12,11 @@ import (
 // The parts of the server's memory, in percent. The page cache, the sockets and the store's read-ahead get the rest.
 const (
 	heapShare    = 68 // the soft limit of Go's runtime, which includes the other parts and garbage
-	bufferShare  = 16 // commands and replies in progress
-	dataShare    = 38 // above it, clients can add no streams, groups or pending entries
-	connectShare = 44 // above it, no consumers and further connections either, which come to free memory
+	bufferShare  = 10 // commands and replies in progress
+	dataShare    = 42 // above it, clients can add no streams, groups or pending entries
+	connectShare = 46 // above it, no consumers and further connections either, which come to free memory
+	// unwrittenShare limits the log since the last checkpoint. The entries in memory have at most a fifth of that size.
+	unwrittenShare = 12
 )
 
 // Upper estimates of the bytes that stay in memory.
@@ -37,7 +40,7 @@ type budget struct {
 	freed    sync.Cond
 	buffers  int64
 	waiters  int
-	overdraw *client // may exceed bufferShare. Otherwise all clients could wait with half of what they need.
+	overdraw *client // may exceed bufferShare. Otherwise all clients could wait, each with half of its memory.
 
 	borrowed atomic.Int64 // the part of buffers that is mostly not allocated
 
@@ -132,6 +135,23 @@ func (b *budget) measure() int64 {
 
 // keep ends the command unless there is room for bytes that stay.
 func (b *budget) keep(bytes int64) { require(b.admit(bytes, dataShare), outOfMemory) }
+
+// limitUnwritten writes checkpoints until ctx ends. The store keeps 20 bytes for each entry since the last one, and on
+// its own waits for a million of them.
+func (s *server) limitUnwritten(ctx context.Context) {
+	_, written := s.store.Bounds()
+	for tick := time.Tick(100 * time.Millisecond); ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick:
+		}
+		if _, end := s.store.Bounds(); end-written > unwrittenShare*s.budget.percent {
+			_ = s.store.Checkpoint(ctx) // the store's own checkpoints report a lasting failure
+			written = end
+		}
+	}
+}
 
 // liveBytes returns the size of the stacks, and of the heap after the last garbage collection.
 func liveBytes() int64 {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"net"
 	"os"
 	"strings"
 	"sync"
@@ -40,25 +41,14 @@ func TestStalledClientsLoseTheirMemory(t *testing.T) {
 	t.Parallel()
 	address := newProcess(t, "-memory", "64").start().address
 	add := encode([]string{"XADD", "s", "*", "f", strings.Repeat("x", maxRequest-100)})
-	var stalled []*connection
-	for range 2 { // the second one overdraws
-		c := dial(t, address)
-		_, err := c.Write(add[:len(add)-1])
-		ok(t, err)
-		stalled = append(stalled, c)
-	}
-	c := dial(t, address)
+	stalled, c := dial(t, address), dial(t, address)
+	ok(t, stalled.Conn.(*net.TCPConn).SetWriteBuffer(256<<10)) // the write must not end before the server reads
+	_, err := stalled.Write(add[:len(add)-1])
+	ok(t, err)
 	c.do("XADD s * f small")
 	c.fill("s", 1, 3<<20)
 	c.want(":2", "XLEN s")
-	ended := make(chan error, len(stalled))
-	for _, c := range stalled {
-		go func() {
-			_, err := c.receive()
-			ended <- err
-		}()
-	}
-	if err := <-ended; err == nil || os.IsTimeout(err) {
+	if _, err := stalled.receive(); err == nil || os.IsTimeout(err) {
 		t.Errorf("the connection of a stalled client has the error %v", err)
 	}
 }
@@ -76,7 +66,7 @@ func takeAll(c *connection) (taken int, last value) {
 
 func TestPendingEntriesEndAtTheBudget(t *testing.T) {
 	t.Parallel()
-	const entries = 200_000
+	const entries = 220_000
 	p := newProcess(t, "-memory", "64").start()
 	c := dial(t, p.address)
 	c.fill("s", entries, 1)

@@ -164,6 +164,7 @@ func (c *client) send() {
 func (c *client) flush() {
 	c.settle()
 	c.send()
+	recycle(c.out)
 	c.out, c.replyAt = emptied(c.out), 0
 	c.reserve(c.requestBytes - c.reserved)
 }

@@ -97,6 +97,7 @@ func serve(ctx context.Context, listener net.Listener, dir string, memory int64,
 	const minClients = 128 // can connect whatever the memory is
 	var clients sync.WaitGroup
 	var connected atomic.Int64
+	clients.Go(func() { s.limitUnwritten(ctx) })
 	for ctx.Err() == nil {
 		switch conn, err := listener.Accept(); {
 		case err == nil && (s.budget.admit(connectionCost, connectShare) || connected.Load() < minClients):

@@ -3,19 +3,37 @@ package main
 import (
 	"slices"
 	"strconv"
+	"sync"
 
 	"github.com/tidwall/redcon"
 )
 
+// mediumBuffer is the size of the buffers that replies share. Without them, a group takes 40 % more processor time for
+// each entry (BenchmarkDrain).
+const mediumBuffer = 128 << 10
+
+var mediumBuffers = sync.Pool{New: func() any { return new([mediumBuffer]byte) }}
+
 // room returns out with room for a value of n bytes. The next flush returns the memory that it reserves.
 func (c *client) room(n int) []byte {
-	if n += 32; n > cap(c.out)-len(c.out) {
-		size, old := len(c.out)+max(n, min(len(c.out), maxReply/4)), cap(c.out)
-		c.reserve(size)
-		c.out = append(make([]byte, 0, size), c.out...)
-		c.reserve(min(smallBuffer-old, 0))
+	if n += 32; n <= cap(c.out)-len(c.out) {
+		return c.out
 	}
+	size, old := max(len(c.out)+max(n, min(len(c.out), maxReply/4)), mediumBuffer), c.out
+	if c.reserve(size); size == mediumBuffer {
+		c.out = append(mediumBuffers.Get().(*[mediumBuffer]byte)[:0], old...)
+	} else {
+		c.out = append(make([]byte, 0, size), old...)
+	}
+	c.reserve(min(smallBuffer-cap(old), 0))
+	recycle(old)
 	return c.out
+}
+
+func recycle(out []byte) {
+	if cap(out) == mediumBuffer {
+		mediumBuffers.Put((*[mediumBuffer]byte)(out[:mediumBuffer]))
+	}
 }
 
 func (c *client) status(text string) { c.out = redcon.AppendString(c.room(len(text)), text) }
