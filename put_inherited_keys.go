@@ -18,14 +18,13 @@ import (
 // errInputUnread ends the first attempt.
 var errInputUnread = fmt.Errorf("%w: perhaps by a copy", errOriginalUnread)
 
-// inheritance tells when a result is stored although its key is taken.
+// inheritance tells when a result is stored although its key is taken. With the zero value it never is.
 type inheritance uint8
 
 const (
-	ownKey inheritance = iota // never
 	// sharedKey: if an earlier result of its batch has taken it. The consumer has set UniqueKey to the key of an input
 	// with several results. They are left out together if that input is processed again.
-	sharedKey
+	sharedKey inheritance = iota + 1
 	// copiedKey: always. The key came with the properties, or the input itself has taken it.
 	copiedKey
 )

@@ -54,10 +54,13 @@ type Table struct {
 	stamp int64 // of its first change
 	// ids has the IDs in ascending order, with some of deleted rows. It is nil until LowestID is called.
 	ids []int64
+	//lint:ignore U1000 package holders uses it
 	holderSlot
 }
 
 // holderSlot has the index of a table of receipts by their holders.
+//
+//lint:ignore U1000 package holders uses it
 type holderSlot = holders.Slot
 
 // Len returns the number of rows.

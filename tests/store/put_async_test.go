@@ -200,7 +200,10 @@ func TestRefusalsOfPutAsyncAreBounded(t *testing.T) {
 		for range 2*maxAsyncCalls - 1 {
 			put()
 		}
-		waiting := bubble.Waiting(t, func() bool { return put() || put() })
+		waiting := bubble.Waiting(t, func() bool {
+			first := put()
+			return first || put()
+		})
 		release()
 		waitfor.Receive(t, "the last refusal", waiting)
 		p.next(warmlog.ErrBusy)

@@ -23,6 +23,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/store/parts"
@@ -78,7 +79,7 @@ func New(o Options) *Router {
 	r.hadOthers = layout.Store(o.Store.Dir()).WasReplicated()
 	r.parts = parts.Of(o.Store)
 	r.identity = r.parts.Identity
-	r.parts.Fetcher.SetSlaves(r.replication.Supplier)
+	r.parts.Fetcher.SetSlaves(private.Of(r.replication).Supplier)
 	r.diskSize = sync.OnceValue(func() int64 {
 		_, all, _ := o.Store.Disk() // retention reports a failure
 		return all
