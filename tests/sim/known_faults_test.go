@@ -43,8 +43,8 @@ var knownFaults = []knownFault{
 		// connection with each record. So readers of its older messages wait until the operator frees space.
 		name: "full-source",
 		explains: func(r *run, v violation) bool {
-			leader := r.leader()
-			return v.rule == "trims" && leader != nil && slices.ContainsFunc(r.machines, func(m *machine) bool {
+			leader, needsReaders := r.leader(), v.rule == "trims" || v.rule == "drains"
+			return needsReaders && leader != nil && slices.ContainsFunc(r.machines, func(m *machine) bool {
 				return m.isFull && namesAbsent(m)(leader) == nil
 			})
 		},
