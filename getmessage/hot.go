@@ -17,13 +17,11 @@ const (
 	cold             // copies that were read by system call
 )
 
-// maxQueries limits the system calls for the residency of a batch's records. A large pull may make as many for each 32
-// records that it has.
+// maxQueries limits the system calls for the residency of a batch's records. A large pull has no limit: records
+// that are far apart can need a query each, and the next pull would have to make it.
 const maxQueries = 8
 
-func (s *scan) mayQuery() bool {
-	return s.queries < maxQueries || s.isLarge && s.queries < maxQueries+len(s.b.records)*maxQueries/defaultMessages
-}
+func (s *scan) mayQuery() bool { return s.isLarge || s.queries < maxQueries }
 
 // load makes the bytes of a record available. It returns full if the residency of the record differs from
 // that of the batch: the record is then left for the next pull.
