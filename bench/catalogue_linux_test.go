@@ -42,8 +42,9 @@ func measureCatalogue(b *testing.B, topics int, template *node.Topic) {
 	master, err := node.Open(ctx, dir, o)
 	check(b, err)
 	defer func() { check(b, master.Close()) }()
-	following := replication.Options{Master: replication.At(o.Replication.Listen)}
-	slave, err := node.Open(ctx, b.TempDir(), node.Options{ClientAddress: "slave", Store: o.Store, Replication: following})
+	following := node.Options{ClientAddress: "slave", Store: o.Store}
+	following.Replication.Master = replication.At(o.Replication.Listen)
+	slave, err := node.Open(ctx, b.TempDir(), following)
 	check(b, err)
 	defer slave.Close()
 	waitfor.Call(b, "the master", master.Ready)

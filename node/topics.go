@@ -42,9 +42,9 @@ type Topic struct {
 	// has consumed. When ChangeTopic raises the limit, messages that are appended during the call may count for the new
 	// one only, and no event reports the unread ones that the former limit has removed since the last check.
 	MaxMessages int64 `json:"maxMessages,omitempty"`
-	// MaxBytes limits the size of a queue's records, each of which is about 100 bytes larger than its body. 0: no limit.
-	// Each check of retention removes the excess, but keeps the newest message. Messages that only an archive or a slave
-	// still has do not count, and go once those of the master exceed the limit.
+	// MaxBytes limits the size of a queue's records, each of which is about 100 bytes larger than its body. 0: no
+	// limit. Each check of retention removes the excess, but keeps the newest message. Messages that only an archive or
+	// a slave still has do not count, and go once those of the master exceed the limit.
 	MaxBytes int64 `json:"maxBytes,omitempty"`
 }
 

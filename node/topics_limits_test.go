@@ -336,7 +336,8 @@ func TestLimitedTopicNeedsNoSyncAndNoAllocation(t *testing.T) {
 		request, one := getmessage.Request{Topic: topic, Offset: 200}, message.Message{Topic: topic, QueueID: 1}
 		allocations := testing.AllocsPerRun(100, func() {
 			_, err := m.Append(t.Context(), &one)
-			if err = errors.Join(err, m.Store().Get(t.Context(), &request, &batch)); err != nil || len(batch.Records()) != 32 {
+			err = errors.Join(err, m.Store().Get(t.Context(), &request, &batch))
+			if err != nil || len(batch.Records()) != 32 {
 				t.Fatalf("%d messages: %v", len(batch.Records()), err)
 			}
 		})

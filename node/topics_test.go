@@ -24,7 +24,8 @@ import (
 
 // described has a value in each field.
 var described = node.Topic{
-	Name: topic, Queues: 4, Metadata: []byte("\x00\xff\"id\""), MaxAge: 90 * time.Hour, MaxMessages: 5000, MaxBytes: 1 << 30,
+	Name: topic, Queues: 4, Metadata: []byte("\x00\xff\"id\""),
+	MaxAge: 90 * time.Hour, MaxMessages: 5000, MaxBytes: 1 << 30,
 }
 
 func (m *member) create(topics ...node.Topic) {
@@ -185,7 +186,8 @@ func TestConcurrentChangesOfTopicsAreAtomic(t *testing.T) {
 				} else if !errors.Is(err, node.ErrTopicExists) {
 					t.Error(err)
 				}
-				if err := a.ChangeTopic(t.Context(), topic, func(t *node.Topic) error { t.Queues++; return nil }); err != nil {
+				grow := func(t *node.Topic) error { t.Queues++; return nil }
+				if err := a.ChangeTopic(t.Context(), topic, grow); err != nil {
 					t.Error(err)
 				}
 			})

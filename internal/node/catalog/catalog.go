@@ -94,8 +94,8 @@ func (c *Catalog) CheckFile(store *warmlog.Store) error {
 }
 
 // Attach applies the records of an open store, and gives its retention the limits. Retention must still be paused, and
-// truncations must wait. hasOthers is set unless the node is alone. Without Attach, the calls of the node's lifecycle do
-// nothing.
+// truncations must wait. hasOthers is set unless the node is alone. Without Attach, the calls of the node's lifecycle
+// do nothing.
 func (c *Catalog) Attach(ctx context.Context, store *warmlog.Store, r *replication.Node, hasOthers bool) {
 	c.ctx, c.store, c.parts, c.replication, c.hasOthers = ctx, store, parts.Of(store), r, hasOthers
 	c.reader.Follow(c.parts.States, queue, state{c}, "a change of a topic is skipped")
@@ -129,7 +129,8 @@ func (c *Catalog) CheckQueue(topic string, id int32) error {
 	if queues = c.topics.rule(topic).queues; queues == 0 || id < queues { // a new master may not have read the change
 		return nil
 	}
-	return fmt.Errorf("%w: QueueID is %d, must be below the %d queues of topic %q", warmlog.ErrInvalid, id, queues, topic)
+	const format = "%w: QueueID is %d, must be below the %d queues of topic %q"
+	return fmt.Errorf(format, warmlog.ErrInvalid, id, queues, topic)
 }
 
 // inheritance is the queue offset after the records that a master has found in its log, in a term of the store.

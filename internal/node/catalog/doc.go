@@ -11,9 +11,9 @@
 // Invariants:
 //
 //   - Reading or changing one entry takes constant time. The maps of a snapshot are never changed.
-//   - The table of a Catalog is the result of the confirmed records, or it knows that it lacks some. No limit of a topic
-//     and no age then removes a message.
+//   - The table of a Catalog is the result of the confirmed records, or it knows that it lacks some. No limit of a
+//     topic and no age then removes a message.
 //
-// Lock order: the lock of a name, Catalog.exchanging, the reader's locks, Catalog.saving, Catalog.mu, those of the table.
-// Keeper.mu is locked before Catalog.exchanging.
+// Lock order: the lock of a name, Catalog.exchanging, the reader's locks, Catalog.saving, Catalog.mu, those of the
+// table. Keeper.mu is locked before Catalog.exchanging.
 package catalog

@@ -15,9 +15,9 @@ import (
 	"github.com/warmlog/warmlog/replication"
 )
 
-// A node that copies a log without its oldest records needs a snapshot, as a follower of Raft does. The master keeps one
-// in a document: a line with the mark, and the file. It replaces that when it begins to lead, and before the document
-// would lack an expired record. A change of a topic therefore sends nothing but its record.
+// A node that copies a log without its oldest records needs a snapshot, as a follower of Raft does. The master keeps
+// one in a document: a line with the mark, and the file. It replaces that when it begins to lead, and before the
+// document would lack an expired record. A change of a topic therefore sends nothing but its record.
 //
 // A slave adopts the snapshot once its log has the last record in it, and applies the later records again. So it does
 // not matter how old a document is. A master replaces that of any other node, which may be from an abandoned epoch.

@@ -12,8 +12,8 @@ import (
 )
 
 // A change costs one record, and no write of the file. The file follows at a check of retention, before a segment is
-// deleted, and at Close. Its mark tells which records it has. So a file that is lost, torn or outdated is completed from
-// the log, or else known to be incomplete.
+// deleted, and at Close. Its mark tells which records it has. So a file that is lost, torn or outdated is completed
+// from the log, or else known to be incomplete.
 
 // mark tells which records a table has.
 type mark struct {
@@ -130,8 +130,8 @@ func (c *Catalog) saveIf(ctx context.Context, isDue func(saved, now mark) bool) 
 	return nil
 }
 
-// A file of more than smallFile bytes is saved without need at 100 KB/s at most. One with 100,000 topics is then written
-// every five minutes.
+// A file of more than smallFile bytes is saved without need at 100 KB/s at most. One with 100,000 topics is then
+// written every five minutes.
 const (
 	smallFile    = 128 << 10
 	pausePerByte = 10 * time.Microsecond

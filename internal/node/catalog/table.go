@@ -8,8 +8,8 @@ import (
 )
 
 // Table is the table of topics, or that of a broker's groups. A change of one entry takes constant time: it goes to
-// recent, and the next snapshot copies base without a lock (BenchmarkScale in package broker). All methods may be called
-// concurrently.
+// recent, and the next snapshot copies base without a lock (BenchmarkScale in package broker). All methods may be
+// called concurrently.
 type Table[V any] struct {
 	editing sync.Mutex   // held while the whole table is copied or merged; locked before mu
 	mu      sync.RWMutex // never held during I/O

@@ -22,7 +22,8 @@ type Topics struct {
 	paths layout.Store
 }
 
-// AgeFunc returns an age that takes the place of the one in [Limits], or 0. hasHadOne is set if an entry has or had one.
+// AgeFunc returns an age that takes the place of the one in [Limits], or 0. hasHadOne is set if an entry has or had
+// one.
 type AgeFunc func(name string, topic *progress.Topic) (age time.Duration, hasHadOne bool)
 
 // NewTopics returns the empty table of the store in a directory. It does not access files. ageOf may be nil.

@@ -8,8 +8,8 @@ import (
 )
 
 // Limits come from two sources: the options of the store, and the catalogue of topics. The catalogue can change
-// thousands of times a second. If each change ended the run that is under way, no segment would ever be deleted. So only
-// a change that lets stored messages live longer does that, and only for the removals that depend on an age.
+// thousands of times a second. If each change ended the run that is under way, no segment would ever be deleted. So
+// only a change that lets stored messages live longer does that, and only for the removals that depend on an age.
 
 // TopicLimits are the limits of single topics in the catalogue. Their maps are never changed.
 type TopicLimits struct {
@@ -78,8 +78,8 @@ func (m *Manager) configure(l Limits) {
 	m.combineLocked()
 }
 
-// SetTopicLimits replaces the limits of the catalogue, and reports whether an age has changed. Unlike SetLimits it holds
-// up no append. changed yields the topics that may have other limits than before, and is nil for all.
+// SetTopicLimits replaces the limits of the catalogue, and reports whether an age has changed. Unlike SetLimits it
+// holds up no append. changed yields the topics that may have other limits than before, and is nil for all.
 func (m *Manager) SetTopicLimits(t TopicLimits, changed iter.Seq[string]) (hasNewAge bool) {
 	m.limitsMu.Lock()
 	defer m.limitsMu.Unlock()
