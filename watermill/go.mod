@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/ThreeDotsLabs/watermill v1.5.3
-	github.com/warmlog/warmlog v0.0.0-20270101095620-d4a7488a4306
+	github.com/warmlog/warmlog v0.0.0-20270101105430-0e1f85273cb5
 	go.uber.org/goleak v1.3.0
 )
 
