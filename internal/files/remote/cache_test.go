@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/remote"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
@@ -63,9 +64,9 @@ func (w *world) Floor(context.Context, string, int32) (int64, *generation.Genera
 
 func (w *world) Fetch(ctx context.Context, r *remote.Request) (remote.Answer, error) {
 	w.requests.Add(1)
-	select {
-	case <-time.After(w.delay):
-	case <-ctx.Done():
+	// Timers without a delay run in their callers, and crash the race detector if those run at once in one bubble: see
+	// https://go.dev/issue/78156.
+	if w.delay > 0 && !wake.Pause(ctx, w.delay) {
 		w.cause.Store(new(context.Cause(ctx)))
 		return remote.Answer{}, context.Cause(ctx)
 	}
