@@ -1,7 +1,6 @@
 package main
 
 import (
-	"math"
 	"slices"
 
 	"github.com/warmlog/warmlog/group"
@@ -92,9 +91,7 @@ func (c *client) xclaim() {
 func (c *client) xautoclaim() {
 	m, start, count := c.newClaim(), c.args.start(), 100
 	if m.SameAttempt = c.args.has("JUSTID"); c.args.has("COUNT") {
-		wanted := c.args.amount("COUNT")
-		require(wanted <= math.MaxInt64/16, "ERR COUNT must be > 0") // as in Redis
-		count = int(min(wanted, maxClaim))
+		count = int(min(c.args.amount("COUNT"), maxClaim))
 	}
 	m.SameAttempt = m.SameAttempt || c.args.has("JUSTID")
 	c.args.end()
