@@ -119,8 +119,8 @@ func (e *GapError) Unwrap() []error {
 //
 //   - that of ctx, or warmlog.ErrClosed. Neither interrupts handle. A batch that ends after [Node.Close] is not
 //     committed, so cancel ctx and wait for Consume before you close the node.
-//   - [ErrInvalid] for invalid options or results, for results that the options lack, or if another loop of the group
-//     reads one of the queues at this node.
+//   - [ErrInvalid] for invalid options or results, or if another loop of the group reads one of the queues at this
+//     node.
 //   - a [*GapError] for deleted or corrupt messages, unless [ConsumeOptions].Skip accepts them.
 //   - [ErrOffsetsFull], and those of [warmlog.Store.Get] and of saving the offsets.
 func (n *Node) Consume(ctx context.Context, o ConsumeOptions, handle func(records []message.View) error) error {

@@ -36,8 +36,7 @@ type consumeLoop struct {
 	// beginFailures has the errors of [consumeLoop.begin] in the background, by queue id, until the queue's next turn.
 	beginFailures sync.Map
 
-	hasStrayResults bool // see Results.Add
-	smallTurns      int  // see smallBatch
+	smallTurns int // see smallBatch
 }
 
 // cursor is the offset from which the loop reads a batch, with the generation of the queue that it belongs to.
@@ -164,11 +163,8 @@ func (l *consumeLoop) turn(ctx context.Context, queue int32) error {
 	if b.NextOffset <= from.offset { // the store marks the queue when there is more
 		return nil
 	}
-	defer l.options.Results.reset()
+	defer func() { l.options.Results.reset() }() // the function can give the loop its results
 	delivered, err := l.deliver(p, from.offset)
-	if err == nil && l.hasStrayResults {
-		err = errStrayResults
-	}
 	if err = cmp.Or(err, n.lifecycle.CheckOpen()); err != nil {
 		return err
 	}

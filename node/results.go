@@ -19,23 +19,26 @@ type Results struct {
 // Add adds results, for any topics and queues. They may refer to the bytes of the batch, and must not change until the
 // next call of the function. They are dropped if the function fails.
 //
-// If the function of a loop calls Add, and the options of that loop lack these Results, Consume fails with [ErrInvalid]
-// and does not commit the batch. It cannot notice such a call from another goroutine.
+// If the function of a loop calls Add, and the options of that loop lack these Results, the loop stores the messages all
+// the same. Each such call takes microseconds, and one from another goroutine goes unnoticed, so set the option.
 func (r *Results) Add(ms ...*message.Message) {
 	if atomic.LoadInt32(&r.inTurn) == 0 && len(ms) > 0 {
 		if l, ok := loops.Load(goroutineID()); ok {
-			l.(*consumeLoop).hasStrayResults = true
-			return
+			r = l.(*consumeLoop).results()
 		}
 	}
 	r.messages = append(r.messages, ms...)
 }
 
-var (
-	errStrayResults = invalidError(
-		"the function of Consume has added results that the loop would not store: set ConsumeOptions.Results to them")
-	errSharedResults = invalidError("another loop uses the same ConsumeOptions.Results: give each loop its own")
-)
+// results returns the results of a loop, and makes it exactly once if its options have none.
+func (l *consumeLoop) results() *Results {
+	if l.options.Results == nil {
+		l.options.Results = new(Results)
+	}
+	return l.options.Results
+}
+
+var errSharedResults = invalidError("another loop uses the same ConsumeOptions.Results: give each loop its own")
 
 // begin gives the results to a turn of a loop.
 func (r *Results) begin() error {

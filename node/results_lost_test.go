@@ -187,29 +187,29 @@ func TestResultThatIsLeftOutIsLogged(t *testing.T) {
 	})
 }
 
-func TestResultsThatTheOptionsLackFailTheLoop(t *testing.T) {
+func TestResultsThatTheOptionsLackAreStored(t *testing.T) {
 	bubble.Each(t, map[string]*node.Results{"none": nil, "others": {}}, func(t *testing.T, given *node.Results) {
 		m := newMember(t, "a").open()
 		m.put(0, "old", 1)
 		var results node.Results
 		add := func(input *message.View) { results.Add(&message.Message{Topic: resultTopic, Body: input.Body()}) }
-		err := m.consumeOnce(node.ConsumeOptions{Results: given}, add)
-		m.hasOffset(0)
-		if !errors.Is(err, node.ErrInvalid) || !strings.Contains(err.Error(), "ConsumeOptions.Results") {
-			t.Errorf("Consume: %v", err)
-		}
-		storetest.Must(t, m.consumeOnce(node.ConsumeOptions{Results: &results}, add))
+		storetest.Must(t, m.consumeOnce(node.ConsumeOptions{Results: given}, add))
+		m.hasOffset(1)
 		m.hasResults("old")
+		m.put(0, "new", 1)
+		storetest.Must(t, m.consumeOnce(node.ConsumeOptions{Results: &results}, add))
+		m.hasResults("old", "new")
 	})
 }
 
-func TestResultsOutsideOfALoopFailNoLoop(t *testing.T) {
+func TestResultsOutsideOfALoopReachNoLoop(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
 		m := newMember(t, "a").open()
 		m.put(0, "old", 1)
 		go new(node.Results).Add(&message.Message{Topic: resultTopic})
 		storetest.Must(t, m.consumeOnce(node.ConsumeOptions{}, func(*message.View) { synctest.Wait() }))
 		m.hasOffset(1)
+		m.hasResults()
 	})
 }
 
