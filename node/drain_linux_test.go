@@ -277,6 +277,7 @@ func TestResultsAfterADuplicateUseTheReserve(t *testing.T) {
 	input := &message.Message{Topic: topic, Body: make([]byte, drainInputBytes)}
 	_, err := m.Put(ctx, warmlog.PutOptions{}, duplicate, input)
 	storetest.Must(t, err)
+	m.pull(0) // results drain a disk only if their input is in its queue
 	storetest.Must(t, m.Commit(topic, group, 0, 0))
 	storetest.FillDisk(t, m.Store(), disk)
 	for err == nil {
