@@ -19,8 +19,8 @@ type Results struct {
 // Add adds results, for any topics and queues. They may refer to the bytes of the batch, and must not change until the
 // next call of the function. They are dropped if the function fails.
 //
-// If the function of a loop calls Add, and the options of that loop lack these Results, the loop stores the messages all
-// the same. Each such call takes microseconds, and one from another goroutine goes unnoticed, so set the option.
+// If the function of a loop calls Add, and the options of that loop lack these Results, the loop still stores the
+// messages. Each such call takes microseconds, and one from another goroutine goes unnoticed, so set the option.
 func (r *Results) Add(ms ...*message.Message) {
 	if atomic.LoadInt32(&r.inTurn) == 0 && len(ms) > 0 {
 		if l, ok := loops.Load(goroutineID()); ok {

@@ -9,7 +9,7 @@ import (
 
 // A topic can limit the number of messages in each of its queues. A trim record for each append would double the
 // records of that topic. So readers derive the beginning of such a queue from its end, and retention writes one trim
-// record for each check. Whoever raises the limit writes one first.
+// record for each check. A change that raises the limit writes one first.
 
 // Counts has these limits.
 type Counts interface {
