@@ -261,10 +261,10 @@ func (c *Cache) Leave(ctx context.Context, run *Run, next Want, ahead bool) {
 func (c *Cache) leave(run *Run, offset int64, ahead bool) (size int, continues bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	finishes := offset >= run.Next
+	finishes := offset >= run.Next && !run.isFinished // a later worker must not take the run from those after it
 	continues = ahead && run.isSequential && !run.isContinued && run.hasRecords()
 	run.isContinued = run.isContinued || continues
-	if r := c.readers[run.request.Name]; r != nil && finishes && !run.isFinished {
+	if r := c.readers[run.request.Name]; r != nil && finishes {
 		// The last finished run stays, because the workers of a group read the same messages until one has taken them.
 		if i := slices.IndexFunc(r.runs, func(other *Run) bool { return other.isFinished }); i >= 0 {
 			c.remove(r.runs[i], context.Canceled)

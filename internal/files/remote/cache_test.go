@@ -242,3 +242,24 @@ func TestLoopWhoseFirstRoundsAreSlowStopsWaiting(t *testing.T) {
 		}
 	})
 }
+
+// The workers of a group read the same messages until one has taken them, and a large pull goes on into the next run.
+func TestWorkersWithLargePullsRequestEachRunOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCache(t, &world{delay: 2 * time.Millisecond})
+		c.SetBudget(5 * remote.MaxBytes) // two runs take less than half of it, and three take more
+		for offset := int64(0); offset < messages; offset += 100 {
+			for range 4 {
+				for next := offset; next < offset+100; {
+					run, err := c.Read(t.Context(), want("billing", next, next*stride))
+					storetest.Must(t, err)
+					next = min(offset+100, run.Next)
+					c.Leave(t.Context(), run, *want("billing", next, next*stride), true)
+				}
+			}
+		}
+		if st := c.Stats(); st.Bytes > messages*int64(len(record(0, messages, 0))) {
+			t.Errorf("%d bytes were fetched for %d messages", st.Bytes, messages)
+		}
+	})
+}
