@@ -210,3 +210,39 @@ func wantTables(t *testing.T, s *warmlog.Store) {
 		t.Fatalf("the file has %d tombstones, which differ from the %d of the store", len(got), len(want))
 	}
 }
+
+// The idle queues have an age of their own. Half of their messages are young, and the others have expired.
+func TestCheckOfAgesReadsNoIdleQueueAfterTheDeletionOfASegment(t *testing.T) {
+	o, pass := agingOptions(0, map[string]time.Duration{idleTopic: time.Hour, goneTopic: time.Minute})
+	o.SegmentSize, o.NoIndex = 64<<10, true
+	s := storetest.Create(t, t.TempDir(), o)
+	storetest.Append(t, s, "orders", 0, 0, 600)
+	storetest.AddQueues(t, s, idleTopic, idleQueues)
+	storetest.AddQueues(t, s, goneTopic, idleQueues)
+	must(t, s.Checkpoint(t.Context()))
+	for range 3 {
+		pass(time.Minute)
+		retain(t, s)
+	}
+	_, end := s.Bounds()
+	o.Retention.MaxBytes = end - o.SegmentSize*3/2
+	cost := storetest.Cost(t, func() {
+		must(t, s.SetRetention(o.Retention))
+		retain(t, s)
+		retain(t, s)
+	})
+	if begin, _ := s.Bounds(); begin != o.SegmentSize || cost.Calls > idleQueues/4 {
+		t.Errorf("the log begins at %d after %d reads", begin, cost.Calls)
+	}
+
+	storetest.Append(t, s, goneTopic, 0, 1, 1)
+	for range 60 {
+		pass(time.Minute)
+		retain(t, s)
+	}
+	for topic, want := range map[string]int64{idleTopic: 1, goneTopic: 2} {
+		if low, end, err := s.QueueBounds(t.Context(), topic, 0); low != want || end != want || err != nil {
+			t.Errorf("an hour later, a queue has %d to %d, want no message below %d: %v", low, end, want, err)
+		}
+	}
+}

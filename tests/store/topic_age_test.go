@@ -165,3 +165,23 @@ func TestAgesOfTopicsAreCopiedAndChecked(t *testing.T) {
 		}
 	}
 }
+
+// Retention has seen the queue empty, and must not rely on that.
+func TestMessagesExpireAfterTheirTrimWasTruncated(t *testing.T) {
+	t.Parallel()
+	o, pass := agingOptions(0, map[string]time.Duration{"metrics": time.Hour})
+	ctx, s := t.Context(), storetest.Create(t, t.TempDir(), o)
+	addKeyed(t, s, "metrics", 0, 3)
+	kept := s.Stats().Written
+	must(t, s.Trim(ctx, "metrics", 0, 3))
+	retain(t, s)
+	must(t, s.SetRole(ctx, getmessage.Slave))
+	must(t, s.Replica().Truncate(ctx, kept))
+	must(t, s.SetRole(ctx, getmessage.Master))
+	shows(t, s, "metrics", 0, 3)
+	for range 61 {
+		pass(time.Minute)
+		retain(t, s)
+	}
+	shows(t, s, "metrics", 3, 3)
+}

@@ -59,6 +59,7 @@ func (r *run) findExpired(
 ) (byAge map[time.Duration]expiredQueues, unreadable, err error) {
 	o := &r.options
 	byAge = map[time.Duration]expiredQueues{}
+	hasOlder := len(o.Queues.Sources().Older()) > 0
 	for q := range o.Queues.Each {
 		age := ageOf(q.Topic())
 		if age == 0 || trim.IsSystemTopic(q.Topic()) {
@@ -67,7 +68,7 @@ func (r *run) findExpired(
 		err := o.Host.WhileOpen(func() error {
 			point, err := expirySearch{
 				heads: r.heads, clock: r.clock, queue: q, before: r.clock.Now - age.Milliseconds(),
-				logMin: o.Log.Min(), isOrdered: o.Dispatcher.Disorder() == 0,
+				logMin: o.Log.Min(), isOrdered: o.Dispatcher.Disorder() == 0, hasOlder: hasOlder,
 			}.find(ctx)
 			if err != nil {
 				unreadable = fmt.Errorf("expire the messages of %s: %w", q, err)

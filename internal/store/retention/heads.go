@@ -18,6 +18,7 @@ type heads map[*generation.Generation]head
 // head is the first message of a queue.
 type head struct {
 	off           int64
+	isMissing     bool  // the queue was empty, and has ended at off
 	physical, end int64 // of its record
 	time          int64 // its store time, or the time of its place once the store time has not been enough
 }
@@ -36,14 +37,14 @@ func (all heads) keep(g *generation.Generation, h head) {
 
 // read returns the head of a queue, which has the offset low. present is the generation of that offset.
 func (all heads) read(ctx context.Context, q view.Queue, present *generation.Generation, low int64) (head, error) {
-	if known, ok := all[present]; ok && known.off == low {
+	if known, ok := all[present]; ok && known.off == low && !known.isMissing {
 		return known, nil
 	}
 	v, err := q.Reader().Read(ctx, low)
 	if err != nil {
 		return head{}, err
 	}
-	h := head{low, v.PhysicalOffset(), record.End(v), v.StoreTimestamp()}
+	h := head{off: low, physical: v.PhysicalOffset(), end: record.End(v), time: v.StoreTimestamp()}
 	all.keep(present, h)
 	return h, nil
 }
@@ -75,13 +76,14 @@ type expirySearch struct {
 	logMin int64 // physical offset where the log begins
 	// isOrdered is set if the store times of the log do not fall.
 	isOrdered bool
+	hasOlder  bool // another node or the archive may have messages below logMin
 }
 
 // find returns the physical offset after the last of those messages, or 0 if readers get none of them any more. A
 // corrupt message expires with the next intact one.
 func (s expirySearch) find(ctx context.Context) (int64, error) {
 	point, err := s.findInLog(ctx)
-	if point > 0 || err != nil {
+	if point > 0 || err != nil || !s.hasOlder {
 		return point, err
 	}
 	// The messages that only other nodes have are at least as old as the beginning of this log.
@@ -95,9 +97,16 @@ func (s expirySearch) find(ctx context.Context) (int64, error) {
 // findInLog is find for the messages of this log.
 func (s expirySearch) findInLog(ctx context.Context) (int64, error) {
 	present := s.queue.Generation()
+	if h, ok := s.heads[present]; ok && s.rulesOut(h) {
+		return 0, nil
+	}
 	low, end, err := s.queue.Bounds(ctx)
-	if err != nil || low == end {
+	if err != nil {
 		return 0, err
+	}
+	if low == end {
+		s.heads.keep(present, head{off: end, isMissing: true})
+		return 0, nil
 	}
 	if stays, err := s.headStays(ctx, present, low); stays || err != nil {
 		return 0, err
@@ -111,6 +120,16 @@ func (s expirySearch) findInLog(ctx context.Context) (int64, error) {
 		return 0, err
 	}
 	return point, nil
+}
+
+// rulesOut reports whether an earlier head shows that no message is old: within a generation, a head never moves back.
+// That saves the present bounds, which cost a read of each queue after the deletion of a segment.
+func (s expirySearch) rulesOut(h head) bool {
+	if h.isMissing {
+		end, ok := s.queue.KnownEnd()
+		return ok && end == h.off
+	}
+	return s.isOrdered && age.IsPlainlyYoung(h.time, s.before, s.clock.Now)
 }
 
 // headStays reports whether the first message is too young. It reads nothing if that was so at the last check.
