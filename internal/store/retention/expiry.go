@@ -59,17 +59,20 @@ func (r *run) findExpired(
 ) (byAge map[time.Duration]expiredQueues, unreadable, err error) {
 	o := &r.options
 	byAge = map[time.Duration]expiredQueues{}
-	hasOlder := len(o.Queues.Sources().Older()) > 0
+	searches := map[time.Duration]expirySearch{}
 	for q := range o.Queues.Each {
 		age := ageOf(q.Topic())
 		if age == 0 || trim.IsSystemTopic(q.Topic()) {
 			continue
 		}
 		err := o.Host.WhileOpen(func() error {
-			point, err := expirySearch{
-				heads: r.heads, clock: r.clock, queue: q, before: r.clock.Now - age.Milliseconds(),
-				logMin: o.Log.Min(), isOrdered: o.Dispatcher.Disorder() == 0, hasOlder: hasOlder,
-			}.find(ctx)
+			search, ok := searches[age]
+			if !ok {
+				search = r.searchFor(age)
+				searches[age] = search
+			}
+			search.queue, search.isOrdered = q, o.Dispatcher.Disorder() == 0
+			point, err := search.find(ctx)
 			if err != nil {
 				unreadable = fmt.Errorf("expire the messages of %s: %w", q, err)
 			} else if point > 0 {
@@ -85,6 +88,15 @@ func (r *run) findExpired(
 		}
 	}
 	return byAge, unreadable, nil
+}
+
+// searchFor returns the part of a search that all queues with an age share. It is called within Host.WhileOpen.
+func (r *run) searchFor(age time.Duration) expirySearch {
+	o := &r.options
+	s := expirySearch{heads: r.heads, clock: r.clock, before: r.clock.Now - age.Milliseconds(), logMin: o.Log.Min()}
+	// The messages that only other nodes have are at least as old as the beginning of this log.
+	s.isOldBelow = len(o.Queues.Sources().Older()) > 0 && r.clock.IsOlder(s.logMin, s.before)
+	return s
 }
 
 // removeExpired trims expired messages, and reports those that groups have not read.

@@ -76,19 +76,19 @@ type expirySearch struct {
 	logMin int64 // physical offset where the log begins
 	// isOrdered is set if the store times of the log do not fall.
 	isOrdered bool
-	hasOlder  bool // another node or the archive may have messages below logMin
+	// isOldBelow is set if another node or the archive may have messages below logMin, and these are old.
+	isOldBelow bool
 }
 
 // find returns the physical offset after the last of those messages, or 0 if readers get none of them any more. A
 // corrupt message expires with the next intact one.
 func (s expirySearch) find(ctx context.Context) (int64, error) {
 	point, err := s.findInLog(ctx)
-	if point > 0 || err != nil || !s.hasOlder {
+	if point > 0 || err != nil || !s.isOldBelow {
 		return point, err
 	}
-	// The messages that only other nodes have are at least as old as the beginning of this log.
 	b, err := s.queue.Beginning(ctx)
-	if err != nil || !b.IsShownElsewhere || !s.clock.IsOlder(s.logMin, s.before) {
+	if err != nil || !b.IsShownElsewhere {
 		return 0, err
 	}
 	return s.logMin, nil
