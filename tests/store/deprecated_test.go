@@ -179,7 +179,7 @@ func causeAllEvents(t *testing.T, o warmlog.Options) {
 	must(t, s.DeleteQueue(ctx, "orders", 0))
 	must(t, s.SetRole(ctx, getmessage.Slave))
 	log := filepath.Join(dir, "commitlog")
-	must(t, os.RemoveAll(log))
+	must(t, os.Rename(log, filepath.Join(t.TempDir(), "log"))) // at once: the store may be creating its next segment
 	must(t, os.WriteFile(log, nil, 0o644))
 	if err := s.Replica().StartOver(ctx); !errors.Is(err, warmlog.ErrFailed) {
 		t.Fatalf("StartOver with a file in place of the log: %v", err)
