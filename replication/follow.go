@@ -54,7 +54,12 @@ func (n *Node) followMaster(ctx context.Context, named string) {
 		address := cmp.Or(redirect, addresses[turn%len(addresses)])
 		had, last, began := n.log.Ends().Written, n.following.Load(), time.Now()
 		_ = n.driver.step(ctx, nil) // for a current report; connect fails if ctx has ended
-		err := n.connect(ctx, address, n.attach)
+		err := n.connect(ctx, address, func(ctx context.Context, l *link) error {
+			if named != "" && address != named {
+				l.peer.insteadOf.Store(last.master())
+			}
+			return n.attach(ctx, l)
+		})
 		p := n.following.Load()
 		if ctx.Err() != nil {
 			p.end(context.Cause(ctx))

@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"math"
@@ -35,6 +36,8 @@ type peer struct {
 	gone              atomic.Bool // the connection has ended
 
 	joined atomic.Pointer[joining] // of a master; nil until this node follows it by this package's protocol
+	// insteadOf is the last connection with the known master, if this one only asks another node. It can be nil.
+	insteadOf atomic.Pointer[peer]
 
 	// Of a slave: see supply.go. Both can be nil.
 	ticket   atomic.Pointer[ticket]
@@ -76,6 +79,9 @@ func (p *peer) end(err error) {
 		p.setState(err.Error())
 	}
 }
+
+// master returns the connection that stands for the master of a slave whose last connection is p.
+func (p *peer) master() *peer { return cmp.Or(p.insteadOf.Load(), p) }
 
 // link returns the connection for a status.
 func (p *peer) link() Link {

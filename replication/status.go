@@ -35,7 +35,7 @@ type Status struct {
 	Confirmed *int64 `json:"confirmed,omitempty"`
 
 	Slaves []Slave `json:"slaves,omitempty"` // of a master, by name
-	Master *Link   `json:"master,omitempty"` // of a slave
+	Master *Link   `json:"master,omitempty"` // of a slave; a lost master stays here while the slave asks other nodes
 	// Removed are the nodes that [Node.Remove] has removed, in ascending order. An unknown name is an address.
 	Removed []string `json:"removed,omitempty"`
 	// Behind is the number of bytes that a slave lacks of the master's visible log, if the protocol reports
@@ -115,8 +115,10 @@ func (n *Node) Status() Status {
 		s.fillDeprecated(n.o.MaxBehind)
 		return s
 	}
-	master := n.following.Load()
+	last := n.following.Load()
+	master := last.master()
 	link := master.link()
+	link.State = last.link().State // of the latest attempt
 	s.State, s.Master = cmp.Or(link.State, "looks for its master"), &link
 	if waiting := n.driver.view().Waiting; waiting != "" {
 		s.State = "takes over: " + waiting
@@ -169,7 +171,7 @@ type Other struct {
 // nothing if all has capacity.
 func (n *Node) Others(all []Other) []Other {
 	if !n.leading.Load() {
-		p := n.following.Load()
+		p := n.following.Load().master()
 		return append(all, Other{p.link().Name, !p.gone.Load(), p.written.Load()})
 	}
 	m := &n.master

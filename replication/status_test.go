@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"log/slog"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -186,6 +187,31 @@ func TestSlaveReportsFollowingAfterLateHeartbeat(t *testing.T) {
 		caughtUp(t, slave, master)
 		if got := slave.node.Status().State; got != "follows" {
 			t.Errorf("the slave has all messages, and reports %q", got)
+		}
+	})
+}
+
+// The options of the third node name the first master, which has become a slave.
+func TestSlaveNamesItsLostMasterWhileItAsksOtherNodes(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		g := startGroup(t, groupOptions{size: 3, acks: 1})
+		promoted, slave := g.members[1], g.members[2]
+		must(t, promoted.promote(false))
+		g.converge(g.members...)
+		promoted.kill()
+		g.await("the end of the connection", func() bool { return !slave.node.Status().Master.Connected })
+		hasAsked := false
+		for range 5000 {
+			time.Sleep(latency)
+			link, others := slave.node.Status().Master, slave.node.Others(nil)
+			if link.Name != promoted.name || link.Address != promoted.address() || link.Connected ||
+				others[0].Name != promoted.name || others[0].Connected {
+				t.Fatalf("the master is %+v, and for pulls %+v", link, others)
+			}
+			hasAsked = hasAsked || strings.Contains(link.State, "refused by "+g.members[0].address())
+		}
+		if !hasAsked {
+			t.Error("the slave has not asked the node of its options")
 		}
 	})
 }

@@ -85,6 +85,7 @@ func (c *copier) start(ctx context.Context, w *welcome) error {
 	c.placed.Store(true)
 	c.link.peer.placed.Store(true)
 	c.link.peer.masterName.Store(w.Name)
+	c.link.peer.insteadOf.Store(nil)
 	c.link.peer.setState("follows")
 	if err := c.link.send(c.held().frame()); err != nil {
 		return err

@@ -88,7 +88,7 @@ func TestPromotePrintsTheStateOnceTheOthersFollow(t *testing.T) {
 	want(second, "in-sync 2", 2)
 	want(second, "in-sync 1", 2)
 	promoted.kill()
-	awaitStatus(t, third, `disconnected`)
+	awaitStatus(t, third, `(?s)refused by `+first.HA+`.*\nbroker-1 .* disconnected`) // it asks the master of its flags
 	want(third, "promote", 1)
 }
 
