@@ -82,7 +82,8 @@ func TestOnlyForceRemovesConfirmedMessages(t *testing.T) {
 		g.await("the conflict", func() bool { return strings.Contains(b.node.Status().State, "has confirmed") })
 		must(t, a.promote(false))
 		time.Sleep(longWait)
-		if s := b.node.Status(); s.Written != end || s.Master.Connected {
+		// Each attempt connects for a moment. Only a master that accepts the slave tells its name.
+		if s := b.node.Status(); s.Written != end || s.Master.Name != "" {
 			t.Fatalf("the log ended at %d: %v", end, status(s))
 		}
 		must(t, a.promote(true))
