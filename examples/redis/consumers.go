@@ -59,7 +59,7 @@ func (s subscription) listConsumers() {
 		c.enclose(len(c.out), '%', 3)
 		c.texts("name", name)
 		c.number("pending", pending[name])
-		c.number("idle", max(c.store.Now().Sub(seen[name]).Milliseconds(), 0))
+		c.number("idle", max(c.store.Now().UnixMilli()-seen[name].UnixMilli(), 0))
 		c.spill()
 	}
 }

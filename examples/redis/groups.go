@@ -170,11 +170,12 @@ func (c *client) xreadgroup() {
 func (s subscription) take(r reading, req group.Request, size int) (found int64) {
 	for hasRoom := true; hasRoom && found < r.count && len(s.c.out) < size; {
 		req.Max = int(min(r.count-found, maxBatch))
+		now := s.c.store.Now() // before the delivery: a consumer is at least as idle as its last entries
 		ids := s.takeBatch(req)
 		if len(ids) == 0 {
 			break
 		}
-		s.update(func(g *groupState) { g.deliver(r.consumer, ids, s.c.store.Now()) })
+		s.update(func(g *groupState) { g.deliver(r.consumer, ids, now) })
 		if found += int64(len(ids)); r.noAck {
 			s.acknowledge(ids)
 		}
