@@ -11,6 +11,8 @@ import (
 
 // The offsets in a deleted topic go by a record in the batch of that deletion. Each node deletes them when it applies
 // that record, and takes that back if its log loses it. The table of another node cannot anticipate it.
+//
+// The messages go first. A group without its offset would otherwise read them again, and repeat their results.
 
 // RecordOfDeletion returns the record that deletes the offsets in a topic, or of a group if topic is empty. It changes
 // nothing before that record is confirmed, and the table has caught up.
@@ -22,8 +24,9 @@ func (t *Table) RecordOfDeletion(topic, group string) *message.Message {
 }
 
 // filterDeletions returns the filter for the deletions in the table of a node whose log has a fork with this one.
-func (t *Table) filterDeletions(fork positions.Fork, sender *peer) func(positions.Deletion) bool {
-	reached := min(t.log.Dispatched(), fork.Physical)
+// The deletions in this log are complete up to the physical offset dispatched.
+func filterDeletions(fork positions.Fork, dispatched int64, sender *peer) func(positions.Deletion) bool {
+	reached := min(dispatched, fork.Physical)
 	return func(d positions.Deletion) bool {
 		if d.Record > reached && d.Record <= fork.Physical {
 			sender.coming = append(sender.coming, d)

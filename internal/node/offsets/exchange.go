@@ -124,7 +124,8 @@ func (t *Table) mergeTable(theirs *progress.Offsets, sender *peer, shown int64) 
 	if err := t.followLocked(t.ctx); err != nil && t.ctx.Err() == nil {
 		return err
 	}
-	history, end := t.source.Epochs, t.log.End()
+	history, dispatched, end := t.source.Epochs, t.log.Dispatched(), t.log.End()
+	t.log.CompleteDeletions()
 	sender.epoch = history.Last()
 	t.wake(t.positions.Merge(theirs, func(source *positions.Source) positions.Filters {
 		if sender.readsRecords = source != nil; source == nil {
@@ -149,7 +150,7 @@ func (t *Table) mergeTable(theirs *progress.Offsets, sender *peer, shown int64) 
 			}
 			return e, reach(e) <= end
 		}
-		return positions.Filters{Entries: filter, Deletions: t.filterDeletions(fork, sender), Seen: sender.note}
+		return positions.Filters{Entries: filter, Deletions: filterDeletions(fork, dispatched, sender), Seen: sender.note}
 	}))
 	return nil
 }

@@ -35,6 +35,8 @@ type Log interface {
 	IsOnlyAtSources(physical int64) bool
 	// Dispatched returns the physical offset up to which the queues have the log.
 	Dispatched() int64
+	// CompleteDeletions clears the queues of the deletions that are dispatched.
+	CompleteDeletions()
 	// MayWrite reports whether the store has the role of a master. That of a starting master is still a slave.
 	MayWrite() bool
 	// RefuseAsSlave returns the error for a write at a slave.
@@ -124,6 +126,8 @@ func (l *storeLog) IsOnlyAtSources(physical int64) bool {
 func (l *storeLog) End() int64 { return l.parts.Appender.End() }
 
 func (l *storeLog) Dispatched() int64 { return l.parts.Queues.Dispatched() }
+
+func (l *storeLog) CompleteDeletions() { l.parts.Queues.CompleteDeletions() }
 
 func (l *storeLog) MayWrite() bool { return l.Role() == getmessage.Master }
 

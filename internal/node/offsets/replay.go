@@ -31,6 +31,7 @@ func (t state) Apply(v *message.View) error {
 		if _, visible := t.log.Bounds(); endOf(v) > visible { // unlike a commit, it waits for its confirmation
 			return nil
 		}
+		t.log.CompleteDeletions()
 		t.isMergeDue.Store(true) // the tables of other nodes may have been ahead
 	}
 	t.apply(changes)

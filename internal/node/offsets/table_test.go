@@ -38,6 +38,7 @@ func (l *fakeLog) Bounds() (int64, int64)         { return l.first * recordBytes
 func (l *fakeLog) End() int64                     { return l.visible * recordBytes }
 func (l *fakeLog) Dispatched() int64              { return (l.visible - l.lag) * recordBytes }
 func (l *fakeLog) Dispatch(context.Context) error { l.lag = 0; return nil }
+func (*fakeLog) CompleteDeletions()               {}
 func (*fakeLog) LastRewind() *rewinds.Rewind      { return nil }
 func (*fakeLog) Term() int64                      { return 1 }
 func (*fakeLog) MayWrite() bool                   { return false }

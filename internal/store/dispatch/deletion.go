@@ -116,6 +116,19 @@ func (d *Dispatcher) awaitDeletions(ctx context.Context, pos int64) error {
 	return d.dispatchUntil(ctx, func() bool { return !d.isDeletionDue(pos) })
 }
 
+// CompleteDeletions clears the queues of the deletions that are dispatched. Until then, readers see the records in the
+// batch of a deletion together with its messages. It dispatches nothing, so it also returns while dispatch waits.
+func (d *Dispatcher) CompleteDeletions() {
+	if _, isPending := d.nextDeletion(); !isPending {
+		return
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for !d.stopped && d.isDeletionDue(d.offset.Load()) {
+		d.executeDeletion()
+	}
+}
+
 // LimitDeletions moves the tombstones and pending deletions beyond the end of the log back to it. A follower receives a
 // deletion before the records that precede it, and those may never arrive. The caller blocks appends and deletions.
 func (d *Dispatcher) LimitDeletions(end int64) error {

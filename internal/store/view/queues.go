@@ -98,6 +98,9 @@ func (all *Queues) isTrimmed(ctx context.Context, topic string, id int32, physic
 // Dispatched returns the physical offset up to which the queues have the log.
 func (all *Queues) Dispatched() int64 { return all.options.Dispatcher.Offset() }
 
+// CompleteDeletions is [dispatch.Dispatcher.CompleteDeletions].
+func (all *Queues) CompleteDeletions() { all.options.Dispatcher.CompleteDeletions() }
+
 // Find returns a queue, if the store has it. It takes no lock.
 func (all *Queues) Find(topic string, id int32) (q Queue, ok bool) {
 	raw := all.table.Get(topic, id)
