@@ -49,7 +49,7 @@ func (b *book) ask(ctx context.Context, r request) (*response, error) {
 			}
 			delete(pending, res.address)
 			pause = retryPause
-		case <-time.After(pause):
+		case <-after(pause):
 			v, attempt := b.look(), r
 			attempt.Group = v.group()
 			address := nextVoter(v.of(attempt.Group), pending, attempts)
@@ -67,6 +67,17 @@ func (b *book) ask(ctx context.Context, r request) (*response, error) {
 			})
 		}
 	}
+}
+
+// after is [time.After], but uses no timer without a duration. Several such timers at once crash the race detector in a
+// bubble of synctest: see https://go.dev/issue/78156.
+func after(d time.Duration) <-chan time.Time {
+	if d > 0 {
+		return time.After(d)
+	}
+	now := make(chan time.Time)
+	close(now)
+	return now
 }
 
 // nextVoter returns the first address with the fewest attempts and no pending one, or nothing.
