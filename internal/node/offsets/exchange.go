@@ -150,7 +150,8 @@ func (t *Table) mergeTable(theirs *progress.Offsets, sender *peer, shown int64) 
 			}
 			return e, reach(e) <= end
 		}
-		return positions.Filters{Entries: filter, Deletions: filterDeletions(fork, dispatched, sender), Seen: sender.note}
+		deletions := filterDeletions(fork, dispatched, sender)
+		return positions.Filters{Entries: filter, Deletions: deletions, Seen: sender.note}
 	}))
 	return nil
 }
