@@ -62,7 +62,7 @@
 //
 // # Which Pull
 //
-// Three types have a method Pull, each with its own request. Choose by who remembers how far a consumer has read:
+// Three types have a method Pull, each with its own request. They differ in where the read offset is kept:
 //
 //   - The caller: [Store.Pull] takes a [getmessage.Request], which names a queue and an offset.
 //   - The node, as one offset for each group and queue: Node.Pull of package node takes a node.PullRequest. A consumer
