@@ -185,7 +185,7 @@ func checkKeepingStartOver(t *testing.T, p *plan, s *warmlog.Store) {
 	if _, end := s.Bounds(); end > p.SegmentSize {
 		want = 0
 	}
-	kept, err := filepath.Glob(filepath.Join(layout.Store(p.Dir).Quarantine(), "*-0"))
+	kept, err := filepath.Glob(filepath.Join(layout.Store(s.Dir()).Quarantine(), "*-0"))
 	if err != nil || len(kept) != want {
 		t.Errorf("quarantine has %q, want %d segments: %v", kept, want, err)
 	}
