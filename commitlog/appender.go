@@ -59,7 +59,12 @@ type Appender struct {
 	log *Log
 	o   AppendOptions
 	dir *os.File // kept open, so that syncing it never lacks a descriptor
+	// buffering is set from the first buffered record until all are written. Stored under mu.
+	buffering atomic.Bool
+	failed    atomic.Pointer[error] // never reset
 
+	// A pull at the end of its queue reads the fields above, and each append writes the next ones.
+	_  [cacheLine]byte
 	mu struct {
 		sync.Mutex
 		pos    int64          // physical offset of the next record or blank
@@ -71,10 +76,8 @@ type Appender struct {
 		// inBatch is set while Append copies a batch, up to its last record. End and Written wait for that.
 		inBatch bool
 	}
-	pos atomic.Int64 // mu.pos
-	// buffering is set from the first buffered record until all are written. Stored under mu.
-	buffering atomic.Bool
-	writing   sync.Mutex // held while chunks are written
+	pos     atomic.Int64 // mu.pos
+	writing sync.Mutex   // held while chunks are written
 	// moved is notified when the written offset, the durable offset or the high watermark has moved.
 	moved wake.Point
 	//lint:ignore U1000 package wake uses it
@@ -85,7 +88,6 @@ type Appender struct {
 	watermark watermark
 	group     groupCommit
 	prepared  preallocator
-	failed    atomic.Pointer[error] // never reset
 }
 
 // signals implements wake.Appender.

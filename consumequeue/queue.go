@@ -54,20 +54,29 @@ type Options struct {
 
 // Queue is one queue of a topic.
 type Queue struct {
+	// The fields that all read, those that dispatch writes, and the one that appends write are in different cache
+	// lines. The size is a multiple of a line, so that the allocator aligns a queue with one.
 	topic string
 	id    int32
 	o     *Options
 	files files
 	//lint:ignore U1000 package generation uses it
 	history
+	exists   atomic.Bool
+	numbered atomic.Bool // see Next
+	_        [24]byte
 
 	// state is nil before the first use.
-	state  atomic.Pointer[state]
-	mu     sync.Mutex // held to replace state
-	exists atomic.Bool
+	state atomic.Pointer[state]
+	mu    sync.Mutex // held to replace state
+	// Batch is for the caller of Append, and 0 at first: the place of the queue in a batch of entries.
+	Batch int32
 	// deleted is set if the files belong to a deleted generation, stale if they may have entries after the end of the
 	// queue. Guarded by mu.
 	deleted, stale bool
+	// expected is the size in bytes that the tail will probably reach, or 0 if the last flush has emptied it. Guarded
+	// by mu.
+	expected int
 
 	fileMu  sync.Mutex // held to write or remove files
 	rebuilt []string   // names of the files that a rebuild has written; guarded by fileMu
@@ -78,11 +87,8 @@ type Queue struct {
 	rebuilding atomic.Pointer[section]
 	last       *lastRebuild // nil before the first one; guarded by rebuildMu
 
-	next     int64 // see Next
-	numbered atomic.Bool
-
-	// Batch is for the caller of Append, and 0 at first: the place of the queue in a batch of entries.
-	Batch int32
+	next int64 // see Next
+	_    [16]byte
 }
 
 // state is a version of a queue. It is immutable, except for the free capacity of tail, which readers do not see.
@@ -321,6 +327,10 @@ func (q *Queue) Quarantine(corruption *message.CorruptionError) bool {
 // copies: a blocked checkpoint leaves millions of entries in memory.
 const maxDoubled = 8 << 20
 
+// maxExpected is the size in bytes up to which the tail of a busy queue grows in one step. It covers the entries at
+// which a store begins a checkpoint.
+const maxExpected = 32 << 20
+
 // Append appends the encoded entries of new messages. Readers see them when it returns, and [Queue.Flush] writes them.
 // The bounds must be known.
 func (q *Queue) Append(entries []byte) {
@@ -328,8 +338,10 @@ func (q *Queue) Append(entries []byte) {
 	st := q.state.Load()
 	next := *st
 	if len(next.tail)+len(entries) > cap(next.tail) {
-		// append alone grows a large slice by a quarter, and copies each entry several times
-		next.tail = slices.Grow(next.tail, max(min(len(next.tail), maxDoubled), len(entries)))
+		// append alone grows a large slice by a quarter, and copies each entry several times. slices.Grow would clear
+		// new pages in one step, for which the garbage collector has to wait.
+		step := max(min(len(next.tail), maxDoubled), len(entries), q.expected-len(next.tail))
+		next.tail = append(make([]byte, 0, len(next.tail)+step), next.tail...)
 	}
 	next.tail = append(next.tail, entries...)
 	next.max += int64(len(entries) / EntrySize)
@@ -517,8 +529,9 @@ func (q *Queue) Flush(below int64, dirty []string) (_ []string, left bool, err e
 		q.stale = true
 		return dirty, len(next.tail) > 0, nil
 	}
+	q.expected = min(len(next.tail)+len(next.tail)/4, maxExpected)
 	if next.tail, _ = next.tailFrom(max(written, next.flushed())); len(next.tail) == 0 { // Skip may have dropped them
-		next.tail = nil
+		next.tail, q.expected = nil, 0
 	}
 	q.state.Store(&next)
 	return dirty, len(next.tail) > 0, nil

@@ -550,3 +550,25 @@ func TestReaderLeavesNoFileOpenAfterClose(t *testing.T) {
 		t.Errorf("%d files stay open", open)
 	}
 }
+
+// A busy queue is never empty after a flush. Its entries in memory would be copied each time that they double.
+func TestBusyQueueGrowsOnceBetweenFlushes(t *testing.T) {
+	const entries = 4096
+	log := &commitLog{}
+	q, _ := newQueue(t.TempDir(), log, 1<<20)
+	defer q.Close()
+	put(t, q, log, entries, 0)
+	if _, left, err := q.Flush(log.records[entries-1].entry.Offset, nil); !left || err != nil {
+		t.Fatalf("flush: %v, entries left: %v", err, left)
+	}
+	places := map[*byte]bool{}
+	for range entries {
+		put(t, q, log, 1, 0)
+		tail, _, err := q.Slice(entries - 1)
+		storetest.Must(t, err)
+		places[&tail[0]] = true
+	}
+	if len(places) > 1 {
+		t.Errorf("the entries were in %d places", len(places))
+	}
+}
