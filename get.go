@@ -90,7 +90,7 @@ func (s *Store) answer(
 			}
 		}
 	default:
-		if b.NextOffset >= b.MaxOffset {
+		if b.NextOffset >= b.MaxOffset && !generation.IsWatched(req) {
 			s.updateEnd(ctx, req, b, read)
 		}
 	}

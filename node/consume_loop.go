@@ -212,6 +212,7 @@ func (l *consumeLoop) read(ctx context.Context, p offsets.Position, offset int64
 		MaxMessages: l.maxMessages(), MaxBytes: o.MaxBytes, Filter: o.Filter, Verify: true,
 	}
 	generation.SetOwnRead(&request)
+	generation.SetWatched(&request)
 	generation.SetFetchMode(&request, generation.Impatient)
 	generation.Forget(&l.batch) // the cursor has the generation
 	return l.node.store.Get(ctx, &request, &l.batch)

@@ -52,6 +52,7 @@ type RequestMark struct {
 	isOwnRead bool
 	isMovable bool
 	isRelayed bool
+	isWatched bool
 	fetchMode FetchMode
 }
 
@@ -69,6 +70,13 @@ func SetOwnRead(r Request) { r.ownMark().isOwnRead = true }
 
 // IsOwnRead reports whether [SetOwnRead] was called for a request.
 func IsOwnRead(r Request) bool { return r.ownMark().isOwnRead }
+
+// SetWatched marks the request of a reader that has a watcher of the queue, and waits for that after each batch. The
+// store then leaves the rest of the log to the dispatcher, so the MaxOffset of a batch with records can be too low.
+func SetWatched(r Request) { r.ownMark().isWatched = true }
+
+// IsWatched reports whether [SetWatched] was called for a request.
+func IsWatched(r Request) bool { return r.ownMark().isWatched }
 
 // SetMovable marks the request of a consumer that can be sent to a slave. A master then fetches only expired messages
 // for it, and no backlog.
