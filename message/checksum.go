@@ -109,6 +109,14 @@ func (p Properties) propCRC() (sum uint32, ok bool) {
 	return uint32(n), true
 }
 
+// resemblesCRC reports whether propCRC finds a checksum, or a corrupt one.
+func (p Properties) resemblesCRC() (ok bool) {
+	if len(p) >= PropCRCSize {
+		_, ok = p.propCRC()
+	}
+	return ok
+}
+
 // nonzeroBytes counts the bytes of a word that are not 0, without a branch.
 func nonzeroBytes(word uint64) int {
 	const low = 0x7F7F7F7F7F7F7F7F

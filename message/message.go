@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"net/netip"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -95,21 +96,23 @@ func AppendRecord(dst []byte, m *Message, storeHost netip.AddrPort, withCRC bool
 	if len(m.Topic) > MaxTopicV1 {
 		magic = MagicV2
 	}
-	dst = append(dst, make([]byte, atBornHost)...) // the total size is set below, and the offsets by Stamp
+	body := from + bodyAt(sysFlag)
+	dst = slices.Grow(dst, body-from+len(m.Body))[:body+len(m.Body)]
 	head := (*[atBornHost]byte)(dst[from:])
+	*head = [atBornHost]byte{} // the total size is set below, and the offsets by Stamp
 	be.PutUint32(head[atMagic:], magic)
 	be.PutUint32(head[atBodyCRC:], BodyCRC(m.Body))
 	be.PutUint32(head[atQueueID:], uint32(m.QueueID))
 	be.PutUint32(head[atFlag:], uint32(m.Flag))
 	be.PutUint32(head[atSysFlag:], uint32(sysFlag))
 	be.PutUint64(head[atBornTimestamp:], uint64(m.BornTimestamp))
-	dst = appendHost(dst, m.BornHost)
-	dst = be.AppendUint64(dst, 0) // store time
-	dst = appendHost(dst, storeHost)
-	dst = be.AppendUint32(dst, uint32(m.ReconsumeTimes))
-	dst = be.AppendUint64(dst, uint64(withoutMark(uint64(m.PreparedTransactionOffset))))
-	dst = be.AppendUint32(dst, uint32(len(m.Body)))
-	dst = append(dst, m.Body...)
+	rest := putHost(dst[from+atBornHost:], m.BornHost)
+	be.PutUint64(rest, 0) // store time
+	last := (*[16]byte)(putHost(rest[8:], storeHost))
+	be.PutUint32(last[:], uint32(m.ReconsumeTimes))
+	be.PutUint64(last[4:], uint64(withoutMark(uint64(m.PreparedTransactionOffset))))
+	be.PutUint32(last[12:], uint32(len(m.Body)))
+	copy(dst[body:], m.Body)
 	if magic == MagicV2 {
 		dst = be.AppendUint16(dst, uint16(len(m.Topic)))
 	} else {
@@ -138,7 +141,7 @@ func AppendRecord(dst []byte, m *Message, storeHost netip.AddrPort, withCRC bool
 	if withCRC {
 		var tail [PropCRCSize]byte
 		dst = append(dst, tail[:]...)
-	} else if _, resembles := Properties(dst[props+2:]).propCRC(); resembles {
+	} else if Properties(dst[props+2:]).resemblesCRC() {
 		dst = dst[:len(dst)-1] // with the optional last separator, View.Check would report a corrupt checksum
 	}
 	be.PutUint16(dst[props:], uint16(len(dst)-props-2))
@@ -189,6 +192,7 @@ func (m *Message) Validate(withCRC bool) error {
 		fault("topic is empty")
 	case len(t) > MaxTopic:
 		fault("topic has %d bytes, limit %d", len(t), MaxTopic)
+	case isPlainName(t):
 	case !utf8.ValidString(t):
 		fault("topic %q is not UTF-8", t)
 	case t == "." || t == ".." || strings.IndexByte(t, '/') >= 0 || strings.IndexByte(t, 0) >= 0:
@@ -255,6 +259,39 @@ func (m *Message) Validate(withCRC bool) error {
 		return nil
 	}
 	return fmt.Errorf("%w: %w", ErrInvalid, errors.Join(faults...))
+}
+
+// The lowest and the highest bit of each byte in a word.
+const (
+	lowBits  = 0x0101010101010101
+	highBits = 0x80 * lowBits
+)
+
+// isPlainName reports whether a topic has only ASCII and neither a slash nor the byte 0, and does not begin with a dot.
+// That settles most topics in one pass.
+func isPlainName(t string) bool {
+	if t[0] == '.' {
+		return false
+	}
+	if len(t) < 8 {
+		word := uint64(lowBits)
+		for i := range len(t) {
+			word = word<<8 | uint64(t[i])
+		}
+		return irregularIn(word) == 0
+	}
+	found := irregularIn(binary.LittleEndian.Uint64([]byte(t[len(t)-8:])))
+	for ; len(t) > 8; t = t[8:] {
+		found |= irregularIn(binary.LittleEndian.Uint64([]byte(t[:8])))
+	}
+	return found == 0
+}
+
+// irregularIn returns 0 unless a byte of a word is not ASCII, a slash or 0. The subtractions set the high bit of a byte
+// that is 0, and borrow only after one.
+func irregularIn(word uint64) uint64 {
+	const slashes = '/' * lowBits
+	return (word | (word - lowBits) | ((word ^ slashes) - lowBits)) & highBits
 }
 
 // separates reports whether a name or value contains a separator or a zero byte.

@@ -30,10 +30,14 @@ func TagCode(tag []byte) int64 { return int64(JavaHash(tag)) }
 // TagCode returns the tag code of the record's queue entry: that of its tag or, for a delayed message in
 // [ScheduleTopic], the time of delivery by the default delay levels. Source: CommitLog.checkMessageAndReturnSize.
 func (v *View) TagCode() int64 {
+	properties := v.Properties()
+	if len(properties) == 0 {
+		return 0
+	}
 	if due, ok := v.Due(delayLevels[:]); ok {
 		return due
 	}
-	return TagCode(v.Tags())
+	return TagCode(properties.Get(PropTags))
 }
 
 // Due returns the time of delivery of a delayed message in [ScheduleTopic], ms since 1970; false for other records.

@@ -196,9 +196,11 @@ func (v *View) body() (from, to int, ok bool) {
 // bodyOf returns the position of the body. to exceeds a record whose lengths are wrong. Each check of a record calls
 // it, so it must stay small enough to be inlined.
 func bodyOf(raw []byte) (from, to int) {
-	from = bodyAt(int32(raw[atSysFlag+3]))
-	if from > len(raw) {
-		return from, from
+	from = minHeader
+	if flag := int32(raw[atSysFlag+3]); flag&(SysFlagBornHostV6|SysFlagStoreHostV6) != 0 { // the next load need not wait
+		if from = bodyAt(flag); from > len(raw) {
+			return from, from
+		}
 	}
 	return from, from + int(be.Uint32(raw[from-4:])) // a negative length is larger than any record
 }
@@ -250,15 +252,12 @@ type Head [atSysFlag + 4]byte
 // Names reports whether the record is message off of a queue and matches the queue entry. entry has the first
 // 12 bytes of the queue entry: physical offset and size.
 func (h *Head) Names(entry *[12]byte, queueID int32, off int64) bool {
-	// Both are big endian: any byte order will do to compare them.
-	le := binary.LittleEndian
-	wrong := le.Uint64(h[atPhysical:]) ^ le.Uint64(entry[:])
-	wrong |= uint64(le.Uint32(h[:]) ^ le.Uint32(entry[8:]))
-	wrong |= be.Uint64(h[atQueueOffset:]) ^ uint64(off)
-	wrong |= uint64(be.Uint32(h[atQueueID:]) ^ uint32(queueID))
-	wrong |= uint64(h[atSysFlag+3] & byte(SysFlagPrepared)) // it has no entry
+	// A pull calls this for each record, so it must stay small enough to be inlined.
 	magic := be.Uint32(h[atMagic:])
-	return wrong == 0 && (magic == MagicV1 || magic == MagicV2)
+	return [8]byte(h[atPhysical:]) == [8]byte(entry[:]) && [4]byte(h[:]) == [4]byte(entry[8:]) &&
+		be.Uint64(h[atQueueOffset:]) == uint64(off) && be.Uint32(h[atQueueID:]) == uint32(queueID) &&
+		h[atSysFlag+3]&byte(SysFlagPrepared) == 0 && // such a record has no entry
+		(magic == MagicV1 || magic == MagicV2)
 }
 
 // ViewOf returns a view of a record of at least MinSize bytes without any check: the caller has compared its [Head].

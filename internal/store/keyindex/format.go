@@ -6,6 +6,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/base/javahash"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -136,11 +137,17 @@ func isFileName(name string) bool {
 }
 
 // Hash returns the hash of a key in the index: the absolute value of Java's hash of "topic#key", and 0 for the
-// minimum int. It does not allocate for up to 512 bytes of topic and key. Source: IndexFile.indexKeyHashMethod.
+// minimum int. It does not allocate. Source: IndexFile.indexKeyHashMethod.
 func Hash[T string | []byte](topic, key T) int32 {
-	var buf [512]byte
-	b := append(append(append(buf[:0], topic...), '#'), key...)
-	if h := message.JavaHash(b); h != math.MinInt32 {
+	return hashAfter(prefixOf([]byte(topic)), []byte(key))
+}
+
+// prefixOf returns the hash of the text before each key of a topic.
+func prefixOf(topic []byte) int32 { return 31*javahash.Add(0, topic) + '#' }
+
+// hashAfter is [Hash] for the result of prefixOf.
+func hashAfter(prefix int32, key []byte) int32 {
+	if h := javahash.Add(prefix, key); h != math.MinInt32 {
 		return max(h, -h)
 	}
 	return 0
@@ -150,13 +157,16 @@ func Hash[T string | []byte](topic, key T) int32 {
 // KEYS. With withTag, the tag follows, as RocketMQ adds it since 5.4. A rollback record has no keys.
 // Source: IndexService.buildIndex.
 func KeyHashes(dst []int32, v *message.View, withTag bool) []int32 {
-	topic := v.Topic()
+	if len(v.Properties()) == 0 {
+		return dst
+	}
+	prefix := prefixOf(v.Topic())
 	for key := range v.IndexKeys() {
-		dst = append(dst, Hash(topic, key))
+		dst = append(dst, hashAfter(prefix, key))
 	}
 	if withTag && v.Transaction() != message.SysFlagRollback {
 		if tag := v.Tags(); len(tag) > 0 {
-			dst = append(dst, Hash(topic, append([]byte("T#"), tag...)))
+			dst = append(dst, hashAfter(prefix, append([]byte("T#"), tag...)))
 		}
 	}
 	return dst

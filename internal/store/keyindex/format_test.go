@@ -80,6 +80,9 @@ func TestHash(t *testing.T) {
 	}
 	rapid.Check(t, func(t *rapid.T) {
 		topic, key := rapid.String().Draw(t, "topic"), rapid.StringN(0, 700, -1).Draw(t, "key")
+		// Another engine can have stored broken characters on both sides of the separator.
+		topic = topic[:len(topic)-rapid.IntRange(0, min(2, len(topic))).Draw(t, "cut from the topic")]
+		key = key[rapid.IntRange(0, min(2, len(key))).Draw(t, "cut from the key"):]
 		h := keyindex.Hash(topic, key)
 		if want := message.JavaHash([]byte(topic + "#" + key)); h < 0 || h != want && h != -want && want != math.MinInt32 {
 			t.Fatalf("%d, Java has %d", h, want)
