@@ -57,15 +57,13 @@ func (s *Store) Append(ctx context.Context, m *message.Message) (Appended, error
 }
 
 // appendOne appends a message without an allocation.
-func (s *Store) appendOne(ctx context.Context, m *message.Message, d Durability) (Appended, error) {
+func (s *Store) appendOne(ctx context.Context, m *message.Message, d Durability) (at Appended, err error) {
 	b := batches.Get().(*appendBatch)
 	defer b.giveBack()
-	err := s.submit(ctx, b, d, nil, m)
-	if err != nil {
-		return Appended{}, err
+	if err = s.submit(ctx, b, d, nil, m); err == nil {
+		b.place(0, &at)
+		at.Replicas, err = s.commitAll(ctx, b.end, b.replicas, d)
 	}
-	at := b.result(0)
-	at.Replicas, err = s.commitAll(ctx, b.end, b.replicas, d)
 	return at, err
 }
 
@@ -109,19 +107,24 @@ func (b *appendBatch) dropRecords() {
 	b.buf, b.ends, b.records, b.queues, b.replicas = b.buf[:0], b.ends[:0], b.records[:0], b.queues[:0], nil
 }
 
-func (b *appendBatch) result(i int) Appended {
+func (b *appendBatch) result(i int) (at Appended) {
+	b.place(i, &at)
+	return at
+}
+
+// place is result without a copy, which would have to wait until the processor has stored each field.
+func (b *appendBatch) place(i int, at *Appended) {
 	if p, isDuplicate := b.keys.Original(i); isDuplicate {
-		return Appended{
+		*at = Appended{
 			QueueOffset: p.QueueOffset, PhysicalOffset: p.Physical, Size: p.Size, StoreTimestamp: p.Time,
 			QueueID: p.Queue, Duplicate: true,
 		}
+		return
 	}
 	p := &b.records[i]
 	v := message.ViewOf(p.Data)
-	return Appended{
-		QueueOffset: p.QueueOffset, PhysicalOffset: p.Offset, Size: v.Size(), StoreTimestamp: p.StoreTime,
-		QueueID: v.QueueID(),
-	}
+	at.QueueOffset, at.PhysicalOffset, at.StoreTimestamp = p.QueueOffset, p.Offset, p.StoreTime
+	at.Size, at.QueueID = v.Size(), v.QueueID()
 }
 
 // submit writes messages to the log, and calls then if that is not nil. Close waits for both.
@@ -165,7 +168,7 @@ func (s *Store) tryWrite(ctx context.Context, b *appendBatch, ms []*message.Mess
 	if err := s.admit(ctx, b); err != nil || len(ms) == 0 {
 		return err
 	}
-	now := s.options.Clock().UnixMilli()
+	now := s.options.millis()
 	for _, m := range ms {
 		if err := s.encode(ctx, b, m, now); err != nil {
 			return mapfile.Explained(err)
@@ -182,9 +185,11 @@ func (s *Store) tryWrite(ctx context.Context, b *appendBatch, ms []*message.Mess
 		return refusal
 	}
 	from := 0
-	for i, q := range b.queues { // the buffer does not move any more
-		b.records = append(b.records, commitlog.Record{Data: b.buf[from:b.ends[i]], Continues: true})
+	// The buffer does not move any more. dropRecords has left the records zero.
+	b.records = slices.Grow(b.records, len(b.queues))[:len(b.queues)]
+	for i, q := range b.queues {
 		p := &b.records[i]
+		p.Data, p.Continues = b.buf[from:b.ends[i]], true
 		if q != nil {
 			p.Queue = q.Next()
 		}
@@ -211,10 +216,10 @@ func (s *Store) tryWrite(ctx context.Context, b *appendBatch, ms []*message.Mess
 	if err != nil && mapfile.AtLimit(err) && s.appender.Commit(ctx, s.appender.End()) == nil {
 		err = s.putRecords(ctx, b, ms, put, now)
 	}
-	if errors.Is(err, ErrConflict) {
+	if err != nil && errors.Is(err, ErrConflict) {
 		return b.conflict(ms[0])
 	}
-	if isRefused := refusal != nil && err != nil; isRefused || errors.Is(err, errOriginalUnread) {
+	if isRefused := refusal != nil; err != nil && (isRefused || errors.Is(err, errOriginalUnread)) {
 		return err
 	}
 	// Without inodes, other queues still have space. Duplicates prove nothing about space.
@@ -263,7 +268,7 @@ func (s *Store) putRecords(
 		} else {
 			err = put(s.appender, b.records, now)
 		}
-		if !errors.Is(err, generation.ErrRemoved) {
+		if err == nil || !errors.Is(err, generation.ErrRemoved) {
 			return err
 		}
 		for i, q := range b.queues {

@@ -93,7 +93,7 @@ func (s *Store) admitMessage(b *appendBatch, m *message.Message) error {
 // admitBytes returns how much of the reserve the encoded messages may take, or an error if they need disk space that
 // is set aside.
 func (s *Store) admitBytes(ctx context.Context, b *appendBatch, ms []*message.Message) (reserve.Access, error) {
-	access, err := s.work.Admit(ctx, work.Append{
+	access, err := s.work.Admit(ctx, &work.Append{
 		Origin: b.class.Origin, Messages: ms, Bytes: int64(len(b.buf)),
 		HasInput: b.class.Input != nil, Drains: b.drains,
 	})

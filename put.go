@@ -110,7 +110,7 @@ func (s *Store) awaitPlaces(ctx context.Context, b *appendBatch, d Durability, m
 		held, err = s.commitAll(ctx, b.end, b.replicas, d)
 	}
 	for i := range all {
-		all[i] = b.result(i)
+		b.place(i, &all[i])
 		all[i].Replicas = held
 	}
 	return all, err

@@ -137,7 +137,7 @@ func (a *Appender) provideWithLocked(access reserve.Access, d demand) error {
 	space := a.prepared.space
 	if !a.mayTakeLocked(access, d) {
 		// This also refills the reserve, if the disk has space again. The append may then take from it after all.
-		if err := a.provideLocked(d); !errors.Is(err, ErrNoSpace) || !a.mayTakeLocked(access, d) {
+		if err := a.provideLocked(d); err == nil || !errors.Is(err, ErrNoSpace) || !a.mayTakeLocked(access, d) {
 			return err
 		}
 	}

@@ -202,7 +202,7 @@ func (m *Monitor) RecordAppend(bytes int64, err error) {
 	m.recordBlocked(bytes, err)
 	lacked := m.lackedBytes.Load()
 	switch {
-	case errors.Is(err, commitlog.ErrNoSpace):
+	case err != nil && errors.Is(err, commitlog.ErrNoSpace):
 		m.lackedBytes.Store(bytes)
 		m.Update(NoSpace, m.options.Paths.CommitLog(), err)
 	case err == nil && lacked > 0 && bytes >= lacked:

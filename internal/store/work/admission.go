@@ -54,7 +54,7 @@ func (l *Ledger) Invalidate() { l.allowance.Store(0) }
 
 // Admit returns how much of the reserve an append may take. It returns commitlog.ErrNoSpace if the append, with the
 // work that it adds, needs more than its room. The caller has entered the store's gate.
-func (l *Ledger) Admit(ctx context.Context, a Append) (reserve.Access, error) {
+func (l *Ledger) Admit(ctx context.Context, a *Append) (reserve.Access, error) {
 	rule := a.rule()
 	if a.Origin == Owed && !l.coversDebt(a.Bytes) {
 		return reserve.None, nil
@@ -68,7 +68,7 @@ func (l *Ledger) Admit(ctx context.Context, a Append) (reserve.Access, error) {
 		return rule.access, nil
 	}
 	defer l.report()
-	return rule.access, l.admitMeasured(ctx, &a, bytes+waiting, waiting)
+	return rule.access, l.admitMeasured(ctx, a, bytes+waiting, waiting)
 }
 
 // setsSpaceAside reports whether the store has consumers or waiting messages. Otherwise the ledger refuses nothing.
@@ -78,7 +78,7 @@ func (l *Ledger) setsSpaceAside() bool { return l.options.HasGroups || l.mayOwe(
 func (l *Ledger) mayOwe() bool { return l.journal.Load() != nil || l.inherited.Load() != 0 }
 
 // charge returns the disk space of an append, and the cost of delivering those of its messages that will wait.
-func (l *Ledger) charge(a Append) (bytes, waiting int64) {
+func (l *Ledger) charge(a *Append) (bytes, waiting int64) {
 	costs, segment := l.options.Costs, l.options.Log.SegmentSize()
 	var timers, held int64
 	for _, m := range a.Messages {
