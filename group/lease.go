@@ -62,13 +62,13 @@ func (g *Group) stale(topic string, queueID int32, offset int64) error {
 }
 
 // Ack acknowledges messages, and returns when that has the store's durability, and the replicas that keep up.
-// Concurrent calls share syncs. If some receipts are stale, it acknowledges the others and returns [ErrStale].
+// Concurrent calls share records and syncs. If some receipts are stale, it acknowledges the others and returns [ErrStale].
 //
 // An acknowledgement is as durable as a message: it survives a power cut only in a [warmlog.Flushed] store. On a
 // full disk it stays in memory at first: see [warmlog.ProgressUnsaved].
 func (g *Group) Ack(ctx context.Context, leases ...Lease) error {
 	g = g.repeatable()
-	return private.Of(g.journal).Commit(ctx, g.class, func(st *journal.State) (stale error) {
+	return private.Of(g.journal).CommitShared(ctx, g.class, func(st *journal.State) (stale error) {
 		changes := make([]journal.Change, 0, len(leases))
 		for _, l := range leases {
 			if table, _, err := g.find(st, l); err != nil {
@@ -90,7 +90,7 @@ func (g *Group) AckOffsets(ctx context.Context, topic string, queueID int32, off
 	g = g.repeatable()
 	table, distinct := g.queue(topic, queueID).leases, slices.Compact(slices.Sorted(slices.Values(offsets)))
 	var changes []journal.Change
-	err := private.Of(g.journal).Commit(ctx, g.class, func(st *journal.State) error {
+	err := private.Of(g.journal).CommitShared(ctx, g.class, func(st *journal.State) error {
 		for _, offset := range distinct {
 			if _, isPending := st.Table(table).Get(offset); isPending {
 				changes = append(changes, remove(table, offset))

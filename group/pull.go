@@ -132,7 +132,7 @@ func (g *Group) Pull(ctx context.Context, max int, b *Batch) error {
 	if err != nil {
 		return err
 	}
-	if err = g.awaitReceipts(ctx); err != nil {
+	if err = g.awaitReceipts(ctx, b); err != nil {
 		b.reset()
 	}
 	return err
@@ -142,14 +142,19 @@ func (g *Group) Pull(ctx context.Context, max int, b *Batch) error {
 // slave.
 const receiptGrace = 2 * time.Second
 
-// awaitReceipts is [Group.Sync] without the error of ctx, which would hide the leased messages until they expire.
-func (g *Group) awaitReceipts(ctx context.Context) error {
-	if err := g.Sync(ctx); err == nil || ctx.Err() == nil {
+// awaitReceipts is [Group.Sync] for the receipts of a batch. It omits the error of ctx, which would hide the leased
+// messages until they expire.
+func (g *Group) awaitReceipts(ctx context.Context, b *Batch) error {
+	if b.wait == nil {
+		return nil
+	}
+	class := g.replicasOptional().class
+	if err := b.wait(ctx, class); err == nil || ctx.Err() == nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), receiptGrace)
 	defer cancel()
-	if err := g.Sync(ctx); ctx.Err() == nil {
+	if err := b.wait(ctx, class); ctx.Err() == nil {
 		return err
 	}
 	return nil // the disk stalls

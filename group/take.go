@@ -37,11 +37,13 @@ type Batch struct {
 	IsAtLimit bool
 
 	changes []journal.Change
+	// wait waits for the record of the leases. It is nil if the log has none.
+	wait func(context.Context, work.Class) error
 }
 
 func (b *Batch) reset() {
 	b.Release()
-	b.DeadLetters, b.IsAtLimit = 0, false
+	b.DeadLetters, b.IsAtLimit, b.wait = 0, false, nil
 	b.Leases, b.Bytes, b.Lost, b.Corrupt, b.Status = nil, 0, 0, nil, getmessage.OffsetOverflowOne
 }
 
@@ -300,8 +302,10 @@ func (t *taking) step(ctx context.Context) (more bool, err error) {
 	}
 	g, b, now := t.g, t.b, t.now
 	var p plan
-	err = private.Of(g.journal).Do(ctx, g.class, func(st *journal.State) (err error) {
+	var planned version
+	err = private.Of(g.journal).Peek(ctx, g.class, func(st *journal.State) (err error) {
 		p, err = g.plan(ctx, st, &t.req, now)
+		planned = versionOf(st)
 		t.pending = st.Table(t.q.leases).Len()
 		return err
 	})
@@ -342,10 +346,14 @@ func (t *taking) step(ctx context.Context) (more bool, err error) {
 			return false, err
 		}
 	}
-	return true, private.Of(g.journal).Do(ctx, g.class, func(st *journal.State) error {
-		switch again, err := g.plan(ctx, st, &t.req, now); {
-		case err != nil || again != p:
-			return err
+	b.wait, err = private.Of(g.journal).Share(ctx, g.class, func(st *journal.State) error {
+		// The plan for a new group also depends on retention.
+		if versionOf(st) != planned || st.Table(t.q.cursor).Len() == 0 {
+			if again, err := g.plan(ctx, st, &t.req, now); err != nil || again != p {
+				return err
+			}
+		}
+		switch {
 		case p.action == leaseNew:
 			return t.leaseNew(ctx, st, offsets)
 		case p.action == rewind:
@@ -365,7 +373,16 @@ func (t *taking) step(ctx context.Context) (more bool, err error) {
 		}
 		return t.lease(ctx, t.g.class.WithOrigin(work.Repeatable), st, offsets)
 	})
+	return true, err
 }
+
+// version tells whether a state has changed.
+type version struct {
+	state  *journal.State
+	number int64
+}
+
+func versionOf(st *journal.State) version { return version{st, private.Of(st).Version()} }
 
 // locate gives a new group its position among the messages that only a slave has. If that slave does not answer in
 // time, the call takes nothing from the queue.

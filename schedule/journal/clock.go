@@ -80,7 +80,7 @@ func (s *State) followClock(ctx context.Context, reading time.Time) error {
 	c, now := &s.clock, reading.UnixMilli()
 	forward := stepBetween(c.reading, reading)
 	c.reading, c.written = reading, now
-	if s.tables[steps] != nil && (s.tables[timers] == nil || forward > commitlog.MaxTimeLead) {
+	if s.Table(steps) != nil && (s.tables[timers] == nil || forward > commitlog.MaxTimeLead) {
 		c.isFollowed = false
 	}
 	if c.isFollowed && c.newest <= now+commitlog.MaxTimeLead && now < c.nextEnd {

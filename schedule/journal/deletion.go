@@ -38,6 +38,8 @@ func (s *State) dropDeleted() {
 	if s.generations != nil && count == s.deletions {
 		return
 	}
+	_ = s.writeStaged() // first: they need the stamps of the old generations. Their callers get the error.
+	s.version++
 	applied := s.generations
 	if s.deletions == timersUnchecked {
 		applied = nil
@@ -113,6 +115,7 @@ func (s *State) checkTimer(r Row) {
 func (l ledgerJournal) Delete(appendRecords func() error) error {
 	l.j.mu.Lock()
 	defer l.j.mu.Unlock()
+	_ = l.j.state.writeStaged() // their callers get the error
 	err := appendRecords()
 	if s := l.j.state; err == nil && s != nil && s.term == l.j.store.Term() {
 		s.dropDeleted()

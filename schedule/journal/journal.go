@@ -57,6 +57,7 @@ type Journal struct {
 	// hasUnsaved is set if the state may have changes that are in memory only. It is stored with mu held. It saves
 	// warmlog.Store.Sync the wait for mu, which a replay holds for long.
 	hasUnsaved atomic.Bool
+	sharers    atomic.Int32 // calls of shareAs
 
 	mu      lock   // guards the rest
 	state   *State // nil: not loaded
@@ -70,15 +71,18 @@ type State struct {
 	//lint:ignore U1000 package private uses it
 	stateAccess
 
-	j      *Journal
-	term   int64
-	tables map[Key]*Table
-	groups index.Sets[string, Key] // the keys of tables, by their group
-	head   header
-	wait   func(context.Context, work.Class) error // for the durability of the last write
-	buf    []byte
-	last   warmlog.Appended
-	resets []Change // of findRestarted; written before any other record
+	j       *Journal
+	term    int64
+	tables  map[Key]*Table
+	groups  index.Sets[string, Key] // the keys of tables, by their group
+	lookups [Holders + 1]lookup     // by kind
+	head    header
+	wait    waitFunc // for the last write; nil before the first
+	// version rises with each change of the tables of groups.
+	version int64
+	buf     []byte
+	last    warmlog.Appended
+	resets  []Change // of findRestarted; written before any other record
 	// current is set in Journal.state. Any other state is private to its reader, and changes nothing outside itself.
 	current bool
 
@@ -93,7 +97,11 @@ type State struct {
 	postponements
 	unconfirmed
 	unsaved unsaved
+	staged  staged
 }
+
+// waitFunc waits until a write is durable, and for its replicas as a class demands.
+type waitFunc = func(context.Context, work.Class) error
 
 // Open returns the journal of a writable store, which can have one at a time. The first use reads it.
 func Open(store *warmlog.Store, logger *slog.Logger) (*Journal, error) {
@@ -131,6 +139,7 @@ func (j *Journal) Close() {
 
 // unload drops the state, with the progress that is in memory only. The caller holds mu.
 func (j *Journal) unload() {
+	_ = j.state.writeStaged() // their callers get the error
 	j.hasUnsaved.Store(false)
 	if j.state != nil {
 		j.state.setRefusal(nil)
@@ -167,6 +176,19 @@ func (j *Journal) Do(ctx context.Context, f func(*State) error) error {
 func (j *Journal) doAs(ctx context.Context, class work.Class, f func(*State) error) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
+	_ = j.state.writeStaged() // their callers get the error
+	return j.doLocked(ctx, class, f)
+}
+
+// peekAs is doAs for a function that may see staged changes, which can still be taken back.
+func (j *Journal) peekAs(ctx context.Context, class work.Class, f func(*State) error) error {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.doLocked(ctx, class, f)
+}
+
+// doLocked brings the state up to date, and calls f.
+func (j *Journal) doLocked(ctx context.Context, class work.Class, f func(*State) error) error {
 	switch term := j.store.Term(); {
 	case j.closed:
 		return warmlog.ErrClosed
@@ -199,7 +221,7 @@ func (j *Journal) doAs(ctx context.Context, class work.Class, f func(*State) err
 		return fmt.Errorf("correct due times after a step of the clock: %w", err)
 	}
 	s.saveIfDue(ctx)
-	if s.changes > 2*s.rows+minReplay {
+	if s.changes > 2*s.rows+minReplay && s.writeStaged() == nil {
 		// Writes of f report the cause of a failure. Trying again at once would fill the log with incomplete snapshots.
 		_, s.changes = s.snapshot(ctx, class.WithOrigin(work.Accepted)), s.rows
 	}
@@ -214,11 +236,16 @@ func (j *Journal) Commit(ctx context.Context, f func(*State) error) error {
 
 // commitAs is [Journal.Commit] with a class. That applies as in doAs, and decides whether the wait needs replicas.
 func (j *Journal) commitAs(ctx context.Context, class work.Class, f func(*State) error) error {
-	var wait func(context.Context, work.Class) error
+	var wait waitFunc
 	err := j.doAs(ctx, class, func(s *State) error {
 		defer func() { wait = s.wait }()
 		return f(s)
 	})
+	return finish(ctx, class, wait, err)
+}
+
+// finish ends a commit whose function has returned err. wait may be nil.
+func finish(ctx context.Context, class work.Class, wait waitFunc, err error) error {
 	if wait == nil || errors.Is(err, parts.ErrTooFew) { // the error of the wait would hide the refusal
 		return err
 	}
@@ -229,7 +256,23 @@ func (j *Journal) commitAs(ctx context.Context, class work.Class, f func(*State)
 func (s *State) Term() int64 { return s.term }
 
 // Table returns a table. It is valid until the next write.
-func (s *State) Table(k Key) *Table { return s.tables[k] }
+func (s *State) Table(k Key) *Table {
+	last := s.lastOf(k)
+	if last.key != k || !last.isValid {
+		*last = lookup{k, s.tables[k], true}
+	}
+	return last.table
+}
+
+// lookup is a result of [State.Table]. A take asks for the same tables many times, and the hash of a key is slow.
+type lookup struct {
+	key     Key
+	table   *Table
+	isValid bool
+}
+
+// lastOf returns the last lookup of the kind of a key. Whatever adds or deletes a table resets it.
+func (s *State) lastOf(k Key) *lookup { return &s.lookups[int(k.Kind)%len(s.lookups)] }
 
 // Keys yields the keys of all tables with rows.
 func (s *State) Keys() iter.Seq[Key] { return maps.Keys(s.tables) }

@@ -40,8 +40,9 @@ type header struct {
 const (
 	headerSize = 32
 	newKey     = 0x80
-	// The largest encoded sizes. Group and topic have at most 255 bytes.
-	maxKeyBytes, maxRowBytes = 540, 61
+	maxName    = 255 // bytes of a group or topic
+	// The largest encoded sizes.
+	maxKeyBytes, maxRowBytes = 30 + 2*maxName, 61
 )
 
 var errRecord = message.NewKind("bad-journal", "the journal record cannot be decoded")

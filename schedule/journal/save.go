@@ -52,6 +52,7 @@ func (u *unsaved) postponeHeadroom() {
 
 // saveAtClose saves the changes that are in memory only. The state may be nil.
 func (s *State) saveAtClose() {
+	_ = s.writeStaged() // their callers get the error
 	if s == nil || s.unsaved.refusal == nil {
 		return
 	}

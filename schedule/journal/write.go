@@ -36,6 +36,12 @@ func (s *State) WriteAll(ctx context.Context, m *message.Message, more []*messag
 func (s *State) writeAllAs(
 	ctx context.Context, class work.Class, m *message.Message, more []*message.Message, changes ...Change,
 ) error {
+	if m == nil && s.stage(class, changes) {
+		return nil
+	}
+	if err := s.writeStaged(); err != nil { // the changes may depend on them
+		return err
+	}
 	if m == nil && s.needsNoRecord(class, changes) {
 		return s.applyInMemory(changes)
 	}
@@ -120,7 +126,7 @@ func (s *State) append(
 // submit appends a record with its messages, if the disk space that they may use suffices.
 func (s *State) submit(
 	ctx context.Context, class work.Class, all []*message.Message, changes []Change,
-) ([]warmlog.Appended, func(context.Context, work.Class) error, error) {
+) ([]warmlog.Appended, waitFunc, error) {
 	store := s.j.store
 	if s.needsReplicas(len(all) > 1, changes) {
 		class.ReplicasOptional = false
@@ -143,6 +149,7 @@ func (s *State) submit(
 
 // apply changes the tables. body and size are the place of the write's message.
 func (s *State) apply(changes []Change, body, size int64) {
+	s.version++
 	s.changes += int64(len(changes))
 	if size > 0 {
 		s.changes += messageCost
@@ -173,10 +180,10 @@ func (s *State) apply(changes []Change, body, size int64) {
 
 // put adds or replaces a row. stamp is that of a new table.
 func (s *State) put(k Key, r Row, stamp int64) {
-	t := s.tables[k]
+	t := s.Table(k)
 	if t == nil {
 		t = &Table{rows: rowHeap{index: map[int64]int{}}, stamp: stamp}
-		s.tables[k] = t
+		s.tables[k], *s.lastOf(k) = t, lookup{}
 		s.groups.Add(k.Group, k)
 	}
 	if old, ok := t.Get(r.ID); ok {
@@ -189,7 +196,7 @@ func (s *State) put(k Key, r Row, stamp int64) {
 
 // remove deletes a row, if it exists.
 func (s *State) remove(k Key, id int64) {
-	t := s.tables[k]
+	t := s.Table(k)
 	r, ok := t.Get(id)
 	if !ok {
 		return
@@ -207,5 +214,6 @@ func (s *State) drop(k Key) {
 		s.count(r, -1)
 	}
 	delete(s.tables, k)
+	*s.lastOf(k) = lookup{}
 	s.groups.Remove(k.Group, k)
 }

@@ -11,6 +11,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/warmlog/warmlog"
@@ -135,8 +136,15 @@ func (w *workQueue) work(p *process) error {
 		w.noteFinished(p, epoch, err, jobs...)
 		return nil
 	}
+	var running sync.WaitGroup
+	defer running.Wait()
+	isParallel := chance(2) // so that acknowledgements share records
 	for i, job := range jobs {
-		w.finish(p, job, batch.Leases[i])
+		if isParallel {
+			running.Go(func() { w.finish(p, job, batch.Leases[i]) })
+		} else {
+			w.finish(p, job, batch.Leases[i])
+		}
 	}
 	return nil
 }

@@ -65,6 +65,9 @@ var bugs = []planted.Bug{
 		"c.install(c.adopted)", `if planted("snapshot-ignored") { c.at = c.adopted.at } else { c.install(c.adopted) }`),
 	bug("messages-return", "internal/node/catalog/change.go",
 		"if isRaised &&", `if isRaised && !planted("messages-return") &&`),
+	bug("shared-record-unwritten", "schedule/journal/staged.go",
+		"s.head, nil, st.changes); err != nil {",
+		`s.head, nil, map[bool][]Change{false: st.changes}[planted("shared-record-unwritten")]); err != nil {`),
 }
 
 // TestPlantedBugsAreFound shows that the simulation can find faults. Without ./check --full it only checks that the
