@@ -74,7 +74,7 @@ func newConsole(settings ...string) (*console, error) {
 		"-Drocketmq.client.logUseSlf4j=true", "-Drmq.logback.configurationFile=java/src/logback.xml",
 		"-Drocketmq.client.rebalance.waitInterval=1000", "-Dcom.rocketmq.remoting.client.connect.timeout=60000",
 	)
-	for _, p := range []string{"java.nio", "sun.nio.ch", "jdk.internal.ref", "java.lang"} {
+	for _, p := range []string{"java.nio", "sun.nio.ch", "jdk.internal.ref", "jdk.internal.misc", "java.lang"} {
 		args = append(args, "--add-opens", "java.base/"+p+"=ALL-UNNAMED")
 	}
 	c := &console{dir: home, cmd: exec.Command("java", append(args, "Console")...), end: make(chan struct{}), calls: map[string]chan [2]string{}}

@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- The releases of RocketMQ that the tests run: ../run asks Maven for their class path. -->
+<!-- The releases of RocketMQ and Aeron that the tests run: ../run asks Maven for their class path. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>warmlog</groupId>
@@ -13,5 +13,6 @@
     <dependency><groupId>org.apache.rocketmq</groupId><artifactId>rocketmq-namesrv</artifactId><version>${rocketmq.version}</version></dependency>
     <dependency><groupId>org.apache.rocketmq</groupId><artifactId>rocketmq-tools</artifactId><version>${rocketmq.version}</version></dependency>
     <dependency><groupId>org.apache.rocketmq</groupId><artifactId>rocketmq-client</artifactId><version>${rocketmq.version}</version></dependency>
+    <dependency><groupId>io.aeron</groupId><artifactId>aeron-all</artifactId><version>1.47.4</version></dependency>
   </dependencies>
 </project>

@@ -85,6 +85,7 @@ public class Console {
             case "releasePages": return CatchUp::releasePages;
             case "replay": return CatchUp::replay;
             case "fill": return Appends::fill;
+            case "aeronStream": return AeronStream::run;
             case "consume": return CatchUp::consume;
             case "store": return Servers::store;
             case "nameserver": return Servers::nameServer;

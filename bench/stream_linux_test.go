@@ -1,0 +1,75 @@
+package bench
+
+import (
+	"os"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/warmlog/warmlog/internal/testing/backlog"
+	"github.com/warmlog/warmlog/message"
+)
+
+// BenchmarkStream appends without pauses in one goroutine, while one group runs Consume.
+func BenchmarkStream(b *testing.B) {
+	for _, s := range backlog.Streams {
+		b.Run(s.String(), func(b *testing.B) {
+			backlog.ReportMedians(b, func() backlog.Figures {
+				backlog.Settle()
+				ours := s.Rate(b)
+				backlog.Settle()
+				floor := streamFloor(b, s.Body)
+				return backlog.Figures{"msg/s": ours, "floor-msg/s": floor, "of-floor": ours / floor}
+			})
+		})
+	}
+}
+
+// streamFloor returns the rate at which records without checksums, offsets or queues get through a file. The producer
+// collects 64 of them in a buffer and writes that. The consumer reads the first byte of each body from a mapping.
+func streamFloor(b *testing.B, body int) float64 {
+	const perWrite, maxFile = 64, 1 << 38
+	file, err := os.CreateTemp("", "warmlog-stream-")
+	check(b, err)
+	defer func() { check(b, os.Remove(file.Name())) }()
+	defer func() { check(b, file.Close()) }()
+	mapped, err := unix.Mmap(int(file.Fd()), 0, maxFile, unix.PROT_READ, unix.MAP_SHARED)
+	check(b, err)
+	defer func() { check(b, unix.Munmap(mapped)) }()
+
+	size := message.MinSize + len(backlog.Topic) + body
+	record := slices.Repeat([]byte{1}, size)
+	var written, delivered atomic.Int64
+	var consuming sync.WaitGroup
+	defer consuming.Wait()
+	grown := make(chan struct{}, 1)
+	defer close(grown)
+	consuming.Go(func() {
+		var at int64
+		for range grown {
+			var sum int64
+			for end := written.Load(); at < end; at += int64(size) {
+				sum += int64(mapped[at+int64(size-body)])
+			}
+			delivered.Add(sum)
+		}
+	})
+	var buffer []byte
+	return backlog.StreamRate(b, &delivered, func() int {
+		buffer = buffer[:0]
+		for range perWrite {
+			buffer = append(buffer, record...)
+		}
+		_, err := file.Write(buffer)
+		check(b, err)
+		written.Add(int64(len(buffer)))
+		select {
+		case grown <- struct{}{}:
+		default: // the consumer has not taken the last signal yet
+		}
+		return perWrite
+	})
+}
