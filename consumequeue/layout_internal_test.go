@@ -12,6 +12,6 @@ func TestAppendsAndDispatchWriteCacheLinesOfTheirOwn(t *testing.T) {
 	read, appended := unsafe.Offsetof(q.numbered)/line, unsafe.Offsetof(q.next)/line
 	from, to := unsafe.Offsetof(q.state)/line, unsafe.Offsetof(q.Batch)/line
 	if size := unsafe.Sizeof(q); size%line != 0 || read >= from || to >= appended {
-		t.Errorf("%d bytes; all read up to line %d, dispatch writes %d to %d, appends %d", size, read, from, to, appended)
+		t.Errorf("%d bytes; lines: all read up to %d, dispatch %d to %d, appends %d", size, read, from, to, appended)
 	}
 }

@@ -62,7 +62,8 @@ func (g *Group) stale(topic string, queueID int32, offset int64) error {
 }
 
 // Ack acknowledges messages, and returns when that has the store's durability, and the replicas that keep up.
-// Concurrent calls share records and syncs. If some receipts are stale, it acknowledges the others and returns [ErrStale].
+// Concurrent calls share records and syncs. If some receipts are stale, it acknowledges the others and returns
+// [ErrStale].
 //
 // An acknowledgement is as durable as a message: it survives a power cut only in a [warmlog.Flushed] store. On a
 // full disk it stays in memory at first: see [warmlog.ProgressUnsaved].

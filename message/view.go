@@ -197,7 +197,8 @@ func (v *View) body() (from, to int, ok bool) {
 // it, so it must stay small enough to be inlined.
 func bodyOf(raw []byte) (from, to int) {
 	from = minHeader
-	if flag := int32(raw[atSysFlag+3]); flag&(SysFlagBornHostV6|SysFlagStoreHostV6) != 0 { // the next load need not wait
+	// With a branch, the load of the length need not wait for that of the flags.
+	if flag := int32(raw[atSysFlag+3]); flag&(SysFlagBornHostV6|SysFlagStoreHostV6) != 0 {
 		if from = bodyAt(flag); from > len(raw) {
 			return from, from
 		}

@@ -7,8 +7,8 @@ import (
 )
 
 // Millis reads the system's time of day in ms since 1970. time.Now reads two clocks, which is a tenth of a small
-// append. Millis reads only the monotonic one until the next millisecond is due, so it follows a step of the time of day
-// within 1 ms. Its method may be called concurrently.
+// append. Millis reads only the monotonic one until the next millisecond is due, so it follows a step of the time of
+// day within 1 ms. Its method may be called concurrently.
 type Millis struct {
 	began time.Time
 
