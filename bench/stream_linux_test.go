@@ -29,9 +29,9 @@ func BenchmarkStream(b *testing.B) {
 }
 
 // streamFloor returns the rate at which records without checksums, offsets or queues get through a file. The producer
-// collects 64 of them in a buffer and writes that. The consumer reads the first byte of each body from a mapping.
+// collects a MiB of them in a buffer and writes that. The consumer reads a byte of each body from a mapping.
 func streamFloor(b *testing.B, body int) float64 {
-	const perWrite, maxFile = 64, 1 << 38
+	const writeBytes, maxFile = 1 << 20, 1 << 38
 	file, err := os.CreateTemp("", "warmlog-stream-")
 	check(b, err)
 	defer func() { check(b, os.Remove(file.Name())) }()
@@ -41,7 +41,7 @@ func streamFloor(b *testing.B, body int) float64 {
 	defer func() { check(b, unix.Munmap(mapped)) }()
 
 	size := message.MinSize + len(backlog.Topic) + body
-	record := slices.Repeat([]byte{1}, size)
+	record, perWrite := slices.Repeat([]byte{1}, size), writeBytes/size
 	var written, delivered atomic.Int64
 	var consuming sync.WaitGroup
 	defer consuming.Wait()
