@@ -46,8 +46,8 @@ var plantedBugs = []plantedBug{
 	}},
 	{name: "admit everything", seed: 121, needsDisk: true, edit: planted.Edit{
 		File: "internal/store/work/admission.go",
-		Old:  "Admit(ctx context.Context, a Append) (reserve.Access, error) {\n",
-		New: `Admit(ctx context.Context, a Append) (reserve.Access, error) {
+		Old:  "Admit(ctx context.Context, a *Append) (reserve.Access, error) {\n",
+		New: `Admit(ctx context.Context, a *Append) (reserve.Access, error) {
 			if planted("admit everything") {
 				return a.rule().access, nil
 			}
