@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/group"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/node/workgroups"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -161,6 +162,14 @@ func (w *world) change() {
 		w.retain(w.slave, warmlog.Retention{MaxAge: age})
 		waitfor.True(w.t, "the master learns that no node has the messages", func() bool {
 			return !parts.Of(w.master.store).History.HasOlder(w.t.Context(), topic, 0)
+		})
+		waitfor.True(t, "the master saves that for other processes", func() bool {
+			other, err := warmlog.Open(w.master.dir, warmlog.Options{ReadOnly: true})
+			must(t, err)
+			defer func() { must(t, other.Close()) }()
+			first, err := workgroups.Beginning(t.Context(), other, topic, 0)
+			must(t, err)
+			return first == 3
 		})
 	case hidden:
 		must(t, w.master.store.Replica().SetVisibleLimit(w.master.store.Replica().Ends().Written))
