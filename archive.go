@@ -15,7 +15,7 @@ import (
 )
 
 // Archive keeps the older messages of a store in a bucket, so that they outlast the limits of [Retention]. The zero
-// value archives nothing. Give all nodes of a group the same one. docs/archive.md describes it.
+// value archives nothing. Give all nodes of a group the same one. docs/history.md describes it.
 //
 // The master uploads the log as it grows, and each node deletes a segment only once the archive has its messages. The
 // readers of queues get archived messages like any others, and wait while the bucket does not answer. Searches by key,

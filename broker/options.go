@@ -21,7 +21,7 @@ import (
 // Options configure a broker. A field with the zero value has its default.
 //
 // The request UPDATE_BROKER_CONFIG can change some of them. The store keeps such a change until the option gets another
-// value: see docs/settings.md.
+// value: see docs/reference/settings.md.
 type Options struct {
 	Dir     string // directory of the store; created if it is missing
 	Cluster string // default: DefaultCluster

@@ -64,10 +64,10 @@ func TestEachRequestHasOneRow(t *testing.T) {
 	}
 }
 
-var updateRequests = flag.Bool("update-requests", false, "write the list of requests in docs/rocketmq.md")
+var updateRequests = flag.Bool("update-requests", false, "write the list of requests in docs/broker/rocketmq.md")
 
 const (
-	requestsPage    = "../docs/rocketmq.md"
+	requestsPage    = "../docs/broker/rocketmq.md"
 	requestsCommand = "go test ./broker -run TestListOfRequestsIsCurrent -update-requests"
 )
 

@@ -30,7 +30,7 @@
 //
 // A full segment ends with a blank: its length in 4 bytes, then 0xCBD43194. The bytes that follow are undefined.
 //
-// The headers of a message are the property __HEADERS#, which docs/formats.md describes.
+// The headers of a message are the property __HEADERS#, which docs/reference/formats.md describes.
 //
 // Source: MessageExtEncoder, CommitLog and MessageDecoder of RocketMQ.
 //

@@ -80,5 +80,5 @@
 //	static slave      Master, and Listen so that it can be promoted
 //	elected master    Lease and Listen at each node: see package replication/raftlease, or etcdlease
 //
-// The package links neither Prometheus nor a lease. docs/embedding.md is its manual.
+// The package links neither Prometheus nor a lease. docs/node.md is its manual.
 package node

@@ -69,7 +69,7 @@ func checkPosition(p offsets.Position, offset int64) error {
 // A commit has no effect if a reset, a fail-over or a deletion has moved the group, and its consumer has not followed.
 // It follows by reading from the new offset, with [Node.Pull] or in any way from the store of this node. A consumer
 // that uses Pull learns of the move from its next result, and Commit returns nil. Any other gets a *warmlog.MovedError,
-// at the latest from a later commit. docs/embedding.md has the rules for reads that name no group.
+// at the latest from a later commit. docs/node.md has the rules for reads that name no group.
 //
 // A master that is not ready returns replication.ErrStarting. To commit together with the results of a batch, or only
 // if no other consumer has, use [Node.Put] with the option Commit.

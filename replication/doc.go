@@ -30,8 +30,8 @@
 // A RocketMQ broker can be the slave or, with Options.Protocol, the master. Its protocol has no epochs and no proofs,
 // and its slaves never count for an append.
 //
-// The manual describes starts, promotions and limits in docs/replication.md, restored stores in docs/operations.md,
-// and pairs with RocketMQ in docs/rocketmq.md.
+// The manual describes starts, promotions and limits in docs/replication.md, restored stores in docs/monitoring.md,
+// and pairs with RocketMQ in docs/broker/rocketmq.md.
 //
 // # Locks
 //

@@ -13,10 +13,10 @@ import (
 	"github.com/spf13/pflag"
 )
 
-var updateReference = flag.Bool("update-reference", false, "write docs/commands.md")
+var updateReference = flag.Bool("update-reference", false, "write docs/reference/commands.md")
 
 const (
-	referenceFile    = "../../docs/commands.md"
+	referenceFile    = "../../docs/reference/commands.md"
 	referenceCommand = "go test ./cmd/warmlog -run TestCommandReferenceIsCurrent -update-reference"
 )
 
@@ -48,11 +48,11 @@ func TestCommandReferenceIsCurrent(t *testing.T) {
 		t.Error(err)
 	}
 	if string(got) != want {
-		t.Errorf("docs/commands.md is stale; in the root of the repository, run: %s", referenceCommand)
+		t.Errorf("docs/reference/commands.md is stale; in the root of the repository, run: %s", referenceCommand)
 	}
 }
 
-// commandReference returns the text of docs/commands.md.
+// commandReference returns the text of docs/reference/commands.md.
 func commandReference() string {
 	all := withSubcommands(new(app).command())
 	owners := flagOwners(all)

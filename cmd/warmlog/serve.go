@@ -32,7 +32,7 @@ master with its own name service, reachable from this machine only.
 With -c it reads RocketMQ's broker.conf, and has RocketMQ's defaults for the directory, the
 name and the addresses: ~/store, the host name, all interfaces, and NAMESRV_ADDR. The name of
 a flag is a key there too. Flags win. mqadmin getBrokerConfig shows the settings, and
-updateBrokerConfig changes some of them for good: see docs/settings.md.
+updateBrokerConfig changes some of them for good: see docs/reference/settings.md.
 
 With --broker-id it is a slave, which finds its master through --namesrv or --master-ha.
 Give each broker of a group the --ha addresses of the others by --replica: a master that

@@ -35,5 +35,5 @@
 // # Lost data of etcd
 //
 // An etcd with an empty disk looks like a new cluster: no node leads until an operator names the first leader (with
-// [replication.Node.Promote]). docs/operations.md has the steps, also for an etcd that was restored from a backup.
+// [replication.Node.Promote]). docs/monitoring.md has the steps, also for an etcd that was restored from a backup.
 package etcdlease

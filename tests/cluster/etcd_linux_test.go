@@ -90,7 +90,7 @@ func startForRestore(t *testing.T) *cluster {
 	return c
 }
 
-// The tests of this file follow "Restoring etcd" in docs/operations.md.
+// The tests of this file follow "Restoring etcd" in docs/monitoring.md.
 
 func TestRunningBrokersCorrectARestoredEtcd(t *testing.T) {
 	t.Parallel()

@@ -22,7 +22,7 @@ const (
 
 var consumerGroups = []string{runningGroup, pausingGroup, poppingGroup}
 
-// scaling follows docs/scaling.md, with the clients of java/src/Load.java.
+// scaling follows docs/broker/scaling.md, with the clients of java/src/Load.java.
 type scaling struct {
 	*page
 	clients string // their name, unique in the Java process
@@ -45,7 +45,7 @@ func BenchmarkScaling(b *testing.B) {
 
 // followScaling runs the page. Clients refresh their routes in an interval; 0: their default.
 func followScaling(t testing.TB, refresh time.Duration) {
-	p := openPage(t, "../../docs/scaling.md", "--disk-limits=0", "--segment-size=1m", "--delay-levels=1s",
+	p := openPage(t, "../../docs/broker/scaling.md", "--disk-limits=0", "--segment-size=1m", "--delay-levels=1s",
 		"--transaction-timeout=300ms", "--transaction-check-interval=300ms", "--transaction-check-max=1000",
 		"--threshold=1k") // a few messages are a backlog that a new consumer group skips
 	s := &scaling{p, fmt.Sprint("scaling", time.Now().UnixNano())}

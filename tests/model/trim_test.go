@@ -29,7 +29,7 @@ type reports struct {
 	settled   int   // no further report may count a message below this offset
 }
 
-// pointsOf returns the points of a trim record, or nil. docs/formats.md describes its body.
+// pointsOf returns the points of a trim record, or nil. docs/reference/formats.md describes its body.
 func pointsOf(v *message.View) (all []trim.Point) {
 	if string(v.Topic()) != warmlog.JournalTopic || v.QueueID() != storework.TrimQueue {
 		return nil

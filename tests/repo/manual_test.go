@@ -33,10 +33,10 @@ func TestOperationsPageHasEachCondition(t *testing.T) {
 	if len(names) == 0 {
 		t.Fatal("health.go has no names of conditions")
 	}
-	page := markdownProse(t, "docs/operations.md")
+	page := markdownProse(t, "docs/monitoring.md")
 	for _, name := range names {
 		if !strings.Contains(page, "\n| `"+name[1]+"` |") {
-			t.Errorf("docs/operations.md has no row for the condition %s", name[1])
+			t.Errorf("docs/monitoring.md has no row for the condition %s", name[1])
 		}
 	}
 }

@@ -2,7 +2,7 @@ package fault
 
 import "time"
 
-// Kind describes one sort of fault. docs/operations.md lists them.
+// Kind describes one sort of fault. docs/monitoring.md lists them.
 type Kind struct {
 	Name    string // for metrics and programs
 	Message string // of the warning

@@ -9,10 +9,10 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/manualtest"
 )
 
-var update = flag.Bool("update-settings", false, "write the tables in docs/settings.md")
+var update = flag.Bool("update-settings", false, "write the tables in docs/reference/settings.md")
 
 func TestManualIsCurrent(t *testing.T) {
-	part := manualtest.Part{Page: "../../../docs/settings.md"}
+	part := manualtest.Part{Page: "../../../docs/reference/settings.md"}
 	part.Command = "go test ./internal/broker/config -update-settings"
 	part.Source = "internal/broker/config/table.go"
 	part.Check(t, listSettings(), *update)

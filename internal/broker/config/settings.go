@@ -1,5 +1,5 @@
 // Package config has the table of a broker's settings. The table feeds the flags of warmlog serve, its configuration
-// file, the requests GET_BROKER_CONFIG and UPDATE_BROKER_CONFIG, and docs/settings.md.
+// file, the requests GET_BROKER_CONFIG and UPDATE_BROKER_CONFIG, and docs/reference/settings.md.
 //
 // Invariant: a key of a configuration file is applied, refused, or reported as without effect. It means what it means
 // to RocketMQ, or a [Notice] says how it differs. A change at run time is applied whole or not at all, and outlasts

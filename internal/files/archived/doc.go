@@ -1,5 +1,5 @@
 // Package archived reads and writes the objects of an archive. It needs no store: package archiver connects it with
-// one. docs/formats.md describes the bytes.
+// one. docs/reference/formats.md describes the bytes.
 //
 // An [Object] has the messages of a part of the log, sorted by queue, so that one request reads one queue. The
 // catalogue tells which objects have which offsets of a queue. Its older parts are pages, and a [Root] lists those,

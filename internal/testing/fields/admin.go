@@ -131,7 +131,7 @@ var admin = []Entry{
 		Honoured: "subjectFilter resourceFilter",
 	},
 
-	{Requests: []string{"UPDATE_BROKER_CONFIG"}}, // docs/settings.md describes the settings in its body
+	{Requests: []string{"UPDATE_BROKER_CONFIG"}}, // docs/reference/settings.md describes the settings in its body
 
 	{Requests: []string{"WARMLOG_TRIM"}, Honoured: "topic queue allQueues below before all dryRun"}, // not in RocketMQ
 	{Requests: []string{"WARMLOG_REMOVE_NODE"}, Honoured: "node"},                                   // not in RocketMQ

@@ -2,7 +2,7 @@
 // stored setting of topics and groups. A field is honoured, ignored, or refused. A field that narrows a change or a
 // deletion is never ignored.
 //
-// The tests of this package write the exceptions to docs/rocketmq.md. A test in tests/interop compares the entries with
+// The tests of this package write the exceptions to docs/broker/rocketmq.md. A test in tests/interop compares the entries with
 // the fields of RocketMQ's classes.
 package fields
 

@@ -10,11 +10,11 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/manualtest"
 )
 
-var update = flag.Bool("update-fields", false, "write the list of fields in docs/rocketmq.md")
+var update = flag.Bool("update-fields", false, "write the list of fields in docs/broker/rocketmq.md")
 
 func TestListOfFieldsIsCurrent(t *testing.T) {
 	manualtest.Part{
-		Page:    "../../../docs/rocketmq.md",
+		Page:    "../../../docs/broker/rocketmq.md",
 		Source:  "internal/testing/fields",
 		Command: "go test ./internal/testing/fields -update-fields",
 	}.Check(t, listExceptions(), *update)
