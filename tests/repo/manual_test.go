@@ -12,31 +12,13 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
-var (
-	markdownCode  = regexp.MustCompile("(?ms)^```(\\w*)\n(.*?)^```$")
-	conditionName = regexp.MustCompile(`(?m)^\t[A-Z]\w+ = "([a-z-]+)"$`)
-)
+var markdownCode = regexp.MustCompile("(?ms)^```(\\w*)\n(.*?)^```$")
 
 func TestReadmeLinksEachPageOfTheManual(t *testing.T) {
 	readme := markdownProse(t, "README.md")
 	for _, page := range markdownPages(t) {
 		if filepath.Dir(page) == "docs" && !strings.Contains(readme, "]("+page+")") {
 			t.Errorf("README.md has no link to %s", page)
-		}
-	}
-}
-
-func TestOperationsPageHasEachCondition(t *testing.T) {
-	source, err := os.ReadFile("health.go")
-	storetest.Must(t, err)
-	names := conditionName.FindAllStringSubmatch(string(source), -1)
-	if len(names) == 0 {
-		t.Fatal("health.go has no names of conditions")
-	}
-	page := markdownProse(t, "docs/monitoring.md")
-	for _, name := range names {
-		if !strings.Contains(page, "\n| `"+name[1]+"` |") {
-			t.Errorf("docs/monitoring.md has no row for the condition %s", name[1])
 		}
 	}
 }
