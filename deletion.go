@@ -41,6 +41,12 @@ func (s *Store) Deletions() []Deletion { return s.tombstones.Written().List() }
 // DeleteTopic returns once that record is on disk, and as many replicas have it as an append needs. It fails like an
 // append if there are too few, but works on a full disk. After an error of the wait the deletion can still take effect,
 // at its place in the log.
+// Messages that were appended after that place stay.
+//
+// On a full disk, the store has space to delete each queue with messages or waiting work once. Deletions that free
+// nothing share their space with the trims that free nothing, and fail with [ErrNoSpace] after a few hundred.
+//
+// [Store.QueueBounds] reports a deleted queue as empty while the log has its records, and [ErrUnknownQueue] later.
 //
 // One step deletes up to one queue for each 8 bytes of a segment: about 8,000 with segments of 64 KiB. A topic
 // with more queues is deleted in several steps.

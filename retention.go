@@ -20,8 +20,22 @@ import (
 // Retention selects the messages to delete. All topics share one log, which is deleted by whole segments, the oldest
 // first. Queue and index files follow the log. The zero value sets no limit and refuses no message.
 //
-// Once a store has deleted a topic or queue, or has used [Store.Trim], TopicMaxAge or TrimConsumed, it also deletes the
-// oldest segment when no queue has a message in it any more.
+// Once a store has deleted a topic or queue, or has used [Store.Trim], TrimConsumed or a limit of a topic, it also
+// deletes the oldest segment when no queue has a message in it any more. If that is the segment which is being written,
+// it goes only if the disk is full, or has less free space than the segment takes. See
+// docs/retention.md#getting-the-disk-back for the other reasons why such a segment can stay.
+//
+// The store logs "unread messages deleted" whenever a limit removes messages that a known group has not read, and
+// reports them to [Events]. It does not report a trim of your own, or a segment that the archive or a source still has.
+//
+// A node saves the offsets of its groups before it removes messages, so you need not flush them. Otherwise a crash
+// could set a group back to messages that are gone, and the group would report them as lost although it has consumed
+// them. While the offsets cannot be saved, no segment expires by age. The false report remains possible if the disk is
+// too full for the offsets, or if MaxBytes or DeleteAbove delete the segment, because these limits do not wait.
+//
+// The three limits of disk use need a file system that reports its size. They do not apply on one that reports none or
+// more than 1 EiB, such as a tmpfs without a limit and some FUSE file systems. A write that finds no space still fails
+// with [ErrNoSpace] there. A volume that is filled beyond its quota counts as full.
 type Retention struct {
 	// MaxAge deletes a segment once its last record is older, by Options.Clock. 0: no limit. Single records
 	// with an implausible store time are ignored.
@@ -40,28 +54,43 @@ type Retention struct {
 	//
 	// The age of a record with a store time in the future counts from the check that first sees it at the latest, until
 	// the clock reaches that time. A record from a clock that was behind is not older than the records before it.
+	//
+	// Two rare cases are not covered. If only the last record of a segment has a time in the future, the store takes
+	// that time for corrupt, and the record expires with the others. If the clock is set back several times between two
+	// checks and the process is then killed, the store remembers only the last of these steps.
 	MaxAge time.Duration
 	// MaxBytes deletes the oldest segments of a larger log. 0: no limit. The log keeps MaxBytes and up to one segment
 	// more. Without Options.SegmentSize, a new store gets segments of a quarter of MaxBytes (64 KiB to 1 GiB), which
 	// also limits the size of a message. Segments that are larger than both MaxBytes and 16 MiB are refused.
 	// Below 2 GiB, such a store also gets smaller queue files and index files, unless Options.QueueFileSize is set.
 	//
-	// The copies of waiting messages do not count: see package schedule. Neither do leases, acknowledgements, commits
-	// and trims while the oldest segment has unread messages. With them the log can reach 20 times MaxBytes. While
-	// producers append, such records take at most half of the disk space that MaxBytes leaves free below RefuseAbove.
-	// After a message was refused for lack of space, the log returns to MaxBytes.
+	// The copies of waiting messages do not count: see package schedule.
+	//
+	// Consumers write records of progress to the log: receipts, acknowledgements, durable commits and trims. For small
+	// messages, those of one group can take four times as much space as the messages. They could then push the group's
+	// own backlog out of the log, so they do not count while the oldest segment has unread messages. With them the log
+	// can reach 20 times MaxBytes. While producers append, they take at most half of the disk space that MaxBytes
+	// leaves free below RefuseAbove. For example, with a MaxBytes of 100 GiB and 120 GiB below RefuseAbove, the log
+	// grows to about 110 GiB. Without producers it can fill the disk. Once a message is refused for lack of space, or a
+	// slave has no space to copy the log, that store returns to MaxBytes at once.
+	//
+	// For this rule, the messages of a topic without known groups count as unread while no producer appends. All
+	// messages count as unread while the store may have work queues and no scheduler is open.
 	MaxBytes int64
 	// WarnAbove sets the condition [DiskWarning] while a file system of the store is fuller than this percentage. 0:
 	// never.
 	//
-	// The conditions of WarnAbove, DeleteAbove and RefuseAbove end 2 % below the limit.
+	// The conditions of WarnAbove, DeleteAbove and RefuseAbove end two percentage points below the limit, so that they
+	// do not change with each message. For a limit below 20 the distance is one point, and below 10 there is none.
 	WarnAbove int
 	// DeleteAbove deletes the oldest segments, whatever their age, while the log's file system is fuller than
 	// this percentage. 0: never. If queues or index are on another disk, that one does not count, because
 	// deleting segments may not free it.
 	//
-	// Once the limit is exceeded, segments are deleted until [DiskCleaning] ends, or until that frees no space: see
-	// [KeptShared].
+	// Once the limit is exceeded, segments are deleted until [DiskCleaning] ends, or until that frees no space because
+	// a backup, a snapshot or an open file shares their blocks: see [KeptShared]. The store sees hard links in advance,
+	// and deletes nothing if the older half of the log has them. It notices the other causes only after it has deleted
+	// 1 % of the disk, and at least one segment, in vain. It then tries single segments, with growing pauses.
 	//
 	// If only leases, acknowledgements, commits and trims exceed the limit, segments with unread messages stay until a
 	// producer appends or is refused: see [KeptUnread].
@@ -82,6 +111,9 @@ type Retention struct {
 	//
 	// A group of one queue counts for all queues of the topic: where it is not returned, it has read nothing. Return
 	// math.MaxInt64 for a queue that the group will never read.
+	//
+	// A check of retention holds its lock while it waits for the function. So the function may call the store, except
+	// for [Store.Retain] and [Store.FlushArchive], which would wait for that lock.
 	Readers func(topic string, queueID int32) iter.Seq2[string, int64]
 	// Interval is the time between checks of the ages, MaxBytes and TrimConsumed. 0: 10 s. File systems are measured
 	// every second or more often.
@@ -92,11 +124,13 @@ type Retention struct {
 	// At each check, the master trims the messages that have exceeded the age of their topic: see [Store.Trim]. A
 	// longer age later does not bring them back. Wrong clocks and store times count as for MaxAge. On a
 	// full disk, a segment whose messages have all expired is deleted without a trim. Events.UnreadExpired reports the
-	// trimmed messages that a group has not read.
+	// trimmed messages that a group has not read. A master that refuses appends for lack of slaves trims when they are
+	// back.
 	//
 	// One message of a long-lived topic keeps its segment, and so all later ones, on disk. The other topics still
 	// expire, but free no space. Stats.KeptBy names that topic. MaxBytes and DeleteAbove delete it nevertheless. Each
-	// node deletes segments by its own limits, so give slaves the same map.
+	// node deletes segments by its own limits, so give slaves the same map. A slave that does not know of a long-lived
+	// topic deletes its messages at MaxAge.
 	TopicMaxAge map[string]time.Duration
 	// TrimConsumed names the topics whose messages go once all groups have consumed them. At each check, the master
 	// trims each of their queues up to its slowest group: see [Store.Trim]. The other limits still apply. The store
@@ -107,12 +141,23 @@ type Retention struct {
 	// for all queues of the topic. A queue that no group reads keeps its messages. A later group begins at the first
 	// message that is left, so let all groups begin before the others consume.
 	//
-	// In doubt nothing is trimmed. That holds for a queue in which a group is beyond the end, and for all queues while
-	// the store may have work queues and no scheduler is open.
+	// The master trims nothing while it cannot know how far the groups are. That holds for a queue in which a group is
+	// beyond the end. It holds for all queues while the store may have work queues and no scheduler is open, and while
+	// a node that starts still waits for the offsets of the other nodes. Trimming goes on when the disk is full, so
+	// consumers alone can make room for producers. A check writes nothing for a topic in which no group has moved.
 	//
-	// A group of a node or of package group counts as soon as the call that begins it or moves it back has returned,
-	// also for a check that is under way, and after a crash. A crash never moves it back below such a trim. For the
-	// latter guarantee, let Readers return only offsets that you have saved.
+	// A group counts from its first call on: Consume, Pull, Commit or Reset at a node, group.Open, or the heartbeat of
+	// a consumer at a broker. Until it has committed or taken a message, it keeps all messages. A check that is under
+	// way respects such a group, and also one that has just gone back to an earlier offset.
+	//
+	// A crash or a fail-over must not forget either change. So in these topics, the call that gives a group its first
+	// offset or a lower one waits until that is as safe as a Flushed append. At a slave it waits for the master, so
+	// give all nodes the same topics. After 3 s, on a full disk, or without slaves, the call succeeds all the same. A
+	// work queue that you open at a slave is stored only when it takes its first message.
+	//
+	// A crash or a fail-over never moves a group of a node or of package group back to trimmed messages. For the groups
+	// of Readers that is your task: return only offsets that you have saved, and reset them when you delete their
+	// topic. A check that is under way does not notice that Readers adds a group, or moves one back.
 	TrimConsumed []string
 }
 
@@ -168,9 +213,10 @@ type Expired struct {
 	Unread []Unread
 }
 
-// ExpiredMessages describes unread messages that exceed their age while their segments stay.
+// ExpiredMessages describes unread messages that exceed their age, or a limit of their topic, while their segments
+// stay.
 type ExpiredMessages struct {
-	Why    string // the age that they exceed
+	Why    string // the limit that they exceed
 	Unread []Unread
 }
 
@@ -311,7 +357,8 @@ func (r Replica) SetHeadroom(bytes int64) {
 
 // SetCompactor sets the function that raises the keep point of [JournalTopic], or removes it with nil. A master's
 // retention calls it with the end of a segment that it would delete, and with 0 in each run. forced is set if the
-// segment has not reached its age.
+// segment has not reached its age. The function may call the store, except for [Store.Retain] and [Store.FlushArchive],
+// because retention holds its lock while it waits for the function.
 func (r Replica) SetCompactor(f func(ctx context.Context, below int64, forced bool) error) error {
 	switch {
 	case r.readOnly:

@@ -26,6 +26,16 @@ import (
 // On a full disk, the store has space for the trims that free it: one that takes a queue out of the oldest segment, and
 // one that empties a queue. After a few hundred others it returns [ErrNoSpace], with the offset that would succeed. A
 // consumer that trims after each batch goes on reading then, and a later trim covers the refused ones.
+// The space for those other trims comes back with the next deleted segment. With bodies of less than about 60 bytes in
+// many queues, the trims out of a segment can take more space than the segment frees, so they are refused, too, after a
+// few segments. Let the consumers read on then: a trim to the end of a queue still works.
+//
+// A master that refuses appends because the disk of a slave is full still accepts the trims that free a segment, since
+// the slave needs them to return. They help only a slave that is a few dozen KiB behind, because it must also store
+// the records before them.
+//
+// The bytes of trimmed messages stay in the log until their segment is deleted. Until then [Store.Records],
+// [Store.Record] and [Store.FollowLogFrom] return them, and so does a RocketMQ broker that opens the store.
 //
 // At a node, Trim also removes the messages that only other nodes still have. It does not wait for those nodes.
 //

@@ -22,18 +22,35 @@ oldest segments in which no queue has a message any more, and names the topic th
 the next one.
 
 --before and --all need --queue or --all-queues. --below alone means queue 0. A time is
-written as for find. --dry-run changes nothing: it shows what would go, and how many unread
-messages each group would lose.
+written as for find. A time in the future is refused, and so is a number that would be a time
+before 2001. An offset is refused if it is beyond the end of all selected queues. Otherwise
+a queue that ends below it becomes empty.
 
-With --broker the master trims, and confirms that like a message. Its slaves follow. With
-access control that needs a super user. The connection always uses TLS.
+--dry-run changes nothing: it shows what would go, and how many unread messages each group
+would lose. It also works on the directory of a running broker. A group that pops counts from
+its oldest unacknowledged message. Groups that broadcast keep their offsets in their clients,
+and are not shown.
+
+Retry and dead-letter topics can be trimmed, but no system topic. Timers, delayed messages and
+open transactions that still wait are not in their topic yet, so they arrive later.
+
+A trim also removes the messages that only a slave or the archive still has. The directory
+does not list archived messages, so once a segment has gone to the archive, --dry-run needs
+--broker. So does a --before that lies in the archive.
+
+With --broker the master trims, and confirms that like a message, so the command fails if it
+has too few slaves. The slaves follow, and free their disks at their next check of retention.
+A slave refuses the command, and names its master. If several groups of brokers have the topic,
+run the command for each of them. With access control it needs a super user. The connection
+always uses TLS. The broker logs "messages trimmed", with the user, the address and the selection.
 
 A store has one writer: trim DIR fails while a broker uses the directory, or waits for it with
 --wait. It refuses the store of a slave, and of a master that has had slaves, because a
 write to one store alone can make their logs differ.
 
 After a failure the output has the queues that were trimmed, and the error names the others.
-The command is safe to repeat.`,
+A trim that has failed can still take effect. The command is safe to repeat, but --all and a
+time such as '2h ago' then also select the messages that qualify by now.`,
 		Example: `  warmlog trim /data/store --topic orders --queue 3 --below 5000
   warmlog trim --broker 127.0.0.1:10911 --topic orders --all-queues --before '2h ago' --dry-run
   warmlog trim --broker 127.0.0.1:10911 --admin-file /etc/warmlog/admin --topic %DLQ%billing --queue 0 --all`,

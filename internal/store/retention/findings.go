@@ -66,7 +66,7 @@ type findings struct {
 type topics struct {
 	// keeper is a topic with live records in it, or "". Beyond MaxAge, only a topic that lives longer counts.
 	keeper string
-	// isUnused is set if it has no live record, and neither Options.MinAge nor a slave needs it.
+	// isUnused is set if it has no live record, and neither deduplication nor a slave needs it.
 	isUnused bool
 	// checkpointed is the offset of the last checkpoint before the inspection. The queues were complete up to there.
 	checkpointed int64

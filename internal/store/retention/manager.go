@@ -6,6 +6,15 @@
 // topics.go. spared.go keeps the progress of consumers from pushing out their messages. Package age tells how old a
 // place in the log is. demand.go and gap.go tell replication what the limits would keep of the log of another node.
 //
+// These files hold the rules that are easy to look for elsewhere:
+//
+//   - Which messages count as consumed: slowest.go finds the slowest group, and fence.go covers the groups that arrive
+//     or go back during a check. The owners of groups report those in setbacks.go of packages offsets and group.
+//   - Which records count for the limits of size and disk: findings.go and spared.go.
+//   - The limits of topics come from package catalog. Readers apply the number of messages themselves: see trim.Counts.
+//   - How a full slave learns that it may delete waiting work: keeppoint.go.
+//   - Why offsets and the snapshots of shared state are saved before a removal: progress.go.
+//
 // Invariants:
 //
 //   - Only the oldest segment is deleted, and only if it lies below the last checkpoint and below the keep point of the
@@ -17,6 +26,11 @@
 // Crash: the next Open reads the log from the last checkpoint, so it never needs a deleted segment. The journal's
 // copies are on disk before their originals are deleted. Queue files that a crash leaves behind are deleted after the
 // next segment, and index files by the first run.
+//
+// Locks: Manager.mu is held for a whole run, and comes before all other locks of the store. Each step that touches
+// files then enters Host.WhileOpen, so that Close waits for one step and not for the run. Manager.doubtMu is taken
+// within such a step, and before the store's lock for trim records. Limits.Readers, the events and the compactor are
+// called with Manager.mu held but outside of a step, so they may call the store, unless the call begins a run.
 package retention
 
 import (
@@ -103,7 +117,7 @@ type Options struct {
 	FixedSegmentSize bool
 	// Expiring is called before the deletion of a segment, and Expired after it.
 	Expiring, Expired Event
-	// UnreadExpiring and UnreadExpired are called around a trim of unread messages by age. Their segments stay.
+	// UnreadExpiring and UnreadExpired are called around a trim of unread messages by a limit. Their segments stay.
 	UnreadExpiring, UnreadExpired Event
 	// Closing is closed when Close begins. A run then no longer waits for callbacks.
 	Closing <-chan struct{}

@@ -13,6 +13,10 @@
 // So a queue has two lower bounds. [Queue.Beginning] is that of the group, which counts for consumers. [Queue.Bounds]
 // has that of this log, for callers that read its files.
 //
+// A new way to remove messages belongs in this package, so that all readers apply it alike, and needs a state in
+// tests/readers, which compares them. For the same reason, no package above the store gets a raw queue. A caller whose
+// result outlasts a crash, such as a trim, must use [Queues.Recorded].
+//
 // Invariant: no caller gets the bounds of a queue without its trim point. The package has no state and no lock.
 package view
 

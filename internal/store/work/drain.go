@@ -12,6 +12,9 @@ import (
 // drains if its Class.Input lies in the oldest segment. Other results must not take the drain, because they could use
 // it up and leave that segment where it is. A consumer of several queues therefore reads a full disk by its [Front].
 //
+// So a disk drains if the results, with their records, are smaller than their input. The drain is at most a sixteenth
+// of the disk. If a segment is larger than that, the results must be smaller in the same proportion.
+//
 // The store finds out whether a write drains only after it was refused, so a disk with space costs no lookup.
 
 // draining replaces the room and the access of the origin for a write that drains. The drain is counted, so another

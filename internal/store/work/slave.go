@@ -9,6 +9,10 @@ import (
 // A slave whose disk is smaller than that of its master is full first. If appends wait for it, only consumers can free
 // it, and it must store their results before that. So it leaves the drain, too. A slave cannot skip a record: it takes
 // those of producers from the drain if a record of a consumer follows in the same frame.
+// A slave that is further behind, or has no space for the records in between, may need an operator to free its disk.
+//
+// A master that has space refuses no results of later segments. Those of other consumers can therefore use up the drain
+// of the slave, which is why a slave should have a disk as large as that of its master.
 
 // AdmitRaw returns commitlog.ErrNoSpace if bytes of a master's log have only messages of producers, and would take
 // the drain. A slave with an equal disk never refuses, because the master's producers also leave a margin.
