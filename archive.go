@@ -15,7 +15,7 @@ import (
 )
 
 // Archive keeps the older messages of a store in a bucket, so that they outlast the limits of [Retention]. The zero
-// value archives nothing. Give all nodes of a group the same one. docs/history.md describes it.
+// value archives nothing. Give all nodes of a group the same one. See docs/history.md#the-archive.
 //
 // The master uploads the log as it grows, and each node deletes a segment only once the archive has its messages. The
 // readers of queues get archived messages like any others, and wait while the bucket does not answer. Searches by key,
@@ -23,6 +23,54 @@ import (
 //
 // The log remembers that it has an archive. If such a store is opened for writing without a Bucket, it keeps its
 // segments and lets the readers of archived messages wait, as in an outage. To end the archive, set Abandon.
+//
+// The master uploads only the log below the high watermark, so a message that waits for a slave is not uploaded yet.
+// Retention.KeepUnread does not keep a segment that the archive has, because its deletion loses no message. Unread
+// messages are lost when they expire in the archive, and Events.UnreadExpired reports them then.
+//
+// # Removed messages
+//
+// Trims, deletions and ages hide archived messages at once, but their bytes stay for a while. An object without a
+// message is deleted after Grace. An object that still has other messages is first written again without the removed
+// ones, at most once within Grace. The master looks for unused objects four times within Grace, so a removed message
+// is gone after about two and a half times Grace. If you delete a topic that is in every object, the master copies the
+// whole archive in the background. That takes longer, and can double the size of the bucket until Grace has passed.
+//
+// # Corruption
+//
+// Each part of an object has a checksum. If an object is corrupt or missing, the master asks its slaves for the
+// messages. If none has them, readers skip them as they skip a corrupt record, and the store has the condition
+// [ArchiveIncomplete]. The catalogue, which lists the objects, is stored twice. If both copies of a part of it are
+// lost, the readers of that part wait until you put one back.
+//
+// # Two copies of one log
+//
+// A restored backup, or a second master after a forced promotion, can write to the same bucket as its original. Each
+// writes objects under new keys, publishes its state as one object in the folder heads, and deletes no object that
+// another published state needs. A master that finds the state of another copy has the condition [ArchiveForked],
+// which names that object. Removed messages can stay in the bucket for as long as it exists. Delete it when the other
+// copy is gone for good. Until then, "warmlog restore --head" can bring back the messages of that copy.
+//
+// Three cases need care:
+//
+//   - A copy that starts from the last state of a stopped original counts as its successor. Its trims and ages then
+//     remove archived messages for both.
+//   - If you promote a slave that was cut off for longer than Grace, it lacks the archived messages that its master has
+//     removed in that time.
+//   - When one of two masters gives way, a group that has read there returns to the place where the two logs parted. If
+//     only the archive still has that place, the group returns to its last offset at the other master instead, and may
+//     get some messages twice.
+//
+// # Memory
+//
+// The memory depends on Options.ReadAheadBytes, and not on the size of segments. These parts come on top of the
+// read-ahead itself. The figures are for a ReadAheadBytes of 1 GiB:
+//
+//   - a quarter (256 MiB) for cached parts of objects and of the catalogue
+//   - half (512 MiB) for records that wait for their readers, which includes those fetched from slaves
+//   - at a master, about six objects (200 MiB) for uploads and rewrites. An object has a 32nd, from 1 MiB to 32 MiB.
+//
+// The root of the catalogue is in memory, too, and grows with the numbers of queues and objects.
 type Archive struct {
 	// Bucket has the objects of one log. Until the log has an archive, Open fails with archive.ErrDenied,
 	// archive.ErrNoBucket or archive.ErrOtherLog. Later these are causes of the condition [ArchiveFailed], so that a

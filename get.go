@@ -22,7 +22,8 @@ import (
 // read-only store does not look at its writer: it learns of trims and deletions there, or by a call such as
 // [Store.QueueBounds].
 //
-// The master of a node fetches a backlog, and messages that it no longer has, from a slave: see docs/page-cache.md.
+// The master of a node fetches a backlog, and messages that it no longer has, from a slave: see
+// docs/page-cache.md#fetching-from-the-slave.
 //
 // A reader that continues at the NextOffset of its batch notices if the queue was deleted or truncated below it since.
 // It gets no records, but getmessage.OffsetOverflowBadly with the offset of the first new message, also on a slave.

@@ -23,6 +23,10 @@ const (
 )
 
 // ColdStats describe the reads of messages that were not in the page cache. The counts begin at Open.
+// docs/page-cache.md#reading-a-backlog explains these reads.
+//
+// Most of them use direct I/O. The segment that is being written is read through the page cache instead, because direct
+// I/O would delay the appends to that file. So on a fast disk, a backlog in the newest segment is read more slowly.
 type ColdStats struct {
 	Budget int64 // bytes: see Options.ReadAheadBytes
 	Memory int64 // bytes of the budget that are in use
@@ -31,13 +35,19 @@ type ColdStats struct {
 	ReadBytes      int64 // of those reads
 	DeliveredBytes int64 // of the records that readers have received from them
 
-	// The master of a node fetches backlogs from its slaves, and the messages that only they still have.
+	// The master of a node fetches backlogs from its slaves, and the messages that only they still have. It cannot
+	// fetch from a RocketMQ broker, or from a slave of release 0.4. Each reader that waits can hold one batch beyond
+	// the limit of FetchMemory.
 	FetchedBytes  int64 // of the records that slaves have supplied, with those that were requested ahead
 	FetchFailures int64 // requests that have failed, or whose answer was late
 	FetchMemory   int64 // bytes that fetched records take now, in addition to Memory; about half of Budget at most
 
 	// While the log is being synced, reads of backlogs leave a part of the disk to the syncs. That concerns consumers,
-	// followers, rebuilds, searches and snapshots.
+	// followers, rebuilds, searches and snapshots. They never stop: they get 2.5 MB a second even if a sync hangs.
+	//
+	// The store paces only its own use of the disk. The write-back of the kernel does not yield, and if the processors
+	// are the limit, a backlog delays producers like any other work. Reads are not paced after 2 s without a sync, so
+	// the first sync after such a pause waits for the reads that are under way.
 	Slowed     bool          // a read has been held back within the last second
 	SlowedTime time.Duration // for which reads were held back; concurrent ones count once
 

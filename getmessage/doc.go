@@ -36,7 +36,7 @@
 // system calls and allocations.
 //
 // All cold pulls of a Reader share their reads and one memory budget: that of its store, or else 64 MiB. Log.ReadCold
-// is called concurrently. docs/page-cache.md explains the design.
+// is called concurrently. docs/page-cache.md#reading-a-backlog explains what that means for consumers.
 //
 // # Records of a slave
 //
@@ -45,6 +45,12 @@
 // a slave may still have the messages. MinOffset is then that of the slave. While the slave does not answer, the status
 // is OffsetFoundNull, and the reason of the decision is [NextExpired]. The same holds at a record that is corrupt at
 // the master, while a slave that keeps the history is absent.
+//
+// # Corrupt records
+//
+// A disk or a slave can return wrong bytes, so a record from either is verified before a reader gets it. A skipped
+// message is lost to its reader. So in a store, a pull gives up a corrupt record only after it has waited for a repair
+// from a replica.
 //
 // # Differences from RocketMQ
 //
@@ -71,6 +77,9 @@
 // batch, even if the log is deleted, truncated or closed. Reading them can fault if another process shortened the file:
 // use [Guard] if that can happen. [Batch.WriteFrame] needs no Guard.
 //
+// A batch never holds memory of the shared read-ahead or of fetched records. It has copies of those, so a reader that
+// keeps its batch takes nothing from the budget of the others.
+//
 // To find uses of released records, run tests with the build tag warmlogdebug: such a use then ends with a fault and
 // the stack of the use.
 //
@@ -80,6 +89,16 @@
 //
 //	dispatch    moves the queue's bounds, then calls Visible, which looks for waiters
 //	Register    adds the waiter, then compares its offset with the queue's bounds
+//
+// # Files
+//
+//	reader.go, scan.go    the steps and the rules of a pull
+//	fastpath.go           the same rules for resident records; a change of a rule belongs in both
+//	hot.go, cold.go       records from the mapping, and from disk
+//	fetched.go            records from a slave or the archive
+//	corrupt.go            when a pull waits for a repair, and when it skips a record
+//	decision.go, gap.go   the decision about the slave
+//	waiters.go            long polls
 //
 // # Locks
 //

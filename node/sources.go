@@ -8,7 +8,47 @@ import (
 )
 
 // Source is a node whose limits keep much more than those of another one. Readers of the messages that only a source
-// has wait while it is absent. docs/retention.md describes how a node becomes one.
+// has wait while it is absent: see docs/history.md#sources.
+//
+// # Which nodes are sources
+//
+// The master compares each node with each other one, by the limit that ends the log of the other one:
+//
+//   - That is the size if the other node has a limit of size, and either has no MaxAge or has filled half of that size.
+//     The size is Retention.MaxBytes, or the share of the disk in Retention.DeleteAbove. A source has no limit of size,
+//     or one that is at least twice as large, and larger by more than two segments.
+//   - Otherwise it is the age. A source has no MaxAge, or one that is at least twice as long.
+//
+// So nodes with about the same limits are no sources. A master without MaxAge and a slave with a large disk and a
+// MaxAge can both be sources, each by one of the rules. That delays no reader, because readers wait only for a source
+// whose log begins before that of the master. A node stays a source for as long as it has older messages than another
+// one, even if the limits change or it returns under a new name.
+//
+// Each node saves the sources, with the first offset of each queue at each of them. Lags count from that offset. The
+// node that deletes the last copy of a message logs "unread messages deleted", so look for that warning at the source,
+// too. If two sources have a record, it counts as corrupt only if it is corrupt at both.
+//
+// The master applies the age of a topic by trims, and finds only the messages in its own log. If that age is longer
+// than the master's log lasts, the topic's messages therefore stay at the source until it deletes their segment.
+//
+// # While a source is absent
+//
+// Pulls, [Node.Consume] and work queues wait only in the queues whose next message needs the source. That includes a
+// message whose record is corrupt at the master, because the source may have it intact. The start of a new group at
+// the first message, and a search, reset or trim by time, wait until their context ends, and then store nothing. Lags,
+// TrimConsumed, and trims and resets by offset go on.
+//
+// Readers wait for a slave that is no source only until it has been disconnected for 5 s. After a start or a
+// promotion, the master gives such slaves the same time to connect.
+//
+// # Slaves whose older messages cannot be read
+//
+// The master skips the older messages of a slave at once, and logs a warning, if it has [Options].NoSlaveRead or if the
+// slave is a RocketMQ broker. A broker also skips them if its routing lacks the rule able.
+//
+// A slave of release 0.4 cannot supply records, so only consumers that can move get its older messages. Readers that
+// stay at the master skip them. A consumer that is sent to such a slave and does not go there waits, until the slave
+// is upgraded or stopped.
 type Source struct {
 	Name  string `json:"name"`  // Options.Replication.Name
 	Start int64  `json:"start"` // physical offset where its log begins, as last reported

@@ -11,5 +11,6 @@
 // A plain read by any process leaves a read-ahead mark on a page. Touching that page loads the next window, with the
 // next mark, and so on through the whole file. So resident pages near data on disk are read under MADV_RANDOM.
 //
-// Residency needs Linux. On other systems it is unknown, and reads are plain reads.
+// Residency needs Linux. On other systems it is unknown, and reads are plain reads. Linux also hides it from a process
+// that neither owns nor may write the file: see [NewProber].
 package pagecache

@@ -11,7 +11,8 @@ type Memory struct {
 	// RAM is the memory of the host.
 	RAM int64
 	// Limit is the limit of this process: the smallest of RAM, the limits of its cgroup and that group's ancestors, and
-	// the memory that /proc/meminfo shows in a container.
+	// the memory that /proc/meminfo shows in a container. In an LXC container, as on Proxmox VE, only that file may
+	// show the limit.
 	Limit int64
 	// Group is the cgroup that sets Limit, for example "cgroup v2 /a/b", or empty if RAM does. It is "container" if
 	// only /proc/meminfo shows the limit.

@@ -17,6 +17,13 @@ import (
 //  1. A note in warmlog/lost makes them a fault: see losses.go.
 //  2. warmlog/gaps names their segments, for the store and for its backups.
 //  3. The store starts over. If the process dies, the next Open completes that by the same file.
+//
+// A start-over is no expiry, so the next backup refuses to replace a copy that has the records in quarantine. The
+// segments are renamed, which needs no space and frees none. They go to commitlog/quarantine if the log has a file
+// system of its own. They still count for Retention.DeleteAbove, which therefore shortens the new log.
+//
+// gap.go in internal/store/retention decides which segments are kept, and demand.go where the new log begins.
+// docs/history.md#history-on-a-slave has the steps for the operator.
 
 // startOver empties the log, so that it can continue where a welcome says.
 func (n *Node) startOver(ctx context.Context, w *welcome) error {

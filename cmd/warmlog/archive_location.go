@@ -30,8 +30,8 @@ location. Parameters follow it as in a URL, such as '/mnt/archive?max-age=90d&gr
   endpoint, region   of S3, such as endpoint=https://storage.example.com
 
 Credentials for S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or from the other
-places in docs/history.md. The log remembers its archive: to end it, start all brokers once
-with --archive abandon.`
+places that package archive/s3 lists. The log remembers its archive: to end it, start all
+brokers once with --archive abandon. See docs/history.md#the-archive.`
 
 // parseArchiveFlag returns the option for a value of --archive.
 func parseArchiveFlag(text string) (warmlog.Archive, error) {

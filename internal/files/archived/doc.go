@@ -10,6 +10,9 @@
 // between two masters, and the bucket needs no conditional writes. The writer then publishes a copy of the root, for
 // readers without the log, and as its claim to the objects: see [Client.Sweep].
 //
+// Another copy of the log may use the same bucket, so no object is deleted that a published head needs. removal.go
+// takes messages out of the catalogue and its objects, and sweep.go deletes the objects that are left unused.
+//
 // Invariant: no byte is used before its checksum was compared. A message counts as corrupt or missing only if the
 // bucket has answered so twice, and still has the root that names its object.
 //

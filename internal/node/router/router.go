@@ -5,6 +5,23 @@
 // seconds. Until then, no node sends a consumer to another one that would move it back. The state is in memory only.
 // After a crash the other nodes send it again. Only the store's table of sources is saved.
 //
+// A consumer must not lose messages that another node still has. So it moves past expired messages only if no source
+// and no running node has them, or else the master logs a warning. It must not undo a reset either. So a node keeps a
+// consumer until the next node knows of its last move, or until the consumer has waited in vain at a slave for 2 s.
+//
+// # Files
+//
+//	pull.go                     the steps of a pull, and the input of the rules
+//	peers.go                    what the other nodes report about themselves
+//	detours.go, refusals.go     consumers that a slave could not serve
+//	expired.go                  which node serves a pull below the master's log
+//	source.go                   which slave the master fetches a backlog from
+//	sources.go                  the exchange of the table of sources between the nodes
+//	older.go, giveup.go         absent sources, and giving them up
+//	reasons.go, verdicts.go     why a group reads from a node, for the status page
+//
+// # Locks
+//
 // Router.announcing is taken before the locks of refusals, of expiries and of package replication. The other locks are
 // held without another one.
 package router

@@ -3,6 +3,7 @@
 // The state that nodes must agree on is one head, which names the catalogue in the bucket: see head.go. The master
 // uploads the confirmed log, applies trims, deletions and ages to the catalogue, and appends each new head to
 // work.ArchiveQueue. For readers at any node, the archive is one more source of older messages: see source.go.
+// upload.go decides what is uploaded when, and tidy.go which messages leave the catalogue.
 //
 // Invariant: a node deletes a segment only under a head whose catalogue has the messages, trims and deletions in that
 // segment. If the user prefers a loss, the node keeps those trims and deletions until a catalogue has them.

@@ -10,7 +10,14 @@
 // others, the master decides who is a source, and each node saves what it knows.
 //
 // Invariant: a beginning is never later than the first message that a counting node has. Outdated knowledge only makes
-// readers ask or wait.
+// readers ask or wait, whereas a later beginning would make them skip messages. So only a deletion at that node, a trim
+// or an operator raises the beginning that a source has reported, and the passing of time does not. An answer that
+// needs an absent source waits or fails, and is not stored.
+//
+// A store can return under another name, and must not leave an absent source under its former one. table.go therefore
+// recognizes a node by the ID of its store. It also forgets removed nodes, except for sources, which must be given up.
+//
+// To add a further kind of source, describe it as an [Older]. history.Fetcher then asks it.
 //
 // Crash: warmlog/sources is saved before a segment is deleted (TestAbsentSourceOutlastsRestartAndPromotion).
 //
