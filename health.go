@@ -9,82 +9,157 @@ import (
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 )
 
-// Names of conditions.
+// Names of conditions. docs/reference/conditions.md is generated from their comments, and also shows which of them are
+// only warnings.
 const (
-	// DiskWarning: a file system is fuller than Retention.WarnAbove.
+	// DiskWarning: a file system of the store is fuller than Retention.WarnAbove, the first number of --disk-limits.
+	// Remedy: Add space, or keep fewer messages. See docs/retention.md#limits-of-the-store.
 	DiskWarning = "disk-warning"
-	// DiskCleaning: the log's file system is fuller than Retention.DeleteAbove. The oldest segments are being
-	// deleted.
+
+	// DiskCleaning: the log's file system is fuller than Retention.DeleteAbove, the second number of --disk-limits. The
+	// oldest segments are being deleted, whatever their age.
+	// Remedy: Add space, or keep fewer messages.
 	DiskCleaning = "disk-cleaning"
-	// DiskFull: a file system is fuller than Retention.RefuseAbove. Appends are refused.
+
+	// DiskFull: a file system of the store is fuller than Retention.RefuseAbove, the third number of --disk-limits.
+	// Appends are refused.
+	// Remedy: Free space. If retention does not do that, look for a condition whose name begins with "kept-". See
+	// docs/retention.md#when-the-disk-is-full.
 	DiskFull = "disk-full"
-	// NoSpace: the last append found no disk space, or only space that accepted work needs. Later appends are still
-	// tried.
+
+	// NoSpace: the last append found no disk space or quota, or only space that is set aside for waiting messages.
+	// Later appends are still tried.
+	// Remedy: Free space, or let the groups consume. Set disk limits, so that retention acts before the disk is full.
 	NoSpace = "no-space"
-	// KeptUnread: a segment exceeds a limit but has unread messages: see Retention.KeepUnread and DeleteAbove.
+
+	// KeptUnread: a segment exceeds a limit, but stays because a group has not read it. Either Retention.KeepUnread
+	// (--keep-unread) is set, or only the records of the groups' progress exceed Retention.DeleteAbove.
+	// Remedy: Let the named group consume, or reset or delete it.
 	KeptUnread = "kept-unread"
-	// KeptJournal: a segment exceeds a limit but has waiting messages or the state of groups: see [JournalTopic].
+
+	// KeptJournal: a segment exceeds a limit, but stays because it has waiting messages or the state of groups. The
+	// master must first copy those to the end of the log: see [JournalTopic].
+	// Remedy: Free space for the copies. At a slave, check the master. A program that uses a store without a node must
+	// open its scheduler.
 	KeptJournal = "kept-journal"
-	// KeptShared: no segment is deleted for Retention.DeleteAbove, because that frees no space. A backup, a snapshot or
-	// another process has the blocks.
+
+	// KeptShared: the disk is above Retention.DeleteAbove, but deleting segments frees no space, so retention has
+	// stopped. A backup, a snapshot of the file system or another process still has their blocks.
+	// Remedy: Move backups to another disk. Look for snapshots, and for processes that keep deleted files open.
 	KeptShared = "kept-shared"
-	// ProgressUnsaved: leases or acknowledgements of package group have found no disk space, and are in memory only. A
-	// crash or fail-over repeats their messages.
+
+	// ProgressUnsaved: a work queue has found no disk space to record which messages are taken and acknowledged, and
+	// keeps that in memory only. A crash or fail-over would repeat those messages.
+	// Remedy: Free space, or let the groups consume.
 	ProgressUnsaved = "progress-unsaved"
-	// ResultsTooLarge: a consumer cannot leave the oldest segment of a full disk, because its results, forwarded
-	// messages or dead letters have used up the space for that. It stands until space is freed in another way.
+
+	// ResultsTooLarge: the disk is full, and a consumer cannot finish the oldest segment, because its results,
+	// forwarded messages or dead letters have used up the space that was set aside for them. So that segment cannot be
+	// deleted.
+	// Remedy: Free space in another way, or trim the named queue.
 	ResultsTooLarge = "results-too-large"
-	// ClockDoubtful: no segment expires by age, because the clock may be wrong: see Retention.MaxAge.
+
+	// ClockDoubtful: the clock has jumped forward and may be wrong, so no message expires by age: see Retention.MaxAge.
+	// Remedy: Correct the clock. If it is right, the condition ends after a day of running time.
 	ClockDoubtful = "clock-doubtful"
-	// AgesUnknown: nothing expires by age, because the ages of topics may be outdated. Only nodes and brokers set it.
-	// It is a warning.
+
+	// AgesUnknown: this node or broker may have missed a change of a topic's limits, so it deletes nothing by age or by
+	// the limits of topics. The limits of the store's size and of the disk still apply. It is a warning, because it is
+	// normal while a master starts or a slave is disconnected.
+	// Remedy: Connect the slave to its master. If the condition stays, follow the advice in its cause.
 	AgesUnknown = "ages-unknown"
-	// SourceAbsent: a node that has messages which this master lacks does not answer. Their readers wait until it is
-	// back, or is given up. The cause names it. Only the store of a node sets it.
+
+	// SourceAbsent: a source does not answer. That is a node which keeps older messages than this master. Readers of
+	// the messages that only it has must wait. Only the store of a node or broker sets this condition.
+	// Remedy: Start the named node. If it is lost, use "warmlog give-up" or Node.GiveUpSource. See
+	// docs/history.md#sources.
 	SourceAbsent = "source-absent"
-	// ArchiveFailed: the archive cannot be written or read. Segments stay, and readers of archived messages wait.
+
+	// ArchiveFailed: the archive cannot be written or read. Segments stay beyond their limits, and readers of archived
+	// messages wait.
+	// Remedy: Fix the cause before the disk is full. A log that has an archive needs Options.Archive (--archive) at
+	// each start.
 	ArchiveFailed = "archive-failed"
-	// KeptUnarchived: a segment exceeds a limit, but the archive lacks it. It is a warning.
+
+	// KeptUnarchived: a segment exceeds a limit, but stays because it has not been uploaded to the archive yet.
+	// Remedy: Wait. If it lasts, look for "archive-failed" at the master, and check the speed of the bucket.
 	KeptUnarchived = "kept-unarchived"
+
 	// ArchiveIncomplete: an object of the archive is corrupt or missing, or a segment was deleted before its upload.
-	// Readers skip those messages. It lasts until the store is closed.
+	// Readers skip those messages. The condition lasts until the store is closed.
+	// Remedy: Run "warmlog verify" on the archive, and make sure that no lifecycle rule of the bucket deletes objects.
+	// Then restart.
 	ArchiveIncomplete = "archive-incomplete"
+
 	// ArchiveForked: another copy of this log has written to the bucket, such as a second master or the original of a
-	// backup. The objects that it needs stay until an operator deletes the one that the cause names. It is a warning.
+	// backup. The objects that this copy needs are not deleted.
+	// Remedy: Make sure that the other copy has stopped. If you need its messages, restore them as in
+	// docs/backup.md#from-an-archive. Then delete the object that the cause names.
 	ArchiveForked = "archive-forked"
-	// RetentionFailed: a file system could not be measured, or a file could not be deleted.
+
+	// RetentionFailed: retention could not measure a file system, delete a file, or save the offsets of consumers.
+	// Remedy: Fix the error in the cause. Retention tries again by itself.
 	RetentionFailed = "retention-failed"
-	// NoCheckpoint: the last checkpoint failed and will be repeated. The next Open has more to read.
+
+	// NoCheckpoint: the last checkpoint failed and will be repeated. Until one succeeds, the next start has more of the
+	// log to read, and retention can stall.
+	// Remedy: Fix the error in the cause. After a failed sync, restart.
 	NoCheckpoint = "no-checkpoint"
+
 	// CheckpointBlocked: a checkpoint or a sync of the log has not ended after 30 s, or appends have waited for 10 s
-	// because 4 million queue entries are in memory. In the second case Condition.Refuses is set, and appends fail with
-	// [ErrBusy] until a checkpoint has written the entries.
+	// because 4 million queue entries are in memory. Only in the second case is Condition.Refuses set, and appends fail
+	// with [ErrBusy] until a checkpoint has written the entries.
+	// Remedy: Check the disk, and look for "no-checkpoint".
 	CheckpointBlocked = "checkpoint-blocked"
-	// IndexLagging: keys have arrived faster than the index could take them. Searches read the end of the log until
-	// checkpoints have added its keys. It is a warning.
+
+	// IndexLagging: keys have arrived faster than the index could take them. Searches are slower, because they read the
+	// end of the log until checkpoints have added its keys.
+	// Remedy: Wait. If it lasts, check the disk of the directory "index".
 	IndexLagging = "index-lagging"
-	// IndexBehind: the key index cannot be written. Searches read the log instead.
+
+	// IndexBehind: the key index cannot be written. Searches are slower, because they read the log instead.
+	// Remedy: Free space, or correct the permissions, in the directory "index".
 	IndexBehind = "index-behind"
-	// DispatchWaits: new messages do not reach their queues, because the process has no files or mappings
-	// left: see [ErrLimit].
+
+	// DispatchWaits: new messages do not reach their queues, so consumers do not get them. The process has no file
+	// descriptors or mappings left ([ErrLimit]), or the disk has no space for the files of a queue.
+	// Remedy: Raise the limit that the cause names ("ulimit -n", "fs.file-max" or "vm.max_map_count"), or free space.
 	DispatchWaits = "dispatch-waits"
+
 	// DeliveryFailed: a waiting message is due, but cannot be delivered. It is kept, and tried again.
+	// Remedy: Fix the error in the cause, or cancel the message.
 	DeliveryFailed = "delivery-failed"
+
 	// WorkLost: accepted work, such as a waiting message, was given up because its record is corrupt, gone or invalid.
-	// The cause has the count, and the places of the first loss and the last. It lasts until the store is closed.
+	// The cause has the count, and the places of the first loss and the last. The condition lasts until the store is
+	// closed.
+	// Remedy: Find all losses in the process's log, and send those messages again. Check the disk, and restart.
 	WorkLost = "work-lost"
-	// CorruptRecords: the log has corrupt records, which readers skip. It lasts until they are repaired from a replica,
-	// or deleted.
+
+	// CorruptRecords: the log has corrupt records, which readers skip. The condition lasts until they are repaired from
+	// a replica, or deleted.
+	// Remedy: Check the disk. Start a node that has the records, or let them expire. See docs/backup.md#corruption.
 	CorruptRecords = "corrupt-records"
-	// DeduplicationShortened: unique keys are forgotten before the end of Deduplication.Window, because their memory is
-	// full, the log lacks their messages, or the clock was set back. It is a warning.
+
+	// DeduplicationShortened: unique keys are forgotten before the end of Deduplication.Window (--deduplicate), so a
+	// late retry can be stored twice. Their memory is full, the log lacks their messages, or the clock was set back.
+	// Remedy: Give the keys more memory, shorten the window, or keep messages for longer. See
+	// docs/exactly-once.md#unique-keys.
 	DeduplicationShortened = "deduplication-shortened"
-	// AppendBlocked: appends fail because of the files in Condition.Path: the next segment cannot be created, or a
-	// queue cannot be read. Later appends are still tried.
+
+	// AppendBlocked: appends fail because of the files in the named directory (Condition.Path): the next segment cannot
+	// be created, or a queue cannot be read. Later appends are still tried.
+	// Remedy: Move the file that is in the way, or correct its permissions. Otherwise stop the process, and run
+	// "warmlog repair".
 	AppendBlocked = "append-blocked"
-	// AppendFailed: appends fail until the store is reopened: see [ErrFailed].
+
+	// AppendFailed: a write or sync of the log has failed. Appends fail with [ErrFailed] until the store is reopened.
+	// Remedy: Check the disk and the kernel's log, and restart.
 	AppendFailed = "append-failed"
-	// DispatchFailed: new messages do not reach their queues, and appends fail, until the store is reopened.
+
+	// DispatchFailed: the queues could not be written, or a truncation of the log has failed. New messages do not reach
+	// their queues, and appends fail, until the store is reopened.
+	// Remedy: Stop the process, run "warmlog repair", and start it again.
 	DispatchFailed = "dispatch-failed"
 )
 
@@ -111,10 +186,11 @@ func (s *Store) conditions() []Condition {
 
 // Health returns nil if the store works without restrictions. Otherwise it returns the reasons: appends fail,
 // new messages do not reach their queues or the disk, retention cannot delete, or accepted work is late or lost.
-// Warnings are in Stats.Conditions only.
+// Warnings are in Stats.Conditions only. They are the conditions that leave warmlog_healthy at 1 in
+// docs/reference/conditions.md.
 //
-// Some restrictions do not affect producers, such as a segment that is kept for a slow consumer. Condition.Refuses is set
-// if appends fail.
+// Some restrictions do not affect producers, such as a segment that is kept for a slow consumer. Condition.Refuses is
+// set if appends fail.
 func (s *Store) Health() error {
 	if s.closed.Load() {
 		return ErrClosed

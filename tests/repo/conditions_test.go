@@ -32,6 +32,15 @@ func TestConditionsHaveTheirDocumentedNames(t *testing.T) {
 
 		warmlog.CheckpointBlocked: health.CheckpointBlocked,
 		warmlog.IndexLagging:      health.IndexLagging,
+
+		warmlog.AgesUnknown:            health.AgesUnknown,
+		warmlog.SourceAbsent:           health.SourceAbsent,
+		warmlog.ResultsTooLarge:        health.ResultsTooLarge,
+		warmlog.ArchiveFailed:          health.ArchiveFailed,
+		warmlog.ArchiveIncomplete:      health.ArchiveIncomplete,
+		warmlog.ArchiveForked:          health.ArchiveForked,
+		warmlog.KeptUnarchived:         health.KeptUnarchived,
+		warmlog.DeduplicationShortened: health.DeduplicationShortened,
 	} {
 		if documented != string(reported) {
 			t.Errorf("the condition %s is reported as %s", documented, reported)
