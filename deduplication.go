@@ -27,11 +27,21 @@ import (
 // that have the key of their input, see [PutOptions].Commit.
 //
 // In the store of package broker, a message from one of RocketMQ's clients is a duplicate only if it has the same body.
+// The store recognizes those messages by their property CLUSTER. For others that you append to it, only keys are
+// compared.
+//
+// A key belongs to the topic, so the first message may be in another queue than its duplicate. A trim does not free a
+// key: a consumer may trim a message while its producer still retries. A record that is corrupt when the store opens
+// has no key until it is repaired from a replica. Keys are known only to one store and its slaves, so a retry at
+// another broker group is stored again.
 type Deduplication struct {
 	// Window is the time for which a key is remembered, by Options.Clock. Make it longer than producers retry. Open
 	// reads the part of the log that lies within it. 0: off.
 	//
-	// At a slave, the newest copied key counts from its arrival, so the clocks of the nodes need not agree.
+	// A slave notes the keys as it copies them, so a promotion reads nothing. The clocks of the nodes need not agree: a
+	// slave dates the newest copied message by its arrival, and earlier ones by their distance to that one. A key can
+	// stay taken for longer than the window at a slave whose clock is behind, or that has copied it late. If a node's
+	// own clock is set forward, the step counts as time that has passed.
 	Window time.Duration
 	// MaxBytes limits the memory of the window, from 64 KiB to 16 GiB. A key takes 64 bytes, whatever its length. An
 	// eighth of MaxBytes is allocated at once, and the rest as needed. If it is too little, the oldest keys are

@@ -18,6 +18,9 @@ type PutOptions struct {
 	// If the key is taken, no message is written. Put returns the places of the earlier batch with
 	// [Appended].Duplicate, once all of it is as safe as this call asks. Only the keys are compared, so there can be
 	// more or fewer places than messages. If corruption hides a place, the error is [ErrCorrupt].
+	//
+	// A retry must begin with a message for the same topic. The key stays taken if the earlier batch is trimmed.
+	// Deleting the queue of its first message frees the key.
 	UniqueKey string
 	// ExpectedEnd, unless it is nil, is the offset that the first message must get. If its queue ends elsewhere,
 	// nothing is written, and the error is a [*ConflictError]. A new queue ends at 0. The batch may also have messages
@@ -40,7 +43,11 @@ type PutOptions struct {
 	//
 	// After an error the commit may have taken effect, but never without its results. Call Put again, or go on reading
 	// at the offset of the group. Results may exceed Retention.RefuseAbove, because they let their input go. A full
-	// disk has space for those of its oldest segment: see [ResultsTooLarge].
+	// disk has space for those of its oldest segment: see [ResultsTooLarge]. So if you choose the queues yourself, go
+	// on with the other ones after [ErrNoSpace], and repeat the call later.
+	//
+	// Results can be stored a second time in three cases: after a reset of the group, after a fail-over to a node of
+	// release 0.4, and if the newest record of a commit is corrupt at all nodes.
 	Commit *Commit
 }
 

@@ -9,12 +9,22 @@ import (
 
 // ConflictError is the error of an append whose messages cannot be at PutOptions.ExpectedEnd. Nothing was written. It
 // is an [ErrConflict].
+//
+// A batch with unique keys succeeds only if all of it is new, or all of it is already stored at the expected end. So
+// these cases are conflicts, too, and set UniqueKey:
+//
+//   - A key is taken by a message in another queue or at another offset, by a timer, or by a prepared message.
+//   - Only some messages are duplicates. That includes a retry in which one message, such as that for an outbox, has no
+//     key. Use PutOptions.UniqueKey for such a batch.
+//   - The batch has the same key twice.
+//   - The key of the batch is taken by a batch with another number of messages.
 type ConflictError struct {
 	Topic    string `json:"topic"`
 	QueueID  int32  `json:"queueId"`
 	Expected int64  `json:"expected"`
 	// End is the offset after the last message of the queue. The last messages may still wait for the disk or the
-	// slaves, and a crash can lose them: they are safe once a reader gets them.
+	// slaves, and a crash can lose them: they are safe once a reader gets them. A master that does not know yet that
+	// it was replaced reports the end of its own, outdated log.
 	End int64 `json:"end"`
 	// UniqueKey, unless it is empty, is a key of the batch that is taken, or that the batch has twice. The batch is no
 	// retry of an append at Expected, and End may equal Expected. Do not send it again with the new end.

@@ -23,14 +23,30 @@
 // master.
 //
 // Pull, Extend, Claim, Ack and AckOffsets wait up to a second for replicas. While too few slaves are in sync, or one is
-// silent, they succeed without them, and a fail-over may repeat their messages. All other changes need replicas as
-// appends do.
+// silent, they succeed without them, and a fail-over may repeat their messages. Slaves copy this progress when they
+// return. To wait for them, call [warmlog.Store.Sync]. After many extensions and repeated deliveries without slaves,
+// the latest of those stay in memory, and a restart forgets them.
+//
+// All other changes need replicas as appends do. That includes a dead letter, so a message that has had its last
+// attempt blocks an ordered queue until the slaves are back.
+//
+// Workers stop in two cases. A master that has lost its lease refuses all calls. And after a power cut, a master may no
+// longer know that its slaves have the messages which the group has taken. It then refuses calls until the slaves have
+// confirmed those messages again.
 //
 // # Deletion and retention
 //
 // Deleting a queue deletes its position and receipts. Retention deletes unacknowledged messages like any others, unless
 // Retention.KeepUnread is set. Batch.Lost counts them. Groups can drain a full disk, because receipts and
 // acknowledgements that find no space stay in memory: see [warmlog.ProgressUnsaved].
+//
+// # Corruption
+//
+// If a record of the journal is corrupt, the master rebuilds the state from the other records, and sets
+// [warmlog.WorkLost]. It skips no message: one whose receipt or acknowledgement is lost is delivered again. In the
+// worst case a group begins again at its oldest message. A Seek or Delete whose record is lost is undone.
+//
+// docs/work-queues.md is the manual of this package.
 package group
 
 import (
@@ -72,7 +88,7 @@ type Options struct {
 	// the next pull moves the message to the dead-letter topic. Empty: no pauses and no dead letters.
 	Backoff []time.Duration
 	// DeadLetterTopic gets dead letters in queue 0, with their topic in the property RETRY_TOPIC. The default is "%DLQ%"
-	// followed by the group's name.
+	// followed by the group's name. That property can be missing if the message's own properties leave no room for it.
 	DeadLetterTopic string
 	// MaxPending limits the unacknowledged messages of a queue. At the limit, only those are taken, and
 	// Batch.IsAtLimit is set. Each takes about 100 bytes of memory. 0: 65,536.
@@ -225,6 +241,10 @@ func (g *Group) commitQueue(ctx context.Context, topic string, queueID int32, ch
 
 // Seek makes the group continue at an offset of a queue, and makes its receipts there stale. It returns when that has
 // the store's durability.
+//
+// A full disk has space for one seek of each stored position out of the oldest segment or to the end, and for
+// [Group.Delete], so that these calls can free it. Other seeks soon fail with [warmlog.ErrNoSpace], until retention has
+// deleted a segment.
 func (g *Group) Seek(ctx context.Context, topic string, queueID int32, offset int64) error {
 	return g.SeekVersion(ctx, topic, queueID, offset, 0)
 }

@@ -67,6 +67,9 @@ func (g *Group) stale(topic string, queueID int32, offset int64) error {
 //
 // An acknowledgement is as durable as a message: it survives a power cut only in a [warmlog.Flushed] store. On a
 // full disk it stays in memory at first: see [warmlog.ProgressUnsaved].
+//
+// If the store refuses a shared record for another reason than a full disk, such as a change of the role, each of its
+// calls returns the error, and none takes effect.
 func (g *Group) Ack(ctx context.Context, leases ...Lease) error {
 	g = g.repeatable()
 	return private.Of(g.journal).CommitShared(ctx, g.class, func(st *journal.State) (stale error) {
@@ -107,6 +110,8 @@ func (g *Group) AckOffsets(ctx context.Context, topic string, queueID int32, off
 
 // Extend keeps a message invisible for d from now, and waits like Ack. The token stays the same. With 0 the message is
 // visible at once, without its backoff.
+//
+// On a full disk it can fail with [warmlog.ErrNoSpace], and then changes nothing.
 func (g *Group) Extend(ctx context.Context, l Lease, d time.Duration) (Lease, error) {
 	if d < 0 {
 		return l, fmt.Errorf("extend: the duration %v is negative", d)
@@ -143,6 +148,9 @@ func (g *Group) backoff(attempt int) time.Duration {
 // On a full disk there is space for the messages of the oldest segment, which [Group.Pull] then takes first. For a
 // later one Forward can fail with [warmlog.ErrNoSpace] until retention has deleted that segment. See also
 // [warmlog.ResultsTooLarge].
+//
+// The same holds for [Group.Complete], [Group.Skip] and dead letters. A dead letter that finds no space is tried again
+// after Options.AckWait.
 func (g *Group) Forward(ctx context.Context, l Lease, m *message.Message) error {
 	return private.Of(g.journal).Commit(ctx, g.class, func(st *journal.State) error {
 		table, _, err := g.find(st, l)

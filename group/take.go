@@ -60,6 +60,7 @@ type Request struct {
 	// Filter selects among the messages that were never taken. The group skips the others for good.
 	Filter getmessage.Filter
 	// Start is the offset at which the group begins if it has no position in the queue: [First], [Last] or another one.
+	// A start at Last must be stored, because the end moves, so it can fail on a full disk.
 	Start int64
 	// MustExist makes the call fail with [ErrNoPosition] instead of beginning at Start, also while it waits. A server
 	// whose clients create groups with [Group.Seek] sets it, so that no worker brings a deleted group back.

@@ -81,4 +81,16 @@
 //	elected master    Lease and Listen at each node: see package replication/raftlease, or etcdlease
 //
 // The package links neither Prometheus nor a lease. docs/node.md is its manual.
+//
+// # Reading the source
+//
+// Node is a facade. Package internal/node/lifecycle opens and closes its parts, of which internal/node/offsets has the
+// offsets of groups, internal/node/catalog the topics, and internal/node/router the choice of a node for each pull. In
+// this package:
+//
+//   - poll.go carries out a pull, of one queue or several.
+//   - consume_loop.go is the loop of Consume, which internal/files/topicwatch wakes. consume_results.go stores its
+//     results.
+//   - start.go decides where a new group begins.
+//   - topics.go checks the fields of a topic.
 package node

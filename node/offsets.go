@@ -64,15 +64,39 @@ func checkPosition(p offsets.Position, offset int64) error {
 // Retention.TrimConsumed, the first commit of a group and a lower one wait for up to 3 s until they are durable.
 //
 // A master refuses an offset beyond the end of the queue with [ErrInvalid], because the group would skip later
-// messages. A slave accepts it: the master may have these messages.
+// messages. A slave accepts it: the master may have these messages. When the master learns of such a commit, it moves
+// the group back, unless its queue has grown to that offset by then.
 //
 // A commit has no effect if a reset, a fail-over or a deletion has moved the group, and its consumer has not followed.
 // It follows by reading from the new offset, with [Node.Pull] or in any way from the store of this node. A consumer
 // that uses Pull learns of the move from its next result, and Commit returns nil. Any other gets a *warmlog.MovedError,
-// at the latest from a later commit. docs/node.md has the rules for reads that name no group.
+// at the latest from a later commit. docs/node.md#when-a-group-is-moved has an example.
 //
 // A master that is not ready returns replication.ErrStarting. To commit together with the results of a batch, or only
 // if no other consumer has, use [Node.Put] with the option Commit.
+//
+// # Consumers that read from the store
+//
+// This section concerns only consumers that use neither Consume nor Pull. Each new epoch counts as a move for them,
+// even if it has lost nothing, because the node cannot know how far a consumer has read at the former master. The first
+// ignored commit after a fail-over returns nil, because it may be that of a consumer which last pulled there. So does
+// an ignored commit beyond the end of the queue. Apart from the case below, the others return the MovedError.
+//
+// If a request to the store names its Group, the node sees exactly where the consumer reads. FollowFrom, Messages and
+// the readers of the log name no group. For them the node notes which messages it has given to any reader without a
+// group. A commit is "covered" if such readers have got every message from the new offset up to the commit. After a
+// move, a commit counts at once in these cases:
+//
+//   - [Node.Offset] or a MovedError has reported the new offset, and the commit is covered by reads after that.
+//   - The commit is covered, and the reader that has got furthest is exactly at the committed offset.
+//   - The commit is below the offset from which the group was moved back, and it is covered or Offset was called.
+//
+// If a new epoch has not moved the group back, weaker evidence suffices from two minutes after its beginning: the
+// commit is covered, or Offset was called and no reader has left out a message. Before that time, Commit ignores it and
+// returns nil. The same rules apply to the option Commit of [Node.Put].
+//
+// The node cannot tell readers without a group apart. If several of them read one queue, name the group in the
+// requests. A consumer that wants to continue beyond the new offset must call [Node.Reset] first.
 func (n *Node) Commit(topic, group string, queue int32, offset int64) error {
 	position := offsets.Position{Topic: topic, Group: group, Queue: queue}
 	if err := checkPosition(position, offset); err != nil {
@@ -91,6 +115,9 @@ func (n *Node) Commit(topic, group string, queue int32, offset int64) error {
 // If appends wait for slaves, FlushOffsets waits until as many other nodes have the commits; with a lease, until the
 // in-sync set has. After Replication.AckTimeout it returns replication.ErrNotHeld, and can be called again. Nodes of
 // releases up to 0.3 do not count. If appends wait for no slave, a fail-over can still repeat messages.
+//
+// Slaves confirm the commits as they confirm a message, so they sync them only with Replication.AckFlushed or a Flushed
+// store. There is no need to flush before a trim: the node writes the earlier commits to the log before the trim.
 func (n *Node) FlushOffsets(ctx context.Context) error { return n.lifecycle.FlushOffsets(ctx) }
 
 // Offset returns the offset at which a group continues in a queue. If the group has none, it returns 0 and false.

@@ -27,9 +27,15 @@ type Options struct {
 
 	// SaveInterval is the time between saves of the offsets. 0: 5 s. A crash repeats the messages since the last one.
 	// [Node.FlushOffsets], resets and Close save them at once.
+	//
+	// Changed offsets are also sent to the other nodes twice a second, or every 5 s if they take 128 KiB or more. A
+	// fail-over repeats the messages since the last transfer.
 	SaveInterval time.Duration
 	// MaxOffsetBytes limits the offsets of all groups, as JSON. 0: 8 MiB, enough for 80,000 pairs of a group and a
 	// queue, or more. The tables of all nodes together must stay below 256 MiB: see [Status].OffsetsUnshared.
+	//
+	// The node also remembers at least the last 10,000 deletions of groups and topics, so that an old table of another
+	// node does not bring their offsets back. They do not count for the limit.
 	MaxOffsetBytes int
 
 	// RoleChanged is called with the first state of the node, and whenever its role, epoch or master changes. Calls

@@ -17,6 +17,9 @@ import (
 
 // Committed, as the Offset of a [PullRequest], selects the offset of the group. A group without one begins at the Start
 // of the request, by default at the first message that the master or one of its slaves still has.
+//
+// A slave answers from its own copy of the offsets. If it is cut off from the master or has a new disk, that copy is
+// old or empty. The consumer then repeats messages, and those that were trimmed since are reported as Lost.
 const Committed = -1
 
 // PullRequest asks [Node.Pull] or [Node.PullAny] for the messages of a queue. A store takes a [getmessage.Request].
@@ -109,6 +112,24 @@ const (
 // The errors are [ErrInvalid], and those of [warmlog.Store.Get], [Node.Offset], [Start] and ctx. A slave that cannot
 // read sends the consumer to its master instead of failing. If it has no master and Options.NoSlaveRead is set, it
 // returns a [*NotMasterError].
+//
+// # When a pull is moved
+//
+// A reset is reported to only one pull. If the answer to a pull is lost, make the next one at [Committed].
+//
+// A master moves a pull beyond the end of the queue to that end. If its log has had more than one epoch, it moves the
+// pull back to the offset of its group instead, because the consumer may have read on at a former master.
+//
+// If a slave has deleted the next message of a consumer and has no master, it does not move the consumer, because the
+// master may still have that message. The consumer waits until a master returns, the slave is promoted, or the group is
+// reset.
+//
+// After a fail-over, new messages can get the offsets of lost ones. A consumer skips these new messages in three cases:
+//
+//   - It pulls without a group, so the new master has no offset to move it back to.
+//   - Its group is so new that the offsets had not reached the promoted slave.
+//   - It has followed the fail-over, and then pulls at the former master, which is cut off and still serves its old
+//     log. When the consumer returns, the queue of the new master has already grown to the offset that it brings.
 func (n *Node) Pull(ctx context.Context, request PullRequest, batch *getmessage.Batch) (PullResult, error) {
 	_, result, err := n.PullAny(ctx, []PullRequest{request}, batch)
 	return result, err

@@ -23,6 +23,9 @@ import (
 //
 // Setting the offsets can fail with [ErrOffsetsFull], and with the errors of [Node.FlushOffsets]. While slaves are
 // missing, Consume waits, and Pull fails and can be called again.
+//
+// If appends wait for no slave, neither does the start. A fail-over directly after it can then lose the offsets. The
+// next master chooses a later start, and the group skips the messages in between.
 type Start int64
 
 // StartAtEnd makes a new group get only the messages that arrive after its first call of Consume or Pull at the master.

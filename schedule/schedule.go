@@ -25,11 +25,44 @@
 // also a slave or a store without a scheduler: see [warmlog.KeptJournal]. Waiting messages take precedence over limits of
 // size: the log can exceed them by a few times the size of these messages.
 //
+// Only the master can make these copies, so a slave has to keep the segments until they arrive. Give it disk space for
+// 2.5 times the size of the waiting messages, and two segments more. Otherwise it can fill up and stop following.
+//
 // The master sets disk space aside for the copies and the deliveries. It refuses waiting messages first, and then other
 // producers, before they take it. With Retention.DeleteAbove, other producers go on, and deliveries wait for deletions.
 //
 // The same holds for messages with a delay level, if Options.Levels is set. They wait where RocketMQ expects them,
 // until their segment is deleted. A RocketMQ broker does not deliver their copies.
+//
+// # Failed deliveries
+//
+// If only one message cannot be appended, later ones are delivered without it. It is tried again every 10 s, and sets
+// [warmlog.DeliveryFailed]. While the store refuses all appends, all messages wait and keep their order. Lowering the
+// store's MaxBody does not affect messages that already wait.
+//
+// # When the clock is set
+//
+// If the clock is set forward, the step counts as time that has passed, so timers fire and invisible times end sooner.
+//
+// If it is set back, timers and the invisible times of groups move with it, and keep their order. So after a step back
+// by a day, a timer of one minute still fires within a minute.
+//
+// If setting it back was a mistake, correct the clock while the store is open. Timers then return to their original
+// times. After a correction while the store is closed, a long timer can fire early, by up to the size of the mistake.
+//
+// # Corruption
+//
+// If a record of the journal is corrupt, the master rebuilds the state from the other records, and sets
+// [warmlog.WorkLost]. The effect depends on the record:
+//
+//   - If it has marked a message as delivered or cancelled, the message is delivered, perhaps for the second time.
+//   - If it is the waiting message itself, that message is lost, unless the log has an earlier copy. The same holds for
+//     an open transaction of package broker.
+//   - If it has scheduled a timer of release 0.2, the timer is delivered at once, because only that record had its
+//     time.
+//
+// A waiting message has its destination in its properties, which have no checksum by default. Set the store's
+// Options.RecordCRC, so that corruption there is noticed.
 package schedule
 
 import (

@@ -7,6 +7,16 @@
 // A write can include a message, which directly follows its journal record. A crash or fail-over can separate the two,
 // so a replay applies the record only if the message follows. This makes deliveries exactly-once.
 //
+// Accepted work is either done or reported as lost, by health.Monitor.ReportLoss. A replay that lacks records repeats
+// messages rather than skip them (gaps.go and repair.go).
+//
+// These files decide how a change is written:
+//
+//   - staged.go: which receipts and acknowledgements share a record.
+//   - space.go: which disk space a write may use. unsaved.go has the progress that stays in memory on a full disk.
+//   - replicas.go: which writes go on while too few slaves are in sync.
+//   - hidden.go: how a new master applies the records that its readers do not see yet.
+//
 // The lock of a Journal comes after the store's retention lock, and before its other locks.
 package journal
 

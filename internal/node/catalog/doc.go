@@ -14,6 +14,13 @@
 //   - The table of a Catalog is the result of the confirmed records, or it knows that it lacks some. No limit of a
 //     topic and no age then removes a message.
 //
+// A change reaches the table only when the high watermark passes its record, so no caller sees a change that is not
+// confirmed. It leaves the table and the file before a truncation removes that record. The deletion of a topic is one
+// batch with the records for its messages, receipts and offsets, so a crash keeps all of it or none.
+//
+// change.go writes the changes. exchange.go gets the table from other nodes if the log lacks records, and keeper.go
+// passes the limits to retention.
+//
 // Lock order: the lock of a name, Catalog.exchanging, the reader's locks, Catalog.saving, Catalog.mu, those of the
 // table. Keeper.mu is locked before Catalog.exchanging.
 package catalog

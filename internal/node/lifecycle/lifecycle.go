@@ -2,8 +2,11 @@
 // consumer groups, the topics, and the router. It begins each time as the master, and exchanges the offsets with the
 // other nodes. node.Node and broker.Broker both wrap it, and add their own steps as callbacks in [Options].
 //
-// Invariant: the offsets are loaded and saved only while the store is locked. No document of another node is handled
-// before all parts are connected.
+// Invariant: the offsets and topics, and a broker's groups and users, are loaded and saved only while the store is
+// locked: from Events.Locked on, and before Store.Close. At any other time, another process may own their files. No
+// document of another node is handled before all parts are connected.
+//
+// exchange.go sends the offsets to the other nodes. Its deliverAll decides what slaves get at a planned stop.
 //
 // Node.shareMu is taken before the locks of the offsets and of package replication.
 package lifecycle

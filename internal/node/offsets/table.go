@@ -16,6 +16,18 @@
 // Crash: plain commits since the last save are lost, and their messages are delivered again. The file is never on disk
 // before the records that it includes, and no segment is deleted before the file has its records.
 //
+// After a reset, a fail-over or a deletion has moved a group, a commit counts only once its consumer has shown that it
+// knows of the move. Otherwise it would skip messages. Package progress applies that rule in commit.go and move.go, and
+// merges tables in merge.go. In this package:
+//
+//   - exchange.go merges the tables of other nodes, after epoch.go has fitted them to this log. Epochs are compared by
+//     their IDs, because two masters can have used the same number.
+//   - durable.go writes records of commits, and replay.go reads them.
+//   - results.go commits together with results, for the root's put_commit.go. gaps.go has the ranges without messages
+//     that such a commit may pass.
+//   - newcomers.go stores where a new group begins.
+//   - deletion.go handles the deletion of a topic, and unrecorded.go those of releases up to 0.5.
+//
 // Locks are taken in this order: Table.saving, Table.mergeMu or the turns; Table.recordMu, Table.followMu or
 // Table.sizeMu; the lock of progress.Consumers; the locks of the store, or claims.mu and then the lock of a watcher.
 // The other locks are held without taking another one.

@@ -8,6 +8,14 @@
 // Entries are in a ring, in the order of the log. A hash table has the newest entry of each bucket, and each entry the
 // next older one, as in the key index. A chain ends at the first entry that has left the ring, so forgetting the oldest
 // entry does not touch the table.
+//
+// key.go decides which messages are duplicates. Its callers add their own rules: the root's deduplication.go for Put,
+// schedule/duplicate.go for timers, and broker/duplicates.go for RocketMQ's clients. In the root, put_batch_key.go
+// handles the key of a batch, put_expected_end.go keys with an expected end, and put_inherited_keys.go the keys of
+// results.
+//
+// A duplicate returns only once the whole batch of its original is as durable and replicated as the caller asks. The
+// original alone is not enough, because a crash that loses the rest of its batch removes the original, too.
 package dedup
 
 import (
