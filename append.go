@@ -28,9 +28,25 @@ const (
 	// the newest messages, including some that consumers have seen. New messages then reuse their offsets. A
 	// consumer that is ahead of the queue gets getmessage.OffsetOverflowBadly until the queue has grown past
 	// its offset.
+	//
+	// Written appends and pulls of resident messages go on while a sync or the removal of a file waits for the disk,
+	// up to the limits of [ErrBusy]. An append does wait for the disk in these cases:
+	//
+	//   - during a truncation, a change of the role, a repair from a replica, and Close;
+	//   - on a full disk, while the store frees space for it;
+	//   - if the kernel delays the write itself, as it does above its limit of dirty pages.
 	Written
 	// Flushed: the message survives a power cut. In a store with this durability, consumers see a message
 	// only after it is on disk.
+	//
+	// A Flushed store writes zeros ahead of its log, because a small sync is faster if it overwrites blocks that are
+	// already on disk. So expect the disk to write each byte twice, and syncs to be slower during each burst of zeros.
+	// The zeros stop when syncs average 128 KiB or more, as they do when bandwidth is the limit.
+	//
+	// A checkpoint yields to these syncs, but not for ever, or the next start after a crash would be long. Once the log
+	// has grown by 128 MiB since a checkpoint began, it writes the rest at once, and appends wait for that. Such pauses
+	// mean that the disk is too slow for this rate of appends with this number of queues and keys. On a full disk and
+	// in Close, a checkpoint never yields.
 	Flushed
 )
 

@@ -38,6 +38,9 @@ var (
 	// ErrLimit: the process has reached its limit of open files or mappings. The error names the limit, its
 	// value and the share of the stores. Nothing has changed; try again after closing files or raising the
 	// limit.
+	//
+	// Each segment and each queue file that is in use takes one descriptor and one mapping. Stores keep at most half
+	// as many files open as the lower of the two limits allows, and leave the rest to the program.
 	ErrLimit = mapfile.ErrLimit
 
 	// ErrUnknownQueue: the store has no such queue.
@@ -69,10 +72,19 @@ var (
 	ErrFailed = commitlog.ErrFailed
 
 	// ErrNoSpace: the disk has no space for the message, or no inodes for the files of its queue. Nothing was written.
+	// Appends succeed again as soon as there is space: see docs/retention.md#when-the-disk-is-full.
+	//
+	// When inodes run short, new queues are refused first. They leave an eighth of the inodes, at most 1,024, to the
+	// existing queues. A store without a node or scheduler leaves up to 1 MiB of the disk to the program.
 	ErrNoSpace = commitlog.ErrNoSpace
 
 	// ErrBusy: the log has more unsynced bytes than Options.MaxUnsynced, or too many queue entries wait for a
 	// checkpoint: see [CheckpointBlocked]. Nothing was written; a later append may succeed.
+	//
+	// New queue entries stay in memory until a checkpoint writes them. If checkpoints stall, producers wait once there
+	// are 4 million entries (80 to 160 MiB), and get ErrBusy after 10 s. A slave then stops copying, and a master with
+	// a lease hands over. Readers, trims, deletions, acknowledgements and the delivery of waiting messages go on, but
+	// retention deletes no segment that is newer than the last checkpoint.
 	ErrBusy = health.ErrBusy
 )
 

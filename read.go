@@ -22,7 +22,8 @@ import (
 // Messages that were trimmed or have expired are left out without a report, also during the iteration. To notice that,
 // compare the queue offsets of the views, or use [Store.FollowFrom].
 //
-// The iteration includes the messages in the [Archive], and waits while the bucket does not answer.
+// The iteration includes the messages in the [Archive], and waits while the bucket does not answer. It does not include
+// the messages that only a slave has.
 func (s *Store) Messages(ctx context.Context, topic string, id int32, from int64) iter.Seq2[*message.View, error] {
 	return s.messages(ctx, topic, id, from, s.history.Archived)
 }
@@ -98,6 +99,7 @@ func (s *Store) OffsetByTime(ctx context.Context, topic string, id int32, t int6
 
 // Locate returns the physical offset and the store time (ms since 1970) of the first message of a queue at or after a
 // queue offset. If there is none, it returns the end of the log and 0. It leaves no page of the log in the page cache.
+// It does not find the messages that only a slave has.
 func (s *Store) Locate(ctx context.Context, topic string, id int32, off int64) (physical, stored int64, err error) {
 	q, err := s.queue(ctx, topic, id)
 	if err != nil {

@@ -49,6 +49,15 @@ type KeyResult struct {
 // FindByKey searches for messages by key. Each result was compared with the record's own topic, keys and store time.
 // Where the index is missing, corrupt or behind the log, the search reads the log, except for the parts that are known
 // to have no keys.
+//
+// A message is found as soon as readers see it, also after a crash. Reading the log is slower than the index, and
+// happens in these cases:
+//
+//   - New keys reach the files of the index only after up to 256 MiB of the log, or in Checkpoint and Close. The writer
+//     has them in memory, but a read-only store has to read that part of the log.
+//   - Keys arrive faster than the index takes them, so that 2 million of them (48 MiB) wait in memory: see
+//     [IndexLagging]. Checkpoint and Close wait until the index has caught up.
+//   - Files of the index are lost or corrupt.
 func (s *Store) FindByKey(ctx context.Context, q KeyQuery) (*KeyResult, error) {
 	var result *KeyResult
 	var err error

@@ -192,7 +192,8 @@ func isListed(q view.Queue) bool {
 // QueueBounds returns the offset of the first message of a queue, and the offset after its last one. It fails
 // with [ErrUnknownQueue] if the store has no such queue.
 //
-// The first message can be in the [Archive]. While the bucket does not answer, that offset can be too low.
+// The first message can be in the [Archive]. While the bucket does not answer, that offset can be too low. The
+// bounds do not include the messages that only a slave has.
 func (s *Store) QueueBounds(ctx context.Context, topic string, id int32) (min, max int64, err error) {
 	if min, max, err = s.localBounds(ctx, topic, id); err != nil || min == 0 {
 		return min, max, err
@@ -256,6 +257,10 @@ func (s *Store) queue(ctx context.Context, topic string, id int32) (view.Queue, 
 
 // Checkpoint syncs all appended and dispatched data, and records the position: the next Open reads the log
 // from there. Close does the same. So does the store in the background, where it syncs the key index less often.
+//
+// A late checkpoint loses no message, but makes the start after a crash longer. In the background, one begins after at
+// most 256 MiB of the log or a million messages. Before Linux 5.8 a checkpoint is slower with many queues, because each
+// queue file needs its own sync.
 func (s *Store) Checkpoint(ctx context.Context) error {
 	return s.whileOpen(func() error { return s.checkpoints.Save(ctx) })
 }

@@ -38,6 +38,18 @@
 // [Appender.ReadRaw] and [Appender.AppendRaw] copy a log byte for byte to another one, and [Appender.SetLimit] keeps
 // records invisible until other replicas have them.
 //
+// # File systems
+//
+// On btrfs, copy-on-write is turned off for new segments, because a write into space that was allocated must not need
+// more. btrfs then neither compresses them nor keeps checksums of them. An older segment, or one that a btrfs snapshot
+// shares, is still copied on write. On a full disk that takes space from the store's reserve, and appends fail with
+// [ErrFailed] if the reserve is too small.
+//
+// # Files
+//
+// batch.go decides where the last whole batch ends. zeros.go writes the zeros ahead of a Flushed log, and decides when
+// they are worth their cost.
+//
 // # Concurrency
 //
 // Locks are taken in this order:

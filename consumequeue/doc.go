@@ -27,6 +27,9 @@
 // the record is corrupt. [Queue.Rebuild] reads the log between the nearest valid entries, and replaces those in between.
 // The message of a corrupt record gets an entry that is marked as lost: see [Entry.IsLost].
 //
+// A reader repairs only the entries that it needs. mend.go checks and repairs all files of a queue for Open, and
+// resize.go gives a queue files of another size. The store chooses that size, in its open_sizes.go.
+//
 // # Concurrency
 //
 // All methods may be called concurrently. Readers use an immutable state behind an atomic pointer. Lock order:

@@ -34,6 +34,9 @@
 //
 // Source: MessageExtEncoder, CommitLog and MessageDecoder of RocketMQ.
 //
+// The records of one atomic append are a batch. All but the last carry a mark, which batch.go defines. Package
+// commitlog keeps the high watermark out of a batch, and package dispatch does the same for scans of the log.
+//
 // # Views
 //
 // A [View] reads a record in place, for example in a mapped file. It copies and allocates nothing. The slices that it

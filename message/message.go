@@ -19,6 +19,7 @@ import (
 // Together with the headers they take at most [MaxProperties] bytes.
 type Message struct {
 	// Topic is the name of a directory: 1 to [MaxTopic] bytes of UTF-8 without "/" and the byte 0, and not "." or "..".
+	// If the file system ignores case, as that of macOS does by default, do not use names that differ only in case.
 	//
 	// These names are reserved, as in RocketMQ. A name with * stands for all that begin like it.
 	//
@@ -74,6 +75,7 @@ type Message struct {
 	BornHost       netip.AddrPort
 	ReconsumeTimes int32
 	// PreparedTransactionOffset is the physical offset of the prepared message of a committed transaction.
+	// In a batch it must fit into 56 bits with its sign, because the top byte of the field marks the batch.
 	PreparedTransactionOffset int64
 }
 

@@ -1,5 +1,18 @@
 // Package fsutil has the file system calls that the engine needs in addition to package os. On systems other
 // than Linux, functions without an equivalent are slower, or report that the answer is unknown.
+//
+// Create each file and directory of a store with the functions of owner.go. They give it the owner of its directory if
+// the process runs as root, so that the user of the store can still write it.
+//
+// The differences between file systems are in these files:
+//
+//   - kinds_linux.go: which of them need special treatment, such as btrfs and XFS.
+//   - usage_unix.go: how full a disk is, also if it reports no usable size.
+//   - identity_linux.go: whether a file is a copy, and whether its file system has stayed mounted. Replication uses
+//     that as evidence that a log is whole.
+//   - holes_linux.go: the holes of sparse files, which recovery and backups skip. ZFS would sync its whole pool to
+//     report those of a file that has just changed, so it is not asked within 30 s of a change. On macOS the store
+//     never asks. Recovery and backups then also read the unwritten parts of files, which takes longer.
 package fsutil
 
 import (

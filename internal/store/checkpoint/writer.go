@@ -8,6 +8,9 @@
 // Crash: after a kill or power cut between any two of these steps, the state file still names the previous position,
 // whose queue table is intact, or it does not match RocketMQ's checkpoint file, and recovery reads more of the log. A
 // truncation or start-over is marked in the state file before the first file changes, and the next Open completes it.
+//
+// tablefiles.go writes the queue table. For a large table it adds only the rows of the queues that have changed, which
+// changes.go of package dispatch selects. layout's amendable.go has the format of these additions.
 package checkpoint
 
 import (

@@ -9,6 +9,13 @@
 // Crash: queue entries stay in memory until a checkpoint. A crash loses them, and recovery dispatches their records
 // again: see [Replay]. That holds for deletions, too.
 //
+// These files have the rules that other packages depend on:
+//
+//   - horizon.go: which records a scan shows in recovery and in a read-only store, so that it ends at a whole batch.
+//   - promotion.go: where each queue of a new master continues, also after records that are still hidden.
+//   - changes.go: which rows of the queue table a checkpoint or a deletion has to write.
+//   - follower.go: how a read-only store follows the process that writes.
+//
 // Locks are taken in this order: Dispatcher.mu, those of the indexer, those of the appender, those of a queue,
 // Dispatcher.listMu. Only truncations wait for a sync of the index or of the tombstones with Dispatcher.mu held.
 package dispatch

@@ -16,7 +16,8 @@
 //
 // Crash: keys are durable below the offset that Sync has returned, which the checkpoint records. A kill loses the
 // buffer, and a power cut any page that was written since. [Indexer.Open] keeps the files up to the first record whose
-// keys they may lack, and adds the rest from the log.
+// keys they may lack, and adds the rest from the log. That rule is in open.go, and survey.go of package keyindex checks
+// the files for it.
 //
 // Locks are taken in this order: Indexer.fileMu, Indexer.mu, KeylessSet.mu. fileMu is held during waits for the disk,
 // so dispatch and searches never take it. The functions that Collect and Exclusive call may take the locks of the

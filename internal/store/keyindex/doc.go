@@ -8,6 +8,8 @@
 //   - [Index.Survey] selects the files that a writer can continue.
 //   - [Checker] compares the index with the log.
 //
+// A file can only be deleted as a whole, so expiry.go ends one early once most of its keys have expired.
+//
 // Readers work beside a running writer, RocketMQ's or this one: files may grow, appear, shrink or vanish at any time.
 // A reader opens the files for the duration of one call and maps none of them.
 //

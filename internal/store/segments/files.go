@@ -5,7 +5,10 @@
 // never changed in place.
 //
 // Crash: the process may die between any two file operations. The log is therefore shortened from its end backwards, so
-// that no record follows a missing or zeroed part, and the next Open can repeat the operation.
+// that no record follows a missing or zeroed part, and the next Open can repeat the operation. The deletion of
+// a segment by retention is recorded in warmlog/expired before it happens, so that Open does not take it for a loss.
+//
+// tail.go removes the bytes after the end of the log, once package recovery has decided where that is.
 package segments
 
 import (
