@@ -26,7 +26,7 @@ const referenceHead = `# Commands
 
 This page has the help of each command. A flag that several commands share is described once. In a checkout,
 ` + "`go run ./cmd/warmlog`" + ` runs the tool without installing it.
-[Upgrading](upgrading.md#flags) says what replaces the deprecated flags.
+A deprecated flag is only named here. If you use one, the command prints a warning that says what replaces it.
 For completion in your shell, see ` + "`warmlog completion --help`" + `.
 
 Results go to standard output, errors and notes to standard error. The exit code is 0 for success, 1 if a command fails
