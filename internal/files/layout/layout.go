@@ -1,38 +1,29 @@
 // Package layout has the names of the files in a store's directory, and reads and writes the small files beside the
 // data: checkpoint, abort, lock and state.
 //
-//	DIR/commitlog/<20 digits>                      segments, named for the offset of their first byte
-//	DIR/commitlog/quarantine/                      segments in quarantine, if the log has a file system of its own
-//	DIR/consumequeue/<topic>/<queue>/<20 digits>   queue files, named likewise
-//	DIR/index/<17 digits>                          key index files, named for their time of creation
-//	DIR/config/*.json                              tables of the broker
-//	DIR/checkpoint                                 store times up to which data was flushed
-//	DIR/abort                                      exists while a broker runs, and after a crash
-//	DIR/lock                                       byte 0 is locked by the process that writes
-//	DIR/voter/                                     the state of the node's voter: see package raftlease
-//	DIR/warmlog/state                              what RocketMQ's checkpoint lacks: see State
-//	DIR/warmlog/owner                              the process that writes, for error messages: see Owner
-//	DIR/warmlog/queues.0, queues.1                 the bounds of each queue at the last checkpoints
-//	DIR/warmlog/deleted                            tombstones of deleted queues
-//	DIR/warmlog/floors                             a summary of the trim records: see package trim
-//	DIR/warmlog/corrupt                            corrupt parts of the log that wait for a repair
-//	DIR/warmlog/findings                           corrupt records that a verification has found for the writer
-//	DIR/warmlog/debt                               the disk space that accepted work needs
-//	DIR/warmlog/expired                            how far retention has deleted the log: see WriteExpiry
-//	DIR/warmlog/gaps                               parts below that which a start-over has skipped: see Gap
-//	DIR/warmlog/sources                            the nodes with older messages: see package sources
-//	DIR/warmlog/archive                            the head under which the log was deleted: see package archiver
-//	DIR/warmlog/numbered                           the queues without a record have their numbering: see IsNumbered
-//	DIR/warmlog/clock                              doubts about the clock and about store times
-//	DIR/warmlog/replication                        epochs of the log
-//	DIR/warmlog/replication.spare                  the blocks for its next content: see Sealed.Swap
-//	DIR/warmlog/witness.0, witness.1               identifies the last run of replication: see NewWitness
-//	DIR/warmlog/snapshot                           in a snapshot: the store that it is a copy of
-//	DIR/warmlog/adopted                            RocketMQ or format 1 has written the store: see IsAdopted
-//	DIR/warmlog/takeover                           how far a broker has continued RocketMQ's work: see Takeover
-//	DIR/warmlog/reserve/                           files without content that hold disk space: see package reserve
-//	DIR/warmlog/lost/                              notes of the acknowledged messages that are in quarantine
-//	DIR/warmlog/quarantine/                        bytes that were removed from the log
+// docs/reference/formats.md lists all files of a store. Those with a format of this package are described here:
+//
+//	checkpoint.go   RocketMQ's checkpoint: the store times up to which data was flushed
+//	lock.go         the lock of the process that writes, and the description of that process
+//	state.go        what RocketMQ's checkpoint lacks, and the format of the whole store
+//	visible.go      how a writer tells read-only stores up to where they may read
+//	expired.go      how far retention has deleted the log
+//	gaps.go         the parts of the log that a start-over has skipped
+//	adoption.go     whether RocketMQ or release 0.1 has written the store
+//	takeover.go     how far a broker has imported RocketMQ's waiting work
+//	witness.go      a file whose inode shows that a copy was written over the store
+//	presence.go     what counts as a store: a segment, a state file, an abort marker or a checkpoint
+//
+// Other packages keep their small JSON files with one of three types. A [Sealed] file has a checksum and is replaced
+// as a whole. An [Amendable] file can be large, so changes are added to it. A [Mirrored] value is overwritten in place
+// in two files, so that it needs one sync and no new space.
+//
+// # Changing a format
+//
+// Stores of all releases must open, and an earlier release must not misread a later store. So a change that it would
+// misread needs a new version, and the code for the earlier versions stays, as format1.go does for release 0.1. Data of
+// a later version is reported as a [NewerError] (version.go). It must not count as corrupt, because a repair would then
+// destroy it. tests/upgrade opens the stores that the releases have written, which are in the testdata of the module.
 //
 // Source of RocketMQ's files: StorePathConfigHelper, StoreCheckpoint and DefaultMessageStore.
 package layout
