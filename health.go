@@ -60,13 +60,14 @@ const (
 	ResultsTooLarge = "results-too-large"
 
 	// ClockDoubtful: the clock has jumped forward and may be wrong, so no message expires by age: see Retention.MaxAge.
-	// Remedy: Correct the clock. If it is right, the condition ends after a day of running time.
+	// Remedy: Correct the clock. If it is right, the condition ends after a day of running time. See
+	// docs/retention.md#wrong-clocks.
 	ClockDoubtful = "clock-doubtful"
 
 	// AgesUnknown: this node or broker may have missed a change of a topic's limits, so it deletes nothing by age or by
 	// the limits of topics. The limits of the store's size and of the disk still apply. It is a warning, because it is
 	// normal while a master starts or a slave is disconnected.
-	// Remedy: Connect the slave to its master. If the condition stays, follow the advice in its cause.
+	// Remedy: Connect the slave to its master. Otherwise see docs/reference/conditions.md#the-ages-of-topics.
 	AgesUnknown = "ages-unknown"
 
 	// SourceAbsent: a source does not answer. That is a node which keeps older messages than this master. Readers of
@@ -92,8 +93,8 @@ const (
 	ArchiveIncomplete = "archive-incomplete"
 
 	// ArchiveForked: another copy of this log has written to the bucket, such as a second master or the original of a
-	// backup. The objects that this copy needs are not deleted.
-	// Remedy: Make sure that the other copy has stopped. If you need its messages, restore them as in
+	// backup. The objects that it needs are not deleted.
+	// Remedy: Make sure that the other copy has stopped. If you need its messages, restore them: see
 	// docs/backup.md#from-an-archive. Then delete the object that the cause names.
 	ArchiveForked = "archive-forked"
 
@@ -219,8 +220,8 @@ type Stats struct {
 
 	Segments int
 	// KeptBy is a topic that keeps the oldest segment, and so the whole log, as of the last check of retention. It is
-	// [JournalTopic] for waiting work. It is empty unless the store uses [Store.Trim], Retention.TopicMaxAge or
-	// Retention.TrimConsumed, and has a full segment. A read-only store does not know it.
+	// [JournalTopic] for waiting work. It is empty unless the store has a full segment, and has deleted a topic or
+	// queue, or uses [Store.Trim], Retention.TrimConsumed or a limit of a topic. A read-only store does not know it.
 	KeptBy string
 	Queues int // with a directory or a message
 	// OpenFiles is the number of segments and queue files that are mapped.

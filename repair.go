@@ -15,8 +15,15 @@ import (
 )
 
 // Corruptions returns the corrupt parts of the log: those that Open skipped and, unless the store is read-only, those
-// that reads, a verification or replication have found since. It omits those that were repaired or deleted. Of very
-// much corruption it returns some thousand parts.
+// that reads, a verification or replication have found since. It omits those that were repaired or deleted. The
+// store stops examining further corruption at about 4,000 parts.
+//
+// Nothing scans the log in the background, so corruption is found only by a read or by offline.Verify. Once the store
+// knows of a corrupt record, all reads verify checksums, as they do with Request.Verify.
+//
+// A store with replication asks its connected master or slaves for the intact bytes, and moves the old ones to
+// quarantine. If no node has the record, readers skip it, and slaves and snapshots copy the corrupt bytes. But if an
+// absent source may have it, the consumers at the master wait for that node: see docs/history.md#sources.
 func (s *Store) Corruptions() []*message.CorruptionError {
 	var all []*message.CorruptionError
 	known := map[int64]bool{}

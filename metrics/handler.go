@@ -41,6 +41,15 @@ const (
 //   - /healthz has status 503 if the store is closed, a condition refuses appends, or a master lacks disk space,
 //     slaves or its lease, or is starting. Otherwise it has 200. The body lists the reasons, the conditions,
 //     the lasting faults of the group, and the replicas that are disconnected or far behind.
+//
+// The page says "needs attention" for each line of /healthz. That includes an early warning of a slave that is
+// disconnected, or more than 64 MiB or 10 s behind, which by itself changes neither the status of /healthz nor
+// warmlog_healthy.
+//
+// The page has a row for each group and topic, but for a retry topic only while that has unread messages. It estimates
+// from the last 30 s when the group catches up. Groups that broadcast keep their offsets in their clients, so they show
+// no lag. In /status.json, each of a row's Routes has the Reason for its node as a word, such as "on-disk", and Why as
+// a sentence. DecidedBy names the kind of cause, such as the page cache or the settings.
 func Handler(store *warmlog.Store, laggers ...Lagger) http.Handler {
 	h := &handler{collector: newCollector(store, laggers), began: time.Now(), busy: make(chan struct{}, 1)}
 	h.histories = histories{}

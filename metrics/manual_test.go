@@ -33,7 +33,7 @@ var faultKinds = []fault.Kind{
 
 func TestManualHasEachConditionAndFault(t *testing.T) {
 	part := manualtest.Part{Page: "../docs/reference/conditions.md"}
-	part.Command = "go test ./metrics -run EachCondition -update-conditions"
+	part.Command = "go test ./metrics -update-conditions"
 	part.Source = "health.go"
 	part.Check(t, listConditions(t, readProblems(t, part.Source)), *updateConditions)
 	part.Source = "internal/base/fault/kinds.go"
@@ -41,7 +41,7 @@ func TestManualHasEachConditionAndFault(t *testing.T) {
 }
 
 func listConditions(t *testing.T, conditions []problem) string {
-	table := "\n| condition | `warmlog_healthy` | `/healthz` | meaning | what to do |\n| --- | --- | --- | --- | --- |\n"
+	table := "\n| name | `warmlog_healthy` | `/healthz` | meaning | what to do |\n| --- | --- | --- | --- | --- |\n"
 	for _, c := range conditions {
 		healthy, status := effectOf(t, health.Name(c.name), errors.New("a cause"))
 		statuses := fmt.Sprint(status)
@@ -54,7 +54,7 @@ func listConditions(t *testing.T, conditions []problem) string {
 }
 
 func listFaults(t *testing.T, faults []problem) string {
-	table := "\n| fault | `warmlog_healthy` | after | meaning | what to do |\n| --- | --- | --- | --- | --- |\n"
+	table := "\n| name | `warmlog_healthy` | after | meaning | what to do |\n| --- | --- | --- | --- | --- |\n"
 	for _, f := range faults {
 		i := slices.IndexFunc(faultKinds, func(k fault.Kind) bool { return k.Name == f.name })
 		if i < 0 {
@@ -115,11 +115,16 @@ func readProblems(t *testing.T, source string) (all []problem) {
 var (
 	// commentCode matches a quoted text, a doc link, a flag, or a qualified Go name.
 	commentCode = regexp.MustCompile(`"([^"]+)"|\[(\w+)\]|(--[a-z-]+|[A-Z]\w+\.[A-Z]\w+)`)
-	commentLink = regexp.MustCompile(`docs/([\w/-]+\.md)(#[\w-]+)?`)
+	commentLink = regexp.MustCompile(`docs/[\w/-]+\.md#[\w-]+`)
 )
 
 // markdown converts sentences of a comment.
 func markdown(text string) string {
-	text = commentCode.ReplaceAllString(strings.ToUpper(text[:1])+text[1:], "`$1$2$3`")
-	return commentLink.ReplaceAllString(text, "[$1](../$1$2)")
+	text = commentCode.ReplaceAllString(capitalized(text), "`$1$2$3`")
+	return commentLink.ReplaceAllStringFunc(text, func(link string) string {
+		path, heading, _ := strings.Cut(strings.TrimPrefix(link, "docs/"), "#")
+		return fmt.Sprintf("[%s](../%s#%s)", capitalized(strings.ReplaceAll(heading, "-", " ")), path, heading)
+	})
 }
+
+func capitalized(text string) string { return strings.ToUpper(text[:1]) + text[1:] }

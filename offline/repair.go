@@ -55,6 +55,10 @@ const (
 // Repair keeps all that Open keeps, such as the numbering of empty queues and the high watermark of replication. It
 // applies no retention.
 //
+// A store also rebuilds these files by itself: a queue in Open or when a reader meets a wrong entry, and the index in
+// the Open after a search has found it corrupt. That reads the log about twice, with up to 128 MiB of memory. If more
+// than 4 million queue entries are lost, it reads the log more often, and Repair is faster.
+//
 // o are the options with which the store will be opened afterwards. If a part of the log is missing, Repair returns an
 // [warmlog.ErrLogMissing] unless they have AcceptLoss. If the store is in use, it returns an [warmlog.ErrInUse].
 func Repair(ctx context.Context, dir string, o warmlog.Options, dryRun bool) (*Repaired, error) {

@@ -23,6 +23,16 @@ a mount point, and replaces the old one when it is complete.
 If the store has lost messages of the last backup other than by retention, that backup
 stays as it is, and the exit code is 1. That includes the messages which a slave leaves
 behind when it starts over. The exit code is also 1 if the store lacks a part of its log.
+After a start-over, keep that backup for as long as you need its messages, and back up into
+another directory: emptying the quarantine does not end the refusal. If a store of RocketMQ
+has lost its first segment, backup cannot tell that from retention.
+
+The copy has only the local log, not the messages that only an archive has. It lacks the
+directory voter, because a voter must not return with old votes.
+
+If root runs backup, COPY keeps its owner. If COPY is missing, or empty and owned by root, it
+gets the owner of the store. To keep that user out of the backup, put it below a directory
+that only root can enter.
 
 On the same file system, full segments are hard links. They do not protect against a disk
 failure, and retention does not free their space until the backup is replaced or removed.

@@ -41,6 +41,9 @@ func (a *app) inspect() *cobra.Command {
 the store is in use or was closed, and where recovery would end the log. For a store of RocketMQ it
 also shows the work that serve would import, and the state for which serve would refuse it.
 
+The offsets of groups are those that were last saved to config/consumerOffset.json. After a
+kill the log can have later commits, which lags shows.
+
 ` + archiveArgumentHelp + `
 inspect then shows its size, its queues and its heads.`,
 		Example: `  warmlog inspect /data/store

@@ -33,10 +33,17 @@ embedded node counts its unacknowledged messages. Groups that broadcast are unkn
 
 DIR is the store of a broker, of an embedded node or of RocketMQ. No file is changed. After
 a kill the lags include the commits in the log. Beside a running process they can lack the
-commits of the last seconds.
+commits of the last seconds. Only the messages in DIR count, not those that only an archive
+or another node has. In a store of RocketMQ, a group that pops counts from the first message
+that it has not popped.
+
+A slave without a master knows neither the ends of the queues nor the latest commits. It
+shows "unknown (3 here)" for three unread messages in its own log, and withoutMaster in JSON.
 
 The command fails if --group or --topic select no offset. With access control the user needs
-Get on the cluster, the groups and their topics; with --group only on the latter two.`,
+Get on the cluster, the groups and their topics; with --group only on the latter two. Without
+Get on the cluster, the queues in which the group has no offset count too, from their first
+message on.`,
 		Example: `  warmlog lags --broker 127.0.0.1:10911
   warmlog lags --broker 127.0.0.1:10911 --group billing --queues
   warmlog lags /data/store --topic orders --json`,

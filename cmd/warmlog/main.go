@@ -5,7 +5,8 @@
 // success, 1 if the command failed or found corruption or a difference, and 2 for misuse. After a first signal the
 // command shuts down in order; a second one ends it with 128 and the signal's number.
 //
-// Each command has a file of its own.
+// Each command has a file of its own. The commands that work at a running broker talk to it through the files
+// client*.go. The state that they show is defined in internal/broker/groupstate.
 package main
 
 import (

@@ -12,7 +12,7 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
-// The tests of this file take the steps of "Undoing a purge" in docs/monitoring.md.
+// The tests of this file take the steps of docs/backup.md#undoing-a-trim-or-deletion.
 
 var purges = map[string]string{"trim": "trim --topic Orders --all-queues --all", "deletion": "topics delete Orders"}
 

@@ -31,12 +31,18 @@ func (a *app) repair() *cobra.Command {
 		Use:   "repair DIR",
 		Short: "Repair a store",
 		Long: `repair removes what verify reports: it cuts the log after its last valid record, and
-rebuilds corrupt queue files and a corrupt index from the log. It also clears the names of
-future segments. Corrupt records stay in the log, where readers skip them. Removed files
-are kept in quarantine. The store must not be in use.
+rebuilds corrupt queue files and a corrupt index from the log. It also removes two obstacles
+to appends: a foreign file with the name of a future segment, and a missing write permission
+on commitlog. Corrupt records stay in the log, where readers skip them. Removed files are
+kept in quarantine. The store must not be in use.
 
 If a part of the log is missing, repair fails unless --accept-loss is set. Segments before a
 missing one then go to quarantine.
+
+If root runs this or another command on the store of another user, each new file gets the
+owner of its directory, so that the broker can still write it. On Linux, root needs CAP_CHOWN,
+CAP_DAC_OVERRIDE and CAP_FOWNER for that. Without them, or if the user namespace or the file
+system refuses the owner, the files stay with root: correct that with chown -R.
 
 repair prints each step. The exit code is 1 if corrupt records remain.`,
 		Example: `  warmlog repair /data/store --dry-run

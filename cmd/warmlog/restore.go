@@ -15,9 +15,18 @@ Started with the same --archive, the store serves the archived messages at their
 and its queues continue after them. It has the topics, groups and consumer offsets of the
 last upload. An archive is no backup: restore lists what the store lacks.
 
+A group whose offset is beyond the restored messages continues at the end of the queue. A
+group that pops continues at its saved offset, and a work queue of an embedded node begins
+anew. A retry of an old message is stored again, and searches by key find only new messages.
+The store has no users, so give serve --admin-file, or it admits every client.
+
+An archive has several heads if two copies of the log have written to it. restore uses the
+one that was written last, unless --head names another.
+
 DIR is a new or empty directory. restore reads no messages, and changes nothing in the
-archive. If it is interrupted, DIR is empty or does not open. Restore only the master, and
-give the other brokers empty directories. A copy made by backup needs no restore.`,
+archive. If it is interrupted, DIR is empty, or has the folder .restoring and does not open.
+Restore only the master, and give the other brokers empty directories: the steps are in
+docs/backup.md#from-an-archive. A copy made by backup needs no restore.`,
 		Example: `  warmlog restore s3://logs/broker-a /data/store
   warmlog serve /data/store --archive 's3://logs/broker-a?max-age=90d'`,
 		Args: cobra.ExactArgs(2),

@@ -17,7 +17,8 @@ func (a *app) status() *cobra.Command {
 		Long: `status shows the role and the epoch of a broker, whether it accepts messages, the number of
 slaves that must have a message, and its faults and conditions. A master lists its slaves,
 and the bytes that each lacks. A slave shows its master. Without a connection, that figure is
-unknown. An archive has its size and lag.
+unknown, and absent in JSON. An archive has its size and lag. docs/reference/conditions.md
+explains each fault and condition.
 
 The exit code is 0 if the broker answers, whatever its state. The connection always uses
 TLS. With access control the user needs Get on the cluster.`,

@@ -60,6 +60,7 @@ var (
 	// MessagesLost: this node has moved acknowledged messages to "warmlog/quarantine", because the present master lacks
 	// them. The fault outlasts restarts.
 	// Remedy: Move the named files out of the store, which ends the fault. Keep them if you need the messages.
+	// See docs/replication.md#lost-messages.
 	MessagesLost = Kind{"messages-lost", "acknowledged messages were moved to quarantine", 0}
 
 	// HistoryQuarantined: this node was so far behind that it has started over with the log of another one, and has

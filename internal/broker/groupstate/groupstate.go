@@ -64,7 +64,7 @@ type Archive struct {
 	LagSeconds float64 `json:"lagSeconds"`
 }
 
-// Problem is a lasting fault or a condition. docs/monitoring.md lists the names.
+// Problem is a lasting fault or a condition. docs/reference/conditions.md lists the names.
 type Problem struct {
 	Name string `json:"name"`
 	Text string `json:"text"` // in one line, beginning with the name

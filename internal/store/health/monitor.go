@@ -1,11 +1,18 @@
 // Package health records why a store works with restrictions, and decides whether it accepts appends.
 //
 // Invariant: a failure is permanent, and is reported once, whichever part of the store meets it first. Every other
-// condition lasts only until the next measurement or attempt succeeds.
+// condition lasts only until the next measurement or attempt succeeds, except for those that report a loss.
+//
+// Invariant: work that the store has accepted, such as a timer, is either done or reported by [Monitor.ReportLoss]. Its
+// producer has had an acknowledgement, so only the operator can still learn of the loss.
+//
+// condition.go says which conditions are warnings, and which refuse appends. disk.go measures the file systems,
+// blocked.go tracks files that make appends fail, and backlog.go limits the queue entries in memory.
 //
 // Crash: the package stores nothing. After a restart the disks are measured again, and the failure is forgotten.
 //
 // Locks: dispatch and checkpoints take Backlog.mu with their own locks held. Only Monitor.mu is taken after it.
+// Monitor.measureMu is taken after the locks of a run of retention, and before those that an append takes.
 package health
 
 import (

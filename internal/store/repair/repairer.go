@@ -1,5 +1,14 @@
 // Package repair finds corrupt records in the log of an open store, and replaces them by the bytes of another replica.
-// It also stores corrupt bytes that a follower receives. Package replication moves the bytes between the stores.
+// It also stores corrupt bytes that a follower receives. Package replication moves the bytes between the stores,
+// with the frames in its files compare.go, corrupt.go and donor.go.
+//
+// A corrupt record may be repaired a moment later, but a consumer that has skipped it never returns. So every reader
+// calls [Repairer.Await] before it gives a record up. wait.go has that wait, and the longer one for an absent source.
+// getmessage/corrupt.go decides when a pull skips the record. After a repair, the store's renewDerived rebuilds the
+// state that it had derived from the corrupt bytes.
+//
+// Two copies of a record can both be valid and still differ, in a field without a checksum. The copy that matches its
+// queue entry then wins. If that does not decide, neither changes, and a warning is logged: see compare.go.
 //
 // Invariant: a repair writes only valid records and blanks, and only over bytes that are shown to be corrupt. Those
 // are in quarantine first. A segment that a snapshot shares is replaced before that.

@@ -5,6 +5,11 @@
 // ordinary recovery completes it. A truncation in between starts the copy again.
 //
 // Invariant: a snapshot replaces the last one only if it has every valid record of it that retention has not deleted.
+// Otherwise a damaged store would destroy its only good copy. The records that a node leaves behind when it starts
+// over do not count as deleted by retention. loss.go has these checks.
+//
+// A full segment of a snapshot may be a hard link. So recovery, truncation and repair replace such a segment, and never
+// change it in place.
 //
 // Crash: the last snapshot stays until the new one is complete and on disk.
 package snapshot
